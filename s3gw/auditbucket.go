@@ -5,7 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/internal/auditexport"
 	"ashlar/s3gw/internal/auditlog"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/store"
@@ -121,4 +123,20 @@ func (c *call) auditLogDenial(action string) string {
 		return "This needs a policy that allows " + action + "."
 	}
 	return "This needs " + action + " in the operator's account."
+}
+
+// confirmExport follows the change of an export. It does nothing in an ordinary bucket.
+func (c *call) confirmExport(e auditexport.Export) error {
+	a, err := c.access(c.bucket)
+	if err != nil {
+		return withBucket(err, c.bucket)
+	}
+	if is, err := c.s.isAuditBucket(c.ctx, &a.Access); !is || err != nil {
+		return err
+	}
+	if ok, err := c.meets(auditExport); !ok { // it has become an audit bucket since the request was authorized
+		return err
+	}
+	// The request's record was committed with the configuration.
+	return withBucketOrNil(c.s.backend.ChangeSetting(audit.Without(c.ctx), a.Name, auditexport.Setting, e.Confirm), c.bucket)
 }

@@ -17,6 +17,8 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/auditlog"
+	"ashlar/s3gw/internal/copybody"
+	"ashlar/s3gw/internal/delivery"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
@@ -150,11 +152,11 @@ func TestNothingIsDeliveredToTheAuditBucket(t *testing.T) {
 	w, _ := auditedTown(t)
 	w.as(t, rootOfHome, "PUT", "/bucket", "").want(t, 200, "")
 	w.do(t, testCall{method: "PUT", target: "/logs", headers: map[string]string{"X-Amz-Bucket-Object-Lock-Enabled": "true"}}).want(t, 200, "")
-	w.as(t, rootOfHome, "PUT", "/logs?policy", policyOfStatements(`{"Effect":"Allow","Principal":{"Service":["`+logService+`","`+inventoryService+
+	w.as(t, rootOfHome, "PUT", "/logs?policy", policyOfStatements(`{"Effect":"Allow","Principal":{"Service":["`+delivery.LogPrincipal+`","`+delivery.InventoryPrincipal+
 		`"]},"Action":"s3:PutObject","Resource":"arn:aws:s3:::logs/*"}`)).want(t, 204, "")
 	deliver := func() (log, report error) {
-		_, report = w.server.inventoryTarget(t.Context(), iam.RootCanonical(), &s3.Inventory{Target: "logs"})
-		return w.server.accessLog.deliver(t.Context(), bookOf{bucket: "bucket"}, &book{lines: []byte("x\n")}), report
+		_, report = w.server.deliveries.InventoryTarget(t.Context(), iam.RootCanonical(), &s3.Inventory{Target: "logs"})
+		return w.server.deliveries.DeliverLog(t.Context(), "bucket", "", []byte("x\n")), report
 	}
 	w.as(t, rootOfHome, "PUT", "/bucket?logging", exporting["PutBucketLogging"]).want(t, 200, "")
 	if log, report := deliver(); log != nil || report != nil {
@@ -291,7 +293,7 @@ func TestAFormerAuditBucketIsRecognizedByItsObjects(t *testing.T) {
 	write := func(bucket, key string, lock store.Lock, replica *store.Replica) {
 		t.Helper()
 		req := &store.PutRequest{Bucket: bucket, Key: key, Owner: iam.RootCanonical(), Lock: lock, Conditions: store.Conditions{Replica: replica}}
-		if _, err := earlier.PutObject(t.Context(), req, deliveredBody(content)); err != nil {
+		if _, err := earlier.PutObject(t.Context(), req, copybody.Of(content)); err != nil {
 			t.Fatal(err)
 		}
 	}

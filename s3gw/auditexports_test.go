@@ -14,6 +14,8 @@ import (
 	"ashlar"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/internal/auditexport"
+	"ashlar/s3gw/internal/delivery"
 	"ashlar/s3gw/internal/events"
 	"ashlar/s3gw/inventory"
 	"ashlar/s3gw/notify"
@@ -39,7 +41,7 @@ func (w *town) wantPaused(t *testing.T, want ...string) {
 	if !slices.Equal(got, want) {
 		t.Errorf("paused are %q, want %q", got, want)
 	}
-	if err := w.server.exportsJob().Turn(t.Context(), nil); (err != nil) != (len(want) > 0) {
+	if err := w.server.exports.Job().Turn(t.Context(), nil); (err != nil) != (len(want) > 0) {
 		t.Errorf("with %q paused, the job's result is %v", want, err)
 	}
 }
@@ -49,12 +51,12 @@ func TestExportsOfAnAuditBucketWaitForAnAuditor(t *testing.T) {
 	w, _ := auditedTown(t)
 	w.createLocked(t, "bucket")
 	w.as(t, rootOfHome, "PUT", "/logs", "").want(t, 200, "")
-	w.as(t, rootOfHome, "PUT", "/logs?policy", policyOfStatements(`{"Effect":"Allow","Principal":{"Service":["`+logService+`","`+inventoryService+
+	w.as(t, rootOfHome, "PUT", "/logs?policy", policyOfStatements(`{"Effect":"Allow","Principal":{"Service":["`+delivery.LogPrincipal+`","`+delivery.InventoryPrincipal+
 		`"]},"Action":"s3:PutObject","Resource":"arn:aws:s3:::logs/*"}`)).want(t, 204, "")
 	backend, key := w.server.backend.(*store.Store), audit.Link{Seq: 1, Hash: strings.Repeat("ab", 32)}.Key()
 	told := func(bucket, target string) error {
-		result := errExportPaused
-		targets := w.server.withoutPausedEvents(map[string]store.Deliver{target: func(context.Context, *notify.Event) error { result = nil; return nil }})
+		result := auditexport.ErrPaused
+		targets := w.server.exports.WithoutPausedEvents(map[string]store.Deliver{target: func(context.Context, *notify.Event) error { result = nil; return nil }})
 		if err := targets[target](t.Context(), &notify.Event{Name: notify.Put, Bucket: bucket, Owner: iam.RootCanonical(), Key: key}); (result == nil) != (err == nil) || err != nil && !errors.Is(err, events.ErrDiscarded) {
 			t.Fatalf("the queue is told %v of an event whose fate is %v", err, result)
 		}
@@ -66,10 +68,10 @@ func TestExportsOfAnAuditBucketWaitForAnAuditor(t *testing.T) {
 	}{
 		{"notifications", "?notification", "PutBucketNotificationConfiguration", func() error { return told("bucket", "lake") }},
 		{"access log", "?logging", "PutBucketLogging", func() error {
-			return w.server.accessLog.deliver(t.Context(), bookOf{bucket: "bucket"}, &book{lines: []byte("x\n")})
+			return w.server.deliveries.DeliverLog(t.Context(), "bucket", "", []byte("x\n"))
 		}},
 		{"inventory i", "?inventory&id=i", "PutBucketInventoryConfiguration", func() error {
-			source, err := inventoryGateway{w.server}.Source(t.Context(), "bucket")
+			source, err := w.server.deliveries.Source(t.Context(), "bucket")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -77,7 +79,7 @@ func TestExportsOfAnAuditBucketWaitForAnAuditor(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return inventoryGateway{w.server}.Deliver(t.Context(), source, list[0], inventory.File{Key: "report", Content: []byte("x")})
+			return w.server.deliveries.Deliver(t.Context(), source, list[0], inventory.File{Key: "report", Content: []byte("x")})
 		}},
 	}
 	var paused []string
@@ -118,7 +120,7 @@ func TestExportsOfAnAuditBucketWaitForAnAuditor(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.wantPaused(t, "bucket: notifications")
-	if !errors.Is(told("bucket", "other"), errExportPaused) {
+	if !errors.Is(told("bucket", "other"), auditexport.ErrPaused) {
 		t.Error("the confirmation covers another configuration")
 	}
 	w.putExport(t, auditor, "/bucket?notification", "<NotificationConfiguration/>").want(t, 200, "")
@@ -179,7 +181,7 @@ func TestADiscardedEventDoesNotCountAsSent(t *testing.T) {
 	w.stopAudit()
 	var received atomic.Int64
 	backend := w.server.backend.(*store.Store)
-	targets := w.server.withoutPausedEvents(map[string]store.Deliver{"lake": func(context.Context, *notify.Event) error { received.Add(1); return nil }})
+	targets := w.server.exports.WithoutPausedEvents(map[string]store.Deliver{"lake": func(context.Context, *notify.Event) error { received.Add(1); return nil }})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var running sync.WaitGroup

@@ -15,6 +15,7 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/internal/auditlog"
+	"ashlar/s3gw/internal/copybody"
 	"ashlar/s3gw/internal/events"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/s3"
@@ -27,7 +28,7 @@ var errNoAudit = s3.E(s3.InvalidRequest, "This gateway has no audit log.")
 func (o *Options) openAudit(backend *store.Store, rows meta.Store, targets map[string]store.Deliver) {
 	quorum, _ := o.Cluster.(auditlog.Quorum)
 	write := func(ctx context.Context, req *store.PutRequest, content []byte) (store.Object, error) {
-		return backend.PutObject(ctx, req, deliveredBody(content))
+		return backend.PutObject(ctx, req, copybody.Of(content))
 	}
 	bucket := auditlog.Bucket{Store: backend, Owner: o.Operator, Write: write}
 	o.Audit = auditlog.New(auditlog.Config{
@@ -86,7 +87,7 @@ func getAuditSettings(c *call) error {
 			return err
 		}
 		settings.Requests = new(value != nil)
-	} else if settings.Paused, err = c.s.pausedExports(c.ctx); err != nil {
+	} else if settings.Paused, err = c.s.exports.Paused(c.ctx); err != nil {
 		return err
 	}
 	doc, err := json.Marshal(settings)

@@ -333,7 +333,7 @@ func (c *call) finish() {
 		code = s3.InternalError.String()
 	}
 	took := time.Since(c.started)
-	s.metrics.observe(op, code, took)
+	s.metrics.Observe(op, code, took)
 	status := c.status
 	if c.cut || !c.wrote {
 		status = http.StatusInternalServerError
@@ -345,7 +345,7 @@ func (c *call) finish() {
 	s.traffic.Count(c.started.Add(took), op, status, c.received.bytes.Load(), c.bytesOut)
 	c.logLine(op, code, took)
 	c.tell(op, code, took)
-	s.accessLog.note(c)
+	c.logAccess()
 	c.auditRequest()
 	if c.cut {
 		panic(http.ErrAbortHandler)

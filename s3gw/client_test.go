@@ -114,7 +114,7 @@ func TestAccessLogNamesTheClient(t *testing.T) {
 	g.do(t, testCall{method: "PUT", target: "/bucket?policy", body: denial("s3:GetObject", `{"NumericLessThan":{"s3:TlsVersion":"1.3"}}`)}).want(t, 204, "")
 	g.do(t, testCall{method: "GET", target: "/bucket/k"}).want(t, 403, "AccessDenied")
 	g.http.Transport = direct
-	g.server.accessLog.deliverAll(t.Context(), true)
+	g.server.accessLog.DeliverAll(t.Context())
 	_, lines := g.logged(t)
 	if len(lines) != 3 || !strings.Contains(lines[0], " 2001:db8::7 ") || !strings.Contains(lines[0], " SigV4 ECDHE-RSA-AES128-GCM-SHA256 AuthHeader ") || !strings.Contains(lines[0], " TLSv1.2 ") {
 		t.Errorf("logged:\n%s", strings.Join(lines, "\n"))

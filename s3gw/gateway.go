@@ -24,6 +24,7 @@ import (
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/collectors"
 	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/internal/secrets"
 	"ashlar/s3gw/internal/signon"
@@ -372,7 +373,7 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	go files.Run(serving, reload) // the same
 	registry := hosts.NewHosts(place.Map).Secure(identity).Local(cfg.LocalHost, log)
 	defer registry.Close()
-	prometheus.MustRegister(localMetric(registry.LocalHosts))
+	prometheus.MustRegister(collectors.LocalHosts(registry.LocalHosts))
 	place.ReportUnreachable(registry.Unreachable)
 	if cfg.NewReader != nil {
 		opt.Reader = cfg.NewReader(place.Map, registry)
@@ -462,12 +463,12 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	}
 	opt.openAudit(backend, rows, targets)
 	if opt.Metrics != nil {
-		opt.Metrics.MustRegister(storeMetrics(backend)...)
+		opt.Metrics.MustRegister(collectors.Store(backend)...)
 		if opt.Health != nil {
-			opt.Metrics.MustRegister(clusterMetrics{opt.Health})
+			opt.Metrics.MustRegister(collectors.Cluster{Status: opt.Health})
 		}
 		for name := range targets {
-			opt.Metrics.MustRegister(queueMetrics(backend, name)...)
+			opt.Metrics.MustRegister(collectors.Queue(backend, name)...)
 		}
 	}
 	if users, ok := opt.Credentials.(*directory.Directory); ok && opt.providers != nil {
@@ -500,8 +501,8 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	}
 	work.Go(func() { backend.IndexBuilder().Run(ctx) })
 	work.Go(func() { backend.RunPartitions(ctx, opt.PartitionBytes) })
-	work.Go(func() { backend.RunQueues(ctx, gateway.withoutPausedEvents(targets)) })
-	work.Go(func() { backend.Jobs().Worker(gateway.exportsJob()).Run(ctx) })
+	work.Go(func() { backend.RunQueues(ctx, gateway.exports.WithoutPausedEvents(targets)) })
+	work.Go(func() { backend.Jobs().Worker(gateway.exports.Job()).Run(ctx) })
 	work.Go(func() { watcher.Run(ctx) })
 	if gateway.admin != nil {
 		work.Go(func() { gateway.admin.WarnOfEarlierAccounts(ctx, gateway.log) })

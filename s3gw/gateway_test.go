@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/s3gw/internal/accesslog"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
 )
@@ -65,7 +66,7 @@ func TestShutdownTimes(t *testing.T) {
 	}
 	minutes, _ := strconv.Atoi(string(m[1]))
 	l = (&Config{}).limits()
-	if need := l.ShutdownDelay + l.ShutdownGrace + logTimeout; time.Duration(minutes)*time.Minute < need {
+	if need := l.ShutdownDelay + l.ShutdownGrace + accesslog.Timeout; time.Duration(minutes)*time.Minute < need {
 		t.Errorf("the unit allows %d minutes, a stop may take %v", minutes, need)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"ashlar/s3gw/internal/auditexport"
 	"ashlar/s3gw/inventory"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -68,7 +69,7 @@ func (c *call) checkInventory(v *s3.Inventory) error {
 	if err != nil {
 		return withBucket(err, c.bucket)
 	}
-	if _, err := c.s.inventoryTarget(c.ctx, source.Owner, v); err != nil {
+	if _, err := c.s.deliveries.InventoryTarget(c.ctx, source.Owner, v); err != nil {
 		return err
 	}
 	if v.Encryption != "" && !store.Seals(c.s.keys, v.Encryption) {
@@ -88,7 +89,7 @@ func (c *call) replaceInventory(v *s3.Inventory) error {
 		return list.Replace(c.query.Value("id"), v)
 	})
 	if err == nil {
-		err = c.confirmExport(inventoryExport(c.query.Value("id"), v))
+		err = c.confirmExport(auditexport.Inventory(c.query.Value("id"), v))
 	}
 	if err != nil {
 		return err

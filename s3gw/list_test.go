@@ -13,6 +13,7 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"ashlar/s3gw/internal/copybody"
 	"ashlar/s3gw/store"
 )
 
@@ -20,7 +21,7 @@ func putRequest(bucket, key string) *store.PutRequest {
 	return &store.PutRequest{Bucket: bucket, Key: key, Owner: testAccount}
 }
 
-func bodyOf(s string) store.Body { return newCopyBody(strings.NewReader(s), uint64(len(s)), nil) }
+func bodyOf(s string) store.Body { return copybody.New(strings.NewReader(s), uint64(len(s)), nil) }
 
 // keysOf lists with V2 in pages of max and returns keys and prefixes in order.
 func keysOf(t *testing.T, c *awss3.Client, in awss3.ListObjectsV2Input) (all []string, pages int) {

@@ -3,12 +3,9 @@ package s3gw
 import (
 	"net/http"
 
-	"ashlar/s3gw/policy"
+	"ashlar/s3gw/internal/auditexport"
 	"ashlar/s3gw/s3"
 )
-
-// logService delivers access logs, in the words of policies.
-const logService = "logging.s3.amazonaws.com"
 
 func getLogging(c *call) error {
 	a, err := c.freshAccess()
@@ -54,7 +51,7 @@ func putLogging(c *call) error {
 	if err := c.s.backend.PutSetting(c.ctx, string(c.bucket), settingLogging, kept); err != nil {
 		return withBucket(err, c.bucket)
 	}
-	if err := c.confirmExport(accessLogExport(kept)); err != nil {
+	if err := c.confirmExport(auditexport.AccessLog(kept)); err != nil {
 		return err
 	}
 	return c.empty(http.StatusOK)
@@ -83,15 +80,4 @@ func (c *call) checkLogTarget(l *s3.Logging, owner string) error {
 		return refuse("The target is an audit bucket, to which only the audit log writes: name another.")
 	}
 	return err
-}
-
-// mayDeliver reports whether a log of source may be put under a key of target.
-func (s *Server) mayDeliver(source, target *access, key string) bool {
-	switch target.policy.Evaluate(s.deliveryRequest(logService, &source.Bucket, target, key, nil)) {
-	case policy.Allow:
-		return true
-	case policy.Deny:
-		return false
-	}
-	return target.ownership != s3.OwnerEnforced && target.acl.DeliversLogs()
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/s3gw/internal/accesslog"
 	"ashlar/s3gw/store"
 )
 
@@ -109,12 +110,12 @@ func TestAccessLog(t *testing.T) {
 	g.send(t, g.request(t, forms[0], testCall{method: "DELETE", target: "/bucket/a%20b", tamper: anonymise})).want(t, 403, "AccessDenied")
 	g.visit(t, "GET", "bucket."+testWebsites, "/", nil)
 	g.do(t, testCall{method: "GET", target: "/bucket/a%0Ab%22?versionId=x%20y%0A%22z", headers: map[string]string{"User-Agent": ""}}).want(t, 400, "InvalidArgument")
-	g.server.accessLog.deliverAll(t.Context(), false)
+	g.server.accessLog.DeliverDue(t.Context())
 	if keys, _ := g.logged(t); len(keys) != 0 {
 		t.Fatalf("delivered at once: %v", keys)
 	}
-	late.Store(int64(logAge + time.Second))
-	g.server.accessLog.deliverAll(t.Context(), false)
+	late.Store(int64(accesslog.AgeMax + time.Second))
+	g.server.accessLog.DeliverDue(t.Context())
 	keys, lines := g.logged(t)
 	if len(keys) != 1 || !regexp.MustCompile(`^in/\d{4}-\d\d-\d\d-\d\d-\d\d-\d\d-[0-9A-F]{16}$`).MatchString(keys[0]) {
 		t.Errorf("keys: %v", keys)
@@ -172,14 +173,6 @@ func TestAccessLogIsNotForced(t *testing.T) {
 	if _, lines := g.logged(t); len(lines) != 1 {
 		t.Errorf("%d lines, want 1: the other one must not be delivered", len(lines))
 	}
-	// What does not fit is not kept.
-	l := g.server.accessLog
-	at := bookOf{"bucket", "2026-01-02"}
-	l.add(at, make([]byte, logBytesMax), 1, time.Now())
-	l.add(at, make([]byte, 1), 1, time.Now())
-	if b := l.take(true)[at]; b.records != 1 || l.mu.bytes != 0 {
-		t.Errorf("%d records, %d bytes", b.records, l.mu.bytes)
-	}
 }
 
 // sometimes is a backend that takes no objects at times.
@@ -193,21 +186,4 @@ func (s *sometimes) PutObject(ctx context.Context, req *store.PutRequest, body s
 		return store.Object{}, ashlar.E("test", "", ashlar.Unavailable, nil)
 	}
 	return s.Backend.PutObject(ctx, req, body)
-}
-
-func TestLogKeys(t *testing.T) {
-	g := start(t, func(o *Options) {
-		o.Clock = func() time.Time { return time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC) }
-	}).withBucket(t, "bucket")
-	for dates, want := range map[string]string{
-		"": "^p/2026-03-04-05-06-07-[0-9A-F]{16}$", "DeliveryTime": "^p/" + testAccount + "/us-east-1/bucket/2026/03/04/2026-03-04-05-06-07-[0-9A-F]{16}$",
-		"EventTime": "^p/" + testAccount + "/us-east-1/bucket/2026/03/03/2026-03-03-00-00-00-[0-9A-F]{16}$",
-	} {
-		a := newAccess(store.NewAccess(store.Bucket{Name: "bucket", Owner: testAccount}, 1, map[string][]byte{settingLogging: []byte(
-			strings.Replace(logTo("logs", ""), "in/", "p/", 1))}))
-		a.logging.Dates = dates
-		if key := g.server.logKey(a, "2026-03-03"); !regexp.MustCompile(want).MatchString(key) {
-			t.Errorf("%s: %s, want %s", dates, key, want)
-		}
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"ashlar/placement/health"
+	"ashlar/s3gw/internal/collectors"
 	"ashlar/s3gw/inventory"
 	"ashlar/s3gw/store"
 	"ashlar/systemd/metrics/metricstest"
@@ -28,11 +29,11 @@ func TestManualNamesEveryMetric(t *testing.T) {
 	}
 	reg := prometheus.NewRegistry()
 	inventory.NewMetrics(reg)
-	newMetrics(reg).observe("GetObject", "OK", time.Second)
-	reg.MustRegister(storeMetrics(s)...)
-	reg.MustRegister(localMetric(func() int { return 1 }), siteMetric(time.Now))
-	reg.MustRegister(queueMetrics(s, "lake")...)
-	reg.MustRegister(clusterMetrics{func(context.Context) (health.Status, error) {
+	collectors.NewRequests(reg).Observe("GetObject", "OK", time.Second)
+	reg.MustRegister(collectors.Store(s)...)
+	reg.MustRegister(collectors.LocalHosts(func() int { return 1 }), collectors.Site(time.Now))
+	reg.MustRegister(collectors.Queue(s, "lake")...)
+	reg.MustRegister(collectors.Cluster{Status: func(context.Context) (health.Status, error) {
 		return health.Status{Scrub: &health.Scrub{}, Room: &health.Room{}}, nil
 	}})
 	site := newReplicaSite(t).start(someTarget(t)).withLock()

@@ -2,12 +2,11 @@ package s3gw
 
 import (
 	"cmp"
-	"hash"
 	"io"
 	"net/http"
 	"strings"
 
-	"ashlar/s3gw/md5lanes"
+	"ashlar/s3gw/internal/copybody"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -194,7 +193,7 @@ func uploadPartCopy(c *call) error {
 		}
 	}
 	defer from.Close()
-	body := newCopyBody(from, rng.Length, s3.AlgorithmOf(u.ChecksumAlgorithm))
+	body := copybody.New(from, rng.Length, s3.AlgorithmOf(u.ChecksumAlgorithm))
 	p, err := c.s.backend.PutPartWith(c.ctx, string(c.bucket), string(c.key), id, number, customer, body)
 	if err != nil {
 		return c.withKey(err)
@@ -205,66 +204,6 @@ func uploadPartCopy(c *call) error {
 		w.ETag("ETag", p.ETag)
 		w.Checksum(p.Checksum, false)
 	})
-}
-
-// copyBody is the store.Body of bytes that come from the store itself.
-type copyBody struct {
-	src    io.Reader
-	length uint64
-	seen   uint64
-	md5    hash.Hash
-	alg    *s3.Algorithm // nil: no checksum
-	sum    hash.Hash
-	err    error
-}
-
-func newCopyBody(src io.Reader, length uint64, alg *s3.Algorithm) *copyBody {
-	b := &copyBody{src: src, length: length, md5: md5lanes.New(), alg: alg}
-	if alg != nil {
-		b.sum = alg.New()
-	}
-	return b
-}
-
-func (b *copyBody) Bytes() int64 { return int64(b.length) }
-
-func (b *copyBody) Algorithm() string { return nameOf(b.alg) }
-
-func (b *copyBody) Sums() (sum [16]byte, checksum *store.Checksum) {
-	if b.err != io.EOF {
-		panic("s3gw: Sums of a copy that has not ended well")
-	}
-	b.md5.Sum(sum[:0])
-	if b.alg != nil {
-		checksum = &store.Checksum{Algorithm: b.alg.Name, Value: b.sum.Sum(nil)}
-	}
-	return sum, checksum
-}
-
-// Read ends with io.ErrUnexpectedEOF if the source is shorter than it said.
-func (b *copyBody) Read(p []byte) (int, error) {
-	if b.err == nil && b.seen == b.length {
-		b.err = io.EOF
-	}
-	if b.err != nil {
-		return 0, b.err
-	}
-	p = p[:min(uint64(len(p)), b.length-b.seen)]
-	n, err := b.src.Read(p)
-	b.md5.Write(p[:n])
-	if b.sum != nil {
-		b.sum.Write(p[:n])
-	}
-	b.seen += uint64(n)
-	switch {
-	case b.seen == b.length:
-		b.err = io.EOF
-	case err == io.EOF:
-		b.err = &s3.Error{Code: s3.InternalError, Err: io.ErrUnexpectedEOF}
-	case err != nil:
-		b.err = err
-	}
-	return n, b.err
 }
 
 func listParts(c *call) error {

@@ -2,15 +2,13 @@ package s3gw
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"net/http"
 	"strings"
-	"sync"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/internal/auditexport"
+	"ashlar/s3gw/internal/notifytarget"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/s3"
@@ -43,7 +41,7 @@ func putNotification(c *call) error {
 	if err := c.s.backend.SetNotification(c.ctx, string(c.bucket), config, test); err != nil {
 		return withBucket(err, c.bucket)
 	}
-	if err := c.confirmExport(notificationExport(config)); err != nil {
+	if err := c.confirmExport(auditexport.Notification(config)); err != nil {
 		return err
 	}
 	return c.empty(http.StatusOK)
@@ -82,82 +80,11 @@ func (c *call) originate() {
 	c.ctx = store.WithOrigin(c.ctx, o)
 }
 
-// openTargets opens what is declared; a name may stand for one target only. The
-// caller calls end when nobody sends any more.
+// openTargets opens what is declared. The caller calls end when nobody sends any more.
 func openTargets(list []courier.Config, region string) (targets map[string]store.Deliver, end func(), err error) {
-	var opened []courier.Target
-	end = func() {
-		var all sync.WaitGroup
-		for _, t := range opened {
-			all.Go(t.Close)
-		}
-		all.Wait()
+	targets, end, problems := notifytarget.Open(list, region)
+	for i, problem := range problems {
+		problems[i] = invalid("notify", problem)
 	}
-	targets = map[string]store.Deliver{}
-	var errs []error
-	for _, c := range list {
-		t, err := courier.Open(c)
-		if err == nil {
-			opened = append(opened, t)
-			if targets[c.Name] != nil {
-				err = errors.New("the target " + c.Name + " is declared twice")
-			}
-		}
-		if err != nil {
-			errs = append(errs, invalid("notify", err))
-			continue
-		}
-		targets[c.Name] = func(ctx context.Context, e *notify.Event) error {
-			record, err := e.Record(region)
-			if err != nil {
-				return err
-			}
-			ctx, cancel := context.WithTimeout(ctx, courier.SendTimeout)
-			defer cancel()
-			return t.Send(ctx, e, record)
-		}
-	}
-	if len(errs) > 0 {
-		end()
-		return nil, nil, errors.Join(errs...)
-	}
-	return targets, end, nil
-}
-
-// queueMetrics tell how the events of a target are doing.
-func queueMetrics(s *store.Store, name string) (list []prometheus.Collector) {
-	labels := prometheus.Labels{"target": name}
-	counter := func(metric, help string, value func(store.QueueStats) float64) {
-		list = append(list, prometheus.NewCounterFunc(prometheus.CounterOpts{Name: metric, Help: help, ConstLabels: labels},
-			func() float64 { return value(s.QueueStats(name)) }))
-	}
-	gauge := func(metric, help string, value func(store.QueueStats) float64) {
-		list = append(list, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: metric, Help: help, ConstLabels: labels},
-			func() float64 { return value(s.QueueStats(name)) }))
-	}
-	counter("ashlar_notify_sent_total", "Events that this gateway sent.", func(q store.QueueStats) float64 { return float64(q.Sent) })
-	counter("ashlar_notify_failed_total", "Attempts of this gateway to send an event that failed.", func(q store.QueueStats) float64 { return float64(q.Failed) })
-	gauge("ashlar_notify_pending", "Events of the cluster that wait.", func(q store.QueueStats) float64 { return float64(q.Pending) })
-	gauge("ashlar_notify_lost", "Events of the cluster that were not kept, ever. The same as ashlar_notify_lost_total.", func(q store.QueueStats) float64 { return float64(q.Lost) })
-	gauge("ashlar_notify_behind_seconds", "How old the event was that this gateway sent last.", func(q store.QueueStats) float64 { return q.Behind.Seconds() })
-	return append(list, lostEvents{s, name, prometheus.NewDesc("ashlar_notify_lost_total",
-		"Events of the cluster that were not kept. Every gateway tells the same number.", nil, labels)})
-}
-
-// lostEvents is a counter that is kept in the metadata. A gateway says nothing until it has
-// read all of it: a smaller number would pass for a counter that began anew.
-type lostEvents struct {
-	store  *store.Store
-	target string
-	desc   *prometheus.Desc
-}
-
-// Describe implements prometheus.Collector.
-func (l lostEvents) Describe(ch chan<- *prometheus.Desc) { ch <- l.desc }
-
-// Collect implements prometheus.Collector.
-func (l lostEvents) Collect(ch chan<- prometheus.Metric) {
-	if q := l.store.QueueStats(l.target); q.Whole {
-		ch <- prometheus.MustNewConstMetric(l.desc, prometheus.CounterValue, float64(q.Lost))
-	}
+	return targets, end, errors.Join(problems...)
 }

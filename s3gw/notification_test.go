@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ashlar/s3gw/internal/collectors"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/store"
 )
@@ -325,7 +326,7 @@ func TestLostEventsAreCounted(t *testing.T) {
 	var s *store.Store
 	startReal(t, "bucket", func(o *Options) { s = o.Backend.(*store.Store) })
 	registry := prometheus.NewPedanticRegistry()
-	registry.MustRegister(queueMetrics(s, "lake")...)
+	registry.MustRegister(collectors.Queue(s, "lake")...)
 	names := func() (found []string) {
 		all, err := registry.Gather()
 		if err != nil {

@@ -210,7 +210,7 @@ func (w *town) keyOfLogDelivery(t *testing.T, key string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if w.server.mayDeliver(newAccess(source), newAccess(target), "a") != delivers {
+		if w.server.deliveries.AcceptsLog(w.server.parseForDelivery(source), w.server.parseForDelivery(target), "a") != delivers {
 			t.Errorf("%s, absent=%s: want %t", key, absent, delivers)
 		}
 	}

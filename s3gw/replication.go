@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"ashlar/s3gw/internal/auditexport"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/replication/replicator"
@@ -56,7 +57,7 @@ func putReplication(c *call) error {
 		return c.s.replicator.Configure(c.ctx, &b, config, c.replicationAuthor(b.Owner), c.s.now())
 	})
 	if err == nil {
-		err = c.confirmExport(replicationExport(config))
+		err = c.confirmExport(auditexport.Replication(config))
 	}
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/accesslog"
 	"ashlar/s3gw/internal/tlsgather"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/ready"
@@ -200,7 +201,7 @@ func tellSystemd(ctx context.Context, opt *Options, log *slog.Logger, status str
 	notify.Status(log)("waiting for the cluster")
 	started, over, told := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	opt.Started = func() { close(started) }
-	within := ashlar.SumDurations(opt.Limits.ShutdownDelay, opt.Limits.ShutdownGrace, logTimeout)
+	within := ashlar.SumDurations(opt.Limits.ShutdownDelay, opt.Limits.ShutdownGrace, accesslog.Timeout)
 	go func() {
 		defer close(told)
 		select {

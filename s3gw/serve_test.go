@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"ashlar/s3gw/internal/accesslog"
 )
 
 // TestBalancersAreToldWhetherTheGatewayIsReady: in every way in which they ask, and what
@@ -131,6 +133,6 @@ func TestSystemdHearsWhatIsTrue(t *testing.T) {
 	opt.Started()
 	hear("STATUS=serving S3", "READY=1")
 	stop()
-	hear("STOPPING=1", fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", (time.Hour+time.Minute+logTimeout).Microseconds()))
+	hear("STOPPING=1", fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", (time.Hour+time.Minute+accesslog.Timeout).Microseconds()))
 	end()
 }

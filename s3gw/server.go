@@ -74,7 +74,11 @@ import (
 	"ashlar/s3gw/console"
 	"ashlar/s3gw/iam/api"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/accesslog"
+	"ashlar/s3gw/internal/auditexport"
 	"ashlar/s3gw/internal/auditlog"
+	"ashlar/s3gw/internal/collectors"
+	"ashlar/s3gw/internal/delivery"
 	"ashlar/s3gw/internal/pair"
 	"ashlar/s3gw/internal/ratelimit"
 	"ashlar/s3gw/internal/signon"
@@ -277,7 +281,7 @@ type Server struct {
 	// userRates and bucketRates are nil without bounds.
 	userRates, bucketRates *ratelimit.Limiter
 	routes                 routeTable
-	metrics                *counters
+	metrics                *collectors.Requests
 
 	accounts   Accounts    // nil: every key is the root of its account
 	identities *api.Server // answers IAM and STS; nil: there are no users
@@ -292,7 +296,9 @@ type Server struct {
 	remotes    replicator.Targets
 	replicator *replicator.Replicator // nil unless the backend is a store
 	sites      *pair.Service          // nil unless Run made the gateway
-	accessLog  *accessLog
+	exports    *auditexport.Guard
+	deliveries *delivery.Service
+	accessLog  *accesslog.Log
 	audit      *auditlog.Log // nil unless Run made the gateway
 	operator   string
 	maps       func() *topology.Map // nil: there is none
@@ -357,7 +363,7 @@ func New(o Options) *Server {
 	}
 	if s.extras = extrasOf(o.Backend); s.replicas != nil {
 		s.remotes, s.replicator = o.Replication, replicator.New(s.replicas, o.Replication, o.Log)
-		s.replicator.AccountID, s.replicator.MaySend = s.accountID, s.mayReplicate
+		s.replicator.AccountID = s.accountID
 	}
 	s.tenants = newTenancy(users, s.replicas, o.Metrics)
 	if o.Rates != nil {
@@ -376,8 +382,9 @@ func New(o Options) *Server {
 		Credentials: o.Credentials, Region: o.Region, AnyRegion: o.AnyRegion, Now: o.Clock,
 		Version2: &sigv4.Version2{Bucket: s.bucketOfHost, Steers: steers, LinksOnly: !o.SignatureV2},
 	})
-	s.metrics = newMetrics(o.Metrics)
-	s.accessLog, s.audit, s.sites = newAccessLog(s), o.Audit, o.sites
+	s.metrics = collectors.NewRequests(o.Metrics)
+	s.audit, s.sites = o.Audit, o.sites
+	s.openDeliveries()
 	return s
 }
 

@@ -3,6 +3,7 @@ package s3gw
 import (
 	"net/http"
 
+	"ashlar/s3gw/internal/accesslog"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -14,7 +15,7 @@ const (
 	settingCORS        = "cors"
 	settingPublicBlock = "public-access-block"
 	settingWebsite     = "website"
-	settingLogging     = "logging"
+	settingLogging     = accesslog.Setting
 )
 
 // getSetting answers with a configuration as it was put, or with the error that

@@ -8,11 +8,10 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/collectors"
 	"ashlar/s3gw/internal/pair"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/s3"
@@ -217,15 +216,9 @@ func (o *Options) openSites(backend *store.Store, recordFormats func(context.Con
 		o.ReportSite(sites.Report)
 	}
 	if o.Metrics != nil {
-		o.Metrics.MustRegister(siteMetric(sites.CompleteUpTo))
+		o.Metrics.MustRegister(collectors.Site(sites.CompleteUpTo))
 	}
 	return sites
-}
-
-func siteMetric(complete func() time.Time) prometheus.Collector {
-	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "ashlar_site_complete_timestamp_seconds", Help: "Time up to which the standby site is complete; 0 without one, and until it first is.",
-	}, func() float64 { return float64(max(complete().Unix(), 0)) })
 }
 
 // whileNotStandby runs a job that must not act at both sites, until ctx ends.

@@ -259,7 +259,7 @@ func TestVersion2IsTold(t *testing.T) {
 	g.do(t, testCall{method: "PUT", target: "/bucket?logging", body: logTo("logs", "")}).want(t, 200, "")
 	g.send(t, g.request(t, version2Forms[0], testCall{method: "GET", target: "/bucket/none"})).want(t, 404, "NoSuchKey")
 	g.send(t, g.request(t, version2Forms[1], testCall{method: "GET", target: "/bucket/none"})).want(t, 404, "NoSuchKey")
-	g.server.accessLog.deliverAll(t.Context(), true)
+	g.server.accessLog.DeliverAll(t.Context())
 	_, lines := g.logged(t)
 	for i, pattern := range []string{
 		`"GET /bucket/none HTTP/1.1" 404 NoSuchKey .* SigV2 - AuthHeader `,

@@ -1,12 +1,18 @@
 package s3gw
 
 import (
+	"cmp"
 	"context"
+	"time"
 
 	"ashlar/s3gw/console"
+	"ashlar/s3gw/internal/accesslog"
+	"ashlar/s3gw/internal/auditexport"
+	"ashlar/s3gw/internal/delivery"
 	"ashlar/s3gw/internal/split"
 	"ashlar/s3gw/inventory"
 	"ashlar/s3gw/replication/replicator"
+	"ashlar/s3gw/s3"
 	"ashlar/s3gw/search"
 	"ashlar/s3gw/store"
 )
@@ -26,11 +32,36 @@ func extrasOf(b Backend) (e extras) {
 	return e
 }
 
+// openDeliveries connects the packages that send a bucket's data elsewhere without a client's request.
+func (s *Server) openDeliveries() {
+	s.exports = &auditexport.Guard{Store: s.backend, Log: s.audit, Operator: s.operator, IsAuditBucket: s.isAuditBucket}
+	if s.replicator != nil {
+		s.replicator.MaySend = s.exports.MayReplicate
+	}
+	s.deliveries = &delivery.Service{
+		Store: s.backend, Feeds: s.feeds, Exports: s.exports,
+		Parse: s.parseForDelivery, IsAuditBucket: s.isAuditBucket, AccountID: s.accountID, Tenant: s.tenants.tenant,
+		Region: s.region, HostID: s.hostID, Now: s.now,
+	}
+	s.accessLog = accesslog.New(accesslog.Config{Deliver: s.deliveries.DeliverLog, Lost: s.metrics.Unlogged, Now: s.now, Log: s.log})
+}
+
+func (s *Server) parseForDelivery(rec store.Access) *delivery.Bucket {
+	a := s.accesses.of(rec)
+	return &delivery.Bucket{Access: a.Access, Policy: a.policy, Logging: a.logging, OwnerEnforced: a.ownership == s3.OwnerEnforced, ACL: a.acl}
+}
+
+func (s *Server) inventoryReporter(opt *Options) *inventory.Reporter {
+	return &inventory.Reporter{
+		Gateway: s.deliveries, Day: cmp.Or(opt.LifecycleDay, 24*time.Hour), Now: s.now, Log: s.log, Metrics: inventory.NewMetrics(opt.Metrics),
+	}
+}
+
 // failingJob names a job that keeps failing, and the cause. Splits have a health code of their own.
 func failingJob(backend *store.Store) string {
-	name, cause := backend.Jobs().Failing(func(name string) bool { return name != split.Job && name != exportsJobName })
+	name, cause := backend.Jobs().Failing(func(name string) bool { return name != split.Job && name != auditexport.JobName })
 	if name == "" { // this one can last, and must not hide the others
-		name, cause = backend.Jobs().Failing(func(name string) bool { return name == exportsJobName })
+		name, cause = backend.Jobs().Failing(func(name string) bool { return name == auditexport.JobName })
 	}
 	if name == "" {
 		return ""
