@@ -33,22 +33,32 @@
 //
 // The files of this folder, by job:
 //
-//	start-up       gateway.go (configuration, Main), check.go, serve.go, door.go (listeners),
-//	               certificate.go, console.go, signon.go, workers.go, backend.go (what the store must do)
-//	request path   server.go, call.go, routes.go, body.go, refused.go, form.go, presigned.go,
-//	               rates.go, answers.go (other stores' responses), lines.go (streamed responses)
-//	authorization  authorize.go, access.go, conditions.go, grants.go, query.go (IAM and STS),
-//	               disclosure.go (what a denial covers), guard.go (running streams), auditbucket.go
+//	start-up       gateway.go (configuration, Main, Run), configcheck.go, serve.go, door.go (listeners),
+//	               console.go, signon.go, backend.go (what the store must do),
+//	               workers.go (connects the background work)
+//	request path   server.go, call.go, routes.go, body.go, unreadbody.go (of a rejected request), form.go,
+//	               presigned.go, rates.go, answers.go (other stores' responses),
+//	               jsonlines.go (streamed responses)
+//	authorization  authorize.go, access.go, conditions.go, grants.go, disclosure.go (what a denial covers),
+//	               streamguard.go (running streams), auditbucket.go, minioaccess.go (MinIO's rules),
+//	               inquiry.go (the console's questions)
+//	other APIs     query.go (IAM and STS), minioadmin.go (mc admin), s3control.go
 //	accounts       accounts.go (the administrator's requests), tenants.go (limits and usage)
-//	objects        read.go, write.go, attributes.go, multipart.go, complete.go, tagging.go,
-//	               objectlock.go, encryption.go, sosapi.go, bulkwrite.go
+//	objects        read.go (GET and HEAD), write.go (PUT, copy and DELETE), attributes.go, multipart.go,
+//	               completeupload.go, tagging.go, objectlock.go, encryption.go, classes.go, sosapi.go,
+//	               bulkwrite.go
 //	listings       list.go, versions.go
-//	buckets        buckets.go, settings.go, lifecycle.go, cors.go, website.go, reads.go,
-//	               control.go (S3 Control), unconfigured.go, dryrun.go (whether a change would be accepted)
-//	events, logs   notification.go, logging.go, accesslog.go, delivery.go, audit.go, auditroutes.go
-//	change feed    changes.go, search.go, inventory.go, inventorydelivery.go
-//	replication    replication.go, replicationstatus.go, replica.go (the receiving side), sites.go (a standby site)
-//	observability  metrics.go, tracing.go
+//	buckets        buckets.go, location.go, settings.go, lifecycle.go, cors.go, website.go,
+//	               followerreads.go (reads from any metadata replica), unconfigured.go,
+//	               dryrun.go (whether a change would be accepted), imports.go (records of imports)
+//	events, logs   notification.go, logging.go (the setting), accesslog.go (a request's line),
+//	               audit.go (a request's record), auditroutes.go, tracing.go
+//	change feed    changefeed.go, search.go, inventory.go
+//	replication    replication.go, replicationstatus.go, replica.go (the receiving side),
+//	               sites.go (a standby site)
+//
+// What is neither the server nor a route is below internal: certfile (certificates), tlsgather, ratelimit,
+// collectors (metrics), accesslog, delivery (of logs and inventories), auditexport and notifytarget.
 package s3gw
 
 import (

@@ -28,14 +28,14 @@ var permittedContextKeys = map[contextKey]string{
 	{".", "pacerKey"}:              "lets the simulation slow down polling loops; it changes no result",
 
 	// Who calls. net/http and gRPC hand this to a handler only through its context.
-	{"placement/wire", "connKey"}:    "the connection of a request",
-	{"placement/wire", "stateKey"}:   "the caller's certificate",
-	{"placement", "commandKey"}:      "the caller's audit record, from the interceptor to the handler; writes take it as an argument",
-	{"s3gw", "gatherKey"}:            "the connection of a request",
-	{"s3gw/peer", "introductionKey"}: "the client's address, as a proxy reports it",
-	{"s3gw/audit", "changeKey"}:      "the caller's audit record, through the released methods that serve a request",
-	{"s3gw/store", "sessionKey"}:     "what the client has seen, through the released methods that serve a request",
-	{"s3gw/store", "originKey"}:      "who caused an event, through the released methods that serve a request",
+	{"placement/wire", "connKey"}:            "the connection of a request",
+	{"placement/wire", "stateKey"}:           "the caller's certificate",
+	{"placement", "commandKey"}:              "the caller's audit record, from the interceptor to the handler; writes take it as an argument",
+	{"s3gw/internal/tlsgather", "gatherKey"}: "the connection of a request",
+	{"s3gw/peer", "introductionKey"}:         "the client's address, as a proxy reports it",
+	{"s3gw/audit", "changeKey"}:              "the caller's audit record, through the released methods that serve a request",
+	{"s3gw/store", "sessionKey"}:             "what the client has seen, through the released methods that serve a request",
+	{"s3gw/store", "originKey"}:              "who caused an event, through the released methods that serve a request",
 
 	// Released interfaces that have no parameter for an option.
 	{"daemon/meta", "optionsKey"}:     "takes meta.Options across meta.Store for one call; callers use meta.Bind",
