@@ -261,6 +261,25 @@ func newestReplica(sh *topology.Shard) (id ashlar.ReplicaID) {
 	return id
 }
 
+// replaceNamesakes counts a disk as replaced if its data has been rebuilt and another disk serves under its
+// name. A quorum that had forgotten the disk could not do so when the new one was claimed. Until the data is
+// rebuilt, the status asks for the disk: an older daemon.toml may merely lack it.
+func (s *Machine) replaceNamesakes() {
+	for i := range s.Map().Disks {
+		m := s.Map()
+		d := m.Disks[i]
+		if d.State != topology.DiskOut || m.Host(d.Host) == nil {
+			continue
+		}
+		succeeds := func(other topology.Disk) bool { return other.Name == d.Name && other.State == topology.DiskUp }
+		needs := func(g topology.Group) bool { return slices.Contains(g.Holders(), topology.DiskNum(i)) }
+		successor := slices.IndexFunc(m.Disks, succeeds)
+		if successor >= 0 && m.Live(topology.DiskNum(successor)) && !slices.ContainsFunc(m.Groups, needs) {
+			s.replaced(d.Name)
+		}
+	}
+}
+
 // takeSavedDisks takes the disks of another map, and gives its groups this quorum's numbers: the
 // disks that the quorum had forgotten may have registered in another order.
 func (s *Machine) takeSavedDisks(saved *topology.Map) {

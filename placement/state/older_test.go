@@ -105,6 +105,32 @@ func TestDiskThatTheOlderQuorumReplacedStaysReplaced(t *testing.T) {
 	}
 }
 
+// The older quorum never knew the disk, so it could not count it as replaced.
+func TestForgottenDiskWithANamesakeIsReplacedOnceItIsFree(t *testing.T) {
+	for _, hasPosition := range []bool{false, true} {
+		r := newShardRig(t, 1)
+		r.settle()
+		saved := r.s.Current().Clone()
+		saved.Epoch++
+		laterChanges["a shard is added"](saved)
+		forgotten := topology.DiskNum(len(saved.Disks))
+		saved.Disks = append(saved.Disks, topology.Disk{
+			ID: diskID("forgotten"), Host: saved.Disks[0].Host, Name: saved.Disks[0].Name, Bytes: 1 << 30, State: topology.DiskOut,
+		})
+		if hasPosition {
+			saved.Groups[0].Disks[0] = forgotten
+		}
+		if err := r.s.Adopt(r.now, saved); err != nil {
+			t.Fatal(err)
+		}
+		r.run(3 * time.Second)
+		m := r.s.Current()
+		if replaced := m.Host(m.Disks[forgotten].Host) == nil; replaced == hasPosition || !m.Live(0) {
+			t.Errorf("with a position: %t; disks: %+v", hasPosition, m.Disks)
+		}
+	}
+}
+
 func TestOnlyAHostWithTheCurrentMapShowsAnOlderQuorum(t *testing.T) {
 	r := newShardRig(t, 1)
 	r.settle()

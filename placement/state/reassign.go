@@ -68,6 +68,7 @@ func (s *Machine) tendSeats(now time.Time) {
 	s.returnPositions()
 	s.vacate(now)
 	s.restoreZoneRule(now)
+	s.replaceNamesakes()
 }
 
 // olderService names a member or an online host that is not known to support reassigned positions. It
