@@ -105,11 +105,20 @@ func (w *world) excuseFor(s *snapshot) excuse {
 	return excuse{apply: func() { w.forgetReportedLosses(&recovery.Report{Findings: *found}) }}
 }
 
+// commit is the end of a transaction, whether it has succeeded or not.
+type commit struct {
+	shard ashlar.ShardID
+	at    time.Time
+}
+
 // leavesNoWitness reports whether changes were committed since the snapshot, but the quorum and every
 // replica go back, and no journal has any of them. The caller holds mu.
 func (w *world) leavesNoWitness(s *snapshot, found *recovery.Findings) bool {
 	keepsReplicas := func(h *host) bool { return !h.destroyed && !slices.Contains(s.hosts, h) && len(w.replicasOn(h)) > 0 }
-	journaled := func(sh recovery.Shard) bool { return sh.Until.After(s.taken) }
+	// A journal that was written since can still have only changes from before the snapshot.
+	journaled := func(sh recovery.Shard) bool {
+		return slices.ContainsFunc(w.model.commits, func(c commit) bool { return c.shard == sh.Shard && c.at.After(s.taken) && !c.at.After(sh.Until) })
+	}
 	changed := func(sh recovery.Shard) bool { return !w.model.committed[sh.Shard].Before(s.taken) }
 	return s.parts.has(partPlacement) && !slices.ContainsFunc(w.hosts, keepsReplicas) &&
 		!slices.ContainsFunc(found.Shards, journaled) && slices.ContainsFunc(found.Shards, changed)

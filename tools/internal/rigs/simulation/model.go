@@ -24,6 +24,8 @@ type model struct {
 	written map[segment.Key][]byte
 	// committed has when each shard last responded to a commit.
 	committed map[ashlar.ShardID]time.Time
+	// commits has all of them, in order.
+	commits []commit
 	// journal has the stripes of the journal that were ever stored.
 	journal map[ashlar.StripeID]*journalStripe
 	// held has the stripes that no row may refer to, and that must stay all the same: see holdObjects.
