@@ -55,6 +55,7 @@ func (r *Run) saveFork(m *topology.Map, id ashlar.ShardID, k *fork) error {
 		if err := writeRows(r.forkFile(m, id, "rows"), id, k.added); err != nil {
 			return err
 		}
+		k.HasRows = true
 	}
 	return writeJSON(r.forkFile(m, id, "json"), k)
 }
@@ -85,11 +86,29 @@ func (r *Run) savedFork(m *topology.Map, id ashlar.ShardID) *fork {
 // savedForks returns the shards whose recovery is not complete until their saved rows are added.
 func (r *Run) savedForks(m *topology.Map) (ids []ashlar.ShardID) {
 	for i := range m.Shards {
-		if r.savedFork(m, ashlar.ShardID(i)) != nil {
+		// The rows can be added even if the fork's own file cannot be read.
+		if _, err := os.Stat(r.forkFile(m, ashlar.ShardID(i), "json")); !errors.Is(err, fs.ErrNotExist) {
 			ids = append(ids, ashlar.ShardID(i))
 		}
 	}
 	return ids
+}
+
+// checkSavedRows stops a recovery whose saved rows have been removed from WorkDir, unless that loss is accepted.
+func (r *Run) checkSavedRows(m *topology.Map) error {
+	for _, id := range r.savedForks(m) {
+		file := r.forkFile(m, id, "rows")
+		_, err := os.Stat(file)
+		if k := r.savedFork(m, id); !errors.Is(err, fs.ErrNotExist) || k != nil && !k.HasRows {
+			continue
+		}
+		loss := fmt.Sprintf("%s is missing, in which an interrupted recovery saved the objects of the other history of shard %d", file, id)
+		if !r.AcceptDataLoss {
+			return reject("nothing was changed, because %s.\nPut the file back, or continue with --accept-data-loss", loss)
+		}
+		r.abandoned = append(r.abandoned, loss)
+	}
+	return nil
 }
 
 // savedRows calls fn for the saved rows of a shard's second history. A fork without rows to add has no file.
@@ -135,6 +154,9 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 		if err != nil {
 			return err
 		}
+		if err := r.noteAdded(m, id); err != nil {
+			return err
+		}
 		if file := r.forkFile(m, id, "rows"); len(rejected) > 0 {
 			kept := r.forkFile(m, id, ashlar.NewID().String())
 			rep.Losses = append(rep.Losses, fmt.Sprintf("%d objects of the other history of shard %d do not fit their bucket any more. Their rows are kept in %s: %s",
@@ -149,6 +171,16 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 		}
 	}
 	return r.finish(ctx, m)
+}
+
+// noteAdded records that a shard's rows are no longer needed, so that a repeated run does not miss them.
+func (r *Run) noteAdded(m *topology.Map, id ashlar.ShardID) error {
+	k := r.savedFork(m, id)
+	if k == nil {
+		k = &fork{Swapped: true} // withRivals ignores it, as it does an unreadable one
+	}
+	k.HasRows = false
+	return writeJSON(r.forkFile(m, id, "json"), k)
 }
 
 // adopt adds the saved objects of a shard, and returns the keys of those that cannot be added.

@@ -30,6 +30,8 @@ type fork struct {
 	At journal.Handover `json:"at"`
 	// Swapped: the shard continues with its own history, and the added rows are of the forgotten one.
 	Swapped bool `json:"swapped,omitempty"`
+	// HasRows: WorkDir has a file with rows that are still to be added.
+	HasRows bool `json:"has_rows,omitempty"`
 	// others says that there are further histories. They are not read, and count as a loss.
 	others bool
 	// own are the replicas that have served, and rivals those of the forgotten history, newest first.

@@ -59,8 +59,8 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 		return nil, err
 	}
 	if i := slices.IndexFunc(shards, func(s health.Shard) bool { return s.State == "unavailable" && f.shard(s.Shard) == nil }); i >= 0 {
-		rep.Check.RowsError = fmt.Sprintf("shard %d is unavailable too", i)
-		return rep, nil
+		rep.Check.RowsError = fmt.Sprintf("shard %d is unavailable too. Run the command again when it serves, to check the buckets.", i)
+		return rep, r.postpone(ctx)
 	}
 	r.say("The metadata is back. Checking the buckets, and comparing the rows with the disks.")
 	c := &operate.Cluster{Maps: r.Place.Map, Meta: client.NewMeta(r.Place.Map, r.Hosts.Shards), Pieces: r.Hosts.Pieces, Status: r.Place.Status}

@@ -92,6 +92,9 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 	if err != nil {
 		return nil, err
 	}
+	if err := r.checkSavedRows(m); err != nil {
+		return nil, err
+	}
 	switch last := r.load(m); {
 	case m.Formed():
 		return r.recoverShards(ctx, shards, last)

@@ -54,7 +54,7 @@ func (r *Run) noteAbandoned(f *Findings, maps ...*topology.Map) {
 		if !ok {
 			continue
 		}
-		loss := fmt.Sprintf("an unfinished recovery has saved buckets and objects of a shard's second history in %s on %s. "+
+		loss := fmt.Sprintf("an unfinished recovery may have saved buckets and objects of a shard's second history in %s on %s. "+
 			"Unless `ashlar recover` runs again with that --work-dir, those that it has not added may be lost", u.WorkDir, u.Server)
 		if !slices.Contains(f.Losses, loss) {
 			f.Losses = slices.Insert(f.Losses, 0, loss)
@@ -72,9 +72,17 @@ func (r *Run) saveUnfinished(m *topology.Map) (u topology.Unfinished, err error)
 	if !slices.ContainsFunc(r.savedForks(m), hasRows) {
 		return u, nil
 	}
+	return r.writeUnfinished(m)
+}
+
+// writeUnfinished names this recovery in WorkDir, with the id of an earlier run if there is one.
+func (r *Run) writeUnfinished(m *topology.Map) (u topology.Unfinished, err error) {
 	u = r.ownUnfinished(m)
 	if u.ID.IsZero() {
 		u.ID = ashlar.NewID()
+	}
+	if err := os.MkdirAll(r.WorkDir, 0o700); err != nil {
+		return u, err
 	}
 	if u.Server, err = os.Hostname(); err != nil {
 		return u, err
@@ -101,7 +109,25 @@ func (r *Run) markUnfinished(ctx context.Context, m *topology.Map) error {
 	if own.ID.IsZero() {
 		return nil
 	}
-	_, err = r.Place.MarkUnfinished(ctx, own)
+	return r.mark(ctx, own)
+}
+
+// postpone makes the cluster map name this recovery while the shards cannot be reconciled. Otherwise
+// nothing would ask for that when the other shards return by themselves.
+func (r *Run) postpone(ctx context.Context) error {
+	m := r.Place.Map()
+	if _, other := r.otherUnfinished(m); other { // that one reconciles the shards too
+		return nil
+	}
+	own, err := r.writeUnfinished(m)
+	if err != nil {
+		return err
+	}
+	return r.mark(ctx, own)
+}
+
+func (r *Run) mark(ctx context.Context, own topology.Unfinished) error {
+	_, err := r.Place.MarkUnfinished(ctx, own)
 	switch {
 	case ashlar.Is(err, ashlar.Denied):
 		return Refusal(err.Error())
