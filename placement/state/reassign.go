@@ -60,6 +60,7 @@ func (s *Machine) tendSeats(now time.Time) {
 		return
 	}
 	s.markFailedDisksOut(now)
+	s.replaceNamesakes()
 	if s.olderService() != "" {
 		return
 	}
@@ -68,7 +69,6 @@ func (s *Machine) tendSeats(now time.Time) {
 	s.returnPositions()
 	s.vacate(now)
 	s.restoreZoneRule(now)
-	s.replaceNamesakes()
 }
 
 // olderService names a member or an online host that is not known to support reassigned positions. It

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/placement/health"
 	"ashlar/tools/internal/recovery"
 )
@@ -132,11 +133,16 @@ func TestDamagedWorkDirectoryLosesNothingSilently(t *testing.T) {
 
 // The buckets can be reconciled only when all shards serve, so the status asks for another run until then.
 func TestRecoveryBesideAnUnavailableShardIsUnfinished(t *testing.T) {
-	shape := oneHostOfFour
-	shape.Shards = 2
-	runHistories(t, shape, func(h *histories) {
+	runHistories(t, oneHostOfFour, func(h *histories) {
+		if _, err := h.operator.AddShards(h.ctx, 2); err != nil {
+			t.Error(err)
+		}
+		h.wait(time.Minute)
 		restore := h.imageOf(h.hosts, false, true)
-		h.write("later", 20)
+		h.write("later", 3)
+		if err := h.rows.Commit(h.ctx, 1, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: []byte("T")}}}); err != nil {
+			t.Error(err)
+		}
 		h.wait(20 * time.Second)
 		restore()
 		h.power(h.hosts[0], -1)
