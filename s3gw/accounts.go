@@ -64,7 +64,7 @@ func listAccounts(c *call) error {
 	}
 	users, meter := c.s.tenants.users, c.s.tenants.meter
 	_ = meter.Flush(c.ctx) // a full cluster still shows what is stored
-	return c.answerLines(func(l *lines) error {
+	return c.respondWithLines(func(l *lines) error {
 		line := func(info *account.Info) (err error) {
 			if info.Bytes, err = meter.Total(c.ctx, info.Canonical); err != nil {
 				return err
@@ -230,7 +230,7 @@ func getUsage(c *call) error {
 	} else {
 		_ = meter.Measure(c.ctx, owner)
 	}
-	return c.answerLines(func(l *lines) error {
+	return c.respondWithLines(func(l *lines) error {
 		err := meter.Report(c.ctx, month, owner, func(u *account.Usage) error { return l.Line(account.Line[account.Usage]{Item: u}) })
 		if err != nil {
 			return err

@@ -100,7 +100,7 @@ func (w *town) wantAudit(t *testing.T, who credential, query string, want ...str
 // changing has what else a changing route needs to succeed: a document, or the rest of the query.
 var changing = map[string]string{
 	"ManageAccount":   "=create&account=lab",
-	"PutBucketPolicy": denyTo("s3:GetObject", wholeBucket),
+	"PutBucketPolicy": denyTo("s3:GetObject", bucketAndObjects),
 
 	"PutBucketInventoryConfiguration": "&id=i", "DeleteBucketInventoryConfiguration": "&id=i", "SetAuditSettings": "&days=2",
 	"DryRunBucketChange": "=ownershipControls&method=PUT&bucket=logs", "PutBucketReads": "=stale", "SetBucketChanges": "=start", "SetBucketSearch": "=start",

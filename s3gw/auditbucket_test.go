@@ -115,7 +115,10 @@ func TestEveryRouteAgainstTheAuditBucket(t *testing.T) {
 				}
 			}
 		}
-		status := map[bool]int{true: 200, false: 403}[strings.Contains(who.may, "read")]
+		status := 403
+		if strings.Contains(who.may, "read") {
+			status = 200
+		}
 		if who.credential != tenant && who.credential != rootOfOther { // those see their own records
 			for query, permission := range map[string]string{"": "read", "&verify=true": "read", "-settings": "manage"} {
 				a, action := w.as(t, who.credential, "GET", "/?x-ashlar-audit"+query, ""), map[string]string{"read": getAuditLogAction, "manage": manageAuditLogAction}[permission]

@@ -54,7 +54,7 @@ func getAuditLog(c *call) error {
 	default:
 		q.Account = own.ID
 	}
-	return c.answerLines(func(out *lines) error { return c.s.audit.Read(c.ctx, q, auditLines{out}) })
+	return c.respondWithLines(func(out *lines) error { return c.s.audit.Read(c.ctx, q, auditLines{out}) })
 }
 
 type auditLines struct{ *lines }

@@ -40,7 +40,7 @@ func TestNewBucketsEncrypt(t *testing.T) {
 			if c.code == "" || name != "without a key" {
 				return
 			}
-			// What no write could follow is refused when it is configured.
+			// What no write could follow is rejected when it is configured.
 			g.do(t, testCall{method: "PUT", target: "/bucket?encryption", body: encryptionRule(byDefault("AES256", ""))}).want(t, 400, "KMS.NotFoundException")
 		})
 	}
@@ -57,8 +57,8 @@ func encryptionRule(in string) string {
 	return "<ServerSideEncryptionConfiguration><Rule>" + in + "</Rule></ServerSideEncryptionConfiguration>"
 }
 
-// TestKeysAreNamedAsOnAWS: a key of SSE-KMS is found by name, ARN and alias, by none of them
-// too, and is answered by its ARN where it was named by one.
+// TestKeysAreNamedAsOnAWS: a key of SSE-KMS is found by name, ARN and alias, by none of them too, and is
+// returned as its ARN where it was named by one.
 func TestKeysAreNamedAsOnAWS(t *testing.T) {
 	t.Parallel()
 	g := startEncrypted(t, false)
@@ -86,8 +86,8 @@ func TestKeysAreNamedAsOnAWS(t *testing.T) {
 	}
 }
 
-// TestBucketKeyIsAnswered: what was said of a bucket key comes back with the objects.
-func TestBucketKeyIsAnswered(t *testing.T) {
+// TestBucketKeyIsReported: what was said of a bucket key comes back with the objects.
+func TestBucketKeyIsReported(t *testing.T) {
 	t.Parallel()
 	g := startEncrypted(t, false)
 	kms := map[string]string{sseHeader: "aws:kms"}
@@ -114,8 +114,8 @@ func TestBucketKeyIsAnswered(t *testing.T) {
 	}
 }
 
-// TestBlockedEncryption: a bucket that blocks SSE-C takes no new object with it, and gives
-// out those that it has.
+// TestBlockedEncryption: a bucket that blocks SSE-C accepts no new object with it, and serves those that
+// it has.
 func TestBlockedEncryption(t *testing.T) {
 	t.Parallel()
 	g := startEncrypted(t, true)

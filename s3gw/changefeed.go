@@ -42,7 +42,8 @@ func unsubscribe(reader string) func(*call) error {
 	}
 }
 
-// feedOf opens the bucket's feed for a reader. If that is not subscribed, the answer is missing.
+// feedOf opens the bucket's feed for a reader. If that is not subscribed, it fails with the error code
+// missing.
 func (c *call) feedOf(reader string, missing *s3.Error) (*store.Feed, error) {
 	if feeds := c.s.feeds; feeds != nil {
 		feed, err := feeds.OpenFeed(c.ctx, string(c.bucket))
@@ -87,10 +88,10 @@ func getChanges(c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.answerLines(func(out *lines) error { return changes.Stream(c.ctx, feed, req, feedLines{out}) })
+	return c.respondWithLines(func(out *lines) error { return changes.Stream(c.ctx, feed, req, feedLines{out}) })
 }
 
-// feedLines leaves out of a feed what policies deny its reader to know of single objects.
+// feedLines removes from a feed what policies forbid its reader to know about individual objects.
 type feedLines struct{ *lines }
 
 // Line implements changes.Output.

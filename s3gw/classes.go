@@ -46,7 +46,7 @@ func (c *call) storageClass() (string, error) {
 	return s3.StorageClass(c.r.Header)
 }
 
-// status returns what tells the cluster's health, nil if nothing does.
+// status returns the function that reads the cluster's health, or nil if there is none.
 func (o *Options) status() func(context.Context) (health.Status, error) {
 	if o.Health == nil && o.Cluster != nil {
 		return o.Cluster.Status

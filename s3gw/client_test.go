@@ -31,13 +31,13 @@ func through(client, scheme string) map[string]string {
 	return map[string]string{"X-Forwarded-For": client, "X-Forwarded-Proto": scheme}
 }
 
-// TestTrustedProxySaysWhoTheClientIs: wherever a request is judged by who sent it and how,
-// a proxy that is trusted is believed, and everybody else is not.
+// TestTrustedProxySaysWhoTheClientIs: wherever the client's address or TLS matters, the report of a
+// trusted proxy counts, and nobody else's does.
 func TestTrustedProxySaysWhoTheClientIs(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		proxy    string
-		believed bool
+		proxy   string
+		trusted bool
 	}{{"127.0.0.1", true}, {"10.0.0.1", false}} {
 		g := startReal(t, "bucket", trust(t, c.proxy), func(o *Options) { o.WebsiteDomains = []string{testWebsites} })
 		put := func(with map[string]string) answer {
@@ -49,17 +49,20 @@ func TestTrustedProxySaysWhoTheClientIs(t *testing.T) {
 			defer g.do(t, testCall{method: "DELETE", target: "/bucket?policy"})
 			return put(with).status == 403
 		}
-		if denied(`{"Bool":{"aws:SecureTransport":"false"}}`, through("203.0.113.7", "https")) == c.believed {
+		if denied(`{"Bool":{"aws:SecureTransport":"false"}}`, through("203.0.113.7", "https")) == c.trusted {
 			t.Errorf("%s: aws:SecureTransport is wrong", c.proxy)
 		}
-		if denied(`{"NotIpAddress":{"aws:SourceIp":"203.0.113.0/24"}}`, through("10.9.9.9, 203.0.113.7", "http")) == c.believed {
+		if denied(`{"NotIpAddress":{"aws:SourceIp":"203.0.113.0/24"}}`, through("10.9.9.9, 203.0.113.7", "http")) == c.trusted {
 			t.Errorf("%s: aws:SourceIp is wrong", c.proxy)
 		}
 		key := put(merge(customerHeaders("X-Amz-", sse.NewKey()), through("203.0.113.7", "https")))
-		if (key.status == 200) != c.believed {
+		if (key.status == 200) != c.trusted {
 			t.Errorf("%s: SSE-C: %d %s", c.proxy, key.status, key.body)
 		}
-		scheme := map[bool]string{true: "https", false: "http"}[c.believed]
+		scheme := "http"
+		if c.trusted {
+			scheme = "https"
+		}
 		if at := g.completed(t, through("203.0.113.7", "https")); !strings.HasPrefix(at, scheme+"://127.0.0.1:") {
 			t.Errorf("%s: the location of an upload is %s", c.proxy, at)
 		}
@@ -121,7 +124,7 @@ func TestAccessLogNamesTheClient(t *testing.T) {
 	}
 }
 
-// TestProxyIsNotThrottledForItsClients: one client's refused tokens are its own.
+// TestProxyIsNotThrottledForItsClients: one client's rejected tokens are its own.
 func TestProxyIsNotThrottledForItsClients(t *testing.T) {
 	t.Parallel()
 	w := startTown(t, trust(t, "127.0.0.1"))
@@ -152,7 +155,7 @@ func (h withHeader) RoundTrip(r *http.Request) (*http.Response, error) {
 	return h.RoundTripper.RoundTrip(r)
 }
 
-// TestTrustInEverybodyIsNamed: it is taken, and the log has the remedy.
+// TestTrustInEverybodyIsNamed: it is accepted, and the log has the remedy.
 func TestTrustInEverybodyIsNamed(t *testing.T) {
 	t.Parallel()
 	for network, want := range map[string]bool{"0.0.0.0/0": true, "10.0.0.0/8": false} {

@@ -62,7 +62,7 @@ func completeUpload(c *call) error {
 		w.Text("Bucket", string(c.bucket))
 		w.Text("Key", string(c.key))
 		w.ETag("ETag", o.ETag)
-		if o.Encryption == nil || o.Encryption.Mode != store.SSEC || cond.CustomerKey != nil { // else it is for who has the key
+		if o.Encryption == nil || o.Encryption.Mode != store.SSEC || cond.CustomerKey != nil { // otherwise only a client with the key may see it
 			w.Checksum(o.Checksum, true)
 		}
 	})

@@ -16,9 +16,9 @@ import (
 	"ashlar/s3gw/s3"
 )
 
-// Check refuses a configuration with which Main would not start, without the network. An
-// error has kind Invalid and names the key. Files that only the service can read are not
-// judged, nor is what TLSDir holds.
+// Check rejects a configuration with which Main would not start, without the network. An error has kind
+// Invalid and names the key. Files that only the service can read are not checked, nor is what TLSDir
+// holds.
 func (c *Config) Check() error {
 	return errors.Join(c.check(), c.checkFiles())
 }
@@ -31,44 +31,44 @@ func invalid(key string, err error) error {
 	return ashlar.E("s3gw: config", key, ashlar.Invalid, err)
 }
 
-// check judges what can be told without the files that the configuration names.
+// check finds the errors that show without the files that the configuration names.
 func (c *Config) check() error {
 	var all []error
-	judge := func(key string, errs ...error) {
+	report := func(key string, errs ...error) {
 		for _, err := range errs {
 			all = append(all, invalid(key, err))
 		}
 	}
-	judge("", c.checkDoors())
+	report("", c.checkListeners())
 	if len(c.Placement) == 0 {
-		judge("placement", errors.New("placement is missing: list the members' addresses"))
+		report("placement", errors.New("placement is missing: list the members' addresses"))
 	}
-	judge("tls-mode", secure.CheckTLS(c.TLSDir, c.TLSMode))
-	judge("console", c.CheckConsole())
-	judge("console-mode", c.checkConsoleMode())
-	judge("console-s3-url", c.checkConsoleS3URL())
+	report("tls-mode", secure.CheckTLS(c.TLSDir, c.TLSMode))
+	report("console", c.CheckConsole())
+	report("console-mode", c.checkConsoleMode())
+	report("console-s3-url", c.checkConsoleS3URL())
 	if c.ObjectOwnership != "" && s3.CheckOwnership(c.ObjectOwnership) != nil {
-		judge("object-ownership", fmt.Errorf("want %s, %s or %s", s3.OwnerEnforced, s3.OwnerPreferred, s3.ObjectWriter))
+		report("object-ownership", fmt.Errorf("want %s, %s or %s", s3.OwnerEnforced, s3.OwnerPreferred, s3.ObjectWriter))
 	}
-	judge("cors-origins", checkOrigins(c.CORSOrigins))
-	judge("answers", CheckAnswers(c.Answers))
-	judge("default-encryption", CheckDefaultEncryption(c.DefaultEncryption))
+	report("cors-origins", checkOrigins(c.CORSOrigins))
+	report("answers", CheckAnswers(c.Answers))
+	report("default-encryption", CheckDefaultEncryption(c.DefaultEncryption))
 	for _, u := range c.OIDCIssuers {
-		judge("oidc-issuers", oidc.CheckURL(u))
+		report("oidc-issuers", oidc.CheckURL(u))
 	}
-	c.checkSignOn(judge)
-	judge("website-domains", c.checkDomains())
+	c.checkSignOn(report)
+	report("website-domains", c.checkDomains())
 	for key, d := range map[string]*Duration{"shutdown-delay": c.ShutdownDelay, "shutdown-grace": c.ShutdownGrace} {
 		if d != nil && *d < 0 { // a number without quotes does not pass UnmarshalText
-			judge(key, errors.New("must not be negative"))
+			report(key, errors.New("must not be negative"))
 		}
 	}
-	judge("lifecycle-day", CheckLifecycleDay(time.Duration(c.LifecycleDay)))
-	judge("partition-bytes", CheckPartitionBytes(c.PartitionBytes))
+	report("lifecycle-day", CheckLifecycleDay(time.Duration(c.LifecycleDay)))
+	report("partition-bytes", CheckPartitionBytes(c.PartitionBytes))
 	if c.NotifyQueueMax < 0 {
-		judge("notify-queue-max", errors.New("must not be negative"))
+		report("notify-queue-max", errors.New("must not be negative"))
 	}
-	judge("rates", c.Rates.check()...)
+	report("rates", c.Rates.check()...)
 	return errors.Join(all...)
 }
 
@@ -90,7 +90,7 @@ func CheckLifecycleDay(day time.Duration) error {
 	return nil
 }
 
-func (c *Config) checkDoors() error {
+func (c *Config) checkListeners() error {
 	switch {
 	case c.Listen == "" && c.TLSListen == "":
 		return errors.New("set listen, tls-listen, or both")
@@ -103,39 +103,39 @@ func (c *Config) checkDoors() error {
 // checkFiles opens what Main opens.
 func (c *Config) checkFiles() error {
 	var all []error
-	judge := func(err error) { all = append(all, withoutClosed(err)) }
+	report := func(err error) { all = append(all, withoutUnreadable(err)) }
 	root, err := c.rootKey()
-	judge(err)
+	report(err)
 	if err != nil || c.RootSecretFile == "" { // the service has an environment of its own
 		_, err = iam.NewStatic(iam.KeyConfig{}, c.Accounts)
 		err = invalid("accounts", err)
 	} else {
 		_, err = c.accounts(root)
 	}
-	judge(err)
+	report(err)
 	_, err = c.openSignOn()
-	judge(err)
+	report(err)
 	_, err = c.openKeys()
-	judge(err)
+	report(err)
 	if c.TLSCertFile != "" && c.TLSKeyFile != "" {
 		_, err = certfile.Open(c.TLSCertFile, c.TLSKeyFile, time.Now, nil)
-		judge(invalid("tls-cert-file", err))
+		report(invalid("tls-cert-file", err))
 	}
 	_, err = replicator.Open(c.Replication)
-	judge(invalid("replication", withoutClosed(err)))
+	report(invalid("replication", withoutUnreadable(err)))
 	_, end, err := openTargets(c.Notify, c.Region)
-	if judge(err); err == nil {
+	if report(err); err == nil {
 		end()
 	}
 	return errors.Join(all...)
 }
 
-// withoutClosed drops the errors about files that only the service can read.
-func withoutClosed(err error) error {
+// withoutUnreadable drops the errors about files that only the service can read.
+func withoutUnreadable(err error) error {
 	if all, ok := err.(interface{ Unwrap() []error }); ok {
 		var left []error
 		for _, e := range all.Unwrap() {
-			left = append(left, withoutClosed(e))
+			left = append(left, withoutUnreadable(e))
 		}
 		return errors.Join(left...)
 	}

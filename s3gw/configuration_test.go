@@ -31,7 +31,7 @@ func TestListBucketsTellsMore(t *testing.T) {
 	}
 }
 
-// TestBucketIsMadeAgain: it is there already, which is well unless it were to get tags.
+// TestBucketIsMadeAgain: creating a bucket that exists succeeds, unless the request has tags.
 func TestBucketIsMadeAgain(t *testing.T) {
 	t.Parallel()
 	g := startReal(t, "bucket")
@@ -51,7 +51,7 @@ func TestBucketIsMadeAgain(t *testing.T) {
 	}
 }
 
-// TestEmptyDocuments: where a document must be sent, none is answered as such.
+// TestEmptyDocuments: where a document must be sent, the error says that it is missing.
 func TestEmptyDocuments(t *testing.T) {
 	t.Parallel()
 	g := startReal(t, "bucket")
@@ -111,8 +111,8 @@ func TestNobodyHasConfigured(t *testing.T) {
 	}
 }
 
-// TestWhatWasWrongIsAnswered: some refusals say what was sent.
-func TestWhatWasWrongIsAnswered(t *testing.T) {
+// TestErrorsNameWhatWasSent: some errors repeat the rejected value.
+func TestErrorsNameWhatWasSent(t *testing.T) {
 	t.Parallel()
 	g := startReal(t, "bucket", func(o *Options) { o.Credentials = known{cast(t)} })
 	for _, c := range []struct {

@@ -15,8 +15,8 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// CheckConsole judges the address of the console. Secrets are typed there: they leave
-// the browser by TLS only, to the gateway or to a trusted proxy, unless ConsoleUnencrypted is set.
+// CheckConsole checks the address of the console. Secrets are typed there: they leave the browser by TLS
+// only, to the gateway or to a trusted proxy, unless ConsoleUnencrypted is set.
 func (c *Config) CheckConsole() error {
 	if c.Console == "" {
 		return nil
@@ -51,14 +51,14 @@ func (c *Config) checkConsoleS3URL() error {
 
 // forConsole returns what a console for users needs, nil if there is none. It must be called
 // before the gateway serves.
-func (s *Server) forConsole(o *Options, doors []Door) *console.Gateway {
-	if len(o.Console) == 0 || len(doors) == 0 || !console.ForUsers(o.ConsoleMode) {
+func (s *Server) forConsole(o *Options, listeners []Door) *console.Gateway {
+	if len(o.Console) == 0 || len(listeners) == 0 || !console.ForUsers(o.ConsoleMode) {
 		return nil
 	}
 	s.traffic = new(console.Traffic)
-	door := doors[len(doors)-1] // the one with TLS, if there is one
+	listener := listeners[len(listeners)-1] // the one with TLS, if there is one
 	return &console.Gateway{Handler: s.Handler(), Region: s.region, Writable: o.ConsoleMode == console.ModeReadWrite,
-		URL: o.ConsoleS3URL, Listen: door.Addr().String(), Secure: door.TLS != nil, Quotas: s.consoleQuotas(), Traffic: s.traffic, Authorizer: s.Authorizer()}
+		URL: o.ConsoleS3URL, Listen: listener.Addr().String(), Secure: listener.TLS != nil, Quotas: s.consoleQuotas(), Traffic: s.traffic, Authorizer: s.Authorizer()}
 }
 
 // consoleQuotas returns nil if the backend has no quotas.
@@ -106,19 +106,19 @@ func (c *Config) openConsole(log *slog.Logger) ([]Door, error) {
 	if err != nil {
 		return nil, ashlar.E(op, "console", ashlar.Unavailable, fmt.Errorf("%w: choose another address", err))
 	}
-	door, scheme := Door{Listener: ln}, "http"
+	listener, scheme := Door{Listener: ln}, "http"
 	if host, _, _ := net.SplitHostPort(c.Console); !isLocal(host) && c.TLSCertFile != "" {
-		if door, err = Secure(ln, c.TLSCertFile, c.TLSKeyFile, log); err != nil {
+		if listener, err = Secure(ln, c.TLSCertFile, c.TLSKeyFile, log); err != nil {
 			ln.Close()
 			return nil, err
 		}
 		scheme = "https"
 	}
 	log.Info("console", "url", scheme+"://"+ln.Addr().String())
-	return []Door{door}, nil
+	return []Door{listener}, nil
 }
 
-// serveConsole answers on a door of the console until ctx ends.
+// serveConsole serves one listener of the console until ctx ends.
 func (o *Options) serveConsole(ctx context.Context, d Door, users *directory.Directory) {
 	c := console.New(console.Options{
 		Cluster: o.Cluster, Buckets: o.Backend, Identities: users, Credentials: admittedUsers{users, o.sites}, Operator: o.Operator, Proxies: o.TrustedProxies, Clock: o.Clock, Log: o.Log,

@@ -44,7 +44,7 @@ func TestConsoleLeavesTheMachineByTLS(t *testing.T) {
 	}
 }
 
-// TestConsoleByTLS signs in at a door with a certificate: the session never goes in the clear.
+// TestConsoleByTLS signs in at a listener with a certificate: the session is never sent unencrypted.
 func TestConsoleByTLS(t *testing.T) {
 	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: testKey, SecretKey: testSecret}, nil)
 	if err != nil {
@@ -56,7 +56,7 @@ func TestConsoleByTLS(t *testing.T) {
 	}
 	cert, key := filepath.Join(t.TempDir(), "crt"), filepath.Join(t.TempDir(), "key")
 	certfiletest.WritePair(t, cert, key, 1)
-	door, err := Secure(ln, cert, key, slog.New(slog.DiscardHandler))
+	listener, err := Secure(ln, cert, key, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestConsoleByTLS(t *testing.T) {
 	go func() {
 		defer close(ended)
 		o := Options{Operator: accounts.Operator().Canonical}
-		o.serveConsole(ctx, door, directory.New(metatest.NewModel(), accounts, directory.Options{}))
+		o.serveConsole(ctx, listener, directory.New(metatest.NewModel(), accounts, directory.Options{}))
 	}()
 	defer func() { cancel(); <-ended }()
 
@@ -105,9 +105,9 @@ func TestConsoleModes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	doors := []Door{{Listener: ln}}
+	listeners := []Door{{Listener: ln}}
 	for mode, want := range map[string][2]bool{"": {}, "status": {}, "read-only": {true, false}, "read-write": {true, true}} {
-		g := new(Server).forConsole(&Options{Console: doors, ConsoleMode: mode}, doors)
+		g := new(Server).forConsole(&Options{Console: listeners, ConsoleMode: mode}, listeners)
 		if got := [2]bool{g != nil, g != nil && g.Writable}; got != want {
 			t.Errorf("mode %q: for users and writable are %v", mode, got)
 		}

@@ -30,7 +30,7 @@ func denyTo(action, more string) string {
 	return policyOfStatements(`{"Effect":"Deny","Principal":{"AWS":"arn:aws:iam::` + iam.RootID + `:user/ann"},"Action":"` + action + `",` + more + `}`)
 }
 
-const wholeBucket = `"Resource":["arn:aws:s3:::bucket","arn:aws:s3:::bucket/*"]`
+const bucketAndObjects = `"Resource":["arn:aws:s3:::bucket","arn:aws:s3:::bucket/*"]`
 
 // deniedTown has a bucket with a change feed, and ann, whose own policy allows everything.
 func deniedTown(t *testing.T, change ...func(*Options)) (w *town, ann credential) {
@@ -139,7 +139,7 @@ func TestDenialCoversEveryRoute(t *testing.T) {
 			}
 		}
 		own(allowAll)
-		w.setBucketPolicy(t, denyTo(action, wholeBucket))
+		w.setBucketPolicy(t, denyTo(action, bucketAndObjects))
 		for _, rt := range list {
 			if rt.on != onService && rt.op != "CreateBucket" && !w.rejects(t, ann, rt) {
 				t.Errorf("%s is served although the bucket's policy denies %s", rt.op, action)
@@ -151,20 +151,20 @@ func TestDenialCoversEveryRoute(t *testing.T) {
 func TestDenialByPrefix(t *testing.T) {
 	w, ann := deniedTown(t)
 	const feed = "/bucket?" + changes.Subresource
-	w.setBucketPolicy(t, denyTo("s3:ListBucket", wholeBucket+`,"Condition":{"StringNotLike":{"s3:prefix":"ann/*"}}`))
+	w.setBucketPolicy(t, denyTo("s3:ListBucket", bucketAndObjects+`,"Condition":{"StringNotLike":{"s3:prefix":"ann/*"}}`))
 	w.as(t, ann, "GET", feed+"&prefix=ann/", "").want(t, 200, "")
 	w.as(t, ann, "GET", feed, "").want(t, 403, "AccessDenied")
 	w.as(t, ann, "POST", feed+"=stop&prefix=ann/", "").want(t, 403, "AccessDenied")
-	w.setBucketPolicy(t, denyTo("s3:ListBucket", wholeBucket+`,"Condition":{"StringNotEquals":{"s3:delimiter":"/"}}`))
+	w.setBucketPolicy(t, denyTo("s3:ListBucket", bucketAndObjects+`,"Condition":{"StringNotEquals":{"s3:delimiter":"/"}}`))
 	w.as(t, ann, "GET", feed+"&delimiter=/", "").want(t, 403, "AccessDenied")
 
 	for denied, prefixes := range map[string]map[string]bool{
-		`"Resource":"arn:aws:s3:::bucket/hr/*"`:                                      {"": true, "h": true, "hr/2030": true, "hq/": false},
-		`"Resource":"arn:aws:s3:::bucket/*.key"`:                                     {"any/": true},
-		`"Resource":"arn:aws:s3:::bucket/one"`:                                       {"on": true, "one": true, "ones": false},
-		`"NotResource":"arn:aws:s3:::bucket/pub/*"`:                                  {"": true, "pub": true, "pub/": false, "pub/a": false},
-		wholeBucket + `,"Condition":{"StringEquals":{"s3:ExistingObjectTag/a":"b"}}`: {"any/": true},
-		wholeBucket + `,"Condition":{"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}}`:   {"": false},
+		`"Resource":"arn:aws:s3:::bucket/hr/*"`:                                           {"": true, "h": true, "hr/2030": true, "hq/": false},
+		`"Resource":"arn:aws:s3:::bucket/*.key"`:                                          {"any/": true},
+		`"Resource":"arn:aws:s3:::bucket/one"`:                                            {"on": true, "one": true, "ones": false},
+		`"NotResource":"arn:aws:s3:::bucket/pub/*"`:                                       {"": true, "pub": true, "pub/": false, "pub/a": false},
+		bucketAndObjects + `,"Condition":{"StringEquals":{"s3:ExistingObjectTag/a":"b"}}`: {"any/": true},
+		bucketAndObjects + `,"Condition":{"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}}`:   {"": false},
 	} {
 		w.setBucketPolicy(t, denyTo("s3:GetObject", denied))
 		for prefix, want := range prefixes {
@@ -204,7 +204,7 @@ func TestDenialOfSingleObjects(t *testing.T) {
 	const sealed = `"Resource":"arn:aws:s3:::bucket/sealed"`
 	for _, c := range []struct{ action, on, field, header, term string }{
 		{"s3:GetObject", sealed, `"metadata":`, "", "meta=m"},
-		{"s3:GetObject", wholeBucket + `,"Condition":{"StringEquals":{"s3:ExistingObjectTag/t":"tag-sealed"}}`, `"metadata":`, "", "meta=m"},
+		{"s3:GetObject", bucketAndObjects + `,"Condition":{"StringEquals":{"s3:ExistingObjectTag/t":"tag-sealed"}}`, `"metadata":`, "", "meta=m"},
 		{"s3:GetObjectTagging", sealed, `"tags":`, "X-Amz-Tagging-Count", "tag=t"},
 		{"s3:GetObjectRetention", sealed, `"retain_until":`, "X-Amz-Object-Lock-Retain-Until-Date", ""},
 		{"s3:GetObjectLegalHold", sealed, `"legal_hold":`, "X-Amz-Object-Lock-Legal-Hold", ""},
@@ -236,7 +236,7 @@ func TestDenialOfSingleObjects(t *testing.T) {
 
 	// A tag that an object got later covers its earlier changes.
 	w.as(t, rootOfHome, "PUT", "/bucket/open?tagging", "<Tagging><TagSet><Tag><Key>late</Key><Value>1</Value></Tag></TagSet></Tagging>").want(t, 200, "")
-	w.setBucketPolicy(t, denyTo("s3:GetObject", wholeBucket+`,"Condition":{"StringEquals":{"s3:ExistingObjectTag/late":"1"}}`))
+	w.setBucketPolicy(t, denyTo("s3:GetObject", bucketAndObjects+`,"Condition":{"StringEquals":{"s3:ExistingObjectTag/late":"1"}}`))
 	if body := w.as(t, ann, "GET", "/bucket?"+changes.Subresource+"&from="+from[len(from)-1].Position, "").body; strings.Contains(body, "meta-open") || !strings.Contains(body, "meta-sealed") {
 		t.Error(body)
 	}
@@ -245,7 +245,7 @@ func TestDenialOfSingleObjects(t *testing.T) {
 func TestDeniedTagsAreNotCopiedWithRGWsAnswers(t *testing.T) {
 	w, ann := deniedTown(t, func(o *Options) { o.Answers = AnswersRGW })
 	w.do(t, testCall{method: "PUT", target: "/bucket/key", headers: map[string]string{"X-Amz-Tagging": "a=b"}}).want(t, 200, "")
-	w.setBucketPolicy(t, denyTo("s3:GetObjectTagging", wholeBucket))
+	w.setBucketPolicy(t, denyTo("s3:GetObjectTagging", bucketAndObjects))
 	w.do(t, testCall{method: "PUT", target: "/bucket/copy", key: ann.key, secret: ann.secret, headers: map[string]string{"X-Amz-Copy-Source": "bucket/key"}}).want(t, 403, "AccessDenied")
 }
 
@@ -307,7 +307,7 @@ func TestBucketPolicyReachesRunningStreams(t *testing.T) {
 	w, ann := deniedTown(t)
 	w.as(t, rootOfHome, "PUT", "/other", "").want(t, 200, "")
 	feed, traced := w.openStream(t, ann, followFeed), json.NewDecoder(w.openStream(t, ann, "/?"+subTrace))
-	w.setBucketPolicy(t, denyTo("s3:*", wholeBucket))
+	w.setBucketPolicy(t, denyTo("s3:*", bucketAndObjects))
 	for bucket, want := range map[string]string{"bucket": "", "other": "later"} {
 		w.as(t, rootOfHome, "PUT", "/"+bucket+"/later", "").want(t, 200, "")
 		var e trace.Event

@@ -9,19 +9,18 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// Reads from replicas that need not lead, for buckets that allow them. What a
-// client has seen travels in x-ashlar-session, there and back; an answer that is
-// not from the newest state says in x-ashlar-age-ms how old it may be.
+// A bucket can allow reads from metadata replicas that are not the leader. The header x-ashlar-session
+// says what a client has seen, in requests and responses. A response that is not from the newest state
+// says in x-ashlar-age-ms how old it may be.
 
 const (
 	sessionHeader = "X-Ashlar-Session"
 	ageHeader     = "X-Ashlar-Age-Ms"
-	// subReads is our own subresource of a bucket: what reads it allows.
+	// subReads is Ashlar's subresource of a bucket that says which of these reads it allows.
 	subReads = "x-ashlar-reads"
 )
 
-// openSession reads the client's session. Only what changes nothing may read
-// from another state than the newest.
+// openSession reads the client's session. Only GET and HEAD may read from a state that is not the newest.
 func (c *call) openSession() (err error) {
 	if c.bulk != nil {
 		return nil

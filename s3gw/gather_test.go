@@ -47,7 +47,7 @@ func TestTLSRecordsLeaveTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	counter := &writeCounter{Listener: ln}
-	door, err := Secure(counter, cert, key, slog.New(slog.DiscardHandler))
+	listener, err := Secure(counter, cert, key, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func TestTLSRecordsLeaveTogether(t *testing.T) {
 	g.addr, g.url = ln.Addr().String(), "https://"+ln.Addr().String()
 	g.http = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	done := make(chan error, 1)
-	go func(s *Server) { done <- s.Serve(t.Context(), door) }(g.server)
+	go func(s *Server) { done <- s.Serve(t.Context(), listener) }(g.server)
 	t.Cleanup(func() { <-done })
 
 	writes := func() int64 {

@@ -10,7 +10,7 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// getInventory answers with the configuration that the query names, or with all of them.
+// getInventory responds with the configuration that the query names, or with all of them.
 func getInventory(c *call) error {
 	a, err := c.freshAccess()
 	if err != nil {

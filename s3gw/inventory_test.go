@@ -66,7 +66,7 @@ func TestInventoryConfigurations(t *testing.T) {
 	}
 }
 
-func TestInventoryRefusals(t *testing.T) {
+func TestInventoryRejections(t *testing.T) {
 	t.Parallel()
 	g := startReal(t, "bucket", func(o *Options) { o.Credentials = known{cast(t)} })
 	g.do(t, testCall{method: "PUT", target: "/theirs", key: "AKIDOTHER", secret: testSecret}).want(t, 200, "")

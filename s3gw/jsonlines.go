@@ -16,8 +16,8 @@ const linesBatchBytes = 64 << 10
 // errStreamOver says that the client has left, or that the gateway is stopping.
 var errStreamOver = errors.New("the response has ended")
 
-// lines is an answer of one JSON value a line. Its head is sent with the first flush, so an
-// early error is an ordinary answer of S3.
+// lines is a response with one JSON value in each line. Its headers are sent with the first flush, so an
+// earlier error becomes an ordinary S3 error response.
 type lines struct {
 	c       *call
 	buf     bytes.Buffer
@@ -26,9 +26,9 @@ type lines struct {
 	now     *call // see reader
 }
 
-// answerLines answers with what write gives. An answer may end early, so its last line must
-// say that it is complete.
-func (c *call) answerLines(write func(*lines) error) error {
+// respondWithLines responds with the lines that write produces. Such a response may end early, so its last
+// line must say that it is complete.
+func (c *call) respondWithLines(write func(*lines) error) error {
 	reader := ratelimit.Reader{Operation: c.route.op, Account: c.who.Account.Canonical, User: c.payer()}
 	if !c.s.streams.Open(reader) {
 		return &s3.Error{Code: s3.SlowDown, Message: "This gateway serves as many requests of this kind as it may. Try again, or ask another one.", RetryAfterSeconds: 1}

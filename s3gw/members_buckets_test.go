@@ -15,17 +15,17 @@ var bucketFates = map[string]fates{
 		"ACL":              judged("TestACLs"),
 		"GrantFullControl": judged("TestACLs"), "GrantRead": judged("TestACLs"), "GrantReadACP": judged("TestACLs"),
 		"GrantWrite": judged("TestACLs"), "GrantWriteACP": judged("TestACLs"),
-		"CreateBucketConfiguration.LocationConstraint": refuses("InvalidLocationConstraint", "eu-west-1"),
+		"CreateBucketConfiguration.LocationConstraint": rejects("InvalidLocationConstraint", "eu-west-1"),
 		"CreateBucketConfiguration.Tags":               judged("TestTagging"),
 		"CreateBucketConfiguration.Bucket":             refused("NotImplemented"),
 		"CreateBucketConfiguration.Location":           refused("NotImplemented"),
-		"BucketNamespace":                              refuses("NotImplemented", "account-regional"),
+		"BucketNamespace":                              rejects("NotImplemented", "account-regional"),
 		"ObjectLockEnabledForBucket":                   judged("TestObjectLockOverHTTP"),
-		"ObjectOwnership":                              refuses("InvalidArgument", "Nobody"),
+		"ObjectOwnership":                              rejects("InvalidArgument", "Nobody"),
 	},
 	"ListBuckets": {
-		"BucketRegion": judged("TestBuckets"), "ContinuationToken": refuses("InvalidArgument", "x"),
-		"MaxBuckets": refuses("InvalidArgument", -1), "Prefix": judged("TestBuckets"),
+		"BucketRegion": judged("TestBuckets"), "ContinuationToken": rejects("InvalidArgument", "x"),
+		"MaxBuckets": rejects("InvalidArgument", -1), "Prefix": judged("TestBuckets"),
 	},
 	"PutBucketAcl": {
 		"ACL":              judged("TestACLs"),
@@ -41,7 +41,7 @@ var bucketFates = map[string]fates{
 	"PutBucketVersioning": {
 		"MFA":                               harmless("MFADelete, which needs it, is refused"),
 		"VersioningConfiguration.Status":    kept("GetBucketVersioning"),
-		"VersioningConfiguration.MFADelete": refuses("NotImplemented", "Enabled"),
+		"VersioningConfiguration.MFADelete": rejects("NotImplemented", "Enabled"),
 	},
 	"PutBucketWebsite":     {"WebsiteConfiguration": kept("GetBucketWebsite")},
 	"PutPublicAccessBlock": {"PublicAccessBlockConfiguration": kept("GetPublicAccessBlock")},
@@ -63,7 +63,7 @@ var bucketFates = map[string]fates{
 	"DeleteBucketAnalyticsConfiguration": {"Id": harmless(noneIsThere)}, "ListBucketAnalyticsConfigurations": {"ContinuationToken": harmless(noneIsThere)},
 	"DeleteBucketInventoryConfiguration": {"Id": judged("TestInventoryConfigurations")}, "ListBucketInventoryConfigurations": {"ContinuationToken": refused("InvalidArgument")},
 	"PutBucketInventoryConfiguration": {
-		"Id": judged("TestInventoryRefusals"), "InventoryConfiguration": judged("TestInventoryConfigurations"),
+		"Id": judged("TestInventoryRejections"), "InventoryConfiguration": judged("TestInventoryConfigurations"),
 	},
 	"DeleteBucketMetricsConfiguration": {"Id": harmless(noneIsThere)}, "ListBucketMetricsConfigurations": {"ContinuationToken": harmless(noneIsThere)},
 	"DeleteBucketIntelligentTieringConfiguration": {"Id": harmless(noneIsThere)}, "ListBucketIntelligentTieringConfigurations": {"ContinuationToken": harmless(noneIsThere)},
@@ -74,8 +74,8 @@ var bucketFates = map[string]fates{
 
 const noneIsThere = "there are no configurations to choose from"
 
-// samples are good requests, of operations that need more than a bucket and a key. Each
-// is made anew. Together they have every member that is kept.
+// samples are good requests, of operations that need more than a bucket and a key. Each is built for each
+// use. Together they have every member that is kept.
 var samples = map[string]func(t *testing.T, g *gateway) []any{
 	"PutBucketReplication": func(*testing.T, *gateway) []any {
 		return []any{&awss3.PutBucketReplicationInput{Bucket: aws.String("bucket"), ReplicationConfiguration: &types.ReplicationConfiguration{

@@ -14,33 +14,33 @@ import (
 // objectFates are the fates of the members of operations on objects.
 var objectFates = map[string]fates{
 	"PutObject": joined(ofWrites, bodies, ofACLs, fates{
-		"IfMatch": refuses("NoSuchKey", "x"), "IfNoneMatch": judged("TestConditionalWrites"), "WriteOffsetBytes": refused("NotImplemented"),
+		"IfMatch": rejects("NoSuchKey", "x"), "IfNoneMatch": judged("TestConditionalWrites"), "WriteOffsetBytes": refused("NotImplemented"),
 	}),
 	"CopyObject": joined(ofWrites, ofSources, ofACLs, fates{
-		"IfMatch": refuses("NoSuchKey", "x"), "IfNoneMatch": judged("TestCopyOntoItself"), "AnnotationDirective": refuses("NotImplemented", "MERGE"),
-		"MetadataDirective": refuses("InvalidArgument", "MAYBE"), "TaggingDirective": refuses("InvalidArgument", "MAYBE"),
+		"IfMatch": rejects("NoSuchKey", "x"), "IfNoneMatch": judged("TestCopyOntoItself"), "AnnotationDirective": rejects("NotImplemented", "MERGE"),
+		"MetadataDirective": rejects("InvalidArgument", "MAYBE"), "TaggingDirective": rejects("InvalidArgument", "MAYBE"),
 	}),
-	"CreateMultipartUpload": joined(ofWrites, ofACLs, fates{"ChecksumType": refuses("InvalidRequest", "COMPOSITE")}),
+	"CreateMultipartUpload": joined(ofWrites, ofACLs, fates{"ChecksumType": rejects("InvalidRequest", "COMPOSITE")}),
 	"UploadPart":            joined(bodies, ofParts, customersKey),
-	"UploadPartCopy":        joined(ofSources, ofParts, customersKey, fates{"CopySourceRange": refuses("InvalidArgument", "x")}),
+	"UploadPartCopy":        joined(ofSources, ofParts, customersKey, fates{"CopySourceRange": rejects("InvalidArgument", "x")}),
 	"CompleteMultipartUpload": joined(ofUploads, customersKey, checksums("", "InvalidRequest"), checksums("MultipartUpload.Parts.", "InvalidArgument"), fates{
-		"ChecksumType": refuses("InvalidRequest", "COMPOSITE"), "MpuObjectSize": refuses("InvalidRequest", 99),
-		"IfMatch": refuses("NoSuchKey", "x"), "IfNoneMatch": judged("TestConditionsOfUploads"),
-		"MultipartUpload.Parts.ETag": refuses("InvalidPart", "x"), "MultipartUpload.Parts.PartNumber": refuses("InvalidPart", 7),
+		"ChecksumType": rejects("InvalidRequest", "COMPOSITE"), "MpuObjectSize": rejects("InvalidRequest", 99),
+		"IfMatch": rejects("NoSuchKey", "x"), "IfNoneMatch": judged("TestConditionsOfUploads"),
+		"MultipartUpload.Parts.ETag": rejects("InvalidPart", "x"), "MultipartUpload.Parts.PartNumber": rejects("InvalidPart", 7),
 	}),
 	"AbortMultipartUpload": joined(ofUploads, fates{"IfMatchInitiatedTime": refused("PreconditionFailed")}),
 	"ListParts": joined(ofUploads, fates{
-		"MaxParts": refuses("InvalidArgument", -1), "PartNumberMarker": refuses("InvalidArgument", "x"),
+		"MaxParts": rejects("InvalidArgument", -1), "PartNumberMarker": rejects("InvalidArgument", "x"),
 		"SSECustomerAlgorithm": noContent, "SSECustomerKey": noContent, "SSECustomerKeyMD5": noContent,
 	}),
 
 	"GetObject": ofReads, "HeadObject": ofReads,
 	"GetObjectAttributes": joined(customersKey, fates{
-		"MaxParts": refuses("InvalidArgument", -1), "ObjectAttributes": refuses("InvalidArgument", "Mood"), "PartNumberMarker": refuses("InvalidArgument", "x"),
+		"MaxParts": rejects("InvalidArgument", -1), "ObjectAttributes": rejects("InvalidArgument", "Mood"), "PartNumberMarker": rejects("InvalidArgument", "x"),
 	}),
 	"DeleteObject": {
 		"BypassGovernanceRetention": judged("TestBypassNeedsItsRight"), "MFA": noMFA,
-		"IfMatch": refuses("PreconditionFailed", "x"), "IfMatchLastModifiedTime": refused("PreconditionFailed"), "IfMatchSize": refuses("PreconditionFailed", 99),
+		"IfMatch": rejects("PreconditionFailed", "x"), "IfMatchLastModifiedTime": refused("PreconditionFailed"), "IfMatchSize": rejects("PreconditionFailed", 99),
 	},
 	"DeleteObjects": {
 		"BypassGovernanceRetention": judged("TestBypassNeedsItsRight"), "MFA": noMFA, "Delete.Quiet": judged("TestMultiDelete"),
@@ -48,13 +48,13 @@ var objectFates = map[string]fates{
 		"Delete.Objects.ETag": judged("TestConditionsOfBatches"), "Delete.Objects.Size": judged("TestConditionsOfBatches"), "Delete.Objects.LastModifiedTime": judged("TestConditionsOfBatches"),
 	},
 
-	"ListObjects":   joined(ofListings, restored, fates{"Marker": judged("TestListing"), "MaxKeys": refuses("InvalidArgument", -1)}),
-	"ListObjectsV2": joined(ofListings, restored, fates{"ContinuationToken": refuses("InvalidArgument", "x"), "StartAfter": judged("TestListing"), "FetchOwner": judged("TestListingDocument"), "MaxKeys": refuses("InvalidArgument", -1)}),
+	"ListObjects":   joined(ofListings, restored, fates{"Marker": judged("TestListing"), "MaxKeys": rejects("InvalidArgument", -1)}),
+	"ListObjectsV2": joined(ofListings, restored, fates{"ContinuationToken": rejects("InvalidArgument", "x"), "StartAfter": judged("TestListing"), "FetchOwner": judged("TestListingDocument"), "MaxKeys": rejects("InvalidArgument", -1)}),
 	"ListObjectVersions": joined(ofListings, restored, fates{
-		"KeyMarker": judged("TestVersionsOverHTTP"), "VersionIdMarker": refuses("InvalidArgument", "x"), "MaxKeys": refuses("InvalidArgument", -1),
+		"KeyMarker": judged("TestVersionsOverHTTP"), "VersionIdMarker": rejects("InvalidArgument", "x"), "MaxKeys": rejects("InvalidArgument", -1),
 	}),
 	"ListMultipartUploads": joined(ofListings, fates{
-		"KeyMarker": judged("TestMinIOAnswers"), "UploadIdMarker": judged("TestRefusedNames"), "MaxUploads": refuses("InvalidArgument", -1),
+		"KeyMarker": judged("TestMinIOAnswers"), "UploadIdMarker": judged("TestRefusedNames"), "MaxUploads": rejects("InvalidArgument", -1),
 	}),
 
 	"PutObjectAcl":       joined(ofACLs, fates{"GrantWrite": judged("TestACLs"), "AccessControlPolicy": judged("TestACLs")}),
@@ -66,7 +66,7 @@ var objectFates = map[string]fates{
 	},
 }
 
-// undecidedObjects are operations whose members nobody has judged yet.
+// undecidedObjects are operations whose members nobody has classified yet.
 var undecidedObjects []string
 
 var (
@@ -79,39 +79,39 @@ var ofWrites = joined(customersKey, fates{
 	"CacheControl": judged("TestWritesKeepWhatTheySay"), "ContentDisposition": judged("TestWritesKeepWhatTheySay"), "ContentEncoding": judged("TestWritesKeepWhatTheySay"),
 	"ContentLanguage": judged("TestWritesKeepWhatTheySay"), "ContentType": judged("TestWritesKeepWhatTheySay"), "Expires": judged("TestWritesKeepWhatTheySay"),
 	"Metadata": judged("TestWritesKeepWhatTheySay"), "Tagging": judged("TestWritesKeepWhatTheySay"), "WebsiteRedirectLocation": judged("TestWritesKeepWhatTheySay"),
-	"StorageClass":                    refuses("InvalidStorageClass", "OUTPOSTS"),
-	"ObjectLockMode":                  refuses("InvalidArgument", "GOVERNANCE"), // without a date
+	"StorageClass":                    rejects("InvalidStorageClass", "OUTPOSTS"),
+	"ObjectLockMode":                  rejects("InvalidArgument", "GOVERNANCE"), // without a date
 	"ObjectLockRetainUntilDate":       refused("InvalidArgument"),               // without a mode
-	"ObjectLockLegalHoldStatus":       refuses("InvalidRequest", "ON"),          // without object lock
+	"ObjectLockLegalHoldStatus":       rejects("InvalidRequest", "ON"),          // without object lock
 	"ObjectLockEventHold":             refused("NotImplemented"),
 	"ObjectLockEventHoldDurationDays": refused("NotImplemented"), "ObjectLockEventHoldDurationYears": refused("NotImplemented"),
-	"ServerSideEncryption": refuses("InvalidArgument", "rot13"), "SSEKMSKeyId": refused("InvalidArgument"),
-	"SSEKMSEncryptionContext": refused("NotImplemented"), "BucketKeyEnabled": judged("TestBucketKeyIsAnswered"),
+	"ServerSideEncryption": rejects("InvalidArgument", "rot13"), "SSEKMSKeyId": refused("InvalidArgument"),
+	"SSEKMSEncryptionContext": refused("NotImplemented"), "BucketKeyEnabled": judged("TestBucketKeyIsReported"),
 })
 
-// ofReads are the members of GetObject, and of HeadObject, which judges and answers the same.
+// ofReads are the members of GetObject, and of HeadObject, which evaluates and returns the same.
 var ofReads = joined(customersKey, fates{
-	"IfMatch": refuses("PreconditionFailed", "x"), "IfNoneMatch": judged("TestReads"), "IfModifiedSince": judged("TestReads"), "IfUnmodifiedSince": judged("TestReads"),
-	"Range": refuses("InvalidRange", "bytes=99-"), "PartNumber": refuses("InvalidPartNumber", 7), "ChecksumMode": judged("TestDefaultChecksum"),
-	"ResponseCacheControl": judged("TestReadsAnswerAsAsked"), "ResponseContentDisposition": judged("TestReadsAnswerAsAsked"), "ResponseContentEncoding": judged("TestReadsAnswerAsAsked"),
-	"ResponseContentLanguage": judged("TestReadsAnswerAsAsked"), "ResponseContentType": judged("TestReadsAnswerAsAsked"), "ResponseExpires": judged("TestReadsAnswerAsAsked"),
+	"IfMatch": rejects("PreconditionFailed", "x"), "IfNoneMatch": judged("TestReads"), "IfModifiedSince": judged("TestReads"), "IfUnmodifiedSince": judged("TestReads"),
+	"Range": rejects("InvalidRange", "bytes=99-"), "PartNumber": rejects("InvalidPartNumber", 7), "ChecksumMode": judged("TestDefaultChecksum"),
+	"ResponseCacheControl": judged("TestReadsRespondAsAsked"), "ResponseContentDisposition": judged("TestReadsRespondAsAsked"), "ResponseContentEncoding": judged("TestReadsRespondAsAsked"),
+	"ResponseContentLanguage": judged("TestReadsRespondAsAsked"), "ResponseContentType": judged("TestReadsRespondAsAsked"), "ResponseExpires": judged("TestReadsRespondAsAsked"),
 })
 
 var ofListings = fates{
-	"Delimiter": judged("TestListing"), "Prefix": judged("TestListing"), "EncodingType": refuses("InvalidArgument", "x"),
+	"Delimiter": judged("TestListing"), "Prefix": judged("TestListing"), "EncodingType": rejects("InvalidArgument", "x"),
 }
 
 // restored is what a listing may tell besides.
 var restored = fates{"OptionalObjectAttributes": harmless("they tell of restored archives, and nothing is archived")}
 
 var (
-	ofUploads = fates{"UploadId": refuses("NoSuchUpload", "x")}
-	ofParts   = joined(ofUploads, fates{"PartNumber": refuses("InvalidArgument", 10_001)})
+	ofUploads = fates{"UploadId": rejects("NoSuchUpload", "x")}
+	ofParts   = joined(ofUploads, fates{"PartNumber": rejects("InvalidArgument", 10_001)})
 )
 
-// customersKey is of SSE-C: half of it is refused, and so is another one than the object's.
+// customersKey is of SSE-C: half of it is rejected, and so is another one than the object's.
 var customersKey = fates{
-	"SSECustomerAlgorithm": refuses("InvalidArgument", "AES256"), "SSECustomerKey": refused("InvalidArgument"), "SSECustomerKeyMD5": refused("InvalidArgument"),
+	"SSECustomerAlgorithm": rejects("InvalidArgument", "AES256"), "SSECustomerKey": refused("InvalidArgument"), "SSECustomerKeyMD5": refused("InvalidArgument"),
 }
 
 var ofACLs = fates{
@@ -119,19 +119,19 @@ var ofACLs = fates{
 }
 
 var ofSources = fates{
-	"CopySource": refuses("NoSuchKey", "bucket/none"), "ExpectedSourceBucketOwner": refuses("AccessDenied", "999999999999"),
-	"CopySourceIfMatch": refuses("PreconditionFailed", "x"), "CopySourceIfNoneMatch": judged("TestCopy"),
+	"CopySource": rejects("NoSuchKey", "bucket/none"), "ExpectedSourceBucketOwner": rejects("AccessDenied", "999999999999"),
+	"CopySourceIfMatch": rejects("PreconditionFailed", "x"), "CopySourceIfNoneMatch": judged("TestCopy"),
 	"CopySourceIfModifiedSince": judged("TestCopySources"), "CopySourceIfUnmodifiedSince": judged("TestCopySources"),
-	"CopySourceSSECustomerAlgorithm": refuses("InvalidArgument", "AES256"), "CopySourceSSECustomerKey": refused("InvalidArgument"), "CopySourceSSECustomerKeyMD5": refused("InvalidArgument"),
+	"CopySourceSSECustomerAlgorithm": rejects("InvalidArgument", "AES256"), "CopySourceSSECustomerKey": refused("InvalidArgument"), "CopySourceSSECustomerKeyMD5": refused("InvalidArgument"),
 }
 
 var bodies = joined(checksums("", "InvalidRequest"), fates{"Body": judged("TestObjectRoundTrip"), "ContentLength": judged("TestLengths")})
 
-// checksums are the members that hold one, below a prefix; one that is none is refused.
+// checksums are the members that hold one, below a prefix; an invalid one is rejected.
 func checksums(prefix, code string) fates {
 	list := fates{}
 	for _, name := range strings.Fields("CRC32 CRC32C CRC64NVME MD5 SHA1 SHA256 SHA512 XXHASH128 XXHASH3 XXHASH64") {
-		list[prefix+"Checksum"+name] = refuses(code, "x")
+		list[prefix+"Checksum"+name] = rejects(code, "x")
 	}
 	return list
 }

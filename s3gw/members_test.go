@@ -26,8 +26,8 @@ import (
 // functions below makes it.
 type fate struct {
 	test   string // that shows what the member changes
-	reader string // the operation that answers the member as it was put
-	code   string // with which value is refused
+	reader string // the operation that returns the member as it was put
+	code   string // with which value is rejected
 	value  any    // nil: any value
 	reason string // why the member can be ignored
 }
@@ -35,17 +35,16 @@ type fate struct {
 // judged: a test of the gateway shows what other values of the member change.
 func judged(test string) fate { return fate{test: test} }
 
-// kept: the operation reader answers the member as it was put. The samples of the
-// operation must have it.
+// kept: the operation reader returns the member as it was put. The samples of the operation must have it.
 func kept(reader string) fate { return fate{reader: reader} }
 
-// refused: the member is refused, whatever its value.
+// refused: the member is rejected, whatever its value.
 func refused(code string) fate { return fate{code: code} }
 
-// refuses: the member is judged, so that this value is refused.
-func refuses(code string, value any) fate { return fate{code: code, value: value} }
+// rejects: the member is evaluated, so that this value is rejected.
+func rejects(code string, value any) fate { return fate{code: code, value: value} }
 
-// harmless: nothing that is stored, done or answered could depend on the member.
+// harmless: nothing that is stored, done or returned could depend on the member.
 func harmless(reason string) fate { return fate{reason: reason} }
 
 // fates are those of the members of one operation, by path: "Rule.Days" is the member
@@ -56,9 +55,9 @@ type fates map[string]fate
 var commonFates = fates{
 	"Bucket":              judged("TestEveryRouteIsServed"),
 	"Key":                 judged("TestEveryRouteIsServed"),
-	"VersionId":           refuses("InvalidArgument", "x"),
-	"ExpectedBucketOwner": refuses("AccessDenied", "999999999999"),
-	"ContentMD5":          refuses("InvalidDigest", "x"),
+	"VersionId":           rejects("InvalidArgument", "x"),
+	"ExpectedBucketOwner": rejects("AccessDenied", "999999999999"),
+	"ContentMD5":          rejects("InvalidDigest", "x"),
 	"ChecksumAlgorithm":   judged("TestRefusedBodies"),
 	"RequestPayer":        harmless("nobody pays for requests"),
 }
@@ -263,7 +262,7 @@ func anyValue(t reflect.Type) any {
 	return "x"
 }
 
-// TestMembersMeetTheirFate: what is refused is refused, and what is kept comes back.
+// TestMembersMeetTheirFate: what should be rejected is rejected, and what is kept comes back.
 func TestMembersMeetTheirFate(t *testing.T) {
 	t.Parallel()
 	for op, in := range servedOps(t) {
@@ -275,7 +274,7 @@ func TestMembersMeetTheirFate(t *testing.T) {
 			g, leaves := startForMembers(t), leavesOf(in, "")
 			for i := range leaves {
 				if f, path, _ := fateOf(op, leaves[i].path); f.code != "" {
-					g.meetRefusal(t, op, &leaves[i], f, path)
+					g.checkRejection(t, op, &leaves[i], f, path)
 				}
 			}
 			g.meetReader(t, op, leaves)
@@ -284,7 +283,7 @@ func TestMembersMeetTheirFate(t *testing.T) {
 }
 
 // meetRefusal sends a good request that has the member besides.
-func (g *gateway) meetRefusal(t *testing.T, op string, l *leaf, f fate, path string) {
+func (g *gateway) checkRejection(t *testing.T, op string, l *leaf, f fate, path string) {
 	in := g.samplesOf(t, op)[0]
 	for _, other := range leavesOf(reflect.TypeOf(in).Elem(), "") { // the SDK wants some of its neighbours
 		if strings.HasPrefix(other.path, path+".") {
@@ -323,7 +322,7 @@ func (g *gateway) meetReader(t *testing.T, op string, leaves []leaf) {
 			if err != nil {
 				t.Fatalf("%s: %v", f.reader, err)
 			}
-			if got := answered(reflect.ValueOf(out), path); !reflect.DeepEqual(got, put) {
+			if got := returned(reflect.ValueOf(out), path); !reflect.DeepEqual(got, put) {
 				t.Errorf("%s was sent with %s = %v; %s answers %v", op, path, put, f.reader, got)
 			}
 		}
@@ -335,8 +334,8 @@ func (g *gateway) meetReader(t *testing.T, op string, leaves []leaf) {
 	}
 }
 
-// answered finds a member of a request in an answer, where it may stand further out.
-func answered(out reflect.Value, path string) []any {
+// returned finds a member of a request in a response, where it may stand further out.
+func returned(out reflect.Value, path string) []any {
 	names := strings.Split(path, ".")
 	for len(names) > 1 && !out.Elem().FieldByName(names[0]).IsValid() {
 		names = names[1:]
@@ -370,7 +369,7 @@ func valuesAt(v reflect.Value, names []string) (list []any) {
 // startForMembers serves a gateway with what the samples need.
 func startForMembers(t *testing.T) *gateway { return startEncrypted(t, true) }
 
-// TestOperationsWithoutARoute: what the SDK can ask for and the gateway lacks is refused.
+// TestOperationsWithoutARoute: what the SDK can ask for and the gateway lacks is rejected.
 func TestOperationsWithoutARoute(t *testing.T) {
 	t.Parallel()
 	g, served := startForMembers(t), servedOps(t)
@@ -380,7 +379,7 @@ func TestOperationsWithoutARoute(t *testing.T) {
 		}
 		question := reflect.New(in).Interface()
 		for _, l := range leavesOf(in, "") {
-			if l.path != "VersionId" && l.path != "ExpectedBucketOwner" && (l.kind.Kind() != reflect.Interface || choices[l.kind] != nil) { // these two are refused before
+			if l.path != "VersionId" && l.path != "ExpectedBucketOwner" && (l.kind.Kind() != reflect.Interface || choices[l.kind] != nil) { // these two are rejected before
 				l.set(question, nil)
 			}
 		}

@@ -20,7 +20,7 @@ func (c *call) underMinIO() bool {
 	return slices.ContainsFunc(c.who.Policies, (*policy.Policy).IsMinIO)
 }
 
-// minioView adds what such a policy needs to know of a right.
+// minioView adds what such a policy needs to know of a permission.
 func (c *call) minioView(r *right) policy.MinIOView {
 	view := policy.MinIOView{Operation: c.route.op, Action: r.atMinIO}
 	if r.probed != "" { // whoever may read a key may know that it is missing
@@ -29,8 +29,8 @@ func (c *call) minioView(r *right) policy.MinIOView {
 	return view
 }
 
-// deniesOrdinary reports whether a policy with AWS's rules denies the action from which MinIO's
-// rules derive a right to versions. Otherwise a version id would get around that denial.
+// deniesOrdinary reports whether a policy with AWS's rules denies the action from which MinIO's rules
+// derive a permission for versions. Otherwise a version id would get around that denial.
 func (c *call) deniesOrdinary(r *right) (bool, error) {
 	if r.version == "" && r.atMinIO == "" || !slices.ContainsFunc(c.who.Policies, (*policy.Policy).IsMinIO) {
 		return false, nil

@@ -75,7 +75,7 @@ func TestDenialOfAdminActionsWinsWithAWSRules(t *testing.T) {
 func TestDenialOfOneAdminActionCoversEveryWayToIt(t *testing.T) {
 	type request struct{ method, target, body string }
 	secret := sealed + `{"secretKey":"` + mcSecret + `"`
-	links := []request{
+	presigned := []request{
 		{"POST", "idp/builtin/policy/attach", sealed + `{"policies":["readonly"],"user":"victim"}`},
 		{"POST", "idp/builtin/policy/detach", sealed + `{"policies":["writeonly"],"user":"victim"}`},
 		{"PUT", "set-user-or-group-policy?userOrGroup=victim&policyName=readonly", ""},
@@ -84,7 +84,7 @@ func TestDenialOfOneAdminActionCoversEveryWayToIt(t *testing.T) {
 	w.addVictims(t, rootOfHome)
 	w.mc(t, rootOfHome, "PUT", "add-user?accessKey=off", secret+`,"status":"disabled"}`).has(t, 200)
 	for action, requests := range map[string][]request{
-		"UpdatePolicyAssociation": links, "AttachUserOrGroupPolicy": links,
+		"UpdatePolicyAssociation": presigned, "AttachUserOrGroupPolicy": presigned,
 		"EnableUser":           {{"PUT", "set-user-status?accessKey=off&status=enabled", ""}, {"PUT", "add-user?accessKey=off", secret + "}"}},
 		"DisableUser":          {{"PUT", "set-user-status?accessKey=victim&status=disabled", ""}, {"PUT", "add-user?accessKey=victim", secret + `,"status":"disabled"}`}},
 		"ListUsers":            {{"GET", "list-users", ""}, {"GET", "list-access-keys-bulk?all=true&listType=users-only", ""}},

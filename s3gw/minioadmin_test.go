@@ -335,7 +335,7 @@ func TestAssumeRoleWithoutRole(t *testing.T) {
 	wide := w.api(t, reader, "AssumeRole", "RoleArn", "arn:xxx:xxx:xxx:xxxx", "RoleSessionName", "a", "Policy", allow(`"s3:*"`, "arn:aws:s3:::*"),
 		"DurationSeconds", "604800").wants(t, 200, "").credential()
 	narrow := w.api(t, rootOfHome, "AssumeRole", "Policy", readsBucket).wants(t, 200, "").credential()
-	w.as(t, rootOfHome, "PUT", "/bucket?policy", denyTo("s3:DeleteBucketPolicy", wholeBucket)).want(t, 204, "")
+	w.as(t, rootOfHome, "PUT", "/bucket?policy", denyTo("s3:DeleteBucketPolicy", bucketAndObjects)).want(t, 204, "")
 	w.mcAccount(t, reader, "", "key", "").has(t, 200)
 	for _, who := range []credential{wide, narrow} {
 		w.as(t, who, "GET", "/bucket/key", "").want(t, 200, "")

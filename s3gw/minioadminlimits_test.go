@@ -124,12 +124,12 @@ func TestMisspelledPolicyGivesNoUnlimitedKey(t *testing.T) {
 // oneDisk is a cluster whose map has its host and disk up.
 type oneDisk struct {
 	console.Cluster
-	verdict health.Verdict
-	heard   bool
+	status health.Verdict
+	heard  bool
 }
 
 func (c oneDisk) Status(context.Context) (health.Status, error) {
-	return health.Status{Verdict: c.verdict}, nil
+	return health.Status{Verdict: c.status}, nil
 }
 
 func (c oneDisk) Hosts(context.Context) ([]health.Host, error) {
@@ -142,10 +142,10 @@ func (oneDisk) Map() *topology.Map {
 
 func TestAdminInfoReportsNoFalseHealth(t *testing.T) {
 	for cluster, want := range map[oneDisk]string{
-		{verdict: health.Healthy, heard: true}:     `"onlineDisks":1`,
-		{verdict: health.Healthy}:                  `"onlineDisks":0`,
-		{verdict: health.Unavailable, heard: true}: `"mode":"offline"`,
-		{verdict: health.Unknown, heard: true}:     "ServiceUnavailable",
+		{status: health.Healthy, heard: true}:     `"onlineDisks":1`,
+		{status: health.Healthy}:                  `"onlineDisks":0`,
+		{status: health.Unavailable, heard: true}: `"mode":"offline"`,
+		{status: health.Unknown, heard: true}:     "ServiceUnavailable",
 	} {
 		w, _ := auditedTown(t, func(o *Options) { o.Answers, o.Cluster = AnswersMinIO, cluster })
 		if a := w.mc(t, rootOfHome, "GET", "info", ""); !strings.Contains(a.body, want) {

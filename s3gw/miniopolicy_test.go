@@ -19,7 +19,7 @@ func TestDenialCoversWhatMinIODerivesFromTheAction(t *testing.T) {
 		{"s3:DeleteObject", "DELETE", "/bucket/key?versionId=null"},
 	} {
 		for _, denied := range []string{c.action, "s3:PutObject"} {
-			w.setBucketPolicy(t, strings.Replace(denyTo(denied, wholeBucket), "user/ann", "user/bob", 1))
+			w.setBucketPolicy(t, strings.Replace(denyTo(denied, bucketAndObjects), "user/ann", "user/bob", 1))
 			if a := w.as(t, bob, c.method, c.target, ""); (a.status == 403) != (denied == c.action) {
 				t.Errorf("%s %s with a denial of %s: %d", c.method, c.target, denied, a.status)
 			}

@@ -17,7 +17,7 @@ import (
 
 type fields = map[string]string
 
-// ask makes a call and compares status, code and what an XML answer holds.
+// ask makes a call and compares status, code and what an XML response holds.
 func (g *gateway) ask(t *testing.T, method, target, body string, headers fields, status int, holds ...string) answer {
 	t.Helper()
 	a := g.do(t, testCall{method: method, target: target, body: body, headers: headers})
@@ -106,8 +106,8 @@ func TestMetadataOutsideASCII(t *testing.T) {
 	}
 }
 
-// TestStorageClasses: what cannot be kept as it says is refused. Objects
-// that say they are archived can be read, and clients are told so.
+// TestStorageClasses: what cannot be kept as it says is rejected. Objects that say they are archived can
+// be read, and clients are told so.
 func TestStorageClasses(t *testing.T) {
 	t.Parallel()
 	g := startReal(t, "bucket")
@@ -197,7 +197,7 @@ func (g *gateway) copyOntoItself(t *testing.T) {
 	}
 }
 
-// TestCopySources: how a source is written and what an answer says of it.
+// TestCopySources: how a source is written and what a response says of it.
 func TestCopySources(t *testing.T) {
 	t.Parallel()
 	g := startReal(t, "bucket")
@@ -292,8 +292,8 @@ func TestConditionsOfUploads(t *testing.T) {
 	abort(started.Format(http.TimeFormat), 204, "")
 }
 
-// TestCompletionRefusals: which part is at fault, and why.
-func TestCompletionRefusals(t *testing.T) {
+// TestCompletionRejections: which part is at fault, and why.
+func TestCompletionRejections(t *testing.T) {
 	t.Parallel()
 	g := startReal(t, "bucket")
 	sum := func(element, of string) string {
@@ -379,7 +379,7 @@ func TestVersionsThatAreNone(t *testing.T) {
 	g.ask(t, "GET", "/bucket/k?versionId="+v, "", nil, 404, "NoSuchVersion")
 }
 
-// TestSubresourcesOfMarkers: a delete marker has no tags, and takes no ACL.
+// TestSubresourcesOfMarkers: a delete marker has no tags, and accepts no ACL.
 func TestSubresourcesOfMarkers(t *testing.T) {
 	t.Parallel()
 	g := startReal(t, "bucket", func(o *Options) { o.ObjectOwnership = s3.ObjectWriter })
@@ -396,8 +396,8 @@ func TestSubresourcesOfMarkers(t *testing.T) {
 	}
 }
 
-// TestSmallAnswers are answers of S3 that programs look into.
-func TestSmallAnswers(t *testing.T) {
+// TestSmallResponses checks details of S3's responses that programs depend on.
+func TestSmallResponses(t *testing.T) {
 	t.Parallel()
 	g := startReal(t, "bucket")
 	g.ask(t, "PUT", "/bucket/k", "x", nil, 200)
@@ -437,8 +437,7 @@ func TestSmallAnswers(t *testing.T) {
 	}
 }
 
-// TestWritesKeepWhatTheySay: what is said of an object with it is answered with it, however
-// it was made.
+// TestWritesKeepWhatTheySay: what is said of an object with it is returned with it, however it was made.
 func TestWritesKeepWhatTheySay(t *testing.T) {
 	t.Parallel()
 	g := startReal(t, "bucket")
@@ -461,8 +460,8 @@ func TestWritesKeepWhatTheySay(t *testing.T) {
 	}
 }
 
-// TestReadsAnswerAsAsked: each response-* parameter takes the place of a header.
-func TestReadsAnswerAsAsked(t *testing.T) {
+// TestReadsRespondAsAsked: each response-* parameter takes the place of a header.
+func TestReadsRespondAsAsked(t *testing.T) {
 	t.Parallel()
 	g := startReal(t, "bucket")
 	g.ask(t, "PUT", "/bucket/k", "x", fields{"Cache-Control": "no-cache", "Content-Type": "a/b"}, 200)

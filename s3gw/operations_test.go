@@ -143,8 +143,9 @@ var renamed = map[string]string{
 	"GetBucketMetricsConfiguration": "ListBucketMetricsConfigurations", "GetBucketIntelligentTieringConfiguration": "ListBucketIntelligentTieringConfigurations",
 }
 
-// answerTo returns the operation that a request is routed to, or the code of its refusal.
-func (g *gateway) answerTo(t *testing.T, method, target string, copying bool) string {
+// routeOrCode returns the operation that a request is routed to, or the error code with which it is
+// rejected.
+func (g *gateway) routeOrCode(t *testing.T, method, target string, copying bool) string {
 	t.Helper()
 	r, err := http.NewRequest(method, "http://h"+target, nil)
 	if err != nil {
@@ -165,8 +166,8 @@ func (g *gateway) answerTo(t *testing.T, method, target string, copying bool) st
 	return c.route.op
 }
 
-// TestNoOperationBecomesAnother: what S3 can be asked for is done or refused, and nothing
-// that a program adds to the query changes that.
+// TestNoOperationBecomesAnother: what S3 can be asked for is done or rejected, and nothing that a program
+// adds to the query changes that.
 func TestNoOperationBecomesAnother(t *testing.T) {
 	const noise = "v2&customer_id=7&_=1700000000&Content-Type=text%2Fhtml&Cache-Control=no-store&Content-MD5=x&response-content-type=a%2Fb&x-id=GetObject&="
 	g := start(t)
@@ -178,7 +179,7 @@ func TestNoOperationBecomesAnother(t *testing.T) {
 		if to := renamed[name]; to != "" {
 			want = to
 		}
-		got := g.answerTo(t, method, target, strings.Contains(name, "Copy"))
+		got := g.routeOrCode(t, method, target, strings.Contains(name, "Copy"))
 		switch got {
 		case want:
 			served++
@@ -194,7 +195,7 @@ func TestNoOperationBecomesAnother(t *testing.T) {
 		if strings.Contains(target, "?") {
 			more = target + "&" + noise
 		}
-		if again := g.answerTo(t, method, more, strings.Contains(name, "Copy")); again != got {
+		if again := g.routeOrCode(t, method, more, strings.Contains(name, "Copy")); again != got {
 			t.Errorf("%s: %s, but %s with parameters that S3 does not know", line, got, again)
 		}
 	}

@@ -42,7 +42,7 @@ func TestReadersOfTheFeedContinueAcrossSplits(t *testing.T) {
 	nameSubjects(backend)
 	a.version(t, "Enabled")
 	b.version(t, "Enabled")
-	b.refuses.Store(new(func(r *http.Request) bool { return r.ContentLength == 3 }))
+	b.rejects.Store(new(func(r *http.Request) bool { return r.ContentLength == 3 }))
 	a.must("PUT", "/bucket?replication", replicationDoc(replicationRule("", "")))
 	a.must("POST", route+"=start", "")
 	a.must("POST", "/bucket?x-ashlar-search=start", "")
@@ -79,7 +79,7 @@ func TestReadersOfTheFeedContinueAcrossSplits(t *testing.T) {
 	put("sent", "second")
 	finds(2 * keys)
 	a.await(fmt.Sprint("failing ", keys, " ", 3*keys))
-	b.refuses.Store(nil)
+	b.rejects.Store(nil)
 	a.await(upToDate)
 	a.verify(2 * keys)
 

@@ -126,9 +126,8 @@ func witnesses() map[string]witness {
 // ofLogDelivery are keys that only the gateway itself has, when it delivers access logs.
 var ofLogDelivery = []string{"aws:PrincipalServiceName", "aws:PrincipalServiceNamesList", "aws:SourceAccount", "aws:SourceArn"}
 
-// TestEveryConditionKeyHasAValue: a policy that is taken can decide by each key that it
-// names. A denial of all that has the key refuses the request that has it, and a denial of
-// all that lacks it does not.
+// TestEveryConditionKeyHasAValue: a policy that is accepted can decide by each key that it names. A denial
+// of all that has the key rejects the request that has it, and a denial of all that lacks it does not.
 func TestEveryConditionKeyHasAValue(t *testing.T) {
 	p := startProvider(t)
 	w := startTown(t, func(o *Options) { o.Issuers = []string{p.URL} })
@@ -171,7 +170,7 @@ func TestEveryConditionKeyHasAValue(t *testing.T) {
 	}
 }
 
-// witnessed sends a witness and returns the status of the answer.
+// witnessed sends a witness and returns the status of the response.
 func (w *town) witnessed(t *testing.T, c *witness, who credential) int {
 	t.Helper()
 	if len(c.api) > 0 {
@@ -196,7 +195,7 @@ func (w *town) fromWeb(t *testing.T, p *provider, role string) credential {
 	return w.api(t, credential{}, "AssumeRoleWithWebIdentity", "RoleArn", roleARN, "RoleSessionName", "pod", "WebIdentityToken", token).wants(t, 200, "").credential()
 }
 
-// keyOfLogDelivery asks the bucket that is to take access logs.
+// keyOfLogDelivery asks the bucket that is to receive access logs.
 func (w *town) keyOfLogDelivery(t *testing.T, key string) {
 	t.Helper()
 	for absent, delivers := range map[string]bool{"false": true, "true": false} {
@@ -216,9 +215,9 @@ func (w *town) keyOfLogDelivery(t *testing.T, key string) {
 	}
 }
 
-// TestKeysWithoutAValueAreRefused: the other half of the rule, for whatever the gateway
-// judges; the policy's author learns which key it is.
-func TestKeysWithoutAValueAreRefused(t *testing.T) {
+// TestKeysWithoutAValueAreRejected: the other half of the rule, for whatever the gateway evaluates; the
+// policy's author learns which key it is.
+func TestKeysWithoutAValueAreRejected(t *testing.T) {
 	w := startTown(t)
 	w.as(t, rootOfHome, "PUT", "/bucket", "").want(t, 200, "")
 	w.user(t, "ann", "")

@@ -9,9 +9,9 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// hoist brings what a presigned query says in place of headers to where handlers look for
-// it: x-amz-* parameters, which are all signed, and conditions. Everything else that SDKs
-// repeat in a link, such as Content-Type, says nothing.
+// hoist copies the parameters of a presigned query that stand for headers into the headers, where handlers
+// look for them. These are the x-amz-* parameters, which are all signed, and conditions. Everything else
+// that SDKs repeat in a presigned URL, such as Content-Type, is ignored.
 func hoist(r *http.Request, q s3.Query, auth *sigv4.Auth) error {
 	if !auth.Presigned {
 		return nil
@@ -37,10 +37,9 @@ func hoist(r *http.Request, q s3.Query, auth *sigv4.Auth) error {
 	return nil
 }
 
-// saysOfBody reports whether a parameter is about the body of an upload, which an SDK did
-// not have when it made the link: it then signs the checksum of an empty one. An algorithm
-// that is known is what the object is to be summed with, unless the client sends a checksum
-// itself.
+// saysOfBody reports whether a parameter describes the body of an upload. An SDK does not have the body
+// when it presigns a URL, so it signs the checksum of an empty one. A known algorithm is still used for
+// the object's checksum, unless the client sends a checksum itself.
 func saysOfBody(h http.Header, name, value string) bool {
 	if name != "X-Amz-Sdk-Checksum-Algorithm" {
 		return s3.IsChecksum(name)
@@ -56,8 +55,8 @@ func saysOfBody(h http.Header, name, value string) bool {
 	return false
 }
 
-// sumAsUpload has a part that came by a link summed as its upload wants it. Who made the link
-// could not know the checksum, and who uses it need not know that one is wanted.
+// sumAsUpload gives a part that came by a presigned URL the kind of checksum that its upload requires. The
+// signer could not know the checksum, and the sender need not know that one is required.
 func (c *call) sumAsUpload(id string) error {
 	if !c.auth.Presigned || c.body.want != nil || c.body.trailer {
 		return nil

@@ -19,9 +19,9 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// link is a presigned request as any client could make it: what it signs and what the one
-// who uses it sends are said apart.
-type link struct {
+// presignedURL is a presigned request as any client could make it. It separates what is signed from what
+// the user of the URL sends.
+type presignedURL struct {
 	method, path string
 	query        string      // signed with the rest
 	signed       [][2]string // headers that are signed, lower case, sorted, besides host
@@ -30,8 +30,8 @@ type link struct {
 	body         string
 }
 
-// follow signs a link and uses it.
-func (g *gateway) follow(t *testing.T, l link) answer {
+// follow signs a presigned URL and uses it.
+func (g *gateway) follow(t *testing.T, l presignedURL) answer {
 	t.Helper()
 	now := time.Now().UTC()
 	q, err := url.ParseQuery(l.query)
@@ -65,8 +65,8 @@ func (g *gateway) follow(t *testing.T, l link) answer {
 	return g.send(t, r)
 }
 
-// TestChecksumOfNoBody: SDKs sign the checksum of the body that they do not have into the
-// links of uploads. It says nothing; what the client sends in a header does.
+// TestChecksumOfNoBody: SDKs sign the checksum of the body that they do not have into the presigned URLs
+// of uploads. It says nothing; what the client sends in a header does.
 func TestChecksumOfNoBody(t *testing.T) {
 	g := startReal(t, "bucket")
 	id, err := g.server.backend.CreateUpload(t.Context(), &store.Upload{Bucket: "bucket", Key: "part"})
@@ -74,32 +74,35 @@ func TestChecksumOfNoBody(t *testing.T) {
 		t.Fatal(err)
 	}
 	const body = "not empty"
-	g.follow(t, link{method: "PUT", path: "/bucket/new", query: "x-amz-checksum-crc99=AA%3D%3D&x-amz-sdk-checksum-algorithm=CRC99", body: body}).want(t, 200, "")
+	g.follow(t, presignedURL{method: "PUT", path: "/bucket/new", query: "x-amz-checksum-crc99=AA%3D%3D&x-amz-sdk-checksum-algorithm=CRC99", body: body}).want(t, 200, "")
 	for _, a := range s3.Algorithms {
 		empty := url.QueryEscape(s3.FormatChecksum(&store.Checksum{Value: a.New().Sum(nil)}))
 		header := strings.ToLower(a.Header)
 		query := header + "=" + empty + "&x-amz-sdk-checksum-algorithm=" + a.Name
-		g.follow(t, link{method: "PUT", path: "/bucket/" + a.Name, query: query + "&x-id=PutObject", body: body}).want(t, 200, "")
+		g.follow(t, presignedURL{method: "PUT", path: "/bucket/" + a.Name, query: query + "&x-id=PutObject", body: body}).want(t, 200, "")
 		if got := g.do(t, testCall{method: "GET", target: "/bucket/" + a.Name}); got.body != body {
 			t.Errorf("%s: %q is stored", a.Name, got.body)
 		}
-		g.follow(t, link{method: "PUT", path: "/bucket/part", query: query + "&x-id=UploadPart&partNumber=1&uploadId=" + id, body: body}).want(t, 200, "")
+		g.follow(t, presignedURL{method: "PUT", path: "/bucket/part", query: query + "&x-id=UploadPart&partNumber=1&uploadId=" + id, body: body}).want(t, 200, "")
 
 		h := a.New()
 		io.WriteString(h, body)
 		right := s3.FormatChecksum(&store.Checksum{Value: h.Sum(nil)})
 		wrong := s3.FormatChecksum(&store.Checksum{Value: a.New().Sum(nil)})
 		for sum, code := range map[string]string{right: "", wrong: "BadDigest"} {
-			pair := [][2]string{{header, sum}}
-			g.follow(t, link{method: "PUT", path: "/bucket/k", query: "x-amz-sdk-checksum-algorithm=CRC32", signed: pair, sent: pair, body: body}).
-				want(t, map[bool]int{true: 200, false: 400}[code == ""], code)
+			pair, status := [][2]string{{header, sum}}, 200
+			if code != "" {
+				status = 400
+			}
+			g.follow(t, presignedURL{method: "PUT", path: "/bucket/k", query: "x-amz-sdk-checksum-algorithm=CRC32", signed: pair, sent: pair, body: body}).
+				want(t, status, code)
 		}
 	}
 }
 
-// TestPartsOfLinks: a part that comes by a link without a checksum has the one that its
-// upload wants, whatever an SDK wrote into the link.
-func TestPartsOfLinks(t *testing.T) {
+// TestPartsOfPresignedURLs: a part that comes by a presigned URL without a checksum has the one that its
+// upload wants, whatever an SDK wrote into the URL.
+func TestPartsOfPresignedURLs(t *testing.T) {
 	g := startReal(t, "bucket")
 	const body = "part"
 	for _, a := range s3.Algorithms {
@@ -110,24 +113,24 @@ func TestPartsOfLinks(t *testing.T) {
 		io.WriteString(h, body)
 		sum := s3.FormatChecksum(&store.Checksum{Value: h.Sum(nil)})
 		for _, more := range []string{"", "&x-amz-checksum-crc32=AAAAAA%3D%3D&x-amz-sdk-checksum-algorithm=CRC32"} {
-			part := g.follow(t, link{method: "PUT", path: "/bucket/k", query: "partNumber=1&uploadId=" + id + more, body: body}).want(t, 200, "")
+			part := g.follow(t, presignedURL{method: "PUT", path: "/bucket/k", query: "partNumber=1&uploadId=" + id + more, body: body}).want(t, 200, "")
 			if got := part.header.Get(a.Header); got != sum {
 				t.Errorf("%s, %q: the sum is %q, want %q", a.Name, more, got, sum)
 			}
 		}
-		g.follow(t, link{method: "PUT", path: "/bucket/k", query: "partNumber=1&uploadId=none", body: body}).want(t, 404, "NoSuchUpload")
+		g.follow(t, presignedURL{method: "PUT", path: "/bucket/k", query: "partNumber=1&uploadId=none", body: body}).want(t, 404, "NoSuchUpload")
 	}
 }
 
-// TestHeadersOfLinks: some SDKs sign an x-amz-* header and put it into the query as well.
-// Who uses the link may send it or not, but no other.
-func TestHeadersOfLinks(t *testing.T) {
+// TestHeadersOfPresignedURLs: some SDKs sign an x-amz-* header and put it into the query as well. Who uses
+// the URL may send it or not, but no other.
+func TestHeadersOfPresignedURLs(t *testing.T) {
 	g := startReal(t, "bucket")
 	signed := [][2]string{{"x-amz-acl", "private"}, {"x-amz-meta-colour", "blue"}}
 	const query = "x-amz-acl=private&X-Amz-Meta-Colour=blue"
 	put := func(signed, sent [][2]string, query string) answer {
 		t.Helper()
-		return g.follow(t, link{method: "PUT", path: "/bucket/k", query: query, signed: signed, sent: sent, body: "x"})
+		return g.follow(t, presignedURL{method: "PUT", path: "/bucket/k", query: query, signed: signed, sent: sent, body: "x"})
 	}
 	colour := func(want string) {
 		t.Helper()
@@ -144,8 +147,8 @@ func TestHeadersOfLinks(t *testing.T) {
 	put(nil, nil, query).want(t, 200, "") // in the query alone
 	colour("blue")
 	// The SDK for PHP names the headers in the order in which it has them.
-	g.follow(t, link{method: "PUT", path: "/bucket/k", query: query, signed: signed, names: "Host;x-amz-meta-colour;x-amz-acl", body: "x"}).want(t, 200, "")
-	g.follow(t, link{method: "PUT", path: "/bucket/k", query: query, signed: signed, names: "host;x-amz-acl;host;x-amz-meta-colour", body: "x"}).want(t, 400, "AuthorizationHeaderMalformed")
+	g.follow(t, presignedURL{method: "PUT", path: "/bucket/k", query: query, signed: signed, names: "Host;x-amz-meta-colour;x-amz-acl", body: "x"}).want(t, 200, "")
+	g.follow(t, presignedURL{method: "PUT", path: "/bucket/k", query: query, signed: signed, names: "host;x-amz-acl;host;x-amz-meta-colour", body: "x"}).want(t, 400, "AuthorizationHeaderMalformed")
 	colour("blue")
 	put(signed, nil, "").want(t, 403, "SignatureDoesNotMatch") // signed, and nowhere
 	put(signed, [][2]string{{"x-amz-meta-colour", "red"}}, query).want(t, 403, "SignatureDoesNotMatch")
@@ -153,26 +156,26 @@ func TestHeadersOfLinks(t *testing.T) {
 	colour("blue")
 }
 
-// TestDigestBesidesLink: what the user of a link says of the body need not be signed.
-func TestDigestBesidesLink(t *testing.T) {
+// TestDigestBesidesPresignedURL: what the user of a presigned URL says of the body need not be signed.
+func TestDigestBesidesPresignedURL(t *testing.T) {
 	g := startReal(t, "bucket")
 	sum := sha256.Sum256([]byte("x"))
 	for value, code := range map[string]string{
 		unsigned: "", hex.EncodeToString(sum[:]): "", emptyHash: "XAmzContentSHA256Mismatch", streamSigned: "AccessDenied", streamTrailer: "AccessDenied", "abc": "InvalidArgument",
 	} {
-		a := g.follow(t, link{method: "PUT", path: "/bucket/k", sent: [][2]string{{"x-amz-content-sha256", value}}, body: "x"})
+		a := g.follow(t, presignedURL{method: "PUT", path: "/bucket/k", sent: [][2]string{{"x-amz-content-sha256", value}}, body: "x"})
 		if a.code != code || (a.status == 200) != (code == "") {
 			t.Errorf("%s: %d %s, want %q", value, a.status, a.body, code)
 		}
 	}
 	pair := [][2]string{{"x-amz-content-sha256", unsigned}}
-	g.follow(t, link{method: "PUT", path: "/bucket/k", signed: pair, sent: pair, body: "x"}).want(t, 200, "")
-	g.follow(t, link{method: "PUT", path: "/bucket/k", signed: pair, body: "x"}).want(t, 403, "SignatureDoesNotMatch")
+	g.follow(t, presignedURL{method: "PUT", path: "/bucket/k", signed: pair, sent: pair, body: "x"}).want(t, 200, "")
+	g.follow(t, presignedURL{method: "PUT", path: "/bucket/k", signed: pair, body: "x"}).want(t, 403, "SignatureDoesNotMatch")
 }
 
-// TestConditionsOfLinks: a condition in the query counts, and the user of the link cannot
-// take it back.
-func TestConditionsOfLinks(t *testing.T) {
+// TestConditionsOfPresignedURLs: a condition in the query counts, and the user of the URL cannot take it
+// back.
+func TestConditionsOfPresignedURLs(t *testing.T) {
 	g := startReal(t, "bucket")
 	g.do(t, testCall{method: "PUT", target: "/bucket/old", body: "x"}).want(t, 200, "")
 	const etag, other = `"9dd4e461268c8034f5c8564e155c67a6"`, `"0123456789abcdef0123456789abcdef"`
@@ -188,12 +191,12 @@ func TestConditionsOfLinks(t *testing.T) {
 		{"GET", "old", "If-Unmodified-Since", past, 412, "PreconditionFailed"}, {"GET", "old", "If-Unmodified-Since", future, 200, ""}, {"GET", "old", "If-Modified-Since", past, 200, ""},
 		{"DELETE", "old", "If-Match", other, 412, "PreconditionFailed"},
 	} {
-		l := link{method: c.method, path: "/bucket/" + c.key, query: c.name + "=" + url.QueryEscape(c.value), body: map[string]string{"PUT": "x"}[c.method]}
+		l := presignedURL{method: c.method, path: "/bucket/" + c.key, query: c.name + "=" + url.QueryEscape(c.value), body: map[string]string{"PUT": "x"}[c.method]}
 		if a := g.follow(t, l); a.status != c.status || a.code != c.code {
 			t.Errorf("%+v: %d %s", c, a.status, a.body)
 		}
 	}
-	l := link{method: "PUT", path: "/bucket/old", query: "If-None-Match=*", body: "lost"}
+	l := presignedURL{method: "PUT", path: "/bucket/old", query: "If-None-Match=*", body: "lost"}
 	for value, status := range map[string]int{"*": 412, other: 400, "": 400} {
 		l.sent = [][2]string{{"If-None-Match", value}}
 		if a := g.follow(t, l); a.status != status {
@@ -205,15 +208,15 @@ func TestConditionsOfLinks(t *testing.T) {
 	}
 }
 
-// TestParametersOfLinks: what S3 does not know is ignored, whatever a link is for.
-func TestParametersOfLinks(t *testing.T) {
+// TestParametersOfPresignedURLs: what S3 does not know is ignored, whatever a presigned URL is for.
+func TestParametersOfPresignedURLs(t *testing.T) {
 	g := startReal(t, "bucket")
 	const noise = "Content-Type=text%2Fhtml&Cache-Control=no-store&Content-MD5=x&Content-Disposition=a&customer_id=7&v2&response-cache-control=no-cache"
 	for _, c := range []struct {
 		method, body string
 		status       int
 	}{{"PUT", "x", 200}, {"GET", "", 200}, {"HEAD", "", 200}, {"DELETE", "", 204}} {
-		a := g.follow(t, link{method: c.method, path: "/bucket/k", query: noise, body: c.body})
+		a := g.follow(t, presignedURL{method: c.method, path: "/bucket/k", query: noise, body: c.body})
 		if a.status != c.status || a.header.Get("Cache-Control") != "" && c.method != "GET" && c.method != "HEAD" {
 			t.Errorf("%s: %d %v %s", c.method, a.status, a.header, a.body)
 		}
@@ -246,19 +249,19 @@ func TestMismatchIsExplained(t *testing.T) {
 	}
 }
 
-// TestLinksOfSDK uses links that the SDK for Go makes where nothing is configured.
-func TestLinksOfSDK(t *testing.T) {
+// TestPresignedURLsOfSDK uses URLs that the SDK for Go makes where nothing is configured.
+func TestPresignedURLsOfSDK(t *testing.T) {
 	g := startReal(t, "bucket")
 	client := g.sdk()
-	links, bucket, key := awss3.NewPresignClient(client), aws.String("bucket"), aws.String("a b+ü")
+	presigner, bucket, key := awss3.NewPresignClient(client), aws.String("bucket"), aws.String("a b+ü")
 	up, err := client.CreateMultipartUpload(ctx, &awss3.CreateMultipartUploadInput{Bucket: bucket, Key: key})
 	if err != nil {
 		t.Fatal(err)
 	}
-	put, errPut := links.PresignPutObject(ctx, &awss3.PutObjectInput{Bucket: bucket, Key: key, Metadata: map[string]string{"a": "b"}, ContentType: aws.String("text/x")})
-	get, errGet := links.PresignGetObject(ctx, &awss3.GetObjectInput{Bucket: bucket, Key: key})
-	head, errHead := links.PresignHeadObject(ctx, &awss3.HeadObjectInput{Bucket: bucket, Key: key})
-	part, errPart := links.PresignUploadPart(ctx, &awss3.UploadPartInput{Bucket: bucket, Key: key, UploadId: up.UploadId, PartNumber: aws.Int32(1)})
+	put, errPut := presigner.PresignPutObject(ctx, &awss3.PutObjectInput{Bucket: bucket, Key: key, Metadata: map[string]string{"a": "b"}, ContentType: aws.String("text/x")})
+	get, errGet := presigner.PresignGetObject(ctx, &awss3.GetObjectInput{Bucket: bucket, Key: key})
+	head, errHead := presigner.PresignHeadObject(ctx, &awss3.HeadObjectInput{Bucket: bucket, Key: key})
+	part, errPart := presigner.PresignUploadPart(ctx, &awss3.UploadPartInput{Bucket: bucket, Key: key, UploadId: up.UploadId, PartNumber: aws.Int32(1)})
 	for i, l := range []struct {
 		url, method string
 		headers     http.Header

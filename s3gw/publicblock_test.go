@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestNewBucketsBlockPublicAccess: a new bucket says that it blocks public access, and does
-// so until the block is taken off. Buckets as AWS made them before 2023 have none, nor have
-// those of gateways that answer as other stores.
+// TestNewBucketsBlockPublicAccess: a new bucket says that it blocks public access, and does so until the
+// block is removed. Buckets as AWS made them before 2023 have none, nor have those of gateways that
+// respond as other stores.
 func TestNewBucketsBlockPublicAccess(t *testing.T) {
 	t.Parallel()
 	const policy = `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::bucket/*"}}`

@@ -10,8 +10,8 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// putReplica takes a version, or a change to one, from another cluster; package replicator
-// describes the requests.
+// putReplica stores a version, or a change to one, from another cluster; package replicator describes the
+// requests.
 func putReplica(c *call) error {
 	backend := c.s.replicas
 	if backend == nil {
@@ -68,8 +68,8 @@ func (c *call) identifyBucket(b *store.Bucket) {
 	}
 }
 
-// demandReplicator keeps out users who have s3:* on a prefix only: a replica chooses its own
-// date, and the bucket's rules do not send it.
+// demandReplicator rejects users who have s3:* on a prefix only: a replica chooses its own date, and the
+// bucket's rules do not send it.
 func (c *call) demandReplicator() error {
 	ok, err := c.judge(&right{action: c.route.need, bucket: c.bucket, key: c.key, named: true})
 	if !ok && err == nil {
@@ -81,7 +81,7 @@ func (c *call) demandReplicator() error {
 	return err
 }
 
-// replicaActions are the rights that each action needs beside that of the route. Those of the
+// replicaActions are the permissions that each action needs beside that of the route. Those of the
 // ordinary requests are among them, so that what a policy denies cannot be done this way.
 var replicaActions = map[string][]string{
 	replicator.ActionPut: {"s3:PutObject"}, replicator.ActionComplete: {"s3:PutObject"}, replicator.ActionUpdate: {},
@@ -90,7 +90,7 @@ var replicaActions = map[string][]string{
 	replicator.ActionRemove: {"s3:ReplicateDelete", "s3:DeleteObjectVersion"},
 }
 
-// replica reads what the request says of the version, and demands the rights to that.
+// replica reads what the request says of the version, and demands the permissions for that.
 func (c *call) replica(action string) (*store.Replica, error) {
 	needs, known := replicaActions[action]
 	switch {

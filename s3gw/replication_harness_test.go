@@ -19,27 +19,26 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// replicaSite is a gateway with a bucket "bucket", and the door through which others replicate
-// to it.
+// replicaSite is a gateway with a bucket "bucket", and the endpoint through which others replicate to it.
 type replicaSite struct {
 	*gateway
 	t        *testing.T
-	door     *httptest.Server
+	endpoint *httptest.Server
 	foreign  bool // it does not say that it is Ashlar
-	away     atomic.Bool
-	refuses  atomic.Pointer[func(*http.Request) bool]
+	offline  atomic.Bool
+	rejects  atomic.Pointer[func(*http.Request) bool]
 	instead  atomic.Pointer[func(http.ResponseWriter, *http.Request) bool] // responds, if it reports true
 	contents atomic.Int64                                                  // requests with a body
 }
 
 func newReplicaSite(t *testing.T) *replicaSite {
 	s := &replicaSite{t: t}
-	s.door = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch refuses, instead := s.refuses.Load(), s.instead.Load(); {
+	s.endpoint = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch rejects, instead := s.rejects.Load(), s.instead.Load(); {
 		case instead != nil && (*instead)(w, r):
-		case s.away.Load():
+		case s.offline.Load():
 			w.WriteHeader(http.StatusBadGateway)
-		case refuses != nil && (*refuses)(r):
+		case rejects != nil && (*rejects)(r):
 			http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
 		case s.foreign && r.URL.Query().Has("versioning"):
 			fmt.Fprint(w, "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
@@ -48,7 +47,7 @@ func newReplicaSite(t *testing.T) *replicaSite {
 			s.server.Handler().ServeHTTP(w, r)
 		}
 	}))
-	t.Cleanup(s.door.Close)
+	t.Cleanup(s.endpoint.Close)
 	return s
 }
 
@@ -60,7 +59,7 @@ func declare(t *testing.T, deletes bool, sites ...*replicaSite) replicator.Targe
 	}
 	var list []replicator.Config
 	for i, s := range sites {
-		list = append(list, replicator.Config{Name: fmt.Sprint("t", i), Endpoint: s.door.URL, AccessKey: testKey, SecretFile: secret, DeleteVersions: deletes})
+		list = append(list, replicator.Config{Name: fmt.Sprint("t", i), Endpoint: s.endpoint.URL, AccessKey: testKey, SecretFile: secret, DeleteVersions: deletes})
 	}
 	targets, err := replicator.Open(list)
 	if err != nil {
@@ -70,11 +69,11 @@ func declare(t *testing.T, deletes bool, sites ...*replicaSite) replicator.Targe
 	return targets
 }
 
-// someTarget can be named in a configuration, and takes nothing.
+// someTarget can be named in a configuration, and accepts nothing.
 func someTarget(t *testing.T) replicator.Targets {
 	s := newReplicaSite(t)
 	s.foreign = true
-	s.refuses.Store(new(func(r *http.Request) bool { return !r.URL.Query().Has("versioning") }))
+	s.rejects.Store(new(func(r *http.Request) bool { return !r.URL.Query().Has("versioning") }))
 	return declare(t, false, s)
 }
 

@@ -112,11 +112,11 @@ func TestDestinationCannotBeChecked(t *testing.T) {
 		a.withLock().replicate(replicationRule("", ""))
 		a.must("PUT", "/bucket/k", "x")
 		a.await(upToDate)
-		b.refuses.Store(new(func(r *http.Request) bool { return r.URL.Path == "/bucket/k" }))
+		b.rejects.Store(new(func(r *http.Request) bool { return r.URL.Path == "/bucket/k" }))
 		if s := a.await("unknown 0 0")[0]; !strings.Contains(s.Error, "403") {
 			t.Errorf("%+v", s)
 		}
-		b.refuses.Store(nil)
+		b.rejects.Store(nil)
 		a.await(upToDate)
 	})
 }

@@ -102,9 +102,9 @@ func TestVerifyFindsWhatResyncSends(t *testing.T) {
 	})
 }
 
-func TestRefusedVersionIsSentLater(t *testing.T) {
+func TestRejectedVersionIsSentLater(t *testing.T) {
 	eachKindOfTarget(t, false, func(t *testing.T, a, b *replicaSite) {
-		b.refuses.Store(new(func(r *http.Request) bool { return r.ContentLength == 3 }))
+		b.rejects.Store(new(func(r *http.Request) bool { return r.ContentLength == 3 }))
 		a.withLock().replicate(replicationRule("", ""))
 		first := a.must("PUT", "/bucket/k", "one")
 		a.must("PUT", "/bucket/k", "second")
@@ -112,14 +112,14 @@ func TestRefusedVersionIsSentLater(t *testing.T) {
 			t.Errorf("%+v", f)
 		}
 		a.has("k?versionId="+first, "one", "FAILED")
-		b.refuses.Store(nil)
+		b.rejects.Store(nil)
 		a.await(upToDate)
 		a.has("k?versionId="+first, "one", "COMPLETED")
 		a.verify(2) // and the second one is current
 	})
 }
 
-func TestDestinationIsAway(t *testing.T) {
+func TestDestinationIsOffline(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds")
 	}
@@ -129,7 +129,7 @@ func TestDestinationIsAway(t *testing.T) {
 	rules := []string{replicationRule("t0", ""), replicationRule("t1", "")}
 	a.replicate(rules...)
 	a.await(upToDate, upToDate)
-	b.away.Store(true)
+	b.offline.Store(true)
 	for i := range 600 {
 		a.must("PUT", fmt.Sprint("/bucket/", i%50), "12345")
 	}
@@ -147,7 +147,7 @@ func TestDestinationIsAway(t *testing.T) {
 		}
 	}
 	a.must("PUT", "/bucket?replication", replicationDoc(rules...))
-	b.away.Store(false)
+	b.offline.Store(false)
 	a.await(upToDate, upToDate)
 	a.listsAs(b)
 	if n := c.contents.Load(); n != 600 {
@@ -169,16 +169,16 @@ func TestReplicationBothWays(t *testing.T) {
 	a.replicate(replicationRule("", ""))
 	b.replicate(replicationRule("", ""))
 	settle()
-	a.away.Store(true)
-	b.away.Store(true)
+	a.offline.Store(true)
+	b.offline.Store(true)
 	b.must("PUT", "/bucket/k", "earlier")
 	b.must("DELETE", "/bucket/k", "")
 	a.must("PUT", "/bucket/k", "later")
 	a.must("PUT", "/bucket/k?tagging&versionId="+shared, taggingOf("earlier"))
 	b.must("PUT", "/bucket/k?tagging&versionId="+shared, taggingOf("later"))
 	b.must("DELETE", "/bucket/doomed?versionId="+doomed, "")
-	a.away.Store(false)
-	b.away.Store(false)
+	a.offline.Store(false)
+	b.offline.Store(false)
 	settle()
 	a.listsAs(b)
 	a.has("k", "later", "COMPLETED")
@@ -223,16 +223,16 @@ func TestReplicationRules(t *testing.T) {
 func TestReplicationDocuments(t *testing.T) {
 	b := newReplicaSite(t).start(nil)
 	a := newReplicaSite(t).start(declare(t, false, b, b))
-	refused := func(doc, says string) {
+	rejected := func(doc, says string) {
 		t.Helper()
 		if got := a.call("PUT", "/bucket?replication", doc); got.status < 400 || !strings.Contains(got.body, says) {
 			t.Errorf("%s: %d %s, want %q", doc, got.status, got.body, says)
 		}
 	}
 	good := replicationDoc(replicationRule("t0", ""))
-	refused(good, "Versioning must be")
+	rejected(good, "Versioning must be")
 	a.withLock()
-	refused(good, "t0/bucket cannot be used: the destination bucket must have versioning")
+	rejected(good, "t0/bucket cannot be used: the destination bucket must have versioning")
 	b.withLock()
 	for says, edit := range map[string][2]string{
 		"Declared are: t0, t1": {":t0:", "::"}, "NoSuchBucket": {"::bucket", "::nothing"}, "Want the destination as": {"arn:aws:s3:t0::", "s3://"},
@@ -247,7 +247,7 @@ func TestReplicationDocuments(t *testing.T) {
 		"64 KiB":              {"<Rule>", strings.Repeat(replicationRule("t0", "<Prefix>"+strings.Repeat("p", 600)+"</Prefix>"), 99) + "<Rule>"},
 		"101 rules":           {"<Rule>", strings.Repeat(replicationRule("t0", ""), 100) + "<Rule>"},
 	} {
-		refused(strings.Replace(good, edit[0], edit[1], 1), says)
+		rejected(strings.Replace(good, edit[0], edit[1], 1), says)
 	}
 	a.call("GET", "/bucket?replication", "").want(t, 404, "ReplicationConfigurationNotFoundError")
 
@@ -262,7 +262,7 @@ func TestReplicationDocuments(t *testing.T) {
 	}
 }
 
-func TestReplicationRights(t *testing.T) {
+func TestReplicationPermissions(t *testing.T) {
 	who := cast(t)
 	who["AKIDSENDER"] = &iam.Identity{Kind: iam.User, Account: homeAccount, Name: "sender", ARN: "arn:aws:iam::111:user/sender", Policies: identityPolicy(t,
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"},
@@ -288,7 +288,7 @@ func TestReplicationRights(t *testing.T) {
 	as("AKIDOTHER", "PUT", "/theirs?versioning", "<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>").want(t, 409, "InvalidBucketState")
 }
 
-// MinIO answers so in buckets with versioning.
+// MinIO responds so in buckets with versioning.
 func TestTargetKeepsNoVersionsOfFolders(t *testing.T) {
 	t.Parallel()
 	b := newReplicaSite(t).start(nil)

@@ -36,7 +36,7 @@ func (s *replicaSite) recreate(key string) {
 // anonymous hides the list of buckets, which tells creation times and that the store is Ashlar.
 func (s *replicaSite) anonymous() *replicaSite {
 	s.foreign = true
-	s.refuses.Store(new(func(r *http.Request) bool { return r.URL.Path == "/" }))
+	s.rejects.Store(new(func(r *http.Request) bool { return r.URL.Path == "/" }))
 	return s
 }
 
@@ -120,7 +120,7 @@ func TestDestinationThatCannotBeListedWaitsForTheOperator(t *testing.T) {
 	b := newReplicaSite(t).start(nil).withLock()
 	b.must("PUT", "/bucket/k", "kept")
 	unlisted := new(func(r *http.Request) bool { return r.URL.Query().Has("versions") })
-	b.refuses.Store(unlisted)
+	b.rejects.Store(unlisted)
 	a := newReplicaSite(t)
 	a.gateway = startReal(t, "bucket", func(o *Options) { o.Credentials, o.Replication = known{cast(t)}, declare(t, false, b) })
 	target := a.server.remotes["t0"]
@@ -141,13 +141,13 @@ func TestDestinationThatCannotBeListedWaitsForTheOperator(t *testing.T) {
 	b.has("k", "kept", "")
 
 	// The rules have not bound it.
-	b.refuses.Store(nil)
+	b.rejects.Store(nil)
 	if got := as("GET", "?"+replicator.SubresourceVerify, "").body; strings.Contains(got, "extra") {
 		t.Error(got)
 	}
 	as("PUT", "?replication", rules).want(t, 400, "InvalidRequest")
 
-	b.refuses.Store(unlisted)
+	b.rejects.Store(unlisted)
 	target.Destinations = []string{otherAccount.ID + "/theirs:bucket"}
 	a.work(a.server.replicator)
 	awaitTrue(t, "the version is sent", func() bool { return as("HEAD", "/k", "").header.Get("X-Amz-Replication-Status") == "COMPLETED" })
@@ -332,7 +332,11 @@ func TestLifecycleMarkersStayAtTheSource(t *testing.T) {
 		a.await(upToDate)
 		a.must("POST", "/bucket?"+replicator.SubresourceResync, "")
 		a.await(upToDate)
-		a.verify(map[bool]int64{false: 1, true: 2}[asked])
+		versions := int64(1)
+		if asked {
+			versions = 2
+		}
+		a.verify(versions)
 		if got := b.call("HEAD", "/bucket/k", "").status; (got == 404) != asked {
 			t.Errorf("lifecycle-markers = %v: the copy responds with %d", asked, got)
 		}
@@ -346,14 +350,14 @@ func TestNewestCopyStaysCurrentBehindUnsentMarker(t *testing.T) {
 	t.Parallel()
 	b := newReplicaSite(t).start(nil).withLock()
 	b.foreign = true
-	b.refuses.Store(new(func(r *http.Request) bool { return r.ContentLength == 3 }))
+	b.rejects.Store(new(func(r *http.Request) bool { return r.ContentLength == 3 }))
 	a := newReplicaSite(t).start(declare(t, false, b)).withLock()
 	a.must("PUT", "/bucket/k", "old")
 	a.must("PUT", "/bucket/k", "newer")
 	a.must("DELETE", "/bucket/k", "")
 	a.replicate(replicationRule("", noMarkers))
 	a.await("failing 1 3")
-	b.refuses.Store(nil)
+	b.rejects.Store(nil)
 	a.await(upToDate)
 	b.has("k", "newer", "")
 }

@@ -23,7 +23,7 @@ func getReplicationStatus(c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.answerLines(func(out *lines) error { return out.Line(list) })
+	return c.respondWithLines(func(out *lines) error { return out.Line(list) })
 }
 
 func resyncReplication(c *call) error {
@@ -46,7 +46,7 @@ func verifyReplication(c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.answerLines(func(out *lines) (err error) {
+	return c.respondWithLines(func(out *lines) (err error) {
 		ctx, cancel := context.WithCancel(c.ctx)
 		defer cancel()
 		findings := make(chan replicator.Finding) // closed by the goroutine, when failed is set

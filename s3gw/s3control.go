@@ -8,9 +8,9 @@ import (
 	"ashlar/s3gw/s3"
 )
 
-// Of S3 Control, AWS's second interface to buckets, the tags are here: Terraform's provider
-// reads and writes those of a bucket there first. Its requests have the id of an account in
-// a header and in the name of the host, and a path that begins with a date:
+// S3 Control is AWS's second API for buckets. Only its tags are implemented, because Terraform's provider
+// reads and writes a bucket's tags there first. Its requests have the id of an account in a header and in
+// the name of the host, and a path that begins with a date:
 //
 //	GET, POST, DELETE /v20180820/tags/ARN-OF-THE-BUCKET
 
@@ -38,7 +38,7 @@ func (c *call) controlTarget() (s3.Bucket, error) {
 	return s3.ParseBucket(parts[5])
 }
 
-// checkControlAccount refuses a request that takes a bucket for another account's.
+// checkControlAccount rejects a request that names another account than the bucket's owner.
 func (c *call) checkControlAccount() error {
 	a, err := c.access(c.bucket)
 	if err != nil {
@@ -71,7 +71,7 @@ func listResourceTags(c *call) error {
 	})
 }
 
-// keptTags reads what is kept of the tags of a bucket.
+// keptTags parses the stored tags of a bucket.
 func keptTags(doc []byte) (map[string]string, error) {
 	if len(doc) == 0 {
 		return map[string]string{}, nil

@@ -39,7 +39,7 @@ func searchBucket(c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.answerLines(func(out *lines) error {
+	return c.respondWithLines(func(out *lines) error {
 		req.Hide(func(key string, tags, metadata bool) (bool, error) {
 			reader, err := out.reader()
 			if err != nil {

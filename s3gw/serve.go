@@ -41,10 +41,9 @@ const (
 	minioReadable = "/minio/health/cluster/read"
 )
 
-// asksIfReady reports whether a request is the question of a balancer: for ReadyPath, or
-// for what is no request of S3 and balancers send by default, HEAD / and OPTIONS / without
-// credentials and without an origin. Under the host name of a bucket these paths are its
-// own.
+// asksIfReady reports whether a request is a load balancer's health check. That is a request for
+// ReadyPath, or one that balancers send by default and that S3 does not have: HEAD / or OPTIONS / without
+// credentials and without an origin. Under the host name of a bucket, these paths belong to the bucket.
 func (s *Server) asksIfReady(r *http.Request) bool {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead && r.Method != http.MethodOptions {
 		return false
@@ -70,7 +69,7 @@ func (s *Server) asksIfReady(r *http.Request) bool {
 	return !website
 }
 
-// sayIfReady answers with 200 or 503 and names no details: anybody may ask.
+// sayIfReady responds with 200 or 503 and names no details: anybody may ask.
 func (s *Server) sayIfReady(w http.ResponseWriter, r *http.Request) {
 	status, text := http.StatusOK, "ready\n"
 	if r.URL.Path == minioLive {
@@ -96,11 +95,10 @@ func (s *Server) lacksDisks(path string) bool {
 	return !reads || path == minioWritable && !writes
 }
 
-// Serve answers on all doors until ctx ends. Then it says that it is not ready, goes on
-// for Limits.ShutdownDelay, lets running requests finish for Limits.ShutdownGrace and
-// closes. It owns the doors; Limits.Connections holds for each. It returns nil after a
-// clean end.
-func (s *Server) Serve(ctx context.Context, doors ...Door) error {
+// Serve serves on all listeners until ctx ends. Then it reports that it is not ready, continues for
+// Limits.ShutdownDelay, lets running requests finish for Limits.ShutdownGrace, and closes. It owns the
+// listeners; Limits.Connections holds for each. It returns nil after a clean end.
+func (s *Server) Serve(ctx context.Context, listeners ...Door) error {
 	const op = "s3gw: serve"
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
@@ -108,16 +106,16 @@ func (s *Server) Serve(ctx context.Context, doors ...Door) error {
 		Handler:           s.Handler(),
 		ReadHeaderTimeout: s.limits.HeaderTimeout,
 		IdleTimeout:       s.limits.IdleTimeout,
-		WriteTimeout:      s.limits.WriteStall, // per request; extended while an answer flows
+		WriteTimeout:      s.limits.WriteStall, // per request; extended while a response flows
 		MaxHeaderBytes:    4 * s.limits.HeaderBytes,
 		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 		Protocols:         &protocols,
 		ConnContext:       tlsgather.ConnContext,
 
-		DisableGeneralOptionsHandler: true, // it says that all is well
+		DisableGeneralOptionsHandler: true, // that handler would respond to OPTIONS * with 200, ready or not
 	}
-	done := make(chan error, len(doors))
-	for _, d := range doors {
+	done := make(chan error, len(listeners))
+	for _, d := range listeners {
 		ln := s.proxies.Listen(netutil.LimitListener(d, s.limits.Connections), s.limits.HeaderTimeout)
 		if d.TLS != nil {
 			ln = tls.NewListener(tlsgather.Listener{Listener: ln}, d.TLS)
@@ -125,7 +123,7 @@ func (s *Server) Serve(ctx context.Context, doors ...Door) error {
 		go func() { done <- srv.Serve(ln) }() // ends by Shutdown or Close below
 	}
 	var failed error
-	running := len(doors)
+	running := len(listeners)
 	select {
 	case failed = <-done:
 	case <-ctx.Done():
@@ -145,7 +143,7 @@ func (s *Server) Serve(ctx context.Context, doors ...Door) error {
 		<-done
 	}
 	if failed != nil {
-		return ashlar.E(op, doors[0].Addr().String(), ashlar.Internal, failed)
+		return ashlar.E(op, listeners[0].Addr().String(), ashlar.Internal, failed)
 	}
 	return nil
 }
@@ -170,7 +168,7 @@ func (s *Server) shutdown(srv *http.Server) error {
 // probeKey is a row that no shard has.
 var probeKey = []byte("ready?")
 
-// watch returns what knows whether the gateway of opt can serve.
+// watch returns the watcher that knows whether the gateway of opt can serve.
 func watch(opt *Options, maps func() *topology.Map, rows meta.Store) *ready.Watcher {
 	c := ready.Config{Maps: maps, Quorum: opt.Quorum, Placement: opt.Placement, First: opt.Started, Log: opt.Log,
 		Shard: func(ctx context.Context, shard ashlar.ShardID) error {
@@ -195,8 +193,9 @@ func watch(opt *Options, maps func() *topology.Map, rows meta.Store) *ready.Watc
 	return ready.New(c)
 }
 
-// tellSystemd tells it when the gateway of opt can serve, and that it stops as soon as ctx
-// ends, with the time that this may take. The returned function waits for the last word.
+// tellSystemd notifies systemd when the gateway of opt can serve. As soon as ctx ends, it reports that the
+// gateway is stopping, and how long that may take. The returned function waits until the last notification
+// is sent.
 func tellSystemd(ctx context.Context, opt *Options, log *slog.Logger, status string, healthy func() bool) (end func()) {
 	notify.Status(log)("waiting for the cluster")
 	started, over, told := make(chan struct{}), make(chan struct{}), make(chan struct{})

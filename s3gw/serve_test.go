@@ -20,14 +20,14 @@ import (
 // is S3's stays S3's.
 func TestBalancersAreToldWhetherTheGatewayIsReady(t *testing.T) {
 	t.Parallel()
-	var well atomic.Bool
-	g := start(t, func(o *Options) { o.Ready, o.WebsiteDomains = well.Load, []string{testWebsites} }).withBucket(t, "bucket")
+	var healthy atomic.Bool
+	g := start(t, func(o *Options) { o.Ready, o.WebsiteDomains = healthy.Load, []string{testWebsites} }).withBucket(t, "bucket")
 	questions := []string{
 		"GET /-/ready HTTP/1.1\r\nHost: x\r\n\r\n", "HEAD /-/ready HTTP/1.1\r\nHost: " + testDomain + "\r\n\r\n", "GET /-/ready HTTP/1.0\r\n\r\n",
 		"OPTIONS / HTTP/1.0\r\n\r\n", "OPTIONS / HTTP/1.1\r\nHost: x\r\n\r\n", "OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n", "HEAD / HTTP/1.0\r\n\r\n",
 	}
 	for _, ready := range []bool{false, true, false} {
-		well.Store(ready)
+		healthy.Store(ready)
 		for _, q := range questions {
 			status, body := g.raw(t, q)
 			if (status == 200) != ready || !ready && status != 503 {
@@ -52,8 +52,8 @@ func TestBalancersAreToldWhetherTheGatewayIsReady(t *testing.T) {
 	g.do(t, testCall{method: "HEAD", target: "/"}).want(t, 405, "")
 }
 
-// TestStoppingGateway: balancers hear of it while requests are served, connections end
-// with an answer, and a transfer that moves ends whole.
+// TestStoppingGateway: balancers hear of it while requests are served, connections end with a response,
+// and a transfer that makes progress completes.
 func TestStoppingGateway(t *testing.T) {
 	t.Parallel()
 	m := newMemory()

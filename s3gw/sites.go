@@ -160,7 +160,7 @@ func reportSites(c *call, sites *pair.Service) error {
 	if action != replication.SiteVerify && action != replication.SiteConflicts {
 		return invalidArgument(replication.SiteReportSubresource, action, "Want verify or conflicts.")
 	}
-	return c.answerLines(func(l *lines) (err error) {
+	return c.respondWithLines(func(l *lines) (err error) {
 		emit := func(line replication.SiteLine) error {
 			if err := l.Line(line); err != nil || line.Compared == 0 {
 				return err

@@ -7,11 +7,11 @@ import (
 	"ashlar/s3gw/s3"
 )
 
-// Configurations that no bucket here can have: for analytics, metrics and the like there is
-// nothing that would follow them. Programs that look through buckets ask for them all the
-// same, and are told what AWS tells of a bucket without one. To put one is refused.
+// Ashlar does not implement some configurations of buckets, such as those for analytics and metrics.
+// Programs that inspect buckets still ask for them, and get what AWS returns for a bucket without one. A
+// request to put one is rejected.
 
-// fixedDocument answers with a document that is the same for every bucket.
+// fixedDocument responds with a document that is the same for every bucket.
 func fixedDocument(root string, build func(*s3.Writer)) func(*call) error {
 	return func(c *call) error {
 		if _, err := c.s.backend.HeadBucket(c.ctx, string(c.bucket)); err != nil {
@@ -21,11 +21,11 @@ func fixedDocument(root string, build func(*s3.Writer)) func(*call) error {
 	}
 }
 
-// emptyDocument answers what AWS answers for a configuration that nobody made.
+// emptyDocument responds as AWS does for a configuration that was never put.
 func emptyDocument(root string) func(*call) error { return fixedDocument(root, func(*s3.Writer) {}) }
 
-// noConfigurations answers with an empty list of configurations, or, if the request asks
-// for one by its id, that it is not there.
+// noConfigurations responds with an empty list of configurations. If the request asks for one by its id,
+// it responds that there is none.
 func noConfigurations(root string) func(*call) error {
 	list := fixedDocument(root, func(w *s3.Writer) { w.Bool("IsTruncated", false) })
 	return func(c *call) error {
@@ -43,14 +43,13 @@ func noSuchConfiguration(c *call) error {
 	return s3.E(s3.NoSuchConfiguration, "")
 }
 
-// onlyChoice answers with a configuration of one element that has the same value for every
-// bucket.
+// onlyChoice responds with a configuration of one element that has the same value for every bucket.
 func onlyChoice(root, element, value string) func(*call) error {
 	return fixedDocument(root, func(w *s3.Writer) { w.Raw(element, value) })
 }
 
-// chooseOnly takes that configuration with that value. The other one that AWS has is not
-// implemented, for a reason.
+// chooseOnly accepts that configuration with that value. The other value that AWS has is not implemented,
+// and why says why.
 func chooseOnly(root, element, value, other, why string) func(*call) error {
 	return func(c *call) error {
 		doc, err := c.document()
@@ -73,8 +72,9 @@ func chooseOnly(root, element, value, other, why string) func(*call) error {
 	}
 }
 
-// checkNamespace judges in which namespace a bucket is to be made. There is one, and a name
-// that is meant to be an account's own could be taken by others.
+// checkNamespace checks the namespace in which a bucket is to be created. Ashlar has only the global one.
+// It rejects a namespace of an account, because others could take a name that is meant to be the account's
+// own.
 func (c *call) checkNamespace() error {
 	const header = "X-Amz-Bucket-Namespace"
 	switch v, given := c.r.Header[header]; {

@@ -9,25 +9,26 @@ import (
 	"ashlar/s3gw/s3"
 )
 
-// bodyBounds bound what is read of a body that was refused: discard before the answer,
-// linger after it.
+// bodyBounds bound how much is read of the body of a rejected request: discard applies before the
+// response, linger after it.
 type bodyBounds struct {
 	discardBytes, lingerBytes int64
 	discard, linger           time.Duration
 }
 
-// refusedBounds let go the parts that clients upload, which seldom have more than 64 MiB.
+// refusedBounds are large enough for the parts that clients upload, which seldom exceed 64 MiB.
 var refusedBounds = bodyBounds{discardBytes: 64 * ashlar.MiB, discard: 10 * time.Second, lingerBytes: 64 * ashlar.MiB, linger: 2 * time.Second}
 
-// discardBody reads a body that is refused, if it is not long, so that the next request on
-// the connection is understood. It reports whether it came to the end. A client that asked
-// for 100 Continue and is refused instead keeps its body; a proxy in front of us goes on to
-// wait for it, and takes the client's next request for it.
+// discardBody reads and drops the body of a rejected request, unless it is long, so that the next request
+// on the connection is understood. It reports whether it reached the end.
+//
+// A client that asked for 100 Continue and is rejected instead does not send its body. A proxy in front of
+// the gateway still waits for that body, and mistakes the client's next request for it.
 func (c *call) discardBody(e *s3.Error) bool {
 	if c.r.ContentLength > c.s.refused.discardBytes || e.Code == s3.RequestTimeout {
 		return false
 	}
-	// Not supported by a recorder, whose bodies are there.
+	// A test's recorder supports no deadline, but its body is in memory.
 	_ = http.NewResponseController(c.w).SetReadDeadline(time.Now().Add(c.s.refused.discard))
 	c.s.inflight.Add(-1) // it holds nothing that others could need
 	defer c.s.inflight.Add(1)
@@ -35,10 +36,10 @@ func (c *call) discardBody(e *s3.Error) bool {
 	return err == io.EOF
 }
 
-// linger lets the client take the answer before the connection goes. A server
-// that closes on a client that still sends makes the client's system drop the
-// answer with the connection. net/http lingers by itself, but not for a request
-// with Expect: 100-continue, and the AWS SDK for Go sends that without waiting.
+// linger lets the client read the response before the connection is closed. If a server closes while the
+// client still sends, the client's kernel drops the response with the connection. net/http lingers by
+// itself, but not for a request with Expect: 100-continue, and the AWS SDK for Go sends that without
+// waiting.
 func (c *call) linger() {
 	control := http.NewResponseController(c.w)
 	if control.Flush() != nil || control.SetReadDeadline(time.Now().Add(c.s.refused.linger)) != nil {

@@ -29,8 +29,8 @@ func (g *gateway) keep(t *testing.T) *reused {
 	return &reused{conn, bufio.NewReader(conn)}
 }
 
-// answer reads the next status, 0 at the end of the connection.
-func (k *reused) answer(t *testing.T, r *http.Request) (status int, goes bool) {
+// status reads the next status, 0 at the end of the connection.
+func (k *reused) status(t *testing.T, r *http.Request) (status int, goes bool) {
 	t.Helper()
 	resp, err := http.ReadResponse(k.in, r)
 	if err != nil {
@@ -41,9 +41,9 @@ func (k *reused) answer(t *testing.T, r *http.Request) (status int, goes bool) {
 	return resp.StatusCode, resp.Close
 }
 
-// TestRefusalKeepsTheConnection: whatever an upload is refused for, its body is out of the
-// way when the next request comes.
-func TestRefusalKeepsTheConnection(t *testing.T) {
+// TestRejectionKeepsTheConnection: whatever an upload is rejected for, its body is out of the way when the
+// next request comes.
+func TestRejectionKeepsTheConnection(t *testing.T) {
 	t.Parallel()
 	g := start(t, func(o *Options) { o.SignatureV2 = true }).withBucket(t, "bucket")
 	g.do(t, testCall{method: "PUT", target: "/bucket/held", body: "1"}).want(t, 200, "")
@@ -65,7 +65,7 @@ func TestRefusalKeepsTheConnection(t *testing.T) {
 			length := fmt.Sprintf("Content-Length: %d\r\n", len(body))
 			if expect {
 				io.WriteString(conn, head(r, length+"Expect: 100-continue\r\n"))
-				if status, _ := conn.answer(t, r); status != 100 {
+				if status, _ := conn.status(t, r); status != 100 {
 					t.Errorf("%s: the body is not asked for: %d", c.call.target, status)
 					continue
 				}
@@ -73,21 +73,21 @@ func TestRefusalKeepsTheConnection(t *testing.T) {
 			} else {
 				io.WriteString(conn, head(r, length)+body)
 			}
-			if status, goes := conn.answer(t, r); status != c.status || goes {
+			if status, goes := conn.status(t, r); status != c.status || goes {
 				t.Errorf("%s, waits %v: %d, and the connection goes: %v", c.call.target, expect, status, goes)
 			}
 			next := g.request(t, forms[0], testCall{method: "PUT", target: "/bucket/next", body: "data"})
 			io.WriteString(conn, head(next, "Content-Length: 4\r\n")+"data")
-			if status, _ := conn.answer(t, next); status != 200 {
+			if status, _ := conn.status(t, next); status != 200 {
 				t.Errorf("%s, waits %v: the next request on the connection: %d", c.call.target, expect, status)
 			}
 		}
 	}
 }
 
-// TestRefusedBodyIsBounded: in time and in bytes, and a client that sends none gets its
-// answer all the same.
-func TestRefusedBodyIsBounded(t *testing.T) {
+// TestRejectedBodyIsBounded: in time and in bytes, and a client that sends none gets its response all the
+// same.
+func TestRejectedBodyIsBounded(t *testing.T) {
 	t.Parallel()
 	g := start(t).withBucket(t, "bucket")
 	g.server.refused = bodyBounds{discardBytes: 1 << 20, discard: 100 * time.Millisecond, lingerBytes: 1 << 20, linger: 100 * time.Millisecond}
@@ -101,9 +101,9 @@ func TestRefusedBodyIsBounded(t *testing.T) {
 		conn := g.keep(t)
 		r := g.request(t, forms[1], testCall{method: "PUT", target: "/nobucket/k", body: "x"})
 		go io.WriteString(conn, head(r, c.framing)+c.body) // ends with the connection
-		status, goes := conn.answer(t, r)
+		status, goes := conn.status(t, r)
 		if status == 100 {
-			status, goes = conn.answer(t, r)
+			status, goes = conn.status(t, r)
 		}
 		if status != 404 && status != 411 || !goes {
 			t.Errorf("%s: %d, the connection goes: %v", c.name, status, goes)
@@ -115,9 +115,9 @@ func TestRefusedBodyIsBounded(t *testing.T) {
 	waitFor(t, func() bool { return g.server.inflight.Load() == 0 })
 }
 
-// TestRefusalReachesWhoStillSends: a proxy that cannot write its client's body to the end
-// drops our answer and makes one of its own, 502.
-func TestRefusalReachesWhoStillSends(t *testing.T) {
+// TestRejectionReachesWhoStillSends: a proxy that cannot write its client's body to the end drops our
+// response and makes one of its own, 502.
+func TestRejectionReachesWhoStillSends(t *testing.T) {
 	t.Parallel()
 	g := start(t).withBucket(t, "bucket")
 	g.server.refused = bodyBounds{discardBytes: 1 << 10, discard: 10 * time.Second, lingerBytes: 64 << 20, linger: 10 * time.Second}
@@ -135,20 +135,20 @@ func TestRefusalReachesWhoStillSends(t *testing.T) {
 				break
 			}
 		}
-		if status, goes := conn.answer(t, r); status != 404 && status != 411 || !goes {
+		if status, goes := conn.status(t, r); status != 404 && status != 411 || !goes {
 			t.Errorf("%s: %d, the connection goes: %v", framing, status, goes)
 		}
 	}
 }
 
-// TestRefusedBodyHoldsNoPlace: while it is read, others may run.
-func TestRefusedBodyHoldsNoPlace(t *testing.T) {
+// TestRejectedBodyHoldsNoPlace: while it is read, others may run.
+func TestRejectedBodyHoldsNoPlace(t *testing.T) {
 	t.Parallel()
 	g := start(t, func(o *Options) { o.Limits.Requests = 1 }).withBucket(t, "bucket")
 	conn := g.keep(t)
 	r := g.request(t, forms[1], testCall{method: "PUT", target: "/nobucket/k", body: "x"})
 	io.WriteString(conn, head(r, "Content-Length: 10\r\nExpect: 100-continue\r\n"))
-	if status, _ := conn.answer(t, r); status != 100 {
+	if status, _ := conn.status(t, r); status != 100 {
 		t.Fatal("no 100 Continue but", status)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)

@@ -60,7 +60,7 @@ func (s *Server) inventoryReporter(opt *Options) *inventory.Reporter {
 // failingJob names a job that keeps failing, and the cause. Splits have a health code of their own.
 func failingJob(backend *store.Store) string {
 	name, cause := backend.Jobs().Failing(func(name string) bool { return name != split.Job && name != auditexport.JobName })
-	if name == "" { // this one can last, and must not hide the others
+	if name == "" { // a paused export can last, and must not hide the failures of other jobs
 		name, cause = backend.Jobs().Failing(func(name string) bool { return name == auditexport.JobName })
 	}
 	if name == "" {

@@ -163,7 +163,7 @@ func decisive(key []byte) bool {
 	return false
 }
 
-// revokes reports whether the change takes access away, which a full store must allow.
+// revokes reports whether the change revokes access, which a full store must allow.
 func (r *Record) revokes() bool {
 	service, name, _ := strings.Cut(r.Action, ":")
 	if service == "s3" {

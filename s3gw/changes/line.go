@@ -1,9 +1,8 @@
 // Package changes is the change feed of a bucket as clients read it: lines of JSON.
 //
-// Stream turns a store.Feed into lines: a snapshot where the reader has no position that
-// the feed reaches back to, and then the changes. It knows neither HTTP nor who may read.
-// The gateway calls it, and the tools decode its types. Fields and types of [Line] are added,
-// never taken away.
+// Stream turns a store.Feed into lines: a snapshot where the reader has no position that the feed reaches
+// back to, and then the changes. It knows neither HTTP nor who may read. The gateway calls it, and the
+// tools decode its types. Fields and types of [Line] are added, never removed.
 //
 // # HTTP API
 //
@@ -39,14 +38,14 @@ const (
 	Gap = "gap"
 	// Position says how far the feed was read, where no change says so.
 	Position = "position"
-	// End is the last line of an answer that is complete.
+	// End is the last line of a complete response.
 	End = "end"
 )
 
 // Line is one line of the feed.
 type Line struct {
 	Type string `json:"type"`
-	// Position is where to go on once this line is processed.
+	// Position is where to continue once this line is processed.
 	Position string `json:"position,omitempty"`
 	Reason   string `json:"reason,omitempty"`
 

@@ -20,7 +20,8 @@ const (
 	// Now stands for the newest position.
 	Now = "now"
 
-	// KeepDefault and KeepChangesDefault bound what a feed keeps unless it is told.
+	// KeepDefault and KeepChangesDefault bound what a feed keeps unless the request that starts it sets
+	// other limits.
 	KeepDefault        = 7 * 24 * time.Hour
 	KeepChangesDefault = 100_000_000
 	keepMin            = time.Minute
@@ -89,7 +90,7 @@ func ParseRequest(q Parameters) (r Request, err error) {
 	return r, r.Check()
 }
 
-// Check refuses a request that has no meaning.
+// Check rejects a request that has no meaning.
 func (r *Request) Check() error {
 	switch {
 	case len(r.Prefix) > store.KeyBytesMax || strings.IndexByte(r.Prefix, 0) >= 0:

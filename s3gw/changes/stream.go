@@ -14,20 +14,20 @@ import (
 const (
 	// readChanges is how many changes are held at once, over all slots.
 	readChanges = 4096
-	// A reader that follows looks every pollMin, less often down to pollMax while nothing
-	// happens, and is told its position every beat.
+	// A following reader polls every pollMin, and less often, down to once in pollMax, while nothing
+	// happens. It is sent its position every beat.
 	pollMin = 20 * time.Millisecond
 	pollMax = 250 * time.Millisecond
 	beat    = 5 * time.Second
-	// followMax ends an answer that follows, so that readers spread over the gateways again.
+	// followMax ends a following response, so that readers spread over the gateways again.
 	followMax = 5 * time.Minute
 	// clockSlack is how far the times of changes may be out of commit order.
 	clockSlack = 5 * time.Minute
-	// snapshotRetries is how often in a row a snapshot waits for a shard that is away.
+	// snapshotRetries is how often in a row a snapshot waits for a shard that is unavailable.
 	snapshotRetries = 3
 )
 
-// Output takes the lines of a stream.
+// Output receives the lines of a stream.
 type Output interface {
 	Line(v any) error
 	// Flush sends what was gathered. An error ends the stream.
@@ -123,8 +123,8 @@ func (s *stream) begin(ctx context.Context, head store.Position) (err error) {
 	}
 	s.at = make(store.Position, len(head))
 	for slot := range s.at {
-		_, whole, err := s.feed.Seek(ctx, slot, s.req.Since)
-		if err == nil && !whole {
+		_, complete, err := s.feed.Seek(ctx, slot, s.req.Since)
+		if err == nil && !complete {
 			err = s.tellGap()
 		}
 		if err == nil {
@@ -184,8 +184,8 @@ func (s *stream) objects(ctx context.Context, snapshot *store.Snapshot) error {
 	}
 }
 
-// changes writes the changes of all slots, merged by time: up to goal, or without one those
-// of about a second, so that no slot waits for a busy one.
+// changes writes the changes of all slots, merged by time, up to goal. Without a goal it writes those of
+// about a second, so that a busy slot does not delay the others.
 func (s *stream) changes(ctx context.Context, goal store.Position) (moved bool, err error) {
 	queues, dry := make([][]store.Change, len(s.at)), make([]bool, len(s.at))
 	for again := time.Now().Add(time.Second); ; moved = true {
@@ -220,7 +220,7 @@ func (s *stream) changes(ctx context.Context, goal store.Position) (moved bool, 
 	}
 }
 
-// read returns the next changes of a slot. A history goes on behind those that are gone.
+// read returns the next changes of a slot. A history skips those that are no longer kept.
 func (s *stream) read(ctx context.Context, slot int) ([]store.Change, error) {
 	for {
 		if err := s.flush(); err != nil {

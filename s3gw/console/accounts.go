@@ -17,8 +17,8 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// rowsMax is how much of an account one page shows, asksMax how many questions about it
-// are asked at once.
+// rowsMax is how many buckets or users one page shows. asksMax is how many requests for their details run
+// at once.
 const (
 	rowsMax = 50
 	asksMax = 8
@@ -31,7 +31,7 @@ type accountPage[T any] struct {
 	Rows     []T
 	// Filter is a part of the names in Rows.
 	Filter string
-	// Next is behind which name the next page begins, empty at the end.
+	// Next is the name after which the next page begins. It is empty on the last page.
 	Next string
 	// Own is the visitor's account.
 	Own bool
@@ -74,12 +74,12 @@ func newAccountPage[T any](v *visit, path string) (*accountPage[T], error) {
 	return p, nil
 }
 
-// each asks about every row, a few at a time.
+// each fetches the details of every row, a few at a time.
 func (p *accountPage[T]) each(ask func(*T)) {
 	parallel.Each(asksMax, slices.All(p.Rows), func(i int, _ T) { ask(&p.Rows[i]) })
 }
 
-// bucket is one with what it holds.
+// bucket is a bucket with its usage.
 type bucket struct {
 	store.Bucket
 	Usage store.Usage
@@ -222,7 +222,7 @@ func (b bucket) QuotaPercent() uint64 {
 	return max(share(b.Bytes(), b.Quota.Bytes), share(b.Objects(), b.Quota.Objects))
 }
 
-// user is one with the keys that it has, without their secrets.
+// user is a user with its access keys, without their secrets.
 type user struct {
 	*directory.Principal
 	Keys []key

@@ -104,7 +104,7 @@ func TestUsers(t *testing.T) {
 	if strings.Contains(page, hers) || strings.Contains(page, secret) {
 		t.Error("the page has a secret")
 	}
-	// She may sign in with it, until it is taken away.
+	// She may sign in with it, until it is revoked.
 	a := f.ask(signInPath, keyForm(id, hers))
 	if a.StatusCode != 303 {
 		t.Fatal(text(t, a))
@@ -121,7 +121,7 @@ func TestUsers(t *testing.T) {
 	}
 }
 
-// odd are buckets and users whose names no store would take.
+// odd are buckets and users whose names no store would accept.
 type odd struct {
 	Buckets
 	Identities

@@ -65,7 +65,7 @@ type Identities interface {
 	Keys(ctx context.Context, a *iam.Account, user string) (ids []string, keys []*directory.AccessKey, err error)
 }
 
-// Options are what a console is made of; those without a word about nil are required.
+// Options configure a console. A field is required unless its comment says otherwise.
 type Options struct {
 	Cluster    Cluster
 	Buckets    Buckets
@@ -88,7 +88,7 @@ type Options struct {
 	Log   *slog.Logger
 }
 
-// Console answers the requests of browsers.
+// Console serves the requests of browsers.
 type Console struct {
 	Options
 	sessions   sessions
@@ -110,7 +110,7 @@ func New(o Options) *Console {
 		attempts: peer.Attempts{PerSecond: attemptsPerSecond, Burst: attemptsBurst}}
 }
 
-// page is one that every console has. One that is under another is not in the menu.
+// page is a page that every console has. A page that is under another one is not in the menu.
 type page struct {
 	path, title, under string
 	// show returns what the template of the page is given.
@@ -121,7 +121,7 @@ var pages = []page{
 	{"/", "Overview", "", (*visit).overview},
 	{"/racks", "Racks", "", (*visit).racks},
 	{"/disk", "Disk", "/racks", (*visit).disk},
-	{"/room", "Capacity", "", (*visit).room},
+	{"/room", "Capacity", "", (*visit).capacityPage},
 	{"/events", "Events", "", (*visit).events},
 	{bucketsPath, "Buckets", "", (*visit).buckets},
 	{usersPath, "Users", "", (*visit).users},
@@ -140,7 +140,7 @@ const allBuckets = "arn:aws:s3:::*"
 
 func allUsers(id *iam.Identity) string { return iam.ARN(id.Account, "user", "/", "*") }
 
-// follow is the parameter of a page that is to be asked for again and again.
+// follow is the query parameter that makes a page reload itself.
 const follow = "follow"
 
 // contentPolicy lets a page load its stylesheet and icons and post its own forms, and nothing more.
@@ -253,7 +253,7 @@ func (c *Console) render(w http.ResponseWriter, status int, name string, f frame
 	_, _ = b.WriteTo(w) // a client that left is seen by the server
 }
 
-// What a console spends on browsers.
+// The limits on browsers' connections.
 const (
 	connectionsMax = 64
 	// userConnectionsMax is for a console that everybody may use, also for long transfers.
@@ -261,10 +261,10 @@ const (
 	headerBytesMax     = 32 << 10
 	headerTimeout      = 10 * time.Second
 	pageTimeout        = 15 * time.Second
-	answerTimeout      = time.Minute
+	responseTimeout    = time.Minute
 )
 
-// Serve answers on ln, which it owns, until ctx ends; in the clear if secure is nil.
+// Serve serves on ln, which it owns, until ctx ends. Without secure, connections are unencrypted.
 func (c *Console) Serve(ctx context.Context, ln net.Listener, secure *tls.Config) error {
 	connections := connectionsMax
 	if c.Gateway != nil {
@@ -272,12 +272,12 @@ func (c *Console) Serve(ctx context.Context, ln net.Listener, secure *tls.Config
 	}
 	ln = c.Proxies.Listen(netutil.LimitListener(ln, connections), headerTimeout)
 	if secure != nil {
-		ln = tls.NewListener(ln, secure) // last, for the server looks what it is given
+		ln = tls.NewListener(ln, secure) // outermost, because the server checks for TLS by the type of the connection
 	}
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	srv := &http.Server{
-		Handler: c, ReadHeaderTimeout: headerTimeout, ReadTimeout: answerTimeout, WriteTimeout: answerTimeout, IdleTimeout: answerTimeout,
+		Handler: c, ReadHeaderTimeout: headerTimeout, ReadTimeout: responseTimeout, WriteTimeout: responseTimeout, IdleTimeout: responseTimeout,
 		MaxHeaderBytes: headerBytesMax, Protocols: &protocols, ConnContext: peer.WithConn, ErrorLog: slog.NewLogLogger(c.Log.Handler(), slog.LevelDebug),
 	}
 	defer context.AfterFunc(ctx, func() { srv.Close() })()

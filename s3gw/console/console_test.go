@@ -54,7 +54,7 @@ type fixture struct {
 	people people
 	now    time.Time
 	status health.Status
-	hosts  []health.Host // nil: the quorum does not answer
+	hosts  []health.Host // nil: the quorum does not respond
 	last   *topology.Map
 	past   health.History
 }
@@ -314,7 +314,7 @@ func TestNextStep(t *testing.T) {
 	}
 }
 
-// TestServe answers on a socket until its context ends.
+// TestServe serves on a socket until its context ends.
 func TestServe(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -15,7 +15,7 @@ func (c *Console) overview(r *http.Request) (any, error) {
 	return overview{st}, err
 }
 
-// Grade is how bad the verdict is: good, fair or bad.
+// Grade is the severity of the health status: good, fair or bad.
 func (o overview) Grade() string {
 	switch o.Verdict {
 	case health.Healthy, health.Repairing:
@@ -29,17 +29,17 @@ func (o overview) Grade() string {
 // Known reports whether the usage and the numbers of online disks and hosts are current.
 func (o overview) Known() bool { return o.AsOf == "" }
 
-// UsedPercent is how much of what fits is stored.
+// UsedPercent is the share of the usable capacity that is in use.
 func (o overview) UsedPercent() uint64 {
 	return share(o.Capacity.StoredBytes, o.Capacity.UsableBytes)
 }
 
-// MovedPercent is how far the pieces are that go to other disks.
+// MovedPercent is the progress of the pieces that are moving to other disks.
 func (o overview) MovedPercent() uint64 {
 	return share(o.Moves.BytesDone, o.Moves.BytesDone+o.Moves.BytesLeft)
 }
 
-// share is a part of all in percent, 100 at most.
+// share returns a part of a total in percent, 100 at most.
 func share(part, all uint64) uint64 {
 	if all == 0 {
 		return 0
@@ -47,10 +47,10 @@ func share(part, all uint64) uint64 {
 	return min(uint64(float64(part)/float64(all)*100), 100)
 }
 
-// commandLine finds what can be typed in the next step of a health code.
+// commandLine finds the command in the next step of a health code.
 var commandLine = regexp.MustCompile("(?:^|: |`)((?:ashlar|systemctl|journalctl|smartctl|chronyc) [^,;`]*?)(?: on |[,;`]|$)")
 
-// next is a next step: what can be typed, and the words around it.
+// next is the next step of a health code: a command, and the text around it.
 type next struct{ Before, Command, After string }
 
 func splitNext(text string) next {

@@ -17,7 +17,7 @@ func (c *Console) events(r *http.Request) (any, error) {
 // trend is what `ashlar room` prints.
 type trend struct{ health.Trend }
 
-func (c *Console) room(r *http.Request) (any, error) {
+func (c *Console) capacityPage(r *http.Request) (any, error) {
 	h, err := c.Cluster.History(r.Context())
 	if err != nil {
 		return nil, err
@@ -35,7 +35,7 @@ func (t trend) Rows() []health.Sample { return t.Some(rowsOfTrend) }
 // Size of the picture, in its own units.
 const trendWidth, trendHeight = 1000, 300
 
-// Drawn reports whether there is a time to draw.
+// Drawn reports whether the samples cover enough time to draw a chart.
 func (t trend) Drawn() bool { return len(t.Samples) > 1 && t.Last().At.After(t.Samples[0].At) }
 
 // Last is the newest sample.
@@ -49,7 +49,8 @@ func (t trend) Top() (top uint64) {
 	return top
 }
 
-// Stored is the edge of the area for what was stored, Usable the line for what fitted.
+// Stored is the outline of the area that shows the stored bytes. Usable is the line that shows the usable
+// capacity.
 func (t trend) Stored() string {
 	return fmt.Sprintf("0,%d %s%d,%d", trendHeight, t.line(func(s health.Sample) uint64 { return s.StoredBytes }), trendWidth, trendHeight)
 }

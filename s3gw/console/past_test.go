@@ -25,8 +25,8 @@ func grown(f *fixture, days int) {
 	}
 }
 
-// TestRoomIsDrawn: the page has the forecast, the samples as a picture, and some as a table.
-func TestRoomIsDrawn(t *testing.T) {
+// TestCapacityIsDrawn: the page has the forecast, the samples as a picture, and some as a table.
+func TestCapacityIsDrawn(t *testing.T) {
 	f := start(t)
 	if page := f.page("/room"); !strings.Contains(page, "There are no samples yet") || strings.Contains(page, "<svg") {
 		t.Error(page)
@@ -55,8 +55,8 @@ func TestRoomIsDrawn(t *testing.T) {
 	}
 }
 
-// TestRoomOfOneMoment has a table and no picture.
-func TestRoomOfOneMoment(t *testing.T) {
+// TestCapacityOfOneMoment has a table and no picture.
+func TestCapacityOfOneMoment(t *testing.T) {
 	f := start(t)
 	grown(f, 0)
 	if page := f.page("/room"); strings.Contains(page, "<svg") || strings.Count(page, `data-is="Stored"`) != 1 {

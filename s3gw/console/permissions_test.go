@@ -18,13 +18,20 @@ var changes = map[string]string{
 	"/lifecycle?bucket=docs": "delete=", "/group?group=team": "action=AddUserToGroup&user=ann", "/policy": "name=p&text=" + url.QueryEscape(readPolicy),
 }
 
-func TestChangesAreGuarded(t *testing.T) {
+// newSiteForChanges returns a site with the objects, the bucket and the group that changes refers to.
+func newSiteForChanges(t *testing.T) *site {
+	t.Helper()
 	s := newSite(t)
 	s.root.upload("gone", "private", "").want(200)
 	s.root.upload("kept", "private", "").want(200)
 	s.api("DELETE", "/docs/gone", "").want(204)
 	s.root.post("/files", "name=spare").want(303)
 	s.root.post("/groups", "name=team").want(303)
+	return s
+}
+
+func TestChangesAreGuarded(t *testing.T) {
+	s := newSiteForChanges(t)
 	account, _ := s.tenant("lab")
 	ann, elsewhere := s.user("ann", `{"Effect":"Allow","Action":"s3:GetBucketLocation","Resource":"*"}`), s.signIn("ROOT", rootSecret)
 	for target, form := range changes {

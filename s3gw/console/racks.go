@@ -11,14 +11,14 @@ import (
 	"ashlar/placement/health"
 )
 
-// racks are the hosts and disks as they stand in the rooms.
+// racks is the page that shows hosts and disks by zone and rack.
 type racks struct {
 	Zones []zone
-	// Unwell names what is not as it should be, More counts what is not in the list.
+	// Unwell lists the unhealthy hosts and disks. More counts those that the list leaves out.
 	Unwell      []part
 	More        int
 	Disks, Well int
-	// Old says why there is only the last map, empty if the quorum answered.
+	// Old says why there is only the last map, empty if the quorum responded.
 	Old string
 }
 
@@ -37,25 +37,25 @@ type host struct {
 	Disks []disk
 }
 
-// disk is one as a page shows it.
+// disk is a disk as a page shows it.
 type disk struct{ health.Disk }
 
-// part is a host or a disk that is not well.
+// part is an unhealthy host or disk.
 type part struct {
 	Name, Word string
 	Disk       bool
 }
 
-// unwellMax bounds the list above the picture.
-const unwellMax = 24
+// unhealthyMax bounds the list above the picture.
+const unhealthyMax = 24
 
 // Short is the name of the disk on its host.
 func (d disk) Short() string { return d.Name[strings.LastIndexByte(d.Name, '/')+1:] }
 
-// Word says how the disk is.
+// Word describes the state of the disk.
 func (d disk) Word() string { return word(d.Code) }
 
-// word is a health code of a disk or a host as an adjective, or nearly.
+// word turns a health code of a disk or a host into a short label.
 func word(code string) string {
 	if code == "" {
 		return "healthy"
@@ -63,7 +63,7 @@ func word(code string) string {
 	return strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(code, "DISK_"), "_", " "))
 }
 
-// Away reports whether the disk can not be asked and is missed.
+// Away reports whether the disk is offline although the cluster needs it.
 func (d disk) Away() bool {
 	return d.Code == health.DiskFailed || d.Code == health.HostDown || d.Code == health.HostOut
 }
@@ -71,8 +71,8 @@ func (d disk) Away() bool {
 // UsedPercent is how full the disk is.
 func (d disk) UsedPercent() uint64 { return share(d.UsedBytes, d.Bytes) }
 
-// hosts asks the quorum for the hosts; without an answer it reads the last map that the
-// gateway has, which does not say how full disks are.
+// hosts asks the quorum for the hosts; without a response it reads the last map that the gateway has,
+// which does not say how full disks are.
 func (c *Console) hosts(r *http.Request) (all []health.Host, old string, err error) {
 	all, err = c.Cluster.Hosts(r.Context())
 	if m := c.Cluster.Map(); err != nil && m != nil {
@@ -90,8 +90,8 @@ func (c *Console) racks(r *http.Request) (any, error) {
 	for _, h := range all { // by zone and rack
 		page.add(h)
 	}
-	page.More = max(0, len(page.Unwell)-unwellMax)
-	page.Unwell = page.Unwell[:min(len(page.Unwell), unwellMax)]
+	page.More = max(0, len(page.Unwell)-unhealthyMax)
+	page.Unwell = page.Unwell[:min(len(page.Unwell), unhealthyMax)]
 	return page, nil
 }
 
@@ -148,7 +148,7 @@ func (c *Console) disk(r *http.Request) (any, error) {
 			continue
 		}
 		page := diskPage{disk: disk{h.Disks[at]}, Host: h, Old: old}
-		if st, err := c.Cluster.Status(r.Context()); err == nil { // else Old says that there is no answer
+		if st, err := c.Cluster.Status(r.Context()); err == nil { // otherwise Old says that the quorum does not respond
 			page.containers = st.Containers
 			page.Codes = slices.DeleteFunc(slices.Clone(st.Codes), func(c health.Code) bool { return c.Subject != name && c.Subject != h.Name })
 		}

@@ -11,8 +11,8 @@ import (
 	"ashlar/placement/topology"
 )
 
-// room has a host of each state in two zones, and disks with the codes.
-func room(codes ...string) []health.Host {
+// hostsOfEachState has a host of each state in two zones, and disks with the codes.
+func hostsOfEachState(codes ...string) []health.Host {
 	all := []health.Host{{Name: "a1", Zone: "a", Rack: "r1", State: "up"}, {Name: "a2", Zone: "a", Rack: "r1", State: "up"}, {Name: "b1", Zone: "b", Rack: "b1", State: "down"}}
 	for i, code := range codes {
 		all[0].Disks = append(all[0].Disks, health.Disk{Name: fmt.Sprintf("a1/d%02d", i+1), Code: code, Bytes: 200, UsedBytes: 50, Heard: true})
@@ -24,7 +24,7 @@ func room(codes ...string) []health.Host {
 // TestRacksShowWhatIsBad in words, above the picture and in it.
 func TestRacksShowWhatIsBad(t *testing.T) {
 	f := start(t)
-	f.hosts = room("", health.DiskFailed, health.DiskSmartCode, health.DiskReplace)
+	f.hosts = hostsOfEachState("", health.DiskFailed, health.DiskSmartCode, health.DiskReplace)
 	f.hosts[1].Refused = []string{"/dev/sdz: it is read-only"}
 	page := f.page("/racks")
 	for _, want := range []string{
@@ -49,8 +49,8 @@ func TestRacksShowWhatIsBad(t *testing.T) {
 // TestManyBadDisks: the list above the picture ends somewhere.
 func TestManyBadDisks(t *testing.T) {
 	f := start(t)
-	f.hosts = room(strings.Split(strings.Repeat(health.DiskFailed+" ", 50)+health.DiskFailed, " ")...)
-	if page := f.page("/racks"); !strings.Contains(page, fmt.Sprintf("and %d more", 52-unwellMax)) || strings.Count(page, "</a>: failed") != unwellMax {
+	f.hosts = hostsOfEachState(strings.Split(strings.Repeat(health.DiskFailed+" ", 50)+health.DiskFailed, " ")...)
+	if page := f.page("/racks"); !strings.Contains(page, fmt.Sprintf("and %d more", 52-unhealthyMax)) || strings.Count(page, "</a>: failed") != unhealthyMax {
 		t.Error(page)
 	}
 }
@@ -62,7 +62,7 @@ func TestDiskPage(t *testing.T) {
 		"": "ashlar disk drain a1/d01", health.DiskFailed: "ashlar disk replace a1/d01", health.DiskReplace: "ashlar disk replace a1/d01",
 		health.DiskDraining: "ashlar disk drain a1/d01 --cancel", health.DiskUnused: "ashlar plan", health.DiskFull: "ashlar disk drain a1/d01",
 	} {
-		f.hosts = room(code)
+		f.hosts = hostsOfEachState(code)
 		d := &f.hosts[0].Disks[0]
 		d.Drive = health.Drive{Serial: "ZL2A9XYZ", Slot: "11", Path: "/dev/sdk"}
 		d.Smart = &health.DiskSmart{Concern: "9 sectors wait", Pending: 9, Temperature: 31, Wear: -1}

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"encoding/json"
 	"maps"
 	"net/http"
@@ -159,7 +158,10 @@ func (p *auditPage) noteControl(line []byte) error {
 // showRecord also keeps the fields that only a newer gateway writes.
 func showRecord(line []byte) (r shownRecord, err error) {
 	var fields map[string]json.RawMessage
-	if err := cmp.Or(json.Unmarshal(line, &r.Record), json.Unmarshal(line, &fields)); err != nil {
+	if err := json.Unmarshal(line, &r.Record); err != nil {
+		return r, err
+	}
+	if err := json.Unmarshal(line, &fields); err != nil {
 		return r, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Details)) {

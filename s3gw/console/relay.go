@@ -18,7 +18,7 @@ import (
 	"ashlar/s3gw/s3"
 )
 
-// request is one to the gateway, on the visitor's behalf.
+// request is a request to the gateway, on the visitor's behalf.
 type request struct {
 	method string
 	target
@@ -86,7 +86,7 @@ func (v *visit) send(q request, w http.ResponseWriter) {
 	}
 	v.signer.Sign(r, q.query, cmp.Or(q.service, "s3"), q.bodySHA256, v.Clock())
 	v.Gateway.Handler.ServeHTTP(w, r)
-	_ = http.NewResponseController(v.w).SetWriteDeadline(time.Now().Add(answerTimeout)) // a recorder has no deadlines
+	_ = http.NewResponseController(v.w).SetWriteDeadline(time.Now().Add(responseTimeout)) // a recorder has no deadlines
 }
 
 // response keeps the gateway's response in memory.

@@ -32,7 +32,7 @@ const (
 	sessionIdleMax = 30 * time.Minute
 	sessionsMax    = 1024
 	formBytesMax   = 8 << 10
-	// Of each address so many sign-ins may fail at once, and then one every ten seconds.
+	// One address may fail a burst of sign-ins at once, and then one every ten seconds.
 	attemptsBurst     = 10
 	attemptsPerSecond = 0.1
 )
@@ -101,15 +101,15 @@ func (s *sessions) end(cookie string) {
 	delete(s.open, cookie)
 }
 
-// errSignIn says that there is no session, or that its key is not good any more.
+// errSignIn says that there is no session, or that its key is no longer valid.
 var errSignIn = errors.New("sign in first")
 
 // A stored page on another port of this host name can add a cookie for a longer path, which
 // browsers send first. The visitor would then upload as that page's author.
 var errSecondCookie = errors.New("the browser sent two session cookies, so another page of this host name has set one: delete the site's cookies and sign in again")
 
-// errRight is the answer to a good key that may not see the console.
-var errRight = errors.New("this key may not use the console: sign in with the root key of gateway.toml, or a user of its account that has the permission " + viewConsole)
+// errPermission is the error for a valid key that may not see the console.
+var errPermission = errors.New("this key may not use the console: sign in with the root key of gateway.toml, or a user of its account that has the permission " + viewConsole)
 
 // visitor returns whose session the request belongs to.
 func (c *Console) visitor(w http.ResponseWriter, r *http.Request) (*visit, error) {
@@ -228,12 +228,12 @@ func (c *Console) check(r *http.Request, accessKey, secret string, client peer.C
 	case err != nil:
 		return none, http.StatusServiceUnavailable, err
 	case c.Gateway == nil && !c.mayView(id, r):
-		return none, http.StatusForbidden, errRight
+		return none, http.StatusForbidden, errPermission
 	}
 	return cred, 0, nil
 }
 
-// same compares secrets in a time that says nothing of them.
+// same compares secrets in constant time.
 func same(a, b string) bool {
 	x, y := sha256.Sum256([]byte(a)), sha256.Sum256([]byte(b))
 	return subtle.ConstantTimeCompare(x[:], y[:]) == 1
@@ -251,7 +251,7 @@ func (c *Console) signOut(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, signInPath, http.StatusSeeOther)
 }
 
-// cookie is one that scripts and other sites do not get; with TLS it never goes in the clear.
+// cookie returns a cookie that scripts and other sites do not get. With TLS, it is never sent unencrypted.
 func cookie(value string, client peer.Client, seconds int) *http.Cookie {
 	return &http.Cookie{Name: cookieNameFor(client), Value: value, Path: "/", MaxAge: seconds, HttpOnly: true, Secure: client.Secure, SameSite: http.SameSiteStrictMode}
 }

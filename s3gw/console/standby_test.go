@@ -10,12 +10,7 @@ import (
 )
 
 func TestConsoleOfAStandby(t *testing.T) {
-	s := newSite(t)
-	s.root.upload("gone", "private", "").want(200)
-	s.root.upload("kept", "private", "").want(200)
-	s.api("DELETE", "/docs/gone", "").want(204)
-	s.root.post("/files", "name=spare").want(303)
-	s.root.post("/groups", "name=team").want(303)
+	s := newSiteForChanges(t)
 	s.user("ann", allowAll)
 	ctx, rows := t.Context(), s.store.Jobs()
 	err := errors.Join(store.NewMirror(s.store, nil).Pair(ctx, "docs"),

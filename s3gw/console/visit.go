@@ -59,7 +59,7 @@ type route struct {
 	serve                 func(*visit) error
 	// harmless is a POST that changes nothing.
 	harmless bool
-	// large takes a selection or a document.
+	// large accepts a large form: a selection or a document.
 	large bool
 }
 

@@ -17,7 +17,7 @@ import (
 // Source is what the rows of a report need to know of their bucket.
 type Source struct {
 	store.Access
-	// Feed is opened anew: its snapshots follow the replication rules of that moment.
+	// Feed is opened for each report: its snapshots follow the replication rules of that moment.
 	Feed *store.Feed
 	// OwnerEnforced says that the bucket's owner owns all objects, whatever their ACLs say.
 	OwnerEnforced bool
@@ -101,7 +101,7 @@ var (
 // missingFields are those of AWS's features that do not exist here.
 var missingFields = []string{"ObjectLockEventHoldStatus", "ObjectLockEventHoldDuration", "IntelligentTieringReferenceDate"}
 
-// CheckFields judges the optional fields of a configuration. Errors are those of S3.
+// CheckFields checks the optional fields of a configuration. Errors are those of S3.
 func CheckFields(fields []string) error {
 	known := fieldsOf(optionalColumns)
 	for _, field := range fields {

@@ -95,7 +95,7 @@ func (r *report) add(versions []store.Object) error {
 			continue
 		}
 		if r.open == nil {
-			r.content = bytes.Buffer{} // a PUT that was given up may still read the last one
+			r.content = bytes.Buffer{} // a PUT that was abandoned may still read the last one
 			r.open = r.format.open(&r.content, r.columns)
 		}
 		err := r.open.add(entry{o, r.source})

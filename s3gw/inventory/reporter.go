@@ -184,7 +184,8 @@ func drain(ctx context.Context, snapshot *store.Snapshot, out *report) error {
 	return ctx.Err()
 }
 
-// persist keeps an election from costing a whole report.
+// persist repeats a call while the cluster is unavailable, so that a leader election does not cost a
+// complete report.
 func persist(ctx context.Context, call func() error) error {
 	for n := 1; ; n++ {
 		if err := call(); !ashlar.Is(err, ashlar.Unavailable) || n == attemptsMax || ctx.Err() != nil {

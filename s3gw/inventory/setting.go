@@ -8,8 +8,8 @@
 // The bucket's setting "inventory" is a JSON array of s3.Inventory, sorted by id. The state
 // of the subscription in slot 0 is a JSON object that says, by id, when a report is due.
 //
-// The package knows neither HTTP nor policies. The gateway runs a Reporter as a worker of
-// the feed, and judges and stores what that delivers.
+// The package knows neither HTTP nor policies. The gateway runs a Reporter as a worker of the feed, and
+// authorizes and stores what that delivers.
 package inventory
 
 import (
@@ -29,7 +29,7 @@ var Reader = store.Reader{Name: "inventory", Keep: 48 * time.Hour, KeepChanges: 
 const (
 	// configurationsMax is one page of S3's listing.
 	configurationsMax = 100
-	// settingBytesMax is what the store takes for one setting.
+	// settingBytesMax is the store's limit for one setting.
 	settingBytesMax = 64 << 10
 )
 

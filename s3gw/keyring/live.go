@@ -145,8 +145,8 @@ func (l *Live) Reload() error {
 	return err
 }
 
-// reload loads the file if it has changed. Unless told to hurry, it waits for a second read with
-// the same result: the file may be half copied.
+// reload loads the file if it has changed. Unless told to hurry, it waits for a second read with the same
+// result, because the file may be half copied.
 func (l *Live) reload(hurry bool) (loaded bool, err error) {
 	if l.path == "" {
 		return false, nil

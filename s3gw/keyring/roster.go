@@ -52,7 +52,7 @@ type Accepted struct {
 	// remembered, so that an older file cannot bring it back. Version 4 and earlier drop this field
 	// and the next.
 	Replaced bool `json:"replaced,omitempty"`
-	// Abandoned is set beside Unused if an operator has given the key up, although data may need it.
+	// Abandoned is set beside Unused if an operator has abandoned the key, although data may need it.
 	Abandoned bool `json:"abandoned,omitempty"`
 }
 

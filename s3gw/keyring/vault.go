@@ -60,7 +60,7 @@ func (r *Roster) CheckVault(ctx context.Context, vault store.Keys) error {
 	return nil
 }
 
-// vaultLacks opens one of the proofs of a key. An error means that the answer is not known.
+// vaultLacks opens one of the proofs of a key. An error means that the result is not known.
 func (l *Live) vaultLacks(ctx context.Context, proofs []store.SealedKey) (bool, error) {
 	if l.Vault == nil {
 		return true, nil
@@ -83,8 +83,8 @@ func (l *Live) vaultLacks(ctx context.Context, proofs []store.SealedKey) (bool, 
 	return lacks, nil
 }
 
-// missingInVault returns the cluster's keys that the key server is known to lack. While the server
-// does not respond, its last answer stands.
+// missingInVault returns the cluster's keys that the key server is known to lack. While the server does
+// not respond, its last response stands.
 func (m *member) missingInVault(ctx context.Context, r *Roster) (missing []Key) {
 	ctx, cancel := context.WithTimeout(ctx, vaultTimeout)
 	defer cancel()

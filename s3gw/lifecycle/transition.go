@@ -9,8 +9,8 @@ import (
 // Transition is an action of a rule: it moves versions to a storage class.
 type Transition struct {
 	Class string
-	// Noncurrent makes it apply to versions that are not current, but for the Keep newest of
-	// them. Days then count from when they ceased to be current.
+	// Noncurrent makes it apply to versions that are not current, except for the Keep newest of them. Days
+	// then count from when they ceased to be current.
 	Noncurrent bool
 	Keep       int
 	// It is due from Date on if that is set, and otherwise after Days, which may be 0.
@@ -28,11 +28,11 @@ const (
 	transitionBytesMin = 128 << 10
 )
 
-// colder is the order of S3's classes, against which no transition goes. The operator's own
+// colder lists S3's classes from warm to cold. No transition goes back to a warmer one. The operator's own
 // names have no order, and STANDARD may be the coldest of them.
 var colder = []string{"STANDARD_IA", "INTELLIGENT_TIERING", "ONEZONE_IA", "GLACIER_IR", "GLACIER", "DEEP_ARCHIVE"}
 
-// Move is what the transitions want of a version.
+// Move is what the transitions require of a version.
 type Move struct {
 	// To is the class that it should have now; empty if no transition is due.
 	To string
@@ -53,8 +53,8 @@ func (c *Config) Transition(v *Version, now time.Time, clock Clock) Move {
 	})
 }
 
-// NoncurrentTransition returns where a version belongs that is not current since then, and has
-// so many newer ones that are not current either.
+// NoncurrentTransition returns where a noncurrent version belongs, given since when it is noncurrent and
+// how many newer noncurrent versions there are.
 func (c *Config) NoncurrentTransition(v *Version, since time.Time, newer int, now time.Time, clock Clock) Move {
 	return c.move(v, now, func(t *Transition) (time.Time, bool) {
 		return clock.After(since, t.Days), t.Noncurrent && newer >= t.Keep

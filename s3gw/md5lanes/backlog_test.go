@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Long streams keep to the bounds of the backlogs, and leave nothing queued when they are given up.
+// Long streams keep to the bounds of the backlogs, and leave nothing queued when they are abandoned.
 func TestBacklogs(t *testing.T) {
 	const streams = 10
 	data := content(rand.New(rand.NewPCG(3, 0)), directBytes+(backlogMax+8)*chunkBytes)

@@ -2,10 +2,10 @@
 // ETags. Nothing makes MD5 faster within a stream, but the vector unit of a processor hashes 8
 // or 16 streams in the time that crypto/md5 takes for two or three.
 //
-// A write first lets other goroutines run. Those that come to write to a hash of their own queue
-// up, and the first to go on hashes for all of them. So a hash waits for others that have data,
-// and never for a client, and a stream that is given up needs no closing. Where nobody else
-// writes, crypto/md5 does the work, as on processors without lanes.
+// A write first lets other goroutines run. Those that write to a hash of their own meanwhile join a queue,
+// and the first to continue hashes for all of them. So a hash waits for others that have data, and never
+// for a client, and a stream that is abandoned needs no closing. Where nobody else writes, crypto/md5 does
+// the work, as on processors without lanes.
 //
 // Long streams deliver their bytes in bursts and seldom meet that way. So from its third MiB on a
 // stream is copied into a backlog, which another goroutine hashes within milliseconds (backlog.go).
@@ -26,16 +26,16 @@ import (
 
 const (
 	lanesMax = 16
-	// lanesMin is the number of streams from which on the lanes cost less than crypto/md5.
+	// lanesMin is the number of streams from which the lanes cost less than crypto/md5.
 	lanesMin = 3
-	// sharedBytesMin is the length from which on a write is worth queueing for.
+	// sharedBytesMin is the length from which a write is worth queueing for.
 	sharedBytesMin = 8 << 10
 	// stepBytesMax bounds the time in which the scheduler cannot interrupt, as in crypto/md5.
 	stepBytesMax = 64 << 10
 )
 
-// The form in which crypto/md5 hands out its state: magic, four words, an unfinished block, and
-// the length so far; big-endian. It takes this form back in all later versions of Go.
+// The form in which crypto/md5 hands out its state: magic, four words, an unfinished block, and the length
+// so far; big-endian. It accepts this form in all later versions of Go.
 const (
 	stateMagic  = "md5\x01"
 	stateWords  = len(stateMagic)
@@ -56,15 +56,15 @@ func New() hash.Hash { return &stream{digest: newDigest(), hashed: sync.Cond{L: 
 
 func newDigest() *digest { return &digest{Hash: md5.New(), done: make(chan struct{}, 1)} }
 
-// digest is a hash of crypto/md5 of whose work a part can be done by others.
+// digest is a hash of crypto/md5. Another goroutine can do a part of its work.
 type digest struct {
 	hash.Hash
 	state [stateBytes]byte
 
 	// While the digest is queued these belong to whoever hashes for it.
 	words [4]uint32
-	todo  []byte        // whole blocks
-	done  chan struct{} // gets one signal, for which it has room
+	todo  []byte        // complete blocks
+	done  chan struct{} // buffered for its one signal
 }
 
 // last is the digest that was written to last.
@@ -146,8 +146,8 @@ func (d *digest) batch() []*digest {
 	return batch
 }
 
-// hashTogether hashes as long as the least number of digests have something to do, and gives each
-// back as soon as it is through.
+// hashTogether hashes the digests in the lanes for as long as enough of them have blocks left. It releases
+// each one as soon as it is finished.
 func hashTogether(batch []*digest, least int) {
 	var state [4][lanesMax]uint32
 	var data [lanesMax]*byte

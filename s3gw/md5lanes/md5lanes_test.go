@@ -75,8 +75,8 @@ func TestTogether(t *testing.T) {
 	}, 8, 16)
 }
 
-// TestStreams writes many streams at once in pieces of any length; some are given up, and
-// their hashes used again.
+// TestStreams writes many streams at once in pieces of any length; some are abandoned, and their hashes
+// used again.
 func TestStreams(t *testing.T) {
 	eachWidth(t, func(t *testing.T) {
 		var all sync.WaitGroup

@@ -88,7 +88,7 @@ func derive(secret string, salt []byte, algorithms byte) (_ *Key, err error) {
 	return k, err
 }
 
-// Seal encrypts a text that is not empty, with a new nonce.
+// Seal encrypts a message that is not empty, with a new nonce.
 func (k *Key) Seal(text []byte) []byte {
 	nonce := make([]byte, nonceBytes)
 	rand.Read(nonce)

@@ -8,14 +8,14 @@ import (
 	"strings"
 )
 
-// hop is what a proxy says of the one from whom it got a request.
+// hop is what a proxy reports about the sender from which it got a request.
 type hop struct {
 	address netip.AddrPort // not valid: the proxy did not know or say it
 	scheme  string         // empty: it did not say
 }
 
-// follow goes back from a trusted proxy, whose address c has, to its client. The TLS in c
-// is that of the proxy's client if the PROXY protocol told of it, else the proxy's own.
+// follow walks back from a trusted proxy, whose address c has, to its client. The TLS in c is that of the
+// proxy's client if the PROXY protocol has reported it, and otherwise the proxy's own.
 func (p Proxies) follow(c *Client, h http.Header, told bool) {
 	hops := hopsOf(h)
 	if len(hops) == 0 {

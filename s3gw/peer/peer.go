@@ -1,7 +1,6 @@
-// Package peer answers who the client of a request is: its address, whether it came
-// by TLS, and through which proxy. It is the only place of the gateway that reads
-// http.Request.RemoteAddr, http.Request.TLS and the headers that proxies add; a test
-// of package layering holds the others to that.
+// Package peer determines who the client of a request is: its address, whether it came by TLS, and through
+// which proxy. It is the only place of the gateway that reads http.Request.RemoteAddr, http.Request.TLS
+// and the headers that proxies add; a test of package layering holds the others to that.
 //
 // What a proxy says of its clients counts only if the proxy's own address is among
 // the trusted ones:
@@ -16,8 +15,8 @@
 //	X-Forwarded-Host   and X-Forwarded-Port: the host that the client asked for, where the
 //	                   proxy wrote another one
 //
-// A client that the PROXY protocol names is judged like one that connected by itself:
-// its headers count only if it is a trusted proxy.
+// A client that the PROXY protocol names is treated like one that connected by itself: its headers count
+// only if it is a trusted proxy.
 package peer
 
 import (
@@ -100,5 +99,5 @@ func (p Proxies) Of(r *http.Request) Client {
 
 var versions = map[uint16]string{tls.VersionTLS10: "1.0", tls.VersionTLS11: "1.1", tls.VersionTLS12: "1.2", tls.VersionTLS13: "1.3"}
 
-// plain is an address in the one form that addresses are compared in.
+// plain returns the canonical form of an address, in which addresses are compared.
 func plain(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") }

@@ -12,9 +12,9 @@ import (
 	"github.com/pires/go-proxyproto/tlvparse"
 )
 
-// Listen returns a listener that reads the PROXY protocol from trusted proxies and from
-// nobody else. A trusted one may do without: its headers then count. The first bytes of
-// a connection are waited for at most for the time-out.
+// Listen returns a listener that reads the PROXY protocol from trusted proxies and from nobody else. A
+// trusted proxy may omit it, and then its headers count. The timeout bounds the wait for the first bytes
+// of a connection.
 func (p Proxies) Listen(ln net.Listener, timeout time.Duration) net.Listener {
 	if len(p) == 0 {
 		return ln
@@ -46,8 +46,8 @@ type introduction struct {
 
 type introductionKey struct{}
 
-// WithConn is the ConnContext of an http.Server whose listener is one of Listen, under
-// TLS or not: Of finds there what a proxy said.
+// WithConn is the ConnContext of an http.Server whose listener is from Listen, with or without TLS. It
+// lets Of find what a proxy has reported.
 func WithConn(ctx context.Context, conn net.Conn) context.Context {
 	if secure, ok := conn.(interface{ NetConn() net.Conn }); ok {
 		conn = secure.NetConn()

@@ -16,7 +16,7 @@ import (
 	"github.com/pires/go-proxyproto/tlvparse"
 )
 
-// serve answers with the client that it sees, and returns its address.
+// serve responds with the client that it sees, and returns its address.
 func serve(t *testing.T, p Proxies, secure bool) *httptest.Server {
 	t.Helper()
 	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -47,7 +47,7 @@ func ask(t *testing.T, srv *httptest.Server, first []byte, headers ...string) st
 	if _, err := conn.Write(append(first, text+text...)); err != nil {
 		t.Fatal(err)
 	}
-	in, answer := bufio.NewReader(conn), ""
+	in, response := bufio.NewReader(conn), ""
 	for range 2 {
 		resp, err := http.ReadResponse(in, nil)
 		if err != nil {
@@ -58,12 +58,12 @@ func ask(t *testing.T, srv *httptest.Server, first []byte, headers ...string) st
 		if resp.StatusCode != http.StatusOK {
 			return resp.Status
 		}
-		if answer != "" && answer != string(body) {
-			t.Errorf("%q, and then %q", answer, body)
+		if response != "" && response != string(body) {
+			t.Errorf("%q, and then %q", response, body)
 		}
-		answer = string(body)
+		response = string(body)
 	}
-	return answer
+	return response
 }
 
 func header(t *testing.T, version byte, client string, ssl *tlvparse.PP2SSL) []byte {

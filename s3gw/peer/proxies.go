@@ -76,7 +76,7 @@ func (p Proxies) Everybody() bool {
 	return slices.ContainsFunc(p, func(n Network) bool { return n.prefix.Bits() == 0 })
 }
 
-// Trust reports whether a proxy at the address is believed.
+// Trust reports whether a proxy at the address is trusted to report its clients.
 func (p Proxies) Trust(a netip.Addr) bool {
 	a = plain(a)
 	return slices.ContainsFunc(p, func(n Network) bool { return n.prefix.Contains(a) })

@@ -2,8 +2,9 @@ package policy
 
 import "strings"
 
-// judgedActions are those that the gateways ask about. Tests there compare.
-const judgedActions = `
+// evaluatedActions are those that the gateway evaluates policies for. The gateway's tests compare the
+// list.
+const evaluatedActions = `
 	s3:AbortMultipartUpload s3:BypassGovernanceRetention s3:CreateBucket s3:DeleteBucket s3:DeleteBucketPolicy
 	s3:DeleteBucketWebsite s3:DeleteObject s3:DeleteObjectTagging s3:DeleteObjectVersion s3:DeleteObjectVersionTagging
 	s3:GetAccelerateConfiguration s3:GetAnalyticsConfiguration s3:GetBucketAbac s3:GetBucketAcl s3:GetBucketCORS
@@ -42,7 +43,7 @@ const judgedActions = `
 	iam:UpdateAccessKey iam:UpdateAssumeRolePolicy iam:UpdateGroup iam:UpdateRole iam:UpdateUser
 	sts:AssumeRole sts:AssumeRoleWithWebIdentity sts:AssumeRoleWithLDAPIdentity sts:GetCallerIdentity sts:GetSessionToken`
 
-// otherActions are those that S3 has on AWS besides. They allow and deny nothing here.
+// otherActions are the remaining actions of S3 on AWS. They allow and deny nothing here.
 const otherActions = `
 	s3:AssociateAccessGrantsIdentityCenter s3:CreateAccessGrant s3:CreateAccessGrantsInstance s3:CreateAccessGrantsLocation
 	s3:CreateAccessPoint s3:CreateAccessPointForObjectLambda s3:CreateBucketMetadataTableConfiguration s3:CreateJob
@@ -73,18 +74,17 @@ const otherActions = `
 	s3:UpdateBucketMetadataJournalTableConfiguration s3:UpdateJobPriority s3:UpdateJobStatus s3:UpdateObjectEncryption
 	s3:UpdateStorageLensGroup`
 
-var judged, others = words(judgedActions), words(otherActions)
+var evaluated, others = words(evaluatedActions), words(otherActions)
 
-// knownAction reports whether a pattern of actions of S3 can mean anything. Whoever
-// writes one that does not exist means another, and a policy that silently lacks it is a
-// door.
+// knownAction reports whether a pattern matches any action of S3. An unknown action is a typing error, and
+// a denial that silently lacks the intended action leaves access open.
 func knownAction(name string) bool {
 	low := lower(name)
 	if !strings.ContainsAny(low, "*?") {
-		return judged[low] || others[low]
+		return evaluated[low] || others[low]
 	}
 	p, _ := parsePattern(low, true, nil) // without variables it is always one
-	return matchesAny(&p, judged) || matchesAny(&p, others)
+	return matchesAny(&p, evaluated) || matchesAny(&p, others)
 }
 
 var notOfBuckets = words(`ashlar:TraceRequests ashlar:ViewConsole ashlar:SetBucketQuota ashlar:GetSiteStatus ashlar:ManageSites
@@ -93,7 +93,7 @@ var notOfBuckets = words(`ashlar:TraceRequests ashlar:ViewConsole ashlar:SetBuck
 // bucketAction reports whether a pattern matches one of our own actions on a bucket.
 func bucketAction(name string) bool {
 	p, _ := parsePattern(lower(name), true, nil)
-	for action := range judged {
+	for action := range evaluated {
 		if p.match(action, nil) && !notOfBuckets[action] {
 			return true
 		}

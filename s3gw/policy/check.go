@@ -5,41 +5,41 @@ import (
 	"strings"
 )
 
-// Check says why a policy that Parse reads should not be kept: a statement makes
-// something that we judge depend on a condition key for which no request here has a
-// value. It would deny everything, or nothing, and hardly what its author means. Where
-// such a policy is kept already, it is judged as it stands.
+// Check returns why a policy should not be stored although Parse accepts it: a statement makes one of
+// Ashlar's actions depend on a condition key for which no request here has a value. It would deny
+// everything, or nothing, which is hardly what its author means. Such a policy that is stored already is
+// evaluated as it stands.
 //
-// Keys of other services may stand beside ours in an identity policy, as in one that
-// was made for AWS, as long as the statement then allows nothing.
+// An identity policy that was written for AWS may also have keys of other services, as long as the
+// statement then allows nothing.
 func (p *Policy) Check() error {
 	for i := range p.statements {
-		if name := p.statements[i].unanswered(); name != "" {
+		if name := p.statements[i].unsupportedKey(); name != "" {
 			return fmt.Errorf("no request here has a value for the condition key %q: leave it out", name)
 		}
 	}
 	return nil
 }
 
-// unanswered returns the first key that the statement should not depend on.
-func (s *statement) unanswered() string {
+// unsupportedKey returns the first key that the statement should not depend on.
+func (s *statement) unsupportedKey() string {
 	if !s.concernsUs() {
 		return ""
 	}
 	for i := range s.conditions {
 		c := &s.conditions[i]
 		harmless := s.principals == nil && foreignKey(c.key) && !s.deny && !c.holds(&Request{})
-		if !harmless && !s.answers(c.key) {
+		if !harmless && !s.hasValue(c.key) {
 			return c.name
 		}
 		for j := range c.values {
-			if name := s.unansweredIn(&c.values[j].text); name != "" {
+			if name := s.unsupportedVariable(&c.values[j].text); name != "" {
 				return name
 			}
 		}
 	}
 	for i := range s.resources {
-		if name := s.unansweredIn(&s.resources[i]); name != "" {
+		if name := s.unsupportedVariable(&s.resources[i]); name != "" {
 			return name
 		}
 	}
@@ -52,16 +52,16 @@ func (s *statement) concernsUs() bool {
 		return true
 	}
 	for i := range s.actions {
-		if matchesAny(&s.actions[i], judged) {
+		if matchesAny(&s.actions[i], evaluated) {
 			return true
 		}
 	}
 	return false
 }
 
-// answers reports whether some request has a value for a key. The claims of a token have
-// one where a role trusts its provider, and some of them in the sessions of the role.
-func (s *statement) answers(key string) bool {
+// hasValue reports whether some request has a value for a key. The claims of a token have one where a role
+// trusts its provider, and some of them in the sessions of the role.
+func (s *statement) hasValue(key string) bool {
 	provider, claim, ok := claimKey(key)
 	switch {
 	case among(key, answered, answeredTags):
@@ -74,10 +74,10 @@ func (s *statement) answers(key string) bool {
 	return s.principals == nil && sessionClaims[claim] && (provider == "jwt" || strings.ContainsAny(provider, ".:"))
 }
 
-// unansweredIn returns the first variable that never has a value.
-func (s *statement) unansweredIn(p *pattern) string {
+// unsupportedVariable returns the first variable that never has a value.
+func (s *statement) unsupportedVariable(p *pattern) string {
 	for i := range p.pieces {
-		if v := p.pieces[i].variable; v != "" && !s.answers(v) {
+		if v := p.pieces[i].variable; v != "" && !s.hasValue(v) {
 			return p.pieces[i].name
 		}
 	}

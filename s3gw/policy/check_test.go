@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestPoliciesFromAWS: an identity policy that was made for AWS is taken with actions and
-// condition keys that mean nothing here, unless a right of ours depends on one that no
-// request has. named is what the refusal must name.
+// TestPoliciesFromAWS: an identity policy that was made for AWS is accepted with actions and condition
+// keys that mean nothing here, unless one of Ashlar's actions depends on one that no request has. named is
+// what the error must name.
 func TestPoliciesFromAWS(t *testing.T) {
 	for statement, named := range map[string]string{
 		// Other services, with whatever they have.
@@ -79,15 +79,14 @@ func TestUnknownActionsAllowNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for action := range judged {
+	for action := range evaluated {
 		if d := p.Evaluate(&Request{Action: action, Resource: "arn:aws:s3:::b/k"}); d != None {
 			t.Errorf("%s: %v", action, d)
 		}
 	}
 }
 
-// TestWhatWasKeptIsStillRead: policies that were taken before Check was there mean what
-// they meant.
+// TestWhatWasKeptIsStillRead: policies that were accepted before Check existed mean what they meant.
 func TestWhatWasKeptIsStillRead(t *testing.T) {
 	doc := bucketPolicy(everybody + `,"Action":"s3:GetObject","Resource":"arn:aws:s3:::b/*","Condition":{"StringNotEquals":{"aws:SourceVpce":"vpce-1"}}`)
 	p := mustParse(t, doc)

@@ -71,7 +71,7 @@ func (p *Policy) ExampleNames(r *Request) (names []string) {
 	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 
-// example returns a text that the pattern matches.
+// example returns a string that the pattern matches.
 func (p *pattern) example(r *Request) string {
 	symbols, _ := p.symbols(r)
 	var text strings.Builder
@@ -89,4 +89,4 @@ func (p *pattern) example(r *Request) string {
 }
 
 // Actions returns the actions that the gateways evaluate, sorted.
-func Actions() []string { return slices.Sorted(strings.FieldsSeq(judgedActions)) }
+func Actions() []string { return slices.Sorted(strings.FieldsSeq(evaluatedActions)) }

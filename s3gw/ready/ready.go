@@ -1,12 +1,12 @@
 // Package ready knows whether a gateway can serve, for balancers, for systemd and for
 // whoever reads the log.
 //
-// A gateway can serve while a metadata shard answers it. That needs a map, which the
-// placement quorum gives, and a majority of the shard's hosts. The quorum may be away
-// later: then the last map stays in force, and the gateway stays ready.
+// A gateway can serve while a metadata shard responds to it. That needs a map, which the placement quorum
+// gives, and a majority of the shard's hosts. The quorum may be unavailable later: then the last map stays
+// in force, and the gateway stays ready.
 //
-// A Watcher asks one shard every second, and the others if that one does not answer. What
-// a gateway waits for is logged with the addresses and with what to do about it.
+// A Watcher asks one shard every second, and the others if that one does not respond. What a gateway waits
+// for is logged with the addresses and with what to do about it.
 package ready
 
 import (
@@ -23,15 +23,15 @@ import (
 )
 
 const (
-	// lookEvery is the time between two looks, firstEvery the most before the first good one.
+	// lookEvery is the time between two probes. Until the first one succeeds, it is at most firstEvery.
 	lookEvery  = time.Second
 	firstEvery = 100 * time.Millisecond
-	// askTimeout bounds a question.
+	// askTimeout bounds one request of a probe.
 	askTimeout = 2 * time.Second
-	// patience is how long nothing may answer before the gateway is not ready any more:
-	// shards that elect leaders come back sooner.
+	// patience is how long no shard may respond before the gateway stops being ready. A shard that elects
+	// a leader returns sooner.
 	patience = 5 * time.Second
-	// sayEvery is the time between two lines about the same thing.
+	// sayEvery is the time between two log lines about the same thing.
 	sayEvery = time.Minute
 )
 
@@ -53,16 +53,16 @@ type Config struct {
 	Log   *slog.Logger
 }
 
-// Watcher looks whether a gateway can serve.
+// Watcher checks whether a gateway can serve.
 type Watcher struct {
 	Config
 	ready atomic.Bool
 
 	// Of the goroutine that runs Run:
-	answering ashlar.ShardID // that answered last
-	good      time.Time      // the last good look, or the start
-	said      time.Time
-	missing   string // code of what was said
+	responding ashlar.ShardID // that responded last
+	good       time.Time      // the last successful probe, or the start
+	said       time.Time
+	missing    string // the code of the last log line
 }
 
 // New returns a Watcher. It is not ready before Run finds that it is.
@@ -73,7 +73,7 @@ func (w *Watcher) Ready() bool { return w.ready.Load() && !w.barred() }
 
 func (w *Watcher) barred() bool { return w.Barred != nil && w.Barred() }
 
-// Run looks until ctx ends.
+// Run probes until ctx ends.
 func (w *Watcher) Run(ctx context.Context) {
 	began := time.Now()
 	w.good = began
@@ -117,7 +117,7 @@ type lack struct {
 
 func (l *lack) Error() string { return l.what }
 
-// say logs what is missing, not more often than somebody wants to read it.
+// say logs what is missing, but repeats the same cause only every sayEvery.
 func (w *Watcher) say(err error) {
 	var l *lack
 	if !errors.As(err, &l) || l.code == w.missing && time.Since(w.said) < sayEvery {
@@ -147,7 +147,7 @@ func (w *Watcher) look(ctx context.Context) error {
 		return &lack{"s3gw-not-formed", fmt.Sprintf("the cluster is not formed yet, %d hosts have joined", hosts),
 			"start the daemons; ashlar status says what is missing", errors.New("the map has no groups")}
 	}
-	if w.ask(ctx, w.answering) == nil {
+	if w.ask(ctx, w.responding) == nil {
 		return nil
 	}
 	return w.askAll(ctx, len(m.Shards))
@@ -159,26 +159,26 @@ func (w *Watcher) ask(ctx context.Context, shard ashlar.ShardID) error {
 	return w.Shard(ctx, shard)
 }
 
-// askAll asks all shards at once and takes the first that answers.
+// askAll asks all shards at once and takes the first that responds.
 func (w *Watcher) askAll(ctx context.Context, shards int) error {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // ends the questions that still run
-	type answer struct {
+	defer cancel() // ends the requests that still run
+	type response struct {
 		shard ashlar.ShardID
 		err   error
 	}
-	answers := make(chan answer, shards)
+	responses := make(chan response, shards)
 	for i := range shards {
 		go func() {
 			shard := ashlar.ShardID(i)
-			answers <- answer{shard, w.ask(ctx, shard)}
+			responses <- response{shard, w.ask(ctx, shard)}
 		}()
 	}
 	var last error
 	for range shards {
-		a := <-answers
+		a := <-responses
 		if a.err == nil {
-			w.answering = a.shard
+			w.responding = a.shard
 			return nil
 		}
 		last = a.err

@@ -19,7 +19,7 @@ import (
 type cluster struct {
 	m       atomic.Pointer[topology.Map]
 	quorum  atomic.Pointer[error]
-	silent  atomic.Int32 // so many shards do not answer, from the first
+	silent  atomic.Int32 // so many shards do not respond, from the first
 	started atomic.Int32
 	asked   atomic.Int32
 	log     bytes.Buffer
@@ -71,8 +71,8 @@ func formed() *topology.Map {
 func TestFromNothingToServing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{}
-		refused := errors.New("connection refused")
-		c.quorum.Store(&refused)
+		unreachable := errors.New("connection refused")
+		c.quorum.Store(&unreachable)
 		c.silent.Store(4)
 		w := c.watch(t)
 		time.Sleep(4 * time.Second)

@@ -96,7 +96,7 @@ type Timed struct {
 // Remote is a bucket at a target that the operator declared.
 type Remote struct {
 	Target, Bucket string
-	// Native says that it is Ashlar's and takes versions under their own ids.
+	// Native says that it is Ashlar's and accepts versions under their own ids.
 	Native bool
 	// Since is when it was first named.
 	Since time.Time

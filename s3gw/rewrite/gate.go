@@ -19,8 +19,8 @@ const (
 	copiesMax   = 16
 	largeBytes  = ashlar.MiB
 	largeWeight = 4
-	// statusEvery is the least time between two looks at the status. A write shows in it after
-	// two of them.
+	// statusEvery is the least time between two reads of the status. A write shows in it after two of
+	// them.
 	statusEvery      = 2 * time.Second
 	statusPerGateway = 50 * time.Millisecond
 	// Rewrites leave a tenth of a class's capacity to clients, or a twentieth if that much needs
@@ -50,13 +50,13 @@ type gate struct {
 	copies  *semaphore.Weighted
 	looking chan struct{} // holds a token while the status is read
 
-	mu       sync.Mutex
-	status   *health.Status // nil if it could not be read
-	looked   time.Time
-	gateways int
-	rate     float64 // bytes per second
-	debt     float64 // bytes that were admitted ahead of the budget, as of paid
-	paid     time.Time
+	mu        sync.Mutex
+	status    *health.Status // nil if it could not be read
+	looked    time.Time
+	gateways  int
+	rate      float64 // bytes per second
+	overdrawn float64 // bytes that were admitted ahead of the budget, as of paid
+	paid      time.Time
 	// These are raw bytes that the status may not show yet.
 	inFlight uint64
 	recent   [2]uint64
@@ -77,8 +77,8 @@ func budget(m *topology.Map) float64 {
 	return float64(max(sum, 1))
 }
 
-// admit waits for the budget, and returns a waitError if the copy may not start. Stop says why
-// the caller's work must rest.
+// admit waits for the budget, and returns a waitError if the copy may not start. Stop says why the
+// caller's work must pause.
 func (g *gate) admit(ctx context.Context, to topology.Class, extents []ashlar.Extent, stop func(*topology.Map) error) (done func(), err error) {
 	if len(extents) == 0 {
 		return func() {}, nil
@@ -139,14 +139,15 @@ func (g *gate) look(ctx context.Context, m *topology.Map) {
 	}
 }
 
-// charge books a copy, or says how long the budget needs to pay for the earlier ones.
+// charge counts a copy against the budget. If earlier copies have used the budget up, it returns how long
+// to wait instead.
 func (g *gate) charge(to topology.Class, extents []ashlar.Extent, cost ClassPlan) (wait time.Duration, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now()
-	g.debt, g.paid = max(g.debt-g.rate*now.Sub(g.paid).Seconds(), -g.rate*burst.Seconds()), now
-	if g.debt > 0 {
-		return max(time.Duration(min(g.debt/g.rate, 60)*float64(time.Second)), time.Millisecond), nil
+	g.overdrawn, g.paid = max(g.overdrawn-g.rate*now.Sub(g.paid).Seconds(), -g.rate*burst.Seconds()), now
+	if g.overdrawn > 0 {
+		return max(time.Duration(min(g.overdrawn/g.rate, 60)*float64(time.Second)), time.Millisecond), nil
 	}
 	unseen := (g.inFlight + g.recent[0] + g.recent[1]) * uint64(g.gateways) // the others do as much
 	for _, x := range extents {
@@ -154,7 +155,7 @@ func (g *gate) charge(to topology.Class, extents []ashlar.Extent, cost ClassPlan
 			return 0, err
 		}
 	}
-	g.debt += float64(cost.diskBytes())
+	g.overdrawn += float64(cost.diskBytes())
 	g.inFlight += cost.RawBytesAfter
 	return 0, nil
 }
@@ -168,15 +169,15 @@ func hasSpace(st *health.Status, to topology.Class, small bool, raw uint64) erro
 	if i < 0 {
 		return errNoStatus
 	}
-	room, code := st.Classes[i].Room, to.Large
+	capacity, code := st.Classes[i].Room, to.Large
 	if small && to.SmallTable != to.Table {
-		room, code = st.Classes[i].SmallRoom, to.Small
+		capacity, code = st.Classes[i].SmallRoom, to.Small
 	}
-	if room == nil {
+	if capacity == nil {
 		return errNoStatus
 	}
-	writable, free := int64(room.IntactBytes()), int64(room.IntactBytes()+room.ReclaimableBytes)
-	usable := free / int64(max(100-room.UsedPercent, 1)) * 100
+	writable, free := int64(capacity.IntactBytes()), int64(capacity.IntactBytes()+capacity.ReclaimableBytes)
+	usable := free / int64(max(100-capacity.UsedPercent, 1)) * 100
 	if int64(raw)/int64(code.Pieces())*int64(code.K) >= max(free-usable/reserveShare, writable-usable/writableReserveShare) {
 		return waitError("class " + to.Name + " needs free space; the old pieces are freed after trash-grace")
 	}

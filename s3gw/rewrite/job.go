@@ -51,7 +51,7 @@ type Cluster struct {
 	Store *store.Store
 	Meta  meta.Store
 	Maps  func() *topology.Map
-	// Status tells the free space and the number of gateways. Only Run needs it.
+	// Status reports the free space and the number of gateways. Only Run needs it.
 	Status func(context.Context) (health.Status, error)
 	// Log discards if nil.
 	Log *slog.Logger
@@ -133,7 +133,7 @@ type round struct {
 	Rewrote bool   `json:"rewrote,omitempty"`
 	Failed  uint64 `json:"failed,omitempty"`
 	Error   string `json:"error,omitempty"`
-	// Waiting says why the walk stands still, as of Updated.
+	// Waiting says why the walk is paused, as of Updated.
 	Waiting string    `json:"waiting,omitempty"`
 	Updated time.Time `json:"updated,omitzero"`
 }

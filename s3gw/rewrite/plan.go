@@ -225,7 +225,7 @@ type Report struct {
 	Bytes           uint64 `json:"bytes"`
 	PlannedVersions uint64 `json:"planned_versions"`
 	PlannedBytes    uint64 `json:"planned_bytes"`
-	// Waiting says why it stands still.
+	// Waiting says why it is paused.
 	Waiting string `json:"waiting,omitempty"`
 	// Failed versions are tried again. Error is the reason for one of them.
 	Failed uint64 `json:"failed_versions"`

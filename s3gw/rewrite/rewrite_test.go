@@ -88,9 +88,9 @@ func (r *rig) status(context.Context) (health.Status, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	st := health.Status{Gateways: make([]health.Gateway, r.gateways)}
-	room := &health.Room{ReclaimableBytes: r.usable - r.used, UsedPercent: int(r.used * 100 / r.usable)}
+	capacity := &health.Room{ReclaimableBytes: r.usable - r.used, UsedPercent: int(r.used * 100 / r.usable)}
 	for _, class := range r.m.Classes() {
-		st.Classes = append(st.Classes, health.ClassStatus{Class: class, Room: room})
+		st.Classes = append(st.Classes, health.ClassStatus{Class: class, Room: capacity})
 	}
 	return st, nil
 }
@@ -309,11 +309,11 @@ func TestTransitionsNeedNoPlan(t *testing.T) {
 func TestSpaceIsThatOfTheDestination(t *testing.T) {
 	cold := topology.Class{Name: "COLD", Large: wide, Small: narrow, Table: 1, SmallTable: 2}
 	free, full := &health.Room{WritableBytes: 1 << 30}, &health.Room{WritableBytes: 1 << 30, UsedPercent: 96}
-	for _, rooms := range [][2]*health.Room{{free, full}, {full, free}, {nil, free}} {
-		st := &health.Status{Room: free, Classes: []health.ClassStatus{{Room: free}, {Class: cold, Room: rooms[0], SmallRoom: rooms[1]}}}
-		for i, room := range rooms {
-			if err := hasSpace(st, cold, i == 1, 1); (err == nil) != (room == free) {
-				t.Errorf("small %t in %+v: %v", i == 1, room, err)
+	for _, capacities := range [][2]*health.Room{{free, full}, {full, free}, {nil, free}} {
+		st := &health.Status{Room: free, Classes: []health.ClassStatus{{Room: free}, {Class: cold, Room: capacities[0], SmallRoom: capacities[1]}}}
+		for i, capacity := range capacities {
+			if err := hasSpace(st, cold, i == 1, 1); (err == nil) != (capacity == free) {
+				t.Errorf("small %t in %+v: %v", i == 1, capacity, err)
 			}
 		}
 	}

@@ -24,7 +24,7 @@ const (
 	turnLength = time.Minute
 )
 
-// shardWorker returns the worker of a job that gives up its lease after each turn.
+// shardWorker returns the worker of a job that releases its lease after each turn.
 func (w *worker) shardWorker(j jobs.Job) *jobs.Worker {
 	j.AtOnce, j.Lease, j.Yield = shardsAtOnce, leaseLength, true
 	return w.Store.Jobs().Worker(j)
@@ -40,8 +40,8 @@ type outcome struct {
 	wait    waitError
 }
 
-// runTasks starts tasks in order until the deadline, or until one must wait. It tells count, from
-// any goroutine, what each has rewritten.
+// runTasks starts tasks in order until the deadline, or until one must wait. It calls count, from any
+// goroutine, with what each has rewritten.
 func runTasks(ctx context.Context, tasks []store.Task, deadline time.Time, admit store.Admit, count func(store.Rewritten)) (out outcome) {
 	errs := make([]error, len(tasks))
 	starting, stop := context.WithDeadline(ctx, deadline)

@@ -80,7 +80,7 @@ func (w *worker) runJob(ctx context.Context) {
 	}
 }
 
-// mayProceed returns why the job must rest. Rebuilds and rebalancing have the same budget.
+// mayProceed returns why the job must pause. Rebuilds and rebalancing have the same budget.
 func (j *job) mayProceed(m *topology.Map) error {
 	switch {
 	case m.Settings.MovesPaused:
@@ -168,8 +168,8 @@ func (w *worker) step(ctx context.Context, j *job) bool {
 	return true
 }
 
-// walk continues the round in one shard for a turn. It reports whether it came further, and why the
-// last version failed.
+// walk continues the round in one shard for a turn. It reports whether it made progress, and why the last
+// version failed.
 func (w *worker) walk(ctx context.Context, j *job, shard ashlar.ShardID) (advanced bool, failure error) {
 	now, err := w.job(ctx) // j may be a turn old, or many
 	if err != nil || now.version != j.version {

@@ -7,8 +7,8 @@ import (
 // blockNothing is the type of encryption that stands for none in a list of blocked ones.
 const blockNothing = "NONE"
 
-// ParseEncryption reads a ServerSideEncryptionConfiguration: the default of a bucket, and
-// what no new object may have. The algorithm need not be there.
+// ParseEncryption reads a ServerSideEncryptionConfiguration: the default encryption of a bucket, and the
+// kinds that are blocked for new objects. The algorithm is optional.
 func ParseEncryption(doc []byte) (*store.Encryption, error) {
 	root, err := parseXML(doc)
 	if err != nil {

@@ -41,7 +41,7 @@ const (
 
 const (
 	inventoryTargetARN = "arn:aws:s3:::"
-	// inventoryPrefixMax leaves room in a key for the bucket, the id and the name of a file.
+	// inventoryPrefixMax leaves space in a key for the bucket, the id and the name of a file.
 	inventoryPrefixMax = 800
 )
 
@@ -50,7 +50,7 @@ var inventoryID = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 // TargetARN is the ARN of the destination bucket.
 func (v *Inventory) TargetARN() string { return inventoryTargetARN + v.Target }
 
-// ParseInventory reads an InventoryConfiguration. The names of Fields are not judged.
+// ParseInventory reads an InventoryConfiguration. The names of Fields are not checked.
 func ParseInventory(doc []byte) (*Inventory, error) {
 	root, err := parseRoot(doc, "InventoryConfiguration")
 	if err != nil {

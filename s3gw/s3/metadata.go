@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// User metadata is text, but headers hold ASCII. S3 encodes other text by RFC 2047 where it
-// answers, and decodes what comes so.
+// User metadata is text, but headers hold ASCII. S3 encodes other text by RFC 2047 in responses, and
+// decodes it in requests.
 
 // DecodedMetadata is UserMetadata with the values decoded. One that is not well encoded
 // stays as it is.

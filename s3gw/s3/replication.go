@@ -31,7 +31,7 @@ var replicationElements = map[string]string{
 	"ReplicationTime": "Status Time", "Metrics": "Status EventThreshold", "Time": "Minutes", "EventThreshold": "Minutes",
 }
 
-// ParseReplication reads a ReplicationConfiguration. Its Remotes are the caller's to find.
+// ParseReplication reads a ReplicationConfiguration. The caller fills in its Remotes.
 func ParseReplication(doc []byte) (*replication.Config, error) {
 	root, err := parseRoot(doc, replicationRoot)
 	if err != nil {
@@ -79,31 +79,31 @@ func checkReplicationElements(n *node) error {
 }
 
 func checkReplicationRule(r *replication.Rule, before []replication.Rule) error {
-	refuse := func(code Code, why string) error { return E(code, fmt.Sprintf("Rule %.40q: %s", r.ID, why)) }
+	reject := func(code Code, why string) error { return E(code, fmt.Sprintf("Rule %.40q: %s", r.ID, why)) }
 	d := &r.Destination
 	switch {
 	case r.Status == "" || d.Bucket == "":
-		return refuse(MalformedXML, "it needs a Status and a Destination with a Bucket.")
+		return reject(MalformedXML, "it needs a Status and a Destination with a Bucket.")
 	case r.Filter != nil && r.Prefix != nil:
-		return refuse(MalformedXML, "put the Prefix into the Filter.")
+		return reject(MalformedXML, "put the Prefix into the Filter.")
 	case filterParts(r.Filter) > 1:
-		return refuse(MalformedXML, "a Filter has one Prefix, one Tag or one And. Put several conditions into an And.")
+		return reject(MalformedXML, "a Filter has one Prefix, one Tag or one And. Put several conditions into an And.")
 	case len(r.KeyPrefix()) > replicationPrefixMax:
-		return refuse(InvalidArgument, "the Prefix is longer than 1024 bytes, so no object key can match it.")
+		return reject(InvalidArgument, "the Prefix is longer than 1024 bytes, so no object key can match it.")
 	case len(r.ID) > replicationIDMax || slices.ContainsFunc(before, func(b replication.Rule) bool { return b.ID == r.ID }):
-		return refuse(InvalidArgument, "the ID must be unique, and at most 255 bytes long.")
+		return reject(InvalidArgument, "the ID must be unique, and at most 255 bytes long.")
 	case r.Priority != nil && slices.ContainsFunc(before, func(b replication.Rule) bool {
 		return b.Priority != nil && *b.Priority == *r.Priority && b.Destination.Bucket == d.Bucket
 	}):
-		return refuse(InvalidRequest, "another rule for the destination has the same Priority.")
+		return reject(InvalidRequest, "another rule for the destination has the same Priority.")
 	case r.Filter != nil && !r.DeleteMarkerReplication.Is(replication.Enabled) && !r.DeleteMarkerReplication.Is(replication.Disabled):
-		return refuse(InvalidRequest, "a rule with a Filter must say whether DeleteMarkerReplication is Enabled or Disabled.")
+		return reject(InvalidRequest, "a rule with a Filter must say whether DeleteMarkerReplication is Enabled or Disabled.")
 	case r.Filter.HasTags() && r.DeleteMarkerReplication.Is(replication.Enabled):
-		return refuse(InvalidRequest, "delete markers have no tags, so DeleteMarkerReplication must be Disabled with a filter by tags.")
+		return reject(InvalidRequest, "delete markers have no tags, so DeleteMarkerReplication must be Disabled with a filter by tags.")
 	case d.ReplicationTime != nil && d.ReplicationTime.Status == replication.Enabled:
-		return refuse(NotImplemented, "ReplicationTime is not implemented: leave it out, and watch ashlar_replication_lag_seconds.")
+		return reject(NotImplemented, "ReplicationTime is not implemented: leave it out, and watch ashlar_replication_lag_seconds.")
 	case d.AccessControlTranslation != nil && d.AccessControlTranslation.Owner != "Destination":
-		return refuse(MalformedXML, "the Owner of AccessControlTranslation must be Destination.")
+		return reject(MalformedXML, "the Owner of AccessControlTranslation must be Destination.")
 	case d.StorageClass != "" && !store.IsArchive(d.StorageClass): // other stores have archives
 		_, err := StorageClass(http.Header{"X-Amz-Storage-Class": {d.StorageClass}})
 		return err

@@ -1,10 +1,10 @@
 // Package search finds the current objects of a bucket by prefix, size, time, tag, metadata
 // and storage class.
 //
-// Keep is the worker that keeps the index of one slot from the change feed, in the rows of
-// its subscription. Answer reads that index and lays the changes over it that the worker has
-// not reached, or has passed meanwhile. The package knows neither HTTP nor who may search.
-// The gateway calls it, and the tools use its types.
+// Keep is the worker that keeps the index of one slot from the change feed, in the rows of its
+// subscription. Answer reads that index and overlays the changes that the worker has not reached, or has
+// passed meanwhile. The package knows neither HTTP nor who may search. The gateway calls it, and the tools
+// use its types.
 //
 // # HTTP API
 //
@@ -34,8 +34,8 @@
 //	't', 'u', 'c'  SHA-256 of the name (first 12), SHA-256 of the value (first 12):
 //	               a tag, user metadata, the class (whose name is empty)
 //
-// The value is all that an answer tells, so a search reads no object rows: modified in ns
-// since 1970 (8, little-endian), bytes (uvarint), and the class unless it is STANDARD.
+// The value is all that a response contains, so a search reads no object rows: modified in ns since 1970
+// (8, little-endian), bytes (uvarint), and the class unless it is STANDARD.
 //
 // The state of the subscription, little-endian:
 //
@@ -45,9 +45,9 @@
 //	10  8  how many objects the build has read
 //	18  …  while it builds: the last key that it has read
 //
-// The rows are exactly those of the objects at the subscription's cursor, during the build
-// of those up to the last key. With an empty state the rows mean nothing: the worker removes
-// them and builds anew. An unknown version is refused.
+// The rows are exactly those of the objects at the subscription's cursor, during the build of those up to
+// the last key. With an empty state the rows mean nothing: the worker removes them and rebuilds the index.
+// An unknown version is rejected.
 package search
 
 import (

@@ -133,5 +133,5 @@ func (r *rig) search(query string, share bounds, hook func(*meta.ScanRequest)) (
 	req, err := parse(query)
 	r.must(err)
 	got := &result{}
-	return got, answer(context.WithValue(r.t.Context(), scanHook{}, hook), r.feed, req, share, got)
+	return got, respond(context.WithValue(r.t.Context(), scanHook{}, hook), r.feed, req, share, got)
 }

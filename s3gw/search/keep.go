@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// keepEvery can be long, because answers do not wait for the worker.
+	// keepEvery can be long, because searches do not wait for the worker.
 	keepEvery = time.Second
 	// idleMax bounds the wait for a change.
 	idleMax = time.Minute
@@ -28,7 +28,7 @@ const (
 	saveBytes = 512 << 10
 )
 
-// Reader is how the index is subscribed. One that falls further behind is built anew.
+// Reader is how the index is subscribed. One that falls further behind is rebuilt.
 var Reader = store.Reader{Name: "search", Keep: 24 * time.Hour, KeepChanges: 10_000_000}
 
 // Keep is the store.Worker of Reader.
@@ -104,7 +104,7 @@ type writer struct {
 	sizeBytes int
 }
 
-// follow applies the next changes, and reports whether it has fallen short of the newest.
+// follow applies the next changes, and reports whether it has not reached the newest yet.
 func (w *writer) follow(ctx context.Context) (more bool, err error) {
 	head, err := w.sub.Feed.Head(ctx, w.sub.Slot)
 	if err != nil || head == w.done {
@@ -187,8 +187,8 @@ func current(o *store.Object) *store.Object {
 	return o
 }
 
-// effect returns the key's current object before and behind a change. Both are nil if the
-// change did nothing to it.
+// effect returns the key's current object before and after a change. Both are nil if the change did
+// nothing to it.
 func effect(c *store.Change) (before, after *store.Object) {
 	for _, e := range c.Edits {
 		before, after = cmp.Or(before, current(e.Before)), cmp.Or(after, current(e.After))

@@ -13,13 +13,13 @@ const (
 	Object = "object"
 	// Working keeps the connection of a long search alive.
 	Working = "working"
-	// End has a Summary. It is the last line of an answer that is complete.
+	// End has a Summary. It is the last line of a complete response.
 	End = "end"
-	// Building has a Progress. It is the only line while the index cannot answer.
+	// Building has a Progress. It is the only line while the index cannot be used.
 	Building = "building"
 )
 
-// Line is one line of an answer. Fields and types are added, never taken away.
+// Line is one line of a response. Fields and types are added, never removed.
 type Line struct {
 	Type string `json:"type"`
 	*Match
@@ -39,9 +39,9 @@ func matchOf(o *store.Object) Match {
 	return Match{o.Key, o.Bytes, o.Modified, cmp.Or(o.StorageClass, standard)}
 }
 
-// Summary ends an answer.
+// Summary ends a response.
 type Summary struct {
-	// Position is the point of the change feed for which the answer is exact.
+	// Position is the point of the change feed for which the result is exact.
 	Position string `json:"position"`
 	Matches  uint64 `json:"matches"`
 	// Truncated says that more objects match than the limit allows.

@@ -19,7 +19,7 @@ type list struct {
 // span is rows of the index that are not in the order of their objects' keys.
 type span struct{ start, end []byte }
 
-// plan returns lists such that the matches are what all of them have and the request
+// plan returns lists of objects. The matches are the objects that are in all of them and that the request
 // admits. It returns none if the index does not help.
 func (s *slot) plan(ctx context.Context) (lists []*list, err error) {
 	for _, t := range s.req.terms {
@@ -111,8 +111,8 @@ func (s *slot) seek(ctx context.Context, l *list) (*Match, error) {
 	return &l.read[0], nil
 }
 
-// intersect moves s.from on by about a page, and returns what all lists have on the way.
-// Each list skips to where another one stands, so the shortest decides the cost.
+// intersect moves s.from on by about a page, and returns what all lists have in that range. Each list
+// skips to where another one stands, so the shortest decides the cost.
 func (s *slot) intersect(ctx context.Context) (found []Match, err error) {
 	for range s.share.pageRows {
 		var m *Match

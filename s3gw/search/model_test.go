@@ -17,7 +17,7 @@ import (
 	"ashlar/s3gw/store"
 )
 
-var modelSeed = flag.Uint64("search.seed", 0, "seed of TestAnswersAreThoseOfListings; 0 chooses one")
+var modelSeed = flag.Uint64("search.seed", 0, "seed of TestResultsAreThoseOfListings; 0 chooses one")
 
 type model struct {
 	*rig
@@ -96,7 +96,7 @@ func (m model) question() (q url.Values, want []Match) {
 	return q, want
 }
 
-// check asks one question, while clients and workers go on, and reports whether it was answered.
+// check runs one search, while clients and workers continue, and reports whether it had a result.
 func (m model) check() bool {
 	q, want := m.question()
 	position, err := m.feed.Position(m.t.Context())
@@ -123,7 +123,7 @@ func (m model) check() bool {
 }
 
 // The seed fixes what is done and asked, but neither the clock nor the slots of the keys.
-func TestAnswersAreThoseOfListings(t *testing.T) {
+func TestResultsAreThoseOfListings(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
@@ -140,9 +140,9 @@ func TestAnswersAreThoseOfListings(t *testing.T) {
 			func() { m.must(m.SetVersioning(t.Context(), bucket, store.VersioningSuspended)) },
 		} {
 			event()
-			for answered, asked := 0, 0; answered < 25; asked++ {
+			for completed, asked := 0, 0; completed < 25; asked++ {
 				if m.act(); m.check() {
-					answered++
+					completed++
 				} else if asked > 10_000 {
 					t.Fatal("the index is not built")
 				}

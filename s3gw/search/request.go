@@ -32,8 +32,8 @@ type Request struct {
 	hide             func(key string, tags, metadata bool) (bool, error)
 }
 
-// Hide has a search that tests tags or metadata ask fn about each match, and says which of
-// the two it tests. An object for which fn is true counts as no match.
+// Hide makes a search that tests tags or metadata call fn for each match, with which of the two it tests.
+// An object for which fn returns true counts as no match.
 func (r *Request) Hide(fn func(key string, tags, metadata bool) (bool, error)) { r.hide = fn }
 
 func (r *Request) hides(key string) (bool, error) {
@@ -54,8 +54,8 @@ type term struct {
 	anyValue    bool
 }
 
-// ParseRequest reads a request. An error names the parameter. Unknown ones are refused,
-// because a condition that is passed over finds too much.
+// ParseRequest reads a request. An error names the parameter. Unknown ones are rejected, because a search
+// that ignored a condition would find too much.
 func ParseRequest(q s3.Query) (*Request, error) { return ParseRequestFor(q, nil) }
 
 // ParseRequestFor also accepts the names of the operator's storage classes.
@@ -161,7 +161,7 @@ func (r *Request) addTerm(kind byte, text string) error {
 
 func (r *Request) wantsKey(key string) bool { return key > r.after && strings.HasPrefix(key, r.prefix) }
 
-// admits judges all conditions but the terms.
+// admits evaluates all conditions except the terms.
 func (r *Request) admits(m Match) bool {
 	return r.wantsKey(m.Key) && r.sizeMin <= m.Size && m.Size <= r.sizeMax && (r.class == "" || r.class == m.StorageClass) &&
 		!m.Modified.Before(r.since) && (r.until.IsZero() || m.Modified.Before(r.until))

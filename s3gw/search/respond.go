@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// These three are for one search, and dealt out to its slots; see bounds.
+	// These three are for one search, and are divided among its slots; see bounds.
 	pageRowsMax  = 4096
 	heldBytesMax = 16 << 20
 	behindMax    = 50_000
-	// A slot of many gets at least so much of those.
+	// Each slot gets at least this share, however many slots there are.
 	pageRowsMin, behindMin = 16, 500
 	// matchBytes is about what a Match costs beside its key.
 	matchBytes = 80
@@ -25,7 +25,7 @@ const (
 	beat = 2 * time.Second
 )
 
-// ErrOvertaken says that an answer cannot be made exact any more. A new search can succeed.
+// ErrOvertaken says that a result cannot be made exact any more. A new search can succeed.
 var ErrOvertaken = errors.New("the index was dropped, or too much has changed, during the search")
 
 // bounds are those of the search of one slot.
@@ -35,13 +35,13 @@ type bounds struct {
 	behind    uint64 // changes that an index may lack and still be used
 }
 
-// Answer writes the matches in the order of their keys and an End line, as of a position
-// behind every write that was acknowledged before the call; or only a Building line.
-// Errors: ErrOvertaken, ErrUnreadable, store.ErrNoFeed, and those of out.
+// Answer writes the matches in the order of their keys and an End line, as of a position after every write
+// that was acknowledged before the call; or only a Building line. Errors: ErrOvertaken, ErrUnreadable,
+// store.ErrNoFeed, and those of out.
 func Answer(ctx context.Context, feed *store.Feed, req *Request, out changes.Output) error {
 	for {
 		n, told := feed.Slots(), &matchCounter{Output: out}
-		err := answer(ctx, feed, req, bounds{max(pageRowsMax/n, pageRowsMin), heldBytesMax / n, uint64(max(behindMax/n, behindMin))}, told)
+		err := respond(ctx, feed, req, bounds{max(pageRowsMax/n, pageRowsMin), heldBytesMax / n, uint64(max(behindMax/n, behindMin))}, told)
 		relocated := errors.Is(err, store.ErrRelocated)
 		if errors.Is(err, store.ErrCursorGone) || relocated && told.matches > 0 {
 			return ErrOvertaken
@@ -68,7 +68,7 @@ func (c *matchCounter) Line(v any) error {
 	return c.Output.Line(v)
 }
 
-func answer(ctx context.Context, feed *store.Feed, req *Request, share bounds, out changes.Output) error {
+func respond(ctx context.Context, feed *store.Feed, req *Request, share bounds, out changes.Output) error {
 	slots := make([]*slot, feed.Slots())
 	err := parallel.Try(slotsAtOnce, len(slots), func(i int) error {
 		slots[i] = &slot{req: req, share: share}

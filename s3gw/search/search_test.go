@@ -115,7 +115,7 @@ func TestFormatOfVersion1(t *testing.T) {
 	}
 }
 
-func TestNewerFormatIsRefused(t *testing.T) {
+func TestNewerFormatIsRejected(t *testing.T) {
 	r := indexed(t, 1)
 	sub := r.subscription(0)
 	r.must(sub.Save(t.Context(), sub.Done, append([]byte{formatVersion + 1}, sub.State[1:]...), nil, nil))

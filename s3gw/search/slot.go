@@ -9,9 +9,9 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// slot is the search of one slot, exact at a cursor. The index is behind that cursor at
-// first and moves while it is read. So it is believed only for keys that have not changed
-// since the search found it; for the others the feed tells what they were at the cursor.
+// slot is the search of one slot, exact at a cursor. The index is behind that cursor at first and moves
+// while it is read. So it is trusted only for keys that have not changed since the search found it; for
+// the others the feed tells what they were at the cursor.
 type slot struct {
 	req   *Request
 	share bounds
@@ -23,7 +23,7 @@ type slot struct {
 	lists    []*list
 	snapshot *store.Snapshot
 
-	found []Match // not yet told, by key
+	found []Match // not yet returned, by key
 	from  string  // smaller keys are dealt with
 	ended bool
 
@@ -62,7 +62,7 @@ func (s *slot) start(ctx context.Context) (err error) {
 	return s.advance(ctx)
 }
 
-// next is the smallest key that the slot may still tell.
+// next is the smallest key that the slot may still return.
 func (s *slot) next() string {
 	if len(s.found) > 0 {
 		return s.found[0].Key

@@ -12,8 +12,8 @@ import (
 	"ashlar/s3gw/s3"
 )
 
-// mismatch tells a client whose signature is not good what should have been signed, as S3
-// does, but for what is secret in it.
+// mismatch tells a client whose signature does not match what should have been signed, as S3 does, without
+// the secrets in it.
 func (v *Verifier) mismatch(r *http.Request, q s3.Query, c *claim) error {
 	e := s3.E(s3.SignatureDoesNotMatch, "").With("AWSAccessKeyId", c.accessKey).With("SignatureProvided", c.signature)
 	if c.version2 {
@@ -46,15 +46,16 @@ func (v *Verifier) mismatch(r *http.Request, q s3.Query, c *claim) error {
 
 const redacted = "REDACTED"
 
-// isSecret reports whether a header, or a parameter in its place, must not be repeated in
-// an answer that people copy into reports. Browsers add cookies and passwords by themselves,
-// and a page must not learn them this way.
+// isSecret reports whether a header, or a parameter in its place, must not be repeated in a response that
+// people copy into reports. Browsers add cookies and passwords by themselves, and a page must not learn
+// them this way.
 func isSecret(name string) bool {
 	low := strings.ToLower(name)
 	return low == "x-amz-security-token" || low == "cookie" || strings.HasSuffix(low, "authorization") || strings.HasSuffix(low, "-customer-key")
 }
 
-// withSigned adds what should have been signed as text and, for what a text hides, as bytes.
+// withSigned adds what should have been signed, as a string and also as bytes, which show invisible
+// characters.
 func withSigned(e *s3.Error, name string, what []byte) *s3.Error {
 	return e.With(name, string(bytes.ToValidUTF8(what, []byte("?")))).With(name+"Bytes", fmt.Sprintf("% x", what))
 }

@@ -1,10 +1,10 @@
 // Package textfile reads the files that people write for the services: configurations,
 // secrets, keys, tokens and certificates.
 //
-// An editor may save a text with a byte-order mark, in UTF-16, or with other line ends.
-// Whoever took those bytes as they are would have another secret than the clients, or pass
-// over the first certificate of a file. So everybody who takes such a file reads it here,
-// and gets the text that was meant, or an error that names the file and what to do.
+// An editor may save a file with a byte-order mark, in UTF-16, or with other line ends. A service that
+// used those bytes as they are would have another secret than the clients, or skip the first certificate
+// of a file. So all code reads such files here, and gets the text that was meant, or an error that names
+// the file and what to do.
 //
 // A file that is named credential:NAME is the one that the service manager opened for the
 // service under that name; see systemd-creds(1). Nobody else can read it.

@@ -49,7 +49,7 @@ func TestASecretIsTheTextThatWasMeant(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoSecretIsRefused(t *testing.T) {
+func TestWhatIsNoSecretIsRejected(t *testing.T) {
 	for text, says := range map[string]string{
 		"":              "is empty",
 		"\uFEFF\r\n":    "is empty",

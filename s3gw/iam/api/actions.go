@@ -13,13 +13,13 @@ import (
 type action struct {
 	name string
 	sts  bool
-	// params are the parameters that it takes; ! marks those that must be there, # stands
-	// for the numbers in lists.
+	// params are the parameters that it accepts; ! marks the required ones, # stands for the numbers in
+	// lists.
 	params string
-	// anonymous says that it needs no credentials, free that it needs no right: it judges
-	// by itself who may.
+	// anonymous says that it needs no credentials. free says that it needs no permission, because it
+	// decides by itself who is allowed.
 	anonymous, free bool
-	// on names what it is about, for policies to judge.
+	// on returns the resource that policies are evaluated for.
 	on    func(*query) (subject, error)
 	serve func(*query, *s3.Writer) error
 }
@@ -32,7 +32,7 @@ func (a *action) service() string {
 	return "iam"
 }
 
-// need is the right that it needs.
+// need is the permission that it needs.
 func (a *action) need() string { return a.service() + ":" + a.name }
 
 // audited reports whether the action belongs in the audit log. A new one does, unless it is named as a read.
@@ -53,8 +53,8 @@ func (a *action) namespace() string {
 	return "https://" + a.service() + ".amazonaws.com/doc/" + a.version() + "/"
 }
 
-// actions is the whole surface of IAM and STS, by name. A test walks it and proves that
-// every line refuses who has no right.
+// actions is the whole surface of IAM and STS, by name. A test walks it and proves that every line rejects
+// a sender without the permission.
 var actions = func() map[string]*action {
 	m := map[string]*action{}
 	for _, list := range [][]action{userActions, groupActions, roleActions, policyActions, providerActions, stsActions,
@@ -184,7 +184,7 @@ func principalActions(s directory.Sort) []action {
 
 const boundaryKey = "iam:permissionsboundary"
 
-// onNew is about a principal that is to be made.
+// onNew returns the subject of an action that creates a principal.
 func onNew(s directory.Sort) func(*query) (subject, error) {
 	return func(q *query) (subject, error) {
 		on := subject{arn: iam.ARN(q.account, s.String(), q.or("Path", "/"), q.get(word(s)+"Name"))}
@@ -195,20 +195,20 @@ func onNew(s directory.Sort) func(*query) (subject, error) {
 	}
 }
 
-// onAll is about all of a kind.
+// onAll returns the subject of an action on all entities of a kind.
 func onAll(kind string) func(*query) (subject, error) {
 	return func(q *query) (subject, error) {
 		return subject{arn: iam.ARN(q.account, kind, q.or("PathPrefix", "/"), "")}, nil
 	}
 }
 
-// onThe is about a principal that may be there.
+// onThe returns the subject of an action on a principal, which need not exist.
 func onThe(s directory.Sort) func(*query) (subject, error) {
 	return func(q *query) (subject, error) { return q.principalSubject(s, q.get(word(s)+"Name")) }
 }
 
-// principalSubject is about a principal by its name; its boundary is a condition key, or
-// the one that it is to have.
+// principalSubject returns the subject for the principal with a name. Its permissions boundary, or the one
+// that it is to get, is a condition key.
 func (q *query) principalSubject(s directory.Sort, name string) (on subject, err error) {
 	on.arn = iam.ARN(q.account, s.String(), "/", name)
 	p, err := q.directory.Get(q.ctx, q.account, s, name)
@@ -232,8 +232,7 @@ func (q *query) principalSubject(s directory.Sort, name string) (on subject, err
 	return planned, q.demandPlan(s, on, planned)
 }
 
-// onRenamed asks for the right to the name that is and, by demanding it at once, to the
-// one that will be.
+// onRenamed returns the subject for the present name. It checks the permission for the new name at once.
 func onRenamed(s directory.Sort) func(*query) (subject, error) {
 	return func(q *query) (subject, error) {
 		name := q.get(word(s) + "Name")
@@ -253,7 +252,7 @@ func onRenamed(s directory.Sort) func(*query) (subject, error) {
 	}
 }
 
-// onAttachment is about a principal, with the policy as a condition key.
+// onAttachment returns the subject for a principal, with the policy as a condition key.
 func onAttachment(s directory.Sort) func(*query) (subject, error) {
 	return func(q *query) (subject, error) {
 		on, err := q.principalSubject(s, q.get(word(s)+"Name"))
@@ -264,7 +263,7 @@ func onAttachment(s directory.Sort) func(*query) (subject, error) {
 	}
 }
 
-// onSelf is about a user that is named, or the sender.
+// onSelf returns the subject for the named user, or else for the sender.
 func onSelf(q *query) (subject, error) {
 	name := q.selfName()
 	if name == "" {

@@ -1,9 +1,9 @@
-// Package api answers the actions of IAM and STS: users, groups, roles, policies, access
-// keys, identity providers and temporary credentials.
+// Package api serves the actions of IAM and STS: users, groups, roles, policies, access keys, identity
+// providers and temporary credentials.
 //
-// It has one door, Server.Answer: a form and who sent it go in, a document or an error
-// comes out. The gateway has read and verified the form before; nothing here knows HTTP,
-// signatures or buckets. What is kept, and by which rules, is package directory's.
+// It has one entry point, Server.Answer: a form and who sent it go in, a document or an error comes out.
+// The gateway has read and verified the form before; nothing here knows HTTP, signatures or buckets. What
+// is kept, and by which rules, is package directory's.
 //
 //	form.go         the form: its action and parameters, and pages of lists
 //	authorize.go    whether the sender may do it
@@ -11,12 +11,11 @@
 //	principals.go   users, groups and roles    keys.go        access keys
 //	policies.go     managed policies           providers.go   identity providers
 //	sts.go          temporary credentials      webidentity.go those for tokens of providers
-//	answers.go      how the documents look     ldap.go        those for passwords
+//	responses.go    how the documents look     ldap.go        those for passwords
 //	dryrun.go       whether an action would be accepted
 //	minio.go        what MinIO's clients need
 //
-// A parameter that the action does not know is refused: what was asked for must not be
-// done by half.
+// A parameter that the action does not know is rejected, so that no request is carried out only in part.
 package api
 
 import (
@@ -31,19 +30,19 @@ import (
 	"ashlar/s3gw/s3"
 )
 
-// Server answers for one directory. It is safe for concurrent use.
+// Server serves one directory. It is safe for concurrent use.
 type Server struct {
 	directory *directory.Directory
 	tokens    *oidc.Verifier
 	now       func() time.Time
-	failures  peer.Attempts // of tokens that were refused
+	failures  peer.Attempts // of tokens that were rejected
 	passwords peer.Attempts
 	signOn    *signon.Service
 	// Roleless lets AssumeRole do without a role, as at MinIO. It is set before the first request.
 	Roleless bool
 }
 
-// New returns a Server that takes the tokens of these identity providers, by URL.
+// New returns a Server that accepts the tokens of these identity providers, by URL.
 func New(d *directory.Directory, issuers []string, now func() time.Time) *Server {
 	return &Server{
 		directory: d, tokens: oidc.New(issuers, now), now: now,
@@ -54,7 +53,7 @@ func New(d *directory.Directory, issuers []string, now func() time.Time) *Server
 
 // Request is a form and what is known of who sent it.
 type Request struct {
-	// ID names the request; its answer repeats it.
+	// ID names the request; its response repeats it.
 	ID string
 	// Form is the body as it came.
 	Form []byte
@@ -62,7 +61,7 @@ type Request struct {
 	// for nobody.
 	Sender             *iam.Identity
 	AccessKey, Service string
-	// Address is the client's. By it refused tokens are counted.
+	// Address is the client's. Rejected tokens are counted by it.
 	Address string
 	// Confidential says that the connection may carry a password.
 	Confidential bool
@@ -91,7 +90,7 @@ func (r *Request) Action() string {
 	return r.action.name
 }
 
-// query is a request on its way through the actions.
+// query is a request while it is being served.
 type query struct {
 	*Server
 	*Request

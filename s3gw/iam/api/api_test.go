@@ -130,8 +130,8 @@ func (a *action) sample() (params []string) {
 	return params
 }
 
-// TestEveryActionIsAuthorised walks the table: who has no right, no credentials, or
-// signed for another service gets nothing.
+// TestEveryActionIsAuthorised walks the table: a sender without the permission, without credentials, or
+// with a signature for another service gets nothing.
 func TestEveryActionIsAuthorised(t *testing.T) {
 	h := start(t)
 	none := h.user(t, "none", "")
@@ -139,6 +139,10 @@ func TestEveryActionIsAuthorised(t *testing.T) {
 	session := h.must(t, h.root(t), "GetSessionToken")
 	plain := h.holder(t, field(session, "AccessKeyId"), field(session, "SessionToken"))
 	for name, a := range actions {
+		other := "sts"
+		if a.sts {
+			other = "iam"
+		}
 		for what, c := range map[string]struct {
 			from          sender
 			service, code string
@@ -146,7 +150,7 @@ func TestEveryActionIsAuthorised(t *testing.T) {
 		}{
 			"nobody":               {sender{who: iam.Unknown}, a.service(), "MissingAuthenticationToken", a.anonymous},
 			"signed for s3":        {h.root(t), "s3", "SignatureDoesNotMatch", false},
-			"signed for the other": {h.root(t), map[bool]string{true: "iam", false: "sts"}[a.sts], "SignatureDoesNotMatch", false},
+			"signed for the other": {h.root(t), other, "SignatureDoesNotMatch", false},
 			"no right":             {none, a.service(), "AccessDenied", a.free},
 			"denied":               {denied, a.service(), "AccessDenied", a.free},
 			"a plain session":      {plain, a.service(), "AccessDenied", a.free},
@@ -173,8 +177,8 @@ func TestPoliciesKnowTheActions(t *testing.T) {
 	}
 }
 
-// FuzzForm reads any form: it names an action and only parameters that the action takes,
-// or is refused in the words of IAM.
+// FuzzForm reads any form: it names an action and only parameters that the action accepts, or is rejected
+// with an error of IAM.
 func FuzzForm(f *testing.F) {
 	for _, s := range []string{"Action=CreateUser&UserName=a&Version=2010-05-08", "Action=AssumeRole&RoleArn=x&RoleSessionName=y&PolicyArns.member.1.arn=z", "Action=", "a=%zz", "Action=CreateUser&UserName=a;b=c", "&&="} {
 		f.Add(s)

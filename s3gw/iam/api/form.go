@@ -17,7 +17,7 @@ const FormBytesMax = 128 << 10
 
 var memberNumber = regexp.MustCompile(`\.[1-9][0-9]{0,2}(\.|$)`)
 
-// parse reads the form and finds its action; every parameter must be one that it takes.
+// parse reads the form and finds its action; every parameter must be one that it accepts.
 func (q *query) parse() error {
 	parsed, err := url.ParseQuery(string(q.Form))
 	if err != nil {
@@ -108,7 +108,7 @@ func (q *query) page() (marker string, limit int, err error) {
 	return marker, limit, nil
 }
 
-// truncated writes whether a list goes on, and where.
+// truncated writes whether a list continues, and where.
 func truncated(w *s3.Writer, next string) {
 	w.Bool("IsTruncated", next != "")
 	if next != "" {
@@ -116,7 +116,7 @@ func truncated(w *s3.Writer, next string) {
 	}
 }
 
-// writePage writes a page of a list as an element, and where the list goes on.
+// writePage writes a page of a list as an element, and where the list continues.
 func writePage[T any](w *s3.Writer, element string, list []T, next string, write func(T) error) error {
 	w.Open(element)
 	for _, member := range list {
@@ -129,7 +129,7 @@ func writePage[T any](w *s3.Writer, element string, list []T, next string, write
 	return nil
 }
 
-// slice cuts a page out of a list that was read whole.
+// slice cuts a page out of a list that was read completely.
 func (q *query) slice(list []string) ([]string, string, error) {
 	marker, limit, err := q.page()
 	if err != nil {

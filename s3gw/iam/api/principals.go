@@ -86,7 +86,7 @@ func listPrincipals(s directory.Sort) func(*query, *s3.Writer) error {
 			return err
 		}
 		return writePage(w, word(s)+"s", list, next, func(p *directory.Principal) error {
-			p.Boundary = "" // lists do not tell it
+			p.Boundary = "" // lists do not include it
 			return q.writePrincipal(w, s, "member", p)
 		})
 	}

@@ -14,16 +14,15 @@ func providerARN(a *iam.Account, url string) string {
 	return iam.ARN(a, "oidc-provider", "/", directory.ProviderName(url))
 }
 
-// providerNames are those that policies may have for a provider, in its ARN and in
-// condition keys. Issuers that end with a slash (Auth0, Entra ID) have it there on AWS;
-// before, we left it out.
+// providerNames are those that policies may have for a provider, in its ARN and in condition keys. Issuers
+// that end with a slash (Auth0, Entra ID) have it there on AWS; earlier releases left it out.
 func providerNames(url string) []string {
 	name := strings.TrimSuffix(directory.ProviderName(url), "/")
 	return []string{name, name + "/"}
 }
 
-// createProvider makes the account accept a provider. Which ones the gateways may ask is
-// the operator's to say: an account must not make them call anywhere.
+// createProvider makes the account accept a provider. The operator decides which providers the gateways
+// may contact, so that an account cannot make them call arbitrary addresses.
 func createProvider(q *query, w *s3.Writer) error {
 	url := q.get("Url")
 	if err := oidc.CheckURL(url); err != nil {
@@ -118,8 +117,8 @@ const (
 	thumbprintDigits = 40
 )
 
-// thumbprints are kept for clients that compare them with what they want. Certificates of
-// providers are verified by their authorities.
+// thumbprints are kept for clients that compare them with what they want. Certificates of providers are
+// verified against certificate authorities instead.
 func (q *query) thumbprints() ([]string, error) {
 	list := q.list("ThumbprintList.member.", "")
 	if len(list) > thumbprintsMax || slices.ContainsFunc(list, func(t string) bool { return len(t) != thumbprintDigits }) {

@@ -11,9 +11,9 @@ import (
 	"ashlar/s3gw/s3"
 )
 
-// How IAM writes what there is.
+// The XML documents with which IAM describes its entities.
 
-// escapedDocument is a policy as IAM answers with it: escaped as in a URL.
+// escapedDocument is a policy as IAM returns it: escaped as in a URL.
 func escapedDocument(text string) string { return string(s3.AppendEscaped(nil, text, false)) }
 
 // writePrincipal writes a user, group or role as an element.
@@ -51,7 +51,11 @@ func (q *query) writePrincipal(w *s3.Writer, s directory.Sort, element string, p
 func writeKey(w *s3.Writer, user, id string, k *directory.AccessKey) {
 	w.Text("UserName", user)
 	w.Text("AccessKeyId", id)
-	w.Raw("Status", map[bool]string{true: "Active", false: "Inactive"}[k.Active])
+	status := "Inactive"
+	if k.Active {
+		status = "Active"
+	}
+	w.Raw("Status", status)
 	w.Raw("CreateDate", queryTime(k.CreatedNs))
 	if k.ExpiresS != 0 {
 		w.Raw("Expiration", time.Unix(k.ExpiresS, 0).UTC().Format(time.RFC3339))
@@ -94,7 +98,7 @@ func writePolicyVersion(w *s3.Writer, element string, v *directory.PolicyVersion
 
 func queryTime(ns int64) string { return time.Unix(0, ns).UTC().Format("2006-01-02T15:04:05Z") }
 
-// codes are those that IAM and STS have for what the verifier and the store say.
+// codes are the error codes of IAM and STS for the errors of the verifier and the store.
 var codes = map[s3.Code]s3.Code{
 	s3.InvalidAccessKeyID: s3.InvalidClientTokenID, s3.InvalidToken: s3.InvalidClientTokenID, s3.AuthorizationHeaderMalformed: s3.SignatureDoesNotMatch,
 	s3.XAmzContentSHA256Mismatch: s3.SignatureDoesNotMatch, s3.SlowDown: s3.Throttling, s3.OperationAborted: s3.Throttling,
@@ -115,12 +119,11 @@ func Error(e *s3.Error) *s3.Error {
 	return &out
 }
 
-// Refusal is the answer to a request that failed with what Error returned: its status
-// and the document.
+// Refusal returns the status and the document for a request that has failed. Its error comes from Error.
 func (r *Request) Refusal(e *s3.Error) (status int, doc []byte) {
 	a := r.action
 	if a == nil {
-		a = &action{} // it was refused before anybody read what it asks for
+		a = &action{} // it was rejected before its action was parsed
 	}
 	fault := "Sender"
 	if e.Code.Status() >= http.StatusInternalServerError {

@@ -37,7 +37,7 @@ func getCallerIdentity(q *query, w *s3.Writer) error {
 	return nil
 }
 
-// getSessionToken gives a user, or the root, temporary credentials with its rights.
+// getSessionToken gives a user, or the root, temporary credentials with its permissions.
 func getSessionToken(q *query, w *s3.Writer) error {
 	sort, longest := session.OfUser, ownSessionMax
 	switch {
@@ -58,7 +58,7 @@ func getSessionToken(q *query, w *s3.Writer) error {
 	return q.mint(w, session.Claims{Sort: sort, Account: q.account.Canonical, Parent: q.AccessKey, ParentImported: q.Sender.KeyImported, Origin: origin}, min(seconds, longest))
 }
 
-// mint makes credentials that hold from now on, and writes them.
+// mint creates credentials that are valid from now on, and writes them.
 func (q *query) mint(w *s3.Writer, claims session.Claims, seconds int) error {
 	now := q.now()
 	claims.Issued, claims.Expires = now.Unix(), now.Unix()+int64(seconds)
@@ -83,21 +83,21 @@ func writeCredentials(w *s3.Writer, cred session.Credentials, expiresS int64) {
 	w.Close("Credentials")
 }
 
-// assumption is a role that somebody wants to act for.
+// assumption is a request to assume a role.
 type assumption struct {
 	subject // the ARN of the role, and what trust policies may ask for
 	session string
 	account *iam.Account
 	role    *directory.Principal // nil if there is none
-	// provider vouches for who asks, an ARN, and tokenClaims is what its token says; empty for
-	// whoever has credentials.
+	// provider is the ARN of the identity provider that vouches for the caller, and tokenClaims are the
+	// claims of its token. Both are empty for a caller with credentials.
 	provider    string
 	tokenClaims map[string][]string
 	origin      *session.Origin
 }
 
-// judgeTrust says what the role's trust policy says. A role that is not there trusts nobody.
-func (a *assumption) judgeTrust(r *policy.Request) policy.Decision {
+// evaluateTrust evaluates the role's trust policy. A role that does not exist trusts nobody.
+func (a *assumption) evaluateTrust(r *policy.Request) policy.Decision {
 	if a.role == nil {
 		return policy.None
 	}
@@ -132,7 +132,7 @@ func assumeRole(q *query, w *s3.Writer) error {
 		a.values["sts:externalid"] = []string{v}
 	}
 	r := q.question(q.Sender, "sts:AssumeRole", a.subject)
-	said, own := a.judgeTrust(r), q.Sender.Judge(r)
+	said, own := a.evaluateTrust(r), q.Sender.Judge(r)
 	switch {
 	case said == policy.Deny, said == policy.None, own == policy.Deny, !q.Sender.Admits(r),
 		own != policy.Allow && !(said == policy.Allow && a.account.Canonical == q.account.Canonical): // the role's own account trusts its user by name
@@ -168,7 +168,7 @@ func (q *query) assumption() (*assumption, error) {
 
 var sessionName = regexp.MustCompile(`^[\w+=,.@-]{2,64}$`)
 
-// giveRole mints the session of a role that was judged.
+// giveRole creates the session of a role, after its trust policy has allowed that.
 func (q *query) giveRole(w *s3.Writer, a *assumption, longest int) error {
 	seconds, err := q.number("DurationSeconds", min(directory.SessionSecondsDefault, longest), directory.SessionSecondsMin, directory.SessionSecondsMax)
 	if err != nil {

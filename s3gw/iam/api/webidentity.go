@@ -12,21 +12,21 @@ import (
 	"ashlar/s3gw/s3"
 )
 
-// assumeWithWebIdentity gives whoever brings a token of an identity provider temporary
-// credentials of a role that trusts that provider. A token that is not believed gets the
-// same answer whatever role and account it was sent with.
+// assumeWithWebIdentity gives whoever brings a token of an identity provider temporary credentials of a
+// role that trusts that provider. A token that is not valid gets the same response whatever role and
+// account it was sent with.
 func assumeWithWebIdentity(q *query, w *s3.Writer) error {
 	if !q.failures.May(q.Address, q.now()) {
 		return s3.E(s3.Throttling, "")
 	}
-	err := q.believe(w)
+	err := q.verifyToken(w)
 	if e := s3.Classify(err); e != nil && e.Code.Status() < 500 && e.Code != s3.IDPCommunicationError {
 		q.failures.Failed(q.Address, q.now())
 	}
 	return err
 }
 
-func (q *query) believe(w *s3.Writer) error {
+func (q *query) verifyToken(w *s3.Writer) error {
 	a, err := q.assumption()
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (q *query) believe(w *s3.Writer) error {
 	var who policy.Principal
 	for _, name := range providerNames(accepted) {
 		arn := iam.ARN(a.account, "oidc-provider", "/", name)
-		who.ARNs = append(who.ARNs, arn, name) // by its name alone AWS knows accounts.google.com
+		who.ARNs = append(who.ARNs, arn, name) // AWS names accounts.google.com by its host name alone
 		a.values["aws:federatedprovider"] = append(a.values["aws:federatedprovider"], arn)
 		for claim, values := range token.Claims {
 			a.values[strings.ToLower(name)+":"+claim] = values
@@ -68,7 +68,7 @@ func (q *query) believe(w *s3.Writer) error {
 	}
 	r := q.question(iam.Unknown, "sts:AssumeRoleWithWebIdentity", a.subject)
 	r.Principal = who
-	if a.judgeTrust(r) != policy.Allow {
+	if a.evaluateTrust(r) != policy.Allow {
 		return s3.E(s3.AccessDenied, "Not authorized to perform sts:AssumeRoleWithWebIdentity")
 	}
 	a.provider, a.tokenClaims = providerARN(a.account, accepted), sessionClaims(token)
@@ -97,7 +97,7 @@ func sessionClaims(t *oidc.Token) map[string][]string {
 	return kept
 }
 
-// What each address may try of tokens that are refused.
+// The limit on rejected tokens from one address.
 const (
 	failuresPerSecond = 5
 	failuresBurst     = 50

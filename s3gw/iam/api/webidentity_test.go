@@ -71,9 +71,8 @@ func (p *issuers) token(t testing.TB, issuer string, claims map[string]any) stri
 	return out
 }
 
-// TestProvidersAsTheyAre: tokens as providers make them, with the trust policies that one
-// writes for them on AWS. P is the name of the provider; other is a claim that must not
-// be believed in place of the right one.
+// TestProvidersAsTheyAre: tokens as providers make them, with the trust policies that one writes for them
+// on AWS. P is the name of the provider; other is a claim that must not count in place of the correct one.
 func TestProvidersAsTheyAre(t *testing.T) {
 	p := startIssuers(t)
 	for name, c := range map[string]struct {
@@ -128,8 +127,8 @@ func (h *house) trusting(t testing.TB, provider, condition string) string {
 		"Principal":{"Federated":"`+provider+`"},"Action":"sts:AssumeRoleWithWebIdentity","Condition":{`+condition+`}}}`), "Arn")
 }
 
-// TestSlashAtTheEndOfAnIssuer: earlier versions left it out of the provider's ARN and of
-// condition keys. Both spellings go on.
+// TestSlashAtTheEndOfAnIssuer: earlier versions left it out of the provider's ARN and of condition keys.
+// Both spellings keep working.
 func TestSlashAtTheEndOfAnIssuer(t *testing.T) {
 	p := startIssuers(t)
 	h := start(t, p.URL+"/auth0")
@@ -170,8 +169,8 @@ func TestClaimsInTheSession(t *testing.T) {
 	}
 }
 
-// TestRefusedTokensAreThrottled: whoever tries tokens is stopped, and nobody else is.
-func TestRefusedTokensAreThrottled(t *testing.T) {
+// TestRejectedTokensAreThrottled: whoever tries tokens is stopped, and nobody else is.
+func TestRejectedTokensAreThrottled(t *testing.T) {
 	h := start(t) // its clock stands: nothing is forgiven meanwhile
 	try := func() string {
 		_, err := h.ask(t, sender{who: iam.Unknown}, "AssumeRoleWithWebIdentity", "RoleArn", "x", "RoleSessionName", "pod", "WebIdentityToken", "abc")

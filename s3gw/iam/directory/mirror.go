@@ -226,9 +226,8 @@ func (m *Mirror) List(ctx context.Context, after []byte, limit int) (items []gat
 	return items, last, err
 }
 
-// Put makes rows of a standby equal to the primary's. A row whose secret
-// cannot be sealed is removed, so that no former secret goes on working; failed has the cause by
-// its position.
+// Put makes rows of a standby equal to the primary's. A row whose secret cannot be sealed is removed, so
+// that no former secret keeps working; failed has the cause by its position.
 func (m *Mirror) Put(ctx context.Context, session uint64, states []*RowState) (failed map[int]error, err error) {
 	failed = map[int]error{}
 	values := make([][]byte, len(states))
@@ -243,7 +242,7 @@ func (m *Mirror) Put(ctx context.Context, session uint64, states []*RowState) (f
 			failed[i] = err
 		}
 	}
-	// A standby that is full must still take a revocation, and most of those write rows.
+	// A standby that is full must still accept a revocation, and most of those write rows.
 	options := forRequest(ctx).asRemoval()
 	for done := 0; done < len(states) && err == nil; {
 		from := done
@@ -267,11 +266,11 @@ func (m *Mirror) Put(ctx context.Context, session uint64, states []*RowState) (f
 	return failed, err
 }
 
-// A transaction of Put ends at these bounds, which leave room for one more row with its index entries.
+// A transaction of Put ends at these bounds, which leave space for one more row with its index entries.
 const putRowsMax, putBytesMax = meta.TxnItemsMax / 8, meta.TxnBytesMax / 8
 
-// EndSessions removes the secret of session tokens from a standby that leaves its pair. Otherwise
-// each cluster would go on accepting the tokens that the other issues by its own trust policies.
+// EndSessions removes the secret of session tokens from a standby that leaves its pair. Otherwise each
+// cluster would continue to accept the tokens that the other issues by its own trust policies.
 func (m *Mirror) EndSessions(ctx context.Context, session uint64) error {
 	_, err := m.Put(ctx, session, []*RowState{{Key: sessionRow()}})
 	return err

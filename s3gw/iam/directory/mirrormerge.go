@@ -1,8 +1,8 @@
 package directory
 
-// How a primary takes what a former one has done to identities. A row that only the former primary
-// has changed is taken. Otherwise the primary's stays and a conflict says so, but what can only
-// take access away counts from either site: the end of a key, user, role, identity provider or
+// How a primary merges the changes to identities that a former primary has made. A row that only the
+// former primary has changed is adopted. Otherwise the primary's stays and a conflict says so, but what
+// can only revoke access counts from either site: the end of a key, user, role, identity provider or
 // account, and a stricter policy (mirrornarrow.go).
 
 import (
@@ -54,7 +54,7 @@ type merging struct {
 	withheld []string
 }
 
-// Merge takes a row of a former primary.
+// Merge merges a row of a former primary.
 func (m *Mirror) Merge(ctx context.Context, how gate.Merge, state *RowState) error {
 	if key := state.Key; !mirrored(key) || isSort(key, sortCounter) || isSort(key, sortSession) {
 		return nil // the counters follow the rows that they count
@@ -259,7 +259,9 @@ func (g *merging) mergeDeletedUser(ours *Principal) (conflict string, err error)
 		}
 		if k.Active {
 			g.d.switchKey(k, false)
-			err = cmp.Or(err, g.put(accessKeyRow(id), k))
+			if err := g.put(accessKeyRow(id), k); err != nil {
+				return "", err
+			}
 		}
 	}
 	if ours.External != nil {

@@ -137,7 +137,7 @@ func (g *merging) narrowPrincipal(ours, theirs *Principal) (conflict string, err
 	} else { // its attached policies follow its identity provider
 		next.External.Removals = max(next.External.Removals, theirs.External.GetRemovals())
 	}
-	// Taking a policy or a group away must not end its denials.
+	// Removing a policy or a group must not end its denials.
 	own, err := g.d.inheritedDenials(g.ctx, g.account(), ours)
 	if err != nil {
 		return "", err

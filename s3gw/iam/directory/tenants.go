@@ -242,7 +242,8 @@ func (d *Directory) purge(ctx context.Context, options commitOptions, a *iam.Acc
 					err = cmp.Or(err, decode(&r, &user))
 				}
 				for _, id := range user.Keys {
-					err = cmp.Or(err, ch.deleteKey(a, iam.ARN(a, "user", user.Path, user.Name), id))
+					deleteErr := ch.deleteKey(a, iam.ARN(a, "user", user.Path, user.Name), id)
+					err = cmp.Or(err, deleteErr)
 				}
 				// The id of a key that was deleted meanwhile may belong to another account now.
 				ch.txn.Conds = append(ch.txn.Conds, meta.Cond{Key: r.Key, Kind: meta.CondVersion, Version: r.Version})

@@ -17,8 +17,8 @@ type claims struct {
 	all map[string]any
 }
 
-// UnmarshalJSON reads the payload. go-jose's decoder refuses a claim that is there twice,
-// and does not take Sub for sub.
+// UnmarshalJSON reads the payload. go-jose's decoder rejects a duplicate claim, and does not take Sub for
+// sub.
 func (c *claims) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, &c.Claims); err != nil {
 		return err
@@ -28,9 +28,9 @@ func (c *claims) UnmarshalJSON(b []byte) error {
 	return d.Decode(&c.all)
 }
 
-// parties are those for whom the token is: the client that asked for it where that is told,
-// in azp, else its audiences. Where anybody may ask a provider for any audience, as at
-// Google, only azp says who has the token.
+// parties returns those for whom the token was issued: the client that requested it, if azp names one, or
+// else its audiences. At some providers, such as Google, anybody can request any audience, so only azp
+// says who has the token.
 func (c *claims) parties() []string {
 	if azp, _ := c.all["azp"].(string); azp != "" {
 		return []string{azp}
@@ -38,9 +38,9 @@ func (c *claims) parties() []string {
 	return c.Audience
 }
 
-// conditionKeys are the claims as trust policies ask for them. As on AWS, aud is the client
-// that asked for the token where that is told, and oaud always the audience. An address is
-// there only if the provider has verified it.
+// conditionKeys are the claims as trust policies ask for them. As on AWS, aud is the client that asked for
+// the token if the token names one, and oaud always the audience. An address is there only if the provider
+// has verified it.
 func (c *claims) conditionKeys() map[string][]string {
 	keys := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(c.all)) {
@@ -62,8 +62,8 @@ func (c *claims) conditionKeys() map[string][]string {
 // reserved are the names that no claim may take in another case.
 var reserved = map[string]bool{"aud": true, "oaud": true, "azp": true, "sub": true, "amr": true, "email": true, "email_verified": true}
 
-// texts are the values of a claim: a text, a number, a truth value, or a list of them.
-// Objects have none.
+// texts returns the values of a claim that is a string, a number, a boolean, or a list of them. An object
+// has none.
 func texts(v any) (list []string) {
 	switch v := v.(type) {
 	case string:

@@ -40,7 +40,7 @@ func (p *provider) sign(t testing.TB, alg jose.SignatureAlgorithm, key any, kid 
 	return out
 }
 
-// TestAlgorithms: those that AWS takes, each with a key of its own kind only.
+// TestAlgorithms: those that AWS accepts, each with a key of its own kind only.
 func TestAlgorithms(t *testing.T) {
 	p := start(t)
 	private := map[string]any{"rsa": p.key}

@@ -133,8 +133,8 @@ func (c *Client) AuthorizationURL(ctx context.Context, a Attempt) (string, error
 		cfg.Scopes = slices.DeleteFunc(slices.Clone(cfg.Scopes), func(s string) bool { return s == offlineAccess })
 	}
 	parameters := map[string]string{"prompt": c.cfg.Prompt}
-	// OpenID Connect Core, section 11, requires this prompt. Entra ID does not, and with it turns
-	// away all who may not consent themselves, although an administrator has consented for them.
+	// OpenID Connect Core, section 11, requires this prompt. Entra ID does not, and with it rejects all
+	// who may not consent themselves, although an administrator has consented for them.
 	if c.cfg.Prompt == "" && slices.Contains(cfg.Scopes, offlineAccess) && c.discovered.Load().EntraCloud == "" {
 		parameters["prompt"] = "consent"
 	}

@@ -146,7 +146,7 @@ var compressors = sync.Pool{New: func() any {
 func (l *Log) store(ctx context.Context, s audit.Settings, b *audit.Batch, lines []byte) error {
 	content, w := bytes.NewBuffer(make([]byte, 0, len(lines)/8)), compressors.Get().(*gzip.Writer)
 	w.Reset(content)
-	_, _ = w.Write(lines) // a buffer takes everything
+	_, _ = w.Write(lines) // writing to a buffer cannot fail
 	_ = w.Close()
 	compressors.Put(w)
 	b.Bucket, b.SHA256 = s.Bucket, fmt.Sprintf("%x", sha256.Sum256(content.Bytes()))

@@ -12,7 +12,7 @@ import (
 	"ashlar/s3gw/audit"
 )
 
-// Lines takes a response: records as json.RawMessage, and audit.Control.
+// Lines receives a response: records as json.RawMessage, and audit.Control.
 type Lines interface {
 	Line(any) error
 	Flush() error

@@ -27,37 +27,37 @@ func (q *sender) turn(ctx context.Context, t *job.Turn) error {
 		case q.Shards() == 0 || q.resting() || now.Before(st.others):
 			return job.ErrSkipped
 		case !st.retry.IsZero() && !now.Before(st.retry):
-			st.refused, st.retry = nil, time.Time{}
-		case len(st.refused) > PageRows && now.Sub(st.looked) < pollEvery:
+			st.rejected, st.retry = nil, time.Time{}
+		case len(st.rejected) > PageRows && now.Sub(st.looked) < pollEvery:
 			return job.ErrSkipped // there is much to skip for each new event
 		}
 		t.Cursor, st.looked = row.Queue(q.target), q.Now()
 	}
-	next, refusal, err := q.page(ctx, t, st)
+	next, rejection, err := q.page(ctx, t, st)
 	switch t.Cursor = nil; {
 	case err != nil:
 		return err
 	case next != nil && q.gaveUp():
 	case next != nil:
 		t.Cursor, t.Advanced = next, true
-	case len(st.refused) == 0:
+	case len(st.rejected) == 0:
 		st.retries = 0
 		return nil
 	case st.retry.IsZero():
 		st.retry, st.retries = q.Now().Add(backoff.Pause(st.retries)), st.retries+1
 	}
-	return cmp.Or(refusal, job.ErrSkipped)
+	return cmp.Or(rejection, job.ErrSkipped)
 }
 
 func (q *sender) gaveUp() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.refused >= SendsAtOnce
+	return q.rejected >= SendsAtOnce
 }
 
-// page sends some events from the cursor on. It returns where to continue, nil at the end of the
-// queue, and the last reason why the target did not take one.
-func (q *sender) page(ctx context.Context, t *job.Turn, st *shardState) (next []byte, refusal, err error) {
+// page sends some events from the cursor on. It returns where to continue, nil at the end of the queue,
+// and the last reason why the target did not accept one.
+func (q *sender) page(ctx context.Context, t *job.Turn, st *shardState) (next []byte, rejection, err error) {
 	shard, start := t.Shard, t.Cursor
 	begun := time.Now()
 	ctx, cancel := context.WithDeadline(ctx, begun.Add(turnTimeout))
@@ -76,7 +76,7 @@ func (q *sender) page(ctx context.Context, t *job.Turn, st *shardState) (next []
 	}
 	// The versions of the rows, and so the sequencers, are of this generation.
 	generation := q.Map().Generation
-	keys, next, err := q.queued(meta.WithGeneration(ctx, generation), shard, start, row.Successor(row.Queue(q.target)), st.refused)
+	keys, next, err := q.queued(meta.WithGeneration(ctx, generation), shard, start, row.Successor(row.Queue(q.target)), st.rejected)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -87,10 +87,10 @@ func (q *sender) page(ctx context.Context, t *job.Turn, st *shardState) (next []
 		about := eventKey(&keys[i][0])
 		switch {
 		case r.err != nil:
-			if st.refused == nil || len(st.refused) >= KeyRows {
-				st.refused = map[string]bool{}
+			if st.rejected == nil || len(st.rejected) >= KeyRows {
+				st.rejected = map[string]bool{}
 			}
-			st.refused[string(about)], refusal = true, r.err
+			st.rejected[string(about)], rejection = true, r.err
 		case len(r.done)+len(r.lost) < len(keys[i]):
 			next = about
 		}
@@ -98,7 +98,7 @@ func (q *sender) page(ctx context.Context, t *job.Turn, st *shardState) (next []
 	if len(lost) > 0 {
 		q.Log.Error("store: events that could not be delivered were dropped", "target", q.target, "events", len(lost), "after", Keep)
 	}
-	return next, refusal, q.takeOff(ctx, shard, st, done, lost)
+	return next, rejection, q.takeOff(ctx, shard, st, done, lost)
 }
 
 // takeOff deletes events from the queue that the target has, or that are lost, also when the
@@ -127,8 +127,8 @@ func (q *sender) look(ctx context.Context, shard ashlar.ShardID) (waits bool, er
 	return n.events > 0, nil
 }
 
-// queued reads events from start on, key by key, each key's in the order in which
-// they happened, without those of the keys to skip; next is where to go on.
+// queued reads events from start on, key by key, each key's in the order in which they happened, without
+// those of the keys to skip; next is where to continue.
 func (q *sender) queued(ctx context.Context, shard ashlar.ShardID, start, end []byte, skip map[string]bool) (keys [][]meta.Row, next []byte, err error) {
 	for limit := PageRows; ; limit = KeyRows {
 		page, err := q.Scan(ctx, shard, meta.ScanRequest{Start: start, End: end, Limit: limit})
@@ -176,8 +176,8 @@ func byKey(rows []meta.Row) (keys [][]meta.Row) {
 	return keys
 }
 
-// keyResult is how the events of a key went: those that the target has, those that were
-// given up, and why it did not take the next one; nil if there was no time for it.
+// keyResult is the outcome for the events of one key: those that the target has accepted, those that were
+// dropped, and why it rejected the next one. That error is nil if there was no time to send it.
 type keyResult struct {
 	done, lost []meta.Row
 	err        error

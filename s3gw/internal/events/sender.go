@@ -46,10 +46,10 @@ type sender struct {
 	shards map[ashlar.ShardID]*shardState // each belongs to the turn of its shard
 	counts map[ashlar.ShardID]counts      // as they were read last
 	stats  Stats
-	// underWay are the events that are being sent, refused how many the target did not
-	// take since it took one; changed wakes those who wait for either.
-	underWay, refused int
-	changed           *sync.Cond
+	// underWay counts the events in flight. rejected counts those that the target has rejected since it
+	// last accepted one. changed wakes those who wait for either.
+	underWay, rejected int
+	changed            *sync.Cond
 	// The target is left alone until rested, and has been so many times in a row.
 	rested time.Time
 	rests  int
@@ -61,12 +61,12 @@ type shardState struct {
 	others time.Time
 	// taken are events that the target has and that are still in the queue.
 	taken []meta.Row
-	// refused are the keys whose oldest event the target did not take, by the prefix of
-	// their rows. They are tried again at retry, which is set at the end of a pass.
-	refused map[string]bool
-	retry   time.Time
-	retries int
-	looked  time.Time // when the last pass began
+	// rejected are the keys whose oldest event the target did not accept, by the prefix of their rows.
+	// They are tried again at retry, which is set at the end of a pass.
+	rejected map[string]bool
+	retry    time.Time
+	retries  int
+	looked   time.Time // when the last pass began
 }
 
 // Sender returns the worker that sends a target's events: at once those of this gateway, and every
@@ -114,7 +114,7 @@ func (q *sender) resting() bool {
 	defer q.mu.Unlock()
 	now := time.Now()
 	switch {
-	case q.refused < SendsAtOnce:
+	case q.rejected < SendsAtOnce:
 		return false
 	case q.rested.IsZero():
 		q.rested, q.rests = now.Add(backoff.Pause(q.rests)), q.rests+1
@@ -122,19 +122,19 @@ func (q *sender) resting() bool {
 	case now.Before(q.rested):
 		return true
 	}
-	q.rested, q.refused = time.Time{}, 0
+	q.rested, q.rejected = time.Time{}, 0
 	return false
 }
 
-// begin waits until one more event may be sent. It reports false if none may be, because
-// ctx or the time to begin is over or the target refuses everything.
+// begin waits until one more event may be sent. It reports false if none may be, because ctx or the time
+// to begin is over or the target rejects everything.
 func (q *sender) begin(ctx context.Context, until time.Time) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for q.refused < SendsAtOnce && q.refused+q.underWay >= SendsAtOnce {
+	for q.rejected < SendsAtOnce && q.rejected+q.underWay >= SendsAtOnce {
 		q.changed.Wait() // each of them ends in time
 	}
-	if q.refused >= SendsAtOnce || ctx.Err() != nil || time.Now().After(until) {
+	if q.rejected >= SendsAtOnce || ctx.Err() != nil || time.Now().After(until) {
 		return false
 	}
 	q.underWay++
@@ -146,9 +146,9 @@ func (q *sender) end(taken bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.underWay--
-	q.refused++
+	q.rejected++
 	if taken {
-		q.refused, q.rests = 0, 0
+		q.rejected, q.rests = 0, 0
 	}
 	q.changed.Broadcast()
 }

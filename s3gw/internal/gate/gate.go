@@ -109,7 +109,7 @@ type Pass struct {
 	Session uint64
 }
 
-// Write is a transaction on its way through a gate.
+// Write is a transaction that must pass a gate.
 type Write struct {
 	Pass
 	// Paired says that the shard must have a gate. A new shard gets one within seconds.
@@ -135,8 +135,8 @@ func (g Gate) admit(w *Write) error {
 	return nil
 }
 
-// Keeper remembers the gates of a cluster. What it remembers need not be right: a transaction
-// with a wrong belief is rejected by its shard, and decided again.
+// Keeper remembers the gates of a cluster. What it remembers may be outdated: a transaction that assumes a
+// wrong state is rejected by its shard, and decided again.
 type Keeper struct {
 	// Get returns nil if there is no such row.
 	Get func(context.Context, ashlar.ShardID, []byte) (*meta.Row, error)
@@ -197,7 +197,7 @@ func (k *Keeper) Commit(ctx context.Context, shard ashlar.ShardID, w *Write, txn
 			gated.Puts = append(gated.Puts, w.Log...)
 		}
 		err = commit(&gated)
-		if refused, ok := errors.AsType[*meta.ConditionError](err); !ok || refused.Index != len(txn.Conds) {
+		if failed, ok := errors.AsType[*meta.ConditionError](err); !ok || failed.Index != len(txn.Conds) {
 			return err
 		}
 		if _, err := k.Read(ctx, shard); err != nil {

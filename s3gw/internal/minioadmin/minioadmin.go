@@ -98,7 +98,7 @@ type Response struct {
 	Body   []byte
 }
 
-// call is a request on its way.
+// call is a request while it is being served.
 type call struct {
 	*Server
 	*Request

@@ -34,8 +34,8 @@ const (
 	KeepDeletedAsIs time.Duration = math.MinInt64
 )
 
-// refusal is an error that the operator is told.
-func refusal(format string, args ...any) error {
+// operatorError rejects a command, with a message that is meant for the operator.
+func operatorError(format string, args ...any) error {
 	return s3.E(s3.InvalidRequest, fmt.Sprintf(format, args...))
 }
 
@@ -43,7 +43,7 @@ func refusal(format string, args ...any) error {
 func (s *Service) paired(ctx context.Context) (*state, error) {
 	st, err := s.current(ctx)
 	if err == nil && !st.paired() {
-		err = refusal("This cluster belongs to no pair of sites: `ashlar site add` at the primary makes one.")
+		err = operatorError("This cluster belongs to no pair of sites: `ashlar site add` at the primary makes one.")
 	}
 	return st, err
 }
@@ -74,15 +74,15 @@ func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Durat
 	}
 	switch {
 	case keepDeleted < 0 || keepDeleted > KeepDeletedMax:
-		return refusal("A standby keeps deleted versions for 0 to 30 days.")
+		return operatorError("A standby keeps deleted versions for 0 to 30 days.")
 	case s.cfg.Peers[target] == nil:
-		return refusal("There is no target %.70q under [[replication]] in gateway.toml. Declare the other site there, with its root key, on all gateways.", target)
+		return operatorError("There is no target %.70q under [[replication]] in gateway.toml. Declare the other site there, with its root key, on all gateways.", target)
 	case was.Role == standby:
-		return refusal("This site is a standby. Run the command at the primary.")
+		return operatorError("This site is a standby. Run the command at the primary.")
 	case was.Role == primary && was.Peer != target:
-		return refusal("This site has the standby %q already. Run `ashlar site remove` first.", was.Peer)
+		return operatorError("This site has the standby %q already. Run `ashlar site remove` first.", was.Peer)
 	case !s.rows.Map().Supports(topology.Level5):
-		return refusal("This cluster cannot be paired yet: %v.", errLevel)
+		return operatorError("This cluster cannot be paired yet: %v.", errLevel)
 	}
 	next := &state{Peer: target, KeepDeleted: keepDeleted, Since: s.now(), Incarnation: incarnationOf(s.rows.Map()), standing: was.standing}
 	if was.Role != primary {
@@ -94,12 +94,12 @@ func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Durat
 	switch {
 	case err != nil:
 	case rep.Cluster == s.rows.Map().Cluster:
-		return refusal("The target %q leads to this cluster itself. Correct it in gateway.toml.", target)
+		return operatorError("The target %q leads to this cluster itself. Correct it in gateway.toml.", target)
 	case rep.From == nil || rep.From.Pair != next.Pair || rep.From.Role == none:
 		err = s.invite(ctx, next)
 	}
 	if err != nil {
-		return refusal("%s cannot become the standby: %s.", target, strings.TrimPrefix(err.Error(), "the other site: "))
+		return operatorError("%s cannot become the standby: %s.", target, strings.TrimPrefix(err.Error(), "the other site: "))
 	}
 	if err := errors.Join(s.ruleOutOlder(ctx), s.identities.Prepare(ctx)); err != nil {
 		return err
@@ -107,7 +107,7 @@ func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Durat
 	_, err = s.update(ctx, func(st *state) error {
 		switch {
 		case st.Pair != was.Pair || st.Role != was.Role:
-			return refusal("The pair was changed meanwhile. See `ashlar site status`.")
+			return operatorError("The pair was changed meanwhile. See `ashlar site status`.")
 		case st.Role == primary:
 			if given {
 				st.KeepDeleted = keepDeleted
@@ -146,7 +146,9 @@ func (s *Service) join(ctx context.Context, req *request) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(free(st), s.checkEmpty(ctx)); err != nil {
+	errPaired := free(st)
+	errNotEmpty := s.checkEmpty(ctx)
+	if err := cmp.Or(errPaired, errNotEmpty); err != nil {
 		return err
 	}
 	target, err := s.targetOf(ctx, req.Cluster)
@@ -282,7 +284,7 @@ func (s *Service) promote(ctx context.Context, force bool, wait time.Duration) (
 		case st.Role == primary:
 			return "", s.setGates(ctx, st)
 		case st.Joining || st.Ending == leaving:
-			return "", refusal("This site is joining or leaving its pair. See `ashlar site status`.")
+			return "", operatorError("This site is joining or leaving its pair. See `ashlar site status`.")
 		case st.Ending != "":
 			if waiting = "applying the deletions that the standby has delayed"; s.tryEndStandby(ctx, max(wait, time.Second)) {
 				continue
@@ -297,7 +299,7 @@ func (s *Service) promote(ctx context.Context, force bool, wait time.Duration) (
 			continue
 		case !checked:
 			if err := s.noteHealth(ctx); err != nil {
-				return "", refusal("A switch-over needs the health status of this cluster: %v. See `ashlar status`.", err)
+				return "", operatorError("A switch-over needs the health status of this cluster: %v. See `ashlar status`.", err)
 			}
 			checked = true
 			continue
@@ -324,7 +326,7 @@ func (s *Service) checkFilled(ctx context.Context, st *state) error {
 	if _, other, err := s.contact(ctx); err != nil || other.Role != primary {
 		return ctx.Err()
 	}
-	return refusal("This site has not been filled yet, so clients would miss buckets, objects and keys here, and %s responds as the primary. "+
+	return operatorError("This site has not been filled yet, so clients would miss buckets, objects and keys here, and %s responds as the primary. "+
 		"Wait until `ashlar site status --check` succeeds, and promote without --force. If %[1]s is beyond repair, stop its gateways first.", st.Peer)
 }
 
@@ -359,11 +361,11 @@ func (s *Service) askToYield(ctx context.Context) (waiting string, err error) {
 		if st, _ = s.read(ctx); st == nil {
 			return "", err
 		}
-		return "", refusal("A switch-over needs the other site: %v. With --force this site becomes the primary alone, and %s.", err, missing(st.readableUpTo()))
+		return "", operatorError("A switch-over needs the other site: %v. With --force this site becomes the primary alone, and %s.", err, missing(st.readableUpTo()))
 	case st.Role == primary || st.Ending != "":
 		return "", nil
 	case other.Role == primary && st.loss() != "":
-		return "", refusal("The primary keeps its role, because %s.", st.loss())
+		return "", operatorError("The primary keeps its role, because %s.", st.loss())
 	case other.Role == primary:
 		rep, err := s.ask(ctx, st, opYield, request{})
 		if err != nil {
@@ -373,7 +375,7 @@ func (s *Service) askToYield(ctx context.Context) (waiting string, err error) {
 	case other.Ending != "" || !other.Returning && st.Term.Primary != st.Site:
 		return "the other site is becoming the primary", nil
 	case st.Partial && !other.Partial, st.Partial == other.Partial && st.Token.older(other.Token):
-		return "", refusal("Neither site is the primary, and the other one has the newer state. Run the command there. " +
+		return "", operatorError("Neither site is the primary, and the other one has the newer state. Run the command there. " +
 			"With --force this site becomes the primary, and takes what it lacks from the other.")
 	}
 	return "", s.beginAlone(ctx, false)
@@ -444,7 +446,7 @@ func (s *Service) Remove(ctx context.Context, force bool) error {
 	}
 	if st.Role == standby && st.Ending == "" && !force {
 		if rep, err := s.ask(ctx, st, opHello, request{}); err != nil || rep.From == nil || rep.From.Pair == st.Pair && rep.From.Role != none {
-			return refusal("Run `ashlar site remove` at the primary first. With --force this standby leaves anyway: both sites then accept writes, and %s.", missing(st.readableUpTo()))
+			return operatorError("Run `ashlar site remove` at the primary first. With --force this standby leaves anyway: both sites then accept writes, and %s.", missing(st.readableUpTo()))
 		}
 	}
 	_, err = s.update(ctx, func(st *state) error {

@@ -113,23 +113,23 @@ func (s *Service) Resolve(ctx context.Context, id string, choose bool) error {
 	case err != nil && !errors.Is(err, errUnasked):
 		return err
 	case found == nil && err != nil:
-		return refusal("This site has no conflict %.40q, and %v.", id, err)
+		return operatorError("This site has no conflict %.40q, and %v.", id, err)
 	case found == nil:
-		return refusal("There is no conflict %.40q. `ashlar site conflicts` lists them.", id)
+		return operatorError("There is no conflict %.40q. `ashlar site conflicts` lists them.", id)
 	}
 	reachable := err == nil
 	if choose {
 		switch err := s.objects.Choose(ctx, found); {
 		case errors.Is(err, store.ErrNoChoice):
-			return refusal("Nothing was changed: %v.", store.ErrNoChoice)
+			return operatorError("Nothing was changed: %v.", store.ErrNoChoice)
 		case errors.Is(err, store.ErrChoiceDestroys) && found.Unseen:
-			return refusal("Nothing was changed: %v. Delete the key yourself if you want that, and dismiss the conflict.", store.ErrChoiceDestroys)
+			return operatorError("Nothing was changed: %v. Delete the key yourself if you want that, and dismiss the conflict.", store.ErrChoiceDestroys)
 		case errors.Is(err, store.ErrChoiceDestroys):
-			return refusal("Nothing was changed: %v. Enable versioning for the bucket and choose again, or dismiss the conflict.", store.ErrChoiceDestroys)
+			return operatorError("Nothing was changed: %v. Enable versioning for the bucket and choose again, or dismiss the conflict.", store.ErrChoiceDestroys)
 		case errors.Is(err, store.ErrPreconditionFailed):
-			return refusal("The key has changed since the conflict, so nothing was chosen. Copy the version that you want, and dismiss the conflict.")
+			return operatorError("The key has changed since the conflict, so nothing was chosen. Copy the version that you want, and dismiss the conflict.")
 		case errors.Is(err, store.ErrNoSuchVersion), errors.Is(err, store.ErrNoSuchBucket):
-			return refusal("The version was deleted since the conflict. Dismiss the conflict.")
+			return operatorError("The version was deleted since the conflict. Dismiss the conflict.")
 		case err != nil:
 			return err
 		}

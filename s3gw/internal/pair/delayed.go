@@ -29,7 +29,7 @@ var forever = time.Unix(0, 1<<63-1)
 // Of two commands at the same time, the one that keeps prevails until a promotion has begun to delete.
 func (s *Service) DecideDeletions(ctx context.Context, choice string) error {
 	if choice != "" && choice != replication.DeletionsApply && choice != replication.DeletionsKeep {
-		return refusal("--deletions is apply or keep, not %.40q.", choice)
+		return operatorError("--deletions is apply or keep, not %.40q.", choice)
 	}
 	if _, err := s.paired(ctx); err != nil {
 		return err
@@ -41,7 +41,7 @@ func (s *Service) DecideDeletions(ctx context.Context, choice string) error {
 		case choice == replication.DeletionsKeep:
 			st.KeepAsked = now
 		case choice == replication.DeletionsApply && st.KeepDeleted > 0 && now.Sub(st.KeepAsked).Abs() < keepFor:
-			return refusal("Another command is promoting this site with --deletions keep, so nothing is destroyed. If that has ended, repeat this one in %v.", keepFor)
+			return operatorError("Another command is promoting this site with --deletions keep, so nothing is destroyed. If that has ended, repeat this one in %v.", keepFor)
 		}
 		st.ApplyDelayed = choice == replication.DeletionsApply
 		return nil
@@ -57,7 +57,7 @@ func (s *Service) DecideDeletions(ctx context.Context, choice string) error {
 	if count == previewMax {
 		number = "at least " + number
 	}
-	return refusal("This site may have the last copy of versions that the primary has deleted permanently: %s, such as %s, deleted at %s UTC. "+
+	return operatorError("This site may have the last copy of versions that the primary has deleted permanently: %s, such as %s, deleted at %s UTC. "+
 		"Repeat the command with --deletions apply to destroy them here too, or with --deletions keep to bring them back, each as a conflict.",
 		number, s.describe(first.Subject), first.At.Format(time.DateTime))
 }
@@ -78,13 +78,13 @@ func (st *state) checkChoice(asked string) error {
 	differs := func(made string) bool { return asked != "" && made != "" && made != asked }
 	switch promoting := st.Ending == handed || st.Ending == forced; {
 	case promoting && differs(st.choice()):
-		return refusal("A promotion with --deletions %s has already begun. Repeat it with that choice to finish it.", st.choice())
+		return operatorError("A promotion with --deletions %s has already begun. Repeat it with that choice to finish it.", st.choice())
 	case st.Role != primary || !differs(st.PromotedWith):
 		return nil
 	case st.PromotedWith == replication.DeletionsApply:
-		return refusal("This site is the primary, but it was promoted with --deletions apply: the deleted versions that it had kept are destroyed.")
+		return operatorError("This site is the primary, but it was promoted with --deletions apply: the deleted versions that it had kept are destroyed.")
 	}
-	return refusal("This site is the primary, but another command has kept the deleted versions. `ashlar site conflicts` lists them.")
+	return operatorError("This site is the primary, but another command has kept the deleted versions. `ashlar site conflicts` lists them.")
 }
 
 var errEnough = errors.New("enough versions were counted")

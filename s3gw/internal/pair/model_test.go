@@ -162,7 +162,7 @@ func (h *history) run() {
 	}
 	h.sync()
 	time.Sleep(3 * time.Second) // for the caches
-	h.judge()
+	h.checkOutcome()
 }
 
 // contents returns the versions of a key at a site: their ids by content.
@@ -553,7 +553,7 @@ func (h *history) observe() {
 	}
 }
 
-func (h *history) judge() {
+func (h *history) checkOutcome() {
 	h.collectConflicts()
 	h.agree()
 	first, second := h.sites[0], h.sites[1]

@@ -8,7 +8,7 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// accessSettings has, for each setting that gives or takes access, how two sites' values are combined.
+// accessSettings has, for each setting that grants or revokes access, how two sites' values are combined.
 var accessSettings = map[string]store.Narrow{
 	"policy": func(bucket, _ string, ours, theirs []byte) []byte {
 		return policy.Intersect(ours, theirs, policy.Bucket, bucket)

@@ -337,7 +337,7 @@ func TestVerifyReadsBothSites(t *testing.T) {
 	})
 }
 
-// A request that arrives after its sender has given up must not undo what was sent since.
+// A request that arrives after its sender has timed out must not undo what was sent since.
 func TestLateRequestRevivesNothing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, east, west *site) {
 		w.pair(0)

@@ -170,7 +170,7 @@ func (s *Service) call(ctx context.Context, st *state, operation string, req req
 	return s.callWith(ctx, st, operation, req, nil, 0)
 }
 
-// ask is call for a request that is answered at once.
+// ask is call for a request that gets its response at once.
 func (s *Service) ask(ctx context.Context, st *state, operation string, req request) (*reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
 	defer cancel()

@@ -159,7 +159,7 @@ func (s *Service) serve(ctx context.Context, operation string, req *request, con
 	return err
 }
 
-// progress takes a primary's token, and what it says of the standby.
+// progress records a primary's token, and what it says of the standby.
 func (st *state) progress(req *request) error {
 	if err := st.expect(req.From, primary); err != nil {
 		return err
@@ -231,7 +231,7 @@ func (s *Service) put(ctx context.Context, req *request) ([]outcome, error) {
 	})
 }
 
-// mergeRows takes a returning site's identities or buckets, in their order.
+// mergeRows merges a returning site's identities or buckets, in their order.
 func (s *Service) mergeRows(ctx context.Context, req *request) ([]outcome, error) {
 	var outcomes []outcome
 	if req.Lane == gate.Identities {

@@ -28,7 +28,7 @@ func (s *site) principal(sort directory.Sort, name string) *directory.Principal 
 	return p
 }
 
-// What takes access away at one site holds although the other has changed the same identity.
+// A revocation at one site holds although the other has changed the same identity.
 func TestRevocationsOfBothSitesHold(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, east, west *site) {
 		ctx, old, now := t.Context(), east.any().users, west.any().users

@@ -76,7 +76,7 @@ type pending struct {
 	seen     bool // by the present pass
 }
 
-// entry is an entry of the log on its way.
+// entry is an entry of the log that is being sent.
 type entry struct {
 	gate.Entry
 	shard ashlar.ShardID
@@ -243,7 +243,7 @@ func (s *Service) entries(ctx context.Context, shard ashlar.ShardID, start, end 
 	return nil
 }
 
-// logOf calls fn for the entries of a lane. It goes on with the other shards where one fails.
+// logOf calls fn for the entries of a lane. It continues with the other shards where one fails.
 func (s *Service) logOf(ctx context.Context, st *state, l gate.Lane, fn func(*entry) error) (failure error) {
 	shards, prefix := 1, gate.Key(gate.SortLog, byte(l))
 	if l == gate.Objects {

@@ -63,7 +63,7 @@ func (s *Service) sweepOld(ctx context.Context, st *state) error {
 	return errors.Join(err, s.sweep(ctx, st, gate.SortTombstone, anyway, before), s.sweep(ctx, st, gate.SortLog, anyway, before))
 }
 
-// inPages calls fn with the rows of a range, a page at a time, in all shards. It goes on after an error.
+// inPages calls fn with the rows of a range, a page at a time, in all shards. It continues after an error.
 func (s *Service) inPages(ctx context.Context, st *state, start, end []byte, fn func([]*entry) error) (failure error) {
 	note := func(err error) {
 		if failure == nil {

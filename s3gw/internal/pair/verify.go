@@ -21,7 +21,7 @@ import (
 // A verification that finds the standby without something that it claims to have marks it as
 // damaged. It then does not count as complete until a deep verification finds all of it intact.
 
-// settleWait is how long a verification waits for a change that is on its way.
+// settleWait is how long a verification waits for a change in flight.
 const settleWait = 15 * time.Second
 
 // verification is one run of Verify or Repair.
@@ -30,7 +30,7 @@ type verification struct {
 	st           *state
 	deep, repair bool
 	compared     int64
-	// patient says that the standby has kept up so far, so what differs is no change on its way.
+	// patient says that the standby has kept up so far, so a difference is not just a change in flight.
 	patient bool
 	// logged says that a repair has logged subjects to be sent again.
 	logged bool
@@ -194,8 +194,8 @@ func (s *Service) awaitComplete(ctx context.Context) bool {
 	return false
 }
 
-// compareAgain is compare without the differences that an earlier page did not have in the same way:
-// those are changes on their way.
+// compareAgain is compare without the differences that an earlier page did not have in the same way: those
+// are changes in flight.
 func (s *Service) compareAgain(ctx context.Context, st *state, after []byte, earlier []pairing) ([]pairing, []byte, error) {
 	page, next, err := s.compare(ctx, st, after)
 	signature := func(p pairing) string {

@@ -37,7 +37,7 @@ type world struct {
 	t     *testing.T
 	sites [2]*site
 	root  *iam.Account
-	late  sync.WaitGroup // requests that arrive after their caller has given up
+	late  sync.WaitGroup // requests that arrive after their caller has timed out
 
 	// cut separates the sites. lossy is the percentage of calls that fail in some way.
 	cut          atomic.Bool

@@ -86,8 +86,8 @@ func (w *Watcher) Run(ctx context.Context, reload <-chan os.Signal) {
 	}
 }
 
-// readRoot waits for a second read with the same result unless told to hurry: the file may be
-// half written.
+// readRoot accepts a new secret only after two reads with the same result, because the file may be half
+// written. A reload that was asked for does not wait.
 func (w *Watcher) readRoot(hurry bool) {
 	root, err := w.cfg.ReadRoot()
 	steady := root.SecretKey == w.changing

@@ -17,7 +17,7 @@ const (
 	keyLifetimeDefault  = 90 * 24 * time.Hour
 )
 
-// Config has the tables [sign-on], [oidc] and [ldap] of gateway.toml. A zero field takes the default.
+// Config has the tables [sign-on], [oidc] and [ldap] of gateway.toml. A zero field gets the default.
 type Config struct {
 	// Account is the id of the users' account.
 	Account                               string

@@ -1,7 +1,6 @@
 package signon
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -36,7 +35,9 @@ func (s *Service) GroupsJob() job.Job {
 			err = s.checkOIDCGroups(ctx, a)
 		}
 		if s.ldap != nil && (err == nil || errors.Is(err, job.ErrSkipped)) {
-			err = cmp.Or(s.checkLDAPGroups(ctx, a), err)
+			if ldapErr := s.checkLDAPGroups(ctx, a); ldapErr != nil {
+				err = ldapErr
+			}
 		}
 		return err
 	}}

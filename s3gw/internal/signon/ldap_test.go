@@ -81,8 +81,15 @@ func TestCheckFollowsTheEntry(t *testing.T) {
 					s.wantUsers(c.want)
 				}
 				user, status, _ := strings.Cut(c.want, " ")
-				s.can(map[bool]string{true: "GetPut", false: "rejected"}[status == "Active"], key)
-				s.want(s.iam(root, "ListAccessKeys", "UserName", user), map[bool]string{true: ">Inactive", false: ">Active"}[status == "Removed"])
+				access, keyStatus := "rejected", ">Active"
+				switch status {
+				case "Active":
+					access = "GetPut"
+				case "Removed":
+					keyStatus = ">Inactive"
+				}
+				s.can(access, key)
+				s.want(s.iam(root, "ListAccessKeys", "UserName", user), keyStatus)
 			})
 		}
 	}

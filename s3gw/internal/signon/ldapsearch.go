@@ -1,7 +1,7 @@
 package signon
 
-// The searches for people and groups. An empty result without an error is the directory's clear
-// answer. Whatever is incomplete is an error, so that it removes nobody.
+// The searches for people and groups. An empty result without an error is the directory's definite
+// response. Whatever is incomplete is an error, so that it removes nobody.
 
 import (
 	"cmp"

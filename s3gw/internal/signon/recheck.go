@@ -30,7 +30,7 @@ const (
 type checker struct {
 	*Service
 	provider string
-	// confirm asks the provider about a user, and stores the answer. Without an answer it fails.
+	// confirm asks the provider about a user, and stores the result. Without a response it fails.
 	confirm func(context.Context, *iam.Account, *directory.Principal, directory.Confirmation) error
 }
 

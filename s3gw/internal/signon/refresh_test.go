@@ -14,7 +14,7 @@ import (
 
 type redeemer = func(http.ResponseWriter)
 
-// otherGateway runs a turn of the job in a gateway that believes to have the job's lease.
+// otherGateway runs a turn of the job in a gateway that assumes that it has the job's lease.
 func (i *issuer) otherGateway() error {
 	backend := store.New(metatest.NewModel(), nil, func() *topology.Map { return i.cluster }, store.Options{})
 	defer backend.Close()

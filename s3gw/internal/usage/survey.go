@@ -50,13 +50,18 @@ func (m *Meter) survey(ctx context.Context, t *job.Turn) error {
 		at.Next = following
 	}
 	if at.Next == nil {
-		at.Ended, failed = m.Now(), cmp.Or(failed, m.expire(ctx))
+		at.Ended = m.Now()
+		if err := m.expire(ctx); failed == nil {
+			failed = err
+		}
 	}
 	value, err := json.Marshal(at)
 	if err != nil {
 		return err
 	}
-	return cmp.Or(failed, m.Commit(ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: key, Value: value}}}))
+	// The position is saved after a failure too, so that the next turn moves on.
+	err = m.Commit(ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: key, Value: value}}})
+	return cmp.Or(failed, err)
 }
 
 func (m *Meter) surveyRow(ctx context.Context, r *meta.Row) error {

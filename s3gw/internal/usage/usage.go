@@ -112,7 +112,8 @@ func (m *Meter) Run(ctx context.Context) {
 		if m.traffic.due() {
 			err = m.storeTraffic(ctx)
 		}
-		return cmp.Or(err, m.record(ctx, m.changes(nil), time.Minute/2))
+		recordErr := m.record(ctx, m.changes(nil), time.Minute/2) // also if the traffic could not be stored
+		return cmp.Or(err, recordErr)
 	})
 	job.RunAll(ctx, store, m.quotas, m.ranker, m.worker("usage survey", time.Minute, m.survey))
 

@@ -137,15 +137,19 @@ func (p *place) send(t *testing.T, target Target, key string, n int, patience ti
 	return err
 }
 
-// TestSendEnds: whatever a target does, a Send and the end of the target come in time, and
-// the events arrive when it is well again.
+// TestSendEnds: whatever a target does, a Send and the end of the target come in time, and the events
+// arrive when it is healthy again.
 func TestSendEnds(t *testing.T) {
 	const delay = time.Second
 	faults := map[string]func(p *place, on bool){
 		"silent": func(p *place, on bool) { p.shut(on) },
 		"cuts":   func(p *place, on bool) { p.cutAll(on) },
 		"late": func(p *place, on bool) {
-			p.delay(map[bool]time.Duration{true: delay}[on])
+			if on {
+				p.delay(delay)
+			} else {
+				p.delay(0)
+			}
 		},
 	}
 	for kind, open := range places {
@@ -184,8 +188,8 @@ func TestSendEnds(t *testing.T) {
 	}
 }
 
-// TestOrderThroughFaults: what is repeated until it is taken arrives whole and, at first,
-// in order for each key.
+// TestOrderThroughFaults: what is repeated until it is accepted arrives intact and, at first, in order for
+// each key.
 func TestOrderThroughFaults(t *testing.T) {
 	slow(t)
 	for kind, open := range places {

@@ -25,7 +25,7 @@ func newGate() *gate {
 	return g
 }
 
-// shut has the target take everything and answer nothing, or go on.
+// shut makes the target read everything and respond to nothing, or continue normally.
 func (g *gate) shut(shut bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -51,7 +51,7 @@ func (g *gate) cutAll(cut bool) {
 	}
 }
 
-// freeze has the connections that there are answer nothing for ever. New ones are well.
+// freeze makes the existing connections stop responding permanently. New ones work.
 func (g *gate) freeze() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

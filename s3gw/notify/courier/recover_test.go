@@ -32,8 +32,8 @@ import (
 	"ashlar/s3gw/notify"
 )
 
-// refuses wants the target to take nothing for a while, however often it is asked.
-func refuses(t *testing.T, target Target, while time.Duration) {
+// rejects checks that the target accepts nothing for a while, however often it is asked.
+func rejects(t *testing.T, target Target, while time.Duration) {
 	t.Helper()
 	for end := time.Now().Add(while); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
@@ -57,17 +57,18 @@ func rewrite(t *testing.T, path, content string) {
 	}
 }
 
-// TestNATSRefusesLogins: a server that refused us often takes us when it knows us again.
-func TestNATSRefusesLogins(t *testing.T) {
+// TestNATSRejectsLogins: a server that has rejected many logins accepts one once it knows the client
+// again.
+func TestNATSRejectsLogins(t *testing.T) {
 	slow(t)
 	s := serving(t, &server.Options{Authorization: "another"})
 	n := opened(t, Config{Name: "bus", Kind: KindNATS, Address: s.ClientURL(), Topic: "events", TokenFile: file(t, "t0ken")})
-	refuses(t, n, 3*time.Second) // a client of the library gives up at its second login
+	rejects(t, n, 3*time.Second) // a client of the library gives up at its second login
 	port := s.Addr().(*net.TCPAddr).Port
 	s.Shutdown()
 	s.WaitForShutdown()
 	s = serving(t, &server.Options{Port: port, Authorization: "t0ken"})
-	refuses(t, n, connectPause+connectPause/4) // there is no stream yet
+	rejects(t, n, connectPause+connectPause/4) // there is no stream yet
 	addStream(t, login(t, s), "events")
 	takes(t, n)
 }
@@ -94,8 +95,8 @@ func addStream(t *testing.T, conn *nats.Conn, subject string) {
 	}
 }
 
-// TestSecretsChange: a new password or token is taken from its file, and a file that cannot
-// be used leaves the old one in force.
+// TestSecretsChange: a new password or token is read from its file, and a file that cannot be used leaves
+// the old one in force.
 func TestSecretsChange(t *testing.T) {
 	slow(t)
 	var token atomic.Value
@@ -119,7 +120,7 @@ func TestSecretsChange(t *testing.T) {
 				c.TokenFile = path
 			}
 			target := opened(t, c)
-			refuses(t, target, connectPause+connectPause/4)
+			rejects(t, target, connectPause+connectPause/4)
 			rewrite(t, path, right)
 			takes(t, target)
 			rewrite(t, path, "")
@@ -180,7 +181,7 @@ func TestCertificatesChange(t *testing.T) {
 			t.Parallel()
 			c.CAFile = file(t, stranger(t))
 			target := opened(t, c)
-			refuses(t, target, connectPause+connectPause/4)
+			rejects(t, target, connectPause+connectPause/4)
 			rewrite(t, c.CAFile, right)
 			takes(t, target)
 		})
@@ -193,7 +194,7 @@ func TestKafkaMakesTrouble(t *testing.T) {
 	slow(t)
 	c := brokers(t)
 	k := opened(t, Config{Name: "log", Kind: KindKafka, Address: strings.Join(c.ListenAddrs(), ","), Topic: "later"})
-	refuses(t, k, connectPause+connectPause/4)
+	rejects(t, k, connectPause+connectPause/4)
 	if err := c.CreateTopic("later", 1, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -205,9 +206,9 @@ func TestKafkaMakesTrouble(t *testing.T) {
 		}
 		takes(t, k)
 	}
-	stop := refuse(c, kmsg.Produce, func(r kmsg.Request) kmsg.Response {
+	stop := reject(c, kmsg.Produce, func(r kmsg.Request) kmsg.Response {
 		asked := r.(*kmsg.ProduceRequest)
-		answer := asked.ResponseKind().(*kmsg.ProduceResponse)
+		response := asked.ResponseKind().(*kmsg.ProduceResponse)
 		for _, topic := range asked.Topics {
 			at := kmsg.NewProduceResponseTopic()
 			at.Topic, at.TopicID = topic.Topic, topic.TopicID
@@ -216,11 +217,11 @@ func TestKafkaMakesTrouble(t *testing.T) {
 				part.Partition, part.ErrorCode = p.Partition, kerr.NotEnoughReplicas.Code
 				at.Partitions = append(at.Partitions, part)
 			}
-			answer.Topics = append(answer.Topics, at)
+			response.Topics = append(response.Topics, at)
 		}
-		return answer
+		return response
 	})
-	refuses(t, k, connectPause+connectPause/4)
+	rejects(t, k, connectPause+connectPause/4)
 	stop()
 	takes(t, k)
 	if err := errors.Join(c.DeleteTopic("later"), c.CreateTopic("later", 2, nil)); err != nil {
@@ -233,55 +234,55 @@ func TestKafkaMakesTrouble(t *testing.T) {
 	takes(t, k)
 }
 
-// refuse has the brokers answer requests of a kind with an error, until it is told to stop.
-func refuse(c *kfake.Cluster, kind kmsg.Key, answer func(kmsg.Request) kmsg.Response) (stop func()) {
+// reject makes the brokers respond to requests of a kind with an error, until it is told to stop.
+func reject(c *kfake.Cluster, kind kmsg.Key, response func(kmsg.Request) kmsg.Response) (stop func()) {
 	var stopped atomic.Bool
 	c.ControlKey(int16(kind), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		if stopped.Load() {
 			return nil, nil, false
 		}
-		return answer(r), nil, true
+		return response(r), nil, true
 	})
 	return func() { stopped.Store(true) }
 }
 
-// TestKafkaRefuses: what the brokers refused for a while is taken later, whatever the
-// library makes of the refusal.
-func TestKafkaRefuses(t *testing.T) {
+// TestKafkaRejects: what the brokers rejected for a while is accepted later, whatever the library makes of
+// the error.
+func TestKafkaRejects(t *testing.T) {
 	slow(t)
 	producer := func(code int16) func(kmsg.Request) kmsg.Response {
 		return func(r kmsg.Request) kmsg.Response {
-			answer := r.ResponseKind().(*kmsg.InitProducerIDResponse)
-			answer.ErrorCode = code
-			return answer
+			response := r.ResponseKind().(*kmsg.InitProducerIDResponse)
+			response.ErrorCode = code
+			return response
 		}
 	}
 	for name, what := range map[string]struct {
-		kind   kmsg.Key
-		answer func(kmsg.Request) kmsg.Response
+		kind     kmsg.Key
+		response func(kmsg.Request) kmsg.Response
 	}{
 		"logins": {kmsg.SASLAuthenticate, func(r kmsg.Request) kmsg.Response {
-			answer := r.ResponseKind().(*kmsg.SASLAuthenticateResponse)
-			answer.ErrorCode = kerr.SaslAuthenticationFailed.Code
-			return answer
+			response := r.ResponseKind().(*kmsg.SASLAuthenticateResponse)
+			response.ErrorCode = kerr.SaslAuthenticationFailed.Code
+			return response
 		}},
 		"producers": {kmsg.InitProducerID, producer(kerr.PolicyViolation.Code)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := brokers(t, kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-512", "me", "right"))
-			stop := refuse(c, what.kind, what.answer)
+			stop := reject(c, what.kind, what.response)
 			k := opened(t, Config{Name: "log", Kind: KindKafka, Address: c.ListenAddrs()[0], Topic: "events", User: "me", PasswordFile: file(t, "right")})
-			refuses(t, k, 3*time.Second)
+			rejects(t, k, 3*time.Second)
 			stop()
 			takes(t, k)
 		})
 	}
-	t.Run("idempotence", func(t *testing.T) { // for ever, as before Kafka 3.0 without the right
+	t.Run("idempotence", func(t *testing.T) { // for ever, as before Kafka 3.0 without the permission
 		t.Parallel()
 		c := brokers(t)
-		refuse(c, kmsg.InitProducerID, producer(kerr.ClusterAuthorizationFailed.Code))
+		reject(c, kmsg.InitProducerID, producer(kerr.ClusterAuthorizationFailed.Code))
 		takes(t, opened(t, Config{Name: "log", Kind: KindKafka, Address: c.ListenAddrs()[0], Topic: "events"}))
 	})
 }
@@ -305,7 +306,7 @@ func TestKafkaLosesABroker(t *testing.T) {
 	silent := gates[c.ListenAddrs()[leader]]
 	silent.shut(true)
 	t.Cleanup(func() { silent.shut(false) })
-	refuses(t, k, time.Second)
+	rejects(t, k, time.Second)
 	if err := c.MoveTopicPartition("one", 0, (leader+1)%3); err != nil {
 		t.Fatal(err)
 	}
@@ -317,8 +318,8 @@ func TestKafkaLosesABroker(t *testing.T) {
 	}
 }
 
-// TestWebhookAnswers: what counts is the status, and that it comes.
-func TestWebhookAnswers(t *testing.T) {
+// TestWebhookResponses: what counts is the status, and that it comes.
+func TestWebhookResponses(t *testing.T) {
 	t.Parallel()
 	var status atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// filesLook is how often a target's files are looked at for changes.
+	// filesLook is how often a target's files are checked for changes.
 	filesLook = time.Second
-	// connectPause is for how long a failure to connect answers every Send.
+	// connectPause is for how long every Send returns the error of a failed attempt to connect.
 	connectPause = time.Second
 	// stuckAfter is when a client that sends nothing any more is replaced, whatever it waits
 	// for.
 	stuckAfter = time.Minute
-	// lateMax is for how long a client may go on with a Send whose context has ended.
-	// One that takes longer is closed.
+	// lateMax is for how long a client may continue a Send whose context has ended. One that takes longer
+	// is closed.
 	lateMax = 500 * time.Millisecond
 	// pingEvery is how long a server may be silent before it is asked for a sign of life,
 	// and pingWait how long that may take. Without it all events could wait for one dead
@@ -33,9 +33,9 @@ const (
 // connect opens a client. It returns soon after ctx has ended.
 type connect func(ctx context.Context) (client, error)
 
-// client is what a library makes of a target, with the secrets of one moment.
+// client is a library's connection to a target, with the secrets that were current when it was opened.
 type client interface {
-	// send returns nil when the target has the record for good.
+	// send returns nil when the target has stored the record durably.
 	send(ctx context.Context, e *notify.Event, record []byte) error
 	// lost reports that the client will never send again, or should not.
 	lost() bool
@@ -52,8 +52,8 @@ type target struct {
 	mu    struct {
 		sync.Mutex
 		connect connect
-		// files is what connect was made from, looked when they were read last, and
-		// unusable why the newest ones were not taken.
+		// files is the content from which connect was built, and looked is when they were last read.
+		// unusable says why the newest ones were rejected.
 		files    [3]string
 		looked   time.Time
 		unusable error
@@ -106,8 +106,8 @@ func (t *target) Send(ctx context.Context, e *notify.Event, record []byte) error
 	return ashlar.E(t.cfg.Kind+": send", "", ashlar.Unavailable, err)
 }
 
-// sendBy sends by a session that take returned. It leaves nothing behind: a client that
-// goes on after ctx has ended is closed.
+// sendBy sends by a session that take returned. It leaves nothing behind: a client that continues after
+// ctx has ended is closed.
 func (t *target) sendBy(ctx context.Context, s *session, e *notify.Event, record []byte) error {
 	sent := make(chan error, 1)
 	go func() {
@@ -174,7 +174,7 @@ func (t *target) retireLocked() {
 	}
 }
 
-// session is a client from the attempt to connect to its end.
+// session is the life of one client, from the attempt to connect until it is closed.
 type session struct {
 	ctx   context.Context // ends with the session
 	end   context.CancelFunc
@@ -188,8 +188,8 @@ type session struct {
 	stuck atomic.Pointer[time.Time]
 }
 
-// openLocked begins to connect. The session goes on when the Send that needed it has
-// given up: a slow target is there for the next one.
+// openLocked begins to connect. The attempt continues after the Send that needed it has timed out, so that
+// a slow target is connected for the next one.
 func (t *target) openLocked() *session {
 	s := &session{ready: make(chan struct{})}
 	s.ctx, s.end = context.WithCancel(t.ctx)

@@ -12,18 +12,18 @@ import (
 
 // double is a client that does as the test says.
 type double struct {
-	answer func(ctx context.Context) error
-	closed bool
+	respond func(ctx context.Context) error
+	closed  bool
 }
 
-func (d *double) send(ctx context.Context, _ *notify.Event, _ []byte) error { return d.answer(ctx) }
+func (d *double) send(ctx context.Context, _ *notify.Event, _ []byte) error { return d.respond(ctx) }
 func (d *double) lost() bool                                                { return false }
 func (d *double) close()                                                    { d.closed = true }
 
-// doubles returns a target whose n-th client answers as the n-th function.
-func doubles(answers ...func(context.Context) error) (t *target, clients []*double) {
-	for _, answer := range answers {
-		clients = append(clients, &double{answer: answer})
+// doubles returns a target whose n-th client responds as the n-th function.
+func doubles(responders ...func(context.Context) error) (t *target, clients []*double) {
+	for _, respond := range responders {
+		clients = append(clients, &double{respond: respond})
 	}
 	t, next := &target{}, 0
 	t.ctx, t.end = context.WithCancel(context.Background())

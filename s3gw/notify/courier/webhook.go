@@ -17,10 +17,10 @@ import (
 const (
 	// webhookConns bounds the connections to one webhook.
 	webhookConns = 64
-	// answerBytesMax and answerWait bound what is read of a webhook's answer behind its
-	// status, to use the connection again.
-	answerBytesMax = 64 << 10
-	answerWait     = 250 * time.Millisecond
+	// responseBytesMax and responseWait bound how much of a webhook's response body is read. It is read
+	// only so that the connection can be reused.
+	responseBytesMax = 64 << 10
+	responseWait     = 250 * time.Millisecond
 )
 
 // webhook sends events as POST.
@@ -85,8 +85,8 @@ func (w *webhook) send(ctx context.Context, e *notify.Event, record []byte) erro
 	if resp.StatusCode/100 != 2 {
 		return errors.New("the target responded with " + strings.ToLower(resp.Status))
 	}
-	defer time.AfterFunc(answerWait, cancel).Stop()
-	_, _ = io.CopyN(io.Discard, resp.Body, answerBytesMax) // the status is all that counts
+	defer time.AfterFunc(responseWait, cancel).Stop()
+	_, _ = io.CopyN(io.Discard, resp.Body, responseBytesMax) // the status is all that counts
 	return nil
 }
 

@@ -17,7 +17,7 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// difference says in what a copy differs from its version, or nothing.
+// difference describes how a copy differs from its version. It is empty if they agree.
 func (v *verifier) difference(ctx context.Context, o, theirs *store.Object) (detail string, err error) {
 	switch {
 	case o.DeleteMarker != theirs.DeleteMarker:
@@ -35,7 +35,7 @@ func (v *verifier) difference(ctx context.Context, o, theirs *store.Object) (det
 		return err
 	})
 	if err != nil {
-		if _, away := v.target.Probe(ctx, v.Bucket); away == nil {
+		if _, offline := v.target.Probe(ctx, v.Bucket); offline == nil {
 			return "not compared: " + err.Error(), nil
 		}
 	}

@@ -81,7 +81,8 @@ func withState(h http.Header, tags map[string]string, l store.Lock) http.Header 
 	return h
 }
 
-// inForce is a lock without a retention that is over, which S3 refuses, or a hold that is off.
+// inForce returns the lock without an expired retention, which S3 rejects, and without a legal hold that
+// is off.
 func inForce(l store.Lock) store.Lock {
 	if !l.Until.After(time.Now()) {
 		l.Mode, l.Until = "", time.Time{}

@@ -19,8 +19,8 @@ const noBucket = "none"
 
 var errSelf = errors.New("it is the source bucket itself: name another bucket, or correct the endpoint of the target")
 
-// Probe checks that a bucket of the target can take replicas, and reports whether it takes
-// them under their own ids.
+// Probe checks that a bucket of the target can accept replicas, and reports whether it accepts them under
+// their own ids.
 func (t *Target) Probe(ctx context.Context, bucket string) (native bool, err error) {
 	h, err := t.probe(ctx, bucket)
 	return h.Get(NativeHeader) != "", err
@@ -97,8 +97,8 @@ type sighting struct {
 	maxAge time.Duration // of a cached list of buckets
 }
 
-// identify probes a remote and returns it as it is now, with an error if it takes no replicas.
-// If its copies may be gone, it has a new generation.
+// identify probes a remote and returns it as it is now, with an error if it accepts no replicas. If its
+// copies may be gone, it has a new generation.
 func (t *Target) identify(ctx context.Context, known replication.Remote, s sighting) (replication.Remote, error) {
 	h, err := t.probe(ctx, known.Bucket)
 	native, id := h.Get(NativeHeader) != "", h.Get(IdentityHeader)
@@ -139,9 +139,9 @@ func renewed(to replication.Remote, native bool, identity string) replication.Re
 	return to
 }
 
-// check identifies the remote, and returns why it takes no replicas, if that is so. If it is not
-// what the configuration says, check stores that and fails with errReconfigured.
-func (s *sender) check(ctx context.Context, moved bool, maxAge time.Duration) (away, err error) {
+// check identifies the remote, and returns why it accepts no replicas, if that is so. If it is not what
+// the configuration says, check stores that and fails with errReconfigured.
+func (s *sender) check(ctx context.Context, moved bool, maxAge time.Duration) (offline, err error) {
 	if s.blocked != nil {
 		return s.blocked, ctx.Err()
 	}
@@ -149,9 +149,9 @@ func (s *sender) check(ctx context.Context, moved bool, maxAge time.Duration) (a
 		return why, ctx.Err()
 	}
 	b := s.feed.Bucket()
-	now, away := s.target.identify(ctx, s.Remote, sighting{s.source.Identity(&b.Bucket), moved, maxAge})
+	now, offline := s.target.identify(ctx, s.Remote, sighting{s.source.Identity(&b.Bucket), moved, maxAge})
 	if now == s.Remote {
-		return away, ctx.Err()
+		return offline, ctx.Err()
 	}
 	err = s.source.ChangeSetting(ctx, b.Name, replication.Setting, func(fresh store.Access) ([]byte, error) {
 		c, err := replication.Decode(fresh.Setting(replication.Setting))
@@ -170,12 +170,12 @@ func (s *sender) check(ctx context.Context, moved bool, maxAge time.Duration) (a
 	case errors.Is(err, errTooLarge) && replaced:
 		return errTooLarge, nil
 	case errors.Is(err, errTooLarge):
-		return away, nil
+		return offline, nil
 	case err != nil:
-		return away, err
+		return offline, err
 	}
 	s.feed.Wake(ctx)
-	return away, errReconfigured
+	return offline, errReconfigured
 }
 
 var errTooLarge = errors.New("the destination was replaced, and the rules are too large to record that: put shorter rules")

@@ -11,7 +11,8 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// job says that a version needs a look. What is sent is the version as it is then.
+// job names a version that may have to be sent. The version is read when the job runs, so its newest state
+// is sent.
 type job struct {
 	Key   string
 	ID    store.VersionID
@@ -66,8 +67,9 @@ func (s *sender) withholds(o *store.Object) bool {
 	return o.Replication.ByLifecycle && !s.target.LifecycleMarkers
 }
 
-// ours reports whether the content is this bucket's to send. That of a replica is not, which
-// is why two buckets do not loop; a resync makes an exception of those that were there.
+// ours reports whether this bucket is responsible for sending the content. It is not for a replica, so two
+// buckets that replicate to each other do not loop. A resync makes an exception for the replicas that
+// existed when it was asked for.
 func (s *sender) ours(o *store.Object) bool {
 	return !o.Replication.Replica || o.Modified.Before(s.config.Resync)
 }
@@ -81,8 +83,8 @@ func (s *sender) due(o *store.Object) bool {
 		(s.ours(o) || s.Native && stamps != store.Stamps{} && rule.SendsModifications())
 }
 
-// removes reports whether the copy goes when a client deletes the version. That of a delete
-// marker always does: no content goes with it.
+// removes reports whether the copy is deleted when a client deletes the version. The copy of a delete
+// marker always is, because no content is lost with it.
 func (s *sender) removes(o *store.Object) bool {
 	rule := o.ReplicationRule(s.config, s.index)
 	return rule != nil && !o.EncryptedBy(store.SSEC) && (o.DeleteMarker || s.target.DeleteVersions && !rule.DeleteReplication.Is(replication.Disabled))
@@ -162,7 +164,7 @@ func (s *sender) deliver(ctx context.Context, o *store.Object, d store.Delivery,
 		next.Sent = time.Now()
 	}
 	if err != nil {
-		if (refused(err) || again && s3client.StatusOf(err) == http.StatusInternalServerError) && !d.Failed {
+		if (isPermanent(err) || again && s3client.StatusOf(err) == http.StatusInternalServerError) && !d.Failed {
 			d.Failed, d.Digest = true, 0
 			err = errors.Join(err, s.feed.SetDelivery(ctx, o.Key, o.Replication.ID, d))
 		}

@@ -26,12 +26,12 @@ const (
 	idleMin  = 50 * time.Millisecond
 	idleMax  = time.Second
 	sleepMax = time.Minute
-	// awayMax is the longest pause between two looks at a remote.
-	awayMax = 15 * time.Second
+	// offlinePauseMax is the longest pause between two probes of a remote that is offline.
+	offlinePauseMax = 15 * time.Second
 )
 
-// errAway says that the remote as a whole takes nothing. The lane waits where it is.
-var errAway = errors.New("the destination is offline")
+// errOffline says that the remote accepts nothing at all. The lane waits at its position.
+var errOffline = errors.New("the destination is offline")
 
 // lane sends one slot to one remote. Lanes do not wait for one another.
 type lane struct {
@@ -47,21 +47,21 @@ func (l *lane) work(ctx context.Context) error {
 		if err := l.await(ctx); err != nil {
 			return err
 		}
-		if err := l.send(ctx); err != errAway {
+		if err := l.send(ctx); err != errOffline {
 			return err
 		}
 		_ = ashlar.Sleep(ctx, time.Second)
 	}
 }
 
-// await returns when the remote takes replicas.
+// await returns when the remote accepts replicas.
 func (l *lane) await(ctx context.Context) error {
 	for n := 0; ; n++ {
 		why, was := "", l.progress().Endpoint
-		if away, err := l.check(ctx, was != "" && was != l.target.base.String(), awayMax); err != nil {
+		if offline, err := l.check(ctx, was != "" && was != l.target.base.String(), offlinePauseMax); err != nil {
 			return err
-		} else if away != nil {
-			why = away.Error()
+		} else if offline != nil {
+			why = offline.Error()
 		}
 		if why != "" && l.progress().Error == "" {
 			l.slot.log.Warn("replication waits for its destination", "destination", l.String(), "error", why)
@@ -74,11 +74,11 @@ func (l *lane) await(ctx context.Context) error {
 		if err != nil || why == "" {
 			return err
 		}
-		_ = ashlar.Backoff{Min: time.Second, Max: awayMax}.Sleep(ctx, n)
+		_ = ashlar.Backoff{Min: time.Second, Max: offlinePauseMax}.Sleep(ctx, n)
 	}
 }
 
-// send takes turns between new changes, what was there before, and retries.
+// send alternates between new changes, the versions that existed before, and retries.
 func (l *lane) send(ctx context.Context) error {
 	for n := 0; ; {
 		idle := true
@@ -106,7 +106,7 @@ func (l *lane) send(ctx context.Context) error {
 func (l *lane) rest() time.Duration {
 	d := l.slot.mu.sub.IdleInterval(sleepMax)
 	if l.slot.number == 0 {
-		d = l.slot.mu.sub.IdleInterval(awayMax) - time.Since(l.checked)
+		d = l.slot.mu.sub.IdleInterval(offlinePauseMax) - time.Since(l.checked)
 	}
 	if p := l.progress(); p.retries() > 0 {
 		d = min(d, time.Until(l.retries.at))
@@ -116,23 +116,23 @@ func (l *lane) rest() time.Duration {
 
 // identify notices that the remote was replaced even if no request fails. One slot does it for all.
 func (l *lane) identify(ctx context.Context) (busy bool, err error) {
-	if l.slot.number != 0 || time.Since(l.checked) < awayMax {
+	if l.slot.number != 0 || time.Since(l.checked) < offlinePauseMax {
 		return false, nil
 	}
 	l.checked = time.Now()
 	return false, l.reachable(ctx)
 }
 
-// reachable fails with errAway or errReconfigured unless the remote still takes replicas.
+// reachable fails with errOffline or errReconfigured unless the remote still accepts replicas.
 func (l *lane) reachable(ctx context.Context) error {
-	away, err := l.check(ctx, false, awayMax)
-	if err == nil && away != nil {
-		return errAway
+	offline, err := l.check(ctx, false, offlinePauseMax)
+	if err == nil && offline != nil {
+		return errOffline
 	}
 	return err
 }
 
-// follow sends the next changes. Where they are gone, the worker starts again with a walk.
+// follow sends the next changes. If the feed no longer has them, the worker starts again with a walk.
 func (l *lane) follow(ctx context.Context) (busy bool, err error) {
 	changes, err := l.feed.Read(ctx, l.slot.number, l.progress().Done, batchJobs)
 	if err != nil || len(changes) == 0 {
@@ -162,7 +162,7 @@ func (l *lane) follow(ctx context.Context) (busy bool, err error) {
 	})
 }
 
-// walk sends the next keys of those that were there before the lane's place in the feed.
+// walk sends the next of the keys that existed before the lane's position in the feed.
 func (l *lane) walk(ctx context.Context) (busy bool, err error) {
 	p := l.progress()
 	// The backlog comes first, because only the feed tells who made an unflagged delete marker.
@@ -242,15 +242,15 @@ func (l *lane) finish(ctx context.Context, jobs []job, advance func(*progress)) 
 	})
 }
 
-// runAll runs jobs, those of a key in order, and sets the Error of each. Errors: errAway,
+// runAll runs jobs, those of a key in order, and sets the Error of each. Errors: errOffline,
 // errReconfigured.
 func (l *lane) runAll(parent context.Context, jobs []job) error {
 	byKey := map[string][]*job{}
 	for i := range jobs {
 		byKey[jobs[i].Key] = append(byKey[jobs[i].Key], &jobs[i])
 	}
-	// What is under way when one finds the remote away runs to its end: a plain remote would
-	// get it twice.
+	// When one job finds the remote offline, those in flight still run to their end. A plain remote would
+	// otherwise get their versions twice.
 	group, open := errgroup.WithContext(parent)
 	group.SetLimit(keysAtOnce)
 	var overloaded atomic.Bool
@@ -276,7 +276,7 @@ func (l *lane) runAll(parent context.Context, jobs []job) error {
 
 func (l *lane) runOne(ctx context.Context, j *job, overloaded *atomic.Bool) error {
 	if l.paused(ctx) != nil {
-		return errAway
+		return errOffline
 	}
 	err := l.run(ctx, j)
 	if j.Error, j.Lacking = "", err == errLacking; err == nil {
@@ -291,7 +291,7 @@ func (l *lane) runOne(ctx context.Context, j *job, overloaded *atomic.Bool) erro
 			return err
 		}
 	}
-	if j.Error = err.Error(); !refused(err) && s3client.StatusOf(err) != http.StatusInternalServerError {
+	if j.Error = err.Error(); !isPermanent(err) && s3client.StatusOf(err) != http.StatusInternalServerError {
 		overloaded.Store(true) // or full, on either side
 	}
 	return nil

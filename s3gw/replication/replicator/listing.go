@@ -43,7 +43,7 @@ func (l *listing) fetch(ctx context.Context) error {
 	var page store.VersionsPage
 	err := retry(ctx, 3, func() (err error) { page, err = l.list(ctx, l.req); return err })
 	repeats := func(o store.Object) bool { return o.Key == l.key && l.seen[o.Version] }
-	if l.overlap && (refused(err) || err == nil && !slices.ContainsFunc(page.Objects, repeats)) {
+	if l.overlap && (isPermanent(err) || err == nil && !slices.ContainsFunc(page.Objects, repeats)) {
 		l.rewind()
 		if l.restarts++; l.restarts <= restartsMax {
 			return nil

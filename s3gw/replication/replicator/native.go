@@ -14,10 +14,10 @@ import (
 type native struct{ *remote }
 
 func (n native) post(ctx context.Context, key string, query url.Values, h http.Header, body content) error {
-	answer, err := n.do(ctx, request{method: http.MethodPost, key: key, query: query, header: h, body: body})
-	switch id := answer.Get(IdentityHeader); {
+	response, err := n.do(ctx, request{method: http.MethodPost, key: key, query: query, header: h, body: body})
+	switch id := response.Get(IdentityHeader); {
 	case err != nil:
-	case answer.Get(NativeHeader) == "":
+	case response.Get(NativeHeader) == "":
 		err = fmt.Errorf("%s responds, but not as Ashlar does", n.target.Endpoint)
 	case id != "" && n.Identity != "" && id != n.Identity:
 		err = fmt.Errorf("another bucket of the same name has responded at %s", n.target.Endpoint)

@@ -28,7 +28,7 @@ var (
 
 // checkKey keeps requests from reaching another key or bucket than they name.
 func (p plain) checkKey(ctx context.Context, key string) error {
-	if t := p.target; replication.PortableKey(key) || t.VerbatimKeys || t.amazon() || t.catalog(ctx, awayMax).ashlar {
+	if t := p.target; replication.PortableKey(key) || t.VerbatimKeys || t.amazon() || t.catalog(ctx, offlinePauseMax).ashlar {
 		return nil
 	}
 	return errKey
@@ -46,24 +46,24 @@ func (p plain) put(ctx context.Context, o *store.Object, rule *replication.Rule)
 		if raw {
 			h = withRawMetadata(h, o)
 		}
-		answer, err := p.send(ctx, o, h, sum)
+		response, err := p.send(ctx, o, h, sum)
 		switch code, status := s3client.CodeOf(err), s3client.StatusOf(err); {
 		case code == "MetadataTooLarge" && !raw: // MinIO counts the bytes before decoding
 			raw = true
 		case code == "RequestTimeout", code == "IncompleteBody", o.PartBytes == nil && (code == "BadDigest" || code == "XAmzContentChecksumMismatch"):
-			return answer, err
+			return response, err
 		case sum && (status == http.StatusBadRequest || status == http.StatusNotImplemented):
 			sum = false
 		default:
 			if err == nil && !sum {
 				p.target.noSums.Store(kind, nil)
 			}
-			return answer, err
+			return response, err
 		}
 	}
 }
 
-func (p plain) send(ctx context.Context, o *store.Object, h http.Header, withSum bool) (answer http.Header, err error) {
+func (p plain) send(ctx context.Context, o *store.Object, h http.Header, withSum bool) (response http.Header, err error) {
 	sum, partSums := o.Checksum, o.PartSums
 	if !withSum {
 		sum, partSums = nil, nil
@@ -72,24 +72,24 @@ func (p plain) send(ctx context.Context, o *store.Object, h http.Header, withSum
 		return p.do(ctx, request{method: http.MethodPut, key: o.Key, header: withChecksum(h, sum), body: p.content(ctx, o, 0, o.Bytes)})
 	}
 	err = p.upload(ctx, o, h, partSums, func(upload string, list content) (err error) {
-		answer, err = p.do(ctx, request{
+		response, err = p.do(ctx, request{
 			method: http.MethodPost, key: o.Key, query: url.Values{"uploadId": {upload}}, header: withChecksum(http.Header{}, sum), body: list, document: &struct{}{},
 		})
 		return err
 	})
-	return answer, err
+	return response, err
 }
 
 func (p plain) create(ctx context.Context, o *store.Object, rule *replication.Rule) (id string, err error) {
-	var answer http.Header
+	var response http.Header
 	switch err = p.checkKey(ctx, o.Key); {
 	case err != nil:
 	case o.DeleteMarker:
-		answer, err = p.do(ctx, request{method: http.MethodDelete, key: o.Key})
+		response, err = p.do(ctx, request{method: http.MethodDelete, key: o.Key})
 	default:
-		answer, err = p.put(ctx, o, rule)
+		response, err = p.put(ctx, o, rule)
 	}
-	switch id = answer.Get("X-Amz-Version-Id"); {
+	switch id = response.Get("X-Amz-Version-Id"); {
 	case err != nil || versioned(id):
 		return id, err
 	case o.DeleteMarker: // MinIO makes none where there is nothing to hide
@@ -174,7 +174,7 @@ func (p plain) remove(ctx context.Context, key string, _ store.VersionID, copyID
 	if s3client.CodeOf(err) == "InvalidArgument" { // the id is of another kind of store
 		return nil
 	}
-	if bypass && refused(err) && !absent(err) { // not at first: buckets without object lock may refuse the header
+	if bypass && isPermanent(err) && !absent(err) { // not at first: buckets without object lock may reject the header
 		q.header = withBypass(http.Header{}, true)
 		_, err = p.do(ctx, q)
 	}

@@ -14,7 +14,7 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// amount is work that waits, and since when.
+// amount is a quantity of waiting work, and since when it has waited.
 type amount struct {
 	Objects, Bytes int64
 	Since          time.Time `json:",omitzero"`
@@ -30,7 +30,7 @@ func (a *amount) add(b amount) {
 	}
 }
 
-// count adds jobs, or with sign -1 takes them away.
+// count adds jobs, or with sign -1 subtracts them.
 func (a *amount) count(jobs []job, sign int64) {
 	for _, j := range jobs {
 		a.add(amount{sign, sign * int64(j.Bytes), j.At})
@@ -50,7 +50,7 @@ type progress struct {
 	Walk      amount
 	WalkAfter string `json:",omitempty"`
 	Failed    amount
-	// Error says why the remote is away.
+	// Error says why the remote is offline.
 	Error string `json:",omitempty"`
 	// Generation is that of the remote; it is 0 after version 2 has saved the progress.
 	Generation int64 `json:",omitempty"`
@@ -70,7 +70,7 @@ type progress struct {
 	Thorough   bool `json:",omitempty"`
 }
 
-// countFailed adds a failed job, or with sign -1 takes it away.
+// countFailed adds a failed job, or with sign -1 subtracts it.
 func (p *progress) countFailed(j job, sign int64) {
 	if j.Lacking {
 		p.Lacking.count([]job{j}, sign)

@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// Subresource is the query parameter of the route that takes replicas. Its value is an action.
+	// Subresource is the query parameter of the route that accepts replicas. Its value is an action.
 	Subresource = "x-ashlar-replica"
-	// NativeHeader is in the answers of that route and of GetBucketVersioning, and says that
-	// the route is there.
+	// NativeHeader is in the responses of that route and of GetBucketVersioning, and says that the route
+	// exists.
 	NativeHeader = "X-Ashlar-Replicas"
 	// IdentityHeader comes with NativeHeader, and tells the bucket from all others of its name.
 	IdentityHeader = "X-Ashlar-Bucket-Identity"

@@ -20,12 +20,12 @@ import (
 
 const (
 	partsAtOnce = 4
-	// partAttempts is how often a part is tried before the whole upload is given up.
+	// partAttempts is how often a part is tried before the upload is abandoned.
 	partAttempts = 6
 	abortTimeout = 5 * time.Second
 )
 
-// destination keeps copies of versions. Where it lacks one, absent says so of the error.
+// destination keeps copies of versions. If it lacks one, absent is true for the error.
 type destination interface {
 	// create makes a copy and returns its version id.
 	create(ctx context.Context, o *store.Object, rule *replication.Rule) (string, error)
@@ -138,7 +138,7 @@ func document(root string, inner func(*s3.Writer)) content {
 	return contentOf(w.B)
 }
 
-// retry calls fn until it succeeds or is refused, with growing pauses.
+// retry calls fn until it succeeds or is rejected, with growing pauses.
 func retry(ctx context.Context, attempts int, fn func() error) error {
-	return s3client.Retry(ctx, attempts, 500*time.Millisecond, func(err error) bool { return !refused(err) }, fn)
+	return s3client.Retry(ctx, attempts, 500*time.Millisecond, func(err error) bool { return !isPermanent(err) }, fn)
 }

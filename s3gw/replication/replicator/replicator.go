@@ -2,11 +2,10 @@
 // says how far that is, and compares both sides. The gateway runs it as a reader of the change
 // feed. What rules mean is in package replication, how replicas are stored in the store.
 //
-// The feed says which versions to look at; what is sent is each version as it is then, and the
-// version's row notes what was sent. So every step may be repeated, and a walk over all rows
-// stands in for changes that are gone. A version that fails alone is put among the
-// subscription's rows (remote id, key, 0x00, version id: JSON of job) and tried again. A remote
-// that fails as a whole is waited for.
+// The feed says which versions to look at; what is sent is each version as it is then, and the version's
+// row notes what was sent. So every step may be repeated, and a walk over all rows replaces changes that
+// the feed no longer has. A version that fails alone is put among the subscription's rows (remote id, key,
+// 0x00, version id: JSON of job) and tried again. A remote that fails for every version is waited for.
 //
 // A note counts only for the generation of the remote that it was made in. A new generation
 // starts when a probe finds the remote gone or replaced (identity.go). Versions that a remote lacks
@@ -197,8 +196,8 @@ func (r *Replicator) resume(ctx context.Context, sub *store.Subscription, p prog
 	return p, err
 }
 
-// watch keeps the lag up to date, also while lanes wait. It rides out errors of reads, so
-// that they do not break off transfers.
+// watch keeps the lag up to date, also while lanes wait. It tolerates failed reads, so that they do not
+// interrupt transfers.
 func (r *Replicator) watch(ctx context.Context, s *slot, setting []byte, lanes []*lane) error {
 	for pause := watchEvery; ashlar.Sleep(ctx, pause) == nil; {
 		if b, err := r.source.Access(ctx, s.bucket); err == nil && !bytes.Equal(b.Setting(replication.Setting), setting) {

@@ -30,7 +30,7 @@ const (
 
 var errNoSuchVersion = rejection(&s3client.Error{Status: http.StatusNotFound, Code: "NoSuchVersion"})
 
-// rejection bounds a target's words, which are stored with the replication's progress.
+// rejection bounds a target's error message, which is stored with the replication's progress.
 func rejection(e *s3client.Error) error {
 	e.Code = fmt.Sprintf("%.60s", strings.TrimPrefix(e.Code, fmt.Sprint(e.Status, " ")))
 	e.Message = fmt.Sprintf("%.300s", strings.TrimSuffix(e.Message, "."))
@@ -42,8 +42,8 @@ func absent(err error) bool {
 	return s3client.StatusOf(err) == http.StatusNotFound && (s3client.CodeOf(err) == "NoSuchVersion" || s3client.CodeOf(err) == "NoSuchKey")
 }
 
-// refused reports whether the same request would get the same answer.
-func refused(err error) bool {
+// isPermanent reports whether the same request would be rejected again.
+func isPermanent(err error) bool {
 	status := s3client.StatusOf(err)
 	return errors.Is(err, errKey) || errors.Is(err, errFolder) || status == http.StatusNotImplemented ||
 		status/100 == 4 && status != http.StatusRequestTimeout && status != http.StatusConflict && status != http.StatusTooManyRequests
@@ -80,12 +80,12 @@ type request struct {
 	query       url.Values
 	header      http.Header
 	body        content
-	// The answer is copied to sink, or else decoded into document, unless that is nil.
+	// The response is copied to sink, or else decoded into document, unless that is nil.
 	sink     io.Writer
 	document any
 }
 
-// do sends a request and returns the headers of the answer.
+// do sends a request and returns the headers of the response.
 func (t *Target) do(ctx context.Context, bucket string, q request) (http.Header, error) {
 	allBlanks := t.allBlanks.Load()
 	h, err := t.attempt(ctx, bucket, q, allBlanks)

@@ -18,13 +18,13 @@ var retryBackoff = ashlar.Backoff{Min: 2 * time.Second, Max: 5 * time.Minute}
 
 // retries is a lane's pass over its failed jobs.
 type retries struct {
-	next   []byte // where it goes on; nil between passes
+	next   []byte // where it continues; nil between passes
 	at     time.Time
 	pauses int      // since a job last succeeded
 	again  progress // counts the jobs that failed again
 }
 
-// soon has new failures tried early, unless there are old ones that would be tried with them.
+// soon schedules an early pass for new failures, unless that would also repeat old ones.
 func (r *retries) soon() {
 	if r.pauses == 0 {
 		r.at = time.Now().Add(retryBackoff.Pause(0))

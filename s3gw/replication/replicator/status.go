@@ -36,9 +36,9 @@ const (
 type Status struct {
 	Destination string `json:"destination"`
 	State       string `json:"state"`
-	// Error says why it is away or unknown.
+	// Error says why it is offline or unknown.
 	Error string `json:"error,omitempty"`
-	// Scanning says that what was there before is being looked at; the lag is an estimate then.
+	// Scanning says that the existing versions are being examined; the lag is an estimate then.
 	Scanning   bool    `json:"scanning"`
 	LagObjects int64   `json:"lag_objects"`
 	LagBytes   int64   `json:"lag_bytes"`
@@ -139,12 +139,12 @@ func (r *Replicator) Status(ctx context.Context, feed *store.Feed) ([]Status, er
 
 // confirm asks the destination itself whether it is up to date.
 func (s *Status) confirm(ctx context.Context, to *sender, witnesses []witness) {
-	switch away, err := to.check(ctx, false, 0); {
+	switch offline, err := to.check(ctx, false, 0); {
 	case ctx.Err() != nil: // the target may only be busy
 		s.State, s.Error = StateUnknown, "the destination did not respond within "+statusProbeTimeout.String()
 		return
-	case away != nil:
-		s.State, s.Error = StateAway, away.Error()
+	case offline != nil:
+		s.State, s.Error = StateAway, offline.Error()
 		return
 	case err != nil:
 		s.State, s.Scanning = StateSending, true

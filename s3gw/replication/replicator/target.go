@@ -42,11 +42,11 @@ type Config struct {
 	// other permission. With OnlyAllowed no other pair is replicated.
 	Destinations []string `toml:"allowed-destinations,omitempty"`
 	OnlyAllowed  bool     `toml:"only-allowed-destinations,omitempty"`
-	// LifecycleMarkers has the delete markers that lifecycle rules make sent too.
+	// LifecycleMarkers also sends the delete markers that lifecycle rules create.
 	LifecycleMarkers bool `toml:"lifecycle-markers,omitempty"`
 	// VerbatimKeys says that the store keeps object keys such as "/a" and "a/../b" as they are.
 	VerbatimKeys bool `toml:"verbatim-keys,omitempty"`
-	// DeleteVersions has a version that a client deletes for good deleted at the target too.
+	// DeleteVersions also deletes at the target a version that a client deletes permanently.
 	DeleteVersions bool `toml:"delete-versions,omitempty"`
 	// Requests is how many requests each gateway sends at once.
 	Requests int `toml:"requests,omitempty"`

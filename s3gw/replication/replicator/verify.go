@@ -36,8 +36,8 @@ type Finding struct {
 	Error       string `json:"error,omitempty"`
 }
 
-// Verify compares the versions under a prefix with those of each destination: their lists, and
-// with deep also content, metadata, tags and locks. It calls found one call after the other.
+// Verify compares the versions under a prefix with those of each destination: their lists, and with deep
+// also content, metadata, tags and locks. It never calls found concurrently.
 func (r *Replicator) Verify(ctx context.Context, feed *store.Feed, prefix string, deep bool, found func(Finding)) error {
 	c, _, err := configOf(feed)
 	if c == nil || err != nil {
@@ -85,7 +85,7 @@ func (v *verifier) identify(ctx context.Context) error {
 	return nil // the listing reports the other errors
 }
 
-// report counts a version, and tells of it unless kind is empty.
+// report counts a version, and reports it unless kind is empty.
 func (v *verifier) report(o *store.Object, kind, detail string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -102,7 +102,8 @@ func (v *verifier) compare(ctx context.Context, req store.VersionsRequest) error
 	for {
 		own, copies, err := nextKey(ctx, here, there)
 		if err != nil || len(own)+len(copies) == 0 {
-			return cmp.Or(group.Wait(), err)
+			compareErr := group.Wait()
+			return cmp.Or(compareErr, err)
 		}
 		group.Go(func() error { return v.compareKey(ctx, own, copies) })
 	}
@@ -140,7 +141,11 @@ func (v *verifier) compareKey(ctx context.Context, own, copies []store.Object) e
 			if err != nil {
 				return err
 			}
-			v.report(o, map[bool]string{true: Differs}[detail != ""], detail)
+			kind := ""
+			if detail != "" {
+				kind = Differs
+			}
+			v.report(o, kind, detail)
 		case o.EncryptedBy(store.SSEC):
 			v.report(o, Missing, "encrypted with a customer's key, which the gateways do not have")
 		case !v.Native && (plain{v.remote}).checkKey(ctx, o.Key) != nil:
