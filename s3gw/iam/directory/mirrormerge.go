@@ -59,7 +59,7 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, state *RowState) err
 	if key := state.Key; !mirrored(key) || isSort(key, sortCounter) || isSort(key, sortSession) {
 		return nil // the counters follow the rows that they count
 	}
-	return m.d.change(meta.WithRemoval(ctx), func(ch *change) (err error) { // as in Put
+	return m.d.change(withRemoval(ctx), func(ch *change) (err error) { // as in Put
 		ch.pass = gate.Pass{Writer: gate.Returning}
 		g := &merging{change: ch, m: m, theirs: state, how: how}
 		logged, err := ch.readRow(gate.Subject{Row: state.Key}.LogKey())

@@ -49,12 +49,12 @@ func (l *Log) archive(ctx context.Context, t *job.Turn, st *state) error {
 	default:
 		return nil
 	}
-	if mine, err := t.Hold(meta.WithRemoval(ctx)); !mine {
+	if mine, err := t.HoldWith(ctx, meta.Options{Removal: true}); !mine {
 		return job.Skip(err)
 	}
 	txn, err := step(ctx, st)
 	if err == nil {
-		err = l.Commit(meta.WithRemoval(ctx), 0, st.tail.replace(txn, sortTail))
+		err = l.Bind(meta.Options{Removal: true}).Commit(ctx, 0, st.tail.replace(txn, sortTail))
 	}
 	t.Advanced = err == nil
 	return err

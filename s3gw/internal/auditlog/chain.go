@@ -88,7 +88,7 @@ func (l *Log) chain(ctx context.Context, st *state, collect bool) error {
 	}
 	defer l.Wake(0, queues)
 	// This only moves rows, and the log of a full store must stay readable.
-	return l.Commit(meta.WithRemoval(ctx), 0, st.head.replace(txn, sortHead))
+	return l.Bind(meta.Options{Removal: true}).Commit(ctx, 0, st.head.replace(txn, sortHead))
 }
 
 // notice returns a record of the log about itself.

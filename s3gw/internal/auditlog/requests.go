@@ -189,9 +189,9 @@ func (l *Log) mark(ctx context.Context, idleFor time.Duration) (idle bool, err e
 	} else {
 		txn.Puts = []meta.Put{put(key, m)}
 	}
-	ctx, cancel := context.WithTimeout(meta.WithRemoval(ctx), callTimeout) // one row per gateway
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	err = l.Commit(ctx, 0, txn)
+	err = l.Bind(meta.Options{Removal: true}).Commit(ctx, 0, txn) // a full store can afford one row per gateway
 	if marked != nil && !isClosed(marked) {
 		close(marked)
 	}

@@ -76,7 +76,7 @@ func (q *sender) page(ctx context.Context, t *job.Turn, st *shardState) (next []
 	}
 	// The versions of the rows, and so the sequencers, are of this generation.
 	generation := q.Map().Generation
-	keys, next, err := q.queued(meta.WithGeneration(ctx, generation), shard, start, row.Successor(row.Queue(q.target)), st.rejected)
+	keys, next, err := q.queued(ctx, generation, shard, start, row.Successor(row.Queue(q.target)), st.rejected)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -129,9 +129,10 @@ func (q *sender) look(ctx context.Context, shard ashlar.ShardID) (waits bool, er
 
 // queued reads events from start on, key by key, each key's in the order in which they happened, without
 // those of the keys to skip; next is where to continue.
-func (q *sender) queued(ctx context.Context, shard ashlar.ShardID, start, end []byte, skip map[string]bool) (keys [][]meta.Row, next []byte, err error) {
+func (q *sender) queued(ctx context.Context, generation uint64, shard ashlar.ShardID, start, end []byte, skip map[string]bool) (keys [][]meta.Row, next []byte, err error) {
+	fenced := q.Bind(meta.Options{Generation: &generation})
 	for limit := PageRows; ; limit = KeyRows {
-		page, err := q.Scan(ctx, shard, meta.ScanRequest{Start: start, End: end, Limit: limit})
+		page, err := fenced.Scan(ctx, shard, meta.ScanRequest{Start: start, End: end, Limit: limit})
 		if err != nil {
 			return nil, nil, err
 		}

@@ -21,8 +21,11 @@ const (
 // Hold takes the shard's lease, and reports false if another gateway has it. Call it once there is
 // work to do: an idle job writes nothing. The lease is then renewed until the turn ends. Half of
 // its length is left whenever Hold succeeds.
-func (t *Turn) Hold(ctx context.Context) (bool, error) {
-	mine, err := t.w.r.Take(ctx, t.Shard, t.w.job.Name, t.w.job.Lease)
+func (t *Turn) Hold(ctx context.Context) (bool, error) { return t.HoldWith(ctx, meta.Options{}) }
+
+// HoldWith is Hold with options for the transaction that takes the lease. Its renewals have none.
+func (t *Turn) HoldWith(ctx context.Context, options meta.Options) (bool, error) {
+	mine, err := t.w.r.take(ctx, options, t.Shard, t.w.job.Name, t.w.job.Lease)
 	if t.leased = mine || t.leased && err != nil; mine {
 		t.held()
 	}
@@ -80,6 +83,10 @@ func (t *Turn) release(ctx context.Context) {
 // Take takes or extends a lease, and reports false if another gateway has it. A lease that ends
 // more than its length from now is from a wrong clock, and counts as expired.
 func (r *Runner) Take(ctx context.Context, shard ashlar.ShardID, name string, length time.Duration) (bool, error) {
+	return r.take(ctx, meta.Options{}, shard, name, length)
+}
+
+func (r *Runner) take(ctx context.Context, options meta.Options, shard ashlar.ShardID, name string, length time.Duration) (bool, error) {
 	key, now := row.LeaseKey(name), r.Now()
 	found, err := r.Get(ctx, shard, key)
 	if err != nil {
@@ -101,7 +108,7 @@ func (r *Runner) Take(ctx context.Context, shard ashlar.ShardID, name string, le
 	if err != nil {
 		return false, err
 	}
-	err = r.Commit(ctx, shard, &meta.Txn{Conds: []meta.Cond{cond}, Puts: []meta.Put{{Key: key, Value: value}}})
+	err = r.Bind(options).Commit(ctx, shard, &meta.Txn{Conds: []meta.Cond{cond}, Puts: []meta.Put{{Key: key, Value: value}}})
 	conflict, lost := errors.AsType[*meta.ConditionError](err)
 	if !lost || conflict.Row == nil {
 		return err == nil, unlessConflict(err)

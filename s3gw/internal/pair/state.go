@@ -362,7 +362,7 @@ func (s *Service) store(ctx context.Context, st *state) error {
 		txn.Puts = append(txn.Puts, r.Txn().Puts...)
 	}
 	// A cluster that is full must still change its role, and send its revocations.
-	if err := s.rows.Commit(meta.WithRemoval(audit.Without(ctx)), 0, txn); err != nil {
+	if err := s.rows.Bind(meta.Options{Removal: true}).Commit(audit.Without(ctx), 0, txn); err != nil {
 		return err
 	}
 	if st.action != "" {
@@ -385,7 +385,7 @@ func (s *Service) setGates(ctx context.Context, st *state) error {
 				highest = max(highest, g.Step)
 				return err
 			}
-			err = s.rows.Commit(meta.WithRemoval(ctx), ashlar.ShardID(shard), g.Replace(st.mode(), st.Step))
+			err = s.rows.Bind(meta.Options{Removal: true}).Commit(ctx, ashlar.ShardID(shard), g.Replace(st.mode(), st.Step))
 			if !errors.As(err, new(*meta.ConditionError)) {
 				return err
 			}
