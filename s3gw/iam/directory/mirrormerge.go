@@ -267,7 +267,7 @@ func (g *merging) mergeDeletedUser(ours *Principal) (conflict string, err error)
 	if ours.External != nil {
 		ours.External.Removals++
 	}
-	return "the former primary deleted it; it was kept, and its access keys are inactive", cmp.Or(err, g.put(g.theirs.Key, ours))
+	return "the former primary deleted it; it was kept, and its access keys are inactive", g.put(g.theirs.Key, ours)
 }
 
 func (g *merging) mergeTenant() (conflict string, err error) {

@@ -143,6 +143,7 @@ func (l *Log) turn(ctx context.Context, t *job.Turn) error {
 	if l.Shards() == 0 || !catchingUp && ashlar.Sleep(ctx, chainEvery) != nil {
 		return job.ErrSkipped
 	}
+	// The context fences the whole turn, because that includes released methods of the store.
 	ctx = meta.WithGeneration(ctx, l.Map().Generation)
 	collect := time.Since(l.collected) >= pollEvery/2
 	if collect {

@@ -127,5 +127,6 @@ func (c *call) record(resource string, details ...string) {
 	})
 }
 
-// revoking lets the request's changes through when the store is full.
+// revoking lets the request's changes through when the store is full. The option is in the context,
+// because they are made by released methods of the directory and of the IAM API.
 func (c *call) revoking() { c.ctx = meta.WithRemoval(c.ctx) }
