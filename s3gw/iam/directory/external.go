@@ -31,8 +31,8 @@ const (
 	pausedUntil = 1
 )
 
-// ownKeys is for sessions without a policy of their own: a key must not create its successor,
-// nor a limited session an unlimited key.
+// ownKeys is the policy that lets an external user manage its access keys. Only sessions without a policy
+// of their own get it: a key must not create its successor, nor a limited session an unlimited key.
 const ownKeys = `{"Version":"2012-10-17","Statement":{"Effect":"Allow",
 "Action":["iam:GetUser","iam:ListAccessKeys","iam:CreateAccessKey","iam:UpdateAccessKey","iam:DeleteAccessKey"],
 "Resource":"arn:aws:iam::*:user` + ExternalPath + `${aws:username}"}}`

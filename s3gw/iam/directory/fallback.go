@@ -1,9 +1,9 @@
 package directory
 
-// Without a keyring, a fallback key seals the secrets, so that no data disk holds what opens them.
-// It is stored twice. The row that the journal leaves out has it as it is: nothing depends on the
-// root secret while the metadata exist. The other is wrapped with the root secret, and brings the
-// first back after a recovery from the data disks.
+// Without a keyring, a fallback key seals the secrets of access keys and sessions. No data disk may hold
+// that key unencrypted, so it is stored in two rows. The first has the key itself, and the journal leaves
+// it out: while the metadata exist, nothing depends on the root secret. The second has the key encrypted
+// with the root secret. It restores the first after a recovery from the data disks.
 
 import (
 	"cmp"
@@ -25,7 +25,8 @@ import (
 )
 
 const (
-	// byFallback and an id are Sealed.By. No key of a keyring has a space in its name.
+	// Sealed.By is byFallback followed by the key's id. That cannot be the name of a keyring's key, which
+	// has no space.
 	byFallback = "fallback "
 	// wrapRounds slows down guessing the root secret from a disk.
 	wrapRounds         = 600_000

@@ -54,7 +54,7 @@ func (ch *change) commit() error {
 		return ch.d.commit(ch.ctx, ch.options, &ch.txn)
 	}
 	options := ch.options
-	if len(ch.txn.Puts) == 0 && ch.d.paired() { // the log must not keep a full store from removing
+	if len(ch.txn.Puts) == 0 && ch.d.paired() { // the gate's log entry is a put, but must not make a full store reject a removal
 		options = options.asRemoval()
 	}
 	return ch.d.gates.Commit(ch.ctx, shard, w, &ch.txn, func(txn *meta.Txn) error { return ch.d.commit(ch.ctx, options, txn) })

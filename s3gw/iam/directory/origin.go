@@ -119,7 +119,8 @@ func (o *origin) external() *External {
 	return o.user.row.GetExternal()
 }
 
-// issued reports whether a session began with the key as it is now, and not in an earlier life.
+// issued reports whether a session began with the key as it is now, and not before it was deactivated or
+// replaced.
 func (k *keyState) issued(c *session.Claims) bool {
 	if c.Sort != session.OfRole && (k.account.Canonical != c.Account || (c.Sort == session.OfUser) == (k.row.User == "")) {
 		return false

@@ -2,7 +2,8 @@ package directory
 
 // A root's service accounts are access keys of a user with RootPolicy and the root key's name. As at
 // MinIO, they stop when no root key has that name, and outlast a new secret, so that a routine rotation
-// stops no application. Each records its root key, and so the gateway can warn of those that did.
+// stops no application. Each records its root key, and so the gateway can warn of service accounts that
+// are older than the root's secret.
 
 import (
 	"context"

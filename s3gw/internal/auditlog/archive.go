@@ -151,7 +151,8 @@ func (l *Log) store(ctx context.Context, s audit.Settings, b *audit.Batch, lines
 	compressors.Put(w)
 	b.Bucket, b.SHA256 = s.Bucket, fmt.Sprintf("%x", sha256.Sum256(content.Bytes()))
 	b.LockedUntil = l.Now().UTC().AddDate(0, 0, s.Days).Truncate(time.Second)
-	// The object's row is on another shard. A recovery must not keep the reference and lose that.
+	// The object's row is on another shard than the reference to it. The write waits for the journal, so
+	// that a recovery cannot keep the reference and lose the object.
 	ctx, cancel := context.WithTimeout(meta.WithJournaled(ctx, l.Map().Supports(topology.Level3)), objectTimeout)
 	defer cancel()
 	if err := l.Objects.Put(ctx, b, content.Bytes()); err != nil {

@@ -264,7 +264,7 @@ func (l *Log) Settings(ctx context.Context) (audit.Settings, error) {
 // Configure stores what edit makes of the settings. edit may run again.
 func (l *Log) Configure(ctx context.Context, edit func(*audit.Settings) error) error {
 	for {
-		st, err := l.chainAll(audit.Without(ctx), false) // what happened before goes to the targets of before
+		st, err := l.chainAll(audit.Without(ctx), false) // earlier records go to the targets that were configured when they happened
 		if err == nil {
 			err = edit(&st.settings.Value)
 		}

@@ -21,8 +21,8 @@ const (
 	backlogBytesMax = 8 << 20
 	// Losses are written every lossEvery, with up to causesMax causes.
 	lossEvery, causesMax = time.Minute, 16
-	// Each client has failuresBurst failures recorded at once, and all unauthenticated ones together
-	// anonymousBurst. After that it is one in a minute, and one in ten seconds.
+	// The log records a burst of failuresBurst failures for each client, and then one a minute. For all
+	// unauthenticated clients together it records anonymousBurst, and then one in ten seconds.
 	failuresBurst, anonymousBurst = 200, 1000
 	// An unauthenticated failure counts once more for each failureBytes.
 	failureBytes = 512

@@ -24,7 +24,8 @@ const (
 	roundsMax = 64
 )
 
-// chainAll chains what is pending, with collect also in the quorum, and returns the state after that.
+// chainAll chains the pending records, and returns the state after that. With collect, it also chains
+// those that wait in the placement quorum.
 func (l *Log) chainAll(ctx context.Context, collect bool) (*state, error) {
 	for n := range roundsMax {
 		st, err := l.load(ctx)

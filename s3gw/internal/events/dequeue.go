@@ -67,7 +67,7 @@ func (qs *Queues) sweep(ctx context.Context, shard ashlar.ShardID, targets []str
 			if !ok {
 				continue
 			}
-			if slices.Contains(targets, at.Target) { // its sender does it: on behind its queue
+			if slices.Contains(targets, at.Target) { // its own sender drops its old events, so the sweep skips this queue
 				start = row.Successor(row.Queue(at.Target))
 				break
 			}

@@ -101,9 +101,9 @@ func (q *sender) page(ctx context.Context, t *job.Turn, st *shardState) (next []
 	return next, rejection, q.takeOff(ctx, shard, st, done, lost)
 }
 
-// takeOff deletes events from the queue that the target has, or that are lost, also when the
-// Store stops. What the target has and cannot be deleted now is remembered: it is deleted
-// before anything else is sent, and not sent again.
+// takeOff deletes from the queue the events that were delivered or are lost, even while the Store stops. A
+// delivered event that cannot be deleted now is remembered. It is deleted before anything else is sent,
+// and is not sent again.
 func (q *sender) takeOff(ctx context.Context, shard ashlar.ShardID, st *shardState, done, lost []meta.Row) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
 	defer cancel()
@@ -184,7 +184,7 @@ type keyResult struct {
 	err        error
 }
 
-// send sends events of several keys side by side, those that it can begin until then.
+// send sends the events of several keys concurrently. It begins no event after until.
 func (q *sender) send(ctx context.Context, keys [][]meta.Row, generation uint64, until time.Time) []keyResult {
 	sending, cancel := outlive(ctx, FinishTimeout)
 	defer cancel()

@@ -50,14 +50,14 @@ type sender struct {
 	// last accepted one. changed wakes those who wait for either.
 	underWay, rejected int
 	changed            *sync.Cond
-	// The target is left alone until rested, and has been so many times in a row.
+	// No event is sent before rested. rests counts such pauses in a row.
 	rested time.Time
 	rests  int
 }
 
 // shardState is what a sender knows of the queue of a shard.
 type shardState struct {
-	// others send it until then, as far as is known.
+	// Until others, another gateway is assumed to hold the lease and to send this queue.
 	others time.Time
 	// taken are events that the target has and that are still in the queue.
 	taken []meta.Row
@@ -107,8 +107,8 @@ func (qs *Queues) Stats(target string) Stats {
 	return st
 }
 
-// resting reports whether the target is left alone. It gives it a rest if it took nothing
-// for a while.
+// resting reports whether sending to the target is paused. It begins a pause if the target has accepted
+// nothing for a while.
 func (q *sender) resting() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -141,7 +141,7 @@ func (q *sender) begin(ctx context.Context, until time.Time) bool {
 	return true
 }
 
-// end says how the event went for which begin was called.
+// end records the result of the event for which begin was called.
 func (q *sender) end(taken bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

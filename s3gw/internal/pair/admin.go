@@ -189,7 +189,7 @@ func (s *Service) checkEmpty(ctx context.Context) error {
 	return err
 }
 
-// finishJoin looks once more, now that no client can add anything.
+// finishJoin checks again that the cluster is empty, now that no client can add anything.
 func (s *Service) finishJoin(ctx context.Context) error {
 	st, err := s.current(ctx)
 	if err == nil {

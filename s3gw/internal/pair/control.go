@@ -146,7 +146,7 @@ func textOf(err error) string {
 	return fmt.Sprintf("%.*s", bytesMax, err)
 }
 
-// hear reacts to the standing of the other site, whichever of them has called.
+// hear reacts to the state that the other site has reported, whichever of the two has called.
 func (s *Service) hear(ctx context.Context, other standing) (*state, error) {
 	return s.update(ctx, func(st *state) error {
 		st.hear(other)

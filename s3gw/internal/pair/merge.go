@@ -205,7 +205,7 @@ func (m *merger) mergeBuckets(ctx context.Context) error {
 
 func (m *merger) mergeObjects(ctx context.Context) error {
 	err := m.subjects(ctx, gate.Objects, func(page []*entry, _ bool) error {
-		// One version of a key at a time, or they would look like rivals.
+		// Only one version of a key is sent at a time. Otherwise they would look like conflicting writes.
 		var keys [][]*entry
 		at := map[gate.Object]int{}
 		for _, e := range page {

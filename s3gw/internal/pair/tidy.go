@@ -99,7 +99,7 @@ func (s *Service) sweep(ctx context.Context, st *state, sort byte, pass gate.Pas
 	})
 }
 
-// tasks does those of a sort from before a time, and removes each that is done.
+// tasks runs the tasks of a sort from before a time, and removes each one that is done.
 func (s *Service) tasks(ctx context.Context, st *state, sort byte, before time.Time, do func(*entry) error) error {
 	return s.inPages(ctx, st, gate.Key(sort), gate.Until(sort, before), func(page []*entry) error {
 		failure := parallel.Try(atOnce, len(page), func(i int) error {

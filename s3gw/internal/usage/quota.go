@@ -26,9 +26,10 @@ const (
 // measured, so base + added + reserved is never too low by this gateway's own writes.
 type holdings struct {
 	changed map[string]*change
-	// added is the growth by this gateway since it started. The stored total has counted of it.
+	// added is by how much this gateway has made the account grow since it started. counted is the part of
+	// that which the stored total includes.
 	added, counted, reserved int64
-	// base is the stored total less counted, at the time read.
+	// base is the stored total minus counted, as of the time in read.
 	base int64
 	read time.Time
 	// limited accounts have a quota. The changes of urgent ones are stored within seconds.
