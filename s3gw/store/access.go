@@ -3,6 +3,8 @@ package store
 import (
 	"context"
 
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )
@@ -18,22 +20,13 @@ type Access struct {
 
 // Setting returns a configuration, nil if there is none. It must not be changed.
 func (a *Access) Setting(name string) []byte {
-	name = storedName(a.settings, name)
-	for _, m := range a.settings {
-		if m.Name == name {
-			if m.Value == nil {
-				return []byte{}
-			}
-			return m.Value
-		}
-	}
-	return nil
+	return catalog.SettingIn(a.settings, name)
 }
 
 // SettingNames returns the names of all configurations.
 func (a *Access) SettingNames() (names []string) {
 	for _, m := range a.settings {
-		if m.Name != tenantPolicySetting { // it is the real policy of a bucket that has both
+		if m.Name != catalog.TenantPolicySetting { // it is the real policy of a bucket that has both
 			names = append(names, m.Name)
 		}
 	}
@@ -58,28 +51,28 @@ func NewAccess(b Bucket, rev uint64, settings map[string][]byte) Access {
 }
 
 // Access returns who may do what with a bucket. What was changed through this
-// Store is seen at once, what another gateway changed within cacheFor: every request
+// Store is seen at once, what another gateway changed within catalog.CacheFor: every request
 // asks, so not every one can ask the directory. Where a bucket allows stale reads and
 // its record cannot be had, an old one decides: nothing can be written then. Errors:
 // ErrNoSuchBucket; kinds besides: Unavailable.
 func (s *Store) Access(ctx context.Context, name string) (Access, error) {
-	b, err := s.lookupAt(ctx, name)
+	b, err := s.catalog.LookupAt(ctx, name)
 	if err != nil {
 		return Access{}, fail("access", name, err)
 	}
-	return b.access(), nil
+	return accessOf(b), nil
 }
 
-func (b *bucket) access() Access {
-	return Access{Bucket: b.Bucket, Rev: b.version, settings: b.rec.Settings}
+func accessOf(b *catalog.Bucket) Access {
+	return Access{Bucket: bucketOf(b), Rev: b.Version, settings: b.Row.Settings}
 }
 
 // SetACL replaces the grants of a version of an object; an empty version is the
 // current one. It returns the version. Errors: those of HeadObject.
 func (s *Store) SetACL(ctx context.Context, bucketName, key, version string, acl []byte) (string, error) {
-	v, err := s.changeVersion(ctx, bucketName, key, version, func(ch *change, m *row.Object) error {
+	v, err := s.changeVersion(ctx, bucketName, key, version, func(ch *keytxn.Change, m *row.Object) error {
 		m.Acl = acl
-		return ch.tell(ctx, notify.ACLPut, m)
+		return ch.Notify(ctx, notify.ACLPut, m)
 	})
 	return v, fail("set acl", named(bucketName, key), err)
 }

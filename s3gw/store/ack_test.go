@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"ashlar/daemon/wire"
+	"ashlar/s3gw/internal/catalog"
 )
 
 // TestBucketSaysWhenWritesAreAcknowledged, from the next write through any gateway on.
@@ -19,7 +20,7 @@ func TestBucketSaysWhenWritesAreAcknowledged(t *testing.T) {
 			t.Errorf("%v was set, a write asked for %v", a, r.stripes.ack)
 		}
 	}
-	want(t, r.PutSetting(r.ctx, "b", settingAck, []byte("of a later version")), nil)
+	want(t, r.PutSetting(r.ctx, "b", catalog.SettingAck, []byte("of a later version")), nil)
 	if got, err := r.BucketAck(r.ctx, "b"); err != nil || got != wire.AckQuorum {
 		t.Errorf("an unknown word: %v, %v", got, err)
 	}

@@ -3,236 +3,37 @@ package store
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"strings"
-	"sync"
-	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/account"
-	"ashlar/s3gw/internal/dircache"
+	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/lifecycle"
-	"ashlar/s3gw/notify"
-	"ashlar/s3gw/replication"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/quotas"
+	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/store/row"
 )
 
-const (
-	// directoryShard holds the directory rows of all buckets.
-	directoryShard ashlar.ShardID = 0
-	// slotsDefault is the number of slots of a bucket if the map names none.
-	slotsDefault = 4
-	// cacheFor is how long a bucket record may be used without another look.
-	// It only decides which slots are asked; whether the bucket still exists is
-	// judged by its markers. A PUT through a record that another gateway made
-	// obsolete fails with ErrConflict, after its body; hence so short. It also
-	// leaves a stream the time to end within two seconds of a new policy.
-	cacheFor = 1750 * time.Millisecond
-	// cacheMax bounds the number of cached records.
-	cacheMax        = 4096
-	bucketNameMax   = 255
-	directoryScan   = 1000
-	generationFirst = 1
-)
-
-// bucket is a directory row as it was read.
-type bucket struct {
-	Bucket
-	rec         *row.Bucket
-	layout      *row.Partitioning
-	version     uint64
-	rowBytes    int
-	life        *lifecycle.Config   // nil: none is set
-	notes       *notify.Config      // nil: nobody is told of events
-	replication *replication.Config // nil: none is set
-	follows     *following          // nil: reads are linearizable
-}
-
-// bucketCache remembers records of buckets by name.
-type bucketCache struct {
-	mu      sync.Mutex
-	entries map[string]cached // guarded by mu
-	drops   uint64            // guarded by mu
-	// unchanged has the records beyond cacheFor.
-	unchanged dircache.Cache[*bucket]
-}
-
-type cached struct {
-	b     *bucket
-	until time.Time
-}
-
-func (c *bucketCache) get(name string, now time.Time) *bucket {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if e, ok := c.entries[name]; ok && now.Before(e.until) {
-		return e.b
-	}
-	return nil
-}
-
-// since is to be asked before a record is read, for put.
-func (c *bucketCache) since() uint64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.drops
-}
-
-// put remembers a record that was read after since, unless one was dropped
-// meanwhile: it may be the one that was read.
-func (c *bucketCache) put(name string, b *bucket, now time.Time, since uint64, from dircache.Sources) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.drops != since {
-		return
-	}
-	if c.entries == nil || len(c.entries) >= cacheMax {
-		c.entries = map[string]cached{}
-	}
-	c.entries[name] = cached{b: b, until: now.Add(cacheFor)}
-	from.Add(row.BucketKey(name), b.rowBytes)
-	c.unchanged.Put(name, b, from)
-}
-
-func (c *bucketCache) drop(name string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.entries, name)
-	c.unchanged.Delete(name)
-	c.drops++
-}
-
-// directory reads the directory row of a bucket, whatever its state, or nil.
-func (s *Store) directory(ctx context.Context, name string) (*bucket, error) {
-	if name == "" || len(name) > bucketNameMax || strings.IndexByte(name, 0) >= 0 {
-		return nil, errBadBucket
-	}
-	r, err := s.get(ctx, directoryShard, row.BucketKey(name))
-	if err != nil || r == nil {
-		return nil, err
-	}
-	return decodeBucket(name, r)
-}
-
-func decodeBucket(name string, r *meta.Row) (*bucket, error) {
-	rec := &row.Bucket{}
-	if err := row.Decode(r.Key, r.Value, rec); err != nil {
-		return nil, err
-	}
-	b := &bucket{rec: rec, version: r.Version, rowBytes: len(r.Value), life: lifecycleConfig(rec.Lifecycle), notes: notification(rec.Notification)}
-	var err error
-	if b.layout, err = row.PartitioningOf(rec); err != nil {
-		return nil, ashlar.E("store: directory", name, ashlar.Corrupt, err)
-	}
-	b.Bucket = Bucket{
-		ID: ashlar.BucketID(rec.Id), Name: name, Owner: rec.Owner, Created: fromNS(rec.CreatedNs),
+// bucketOf returns what clients see of a bucket's record.
+func bucketOf(b *catalog.Bucket) Bucket {
+	rec := b.Row
+	return Bucket{
+		ID: b.ID, Name: b.Name, Owner: rec.Owner, Created: rowconv.FromNS(rec.CreatedNs),
 		Region: rec.Region, Shards: uint8(len(rec.Slots)), Versioning: versionings[rec.Versioning],
 		ObjectLock: rec.Versioning == row.Bucket_LOCKED, DefaultLock: defaultLock(rec.DefaultLock),
-		Encryption: encryption(rec.DefaultEncryption), Quota: quotaOf(rec.Quota),
+		Encryption: encryption(rec.DefaultEncryption), Quota: Quota(quotas.Of(rec.Quota)),
 	}
-	if b.replication, err = replication.Decode(new(b.access()).Setting(replication.Setting)); err != nil {
-		return nil, ashlar.E("store: directory", name, ashlar.Corrupt, err)
-	}
-	return b, nil
-}
-
-// exists reports whether the bucket exists for a client: while it is being
-// deleted it does, until the deletion cannot be taken back any more.
-func (b *bucket) exists() bool { return b != nil && b.rec.State != row.Bucket_DROPPING }
-
-// lookup returns the bucket, from the cache if it may.
-func (s *Store) lookup(ctx context.Context, name string) (b *bucket, err error) {
-	if b = s.lookupCached(ctx, name); b == nil {
-		b, err = s.lookupFresh(ctx, name)
-	}
-	if session := sessionOf(ctx); err == nil && session != nil {
-		session.allow(b.reads())
-	}
-	return b, err
-}
-
-// lookupCached returns nil if the record must be read. It needs no deadline.
-func (s *Store) lookupCached(ctx context.Context, name string) *bucket {
-	b := s.buckets.get(name, s.clock())
-	if b == nil {
-		b, _ = s.buckets.unchanged.Get(ctx, name)
-	}
-	return b
-}
-
-func (s *Store) lookupFresh(ctx context.Context, name string) (*bucket, error) {
-	since, asked := s.buckets.since(), s.clock() // a slow read must not prolong an old policy
-	from := s.buckets.unchanged.Begin()
-	name = strings.Clone(name) // the caches must not hold on to the request
-	b, err := s.directory(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	if !b.exists() {
-		s.buckets.drop(name)
-		return nil, ErrNoSuchBucket
-	}
-	s.buckets.put(name, b, asked, since, from)
-	return b, nil
-}
-
-// reading runs fn on the right incarnation of the bucket. A cached record may
-// name one that is gone, and then "nothing found" means nothing: fn returns
-// errGone if it found nothing and the slot's marker is not there either. If the
-// bucket is what it was after all, the result is missing.
-func (s *Store) reading(ctx context.Context, name string, missing error, fn func(*bucket) error) error {
-	b, err := s.lookup(ctx, name)
-	if err != nil {
-		return err
-	}
-	return s.readingFrom(ctx, name, b, missing, fn)
-}
-
-func (s *Store) readingFrom(ctx context.Context, name string, b *bucket, missing error, fn func(*bucket) error) error {
-	for {
-		err := fn(b)
-		if err == ErrRelocated {
-			if b, err = s.relocated(ctx, b); err == nil {
-				continue
-			}
-		}
-		if err != errGone {
-			return err
-		}
-		fresh, err := s.lookupFresh(ctx, name)
-		if err != nil {
-			return err
-		}
-		if fresh.ID == b.ID {
-			return missing
-		}
-		b = fresh
-	}
-}
-
-// absent returns missing if the bucket is open in this slot, which proves that
-// it existed when nothing was found, and errGone otherwise.
-func (s *Store) absent(ctx context.Context, sl slot, missing error) error {
-	marker, err := s.getIn(ctx, sl, sl.Header(row.KindOpen))
-	if err != nil {
-		return err
-	}
-	if marker == nil {
-		return errGone
-	}
-	return missing
 }
 
 // HeadBucket returns the bucket's record or ErrNoSuchBucket.
 func (s *Store) HeadBucket(ctx context.Context, name string) (Bucket, error) {
-	b, err := s.lookupFresh(ctx, name)
+	b, err := s.catalog.LookupFresh(ctx, name)
 	if err != nil {
 		return Bucket{}, fail("head bucket", name, err)
 	}
-	return b.Bucket, nil
+	return bucketOf(b), nil
 }
 
 // ListBuckets returns at most limit buckets of the owner whose names begin with
@@ -250,12 +51,12 @@ func (s *Store) ListBuckets(ctx context.Context, owner, prefix, after string, li
 	if string(start) >= string(end) {
 		return nil, false, nil
 	}
-	err = s.index.Search(ctx, byOwner+owner, start, end, limit+1, func(r *meta.Row) (bool, error) {
-		b, err := decodeBucket(string(r.Key[1:]), r)
-		if err != nil || b.Owner != owner || !b.exists() {
+	err = s.catalog.Index.Search(ctx, catalog.ByOwner+owner, start, end, limit+1, func(r *meta.Row) (bool, error) {
+		b, err := catalog.Decode(string(r.Key[1:]), r)
+		if err != nil || b.Owner != owner || !b.Exists() {
 			return false, err
 		}
-		list = append(list, b.Bucket)
+		list = append(list, bucketOf(b))
 		return true, nil
 	})
 	if err != nil {
@@ -293,10 +94,10 @@ func (s *Store) CreateBucketWith(ctx context.Context, owner, name, region string
 	if opt.Slots < 0 || opt.Slots > SlotsMax {
 		return fail("create bucket", name, invalid("%d slots: want 1 to %d", opt.Slots, SlotsMax))
 	}
-	for n := range attemptsMax {
-		b, err := s.directory(ctx, name)
-		if err == nil && b != nil && b.rec.State != row.Bucket_ACTIVE {
-			err = s.settle(ctx, name)
+	for n := range metadb.AttemptsMax {
+		b, err := s.catalog.Read(ctx, name)
+		if err == nil && b != nil && b.Row.State != row.Bucket_ACTIVE {
+			err = s.catalog.Settle(ctx, name)
 			if err == nil {
 				continue
 			}
@@ -310,65 +111,63 @@ func (s *Store) CreateBucketWith(ctx context.Context, owner, name, region string
 			return fail("create bucket", name, ErrBucketExists)
 		}
 		err = s.tryCreate(ctx, owner, name, region, opt)
-		if _, _, taken := conditionAt(err); !taken {
+		if _, _, taken := metadb.ConditionAt(err); !taken {
 			return fail("create bucket", name, err)
 		}
-		_ = backoff.Sleep(ctx, n)
+		_ = metadb.Backoff.Sleep(ctx, n)
 	}
-	return fail("create bucket", name, errContended)
+	return fail("create bucket", name, storeerr.ErrContended)
 }
-
-func defaultSlots(m *topology.Map) int { return cmp.Or(int(m.Settings.BucketShards), slotsDefault) }
 
 // tryCreate puts the markers of a fresh bucket and then claims the name. A
 // *meta.ConditionError says that the name was taken meanwhile.
 func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt BucketOptions) error {
-	m, err := s.formed()
+	m, err := s.db.Formed()
 	if err != nil {
 		return err
 	}
 	if region == "" {
 		region = s.region
 	}
-	slots := cmp.Or(opt.Slots, defaultSlots(m))
+	slots := cmp.Or(opt.Slots, catalog.DefaultPartitions(m))
 	state := row.Bucket_NEVER
 	if opt.Locked {
 		state = row.Bucket_LOCKED
 	}
-	g, err := s.gates.Admit(ctx, directoryShard, &gate.Write{})
+	g, err := s.catalog.Gates.Admit(ctx, metadb.DirectoryShard, &gate.Write{})
 	if err != nil {
 		return err
 	}
 	id := ashlar.BucketID(ashlar.NewID())
-	b := &bucket{Bucket: Bucket{ID: id, Name: name}, rec: &row.Bucket{
-		Format: row.Format, Id: id[:], Owner: owner, CreatedNs: s.now().UnixNano(), Region: region,
-		Slots: row.SpreadSlots(id, min(slots, row.SlotsMax), s.startedShards(ctx)), Generation: generationFirst,
+	b := &catalog.Bucket{ID: id, Name: name, Row: &row.Bucket{
+		Format: row.Format, Id: id[:], Owner: owner, CreatedNs: s.db.Now().UnixNano(), Region: region,
+		Slots: row.SpreadSlots(id, min(slots, row.SlotsMax), s.catalog.StartedShards(ctx)), Generation: catalog.GenerationFirst,
 		Versioning: state, DefaultEncryption: defaultEncryption(opt.Encryption),
 	}}
-	if b.layout, err = row.PartitioningOf(b.rec); err != nil {
+	if b.Layout, err = row.PartitioningOf(b.Row); err != nil {
 		return err
 	}
-	b.rec.Settings = initialSettings(owner, opt.Settings)
+	b.Row.Settings = catalog.InitialSettings(owner, opt.Settings)
 	mark, err := row.Encode(&row.Mark{Format: row.Format})
 	if err != nil {
 		return err
 	}
-	if err := s.eachShard(ctx, b, func(sl slot, txn *meta.Txn) error {
+	if err := s.eachShard(ctx, b, func(sl metadb.Partition, txn *meta.Txn) error {
 		if state != row.Bucket_NEVER {
-			txn.Puts = append(txn.Puts, marksOf(sl, state, mark)...)
+			txn.Puts = append(txn.Puts, catalog.VersioningMarks(sl, state, mark)...)
 		}
 		if g.Paired() {
-			if err := putRules(txn, sl, &row.LifecycleMark{Bucket: name, Owner: owner, Paired: true}); err != nil {
+			if err := catalog.PutRules(txn, sl, &row.LifecycleMark{Bucket: name, Owner: owner, Paired: true}); err != nil {
 				return err
 			}
 		}
-		put, err := markerPut(sl.Header(row.KindOpen), generationFirst)
+		put, err := catalog.MarkerPut(sl.Header(row.KindOpen), catalog.GenerationFirst)
 		txn.Puts = append(txn.Puts, put)
 		return err
 	}); err != nil {
 		return err
 	}
-	value, err := row.Encode(b.rec)
+	value, err := row.Encode(b.Row)
 	if err != nil {
 		return err
 	}
@@ -377,24 +176,24 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 		Conds: []meta.Cond{{Key: key, Kind: meta.CondAbsent}},
 		Puts:  []meta.Put{{Key: key, Value: value}},
 	}
-	s.index.Update(txn, key, nil, termsOf(b.rec))
-	requireOwner(txn, owner)
+	s.catalog.Index.Update(txn, key, nil, catalog.TermsOf(b.Row))
+	catalog.RequireOwner(txn, owner)
 	txn.Conds = append(txn.Conds, g.Cond()) // the marks were chosen by it
-	err = s.commitBucket(ctx, gate.Pass{}, b, txn)
-	if at, _, taken := conditionAt(err); taken {
+	err = s.catalog.Commit(ctx, gate.Pass{}, b, txn)
+	if at, _, taken := metadb.ConditionAt(err); taken {
 		if at == len(txn.Conds)-1 {
-			_, _ = s.gates.Read(ctx, directoryShard) // otherwise the next attempt ends here too
+			_, _ = s.catalog.Gates.Read(ctx, metadb.DirectoryShard) // otherwise the next attempt ends here too
 		} else if at == 1 && account.IDOf(owner) != "" {
 			err = errOwnerDeleted
 		}
 		// The markers of the id that lost mean nothing to anybody; an error here
 		// leaves a few bytes behind.
-		_ = s.eachShard(ctx, b, func(sl slot, txn *meta.Txn) error {
+		_ = s.eachShard(ctx, b, func(sl metadb.Partition, txn *meta.Txn) error {
 			txn.Deletes = append(txn.Deletes, sl.Header(row.KindOpen))
 			if g.Paired() {
 				txn.Deletes = append(txn.Deletes, sl.Mark(row.MarkLifecycle), sl.Mark(row.MarkRules))
 			}
-			for _, put := range marksOf(sl, state, nil) {
+			for _, put := range catalog.VersioningMarks(sl, state, nil) {
 				txn.Deletes = append(txn.Deletes, put.Key)
 			}
 			return nil
@@ -403,32 +202,20 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 	return err
 }
 
-// startedShards returns how many shards a new bucket can use. Shards start within seconds,
-// unless one of their hosts has failed.
-func (s *Store) startedShards(ctx context.Context) int {
-	ctx, cancel := context.WithTimeout(ctx, metaTimeout)
-	defer cancel()
-	for n := 0; ; n++ {
-		if m := s.maps(); m.StartedShards() == len(m.Shards) || backoff.Sleep(ctx, n) != nil {
-			return m.StartedShards()
-		}
-	}
-}
-
 // eachShard commits one transaction on every shard that holds slots of the
 // bucket, filled by fn for each slot.
-func (s *Store) eachShard(ctx context.Context, b *bucket, fn func(slot, *meta.Txn) error) error {
+func (s *Store) eachShard(ctx context.Context, b *catalog.Bucket, fn func(metadb.Partition, *meta.Txn) error) error {
 	txns := map[ashlar.ShardID]*meta.Txn{}
-	for _, sl := range b.slots() {
-		if txns[sl.shard] == nil {
-			txns[sl.shard] = &meta.Txn{}
+	for _, sl := range b.Partitions() {
+		if txns[sl.Shard] == nil {
+			txns[sl.Shard] = &meta.Txn{}
 		}
-		if err := fn(sl, txns[sl.shard]); err != nil {
+		if err := fn(sl, txns[sl.Shard]); err != nil {
 			return err
 		}
 	}
 	for shard, txn := range txns {
-		if err := s.commit(ctx, shard, txn); err != nil {
+		if err := s.db.Commit(ctx, shard, txn); err != nil {
 			return err
 		}
 	}
@@ -445,64 +232,12 @@ type Usage struct {
 	Others, OtherBytes int64
 }
 
-// counterOf decodes the row of a slot's counter.
-func counterOf(r *meta.Row) (int64, error) {
-	if len(r.Key) != row.HeaderBytes+1 {
-		return 0, ashlar.E("store: counter", fmt.Sprintf("key=%x", r.Key), ashlar.Corrupt, nil)
-	}
-	return counter(r)
-}
-
-func counter(r *meta.Row) (int64, error) { return row.DecodeCounter(r.Key, r.Value) }
-
 // BucketUsage adds up the bucket's counters.
 func (s *Store) BucketUsage(ctx context.Context, name string) (Usage, error) {
-	b, err := s.lookupFresh(ctx, name)
+	b, err := s.catalog.LookupFresh(ctx, name)
 	if err != nil {
 		return Usage{}, fail("usage", name, err)
 	}
-	u, err := s.usage(ctx, b)
-	return u, fail("usage", name, err)
-}
-
-func (s *Store) usage(ctx context.Context, b *bucket) (u Usage, err error) {
-	err = s.located(ctx, b, func(b *bucket) (err error) {
-		u, err = s.sumCounters(ctx, b)
-		return err
-	})
-	return u, err
-}
-
-func (s *Store) sumCounters(ctx context.Context, b *bucket) (u Usage, err error) {
-	for _, sl := range b.slots() {
-		header := sl.Header(row.KindCounter)
-		page, err := s.scanIn(ctx, sl, meta.ScanRequest{Start: header, End: row.Successor(header)})
-		if err != nil {
-			return u, err
-		}
-		for _, r := range page.Rows {
-			if r.Key[row.HeaderBytes] == row.CountLimit {
-				continue
-			}
-			n, err := counterOf(&r)
-			if err != nil {
-				return u, err
-			}
-			switch r.Key[row.HeaderBytes] {
-			case row.CountObjects:
-				u.Objects += n
-			case row.CountBytes:
-				u.Bytes += n
-			case row.CountUploads:
-				u.Uploads += n
-			case row.CountPartBytes:
-				u.PartBytes += n
-			case row.CountOthers:
-				u.Others += n
-			case row.CountOtherBytes:
-				u.OtherBytes += n
-			}
-		}
-	}
-	return u, nil
+	u, err := s.catalog.Usage(ctx, b)
+	return Usage(u), fail("usage", name, err)
 }

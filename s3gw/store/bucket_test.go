@@ -14,6 +14,8 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/store/row"
 )
 
@@ -48,7 +50,7 @@ func TestBuckets(t *testing.T) {
 
 func TestUnformedCluster(t *testing.T) {
 	r := newRig(t)
-	r.Store.maps = func() *topologyMap { return nil }
+	r.Store.db.Maps = func() *topologyMap { return nil }
 	if err := r.CreateBucket(r.ctx, "me", "new", ""); !ashlar.Is(err, ashlar.Unavailable) {
 		t.Fatalf("create: %v", err)
 	}
@@ -128,9 +130,9 @@ func TestDeleteBucketIsTakenBack(t *testing.T) {
 	armed := true
 	r.meta.onCommit(func(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn, next func() error) error {
 		// A PUT slips in between the look at the counters and the first step.
-		if armed && shard == directoryShard && len(txn.Puts) == 1 && txn.Puts[0].Key[0] == row.KindBucket {
+		if armed && shard == metadb.DirectoryShard && len(txn.Puts) == 1 && txn.Puts[0].Key[0] == row.KindBucket {
 			armed = false
-			b, err := r.directory(ctx, "b")
+			b, err := r.catalog.Read(ctx, "b")
 			if err != nil {
 				t.Error(err)
 			}
@@ -368,10 +370,10 @@ func TestDeletionThatSparesUploads(t *testing.T) {
 	id, err := r.CreateUpload(r.ctx, &Upload{Bucket: "b", Key: "k"})
 	want(t, err, nil)
 	want(t, r.DeleteUnusedBucket(r.ctx, "b"), ErrBucketNotEmpty)
-	b, err := r.directory(r.ctx, "b")
+	b, err := r.catalog.Read(r.ctx, "b")
 	want(t, err, nil)
-	want(t, r.beginDeletion(r.ctx, gate.Pass{}, b, true), nil)
-	want(t, other.settle(r.ctx, "b"), nil)
+	want(t, r.catalog.BeginDeletion(r.ctx, gate.Pass{}, b, true), nil)
+	want(t, other.catalog.Settle(r.ctx, "b"), nil)
 	want(t, r.AbortUpload(r.ctx, "b", "k", id), nil)
 	want(t, r.DeleteUnusedBucket(r.ctx, "b"), nil)
 
@@ -385,19 +387,19 @@ func TestDeletionThatSparesUploads(t *testing.T) {
 // A closer and a reopener that slept through their steps change nothing.
 func TestSleepersOfDeletionDoNoHarm(t *testing.T) {
 	r := newRig(t)
-	old, err := r.directory(r.ctx, "b")
+	old, err := r.catalog.Read(r.ctx, "b")
 	want(t, err, nil)
 	// The deletion of generation 1 was taken back.
-	want(t, r.moveBucket(r.ctx, old, row.Bucket_REOPENING, 1), nil)
-	want(t, r.settle(r.ctx, "b"), nil)
-	if _, err := r.closeSlot(r.ctx, old.slot(0), 1, false); err != errStale {
+	want(t, r.catalog.SetState(r.ctx, old, row.Bucket_REOPENING, 1), nil)
+	want(t, r.catalog.Settle(r.ctx, "b"), nil)
+	if _, err := r.catalog.ClosePartition(r.ctx, old.Partition(0), 1, false); err != storeerr.ErrStale {
 		t.Fatalf("a late closer: %v", err)
 	}
 	r.put(t, "b", "k", "lives")
 	want(t, r.unput(r.ctx, "b", "k", Conditions{}), nil)
 	want(t, r.DeleteBucket(r.ctx, "b"), nil)
 	for generation := uint64(1); generation < 4; generation++ {
-		if err := r.reopenSlot(r.ctx, old.slot(0), generation); err != errStale {
+		if err := r.catalog.ReopenPartition(r.ctx, old.Partition(0), generation); err != storeerr.ErrStale {
 			t.Fatalf("a late reopener: %v", err)
 		}
 	}

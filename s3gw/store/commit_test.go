@@ -11,6 +11,9 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/store/row"
 )
 
@@ -60,7 +63,7 @@ func TestUnknownOutcomeKeepsStripes(t *testing.T) {
 			ctx, cancel := context.WithTimeout(r.ctx, 30*time.Millisecond)
 			_, err := r.PutObject(ctx, &PutRequest{Bucket: "b", Key: "k"}, body([]byte("maybe")))
 			cancel()
-			var unknown *unknownError
+			var unknown *metadb.UnknownError
 			if !ashlar.Is(err, ashlar.Unavailable) || !errors.As(err, &unknown) {
 				t.Fatalf("applied %t: %v", applied, err)
 			}
@@ -111,7 +114,7 @@ func TestForgottenCommitKeepsStripes(t *testing.T) {
 				ctx, cancel := context.WithTimeout(r.ctx, time.Second)
 				err := write(ctx)
 				cancel()
-				if _, unknown := errors.AsType[*unknownError](err); !unknown || !ashlar.Is(err, ashlar.Unavailable) {
+				if _, unknown := errors.AsType[*metadb.UnknownError](err); !unknown || !ashlar.Is(err, ashlar.Unavailable) {
 					t.Errorf("%s, then %v: %v", name, later, err)
 				}
 			}
@@ -136,16 +139,16 @@ func TestCommitEndsAtARecovery(t *testing.T) {
 		return &meta.ConditionError{Index: 2}
 	})
 	_, err := r.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "k"}, body([]byte("x")))
-	if _, unknown := errors.AsType[*unknownError](err); !unknown || attempts != 2 {
+	if _, unknown := errors.AsType[*metadb.UnknownError](err); !unknown || attempts != 2 {
 		t.Errorf("after %d attempts: %v", attempts, err)
 	}
 }
 
 // recovered gives the map its next generation.
 func (r *rig) recovered() {
-	m := r.maps().Clone()
+	m := r.db.Maps().Clone()
 	m.Generation++
-	r.maps = func() *topology.Map { return m }
+	r.db.Maps = func() *topology.Map { return m }
 }
 
 // A commit that failed for certain leaves no stripes, also where they cannot
@@ -206,7 +209,7 @@ func TestClientGoesAway(t *testing.T) {
 // and reading its manifest.
 func TestManifestIsReadAgain(t *testing.T) {
 	r := newRig(t)
-	b, err := r.lookup(r.ctx, "b")
+	b, err := r.catalog.Lookup(r.ctx, "b")
 	want(t, err, nil)
 	r.putMany(t, b, "k", row.InlineExtentsMax+1)
 	fired := false
@@ -229,16 +232,16 @@ func TestManifestIsReadAgain(t *testing.T) {
 }
 
 // putMany commits an object of n one-byte extents.
-func (r *rig) putMany(t *testing.T, b *bucket, key string, n int) {
+func (r *rig) putMany(t *testing.T, b *catalog.Bucket, key string, n int) {
 	t.Helper()
 	var list []ashlar.Extent
 	for range n {
 		got, err := r.receive(r.ctx, b, key, "", 0, body([]byte("x")), 10, nil)
 		want(t, err, nil)
-		list = append(list, got.extents...)
+		list = append(list, got.Extents...)
 	}
-	want(t, r.mutate(r.ctx, b, key, func(ch *change) error {
-		return ch.put(r.ctx, &row.Object{Bytes: uint64(n), EtagMd5: make([]byte, 16)}, list, nil, nil)
+	want(t, r.txns.Mutate(r.ctx, b, key, func(ch *keytxn.Change) error {
+		return ch.Put(r.ctx, &row.Object{Bytes: uint64(n), EtagMd5: make([]byte, 16)}, list, nil, nil)
 	}), nil)
 }
 
@@ -246,12 +249,12 @@ func (r *rig) putMany(t *testing.T, b *bucket, key string, n int) {
 func TestUnknownFormatIsRefused(t *testing.T) {
 	r := newRig(t)
 	r.put(t, "b", "k", "x")
-	b, err := r.lookup(r.ctx, "b")
+	b, err := r.catalog.Lookup(r.ctx, "b")
 	want(t, err, nil)
-	sl := b.slotOf("k")
+	sl := b.PartitionOf("k")
 	for what, value := range map[string][]byte{"format 2": {0x08, 2}, "no format": {}, "delete marker": {0x08, 1, 0x20, 1}, "noise": {0xff}} {
 		txn := &meta.Txn{Puts: []meta.Put{{Key: sl.Object("k"), Value: value}}}
-		want(t, r.commit(r.ctx, sl.shard, txn), nil)
+		want(t, r.db.Commit(r.ctx, sl.Shard, txn), nil)
 		if _, err := r.HeadObject(r.ctx, "b", "k", ""); err == nil || errors.Is(err, ErrNoSuchKey) {
 			t.Errorf("%s: head: %v", what, err)
 		}

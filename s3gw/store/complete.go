@@ -11,6 +11,11 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )
@@ -18,8 +23,6 @@ import (
 const (
 	// doneKeep is how long it is remembered how an upload ended.
 	doneKeep = 24 * time.Hour
-	// sweepRows bounds the rows of one clean-up transaction.
-	sweepRows = 500
 	// One in tidyEvery uploads that end looks for up to tidyRows memories that
 	// are older than doneKeep.
 	tidyEvery = 8
@@ -40,7 +43,7 @@ const (
 func (s *Store) CompleteUpload(ctx context.Context, bucketName, key, uploadID string, parts []CompletePart, sum *Checksum, cond Conditions) (o Object, err error) {
 	err = checkList(parts)
 	if err == nil {
-		err = s.reading(ctx, bucketName, ErrNoSuchUpload, func(b *bucket) error {
+		err = s.catalog.Reading(ctx, bucketName, ErrNoSuchUpload, func(b *catalog.Bucket) error {
 			o, err = s.completeUpload(ctx, b, key, uploadID, parts, sum, cond)
 			return err
 		})
@@ -63,10 +66,10 @@ func checkList(parts []CompletePart) error {
 	return nil
 }
 
-func (s *Store) completeUpload(ctx context.Context, b *bucket, key, uploadID string, parts []CompletePart, sum *Checksum, cond Conditions) (Object, error) {
-	for n := range attemptsMax {
+func (s *Store) completeUpload(ctx context.Context, b *catalog.Bucket, key, uploadID string, parts []CompletePart, sum *Checksum, cond Conditions) (Object, error) {
+	for n := range metadb.AttemptsMax {
 		up, err := s.findUpload(ctx, b, key, uploadID)
-		if err == ErrNoSuchUpload || err == errGone {
+		if err == ErrNoSuchUpload || err == storeerr.ErrGone {
 			return s.recall(ctx, b, key, uploadID, err)
 		}
 		if err != nil {
@@ -74,7 +77,7 @@ func (s *Store) completeUpload(ctx context.Context, b *bucket, key, uploadID str
 		}
 		a, err := s.assemble(ctx, up, parts, sum, cond.PartSums)
 		if errors.Is(err, ErrInvalidPart) { // not if the upload has ended meanwhile, and its parts with it
-			if _, gone := s.findUpload(ctx, b, key, uploadID); gone == ErrNoSuchUpload || gone == errGone {
+			if _, gone := s.findUpload(ctx, b, key, uploadID); gone == ErrNoSuchUpload || gone == storeerr.ErrGone {
 				return s.recall(ctx, b, key, uploadID, gone)
 			}
 		}
@@ -90,13 +93,13 @@ func (s *Store) completeUpload(ctx context.Context, b *bucket, key, uploadID str
 		if err == errUploadMoved {
 			return Object{}, ErrRelocated
 		}
-		if _, _, disturbed := conditionAt(err); !disturbed {
+		if _, _, disturbed := metadb.ConditionAt(err); !disturbed {
 			if err == nil {
 				s.afterUpload(ctx, b, up)
 			}
 			return o, err
 		}
-		if backoff.Sleep(ctx, n) != nil {
+		if metadb.Backoff.Sleep(ctx, n) != nil {
 			break
 		}
 	}
@@ -105,13 +108,13 @@ func (s *Store) completeUpload(ctx context.Context, b *bucket, key, uploadID str
 
 // recall answers a repeated Complete from the memory of how the upload ended,
 // or with notFound.
-func (s *Store) recall(ctx context.Context, b *bucket, key, uploadID string, notFound error) (Object, error) {
+func (s *Store) recall(ctx context.Context, b *catalog.Bucket, key, uploadID string, notFound error) (Object, error) {
 	id, ok := row.ParseVersionID(uploadID)
-	if !ok || checkKey(key) != nil {
+	if !ok || rowconv.CheckKey(key) != nil {
 		return Object{}, notFound
 	}
-	sl := b.slotOf(key)
-	r, err := s.getIn(ctx, sl, sl.Done(id))
+	sl := b.PartitionOf(key)
+	r, err := s.db.GetIn(ctx, sl, sl.Done(id))
 	if err != nil {
 		return Object{}, err
 	}
@@ -132,7 +135,7 @@ func (s *Store) recall(ctx context.Context, b *bucket, key, uploadID string, not
 	}
 	o := object(b.ID, key, m.Object, nil)
 	if len(m.Object.Version) > 0 {
-		o.Version = writtenVersion(m.Object)
+		o.Version = rowconv.WrittenVersion(m.Object)
 	}
 	return o, nil
 }
@@ -178,13 +181,13 @@ func (s *Store) assemble(ctx context.Context, up *openUpload, list []CompletePar
 			return nil, &PartError{Number: want.Number, Algorithm: up.ChecksumAlgorithm, Err: ErrPartChecksum}
 		}
 		a.object.Bytes += p.Bytes
-		digests.Write(p.row.Md5)
+		digests.Write(p.Row.Md5)
 		a.parts = append(a.parts, p)
 		if up.ChecksumAlgorithm == "" { // the object has its own, whatever the clients of its parts sent
-			p.Checksum = &Checksum{Algorithm: defaultChecksum, Value: p.row.Crc64Nvme}
+			p.Checksum = &Checksum{Algorithm: defaultChecksum, Value: p.Row.Crc64Nvme}
 		}
 		plain = append(plain, p.Part)
-		a.extents = append(a.extents, p.extent())
+		a.extents = append(a.extents, p.Extent())
 		if up.enc != nil {
 			a.salts = append(a.salts, p.salt()...)
 		}
@@ -241,110 +244,100 @@ func (c *CompletePart) judge(up *openUpload, p storedPart, stored, last bool) er
 	return bad
 }
 
-// extent is the part's extent; an empty part has one too, so that extents and
-// parts of an object correspond.
-func (p *storedPart) extent() ashlar.Extent {
-	if len(p.extents) == 0 {
-		return ashlar.Extent{Part: uint32(p.Number)}
-	}
-	return p.extents[0]
-}
-
 // commitUpload replaces the object and ends the upload in one transaction. A
 // *meta.ConditionError says that the upload or a part changed meanwhile.
-func (s *Store) commitUpload(ctx context.Context, b *bucket, a *assembled, cond Conditions) (Object, error) {
+func (s *Store) commitUpload(ctx context.Context, b *catalog.Bucket, a *assembled, cond Conditions) (Object, error) {
 	var partBytes int64
 	for _, p := range a.parts {
 		partBytes += int64(p.Bytes)
 	}
 	up := a.up
-	err := s.mutate(ctx, b, up.Key, func(ch *change) error {
-		if ch.sl != up.sl {
+	err := s.txns.Mutate(ctx, b, up.Key, func(ch *keytxn.Change) error {
+		if ch.Partition != up.sl {
 			return errUploadMoved
 		}
-		if err := judgeCompletion(cond, &ch.cur, up); err != nil {
+		if err := judgeCompletion(cond, &ch.Current, up); err != nil {
 			return err
 		}
-		if err := ch.checkVersioned(cond); err != nil {
+		if err := checkVersioned(ch, cond); err != nil {
 			return err
 		}
-		ch.noteConditions(a.object, cond)
-		ch.replica = cond.Replica
-		if err := ch.put(ctx, a.object, a.extents, a.sums, a.salts); err != nil {
+		noteConditions(ch, a.object, cond)
+		if err := s.putVersion(ctx, ch, cond.Replica, a.object, a.extents, a.sums, a.salts); err != nil {
 			return err
 		}
 		for _, p := range a.parts {
-			ch.Conds = append(ch.Conds, meta.Cond{Key: p.key, Kind: meta.CondVersion, Version: p.version})
-			ch.Deletes = append(ch.Deletes, p.key)
+			ch.Conds = append(ch.Conds, meta.Cond{Key: p.Key, Kind: meta.CondVersion, Version: p.Version})
+			ch.Deletes = append(ch.Deletes, p.Key)
 		}
-		ch.add(row.CountPartBytes, -partBytes)
+		ch.Count(row.CountPartBytes, -partBytes)
 		memory := &row.Object{
 			Bytes: a.object.Bytes, ModifiedNs: a.object.ModifiedNs, EtagMd5: a.object.EtagMd5,
 			EtagParts: a.object.EtagParts, Checksum: a.object.Checksum, Owner: a.object.Owner,
 			Version: a.object.Version, NullVersion: a.object.NullVersion, Encryption: a.object.Encryption,
 		}
-		if err := ch.tell(ctx, notify.Complete, a.object); err != nil {
+		if err := ch.Notify(ctx, notify.Complete, a.object); err != nil {
 			return err
 		}
-		return ch.endUpload(up, &row.Done{Object: memory})
+		return endUpload(ch, up, &row.Done{Object: memory})
 	})
 	if err != nil {
 		return Object{}, err
 	}
 	o := object(b.ID, up.Key, a.object, a.extents)
-	o.Version = writtenVersion(a.object)
+	o.Version = rowconv.WrittenVersion(a.object)
 	foretell(b, &o)
 	return o, nil
 }
 
 // endUpload adds to a transaction that the upload is over.
-func (ch *change) endUpload(up *openUpload, done *row.Done) error {
+func endUpload(ch *keytxn.Change, up *openUpload, done *row.Done) error {
 	key := up.sl.Upload(up.Key, up.id)
 	ch.Conds = append(ch.Conds, meta.Cond{Key: key, Kind: meta.CondVersion, Version: up.version})
 	ch.Deletes = append(ch.Deletes, key)
 	if up.due != 0 {
 		ch.Deletes = append(ch.Deletes, up.sl.Agenda(up.due, row.AgendaUpload, row.UploadSubject(up.Key, up.id)))
 	}
-	ch.add(row.CountUploads, -1)
-	done.Format, done.Key, done.EndedNs = row.Format, []byte(up.Key), ch.at.UnixNano()
-	return ch.store(up.sl.Done(up.id), done)
+	ch.Count(row.CountUploads, -1)
+	done.Format, done.Key, done.EndedNs = row.Format, []byte(up.Key), ch.At.UnixNano()
+	return ch.Write(up.sl.Done(up.id), done)
 }
 
 // AbortUpload ends an upload and throws its parts away. Errors:
 // ErrNoSuchBucket, ErrNoSuchUpload; kinds besides: Unavailable (done or not).
 func (s *Store) AbortUpload(ctx context.Context, bucketName, key, uploadID string) error {
-	err := errStale
-	for n := 0; err == errStale && n < attemptsMax; n++ { // its row is gone, or was only written again
+	err := storeerr.ErrStale
+	for n := 0; err == storeerr.ErrStale && n < metadb.AttemptsMax; n++ { // its row is gone, or was only written again
 		err = s.abortUpload(ctx, bucketName, key, uploadID, nil)
 	}
-	if err == errStale {
+	if err == storeerr.ErrStale {
 		err = ErrConflict
 	}
 	if err == ErrNoSuchUpload {
-		if b, failed := s.lookup(ctx, bucketName); failed == nil && b != nil {
+		if b, failed := s.catalog.Lookup(ctx, bucketName); failed == nil && b != nil {
 			_, _ = s.recall(ctx, b, key, uploadID, err) // for its sweep
 		}
 	}
 	return fail("abort upload", uploadSubject(bucketName, key, uploadID), err)
 }
 
-// abortUpload is AbortUpload as long as the rules hold, if there are any; errStale says
+// abortUpload is AbortUpload as long as the rules hold, if there are any; storeerr.ErrStale says
 // that the upload or they do not any more.
-func (s *Store) abortUpload(ctx context.Context, bucketName, key, uploadID string, rules *ruleSet) error {
-	return s.withUpload(ctx, bucketName, key, uploadID, func(b *bucket, up *openUpload) error {
-		ch := &change{sl: up.sl, key: up.Key, at: s.now()}
-		if err := ch.endUpload(up, &row.Done{Aborted: true}); err != nil {
+func (s *Store) abortUpload(ctx context.Context, bucketName, key, uploadID string, rules *catalog.Rules) error {
+	return s.withUpload(ctx, bucketName, key, uploadID, func(b *catalog.Bucket, up *openUpload) error {
+		ch := &keytxn.Change{Partition: up.sl, Key: up.Key, At: s.db.Now()}
+		if err := endUpload(ch, up, &row.Done{Aborted: true}); err != nil {
 			return err
 		}
 		if rules != nil {
-			if rules.at != up.sl.place {
-				return errStale
+			if rules.At != up.sl.Place {
+				return storeerr.ErrStale
 			}
-			ch.Conds = append(ch.Conds, rules.cond(up.sl))
+			ch.Conds = append(ch.Conds, rules.Cond(up.sl))
 		}
-		err := s.commitKey(meta.WithRemoval(ctx), up.sl, up.Key, &ch.Txn)
-		if _, _, refused := conditionAt(err); refused {
-			return errStale
+		err := s.db.With(metadb.Options{Removal: true}).CommitKey(ctx, up.sl, up.Key, &ch.Txn)
+		if _, _, refused := metadb.ConditionAt(err); refused {
+			return storeerr.ErrStale
 		}
 		if err == nil {
 			s.afterUpload(ctx, b, up)
@@ -355,82 +348,29 @@ func (s *Store) abortUpload(ctx context.Context, bucketName, key, uploadID strin
 
 // afterUpload throws away the parts that an ended upload left: nobody can add
 // to them any more. What fails here is done again when the upload is forgotten.
-func (s *Store) afterUpload(ctx context.Context, b *bucket, up *openUpload) {
-	defer s.shrank(b)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), metaTimeout)
+func (s *Store) afterUpload(ctx context.Context, b *catalog.Bucket, up *openUpload) {
+	defer s.quotas.Shrank(b)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), metadb.ReadTimeout)
 	defer cancel()
-	err := s.located(ctx, b, func(b *bucket) error {
-		sl := b.slotOf(up.Key)
-		err := s.sweepParts(ctx, sl, sl.Parts(up.id))
+	err := s.catalog.Located(ctx, b, func(b *catalog.Bucket) error {
+		sl := b.PartitionOf(up.Key)
+		err := s.catalog.SweepParts(ctx, sl, sl.Parts(up.id))
 		if err == nil && up.id[len(up.id)-1]%tidyEvery == 0 {
 			err = s.forget(ctx, sl)
 		}
 		return err
 	})
 	if err != nil {
-		s.log.Warn("store: parts of an ended upload stay until it is forgotten",
+		s.db.Log.Warn("store: parts of an ended upload stay until it is forgotten",
 			"bucket", up.Bucket, "key", up.Key, "upload", up.ID, "error", err)
 	}
 }
 
-// sweepParts moves the part rows under a prefix to the trash. Their uploads
-// must have ended.
-func (s *Store) sweepParts(ctx context.Context, sl slot, prefix []byte) error {
-	start, end := prefix, row.Successor(prefix)
-	for start != nil {
-		page, err := s.scanIn(ctx, sl, meta.ScanRequest{Start: start, End: end, Limit: sweepRows})
-		if err != nil {
-			return err
-		}
-		if err := s.sweepPage(ctx, sl, page.Rows); err != nil {
-			if _, _, refused := conditionAt(err); !refused {
-				return err
-			}
-			continue // somebody else sweeps too: read again
-		}
-		start = page.Next
-	}
-	return nil
-}
-
-func (s *Store) sweepPage(ctx context.Context, sl slot, rows []meta.Row) error {
-	if len(rows) == 0 {
-		return nil
-	}
-	txn := &meta.Txn{}
-	now := s.now()
-	var partBytes int64
-	byKey := map[string][]ashlar.Extent{}
-	for i := range rows {
-		p, err := decodePart(&rows[i])
-		if err != nil {
-			return err
-		}
-		txn.Conds = append(txn.Conds, meta.Cond{Key: p.key, Kind: meta.CondVersion, Version: p.version})
-		txn.Deletes = append(txn.Deletes, p.key)
-		partBytes += int64(p.Bytes)
-		byKey[string(p.row.Key)] = append(byKey[string(p.row.Key)], p.extents...)
-	}
-	var only string // several keys are swept only in a bucket that is dropped, whose counters go too
-	for key, extents := range byKey {
-		if len(byKey) == 1 {
-			only = key
-		}
-		if err := throwAway(txn, sl, key, extents, now); err != nil {
-			return err
-		}
-	}
-	if partBytes != 0 {
-		txn.Adds = []meta.Add{{Key: sl.Counter(row.CountPartBytes), Delta: -partBytes}}
-	}
-	return s.commitKey(meta.WithRemoval(ctx), sl, only, txn)
-}
-
 // forget removes memories of uploads that ended long ago, and before each the
 // parts that a crash may have left.
-func (s *Store) forget(ctx context.Context, sl slot) error {
+func (s *Store) forget(ctx context.Context, sl metadb.Partition) error {
 	header := sl.Header(row.KindDone)
-	page, err := s.scanIn(ctx, sl, meta.ScanRequest{Start: header, End: row.Successor(header), Limit: tidyRows})
+	page, err := s.db.ScanIn(ctx, sl, meta.ScanRequest{Start: header, End: row.Successor(header), Limit: tidyRows})
 	if err != nil {
 		return err
 	}
@@ -440,11 +380,11 @@ func (s *Store) forget(ctx context.Context, sl slot) error {
 		if err := row.Decode(r.Key, r.Value, &m); err != nil {
 			return err
 		}
-		if s.now().Sub(fromNS(m.EndedNs)) < doneKeep {
+		if s.db.Now().Sub(rowconv.FromNS(m.EndedNs)) < doneKeep {
 			continue
 		}
 		id := row.VersionID(r.Key[row.HeaderBytes:])
-		if err := s.sweepParts(ctx, sl, sl.Parts(id)); err != nil {
+		if err := s.catalog.SweepParts(ctx, sl, sl.Parts(id)); err != nil {
 			return err
 		}
 		txn.Deletes = append(txn.Deletes, r.Key)
@@ -452,5 +392,5 @@ func (s *Store) forget(ctx context.Context, sl slot) error {
 	if len(txn.Deletes) == 0 {
 		return nil
 	}
-	return s.commitIn(ctx, sl, txn)
+	return s.db.CommitIn(ctx, sl, txn)
 }

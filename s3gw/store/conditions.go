@@ -2,10 +2,11 @@ package store
 
 import (
 	"bytes"
-	"errors"
 	"slices"
 	"time"
 
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/store/row"
 )
 
@@ -47,24 +48,21 @@ func judgeWrite(c Conditions, exists bool, etag string) error {
 	return nil
 }
 
-// errUnversioned makes mutate read the versioning again: what the change believes may be outdated.
-var errUnversioned = errors.New("versioning is not enabled")
-
 // checkVersioned evaluates Conditions.Versioned. The transaction depends on the versioning that it sees.
-func (ch *change) checkVersioned(c Conditions) error {
-	if c.Versioned && !enabled(ch.versioning) {
-		return errUnversioned
+func checkVersioned(ch *keytxn.Change, c Conditions) error {
+	if c.Versioned && !rowconv.VersioningEnabled(ch.Versioning) {
+		return keytxn.ErrUnversioned
 	}
 	return nil
 }
 
 // judgeCompletion is judgeWrite for an upload, whose conditions are also about the time
 // since it began: they cannot be met once somebody else has changed the key.
-func judgeCompletion(c Conditions, cur *current, up *openUpload) error {
-	if err := judgeWrite(c, cur.live(), cur.etag()); err != nil {
+func judgeCompletion(c Conditions, cur *keytxn.Version, up *openUpload) error {
+	if err := judgeWrite(c, cur.Live(), cur.ETag()); err != nil {
 		return err
 	}
-	if up.covers == nil || bytes.Equal(up.covers, cur.row.GetVersion()) {
+	if up.covers == nil || bytes.Equal(up.covers, cur.Row.GetVersion()) {
 		return nil
 	}
 	switch {
@@ -85,7 +83,7 @@ func judgeDelete(c Conditions, there *row.Object) error {
 	if c.IfBytes != nil && *c.IfBytes != there.Bytes {
 		return unmet("x-amz-if-match-size")
 	}
-	if c.IfModifiedAt != nil && !fromNS(there.ModifiedNs).Truncate(time.Second).Equal(c.IfModifiedAt.Truncate(time.Second)) {
+	if c.IfModifiedAt != nil && !rowconv.FromNS(there.ModifiedNs).Truncate(time.Second).Equal(c.IfModifiedAt.Truncate(time.Second)) {
 		return unmet("x-amz-if-match-last-modified-time")
 	}
 	return nil

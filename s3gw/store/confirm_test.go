@@ -13,6 +13,8 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/rewrites"
+	"ashlar/s3gw/internal/stripeio"
 )
 
 // eventfulStripes calls stored after each write.
@@ -41,7 +43,7 @@ func TestWriteAcrossRestoreOfDevices(t *testing.T) {
 
 func writeAcrossRestore(t *testing.T, kind, when string, lost bool, content []byte) {
 	r, m := newRig(t), testMap()
-	r.maps = func() *topology.Map { return m }
+	r.db.Maps = func() *topology.Map { return m }
 	r.put(t, "b", "k", "old")
 	id, err := r.CreateUpload(r.ctx, &Upload{Bucket: "b", Key: "k", Owner: "me"})
 	want(t, err, nil)
@@ -56,16 +58,16 @@ func writeAcrossRestore(t *testing.T, kind, when string, lost bool, content []by
 		}
 		return nil
 	}
-	r.Store.stripes = eventfulStripes{r.stripes, func() {
+	r.Store.data.Stripes = eventfulStripes{r.stripes, func() {
 		switch when {
 		case "slow body":
-			time.Sleep(confirmAfter + time.Second)
+			time.Sleep(stripeio.ConfirmAfter + time.Second)
 		case "new epoch":
 			m = testMap()
 			m.Epoch++
 		}
 	}}
-	back := time.Now().Add(confirmAfter + time.Second)
+	back := time.Now().Add(stripeio.ConfirmAfter + time.Second)
 	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
 		if when == "repeated commit" && time.Now().Before(back) {
 			return errLost
@@ -106,7 +108,7 @@ func writeAcrossRestore(t *testing.T, kind, when string, lost bool, content []by
 }
 
 func TestOnlyDisturbancesMakeWritesRead(t *testing.T) {
-	const slow = 2 * confirmAfter
+	const slow = 2 * stripeio.ConfirmAfter
 	for name, tt := range map[string]struct {
 		lasts                  time.Duration
 		epochs                 ashlar.Epoch
@@ -127,13 +129,13 @@ func TestOnlyDisturbancesMakeWritesRead(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r, m := newRig(t), testMap()
 				count, blind, reads := uint64(4), tt.blindBefore, false
-				r.maps = func() *topology.Map { return m }
-				r.disturbances = func() (uint64, bool) { return count, !blind }
+				r.db.Maps = func() *topology.Map { return m }
+				r.data.Disturbances = func() (uint64, bool) { return count, !blind }
 				r.stripes.beforeRead = func(wire.ReadRequest) error {
 					reads = true
 					return nil
 				}
-				r.Store.stripes = eventfulStripes{r.stripes, func() {
+				r.Store.data.Stripes = eventfulStripes{r.stripes, func() {
 					time.Sleep(tt.lasts)
 					m = testMap()
 					m.Epoch += tt.epochs
@@ -151,11 +153,11 @@ func TestRewriteAcrossRestoreOfDevices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newClassRig(t)
 		o := r.put(t, "b", "k", "content")
-		b, err := r.lookup(r.ctx, "b")
+		b, err := r.catalog.Lookup(r.ctx, "b")
 		want(t, err, nil)
-		found, err := r.current(r.ctx, b.slotOf("k"), "k")
+		found, err := r.txns.ReadCurrent(r.ctx, b.PartitionOf("k"), "k")
 		want(t, err, nil)
-		r.written = func(*memExtent) { time.Sleep(confirmAfter + time.Second) }
+		r.written = func(*memExtent) { time.Sleep(stripeio.ConfirmAfter + time.Second) }
 		readBack := false
 		r.stripes.beforeRead = func(req wire.ReadRequest) error {
 			if req.Extents[0] == o.Extents[0] {
@@ -168,7 +170,7 @@ func TestRewriteAcrossRestoreOfDevices(t *testing.T) {
 			return nil
 		}
 		class, _ := r.m.Class("WARM")
-		_, err = r.rewriteBatch(r.ctx, b, "k", &swap{found: found, label: "WARM", positions: []int{0}}, class, admitAll)
+		_, err = r.rewrites.RewriteBatch(r.ctx, b, "k", &rewrites.Swap{Found: found, Label: "WARM", Positions: []int{0}}, class, admitAll)
 		if !readBack || !ashlar.Is(err, ashlar.Unavailable) {
 			t.Fatalf("want Unavailable after the copy was read back, got %v", err)
 		}

@@ -9,6 +9,10 @@ import (
 	"io"
 
 	"ashlar"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/md5lanes"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
@@ -36,7 +40,7 @@ func (s *Store) CopyObject(ctx context.Context, req *CopyRequest) (Object, error
 }
 
 func (s *Store) copyObject(ctx context.Context, req *CopyRequest) (Object, error) {
-	if err := checkKey(req.Put.Key); err != nil {
+	if err := rowconv.CheckKey(req.Put.Key); err != nil {
 		return Object{}, err
 	}
 	if req.ChecksumAlgorithm != "" && NewHash(req.ChecksumAlgorithm) == nil {
@@ -63,10 +67,10 @@ func (s *Store) copyObject(ctx context.Context, req *CopyRequest) (Object, error
 		req.Copied = source.Version
 	}
 	if req.Source.Bucket == req.Put.Bucket && req.Source.Key == req.Put.Key && req.Source.Version == "" {
-		if !req.changes(&source, b.Encryption) {
+		if !req.changes(&source, encryption(b.Row.DefaultEncryption)) {
 			return Object{}, ErrCopyUnchanged
 		}
-		if !enabled(b.rec.Versioning) && !req.Put.Conditions.Versioned && req.keepsSeal(source.Encryption, b) &&
+		if !rowconv.VersioningEnabled(b.Row.Versioning) && !req.Put.Conditions.Versioned && req.keepsSeal(source.Encryption, b) &&
 			(req.ChecksumAlgorithm == "" || source.Checksum != nil && req.ChecksumAlgorithm == source.Checksum.Algorithm) {
 			o, err := s.rewriteObject(ctx, req, &source)
 			if err != errVersioned {
@@ -95,12 +99,12 @@ func (req *CopyRequest) changes(source *Object, byDefault *Encryption) bool {
 
 // keepsSeal reports whether a copy onto itself may leave content that is encrypted so, or
 // not at all. Who asks for an encryption gets it with a key of today.
-func (req *CopyRequest) keepsSeal(e *Encryption, b *bucket) bool {
+func (req *CopyRequest) keepsSeal(e *Encryption, b *catalog.Bucket) bool {
 	var mode EncryptionMode
 	if e != nil {
 		mode = e.Mode
 	}
-	return req.Put.Encryption == nil && (mode == "" || mode == SSES3) && b.wanted(nil).Mode == mode
+	return req.Put.Encryption == nil && (mode == "" || mode == SSES3) && wantedEncryption(b, nil).Mode == mode
 }
 
 // attributes returns what is said about the copy. Storage class and website
@@ -128,25 +132,25 @@ func (s *Store) rewriteObject(ctx context.Context, req *CopyRequest, source *Obj
 			return Object{}, err
 		}
 	}
-	err = s.reading(ctx, req.Put.Bucket, ErrNoSuchKey, func(b *bucket) error {
-		err := s.mutate(ctx, b, key, func(ch *change) error {
-			old := ch.cur.row
-			if !ch.cur.live() {
-				return errNothing
+	err = s.catalog.Reading(ctx, req.Put.Bucket, ErrNoSuchKey, func(b *catalog.Bucket) error {
+		err := s.txns.Mutate(ctx, b, key, func(ch *keytxn.Change) error {
+			old := ch.Current.Row
+			if !ch.Current.Live() {
+				return storeerr.ErrNothing
 			}
-			if enabled(ch.versioning) || !old.NullVersion || !req.keepsSeal(encryption(old.Encryption), b) {
+			if rowconv.VersioningEnabled(ch.Versioning) || !old.NullVersion || !req.keepsSeal(encryption(old.Encryption), b) {
 				return errVersioned
 			}
-			if m := s.maps(); writeClass(m, classOf(old)) != writeClass(m, req.Put.StorageClass) { // the data must move
+			if m := s.db.Maps(); rowconv.WriteClass(m, rowconv.ClassOf(old)) != rowconv.WriteClass(m, req.Put.StorageClass) { // the data must move
 				return errVersioned
 			}
-			if (source.ETag != ch.cur.etag() || !source.Modified.Equal(fromNS(old.ModifiedNs))) && (req.Found != nil || parted || old.EtagParts > 0) {
+			if (source.ETag != ch.Current.ETag() || !source.Modified.Equal(rowconv.FromNS(old.ModifiedNs))) && (req.Found != nil || parted || old.EtagParts > 0) {
 				return ErrConflict
 			}
-			if err := judgeSource(req.SourceConditions, ch.cur.etag(), fromNS(old.ModifiedNs)); err != nil {
+			if err := judgeSource(req.SourceConditions, ch.Current.ETag(), rowconv.FromNS(old.ModifiedNs)); err != nil {
 				return err
 			}
-			if err := judgeWrite(req.Put.Conditions, true, ch.cur.etag()); err != nil {
+			if err := judgeWrite(req.Put.Conditions, true, ch.Current.ETag()); err != nil {
 				return err
 			}
 			attrs := req.attributes(attributes(old.Attributes))
@@ -158,17 +162,17 @@ func (s *Store) rewriteObject(ctx context.Context, req *CopyRequest, source *Obj
 				md5, sum := whole.Sums()
 				m.EtagMd5, m.EtagParts, m.Checksum = md5[:], 0, rowChecksum(sum)
 			}
-			o = object(b.ID, key, m, ch.cur.extents)
-			o.Modified = ch.at
+			o = object(b.ID, key, m, ch.Current.Extents)
+			o.Modified = ch.At
 			foretell(b, &o)
-			if err := ch.rewrite(m); err != nil {
+			if err := ch.RewriteCurrent(m); err != nil {
 				return err
 			}
-			o.Version = versionIn(ch.versioning, m)
-			return ch.tell(ctx, notify.Copy, m)
+			o.Version = rowconv.VersionIn(ch.Versioning, m)
+			return ch.Notify(ctx, notify.Copy, m)
 		})
-		if err == errNothing {
-			return s.absent(ctx, b.slotOf(key), ErrNoSuchKey)
+		if err == storeerr.ErrNothing {
+			return s.catalog.Absent(ctx, b.PartitionOf(key), ErrNoSuchKey)
 		}
 		return err
 	})

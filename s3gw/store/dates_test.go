@@ -11,6 +11,8 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -42,7 +44,7 @@ func version2(t *testing.T) *rig {
 		txns[shard].Puts = append(txns[shard].Puts, put)
 	}
 	for shard, txn := range txns {
-		want(t, r.commit(r.ctx, shard, txn), nil)
+		want(t, r.db.Commit(r.ctx, shard, txn), nil)
 	}
 	r.clock.advance(time.Hour)
 	return r
@@ -112,13 +114,13 @@ func TestRetainUntilOfAnyDate(t *testing.T) {
 		exact := time.Unix(written.Unix()+1+rnd.Int64N(LastDate.Unix()-written.Unix()), rnd.Int64N(1e9))
 		near := written.Add(time.Duration(rnd.Int64N(200*365*24*3600e9)) + time.Second)
 		for _, until := range []time.Time{exact.Truncate(time.Second), exact.Truncate(time.Millisecond), near.Truncate(time.Microsecond)} {
-			if got := retainUntil(&row.Lock{UntilNs: until.UnixNano()}, written.UnixNano()); !got.Equal(until) {
+			if got := rowconv.RetainUntil(&row.Lock{UntilNs: until.UnixNano()}, written.UnixNano()); !got.Equal(until) {
 				t.Fatalf("%v of an older release is read as %v", until, got)
 			}
 		}
 		for _, until := range []time.Time{exact, near} {
 			m := rowLock(Lock{Mode: Compliance, Until: until})
-			if got := retainUntil(m, written.UnixNano()); !got.Equal(until) {
+			if got := rowconv.RetainUntil(m, written.UnixNano()); !got.Equal(until) {
 				t.Fatalf("%v is read as %v", until, got)
 			}
 		}
@@ -130,15 +132,15 @@ func TestOlderGatewaysDeleteNothingEarly(t *testing.T) {
 	far, near := mustDate(t, "2999-12-31T00:00:00Z"), mustDate(t, "2040-01-01T00:00:00Z")
 	m := rowLock(Lock{Mode: Governance, Until: far})
 	if m.UntilNs != math.MaxInt64 {
-		t.Errorf("they read a lock until %v", fromNS(m.UntilNs))
+		t.Errorf("they read a lock until %v", rowconv.FromNS(m.UntilNs))
 	}
-	if got := retainUntil(&row.Lock{UntilNs: m.UntilNs}, 0); got.Before(far) {
+	if got := rowconv.RetainUntil(&row.Lock{UntilNs: m.UntilNs}, 0); got.Before(far) {
 		t.Errorf("their copy of the lock ends %v", got)
 	}
-	if m.UntilNs = near.UnixNano(); !retainUntil(m, 0).Equal(near) {
-		t.Errorf("a lock that they have changed ends %v", retainUntil(m, 0))
+	if m.UntilNs = near.UnixNano(); !rowconv.RetainUntil(m, 0).Equal(near) {
+		t.Errorf("a lock that they have changed ends %v", rowconv.RetainUntil(m, 0))
 	}
-	rules := rowLifecycle(&lifecycle.Config{Rules: []lifecycle.Rule{
+	rules := rowconv.RowLifecycle(&lifecycle.Config{Rules: []lifecycle.Rule{
 		{Days: 99999, Date: far, NoncurrentDays: 86500, NoncurrentKeep: 3, AbortDays: math.MaxInt32}, {Days: 36500, Date: near, NoncurrentDays: 1, AbortDays: 7},
 	}}).Rules
 	if r := rules[0]; r.Days != 0 || r.DateNs != 0 || r.NoncurrentDays != 0 || r.NoncurrentKeep != 0 || r.AbortDays != 0 {
@@ -153,7 +155,7 @@ func TestFarRulesDeleteNothing(t *testing.T) {
 	for _, day := range []time.Duration{0, 10 * time.Second, time.Hour, math.MaxInt64} {
 		for _, days := range []int{86500, 99999, 365000, 9999999, 99999 * 8640, math.MaxInt32} {
 			r := newRig(t)
-			r.days.Day = day
+			r.txns.Days.Day = day
 			want(t, r.SetVersioning(r.ctx, "b", VersioningEnabled), nil)
 			r.put(t, "b", "k", "before")
 			r.rule(t, lifecycle.Rule{Days: days, NoncurrentDays: days, AbortDays: days}, lifecycle.Rule{Date: LastDate.Truncate(24 * time.Hour)})
@@ -175,13 +177,13 @@ func TestEarlyDueTimeDeletesNothing(t *testing.T) {
 		r.rule(t, lifecycle.Rule{Days: 5})
 		r.put(t, "b", "k", "x")
 		r.pass(t, 0)
-		b, err := r.lookup(r.ctx, "b")
+		b, err := r.catalog.Lookup(r.ctx, "b")
 		want(t, err, nil)
-		want(t, r.mutate(r.ctx, b, "k", func(ch *change) error {
-			m, err := r.currentRow(r.ctx, ch.sl, "k")
+		want(t, r.txns.Mutate(r.ctx, b, "k", func(ch *keytxn.Change) error {
+			m, err := r.currentRow(r.ctx, ch.Partition, "k")
 			want(t, err, nil)
-			ch.visited, ch.next = true, soonest(due)
-			return ch.storeCurrent(m)
+			ch.Visited, ch.Next = true, keytxn.Soonest(due)
+			return ch.StoreCurrent(m)
 		}), nil)
 		r.pass(t, 4)
 		r.holds(t, "k")

@@ -29,19 +29,19 @@ func TestKeyWithMoreEventsThanAreRead(t *testing.T) {
 		want(t, err, nil)
 		txn.Puts = append(txn.Puts, meta.Put{Key: at.Event("ear", "k", id), Value: value})
 	}
-	want(t, r.commit(r.ctx, 0, txn), nil)
+	want(t, r.db.Commit(r.ctx, 0, txn), nil)
 	var e ear
-	refused := false
+	rejected := false
 	e.deaf = func(*notify.Event) error { // one of them, once
-		if refused || len(e.heard) < total/2 {
+		if rejected || len(e.heard) < total/2 {
 			return nil
 		}
-		refused = true
+		rejected = true
 		return errDeaf
 	}
 	_, _, _ = pour(r.ctx, r.Store, &e)
 	if len(e.heard) != total/2 {
-		t.Errorf("%d events were sent, want those before the one that was refused: %d", len(e.heard), total/2)
+		t.Errorf("%d events were sent, want those before the one that was rejected: %d", len(e.heard), total/2)
 	}
 	_, _, err := pour(r.ctx, r.Store, &e)
 	want(t, err, nil)
@@ -56,11 +56,11 @@ func TestKeyWithMoreEventsThanAreRead(t *testing.T) {
 	r.audit(t)
 }
 
-// TestRefusedKeysWaitAlone: the events of other keys are sent, however many there are that
+// TestRejectedKeysWaitAlone: the events of other keys are sent, however many there are that
 // a target never takes.
-func TestRefusedKeysWaitAlone(t *testing.T) { synctest.Test(t, refusedKeysWaitAlone) }
+func TestRejectedKeysWaitAlone(t *testing.T) { synctest.Test(t, rejectedKeysWaitAlone) }
 
-func refusedKeysWaitAlone(t *testing.T) {
+func rejectedKeysWaitAlone(t *testing.T) {
 	r := bareRig(t.Context())
 	defer r.Close()
 	want(t, r.CreateBucket(r.ctx, "me", "b", ""), nil)
@@ -99,16 +99,16 @@ func refusedKeysWaitAlone(t *testing.T) {
 	r.audit(t)
 }
 
-// TestSilentTarget: a target that takes events and does not answer keeps neither writers nor
-// another target waiting, nor the Store from stopping. What it answers in the last moment
-// counts, and another Store goes on at once.
+// TestSilentTarget: a target that takes events and does not respond keeps neither writers nor
+// another target waiting, nor the Store from stopping. What it responds in the last moment
+// counts, and another Store continues at once.
 func TestSilentTarget(t *testing.T) { synctest.Test(t, silentTarget) }
 
 func silentTarget(t *testing.T) {
 	r := newRig(t)
 	r.tells(t, "b", notify.Rule{ID: "1", ARN: notify.ARN("silent", "webhook"), Events: allEvents, Prefix: "silent"},
 		notify.Rule{ID: "2", ARN: notify.ARN("ear", "webhook"), Events: allEvents, Prefix: "ear"})
-	answer := make(chan struct{})
+	respond := make(chan struct{})
 	var asked sync.Map
 	silent := func(ctx context.Context, ev *notify.Event) error {
 		asked.Store(ev.Key, true)
@@ -116,7 +116,7 @@ func silentTarget(t *testing.T) {
 			<-ctx.Done()
 			return ctx.Err()
 		}
-		<-answer
+		<-respond
 		return nil
 	}
 	var e ear
@@ -139,7 +139,7 @@ func silentTarget(t *testing.T) {
 	}
 	stop()
 	stopping := time.Now()
-	close(answer)
+	close(respond)
 	<-done
 	if took := time.Since(stopping); took > 2*events.FinishTimeout {
 		t.Errorf("stopped after %v", took)

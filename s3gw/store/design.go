@@ -44,7 +44,7 @@ package store
 //
 // # Writes during a restore
 //
-// A write confirms its stripes (confirm.go) if the gateway has seen a sign of a restore since it began: a host
+// A write confirms its stripes (stripeio) if the gateway has seen a sign of a restore since it began: a host
 // has restarted, a host or disk has changed its state, a disk has returned with fewer records, or the watch of the
 // map was interrupted. A gateway that could miss those signs also confirms each write that lasts over 5 seconds or
 // sees a new epoch. That is one without a current quorum, or without Options.Disturbances. The test precedes each

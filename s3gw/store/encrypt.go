@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"ashlar"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )
@@ -72,24 +74,16 @@ func sealedLength(n int64) int64 {
 	return int64(sse.SealedBytes(uint64(n)))
 }
 
-// contentBytes is the length of the content that an extent of the object holds.
-func contentBytes(m *row.Object, x ashlar.Extent) uint64 {
-	if m.Encryption == nil {
-		return x.Bytes
-	}
-	return sse.PlainBytes(x.Bytes)
-}
-
 // newEncryption makes a data key for a write that asks for encryption, or goes
 // to a bucket that has a default. Both results are nil if it does neither. The
 // default is that of the bucket's record, which other gateways may remember for
 // up to two seconds.
-func (s *Store) newEncryption(ctx context.Context, b *bucket, key string, asked *Encryption) (*row.Encryption, *sse.Key, error) {
-	want := b.wanted(asked)
+func (s *Store) newEncryption(ctx context.Context, b *catalog.Bucket, key string, asked *Encryption) (*row.Encryption, *sse.Key, error) {
+	want := wantedEncryption(b, asked)
 	if want.Mode == "" {
 		return nil, nil, nil
 	}
-	if b.Encryption != nil && slices.Contains(b.Encryption.Blocked, string(want.Mode)) {
+	if slices.Contains(b.Row.GetDefaultEncryption().GetBlocked(), string(want.Mode)) {
 		return nil, nil, ErrEncryptionBlocked
 	}
 	data := sse.NewKey()
@@ -113,11 +107,11 @@ func (s *Store) newEncryption(ctx context.Context, b *bucket, key string, asked 
 	return m, &data, err
 }
 
-// wanted is the encryption of a write: what was asked for, or what the bucket says.
-func (b *bucket) wanted(asked *Encryption) (want Encryption) {
+// wantedEncryption is the encryption of a write: what was asked for, or what the bucket says.
+func wantedEncryption(b *catalog.Bucket, asked *Encryption) (want Encryption) {
 	var def Encryption
-	if b.Encryption != nil {
-		def = *b.Encryption
+	if e := encryption(b.Row.GetDefaultEncryption()); e != nil {
+		def = *e
 	}
 	if asked == nil {
 		return def
@@ -158,7 +152,7 @@ func (s *Store) openKey(ctx context.Context, mode EncryptionMode, keyID string, 
 }
 
 // uploadKey opens the data key of an upload, nil if it is not encrypted.
-func (s *Store) uploadKey(ctx context.Context, b *bucket, up *openUpload, customerKey []byte) (*sse.Key, error) {
+func (s *Store) uploadKey(ctx context.Context, b *catalog.Bucket, up *openUpload, customerKey []byte) (*sse.Key, error) {
 	if up.enc == nil {
 		if customerKey != nil {
 			return nil, ErrCustomerKey
@@ -205,14 +199,14 @@ func maskedMD5(m *row.Encryption, data *sse.Key, md5 [16]byte) []byte {
 // etagOf returns the ETag that content of this MD5 has in the object.
 func (o *Object) etagOf(md5 [16]byte) string {
 	if o.Encryption != nil && o.sealing.data != nil && masks(o.Encryption.Mode) {
-		return etag(sse.Mask(*o.sealing.data, md5[:]), 0)
+		return rowconv.ETag(sse.Mask(*o.sealing.data, md5[:]), 0)
 	}
-	return etag(md5[:], 0)
+	return rowconv.ETag(md5[:], 0)
 }
 
 // salt is the salt of a stored part; one without bytes needs none.
 func (p *storedPart) salt() []byte {
-	if s := p.row.Extents.GetSalts(); len(s) == sse.SaltBytes {
+	if s := p.Row.Extents.GetSalts(); len(s) == sse.SaltBytes {
 		return s
 	}
 	return make([]byte, sse.SaltBytes)
@@ -310,7 +304,7 @@ func (r *sealedReader) Close() error { return r.src.Close() }
 // SetEncryption sets the encryption of objects that ask for none; nil removes
 // it. Other gateways follow within two seconds. Errors: ErrNoSuchBucket.
 func (s *Store) SetEncryption(ctx context.Context, name string, e *Encryption) error {
-	return fail("set encryption", name, s.changeBucket(ctx, name, func(_ *bucket, rec *row.Bucket) error {
+	return fail("set encryption", name, s.catalog.Change(ctx, name, func(_ *catalog.Bucket, rec *row.Bucket) error {
 		rec.DefaultEncryption = defaultEncryption(e)
 		return nil
 	}))

@@ -1,25 +1,22 @@
 package store
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
-	"errors"
-	"fmt"
 	"time"
 
-	"ashlar"
-	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/feeds"
+	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/store/row"
 )
 
 // Errors of the change feed.
 var (
 	// ErrNoFeed: nobody has subscribed to the bucket's changes, or this reader has not.
-	ErrNoFeed = errors.New("the changes of the bucket are not recorded")
+	ErrNoFeed = storeerr.ErrNoFeed
 	// ErrCursorGone: the changes behind a cursor are not all kept. Take a snapshot.
-	ErrCursorGone = errors.New("the feed does not reach back to the position")
+	ErrCursorGone = storeerr.ErrCursorGone
 )
 
 // Change is one commit to the versions of one key. One without Edits stands for a commit to a key
@@ -46,12 +43,14 @@ type Edit struct {
 // order. Its methods may be called from many goroutines.
 type Feed struct {
 	s *Store
-	b *bucket
+	b *catalog.Bucket
 }
+
+func (f *Feed) internal() *feeds.Feed { return &feeds.Feed{Service: f.s.feeds, Bucket: f.b} }
 
 // OpenFeed returns the feed of a bucket, be it recorded or not. Errors: ErrNoSuchBucket.
 func (s *Store) OpenFeed(ctx context.Context, name string) (*Feed, error) {
-	b, err := s.lookupFresh(ctx, name)
+	b, err := s.catalog.LookupFresh(ctx, name)
 	if err != nil {
 		return nil, fail("feed", name, err)
 	}
@@ -59,63 +58,34 @@ func (s *Store) OpenFeed(ctx context.Context, name string) (*Feed, error) {
 }
 
 // Bucket is the bucket as it was when the feed was opened.
-func (f *Feed) Bucket() Access { return f.b.access() }
+func (f *Feed) Bucket() Access { return accessOf(f.b) }
 
 // Slots is how many slots the bucket has.
-func (f *Feed) Slots() int { return len(f.b.layout.Partitions) }
+func (f *Feed) Slots() int { return len(f.b.Layout.Partitions) }
 
 // Reopen returns the feed as it is after ErrRelocated, which any call on a slot can return.
 // Errors: ErrNoSuchBucket.
 func (f *Feed) Reopen(ctx context.Context) (*Feed, error) {
-	b, err := f.s.relocated(ctx, f.b)
-	if err == nil && b.ID != f.b.ID {
-		err = ErrNoSuchBucket
-	}
+	next, err := f.internal().Reopen(ctx)
 	if err != nil {
-		return nil, fail("feed", f.b.Name, err)
+		return nil, err
 	}
-	return &Feed{f.s, b}, nil
+	return &Feed{f.s, next.Bucket}, nil
 }
 
 // Extend returns what a position from before splits is now: both halves continue from the cursor
 // of the slot that they were.
 func (f *Feed) Extend(p Position) Position {
-	for len(p) >= len(f.b.rec.Slots) && len(p) < f.Slots() {
-		p = append(p[:len(p):len(p)], p[f.b.layout.Partitions[len(p)].Parent])
+	for len(p) >= len(f.b.Row.Slots) && len(p) < f.Slots() {
+		p = append(p[:len(p):len(p)], p[f.b.Layout.Partitions[len(p)].Parent])
 	}
 	return p
 }
 
-// restored turns the id of a feed into the epoch of its cursors, and back. A restore or recovery of
-// the metadata changes it: the numbers of the changes that were lost are given out again.
-func (s *Store) restored(id uint64) uint64 { return id ^ epochMask(s.newestMap()) }
-
-func epochMask(m *topology.Map) uint64 {
-	if m == nil {
-		return 0
-	}
-	return binary.BigEndian.Uint64(m.Restore.Run[8:]) ^ m.Generation
-}
-
-// bindEpoch returns the mask of restored, and a context whose reads fail after a later recovery.
-func (s *Store) bindEpoch(ctx context.Context) (context.Context, uint64) {
-	m := s.newestMap()
-	return meta.WithGeneration(ctx, generationOf(m)), epochMask(m)
-}
-
 // Head returns the point behind the newest change of a slot. Errors: ErrNoFeed.
 func (f *Feed) Head(ctx context.Context, slot int) (Cursor, error) {
-	sl := f.b.slot(slot)
-	ctx, mask := f.s.bindEpoch(ctx)
-	rules, err := f.s.readRules(ctx, sl)
-	if err != nil {
-		return Cursor{}, fail("feed", f.b.Name, err)
-	}
-	seq, err := f.s.lastChange(ctx, sl, rules.feed.GetId())
-	if err == ErrCursorGone {
-		err = ErrNoFeed
-	}
-	return Cursor{Epoch: rules.feed.GetId() ^ mask, Seq: seq}, fail("feed", f.b.Name, err)
+	head, err := f.internal().Head(ctx, slot)
+	return Cursor(head), err
 }
 
 // Position returns the heads of all slots: it is behind every change that was acknowledged
@@ -130,27 +100,15 @@ func (f *Feed) Position(ctx context.Context) (p Position, err error) {
 	return p, nil
 }
 
-func (s *Store) lastChange(ctx context.Context, sl slot, id uint64) (uint64, error) {
-	r, err := s.getIn(ctx, sl, sl.Series(row.KindChange, id))
-	if err != nil {
-		return 0, err
-	}
-	if r == nil {
-		return 0, ErrCursorGone
-	}
-	n, err := counter(r)
-	return uint64(n), err
-}
-
 // Read returns up to limit changes of a slot that follow a cursor, none only if there are
 // none. Errors: ErrCursorGone.
 func (f *Feed) Read(ctx context.Context, slot int, after Cursor, limit int) ([]Change, error) {
-	rows, _, err := f.read(ctx, f.b.slot(slot), after, limit)
+	rows, _, err := f.internal().Read(ctx, f.b.Partition(slot), feeds.Cursor(after), limit)
 	changes := make([]Change, len(rows))
 	for i, m := range rows {
 		after.Seq++
 		changes[i] = Change{
-			Cursor: after, Key: m.Key, At: fromNS(m.AtNs), Edits: make([]Edit, len(m.Edits)),
+			Cursor: after, Key: m.Key, At: rowconv.FromNS(m.AtNs), Edits: make([]Edit, len(m.Edits)),
 			Origin: Origin{Operation: m.Operation, Actor: m.Actor, Source: m.Source, Request: m.Request, Host: m.Host},
 		}
 		for j, e := range m.Edits {
@@ -167,81 +125,34 @@ func (f *Feed) version(key string, m *row.Object, latest bool) *Object {
 	if m == nil {
 		return nil
 	}
-	return new(f.b.listed(key, m, latest))
-}
-
-// read returns changes as they are stored, and the number of the newest one of the slot.
-func (f *Feed) read(ctx context.Context, sl slot, after Cursor, limit int) (list []*row.Change, last uint64, err error) {
-	ctx, mask := f.s.bindEpoch(ctx)
-	id := after.Epoch ^ mask
-	if last, err = f.s.lastChange(ctx, sl, id); err != nil || last == after.Seq {
-		return nil, last, err
-	}
-	if after.Seq > last {
-		return nil, last, ErrCursorGone
-	}
-	series := sl.Series(row.KindChange, id)
-	page, err := f.s.scanIn(ctx, sl, meta.ScanRequest{
-		Start: meta.SequenceKey(series, after.Seq+1), End: meta.SequenceKey(series, last+1), Limit: limit,
-	})
-	if err != nil {
-		return nil, last, err
-	}
-	for i := range page.Rows {
-		if !bytes.Equal(page.Rows[i].Key, meta.SequenceKey(series, after.Seq+1+uint64(i))) {
-			break
-		}
-		m, err := decodeChange(&page.Rows[i])
-		if err != nil {
-			return nil, last, err
-		}
-		list = append(list, m)
-	}
-	if len(list) == 0 {
-		return nil, last, ErrCursorGone
-	}
-	return list, last, nil
-}
-
-func decodeChange(r *meta.Row) (*row.Change, error) {
-	m := &row.Change{}
-	if err := row.Decode(r.Key, r.Value, m); err != nil {
-		return nil, err
-	}
-	bad := func(o *row.Object) bool { return o != nil && len(o.Version) != len(row.VersionID{}) }
-	for _, e := range m.Edits {
-		if bad(e.Before) || bad(e.After) || e.Before == nil && (e.After == nil || e.Same) {
-			return nil, ashlar.E("store: change row", fmt.Sprintf("key=%x", r.Key), ashlar.Corrupt, nil)
-		}
-	}
-	return m, nil
+	return new(listed(f.b, key, m, latest))
 }
 
 // Seek returns the point of a slot at which the times of changes reach since. The times are
 // those of several clocks, so callers ask for a little more than they need. It reports false
 // if changes since then were not recorded or are not kept. Errors: ErrNoFeed.
-func (f *Feed) Seek(ctx context.Context, slot int, since time.Time) (at Cursor, whole bool, err error) {
-	head, err := f.Head(ctx, slot)
-	if err != nil {
-		return at, false, err
-	}
-	sl := f.b.slot(slot)
-	rules, err := f.s.readRules(ctx, sl)
-	if err != nil {
-		return at, false, fail("feed", f.b.Name, err)
-	}
-	at, whole = Cursor{Epoch: head.Epoch}, !since.Before(fromNS(rules.feed.GetStartedNs()))
-	for high := head.Seq; at.Seq < high; {
-		middle := at.Seq + (high-at.Seq)/2
-		list, _, err := f.read(ctx, sl, Cursor{head.Epoch, middle}, 1)
-		switch {
-		case err != nil && err != ErrCursorGone:
-			return at, false, fail("feed", f.b.Name, err)
-		case err != nil || fromNS(list[0].AtNs).Before(since):
-			at.Seq, whole = middle+1, err == nil
-		default:
-			high = middle
-		}
-	}
-	return at, whole, nil
+func (f *Feed) Seek(ctx context.Context, slot int, since time.Time) (at Cursor, complete bool, err error) {
+	found, complete, err := f.internal().Seek(ctx, slot, since)
+	return Cursor(found), complete, err
+}
+
+// Wake ends Await for the readers of the bucket, on all gateways. Call it after changing a
+// reader's setting. A slot that cannot be reached is left to the limit of Await.
+func (f *Feed) Wake(ctx context.Context) { f.s.feeds.WakeReaders(ctx, f.b) }
+
+// Snapshot lists the versions of one slot exactly as they were at a cursor: by key, under
+// a key the newest first. It holds nothing open in the metadata.
+type Snapshot struct{ snapshot *feeds.Snapshot[Object] }
+
+// Snapshot begins one of the keys that have the prefix and are greater than after.
+func (f *Feed) Snapshot(slot int, at Cursor, prefix, after string) *Snapshot {
+	format := feeds.Format[Object]{Describe: listed, Key: func(o *Object) string { return o.Key }}
+	return &Snapshot{feeds.NewSnapshot(f.internal(), format, slot, feeds.Cursor(at), prefix, after)}
+}
+
+// Next returns the next versions, at least one, or io.EOF. Those of one key may come in
+// several calls. After an error of kind Unavailable it can be called again. Errors:
+// ErrCursorGone.
+func (s *Snapshot) Next(ctx context.Context) ([]Object, error) {
+	return s.snapshot.Next(ctx)
 }

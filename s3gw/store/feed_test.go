@@ -14,6 +14,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/feeds"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -46,7 +47,7 @@ func (r *rig) position(t tester, f *Feed) Position {
 }
 
 func (r *rig) trim(t tester) {
-	_, err := r.trimWorker().Round(r.ctx)
+	_, err := r.feeds.TrimWorker().Round(r.ctx)
 	want(t, err, nil)
 }
 
@@ -170,7 +171,7 @@ func TestFeedHasEveryKindOfWrite(t *testing.T) {
 
 func TestSnapshotWhileRowsChange(t *testing.T) {
 	r, f, _ := oneSlot(t, testReader)
-	const n = 4 * snapshotRows
+	const n = 4 * feeds.SnapshotRows
 	var keys []string
 	for i := range n {
 		keys = append(keys, r.put(t, "one", numbered(i), "").Key)
@@ -188,13 +189,13 @@ func TestSnapshotWhileRowsChange(t *testing.T) {
 		}
 	}
 	got = append(got, r.drain(t, s)...)
-	if !slices.Equal(keysOf(got), keys) || slices.ContainsFunc(got, func(o Object) bool { return o.Bytes > 0 }) || r.undoBytes.Load() != 0 {
-		t.Errorf("%d keys of %d, or newer ones; %d bytes remembered", len(got), n, r.undoBytes.Load())
+	if !slices.Equal(keysOf(got), keys) || slices.ContainsFunc(got, func(o Object) bool { return o.Bytes > 0 }) || r.feeds.UndoBytes.Load() != 0 {
+		t.Errorf("%d keys of %d, or newer ones; %d bytes remembered", len(got), n, r.feeds.UndoBytes.Load())
 	}
 	if got := keysOf(r.drain(t, f.Snapshot(0, at, "010", "0106"))); !slices.Equal(got, keys[107:110]) {
 		t.Errorf("a range: %v", got)
 	}
-	r.undoBytes.Add(undoBytesAll)
+	r.feeds.UndoBytes.Add(feeds.UndoBytesAll)
 	_, err = f.Snapshot(0, at, "", "").Next(r.ctx)
 	want(t, err, ErrCursorGone)
 }
@@ -213,17 +214,17 @@ func TestCursorIsGone(t *testing.T) {
 		"restored": func(_ *testing.T, r *rig, _ *Feed, _ Cursor) {
 			m := testMap()
 			m.Restore.Run = ashlar.NewID()
-			r.maps = func() *topology.Map { return m }
+			r.db.Maps = func() *topology.Map { return m }
 		},
 		"recovered": func(_ *testing.T, r *rig, _ *Feed, _ Cursor) { r.recovered() },
 		"applied by an older replica": func(t *testing.T, r *rig, f *Feed, at Cursor) {
-			sl := f.b.slot(0)
-			want(t, r.commit(r.ctx, sl.shard, &meta.Txn{Deletes: [][]byte{meta.SequenceKey(sl.Series(row.KindChange, at.Epoch), 1)}}), nil)
+			sl := f.b.Partition(0)
+			want(t, r.db.Commit(r.ctx, sl.Shard, &meta.Txn{Deletes: [][]byte{meta.SequenceKey(sl.Series(row.KindChange, at.Epoch), 1)}}), nil)
 		},
 		"rules written by an older gateway": func(t *testing.T, r *rig, f *Feed, _ Cursor) {
-			want(t, r.changeRules(r.ctx, f.b, f.b.slot(0), func(m *row.LifecycleMark, _ *meta.Txn) error { m.Feed = nil; return nil }), nil)
+			want(t, r.catalog.ChangeRules(r.ctx, f.b, f.b.Partition(0), func(m *row.LifecycleMark, _ *meta.Txn) error { m.Feed = nil; return nil }), nil)
 			r.trim(t)
-			_, err := r.openSubscription(r.ctx, f.b.slot(0), testReader.Name)
+			_, err := r.feeds.OpenSubscription(r.ctx, f.b.Partition(0), testReader.Name)
 			want(t, err, nil)
 		},
 	} {
@@ -247,14 +248,14 @@ func TestCursorIsGone(t *testing.T) {
 
 func TestSeek(t *testing.T) {
 	r, f, _ := oneSlot(t, testReader)
-	began := r.now()
+	began := r.db.Now()
 	for range 7 {
 		r.put(t, "one", "a", "")
 		r.clock.advance(10 * time.Minute)
 	}
-	check := func(since time.Duration, seq uint64, whole bool) {
+	check := func(since time.Duration, seq uint64, complete bool) {
 		t.Helper()
-		if at, ok, err := f.Seek(r.ctx, 0, began.Add(since)); at.Seq != seq || ok != whole || err != nil {
+		if at, ok, err := f.Seek(r.ctx, 0, began.Add(since)); at.Seq != seq || ok != complete || err != nil {
 			t.Errorf("since %v: %d, %t, %v", since, at.Seq, ok, err)
 		}
 	}
@@ -283,7 +284,7 @@ func TestSubscription(t *testing.T) {
 	}
 	want(t, second.Save(r.ctx, at, nil, nil, [][]byte{[]byte("k")}), ErrSubscriptionChanged)
 	r.feed(t, "one", testReader)
-	r.clock.advance(2 * trimGrace)
+	r.clock.advance(2 * feeds.TrimGrace)
 	r.trim(t)
 	sub := open()
 	page, err := sub.Scan(r.ctx, nil, nil, 0)
@@ -308,9 +309,9 @@ func TestSubscription(t *testing.T) {
 // The first release reads format 1 only, and every write of it reads the rules.
 func TestFeedKeepsOlderGatewaysOut(t *testing.T) {
 	r, f, _ := oneSlot(t, testReader)
-	sl := f.b.slot(0)
+	sl := f.b.Partition(0)
 	format := func() byte {
-		mark, err := r.get(r.ctx, sl.shard, sl.Mark(row.MarkRules))
+		mark, err := r.db.Get(r.ctx, sl.Shard, sl.Mark(row.MarkRules))
 		want(t, err, nil)
 		return mark.Value[1]
 	}
@@ -324,10 +325,10 @@ func TestFeedKeepsOlderGatewaysOut(t *testing.T) {
 // A restore cuts the rows into transactions wherever they are full.
 func TestRulesThatWereRestoredApart(t *testing.T) {
 	r, f, at := oneSlot(t, testReader)
-	sl := f.b.slot(0)
-	mark, err := r.get(r.ctx, sl.shard, sl.Mark(row.MarkRules))
+	sl := f.b.Partition(0)
+	mark, err := r.db.Get(r.ctx, sl.Shard, sl.Mark(row.MarkRules))
 	want(t, err, nil)
-	want(t, r.commit(r.ctx, sl.shard, &meta.Txn{Puts: []meta.Put{{Key: mark.Key, Value: mark.Value}}}), nil)
+	want(t, r.db.Commit(r.ctx, sl.Shard, &meta.Txn{Puts: []meta.Put{{Key: mark.Key, Value: mark.Value}}}), nil)
 	r.Store = r.again()
 	r.put(t, "one", "a", "")
 	r.checkFeed(t, f, Position{at}, versionSet{})

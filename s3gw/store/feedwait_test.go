@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/feeds"
 )
 
 type countedReads struct {
@@ -60,9 +61,9 @@ func TestIdleReadersShareOneScan(t *testing.T) {
 			t.Errorf("%d reads in a minute", n)
 		}
 		r.put(t, "b3", "k", "x")
-		after(idleLook, "a write", 1)
+		after(feeds.IdleLook, "a write", 1)
 		want(t, r.Subscribe(r.ctx, "b4", testReader, func(Access) ([]byte, error) { return []byte("new"), nil }), nil)
-		after(idleLook, "a new setting", 4)
+		after(feeds.IdleLook, "a new setting", 4)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/metadb"
 )
 
 // slowLeader is a meta.Store whose leader answers later than anybody waits who has
@@ -14,7 +15,7 @@ import (
 type slowLeader struct{ meta.Store }
 
 func (s slowLeader) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
-	if by, limited := ctx.Deadline(); limited && time.Until(by) <= patience {
+	if by, limited := ctx.Deadline(); limited && time.Until(by) <= metadb.Patience {
 		return meta.Row{}, errLost
 	}
 	return s.Store.Get(ctx, shard, key)
@@ -49,7 +50,7 @@ func TestSlowLeader(t *testing.T) {
 		if _, aged := session.Age(); aged != c.aged {
 			t.Errorf("%s: decided by an old record: %v", c.bucket, aged)
 		}
-		if troubled := slow.trouble.patience() != patience; troubled != c.aged {
+		if troubled := slow.db.Trouble.Patience() != metadb.Patience; troubled != c.aged {
 			t.Errorf("%s: patience is short: %v", c.bucket, troubled)
 		}
 	}
@@ -76,12 +77,12 @@ func TestSessionFromBeforeARecovery(t *testing.T) {
 	want(t, r.SetBucketReads(r.ctx, "b", Reads{Follower: true}), nil)
 	s := New(shortLog{slowLeader{r.meta}}, r.stripes, testMap, Options{Clock: r.clock.Now})
 	defer s.Close()
-	b, err := s.lookup(r.ctx, "b")
+	b, err := s.catalog.Lookup(r.ctx, "b")
 	want(t, err, nil)
-	session, shard := &Session{}, b.slotOf("k").shard
-	session.note(shard, 1000)
+	session, shard := &Session{}, b.PartitionOf("k").Shard
+	(*metadb.Session)(session).Note(shard, 1000)
 	_, err = s.HeadObject(WithSession(r.ctx, session), "b", "k", "")
-	if want(t, err, nil); session.has(shard) != 5 {
+	if want(t, err, nil); (*metadb.Session)(session).Has(shard) != 5 {
 		t.Errorf("the session is at %v", session)
 	}
 }

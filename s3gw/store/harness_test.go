@@ -20,7 +20,9 @@ import (
 	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/events"
+	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/store/row"
 )
 
@@ -378,7 +380,7 @@ func (r *rig) audit(t tester) {
 				_, err = events.Decode(&rw)
 				queued[string(row.Queued(at.Target, row.CountEvents))+numbered(int(shard))]++
 			case row.KindQueued:
-				n, bad := counter(&rw)
+				n, bad := metadb.Counter(&rw)
 				err = bad
 				if rw.Key[len(rw.Key)-1] == row.CountEvents && n != 0 {
 					queuedSays[string(rw.Key)+numbered(int(shard))] = n
@@ -457,7 +459,7 @@ func (r *rig) census(t tester) map[byte]int {
 	for shard := range ashlar.ShardID(testShards) {
 		for _, rw := range r.rows(t, shard) {
 			// The counters belong to no bucket. TestBucketIndex checks that the ids expire.
-			if !bytes.HasPrefix(rw.Key, row.LeaseKey("changes ")) && !bytes.HasPrefix(rw.Key, row.LeaseKey("index bucket\x00"+byID)) {
+			if !bytes.HasPrefix(rw.Key, row.LeaseKey("changes ")) && !bytes.HasPrefix(rw.Key, row.LeaseKey("index bucket\x00"+catalog.ByID)) {
 				out[rw.Key[0]]++
 			}
 		}

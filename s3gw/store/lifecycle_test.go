@@ -13,6 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -22,7 +23,7 @@ const testDay = time.Hour
 // daily returns a rig whose days are hours.
 func daily(t *testing.T) *rig {
 	r := newRig(t)
-	r.days.Day = testDay
+	r.txns.Days.Day = testDay
 	return r
 }
 
@@ -57,7 +58,7 @@ func (r *rig) auditAgenda(t tester) {
 			key, suffix, _ := row.UserKey(rw.Key)
 			switch rw.Key[0] {
 			case row.KindObject:
-				m, err := decodeObject(&rw)
+				m, err := rowconv.DecodeObject(&rw)
 				want(t, err, nil)
 				if m.DueNs != 0 && suffix[0] != 0 {
 					t.Fatalf("an older version of %q is on the agenda", key)
@@ -283,7 +284,7 @@ func TestRacingOverwriteSurvives(t *testing.T) {
 func TestRulesHoldThroughOtherGateways(t *testing.T) {
 	r := daily(t)
 	other := r.again()
-	other.days = r.days
+	other.txns.Days = r.txns.Days
 	_, err := other.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "warm"}, body(nil))
 	want(t, err, nil)
 	r.rule(t, lifecycle.Rule{Days: 1, AbortDays: 1})
@@ -309,7 +310,7 @@ func TestLeases(t *testing.T) {
 			want bool
 		}{{r.Store, 0, true}, {other, 0, false}, {r.Store, 40 * time.Second, true}, {other, 40 * time.Second, false}, {other, time.Minute, true}, {r.Store, 0, false}} {
 			r.clock.advance(step.wait)
-			if got, err := step.s.jobs.Take(r.ctx, shard, "lifecycle", time.Minute); err != nil || got != step.want {
+			if got, err := step.s.db.Jobs.Take(r.ctx, shard, "lifecycle", time.Minute); err != nil || got != step.want {
 				t.Fatalf("step %d: %t, %v", i, got, err)
 			}
 		}
@@ -346,7 +347,7 @@ func TestAgendaAtRandom(t *testing.T) {
 	for range 12 {
 		m := &lifeMachine{rig: daily(t), rnd: rnd}
 		m.second = m.again()
-		m.second.days = m.days
+		m.second.txns.Days = m.txns.Days
 		want(t, m.SetLifecycle(m.ctx, "b", m.randomRules()), nil)
 		for range 120 {
 			m.step(t)
@@ -465,11 +466,11 @@ func (m *lifeMachine) scanAll(t *testing.T) map[string]slowVersion {
 func (m *lifeMachine) due(v slowVersion) time.Time {
 	switch {
 	case !v.latest:
-		return m.rules.Noncurrent(&v.Version, v.since, v.newer, m.days).At
+		return m.rules.Noncurrent(&v.Version, v.since, v.newer, m.txns.Days).At
 	case !v.Marker:
-		return m.rules.Expiry(&v.Version, m.days).At
+		return m.rules.Expiry(&v.Version, m.txns.Days).At
 	case v.alone:
-		return m.rules.Lone(&v.Version, m.days).At
+		return m.rules.Lone(&v.Version, m.txns.Days).At
 	}
 	return time.Time{}
 }
@@ -492,10 +493,10 @@ func (m *lifeMachine) day(t *testing.T, s *Store) {
 		}
 		at := m.due(v)
 		if v.latest && v.Marker && !v.alone { // alone after its versions went
-			at = m.rules.Lone(&v.Version, m.days).At
+			at = m.rules.Lone(&v.Version, m.txns.Days).At
 		}
 		if !v.latest && (at.IsZero() || at.After(now)) { // one newer, after the current one was covered
-			at = m.rules.Noncurrent(&v.Version, v.since, v.newer+1, m.days).At
+			at = m.rules.Noncurrent(&v.Version, v.since, v.newer+1, m.txns.Days).At
 		}
 		if at.IsZero() || at.After(now) {
 			t.Fatalf("%s is gone, it is %v, and due at %v: %+v", name, now, at, v)
@@ -504,7 +505,7 @@ func (m *lifeMachine) day(t *testing.T, s *Store) {
 	ups, _, _, err := m.ListUploads(m.ctx, "b", "", "", "", "", ListMax)
 	want(t, err, nil)
 	for _, u := range ups {
-		if at := m.rules.Abort(u.Key, u.Started, m.days).At; !at.IsZero() && !at.After(now) {
+		if at := m.rules.Abort(u.Key, u.Started, m.txns.Days).At; !at.IsZero() && !at.After(now) {
 			t.Fatalf("the upload of %s is due since %v", u.Key, at)
 		}
 	}
@@ -514,15 +515,15 @@ func (m *lifeMachine) day(t *testing.T, s *Store) {
 // rules, neither in a build nor on the agenda.
 func TestUnreadableRowsArePassedOver(t *testing.T) {
 	r := daily(t)
-	b, err := r.lookup(r.ctx, "b")
+	b, err := r.catalog.Lookup(r.ctx, "b")
 	want(t, err, nil)
 	spoil := func(key string) {
-		sl := b.slotOf(key)
-		want(t, r.commit(r.ctx, sl.shard, &meta.Txn{Puts: []meta.Put{{Key: sl.Object(key), Value: []byte{0xff}}}}), nil)
+		sl := b.PartitionOf(key)
+		want(t, r.db.Commit(r.ctx, sl.Shard, &meta.Txn{Puts: []meta.Put{{Key: sl.Object(key), Value: []byte{0xff}}}}), nil)
 	}
 	r.put(t, "b", "built", "x")
 	early := "a" // before the other in its slot
-	for b.slotOf(early).Slot != b.slotOf("built").Slot {
+	for b.PartitionOf(early).Slot != b.PartitionOf("built").Slot {
 		early += "a"
 	}
 	r.put(t, "b", early, "x")

@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/store/row"
 )
 
@@ -19,11 +21,11 @@ import (
 // it means ListMax. Errors: ErrNoSuchBucket; kinds besides: Unavailable.
 func (s *Store) ListObjects(ctx context.Context, req ListRequest) (ListPage, error) {
 	var page ListPage
-	err := s.readingAt(ctx, req.Bucket, nil, func(b *bucket) error {
+	err := s.catalog.ReadingAt(ctx, req.Bucket, nil, func(b *catalog.Bucket) error {
 		page = ListPage{}
 		err := s.listObjects(ctx, b, req, &page)
 		if err == nil && len(page.Objects)+len(page.Prefixes) == 0 {
-			return s.absent(ctx, b.slotOf(max(req.Prefix, req.After)), nil)
+			return s.catalog.Absent(ctx, b.PartitionOf(max(req.Prefix, req.After)), nil)
 		}
 		return err
 	})
@@ -33,7 +35,7 @@ func (s *Store) ListObjects(ctx context.Context, req ListRequest) (ListPage, err
 	return page, nil
 }
 
-func (s *Store) listObjects(ctx context.Context, b *bucket, req ListRequest, page *ListPage) error {
+func (s *Store) listObjects(ctx context.Context, b *catalog.Bucket, req ListRequest, page *ListPage) error {
 	limit := min(req.Max, ListMax)
 	w := newWalk(row.KindObject, req.Prefix, req.Delimiter, limit)
 	if limit < 1 || w == nil {
@@ -69,11 +71,11 @@ func newWalk(kind byte, prefix, delimiter string, limit int) *walk {
 }
 
 // pageRows is how many rows a slot is asked for in a listing of limit entries.
-func (b *bucket) pageRows(sl slot, limit int) int {
+func pageRows(b *catalog.Bucket, sl metadb.Partition, limit int) int {
 	// Keys are spread evenly: a quarter more than the fair share of a slot
 	// suffices almost always, and where not, the slot is asked again.
-	fair, slack := (limit+1)/b.oneIn(sl), 16
-	if b.oneIn(sl) > SlotsMax { // or the slack of all slots would be many times the page
+	fair, slack := (limit+1)/b.OneIn(sl), 16
+	if b.OneIn(sl) > SlotsMax { // or the slack of all slots would be many times the page
 		slack = 5 + fair/2
 	}
 	return min(limit+1, fair+fair/4+slack)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/split"
 	"ashlar/s3gw/store/row"
 )
 
@@ -120,7 +121,7 @@ func listEqualsModel(t *testing.T, splits int) {
 	slices.Sort(keys)
 	for n := range splits {
 		number := rnd.IntN(4 + n)
-		if n%5 == 0 || errors.Is(r.SplitPartitionByRange(r.ctx, "b", number), errOneKey) {
+		if n%5 == 0 || errors.Is(r.SplitPartitionByRange(r.ctx, "b", number), split.ErrOneKey) {
 			want(t, r.SplitPartition(r.ctx, "b", number), nil)
 		}
 		want(t, r.Relocate(r.ctx, r.bucketID(t)), nil)
@@ -183,12 +184,12 @@ func TestDelimiterSkips(t *testing.T) {
 		r.put(t, "b", "dir/"+numbered(i), "")
 	}
 	r.put(t, "b", "z", "")
-	b, err := r.lookup(r.ctx, "b")
+	b, err := r.catalog.Lookup(r.ctx, "b")
 	want(t, err, nil)
 	w := newWalk(row.KindObject, "", "/", 10)
 	w.current = true
 	rows := 0
-	for _, sl := range b.slots() {
+	for _, sl := range b.Partitions() {
 		st := newStream(r.Store, b, sl, w)
 		want(t, st.fetch(r.ctx), nil)
 		rows += len(st.rows)

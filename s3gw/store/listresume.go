@@ -6,6 +6,9 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/store/row"
 )
 
@@ -20,12 +23,12 @@ type versionPosition struct {
 }
 
 // currentRow reads the current version of a key without its extents, nil if there is none.
-func (s *Store) currentRow(ctx context.Context, sl slot, key string) (*row.Object, error) {
-	r, err := s.getIn(ctx, sl, sl.Object(key))
+func (s *Store) currentRow(ctx context.Context, sl metadb.Partition, key string) (*row.Object, error) {
+	r, err := s.db.GetIn(ctx, sl, sl.Object(key))
 	if err != nil || r == nil {
 		return nil, err
 	}
-	return decodeObject(r)
+	return rowconv.DecodeObject(r)
 }
 
 // fetchVersions reads the next page of a walk over all versions.
@@ -47,11 +50,11 @@ func (st *stream) fetchVersions(ctx context.Context) error {
 	case len(st.rows) == 0:
 		st.behind = behind
 	default:
-		m, err := decodeObject(&st.rows[len(st.rows)-1])
+		m, err := rowconv.DecodeObject(&st.rows[len(st.rows)-1])
 		if err != nil {
 			return err
 		}
-		st.behind = &versionPosition{st.sl.number, key, row.VersionID(m.Version)}
+		st.behind = &versionPosition{st.sl.Number, key, row.VersionID(m.Version)}
 	}
 	return nil
 }
@@ -62,12 +65,12 @@ func (st *stream) scanVersions(ctx context.Context) (meta.ScanPage, error) {
 	s, sl, p := st.s, st.sl, st.behind
 	from := func(start []byte) (meta.ScanPage, error) {
 		s.stats.listScans.Add(1)
-		return s.scanIn(ctx, sl, meta.ScanRequest{Start: start, End: st.end, Limit: st.limit})
+		return s.db.ScanIn(ctx, sl, meta.ScanRequest{Start: start, End: st.end, Limit: st.limit})
 	}
 	if p == nil {
 		return from(st.start)
 	}
-	for n := range attemptsMax {
+	for n := range metadb.AttemptsMax {
 		newest, err := s.currentRow(ctx, sl, p.key)
 		if err != nil {
 			return meta.ScanPage{}, err
@@ -83,20 +86,20 @@ func (st *stream) scanVersions(ctx context.Context) (meta.ScanPage, error) {
 		if ok, err := s.stillExists(ctx, sl, p.key, newest.Version); ok || err != nil {
 			return page, err
 		}
-		if backoff.Sleep(ctx, n) != nil {
+		if metadb.Backoff.Sleep(ctx, n) != nil {
 			break
 		}
 	}
-	return meta.ScanPage{}, ashlar.E("store: list", p.key, ashlar.Busy, errContended)
+	return meta.ScanPage{}, ashlar.E("store: list", p.key, ashlar.Busy, storeerr.ErrContended)
 }
 
 // stillExists looks for a version that was current. It can miss one that moves meanwhile.
-func (s *Store) stillExists(ctx context.Context, sl slot, key string, id []byte) (bool, error) {
+func (s *Store) stillExists(ctx context.Context, sl metadb.Partition, key string, id []byte) (bool, error) {
 	cur, err := s.currentRow(ctx, sl, key)
 	if err != nil || bytes.Equal(cur.GetVersion(), id) {
 		return err == nil, err
 	}
-	old, err := s.getIn(ctx, sl, sl.OldObject(key, row.VersionID(id)))
+	old, err := s.db.GetIn(ctx, sl, sl.OldObject(key, row.VersionID(id)))
 	return old != nil, err
 }
 
@@ -106,7 +109,7 @@ func (p *versionPosition) trim(rows []meta.Row) ([]meta.Row, error) {
 		if key, _, _ := row.UserKey(rows[0].Key); key != p.key {
 			break
 		}
-		m, err := decodeObject(&rows[0])
+		m, err := rowconv.DecodeObject(&rows[0])
 		if err != nil {
 			return nil, err
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/store/row"
 )
 
@@ -15,11 +17,11 @@ import (
 // them exactly once. Errors: ErrNoSuchBucket; kinds besides: Unavailable.
 func (s *Store) ListVersions(ctx context.Context, req VersionsRequest) (VersionsPage, error) {
 	var page VersionsPage
-	err := s.readingAt(ctx, req.Bucket, nil, func(b *bucket) error {
+	err := s.catalog.ReadingAt(ctx, req.Bucket, nil, func(b *catalog.Bucket) error {
 		page = VersionsPage{}
 		err := s.listVersions(ctx, b, req, &page)
 		if err == nil && len(page.Objects)+len(page.Prefixes) == 0 {
-			return s.absent(ctx, b.slotOf(max(req.Prefix, req.KeyAfter)), nil)
+			return s.catalog.Absent(ctx, b.PartitionOf(max(req.Prefix, req.KeyAfter)), nil)
 		}
 		return err
 	})
@@ -29,7 +31,7 @@ func (s *Store) ListVersions(ctx context.Context, req VersionsRequest) (Versions
 	return page, nil
 }
 
-func (s *Store) listVersions(ctx context.Context, b *bucket, req VersionsRequest, page *VersionsPage) error {
+func (s *Store) listVersions(ctx context.Context, b *catalog.Bucket, req VersionsRequest, page *VersionsPage) error {
 	limit := min(req.Max, ListMax)
 	w := newWalk(row.KindObject, req.Prefix, req.Delimiter, limit)
 	if limit < 1 || w == nil {
@@ -50,10 +52,10 @@ func (s *Store) listVersions(ctx context.Context, b *bucket, req VersionsRequest
 			return true
 		}
 		var m *row.Object
-		if m, bad = decodeObject(e.row); bad != nil {
+		if m, bad = rowconv.DecodeObject(e.row); bad != nil {
 			return false
 		}
-		o := b.listed(e.name, m, e.suffix[0] == 0)
+		o := listed(b, e.name, m, e.suffix[0] == 0)
 		page.LastVersion = versionMarker(m, o.Latest)
 		page.Objects = append(page.Objects, o)
 		return true
@@ -65,10 +67,10 @@ func (s *Store) listVersions(ctx context.Context, b *bucket, req VersionsRequest
 }
 
 // listed is a row as a listing of versions shows it.
-func (b *bucket) listed(key string, m *row.Object, latest bool) Object {
+func listed(b *catalog.Bucket, key string, m *row.Object, latest bool) Object {
 	o := object(b.ID, key, m, nil)
-	o.Version, o.Latest, o.DeleteMarker = versionOf(m), latest, m.DeleteMarker
-	b.describeReplication(&o, m)
+	o.Version, o.Latest, o.DeleteMarker = rowconv.VersionOf(m), latest, m.DeleteMarker
+	describeReplication(b, &o, m)
 	return o
 }
 
@@ -78,7 +80,7 @@ func (b *bucket) listed(key string, m *row.Object, latest bool) Object {
 // gateways take it for a position too.
 func versionMarker(m *row.Object, latest bool) string {
 	if !m.NullVersion || latest {
-		return versionOf(m)
+		return rowconv.VersionOf(m)
 	}
 	id := row.VersionID(m.Version)
 	for i := len(id) - 1; i >= 0; i-- {
@@ -90,13 +92,13 @@ func versionMarker(m *row.Object, latest bool) string {
 }
 
 // startVersions sets the walk to begin behind a version of a key, which need not exist.
-func (s *Store) startVersions(ctx context.Context, b *bucket, w *walk, req VersionsRequest) error {
+func (s *Store) startVersions(ctx context.Context, b *catalog.Bucket, w *walk, req VersionsRequest) error {
 	key := req.KeyAfter
 	w.startAfter(key)
-	if _, common := w.delimited(key); common || checkKey(key) != nil || !strings.HasPrefix(key, w.prefix) {
+	if _, common := w.delimited(key); common || rowconv.CheckKey(key) != nil || !strings.HasPrefix(key, w.prefix) {
 		return nil
 	}
-	sl := b.slotOf(key)
+	sl := b.PartitionOf(key)
 	id, ok := row.ParseVersionID(req.VersionAfter)
 	if req.VersionAfter == NullVersion {
 		cur, err := s.currentRow(ctx, sl, key)
@@ -112,7 +114,7 @@ func (s *Store) startVersions(ctx context.Context, b *bucket, w *walk, req Versi
 		}
 	}
 	if ok {
-		w.from, w.behind = []byte(key), &versionPosition{sl.number, key, id}
+		w.from, w.behind = []byte(key), &versionPosition{sl.Number, key, id}
 	}
 	return nil
 }

@@ -4,6 +4,9 @@ import (
 	"context"
 	"time"
 
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/store/row"
 )
 
@@ -20,8 +23,8 @@ const (
 
 // The states of a legal hold; empty means that it was never set.
 const (
-	HoldOn  = "ON"
-	HoldOff = "OFF"
+	HoldOn  = rowconv.HoldOn
+	HoldOff = rowconv.HoldOff
 )
 
 // Lock is what keeps a version from being deleted: a retention until a moment,
@@ -42,92 +45,24 @@ type DefaultLock struct {
 	Days, Years int
 }
 
-var (
-	rowModes = map[LockMode]row.Lock_Mode{Governance: row.Lock_GOVERNANCE, Compliance: row.Lock_COMPLIANCE}
-	modes    = map[row.Lock_Mode]LockMode{row.Lock_GOVERNANCE: Governance, row.Lock_COMPLIANCE: Compliance}
-	rowHolds = map[string]row.Lock_Hold{HoldOn: row.Lock_ON, HoldOff: row.Lock_OFF}
-	holds    = map[row.Lock_Hold]string{row.Lock_ON: HoldOn, row.Lock_OFF: HoldOff}
-)
-
-func rowLock(l Lock) *row.Lock {
-	if l.empty() {
-		return nil
-	}
-	m := &row.Lock{Mode: rowModes[l.Mode], Hold: rowHolds[l.Hold]}
-	if m.Mode != row.Lock_NONE {
-		setRetainUntil(m, l.Until)
-	}
-	return m
-}
-
-// lock reads the lock of a version or upload that was written at writtenNS.
-func lock(m *row.Lock, writtenNS int64) (l Lock) {
-	l.Mode, l.Hold = modes[m.GetMode()], holds[m.GetHold()]
-	if l.Mode != "" {
-		l.Until = retainUntil(m, writtenNS)
-	}
-	return l
-}
-
 func defaultLock(m *row.DefaultLock) *DefaultLock {
 	if m == nil {
 		return nil
 	}
-	return &DefaultLock{Mode: modes[m.Mode], Days: int(m.Days), Years: int(m.Years)}
+	return &DefaultLock{Mode: LockMode(rowconv.Modes[m.Mode]), Days: int(m.Days), Years: int(m.Years)}
 }
 
 // lockable returns the bucket of a write that asks for a lock. Its record is
 // read anew, because a wrong "there is no object lock" would refuse the write.
-func (s *Store) lockable(ctx context.Context, name string, l Lock) (*bucket, error) {
+func (s *Store) lockable(ctx context.Context, name string, l Lock) (*catalog.Bucket, error) {
 	if l.empty() || l == (Lock{Hold: HoldOff}) {
-		return s.lookup(ctx, name)
+		return s.catalog.Lookup(ctx, name)
 	}
-	b, err := s.lookupFresh(ctx, name)
-	if err == nil && !b.ObjectLock {
+	b, err := s.catalog.LookupFresh(ctx, name)
+	if err == nil && b.Row.Versioning != row.Bucket_LOCKED {
 		err = ErrNoObjectLock
 	}
 	return b, err
-}
-
-// lock gives a new version its lock: its own, or the default of the bucket. The
-// default is read from the bucket's row for every write, so that it holds for
-// each write that begins after it was set.
-func (ch *change) lock(ctx context.Context, m *row.Object) error {
-	switch {
-	case m.DeleteMarker:
-		return nil
-	case ch.versioning != row.Bucket_LOCKED && m.Lock.GetMode() == row.Lock_NONE && m.Lock.GetHold() != row.Lock_ON:
-		m.Lock = nil // a hold that is off asks for nothing
-		return nil
-	case ch.versioning != row.Bucket_LOCKED:
-		return ErrNoObjectLock
-	case m.Lock.GetMode() != row.Lock_NONE, ch.replica != nil && ch.replica.Imported:
-		return nil
-	}
-	b, err := ch.s.directory(ctx, ch.bucket)
-	if err != nil || b == nil || b.rec.DefaultLock == nil {
-		return err // a bucket that is gone fails at the commit
-	}
-	d := b.rec.DefaultLock
-	if m.Lock == nil {
-		m.Lock = &row.Lock{}
-	}
-	m.Lock.Mode = d.Mode
-	setRetainUntil(m.Lock, ch.at.AddDate(int(d.Years), 0, int(d.Days)).Truncate(time.Millisecond))
-	return nil
-}
-
-// judgeLock says whether a version with this lock may be deleted.
-func (ch *change) judgeLock(l Lock) error {
-	switch {
-	case l.Hold == HoldOn && !ch.released:
-		return ErrLocked
-	case l.Mode == "", !l.Until.After(ch.at):
-		return nil
-	case l.Mode == Governance && ch.bypass:
-		return nil
-	}
-	return ErrLocked
 }
 
 // SetObjectLock gives a bucket object lock, which can never be taken back, and
@@ -135,19 +70,19 @@ func (ch *change) judgeLock(l Lock) error {
 // returns it holds for every later write, whatever gateway it goes through.
 // Errors: ErrNoSuchBucket, ErrBucketState.
 func (s *Store) SetObjectLock(ctx context.Context, name string, d *DefaultLock) error {
-	return fail("set object lock", name, s.changeBucket(ctx, name, func(b *bucket, rec *row.Bucket) error {
-		if !enabled(rec.Versioning) {
+	return fail("set object lock", name, s.catalog.Change(ctx, name, func(b *catalog.Bucket, rec *row.Bucket) error {
+		if !rowconv.VersioningEnabled(rec.Versioning) {
 			return ErrBucketState
 		}
 		if rec.Versioning != row.Bucket_LOCKED {
-			if err := s.markSlots(ctx, b, row.Bucket_LOCKED); err != nil {
+			if err := s.catalog.MarkVersioning(ctx, b, row.Bucket_LOCKED); err != nil {
 				return err
 			}
 			rec.Versioning = row.Bucket_LOCKED
 		}
 		rec.DefaultLock = nil
 		if d != nil {
-			rec.DefaultLock = &row.DefaultLock{Mode: rowModes[d.Mode], Days: uint32(d.Days), Years: uint32(d.Years)}
+			rec.DefaultLock = &row.DefaultLock{Mode: rowconv.RowModes[rowconv.LockMode(d.Mode)], Days: uint32(d.Days), Years: uint32(d.Years)}
 		}
 		return nil
 	}))
@@ -158,14 +93,14 @@ func (s *Store) SetObjectLock(ctx context.Context, name string, d *DefaultLock) 
 // only be extended in its mode; with bypass, one in governance mode can be
 // changed at will. Errors: those of HeadObject, ErrNoObjectLock, ErrLocked.
 func (s *Store) SetRetention(ctx context.Context, bucketName, key, version string, mode LockMode, until time.Time, bypass bool) error {
-	err := s.setLock(ctx, bucketName, key, version, func(ch *change, l *Lock) error {
-		ch.bypass = bypass
+	err := s.setLock(ctx, bucketName, key, version, func(ch *keytxn.Change, l *Lock) error {
+		ch.Bypass = bypass
 		was := Lock{Mode: l.Mode, Until: l.Until}
 		l.Mode, l.Until = mode, until
 		if mode == was.Mode && !until.Before(was.Until) {
 			return nil
 		}
-		return ch.judgeLock(was)
+		return ch.CheckLock(was.internal())
 	})
 	return fail("set retention", named(bucketName, key), err)
 }
@@ -173,7 +108,7 @@ func (s *Store) SetRetention(ctx context.Context, bucketName, key, version strin
 // SetLegalHold puts a legal hold on a version or takes it off. Errors: those of
 // HeadObject, ErrNoObjectLock.
 func (s *Store) SetLegalHold(ctx context.Context, bucketName, key, version string, on bool) error {
-	err := s.setLock(ctx, bucketName, key, version, func(_ *change, l *Lock) error {
+	err := s.setLock(ctx, bucketName, key, version, func(_ *keytxn.Change, l *Lock) error {
 		l.Hold = HoldOff
 		if on {
 			l.Hold = HoldOn
@@ -183,15 +118,15 @@ func (s *Store) SetLegalHold(ctx context.Context, bucketName, key, version strin
 	return fail("set legal hold", named(bucketName, key), err)
 }
 
-func (s *Store) setLock(ctx context.Context, bucketName, key, version string, fn func(*change, *Lock) error) error {
-	b, err := s.lookupFresh(ctx, bucketName)
+func (s *Store) setLock(ctx context.Context, bucketName, key, version string, fn func(*keytxn.Change, *Lock) error) error {
+	b, err := s.catalog.LookupFresh(ctx, bucketName)
 	if err != nil {
 		return err
 	}
-	if !b.ObjectLock {
+	if b.Row.Versioning != row.Bucket_LOCKED {
 		return ErrNoObjectLock
 	}
-	_, err = s.changeVersion(ctx, bucketName, key, version, func(ch *change, m *row.Object) error {
+	_, err = s.changeVersion(ctx, bucketName, key, version, func(ch *keytxn.Change, m *row.Object) error {
 		l := lock(m.Lock, m.ModifiedNs)
 		if err := fn(ch, &l); err != nil {
 			return err
@@ -200,4 +135,19 @@ func (s *Store) setLock(ctx context.Context, bucketName, key, version string, fn
 		return nil
 	})
 	return err
+}
+
+// LastDate is the last instant that S3's date formats can express.
+var LastDate = rowconv.LastDate
+
+func (l Lock) internal() rowconv.Lock {
+	return rowconv.Lock{Mode: rowconv.LockMode(l.Mode), Until: l.Until, Hold: l.Hold}
+}
+
+func rowLock(l Lock) *row.Lock { return rowconv.RowLock(l.internal()) }
+
+// lock reads the lock of a version or upload that was written at writtenNS.
+func lock(m *row.Lock, writtenNS int64) Lock {
+	l := rowconv.LockOf(m, writtenNS)
+	return Lock{Mode: LockMode(l.Mode), Until: l.Until, Hold: l.Hold}
 }

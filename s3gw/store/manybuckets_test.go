@@ -12,6 +12,8 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/references"
 )
 
 // readTally counts the rows that are read.
@@ -43,7 +45,7 @@ func TestReadsDoNotGrowWithBuckets(t *testing.T) {
 			}
 		}
 		useAll := func() (err error) {
-			time.Sleep(cacheFor)
+			time.Sleep(catalog.CacheFor)
 			for i := 0; i < buckets && err == nil; i++ {
 				_, err = s.Access(ctx, fmt.Sprint(i))
 			}
@@ -53,7 +55,7 @@ func TestReadsDoNotGrowWithBuckets(t *testing.T) {
 			expect("create", 1, s.CreateBucket(ctx, "me", fmt.Sprint(i), ""))
 		}
 		for i := range 30_000 { // so many are in use that none expires during the test
-			s.buckets.unchanged.Put(fmt.Sprint("other", i), nil, s.buckets.unchanged.Begin())
+			s.catalog.Cache.Unchanged.Put(fmt.Sprint("other", i), nil, s.catalog.Cache.Unchanged.Begin())
 		}
 		expect("first uses", buckets+2, errors.Join(useAll(), useAll()))
 		expect("later use", 1, useAll())
@@ -66,7 +68,7 @@ func TestReadsDoNotGrowWithBuckets(t *testing.T) {
 		expect("list", 11, err)
 
 		named := func(want string) error {
-			time.Sleep(goneFor)
+			time.Sleep(references.GoneFor)
 			name, err := refs.Name(ctx, a.ID)
 			if name != want {
 				t.Errorf("name %q, want %q", name, want)

@@ -9,6 +9,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/store/row"
 )
 
@@ -84,7 +87,7 @@ const prefixRowsMax = 32_768
 type stream struct {
 	w          *walk
 	s          *Store
-	sl         slot
+	sl         metadb.Partition
 	start, end []byte // of the next page; start is nil at the end
 	to         string // the end of the partition's range of keys, if it has one
 	rows       []meta.Row
@@ -105,13 +108,13 @@ type stream struct {
 	singly bool
 }
 
-func newStream(s *Store, b *bucket, sl slot, w *walk) *stream {
+func newStream(s *Store, b *catalog.Bucket, sl metadb.Partition, w *walk) *stream {
 	header := sl.Header(w.kind)
-	st := &stream{w: w, s: s, sl: sl, limit: b.pageRows(sl, w.limit), fullLimit: b.pageRows(sl, ListMax)}
-	st.prefixLimit = prefixRowsMax / b.oneIn(sl)
+	st := &stream{w: w, s: s, sl: sl, limit: pageRows(b, sl, w.limit), fullLimit: pageRows(b, sl, ListMax)}
+	st.prefixLimit = prefixRowsMax / b.OneIn(sl)
 	st.start = append(sl.Header(w.kind), w.prefix...)
 	st.end = row.Successor(st.start)
-	from, to := b.keyRange(sl)
+	from, to := b.KeyRange(sl)
 	if from := append(header, max(string(w.from), from)...); bytes.Compare(from, st.start) > 0 {
 		st.start = from
 	}
@@ -121,7 +124,7 @@ func newStream(s *Store, b *bucket, sl slot, w *walk) *stream {
 	if bytes.Compare(st.start, st.end) >= 0 {
 		st.start = nil
 	}
-	if w.behind != nil && w.behind.slot == sl.number {
+	if w.behind != nil && w.behind.slot == sl.Number {
 		st.behind = w.behind
 	}
 	return st
@@ -163,7 +166,7 @@ func (st *stream) entry(r *meta.Row) (entry, error) {
 	}
 	if st.w.current {
 		var err error
-		e.object, err = decodeObject(r)
+		e.object, err = rowconv.DecodeObject(r)
 		return e, err
 	}
 	return e, nil
@@ -219,7 +222,7 @@ func (st *stream) fetch(ctx context.Context) error {
 		}
 	}
 	st.s.stats.listScans.Add(1)
-	page, err := st.s.scanIn(ctx, st.sl, req)
+	page, err := st.s.db.ScanIn(ctx, st.sl, req)
 	if err != nil {
 		return err
 	}
@@ -230,9 +233,9 @@ func (st *stream) fetch(ctx context.Context) error {
 // list merges the slots of a bucket. It calls emit for every entry in order
 // until emit returns false or there are no more. A slot is read only as far as
 // the listing has come, so delete markers beyond its end cost nothing.
-func (s *Store) list(ctx context.Context, b *bucket, w *walk, emit func(entry) bool) error {
+func (s *Store) list(ctx context.Context, b *catalog.Bucket, w *walk, emit func(entry) bool) error {
 	var m merge
-	for _, sl := range b.slots() {
+	for _, sl := range b.Partitions() {
 		if st := newStream(s, b, sl, w); st.start != nil {
 			m.waiting = append(m.waiting, st)
 		}

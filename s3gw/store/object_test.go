@@ -15,6 +15,8 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/stripeio"
 )
 
 func TestPutHeadReadDelete(t *testing.T) {
@@ -118,8 +120,8 @@ func TestFailedBodyStoresNothing(t *testing.T) {
 			&testBody{r: strings.NewReader("hello"), n: -1, failure: errDigest}, errDigest},
 		"wrong digest, empty": {&testBody{r: strings.NewReader(""), n: 0, failure: errDigest}, errDigest},
 		"cut off":             {&testBody{r: strings.NewReader("hel"), n: 5, failure: io.ErrUnexpectedEOF}, io.ErrUnexpectedEOF},
-		"too long":            {&testBody{r: strings.NewReader("hello!"), n: 5}, errBodyLength},
-		"not empty":           {&testBody{r: strings.NewReader("hello!"), n: 0}, errBodyLength},
+		"too long":            {&testBody{r: strings.NewReader("hello!"), n: 5}, storeerr.ErrBodyLength},
+		"not empty":           {&testBody{r: strings.NewReader("hello!"), n: 0}, storeerr.ErrBodyLength},
 		"beyond the maximum":  {&testBody{r: strings.NewReader(""), n: PutBytesMax + 1}, ErrEntityTooLarge},
 	}
 	for name, c := range bodies {
@@ -297,7 +299,7 @@ func TestReadFollowsTheMap(t *testing.T) {
 	if got := r.content(t, &o, 0, o.Bytes); got != "content" {
 		t.Fatalf("got %q", got)
 	}
-	stale = readAttempts
+	stale = stripeio.ReadAttempts
 	_, err := r.OpenObject(r.ctx, &o, 0, o.Bytes)
 	if !ashlar.Is(err, ashlar.Stale) {
 		t.Fatalf("always stale: %v", err)

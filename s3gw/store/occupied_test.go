@@ -6,6 +6,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/references"
 	"ashlar/s3gw/store/row"
 )
 
@@ -24,7 +25,7 @@ func (r *rig) keysWithExtents(t *testing.T) map[string]bool {
 
 func TestEmptyPartitionsCostAWalkNothing(t *testing.T) {
 	r := bareRig(t.Context())
-	const used, keys = 8, 3 * occupiedRows
+	const used, keys = 8, 3 * references.OccupiedRows
 	for b := range used {
 		name := fmt.Sprint("used", b)
 		want(t, r.CreateBucketWith(r.ctx, "me", name, "", BucketOptions{Slots: 1}), nil)

@@ -7,7 +7,11 @@ import (
 	"time"
 
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/job"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )
@@ -19,8 +23,6 @@ const (
 	// queueMaxDefault is how many events of a target a shard keeps if Options say
 	// nothing.
 	queueMaxDefault = 100_000
-	// byS3 stands for who does what a rule of the bucket wants.
-	byS3 = "s3.amazonaws.com"
 )
 
 // Origin is the request in which something happens, for those who are told of it.
@@ -32,46 +34,44 @@ type Origin struct {
 	Operation, Actor string
 }
 
-type originKey struct{}
-
 // WithOrigin says in which request what is done with ctx is done.
 func WithOrigin(ctx context.Context, o *Origin) context.Context {
-	return context.WithValue(ctx, originKey{}, o)
+	return keytxn.WithOrigin(ctx, (*keytxn.Origin)(o))
 }
 
 // Notification returns the notification configuration of a bucket, nil if it has
 // none. Errors: ErrNoSuchBucket.
 func (s *Store) Notification(ctx context.Context, name string) (*notify.Config, error) {
-	b, err := s.lookupFresh(ctx, name)
+	b, err := s.catalog.LookupFresh(ctx, name)
 	if err != nil {
 		return nil, fail("notification", name, err)
 	}
-	return b.notes, nil
+	return b.Notification, nil
 }
 
 // SetNotification replaces the notification configuration of a bucket; nil removes
 // it. With test each target is told so, as S3 does it. Other Stores follow within
-// cacheFor. Errors: ErrNoSuchBucket.
+// catalog.CacheFor. Errors: ErrNoSuchBucket.
 func (s *Store) SetNotification(ctx context.Context, name string, c *notify.Config, test bool) error {
 	var told []string
-	err := s.changeBucketAnd(ctx, name, func(_ *bucket, rec *row.Bucket, txn *meta.Txn) (err error) {
-		rec.Notification, told = rowNotification(c), nil
+	err := s.catalog.ChangeAnd(ctx, name, func(_ *catalog.Bucket, rec *row.Bucket, txn *meta.Txn) (err error) {
+		rec.Notification, told = rowconv.RowNotification(c), nil
 		if c != nil && test {
 			told, err = s.tellTest(ctx, name, c, rec, txn)
 		}
 		return err
 	})
 	if err == nil {
-		s.queues.Wake(directoryShard, told)
+		s.queues.Wake(metadb.DirectoryShard, told)
 	}
 	return fail("set notification", name, err)
 }
 
 // tellTest queues a test for each target, in the transaction that sets the configuration.
 func (s *Store) tellTest(ctx context.Context, name string, c *notify.Config, rec *row.Bucket, txn *meta.Txn) (told []string, err error) {
-	now := s.clock()
-	value, err := row.Encode(originOf(ctx, &row.Event{
-		Format: row.Format, Name: notify.Test, AtNs: now.UnixNano(), Bucket: name, Owner: rec.Owner, Principal: byS3, Source: byS3,
+	now := s.db.Clock()
+	value, err := row.Encode(keytxn.OriginOf(ctx, &row.Event{
+		Format: row.Format, Name: notify.Test, AtNs: now.UnixNano(), Bucket: name, Owner: rec.Owner, Principal: keytxn.ByS3, Source: keytxn.ByS3,
 	}))
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (s *Store) tellTest(ctx context.Context, name string, c *notify.Config, rec
 		}
 	}
 	for _, target := range slices.Sorted(maps.Keys(targets)) {
-		full, err := s.queues.Full(ctx, directoryShard, target)
+		full, err := s.queues.Full(ctx, metadb.DirectoryShard, target)
 		if err != nil {
 			return nil, err
 		}
@@ -100,82 +100,6 @@ func (s *Store) tellTest(ctx context.Context, name string, c *notify.Config, rec
 	return told, nil
 }
 
-// originOf says in the event in whose request it happens.
-func originOf(ctx context.Context, e *row.Event) *row.Event {
-	if o, _ := ctx.Value(originKey{}).(*Origin); o != nil {
-		e.Principal, e.Source, e.Request, e.Host = o.Principal, o.Source, o.Request, o.Host
-	}
-	return e
-}
-
-func notification(m *row.Notification) *notify.Config {
-	if m == nil {
-		return nil
-	}
-	c := &notify.Config{}
-	for _, r := range m.Rules {
-		c.Rules = append(c.Rules, notify.Rule{ID: r.Id, Kind: notify.Kind(r.Kind), ARN: r.Arn, Events: r.Events, Prefix: r.Prefix, Suffix: r.Suffix})
-	}
-	return c
-}
-
-func rowNotification(c *notify.Config) *row.Notification {
-	if c == nil {
-		return nil
-	}
-	m := &row.Notification{}
-	for _, r := range c.Rules {
-		m.Rules = append(m.Rules, &row.NotificationRule{
-			Id: r.ID, Kind: row.NotificationRule_Kind(r.Kind), Arn: r.ARN, Events: r.Events, Prefix: r.Prefix, Suffix: r.Suffix,
-		})
-	}
-	return m
-}
-
-// tell queues, in the transaction, that something happens to a version of the key,
-// if the bucket's notifications want that told. An event that finds its queue full is
-// counted instead: who is told must not keep others from writing.
-func (ch *change) tell(ctx context.Context, name string, m *row.Object) error {
-	rule := ch.notes.Match(name, ch.key)
-	if rule == nil {
-		return nil
-	}
-	target := rule.Target()
-	full, err := ch.s.queues.Full(ctx, ch.sl.shard, target)
-	if err != nil {
-		return err
-	}
-	if full {
-		ch.Adds = append(ch.Adds, meta.Add{Key: row.Queued(target, row.CountLost), Delta: 1})
-		return nil
-	}
-	e := &row.Event{
-		Format: row.Format, Name: name, AtNs: ch.at.UnixNano(), Rule: rule.ID, Bucket: ch.bucket, Owner: ch.owner,
-		Version: writtenVersion(m), Moves: ch.sl.moves, Principal: byS3, Source: byS3, Minio: rule.MinIOARN() != "",
-	}
-	if !ch.byRule {
-		originOf(ctx, e)
-	}
-	if name != notify.Delete && name != notify.Expired && !m.DeleteMarker {
-		e.Etag, e.Bytes = etag(m.EtagMd5, m.EtagParts), m.Bytes
-	}
-	id := row.NewVersionID(ch.at)
-	if ch.cur.row != nil {
-		id = id.Above(ch.cur.row.Version)
-	}
-	ch.told = append(ch.told, target)
-	ch.Adds = append(ch.Adds, meta.Add{Key: row.Queued(target, row.CountEvents), Delta: 1})
-	return ch.store(ch.sl.Event(target, ch.key, id), e)
-}
-
-// tellRemoved is tell for a version that goes, or a delete marker that comes.
-func (ch *change) tellRemoved(ctx context.Context, m *row.Object, marker bool) error {
-	name := map[[2]bool]string{
-		{false, false}: notify.Delete, {false, true}: notify.MarkerCreated, {true, false}: notify.Expired, {true, true}: notify.ExpiredByMarker,
-	}[[2]bool{ch.byRule, marker}]
-	return ch.tell(ctx, name, m)
-}
-
 // Queue is what waits for a target.
 type Queue struct {
 	Target string
@@ -188,7 +112,7 @@ type Queue struct {
 
 // Queues returns the queues of all targets that ever had an event, by name.
 func (s *Store) Queues(ctx context.Context) ([]Queue, error) {
-	m, err := s.formed()
+	m, err := s.db.Formed()
 	if err != nil {
 		return nil, fail("queues", "", err)
 	}

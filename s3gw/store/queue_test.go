@@ -17,6 +17,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/events"
 	"ashlar/s3gw/internal/job"
+	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
@@ -178,7 +179,7 @@ func TestEventsOfVersions(t *testing.T) {
 		t.Errorf("%v, want %v", got, wanted)
 	}
 	for _, ev := range e.heard {
-		if ev.Version == "" || ev.Name == notify.Expired && ev.Principal != byS3 || ev.Name == notify.MarkerCreated && ev.Version != d.Version {
+		if ev.Version == "" || ev.Name == notify.Expired && ev.Principal != keytxn.ByS3 || ev.Name == notify.MarkerCreated && ev.Version != d.Version {
 			t.Errorf("%+v", ev)
 		}
 	}

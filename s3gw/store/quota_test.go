@@ -12,35 +12,36 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/quotas"
 	"ashlar/s3gw/store/row"
 )
 
 // held is what a quota counts.
-func (r *rig) held(t tester) growth {
+func (r *rig) held(t tester) quotas.Amount {
 	t.Helper()
 	u, err := r.BucketUsage(r.ctx, "b")
 	if err != nil {
 		t.Fatalf("usage: %v", err)
 	}
-	return growth{u.Bytes + u.OtherBytes + u.PartBytes, u.Objects + u.Others}
+	return quotas.Amount{Bytes: u.Bytes + u.OtherBytes + u.PartBytes, Objects: u.Objects + u.Others}
 }
 
 // limits is the sum of the slots' limits; pinned ones count as what the slot holds.
-func (r *rig) limits(t tester) (sum growth) {
+func (r *rig) limits(t tester) (sum quotas.Amount) {
 	t.Helper()
-	b, err := r.lookupFresh(r.ctx, "b")
+	b, err := r.catalog.LookupFresh(r.ctx, "b")
 	if err != nil {
 		t.Fatalf("lookup: %v", err)
 	}
-	for _, sl := range b.slots() {
-		h, _, ok, err := r.holding(r.ctx, sl)
+	for _, sl := range b.Partitions() {
+		h, _, ok, err := r.quotas.ReadHolding(r.ctx, sl)
 		if err != nil || !ok {
 			t.Fatalf("slot %v has limits: %t, %v", sl, ok, err)
 		}
-		if h.growth == pinned {
-			h.growth = h.held
+		if h.Amount == quotas.Pinned {
+			h.Amount = h.Held
 		}
-		sum = sum.plus(h.growth)
+		sum = sum.Plus(h.Amount)
 	}
 	return sum
 }
@@ -74,8 +75,8 @@ func TestQuotaIsExact(t *testing.T) {
 	if stored.Load() != fit || full.Load() != 16*8-fit {
 		t.Fatalf("%d stored and %d refused, want %d and %d", stored.Load(), full.Load(), fit, 16*8-fit)
 	}
-	if h := r.held(t); h.bytes != size*fit {
-		t.Errorf("%d bytes", h.bytes)
+	if h := r.held(t); h.Bytes != size*fit {
+		t.Errorf("%d bytes", h.Bytes)
 	}
 	gateways[1].Close()
 	r.audit(t)
@@ -146,7 +147,7 @@ func TestQuotaOfPartsAndVersions(t *testing.T) {
 		_, err = r.DeleteObject(r.ctx, "b", "k", "", "me", Conditions{}) // a marker
 		want(t, err, nil)
 	}
-	if h := r.held(t); h.objects != 4 {
+	if h := r.held(t); h.Objects != 4 {
 		t.Errorf("%+v", h)
 	}
 	r.audit(t)
@@ -195,15 +196,15 @@ func TestDealersDoNotAddUp(t *testing.T) {
 	}
 	all.Wait()
 	r.meta.onCommit(nil)
-	if h := r.held(t); h.bytes > quota {
-		t.Errorf("%d bytes in a bucket of %d", h.bytes, quota)
+	if h := r.held(t); h.Bytes > quota {
+		t.Errorf("%d bytes in a bucket of %d", h.Bytes, quota)
 	}
-	if sum := r.limits(t); sum.bytes > quota {
-		t.Errorf("the limits add up to %d bytes of %d", sum.bytes, quota)
+	if sum := r.limits(t); sum.Bytes > quota {
+		t.Errorf("the limits add up to %d bytes of %d", sum.Bytes, quota)
 	}
 	r.audit(t)
 	// Nobody's death took any room away.
-	_, err := r.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "last", Owner: "me"}, body(make([]byte, quota-r.held(t).bytes)))
+	_, err := r.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "last", Owner: "me"}, body(make([]byte, quota-r.held(t).Bytes)))
 	want(t, err, nil)
 }
 
@@ -213,15 +214,15 @@ func TestDealerThatWasOvertaken(t *testing.T) {
 	r := newRig(t)
 	const quota = 1000
 	want(t, r.SetQuota(r.ctx, "b", Quota{Bytes: quota}), nil)
-	b, err := r.lookupFresh(r.ctx, "b")
+	b, err := r.catalog.LookupFresh(r.ctx, "b")
 	want(t, err, nil)
 	other, died := r.again(), errors.New("died")
 	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
-		if l, err := decodeWithin(&meta.Row{Value: txn.Puts[0].Value}); err != nil || l.growth == pinned {
+		if l, err := quotas.DecodeLimits(&meta.Row{Value: txn.Puts[0].Value}); err != nil || l.Amount == quotas.Pinned {
 			return next()
 		}
 		r.meta.onCommit(nil)
-		enough, err := other.deal(r.ctx, b, b.slot(1), growth{bytes: quota})
+		enough, err := other.quotas.Distribute(r.ctx, b, b.Partition(1), quotas.Amount{Bytes: quota})
 		if err != nil || !enough {
 			t.Errorf("the other dealer: %t, %v", enough, err)
 		}
@@ -231,11 +232,11 @@ func TestDealerThatWasOvertaken(t *testing.T) {
 		})
 		return err
 	})
-	_, err = r.deal(r.ctx, b, b.slot(0), growth{bytes: quota})
+	_, err = r.quotas.Distribute(r.ctx, b, b.Partition(0), quotas.Amount{Bytes: quota})
 	want(t, err, died)
 	r.meta.onCommit(nil)
-	if sum := r.limits(t); sum.bytes > quota {
-		t.Errorf("the limits add up to %d bytes of %d", sum.bytes, quota)
+	if sum := r.limits(t); sum.Bytes > quota {
+		t.Errorf("the limits add up to %d bytes of %d", sum.Bytes, quota)
 	}
 }
 
@@ -243,12 +244,12 @@ func TestDealerThatWasOvertaken(t *testing.T) {
 func TestDealerWithAnOldRecord(t *testing.T) {
 	r := newRig(t)
 	want(t, r.SetQuota(r.ctx, "b", Quota{Bytes: 2000}), nil)
-	b, err := r.lookupFresh(r.ctx, "b")
+	b, err := r.catalog.LookupFresh(r.ctx, "b")
 	want(t, err, nil)
 	want(t, r.SetQuota(r.ctx, "b", Quota{Bytes: 1000}), nil)
-	_, err = r.deal(r.ctx, b, b.slot(0), growth{})
+	_, err = r.quotas.Distribute(r.ctx, b, b.Partition(0), quotas.Amount{})
 	want(t, err, nil)
-	if sum := r.limits(t); sum.bytes != 1000 {
-		t.Errorf("the limits add up to %d bytes", sum.bytes)
+	if sum := r.limits(t); sum.Bytes != 1000 {
+		t.Errorf("the limits add up to %d bytes", sum.Bytes)
 	}
 }

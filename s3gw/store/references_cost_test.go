@@ -7,6 +7,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/store/row"
 )
 
@@ -33,26 +34,26 @@ func TestRefersDoesNotReadAllEndedUploads(t *testing.T) {
 	if err := refs.Each(r.ctx, bucket, "k", nil, func(ref Reference) { part = ref.Extents[0] }); err != nil {
 		t.Fatal(err)
 	}
-	b, err := refs.bucket(r.ctx, bucket)
+	b, err := refs.finder.Bucket(r.ctx, bucket)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sl := b.slotOf("k")
-	commit := func(ch *change) {
+	sl := b.PartitionOf("k")
+	commit := func(ch *keytxn.Change) {
 		t.Helper()
-		if err := r.commit(r.ctx, sl.shard, &ch.Txn); err != nil {
+		if err := r.db.Commit(r.ctx, sl.Shard, &ch.Txn); err != nil {
 			t.Fatal(err)
 		}
 	}
-	end := func(ch *change, id row.VersionID, key string) {
+	end := func(ch *keytxn.Change, id row.VersionID, key string) {
 		t.Helper()
-		if err := ch.store(sl.Done(id), &row.Done{Format: row.Format, Key: []byte(key)}); err != nil {
+		if err := ch.Write(sl.Done(id), &row.Done{Format: row.Format, Key: []byte(key)}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := refs.scan(r.ctx, sl.shard, sl.Header(row.KindUpload), func(rw meta.Row) error {
+	if err := refs.finder.Scan(r.ctx, sl.Shard, sl.Header(row.KindUpload), func(rw meta.Row) error {
 		_, id, _ := row.UserKey(rw.Key)
-		ch := &change{}
+		ch := &keytxn.Change{}
 		ch.Deletes = append(ch.Deletes, rw.Key)
 		end(ch, row.VersionID(id), "k")
 		commit(ch)
@@ -62,7 +63,7 @@ func TestRefersDoesNotReadAllEndedUploads(t *testing.T) {
 	}
 	var costs []int
 	for round := range 30 {
-		ch := &change{}
+		ch := &keytxn.Change{}
 		for n := range 100 {
 			end(ch, row.VersionID{0, 0, byte(round), byte(n)}, fmt.Sprint("k", n))
 		}

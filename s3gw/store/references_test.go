@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/references"
 	"ashlar/s3gw/store/row"
 )
 
@@ -28,15 +29,15 @@ func TestBucketThatComesBack(t *testing.T) {
 		}
 		return says[0]
 	}
-	refs.gone = map[ashlar.BucketID]time.Time{o.Bucket: time.Now().Add(-goneFor)}
+	refs.finder.Gone = map[ashlar.BucketID]time.Time{o.Bucket: time.Now().Add(-references.GoneFor)}
 	if !refers() {
 		t.Error("the bucket is taken for gone for ever")
 	}
-	if k, err := refs.bucket(r.ctx, ashlar.BucketID{1}); k != nil || err != nil {
+	if k, err := refs.finder.Bucket(r.ctx, ashlar.BucketID{1}); k != nil || err != nil {
 		t.Error("a bucket that never was:", k, err)
 	}
-	refs.meta = nil // another look at the directory would show
-	if k, err := refs.bucket(r.ctx, ashlar.BucketID{1}); k != nil || err != nil {
+	refs.finder.Meta = nil // another look at the directory would show
+	if k, err := refs.finder.Bucket(r.ctx, ashlar.BucketID{1}); k != nil || err != nil {
 		t.Error("asked again at once:", k, err)
 	}
 }
@@ -49,7 +50,7 @@ func TestOwnersOfWrites(t *testing.T) {
 	if _, err := r.DeleteObject(r.ctx, "b", "k3", "", "me", Conditions{}); err != nil {
 		t.Fatal(err)
 	}
-	b, err := r.lookup(r.ctx, "b")
+	b, err := r.catalog.Lookup(r.ctx, "b")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +99,7 @@ func (s shardDown) Scan(ctx context.Context, id ashlar.ShardID, req meta.ScanReq
 
 func TestExtentsOfShards(t *testing.T) {
 	r := newRig(t)
-	b, err := r.lookup(r.ctx, "b")
+	b, err := r.catalog.Lookup(r.ctx, "b")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,15 +109,15 @@ func TestExtentsOfShards(t *testing.T) {
 	}
 	r.putMany(t, b, "many", row.InlineExtentsMax+1)
 	r.part(t, "open", r.upload(t, "open", Upload{}), 7, "a part", nil)
-	directory, err := refs.directory(r.ctx)
+	directory, err := refs.finder.Directory(r.ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var shards []ashlar.ShardID
 	var last ashlar.ShardID
 	for _, k := range directory {
-		for _, sl := range k.slots() {
-			shards, last = append(shards, sl.shard), max(last, sl.shard)
+		for _, sl := range k.Partitions() {
+			shards, last = append(shards, sl.Shard), max(last, sl.Shard)
 		}
 	}
 	list := func(refs *References, shards ...ashlar.ShardID) (map[string]int, error) {

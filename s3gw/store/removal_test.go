@@ -40,7 +40,7 @@ func TestOnlyRemovalsProceedWithAFullJournal(t *testing.T) {
 		want(t, err, nil)
 		want(t, r.unput(r.ctx, "b", "k", Conditions{}), nil) // a marker replaces the null version
 		want(t, r.CancelRelocation(r.ctx, "b"), nil)
-		if j, err := r.relocationAt(r.ctx, row.RelocationKey(r.bucketID(t))); err != nil || j.Phase != row.Relocation_CANCELLING {
+		if j, err := r.splits.OperationAt(r.ctx, row.RelocationKey(r.bucketID(t))); err != nil || j.Phase != row.Relocation_CANCELLING {
 			t.Errorf("after the cancellation: %v, %v", j, err)
 		}
 	})

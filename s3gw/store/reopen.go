@@ -42,7 +42,7 @@ func (s *Store) readExtents(ctx context.Context, o *Object, extents *[]ashlar.Ex
 
 func (r *storedReader) open() error {
 	extents, off := overlapping(*r.extents, r.off, r.left)
-	next, err := r.s.readStripes(r.ctx, r.o.Bucket, r.o.Key, extents, off, r.left)
+	next, err := r.s.data.Read(r.ctx, r.o.Bucket, r.o.Key, extents, off, r.left)
 	if err != nil {
 		return err
 	}

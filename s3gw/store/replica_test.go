@@ -30,7 +30,7 @@ func replicaAt(at time.Time) *Replica { return &Replica{ID: row.NewVersionID(at)
 // TestReplicasConverge: the same messages give the same versions in any order, and when repeated.
 func TestReplicasConverge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		now := bareRig(t.Context()).now()
+		now := bareRig(t.Context()).db.Now()
 		var messages []func(*rig) error
 		for n := range 5 {
 			version := replicaAt(now.Add(-time.Duration(rapid.IntRange(1, 3).Draw(t, "age"))))
@@ -87,14 +87,14 @@ func TestReplicasConverge(t *testing.T) {
 func TestReplicaTakesNothingAway(t *testing.T) {
 	r := newRig(t)
 	r.put(t, "b", "k", "own")
-	rep := replicaAt(r.now())
+	rep := replicaAt(r.db.Now())
 	rep.Null = true
 	want(t, r.putReplica(rep, "theirs"), ErrBucketState)
 	want(t, r.SetVersioning(r.ctx, "b", VersioningEnabled), nil)
 	want(t, r.SetObjectLock(r.ctx, "b", nil), nil)
 	rep.ETag = md5hex("theirs")
 	want(t, r.putReplica(rep, "damaged"), ErrBadDigest)
-	rep.Lock = Lock{Mode: Governance, Until: r.now().Add(time.Hour)}
+	rep.Lock = Lock{Mode: Governance, Until: r.db.Now().Add(time.Hour)}
 	want(t, r.putReplica(rep, "theirs"), nil)
 	if o, err := r.HeadObject(r.ctx, "b", "k", NullVersion); err != nil || o.Bytes != 3 || r.read(t, "b", "k") != "theirs" {
 		t.Errorf("the null version is %+v, %v", o, err)
@@ -107,7 +107,7 @@ func TestReplicaTakesNothingAway(t *testing.T) {
 	want(t, r.MergeReplica(r.ctx, "b", "k", &Replica{ID: rep.ID, Modified: rep.Modified, Stamps: Stamps{Retention: 2}}, true), nil)
 	want(t, r.DeleteReplica(r.ctx, "b", "k", rep.ID, true), ErrLocked)
 
-	if err := r.putReplica(replicaAt(r.now().AddDate(1, 0, 0)), "x"); !ashlar.Is(err, ashlar.Invalid) {
+	if err := r.putReplica(replicaAt(r.db.Now().AddDate(1, 0, 0)), "x"); !ashlar.Is(err, ashlar.Invalid) {
 		t.Errorf("a replica of next year: %v", err)
 	}
 	r.audit(t)
@@ -116,7 +116,7 @@ func TestReplicaTakesNothingAway(t *testing.T) {
 func TestTombstonesEnd(t *testing.T) {
 	r := newRig(t)
 	want(t, r.SetVersioning(r.ctx, "b", VersioningEnabled), nil)
-	rep := replicaAt(r.now())
+	rep := replicaAt(r.db.Now())
 	want(t, r.DeleteReplica(r.ctx, "b", "k", rep.ID, false), nil)
 	r.clock.advance(59 * time.Minute)
 	r.trim(t)

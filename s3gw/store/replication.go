@@ -1,21 +1,20 @@
 package store
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/zeebo/xxh3"
-	"google.golang.org/protobuf/proto"
 
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/replicas"
+	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store/row"
 )
 
-// The sending side of replication: what each version knows of its copies. Taking replicas is
-// in replica.go.
+// What each version knows of its copies. Package replicas has the transactions.
 
 // VersionID is the id of a version. The null version has one too, which clients never see.
 type VersionID = row.VersionID
@@ -54,7 +53,7 @@ type Delivery struct {
 	Sent    time.Time
 	// Digest is the Object.Digest that the copy has.
 	Digest uint64
-	// Failed says that the last attempt was refused.
+	// Failed says that the last attempt was rejected.
 	Failed bool
 	// Generation is that of the remote, and Stamps are those that the copy has. Both are zero
 	// if version 2 made the delivery.
@@ -93,7 +92,7 @@ func (o *Object) Delivered(c *replication.Config, remote int) bool {
 }
 
 // Governed reports whether the lock has a governance retention that is in force at a moment.
-func (l Lock) Governed(at time.Time) bool { return l.Mode == Governance && l.Until.After(at) }
+func (l Lock) Governed(at time.Time) bool { return l.internal().Governed(at) }
 
 // EncryptedBy reports whether the content is encrypted in that mode.
 func (o *Object) EncryptedBy(mode EncryptionMode) bool {
@@ -106,21 +105,21 @@ func (o *Object) ReplicationRule(c *replication.Config, remote int) *replication
 }
 
 // describeReplication fills in Replication and ReplicationStatus.
-func (b *bucket) describeReplication(o *Object, m *row.Object) {
+func describeReplication(b *catalog.Bucket, o *Object, m *row.Object) {
 	r := m.Replication
 	o.Replication = Replication{ID: VersionID(m.Version), Replica: r.GetReplica(), Stamps: Stamps{r.GetTagsNs(), r.GetRetentionNs(), r.GetHoldNs()}}
 	o.Replication.ByLifecycle, o.Replication.Bypassed = r.GetByLifecycle(), r.GetBypassedNs()
-	o.Replication.Author, o.Replication.Source = authorOf(m), r.GetImportSource()
+	o.Replication.Author, o.Replication.Source = Author(replicas.AuthorOf(m)), r.GetImportSource()
 	o.Replication.Conditional = r.GetConditional()
 	for _, d := range r.GetDeliveries() {
 		o.Replication.Deliveries = append(o.Replication.Deliveries, Delivery{
-			d.Remote, d.Version, fromNS(d.SentNs), d.Digest, d.Failed, d.Generation, Stamps{d.TagsNs, d.RetentionNs, d.HoldNs},
+			d.Remote, d.Version, rowconv.FromNS(d.SentNs), d.Digest, d.Failed, d.Generation, Stamps{d.TagsNs, d.RetentionNs, d.HoldNs},
 		})
 	}
 	if r.GetReplica() {
 		o.ReplicationStatus = replication.Replica
-	} else if b.replication != nil {
-		o.ReplicationStatus = o.statusUnder(b.replication)
+	} else if b.Replication != nil {
+		o.ReplicationStatus = o.statusUnder(b.Replication)
 	}
 }
 
@@ -141,101 +140,24 @@ func (o *Object) statusUnder(c *replication.Config) (status string) {
 }
 
 // awaitsReplication reports whether a version has yet to be sent. Lifecycle rules spare it.
-func (ch *change) awaitsReplication(m *row.Object) bool {
-	if ch.of.replication == nil {
+func awaitsReplication(b *catalog.Bucket, key string, m *row.Object) bool {
+	if b.Replication == nil {
 		return false
 	}
-	o := ch.of.listed(ch.key, m, false)
+	o := listed(b, key, m, false)
 	return !o.EncryptedBy(SSEC) && (o.ReplicationStatus == replication.Pending || o.ReplicationStatus == replication.Failed)
-}
-
-// restamp notes what a client has changed, on versions that are or may be replicated.
-func (ch *change) restamp(old, next *row.Object) {
-	if next.Replication == nil {
-		if readerNamed(ch.life.feed, replication.Setting) == nil {
-			return
-		}
-		next.Replication = &row.Replication{}
-	}
-	set := func(stamp *int64, changed bool) {
-		if changed {
-			*stamp = max(*stamp+1, ch.at.UnixNano())
-		}
-	}
-	r := next.Replication
-	set(&r.TagsNs, compareTags(old.Attributes.GetTags(), next.Attributes.GetTags()) != 0)
-	was, is := lock(old.Lock, old.ModifiedNs), lock(next.Lock, next.ModifiedNs)
-	set(&r.RetentionNs, was.Mode != is.Mode || !was.Until.Equal(is.Until))
-	set(&r.HoldNs, old.Lock.GetHold() != next.Lock.GetHold())
-	if was.Governed(ch.at) && (is.Mode != was.Mode || is.Until.Before(was.Until)) {
-		r.BypassedNs = r.RetentionNs
-	}
-}
-
-// byID finds a version, be it the null version or a delete marker, and makes the transaction
-// depend on it. errNothing says that there is none.
-func (ch *change) byID(ctx context.Context, id VersionID) (current, error) {
-	switch order := bytes.Compare(id[:], ch.cur.row.GetVersion()); {
-	case order > 0: // the current version has the highest id
-		return current{}, errNothing
-	case order == 0:
-		return ch.cur, nil
-	}
-	return ch.other(ctx, ch.sl.OldObject(ch.key, id))
-}
-
-// changeByID writes what fn makes of a copy of a version's row, if that differs. Errors:
-// ErrNoSuchVersion.
-func (s *Store) changeByID(ctx context.Context, b *bucket, key string, id VersionID, fn func(*change, *row.Object) error) error {
-	err := s.mutate(ctx, b, key, func(ch *change) error {
-		found, err := ch.byID(ctx, id)
-		if err != nil {
-			return err
-		}
-		next := proto.CloneOf(found.row)
-		if next.Replication == nil {
-			next.Replication = &row.Replication{}
-		}
-		switch err := fn(ch, next); {
-		case err != nil:
-			return err
-		case proto.Equal(next, found.row):
-			return errIdle
-		case found.row == ch.cur.row:
-			return ch.storeCurrent(next)
-		}
-		return ch.changeOther(ch.sl.OldObject(key, id), next)
-	})
-	switch err {
-	case errNothing:
-		return ErrNoSuchVersion
-	case errIdle:
-		return nil
-	}
-	return err
 }
 
 // Version returns a version or a delete marker as it is now, fit for OpenObject. The zero id is
 // the current one. Errors: ErrNoSuchVersion.
-func (f *Feed) Version(ctx context.Context, key string, id VersionID) (o Object, err error) {
-	err = f.s.mutate(ctx, f.b, key, func(ch *change) (err error) {
-		found := ch.cur
-		if id != (VersionID{}) || found.row == nil {
-			if found, err = ch.byID(ctx, id); err != nil {
-				return err
-			}
-		}
-		o = f.b.openable(key, found)
-		o.Latest = found.row == ch.cur.row
-		return errIdle
-	})
-	switch err {
-	case errNothing:
-		err = ErrNoSuchVersion
-	case errIdle:
-		err = nil
+func (f *Feed) Version(ctx context.Context, key string, id VersionID) (Object, error) {
+	found, latest, err := f.s.replicas.Version(ctx, f.b, key, id)
+	if err != nil {
+		return Object{}, err
 	}
-	return o, fail("version", named(f.b.Name, key), err)
+	o := openable(f.b, key, found)
+	o.Latest = latest
+	return o, nil
 }
 
 // SetDelivery notes how far a version has come to a remote. That is no change in the feed.
@@ -248,41 +170,22 @@ func (f *Feed) SetDelivery(ctx context.Context, key string, id VersionID, d Deli
 	if !d.Sent.IsZero() {
 		next.SentNs = d.Sent.UnixNano()
 	}
-	return fail("set delivery", named(f.b.Name, key), f.s.changeByID(ctx, f.b, key, id, func(ch *change, m *row.Object) error {
-		others := slices.DeleteFunc(m.Replication.Deliveries, func(old *row.Delivery) bool { return old.Remote == d.Remote })
-		m.Replication.Deliveries, ch.unrecorded = append(others, next), true
-		return nil
-	}))
+	return f.s.replicas.SetDelivery(ctx, f.b, key, id, next)
 }
 
 // SetByLifecycle flags a delete marker that a lifecycle rule made on a gateway of version 2.
 // That is no change in the feed. Errors: ErrNoSuchVersion.
 func (f *Feed) SetByLifecycle(ctx context.Context, key string, id VersionID) error {
-	return fail("flag marker", named(f.b.Name, key), f.s.changeByID(ctx, f.b, key, id, func(ch *change, m *row.Object) error {
-		m.Replication.ByLifecycle, ch.unrecorded = m.DeleteMarker, true
-		return nil
-	}))
+	return f.s.replicas.SetByLifecycle(ctx, f.b, key, id)
 }
 
 // Identity tells a bucket from every other one, in any cluster. A restore or recovery of the
 // metadata changes it, because the bucket may then lack what was written last.
 func (s *Store) Identity(b *Bucket) string {
-	return fmt.Sprintf("%x-%x", b.ID[:], s.restored(0))
+	return s.feeds.Identity(b.ID)
 }
 
 // EachBucket calls fn for the buckets of all accounts.
 func (s *Store) EachBucket(ctx context.Context, fn func(*Access) error) error {
-	for r, err := range s.on(directoryShard).Rows(ctx, under([]byte{row.KindBucket}, directoryScan)) {
-		var b *bucket
-		if err == nil {
-			b, err = decodeBucket(string(r.Key[1:]), &r)
-		}
-		if err == nil && b.exists() {
-			err = fn(new(b.access()))
-		}
-		if err != nil {
-			return fail("list buckets", "", err)
-		}
-	}
-	return nil
+	return s.catalog.EachBucket(ctx, func(b *catalog.Bucket) error { return fn(new(accessOf(b))) })
 }

@@ -6,10 +6,14 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/reseal"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )
@@ -43,9 +47,26 @@ type Resealed struct{ Changed, Unreadable int64 }
 // If fn changes nothing, it sees every key that exists throughout the call. A change to a
 // version that a client moves at that moment is dropped: a second call finds it.
 func Reseal(ctx context.Context, m meta.Store, shard ashlar.ShardID, fn Resealer) (Resealed, error) {
-	r := &resealing{s: New(m, nil, nil, Options{}), fn: fn}
-	err := r.shard(ctx, shard, ResealPass{})
+	r := newResealing(m, fn)
+	err := r.job.Shard(ctx, shard, reseal.Pass{})
 	return r.result(), err
+}
+
+// resealing is package reseal's job with a Resealer for the rows that it finds.
+type resealing struct {
+	job        *reseal.Job
+	fn         Resealer
+	unreadable atomic.Int64
+}
+
+func newResealing(m meta.Store, fn Resealer) *resealing {
+	r := &resealing{fn: fn}
+	r.job = reseal.NewJob(catalog.New(metadb.New(m, nil, nil, nil)), r.change)
+	return r
+}
+
+func (r *resealing) result() Resealed {
+	return Resealed{Changed: r.job.Changed.Load(), Unreadable: r.unreadable.Load()}
 }
 
 // change returns the row with its new value, nil if it stays as it is.
@@ -120,20 +141,20 @@ func setSeal(e *row.Encryption, named, used string, sealed []byte) {
 // renewSeal runs before each commit of a new data key, which was sealed at a time. It seals that
 // again if the keyring or the bucket's default has changed, and keeps a scan from calling the key
 // unused. Otherwise a write could commit a key that was re-wrapped everywhere else, and removed.
-func (s *Store) renewSeal(ctx context.Context, b *bucket, key string, asked *Encryption, e *row.Encryption, data *sse.Key, at time.Time) error {
+func (s *Store) renewSeal(ctx context.Context, b *catalog.Bucket, key string, asked *Encryption, e *row.Encryption, data *sse.Key, at time.Time) error {
 	keys, rotates := s.keys.(interface {
 		Selects(EncryptionMode, string) string
 	})
 	if !rotates || e == nil || e.Mode == row.Encryption_SSE_C {
 		return nil
 	}
-	mode, named := encryptions[e.Mode], b.wanted(asked).KeyID
+	mode, named := encryptions[e.Mode], wantedEncryption(b, asked).KeyID
 	if mode == SSEKMS && named != "" && (asked == nil || asked.Mode == "") {
-		now, err := s.lookup(ctx, b.Name)
+		now, err := s.catalog.Lookup(ctx, b.Name)
 		if err != nil {
 			return err
 		}
-		if want := now.wanted(asked); now.ID == b.ID && want.Mode == mode {
+		if want := wantedEncryption(now, asked); now.ID == b.ID && want.Mode == mode {
 			named = want.KeyID
 		}
 	}
@@ -156,7 +177,7 @@ func (s *Store) renewSeal(ctx context.Context, b *bucket, key string, asked *Enc
 // SampleSealedKeys returns the SSE-S3 and SSE-KMS data keys of the first objects and uploads of
 // each shard. After an error, it returns those of the shards that have responded.
 func SampleSealedKeys(ctx context.Context, m meta.Store, shards int) ([]SealedKey, error) {
-	ctx, cancel := context.WithTimeout(ctx, metaTimeout)
+	ctx, cancel := context.WithTimeout(ctx, metadb.ReadTimeout)
 	defer cancel()
 	keys, errs := make([][]SealedKey, shards), make([]error, shards)
 	var wg sync.WaitGroup
@@ -190,4 +211,23 @@ func SampleKeys(ctx context.Context, m meta.Store, shards int) []string {
 		}
 	}
 	return slices.Sorted(maps.Keys(names))
+}
+
+// ResealPass is one pass over all sealed data keys. Its functions are called concurrently.
+type ResealPass struct {
+	Shards int
+	Reseal Resealer
+	// From, if set, has for each shard what Reached was last given. The rows before are left out.
+	From [][]byte
+	// Reached is told where a shard would continue, and Finished that one has ended. Both may be nil.
+	Reached  func(shard ashlar.ShardID, position []byte)
+	Finished func()
+}
+
+// ResealShards is Reseal for all shards in parallel. Rows that split or move meanwhile may pass
+// those scans, so their partitions are then read again. It stops at the first lasting error.
+func ResealShards(ctx context.Context, m meta.Store, p ResealPass) (Resealed, error) {
+	r := newResealing(m, p.Reseal)
+	err := r.job.Run(ctx, reseal.Pass{Shards: p.Shards, From: p.From, Reached: p.Reached, Finished: p.Finished})
+	return r.result(), err
 }

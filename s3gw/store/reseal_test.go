@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/references"
 	"ashlar/s3gw/store/row"
 )
 
@@ -122,7 +123,7 @@ func TestPutRenewsItsSeal(t *testing.T) {
 }
 
 // A split or move stands at each of its phases during one pass, and ends during or after the next.
-func TestResealDuringARelocation(t *testing.T) {
+func TestResealDuringASplit(t *testing.T) {
 	for n := range 10 {
 		r := sealedRig(t)
 		for i := range 40 {
@@ -131,7 +132,7 @@ func TestResealDuringARelocation(t *testing.T) {
 		s, id := r.mover(), r.bucketID(t)
 		want(t, s.SplitPartition(r.ctx, "b", 0), nil)
 		for range n / 2 {
-			_, err := s.advance(r.ctx, row.RelocationKey(id), false)
+			_, err := s.splits.Advance(r.ctx, row.RelocationKey(id), false)
 			want(t, err, nil)
 		}
 		var mu sync.Mutex
@@ -152,9 +153,9 @@ func TestResealDuringARelocation(t *testing.T) {
 		if n%2 == 1 {
 			m = &overtakingRows{Store: m, move: sync.OnceFunc(func() {
 				want(t, s.Relocate(r.ctx, id), nil)
-				b, err := r.lookupFresh(r.ctx, "b")
+				b, err := r.catalog.LookupFresh(r.ctx, "b")
 				want(t, err, nil)
-				for number := range b.slots() {
+				for number := range b.Partitions() {
 					r.split(t, number)
 				}
 			})}
@@ -190,14 +191,14 @@ func TestASplitReplaysAReseal(t *testing.T) {
 	s, id := r.mover(), r.bucketID(t)
 	want(t, s.SplitPartition(r.ctx, "b", 0), nil)
 	for range 2 { // until the rows are copied
-		_, err := s.advance(r.ctx, row.RelocationKey(id), false)
+		_, err := s.splits.Advance(r.ctx, row.RelocationKey(id), false)
 		want(t, err, nil)
 	}
-	b, err := r.lookupFresh(r.ctx, "b")
+	b, err := r.catalog.LookupFresh(r.ctx, "b")
 	want(t, err, nil)
-	originals := &resealing{s: s, fn: func(k *SealedKey) (bool, error) { k.KeyID = "other"; return true, nil }}
-	for number := range b.slots() {
-		want(t, originals.partition(r.ctx, NewReferences(r.meta), b, number), nil)
+	originals := newResealing(r.meta, func(k *SealedKey) (bool, error) { k.KeyID = "other"; return true, nil })
+	for number := range b.Partitions() {
+		want(t, originals.job.Partition(r.ctx, references.New(r.meta), b, number), nil)
 	}
 	want(t, s.Relocate(r.ctx, id), nil)
 	if left := r.resealAll(t, false); left > 0 {

@@ -18,6 +18,10 @@ import (
 	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/rewrites"
+	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -35,13 +39,13 @@ type classRig struct {
 
 func newClassRig(t *testing.T) *classRig {
 	r := &classRig{rig: encrypted(t), m: testMap()}
-	r.days.Day = testDay
+	r.txns.Days.Day = testDay
 	r.m.Hosts, r.m.Disks, r.m.Groups = []topology.Host{{ID: 1}}, []topology.Disk{{Host: 1}}, nil
 	for n, name := range []string{topology.Standard, "WARM", "GLACIER"} {
 		r.m.SetTable(n, topology.Table{Class: name, Large: ashlar.Code{K: 4, M: 2}, Small: ashlar.Code{K: 1, M: 2}, StripeBytes: ashlar.MiB})
 		r.m.Groups = append(r.m.Groups, topology.Group{Disks: make([]topology.DiskNum, wideCode.Pieces())})
 	}
-	r.maps, r.Store.stripes = func() *topology.Map { return r.m }, r
+	r.db.Maps, r.Store.data.Stripes = func() *topology.Map { return r.m }, r
 	return r
 }
 
@@ -120,7 +124,7 @@ func (r *classRig) emptyTrash(t *testing.T) {
 		for _, rw := range r.rows(t, shard) {
 			if e, err := trash.Decode(rw); err == nil {
 				want(t, r.DeleteStripes(r.ctx, e.Bucket, e.Key, e.Extents), nil)
-				want(t, r.commit(r.ctx, shard, &meta.Txn{Deletes: [][]byte{rw.Key}}), nil)
+				want(t, r.db.Commit(r.ctx, shard, &meta.Txn{Deletes: [][]byte{rw.Key}}), nil)
 			}
 		}
 	}
@@ -132,7 +136,7 @@ func (r *classRig) allButExtents(t *testing.T) map[string]string {
 	for shard := range ashlar.ShardID(testShards) {
 		for _, rw := range r.rows(t, shard) {
 			if rw.Key[0] == row.KindObject {
-				m, err := decodeObject(&rw)
+				m, err := rowconv.DecodeObject(&rw)
 				want(t, err, nil)
 				m.Extents, m.Manifest = nil, nil
 				rw.Value, err = proto.MarshalOptions{Deterministic: true}.Marshal(m)
@@ -155,7 +159,7 @@ func (r *classRig) head(t *testing.T, key, version string) Object {
 
 // manyParts stores an object that needs a manifest, with parts that S3 would find too small.
 func (r *classRig) manyParts(t *testing.T, key string) (content string) {
-	b, err := r.lookup(r.ctx, "b")
+	b, err := r.catalog.Lookup(r.ctx, "b")
 	want(t, err, nil)
 	var extents []ashlar.Extent
 	for n := range uint32(row.InlineExtentsMax + 1) {
@@ -164,7 +168,7 @@ func (r *classRig) manyParts(t *testing.T, key string) (content string) {
 		extents, content = append(extents, x), content+numbered(int(n))
 	}
 	m := &row.Object{Bytes: uint64(len(content)), EtagMd5: bigSum[:], EtagParts: uint32(len(extents))}
-	want(t, r.mutate(r.ctx, b, key, func(ch *change) error { return ch.put(r.ctx, m, extents, nil, nil) }), nil)
+	want(t, r.txns.Mutate(r.ctx, b, key, func(ch *keytxn.Change) error { return ch.Put(r.ctx, m, extents, nil, nil) }), nil)
 	return content
 }
 
@@ -244,7 +248,7 @@ func TestRewriteYieldsToClients(t *testing.T) {
 			r.put(t, "b", "k", "old")
 			var left map[string]string
 			r.written = func(*memExtent) { c.meanwhile(t, r); left = r.allButExtents(t) }
-			if done, err := r.widen(t); (done.Versions == 1) != c.switched || errors.Is(err, errChanged) == c.switched {
+			if done, err := r.widen(t); (done.Versions == 1) != c.switched || errors.Is(err, rewrites.ErrChanged) == c.switched {
 				t.Errorf("rewrote %+v: %v", done, err)
 			}
 			r.audit(t)
@@ -258,9 +262,9 @@ func TestRewriteYieldsToClients(t *testing.T) {
 
 func TestRewriteKeepsTheOriginalOfABadCopy(t *testing.T) {
 	for cause, fault := range map[error]func(*classRig, *memExtent){
-		errReadBack:    func(_ *classRig, x *memExtent) { x.data[0]++ },
-		errOtherLayout: func(_ *classRig, x *memExtent) { x.extent.Large.K-- },
-		errDiskOffline: func(r *classRig, _ *memExtent) { r.m.Disks[0].State = topology.DiskFailed },
+		rewrites.ErrReadBack:    func(_ *classRig, x *memExtent) { x.data[0]++ },
+		rewrites.ErrOtherLayout: func(_ *classRig, x *memExtent) { x.extent.Large.K-- },
+		rewrites.ErrDiskOffline: func(r *classRig, _ *memExtent) { r.m.Disks[0].State = topology.DiskFailed },
 	} {
 		r := newClassRig(t)
 		o := r.put(t, "b", "k", "content")
@@ -277,14 +281,14 @@ func TestRewriteKeepsTheCopyOfAnUnknownCommit(t *testing.T) {
 	r := newClassRig(t)
 	r.put(t, "b", "k", "content")
 	r.m.Settings.Large = wideCode
-	b, err := r.lookup(r.ctx, "b")
+	b, err := r.catalog.Lookup(r.ctx, "b")
 	want(t, err, nil)
 	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
 		return errors.Join(next(), errLost)
 	})
-	ctx, cancel := context.WithTimeout(r.ctx, 10*backoff.Max)
+	ctx, cancel := context.WithTimeout(r.ctx, 10*metadb.Backoff.Max)
 	defer cancel()
-	_, err = r.rewriteVersion(ctx, b, "k", destination{}, admitAll)
+	_, err = r.rewrites.RewriteVersion(ctx, b, "k", rewrites.Destination{}, admitAll)
 	want(t, err, errLost)
 	r.meta.onCommit(nil)
 	r.audit(t)
@@ -300,7 +304,7 @@ func TestLargeObjectsAreSwitchedInBatches(t *testing.T) {
 		extents = append(extents, ashlar.Extent{Bytes: mib * ashlar.MiB, StripeBytes: ashlar.MiB, Large: ashlar.Code{K: 4, M: 2}})
 	}
 	for _, batch := range [][]int{{0}, {2, 3}, {4}, nil} {
-		if got := nextBatch(class, extents); !slices.Equal(got, batch) {
+		if got := rewrites.NextBatch(class, extents); !slices.Equal(got, batch) {
 			t.Fatalf("batch %v, want %v", got, batch)
 		}
 		for _, i := range batch {
@@ -458,7 +462,7 @@ func TestFailedTransitionStaysQueued(t *testing.T) {
 	r.pass(t, 0)
 	r.m.Disks[0].State = topology.DiskFailed
 	_, err := r.work(t, (*Rewriter).Transitions)
-	want(t, err, errDiskOffline)
+	want(t, err, rewrites.ErrDiskOffline)
 	r.placed(t, "k", "", "", 0)
 	r.m.Disks[0].State = topology.DiskUp
 	_, err = r.work(t, (*Rewriter).Transitions)

@@ -2,25 +2,21 @@ package store
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/store/row"
+	"ashlar/s3gw/internal/rewrites"
 )
 
 // Rewriter finds the versions whose data is not stored as their class demands, and those that a
 // lifecycle rule moves to another class. Package s3gw/rewrite decides when they are rewritten.
-type Rewriter struct {
-	s     *Store
-	names *References
-}
+type Rewriter struct{ rewriter *rewrites.Rewriter }
 
 // Rewriter returns one. Its methods may be called from many goroutines.
-func (s *Store) Rewriter() *Rewriter { return &Rewriter{s, NewReferences(s.meta)} }
+func (s *Store) Rewriter() *Rewriter {
+	return &Rewriter{s.rewrites.Rewriter()}
+}
 
 // Task is the rewrite of one version, or the transitions of one key.
 type Task struct {
@@ -35,7 +31,9 @@ type Task struct {
 
 // Run does what is still to be done. It changes nothing that a client can see but the class
 // of a transition, and may be repeated or run twice at once.
-func (t Task) Run(ctx context.Context, admit Admit) (Rewritten, error) { return t.run(ctx, admit) }
+func (t Task) Run(ctx context.Context, admit Admit) (Rewritten, error) {
+	return t.run(ctx, admit)
+}
 
 // Tasks is one page of a scan.
 type Tasks struct {
@@ -46,99 +44,45 @@ type Tasks struct {
 	Versions, Bytes uint64
 }
 
+func tasksOf(page rewrites.Tasks) Tasks {
+	out := Tasks{Next: page.Next, Versions: page.Versions, Bytes: page.Bytes}
+	for _, t := range page.List {
+		run := func(ctx context.Context, admit Admit) (Rewritten, error) {
+			done, err := t.Run(ctx, rewrites.Admit(admit))
+			return Rewritten(done), err
+		}
+		out.List = append(out.List, Task{At: t.At, Class: t.Class, Extents: t.Extents, run: run})
+	}
+	return out
+}
+
 // Outdated looks at up to limit versions of a shard. From is nil, a Task's At, or the Next of a page.
 func (r *Rewriter) Outdated(ctx context.Context, shard ashlar.ShardID, from []byte, limit int) (out Tasks, err error) {
-	defer func() { err = fail("rewrite", fmt.Sprintf("shard=%d", shard), err) }()
-	m, err := r.s.formed()
-	if err != nil {
-		return out, err
-	}
-	if from == nil {
-		from = []byte{row.KindObject}
-	}
-	page, err := r.s.scan(ctx, shard, meta.ScanRequest{Start: from, End: []byte{row.KindObject + 1}, Limit: limit})
-	if err != nil {
-		return out, err
-	}
-	out.Next = page.Next
-	for i := range page.Rows {
-		rw := &page.Rows[i]
-		sl, _, _ := row.CutHeader(rw.Key)
-		// The row may be a copy that a split is making or has left: the task looks the key up again.
-		found, complete, err := completeFrom(sl, rw, func(key []byte) (*meta.Row, error) { return r.s.get(ctx, shard, key) })
-		if ashlar.Is(err, ashlar.Corrupt) {
-			out.List = append(out.List, Task{At: rw.Key, run: func(context.Context, Admit) (Rewritten, error) { return Rewritten{}, err }})
-			continue
-		}
-		if err != nil {
-			return out, err
-		}
-		out.Versions, out.Bytes = out.Versions+1, out.Bytes+found.row.Bytes
-		t := Task{At: rw.Key}
-		t.Class, _ = m.Class(classOf(found.row))
-		for _, x := range found.extents {
-			if !t.Class.Holds(x) {
-				t.Extents = append(t.Extents, x)
-			}
-		}
-		if key, _, _ := row.UserKey(rw.Key); len(t.Extents) > 0 || !complete {
-			t.run = r.rewriting(sl.Bucket, key, versionOf(found.row))
-			out.List = append(out.List, t)
-		}
-	}
-	return out, nil
-}
-
-func (r *Rewriter) rewriting(id ashlar.BucketID, key, version string) func(context.Context, Admit) (Rewritten, error) {
-	return func(ctx context.Context, admit Admit) (Rewritten, error) {
-		b, err := r.bucket(ctx, id)
-		if errors.Is(err, ErrNoSuchBucket) {
-			return Rewritten{}, nil
-		}
-		if err != nil {
-			return Rewritten{}, err
-		}
-		done, err := r.s.rewriteVersion(ctx, b, key, destination{version: version}, admit)
-		return done, fail("rewrite", named(b.Name, key), err)
-	}
-}
-
-// bucket finds a bucket by its id.
-func (r *Rewriter) bucket(ctx context.Context, id ashlar.BucketID) (*bucket, error) {
-	name, err := r.names.Name(ctx, id)
-	if err == nil && name == "" {
-		err = ErrNoSuchBucket
-	}
-	if err != nil {
-		return nil, err
-	}
-	return r.s.lookupID(ctx, name, id)
+	page, err := r.rewriter.Outdated(ctx, shard, from, limit)
+	return tasksOf(page), err
 }
 
 // Stored returns the number of versions on a shard and their bytes, from its counters.
 func (r *Rewriter) Stored(ctx context.Context, shard ashlar.ShardID) (versions, bytes uint64, err error) {
-	err = r.names.scan(ctx, shard, []byte{row.KindCounter}, func(rw meta.Row) error {
-		var sum *uint64
-		switch rw.Key[len(rw.Key)-1] {
-		case row.CountObjects, row.CountOthers:
-			sum = &versions
-		case row.CountBytes, row.CountOtherBytes:
-			sum = &bytes
-		default:
-			return nil
-		}
-		n, err := counter(&rw)
-		*sum += uint64(max(n, 0))
-		return err
-	})
-	return versions, bytes, fail("rewrite", fmt.Sprintf("shard=%d", shard), err)
+	return r.rewriter.Stored(ctx, shard)
 }
 
 // Lease takes or extends a shard's lease of that name, and reports false if another Store has
 // it. A length of zero gives it back. A lease only saves work.
 func (r *Rewriter) Lease(ctx context.Context, shard ashlar.ShardID, name string, length time.Duration) (bool, error) {
-	if length == 0 {
-		return false, r.s.jobs.Release(ctx, shard, name)
-	}
-	return r.s.jobs.Take(ctx, shard, name, length)
+	return r.rewriter.Lease(ctx, shard, name, length)
+}
+
+// Admit is asked before extents are copied into a class. It may wait, or stop the rewrite with
+// an error. Done is called when the copy has ended.
+type Admit func(ctx context.Context, to topology.Class, extents []ashlar.Extent) (done func(), err error)
+
+// Rewritten counts the versions that were completed, and the bytes that were switched.
+type Rewritten struct{ Versions, Bytes uint64 }
+
+// Transitions returns up to limit keys of a shard's transition queue. From is nil, a Task's At,
+// or the Next of a page.
+func (r *Rewriter) Transitions(ctx context.Context, shard ashlar.ShardID, from []byte, limit int) (Tasks, error) {
+	page, err := r.rewriter.Transitions(ctx, shard, from, limit)
+	return tasksOf(page), err
 }

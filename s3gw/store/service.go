@@ -8,41 +8,23 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/dircache"
-	"ashlar/s3gw/internal/dirindex"
+	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/events"
+	"ashlar/s3gw/internal/expiry"
 	"ashlar/s3gw/internal/feeds"
-	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/job"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/quotas"
+	"ashlar/s3gw/internal/replicas"
+	"ashlar/s3gw/internal/rewrites"
 	"ashlar/s3gw/internal/split"
+	"ashlar/s3gw/internal/stripeio"
 	"ashlar/s3gw/lifecycle"
-	"ashlar/s3gw/store/row"
 )
-
-// Bounds of the store's own work.
-const (
-	// attemptsMax bounds how often a request decides anew because its row was
-	// changed under it. Each such round means that somebody else succeeded.
-	attemptsMax = 1000
-	// commitTimeout bounds one commit with all its repetitions when the caller
-	// set no deadline.
-	commitTimeout = 20 * time.Second
-	// metaTimeout bounds one read of metadata when the caller set no deadline: long enough
-	// for the election of a leader, and no client waits longer for a cluster that is away.
-	metaTimeout = 6 * time.Second
-	// discardTimeout bounds the removal of the stripes of a failed upload.
-	discardTimeout = 30 * time.Second
-	// discardsMax bounds the removals that run at one time; beyond it they are
-	// left to the trash worker.
-	discardsMax = 64
-)
-
-// backoff is the pause between two attempts.
-var backoff = ashlar.Backoff{Min: 500 * time.Microsecond, Max: 50 * time.Millisecond, Jitter: true}
 
 // Options are the choices of a Store; each has a default.
 type Options struct {
@@ -75,53 +57,28 @@ type Options struct {
 // goroutines. It holds no state but a cache of bucket records, so
 // any number of Stores may work on the same metadata.
 type Store struct {
-	meta    meta.Store
-	stripes wire.Stripes
-	maps    func() *topology.Map
-	clock   func() time.Time
-	log     *slog.Logger
-	region  string
-	buckets bucketCache
-	index   *dirindex.Index
-	guess   guess
-	rules   ruleCache
-	limited limited
-	meter   Meter         // may be nil
-	dealing chan struct{} // holds a token while a quota is dealt out
-	keys    Keys
-	days    lifecycle.Clock
-	trouble trouble
-	idle    idleReaders
+	region string
+	keys   Keys
 
-	subjects map[string]func(rowKey []byte) string
-	helping  sync.Map // the buckets and relocations whose switch a request is completing
+	// What S3's transactions are built from.
+	db      *metadb.DB
+	catalog *catalog.Catalog
+	quotas  *quotas.Service
+	txns    *keytxn.Service
+	data    *stripeio.Service
+	queues  *events.Queues
 
-	layoutWaits sync.Map // layoutID to *layoutWait
-	writers     split.Writers
-	switches    split.Switches
-	load        split.Load
-	copyRowsMax int
+	// The mechanisms that the exported methods forward to.
+	splits   *split.Splitter
+	feeds    *feeds.Service
+	expiry   *expiry.Service
+	rewrites *rewrites.Service
+	replicas *replicas.Service
 
-	beginPartitionMoves func(context.Context) error
-	recordFormats       func(context.Context, topology.StoredFormats) error
-	disturbances        func() (count uint64, complete bool) // may be nil
+	stats struct{ listScans atomic.Int64 }
 
-	undoBytes atomic.Int64 // of all snapshots
-
-	gates  gate.Keeper
-	jobs   *job.Runner
-	queues *events.Queues
-
-	stats struct {
-		unknown, discarded, orphaned                 atomic.Uint64
-		expired, aborted, visits, unreadable, behind atomic.Int64
-		transitioned, rewritten, rewriteErrors       atomic.Int64
-		longestPause, listScans                      atomic.Int64
-	}
-
-	// background counts the goroutines that discard stripes; discards bounds them.
+	// background counts the goroutines that discard stripes or complete a split.
 	background sync.WaitGroup
-	discards   chan struct{}
 }
 
 // Stats counts the uncommon ends of uploads since the Store was made.
@@ -158,26 +115,25 @@ type Stats struct {
 // returns the newest map of the cluster, nil before there is one. Close the
 // Store when no call is running any more.
 func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Options) *Store {
-	s := &Store{meta: m, stripes: stripes, maps: maps, clock: opt.Clock, log: opt.Log, region: opt.Region, days: lifecycle.Clock{Day: opt.Day}, keys: opt.Keys}
-	if s.clock == nil {
-		s.clock = time.Now
-	}
-	s.beginPartitionMoves, s.copyRowsMax = opt.BeginPartitionMoves, max(opt.CopyRowsMax, 0)
-	s.recordFormats, s.disturbances = opt.RecordFormats, opt.Disturbances
-	if s.log == nil {
-		s.log = slog.New(slog.DiscardHandler)
-	}
-	s.discards, s.dealing = make(chan struct{}, discardsMax), make(chan struct{}, 1)
-	s.buckets.unchanged = dircache.Cache[*bucket]{Kind: row.KindBucket, Meta: m, Map: maps, Now: s.clock, Lag: cacheFor}
-	s.jobs = &job.Runner{Get: s.get, Scan: s.scan, Commit: s.commit, Map: s.newestMap, Now: s.clock, Log: s.log, Holder: ashlar.NewID()}
-	s.gates.Get = s.get
-	s.index = newBucketIndex(s.jobs)
-	s.queues = &events.Queues{Runner: s.jobs, Max: int64(cmp.Or(opt.QueueMax, queueMaxDefault))}
+	s := &Store{region: opt.Region, keys: opt.Keys, db: metadb.New(m, maps, opt.Clock, opt.Log)}
+	s.catalog = catalog.New(s.db)
+	s.quotas = quotas.New(s.catalog)
+	s.data = stripeio.New(stripes, s.db, &s.background)
+	s.queues = &events.Queues{Runner: s.db.Jobs, Max: int64(cmp.Or(opt.QueueMax, queueMaxDefault))}
+	s.splits = split.New(s.quotas, &s.background, split.Config{BeginPartitionMoves: opt.BeginPartitionMoves, CopyRowsMax: max(opt.CopyRowsMax, 0)})
+	s.txns = keytxn.New(s.quotas, keytxn.Config{Queues: s.queues, Days: lifecycle.Clock{Day: opt.Day}, AwaitTurn: s.splits.AwaitTurn})
+	s.feeds = feeds.New(s.catalog)
+	s.expiry = &expiry.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns, AbortUpload: s.abortUpload, AwaitsReplication: awaitsReplication}
+	s.rewrites = &rewrites.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns, Data: s.data}
+	s.replicas = &replicas.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns}
+
+	s.data.Disturbances = opt.Disturbances
+	s.catalog.RecordFormats, s.catalog.HelpSwitch, s.catalog.Dropped = opt.RecordFormats, s.splits.HelpSwitch, s.quotas.Shrank
 	return s
 }
 
 // Jobs returns the runner of this Store's background jobs, for the gateway's other packages.
-func (s *Store) Jobs() *job.Runner { return s.jobs }
+func (s *Store) Jobs() *job.Runner { return s.db.Jobs }
 
 // Events returns the event queues, likewise.
 func (s *Store) Events() *events.Queues { return s.queues }
@@ -185,10 +141,7 @@ func (s *Store) Events() *events.Queues { return s.queues }
 // SetSubject tells a split which object key a row of a feed reader is about. Call it before any
 // other method.
 func (s *Store) SetSubject(reader string, subjectOf func(rowKey []byte) string) {
-	if s.subjects == nil {
-		s.subjects = map[string]func([]byte) string{}
-	}
-	s.subjects[reader] = subjectOf
+	s.splits.SetSubject(reader, subjectOf)
 }
 
 // Close waits for the background removal of failed uploads, which is bounded
@@ -198,38 +151,17 @@ func (s *Store) Close() { s.background.Wait() }
 // Stats may be called at any time.
 func (s *Store) Stats() Stats {
 	return Stats{
-		Unknown:    s.stats.unknown.Load(),
-		Unreadable: s.stats.unreadable.Load(),
-		Discarded:  s.stats.discarded.Load(),
-		Orphaned:   s.stats.orphaned.Load(),
-		Expired:    s.stats.expired.Load(),
-		Aborted:    s.stats.aborted.Load(),
-		Visits:     s.stats.visits.Load(),
-		FeedErrors: s.jobs.Failures(feeds.ReadJob) + s.jobs.Failures(feeds.TrimJob),
-		Behind:     time.Duration(s.stats.behind.Load()),
+		Unknown:    s.data.Unknown.Load(),
+		Unreadable: s.expiry.Unreadable.Load(),
+		Discarded:  s.data.Discarded.Load(),
+		Orphaned:   s.data.Orphaned.Load(),
+		Expired:    s.expiry.Expired.Load(),
+		Aborted:    s.expiry.Aborted.Load(),
+		Visits:     s.expiry.Visits.Load(),
+		FeedErrors: s.db.Jobs.Failures(feeds.ReadJob) + s.db.Jobs.Failures(feeds.TrimJob),
+		Behind:     time.Duration(s.expiry.Behind.Load()),
 
-		Transitioned: s.stats.transitioned.Load(), RewrittenBytes: s.stats.rewritten.Load(), RewriteErrors: s.stats.rewriteErrors.Load(),
-		LongestPause: time.Duration(s.stats.longestPause.Load()), DelayedWrites: s.writers.Delayed.Load(), ListScans: s.stats.listScans.Load(),
+		Transitioned: s.rewrites.Transitioned.Load(), RewrittenBytes: s.rewrites.RewrittenBytes.Load(), RewriteErrors: s.rewrites.Errors.Load(),
+		LongestPause: time.Duration(s.splits.LongestPause.Load()), DelayedWrites: s.splits.Writers.Delayed.Load(), ListScans: s.stats.listScans.Load(),
 	}
-}
-
-// now is the clock in UTC, without the monotonic reading.
-func (s *Store) now() time.Time { return s.clock().UTC().Round(0) }
-
-// formed returns the map, or an error of kind Unavailable while the cluster
-// cannot store objects yet.
-func (s *Store) formed() (*topology.Map, error) {
-	m := s.maps()
-	if !m.Formed() {
-		return nil, ashlar.E("store: map", "", ashlar.Unavailable, errNotFormed)
-	}
-	return m, nil
-}
-
-// bounded gives a context without a deadline one.
-func bounded(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	if _, ok := ctx.Deadline(); ok {
-		return context.WithCancel(ctx)
-	}
-	return context.WithTimeout(ctx, d)
 }

@@ -2,27 +2,26 @@ package store
 
 import (
 	"context"
-	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )
 
-// settingBytesMax bounds one configuration of a bucket.
-const settingBytesMax = 64 << 10
-
 // Setting returns a configuration of a bucket, nil if there is none. Errors:
 // ErrNoSuchBucket; kinds besides: Unavailable.
 func (s *Store) Setting(ctx context.Context, name, setting string) ([]byte, error) {
-	b, err := s.lookupFresh(ctx, name)
+	b, err := s.catalog.LookupFresh(ctx, name)
 	if err != nil {
 		return nil, fail("setting", name, err)
 	}
-	setting = storedName(b.rec.Settings, setting)
-	for _, m := range b.rec.Settings {
+	setting = catalog.StoredName(b.Row.Settings, setting)
+	for _, m := range b.Row.Settings {
 		if m.Name == setting {
 			return m.Value, nil
 		}
@@ -41,30 +40,13 @@ func (s *Store) PutSetting(ctx context.Context, name, setting string, value []by
 // the configuration is stored. fn may run again. Errors: those of PutSetting, and
 // fn's.
 func (s *Store) ChangeSetting(ctx context.Context, name, setting string, fn func(Access) ([]byte, error)) error {
-	return fail("put setting", name, s.changeBucket(ctx, name, func(b *bucket, rec *row.Bucket) error {
-		value, err := fn(b.access())
+	return fail("put setting", name, s.catalog.Change(ctx, name, func(b *catalog.Bucket, rec *row.Bucket) error {
+		value, err := fn(accessOf(b))
 		if err != nil {
 			return err
 		}
-		return putSetting(rec, setting, value)
+		return catalog.PutSetting(rec, setting, value)
 	}))
-}
-
-func putSetting(rec *row.Bucket, setting string, value []byte) error {
-	if len(value) > settingBytesMax {
-		return invalid("%s of %d bytes", setting, len(value))
-	}
-	setting = storedName(rec.Settings, setting)
-	at, found := slices.BinarySearchFunc(rec.Settings, setting, func(m *row.Setting, n string) int {
-		return strings.Compare(m.Name, n)
-	})
-	if found {
-		rec.Settings = slices.Delete(rec.Settings, at, at+1)
-	}
-	if value != nil {
-		rec.Settings = slices.Insert(rec.Settings, at, &row.Setting{Name: setting, Value: value})
-	}
-	return nil
 }
 
 // SetTags replaces the tags of a version of an object; an empty version is the
@@ -75,12 +57,12 @@ func (s *Store) SetTags(ctx context.Context, bucketName, key, version string, ta
 	if len(tags) == 0 {
 		name = notify.TagsDeleted
 	}
-	v, err := s.changeVersion(ctx, bucketName, key, version, func(ch *change, m *row.Object) error {
+	v, err := s.changeVersion(ctx, bucketName, key, version, func(ch *keytxn.Change, m *row.Object) error {
 		if m.Attributes == nil {
 			m.Attributes = &row.Attributes{}
 		}
-		m.Attributes.Tags = rowTags(tags)
-		return ch.tell(ctx, name, m)
+		m.Attributes.Tags = rowconv.RowTags(tags)
+		return ch.Notify(ctx, name, m)
 	})
 	return v, fail("set tags", named(bucketName, key), err)
 }
@@ -88,17 +70,17 @@ func (s *Store) SetTags(ctx context.Context, bucketName, key, version string, ta
 // changeVersion changes what is said about a version of an object; fn gets a
 // copy of its row and may run again. An empty version is the current one. It
 // returns the version. Errors: those of HeadObject, and fn's.
-func (s *Store) changeVersion(ctx context.Context, bucketName, key, version string, fn func(ch *change, m *row.Object) error) (changed string, err error) {
-	if err := checkKey(key); err != nil {
+func (s *Store) changeVersion(ctx context.Context, bucketName, key, version string, fn func(ch *keytxn.Change, m *row.Object) error) (changed string, err error) {
+	if err := rowconv.CheckKey(key); err != nil {
 		return "", err
 	}
 	missing := ErrNoSuchKey
 	if version != "" {
 		missing = ErrNoSuchVersion
 	}
-	err = s.reading(ctx, bucketName, missing, func(b *bucket) error {
-		err := s.mutate(ctx, b, key, func(ch *change) error {
-			m, at, err := ch.pick(ctx, version)
+	err = s.catalog.Reading(ctx, bucketName, missing, func(b *catalog.Bucket) error {
+		err := s.txns.Mutate(ctx, b, key, func(ch *keytxn.Change) error {
+			m, at, err := s.pick(ctx, ch, version)
 			if err != nil {
 				return err
 			}
@@ -106,15 +88,15 @@ func (s *Store) changeVersion(ctx context.Context, bucketName, key, version stri
 			if err := fn(ch, next); err != nil {
 				return err
 			}
-			ch.restamp(m, next)
-			changed = versionIn(ch.versioning, m)
-			if m == ch.cur.row {
-				return ch.storeCurrent(next)
+			ch.Restamp(m, next)
+			changed = rowconv.VersionIn(ch.Versioning, m)
+			if m == ch.Current.Row {
+				return ch.StoreCurrent(next)
 			}
-			return ch.changeOther(at, next)
+			return ch.ChangeOther(at, next)
 		})
-		if err == errNothing {
-			return s.absent(ctx, b.slotOf(key), missing)
+		if err == storeerr.ErrNothing {
+			return s.catalog.Absent(ctx, b.PartitionOf(key), missing)
 		}
 		return err
 	})
@@ -123,25 +105,25 @@ func (s *Store) changeVersion(ctx context.Context, bucketName, key, version stri
 
 // pick finds a version that is an object, and the key of its row. The
 // transaction depends on it.
-func (ch *change) pick(ctx context.Context, version string) (m *row.Object, at []byte, err error) {
-	cur := ch.cur.row
+func (s *Store) pick(ctx context.Context, ch *keytxn.Change, version string) (m *row.Object, at []byte, err error) {
+	cur := ch.Current.Row
 	switch {
 	case cur == nil:
-		return nil, nil, errNothing
-	case version == "" || versionOf(cur) == version:
-		m, at = cur, ch.sl.Object(ch.key)
+		return nil, nil, storeerr.ErrNothing
+	case version == "" || rowconv.VersionOf(cur) == version:
+		m, at = cur, ch.Partition.Object(ch.Key)
 	default:
-		if at = otherKey(ch.sl, ch.key, cur, version); at == nil {
-			return nil, nil, errNothing
+		if at = keytxn.OtherKey(ch.Partition, ch.Key, cur, version); at == nil {
+			return nil, nil, storeerr.ErrNothing
 		}
-		old, err := ch.other(ctx, at)
+		old, err := ch.Other(ctx, at)
 		if err != nil {
 			return nil, nil, err
 		}
-		m = old.row
+		m = old.Row
 	}
 	if m.DeleteMarker {
-		return nil, nil, &MarkerError{Version: versionOf(m), Modified: fromNS(m.ModifiedNs), Named: version != ""}
+		return nil, nil, &MarkerError{Version: rowconv.VersionOf(m), Modified: rowconv.FromNS(m.ModifiedNs), Named: version != ""}
 	}
 	return m, at, nil
 }

@@ -2,7 +2,8 @@
 // uploads and listings are, expressed as rows and mini-transactions over
 // meta.Store and as extents over wire.Stripes.
 //
-// It is the only place that knows how an object is written down. It does not
+// It and the packages below s3gw/internal that it is built from (ARCHITECTURE.md lists
+// them) are the only place that knows how an object is written down. It does not
 // know HTTP, XML or signatures: the gateway above it hands in parsed, verified
 // requests and maps the errors below to answers.
 package store
@@ -13,39 +14,41 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/storeerr"
 )
 
 // The ways a request can fail that S3 has a word for. They are matched with
 // errors.Is; anything else is judged by ashlar.KindOf.
 var (
-	ErrNoSuchBucket       = errors.New("the bucket does not exist")
-	ErrBucketExists       = errors.New("the bucket exists and belongs to somebody else")
-	ErrBucketOwned        = errors.New("the bucket exists and is yours")
-	ErrBucketNotEmpty     = errors.New("the bucket still holds objects or versions")
-	ErrNoSuchKey          = errors.New("the key does not exist")
-	ErrNoSuchVersion      = errors.New("the version does not exist")
-	ErrNoSuchUpload       = errors.New("the upload does not exist")
-	ErrInvalidPart        = errors.New("a part is missing or its ETag differs")
-	ErrInvalidPartOrder   = errors.New("the parts are not in ascending order")
-	ErrEntityTooSmall     = errors.New("a part other than the last is below 5 MiB")
-	ErrEntityTooLarge     = errors.New("the object is larger than the maximum")
-	ErrPreconditionFailed = errors.New("a condition of the request does not hold")
-	ErrDeleteMarker       = errors.New("the version is a delete marker")
-	ErrConflict           = errors.New("a conflicting request was running; try again")
+	ErrNoSuchBucket       = storeerr.ErrNoSuchBucket
+	ErrBucketExists       = storeerr.ErrBucketExists
+	ErrBucketOwned        = storeerr.ErrBucketOwned
+	ErrBucketNotEmpty     = storeerr.ErrBucketNotEmpty
+	ErrNoSuchKey          = storeerr.ErrNoSuchKey
+	ErrNoSuchVersion      = storeerr.ErrNoSuchVersion
+	ErrNoSuchUpload       = storeerr.ErrNoSuchUpload
+	ErrInvalidPart        = storeerr.ErrInvalidPart
+	ErrInvalidPartOrder   = storeerr.ErrInvalidPartOrder
+	ErrEntityTooSmall     = storeerr.ErrEntityTooSmall
+	ErrEntityTooLarge     = storeerr.ErrEntityTooLarge
+	ErrPreconditionFailed = storeerr.ErrPreconditionFailed
+	ErrDeleteMarker       = storeerr.ErrDeleteMarker
+	ErrConflict           = storeerr.ErrConflict
 	// ErrQuota: the bucket would hold more than its quota.
-	ErrQuota = errors.New("the bucket has reached its quota")
+	ErrQuota = storeerr.ErrQuota
 	// ErrLocked: the version is under retention or legal hold.
-	ErrLocked = errors.New("the version is protected by object lock")
+	ErrLocked = storeerr.ErrLocked
 	// ErrNoObjectLock: a lock was asked for in a bucket without object lock.
-	ErrNoObjectLock = errors.New("the bucket has no object lock")
+	ErrNoObjectLock = storeerr.ErrNoObjectLock
 	// ErrBucketState: object lock needs versioning, and versioning stays with it.
-	ErrBucketState = errors.New("the versioning of the bucket does not allow that")
+	ErrBucketState = storeerr.ErrBucketState
 	// ErrReplicated: replication needs versioning.
-	ErrReplicated = errors.New("the bucket has a replication configuration")
+	ErrReplicated = storeerr.ErrReplicated
 	// ErrCustomerKey: the customer's key is missing, wrong, or not asked for.
-	ErrCustomerKey = errors.New("the object needs the customer's key that it was stored with")
+	ErrCustomerKey = storeerr.ErrCustomerKey
 	// ErrNoSuchEncryptionKey: the keyring has no key of that name.
-	ErrNoSuchEncryptionKey = errors.New("there is no such encryption key")
+	ErrNoSuchEncryptionKey = storeerr.ErrNoSuchEncryptionKey
 	// ErrEncryptionBlocked: the bucket takes no new objects that are encrypted so.
 	ErrEncryptionBlocked = errors.New("the bucket blocks this type of encryption")
 )
@@ -55,7 +58,7 @@ const (
 	PartBytesMin   = 5 * ashlar.MiB // every part but the last
 	PartBytesMax   = 5 * ashlar.GiB
 	PutBytesMax    = 5 * ashlar.GiB
-	PartsMax       = 10_000
+	PartsMax       = rowconv.PartsMax
 	ObjectBytesMax = PartsMax * PartBytesMax
 	ListMax        = 1000
 )
@@ -92,7 +95,7 @@ const (
 
 // NullVersion is the id of the version that was written while versioning was
 // not enabled.
-const NullVersion = "null"
+const NullVersion = rowconv.NullVersion
 
 // Checksum algorithms as S3 names them.
 const (

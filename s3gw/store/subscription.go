@@ -2,17 +2,17 @@ package store
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"time"
 
-	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/feeds"
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/store/row"
 )
 
 // ErrSubscriptionChanged says that somebody else saved, or that the subscription has ended.
-var ErrSubscriptionChanged = errors.New("the subscription was changed meanwhile")
+var ErrSubscriptionChanged = storeerr.ErrSubscriptionChanged
 
 // Reader is one use of a bucket's feed. The feed is recorded while it has a reader.
 type Reader struct {
@@ -28,73 +28,7 @@ type Reader struct {
 // not nil. When it returns, every later write is recorded, whatever gateway it goes through.
 // A reader that was subscribed keeps what it saved.
 func (s *Store) Subscribe(ctx context.Context, name string, r Reader, fn func(Access) ([]byte, error)) error {
-	feed := &Feed{s: s}
-	err := s.changeBucket(ctx, name, func(b *bucket, rec *row.Bucket) error {
-		feed.b = b
-		value, err := fn(b.access())
-		if err != nil {
-			return err
-		}
-		if err := putSetting(rec, r.Name, value); err != nil {
-			return err
-		}
-		id, slots := newSeriesID(), uint64(len(b.layout.Partitions))
-		for _, sl := range b.slots() {
-			err := s.changeRules(ctx, b, sl, func(m *row.LifecycleMark, txn *meta.Txn) error {
-				if value == nil {
-					return unsubscribe(sl, r.Name, m, txn)
-				}
-				return s.subscribe(sl, &row.Reader{Name: r.Name, Id: id, KeepNs: int64(r.Keep), KeepChanges: (r.KeepChanges + slots - 1) / slots}, m, txn)
-			})
-			if err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	if err == nil {
-		feed.Wake(ctx)
-	}
-	return fail("subscribe", name, err)
-}
-
-func newSeriesID() uint64 { return uint64(ashlar.NewWriteID()) | 1 }
-
-func readerNamed(feed *row.Feed, name string) *row.Reader {
-	for _, r := range feed.GetReaders() {
-		if r.Name == name {
-			return r
-		}
-	}
-	return nil
-}
-
-func (s *Store) subscribe(sl slot, r *row.Reader, m *row.LifecycleMark, txn *meta.Txn) error {
-	if old := readerNamed(m.Feed, r.Name); old != nil {
-		old.KeepNs, old.KeepChanges = r.KeepNs, r.KeepChanges
-		return nil
-	}
-	if m.Feed == nil {
-		m.Feed = &row.Feed{Id: r.Id, StartedNs: s.now().UnixNano()}
-		txn.Adds = append(txn.Adds, meta.Add{Key: sl.Series(row.KindChange, r.Id)})
-	}
-	m.Feed.Readers = append(m.Feed.Readers, r)
-	value, err := row.Encode(&row.Subscription{Format: row.Format, Bucket: m.Bucket, Reader: r})
-	txn.Puts = append(txn.Puts, meta.Put{Key: sl.Subscription(r.Name), Value: value})
-	return err
-}
-
-func unsubscribe(sl slot, name string, m *row.LifecycleMark, txn *meta.Txn) error {
-	txn.Deletes = append(txn.Deletes, sl.Subscription(name))
-	if m.Feed == nil {
-		return nil
-	}
-	m.Feed.Readers = slices.DeleteFunc(m.Feed.Readers, func(r *row.Reader) bool { return r.Name == name })
-	if len(m.Feed.Readers) == 0 {
-		txn.Deletes = append(txn.Deletes, sl.Series(row.KindChange, m.Feed.Id))
-		m.Feed = nil
-	}
-	return nil
+	return s.feeds.ChangeReader(ctx, name, feeds.Reader(r), func(b *catalog.Bucket) ([]byte, error) { return fn(accessOf(b)) })
 }
 
 // Subscription is what one reader has saved in one slot. It has rows of its own, too, which
@@ -110,92 +44,76 @@ type Subscription struct {
 	version uint64
 }
 
+func subscriptionOf(f *Feed, sub *feeds.Subscription) *Subscription {
+	return &Subscription{Feed: f, Slot: sub.Partition, Done: Cursor(sub.Done), State: sub.State, reader: sub.Reader, version: sub.Version}
+}
+
+// internal leaves out what Save changes, because Await and IdleInterval may run beside that.
+func (u *Subscription) internal() *feeds.Subscription {
+	return &feeds.Subscription{Feed: u.Feed.internal(), Partition: u.Slot, Reader: u.reader}
+}
+
 // Splits is how often the slot's keys were divided. After a split both halves have the same State.
 func (u *Subscription) Splits() int {
-	p := u.Feed.b.layout.Partitions[u.Slot]
+	p := u.Feed.b.Layout.Partitions[u.Slot]
 	return int(p.Depth + p.Cuts)
 }
 
 // Subscription reads what a reader has saved in a slot. Errors: ErrNoFeed.
 func (f *Feed) Subscription(ctx context.Context, reader string, slot int) (*Subscription, error) {
-	m, version, err := f.s.readSubscription(ctx, f.b.slot(slot), reader)
+	sub, err := f.internal().Subscription(ctx, reader, slot)
 	if err != nil {
-		return nil, fail("subscription", f.b.Name, err)
+		return nil, err
 	}
-	return &Subscription{Feed: f, Slot: slot, Done: Cursor{m.DoneEpoch, m.DoneSeq}, State: m.State, reader: m.Reader, version: version}, nil
-}
-
-func (s *Store) readSubscription(ctx context.Context, sl slot, reader string) (*row.Subscription, uint64, error) {
-	r, err := s.getIn(ctx, sl, sl.Subscription(reader))
-	if err != nil {
-		return nil, 0, err
-	}
-	if r == nil {
-		return nil, 0, ErrNoFeed
-	}
-	m := &row.Subscription{}
-	return m, r.Version, row.Decode(r.Key, r.Value, m)
+	return subscriptionOf(f, sub), nil
 }
 
 // Save stores, in one transaction, up to where the reader needs the changes no more, its
 // state, and changes to its own rows: first the deletes, then the puts. After an error the
 // subscription must be read again. Errors: ErrSubscriptionChanged.
 func (u *Subscription) Save(ctx context.Context, done Cursor, state []byte, puts []meta.Put, deletes [][]byte) error {
-	return fail("save subscription", u.Feed.b.Name, u.save(ctx, done, state, puts, deletes))
-}
-
-func (u *Subscription) save(ctx context.Context, done Cursor, state []byte, puts []meta.Put, deletes [][]byte) error {
-	s, sl := u.Feed.s, u.Feed.b.slot(u.Slot)
-	m := &row.Subscription{
-		Format: row.Format, Bucket: u.Feed.b.Name, Reader: u.reader, DoneEpoch: done.Epoch, DoneSeq: done.Seq, State: state, Save: newSeriesID(),
-	}
-	value, err := row.Encode(m)
-	if err != nil {
+	sub := u.internal()
+	sub.Version = u.version
+	if err := sub.Save(ctx, feeds.Cursor(done), state, puts, deletes); err != nil {
 		return err
 	}
-	key := sl.Subscription(u.reader.GetName())
-	txn := &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondVersion, Version: u.version}}, Puts: []meta.Put{{Key: key, Value: value}}}
-	prefix := u.prefix()
-	for _, p := range puts {
-		txn.Puts = append(txn.Puts, meta.Put{Key: slices.Concat(prefix, p.Key), Value: p.Value})
-	}
-	for _, key := range deletes {
-		txn.Deletes = append(txn.Deletes, slices.Concat(prefix, key))
-	}
-	if err = s.commitIn(ctx, sl, txn); err != nil {
-		if _, _, refused := conditionAt(err); refused {
-			return ErrSubscriptionChanged
-		}
-		return err
-	}
-	// A commit does not tell the version that it gave the row.
-	stored, version, err := s.readSubscription(ctx, sl, u.reader.GetName())
-	if err == ErrNoFeed || err == nil && stored.Save != m.Save {
-		return ErrSubscriptionChanged
-	}
-	if err == nil {
-		u.Done, u.State, u.version = done, state, version
-	}
-	return err
-}
-
-func (u *Subscription) prefix() []byte {
-	return u.Feed.b.slot(u.Slot).Series(row.KindDerived, u.reader.GetId())
+	u.Done, u.State, u.version = done, state, sub.Version
+	return nil
 }
 
 // Scan reads the subscription's own rows, under the keys that Save was given.
 func (u *Subscription) Scan(ctx context.Context, start, end []byte, limit int) (meta.ScanPage, error) {
-	prefix := u.prefix()
-	req := meta.ScanRequest{Start: slices.Concat(prefix, start), End: row.Successor(prefix), Limit: limit}
-	if len(end) > 0 {
-		req.End = slices.Concat(prefix, end)
-	}
-	page, err := u.Feed.s.scanIn(ctx, u.Feed.b.slot(u.Slot), req)
-	for i := range page.Rows {
-		page.Rows[i].Key = page.Rows[i].Key[len(prefix):]
-	}
-	if page.Next != nil {
-		page.Next = page.Next[len(prefix):]
-	}
-	return page, fail("scan subscription", u.Feed.b.Name, err)
+	return u.internal().Scan(ctx, start, end, limit)
+}
+
+// IdleInterval lengthens a worker's polling interval in a shard with very many subscriptions, so
+// that their total cost is bounded. It may run beside Save.
+func (u *Subscription) IdleInterval(normal time.Duration) time.Duration {
+	return u.internal().IdleInterval(normal)
+}
+
+// Await returns when the slot has changes after a cursor, the reader's setting or subscription
+// has changed, or the limit has passed. It may return early. Waiting costs no request for each
+// slot. Unlike the other methods it may run beside Save.
+func (u *Subscription) Await(ctx context.Context, after Cursor, limit time.Duration) {
+	u.internal().Await(ctx, feeds.Cursor(after), limit)
+}
+
+// Worker does a reader's work in one slot until ctx ends. One that returns is started again
+// within seconds, with the subscription and the bucket read again. Two may run at once for a
+// short time, on two gateways; only one of them can Save.
+type Worker func(ctx context.Context, sub *Subscription) error
+
+// RunFeeds runs the workers, by name of reader, for the subscriptions of the shards whose
+// lease this Store gets, and trims feeds, until ctx ends.
+func (s *Store) RunFeeds(ctx context.Context, workers map[string]Worker) {
+	s.feeds.Run(ctx, func(reader string) feeds.Worker {
+		worker := workers[reader]
+		if worker == nil {
+			return nil
+		}
+		return func(ctx context.Context, sub *feeds.Subscription) error {
+			return worker(ctx, subscriptionOf(&Feed{s, sub.Feed.Bucket}, sub))
+		}
+	})
 }

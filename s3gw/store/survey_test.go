@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/catalog"
 )
 
 // Each format is in the map before it is written, and a survey finds it if nobody recorded it.
@@ -20,8 +21,8 @@ func TestFormatsAreRecordedAndFound(t *testing.T) {
 		write func(*rig, *Store) error
 		want  topology.StoredFormats
 	}{
-		"an ordinary policy": {setting(policySetting, `{"Version":"2012-10-17"}`), 0},
-		"MinIO's rules":      {setting(policySetting, `{"Version":"MinIO"}`), topology.StoresMinIOPolicies},
+		"an ordinary policy": {setting(catalog.PolicySetting, `{"Version":"2012-10-17"}`), 0},
+		"MinIO's rules":      {setting(catalog.PolicySetting, `{"Version":"MinIO"}`), topology.StoresMinIOPolicies},
 		"audited requests":   {setting(AuditSetting, "requests"), topology.StoresAuditedBuckets},
 		"a split by hash":    {func(r *rig, s *Store) error { return s.SplitPartition(r.ctx, "b", 0) }, 0},
 		"two splits at once": {func(r *rig, s *Store) error {
@@ -69,9 +70,9 @@ func TestSurveyFindsTheLastShard(t *testing.T) {
 	shards := map[string][]uint32{}
 	for _, name := range []string{"a", "b", "c"} {
 		want(t, r.CreateBucketWith(r.ctx, "me", name, "", BucketOptions{Slots: 1}), nil)
-		b, err := r.lookupFresh(r.ctx, name)
+		b, err := r.catalog.LookupFresh(r.ctx, name)
 		want(t, err, nil)
-		shards[name] = b.rec.Slots
+		shards[name] = b.Row.Slots
 	}
 	last := slices.Max(slices.Concat(shards["a"], shards["b"], shards["c"]))
 	if needs, err := r.Survey(r.ctx); err != nil || needs.LastShard != ashlar.ShardID(last) || !slices.Contains(shards[needs.Bucket], last) {

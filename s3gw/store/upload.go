@@ -10,8 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/store/row"
 )
 
@@ -22,10 +26,10 @@ func uploadSubject(bucket, key, id string) string { return named(bucket, key) + 
 // algorithms are composite only, CRC64NVME never is. Errors: ErrNoSuchBucket,
 // ErrNoObjectLock. It sets Started, Aborts and AbortRule.
 func (s *Store) CreateUpload(ctx context.Context, up *Upload) (id string, err error) {
-	for n := range attemptsMax {
+	for n := range metadb.AttemptsMax {
 		id, err = s.createUpload(ctx, up)
 		// The bucket was made again meanwhile; nothing was written, so start over.
-		if !errors.Is(err, ErrConflict) || backoff.Sleep(ctx, n) != nil {
+		if !errors.Is(err, ErrConflict) || metadb.Backoff.Sleep(ctx, n) != nil {
 			break
 		}
 	}
@@ -42,7 +46,7 @@ func IsUploadID(id string) bool {
 var FirstUpload = row.VersionID{}.String()
 
 func (s *Store) createUpload(ctx context.Context, up *Upload) (string, error) {
-	if err := checkKey(up.Key); err != nil {
+	if err := rowconv.CheckKey(up.Key); err != nil {
 		return "", err
 	}
 	if !checksumFits(up.ChecksumAlgorithm, up.Composite) {
@@ -53,18 +57,18 @@ func (s *Store) createUpload(ctx context.Context, up *Upload) (string, error) {
 		return "", err
 	}
 	var id string
-	err = s.located(ctx, b, func(b *bucket) (err error) {
+	err = s.catalog.Located(ctx, b, func(b *catalog.Bucket) (err error) {
 		id, err = s.startUpload(ctx, b, up)
 		return err
 	})
 	return id, err
 }
 
-func (s *Store) startUpload(ctx context.Context, b *bucket, up *Upload) (string, error) {
-	now := s.now()
+func (s *Store) startUpload(ctx context.Context, b *catalog.Bucket, up *Upload) (string, error) {
+	now := s.db.Now()
 	id := row.NewVersionID(now)
-	sl := b.slotOf(up.Key)
-	life, err := s.rulesOf(ctx, b, sl)
+	sl := b.PartitionOf(up.Key)
+	life, err := s.catalog.RulesOf(ctx, b, sl)
 	if err != nil {
 		return "", err
 	}
@@ -83,46 +87,46 @@ func (s *Store) startUpload(ctx context.Context, b *bucket, up *Upload) (string,
 		Attributes: rowAttributes(&up.Attributes), ChecksumAlgorithm: up.ChecksumAlgorithm, Composite: up.Composite,
 		Lock: rowLock(up.Lock), Acl: up.ACL, Initiator: up.Initiator,
 	}
-	for n := range attemptsMax {
+	for n := range metadb.AttemptsMax {
 		if err := s.renewSeal(ctx, b, up.Key, up.Encryption, enc, data, sealed); err != nil {
 			return "", err
 		}
 		txn := &meta.Txn{
-			Conds: []meta.Cond{{Key: sl.Header(row.KindOpen), Kind: meta.CondExists}, life.cond(sl)},
+			Conds: []meta.Cond{{Key: sl.Header(row.KindOpen), Kind: meta.CondExists}, life.Cond(sl)},
 			Adds:  []meta.Add{{Key: sl.Counter(row.CountUploads), Delta: 1}},
 		}
-		if err := s.planUpload(txn, sl, up.Key, id, m, life); err != nil {
+		if err := s.txns.PlanUpload(txn, sl, up.Key, id, m, life); err != nil {
 			return "", err
 		}
-		err := s.commitKey(ctx, sl, up.Key, txn)
-		at, _, refused := conditionAt(err)
+		err := s.db.CommitKey(ctx, sl, up.Key, txn)
+		at, _, refused := metadb.ConditionAt(err)
 		switch {
 		case err == ErrRelocated:
 		case !refused:
 			up.Started, up.Encryption = now, encryption(enc)
 			foretellAbort(b, up)
 			return id.String(), err
-		case at == condOpen:
-			err = s.revive(ctx, b)
+		case at == keytxn.CondOpen:
+			err = s.catalog.Revive(ctx, b)
 		default:
-			life, err = s.readRules(ctx, sl)
+			life, err = s.catalog.ReadRules(ctx, sl)
 		}
 		if err != nil {
 			return "", err
 		}
-		_ = backoff.Sleep(ctx, n)
+		_ = metadb.Backoff.Sleep(ctx, n)
 	}
 	return "", ErrConflict
 }
 
 // currentVersion returns the id of the version that lies on top of a key, a delete
 // marker too; it is empty, but not nil, where there is none.
-func (s *Store) currentVersion(ctx context.Context, sl slot, key string) ([]byte, error) {
-	r, err := s.getIn(ctx, sl, sl.Object(key))
+func (s *Store) currentVersion(ctx context.Context, sl metadb.Partition, key string) ([]byte, error) {
+	r, err := s.db.GetIn(ctx, sl, sl.Object(key))
 	if err != nil || r == nil {
 		return []byte{}, err
 	}
-	m, err := decodeObject(r)
+	m, err := rowconv.DecodeObject(r)
 	return m.GetVersion(), err
 }
 
@@ -130,7 +134,7 @@ func (s *Store) currentVersion(ctx context.Context, sl slot, key string) ([]byte
 type openUpload struct {
 	Upload
 	id      row.VersionID
-	sl      slot
+	sl      metadb.Partition
 	version uint64
 	due     int64 // of its agenda row; 0: it has none
 	enc     *row.Encryption
@@ -139,18 +143,18 @@ type openUpload struct {
 }
 
 // findUpload returns the open upload, or ErrNoSuchUpload.
-func (s *Store) findUpload(ctx context.Context, b *bucket, key, uploadID string) (*openUpload, error) {
+func (s *Store) findUpload(ctx context.Context, b *catalog.Bucket, key, uploadID string) (*openUpload, error) {
 	id, ok := row.ParseVersionID(uploadID)
-	if !ok || checkKey(key) != nil {
+	if !ok || rowconv.CheckKey(key) != nil {
 		return nil, ErrNoSuchUpload
 	}
-	sl := b.slotOf(key)
-	r, err := s.getIn(ctx, sl, sl.Upload(key, id))
+	sl := b.PartitionOf(key)
+	r, err := s.db.GetIn(ctx, sl, sl.Upload(key, id))
 	if err != nil {
 		return nil, err
 	}
 	if r == nil {
-		return nil, s.absent(ctx, sl, ErrNoSuchUpload)
+		return nil, s.catalog.Absent(ctx, sl, ErrNoSuchUpload)
 	}
 	var m row.Upload
 	if err := row.Decode(r.Key, r.Value, &m); err != nil {
@@ -161,8 +165,8 @@ func (s *Store) findUpload(ctx context.Context, b *bucket, key, uploadID string)
 }
 
 // withUpload runs fn on an open upload of the right incarnation of the bucket.
-func (s *Store) withUpload(ctx context.Context, bucketName, key, uploadID string, fn func(*bucket, *openUpload) error) error {
-	return s.reading(ctx, bucketName, ErrNoSuchUpload, func(b *bucket) error {
+func (s *Store) withUpload(ctx context.Context, bucketName, key, uploadID string, fn func(*catalog.Bucket, *openUpload) error) error {
+	return s.catalog.Reading(ctx, bucketName, ErrNoSuchUpload, func(b *catalog.Bucket) error {
 		up, err := s.findUpload(ctx, b, key, uploadID)
 		if err != nil {
 			return err
@@ -185,16 +189,16 @@ func (s *Store) PutPart(ctx context.Context, bucketName, key, uploadID string, n
 // key. Errors: also ErrCustomerKey.
 func (s *Store) PutPartWith(ctx context.Context, bucketName, key, uploadID string, number int, customerKey []byte, body Body) (Part, error) {
 	var p Part
-	err := s.withUpload(ctx, bucketName, key, uploadID, func(b *bucket, up *openUpload) (err error) {
+	err := s.withUpload(ctx, bucketName, key, uploadID, func(b *catalog.Bucket, up *openUpload) (err error) {
 		p, err = s.putPart(ctx, b, up, number, customerKey, body)
 		return err
 	})
 	return p, fail("put part", fmt.Sprintf("%s part=%d", uploadSubject(bucketName, key, uploadID), number), err)
 }
 
-func (s *Store) putPart(ctx context.Context, b *bucket, up *openUpload, number int, customerKey []byte, body Body) (Part, error) {
+func (s *Store) putPart(ctx context.Context, b *catalog.Bucket, up *openUpload, number int, customerKey []byte, body Body) (Part, error) {
 	if number < 1 || number > PartsMax {
-		return Part{}, errBadPart
+		return Part{}, storeerr.ErrBadPart
 	}
 	data, err := s.uploadKey(ctx, b, up, customerKey)
 	if err != nil {
@@ -211,7 +215,7 @@ func (s *Store) putPart(ctx context.Context, b *bucket, up *openUpload, number i
 		return Part{}, err
 	}
 	if got := algorithmOf(r.sum); up.ChecksumAlgorithm != got && up.ChecksumAlgorithm != "" && (got != "" || up.Composite) {
-		s.discard(ctx, b, up.Key, r.extents)
+		s.data.Discard(ctx, b, up.Key, r.Extents)
 		return Part{}, invalid("%w", &ChecksumTypeError{Want: up.ChecksumAlgorithm, Got: got})
 	}
 	sum := r.sum
@@ -223,7 +227,7 @@ func (s *Store) putPart(ctx context.Context, b *bucket, up *openUpload, number i
 	}
 	m := &row.Part{
 		Format: row.Format, Key: []byte(up.Key), Bytes: r.bytes, Md5: maskedMD5(up.enc, data, r.md5), Checksum: rowChecksum(r.sum),
-		Extents: row.FromExtents(r.extents),
+		Extents: row.FromExtents(r.Extents),
 	}
 	if up.ChecksumAlgorithm == "" {
 		m.Crc64Nvme = sum.Value
@@ -231,17 +235,17 @@ func (s *Store) putPart(ctx context.Context, b *bucket, up *openUpload, number i
 	if m.Extents != nil {
 		m.Extents.Salts = r.salt
 	}
-	err = r.fresh()
+	err = r.Fresh()
 	if err == nil {
-		err = s.commitConfirmed(ctx, b, up.Key, r.extents, r.began, func(ctx context.Context) error {
-			return s.located(ctx, b, func(b *bucket) error {
-				up.sl = b.slotOf(up.Key)
-				return s.commitPart(ctx, b, up, uint16(number), m)
+		err = s.data.CommitConfirmed(ctx, b, up.Key, r.Extents, r.Began, func(options metadb.Options) error {
+			return s.catalog.With(options).Located(ctx, b, func(b *catalog.Bucket) error {
+				up.sl = b.PartitionOf(up.Key)
+				return s.commitPart(ctx, options, b, up, uint16(number), m)
 			})
 		})
 	}
 	if err != nil {
-		s.release(ctx, b, up.Key, r.extents, err)
+		s.data.Release(ctx, b, up.Key, r.Extents, err)
 		return Part{}, err
 	}
 	p := part(number, m)
@@ -265,14 +269,15 @@ func (s *summed) Read(p []byte) (int, error) {
 }
 
 // commitPart puts the part's row in place of an older one.
-func (s *Store) commitPart(ctx context.Context, b *bucket, up *openUpload, number uint16, m *row.Part) error {
+func (s *Store) commitPart(ctx context.Context, options metadb.Options, b *catalog.Bucket, up *openUpload, number uint16, m *row.Part) error {
+	limits := s.quotas.With(options)
 	key := up.sl.Part(up.id, number)
-	for n := range attemptsMax {
-		old, err := s.getIn(ctx, up.sl, key)
+	for n := range metadb.AttemptsMax {
+		old, err := s.db.GetIn(ctx, up.sl, key)
 		if err != nil {
 			return err
 		}
-		now := s.now()
+		now := s.db.Now()
 		m.ModifiedNs = now.UnixNano()
 		value, err := row.Encode(m)
 		if err != nil {
@@ -289,28 +294,28 @@ func (s *Store) commitPart(ctx context.Context, b *bucket, up *openUpload, numbe
 			if err != nil {
 				return err
 			}
-			delta -= int64(was.row.Bytes)
-			if err := throwAway(txn, up.sl, up.Key, was.extents, now); err != nil {
+			delta -= int64(was.Row.Bytes)
+			if err := metadb.Trash(txn, up.sl, up.Key, was.Extents, now); err != nil {
 				return err
 			}
 		}
 		if delta != 0 {
 			txn.Adds = []meta.Add{{Key: up.sl.Counter(row.CountPartBytes), Delta: delta}}
 		}
-		quota := s.limited.hold(txn, up.sl)
-		err = s.commitMetered(ctx, b, up.sl, up.Key, txn)
-		at, _, refused := conditionAt(err)
+		quota := limits.Guard(txn, up.sl)
+		err = limits.CommitMetered(ctx, b, up.sl, up.Key, txn)
+		at, _, refused := metadb.ConditionAt(err)
 		switch {
 		case !refused:
 			return err
 		case at == 0:
 			return ErrNoSuchUpload
 		case at == quota:
-			if err := s.refused(ctx, b, up.sl, txn); err != nil {
+			if err := limits.MakeSpace(ctx, b, up.sl, txn); err != nil {
 				return err
 			}
 		}
-		if backoff.Sleep(ctx, n) != nil {
+		if metadb.Backoff.Sleep(ctx, n) != nil {
 			break
 		}
 	}
@@ -320,32 +325,22 @@ func (s *Store) commitPart(ctx context.Context, b *bucket, up *openUpload, numbe
 // storedPart is a part row that was read.
 type storedPart struct {
 	Part
-	row     *row.Part
-	extents []ashlar.Extent
-	key     []byte
-	version uint64
+	rowconv.PartRow
 }
 
 func decodePart(r *meta.Row) (storedPart, error) {
-	_, number, ok := row.PartNumber(r.Key)
-	if !ok {
-		return storedPart{}, invalid("row key %x is not that of a part", r.Key)
+	p, err := rowconv.DecodePart(r)
+	if err != nil {
+		return storedPart{}, err
 	}
-	p := storedPart{row: &row.Part{}, key: r.Key, version: r.Version}
-	if err := row.Decode(r.Key, r.Value, p.row); err != nil {
-		return p, err
-	}
-	var err error
-	p.extents, err = p.row.Extents.List()
-	p.Part = part(number, p.row)
-	return p, err
+	return storedPart{Part: part(p.PartNumber, p.Row), PartRow: p}, nil
 }
 
 // ListParts returns the upload and at most max of its parts with numbers
 // greater than after, in order, and whether there are more. With a max below 1
 // it returns the upload only. Errors: ErrNoSuchBucket, ErrNoSuchUpload.
 func (s *Store) ListParts(ctx context.Context, bucketName, key, uploadID string, after, max int) (up Upload, parts []Part, truncated bool, err error) {
-	err = s.withUpload(ctx, bucketName, key, uploadID, func(b *bucket, found *openUpload) error {
+	err = s.withUpload(ctx, bucketName, key, uploadID, func(b *catalog.Bucket, found *openUpload) error {
 		up = found.Upload
 		foretellAbort(b, &up)
 		parts, truncated, err = s.listParts(ctx, found, after, min(max, ListMax))
@@ -371,9 +366,9 @@ func (s *Store) listParts(ctx context.Context, up *openUpload, after, limit int)
 
 // eachPart calls fn for the part rows of an upload with numbers above after,
 // in order, until fn returns false. It reads pageRows at a time.
-func (s *Store) eachPart(ctx context.Context, sl slot, id row.VersionID, after, pageRows int, fn func(storedPart) bool) error {
+func (s *Store) eachPart(ctx context.Context, sl metadb.Partition, id row.VersionID, after, pageRows int, fn func(storedPart) bool) error {
 	start, end := sl.Part(id, uint16(max(after, 0))+1), row.Successor(sl.Parts(id))
-	for r, err := range s.in(sl).Rows(ctx, meta.ScanRequest{Start: start, End: end, Limit: pageRows}) {
+	for r, err := range s.db.In(sl).Rows(ctx, meta.ScanRequest{Start: start, End: end, Limit: pageRows}) {
 		if err != nil {
 			return err
 		}
@@ -390,12 +385,12 @@ func (s *Store) eachPart(ctx context.Context, sl slot, id row.VersionID, after, 
 // keyAfter, or behind the common prefix that keyAfter names. Errors:
 // ErrNoSuchBucket.
 func (s *Store) ListUploads(ctx context.Context, bucketName, prefix, delimiter, keyAfter, idAfter string, max int) (ups []Upload, prefixes []string, truncated bool, err error) {
-	err = s.reading(ctx, bucketName, nil, func(b *bucket) error {
+	err = s.catalog.Reading(ctx, bucketName, nil, func(b *catalog.Bucket) error {
 		ups, prefixes, truncated = nil, nil, false
 		limit := min(max, ListMax)
 		w := newWalk(row.KindUpload, prefix, delimiter, limit)
 		if limit < 1 || w == nil {
-			return s.absent(ctx, b.slotOf(prefix), nil)
+			return s.catalog.Absent(ctx, b.PartitionOf(prefix), nil)
 		}
 		w.startAfter(keyAfter)
 		if id, ok := row.ParseVersionID(idAfter); ok && keyAfter != "" && strings.IndexByte(keyAfter, 0) < 0 {
@@ -424,7 +419,7 @@ func (s *Store) ListUploads(ctx context.Context, bucketName, prefix, delimiter, 
 			return bad
 		}
 		if err == nil && len(ups)+len(prefixes) == 0 {
-			return s.absent(ctx, b.slotOf(slices.Max([]string{prefix, keyAfter})), nil)
+			return s.catalog.Absent(ctx, b.PartitionOf(slices.Max([]string{prefix, keyAfter})), nil)
 		}
 		return err
 	})

@@ -330,18 +330,18 @@ func TestLeftPartsAreFound(t *testing.T) {
 			t.Fatalf("rows %v", c)
 		}
 		r.audit(t)
-		b, err := r.lookup(r.ctx, "b")
+		b, err := r.catalog.Lookup(r.ctx, "b")
 		want(t, err, nil)
 		if way == "drop" {
 			want(t, r.unput(r.ctx, "b", "k", Conditions{}), nil)
 			want(t, r.DeleteBucket(r.ctx, "b"), nil)
 		} else {
-			want(t, r.forget(r.ctx, b.slotOf("k")), nil)
+			want(t, r.forget(r.ctx, b.PartitionOf("k")), nil)
 			if c := r.census(t); c[row.KindDone] != 2 {
 				t.Fatalf("forgotten too early: %v", c)
 			}
 			r.clock.advance(doneKeep)
-			want(t, r.forget(r.ctx, b.slotOf("k")), nil)
+			want(t, r.forget(r.ctx, b.PartitionOf("k")), nil)
 		}
 		if c := r.census(t); c[row.KindPart] != 0 || c[row.KindDone] != 0 {
 			t.Fatalf("%s: rows %v", way, c)
@@ -409,12 +409,12 @@ func TestUploadRaces(t *testing.T) {
 		}
 		second.background.Wait()
 		// What a part that lost the race left is found later; do that now.
-		b, err := r.lookup(r.ctx, "b")
+		b, err := r.catalog.Lookup(r.ctx, "b")
 		want(t, err, nil)
 		if _, _, _, err := r.ListParts(r.ctx, "b", key, id, 0, 1); errors.Is(err, ErrNoSuchUpload) {
-			sl := b.slotOf(key)
+			sl := b.PartitionOf(key)
 			v, _ := row.ParseVersionID(id)
-			want(t, r.sweepParts(r.ctx, sl, sl.Parts(v)), nil)
+			want(t, r.catalog.SweepParts(r.ctx, sl, sl.Parts(v)), nil)
 		}
 	}
 	t.Logf("%d completed, %d aborted", completed, aborted)
@@ -488,10 +488,10 @@ func txnBytes(txn *meta.Txn) (n int) {
 // forgeParts writes the rows of 10,000 parts of 400 MiB that were never sent.
 func (r *rig) forgeParts(t *testing.T, key, id string) {
 	t.Helper()
-	b, err := r.lookup(r.ctx, "b")
+	b, err := r.catalog.Lookup(r.ctx, "b")
 	want(t, err, nil)
 	v, _ := row.ParseVersionID(id)
-	sl := b.slotOf(key)
+	sl := b.PartitionOf(key)
 	const each = 1000
 	for at := 1; at <= PartsMax; at += each {
 		txn := &meta.Txn{Adds: []meta.Add{{Key: sl.Counter(row.CountPartBytes), Delta: each * 400 * ashlar.MiB}}}
@@ -507,7 +507,7 @@ func (r *rig) forgeParts(t *testing.T, key, id string) {
 			want(t, err, nil)
 			txn.Puts = append(txn.Puts, meta.Put{Key: sl.Part(v, uint16(n)), Value: value})
 		}
-		want(t, r.commit(r.ctx, sl.shard, txn), nil)
+		want(t, r.db.Commit(r.ctx, sl.Shard, txn), nil)
 	}
 }
 
@@ -619,13 +619,13 @@ func TestRepeatedAbortFreesTheParts(t *testing.T) {
 		}
 		return next()
 	})
-	b, err := r.lookup(r.ctx, "b")
+	b, err := r.catalog.Lookup(r.ctx, "b")
 	want(t, err, nil)
-	sl := b.slotOf("k")
+	sl := b.PartitionOf("k")
 	v, _ := row.ParseVersionID(id)
 	for _, response := range []error{nil, ErrNoSuchUpload} {
 		want(t, r.AbortUpload(r.ctx, "b", "k", id), response)
-		part, err := r.getIn(r.ctx, sl, sl.Part(v, 1))
+		part, err := r.db.GetIn(r.ctx, sl, sl.Part(v, 1))
 		if want(t, err, nil); (part != nil) != (response == nil) {
 			t.Errorf("after the response %v the part is stored: %t", response, part != nil)
 		}

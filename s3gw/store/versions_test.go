@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"ashlar/daemon/meta/trash"
+	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/store/row"
 )
 
@@ -313,10 +314,10 @@ func TestVersionMovesWhileItIsDeleted(t *testing.T) {
 	r := newRig(t)
 	want(t, r.SetVersioning(r.ctx, "b", VersioningEnabled), nil)
 	old, cover := r.put(t, "b", "k", "old"), r.put(t, "b", "k", "cover")
-	b, err := r.lookup(r.ctx, "b")
+	b, err := r.catalog.Lookup(r.ctx, "b")
 	want(t, err, nil)
 	id, _ := row.ParseVersionID(old.Version)
-	at := b.slotOf("k").OldObject("k", id)
+	at := b.PartitionOf("k").OldObject("k", id)
 	fired := false
 	r.meta.onGet(func(key []byte) {
 		if fired || string(key) != string(at) {
@@ -399,7 +400,7 @@ func TestSettings(t *testing.T) {
 		t.Errorf("x is still %q", got)
 	}
 	want(t, r.PutSetting(r.ctx, "nope", "x", nil), ErrNoSuchBucket)
-	if err := r.PutSetting(r.ctx, "b", "x", make([]byte, settingBytesMax+1)); err == nil {
+	if err := r.PutSetting(r.ctx, "b", "x", make([]byte, catalog.SettingBytesMax+1)); err == nil {
 		t.Error("a setting of any size is taken")
 	}
 }

@@ -78,7 +78,7 @@ func TestManualHasTheDefaults(t *testing.T) {
 		"console-unencrypted": false, "notify.unencrypted": false,
 		"shutdown-delay":     time.Duration(source(t, "s3gw/gateway.go", `shutdownDelay = (.*)`).(int64)),
 		"shutdown-grace":     time.Duration(source(t, "s3gw/gateway.go", `shutdownGrace = (.*)`).(int64)),
-		"partition-bytes":    source(t, "s3gw/store/spread.go", `partitionBytesUsual = (.*)`),
+		"partition-bytes":    source(t, "s3gw/internal/split/plan.go", `partitionBytesUsual = (.*)`),
 		"notify-queue-max":   source(t, "s3gw/store/*.go", `queueMaxDefault += (.*)`),
 		"replication.region": "us-east-1", "replication.plain-http": false, "replication.delete-versions": false,
 		"replication.only-allowed-destinations": false, "replication.lifecycle-markers": false, "replication.verbatim-keys": false,

@@ -1,86 +1,61 @@
-// Package expiry is the job that carries out lifecycle rules.
+// Package expiry carries out lifecycle rules.
 //
-// Each shard has an agenda: the keys and uploads to examine, ordered by time. The job takes the
-// entries that are due, and passes each to package store, which evaluates the rules and deletes
-// conditionally. It knows neither rules nor objects. Transitions are only queued by it; package
-// rewrite copies them.
+// Each shard has an agenda: the keys and uploads to examine, ordered by time. A write enters its key in its
+// own transaction (package keytxn). New rules start a build, which enters what exists already (build.go).
+//
+// The job takes the entries that are due (agenda.go). An entry only means "examine": the job reads the rules
+// and the versions again, deletes what is due, and enters the next time (key.go, upload.go). That transaction
+// depends on all that it has read, so a write or a new rule that came in between wins. After a crash the
+// entry is still there. Transitions are only queued here; package rewrites copies them.
 package expiry
 
 import (
 	"context"
-	"errors"
-	"math"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	"ashlar"
-	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/job"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/store/row"
 )
 
-// pageRows entries are read at once, and entriesAtOnce are worked on at the same time.
-const pageRows, entriesAtOnce = 256, 8
+// Service carries out the lifecycle rules of all buckets.
+type Service struct {
+	DB      *metadb.DB
+	Catalog *catalog.Catalog
+	Txns    *keytxn.Service
+	// AbortUpload ends an upload, provided that the rules of its partition are still these. Otherwise it
+	// returns storeerr.ErrStale.
+	AbortUpload func(ctx context.Context, bucket, key, id string, rules *catalog.Rules) error
+	// AwaitsReplication reports whether a version has yet to be sent to a remote. No rule deletes it then.
+	AwaitsReplication func(b *catalog.Bucket, key string, m *row.Object) bool
 
-// ErrLater says that an entry stays for now, and must not hold up those behind it.
-var ErrLater = errors.New("the entry cannot be examined yet")
-
-// Agenda is the agendas of all shards.
-type Agenda struct {
-	*job.Runner
-	// Attend does what an entry asks for, and reports whether the agenda has changed.
-	Attend func(context.Context, ashlar.ShardID, *meta.Row) (changed bool, err error)
-	// Behind is set to the delay of the latest entry, in nanoseconds.
-	Behind *atomic.Int64
+	// Expired counts versions and delete markers, Aborted uploads, and Visits both keys and uploads.
+	// Unreadable counts the rows that were skipped.
+	Expired, Aborted, Visits, Unreadable atomic.Int64
+	// Behind is how late the entry was that the job took last, in nanoseconds.
+	Behind atomic.Int64
 }
 
-// Job returns the job.
-func (a Agenda) Job(every, lease time.Duration) job.Job {
-	return job.Job{Name: "lifecycle", Every: every, Rotate: true, Lease: lease, AtOnce: 1, Turn: func(ctx context.Context, t *job.Turn) error {
-		// Versions 1 and 2 stored negative due times, which sort last and would never be reached.
-		overflowed := a.walk(ctx, t, row.AgendaEnd(math.MaxInt64), func(time.Time) []byte { return []byte{row.KindAgenda + 1} })
-		return errors.Join(overflowed, a.walk(ctx, t, []byte{row.KindAgenda}, func(now time.Time) []byte { return row.AgendaEnd(now.UnixNano()) }))
-	}}
+// Run expires what is due, looking every so often, until ctx ends. Any
+// number of Stores may run it: for each shard the one with the lease works, and
+// another takes over when a lease has run out. So an expiry is late by at most
+// the interval, the length of a lease (three intervals, at least 10 s) if a
+// worker died, and the time that what was due before takes.
+func (s *Service) Run(ctx context.Context, every time.Duration) {
+	s.worker(every, max(3*every, 10*time.Second)).Run(ctx)
 }
 
-// walk attends to the first entries of a range until that changes nothing.
-func (a Agenda) walk(ctx context.Context, t *job.Turn, start []byte, end func(now time.Time) []byte) error {
-	for ctx.Err() == nil {
-		now := a.Now()
-		page, err := a.Scan(ctx, t.Shard, meta.ScanRequest{Start: start, End: end(now), Limit: pageRows})
-		if err != nil || len(page.Rows) == 0 {
-			return err
-		}
-		if mine, err := t.Hold(ctx); !mine {
-			return err
-		}
-		if first, ok := row.ParseAgenda(page.Rows[0].Key); ok && first.Due > 0 {
-			a.Behind.Store(now.UnixNano() - first.Due)
-		}
-		var group errgroup.Group
-		var more, later atomic.Bool
-		group.SetLimit(entriesAtOnce)
-		for i := range page.Rows {
-			group.Go(func() error {
-				changed, err := a.Attend(ctx, t.Shard, &page.Rows[i])
-				if changed {
-					more.Store(true)
-				}
-				if err == ErrLater {
-					later.Store(true)
-					return nil
-				}
-				return err
-			})
-		}
-		switch err := group.Wait(); {
-		case err == nil && later.Load() && page.Next != nil:
-			start = page.Next
-		case err != nil || !more.Load():
-			return err
-		}
-	}
-	return ctx.Err()
+// RunOnce does everything that is due now, under leases of the given length. It
+// continues with other shards where one fails.
+func (s *Service) RunOnce(ctx context.Context, lease time.Duration) error {
+	_, err := s.worker(0, lease).Round(ctx)
+	return storeerr.Wrap("lifecycle", "", err)
+}
+
+func (s *Service) worker(every, lease time.Duration) *job.Worker {
+	return s.DB.Jobs.Worker(agenda{Runner: s.DB.Jobs, Attend: s.attend, Behind: &s.Behind}.Job(every, lease))
 }

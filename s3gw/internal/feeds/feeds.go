@@ -1,116 +1,44 @@
-// Package feeds has the two jobs of the change feed.
+// Package feeds reads and trims the change feeds of buckets. Replication, inventory and the search index are
+// its readers.
 //
-// One keeps a reader running for each subscription of a shard: replication, inventory and the
-// search index. The other finds the feeds of a shard and has them trimmed. Both know only the keys
-// of rows. Package store opens a subscription, and decides which changes are still needed.
+//  1. A reader subscribes in every partition before the bucket's setting is stored (subscription.go). From
+//     then on, package keytxn appends a change in the transaction of each write, so none is missed.
+//  2. A job runs the reader's worker for each partition (workers.go). It lists what exists with a Snapshot,
+//     reads the changes behind its Cursor, and sleeps in Await.
+//  3. The worker saves its cursor with its own rows in one transaction. After a crash it continues there, and
+//     of two workers only one can save.
+//  4. A second job deletes the changes that no reader needs, or that exceed their limits (trim.go). A reader
+//     that has fallen behind gets ErrCursorGone, and takes a new snapshot.
+//
+// A recovery can give out the numbers of lost changes again, so it changes the epoch of all cursors.
 package feeds
 
 import (
-	"bytes"
-	"context"
-	"errors"
-	"fmt"
-	"slices"
-	"time"
+	"sync/atomic"
 
-	"ashlar"
-	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/job"
-	"ashlar/s3gw/store/row"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/metadb"
 )
 
-// The names of the jobs, and the interval of the second.
-const (
-	ReadJob, TrimJob = "feed", "feed trim"
-	TrimEvery        = 30 * time.Second
-)
-
-// Read returns the job that calls read for each subscription, and again whenever that returns.
-func Read(r *job.Runner, read func(ctx context.Context, shard ashlar.ShardID, at row.Slot, reader string) error) job.Job {
-	all := meta.ScanRequest{Start: []byte{row.KindSubscription}, End: []byte{row.KindSubscription + 1}, KeysOnly: true}
-	first := all
-	first.Limit = 1
-	turn := func(ctx context.Context, t *job.Turn) error {
-		if page, err := r.Scan(ctx, t.Shard, first); err != nil || len(page.Rows) == 0 {
-			return job.ErrSkipped
-		}
-		if mine, err := t.Hold(ctx); !mine {
-			return job.Skip(err)
-		}
-		t.Supervise(ctx, 0, func(ctx context.Context) (map[string]job.Task, error) {
-			tasks := map[string]job.Task{}
-			for sub, err := range r.Shard(t.Shard).Rows(ctx, all) {
-				if err != nil {
-					return nil, err
-				}
-				if at, reader, ok := row.CutHeader(sub.Key); ok {
-					tasks[string(sub.Key)] = job.Task{Run: func(ctx context.Context) error { return read(ctx, t.Shard, at, string(reader)) }}
-				}
-			}
-			return tasks, nil
-		})
-		return nil
-	}
-	return job.Job{Name: ReadJob, Turn: turn, Every: 2 * time.Second, Rotate: true, Eager: true, Lease: 12 * time.Second, Exclusive: true}
+// Service reads and trims the feeds of all buckets. Its methods may be called from many goroutines.
+type Service struct {
+	DB      *metadb.DB
+	Catalog *catalog.Catalog
+	*shared
 }
 
-// Trimmer removes the changes that no reader needs, the rows of feeds and subscriptions that have
-// ended, and old tombstones of replicas.
-type Trimmer struct {
-	*job.Runner
-	DeleteRange func(ctx context.Context, shard ashlar.ShardID, start, end []byte) error
-	// TrimSeries is given the prefix of the rows of one feed or reader.
-	TrimSeries func(ctx context.Context, shard ashlar.ShardID, series []byte) error
+// shared is what all views of a Service have in common.
+type shared struct {
+	// UndoBytes is the memory that all snapshots use for rows that changed ahead of them.
+	UndoBytes atomic.Int64
+	idle      idleReaders
 }
 
-// Job returns the job.
-func (m Trimmer) Job() job.Job {
-	return job.Job{Name: TrimJob, Turn: m.turn, Every: TrimEvery, Rotate: true, Lease: 3 * TrimEvery}
-}
+// New returns a Service for the buckets of c.
+func New(c *catalog.Catalog) *Service { return &Service{DB: c.DB, Catalog: c, shared: &shared{}} }
 
-// turn trims up to job.WatchedMax series, and the next turn continues behind them.
-func (m Trimmer) turn(ctx context.Context, t *job.Turn) error {
-	failed := m.DeleteRange(ctx, t.Shard, []byte{row.KindTombstone}, row.Tombstones(m.Now().Add(-row.TombstonePeriod)))
-	for range job.WatchedMax {
-		series, err := m.nextSeries(ctx, t.Shard, t.Cursor)
-		if err != nil {
-			if ashlar.Is(err, ashlar.Corrupt) {
-				t.Cursor = nil
-			}
-			return err
-		}
-		if series == nil {
-			t.Cursor = nil
-			break
-		}
-		if mine, err := t.Hold(ctx); !mine {
-			return err
-		}
-		failed = errors.Join(failed, m.TrimSeries(ctx, t.Shard, series))
-		t.Cursor = row.Successor(series)
-	}
-	return failed
-}
-
-// nextSeries returns the first series from a key on, or nil.
-func (m Trimmer) nextSeries(ctx context.Context, shard ashlar.ShardID, from []byte) ([]byte, error) {
-	for _, kind := range []byte{row.KindChange, row.KindDerived} {
-		start := slices.MaxFunc([][]byte{from, {kind}}, bytes.Compare)
-		if start[0] != kind {
-			continue
-		}
-		page, err := m.Scan(ctx, shard, meta.ScanRequest{Start: start, End: []byte{kind + 1}, Limit: 1, KeysOnly: true})
-		if err != nil {
-			return nil, err
-		}
-		if len(page.Rows) == 0 {
-			continue
-		}
-		key := page.Rows[0].Key
-		if len(key) < row.SeriesBytes {
-			return nil, ashlar.E("store: feed", fmt.Sprintf("key=%x", key), ashlar.Corrupt, nil)
-		}
-		return key[:row.SeriesBytes], nil
-	}
-	return nil, nil
+// With returns a view of s whose calls to the metadata have these options too.
+func (s *Service) With(options metadb.Options) *Service {
+	c := s.Catalog.With(options)
+	return &Service{DB: c.DB, Catalog: c, shared: s.shared}
 }

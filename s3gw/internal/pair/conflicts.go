@@ -10,6 +10,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/mirror"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )
@@ -120,12 +121,12 @@ func (s *Service) Resolve(ctx context.Context, id string, choose bool) error {
 	reachable := err == nil
 	if choose {
 		switch err := s.objects.Choose(ctx, found); {
-		case errors.Is(err, store.ErrNoChoice):
-			return operatorError("Nothing was changed: %v.", store.ErrNoChoice)
-		case errors.Is(err, store.ErrChoiceDestroys) && found.Unseen:
-			return operatorError("Nothing was changed: %v. Delete the key yourself if you want that, and dismiss the conflict.", store.ErrChoiceDestroys)
-		case errors.Is(err, store.ErrChoiceDestroys):
-			return operatorError("Nothing was changed: %v. Enable versioning for the bucket and choose again, or dismiss the conflict.", store.ErrChoiceDestroys)
+		case errors.Is(err, mirror.ErrNoChoice):
+			return operatorError("Nothing was changed: %v.", mirror.ErrNoChoice)
+		case errors.Is(err, mirror.ErrChoiceDestroys) && found.Unseen:
+			return operatorError("Nothing was changed: %v. Delete the key yourself if you want that, and dismiss the conflict.", mirror.ErrChoiceDestroys)
+		case errors.Is(err, mirror.ErrChoiceDestroys):
+			return operatorError("Nothing was changed: %v. Enable versioning for the bucket and choose again, or dismiss the conflict.", mirror.ErrChoiceDestroys)
 		case errors.Is(err, store.ErrPreconditionFailed):
 			return operatorError("The key has changed since the conflict, so nothing was chosen. Copy the version that you want, and dismiss the conflict.")
 		case errors.Is(err, store.ErrNoSuchVersion), errors.Is(err, store.ErrNoSuchBucket):

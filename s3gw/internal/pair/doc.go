@@ -58,7 +58,7 @@
 // A site that learns of a term which it did not hand over is returning. It serves only the root
 // key, and offers the primary the subjects of its log. If it is the newer site, or a scan was under
 // way, the log may not name all that the primary lacks, so it offers every difference. The primary
-// adds and restricts, but removes no data (store.Mirror.Merge, directory.Mirror.Merge):
+// adds and restricts, but removes no data (mirror.Mirror.Merge, directory.Mirror.Merge):
 //
 //   - Its own log cannot be sent meanwhile, so it names what the primary has changed since they agreed.
 //   - Tombstones keep it from taking back a version that it has deleted. They last for an hour beyond

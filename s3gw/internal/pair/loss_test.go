@@ -9,6 +9,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/mirror"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
@@ -132,7 +133,7 @@ func TestOvertakenWriteReturnsWithItsSite(t *testing.T) {
 		w.must(east.createBucket("bucket", ""))
 		w.pair(0)
 		w.cut.Store(true)
-		var states []*store.VersionState
+		var states []*mirror.VersionState
 		for _, content := range []string{"first", "second"} {
 			o := east.put("bucket", "k", content)
 			v, err := from.objects.Export(ctx, gate.Object{Bucket: "bucket", BucketID: o.Bucket, Key: "k"})
@@ -141,7 +142,7 @@ func TestOvertakenWriteReturnsWithItsSite(t *testing.T) {
 		}
 		st, err := to.current(ctx)
 		w.must(err)
-		for _, v := range []*store.VersionState{states[1], states[0]} {
+		for _, v := range []*mirror.VersionState{states[1], states[0]} {
 			content, err := from.objects.OpenPart(ctx, v, 0)
 			w.must(err)
 			_, err = to.objects.Put(ctx, st.Step, v, content)

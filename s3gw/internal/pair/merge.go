@@ -13,6 +13,7 @@ import (
 	"ashlar/internal/parallel"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/mirror"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
@@ -279,8 +280,8 @@ func (m *merger) version(ctx context.Context, o gate.Object) error {
 	return err
 }
 
-func (m *merger) witness(ctx context.Context, o gate.Object, rivals []store.VersionID) (*store.Witness, error) {
-	w := &store.Witness{}
+func (m *merger) witness(ctx context.Context, o gate.Object, rivals []store.VersionID) (*mirror.Witness, error) {
+	w := &mirror.Witness{}
 	for _, o.Version = range rivals {
 		has, dropped, err := m.objects.Knows(ctx, o)
 		switch {

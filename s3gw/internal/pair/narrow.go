@@ -3,13 +3,13 @@ package pair
 import (
 	"slices"
 
+	"ashlar/s3gw/internal/mirror"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
-	"ashlar/s3gw/store"
 )
 
 // accessSettings has, for each setting that grants or revokes access, how two sites' values are combined.
-var accessSettings = map[string]store.Narrow{
+var accessSettings = map[string]mirror.Narrow{
 	"policy": func(bucket, _ string, ours, theirs []byte) []byte {
 		return policy.Intersect(ours, theirs, policy.Bucket, bucket)
 	},

@@ -16,6 +16,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/mirror"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3client"
@@ -99,10 +100,10 @@ type request struct {
 	Lane    gate.Lane         `json:",omitempty"`
 	States  []json.RawMessage `json:",omitempty"`
 	// Version is what content belongs to, and Part its position there.
-	Version *store.VersionState `json:",omitempty"`
-	Part    int                 `json:",omitempty"`
-	Merge   gate.Merge          `json:",omitzero"`
-	Witness *store.Witness      `json:",omitempty"`
+	Version *mirror.VersionState `json:",omitempty"`
+	Part    int                  `json:",omitempty"`
+	Merge   gate.Merge           `json:",omitzero"`
+	Witness *mirror.Witness      `json:",omitempty"`
 
 	// Damaged is the result of a verification.
 	Damaged bool `json:",omitempty"`
@@ -134,7 +135,7 @@ type reply struct {
 
 // outcome is what became of a request, or of one of its states.
 type outcome struct {
-	store.MergeResult
+	mirror.MergeResult
 	Error string `json:",omitempty"`
 	// Unsure says that the session must end: it has, or the state may still be applied.
 	Unsure   bool `json:",omitempty"`

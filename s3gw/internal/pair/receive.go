@@ -12,7 +12,7 @@ import (
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/store"
+	"ashlar/s3gw/internal/mirror"
 )
 
 // The operations.
@@ -43,7 +43,7 @@ const (
 
 // versionChange is a state of the lane of objects.
 type versionChange struct {
-	*store.VersionState
+	*mirror.VersionState
 	// At is when the version was changed last.
 	At time.Time
 }
@@ -203,7 +203,7 @@ func (s *Service) put(ctx context.Context, req *request) ([]outcome, error) {
 		}
 		return outcomes, err
 	case gate.Buckets:
-		states, err := decodeStates[store.BucketState](req)
+		states, err := decodeStates[mirror.BucketState](req)
 		if err != nil {
 			return nil, err
 		}
@@ -242,7 +242,7 @@ func (s *Service) mergeRows(ctx context.Context, req *request) ([]outcome, error
 		}
 		return outcomes, err
 	}
-	states, err := decodeStates[store.BucketState](req)
+	states, err := decodeStates[mirror.BucketState](req)
 	for _, state := range states {
 		audited := s.auditMerge(ctx, audit.Record{Action: "site:MergeBucket", Bucket: state.Name})
 		outcomes = append(outcomes, outcomeOf(s.objects.MergeBucket(audited, req.Merge, state)))

@@ -15,6 +15,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/mirror"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
@@ -81,7 +82,7 @@ type entry struct {
 	gate.Entry
 	shard ashlar.ShardID
 	// version is the state that was sent, in the lane of objects.
-	version *store.VersionState
+	version *mirror.VersionState
 	// err keeps it in the log, and so does lacks.
 	err   error
 	lacks []int
@@ -346,7 +347,7 @@ func (s *sender) deliver(ctx context.Context, st *state, l gate.Lane, batch []*e
 	return s.remove(ctx, gate.Pass{Writer: gate.Recovery}, slices.DeleteFunc(slices.Clone(batch), func(e *entry) bool { return e.err != nil || e.lacks != nil }))
 }
 
-func inline(v *store.VersionState) bool {
+func inline(v *mirror.VersionState) bool {
 	return len(v.Parts) == 1 && v.Parts[0].Bytes <= inlineBytesMax
 }
 
@@ -433,7 +434,7 @@ func (s *Service) removeIn(ctx context.Context, pass gate.Pass, shard ashlar.Sha
 }
 
 // stage sends the parts of a version that the other site lacks.
-func (s *Service) stage(ctx context.Context, st *state, v *store.VersionState, lacks []int) error {
+func (s *Service) stage(ctx context.Context, st *state, v *mirror.VersionState, lacks []int) error {
 	return parallel.Try(atOnce, len(lacks), func(i int) error {
 		_, err := s.sendPart(ctx, st, opStage, request{Version: v, Part: lacks[i]})
 		return err

@@ -20,6 +20,7 @@ import (
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/job"
+	"ashlar/s3gw/internal/mirror"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )
@@ -45,7 +46,7 @@ type Service struct {
 	cfg        Config
 	rows       *job.Runner
 	log        *slog.Logger
-	objects    *store.Mirror
+	objects    *mirror.Mirror
 	identities *directory.Mirror
 	gates      gate.Keeper
 

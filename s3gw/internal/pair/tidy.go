@@ -157,7 +157,7 @@ func (s *Service) endStandby(ctx context.Context) error {
 		return s.objects.Purge(ctx, st.Step, e.Entry, false)
 	})
 	if err == nil {
-		err = s.objects.DealQuotas(ctx)
+		err = s.objects.RedistributeQuotas(ctx)
 	}
 	if err == nil {
 		err = s.objects.AwaitRenames(ctx)

@@ -14,6 +14,7 @@ import (
 	"ashlar"
 	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/mirror"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )
@@ -282,13 +283,13 @@ func (r reading) String() string {
 }
 
 // readAtBoth compares all parts of a version. It fails if the other site cannot be asked.
-func (v *verification) readAtBoth(ctx context.Context, own *store.VersionState) (r reading, err error) {
+func (v *verification) readAtBoth(ctx context.Context, own *mirror.VersionState) (r reading, err error) {
 	for part := range own.Parts {
 		here, failed := v.sum(ctx, own, part)
 		if failed != nil {
 			r.here = failed
 		}
-		rep, err := v.call(ctx, v.st, opChecksum, request{Version: &store.VersionState{Object: own.Object, Row: own.Row}, Part: part})
+		rep, err := v.call(ctx, v.st, opChecksum, request{Version: &mirror.VersionState{Object: own.Object, Row: own.Row}, Part: part})
 		switch rejected, ok := errors.AsType[*rejection](err); {
 		case ok && rejected.NoBucket, err == nil && rep.Digest == nil: // it was replaced or deleted there
 			return reading{}, nil
@@ -309,7 +310,7 @@ func (v *verification) readAtBoth(ctx context.Context, own *store.VersionState) 
 }
 
 // sendAgain replaces the other site's content of a version, and has it read back.
-func (v *verification) sendAgain(ctx context.Context, own *store.VersionState) error {
+func (v *verification) sendAgain(ctx context.Context, own *mirror.VersionState) error {
 	for {
 		rep, err := v.call(ctx, v.st, opRepair, request{Version: own})
 		if err != nil {
@@ -335,7 +336,7 @@ func (v *verification) sendAgain(ctx context.Context, own *store.VersionState) e
 }
 
 // replaceContent serves opRepair, in either role.
-func (s *Service) replaceContent(ctx context.Context, st *state, v *store.VersionState) (lacks []int, err error) {
+func (s *Service) replaceContent(ctx context.Context, st *state, v *mirror.VersionState) (lacks []int, err error) {
 	if v == nil {
 		return nil, errors.New("no version is named")
 	}
@@ -347,7 +348,7 @@ func (s *Service) replaceContent(ctx context.Context, st *state, v *store.Versio
 }
 
 // checksum is sum for a version that the other site names. It is nil if this site does not have that.
-func (s *Service) checksum(ctx context.Context, named *store.VersionState, part int) ([]byte, error) {
+func (s *Service) checksum(ctx context.Context, named *mirror.VersionState, part int) ([]byte, error) {
 	if named == nil {
 		return nil, errors.New("no version is named")
 	}
@@ -359,7 +360,7 @@ func (s *Service) checksum(ctx context.Context, named *store.VersionState, part 
 }
 
 // sum hashes a part as it is stored, and what decrypts it.
-func (s *Service) sum(ctx context.Context, v *store.VersionState, part int) ([]byte, error) {
+func (s *Service) sum(ctx context.Context, v *mirror.VersionState, part int) ([]byte, error) {
 	r, err := s.objects.OpenPart(ctx, v, part)
 	if err != nil {
 		return nil, err

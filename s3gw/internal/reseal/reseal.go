@@ -4,6 +4,9 @@
 // `ashlar keyring rewrap` runs it, with the operator's keyring. It takes no lease, and leaves
 // its position to the caller: a key is only called unused if one command has seen every row
 // itself. Package store finds the sealed key in a row.
+//
+// A Job first walks all shards. Rows that split or move meanwhile can pass those walks, so it then reads
+// their partitions again. It commits under the guard of each partition, so that a split replays the change.
 package reseal
 
 import (

@@ -49,7 +49,8 @@ func (l *Load) Observe(versions map[Place]int64) {
 			continue
 		}
 		rate := float64(n-was) / elapsed.Seconds()
-		if rates[at.Shard] += rate; rate < busyRate {
+		rates[at.Shard] += rate
+		if rate < busyRate {
 			continue
 		}
 		above[at] = l.above[at] + min(elapsed, busyFor/2) // one long sample may hide a burst
@@ -68,7 +69,8 @@ func (l *Load) Relief(at Place, shards []topology.Shard, filling []ashlar.ShardI
 	hosts := map[ashlar.HostID]float64{}
 	for id := range ashlar.ShardID(len(shards)) {
 		for _, r := range shards[id].Replicas {
-			if hosts[r.Host] += l.rates[id]; slices.Contains(filling, id) {
+			hosts[r.Host] += l.rates[id]
+			if slices.Contains(filling, id) {
 				hosts[r.Host] += busyRate
 			}
 		}

@@ -12,11 +12,12 @@ const (
 	quickStep, drainFor = 50 * time.Millisecond, time.Second
 )
 
-// Pace is what a copy asks of writers. The zero Pace asks nothing.
+// Pace is how much a split slows the writes to its source, so that its copy can catch up. The zero Pace
+// slows nothing.
 type Pace struct {
 	// Delay precedes each write to the partition.
 	Delay time.Duration
-	// Drain limits the writes in flight to the whole bucket, so that the commits of the switch do
+	// Drain limits the writes in flight to the entire bucket, so that the commits of the switch do
 	// not queue behind them.
 	Drain bool
 }
@@ -46,7 +47,8 @@ func (t *Throttle) Observe(s Step) (fence bool) {
 	case outpaced:
 		t.Delay = min(max(2*t.Delay, delayMin), delayMax)
 	case 2*s.Written*outpaceBy < s.Capacity:
-		if t.Delay -= t.Delay / 4; t.Delay < delayMin {
+		t.Delay -= t.Delay / 4
+		if t.Delay < delayMin {
 			t.Delay = 0
 		}
 	}

@@ -1,0 +1,131 @@
+package metadb
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/audit"
+	"ashlar/s3gw/store/row"
+)
+
+// commitAttemptTimeout bounds one try of a commit; the next one carries the
+// same request id.
+const commitAttemptTimeout = 5 * time.Second
+
+// UnknownError is a commit of which it could not be learnt whether it was
+// applied. What the transaction would refer to must not be deleted.
+type UnknownError struct{ Err error }
+
+func (e *UnknownError) Error() string {
+	return fmt.Sprintf("the outcome of the commit is unknown: %v", e.Err)
+}
+
+// Unwrap gives the error its kind, Unavailable, and its cause.
+func (e *UnknownError) Unwrap() []error {
+	return []error{ashlar.E("store: commit", "", ashlar.Unavailable, nil), e.Err}
+}
+
+// Commit applies the transaction. It gives it a fresh request id and repeats
+// it under that id until the outcome is known or the deadline passes. It
+// returns nil, a *meta.ConditionError, another error when nothing was applied,
+// or an *UnknownError. After an attempt without an outcome, only the response
+// that the shard remembers is certain, and a recovery forgets those. A caller
+// that goes away does not stop it: half of the work is done by then, and an
+// outcome is better than none.
+func (db *DB) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	if err := ctx.Err(); err != nil {
+		return ashlar.E("store: commit", "", ashlar.Unavailable, err)
+	}
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		deadline = time.Now().Add(commitTimeout)
+	}
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
+	defer cancel()
+
+	if err := db.awaitShard(ctx, shard); err != nil {
+		return err
+	}
+	if shard == DirectoryShard && db.BeforeDirectoryCommit != nil {
+		after, err := db.BeforeDirectoryCommit(ctx, txn)
+		if err != nil {
+			return err
+		}
+		defer after()
+	}
+	txn.ID = ashlar.RequestID(ashlar.NewID())
+	began, unknown := db.NewestMap(), false
+	for n := 0; ; n++ {
+		for _, confirm := range db.options.Confirm {
+			if err := confirm(ctx); err != nil && unknown {
+				return &UnknownError{err}
+			} else if err != nil {
+				return err
+			}
+		}
+		err := db.tryCommit(ctx, shard, txn)
+		if session := SessionOf(ctx); err == nil && session != nil {
+			session.Note(shard, txn.Seen)
+		}
+		_, _, rejected := ConditionAt(err)
+		if rejected && unknown && (db.NewestMap().RecoveredSince(began, shard) || db.mayHaveWritten(ctx, shard, txn)) {
+			return &UnknownError{errRepeatFailed}
+		}
+		if err == nil || rejected {
+			return err
+		}
+		switch ashlar.KindOf(err) {
+		case ashlar.Busy:
+		case ashlar.Invalid, ashlar.Denied, ashlar.Full:
+			if !unknown {
+				return err
+			}
+		default:
+			if !unknown {
+				db, unknown = db.With(Options{Generation: new(GenerationOf(began))}), true
+			}
+		}
+		if Backoff.Sleep(ctx, n) != nil || unknown && db.NewestMap().RecoveredSince(began, shard) {
+			if unknown {
+				return &UnknownError{err}
+			}
+			return err
+		}
+	}
+}
+
+var errRepeatFailed = errors.New("an attempt got no response, and a condition failed when it was repeated")
+
+// mayHaveWritten checks the rows of a transaction that refer to stripes: its caller deletes those
+// if it is told that nothing was applied.
+func (db *DB) mayHaveWritten(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) bool {
+	for _, put := range txn.Puts {
+		if put.Key[0] == row.KindObject || put.Key[0] == row.KindPart {
+			if r, err := db.Get(ctx, shard, put.Key); err != nil || r != nil && bytes.Equal(r.Value, put.Value) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (db *DB) tryCommit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	ctx, cancel := context.WithTimeout(ctx, commitAttemptTimeout)
+	defer cancel()
+	return audit.Commit(ctx, db.bound(meta.Guard{}), shard, txn)
+}
+
+// ConditionAt returns the index of the condition that did not hold and the row
+// that is there, if err is a rejection.
+func ConditionAt(err error) (index int, there *meta.Row, ok bool) {
+	var rejected *meta.ConditionError
+	if !errors.As(err, &rejected) {
+		return 0, nil, false
+	}
+	return rejected.Index, rejected.Row, true
+}

@@ -1,0 +1,512 @@
+package mirror
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/zeebo/xxh3"
+	"google.golang.org/protobuf/proto"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/wire"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/replicas"
+	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/stripeio"
+	"ashlar/s3gw/replication"
+	"ashlar/s3gw/sse"
+	"ashlar/s3gw/store/row"
+)
+
+// How a site stores the versions of the other one. Small content comes with its version. Other
+// content is staged first, as the parts of an upload: rows must refer to stripes within an hour,
+// and an interrupted transfer continues with the next part.
+
+// errLacking says that a version cannot be stored without its content.
+var errLacking = errors.New("the content is missing")
+
+// arrival is a version that is being received.
+type arrival struct {
+	*VersionState
+	row *row.Object
+	// stored is the content, if it came with the version.
+	stored *stripeio.Written
+	// lacks is the result: the positions of the parts that must be sent.
+	lacks []int
+}
+
+func newArrival(v *VersionState) (*arrival, error) {
+	a := &arrival{VersionState: v, row: &row.Object{}}
+	if err := row.Decode(nil, v.Row, a.row); err != nil {
+		return nil, err
+	}
+	numbers := map[uint32]bool{}
+	for _, p := range v.Parts {
+		if numbers[stagedNumber(p)] || p.Number > rowconv.PartsMax {
+			return nil, storeerr.Invalid("the part number %d", p.Number)
+		}
+		numbers[stagedNumber(p)] = true
+	}
+	if len(a.row.Version) != len(row.VersionID{}) {
+		return nil, storeerr.Invalid("a version id of %d bytes", len(a.row.Version))
+	}
+	return a, nil
+}
+
+func (a *arrival) id() row.VersionID { return row.VersionID(a.row.Version) }
+
+// upload is the id of the upload that stages the content. Replicas of two keys can have one version id.
+func (a *arrival) upload() row.VersionID {
+	id := a.id()
+	binary.BigEndian.PutUint64(id[8:], xxh3.Hash(append(append([]byte(a.Key), a.row.Version...), a.row.EtagMd5...)))
+	return id
+}
+
+// stagedNumber is a part's number in an upload, which has no part 0.
+func stagedNumber(p StoredPart) uint32 { return max(p.Number, 1) }
+
+// sameContent reports whether a row of the same id has the arrival's content.
+func (a *arrival) sameContent(m *row.Object) bool {
+	return m != nil && m.Bytes == a.row.Bytes && bytes.Equal(m.EtagMd5, a.row.EtagMd5) && m.EtagParts == a.row.EtagParts &&
+		m.DeleteMarker == a.row.DeleteMarker && m.Encryption.GetMode() == a.row.Encryption.GetMode()
+}
+
+// Put makes a standby's version equal to the primary's, which exists. content is nil, or that of
+// the only part. If the content is needed and was not staged, nothing changes, and the result has
+// the positions of the missing parts. Errors: ErrNoSuchBucket.
+func (m *Mirror) Put(ctx context.Context, session uint64, v *VersionState, content io.Reader) (lacks []int, err error) {
+	return m.arrive(ctx, gate.Pass{Writer: gate.Primary, Session: session}, v, content, func(ch *keytxn.Change, a *arrival) error {
+		found, err := versionOrNone(ctx, ch, a.id())
+		switch {
+		case err != nil:
+			return err
+		case found.Row == nil:
+			if err := spareNull(ctx, ch, a); err != nil || ch.Prepares {
+				return err
+			}
+			return m.s.insert(ctx, ch, a)
+		case !a.sameContent(found.Row), a.row.NullVersion && !found.Row.NullVersion:
+			return evict(ctx, ch, found)
+		case a.stored != nil:
+			return storeerr.ErrIdle
+		}
+		return update(ch, found, a.row)
+	})
+}
+
+// spareNull keeps a null version that was deleted, and that the arrival would replace at a standby.
+// The version waits under its id for Purge, so later writes to the key leave it alone. If anything
+// changes, the caller decides again.
+func spareNull(ctx context.Context, ch *keytxn.Change, a *arrival) error {
+	if !a.row.NullVersion {
+		return nil
+	}
+	old, err := subject(ctx, ch, row.VersionID{})
+	if err != nil || old.Row == nil || old.Row.DeleteMarker {
+		return err
+	}
+	// A bucket without versioning has no place for a second version.
+	if waits := doomed(old.Row) && ch.Versioning != row.Bucket_NEVER; !waits && !a.row.DeleteMarker {
+		return nil
+	}
+	next := proto.CloneOf(old.Row)
+	if !doomed(next) {
+		doom(ch, next, ch.At)
+	}
+	next.NullVersion, ch.Prepares = false, true
+	return replace(ch, old, next)
+}
+
+// ReplaceContent gives a version the content that was staged for it, in place of one that is
+// damaged. Nothing else of it changes, so no lock forbids that. The result is that of Put.
+func (m *Mirror) ReplaceContent(ctx context.Context, pass gate.Pass, v *VersionState) (lacks []int, err error) {
+	return m.arrive(ctx, pass, v, nil, func(ch *keytxn.Change, a *arrival) error {
+		found, at, err := ch.VersionAt(ctx, a.id())
+		if err == storeerr.ErrNothing || err == nil && !a.sameContent(found.Row) {
+			return storeerr.ErrNoSuchVersion
+		} else if err != nil {
+			return err
+		}
+		extents, err := m.s.content(ctx, ch, a)
+		if err != nil {
+			return err
+		}
+		next := proto.CloneOf(found.Row)
+		if len(next.Manifest) > 0 {
+			ch.Deletes = append(ch.Deletes, ch.Partition.Manifest(next.Manifest))
+		}
+		ch.ForeignID = true // the manifest gets an id of its own
+		if err := ch.SetContent(next, extents, a.Sums, a.Salts); err != nil {
+			return err
+		}
+		ch.Bounded, ch.Unrecorded = false, true
+		return errors.Join(metadb.Trash(&ch.Txn, ch.Partition, ch.Key, found.Extents, ch.At), ch.Write(at, next))
+	})
+}
+
+// arrive receives the content, if any, and commits what fn decides.
+func (m *Mirror) arrive(ctx context.Context, pass gate.Pass, v *VersionState, content io.Reader, fn func(*keytxn.Change, *arrival) error) ([]int, error) {
+	a, err := newArrival(v)
+	if err != nil {
+		return nil, err
+	}
+	b, err := m.bucket(ctx, v.Object)
+	if err != nil {
+		return nil, err
+	}
+	r := stripeio.Written{}
+	if content != nil {
+		if len(v.Parts) != 1 {
+			return nil, storeerr.Invalid("content for %d parts", len(v.Parts))
+		}
+		if r, err = m.receive(ctx, b, a, v.Parts[0], content); err != nil {
+			return nil, err
+		}
+		a.stored = &r
+	}
+	used := false
+	err = m.s.Data.CommitConfirmed(ctx, b, v.Key, r.Extents, r.Began, func(options metadb.Options) error {
+		m := m.with(options)
+		for again := true; again; {
+			err := m.change(ctx, pass, v.Object, func(ch *keytxn.Change) error {
+				a.lacks = nil
+				err := fn(ch, a)
+				used, again = err == nil && ch.Inserted, err == nil && ch.Prepares
+				return err
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil || !used {
+		m.s.Data.Release(ctx, b, v.Key, r.Extents, err)
+	}
+	if err == errLacking {
+		return a.lacks, nil
+	}
+	return nil, err
+}
+
+// receive stores a part as it comes. content fails instead of ending if it is not intact.
+func (m *Mirror) receive(ctx context.Context, b *catalog.Bucket, a *arrival, p StoredPart, content io.Reader) (stripeio.Written, error) {
+	formed, err := m.s.DB.Formed()
+	if err != nil {
+		return stripeio.Written{}, err
+	}
+	req := wire.WriteRequest{Bucket: b.ID, Key: a.Key, Part: p.Number, Bytes: int64(p.Bytes), Epoch: formed.Epoch, Ack: b.Ack(), Class: rowconv.WriteClass(formed, rowconv.ClassOf(a.row))}
+	if a.row.Encryption != nil {
+		req.TagBytes = uint8(sse.SealedBytes(wire.TagInterval) - wire.TagInterval)
+	}
+	r := stripeio.Written{Began: m.s.Data.Now()}
+	x, err := m.s.Data.WriteStripes(ctx, req, content)
+	if err != nil {
+		return r, err
+	}
+	r.Extents, r.At = []ashlar.Extent{x}, time.Now().Round(0)
+	rest, err := io.Copy(io.Discard, content)
+	if err == nil && (rest != 0 || x.Bytes != p.Bytes) {
+		err = storeerr.ErrBodyLength
+	}
+	if err != nil {
+		m.s.Data.Discard(ctx, b, a.Key, r.Extents)
+	}
+	return r, err
+}
+
+// Stage stores a part of a version, by its position. No client can read it. Errors: ErrNoSuchBucket.
+func (m *Mirror) Stage(ctx context.Context, v *VersionState, i int, content io.Reader) error {
+	a, err := newArrival(v)
+	if err != nil {
+		return err
+	}
+	if i < 0 || i >= len(v.Parts) {
+		return storeerr.Invalid("part %d of %d", i, len(v.Parts))
+	}
+	b, err := m.bucket(ctx, v.Object)
+	if err != nil {
+		return err
+	}
+	r, err := m.receive(ctx, b, a, StoredPart{stagedNumber(v.Parts[i]), v.Parts[i].Bytes}, content)
+	if err != nil {
+		return err
+	}
+	err = m.s.Data.CommitConfirmed(ctx, b, v.Key, r.Extents, r.Began, func(options metadb.Options) error {
+		m := m.with(options)
+		return m.s.Catalog.Located(ctx, b, func(b *catalog.Bucket) error { return m.commitStaged(ctx, b, a, &r) })
+	})
+	if err != nil {
+		m.s.Data.Release(ctx, b, v.Key, r.Extents, err)
+	}
+	return err
+}
+
+func (m *Mirror) commitStaged(ctx context.Context, b *catalog.Bucket, a *arrival, r *stripeio.Written) error {
+	pt, x, now := b.PartitionOf(a.Key), r.Extents[0], m.s.DB.Now()
+	uploadKey, partKey := pt.Upload(a.Key, a.upload()), pt.Part(a.upload(), uint16(x.Part))
+	ch := &keytxn.Change{Partition: pt}
+	ch.Conds = []meta.Cond{{Key: pt.Header(row.KindOpen), Kind: meta.CondExists}, {Key: partKey, Kind: meta.CondAbsent}, {Key: uploadKey, Kind: meta.CondExists}}
+	upload, err := m.s.DB.GetIn(ctx, pt, uploadKey)
+	if err != nil {
+		return err
+	}
+	if upload == nil {
+		ch.Conds[2].Kind = meta.CondAbsent
+		ch.Count(row.CountUploads, 1)
+		task := a.Object
+		task.Version = a.upload()
+		ch.Puts = append(ch.Puts, task.Task(gate.SortUpload, now))
+		if err := ch.Write(uploadKey, &row.Upload{Format: row.Format, StartedNs: now.UnixNano(), Owner: a.row.Owner}); err != nil {
+			return err
+		}
+	}
+	ch.Count(row.CountPartBytes, int64(x.Bytes))
+	part := &row.Part{Format: row.Format, Key: []byte(a.Key), Bytes: x.Bytes, ModifiedNs: now.UnixNano(), Md5: make([]byte, 16), Extents: row.FromExtents(r.Extents)}
+	if err := errors.Join(r.Fresh(), ch.Write(partKey, part)); err != nil {
+		return err
+	}
+	return m.s.Quotas.CommitCopied(ctx, b, pt, a.Key, &ch.Txn)
+}
+
+// Unstage drops what was staged under the upload of a task, if it is still there.
+func (m *Mirror) Unstage(ctx context.Context, task gate.Object) error {
+	err := m.s.AbortUpload(ctx, task.Bucket, task.Key, task.Version.String())
+	if errors.Is(err, storeerr.ErrNoSuchUpload) || errors.Is(err, storeerr.ErrNoSuchBucket) {
+		return nil
+	}
+	return err
+}
+
+// content returns the extents of an arrival, and adds to the transaction that they are staged no more.
+func (s *Site) content(ctx context.Context, ch *keytxn.Change, a *arrival) ([]ashlar.Extent, error) {
+	if a.stored != nil {
+		return a.stored.Extents, a.stored.Fresh()
+	}
+	staged := map[uint32]rowconv.PartRow{}
+	endUpload, err := s.ReadUpload(ctx, ch, a.upload(), func(p rowconv.PartRow) { staged[uint32(p.PartNumber)] = p })
+	if err != nil && err != storeerr.ErrNoSuchUpload {
+		return nil, err
+	}
+	var extents []ashlar.Extent
+	for i, want := range a.Parts {
+		switch p, ok := staged[stagedNumber(want)]; {
+		case want.Bytes == 0:
+			extents = append(extents, ashlar.Extent{Part: want.Number})
+		case !ok:
+			a.lacks = append(a.lacks, i)
+		default:
+			extents = append(extents, p.Extent())
+			ch.Conds = append(ch.Conds, meta.Cond{Key: p.Key, Kind: meta.CondVersion, Version: p.Version})
+			ch.Deletes = append(ch.Deletes, p.Key)
+			ch.Count(row.CountPartBytes, -int64(p.Row.Bytes))
+		}
+	}
+	if a.lacks != nil {
+		return nil, errLacking
+	}
+	if endUpload != nil {
+		return extents, endUpload()
+	}
+	return extents, nil
+}
+
+// insert puts a version where its id belongs. A null version replaces the key's other one.
+func (s *Site) insert(ctx context.Context, ch *keytxn.Change, a *arrival) error {
+	m, cur := proto.CloneOf(a.row), ch.Current.Row
+	if err := s.SealDataKey(ctx, ch.Bucket, ch.Key, m.Encryption, a.DataKey); err != nil {
+		return err
+	}
+	before := ch.Txn
+	extents, err := s.content(ctx, ch, a)
+	if err != nil {
+		return err
+	}
+	onTop := bytes.Compare(m.Version, cur.GetVersion()) > 0
+	if !onTop && m.NullVersion && (cur.NullVersion || len(cur.NullAt) > 0) {
+		old, err := subject(ctx, ch, row.VersionID{})
+		if err != nil {
+			return err
+		}
+		if old.Row == cur || bytes.Compare(old.Row.GetVersion(), m.Version) > 0 { // a clock was set back, or a site has
+			ch.Txn, ch.RowConds = before, nil
+			return evict(ctx, ch, old)
+		}
+	}
+	if onTop {
+		err = ch.Displace(ctx, m)
+	} else {
+		err = ch.MakeSpaceBelow(ctx, m)
+	}
+	if err == nil {
+		ch.ForeignID = true // the manifest gets an id of its own
+		err = ch.SetContent(m, extents, a.Sums, a.Salts)
+	}
+	if err == nil && !m.NullVersion {
+		err = allowVersions(ch)
+	}
+	if err != nil {
+		return err
+	}
+	ch.Bounded, ch.Inserted = false, true
+	ch.Deletes = append(ch.Deletes, ch.Bucket.ObjectOf(ch.Key, m).TombstoneKey())
+	if ch.Tally(m, onTop, 1); onTop {
+		return ch.StoreCurrent(m)
+	}
+	return ch.Write(ch.Partition.OldObject(ch.Key, row.VersionID(m.Version)), m)
+}
+
+// allowVersions marks a partition that gets a version before its bucket's record says that it has any.
+func allowVersions(ch *keytxn.Change) error {
+	if ch.Versioning != row.Bucket_NEVER {
+		return nil
+	}
+	return ch.Write(ch.Partition.Mark(row.MarkVersioned), &row.Mark{Format: row.Format})
+}
+
+// evict removes a version that is in the way of another. The caller then decides again.
+func evict(ctx context.Context, ch *keytxn.Change, found keytxn.Version) error {
+	ch.Bypass, ch.Prepares = true, true
+	_, err := ch.DeleteVersion(ctx, rowconv.VersionOf(found.Row))
+	return err
+}
+
+// update gives a version the attributes of want. It shortens no compliance retention.
+func update(ch *keytxn.Change, found keytxn.Version, want *row.Object) error {
+	m, old := proto.CloneOf(want), found.Row
+	m.Format, m.Extents, m.Manifest, m.NullAt, m.DueNs, m.Encryption = old.Format, old.Extents, old.Manifest, old.NullAt, old.DueNs, old.Encryption
+	own, wanted := rowconv.LockOf(old.Lock, old.ModifiedNs), rowconv.LockOf(m.Lock, m.ModifiedNs)
+	if own.Mode == rowconv.Compliance && own.Until.After(ch.At) && (wanted.Mode != rowconv.Compliance || wanted.Until.Before(own.Until)) {
+		m.Lock = rowconv.RowLock(rowconv.JoinLocks(wanted, rowconv.Lock{Mode: own.Mode, Until: own.Until}, ch.At))
+	}
+	if proto.Equal(agreed(m), agreed(old)) {
+		return storeerr.ErrIdle
+	}
+	return replace(ch, found, m)
+}
+
+// replace writes the row of a version again. A null version may lose that name, and keep its id.
+func replace(ch *keytxn.Change, found keytxn.Version, m *row.Object) error {
+	named := found.Row.NullVersion && !m.NullVersion
+	if named {
+		if err := allowVersions(ch); err != nil {
+			return err
+		}
+	}
+	at := ch.Partition.OldObject(ch.Key, row.VersionID(m.Version))
+	switch {
+	case found.Row == ch.Current.Row:
+		return ch.StoreCurrent(m)
+	case named:
+		top := proto.CloneOf(ch.Current.Row)
+		top.NullAt = nil
+		return errors.Join(ch.StoreCurrent(top), ch.Write(at, m))
+	}
+	return ch.ChangeOther(at, m)
+}
+
+// Doom notes at a standby that the primary deleted a version at a time. The version stays until
+// Purge. Errors: ErrNoSuchBucket.
+func (m *Mirror) Doom(ctx context.Context, session uint64, o gate.Object, at time.Time) error {
+	return m.change(ctx, gate.Pass{Writer: gate.Primary, Session: session}, o, func(ch *keytxn.Change) error {
+		found, err := subject(ctx, ch, o.Version)
+		if err != nil {
+			return err
+		}
+		if found.Row == nil { // a primary that is restored may have it again
+			ch.Puts = append(ch.Puts, o.Tombstone(ch.At))
+			return nil
+		}
+		if doomed(found.Row) {
+			return storeerr.ErrIdle
+		}
+		next := proto.CloneOf(found.Row)
+		doom(ch, next, at)
+		ch.Puts = append(ch.Puts, o.Tombstone(ch.At))
+		return replace(ch, found, next)
+	})
+}
+
+// doom marks a row as deleted at a time, and adds the task for Purge. The caller stores the row.
+func doom(ch *keytxn.Change, m *row.Object, at time.Time) {
+	if m.Replication == nil {
+		m.Replication = &row.Replication{}
+	}
+	m.Replication.DoomedNs = at.UnixNano()
+	named := ch.Bucket.ObjectOf(ch.Key, m)
+	ch.Puts = append(ch.Puts, named.Task(gate.SortRemoval, at), named.Tombstone(ch.At))
+}
+
+// Doomed reports whether Purge would find the version of a task. Errors: ErrNoSuchBucket.
+func (m *Mirror) Doomed(ctx context.Context, task gate.Entry) (doomed bool, err error) {
+	err = m.change(ctx, gate.Pass{}, task.Object, func(ch *keytxn.Change) error {
+		found, err := versionOrNone(ctx, ch, task.Object.Version)
+		if err != nil {
+			return err
+		}
+		doomed = found.Row.GetReplication().GetDoomedNs() == task.At.UnixNano()
+		return storeerr.ErrIdle
+	})
+	return doomed, err
+}
+
+// Purge ends a task of Doom. With remove, the version is deleted; only a compliance retention
+// prevents that, with ErrLocked. Without, it stays, and a conflict says so. The copy of a deleted
+// bucket loses nothing.
+func (m *Mirror) Purge(ctx context.Context, session uint64, task gate.Entry, remove bool) error {
+	o := task.Object
+	if name, err := catalog.Renamed(ctx, m.s.DB.Get, o.BucketID); err != nil {
+		return err
+	} else if name != "" {
+		o.Bucket = name
+	}
+	b, err := m.s.Catalog.LookupFresh(ctx, o.Bucket)
+	if err == storeerr.ErrNoSuchBucket || err == nil && b.ID != o.BucketID {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	err = m.s.Txns.Mutate(ctx, b, o.Key, func(ch *keytxn.Change) error {
+		ch.Pass = gate.Pass{Writer: gate.Primary, Session: session}
+		found, err := versionOrNone(ctx, ch, o.Version)
+		if err != nil {
+			return err
+		}
+		if found.Row.GetReplication().GetDoomedNs() != task.At.UnixNano() {
+			return storeerr.ErrIdle
+		}
+		if remove && !b.Local() {
+			ch.Bypass, ch.HoldLifted = true, true
+			_, err := ch.DeleteVersion(ctx, rowconv.VersionOf(found.Row))
+			return err
+		}
+		next := proto.CloneOf(found.Row)
+		next.Replication.DoomedNs = 0
+		ch.Deletes = append(ch.Deletes, o.TombstoneKey())
+		if !b.Local() {
+			if err := reportDeletion(ch, found.Row); err != nil {
+				return err
+			}
+		}
+		return replace(ch, found, next)
+	})
+	if err == storeerr.ErrIdle {
+		return nil
+	}
+	return err
+}
+
+func reportDeletion(ch *keytxn.Change, m *row.Object) error {
+	c := replicas.NewConflict(ch, replication.ConflictDeletion, m.Version)
+	c.Current, c.Detail = replicas.ConflictVersion(m, false), "the former primary deleted the key or this version; it was kept"
+	return replicas.Report(&ch.Txn, c)
+}

@@ -1,0 +1,150 @@
+package rewrites
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/references"
+	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/store/row"
+)
+
+// Rewriter finds the versions whose data is not stored as their class demands, and those that a
+// lifecycle rule moves to another class. Package s3gw/rewrite decides when they are rewritten.
+type Rewriter struct {
+	s     *Service
+	names *references.Finder
+}
+
+// Rewriter returns one. Its methods may be called from many goroutines.
+func (s *Service) Rewriter() *Rewriter { return &Rewriter{s, references.New(s.DB.Meta)} }
+
+// Task is the rewrite of one version, or the transitions of one key.
+type Task struct {
+	// At is where a scan begins that finds it again.
+	At []byte
+	// Class is where Extents are to go. Both are zero for a transition, and for a row that
+	// could not be read.
+	Class   topology.Class
+	Extents []ashlar.Extent
+	run     func(context.Context, Admit) (Rewritten, error)
+}
+
+// Run does what is still to be done. It changes nothing that a client can see but the class
+// of a transition, and may be repeated or run twice at once.
+func (t Task) Run(ctx context.Context, admit Admit) (Rewritten, error) { return t.run(ctx, admit) }
+
+// Tasks is one page of a scan.
+type Tasks struct {
+	List []Task
+	// Next continues the scan; it is nil at the end.
+	Next []byte
+	// Versions and Bytes count all that Outdated has looked at, delete markers too.
+	Versions, Bytes uint64
+}
+
+// Outdated looks at up to limit versions of a shard. From is nil, a Task's At, or the Next of a page.
+func (r *Rewriter) Outdated(ctx context.Context, shard ashlar.ShardID, from []byte, limit int) (out Tasks, err error) {
+	defer func() { err = storeerr.Wrap("rewrite", fmt.Sprintf("shard=%d", shard), err) }()
+	m, err := r.s.DB.Formed()
+	if err != nil {
+		return out, err
+	}
+	if from == nil {
+		from = []byte{row.KindObject}
+	}
+	page, err := r.s.DB.Scan(ctx, shard, meta.ScanRequest{Start: from, End: []byte{row.KindObject + 1}, Limit: limit})
+	if err != nil {
+		return out, err
+	}
+	out.Next = page.Next
+	for i := range page.Rows {
+		rw := &page.Rows[i]
+		pt, _, _ := row.CutHeader(rw.Key)
+		// The row may be a copy that a split is making or has left: the task looks the key up again.
+		found, complete, err := keytxn.LoadFrom(pt, rw, func(key []byte) (*meta.Row, error) { return r.s.DB.Get(ctx, shard, key) })
+		if ashlar.Is(err, ashlar.Corrupt) {
+			out.List = append(out.List, Task{At: rw.Key, run: func(context.Context, Admit) (Rewritten, error) { return Rewritten{}, err }})
+			continue
+		}
+		if err != nil {
+			return out, err
+		}
+		out.Versions, out.Bytes = out.Versions+1, out.Bytes+found.Row.Bytes
+		t := Task{At: rw.Key}
+		t.Class, _ = m.Class(rowconv.ClassOf(found.Row))
+		for _, x := range found.Extents {
+			if !t.Class.Holds(x) {
+				t.Extents = append(t.Extents, x)
+			}
+		}
+		if key, _, _ := row.UserKey(rw.Key); len(t.Extents) > 0 || !complete {
+			t.run = r.rewriting(pt.Bucket, key, rowconv.VersionOf(found.Row))
+			out.List = append(out.List, t)
+		}
+	}
+	return out, nil
+}
+
+func (r *Rewriter) rewriting(id ashlar.BucketID, key, version string) func(context.Context, Admit) (Rewritten, error) {
+	return func(ctx context.Context, admit Admit) (Rewritten, error) {
+		b, err := r.bucket(ctx, id)
+		if errors.Is(err, storeerr.ErrNoSuchBucket) {
+			return Rewritten{}, nil
+		}
+		if err != nil {
+			return Rewritten{}, err
+		}
+		done, err := r.s.RewriteVersion(ctx, b, key, Destination{version: version}, admit)
+		return done, storeerr.Wrap("rewrite", storeerr.Subject(b.Name, key), err)
+	}
+}
+
+// bucket finds a bucket by its id.
+func (r *Rewriter) bucket(ctx context.Context, id ashlar.BucketID) (*catalog.Bucket, error) {
+	name, err := r.names.Name(ctx, id)
+	if err == nil && name == "" {
+		err = storeerr.ErrNoSuchBucket
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r.s.Catalog.LookupID(ctx, name, id)
+}
+
+// Stored returns the number of versions on a shard and their bytes, from its counters.
+func (r *Rewriter) Stored(ctx context.Context, shard ashlar.ShardID) (versions, bytes uint64, err error) {
+	err = r.names.Scan(ctx, shard, []byte{row.KindCounter}, func(rw meta.Row) error {
+		var sum *uint64
+		switch rw.Key[len(rw.Key)-1] {
+		case row.CountObjects, row.CountOthers:
+			sum = &versions
+		case row.CountBytes, row.CountOtherBytes:
+			sum = &bytes
+		default:
+			return nil
+		}
+		n, err := metadb.Counter(&rw)
+		*sum += uint64(max(n, 0))
+		return err
+	})
+	return versions, bytes, storeerr.Wrap("rewrite", fmt.Sprintf("shard=%d", shard), err)
+}
+
+// Lease takes or extends a shard's lease of that name, and reports false if another Store has
+// it. A length of zero gives it back. A lease only saves work.
+func (r *Rewriter) Lease(ctx context.Context, shard ashlar.ShardID, name string, length time.Duration) (bool, error) {
+	if length == 0 {
+		return false, r.s.DB.Jobs.Release(ctx, shard, name)
+	}
+	return r.s.DB.Jobs.Take(ctx, shard, name, length)
+}

@@ -1,0 +1,46 @@
+package rowconv
+
+import (
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/store/row"
+)
+
+// Bounds that S3 states.
+const (
+	PartsMax = 10_000
+)
+
+// PartRow is the row of a part of an upload, as it was read.
+type PartRow struct {
+	PartNumber int
+	Row        *row.Part
+	Extents    []ashlar.Extent
+	Key        []byte
+	Version    uint64
+}
+
+// DecodePart reads the row of a part.
+func DecodePart(r *meta.Row) (PartRow, error) {
+	_, number, ok := row.PartNumber(r.Key)
+	if !ok {
+		return PartRow{}, storeerr.Invalid("row key %x is not that of a part", r.Key)
+	}
+	p := PartRow{PartNumber: number, Row: &row.Part{}, Key: r.Key, Version: r.Version}
+	if err := row.Decode(r.Key, r.Value, p.Row); err != nil {
+		return p, err
+	}
+	var err error
+	p.Extents, err = p.Row.Extents.List()
+	return p, err
+}
+
+// Extent is the part's extent; an empty part has one too, so that extents and
+// parts of an object correspond.
+func (p *PartRow) Extent() ashlar.Extent {
+	if len(p.Extents) == 0 {
+		return ashlar.Extent{Part: uint32(p.PartNumber)}
+	}
+	return p.Extents[0]
+}

@@ -1,0 +1,148 @@
+package salvage
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/references"
+	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/store/row"
+)
+
+// Adopter adds buckets and object versions from another history of the metadata, whose pieces are on
+// the disks already. Versions keep their ids, so the result is the same in any order and after any
+// number of repetitions. It may run beside gateways.
+type Adopter struct {
+	s          *Service
+	references *references.Finder
+	manifests  map[string]*meta.Row
+}
+
+// NewAdopter returns an Adopter. Its user calls Prepare for all rows, then RepairBuckets, and then Add
+// for all rows.
+func (s *Service) NewAdopter() *Adopter {
+	return &Adopter{s: s, references: references.New(s.DB.Meta), manifests: map[string]*meta.Row{}}
+}
+
+// Prepare adds the record of a bucket unless its name is in use, and keeps a manifest for Add. It
+// ignores other rows.
+func (a *Adopter) Prepare(ctx context.Context, r meta.Row) error {
+	if r.Key[0] == row.KindManifest {
+		a.manifests[string(r.Key)] = &meta.Row{Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)}
+	}
+	if r.Key[0] != row.KindBucket {
+		return nil
+	}
+	b, err := catalog.Decode(string(r.Key[1:]), &r)
+	if err != nil {
+		return err
+	}
+	txn := &meta.Txn{Conds: []meta.Cond{{Key: r.Key, Kind: meta.CondAbsent}}, Puts: []meta.Put{{Key: r.Key, Value: r.Value}}}
+	a.s.Catalog.Index.Update(txn, r.Key, nil, catalog.TermsOf(b.Row))
+	catalog.RequireOwner(txn, b.Owner)
+	err = a.s.DB.Commit(ctx, metadb.DirectoryShard, txn)
+	if _, _, rejected := metadb.ConditionAt(err); rejected { // Add names its objects
+		return nil
+	}
+	return err
+}
+
+// ErrNotAdopted says that a version does not fit the bucket as it is now.
+var ErrNotAdopted = errors.New("it cannot be added")
+
+// Add adds the version in an object row, unless a later write has replaced it. If the key has it, only its
+// lock is added. It ignores other rows, and is safe for concurrent use. Errors: ErrNotAdopted.
+func (a *Adopter) Add(ctx context.Context, r meta.Row) error {
+	key, _, ok := row.UserKey(r.Key)
+	if r.Key[0] != row.KindObject || !ok {
+		return nil
+	}
+	from := row.Slot{Bucket: ashlar.BucketID(r.Key[1 : row.HeaderBytes-1]), Slot: r.Key[row.HeaderBytes-1]}
+	version, complete, err := keytxn.LoadFrom(from, &r, func(key []byte) (*meta.Row, error) { return a.manifests[string(key)], nil })
+	if err != nil || !complete {
+		return errors.Join(ErrNotAdopted, cmp.Or(err, errors.New("its list of parts is missing")))
+	}
+	name, err := a.references.Name(ctx, from.Bucket)
+	if err != nil {
+		return err
+	}
+	if name == "" {
+		return errors.Join(ErrNotAdopted, storeerr.ErrNoSuchBucket)
+	}
+	err = a.s.Catalog.Reading(ctx, name, storeerr.ErrNoSuchVersion, func(b *catalog.Bucket) error {
+		if b.ID != from.Bucket {
+			return storeerr.ErrNoSuchBucket
+		}
+		return a.s.Txns.Mutate(ctx, b, key, func(ch *keytxn.Change) error {
+			ch.Pass.Writer = gate.Recovery
+			return adopt(ctx, ch, version)
+		})
+	})
+	switch {
+	case err == storeerr.ErrNothing:
+		return nil
+	case errors.Is(err, storeerr.ErrNoSuchBucket), errors.Is(err, storeerr.ErrBucketState), errors.Is(err, storeerr.ErrLocked):
+		return errors.Join(ErrNotAdopted, err)
+	}
+	return err
+}
+
+// adopt puts a version where its id belongs. storeerr.ErrNothing says that there is nothing to do.
+func adopt(ctx context.Context, ch *keytxn.Change, version keytxn.Version) error {
+	m, cur := proto.CloneOf(version.Row), ch.Current.Row
+	m.NullAt, m.DueNs = nil, 0
+	if !m.NullVersion && ch.Versioning == row.Bucket_NEVER {
+		return storeerr.ErrBucketState
+	}
+	if found, err := ch.ByID(ctx, row.VersionID(m.Version)); err == nil {
+		return adoptLock(ch, found.Row, rowconv.LockOf(m.Lock, m.ModifiedNs))
+	} else if err != storeerr.ErrNothing {
+		return err
+	}
+	onTop := bytes.Compare(m.Version, cur.GetVersion()) > 0
+	if onTop {
+		if slices.Equal(ch.Current.Extents, version.Extents) { // a copy onto itself has kept the content
+			ch.Current.Extents = nil
+		}
+		if err := ch.Displace(ctx, m); err != nil {
+			return err
+		}
+	} else if err := ch.MakeSpaceBelow(ctx, m); err != nil {
+		return err
+	}
+	if err := ch.SetContent(m, version.Extents, version.Sums, version.Salts); err != nil {
+		return err
+	}
+	ch.Bounded = false // a quota has admitted it before
+	if ch.Tally(m, onTop, 1); onTop {
+		return ch.StoreCurrent(m)
+	}
+	return ch.Write(ch.Partition.OldObject(ch.Key, row.VersionID(m.Version)), m)
+}
+
+// adoptLock gives a version that both histories have the protection of both.
+func adoptLock(ch *keytxn.Change, m *row.Object, other rowconv.Lock) error {
+	own := rowconv.LockOf(m.Lock, m.ModifiedNs)
+	joined := rowconv.JoinLocks(own, other, time.Now())
+	if joined == own {
+		return storeerr.ErrNothing
+	}
+	m = proto.CloneOf(m)
+	if m.Lock = rowconv.RowLock(joined); bytes.Equal(m.Version, ch.Current.Row.Version) {
+		return ch.StoreCurrent(m)
+	}
+	return ch.Write(ch.Partition.OldObject(ch.Key, row.VersionID(m.Version)), m)
+}

@@ -1,0 +1,25 @@
+// Package salvage completes a recovery of the metadata. Both of its parts may run beside gateways, and may be
+// repeated.
+//
+// A recovery brings each shard back as of another moment, so a partition can disagree with its bucket's
+// record. RepairBuckets opens such partitions and adds the marks that protect versions. It removes lifecycle
+// rules that the record lacks but adds none, so a mistake keeps data.
+//
+// An Adopter adds the buckets and versions of another history of the metadata. Buckets come first, then
+// RepairBuckets gives them their partitions, and then the versions follow.
+package salvage
+
+import (
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/split"
+)
+
+// Service brings recovered metadata into a state that gateways can serve.
+type Service struct {
+	DB      *metadb.DB
+	Catalog *catalog.Catalog
+	Txns    *keytxn.Service
+	Splits  *split.Splitter
+}

@@ -1,0 +1,55 @@
+// Package split divides a bucket partition in two, or moves it to another metadata shard, while clients
+// read and write it. A move is a split with one target, so "split" means both here. Stored rows and
+// released names call it a relocation, and the job that plans it has the lease "spread".
+//
+// # What it builds on
+//
+// A partition has a guard, which is a row on its shard. Every read and transaction of the partition
+// requires the guard that the caller's copy of the bucket's record names. To fence is to drop a guard:
+// whoever still names it is rejected, reads the record again and retries. A dropped guard never holds again.
+//
+// No transaction spans two shards. So a split is a row beside the bucket's record (Operation), whose phase
+// changes by compare-and-set. If a phase changes the record, it does so in that same transaction. The work
+// within a phase can be repeated, and is conditional on a row of the shard that it writes. So any gateway
+// can continue a split, two can work on it at once, and a late step of a slow one changes nothing.
+//
+// # The phases
+//
+// Beginning (begin.go) chooses the targets and all guards, and writes the row. Nothing serves differently yet.
+//
+//  1. PREPARING gives the source a second guard, under which each transaction also appends to a redo log.
+//     Then the record names that guard. Both guards hold, so no request waits. After a crash, adding the
+//     guard is repeated.
+//  2. COPYING drops the first guard. From here no write escapes the log. Only then does each target note the
+//     length of the log, copy the rows, and replay the log from that length (copy.go, follow.go). A row may
+//     change while it is copied, because the replay has the last word. The target then counts its rows
+//     (count.go), and follows the log and the change feed. Each step stores its progress with its rows, so
+//     after a crash the copy continues there. The source serves throughout. The phase ends when all targets
+//     catch up in the same step (fill.go). Writers that are too fast for that are delayed (pace.go).
+//  3. SWITCHING drops the second guard. Now nothing serves the keys, requests wait, and the log cannot grow.
+//     Each target replays the rest, takes the source's marks, subscriptions and share of the quota, and gets
+//     its guard in that last step. Then the record names the targets. The pause is short, because they lack
+//     only the writes of one step. It cannot be taken back, as a target may be open. After a crash, a request
+//     that has waited half a second completes the switch itself (HelpSwitch).
+//  4. CLEANING checks that each target is complete, deletes the rows of the source (purge.go), and then the
+//     split's own row. The stripes stay: the copied rows refer to them. After a crash, the deletion is repeated.
+//
+// An operator can cancel a split before SWITCHING. CANCELLING gives the source a third guard, without a log,
+// and the record names it. DISCARDING drops the second guard, and deletes the log and the targets.
+//
+// # Why nothing is lost
+//
+// A write that was acknowledged held a guard of the source when it committed. If that was the first guard,
+// it preceded the copy, and is in the rows. If it was the second, it is in the rows or in the log, which is
+// read to its end after the fence. No target serves before that fence, and the source never serves after
+// it. Before each phase and each step, the invariants at Operation and copier are checked.
+//
+// A recovery can bring each shard back as of another moment. So the calls of a split wait for the journal on
+// the data disks, which orders them across shards: a recovery then finds a state that a crash could have
+// left too. If a target has lost rows nevertheless, RestoreGuard marks it, and CLEANING keeps the source.
+//
+// # Who begins a split
+//
+// Operators do (commands.go), and a job does by size and load (plan.go, load.go). A second job completes
+// whatever has begun (jobs.go). Package row has the formats, and design.go of package store the alternatives.
+package split

@@ -1,0 +1,47 @@
+package split
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"ashlar/s3gw/store/row"
+)
+
+// Run completes splits and moves until ctx ends, and begins those that BeginDue finds due.
+// Of all Stores one does the work. Zero partitionBytes stands for 2 GiB.
+func (s *Splitter) Run(ctx context.Context, partitionBytes int64) {
+	background := &jobs{Runner: s.DB.Jobs, list: s.tasks, beginDue: s.BeginDue}
+	background.run(ctx, cmp.Or(partitionBytes, partitionBytesUsual))
+}
+
+// tasks lists the splits that have begun.
+func (s *Splitter) tasks(ctx context.Context) (list []task, err error) {
+	all, err := s.Running(ctx)
+	for _, op := range all {
+		list = append(list, task{
+			id: fmt.Sprintf("%x", op.Key()), bucket: op.Bucket, cancelling: op.Phase == row.Relocation_CANCELLING, complete: op.completeOrRecord,
+		})
+	}
+	return list, err
+}
+
+// completeOrRecord leaves the cause of a failure in the row, for operators.
+func (op *Operation) completeOrRecord(ctx context.Context) error {
+	err := op.complete(ctx)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	if op, _ := op.s.OperationAt(ctx, op.Key()); op != nil && op.Error != err.Error() { // the next attempt fails likewise
+		op.Error = err.Error()
+		_ = op.save(ctx, nil, nil)
+	}
+	return err
+}
+
+// Stalled names a split or move that Run keeps failing to complete, and the
+// cause. It is empty if there is none, and does not block.
+func (s *Splitter) Stalled() string {
+	_, cause := s.DB.Jobs.Failing(func(name string) bool { return name == Job })
+	return cause
+}

@@ -1,0 +1,35 @@
+package stripeio
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/wire"
+)
+
+// readAttempts bounds how often a read is sent again with a newer map.
+const (
+	ReadAttempts = 4
+	readPause    = 20 * time.Millisecond
+)
+
+// Read streams bytes of extents as they are stored.
+func (s *Service) Read(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent, off, length uint64) (io.ReadCloser, error) {
+	for n := 0; ; n++ {
+		m, err := s.DB.Formed()
+		if err != nil {
+			return nil, err
+		}
+		r, err := s.ReadStripes(ctx, wire.ReadRequest{
+			Bucket: bucket, Key: key, Extents: extents, Off: off, Length: length, Epoch: m.Epoch,
+		})
+		if !ashlar.Is(err, ashlar.Stale) || n == ReadAttempts-1 {
+			return r, err
+		}
+		if (ashlar.Backoff{Min: readPause, Max: time.Second}).Sleep(ctx, n) != nil { // the newer map arrives soon
+			return nil, err
+		}
+	}
+}

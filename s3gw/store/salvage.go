@@ -1,0 +1,31 @@
+package store
+
+import (
+	"context"
+
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/salvage"
+)
+
+// MendBuckets makes the partitions of all buckets agree with the buckets' records, and returns the
+// names of those that did not. A recovery brings each shard back as of another moment.
+//
+// It only opens partitions, adds protection and stops lifecycle rules, and may run beside gateways.
+func MendBuckets(ctx context.Context, m meta.Store) (names []string, err error) {
+	return newSalvage(m).RepairBuckets(ctx)
+}
+
+// Adopter adds buckets and object versions from another history of the metadata.
+type Adopter = salvage.Adopter
+
+// ErrNotAdopted says that a version does not fit the bucket as it is now.
+var ErrNotAdopted = salvage.ErrNotAdopted
+
+// NewAdopter returns an Adopter that writes to m. Its user calls Prepare for all rows, then
+// MendBuckets, and then Add for all rows.
+func NewAdopter(m meta.Store) *Adopter { return newSalvage(m).NewAdopter() }
+
+func newSalvage(m meta.Store) *salvage.Service {
+	s := New(m, nil, nil, Options{})
+	return &salvage.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns, Splits: s.splits}
+}
