@@ -53,7 +53,7 @@ type seats struct {
 // Older names the members of the quorum whose release would drop the Fills from the map.
 func (s *Machine) Older(members []string) { s.seats.older = members }
 
-// tendSeats runs on each tick. It marks failed disks out, ends the Fills that are complete, and then
+// tendSeats runs on each tick on which data may move. It marks failed disks out, ends complete Fills, and then
 // reassigns the positions that need another disk.
 func (s *Machine) tendSeats(now time.Time) {
 	if !s.Map().Formed() {
