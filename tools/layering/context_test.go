@@ -34,8 +34,8 @@ var permittedContextKeys = map[contextKey]string{
 	{"s3gw/internal/tlsgather", "gatherKey"}: "the connection of a request",
 	{"s3gw/peer", "introductionKey"}:         "the client's address, as a proxy reports it",
 	{"s3gw/audit", "changeKey"}:              "the caller's audit record, through the released methods that serve a request",
-	{"s3gw/internal/metadb", "sessionKey"}:             "what the client has seen, through the released methods that serve a request",
-	{"s3gw/internal/keytxn", "originKey"}:              "who caused an event, through the released methods that serve a request",
+	{"s3gw/internal/metadb", "sessionKey"}:   "what the client has seen, through the released methods that serve a request",
+	{"s3gw/internal/keytxn", "originKey"}:    "who caused an event, through the released methods that serve a request",
 
 	// Released interfaces that have no parameter for an option.
 	{"daemon/meta", "optionsKey"}:     "takes meta.Options across meta.Store for one call; callers use meta.Bind",
