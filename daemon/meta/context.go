@@ -4,8 +4,9 @@ package meta
 // module look for them in the context. So the context carries them across that interface, for one call:
 // a view (Bind) puts them in, and the implementation takes them out (OptionsOf).
 //
-// The With… functions do the same for callers outside this module. Ashlar does not use them, because a
-// context passes an option on to calls that were not meant, and nothing notices when one is lost.
+// The With… functions do the same for callers outside this module. Ashlar uses them only where an option
+// must pass another released method, because a context passes an option on to calls that were not meant, and
+// nothing notices when one is lost.
 
 import "context"
 

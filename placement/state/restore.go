@@ -108,7 +108,7 @@ func (s *Machine) Release(backup ashlar.ID) error {
 	return nil
 }
 
-// MarkUnfinished records a recovery that has rows to add. It is Denied while another one is recorded.
+// MarkUnfinished records a recovery that has work left. It is Denied while another one is recorded.
 func (s *Machine) MarkUnfinished(u topology.Unfinished) error {
 	switch have := s.Map().Restore.Unfinished; {
 	case have == u:

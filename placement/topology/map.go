@@ -267,12 +267,13 @@ type Restore struct {
 	// Created is as of when the backup is, Adopted when the quorum took its map.
 	// Both are zero once an operator has released what was written in between.
 	Created, Adopted time.Time
-	// Unfinished is zero unless a recovery still has rows to add. A leader of version 4 drops it.
+	// Unfinished is zero unless a recovery has yet to add rows, or to reconcile the shards. A leader of version 4 drops it.
 	Unfinished Unfinished
 }
 
 // Unfinished names a recovery that has saved rows of a shard's second history in its work directory,
-// and has not added them yet. That directory may have the only copy.
+// and has not added them yet. That directory may have the only copy. A recovery without such rows is named
+// too if another unavailable shard has kept it from reconciling the shards.
 type Unfinished struct {
 	ID              ashlar.ID
 	Server, WorkDir string
