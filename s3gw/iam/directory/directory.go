@@ -233,6 +233,8 @@ type commitOptions struct {
 	// audit is the request whose record is committed with the transaction. It is nil if there is none.
 	audit *audit.Change
 	meta  meta.Options
+	// began is the cluster map from before the reads that the transaction depends on, if there were any.
+	began *topology.Map
 }
 
 // forRequest returns the options for a change that a caller of an exported method asks for.
@@ -259,6 +261,7 @@ func (d *Directory) changeWith(ctx context.Context, options commitOptions, fn fu
 	defer cancel()
 	defer d.cache.clear()
 	for n := range attemptsMax {
+		options.began = d.newestMap()
 		ch := &change{d: d, ctx: ctx, options: options}
 		if err := fn(ch); err != nil {
 			return err
@@ -280,14 +283,24 @@ func (d *Directory) changeWith(ctx context.Context, options commitOptions, fn fu
 
 // commit applies the transaction, again under the same id until its outcome is known. After an
 // attempt without one, a failed condition may be the transaction's own effect.
+//
+// No attempt is applied after a recovery. That forgets the id and gives the rows new versions, which can
+// equal those that were read: the transaction would then undo a later change, or be applied twice.
 func (d *Directory) commit(ctx context.Context, options commitOptions, txn *meta.Txn) error {
 	if err := d.record(ctx, txn.Puts); err != nil {
 		return err
 	}
 	defer d.unchanged.Invalidate(d.unchanged.Announce(txn))
 	txn.ID = ashlar.RequestID(ashlar.NewID())
+	began := cmp.Or(options.began, d.newestMap())
+	if began != nil {
+		options.meta.Generation = &began.Generation
+	}
 	var unknown error
 	for n := 0; ; n++ {
+		if unknown != nil && d.newestMap().RecoveredSince(began, shard) {
+			return unknown
+		}
 		err := d.tryCommit(ctx, options, txn)
 		if err == nil {
 			return nil
@@ -300,6 +313,14 @@ func (d *Directory) commit(ctx context.Context, options commitOptions, txn *meta
 			return cmp.Or(unknown, err)
 		}
 	}
+}
+
+// newestMap returns nil if there is none.
+func (d *Directory) newestMap() *topology.Map {
+	if d.maps == nil {
+		return nil
+	}
+	return d.maps()
 }
 
 func (d *Directory) tryCommit(ctx context.Context, options commitOptions, txn *meta.Txn) error {
