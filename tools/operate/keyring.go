@@ -45,7 +45,8 @@ func (c *Cluster) Keyring(ctx context.Context, req KeyringRequest, say func(form
 }
 
 func (c *Cluster) runKeyring(ctx context.Context, req KeyringRequest, say func(format string, args ...any)) (*KeyringReport, error) {
-	cluster := &rewrap.Cluster{Meta: c.Meta, Shards: len(c.Maps().Shards), Status: c.Status, Say: say, Progress: c.Progress}
+	m := c.Maps()
+	cluster := &rewrap.Cluster{Meta: rewrap.Bind(c.Meta, m), Shards: len(m.Shards), Status: c.Status, Say: say, Progress: c.Progress}
 	var report *rewrap.Report
 	var err error
 	switch {

@@ -46,6 +46,12 @@ type Cluster struct {
 	Progress *ui.Progress
 }
 
+// Bind returns the rows for one command, whose calls fail after a recovery. That gives the rows new
+// versions, which can equal those that the command has read, and may bring back rows that it has passed.
+func Bind(rows meta.Store, m *topology.Map) meta.Store {
+	return meta.Bind(rows, meta.Options{Generation: &m.Generation})
+}
+
 // Request is what to re-wrap with.
 type Request struct {
 	Ring *keyring.Ring

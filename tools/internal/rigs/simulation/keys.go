@@ -211,7 +211,8 @@ func (w *world) rewrap(req rewrap.Request) (unused []string, err error) {
 	ctx, cancel := context.WithTimeout(w.ctx, rewrapMax)
 	defer cancel()
 	for n := 0; n < 2 && len(unused) == 0 && ctx.Err() == nil; n++ {
-		cluster := &rewrap.Cluster{Meta: w.rows, Shards: len(w.operator.Map().Shards), Status: w.operator.Status, Say: func(string, ...any) {}}
+		m := w.operator.Map()
+		cluster := &rewrap.Cluster{Meta: rewrap.Bind(w.rows, m), Shards: len(m.Shards), Status: w.operator.Status, Say: func(string, ...any) {}}
 		var report *rewrap.Report
 		if report, err = cluster.Rewrap(ctx, req); err != nil {
 			continue
