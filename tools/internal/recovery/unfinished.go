@@ -115,9 +115,6 @@ func (r *Run) markUnfinished(ctx context.Context, m *topology.Map) error {
 // postpone makes the cluster map name this recovery while the shards cannot be reconciled. Otherwise
 // nothing would ask for that when the other shards return by themselves.
 func (r *Run) postpone(ctx context.Context) error {
-	if r.DryRun { // it gets here if it repeats a recovery that has ended
-		return nil
-	}
 	m := r.Place.Map()
 	if _, other := r.otherUnfinished(m); other { // that one reconciles the shards too
 		return nil

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -157,6 +158,10 @@ func TestRecoveryBesideAnUnavailableShardIsUnfinished(t *testing.T) {
 		h.requireUnfinished(h.dir)
 		if _, err := h.recoverWith(false); err != nil {
 			t.Error(err)
+		}
+		run.DryRun = true
+		if _, err := run.Recover(h.ctx, nil); !errors.Is(err, recovery.ErrDryRun) {
+			t.Errorf("a dry run repeats the end of the recovery: %v", err)
 		}
 		if h.wait(10 * time.Second); h.shows(health.RecoveryUnfinished) {
 			t.Errorf("the recovery is still unfinished: %+v", h.status.Codes)
