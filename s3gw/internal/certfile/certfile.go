@@ -1,6 +1,9 @@
 // Package certfile serves the TLS certificate of a listener from two PEM files. It loads a renewed pair
 // without a restart. If that pair cannot be loaded, for example because only one of its files has been
 // replaced so far, the previous one stays in use.
+//
+// No goroutine watches the files. A handshake compares their modification times, at most once in
+// checkEvery, so a listener without clients costs nothing.
 package certfile
 
 import (

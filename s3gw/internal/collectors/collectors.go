@@ -1,6 +1,9 @@
 // Package collectors defines the Prometheus metrics of a gateway: of its requests, its store, its event
 // queues and the cluster. Packages with background work of their own, such as inventory and
 // replication, define theirs. docs/reference/metrics.md describes them all, and a test compares it.
+//
+// Users build dashboards and alerts on these names and labels, so a released one is never changed or
+// removed.
 package collectors
 
 import (

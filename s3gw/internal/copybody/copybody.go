@@ -1,5 +1,8 @@
 // Package copybody makes a store.Body of bytes that do not come from a client: the source of a copy, or
 // a file that the gateway has produced. It computes their digests, and has none to verify.
+//
+// The length is stated in advance, because the store chooses the path of a write by it. A source that
+// ends early fails the write, so a truncated copy is never committed.
 package copybody
 
 import (

@@ -1,5 +1,8 @@
 // Package notifytarget connects the event queues of the store to the webhooks and brokers that
 // gateway.toml declares.
+//
+// The store keeps the queues and knows a target only as a function that delivers one event. Package
+// courier knows the protocols. This package joins the two, so that neither imports the other.
 package notifytarget
 
 import (

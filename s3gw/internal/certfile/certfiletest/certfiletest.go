@@ -1,4 +1,8 @@
 // Package certfiletest writes certificates for tests.
+//
+// Each has a new key, is valid for an hour, and signs itself, so a client must trust it directly or skip
+// the verification. The serial number lets a test tell which of two certificates a listener serves.
+// The gateway and package certfile share it.
 package certfiletest
 
 import (
