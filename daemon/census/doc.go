@@ -36,6 +36,12 @@
 //	pieces, no row          the orphan search decides; they may be left from a delete or an upload
 //	kept, missing pieces    garbage that may be the last copy of an unreadable version is queued for repair
 //
+// A position in a placement group is being filled after it was assigned to another disk. A check confirms it
+// if the fill began before the check, all rows were compared, and no stripe of a version or part lacks its piece.
+//
+// Stripes without a row go to the orphan search only if the range has the rows of all shards. After a restore
+// or a recovery they are only counted, because they are kept until `ashlar gc release`.
+//
 // # Failures
 //
 // In a large cluster some host is always restarting, so a failure repeats only what it has touched:
@@ -47,9 +53,11 @@
 //     continues there (position.go). The result has the time and the epoch of its oldest part. An operator's
 //     check stores no position, so that all of it is newer than the command.
 //
-// A check that could not read all rows, or did not hear from an online host, is incomplete. It proves
-// nothing by what it did not find, so it clears no earlier finding. Checks can also overlap: one does not
-// clear what a later one has found, or what another reported while it ran (result.go).
+// A check is incomplete if it could not read all rows, did not hear from an online host, or found more missing
+// pieces than the repair queues hold. It proves nothing by what it did not find, so it clears no earlier finding.
+// If a host was silent, it adds no unreadable objects to the health status either: that host may have the pieces.
+// Checks can also overlap: one does not clear what a later one has found, or what another reported while it ran
+// (result.go).
 //
 // Without Config.Rows, stripes are counted from the disks alone (cluster.go). The leader of shard 0 also
 // keeps a record of how long repairs took, for the estimate of durability (repairs.go).

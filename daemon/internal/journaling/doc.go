@@ -27,9 +27,11 @@
 //  2. It claims its number in a row, together with the lineage. Every commit of the head depends on
 //     that row, so a deposed leader can no longer change the head. Its stripes do no harm, because a
 //     reader follows the links back from the newest session.
+//     It writes no stripe before the claim: after a crash, that would look like a newer journal.
 //  3. It writes the changes, once a second or as soon as a response waits for them. The Raft log tells
 //     which rows have changed, and a snapshot of the store what they are. So followers do nothing, an
-//     idle shard writes nothing, and a new leader continues without a checkpoint.
+//     idle shard writes nothing, and a new leader needs no checkpoint if its log reaches back to the head.
+//     The first record follows the stripes by which restored rows notice this session (see the comparison).
 //  4. It commits the head every few seconds. That bounds what the next leader has to write again.
 //  5. It writes a checkpoint in the background (tasks.go) when the changes have grown to the size of the
 //     last one and to 1 MiB, and at least weekly. A shard therefore occupies at most two checkpoints and
@@ -46,7 +48,8 @@
 //
 // With three replicas, Raft protects a write, and the journal follows within seconds. With fewer, the
 // loss of one system disk could lose it, so responses wait for the journal and share its writes. Reads
-// wait too if they would show something that it lacks, except at a follower without a leader.
+// wait too if they would show something that it lacks, except at a follower without a leader. Changes alone
+// recover nothing, so responses also wait for a journal's first checkpoint, but for at most two seconds.
 //
 // In both cases the trash is freed only when the journal has the deletion (trash.go). Otherwise a
 // recovery would bring back an object whose pieces are gone.

@@ -11,7 +11,8 @@
 // the session before. It follows the clock, so that no two histories of a shard use the same one. Each
 // stripe names the session that its own continues, and up to which stripe. A reader starts with the
 // newest session and follows these links, so it ignores what a deposed leader or an abandoned history
-// wrote. See also SuccessorOffset.
+// wrote. Old rows cannot follow the links forward, so a session also writes a stripe without rows under a
+// name that they can derive: the number of the session before, plus SuccessorOffset.
 //
 // A record takes one or more stripes. A checkpoint and a map are one record each, laid out as
 // one extent. A record of changes has every row that the log entries after From and up to To may
@@ -32,9 +33,10 @@
 // # Witness
 //
 // A shard whose responses wait for the journal keeps one more stripe, shard-3/witness. Its leader
-// deletes it before it responds without the journal. That happens when the disks are full, so a delete is
-// the only record that it can leave. The journal therefore has every acknowledged change if its last
-// record has flag 4 and the witness exists.
+// deletes it before it responds without the journal: when the shard has gained replicas, or when the disks
+// are full and a delete is the only record that it can leave. A recovery concludes that the journal has every
+// acknowledged change if the last record has flag 4 (see Stripe below) and the witness exists. An offline disk
+// may keep its copy, so the witness counts only if no disk that the recovery reads lacks its own.
 //
 // # Restore markers
 //

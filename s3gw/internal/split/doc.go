@@ -7,6 +7,8 @@
 // A partition has a guard, which is a row on its shard. Every read and transaction of the partition
 // requires the guard that the caller's copy of the bucket's record names. To fence is to drop a guard:
 // whoever still names it is rejected, reads the record again and retries. A dropped guard never holds again.
+// A partition begins with guard 0, which is inverted: it holds while its row is absent, and writing that drops it.
+// Marks are the rows in which a partition keeps its bucket's versioning, object lock and lifecycle state.
 //
 // No transaction spans two shards. So a split is a row beside the bucket's record (Operation), whose phase
 // changes by compare-and-set. If a phase changes the record, it does so in that same transaction. The work
@@ -23,9 +25,9 @@
 //  2. COPYING drops the first guard. From here no write escapes the log. Only then does each target note the
 //     length of the log, copy the rows, and replay the log from that length (copy.go, follow.go). A row may
 //     change while it is copied, because the replay has the last word. The target then counts its rows
-//     (count.go), and follows the log and the change feed. Each step stores its progress with its rows, so
-//     after a crash the copy continues there. The source serves throughout. The phase ends when all targets
-//     catch up in the same step (fill.go). Writers that are too fast for that are delayed (pace.go).
+//     (count.go), and follows the log and the change feed. A step is one transaction of a target. It stores the
+//     progress with the rows, so after a crash the copy continues there. The source serves throughout. The phase
+//     ends when all targets catch up in the same step (fill.go). Writers that are too fast are delayed (pace.go).
 //  3. SWITCHING drops the second guard. Now nothing serves the keys, requests wait, and the log cannot grow.
 //     Each target replays the rest, takes the source's marks, subscriptions and share of the quota, and gets
 //     its guard in that last step. Then the record names the targets. The pause is short, because they lack
@@ -36,6 +38,7 @@
 //
 // An operator can cancel a split before SWITCHING. CANCELLING gives the source a third guard, without a log,
 // and the record names it. DISCARDING drops the second guard, and deletes the log and the targets.
+// If the bucket is deleted, the split removes its source and its targets, whatever its phase.
 //
 // # Why nothing is lost
 //

@@ -204,7 +204,7 @@
 // nothing. Due times saturate, which only makes a visit early.
 //
 // Versions 1 and 2 stored such dates modulo 2^64. That shifts the fraction of a second,
-// so readers recover the date from the rows as they are (store/dates.go); one that has
+// so readers recover the date from the rows as they are (s3gw/internal/rowconv/dates.go); one that has
 // overflowed and cannot be recovered counts as the end of 9999. Agenda rows with a
 // negative time sort last and are due at once.
 //

@@ -38,10 +38,11 @@
 //  3. Ask the operator (ask), if a final run will remove or replace something.
 //  4. Import the identities (Options.Identities). They precede the objects, so that a key which the
 //     source has revoked cannot read what this run copies.
-//  5. Copy (bucket.copy). Objects keep their old times, so a lifecycle rule could expire them at once,
-//     and an outdated policy could expose them. The run therefore applies the source's denials and
-//     deactivates imported rules before its first write. It then walks both listings key by key, and
-//     sends the missing versions, the newest first, so that an old one never appears as current.
+//  5. Copy (bucket.copy). A missing bucket is created together with its record, so that no interruption
+//     leaves one that seems to be a client's. Objects keep their old times, so a lifecycle rule could expire
+//     them at once, and an outdated policy could expose them. The run therefore applies the Deny statements of
+//     the source's policy and deactivates imported rules before it writes a version. It then walks both listings
+//     key by key, and sends the missing versions, the newest first, so that an old one never appears as current.
 //  6. Remove (remove), in a final run only, and only after all buckets were copied. A bucket whose copy
 //     failed is left out. Each planned key is read from both sides again, and a version goes only if
 //     the plan named it and the source still lacks it. The oldest goes first, so that none of them
@@ -51,6 +52,8 @@
 //     fails if clients would get something else than at the source.
 //  8. Install the settings (completeSettings), now that the run knows which versions they will reach.
 //     Only a final run activates lifecycle rules. The policy is last, because it may deny the import.
+//  9. Finish. The run identifies the source once more, and fails if it has changed. It then marks its undo
+//     buckets as finished, and deletes the expired ones of earlier runs.
 //
 // Steps 5 and 7 each walk the keys of a bucket, and the code calls them its first and its last pass. A run
 // that is not final takes steps 5, 7 and 8 for one bucket after the other. The only versions that it removes

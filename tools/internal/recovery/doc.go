@@ -11,7 +11,8 @@
 //   - It frees no piece. Those without a row are kept until `ashlar gc release`.
 //
 // Run.Recover chooses the procedure by the state of the placement quorum: an empty quorum means that
-// everything is lost, and a formed one that some shards are.
+// everything is lost, and a formed one that some shards are. A quorum that is still importing rows means that
+// the first procedure was interrupted. Only a run with the same WorkDir can continue it.
 //
 // # Everything is lost (cluster.go)
 //
@@ -44,6 +45,10 @@
 // agree about each bucket, and adds the rows of a second history. It then runs a data check, which names
 // the objects that cannot be read.
 //
+// These last steps need all shards. If one that this run did not recover is unavailable, Run.postpone
+// (unfinished.go) records the recovery as unfinished in the cluster map, unless that names another one. The
+// status then asks for another run, even if the shard returns by itself. That run does the remaining steps.
+//
 // # Two histories (fork.go, adopt.go)
 //
 // A shard that has served from restored rows has two histories, and clients were told of writes in both.
@@ -53,11 +58,14 @@
 //  1. The buckets and object versions that only the shard's own history has are saved in WorkDir. Its
 //     other changes, such as those of users and policies, cannot be merged, and are listed as losses.
 //  2. The cluster map names the recovery (unfinished.go), because WorkDir is about to hold the only copy.
-//     The status shows that, and `ashlar gc release` is rejected.
+//     The status shows that, and `ashlar gc release` is rejected. A run with another WorkDir lists the saved
+//     rows as a loss, and abandons them if the operator consents.
 //  3. The shard continues with the forgotten history, from its replica or its journal.
 //  4. The saved rows are added by ordinary transactions. Versions keep their ids, so the later write of an
 //     object key wins. A version that both have gets the legal hold and the longer retention of either,
 //     in compliance mode if either still is.
+//  5. The recovery is removed from the cluster map, and only then its id from WorkDir. Otherwise a repeated
+//     run would take the entry in the map for that of another recovery.
 //
 // The roles of the two histories are swapped if the forgotten journal has lost its checkpoint, or if row
 // versions cannot tell what has changed: when no replica is left, or an import lies in between.
