@@ -159,8 +159,8 @@ func TestRecoveryBesideAnUnavailableShardIsUnfinished(t *testing.T) {
 		if _, err := h.recoverWith(false); err != nil {
 			t.Error(err)
 		}
-		run.DryRun = true
-		if _, err := run.Recover(h.ctx, nil); !errors.Is(err, recovery.ErrDryRun) {
+		dry := &recovery.Run{Place: h.operator, Hosts: h.operatorsHosts, WorkDir: h.dir, StartHosts: run.StartHosts, Out: io.Discard, DryRun: true}
+		if _, err := dry.Recover(h.ctx, nil); !errors.Is(err, recovery.ErrDryRun) {
 			t.Errorf("a dry run repeats the end of the recovery: %v", err)
 		}
 		if h.wait(10 * time.Second); h.shows(health.RecoveryUnfinished) {
