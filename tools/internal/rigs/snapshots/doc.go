@@ -5,7 +5,8 @@
 //  1. Clients write, and an image is made of some servers, paused or stopped.
 //  2. Clients write, overwrite and delete. In half the cases the cluster changes too.
 //  3. Some parts of those servers are restored from the image.
-//  4. An operator does what the line "Next:" of ashlar status says, and nothing else.
+//  4. An operator does what the line "Next:" of ashlar status says, and what that command advises if it is
+//     rejected, and nothing else.
 //  5. Clients write again, the cluster becomes healthy, and one more disk fails.
 //
 // Every acknowledged object must then be equal, and every deleted one absent. The exception is what

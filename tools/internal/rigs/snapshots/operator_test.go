@@ -253,7 +253,7 @@ func (r *run) systemctl(s step, servers []*server, verb, kind string) {
 
 // runRemedy runs a command of the status, and reports whether it applies: one that fails halfway is to be
 // run again, not replaced by the next. If the command asks for consent to a loss, it gets that only if
-// the loss is real.
+// the loss is real. Otherwise the operator does what the rejection advises about an old daemon.toml.
 func (r *run) runRemedy(s *server, args []string) bool {
 	const consent, exitUnreadable = "--accept-data-loss", 11
 	text := "ashlar " + strings.Join(args, " ")
@@ -261,6 +261,9 @@ func (r *run) runRemedy(s *server, args []string) bool {
 	out := r.ashlar(s, args...)
 	if out.exitCode == exitRejected && strings.Contains(out.stderr, consent) && r.damage.journal && !slices.Contains(args, consent) {
 		return r.runRemedy(s, append(args, consent))
+	}
+	if out.exitCode == exitRejected && strings.Contains(out.stderr, "disks that an old daemon.toml lacks") {
+		r.follow([]step{{action: putBackDaemonFile}, {action: "systemctl restart ashlar-daemon"}})
 	}
 	if done := out.exitCode == 0 || out.exitCode == exitUnreadable; done && acceptsLoss.MatchString(text) {
 		r.lossReport += out.stdout
