@@ -156,21 +156,18 @@ const perCodeMax = 8
 // raise lists every code that holds, gravest first.
 func raise(m *topology.Map, f Facts, t *seats, st *Status, shared []machine) []Code {
 	r := &raiser{m: m, f: f, st: st, seats: t, out: []Code{}}
-	r.tooOld()                    // the cause of what follows
-	if st.UnreadableStripes > 0 { // their advice may never end, and would hide the keyring's
-		r.keyrings()
-		r.service()
-	} else {
-		r.service()
-		r.keyrings()
-	}
+	r.tooOld() // the cause of what follows
+	r.service()
+	r.keyrings()
 	if st.Verdict == IsFull {
 		r.room() // what helps stands first
 	}
 	r.hosts()
 	r.maintenance()
-	r.volumes()
+	r.fullVolumes()
 	r.journal()
+	r.failed()
+	r.nearlyFullVolumes()
 	r.links()
 	r.slow()
 	r.clocks()
@@ -225,7 +222,8 @@ func (r *raiser) service() {
 	w := r.st.Worst
 	if r.f.Outdated { // first, because the other codes rely on the map
 		r.add(QuorumOutdated, "", "ashlar recover",
-			"The placement quorum was restored from an outdated copy. Its cluster map may lack metadata shards and disks, so requests can fail.")
+			"The placement quorum was restored from an outdated copy. Its cluster map may lack metadata shards and disks, so requests can fail. "+
+				"If daemon.toml is an old copy too, first add the disks that it lacks, and restart the daemon.")
 	}
 	if missing := r.f.missingShard(r.m); missing.Bucket != "" {
 		r.add(ShardsMissing, "", "ashlar recover",

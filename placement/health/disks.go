@@ -9,9 +9,8 @@ import (
 	"ashlar/placement/topology"
 )
 
-// disks raises the health codes of single disks.
+// disks raises the health codes of single disks that have not failed.
 func (r *raiser) disks() {
-	r.failed()
 	full := 0
 	for i, d := range r.m.Disks {
 		facts, live := r.f.Disks[topology.DiskNum(i)], r.m.Live(topology.DiskNum(i))

@@ -45,15 +45,12 @@ func (r *raiser) more(code string, n int, noun string) bool {
 	return n > perCodeMax
 }
 
-// volumes raises state directories that are full, or soon will be.
-func (r *raiser) volumes() {
-	var full, near []HostFacts
+// fullVolumes raises state directories that are full.
+func (r *raiser) fullVolumes() {
+	var full []HostFacts
 	for _, h := range r.f.Hosts {
-		switch {
-		case h.StateDir.Full():
+		if h.StateDir.Full() {
 			full = append(full, h)
-		case h.StateDir.near():
-			near = append(near, h)
 		}
 	}
 	each(r, StateDirFull, full, func(h HostFacts) {
@@ -61,6 +58,16 @@ func (r *raiser) volumes() {
 			"%s rejects new metadata: the volume of its state directory has %s free of %s. PUTs get 503; deletes continue.",
 			h.Name, Size(h.StateDir.Free), Size(h.StateDir.Size))
 	})
+}
+
+// nearlyFullVolumes raises state directories that will soon be full.
+func (r *raiser) nearlyFullVolumes() {
+	var near []HostFacts
+	for _, h := range r.f.Hosts {
+		if !h.StateDir.Full() && h.StateDir.near() {
+			near = append(near, h)
+		}
+	}
 	each(r, StateDirNearFull, near, func(h HostFacts) {
 		r.add(StateDirNearFull, h.Name, "enlarge the volume of /var/lib/ashlar on "+h.Name,
 			"The volume of %s's state directory has %s free of %s. Below %s new metadata is rejected.",

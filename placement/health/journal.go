@@ -17,6 +17,9 @@ const HostsWithoutQuorum = "the quorum is empty, but hosts of an existing cluste
 // Indexing begins the reason of a disk that is offline only until its index is rebuilt. A recovery waits for it.
 const Indexing = "its index is being rebuilt"
 
+// Listing is the Error of a comparison that is slow, but needs nothing from the operator.
+const Listing = "the disks are being listed"
+
 // JournalState says whether a shard could be recovered from the data disks.
 type JournalState uint8
 

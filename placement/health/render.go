@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"ashlar"
@@ -107,8 +108,14 @@ func (st Status) Lines() (lines []Line) {
 // Next is what to do first, empty if there is nothing to do.
 func (st Status) Next() string {
 	noted := ""
-	for _, code := range st.Codes {
+	for i, code := range st.Codes {
 		switch {
+		case code.Code == StripesUnreadable:
+			// This advice may never end, and lost objects cannot be replaced while requests are rejected.
+			if n := slices.IndexFunc(st.Codes[i+1:], Code.rejectsRequests); n >= 0 {
+				return st.Codes[i+1+n].Next
+			}
+			return code.Next
 		case !code.Note && code.Next != "":
 			return code.Next
 		case code.Note && noted == "" && code.wantsAction():

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,7 +11,7 @@ import (
 
 // unavailableShards raises the shards that serve nothing, with the remedy that fits the cause.
 func (r *raiser) unavailableShards() {
-	var lost, rolledBack, leaderless, hosts, offline, recovering, comparing, damaged []string
+	var lost, rolledBack, leaderless, hosts, offline, recovering, listing, comparing, damaged []string
 	var cause string
 	survivors := false
 	for i := range r.m.Shards {
@@ -29,8 +30,10 @@ func (r *raiser) unavailableShards() {
 			}
 		case s.rolledBack():
 			rolledBack = append(rolledBack, fmt.Sprint(i))
+		case s.held.State == JournalComparing && s.held.Error == Listing:
+			listing = append(listing, fmt.Sprint(i))
 		case s.held.State == JournalComparing:
-			comparing, cause = append(comparing, fmt.Sprint(i)), s.held.Error
+			comparing, cause = append(comparing, fmt.Sprint(i)), cmp.Or(cause, s.held.Error)
 		case len(s.current) > s.voters/2:
 			leaderless = append(leaderless, fmt.Sprint(i))
 		default:
@@ -55,7 +58,11 @@ func (r *raiser) unavailableShards() {
 	}
 	if len(comparing) > 0 {
 		next = append(next, "shard "+list(comparing)+" serves when it has been compared with its journal ("+cause+"): bring offline disks back; "+
-			"if daemon.toml lacks disks, add them and restart the daemon; if the disks are destroyed run `ashlar shard accept-rollback "+comparing[0]+"`")
+			"if daemon.toml lacks disks, add them and restart the daemon; "+
+			"if it still waits, because disks were destroyed or restored from a snapshot, run `ashlar shard accept-rollback "+comparing[0]+"`")
+	}
+	if len(listing) > 0 { // accept-rollback would give up a newer journal that the listing is about to find
+		next = append(next, "wait until shard "+list(listing)+" has been compared with its journal ("+Listing+")")
 	}
 	if len(leaderless) > 0 {
 		next = append(next, "check the network and the journals of the hosts of shard "+list(leaderless)+", which are up but have no leader")

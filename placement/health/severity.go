@@ -30,6 +30,11 @@ func (c Code) Severity() Severity {
 	return Warning
 }
 
+// rejectsRequests reports whether a code stops requests for another reason than missing pieces, and has a remedy.
+func (c Code) rejectsRequests() bool {
+	return c.Severity() == Critical && c.Code != StripesUnreadable && c.Code != GroupsUnreadable && c.Next != ""
+}
+
 // Counted reports for each disk of the map whether the status counts it. It leaves out a disk that its
 // host no longer has and that nobody needs, and one whose host was removed.
 func Counted(m *topology.Map, f Facts) []bool {

@@ -144,7 +144,7 @@ func (s *session) setState(state health.JournalState, cause string) {
 func (s *session) reportListing() {
 	s.l.update(func() {
 		if s.l.status.State == health.JournalComparing {
-			s.l.status.Error = "the disks are being listed"
+			s.l.status.Error = health.Listing
 		}
 	})
 }
