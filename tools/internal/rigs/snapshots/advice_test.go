@@ -12,6 +12,8 @@ import (
 const (
 	putBackDaemonFile = "put back daemon.toml"
 	putBackKeyring    = "put back the keyring"
+	// endWait precedes the command that ends the wait of a shard for disks.
+	endWait = "if it still waits: "
 )
 
 // step is one thing that the status tells the operator to do.
@@ -26,6 +28,7 @@ var (
 	nextLine       = regexp.MustCompile(`(?m)^Next:  (.*)$`)
 	failedDiskLine = regexp.MustCompile(`(?m)^  ! DISK_FAILED .*daemon\.toml.*$`)
 	asksForDisks   = regexp.MustCompile(`bring.* disks?\b`)
+	stillWaits     = regexp.MustCompile("^if it still waits, because .* restored from a snapshot, run `([^`]+)`$")
 	// falseCondition matches remedies for what never happens in a case.
 	falseCondition = regexp.MustCompile(`destroyed|directories are lost|has lost its state`)
 	command        = regexp.MustCompile("`((?:ashlar|systemctl) [^`]+)`|(?:^|: |run |then )((?:ashlar|systemctl) .+?)(?: on | shows |, |$)")
@@ -54,6 +57,10 @@ func parseStatus(status string) []step {
 // parseAdvice returns the steps that change something.
 func parseAdvice(advice string) (steps []step) {
 	for clause := range strings.SplitSeq(advice, "; ") {
+		if m := stillWaits.FindStringSubmatch(clause); m != nil {
+			steps = append(steps, step{action: endWait + m[1]})
+			continue
+		}
 		if falseCondition.MatchString(clause) {
 			continue
 		}
@@ -93,6 +100,9 @@ func TestParseStatus(t *testing.T) {
 		},
 		"add them to disks in daemon.toml on server2, and restart the daemon": {
 			{putBackDaemonFile, "server2"}, {"systemctl restart ashlar-daemon", "server2"},
+		},
+		"if it still waits, because disks were destroyed or restored from a snapshot, run `ashlar shard accept-rollback 2`": {
+			{action: endWait + "ashlar shard accept-rollback 2"},
 		},
 		"copy the same keyring-file to all gateways; ashlar keyring status shows the differences": {{action: putBackKeyring}},
 		"bring the hosts below back, or if they are destroyed run `ashlar recover shard 0`":       nil,

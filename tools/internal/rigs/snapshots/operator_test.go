@@ -200,6 +200,8 @@ func (r *run) follow(steps []step) {
 		case needlessRestart && s.action == "systemctl restart ashlar-daemon":
 		case s.action == putBackKeyring:
 			r.putBack(s, servers, (*server).keyring)
+		case strings.HasPrefix(s.action, endWait):
+			r.endWait(strings.TrimPrefix(s.action, endWait))
 		case words[0] == "systemctl":
 			r.systemctl(s, servers, words[1], strings.TrimPrefix(words[2], "ashlar-"))
 		case discards.MatchString(s.action), acceptsLoss.MatchString(s.action) && !r.damage.journal:
@@ -215,13 +217,25 @@ func (r *run) follow(steps []step) {
 	}
 }
 
+// endWait lets a shard continue that still waits for disks although all are online, and the other remedies have had
+// their time. The command promises to give up nothing, so its output excuses no loss.
+func (r *run) endWait(command string) {
+	st, err := r.status()
+	allOnline := err == nil && st.Hosts.Up == st.Hosts.Total && st.Disks.Up == st.Disks.Total
+	if !allOnline || time.Since(r.restoreTime) < repeatAfter || time.Since(r.remedyTime) < repeatAfter || !strings.Contains(st.Next(), command) {
+		return
+	}
+	r.did(step{action: command})
+	r.ashlar(r.chosen[0], strings.Fields(command)[1:]...)
+}
+
 func (r *run) did(s step) {
 	text := s.action
 	if s.server != "" {
 		text += " on " + s.server
 	}
 	r.notef("the operator does: %s", text)
-	r.remedies = append(r.remedies, text)
+	r.remedies, r.remedyTime = append(r.remedies, text), time.Now()
 }
 
 func (r *run) putBack(s step, servers []*server, pathOf func(*server) string) (changed bool) {

@@ -36,9 +36,10 @@ type run struct {
 	damage                 damage
 
 	// newest has the configuration files from before the restore, by path: the operator's own copy.
-	newest    map[string]string
-	remedies  []string // what the operator did
-	namedLost int
+	newest     map[string]string
+	remedies   []string  // what the operator did
+	remedyTime time.Time // of the last of those
+	namedLost  int
 	// lossReport is what the recoveries printed that have said that changes are missing.
 	lossReport string
 	// report is what the other recoveries printed.
