@@ -75,6 +75,8 @@ type Config struct {
 	quota    int64 // for tests; zero: engineBytesMax
 	wholeMax int   // for tests; zero: wholeBytesMax, negative: a member that knows no changes
 	noMarks  bool  // for tests: a member of version 4
+
+	joinedWithin time.Duration // for tests; zero: the constant
 }
 
 // storeBytesMax is the size of the store's file at which the engine refuses writes.

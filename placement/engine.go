@@ -106,8 +106,11 @@ func startEngine(ctx context.Context, cfg *Config, joined []*wire.QuorumMember, 
 func (m *Member) begin(joined []*wire.QuorumMember) (err error) {
 	if joined != nil {
 		m.blank.Store(false)
+		m.etcd, err = m.startJoined(joined)
+	} else {
+		m.etcd, err = startEngine(m.ctx, &m.cfg, nil, m.recovering.Load(), m.log, &m.removed)
 	}
-	if m.etcd, err = startEngine(m.ctx, &m.cfg, joined, m.recovering.Load(), m.log, &m.removed); err != nil {
+	if err != nil {
 		return err
 	}
 	if err := clearDefect(&m.cfg); err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 
 	"ashlar"
 	"ashlar/placement/wire"
@@ -50,7 +51,7 @@ func (s *service) Join(ctx context.Context, req *wire.JoinRequest) (*wire.JoinRe
 	if err := m.takeIn(ctx, name, req.GetPeer()); err != nil {
 		return wait("%s", message(err))
 	}
-	return &wire.JoinReply{Members: m.quorumMembers(name, req.GetPeer())}, nil
+	return &wire.JoinReply{Members: quorumMembers(m.etcd.Server.Cluster().Members(), name, req.GetPeer())}, nil
 }
 
 func (m *Member) established() bool {
@@ -87,7 +88,7 @@ func (m *Member) takeIn(ctx context.Context, name, peer string) error {
 	var joining bool
 	for _, known := range m.etcd.Server.Cluster().Members() {
 		joining = joining || known.IsLearner && known.Name != name
-		if known.Name == "" && len(known.PeerURLs) == 1 && known.PeerURLs[0] == peer {
+		if waitsToStart(known, peer) {
 			return nil // it asked before
 		}
 	}
@@ -106,6 +107,11 @@ func (m *Member) takeIn(ctx context.Context, name, peer string) error {
 		return errors.New("it lets members join when the others have been connected for 5 s")
 	}
 	return err
+}
+
+// waitsToStart reports whether a member was added with this URL, and has never started.
+func waitsToStart(known *membership.Member, peer string) bool {
+	return known.Name == "" && slices.Equal(known.PeerURLs, []string{peer})
 }
 
 // remove takes a member out of the quorum, unless it runs.
@@ -129,9 +135,9 @@ func (m *Member) runs(ctx context.Context, name string) bool {
 }
 
 // quorumMembers lists all members. One that never started has no name yet.
-func (m *Member) quorumMembers(name, peer string) []*wire.QuorumMember {
+func quorumMembers(members []*membership.Member, name, peer string) []*wire.QuorumMember {
 	var all []*wire.QuorumMember
-	for _, known := range m.etcd.Server.Cluster().Members() {
+	for _, known := range members {
 		for _, url := range known.PeerURLs {
 			if url == peer {
 				all = append(all, &wire.QuorumMember{Name: name, Peer: url})

@@ -37,14 +37,22 @@ func securePeers(e *embed.Config, id *wire.Identity) {
 		return
 	}
 	e.TlsMinVersion = "TLS1.3"
-	e.PeerTLSInfo = transport.TLSInfo{
-		CertFile: filepath.Join(id.Dir(), wire.CertificateFile), KeyFile: filepath.Join(id.Dir(), wire.KeyFile),
-		TrustedCAFile: filepath.Join(id.Dir(), wire.AuthorityFile), ClientCertAuth: true,
-		ServerName: wire.PeerName, AllowedHostnames: []string{wire.PeerName}, SkipClientSANVerify: true,
-	}
+	e.PeerTLSInfo = peerTLS(id)
 	e.ListenPeerUrls = []url.URL{{Scheme: "https", Host: "127.0.0.1:0"}}
 	if id.Required() {
 		e.AdvertisePeerUrls[0].Scheme = "https"
+	}
+}
+
+// peerTLS is empty for a member without certificates.
+func peerTLS(id *wire.Identity) transport.TLSInfo {
+	if id == nil {
+		return transport.TLSInfo{}
+	}
+	return transport.TLSInfo{
+		CertFile: filepath.Join(id.Dir(), wire.CertificateFile), KeyFile: filepath.Join(id.Dir(), wire.KeyFile),
+		TrustedCAFile: filepath.Join(id.Dir(), wire.AuthorityFile), ClientCertAuth: true,
+		ServerName: wire.PeerName, AllowedHostnames: []string{wire.PeerName}, SkipClientSANVerify: true,
 	}
 }
 
