@@ -51,7 +51,7 @@ func (m *Member) startJoined(members []*wire.QuorumMember) (*embed.Etcd, error) 
 		}
 		if time.Since(said) >= waitLogEvery {
 			said = time.Now()
-			m.log.Info("this member waits to start", "reason", err)
+			m.log.Info("this member waits to start", "error", err)
 		}
 		m.away.look(time.Now(), false) // services must not wait here for a map that others have
 		if err := ashlar.Sleep(m.ctx, askEvery); err != nil {
