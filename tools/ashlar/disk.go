@@ -2,13 +2,16 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"io"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"ashlar/daemon"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/smart"
+	"ashlar/tools/internal/drives"
 	"ashlar/tools/internal/ui"
 )
 
@@ -19,16 +22,24 @@ func diskCommand() *cobra.Command {
 
 func diskListCommand() *cobra.Command {
 	var all bool
-	var smartDir string
+	var smartDir, config string
 	cmd := &cobra.Command{
 		Use:   "list [FILE...]",
 		Short: "List this host's devices and whether Ashlar can use them",
 		Long: `List this host's devices and whether Ashlar can use them.
 
-Without --all, only claimed and blank devices are listed. You can also name directories and
-regular files that serve as devices.`,
+Without --all, only claimed and blank devices are listed. The directories and regular files in
+"disks" of the daemon's configuration count as devices, and so do those that you name.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			found, err := diskmgr.Discover(cmd.Context(), diskmgr.DiscoverOptions{Files: args})
+			cfg, err := loadConfig[daemon.Config](config)
+			switch {
+			case err == nil:
+			case cmd.Flags().Changed("config"):
+				return err
+			case !drives.Missing(config): // before setup there is none
+				fmt.Fprintf(cmd.ErrOrStderr(), "warning: the configured directories are not listed: %v\n", err)
+			}
+			found, err := diskmgr.Discover(cmd.Context(), diskmgr.DiscoverOptions{Files: drives.WithConfigured(args, cfg.Disks)})
 			if err != nil {
 				return err
 			}
@@ -42,6 +53,7 @@ regular files that serve as devices.`,
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "also list unusable devices, with the reason")
+	cmd.Flags().StringVar(&config, "config", "/etc/ashlar/daemon.toml", "configuration of the daemon on this host")
 	cmd.Flags().StringVar(&smartDir, "smart-dir", smart.Dir, "`DIR` with the results of ashlar disk smart")
 	return addJSON(cmd)
 }

@@ -113,7 +113,9 @@ func diskReplaceCommand() *cobra.Command {
 
 The drive is claimed under the failed disk's name and receives its share of the data, without
 a restart. DEVICE defaults to the only blank device that matches "disks" in the daemon's
-configuration. A disk that is still in service is rejected: drain it first.`,
+configuration. A disk that is still in service is rejected: drain it first.
+
+A directory must be named. If its file system is new, restart the daemon first.`,
 		Example: "  ashlar disk replace b1/d02",
 		Args:    cobra.RangeArgs(1, 2),
 	}

@@ -86,7 +86,7 @@ func OpenSandbox(ctx context.Context, file string) (restart bool, err error) {
 	text := fmt.Sprintf("# Written by ashlar for a directory that is a disk.\n[Unit]\nAfter=remote-fs.target zfs-mount.service %s\n[Service]\nReadWritePaths=\"-%s\"\n",
 		mount, strings.ReplaceAll(dir.Path, "%", "%%"))
 	path := fmt.Sprintf("%s/directory-%.6x.conf", dropInDir, sha256.Sum256([]byte(dir.Path)))
-	restart = Missing(path)
+	restart = Missing(path) || hiddenFromDaemon(ctx, dir.File())
 	if err := errors.Join(os.MkdirAll(dropInDir, 0o755), ashlar.WriteFile(path, []byte(text), 0o644)); err != nil {
 		return false, err
 	}
@@ -94,6 +94,27 @@ func OpenSandbox(ctx context.Context, file string) (restart bool, err error) {
 		return false, fmt.Errorf("systemctl daemon-reload: %w: %s", err, out)
 	}
 	return restart, nil
+}
+
+// hiddenFromDaemon reports whether the running daemon cannot reach a file. Its sandbox keeps the file
+// system that a directory had at its start, also after another one was mounted in its place.
+func hiddenFromDaemon(ctx context.Context, file string) bool {
+	out, _ := exec.CommandContext(ctx, "systemctl", "show", "--property=MainPID", "--value", "ashlar-daemon").Output()
+	pid, _ := strconv.Atoi(strings.TrimSpace(string(out))) // 0 if it does not run, or systemctl failed
+	return pid > 0 && hiddenBelow(fmt.Sprintf("/proc/%d/root", pid), file)
+}
+
+// hiddenBelow reports whether the path of a file leads elsewhere for a process with another root.
+func hiddenBelow(root, file string) bool {
+	ours, err := os.Stat(file)
+	if err != nil {
+		return false
+	}
+	theirs, err := os.Stat(filepath.Join(root, file))
+	if err != nil { // a file system that has failed returns any error
+		return !os.IsPermission(err)
+	}
+	return !os.SameFile(ours, theirs)
 }
 
 // giveFiles leaves the directory to its owner, so the daemon cannot create a missing reserve itself.

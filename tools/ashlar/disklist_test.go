@@ -1,0 +1,46 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ashlar"
+	"ashlar/diskmgr"
+)
+
+func TestDiskListHasTheConfiguredDirectories(t *testing.T) {
+	dir, err := diskmgr.StatDirectory(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	unmounted, config := t.TempDir(), filepath.Join(t.TempDir(), "daemon.toml")
+	if err := dir.Create(ashlar.GiB); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(config, fmt.Appendf(nil, "disks = [%q, %q]\n", dir.Path, unmounted), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	list := func(args ...string) (string, error) {
+		var out strings.Builder
+		cmd := diskListCommand()
+		cmd.SetOut(&out)
+		cmd.SetErr(&out)
+		cmd.SetArgs(args)
+		err := cmd.ExecuteContext(t.Context())
+		return out.String(), err
+	}
+	for _, named := range [][]string{nil, {dir.Path}} {
+		if out, err := list(append(named, "--config", config)...); err != nil || strings.Count(out, dir.File()) != 1 {
+			t.Errorf("with %q named: %v\n%s", named, err, out)
+		}
+	}
+	if out, err := list("--all", "--config", config); err != nil || !strings.Contains(out, unmounted+" has no "+diskmgr.DiskFile) {
+		t.Errorf("a directory without its file system: %v\n%s", err, out)
+	}
+	if _, err := list("--config", config+".missing"); err == nil {
+		t.Error("a configuration that is named and missing is ignored")
+	}
+}
