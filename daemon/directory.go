@@ -28,16 +28,34 @@ func (d *disks) adaptToDirectory(disk *diskmgr.Disk, opt *segment.Options) {
 func (d *disks) noteSibling(s *slot, disk *diskmgr.Disk) {
 	paths, _ := diskmgr.Places(d.cfg.Disks)
 	paths = slices.DeleteFunc(paths, func(path string) bool { _, err := os.Stat(path); return err != nil })
-	other := ""
+	other, fileSystem := "", ""
 	if dir, err := diskmgr.StatDirectory(filepath.Dir(disk.Path())); err == nil {
-		other = dir.Sibling(paths)
+		other, fileSystem = dir.Sibling(paths), dir.Mount.Domain
 	}
 	if other != "" {
 		d.log.Error("two disks are on one file system and will fail together: move or drain one", "path", disk.Path(), "other", other)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.shares = other
+	s.shares, s.fileSystem = other, fileSystem
+}
+
+// shareFileSystems divides the free space of each file system among its disks, so that the status
+// counts it once.
+func (d *disks) shareFileSystems() {
+	spaces := map[string][]*diskmgr.Space{}
+	for _, s := range d.all() {
+		s.mu.Lock()
+		if s.disk != nil && s.fileSystem != "" && s.disk.Space() != nil {
+			spaces[s.fileSystem] = append(spaces[s.fileSystem], s.disk.Space())
+		}
+		s.mu.Unlock()
+	}
+	for _, sharing := range spaces {
+		for _, space := range sharing {
+			space.ShareWith(len(sharing) - 1)
+		}
+	}
 }
 
 // openingFile returns the path of the file that records the owner epoch and the owner under which this host

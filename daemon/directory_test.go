@@ -108,6 +108,24 @@ func TestDirectoriesOnOneFileSystemAreReported(t *testing.T) {
 	}
 }
 
+func TestDirectoriesOnOneFileSystemShareItsFreeSpace(t *testing.T) {
+	d, dirs := directories(t, 2)
+	d, d.cfg.Disks = d.again(t), []string{dirs[0].Path, dirs[1].Path}
+	if err := errors.Join(dirs[1].Create(ashlar.GiB), openDisks(t.Context(), d)); err != nil {
+		t.Fatal(err)
+	}
+	free := func() int64 {
+		d.report()
+		pieces, _ := d.slots[0].disk.Space().Free()
+		return pieces
+	}
+	shared := free()
+	d.retire(d.slots[1], "failed")
+	if alone := free(); shared < alone/3 || shared > alone*2/3 { // other tests use the file system too
+		t.Errorf("one of two disks has %d bytes free, and %d when it is alone", shared, alone)
+	}
+}
+
 func TestOnlyAnIdleDiskRests(t *testing.T) {
 	d := testDisks(t, 1)
 	if err := openDisks(t.Context(), d); err != nil {

@@ -87,6 +87,8 @@ type slot struct {
 	reason string
 	hung   string // what hangs on the disk: until it ends, the disk is left alone
 	shares string // another directory of the configuration on the same file system
+	// fileSystem is the failure domain of a directory's mount; empty for a device.
+	fileSystem string
 	// rebuilt says how far the disk's index has been rebuilt, while it is.
 	rebuilt string
 	label   label.Label           // of the disk whose log is being opened, or was last
@@ -373,6 +375,7 @@ func (d *disks) retire(s *slot, why string) {
 
 // report says how every disk is, for the heartbeat. It waits for no I/O.
 func (d *disks) report() []client.Disk {
+	d.shareFileSystems()
 	var all []client.Disk
 	for _, s := range d.all() {
 		d.giveLost(s)

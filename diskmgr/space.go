@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -42,7 +43,8 @@ func keptFree(bytes int64) int64 { return min(bytes/10, 2*ashlar.GiB) + overshoo
 // space for tombstones and the copy of one segment. It shrinks when a write needs that, and no piece
 // is accepted until it is complete again. That also finds a quota which statfs does not show.
 type Space struct {
-	path string
+	path   string
+	others atomic.Int64 // see ShareWith
 
 	mu           sync.Mutex
 	disk         *os.File // for its attributes
@@ -162,7 +164,13 @@ func (s *Space) Free() (pieces, compaction int64) {
 	}
 	compaction = u.free + s.reserved - s.kept
 	missing := reserveMin + min(u.stored, s.segmentBytes+u.forRoot)&^(ashlar.MiB-1) - s.reserved
-	if pieces = u.free - keptFree(u.bytes) - max(0, missing); missing <= 0 {
+	pieces = u.free - keptFree(u.bytes) - max(0, missing)
+	if pieces > 0 {
+		// Until the reserve has its final size, it grows by as much as the pieces take.
+		growth := max(0, reserveMin+s.segmentBytes+u.forRoot-s.reserved-max(0, missing))
+		pieces = max(pieces/2, pieces-growth) / (1 + s.others.Load())
+	}
+	if missing <= 0 {
 		return pieces, compaction
 	}
 	if time.Since(s.failed) < refillPause {
@@ -182,6 +190,9 @@ func (s *Space) Free() (pieces, compaction int64) {
 	s.reserved += missing
 	return pieces, compaction
 }
+
+// ShareWith says how many other disks are on the file system. Free then returns an equal share for pieces.
+func (s *Space) ShareWith(others int) { s.others.Store(int64(others)) }
 
 // Prepare makes that many bytes free, so that compaction does not take the last ones from the metadata.
 func (s *Space) Prepare(bytes int64) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"path"
 	"slices"
 
 	"ashlar"
@@ -30,6 +31,9 @@ type DiskRoom struct {
 
 // full reports whether the disk has no segment left that pieces may take.
 func (d DiskRoom) full() bool { return d.SegmentBytes > 0 && d.Segments == 0 }
+
+// isDirectory reports whether the drive is the disk file of a directory (diskmgr.DiskFile).
+func (d Drive) isDirectory() bool { return path.Base(d.Path) == "ashlar.disk" }
 
 // Room is how much can still be written. Bytes are user bytes of whole stripes in the
 // large code, spread over the groups as keys spread them.
@@ -104,6 +108,16 @@ func (r *rooms) writable(n int) (now, later uint64) {
 		return now, now
 	}
 	now = uint64(d.Room.Segments) * (d.Room.SegmentBytes / r.record()) * r.piece
+	if d.Drive.isDirectory() {
+		// Its host rounds the free space and the capacity up to one segment, however little the file
+		// system has left. The reported capacity may also lag by 2 %.
+		if d.Room.Segments == 1 {
+			now = 0
+		}
+		if r.m.Disks[n].Bytes <= d.Room.SegmentBytes+d.Room.SegmentBytes/50 {
+			return now, now
+		}
+	}
 	used, fits := d.UsedBytes/r.record()*r.piece, r.fits(n)
 	return now, max(now, fits-min(used, fits))
 }
@@ -279,11 +293,11 @@ func (r *raiser) room() {
 		if room.Handoff {
 			r.add(Full, room.Class, makeRoom, "%d of %s have too few disks with free space: %d of %s are full (%s). "+
 				"New objects there go to handoff disks and survive fewer failures. When those are full too, PUTs get 503.", room.GroupsFull,
-				plural(r.m.TableLen(), "group")+room.inClass(), room.DisksFull, plural(len(r.m.Disks), "disk"), list(names))
+				plural(r.m.TableLen(), "group")+room.inClass(), room.DisksFull, plural(r.st.Disks.Total, "disk"), list(names))
 			return
 		}
 		r.add(Full, room.Class, makeRoom, "PUTs to %d of %s get 503: %d of %s are full (%s). Reads and deletes continue.", room.GroupsFull,
-			plural(r.m.TableLen(), "group")+room.inClass(), room.DisksFull, plural(len(r.m.Disks), "disk"), list(names))
+			plural(r.m.TableLen(), "group")+room.inClass(), room.DisksFull, plural(r.st.Disks.Total, "disk"), list(names))
 	case room.near() && room.DegradedBytes > room.IntactBytes():
 		r.add(NearFull, room.Class, "add disks where `ashlar plan` shows the limit, or "+makeRoom,
 			"%d %% of the capacity is used: %s. Then new objects lack pieces and survive fewer failures.", room.UsedPercent, room.of(len(r.m.Groups)))

@@ -168,3 +168,36 @@ func TestSmallestZoneLimitsTheCapacity(t *testing.T) {
 		}
 	}
 }
+
+// A host reports one free segment for a directory as long as its file system has a byte left.
+func TestDirectoriesPromiseNoMoreThanTheirFileSystemHas(t *testing.T) {
+	m, f := cluster(t, 3, 1, 1, ashlar.Code{K: 1, M: 2}), facts("p2")
+	for _, free := range []uint64{0, 1, testSegment / 4, testSegment - 1, testSegment, 2 * testSegment, 7 * testSegment / 2} {
+		for i := range m.Disks {
+			m.Disks[i].Bytes = max(free, testSegment)
+			f.Disks[topology.DiskNum(i)] = DiskFacts{Drive: Drive{Path: "/mnt/a/ashlar.disk"}}
+		}
+		roomy(m, &f, func(int) uint32 { return uint32(max(free/testSegment, min(free, 1))) })
+		st := Judge(m, f)
+		promised := st.Room.WritableBytes + st.Room.ReclaimableBytes
+		if promised > free || promised+testSegment < free || (st.Verdict == IsFull) != (free == 0) || free < testSegment && st.Verdict == Healthy {
+			t.Errorf("%d bytes are free: %s, %+v", free, st.Verdict, st.Room)
+		}
+	}
+}
+
+func TestFullDoesNotCountAReplacedDisk(t *testing.T) {
+	m, f := cluster(t, 3, 2, 4, ashlar.Code{K: 4, M: 2}), facts("p2")
+	for free, want := range map[int]string{0: "24 of 24 disks are full", 6: "18 of 24 disks are full"} {
+		roomy(m, &f, func(n int) uint32 { return uint32(one(n < free)) })
+		after := m.Clone()
+		after.Disks = append(after.Disks, topology.Disk{Host: 99, Name: "b1/d02 (replaced)", Bytes: m.Disks[0].Bytes, State: topology.DiskOut})
+		st, before := Judge(after, f), Judge(m, f)
+		if !slices.ContainsFunc(st.Codes, func(c Code) bool { return c.Code == Full && strings.Contains(c.Summary, want) }) {
+			t.Errorf("%q is not in %v", want, st.Codes)
+		}
+		if *st.Room != *before.Room || st.Capacity != before.Capacity {
+			t.Errorf("%+v, %+v; without that disk %+v, %+v", st.Room, st.Capacity, before.Room, before.Capacity)
+		}
+	}
+}

@@ -146,7 +146,11 @@ func TestFullFileSystemUnderADirectory(t *testing.T) {
 				}
 			}
 		}
+		promised, _ := d.disk.Space().Free()
 		stored := fill()
+		if used := d.log.Usage().Used; used < promised-promised/20 {
+			t.Errorf("%d bytes were promised, and %d fit", promised, used)
+		}
 		if u := d.log.Usage(); stored < 50 || u.Capacity > u.Used*11/10 || d.free() < 64*ashlar.MiB {
 			t.Fatalf("full after %d pieces, with %d bytes free: %+v", stored, d.free(), u)
 		}
