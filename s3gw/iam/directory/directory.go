@@ -138,7 +138,7 @@ func New(m meta.Store, accounts *iam.Static, opt Options) *Directory {
 	d.cache.loads = make(chan struct{}, loadsMax)
 	d.unchanged = dircache.Cache[sigv4.Credential]{Kind: row.KindIdentity, Meta: m, Map: opt.Maps, Now: d.clock, Lag: keepFor}
 	d.members = d.newMemberIndex()
-	d.gates.Get = d.members.Get
+	d.gates.Get, d.gates.Map = d.members.Get, d.newestMap
 	return d
 }
 

@@ -45,7 +45,7 @@ type shared struct {
 func New(db *metadb.DB) *Catalog {
 	c := &Catalog{DB: db, shared: &shared{Index: NewIndex(db.Jobs)}}
 	c.Cache.Unchanged = dircache.Cache[*Bucket]{Kind: row.KindBucket, Meta: db.Meta, Map: db.Maps, Now: db.Clock, Lag: CacheFor}
-	c.Gates.Get = db.Get
+	c.Gates.Get, c.Gates.Map = db.Get, db.NewestMap
 	db.BeforeDirectoryCommit = c.beforeCommit
 	return c
 }

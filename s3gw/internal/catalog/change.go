@@ -26,6 +26,7 @@ func (c *Catalog) ChangeAnd(ctx context.Context, name string, fn func(b *Bucket,
 
 // ChangeAs is ChangeAnd for any writer.
 func (c *Catalog) ChangeAs(ctx context.Context, pass gate.Pass, name string, fn func(b *Bucket, rec *row.Bucket, txn *meta.Txn) error) error {
+	c = c.With(c.DB.Fence())
 	for n := range metadb.AttemptsMax {
 		b, err := c.Read(ctx, name)
 		switch {

@@ -18,6 +18,7 @@ import (
 // not empty. Errors: ErrNoSuchBucket, ErrBucketNotEmpty.
 func (c *Catalog) Delete(ctx context.Context, name string, spareUploads bool) error {
 	c = c.With(metadb.Options{Removal: true}) // deleting must work while the journal is full
+	c = c.With(c.DB.Fence())
 	for n := range metadb.AttemptsMax {
 		b, err := c.Read(ctx, name)
 		switch {
@@ -104,6 +105,7 @@ func swapBucketRow(b *Bucket, rec *row.Bucket) (*meta.Txn, error) {
 // is active again, or it is gone.
 func (c *Catalog) Settle(ctx context.Context, name string) error {
 	ctx = audit.Without(ctx) // the deletion was recorded when it began
+	c = c.With(c.DB.Fence())
 	for n := range metadb.AttemptsMax {
 		b, err := c.Read(ctx, name)
 		if err != nil {

@@ -24,6 +24,7 @@ type Rules struct {
 	Bucket, Owner     string
 	Feed              *row.Feed // nil: changes are not recorded
 	Paired            bool      // writes must pass the gate of the shard
+	generation        uint64    // from before the read
 }
 
 // Cond is the condition that these rules still hold.
@@ -34,8 +35,8 @@ func (r Rules) Cond(pt metadb.Partition) meta.Cond {
 	return meta.Cond{Key: pt.Mark(row.MarkLifecycle), Kind: meta.CondVersion, Version: r.Version}
 }
 
-// ruleCache remembers the rules of partitions. They need no expiry: whoever writes
-// with old ones is rejected.
+// ruleCache remembers the rules of partitions. They need no expiry within a generation: whoever
+// writes with old ones is rejected.
 type ruleCache struct {
 	mu      sync.Mutex
 	entries map[metadb.Place]Rules // guarded by mu
@@ -64,7 +65,7 @@ func (c *ruleCache) put(pt metadb.Partition, r Rules) {
 // RulesOf returns the rules that hold in a partition, as far as is known. A bucket
 // whose record has none costs no read.
 func (c *Catalog) RulesOf(ctx context.Context, b *Bucket, pt metadb.Partition) (Rules, error) {
-	if r, ok := c.rules.get(pt); ok {
+	if r, ok := c.rules.get(pt); ok && r.generation == c.DB.Generation() {
 		return r, nil
 	}
 	if b.Row.Lifecycle == nil && pt.GuardID == 0 {
@@ -78,6 +79,7 @@ func (c *Catalog) RulesOf(ctx context.Context, b *Bucket, pt metadb.Partition) (
 // then they belong together if neither changes from one look to the next.
 func (c *Catalog) ReadRules(ctx context.Context, pt metadb.Partition) (r Rules, err error) {
 	var before [2]uint64
+	generation := c.DB.Generation()
 	for n := range metadb.AttemptsMax {
 		mark, err := c.DB.GetIn(ctx, pt, pt.Mark(row.MarkLifecycle))
 		if err != nil {
@@ -96,7 +98,7 @@ func (c *Catalog) ReadRules(ctx context.Context, pt metadb.Partition) (r Rules, 
 			if err := row.Decode(rules.Key, rules.Value, &m); err != nil {
 				return r, err
 			}
-			r = Rules{Config: rowconv.LifecycleConfig(m.Lifecycle), Version: mark.Version, At: pt.Place, Bucket: m.Bucket, Owner: m.Owner, Feed: m.Feed, Paired: m.Paired}
+			r = Rules{Config: rowconv.LifecycleConfig(m.Lifecycle), Version: mark.Version, At: pt.Place, Bucket: m.Bucket, Owner: m.Owner, Feed: m.Feed, Paired: m.Paired, generation: generation}
 			c.rules.put(pt, r)
 			return r, nil
 		}
@@ -152,6 +154,7 @@ func (c *Catalog) RulesAt(ctx context.Context, shard ashlar.ShardID, at row.Slot
 // compare-and-set. fn may add to the transaction, and may run again.
 func (c *Catalog) ChangeRules(ctx context.Context, b *Bucket, pt metadb.Partition, fn func(*row.LifecycleMark, *meta.Txn) error) error {
 	const condOpen, condRules = 0, 1
+	c = c.With(c.DB.Fence())
 	for n := range metadb.AttemptsMax {
 		old, err := c.ReadRules(ctx, pt)
 		if err != nil {

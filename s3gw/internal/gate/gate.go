@@ -36,6 +36,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
 )
 
 // Mode says which writes a gate admits. The numbers are stored.
@@ -68,6 +69,12 @@ type Gate struct {
 	Step uint64
 	// version is that of the row.
 	version uint64
+}
+
+// knownGate is a gate with the generation from before its read.
+type knownGate struct {
+	Gate
+	generation uint64
 }
 
 var gateKey = []byte{Kind, 'g'}
@@ -140,19 +147,31 @@ func (g Gate) admit(w *Write) error {
 type Keeper struct {
 	// Get returns nil if there is no such row.
 	Get func(context.Context, ashlar.ShardID, []byte) (*meta.Row, error)
+	// Map returns the newest cluster map, nil if there is none.
+	Map func() *topology.Map
 
-	known sync.Map // ashlar.ShardID to Gate
+	known sync.Map // ashlar.ShardID to knownGate
 }
 
 // Known returns a gate as it was last read.
-func (k *Keeper) Known(shard ashlar.ShardID) Gate {
+func (k *Keeper) Known(shard ashlar.ShardID) Gate { return k.load(shard).Gate }
+
+func (k *Keeper) load(shard ashlar.ShardID) knownGate {
 	known, _ := k.known.Load(shard)
-	g, _ := known.(Gate)
+	g, _ := known.(knownGate)
 	return g
+}
+
+func (k *Keeper) generation() uint64 {
+	if m := k.Map(); m != nil {
+		return m.Generation
+	}
+	return 0
 }
 
 // Read returns a gate as it is now.
 func (k *Keeper) Read(ctx context.Context, shard ashlar.ShardID) (g Gate, err error) {
+	generation := k.generation()
 	r, err := k.Get(ctx, shard, gateKey)
 	if err != nil {
 		return g, err
@@ -163,15 +182,15 @@ func (k *Keeper) Read(ctx context.Context, shard ashlar.ShardID) (g Gate, err er
 		}
 		g = Gate{Mode(r.Value[0]), binary.BigEndian.Uint64(r.Value[1:]), r.Version}
 	}
-	k.known.Store(shard, g)
+	k.known.Store(shard, knownGate{g, generation})
 	return g, nil
 }
 
 // Admit returns a gate that admits the write, or the rejection of the gate as it is now.
 func (k *Keeper) Admit(ctx context.Context, shard ashlar.ShardID, w *Write) (Gate, error) {
-	g := k.Known(shard)
-	if g.admit(w) == nil {
-		return g, nil
+	// After a recovery, another gate can have the version that is remembered.
+	if g := k.load(shard); g.admit(w) == nil && (g.Mode == Absent || g.generation == k.generation()) {
+		return g.Gate, nil
 	}
 	g, err := k.Read(ctx, shard)
 	if err != nil {

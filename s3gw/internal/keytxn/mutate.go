@@ -71,6 +71,7 @@ func (s *Service) Mutate(ctx context.Context, b *catalog.Bucket, key string, fn 
 	return s.Catalog.Located(ctx, b, func(b *catalog.Bucket) error {
 		pt := b.PartitionOf(key)
 		defer s.AwaitTurn(ctx, pt)()
+		s := s.With(s.DB.Fence())
 		cur, err := s.ReadCurrent(ctx, pt, key)
 		if err != nil {
 			return err
@@ -87,6 +88,7 @@ func (s *Service) MutateNew(ctx context.Context, b *catalog.Bucket, key string, 
 
 func (s *Service) mutateGuessing(ctx context.Context, b *catalog.Bucket, key string, fn func(*Change) error) error {
 	defer s.AwaitTurn(ctx, b.PartitionOf(key))()
+	s = s.With(s.DB.Fence())
 	if !s.guess.free() {
 		cur, err := s.ReadCurrent(ctx, b.PartitionOf(key), key)
 		if err != nil {

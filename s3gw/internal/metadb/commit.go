@@ -60,6 +60,9 @@ func (db *DB) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) e
 	}
 	txn.ID = ashlar.RequestID(ashlar.NewID())
 	began, unknown := db.NewestMap(), false
+	if fence := meta.OptionsFor(ctx, db.bound(meta.Guard{})).Generation; fence != nil && *fence < GenerationOf(began) {
+		return ashlar.E("store: commit", "", ashlar.Unavailable, errRecovered)
+	}
 	for n := 0; ; n++ {
 		for _, confirm := range db.options.Confirm {
 			if err := confirm(ctx); err != nil && unknown {
@@ -99,7 +102,10 @@ func (db *DB) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) e
 	}
 }
 
-var errRepeatFailed = errors.New("an attempt got no response, and a condition failed when it was repeated")
+var (
+	errRepeatFailed = errors.New("an attempt got no response, and a condition failed when it was repeated")
+	errRecovered    = errors.New("metadata was recovered since the request began")
+)
 
 // mayHaveWritten checks the rows of a transaction that refer to stripes: its caller deletes those
 // if it is told that nothing was applied.

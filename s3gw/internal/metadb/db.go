@@ -90,6 +90,9 @@ func (db *DB) NewestMap() *topology.Map {
 	return db.Maps()
 }
 
+// Generation returns that of the newest map. A cached version means nothing in another one.
+func (db *DB) Generation() uint64 { return GenerationOf(db.NewestMap()) }
+
 func GenerationOf(m *topology.Map) uint64 {
 	if m == nil {
 		return 0

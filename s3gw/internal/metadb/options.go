@@ -40,6 +40,17 @@ func (db *DB) Unjournaled() *DB {
 	return &view
 }
 
+// Fence returns the options of a view whose calls fail after the next recovery. Take it before the reads
+// that a commit depends on: a recovery gives rows new versions, so a changed row can have the version that
+// was read. A view that has a generation keeps it.
+func (db *DB) Fence() Options {
+	m := db.NewestMap()
+	if db.options.Generation != nil || m == nil {
+		return Options{}
+	}
+	return Options{Generation: new(m.Generation)}
+}
+
 // Options returns those of the view, for work that it starts elsewhere.
 func (db *DB) Options() Options { return db.options }
 

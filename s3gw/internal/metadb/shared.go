@@ -43,6 +43,7 @@ type sharedTxn struct {
 	bytes    int
 	deadline time.Time      // the earliest: nothing is committed later than it could be alone
 	confirms []Confirmation // of all members
+	fence    *uint64        // the generation of all members
 	sealed   bool
 	done     chan struct{} // closed by the first member, after it has set err
 	err      error
@@ -68,7 +69,7 @@ func (db *DB) commitShared(ctx context.Context, commits *SharedCommits, shard as
 	if !ok {
 		deadline = time.Now().Add(commitTimeout)
 	}
-	shared, previous, first := commits.join(shard, txn, deadline, db.options.Confirm...)
+	shared, previous, first := commits.join(shard, txn, deadline, options.Generation, db.options.Confirm...)
 	if first {
 		commits.gather(ctx, shared, previous)
 		shared.err = db.With(Options{Confirm: shared.confirms}).commitBy(ctx, shared.deadline, shard, &shared.Txn)
@@ -93,12 +94,12 @@ func (db *DB) commitBy(ctx context.Context, deadline time.Time, shard ashlar.Sha
 }
 
 // join adds txn to the shard's open transaction, or as the first member to a new one.
-func (c *SharedCommits) join(shard ashlar.ShardID, txn *meta.Txn, deadline time.Time, confirms ...Confirmation) (shared, previous *sharedTxn, first bool) {
+func (c *SharedCommits) join(shard ashlar.ShardID, txn *meta.Txn, deadline time.Time, fence *uint64, confirms ...Confirmation) (shared, previous *sharedTxn, first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	shared = c.newest[shard]
-	if first = shared == nil || shared.sealed || shared.bytes >= sharedBytesMax || shared.conflicts(txn); first {
-		previous, shared = shared, &sharedTxn{rows: map[string]rowUse{}, deadline: deadline, done: make(chan struct{})}
+	if first = shared == nil || shared.sealed || shared.bytes >= sharedBytesMax || !reflect.DeepEqual(shared.fence, fence) || shared.conflicts(txn); first {
+		previous, shared = shared, &sharedTxn{rows: map[string]rowUse{}, deadline: deadline, fence: fence, done: make(chan struct{})}
 		c.newest[shard] = shared
 	}
 	shared.confirms = append(shared.confirms, confirms...)

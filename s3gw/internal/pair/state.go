@@ -63,7 +63,7 @@ type Service struct {
 // New returns a Service, which needs Run.
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg, rows: cfg.Store.Jobs(), objects: store.NewMirror(cfg.Store, accessSettings), identities: directory.NewMirror(cfg.Directory)}
-	s.log, s.gates.Get = s.rows.Log, s.rows.Get
+	s.log, s.gates.Get, s.gates.Map = s.rows.Log, s.rows.Get, s.rows.Map
 	s.mu.role, s.mu.endRole = context.WithCancel(context.Background())
 	return s
 }
