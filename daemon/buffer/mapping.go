@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ashlar"
+	"ashlar/internal/race"
 )
 
 const hugePage = 2 * ashlar.MiB
@@ -13,6 +14,9 @@ const hugePage = 2 * ashlar.MiB
 // mapBuffer returns n bytes outside the heap. As much of them as possible is huge pages: the pieces
 // of a stripe are filled side by side, and small pages cost a fault and a TLB miss every 4 KiB.
 func mapBuffer(n int) ([]byte, error) {
+	if race.Enabled { // the detector checks no access to a mapping
+		return make([]byte, n), nil
+	}
 	p, err := unix.MmapPtr(-1, 0, nil, mappedBytes(n), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
 		return nil, err
@@ -33,5 +37,8 @@ func mappedBytes(n int) uintptr {
 }
 
 func unmapBuffer(b []byte) {
+	if race.Enabled {
+		return
+	}
 	_ = unix.MunmapPtr(unsafe.Pointer(unsafe.SliceData(b)), mappedBytes(len(b))) // cannot fail for a mapping of mapBuffer
 }

@@ -1,6 +1,10 @@
 package wire
 
-import "net"
+import (
+	"net"
+
+	"ashlar/internal/race"
+)
 
 // Nonblocking returns ln.
 //
@@ -12,6 +16,10 @@ type pairConn struct{ net.Conn }
 
 // writeBoth writes head and then p, if possible with one system call.
 func (c pairConn) writeBoth(head, p []byte) (int, error) {
+	if race.Enabled {
+		// The detector knows that a write precedes the read that receives it, but does not see writev.
+		_, _ = c.Write(nil) // writev fails too
+	}
 	parts := net.Buffers{head, p}
 	n, err := parts.WriteTo(c.Conn)
 	return int(n), err
