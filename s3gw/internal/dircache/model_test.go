@@ -1,6 +1,7 @@
 package dircache
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -22,6 +23,29 @@ const (
 type revision struct {
 	ended   time.Time // zero while the row has it
 	endedBy *Cache[*revision]
+	expires time.Time // zero if it does not
+}
+
+// flakyRows fails some reads of the counters.
+type flakyRows struct {
+	meta.Store
+	rnd *rand.Rand
+}
+
+var errNoLeader = ashlar.E("test", "", ashlar.Unavailable, nil)
+
+func (f flakyRows) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	if f.rnd.IntN(10) == 0 {
+		return meta.Row{}, errNoLeader
+	}
+	return f.Store.Get(ctx, shard, key)
+}
+
+func (f flakyRows) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	if f.rnd.IntN(10) == 0 {
+		return meta.ScanPage{}, errNoLeader
+	}
+	return f.Store.Scan(ctx, shard, req)
 }
 
 // gateways share rows, and each has a cache of them.
@@ -30,6 +54,7 @@ type gateways struct {
 	rnd     *rand.Rand
 	now     time.Time
 	rows    meta.Store
+	cluster *topology.Map
 	caches  []*Cache[*revision]
 	current map[string]*revision
 	// reading are the reads of rows that have not reached their cache yet.
@@ -39,9 +64,9 @@ type gateways struct {
 
 func newGateways(t *testing.T, seed uint64) *gateways {
 	g := &gateways{T: t, rnd: rand.New(rand.NewPCG(seed, 0)), now: time.Unix(1e9, 0), rows: metatest.NewModel(), current: map[string]*revision{}}
-	m := &topology.Map{Level: topology.Level4}
+	g.cluster = &topology.Map{Level: topology.Level4}
 	for range 2 {
-		c := &Cache[*revision]{Kind: modelKind, Meta: g.rows, Lag: modelLag, Map: func() *topology.Map { return m }, Now: func() time.Time { return g.now }}
+		c := &Cache[*revision]{Kind: modelKind, Meta: flakyRows{g.rows, g.rnd}, Lag: modelLag, Map: func() *topology.Map { return g.cluster }, Now: func() time.Time { return g.now }}
 		// The entries of a small cache expire so soon that a missing announcement would not show.
 		for i := range int(time.Minute / expiryInterval) {
 			c.Put(fmt.Sprint("other", i), nil, c.Begin())
@@ -70,6 +95,9 @@ func (g *gateways) write(c *Cache[*revision]) {
 		} else {
 			txn.Puts = append(txn.Puts, meta.Put{Key: []byte(name), Value: []byte("value")})
 			g.current[name] = &revision{}
+			if g.rnd.IntN(5) == 0 {
+				g.current[name].expires = g.now.Add(2 * modelLag)
+			}
 		}
 	}
 	changed := c.Announce(txn)
@@ -79,12 +107,41 @@ func (g *gateways) write(c *Cache[*revision]) {
 	c.Invalidate(changed)
 }
 
+// nextMap publishes a changed cluster map.
+func (g *gateways) nextMap(change func(*topology.Map)) {
+	g.cluster = &topology.Map{Epoch: g.cluster.Epoch + 1, Level: g.cluster.Level, Generation: g.cluster.Generation, Restore: g.cluster.Restore}
+	change(g.cluster)
+}
+
+// changeUncounted replaces all rows in one of the ways that the counters miss, and that only the map shows.
+func (g *gateways) changeUncounted() {
+	switch g.rnd.IntN(3) {
+	case 0:
+		g.nextMap(func(m *topology.Map) { m.Generation++ })
+	case 1:
+		g.nextMap(func(m *topology.Map) { m.Restore.Run = ashlar.NewID() })
+	default: // an older release joins for a while
+		g.nextMap(func(m *topology.Map) { m.Level = topology.Level3 })
+		defer g.nextMap(func(m *topology.Map) { m.Level = topology.Level4 })
+		g.now = g.now.Add(modelLag)
+		g.read(g.caches[0], rowName(0))
+	}
+	for name, old := range g.current {
+		old.ended, g.current[name] = g.now, &revision{}
+	}
+	g.now = g.now.Add(modelLag)
+	g.read(g.caches[0], rowName(0))
+}
+
 // read checks what the cache has, or reads the row.
 func (g *gateways) read(c *Cache[*revision], name string) {
 	got, ok := c.Get(g.Context(), name)
 	if !ok {
 		if from, r := c.Begin(), g.current[name]; r != nil {
 			from.Add([]byte(name), 1)
+			if !r.expires.IsZero() {
+				from.Expire(r.expires)
+			}
 			if put := func() { c.Put(name, r, from) }; g.rnd.IntN(3) == 0 {
 				g.reading = append(g.reading, put)
 			} else {
@@ -94,12 +151,16 @@ func (g *gateways) read(c *Cache[*revision], name string) {
 		return
 	}
 	g.hits++
+	if !got.expires.IsZero() && !g.now.Before(got.expires) {
+		g.Fatalf("%s is served %v after it has expired", name, g.now.Sub(got.expires))
+	}
 	if age := g.now.Sub(got.ended); !got.ended.IsZero() && (age >= modelLag || got.endedBy == c) {
 		g.Fatalf("%s is served %v after a change; by this gateway: %v, deleted: %v", name, age, got.endedBy == c, g.current[name] == nil)
 	}
 }
 
 // A change of any kind takes effect at once in its own gateway, and within Lag in the others.
+// That holds also if the counters cannot be read, or miss the change.
 func TestCachesFollowTheRows(t *testing.T) {
 	for seed := range uint64(5) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -107,6 +168,8 @@ func TestCachesFollowTheRows(t *testing.T) {
 			const steps = 2000
 			for range steps {
 				switch c, n := g.caches[g.rnd.IntN(len(g.caches))], g.rnd.IntN(20); {
+				case n == 0 && g.rnd.IntN(8) == 0:
+					g.changeUncounted()
 				case n == 0:
 					g.write(c)
 				case n < 3:
