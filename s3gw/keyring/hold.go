@@ -35,7 +35,7 @@ func (l *Live) Hold(ctx context.Context, mode store.EncryptionMode, name string,
 		return nil
 	}
 	var wasUnused bool
-	roster, err := UpdateRoster(ctx, l.cluster.Meta, func(r *Roster) error {
+	roster, err := UpdateRoster(ctx, l.cluster.fenced(), func(r *Roster) error {
 		a := r.Find(k)
 		if wasUnused = a != nil && !a.Unused.IsZero(); a == nil {
 			return nil // no scan calls it unused
@@ -85,7 +85,7 @@ func (l *Live) claim(ctx context.Context, k Key, named bool) error {
 func (l *Live) record(ctx context.Context, change func(*Roster) error) error {
 	const op = "keyring: seal"
 	defer l.hurry()
-	roster, err := UpdateRoster(ctx, l.cluster.Meta, func(r *Roster) error {
+	roster, err := UpdateRoster(ctx, l.cluster.fenced(), func(r *Roster) error {
 		if r.Format == 0 {
 			return ashlar.E(op, "", ashlar.Unavailable, errNotCompared)
 		}

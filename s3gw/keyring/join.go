@@ -48,6 +48,15 @@ type Cluster struct {
 	Log *slog.Logger
 }
 
+// fenced returns the metadata for calls that fail after the next recovery, because that may give a changed
+// roster the version that was read.
+func (c *Cluster) fenced() meta.Store {
+	if c.Maps == nil || c.Maps() == nil {
+		return c.Meta
+	}
+	return meta.Bind(c.Meta, meta.Options{Generation: new(c.Maps().Generation)})
+}
+
 // Join must be called before requests are served. The returned function follows the file and
 // the roster until its context ends.
 func (l *Live) Join(c Cluster) (run func(context.Context)) {
@@ -164,7 +173,7 @@ func (m *member) round(ctx context.Context, cluster *topology.Map) error {
 	}
 	c, waiting := m.census(ctx), ""
 	found, compared := comparison{generation: cluster.Generation}, false
-	roster, err := UpdateRoster(ctx, m.Meta, func(r *Roster) error {
+	roster, err := UpdateRoster(ctx, m.fenced(), func(r *Roster) error {
 		err := m.compare(ctx, r, file, cluster)
 		if found.mismatch = nil; errors.As(err, &found.mismatch) || err != nil {
 			compared = found.mismatch != nil

@@ -67,6 +67,7 @@ func checkList(parts []CompletePart) error {
 }
 
 func (s *Store) completeUpload(ctx context.Context, b *catalog.Bucket, key, uploadID string, parts []CompletePart, sum *Checksum, cond Conditions) (Object, error) {
+	fence := s.db.Fence()
 	for n := range metadb.AttemptsMax {
 		up, err := s.findUpload(ctx, b, key, uploadID)
 		if err == ErrNoSuchUpload || err == storeerr.ErrGone {
@@ -89,7 +90,7 @@ func (s *Store) completeUpload(ctx context.Context, b *catalog.Bucket, key, uplo
 				return Object{}, err
 			}
 		}
-		o, err := s.commitUpload(ctx, b, a, cond)
+		o, err := s.commitUpload(ctx, fence, b, a, cond)
 		if err == errUploadMoved {
 			return Object{}, ErrRelocated
 		}
@@ -246,13 +247,13 @@ func (c *CompletePart) judge(up *openUpload, p storedPart, stored, last bool) er
 
 // commitUpload replaces the object and ends the upload in one transaction. A
 // *meta.ConditionError says that the upload or a part changed meanwhile.
-func (s *Store) commitUpload(ctx context.Context, b *catalog.Bucket, a *assembled, cond Conditions) (Object, error) {
+func (s *Store) commitUpload(ctx context.Context, fence metadb.Options, b *catalog.Bucket, a *assembled, cond Conditions) (Object, error) {
 	var partBytes int64
 	for _, p := range a.parts {
 		partBytes += int64(p.Bytes)
 	}
 	up := a.up
-	err := s.txns.Mutate(ctx, b, up.Key, func(ch *keytxn.Change) error {
+	err := s.txns.With(fence).Mutate(ctx, b, up.Key, func(ch *keytxn.Change) error {
 		if ch.Partition != up.sl {
 			return errUploadMoved
 		}
@@ -324,6 +325,7 @@ func (s *Store) AbortUpload(ctx context.Context, bucketName, key, uploadID strin
 // abortUpload is AbortUpload as long as the rules hold, if there are any; storeerr.ErrStale says
 // that the upload or they do not any more.
 func (s *Store) abortUpload(ctx context.Context, bucketName, key, uploadID string, rules *catalog.Rules) error {
+	removing := s.db.With(metadb.Options{Removal: true}).With(s.db.Fence())
 	return s.withUpload(ctx, bucketName, key, uploadID, func(b *catalog.Bucket, up *openUpload) error {
 		ch := &keytxn.Change{Partition: up.sl, Key: up.Key, At: s.db.Now()}
 		if err := endUpload(ch, up, &row.Done{Aborted: true}); err != nil {
@@ -335,7 +337,7 @@ func (s *Store) abortUpload(ctx context.Context, bucketName, key, uploadID strin
 			}
 			ch.Conds = append(ch.Conds, rules.Cond(up.sl))
 		}
-		err := s.db.With(metadb.Options{Removal: true}).CommitKey(ctx, up.sl, up.Key, &ch.Txn)
+		err := removing.CommitKey(ctx, up.sl, up.Key, &ch.Txn)
 		if _, _, refused := metadb.ConditionAt(err); refused {
 			return storeerr.ErrStale
 		}

@@ -270,7 +270,7 @@ func (s *summed) Read(p []byte) (int, error) {
 
 // commitPart puts the part's row in place of an older one.
 func (s *Store) commitPart(ctx context.Context, options metadb.Options, b *catalog.Bucket, up *openUpload, number uint16, m *row.Part) error {
-	limits := s.quotas.With(options)
+	limits := s.quotas.With(options).With(s.db.Fence())
 	key := up.sl.Part(up.id, number)
 	for n := range metadb.AttemptsMax {
 		old, err := s.db.GetIn(ctx, up.sl, key)

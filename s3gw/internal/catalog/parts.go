@@ -13,6 +13,7 @@ import (
 // SweepParts moves the part rows under a prefix to the trash. Their uploads
 // must have ended.
 func (c *Catalog) SweepParts(ctx context.Context, pt metadb.Partition, prefix []byte) error {
+	c = c.With(c.DB.Fence())
 	start, end := prefix, row.Successor(prefix)
 	for start != nil {
 		page, err := c.DB.ScanIn(ctx, pt, meta.ScanRequest{Start: start, End: end, Limit: metadb.DeleteRowsMax})

@@ -25,6 +25,7 @@ func (s *Service) visitUpload(ctx context.Context, b *catalog.Bucket, pt metadb.
 
 func (s *Service) replanUpload(ctx context.Context, b *catalog.Bucket, pt metadb.Partition, key string, id row.VersionID, due int64) error {
 	s.Visits.Add(1)
+	fenced := s.DB.With(s.DB.Fence())
 	life, err := s.Catalog.ReadRules(ctx, pt)
 	if err != nil {
 		return err
@@ -67,7 +68,7 @@ func (s *Service) replanUpload(ctx context.Context, b *catalog.Bucket, pt metadb
 	if err := s.Txns.PlanUpload(txn, pt, key, id, m, life); err != nil {
 		return err
 	}
-	err = s.DB.CommitIn(ctx, pt, txn)
+	err = fenced.CommitIn(ctx, pt, txn)
 	if _, _, changed := metadb.ConditionAt(err); changed {
 		return nil // it ended, or there are other rules, which come with a build of their own
 	}

@@ -168,6 +168,7 @@ func (m *Mirror) ListBuckets(ctx context.Context, after []byte, limit int) (item
 // PutBucket makes a standby's bucket equal to the primary's. If the primary has none of this name,
 // or another one, the standby's copy is renamed and kept, unless it is empty.
 func (m *Mirror) PutBucket(ctx context.Context, session uint64, state *BucketState) error {
+	m = m.with(m.s.DB.Fence())
 	pass := gate.Pass{Writer: gate.Primary, Session: session}
 	var want *row.Bucket
 	if state.Record != nil {
@@ -411,6 +412,7 @@ func (m *Mirror) AwaitRenames(ctx context.Context) error {
 
 // MergeBucket takes what a former primary has of a bucket. It deletes nothing, and undoes no deletion.
 func (m *Mirror) MergeBucket(ctx context.Context, how gate.Merge, state *BucketState) error {
+	m = m.with(m.s.DB.Fence())
 	pass := gate.Pass{Writer: gate.Returning}
 	logged, err := m.s.DB.Get(ctx, metadb.DirectoryShard, gate.Subject{Row: row.BucketKey(state.Name)}.LogKey())
 	if err != nil {

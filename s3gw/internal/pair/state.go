@@ -311,6 +311,7 @@ func (s *Service) current(ctx context.Context) (*state, error) {
 // gates must change, they have when it returns nil.
 func (s *Service) update(ctx context.Context, fn func(*state) error) (*state, error) {
 	for n := 0; ; n++ {
+		before := s.rows.Map()
 		was, err := s.read(ctx)
 		if err != nil {
 			return nil, err
@@ -318,6 +319,9 @@ func (s *Service) update(ctx context.Context, fn func(*state) error) (*state, er
 		m := s.rows.Map()
 		if !m.Formed() {
 			return nil, ashlar.E("site", "", ashlar.Unavailable, errors.New("the cluster is not formed"))
+		}
+		if before == nil || before.Generation != m.Generation {
+			continue // the row's version may be from before a recovery
 		}
 		st := new(*was)
 		if st.paired() {
@@ -333,7 +337,7 @@ func (s *Service) update(ctx context.Context, fn func(*state) error) (*state, er
 		if reflect.DeepEqual(st, was) {
 			return st, nil
 		}
-		switch err := s.store(ctx, st); {
+		switch err := s.store(ctx, st, m.Generation); {
 		case err == nil && st.Step != was.Step:
 			return st, s.setGates(ctx, st)
 		case err == nil:
@@ -347,7 +351,7 @@ func (s *Service) update(ctx context.Context, fn func(*state) error) (*state, er
 	}
 }
 
-func (s *Service) store(ctx context.Context, st *state) error {
+func (s *Service) store(ctx context.Context, st *state, generation uint64) error {
 	st.Format = stateFormat
 	value, err := json.Marshal(st)
 	if err != nil {
@@ -363,7 +367,7 @@ func (s *Service) store(ctx context.Context, st *state) error {
 		txn.Puts = append(txn.Puts, r.Txn().Puts...)
 	}
 	// A cluster that is full must still change its role, and send its revocations.
-	if err := s.rows.Bind(meta.Options{Removal: true}).Commit(audit.Without(ctx), 0, txn); err != nil {
+	if err := s.rows.Bind(meta.Options{Removal: true, Generation: &generation}).Commit(audit.Without(ctx), 0, txn); err != nil {
 		return err
 	}
 	if st.action != "" {

@@ -188,6 +188,7 @@ func (s *Service) Redistribute(ctx context.Context, b *catalog.Bucket) error {
 // Distribute divides the free space of a bucket among its partitions, so that needy can grow by need, and
 // reports whether there was enough for that. Without a quota it removes the limits.
 func (s *Service) Distribute(ctx context.Context, b *catalog.Bucket, needy metadb.Partition, need Amount) (enough bool, err error) {
+	s = s.With(s.DB.Fence())
 	for n := range metadb.AttemptsMax {
 		me := Limits{Amount: Pinned, By: ashlar.NewID()}
 		for _, pt := range b.Partitions() {

@@ -41,6 +41,7 @@ func (s *Splitter) mustWait(at metadb.Place, running []*Operation) bool {
 // beginUnlessMoved is begin with the bucket's newest record: other splits change that
 // while a cut is searched. Errors: also ErrPartitionMoved.
 func (s *Splitter) beginUnlessMoved(ctx context.Context, name string, pt metadb.Partition, cut []byte, shards []ashlar.ShardID) error {
+	s = s.With(s.DB.Fence())
 	for n := 0; ; n++ {
 		b, err := s.Catalog.Read(ctx, name)
 		if err != nil {

@@ -73,6 +73,7 @@ func (s *Splitter) beginSplit(ctx context.Context, b *catalog.Bucket, number int
 
 // Move begins to move a partition, unless it is on that shard. Errors: those of SplitByHash.
 func (s *Splitter) Move(ctx context.Context, name string, number int, to ashlar.ShardID) error {
+	s = s.With(s.DB.Fence())
 	return s.onPartition(ctx, "move partition", name, number, func(b *catalog.Bucket) error {
 		if b.Partition(number).Shard == to {
 			return nil
@@ -99,6 +100,7 @@ func (s *Splitter) Cancel(ctx context.Context, name string) error {
 }
 
 func (s *Splitter) cancelOne(ctx context.Context, name string, key []byte) error {
+	s = s.With(s.DB.Fence())
 	for n := 0; ; n++ {
 		op, err := s.OperationAt(ctx, key)
 		var b *catalog.Bucket

@@ -75,7 +75,7 @@ func (s *Splitter) helpOnce(ctx context.Context, subject any, fn func(context.Co
 
 // Advance does one phase, and reports whether there is none left.
 func (s *Splitter) Advance(ctx context.Context, key []byte, switchOnly bool) (done bool, err error) {
-	s = s.With(metadb.Options{Journaled: true})
+	s = s.With(metadb.Options{Journaled: true}).With(s.DB.Fence())
 	op, err := s.OperationAt(ctx, key)
 	if op == nil || switchOnly && op.Phase != row.Relocation_SWITCHING {
 		return err == nil, err

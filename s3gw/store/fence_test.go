@@ -1,0 +1,165 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/lifecycle"
+	"ashlar/s3gw/store/row"
+)
+
+// readLog begins a new generation after some read, as a recovery does. It fails the test if a commit then
+// relies on a version from before, which a changed row may have again.
+type readLog struct {
+	meta.Store
+	t          *testing.T
+	generation atomic.Uint64
+
+	mu        sync.Mutex
+	readsLeft int
+	readIn    map[shardRow]uint64 // the generation of the last read
+}
+
+type shardRow struct {
+	shard ashlar.ShardID
+	key   string
+}
+
+func (l *readLog) note(shard ashlar.ShardID, rows ...meta.Row) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range rows {
+		l.readIn[shardRow{shard, string(r.Key)}] = l.generation.Load()
+	}
+	if l.readsLeft--; l.readsLeft == 0 {
+		l.generation.Add(1)
+	}
+}
+
+func (l *readLog) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	r, err := l.Store.Get(ctx, shard, key)
+	l.note(shard, meta.Row{Key: key})
+	return r, err
+}
+
+func (l *readLog) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	page, err := l.Store.Scan(ctx, shard, req)
+	l.note(shard, page.Rows...)
+	return page, err
+}
+
+func (l *readLog) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	l.mu.Lock()
+	if generation, bound := meta.GenerationOf(ctx); bound && generation < l.generation.Load() {
+		l.mu.Unlock()
+		return errLost // as a host rejects it
+	}
+	for _, c := range txn.Conds {
+		if generation, read := l.readIn[shardRow{shard, string(c.Key)}]; read && c.Kind == meta.CondVersion && generation < l.generation.Load() {
+			l.t.Errorf("a commit relies on the version that a row of kind %q had before the recovery", c.Key[0])
+		}
+	}
+	l.mu.Unlock()
+	err := l.Store.Commit(ctx, shard, txn)
+	if failed, ok := errors.AsType[*meta.ConditionError](err); ok && failed.Row != nil {
+		l.note(shard, meta.Row{Key: txn.Conds[failed.Index].Key})
+	}
+	return err
+}
+
+// A recovery follows each read of each operation in turn.
+func TestNoCommitReliesOnAVersionFromBeforeARecovery(t *testing.T) {
+	upload := func(t *testing.T, r *rig) (string, Part) {
+		id := r.upload(t, "k", Upload{})
+		return id, r.part(t, "k", id, 1, "first", nil)
+	}
+	// Each function prepares the store, and returns the operation.
+	for name, prepare := range map[string]func(*testing.T, *rig) func(*Store) error{
+		"overwrite": func(t *testing.T, r *rig) func(*Store) error {
+			r.rule(t, lifecycle.Rule{Days: 1})
+			return func(s *Store) error {
+				_, err := s.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "k"}, body([]byte("new")))
+				return err
+			}
+		},
+		"replace a part": func(t *testing.T, r *rig) func(*Store) error {
+			id, _ := upload(t, r)
+			return func(s *Store) error {
+				_, err := s.PutPart(r.ctx, "b", "k", id, 1, body([]byte("second")))
+				return err
+			}
+		},
+		"complete": func(t *testing.T, r *rig) func(*Store) error {
+			id, part := upload(t, r)
+			return func(s *Store) error {
+				_, err := s.CompleteUpload(r.ctx, "b", "k", id, []CompletePart{{Number: 1, ETag: part.ETag}}, nil, Conditions{})
+				return err
+			}
+		},
+		"abort": func(t *testing.T, r *rig) func(*Store) error {
+			id, _ := upload(t, r)
+			return func(s *Store) error { return s.AbortUpload(r.ctx, "b", "k", id) }
+		},
+		"set a quota": func(_ *testing.T, r *rig) func(*Store) error {
+			return func(s *Store) error { return s.SetQuota(r.ctx, "b", Quota{Objects: 100}) }
+		},
+		"set rules": func(_ *testing.T, r *rig) func(*Store) error {
+			return func(s *Store) error {
+				return s.SetLifecycle(r.ctx, "b", &lifecycle.Config{Rules: []lifecycle.Rule{{Days: 1, Enabled: true}}})
+			}
+		},
+		"split": func(t *testing.T, r *rig) func(*Store) error {
+			id := r.bucketID(t)
+			return func(s *Store) error {
+				if err := s.SplitPartition(r.ctx, "b", 0); err != nil {
+					return err
+				}
+				return s.Relocate(r.ctx, id)
+			}
+		},
+		"move": func(t *testing.T, r *rig) func(*Store) error {
+			b, err := r.catalog.LookupFresh(r.ctx, "b")
+			want(t, err, nil)
+			pt := b.PartitionOf("k")
+			return func(s *Store) error {
+				if err := s.MovePartition(r.ctx, "b", pt.Number, (pt.Shard+1)%testShards); err != nil {
+					return err
+				}
+				return s.Relocate(r.ctx, b.ID)
+			}
+		},
+		"cancel a move": func(t *testing.T, r *rig) func(*Store) error {
+			r.advanceTo(t, "k", row.Relocation_COPYING)
+			return func(s *Store) error { return s.splits.Cancel(r.ctx, "b") }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for reads, recovered := 1, true; recovered && !t.Failed(); reads++ {
+				synctest.Test(t, func(t *testing.T) {
+					r := newRig(t)
+					r.put(t, "b", "k", "old")
+					operation := prepare(t, r)
+					synctest.Wait()
+					log := &readLog{Store: r.meta.Store, t: t, readsLeft: reads, readIn: map[shardRow]uint64{}}
+					s := New(log, r.stripes, func() *topology.Map {
+						m := testMap()
+						m.Generation = log.generation.Load()
+						return m
+					}, Options{Clock: r.clock.Now})
+					err := operation(s)
+					s.Close()
+					if recovered = log.generation.Load() > 0; err != nil && !(recovered && ashlar.Is(err, ashlar.Unavailable)) || !recovered && reads == 1 {
+						t.Errorf("with a recovery after read %d: %v", reads, err)
+					}
+				})
+			}
+		})
+	}
+}
