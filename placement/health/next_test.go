@@ -57,6 +57,13 @@ func TestLostObjectsHideNoRemedy(t *testing.T) {
 	}
 }
 
+func TestMissingDisksComeBeforeFreeingSpace(t *testing.T) {
+	st := Status{Codes: []Code{{Code: StripesUnreadable, Next: "bring them back"}, {Code: Full, Next: "delete objects"}}}
+	if next := st.Next(); next != "bring them back" {
+		t.Errorf("the next step is %q", next)
+	}
+}
+
 func TestFailedDiskComesBeforeWarnings(t *testing.T) {
 	nearlyFull := problem{"enlarge the volume", stateVolume("a1", 2<<30)}
 	if next := nextWith(t, nearlyFull); !strings.Contains(next, nearlyFull.remedy) {

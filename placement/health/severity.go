@@ -31,8 +31,9 @@ func (c Code) Severity() Severity {
 }
 
 // rejectsRequests reports whether a code stops requests for another reason than missing pieces, and has a remedy.
+// FULL does not count: its remedy frees data, which should wait until the missing disks are back.
 func (c Code) rejectsRequests() bool {
-	return c.Severity() == Critical && c.Code != StripesUnreadable && c.Code != GroupsUnreadable && c.Next != ""
+	return c.Severity() == Critical && !slices.Contains([]string{StripesUnreadable, GroupsUnreadable, Full}, c.Code) && c.Next != ""
 }
 
 // Counted reports for each disk of the map whether the status counts it. It leaves out a disk that its
