@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -92,6 +93,8 @@ func (m *Member) startAs(id uint64, members []*wire.QuorumMember) (*embed.Etcd, 
 	dir := memberDir(&m.cfg)
 	if _, err := os.Lstat(dir); err == nil {
 		return nil, fmt.Errorf("%s has appeared while the member joined: start the member again", dir)
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
 	}
 	engine, err := startEngine(m.ctx, &m.cfg, members, false, m.log, &m.removed)
 	switch {
