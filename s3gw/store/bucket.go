@@ -134,6 +134,7 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 	if opt.Locked {
 		state = row.Bucket_LOCKED
 	}
+	fenced := s.catalog.With(s.db.Fence())
 	g, err := s.catalog.Gates.Admit(ctx, metadb.DirectoryShard, &gate.Write{})
 	if err != nil {
 		return err
@@ -179,7 +180,7 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 	s.catalog.Index.Update(txn, key, nil, catalog.TermsOf(b.Row))
 	catalog.RequireOwner(txn, owner)
 	txn.Conds = append(txn.Conds, g.Cond()) // the marks were chosen by it
-	err = s.catalog.Commit(ctx, gate.Pass{}, b, txn)
+	err = fenced.Commit(ctx, gate.Pass{}, b, txn)
 	if at, _, taken := metadb.ConditionAt(err); taken {
 		if at == len(txn.Conds)-1 {
 			_, _ = s.catalog.Gates.Read(ctx, metadb.DirectoryShard) // otherwise the next attempt ends here too

@@ -383,6 +383,7 @@ func (s *Service) setGates(ctx context.Context, st *state) error {
 	var highest uint64
 	err := parallel.Try(atOnce, st.Shards, func(shard int) error {
 		for {
+			options := meta.Options{Removal: true, Generation: new(s.rows.Map().Generation)}
 			g, err := s.gates.Read(ctx, ashlar.ShardID(shard))
 			if err != nil || g.Step >= st.Step {
 				mu.Lock()
@@ -390,7 +391,7 @@ func (s *Service) setGates(ctx context.Context, st *state) error {
 				highest = max(highest, g.Step)
 				return err
 			}
-			err = s.rows.Bind(meta.Options{Removal: true}).Commit(ctx, ashlar.ShardID(shard), g.Replace(st.mode(), st.Step))
+			err = s.rows.Bind(options).Commit(ctx, ashlar.ShardID(shard), g.Replace(st.mode(), st.Step))
 			if !errors.As(err, new(*meta.ConditionError)) {
 				return err
 			}

@@ -32,7 +32,7 @@ func (op *Operation) completeOrRecord(ctx context.Context) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	if op, _ := op.s.OperationAt(ctx, op.Key()); op != nil && op.Error != err.Error() { // the next attempt fails likewise
+	if op, _ := op.s.With(op.s.DB.Fence()).OperationAt(ctx, op.Key()); op != nil && op.Error != err.Error() { // the next attempt fails likewise
 		op.Error = err.Error()
 		_ = op.save(ctx, nil, nil)
 	}
