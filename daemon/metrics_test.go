@@ -3,7 +3,6 @@ package daemon
 import (
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -13,6 +12,7 @@ import (
 
 	"ashlar/daemon/repair"
 	"ashlar/daemon/stripe"
+	"ashlar/internal/freeport"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/systemd/metrics/metricstest"
@@ -25,12 +25,11 @@ func TestMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(d.close)
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := freeport.Take()
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr := lis.Addr().String()
-	lis.Close()
+	addr := freeport.Address(port)
 	h := &Host{cfg: *d.cfg, log: slog.New(slog.DiscardHandler)}
 	h.cfg.Metrics = addr
 	if err := h.serveMetrics("1.2.3", nil); err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ashlar/internal/freeport"
 	"ashlar/s3gw/notify"
 )
 
@@ -213,8 +214,11 @@ func streaming(t *testing.T, port int, dir string) *server.Server {
 func serving(t *testing.T, o *server.Options) *server.Server {
 	t.Helper()
 	o.Host, o.JetStream, o.NoLog, o.NoSigs = "127.0.0.1", true, true, true
-	if o.Port == 0 {
-		o.Port = server.RANDOM_PORT
+	if o.Port == 0 { // tests start a server again on its port
+		var err error
+		if o.Port, err = freeport.Take(); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if o.StoreDir == "" {
 		o.StoreDir = t.TempDir()

@@ -5,7 +5,6 @@ package importer
 import (
 	"flag"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ashlar/internal/freeport"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/pages"
 )
@@ -27,10 +27,9 @@ var (
 )
 
 func freeAddress(t *testing.T) string {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := freeport.Take()
 	must(t, err)
-	defer ln.Close()
-	return ln.Addr().String()
+	return freeport.Address(port)
 }
 
 // fillMany writes objects under many/.

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -21,6 +20,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"ashlar/internal/freeport"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
@@ -166,11 +166,7 @@ func awaitOK(t *testing.T, client *http.Client, url string) {
 	})
 }
 
-func freeAddress() string {
-	ln := must(net.Listen("tcp", "127.0.0.1:0"))
-	defer ln.Close()
-	return ln.Addr().String()
-}
+func freeAddress() string { return freeport.Address(must(freeport.Take())) }
 
 func file(t *testing.T, text string) string {
 	path := filepath.Join(t.TempDir(), "file")

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -17,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/freeport"
 	"ashlar/internal/subprocess"
 	"ashlar/tools/dev/devtest"
 )
@@ -31,10 +31,9 @@ var (
 const scannerOff, scannerFastest = "_MINIO_SCANNER=off", "MINIO_SCANNER_SPEED=fastest"
 
 func freeAddress(t *testing.T) string {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := freeport.Take()
 	must(t, err)
-	defer ln.Close()
-	return ln.Addr().String()
+	return freeport.Address(port)
 }
 
 // startMinIO returns a server and its drive, which is in memory if possible.

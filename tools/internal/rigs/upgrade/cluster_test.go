@@ -16,6 +16,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"ashlar/internal/freeport"
 	"ashlar/internal/subprocess"
 	"ashlar/placement/health"
 	"ashlar/tools/dev"
@@ -63,6 +64,7 @@ func newCluster(t *testing.T, older string, flags ...string) *cluster {
 	_, err = forming.ReadyLine(ctx)
 	forming.Stop(syscall.SIGTERM)
 	must(t, err)
+	c.holdPorts()
 	var gateway struct {
 		Listen    string
 		Placement []string
@@ -72,6 +74,18 @@ func newCluster(t *testing.T, older string, flags ...string) *cluster {
 	must(t, toml.Unmarshal(file, &gateway))
 	c.url, c.members = "http://"+gateway.Listen, strings.Join(gateway.Placement, ",")
 	return c
+}
+
+// holdPorts keeps other tests from taking the ports of services that are stopped. The process that
+// has chosen them has ended.
+func (c *cluster) holdPorts() {
+	text, err := os.ReadFile(filepath.Join(c.cfg.Dir, "dev.json"))
+	must(c.t, err)
+	var state struct{ Ports map[string]int }
+	must(c.t, json.Unmarshal(text, &state))
+	for _, port := range state.Ports {
+		freeport.Hold(port) // an earlier cluster of this process may have had it
+	}
 }
 
 func (c *cluster) file(name string) string { return filepath.Join(c.cfg.Dir, "etc", name+".toml") }

@@ -1,0 +1,54 @@
+// Package freeport chooses loopback ports that stay free while nobody listens on them, for servers
+// that are told their port before they start, or that are started again.
+//
+// The ports lie below the range from which the kernel gives them to listeners on port 0 and to
+// outgoing connections. Among the users of this package, a port belongs to one process until that
+// ends: it holds a socket with the port's number in the abstract namespace, which leaves nothing behind.
+package freeport
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"sync"
+)
+
+// Take chooses a port that is at least Min and below Max.
+const (
+	Min = 20_000
+	Max = 30_000
+)
+
+var held struct {
+	sync.Mutex
+	sockets []net.Listener // the garbage collector would close them
+}
+
+// Take returns a free port of 127.0.0.1, and holds it.
+func Take() (int, error) {
+	for range Max - Min {
+		port := Min + rand.IntN(Max-Min)
+		if !Hold(port) { // before the probe, which could make the owner's start fail
+			continue
+		}
+		if probe, err := net.Listen("tcp", Address(port)); err == nil {
+			return port, probe.Close()
+		}
+	}
+	return 0, fmt.Errorf("no free port between %d and %d on 127.0.0.1", Min, Max)
+}
+
+// Hold reserves a port for this process. It returns false if any process holds it already.
+func Hold(port int) bool {
+	socket, err := net.Listen("unix", fmt.Sprintf("@ashlar-dev-port-%d", port)) // as in earlier releases
+	if err != nil {
+		return false
+	}
+	held.Lock()
+	defer held.Unlock()
+	held.sockets = append(held.sockets, socket)
+	return true
+}
+
+// Address returns the port's address on 127.0.0.1.
+func Address(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
