@@ -86,8 +86,14 @@ func TestAnAbandonedReadKeepsItsBuffer(t *testing.T) {
 		t.Fatal("the buffer of a read did not come back")
 	}
 	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.Hang})
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+	go func(faults int) { // the caller gives up once the device has the buffer
+		for d.dev.Counts().Faults == faults && ctx.Err() == nil {
+			time.Sleep(time.Millisecond)
+		}
+		cancel()
+	}(d.dev.Counts().Faults)
 	if err := d.log.ReadAt(ctx, r.Key, make([]byte, bytes), 0); err == nil {
 		t.Fatal("a hanging device answered")
 	}
