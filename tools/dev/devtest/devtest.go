@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/race"
 	"ashlar/placement/health"
 )
 
@@ -27,10 +28,14 @@ import (
 var dir string
 
 // Main runs a package's tests; it is for TestMain, and returns the exit status.
+// Under the race detector, a race in a child process fails the package.
 func Main(m *testing.M) int {
 	err := coalesceTimers()
 	if err == nil {
 		dir, err = os.MkdirTemp("", "ashlar-test")
+	}
+	if err == nil && race.Enabled {
+		err = collectRaces(dir)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -40,7 +45,12 @@ func Main(m *testing.M) int {
 	if flag.Parse(); !IsCampaign() {
 		debug.SetGCPercent(300) // a cluster in this process lacks the heap floor of the services
 	}
-	return m.Run()
+	status := m.Run()
+	if err := reportedRaces(dir); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	return status
 }
 
 // MainInParallel is Main for tests that wait more than they work: atOnce of them run side by
@@ -55,14 +65,14 @@ func MainInParallel(m *testing.M, atOnce int) int {
 
 var build = sync.OnceValues(func() (string, error) {
 	// Unlike go build, go run caches the binary, so that all packages share one link.
-	out, err := exec.Command("go", "run", "-exec", "cp -t '"+dir+"'", "ashlar/tools/ashlar").CombinedOutput()
+	out, err := exec.Command("go", "run", "-race="+strconv.FormatBool(race.Enabled), "-exec", "cp -t '"+dir+"'", "ashlar/tools/ashlar").CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("go run: %w\n%s", err, out)
 	}
 	return filepath.Join(dir, "ashlar"), nil
 })
 
-// Program returns the path of the ashlar binary of this tree.
+// Program returns the path of the ashlar binary of this tree. It has the race detector if the test has.
 func Program(t testing.TB) string {
 	t.Helper()
 	if testing.Short() {
