@@ -339,9 +339,9 @@ func (b *bytesConn) WriteStripes(ctx context.Context, req WriteRequest, body io.
 		payload = inMemory(frames)
 	}
 	resp, err := b.send(ctx, callWrite, payload, framed.length(), header...)
-	guard.takeBack() // the caller's body is its own again
+	sending := guard.takeBack() // the caller's body is its own again
 	if err == nil {
-		b.peer.seen(guard.sending, framed.got, nil)
+		b.peer.seen(sending, framed.got, nil)
 	}
 	var ext ashlar.Extent
 	if err != nil {
@@ -386,10 +386,12 @@ func (g *guarded) Read(p []byte) (int, error) {
 
 func (g *guarded) Close() error { return nil }
 
-func (g *guarded) takeBack() {
+// takeBack returns the time of sending so far: the transport may still call Read, which adds to it.
+func (g *guarded) takeBack() (sending time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.over = true
+	return g.sending
 }
 
 // ReadStripes implements Stripes.
