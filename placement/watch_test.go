@@ -29,7 +29,10 @@ func newerMap(t *testing.T, w wire.Placement_WatchClient) *wire.WatchReply {
 // back; one of the first release gets full maps.
 func TestWatchersGetChanges(t *testing.T) {
 	t.Parallel()
-	m := lead(t, alone(t))
+	cfg := alone(t)
+	// The labelled host sends one heartbeat. If it went offline, that change would contain its label.
+	cfg.New.DownAfter, cfg.New.OutAfter = Duration(time.Hour), Duration(time.Hour)
+	m := lead(t, cfg)
 	label(t, m, 1<<20, 1)
 	rpc, err := m.peer("p1")
 	if err != nil {
