@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
 	"ashlar/daemon/meta"
@@ -251,6 +255,16 @@ func TestReplicaSetBackInTimeStops(t *testing.T) {
 		t.Errorf("reported as lost: %v", got)
 	}
 	mustCommit(t, store, simplePut("k", "end"))
+	// The replica falls silent first, and stores that afterwards. Until then, a start would ask the others again.
+	c.eventually("the mark survives a power cut", func() bool {
+		db, err := pebble.Open("/db", &pebble.Options{FS: past.CrashClone(vfs.CrashCloneCfg{}), Logger: pebbleLog{slog.New(slog.DiscardHandler)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		_, closer, err := db.Get(replicaKey(kindLost, c.replicaOn(victim, 0).id))
+		return err == nil && closer.Close() == nil
+	})
 	// It stays silent, also after another start that finds it alone with a follower
 	// that knows nothing of it.
 	c.kill(victim)
