@@ -6,13 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"strings"
 	"time"
 
 	"ashlar"
+	"ashlar/internal/freeport"
 	"ashlar/placement"
 	placeclient "ashlar/placement/client"
 	"ashlar/placement/wire"
@@ -97,13 +96,6 @@ func rpcAddrs(cfgs []placement.Config) []string {
 // listeners are the kinds of listeners of a process.
 var listeners = []string{".peer", ".rpc", ".bytes", ".s3"}
 
-// Ports are taken below the range that the kernel gives to outgoing
-// connections, so that none of those takes one while the cluster is down.
-const (
-	portMin = 20_000
-	portMax = 30_000
-)
-
 // addr returns the address of a listener, named as in p1.peer: on the loopback,
 // with a free port chosen at the first call for the name, or in the process's own
 // namespace, where all ports are free.
@@ -112,29 +104,20 @@ func (s *state) addr(dir, name string) (string, error) {
 		process, _, _ := strings.Cut(name, ".")
 		for i, suffix := range listeners {
 			if strings.HasSuffix(name, suffix) {
-				return fmt.Sprintf("%s:%d", s.network.IP(process), portMin+i), nil
+				return fmt.Sprintf("%s:%d", s.network.IP(process), freeport.Min+i), nil
 			}
 		}
 	}
 	if port, ok := s.Ports[name]; ok {
-		hold(port) // by us already, unless it was another process that chose it
-		return fmt.Sprintf("127.0.0.1:%d", port), nil
+		freeport.Hold(port) // by us already, unless it was another process that chose it
+		return freeport.Address(port), nil
 	}
-	for range portMax - portMin {
-		port := portMin + rand.IntN(portMax-portMin)
-		addr := fmt.Sprintf("127.0.0.1:%d", port)
-		l, err := net.Listen("tcp", addr)
-		if err != nil {
-			continue
-		}
-		l.Close()
-		if !hold(port) {
-			continue
-		}
-		s.Ports[name] = port
-		return addr, s.save(dir)
+	port, err := freeport.Take()
+	if err != nil {
+		return "", err
 	}
-	return "", fmt.Errorf("no free port between %d and %d on 127.0.0.1", portMin, portMax)
+	s.Ports[name] = port
+	return freeport.Address(port), s.save(dir)
 }
 
 // fixed returns the address that is wanted, with a port that stays if it leaves it open.
