@@ -48,14 +48,16 @@ func (s *Machine) AcceptRollback(now time.Time, shard ashlar.ShardID, run ashlar
 	}
 	var f health.Facts
 	s.shardFacts(&f)
-	switch held := f.Held[shard].State == health.JournalNewer || f.Held[shard].State == health.JournalComparing; {
+	held := f.Held[shard].State == health.JournalNewer || f.Held[shard].State == health.JournalComparing
+	switch {
 	case shard == 0 && s.older: // the operator abandons the map on the disks
 	case !held && m.Shards[shard].Committed == 0:
 		return nil
 	case !held && !health.RolledBack(m, f, shard):
 		return bad(ashlar.Denied, "it is not waiting for that: `ashlar status` names such shards with %s", health.ShardsRolledBack)
 	}
-	if s.journalNewer(now, shard) || s.older {
+	// The quorum may have gone back with the shard. Hosts reject a gateway until it has the new generation.
+	if held || s.older {
 		s.skipEpochs(now, m.Epoch)
 	}
 	m = s.edit()
