@@ -129,9 +129,7 @@ func (s markService) ReadMark(ctx context.Context, caller *marks.Member) (*marks
 		return nil, wire.Refuse(ashlar.Unavailable, "the quorum is being recovered")
 	}
 	if s.m.contacts.note(caller, true) {
-		if conn, err := s.m.peerConn(caller.GetName()); err == nil {
-			conn.ResetConnectBackoff()
-		}
+		s.m.peers.dropIfFailing(caller.GetName())
 	}
 	mark, err := s.m.mark(ctx)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/keepalive"
 
 	"ashlar/placement/wire"
@@ -62,6 +63,17 @@ func (m *Member) peerConn(name string) (*grpc.ClientConn, error) {
 	}
 	m.peers.conns[name] = peer{addr, conn}
 	return conn, nil
+}
+
+// dropIfFailing lets the next call to a member connect at once, instead of waiting for the backoff.
+// ResetConnectBackoff is not used: it iterates over a map without its lock, which can end the process.
+func (p *peers) dropIfFailing(name string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if peer, known := p.conns[name]; known && peer.conn.GetState() == connectivity.TransientFailure {
+		peer.conn.Close()
+		delete(p.conns, name)
+	}
 }
 
 func (p *peers) close() {
