@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -263,18 +264,17 @@ func TestRacingOverwriteSurvives(t *testing.T) {
 	r.rule(t, lifecycle.Rule{Days: 1})
 	r.put(t, "b", "k", "old")
 	r.clock.advance(2 * testDay)
-	raced := false
+	var raced atomic.Bool
 	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
 		deletes := slices.ContainsFunc(txn.Deletes, func(k []byte) bool { return k[0] == row.KindObject })
-		if !raced && deletes {
-			raced = true
+		if deletes && !raced.Swap(true) {
 			r.put(t, "b", "k", "new")
 		}
 		return next()
 	})
 	want(t, r.Expire(r.ctx, time.Minute), nil)
-	if got := r.read(t, "b", "k"); !raced || got != "new" {
-		t.Fatalf("raced %t, content %q", raced, got)
+	if got := r.read(t, "b", "k"); !raced.Load() || got != "new" {
+		t.Fatalf("raced %t, content %q", raced.Load(), got)
 	}
 	r.audit(t)
 	r.auditAgenda(t)
