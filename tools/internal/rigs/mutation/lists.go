@@ -26,6 +26,7 @@ func entries(list string) iter.Seq2[string, []string] {
 
 // readTargets returns all mutations of the files in a list like targets.txt.
 func readTargets(tree fs.FS, list string) (all []mutation, err error) {
+	counts := map[string]int{} // by package
 	for dir, fields := range entries(list) {
 		tests := []string{"./" + dir}
 		var files []string
@@ -54,7 +55,8 @@ func readTargets(tree fs.FS, list string) (all []mutation, err error) {
 				return nil, err
 			}
 			for _, m := range found {
-				m.tests = tests
+				m.tests, m.number = tests, counts[dir]
+				counts[dir]++
 				all = append(all, m)
 			}
 		}

@@ -1,9 +1,11 @@
 // Command mutation measures the tests with bugs that nobody has chosen.
 //
-// It draws a seeded sample of small changes to the code that targets.txt lists. Each one is compiled
-// with "go test -overlay", so the work tree stays as it is. The package's tests run first, then the
-// simulation's fixed seeds if the mutation has survived. equivalent.txt lists the mutations that
-// change no behaviour. Run the command at the top of the repository; docs/internals/testing.md has its use.
+// It draws a seeded sample of small changes to the code that targets.txt lists. All possible changes
+// are compiled at once, each behind a switch, with "go test -overlay": the work tree stays as it is,
+// and a mutation needs no build of its own. Each test first runs without a mutation and records the
+// switches that it reaches. A mutation then gets the package's tests that reach it, the quickest first,
+// and the simulation's fixed seeds if it has survived. equivalent.txt lists the mutations that change
+// no behaviour. Run the command at the top of the repository; docs/internals/testing.md has its use.
 package main
 
 import (
@@ -36,7 +38,10 @@ func main() {
 	flag.StringVar(&s.only, "only", "", "draw from the mutations whose key matches this regular expression")
 	flag.StringVar(&s.results, "results", "", "the file to which results are appended, and from which a run continues (required)")
 	flag.BoolVar(&s.retry, "retry", false, "run the survivors in the results file again")
-	flag.DurationVar(&s.timeout, "timeout", 10*time.Minute, "for one go test command, with its build")
+	flag.BoolVar(&s.unreached, "unreached", false, "list the mutations that no package test reaches, and run none")
+	flag.DurationVar(&s.timeout, "timeout", 20*time.Minute, "for one test without a mutation")
+	flag.DurationVar(&s.grace, "grace", 20*time.Second, "a test with a mutation hangs after this time plus five times its usual time")
+	flag.BoolVar(&s.packagesOnly, "packages-only", false, "do not run the simulation for the survivors")
 	flag.Parse()
 	if err := run(&s); err != nil {
 		fmt.Fprintln(os.Stderr, "mutation:", err)

@@ -8,8 +8,8 @@ import (
 	"go/printer"
 	"go/token"
 	"go/types"
+	"path"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -23,13 +23,15 @@ type mutation struct {
 	source     []byte // of the file
 	start, end int    // of the text that is replaced
 	with       string
+	// edits put the mutation behind its switch. The last one closes what the first has opened.
+	edits []edit
+	// number is unique in the package.
+	number int
 	// tests are the packages whose tests should find it.
 	tests []string
 }
 
-func (m mutation) apply() []byte {
-	return slices.Concat(m.source[:m.start], []byte(m.with), m.source[m.end:])
-}
+func (m mutation) switchName() string { return fmt.Sprintf("%s:%d", path.Dir(m.file), m.number) }
 
 func (m mutation) String() string {
 	return fmt.Sprintf("%s:%d: %.120s -> %.120s", m.file, m.line, oneLine(string(m.source[m.start:m.end])), oneLine(m.with))
@@ -55,31 +57,51 @@ func mutationsOf(file string, source []byte) ([]mutation, error) {
 			return nil, err
 		}
 		hash, numbers := sha256.Sum256([]byte(oneLine(code.String()))), map[string]int{}
-		m := mutator{
-			text: func(n ast.Node) string {
-				return string(source[set.Position(n.Pos()).Offset:set.Position(n.End()).Offset])
-			},
-			add: func(kind string, n ast.Node, with string) {
-				numbers[kind]++
-				start := set.Position(n.Pos())
-				all = append(all, mutation{
-					key:  fmt.Sprintf("%s:%s:%x:%s:%d", file, f.Name.Name, hash[:4], kind, numbers[kind]),
-					file: file, line: start.Line, source: source, start: start.Offset, end: set.Position(n.End()).Offset, with: with,
-				})
-			},
-		}
+		m := mutator{source: source, set: set, add: func(kind string, n ast.Node, with string, edits ...edit) {
+			numbers[kind]++
+			start := set.Position(n.Pos())
+			all = append(all, mutation{
+				key:  fmt.Sprintf("%s:%s:%x:%s:%d", file, f.Name.Name, hash[:4], kind, numbers[kind]),
+				file: file, line: start.Line, source: source, start: start.Offset, end: set.Position(n.End()).Offset,
+				with: with, edits: edits,
+			})
+		}}
 		ast.Inspect(f.Body, m.visit)
 	}
 	return all, nil
 }
 
-// mutator finds mutations. Each keeps the code that it disables, so that no variable becomes unused.
+// mutator finds mutations. Each asks its switch only when it would change something, so a test
+// that never asks cannot find it.
 type mutator struct {
-	text func(ast.Node) string
-	add  func(kind string, n ast.Node, with string)
+	source []byte
+	set    *token.FileSet
+	add    func(kind string, n ast.Node, with string, edits ...edit)
 }
 
-var shifted = map[token.Token]token.Token{token.LSS: token.LEQ, token.LEQ: token.LSS, token.GTR: token.GEQ, token.GEQ: token.GTR}
+func (m mutator) offset(p token.Pos) int { return m.set.Position(p).Offset }
+
+func (m mutator) text(n ast.Node) string {
+	return string(m.source[m.offset(n.Pos()):m.offset(n.End())])
+}
+
+func (m mutator) insert(at token.Pos, text string) edit {
+	return edit{m.offset(at), m.offset(at), text}
+}
+
+// wrap adds a mutation whose switch stands around the node.
+func (m mutator) wrap(kind string, n ast.Node, with, before, after string) {
+	m.add(kind, n, with, m.insert(n.Pos(), before), m.insert(n.End(), after))
+}
+
+// bounds has the shifted operator of each comparison, and its function in switch.go.txt.
+var bounds = map[token.Token]struct {
+	shifted  token.Token
+	function string
+}{
+	token.LSS: {token.LEQ, "mutationLess"}, token.LEQ: {token.LSS, "mutationAtMost"},
+	token.GTR: {token.GEQ, "mutationGreater"}, token.GEQ: {token.GTR, "mutationAtLeast"},
+}
 
 func (m mutator) visit(n ast.Node) bool {
 	switch n := n.(type) {
@@ -100,11 +122,8 @@ func (m mutator) visit(n ast.Node) bool {
 			}
 		}
 	case *ast.BinaryExpr:
-		if op, ok := shifted[n.Op]; ok {
-			m.add("bound", n, fmt.Sprintf("%s %s %s", m.text(n.X), op, m.text(n.Y)))
-		} else if comparesError(n) {
-			m.add("error", n, fmt.Sprintf("(%s)", asIfNoError(n.Op, m.text(n))))
-		}
+		m.shiftBound(n)
+		m.ignoreError(n)
 	case *ast.BlockStmt:
 		m.drop(n.List)
 	case *ast.CaseClause:
@@ -115,18 +134,31 @@ func (m mutator) visit(n ast.Node) bool {
 	return true
 }
 
-func asIfNoError(op token.Token, comparison string) string {
-	if op == token.NEQ {
-		return "false && " + comparison
+func (m mutator) shiftBound(n *ast.BinaryExpr) {
+	bound, ok := bounds[n.Op]
+	if !ok {
+		return
 	}
-	return "true || " + comparison
+	operator := edit{m.offset(n.OpPos), m.offset(n.OpPos) + len(n.Op.String()), ","}
+	m.add("bound", n, fmt.Sprintf("%s %s %s", m.text(n.X), bound.shifted, m.text(n.Y)),
+		m.insert(n.Pos(), " "+bound.function+"(#, "), operator, m.insert(n.End(), ")"))
+}
+
+func (m mutator) ignoreError(n *ast.BinaryExpr) {
+	switch {
+	case !comparesError(n):
+	case n.Op == token.NEQ:
+		m.wrap("error", n, "(false && "+m.text(n)+")", "(", " && !mutationOn(#))")
+	default:
+		m.wrap("error", n, "(true || "+m.text(n)+")", "(", " || mutationOn(#))")
+	}
 }
 
 // negate leaves out a plain error check: any test finds its negation, which would flatter the result.
 func (m mutator) negate(conditions ...ast.Expr) {
 	for _, c := range conditions {
 		if c != nil && !comparesError(c) {
-			m.add("negate", c, "!("+m.text(c)+")")
+			m.wrap("negate", c, "!("+m.text(c)+")", "((", ") != mutationOn(#))")
 		}
 	}
 }
@@ -138,8 +170,9 @@ func comparesError(e ast.Expr) bool {
 	return ok && (b.Op == token.NEQ || b.Op == token.EQL) && types.ExprString(b.Y) == "nil" && errorName.MatchString(types.ExprString(b.X))
 }
 
-// keptCall matches logging, which changes no result, and mutexes, half of whose use always crashes or hangs.
-var keptCall = regexp.MustCompile(`\.R?(Lock|Unlock)$|(?i:log)(\(\))?\.(Debug|Info|Warn|Error)$`)
+// keptCall matches logging, which changes no result; mutexes, half of whose use always crashes or
+// hangs; and panic, without which a function may not compile.
+var keptCall = regexp.MustCompile(`^panic$|\.R?(Lock|Unlock)$|(?i:log)(\(\))?\.(Debug|Info|Warn|Error)$`)
 
 func (m mutator) drop(statements []ast.Stmt) {
 	kept := func(e ast.Expr) bool {
@@ -155,11 +188,13 @@ func (m mutator) drop(statements []ast.Stmt) {
 			drop = !kept(s.Call)
 		case *ast.AssignStmt:
 			drop = s.Tok != token.DEFINE
-		case *ast.IncDecStmt, *ast.SendStmt, *ast.GoStmt, *ast.BranchStmt:
+		case *ast.BranchStmt:
+			drop = s.Tok == token.BREAK || s.Tok == token.CONTINUE
+		case *ast.IncDecStmt, *ast.SendStmt, *ast.GoStmt:
 			drop = true
 		}
 		if drop {
-			m.add("drop", s, "if false { "+m.text(s)+" }")
+			m.wrap("drop", s, "if false { "+m.text(s)+" }", "if !mutationOn(#) { ", " }")
 		}
 	}
 }

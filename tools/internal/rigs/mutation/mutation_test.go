@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"go/parser"
 	"go/token"
 	"os"
@@ -36,10 +37,10 @@ func mutate(t *testing.T, source string) (keys, changes []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if _, err := parser.ParseFile(token.NewFileSet(), "p.go", withSwitches(all), 0); err != nil {
+		t.Errorf("%v in\n%s", err, withSwitches(all))
+	}
 	for _, m := range all {
-		if _, err := parser.ParseFile(token.NewFileSet(), m.file, m.apply(), 0); err != nil {
-			t.Errorf("%v: %v", m, err)
-		}
 		keys, changes = append(keys, m.key), append(changes, m.String())
 	}
 	return keys, changes
@@ -109,7 +110,7 @@ func TestListsAndSeeds(t *testing.T) {
 	}
 }
 
-// Each function of the module has one mutation.
+// Each function of the module but the last has one mutation.
 var module = map[string]string{
 	"go.mod": "module m\n\ngo 1.26\n",
 	"p/p.go": `package p
@@ -147,7 +148,7 @@ func newSample(t *testing.T) *sample {
 	}
 	t.Parallel()
 	s := &sample{targets: "p *", size: 10, results: filepath.Join(t.TempDir(), "results")}
-	s.tester = tester{root: t.TempDir(), simulation: []string{"./sim"}, timeout: time.Hour}
+	s.tester = tester{root: t.TempDir(), simulation: []string{"./sim"}, timeout: time.Hour, grace: time.Hour}
 	for name, text := range module {
 		write(t, s.root, name, text)
 	}
@@ -196,7 +197,7 @@ func TestBrokenTestsFindNothing(t *testing.T) {
 		want    string
 	}{
 		{"true", time.Hour, "fails also without a mutation"},
-		{"undefined", time.Hour, "fails also without a mutation"},
+		{"undefined", time.Hour, "do not compile"},
 		{"time.Sleep(time.Hour); false", time.Second, "raise -timeout"},
 	} {
 		t.Run(test.fails, func(t *testing.T) {
@@ -216,7 +217,76 @@ func TestBrokenTestsFindNothing(t *testing.T) {
 func TestEndlessTestIsATimeout(t *testing.T) {
 	s := newSample(t)
 	write(t, s.root, "p/p_test.go", testOf("p", `import "time"`, "SetTested(); func() bool { time.Sleep(time.Duration(1-Tested) * time.Hour); return false }()"))
-	s.only, s.timeout = "SetTested", time.Second
-	s.passing = map[string]bool{"./p": true} // on a busy machine, the run without a mutation would time out too
+	s.only, s.grace = "SetTested", 0
 	s.expect(t, "1 found by a timeout", "100 %")
+}
+
+func TestUnreachedAreListed(t *testing.T) {
+	s := newSample(t)
+	s.unreached = true
+	s.expect(t, "p/p.go:6: Simulated++", "p/p.go:7: Untested++", "No package test reaches 3 of 4 mutations")
+}
+
+// A switch changes what its mutation says and nothing else, also within other mutations. It is
+// reached only by values for which it makes a difference.
+func TestSwitchesActAsTheirMutations(t *testing.T) {
+	const source = `package p
+
+func Grade(a, b int, err error) (grade int) {
+	if a < b || a >= 2*b {
+		grade++
+	}
+	if err != nil {
+		func() { grade += 2 }()
+	}
+	if err == nil && (a <= 1) == (a > b) {
+		grade += 4
+	}
+	return grade
+}
+`
+	s := newSample(t)
+	all, err := mutationsOf("p/p.go", []byte(source))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The test has each mutation as plain code, and passes if the switched code is equal to it.
+	plain, cases := "", ""
+	for i, m := range all {
+		all[i].number = i
+		mutated := source[:m.start] + m.with + source[m.end:]
+		plain += strings.Replace(mutated, "package p\n\nfunc Grade", fmt.Sprint("func grade", i), 1)
+		cases += fmt.Sprintf("%q: grade%d, ", all[i].switchName(), i)
+	}
+	plain += strings.Replace(source, "package p\n\nfunc Grade", "func original", 1)
+	write(t, s.root, "p/p.go", source)
+	write(t, s.root, "p/p_test.go", `package p
+import ("os"; "testing")
+var plain = map[string]func(int, int, error) int{"": original, `+cases+`}
+func TestIt(t *testing.T) {
+	for i := range 32 {
+		a, b, err := i%4, i/4%4, []error{nil, os.ErrExist}[i/16]
+		if Grade(a, b, err) != plain[os.Getenv("`+activeEnv+`")](a, b, err) { t.Fatal(a, b, err) }
+	}
+}
+func TestOneCase(t *testing.T) { Grade(0, 5, nil) }
+`+plain)
+	if err := s.prepare(all, t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(s.temporary)
+	tests, err := s.suite(t.Context(), "./p")
+	if err != nil {
+		t.Fatal(err)
+	}
+	slices.SortFunc(tests, func(a, b *test) int { return strings.Compare(a.Name, b.Name) })
+	for _, m := range all {
+		if o, _, err := s.stage(t.Context(), m, foundByPackage, tests[0]); o != survived || err != nil {
+			t.Errorf("the switch of %v acts otherwise: %v", m, err)
+		}
+		want := strings.Contains(m.key, ":negate:") || strings.HasSuffix(m.with, "{ grade++ }")
+		if !slices.Contains(tests[0].Reaches, m.switchName()) || slices.Contains(tests[1].Reaches, m.switchName()) != want {
+			t.Errorf("%v, switch %d: the tests reach %v and %v", m, m.number, tests[0].Reaches, tests[1].Reaches)
+		}
+	}
 }

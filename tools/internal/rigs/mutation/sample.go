@@ -22,7 +22,6 @@ const (
 	timedOut          outcome = "found by a timeout"
 	survived          outcome = "survived"
 	isEquivalent      outcome = "equivalent"
-	doesNotCompile    outcome = "does not compile"
 )
 
 // sample is one run of the command.
@@ -33,7 +32,7 @@ type sample struct {
 	size                int
 	only                string
 	results             string
-	retry               bool
+	retry, unreached    bool
 	out                 io.Writer
 }
 
@@ -77,13 +76,42 @@ func (s *sample) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	err = s.prepare(all, s.results+".tests")
+	defer os.RemoveAll(s.temporary)
+	if err != nil {
+		return err
+	}
+	if s.unreached {
+		return s.listUnreached(ctx, all, drawn, reasons)
+	}
 	fmt.Fprintf(s.out, "Seed %d draws %d of %d mutations.\n", s.seed, min(s.size, len(drawn)), len(drawn))
-	results, err := s.tryAll(ctx, drawn, reasons)
+	results, err := s.tryAll(ctx, drawn[:min(s.size, len(drawn))], reasons)
 	summarize(s.out, results)
 	return err
 }
 
-// tryAll returns the results of the first mutations that compile. After an error it returns those it has.
+// listUnreached prints, in the order of the source, the mutations that no package test can find.
+func (s *sample) listUnreached(ctx context.Context, all, drawn []mutation, reasons map[string]string) error {
+	wanted, unreached := map[string]bool{}, 0
+	for _, m := range drawn {
+		wanted[m.key] = reasons[m.key] == ""
+	}
+	for _, m := range all {
+		if !wanted[m.key] {
+			continue
+		}
+		if reached, err := s.isReached(ctx, m); err != nil {
+			return err
+		} else if !reached {
+			unreached++
+			fmt.Fprintf(s.out, "%v\n\t%s\n", m, m.key)
+		}
+	}
+	fmt.Fprintf(s.out, "No package test reaches %d of %d mutations.\n", unreached, len(drawn))
+	return nil
+}
+
+// tryAll returns the results of the mutations. After an error it returns those it has.
 func (s *sample) tryAll(ctx context.Context, drawn []mutation, reasons map[string]string) (results []result, err error) {
 	earlier, err := readResults(s.results)
 	if err != nil {
@@ -109,14 +137,8 @@ func (s *sample) tryAll(ctx context.Context, drawn []mutation, reasons map[strin
 				return results, err
 			}
 		}
-		if r.Outcome == doesNotCompile {
-			continue
-		}
 		results = append(results, r)
 		fmt.Fprintf(s.out, "%d. %s\n\t%s (%d s) %s\n", len(results), r.Change, r.Outcome, r.Seconds, r.Detail)
-		if len(results) == s.size {
-			break
-		}
 	}
 	return results, nil
 }

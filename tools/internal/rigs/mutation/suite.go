@@ -1,0 +1,135 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// testsAtOnce is above the number of cores of a small machine, because many tests wait.
+const testsAtOnce = 4
+
+// test is a command that passes without a mutation.
+type test struct {
+	Name string
+	// Takes is its time without a mutation.
+	Takes time.Duration
+	// Reaches has the switches of the mutations that would change one of its steps.
+	Reaches []string
+
+	dir  string
+	args []string
+}
+
+// suite returns the tests of a package, the quickest first.
+func (t *tester) suite(ctx context.Context, pkg string) ([]*test, error) {
+	if tests, known := t.suites[pkg]; known {
+		return tests, nil
+	}
+	binary := filepath.Join(t.temporary, fmt.Sprint(len(t.suites), ".test"))
+	build := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-overlay", t.overlay, "-o", binary, pkg)
+	build.Dir = t.root
+	if out, err := build.CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("the tests of %s do not compile with the switches: %w\n%s", pkg, err, out)
+	}
+	var tests []*test
+	if _, err := os.Stat(binary); err == nil { // a package without tests has none
+		if tests, err = t.testsOf(ctx, binary, filepath.Join(t.root, pkg)); err != nil {
+			return nil, fmt.Errorf("%s: %w", pkg, err)
+		}
+	}
+	t.suites[pkg] = tests
+	return tests, nil
+}
+
+func (t *tester) testsOf(ctx context.Context, binary, dir string) ([]*test, error) {
+	list := exec.CommandContext(ctx, binary, "-test.list", "^(Test|Example|Fuzz)")
+	list.Dir = dir
+	names, err := list.Output()
+	if err != nil {
+		return nil, fmt.Errorf("list the tests: %w", err)
+	}
+	code, err := os.ReadFile(binary)
+	if err != nil {
+		return nil, err
+	}
+	build := fmt.Sprintf("%x", sha256.Sum256(code))
+	var tests []*test
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(testsAtOnce)
+	for _, name := range strings.Fields(string(names)) {
+		one := &test{Name: name, dir: dir, args: []string{binary, "-test.failfast", "-test.run", "^" + name + "$"}}
+		tests = append(tests, one)
+		group.Go(func() error { return t.measureOnce(ctx, one, build) })
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(tests, func(a, b *test) int { return cmp.Compare(a.Takes, b.Takes) })
+	return tests, nil
+}
+
+// measureOnce keeps the measurement for later runs with the same build.
+func (t *tester) measureOnce(ctx context.Context, one *test, build string) error {
+	file := filepath.Join(t.measurements, build+"-"+one.Name)
+	if saved, err := os.ReadFile(file); err == nil && json.Unmarshal(saved, one) == nil {
+		return nil
+	}
+	if err := t.measure(ctx, one); err != nil {
+		return err
+	}
+	saved, err := json.Marshal(one)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, saved, 0o644)
+}
+
+// measure runs a test without a mutation.
+func (t *tester) measure(ctx context.Context, one *test) error {
+	list, err := os.CreateTemp("", "reached")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(list.Name())
+	defer list.Close()
+	if err := list.Chmod(0o666); err != nil { // some tests change their user
+		return err
+	}
+	began := time.Now()
+	switch r, err := runTest(ctx, one, t.timeout, reachedEnv+"="+list.Name()); {
+	case err != nil:
+		return err
+	case r.timedOut:
+		return fmt.Errorf("%s takes over %v without a mutation: raise -timeout", one.Name, t.timeout)
+	case r.failed:
+		return fmt.Errorf("%s fails also without a mutation: fix it, and continue the run\n%s", one.Name, r.log)
+	}
+	reached, err := os.ReadFile(list.Name())
+	one.Takes, one.Reaches = time.Since(began), strings.Fields(string(reached))
+	return err
+}
+
+// simulationTest runs through go test, because package seeded links the archives that it compiles.
+func (t *tester) simulationTest(ctx context.Context) (*test, error) {
+	if t.simulated != nil {
+		return t.simulated, nil
+	}
+	one := &test{Name: t.simulation[0], dir: t.root,
+		args: slices.Concat([]string{"go", "test", "-vet=off", "-count=1", "-timeout=0", "-overlay", t.overlay}, t.simulation)}
+	if err := t.measure(ctx, one); err != nil {
+		return nil, err
+	}
+	t.simulated = one
+	return one, nil
+}
