@@ -174,6 +174,25 @@ type sample struct {
 	generation uint64
 }
 
+// withEarlier adds to an incomplete list the rows of this sample whose key names it lacks. A shard
+// that has stopped responding still needs their keys.
+func (s sample) withEarlier(keys []store.SealedKey) []store.SealedKey {
+	type name struct {
+		mode store.EncryptionMode
+		id   string
+	}
+	listed := map[name]bool{}
+	for _, k := range keys {
+		listed[name{k.Mode, k.KeyID}] = true
+	}
+	for _, k := range s.keys {
+		if !listed[name{k.Mode, k.KeyID}] {
+			keys = append(keys, k)
+		}
+	}
+	return keys
+}
+
 // NeededBy returns the kind and name of the key that opens a sealed key.
 func (r *Roster) NeededBy(s store.SealedKey) Key {
 	if transit.Sealed(s.Sealed) {

@@ -271,6 +271,9 @@ func (m *member) takeSample(ctx context.Context, shards int) {
 		secrets, failed := m.Secrets(ctx, m.Meta)
 		keys, err = append(keys, secrets...), cmp.Or(err, failed)
 	}
+	if err != nil {
+		keys = m.sample.withEarlier(keys)
+	}
 	m.sample.keys, m.sample.complete, m.sample.taken = keys, err == nil, time.Now()
 }
 

@@ -88,6 +88,35 @@ func TestGatewayWithAnotherKeyring(t *testing.T) {
 	}
 }
 
+func TestSilentShardEndsNoMismatch(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		old := line("sse-s3", "old")
+		both := old + line("sse-s3", "new")
+		g := r.start("g", old)
+		pass()
+		before := r.snapshot()
+		g.copy(both)
+		pass()
+		g.wantSeals("new")
+		g.stop()
+
+		r.restoreRoster(before) // only the object shows the new key
+		g = r.start("g", old)
+		defer g.stop()
+		pass()
+		g.wantMismatch("lacks sse-s3 new")
+		r.noScans.Store(true)
+		time.Sleep(10 * time.Minute)
+		g.wantMismatch("lacks sse-s3 new")
+
+		g.copy(both)
+		pass()
+		if !g.ready() {
+			t.Errorf("the gateway has all keys, and reports %+v", g.Report())
+		}
+	})
+}
+
 func TestSecretsShowTheKeyOfAStoreWithoutRoster(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		accounts := must(iam.NewStatic(iam.KeyConfig{AccessKey: "root", SecretKey: "secret"}, nil))

@@ -29,6 +29,7 @@ type rig struct {
 	rows    atomic.Pointer[meta.Store]
 	cluster atomic.Pointer[topology.Map]
 	offline atomic.Bool // the metadata does not respond
+	noScans atomic.Bool // the shards of the objects do not respond, but that of the roster does
 
 	mu      sync.Mutex
 	running map[*rigGateway]bool
@@ -67,7 +68,7 @@ func (m *rigMeta) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (me
 }
 
 func (m *rigMeta) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
-	if m.rig.offline.Load() {
+	if m.rig.offline.Load() || m.rig.noScans.Load() {
 		return meta.ScanPage{}, errOffline
 	}
 	return (*m.rig.rows.Load()).Scan(ctx, shard, req)
