@@ -4,7 +4,7 @@
 // are compiled at once, each behind a switch, with "go test -overlay": the work tree stays as it is,
 // and a mutation needs no build of its own. Each test first runs without a mutation and records the
 // switches that it reaches. A mutation then gets the package's tests that reach it, the quickest first,
-// and the simulation's fixed seeds if it has survived. equivalent.txt lists the mutations that change
+// and those of the simulation if it has survived. equivalent.txt lists the mutations that change
 // no behaviour. Run the command at the top of the repository; docs/internals/testing.md has its use.
 package main
 
@@ -32,7 +32,7 @@ const memoryBytesMax = 8 << 30
 
 func main() {
 	s := sample{targets: targets, equivalent: equivalent, out: os.Stdout}
-	s.root, s.simulation = ".", []string{"./tools/internal/rigs/simulation", "-run", "^TestCampaign$", "-failures", "1", "-shrink", "0"}
+	s.root, s.simulation = ".", []string{"./tools/internal/rigs/simulation", "-failures", "1", "-shrink", "0"}
 	flag.Uint64Var(&s.seed, "seed", 1, "selects the sample")
 	flag.IntVar(&s.size, "n", 150, "mutations in the sample")
 	flag.StringVar(&s.only, "only", "", "draw from the mutations whose key matches this regular expression")

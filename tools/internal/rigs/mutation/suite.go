@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"ashlar/tools/internal/rigs/seeded"
 )
 
 // testsAtOnce is above the number of cores of a small machine, because many tests wait.
@@ -31,20 +33,18 @@ type test struct {
 	args []string
 }
 
-// suite returns the tests of a package, the quickest first.
-func (t *tester) suite(ctx context.Context, pkg string) ([]*test, error) {
+// suite returns the tests of a package, the quickest first. Each gets the flags.
+func (t *tester) suite(ctx context.Context, pkg string, flags ...string) ([]*test, error) {
 	if tests, known := t.suites[pkg]; known {
 		return tests, nil
 	}
-	binary := filepath.Join(t.temporary, fmt.Sprint(len(t.suites), ".test"))
-	build := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-overlay", t.overlay, "-o", binary, pkg)
-	build.Dir = t.root
-	if out, err := build.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("the tests of %s do not compile with the switches: %w\n%s", pkg, err, out)
+	binary, err := t.build(ctx, pkg)
+	if err != nil {
+		return nil, err
 	}
 	var tests []*test
-	if _, err := os.Stat(binary); err == nil { // a package without tests has none
-		if tests, err = t.testsOf(ctx, binary, filepath.Join(t.root, pkg)); err != nil {
+	if binary != "" {
+		if tests, err = t.testsOf(ctx, binary, filepath.Join(t.root, pkg), flags); err != nil {
 			return nil, fmt.Errorf("%s: %w", pkg, err)
 		}
 	}
@@ -52,7 +52,26 @@ func (t *tester) suite(ctx context.Context, pkg string) ([]*test, error) {
 	return tests, nil
 }
 
-func (t *tester) testsOf(ctx context.Context, binary, dir string) ([]*test, error) {
+// build returns the test binary of a package, or "" if it has no tests. It lets go test start the
+// binary once, because that of the simulation then links itself again.
+func (t *tester) build(ctx context.Context, pkg string) (string, error) {
+	plain := filepath.Join(t.temporary, fmt.Sprint(len(t.suites), ".test"))
+	relinked := plain + ".seeded"
+	build := exec.CommandContext(ctx, "go", "test", "-vet=off", "-count=1", "-run", "^$", "-overlay", t.overlay, "-o", plain, pkg)
+	build.Dir = t.root
+	build.Env = append(build.Environ(), seeded.BinaryEnv+"="+relinked)
+	if out, err := build.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("the tests of %s do not compile or start with the switches: %w\n%s", pkg, err, out)
+	}
+	for _, binary := range []string{relinked, plain} {
+		if _, err := os.Stat(binary); err == nil {
+			return binary, nil
+		}
+	}
+	return "", nil
+}
+
+func (t *tester) testsOf(ctx context.Context, binary, dir string, flags []string) ([]*test, error) {
 	list := exec.CommandContext(ctx, binary, "-test.list", "^(Test|Example|Fuzz)")
 	list.Dir = dir
 	names, err := list.Output()
@@ -68,7 +87,7 @@ func (t *tester) testsOf(ctx context.Context, binary, dir string) ([]*test, erro
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(testsAtOnce)
 	for _, name := range strings.Fields(string(names)) {
-		one := &test{Name: name, dir: dir, args: []string{binary, "-test.failfast", "-test.run", "^" + name + "$"}}
+		one := &test{Name: name, dir: dir, args: append([]string{binary, "-test.failfast", "-test.run", "^" + name + "$"}, flags...)}
 		tests = append(tests, one)
 		group.Go(func() error { return t.measureOnce(ctx, one, build) })
 	}
@@ -118,18 +137,4 @@ func (t *tester) measure(ctx context.Context, one *test) error {
 	reached, err := os.ReadFile(list.Name())
 	one.Takes, one.Reaches = time.Since(began), strings.Fields(string(reached))
 	return err
-}
-
-// simulationTest runs through go test, because package seeded links the archives that it compiles.
-func (t *tester) simulationTest(ctx context.Context) (*test, error) {
-	if t.simulated != nil {
-		return t.simulated, nil
-	}
-	one := &test{Name: t.simulation[0], dir: t.root,
-		args: slices.Concat([]string{"go", "test", "-vet=off", "-count=1", "-timeout=0", "-overlay", t.overlay}, t.simulation)}
-	if err := t.measure(ctx, one); err != nil {
-		return nil, err
-	}
-	t.simulated = one
-	return one, nil
 }

@@ -26,12 +26,11 @@ type tester struct {
 	measurements string // a directory that outlasts the run
 	overlay      string
 	suites       map[string][]*test // by package
-	simulated    *test
 }
 
 // prepare puts all mutations behind switches. The caller removes t.temporary.
 func (t *tester) prepare(all []mutation, measurements string) (err error) {
-	t.measurements, t.suites, t.simulated = measurements, map[string][]*test{}, nil
+	t.measurements, t.suites = measurements, map[string][]*test{}
 	if t.temporary, err = os.MkdirTemp("", "mutation"); err != nil {
 		return err
 	}
@@ -56,11 +55,11 @@ func (t *tester) try(ctx context.Context, m mutation) (outcome, string, error) {
 	if t.packagesOnly {
 		return survived, "", nil
 	}
-	simulation, err := t.simulationTest(ctx)
+	simulation, err := t.suite(ctx, t.simulation[0], t.simulation[1:]...)
 	if err != nil {
 		return "", "", err
 	}
-	return t.stage(ctx, m, foundBySimulation, simulation)
+	return t.stage(ctx, m, foundBySimulation, simulation...)
 }
 
 // stage runs those tests that reach the mutation, up to the first failure.

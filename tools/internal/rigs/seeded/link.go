@@ -2,6 +2,7 @@ package seeded
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +18,9 @@ import (
 
 // ErrUnsupported means that the test was built in a way that Relink cannot work with.
 var ErrUnsupported = errors.New("the Go runtime cannot be seeded")
+
+// BinaryEnv is the variable that names a file for the new binary, so that it outlasts "go test".
+const BinaryEnv = "ASHLAR_SEEDED_BINARY"
 
 // Relink replaces this process by the same test with the edited runtime. It returns nil if the
 // binary has that already. It links the very archives from which "go test" linked this binary,
@@ -40,7 +44,7 @@ func Relink() error {
 	}
 	first, _, _ := strings.Cut(string(config), "\n")
 	_, main, _ := strings.Cut(first, "=")
-	configFile, binary := filepath.Join(dir, "importcfg.seeded"), filepath.Join(dir, "seeded.test")
+	configFile, binary := filepath.Join(dir, "importcfg.seeded"), cmp.Or(os.Getenv(BinaryEnv), filepath.Join(dir, "seeded.test"))
 	// The last line for a package counts.
 	if err := os.WriteFile(configFile, fmt.Appendf(config, "\n%s\n", archives), 0o600); err != nil {
 		return err
