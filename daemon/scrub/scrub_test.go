@@ -44,6 +44,8 @@ var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 // rig is six hosts of one real log each, a coordinator, one repair queue, and
 // the scrub of each disk, which the test steps.
 type rig struct {
+	ioTimeout time.Duration // of the logs that are opened next
+
 	m      atomic.Pointer[topology.Map]
 	dir    string
 	lives  int
@@ -66,7 +68,7 @@ type object struct {
 }
 
 func newRig(t *testing.T) *rig {
-	r := &rig{dir: t.TempDir(), objects: map[string]object{}, clock: &hands{noon}}
+	r := &rig{dir: t.TempDir(), objects: map[string]object{}, clock: &hands{noon}, ioTimeout: 5 * time.Second}
 	m := &topology.Map{
 		Epoch: 1, Groups: []topology.Group{{Moved: 1}}, Shards: []topology.Shard{{}},
 		Settings: topology.Settings{
@@ -122,7 +124,7 @@ func (r *rig) open(t *testing.T, i int) {
 	r.lives++
 	log, err := segment.Open(context.Background(), r.devs[i], segment.Options{
 		Disk: ashlar.DiskID{byte(i + 1)}, IndexDir: filepath.Join(r.dir, fmt.Sprint(r.lives)), Unused: r.logs[i] == nil,
-		SegmentBytes: segmentBytes, IOTimeout: 5 * time.Second, CompactBytesPerSecond: -1,
+		SegmentBytes: segmentBytes, IOTimeout: r.ioTimeout, CompactBytesPerSecond: -1,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -493,6 +495,7 @@ func TestUnwellDiskIsLeftAlone(t *testing.T) {
 // TestRemoveDoesNotWaitForAHungDisk runs the real goroutine on the real clock.
 func TestRemoveDoesNotWaitForAHungDisk(t *testing.T) {
 	r := newRig(t)
+	r.ioTimeout = time.Hour // write opens the logs again
 	r.write(t, 4)
 	s := New(Config{Dir: r.cfg.Dir, Period: time.Millisecond, BytesPerSecond: ashlar.GiB})
 	t.Cleanup(s.Close)
@@ -502,11 +505,12 @@ func TestRemoveDoesNotWaitForAHungDisk(t *testing.T) {
 	r.devs[0].Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.Hang})
 	faults := r.devs[0].Counts().Faults
 	await(t, "a hung read", func() bool { return r.devs[0].Counts().Faults > faults })
-	begin := time.Now()
-	s.Remove(id)
-	if took := time.Since(begin); took > 2*time.Second {
-		t.Errorf("it took %v", took)
-	}
+	var removed atomic.Bool
+	go func() {
+		s.Remove(id)
+		removed.Store(true)
+	}()
+	await(t, "Remove, while the read still hangs", removed.Load)
 	if _, ok := s.Status(id); ok {
 		t.Error("it still has a status")
 	}
