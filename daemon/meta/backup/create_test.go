@@ -168,6 +168,9 @@ func TestBackupOutlivesOneFailureOfAnyStep(t *testing.T) {
 			if info := c.mustCreate(); info.Created.Sub(began) != delay {
 				t.Errorf("step %d fails: the backup is of %v after its start", step, info.Created.Sub(began))
 			}
+			if step == wire.BackupPinFollower && time.Since(began) > 0 {
+				t.Errorf("a follower that fails extends the freeze by %v", time.Since(began))
+			}
 		})
 	}
 }
@@ -298,6 +301,7 @@ func TestTwoShardsPerHostAreExportedAtOnce(t *testing.T) {
 // failingUpload fails one call, counted from 1.
 type failingUpload struct {
 	failing, calls int
+	position       []byte
 }
 
 func (u *failingUpload) call() error {
@@ -308,7 +312,7 @@ func (u *failingUpload) call() error {
 }
 
 func (u *failingUpload) Write(p []byte) (int, error)                { return len(p), u.call() }
-func (u *failingUpload) Position() []byte                           { return nil }
+func (u *failingUpload) Position() []byte                           { return u.position }
 func (u *failingUpload) Restart() error                             { return u.call() }
 func (u *failingUpload) Mark(func() ([]byte, error)) (int64, error) { return 0, u.call() }
 func (u *failingUpload) Flush() error                               { return u.call() }
@@ -425,4 +429,27 @@ func TestBackupFailsIfItsFilesCannotBeWritten(t *testing.T) {
 		}
 		c.wantNothingLeft()
 	})
+}
+
+// A kill tears a frame. It does not leave an intact one that does not belong there.
+func TestBackupStartsOverAfterAFrameThatDoesNotFit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newThreeHosts(t, 2)
+		path := c.killedBackup()
+		stream, err := os.ReadFile(path)
+		if err = errors.Join(err, os.WriteFile(path, append(stream, encodeFrame(frameEnd, numbered(0, 5))...), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if kept, err := c.resume(path, os.O_RDWR); kept > 0 || err != nil {
+			t.Errorf("%d bytes are kept: %v", kept, err)
+		}
+	})
+}
+
+func TestAnUploadWithAnEmptyPositionIsRestarted(t *testing.T) {
+	c := newThreeHosts(t, 2)
+	u := &failingUpload{failing: 1, position: fmt.Appendf(nil, `{"version":%d,"cluster":"%v"}`, snapshotVersion, c.m.Cluster)}
+	if _, _, err := ResumeUpload(t.Context(), c.cluster(), u); !errors.Is(err, errInjected) || len(c.calls) > 0 {
+		t.Errorf("%v after %v", err, c.calls)
+	}
 }

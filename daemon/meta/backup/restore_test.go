@@ -260,6 +260,36 @@ func TestImportKeepsEightTransactionsOfAShardInFlight(t *testing.T) {
 	}
 }
 
+// A later event would get an earlier version than the one that the next run imports.
+func TestImportStopsAtAnEventThatFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newEmptyCluster(t)
+		c.failing = 2
+		if err := c.importer().rows(0, []meta.Row{{Key: []byte{eventKind}}}); !errors.Is(err, errRejected) {
+			t.Errorf("%v after %v", err, c.steps)
+		}
+		if err := c.importShard([]meta.Row{{}}); !ashlar.Is(err, ashlar.Invalid) {
+			t.Errorf("a row without a key: %v", err)
+		}
+	})
+}
+
+func TestFourShardsOfOneHostAreCountedAtOnce(t *testing.T) {
+	for shards, want := range map[int]time.Duration{4: time.Second, 5: 2 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			c, began := newEmptyCluster(t), time.Now()
+			for c.m.Shards = nil; len(c.m.Shards) < shards; c.m.NextReplica++ {
+				c.m.Shards = append(c.m.Shards, topology.Shard{Replicas: []topology.Replica{{ID: c.m.NextReplica, Host: 1}}})
+			}
+			var stream bytes.Buffer
+			errWrite := Write(&stream, Info{Shards: shards, Map: c.m}, func(ashlar.ShardID, func(meta.Row) error) error { return nil })
+			if _, err := Import(t.Context(), Cluster{c.Map, c.dial}, &stream); errWrite != nil || err != nil || time.Since(began) != want {
+				t.Errorf("%d empty shards take %v: %v, %v", shards, time.Since(began), errWrite, err)
+			}
+		})
+	}
+}
+
 func TestTheWaitForALeaderEnds(t *testing.T) {
 	for deadline, want := range map[time.Duration]time.Duration{leaderPause / 2: leaderPause / 2, time.Hour: leaderMax + leaderPause} {
 		synctest.Test(t, func(t *testing.T) {

@@ -72,3 +72,10 @@ func TestHistoriesThatPartAtOneIndexKeepTheOwnMark(t *testing.T) {
 		t.Errorf("outnumbered at %d from %v", at, from)
 	}
 }
+
+func TestALengthThatOverflowsIsDamage(t *testing.T) {
+	row := slices.Concat([]byte{0x81}, bytes.Repeat([]byte{0x80}, 9), []byte{0, 'k'})
+	if key, _, err := readRow(row); !ashlar.Is(err, ashlar.Corrupt) {
+		t.Errorf("%q, %v", key, err)
+	}
+}

@@ -70,12 +70,17 @@ func TestEveryFailureOfTheStoreIsReportedAndRetried(t *testing.T) {
 		if got := b.Stats(); got != (Stats{Rows: 1, Bytes: 7, Errors: 1, Lag: time.Minute + backoffMin}) || len(b.left(t, 1)) != 0 {
 			t.Errorf("after call %d has failed: %+v", failing, got)
 		}
+		store := &failingStore{Store: b.Store}
+		if b.Store = store; b.round(t.Context()) || len(store.calls) != 2*len(b.Led()) {
+			t.Errorf("after call %d has failed, an idle round takes %d calls", failing, len(store.calls))
+		}
 	}
 }
 
 func TestADamagedRowStaysAndIsReported(t *testing.T) {
 	b := newBench(t)
 	key, log := b.putDamaged(t, 2*time.Hour), b.keepLog()
+	b.Referee = referee(nil) // it fails, and is not asked
 	b.round(t.Context())
 	if _, err := b.Store.Get(t.Context(), 1, key); err != nil || b.Stats() != (Stats{Errors: 1}) || !strings.Contains(log.String(), "trash: decode") {
 		t.Errorf("%v, %+v, log %q", err, b.Stats(), log)
@@ -181,5 +186,35 @@ func TestAPartlyFreedEntryDoesNotComeBack(t *testing.T) {
 	}
 	if b.round(t.Context()); len(b.left(t, 1)) != 0 {
 		t.Errorf("left %v", b.left(t, 1))
+	}
+}
+
+func TestMayFreeDoesNotOverruleTheReferee(t *testing.T) {
+	for _, r := range []referee{nil, {1: true}} {
+		b := newBench(t)
+		b.Referee, b.MayFree = r, func(context.Context, ashlar.BucketID, string) error { return nil }
+		b.throw(t, 1, "key", 2*time.Hour, extents(1, 1))
+		if b.round(t.Context()); b.disks.calls > 0 {
+			t.Errorf("it is freed in spite of %v", r)
+		}
+	}
+}
+
+func TestEntriesThatFailCountAsNotFreedAndWaitForThePause(t *testing.T) {
+	b := newBench(t)
+	log := b.keepLog()
+	b.disks.fail = func(_ string, call int) error {
+		if call == 1 {
+			return nil
+		}
+		return errors.New("the disk has failed")
+	}
+	b.throw(t, 1, "huge", 2*time.Hour, extents(10, 100*16<<20)) // two calls
+	b.round(t.Context())
+	b.throw(t, 1, "next", time.Hour+1, extents(1, 1))
+	b.round(t.Context())
+	b.round(t.Context())
+	if b.Stats() != (Stats{Errors: 2}) || b.disks.calls != 3 || !strings.Contains(log.String(), " entries=1 ") {
+		t.Errorf("%+v after %d deletes, log %q", b.Stats(), b.disks.calls, log)
 	}
 }

@@ -73,3 +73,12 @@ func TestDecodeRejectsNumbersOutOfRange(t *testing.T) {
 		}
 	}
 }
+
+// Older releases reject the second format, and would never free the entry.
+func TestARowWithoutAnotherTableHasTheFirstFormat(t *testing.T) {
+	put, err := Row(Entry{Extents: extents(2, 5)})
+	var row trashpb.Row
+	if err = errors.Join(err, proto.Unmarshal(put.Value, &row)); err != nil || row.Format != 1 {
+		t.Errorf("format %d: %v", row.Format, err)
+	}
+}
