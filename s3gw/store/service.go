@@ -51,6 +51,10 @@ type Options struct {
 	Disturbances func() (count uint64, complete bool)
 	// CopyRowsMax, unless it is zero, lowers the number of rows in one step of a split or move.
 	CopyRowsMax int
+	// CacheBytes bounds the cache of bucket records, and CacheExpiry is the interval at which they
+	// expire one after the other: a long one acts like many buckets in use. Zero is the default.
+	CacheBytes  int
+	CacheExpiry time.Duration
 }
 
 // Store carries out S3 requests. Its methods may be called from many
@@ -128,6 +132,7 @@ func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Opti
 	s.replicas = &replicas.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns}
 
 	s.data.Disturbances = opt.Disturbances
+	s.catalog.Cache.Unchanged.BytesMax, s.catalog.Cache.Unchanged.ExpiryInterval = opt.CacheBytes, opt.CacheExpiry
 	s.catalog.RecordFormats, s.catalog.HelpSwitch, s.catalog.Dropped = opt.RecordFormats, s.splits.HelpSwitch, s.quotas.Shrank
 	return s
 }

@@ -98,6 +98,9 @@ type Options struct {
 	MinIO bool
 	// RecordFormats is that of store.Options.
 	RecordFormats func(context.Context, topology.StoredFormats) error
+	// CacheBytes and CacheExpiry are those of store.Options, for the cache of identities.
+	CacheBytes  int
+	CacheExpiry time.Duration
 }
 
 // Directory answers for the accounts of a configuration: their root keys and all that
@@ -137,6 +140,7 @@ func New(m meta.Store, accounts *iam.Static, opt Options) *Directory {
 	}
 	d.cache.loads = make(chan struct{}, loadsMax)
 	d.unchanged = dircache.Cache[sigv4.Credential]{Kind: row.KindIdentity, Meta: m, Map: opt.Maps, Now: d.clock, Lag: keepFor}
+	d.unchanged.BytesMax, d.unchanged.ExpiryInterval = opt.CacheBytes, opt.CacheExpiry
 	d.members = d.newMemberIndex()
 	d.gates.Get, d.gates.Map = d.members.Get, d.newestMap
 	return d

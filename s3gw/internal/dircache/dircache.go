@@ -12,6 +12,7 @@
 package dircache
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -45,6 +46,9 @@ type Cache[V any] struct {
 	Now func() time.Time
 	// Lag is how long a change by another process may go unnoticed.
 	Lag time.Duration
+	// ExpiryInterval and BytesMax, unless they are zero, replace the constants of those names.
+	ExpiryInterval time.Duration
+	BytesMax       int
 
 	mu      sync.RWMutex
 	entries bounded.Map[string, *entry[V]]
@@ -116,7 +120,7 @@ func (c *Cache[V]) Put(name string, value V, from Sources) {
 	e := &entry[V]{value: value, turn: c.turnLocked(name), Sources: from}
 	e.Expire(e.turn)
 	// A copy of the name, which may be part of a large request header.
-	c.entries.Put(strings.Clone(name), e, entryBytes+decodedFactor*from.bytes, bounded.Within(bytesMax, 8))
+	c.entries.Put(strings.Clone(name), e, entryBytes+decodedFactor*from.bytes, bounded.Within(cmp.Or(c.BytesMax, bytesMax), 8))
 }
 
 // turnLocked returns when a new entry expires. Only entries in use join the queue again, so a few
@@ -126,7 +130,7 @@ func (c *Cache[V]) turnLocked(name string) time.Time {
 	if old := c.entries.Get(name); old != nil && old.turn.After(now) {
 		return old.turn
 	}
-	c.lastTurn = now.Add(min(max(c.lastTurn.Sub(now), 0)+expiryInterval, ageMax))
+	c.lastTurn = now.Add(min(max(c.lastTurn.Sub(now), 0)+cmp.Or(c.ExpiryInterval, expiryInterval), ageMax))
 	return c.lastTurn
 }
 

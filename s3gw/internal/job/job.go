@@ -80,6 +80,8 @@ type Runner struct {
 	Log *slog.Logger
 	// Holder names this gateway in lease rows.
 	Holder [16]byte
+	// LeaseMax, unless it is zero, shortens the leases of all jobs. All gateways need the same.
+	LeaseMax time.Duration
 
 	mu       sync.Mutex
 	counts   map[string]*counts // by job
@@ -114,6 +116,9 @@ type Worker struct {
 
 // Worker returns a new worker for a job.
 func (r *Runner) Worker(j Job) *Worker {
+	if r.LeaseMax > 0 {
+		j.Lease = min(j.Lease, r.LeaseMax)
+	}
 	return &Worker{job: j, r: r, counts: r.countsOf(j.Name), turns: map[ashlar.ShardID]*Turn{}}
 }
 
