@@ -16,6 +16,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/audit"
+	"ashlar/s3gw/audit/audittest"
 	"ashlar/s3gw/store"
 )
 
@@ -26,6 +27,22 @@ const (
 	// collectMax is small, so that collecting takes several calls.
 	collectMax = 2
 )
+
+// newAuditLog returns that of a process on a gateway's machine.
+func (w *world) newAuditLog(s *store.Store, g *gateway, archive *auditBucket) *audittest.Log {
+	log := audittest.New(audittest.Config{Queues: s.Events(), Meta: g.rows, Objects: archive, Quorum: commandRecords{w, &process{at: g.node}}, Gateway: g.node.name})
+	log.KeepBytes = auditKeepBytes
+	return log
+}
+
+// chaining returns the context of an audit job. Its rival is a reader, which chains the pending records without a lease.
+func (w *world) chaining(ctx context.Context, archive *auditBucket) context.Context {
+	return w.contested(ctx, auditJob, func(ctx context.Context) {
+		w.asRival(func(s *store.Store, g *gateway) {
+			_ = w.watch(w.newAuditLog(s, g, archive).Read(ctx, audit.Query{}, &auditReading{succeeded: map[string]int{}})) // other readers check the log
+		})
+	}, func() { w.createTenant(w.admin.gateways[0]) })
+}
 
 func (w *world) configureAudit() {
 	if w.shape.AuditDays == 0 {

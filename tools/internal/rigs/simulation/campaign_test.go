@@ -67,7 +67,12 @@ func TestCampaign(t *testing.T) {
 		if testing.Short() {
 			last /= 5
 		}
-		campaign(t, 1, last)
+		totals := campaign(t, 1, last)
+		totals.PrintPaths(os.Stdout)
+		all := last == fixedSeeds && *only == "" && !*restores && !*sites && !t.Failed()
+		if paths := totals.Unreached(); all && len(paths) > 0 {
+			t.Errorf("no seed has reached these hard paths: %q. Fix the workload, or raise their share in addRarePaths.", paths)
+		}
 		return
 	}
 	from, to, isRange := strings.Cut(*seeds, "-")

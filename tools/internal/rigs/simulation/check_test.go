@@ -4,11 +4,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"ashlar"
-	"ashlar/s3gw/store"
 	"ashlar/segment"
 	"ashlar/tools/internal/recovery"
 )
@@ -128,46 +126,6 @@ func TestShrinkKeepsWhatMatters(t *testing.T) {
 	want := []Event{{Kind: "x", After: time.Minute, Count: 3}, {Kind: "y", After: 3 * time.Minute, Count: 1}}
 	if !slices.Equal(got.Events, want) {
 		t.Errorf("shrunk to %+v, want %+v", got.Events, want)
-	}
-}
-
-// The days are those of the rule: two for current versions, and two for noncurrent ones.
-func TestDeletableFrom(t *testing.T) {
-	write := func(w *world, acknowledged bool) *object {
-		o := w.model.add("tmp/k")
-		if acknowledged {
-			w.model.protect(o, store.Object{Modified: time.Now()})
-		}
-		return o
-	}
-	overwriteAfter := func(days time.Duration, acknowledged bool) func(*world) {
-		return func(w *world) { time.Sleep(days * lifecycleDay); write(w, acknowledged) }
-	}
-	nothing := func(*world) {}
-	for _, tc := range []struct {
-		name          string
-		versioned     bool
-		before, after func(*world)
-		days          time.Duration
-	}{
-		{"without versioning", false, nothing, nothing, 2},
-		{"below a delete marker", true, nothing, nothing, 4},
-		{"above an older version", true, overwriteAfter(0, true), nothing, 4},
-		{"overwritten", true, nothing, overwriteAfter(1, true), 3},
-		{"perhaps overwritten", true, nothing, overwriteAfter(1, false), 3},
-		{"overwritten after it has expired", true, nothing, overwriteAfter(3, true), 4},
-		{"an earlier write may arrive later", true, overwriteAfter(0, false), nothing, 2},
-		{"after a recovery", true, nothing, func(w *world) { w.model.recoveries += 2 }, 2},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			w := &world{shape: Shape{Versioned: tc.versioned}, model: newModel()}
-			tc.before(w)
-			o := write(w, true)
-			tc.after(w)
-			if got := w.deletableFrom(o).Sub(o.modified); got != tc.days*lifecycleDay {
-				t.Errorf("%s: due after %v, want %v", tc.name, got, tc.days*lifecycleDay)
-			}
-		})
 	}
 }
 

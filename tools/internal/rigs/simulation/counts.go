@@ -38,6 +38,8 @@ type Totals struct {
 	// Days are kept apart from Counts: a campaign outlasts a time.Duration.
 	days, slowedDays, suspendedDays float64
 	counts                          Counts
+	// reached counts the seeds by hard path.
+	reached map[string]int
 }
 
 // Add counts a run.
@@ -58,6 +60,7 @@ func (t *Totals) Add(r Result) {
 	addAll(sum.Events, c.Events)
 	addAll(sum.Overlaps, c.Overlaps)
 	addAll(sum.Requests, c.Requests)
+	t.addPaths(c)
 	sum.Skipped += c.Skipped
 	sum.Checks += c.Checks
 	sum.Lost += c.Lost
@@ -97,8 +100,11 @@ func (t *Totals) Print(out io.Writer) {
 	fmt.Fprintf(out, "status checks: %d\n", c.Checks)
 	fmt.Fprintf(out, "beyond the tolerance: %d objects lost, %d runs with a lost shard\n", c.Lost, c.ShardsLost)
 	for _, name := range slices.Sorted(maps.Keys(c.Requests)) {
-		fmt.Fprintf(out, "%s: %d\n", name, c.Requests[name])
+		if !slices.Contains(hardPaths, name) {
+			fmt.Fprintf(out, "%s: %d\n", name, c.Requests[name])
+		}
 	}
+	t.PrintPaths(out)
 	fmt.Fprintf(out, "events that were not possible or were rejected: %d\n\n", c.Skipped)
 	fmt.Fprintf(out, "%-17s %6s  overlaps with kind number\n%24s ", "kind of event", "count", "")
 	for i := range kinds {

@@ -4,6 +4,7 @@ package simulation
 // and never taken from the log, so that an index that hides or invents pieces is noticed.
 
 import (
+	"bytes"
 	"context"
 	"maps"
 	"math/rand/v2"
@@ -226,6 +227,17 @@ func (l *diskLog) write(key segment.Key, r *segment.Record) (err error) {
 	delete(dev.missing, key)
 	if err != nil && !l.stopping {
 		w.failLocked(Indexed, "%s fails to write piece %v: %v", l.d.name, key, err)
+	}
+	return err
+}
+
+// readReal requires that the log returns the bytes that it was given. The journal may use a name again.
+func (l *diskLog) readReal(ctx context.Context, key segment.Key, dst []byte, off int64) error {
+	err := l.real.ReadAt(ctx, key, dst, off)
+	l.w.mu.Lock()
+	defer l.w.mu.Unlock()
+	if err == nil && !key.Stripe.IsJournal() && !bytes.Equal(dst, l.w.model.written[key][off:][:len(dst)]) {
+		l.w.failLocked(Indexed, "%s returns other bytes for piece %v than were written", l.d.name, key)
 	}
 	return err
 }

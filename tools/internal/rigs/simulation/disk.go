@@ -201,7 +201,7 @@ func (l *diskLog) read(ctx context.Context, key segment.Key, fromLog func() erro
 }
 
 func (l *diskLog) ReadAt(ctx context.Context, key segment.Key, dst []byte, off int64) error {
-	fromLog := func() error { return l.real.ReadAt(ctx, key, dst, off) }
+	fromLog := func() error { return l.readReal(ctx, key, dst, off) }
 	return l.read(ctx, key, fromLog, func(r *segment.Record) error {
 		if off+int64(len(dst)) > int64(len(r.Data)) {
 			return ashlar.E("disk", l.d.name, ashlar.Invalid, errors.New("the range is beyond the piece"))
@@ -293,11 +293,15 @@ func (l *diskLog) EachFrom(ctx context.Context, from ashlar.StripeID, fn func(se
 	}
 	l.w.mu.Unlock()
 	for _, r := range all {
-		if !fn(segment.Info{Key: r.Key, Group: r.Group, Code: r.Code, StripeBytes: r.StripeBytes, Bytes: uint32(len(r.Data)), Written: r.Written}) {
+		if !fn(infoOf(r)) {
 			break
 		}
 	}
 	return nil
+}
+
+func infoOf(r *segment.Record) segment.Info {
+	return segment.Info{Key: r.Key, Group: r.Group, Code: r.Code, StripeBytes: r.StripeBytes, Bytes: uint32(len(r.Data)), Written: r.Written}
 }
 
 func compareKeys(a, b segment.Key) int {

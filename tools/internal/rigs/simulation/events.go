@@ -67,6 +67,13 @@ var kinds = []struct {
 	{"move-shard", 1, (*world).moveShard},
 	{"maintenance", 2, (*world).maintenance},
 	{"declare-lost", 2, (*world).declareOfflineLost},
+	{"quota", 0, (*world).limit}, // for these, see addRarePaths
+	{"automatic-splits", 0, (*world).splitAutomatically},
+	{"locks", 0, (*world).lockSome},
+	{"revocation", 0, (*world).revocation},
+	{"backup-killed", 0, (*world).backupKilled},
+	{"device-rots", 0, (*world).deviceRots},
+	{"check-interrupted", 0, (*world).checkInterrupted},
 }
 
 // moveCauses are the kinds that start a move soon. Each scenario has one among its kinds.

@@ -10,12 +10,14 @@ import (
 	"ashlar"
 	"ashlar/daemon"
 	"ashlar/daemon/client"
+	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store"
+	"ashlar/s3gw/usagetest"
 )
 
 // Clients is what a seed decides about them.
@@ -34,6 +36,8 @@ type Clients struct {
 	// bucket keeps records; without one, the metadata keeps only a few.
 	Tenants   bool
 	AuditDays int
+	// Metered has the gateways measure the bucket for its owner's quota.
+	Metered bool
 }
 
 // addClients completes a scenario. Some begin with an event that aims requests at a critical moment:
@@ -87,7 +91,8 @@ type gateway struct {
 	registry *client.Hosts
 	rows     *client.Meta
 	writer   *writer
-	asked    atomic.Uint64 // the host of its last call to a shard
+	meter    *usagetest.Meter // nil unless Metered
+	asked    atomic.Uint64    // the host of its last call to a shard
 	close    func()
 }
 
@@ -154,13 +159,17 @@ func (w *world) startGateway(at *node) *gateway {
 		return registry.Shards(h)
 	}).Over(registry)
 	reader := daemon.NewReader(maps, registry)
-	opt := store.Options{Log: w.log, Day: lifecycleDay, BeginPartitionMoves: place.BeginPartitionMoves, Disturbances: place.Disturbances, CopyRowsMax: copyRowsMax}
+	var keys store.Keys
 	if w.keyring != nil {
 		g.ring = w.joinKeyring(g, place)
-		opt.Keys = g.ring
+		keys = g.ring
 	}
 	stripes := client.NewStripes(maps, registry.Stripes, "").Avoid(registry.Lags).ReadWith(reader, registry).WriteWith(g.writer)
-	g.Store = store.New(aimed{g.rows}, classed{stripes}, maps, opt)
+	g.Store = w.newStore(aimed{g.rows}, classed{stripes}, place, keys)
+	if w.shape.Metered {
+		g.meter = w.newMeter(g.Store)
+		g.SetMeter(g.meter)
+	}
 	g.close = func() {
 		g.Close()
 		reader.Close()
@@ -168,6 +177,16 @@ func (w *world) startGateway(at *node) *gateway {
 		registry.Close()
 	}
 	return g
+}
+
+// newStore returns one with the seed's limits.
+func (w *world) newStore(rows meta.Store, stripes wire.Stripes, place *placement.Client, keys store.Keys) *store.Store {
+	s := store.New(rows, stripes, place.Map, store.Options{
+		Log: w.log, Keys: keys, Day: lifecycleDay, BeginPartitionMoves: place.BeginPartitionMoves, Disturbances: place.Disturbances,
+		CopyRowsMax: copyRowsMax, CacheBytes: w.shape.CacheBytes, CacheExpiry: w.shape.CacheExpiry,
+	})
+	s.Jobs().LeaseMax = w.shape.Lease
+	return s
 }
 
 func (w *world) gatewayNodes() (all []*node) {
@@ -193,6 +212,9 @@ func (w *world) inBackground(requests func()) {
 
 // finishClients ends the uploads, and checks what clients can see of a healthy cluster.
 func (w *world) finishClients() {
+	if w.shape.Metered { // a restore may have brought them back
+		w.insist(Recovery, "lifting the quotas", w.liftQuotas)
+	}
 	if !w.numbersRepeated.Load() {
 		w.finishEvents()
 	}
@@ -203,6 +225,7 @@ func (w *world) finishClients() {
 	w.checkTenants()
 	w.resolveDoubts()
 	w.insist(Recovery, "listing the versions", func() error { return w.list(w.gateways[0], store.ListMax) })
+	w.finishQuotas()
 }
 
 func (w *world) requestContext() (context.Context, context.CancelFunc) {

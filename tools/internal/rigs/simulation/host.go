@@ -53,6 +53,7 @@ type process struct {
 	disks  *daemon.DiskSet
 	seen   map[*disk]bool // the disks that it has had open
 	clean  bool           // it is to stop cleanly
+	upload *backupUpload  // the backup that it writes, if any
 }
 
 // addHost installs and starts a machine.
@@ -254,6 +255,9 @@ func (w *world) closeDisk(d *disk, unsyncedPercent int) {
 	}
 	if d.log.real != nil {
 		d.device.sequence = d.log.real.Sequence()
+		if d.log.real.Stats().BytesCompacted > 0 {
+			w.count(pathCompaction, nil)
+		}
 	}
 	d.log.release()
 	d.log, d.closed = nil, time.Now()

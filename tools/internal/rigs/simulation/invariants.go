@@ -44,6 +44,9 @@ func (h watcher) WithGroup(name string) slog.Handler     { return watcher{h.w, h
 
 func (h watcher) Handle(ctx context.Context, r slog.Record) error {
 	line := r.Message
+	if line == damageMessage {
+		h.w.reached(pathCompactionDamage)
+	}
 	for a := range r.Attrs {
 		if _, isError := a.Value.Any().(error); isError || a.Value.Kind() == slog.KindString {
 			line += " " + a.String()

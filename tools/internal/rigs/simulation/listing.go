@@ -36,10 +36,14 @@ func describe(o *store.Object) string {
 }
 
 // versions lists the bucket in pages of the given length.
-func (w *world) versions(g *gateway, pageLen int) (all []store.Object, err error) {
+func (w *world) versions(g *gateway, pageLen int) ([]store.Object, error) {
+	return w.versionsOf(g, "", pageLen)
+}
+
+func (w *world) versionsOf(g *gateway, prefix string, pageLen int) (all []store.Object, err error) {
 	ctx, cancel := w.requestContext()
 	defer cancel()
-	for req := (store.VersionsRequest{Bucket: bucket, Max: pageLen}); ; {
+	for req := (store.VersionsRequest{Bucket: bucket, Prefix: prefix, Max: pageLen}); ; {
 		page, err := g.ListVersions(ctx, req)
 		if all = append(all, page.Objects...); err != nil || !page.Truncated {
 			return all, err

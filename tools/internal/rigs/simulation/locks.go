@@ -1,34 +1,106 @@
 package simulation
 
+// Tags and Object Lock. The rules are those of the Amazon S3 User Guide, "Locking objects with Object Lock":
+//   - A retention protects a version until its date, and a legal hold until it is removed. Neither affects the other.
+//   - Anybody may extend a retention in its mode.
+//   - In governance mode, deleting the version and every other change of the retention need the bypass.
+//   - In compliance mode, nobody may delete the version, shorten the retention or change its mode.
+
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"time"
 
-	"ashlar/daemon/meta/trash"
 	"ashlar/s3gw/store"
 )
 
-// Tags, object locks and lifecycle expiry.
+// Locked is the property of Object Lock.
+const Locked Property = "(p) a lock rejects what S3 rejects, and nothing else"
 
-const (
-	// What is below expiringPrefix expires after expiryDays, once an event has set that rule.
-	expiringPrefix = "tmp/"
-	expiryDays     = 2
-	tagName        = "t"
-)
+const tagName = "t"
+
+// retention is that of a version. The zero value is none.
+type retention struct {
+	mode  store.LockMode
+	until time.Time
+}
+
+func (r retention) protects(at time.Time, bypass bool) bool {
+	return r.until.After(at) && (r.mode == store.Compliance || !bypass)
+}
+
+func (r retention) extendedBy(next retention) bool {
+	return next.mode == r.mode && !next.until.Before(r.until)
+}
+
+func (r retention) allows(next retention, at time.Time, bypass bool) bool {
+	return r.extendedBy(next) || !r.protects(at, bypass)
+}
+
+// path is the hard path of a request that the retention rejects.
+func (r retention) path() string {
+	if r.mode == store.Compliance {
+		return pathCompliance
+	}
+	return pathGovernance
+}
 
 // marks are the tag and the locks that a version certainly has.
 type marks struct {
-	tag     string
-	hold    bool
-	until   time.Time // of a retention in governance mode
-	changed time.Time
+	tag  string
+	hold bool
+	retention
+	// holdKnown and retentionKnown: it certainly has no other either.
+	holdKnown, retentionKnown bool
+	changed                   time.Time
 }
 
-func (m marks) locked(at time.Time) bool { return m.hold || m.until.After(at) }
+func (m marks) locked(at time.Time) bool { return m.hold || m.protects(at, false) }
+
+// mayBeLocked is false only if the version certainly has no lock.
+func (o *object) mayBeLocked(at time.Time) bool {
+	return o.lockable && (!o.marks.holdKnown || !o.marks.retentionKnown || o.marks.locked(at))
+}
+
+// someRetention is short in compliance mode: the operator must be able to delete what is lost.
+func someRetention(r *rand.Rand) retention {
+	mode, span := oneOf(r, store.Governance, store.Compliance), time.Duration(5+r.IntN(55))*time.Second
+	switch n := r.IntN(8); {
+	case n == 0:
+		return retention{}
+	case n < 3 && mode == store.Governance:
+		span = time.Hour
+	}
+	return retention{mode, time.Now().Add(span).Truncate(time.Second)}
+}
+
+// lockSome has clients change the locks of a few versions again and again, and try to delete them.
+func (w *world) lockSome(c choice) string {
+	if !w.shape.Locked {
+		return ""
+	}
+	for range 3 {
+		r := rand.New(rand.NewPCG(c.Uint64(), 0))
+		w.clients.Go(func() {
+			o := w.acquire(r.Uint32())
+			if o == nil {
+				return
+			}
+			defer w.release(o)
+			for range 5 {
+				w.mark(oneOf(r, w.gateways...), r, o)
+				w.deleteLocked(oneOf(r, w.gateways...), r, o)
+			}
+			_ = w.get(o) // it may fail; what it must not do, get checks
+			if r.IntN(2) == 0 {
+				_ = w.deleteVia(oneOf(r, w.gateways...), o) // the model keeps both outcomes
+			}
+		})
+	}
+	return "three versions"
+}
 
 // mark tags or locks an object.
 func (w *world) mark(g *gateway, r *rand.Rand, o *object) {
@@ -36,171 +108,135 @@ func (w *world) mark(g *gateway, r *rand.Rand, o *object) {
 	defer cancel()
 	ctx = w.inSession(ctx)
 	w.mu.Lock()
-	live, recoveries, next := o.live(), w.model.recoveries, o.marks
-	var send func() error
-	switch n := r.IntN(3); {
-	case !live:
-		w.mu.Unlock()
+	defer w.mu.Unlock()
+	if !o.live() {
 		return
-	case n == 0 || !w.shape.Locked:
+	}
+	n := r.IntN(6)
+	if n == 0 || !w.shape.Locked {
+		next := o.marks
 		o.marks.tag, next.tag = "", fmt.Sprint(r.Uint32())
-		send = func() error {
+		_ = w.sendMarks(o, next, func() error { // the model has the outcome
 			_, err := g.SetTags(ctx, bucket, o.key, o.version, map[string]string{tagName: next.tag})
 			return err
-		}
-	case n == 1:
-		o.lockable, o.marks.hold, next.hold = true, false, !next.hold
-		send = func() error { return g.SetLegalHold(ctx, bucket, o.key, o.version, next.hold) }
-	default:
-		o.lockable, o.marks.until, next.until = true, time.Time{}, time.Now().Add(oneOf(r, time.Minute, time.Hour)).Truncate(time.Second)
-		send = func() error { return g.SetRetention(ctx, bucket, o.key, o.version, store.Governance, next.until, true) }
+		})
+		return
 	}
+	if !o.lockable {
+		o.lockable, o.marks.holdKnown, o.marks.retentionKnown = true, true, true
+	}
+	if n > 1 {
+		w.retain(ctx, g, o, someRetention(r), r.IntN(2) == 0)
+		return
+	}
+	next := o.marks
+	o.marks.hold, o.marks.holdKnown, next.hold, next.holdKnown = false, false, !next.hold, true
+	if err := w.sendMarks(o, next, func() error { return g.SetLegalHold(ctx, bucket, o.key, o.version, next.hold) }); errors.Is(err, store.ErrLocked) {
+		w.failLocked(Locked, "a lock keeps the legal hold of %v from changing", o)
+	}
+}
+
+// sendMarks gives an object the marks if the request succeeds. The caller holds mu, and has removed
+// those that the request may change.
+func (w *world) sendMarks(o *object, next marks, send func() error) error {
+	recoveries := w.model.recoveries
 	w.mu.Unlock()
 	err := send()
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.count("tag or lock", err)
-	if err != nil {
+	switch {
+	case errors.Is(err, store.ErrLocked) && o.lockable:
+		return err
+	case err != nil:
 		w.checkExisting("tagging or locking", o, err)
-	} else if w.model.undisturbed(recoveries) {
+	case w.model.undisturbed(recoveries):
 		next.changed = time.Now()
 		o.marks = next
 	}
+	w.count("tag or lock", err)
+	return err
 }
 
-// checkMarks requires that a version has kept its tag and its locks.
-func (w *world) checkMarks(o *object, found store.Object) {
-	m := o.marks
-	if m.tag != "" && found.Tags[tagName] != m.tag || m.hold && found.Lock.Hold != store.HoldOn || found.Lock.Until.Before(m.until) {
-		w.failLocked(Consistent, "%v has tags %v and lock %+v, but %+v was acknowledged", o, found.Tags, found.Lock, m)
+// retain asks for a retention. The gateway evaluates that between the request and the response, and a
+// retention only gets weaker with time. The caller holds mu.
+func (w *world) retain(ctx context.Context, g *gateway, o *object, wanted retention, bypass bool) {
+	was, next, sent, recoveries := o.marks, o.marks, time.Now(), w.model.recoveries
+	o.marks.retention, o.marks.retentionKnown, next.retention, next.retentionKnown = retention{}, false, wanted, true
+	err := w.sendMarks(o, next, func() error { return g.SetRetention(ctx, bucket, o.key, o.version, wanted.mode, wanted.until, bypass) })
+	if !was.retentionKnown || !w.model.undisturbed(recoveries) {
+		return
+	}
+	forbidden, rejected := !was.allows(wanted, time.Now(), bypass), errors.Is(err, store.ErrLocked)
+	switch {
+	case err == nil && forbidden, rejected && was.allows(wanted, sent, bypass):
+		w.failLocked(Locked, "%v has the retention %v, and the response to %v (bypass: %t) is: %v", o, was.retention, wanted, bypass, err)
+	case rejected:
+		w.count(was.path(), nil)
+		o.marks = was
+	case forbidden:
+		o.marks = was
+	case err != nil || !was.until.After(time.Now()):
+	case was.extendedBy(wanted):
+		w.count(pathExtended, nil)
+	default:
+		w.count(pathBypassed, nil)
 	}
 }
 
-// deleteLocked tries to delete a version if it is locked. Its stripes stay under the checker's protection.
-func (w *world) deleteLocked(g *gateway, o *object) (locked bool) {
+// checkMarks requires that a version has kept its tag and its locks, and has got no other lock.
+func (w *world) checkMarks(o *object, found store.Object) {
+	m, lock := o.marks, found.Lock
+	if m.tag != "" && found.Tags[tagName] != m.tag ||
+		(m.holdKnown || !o.lockable) && m.hold != (lock.Hold == store.HoldOn) ||
+		(m.retentionKnown || !o.lockable) && (lock.Mode != m.mode || m.mode != "" && !lock.Until.Equal(m.until)) {
+		w.failLocked(Consistent, "%v has tags %v and lock %+v, but %+v was acknowledged", o, found.Tags, lock, m)
+	}
+}
+
+// deleteLocked tries to delete a version if that must fail. Its stripes stay under the checker's protection.
+func (w *world) deleteLocked(g *gateway, r *rand.Rand, o *object) (locked bool) {
 	w.mu.Lock()
-	locked, recoveries := o.live() && o.marks.locked(time.Now().Add(requestTimeout)), w.model.recoveries
+	bypass := o.lockable && r.IntN(2) == 0
+	protected := func(at time.Time) bool { return o.marks.hold || o.marks.protects(at, bypass) }
+	locked, recoveries := o.live() && protected(time.Now().Add(requestTimeout)), w.model.recoveries
 	w.mu.Unlock()
 	if !locked {
 		return false
 	}
 	ctx, cancel := w.requestContext()
 	defer cancel()
-	_, err := g.DeleteObject(ctx, bucket, o.key, o.version, account, store.Conditions{})
+	_, err := g.DeleteObject(ctx, bucket, o.key, o.version, account, store.Conditions{Bypass: bypass})
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
-	case !w.model.undisturbed(recoveries) && !o.marks.locked(time.Now()):
+	case !w.model.undisturbed(recoveries) && !protected(time.Now()):
 		w.model.doubt(o, nil)
 	case err == nil:
-		w.failLocked(Consistent, "%v is deleted in spite of its lock %+v", o, o.marks)
-	case errors.Is(err, store.ErrLocked):
-		w.count("DELETE of a locked version", nil)
-	default:
+		w.failLocked(Locked, "%v is deleted in spite of its lock %+v (bypass: %t)", o, o.marks, bypass)
+	case !errors.Is(err, store.ErrLocked):
 		w.checkError("DELETE", o, err)
+	case o.marks.hold:
+		w.count(pathLegalHold, nil)
+	default:
+		w.count(o.marks.path(), nil)
 	}
 	return true
 }
 
-// expiry gives the bucket the rule that deletes old objects. Some are written and locked just before.
-func (w *world) expiry(c choice) string {
-	w.runRewrites(c)
-	w.rewrites.expiry = true
-	for range 2 {
-		r := rand.New(rand.NewPCG(c.Uint64(), 0))
-		w.mu.Lock()
-		key := expiringPrefix + w.newKey()
-		w.mu.Unlock()
-		w.clients.Go(func() {
-			if w.putKey(r, write{key: key}) != nil {
-				return
-			}
-			for _, o := range w.acquireKey(w.ctx, key) {
-				w.mark(oneOf(r, w.gateways...), r, o)
-				w.release(o)
-			}
-		})
-	}
-	return fmt.Sprint("the rule is set: ", w.setLifecycle(c.IntN(2)) == nil)
-}
-
-// succession is what the model knows of the writes that can make a version noncurrent.
-type succession struct {
-	// ordered: every earlier write of the key was acknowledged before this one was sent.
-	ordered bool
-	// next is when the next write of the key was sent; zero if none was.
-	next       time.Time
-	recoveries int // when this one was sent
-}
-
-// noteWrite is called before the request that creates an object is sent.
-func (m *model) noteWrite(o *object) {
-	o.succession = succession{ordered: true, recoveries: m.recoveries}
-	for _, earlier := range m.writes[o.key] {
-		if earlier.modified.IsZero() {
-			o.succession.ordered = false
-		}
-		if earlier.succession.next.IsZero() {
-			earlier.succession.next = time.Now()
-		}
-	}
-	m.writes[o.key] = append(m.writes[o.key], o)
-}
-
-// deletableFrom is the earliest time at which the rule may delete an object's data. It follows
-// Amazon S3's description of lifecycle actions, and uses nothing of package lifecycle:
-//   - Expiration counts its days from the creation. With versioning it only adds a delete marker.
-//   - NoncurrentVersionExpiration counts its days from the creation of the successor, which is
-//     that marker or the next write.
-func (w *world) deletableFrom(o *object) time.Time {
-	const days = expiryDays * lifecycleDay
-	s, expires := o.succession, o.modified.Add(days)
-	_, imported := w.model.imported[o.key] // its versions have the times of their source
-	switch {
-	case !w.shape.Versioned:
-		return expires
-	case !s.ordered || imported || !w.model.undisturbed(s.recoveries): // it may have been noncurrent from the start
-		return expires
-	case s.next.IsZero() || s.next.After(expires):
-		return expires.Add(days)
-	case s.next.After(o.modified):
-		return s.next.Add(days)
-	}
-	return expires
-}
-
-// expired enters a commit by the lifecycle worker, which was sent while the versions of the key were held.
-func (w *world) expired(held []*object, dropped []trash.Entry, sent time.Time, recoveries int, err error) {
-	if !strings.HasPrefix(dropped[0].Key, expiringPrefix) {
-		return // no rule allows it, so the checker finds the loss
-	}
-	for _, o := range held {
-		if len(o.contents) > 1 {
-			w.model.doubt(o, nil)
-		}
-	}
-	for _, e := range dropped {
-		o := w.model.owner(e)
-		if o == nil {
-			continue
-		}
-		if err == nil && w.model.undisturbed(recoveries) && (o.marks.locked(sent) || sent.Before(w.deletableFrom(o))) {
-			w.failLocked(SafeDelete, "%v expires at the age of %v and is due at %v, with the locks %+v", o, sent.Sub(o.modified), w.deletableFrom(o).Sub(o.modified), o.marks)
-		}
-		if w.model.doubt(o, nil); err == nil {
-			w.model.settle(o, recoveries, nil)
-		}
-	}
-}
-
-// unexpired names a version that the rule has yet to delete.
-func (w *world) unexpired() error {
+// unlockAndDelete removes a version's legal hold, and deletes it with the bypass if it may need that.
+// Was are its marks before the request.
+func (w *world) unlockAndDelete(ctx context.Context, g *gateway, o *object, was marks, recoveries int) error {
+	unheld := g.SetLegalHold(ctx, bucket, o.key, o.version, false) == nil
+	sent := time.Now()
+	bypass := !was.retentionKnown || was.until.After(sent)
+	_, err := g.DeleteObject(ctx, bucket, o.key, o.version, account, store.Conditions{Bypass: bypass})
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, o := range w.model.objects {
-		if w.rewrites.expiry && o.live() && !o.lockable && strings.HasPrefix(o.key, expiringPrefix) {
-			return fmt.Errorf("%v has not expired", o)
-		}
+	switch {
+	case !was.retentionKnown || !w.model.undisturbed(recoveries):
+	case err == nil && was.protects(time.Now(), bypass), errors.Is(err, store.ErrLocked) && unheld && !was.protects(sent, bypass):
+		w.failLocked(Locked, "%v has the retention %v, and the response to a DELETE (bypass: %t) is: %v", o, was.retention, bypass, err)
+	case err == nil && was.until.After(time.Now()):
+		w.count(pathBypassed, nil)
 	}
-	return nil
+	return err
 }

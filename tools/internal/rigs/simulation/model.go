@@ -52,11 +52,10 @@ type object struct {
 	bucket string
 	// contents are what a read may return; nil stands for "no such object". There are several
 	// after a request whose outcome is unknown.
-	contents   [][]byte
-	stripes    []*liveStripe
-	modified   time.Time
-	marks      marks
-	succession succession
+	contents [][]byte
+	stripes  []*liveStripe
+	modified time.Time
+	marks    marks
 	// lockable: it may have a legal hold or a retention.
 	lockable bool
 	// past has the contents that acknowledged requests have ruled out. A recovery may bring them back.
@@ -85,7 +84,7 @@ func (o *object) live() bool { return len(o.stripes) > 0 }
 func (m *model) add(key string) *object {
 	o := &object{key: key, contents: [][]byte{nil}, busy: true}
 	m.objects = append(m.objects, o)
-	m.noteWrite(o)
+	m.writes[key] = append(m.writes[key], o)
 	return o
 }
 

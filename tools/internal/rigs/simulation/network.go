@@ -235,7 +235,9 @@ func (c *conn) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.
 }
 
 func (c *conn) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
-	return returning(ctx, c.rpc, func(h *daemon.Host) (meta.ScanPage, error) { return h.Scan(ctx, shard, req) })
+	return returning(ctx, c.rpc, func(h *daemon.Host) (meta.ScanPage, error) {
+		return c.w.scan(req, func(req meta.ScanRequest) (meta.ScanPage, error) { return h.Scan(ctx, shard, req) })
+	})
 }
 
 func (c *conn) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
@@ -256,6 +258,10 @@ func (c *conn) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 func (c *conn) Backup(ctx context.Context, req wire.BackupRequest) (wire.BackupReply, error) {
 	return returning(ctx, c.rpc, func(h *daemon.Host) (wire.BackupReply, error) {
 		reply, err := h.Backup(ctx, req)
+		if err == nil && req.Step == wire.BackupExport {
+			c.noteExport(req, reply.Page)
+			reply.Page = c.w.backupPage(reply.Page)
+		}
 		if err == nil && req.Step == wire.BackupDiscard { // as daemon.Main does
 			c.w.crash(c.to, 100)
 			c.w.start(c.to)
@@ -270,7 +276,13 @@ func (c *conn) GetAt(ctx context.Context, shard ashlar.ShardID, key []byte, at m
 }
 
 func (c *conn) ScanAt(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest, at meta.At) (page meta.ScanPage, seen meta.Seen, err error) {
-	err = c.rpc(ctx, func(h *daemon.Host) (err error) { page, seen, err = h.ScanAt(ctx, shard, req, at); return err })
+	err = c.rpc(ctx, func(h *daemon.Host) (err error) {
+		page, err = c.w.scan(req, func(req meta.ScanRequest) (page meta.ScanPage, err error) {
+			page, seen, err = h.ScanAt(ctx, shard, req, at)
+			return page, err
+		})
+		return err
+	})
 	return page, seen, err
 }
 

@@ -12,6 +12,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/client"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
 
@@ -30,8 +31,7 @@ func (w *world) addShards(c choice) string {
 	return accepted(fmt.Sprint("to ", total), err)
 }
 
-// splitPartition splits or moves up to three partitions at once. The gateway that does it is stopped
-// again and again, so that the phases overlap with other events.
+// splitPartition splits or moves up to three partitions at once.
 func (w *world) splitPartition(c choice) string {
 	ctx, cancel := context.WithTimeout(w.ctx, eventPace)
 	defer cancel()
@@ -49,19 +49,62 @@ func (w *world) splitPartition(c choice) string {
 		return ""
 	}
 	r := rand.New(rand.NewPCG(c.Uint64(), 0))
-	w.wg.Go(func() { // also after another error: the split may have begun
-		paced := ashlar.WithPacer(context.WithValue(w.ctx, aimKey{}, w.aimAtRelocation(r)), w.gatewayPacer)
-		for limit := 10 * time.Millisecond; w.ctx.Err() == nil; limit = min(limit+limit/2, time.Minute) {
-			ctx, cancel := context.WithTimeout(paced, limit)
-			err := w.watch(w.s3.Relocate(ctx, b.ID))
-			if cancel(); err == nil {
-				return
-			}
-			_ = ashlar.Sleep(w.ctx, ashlar.PollPause(paced, time.Duration(r.Int64N(int64(time.Second)))))
-		}
-	})
+	w.wg.Go(func() { w.completeSplits(r, b.ID) }) // also after another error: the split may have begun
 	w.requests(c.Rand, 4, eventPace)
 	return strings.Join(begun, ", ")
+}
+
+// completeSplits stops its gateway again and again, so that the phases overlap with other events.
+func (w *world) completeSplits(r *rand.Rand, id ashlar.BucketID) {
+	paced := w.splitting(context.WithValue(w.ctx, aimKey{}, w.aimAtRelocation(r)), id)
+	for limit := 10 * time.Millisecond; w.ctx.Err() == nil; limit = min(limit+limit/2, time.Minute) {
+		ctx, cancel := context.WithTimeout(paced, limit)
+		err := w.watch(w.s3.Relocate(ctx, id))
+		if cancel(); err == nil {
+			return
+		}
+		_ = ashlar.Sleep(w.ctx, ashlar.PollPause(paced, time.Duration(r.Int64N(int64(time.Second)))))
+	}
+}
+
+// splitting returns the context of a process that splits the partitions of a bucket.
+func (w *world) splitting(ctx context.Context, id ashlar.BucketID) context.Context {
+	return w.contested(ashlar.WithPacer(ctx, w.gatewayPacer), splitJob, func(ctx context.Context) {
+		w.asRival(func(s *store.Store, _ *gateway) { _ = w.watch(s.Relocate(ctx, id)) }) // the holder continues
+	}, nil)
+}
+
+// splitAutomatically runs the gateways' own jobs for a while, with a size limit of a few rows. Their polls have no slower pace.
+func (w *world) splitAutomatically(c choice) string {
+	ctx, cancel := context.WithTimeout(w.ctx, eventPace)
+	defer cancel()
+	b, err := w.s3.HeadBucket(ctx, bucket)
+	if err != nil {
+		return ""
+	}
+	r, partitionBytes, gateways := rand.New(rand.NewPCG(c.Uint64(), 0)), oneOf[int64](c.Rand, 600, 1000), w.gateways
+	w.hurry(2 * eventPace)
+	w.wg.Go(func() {
+		ctx, cancel := context.WithTimeout(w.ctx, 3*eventPace)
+		defer cancel()
+		var jobs sync.WaitGroup
+		for _, g := range gateways {
+			jobs.Go(func() {
+				w.inBackground(func() { g.RunPartitions(observed(w.splitting(ctx, b.ID), w.countBegun), partitionBytes) })
+			})
+		}
+		jobs.Wait()
+		w.completeSplits(r, b.ID)
+	})
+	w.requests(c.Rand, 6, 2*eventPace)
+	return fmt.Sprintf("above %d bytes", partitionBytes)
+}
+
+// countBegun counts a transaction that creates the row of a split.
+func (w *world) countBegun(txn *meta.Txn) {
+	if slices.ContainsFunc(txn.Conds, func(c meta.Cond) bool { return c.Kind == meta.CondAbsent && c.Key[0] == row.KindRelocation }) {
+		w.reached(pathAutomaticSplit)
+	}
 }
 
 func (w *world) beginRelocation(ctx context.Context, c choice, name string, number int) (string, error) {
@@ -76,7 +119,7 @@ func (w *world) beginRelocation(ctx context.Context, c choice, name string, numb
 	}
 }
 
-// aimed calls the function that a context has under aimKey before each commit.
+// aimed calls the function that a context has under aimKey before each commit, and then its stepper.
 type aimed struct{ *client.Meta }
 
 type aimKey struct{}
@@ -85,7 +128,7 @@ func (a aimed) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 	if before, ok := ctx.Value(aimKey{}).(func(*meta.Txn)); ok {
 		before(txn)
 	}
-	return a.Meta.Commit(ctx, shard, txn)
+	return stepperOf(ctx)(ctx, txn, func(ctx context.Context) error { return a.Meta.Commit(ctx, shard, txn) })
 }
 
 // aimAtRelocation has clients write just before the fence of a split or move, before one of

@@ -45,8 +45,8 @@ type rewrites struct {
 	crash func()
 	// transitions: the bucket may have the rule, which moves current versions to otherClass.
 	transitions bool
-	// expiry: the bucket may have the rule that deletes what is below expiringPrefix.
-	expiry bool
+	// expiry, unless it is nil, is a rule that the bucket may have.
+	expiry *expiryRule
 
 	// world.mu guards the rest: how often clients may still get in its way, and their choices.
 	interferences int
@@ -85,8 +85,11 @@ func (w *world) setLifecycle(days int) error {
 			Transitions: []lifecycle.Transition{{Class: otherClass, Days: days}, {Class: topology.Standard, Noncurrent: true}},
 		})
 	}
-	if w.rewrites.expiry {
-		rules = append(rules, lifecycle.Rule{ID: "expiry", Enabled: true, Prefix: expiringPrefix, Days: expiryDays, NoncurrentDays: expiryDays})
+	if r := w.rewrites.expiry; r != nil {
+		rules = append(rules, lifecycle.Rule{
+			ID: "expiry", Enabled: true, Prefix: expiringPrefix,
+			Days: r.days, LoneMarkers: r.loneMarkers, NoncurrentDays: r.noncurrentDays, NoncurrentKeep: r.keep,
+		})
 	}
 	return w.s3.SetLifecycle(ctx, bucket, &lifecycle.Config{Rules: rules})
 }
@@ -123,19 +126,30 @@ func (w *world) startRewriter() {
 	w.rewrites.crash = func() { crashed.Store(true); cancel() }
 	open := func(expires bool) (*rewriter, *store.Store) {
 		stripes := client.NewStripes(place.Map, w.registry.Stripes, "").WriteWith(w.gateways[0].writer)
-		g := &rewriter{Store: w.rows, Stripes: stripes, w: w, crashed: crashed, expires: expires}
-		return g, store.New(g, g, place.Map, store.Options{Log: w.log, Day: lifecycleDay, Disturbances: place.Disturbances})
+		g := &rewriter{Store: w.rows, Stripes: stripes, w: w, crashed: crashed, expires: expires, verdicts: map[ashlar.RequestID]expiryVerdict{}}
+		return g, w.newStore(g, g, place, nil)
 	}
-	w.wg.Go(func() {
+	rewriteAll := func(ctx context.Context) {
 		g, s := open(false)
 		defer s.Close()
 		(&rewrite.Cluster{Store: s, Meta: g, Maps: place.Map, Status: place.Status, Log: w.log}).Run(ctx, lifecycleEvery)
+	}
+	w.wg.Go(func() {
+		rewriteAll(w.contested(ctx, rewriteJob, func(ctx context.Context) {
+			ctx, cancel := context.WithTimeout(ctx, eventPace)
+			defer cancel()
+			rewriteAll(ctx)
+		}, nil))
 	})
 	w.wg.Go(func() {
 		_, s := open(true)
 		defer s.Close()
+		_, rival := open(true)
+		defer rival.Close()
+		expire := func(ctx context.Context, s *store.Store) { _ = w.watch(s.Expire(ctx, 3*lifecycleEvery)) } // what fails is due again
+		ctx := w.contested(ctx, lifecycleJob, func(ctx context.Context) { expire(ctx, rival) }, nil)
 		for ; ctx.Err() == nil; _ = ashlar.Sleep(ctx, ashlar.PollPause(ctx, lifecycleEvery)) {
-			_ = w.watch(s.Expire(ctx, 3*lifecycleEvery)) // what fails is due again
+			expire(ctx, s)
 		}
 	})
 }
@@ -147,6 +161,8 @@ type rewriter struct {
 	w       *world
 	crashed *atomic.Bool
 	expires bool // it deletes versions and makes no copies
+	// verdicts are from the first attempt of each expiry: a later one may find it applied. world.mu guards them.
+	verdicts map[ashlar.RequestID]expiryVerdict
 }
 
 func (g *rewriter) DeleteStripes(ctx context.Context, id ashlar.BucketID, key string, extents []ashlar.Extent) error {
@@ -169,45 +185,56 @@ func (g *rewriter) WriteStripes(ctx context.Context, req wire.WriteRequest, body
 func (w *world) interfere(key string) {
 	w.mu.Lock()
 	r := rand.New(rand.NewPCG(w.rewrites.rand.Uint64(), 0))
-	all := slices.DeleteFunc(slices.Clone(w.model.objects), func(o *object) bool { return o.key != key || o.busy || !o.live() })
-	if len(all) == 0 || w.rewrites.interferences == 0 || r.IntN(3) > 0 {
-		w.mu.Unlock()
-		return
+	wanted := w.rewrites.interferences > 0 && r.IntN(3) == 0
+	if wanted {
+		w.rewrites.interferences--
 	}
-	o := oneOf(r, all...)
-	o.busy = true
-	w.rewrites.interferences--
 	w.mu.Unlock()
-	defer w.release(o)
-	w.inBackground(func() { w.alter(oneOf(r, w.gateways...), r, o) })
+	if wanted {
+		w.inBackground(func() { w.alterKey(r, key) })
+	}
 }
 
-// Commit tells the model of a switch or an expiry. It waits for the responses to requests for that
-// key, so that the model knows the version; the transaction may well be stale by then.
 func (g *rewriter) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	w := g.w
+	return stepperOf(ctx)(ctx, txn, func(ctx context.Context) error { return g.commit(ctx, shard, txn) })
+}
+
+// commit tells the model of a switch or an expiry. It waits for the responses to requests for that
+// key, so that the model knows the version; the transaction may well be stale by then.
+func (g *rewriter) commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	w, key := g.w, ""
 	dropped, copies := g.decode(txn)
-	if g.crashed.Load() {
+	switch {
+	case g.crashed.Load():
 		return errCrashed
+	case len(dropped) > 0:
+		key = dropped[0].Key
+	case g.expires:
+		key = expiringKey(txn)
 	}
-	if len(dropped) == 0 {
+	if key == "" {
 		return g.Store.Commit(ctx, shard, txn)
 	}
-	key := dropped[0].Key
 	w.interfere(key)
 	held := w.acquireKey(ctx, key)
 	if ctx.Err() != nil && held == nil {
 		return ashlar.E("simulation", key, ashlar.Busy, ctx.Err())
 	}
+	defer w.change(func() {
+		for _, o := range held {
+			o.busy = false
+		}
+	})
+	verdict, err := g.verdictOn(txn, key)
+	if err != nil {
+		return ashlar.E("simulation", key, ashlar.Busy, err)
+	}
 	w.mu.Lock()
 	sent, recoveries := time.Now(), w.model.recoveries
 	w.mu.Unlock()
-	err := g.Store.Commit(ctx, shard, txn)
+	err = g.Store.Commit(ctx, shard, txn)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, o := range held {
-		o.busy = false
-	}
 	if len(copies) == 0 {
 		w.count("expiry", err)
 	} else {
@@ -216,11 +243,26 @@ func (g *rewriter) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.T
 	switch {
 	case errors.As(err, new(*meta.ConditionError)) && w.model.undisturbed(recoveries):
 	case len(copies) == 0:
-		w.expired(held, dropped, sent, recoveries, err)
+		w.expired(held, dropped, verdict, sent, recoveries, err)
 	default:
 		w.switched(dropped[0], copies, recoveries, err)
 	}
 	return err
+}
+
+// verdictOn evaluates an expiry. None is sent that the checker could not evaluate.
+func (g *rewriter) verdictOn(txn *meta.Txn, key string) (expiryVerdict, error) {
+	g.w.mu.Lock()
+	verdict, known := g.verdicts[txn.ID]
+	g.w.mu.Unlock()
+	if known || !g.expires {
+		return verdict, nil
+	}
+	verdict, err := g.w.evaluateExpiry(txn, key)
+	if err == nil {
+		g.w.change(func() { g.verdicts[txn.ID] = verdict })
+	}
+	return verdict, err
 }
 
 // owner returns the live object that a trash entry is about, or nil.
@@ -293,8 +335,11 @@ func (w *world) finishRewrites() {
 	if _, defined := w.operator.Map().Class(otherClass); !defined { // a restore has undone its creation
 		w.rewrites.transitions = false
 	}
-	if w.rewrites.transitions || w.rewrites.expiry {
+	if w.rewrites.transitions || w.rewrites.expiry != nil {
 		w.insist(Recovery, "setting the lifecycle", func() error { return w.setLifecycle(0) })
+	}
+	if w.rewrites.expiry != nil && w.shape.Versioned { // the operator has deleted the earlier markers
+		w.writeExpiring(w.fork())
 	}
 	for began, n := time.Now(), 0; !w.failed(); n++ {
 		wait := ashlar.Backoff{Min: step, Max: time.Minute}.Pause(n)
@@ -342,5 +387,5 @@ func (w *world) rewritten() error {
 			return fmt.Errorf("%s (current: %t) has class %s and extent %+v", v.Key, v.Latest, class.Name, o.Extents[0])
 		}
 	}
-	return errors.Join(err, w.unexpired())
+	return errors.Join(err, w.unexpired(page.Objects))
 }

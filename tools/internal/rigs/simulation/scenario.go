@@ -40,6 +40,7 @@ type Shape struct {
 	// RealLogs gives each disk the segment log and its index.
 	RealLogs bool
 	Clients
+	Limits
 }
 
 // Event is a failure or a command. Its targets are chosen when it happens, so it stays
@@ -97,6 +98,7 @@ func Generate(seed uint64) Scenario {
 	addClients(r, &s)
 	addFullFileSystem(&s)
 	addSnapshots(&s)
+	addRarePaths(&s)
 	return s
 }
 
@@ -154,7 +156,7 @@ func (s Shape) String() string {
 
 func (s Scenario) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d: %v, clients %+v\n", s.Seed, s.Shape, s.Shape.Clients)
+	fmt.Fprintf(&b, "seed %d: %v, clients %+v, limits %+v\n", s.Seed, s.Shape, s.Shape.Clients, s.Shape.Limits)
 	if s.Undelete {
 		b.WriteString("  during each event: a restore to a time (-undelete)\n")
 	}

@@ -41,9 +41,10 @@ const (
 	stagedNaps = 14
 )
 
-// WithSites returns the scenario with a second site. A standby accepts no changes of accounts.
+// WithSites returns the scenario with a second site. A standby accepts no changes of accounts,
+// and the model of quotas has only one bucket.
 func (s Scenario) WithSites() Scenario {
-	s.Sites, s.Shape.Tenants, s.Shape.AuditDays = true, false, 0
+	s.Sites, s.Shape.Tenants, s.Shape.AuditDays, s.Shape.Metered = true, false, 0, false
 	return s
 }
 

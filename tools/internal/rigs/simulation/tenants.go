@@ -37,6 +37,7 @@ var errOwnsBuckets = errors.New("the account still owns buckets")
 func addTenants(s *Scenario) {
 	if r := rand.New(rand.NewPCG(s.Seed, 12)); r.IntN(tenantsEvery) == 0 {
 		s.Shape.Tenants, s.Shape.AuditDays = true, oneOf(r, 0, 1, 365, 365)
+		s.Shape.Gateways = max(s.Shape.Gateways, 2) // one caches what the other changes
 	}
 }
 
@@ -114,13 +115,12 @@ func (w *world) startAdministration() {
 	configured, err := iam.NewStatic(iam.KeyConfig{}, nil) // without a root secret, no time goes into deriving a key from it
 	must(err)
 	for _, g := range w.gateways {
-		log := audittest.New(audittest.Config{Queues: g.Events(), Meta: g.rows, Objects: archive, Quorum: commandRecords{w, &process{at: g.node}}, Gateway: g.node.name})
-		log.KeepBytes = auditKeepBytes
-		users := directory.New(g.rows, configured, directory.Options{Maps: g.Jobs().Map})
+		log := w.newAuditLog(g.Store, g, archive)
+		users := directory.New(g.rows, configured, directory.Options{Maps: g.Jobs().Map, CacheBytes: w.shape.CacheBytes, CacheExpiry: w.shape.CacheExpiry})
 		a.gateways = append(a.gateways, &adminGateway{g, users, log})
-		for _, run := range []func(context.Context){log.Run, g.IndexBuilder().Run, users.IndexBuilder(g.Jobs()).Run} {
-			a.jobs.Go(func() { run(ctx) })
-		}
+		a.jobs.Go(func() { log.Run(w.chaining(ctx, archive)) })
+		a.jobs.Go(func() { g.IndexBuilder().Run(ctx) })
+		a.jobs.Go(func() { users.IndexBuilder(g.Jobs()).Run(ctx) })
 	}
 	w.wg.Go(a.jobs.Wait)
 	w.change(func() { w.admin = a })

@@ -35,9 +35,9 @@ const (
 // Returns is the property of a restore to a time.
 const Returns Property = "(l) a restore to a time returns each object, or names it"
 
-// WithUndelete returns the scenario with versioning, and with restores to a time.
+// WithUndelete returns the scenario with versioning, and with restores to a time, which no quota stops.
 func (s Scenario) WithUndelete() Scenario {
-	s.Undelete, s.Shape.Versioned = true, true
+	s.Undelete, s.Shape.Versioned, s.Shape.Metered = true, true, false
 	return s
 }
 

@@ -107,7 +107,7 @@ func (w *world) alter(g *gateway, r *rand.Rand, o *object) {
 	case 1:
 		w.mark(g, r, o)
 	default:
-		if !w.deleteLocked(g, o) {
+		if !w.deleteLocked(g, r, o) {
 			_ = w.deleteVia(g, o) // the model keeps both outcomes
 		}
 	}
@@ -186,7 +186,7 @@ func (w *world) write(req write) error {
 		defer w.release(o)
 	}
 	w.model.doubt(o, req.content)
-	recoveries := w.model.recoveries
+	recoveries, admitted := w.model.recoveries, w.admission()
 	w.mu.Unlock()
 	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout+req.slow)
 	defer cancel()
@@ -210,6 +210,9 @@ func (w *world) write(req write) error {
 		w.model.protect(o, stored)
 		if !req.old {
 			w.checkAcknowledged(o)
+		}
+		if !req.old && o != req.over {
+			admitted(o)
 		}
 	}
 	return nil
@@ -264,18 +267,19 @@ func (w *world) copy(g *gateway, r *rand.Rand, source *object) {
 
 func (w *world) delete(o *object) error { return w.deleteVia(w.gateways[0], o) }
 
-// deleteVia deletes an object whatever locks it has.
-func (w *world) deleteVia(g *gateway, o *object) error {
+// deleteVia deletes an object, unless it has a retention in compliance mode.
+func (w *world) deleteVia(g *gateway, o *object) (err error) {
 	ctx, cancel := w.requestContext()
 	defer cancel()
 	w.mu.Lock()
+	recoveries, lockable, was := w.model.recoveries, o.lockable, o.marks
 	w.model.doubt(o, nil)
-	recoveries, lockable := w.model.recoveries, o.lockable
 	w.mu.Unlock()
 	if lockable {
-		_ = g.SetLegalHold(ctx, bucket, o.key, o.version, false) // if it stays, the DELETE fails
+		err = w.unlockAndDelete(ctx, g, o, was, recoveries)
+	} else {
+		_, err = g.DeleteObject(ctx, bucket, o.key, o.version, account, store.Conditions{})
 	}
-	_, err := g.DeleteObject(ctx, bucket, o.key, o.version, account, store.Conditions{Bypass: lockable})
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.countFor(o, "DELETE", err)
@@ -366,8 +370,12 @@ func (w *world) checkWriteError(method string, o *object, err error) {
 	}
 }
 
-// checkError accepts the errors that become a 503, or say that the disks are full.
+// checkError accepts the errors that become a 503, or say that the disks are full or a quota is reached.
 func (w *world) checkError(method string, o *object, err error) {
+	if path := quotaPath(err); path != "" && w.shape.Metered && method != "DELETE" {
+		w.count(path, nil)
+		return
+	}
 	switch ashlar.KindOf(err) {
 	case ashlar.Unavailable, ashlar.Busy, ashlar.Stale, ashlar.Full:
 	default:

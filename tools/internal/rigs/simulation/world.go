@@ -69,6 +69,8 @@ type world struct {
 	journalWasFull bool
 	listDelay      time.Duration // the mean time that a host takes to list its pieces
 	trap           *trap
+	holds          map[string]int // the steps that were held for a rival, by job
+	quotas         quotas
 	model          model
 	result         Result
 
@@ -83,7 +85,7 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 		shape: s.Shape, diskBytes: diskBytes(s.Shape), trace: log, ctx: ctx, began: time.Now(),
 		gateway: node{name: "gateway"}, gatewayPacer: &pacer{slowed: slowedOnHost}, changed: make(chan struct{}),
 		rand: rand.New(rand.NewPCG(s.Seed, 1)), wiped: map[ashlar.ReplicaID]bool{}, model: newModel(),
-		freed: map[ashlar.WriteID]string{}, dangling: map[ashlar.WriteID]bool{},
+		freed: map[ashlar.WriteID]string{}, dangling: map[ashlar.WriteID]bool{}, holds: map[string]int{},
 		result: Result{Seed: s.Seed, Counts: newCounts()}, director: director{doubts: map[doubtKey]*doubtAge{}},
 	}
 	w.log = slog.New(watcher{w, cmp.Or(log, slog.New(slog.DiscardHandler)).Handler()})
