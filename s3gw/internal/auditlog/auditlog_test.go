@@ -146,17 +146,24 @@ type gateway struct {
 	stop func()
 }
 
-func (w *world) gateway() *gateway {
+// idleLog returns a log that does not run.
+func (w *world) idleLog() (*Log, *link) {
 	k := &link{Store: w.rows, w: w}
 	s := store.New(k, nil, func() *topology.Map {
 		return &topology.Map{Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 4), Generation: w.generation.Load()}
 	}, store.Options{Log: slog.New(slog.DiscardHandler)})
 	l := New(Config{Queues: s.Events(), Meta: k, Objects: w, Quorum: w, Gateway: "g"})
 	l.KeepBytes = 400 << 10
+	w.Cleanup(s.Close)
+	return l, k
+}
+
+func (w *world) gateway() *gateway {
+	l, k := w.idleLog()
 	ctx, cancel := context.WithCancel(w.Context())
 	var running sync.WaitGroup
 	running.Go(func() { l.Run(ctx) })
-	g := &gateway{l, k, sync.OnceFunc(func() { cancel(); running.Wait(); s.Close() })}
+	g := &gateway{l, k, sync.OnceFunc(func() { cancel(); running.Wait() })}
 	w.Cleanup(g.stop)
 	synctest.Wait()
 	return g
