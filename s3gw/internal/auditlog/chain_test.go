@@ -131,16 +131,17 @@ func TestChainingWithEachCallFailing(t *testing.T) {
 	sweep(t, func(w *world, f *fuse) bool {
 		l := w.logWith(audit.Settings{Notify: []string{"siem"}})
 		w.pend("a", "b")
+		w.commands = []string{"command"}
 		intercept(l, func(*meta.Txn) error { return f.next() })
 		_, err := l.chainAll(w.Context(), true)
 		failed := f.disarm()
 		if failed && !errors.Is(err, errInjected) || !failed && err != nil {
 			w.Errorf("got %v", err)
 		}
-		if got := resourcesOf(w.chained(l)); !slices.Equal(got, []string{"a", "b"}) {
+		if got := resourcesOf(w.chained(l)); !slices.Equal(got, []string{"command", "a", "b"}) {
 			w.Errorf("the log has %q", got)
 		}
-		w.expectQueue(l, 2, 0)
+		w.expectQueue(l, 3, 0)
 		return failed
 	})
 }

@@ -154,3 +154,23 @@ func TestAnExclusiveTurnEndsBeforeItsLease(t *testing.T) {
 		}
 	})
 }
+
+func TestALeaseIsReleasedAfterAFailedHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rows := metatest.NewModel()
+		g := newGateway(rows, 1)
+		_, err := g.Worker(Job{Name: "test", Lease: testLease, Yield: true, Turn: func(ctx context.Context, turn *Turn) error {
+			if mine, err := turn.Hold(ctx); !mine {
+				return err
+			}
+			g.cutOff.Store(true)
+			defer g.cutOff.Store(false)
+			time.Sleep(testLease * 5 / 8)
+			_, err := turn.Hold(ctx)
+			return err
+		}}).Round(t.Context())
+		if free := newGateway(rows, 1).takes(t); !free || !errors.Is(err, errTest) {
+			t.Errorf("the lease is free: %v, after %v", free, err)
+		}
+	})
+}

@@ -1,0 +1,188 @@
+package directory
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/iam/session"
+	"ashlar/s3gw/policy"
+	"ashlar/s3gw/sigv4"
+)
+
+// loadAfter asks a cache for a name whose load takes so long, and then has that result.
+func loadAfter(ctx context.Context, c *cache, name string, d time.Duration, result error) (loaded bool, err error) {
+	_, err = c.get(ctx, time.Now, name, func(ctx context.Context) (sigv4.Credential, time.Time, error) {
+		loaded = true
+		time.Sleep(d)
+		return sigv4.Credential{}, time.Time{}, errors.Join(result, ctx.Err())
+	})
+	return loaded, err
+}
+
+func newCache() *cache { return &cache{loads: make(chan struct{}, loadsMax)} }
+
+func TestRequestsShareALoad(t *testing.T) {
+	for _, result := range []error{nil, sigv4.ErrUnknownKey, errInjected} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCache()
+			gone, cancel := context.WithCancel(t.Context())
+			cancel()
+			var requests sync.WaitGroup
+			for i, ctx := range []context.Context{gone, t.Context()} { // the one that loads has lost its client
+				requests.Go(func() {
+					if loaded, err := loadAfter(ctx, c, "key", time.Second, result); loaded != (i == 0) || !errors.Is(err, result) {
+						t.Errorf("request %d loads: %v, and gets %v, want %v", i, loaded, err, result)
+					}
+				})
+				synctest.Wait()
+			}
+			if _, err := loadAfter(gone, c, "key", 0, nil); !ashlar.Is(err, ashlar.Unavailable) {
+				t.Errorf("a request that waits without a client: %v", err)
+			}
+			requests.Wait()
+			if loaded, _ := loadAfter(t.Context(), c, "key", 0, nil); loaded != (result == errInjected) {
+				t.Errorf("after %v, the next request loads: %v", result, loaded)
+			}
+		})
+	}
+}
+
+func TestLoadsAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCache()
+		var requests sync.WaitGroup
+		for i := range loadsMax {
+			requests.Go(func() { _, _ = loadAfter(t.Context(), c, fmt.Sprint(i), 2*readTimeout, nil) }) // they only occupy it
+		}
+		synctest.Wait()
+		if loaded, err := loadAfter(t.Context(), c, "key", 0, nil); loaded || !ashlar.Is(err, ashlar.Busy) {
+			t.Errorf("one more loads: %v, %v", loaded, err)
+		}
+		requests.Wait()
+		if loaded, err := loadAfter(t.Context(), c, "key", 0, nil); !loaded || err != nil {
+			t.Errorf("afterwards it loads: %v, %v", loaded, err)
+		}
+	})
+}
+
+// A full cache drops what has expired. If that frees no more than a quarter, it drops everything.
+func TestTheCacheIsBounded(t *testing.T) {
+	for expired, left := range map[int]int{0: 0, cacheMax / 4: 0, cacheMax/4 + 1: cacheMax*3/4 - 1} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCache()
+			for i := range cacheMax + 1 {
+				if i == expired {
+					time.Sleep(keepFor)
+				}
+				_, err := loadAfter(t.Context(), c, fmt.Sprint(i), 0, nil)
+				must(t, err)
+			}
+			if got := len(c.mu.entries) - 1; got != left {
+				t.Errorf("with %d expired entries, %d are left, want %d", expired, got, left)
+			}
+		})
+	}
+}
+
+func TestParsedPoliciesAreSharedAndBounded(t *testing.T) {
+	var texts parsed
+	if first := texts.parse(allowAll); first != texts.parse(allowAll) {
+		t.Error("a policy is parsed twice")
+	}
+	for i := range textsMax {
+		if got := texts.parse(fmt.Sprint(i)).Evaluate(&policy.Request{Action: "s3:GetObject"}); got != policy.Deny || len(texts.of) > textsMax {
+			t.Fatalf("an unreadable policy says %v; %d are remembered", got, len(texts.of))
+		}
+	}
+}
+
+func TestATokenBeforeTheFirstSession(t *testing.T) {
+	w := newWorld(t)
+	for length, reads := range map[int]int64{session.TokenBytesMax: 1, session.TokenBytesMax + 1: 0} {
+		_, err := w.one.Lookup(t.Context(), session.Prefix+"KEY", strings.Repeat("A", length))
+		if got := w.meta.gets.Swap(0); err != sigv4.ErrInvalidToken || got != reads {
+			t.Errorf("a token of %d bytes: %v after %d reads", length, err, got)
+		}
+	}
+}
+
+// reconfigured returns a gateway that has only a root key.
+func (w *world) reconfigured(t *testing.T, rootKey string) *Directory {
+	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: rootKey, SecretKey: "root-secret"}, nil)
+	must(t, err)
+	return New(w.meta, accounts, Options{Clock: w.one.clock})
+}
+
+func TestKeysEndWithTheirConfiguredAccount(t *testing.T) {
+	w := newWorld(t)
+	w.home = w.one.AccountByID("222")
+	key, _ := w.user(t, "ann")
+	if got := w.reconfigured(t, "ROOT").Examine(t.Context(), key, ""); got.Reason != "the account was deleted" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestARootsServiceAccountPausesWithoutThatKey(t *testing.T) {
+	w := newWorld(t)
+	w.rootAccount(t, w.home, "ROOT", "service")
+	if got := w.two.Examine(t.Context(), "service", ""); got.Reason != "" || !got.Holder.ServiceAccount {
+		t.Errorf("with the root key: %+v", got)
+	}
+	d := w.reconfigured(t, "ANOTHER")
+	_, err := d.Lookup(t.Context(), "service", "")
+	if got := d.Examine(t.Context(), "service", ""); !errors.Is(err, errRootReplaced) || !got.Paused {
+		t.Errorf("without it: %v, %+v", err, got)
+	}
+}
+
+func TestScopeAtItsLimits(t *testing.T) {
+	w := newWorld(t)
+	padded := func(bytes int) string { return allowAll + strings.Repeat(" ", bytes-len(allowAll)) }
+	arns := func(n int) []string { return strings.Fields(strings.Repeat(builtinARN+"AmazonS3FullAccess ", n)) }
+	for name, c := range map[string]struct {
+		text string
+		arns []string
+		code string
+	}{
+		"none":             {"", nil, "OK"},
+		"the longest text": {padded(scopeBytesMax), nil, "OK"},
+		"a longer text":    {padded(scopeBytesMax + 1), nil, "PackedPolicyTooLarge"},
+		"no policy":        {"{}", nil, "MalformedPolicyDocument"},
+		"the most ARNs":    {"", arns(scopeARNsMax), "OK"},
+		"more ARNs":        {"", arns(scopeARNsMax + 1), "PackedPolicyTooLarge"},
+		"an unknown ARN":   {"", []string{builtinARN + "Nothing"}, "NoSuchEntity"},
+	} {
+		claims := session.Claims{Sort: session.OfRoot, Parent: "ROOT"}
+		if err := w.one.Scope(t.Context(), w.home, &claims, c.text, c.arns); codeOf(err) != c.code {
+			t.Errorf("%s: %v, want %s", name, err, c.code)
+		} else if err == nil {
+			cred := w.mintFor(t, claims)
+			if got := may(t, w.two, cred.AccessKey, cred.Token, "s3:GetObject", "arn:aws:s3:::b/k"); got != policy.Allow || claims.Scoped != (name != "none") {
+				t.Errorf("%s: %v with %+v", name, got, claims)
+			}
+		}
+	}
+}
+
+func TestNamesAccount(t *testing.T) {
+	w := newWorld(t)
+	lab := w.tenant(t)
+	_, err := w.one.SuspendTenant(t.Context(), lab.Name, true)
+	must(t, err)
+	for arn, want := range map[string]bool{
+		"arn:aws:iam::222:role/r": true, "arn:aws:iam::222": true, "arn:aws:iam::" + lab.Id + ":role/r": true,
+		"arn:aws:iam::999999999999:role/r": false, "arn:aws:iam::other:role/r": false, "arn:aws:iam:222": false,
+	} {
+		if got, err := w.two.NamesAccount(t.Context(), arn); got != want || err != nil {
+			t.Errorf("%s: %v, %v", arn, got, err)
+		}
+	}
+}
