@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"context"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -122,4 +123,35 @@ func TestACachedStatusAdvisesNoRemoval(t *testing.T) {
 			t.Errorf("the shared result was changed: %+v", last.status.Codes)
 		}
 	})
+}
+
+func TestAStatusIsSharedUntilTheNextMayBeComputed(t *testing.T) {
+	s := newCommanded(t).sched
+	s.view.Store(&view{m: &topology.Map{}})
+	first, err := s.judge()
+	if err != nil || s.verdict.last.Load() != first || s.verdict.until.Before(first.facts.Now) {
+		t.Fatalf("%+v is shared until %v: %v", s.verdict.last.Load(), s.verdict.until, err)
+	}
+	for until, shared := range map[time.Time]bool{time.Now().Add(time.Hour): true, {}: false} {
+		s.verdict.until, first = until, s.verdict.last.Load()
+		if got, err := s.judge(); err != nil || (got == first) != shared {
+			t.Errorf("until %v: shared is %t: %v", until, got == first, err)
+		}
+	}
+}
+
+func TestRenewingTheStatusEndsWithItsContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	var v verdict
+	large, computed := &topology.Map{Disks: make([]topology.Disk, quickDisksMax+1)}, 0
+	err := v.renewFor(ctx, time.Hour, func() *topology.Map { return large }, func() (*judged, error) {
+		if computed++; computed > 1 {
+			t.Fatal("the status is computed again")
+		}
+		return nil, nil
+	})
+	if err != context.Canceled {
+		t.Error(err)
+	}
 }

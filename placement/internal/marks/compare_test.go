@@ -132,3 +132,56 @@ func TestReplaced(t *testing.T) {
 		}
 	}
 }
+
+func TestAllMembersNameTheSameLeader(t *testing.T) {
+	a, b := after(1, "A.", leads), after(2, "A.", leads) // one has not noticed the end of its term
+	if one, other := Compare(a, []*Mark{b}).Leader, Compare(b, []*Mark{a}).Leader; one != other {
+		t.Errorf("%s and %s", one, other)
+	}
+}
+
+func TestEachSilentMemberIsNamedOnce(t *testing.T) {
+	if got := Compare(after(3, "A.", olderThan("p1", "p0")), nil).Silent; !slices.Equal(got, []string{"p0", "p1", "p2"}) {
+		t.Error(got)
+	}
+}
+
+func TestOnlyTheNewestMemberContinuesARecovery(t *testing.T) {
+	fourth := func(m *Mark) { m.Members = append(m.Members, &Member{Id: 4, Name: "p4"}) }
+	c := Compare(after(4, "A..", fourth), []*Mark{after(1, "A..", fourth, olderThan()), after(2, "A..", fourth, olderThan()), after(3, "A...", fourth)})
+	if older := slices.Sorted(maps.Keys(c.Older)); !c.Recover || !slices.Equal(older, []string{"p1", "p2", "p4"}) {
+		t.Errorf("recover %t, older %v", c.Recover, c.Older)
+	}
+}
+
+func TestAMemberOfVersion4WithTheSameMapOutlivesAnOlderCopy(t *testing.T) {
+	if got := Compare(after(1, "A.", olderThan()), []*Mark{{Name: "p3", Legacy: true, Epoch: 2}}).Survivor(); got != "p3" {
+		t.Error(got)
+	}
+}
+
+func TestAMemberRemovedAfterARecoveryIsReplaced(t *testing.T) {
+	if !Compare(after(1, "R."), []*Mark{after(2, "R..", removed(1))}).Replaced("p1", "here") {
+		t.Error("a recovery that the member knows frees its place")
+	}
+	first := func(m *Mark) { m.Members[0].Id, m.Removed = 4, []uint64{1} }
+	if Compare(after(1, "A."), []*Mark{after(2, "A..", first)}).Replaced("p1", "here") {
+		t.Error("a successor on the same server keeps the member out")
+	}
+}
+
+func TestOnlyACurrentMemberCountsAsTheLeader(t *testing.T) {
+	running := func(m *Mark) { m.Running = true }
+	for name, c := range map[string]struct {
+		marks     []*Mark
+		leader    string
+		olderRuns bool
+	}{
+		"a current one": {[]*Mark{after(1, "A."), after(2, "A..", leads, running, remembers(1, 3))}, "p2", false},
+		"an older one":  {[]*Mark{after(1, "A.", leads, running), after(2, "A..", remembers(1, 3))}, "", true},
+	} {
+		if got := Compare(c.marks[0], c.marks[1:]); got.Leader != c.leader || got.OlderRuns() != c.olderRuns {
+			t.Errorf("%s: %q leads, and an older member runs: %t", name, got.Leader, got.OlderRuns())
+		}
+	}
+}

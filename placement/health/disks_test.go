@@ -1,0 +1,106 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"ashlar/placement/topology"
+)
+
+// addDisk adds a disk of the first host that no placement group has.
+func addDisk(m *topology.Map, f *Facts, d topology.Disk, facts DiskFacts) {
+	d.Host, d.Name, d.Bytes = 1, fmt.Sprint("b1/x", len(m.Disks)), 4<<30
+	f.Disks[topology.DiskNum(len(m.Disks))] = facts
+	m.Disks = append(m.Disks, d)
+}
+
+func TestEightDisksAreNamedAndTheRestCounted(t *testing.T) {
+	for name, c := range map[string]struct {
+		code string
+		note bool
+		add  func(m *topology.Map, f *Facts, n topology.DiskNum)
+	}{
+		"full": {DiskFull, false, func(m *topology.Map, f *Facts, n topology.DiskNum) {
+			m.Disks[n].Bytes, f.Disks[n] = 100<<30, DiskFacts{UsedBytes: fullPercent << 30}
+		}},
+		"failed":   {DiskFailed, false, func(m *topology.Map, _ *Facts, n topology.DiskNum) { m.Disks[n].State = topology.DiskFailed }},
+		"draining": {DiskDraining, true, func(m *topology.Map, _ *Facts, n topology.DiskNum) { m.Disks[n].Drain = true }},
+		"rebuilt": {DiskReplace, true, func(m *topology.Map, f *Facts, _ topology.DiskNum) {
+			addDisk(m, f, topology.Disk{State: topology.DiskOut}, DiskFacts{})
+		}},
+		"emptied": {DiskReplace, true, func(m *topology.Map, f *Facts, _ topology.DiskNum) {
+			addDisk(m, f, topology.Disk{Drain: true}, DiskFacts{Displaced: Displaced{Known: true}})
+		}},
+		"refused": {DeviceRefused, false, func(_ *topology.Map, f *Facts, _ topology.DiskNum) {
+			f.UnusedDevices = append(f.UnusedDevices, Device{"b1", "/dev/sdx: it has a file system."})
+		}},
+	} {
+		m, f := healthy(t)
+		for n := 1; n <= perCodeMax+2; n++ {
+			c.add(m, &f, topology.DiskNum(n))
+			codes := raised(Judge(m, f), c.code)
+			if len(codes) != min(n, perCodeMax+1) {
+				t.Fatalf("%d %s: %+v", n, name, codes)
+			}
+			for i, code := range codes {
+				if counts := strings.HasPrefix(code.Summary, fmt.Sprintf("… and %d ", n-perCodeMax)); counts != (i == perCodeMax) || code.Note != c.note {
+					t.Errorf("%d %s, line %d: %+v", n, name, i, code)
+				}
+			}
+		}
+	}
+}
+
+func TestWhatIsSaidOfADisk(t *testing.T) {
+	spare := func(d topology.Disk, facts DiskFacts) func(*topology.Map, *Facts) {
+		return func(m *topology.Map, f *Facts) { addDisk(m, f, d, facts) }
+	}
+	rebuilt := func(edit func(*Facts)) func(*topology.Map, *Facts) {
+		return func(m *topology.Map, f *Facts) {
+			addDisk(m, f, topology.Disk{State: topology.DiskOut}, DiskFacts{Reason: "EIO", Drive: Drive{Slot: "7", Serial: "ZL2"}})
+			edit(f)
+		}
+	}
+	const pulled = "b1/x24 (serial ZL2, host b1, drive bay 7): EIO. Its data was rebuilt elsewhere"
+	for name, c := range map[string]struct {
+		edit                func(*topology.Map, *Facts)
+		code, summary, next string // of next, a part
+		note                bool
+	}{
+		"safe to pull":     {rebuilt(func(*Facts) {}), DiskReplace, pulled + "; safe to pull.", "ashlar disk replace b1/x24", true},
+		"a pending check":  {rebuilt(func(f *Facts) { f.Check.Pending = true }), DiskReplace, pulled + ". Do not pull it yet: the data check has not ended.", "the data check", true},
+		"an outdated map":  {rebuilt(func(f *Facts) { f.Outdated = true }), DiskReplace, pulled + ". Do not pull it yet: the cluster map is outdated.", "ashlar recover", true},
+		"stripes at risk":  {rebuilt(func(f *Facts) { f.Check.Pending, f.RepairSurvives = true, &Survival{} }), DiskReplace, pulled + ". Do not pull it yet: there are stripes that lack pieces.", "repaired", true},
+		"not checked yet":  {spare(topology.Disk{Drain: true}, DiskFacts{}), DiskDraining, "b1/x24 is being emptied: its host is still checking whether it has the only copy of any piece.", "empty", true},
+		"the only copy":    {spare(topology.Disk{Drain: true}, DiskFacts{Displaced: Displaced{Known: true, Bytes: 512}}), DiskDraining, "b1/x24 is being emptied: " + Size(512) + " of pieces exist only on it.", "empty", true},
+		"new":              {spare(topology.Disk{}, DiskFacts{}), DiskUnused, "1 disk holds nothing: new, or replaced by other disks. A plan gives it a share.", "ashlar plan", true},
+		"unknown contents": {spare(topology.Disk{}, DiskFacts{UsedBytes: 1}), DiskUnused, "1 disk is in no placement group, but may have the only copy of some pieces: b1/x24.", "keep", true},
+		"of another medium": {func(m *topology.Map, f *Facts) {
+			table := m.Table(0)
+			table.Medium = topology.MediumHDD
+			m.Tables = []topology.Table{table}
+			addDisk(m, f, topology.Disk{Medium: topology.MediumSSD}, DiskFacts{})
+		}, DiskUnused, "No storage class uses the medium of 1 disk.", "ashlar class create", true},
+		"refused": {func(_ *topology.Map, f *Facts) { f.UnusedDevices = []Device{{"b2", "/dev/sdx: it has a file system."}} },
+			DeviceRefused, "b2 does not use /dev/sdx: it has a file system.", "ashlar disk list on b2", false},
+		"absent": {func(m *topology.Map, f *Facts) {
+			addDisk(m, f, topology.Disk{State: topology.DiskFailed}, DiskFacts{Absent: true, Reason: "gone"})
+			m.Groups, m.Shards = nil, nil
+		}, DiskFailed, "b1/x24: gone. If daemon.toml no longer names it, add it to disks there, and restart the daemon.", "if daemon.toml is an older copy", false},
+		"a lost target": {func(m *topology.Map, f *Facts) {
+			addDisk(m, f, topology.Disk{State: topology.DiskOut}, DiskFacts{})
+			m.Groups[0].Fills = []topology.Fill{{From: 0, Gap: true}}
+		}, DiskFailed, "b1/x24: its daemon fenced it. What it may have received during a move is being rebuilt.", "journalctl -u ashlar-daemon on b1", false},
+		"replaced": {func(m *topology.Map, f *Facts) {
+			addDisk(m, f, topology.Disk{State: topology.DiskOut}, DiskFacts{Absent: true})
+			m.Disks[24].Host, m.Groups[0].Fills = 0, []topology.Fill{{From: 24}}
+		}, DiskFailed, "b1/x24: its daemon fenced it. Its data for 1 group is being rebuilt on other disks.", "wait until the rebuild is done", false},
+	} {
+		m, f := healthy(t)
+		c.edit(m, &f)
+		if got := raised(Judge(m, f), c.code); len(got) != 1 || got[0].Summary != c.summary || !strings.Contains(got[0].Next, c.next) || got[0].Note != c.note {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
