@@ -37,20 +37,3 @@ func TestTheStatusShowsTheDataCheck(t *testing.T) {
 		}
 	}
 }
-
-func TestTheClaimOfAnOlderMemberWithoutALeaderIsWithdrawn(t *testing.T) {
-	st := Status{Codes: []Code{{Code: QuorumLost, Summary: "No leader. Reads and writes continue."}}}
-	if got := st.WithoutQuorum().Codes[0].Summary; got != noLeader {
-		t.Error(got)
-	}
-}
-
-func TestStoredBytesLeaveOutTheDisksOfOtherClasses(t *testing.T) {
-	m, f := healthy(t)
-	want := Judge(m, f).Capacity.StoredBytes
-	m.Tables = []topology.Table{m.Table(0)}
-	addDisk(m, &f, topology.Disk{}, DiskFacts{UsedBytes: 1 << 30})
-	if got := Judge(m, f).Capacity.StoredBytes; got != want || want != 24*768*4/6 {
-		t.Errorf("%d bytes are stored, and %d without that disk", got, want)
-	}
-}

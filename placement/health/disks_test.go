@@ -84,6 +84,13 @@ func TestWhatIsSaidOfADisk(t *testing.T) {
 		}, DiskUnused, "No storage class uses the medium of 1 disk.", "ashlar class create", true},
 		"refused": {func(_ *topology.Map, f *Facts) { f.UnusedDevices = []Device{{"b2", "/dev/sdx: it has a file system."}} },
 			DeviceRefused, "b2 does not use /dev/sdx: it has a file system.", "ashlar disk list on b2", false},
+		"without a free segment": {func(m *topology.Map, f *Facts) {
+			roomy(m, f, func(n int) uint32 { return uint32(min(n, 1)) * 100 })
+		}, DiskFull, "b1/d01 is full: it accepts no more pieces (0 % of its bytes are in use).", makeRoom, false},
+		"no disk for another rebuild": {func(m *topology.Map, f *Facts) {
+			m.Groups, m.Settings.GroupBits, f.Moves.NoDisk = m.Groups[:1], 0, "none is free"
+			m.Groups[0].Disks, m.Disks[0].State = []topology.DiskNum{0, 8, 16, 4, 12, 20}, topology.DiskFailed
+		}, DiskFailed, "b1/d01: its daemon fenced it. 1 group has one piece fewer until it is back or its data is rebuilt.", "journalctl", false},
 		"absent": {func(m *topology.Map, f *Facts) {
 			addDisk(m, f, topology.Disk{State: topology.DiskFailed}, DiskFacts{Absent: true, Reason: "gone"})
 			m.Groups, m.Shards = nil, nil

@@ -1,0 +1,39 @@
+package health
+
+import (
+	"testing"
+
+	"ashlar/placement/topology"
+)
+
+func TestTheClaimOfAnOlderMemberWithoutALeaderIsWithdrawn(t *testing.T) {
+	st := Status{Codes: []Code{{Code: QuorumLost, Summary: "No leader. Reads and writes continue."}}}
+	if got := st.WithoutQuorum().Codes[0].Summary; got != noLeader {
+		t.Error(got)
+	}
+}
+
+func TestStoredBytesLeaveOutTheDisksOfOtherClasses(t *testing.T) {
+	m, f := healthy(t)
+	want := Judge(m, f).Capacity.StoredBytes
+	m.Tables = []topology.Table{m.Table(0)}
+	addDisk(m, &f, topology.Disk{}, DiskFacts{UsedBytes: 1 << 30})
+	if got := Judge(m, f).Capacity.StoredBytes; got != want || want != 24*768*4/6 {
+		t.Errorf("%d bytes are stored, and %d without that disk", got, want)
+	}
+}
+
+func TestWithoutQuorumLeavesItsOriginalAlone(t *testing.T) {
+	st := Judge(healthy(t))
+	if st.WithoutQuorum(); st.Classes[0].Reads != st.Reads {
+		t.Errorf("%+v", st.Classes)
+	}
+}
+
+func TestAServiceWithoutTLSIsShown(t *testing.T) {
+	m, f := healthy(t)
+	f.Services = []Service{{Role: "gateway", Name: "g1"}}
+	if u := Judge(m, f).Unauthenticated; u == nil || len(u.NoTLS["gateway"]) != 1 {
+		t.Errorf("%+v", u)
+	}
+}
