@@ -195,14 +195,14 @@ func (w *world) readAudit(g *adminGateway) (*auditReading, error) {
 	for _, line := range read.lines {
 		read.Add(line)
 	}
-	if !read.Finish() {
+	if !read.Finish() && w.setbacks.damaged.IsZero() {
 		w.failLocked(Administered, "the audit log is damaged: %s", strings.Join(read.Problems, "; "))
 	}
 	if a.head = max(a.head, read.Head.Seq); read.start > 0 {
 		w.count("audit verify after records have left the log", nil)
 	}
 	for _, c := range a.changes {
-		if n := read.succeeded[c.request]; n > 1 {
+		if n := read.succeeded[c.request]; n > 1 && c.sent.After(w.setbacks.damaged) {
 			w.failLocked(Administered, "%s %s is in the audit log %d times", c.action, c.name, n)
 		}
 	}

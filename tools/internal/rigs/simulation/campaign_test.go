@@ -286,6 +286,9 @@ func campaign(t *testing.T, first, last uint64) *Totals {
 		})
 	}
 	wg.Wait()
+	if err := totals.CheckStopped(); err != nil {
+		t.Error(err)
+	}
 	return &totals
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"ashlar"
 	"ashlar/segment"
-	"ashlar/tools/internal/recovery"
 )
 
 func TestSurvives(t *testing.T) {
@@ -126,33 +125,5 @@ func TestShrinkKeepsWhatMatters(t *testing.T) {
 	want := []Event{{Kind: "x", After: time.Minute, Count: 3}, {Kind: "y", After: 3 * time.Minute, Count: 1}}
 	if !slices.Equal(got.Events, want) {
 		t.Errorf("shrunk to %+v, want %+v", got.Events, want)
-	}
-}
-
-// A report of damage fails the run if the journal is intact, and ends the checks if it is not.
-func TestCheckerDoubtsReports(t *testing.T) {
-	for _, destroyed := range []bool{false, true} {
-		shape := threeHosts
-		shape.Groups, shape.Shards, shape.Objects, shape.Fill = 2, 1, 3, 2
-		r := run(t, Scenario{Shape: shape}, nil, func(w *world) {
-			w.populate()
-			w.pass(time.Minute)
-			w.active = []*occurrence{{kind: "recover-shard"}}
-			w.change(func() {
-				for _, d := range w.disks {
-					for key := range d.pieces {
-						if destroyed && key.Stripe.IsJournal() {
-							d.drop(key)
-						}
-					}
-				}
-			})
-			plan := &recovery.Report{Findings: recovery.Findings{Shards: []recovery.Shard{{Damaged: true}}}}
-			w.checkPlan(plan, w.intactJournals())
-			w.forgetReportedLosses(plan)
-		})
-		if failed := r.Failure != nil; failed == destroyed || (r.Stopped == unboundedLoss) != destroyed {
-			t.Errorf("journal destroyed: %t, failure: %v, stopped: %q", destroyed, r.Failure, r.Stopped)
-		}
 	}
 }

@@ -59,6 +59,7 @@ type director struct {
 	ruined bool
 	// configured is when the bucket had all its settings.
 	configured time.Time
+	setbacks   setbacks
 }
 
 type action struct {

@@ -7,18 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"ashlar"
 	"ashlar/daemon/client"
 	"ashlar/daemon/meta/backup"
-	"ashlar/daemon/meta/journal"
-	"ashlar/segment"
 	"ashlar/tools/internal/backupfile"
 	"ashlar/tools/internal/recovery"
 )
@@ -84,112 +80,48 @@ func (w *world) recoverShards() (loss bool) {
 		}
 		return run.Recover(ctx, nil)
 	}
-	intact := w.intactJournals()
+	before := w.findEvidence()
 	plan, err := command(true)
 	if errors.Is(err, recovery.ErrDryRun) {
-		w.checkPlan(plan, intact)
-	}
-	if errors.Is(err, recovery.ErrDryRun) && w.forgetReportedLosses(plan) {
-		var report *recovery.Report
-		report, err = command(false)
-		if err != nil && ctx.Err() == nil && strings.Contains(err.Error(), "Run the command again") {
-			w.note("ashlar recover: %v", err)
-			report, err = command(false)
-		}
-		if err != nil {
-			report = plan
-		}
-		w.forgetReportedLosses(report)
+		w.checkReport(plan, true, before)
+		err = w.followPlan(plan, func() (*recovery.Report, error) {
+			report, err := command(false)
+			if err != nil && ctx.Err() == nil && strings.Contains(err.Error(), "Run the command again") {
+				w.note("ashlar recover: %v", err)
+				report, err = command(false)
+			}
+			return report, err
+		})
 	}
 	w.note("ashlar recover: %v", cmp.Or[any](err, "done"))
 	w.change(func() { w.count("recovery of shards", err) })
 	return plan != nil && len(plan.Losses) > 0
 }
 
-// intactJournals returns the shards whose journal certainly has a checkpoint and no gap. The checker
-// does not read the journal, so it knows that only if a healthy cluster that was never recovered has
-// just lost state directories, and nothing else.
-func (w *world) intactJournals() map[ashlar.ShardID]bool {
-	if !w.intact() || !w.allDisksServe() || w.operator.Map().Filling() {
-		return nil
+// followPlan runs a recovery. The model forgets what the plan and the report say may be missing, and nothing else.
+func (w *world) followPlan(plan *recovery.Report, command func() (*recovery.Report, error)) error {
+	before := w.findEvidence()
+	planned := w.reportedLoss(&plan.Findings, before)
+	if !before.complete {
+		w.change(w.setbacks.note)
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	onlyLoss := len(w.active) == 1 && w.active[0].kind == "recover-shard" && !w.recovering
-	if !onlyLoss || w.model.recoveries > 0 || !w.restored.IsZero() || w.journalWasFull {
-		return nil
+	pause := &clientPause{w: w}
+	if planned.severe() {
+		pause.begin()
 	}
-	responds := func(d *disk, key segment.Key) bool { return d.responds() && d.pieces[key] != nil }
-	type session struct {
-		shard  ashlar.ShardID
-		number uint64
+	w.forgetLoss(planned)
+	report, err := command()
+	if err == nil {
+		w.checkReport(report, false, before)
+	} else {
+		report = plan
 	}
-	settled := map[session]bool{} // a new one may still owe its first checkpoint
-	intact, unsure := map[ashlar.ShardID]bool{}, map[ashlar.ShardID]bool{}
-	for _, j := range w.model.journal {
-		if j.Kind == journal.Map {
-			continue
-		}
-		id := session{j.Shard, j.Session}
-		settled[id] = settled[id] || time.Since(j.written) >= reportLag
-		if !j.deleted && w.countPieces(j.Stripe, responds) < int(j.Code.K) {
-			unsure[j.Shard] = true
-		}
-		if j.Kind == journal.Checkpoint {
-			intact[j.Shard] = true
-		}
+	if lost := w.reportedLoss(&report.Findings, before); planned.severe() || lost.severe() {
+		w.startAfresh(planned.and(lost), pause)
+	} else {
+		w.forgetLoss(lost)
 	}
-	for id, ok := range settled {
-		unsure[id.shard] = unsure[id.shard] || !ok
-	}
-	maps.DeleteFunc(intact, func(id ashlar.ShardID, _ bool) bool { return unsure[id] })
-	return intact
-}
-
-// checkPlan requires that a recovery sets a bound to the loss of each shard whose journal was intact
-// before it was read, and still is. The disks of a host that has just started may count as missing.
-func (w *world) checkPlan(plan *recovery.Report, intact map[ashlar.ShardID]bool) {
-	still := w.intactJournals()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, sh := range plan.Shards {
-		if !intact[sh.Shard] || !still[sh.Shard] || len(plan.DisksMissing) > 0 {
-			continue
-		}
-		if w.count("recovery of a shard with an intact journal", nil); unbounded(sh) {
-			w.failLocked(Disaster, "the journal of shard %d is intact, but the recovery reports a loss without a bound: %q", sh.Shard, plan.Losses)
-		}
-	}
-}
-
-func unbounded(sh recovery.Shard) bool { return !sh.Exact && (sh.Damaged || sh.Until.IsZero()) }
-
-// forgetReportedLosses lets the model forget what a report says may be missing, and nothing else.
-func (w *world) forgetReportedLosses(report *recovery.Report) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.watchLocked(strings.Join(report.Losses, "; "))
-	since := time.Now()
-	for _, sh := range report.Shards {
-		switch {
-		case sh.Exact:
-			w.noteLocked("shard %d lacks nothing", sh.Shard)
-		case unbounded(sh):
-			w.noteLocked("shard %d may lack anything", sh.Shard)
-			w.stopChecking(unboundedLoss)
-		case sh.Until.Before(since) && !sh.Until.After(w.model.committed[sh.Shard]):
-			w.noteLocked("shard %d (%s) is complete up to %v", sh.Shard, sh.Source, sh.Until.Sub(w.began))
-			since = sh.Until.Add(-1) // a later change can have the same virtual time
-		}
-	}
-	if since.Before(w.configured) {
-		w.stopChecking(settingsLost)
-	}
-	if w.journalWasFull {
-		w.allowDangling()
-	}
-	w.mayForget(since)
-	return !w.ruined
+	return err
 }
 
 // backUp takes a backup, and often restores it while the trash still has everything in it.
@@ -230,7 +162,11 @@ func (w *world) restoreBackup(c choice, stream []byte, taken time.Time) {
 	w.eraseQuorum()
 	w.change(func() { w.mayForget(taken.Add(-1)) })
 	err := w.restore(ctx, stream)
-	w.change(func() { w.mayForget(taken.Add(-1)); w.count("restore of a backup", err) })
+	w.change(func() {
+		w.mayForget(taken.Add(-1))
+		w.count("restore of a backup", err)
+		w.setbacks.backupRestored = time.Now()
+	})
 	if err != nil {
 		w.fail(Disaster, "the restore fails: %v", err)
 	}

@@ -16,46 +16,11 @@ import (
 	"ashlar/tools/internal/recovery"
 )
 
-// StopReason says why the checker stopped before the end of a run.
-type StopReason string
-
-const (
-	unboundedLoss StopReason = "a recovery reports a loss without a bound"
-	settingsLost  StopReason = "the bucket's settings may be lost"
-	numbersRepeat StopReason = "the cluster repeats the numbers of audit records"
-	cannotReturn  StopReason = "a standby has lost versions that the primary lacks"
-	twoHistories  StopReason = "clients have seen two histories"
-)
-
-// stopChecking ends the run without a failure. A campaign counts such runs. The caller holds mu.
-func (w *world) stopChecking(why StopReason) {
-	if !w.ruined && w.result.Failure == nil {
-		w.noteLocked("the checker stops: %s", why)
-		w.result.Stopped = why
-	}
-	w.ruined = true
-}
-
 // excuse is what the model forgets at a restore. Like mayForget, apply is called before and after it.
 type excuse struct {
 	apply func()
 	// unseen has the objects that only offline disks know of. Their pieces must stay.
 	unseen []*object
-}
-
-// journalStripe is what the model knows of a stripe of the journal.
-type journalStripe struct {
-	ashlar.Stripe
-	journal.Stream
-	written time.Time
-	deleted bool // by the cluster; the snapshot of a device may still have it
-}
-
-// noteJournal records a piece of a checkpoint, of changes or of a map.
-func (m *model) noteJournal(r *segment.Record) {
-	if stream, ok := journal.ParseKey(r.Owner.Key); ok && r.Stripe.IsJournal() && m.journal[r.Stripe] == nil {
-		m.journal[r.Stripe] = &journalStripe{Stripe: ashlar.Stripe{ID: r.Stripe, Code: r.Code}, Stream: stream, written: time.Now()}
-	}
 }
 
 // excuseFor is called when the parts have been put back, and before the daemons start.
@@ -66,6 +31,9 @@ func (w *world) excuseFor(s *snapshot) excuse {
 	atRisk := s.parts.has(partMetadata|partPlacement) && (spare < 0 || !w.connected())
 	gone, hidden := w.journalIsGone(s.taken), s.parts.has(partPlacement) && s.parts.has(partMetadata) && w.journalIsHidden(s)
 	w.shardAtRisk = w.shardAtRisk || atRisk
+	if s.parts.has(partMetadata | partPlacement) {
+		w.setbacks.note()
+	}
 	if atRisk && (gone || hidden) {
 		w.sitesMayNotNotice()
 	}
@@ -102,7 +70,11 @@ func (w *world) excuseFor(s *snapshot) excuse {
 			w.repeatNumbers()
 		}
 	})
-	return excuse{apply: func() { w.forgetReportedLosses(&recovery.Report{Findings: *found}) }}
+	return excuse{apply: func() {
+		// Whatever the journal lacks, the restored replicas have all changes from before the snapshot.
+		l := w.reportedLoss(found, &evidence{})
+		w.forgetLoss(loss{since: slices.MaxFunc([]time.Time{l.since, since}, time.Time.Compare), deep: l.deep})
+	}}
 }
 
 // commit is the end of a transaction, whether it has succeeded or not.

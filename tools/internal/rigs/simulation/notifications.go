@@ -75,7 +75,7 @@ func (w *world) finishEvents() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for _, o := range w.model.objects {
-			if o.live() && time.Since(o.modified) < eventsKept && !slices.ContainsFunc(w.received, func(e notification) bool {
+			if o.live() && o.modified.After(w.setbacks.damaged) && time.Since(o.modified) < eventsKept && !slices.ContainsFunc(w.received, func(e notification) bool {
 				return e.Key == o.key && e.Version == o.version && e.Bytes == uint64(len(o.contents[0]))
 			}) {
 				return fmt.Errorf("there is none for %v", o)

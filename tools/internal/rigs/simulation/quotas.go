@@ -157,7 +157,7 @@ func quotaPath(err error) string {
 // committed last. So together they must fit. The caller of both holds mu.
 func (w *world) admission() func(*object) {
 	q := w.quotas.inForce
-	if q == nil {
+	if q == nil || w.sizesMayBeWrong() {
 		return func(*object) {}
 	}
 	all := w.model.holdings()
@@ -209,7 +209,7 @@ func (w *world) checkSizes() (held store.Quota) {
 
 // finishQuotas checks the sizes. The model then knows them exactly, so it can require rejections to be right too.
 func (w *world) finishQuotas() {
-	if w.over() {
+	if w.over() || w.sizesMayBeWrong() {
 		return
 	}
 	held := w.checkSizes()

@@ -307,7 +307,7 @@ func (w *world) garbage() string {
 	for _, d := range w.disks {
 		for key, r := range d.pieces {
 			switch other := seen[key]; {
-			case !d.serves():
+			case !d.serves(), w.setbacks.stranded(r.Owner):
 			case w.model.stripes[key.Stripe] == nil && !key.Stripe.IsJournal():
 				return fmt.Sprintf("%s has piece %v of %s, which no version refers to", d.name, key, r.Owner.Key)
 			case other != nil:
@@ -338,6 +338,30 @@ func (w *world) stayUnavailable() {
 	w.clients.Wait()
 }
 
+// createBucketOfClients creates the bucket unless it exists, and gives it its settings.
+func (w *world) createBucketOfClients() error {
+	err := w.s3.CreateBucket(w.ctx, account, bucket, "")
+	if err != nil && !ashlar.Is(err, ashlar.Exists) {
+		return err
+	}
+	if w.shape.Versioned {
+		if err := w.s3.SetVersioning(w.ctx, bucket, store.VersioningEnabled); err != nil {
+			return err
+		}
+	}
+	if err := w.configureBucket(); err != nil {
+		return err
+	}
+	if err := w.s3.SetBucketAck(w.ctx, bucket, w.shape.Ack); err != nil {
+		return err
+	}
+	b, err := w.s3.HeadBucket(w.ctx, bucket)
+	if err == nil {
+		w.change(func() { w.noteBucket(b.ID) })
+	}
+	return err
+}
+
 // populate waits for the cluster to form, and writes the first objects.
 func (w *world) populate() {
 	ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
@@ -346,21 +370,7 @@ func (w *world) populate() {
 		w.fail(Recovery, "the cluster does not form: %v", err)
 		return
 	}
-	w.insist(Recovery, "creating the bucket", func() error {
-		err := w.s3.CreateBucket(w.ctx, account, bucket, "")
-		if err != nil && !ashlar.Is(err, ashlar.Exists) {
-			return err
-		}
-		if w.shape.Versioned {
-			if err := w.s3.SetVersioning(w.ctx, bucket, store.VersioningEnabled); err != nil {
-				return err
-			}
-		}
-		if err := w.configureBucket(); err != nil {
-			return err
-		}
-		return w.s3.SetBucketAck(w.ctx, bucket, w.shape.Ack)
-	})
+	w.insist(Recovery, "creating the bucket", w.createBucketOfClients)
 	w.startAdministration()
 	w.configured = time.Now()
 	for range w.shape.Objects {

@@ -1,0 +1,60 @@
+package simulation
+
+import (
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store/row"
+)
+
+// setbacks is what the checker knows of earlier restores and recoveries. world.mu guards it.
+type setbacks struct {
+	// first is when metadata first went back while a disk or a replica may have kept a newer state.
+	first time.Time
+	// backupRestored is when the last restore of a backup ended.
+	backupRestored time.Time
+	// damaged is when a recovery last left rows of different times, with some missing in between.
+	damaged time.Time
+	// relocated is when a split or a move of a partition last sent a step.
+	relocated time.Time
+	// bucket is the id of the clients' bucket. lostBuckets are its former ones that may still have rows.
+	bucket      ashlar.BucketID
+	lostBuckets []ashlar.BucketID
+	// lostUploads are the keys of the uploads whose parts may have survived without them.
+	lostUploads []string
+}
+
+func (s *setbacks) note() {
+	if s.first.IsZero() {
+		s.first = time.Now()
+	}
+}
+
+func (s *setbacks) noteCommit(txn *meta.Txn) {
+	relocates := func(key []byte) bool {
+		return key[0] == row.KindRelocation || key[0] == row.KindGuard || key[0] == row.KindRedo
+	}
+	if slices.ContainsFunc(txn.Deletes, relocates) || slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return relocates(p.Key) }) {
+		s.relocated = time.Now()
+	}
+}
+
+// noteHoles is for a recovery that may lose any change since a time, and keep later ones. The caller holds mu.
+func (w *world) noteHoles(since time.Time) {
+	w.setbacks.damaged = time.Now()
+	for _, u := range w.model.started {
+		if u.created.After(since) {
+			w.setbacks.lostUploads = append(w.setbacks.lostUploads, u.key)
+		}
+	}
+}
+
+// sizesMayBeWrong reports whether the bucket's counters may include changes whose rows were lost.
+func (w *world) sizesMayBeWrong() bool { return !w.setbacks.damaged.IsZero() }
+
+// stranded reports whether a piece may have a row that no request can reach, and so none can delete.
+func (s *setbacks) stranded(o ashlar.Owner) bool {
+	return slices.Contains(s.lostBuckets, o.Bucket) || slices.Contains(s.lostUploads, o.Key)
+}

@@ -1,0 +1,38 @@
+package simulation
+
+import "fmt"
+
+// StopReason says why the checker stopped before the end of a run.
+type StopReason string
+
+const (
+	settingsLost  StopReason = "the bucket's settings may be lost"
+	splitInParts  StopReason = "a damaged journal may have only some steps of a split"
+	numbersRepeat StopReason = "the cluster repeats the numbers of audit records"
+	cannotReturn  StopReason = "a standby has lost versions that the primary lacks"
+	twoHistories  StopReason = "clients have seen two histories"
+)
+
+const (
+	// stoppedPercentMax is the share of its seeds that a campaign may leave unchecked.
+	stoppedPercentMax = 2
+	// sampleMin is the number of seeds that a smaller campaign is taken to have. Otherwise it would fail by chance.
+	sampleMin = 200
+)
+
+// stopChecking ends the run without a failure. A campaign counts such runs. The caller holds mu.
+func (w *world) stopChecking(why StopReason) {
+	if !w.ruined && w.result.Failure == nil {
+		w.noteLocked("the checker stops: %s", why)
+		w.result.Stopped = why
+	}
+	w.ruined = true
+}
+
+// CheckStopped returns an error if too many seeds were not checked to their end.
+func (t *Totals) CheckStopped() error {
+	if 100*t.Stopped() > stoppedPercentMax*max(t.Seeds, sampleMin) {
+		return fmt.Errorf("%d of %d seeds were not checked to the end, which is over %d %%: %v", t.Stopped(), t.Seeds, stoppedPercentMax, t.stopped)
+	}
+	return nil
+}
