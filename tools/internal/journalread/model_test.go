@@ -19,6 +19,8 @@ import (
 
 const modelShard ashlar.ShardID = 3
 
+var modelCluster = ashlar.ClusterID{9}
+
 // rows are those of the shard, or changes to them, in which nil deletes.
 type rows map[string][]byte
 
@@ -113,7 +115,7 @@ func (h *history) lead(session uint64, link journal.Header) (stripes uint32) {
 
 // write cuts a record into short stripes, so that rows span them. Part numbers the first stripe of changes.
 func (h *history) write(name journal.Stream, part uint32, header journal.Header, from, to uint64, content rows) *written {
-	name.Shard = modelShard
+	name.Shard, header.Cluster = modelShard, modelCluster
 	header.From, header.To, header.Time = from, to, time.Unix(int64(name.Session+to), 0).UTC()
 	w := &written{Header: header, session: name.Session, rows: content}
 	var encoded []byte
@@ -161,8 +163,7 @@ func (h *history) addTo(set *Set) {
 	}
 }
 
-func (h *history) piecesOf(s *storedStripe) (all []Piece) {
-	code := []ashlar.Code{{K: 1, M: 2}, {K: 2, M: 1}}[h.rnd.IntN(2)]
+func (h *history) encode(s *storedStripe, code ashlar.Code) [][]byte {
 	layout, pieces := ec.NewLayout(code, len(s.bytes)), make([][]byte, code.Pieces())
 	for i := range pieces {
 		pieces[i] = make([]byte, layout.PieceBytes())
@@ -177,7 +178,18 @@ func (h *history) piecesOf(s *storedStripe) (all []Piece) {
 	if err != nil {
 		h.Fatal(err)
 	}
-	spoiled := int(code.M)
+	return pieces
+}
+
+// piece returns one whose read has a fixed result.
+func (s *storedStripe) piece(code ashlar.Code, index int, data []byte, failure error) Piece {
+	return Piece{Stripe: journalStripe(s.owner), Index: uint8(index), Code: code, StripeBytes: uint32(len(s.bytes)), Owner: s.owner,
+		Read: func(context.Context) ([]byte, error) { return data, failure }}
+}
+
+func (h *history) piecesOf(s *storedStripe) (all []Piece) {
+	code := []ashlar.Code{{K: 1, M: 2}, {K: 2, M: 1}}[h.rnd.IntN(2)]
+	pieces, spoiled := h.encode(s, code), int(code.M)
 	if s.unreadable {
 		spoiled++
 	}
@@ -194,11 +206,15 @@ func (h *history) piecesOf(s *storedStripe) (all []Piece) {
 		default:
 			data, failure = nil, errors.New("the disk fails")
 		}
-		p := Piece{Stripe: journalStripe(s.owner), Index: uint8(i), Code: code, StripeBytes: uint32(len(s.bytes)), Owner: s.owner,
-			Read: func(context.Context) ([]byte, error) { return data, failure }}
+		p := s.piece(code, i, data, failure)
 		all = append(all, slices.Repeat([]Piece{p}, 1+h.rnd.IntN(2))...) // a piece that moves is on two disks
 	}
 	return all
+}
+
+func addWitness(set *Set) {
+	witness := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.WitnessKey(modelShard)}
+	set.Add(Piece{Stripe: journalStripe(witness), Code: ashlar.Code{K: 1}, Owner: witness})
 }
 
 func journalStripe(owner ashlar.Owner) ashlar.StripeID {

@@ -27,8 +27,7 @@ func forEachJournal(t *testing.T, check func(h *history, set *Set, losses int)) 
 				h.lose()
 			}
 			h.addTo(set)
-			witness := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.WitnessKey(modelShard)}
-			set.Add(Piece{Stripe: journalStripe(witness), Code: ashlar.Code{K: 1}, Owner: witness})
+			addWitness(set)
 			check(h, set, losses)
 		})
 	}
