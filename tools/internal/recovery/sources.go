@@ -26,9 +26,10 @@ type replica struct {
 	retired bool
 }
 
-// source returns the findings of a shard that continues from this replica.
+// source returns the findings of a shard that continues from this replica. Of one that the map does not
+// name, only the reach is known.
 func (v replica) source(id ashlar.ShardID) Shard {
-	return Shard{Shard: id, Source: "replica on " + v.hostName, Index: v.last, survivor: v.ID}
+	return Shard{Shard: id, Source: "replica on " + v.hostName, Index: max(v.last, v.Reach), survivor: v.ID}
 }
 
 // reaches reports whether the replica has a session's changes up to a log index. The log of an earlier
