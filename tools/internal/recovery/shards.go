@@ -138,6 +138,10 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	if err := r.markUnfinished(ctx, f.Map); err != nil {
 		return nil, err
 	}
+	// Once the shards serve, only this file tells a repeated run that they are not reconciled yet.
+	if _, err := r.writeUnfinished(f.Map); err != nil {
+		return nil, err
+	}
 	var written atomic.Uint64
 	err = eachShard(ctx, len(f.Shards), func(i int) error {
 		if err := r.recoverShard(ctx, f, &f.Shards[i], &written); ashlar.Is(err, ashlar.Denied) {
