@@ -244,7 +244,7 @@ func TestAShardWithoutChangesIsItsCheckpoint(t *testing.T) {
 	set := s.set()
 	addWitness(set)
 	sh := s.read(set)
-	if sh.End() != 7 || sh.EndSession() != s.session || sh.Newest() != s.session || !sh.Until.Equal(base.Time) || sh.Witness.Copies == nil || !reflect.DeepEqual(sh.Lineage(), lineage) {
+	if sh.End() != 7 || sh.BaseSession() != s.session || sh.EndSession() != s.session || sh.Newest() != s.session || !sh.Until.Equal(base.Time) || sh.Witness.Copies == nil || !reflect.DeepEqual(sh.Lineage(), lineage) {
 		t.Errorf("%+v", sh)
 	}
 }

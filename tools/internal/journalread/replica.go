@@ -103,6 +103,9 @@ func (sh *Shard) End() uint64 {
 	return sh.records[len(sh.records)-1].header.To
 }
 
+// BaseSession returns the session of the checkpoint, or of the replica in its place.
+func (sh *Shard) BaseSession() uint64 { return sh.base.Session }
+
 // EndSession returns the session that has written End.
 func (sh *Shard) EndSession() uint64 {
 	if len(sh.records) == 0 {

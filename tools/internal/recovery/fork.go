@@ -146,7 +146,7 @@ func (k *fork) forgottenChanges(ctx context.Context, set *journalread.Set, id as
 	// If the changes do not reach back to the fork, or are of another log, all rows of that history are used.
 	if j, err := set.Shard(ctx, id); err == nil {
 		trimmed := j.Checkpoints[len(j.Checkpoints)-1].Index > from.Index && j.EndSession() >= from.Session
-		if imported := j.EndSession() > from.Session && j.End() < from.Index; trimmed || imported {
+		if imported := j.EndSession() > from.Session && j.End() < from.Index; trimmed || imported || k.precedes(j) {
 			forgotten = j
 		}
 	}
@@ -154,9 +154,18 @@ func (k *fork) forgottenChanges(ctx context.Context, set *journalread.Set, id as
 		"The buckets and objects of that are added; %s", id, lostInSwap)
 }
 
+// precedes reports whether a journal begins in a session after the fork. An import may then have begun
+// another log, whose indexes do not compare with that of the fork.
+func (k *fork) precedes(j *journalread.Shard) bool { return j.BaseSession() > k.At.From.Session }
+
 // addReplica adds the rows that a replica of the forgotten history has written since the fork, and returns the loss.
 func (r *Run) addReplica(ctx context.Context, id ashlar.ShardID, k *fork, v replica) (loss string) {
-	k.Swapped, k.added = true, adoptable(writtenAfter(k.At.From.Index, r.replicaRows(ctx, id, v)))
+	rows := r.replicaRows(ctx, id, v)
+	// The versions of another log do not tell what was written since, so all its rows are added.
+	if !slices.ContainsFunc(v.Lineage, func(h journal.Handover) bool { return h.Imported && h.From.Session >= k.At.From.Session }) {
+		rows = writtenAfter(k.At.From.Index, rows)
+	}
+	k.Swapped, k.added = true, adoptable(rows)
 	return fmt.Sprintf("shard %d has served from old rows, and only a replaced replica on %s "+
 		"has the newer ones. Its buckets and objects are added; %s", id, v.hostName, lostInSwap)
 }
@@ -207,7 +216,9 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 	}
 	own, after := k.own[0], k.At.From.Index
 	// A replaced replica may have more of it than that source. The shard cannot continue from such a replica.
-	if len(k.retired) > 0 && max(k.retired[0].Applied.Index, k.retired[0].Pending) > max(after, e.shard.Index) {
+	// One from before the journal's checkpoint has less, however long its log is.
+	if len(k.retired) > 0 && max(k.retired[0].Applied.Index, k.retired[0].Pending) > max(after, e.shard.Index) &&
+		(j == nil || k.retired[0].Applied.Session >= j.BaseSession()) {
 		e = examined{shard: own.source(id), losses: []string{r.addReplica(ctx, id, k, k.retired[0])}}
 		return k.conclude(e, continueFrom(e.shard))
 	}
@@ -215,7 +226,8 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 	switch {
 	case e.shard.survivor != 0:
 		other = r.replicaRows(ctx, id, k.rivals[0])
-	case j != nil && j.Index > after && (len(j.Gaps) == 0 || j.Checkpoints[len(j.Checkpoints)-1].Index > after):
+	case j != nil && k.precedes(j),
+		j != nil && j.Index > after && (len(j.Gaps) == 0 || j.Checkpoints[len(j.Checkpoints)-1].Index > after):
 		other = f.journalRows(ctx, j)
 	default: // the shard has deleted the checkpoint that both had, or the other history has no change
 		e, k.Swapped = examined{shard: own.source(id)}, true
