@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -67,7 +67,7 @@ func sweepFaults(t *testing.T, cases map[string]faultCase) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newScene(t, cmp.Or(c.partitions, 1), c.given)
 				undisturbed := c.start(s)
-				want(t, c.run(undisturbed), c.want)
+				want(t, undisturbed.withoutLeaks(c.run), c.want)
 				expected := undisturbed.settled()
 				for _, damage := range []bool{false, true} {
 					n := int64(1)
@@ -81,6 +81,25 @@ func sweepFaults(t *testing.T, cases map[string]faultCase) {
 			})
 		})
 	}
+}
+
+// withoutLeaks also requires that the operation releases the timer of each deadline that it sets.
+func (s *scene) withoutLeaks(run step) error {
+	var calls sync.Map
+	s.calls.before = func(c call) error {
+		calls.Store(&c, nil)
+		return nil
+	}
+	err := run(s)
+	s.background.Wait()
+	s.calls.before = nil
+	for key := range calls.Range {
+		c := key.(*call)
+		if _, timed := c.ctx.Deadline(); timed && c.ctx.Err() == nil {
+			s.t.Errorf("the context of %v outlives the operation", c)
+		}
+	}
+	return err
 }
 
 func (c faultCase) start(s *scene) *scene {
@@ -149,7 +168,7 @@ func TestFaultsOfObjectRequests(t *testing.T) {
 		"put after a move":           {given: then(), warm: then(putObject("old"), elsewhere(moveAway)), run: putObject("new")},
 		"head an older version":      {given: threeVersions, run: headVersion("older")},
 		"head an unknown version":    {given: threeVersions, run: headVersion("unknown"), want: ErrNoSuchVersion, opaque: objects},
-		"delete":                     {given: then(observe, putObject("old")), run: deleteVersion("")},
+		"delete":                     {given: then(observe, setRule(lifecycle.Rule{Days: 1}), putObject("old")), run: deleteVersion("")},
 		"delete nothing":             {given: then(), run: deleteVersion("")},
 		"delete with a marker":       {given: threeVersions, run: deleteVersion("")},
 		"delete the current version": {given: threeVersions, run: deleteVersion("current")},
@@ -170,16 +189,6 @@ func TestFaultsOfUploads(t *testing.T) {
 		_, _, _, err := s.ListUploads(s.ctx, "b", "", "", "", "", 9)
 		return err
 	}
-	leaveParts := func(s *scene) error {
-		s = s.other()
-		s.calls.before = func(c call) error {
-			if c.verb == "scan" {
-				return errInjected
-			}
-			return nil
-		}
-		return abortUpload(s)
-	}
 	sweepFaults(t, map[string]faultCase{
 		"begin":                   {given: then(putObject("old"), setRule(lifecycle.Rule{AbortDays: 1})), run: beginUpload},
 		"begin under a new rule":  {given: then(), warm: then(putObject("old"), elsewhere(setRule(lifecycle.Rule{AbortDays: 1}))), run: beginUpload},
@@ -188,7 +197,7 @@ func TestFaultsOfUploads(t *testing.T) {
 		"complete":                {given: then(threeVersions, lockBucket, uploadParts), run: completeUpload},
 		"complete again":          {given: then(uploadParts, completeUpload), run: completeUpload},
 		"abort":                   {given: uploadParts, run: abortUpload, again: ErrNoSuchUpload},
-		"forget":                  {given: then(uploadParts, leaveParts, waitDays(25)), run: forget},
+		"forget":                  {given: then(uploadParts, abortWithoutSweep, waitDays(25)), run: forget},
 		"list the parts":          {given: uploadParts, run: listParts},
 		"list the uploads":        {given: uploadParts, run: listUploads},
 		"list no uploads":         {given: then(), run: listUploads},
@@ -221,16 +230,20 @@ func TestFaultsOfLifecycleAndRewrites(t *testing.T) {
 	due := func(r lifecycle.Rule, steps ...step) step {
 		return then(setRule(r), expireDue, then(steps...), waitDays(2))
 	}
+	unplanned := []byte{row.KindUpload, row.KindMark} // a build passes over what it cannot decode, and does not return to it
 	toWarm := lifecycle.Rule{Greater: new(uint64), Transitions: []lifecycle.Transition{{Class: "WARM", Days: 1}}}
 	sweepFaults(t, map[string]faultCase{
 		"an object expires":     {given: due(lifecycle.Rule{Days: 1}, observe, putManifest("old")), run: expireDue},
 		"older versions expire": {given: due(lifecycle.Rule{NoncurrentDays: 1}, threeVersions), run: expireDue},
 		"a lone marker expires": {given: due(lifecycle.Rule{LoneMarkers: true}, observe, enableVersions, deleteVersion("")), run: expireDue},
 		"an upload is aborted":  {given: due(lifecycle.Rule{AbortDays: 1}, beginUpload), run: expireDue},
-		"a transition":          {given: then(due(toWarm, putObject("old")), expireDue), run: runTasks(true)},
-		"a rewrite":             {given: then(enableVersions, putManifest("older"), putObject("current"), widenCode), run: runTasks(false)},
-		"an upload is planned": { // a build passes over what it cannot decode, and does not return to it
-			given: then(beginUpload, setRule(lifecycle.Rule{AbortDays: 1})), run: expireDue, opaque: []byte{row.KindUpload, row.KindMark},
+		"an upload is due later": {
+			given: then(setRule(lifecycle.Rule{AbortDays: 1}), beginUpload, setRule(lifecycle.Rule{AbortDays: 2})), run: expireDue, opaque: unplanned,
+		},
+		"a transition": {given: then(due(toWarm, putObject("old")), expireDue), run: runTasks(true)},
+		"a rewrite":    {given: then(enableVersions, putManifest("older"), putObject("current"), widenCode), run: runTasks(false)},
+		"an upload is planned": {
+			given: then(beginUpload, setRule(lifecycle.Rule{AbortDays: 1})), run: expireDue, opaque: unplanned,
 		},
 	})
 }
@@ -278,17 +291,14 @@ func loseArrival(p *row.Copy) step {
 }
 
 func TestFaultsOfRepairs(t *testing.T) {
-	withdrawRules := func(s *scene) error {
-		return s.catalog.Change(s.ctx, "b", func(_ *catalog.Bucket, rec *row.Bucket) error {
-			rec.Lifecycle = nil
-			return nil
-		})
-	}
 	records := []byte{row.KindBucket}
 	sweepFaults(t, map[string]faultCase{
 		"marks": {partitions: 2, given: then(enableVersions, loseRows(row.KindOpen, row.KindMark)), run: mendBuckets, opaque: records, decodesMarkers: true},
 		"rules": {given: then(setRule(lifecycle.Rule{Days: 1}), withdrawRules), run: mendBuckets, opaque: records},
 		"guard": {given: then(putObject("old"), uploadParts, loseArrival(&row.Copy{})), run: mendBuckets, opaque: []byte{row.KindBucket, row.KindUpload}},
+		"guard of a source": {
+			given: then(putObject("old"), moveTo(1), reachPhase(row.Relocation_COPYING), loseRows(row.KindGuard)), run: mendBuckets, opaque: records,
+		},
 		"adopt a null version": {
 			given: then(putObject("null"), enableVersions, diverge(suspendVersions, putObject("later null")), putObject("current")), run: adoptForeign,
 			opaque: []byte{row.KindObject},
@@ -316,6 +326,8 @@ func TestFaultsOfReferences(t *testing.T) {
 	sweepFaults(t, map[string]faultCase{
 		"refers":              {given: given, run: askRefers("part"), opaque: uploads},
 		"refers after a move": {given: given, warm: moved, run: askRefers("part"), opaque: uploads},
+		"refers when renamed": {given: then(uploadParts, renameBucket), run: askRefers("part"), opaque: uploads},
+		"refers when both":    {given: uploadParts, warm: then(moved, renameBucket), run: askRefers("part"), opaque: uploads},
 		"refers in no bucket": {given: then(uploadParts, deleteBucket), run: askRefers("part")},
 		"owners":              {given: given, run: owners},
 		"extents":             {given: given, run: walkExtents},

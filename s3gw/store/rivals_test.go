@@ -24,6 +24,8 @@ type rivalry struct {
 	operations, rivals map[string]step
 	// mayYield lets an operation also end as Busy, without any effect.
 	mayYield bool
+	// afterwards, if set, brings out differences that the description of the rows would not show.
+	afterwards step
 }
 
 func resultOf(err error) string {
@@ -50,6 +52,9 @@ func (c rivalry) meet(s *scene, operation, rival step) (failure string) {
 	outcome := func(f *scene, own, rivals error) string {
 		if own != nil {
 			f.response = ""
+		}
+		if c.afterwards != nil {
+			f.response += " and then " + resultOf(c.afterwards(f))
 		}
 		return fmt.Sprintf("%s %s; the rival: %s\n%s", resultOf(own), f.response, resultOf(rivals), f.settled())
 	}

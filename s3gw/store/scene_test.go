@@ -116,6 +116,7 @@ func (s *scene) settled() string {
 	}
 	want(s.t, s.catalog.Settle(s.ctx, "b"), nil)
 	s.audit(s.t)
+	s.auditAgenda(s.t)
 	var lines []string
 	counts := map[string]int{}
 	for shard := range ashlar.ShardID(testShards) {
@@ -171,6 +172,7 @@ func isCounted(key []byte) bool {
 
 // call is one use of the metadata or the stripes.
 type call struct {
+	ctx  context.Context
 	verb string
 	key  []byte    // the first that it reads or writes; nil for stripes
 	txn  *meta.Txn // of a commit
@@ -196,7 +198,7 @@ func (p *interposed) announce(c call) error {
 }
 
 func (p *interposed) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
-	if err := p.announce(call{verb: "get", key: key, on: shard}); err != nil {
+	if err := p.announce(call{ctx: ctx, verb: "get", key: key, on: shard}); err != nil {
 		return meta.Row{}, err
 	}
 	r, err := p.Store.Get(ctx, shard, key)
@@ -207,7 +209,7 @@ func (p *interposed) Get(ctx context.Context, shard ashlar.ShardID, key []byte) 
 }
 
 func (p *interposed) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
-	if err := p.announce(call{verb: "scan", key: req.Start, on: shard}); err != nil {
+	if err := p.announce(call{ctx: ctx, verb: "scan", key: req.Start, on: shard}); err != nil {
 		return meta.ScanPage{}, err
 	}
 	page, err := p.Store.Scan(ctx, shard, req)
@@ -220,7 +222,7 @@ func (p *interposed) Scan(ctx context.Context, shard ashlar.ShardID, req meta.Sc
 }
 
 func (p *interposed) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	c := call{verb: "commit", txn: txn, on: shard}
+	c := call{ctx: ctx, verb: "commit", txn: txn, on: shard}
 	if len(txn.Puts) > 0 {
 		c.key = txn.Puts[0].Key
 	} else if len(txn.Deletes) > 0 {
@@ -233,17 +235,17 @@ func (p *interposed) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta
 }
 
 func (p *interposed) WriteStripes(ctx context.Context, req wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
-	if err := p.announce(call{verb: "write stripes"}); err != nil {
+	if err := p.announce(call{ctx: ctx, verb: "write stripes"}); err != nil {
 		return ashlar.Extent{}, err
 	}
 	return p.Stripes.WriteStripes(ctx, req, body)
 }
 
 func (p *interposed) ReadStripes(ctx context.Context, req wire.ReadRequest) (io.ReadCloser, error) {
-	if err := p.announce(call{verb: "open stripes"}); err != nil {
+	if err := p.announce(call{ctx: ctx, verb: "open stripes"}); err != nil {
 		return nil, err
 	}
-	if err := p.announce(call{verb: "read stripes"}); err != nil {
+	if err := p.announce(call{ctx: ctx, verb: "read stripes"}); err != nil {
 		return io.NopCloser(iotest.ErrReader(err)), nil
 	}
 	return p.Stripes.ReadStripes(ctx, req)

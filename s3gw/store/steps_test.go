@@ -14,6 +14,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
@@ -136,6 +137,18 @@ func completeWith(cond Conditions) step {
 var completeUpload = completeWith(Conditions{})
 
 func abortUpload(s *scene) error { return s.AbortUpload(s.ctx, "b", "k", s.uploadID) }
+
+// abortWithoutSweep leaves the parts, as a crash does.
+func abortWithoutSweep(s *scene) error {
+	s = s.other()
+	s.calls.before = func(c call) error {
+		if c.verb == "scan" {
+			return errInjected
+		}
+		return nil
+	}
+	return abortUpload(s)
+}
 
 func enableVersions(s *scene) error  { return s.SetVersioning(s.ctx, "b", VersioningEnabled) }
 func suspendVersions(s *scene) error { return s.SetVersioning(s.ctx, "b", VersioningSuspended) }
@@ -286,6 +299,14 @@ func loseRows(kinds ...byte) step {
 		}
 		return nil
 	}
+}
+
+// withdrawRules changes the record alone, so the partitions are older than it.
+func withdrawRules(s *scene) error {
+	return s.catalog.Change(s.ctx, "b", func(_ *catalog.Bucket, rec *row.Bucket) error {
+		rec.Lifecycle = nil
+		return nil
+	})
 }
 
 func mendBuckets(s *scene) error {
