@@ -83,7 +83,7 @@ func sweepFaults(t *testing.T, cases map[string]faultCase) {
 	}
 }
 
-// withoutLeaks also requires that the operation releases the timer of each deadline that it sets.
+// withoutLeaks also requires that the operation closes its streams, and releases the timers of its deadlines.
 func (s *scene) withoutLeaks(run step) error {
 	var calls sync.Map
 	s.calls.before = func(c call) error {
@@ -93,6 +93,9 @@ func (s *scene) withoutLeaks(run step) error {
 	err := run(s)
 	s.background.Wait()
 	s.calls.before = nil
+	if n := s.calls.streams.Load(); n != 0 {
+		s.t.Errorf("%d streams stay open", n)
+	}
 	for key := range calls.Range {
 		c := key.(*call)
 		if _, timed := c.ctx.Deadline(); timed && c.ctx.Err() == nil {
@@ -172,6 +175,7 @@ func TestFaultsOfObjectRequests(t *testing.T) {
 		"delete nothing":             {given: then(), run: deleteVersion("")},
 		"delete with a marker":       {given: threeVersions, run: deleteVersion("")},
 		"delete the current version": {given: threeVersions, run: deleteVersion("current")},
+		"delete a locked version":    {given: then(observe, enableVersions, lockBucket, putObject("old")), run: deleteVersion("old"), want: ErrLocked},
 		"delete an older version":    {given: threeVersions, run: deleteVersion("older")},
 		"delete the null version":    {given: threeVersions, run: deleteVersion("null")},
 		"delete an unknown version":  {given: threeVersions, run: deleteVersion("unknown"), opaque: objects},

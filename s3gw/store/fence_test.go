@@ -11,6 +11,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -114,6 +115,17 @@ func TestNoCommitReliesOnAVersionFromBeforeARecovery(t *testing.T) {
 			return func(s *Store) error {
 				return s.SetLifecycle(r.ctx, "b", &lifecycle.Config{Rules: []lifecycle.Rule{{Days: 1, Enabled: true}}})
 			}
+		},
+		"delete the bucket": func(t *testing.T, r *rig) func(*Store) error {
+			upload(t, r)
+			want(t, r.unput(r.ctx, "b", "k", Conditions{}), nil)
+			return func(s *Store) error { return s.DeleteBucket(r.ctx, "b") }
+		},
+		"continue a deletion": func(t *testing.T, r *rig) func(*Store) error {
+			b, err := r.catalog.LookupFresh(r.ctx, "b")
+			want(t, err, nil)
+			want(t, r.catalog.BeginDeletion(r.ctx, gate.Pass{}, b, false), nil)
+			return func(s *Store) error { return s.catalog.Settle(r.ctx, "b") }
 		},
 		"split": func(t *testing.T, r *rig) func(*Store) error {
 			id := r.bucketID(t)

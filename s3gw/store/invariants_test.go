@@ -19,11 +19,12 @@ func TestBrokenSplitChangesNothing(t *testing.T) {
 		phase  row.Relocation_Phase
 		damage func(*split.Operation)
 	}{
-		"the source serves": {row.Relocation_SWITCHING, func(j *split.Operation) { j.Phase = row.Relocation_CLEANING }},
-		"the target serves": {row.Relocation_CLEANING, func(j *split.Operation) { j.Phase = row.Relocation_DISCARDING }},
-		"keys are left out": {row.Relocation_COPYING, func(j *split.Operation) { j.Targets[0].Depth++ }},
-		"a guard is reused": {row.Relocation_COPYING, func(j *split.Operation) { j.SpareGuard = j.LoggedGuard }},
-		"a phase is missed": {row.Relocation_PREPARING, func(j *split.Operation) { j.Phase = row.Relocation_SWITCHING }},
+		"the source serves":       {row.Relocation_SWITCHING, func(j *split.Operation) { j.Phase = row.Relocation_CLEANING }},
+		"the target serves":       {row.Relocation_CLEANING, func(j *split.Operation) { j.Phase = row.Relocation_DISCARDING }},
+		"keys are left out":       {row.Relocation_COPYING, func(j *split.Operation) { j.Targets[0].Depth++ }},
+		"a guard is reused":       {row.Relocation_COPYING, func(j *split.Operation) { j.SpareGuard = j.LoggedGuard }},
+		"a target's guard is old": {row.Relocation_COPYING, func(j *split.Operation) { j.Targets[0].Guard = j.LoggedGuard }},
+		"a phase is missed":       {row.Relocation_PREPARING, func(j *split.Operation) { j.Phase = row.Relocation_SWITCHING }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)

@@ -69,10 +69,16 @@ func TestRivalsOfARepair(t *testing.T) {
 		return err
 	}
 	rivalry{
-		partitions: 2, given: then(enableVersions, setRule(lifecycle.Rule{Days: 1}), withdrawRules),
+		partitions: 2, given: then(enableVersions, putObject("x"), setRule(lifecycle.Rule{Days: 1}), withdrawRules),
 		operations: map[string]step{"mend": quiet},
-		rivals:     map[string]step{"rule": setRule(lifecycle.Rule{Days: 2}), "delete": deleteBucket, "mend": quiet},
-		afterwards: then(putObject("x"), waitDays(3), expireDue),
+		rivals:     map[string]step{"rule": setRule(lifecycle.Rule{Days: 2}), "mend": quiet},
+		afterwards: then(waitDays(3), expireDue),
+	}.sweep(t)
+	rivalry{
+		partitions: 2, given: then(putBeside, loseRows(row.KindOpen)),
+		operations: map[string]step{"mend": quiet},
+		rivals:     map[string]step{"a failed deletion": then(quiet, stallDeletion, setTagging)},
+		afterwards: mendBuckets,
 	}.sweep(t)
 }
 

@@ -56,7 +56,9 @@ func (r *classRig) WriteStripes(ctx context.Context, req wire.WriteRequest, body
 		return e, err
 	}
 	class, _ := r.m.Class(req.Class)
+	r.stripes.mu.Lock()
 	x := r.stripes.live[e.Write]
+	r.stripes.mu.Unlock()
 	x.extent.Large, x.extent.SmallMax, x.extent.Table = class.Large, class.SmallMax, class.Table
 	if hook := r.written; hook != nil {
 		r.written = nil

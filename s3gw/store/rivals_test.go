@@ -54,7 +54,7 @@ func (c rivalry) meet(s *scene, operation, rival step) (failure string) {
 			f.response = ""
 		}
 		if c.afterwards != nil {
-			f.response += " and then " + resultOf(c.afterwards(f))
+			f.do(c.afterwards)
 		}
 		return fmt.Sprintf("%s %s; the rival: %s\n%s", resultOf(own), f.response, resultOf(rivals), f.settled())
 	}

@@ -8,8 +8,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"ashlar"
@@ -109,6 +111,7 @@ func (s *scene) bucket() *catalog.Bucket {
 func (s *scene) settled() string {
 	s.t.Helper()
 	s.background.Wait()
+	synctest.Wait() // other gateways may still be discarding stripes
 	running, err := s.splits.Running(s.ctx)
 	want(s.t, err, nil)
 	for _, op := range running {
@@ -188,6 +191,8 @@ type interposed struct {
 	// before may fail a call, and onRow may change a row that was read.
 	before func(call) error
 	onRow  func(*meta.Row)
+	// streams counts those that are open.
+	streams atomic.Int64
 }
 
 func (p *interposed) announce(c call) error {
@@ -248,5 +253,20 @@ func (p *interposed) ReadStripes(ctx context.Context, req wire.ReadRequest) (io.
 	if err := p.announce(call{ctx: ctx, verb: "read stripes"}); err != nil {
 		return io.NopCloser(iotest.ErrReader(err)), nil
 	}
-	return p.Stripes.ReadStripes(ctx, req)
+	r, err := p.Stripes.ReadStripes(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	p.streams.Add(1)
+	return countedStream{r, &p.streams}, nil
+}
+
+type countedStream struct {
+	io.ReadCloser
+	open *atomic.Int64
+}
+
+func (s countedStream) Close() error {
+	s.open.Add(-1)
+	return s.ReadCloser.Close()
 }

@@ -57,6 +57,7 @@ func TestLimitsOfSplitsAndMoves(t *testing.T) {
 		"one move too many":       {moved(1<<16 - 1), moveTo(1), false},
 		"a move of one too many":  {forgePartitions(row.PartitionsMax), moveTo(2), true},
 		"another takes the last":  {then(forgePartitions(row.PartitionsMax-1), split(1), onShard0), split(0), false},
+		"another is counted once": {then(forgePartitions(row.PartitionsMax-2), onShard0, split(0), reachPhase(row.Relocation_CLEANING)), split(1), true},
 		"another leaves the last": {then(forgePartitions(row.PartitionsMax-2), split(1), onShard0), split(0), true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
