@@ -41,13 +41,16 @@ func (p *clientPause) end() {
 }
 
 // startAfresh takes the place of the second call of forgetLoss. It ends the pause.
-func (w *world) startAfresh(l loss, pause *clientPause) {
+func (w *world) startAfresh(l loss, pause *clientPause, recoveryFailed bool) {
 	pause.begin()
 	w.change(func() { w.count(adoptions, nil) })
 	s, former := w.operatorsStore(), w.setbacks.bucket
 	defer s.Close()
 	w.hurry(bucketCacheTime)
 	time.Sleep(bucketCacheTime)
+	if recoveryFailed && w.directoryIsUnavailable(s) { // the next recovery reports the loss again
+		l.settings, l.inSplit = false, false
+	}
 	if l.settings {
 		w.recreateBucket(s)
 	}
@@ -72,6 +75,16 @@ func (w *world) operatorsStore() *store.Store {
 	}
 	maps, hosts := w.operator.Map, w.operatorsHosts
 	return store.New(client.NewMeta(maps, hosts.Shards), client.NewStripes(maps, hosts.Stripes, ""), maps, opt)
+}
+
+// directoryIsUnavailable reports whether the shard with the records of the buckets does not come to serve.
+func (w *world) directoryIsUnavailable(s *store.Store) bool {
+	return w.retry(func() error {
+		ctx, cancel := w.requestContext()
+		defer cancel()
+		_, _, err := s.ListBuckets(ctx, account, "", "", 1)
+		return err
+	}) != nil
 }
 
 // recreateBucket stops the checker if it fails: a shard may still be unavailable.

@@ -117,7 +117,7 @@ func (w *world) followPlan(plan *recovery.Report, command func() (*recovery.Repo
 		report = plan
 	}
 	if lost := w.reportedLoss(&report.Findings, before); planned.severe() || lost.severe() {
-		w.startAfresh(planned.and(lost), pause)
+		w.startAfresh(planned.and(lost), pause, err != nil)
 	} else {
 		w.forgetLoss(lost)
 	}

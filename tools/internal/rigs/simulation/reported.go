@@ -43,7 +43,8 @@ func (w *world) reportedLoss(f *recovery.Findings, e *evidence) loss {
 			w.noteLocked("shard %d lacks nothing", sh.Shard)
 		case sh.Until.IsZero(), sh.Damaged && relocated: // a split copies older rows, and then deletes them
 			w.noteLocked("shard %d (%s) may lack anything, with holes: %t", sh.Shard, sh.Source, holes)
-			l = l.and(loss{deep: true, holes: holes, inSplit: holes && relocated})
+			empty := sh.Source == "nothing" // it has no step of a split at all
+			l = l.and(loss{deep: true, holes: holes, inSplit: holes && relocated && !empty})
 		case sh.Damaged || !sh.Until.After(w.model.committed[sh.Shard]):
 			w.noteLocked("shard %d (%s) is complete up to %v, damaged: %t", sh.Shard, sh.Source, sh.Until.Sub(w.began), sh.Damaged)
 			l = l.and(loss{since: sh.Until.Add(-1), deep: sh.Damaged, holes: holes}) // a later change can have the same virtual time
