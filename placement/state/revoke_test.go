@@ -64,3 +64,18 @@ func TestRolledBackQuorumGetsItsRevocationsBack(t *testing.T) {
 		t.Errorf("%v; revoked %v, want %v", err, r.s.Map().Revoked, want)
 	}
 }
+
+// A host that is up may use the certificate of one that was removed, and shows it with its first heartbeat.
+func TestRemovedHostsAreRevokedOnceAfterAllWereHeard(t *testing.T) {
+	now := time.Unix(2e9, 0)
+	s := New(Config{ExpectHosts: 9}, &topology.Map{
+		Settings: topology.Settings{DownAfter: time.Second}, Disks: []topology.Disk{{Host: 1, Name: "gone/d01"}},
+	}, now)
+	for i, want := range []int{0, 0, 1, 0} {
+		now = now.Add(500 * time.Millisecond)
+		if s.Tick(now); len(s.Map().Revoked) != want {
+			t.Errorf("tick %d: revoked %v", i, revokedNames(s.Map()))
+		}
+		s.edit().Revoked = nil
+	}
+}
