@@ -112,7 +112,28 @@ func TestAShardThatHasExistedGetsNoFirstVoter(t *testing.T) {
 		if h.receive(response(3, tc.answer)); (len(h.Lost()) > 0) != tc.lost || h.r().born.Load() == tc.lost {
 			t.Errorf("%s: lost %v, born %t", name, h.Lost(), h.r().born.Load())
 		}
+		if h.restart(); h.r().born.Load() == tc.lost || h.r().mark().Index != 0 {
+			t.Errorf("%s: after a restart, born %t with the mark %v", name, h.r().born.Load(), h.r().mark())
+		}
 	}
+}
+
+// The silent one may have heard an earlier life of the replica.
+func TestAnAddedReplicaNeedsAllResponsesUnlessOneLeaves(t *testing.T) {
+	h := unanswered(t)
+	if h.receive(response(2, wire.Birth{Born: true, Voters: firstThree[1:]})); h.r().born.Load() {
+		t.Error("it is born")
+	}
+}
+
+func TestAMapOfThisRunStartsAReplicaAndALaterOneDoesNotDisturbIt(t *testing.T) {
+	c := newStepped(t, 1, 1)
+	c.config.Boot, c.tm.Hosts[0].Boot = ashlar.BootID{1}, ashlar.BootID{1}
+	h := c.begin()
+	h.restart()
+	h.lead()
+	c.edit(func(*topology.Map, *topology.Shard) {})
+	h.put("k")
 }
 
 func TestWhatAReplicaTellsThoseWhoStart(t *testing.T) {
@@ -240,6 +261,14 @@ func TestAReplicaThatRejectsEntriesAsksOncePerTerm(t *testing.T) {
 		}
 		h.restart()
 	}
+}
+
+func TestAnOutdatedReplicaCatchesUp(t *testing.T) {
+	c := newStepped(t, 3, 3)
+	leader, h := c.begin(), c.on(2)
+	c.edit(func(_ *topology.Map, sh *topology.Shard) { sh.Committed = leader.r().core.store.last + 1 })
+	leader.put("k")
+	h.wantRows("k")
 }
 
 func TestWhoMayStandForElection(t *testing.T) {

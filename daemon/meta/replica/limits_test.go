@@ -166,6 +166,21 @@ func TestARepeatedIDGetsTheRememberedAnswer(t *testing.T) {
 	}
 }
 
+func TestAHostChecksEachReadItself(t *testing.T) {
+	c := newStepped(t, 2, 2)
+	leader := c.begin()
+	if _, err := c.on(2).Scan(t.Context(), 0, meta.ScanRequest{}); !isNotLeader(err) {
+		t.Errorf("a scan of a follower: %v", err)
+	}
+	errScan := leader.call(func(ctx context.Context) error {
+		_, err := leader.Scan(ctx, 0, meta.ScanRequest{Limit: -1})
+		return err
+	})
+	if errGet := leader.get(""); !ashlar.Is(errGet, ashlar.Invalid) || !ashlar.Is(errScan, ashlar.Invalid) {
+		t.Errorf("an empty key: %v; a negative limit: %v", errGet, errScan)
+	}
+}
+
 func TestAPageEndsAtItsSize(t *testing.T) {
 	h := newStepped(t, 1, 1).begin()
 	h.put("b")

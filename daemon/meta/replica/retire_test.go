@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"encoding/binary"
 	"slices"
 	"testing"
 
@@ -84,6 +85,13 @@ func TestARetiredReplicaServesAgainIfTheMapNamesIt(t *testing.T) {
 	must(t, h.get("k"))
 }
 
+func TestAReplicaThatNeverStartedIsRetired(t *testing.T) {
+	h := unanswered(t)
+	if h.c.list(replicaOf(2)); h.r() != nil || len(h.unlisted(0)) > 0 {
+		t.Errorf("%v are left", h.unlisted(0))
+	}
+}
+
 func TestEntriesThatChangeNoRowAreNoLoss(t *testing.T) {
 	h := newStepped(t, 1, 1).begin()
 	for _, tc := range []struct {
@@ -137,11 +145,13 @@ func TestARecoveryIsOfferedTheNewestUnlistedReplica(t *testing.T) {
 			t.Errorf("after replica %d: replica %d is offered, want %d: %v", id, reply.Index, tc.best, err)
 		}
 	}
-	if got := h.Retired(); !slices.EqualFunc(got, retired, func(r Retired, id ashlar.ReplicaID) bool { return r.ID == id }) {
-		t.Errorf("retired: %+v, want %v", got, retired)
-	}
-	if got := h.unlisted(0); !slices.EqualFunc(got, retired, func(r *replica, id ashlar.ReplicaID) bool { return r.id == id }) || len(h.unlisted(1)) > 0 {
-		t.Errorf("unlisted: %v, want %v", got, retired)
+	for range 10 { // they come from maps
+		if got := h.Retired(); !slices.EqualFunc(got, retired, func(r Retired, id ashlar.ReplicaID) bool { return r.ID == id }) {
+			t.Fatalf("retired: %+v, want %v", got, retired)
+		}
+		if got := h.unlisted(0); !slices.EqualFunc(got, retired, func(r *replica, id ashlar.ReplicaID) bool { return r.id == id }) || len(h.unlisted(1)) > 0 {
+			t.Fatalf("unlisted: %v, want %v", got, retired)
+		}
 	}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -181,6 +191,10 @@ func TestPositionOfAReplica(t *testing.T) {
 	h.holdApply = true
 	h.propose(simplePut("k", "pending"))
 	check(wire.BackupPosition, 7, wire.ReplicaPosition{Applied: journal.Mark{Session: 5, Term: 4, Index: 6}, Reach: 7, Pending: 7})
+	_, errPin := h.backup(wire.BackupRequest{Step: wire.BackupPinLog, Start: binary.LittleEndian.AppendUint64(nil, 1)})
+	if reply, err := h.backup(wire.BackupRequest{Step: wire.BackupExport, Start: []byte("k")}); errPin != nil || err != nil || string(reply.Page.Rows[0].Value) != "pending" {
+		t.Errorf("a recovery reads %+v: %v, %v", reply.Page, errPin, err)
+	}
 	must(t, h.db.Set(logKey(1, 8), nil, pebble.NoSync))
 	if _, err := h.backup(wire.BackupRequest{Step: wire.BackupPosition}); err == nil {
 		t.Error("a damaged entry that is not applied is overlooked")

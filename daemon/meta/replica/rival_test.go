@@ -119,6 +119,7 @@ func TestOnlyAnOperatorWhoHasSeenARivalAbandonsIt(t *testing.T) {
 			if leader.tick(heartbeatTicks); !slices.Equal(rival.Lost(), []ashlar.ReplicaID{2}) || len(rival.sent) > 0 {
 				t.Errorf("%+v: lost %v, and the rival sends %v", tc, rival.Lost(), rival.sent)
 			}
+			rival.cut = true
 			rival.restart()
 		}
 		must(t, leader.get("common"))

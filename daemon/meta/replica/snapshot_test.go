@@ -67,6 +67,8 @@ func (c *stepped) chunks(leader *steppedHost) (all []*wire.SnapshotChunk) {
 func TestASnapshotReplacesTheStateDurably(t *testing.T) {
 	c := newStepped(t, 3, 3).withJournal()
 	leader, h := c.leftBehind(0)
+	h.r().machine.history.forked.Store(true) // as from rows that the snapshot does not have
+	h.r().machine.journal.journaled.Store(1)
 	h.cut = true
 	must(t, leader.commit(putting(journal.SessionRow(5))))
 	h.cut = false
@@ -77,6 +79,9 @@ func TestASnapshotReplacesTheStateDurably(t *testing.T) {
 		m, want := h.r().machine, leader.r().mark()
 		if h.r().mark() != want || m.applied.Load() != want.Index || m.applying.Load() != want.Index || h.stored(replicaKey(kindLog, 3)) > 0 {
 			t.Errorf("its mark is %v, want %v; it has applied %d to %d, or keeps its log", h.r().mark(), want, m.applied.Load(), m.applying.Load())
+		}
+		if m.history.forked.Load() || m.journal.journaled.Load() != 0 {
+			t.Error("it remembers rows of its earlier state")
 		}
 		h.restart()
 	}
@@ -115,6 +120,9 @@ func TestATransferIsRepeatedAfterAnyFailure(t *testing.T) {
 		again := len(sent) < len(tc.want)
 		if _, held := leader.r().core.heldFrom(); again && (held || leader.logs.count("meta-snapshot-failed") != 1) {
 			t.Errorf("%+v: the failure is not reported, or the log is still kept", tc)
+		}
+		if pr := leader.r().core.node.Status().Progress[3]; again && pr.Next != pr.Match+1 {
+			t.Errorf("%+v: raft counts on the snapshot: %v", tc, &pr)
 		}
 		if leader.tick(heartbeatTicks); !slices.Equal(sent, tc.want) {
 			t.Errorf("%+v: chunks %v", tc, sent)

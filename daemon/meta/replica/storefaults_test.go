@@ -123,11 +123,24 @@ func TestAFailedReadFailsTheStart(t *testing.T) {
 	}
 }
 
+func TestAFailedReadGivesNoStoreToAnotherHost(t *testing.T) {
+	h := flushed(t, false)
+	h.powerCut()
+	other := h.c.on(2)
+	other.powerCut()
+	for n := int64(1); other.readsLeft.Load() <= 0; n++ {
+		other.fs = h.fs.CrashClone(crashAll)
+		if other.readsLeft.Store(n); other.open() == nil {
+			t.Fatalf("read %d fails, and it starts", n)
+		}
+	}
+}
+
 // A replica that guessed would differ from the others for ever.
 func TestAFailedReadFailsTheTransaction(t *testing.T) {
 	h := flushed(t, false)
 	count, limit := []byte("count"), []byte("elimit")
-	must(t, h.commit(putting(meta.Put{Key: limit, Value: make([]byte, 8)})), h.db.Flush())
+	must(t, h.commit(putting(meta.Put{Key: limit, Value: []byte{3, 0, 0, 0, 0, 0, 0, 0}})), h.db.Flush())
 	for name, txn := range map[string]meta.Txn{
 		"a repetition": {ID: ashlar.RequestID{1}, Deletes: [][]byte{count}},
 		"a condition":  {Conds: []meta.Cond{{Key: []byte("a"), Kind: meta.CondAbsent}}, Deletes: [][]byte{[]byte("a")}},
@@ -237,8 +250,34 @@ func TestADamagedRecordFailsTheStart(t *testing.T) {
 	}
 }
 
+func TestAStateThatCannotBeLoadedIsNotUsed(t *testing.T) {
+	damage := func(h *steppedHost, generation uint32) {
+		must(t, h.db.Set(append(append(machinePrefix(1, generation), partAnswers), make([]byte, 9)...), nil, nil))
+	}
+	h := unanswered(t)
+	damage(h, 1)
+	if h.receive(response(2, wire.Birth{Voters: firstThree}), response(3, wire.Birth{Voters: firstThree})); h.failed.Load() == nil || h.r().born.Load() {
+		t.Error("a first start succeeds")
+	}
+
+	c := newStepped(t, 2, 1).withJournal()
+	h = c.begin()
+	must(t, h.commit(putting(journal.SessionRow(5))))
+	r := h.r()
+	c.list(replicaOf(2))
+	damage(h, 2)
+	if err := h.writeTasks([]logTask{{r: r, install: &staged{appliedState{generation: 2}}}}); !ashlar.Is(err, ashlar.Corrupt) {
+		t.Errorf("a snapshot: %v", err)
+	}
+	must(t, h.db.Delete(replicaKey(kindBorn, 1), nil))
+	if _, err := h.reinstate(1); !errors.Is(err, pebble.ErrNotFound) {
+		t.Errorf("a retired replica: %v", err)
+	}
+}
+
 func TestADamagedRowIsAnError(t *testing.T) {
-	h := newStepped(t, 1, 1).begin()
+	h := newStepped(t, 1, 1).withJournal().begin()
+	h.tenure.SetMode(JournalOn) // an error does not wait for it
 	key := append(machinePrefix(1, 1), partRows, 'k')
 	for size, damaged := range map[int]bool{7: true, 8: false} {
 		must(t, h.db.Set(key, make([]byte, size), nil))
@@ -312,6 +351,14 @@ func TestEachDamagedStoreIsKeptUnderItsOwnName(t *testing.T) {
 	}
 	if h := d.mustOpen(t); !slices.Equal(h.Lost(), []ashlar.ReplicaID{1}) {
 		t.Errorf("after another start it has lost %v", h.Lost())
+	}
+}
+
+func TestADamagedStoreWithoutReplicasIsPutAside(t *testing.T) {
+	h := newStepped(t, 2, 1).on(2)
+	h.restart()
+	if h.damaged(pebble.DataCorruptionInfo{Details: errors.New("checksum mismatch")}); h.failed.Load() == nil || !h.marked(damagedMark) {
+		t.Error("it stays in use")
 	}
 }
 

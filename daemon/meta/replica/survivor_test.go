@@ -59,6 +59,9 @@ func TestASurvivorKeepsItsLogAndStaysAloneAfterARestart(t *testing.T) {
 		h.restart()
 		h.lead()
 		h.wantRows("committed", "logged", "new")
+		if moved := h.r().core.confMoved; moved != c.tm.Shards[0].Moved {
+			t.Errorf("%s: after a restart, the list of epoch %d is in force", name, moved)
+		}
 	}
 }
 
