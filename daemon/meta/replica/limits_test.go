@@ -96,6 +96,10 @@ func TestAStartReadsABoundedNumberOfAnswers(t *testing.T) {
 		}
 		b = newApplyBatch(db)
 	}
+	m.state.dedupe++
+	if must(t, m.loadSeen(db)); m.seen[0] == nil || m.seen[1] != nil {
+		t.Error("the bound does not apply to each generation by itself")
+	}
 }
 
 func TestACounterIsWrittenOncePerBatch(t *testing.T) {
@@ -163,6 +167,18 @@ func TestARepeatedIDGetsTheRememberedAnswer(t *testing.T) {
 		if err := h.commit(txn); !reflect.DeepEqual(err, &meta.ConditionError{Index: 1}) {
 			t.Errorf("with %d conditions: %v", len(txn.Conds), err)
 		}
+	}
+}
+
+func TestARepetitionInTheSameBatchGetsTheSameAnswer(t *testing.T) {
+	db, m := openMachine(t, vfs.NewMem())
+	defer db.Close()
+	count := []byte("count")
+	txn := &meta.Txn{Puts: []meta.Put{{Key: count, Value: binary.LittleEndian.AppendUint64(nil, 5)}}, Adds: []meta.Add{{Key: count, Delta: 1}}}
+	codes := applyAll(t, db, m, []*raftpb.Entry{entryOf(1, 1, txn), entryOf(2, 1, txn)})
+	c, _, err := m.get(newApplyBatch(db), count)
+	if must(t, err); !slices.Equal(codes, []byte{answerApplied, answerApplied}) || c.version != 1 || counterOf(meta.Row{Value: c.value}) != 6 {
+		t.Errorf("answers %v, and the counter is %+v", codes, c)
 	}
 }
 

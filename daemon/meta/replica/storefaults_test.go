@@ -98,6 +98,22 @@ func TestAFailedReadNeverPassesForAnAbsentRow(t *testing.T) {
 	})
 }
 
+func TestAFailedReadIsNotReportedAsDamage(t *testing.T) {
+	h := flushed(t, true)
+	for name, read := range map[string]func() (any, error){
+		"scan":  func() (any, error) { return h.rows(t.Context(), "", h.r(), &meta.ScanRequest{}) },
+		"reach": func() (any, error) { mark, _, err := h.reach(h.r(), h.r().core.store.last); return mark, err },
+	} {
+		h.failEachRead(name, func() (any, error) {
+			result, err := read()
+			if ashlar.Is(err, ashlar.Corrupt) {
+				t.Errorf("%s: %v", name, err)
+			}
+			return result, err
+		})
+	}
+}
+
 // stateOf describes what a start has loaded.
 func stateOf(r *replica) string {
 	m := r.machine
@@ -296,7 +312,7 @@ func TestADamagedRowIsAnError(t *testing.T) {
 	}
 }
 
-// damagedStart opens a store in which Pebble finds damage, or which has the mark of an earlier run.
+// damagedStart opens the store of host 1. With finds, Pebble reports damage during the next start.
 type damagedStart struct {
 	fs                    vfs.FS
 	peers, journal, finds bool
