@@ -102,7 +102,7 @@ func TestWhereAReplicaIsReplaced(t *testing.T) {
 		shards []hostIDs
 		want   hostIDs
 	}{
-		"another zone":         {"a b c a d", []hostIDs{{1, 2, 3}}, hostIDs{1, 2, 5}},
+		"another zone":         {"a/1 b c a/2 d", []hostIDs{{1, 2, 3}}, hostIDs{1, 2, 5}},
 		"another rack":         {"a/1 b c a/1 a/2", []hostIDs{{1, 2, 3}}, hostIDs{1, 2, 5}},
 		"fewer replicas":       {"a b c c c", []hostIDs{{1, 2, 3}, {1, 2, 4}}, hostIDs{1, 2, 5}},
 		"the first host":       {"a b c c c", []hostIDs{{1, 2, 3}}, hostIDs{1, 2, 4}},
@@ -144,6 +144,25 @@ func TestANewReplicaThatIsLostIsReplacedAgain(t *testing.T) {
 	}
 }
 
+func TestNoVoterIsReplacedDuringAChange(t *testing.T) {
+	r := newPlacedRig(t, "a b c d e", hostIDs{1, 2, 3})
+	_, err := r.s.Move(r.now, 0, "h2", "h4")
+	r.must(err)
+	if r.markOut("h3"); !slices.Equal(r.placed()[0], hostIDs{1, 4, 3}) {
+		t.Errorf("%+v", r.shard())
+	}
+}
+
+func TestAReplicaThatIsWithdrawnLeavesLikeAnyOther(t *testing.T) {
+	r := newPlacedRig(t, "a b", hostIDs{1})
+	r.hosts[0].Shards[0].Learners = []ashlar.ReplicaID{2}
+	r.markOut("h2")
+	want := topology.Shard{Replicas: []topology.Replica{{ID: 1, Host: 1}}, Leaving: []topology.Replica{{ID: 2, Host: 2}}, Moved: r.s.Current().Epoch}
+	if !reflect.DeepEqual(*r.shard(), want) {
+		t.Errorf("%+v, want %+v", r.shard(), want)
+	}
+}
+
 func TestTheShardsAreImprovedStepByStep(t *testing.T) {
 	for name, c := range map[string]struct {
 		places       string
@@ -152,6 +171,7 @@ func TestTheShardsAreImprovedStepByStep(t *testing.T) {
 		"a better zone":      {"a a b c", []hostIDs{{3, 1, 2}}, []hostIDs{{3, 4, 2}}},
 		"one replica fewer":  {"a b c c", []hostIDs{{1, 2, 3}}, []hostIDs{{1, 2, 3}}},
 		"two replicas fewer": {"a b c c", []hostIDs{{1, 2, 3}, {2, 1, 3}}, []hostIDs{{1, 2, 4}, {2, 1, 3}}},
+		"one leader fewer":   {"a b c", []hostIDs{{2, 1, 3}, {2, 1, 3}, {1, 2, 3}, {3, 1, 2}}, []hostIDs{{2, 1, 3}, {2, 1, 3}, {1, 2, 3}, {3, 1, 2}}},
 		"two leaders fewer":  {"a b c", []hostIDs{{1, 2, 3}, {1, 2, 3}}, []hostIDs{{2, 1, 3}, {1, 2, 3}}},
 	} {
 		r := newPlacedRig(t, c.places, c.shards...)

@@ -140,3 +140,17 @@ func TestADiskInDoubtWaitsOnlyForHostsThatAreUp(t *testing.T) {
 		t.Errorf("%+v", c.m().Disks[0])
 	}
 }
+
+func TestANewLeaderMovesNothingWhileShard0IsSilent(t *testing.T) {
+	c := newCrew(t)
+	for h := range c.beats {
+		c.beats[h].Service.Level = topology.Level5
+	}
+	has, _ := c.positions(0, 0)
+	c.s = New(c.cfg, c.m(), c.now)
+	c.fail(0, 0, true)
+	c.pass(compareMax)
+	c.want("while its map may be outdated", 0, 0, has, 0)
+	c.pass(tick)
+	c.want("after the wait", 0, 0, 0, has)
+}
