@@ -53,6 +53,9 @@ func TestAMoveSurvivesTheFailureOfAnyCall(t *testing.T) {
 		play(t, atDestination, func(t *testing.T, s *scene) {
 			finish(s, prepare(s))
 			calls = s.Calls()
+			if slices.ContainsFunc(s.Calls(memdisks.Read), func(c memdisks.Call) bool { return c.Bytes != pieceBytes }) {
+				t.Errorf("a short piece is not read at once: %v", s.Calls(memdisks.Read))
+			}
 		})
 		for _, call := range calls {
 			play(t, fmt.Sprint(atDestination, call), func(t *testing.T, s *scene) {
@@ -117,6 +120,18 @@ func TestEveryByteOfALongCopyIsCompared(t *testing.T) {
 	}
 }
 
+func TestAVisitThatCannotListItsPiecesFillsNothing(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		x := stripeOf(0, 1)
+		s.Store(x, 0)
+		s.Move(0, 0, 4)
+		s.Fail(memdisks.Call{Op: memdisks.List, Repeat: 1})
+		s.step()
+		s.wantStalled(x, "injected")
+		s.wantFilled("afterwards", 0)
+	})
+}
+
 func TestJournalPiecesStayUntilTheJournalIsListed(t *testing.T) {
 	play(t, "", func(t *testing.T, s *scene) {
 		x, listed := stripeOf(1, 1), false
@@ -144,8 +159,9 @@ func TestACopyIsTakenBackOnlyIfNoRowRefersToIt(t *testing.T) {
 		play(t, name, func(t *testing.T, s *scene) {
 			x := stripeOf(1, 1)
 			s.Store(x, 0)
-			s.v.cfg.Refers = func(context.Context, ashlar.StripeID, ashlar.Owner) (bool, error) {
-				if s.Disks[0].Has(x.Key(0)) {
+			var lookups []context.Context
+			s.v.cfg.Refers = func(ctx context.Context, _ ashlar.StripeID, _ ashlar.Owner) (bool, error) {
+				if lookups = append(lookups, ctx); s.Disks[0].Has(x.Key(0)) {
 					return true, nil
 				}
 				return c.refers, c.err
@@ -158,6 +174,9 @@ func TestACopyIsTakenBackOnlyIfNoRowRefersToIt(t *testing.T) {
 			})
 			s.step()
 			s.want("afterwards", x, c.disks...)
+			if slices.ContainsFunc(lookups, func(ctx context.Context) bool { return ctx.Err() == nil }) {
+				t.Error("the timer of a lookup is left")
+			}
 		})
 	}
 }

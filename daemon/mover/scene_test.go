@@ -38,6 +38,9 @@ func play(t *testing.T, name string, test func(*testing.T, *scene)) {
 				pool.Close()
 			})
 			test(t, s)
+			if synctest.Wait(); len(s.Leaked()) > 0 {
+				t.Errorf("timers are left of %v", s.Leaked())
+			}
 		})
 	})
 }

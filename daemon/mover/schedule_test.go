@@ -140,6 +140,40 @@ func TestAnUnfinishedScanIsRepeated(t *testing.T) {
 	}
 }
 
+func TestADiskIsEmptyOnlyAfterEveryGroupWasVisited(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		s.Store(stripeOf(1, 1), 0)
+		s.v.follow(t.Context(), s.Map())
+		s.wantDisplaced("after the scan", -1)
+		s.step()
+		s.wantDisplaced("after the visit", 0)
+		s.Edit(func(m *topology.Map) { m.Disks[0].Drain = true })
+		s.wantDisplaced("before it has followed the drain", -1)
+		s.step()
+		s.wantDisplaced("while it still has positions", -1)
+	})
+}
+
+func TestGroupsAreVisitedInTheOrderOfTheIndex(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		for range 4 {
+			s.Edit(func(m *topology.Map) { m.Double(m.Epoch) })
+		}
+		var want, got []segment.Key
+		for n := range byte(16) {
+			s.Store(stripeOf(1, n<<3), 0)
+			want = append(want, stripeOf(1, n<<3).Key(0))
+		}
+		s.step()
+		for _, call := range s.Calls(memdisks.Append) {
+			got = append(got, call.Key)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("moved %v", got)
+		}
+	})
+}
+
 func TestARemovedDiskIsForgotten(t *testing.T) {
 	play(t, "", func(t *testing.T, s *scene) {
 		s.v.Add(s.Disks[1].ID, s.Disks[1])

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -131,6 +133,49 @@ func TestALookupThatFailsIsCountedAndRepeated(t *testing.T) {
 		r.want(t, "after the failure", Stats{Looked: 1, Candidates: 1, Failed: 1})
 		r.later(t, time.Minute)
 		r.want(t, "in the end", Stats{Looked: 1, Freed: 1, Bytes: 40, Failed: 1})
+	}
+}
+
+func TestATrashThatCannotBeReadIsCounted(t *testing.T) {
+	r := newRig()
+	r.seen(t, 1, pastGrace)
+	damaged := meta.Put{Key: append([]byte{trash.Kind}, make([]byte, 16)...), Value: []byte("not a trash row")}
+	if err := r.store.Commit(t.Context(), 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{damaged}}); err != nil {
+		t.Fatal(err)
+	}
+	r.later(t, DefaultConfirm)
+	r.want(t, "afterwards", Stats{Looked: 1, Candidates: 1, Failed: 1})
+}
+
+// watchedReferee passes the context of each lookup to a function.
+type watchedReferee struct {
+	*rig
+	watch func(context.Context)
+}
+
+func (w watchedReferee) Refers(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) ([]bool, error) {
+	w.watch(ctx)
+	return w.rig.Refers(ctx, bucket, key, extents)
+}
+
+// A round may have 100,000 candidates, so no timer may outlast its call.
+func TestEveryCallHasADeadlineThatEndsWithIt(t *testing.T) {
+	r, m := newRig(), &topology.Map{}
+	var calls []context.Context
+	watch := func(ctx context.Context) { calls = append(calls, ctx) }
+	r.cfg.Referee, r.cfg.Maps = watchedReferee{r, watch}, func() *topology.Map { return m }
+	r.cfg.Compared = func(ctx context.Context, _ *topology.Map) error { watch(ctx); return nil }
+	r.cfg.Describe = func(ctx context.Context, _ ashlar.DiskID, _ wire.PieceID) (wire.Piece, error) {
+		watch(ctx)
+		return wire.Piece{Owner: rigOwner}, nil
+	}
+	r.seen(t, 1, pastGrace)
+	r.later(t, DefaultConfirm)
+	r.want(t, "afterwards", Stats{Looked: 1, Freed: 1, Bytes: 40})
+	for i, ctx := range calls {
+		if _, limited := ctx.Deadline(); !limited || ctx.Err() == nil {
+			t.Errorf("call %d: %v", i, ctx)
+		}
 	}
 }
 

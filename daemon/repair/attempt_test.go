@@ -20,7 +20,9 @@ func TestARepairSurvivesTheFailureOfAnyCall(t *testing.T) {
 		s.Store(s.x, 0, 1, 2, 3, 4)
 		s.try(5)
 		s.want("at once", repaired)
-		calls = s.Calls()
+		if calls = s.Calls(); len(s.Leaked()) > 0 {
+			t.Errorf("timers are left of %v", s.Leaked())
+		}
 	})
 	for _, call := range calls {
 		play(t, fmt.Sprint(call), func(t *testing.T, s *scene) {

@@ -40,7 +40,7 @@ var ErrInjected = ashlar.E("memdisks", "", ashlar.Unavailable, errors.New("injec
 func (c *Cluster) Intercept(before func(context.Context, Call) error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.intercept, c.calls, c.repeats = before, nil, map[Call]int{}
+	c.intercept, c.calls, c.contexts, c.repeats = before, nil, nil, map[Call]int{}
 }
 
 // Fail intercepts one call.
@@ -70,12 +70,25 @@ func (c *Cluster) Calls(ops ...Op) []Call {
 	return slices.DeleteFunc(slices.Clone(c.calls), func(call Call) bool { return len(ops) > 0 && !slices.Contains(ops, call.Op) })
 }
 
+// Leaked returns the calls whose deadline is still running. Once an operation has returned, each of
+// them is a timer that nobody has stopped.
+func (c *Cluster) Leaked() (calls []Call) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, ctx := range c.contexts {
+		if _, limited := ctx.Deadline(); limited && ctx.Err() == nil {
+			calls = append(calls, c.calls[i])
+		}
+	}
+	return calls
+}
+
 func (c *Cluster) enter(ctx context.Context, first Call) error {
 	c.mu.Lock()
 	call, before := first, c.intercept
 	call.Repeat = c.repeats[first]
 	c.repeats[first]++
-	c.calls = append(c.calls, call)
+	c.calls, c.contexts = append(c.calls, call), append(c.contexts, ctx)
 	c.mu.Unlock()
 	if before == nil {
 		return nil

@@ -34,7 +34,8 @@ type Cluster struct {
 
 	mu        sync.Mutex
 	calls     []Call
-	repeats   map[Call]int // by the first of equal calls
+	contexts  []context.Context // of the calls
+	repeats   map[Call]int      // by the first of equal calls
 	intercept func(context.Context, Call) error
 }
 

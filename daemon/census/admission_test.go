@@ -1,0 +1,202 @@
+package census
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/metatest"
+	"ashlar/daemon/wire"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+// failingStore fails reads or commits while a test says so.
+type failingStore struct {
+	meta.Store
+	gets, commits atomic.Bool
+}
+
+func (s *failingStore) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	if s.gets.Load() {
+		return meta.Row{}, errStopped
+	}
+	return s.Store.Get(ctx, shard, key)
+}
+
+func (s *failingStore) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	if s.commits.Load() {
+		return errStopped
+	}
+	return s.Store.Commit(ctx, shard, txn)
+}
+
+// another runs a second census for host 2, with a changed configuration.
+func (o *objects) another(ctx context.Context, change func(*Config)) *Census {
+	cfg := o.hosts[2].(member).cfg
+	change(&cfg)
+	c := New(cfg)
+	go c.Run(ctx)
+	synctest.Wait()
+	return c
+}
+
+// slowHost takes a minute for each list.
+type slowHost struct{ member }
+
+func (h slowHost) ListPieces(ctx context.Context, req wire.ListRequest) ([]wire.DiskList, error) {
+	_ = ashlar.Sleep(ctx, time.Minute)
+	return h.member.ListPieces(ctx, req)
+}
+
+func TestImpossibleCountsAreRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newObjects(t)
+		running := o.hosts[2].(member).Census
+		unformed := o.another(t.Context(), func(cfg *Config) { cfg.Maps = func() *topology.Map { return nil } })
+		for name, c := range map[string]struct {
+			on   *Census
+			req  wire.CountRequest
+			rows *merge
+			kind ashlar.Kind
+		}{
+			"without a map":     {unformed, wire.CountRequest{}, nil, ashlar.Unavailable},
+			"before Run":        {New(running.cfg), wire.CountRequest{}, nil, ashlar.Unavailable},
+			"with an older map": {running, wire.CountRequest{Parts: 1}, &merge{Epoch: 2}, ashlar.Unavailable},
+			"beyond the parts":  {running, wire.CountRequest{Part: 2, Parts: 2}, nil, ashlar.Invalid},
+			"too many ranges":   {running, wire.CountRequest{Parts: 1 << 31, Bits: 33}, nil, ashlar.Invalid},
+		} {
+			if _, err := c.on.begin(c.req, c.rows, nil); !ashlar.Is(err, c.kind) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		if _, err := running.CountStripes(t.Context(), wire.CountRequest{Part: 1<<31 - 1, Parts: 1 << 31, Bits: 32}); err != nil {
+			t.Errorf("the last part of the finest division: %v", err)
+		}
+		if _, err := running.CountStripes(t.Context(), wire.CountRequest{Part: 1, Parts: 1}); !ashlar.Is(err, ashlar.Invalid) {
+			t.Errorf("a rejected request: %v", err)
+		}
+	})
+}
+
+func TestOnlyCountsThatHaveEndedMakeSpaceForOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newObjects(t)
+		o.hosts[3] = slowHost{o.hosts[3].(member)}
+		ctx, stop := context.WithCancel(t.Context())
+		c := o.another(ctx, func(*Config) {})
+		count := func(n int) (wire.Count, error) {
+			return c.CountStripes(t.Context(), wire.CountRequest{ID: ashlar.ID{byte(n)}, Parts: 1})
+		}
+		for n := range runsMax + 1 {
+			if _, err := count(n); ashlar.Is(err, ashlar.Busy) != (n == runsMax) {
+				t.Fatalf("count %d: %v", n, err)
+			}
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(time.Minute)
+		if _, err := count(runsMax); err != nil {
+			t.Errorf("after the others have ended: %v", err)
+		}
+		for _, n := range []int{1, runsMax - 1, 0} {
+			if got, err := count(n); err != nil || got.Ended.IsZero() != (n == 0) {
+				t.Errorf("only the oldest is forgotten, but count %d has ended at %v: %v", n, got.Ended, err)
+			}
+		}
+		stop()
+		synctest.Wait()
+		if got, err := count(0); !ashlar.Is(err, ashlar.Unavailable) {
+			t.Errorf("a count that was stopped is reported: %+v, %v", got, err)
+		}
+	})
+}
+
+func TestTheLeaderRunsOneCheckAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newObjects(t)
+		o.hosts[3] = slowHost{o.hosts[3].(member)}
+		c := o.hosts[1].(member)
+		lead := func() (*tally, error) {
+			return c.begin(wire.CountRequest{ID: ashlar.NewID()}, nil, &health.CheckRequest{})
+		}
+		first, err := lead()
+		if _, second := lead(); err != nil || !ashlar.Is(second, ashlar.Busy) {
+			t.Fatalf("the first check: %v; the second: %v", err, second)
+		}
+		<-first.done
+		if _, err := lead(); err != nil {
+			t.Errorf("after the first has ended: %v", err)
+		}
+	})
+}
+
+func TestAPeriodicCheckBeginsAsSoonAsItIsKnownToBeDue(t *testing.T) {
+	for name, c := range map[string]struct {
+		age, unreadable, want time.Duration // of the last count; how long shard 0 is down
+	}{
+		"overdue":    {age: 2 * time.Hour, want: firstAfter},
+		"just due":   {age: time.Hour - firstAfter, want: firstAfter},
+		"recent":     {age: 0, want: time.Hour},
+		"unreadable": {age: 2 * time.Hour, unreadable: 20*time.Minute - time.Second, want: 20 * time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			o, start := newObjects(t), time.Now()
+			rows := &failingStore{Store: metatest.NewModel()}
+			if err := writeRow(t.Context(), rows, []byte{KindCount}, countRow{rowVersion, wire.Count{Ended: start.Add(-c.age)}}); err != nil {
+				t.Fatal(err)
+			}
+			rows.gets.Store(true)
+			time.AfterFunc(c.unreadable, func() { rows.gets.Store(false) })
+			o.another(t.Context(), func(cfg *Config) { cfg.Store, cfg.Leads = rows, func() bool { return true } })
+			time.Sleep(c.want + lookEvery/2)
+			if last, err := Last(t.Context(), rows); err != nil || last.Began.Sub(start) != c.want {
+				t.Errorf("%s: the check began after %v, want %v: %v", name, last.Began.Sub(start), c.want, err)
+			}
+		})
+	}
+}
+
+// scripted fails the calls that a list marks, and then succeeds.
+type scripted struct {
+	member
+	errs  []error
+	calls int
+}
+
+func (h *scripted) CheckStripes(context.Context, []byte) ([]byte, error) {
+	if h.calls++; h.calls <= len(h.errs) {
+		return []byte("{}"), h.errs[h.calls-1]
+	}
+	return []byte(`{"More":true}`), nil
+}
+
+func TestAHostIsAwaitedUntilItHasFailedSeveralTimesInARow(t *testing.T) {
+	fails := func(n int) []error { return slices.Repeat([]error{errStopped}, n) }
+	for name, c := range map[string]struct {
+		errs  []error
+		down  bool
+		calls int // until it is given up, or 0
+	}{
+		"just enough":       {fails(failuresMax), false, 0},
+		"with a response":   {slices.Concat(fails(failuresMax), []error{nil}, fails(failuresMax)), false, 0},
+		"too many":          {fails(failuresMax + 1), false, failuresMax + 1},
+		"it is down":        {fails(1), true, 1},
+		"it has no results": {[]error{ashlar.E("test", "", ashlar.NotFound, nil)}, false, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			o, h := newObjects(t), &scripted{errs: c.errs}
+			if o.hosts[3] = h; c.down {
+				o.m.Hosts[2].State = topology.HostDown
+			}
+			r, err := o.hosts[1].(member).await(t.Context(), 3, request{}, func(r reply) bool { return r.More })
+			if r.More != (c.calls == 0) || r.More != (err == nil) || err != nil && h.calls != c.calls {
+				t.Errorf("%s: %v after %d calls", name, err, h.calls)
+			}
+		})
+	}
+}
