@@ -3,6 +3,7 @@ package census
 import (
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,17 +21,28 @@ import (
 type failingStore struct {
 	meta.Store
 	gets, commits atomic.Bool
+	contexts      sync.Map // of all calls
+}
+
+// wantNoTimers fails if the deadline of a call is still running.
+func (s *failingStore) wantNoTimers(t *testing.T) {
+	for key := range s.contexts.Range {
+		ctx := key.(context.Context)
+		if _, limited := ctx.Deadline(); limited && ctx.Err() == nil {
+			t.Errorf("a timer is left: %v", ctx)
+		}
+	}
 }
 
 func (s *failingStore) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
-	if s.gets.Load() {
+	if s.contexts.Store(ctx, true); s.gets.Load() {
 		return meta.Row{}, errStopped
 	}
 	return s.Store.Get(ctx, shard, key)
 }
 
 func (s *failingStore) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	if s.commits.Load() {
+	if s.contexts.Store(ctx, true); s.commits.Load() {
 		return errStopped
 	}
 	return s.Store.Commit(ctx, shard, txn)
@@ -159,6 +171,68 @@ func TestAPeriodicCheckBeginsAsSoonAsItIsKnownToBeDue(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAPeriodicCheckIsNeitherRepeatedNorSkipped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, start := newObjects(t), time.Now()
+		rows := &failingStore{Store: metatest.NewModel()}
+		rows.commits.Store(true) // so no result tells of the last check
+		c := o.another(t.Context(), func(cfg *Config) { cfg.Store, cfg.Leads = rows, func() bool { return true } })
+		wantBegan := func(when string, at, want time.Duration) {
+			t.Helper()
+			time.Sleep(time.Until(start.Add(at)) + lookEvery/2)
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			if got := c.mu.led.tally.began.Sub(start); got != want {
+				t.Errorf("%s: the last check began after %v, want %v", when, got, want)
+			}
+		}
+		wantBegan("within the period", time.Hour, firstAfter)
+		c.mu.Lock()
+		c.mu.led.ended = time.Time{} // as if it were still running
+		c.mu.Unlock()
+		wantBegan("during the last one", 80*time.Minute, firstAfter)
+		c.mu.Lock()
+		c.mu.led.ended = time.Now()
+		c.mu.Unlock()
+		wantBegan("after its end", 81*time.Minute, 81*time.Minute)
+	})
+}
+
+func TestRunRecordsRebuildsAndWaitsForItsCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, start := newObjects(t), time.Now()
+		o.m.Groups[0].Fills = []topology.Fill{{From: 1}}
+		cfg, resume := o.hosts[2].(member).cfg, make(chan struct{})
+		cfg.Store, cfg.Leads = metatest.NewModel(), func() bool { return true }
+		cfg.Status = func(context.Context) (s health.Status, _ error) {
+			if took := time.Since(start); took < time.Minute {
+				s.Moves = &health.Progress{Rebuilding: []string{"d"}, BytesDone: uint64(took)}
+			} else if took > 2*time.Minute {
+				<-resume
+			}
+			return s, nil
+		}
+		ctx, stop := context.WithTimeout(t.Context(), 3*time.Minute)
+		defer stop()
+		time.AfterFunc(4*time.Minute, func() { close(resume) })
+		New(cfg).Run(ctx)
+		if all, err := Repairs(t.Context(), cfg.Store); err != nil || len(all) != 1 || time.Since(start) != 4*time.Minute {
+			t.Errorf("Run has returned after %v, with %+v, %v", time.Since(start), all, err)
+		}
+	})
+}
+
+func TestAHostTakesPartInItsOwnCheckExactlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newObjects(t).hosts[2].(member)
+		for _, able := range [][]ashlar.HostID{{1, 3}, {1, 2, 3}} {
+			if got := c.checkers(t.Context(), able); !slices.Equal(got, []ashlar.HostID{1, 2, 3}) {
+				t.Errorf("if %v list their pieces: %v", able, got)
+			}
+		}
+	})
 }
 
 // scripted fails the calls that a list marks, and then succeeds.

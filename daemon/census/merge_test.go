@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/memdisks"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
@@ -43,7 +45,9 @@ const (
 func TestRowsAreReadAgainOnlyWhereThatMatters(t *testing.T) {
 	var errs []error
 	lookups, refer := 0, true
-	s := newShare(Config{Refers: func(context.Context, ashlar.StripeID, ashlar.Owner) (_ string, _ bool, err error) {
+	var last context.Context
+	s := newShare(Config{Refers: func(ctx context.Context, _ ashlar.StripeID, _ ashlar.Owner) (_ string, _ bool, err error) {
+		last = ctx
 		if lookups++; len(errs) > 0 {
 			err, errs = errs[0], errs[1:]
 		}
@@ -52,7 +56,7 @@ func TestRowsAreReadAgainOnlyWhereThatMatters(t *testing.T) {
 	want := func(when string, f *found, calls int, refers, known bool) {
 		t.Helper()
 		lookups = 0
-		if _, r, k := s.confirm(t.Context(), f); lookups != calls || r != refers || k != known {
+		if _, r, k := s.confirm(t.Context(), f); lookups != calls || r != refers || k != known || last.Err() == nil {
 			t.Errorf("%s: refers %t, known %t after %d lookups", when, r, k, lookups)
 		}
 	}
@@ -93,6 +97,27 @@ func TestAnAwaitedPositionIsRepairedIfItsStripeIsReadable(t *testing.T) {
 		f.m, s.awaited[0] = &topology.Map{Groups: make([]topology.Group, 1)}, 1<<5
 		if s.compare(t.Context(), f); queued != want {
 			t.Errorf("with pieces %06b, %d are queued", pieces, queued)
+		}
+	}
+}
+
+// The groups were doubled after the coordinator's map.
+func TestUnfilledPositionsHaveTheCoordinatorsGroupNumbers(t *testing.T) {
+	s, f := newShare(Config{}), withRow(1, justReadable)
+	f.m = &topology.Map{Groups: make([]topology.Group, 4), Disks: make([]topology.Disk, 1), Settings: topology.Settings{GroupBits: 2}}
+	f.Stripe[0], f.m.Groups[3].Fills, s.merge.GroupBits = 0xff, []topology.Fill{{Position: 5}}, 1
+	if s.compare(t.Context(), f); !maps.Equal(s.tally.findings().Unfilled, map[ashlar.GroupID]uint64{1: 1 << 5}) {
+		t.Errorf("%+v", s.tally.findings())
+	}
+}
+
+func TestHostsOfAGroupAreAskedEvenIfTheyHadNoPiece(t *testing.T) {
+	m := memdisks.New(5, []topology.DiskNum{0}, []topology.DiskNum{1}).Map()
+	m.Groups[1].Fills = []topology.Fill{{From: 2}}
+	wanted := asked(m, ashlar.StripeID{0x80}, map[ashlar.HostID]bool{5: true})
+	for i, want := range []bool{false, true, true, false, true} {
+		if wanted(ashlar.HostID(i+1)) != want {
+			t.Errorf("host %d is asked: %t", i+1, !want)
 		}
 	}
 }

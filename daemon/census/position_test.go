@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/daemon/rollcall"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -80,22 +81,47 @@ func TestAFormerLeaderStopsOnceItsSuccessorHasStoredAPosition(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-check.done
-		if last, err := Last(t.Context(), o.store); last != nil || err != nil || time.Since(successor.Saved) > saveMin {
+		if last, err := Last(t.Context(), o.store); last != nil || err != nil || !check.count().Ended.IsZero() || time.Since(successor.Saved) > saveMin {
 			t.Errorf("it has ended after %v, with %+v, %v", time.Since(successor.Saved), last, err)
+		}
+	})
+}
+
+func TestAnIncompleteCheckIsContinuedOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, hosts := newRestarting(t, 100)
+		time.AfterFunc(5*time.Second, func() { hosts[1].cutOff.Store(true) }) // the first range is done by then
+		for run, continued := range []bool{true, false} {
+			check, err := hosts[0].running.Load().begin(wire.CountRequest{ID: ashlar.NewID()}, nil, &health.CheckRequest{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			<-check.done
+			if p := hosts[0].loadPosition(t.Context(), o.m); len(check.count().Silent) != 1 || p.Count.Done > 0 != continued || !continued && check.kept != 0 {
+				t.Errorf("run %d: %d ranges are kept for the next, and %v of its work; %+v", run, p.Count.Done, check.kept, check.count())
+			}
 		}
 	})
 }
 
 func TestAPositionThatIsNotStoredIsLogged(t *testing.T) {
 	rows := &failingStore{Store: metatest.NewModel()}
+	defer rows.wantNoTimers(t)
 	var log strings.Builder
-	k := &coordinator{c: New(Config{Store: rows, Log: slog.New(slog.NewTextHandler(&log, nil))}), id: ashlar.ID{1}, position: begun(&topology.Map{})}
+	cfg := Config{
+		Store: rows, Log: slog.New(slog.NewTextHandler(&log, nil)), Period: time.Hour,
+		Maps: func() *topology.Map { return &topology.Map{} }, Orphans: func(context.Context, []rollcall.Held) {},
+	}
+	k := &coordinator{c: New(cfg), id: ashlar.ID{1}, position: begun(cfg.Maps())}
 	var stored position
 	if !k.savePosition(t.Context()) {
 		t.Error("not stored")
 	}
 	if _, err := readRow(t.Context(), rows, positionKey(), &stored, &stored.Version); err != nil || stored.Run != k.id {
 		t.Errorf("stored %+v, %v", stored, err)
+	}
+	if k.c.loadPosition(t.Context(), &topology.Map{}); !k.c.LastComplete(t.Context()).IsZero() {
+		t.Error("a position counts as a complete check")
 	}
 	rows.commits.Store(true)
 	stopped, stop := context.WithCancel(t.Context())

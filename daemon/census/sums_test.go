@@ -102,6 +102,15 @@ func TestAnIncompleteCheckKeepsWhatTheLastCompleteOneSaid(t *testing.T) {
 	}
 }
 
+func TestACheckThatFoundNothingDoesNotRenewALoss(t *testing.T) {
+	at := func(s int64) time.Time { return time.Unix(s, 0) }
+	r := checkRow{}.with(health.Check{Began: at(1), Unreadable: 3}, at(5))
+	r = r.with(health.Check{Began: at(6), Error: "incomplete"}, at(20))
+	if r = r.with(health.Check{Began: at(10)}, at(30)); r.Check.Unreadable != 0 {
+		t.Errorf("after a complete check that began after the loss was seen: %+v", r)
+	}
+}
+
 func TestConfirmedPositionsFitARow(t *testing.T) {
 	rows := metatest.NewModel()
 	m := &topology.Map{Groups: slices.Repeat([]topology.Group{{Fills: []topology.Fill{{}}}}, filledMax+1)}

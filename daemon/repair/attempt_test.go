@@ -23,6 +23,9 @@ func TestARepairSurvivesTheFailureOfAnyCall(t *testing.T) {
 		if calls = s.Calls(); len(s.Leaked()) > 0 {
 			t.Errorf("timers are left of %v", s.Leaked())
 		}
+		if slices.ContainsFunc(s.Calls(memdisks.Read), func(c memdisks.Call) bool { return c.Bytes != pieceBytes }) {
+			t.Errorf("a short piece is not read at once: %v", s.Calls(memdisks.Read))
+		}
 	})
 	for _, call := range calls {
 		play(t, fmt.Sprint(call), func(t *testing.T, s *scene) {
@@ -243,5 +246,31 @@ func TestCloseInterruptsAndAwaitsItsCalls(t *testing.T) {
 		if s.close(); !returned.Load() {
 			t.Error("Close has returned during a lookup")
 		}
+	})
+}
+
+func TestAWriteThatFailsEndsTheAttempt(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		s.Store(s.x, 0, 1, 2, 3)
+		s.FailAll(memdisks.Append, 4)
+		s.try(4, 5)
+		s.want("afterwards", Stats{Queued: 2, Failed: 1})
+	})
+}
+
+func TestAPieceIsNotWrittenWithoutItsOwnerWhileASourceMayKnowThat(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		s.Store(s.x, 0, 1, 2, 3)
+		s.Intercept(func(_ context.Context, call memdisks.Call) error {
+			if call.Op == memdisks.Describe {
+				return memdisks.ErrInjected
+			}
+			return nil
+		})
+		s.try(4)
+		s.want("while no source sends its header", failed)
+		s.Intercept(nil)
+		sleep(pauseMax)
+		s.wantPiece(4)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"ashlar"
+	"ashlar/daemon/internal/memdisks"
 	"ashlar/placement/topology"
 )
 
@@ -112,5 +113,37 @@ func TestAQueueThatCannotBeReadIsReset(t *testing.T) {
 		if s.want("after the reset", Stats{Queued: 1}); opened != 2 {
 			t.Errorf("the store was opened %d times with the options", opened)
 		}
+	})
+}
+
+func TestTheOwnerOfAReportOutlastsARestart(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		s.SetState(topology.DiskFailed, 5)
+		s.open()
+		s.q.Add(s.owned(5))
+		s.open()
+		if owner, _ := s.q.queuedOwner(s.x.ID); owner != s.x.Owner {
+			t.Errorf("owner %+v", owner)
+		}
+	})
+}
+
+func TestHealthAndPositionsFollowEachQueuedPiece(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		s.Store(s.x, 0, 1, 2, 3)
+		s.FailAll(memdisks.Append, 5)
+		s.open()
+		want := func(when string, survives int, waits bool) {
+			t.Helper()
+			if got := s.q.Stats().Survives; got.Disks != survives || s.q.Waits(0, 4) != waits {
+				t.Errorf("%s: survives %+v; position 4 waits: %t", when, got, s.q.Waits(0, 4))
+			}
+		}
+		s.q.Add(s.missed(5))
+		want("with one piece", 1, false)
+		s.q.Add(s.missed(4))
+		want("with two", 0, true)
+		sleep(gapMin)
+		want("after the repair of one", 1, false)
 	})
 }

@@ -41,7 +41,7 @@ func play(t *testing.T, name string, test func(*testing.T, *scene)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &scene{Cluster: memdisks.New(disks, []topology.DiskNum{0, 1, 2, 3, 4, 5}), t: t, pool: buffer.NewPool()}
-			s.x = memdisks.Stripe{ID: ashlar.StripeID{1}, Code: ashlar.Code{K: 4, M: 2}, Bytes: 4 * pieceBytes, Owner: ashlar.Owner{Key: "k"}, Written: time.Now()}
+			s.x = memdisks.Stripe{ID: ashlar.StripeID{1}, Code: ashlar.Code{K: 4, M: 2}, Bytes: 4 * pieceBytes, Owner: ashlar.Owner{Bucket: ashlar.BucketID{7}, Key: "k"}, Written: time.Now()}
 			s.cfg = Config{Dir: "repair", FS: vfs.NewMem(), Maps: s.Map, Dial: s.Dial, Memory: s.pool.Share(4 * ashlar.MiB), Log: slog.New(slog.NewTextHandler(s, nil))}
 			defer s.pool.Close()
 			defer s.close()
@@ -89,6 +89,13 @@ func (s *scene) age(d time.Duration) { s.x.Written = time.Now().Add(gapMin - d) 
 // missed is a report of the consistency check, which has no owner.
 func (s *scene) missed(i int) stripe.Missed {
 	return stripe.Missed{PieceID: wire.PieceID{Stripe: s.x.ID, Index: uint8(i)}, Code: s.x.Code, StripeBytes: s.x.Bytes, Written: s.x.Written}
+}
+
+// owned is a report of a coordinator.
+func (s *scene) owned(i int) stripe.Missed {
+	miss := s.missed(i)
+	miss.Owner = s.x.Owner
+	return miss
 }
 
 // try opens the queue, reports pieces, and waits for the first attempt.

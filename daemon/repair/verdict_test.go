@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -54,6 +55,7 @@ func TestOnlyDeletedStripesLeaveTheQueue(t *testing.T) {
 		"handed off, never committed":   {handedOff, uploadMax, Config{Refers: noRow, MayFree: keepAll}, dropped},
 		"uploading":                     {enough, uploadMax - 1, Config{Refers: noRow}, repaired},
 		"an orphan":                     {enough, uploadMax, Config{Refers: noRow}, dropped},
+		"perhaps an orphan":             {enough, uploadMax, Config{Refers: noResponse}, repaired},
 		"an orphan that is kept":        {enough, uploadMax, Config{Refers: noRow, MayFree: keepAll}, repaired},
 		"no record, during the walk":    {nothing, 0, Config{Refers: noRow, Owner: walk(false, false)}, failed},
 		"no record, and no row":         {nothing, 0, Config{Refers: row, Owner: walk(false, true)}, dropped},
@@ -72,6 +74,83 @@ func TestOnlyDeletedStripesLeaveTheQueue(t *testing.T) {
 				t.Error("a piece was written")
 			}
 		})
+	}
+}
+
+func TestAnOldStripeIsLookedUpOnlyBeforeAWrite(t *testing.T) {
+	for name, c := range map[string]struct {
+		disks      []int
+		unreadable bool // piece 5
+		want       Stats
+	}{
+		"nothing is missing":     {[]int{0, 1, 2, 3, 4, 5}, false, Stats{Present: 1}},
+		"its attempt has failed": {[]int{0, 1, 2, 3, -1, 5}, true, Stats{Queued: 2, Failed: 1}},
+	} {
+		play(t, name, func(t *testing.T, s *scene) {
+			s.cfg.Refers = rows(false, nil)
+			s.age(uploadMax)
+			s.Store(s.x, c.disks...)
+			if s.open(); c.unreadable {
+				s.FailAll(memdisks.Read, 5)
+				s.q.Add(s.owned(4))
+			}
+			s.q.Add(s.owned(5))
+			sleep(gapMin)
+			s.want("afterwards", c.want)
+		})
+	}
+}
+
+func TestAPieceOnAHandoffDiskStaysQueuedUntilItIsMoved(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		s.cfg.Refers = rows(true, nil)
+		s.Store(s.x, 6, 6, 6, 3, 4, 5)
+		s.try(0, 1, 2)
+		s.want("while they are there", Stats{Queued: 3})
+		if n := s.q.Untried()[0]; n != 0 || len(s.Calls(memdisks.Append)) > 0 {
+			t.Errorf("%d stripes count as untried after %v", n, s.Calls(memdisks.Append))
+		}
+		s.Store(s.x, 0, 1, 2)
+		sleep(pauseMax)
+		s.want("after the move", Stats{Present: 3})
+	})
+}
+
+// The search finds a piece, but too few.
+func TestAllDisksAreSearchedOnceInAnAttempt(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		s.cfg.Refers = rows(true, nil)
+		s.Store(s.x, 6, 1, 2)
+		s.try(3)
+		s.want("afterwards", unreadable)
+	})
+}
+
+func TestTheOwnerComesFromAnyIntactRecord(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		s.cfg.Refers = rows(true, nil)
+		s.Store(s.x, -1, 1, 2, 3)
+		s.Disks[1].Damage(s.x.Key(1), memdisks.Describe)
+		s.Disks[2].Damage(s.x.Key(2), memdisks.Describe)
+		s.Intercept(func(_ context.Context, call memdisks.Call) error {
+			if call.Op == memdisks.Read && call.Disk == 3 { // so it is no source
+				return memdisks.ErrInjected
+			}
+			return nil
+		})
+		s.try(0)
+		s.want("afterwards", unreadable)
+	})
+}
+
+func TestTheLowestDigestsOfUnreadableStripesAreReported(t *testing.T) {
+	q := &Queue{}
+	q.mu.unreadable = map[ashlar.StripeID]string{}
+	for n := range 2 * idsMax {
+		q.mu.unreadable[ashlar.StripeID{6: byte(n >> 8), 7: byte(n)}] = "b/k"
+	}
+	if ids := q.Stats().UnreadableIDs; len(ids) != idsMax || !slices.IsSorted(ids) || ids[idsMax-1] != idsMax-1 {
+		t.Errorf("%v", ids)
 	}
 }
 
@@ -97,6 +176,11 @@ func TestAnUnreadableStripeIsLoggedOnceAndClearedByItsSources(t *testing.T) {
 		if got := s.q.Stats(); got.Failed < 2 || got.Unreadable != 1 || s.logged("cannot be read") != 1 {
 			t.Errorf("logged %d times; %+v", s.logged("cannot be read"), got)
 		}
+		s.FailAll(memdisks.Read, 3)
+		if sleep(time.Minute); s.q.Stats().Unreadable != 1 {
+			t.Errorf("after attempts that did not reach its sources: %+v", s.q.Stats())
+		}
+		s.FailAll(memdisks.Append, 3)
 		s.SetState(topology.DiskUp, 4)
 		if sleep(2 * pauseMax); s.q.Stats().Unreadable != 0 || s.q.Stats().Queued != 1 {
 			t.Errorf("only its target fails: %+v", s.q.Stats())
@@ -165,4 +249,18 @@ func TestLookupsPauseAfterOneHasTimedOut(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAnUnreadableStripeThatIsDeletedIsForgotten(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		var deleted atomic.Bool
+		s.cfg.Refers = func(context.Context, ashlar.StripeID, ashlar.Owner) (string, bool, error) {
+			return "b/k", !deleted.Load(), nil
+		}
+		s.Store(s.x, 0, 1, 2)
+		s.try(3)
+		deleted.Store(true)
+		sleep(pauseMax)
+		s.want("afterwards", Stats{Failed: 1, Gone: 1})
+	})
 }

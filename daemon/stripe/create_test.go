@@ -277,7 +277,8 @@ func TestADeleteSucceedsOnlyIfEveryDiskHasConfirmed(t *testing.T) {
 				}
 			}
 			r.Intercept(nil)
-			if err := drop(t.Context(), r); err != nil || r.Disks[1].Has(r.stripe(0).Key(1)) || len(r.c.sweep) > 0 {
+			err := drop(t.Context(), r)
+			if synctest.Wait(); err != nil || r.Disks[1].Has(r.stripe(0).Key(1)) || len(r.c.sweep) > 0 {
 				t.Errorf("in the end: %v", err)
 			}
 		})
