@@ -16,7 +16,7 @@ import (
 // sketch is a log of 40 segments of 1 MiB that exists only as counters. Its writers do not run.
 type sketch struct{ *Log }
 
-const sketchRoom = ashlar.MiB - 3*512
+const sketchSpace = ashlar.MiB - 3*512
 
 func newSketch(free int) sketch {
 	l := &Log{block: 512, segBytes: ashlar.MiB, table: make([]segment, 40), opt: Options{}.withDefaults()}
@@ -39,23 +39,23 @@ func (l sketch) seal(live, end int64) *segment {
 
 func TestWhichSegmentIsCompacted(t *testing.T) {
 	const plenty, short, full, none = 7, 6, ashlar.MiB - 1024, -1 // the reserve is 3, and a twentieth 2
-	tenths := func(n int64) int64 { return sketchRoom * n / 10 }
+	tenths := func(n int64) int64 { return sketchSpace * n / 10 }
 	for name, c := range map[string]struct {
 		free int
 		live []int64
 		want int
 	}{
-		"half dead":                        {plenty, []int64{sketchRoom / 2}, 0},
-		"less than half":                   {plenty, []int64{sketchRoom/2 + 1}, none},
+		"half dead":                        {plenty, []int64{sketchSpace / 2}, 0},
+		"less than half":                   {plenty, []int64{sketchSpace/2 + 1}, none},
 		"an empty one first":               {plenty, []int64{1, 0}, 1},
 		"an old one before an emptier one": {plenty, []int64{tenths(4), tenths(3)}, 0},
 		"the emptiest when space is short": {short, []int64{tenths(4), tenths(3)}, 1},
 		"of equal ones the first":          {short, []int64{tenths(3), tenths(3)}, 0},
-		"short, a segment's worth is dead": {short, []int64{sketchRoom / 4 * 3, sketchRoom / 4 * 3, sketchRoom / 4 * 3, sketchRoom / 4 * 3}, none},
-		"short, more is dead":              {short, []int64{sketchRoom / 4 * 3, sketchRoom/4*3 - 1, sketchRoom / 4 * 3, sketchRoom / 4 * 3}, 1},
+		"short, a segment's worth is dead": {short, []int64{sketchSpace / 4 * 3, sketchSpace / 4 * 3, sketchSpace / 4 * 3, sketchSpace / 4 * 3}, none},
+		"short, more is dead":              {short, []int64{sketchSpace / 4 * 3, sketchSpace/4*3 - 1, sketchSpace / 4 * 3, sketchSpace / 4 * 3}, 1},
 		"as much with free space":          {plenty, []int64{tenths(6), tenths(6), tenths(6)}, none},
-		"a tenth of the log is dead":       {plenty, slices.Repeat([]int64{sketchRoom / 4 * 3}, 16), none},
-		"more than a tenth":                {plenty, slices.Repeat([]int64{sketchRoom/4*3 - 1}, 16), 0},
+		"a tenth of the log is dead":       {plenty, slices.Repeat([]int64{sketchSpace / 4 * 3}, 16), none},
+		"more than a tenth":                {plenty, slices.Repeat([]int64{sketchSpace/4*3 - 1}, 16), 0},
 	} {
 		l := newSketch(c.free)
 		for _, live := range c.live {
