@@ -22,6 +22,8 @@ const (
 	visitDrops = 100
 	// visitRows is how many older versions are read at once.
 	visitRows = 500
+	// keptMax is the greatest NewerNoncurrentVersions of a rule.
+	keptMax = 100
 )
 
 // anyDue lets visitKey look at a key whenever its place in the agenda is.
@@ -133,11 +135,15 @@ type expired struct {
 
 // expireOld deletes older versions that are due, up to visitDrops of them, and
 // finds out when others will be.
+//
+// A version is due because of its successor and the newest ones that stay. A client can delete
+// those without changing the current row, so the transaction depends on each.
 func (s *Service) expireOld(ctx context.Context, ch *keytxn.Change, next *keytxn.Soonest) (x expired, err error) {
 	if ch.Versioning == row.Bucket_NEVER {
 		return x, nil
 	}
 	since, newer := rowconv.FromNS(ch.Current.Row.ModifiedNs), 0
+	var reasons []*meta.Row // of the next deletion, unless an earlier one has them
 	for page, err := range s.DB.In(ch.Partition).Pages(ctx, metadb.Under(ch.Partition.OldObjects(ch.Key), visitRows)) {
 		if err != nil {
 			return x, err
@@ -156,11 +162,19 @@ func (s *Service) expireOld(ctx context.Context, ch *keytxn.Change, next *keytxn
 			if err != nil {
 				return x, err
 			}
-			if !gone {
-				x.left++
-				x.moves = x.moves || move.Changes(v)
-				next.At(move.Next)
+			if gone {
+				for _, reason := range reasons {
+					ch.Expect(reason)
+				}
+				reasons = nil
+				continue
 			}
+			if x.left++; x.left > keptMax+1 && len(reasons) > 0 { // that one is no successor any more
+				reasons = reasons[:len(reasons)-1]
+			}
+			reasons = append(reasons, r)
+			x.moves = x.moves || move.Changes(v)
+			next.At(move.Next)
 		}
 		if x.more {
 			break
