@@ -18,17 +18,19 @@
 //   - Cluster: 1 to 12 hosts in one to three zones, erasure codes from 2+1 to 8+4, 2 to 16 placement groups, 1
 //     to 4 metadata shards, disks 2 to 80 % full, latencies, slow or paused moves; in over a third of the
 //     seeds, the real segment log.
+//   - Limits: pages of 1 to 5 rows for scans, and of 2 to 20 for backups; caches of buckets and identities
+//     that hold one or two, or keep them as long as a busy gateway does; leases of 2 or 3 seconds.
 //   - Clients: one to three gateways; PUT, GET, DELETE, copies, conditional writes, tags, locks, listings,
 //     multipart uploads, bulk loads, and the writes, replacements, removals and undos of imports from two
 //     sources, also several for one key at once; with or without versioning and encryption, with each ack
 //     option; objects of up to three stripes of 8 KiB.
 //   - Administrators, in an eighth of the seeds: create, suspend and delete accounts, also while they create a
-//     bucket; change their buckets and groups; verify the audit log. The audit job and the index builds run on
-//     each gateway.
+//     bucket; change their buckets and groups; remove a bucket and an access key that another gateway uses;
+//     verify the audit log. The audit job and the index builds run on each gateway.
 //   - Gateways: write most large objects directly; die during a PUT, or after it with pieces unsent.
 //   - Readers: of the change feed, of events, and from followers with a session token.
 //   - Disks: die, go offline, hang, fill up, lose capacity to other programs and regain it, drop copies that
-//     they acknowledge, fail the journal's writes for longer than trash-grace.
+//     they acknowledge, fail the journal's writes for longer than trash-grace, flip a bit before a compaction.
 //   - Hosts: die, lose power, hang, restart, lose their state directory; a zone goes offline.
 //   - State directories: fill up, rot.
 //   - Snapshots: in two fifths of the seeds; see Snapshots below.
@@ -36,16 +38,30 @@
 //   - Commands: add a host or disk, plan and apply, drain and pull, drain all disks onto new ones, cancel,
 //     pause, replace, remove, double the groups, change an erasure code, add a storage class, rewrite stored
 //     versions, set lifecycle transitions, add or move a shard, split up to three bucket partitions at once by
-//     hash or by range, move them, maintenance, declare lost, set lifecycle expiry, rotate keys as in
-//     docs/tasks/keys.md, back up, restore, recover shards.
+//     hash or by range, move them, maintenance, declare lost, set lifecycle expiry, set the quotas of the
+//     bucket and its owner, rotate keys as in docs/tasks/keys.md, back up, restore, recover shards.
 //
-// Most schedules have two to six events, and a few have up to 35. Nothing keeps them within the tolerance.
+// Most schedules have four to thirteen events, and a few have 30 or more. Nothing keeps them within the tolerance.
 //
 // A fault at a random time rarely falls between two steps of a commit, so some are aimed. A call is held when
 // a piece is stored or copied, before or after a commit, at the switch of a rewrite, at a step of a split or
 // during a snapshot. The event happens, and the call then continues or loses its response. Requests are aimed
-// too: between a rewrite's copy and its switch, while a split slows its writers, just before its fence, and at
-// an old leader after a write to the new one.
+// too: between a rewrite's copy and its switch, at the rows that a split has just read, while it slows its
+// writers, just before its fence, and at an old leader after a write to the new one.
+//
+// # Hard paths
+//
+// In three quarters of the seeds, jobs have rivals (rivals.go). A split, a quota measurement, the audit job,
+// the lifecycle job or a rewrite stalls just before a commit, and its lease runs out. Another process does that
+// step or the entire job, clients change the step's keys, and the late commit is then sent. If the rival has not
+// done the step within 10 seconds, as under a longer lease, it is only delayed.
+//
+// Some events exist only to reach a rare path (paths.go): the gateways split partitions of a few rows by
+// themselves, a backup is killed and continued, the coordinator of a data check restarts while stripes are
+// unreadable, and clients change the retention of a version again and again.
+//
+// A campaign prints how many seeds reached each hard path. The fixed seeds fail if none reached one. To add a
+// path, count it where its effect shows, and give it a share that several of the fixed seeds reach.
 //
 // # What is checked
 //
@@ -56,14 +72,15 @@
 //     pieces and a majority of the metadata replicas respond.
 //   - (b) No piece of a live version is deleted unless another disk has the same bytes. A copy that the
 //     simulation took away within the last minute counts. No row, acknowledged or not, refers to deleted
-//     pieces. No version expires early or while it is locked. While the status names a version that a restore
-//     of devices has taken, the pieces that it replaced stay.
+//     pieces. No version or delete marker expires early, or while it is locked. While the status names a
+//     version that a restore of devices has taken, the pieces that it replaced stay.
 //   - (c) "ashlar status" promises no more than the disks and replicas can survive. HEALTHY means that every
 //     piece exists. "host ok-to-stop" is right.
 //   - (d) A disk that is called safe to pull has no only copy. For a failed disk: none that an unreadable
 //     stripe needs.
 //   - (e) Beyond the tolerance the status is UNAVAILABLE, lost objects are named, and requests get 503,
-//     never 404. Nothing is freed in the days after a shard is lost.
+//     never 404. Nothing is freed in the days after a shard is lost. A data check that was interrupted counts
+//     every unreadable stripe.
 //   - (f) After the last fault, and the remedies that the manual gives, the cluster is HEALTHY within an hour
 //     and has no warning. Within five days the disks hold nothing but one copy of each live piece, and the
 //     journal.
@@ -78,9 +95,15 @@
 //     is replaced, and "ashlar recover" counts a violation as a loss that needs consent.
 //   - (j) The audit log verifies, and has each acknowledged change once until its record may expire or be
 //     trimmed. A deleted account has no bucket, and acknowledged buckets and objects stay. ListBuckets and a
-//     group's members are exact.
+//     group's members are exact. No gateway serves a bucket or an access key 2 seconds after its removal.
 //   - (k) A real log opens, and then lists exactly the pieces that its device holds. Only a write that a crash
-//     interrupted may have either outcome.
+//     interrupted may have either outcome. It returns the bytes that were written, or calls a damaged piece
+//     corrupt, also after a compaction.
+//   - (n) A backup that was killed and continued has exactly the rows that the hosts have pinned.
+//   - (o) No write exceeds a bucket's quota, and no quota rejects a DELETE. In the end the counters of the bucket
+//     and of its owner equal a listing, and a quota accepts exactly the writes that fit.
+//   - (p) A retention in either mode and a legal hold reject what S3 rejects, and nothing else: deleting,
+//     shortening, removing and changing the mode, each with and without the bypass.
 //
 // Two flags add a property each. Without them, a seed has neither its clients nor its checks.
 //
@@ -97,15 +120,24 @@
 // version only to a copy with all pieces (b). At the end, each version must have its class and that class's
 // erasure code (f).
 //
-// The expected results do not come from the code under test. Expiry follows Amazon S3's rules: the days of a
-// current version count from its creation, and those of a noncurrent one from the creation of its successor.
+// The expected results do not come from the code under test. Expiry (expiry.go) and locks (locks.go) follow
+// the Amazon S3 User Guide, and quotas (quotas.go) the manual. A day of a lifecycle rule has 20 seconds, and is
+// not rounded to midnight. Each commit of the lifecycle job is compared with a listing of its key's versions,
+// and in the end nothing may be left that the rule applies to.
+//
 // The pieces that a PUT needs follow docs/reference/objects.md. The checker does use the product's decoders
 // for rows and extents, and the recovery's reader to learn how far the journal lags at the restore of a
 // snapshot.
 //
-// A recovery must not report an unbounded loss for a shard whose journal is intact (g). That is checked when a
-// HEALTHY cluster that was never restored or recovered loses only state directories, and all its disks
-// respond.
+// A recovery must not report more loss than occurred (g). The checker follows the headers of the journal's
+// stripes on the disks that respond (proof.go). A plan must call a shard complete at least as far as a checkpoint
+// and its changes can be read, and must not call a whole journal damaged. It must not call a disk missing that
+// responds, nor name any loss if all hosts, disks and journals are there. The report must not call an object
+// unreadable that has k pieces.
+//
+// After a recovery from a damaged journal, or one that gives no time, each key may be in any state that it has
+// had since that time, but in no other. The gateways are cut off during it. The operator creates the bucket again
+// if it is gone, the model adopts each object that can be read, and all properties hold from there (afresh.go).
 //
 // Every exception to these properties is listed in the sections on excuses.
 //
@@ -158,6 +190,13 @@
 //
 //   - An error that becomes a 503, a timeout, a conflict, or full disks: during any request. A write may then
 //     have either outcome. Only the checker's own reads must succeed, within 2 minutes.
+//   - A write that a quota rejects: at any time before the final check, in a seed that sets quotas. It may then
+//     have either outcome too.
+//   - A write beyond a quota: beyond an account's, before the final check. Beyond the bucket's, by parts, delete
+//     markers and versions that were not acknowledged, or if a recovery has run since it was set. The final check
+//     ends if a write fails for another reason.
+//   - Either response to a change of a retention, or to a DELETE: if the last change of that retention has an
+//     unknown outcome, or if it ends during the request.
 //   - A write that fails for an unknown encryption key: after a rotation has begun.
 //   - An unknown upload: after a request that may have ended it, or a recovery that may have undone it.
 //   - Either outcome of an acknowledged write, and a race that is not linearizable: if the request overlaps a
@@ -175,6 +214,15 @@
 //   - The same, while the status is not HEALTHY: if the gateways have the keyring of a snapshot.
 //   - A missing event: for an object that is older than six days.
 //   - Sequencers of a key in either order: if the events are at most 20 seconds apart.
+//   - Any error: for a command, a request of an administrator, a change of a mirrored bucket, and a read of
+//     the feed or at a standby. Only the final checks must succeed.
+//   - A listing that has or lacks a version: if a request for it overlaps the listing or has an unknown outcome.
+//   - A lost tag or lock: after a request that may have replaced or deleted the version.
+//   - A rejected condition: if the key's content was in doubt before the race, and the race has not written the
+//     expected one. An import's write that is rejected: if the key has other versions. Its removal that is
+//     rejected as that of a client's version: always.
+//   - A feed that makes its reader take a new snapshot: always. From the first recovery or restore on, the reader
+//     waits for the end of the run.
 //
 // # Excuses for status and deletion
 //
@@ -191,15 +239,24 @@
 //   - The deletion of a replaced part of an open upload: also if a restore has taken the part that replaced
 //     it.
 //   - A row that refers to deleted pieces: if it came back with a recovery after the journal had met a full
-//     disk, or with a restore that the cluster cannot notice.
+//     disk, with one that reports damage or gives no time, or with a restore that the cluster cannot notice.
 //   - A real log that differs from its device: for a write that a crash interrupted, and for a piece that the
 //     log has reported as lost.
 //   - A transition at any time: always, since only the final class is checked.
-//   - An expiry at any time: if the version's last request or the expiry itself has an unknown outcome, or
-//     overlaps a recovery.
-//   - Noncurrent days that count from the version's own creation: if an earlier write of the key may have
-//     arrived later, an import wrote the key, or a recovery has run since.
-//   - A version that never expires: if it ever had a lock.
+//   - An expiry at any time: if its own outcome is unknown, or it overlaps a recovery.
+//   - The expiry of a locked version: if the last request for that lock has an unknown outcome.
+//   - A noncurrent version that never expires: if it may still have a lock.
+//   - A damaged piece that is not rebuilt within 4 seconds: always. The simulation then writes it again.
+//   - A data check that does not end within 50 seconds of its start: always. Its result is then not examined.
+//   - A backup that fails, or starts over: always.
+//   - A status that promises too little, names readable objects, or cannot be had: until the faults have ended.
+//   - A status that does not name an unreadable object: if it names another, or while a GET may keep failing
+//     because of the network or a shard.
+//   - The deletion of the last copy of a piece of the journal: always. Only a recovery shows that it was needed.
+//   - The deletion of pieces that a lost version has replaced: until the status has named that version for 2
+//     minutes without a recovery.
+//   - Pieces that are left over: on a disk that does not serve, and for five more days after the removal of a
+//     dead host.
 //
 // # Excuses for recoveries
 //
@@ -207,19 +264,41 @@
 //
 //   - The loss of changes: after "ashlar recover", those after the time that its report gives. After the
 //     restore of a backup, those that followed it.
-//   - A report that overstates the loss: if it gives a time, or if the journal is not known to be intact (see
-//     What is checked).
+//   - The loss of any change, and of the bucket: if the report gives no time for a shard. Also if it calls a
+//     shard damaged and a partition has split or moved since its time, because that copies older rows.
+//   - A report that says that changes after the end of the journal may be missing: always, since nothing shows
+//     that there were none.
+//   - A whole journal that is called damaged: if a placement group may lack more disks than the weakest erasure
+//     code allows.
+//   - Any time in a report, or none, and any damage: if no checkpoint of the shard's newest history can be
+//     read, or that history ended before the restore of a backup. Also if the shard may have two histories: it
+//     has written its journal since a snapshot of metadata or the quorum was restored, or since a recovery that
+//     lacked a host or disk.
+//   - Other losses in a plan: if a host or disk is silent, a journal is not whole, or after such a snapshot or
+//     recovery.
+//   - A report that overstates in any way: if disks come or go while it is made, or the network has a fault.
+//     One that calls objects unreadable: if it says that a host did not respond.
 //   - A recovery that fails: if the cluster is HEALTHY after at most three more, once the faults have ended.
 //   - An audit log that differs from its anchors, or lacks records of commands: after a recovery or restore
 //     that may have lost changes.
+//   - Pieces that are never freed: those of a bucket whose record a recovery has lost, if there are other shards.
+//   - No restore of a backup, and no loss of all metadata: if the cluster has fewer hosts or disks than at first.
+//
+// A recovery from a journal with a gap, or without its checkpoint, keeps later changes without earlier ones.
+// From then on the checker also accepts these:
+//
+//   - Counters of the bucket that differ from its listing, and writes beyond its quota.
+//   - An audit log that does not verify, or has an earlier change twice. Later changes must be in it once.
+//   - A missing event for an earlier object.
+//   - Parts that are never freed, of an upload whose beginning may be lost.
 //
 // # Excuses for losses that nobody names
 //
 // The restore of a snapshot may cause them in three cases. Each needs a metadata shard without a reachable
 // majority of current replicas, or an older placement quorum.
 //
-//   - The journal lags behind a shard with three replicas, by seconds or while it cannot be written. The model
-//     forgets the changes that the journal lacks.
+//   - The journal lags behind a shard with three replicas, by seconds or while it cannot be written, or it is
+//     damaged. The model forgets the changes since the snapshot that the journal lacks.
 //   - A journal stripe from after the snapshot is destroyed, because too many devices died or went back too.
 //     The model forgets all changes since the snapshot.
 //   - The quorum and the metadata go back. The disks that are online, on the hosts that the old map names,
@@ -236,16 +315,18 @@
 //
 // The checker stops when its model no longer knows what the cluster should have. The seed then passes, unless
 // an invariant (i) is violated. A campaign prints the share of such seeds, and some of them for each reason.
-// No share fails it.
+// It fails if that is over 2 %. One of fewer than 200 seeds fails if more than four stop.
 //
-//   - "a recovery reports a loss without a bound": A shard's journal is damaged or has no checkpoint.
-//   - "the bucket's settings may be lost": A loss reaches back to the creation of the bucket.
+//   - "a damaged journal may have only some steps of a split": A recovery keeps the bucket, but has a gap or no
+//     checkpoint while a partition split or moved. Requests for that partition may then fail for good.
+//   - "the bucket's settings may be lost": A restore that the cluster cannot notice reaches back to the creation
+//     of the bucket, or the operator cannot create it again within 2 minutes of a recovery.
 //   - "the cluster repeats the numbers of audit records": It cannot know that it has gone back, and the run
 //     has administrators.
 //   - "a standby has lost versions that the primary lacks": It was the primary and had not sent them, or a
 //     snapshot has brought them back. Nobody can delete them there.
 //   - "clients have seen two histories": The disks with a newer journal have returned, and the checker has
-//     tested what became of their objects.
+//     tested what became of their objects. Any loss that the recovery names excuses those that are missing.
 //
 // # What is real
 //
@@ -260,13 +341,14 @@
 //     segments of 64 KiB. Every start calls segment.Open, and a power cut tears the writes that were not
 //     flushed. In the other seeds, a map of pieces.
 //   - Disk manager: rules for when a disk hangs or is full. The journal takes space, and has a small reserve.
-//     There is no scrub or bit rot: other campaigns cover those.
+//     There is no scrub: the simulation itself reports a piece that it has damaged.
 //   - etcd and the other placement members: one leader on a store in memory that loses nothing.
 //   - The audit bucket; the quorum's audit records: lists in memory that lose responses.
 //   - HTTP, gRPC and TLS: direct calls without encoding.
 //   - The state directory: a file system in memory that loses unsynced writes in a power cut. It fills only up
 //     to its reserve.
-//   - The S3 protocol, authentication, the CLI, the read cache: nothing.
+//   - The quota of the bucket's owner: a variable. The meter that enforces it is real.
+//   - The S3 protocol, signatures, the CLI, the read cache: nothing.
 //
 // A directory differs from a device in three ways. Its changing capacity is an event. Several that fail
 // together, and one that is set back, are the same events as for devices. Its file, reserve and growth are
@@ -276,13 +358,14 @@
 // All hosts have the same clock and the same release. A host that hangs is cut from the network and its disks,
 // but its timers run. A gateway that runs rewrites, events or the audit job does not restart after a snapshot.
 //
-// A split copies seven rows in a step, so that a few writes make it slow the clients. None begins
-// automatically in a campaign: "-run AutomaticSplits -split-seeds 100" plays its first seeds with the
-// gateways' split jobs.
+// A split copies seven rows in a step, so that a few writes make it slow the clients. The gateways' split jobs and
+// meters run for 12 seconds after their event. "-run AutomaticSplits -split-seeds 100" plays the first seeds
+// with the split jobs running throughout. Pages are tiny only for rows of which there can be any number, and
+// only where they cross the network.
 //
-// The clients do not use objects of several parts (an upload is completed with one), SSE-C, compliance mode,
-// suspended versioning, lifecycle aborts, feed trimming, replication, quotas, sign-on or the recording of
-// object requests.
+// The clients do not use objects of several parts (an upload is completed with one), SSE-C, a default retention,
+// suspended versioning, lifecycle aborts, dates or filters other than a prefix, feed trimming, replication,
+// sign-on or the recording of object requests. There are no quotas with -undelete or -sites.
 //
 // # How days pass
 //

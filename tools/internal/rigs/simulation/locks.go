@@ -27,6 +27,13 @@ type retention struct {
 	until time.Time
 }
 
+func (r retention) String() string {
+	if r.mode == "" {
+		return "none"
+	}
+	return fmt.Sprint(r.mode, " until ", r.until.UTC().Format(time.TimeOnly))
+}
+
 func (r retention) protects(at time.Time, bypass bool) bool {
 	return r.until.After(at) && (r.mode == store.Compliance || !bypass)
 }
@@ -55,6 +62,10 @@ type marks struct {
 	// holdKnown and retentionKnown: it certainly has no other either.
 	holdKnown, retentionKnown bool
 	changed                   time.Time
+}
+
+func (m marks) String() string {
+	return fmt.Sprintf("(tag %q, hold %t, retention %v)", m.tag, m.hold, m.retention)
 }
 
 func (m marks) locked(at time.Time) bool { return m.hold || m.protects(at, false) }

@@ -132,10 +132,12 @@ func (a aimed) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 }
 
 // aimAtRelocation has clients write just before the fence of a split or move, before one of
-// its other commits, and after it has first asked them to slow down.
+// its other commits, and after it has first asked them to slow down. In half of the splits they
+// also change the first rows that it has read, and is about to copy.
 func (w *world) aimAtRelocation(from *rand.Rand) func(*meta.Txn) {
 	r := rand.New(rand.NewPCG(from.Uint64(), 0))
 	countdown, paced, fenced := 1+r.IntN(12), false, map[string]bool{}
+	changesRows := r.IntN(2) == 0
 	return func(txn *meta.Txn) {
 		fence := slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return p.Key[0] == row.KindGuard }) && len(txn.Puts) == 1 &&
 			slices.ContainsFunc(txn.Deletes, func(key []byte) bool { return key[0] == row.KindGuard })
@@ -153,7 +155,12 @@ func (w *world) aimAtRelocation(from *rand.Rand) func(*meta.Txn) {
 			paced, countdown = true, 1
 			w.result.Counts.Requests["splits that slowed their writers"]++
 		}
+		copies := changesRows && len(txn.Puts) > 1 && len(userKeys(txn)) > 1
+		changesRows = changesRows && !copies
 		w.mu.Unlock()
+		if copies {
+			w.inBackground(func() { w.alterKeysOf(txn) })
+		}
 		var wg sync.WaitGroup
 		for _, r := range writers {
 			wg.Go(func() { w.inBackground(func() { w.writeSomething(r) }) })

@@ -65,14 +65,18 @@ func addRarePaths(s *Scenario) {
 		{"expiry", shape.Versioned && r.IntN(2) == 0},
 		{"locks", shape.Locked},
 		{"revocation", shape.Tenants},
-		{"backup", r.IntN(10) == 0},
+		{"backup", r.IntN(8) == 0},
 		{"backup-killed", r.IntN(6) == 0},
 		{"device-rots", shape.RealLogs && r.IntN(2) == 0},
 	} {
-		if rare.wanted { // often early, while the cluster can still do what it asks for
-			at := oneOf(r, 0, r.IntN(len(s.Events)+1))
-			s.insert(at, Event{Kind: rare.kind, After: randomSpan(r) % reportLag, For: randomSpan(r), Count: 1, Pick: r.Uint64()})
+		if !rare.wanted {
+			continue
 		}
+		e := Event{Kind: rare.kind, After: randomSpan(r) % reportLag, For: randomSpan(r), Count: 1, Pick: r.Uint64()}
+		if e.Kind == "backup" { // it is restored only if no fault has begun by then
+			e.For %= 2 * step
+		}
+		s.insert(oneOf(r, 0, 0, r.IntN(len(s.Events)+1)), e) // mostly early, while the cluster can still do what it asks for
 	}
 	if shape.Hosts >= 3 && !shape.RealLogs && r.IntN(4) == 0 {
 		s.insert(0, Event{Kind: "check-interrupted", After: 5 * time.Second, Count: 1, Pick: r.Uint64()})

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
@@ -31,7 +32,7 @@ const (
 	// holdsMax steps of each job are held in a run, and the rival has overtakeMax for each.
 	holdsMax    = 3
 	overtakeMax = 10 * time.Second
-	// meddledMax is how many of a held step's keys the clients change.
+	// meddledMax is how many of a step's keys the clients change.
 	meddledMax = 3
 )
 
@@ -69,6 +70,8 @@ type rivalry struct {
 	// rival does what it can of the job in another process. meddle, if set, gives the job more to do.
 	rival  func(context.Context)
 	meddle func()
+	// yields: the rival stops after the step, and leaves the rest of the work to this process.
+	yields bool
 	paused bool // world.mu guards it
 }
 
@@ -77,7 +80,8 @@ func (w *world) contested(ctx context.Context, job string, rival func(context.Co
 	if !w.shape.Rivals {
 		return ctx
 	}
-	return context.WithValue(ctx, stepperKey{}, stepper((&rivalry{w: w, job: job, rival: rival, meddle: meddle}).step))
+	c := &rivalry{w: w, job: job, rival: rival, meddle: meddle, yields: w.fork().IntN(2) == 0}
+	return context.WithValue(ctx, stepperKey{}, stepper(c.step))
 }
 
 // step sends a commit, or holds it. All others of the process wait meanwhile, so its lease runs out.
@@ -119,44 +123,50 @@ func worthHolding(r *rand.Rand, txn *meta.Txn) bool {
 }
 
 // overtake runs the rival until it has written one of the step's rows, and reports whether it has.
-// It runs once more after the clients.
+// Unless it yields, it runs once more after the clients.
 func (c *rivalry) overtake(held *meta.Txn) bool {
-	w, keys, overtaken := c.w, writtenKeys(held), false
-	rivals := observed(ashlar.WithPacer(w.ctx, w.gatewayPacer), func(txn *meta.Txn) {
-		for _, key := range writtenKeys(txn) {
-			if key[0] != row.KindLease && slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) }) {
-				w.change(func() { overtaken = true })
+	w, keys := c.w, writtenKeys(held)
+	isHeld := func(key []byte) bool {
+		return key[0] != row.KindLease && slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) })
+	}
+	var overtaken atomic.Bool
+	paced := ashlar.WithPacer(w.ctx, w.gatewayPacer)
+	ctx, cancel := context.WithTimeout(paced, overtakeMax)
+	defer cancel()
+	ctx = observed(ctx, func(txn *meta.Txn) {
+		if slices.ContainsFunc(writtenKeys(txn), isHeld) {
+			if overtaken.Store(true); c.yields {
+				cancel()
 			}
 		}
 	})
-	done := func() bool {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return overtaken
-	}
-	ctx, cancel := context.WithTimeout(rivals, overtakeMax)
-	defer cancel()
 	c.rival(ctx)
-	for !done() && ashlar.Sleep(ctx, step) == nil {
+	for !overtaken.Load() && ashlar.Sleep(ctx, step) == nil {
 		c.rival(ctx)
 	}
-	if !done() {
+	if !overtaken.Load() {
 		return false
 	}
 	w.note("a rival has overtaken a step of the %s", c.job)
 	w.inBackground(func() {
-		r, users := w.fork(), userKeys(held)
-		for _, key := range users[:min(len(users), meddledMax)] {
-			w.alterKey(r, key)
-		}
-		if c.meddle != nil {
+		if w.alterKeysOf(held); c.meddle != nil {
 			c.meddle()
 		}
-		ctx, cancel := context.WithTimeout(rivals, eventPace)
-		defer cancel()
-		c.rival(ctx)
+		if !c.yields {
+			ctx, cancel := context.WithTimeout(paced, eventPace)
+			defer cancel()
+			c.rival(ctx)
+		}
 	})
 	return true
+}
+
+// alterKeysOf has clients change a few of the objects that a transaction writes.
+func (w *world) alterKeysOf(txn *meta.Txn) {
+	r, keys := w.fork(), userKeys(txn)
+	for _, key := range keys[:min(len(keys), meddledMax)] {
+		w.alterKey(r, key)
+	}
 }
 
 // writtenKeys returns those of the rows that a transaction puts or deletes.
