@@ -105,8 +105,7 @@ func TestLookupWithEachReadFailing(t *testing.T) {
 	role, err := c.one.Get(ctx, c.home, Role, "last")
 	must(t, err)
 	now := c.one.clock()
-	signedOn, err := c.one.SignOn(ctx, c.home, Confirmation{Provider: "ldap", Subject: "1", Name: "eve", Policies: []string{"managed"}, Asked: now, ValidFor: time.Hour},
-		session.Claims{Expires: now.Unix() + 900})
+	signedOn, err := c.signOn(t, "eve", "managed")
 	must(t, err)
 	ofTenant, err := c.one.Mint(ctx, session.Claims{Sort: session.OfRoot, Account: c.lab.Account().Canonical, Parent: c.lab.RootKeys[0], Issued: now.Unix(), Expires: now.Unix() + 900})
 	must(t, err)

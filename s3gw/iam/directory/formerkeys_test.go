@@ -125,3 +125,19 @@ func TestAKeyIsTakenOnlyFromItsUser(t *testing.T) {
 	}
 	r.expectKey(t, "ann", "first secret")
 }
+
+func TestARepeatedReplacementKeepsOneSecret(t *testing.T) {
+	r, rivals := newReplaced(t, ImportedKey{Secret: "first secret"}), 1
+	r.addKeyring(t)
+	d := r.intercepting(func(rowKey []byte) error {
+		if rivals == 0 || !bytes.Equal(rowKey, accessKeyRow("given")) {
+			return nil
+		}
+		rivals--
+		return r.one.PutInline(t.Context(), r.home, User, "ann", "all", allowAll) // the user's row was read before
+	})
+	_, err := d.ImportKey(t.Context(), r.home, "ann", ImportedKey{ID: "given", Secret: "second secret", Replace: true, KeepUntil: r.one.clock().Add(time.Hour)})
+	if n := len(r.formerKeys()); err != nil || n != 1 {
+		t.Errorf("%d secrets are kept: %v", n, err)
+	}
+}

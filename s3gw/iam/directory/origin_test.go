@@ -73,14 +73,14 @@ func TestOnlyTheLastDeletedKeysAreKept(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	w.user(t, "ann")
 	var keys []string
-	for range deletedKeysMax + 1 {
+	for range deletedKeysMax + 2 {
 		id, _, _, err := w.one.CreateKey(ctx, w.home, "ann")
 		must(t, err)
 		must(t, w.one.DeleteKey(ctx, w.home, "ann", id))
 		keys = append(keys, id)
 	}
 	for i, id := range keys {
-		if got := w.two.Examine(ctx, id, ""); (got.Holder != nil) != (i > 0) || got.Secret != "" {
+		if got := w.two.Examine(ctx, id, ""); (got.Holder != nil) != (i >= 2) || got.Secret != "" {
 			t.Errorf("key %d: %+v", i, got)
 		}
 	}
