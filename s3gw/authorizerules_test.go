@@ -1,6 +1,7 @@
 package s3gw
 
 import (
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/sigv4"
 	"ashlar/s3gw/store"
 )
 
@@ -127,4 +129,88 @@ func TestOwnersOfNewObjects(t *testing.T) {
 	g.by(t, testKey, "PUT /bucket?acl", "", fields{"X-Amz-Acl": "private"}).want(t, 200, "")
 	g.by(t, testKey, "PUT /bucket?ownershipControls", "<OwnershipControls><Rule><ObjectOwnership>BucketOwnerEnforced</ObjectOwnership></Rule></OwnershipControls>", nil).want(t, 200, "")
 	expectOwner("kept", homeAccount)
+}
+
+func TestAVersionNeedsItsOwnPermission(t *testing.T) {
+	all := cast(t)
+	all["AKIDCURRENT"] = homeUser(t, "current", policyOfStatements(allowing("GetObject", "DeleteObject")))
+	all["AKIDVERSIONS"] = homeUser(t, "versions", policyOfStatements(allowing("GetObjectVersion", "DeleteObjectVersion")))
+	g := start(t, func(o *Options) { o.Credentials = all }).withBucket(t, "bucket")
+	g.by(t, testKey, "PUT /bucket/k", "x", nil).want(t, 200, "")
+	g.by(t, "AKIDCURRENT", "GET /bucket/k?versionId=null", "", nil).want(t, 403, "AccessDenied")
+	g.by(t, "AKIDCURRENT", "DELETE /bucket/k?versionId=null", "", nil).want(t, 403, "AccessDenied")
+	g.by(t, "AKIDVERSIONS", "GET /bucket/k", "", nil).want(t, 403, "AccessDenied")
+	g.by(t, "AKIDVERSIONS", "GET /bucket/k?versionId=null", "", fields{"X-Amz-Expected-Bucket-Owner": "999999999999"}).want(t, 403, "AccessDenied")
+	g.by(t, "AKIDVERSIONS", "GET /bucket/k?versionId=null", "", nil).want(t, 200, "")
+	g.by(t, "AKIDVERSIONS", "DELETE /bucket/k?versionId=null", "", nil).want(t, 204, "")
+}
+
+// An ACL goes to the version that the request names, or else to the one whose owner was checked.
+func TestTheVersionThatGetsAnACL(t *testing.T) {
+	race := &overtaken{}
+	g := startReal(t, "bucket", func(o *Options) { o.ObjectOwnership, race.Backend, o.Backend = "ObjectWriter", o.Backend, race })
+	g.version(t, "Enabled")
+	versionOf := func(request string, headers fields) string {
+		return g.by(t, testKey, request, "", headers).want(t, 200, "").header.Get("X-Amz-Version-Id")
+	}
+	race.put = func() { versionOf("PUT /bucket/source", nil) }
+	named, checked := versionOf("PUT /bucket/source", nil), versionOf("PUT /bucket/source", nil)
+	public := fields{"X-Amz-Acl": "public-read"}
+	if first, second := versionOf("PUT /bucket/source?acl", public), versionOf("PUT /bucket/source?acl&versionId="+named, public); first != checked || second != named {
+		t.Errorf("the ACLs went to %q and %q, want %q and %q", first, second, checked, named)
+	}
+	if got := versionOf("GET /bucket/source?acl&versionId="+named, nil); got != named {
+		t.Errorf("the ACL is that of %q, want %q", got, named)
+	}
+	if newest := g.by(t, testKey, "GET /bucket/source?acl", "", nil).want(t, 200, ""); strings.Contains(newest.body, s3.AllUsers) {
+		t.Errorf("the version that came in between is public: %s", newest.body)
+	}
+}
+
+func TestDocumentsOfLocksAndGrants(t *testing.T) {
+	g := startReal(t, "plain")
+	g.by(t, testKey, "PUT /bucket", "", fields{"X-Amz-Bucket-Object-Lock-Enabled": "true"}).want(t, 200, "")
+	g.by(t, testKey, "PUT /bucket/k", "x", nil).want(t, 200, "")
+	until := time.Now().Add(24 * time.Hour).UTC().Format("2006-01-02T15:04:05")
+	for target, c := range map[string]struct{ document, shown string }{
+		"/bucket/k?retention":      {"<Retention><Mode>GOVERNANCE</Mode><RetainUntilDate>" + until + "Z</RetainUntilDate></Retention>", "<RetainUntilDate>" + until},
+		"/bucket/k?legal-hold":     {"<LegalHold><Status>ON</Status></LegalHold>", "<Status>ON</Status>"},
+		"/bucket?policy":           {denial("s3:DeleteObject", "{}"), "s3:DeleteObject"},
+		"/bucket?acl":              {g.by(t, testKey, "GET /bucket?acl", "", nil).body, "FULL_CONTROL"},
+		"/plain?ownershipControls": {"<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></OwnershipControls>", "><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></"},
+	} {
+		g.by(t, testKey, "PUT "+target, c.document, fields{"Content-Md5": md5Base64("another")}).want(t, 400, "BadDigest")
+		if strings.HasPrefix(target, "/bucket/k") { // an empty id does not stand for the current version
+			g.by(t, testKey, "PUT "+target+"&versionId=", c.document, nil).want(t, 400, "InvalidArgument")
+		}
+		put := g.by(t, testKey, "PUT "+target, c.document, nil)
+		if got := g.by(t, testKey, "GET "+target, "", nil); put.code != "" || !strings.Contains(got.body, c.shown) {
+			t.Errorf("%s: %s, and then %s", target, put.body, got.body)
+		}
+	}
+	g.by(t, testKey, "GET /plain/k?retention&versionId=", "", nil).want(t, 400, "InvalidArgument")
+	g.by(t, testKey, "PUT /plain?acl", "<AccessControlPolicy/>", fields{"X-Amz-Acl": "sesame"}).want(t, 400, "InvalidArgument")
+	const enable = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"
+	if got := g.by(t, testKey, "PUT /plain?object-lock", enable, nil).want(t, 409, "InvalidBucketState"); !strings.Contains(got.body, "Versioning must be") {
+		t.Errorf("the rejection names no remedy: %s", got.body)
+	}
+}
+
+func TestNobodyOwnsNoBucketsWithRGWsAnswers(t *testing.T) {
+	g := start(t, func(o *Options) { o.Answers = AnswersRGW }).withBucket(t, "bucket")
+	got := g.do(t, testCall{method: "GET", target: "/", tamper: anonymise}).want(t, 200, "")
+	if !strings.Contains(got.body, "<ID>"+iam.Nobody.Canonical+"</ID>") || strings.Contains(got.body, "<Bucket>") {
+		t.Error(got.body)
+	}
+}
+
+func TestTheSendersChecksumReplacesThePresignedAlgorithm(t *testing.T) {
+	const algorithm = "X-Amz-Sdk-Checksum-Algorithm"
+	for sent, want := range map[string]string{"Content-Type": "CRC32", "X-Amz-Checksum-Sha256": ""} {
+		r := httptest.NewRequest("PUT", "/bucket/k", nil)
+		r.Header.Set(sent, "value")
+		if err := hoist(r, s3.Query{{Name: algorithm, Value: "CRC32"}}, &sigv4.Auth{Presigned: true}); err != nil || r.Header.Get(algorithm) != want {
+			t.Errorf("beside %s, the algorithm is %q, want %q: %v", sent, r.Header.Get(algorithm), want, err)
+		}
+	}
 }
