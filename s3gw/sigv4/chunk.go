@@ -232,13 +232,13 @@ func (c *ChunkReader) readTrailers() error {
 		}
 		name, value, ok := strings.Cut(line, ":")
 		name, value = strings.ToLower(strings.TrimSpace(name)), strings.TrimSpace(value)
-		switch {
+		switch _, repeated := c.trailers[name]; {
 		case !ok || name == "" || signature != "" || !c.payload.Trailer():
 			return s3.E(s3.MalformedTrailerError, "")
 		case name == trailerSigName:
 			signature = value
 			continue
-		case c.trailers[name] != "" || len(c.trailers) >= trailersMax:
+		case repeated || len(c.trailers) >= trailersMax:
 			return s3.E(s3.MalformedTrailerError, "")
 		case c.trailers == nil:
 			c.trailers = make(map[string]string, 1)
