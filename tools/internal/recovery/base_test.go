@@ -31,6 +31,13 @@ func TestADamagedJournalGivesWhatIsLeft(t *testing.T) {
 			return outcome{shards: []Shard{sh}, plan: []string{writeStep}, orders: importOrders, rows: "a",
 				losses: []string{"the journal since " + stamp(h.changed) + " has no usable checkpoint"}}
 		},
+		"more missing disks than the code tolerates": func(c *cluster) outcome {
+			for i := range c.m.Disks {
+				c.m.Disks[i].ID[1]++
+			}
+			return outcome{shards: []Shard{damagedShard(c.objects.put("a").inJournal())}, plan: []string{writeStep}, says: []string{"3 missing: d1, d2, d3"},
+				losses: []string{"1 placement groups lack more disks"}, orders: importOrders, rows: "a"}
+		},
 		"only changes": func(c *cluster) outcome {
 			c.objects.put("a").trim().put("b")
 			return outcome{shards: []Shard{{Shard: 1, Source: fromJournal, Damaged: true}}, plan: []string{writeStep},
@@ -69,6 +76,12 @@ func TestAnOldReplicaFillsInWhatTheJournalHasLost(t *testing.T) {
 			h.replicaOn(2)
 			return outcome{shards: []Shard{damagedShard(h.put("b").inJournal())}, plan: []string{baseStep}, orders: importOrders, rows: "a b",
 				losses: []string{"the journal has no usable checkpoint, so changes after " + stamp(h.changed) + " may be missing"}}
+		},
+		"the first checkpoint of a history, whose log is shorter than the one before": func(c *cluster) outcome {
+			h := c.objects.put("a", "b", "c").reimport().loseCheckpoints()
+			h.replicaOn(2)
+			return outcome{shards: []Shard{damagedShard(h.put("d").inJournal())}, plan: []string{baseStep},
+				losses: []string{"the journal has no usable checkpoint, so changes after"}, orders: importOrders, rows: "a b c d"}
 		},
 		"the checkpoint, and the replica has all changes": func(c *cluster) outcome {
 			h := c.objects.put("a").loseCheckpoints()

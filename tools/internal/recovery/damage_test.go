@@ -21,6 +21,9 @@ func sharedStore(c *cluster) outcome {
 	c.m.Shards[0].Replicas = []topology.Replica{listedReplica(0, 2)}
 	first := c.directory.keepWitness().put("@ann").inJournal()
 	first.Exact = true
+	c.m.Shards = append(c.m.Shards, topology.Shard{Replicas: []topology.Replica{{ID: 19, Host: 3}}}) // it is not affected
+	c.newHistory(2).serve()
+	c.directory.saveMap(c.edit())
 	want := damagedStore(c)
 	want.shards = slices.Insert(want.shards, 0, first)
 	want.plan, want.orders, want.rows = []string{discardStep, "Write shard 0", writeStep}, "discard on h2, import 0, imported 0, "+importOrders, "@ann a"

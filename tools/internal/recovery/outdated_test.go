@@ -52,7 +52,18 @@ func TestAnOutdatedQuorumGetsWhatItLacks(t *testing.T) {
 	testDisasters(t, map[string]disaster{
 		"a shard with a journal": forgottenShard,
 		"replicas":               forgottenReplicas,
-		"a restore":              forgottenRestore,
+		"a newer map, with which a shard serves again": func(c *cluster) outcome {
+			newer := c.outdate(health.QuorumOutdated)
+			newer.NextReplica++
+			c.directory.saveMap(newer)
+			delete(c.stores, 1)
+			c.on("adopt", func() error {
+				c.objects.serve()
+				return nil
+			})
+			return outcome{plan: []string{adoptStep, writeStep}, says: []string{allServe}, orders: "adopt", rows: "a"}
+		},
+		"a restore": forgottenRestore,
 		"a newer map, behind one that is unreadable": func(c *cluster) outcome {
 			newer := c.outdate(health.QuorumOutdated)
 			newer.NextReplica++

@@ -58,6 +58,14 @@ func TestAShardContinuesFromItsNewestSource(t *testing.T) {
 				losses: []string{"shard 1 may be older than its journal (d3 is silent)"}, orders: "continue 1 from 12", rows: "a"}
 		},
 		"a replica that the map has forgotten": forgottenReplica,
+		"the newer of two replaced replicas": func(c *cluster) outcome {
+			h := c.objects.put("a")
+			h.unlistedOn(2, replacedID)
+			sh := h.inBoth(3)
+			h.putUnjournaled("b").unlistedOn(3, replacedID+1)
+			sh.Index = h.index
+			return outcome{shards: []Shard{sh}, plan: []string{continueStep(3)}, orders: "continue 1 from 16 on h3", rows: "a b"}
+		},
 		"a forgotten replica, which does not excuse a gap": func(c *cluster) outcome {
 			h := c.objects.put("a")
 			until := h.changed

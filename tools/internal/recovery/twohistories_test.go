@@ -145,6 +145,13 @@ func TestAShardKeepsItsOwnHistoryIfTheOtherIsNoSource(t *testing.T) {
 			own.lead().put("c").replicaOn(1)
 			return outcome{shards: []Shard{own.inReplica(1)}, plan: []string{continueStep(1)}, orders: ownOrders, rows: "a c"}
 		},
+		"the other has only a session without an entry": func(c *cluster) outcome {
+			forgotten, own := c.diverge()
+			forgotten.session = c.newSession()
+			forgotten.write(journal.Stream{Shard: 1}, 0, forgotten.index, nil)
+			own.lead().remove("a").put("@ann").replicaOn(1)
+			return outcome{shards: []Shard{own.inReplica(1)}, plan: []string{continueStep(1)}, orders: ownOrders, rows: "@ann"}
+		},
 		"the other cannot be read now": func(c *cluster) outcome {
 			forgotten, own := c.diverge()
 			forgotten.putUnjournaled("b")

@@ -106,6 +106,16 @@ func TestSavedRowsMayBeUnreadableAfterARelease(t *testing.T) {
 	})
 }
 
+func TestARecoveryWithoutSavedRowsIsFinishedAfterARelease(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		want := gapAndReplica(c)
+		c.interruptAt(beforeAdding)
+		c.m.Restore.Created = time.Time{}
+		c.mustRun(command{})
+		c.expectRecovered(want)
+	})
+}
+
 func TestFilesThatAreLostBetweenTwoRuns(t *testing.T) {
 	remove := func(c *cluster) { must(c.T, os.Remove(c.path(forkRowsName))) }
 	spoil := func(c *cluster) { must(c.T, os.Truncate(c.path(forkName), 3)) }
