@@ -2,7 +2,9 @@ package store
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"io"
 	"strings"
 	"testing"
@@ -221,5 +223,66 @@ func TestImpossibleExtentsAreNoProofOfAbsence(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
+	})
+}
+
+// An upload without an algorithm can still be checked with the one that its parts came with.
+func TestCompletionChecksAChecksumOfItsParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, beginUpload)
+		crc := func(data []byte) []byte { return binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(data)) }
+		whole := crc([]byte("part"))
+		s.part(t, "k", s.uploadID, 1, "part", &Checksum{Algorithm: CRC32, Value: whole})
+		for i, c := range []struct {
+			sum  Checksum
+			want error
+		}{
+			{Checksum{CRC32, whole, 0}, nil}, {Checksum{CRC32, crc(whole), 1}, nil},
+			{Checksum{CRC32, whole, 1}, ErrBadDigest}, {Checksum{CRC32, crc(whole), 0}, ErrBadDigest}, {Checksum{CRC32C, whole, 0}, ErrBadDigest},
+		} {
+			_, err := s.fork().CompleteUpload(s.ctx, "b", "k", s.uploadID, []CompletePart{{Number: 1, ETag: md5hex("part")}}, &c.sum, Conditions{})
+			if !errors.Is(err, c.want) {
+				t.Errorf("checksum %d: %v", i, err)
+			}
+		}
+	})
+}
+
+func TestCompletionChecksTheCustomersKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, createUploadWith(Upload{Key: "k", ChecksumAlgorithm: CRC32, Encryption: &Encryption{Mode: SSEC, CustomerKey: customer}}))
+		part, err := s.PutPartWith(s.ctx, "b", "k", s.uploadID, 1, customer, body([]byte("part")))
+		want(t, err, nil)
+		for i, c := range []struct {
+			cond Conditions
+			want error
+		}{
+			{Conditions{CustomerKey: customer}, nil}, {Conditions{KeyOptional: true}, nil},
+			{Conditions{}, ErrCustomerKey}, {Conditions{CustomerKey: make([]byte, len(customer)), KeyOptional: true}, ErrCustomerKey},
+		} {
+			if _, err := s.fork().CompleteUpload(s.ctx, "b", "k", s.uploadID, []CompletePart{{Number: 1, ETag: part.ETag}}, nil, c.cond); !errors.Is(err, c.want) {
+				t.Errorf("completion %d: %v", i, err)
+			}
+		}
+	})
+}
+
+// HTTP's dates have no fractions, so a client repeats the time of an object without its own.
+func TestDatesOfACopyHaveWholeSeconds(t *testing.T) {
+	told := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	modified := told.Add(time.Second - 1)
+	want(t, judgeSource(Conditions{IfUnmodifiedSince: &told}, "", modified), nil)
+	want(t, judgeSource(Conditions{IfModifiedSince: &told}, "", modified), ErrPreconditionFailed)
+}
+
+func TestNothingMovesWithoutAFormedCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, putObject("x"), widenCode)
+		page, err := s.Rewriter().Outdated(s.ctx, 0, nil, 0)
+		want(t, err, nil)
+		s.m.Groups = nil
+		_, err = page.List[0].Run(s.ctx, admitAll)
+		want(t, err, storeerr.ErrNotFormed)
+		want(t, moveTo(1)(s), storeerr.ErrNotFormed)
 	})
 }

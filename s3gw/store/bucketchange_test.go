@@ -129,3 +129,20 @@ func TestIndexFollowsAChangeOfTheRecord(t *testing.T) {
 		}
 	})
 }
+
+// That another gateway has closed a partition first does not make it a full one.
+func TestDeletionContinuesBehindAnotherGateway(t *testing.T) {
+	begin := func(s *scene) error { return s.catalog.BeginDeletion(s.ctx, gate.Pass{}, s.bucket(), false) }
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, begin)
+		s.calls.before = func(c call) error {
+			if c.txn == nil {
+				return nil
+			}
+			s.calls.before = nil
+			_, err := s.other().catalog.ClosePartition(s.ctx, s.bucket().Partition(0), catalog.GenerationFirst, false)
+			return err
+		}
+		want(t, setTagging(s), ErrNoSuchBucket)
+	})
+}

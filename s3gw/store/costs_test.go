@@ -39,12 +39,12 @@ func TestReadsThatAreNotNeededAreNotMade(t *testing.T) {
 	}
 }
 
-// The marker is a transaction of its own, and the visit continues with what that has made due.
+// A marker is alone only after the transaction that deletes its last version. The visit continues.
 func TestOneVisitDoesAllThatIsDueForAKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newScene(t, 1, enableVersions, setRule(lifecycle.Rule{Days: 1, NoncurrentDays: 1}), expireDue,
-			putObject("older"), putObject("current"), waitDays(2), expireDue)
-		if s.holds(t, "k! k"); s.Stats().Visits != 1 {
+		s := newScene(t, 1, enableVersions, setRule(lifecycle.Rule{NoncurrentDays: 1, LoneMarkers: true}), expireDue,
+			putObject("old"), deleteVersion(""), waitDays(2), expireDue)
+		if s.holds(t, ""); s.Stats().Visits != 1 {
 			t.Errorf("%+v", s.Stats())
 		}
 	})

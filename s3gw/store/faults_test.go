@@ -176,6 +176,7 @@ func TestFaultsOfObjectRequests(t *testing.T) {
 		"delete with a marker":       {given: threeVersions, run: deleteVersion("")},
 		"delete the current version": {given: threeVersions, run: deleteVersion("current")},
 		"delete a locked version":    {given: then(observe, enableVersions, lockBucket, putObject("old")), run: deleteVersion("old"), want: ErrLocked},
+		"delete with a null marker":  {given: then(threeVersions, suspendVersions), run: deleteVersion("")},
 		"delete an older version":    {given: threeVersions, run: deleteVersion("older")},
 		"delete the null version":    {given: threeVersions, run: deleteVersion("null")},
 		"delete an unknown version":  {given: threeVersions, run: deleteVersion("unknown"), opaque: objects},
@@ -240,7 +241,10 @@ func TestFaultsOfLifecycleAndRewrites(t *testing.T) {
 		"an object expires":     {given: due(lifecycle.Rule{Days: 1}, observe, putManifest("old")), run: expireDue},
 		"older versions expire": {given: due(lifecycle.Rule{NoncurrentDays: 1}, threeVersions), run: expireDue},
 		"a lone marker expires": {given: due(lifecycle.Rule{LoneMarkers: true}, observe, enableVersions, deleteVersion("")), run: expireDue},
-		"an upload is aborted":  {given: due(lifecycle.Rule{AbortDays: 1}, beginUpload), run: expireDue},
+		"a marker follows its versions": {
+			given: due(lifecycle.Rule{NoncurrentDays: 1, LoneMarkers: true}, enableVersions, putObject("old"), deleteVersion("")), run: expireDue,
+		},
+		"an upload is aborted": {given: due(lifecycle.Rule{AbortDays: 1}, beginUpload), run: expireDue},
 		"an upload is due later": {
 			given: then(setRule(lifecycle.Rule{AbortDays: 1}), beginUpload, setRule(lifecycle.Rule{AbortDays: 2})), run: expireDue, opaque: unplanned,
 		},

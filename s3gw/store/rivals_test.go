@@ -105,6 +105,12 @@ func TestRivalsOfObjectRequests(t *testing.T) {
 	}.sweep(t)
 }
 
+// These change an older version alone, so the current one cannot tell of them.
+func TestRivalsOfOlderVersions(t *testing.T) {
+	requests := map[string]step{"delete": deleteVersion("older"), "tag": tagVersion("older"), "hold": holdVersion("older")}
+	rivalry{given: then(enableVersions, putObject("older"), putObject("current"), lockBucket), operations: requests, rivals: requests}.sweep(t)
+}
+
 func TestRivalsOfUploads(t *testing.T) {
 	rivalry{
 		given:      uploadParts,

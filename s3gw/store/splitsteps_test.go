@@ -11,6 +11,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/split"
+	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
 
@@ -155,6 +156,45 @@ func TestAbandonedMoveLeavesNoGuards(t *testing.T) {
 		s := newScene(t, 1, moveTo(1), reachPhase(row.Relocation_SWITCHING), deleteBucket, finishMove)
 		if left := s.census(t); len(left) > 0 {
 			t.Errorf("the rows are %v", left)
+		}
+	})
+}
+
+// Each row goes to the half that has its key, and to no other, whenever it was written.
+func TestSplitNeitherLosesNorDoublesRows(t *testing.T) {
+	given := then(threeVersions, setRule(lifecycle.Rule{Days: 9, AbortDays: 9}), expireDue, beginUpload, abortUpload, beginUpload, uploadParts, putKey("z"))
+	writes := then(abortUpload, deleteVersion("older"), putKey("a"), putKey("zz"), suspendVersions, beginUpload)
+	for _, phase := range []row.Relocation_Phase{row.Relocation_COPYING, row.Relocation_SWITCHING} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newScene(t, 1, given)
+			whole := s.fork()
+			whole.do(writes)
+			s.do(splitRange, reachPhase(phase), writes, finishMove)
+			s.tidy(t)
+			s.auditAgenda(t)
+			got, expected := s.census(t), whole.census(t)
+			for _, kind := range []byte{row.KindObject, row.KindUpload, row.KindDone, row.KindPart} {
+				if got[kind] != expected[kind] {
+					t.Errorf("writes in %v leave %d rows of kind %q, want %d", phase, got[kind], kind, expected[kind])
+				}
+			}
+			for _, pt := range s.bucket().Partitions() {
+				if state, err := s.catalog.ReadVersioning(s.ctx, pt); err != nil || state != row.Bucket_SUSPENDED {
+					t.Errorf("writes in %v leave partition %d with versioning %v: %v", phase, pt.Number, state, err)
+				}
+			}
+		})
+	}
+}
+
+// The cursors of a feed continue in the new half from that of its parent.
+func TestOnlyTheNewHalfHasTheSourceAsItsParent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 2)
+		want(t, s.SplitPartition(s.ctx, "b", 1), nil)
+		s.do(finishMove)
+		if all := s.bucket().Layout.Partitions; all[1].Parent != 0 || all[2].Parent != 1 {
+			t.Errorf("the partitions are %v", all)
 		}
 	})
 }
