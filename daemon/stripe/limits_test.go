@@ -66,10 +66,7 @@ func TestAnUploadThatCannotEndProperlyFails(t *testing.T) {
 			"it takes too long": {func(*receiver) { time.Sleep(UploadMax + 1) }, errTooLong},
 		} {
 			for stripes := range 3 { // before the change
-				withReceiver(t, name, func(t *testing.T, r *receiver) {
-					r.Edit(func(m *topology.Map) {
-						m.Settings = topology.Settings{Large: grantedExtent.Large, Small: grantedExtent.Small, StripeBytes: grantedStripe}
-					})
+				withUploads(t, name, grantedStripe, func(t *testing.T, r *receiver) {
 					data := make([]byte, 2*grantedStripe)
 					change := onRead(func() { synctest.Wait(); c.change(r) })
 					body := io.MultiReader(bytes.NewReader(data[:stripes*grantedStripe]), change, bytes.NewReader(data[stripes*grantedStripe:]))
@@ -96,10 +93,7 @@ func TestAnUploadThatCannotEndProperlyFails(t *testing.T) {
 
 func TestAnUploadThatGetsNoMemoryReadsNothing(t *testing.T) {
 	for _, announced := range []int64{ashlar.MiB, -1} {
-		withReceiver(t, "", func(t *testing.T, r *receiver) {
-			r.Edit(func(m *topology.Map) {
-				m.Settings = topology.Settings{Large: grantedExtent.Large, StripeBytes: ashlar.MiB}
-			})
+		withUploads(t, "", ashlar.MiB, func(t *testing.T, r *receiver) {
 			share := r.c.cfg.Memory.Write
 			defer share.TryLease(share.Budget()).Close()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -118,6 +112,9 @@ func TestAStripeNeedsAsManyLiveDisksAsPieces(t *testing.T) {
 	c.SetState(topology.DiskFailed, 0)
 	if canReach(c.Map(), s, 3) != nil || canReach(c.Map(), s, 4) == nil {
 		t.Error("three of four disks are up")
+	}
+	if c.SetState(topology.DiskFailed, 1, 2); canReach(c.Map(), s, 2) == nil {
+		t.Error("one disk is up")
 	}
 }
 
