@@ -1,7 +1,6 @@
 package segment
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -192,8 +191,9 @@ func (l *Log) entries(ctx context.Context, i int) ([]format.Entry, error) {
 			return entries, nil
 		}
 	}
-	f, err := scan(l.window(ctx, i), life)
-	return f.entries, cmp.Or(context.Cause(ctx), err)
+	// What a scan misses is not copied, so it keeps its segment. An error would stop all compaction.
+	f, _ := scan(l.window(ctx, i), life)
+	return f.entries, context.Cause(ctx)
 }
 
 func (l *Log) trailer(ctx context.Context, i int) (format.Trailer, error) {

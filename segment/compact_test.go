@@ -237,7 +237,7 @@ func TestAFreedSegmentKeepsNothingOfItsLife(t *testing.T) {
 	if h, err := format.DecodeHeader(medium[segmentAt(0):][:512]); err != nil || h.State != format.Free || h.Life != after || after.Generation <= before.Generation {
 		t.Errorf("its header is %+v, %v; its life %+v", h, err, after)
 	}
-	if _, err := format.DecodeRecord(medium[at:][:1024], crashDisk); err == nil || !allZero(medium[segmentAt(1)-512:segmentAt(1)]) {
+	if _, err := format.DecodeRecord(medium[at:][:1024], crashDisk); err == nil || slices.Max(medium[segmentAt(1)-512:segmentAt(1)]) != 0 {
 		t.Error("its record or its trailer is still there")
 	}
 	d.kill()
@@ -245,6 +245,19 @@ func TestAFreedSegmentKeepsNothingOfItsLife(t *testing.T) {
 		if open(); d.log.life(0) != after || !d.log.table[0].is(segFree) {
 			t.Errorf("after a restart its life is %+v, want %+v", d.log.life(0), after)
 		}
+	}
+}
+
+func TestAnUnreadableSegmentIsFreedOnlyOnceItIsEmpty(t *testing.T) {
+	d := newLongDisk(t)
+	r := d.put(1, 1, 100)
+	d.reopen()
+	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: format.EndBytes, To: format.EndBytes + longSegment})
+	for freed := range uint64(2) {
+		if err := d.log.Compact(t.Context()); err != nil || d.log.Stats().SegmentsFreed != freed || d.log.Has(r.Key) != (freed == 0) {
+			t.Errorf("%v: %+v", err, d.log.Stats())
+		}
+		d.drop(r)
 	}
 }
 

@@ -1,7 +1,6 @@
 package segment
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -19,7 +18,6 @@ type verdict struct {
 	state   segState // segFree, segOpen, segSealed; segLost if they say nothing
 	life    format.Life
 	trailer format.Trailer // if sealed
-	blank   bool           // all of them are zero
 	// unreadable counts those that could not be read.
 	unreadable int
 }
@@ -54,7 +52,7 @@ func (l *Log) window(ctx context.Context, i int) *window {
 func (r *recovery) examine(ctx context.Context, i int, near ...boundary) (verdict, error) {
 	l := r.log
 	read := l.readerBetween(ctx, i, near...)
-	v := verdict{state: segLost, blank: true}
+	v := verdict{state: segLost}
 	block := int64(l.block)
 	p := aligned(l.block, l.block)
 	for _, off := range []int64{0, block, l.segBytes - block} {
@@ -63,7 +61,6 @@ func (r *recovery) examine(ctx context.Context, i int, near ...boundary) (verdic
 				return v, l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
 			}
 			v.unreadable++
-			v.blank = false
 			continue
 		}
 		var err error
@@ -75,7 +72,6 @@ func (r *recovery) examine(ctx context.Context, i int, near ...boundary) (verdic
 		if errors.Is(err, format.ErrVersion) || errors.Is(err, format.ErrField) {
 			return v, l.fail("open", fmt.Sprintf("seg=%d off=%#x", i, off), ashlar.Invalid, err)
 		}
-		v.blank = v.blank && allZero(p)
 	}
 	return v, nil
 }
@@ -104,10 +100,6 @@ func (v *verdict) footer(p []byte, l *Log, i int) error {
 		v.life, v.state, v.trailer = t.Life, segSealed, t
 	}
 	return nil
-}
-
-func allZero(p []byte) bool {
-	return bytes.Count(p, []byte{0}) == len(p)
 }
 
 // collectOpen brings a known index up to date: only segments that it has for

@@ -159,8 +159,8 @@ func TestTheAnchorCarriesTheNumbersOfEarlierRuns(t *testing.T) {
 	if d.loseIndex(); d.log.Sequence() < sequence {
 		t.Errorf("the log is back at %d", d.log.Sequence())
 	}
-	if d.put(2, 1, 100); d.log.Sequence() <= sequence || d.log.life(0).Generation <= generation {
-		t.Errorf("sequence %d and generation %d are used again", d.log.Sequence(), d.log.life(0).Generation)
+	if d.put(2, 1, 100); d.log.table[0].top.Load() <= sequence || d.log.life(0).Generation <= generation {
+		t.Errorf("sequence %d and generation %d are used again", d.log.table[0].top.Load(), d.log.life(0).Generation)
 	}
 }
 
@@ -268,20 +268,50 @@ func TestOpenSaysWhatItHasFound(t *testing.T) {
 	}
 }
 
-func TestASegmentThatCannotBeReadIsNotUsedAgain(t *testing.T) {
-	const bytes = 256 * ashlar.KiB // more blocks than unreadableMax
+// longSegment has more blocks than unreadableMax.
+const longSegment = 256 * ashlar.KiB
+
+func newLongDisk(t *testing.T) *disk {
 	d := newDisk(t)
 	d.log.Close()
-	d.dev, d.opt.SegmentBytes = simdev.New(2*format.EndBytes+6*bytes, 512, 1), bytes
+	d.dev, d.opt.SegmentBytes = simdev.New(2*format.EndBytes+6*longSegment, 512, 1), longSegment
 	d.loseIndex()
+	return d
+}
+
+func TestASegmentThatCannotBeReadIsNotUsedAgain(t *testing.T) {
+	d := newLongDisk(t)
 	r := d.put(1, 1, 100)
 	d.log.Close()
-	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: format.EndBytes, To: format.EndBytes + bytes})
+	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: format.EndBytes, To: format.EndBytes + longSegment})
 	d.loseIndex()
 	d.put(2, 1, 100)
 	d.dev.Clear()
 	d.loseIndex()
 	d.want(r)
+}
+
+// The device fails for a moment, after the header of an open segment was read and before Open writes.
+func TestOpenDoesNotSealOrFreeASegmentThatItCouldNotSearch(t *testing.T) {
+	const bytes = 256 * ashlar.KiB                   // more blocks than unreadableMax
+	for _, readable := range []int64{1024, 20_000} { // nothing but the headers, or the first record too
+		d := newLongDisk(t)
+		all := []*Record{d.put(1, 1, 10_000), d.put(2, 1, 20_000), d.put(3, 1, 100)}
+		d.kill()
+		d.opt.hooks.fs = vfs.NewMem()
+		d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: format.EndBytes + readable, To: format.EndBytes + longSegment - 512})
+		if l, err := Open(t.Context(), d.dev, d.opt); err == nil {
+			t.Errorf("opened with %d of 3 records", l.Usage().Records)
+			l.Close()
+		} else if !errors.Is(err, errUnreadable) || !ashlar.Is(err, ashlar.Unavailable) {
+			t.Error(err)
+		}
+		d.dev.Clear()
+		d.reopen()
+		for _, r := range all {
+			d.want(r)
+		}
+	}
 }
 
 // A run that ends cleanly, one that is killed, and a rebuild must leave the same segments.

@@ -165,15 +165,13 @@ type candidate struct {
 
 // scan finds the records of one life of a segment by the rule in package
 // format, "Finding the end of a segment that has no footer". It is a function
-// of the bytes alone. The error is errUnreadable or nil.
+// of the bytes alone. The error is nil, or errUnreadable with the records found
+// until then.
 func scan(w *window, life format.Life) (found, error) {
 	pos, tail := 2*w.block, int64(-1)
 	var list []candidate
 	f := found{end: 2 * w.block}
-	for pos+format.BatchBytes <= w.limit {
-		if w.errs > unreadableMax {
-			return f, errUnreadable
-		}
+	for pos+format.BatchBytes <= w.limit && w.errs <= unreadableMax {
 		if pos%w.block == 0 && batchAt(w, pos, life) {
 			tail = pos
 			pos += format.BatchBytes
@@ -190,6 +188,9 @@ func scan(w *window, life format.Life) (found, error) {
 		f.note(c, tail, w.block)
 	}
 	f.unreadable = w.errs
+	if w.errs > unreadableMax {
+		return f, errUnreadable
+	}
 	return f, nil
 }
 
