@@ -225,6 +225,7 @@ func TestAFreedSegmentKeepsNothingOfItsLife(t *testing.T) {
 	r := d.put(1, 1, 40_000)
 	at, before := d.place(r), d.log.life(0)
 	d.put(1, 2, 40_000)
+	d.reopen() // so no writer opens a segment ahead, which might be the freed one
 	written := d.log.Stats().BytesWritten
 	if err := d.log.Compact(t.Context()); err != nil || d.log.Stats().BytesWritten != written+2*512 {
 		t.Errorf("%v: %+v", err, d.log.Stats())
