@@ -5,12 +5,14 @@ package simulation
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/client"
+	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )
 
@@ -65,6 +67,9 @@ func (w *world) startAfresh(l loss, pause *clientPause, recoveryFailed bool) {
 	if l.settings && w.admin != nil && !w.over() {
 		w.configureAudit()
 	}
+	if l.settings && w.sites != nil && (w.setbacks.bucket != former || w.retry(w.stillPaired) != nil) {
+		w.change(func() { w.stopChecking(pairLost) })
+	}
 }
 
 // operatorsStore is a gateway's store that no cut affects.
@@ -85,6 +90,13 @@ func (w *world) directoryIsUnavailable(s *store.Store) bool {
 		_, _, err := s.ListBuckets(ctx, account, "", "", 1)
 		return err
 	}) != nil
+}
+
+func (w *world) stillPaired() error {
+	if w.role(w.sites.cluster, replication.RolePrimary) == nil && w.role(w.sites.cluster, replication.RoleStandby) == nil {
+		return errors.New("the cluster has no role")
+	}
+	return nil
 }
 
 // recreateBucket stops the checker if it fails: a shard may still be unavailable.

@@ -38,10 +38,12 @@ func (w *world) reportedLoss(f *recovery.Findings, e *evidence) loss {
 	l := loss{since: time.Now()}
 	for _, sh := range f.Shards {
 		relocated, holes := w.setbacks.relocated.After(sh.Until), sh.Damaged && !e.prove(sh.Shard).whole
+		// A split moves older rows, and so does a new version. Their arrival may be lost, and their departure kept.
+		movesRows := sh.Damaged && relocated || holes && w.shape.Versioned
 		switch {
 		case sh.Exact:
 			w.noteLocked("shard %d lacks nothing", sh.Shard)
-		case sh.Until.IsZero(), sh.Damaged && relocated: // a split copies older rows, and then deletes them
+		case sh.Until.IsZero(), movesRows:
 			w.noteLocked("shard %d (%s) may lack anything, with holes: %t", sh.Shard, sh.Source, holes)
 			empty := sh.Source == "nothing" // it has no step of a split at all
 			l = l.and(loss{deep: true, holes: holes, inSplit: holes && relocated && !empty})
