@@ -22,6 +22,7 @@ import (
 	"go.uber.org/zap"
 
 	"ashlar"
+	"ashlar/placement/internal/marks"
 	"ashlar/placement/wire"
 )
 
@@ -104,6 +105,11 @@ func startEngine(ctx context.Context, cfg *Config, joined []*wire.QuorumMember, 
 // begin starts the engine, with the members of the quorum that this one joined if
 // it did, and what needs it.
 func (m *Member) begin(joined []*wire.QuorumMember) (err error) {
+	var linked *marks.Mark
+	if joined == nil && hasLog(&m.cfg) && !m.cfg.noMarks && !m.recovering.Load() {
+		m.linkStore() // a snapshot can arrive as soon as the engine listens
+		linked = m.stored.Load()
+	}
 	if joined != nil {
 		m.blank.Store(false)
 		m.etcd, err = m.startJoined(joined)
@@ -130,7 +136,7 @@ func (m *Member) begin(joined []*wire.QuorumMember) (err error) {
 	m.tending.Go(m.electAlone)
 	if !m.cfg.noMarks {
 		m.tending.Go(m.compareMarks)
-		m.tending.Go(m.keepStore)
+		m.tending.Go(func() { m.keepStore(linked) })
 	}
 	return nil
 }

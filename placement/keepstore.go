@@ -14,30 +14,48 @@ import (
 // reach a running member first, after a network fault or because it runs a release without marks.
 // Its snapshot then replaces the store's file. So a member without a leader holds a hard link to
 // that file, until it has caught up and knows that its history has continued.
-func (m *Member) keepStore() {
-	link := filepath.Join(memberDir(&m.cfg), "db-without-leader")
+//
+// Before is the mark of a store that was linked before the engine started, or nil.
+func (m *Member) keepStore(before *marks.Mark) {
+	if before != nil {
+		m.keepIfReplaced(before)
+	}
 	for ; m.ctx.Err() == nil; ashlar.Sleep(m.ctx, compareSoon) {
 		if m.Leader() != "" || m.recovering.Load() {
 			continue
 		}
-		before, err := m.mark(m.ctx)
-		if err != nil {
-			return
+		if before, err := m.mark(m.ctx); err == nil {
+			m.linkStore()
+			m.keepIfReplaced(before)
 		}
-		_ = os.Remove(link) // if one is left, Link fails
-		if err := os.Link(datadir.ToBackendFileName(engineDir(&m.cfg)), link); err != nil {
-			m.log.Debug("the store has no second link", "error", err)
-		}
-		for m.Leader() == "" || m.barrier(m.ctx) != nil {
-			if ashlar.Sleep(m.ctx, compareSoon) != nil {
-				break
-			}
-		}
-		if after, err := m.mark(m.ctx); err != nil || marks.SameHistory(before, after) {
-			_ = os.Remove(link) // the next round tries again
-			continue
-		}
-		kept := keptName(filepath.Join(engineDir(&m.cfg), "db"), "replaced")
-		m.log.Warn("the leader has replaced this member's store with another history, and the former store is kept", "epoch", before.Epoch, "kept", kept, "error", ashlar.RenameFile(link, kept))
 	}
+}
+
+func (m *Member) storeLink() string { return filepath.Join(memberDir(&m.cfg), "db-without-leader") }
+
+func (m *Member) linkStore() {
+	_ = os.Remove(m.storeLink()) // if one is left, Link fails
+	if err := os.Link(datadir.ToBackendFileName(engineDir(&m.cfg)), m.storeLink()); err != nil {
+		m.log.Debug("the store has no second link", "error", err)
+	}
+}
+
+// keepIfReplaced waits until the member has caught up. It then removes the link, or gives it a lasting name.
+func (m *Member) keepIfReplaced(before *marks.Mark) {
+	for m.Leader() == "" || m.barrier(m.ctx) != nil {
+		if ashlar.Sleep(m.ctx, compareSoon) != nil {
+			break
+		}
+	}
+	after, err := m.mark(m.ctx)
+	for err != nil && ashlar.Sleep(m.ctx, compareSoon) == nil {
+		after, err = m.mark(m.ctx)
+	}
+	if err != nil || marks.SameHistory(before, after) {
+		_ = os.Remove(m.storeLink()) // the next link replaces one that is left
+		return
+	}
+	kept := keptName(filepath.Join(engineDir(&m.cfg), "db"), "replaced")
+	m.log.Warn("the leader has replaced this member's store with another history, and the former store is kept",
+		"epoch", before.Epoch, "kept", kept, "error", ashlar.RenameFile(m.storeLink(), kept))
 }
