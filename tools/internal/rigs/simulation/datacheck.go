@@ -38,7 +38,7 @@ func (w *world) checkInterrupted(c choice) string {
 	for ; time.Since(began) < checkMax; time.Sleep(step / 2) {
 		var result struct{ Check health.Check }
 		if w.readCensus('c', &result); !result.Check.Began.Before(began) && result.Check.Error == "" {
-			w.checkFindings(result.Check, stripes, interrupted)
+			w.checkFindings(result.Check, w.countUnreadable(stripes), interrupted)
 			break
 		}
 		if !interrupted.IsZero() {
@@ -50,17 +50,17 @@ func (w *world) checkInterrupted(c choice) string {
 			w.change(func() { w.listDelay = 0 })
 		}
 	}
-	return fmt.Sprintf("%d stripes are unreadable, and %s is offline", stripes, d.name)
+	return fmt.Sprintf("%d stripes are unreadable, and %s is offline", len(stripes), d.name)
 }
 
 // hideStripes leaves each live stripe one piece fewer than it needs, until reveal is called.
-func (w *world) hideStripes() (stripes int, reveal func()) {
+func (w *world) hideStripes() (stripes []*liveStripe, reveal func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	hidden := make([][]*segment.Record, len(w.disks))
 	for _, o := range w.model.objects {
 		for _, s := range o.stripes {
-			stripes++
+			stripes = append(stripes, s)
 			for piece := s.Code.K - 1; int(piece) < s.Code.Pieces(); piece++ {
 				for i, d := range w.disks {
 					if r := d.pieces[segment.Key{Stripe: s.ID, Piece: uint8(piece)}]; r != nil {
@@ -80,6 +80,18 @@ func (w *world) hideStripes() (stripes int, reveal func()) {
 			}
 		})
 	}
+}
+
+// countUnreadable leaves out the stripes that have got a piece since: the last ones of a PUT arrive after its response.
+func (w *world) countUnreadable(stripes []*liveStripe) (n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, s := range stripes {
+		if w.isLost(s) {
+			n++
+		}
+	}
+	return n
 }
 
 // readCensus decodes a row of the data check, and leaves into as it is if that cannot be read.
@@ -108,7 +120,7 @@ func (w *world) checkFindings(result health.Check, stripes int, interrupted time
 	if result.Began.Before(interrupted) && result.Began.Add(result.Took).After(interrupted) {
 		w.reached(pathCheckContinued)
 	}
-	if result.Unreadable != uint64(stripes) {
+	if result.Unreadable < uint64(stripes) {
 		w.fail(HonestLoss, "a complete data check has found %d unreadable stripes, not %d", result.Unreadable, stripes)
 	}
 }

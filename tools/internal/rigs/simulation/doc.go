@@ -245,7 +245,8 @@
 //   - A transition at any time: always, since only the final class is checked.
 //   - An expiry at any time: if its own outcome is unknown, or it overlaps a recovery.
 //   - The expiry of a locked version: if the last request for that lock has an unknown outcome.
-//   - A noncurrent version that never expires: if it may still have a lock.
+//   - A version that never expires: if it may still have a lock, and is noncurrent. With -sites also a current one,
+//     because the bucket then counts as that of an audit log.
 //   - A damaged piece that is not rebuilt within 4 seconds: always. The simulation then writes it again.
 //   - A data check that does not end within 50 seconds of its start: always. Its result is then not examined.
 //   - A backup that fails, or starts over: always.

@@ -211,7 +211,8 @@ func (w *world) unexpired(all []store.Object) error {
 	for _, v := range all {
 		versions := slices.DeleteFunc(slices.Clone(all), func(other store.Object) bool { return other.Key != v.Key })
 		i := slices.IndexFunc(versions, func(other store.Object) bool { return other.Version == v.Version })
-		locked := i > 0 && slices.ContainsFunc(w.model.objects, func(o *object) bool { return o.version == v.Version && o.mayBeLocked(time.Now()) })
+		waits := i > 0 || w.sites != nil // in the bucket of an audit log, no marker hides a locked version
+		locked := waits && slices.ContainsFunc(w.model.objects, func(o *object) bool { return o.version == v.Version && o.mayBeLocked(time.Now()) })
 		if _, ever := w.rewrites.expiry.due(versions, i); ever && !locked {
 			return fmt.Errorf("version %d of the %d of %s (marker: %t) has not expired under the rule %+v", i+1, len(versions), v.Key, v.DeleteMarker, *w.rewrites.expiry)
 		}
