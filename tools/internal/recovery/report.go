@@ -141,8 +141,8 @@ func (f *Findings) render(out io.Writer) {
 			missing = "writes that had not reached this replica"
 		case sh.Damaged && sh.Until.IsZero():
 			missing = "any change"
-		case sh.Damaged:
-			missing = "any later change"
+		case sh.Damaged: // the arrival of a row may be lost, and its departure kept
+			missing = "any later change, and older objects that a later split, move or new version has touched"
 		case sh.Doubt != "":
 			missing = sh.Doubt
 		case sh.Exact:

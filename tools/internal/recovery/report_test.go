@@ -3,6 +3,7 @@ package recovery
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestLostObjectsPutTheEndOfAJournalInDoubt(t *testing.T) {
@@ -18,6 +19,16 @@ func TestLostObjectsPutTheEndOfAJournalInDoubt(t *testing.T) {
 			if got, want := strings.Contains(out.String(), "The end of a journal may be lost"), source == fromJournal && lost > 0; got != want {
 				t.Errorf("from %s with %d lost stripes, the report warns: %t, want %t\n%s", source, lost, got, want, &out)
 			}
+		}
+	}
+}
+
+func TestADamagedShardDoesNotPromiseItsOlderObjects(t *testing.T) {
+	for _, damaged := range []bool{false, true} {
+		f := Findings{Shards: []Shard{{Source: fromJournal, Until: time.Unix(1, 0), Damaged: damaged}}}
+		var out strings.Builder
+		if f.render(&out); strings.Contains(out.String(), "older objects") != damaged {
+			t.Errorf("damaged: %t, but the findings are\n%s", damaged, &out)
 		}
 	}
 }
