@@ -3,12 +3,15 @@ package recovery
 // The files in WorkDir that keep what a shard with two histories must not lose (see fork.go).
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 
@@ -47,17 +50,56 @@ func (r *Run) saveReplicas(f *Findings) error {
 }
 
 // saveFork writes the rows before the fork's own file, because they count only while that exists.
+// It keeps the rows that are saved already, because their replica may have been erased since.
 func (r *Run) saveFork(m *topology.Map, id ashlar.ShardID, k *fork) error {
 	if err := os.MkdirAll(r.WorkDir, 0o700); err != nil {
 		return err
 	}
 	if k.added != nil {
-		if err := writeRows(r.forkFile(m, id, "rows"), id, k.added); err != nil {
+		rows := k.added
+		if slices.Contains(r.savedForks(m), id) {
+			rows = union(rows, func(fn func(meta.Row) error) error {
+				if err := r.savedRows(m, id, fn); err != nil {
+					return fmt.Errorf("reading %s: %w", r.forkFile(m, id, "rows"), err)
+				}
+				return nil
+			})
+		}
+		if err := writeRows(r.forkFile(m, id, "rows"), id, rows); err != nil {
 			return err
 		}
 		k.HasRows = true
 	}
 	return writeJSON(r.forkFile(m, id, "json"), k)
+}
+
+// union returns the rows of both sources. Of two rows with the same key it takes the saved one only if that is
+// the later write of an object.
+func union(rows, saved rowSource) rowSource {
+	return func(fn func(meta.Row) error) error {
+		var failure error
+		next, stop := saved.pull(&failure)
+		defer stop()
+		old, more := next()
+		err := rows(func(r meta.Row) error {
+			for ; more && bytes.Compare(old.Key, r.Key) < 0; old, more = next() {
+				if err := fn(old); err != nil {
+					return err
+				}
+			}
+			if more && bytes.Equal(old.Key, r.Key) {
+				if object(old).GetModifiedNs() > object(r).GetModifiedNs() {
+					r = old
+				}
+				old, more = next()
+			}
+			return fn(r)
+		})
+		for ; err == nil && more; old, more = next() {
+			err = fn(old)
+		}
+		return cmp.Or(err, failure)
+	}
 }
 
 func writeRows(path string, id ashlar.ShardID, rows rowSource) error {
@@ -177,7 +219,7 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 func (r *Run) noteAdded(m *topology.Map, id ashlar.ShardID) error {
 	k := r.savedFork(m, id)
 	if k == nil {
-		k = &fork{Swapped: true} // withRivals ignores it, as it does an unreadable one
+		k = &fork{Swapped: true} // resumedFork ignores it, as it does an unreadable one
 	}
 	k.HasRows = false
 	return writeJSON(r.forkFile(m, id, "json"), k)

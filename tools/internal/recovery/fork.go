@@ -20,6 +20,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/store/row"
 	"ashlar/tools/internal/journalread"
 )
@@ -47,6 +48,18 @@ const lostInSwap = "its deletes and other changes are lost, and objects that the
 
 // rowSource calls fn for rows in the order of their keys, until that fails.
 type rowSource func(fn func(meta.Row) error) error
+
+// pull returns the rows one by one, as iter.Pull does. When they end, failure has the error of the source.
+func (rows rowSource) pull(failure *error) (next func() (meta.Row, bool), stop func()) {
+	return iter.Pull(func(yield func(meta.Row) bool) {
+		*failure = rows(func(r meta.Row) error {
+			if !yield(r) {
+				return context.Canceled
+			}
+			return nil
+		})
+	})
+}
 
 // findFork returns nil if the replicas and the journal have one history. It does not know which replica has
 // served last, so it tries the lineage of each against all other replicas and all sessions on the disks.
@@ -110,10 +123,22 @@ func findFork(ctx context.Context, set *journalread.Set, id ashlar.ShardID, repl
 	return nil
 }
 
-// withRivals adds to a saved fork the replicas of its forgotten history. It returns nil for a nil fork, and
-// for one that does not change the shard's source.
-func (k *fork) withRivals(replicas []replica) *fork {
+// resumedFork returns the saved fork of a shard whose own replicas are gone, with the replicas of its forgotten
+// history. It returns nil unless the shard has yet to continue with that history. Newest is what its journal offers.
+func (r *Run) resumedFork(m *topology.Map, newest Shard, replicas []replica) *fork {
+	id := newest.Shard
+	k := r.savedFork(m, id)
 	if k == nil || k.Swapped {
+		return nil
+	}
+	// A fork stays saved until its rows are added. If the shard has served meanwhile, using it would undo that.
+	served := false
+	if !newest.lacksCheckpoint() && newest.journal.EndSession() >= k.At.To {
+		served = !slices.ContainsFunc(newest.journal.Lineage().Open(), func(h journal.Handover) bool { return h.To == k.At.To && !h.Imported })
+	}
+	mayBeLater := func(v replica) bool { return v.Applied.Session == 0 || v.Applied.Session >= k.At.To } // an older release does not say
+	inDoubt := m.Shards[id].Import.IsZero() && (newest.Damaged || slices.ContainsFunc(replicas, mayBeLater))
+	if !r.forksSaved[id] && (served || inDoubt) {
 		return nil
 	}
 	k.rivals = slices.DeleteFunc(slices.Clone(replicas), func(v replica) bool { return !k.At.Skips(v.Applied) })
@@ -131,27 +156,93 @@ func (f *Findings) joinJournals(ctx context.Context, set *journalread.Set, e exa
 	if k == nil {
 		return e
 	}
-	forgotten, loss := k.forgottenChanges(ctx, set, id)
+	forgotten, losses := k.forgottenChanges(ctx, set, id)
 	k.Swapped, k.added = true, adoptable(f.journalRows(ctx, forgotten))
-	e.losses = append(e.losses, loss)
+	e.losses = append(e.losses, losses...)
 	return k.attach(e)
 }
 
 // forgottenChanges returns what the forgotten journal has written since the fork, and describes what is
 // lost although that is added.
-func (k *fork) forgottenChanges(ctx context.Context, set *journalread.Set, id ashlar.ShardID) (forgotten *journalread.Shard, loss string) {
+func (k *fork) forgottenChanges(ctx context.Context, set *journalread.Set, id ashlar.ShardID) (forgotten *journalread.Shard, losses []string) {
 	set, from := k.forgotten(set, id), k.At.From
-	since := set.Select(id, func(session uint64) bool { return session >= from.Session }) // earlier ones may have had another log
-	forgotten = since.Changes(ctx, id, from.Index)
+	losses = []string{fmt.Sprintf("shard %d has served from old rows, and the disks hold a second history of it. "+
+		"The buckets and objects of that are added; %s", id, lostInSwap)}
 	// If the changes do not reach back to the fork, or are of another log, all rows of that history are used.
 	if j, err := set.Shard(ctx, id); err == nil {
 		trimmed := j.Checkpoints[len(j.Checkpoints)-1].Index > from.Index && j.EndSession() >= from.Session
 		if imported := j.EndSession() > from.Session && j.End() < from.Index; trimmed || imported || k.precedes(j) {
-			forgotten = j
+			if len(j.Gaps) > 0 {
+				losses = append(losses, unreadableLoss(id))
+			}
+			return j, losses
 		}
 	}
-	return forgotten, fmt.Sprintf("shard %d has served from old rows, and the disks hold a second history of it. "+
-		"The buckets and objects of that are added; %s", id, lostInSwap)
+	if k.lacksChanges(ctx, set, id) {
+		losses = append(losses, unreadableLoss(id))
+	}
+	return k.changes(ctx, set, id), losses
+}
+
+// changes returns the readable records that the forgotten journal has written since the fork.
+func (k *fork) changes(ctx context.Context, set *journalread.Set, id ashlar.ShardID) *journalread.Shard {
+	set = k.since(set, id)
+	if j := set.Remains(ctx, id); j != nil && k.importedIn(j.Lineage()) && set.After(ctx, id, journalread.Replica{Mark: k.At.From}) == nil {
+		return set.Changes(ctx, id, 0) // the index of the fork means nothing in another log
+	}
+	return set.Changes(ctx, id, k.At.From.Index)
+}
+
+// lacksChanges reports whether the forgotten journal shows changes since the fork that its readable records lack.
+func (k *fork) lacksChanges(ctx context.Context, set *journalread.Set, id ashlar.ShardID) bool {
+	sessions, index := k.since(set, id).Sessions(id), k.At.From.Index
+	for _, session := range sessions {
+		if parent := session - journal.SuccessorOffset; parent == k.At.From.Session || slices.Contains(sessions, parent) {
+			continue // it only shows that there is a successor
+		}
+		one := set.Select(id, func(s uint64) bool { return s == session })
+		if session > k.At.From.Session && one.Reach(ctx, id, session) == 0 { // nothing of it can be read
+			return true
+		}
+		if rest := one.After(ctx, id, journalread.Replica{Mark: journal.Mark{Session: session, Index: index}}); rest != nil {
+			if index = rest.End(); len(rest.Gaps) > 0 || one.Seen(ctx, id, session) > index {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func unreadableLoss(id ashlar.ShardID) string {
+	return fmt.Sprintf("shard %d has served from old rows, and changes of its other history cannot be read. The buckets and objects in them are lost", id)
+}
+
+// importedIn reports whether a lineage may have begun another log since the fork.
+func (k *fork) importedIn(lineage journal.Lineage) bool {
+	return slices.ContainsFunc(lineage, func(h journal.Handover) bool { return h.Imported && h.From.Session >= k.At.From.Session })
+}
+
+// supersedes reports whether a replica of the forgotten history has left a session behind, and may be in
+// another log. It is then newer than that session, however short its log is.
+func (k *fork) supersedes(v replica, session uint64) bool {
+	return v.Applied.Session > session && k.importedIn(v.Lineage)
+}
+
+// hasMore reports whether a replaced replica has changes of the forgotten history that its best source lacks.
+func (k *fork) hasMore(v replica, source Shard) bool {
+	var first, last, index uint64 // the sessions in which the source begins and ends, and how far it is
+	if source.survivor != 0 {
+		rival := k.rivals[0]
+		first, last, index = rival.Applied.Session, rival.Applied.Session, rival.Reach
+	} else if j := source.journal; j != nil {
+		first, last, index = j.BaseSession(), j.EndSession(), j.Index
+	}
+	if !k.importedIn(v.Lineage) {
+		index = max(index, k.At.From.Index)
+	}
+	// Elections make a log longer, but not newer. Nor is a replica newer that ends before the source begins.
+	end := max(min(v.Applied.Index, v.Reach), v.Pending)
+	return k.supersedes(v, last) || v.Applied.Session >= first && end > index
 }
 
 // precedes reports whether a journal begins in a session after the fork. An import may then have begun
@@ -162,7 +253,7 @@ func (k *fork) precedes(j *journalread.Shard) bool { return j.BaseSession() > k.
 func (r *Run) addReplica(ctx context.Context, id ashlar.ShardID, k *fork, v replica) (loss string) {
 	rows := r.replicaRows(ctx, id, v)
 	// The versions of another log do not tell what was written since, so all its rows are added.
-	if !slices.ContainsFunc(v.Lineage, func(h journal.Handover) bool { return h.Imported && h.From.Session >= k.At.From.Session }) {
+	if !k.importedIn(v.Lineage) {
 		rows = writtenAfter(k.At.From.Index, rows)
 	}
 	k.Swapped, k.added = true, adoptable(rows)
@@ -180,19 +271,24 @@ func (r *Run) examineImported(ctx context.Context, f *Findings, set *journalread
 	journalNewer := outrun(ctx, own, id, k.own)
 	e = r.withBase(ctx, f, own, e, k.own, journalNewer)
 	e, step := f.newest(e, k.own, journalNewer)
-	forgotten, loss := k.forgottenChanges(ctx, set, id)
+	forgotten, losses := k.forgottenChanges(ctx, set, id)
 	k.Swapped, k.added = true, adoptable(f.journalRows(ctx, forgotten))
 	others := slices.SortedStableFunc(slices.Values(slices.Concat(k.rivals, k.retired)), newerFirst)
-	if len(others) > 0 && others[0].reaches(forgotten.EndSession(), forgotten.End()) {
-		loss = r.addReplica(ctx, id, k, others[0])
+	if len(others) > 0 && (others[0].reaches(forgotten.EndSession(), forgotten.End()) || k.supersedes(others[0], forgotten.EndSession())) {
+		losses = []string{r.addReplica(ctx, id, k, others[0])}
 	}
-	e.losses = append(e.losses, loss)
+	e.losses = append(e.losses, losses...)
 	return k.conclude(e, step)
 }
 
 // forgotten returns the journal without the sessions that the shard has had since the fork.
 func (k *fork) forgotten(set *journalread.Set, id ashlar.ShardID) *journalread.Set {
 	return set.Select(id, func(session uint64) bool { return session < k.At.To })
+}
+
+// since returns the forgotten journal from the session of the fork on. Earlier ones may have had another log.
+func (k *fork) since(set *journalread.Set, id ashlar.ShardID) *journalread.Set {
+	return set.Select(id, func(session uint64) bool { return k.At.From.Session <= session && session < k.At.To })
 }
 
 // examineFork chooses the source of a shard with two histories, and returns the steps of the plan.
@@ -209,16 +305,18 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 		return e, nil, err
 	}
 	e = r.withBase(ctx, f, set, e, k.rivals, false)
+	e = r.withBase(ctx, f, set, e, k.retired, false)
 	j := e.shard.journal
 	e, step := f.newest(e, k.rivals, false)
+	if j != nil && e.shard.survivor == 0 && len(k.rivals) > 0 && k.supersedes(k.rivals[0], j.EndSession()) {
+		e = examined{shard: k.rivals[0].source(id)}
+		step = continueFrom(e.shard)
+	}
 	if len(k.own) == 0 { // an earlier run has saved the rows, and erased the replicas
-		return e, []string{step}, nil
+		return k.conclude(e, step)
 	}
 	own, after := k.own[0], k.At.From.Index
-	// A replaced replica may have more of it than that source. The shard cannot continue from such a replica.
-	// One from before the journal's checkpoint has less, however long its log is.
-	if len(k.retired) > 0 && max(k.retired[0].Applied.Index, k.retired[0].Pending) > max(after, e.shard.Index) &&
-		(j == nil || k.retired[0].Applied.Session >= j.BaseSession()) {
+	if len(k.retired) > 0 && k.hasMore(k.retired[0], e.shard) { // the shard cannot continue from a replaced replica
 		e = examined{shard: own.source(id), losses: []string{r.addReplica(ctx, id, k, k.retired[0])}}
 		return k.conclude(e, continueFrom(e.shard))
 	}
@@ -231,10 +329,13 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 		other = f.journalRows(ctx, j)
 	default: // the shard has deleted the checkpoint that both had, or the other history has no change
 		e, k.Swapped = examined{shard: own.source(id)}, true
-		if changes := set.Changes(ctx, id, after); changes.Records > 0 {
+		if changes := k.changes(ctx, set, id); changes.Records > 0 {
 			k.added = adoptable(f.journalRows(ctx, changes))
 			e.losses = []string{fmt.Sprintf("shard %d has served from old rows, and the newer journal has lost its checkpoint. "+
 				"The buckets and objects in its changes are added; %s", id, lostInSwap)}
+		}
+		if k.lacksChanges(ctx, set, id) {
+			e.losses = append(e.losses, unreadableLoss(id))
 		}
 		return k.conclude(e, continueFrom(e.shard))
 	}
@@ -242,7 +343,7 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 	d := &difference{at: k.At, own: r.replicaRows(ctx, id, own), other: other}
 	if e.shard.survivor == 0 { // rows of the journal have no version
 		d.written = map[string]bool{}
-		err = f.journalRows(ctx, set.Changes(ctx, id, after))(func(r meta.Row) error {
+		err = f.journalRows(ctx, k.since(set, id).Changes(ctx, id, after))(func(r meta.Row) error {
 			if isDirectory(r.Key) {
 				d.written[string(r.Key)] = true
 			}
@@ -258,7 +359,7 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 	// If only the own history has changes, the shard continues with that, and nothing is lost. A dropped row
 	// rules that out, because the comparison cannot tell whether the other history has changed it too.
 	if !d.otherChanged && len(d.dropped) == 0 && !e.shard.Damaged {
-		e = examined{shard: own.source(id)}
+		e, k.Swapped = examined{shard: own.source(id)}, true
 		return k.conclude(e, continueFrom(e.shard))
 	}
 	if d.added > 0 {
@@ -293,7 +394,7 @@ func (sh *Shard) completeUntil() time.Time {
 // conclude attaches the fork to the findings, and returns the shard's plan, which begins with step.
 func (k *fork) conclude(e examined, step string) (examined, []string, error) {
 	id, plan := e.shard.Shard, []string{step}
-	if k.added != nil {
+	if k.added != nil || k.HasRows {
 		plan = append(plan, fmt.Sprintf("Add the buckets and objects that only the other history of shard %d has.", id))
 	}
 	return k.attach(e), plan, nil
@@ -465,14 +566,7 @@ func (d *difference) drop(what string) {
 // compare calls add for the own rows that can be added to the other history. It walks both in key order.
 func (d *difference) compare(add func(meta.Row) error) error {
 	var failure error
-	next, stop := iter.Pull(func(yield func(meta.Row) bool) {
-		failure = d.other(func(r meta.Row) error {
-			if !yield(r) {
-				return context.Canceled
-			}
-			return nil
-		})
-	})
+	next, stop := d.other.pull(&failure)
 	defer stop()
 	other, more := next()
 	err := d.own(func(own meta.Row) error {

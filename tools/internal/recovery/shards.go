@@ -199,8 +199,8 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 		}
 		replicas, retired = f.withUnlisted(ctx, set, e.shard, replicas, retired)
 		k := findFork(ctx, set, id, slices.Concat(replicas, retired))
-		if k == nil && (!m.Shards[id].Import.IsZero() || r.forksSaved[id]) { // the replicas that showed the fork are gone
-			k = r.savedFork(m, id).withRivals(replicas)
+		if k == nil { // the replicas that showed the fork may be gone
+			k = r.resumedFork(m, e.shard, replicas)
 		}
 		steps := make([]string, 1)
 		if k == nil {

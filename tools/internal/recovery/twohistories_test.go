@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ashlar"
 	"ashlar/daemon/meta/journal"
 )
 
@@ -17,6 +18,7 @@ const (
 	otherDoubt  = "changes of its other history"
 	secondLoss  = "the disks hold a second history of it"
 	retiredLoss = "only a replaced replica on h3 has the newer ones"
+	unreadLoss  = "changes of its other history cannot be read"
 )
 
 // diverge writes the object "a", and returns two histories that have it. The shard's own has not begun yet.
@@ -36,6 +38,13 @@ func forgottenJournal(c *cluster) outcome {
 	return outcome{shards: []Shard{forgotten.inJournal()}, plan: []string{writeStep, addStep}, orders: forkOrders, rows: "a b c"}
 }
 
+// saveNewerMap puts a map on the disks that has replaced the replica of shard 1 on h1.
+func (c *cluster) saveNewerMap() {
+	newer := c.m.Clone()
+	newer.Epoch, newer.NextReplica, newer.Shards[1].Replicas[0].ID = 11, 21, 20
+	c.directory.saveMap(newer)
+}
+
 // forgottenRival has a quorum that has gone back with the shard. The newer map has replaced the own replica.
 func forgottenRival(c *cluster) outcome {
 	forgotten, own := c.diverge()
@@ -43,9 +52,7 @@ func forgottenRival(c *cluster) outcome {
 	v.log(forgotten.putUnjournaled("c"))
 	sh.Index = forgotten.index
 	own.lead().replicaOn(1).log(own.putUnjournaled("d"))
-	newer := c.m.Clone()
-	newer.Epoch, newer.NextReplica, newer.Shards[1].Replicas[0].ID = 11, 21, 20
-	c.directory.saveMap(newer)
+	c.saveNewerMap()
 	return outcome{shards: []Shard{sh}, plan: []string{adoptStep, continueStep(2), addStep},
 		orders: "mark, adopt, mark, horizon on h2, continue 1 from 12, finish", rows: "a b c d"}
 }
@@ -177,7 +184,50 @@ func TestAShardKeepsItsOwnHistoryIfTheOtherIsNoSource(t *testing.T) {
 			forgotten.checkpoint().put("b").putUnjournaled("c").put("d")
 			own.lead().put("e").replicaOn(1)
 			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1), addStep},
-				losses: []string{"The buckets and objects in its changes are added"}, orders: swapOrders, rows: "a b d e"}
+				losses: []string{"The buckets and objects in its changes are added", unreadLoss}, orders: swapOrders, rows: "a b d e"}
+		},
+	})
+}
+
+func TestUnreadableChangesOfAForgottenJournalAreALoss(t *testing.T) {
+	after := func(damage func(forgotten *history)) disaster {
+		return func(c *cluster) outcome {
+			forgotten, own := c.diverge()
+			damage(forgotten)
+			own.lead().put("c").replicaOn(1)
+			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1)}, losses: []string{unreadLoss}, orders: ownOrders, rows: "a c"}
+		}
+	}
+	testDisasters(t, map[string]disaster{
+		"all changes":                      after(func(h *history) { h.lead().damageLast().put("b").damageLast() }),
+		"all changes and the checkpoint":   after(func(h *history) { h.loseCheckpoints().lead().damageLast().put("b").damageLast() }),
+		"the checkpoint that replaced all": after(func(h *history) { h.lead().put("b").trim().checkpoint().damageLast() }),
+		"some changes, and no replica is left": func(c *cluster) outcome {
+			forgotten, own := c.diverge()
+			forked := own.changed
+			forgotten.put("b").put("x").damageLast().put("d")
+			sh := inDoubt(own.lead().put("c").inJournal())
+			sh.Until = forked
+			return outcome{shards: []Shard{sh}, plan: []string{writeStep}, losses: []string{secondLoss, unreadLoss}, orders: forkOrders, rows: "a b c d"}
+		},
+	})
+}
+
+func TestAReplacedReplicaIsComparedWithTheOtherSources(t *testing.T) {
+	testDisasters(t, map[string]disaster{
+		"it fills a gap in the journal": func(c *cluster) outcome {
+			forgotten, own := c.diverge()
+			forgotten.putUnjournaled("b").unlistedOn(3, replacedID)
+			forgotten.put("c")
+			own.lead().put("d").replicaOn(1)
+			return outcome{shards: []Shard{forgotten.inJournal()}, plan: []string{"from the rows of its replica on h3", addStep}, orders: forkOrders, rows: "a b c d"}
+		},
+		"elections have made the log of an older replica longer": func(c *cluster) outcome {
+			forgotten, own := c.diverge()
+			forgotten.put("b").replicaOn(2).last += 3
+			forgotten.putUnjournaled("c").unlistedOn(3, replacedID)
+			own.lead().put("d").replicaOn(1)
+			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1), addStep}, losses: []string{retiredLoss}, orders: swapOrders, rows: "a b c d"}
 		},
 	})
 }
@@ -245,6 +295,39 @@ func TestAForgottenHistoryThatWasImportedIsJoined(t *testing.T) {
 			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1), addStep}, losses: []string{retiredLoss},
 				orders: swapOrders, rows: "#1 a b c d e"}
 		},
+		"from a replaced replica that is shorter than the common log": func(c *cluster) outcome {
+			c.objects.put("#1", "#2", "#3")
+			forgotten, own := c.diverge()
+			forgotten.unjournaled(func() { forgotten.reimport().put("b") }).unlistedOn(3, replacedID)
+			own.lead().put("c").replicaOn(1)
+			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1), addStep}, losses: []string{retiredLoss},
+				orders: swapOrders, rows: "#1 #2 #3 a b c"}
+		},
+		"from a replica that is shorter than the journal and a replaced replica of the log before": func(c *cluster) outcome {
+			forgotten, own := c.diverge()
+			forgotten.put("b", "c").putUnjournaled("d").unlistedOn(3, replacedID)
+			forgotten.unjournaled(func() { forgotten.reimport().put("e") }).replicaOn(2)
+			own.lead().put("f").replicaOn(1)
+			return outcome{shards: []Shard{forgotten.inReplica(2)}, plan: []string{continueStep(2), addStep},
+				orders: "mark, horizon on h2, continue 1 from 12, finish", rows: "a b c d e f"}
+		},
+		"from a replica that is shorter than the journal, when the own history was imported too": func(c *cluster) outcome {
+			forgotten, own := c.diverge()
+			forked := own.changed
+			forgotten.put("b", "c").unjournaled(func() { forgotten.reimport().put("d") }).unlistedOn(3, replacedID)
+			own.reimport().put("e").replicaOn(1)
+			sh := inDoubt(own.inReplica(1))
+			sh.Until = forked
+			return outcome{shards: []Shard{sh}, plan: []string{continueStep(1), addStep}, losses: []string{retiredLoss}, orders: swapOrders, rows: "a b c d e"}
+		},
+		"from a short journal that has lost its checkpoint": func(c *cluster) outcome {
+			c.objects.put("#1", "#2", "#3")
+			forgotten, own := c.diverge()
+			forgotten.reimport().put("b").loseCheckpoints()
+			own.lead().put("c").replicaOn(1)
+			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1), addStep},
+				losses: []string{"the newer journal has lost its checkpoint"}, orders: swapOrders, rows: "#1 #2 #3 a b c"}
+		},
 	})
 }
 
@@ -252,12 +335,109 @@ func TestTheOwnHistoryIsSavedBeforeANewerMapDropsItsReplica(t *testing.T) {
 	withCluster(t, "", func(c *cluster) {
 		want := forgottenRival(c)
 		c.on("adopt", func() error {
-			c.replicas = slices.DeleteFunc(c.replicas, func(v *heldReplica) bool { return v.Host == 1 })
+			c.eraseReplicaOn(1)
 			return nil
 		})
 		c.expectReport(c.mustRun(command{}), want)
 		c.expectRecovered(want)
 	})
+	withCluster(t, "and the run is interrupted", func(c *cluster) {
+		want := forgottenRival(c)
+		c.interruptAt("horizon")
+		c.eraseReplicaOn(1)
+		seen := c.seen()
+		c.expectReport(c.mustRun(command{}), want)
+		c.expectRecovered(want)
+		c.expectHorizons(seen)
+	})
+	withCluster(t, "or found in the journal, if the shard continues with it", func(c *cluster) {
+		forgotten, own := c.diverge()
+		forgotten.put("#1")
+		own.lead().put("c").replicaOn(1)
+		c.saveNewerMap()
+		c.on("adopt", func() error {
+			c.eraseReplicaOn(1)
+			return nil
+		})
+		c.mustRun(command{accept: true})
+		c.expectRecovered(outcome{rows: "a c"})
+	})
+}
+
+func (c *cluster) eraseReplicaOn(host ashlar.HostID) {
+	c.replicas = slices.DeleteFunc(c.replicas, func(v *heldReplica) bool { return v.Host == host })
+}
+
+func TestAContinuedImportRecognizesMoreOfTheForgottenHistory(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		want := forgottenJournal(c)
+		c.interruptAt("imported 1")
+		seen := c.seen()
+		c.mustRun(command{})
+		c.expectOutput(addStep)
+		c.expectRecovered(want)
+		c.expectHorizons(seen)
+	})
+}
+
+// The import has erased the only replica with "d" and the later "c". The journal still shows the fork.
+func TestARepeatedRunKeepsTheSavedRows(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		forgotten, own := c.diverge()
+		forgotten.put("b", "c").putUnjournaled("c", "d").replicaOn(3)
+		own.reimport().put("e").replicaOn(1)
+		own.put("f")
+		c.interruptAt("imported 1")
+		c.mustRun(command{accept: true})
+		c.expectRecovered(outcome{rows: "a b c d e f"})
+		key := c.newRow("c").Key
+		got, err := c.stores[1].Get(c.Context(), 1, key)
+		must(c.T, err)
+		if got, want := object(got).ModifiedNs, object(forgotten.rows[string(key)]).ModifiedNs; got != want {
+			c.Errorf("the object is that of %d, want %d", got, want)
+		}
+	})
+}
+
+func TestSavedRowsThatCannotBeReadAreNotReplaced(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		forgottenJournal(c)
+		c.interruptAt("import 1")
+		must(c.T, os.Truncate(c.path(forkRowsName), 20))
+		c.mustFail(command{accept: true}, "reading "+c.path(forkRowsName))
+		c.expectOrders("")
+	})
+}
+
+func TestASavedForkIsNotResumedBesideAnOwnReplica(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		forgotten, own := c.diverge()
+		forgotten.putUnjournaled("b").replicaOn(2)
+		own.lead().put("c").replicaOn(1).Forked = true
+		c.interruptAt("horizon")
+		c.eraseReplicaOn(2)
+		c.mustReject(command{}, "its other history cannot be read now")
+	})
+}
+
+// The shard has served with its forgotten history, and is lost again before the saved rows are added.
+func TestASavedForkDoesNotUndoWhatFollowedItsRecovery(t *testing.T) {
+	for name, interrupted := range map[string]bool{"at once": false, "after an interrupted import": true} {
+		withCluster(t, name, func(c *cluster) {
+			forgottenJournal(c)
+			c.interruptAt(beforeAdding)
+			recovered := c.objects.snapshot().reimport()
+			recovered.lineage = c.lineages[1]
+			recovered.lineage[len(recovered.lineage)-1].To = recovered.session
+			recovered.apply(recovered.lineage.Row()).trim().checkpoint().put("d")
+			delete(c.stores, 1)
+			if interrupted {
+				c.interruptAt("imported 1")
+			}
+			c.mustRun(command{})
+			c.expectRecovered(outcome{rows: "a b c d"})
+		})
+	}
 }
 
 func TestJoiningAJournalCanBeRepeated(t *testing.T) { testInterruptions(t, forgottenJournal, "") }
