@@ -22,7 +22,7 @@ func TestTheStatusShowsTheDataCheck(t *testing.T) {
 	for name, c := range map[string]struct {
 		check      CheckFacts
 		unreadable uint64
-		verdict    Verdict
+		health     Verdict
 		line       string
 	}{
 		"pending":    {CheckFacts{Pending: true}, 0, Repairing, "the metadata is being compared with the disks"},
@@ -32,7 +32,7 @@ func TestTheStatusShowsTheDataCheck(t *testing.T) {
 	} {
 		m, f := healthy(t)
 		f.Check, f.Unreadable = c.check, c.unreadable
-		if st := Judge(m, f); st.Verdict != c.verdict || !strings.Contains(rendered(t, st), c.line) {
+		if st := Judge(m, f); st.Verdict != c.health || !strings.Contains(rendered(t, st), c.line) {
 			t.Errorf("%s:\n%s", name, rendered(t, st))
 		}
 	}

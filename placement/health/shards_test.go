@@ -35,7 +35,7 @@ func TestTheStateOfAShard(t *testing.T) {
 	}
 	type result struct {
 		state             string
-		verdict           Verdict
+		health            Verdict
 		edge, unconfirmed int
 		lost, rolledBack  bool
 	}
@@ -43,34 +43,34 @@ func TestTheStateOfAShard(t *testing.T) {
 		edit func(*topology.Map, *Facts)
 		want result
 	}{
-		"healthy":          {func(*topology.Map, *Facts) {}, result{state: "ok", verdict: Healthy}},
-		"a move":           {moveReplica, result{state: "changing", verdict: Healthy}},
-		"one lags":         {states(replicaStates{1: ReplicaLeads, 3: ReplicaLags}), result{state: "degraded", verdict: Degraded, edge: 1}},
-		"and none leads":   {states(replicaStates{3: ReplicaLags}), result{state: "degraded", verdict: Degraded, edge: 1, unconfirmed: 1}},
-		"too few":          {pair(replicaStates{1: ReplicaLeads}), result{state: "degraded", verdict: Degraded}},
-		"two are lost":     {states(replicaStates{1: ReplicaLost, 3: ReplicaLost}), result{state: "unavailable", verdict: Unavailable, lost: true}},
-		"lost and lagging": {states(replicaStates{1: ReplicaLost, 3: ReplicaLags}), result{state: "unavailable", verdict: Unavailable}},
-		"one of two lost":  {pair(replicaStates{1: ReplicaLost}), result{state: "unavailable", verdict: Unavailable, lost: true}},
-		"old copies":       {states(replicaStates{1: ReplicaOutdated, 3: ReplicaOutdated, 5: ReplicaLags}), result{state: "unavailable", verdict: Unavailable, rolledBack: true}},
-		"one is current":   {states(replicaStates{1: ReplicaOutdated, 3: ReplicaOutdated}), result{state: "unavailable", verdict: Unavailable}},
-		"one old copy":     {pair(replicaStates{1: ReplicaOutdated, 3: ReplicaLags}), result{state: "unavailable", verdict: Unavailable}},
-		"a newer journal":  {holdShard(0, Journal{State: JournalNewer}), result{state: "unavailable", verdict: Unavailable, rolledBack: true}},
+		"healthy":          {func(*topology.Map, *Facts) {}, result{state: "ok", health: Healthy}},
+		"a move":           {moveReplica, result{state: "changing", health: Healthy}},
+		"one lags":         {states(replicaStates{1: ReplicaLeads, 3: ReplicaLags}), result{state: "degraded", health: Degraded, edge: 1}},
+		"and none leads":   {states(replicaStates{3: ReplicaLags}), result{state: "degraded", health: Degraded, edge: 1, unconfirmed: 1}},
+		"too few":          {pair(replicaStates{1: ReplicaLeads}), result{state: "degraded", health: Degraded}},
+		"two are lost":     {states(replicaStates{1: ReplicaLost, 3: ReplicaLost}), result{state: "unavailable", health: Unavailable, lost: true}},
+		"lost and lagging": {states(replicaStates{1: ReplicaLost, 3: ReplicaLags}), result{state: "unavailable", health: Unavailable}},
+		"one of two lost":  {pair(replicaStates{1: ReplicaLost}), result{state: "unavailable", health: Unavailable, lost: true}},
+		"old copies":       {states(replicaStates{1: ReplicaOutdated, 3: ReplicaOutdated, 5: ReplicaLags}), result{state: "unavailable", health: Unavailable, rolledBack: true}},
+		"one is current":   {states(replicaStates{1: ReplicaOutdated, 3: ReplicaOutdated}), result{state: "unavailable", health: Unavailable}},
+		"one old copy":     {pair(replicaStates{1: ReplicaOutdated, 3: ReplicaLags}), result{state: "unavailable", health: Unavailable}},
+		"a newer journal":  {holdShard(0, Journal{State: JournalNewer}), result{state: "unavailable", health: Unavailable, rolledBack: true}},
 		"a leaving voter counts": {func(m *topology.Map, f *Facts) {
 			moveReplica(m, f)
 			f.Replicas[3] = ReplicaLags
-		}, result{state: "degraded", verdict: Degraded, edge: 1}},
+		}, result{state: "degraded", health: Degraded, edge: 1}},
 		"forgotten replicas": {func(_ *topology.Map, f *Facts) {
 			f.Leaderless, f.ForgotOnlyReplicas = []ashlar.ShardID{0}, true
-		}, result{state: "degraded", verdict: Unavailable}},
+		}, result{state: "degraded", health: Unavailable}},
 		"those of another shard": {func(m *topology.Map, f *Facts) {
 			m.Shards[0].Replicas, m.Shards[0].Joining, f.ForgotOnlyReplicas = m.Shards[0].Replicas[:2], 3, true
-		}, result{state: "changing", verdict: Degraded}},
+		}, result{state: "changing", health: Degraded}},
 	} {
 		m, f := withShard(t)
 		c.edit(m, &f)
 		st := Judge(m, f)
 		got := result{Shards(m, f)[0].State, st.Verdict, st.Worst.ShardsEdge, st.ShardsUnconfirmed, st.raises(ShardsLost), RolledBack(m, f, 0)}
-		if got != c.want || ShardUnavailable(m, f, 0) != (c.want.verdict == Unavailable) {
+		if got != c.want || ShardUnavailable(m, f, 0) != (c.want.health == Unavailable) {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}

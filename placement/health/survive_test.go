@@ -13,10 +13,10 @@ import (
 
 func TestTheStandingOfAPlacementGroup(t *testing.T) {
 	for _, c := range []struct {
-		parity  uint8
-		lost    int
-		verdict Verdict
-		worst   Worst
+		parity uint8
+		lost   int
+		health Verdict
+		worst  Worst
 	}{
 		{0, 0, Healthy, Worst{}},
 		{1, 0, Healthy, Worst{}},
@@ -33,7 +33,7 @@ func TestTheStandingOfAPlacementGroup(t *testing.T) {
 			m.Disks[n].State = topology.DiskFailed
 		}
 		st := Judge(m, facts("p2"))
-		if st.Verdict != c.verdict || st.Worst != c.worst || !maps.Equal(st.GroupsByLosses, map[int]int{int(c.parity) - c.lost: 1}) {
+		if st.Verdict != c.health || st.Worst != c.worst || !maps.Equal(st.GroupsByLosses, map[int]int{int(c.parity) - c.lost: 1}) {
 			t.Errorf("%v without %d disks: %s, %+v, %v", code, c.lost, st.Verdict, st.Worst, st.GroupsByLosses)
 		}
 	}

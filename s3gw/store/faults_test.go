@@ -301,11 +301,11 @@ func loseArrival(p *row.Copy) step {
 func TestFaultsOfRepairs(t *testing.T) {
 	records := []byte{row.KindBucket}
 	sweepFaults(t, map[string]faultCase{
-		"marks": {partitions: 2, given: then(enableVersions, loseRows(row.KindOpen, row.KindMark)), run: mendBuckets, opaque: records, decodesMarkers: true},
-		"rules": {given: then(setRule(lifecycle.Rule{Days: 1}), withdrawRules), run: mendBuckets, opaque: records},
-		"guard": {given: then(putObject("old"), uploadParts, loseArrival(&row.Copy{})), run: mendBuckets, opaque: []byte{row.KindBucket, row.KindUpload}},
+		"marks": {partitions: 2, given: then(enableVersions, loseRows(row.KindOpen, row.KindMark)), run: repairBuckets, opaque: records, decodesMarkers: true},
+		"rules": {given: then(setRule(lifecycle.Rule{Days: 1}), withdrawRules), run: repairBuckets, opaque: records},
+		"guard": {given: then(putObject("old"), uploadParts, loseArrival(&row.Copy{})), run: repairBuckets, opaque: []byte{row.KindBucket, row.KindUpload}},
 		"guard of a source": {
-			given: then(putObject("old"), moveTo(1), reachPhase(row.Relocation_COPYING), loseRows(row.KindGuard)), run: mendBuckets, opaque: records,
+			given: then(putObject("old"), moveTo(1), reachPhase(row.Relocation_COPYING), loseRows(row.KindGuard)), run: repairBuckets, opaque: records,
 		},
 		"adopt a null version": {
 			given: then(putObject("null"), enableVersions, diverge(suspendVersions, putObject("later null")), putObject("current")), run: adoptForeign,

@@ -16,7 +16,7 @@ import (
 func (s *scene) repairs(name string, expected bool) {
 	s.t.Helper()
 	for _, expected := range []bool{expected, false} {
-		if s.do(mendBuckets); (s.response == "[b]") != expected {
+		if s.do(repairBuckets); (s.response == "[b]") != expected {
 			s.t.Errorf("%s: repaired %s, want %t", name, s.response, expected)
 		}
 	}
@@ -70,15 +70,15 @@ func TestRivalsOfARepair(t *testing.T) {
 	}
 	rivalry{
 		partitions: 2, given: then(enableVersions, putObject("x"), setRule(lifecycle.Rule{Days: 1}), withdrawRules),
-		operations: map[string]step{"mend": quiet},
-		rivals:     map[string]step{"rule": setRule(lifecycle.Rule{Days: 2}), "mend": quiet},
+		operations: map[string]step{"repair": quiet},
+		rivals:     map[string]step{"rule": setRule(lifecycle.Rule{Days: 2}), "repair": quiet},
 		afterwards: then(waitDays(3), expireDue),
 	}.sweep(t)
 	rivalry{
 		partitions: 2, given: then(putBeside, loseRows(row.KindOpen)),
-		operations: map[string]step{"mend": quiet},
+		operations: map[string]step{"repair": quiet},
 		rivals:     map[string]step{"a failed deletion": then(quiet, stallDeletion, setTagging)},
-		afterwards: mendBuckets,
+		afterwards: repairBuckets,
 	}.sweep(t)
 }
 
@@ -132,7 +132,7 @@ func TestMendCancelsOnlyTheCopyOfTheRestoredPartition(t *testing.T) {
 			_, err := s.splits.Advance(s.ctx, op.Key(), false)
 			want(t, err, nil)
 		}
-		s.do(loseRows(row.KindGuard), mendBuckets, finishMove)
+		s.do(loseRows(row.KindGuard), repairBuckets, finishMove)
 		for _, pt := range s.bucket().Partitions() {
 			if stayed := pt.Shard == 0; stayed != (pt == s.bucket().PartitionOf("k")) {
 				t.Errorf("partition %d is on shard %d", pt.Number, pt.Shard)

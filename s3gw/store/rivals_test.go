@@ -135,7 +135,7 @@ func TestRivalsOfBucketChanges(t *testing.T) {
 func TestRivalsOfAStalledDeletion(t *testing.T) {
 	rivalry{
 		partitions: 2, given: then(putBeside, stallDeletion),
-		operations: map[string]step{"put": putObject("new"), "setting": setTagging, "delete": deleteBucket, "mend": mendBuckets},
+		operations: map[string]step{"put": putObject("new"), "setting": setTagging, "delete": deleteBucket, "repair": repairBuckets},
 		rivals:     map[string]step{"put": putObject("rival"), "delete": deleteBucket},
 	}.sweep(t)
 }
@@ -194,7 +194,7 @@ func TestEndlessContentionEndsARequest(t *testing.T) {
 		"quota":         {setQuota(Quota{Objects: 9}), redistribute, ashlar.Busy},
 		"delete bucket": {then(), deleteBucket, ashlar.Unavailable},
 		"settle":        {stallDeletion, setTagging, ashlar.Unavailable},
-		"mend":          {then(enableVersions, loseRows(row.KindMark)), mendBuckets, ashlar.Unavailable},
+		"repair":        {then(enableVersions, loseRows(row.KindMark)), repairBuckets, ashlar.Unavailable},
 		"move":          {moveTo(1), finishMove, ashlar.Stale},
 	} {
 		t.Run(name, func(t *testing.T) {

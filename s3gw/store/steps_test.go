@@ -309,7 +309,7 @@ func withdrawRules(s *scene) error {
 	})
 }
 
-func mendBuckets(s *scene) error {
+func repairBuckets(s *scene) error {
 	names, err := MendBuckets(s.ctx, s.calls)
 	s.response = fmt.Sprint(names)
 	return err

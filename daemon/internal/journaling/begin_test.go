@@ -51,7 +51,7 @@ func TestANewLeaderContinuesTheJournal(t *testing.T) {
 		before := r.head()
 		r.change("uncommitted")
 		r.change("unwritten")
-		reach := r.tenure.Changed()
+		reach := r.term.Changed()
 		r.restart()
 		r.wantOrder("commit claim", "write successor", "write changes", "commit head")
 		r.wantAt("write checkpoint")
@@ -65,7 +65,7 @@ func TestANewLeaderContinuesTheJournal(t *testing.T) {
 		if h := r.head(); h.Root != before.Root || !slices.Equal(h.Changes, want) {
 			r.Errorf("head %+v, want the changes %+v", h, want)
 		}
-		if l := r.tenure.Lineage(); len(l) != 1 || l[0].From.Session != before.Root || l[0].From.Index != reach || l[0].To != r.session() || l[0].Accepted {
+		if l := r.term.Lineage(); len(l) != 1 || l[0].From.Session != before.Root || l[0].From.Index != reach || l[0].To != r.session() || l[0].Accepted {
 			r.Errorf("lineage %+v, want a handover from %d at %d", l, before.Root, reach)
 		}
 	})
@@ -188,7 +188,7 @@ func TestRowsThatWentBackStopTheShard(t *testing.T) {
 				}
 				r.restart() // the command has had its effect
 				r.wantStatus(complete)
-				if h, l := r.head(), r.tenure.Lineage(); h.Root != root || len(l) != 2 || !l[0].Accepted || l[1].Accepted {
+				if h, l := r.head(), r.term.Lineage(); h.Root != root || len(l) != 2 || !l[0].Accepted || l[1].Accepted {
 					r.Errorf("head %+v and lineage %+v after session %d", h, l, root)
 				}
 			})
@@ -206,7 +206,7 @@ func TestRowsThatHaveOnlyClaimedASessionAreCompared(t *testing.T) {
 		r.heal()
 		r.start()
 		r.put("a", "1")
-		if l := r.tenure.Lineage(); len(l) != 1 || l[0].From.Session != first {
+		if l := r.term.Lineage(); len(l) != 1 || l[0].From.Session != first {
 			r.Errorf("lineage %+v after session %d", l, first)
 		}
 		restore()
@@ -255,10 +255,10 @@ func TestAnOperatorAbandonsOnlyWhatWasShown(t *testing.T) {
 			r.override(r.current().Shards[1].Blind)
 			r.start()
 			r.wantStatus(complete)
-			_, stopsSeen := r.tenure.Lineage().Open().Fork(seen)
-			_, stopsFurther := r.tenure.Lineage().Open().Fork(journal.Mark{Session: seen.Session, Index: seen.Index + 1})
-			if left, err := r.tenure.Horizon(); stopsSeen != c.seen || stopsFurther != c.further || left != nil || err != nil {
-				r.Errorf("%s: lineage %+v, horizon %+v: %v", name, r.tenure.Lineage(), left, err)
+			_, stopsSeen := r.term.Lineage().Open().Fork(seen)
+			_, stopsFurther := r.term.Lineage().Open().Fork(journal.Mark{Session: seen.Session, Index: seen.Index + 1})
+			if left, err := r.term.Horizon(); stopsSeen != c.seen || stopsFurther != c.further || left != nil || err != nil {
+				r.Errorf("%s: lineage %+v, horizon %+v: %v", name, r.term.Lineage(), left, err)
 			}
 		})
 	}
@@ -299,7 +299,7 @@ func TestTheFirstSessionCompletesOnlyTheLineageOfARecovery(t *testing.T) {
 			}
 			r.restart()
 			r.wantRecovery()
-			if l := r.tenure.Lineage(); (len(l) > 0) != c.kept || c.kept && (l[0].From != from || l[0].To != r.session()) {
+			if l := r.term.Lineage(); (len(l) > 0) != c.kept || c.kept && (l[0].From != from || l[0].To != r.session()) {
 				r.Errorf("%s: lineage %+v in session %d", name, l, r.session())
 			}
 		})
@@ -414,7 +414,7 @@ func TestASessionOfAnotherLeaderIsNoNewerJournal(t *testing.T) {
 		release := r.hold("has")
 		r.restart()
 		other := r.session() + 100
-		r.tenure.Confirm()
+		r.term.Confirm()
 		r.must(r.commit(meta.Txn{Puts: []meta.Put{journal.SessionRow(other)}}))
 		r.plant(r.changesOf(other), 0, 1)
 		release()
@@ -427,7 +427,7 @@ func TestAComparisonThatIsCancelledDoesNotServe(t *testing.T) {
 	withJournal(t, 1, 1, func(r *rig) {
 		r.delay("has", time.Hour)
 		r.restart()
-		if r.stopWriter(); r.tenure.Confirmed() || len(r.called("commit", "write")) > 0 {
+		if r.stopWriter(); r.term.Confirmed() || len(r.called("commit", "write")) > 0 {
 			r.Errorf("the shard serves after the calls %v", r.called("commit", "write"))
 		}
 	})

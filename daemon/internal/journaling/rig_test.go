@@ -34,7 +34,7 @@ type rig struct {
 
 	fs         vfs.FS
 	host       *replica.Host
-	tenure     *replica.Tenure
+	term       *replica.Tenure
 	w          *Writer
 	stopWriter func()
 	writing    chan struct{} // of capacity 1: keeps stripes from being written during change
@@ -75,7 +75,7 @@ func (r *rig) start() {
 		Journal: func(t *replica.Tenure) { led <- t },
 	})
 	r.must(err)
-	r.host, r.tenure = host, <-led
+	r.host, r.term = host, <-led
 	r.watch()
 
 	cfg := r.config()
@@ -92,7 +92,7 @@ func (r *rig) start() {
 		<-ended
 	}
 	synctest.Wait()
-	w.Lead(r.tenure)
+	w.Lead(r.term)
 	synctest.Wait()
 }
 
@@ -165,10 +165,10 @@ func (r *rig) change(key string) {
 	r.Helper()
 	synctest.Wait()
 	r.writing <- struct{}{}
-	mode := r.tenure.Mode()
-	r.tenure.SetMode(replica.JournalOff)
+	mode := r.term.Mode()
+	r.term.SetMode(replica.JournalOff)
 	err := r.commit(putOf(key, "changed"))
-	r.tenure.SetMode(mode)
+	r.term.SetMode(mode)
 	<-r.writing
 	r.must(err)
 	r.rows[key] = "changed"
@@ -179,7 +179,7 @@ func (r *rig) change(key string) {
 func (r *rig) head() *head {
 	r.Helper()
 	synctest.Wait()
-	h, err := readHeadRow(r.Context(), r.tenure.Get, r.current(), r.shard)
+	h, err := readHeadRow(r.Context(), r.term.Get, r.current(), r.shard)
 	if r.must(err); h == nil {
 		r.Fatal("the shard has no head")
 	}
@@ -188,7 +188,7 @@ func (r *rig) head() *head {
 
 func (r *rig) session() uint64 {
 	r.Helper()
-	last, err := lastSession(r.Context(), r.tenure.Get, r.shard)
+	last, err := lastSession(r.Context(), r.term.Get, r.shard)
 	r.must(err)
 	return last.id
 }
@@ -218,8 +218,8 @@ func (r *rig) wantState(want health.JournalState) {
 
 func (r *rig) wantMode(want replica.JournalMode) {
 	r.Helper()
-	if synctest.Wait(); r.tenure.Mode() != want {
-		r.Errorf("mode %d, want %d", r.tenure.Mode(), want)
+	if synctest.Wait(); r.term.Mode() != want {
+		r.Errorf("mode %d, want %d", r.term.Mode(), want)
 	}
 }
 

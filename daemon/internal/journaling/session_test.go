@@ -126,8 +126,8 @@ func TestChangesAreGatheredUnlessSomebodyWaits(t *testing.T) {
 		sleep(time.Minute)
 		r.wantAt("write", 0, sec, 1500*ms, 2500*ms, 2600*ms)
 		r.wantAt("commit", commitEvery)
-		if h := r.head(); h.Index != r.tenure.Changed() || h.Weight != 6*stripeWeight {
-			r.Errorf("head %+v, want index %d and six light stripes", h, r.tenure.Changed())
+		if h := r.head(); h.Index != r.term.Changed() || h.Weight != 6*stripeWeight {
+			r.Errorf("head %+v, want index %d and six light stripes", h, r.term.Changed())
 		}
 	})
 }
@@ -197,8 +197,8 @@ func TestAWriteThatNeverSucceedsIsNotDurable(t *testing.T) {
 			r.change("a")
 			end(r)
 			sleep(time.Minute)
-			if n := len(r.called("write", "commit")); n > 2 || r.tenure.Durable() >= r.tenure.Changed() {
-				r.Errorf("%s: %d calls, and index %d of %d is durable", name, n, r.tenure.Durable(), r.tenure.Changed())
+			if n := len(r.called("write", "commit")); n > 2 || r.term.Durable() >= r.term.Changed() {
+				r.Errorf("%s: %d calls, and index %d of %d is durable", name, n, r.term.Durable(), r.term.Changed())
 			}
 		})
 	}
@@ -273,7 +273,7 @@ func TestAFencedSessionEndsWithItsTasks(t *testing.T) {
 		r.wantAt("commit claim", commitEvery+sec+callBackoff.Min)
 		r.wantRecovery()
 		// The same leader has continued, so no log entry of the session before can be of another history.
-		if l := r.tenure.Lineage(); len(l) != 1 || l[0].From.Session != before.Root || l[0].From.Index != math.MaxUint64 || l[0].To != r.session() {
+		if l := r.term.Lineage(); len(l) != 1 || l[0].From.Session != before.Root || l[0].From.Index != math.MaxUint64 || l[0].To != r.session() {
 			r.Errorf("lineage %+v", l)
 		}
 	})
@@ -477,7 +477,7 @@ func TestANewLeaderRemovesAGuardThatNoHostNeeds(t *testing.T) {
 func TestTheJournalClosesItsViewsAndWaitsForOne(t *testing.T) {
 	withJournal(t, 1, 3, func(r *rig) {
 		openAll := func() (views []*replica.View) {
-			for v, err := r.tenure.View(); err == nil; v, err = r.tenure.View() {
+			for v, err := r.term.View(); err == nil; v, err = r.term.View() {
 				views = append(views, v)
 			}
 			return views

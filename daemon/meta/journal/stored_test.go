@@ -16,7 +16,7 @@ func TestJournalCoversAllButItsOwnAndPeriodicRows(t *testing.T) {
 	for kind := range 256 {
 		want := !bytes.ContainsRune([]byte("jegs"), rune(kind))
 		if got := Covers([]byte{byte(kind)}); got != want {
-			t.Errorf("a key that begins with %q: %t", kind, got)
+			t.Errorf("a key that begins with %q: %t", byte(kind), got)
 		}
 	}
 	if Covers(nil) {

@@ -94,12 +94,12 @@ func TestNothingIsSentBeforeItMayBe(t *testing.T) {
 		if err := db.Commit(t.Context(), 1, txn); !ashlar.Is(err, ashlar.Unavailable) {
 			t.Errorf("on a shard that the map lacks: %v", err)
 		}
-		refusal, ended := errors.New("refused"), false
-		db.BeforeDirectoryCommit = func(context.Context, *meta.Txn) (func(), error) { return func() { ended = true }, refusal }
-		if err := db.Commit(t.Context(), DirectoryShard, txn); err != refusal || len(s.sizes) > 0 {
+		rejection, ended := errors.New("rejected"), false
+		db.BeforeDirectoryCommit = func(context.Context, *meta.Txn) (func(), error) { return func() { ended = true }, rejection }
+		if err := db.Commit(t.Context(), DirectoryShard, txn); err != rejection || len(s.sizes) > 0 {
 			t.Errorf("%d transactions were sent: %v", len(s.sizes), err)
 		}
-		refusal = nil
+		rejection = nil
 		if err := db.Commit(t.Context(), DirectoryShard, txn); err != nil || !ended {
 			t.Errorf("the end of the commit is announced: %t, %v", ended, err)
 		}

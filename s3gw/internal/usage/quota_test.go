@@ -64,8 +64,8 @@ func (c *cluster) flush(m *Meter) {
 	}
 }
 
-// expectRoom fails unless exactly so many bytes fit into the quota.
-func (c *cluster) expectRoom(m *Meter, when string, bytes int64) {
+// expectFree fails unless exactly so many bytes fit into the quota.
+func (c *cluster) expectFree(m *Meter, when string, bytes int64) {
 	c.Helper()
 	if err := m.Reserve(c.Context(), lab, bytes+1); err == nil || s3.Classify(err).Code != s3.QuotaExceeded {
 		c.Errorf("%s: %d bytes: %v, want QuotaExceeded", when, bytes+1, err)
@@ -76,7 +76,7 @@ func (c *cluster) expectRoom(m *Meter, when string, bytes int64) {
 }
 
 // The write fits only after a recount. Whichever call fails, Reserve returns that error, and
-// neither loses nor gains room.
+// neither loses nor gains free space.
 func TestReserveWithEachCallFailing(t *testing.T) {
 	for failAt, reached := 1, true; reached; failAt++ {
 		inCluster(t, func(c *cluster) {
@@ -95,14 +95,14 @@ func TestReserveWithEachCallFailing(t *testing.T) {
 				}
 				return nil
 			})
-			err, room := m.Reserve(c.Context(), lab, 50), int64(70)
+			err, free := m.Reserve(c.Context(), lab, 50), int64(70)
 			if reached = calls >= failAt; !reached {
-				room, calls = 20, failAt
+				free, calls = 20, failAt
 			}
 			if reached && !errors.Is(err, errInjected) || !reached && err != nil {
 				c.Errorf("call %d fails: %v", failAt, err)
 			}
-			c.expectRoom(m, fmt.Sprintf("after call %d has failed", failAt), room)
+			c.expectFree(m, fmt.Sprintf("after call %d has failed", failAt), free)
 		})
 	}
 }
@@ -177,7 +177,7 @@ func TestWaitingChangesAreBounded(t *testing.T) {
 				c.Errorf("%s: %d of two buckets are measured, want %d", when, got, want)
 			}
 		}
-		expect("with room for one", 1)
+		expect("with space for one", 1)
 		expect("when that one is stored", 1)
 		c.quota.Store(100)
 		expect("under a quota", 2)
@@ -267,7 +267,7 @@ func TestWritesDuringAMeasurementCountOnce(t *testing.T) {
 				c.Errorf("%s: the total is %d, want 30: %v", name, total, err)
 			}
 			time.Sleep(quotaInterval)
-			c.expectRoom(m, name, 70)
+			c.expectFree(m, name, 70)
 		})
 	}
 }
