@@ -127,15 +127,15 @@ func newCurrent(txn *meta.Txn, key string) *row.Object {
 	return nil
 }
 
-// expiryVerdict is what the checker thinks of a transaction, if that is applied.
-type expiryVerdict struct {
+// expiryResult is what the checker thinks of a transaction, if that is applied.
+type expiryResult struct {
 	paths []string
 	wrong string
 }
 
 // evaluateExpiry compares a transaction with the rule. If the versions are not those that the job has
 // read, the shard must reject it.
-func (w *world) evaluateExpiry(txn *meta.Txn, key string) (verdict expiryVerdict, err error) {
+func (w *world) evaluateExpiry(txn *meta.Txn, key string) (result expiryResult, err error) {
 	versions, err := w.versionsOf(w.gateways[0], key, store.ListMax)
 	versions = slices.DeleteFunc(versions, func(v store.Object) bool { return v.Key != key })
 	w.mu.Lock()
@@ -159,26 +159,26 @@ func (w *world) evaluateExpiry(txn *meta.Txn, key string) (verdict expiryVerdict
 		case v.DeleteMarker:
 			path = pathLoneMarker
 		case w.shape.Versioned:
-			verdict.wrong = fmt.Sprintf("the current version of %s is deleted", key)
+			result.wrong = fmt.Sprintf("the current version of %s is deleted", key)
 		default:
 			path = pathExpiry
 		}
 		if at, ever := rule.due(versions, i); !ever || at.After(time.Now()) {
-			verdict.wrong = fmt.Sprintf("version %d of the %d of %s expires at the age of %v under the rule %+v", i+1, len(versions), key, time.Since(v.Modified), rule)
-		} else if verdict.paths = append(verdict.paths, path); i > 0 && rule.keep > 0 {
-			verdict.paths = append(verdict.paths, pathNoncurrentKept)
+			result.wrong = fmt.Sprintf("version %d of the %d of %s expires at the age of %v under the rule %+v", i+1, len(versions), key, time.Since(v.Modified), rule)
+		} else if result.paths = append(result.paths, path); i > 0 && rule.keep > 0 {
+			result.paths = append(result.paths, pathNoncurrentKept)
 		}
 	}
-	return verdict, err
+	return result, err
 }
 
 // expired enters a commit by the lifecycle job, which was sent while the versions of the key were held.
-func (w *world) expired(held []*object, dropped []trash.Entry, verdict expiryVerdict, sent time.Time, recoveries int, err error) {
+func (w *world) expired(held []*object, dropped []trash.Entry, result expiryResult, sent time.Time, recoveries int, err error) {
 	sure := err == nil && w.model.undisturbed(recoveries)
-	if sure && verdict.wrong != "" {
-		w.failLocked(SafeDelete, "%s", verdict.wrong)
+	if sure && result.wrong != "" {
+		w.failLocked(SafeDelete, "%s", result.wrong)
 	} else if sure {
-		for _, path := range verdict.paths {
+		for _, path := range result.paths {
 			w.count(path, nil)
 		}
 	}

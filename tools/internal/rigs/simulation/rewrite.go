@@ -126,7 +126,7 @@ func (w *world) startRewriter() {
 	w.rewrites.crash = func() { crashed.Store(true); cancel() }
 	open := func(expires bool) (*rewriter, *store.Store) {
 		stripes := client.NewStripes(place.Map, w.registry.Stripes, "").WriteWith(w.gateways[0].writer)
-		g := &rewriter{Store: w.rows, Stripes: stripes, w: w, crashed: crashed, expires: expires, verdicts: map[ashlar.RequestID]expiryVerdict{}}
+		g := &rewriter{Store: w.rows, Stripes: stripes, w: w, crashed: crashed, expires: expires, results: map[ashlar.RequestID]expiryResult{}}
 		return g, w.newStore(g, g, place, nil)
 	}
 	rewriteAll := func(ctx context.Context) {
@@ -161,8 +161,8 @@ type rewriter struct {
 	w       *world
 	crashed *atomic.Bool
 	expires bool // it deletes versions and makes no copies
-	// verdicts are from the first attempt of each expiry: a later one may find it applied. world.mu guards them.
-	verdicts map[ashlar.RequestID]expiryVerdict
+	// results are from the first attempt of each expiry: a later one may find it applied. world.mu guards them.
+	results map[ashlar.RequestID]expiryResult
 }
 
 func (g *rewriter) DeleteStripes(ctx context.Context, id ashlar.BucketID, key string, extents []ashlar.Extent) error {
@@ -225,7 +225,7 @@ func (g *rewriter) commit(ctx context.Context, shard ashlar.ShardID, txn *meta.T
 			o.busy = false
 		}
 	})
-	verdict, err := g.verdictOn(txn, key)
+	result, err := g.resultOf(txn, key)
 	if err != nil {
 		return ashlar.E("simulation", key, ashlar.Busy, err)
 	}
@@ -243,26 +243,26 @@ func (g *rewriter) commit(ctx context.Context, shard ashlar.ShardID, txn *meta.T
 	switch {
 	case errors.As(err, new(*meta.ConditionError)) && w.model.undisturbed(recoveries):
 	case len(copies) == 0:
-		w.expired(held, dropped, verdict, sent, recoveries, err)
+		w.expired(held, dropped, result, sent, recoveries, err)
 	default:
 		w.switched(dropped[0], copies, recoveries, err)
 	}
 	return err
 }
 
-// verdictOn evaluates an expiry. None is sent that the checker could not evaluate.
-func (g *rewriter) verdictOn(txn *meta.Txn, key string) (expiryVerdict, error) {
+// resultOf evaluates an expiry. None is sent that the checker could not evaluate.
+func (g *rewriter) resultOf(txn *meta.Txn, key string) (expiryResult, error) {
 	g.w.mu.Lock()
-	verdict, known := g.verdicts[txn.ID]
+	result, known := g.results[txn.ID]
 	g.w.mu.Unlock()
 	if known || !g.expires {
-		return verdict, nil
+		return result, nil
 	}
-	verdict, err := g.w.evaluateExpiry(txn, key)
+	result, err := g.w.evaluateExpiry(txn, key)
 	if err == nil {
-		g.w.change(func() { g.verdicts[txn.ID] = verdict })
+		g.w.change(func() { g.results[txn.ID] = result })
 	}
-	return verdict, err
+	return result, err
 }
 
 // owner returns the live object that a trash entry is about, or nil.
