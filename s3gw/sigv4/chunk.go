@@ -217,7 +217,7 @@ func (c *ChunkReader) finish() error {
 // empty line more: signed ones before the signature, unsigned ones at the end.
 func (c *ChunkReader) readTrailers() error {
 	var signed []byte
-	signature := ""
+	signature, hasSignature := "", false
 	blank := 0
 	for {
 		line, err := c.line(false)
@@ -233,10 +233,10 @@ func (c *ChunkReader) readTrailers() error {
 		name, value, ok := strings.Cut(line, ":")
 		name, value = strings.ToLower(strings.TrimSpace(name)), strings.TrimSpace(value)
 		switch _, repeated := c.trailers[name]; {
-		case !ok || name == "" || signature != "" || !c.payload.Trailer():
+		case !ok || name == "" || hasSignature || !c.payload.Trailer():
 			return s3.E(s3.MalformedTrailerError, "")
 		case name == trailerSigName:
-			signature = value
+			signature, hasSignature = value, true
 			continue
 		case repeated || len(c.trailers) >= trailersMax:
 			return s3.E(s3.MalformedTrailerError, "")

@@ -63,6 +63,7 @@ func TestFramingAtItsLimits(t *testing.T) {
 		"all trailers":               {"0\r\n" + trailers(trailersMax) + "\r\n", 0, "OK"},
 		"a trailer too many":         {"0\r\n" + trailers(trailersMax+1) + "\r\n", 0, "MalformedTrailerError"},
 		"an empty trailer twice":     {"0\r\na:\r\na:\r\n\r\n", 0, "MalformedTrailerError"},
+		"an empty signature twice":   {"0\r\n" + strings.Repeat(trailerSigName+":\r\n", 2) + "\r\n", 0, "MalformedTrailerError"},
 		"the longest line":           {"0\r\n" + lineOf(chunkLineMax) + "\r\n", 0, "OK"},
 		"a longer line":              {"0\r\n" + lineOf(chunkLineMax+1) + "\r\n", 0, "IncompleteBody"},
 		"the longest size":           {strings.Repeat("0", 15) + "\r\n\r\n", 0, "OK"},
