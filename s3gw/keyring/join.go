@@ -232,7 +232,7 @@ func (m *member) compare(ctx context.Context, r *Roster, file *Ring, cluster *to
 	vaultUnknown := len(r.VaultKeys) == 0 && (m.Vault != nil || slices.ContainsFunc(r.Gateways, func(g Gateway) bool { return g.Vault }))
 	var opening, missing []Key
 	if m.sample.generation != cluster.Generation {
-		m.sample, m.settled = sample{generation: cluster.Generation}, false
+		m.sample, m.settled = sample{keys: m.sample.keys, generation: cluster.Generation}, false // see withEarlier
 	}
 	if unconfirmed := isNew || r.Generation != cluster.Generation; !m.settled && (unconfirmed || vaultUnknown) {
 		if time.Since(m.sample.taken) >= sampleEvery || isNew && !m.sample.complete {

@@ -108,6 +108,9 @@ func TestSilentShardEndsNoMismatch(t *testing.T) {
 		r.noScans.Store(true)
 		time.Sleep(10 * time.Minute)
 		g.wantMismatch("lacks sse-s3 new")
+		r.restoreRoster(before)
+		pass()
+		g.wantMismatch("lacks sse-s3 new")
 
 		g.copy(both)
 		pass()
