@@ -31,13 +31,30 @@ func (m *Member) keepStore(before *marks.Mark) {
 	}
 }
 
+func (m *Member) storeFile() string { return datadir.ToBackendFileName(engineDir(&m.cfg)) }
+
 func (m *Member) storeLink() string { return filepath.Join(memberDir(&m.cfg), "db-without-leader") }
 
 func (m *Member) linkStore() {
-	_ = os.Remove(m.storeLink()) // if one is left, Link fails
-	if err := os.Link(datadir.ToBackendFileName(engineDir(&m.cfg)), m.storeLink()); err != nil {
+	m.dropUncomparedLink()
+	if err := os.Link(m.storeFile(), m.storeLink()); err != nil {
 		m.log.Debug("the store has no second link", "error", err)
 	}
+}
+
+// dropUncomparedLink removes a link that is left from a member which ended before it had caught up.
+// If the store has been replaced since, the link may be the last copy of another history, and is kept.
+func (m *Member) dropUncomparedLink() {
+	linked, err := os.Stat(m.storeLink())
+	if err != nil {
+		return
+	}
+	if store, err := os.Stat(m.storeFile()); err == nil && os.SameFile(linked, store) {
+		_ = os.Remove(m.storeLink()) // if it stays, it is the link that is wanted
+		return
+	}
+	kept := keptName(filepath.Join(engineDir(&m.cfg), "db"), "earlier")
+	m.log.Info("an earlier store of this member is kept", "kept", kept, "error", ashlar.RenameFile(m.storeLink(), kept))
 }
 
 // keepIfReplaced waits until the member has caught up. It then removes the link, or gives it a lasting name.
@@ -51,8 +68,12 @@ func (m *Member) keepIfReplaced(before *marks.Mark) {
 	for err != nil && ashlar.Sleep(m.ctx, compareSoon) == nil {
 		after, err = m.mark(m.ctx)
 	}
-	if err != nil || marks.SameHistory(before, after) {
-		_ = os.Remove(m.storeLink()) // the next link replaces one that is left
+	if err != nil {
+		m.dropUncomparedLink()
+		return
+	}
+	if marks.SameHistory(before, after) {
+		_ = os.Remove(m.storeLink()) // the next round handles one that is left
 		return
 	}
 	kept := keptName(filepath.Join(engineDir(&m.cfg), "db"), "replaced")

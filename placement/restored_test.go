@@ -243,6 +243,27 @@ func TestReplacedStoreIsKept(t *testing.T) {
 	q.until("the former store is kept", func() bool { return q.kept(2) == 1 })
 }
 
+// A member that is killed before it has caught up leaves the link to its store behind.
+func TestLinkToAReplacedStoreOutlastsAKill(t *testing.T) {
+	slowTest(t)
+	q := startQuorum(t, 1, newCluster())
+	q.put()
+	q.kill(0)
+	engine := filepath.Join(q.configs[0].Dir, "etcd")
+	link := filepath.Join(engine, "member", "db-without-leader")
+	check(t, os.RemoveAll(link))
+	check(t, os.WriteFile(link, []byte("another history"), 0o600))
+	q.start(0)
+	q.converges()
+	kept, err := filepath.Glob(filepath.Join(engine, "db-earlier-*"))
+	if check(t, err); len(kept) != 1 {
+		t.Fatalf("the member has kept %v", kept)
+	}
+	if text, err := os.ReadFile(kept[0]); string(text) != "another history" {
+		t.Errorf("%s has %d bytes: %v", kept[0], len(text), err)
+	}
+}
+
 // TestTornCopy combines the log of one moment with the store of another.
 func TestTornCopy(t *testing.T) {
 	slowTest(t)
