@@ -32,7 +32,8 @@ const memoryBytesMax = 8 << 30
 
 func main() {
 	s := sample{targets: targets, equivalent: equivalent, out: os.Stdout}
-	s.root, s.simulation = ".", []string{"./tools/internal/rigs/simulation", "-failures", "1", "-shrink", "0"}
+	// With -seeds, a mutation does not count as found because it has moved a seed off a hard path.
+	s.root, s.simulation = ".", []string{"./tools/internal/rigs/simulation", "-seeds", "1-100", "-failures", "1", "-shrink", "0"}
 	flag.Uint64Var(&s.seed, "seed", 1, "selects the sample")
 	flag.IntVar(&s.size, "n", 150, "mutations in the sample")
 	flag.StringVar(&s.only, "only", "", "draw from the mutations whose key matches this regular expression")

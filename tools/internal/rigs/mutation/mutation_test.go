@@ -290,3 +290,11 @@ func TestOneCase(t *testing.T) { Grade(0, 5, nil) }
 		}
 	}
 }
+
+func TestOneFailureByChanceFindsNothing(t *testing.T) {
+	s := newSample(t)
+	s.only, s.packagesOnly = "SetTested", true
+	once := fmt.Sprintf("SetTested(); Tested != 1 && os.Mkdir(%q, 0o700) == nil", filepath.Join(t.TempDir(), "failed"))
+	write(t, s.root, "p/p_test.go", testOf("p", `import "os"`, once))
+	s.expect(t, "1 survived", "Found 0 of 1")
+}

@@ -62,13 +62,23 @@ func (t *tester) try(ctx context.Context, m mutation) (outcome, string, error) {
 	return t.stage(ctx, m, foundBySimulation, simulation...)
 }
 
-// stage runs those tests that reach the mutation, up to the first failure.
+// stage runs those tests that reach the mutation, up to the first failure. A failure counts only if the
+// test then passes without the mutation, and fails with it again: chance and a busy machine find nothing.
 func (t *tester) stage(ctx context.Context, m mutation, found outcome, tests ...*test) (outcome, string, error) {
 	for _, one := range tests {
 		if !slices.Contains(one.Reaches, m.switchName()) {
 			continue
 		}
-		switch r, err := runTest(ctx, one, t.grace+slowdownMax*one.Takes, activeEnv+"="+m.switchName()); {
+		mutated := func() (testResult, error) {
+			return runTest(ctx, one, t.grace+slowdownMax*one.Takes, activeEnv+"="+m.switchName())
+		}
+		r, err := mutated()
+		if err == nil && r.failed {
+			if err = t.measure(ctx, one); err == nil {
+				r, err = mutated()
+			}
+		}
+		switch {
 		case err != nil:
 			return "", "", err
 		case r.timedOut:
