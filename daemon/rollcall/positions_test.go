@@ -87,7 +87,7 @@ func TestAComparisonThatMissedSomethingIsRepeated(t *testing.T) {
 			time.Sleep(retryPause - 1)
 			s.compareFills()
 			s.wantCompared("before the pause has ended", 0)
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			s.compareFills()
 			s.wantCompared("after the pause", 1)
 			s.want("after the pause", [3]byte{0, 1, 2})

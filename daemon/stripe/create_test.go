@@ -128,7 +128,7 @@ func TestAnUploadBeginsOnlyWithTheHostsMapClockAndMemory(t *testing.T) {
 		r.c.cfg.Memory.Write = buffer.NewPool().Share(need)
 		time.Sleep(skewMax)
 		wantKind(t, "at the limits", r.report(wire.UploadBegins), noError)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		wantKind(t, "with a clock that is off", r.report(wire.UploadBegins), ashlar.Busy)
 		wantKind(t, "an unknown state", r.report(wire.UploadAborted+1), ashlar.Invalid)
 		for _, state := range []wire.UploadState{wire.UploadStored, wire.UploadAborted} {

@@ -172,7 +172,7 @@ func TestWhichUploadsAGatewayWritesItself(t *testing.T) {
 		g.paused.Store(new(time.Now()))
 		time.Sleep(directPause - 1)
 		want("during a pause", usual, false)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		want("after it", usual, true)
 		k.edit(func(m *topology.Map) { m.Settings.Large = ashlar.Code{K: 1, M: 2} })
 		want("copies", usual, false)

@@ -166,7 +166,7 @@ func TestAPartitionCountsForItsFormerShardsForADay(t *testing.T) {
 		}
 		s.do(moveAway, sleepFor(catalog.FormerFor-1), moveTo(2), finishMove)
 		countsFor(0, 1, 2)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		countsFor(1, 2)
 		s.do(sleepFor(1), moveTo(1), finishMove, moveTo(2), finishMove)
 		if former := s.bucket().Layout.Partitions[0].Former; len(former) != 2 {

@@ -220,7 +220,7 @@ func TestAnExpiredMarkerIsAnInterruption(t *testing.T) {
 			if time.Sleep(markerLife); len(w.chained(l)) != 0 {
 				w.Error("a marker is reported before it has expired")
 			}
-			if time.Sleep(1); renewed {
+			if time.Sleep(time.Nanosecond); renewed {
 				beforeFirstCommit(l, mark)
 			}
 			got := w.chained(l)

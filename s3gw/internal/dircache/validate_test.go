@@ -163,7 +163,7 @@ func TestEntriesExpireInTurn(t *testing.T) {
 		for _, name := range names {
 			time.Sleep(expiryInterval - 1)
 			before := o.has(name)
-			if time.Sleep(1); !before || o.has(name) {
+			if time.Sleep(time.Nanosecond); !before || o.has(name) {
 				o.Errorf("%s is served before its turn: %v, and at its turn: %v", name, before, o.has(name))
 			}
 		}
