@@ -60,9 +60,11 @@ func (r *recovery) readAnchor(off int64) (format.Anchor, error) {
 	l := r.log
 	buf, p, err := l.fetch(r.ctx, off, int64(l.block))
 	if err != nil {
+		r.anchorUnread = true
 		return format.Anchor{}, err
 	}
 	defer putBuffer(buf)
+	r.readable = off
 	return format.DecodeAnchor(p[:min(len(p), format.BlockBytesMin)])
 }
 
@@ -124,6 +126,7 @@ func (r *recovery) probeHeader(off int64) (format.Header, error) {
 		if err != nil {
 			return format.Header{}, l.fail("open", fmt.Sprintf("off=%#x", off), ashlar.Unavailable, err)
 		}
+		r.readable = off
 		h, err := format.DecodeHeader(p)
 		putBuffer(buf)
 		if err == nil {

@@ -192,7 +192,7 @@ func (l *Log) entries(ctx context.Context, i int) ([]format.Entry, error) {
 		}
 	}
 	// What a scan misses is not copied, so it keeps its segment. An error would stop all compaction.
-	f, _ := scan(l.window(ctx, i), life)
+	f := scan(l.window(ctx, i), life)
 	return f.entries, context.Cause(ctx)
 }
 

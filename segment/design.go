@@ -50,4 +50,6 @@ package segment
 //   - A lost index is rebuilt behind a Bloom filter, because looking up each key, which is almost always
 //     new, costs more than writing its row.
 //   - First-level compaction starts at four memtables. Fewer cost more CPU, and more add files to each read.
+//   - It is not built on failed reads: an outage fails Open, and a segment with unreadable blocks is
+//     searched again at every start (unreadable.go).
 //   - Comparing it with the device reads about 400 headers, whatever the disk holds (compare.go).

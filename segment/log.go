@@ -101,10 +101,10 @@ type segState uint32
 // The states are stored in the index: append only.
 const (
 	segFree    segState = iota // may be opened
-	segOpen                    // a writer appends to it, or a recovery has not looked yet
+	segOpen                    // a writer appends to it, or no recovery has read all of it yet
 	segSealed                  // read-only
 	segFreeing                 // nothing in it is current; becoming free
-	segLost                    // cannot be read at all; never used again by this run
+	segLost                    // cannot be read at all; not used until an Open can read it
 )
 
 // segment is the state of one segment. Fields are atomic because readers look
@@ -162,6 +162,8 @@ type Log struct {
 	vanished  vanished
 	// setBackFrom: see SetBackFrom; Open alone writes it.
 	setBackFrom uint64
+	// checkOutage is called after a failed read. It is nil except during Open: see unreadable.go.
+	checkOutage func(context.Context)
 
 	// closing is closed first; writers then drain their queues and end.
 	closing   chan struct{}

@@ -126,6 +126,10 @@ type recovery struct {
 	// damaged are the records whose heads were found and whose data is not right.
 	damaged map[place]bool
 	stats   struct{ scanned, records, bad, torn, unreadable, salvaged int }
+
+	readable     int64 // offset of a block that was read
+	anchorUnread bool  // the read of an anchor has failed
+	incomplete   bool  // a segment was set aside
 }
 
 // place names a record on the device.
@@ -134,7 +138,7 @@ type place struct {
 	sequence uint64
 }
 
-// seal is a segment that was left open and gets its footer now.
+// seal is a segment that was left open and gets its footer now, unless it was set aside.
 type seal struct {
 	segment int
 	life    format.Life
@@ -150,8 +154,15 @@ var errInconsistent = errors.New("the index does not match itself")
 
 func (r *recovery) run() error {
 	l := r.log
+	defer r.watchForOutage()()
 	if err := r.findAnchor(); err != nil {
 		return err
+	}
+	if r.anchorUnread { // an outage may have hidden the newest one
+		l.checkOutage(r.ctx)
+		if err := r.findAnchor(); err != nil {
+			return err
+		}
 	}
 	// What can be read from now on is on the medium: a run that was killed may
 	// have left writes in the device's cache.
@@ -238,8 +249,12 @@ func (r *recovery) collect() error {
 			return err
 		}
 	}
-	l.sequence.Store(r.top)
 	l.published.Store(r.top)
+	if r.incomplete {
+		r.top += sequenceGap
+		l.generation.Add(generationGap)
+	}
+	l.sequence.Store(r.top)
 	return nil
 }
 
@@ -251,6 +266,7 @@ func (r *recovery) reset() {
 		l.table[i].stuck.Store(-1)
 	}
 	r.seals, r.top, r.damaged = nil, r.anchor.SequenceMin, map[place]bool{}
+	r.incomplete = false
 	r.replayed, r.holdings = map[int]bool{}, make([]holdings, len(l.table))
 	l.generation.Store(r.anchor.GenerationMin)
 }
@@ -261,6 +277,9 @@ func (r *recovery) settle() error {
 	b := l.index.db.NewBatch()
 	defer b.Close()
 	for _, s := range r.seals {
+		if l.table[s.segment].is(segOpen) { // set aside
+			continue
+		}
 		if err := r.writeFooter(s); err != nil {
 			return err
 		}
@@ -419,7 +438,8 @@ func (r *recovery) sweep() error {
 			r.holdings[current.segment].copies = true
 		}
 		if tomb != nil && tomb.key() == x.key() {
-			if lost.has(tomb) { // the piece may have moved to a disk that went back too
+			// The piece may have moved to a disk that went back too. An unreadable tombstone is no sign of that.
+			if lost.has(tomb) && l.table[tomb.segment].is(segSealed) {
 				return false, errDeviceOlder
 			}
 			l.account(tomb, 1)

@@ -33,6 +33,7 @@ func (r *recovery) collectAll() error {
 		return err
 	}
 	var silent []int
+	unreadable := map[int]int{} // of the silent ones
 	used := -1
 	tell := r.teller(n)
 	err = r.inOrder(n, func(i int, c *contents) error {
@@ -40,6 +41,9 @@ func (r *recovery) collectAll() error {
 		r.stats.unreadable += c.verdict.unreadable
 		if c.verdict.state == segLost {
 			silent = append(silent, i)
+			if c.verdict.unreadable > 0 {
+				unreadable[i] = c.verdict.unreadable
+			}
 			return nil
 		}
 		used = i
@@ -48,14 +52,17 @@ func (r *recovery) collectAll() error {
 	if err != nil {
 		return err
 	}
-	if l.opt.Unused && r.anchor.Count == 0 && used < 0 {
+	if l.opt.Unused && r.anchor.Count == 0 && used < 0 && len(unreadable) == 0 {
 		return nil
 	}
 	for _, i := range silent {
-		if i > used+salvageBeyond {
-			break
+		if i > used+salvageBeyond && unreadable[i] == 0 {
+			continue
 		}
-		if err := r.salvage(i); err != nil {
+		if unreadable[i] > 0 { // it may have been used
+			used = max(used, i)
+		}
+		if err := r.salvage(i, unreadable[i]); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,6 @@
 package segment
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +31,9 @@ func (l *Log) segmentReader(ctx context.Context, i int) readSegment {
 				copy(p, q)
 				putBuffer(buf)
 				return nil
+			}
+			if l.checkOutage != nil && ctx.Err() == nil {
+				l.checkOutage(ctx)
 			}
 			if err = e; ctx.Err() != nil {
 				break
@@ -106,7 +108,7 @@ func (v *verdict) footer(p []byte, l *Log, i int) error {
 // open can hold what it does not know.
 func (r *recovery) collectOpen() error {
 	l := r.log
-	var open []int
+	var open, unread []int
 	known := map[int]segRow{}
 	err := l.index.segments(func(i int, s segRow) {
 		if i >= len(l.table) {
@@ -123,11 +125,19 @@ func (r *recovery) collectOpen() error {
 			open = append(open, i)
 			known[i] = s
 		}
+		if s.state == segLost {
+			unread = append(unread, i)
+		}
 	})
 	if err != nil {
 		return l.wrapIndex("open", "", err)
 	}
 	r.indexed = l.generation.Load()
+	for _, i := range unread {
+		if err := r.searchAgain(i); err != nil {
+			return err
+		}
+	}
 	for _, i := range open {
 		v, err := r.examine(r.ctx, i)
 		if err == nil {
@@ -141,7 +151,7 @@ func (r *recovery) collectOpen() error {
 		s := known[i]
 		if v.life.Generation != s.generation || v.state == segLost || v.state == segFree {
 			// The header was never written or is damaged: the index knows the life.
-			v = verdict{state: segOpen, life: format.Life{Disk: l.opt.Disk, Generation: s.generation, Salt: s.salt}}
+			v = verdict{state: segOpen, life: format.Life{Disk: l.opt.Disk, Generation: s.generation, Salt: s.salt}, unreadable: v.unreadable}
 		}
 		if err := r.replay(i, v); err != nil {
 			return err
@@ -175,23 +185,24 @@ func (r *recovery) adopt(i int, c *contents) error {
 	return r.sink(i, life, nil, &segRow{state: segFree, generation: life.Generation, salt: life.Salt})
 }
 
-// salvage searches a segment that ought to have been used for batches.
-func (r *recovery) salvage(i int) error {
+// salvage searches a segment that ought to have been used for batches. Unreadable is that of its verdict.
+func (r *recovery) salvage(i, unreadable int) error {
 	l := r.log
-	life, ok, err := salvage(l.window(r.ctx, i), l.opt.Disk)
+	w := l.window(r.ctx, i)
+	life, ok, err := salvage(w, l.opt.Disk)
 	if r.ctx.Err() != nil { // the search takes a cancelled read for an unreadable spot
 		return l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, context.Cause(r.ctx))
 	}
-	if err != nil {
-		l.opt.Log.Error("segment: a segment cannot be read and is left alone", "disk", l.opt.Disk, "segment", i, "error", err)
-		l.table[i].state.Store(uint32(segLost))
-		return nil
-	}
-	if !ok {
+	switch {
+	case err != nil || !ok && w.errs+unreadable > 0:
+		return r.setAside(i, segLost, format.Life{}, &found{})
+	case !ok && l.table[i].is(segLost): // an earlier run could not read it
+		return r.adopt(i, &contents{verdict: verdict{state: segFree}})
+	case !ok:
 		return nil
 	}
 	r.stats.salvaged++
-	c, err := r.load(r.ctx, i, verdict{state: segOpen, life: life}, nil)
+	c, err := r.load(r.ctx, i, verdict{state: segOpen, life: life, unreadable: unreadable}, nil)
 	if err != nil {
 		return err
 	}
@@ -234,12 +245,12 @@ func (r *recovery) load(ctx context.Context, i int, v verdict, scanners chan str
 	if !l.opt.hooks.direct {
 		defer w.readAhead()()
 	}
-	f, err := scan(w, v.life)
-	if err = cmp.Or(context.Cause(ctx), err); err != nil { // the scan takes a cancelled read for an unreadable spot
+	f := scan(w, v.life)
+	if err := context.Cause(ctx); err != nil { // the scan takes a cancelled read for an unreadable spot
 		return c, l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
 	}
 	c.scanned, c.found = true, f
-	if sealed {
+	if sealed && f.unreadable == 0 {
 		c.entries = f.entries
 	} else {
 		c.verdict.state = segOpen
@@ -259,6 +270,9 @@ func (r *recovery) replay(i int, v verdict) error {
 // take enters the records of a segment into the index.
 func (r *recovery) take(i int, c *contents) error {
 	l, v, f := r.log, &c.verdict, &c.found
+	if err := r.checkReappeared(i, c); err != nil {
+		return err
+	}
 	s := &l.table[i]
 	s.generation.Store(v.life.Generation)
 	s.salt.Store(v.life.Salt)
@@ -280,6 +294,10 @@ func (r *recovery) take(i int, c *contents) error {
 	}
 	r.noteLife(v.life.Generation, f.top)
 	s.top.Store(f.top)
+	if f.unreadable+v.unreadable > 0 { // an unreadable header may be of a later life
+		r.seals = append(r.seals, seal{i, v.life, *f, int64(l.block)}) // so that the sweep reports what is missing
+		return r.setAside(i, segOpen, v.life, f)
+	}
 	claimed := len(f.entries) > 0
 	if !claimed {
 		var err error

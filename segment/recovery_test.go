@@ -286,26 +286,23 @@ func TestASegmentThatCannotBeReadIsNotUsedAgain(t *testing.T) {
 	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: format.EndBytes, To: format.EndBytes + longSegment})
 	d.loseIndex()
 	d.put(2, 1, 100)
+	d.reopen()
+	d.put(3, 1, 100)
 	d.dev.Clear()
-	d.loseIndex()
+	d.reopen()
 	d.want(r)
 }
 
-// The device fails for a moment, after the header of an open segment was read and before Open writes.
+// Most of an open segment is unreadable for one run.
 func TestOpenDoesNotSealOrFreeASegmentThatItCouldNotSearch(t *testing.T) {
-	const bytes = 256 * ashlar.KiB                   // more blocks than unreadableMax
 	for _, readable := range []int64{1024, 20_000} { // nothing but the headers, or the first record too
 		d := newLongDisk(t)
 		all := []*Record{d.put(1, 1, 10_000), d.put(2, 1, 20_000), d.put(3, 1, 100)}
 		d.kill()
 		d.opt.hooks.fs = vfs.NewMem()
 		d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: format.EndBytes + readable, To: format.EndBytes + longSegment - 512})
-		if l, err := Open(t.Context(), d.dev, d.opt); err == nil {
-			t.Errorf("opened with %d of 3 records", l.Usage().Records)
-			l.Close()
-		} else if !errors.Is(err, errUnreadable) || !ashlar.Is(err, ashlar.Unavailable) {
-			t.Error(err)
-		}
+		d.reopen()
+		all = append(all, d.put(4, 1, 100))
 		d.dev.Clear()
 		d.reopen()
 		for _, r := range all {

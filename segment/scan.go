@@ -38,7 +38,7 @@ const (
 )
 
 // unreadableMax is the number of unreadable spots in one segment beyond which
-// the device as a whole is taken to be failing.
+// a search of it gives up.
 const unreadableMax = 256
 
 var errUnreadable = errors.New("too much of the segment cannot be read")
@@ -165,9 +165,9 @@ type candidate struct {
 
 // scan finds the records of one life of a segment by the rule in package
 // format, "Finding the end of a segment that has no footer". It is a function
-// of the bytes alone. The error is nil, or errUnreadable with the records found
-// until then.
-func scan(w *window, life format.Life) (found, error) {
+// of the bytes alone. After unreadableMax failed reads it returns the records
+// found until then.
+func scan(w *window, life format.Life) found {
 	pos, tail := 2*w.block, int64(-1)
 	var list []candidate
 	f := found{end: 2 * w.block}
@@ -188,10 +188,7 @@ func scan(w *window, life format.Life) (found, error) {
 		f.note(c, tail, w.block)
 	}
 	f.unreadable = w.errs
-	if w.errs > unreadableMax {
-		return f, errUnreadable
-	}
-	return f, nil
+	return f
 }
 
 // note keeps or drops one record.

@@ -155,6 +155,8 @@ func (l *Log) mendHeader(ctx context.Context, i int, life format.Life) error {
 	for _, copied := range [][]byte{p, p[l.block:]} {
 		if h, err := format.DecodeHeader(copied); err == nil && h.Life == life {
 			return nil
+		} else if err == nil && h.Disk == life.Disk && int(h.Segment) == i && h.Generation > life.Generation {
+			return nil // Open could not read it, and took an earlier life from the records
 		}
 	}
 	l.opt.Log.Warn("segment: the header is lost and rewritten", "disk", l.opt.Disk, "segment", i)

@@ -206,7 +206,8 @@
 // record stays listed and reading it is an error. The rule depends on nothing
 // but the bytes, so a recovery that is cut short and starts again decides alike.
 // Then the segment is sealed with what was found; nothing is appended to it, so
-// what was dropped can not come back.
+// what was dropped can not come back. If a block cannot be read, the segment is
+// neither sealed nor used until a later search can read all of it.
 //
 // # If the index is lost
 //

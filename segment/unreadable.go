@@ -1,0 +1,98 @@
+package segment
+
+// Reads that fail during Open.
+//
+// After each failed read, Open reads a block that it has read before. If that fails too, the device
+// has an outage, and Open fails before it concludes anything. Otherwise the damage is local, and may
+// still pass. So a segment that could not be searched completely is neither sealed nor freed, and
+// every Open searches it again. Until one succeeds, the segment is
+//   - segOpen, without a writer, if its life is known. The records that were found can be read;
+//   - segLost otherwise.
+//
+// Meanwhile the log lacks the unreadable records, unless the index has them. For their keys it is like
+// a disk that was offline: it may miss a piece, or have one that was deleted. A piece that reappears
+// stays deleted as long as compaction has not removed its tombstone.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"ashlar/segment/format"
+)
+
+// An unreadable record or header may have a greater number than all that were found. The numbers of a
+// run begin this far beyond those, so that an old record cannot supersede a new one once it is readable.
+const (
+	sequenceGap   = 1 << 36
+	generationGap = 1 << 16
+)
+
+var errReappeared = errors.New("a segment that could not be read has pieces that the index lacks")
+
+// watchForOutage makes an outage of the device cancel the recovery. The caller calls stop once
+// recovery reads no more.
+func (r *recovery) watchForOutage() (stop func()) {
+	l := r.log
+	var cancel context.CancelCauseFunc
+	r.ctx, cancel = context.WithCancelCause(r.ctx)
+	l.checkOutage = func(ctx context.Context) {
+		buf, _, err := l.fetch(ctx, r.readable, int64(l.block))
+		if err == nil {
+			putBuffer(buf)
+		} else if ctx.Err() == nil {
+			cancel(fmt.Errorf("the device has stopped serving reads: %w", err))
+		}
+	}
+	return func() {
+		l.checkOutage = nil
+		cancel(nil)
+	}
+}
+
+// setAside keeps segment i from being written, as segOpen or segLost, and enters the records that were found.
+func (r *recovery) setAside(i int, state segState, life format.Life, f *found) error {
+	l := r.log
+	l.opt.Log.Error("segment: a segment cannot be read completely and is left alone until the next start",
+		"disk", l.opt.Disk, "segment", i, "records", len(f.entries))
+	r.incomplete = true
+	l.table[i].state.Store(uint32(state))
+	l.table[i].end.Store(uint32(f.end))
+	return r.sink(i, life, f.entries, &segRow{state, life.Generation, life.Salt, uint32(f.end), f.top})
+}
+
+// searchAgain examines a segment that a known index has as segLost. If its headers have become
+// readable, the comparison has the index rebuilt.
+func (r *recovery) searchAgain(i int) error {
+	v, err := r.examine(r.ctx, i)
+	if err == nil {
+		err = r.compare(i, v)
+	}
+	if err != nil {
+		return err
+	}
+	r.replayed[i] = true
+	r.stats.unreadable += v.unreadable
+	return r.salvage(i, v.unreadable)
+}
+
+// checkReappeared has the index rebuilt if segment i was set aside and holds a piece of an unknown
+// key. The index drops a tombstone that hides nothing, so only the device tells whether there is one.
+func (r *recovery) checkReappeared(i int, c *contents) error {
+	s := &r.log.table[i]
+	wasSetAside := s.is(segLost) || s.is(segOpen) && s.end.Load() != 0 // the row of a writer has no end
+	if !wasSetAside {
+		return nil
+	}
+	for _, e := range slices.Concat(c.entries, c.found.entries) {
+		_, known, err := get(r.log.index.db, Key{e.Stripe, e.Piece})
+		if err != nil {
+			return err
+		}
+		if !known && e.Type == format.Piece {
+			return errReappeared
+		}
+	}
+	return nil
+}

@@ -1,0 +1,194 @@
+package segment
+
+import (
+	"fmt"
+	"math"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"ashlar"
+	"ashlar/segment/format"
+	"ashlar/segment/simdev"
+)
+
+// outage fails the reads with the numbers from first to last, but none after a write.
+type outage struct {
+	*simdev.Device
+	first, last int64
+	reads       atomic.Int64
+	over, hit   atomic.Bool
+}
+
+func (d *outage) ReadAt(p []byte, off int64) (int, error) {
+	if n := d.reads.Add(1) - 1; n >= d.first && n <= d.last && !d.over.Load() {
+		d.hit.Store(true)
+		return 0, syscall.EIO
+	}
+	return d.Device.ReadAt(p, off)
+}
+
+func (d *outage) WriteAt(p []byte, off int64) (int, error) {
+	d.over.Store(true)
+	return d.Device.WriteAt(p, off)
+}
+
+// newSpread returns a log as a kill leaves it, with six sealed segments and an open one. The open one
+// has the deletes, and the index has none of its records.
+func newSpread(t *testing.T) *scarred {
+	d, s := newDisk(t), &scarred{}
+	d.log.Close()
+	d.fs = vfs.NewCrashableMem()
+	d.dev, d.opt.hooks.fs = simdev.New(crashBytes, 512, 1), d.fs
+	d.reopen()
+	s.deleted = append(s.deleted, d.put(0, 1, 100))
+	for key := range uint8(7) {
+		s.live = append(s.live, d.put(1+key, 1, 40_000))
+	}
+	s.index = d.fs.CrashClone(vfs.CrashCloneCfg{})
+	s.live = append(s.live, d.put(8, 1, 3000))
+	d.drop(s.deleted...)
+	s.live = append(s.live, d.put(9, 1, 3000))
+	s.dev, s.opt = d.dev.Snapshot(100), d.opt
+	return s
+}
+
+// overwriteFree overwrites every segment that the log may use, as writers would in time.
+func (d *disk) overwriteFree() {
+	for _, i := range d.log.mu.free {
+		d.dev.Rot(d.log.offset(i), d.log.segBytes, true)
+	}
+}
+
+func TestAnOutageDuringOpenLosesNothing(t *testing.T) {
+	s := newSpread(t)
+	for _, how := range []struct{ withIndex, direct bool }{{true, true}, {false, true}, {false, false}} {
+		for _, length := range []int64{1, 5, 3 * unreadableMax, math.MaxInt32} {
+			for first, hit := int64(0), true; hit && !t.Failed(); first++ {
+				t.Run(fmt.Sprintf("%+v, %d reads from %d", how, length, first), func(t *testing.T) {
+					d := s.copy(t, how.withIndex)
+					d.opt.hooks.direct = how.direct // one read at a time
+					dev := &outage{Device: d.dev, first: first, last: first + length - 1}
+					l, err := Open(t.Context(), dev, d.opt)
+					dev.over.Store(true)
+					if hit = dev.hit.Load(); err == nil {
+						d.log = l
+						d.overwriteFree()
+						s.check(d)
+					} else if !hit || !ashlar.Is(err, ashlar.Unavailable) {
+						t.Fatal(err)
+					}
+					d.reopen()
+					d.overwriteFree()
+					s.check(d)
+				})
+			}
+		}
+	}
+}
+
+func TestLocalDamageKeepsTheDiskOpenAndLosesNothing(t *testing.T) {
+	s := newSpread(t)
+	const open, sealed = 6, 1
+	for name, c := range map[string]struct {
+		from, to int64
+		readable int // of the live pieces, from the front
+	}{
+		"records of the open segment": {segmentAt(open) + 41_000, segmentAt(open) + 50_000, 6},
+		"its unwritten end":           {segmentAt(open) + 56_320, segmentAt(open + 1), 9},
+		"its front":                   {segmentAt(open), segmentAt(open) + 4096, 6},
+		"all of it":                   {segmentAt(open), segmentAt(open + 1), 6},
+		"a footer and a record":       {segmentAt(sealed) + 1024, segmentAt(sealed + 1), 1},
+		"a deleted piece":             {segmentAt(0) + 1024, segmentAt(1), 0},
+		"six segments":                {segmentAt(sealed), segmentAt(open + 1), 1},
+		"an unused segment":           {segmentAt(crashSegments - 1), segmentAt(crashSegments), 9},
+	} {
+		for _, rebuild := range []Rebuild{RebuildIfLost, RebuildFromFooters, RebuildFromRecords} {
+			t.Run(fmt.Sprint(name, ", from ", rebuild), func(t *testing.T) {
+				d := s.copy(t, true)
+				d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: c.from, To: c.to})
+				want := &scarred{live: append([]*Record(nil), s.live...), deleted: s.deleted}
+				d.opt.Rebuild = rebuild
+				for run := range uint64(2) {
+					d.reopen()
+					d.opt.Rebuild = RebuildIfLost
+					d.overwriteFree()
+					for _, r := range want.live[:c.readable] {
+						d.want(r)
+					}
+					want.live[8] = d.put(9, 2+run, 100) // it must supersede the unreadable version
+					if d.log.SetBackFrom() != 0 {
+						t.Error("the device counts as set back")
+					}
+				}
+				d.dev.Clear()
+				d.reopen()
+				d.overwriteFree()
+				for i := range d.log.table {
+					if s := &d.log.table[i]; !s.is(segFree) && !s.is(segSealed) {
+						t.Errorf("segment %d is still set aside", i)
+					}
+				}
+				want.check(d)
+				d.loseIndex()
+				want.check(d)
+			})
+		}
+	}
+}
+
+func TestAnUnreadableTombstoneThatTheIndexHasStaysInForce(t *testing.T) {
+	d := newDisk(t)
+	r := d.put(1, 1, 5000)
+	at := segmentAt(0) + int64(d.log.table[0].end.Load())
+	d.drop(r)
+	d.kill()
+	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: at, To: at + format.BatchBytes})
+	d.reopen()
+	d.wantKind(ashlar.NotFound, r)
+}
+
+func TestCompactionLeavesASegmentThatWasSetAside(t *testing.T) {
+	d := newDisk(t)
+	found, hidden := d.put(1, 1, 5000), d.put(2, 1, 100)
+	at := d.place(hidden)
+	d.kill()
+	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: at, To: at + 1})
+	d.loseIndex()
+	d.drop(found)
+	if err := d.log.Compact(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	d.dev.Clear()
+	d.reopen()
+	d.want(hidden)
+	d.wantKind(ashlar.NotFound, found)
+}
+
+func TestAFreedSegmentWithUnreadableHeadersDoesNotComeBackForGood(t *testing.T) {
+	d := newDisk(t)
+	r := d.put(1, 1, 5000)
+	d.reopen()
+	written := d.dev.Medium()[segmentAt(0)+1024 : segmentAt(1)-512]
+	d.drop(r)
+	if d.reopen(); d.log.Compact(t.Context()) != nil || d.log.Stats().SegmentsFreed != 2 {
+		t.Fatalf("the piece or its tombstone is left: %+v", d.log.Stats())
+	}
+	// A discard may do nothing.
+	if _, err := d.dev.WriteAt(append(aligned(len(written), 512)[:0], written...), segmentAt(0)+1024); err != nil {
+		t.Fatal(err)
+	}
+	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: segmentAt(0), To: segmentAt(0) + 1024})
+	d.loseIndex()
+	if d.reopen(); d.log.Compact(t.Context()) != nil {
+		t.Fatal("compaction fails")
+	}
+	d.dev.Clear()
+	if _, err := d.log.Verify(t.Context(), 0); err != nil { // it must not repair the header
+		t.Fatal(err)
+	}
+	d.reopen()
+	d.wantKind(ashlar.NotFound, r)
+}
