@@ -25,6 +25,9 @@ type Options struct {
 	// SkipGaps applies the changes after gaps too. The result is newer, but is no state that the
 	// shard ever had.
 	SkipGaps bool
+	// InGaps has rows that count as written in the gap with the same index, if a change follows that.
+	// A nil value deletes the row.
+	InGaps [][]meta.Row
 }
 
 // Rows calls fn for every row of the shard in the order of their keys, until fn fails. Fn may keep
@@ -43,7 +46,7 @@ func (sh *Shard) Rows(ctx context.Context, opt Options, fn func(meta.Row) error)
 			return err
 		}
 	}
-	if err := sh.sort(ctx, changes, records); err != nil {
+	if err := sh.sort(ctx, changes, records, opt.InGaps); err != nil {
 		return err
 	}
 	withoutLineage := func(r meta.Row) error { // its log indexes mean nothing in a new log
@@ -60,8 +63,33 @@ func (sh *Shard) Rows(ctx context.Context, opt Options, fn func(meta.Row) error)
 	return changes.merge(base, withoutLineage)
 }
 
-// sort adds the rows of some records to changes, oldest first, and then the session row.
-func (sh *Shard) sort(ctx context.Context, changes *sorter, records []record) error {
+// sort adds the rows of some records and of the gaps between them to changes, oldest first, and then the session row.
+func (sh *Shard) sort(ctx context.Context, changes *sorter, records []record, inGaps [][]meta.Row) error {
+	filled := 0
+	err := eachChange(ctx, records, func(gaps int, key, value []byte) error {
+		for ; filled < min(gaps, len(inGaps)); filled++ {
+			for _, r := range inGaps[filled] {
+				if err := changes.add(r.Key, r.Value); err != nil {
+					return err
+				}
+			}
+		}
+		return changes.add(key, value)
+	})
+	if err != nil {
+		return err
+	}
+	newest := journal.SessionRow(sh.newest)
+	return changes.add(newest.Key, newest.Value)
+}
+
+// EachChange calls fn for every change that can be read, oldest first, with the number of gaps before it.
+// A nil value deletes the row. Fn may keep key and value.
+func (sh *Shard) EachChange(ctx context.Context, fn func(gaps int, key, value []byte) error) error {
+	return eachChange(ctx, sh.records, fn)
+}
+
+func eachChange(ctx context.Context, records []record, fn func(gaps int, key, value []byte) error) error {
 	ahead, rows := &readAhead{ctx: ctx}, bufio.NewReader(nil)
 	defer ahead.wait()
 	for _, r := range records {
@@ -69,19 +97,37 @@ func (sh *Shard) sort(ctx context.Context, changes *sorter, records []record) er
 	}
 	for _, r := range records {
 		rows.Reset(&recordReader{name: r.stream, ahead: ahead})
-		for {
-			key, value, err := journal.ReadRow(rows)
-			if err == io.EOF {
-				break
-			}
-			if err == nil {
-				err = changes.add(key, value)
-			}
-			if err != nil {
-				return err
-			}
+		if err := eachRow(rows, func(row meta.Row) error { return fn(r.gaps, row.Key, row.Value) }); err != nil {
+			return err
 		}
 	}
-	newest := journal.SessionRow(sh.newest)
-	return changes.add(newest.Key, newest.Value)
+	return nil
+}
+
+// EachBaseRow calls fn for every row of the checkpoint, or of the replica in its place.
+func (sh *Shard) EachBaseRow(ctx context.Context, fn func(meta.Row) error) error {
+	if sh.replica != nil {
+		return sh.replica.Rows(fn)
+	}
+	if sh.base.Kind != journal.Checkpoint {
+		return nil
+	}
+	base := sh.set.extent(ctx, sh.base)
+	defer base.ahead.wait()
+	return eachRow(bufio.NewReader(base), fn)
+}
+
+func eachRow(rows *bufio.Reader, fn func(meta.Row) error) error {
+	for {
+		key, value, err := journal.ReadRow(rows)
+		if err == io.EOF {
+			return nil
+		}
+		if err == nil {
+			err = fn(meta.Row{Key: key, Value: value})
+		}
+		if err != nil {
+			return err
+		}
+	}
 }

@@ -83,6 +83,7 @@ type record struct {
 	header  journal.Header
 	bytes   uint64
 	lineage []byte // only the first of a session has that row
+	gaps    int    // how many precede it
 	err     error
 }
 
@@ -319,6 +320,7 @@ func (sh *Shard) follow(records []record) {
 		sh.Last = r.header.Time
 		sh.witnessed = r.header.Witnessed
 		damage = nil
+		r.gaps = len(sh.Gaps)
 		sh.records = append(sh.records, r)
 		if len(sh.Gaps) == 0 {
 			sh.Index = index

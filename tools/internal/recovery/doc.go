@@ -41,6 +41,9 @@
 //     configuration, and so commits its entire log, whose last entries may have been acknowledged.
 //     Otherwise the rows are imported into new replicas, which serve nobody until the last row is there.
 //
+// The changes after a gap are kept. So are the versions that the gap has made noncurrent (displaced.go), and
+// each key's newest version becomes its current one (versionorder.go).
+//
 // Both procedures end in report.go. The shards may be complete up to different times, so it makes them
 // agree about each bucket, and adds the rows of a second history. It then runs a data check, which names
 // the objects that cannot be read.

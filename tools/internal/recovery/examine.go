@@ -71,7 +71,7 @@ type Shard struct {
 	// responses normally wait for it.
 	Exact bool   `json:"exact"`
 	Doubt string `json:"doubt,omitempty"`
-	// Damaged: changes are or may be missing that the source once had. A change can move older rows, so
+	// Damaged: changes are or may be missing that the source once had. A split copies older rows, so
 	// objects from before Until may be missing too.
 	Damaged bool   `json:"damaged"`
 	Rows    uint64 `json:"rows"`

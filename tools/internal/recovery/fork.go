@@ -401,9 +401,17 @@ func (k *fork) conclude(e examined, step string) (examined, []string, error) {
 }
 
 func (f *Findings) journalRows(ctx context.Context, j *journalread.Shard) rowSource {
-	return func(fn func(meta.Row) error) error {
-		return j.Rows(ctx, journalread.Options{TempDir: f.opt.TempDir, FS: f.opt.FS, SkipGaps: true}, fn)
+	rows := func(fn func(meta.Row) error) error {
+		versions, err := displacedVersions(ctx, j)
+		if err != nil {
+			return err
+		}
+		return j.Rows(ctx, journalread.Options{TempDir: f.opt.TempDir, FS: f.opt.FS, SkipGaps: true, InGaps: versions}, fn)
 	}
+	if j != nil && len(j.Gaps) > 0 { // a shard that starts empty has none, and reads no rows
+		return withOrderedVersions(rows)
+	}
+	return rows
 }
 
 // replicaRows reads the rows that a replica would have as a survivor, which commits its entire log.

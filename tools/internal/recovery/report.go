@@ -142,7 +142,7 @@ func (f *Findings) render(out io.Writer) {
 		case sh.Damaged && sh.Until.IsZero():
 			missing = "any change"
 		case sh.Damaged: // the arrival of a row may be lost, and its departure kept
-			missing = "any later change, and older objects that a later split, move or new version has touched"
+			missing = "any later change, and older objects that a later split or move has copied"
 		case sh.Doubt != "":
 			missing = sh.Doubt
 		case sh.Exact:
