@@ -15,6 +15,13 @@ func MendBuckets(ctx context.Context, m meta.Store) (names []string, err error) 
 	return newSalvage(m).RepairBuckets(ctx)
 }
 
+// MendSplits precedes MendBuckets if a shard was recovered from a damaged journal, which may have only some
+// steps of a split. It ends the splits that cannot be trusted, makes every partition serve, adds the objects
+// of forgotten targets, and returns the names of the buckets that it changed.
+func MendSplits(ctx context.Context, m meta.Store, shards int) (names []string, err error) {
+	return newSalvage(m).RepairSplits(ctx, shards)
+}
+
 // Adopter adds buckets and object versions from another history of the metadata.
 type Adopter = salvage.Adopter
 

@@ -20,6 +20,11 @@ import (
 //
 // It only opens partitions, adds protection and stops lifecycle rules, and may run beside gateways.
 func (s *Service) RepairBuckets(ctx context.Context) (names []string, err error) {
+	return s.repairEach(ctx, s.repairBucket)
+}
+
+// repairEach returns the names of the buckets for which repair reports a change.
+func (s *Service) repairEach(ctx context.Context, repair func(context.Context, *catalog.Bucket) (bool, error)) (names []string, err error) {
 	for r, err := range s.DB.On(metadb.DirectoryShard).Rows(ctx, metadb.Under([]byte{row.KindBucket}, catalog.DirectoryScan)) {
 		if err != nil {
 			return names, err
@@ -28,7 +33,7 @@ func (s *Service) RepairBuckets(ctx context.Context) (names []string, err error)
 		if err != nil {
 			continue // no request can use it either
 		}
-		repaired, err := s.repairBucket(ctx, b)
+		repaired, err := repair(ctx, b)
 		if repaired {
 			names = append(names, b.Name)
 		}

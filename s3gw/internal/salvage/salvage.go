@@ -1,9 +1,12 @@
-// Package salvage completes a recovery of the metadata. Both of its parts may run beside gateways, and may be
+// Package salvage completes a recovery of the metadata. All of its parts may run beside gateways, and may be
 // repeated.
 //
 // A recovery brings each shard back as of another moment, so a partition can disagree with its bucket's
 // record. RepairBuckets opens such partitions and adds the marks that protect versions. It removes lifecycle
 // rules that the record lacks but adds none, so a mistake keeps data.
+//
+// A damaged journal can have only some steps of a split. RepairSplits makes each partition serve where the
+// record has it, and adds the objects of the targets that the record has forgotten.
 //
 // An Adopter adds the buckets and versions of another history of the metadata. Buckets come first, then
 // RepairBuckets gives them their partitions, and then the versions follow.

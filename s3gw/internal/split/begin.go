@@ -101,11 +101,8 @@ func (s *Splitter) begin(ctx context.Context, b *catalog.Bucket, number int, cut
 		if i > 0 {
 			t.Parent = uint32(number)
 		}
-		for slices.ContainsFunc(taken, func(p *row.Partition) bool { return p.Shard == t.Shard && p.Slot == t.Slot }) {
-			t.Slot++
-		}
-		if t.Slot > 0xff {
-			return storeerr.Invalid("shard %d has 256 partitions of the bucket: add shards", t.Shard)
+		if err := op.chooseSlot(ctx, t, taken); err != nil {
+			return err
 		}
 		op.Targets, taken = append(op.Targets, t), append(taken, t)
 	}
@@ -118,6 +115,19 @@ func (s *Splitter) begin(ctx context.Context, b *catalog.Bucket, number int, cut
 	rec.Partitions, rec.Parallel = b.Layout.Partitions, rec.Parallel || op.Parallel
 	op.s = s.With(metadb.Options{Journaled: true})
 	return op.save(ctx, b, rec)
+}
+
+// chooseSlot gives a target the first slot on its shard that is free and empty.
+func (op *Operation) chooseSlot(ctx context.Context, t *row.Partition, taken []*row.Partition) error {
+	for ; t.Slot <= 0xff; t.Slot++ {
+		if slices.ContainsFunc(taken, func(p *row.Partition) bool { return p.Shard == t.Shard && p.Slot == t.Slot }) {
+			continue
+		}
+		if used, err := op.s.hasLeftovers(ctx, op.Partition(t)); err != nil || !used {
+			return err
+		}
+	}
+	return storeerr.Invalid("shard %d has 256 partitions of the bucket: add shards", t.Shard)
 }
 
 // excludeOlderReleases succeeds when none runs that cannot read the targets, and none can join

@@ -34,14 +34,17 @@ func (op *Operation) checkTargets(ctx context.Context) error {
 	return nil
 }
 
+// purgedKinds are those of the rows that a purge deletes, in its order.
+var purgedKinds = []byte{
+	row.KindSubscription, row.KindChange, row.KindCounter, row.KindOpen, row.KindClosed, row.KindObject, row.KindManifest,
+	row.KindUpload, row.KindPart, row.KindDone, row.KindDerived, row.KindRedo, row.KindMark,
+}
+
 // purge deletes the rows of a retired slot. Each transaction requires that it still is: afterwards
 // it may hold another partition.
 func (s *Splitter) purge(ctx context.Context, pt metadb.Partition) error {
 	retired := meta.Cond{Key: pt.Retired(pt.GuardID), Kind: meta.CondExists}
-	for _, kind := range []byte{
-		row.KindSubscription, row.KindChange, row.KindCounter, row.KindOpen, row.KindClosed, row.KindObject, row.KindManifest,
-		row.KindUpload, row.KindPart, row.KindDone, row.KindDerived, row.KindRedo, row.KindMark,
-	} {
+	for _, kind := range purgedKinds {
 		req := meta.ScanRequest{Start: pt.Header(kind), End: row.Successor(pt.Header(kind)), Limit: batchRows / 2}
 		req.KeysOnly = kind != row.KindObject && kind != row.KindUpload // those rows name their agenda entries
 		for req.Start != nil {

@@ -188,9 +188,16 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 			return err
 		}
 	}
+	var split []string
+	if slices.ContainsFunc(rep.Shards, func(sh Shard) bool { return sh.Damaged }) {
+		if split, err = store.MendSplits(ctx, rows, m.StartedShards()); err != nil {
+			return err
+		}
+	}
 	if rep.Mended, err = store.MendBuckets(ctx, rows); err != nil {
 		return err
 	}
+	rep.Mended = slices.Compact(slices.Sorted(slices.Values(append(rep.Mended, split...))))
 	for _, id := range ids {
 		rejected, err := r.adopt(ctx, adopter, m, id)
 		if err != nil {

@@ -1,0 +1,202 @@
+package split
+
+// A damaged journal keeps later steps of a split without earlier ones, which no crash can do. The bucket's
+// record may then name a source that is fenced or purged, and the rows may be in targets that nothing names.
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/store/row"
+)
+
+// Reopen makes a partition serve where the record has it, unless a sound switch has fenced it. It ends a split
+// that could still miss writes: the source may repeat the numbers of its redo log, or a target may be closed
+// already. It reports whether it changed anything.
+// A *meta.ConditionError says that the record or the split has changed.
+func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Partition) (changed bool, err error) {
+	_, err = s.DB.GetIn(ctx, pt, pt.Header(row.KindOpen))
+	if err == storeerr.ErrPartitionMoved {
+		if changed, err = s.RestoreGuard(ctx, b, pt); err == nil && !changed {
+			err = storeerr.ErrPartitionMoved
+		}
+	}
+	fenced := err == storeerr.ErrPartitionMoved
+	if err != nil && !fenced {
+		return false, err
+	}
+	running, err := s.RunningIn(ctx, b.ID)
+	if err != nil {
+		return changed, err
+	}
+	for _, op := range running {
+		if min(int(op.Number), len(b.Layout.Partitions)-1) != pt.Number { // the record may lack its partition
+			continue
+		}
+		agrees := op.check(b) == nil
+		purged, err := s.lacksMarkers(ctx, pt)
+		if err != nil {
+			return changed, err
+		}
+		closed, err := op.hasClosedTarget(ctx)
+		switch {
+		case err != nil:
+			return changed, err
+		case agrees && op.Phase >= row.Relocation_CLEANING: // the record names the side that stays
+			continue
+		case agrees && op.Phase == row.Relocation_SWITCHING && fenced && !purged:
+			return changed, nil
+		case agrees && op.Phase == row.Relocation_COPYING && !fenced && !purged && !closed:
+			return true, op.enterPhase(ctx, b, row.Relocation_CANCELLING)
+		}
+		return true, op.giveUp(ctx, b, pt)
+	}
+	if !fenced {
+		return changed, nil
+	}
+	// A switch ends by changing the record. So if that is unchanged, none has ended since the look at the guard.
+	if err := s.DB.Commit(ctx, metadb.DirectoryShard, &meta.Txn{Conds: []meta.Cond{unchanged(b)}}); err != nil {
+		return false, err
+	}
+	return true, s.leaveOnlyGuard(ctx, pt)
+}
+
+func unchanged(b *catalog.Bucket) meta.Cond {
+	return meta.Cond{Key: row.BucketKey(b.Name), Kind: meta.CondVersion, Version: b.Version}
+}
+
+// giveUp removes a split and keeps its targets, which may have the only copy of a row. The source gets the
+// spare guard, so that a late step of the switch cannot fence it.
+func (op *Operation) giveUp(ctx context.Context, b *catalog.Bucket, pt metadb.Partition) error {
+	txn := &meta.Txn{
+		Conds:   []meta.Cond{unchanged(b), {Key: op.Key(), Kind: meta.CondVersion, Version: op.version}},
+		Deletes: [][]byte{op.Key()},
+	}
+	if spare := op.sourceUnder(op.SpareGuard); spare.Shard == uint32(pt.Shard) && spare.Slot == uint32(pt.Slot.Slot) && pt.GuardID < spare.Guard {
+		rec := proto.CloneOf(b.Row)
+		rec.Partitions = slices.Clone(b.Layout.Partitions)
+		serving := proto.CloneOf(rec.Partitions[pt.Number])
+		serving.Guard, serving.Logged = spare.Guard, false
+		rec.Partitions[pt.Number], rec.Layout = serving, max(rec.Layout, op.Targets[len(op.Targets)-1].Guard)+1
+		rec.Format = row.FormatOf(rec)
+		value, err := row.Encode(rec)
+		if err != nil {
+			return err
+		}
+		txn.Puts = []meta.Put{{Key: row.BucketKey(b.Name), Value: value}}
+		pt.GuardID, pt.Logged = spare.Guard, false
+	}
+	defer op.s.Catalog.Forget(b.Name)
+	if err := op.s.DB.Commit(ctx, metadb.DirectoryShard, txn); err != nil {
+		return err
+	}
+	return op.s.leaveOnlyGuard(ctx, pt)
+}
+
+// leaveOnlyGuard makes a partition's guard hold, and drops the others of its slot.
+func (s *Splitter) leaveOnlyGuard(ctx context.Context, pt metadb.Partition) error {
+	txn := &meta.Txn{}
+	err := s.DB.EachRow(ctx, pt.Shard, pt.Header(row.KindGuard), func(r *meta.Row) error {
+		if guard, ok := row.GuardOf(r.Key); ok && (pt.GuardID == 0 || guard != 0 && guard != pt.GuardID) {
+			txn.Deletes = append(txn.Deletes, r.Key)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if pt.GuardID != 0 {
+		txn.Puts = []meta.Put{{Key: pt.Guard(0), Value: guardValue(false)}, {Key: pt.Guard(pt.GuardID), Value: guardValue(pt.Logged)}}
+	}
+	return s.DB.Commit(ctx, pt.Shard, txn)
+}
+
+func (op *Operation) hasClosedTarget(ctx context.Context) (bool, error) {
+	for _, t := range op.Targets {
+		var p row.Copy
+		r, err := op.s.DB.Get(ctx, ashlar.ShardID(t.Shard), op.Partition(t).Copy(t.Guard))
+		if r != nil {
+			err = row.Decode(r.Key, r.Value, &p)
+		}
+		if err != nil || p.Stage == row.Copy_CLOSED {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// lacksMarkers reports whether the purge of a slot has begun. Its targets would get no marker either.
+func (s *Splitter) lacksMarkers(ctx context.Context, pt metadb.Partition) (bool, error) {
+	for _, kind := range []byte{row.KindOpen, row.KindClosed} {
+		if r, err := s.DB.Get(ctx, pt.Shard, pt.Header(kind)); err != nil || r != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// Strays returns the slots on a shard that were targets, and that neither the bucket's record nor a split
+// names. Most are empty, as their partition has moved on. It leaves out those that were given to Dismiss.
+func (s *Splitter) Strays(ctx context.Context, b *catalog.Bucket, shard ashlar.ShardID) (strays []metadb.Place, err error) {
+	err = s.DB.EachRow(ctx, shard, append([]byte{row.KindGuard}, b.ID[:]...), func(r *meta.Row) error {
+		at, _, _ := row.CutHeader(r.Key)
+		if len(r.Key) != len(at.Copy(0)) || !slices.Equal(r.Key[:len(at.Copies())], at.Copies()) {
+			return nil
+		}
+		var p row.Copy
+		err := row.Decode(r.Key, r.Value, &p)
+		if string(p.Cursor) != incompleteCopy {
+			strays = append(strays, metadb.Place{Slot: at, Shard: shard, GuardID: binary.BigEndian.Uint64(r.Key[len(at.Copies()):])})
+		}
+		return err
+	})
+	if err != nil || len(strays) == 0 {
+		return nil, err
+	}
+	// A sound target is first in its split, and then in the record. So they are read in that order.
+	running, err := s.RunningIn(ctx, b.ID)
+	if err != nil {
+		return nil, err
+	}
+	fresh, err := s.Catalog.Read(ctx, b.Name)
+	if err != nil || !fresh.Exists() || fresh.ID != b.ID {
+		return nil, err
+	}
+	return slices.DeleteFunc(strays, func(at metadb.Place) bool {
+		return slices.ContainsFunc(running, func(op *Operation) bool { return op.occupies(at) }) ||
+			slices.ContainsFunc(fresh.Partitions(), func(pt metadb.Partition) bool { return pt.Shard == at.Shard && pt.Slot == at.Slot })
+	}), nil
+}
+
+// Dismiss notes that the objects of a stray are in the bucket again. Its rows stay.
+func (s *Splitter) Dismiss(ctx context.Context, stray metadb.Place) error {
+	closed, err := row.Encode(&row.Copy{Format: row.Format, Stage: row.Copy_CLOSED, Cursor: []byte(incompleteCopy)})
+	if err != nil {
+		return err
+	}
+	return s.DB.Commit(ctx, stray.Shard, &meta.Txn{Puts: []meta.Put{{Key: stray.Copy(stray.GuardID), Value: closed}}})
+}
+
+// hasLeftovers reports whether the slot of a new target has rows of a split that the metadata has forgotten.
+// They would become the target's, or pass for its finished copy.
+func (s *Splitter) hasLeftovers(ctx context.Context, target metadb.Partition) (bool, error) {
+	prefixes := [][]byte{target.Copy(target.GuardID)}
+	for _, kind := range purgedKinds {
+		prefixes = append(prefixes, target.Header(kind))
+	}
+	for _, prefix := range prefixes {
+		page, err := s.DB.Scan(ctx, target.Shard, meta.ScanRequest{Start: prefix, End: row.Successor(prefix), Limit: 1, KeysOnly: true})
+		if err != nil || len(page.Rows) > 0 {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}

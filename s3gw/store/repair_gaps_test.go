@@ -1,0 +1,184 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/metatest"
+	"ashlar/s3gw/store/row"
+)
+
+// moment has the rows of each shard, by key.
+type moment [testShards]map[string]meta.Row
+
+// record takes steps, and returns the rows before each of their commits and at the end.
+func (s *scene) record(steps ...step) (all []moment) {
+	var mu sync.Mutex
+	note := func() {
+		mu.Lock()
+		defer mu.Unlock()
+		var m moment
+		for shard := range m {
+			m[shard] = map[string]meta.Row{}
+			for _, r := range s.rows(s.t, ashlar.ShardID(shard)) {
+				m[shard][string(r.Key)] = r
+			}
+		}
+		all = append(all, m)
+	}
+	s.calls.before = func(c call) error {
+		if c.txn != nil {
+			note()
+		}
+		return nil
+	}
+	s.do(steps...)
+	s.calls.before = nil
+	note()
+	return all
+}
+
+// withGap returns the last moment without the changes of one shard between two earlier ones.
+func withGap(all []moment, shard, from, to int) moment {
+	m := all[len(all)-1]
+	m[shard] = maps.Clone(all[from][shard])
+	for i := to + 1; i < len(all); i++ {
+		before, after := all[i-1][shard], all[i][shard]
+		for key := range before {
+			if _, stays := after[key]; !stays {
+				delete(m[shard], key)
+			}
+		}
+		for key, r := range after {
+			if r.Version != before[key].Version {
+				m[shard][key] = r
+			}
+		}
+	}
+	return m
+}
+
+// recoveredTo returns a new gateway on the rows of a moment.
+func (s *scene) recoveredTo(m moment) *scene {
+	f := s.fork()
+	f.meta = &hooked{Store: metatest.NewModel()}
+	for shard, rows := range m {
+		txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID())}
+		for _, key := range slices.Sorted(maps.Keys(rows)) {
+			txn.Puts = append(txn.Puts, meta.Put{Key: rows[key].Key, Value: rows[key].Value})
+		}
+		want(s.t, f.meta.Commit(s.ctx, ashlar.ShardID(shard), txn), nil)
+	}
+	return f.other()
+}
+
+// eachGap recovers from every gap in the changes of one of the first two shards.
+func (s *scene) eachGap(all []moment, fn func(name string, f *scene)) {
+	for shard := range 2 {
+		changes := func(i int) bool {
+			return !maps.EqualFunc(all[i][shard], all[i+1][shard], func(a, b meta.Row) bool { return a.Version == b.Version })
+		}
+		for to := 1; to < len(all); to++ {
+			for from := range to {
+				if changes(from) && changes(to-1) {
+					fn(fmt.Sprintf("shard %d lacks commits %d to %d of %d", shard, from+1, to, len(all)-1), s.recoveredTo(withGap(all, shard, from, to)))
+				}
+			}
+		}
+	}
+}
+
+// mendSplits requires that a repetition finds nothing to do.
+func mendSplits(s *scene) error {
+	if _, err := MendSplits(s.ctx, s.calls, testShards); err != nil {
+		return err
+	}
+	names, err := MendSplits(s.ctx, s.calls, testShards)
+	if len(names) > 0 {
+		return errors.New("the second repair has changed the bucket too")
+	}
+	return err
+}
+
+func (s *scene) listedKeys() (keys []string) {
+	page, err := s.ListObjects(s.ctx, ListRequest{Bucket: "b", Max: ListMax})
+	want(s.t, err, nil)
+	for _, o := range page.Objects {
+		keys = append(keys, o.Key)
+	}
+	return keys
+}
+
+func TestABucketWorksAfterAnyGapInASplit(t *testing.T) {
+	for name, c := range map[string]struct{ given, begin step }{
+		"a move":                    {then(), moveTo(1)},
+		"a move to its first place": {moveAway, moveTo(0)},
+		"a split":                   {enableVersions, splitRange},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newScene(t, 1, putKey("a"), putKey("b"), putKey("y"), putKey("z"), c.given)
+				all := s.record(c.begin, reachPhase(row.Relocation_COPYING), putKey("c"), finishMove, putKey("d"))
+				check := func(name string, f *scene) {
+					// A split that continues must not miss these.
+					if err := then(mendSplits, repairBuckets, putKey("a2"), putKey("z2"))(f); err != nil {
+						t.Fatalf("%s: %v", name, err)
+					}
+					kept := f.listedKeys()
+					stalled := finishMove(f) // it keeps a source whose target has lost rows
+					if got := f.listedKeys(); stalled != nil && !ashlar.Is(stalled, ashlar.Corrupt) || !slices.Equal(got, kept) {
+						t.Fatalf("%s: the end of the split turns %q into %q: %v", name, kept, got, stalled)
+					}
+					if stalled != nil {
+						return
+					}
+					// The rows that a gap has left in a slot must not come back with the next moves.
+					_, err := f.DeleteObject(f.ctx, "b", "a", "", "me", Conditions{})
+					before := f.listedKeys()
+					err = errors.Join(err, then(moveTo(1), finishMove, moveTo(0), finishMove)(f))
+					if after := f.listedKeys(); err != nil || !slices.Equal(before, after) {
+						t.Fatalf("%s: the keys %q become %q: %v", name, before, after, err)
+					}
+				}
+				for _, end := range []int{len(all) - 15, len(all) - 12, len(all) - 5, len(all)} { // in a copy, a switch and a purge, and after them
+					s.eachGap(all[:end], check)
+				}
+			})
+		})
+	}
+}
+
+// The directory forgets the switch, or the entire move. The source is purged, and the target has every object.
+func TestMendAddsTheObjectsOfAForgottenTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, enableVersions, putManifest("old"), putObject("new"), moveAway)
+		all := s.record(moveTo(2), finishMove, putKey("later"))
+		for from := range len(all) - 1 {
+			f := s.recoveredTo(withGap(all, 0, from, len(all)-1))
+			f.do(mendSplits, repairBuckets, finishMove, headVersion("old"), headVersion("new"))
+			if got := f.listedKeys(); !slices.Equal(got, []string{"k", "later"}) {
+				t.Errorf("with %d commits of the directory, the bucket has %q", from, got)
+			}
+		}
+	})
+}
+
+func TestMendKeepsTheObjectsOfASoundSplit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, putKey("a"), putKey("z"), moveAway)
+		for i, m := range s.record(splitRange, finishMove, moveTo(2), reachPhase(row.Relocation_COPYING), cancelMove, finishMove) {
+			f := s.recoveredTo(m)
+			f.do(mendSplits, finishMove)
+			if got := f.listedKeys(); !slices.Equal(got, []string{"a", "z"}) {
+				t.Errorf("after %d commits the bucket has %q", i, got)
+			}
+		}
+	})
+}
