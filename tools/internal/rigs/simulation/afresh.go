@@ -51,16 +51,11 @@ func (w *world) startAfresh(l loss, pause *clientPause, recoveryFailed bool) {
 	w.hurry(bucketCacheTime)
 	time.Sleep(bucketCacheTime)
 	if recoveryFailed && w.directoryIsUnavailable(s) { // the next recovery reports the loss again
-		l.settings, l.inSplit = false, false
+		l.settings = false
 	}
 	if l.settings {
 		w.recreateBucket(s)
 	}
-	w.change(func() {
-		if l.inSplit && w.setbacks.bucket == former { // the product cannot put its partitions together again
-			w.stopChecking(splitInParts)
-		}
-	})
 	w.forgetLoss(l)
 	w.adoptObjects(&gateway{Store: s})
 	pause.end()

@@ -68,3 +68,24 @@ func TestCheckerNoticesTheLossOfAnAdoptedObject(t *testing.T) {
 		t.Errorf("the failure is %v\n%s", r.Failure, strings.Join(r.History, "\n"))
 	}
 }
+
+// The gaps lie at different places among the steps of a split, and among new versions of older objects.
+func TestABucketWorksAfterGapsInItsJournal(t *testing.T) {
+	for _, splits := range []bool{false, true} {
+		for lost := range uint64(3) {
+			r := run(t, Scenario{Shape: damagedShape()}, nil, func(w *world) {
+				w.populate()
+				if splits {
+					w.apply(Event{Kind: "split-partition", Pick: lost})
+				}
+				w.recoverFromDamage(w.fork(), func(j *journalStripe) bool { return j.Kind == journal.Changes && j.place > 1 && j.place%3 == lost })
+				w.requests(w.fork(), 8, eventPace)
+				w.pass(requestTimeout)
+				w.recover()
+			})
+			if r.Failure != nil || r.Stopped != "" || r.Counts.Requests[adoptions] != 1 {
+				t.Errorf("with a split: %t, without part %d: %d adoptions\n%s", splits, lost, r.Counts.Requests[adoptions], strings.Join(r.History, "\n"))
+			}
+		}
+	}
+}

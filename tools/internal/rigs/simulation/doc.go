@@ -318,8 +318,8 @@
 // an invariant (i) is violated. A campaign prints the share of such seeds, and some of them for each reason.
 // It fails if that is over 2 %. One of fewer than 200 seeds fails if more than four stop.
 //
-//   - "a damaged journal may have only some steps of a split": A recovery keeps the bucket, but has a gap or no
-//     checkpoint while a partition split or moved. Requests for that partition may then fail for good.
+//   - "a damaged journal has left rows that every rewrite counts": They are in a slot that no bucket names, and
+//     nothing deletes them. The run has a rewrite, and ends before its final checks, after all objects were read.
 //   - "the bucket's settings may be lost": A restore that the cluster cannot notice reaches back to the creation
 //     of the bucket, or the operator cannot create it again within 2 minutes of a recovery.
 //   - "the cluster repeats the numbers of audit records": It cannot know that it has gone back, and the run

@@ -15,8 +15,8 @@ type loss struct {
 	since time.Time
 	// deep: the rows may be so old that their pieces have been freed.
 	deep bool
-	// holes: a shard may get later changes without earlier ones. With inSplit, some may be steps of a split.
-	holes, inSplit bool
+	// holes: a shard may get later changes without earlier ones.
+	holes bool
 	// settings: the bucket or its settings may be among the changes.
 	settings bool
 }
@@ -27,7 +27,7 @@ func (l loss) and(other loss) loss {
 	if other.since.Before(l.since) {
 		l.since = other.since
 	}
-	return loss{l.since, l.deep || other.deep, l.holes || other.holes, l.inSplit || other.inSplit, l.settings || other.settings}
+	return loss{l.since, l.deep || other.deep, l.holes || other.holes, l.settings || other.settings}
 }
 
 // reportedLoss takes the evidence from before the recovery.
@@ -38,15 +38,12 @@ func (w *world) reportedLoss(f *recovery.Findings, e *evidence) loss {
 	l := loss{since: time.Now()}
 	for _, sh := range f.Shards {
 		relocated, holes := w.setbacks.relocated.After(sh.Until), sh.Damaged && !e.prove(sh.Shard).whole
-		// A split moves older rows, and so does a new version. Their arrival may be lost, and their departure kept.
-		movesRows := sh.Damaged && relocated || holes && w.shape.Versioned
 		switch {
 		case sh.Exact:
 			w.noteLocked("shard %d lacks nothing", sh.Shard)
-		case sh.Until.IsZero(), movesRows:
+		case sh.Until.IsZero(), sh.Damaged && relocated: // the report says that a split can lose older rows
 			w.noteLocked("shard %d (%s) may lack anything, with holes: %t", sh.Shard, sh.Source, holes)
-			empty := sh.Source == "nothing" // it has no step of a split at all
-			l = l.and(loss{deep: true, holes: holes, inSplit: holes && relocated && !empty})
+			l = l.and(loss{deep: true, holes: holes})
 		case sh.Damaged || !sh.Until.After(w.model.committed[sh.Shard]):
 			w.noteLocked("shard %d (%s) is complete up to %v, damaged: %t", sh.Shard, sh.Source, sh.Until.Sub(w.began), sh.Damaged)
 			l = l.and(loss{since: sh.Until.Add(-1), deep: sh.Damaged, holes: holes}) // a later change can have the same virtual time
