@@ -95,12 +95,12 @@ func (s *scene) eachGap(all []moment, fn func(name string, f *scene)) {
 	}
 }
 
-// mendSplits requires that a repetition finds nothing to do.
-func mendSplits(s *scene) error {
-	if _, err := MendSplits(s.ctx, s.calls, testShards); err != nil {
+// repairSplits requires that a repetition finds nothing to do.
+func repairSplits(s *scene) error {
+	if _, err := RepairSplits(s.ctx, s.calls, testShards); err != nil {
 		return err
 	}
-	names, err := MendSplits(s.ctx, s.calls, testShards)
+	names, err := RepairSplits(s.ctx, s.calls, testShards)
 	if len(names) > 0 {
 		return errors.New("the second repair has changed the bucket too")
 	}
@@ -128,7 +128,7 @@ func TestABucketWorksAfterAnyGapInASplit(t *testing.T) {
 				all := s.record(c.begin, reachPhase(row.Relocation_COPYING), putKey("c"), finishMove, putKey("d"))
 				check := func(name string, f *scene) {
 					// A split that continues must not miss these.
-					if err := then(mendSplits, repairBuckets, putKey("a2"), putKey("z2"))(f); err != nil {
+					if err := then(repairSplits, repairBuckets, putKey("a2"), putKey("z2"))(f); err != nil {
 						t.Fatalf("%s: %v", name, err)
 					}
 					kept := f.listedKeys()
@@ -156,13 +156,13 @@ func TestABucketWorksAfterAnyGapInASplit(t *testing.T) {
 }
 
 // The directory forgets the switch, or the entire move. The source is purged, and the target has every object.
-func TestMendAddsTheObjectsOfAForgottenTarget(t *testing.T) {
+func TestRepairAddsTheObjectsOfAForgottenTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScene(t, 1, enableVersions, putManifest("old"), putObject("new"), moveAway)
 		all := s.record(moveTo(2), finishMove, putKey("later"))
 		for from := range len(all) - 1 {
 			f := s.recoveredTo(withGap(all, 0, from, len(all)-1))
-			f.do(mendSplits, repairBuckets, finishMove, headVersion("old"), headVersion("new"))
+			f.do(repairSplits, repairBuckets, finishMove, headVersion("old"), headVersion("new"))
 			if got := f.listedKeys(); !slices.Equal(got, []string{"k", "later"}) {
 				t.Errorf("with %d commits of the directory, the bucket has %q", from, got)
 			}
@@ -170,12 +170,12 @@ func TestMendAddsTheObjectsOfAForgottenTarget(t *testing.T) {
 	})
 }
 
-func TestMendKeepsTheObjectsOfASoundSplit(t *testing.T) {
+func TestRepairKeepsTheObjectsOfASoundSplit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScene(t, 1, putKey("a"), putKey("z"), moveAway)
 		for i, m := range s.record(splitRange, finishMove, moveTo(2), reachPhase(row.Relocation_COPYING), cancelMove, finishMove) {
 			f := s.recoveredTo(m)
-			f.do(mendSplits, finishMove)
+			f.do(repairSplits, finishMove)
 			if got := f.listedKeys(); !slices.Equal(got, []string{"a", "z"}) {
 				t.Errorf("after %d commits the bucket has %q", i, got)
 			}

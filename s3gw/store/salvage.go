@@ -15,10 +15,10 @@ func MendBuckets(ctx context.Context, m meta.Store) (names []string, err error) 
 	return newSalvage(m).RepairBuckets(ctx)
 }
 
-// MendSplits precedes MendBuckets if a shard was recovered from a damaged journal, which may have only some
+// RepairSplits precedes MendBuckets if a shard was recovered from a damaged journal, which may have only some
 // steps of a split. It ends the splits that cannot be trusted, makes every partition serve, adds the objects
 // of forgotten targets, and returns the names of the buckets that it changed.
-func MendSplits(ctx context.Context, m meta.Store, shards int) (names []string, err error) {
+func RepairSplits(ctx context.Context, m meta.Store, shards int) (names []string, err error) {
 	return newSalvage(m).RepairSplits(ctx, shards)
 }
 

@@ -190,7 +190,7 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 	}
 	var split []string
 	if slices.ContainsFunc(rep.Shards, func(sh Shard) bool { return sh.Damaged }) {
-		if split, err = store.MendSplits(ctx, rows, m.StartedShards()); err != nil {
+		if split, err = store.RepairSplits(ctx, rows, m.StartedShards()); err != nil {
 			return err
 		}
 	}
