@@ -33,6 +33,9 @@ type fork struct {
 	Swapped bool `json:"swapped,omitempty"`
 	// HasRows: WorkDir has a file with rows that are still to be added.
 	HasRows bool `json:"has_rows,omitempty"`
+	// Uncompared is set if an earlier run has saved rows that no comparison of this fork covers.
+	// It is the time since which those can undo deletes.
+	Uncompared time.Time `json:"uncompared,omitzero"`
 	// others says that there are further histories. They are not read, and count as a loss.
 	others bool
 	// own are the replicas that have served, and rivals those of the forgotten history, newest first.
@@ -296,6 +299,7 @@ func (k *fork) since(set *journalread.Set, id ashlar.ShardID) *journalread.Set {
 // Normally the shard continues with the forgotten history, and the rows that its own has written since the
 // fork are added. If the forgotten history cannot serve as a source, the roles are swapped.
 func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set, id ashlar.ShardID, k *fork) (e examined, plan []string, err error) {
+	k.inherit(r.savedFork(f.Map, id))
 	if k.At.Imported {
 		return r.examineImported(ctx, f, set, id, k)
 	}
@@ -369,11 +373,28 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 	return k.conclude(e, step)
 }
 
+// inherit notes that the rows of a saved fork are added too, unless they are of the history that this one compares.
+func (k *fork) inherit(saved *fork) {
+	if saved == nil || !saved.HasRows {
+		return
+	}
+	k.Uncompared = saved.Uncompared
+	same := saved.At.To == k.At.To && saved.At.From.Session == k.At.From.Session
+	if since := forkTime(saved.At); (saved.Swapped || !same) && (k.Uncompared.IsZero() || since.Before(k.Uncompared)) {
+		k.Uncompared = since
+	}
+	k.HasRows = k.HasRows || !k.Uncompared.IsZero()
+}
+
 // attach notes the fork in the findings of its shard.
 func (k *fork) attach(e examined) examined {
 	id := e.shard.Shard
 	if k.others {
 		e.losses = append(e.losses, fmt.Sprintf("shard %d went back in time more than once, and only two of its histories are used", id))
+	}
+	if listed := k.Swapped && k.added != nil; !listed && !k.Uncompared.IsZero() {
+		e.losses = append(e.losses, fmt.Sprintf("shard %d has served from old rows, and an interrupted recovery has saved one of its histories. "+
+			"The buckets and objects of that are added; %s", id, lostInSwap))
 	}
 	e.shard.fork = k
 	if (e.shard.Exact || k.Swapped) && len(e.losses) > 0 {
@@ -385,10 +406,14 @@ func (k *fork) attach(e examined) examined {
 // completeUntil is the time that a report may state. Rows that are added without a comparison can undo
 // any delete since the fork, because an older version counts as written once its tags or its due time change.
 func (sh *Shard) completeUntil() time.Time {
-	if k := sh.fork; k != nil && k.Swapped && k.added != nil && forkTime(k.At).Before(sh.Until) {
-		return forkTime(k.At)
+	k, until := sh.fork, sh.Until
+	if k != nil && k.Swapped && k.added != nil && forkTime(k.At).Before(until) {
+		until = forkTime(k.At)
 	}
-	return sh.Until
+	if k != nil && !k.Uncompared.IsZero() && k.Uncompared.Before(until) {
+		until = k.Uncompared
+	}
+	return until
 }
 
 // conclude attaches the fork to the findings, and returns the shard's plan, which begins with step.

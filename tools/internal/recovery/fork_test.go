@@ -109,3 +109,47 @@ func TestAddedRowsLimitCompletenessToTheFork(t *testing.T) {
 		}
 	}
 }
+
+// The first run saves "x" from the forgotten journal. Then a replica returns that has deleted it.
+func TestRowsSavedWithoutAComparisonStayALoss(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		forgotten, own := c.diverge()
+		forked := own.changed
+		forgotten.put("b", "x").loseCheckpoints()
+		own.lead().put("c").checkpoint().replicaOn(1)
+		c.interruptAt("horizon")
+		forgotten.unjournaled(func() { forgotten.remove("x") }).replicaOn(2)
+		c.mustReject(command{}, lostInSwap)
+		c.interruptAt("horizon") // it saves a fork that is not swapped
+		c.mustReject(command{}, lostInSwap)
+		report := c.mustRun(command{accept: true})
+		c.expectRecovered(outcome{rows: "a b c x"})
+		expectLines(c.T, "losses", report.Losses, "an interrupted recovery has saved one of its histories")
+		if sh := report.Shards[0]; sh.Exact || sh.Until.After(forked) {
+			c.Errorf("the shard is exact: %t, and complete up to %v; it forked at %v", sh.Exact, sh.Until, forked)
+		}
+	})
+}
+
+func TestWhichSavedRowsAreUncompared(t *testing.T) {
+	earlier, forked := time.Unix(50, 0), time.Unix(100, 0)
+	at := journal.Handover{To: 2, Time: forked}
+	for name, test := range map[string]struct {
+		saved *fork
+		want  time.Time
+	}{
+		"none":            {},
+		"the same fork":   {saved: &fork{At: at, HasRows: true}},
+		"no rows":         {saved: &fork{At: at, Swapped: true}},
+		"swapped":         {&fork{At: at, Swapped: true, HasRows: true}, forked},
+		"another fork":    {&fork{At: journal.Handover{To: 1, Time: earlier}, HasRows: true}, earlier},
+		"of an older run": {&fork{At: at, Swapped: true, HasRows: true, Uncompared: earlier}, earlier},
+	} {
+		k := &fork{At: at}
+		k.inherit(test.saved)
+		e := k.attach(examined{shard: Shard{Exact: true, Until: time.Unix(200, 0)}})
+		if lost := !test.want.IsZero(); e.shard.Exact == lost || (len(e.losses) > 0) != lost || lost && !e.shard.completeUntil().Equal(test.want) {
+			t.Errorf("%s: exact %t, complete up to %v, losses %q", name, e.shard.Exact, e.shard.completeUntil(), e.losses)
+		}
+	}
+}
