@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"ashlar"
@@ -29,7 +30,12 @@ func TestALostIndexIsRebuiltAndSaidSo(t *testing.T) {
 		t.Fatal(err)
 	}
 	var told []string
-	d.status = func(text string) { told = append(told, text) }
+	var mu sync.Mutex // each disk opens in a goroutine of its own
+	d.status = func(text string) {
+		mu.Lock()
+		defer mu.Unlock()
+		told = append(told, text)
+	}
 	if err := openDisks(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
