@@ -38,3 +38,25 @@ func TestAFailedDiskIsNotSetBackByItsLackOfASequence(t *testing.T) {
 		}
 	}
 }
+
+// A log with a segment that was set aside names a number far beyond its own, at every start.
+func TestASetBackFoundByOpenIsReportedOnceDespiteAppends(t *testing.T) {
+	d := testDisks(t, 1)
+	if err := openDisks(t.Context(), d); err != nil {
+		t.Fatal(err)
+	}
+	disk, sequences := d.slots[0], setBacks{}
+	disk.setBackFrom = 1 << 37
+	if err := d.pieces.PutPiece(t.Context(), aPiece(disk.id)); err != nil {
+		t.Fatal(err)
+	}
+	high, low := disk.setBackFrom, disk.wal.Sequence()
+	for i, want := range []uint64{high, high, low, low, low} {
+		if got := sequences.replay(d.report(), time.Unix(int64(i), 0)); got[0].Sequence != want {
+			t.Fatalf("report %d says %d, want %d", i, got[0].Sequence, want)
+		}
+	}
+	if sequences.replaying() {
+		t.Error("the set-back is still being reported")
+	}
+}

@@ -35,6 +35,8 @@ type compactor struct {
 	log  *Log
 	kick chan struct{}
 	work sync.Mutex // held by whoever compacts
+	// asideCopies is the target of an interrupted move, if Open has set it aside. Undo may free it.
+	asideCopies *segment
 }
 
 func (c *compactor) init(l *Log) { c.log, c.kick = l, make(chan struct{}, 1) }

@@ -129,7 +129,8 @@ type recovery struct {
 
 	readable     int64 // offset of a block that was read
 	anchorUnread bool  // the read of an anchor has failed
-	incomplete   bool  // a segment was set aside
+	aside        []int // the segments that this Open has set aside
+	wasAside     bool  // the index has a segment that an earlier Open set aside
 }
 
 // place names a record on the device.
@@ -187,6 +188,8 @@ func (r *recovery) run() error {
 	if err != nil {
 		return l.wrapIndex("open", "", err)
 	}
+	r.reportAsSetBack()
+	r.noteInterruptedMove()
 	if err := r.writeAnchor(); err != nil {
 		return err
 	}
@@ -250,7 +253,7 @@ func (r *recovery) collect() error {
 		}
 	}
 	l.published.Store(r.top)
-	if r.incomplete {
+	if len(r.aside) > 0 {
 		r.top += sequenceGap
 		l.generation.Add(generationGap)
 	}
@@ -266,7 +269,7 @@ func (r *recovery) reset() {
 		l.table[i].stuck.Store(-1)
 	}
 	r.seals, r.top, r.damaged = nil, r.anchor.SequenceMin, map[place]bool{}
-	r.incomplete = false
+	r.aside = nil
 	r.replayed, r.holdings = map[int]bool{}, make([]holdings, len(l.table))
 	l.generation.Store(r.anchor.GenerationMin)
 }

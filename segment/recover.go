@@ -121,6 +121,7 @@ func (r *recovery) collectOpen() error {
 		t.end.Store(s.end)
 		t.top.Store(s.top)
 		r.noteLife(s.generation, s.top)
+		r.wasAside = r.wasAside || t.wasSetAside()
 		if s.state == segOpen {
 			open = append(open, i)
 			known[i] = s

@@ -17,6 +17,7 @@ import (
 // source. So if none is free, a move was interrupted: the newest segment holds nothing but
 // copies, and their originals are still on the device. Undo makes each original current again,
 // after it has read and verified it. The newest segment is freed only if that leaves it empty.
+// If Open has set it aside, it counts as sealed here: see noteInterruptedMove.
 func (c *compactor) undo(ctx context.Context) (bool, error) {
 	l := c.log
 	if err := c.seal(ctx, l.shared()); err != nil || l.freeSegments() > 0 {
@@ -25,7 +26,7 @@ func (c *compactor) undo(ctx context.Context) (bool, error) {
 	var sealed []int
 	live := make([]int64, len(l.table))
 	for i := range l.table {
-		if s := &l.table[i]; s.is(segSealed) {
+		if s := &l.table[i]; s.is(segSealed) || s == c.asideCopies {
 			sealed, live[i] = append(sealed, i), s.live.Load()
 		}
 	}
@@ -50,6 +51,9 @@ func (c *compactor) undo(ctx context.Context) (bool, error) {
 		copies.stuck.Store(copies.live.Load())
 		return false, cmp.Or(failure, l.fail("compact", fmt.Sprintf("seg=%d", newest), ashlar.Full,
 			fmt.Errorf("no segment is free, and %d copied records have no intact original: drain the disk", n)))
+	}
+	if copies == c.asideCopies {
+		c.asideCopies = nil
 	}
 	return true, c.free(ctx, newest)
 }

@@ -11,7 +11,8 @@ package segment
 //
 // Meanwhile the log lacks the unreadable records, unless the index has them. For their keys it is like
 // a disk that was offline: it may miss a piece, or have one that was deleted. A piece that reappears
-// stays deleted as long as compaction has not removed its tombstone.
+// stays deleted as long as compaction has not removed its tombstone. Nobody knows those keys, so
+// the log counts as set back, and the cluster checks all of its pieces.
 
 import (
 	"context"
@@ -56,10 +57,42 @@ func (r *recovery) setAside(i int, state segState, life format.Life, f *found) e
 	l := r.log
 	l.opt.Log.Error("segment: a segment cannot be read completely and is left alone until the next start",
 		"disk", l.opt.Disk, "segment", i, "records", len(f.entries))
-	r.incomplete = true
+	r.aside = append(r.aside, i)
 	l.table[i].state.Store(uint32(state))
 	l.table[i].end.Store(uint32(f.end))
 	return r.sink(i, life, f.entries, &segRow{state, life.Generation, life.Salt, uint32(f.end), f.top})
+}
+
+// wasSetAside reports whether an earlier Open has set the segment aside. It needs the values of the
+// index, in which the row of a writer has no end.
+func (s *segment) wasSetAside() bool {
+	return s.is(segLost) || s.is(segOpen) && s.end.Load() != 0
+}
+
+// reportAsSetBack makes the log count as set back if a segment is set aside, or was until now. The first
+// may hide pieces, and the second may have revealed deletes. Either way, sequenceGap hides a real set-back.
+// The number is beyond the reach of this run, so that no append can hide the decrease.
+func (r *recovery) reportAsSetBack() {
+	if len(r.aside) > 0 || r.wasAside {
+		r.log.setBackFrom = max(r.log.setBackFrom, r.top+sequenceGap)
+	}
+}
+
+// noteInterruptedMove lets undo free a segment that was set aside, if it was the last free one. Then
+// even its unreadable records are copies. That is certain only if no other segment is set aside,
+// because such a one may be free or newer.
+func (r *recovery) noteInterruptedMove() {
+	l := r.log
+	if len(r.aside) != 1 || !l.table[r.aside[0]].is(segOpen) {
+		return
+	}
+	last := &l.table[r.aside[0]]
+	for i := range l.table {
+		if s := &l.table[i]; s.is(segFree) || s.generation.Load() > last.generation.Load() {
+			return
+		}
+	}
+	l.compact.asideCopies = last
 }
 
 // searchAgain examines a segment that a known index has as segLost. If its headers have become
@@ -80,9 +113,7 @@ func (r *recovery) searchAgain(i int) error {
 // checkReappeared has the index rebuilt if segment i was set aside and holds a piece of an unknown
 // key. The index drops a tombstone that hides nothing, so only the device tells whether there is one.
 func (r *recovery) checkReappeared(i int, c *contents) error {
-	s := &r.log.table[i]
-	wasSetAside := s.is(segLost) || s.is(segOpen) && s.end.Load() != 0 // the row of a writer has no end
-	if !wasSetAside {
+	if !r.log.table[i].wasSetAside() {
 		return nil
 	}
 	for _, e := range slices.Concat(c.entries, c.found.entries) {

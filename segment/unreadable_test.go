@@ -62,6 +62,16 @@ func (d *disk) overwriteFree() {
 	}
 }
 
+// hasSetAside reports whether a log that has just been opened has a segment that is neither free nor sealed.
+func (d *disk) hasSetAside() bool {
+	for i := range d.log.table {
+		if s := &d.log.table[i]; !s.is(segFree) && !s.is(segSealed) {
+			return true
+		}
+	}
+	return false
+}
+
 func TestAnOutageDuringOpenLosesNothing(t *testing.T) {
 	s := newSpread(t)
 	for _, how := range []struct{ withIndex, direct bool }{{true, true}, {false, true}, {false, false}} {
@@ -114,22 +124,21 @@ func TestLocalDamageKeepsTheDiskOpenAndLosesNothing(t *testing.T) {
 				for run := range uint64(2) {
 					d.reopen()
 					d.opt.Rebuild = RebuildIfLost
+					aside := d.hasSetAside()
 					d.overwriteFree()
 					for _, r := range want.live[:c.readable] {
 						d.want(r)
 					}
 					want.live[8] = d.put(9, 2+run, 100) // it must supersede the unreadable version
-					if d.log.SetBackFrom() != 0 {
-						t.Error("the device counts as set back")
+					if from := d.log.SetBackFrom(); (from != 0) != aside || aside && from <= d.log.Sequence() {
+						t.Errorf("set aside: %t; set back from %d to %d", aside, from, d.log.Sequence())
 					}
 				}
 				d.dev.Clear()
 				d.reopen()
 				d.overwriteFree()
-				for i := range d.log.table {
-					if s := &d.log.table[i]; !s.is(segFree) && !s.is(segSealed) {
-						t.Errorf("segment %d is still set aside", i)
-					}
+				if d.hasSetAside() {
+					t.Error("a segment is still set aside")
 				}
 				want.check(d)
 				d.loseIndex()
@@ -191,4 +200,105 @@ func TestAFreedSegmentWithUnreadableHeadersDoesNotComeBackForGood(t *testing.T) 
 	}
 	d.reopen()
 	d.wantKind(ashlar.NotFound, r)
+}
+
+// wantSetBack checks that the quorum would see a decrease, even if an append comes before any heartbeat.
+func (d *disk) wantSetBack(version uint64) {
+	d.Helper()
+	d.put(200, version, 100)
+	if from := d.log.SetBackFrom(); from <= d.log.Sequence() {
+		d.Errorf("set back from %d to %d", from, d.log.Sequence())
+	}
+}
+
+func TestALogCountsAsSetBackUntilOneStartAfterItsSegmentIsReadable(t *testing.T) {
+	d := newDisk(t)
+	d.put(1, 1, 5000)
+	hidden := d.put(2, 1, 100)
+	at := d.place(hidden)
+	d.kill()
+	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: at, To: at + 1})
+	d.loseIndex()
+	d.wantKind(ashlar.NotFound, hidden)
+	d.wantSetBack(1)
+	d.reopen()
+	d.wantSetBack(2)
+	d.dev.Clear()
+	d.reopen()
+	d.want(hidden)
+	d.wantSetBack(3)
+	if d.reopen(); d.log.SetBackFrom() != 0 {
+		t.Error("the log still counts as set back")
+	}
+}
+
+func TestATombstoneThatBecomesReadableCountsAsASetBack(t *testing.T) {
+	d := newDisk(t)
+	r := d.put(1, 1, 5000)
+	at := segmentAt(0) + int64(d.log.table[0].end.Load())
+	d.drop(r)
+	d.kill()
+	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: at, To: at + format.BatchBytes})
+	d.loseIndex()
+	d.want(r)
+	d.dev.Clear()
+	d.reopen()
+	d.wantKind(ashlar.NotFound, r)
+	d.wantSetBack(1)
+}
+
+// newFull returns a log with one free segment, the last. Each of the others has three of the records.
+func newFull(t *testing.T) (d *disk, all []*Record) {
+	d = newDisk(t)
+	d.log.mu.free = append(make([]int, d.log.reserve()-1), d.log.mu.free...) // placeholders let pieces into the reserve
+	for key := range uint8(3 * (crashSegments - 1)) {
+		all = append(all, d.put(key, 1, 19_000))
+	}
+	d.reopen()
+	return d, all
+}
+
+func TestAFullLogDeletesAfterAMoveIntoASegmentThatWasSetAside(t *testing.T) {
+	for name, restart := range map[string]func(*disk){"with the index": (*disk).reopen, "without": (*disk).loseIndex} {
+		t.Run(name, func(t *testing.T) {
+			d, all := newFull(t)
+			c, copied := &d.log.compact, all[1]
+			entries, err := d.log.entries(t.Context(), 0)
+			if err == nil {
+				err = c.eachGroup(0, entries[:2], func(group []row) error { _, err := c.copy(t.Context(), group); return err })
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			at := d.place(copied)
+			d.kill()
+			d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: at, To: at + 1})
+			if restart(d); !d.hasSetAside() || d.log.freeSegments() > 0 {
+				t.Fatalf("no segment is set aside, or %d are free", d.log.freeSegments())
+			}
+			d.drop(all[0])
+			d.dev.Clear() // as the next move does, by writing the block
+			d.loseIndex()
+			(&scarred{live: all[1:], deleted: all[:1]}).check(d)
+		})
+	}
+}
+
+// No segment is free here either, but the newest one has the only record of its pieces.
+func TestUndoLeavesTheNewestSegmentIfAFreeOneWasSetAsideToo(t *testing.T) {
+	d, all := newFull(t)
+	d.kill()
+	const newest = crashSegments - 2
+	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: segmentAt(newest) + 1024, To: segmentAt(crashSegments)})
+	if d.loseIndex(); !d.log.table[newest].is(segOpen) || d.log.freeSegments() > 0 {
+		t.Fatalf("the newest segment is not set aside, or %d are free", d.log.freeSegments())
+	}
+	if freed, err := d.log.compact.undo(t.Context()); freed {
+		t.Errorf("a segment was freed: %v", err)
+	}
+	d.dev.Clear()
+	d.reopen()
+	for _, r := range all {
+		d.want(r)
+	}
 }
