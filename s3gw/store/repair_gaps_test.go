@@ -95,12 +95,19 @@ func (s *scene) eachGap(all []moment, fn func(name string, f *scene)) {
 	}
 }
 
+// damagedShards are those in which eachGap makes gaps.
+var damagedShards = []ashlar.ShardID{0, 1}
+
 // repairSplits requires that a repetition finds nothing to do.
 func repairSplits(s *scene) error {
-	if _, err := RepairSplits(s.ctx, s.calls, testShards); err != nil {
+	_, adoptions, err := RepairSplits(s.ctx, s.calls, testShards, damagedShards)
+	for _, a := range adoptions {
+		err = errors.Join(err, a.Failure)
+	}
+	if err != nil {
 		return err
 	}
-	names, err := RepairSplits(s.ctx, s.calls, testShards)
+	names, _, err := RepairSplits(s.ctx, s.calls, testShards, damagedShards)
 	if len(names) > 0 {
 		return errors.New("the second repair has changed the bucket too")
 	}
@@ -178,6 +185,115 @@ func TestRepairKeepsTheObjectsOfASoundSplit(t *testing.T) {
 			f.do(repairSplits, finishMove)
 			if got := f.listedKeys(); !slices.Equal(got, []string{"a", "z"}) {
 				t.Errorf("after %d commits the bucket has %q", i, got)
+			}
+		}
+	})
+}
+
+func removeKey(key string) step {
+	return func(s *scene) error {
+		_, err := s.DeleteObject(s.ctx, "b", key, "", "me", Conditions{})
+		return err
+	}
+}
+
+// keepRows gives a shard back the rows of a kind that it had earlier, as a gap in a purge does.
+func (m moment) keepRows(earlier moment, shard int, kind byte) {
+	for key, r := range earlier[shard] {
+		if key[0] == kind {
+			m[shard][key] = r
+		}
+	}
+}
+
+// The directory forgets the end of a switch whose source is purged.
+func TestRepairLetsASwitchEndWhoseTargetsServe(t *testing.T) {
+	for _, phase := range []row.Relocation_Phase{row.Relocation_COPYING, row.Relocation_SWITCHING} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newScene(t, 1, putKey("a"), putKey("z"), moveAway, moveTo(2), reachPhase(phase))
+			before := s.record()[0]
+			all := s.record(finishMove, removeKey("a"))
+			m := all[len(all)-1]
+			m[0] = before[0]
+			m.keepRows(before, 1, row.KindObject)
+			f := s.recoveredTo(m)
+			f.do(repairSplits, repairBuckets, finishMove)
+			if got, shard := f.listedKeys(), f.bucket().Partition(0).Shard; !slices.Equal(got, []string{"z"}) || shard != 2 {
+				t.Errorf("after %v the bucket has %q on shard %d", phase, got, shard)
+			}
+		})
+	}
+}
+
+func TestRepairLeavesASplitOnUndamagedShards(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, putKey("a"), putKey("z"), moveTo(1), reachPhase(row.Relocation_SWITCHING), removeKey("a"))
+		names, adoptions, err := RepairSplits(s.ctx, s.calls, testShards, []ashlar.ShardID{2})
+		s.do(finishMove)
+		if got := s.listedKeys(); err != nil || len(names)+len(adoptions) > 0 || !slices.Equal(got, []string{"z"}) {
+			t.Errorf("the repair of %q adopts %v and leaves %q: %v", names, adoptions, got, err)
+		}
+	})
+}
+
+// The directory forgets a move, and the source keeps its object rows but not their manifests.
+func TestRepairOfASourceWithoutManifests(t *testing.T) {
+	for name, c := range map[string]struct {
+		later    step
+		rejected int
+	}{
+		"the target has the manifest":        {then(), 0},
+		"the target has replaced the object": {putObject("new"), 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newScene(t, 1, putManifest("old"), moveAway)
+				all := s.record(moveTo(2), finishMove, c.later, putKey("later"))
+				m := all[len(all)-1]
+				m[0] = all[0][0]
+				m.keepRows(all[0], 1, row.KindObject)
+				f := s.recoveredTo(m)
+				_, got, err := RepairSplits(f.ctx, f.calls, testShards, damagedShards)
+				if err != nil || len(got) != 1 || got[0].Versions != 2 || got[0].Rejected != c.rejected || (got[0].Failure != nil) != (c.rejected > 0) {
+					t.Fatalf("the repair adopts %+v: %v", got, err)
+				}
+				_, err = f.HeadObject(f.ctx, "b", "later", "")
+				want(t, err, nil)
+				if c.rejected == 0 {
+					f.do(headVersion(""))
+				}
+				if _, again, err := RepairSplits(f.ctx, f.calls, testShards, damagedShards); err != nil || len(again) != c.rejected {
+					t.Errorf("only a target that failed is tried again, but the second repair adopts %+v: %v", again, err)
+				}
+			})
+		})
+	}
+}
+
+func TestRepairIgnoresTheTargetOfACancelledSplit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, putKey("a"), putKey("z"), moveTo(1), reachPhase(row.Relocation_COPYING))
+		copying := s.record()[0]
+		s.do(reachPhase(row.Relocation_SWITCHING))
+		m := s.record()[0]
+		m[0] = copying[0] // the target is filled, and the move can still be cancelled
+		all := s.recoveredTo(m).record(cancelMove, finishMove, removeKey("a"))
+		last := all[len(all)-1]
+		last.keepRows(m, 1, row.KindObject)
+		f := s.recoveredTo(last)
+		f.do(repairSplits)
+		if got := f.listedKeys(); !slices.Equal(got, []string{"z"}) {
+			t.Errorf("the bucket has %q", got)
+		}
+	})
+}
+
+func TestAPartitionServesAfterAnInterruptedRepair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, putKey("a"), moveAway, moveTo(2), reachPhase(row.Relocation_SWITCHING))
+		for i, m := range s.record(repairSplits) {
+			if err := putKey("z")(s.recoveredTo(m)); err != nil {
+				t.Errorf("after %d commits of the repair: %v", i, err)
 			}
 		}
 	})

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 
+	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/salvage"
 )
@@ -17,10 +18,14 @@ func MendBuckets(ctx context.Context, m meta.Store) (names []string, err error) 
 
 // RepairSplits precedes MendBuckets if a shard was recovered from a damaged journal, which may have only some
 // steps of a split. It ends the splits that cannot be trusted, makes every partition serve, adds the objects
-// of forgotten targets, and returns the names of the buckets that it changed.
-func RepairSplits(ctx context.Context, m meta.Store, shards int) (names []string, err error) {
-	return newSalvage(m).RepairSplits(ctx, shards)
+// of forgotten targets, and returns the names of the buckets that it changed. It leaves alone the splits that
+// have no rows on a damaged shard.
+func RepairSplits(ctx context.Context, m meta.Store, shards int, damaged []ashlar.ShardID) (names []string, adoptions []Adoption, err error) {
+	return newSalvage(m).RepairSplits(ctx, shards, damaged)
 }
+
+// Adoption says what RepairSplits found in the forgotten targets of a bucket.
+type Adoption = salvage.Adoption
 
 // Adopter adds buckets and object versions from another history of the metadata.
 type Adopter = salvage.Adopter

@@ -20,9 +20,9 @@ import (
 
 // Reopen makes a partition serve where the record has it, unless a sound switch has fenced it. It ends a split
 // that could still miss writes: the source may repeat the numbers of its redo log, or a target may be closed
-// already. It reports whether it changed anything.
+// already. It leaves a split alone that has no rows on a damaged shard. It reports whether it changed anything.
 // A *meta.ConditionError says that the record or the split has changed.
-func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Partition) (changed bool, err error) {
+func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Partition, damaged []ashlar.ShardID) (changed bool, err error) {
 	_, err = s.DB.GetIn(ctx, pt, pt.Header(row.KindOpen))
 	if err == storeerr.ErrPartitionMoved {
 		if changed, err = s.RestoreGuard(ctx, b, pt); err == nil && !changed {
@@ -41,8 +41,15 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 		if min(int(op.Number), len(b.Layout.Partitions)-1) != pt.Number { // the record may lack its partition
 			continue
 		}
+		if !op.hasRowsOn(damaged) {
+			return changed, nil
+		}
 		agrees := op.check(b) == nil
 		purged, err := s.lacksMarkers(ctx, pt)
+		if err != nil {
+			return changed, err
+		}
+		switched, err := op.allTargetsServe(ctx)
 		if err != nil {
 			return changed, err
 		}
@@ -52,8 +59,10 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 			return changed, err
 		case agrees && op.Phase >= row.Relocation_CLEANING: // the record names the side that stays
 			continue
-		case agrees && op.Phase == row.Relocation_SWITCHING && fenced && !purged:
+		case agrees && op.Phase == row.Relocation_SWITCHING && fenced && (!purged || switched):
 			return changed, nil
+		case agrees && op.Phase == row.Relocation_COPYING && fenced && switched: // requests complete only a switch
+			return true, op.enterPhase(ctx, b, row.Relocation_SWITCHING)
 		case agrees && op.Phase == row.Relocation_COPYING && !fenced && !purged && !closed:
 			return true, op.enterPhase(ctx, b, row.Relocation_CANCELLING)
 		}
@@ -67,6 +76,12 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 		return false, err
 	}
 	return true, s.leaveOnlyGuard(ctx, pt)
+}
+
+// hasRowsOn reports whether the directory, the source or a target is on one of the shards.
+func (op *Operation) hasRowsOn(shards []ashlar.ShardID) bool {
+	isOn := func(p *row.Partition) bool { return slices.Contains(shards, ashlar.ShardID(p.Shard)) }
+	return slices.Contains(shards, metadb.DirectoryShard) || isOn(op.Source) || slices.ContainsFunc(op.Targets, isOn)
 }
 
 func unchanged(b *catalog.Bucket) meta.Cond {
@@ -93,6 +108,11 @@ func (op *Operation) giveUp(ctx context.Context, b *catalog.Bucket, pt metadb.Pa
 		}
 		txn.Puts = []meta.Put{{Key: row.BucketKey(b.Name), Value: value}}
 		pt.GuardID, pt.Logged = spare.Guard, false
+		// The guard must hold before the record names it, as the repair may be interrupted.
+		guard := meta.Put{Key: pt.Guard(pt.GuardID), Value: guardValue(false)}
+		if err := op.s.DB.Commit(ctx, pt.Shard, &meta.Txn{Puts: []meta.Put{guard}}); err != nil {
+			return err
+		}
 	}
 	defer op.s.Catalog.Forget(b.Name)
 	if err := op.s.DB.Commit(ctx, metadb.DirectoryShard, txn); err != nil {
@@ -121,16 +141,37 @@ func (s *Splitter) leaveOnlyGuard(ctx context.Context, pt metadb.Partition) erro
 
 func (op *Operation) hasClosedTarget(ctx context.Context) (bool, error) {
 	for _, t := range op.Targets {
-		var p row.Copy
-		r, err := op.s.DB.Get(ctx, ashlar.ShardID(t.Shard), op.Partition(t).Copy(t.Guard))
-		if r != nil {
-			err = row.Decode(r.Key, r.Value, &p)
-		}
+		p, err := op.progressOf(ctx, t)
 		if err != nil || p.Stage == row.Copy_CLOSED {
 			return err == nil, err
 		}
 	}
 	return false, nil
+}
+
+// allTargetsServe reports whether each target has ended its copy and has its guard.
+func (op *Operation) allTargetsServe(ctx context.Context) (bool, error) {
+	for _, t := range op.Targets {
+		p, err := op.progressOf(ctx, t)
+		if err != nil || p.Stage != row.Copy_CLOSED || string(p.Cursor) == incompleteCopy {
+			return false, err
+		}
+		guard, err := op.s.DB.Get(ctx, ashlar.ShardID(t.Shard), op.Partition(t).Guard(t.Guard))
+		if err != nil || guard == nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// progressOf returns an empty row for a target whose copy has not begun.
+func (op *Operation) progressOf(ctx context.Context, target *row.Partition) (*row.Copy, error) {
+	p := &row.Copy{}
+	r, err := op.s.DB.Get(ctx, ashlar.ShardID(target.Shard), op.Partition(target).Copy(target.Guard))
+	if r != nil {
+		err = row.Decode(r.Key, r.Value, p)
+	}
+	return p, err
 }
 
 // lacksMarkers reports whether the purge of a slot has begun. Its targets would get no marker either.
@@ -144,7 +185,8 @@ func (s *Splitter) lacksMarkers(ctx context.Context, pt metadb.Partition) (bool,
 }
 
 // Strays returns the slots on a shard that were targets, and that neither the bucket's record nor a split
-// names. Most are empty, as their partition has moved on. It leaves out those that were given to Dismiss.
+// names. It leaves out those that were given to Dismiss, and closed ones without a marker: their split was
+// cancelled or their partition has moved on, so what a gap has left of their rows may have been deleted since.
 func (s *Splitter) Strays(ctx context.Context, b *catalog.Bucket, shard ashlar.ShardID) (strays []metadb.Place, err error) {
 	err = s.DB.EachRow(ctx, shard, append([]byte{row.KindGuard}, b.ID[:]...), func(r *meta.Row) error {
 		at, _, _ := row.CutHeader(r.Key)
@@ -152,11 +194,17 @@ func (s *Splitter) Strays(ctx context.Context, b *catalog.Bucket, shard ashlar.S
 			return nil
 		}
 		var p row.Copy
-		err := row.Decode(r.Key, r.Value, &p)
-		if string(p.Cursor) != incompleteCopy {
-			strays = append(strays, metadb.Place{Slot: at, Shard: shard, GuardID: binary.BigEndian.Uint64(r.Key[len(at.Copies()):])})
+		if err := row.Decode(r.Key, r.Value, &p); err != nil || string(p.Cursor) == incompleteCopy {
+			return err
 		}
-		return err
+		stray := metadb.Place{Slot: at, Shard: shard, GuardID: binary.BigEndian.Uint64(r.Key[len(at.Copies()):])}
+		if p.Stage == row.Copy_CLOSED {
+			if stale, err := s.lacksMarkers(ctx, metadb.Partition{Place: stray}); err != nil || stale {
+				return err
+			}
+		}
+		strays = append(strays, stray)
+		return nil
 	})
 	if err != nil || len(strays) == 0 {
 		return nil, err

@@ -189,9 +189,13 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 		}
 	}
 	var split []string
-	if slices.ContainsFunc(rep.Shards, func(sh Shard) bool { return sh.Damaged }) {
-		if split, err = store.RepairSplits(ctx, rows, m.StartedShards()); err != nil {
+	if damaged := rep.damagedShards(); len(damaged) > 0 {
+		var adoptions []store.Adoption
+		if split, adoptions, err = store.RepairSplits(ctx, rows, m.StartedShards(), damaged); err != nil {
 			return err
+		}
+		for _, a := range adoptions {
+			rep.Losses = append(rep.Losses, adoptionLoss(a))
 		}
 	}
 	if rep.Mended, err = store.MendBuckets(ctx, rows); err != nil {

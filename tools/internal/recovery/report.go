@@ -17,6 +17,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/store"
 	"ashlar/tools/internal/ui"
 	"ashlar/tools/operate"
 )
@@ -82,6 +83,25 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	}
 	slices.Sort(rep.Unnamed)
 	return rep, nil
+}
+
+func (r *Report) damagedShards() (ids []ashlar.ShardID) {
+	for _, sh := range r.Shards {
+		if sh.Damaged {
+			ids = append(ids, sh.Shard)
+		}
+	}
+	return ids
+}
+
+// adoptionLoss describes a bucket to which the objects of forgotten targets were added.
+func adoptionLoss(a store.Adoption) string {
+	loss := fmt.Sprintf("bucket %s: %d object versions were found in the targets of an interrupted split or move, and %d of them could not be added. "+
+		"Deleted objects may be back, and unfinished uploads may be lost", a.Bucket, a.Versions, a.Rejected)
+	if a.Failure != nil {
+		loss += fmt.Sprintf(". More objects may be missing, because a target was not added completely: %v", a.Failure)
+	}
+	return loss
 }
 
 // check runs one data check, and polls for its result.

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ashlar/s3gw/store"
 )
 
 func TestLostObjectsPutTheEndOfAJournalInDoubt(t *testing.T) {
@@ -29,6 +31,15 @@ func TestADamagedShardDoesNotPromiseItsOlderObjects(t *testing.T) {
 		var out strings.Builder
 		if f.render(&out); strings.Contains(out.String(), "older objects") != damaged {
 			t.Errorf("damaged: %t, but the findings are\n%s", damaged, &out)
+		}
+	}
+}
+
+func TestAnAdoptionIsReportedAsALoss(t *testing.T) {
+	loss := adoptionLoss(store.Adoption{Bucket: "b", Versions: 5, Rejected: 2, Failure: store.ErrNotAdopted})
+	for _, part := range []string{"bucket b: 5 object versions", "2 of them could not be added", "Deleted objects may be back", store.ErrNotAdopted.Error()} {
+		if !strings.Contains(loss, part) {
+			t.Errorf("%q lacks %q", loss, part)
 		}
 	}
 }
