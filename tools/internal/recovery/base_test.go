@@ -119,7 +119,7 @@ func TestASavedReplicaReplacesALostCheckpoint(t *testing.T) {
 		c.interruptAt("commit 1")
 		c.objects.damageLast()
 		c.mustReject(command{}, "the journal is damaged")
-		expectLines(c.T, "losses", c.mustRun(command{accept: true}).Losses, "the journal is damaged", "the journal has no usable checkpoint")
+		expectLines(c.T, "losses", c.mustRun(command{accept: true}).Losses, "the journal is damaged", "the journal has no usable checkpoint", acceptedEarlier)
 		c.expectRows("a")
 	})
 }

@@ -88,6 +88,7 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 		problems = append(problems, fmt.Sprintf("the keyring %s, which %d objects, uploads or access keys need", cause, keys.failed[cause]))
 	}
 	f.Warnings = append(f.Warnings, problems...)
+	r.noteSavedRows(f.Map, f)
 	r.noteAbandoned(f, f.Map)
 	err = r.consent(f,
 		fmt.Sprintf("Give the cluster map of epoch %d to the empty placement quorum.", f.Map.Epoch),
@@ -109,7 +110,10 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 		return ErrDryRun
 	}
 	// The second histories are saved before the backup exists, because a later run can continue from that alone.
-	if err := r.saveReplicas(f); err != nil {
+	if err := r.saveSources(f); err != nil {
+		return err
+	}
+	if err := r.keepPlanned(f); err != nil {
 		return err
 	}
 	if f.Map.Restore.Unfinished, err = r.saveUnfinished(f.Map); err != nil { // the quorum gets it with the map

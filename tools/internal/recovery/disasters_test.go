@@ -23,6 +23,8 @@ type outcome struct {
 	shards []Shard
 	// These have a part of each line that is printed before the first change.
 	plan, warnings, losses []string
+	// laterLosses are found only with a newer map.
+	laterLosses []string
 	// says are further parts of the output.
 	says []string
 	// orders are the changes to the cluster, and rows the names of what the shards have in the end.
@@ -83,7 +85,9 @@ func testDisasters(t *testing.T, all map[string]disaster) {
 			}
 
 			seen := c.seen()
-			c.expectReport(c.mustRun(command{accept: len(want.losses) > 0}), want)
+			report := c.mustRun(command{accept: len(want.losses) > 0})
+			c.expectReport(report, want)
+			expectLines(c.T, "losses of the report", report.Losses, slices.Concat(want.laterLosses, want.losses)...)
 			c.expectOutput(want.says...)
 			c.expectOrders(want.orders)
 			c.expectRecovered(want)
@@ -160,9 +164,10 @@ func (c *cluster) expectHorizons(seen map[uint64]uint64) {
 // the command is cancelled during it. The recovery must say so, and its repetition must have the same result.
 func testInterruptions(t *testing.T, prepare disaster, pattern string) {
 	counts, selected := map[string]int{}, regexp.MustCompile("^("+pattern+")")
+	var losses []string
 	withCluster(t, "undisturbed", func(c *cluster) {
 		prepare(c)
-		c.mustRun(command{accept: true})
+		losses = c.mustRun(command{accept: true}).Losses
 		for _, call := range c.calls {
 			if selected.MatchString(call) {
 				counts[call]++
@@ -174,9 +179,9 @@ func testInterruptions(t *testing.T, prepare disaster, pattern string) {
 	})
 	for _, call := range slices.Sorted(maps.Keys(counts)) {
 		for n := range min(counts[call], 3) { // further ones only poll
-			withCluster(t, fmt.Sprintf("%s fails after %d", call, n), func(c *cluster) { c.disturb(prepare(c), call, n, false) })
+			withCluster(t, fmt.Sprintf("%s fails after %d", call, n), func(c *cluster) { c.disturb(prepare(c), losses, call, n, false) })
 			if !isRowAccess.MatchString(call) {
-				withCluster(t, fmt.Sprintf("%s is cancelled after %d", call, n), func(c *cluster) { c.disturb(prepare(c), call, n, true) })
+				withCluster(t, fmt.Sprintf("%s is cancelled after %d", call, n), func(c *cluster) { c.disturb(prepare(c), losses, call, n, true) })
 			}
 		}
 	}
@@ -189,7 +194,8 @@ var (
 	isDispensable = regexp.MustCompile(`^(status|release |discard |(get|scan) \d s)`)
 )
 
-func (c *cluster) disturb(want outcome, call string, skip int, cancels bool) {
+// disturb expects a last report with the shards and the losses of an undisturbed recovery.
+func (c *cluster) disturb(want outcome, losses []string, call string, skip int, cancels bool) {
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
 	calls := 0
@@ -214,11 +220,22 @@ func (c *cluster) disturb(want outcome, call string, skip int, cancels bool) {
 	case err == nil && calls > skip && !cancels && !isDispensable.MatchString(call):
 		c.Errorf("the failure is not reported:\n%s", c.out)
 	case err == nil:
-		c.expectReport(report, want)
 	case cancels && !strings.Contains(err.Error(), context.Canceled.Error()), !cancels && !strings.Contains(err.Error(), errInjected.Error()):
 		c.Errorf("the error does not name its cause: %v", err)
 	default:
-		c.mustRun(command{accept: len(want.losses) > 0})
+		report = c.mustRun(command{accept: len(want.losses) > 0})
 	}
 	c.expectRecovered(want)
+	if c.Failed() {
+		return
+	}
+	c.expectReport(report, want)
+	for _, loss := range losses {
+		if !slices.Contains(report.Losses, loss) && !slices.Contains(report.Losses, acceptedEarlier+loss) {
+			c.Errorf("the losses %q lack %q", report.Losses, loss)
+		}
+	}
+	if len(losses) == 0 && len(report.Losses) > 0 {
+		c.Errorf("it reports the losses %q", report.Losses)
+	}
 }

@@ -7,7 +7,7 @@
 //   - It reads and verifies first, and changes nothing before it has printed its Findings and its plan.
 //     Anything that may be lost is listed there, and needs the operator's consent (Run.consent).
 //   - It saves in Run.WorkDir what it is about to replace and still needs, so that an interrupted run
-//     can be repeated.
+//     can be repeated. That includes the accepted findings, so the last run reports those of all (accepted.go).
 //   - It frees no piece. Those without a row are kept until `ashlar gc release`.
 //
 // Run.Recover chooses the procedure by the state of the placement quorum: an empty quorum means that
@@ -52,7 +52,7 @@
 // (unfinished.go) records the recovery as unfinished in the cluster map, unless that names another one. The
 // status then asks for another run, even if the shard returns by itself. That run does the remaining steps.
 //
-// # Two histories (fork.go, adopt.go)
+// # Two histories (fork.go, savedrows.go, adopt.go)
 //
 // A shard that has served from restored rows has two histories, and clients were told of writes in both.
 // The forgotten one has the writes between the snapshot and its restore, and the shard's own one those
@@ -69,6 +69,8 @@
 //     in compliance mode if either still is.
 //  5. The recovery is removed from the cluster map, and only then its id from WorkDir. Otherwise a repeated
 //     run would take the entry in the map for that of another recovery.
+//
+// A repeated run keeps every saved version and lock beside those that it reads, and lists what that may undo.
 //
 // The roles of the two histories are swapped if the forgotten journal has lost its checkpoint, or if row
 // versions cannot tell what has changed: when no replica is left, or an import lies in between.

@@ -80,6 +80,8 @@ type Shard struct {
 	survivor ashlar.ReplicaID
 	fork     *fork // nil unless it has two histories
 	base     *base // nil unless the journal needs the rows of a replica
+	// losses are those of the findings that its examination has found.
+	losses []string
 	// seen is what the recovery has seen of the shard (horizon.go). A shard that is imported begins with lineage.
 	// blind says that its surviving replica has all that was seen, so that nothing is abandoned.
 	lineage journal.Lineage
@@ -168,6 +170,7 @@ func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, prog
 		e = withRemains(ctx, set, e).withIdentities()
 		e.shard.noteHorizon(ctx, set, nil)
 		e.shard.Until = e.shard.completeUntil()
+		e.shard.losses = e.losses
 		f.Shards = append(f.Shards, e.shard)
 		f.Warnings = append(f.Warnings, e.warnings...)
 		f.Losses = append(f.Losses, e.losses...)

@@ -164,10 +164,14 @@ func (q fakeQuorum) restart(id ashlar.ShardID, sh topology.Shard) error {
 
 func (q fakeQuorum) beginImport(id ashlar.ShardID, run ashlar.ID) error {
 	c := q.c
-	if err := q.restart(id, topology.Shard{Import: run, Replicas: []topology.Replica{{ID: c.m.NextReplica + 100, Host: 1}}}); err != nil {
+	sh := topology.Shard{Import: run}
+	for i := range c.m.Shards[id].Replicas {
+		sh.Replicas = append(sh.Replicas, topology.Replica{ID: c.m.NextReplica + 100 + ashlar.ReplicaID(i), Host: c.m.Hosts[i].ID})
+	}
+	if err := q.restart(id, sh); err != nil {
 		return err
 	}
-	c.m.NextReplica += 101
+	c.m.NextReplica += 100 + ashlar.ReplicaID(len(sh.Replicas))
 	c.serve(id, nil)
 	return nil
 }
@@ -186,7 +190,7 @@ func (q fakeQuorum) endImport(id ashlar.ShardID) error {
 func (q fakeQuorum) continueFrom(id ashlar.ShardID, survivor ashlar.ReplicaID) error {
 	c := q.c
 	v := c.replicas[slices.IndexFunc(c.replicas, func(v *heldReplica) bool { return v.ID == survivor })]
-	if err := q.restart(id, topology.Shard{Replicas: []topology.Replica{v.Replica}, Survivor: survivor}); err != nil {
+	if err := q.restart(id, topology.Shard{Replicas: []topology.Replica{v.Replica}, Survivor: survivor, Moved: c.m.Epoch + 1}); err != nil {
 		return err
 	}
 	if first := c.newSession(); v.horizon != nil {

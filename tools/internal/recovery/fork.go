@@ -36,18 +36,24 @@ type fork struct {
 	// Uncompared is set if an earlier run has saved rows that no comparison of this fork covers.
 	// It is the time since which those can undo deletes.
 	Uncompared time.Time `json:"uncompared,omitzero"`
+	// Losses are what the comparisons have found. A run that continues this one lacks their replicas.
+	Losses []string `json:"losses,omitempty"`
 	// others says that there are further histories. They are not read, and count as a loss.
 	others bool
 	// own are the replicas that have served, and rivals those of the forgotten history, newest first.
 	own, rivals []replica
 	// retired are rivals that have been replaced.
 	retired []replica
-	// added are the rows to add, of the history that the shard does not continue with.
-	added rowSource
+	// added are the rows to add, of the history that the shard does not continue with. Manifests has those
+	// of their objects that are older than the fork.
+	added, manifests rowSource
 }
 
 // lostInSwap ends the loss of a fork that is Swapped.
 const lostInSwap = "its deletes and other changes are lost, and objects that the shard has deleted since may come back"
+
+// otherHistoryDoubt is what a shard may lack if joining its histories has a loss.
+const otherHistoryDoubt = "changes of its other history"
 
 // rowSource calls fn for rows in the order of their keys, until that fails.
 type rowSource func(fn func(meta.Row) error) error
@@ -160,7 +166,7 @@ func (f *Findings) joinJournals(ctx context.Context, set *journalread.Set, e exa
 		return e
 	}
 	forgotten, losses := k.forgottenChanges(ctx, set, id)
-	k.Swapped, k.added = true, adoptable(f.journalRows(ctx, forgotten))
+	k.Swapped, k.added, k.manifests = true, adoptable(f.journalRows(ctx, forgotten)), f.journalRows(ctx, e.shard.journal)
 	e.losses = append(e.losses, losses...)
 	return k.attach(e)
 }
@@ -255,6 +261,7 @@ func (k *fork) precedes(j *journalread.Shard) bool { return j.BaseSession() > k.
 // addReplica adds the rows that a replica of the forgotten history has written since the fork, and returns the loss.
 func (r *Run) addReplica(ctx context.Context, id ashlar.ShardID, k *fork, v replica) (loss string) {
 	rows := r.replicaRows(ctx, id, v)
+	k.manifests = rows
 	// The versions of another log do not tell what was written since, so all its rows are added.
 	if !k.importedIn(v.Lineage) {
 		rows = writtenAfter(k.At.From.Index, rows)
@@ -275,7 +282,12 @@ func (r *Run) examineImported(ctx context.Context, f *Findings, set *journalread
 	e = r.withBase(ctx, f, own, e, k.own, journalNewer)
 	e, step := f.newest(e, k.own, journalNewer)
 	forgotten, losses := k.forgottenChanges(ctx, set, id)
-	k.Swapped, k.added = true, adoptable(f.journalRows(ctx, forgotten))
+	k.Swapped, k.added, k.manifests = true, adoptable(f.journalRows(ctx, forgotten)), listedRows(nil)
+	if e.shard.survivor != 0 {
+		k.manifests = r.replicaRows(ctx, id, k.own[0])
+	} else if e.shard.journal != nil {
+		k.manifests = f.journalRows(ctx, e.shard.journal)
+	}
 	others := slices.SortedStableFunc(slices.Values(slices.Concat(k.rivals, k.retired)), newerFirst)
 	if len(others) > 0 && (others[0].reaches(forgotten.EndSession(), forgotten.End()) || k.supersedes(others[0], forgotten.EndSession())) {
 		losses = []string{r.addReplica(ctx, id, k, others[0])}
@@ -304,6 +316,7 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 		return r.examineImported(ctx, f, set, id, k)
 	}
 	// Choose the best source of the forgotten history.
+	ownChanges := set.Select(id, func(session uint64) bool { return session >= k.At.To })
 	set = k.forgotten(set, id)
 	if e.shard, e.warnings, e.losses, err = f.examineShard(ctx, set, id); err != nil {
 		return e, nil, err
@@ -320,6 +333,12 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 		return k.conclude(e, step)
 	}
 	own, after := k.own[0], k.At.From.Index
+	k.manifests = r.replicaRows(ctx, id, own)
+	if k.HasRows && k.Uncompared.IsZero() { // they may be of another replica, or the shard has served since
+		if k.Losses, err = compareSaved(id, r.replicaRows(ctx, id, own), r.savedSource(f.Map, id)); err != nil {
+			return e, nil, fmt.Errorf("shard %d cannot be compared with its saved rows: %w", id, err)
+		}
+	}
 	if len(k.retired) > 0 && k.hasMore(k.retired[0], e.shard) { // the shard cannot continue from a replaced replica
 		e = examined{shard: own.source(id), losses: []string{r.addReplica(ctx, id, k, k.retired[0])}}
 		return k.conclude(e, continueFrom(e.shard))
@@ -345,7 +364,9 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 	}
 	// Compare the two histories without changing anything, to learn what would be added and lost.
 	d := &difference{at: k.At, own: r.replicaRows(ctx, id, own), other: other}
-	if e.shard.survivor == 0 { // rows of the journal have no version
+	d.otherImported = e.shard.survivor != 0 && k.importedIn(k.rivals[0].Lineage)
+	d.deleted, err = deletedRecords(ctx, ownChanges.Changes(ctx, id, after))
+	if err == nil && e.shard.survivor == 0 { // rows of the journal have no version
 		d.written = map[string]bool{}
 		err = f.journalRows(ctx, k.since(set, id).Changes(ctx, id, after))(func(r meta.Row) error {
 			if isDirectory(r.Key) {
@@ -369,8 +390,20 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 	if d.added > 0 {
 		k.added = (&difference{at: d.at, own: d.own, other: d.other}).compare // a second pass yields the rows
 	}
-	e.losses = append(e.losses, d.losses(id)...)
+	k.Losses = append(k.Losses, d.losses(id)...)
 	return k.conclude(e, step)
+}
+
+// deletedRecords returns the keys of the buckets, users, policies and access keys that some changes delete.
+func deletedRecords(ctx context.Context, changes *journalread.Shard) (map[string]bool, error) {
+	deleted := map[string]bool{}
+	err := changes.EachChange(ctx, func(_ int, key, value []byte) error {
+		if value == nil && isDirectory(key) {
+			deleted[string(key)] = true
+		}
+		return nil
+	})
+	return deleted, err
 }
 
 // inherit notes that the rows of a saved fork are added too, unless they are of the history that this one compares.
@@ -383,22 +416,22 @@ func (k *fork) inherit(saved *fork) {
 	if since := forkTime(saved.At); (saved.Swapped || !same) && (k.Uncompared.IsZero() || since.Before(k.Uncompared)) {
 		k.Uncompared = since
 	}
-	k.HasRows = k.HasRows || !k.Uncompared.IsZero()
+	k.HasRows = true
 }
 
 // attach notes the fork in the findings of its shard.
 func (k *fork) attach(e examined) examined {
 	id := e.shard.Shard
+	e.losses = append(e.losses, k.Losses...)
 	if k.others {
 		e.losses = append(e.losses, fmt.Sprintf("shard %d went back in time more than once, and only two of its histories are used", id))
 	}
 	if listed := k.Swapped && k.added != nil; !listed && !k.Uncompared.IsZero() {
-		e.losses = append(e.losses, fmt.Sprintf("shard %d has served from old rows, and an interrupted recovery has saved one of its histories. "+
-			"The buckets and objects of that are added; %s", id, lostInSwap))
+		e.losses = append(e.losses, uncomparedLoss(id))
 	}
 	e.shard.fork = k
 	if (e.shard.Exact || k.Swapped) && len(e.losses) > 0 {
-		e.shard.Exact, e.shard.Doubt = false, "changes of its other history"
+		e.shard.Exact, e.shard.Doubt = false, otherHistoryDoubt
 	}
 	return e
 }
@@ -406,11 +439,18 @@ func (k *fork) attach(e examined) examined {
 // completeUntil is the time that a report may state. Rows that are added without a comparison can undo
 // any delete since the fork, because an older version counts as written once its tags or its due time change.
 func (sh *Shard) completeUntil() time.Time {
-	k, until := sh.fork, sh.Until
-	if k != nil && k.Swapped && k.added != nil && forkTime(k.At).Before(until) {
+	if sh.fork == nil {
+		return sh.Until
+	}
+	return sh.fork.limit(sh.Until)
+}
+
+// limit is completeUntil for a source that is complete up to a time.
+func (k *fork) limit(until time.Time) time.Time {
+	if k.Swapped && k.added != nil && forkTime(k.At).Before(until) {
 		until = forkTime(k.At)
 	}
-	if k != nil && !k.Uncompared.IsZero() && k.Uncompared.Before(until) {
+	if !k.Uncompared.IsZero() && k.Uncompared.Before(until) {
 		until = k.Uncompared
 	}
 	return until
@@ -526,17 +566,34 @@ type difference struct {
 	added int
 	// dropped are the kinds of own changes that cannot be added.
 	dropped []string
-	// revived counts the objects that are older than the fork and only in the other history: the own one has
-	// deleted them, and they come back. revivedRecords are such users, access keys and buckets.
-	revived                      int
-	revivedNames, revivedRecords []string
-	// written has the keys of such records in the other history's journal since the fork.
-	written map[string]bool
+	// revived are the objects that are older than the fork and only in the other history: the own one has
+	// deleted them, and they come back. readded are those that the other has deleted, and the own one has changed.
+	revived, readded objectNames
+	// revivedRecords are the users, access keys and buckets that only the other has, and may not have created.
+	revivedRecords []string
+	// written has the keys of such records in the other history's journal since the fork, and deleted those that
+	// the own journal deletes.
+	written, deleted map[string]bool
+	// otherImported says that the versions of the other's rows are of another log.
+	otherImported bool
 
 	// The versions of one object key, by their ids. They are not compared by row key, because that changes when
 	// a newer version is written.
 	key                        []byte
 	ownVersions, otherVersions map[string]objectVersion
+}
+
+// objectNames counts objects, and has the keys of the first ones.
+type objectNames struct {
+	count int
+	first []string
+}
+
+func (n *objectNames) add(rowKey []byte) {
+	if n.count++; n.count <= namesMax {
+		key, _, _ := row.UserKey(rowKey)
+		n.first = append(n.first, fmt.Sprintf("%q", key))
+	}
 }
 
 type objectVersion struct {
@@ -567,27 +624,46 @@ func (d *difference) noteVersion(r meta.Row, own bool) {
 	versions[string(m.Version)] = objectVersion{m, r.Version > d.at.From.Index}
 }
 
-// compareVersions finds the versions of the last key that the own history has deleted or changed.
+// compareVersions finds the versions of the last key that come back, and those that the own history has changed.
 func (d *difference) compareVersions() {
-	hasNull := false
-	for _, own := range d.ownVersions {
-		hasNull = hasNull || own.NullVersion
+	for range d.deletedVersions(d.otherVersions, d.ownVersions) {
+		d.otherChanged = true
+		d.revived.add(d.key)
 	}
-	for id, other := range d.otherVersions {
-		switch own, ok := d.ownVersions[id]; {
-		case !ok && d.beforeFork(other.Object) && !(other.NullVersion && hasNull):
+	for _, own := range d.deletedVersions(d.ownVersions, d.otherVersions) {
+		if own.sinceFork { // a newer version or a tag has written its row, so that is added
 			d.otherChanged = true
-			d.revived++
-			if d.revived <= namesMax {
-				key, _, _ := row.UserKey(d.key)
-				d.revivedNames = append(d.revivedNames, fmt.Sprintf("%q", key))
-			}
-		case ok && own.sinceFork && !(proto.Equal(own.Lock, other.Lock) && proto.Equal(own.Attributes, other.Attributes) && bytes.Equal(own.Acl, other.Acl)):
-			d.drop(clientRows[row.KindObject])
-		case ok && own.sinceFork && !(proto.Equal(own.Extents, other.Extents) && bytes.Equal(own.Manifest, other.Manifest)):
-			d.drop("rewrites and transitions of objects, which may be unreadable without them")
+			d.readded.add(d.key)
 		}
 	}
+	var changed, rewritten bool
+	for id, other := range d.otherVersions {
+		if own := d.ownVersions[id]; own.sinceFork {
+			changed = changed || !proto.Equal(own.Lock, other.Lock) || !proto.Equal(own.Attributes, other.Attributes) || !bytes.Equal(own.Acl, other.Acl)
+			rewritten = rewritten || !proto.Equal(own.Extents, other.Extents) || !bytes.Equal(own.Manifest, other.Manifest)
+		}
+	}
+	if changed {
+		d.drop(clientRows[row.KindObject])
+	}
+	if rewritten {
+		d.drop("rewrites and transitions of objects, which may be unreadable without them")
+	}
+}
+
+// deletedVersions returns the versions from before the fork that one history has, and another has deleted.
+// It leaves out a null version that the other has replaced.
+func (d *difference) deletedVersions(kept, other map[string]objectVersion) (deleted []objectVersion) {
+	hasNull := false
+	for _, v := range other {
+		hasNull = hasNull || v.NullVersion
+	}
+	for id, v := range kept {
+		if _, both := other[id]; !both && d.beforeFork(v.Object) && !(v.NullVersion && hasNull) {
+			deleted = append(deleted, v)
+		}
+	}
+	return deleted
 }
 
 func (d *difference) drop(what string) {
@@ -657,7 +733,8 @@ func (d *difference) onlyOther(r meta.Row) {
 	}
 	d.otherChanged = true
 	d.noteVersion(r, false)
-	if isDirectory(r.Key) && r.Version <= d.at.From.Index && !d.written[string(r.Key)] {
+	written := d.written[string(r.Key)] || !d.otherImported && r.Version > d.at.From.Index
+	if isDirectory(r.Key) && (!written || d.deleted[string(r.Key)]) {
 		name := r.Key[1:]
 		if r.Key[0] == row.KindIdentity && len(name) > 0 {
 			name = name[1:]
@@ -692,12 +769,16 @@ func (d *difference) losses(id ashlar.ShardID) (all []string) {
 		all = append(all, fmt.Sprintf("shard %d has served from old rows, and what it changed meanwhile of these is lost: %s", id, strings.Join(d.dropped, "; ")))
 	}
 	if len(d.revivedRecords) > 0 {
-		all = append(all, fmt.Sprintf("shard %d has served from old rows. Users, access keys, policies or buckets that it may have deleted meanwhile come back; delete them again: %s",
-			id, strings.Join(d.revivedRecords, ", ")))
+		all = append(all, fmt.Sprintf("shard %d has served from old rows. Users, access keys, policies or buckets come back that it lacks. "+
+			"Its other history may have created them, so delete only those that you had deleted: %s", id, strings.Join(d.revivedRecords, ", ")))
 	}
-	if d.revived > 0 {
+	if d.revived.count > 0 {
 		all = append(all, fmt.Sprintf("shard %d has served from old rows. %d objects that it has deleted meanwhile come back, and may be unreadable: %s",
-			id, d.revived, strings.Join(d.revivedNames, ", ")))
+			id, d.revived.count, strings.Join(d.revived.first, ", ")))
+	}
+	if d.readded.count > 0 {
+		all = append(all, fmt.Sprintf("shard %d has served from old rows. %d objects that its other history may have deleted come back, and may be unreadable: %s",
+			id, d.readded.count, strings.Join(d.readded.first, ", ")))
 	}
 	return all
 }

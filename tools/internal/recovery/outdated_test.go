@@ -31,6 +31,16 @@ func forgottenShard(c *cluster) outcome {
 		orders: "adopt, import 2, imported 2", rows: "#1 a"}
 }
 
+func forgottenShardInReplica(c *cluster) outcome {
+	c.outdate(health.ShardsMissing)
+	h := c.newHistory(2).put("#1").trim()
+	h.unlistedOn(2, 30)
+	c.hostStates = []health.Host{{Name: "h1"}, {Name: "h2", ForgottenShard: 2}, {Name: "h3"}}
+	return outcome{shards: []Shard{h.inReplica(2)}, plan: []string{"Add the shards up to 2 to the cluster map"},
+		losses: []string{"h2 has a replica of shard 2"}, laterLosses: []string{"shard 2 has no usable checkpoint"},
+		orders: "adopt, continue 2 from 30 on h2", rows: "#1 a"}
+}
+
 // forgottenReplicas are those of a shard that serves.
 func forgottenReplicas(c *cluster) outcome {
 	c.outdate(health.QuorumOutdated)
@@ -74,14 +84,7 @@ func TestAnOutdatedQuorumGetsWhatItLacks(t *testing.T) {
 			return outcome{plan: []string{adoptStep}, warnings: []string{"shard 2 is not in the cluster map, and is left out"},
 				says: []string{allServe}, orders: "adopt", rows: "a"}
 		},
-		"a shard of which only a replica is left": func(c *cluster) outcome {
-			c.outdate(health.ShardsMissing)
-			h := c.newHistory(2).put("#1").trim()
-			h.unlistedOn(2, 30)
-			c.hostStates = []health.Host{{Name: "h1"}, {Name: "h2", ForgottenShard: 2}, {Name: "h3"}}
-			return outcome{shards: []Shard{h.inReplica(2)}, plan: []string{"Add the shards up to 2 to the cluster map"},
-				losses: []string{"h2 has a replica of shard 2"}, orders: "adopt, continue 2 from 30 on h2", rows: "#1 a"}
-		},
+		"a shard of which only a replica is left": forgottenShardInReplica,
 		"the map of the forgotten history of shard 0": func(c *cluster) outcome {
 			newer := c.outdate(health.QuorumOutdated)
 			newer.NextReplica++

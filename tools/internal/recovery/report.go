@@ -49,12 +49,8 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	if err := os.Remove(r.file(backupFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	rep := &Report{Findings: *f}
-	for _, loss := range r.abandoned { // the findings may be those of a second examination
-		if !slices.Contains(rep.Losses, loss) {
-			rep.Losses = append(rep.Losses, loss)
-		}
-	}
+	m := r.Place.Map()
+	rep := r.newReport(m, f)
 	shards, err := r.Place.Shards(ctx)
 	if err != nil {
 		return nil, err
@@ -65,7 +61,12 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	}
 	r.say("The metadata is back. Checking the buckets, and comparing the rows with the disks.")
 	c := &operate.Cluster{Maps: r.Place.Map, Meta: client.NewMeta(r.Place.Map, r.Hosts.Shards), Pieces: r.Hosts.Pieces, Status: r.Place.Status}
-	if err := r.reconcile(ctx, c.Meta, rep); err != nil {
+	r.warnOfLateRows(m, rep)
+	repaired, listed := rep.Mended, len(rep.Losses)
+	err = r.reconcile(ctx, c.Meta, rep)
+	rep.Losses = append(rep.Losses[:listed], without(rep.Losses[listed:], rep.Losses[:listed])...) // a target can fail in each run
+	rep.addRepaired(repaired)
+	if err := errors.Join(err, r.keepDone(m, rep)); err != nil { // no further run finds what this one has repaired
 		return nil, fmt.Errorf("the metadata is recovered, but the buckets were not checked: %w\nRun the command again to continue", err)
 	}
 	for try := 0; try < checkTries && (!rep.Check.RowsChecked || len(rep.Check.Silent) > 0); try++ {
@@ -82,7 +83,14 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 		}
 	}
 	slices.Sort(rep.Unnamed)
+	if err := r.removeUnfinished(m, rep); err != nil {
+		return nil, fmt.Errorf("the metadata is recovered, but its findings were not saved: %w\nRun the command again for the report", err)
+	}
 	return rep, nil
+}
+
+func (r *Report) addRepaired(buckets []string) {
+	r.Mended = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Mended, buckets))))
 }
 
 func (r *Report) damagedShards() (ids []ashlar.ShardID) {

@@ -96,17 +96,22 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	if len(down) == 0 && f.newerMap == nil {
 		return nil, errNoNewerMap
 	}
+	r.noteSavedRows(f.Map, f)
 	r.noteAbandoned(f, f.Map, f.newerMap)
 	f.warnOfOlderRelease()
 	if err := r.consent(f, append(plan, "Compare the rows with the disks. Pieces without a row are kept.")...); err != nil {
 		return nil, err
 	}
 	if r.DryRun {
-		return &Report{Findings: *f}, ErrDryRun
+		return r.newReport(f.Map, f), ErrDryRun
 	}
 	// The first two obstacles change what the shards' sources are, so each is followed by a new examination.
 	if f.newerMap != nil {
-		if err := r.saveReplicas(f); err != nil { // the newer map may have other replicas
+		if err := r.saveSources(f); err != nil { // the newer map may have other replicas
+			return nil, err
+		}
+		f.forgetShards()
+		if err := r.keepDone(f.Map, r.newReport(f.Map, f)); err != nil {
 			return nil, err
 		}
 		if err := r.markUnfinished(ctx, f.Map); err != nil {
@@ -118,7 +123,6 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 		if err := r.awaitOtherStores(ctx, f.Map); err != nil {
 			return nil, err
 		}
-		f.Shards = nil // they are examined again, and the map may have more
 		return r.recoverShards(ctx, wanted, f)
 	}
 	if len(f.damaged) > 0 {
@@ -132,14 +136,14 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	}
 	defer os.RemoveAll(f.opt.TempDir)
 	// Save what only the old replicas have, then name WorkDir in the cluster map, and only then replace them.
-	if err := r.saveReplicas(f); err != nil {
+	if err := r.saveSources(f); err != nil {
+		return nil, err
+	}
+	// Once the shards serve, only this tells a repeated run what they have lost, and that they are not reconciled yet.
+	if err := r.keepPlanned(f); err != nil {
 		return nil, err
 	}
 	if err := r.markUnfinished(ctx, f.Map); err != nil {
-		return nil, err
-	}
-	// Once the shards serve, only this file tells a repeated run that they are not reconciled yet.
-	if _, err := r.writeUnfinished(f.Map); err != nil {
 		return nil, err
 	}
 	var written atomic.Uint64
@@ -230,6 +234,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 			losses = append(losses, fmt.Sprintf("shard %d has a replica on %s, which is offline. It may have newer writes. "+
 				"If so, the shard stops when the host returns, until `ashlar recover` has added its objects", id, host))
 		}
+		sh.losses = losses
 		f.Shards = append(f.Shards, sh)
 		f.Warnings = append(f.Warnings, warnings...)
 		f.Losses = append(f.Losses, losses...)

@@ -93,14 +93,7 @@ func TestAShardContinuesWithItsForgottenHistory(t *testing.T) {
 			own.lead().put("c").replicaOn(1)
 			return outcome{shards: []Shard{sh}, plan: []string{writeStep, addStep}, losses: []string{"the journal is damaged"}, orders: forkOrders, rows: "#1 a c"}
 		},
-		"when its own has only deleted": func(c *cluster) outcome {
-			c.m.Shards[1].Replicas = c.m.Shards[1].Replicas[:1]
-			forgotten, own := c.diverge()
-			forgotten.keepWitness().put("b")
-			own.lead().remove("a").replicaOn(1)
-			return outcome{shards: []Shard{inDoubt(forgotten.inJournal())}, plan: []string{writeStep}, orders: importOrders, rows: "a b",
-				losses: []string{`1 objects that it has deleted meanwhile come back, and may be unreadable: "a"`}}
-		},
+		"when its own has only deleted": ownDelete,
 		"when its own is exact": func(c *cluster) outcome {
 			c.m.Shards[1].Replicas = c.m.Shards[1].Replicas[:1]
 			forgotten, own := c.diverge()
@@ -113,6 +106,16 @@ func TestAShardContinuesWithItsForgottenHistory(t *testing.T) {
 	})
 }
 
+// ownDelete has a journal that would be exact without the fork.
+func ownDelete(c *cluster) outcome {
+	c.m.Shards[1].Replicas = c.m.Shards[1].Replicas[:1]
+	forgotten, own := c.diverge()
+	forgotten.keepWitness().put("b")
+	own.lead().remove("a").replicaOn(1)
+	return outcome{shards: []Shard{inDoubt(forgotten.inJournal())}, plan: []string{writeStep}, orders: importOrders, rows: "a b",
+		losses: []string{`1 objects that it has deleted meanwhile come back, and may be unreadable: "a"`}}
+}
+
 func twoShardsDiverge(c *cluster) outcome {
 	delete(c.stores, 0)
 	ownDirectory := c.directory.put("@ann").snapshot()
@@ -123,7 +126,7 @@ func twoShardsDiverge(c *cluster) outcome {
 	own.lead().put("n/x").replicaOn(1)
 	return outcome{shards: []Shard{c.directory.inJournal(), forgotten.inJournal()},
 		plan:   []string{"Write shard 0 from the journal", "other history of shard 0", writeStep, addStep},
-		losses: []string{"what it changed meanwhile of these is lost: users, policies and access keys", `delete them again: "ann"`},
+		losses: []string{"what it changed meanwhile of these is lost: users, policies and access keys", `that you had deleted: "ann"`},
 		orders: "mark, import 0, imported 0, " + importOrders + ", finish", rows: "@ann @bob a b m/ n/ n/x"}
 }
 
@@ -268,6 +271,29 @@ func TestAnImportedShardKeepsItsOwnHistory(t *testing.T) {
 				losses: []string{"the journal has no usable checkpoint", secondLoss}, orders: forkOrders, rows: "a b c d"}
 		},
 	})
+}
+
+// Only a record that the other history has created is no loss. An import hides which those are.
+func TestRecordsThatOnlyTheOtherHistoryHas(t *testing.T) {
+	for name, test := range map[string]struct {
+		forgotten  func(*history)
+		ownJournal bool
+		named      string
+	}{
+		"created":  {func(h *history) { h.put("@bob") }, false, `"ann"`},
+		"changed":  {func(h *history) { h.put("@ann", "@bob") }, true, `"ann"`},
+		"imported": {func(h *history) { h.reimport().put("@ann", "@bob") }, false, `"ann", "bob"`},
+	} {
+		withCluster(t, name, func(c *cluster) {
+			own := c.objects.put("@ann").snapshot()
+			test.forgotten(c.objects)
+			c.objects.replicaOn(2)
+			if own.lead().remove("@ann").replicaOn(1); !test.ownJournal {
+				own.damageLast()
+			}
+			c.mustReject(command{}, "delete only those that you had deleted: "+test.named+"\n")
+		})
+	}
 }
 
 // An import begins another log, whose indexes say nothing about the fork.

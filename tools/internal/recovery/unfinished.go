@@ -3,7 +3,7 @@ package recovery
 // From the first change of a shard with two histories until its saved rows are added, WorkDir may have the
 // only copy of them. The cluster map names the recovery meanwhile, so that the status shows it and the pieces
 // are not released. A file in WorkDir has the same id: the names of server and directory do not prove that
-// the rows are still there.
+// the rows are still there. That file also has the accepted findings (accepted.go), and stays until the report.
 
 import (
 	"cmp"
@@ -25,12 +25,24 @@ func (r *Run) unfinishedFile(m *topology.Map) string {
 	return r.file(fmt.Sprintf("recovered-history-%v.json", m.Cluster))
 }
 
-// ownUnfinished returns the recovery whose rows are in WorkDir, or the zero value.
-func (r *Run) ownUnfinished(m *topology.Map) (u topology.Unfinished) {
+// unfinished is the content of that file.
+type unfinished struct {
+	topology.Unfinished
+	// Accepted is nil in the file of an older release.
+	Accepted *accepted `json:"accepted,omitempty"`
+}
+
+// readUnfinished returns the zero value if WorkDir names no recovery.
+func (r *Run) readUnfinished(m *topology.Map) (u unfinished) {
 	if b, err := os.ReadFile(r.unfinishedFile(m)); err != nil || json.Unmarshal(b, &u) != nil {
-		return topology.Unfinished{}
+		return unfinished{}
 	}
 	return u
+}
+
+// ownUnfinished returns the recovery whose rows are in WorkDir, or the zero value.
+func (r *Run) ownUnfinished(m *topology.Map) topology.Unfinished {
+	return r.readUnfinished(m).Unfinished
 }
 
 // otherUnfinished returns the recovery that a map names, unless its rows are in WorkDir. The map may be nil.
@@ -72,13 +84,14 @@ func (r *Run) saveUnfinished(m *topology.Map) (u topology.Unfinished, err error)
 	if !slices.ContainsFunc(r.savedForks(m), hasRows) {
 		return u, nil
 	}
-	return r.writeUnfinished(m)
+	return r.writeUnfinished(m, nil)
 }
 
 // writeUnfinished names this recovery in WorkDir, with the id of an earlier run if there is one.
-func (r *Run) writeUnfinished(m *topology.Map) (u topology.Unfinished, err error) {
-	u = r.ownUnfinished(m)
-	if u.ID.IsZero() {
+// It replaces the accepted findings, unless a is nil.
+func (r *Run) writeUnfinished(m *topology.Map, a *accepted) (u topology.Unfinished, err error) {
+	saved := r.readUnfinished(m)
+	if u = saved.Unfinished; u.ID.IsZero() {
 		u.ID = ashlar.NewID()
 	}
 	if err := os.MkdirAll(r.WorkDir, 0o700); err != nil {
@@ -91,7 +104,7 @@ func (r *Run) writeUnfinished(m *topology.Map) (u topology.Unfinished, err error
 		return u, err
 	}
 	u.Server, u.WorkDir = strings.ToValidUTF8(u.Server, "?"), strings.ToValidUTF8(u.WorkDir, "?") // as the map's format requires
-	return u, writeJSON(r.unfinishedFile(m), u)
+	return u, writeJSON(r.unfinishedFile(m), unfinished{u, cmp.Or(a, saved.Accepted)})
 }
 
 // markUnfinished makes the cluster map name this recovery if it has rows to add, and no other. It is called
@@ -119,7 +132,7 @@ func (r *Run) postpone(ctx context.Context) error {
 	if _, other := r.otherUnfinished(m); other { // that one reconciles the shards too
 		return nil
 	}
-	own, err := r.writeUnfinished(m)
+	own, err := r.writeUnfinished(m, nil)
 	if err != nil {
 		return err
 	}
@@ -149,40 +162,60 @@ func (r *Run) clearUnfinished(ctx context.Context, u topology.Unfinished) error 
 	return err
 }
 
-// finish removes this recovery from the cluster map, once the saved rows are added. Its file goes last, or
-// a repeated run would take the entry in the map for that of another recovery.
+// finish removes this recovery from the cluster map, once the saved rows are added.
 func (r *Run) finish(ctx context.Context, m *topology.Map) error {
 	own := r.ownUnfinished(m)
 	if own.ID.IsZero() {
 		return nil
 	}
-	if err := r.clearUnfinished(ctx, own); err != nil {
-		return err
+	return r.clearUnfinished(ctx, own)
+}
+
+// removeUnfinished saves the findings of the report, which a further run prints again, and removes the file that
+// names this recovery. It follows finish, or a repeated run would take the entry in the map for another's.
+func (r *Run) removeUnfinished(m *topology.Map, rep *Report) error {
+	if r.ownUnfinished(m).ID.IsZero() {
+		return nil
+	}
+	if len(rep.Shards) > 0 {
+		if err := r.save(&rep.Findings); err != nil {
+			return err
+		}
 	}
 	return os.Remove(r.unfinishedFile(m))
 }
 
 // endUnfinished ends a recovery that was interrupted when all shards served again. It adds the rows in
-// WorkDir, and abandons those elsewhere if the operator accepts that. Last has its findings, or is nil.
+// WorkDir, and abandons those elsewhere if the operator accepts that. Last is an earlier recovery, or nil.
 func (r *Run) endUnfinished(ctx context.Context, m *topology.Map, last *Findings) (*Report, error) {
-	f := cmp.Or(last, &Findings{ID: m.Restore.Backup, Cluster: m.Name})
+	f := &Findings{ID: m.Restore.Backup, Cluster: m.Name}
+	r.noteSavedRows(m, f)
 	r.noteAbandoned(f, m)
 	switch _, other := r.otherUnfinished(m); {
 	case other && !r.AcceptDataLoss:
 		return nil, reject("nothing was changed, because %s.\nIf that directory is gone, continue with --accept-data-loss", f.Losses[0])
 	case other:
-		r.list("Loss", f.Losses[:1])
 	case m.Restore.Created.IsZero() && len(r.savedForks(m)) > 0 && !r.AcceptDataLoss:
 		return nil, reject("nothing was changed, because `ashlar gc release` has run since a recovery saved objects in %s, so they may be unreadable.\n"+
 			"Delete the files recovered-history-* there, or add the objects with --accept-data-loss", r.WorkDir)
-	default:
+	case len(f.Losses) > 0 && !r.AcceptDataLoss:
+		return nil, reject("nothing was changed, because data may be lost: %s\nContinue with --accept-data-loss", f.Losses[0])
+	case !r.caughtUp:
 		r.say("Continuing the interrupted recovery of cluster %q.", m.Name)
 	}
+	r.list("Loss", f.Losses)
+	rep := r.newReport(m, f)
+	if last != nil && r.readUnfinished(m).Accepted == nil { // otherwise it may be one that has ended
+		rep.include(&Report{Findings: *last})
+	}
 	if r.DryRun {
-		return &Report{Findings: *f}, ErrDryRun
+		return rep, ErrDryRun
+	}
+	if err := r.keepDone(m, rep); err != nil {
+		return nil, err
 	}
 	if err := r.markUnfinished(ctx, m); err != nil {
 		return nil, err
 	}
-	return r.report(ctx, f)
+	return r.report(ctx, &rep.Findings)
 }
