@@ -100,6 +100,7 @@ func TestOnlyCountsThatHaveEndedMakeSpaceForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := newObjects(t)
 		o.hosts[3] = slowHost{o.hosts[3].(member)}
+		o.publish()
 		ctx, stop := context.WithCancel(t.Context())
 		c := o.another(ctx, func(*Config) {})
 		count := func(n int) (wire.Count, error) {
@@ -132,6 +133,7 @@ func TestTheLeaderRunsOneCheckAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := newObjects(t)
 		o.hosts[3] = slowHost{o.hosts[3].(member)}
+		o.publish()
 		c := o.hosts[1].(member)
 		lead := func() (*tally, error) {
 			return c.begin(wire.CountRequest{ID: ashlar.NewID()}, nil, &health.CheckRequest{})
@@ -204,6 +206,7 @@ func TestRunRecordsRebuildsAndWaitsForItsCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, start := newObjects(t), time.Now()
 		o.m.Groups[0].Fills = []topology.Fill{{From: 1}}
+		o.publish()
 		cfg, resume := o.hosts[2].(member).cfg, make(chan struct{})
 		cfg.Store, cfg.Leads = metatest.NewModel(), func() bool { return true }
 		cfg.Status = func(context.Context) (s health.Status, _ error) {
@@ -267,6 +270,7 @@ func TestAHostIsAwaitedUntilItHasFailedSeveralTimesInARow(t *testing.T) {
 			if o.hosts[3] = h; c.down {
 				o.m.Hosts[2].State = topology.HostDown
 			}
+			o.publish()
 			r, err := o.hosts[1].(member).await(t.Context(), 3, request{}, func(r reply) bool { return r.More })
 			if r.More != (c.calls == 0) || r.More != (err == nil) || err != nil && h.calls != c.calls {
 				t.Errorf("%s: %v after %d calls", name, err, h.calls)

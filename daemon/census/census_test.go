@@ -23,11 +23,17 @@ import (
 
 const hostsOfRig, disksOfHost = 6, 2
 
-// rig is a few hosts with two disks each, whose indexes are lists, and one census each.
-type rig struct {
+// layout is the map of a rig, the pieces on its disks, and what responds for each host.
+type layout struct {
 	m     *topology.Map
 	disks map[ashlar.DiskID][]wire.ListedPiece
 	hosts map[ashlar.HostID]wire.Pieces
+}
+
+// rig is a few hosts with two disks each, whose indexes are lists, and one census each.
+type rig struct {
+	layout                        // only for the test, which changes it while the hosts run
+	seen   atomic.Pointer[layout] // for the hosts: the copy that publish made
 
 	leader atomic.Uint32 // the host that leads shard 0
 
@@ -45,12 +51,13 @@ type member struct {
 }
 
 func (h member) ListPieces(_ context.Context, req wire.ListRequest) (all []wire.DiskList, _ error) {
-	for _, d := range h.r.m.Disks {
+	seen := h.r.seen.Load()
+	for _, d := range seen.m.Disks {
 		if d.Host != h.id {
 			continue
 		}
 		l := wire.DiskList{Disk: d.ID}
-		for _, p := range h.r.disks[d.ID] {
+		for _, p := range seen.disks[d.ID] {
 			if bytes.Compare(p.Stripe[:], req.From[:]) < 0 || req.To != (ashlar.StripeID{}) && bytes.Compare(p.Stripe[:], req.To[:]) >= 0 {
 				continue
 			}
@@ -72,7 +79,7 @@ type first struct {
 
 func (h first) HasPieces(_ context.Context, disk ashlar.DiskID, ids []wire.PieceID) (has []bool, _ error) {
 	for _, id := range ids {
-		has = append(has, slices.ContainsFunc(h.r.disks[disk], func(p wire.ListedPiece) bool { return p.PieceID == id }))
+		has = append(has, slices.ContainsFunc(h.r.seen.Load().disks[disk], func(p wire.ListedPiece) bool { return p.PieceID == id }))
 	}
 	return has, nil
 }
@@ -111,7 +118,8 @@ func (s store) Get(context.Context, ashlar.ShardID, []byte) (meta.Row, error) {
 }
 
 func newRig(t *testing.T) *rig {
-	r := &rig{disks: map[ashlar.DiskID][]wire.ListedPiece{}, hosts: map[ashlar.HostID]wire.Pieces{}, missing: map[wire.PieceID]bool{}}
+	r := &rig{missing: map[wire.PieceID]bool{}}
+	r.disks, r.hosts = map[ashlar.DiskID][]wire.ListedPiece{}, map[ashlar.HostID]wire.Pieces{}
 	r.m = &topology.Map{Epoch: 1, Shards: []topology.Shard{{}}, Settings: topology.Settings{GroupBits: 2}, Groups: make([]topology.Group, 4)}
 	for h := range hostsOfRig {
 		r.m.Hosts = append(r.m.Hosts, topology.Host{ID: ashlar.HostID(h + 1), Name: fmt.Sprint("h", h+1)})
@@ -129,8 +137,8 @@ func newRig(t *testing.T) *rig {
 	t.Cleanup(func() { cancel(); wg.Wait() })
 	for h := range hostsOfRig {
 		c := New(Config{
-			Maps:  func() *topology.Map { return r.m },
-			Dial:  func(id ashlar.HostID) (wire.Pieces, error) { return r.hosts[id], nil },
+			Maps:  func() *topology.Map { return r.seen.Load().m },
+			Dial:  func(id ashlar.HostID) (wire.Pieces, error) { return r.seen.Load().hosts[id], nil },
 			Store: store{r: r}, Leads: func() bool { return r.leader.Load() == uint32(h+1) }, Settle: time.Minute, Period: time.Hour, confirm: time.Microsecond,
 			Whose: func(_ context.Context, _ topology.Seat, id wire.PieceID) (string, bool, error) {
 				return "b/" + id.Stripe.String()[30:], id.Stripe[15] != 0xff, nil
@@ -142,10 +150,22 @@ func newRig(t *testing.T) *rig {
 				return true
 			},
 		})
-		wg.Go(func() { c.Run(ctx) })
 		r.hosts[ashlar.HostID(h+1)] = member{Census: c, r: r, id: ashlar.HostID(h + 1)}
 	}
+	r.publish()
+	for _, h := range r.hosts {
+		wg.Go(func() { h.(member).Run(ctx) })
+	}
 	return r
+}
+
+// publish shows the hosts what the test has changed in the layout.
+func (r *rig) publish() {
+	next := layout{m: r.m.Clone(), disks: map[ashlar.DiskID][]wire.ListedPiece{}, hosts: maps.Clone(r.hosts)}
+	for id, pieces := range r.disks {
+		next.disks[id] = slices.Clone(pieces)
+	}
+	r.seen.Store(&next)
 }
 
 // put stores a piece on a disk.
@@ -160,9 +180,10 @@ func (r *rig) sort() {
 	}
 }
 
-// count lets a host count everything.
+// count publishes the layout, and lets a host count everything.
 func (r *rig) count(t *testing.T, by ashlar.HostID) wire.Count {
 	t.Helper()
+	r.publish()
 	req := wire.CountRequest{ID: ashlar.NewID()}
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		c, err := r.hosts[by].(member).CountStripes(t.Context(), req)

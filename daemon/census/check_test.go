@@ -38,7 +38,6 @@ type objects struct {
 
 func newObjects(t *testing.T) *objects {
 	o := &objects{rig: newRig(t), store: metatest.NewModel(), rows: map[string]ashlar.Extent{}, deleted: map[string]bool{}}
-	synctest.Wait()
 	o.m.Shards = make([]topology.Shard, 3)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -66,6 +65,7 @@ func newObjects(t *testing.T) *objects {
 		o.hosts[id] = member{Census: c, r: o.rig, id: id}
 		wg.Go(func() { c.Run(ctx) })
 	}
+	o.publish()
 	synctest.Wait()
 	return o
 }
@@ -93,6 +93,25 @@ func (o *objects) refers(_ context.Context, id ashlar.StripeID, owner ashlar.Own
 	return "b/" + owner.Key, o.rows[owner.Key].Write == id.Write() && !o.deleted[owner.Key], nil
 }
 
+// locked lets a test use the fields under rig.mu while a check may be running.
+func (o *objects) locked(fn func()) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	fn()
+}
+
+// repairs returns the pieces that have been queued for repair.
+func (o *objects) repairs() (all []stripe.Missed) {
+	o.locked(func() { all = slices.Clone(o.queued) })
+	return all
+}
+
+// orphans returns the stripes that have been reported as orphans.
+func (o *objects) orphans() (all []ashlar.StripeID) {
+	o.locked(func() { all = slices.Clone(o.orphaned) })
+	return all
+}
+
 // add stores an object of one 4+2 stripe without some of its pieces.
 func (o *objects) add(key string, without ...int) ashlar.StripeID {
 	x := ashlar.Extent{Write: ashlar.WriteID(len(o.rows) + 1), Bytes: 100, StripeBytes: 100, Large: ashlar.Code{K: 4, M: 2}}
@@ -109,9 +128,10 @@ func (o *objects) add(key string, without ...int) ashlar.StripeID {
 
 var everyPiece = []int{0, 1, 2, 3, 4, 5}
 
-// heartbeats lets the leader of shard 0 send some, and returns its last report.
+// heartbeats publishes the layout, lets the leader of shard 0 send some, and returns its last report.
 func (o *objects) heartbeats(n int, wanted *health.CheckRequest) (r *health.Check) {
 	o.sort()
+	o.publish()
 	for range n {
 		r = o.hosts[1].(member).Report(wanted)
 		time.Sleep(time.Second)
@@ -161,8 +181,12 @@ func TestRowsAreMergedWithTheDisks(t *testing.T) {
 			t.Errorf("the heartbeat has %+v", r)
 		}
 		for id, h := range o.hosts {
-			if c := h.(member); len(c.mu.tables) > 0 || !c.Swept() {
-				t.Errorf("host %v keeps %d lists; it looked for orphans: %v", id, len(c.mu.tables), c.Swept())
+			c := h.(member)
+			c.mu.Lock()
+			lists := len(c.mu.tables)
+			c.mu.Unlock()
+			if lists > 0 || !c.Swept() {
+				t.Errorf("host %v keeps %d lists; it looked for orphans: %v", id, lists, c.Swept())
 			}
 		}
 	})
@@ -181,12 +205,12 @@ func TestOnlyPositionsWithEveryPieceAreConfirmed(t *testing.T) {
 		if r := o.heartbeats(3, &health.CheckRequest{Epoch: 2}); r.Epoch != 0 {
 			t.Fatalf("a check began with a map that is too old: %+v", r)
 		}
-		if r := o.heartbeats(3, &health.CheckRequest{Epoch: 1}); !slices.Equal(r.Filled, fills[:1]) || len(o.queued) > 0 {
-			t.Fatalf("during the rebuild: %+v, queued %v", r, o.queued)
+		if r := o.heartbeats(3, &health.CheckRequest{Epoch: 1}); !slices.Equal(r.Filled, fills[:1]) || len(o.repairs()) > 0 {
+			t.Fatalf("during the rebuild: %+v, queued %v", r, o.repairs())
 		}
 		o.heartbeats(3, &health.CheckRequest{Epoch: 1, Filled: fills[1:]})
-		if len(o.queued) == 0 || o.queued[0].PieceID != (wire.PieceID{Stripe: id, Index: 2}) {
-			t.Fatalf("the rebuild has missed a piece: queued %v", o.queued)
+		if q := o.repairs(); len(q) == 0 || q[0].PieceID != (wire.PieceID{Stripe: id, Index: 2}) {
+			t.Fatalf("the rebuild has missed a piece: queued %v", q)
 		}
 		o.put(id, ashlar.Code{K: 4, M: 2}, 2, g.Disks[2], time.Time{})
 		if r := o.heartbeats(10, &health.CheckRequest{Epoch: 1, Filled: fills[1:]}); !slices.Equal(r.Filled, fills) {
@@ -225,7 +249,8 @@ func TestOnlyACheckThatSawEverythingIsComplete(t *testing.T) {
 			{"a host is silent", gone{err: ashlar.E("test", "", ashlar.Unavailable, nil)}, false, false},
 			{"a host cannot list its disks", first{r: o.rig}, false, false},
 		} {
-			o.hosts[3], o.down = c.third, c.shardDown
+			o.hosts[3] = c.third
+			o.locked(func() { o.down = c.shardDown })
 			count := o.count(t, 1)
 			if got := o.hosts[2].(member).LastComplete(t.Context()); got.Equal(count.Ended) != c.want || !c.want && !got.IsZero() {
 				t.Errorf("%s: the last complete check ended at %v", c.name, got)
@@ -243,14 +268,15 @@ func TestAnIncompleteCheckProvesNothing(t *testing.T) {
 		}
 		o.heartbeats(3, &health.CheckRequest{Epoch: 1})
 
-		o.down, o.m.Epoch = true, 2
+		o.locked(func() { o.down = true })
+		o.m.Epoch = 2
 		o.m.Groups[0].Fills = []topology.Fill{{From: 1, Since: 2}}
 		r := o.heartbeats(3, &health.CheckRequest{Epoch: 2})
-		if r.Error == "" || r.Epoch != 1 || r.Unreadable != 1 || len(r.Filled) > 0 || len(o.orphaned) > 0 {
-			t.Fatalf("without shard 1: %+v, orphans %v", r, o.orphaned)
+		if r.Error == "" || r.Epoch != 1 || r.Unreadable != 1 || len(r.Filled) > 0 || len(o.orphans()) > 0 {
+			t.Fatalf("without shard 1: %+v, orphans %v", r, o.orphans())
 		}
 
-		o.down, o.deleted["lost"] = false, true
+		o.locked(func() { o.down, o.deleted["lost"] = false, true })
 		third := o.hosts[3]
 		o.hosts[3] = gone{err: ashlar.E("test", "", ashlar.Unavailable, nil)}
 		if r := o.heartbeats(10, &health.CheckRequest{Epoch: 2}); r.Error != "no response from h3" || r.Epoch != 1 {

@@ -42,6 +42,7 @@ func TestPagesAreAskedOfHostsThatHavePieces(t *testing.T) {
 		}
 		var calls atomic.Int64
 		r.hosts[6] = counted{r.hosts[6].(member), &calls}
+		r.publish()
 		tally := newTally(ashlar.NewID())
 		r.hosts[1].(member).share(t.Context(), r.m, wire.CountRequest{Parts: 4, Bits: 2}, nil, tally)
 		if c := tally.count(); c.Stripes != stripes || c.Lacking != 0 || c.Displaced != 1 || calls.Load() > 2 {

@@ -20,6 +20,7 @@ import (
 // restarting is a host that can be restarted. Listing range n takes it 4n seconds.
 type restarting struct {
 	member
+	cfg     Config // of the next start
 	running atomic.Pointer[Census]
 	stop    func()
 	lists   [4]atomic.Int64 // by range
@@ -82,10 +83,12 @@ func newRestarting(t *testing.T, intact int) (o *objects, hosts []*restarting) {
 	o.sort()
 	o.leader.Store(1)
 	for id := range ashlar.HostID(hostsOfRig) {
-		h := &restarting{member: o.hosts[id+1].(member)}
+		m := o.hosts[id+1].(member)
+		h := &restarting{member: m, cfg: m.cfg}
 		h.start(t)
 		o.hosts[id+1], hosts = h, append(hosts, h)
 	}
+	o.publish()
 	return o, hosts
 }
 
@@ -118,7 +121,7 @@ func TestARestartRepeatsOnlyUnfinishedRanges(t *testing.T) {
 			}
 			r := leader.result(t)
 			c, err := Last(t.Context(), o.store)
-			if err != nil || r.Error != "" || r.Unreadable != 20 || !r.Began.Equal(began) || c.Stripes != 120 || c.Lacking != 20 || len(o.orphaned) > 0 {
+			if err != nil || r.Error != "" || r.Unreadable != 20 || !r.Began.Equal(began) || c.Stripes != 120 || c.Lacking != 20 || len(o.orphans()) > 0 {
 				t.Errorf("host %d: %+v, %+v, %v", restarted+1, r, c, err)
 			}
 			if again := hosts[0].lists[0].Load() - first; first == 0 || again > 0 {
@@ -158,9 +161,7 @@ func TestAContinuedCheckIsAsOldAsItsOldestPart(t *testing.T) {
 		next := *o.m
 		next.Epoch, next.Groups = 2, slices.Clone(next.Groups)
 		next.Groups[0].Fills = []topology.Fill{{From: 1, Since: 2}}
-		cfg := hosts[0].cfg
-		cfg.Maps = func() *topology.Map { return &next }
-		hosts[0].Census = New(cfg)
+		hosts[0].cfg.Maps = func() *topology.Map { return &next }
 
 		doubled, restored := next, next
 		doubled.Settings.GroupBits, restored.Restore.Created = 3, time.Now()
@@ -226,14 +227,12 @@ func TestRowScansCountAsWork(t *testing.T) {
 		var scanning atomic.Int64
 		for _, h := range hosts {
 			h.stop()
-			cfg := h.cfg
-			cfg.Rows = func(ctx context.Context, s []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
+			h.cfg.Rows = func(ctx context.Context, s []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
 				scanning.Add(1)
 				defer scanning.Add(-1)
 				_ = ashlar.Sleep(ctx, time.Minute)
 				return o.each(ctx, s, fn)
 			}
-			h.member.Census = New(cfg)
 			h.start(t)
 		}
 		const seconds = 1800
