@@ -24,6 +24,10 @@ var ErrMismatch = errors.New("the encryption keys of this gateway are not the cl
 
 var errNotCompared = errors.New("the gateway has not compared its encryption keys with the cluster's yet: check that metadata shard 0 responds")
 
+// errUnproven holds a new key back. The file that has it may turn out to be the wrong one, and the
+// remedy for that overwrites the file.
+var errUnproven = errors.New("some metadata shards do not respond, and may need keys that this keyring lacks")
+
 // mismatchError says why a gateway's keys are not the cluster's.
 type mismatchError struct{ why string }
 

@@ -68,8 +68,11 @@ func (l *Live) claim(ctx context.Context, k Key, named bool) error {
 			return nil
 		}
 		l.mu.Lock()
-		c := l.mu.census
+		c, unproven := l.mu.census, l.mu.unproven
 		l.mu.Unlock()
+		if unproven && r.Find(k) == nil {
+			return ashlar.E("keyring: seal", k.Name, ashlar.Unavailable, errUnproven)
+		}
 		for _, g := range r.Lacking(k) {
 			// An sse-s3 key would become the current one, which waits for offline gateways too.
 			if g.Keyring != "" && !l.Self.is(g) && (k.Kind == KindS3 || c.mayBeOnline(g.Name)) {

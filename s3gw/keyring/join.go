@@ -28,8 +28,8 @@ const (
 	// the quorum is missing from the status for a moment.
 	confirmAfter = 2 * time.Second
 	seenEvery    = time.Hour
-	// sampleEvery is how often rows are sampled again while that settles nothing, and remindEvery
-	// how often a mismatch is logged again.
+	// sampleEvery is how often rows are sampled again while all shards respond and that settles
+	// nothing, and remindEvery how often a mismatch is logged again.
 	sampleEvery = time.Minute
 	remindEvery = time.Minute
 	// movedFor is how long a gateway with a new address waits for its previous process to end.
@@ -100,6 +100,7 @@ type member struct {
 	needed     []Key
 	sample     sample
 	settled    bool // the sample has confirmed the roster, and is not tried again
+	unproven   bool // the roster may lack a key that a silent shard needs
 	notInVault []Key
 	reminded   time.Time
 }
@@ -200,7 +201,7 @@ func (m *member) round(ctx context.Context, cluster *topology.Map) error {
 			errors.As(m.mismatch(file, roster.Missing(file)), &found.mismatch)
 		}
 	}
-	found.roster, found.sample = roster, m.sample
+	found.roster, found.sample, found.unproven = roster, m.sample, m.unproven
 	m.hasPending = len(file.pending(roster)) > 0
 	before := m.view.Load()
 	m.mu.Lock()
@@ -234,14 +235,20 @@ func (m *member) compare(ctx context.Context, r *Roster, file *Ring, cluster *to
 	if m.sample.generation != cluster.Generation {
 		m.sample, m.settled = sample{keys: m.sample.keys, generation: cluster.Generation}, false // see withEarlier
 	}
-	if unconfirmed := isNew || r.Generation != cluster.Generation; !m.settled && (unconfirmed || vaultUnknown) {
-		if time.Since(m.sample.taken) >= sampleEvery || isNew && !m.sample.complete {
+	unconfirmed := isNew || r.Generation != cluster.Generation
+	if !m.settled && (unconfirmed || vaultUnknown) {
+		every := sampleEvery
+		if unconfirmed && !m.sample.complete { // the gateway may be ready only because a shard is silent
+			every = rosterEvery
+		}
+		if time.Since(m.sample.taken) >= every || isNew && !m.sample.complete {
 			m.takeSample(ctx, len(cluster.Shards))
 		}
 		if unconfirmed {
 			opening, missing = m.sample.try(ctx, r, file)
 		}
 	}
+	m.unproven = unconfirmed && !m.sample.complete
 	if err := m.mismatch(file, slices.Concat(r.Missing(file), missing, m.missingInVault(ctx, r))); err != nil {
 		return err
 	}
@@ -373,6 +380,8 @@ func (m *member) accept(r *Roster, file *Ring, c census) (waiting string) {
 	for _, k := range file.pending(r) {
 		since, known := m.unopposed[k]
 		switch why := c.opposes(r, k); {
+		case m.unproven:
+			waiting = errUnproven.Error()
 		case why != "":
 			waiting = why
 		case !known:

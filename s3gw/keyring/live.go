@@ -52,6 +52,7 @@ type comparison struct {
 	roster     *Roster // nil until it is known
 	generation uint64  // of the cluster map before the roster was read
 	sample     sample
+	unproven   bool // see member
 	mismatch   *mismatchError
 }
 

@@ -120,6 +120,51 @@ func TestSilentShardEndsNoMismatch(t *testing.T) {
 	})
 }
 
+// The remedy for the mismatch overwrites the file, so a key that only this file has must seal nothing.
+func TestWrongKeyringBesideASilentShard(t *testing.T) {
+	for _, correct := range []bool{false, true} {
+		inRig(t, func(t *testing.T, r *rig) {
+			old, next := line("sse-s3", "old"), line("sse-s3", "new")
+			g := r.start("g", old)
+			pass()
+			before := r.snapshot()
+			g.copy(old + next)
+			pass()
+			g.wantSeals("new")
+			g.stop()
+
+			r.restoreRoster(before) // only the object shows the new key
+			r.noScans.Store(true)
+			file := old + line("sse-s3", "stray") + line("kms", "named")
+			if correct {
+				file = old + next + line("kms", "named")
+			}
+			g = r.start("g", file)
+			defer g.stop()
+			time.Sleep(10*time.Minute + 5*time.Second)
+			if name, err := g.put("unnamed", ""); err != nil || name != "old" || !strings.Contains(g.Report().Waiting, "do not respond") {
+				t.Errorf("want a write with the old key, got %q, %v and %+v", name, err, g.Report())
+			}
+			if _, err := g.put("named", "named"); !ashlar.Is(err, ashlar.Unavailable) {
+				t.Errorf("a write with a key that the roster lacks: %v", err)
+			}
+
+			r.noScans.Store(false)
+			if pass(); correct {
+				g.wantSeals("new")
+				must(g.put("named", "named"))
+				return
+			}
+			g.wantMismatch("lacks sse-s3 new")
+			g.stop()
+			g = r.start("g", old+next)
+			if pass(); !g.ready() || len(r.unreadable(g)) > 0 {
+				t.Errorf("the right keyring cannot open %v, and reports %+v", r.unreadable(g), g.Report())
+			}
+		})
+	}
+}
+
 func TestSecretsShowTheKeyOfAStoreWithoutRoster(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		accounts := must(iam.NewStatic(iam.KeyConfig{AccessKey: "root", SecretKey: "secret"}, nil))
