@@ -162,6 +162,8 @@ type Log struct {
 	vanished  vanished
 	// setBackFrom: see SetBackFrom; Open alone writes it.
 	setBackFrom uint64
+	// sequenceOffset is asideOffset or 0; Open alone writes it.
+	sequenceOffset uint64
 	// checkOutage is called after a failed read. It is nil except during Open: see unreadable.go.
 	checkOutage func(context.Context)
 
@@ -224,8 +226,9 @@ func (l *Log) Recent() []int {
 }
 
 // Sequence is how far the log is: the greatest number of a record that is durable. A
-// disk that comes back with less was set back in time.
-func (l *Log) Sequence() uint64 { return l.published.Load() }
+// disk that comes back with less was set back in time. It is far greater while a segment
+// is set aside, because that segment may hold deletes.
+func (l *Log) Sequence() uint64 { return l.published.Load() + l.sequenceOffset }
 
 // Err returns nil while the log accepts writes, else why it is fenced.
 func (l *Log) Err() error {

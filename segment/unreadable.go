@@ -30,6 +30,10 @@ const (
 	generationGap = 1 << 16
 )
 
+// asideOffset is added to Sequence while a segment is set aside. The quorum stores that number, so it sees
+// a decrease once the segment is readable, even if the index is lost or the next run ends before it reports.
+const asideOffset = 1 << 52
+
 var errReappeared = errors.New("a segment that could not be read has pieces that the index lacks")
 
 // watchForOutage makes an outage of the device cancel the recovery. The caller calls stop once
@@ -73,8 +77,12 @@ func (s *segment) wasSetAside() bool {
 // may hide pieces, and the second may have revealed deletes. Either way, sequenceGap hides a real set-back.
 // The number is beyond the reach of this run, so that no append can hide the decrease.
 func (r *recovery) reportAsSetBack() {
+	l := r.log
+	if len(r.aside) > 0 {
+		l.sequenceOffset = asideOffset
+	}
 	if len(r.aside) > 0 || r.wasAside {
-		r.log.setBackFrom = max(r.log.setBackFrom, r.top+sequenceGap)
+		l.setBackFrom = max(l.setBackFrom, r.top+sequenceGap+l.sequenceOffset)
 	}
 }
 

@@ -247,6 +247,33 @@ func TestATombstoneThatBecomesReadableCountsAsASetBack(t *testing.T) {
 	d.wantSetBack(1)
 }
 
+// The cluster may have counted on the piece meanwhile. Only the quorum's memory is left to show its loss.
+func TestATombstoneThatBecomesReadableLowersTheSequence(t *testing.T) {
+	for name, restart := range map[string]func(*disk){
+		"the index is lost":         (*disk).loseIndex,
+		"a run ends without a word": func(d *disk) { d.reopen(); d.reopen() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDisk(t)
+			r := d.put(1, 1, 5000)
+			at := segmentAt(0) + int64(d.log.table[0].end.Load())
+			d.drop(r)
+			d.kill()
+			d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: at, To: at + format.BatchBytes})
+			d.loseIndex()
+			d.want(r)
+			reported := d.log.Sequence()
+			d.reopen()
+			d.dev.Clear()
+			restart(d)
+			d.wantKind(ashlar.NotFound, r)
+			if d.put(2, 1, 100); d.log.Sequence() >= reported {
+				t.Errorf("the log was at %d with the piece, and is at %d without it", reported, d.log.Sequence())
+			}
+		})
+	}
+}
+
 // newFull returns a log with one free segment, the last. Each of the others has three of the records.
 func newFull(t *testing.T) (d *disk, all []*Record) {
 	d = newDisk(t)
