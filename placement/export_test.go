@@ -2,10 +2,15 @@ package placement
 
 import (
 	"context"
+	"encoding/json"
+	"time"
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
+
+	"ashlar/placement/health"
+	"ashlar/placement/wire"
 )
 
 // Cut makes the member and the named others deaf to one another, as a cut
@@ -104,4 +109,34 @@ func (m *Member) Advice() string {
 		return *advice
 	}
 	return ""
+}
+
+// Status is the member's response to a client, without the client's deadline.
+func (m *Member) Status(ctx context.Context) (st health.Status, err error) {
+	reply, err := (&service{m: m}).Status(ctx, &wire.StatusRequest{})
+	if err == nil {
+		err = json.Unmarshal(reply.GetStatus(), &st)
+	}
+	return st, err
+}
+
+// WithOneStatus runs do while the leader computes no new status. It reports whether the member has
+// led all that time.
+func (m *Member) WithOneStatus(do func()) bool {
+	s := m.sched.Load()
+	if s == nil {
+		return false
+	}
+	if _, err := s.judge(); err != nil {
+		return false
+	}
+	keepUntil := func(until time.Time) {
+		s.verdict.Lock()
+		defer s.verdict.Unlock()
+		s.verdict.until = until
+	}
+	keepUntil(time.Now().AddDate(1, 0, 0))
+	defer keepUntil(time.Time{})
+	do()
+	return m.sched.Load() == s
 }

@@ -270,19 +270,22 @@ func TestSameAnswer(t *testing.T) {
 	q := startQuorum(t, 3, newCluster())
 	hosts := sixHosts(q)
 	wait(t, hosts[0].c, "formed", (*topology.Map).Formed)
-	var clients []*client.Client
-	for _, addr := range q.addrs() {
-		clients = append(clients, q.client(addr))
-	}
-	answers := make([]health.Status, len(clients))
-	// A new map, such as the one that raises the feature level, may come between two answers.
-	eventually(t, "all are healthy at one epoch", func() bool {
-		for i, c := range clients {
-			if answers[i] = status(t, c); answers[i].Verdict != health.Healthy || answers[i].Epoch != answers[0].Epoch {
-				return false
+	answers := make([]health.Status, len(q.members))
+	askAll := func() {
+		for i, m := range q.members {
+			var err error
+			if answers[i], err = m.Status(t.Context()); err != nil {
+				t.Fatal(err)
 			}
+			answers[i].AgeSeconds = 0
 		}
-		return true
+	}
+	// Two computations can differ at one epoch: a late ping takes a member off the list of services.
+	eventually(t, "all follow one leader, which calls the cluster healthy", func() bool {
+		leader := q.members[q.leader()]
+		return leader.WithOneStatus(askAll) && !slices.ContainsFunc(answers, func(st health.Status) bool {
+			return st.Verdict != health.Healthy || st.Placement.Leader != leader.Name()
+		})
 	})
 	var first string
 	for i, st := range answers {
