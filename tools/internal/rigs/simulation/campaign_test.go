@@ -47,6 +47,9 @@ const (
 	workerRuns = 100
 )
 
+// laterSeeds are fixed too. They have events that the first ones lack.
+var laterSeeds = []uint64{174, 296}
+
 func TestMain(m *testing.M) {
 	if os.Getenv(workerEnv) == "" {
 		if err := seeded.Relink(); err != nil { // the tests of seeded fail if this is a defect
@@ -67,7 +70,7 @@ func TestCampaign(t *testing.T) {
 		if testing.Short() {
 			last /= 5
 		}
-		totals := campaign(t, 1, last)
+		totals := campaign(t, 1, last, laterSeeds...)
 		totals.PrintPaths(os.Stdout)
 		all := last == fixedSeeds && *only == "" && !*restores && !*sites && !t.Failed()
 		if paths := totals.Unreached(); all && len(paths) > 0 {
@@ -233,17 +236,24 @@ func (w *worker) stop() {
 	}
 }
 
-func campaign(t *testing.T, first, last uint64) *Totals {
+// campaign runs the seeds from first to last, and the others.
+func campaign(t *testing.T, first, last uint64, others ...uint64) *Totals {
 	var (
 		mu          sync.Mutex
 		wg          sync.WaitGroup
 		totals      Totals
 		next        = first
+		all         = last - first + 1 + uint64(len(others))
 		began, told = time.Now(), time.Now()
 	)
 	take := func() (uint64, bool) {
 		mu.Lock()
 		defer mu.Unlock()
+		if len(others) > 0 {
+			seed := others[0]
+			others = others[1:]
+			return seed, true
+		}
 		next++
 		return next - 1, next-1 <= last && totals.Failed < *failures
 	}
@@ -275,7 +285,7 @@ func campaign(t *testing.T, first, last uint64) *Totals {
 				failed := totals.Failed
 				if time.Since(told) > 30*time.Second {
 					told = time.Now()
-					fmt.Printf("%d of %d seeds after %v, %d failed\n", totals.Seeds, last-first+1, time.Since(began).Round(time.Second), failed)
+					fmt.Printf("%d of %d seeds after %v, %d failed\n", totals.Seeds, all, time.Since(began).Round(time.Second), failed)
 				}
 				mu.Unlock()
 				if r.Failure != nil {

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -43,6 +44,8 @@ type device struct {
 	missing map[segment.Key]segment.Info
 	// sequence is that of the log when it was closed.
 	sequence uint64
+	// bad is nil unless some blocks are or were unreadable.
+	bad *badBlocks
 }
 
 // deviceWrite is an append, or a delete if it has no record.
@@ -79,10 +82,21 @@ type slowDevice struct {
 	*simdev.Device
 	w    *world
 	slow atomic.Bool // not while the log opens, which the director waits for
+	bad  *badBlocks  // that of the device
+}
+
+func (s *slowDevice) ReadAt(p []byte, off int64) (int, error) {
+	if s.bad != nil && s.bad.anyIn(off, off+int64(len(p))) {
+		return 0, syscall.EIO
+	}
+	return s.Device.ReadAt(p, off)
 }
 
 func (s *slowDevice) WriteAt(p []byte, off int64) (int, error) {
 	n, err := s.Device.WriteAt(p, off)
+	if err == nil && s.bad != nil {
+		s.bad.remove(off, off+int64(n))
+	}
 	if err == nil && s.slow.Load() {
 		s.w.delay(s.w.ctx, s.w.shape.DiskDelay/2)
 	}
@@ -95,13 +109,17 @@ func (l *diskLog) open() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if d.opening == l && d.device != nil {
-		dev := &slowDevice{Device: d.device.medium, w: w}
+		dev := &slowDevice{Device: d.device.medium, w: w, bad: d.device.bad}
 		opt := segment.Options{
 			Disk: d.id, IndexDir: indexDir, IndexFS: d.device.index, IndexCacheBytes: ashlar.MiB, SegmentBytes: format.SegmentBytesMin,
 			IOTimeout: logTimeout, CompactBytesPerSecond: 1 << 60, Unused: d.closed.IsZero(), Pacer: d.host.pacer, Log: w.log.With("name", d.name),
 		}
 		w.mu.Unlock()
 		log, listed, err := openLog(dev, opt)
+		var unreadable map[segment.Key]segment.Info
+		if err == nil && dev.bad != nil {
+			unreadable, err = unreadablePieces(log)
+		}
 		dev.slow.Store(true)
 		w.mu.Lock()
 		switch l.real = log; {
@@ -112,6 +130,9 @@ func (l *diskLog) open() bool {
 			return false
 		default:
 			l.setBackFrom = log.SetBackFrom()
+			if dev.bad != nil {
+				l.followBadBlocks(listed, unreadable)
+			}
 			l.noteLost(listed)
 			w.checkIndex(d, listed)
 		}
@@ -212,7 +233,9 @@ func (l *diskLog) write(key segment.Key, r *segment.Record) (err error) {
 	}
 	this := &deviceWrite{r, make(chan struct{})}
 	defer close(this.done)
-	dev.unsure[key] = this
+	if dev.unsure[key] = this; r != nil {
+		l.d.appended[key] = r
+	}
 	w.mu.Unlock()
 	if r != nil {
 		err = l.real.Append(context.Background(), r)

@@ -37,6 +37,8 @@ type disk struct {
 	sorted   []segment.Key // nil after a change
 	used     int64
 	sequence uint64
+	// appended has the last record of each key that a real log was given. Bad blocks can bring one back.
+	appended map[segment.Key]*segment.Record
 
 	failed    int // the number of events that keep it out of service
 	crammed   int // the number of events that leave it no space, not even the journal's reserve

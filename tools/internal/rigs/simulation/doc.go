@@ -30,7 +30,8 @@
 //   - Gateways: write most large objects directly; die during a PUT, or after it with pieces unsent.
 //   - Readers: of the change feed, of events, and from followers with a session token.
 //   - Disks: die, go offline, hang, fill up, lose capacity to other programs and regain it, drop copies that
-//     they acknowledge, fail the journal's writes for longer than trash-grace, flip a bit before a compaction.
+//     they acknowledge, fail the journal's writes for longer than trash-grace, flip a bit before a compaction,
+//     have unreadable blocks when their host restarts (only seeds above 100).
 //   - Hosts: die, lose power, hang, restart, lose their state directory; a zone goes offline.
 //   - State directories: fill up, rot.
 //   - Snapshots: in two fifths of the seeds; see Snapshots below.
@@ -241,7 +242,7 @@
 //   - A row that refers to deleted pieces: if it came back with a recovery after the journal had met a full
 //     disk, with one that reports damage or gives no time, or with a restore that the cluster cannot notice.
 //   - A real log that differs from its device: for a write that a crash interrupted, and for a piece that the
-//     log has reported as lost.
+//     log has reported as lost. After blocks were unreadable, also if the quorum can see that it was set back.
 //   - A transition at any time: always, since only the final class is checked.
 //   - An expiry at any time: if its own outcome is unknown, or it overlaps a recovery.
 //   - The expiry of a locked version: if the last request for that lock has an unknown outcome.

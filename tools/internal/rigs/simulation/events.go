@@ -74,6 +74,7 @@ var kinds = []struct {
 	{"backup-killed", 0, (*world).backupKilled},
 	{"device-rots", 0, (*world).deviceRots},
 	{"check-interrupted", 0, (*world).checkInterrupted},
+	{"blocks-unreadable", 0, (*world).blocksUnreadable}, // see addUnreadableBlocks
 }
 
 // moveCauses are the kinds that start a move soon. Each scenario has one among its kinds.

@@ -80,6 +80,7 @@ func (w *world) addDisk(h *host, name string) *disk {
 	}
 	d := &disk{name: name, host: h, pieces: map[segment.Key]*segment.Record{}, lost: map[segment.Key]time.Time{}, sequence: 1}
 	d.id = ashlar.DiskID(ashlar.NewID())
+	d.appended = map[segment.Key]*segment.Record{}
 	w.change(func() {
 		if w.shape.RealLogs {
 			d.device = newDevice(w.rand)

@@ -44,8 +44,11 @@ func (h watcher) WithGroup(name string) slog.Handler     { return watcher{h.w, h
 
 func (h watcher) Handle(ctx context.Context, r slog.Record) error {
 	line := r.Message
-	if line == damageMessage {
+	switch line {
+	case damageMessage:
 		h.w.reached(pathCompactionDamage)
+	case asideMessage:
+		h.w.reached(pathSetAside)
 	}
 	for a := range r.Attrs {
 		if _, isError := a.Value.Any().(error); isError || a.Value.Kind() == slog.KindString {

@@ -19,6 +19,7 @@ const (
 	pathCompaction       = "log that has compacted"
 	pathCompactionDamage = "compaction of a damaged record"
 	pathDamageRebuilt    = "damaged piece that the cluster rebuilds"
+	pathSetAside         = "segment that a start sets aside"
 	pathAutomaticSplit   = "automatic split"
 	pathCacheServes      = "removed bucket or key that is still cached"
 	pathCacheValidates   = "cache that reads which rows have changed"
@@ -37,7 +38,7 @@ const (
 )
 
 var hardPaths = []string{
-	pathScanPage, pathBackupPage, pathBackupContinued, pathCheckContinued, pathCompaction, pathCompactionDamage, pathDamageRebuilt,
+	pathScanPage, pathBackupPage, pathBackupContinued, pathCheckContinued, pathCompaction, pathCompactionDamage, pathDamageRebuilt, pathSetAside,
 	pathAutomaticSplit, pathCacheServes, pathCacheValidates, pathBucketQuota, pathAccountQuota, pathAdmitted,
 	pathExpiry, pathNoncurrent, pathNoncurrentKept, pathLoneMarker, pathExtended, pathBypassed, pathGovernance, pathCompliance, pathLegalHold,
 	lateStep(splitJob), lateStep(meterJob), lateStep(auditJob), lateStep(lifecycleJob), lateStep(rewriteJob),

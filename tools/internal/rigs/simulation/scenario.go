@@ -99,6 +99,7 @@ func Generate(seed uint64) Scenario {
 	addFullFileSystem(&s)
 	addSnapshots(&s)
 	addRarePaths(&s)
+	addUnreadableBlocks(&s)
 	return s
 }
 
