@@ -34,6 +34,7 @@ func TestResults(t *testing.T) {
 				return a, ok
 			}
 			time.Sleep(time.Minute)
+			synctest.Wait() // orders the walk before the test's next use of its variables
 			return f.Ask(w, since)
 		}
 		if _, ok := f.Ask(2, time.Time{}); ok {
