@@ -3,7 +3,6 @@ package repair
 import (
 	"context"
 	"testing"
-	"time"
 
 	"ashlar"
 	"ashlar/daemon/stripe"
@@ -44,7 +43,7 @@ func TestPiecesThatWillBeMovedAreNotRebuilt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.write(t, 8)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	r.c.Close(ctx) // all pieces have landed
 	r.move(1)
@@ -77,7 +76,7 @@ func TestSourcesOnDisksBefore(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.write(t, 4)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	r.c.Close(ctx)
 	r.move(0)
@@ -142,7 +141,7 @@ func TestSourcesOnAnyDisk(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.write(t, 4)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	r.c.Close(ctx)
 	r.referTo(t, func(string) bool { return true })

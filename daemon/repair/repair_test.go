@@ -27,6 +27,9 @@ import (
 // disks are in the only group, but for the last one.
 const disks = 7
 
+// patience is every timeout of the rig. No test waits for one, and a loaded machine must not reach one.
+const patience = 2 * time.Minute
+
 // rig is seven hosts of one real log each, a coordinator, and a queue behind it.
 type rig struct {
 	m      atomic.Pointer[topology.Map]
@@ -76,11 +79,11 @@ func newRig(t *testing.T) *rig {
 	r.c = stripe.New(stripe.Config{
 		Local: 1, Maps: r.m.Load, Memory: memory, Dial: r.dial,
 		Missed:       func(m stripe.Missed) { r.queue.Load().Add(m) },
-		PieceTimeout: 5 * time.Second, ReadTimeout: 5 * time.Second, DeleteTimeout: 5 * time.Second,
+		PieceTimeout: patience, ReadTimeout: patience, DeleteTimeout: patience,
 	})
 	r.start(t)
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
 		r.c.Close(ctx)
 		if err := r.queue.Load().Close(); err != nil {
@@ -113,7 +116,7 @@ func (r *rig) open(t *testing.T, i int) {
 	r.lives++
 	log, err := segment.Open(context.Background(), r.devs[i], segment.Options{
 		Disk: ashlar.DiskID{byte(i + 1)}, IndexDir: filepath.Join(r.dir, fmt.Sprint(r.lives)), Unused: r.logs[i] == nil,
-		SegmentBytes: 4 * ashlar.MiB, IOTimeout: 5 * time.Second,
+		SegmentBytes: 4 * ashlar.MiB, IOTimeout: patience,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -183,7 +186,7 @@ func (r *rig) readAll(t *testing.T) {
 // until waits for the queue to satisfy ok.
 func (r *rig) until(t *testing.T, what string, ok func(Stats) bool) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !ok(r.queue.Load().Stats()); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(patience); !ok(r.queue.Load().Stats()); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("waiting for %s: %+v", what, r.queue.Load().Stats())
 		}
@@ -281,7 +284,7 @@ func TestDeletedStripesAreForgotten(t *testing.T) {
 func TestReportOfAPieceThatIsThereIsDropped(t *testing.T) {
 	r := newRig(t)
 	r.write(t, 3)
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	r.c.Close(ctx) // all pieces have landed
 	for key, o := range r.objects {
