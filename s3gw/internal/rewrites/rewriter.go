@@ -73,26 +73,71 @@ func (r *Rewriter) Outdated(ctx context.Context, shard ashlar.ShardID, from []by
 		// The row may be a copy that a split is making or has left: the task looks the key up again.
 		found, complete, err := keytxn.LoadFrom(pt, rw, func(key []byte) (*meta.Row, error) { return r.s.DB.Get(ctx, shard, key) })
 		if ashlar.Is(err, ashlar.Corrupt) {
-			out.List = append(out.List, Task{At: rw.Key, run: func(context.Context, Admit) (Rewritten, error) { return Rewritten{}, err }})
+			out.List = append(out.List, failing(rw.Key, err))
 			continue
 		}
 		if err != nil {
 			return out, err
 		}
 		out.Versions, out.Bytes = out.Versions+1, out.Bytes+found.Row.Bytes
-		t := Task{At: rw.Key}
-		t.Class, _ = m.Class(rowconv.ClassOf(found.Row))
-		for _, x := range found.Extents {
-			if !t.Class.Holds(x) {
-				t.Extents = append(t.Extents, x)
+		key, _, _ := row.UserKey(rw.Key)
+		t := taskOf(m, rw.Key, found)
+		if len(t.Extents) > 0 || !complete {
+			switch serving, elsewhere, err := r.servedElsewhere(ctx, shard, pt, key, found.Row); {
+			case err != nil:
+				out.List = append(out.List, failing(rw.Key, storeerr.Wrap("rewrite", key, err)))
+				continue
+			case elsewhere:
+				t, complete = taskOf(m, rw.Key, serving), true
 			}
 		}
-		if key, _, _ := row.UserKey(rw.Key); len(t.Extents) > 0 || !complete {
+		if len(t.Extents) > 0 || !complete {
 			t.run = r.rewriting(pt.Bucket, key, rowconv.VersionOf(found.Row))
 			out.List = append(out.List, t)
 		}
 	}
 	return out, nil
+}
+
+// taskOf returns a task without extents if the version is stored as its class demands, or has no row.
+func taskOf(m *topology.Map, at []byte, v keytxn.Version) Task {
+	t := Task{At: at}
+	if v.Row == nil {
+		return t
+	}
+	t.Class, _ = m.Class(rowconv.ClassOf(v.Row))
+	for _, x := range v.Extents {
+		if !t.Class.Holds(x) {
+			t.Extents = append(t.Extents, x)
+		}
+	}
+	return t
+}
+
+// failing returns a task that reports the error of one row, so that the scan goes on.
+func failing(at []byte, err error) Task {
+	return Task{At: at, run: func(context.Context, Admit) (Rewritten, error) { return Rewritten{}, err }}
+}
+
+// servedElsewhere reports whether a row is in a slot that does not serve its key, and returns the version as the
+// bucket has it. No rewrite changes such a row, and after a recovery it may stay for good.
+func (r *Rewriter) servedElsewhere(ctx context.Context, shard ashlar.ShardID, slot row.Slot, key string, m *row.Object) (serving keytxn.Version, elsewhere bool, err error) {
+	b, err := r.bucket(ctx, slot.Bucket)
+	if errors.Is(err, storeerr.ErrNoSuchBucket) {
+		return serving, true, nil
+	}
+	if err != nil {
+		return serving, false, err
+	}
+	pt := b.PartitionOf(key)
+	if pt.Shard == shard && pt.Slot == slot {
+		return serving, false, nil
+	}
+	serving, err = r.s.Txns.Find(ctx, pt, key, rowconv.VersionOf(m))
+	if err == storeerr.ErrPartitionMoved { // the row counts, and its task follows the partition
+		return serving, false, nil
+	}
+	return serving, true, err
 }
 
 func (r *Rewriter) rewriting(id ashlar.BucketID, key, version string) func(context.Context, Admit) (Rewritten, error) {

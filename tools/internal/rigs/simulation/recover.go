@@ -73,9 +73,6 @@ func (w *world) recover() {
 	w.finishUndelete()
 	w.resolveDoubts()
 	w.finishSites()
-	if w.stopAtStrayRows(); w.result.Stopped == strayRows {
-		return
-	}
 	w.finishRewrites()
 	w.finishClients()
 	w.protectAllMirrored()

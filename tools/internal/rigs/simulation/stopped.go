@@ -7,7 +7,6 @@ type StopReason string
 
 const (
 	settingsLost  StopReason = "the bucket's settings may be lost"
-	strayRows     StopReason = "a damaged journal has left rows that every rewrite counts"
 	pairLost      StopReason = "a recovery has lost the pair of sites"
 	numbersRepeat StopReason = "the cluster repeats the numbers of audit records"
 	cannotReturn  StopReason = "a standby has lost versions that the primary lacks"
