@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"sync"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/store/row"
 )
 
@@ -96,18 +98,27 @@ func (s *scene) eachGap(all []moment, fn func(name string, f *scene)) {
 }
 
 // damagedShards are those in which eachGap makes gaps.
-var damagedShards = []ashlar.ShardID{0, 1}
+var damagedShards = Damage{Shards: []ashlar.ShardID{0, 1}}
+
+// repairAfter returns the names of the buckets that the repair has changed, and what it has reported.
+func (s *scene) repairAfter(damage Damage) (names []string, adoptions []Adoption, err error) {
+	names, err = NewAdopter(s.calls).RepairSplits(s.ctx, testShards, damage, func(a Adoption) error {
+		adoptions = append(adoptions, a)
+		return nil
+	})
+	return names, adoptions, err
+}
 
 // repairSplits requires that a repetition finds nothing to do.
 func repairSplits(s *scene) error {
-	_, adoptions, err := RepairSplits(s.ctx, s.calls, testShards, damagedShards)
+	_, adoptions, err := s.repairAfter(damagedShards)
 	for _, a := range adoptions {
 		err = errors.Join(err, a.Failure)
 	}
 	if err != nil {
 		return err
 	}
-	names, _, err := RepairSplits(s.ctx, s.calls, testShards, damagedShards)
+	names, _, err := s.repairAfter(damagedShards)
 	if len(names) > 0 {
 		return errors.New("the second repair has changed the bucket too")
 	}
@@ -228,7 +239,7 @@ func TestRepairLetsASwitchEndWhoseTargetsServe(t *testing.T) {
 func TestRepairLeavesASplitOnUndamagedShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScene(t, 1, putKey("a"), putKey("z"), moveTo(1), reachPhase(row.Relocation_SWITCHING), removeKey("a"))
-		names, adoptions, err := RepairSplits(s.ctx, s.calls, testShards, []ashlar.ShardID{2})
+		names, adoptions, err := s.repairAfter(Damage{Shards: []ashlar.ShardID{2}})
 		s.do(finishMove)
 		if got := s.listedKeys(); err != nil || len(names)+len(adoptions) > 0 || !slices.Equal(got, []string{"z"}) {
 			t.Errorf("the repair of %q adopts %v and leaves %q: %v", names, adoptions, got, err)
@@ -239,11 +250,11 @@ func TestRepairLeavesASplitOnUndamagedShards(t *testing.T) {
 // The directory forgets a move, and the source keeps its object rows but not their manifests.
 func TestRepairOfASourceWithoutManifests(t *testing.T) {
 	for name, c := range map[string]struct {
-		later    step
-		rejected int
+		later   step
+		reports int
 	}{
-		"the target has the manifest":        {then(), 0},
-		"the target has replaced the object": {putObject("new"), 1},
+		"the target has the manifest":        {then(), 1},
+		"the target has replaced the object": {putObject("new"), 2}, // the old one is removed first
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -253,21 +264,155 @@ func TestRepairOfASourceWithoutManifests(t *testing.T) {
 				m[0] = all[0][0]
 				m.keepRows(all[0], 1, row.KindObject)
 				f := s.recoveredTo(m)
-				_, got, err := RepairSplits(f.ctx, f.calls, testShards, damagedShards)
-				if err != nil || len(got) != 1 || got[0].Versions != 2 || got[0].Rejected != c.rejected || (got[0].Failure != nil) != (c.rejected > 0) {
+				_, got, err := f.repairAfter(damagedShards)
+				if err != nil || len(got) != c.reports || !reflect.DeepEqual(got[len(got)-1], Adoption{Bucket: "b", Versions: 2}) {
 					t.Fatalf("the repair adopts %+v: %v", got, err)
 				}
-				_, err = f.HeadObject(f.ctx, "b", "later", "")
-				want(t, err, nil)
-				if c.rejected == 0 {
-					f.do(headVersion(""))
+				s.do(headVersion(""))
+				if f.do(headVersion("")); f.response != s.response || !slices.Equal(f.listedKeys(), []string{"k", "later"}) {
+					t.Errorf("the bucket has %q, and the object is %s, want %s", f.listedKeys(), f.response, s.response)
 				}
-				if _, again, err := RepairSplits(f.ctx, f.calls, testShards, damagedShards); err != nil || len(again) != c.rejected {
-					t.Errorf("only a target that failed is tried again, but the second repair adopts %+v: %v", again, err)
+				if _, again, err := f.repairAfter(damagedShards); err != nil || len(again) > 0 {
+					t.Errorf("the second repair adopts %+v: %v", again, err)
 				}
 			})
 		})
 	}
+}
+
+func TestRepairRemovesAVersionWhoseManifestIsLost(t *testing.T) {
+	for name, c := range map[string]struct {
+		given step
+		kept  []string
+	}{
+		"the only one":           {putManifest("lost"), nil},
+		"above the null version": {then(putObject("null"), enableVersions, putManifest("lost")), []string{"null"}},
+		"above two":              {then(putObject("null"), enableVersions, putObject("1"), putManifest("lost")), []string{"1", "null"}},
+		"an older one":           {then(enableVersions, putManifest("lost"), putObject("2")), []string{"2"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newScene(t, 1, c.given)
+				m := s.record()[0]
+				maps.DeleteFunc(m[0], func(key string, _ meta.Row) bool { return key[0] == row.KindManifest })
+				f := s.recoveredTo(m)
+				if _, got, err := f.repairAfter(damagedShards); err != nil || len(got) != 1 || !slices.Equal(got[0].Removed, []string{"k"}) {
+					t.Fatalf("the repair reports %+v: %v", got, err)
+				}
+				for _, content := range slices.Backward(c.kept) {
+					f.do(headVersion(content), deleteVersion(content))
+				}
+				f.do(putObject("new"), deleteVersion("new"))
+				for _, r := range f.rows(t, 0) {
+					if n, _ := metadb.Counter(&r); r.Key[0] == row.KindObject || r.Key[0] == row.KindCounter && n != 0 {
+						t.Errorf("the empty bucket has the row %q: %q", r.Key, r.Value)
+					}
+				}
+			})
+		})
+	}
+}
+
+// A gap has an entire move to the directory's shard, so the target has only the later writes.
+func TestRepairAddsTheObjectsOfATargetWhoseCopyIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, putKey("a"), moveAway)
+		before := s.record()[0]
+		s.do(moveTo(0), finishMove)
+		moved := s.record()[0]
+		s.do(putKey("b"), putKey("z"))
+		f := s.recoveredTo(withGap([]moment{before, moved, s.record()[0]}, 0, 0, 1))
+		if f.do(repairSplits); !slices.Equal(f.listedKeys(), []string{"b", "z"}) { // the rest is in the journal of the source
+			t.Errorf("the bucket has %q", f.listedKeys())
+		}
+	})
+}
+
+// A loss that a repetition cannot find again must be reported before that.
+func TestARepairThatCannotReportIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, putKey("a"), moveAway)
+		all := s.record(moveTo(2), finishMove)
+		f := s.recoveredTo(withGap(all, 0, 0, len(all)-1))
+		_, err := NewAdopter(f.calls).RepairSplits(f.ctx, testShards, damagedShards, func(Adoption) error { return errInjected })
+		want(t, err, errInjected)
+		if _, got, err := f.repairAfter(damagedShards); err != nil || len(got) != 1 || got[0].Versions != 1 {
+			t.Errorf("the second repair reports %+v: %v", got, err)
+		}
+	})
+}
+
+// Gateways serve between the import of the shards and the repair.
+func TestNoSplitAdvancesBeforeItIsRepaired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, putKey("a"), moveTo(1), reachPhase(row.Relocation_COPYING))
+		all, written := s.record(putKey("b"), finishMove), 0
+		for _, end := range []int{len(all) - 12, len(all) - 8, len(all)} {
+			s.eachGap(all[:end], func(name string, f *scene) {
+				f.m.Restore.Unfinished.ID = ashlar.NewID()
+				if putKey("z")(f) != nil { // it waits for the repair
+					return
+				}
+				written++
+				if err := finishMove(f); err != nil && !ashlar.Is(err, ashlar.Busy) {
+					t.Fatalf("%s: %v", name, err)
+				}
+				f.m.Restore.Unfinished.ID = ashlar.ID{}
+				f = f.other()
+				f.do(repairSplits, repairBuckets)
+				if err := finishMove(f); !slices.Contains(f.listedKeys(), "z") {
+					t.Fatalf("%s: the bucket has %q: %v", name, f.listedKeys(), err)
+				}
+			})
+		}
+		if written == 0 {
+			t.Error("no write was acknowledged")
+		}
+	})
+}
+
+// The directory forgets a move, its source is reopened and written to, and then the directory remembers.
+func TestRepairAddsTheWritesToAReopenedSource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, putKey("a"), moveAway)
+		all := s.record(moveTo(2), finishMove)
+		for i, newer := range all {
+			m := newer
+			m[0] = all[0][0]
+			f := s.recoveredTo(m)
+			f.do(repairSplits, repairBuckets, putKey("z"))
+			m = f.record()[0]
+			m[0] = newer[0]
+			f = s.recoveredTo(m)
+			_, _, err := f.repairAfter(Damage{Forked: true})
+			want(t, err, nil)
+			f.do(repairBuckets)
+			if err := finishMove(f); !slices.Equal(f.listedKeys(), []string{"a", "z"}) {
+				t.Errorf("after %d commits of the move the bucket has %q: %v", i, f.listedKeys(), err)
+			}
+		}
+	})
+}
+
+func TestARewriteEndsDespiteAStray(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, putObject("x"), putKey("deleted"))
+		all := s.record(moveAway, removeKey("deleted"))
+		m := all[len(all)-1]
+		m.keepRows(all[0], 0, row.KindObject)
+		f := s.recoveredTo(m)
+		f.do(widenCode)
+		for _, tasks := range []int{1, 0} {
+			page, err := f.Rewriter().Outdated(f.ctx, 0, nil, 0)
+			if err != nil || len(page.List) != tasks {
+				t.Fatalf("%d tasks, want %d: %v", len(page.List), tasks, err)
+			}
+			for _, task := range page.List {
+				_, err := task.Run(f.ctx, admitAll)
+				want(t, err, nil)
+			}
+		}
+	})
 }
 
 func TestRepairIgnoresTheTargetOfACancelledSplit(t *testing.T) {

@@ -3,9 +3,9 @@ package store
 import (
 	"context"
 
-	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/salvage"
+	"ashlar/s3gw/internal/split"
 )
 
 // MendBuckets makes the partitions of all buckets agree with the buckets' records, and returns the
@@ -16,15 +16,11 @@ func MendBuckets(ctx context.Context, m meta.Store) (names []string, err error) 
 	return newSalvage(m).RepairBuckets(ctx)
 }
 
-// RepairSplits precedes MendBuckets if a shard was recovered from a damaged journal, which may have only some
-// steps of a split. It ends the splits that cannot be trusted, makes every partition serve, adds the objects
-// of forgotten targets, and returns the names of the buckets that it changed. It leaves alone the splits that
-// have no rows on a damaged shard.
-func RepairSplits(ctx context.Context, m meta.Store, shards int, damaged []ashlar.ShardID) (names []string, adoptions []Adoption, err error) {
-	return newSalvage(m).RepairSplits(ctx, shards, damaged)
-}
+// Damage names the shards whose rows Adopter.RepairSplits must not trust. A damaged journal may have only some
+// steps of a split.
+type Damage = split.Damage
 
-// Adoption says what RepairSplits found in the forgotten targets of a bucket.
+// Adoption says what Adopter.RepairSplits found in a bucket.
 type Adoption = salvage.Adoption
 
 // Adopter adds buckets and object versions from another history of the metadata.

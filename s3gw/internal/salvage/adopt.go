@@ -28,7 +28,7 @@ import (
 type Adopter struct {
 	s          *Service
 	references *references.Finder
-	manifests  map[string]*meta.Row
+	manifests  map[string]*meta.Row // by manifestID
 }
 
 // NewAdopter returns an Adopter. Its user calls Prepare for all rows, then RepairBuckets, and then Add
@@ -41,7 +41,7 @@ func (s *Service) NewAdopter() *Adopter {
 // ignores other rows.
 func (a *Adopter) Prepare(ctx context.Context, r meta.Row) error {
 	if r.Key[0] == row.KindManifest {
-		a.manifests[string(r.Key)] = &meta.Row{Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)}
+		a.manifests[manifestID(r.Key)] = &meta.Row{Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)}
 	}
 	if r.Key[0] != row.KindBucket {
 		return nil
@@ -60,6 +60,25 @@ func (a *Adopter) Prepare(ctx context.Context, r meta.Row) error {
 	return err
 }
 
+// Locate returns the bucket of an object row, and the partition that has its key now. The name is empty if
+// the bucket is gone.
+func (a *Adopter) Locate(ctx context.Context, r meta.Row) (bucket string, at metadb.Place, err error) {
+	from, _, _ := row.CutHeader(r.Key)
+	name, err := a.references.Name(ctx, from.Bucket)
+	if err != nil || name == "" {
+		return "", at, err
+	}
+	b, err := a.s.Catalog.LookupID(ctx, name, from.Bucket)
+	if errors.Is(err, storeerr.ErrNoSuchBucket) {
+		return "", at, nil
+	}
+	if err != nil {
+		return "", at, err
+	}
+	key, _, _ := row.UserKey(r.Key)
+	return name, b.PartitionOf(key).Place, nil
+}
+
 // ErrNotAdopted says that a version does not fit the bucket as it is now.
 var ErrNotAdopted = errors.New("it cannot be added")
 
@@ -71,7 +90,7 @@ func (a *Adopter) Add(ctx context.Context, r meta.Row) error {
 		return nil
 	}
 	from := row.Slot{Bucket: ashlar.BucketID(r.Key[1 : row.HeaderBytes-1]), Slot: r.Key[row.HeaderBytes-1]}
-	version, complete, err := keytxn.LoadFrom(from, &r, func(key []byte) (*meta.Row, error) { return a.manifests[string(key)], nil })
+	version, complete, err := keytxn.LoadFrom(from, &r, func(key []byte) (*meta.Row, error) { return a.manifests[manifestID(key)], nil })
 	if err != nil || !complete {
 		return errors.Join(ErrNotAdopted, cmp.Or(err, errors.New("its list of parts is missing")))
 	}

@@ -6,7 +6,8 @@
 // rules that the record lacks but adds none, so a mistake keeps data.
 //
 // A damaged journal can have only some steps of a split. RepairSplits makes each partition serve where the
-// record has it, and adds the objects of the targets that the record has forgotten.
+// record has it, and adds the objects of the slots that the record has forgotten. A version that has lost its
+// manifest gets a copy of it, or is removed so that its key can be used again.
 //
 // An Adopter adds the buckets and versions of another history of the metadata. Buckets come first, then
 // RepairBuckets gives them their partitions, and then the versions follow.

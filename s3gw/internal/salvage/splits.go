@@ -1,11 +1,9 @@
 package salvage
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -14,7 +12,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/metadb"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/split"
 	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/store/row"
 )
@@ -22,40 +20,48 @@ import (
 // addsAtOnce bounds the transactions that add the versions of a stray.
 const addsAtOnce = 32
 
-// Adoption says what the forgotten targets of a bucket had. Some of it may have been deleted since.
+// Adoption says what the repair of a bucket has found.
 type Adoption struct {
 	Bucket string
-	// Versions were found, and Rejected of them could not be added.
+	// Versions were in slots that the record does not name, and Rejected of them could not be added.
+	// Some may have been deleted since.
 	Versions, Rejected int
-	// Failure is the first error that left a target unfinished.
+	// Failure is the first error that left such a slot unfinished.
 	Failure error
+	// Removed has the key of each version that had lost its list of parts. It is reported on its own.
+	Removed []string
 }
 
-// RepairSplits precedes RepairBuckets if a journal was damaged, and returns the names of the buckets that it
-// changed. Each partition then serves where the record has it, with the objects of its forgotten targets.
-func (s *Service) RepairSplits(ctx context.Context, shards int, damaged []ashlar.ShardID) (names []string, adoptions []Adoption, err error) {
-	names, err = s.repairEach(ctx, func(ctx context.Context, b *catalog.Bucket) (bool, error) {
-		b, repaired, err := s.reopen(ctx, b, damaged)
+// RepairSplits follows Prepare and precedes RepairBuckets after a damage, and returns the names of the buckets
+// that it changed. Each partition then serves where the record has it, with the objects of its strays.
+// What a repetition would not find again is first given to report, so that an interruption cannot hide it.
+func (a *Adopter) RepairSplits(ctx context.Context, shards int, damage split.Damage, report func(Adoption) error) (names []string, err error) {
+	s := a.s
+	return s.repairEach(ctx, func(ctx context.Context, b *catalog.Bucket) (bool, error) {
+		b, reopened, err := s.reopen(ctx, b, damage)
 		if err != nil || !b.Exists() {
-			return repaired, err
+			return reopened, err
 		}
 		marked, err := s.repairBucket(ctx, b) // a purge may have taken the markers and marks, which Add needs
-		result := Adoption{Bucket: b.Name}
-		for shard := 0; shard < shards && err == nil; shard++ {
-			err = s.adoptStrays(ctx, b, ashlar.ShardID(shard), damaged, &result)
+		if err != nil {
+			return reopened, err
 		}
-		if result.Versions > 0 || result.Failure != nil {
-			adoptions = append(adoptions, result)
+		strays, err := a.prepareStrays(ctx, b, shards)
+		if err == nil {
+			err = a.repairManifests(ctx, b, damage, report)
 		}
-		return repaired || marked || result.Versions > result.Rejected, err
+		added := false
+		if err == nil {
+			added, err = a.adoptStrays(ctx, b, strays, damage, report)
+		}
+		return reopened || marked || added, err
 	})
-	return names, adoptions, err
 }
 
 // reopen repeats Reopen for each partition until it finds nothing to do, and returns the bucket as it is then.
-func (s *Service) reopen(ctx context.Context, b *catalog.Bucket, damaged []ashlar.ShardID) (_ *catalog.Bucket, reopened bool, err error) {
+func (s *Service) reopen(ctx context.Context, b *catalog.Bucket, damage split.Damage) (_ *catalog.Bucket, reopened bool, err error) {
 	for number, attempts := 0, 0; b.Exists() && number < len(b.Layout.Partitions); {
-		changed, err := s.Splits.Reopen(ctx, b, b.Partition(number), damaged)
+		changed, err := s.Splits.Reopen(ctx, b, b.Partition(number), damage)
 		_, _, overtaken := metadb.ConditionAt(err)
 		switch {
 		case overtaken:
@@ -78,104 +84,68 @@ func (s *Service) reopen(ctx context.Context, b *catalog.Bucket, damaged []ashla
 	return b, reopened, nil
 }
 
-// adoptStrays adds to result. A stray that fails is not dismissed, and does not stop the recovery: its next run
-// would fail likewise.
-func (s *Service) adoptStrays(ctx context.Context, b *catalog.Bucket, shard ashlar.ShardID, damaged []ashlar.ShardID, result *Adoption) error {
-	strays, err := s.Splits.Strays(ctx, b, shard)
-	if err != nil {
-		return err
-	}
-	for _, stray := range strays {
-		before := result.Versions
-		if err := s.adoptStray(ctx, b, stray, damaged, result); err != nil {
-			result.Failure = cmp.Or(result.Failure, err)
-		} else if result.Versions > before {
-			if err := s.Splits.Dismiss(ctx, stray); err != nil {
-				return err
-			}
+// prepareStrays returns the strays of a bucket, and keeps their manifests.
+func (a *Adopter) prepareStrays(ctx context.Context, b *catalog.Bucket, shards int) (all []split.Stray, err error) {
+	for shard := range ashlar.ShardID(shards) {
+		strays, err := a.s.Splits.Strays(ctx, b, shard)
+		for i := 0; err == nil && i < len(strays); i++ {
+			err = a.s.DB.EachRow(ctx, shard, strays[i].Header(row.KindManifest), func(r *meta.Row) error { return a.Prepare(ctx, *r) })
 		}
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, strays...)
 	}
-	return ctx.Err()
+	return all, nil
 }
 
-// adoptStray adds the versions for which the stray is a later place than their partition, if either of them or
-// the directory is on a damaged shard. What an earlier place has left may have been deleted since.
-func (s *Service) adoptStray(ctx context.Context, b *catalog.Bucket, stray metadb.Place, damaged []ashlar.ShardID, result *Adoption) error {
-	eachVersion := func(ctx context.Context, fn func(metadb.Partition, meta.Row) error) error {
-		return s.DB.EachRow(ctx, stray.Shard, stray.Header(row.KindObject), func(r *meta.Row) error {
-			key, _, _ := row.UserKey(r.Key)
-			pt := b.PartitionOf(key)
-			affected := slices.Contains(damaged, metadb.DirectoryShard) || slices.Contains(damaged, stray.Shard) || slices.Contains(damaged, pt.Shard)
-			if !affected || stray.GuardID <= pt.GuardID {
-				return nil
-			}
-			return fn(pt, *r)
-		})
+// adoptStrays reports whether it has added a version. A stray that fails is not dismissed, and does not stop
+// the recovery: its next run would fail likewise.
+func (a *Adopter) adoptStrays(ctx context.Context, b *catalog.Bucket, strays []split.Stray, damage split.Damage, report func(Adoption) error) (added bool, err error) {
+	result := Adoption{Bucket: b.Name}
+	var adopted []split.Stray
+	for _, stray := range strays {
+		before := result.Versions
+		if err := a.adoptStray(ctx, b, stray, damage, &result); err != nil {
+			result.Failure = cmp.Or(result.Failure, err)
+		} else if result.Versions > before {
+			adopted = append(adopted, stray)
+		}
 	}
-	a := s.NewAdopter()
-	err := s.DB.EachRow(ctx, stray.Shard, stray.Header(row.KindManifest), func(r *meta.Row) error { return a.Prepare(ctx, *r) })
-	if err == nil && len(a.manifests) > 0 {
-		err = eachVersion(ctx, func(pt metadb.Partition, version meta.Row) error { return a.restoreManifest(ctx, stray, pt, version) })
+	if err = ctx.Err(); err == nil && (result.Versions > 0 || result.Failure != nil) {
+		err = report(result)
 	}
-	if err != nil {
-		return err
+	for i := 0; err == nil && i < len(adopted); i++ {
+		err = a.s.Splits.Dismiss(ctx, adopted[i])
 	}
+	return result.Versions > result.Rejected, err
+}
+
+// adoptStray adds the versions for which the stray is a later place than their partition, if the damage affects
+// either. What an earlier place has left may have been deleted since, unless it has served in another history.
+func (a *Adopter) adoptStray(ctx context.Context, b *catalog.Bucket, stray split.Stray, damage split.Damage, result *Adoption) error {
 	var rejected atomic.Int64
-	var contended atomic.Bool
 	adds, ctx := errgroup.WithContext(ctx)
 	adds.SetLimit(addsAtOnce)
-	err = eachVersion(ctx, func(_ metadb.Partition, version meta.Row) error {
+	err := a.s.DB.EachRow(ctx, stray.Shard, stray.Header(row.KindObject), func(r *meta.Row) error {
+		version := *r
+		key, _, _ := row.UserKey(version.Key)
+		pt := b.PartitionOf(key)
+		if later := stray.GuardID > pt.GuardID || stray.Serves && damage.Forked; !later || !damage.Affects(stray.Shard, pt.Shard) {
+			return nil
+		}
 		result.Versions++
 		adds.Go(func() error {
-			switch err := a.Add(ctx, version); {
-			case errors.Is(err, storeerr.ErrContended): // the key's row lacks its manifest; other keys can be added
-				contended.Store(true)
-			case !errors.Is(err, ErrNotAdopted):
-				return err
+			err := a.Add(ctx, version)
+			if errors.Is(err, ErrNotAdopted) {
+				rejected.Add(1)
+				return nil
 			}
-			rejected.Add(1)
-			return nil
+			return err
 		})
 		return nil
 	})
 	err = cmp.Or(adds.Wait(), err)
 	result.Rejected += int(rejected.Load())
-	if err == nil && contended.Load() {
-		return storeerr.ErrContended
-	}
 	return err
-}
-
-// restoreManifest copies the manifest of a stray's version if the partition has that version without it. A gap
-// in a purge leaves such rows, and a key whose current row is one cannot be read or written.
-func (a *Adopter) restoreManifest(ctx context.Context, stray metadb.Place, pt metadb.Partition, version meta.Row) error {
-	m, err := rowconv.DecodeObject(&version)
-	if err != nil || len(m.Manifest) == 0 {
-		return nil // Add rejects a row that cannot be decoded
-	}
-	manifest := a.manifests[string(stray.Manifest(m.Manifest))]
-	if manifest == nil {
-		return nil
-	}
-	key, _, _ := row.UserKey(version.Key)
-	for _, at := range [][]byte{pt.Object(key), pt.OldObject(key, row.VersionID(m.Version))} {
-		r, err := a.s.DB.GetIn(ctx, pt, at)
-		if err != nil {
-			return err
-		}
-		if r == nil {
-			continue
-		}
-		if own, err := rowconv.DecodeObject(r); err != nil || !bytes.Equal(own.Manifest, m.Manifest) {
-			continue
-		}
-		err = a.s.DB.CommitIn(ctx, pt, &meta.Txn{
-			Conds: []meta.Cond{{Key: at, Kind: meta.CondVersion, Version: r.Version}, {Key: pt.Manifest(m.Manifest), Kind: meta.CondAbsent}},
-			Puts:  []meta.Put{{Key: pt.Manifest(m.Manifest), Value: manifest.Value}},
-		})
-		if _, _, needless := metadb.ConditionAt(err); !needless {
-			return err
-		}
-	}
-	return nil
 }

@@ -5,7 +5,7 @@ package split
 
 import (
 	"context"
-	"encoding/binary"
+	"errors"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -18,11 +18,46 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
+// Damage says which shards a recovery has given rows that may not fit those of the others.
+type Damage struct {
+	Shards []ashlar.ShardID
+	// Forked says that the directory has had two histories. It then counts as damaged, and an earlier recovery
+	// may have reopened a source that has left in the other one.
+	Forked bool
+}
+
+// Affects reports whether the directory or one of the shards is damaged.
+func (d Damage) Affects(shards ...ashlar.ShardID) bool {
+	return d.Forked || slices.ContainsFunc(d.Shards, func(id ashlar.ShardID) bool { return id == metadb.DirectoryShard || slices.Contains(shards, id) })
+}
+
+var errRecovering = ashlar.E("store: partition", "", ashlar.Busy, errors.New("splits and moves wait until `ashlar recover` has ended"))
+
+// waitsForRecovery reports whether the split must not advance, because a recovery has yet to examine it. It could
+// fence a source whose writes its targets lack. A switch that has done so goes on, as requests wait for it.
+func (op *Operation) waitsForRecovery(ctx context.Context) (bool, error) {
+	if op.s.DB.Maps == nil {
+		return false, nil
+	}
+	if m := op.s.DB.Maps(); m == nil || m.Restore.Unfinished.ID.IsZero() {
+		return false, nil
+	}
+	if op.Phase != row.Relocation_SWITCHING {
+		return true, nil
+	}
+	source := op.LoggedSource()
+	_, err := op.s.DB.GetIn(ctx, source, source.Header(row.KindOpen))
+	if err == storeerr.ErrPartitionMoved {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 // Reopen makes a partition serve where the record has it, unless a sound switch has fenced it. It ends a split
 // that could still miss writes: the source may repeat the numbers of its redo log, or a target may be closed
 // already. It leaves a split alone that has no rows on a damaged shard. It reports whether it changed anything.
 // A *meta.ConditionError says that the record or the split has changed.
-func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Partition, damaged []ashlar.ShardID) (changed bool, err error) {
+func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Partition, damage Damage) (changed bool, err error) {
 	_, err = s.DB.GetIn(ctx, pt, pt.Header(row.KindOpen))
 	if err == storeerr.ErrPartitionMoved {
 		if changed, err = s.RestoreGuard(ctx, b, pt); err == nil && !changed {
@@ -41,7 +76,7 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 		if min(int(op.Number), len(b.Layout.Partitions)-1) != pt.Number { // the record may lack its partition
 			continue
 		}
-		if !op.hasRowsOn(damaged) {
+		if !damage.Affects(op.shards()...) {
 			return changed, nil
 		}
 		agrees := op.check(b) == nil
@@ -53,12 +88,17 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 		if err != nil {
 			return changed, err
 		}
+		slot, err := s.readSlot(ctx, pt.Place)
+		if err != nil {
+			return changed, err
+		}
 		closed, err := op.hasClosedTarget(ctx)
 		switch {
 		case err != nil:
 			return changed, err
 		case agrees && op.Phase >= row.Relocation_CLEANING: // the record names the side that stays
 			continue
+		case damage.Forked && fenced && slot.serves(): // it was reopened, and has writes that are in no redo log
 		case agrees && op.Phase == row.Relocation_SWITCHING && fenced && (!purged || switched):
 			return changed, nil
 		case agrees && op.Phase == row.Relocation_COPYING && fenced && switched: // requests complete only a switch
@@ -78,10 +118,13 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 	return true, s.leaveOnlyGuard(ctx, pt)
 }
 
-// hasRowsOn reports whether the directory, the source or a target is on one of the shards.
-func (op *Operation) hasRowsOn(shards []ashlar.ShardID) bool {
-	isOn := func(p *row.Partition) bool { return slices.Contains(shards, ashlar.ShardID(p.Shard)) }
-	return slices.Contains(shards, metadb.DirectoryShard) || isOn(op.Source) || slices.ContainsFunc(op.Targets, isOn)
+// shards returns those of the source and the targets.
+func (op *Operation) shards() []ashlar.ShardID {
+	all := []ashlar.ShardID{ashlar.ShardID(op.Source.Shard)}
+	for _, t := range op.Targets {
+		all = append(all, ashlar.ShardID(t.Shard))
+	}
+	return all
 }
 
 func unchanged(b *catalog.Bucket) meta.Cond {
@@ -121,11 +164,12 @@ func (op *Operation) giveUp(ctx context.Context, b *catalog.Bucket, pt metadb.Pa
 	return op.s.leaveOnlyGuard(ctx, pt)
 }
 
-// leaveOnlyGuard makes a partition's guard hold, and drops the others of its slot.
+// leaveOnlyGuard makes a partition's guard hold, and drops the others of its slot. The slot ceases to be retired,
+// or another history of the directory would resume its purge.
 func (s *Splitter) leaveOnlyGuard(ctx context.Context, pt metadb.Partition) error {
 	txn := &meta.Txn{}
 	err := s.DB.EachRow(ctx, pt.Shard, pt.Header(row.KindGuard), func(r *meta.Row) error {
-		if guard, ok := row.GuardOf(r.Key); ok && (pt.GuardID == 0 || guard != 0 && guard != pt.GuardID) {
+		if guard, ok := row.GuardOf(r.Key); ok && (pt.GuardID == 0 || guard != 0 && guard != pt.GuardID) || isRetired(r.Key) {
 			txn.Deletes = append(txn.Deletes, r.Key)
 		}
 		return nil
@@ -182,55 +226,6 @@ func (s *Splitter) lacksMarkers(ctx context.Context, pt metadb.Partition) (bool,
 		}
 	}
 	return true, nil
-}
-
-// Strays returns the slots on a shard that were targets, and that neither the bucket's record nor a split
-// names. It leaves out those that were given to Dismiss, and closed ones without a marker: their split was
-// cancelled or their partition has moved on, so what a gap has left of their rows may have been deleted since.
-func (s *Splitter) Strays(ctx context.Context, b *catalog.Bucket, shard ashlar.ShardID) (strays []metadb.Place, err error) {
-	err = s.DB.EachRow(ctx, shard, append([]byte{row.KindGuard}, b.ID[:]...), func(r *meta.Row) error {
-		at, _, _ := row.CutHeader(r.Key)
-		if len(r.Key) != len(at.Copy(0)) || !slices.Equal(r.Key[:len(at.Copies())], at.Copies()) {
-			return nil
-		}
-		var p row.Copy
-		if err := row.Decode(r.Key, r.Value, &p); err != nil || string(p.Cursor) == incompleteCopy {
-			return err
-		}
-		stray := metadb.Place{Slot: at, Shard: shard, GuardID: binary.BigEndian.Uint64(r.Key[len(at.Copies()):])}
-		if p.Stage == row.Copy_CLOSED {
-			if stale, err := s.lacksMarkers(ctx, metadb.Partition{Place: stray}); err != nil || stale {
-				return err
-			}
-		}
-		strays = append(strays, stray)
-		return nil
-	})
-	if err != nil || len(strays) == 0 {
-		return nil, err
-	}
-	// A sound target is first in its split, and then in the record. So they are read in that order.
-	running, err := s.RunningIn(ctx, b.ID)
-	if err != nil {
-		return nil, err
-	}
-	fresh, err := s.Catalog.Read(ctx, b.Name)
-	if err != nil || !fresh.Exists() || fresh.ID != b.ID {
-		return nil, err
-	}
-	return slices.DeleteFunc(strays, func(at metadb.Place) bool {
-		return slices.ContainsFunc(running, func(op *Operation) bool { return op.occupies(at) }) ||
-			slices.ContainsFunc(fresh.Partitions(), func(pt metadb.Partition) bool { return pt.Shard == at.Shard && pt.Slot == at.Slot })
-	}), nil
-}
-
-// Dismiss notes that the objects of a stray are in the bucket again. Its rows stay.
-func (s *Splitter) Dismiss(ctx context.Context, stray metadb.Place) error {
-	closed, err := row.Encode(&row.Copy{Format: row.Format, Stage: row.Copy_CLOSED, Cursor: []byte(incompleteCopy)})
-	if err != nil {
-		return err
-	}
-	return s.DB.Commit(ctx, stray.Shard, &meta.Txn{Puts: []meta.Put{{Key: stray.Copy(stray.GuardID), Value: closed}}})
 }
 
 // hasLeftovers reports whether the slot of a new target has rows of a split that the metadata has forgotten.

@@ -50,7 +50,7 @@
 // A recovery can bring each shard back as of another moment. So the calls of a split wait for the journal on
 // the data disks, which orders them across shards: a recovery then finds a state that a crash could have
 // left too. If a target has lost rows nevertheless, RestoreGuard marks it, and CLEANING keeps the source.
-// A damaged journal can leave any mixture of steps (damage.go).
+// A damaged journal can leave any mixture of steps (damage.go, strays.go), so splits wait until that recovery ends.
 //
 // # Who begins a split
 //

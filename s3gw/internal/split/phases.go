@@ -1,6 +1,7 @@
 package split
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -79,6 +80,9 @@ func (s *Splitter) Advance(ctx context.Context, key []byte, switchOnly bool) (do
 	op, err := s.OperationAt(ctx, key)
 	if op == nil || switchOnly && op.Phase != row.Relocation_SWITCHING {
 		return err == nil, err
+	}
+	if waits, err := op.waitsForRecovery(ctx); waits || err != nil {
+		return false, cmp.Or[error](err, errRecovering)
 	}
 	b, err := s.Catalog.Read(ctx, op.Bucket)
 	switch {

@@ -3,6 +3,7 @@ package split
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"ashlar/s3gw/store/row"
@@ -15,10 +16,13 @@ func (s *Splitter) Run(ctx context.Context, partitionBytes int64) {
 	background.run(ctx, cmp.Or(partitionBytes, partitionBytesUsual))
 }
 
-// tasks lists the splits that have begun.
+// tasks lists the splits that have begun, and can advance.
 func (s *Splitter) tasks(ctx context.Context) (list []task, err error) {
 	all, err := s.Running(ctx)
 	for _, op := range all {
+		if waits, _ := op.waitsForRecovery(ctx); waits { // after an error, the task asks again
+			continue
+		}
 		list = append(list, task{
 			id: fmt.Sprintf("%x", op.Key()), bucket: op.Bucket, cancelling: op.Phase == row.Relocation_CANCELLING, complete: op.completeOrRecord,
 		})
@@ -29,6 +33,9 @@ func (s *Splitter) tasks(ctx context.Context) (list []task, err error) {
 // completeOrRecord leaves the cause of a failure in the row, for operators.
 func (op *Operation) completeOrRecord(ctx context.Context) error {
 	err := op.complete(ctx)
+	if errors.Is(err, errRecovering) {
+		return nil // it is listed again afterwards
+	}
 	if err == nil || ctx.Err() != nil {
 		return err
 	}

@@ -3,15 +3,12 @@ package journalread
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"io"
-	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
 )
@@ -25,17 +22,16 @@ type Options struct {
 	// SkipGaps applies the changes after gaps too. The result is newer, but is no state that the
 	// shard ever had.
 	SkipGaps bool
-	// InGaps has rows that count as written in the gap with the same index, if a change follows that.
-	// A nil value deletes the row.
-	InGaps [][]meta.Row
+	// InGaps, if set, adds the rows that count as written in the gap with an index. It is called for each gap
+	// that a change follows, in their order. A nil value deletes the row.
+	InGaps func(gap int, add func(key, value []byte) error) error
 }
 
 // Rows calls fn for every row of the shard in the order of their keys, until fn fails. Fn may keep
 // the rows, which have no version. One of them is the session row. It gives the shard's next session a
 // higher number than any on these disks, so that a later read prefers it.
 func (sh *Shard) Rows(ctx context.Context, opt Options, fn func(meta.Row) error) (err error) {
-	changes := &sorter{fs: cmp.Or(opt.FS, vfs.Default), runBytes: runBytes}
-	changes.dir = changes.fs.PathJoin(cmp.Or(opt.TempDir, os.TempDir()), "journal-"+ashlar.NewID().String())
+	changes := newSorter(opt)
 	defer func() { err = errors.Join(err, changes.close()) }()
 	records := sh.records
 	if !opt.SkipGaps {
@@ -64,14 +60,12 @@ func (sh *Shard) Rows(ctx context.Context, opt Options, fn func(meta.Row) error)
 }
 
 // sort adds the rows of some records and of the gaps between them to changes, oldest first, and then the session row.
-func (sh *Shard) sort(ctx context.Context, changes *sorter, records []record, inGaps [][]meta.Row) error {
+func (sh *Shard) sort(ctx context.Context, changes *sorter, records []record, inGaps func(int, func(key, value []byte) error) error) error {
 	filled := 0
 	err := eachChange(ctx, records, func(gaps int, key, value []byte) error {
-		for ; filled < min(gaps, len(inGaps)); filled++ {
-			for _, r := range inGaps[filled] {
-				if err := changes.add(r.Key, r.Value); err != nil {
-					return err
-				}
+		for ; inGaps != nil && filled < gaps; filled++ {
+			if err := inGaps(filled, changes.add); err != nil {
+				return err
 			}
 		}
 		return changes.add(key, value)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"os"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -48,6 +49,27 @@ type sorter struct {
 	size    int64
 	runs    []io.Reader // oldest first
 }
+
+func newSorter(opt Options) *sorter {
+	s := &sorter{fs: cmp.Or(opt.FS, vfs.Default), runBytes: runBytes}
+	s.dir = s.fs.PathJoin(cmp.Or(opt.TempDir, os.TempDir()), "journal-"+ashlar.NewID().String())
+	return s
+}
+
+// Sorter sorts rows that may not fit in memory, for a caller that derives them from a journal.
+type Sorter struct{ s *sorter }
+
+// NewSorter returns one that uses the TempDir and FS of opt.
+func NewSorter(opt Options) Sorter { return Sorter{newSorter(opt)} }
+
+// Add keeps key and value. It replaces an earlier row with that key, and a nil value deletes that.
+func (s Sorter) Add(key, value []byte) error { return s.s.add(key, value) }
+
+// Each calls fn for the rows in the order of their keys, until that fails. It can be called only once.
+func (s Sorter) Each(fn func(meta.Row) error) error { return s.s.merge(bytes.NewReader(nil), fn) }
+
+// Close removes the temporary file.
+func (s Sorter) Close() error { return s.s.close() }
 
 // add keeps key and value.
 func (s *sorter) add(key, value []byte) error {

@@ -175,7 +175,7 @@ func readRows(path string, id ashlar.ShardID, fn func(meta.Row) error) error {
 	}})
 }
 
-// reconcile makes the shards agree about the buckets, and adds the saved rows of second histories.
+// reconcile makes the shards agree about the buckets, repairs their splits, and adds the saved rows.
 //
 // The saved buckets of all shards come first, because an object can be in another shard than its bucket.
 // Then the buckets' partitions are opened, and only then can objects be added. A shard's files are removed
@@ -188,22 +188,33 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 			return err
 		}
 	}
-	var split []string
-	if damaged := rep.damagedShards(); len(damaged) > 0 {
-		var adoptions []store.Adoption
-		if split, adoptions, err = store.RepairSplits(ctx, rows, m.StartedShards(), damaged); err != nil {
-			return err
-		}
-		for _, a := range adoptions {
-			rep.Losses = append(rep.Losses, adoptionLoss(a))
-		}
+	repairs, damage, err := r.loadRepairs(m, rep)
+	for i := 0; err == nil && i < len(repairs); i++ {
+		err = repairs[i].rows(func(saved meta.Row) error { return adopter.Prepare(ctx, saved) })
 	}
-	if rep.Mended, err = store.MendBuckets(ctx, rows); err != nil {
+	var split []string
+	if err == nil && (len(damage.Shards) > 0 || damage.Forked) {
+		split, err = adopter.RepairSplits(ctx, m.StartedShards(), damage, func(a store.Adoption) error { return r.noteAdoption(rep, a) })
+	}
+	if rep.addRepaired(split); err != nil {
 		return err
 	}
-	rep.Mended = slices.Compact(slices.Sorted(slices.Values(append(rep.Mended, split...))))
+	repaired, err := store.MendBuckets(ctx, rows)
+	if rep.addRepaired(repaired); err != nil {
+		return err
+	}
+	for _, p := range repairs {
+		if err := r.addMoved(ctx, adopter, p, rep); err != nil {
+			return err
+		}
+	}
 	for _, id := range ids {
 		rejected, err := r.adopt(ctx, adopter, m, id)
+		kept := r.forkFile(m, id, ashlar.NewID().String())
+		if err == nil && len(rejected) > 0 {
+			err = r.noteLoss(rep, fmt.Sprintf("%d objects of the other history of shard %d do not fit their bucket any more. Their rows are kept in %s: %s",
+				len(rejected), id, kept, strings.Join(rejected[:min(len(rejected), namesMax)], ", ")))
+		}
 		if err != nil {
 			return err
 		}
@@ -211,9 +222,6 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 			return err
 		}
 		if file := r.forkFile(m, id, "rows"); len(rejected) > 0 {
-			kept := r.forkFile(m, id, ashlar.NewID().String())
-			rep.Losses = append(rep.Losses, fmt.Sprintf("%d objects of the other history of shard %d do not fit their bucket any more. Their rows are kept in %s: %s",
-				len(rejected), id, kept, strings.Join(rejected[:min(len(rejected), namesMax)], ", ")))
 			err = ashlar.RenameFile(file, kept)
 		} else if err = os.Remove(file); errors.Is(err, fs.ErrNotExist) {
 			err = nil
@@ -222,6 +230,9 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 		if err = errors.Join(err, removeErr); err != nil {
 			return err
 		}
+	}
+	if err := r.removeRepairs(m); err != nil {
+		return err
 	}
 	return r.finish(ctx, m)
 }

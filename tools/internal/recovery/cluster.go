@@ -116,6 +116,9 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	if err := r.keepPlanned(f); err != nil {
 		return err
 	}
+	if err := r.saveRepair(ctx, f); err != nil {
+		return err
+	}
 	if f.Map.Restore.Unfinished, err = r.saveUnfinished(f.Map); err != nil { // the quorum gets it with the map
 		return err
 	}
@@ -126,7 +129,7 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	if err := ashlar.RenameFile(draft, r.file(backupFile)); err != nil {
 		return err
 	}
-	r.prepared = f
+	r.prepared, f.set = f, nil
 	for i := range f.Shards {
 		f.Shards[i].journal, f.Shards[i].fork = nil, nil // releases the list of pieces
 	}

@@ -3,11 +3,9 @@ package recovery
 import (
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"weak"
 
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/store/row"
@@ -105,6 +103,10 @@ func TestAGapKeepsVersionsAndTheirOrder(t *testing.T) {
 		{"a copy has ended", "p1 o2 c3 checkpoint gap c1", "c1"},
 		{"a purge has not reached the older one", "r1 o1 c2 checkpoint gap -c2", "c1"},
 		{"a purge has ended", "r1 -r1 o1 c2 gap -c1", ""},
+		{"deleted after the gap displaced it", "c1 gap -o1", ""},
+		{"deleted likewise, above an older one", "o1 c2 gap gap -o2", "c1"},
+		{"a version of the gap is deleted", "c1 gap -o2", "c1"},
+		{"a version of the gap is deleted while it is current", "c1 gap c1 -o1", "c1"},
 		{"still current", "c1 gap c1", "c1"},
 		{"replaced before the gap", "c1 c2 gap c2", "c2"},
 	} {
@@ -136,19 +138,20 @@ func toggleVersion(live []int, id int) ([]int, []string) {
 }
 
 // No version is lost that exists and can be read, and a change of the current row after the last gap holds.
+// So does each delete of an older version that can be read.
 func TestRandomHistoriesOfAKeyWithGaps(t *testing.T) {
 	for seed := range uint64(300) {
 		withCluster(t, fmt.Sprint(seed), func(c *cluster) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			var live []int
 			var words, changes []string
-			readable, currentKnown := map[int]bool{}, false
+			readable, deletedOlder, currentKnown := map[int]bool{}, map[int]bool{}, false
 			for part := range 3 + 2*random.IntN(2) {
 				inGap := part%2 == 1
 				for range 1 + random.IntN(6) {
 					id := 2 + random.IntN(5)
 					live, changes = toggleVersion(live, id)
-					if readable[id] = false; inGap {
+					if readable[id], deletedOlder[id] = false, !inGap && changes[0] == fmt.Sprint("-o", id); inGap {
 						continue
 					}
 					words = append(words, changes...)
@@ -171,6 +174,11 @@ func TestRandomHistoriesOfAKeyWithGaps(t *testing.T) {
 					c.Errorf("%q gives %q, without version %d", words, got, id)
 				}
 			}
+			for id, deleted := range deletedOlder {
+				if deleted && (slices.Contains(got, fmt.Sprint("c", id)) || slices.Contains(got, fmt.Sprint("o", id))) {
+					c.Errorf("%q gives %q, with version %d", words, got, id)
+				}
+			}
 			var current []string
 			if len(live) > 0 {
 				current = []string{fmt.Sprint("c", live[len(live)-1])}
@@ -179,28 +187,5 @@ func TestRandomHistoriesOfAKeyWithGaps(t *testing.T) {
 				c.Errorf("%q gives %q, but the versions are %v", words, got, live)
 			}
 		})
-	}
-}
-
-func TestTheValuesOfAJournalWithAGapAreNotKept(t *testing.T) {
-	v := newGapVersions(1)
-	var values []weak.Pointer[byte]
-	for _, pass := range []func(int, []byte, []byte) error{v.noteCurrent, v.noteEarlier} {
-		for gaps, keys := range [][]string{{"before", "both"}, {"both", "after"}} {
-			for _, key := range keys {
-				value, err := row.Encode(&row.Object{Format: row.Format, Version: []byte{15: byte(gaps)}, Owner: strings.Repeat("x", 1000)})
-				must(t, err)
-				must(t, pass(gaps, row.Slot{}.Object(key), value))
-				values = append(values, weak.Make(&value[0]))
-			}
-		}
-	}
-	runtime.GC()
-	if i := slices.IndexFunc(values, func(p weak.Pointer[byte]) bool { return p.Value() != nil }); i >= 0 {
-		t.Errorf("value %d is kept", i)
-	}
-	written := slices.DeleteFunc(v.rows()[0], func(r meta.Row) bool { return r.Value == nil })
-	if len(v.changed) != 2 || len(written) != 1 {
-		t.Errorf("%d keys are kept and %d versions displaced, want 2 and 1", len(v.changed), len(written))
 	}
 }

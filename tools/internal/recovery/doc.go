@@ -42,7 +42,9 @@
 //     Otherwise the rows are imported into new replicas, which serve nobody until the last row is there.
 //
 // The changes after a gap are kept. So are the versions that the gap has made noncurrent (displaced.go), and
-// each key's newest version becomes its current one (versionorder.go).
+// each key's newest version becomes its current one (versionorder.go). If a gap has the copy of a split, the objects
+// come from the journal of its source (moved.go). They are saved in WorkDir, and splits wait until they are
+// added (repairs.go). The same is done if the lost end of a journal has the copy (arrivals.go).
 //
 // Both procedures end in report.go. The shards may be complete up to different times, so it makes them
 // agree about each bucket, and adds the rows of a second history. It then runs a data check, which names

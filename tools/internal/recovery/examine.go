@@ -48,6 +48,8 @@ type Findings struct {
 	Map *topology.Map `json:"-"`
 
 	opt Options
+	// set has the journals of all shards, also of those that are not recovered.
+	set *journalread.Set
 	// lastWrite is the time of the newest piece of an object, if no daemon runs.
 	lastWrite time.Time
 	// damaged are the running hosts whose metadata store is damaged.
@@ -176,7 +178,7 @@ func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, prog
 		f.Losses = append(f.Losses, e.losses...)
 	}
 	f.doubtAfter(f.lastWrite)
-	return nil
+	return f.noteLostArrivals(ctx)
 }
 
 // examined is the findings about one shard, while its source is being chosen.
@@ -196,6 +198,7 @@ func (e examined) withIdentities() examined {
 }
 
 func (f *Findings) examineEach(ctx context.Context, set *journalread.Set, ids []ashlar.ShardID, progress func(done, all int)) ([]examined, error) {
+	f.set = set
 	all := make([]examined, len(ids))
 	var done atomic.Int64
 	err := eachShard(ctx, len(ids), func(i int) (err error) {

@@ -62,10 +62,7 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	r.say("The metadata is back. Checking the buckets, and comparing the rows with the disks.")
 	c := &operate.Cluster{Maps: r.Place.Map, Meta: client.NewMeta(r.Place.Map, r.Hosts.Shards), Pieces: r.Hosts.Pieces, Status: r.Place.Status}
 	r.warnOfLateRows(m, rep)
-	repaired, listed := rep.Mended, len(rep.Losses)
 	err = r.reconcile(ctx, c.Meta, rep)
-	rep.Losses = append(rep.Losses[:listed], without(rep.Losses[listed:], rep.Losses[:listed])...) // a target can fail in each run
-	rep.addRepaired(repaired)
 	if err := errors.Join(err, r.keepDone(m, rep)); err != nil { // no further run finds what this one has repaired
 		return nil, fmt.Errorf("the metadata is recovered, but the buckets were not checked: %w\nRun the command again to continue", err)
 	}
@@ -93,8 +90,8 @@ func (r *Report) addRepaired(buckets []string) {
 	r.Mended = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Mended, buckets))))
 }
 
-func (r *Report) damagedShards() (ids []ashlar.ShardID) {
-	for _, sh := range r.Shards {
+func (f *Findings) damagedShards() (ids []ashlar.ShardID) {
+	for _, sh := range f.Shards {
 		if sh.Damaged {
 			ids = append(ids, sh.Shard)
 		}

@@ -90,6 +90,9 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 		return nil, reject("nothing needs recovery: the placement quorum has the cluster map, and the shards have a majority of their replicas")
 	}
 	f, plan, err := r.examineAffected(ctx, wanted, down)
+	if err == nil {
+		err = f.noteLostArrivals(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -141,6 +144,9 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	}
 	// Once the shards serve, only this tells a repeated run what they have lost, and that they are not reconciled yet.
 	if err := r.keepPlanned(f); err != nil {
+		return nil, err
+	}
+	if err := r.saveRepair(ctx, f); err != nil {
 		return nil, err
 	}
 	if err := r.markUnfinished(ctx, f.Map); err != nil {

@@ -75,13 +75,15 @@ func (r *Run) noteAbandoned(f *Findings, maps ...*topology.Map) {
 	}
 }
 
-// saveUnfinished returns what the cluster map has to name: the zero value if WorkDir has no rows to add.
+// saveUnfinished returns what the cluster map has to name: the zero value if WorkDir has no rows to add and no split to repair.
 func (r *Run) saveUnfinished(m *topology.Map) (u topology.Unfinished, err error) {
 	hasRows := func(id ashlar.ShardID) bool {
 		_, err := os.Stat(r.forkFile(m, id, "rows"))
 		return !errors.Is(err, fs.ErrNotExist)
 	}
-	if !slices.ContainsFunc(r.savedForks(m), hasRows) {
+	// Splits wait while the map names a recovery, so none can advance before it is repaired.
+	repairsSplits := len(r.repairFiles(m, ".rows")) > 0 || m.PartitionsMoved && len(r.repairFiles(m, ".json")) > 0
+	if !repairsSplits && !slices.ContainsFunc(r.savedForks(m), hasRows) {
 		return u, nil
 	}
 	return r.writeUnfinished(m, nil)
@@ -107,7 +109,7 @@ func (r *Run) writeUnfinished(m *topology.Map, a *accepted) (u topology.Unfinish
 	return u, writeJSON(r.unfinishedFile(m), unfinished{u, cmp.Or(a, saved.Accepted)})
 }
 
-// markUnfinished makes the cluster map name this recovery if it has rows to add, and no other. It is called
+// markUnfinished makes the cluster map name this recovery if saveUnfinished says so, and no other. It is called
 // after the operator's consent, and before any shard is changed.
 func (r *Run) markUnfinished(ctx context.Context, m *topology.Map) error {
 	own, err := r.saveUnfinished(m)
@@ -195,7 +197,7 @@ func (r *Run) endUnfinished(ctx context.Context, m *topology.Map, last *Findings
 	case other && !r.AcceptDataLoss:
 		return nil, reject("nothing was changed, because %s.\nIf that directory is gone, continue with --accept-data-loss", f.Losses[0])
 	case other:
-	case m.Restore.Created.IsZero() && len(r.savedForks(m)) > 0 && !r.AcceptDataLoss:
+	case m.Restore.Created.IsZero() && len(r.savedForks(m))+len(r.repairFiles(m, ".rows")) > 0 && !r.AcceptDataLoss:
 		return nil, reject("nothing was changed, because `ashlar gc release` has run since a recovery saved objects in %s, so they may be unreadable.\n"+
 			"Delete the files recovered-history-* there, or add the objects with --accept-data-loss", r.WorkDir)
 	case len(f.Losses) > 0 && !r.AcceptDataLoss:

@@ -52,7 +52,7 @@ func orderVersions(rows []meta.Row) []meta.Row {
 		return nil
 	}
 	var versions []*row.Object
-	// Of two rows of one version, that among the older ones is the later: see displacedVersions.
+	// Of two rows of one version, that among the older ones is the later: see rowsAcrossGaps.
 	for _, r := range slices.Backward(rows) {
 		m := &row.Object{}
 		if row.Decode(r.Key, r.Value, m) != nil || len(m.Version) != len(row.VersionID{}) {

@@ -10,7 +10,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/s3gw/store"
@@ -139,6 +141,53 @@ func TestOlderReplicaFillsTheGapsOfTheJournal(t *testing.T) {
 				if slices.ContainsFunc(files, func(f os.DirEntry) bool { return strings.Contains(f.Name(), "replica") }) {
 					t.Errorf("saved rows are left: %v", files)
 				}
+			})
+		})
+	}
+}
+
+// The journal loses the copy of a move or of a split, and keeps what follows.
+func TestObjectsOutlastAGapInTheirSplit(t *testing.T) {
+	for name, begin := range map[string]func(h *histories) error{
+		"move":  func(h *histories) error { return h.s3.MovePartition(h.ctx, bucket, 0, 1) },
+		"split": func(h *histories) error { return h.s3.SplitPartition(h.ctx, bucket, 0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runHistories(t, threeHosts, func(h *histories) {
+				if _, err := h.operator.AddShards(h.ctx, 2); err != nil {
+					t.Error(err)
+				}
+				h.wait(30 * time.Second)
+				h.playPhase(0)
+				ofShard1 := func() []*segment.Record {
+					return slices.DeleteFunc(h.pieces("changes"), func(r *segment.Record) bool {
+						name, _ := journal.ParseKey(r.Owner.Key)
+						return name.Shard != 1
+					})
+				}
+				known := ofShard1()
+				b, err := h.s3.HeadBucket(h.ctx, bucket)
+				if err = errors.Join(err, begin(h), h.s3.Relocate(h.ctx, b.ID)); err != nil {
+					t.Error(err)
+				}
+				h.wait(2 * health.JournalLagMax)
+				copied := slices.DeleteFunc(ofShard1(), func(r *segment.Record) bool {
+					return slices.ContainsFunc(known, func(k *segment.Record) bool { return k.Stripe == r.Stripe })
+				})
+				h.playPhase(1)
+				for _, one := range h.hosts {
+					h.power(one, 1)
+					h.change(one.eraseState)
+				}
+				h.erase(copied...)
+				for _, one := range h.hosts {
+					h.power(one, -1)
+				}
+				h.wait(8 * health.JournalLagMax)
+				if _, err := h.recoverWith(true); err != nil || len(copied) == 0 {
+					t.Errorf("after the loss of %d pieces: %v", len(copied), err)
+				}
+				h.requireAll()
 			})
 		})
 	}

@@ -1,0 +1,123 @@
+package split
+
+// After a recovery, objects can be in slots that the bucket's record does not name.
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"math"
+	"slices"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/store/row"
+)
+
+// Stray is such a slot. Its GuardID is that of its last copy, and the highest number if a gap has all of that.
+type Stray struct {
+	metadb.Place
+	// Serves says that it would take the writes of a gateway whose record names it. No sound source does.
+	Serves bool
+}
+
+// slotState is what the rows of a slot say about its splits.
+type slotState struct {
+	// used: guard 0 is dropped. guarded: another one holds.
+	used, guarded bool
+	// marked: it has a marker. counted: it has counters, which a purge deletes before that.
+	marked, counted bool
+	// copy is the last one into the slot, or nil.
+	copy      *row.Copy
+	copyGuard uint64
+}
+
+func (s slotState) serves() bool { return s.marked && (!s.used || s.guarded) }
+
+func isRetired(key []byte) bool {
+	slot, _, _ := row.CutHeader(key)
+	return len(key) == len(slot.Retired(0)) && bytes.HasPrefix(key, slot.Retired(0)[:row.HeaderBytes+1])
+}
+
+func (s *Splitter) readSlot(ctx context.Context, at metadb.Place) (state slotState, err error) {
+	err = s.DB.EachRow(ctx, at.Shard, at.Header(row.KindGuard), func(r *meta.Row) error {
+		switch guard, isGuard := row.GuardOf(r.Key); {
+		case isGuard:
+			state.used, state.guarded = state.used || guard == 0, state.guarded || guard != 0
+		case len(r.Key) == len(at.Copy(0)) && bytes.HasPrefix(r.Key, at.Copies()):
+			state.copy, state.copyGuard = &row.Copy{}, binary.BigEndian.Uint64(r.Key[len(at.Copies()):])
+			return row.Decode(r.Key, r.Value, state.copy)
+		}
+		return nil
+	})
+	if err != nil {
+		return state, err
+	}
+	counters, err := s.DB.Scan(ctx, at.Shard, metadb.Under(at.Header(row.KindCounter), 1))
+	if err != nil {
+		return state, err
+	}
+	unmarked, err := s.lacksMarkers(ctx, metadb.Partition{Place: at})
+	state.marked, state.counted = !unmarked, len(counters.Rows) > 0
+	return state, err
+}
+
+// Strays returns the slots on a shard that have objects, and that neither the bucket's record nor a split
+// needs. It leaves out those that were given to Dismiss, and those whose purge has begun: their split was
+// cancelled or their partition has moved on, so what a gap has left of their rows may have been deleted since.
+func (s *Splitter) Strays(ctx context.Context, b *catalog.Bucket, shard ashlar.ShardID) (strays []Stray, err error) {
+	objects := append([]byte{row.KindObject}, b.ID[:]...)
+	for start, end := objects, row.Successor(objects); bytes.Compare(start, end) < 0; {
+		page, err := s.DB.Scan(ctx, shard, meta.ScanRequest{Start: start, End: end, Limit: 1, KeysOnly: true})
+		if err != nil {
+			return nil, err
+		}
+		if len(page.Rows) == 0 {
+			break
+		}
+		slot, _, _ := row.CutHeader(page.Rows[0].Key)
+		start = row.Successor(slot.Header(row.KindObject))
+		at := metadb.Place{Slot: slot, Shard: shard}
+		state, err := s.readSlot(ctx, at)
+		switch at.GuardID = state.copyGuard; {
+		case err != nil:
+			return nil, err
+		case string(state.copy.GetCursor()) == incompleteCopy:
+			continue
+		case state.marked, state.copy != nil && state.copy.Stage != row.Copy_CLOSED:
+		case state.counted, state.copy == nil && !state.used: // a gap has its copy, so it has only the later writes
+			at.GuardID = math.MaxUint64
+		default:
+			continue
+		}
+		strays = append(strays, Stray{at, state.serves()})
+	}
+	if len(strays) == 0 {
+		return nil, nil
+	}
+	// A sound target is first in its split, and then in the record. So they are read in that order.
+	running, err := s.RunningIn(ctx, b.ID)
+	if err != nil {
+		return nil, err
+	}
+	fresh, err := s.Catalog.Read(ctx, b.Name)
+	if err != nil || !fresh.Exists() || fresh.ID != b.ID {
+		return nil, err
+	}
+	return slices.DeleteFunc(strays, func(stray Stray) bool {
+		needs := func(op *Operation) bool { return op.Phase != row.Relocation_CLEANING && op.occupies(stray.Place) }
+		return slices.ContainsFunc(running, needs) ||
+			slices.ContainsFunc(fresh.Partitions(), func(pt metadb.Partition) bool { return pt.Shard == stray.Shard && pt.Slot == stray.Slot })
+	}), nil
+}
+
+// Dismiss notes that the objects of a stray are in the bucket again. Its rows stay.
+func (s *Splitter) Dismiss(ctx context.Context, stray Stray) error {
+	closed, err := row.Encode(&row.Copy{Format: row.Format, Stage: row.Copy_CLOSED, Cursor: []byte(incompleteCopy)})
+	if err != nil {
+		return err
+	}
+	return s.DB.Commit(ctx, stray.Shard, &meta.Txn{Puts: []meta.Put{{Key: stray.Copy(stray.GuardID), Value: closed}}})
+}
