@@ -70,6 +70,9 @@ func seededNext[_ int]() uint64 {
 	{"runtime/proc.go", "if pp.schedtick%61 == 0 &&", "if !seeded.on && pp.schedtick%61 == 0 &&"},
 	{"runtime/sema.go", "func internal_sync_nanotime() int64 {", "func internal_sync_nanotime() int64 { if seeded.on { return 1 }"},
 
+	// The race detector does not shuffle the queues, so a seed repeats with it too.
+	{"runtime/proc.go", "if randomizeScheduler && next &&", "if randomizeScheduler && !seeded.on && next &&"},
+	{"runtime/proc.go", "if randomizeScheduler {\n\t\toff :=", "if randomizeScheduler && !seeded.on {\n\t\toff :="},
 	// For speed: memory is kept for the next run, in huge pages, and few stacks have to grow.
 	{"runtime/mgcscavenge.go", "if lastHeapGoal == 0 {", "if true {"},
 	{"runtime/mem_linux.go", "if debug.disablethp != 0 {\n\t\tsysNoHugePageOS(v, n)", "if debug.disablethp == 0 {\n\t\tsysHugePageOS(v, n)"},

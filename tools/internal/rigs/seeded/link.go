@@ -12,8 +12,11 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
+
+	"ashlar/internal/race"
 )
 
 // ErrUnsupported means that the test was built in a way that Relink cannot work with.
@@ -21,6 +24,9 @@ var ErrUnsupported = errors.New("the Go runtime cannot be seeded")
 
 // BinaryEnv is the variable that names a file for the new binary, so that it outlasts "go test".
 const BinaryEnv = "ASHLAR_SEEDED_BINARY"
+
+// raceFlag gives the new binary the race detector if this one has it.
+var raceFlag = "-race=" + strconv.FormatBool(race.Enabled)
 
 // Relink replaces this process by the same test with the edited runtime. It returns nil if the
 // binary has that already. It links the very archives from which "go test" linked this binary,
@@ -49,7 +55,7 @@ func Relink() error {
 	if err := os.WriteFile(configFile, fmt.Appendf(config, "\n%s\n", archives), 0o600); err != nil {
 		return err
 	}
-	if _, err := goTool("tool", "link", "-s", "-w", "-X=testing.testBinary=1", "-importcfg", configFile, "-o", binary, main); err != nil {
+	if _, err := goTool("tool", "link", raceFlag, "-s", "-w", "-X=testing.testBinary=1", "-importcfg", configFile, "-o", binary, main); err != nil {
 		return err
 	}
 	return syscall.Exec(binary, append([]string{binary}, os.Args[1:]...), os.Environ())
@@ -57,12 +63,9 @@ func Relink() error {
 
 // compile builds the edited packages, and returns their lines for the linker's configuration.
 func compile(dir string) (string, error) {
-	args := []string{"list", "-export", "-f", "packagefile {{.ImportPath}}={{.Export}}"}
+	args := []string{"list", raceFlag, "-export", "-f", "packagefile {{.ImportPath}}={{.Export}}"}
 	trimmed := false
 	if info, ok := debug.ReadBuildInfo(); ok {
-		if slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-			return "", fmt.Errorf("%w: the race detector orders goroutines at random", ErrUnsupported)
-		}
 		trimmed = slices.Contains(info.Settings, debug.BuildSetting{Key: "-trimpath", Value: "true"})
 	}
 	env, err := goTool("env", "GOROOT", "GOMODCACHE")

@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/race"
 	"ashlar/tools/internal/rigs/seeded"
 )
 
@@ -54,6 +55,11 @@ func TestMain(m *testing.M) {
 	if os.Getenv(workerEnv) == "" {
 		if err := seeded.Relink(); err != nil { // the tests of seeded fail if this is a defect
 			fmt.Printf("A seed may not repeat its history: %v\n", err)
+		}
+	}
+	if race.Enabled { // it makes a run ten times slower; -short=false runs all tests, and needs a -timeout
+		if err := flag.Set("test.short", "true"); err != nil {
+			panic(err)
 		}
 	}
 	m.Run()
