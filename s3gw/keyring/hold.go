@@ -63,15 +63,16 @@ func (l *Live) Hold(ctx context.Context, mode store.EncryptionMode, name string,
 // are online.
 func (l *Live) claim(ctx context.Context, k Key, named bool) error {
 	return l.record(ctx, func(r *Roster) error {
-		if a := r.Find(k); a != nil && a.needed() || a == nil && !named {
-			r.Need(k)
-			return nil
-		}
 		l.mu.Lock()
 		c, unproven := l.mu.census, l.mu.unproven
 		l.mu.Unlock()
-		if unproven && r.Find(k) == nil {
+		a := r.Find(k)
+		if a == nil && unproven {
 			return ashlar.E("keyring: seal", k.Name, ashlar.Unavailable, errUnproven)
+		}
+		if a != nil && a.needed() || a == nil && !named {
+			r.Need(k)
+			return nil
 		}
 		for _, g := range r.Lacking(k) {
 			// An sse-s3 key would become the current one, which waits for offline gateways too.

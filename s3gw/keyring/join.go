@@ -257,6 +257,8 @@ func (m *member) compare(ctx context.Context, r *Roster, file *Ring, cluster *to
 	}
 	if m.sample.complete && !m.settled {
 		r.Generation = cluster.Generation
+	} else if isNew && m.unproven {
+		r.Generation = neverCompared
 	}
 	for _, k := range opening {
 		r.Need(k)
@@ -266,7 +268,7 @@ func (m *member) compare(ctx context.Context, r *Roster, file *Ring, cluster *to
 			r.Accept(k)
 		}
 	}
-	if r.Format = rosterFormat; isNew {
+	if r.Format = rosterFormat; isNew && !m.unproven {
 		begin(r, file)
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -40,6 +41,9 @@ type Roster struct {
 	// Generation is that of the cluster map when the roster was last compared with a sample of the rows.
 	Generation uint64 `json:"generation,omitempty"`
 }
+
+// neverCompared is a Generation that no cluster map has. Zero is that of a cluster without a recovery.
+const neverCompared = math.MaxUint64
 
 // Accepted is a key that may seal, because every gateway had it at one time, or that has sealed.
 type Accepted struct {

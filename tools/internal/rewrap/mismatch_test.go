@@ -165,6 +165,57 @@ func TestWrongKeyringBesideASilentShard(t *testing.T) {
 	}
 }
 
+// The other shards show a key that the wrong file has too, so the gateway becomes ready.
+func TestWrongKeyringThatOpensSomeObjects(t *testing.T) {
+	for _, roster := range []string{"older", "lost", "never written"} {
+		for kind, named := range map[string]string{"sse-s3": "", "kms": "shared"} {
+			t.Run(roster+" "+kind, func(t *testing.T) {
+				inRig(t, func(t *testing.T, r *rig) {
+					shared := line(kind, "shared")
+					right := shared + line("kms", silentKey)
+					g := r.start("g", shared)
+					pass()
+					must(g.put("a", named))
+					before := r.snapshot()
+					g.copy(right)
+					pass()
+					must(g.put("b", silentKey))
+					g.stop()
+
+					unrecovered := r.cluster.Load()
+					if roster != "older" {
+						before = snapshot{}
+					}
+					if r.restoreRoster(before); roster == "never written" {
+						r.cluster.Store(unrecovered)
+					}
+					r.silent.Store(true)
+					g = r.start("g", shared+line("sse-s3", "stray")+line("kms", "other"))
+					time.Sleep(2 * time.Minute)
+					if _, err := g.put("c", named); err != nil {
+						t.Errorf("a write with the shared key: %v", err)
+					}
+					for _, key := range []string{"", "other"} {
+						if _, err := g.put("d"+key, key); err != nil && !ashlar.Is(err, ashlar.Unavailable) {
+							t.Errorf("a write with the key %q: %v", key, err)
+						}
+					}
+
+					r.silent.Store(false)
+					pass()
+					g.wantMismatch("lacks kms " + silentKey)
+					g.stop()
+					g = r.start("g", right)
+					defer g.stop()
+					if pass(); !g.ready() || len(r.unreadable(g)) > 0 {
+						t.Errorf("the right keyring cannot open %v, and reports %+v", r.unreadable(g), g.Report())
+					}
+				})
+			})
+		}
+	}
+}
+
 func TestSecretsShowTheKeyOfAStoreWithoutRoster(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		accounts := must(iam.NewStatic(iam.KeyConfig{AccessKey: "root", SecretKey: "secret"}, nil))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -30,6 +31,7 @@ type rig struct {
 	cluster atomic.Pointer[topology.Map]
 	offline atomic.Bool // the metadata does not respond
 	noScans atomic.Bool // the shards of the objects do not respond, but that of the roster does
+	silent  atomic.Bool // only the shard of the objects that silentKey has sealed does not respond
 
 	mu      sync.Mutex
 	running map[*rigGateway]bool
@@ -58,6 +60,8 @@ type rigMeta struct {
 	commits    atomic.Int64
 }
 
+const silentKey = "silent"
+
 var errOffline = ashlar.E("rig", "", ashlar.Unavailable, errors.New("the metadata is offline"))
 
 func (m *rigMeta) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
@@ -71,7 +75,15 @@ func (m *rigMeta) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanR
 	if m.rig.offline.Load() || m.rig.noScans.Load() {
 		return meta.ScanPage{}, errOffline
 	}
-	return (*m.rig.rows.Load()).Scan(ctx, shard, req)
+	page, err := (*m.rig.rows.Load()).Scan(ctx, shard, req)
+	if m.rig.silent.Load() {
+		page.Rows = slices.DeleteFunc(page.Rows, func(r meta.Row) bool {
+			k, _ := store.SealedKeyOf(r)
+			return k.KeyID == silentKey
+		})
+		return page, errOffline
+	}
+	return page, err
 }
 
 func (m *rigMeta) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
