@@ -57,6 +57,8 @@ type Config struct {
 	Dir string
 	// Transport carries messages to other hosts. The caller closes it, after the Host.
 	Transport Transport
+	// Unreachable, if set, reports whether messages for a host fail. It must not block.
+	Unreachable func(ashlar.HostID) bool
 	// Map names the shards; nil if none is known yet.
 	Map *topology.Map
 	// Boot names this run of the host. If it is set, a replica without state starts only

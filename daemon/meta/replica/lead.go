@@ -117,7 +117,7 @@ func (h *Host) handOver(ctx context.Context) {
 // although another replica could, or nobody leads yet.
 func (c *core) handOverAll() (left int) {
 	for _, r := range c.replicas {
-		if r.core.node == nil {
+		if r.core.node == nil || !c.worthHandingOver(r) {
 			continue
 		}
 		if !r.leading.Load() {
@@ -152,6 +152,29 @@ func (c *core) handOverAll() (left int) {
 		c.mark(r)
 	}
 	return left
+}
+
+// worthHandingOver is false if so many voters are unreachable that the rest is no majority without
+// this replica, as when all hosts stop together.
+func (c *core) worthHandingOver(r *replica) bool {
+	if c.h.cfg.Unreachable == nil {
+		return true
+	}
+	var voters, others, failing int
+	r.core.node.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		if pr.IsLearner {
+			return
+		}
+		voters++
+		switch {
+		case id == uint64(r.id):
+		case c.h.cfg.Unreachable(r.core.peers[ashlar.ReplicaID(id)]):
+			failing++
+		default:
+			others++
+		}
+	})
+	return failing == 0 || 2*others > voters
 }
 
 // raftLog passes raft's warnings on; its news is ours to tell.

@@ -44,6 +44,8 @@ type Link struct {
 	mu     struct {
 		sync.Mutex
 		peers map[way]*queue[*wire.RaftBatch]
+		// failing has the ways on which the last delivery did not reach the host.
+		failing map[way]bool
 	}
 }
 
@@ -65,6 +67,7 @@ func NewLink(dial func(ashlar.HostID) (wire.Shards, error), log *slog.Logger) *L
 	l := &Link{dial: dial, log: log}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.mu.peers = map[way]*queue[*wire.RaftBatch]{}
+	l.mu.failing = map[way]bool{}
 	return l
 }
 
@@ -119,13 +122,20 @@ func (l *Link) peer(w way) *queue[*wire.RaftBatch] {
 		q = newQueue[*wire.RaftBatch]()
 		l.mu.peers[w] = q
 		if l.ctx.Err() == nil {
-			l.done.Go(func() { l.deliver(w.to, q) })
+			l.done.Go(func() { l.deliver(w, q) })
 		}
 	}
 	return q
 }
 
-func (l *Link) deliver(to ashlar.HostID, q *queue[*wire.RaftBatch]) {
+// Unreachable reports whether the last small messages for a host in another process did not reach it.
+func (l *Link) Unreachable(host ashlar.HostID) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.failing[way{to: host}]
+}
+
+func (l *Link) deliver(w way, q *queue[*wire.RaftBatch]) {
 	var batches []*wire.RaftBatch
 	reachable := true
 	for {
@@ -138,10 +148,13 @@ func (l *Link) deliver(to ashlar.HostID, q *queue[*wire.RaftBatch]) {
 		for rest := batches; len(rest) > 0; {
 			var parcel *wire.RaftBatch
 			parcel, rest = merge(rest)
-			err := l.deliverOne(to, parcel)
+			err := l.deliverOne(w.to, parcel)
 			if (err == nil) != reachable {
 				reachable = err == nil
-				l.log.Info("metadata link", "code", "meta-link", "to", to, "reachable", reachable, "error", err)
+				l.log.Info("metadata link", "code", "meta-link", "to", w.to, "reachable", reachable, "error", err)
+				l.mu.Lock()
+				l.mu.failing[w] = !reachable && !ashlar.Is(err, ashlar.Busy)
+				l.mu.Unlock()
 			}
 		}
 	}

@@ -1,0 +1,58 @@
+package replica
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"ashlar"
+	"ashlar/daemon/wire"
+)
+
+func TestAStopWaitsOnlyForALeaderThatCanLast(t *testing.T) {
+	for _, tc := range []struct {
+		voters      int
+		unreachable []ashlar.HostID
+		waits       bool
+	}{
+		{2, nil, true},
+		{2, []ashlar.HostID{2}, false},
+		{3, nil, true},
+		{3, []ashlar.HostID{3}, false},
+		{3, []ashlar.HostID{4}, true},
+		{5, []ashlar.HostID{5}, true},
+		{5, []ashlar.HostID{4, 5}, false},
+	} {
+		c := newStepped(t, tc.voters, tc.voters)
+		c.config.Unreachable = func(host ashlar.HostID) bool { return slices.Contains(tc.unreachable, host) }
+		if waits := c.begin().core.handOverAll() > 0; waits != tc.waits {
+			t.Errorf("%d voters, %v unreachable: the leader waits: %t", tc.voters, tc.unreachable, waits)
+		}
+	}
+}
+
+// respondingShards ends each delivery with its error.
+type respondingShards struct {
+	wire.Shards
+	err error
+}
+
+func (s respondingShards) Deliver(context.Context, *wire.RaftBatch) error { return s.err }
+
+func TestALinkKnowsWhoIsUnreachable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var peer respondingShards
+		link := NewLink(func(ashlar.HostID) (wire.Shards, error) { return peer, nil }, nil)
+		defer link.Close()
+		down, busy := ashlar.E("link", "", ashlar.Unavailable, nil), ashlar.E("link", "", ashlar.Busy, nil)
+		for i, err := range []error{nil, down, nil, busy, nil} {
+			peer.err = err
+			link.Send(2, &wire.RaftBatch{From: 1, Messages: []wire.RaftMessage{{To: 2}}})
+			synctest.Wait()
+			if got := link.Unreachable(2); got != ashlar.Is(err, ashlar.Unavailable) || link.Unreachable(3) {
+				t.Errorf("delivery %d ended with %v: unreachable is %t", i, err, got)
+			}
+		}
+	})
+}
