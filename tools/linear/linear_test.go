@@ -20,7 +20,7 @@ var (
 	operations = flag.Int("linear.operations", 0, "operations that TestLinear sends; 0 means as many as fit its duration")
 	duration   = flag.Duration("linear.duration", 25*time.Second, "how long TestLinear breaks things, unless operations are given")
 	seedFlag   = flag.Uint64("linear.seed", 0, "seed of TestLinear; 0 chooses one")
-	clients    = flag.Int("linear.clients", 32, "clients of TestLinear")
+	clients    = flag.Int("linear.clients", devtest.Scaled(32, 8), "clients of TestLinear")
 	keepDir    = flag.String("linear.dir", "", "directory that TestLinear leaves its cluster in")
 	memoryDir  = flag.String("linear.memory", "", "directory on a tmpfs for the cluster, for example /dev/shm")
 )
@@ -29,11 +29,14 @@ var (
 // with nothing to repair, on a busy machine.
 const healBound = 2 * time.Minute
 
+// faultsMin is how many faults a run of TestLinear must have.
+const faultsMin = 3
+
 // progressEvery is how often a long run says how far it is.
 const progressEvery = 30 * time.Second
 
 func TestMain(m *testing.M) {
-	os.Exit(devtest.MainOfClusters(m, 2, "TestLinear", "TestTwoSites", "TestTwoSitesFindALostChange", "TestPositionOutlivesItsReplicas"))
+	os.Exit(devtest.MainOfClusters(m, 3, "TestLinear", "TestTwoSites", "TestPositionOutlivesItsReplicas", "TestTwoSitesFindALostChange"))
 }
 
 // start brings up a cluster of processes: six hosts in three zones, three
@@ -129,7 +132,13 @@ func TestLinear(t *testing.T) {
 	if count == 0 {
 		count, bound = math.MaxInt, *duration
 	}
-	timer := time.AfterFunc(bound, func() { close(stopLoad) })
+	timer := time.AfterFunc(bound, func() {
+		// On a busy machine faults take longer, and more of them are rejected.
+		for end := time.Now().Add(healBound); nemesis.made.Load() < faultsMin && time.Now().Before(end); {
+			time.Sleep(100 * time.Millisecond)
+		}
+		close(stopLoad)
+	})
 	breaking.Go(func() {
 		for nemesis.sleep(stopFaults, progressEvery) {
 			logf("%d operations", load.Operations())
@@ -187,7 +196,7 @@ func enough(t *testing.T, load *Load, nemesis *Nemesis) {
 	for _, n := range nemesis.Counts() {
 		sum += n
 	}
-	if sum < 3 {
+	if sum < faultsMin {
 		t.Errorf("%d faults: nothing was tested", sum)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
@@ -69,6 +70,7 @@ type Nemesis struct {
 	logf    func(string, ...any)
 	deck    []Fault
 	counts  map[Fault]int
+	made    atomic.Int64 // the sum of counts, for other goroutines
 	// key lies on a shard of every slot that it is asked of
 	key []byte
 }
@@ -126,6 +128,7 @@ func (n *Nemesis) step() (mend func()) {
 		return func() {}
 	}
 	n.counts[f]++
+	n.made.Add(1)
 	n.logf("nemesis: %s: %s", f, what)
 	return mend
 }

@@ -12,9 +12,10 @@ import (
 	"time"
 
 	"ashlar/tools/dev"
+	"ashlar/tools/dev/devtest"
 )
 
-var raceKeys = flag.Int("linear.races", 50, "keys for which TestRaces races 32 creations each")
+var raceKeys = flag.Int("linear.races", devtest.Scaled(50, 8), "keys for which TestRaces races 32 creations each")
 
 // racers is how many requests race for one key.
 const racers = 32

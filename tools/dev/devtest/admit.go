@@ -38,7 +38,7 @@ func MainOfClusters(m *testing.M, atOnce int, longest ...string) int {
 	}
 	flag.Parse()
 	defer useMemory()()
-	admission.atOnce, admission.longest = atOnce, longest
+	admission.atOnce, admission.longest = AtOnce(atOnce), longest
 	return Main(m)
 }
 

@@ -56,7 +56,7 @@ func Main(m *testing.M) int {
 // MainInParallel is Main for tests that wait more than they work: atOnce of them run side by
 // side, unless -parallel says otherwise.
 func MainInParallel(m *testing.M, atOnce int) int {
-	if err := flag.Set("test.parallel", strconv.Itoa(atOnce)); err != nil { // Run parses the command line
+	if err := flag.Set("test.parallel", strconv.Itoa(AtOnce(atOnce))); err != nil { // Run parses the command line
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
