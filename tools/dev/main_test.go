@@ -8,10 +8,11 @@ import (
 
 func TestMain(m *testing.M) {
 	clustertest.MainOnSmallServers(m,
-		"TestMoveOverToTLS",
-		"TestStatus",
 		"TestLoopDevices",
+		"TestStatus",
+		"TestMoveOverToTLS",
 		"TestRestart",
-		"TestKillAll",
+		"TestStoppingLetsDownloadsEnd",
+		"TestCertificatesExpireAndAreRevoked",
 	)
 }

@@ -26,17 +26,23 @@ const MissingAfter = 6 * time.Second
 // after a fault then covers all stripes; a second would follow up to ten seconds later.
 const MissingSoon = 3 * time.Second
 
-// testsAtOnce leaves room for a second package, which go test runs at the same time on two cores.
+// These leave room for a second package, which go test runs at the same time on two cores.
 // With more, the test's own process starves, and its clusters and disks seem to hang.
-const testsAtOnce = 4
+const (
+	testsAtOnce = 4
+	// A test on small servers mostly waits for their timers, and uses about a sixth of a core.
+	smallTestsAtOnce = 6
+)
 
 // Main is the TestMain of a package whose tests start clusters. If it names its longest tests, those
 // start first, and the clusters are in memory where there is room.
-func Main(m *testing.M, longest ...string) {
+func Main(m *testing.M, longest ...string) { os.Exit(run(m, testsAtOnce, longest)) }
+
+func run(m *testing.M, atOnce int, longest []string) int {
 	if len(longest) == 0 {
-		os.Exit(devtest.MainInParallel(m, testsAtOnce))
+		return devtest.MainInParallel(m, atOnce)
 	}
-	os.Exit(devtest.MainOfClusters(m, testsAtOnce, longest...))
+	return devtest.MainOfClusters(m, atOnce, longest...)
 }
 
 // MainOnSmallServers is Main with one core for each process that a test starts. Dozens of them share
@@ -45,7 +51,7 @@ func MainOnSmallServers(m *testing.M, longest ...string) {
 	if err := os.Setenv("GOMAXPROCS", "1"); err != nil {
 		panic(err)
 	}
-	Main(m, longest...)
+	os.Exit(run(m, smallTestsAtOnce, longest))
 }
 
 // Config is a small cluster on free ports in the test's directory. It waits for the test's turn.

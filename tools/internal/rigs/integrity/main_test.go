@@ -8,10 +8,11 @@ import (
 
 func TestMain(m *testing.M) {
 	clustertest.MainOnSmallServers(m,
+		"TestReportAndDisksAgree",
 		"TestAnObjectWithNoPieceLeftIsNamed",
 		"TestVerdictIsTrue",
-		"TestForgottenPieces",
-		"TestReportAndDisksAgree",
 		"TestScrubFindsAndRepairsRot",
+		"TestGarbage",
+		"TestForgottenPieces",
 	)
 }

@@ -72,7 +72,7 @@ func busy(t *testing.T, g *s3.Client, old []clustertest.Object, pause time.Durat
 func TestClusterGrowsAndShrinks(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
-	cfg.Members, cfg.OutAfter = 1, 10*time.Second
+	cfg.Members, cfg.OutAfter = 1, 6*time.Second
 	c := clustertest.StartOne(t, cfg)
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)

@@ -12,5 +12,7 @@ func TestMain(m *testing.M) {
 		"TestMoverTargetFillsUp",
 		"TestMoverIsKilled",
 		"TestCodeChangesUnderLoad",
+		"TestFullClusterSaysSo",
+		"TestOneServerGrows",
 	)
 }

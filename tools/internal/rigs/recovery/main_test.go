@@ -11,11 +11,14 @@ func TestMain(m *testing.M) {
 		"TestShardsFromOneReplicaAndFromTheJournal",
 		"TestDisksDieForGood",
 		"TestRestoreFromBackup",
-		"TestMetadataHeals",
 		"TestIndexLost",
+		"TestMetadataHeals",
 		"TestQuorumFromOneMemberAndFromTheHosts",
-		"TestRestoreOfABackupFromBeforeMoves",
 		"TestSixServers",
+		"TestRestoreOfABackupFromBeforeMoves",
 		"TestStatusWhileADiskHeals",
+		"TestOneServer",
+		"TestRestoreReportsFreedObjects",
+		"TestPartitionsOnAddedShards",
 	)
 }

@@ -22,19 +22,19 @@ import (
 
 // sample is what runs without flags, the longest cases first.
 var sample = strings.Join([]string{
-	"3of3-running-index+meta+placement+config+device",
-	"2of3-running-meta+placement",
-	"1of1-stopped-index+meta+placement+config",
 	"1of1-running-meta+placement+config+device",
+	"2of3-running-meta+placement",
+	"3of3-running-index+meta+placement+config+device",
+	"1of1-stopped-index+meta+placement+config",
 	"1of1-running-meta+placement",
-	"1of1-running-index+meta+placement",
 	"1of1-running-device",
+	"1of1-running-index+meta+placement",
 }, ",")
 
 var (
 	caseList = flag.String("snapshots.cases", sample, "all, or a list of numbers, ranges such as 1-31, and names such as '2of3-running-*'")
 	seed     = flag.Uint64("snapshots.seed", 1, "selects the servers, the devices, the changes and the objects")
-	atOnce   = flag.Int("snapshots.parallel", 4, "cases that run at once")
+	atOnce   = flag.Int("snapshots.parallel", devtest.AtOnce(5), "cases that run at once")
 	program  = flag.String("snapshots.program", "", "absolute path of the ashlar binary (default: that of this tree)")
 	logsDir  = flag.String("snapshots.logs", "", "directory that keeps the logs of all cases (default: a temporary one, for those that fail)")
 )
