@@ -29,13 +29,21 @@ type accepted struct {
 }
 
 // changed reports whether a planned shard may have been recovered: with the whole cluster, from a surviving
-// replica, or by an import into new ones.
+// replica, or by an import, which keeps no replica. It is not enough that the cluster has replaced some.
 func (a *accepted) changed(m *topology.Map, id ashlar.ShardID) bool {
 	if m.Restore.Backup == a.Planned.ID {
 		return true
 	}
-	isNew := func(v topology.Replica) bool { return v.ID >= a.NextReplica }
-	return int(id) < len(m.Shards) && (m.Shards[id].Moved > a.Epoch || slices.ContainsFunc(m.Shards[id].Replicas, isNew))
+	if int(id) >= len(m.Shards) {
+		return false
+	}
+	sh := &m.Shards[id]
+	continued := sh.Overridden
+	if !m.Supports(topology.Level4) { // an older leader does not set it
+		continued = max(continued, sh.Moved)
+	}
+	isOld := func(v topology.Replica) bool { return v.ID < a.NextReplica }
+	return continued > a.Epoch || !slices.ContainsFunc(sh.All(), isOld)
 }
 
 // earlier returns the accepted findings that are true of the cluster with a map.
@@ -63,7 +71,8 @@ func (r *Run) earlier(m *topology.Map) *Report {
 // newReport returns the findings of this run together with the earlier ones.
 func (r *Run) newReport(m *topology.Map, f *Findings) *Report {
 	rep := &Report{Findings: *f}
-	rep.Shards, rep.Losses = slices.Clone(f.Shards), slices.Concat(f.Losses, without(r.abandoned, f.Losses))
+	rep.Shards, rep.doubted = slices.Concat(f.Shards, f.doubted), nil
+	rep.Losses = slices.Concat(f.Losses, without(r.abandoned, f.Losses))
 	rep.include(r.earlier(m))
 	return rep
 }
@@ -77,7 +86,7 @@ func (r *Report) include(earlier *Report) {
 	r.addRepaired(earlier.Mended)
 	for _, loss := range earlier.Losses {
 		loss = strings.TrimPrefix(loss, acceptedEarlier)
-		if !slices.Contains(r.Losses, loss) && !slices.Contains(r.Losses, acceptedEarlier+loss) {
+		if !r.hasLoss(loss) {
 			r.Losses = append(r.Losses, acceptedEarlier+loss)
 		}
 	}
@@ -113,6 +122,19 @@ func (r *Run) keepDone(m *topology.Map, rep *Report) error {
 	}
 	_, err := r.writeUnfinished(m, &accepted{Done: *rep})
 	return err
+}
+
+// noteLoss adds a loss that arises while the shards are reconciled, and saves it for a repeated run.
+func (r *Run) noteLoss(rep *Report, loss string) error {
+	if rep.hasLoss(loss) {
+		return nil
+	}
+	rep.Losses = append(slices.Clip(rep.Losses), loss)
+	return r.keepDone(r.Place.Map(), rep)
+}
+
+func (r *Report) hasLoss(loss string) bool {
+	return slices.Contains(r.Losses, loss) || slices.Contains(r.Losses, acceptedEarlier+loss)
 }
 
 // forgetShards leaves the findings that are true although the shards are examined again, with a newer map.

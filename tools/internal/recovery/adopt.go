@@ -6,10 +6,14 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -58,12 +62,7 @@ func (r *Run) saveFork(m *topology.Map, id ashlar.ShardID, k *fork) error {
 	if k.added != nil {
 		rows := k.added
 		if slices.Contains(r.savedForks(m), id) {
-			rows = union(rows, func(fn func(meta.Row) error) error {
-				if err := r.savedRows(m, id, fn); err != nil {
-					return fmt.Errorf("reading %s: %w", r.forkFile(m, id, "rows"), err)
-				}
-				return nil
-			})
+			rows = union(rows, r.savedSource(m, id))
 		}
 		if err := writeRows(r.forkFile(m, id, "rows"), id, rows); err != nil {
 			return err
@@ -73,8 +72,7 @@ func (r *Run) saveFork(m *topology.Map, id ashlar.ShardID, k *fork) error {
 	return writeJSON(r.forkFile(m, id, "json"), k)
 }
 
-// union returns the rows of both sources. Of two rows with the same key it takes the saved one only if that is
-// the later write of an object.
+// union returns the rows of both sources. Of two rows with the same key it drops the saved one.
 func union(rows, saved rowSource) rowSource {
 	return func(fn func(meta.Row) error) error {
 		var failure error
@@ -88,9 +86,6 @@ func union(rows, saved rowSource) rowSource {
 				}
 			}
 			if more && bytes.Equal(old.Key, r.Key) {
-				if object(old).GetModifiedNs() > object(r).GetModifiedNs() {
-					r = old
-				}
 				old, more = next()
 			}
 			return fn(r)
@@ -138,13 +133,22 @@ func (r *Run) savedForks(m *topology.Map) (ids []ashlar.ShardID) {
 
 // checkSavedRows stops a recovery whose saved rows have been removed from WorkDir, unless that loss is accepted.
 func (r *Run) checkSavedRows(m *topology.Map) error {
+	contents := map[string]string{} // of the files that should be there
 	for _, id := range r.savedForks(m) {
-		file := r.forkFile(m, id, "rows")
-		_, err := os.Stat(file)
-		if k := r.savedFork(m, id); !errors.Is(err, fs.ErrNotExist) || k != nil && !k.HasRows {
+		if k := r.savedFork(m, id); k == nil || k.HasRows {
+			contents[r.forkFile(m, id, "rows")] = fmt.Sprintf("the objects of the other history of shard %d", id)
+		}
+	}
+	for _, path := range r.repairFiles(m, ".json") {
+		if p, err := readRepair(path); err == nil && p.HasRows { // an error need not delay the shards, and ends reconcile
+			contents[p.path+".rows"] = "objects that a split or move has copied"
+		}
+	}
+	for _, file := range slices.Sorted(maps.Keys(contents)) {
+		if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		loss := fmt.Sprintf("%s is missing, in which an interrupted recovery saved the objects of the other history of shard %d", file, id)
+		loss := fmt.Sprintf("%s is missing, in which an interrupted recovery saved %s", file, contents[file])
 		if !r.AcceptDataLoss {
 			return reject("nothing was changed, because %s.\nPut the file back, or continue with --accept-data-loss", loss)
 		}
@@ -203,31 +207,16 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 	if rep.addRepaired(repaired); err != nil {
 		return err
 	}
+	if err := r.keepDone(m, rep); err != nil { // adding takes long, and no further run finds these buckets
+		return err
+	}
 	for _, p := range repairs {
 		if err := r.addMoved(ctx, adopter, p, rep); err != nil {
 			return err
 		}
 	}
 	for _, id := range ids {
-		rejected, err := r.adopt(ctx, adopter, m, id)
-		kept := r.forkFile(m, id, ashlar.NewID().String())
-		if err == nil && len(rejected) > 0 {
-			err = r.noteLoss(rep, fmt.Sprintf("%d objects of the other history of shard %d do not fit their bucket any more. Their rows are kept in %s: %s",
-				len(rejected), id, kept, strings.Join(rejected[:min(len(rejected), namesMax)], ", ")))
-		}
-		if err != nil {
-			return err
-		}
-		if err := r.noteAdded(m, id); err != nil {
-			return err
-		}
-		if file := r.forkFile(m, id, "rows"); len(rejected) > 0 {
-			err = ashlar.RenameFile(file, kept)
-		} else if err = os.Remove(file); errors.Is(err, fs.ErrNotExist) {
-			err = nil
-		}
-		removeErr := os.Remove(r.forkFile(m, id, "json"))
-		if err = errors.Join(err, removeErr); err != nil {
+		if err := r.addFork(ctx, adopter, m, id, rep); err != nil {
 			return err
 		}
 	}
@@ -235,6 +224,49 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 		return err
 	}
 	return r.finish(ctx, m)
+}
+
+// addFork adds the saved objects of a shard, and removes its files. It keeps the rows if any object is rejected.
+func (r *Run) addFork(ctx context.Context, adopter *store.Adopter, m *topology.Map, id ashlar.ShardID, rep *Report) error {
+	rejected, err := adopt(ctx, adopter, r.savedSource(m, id))
+	if err != nil {
+		return err
+	}
+	file, kept := r.forkFile(m, id, "rows"), ""
+	if len(rejected) > 0 {
+		digest, err := digestOf(file) // a repeated run chooses the same name, and no other rows replace these
+		if err != nil {
+			return err
+		}
+		kept = r.forkFile(m, id, digest)
+		loss := fmt.Sprintf("%d objects of the other history of shard %d do not fit their bucket any more. Their rows are kept in %s: %s",
+			len(rejected), id, kept, strings.Join(rejected[:min(len(rejected), namesMax)], ", "))
+		if err := r.noteLoss(rep, loss); err != nil {
+			return err
+		}
+	}
+	if err := r.noteAdded(m, id); err != nil {
+		return err
+	}
+	if kept != "" {
+		if err := ashlar.RenameFile(file, kept); err != nil {
+			return err
+		}
+	} else if err = os.Remove(file); errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return errors.Join(err, os.Remove(r.forkFile(m, id, "json")))
+}
+
+func digestOf(path string) (string, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	digest := sha256.New()
+	_, err = io.Copy(digest, file)
+	return hex.EncodeToString(digest.Sum(nil)[:16]), err
 }
 
 // noteAdded records that a shard's rows are no longer needed, so that a repeated run does not miss them.
@@ -247,27 +279,36 @@ func (r *Run) noteAdded(m *topology.Map, id ashlar.ShardID) error {
 	return writeJSON(r.forkFile(m, id, "json"), k)
 }
 
-// adopt adds the saved objects of a shard, and returns the keys of those that cannot be added.
-func (r *Run) adopt(ctx context.Context, adopter *store.Adopter, m *topology.Map, id ashlar.ShardID) (rejected []string, err error) {
-	var mu sync.Mutex
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(adoptersMax)
-	err = r.savedRows(m, id, func(saved meta.Row) error {
-		g.Go(func() error {
-			err := adopter.Add(ctx, saved)
-			if !errors.Is(err, store.ErrNotAdopted) {
-				return err
-			}
-			key, _, _ := row.UserKey(saved.Key)
-			mu.Lock()
-			defer mu.Unlock()
-			rejected = append(rejected, fmt.Sprintf("%q", key))
-			return nil
-		})
-		return ctx.Err()
-	})
-	if failure := g.Wait(); failure != nil {
-		err = failure
+// adopt adds saved objects, and returns the key of each version that cannot be added. The first row of a version
+// decides its content, so the rows of an older source wait for all of a newer one.
+func adopt(ctx context.Context, adopter *store.Adopter, saved rowSource) (rejected []string, err error) {
+	parts, err := bySource(saved)
+	if err != nil {
+		return nil, err
 	}
-	return rejected, err
+	var mu sync.Mutex
+	keys := map[string]string{} // of the rejected versions, which several sources may have
+	for _, rows := range parts {
+		g, ctx := errgroup.WithContext(ctx)
+		g.SetLimit(adoptersMax)
+		err := rows(func(r meta.Row) error {
+			g.Go(func() error {
+				err := adopter.Add(ctx, r)
+				if !errors.Is(err, store.ErrNotAdopted) {
+					return err
+				}
+				version, _ := cutSavedKey(r.Key)
+				key, _, _ := row.UserKey(r.Key)
+				mu.Lock()
+				defer mu.Unlock()
+				keys[version] = fmt.Sprintf("%q", key)
+				return nil
+			})
+			return ctx.Err()
+		})
+		if err := cmp.Or(g.Wait(), err); err != nil {
+			return nil, err
+		}
+	}
+	return slices.Sorted(maps.Values(keys)), nil
 }

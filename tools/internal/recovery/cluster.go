@@ -88,7 +88,7 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 		problems = append(problems, fmt.Sprintf("the keyring %s, which %d objects, uploads or access keys need", cause, keys.failed[cause]))
 	}
 	f.Warnings = append(f.Warnings, problems...)
-	r.noteSavedRows(f.Map, f)
+	r.noteSavedForks(f.Map, f)
 	r.noteAbandoned(f, f.Map)
 	err = r.consent(f,
 		fmt.Sprintf("Give the cluster map of epoch %d to the empty placement quorum.", f.Map.Epoch),

@@ -73,6 +73,7 @@
 //     run would take the entry in the map for that of another recovery.
 //
 // A repeated run keeps every saved version and lock beside those that it reads, and lists what that may undo.
+// It also lists what earlier comparisons have found. A version gets the content that the newest source has.
 //
 // The roles of the two histories are swapped if the forgotten journal has lost its checkpoint, or if row
 // versions cannot tell what has changed: when no replica is left, or an import lies in between.

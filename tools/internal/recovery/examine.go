@@ -52,6 +52,8 @@ type Findings struct {
 	set *journalread.Set
 	// lastWrite is the time of the newest piece of an object, if no daemon runs.
 	lastWrite time.Time
+	// doubted are shards that an earlier run has recovered, and of which this one promises less.
+	doubted []Shard
 	// damaged are the running hosts whose metadata store is damaged.
 	damaged []topology.Host
 	// newerMap is the map on the disks if the quorum lacks changes of it, or may have been rolled back with a shard.

@@ -190,7 +190,11 @@ func (q fakeQuorum) endImport(id ashlar.ShardID) error {
 func (q fakeQuorum) continueFrom(id ashlar.ShardID, survivor ashlar.ReplicaID) error {
 	c := q.c
 	v := c.replicas[slices.IndexFunc(c.replicas, func(v *heldReplica) bool { return v.ID == survivor })]
-	if err := q.restart(id, topology.Shard{Replicas: []topology.Replica{v.Replica}, Survivor: survivor, Moved: c.m.Epoch + 1}); err != nil {
+	sh := topology.Shard{Replicas: []topology.Replica{v.Replica}, Survivor: survivor, Moved: c.m.Epoch + 1}
+	if c.m.Supports(topology.Level4) {
+		sh.Overridden = sh.Moved
+	}
+	if err := q.restart(id, sh); err != nil {
 		return err
 	}
 	if first := c.newSession(); v.horizon != nil {

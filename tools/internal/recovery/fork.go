@@ -47,6 +47,8 @@ type fork struct {
 	// added are the rows to add, of the history that the shard does not continue with. Manifests has those
 	// of their objects that are older than the fork.
 	added, manifests rowSource
+	// source is how far the replica or the journal is from which they are read.
+	source journal.Mark
 }
 
 // lostInSwap ends the loss of a fork that is Swapped.
@@ -166,7 +168,8 @@ func (f *Findings) joinJournals(ctx context.Context, set *journalread.Set, e exa
 		return e
 	}
 	forgotten, losses := k.forgottenChanges(ctx, set, id)
-	k.Swapped, k.added, k.manifests = true, adoptable(f.journalRows(ctx, forgotten)), f.journalRows(ctx, e.shard.journal)
+	f.addJournal(ctx, k, forgotten)
+	k.manifests = f.journalRows(ctx, e.shard.journal)
 	e.losses = append(e.losses, losses...)
 	return k.attach(e)
 }
@@ -258,6 +261,12 @@ func (k *fork) hasMore(v replica, source Shard) bool {
 // another log, whose indexes do not compare with that of the fork.
 func (k *fork) precedes(j *journalread.Shard) bool { return j.BaseSession() > k.At.From.Session }
 
+// addJournal adds the rows of a journal of the forgotten history.
+func (f *Findings) addJournal(ctx context.Context, k *fork, j *journalread.Shard) {
+	k.Swapped, k.added = true, adoptable(f.journalRows(ctx, j))
+	k.source = journal.Mark{Session: j.EndSession(), Index: j.End()}
+}
+
 // addReplica adds the rows that a replica of the forgotten history has written since the fork, and returns the loss.
 func (r *Run) addReplica(ctx context.Context, id ashlar.ShardID, k *fork, v replica) (loss string) {
 	rows := r.replicaRows(ctx, id, v)
@@ -266,7 +275,7 @@ func (r *Run) addReplica(ctx context.Context, id ashlar.ShardID, k *fork, v repl
 	if !k.importedIn(v.Lineage) {
 		rows = writtenAfter(k.At.From.Index, rows)
 	}
-	k.Swapped, k.added = true, adoptable(rows)
+	k.Swapped, k.added, k.source = true, adoptable(rows), v.end()
 	return fmt.Sprintf("shard %d has served from old rows, and only a replaced replica on %s "+
 		"has the newer ones. Its buckets and objects are added; %s", id, v.hostName, lostInSwap)
 }
@@ -282,7 +291,8 @@ func (r *Run) examineImported(ctx context.Context, f *Findings, set *journalread
 	e = r.withBase(ctx, f, own, e, k.own, journalNewer)
 	e, step := f.newest(e, k.own, journalNewer)
 	forgotten, losses := k.forgottenChanges(ctx, set, id)
-	k.Swapped, k.added, k.manifests = true, adoptable(f.journalRows(ctx, forgotten)), listedRows(nil)
+	f.addJournal(ctx, k, forgotten)
+	k.manifests = listedRows(nil)
 	if e.shard.survivor != 0 {
 		k.manifests = r.replicaRows(ctx, id, k.own[0])
 	} else if e.shard.journal != nil {
@@ -353,7 +363,7 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 	default: // the shard has deleted the checkpoint that both had, or the other history has no change
 		e, k.Swapped = examined{shard: own.source(id)}, true
 		if changes := k.changes(ctx, set, id); changes.Records > 0 {
-			k.added = adoptable(f.journalRows(ctx, changes))
+			f.addJournal(ctx, k, changes)
 			e.losses = []string{fmt.Sprintf("shard %d has served from old rows, and the newer journal has lost its checkpoint. "+
 				"The buckets and objects in its changes are added; %s", id, lostInSwap)}
 		}
@@ -389,6 +399,7 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 	}
 	if d.added > 0 {
 		k.added = (&difference{at: d.at, own: d.own, other: d.other}).compare // a second pass yields the rows
+		k.source = own.end()
 	}
 	k.Losses = append(k.Losses, d.losses(id)...)
 	return k.conclude(e, step)

@@ -218,6 +218,37 @@ func TestAnInterruptedRecoveryKeepsMovedObjectsAndTheirLoss(t *testing.T) {
 	}
 }
 
+func TestMovedObjectsAreGivenUpOnlyWithConsent(t *testing.T) {
+	commits := record(t, "+a >1")
+	withCluster(t, "", func(c *cluster) {
+		c.replayCommits(commits, func(i int) bool { return commits[i].step == ">1" })
+		c.interruptAt(beforeAdding)
+		file := c.files("*-repair-*.rows")[0]
+		must(c.T, os.Remove(file))
+		c.mustReject(command{}, file+" is missing")
+		losses := c.mustRun(command{accept: true}).Losses
+		expectLines(c.T, "losses", losses[:1], file+" is missing")
+	})
+}
+
+// The fork is saved before the quorum gets a newer map, which can drop the replica that shows it.
+func TestSplitsAreRepairedOnceAForkOfTheDirectoryIsSaved(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		delete(c.stores, 0)
+		own := c.directory.put("@ann").snapshot()
+		c.directory.put("@bob")
+		own.lead().remove("@ann").replicaOn(1)
+		c.objects.serve()
+		c.m.PartitionsMoved = true
+		c.saveNewerMap()
+		c.interruptAt("adopt")
+		_, damage, err := (&Run{WorkDir: c.workDir}).loadRepairs(c.m, &Report{})
+		if err != nil || !damage.Forked || c.m.Restore.Unfinished.ID.IsZero() {
+			c.Errorf("the damage is %+v, and the map names %+v: %v", damage, c.m.Restore.Unfinished, err)
+		}
+	})
+}
+
 func TestChangesOfAKeyAreGroupedOnDisk(t *testing.T) {
 	dir := t.TempDir()
 	s := byKey{journalread.NewSorter(journalread.Options{TempDir: dir})}

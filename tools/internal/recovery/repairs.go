@@ -27,9 +27,7 @@ import (
 // repair is what one run has saved. A repeated run sees other journals, so it saves another.
 type repair struct {
 	Damaged []ashlar.ShardID `json:"damaged"`
-	// Forked says that shard 0, which has the buckets' records, has had two histories.
-	Forked bool         `json:"forked,omitempty"`
-	Slots  []repairSlot `json:"slots,omitempty"`
+	Slots   []repairSlot     `json:"slots,omitempty"`
 	// HasRows says that a second file has the result of movedVersions.
 	HasRows bool `json:"has_rows,omitempty"`
 
@@ -49,17 +47,14 @@ func repairPrefix(m *topology.Map) string {
 	return fmt.Sprintf("recovered-history-%v-repair-", m.Cluster)
 }
 
-// saveRepair does nothing unless a shard is damaged, or the directory has two histories.
+// saveRepair does nothing unless a shard is damaged.
 func (r *Run) saveRepair(ctx context.Context, f *Findings) error {
 	p := &repair{Damaged: f.damagedShards(), path: r.file(repairPrefix(f.Map) + ashlar.NewID().String())}
-	if directory := f.shard(0); directory != nil {
-		p.Forked = directory.fork != nil
-	}
-	if len(p.Damaged) == 0 && !p.Forked {
+	if len(p.Damaged) == 0 {
 		return nil
 	}
 	err := os.MkdirAll(r.WorkDir, 0o700)
-	if err == nil && len(p.Damaged) > 0 {
+	if err == nil {
 		err = f.findMoved(ctx, p, func(rows rowSource) error { return writeRows(p.path+".rows", 0, rows) })
 	}
 	if err = errors.Join(r.failed.check(), err); err != nil {
@@ -79,29 +74,35 @@ func (r *Run) repairFiles(m *topology.Map, suffix string) (paths []string) {
 	return paths
 }
 
+func readRepair(path string) (*repair, error) {
+	p := &repair{path: strings.TrimSuffix(path, ".json")}
+	b, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(b, p)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading %s: %w", path, err)
+	}
+	return p, nil
+}
+
+// directoryForked reports whether shard 0, which has the buckets' records, has had two histories.
+// Its fork stays saved until the splits are repaired.
+func (r *Run) directoryForked(m *topology.Map) bool { return slices.Contains(r.savedForks(m), 0) }
+
 // loadRepairs returns the saved repairs, and the damage that all runs have found.
 func (r *Run) loadRepairs(m *topology.Map, rep *Report) (all []*repair, damage store.Damage, err error) {
-	damage.Shards = rep.damagedShards()
+	damage = store.Damage{Shards: rep.damagedShards(), Forked: r.directoryForked(m)}
 	for _, path := range r.repairFiles(m, ".json") {
-		p := &repair{path: strings.TrimSuffix(path, ".json")}
-		b, err := os.ReadFile(path)
-		if err == nil {
-			err = json.Unmarshal(b, p)
-		}
-		if err != nil {
-			return nil, damage, fmt.Errorf("reading %s: %w", path, err)
-		}
-		// A shard may have returned by itself since, or its journal may be complete again.
-		p.Damaged = slices.DeleteFunc(p.Damaged, func(id ashlar.ShardID) bool { return !slices.Contains(damage.Shards, id) })
-		p.HasRows = p.HasRows && len(p.Damaged) > 0
-		if _, missing := os.Stat(p.path + ".rows"); p.HasRows && errors.Is(missing, fs.ErrNotExist) {
-			p.HasRows = false
-			err = r.noteLoss(rep, p.path+".rows is missing, in which an interrupted recovery saved objects that a split or move has copied")
-		}
+		p, err := readRepair(path)
 		if err != nil {
 			return nil, damage, err
 		}
-		all, damage.Forked = append(all, p), damage.Forked || p.Forked
+		// A shard may have returned by itself since, or its journal may be complete again.
+		p.Damaged = slices.DeleteFunc(p.Damaged, func(id ashlar.ShardID) bool { return !slices.Contains(damage.Shards, id) })
+		_, err = os.Stat(p.path + ".rows") // checkSavedRows has listed a missing file
+		p.HasRows = p.HasRows && len(p.Damaged) > 0 && !errors.Is(err, fs.ErrNotExist)
+		all = append(all, p)
 	}
 	return all, damage, nil
 }
@@ -114,15 +115,6 @@ func (r *Run) removeRepairs(m *topology.Map) error {
 		}
 	}
 	return nil
-}
-
-// noteLoss adds a loss that arises while the shards are reconciled, and saves it for a repeated run.
-func (r *Run) noteLoss(rep *Report, loss string) error {
-	if slices.Contains(rep.Losses, loss) || slices.Contains(rep.Losses, acceptedEarlier+loss) {
-		return nil
-	}
-	rep.Losses = append(slices.Clip(rep.Losses), loss)
-	return r.keepDone(r.Place.Map(), rep)
 }
 
 func (r *Run) noteAdoption(rep *Report, a store.Adoption) error {

@@ -1,11 +1,13 @@
 package recovery
 
-// The rows of a second history are saved in WorkDir, and a repeated run adds its own to them. Nothing tells
-// which are newer. So every version and every lock of both is kept, and what that may undo is listed as a loss.
+// The rows of a second history are saved in WorkDir, and a repeated run adds its own to them. Either may be
+// of the older replica. So every version and every lock of both is kept, and what that may undo is listed as a
+// loss. A version gets its content from the newest source, because a rewrite frees the pieces that it had before.
 
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -32,7 +34,7 @@ func (r *Run) saveSources(f *Findings) error {
 		if k == nil || k.added == nil {
 			continue
 		}
-		k.added = byVersion(withManifests(k.added, k.manifests))
+		k.added = byVersion(withManifests(k.added, k.manifests), k.source)
 		if slices.Contains(r.savedForks(f.Map), sh.Shard) {
 			k.added = withoutWeakerBuckets(k.added, r.savedSource(f.Map, sh.Shard))
 		}
@@ -53,15 +55,13 @@ func (r *Run) savedSource(m *topology.Map, id ashlar.ShardID) rowSource {
 // lock does not write the version's manifest, but the lock is added only with it.
 func withManifests(rows, others rowSource) rowSource {
 	return func(fn func(meta.Row) error) error {
-		present, lacking := map[string]bool{}, map[string]bool{}
-		err := rows(func(r meta.Row) error { // manifests precede objects
-			if r.Key[0] == row.KindManifest {
-				present[string(r.Key)] = true
+		lacking := map[string]bool{}
+		err := rows(func(r meta.Row) error {
+			if r.Key[0] == row.KindManifest { // manifests follow all objects
+				delete(lacking, string(r.Key))
 			} else if id := object(r).GetManifest(); len(id) > 0 {
 				slot, _, _ := row.CutHeader(r.Key)
-				if key := string(slot.Manifest(id)); !present[key] {
-					lacking[key] = true
-				}
+				lacking[string(slot.Manifest(id))] = true
 			}
 			return nil
 		})
@@ -90,9 +90,9 @@ func listedRows(all []meta.Row) rowSource {
 	}
 }
 
-// byVersion gives each object row a key that names its version and its lock, so that no row of another run
-// replaces it. The Adopter takes only the bucket and the object key from it, and joins the locks of a version.
-func byVersion(rows rowSource) rowSource {
+// byVersion gives each object row a key that names its version, its source and its lock, so that no row of another
+// run replaces it. The Adopter takes only the bucket and the object key from it, and joins the locks of a version.
+func byVersion(rows rowSource, source journal.Mark) rowSource {
 	return func(fn func(meta.Row) error) error {
 		var prefix []byte // of the rows of one object key, whose order may change
 		versions := map[string][]byte{}
@@ -116,7 +116,7 @@ func byVersion(rows rowSource) rowSource {
 				return fn(r)
 			}
 			prefix = bytes.Clone(r.Key[:len(r.Key)-len(suffix)])
-			versions[string(versionKey(r))] = bytes.Clone(r.Value)
+			versions[string(savedKey(r, source))] = bytes.Clone(r.Value)
 			return nil
 		})
 		if err != nil {
@@ -126,8 +126,11 @@ func byVersion(rows rowSource) rowSource {
 	}
 }
 
-// versionKey leaves its key to a row that cannot be decoded.
-func versionKey(r meta.Row) []byte {
+// The key of a saved version is that of a noncurrent one, then its source's session and index, and a digest of its lock.
+const sourceBytes, lockBytes = 16, 8
+
+// savedKey leaves its key to a row that cannot be decoded.
+func savedKey(r meta.Row, source journal.Mark) []byte {
 	m := object(r)
 	lock, err := proto.Marshal(m.GetLock())
 	if err != nil || len(m.GetVersion()) != len(row.VersionID{}) {
@@ -135,8 +138,49 @@ func versionKey(r meta.Row) []byte {
 	}
 	slot, _, _ := row.CutHeader(r.Key)
 	name, _, _ := row.UserKey(r.Key)
+	key := binary.BigEndian.AppendUint64(slot.OldObject(name, row.VersionID(m.Version)), source.Session)
+	key = binary.BigEndian.AppendUint64(key, source.Index)
 	digest := sha256.Sum256(lock)
-	return append(slot.OldObject(name, row.VersionID(m.Version)), digest[:8]...)
+	return append(key, digest[:lockBytes]...)
+}
+
+// cutSavedKey returns the part of an object's key that names its version, and a text that is higher for a newer
+// source. That is empty if an older release has saved the row.
+func cutSavedKey(key []byte) (version, source string) {
+	if _, suffix, _ := row.UserKey(key); len(suffix) < sourceBytes+lockBytes {
+		return string(key), ""
+	}
+	end := len(key) - sourceBytes - lockBytes
+	return string(key[:end]), string(key[end : end+sourceBytes])
+}
+
+// bySource returns the objects among saved rows, separately for each source. The newest source comes first.
+func bySource(saved rowSource) (parts []rowSource, err error) {
+	objects := func(fn func(r meta.Row, source string) error) error {
+		return saved(func(r meta.Row) error {
+			if r.Key[0] != row.KindObject {
+				return nil
+			}
+			_, source := cutSavedKey(r.Key)
+			return fn(r, source)
+		})
+	}
+	sources := map[string]bool{}
+	err = objects(func(_ meta.Row, source string) error {
+		sources[source] = true
+		return nil
+	})
+	for _, wanted := range slices.Backward(slices.Sorted(maps.Keys(sources))) {
+		parts = append(parts, func(fn func(meta.Row) error) error {
+			return objects(func(r meta.Row, source string) error {
+				if source != wanted {
+					return nil
+				}
+				return fn(r)
+			})
+		})
+	}
+	return parts, err
 }
 
 // protection orders the states of a bucket's versioning. None can follow one with a higher number.
@@ -201,6 +245,33 @@ func (r *Run) forkOfSavedRows(m *topology.Map, id ashlar.ShardID) *fork {
 	return &fork{Swapped: true, HasRows: true}
 }
 
+// noteSavedForks lists the losses that follow from the forks of earlier runs.
+func (r *Run) noteSavedForks(m *topology.Map, f *Findings) {
+	r.noteCompared(m, f)
+	r.noteSavedRows(m, f)
+}
+
+// noteCompared lists what earlier comparisons have found. The replica that showed it may be gone, and this
+// run may see an older state of its history, another fork, or none.
+func (r *Run) noteCompared(m *topology.Map, f *Findings) {
+	for i := range f.Shards {
+		sh := &f.Shards[i]
+		saved := r.savedFork(m, sh.Shard)
+		if saved == nil {
+			continue
+		}
+		lost := saved.Losses
+		if k := sh.fork; k != nil { // it replaces the saved one
+			lost = without(lost, k.Losses)
+			k.Losses = slices.Concat(k.Losses, lost)
+		}
+		if len(lost) > 0 {
+			sh.losses, f.Losses = slices.Concat(sh.losses, lost), append(f.Losses, lost...)
+			sh.Exact, sh.Doubt = false, otherHistoryDoubt
+		}
+	}
+}
+
 // noteSavedRows lists the saved rows that can undo deletes. They are added whether or not their shard is
 // among the findings, and whether or not it still shows its fork.
 func (r *Run) noteSavedRows(m *topology.Map, f *Findings) {
@@ -218,18 +289,39 @@ func (r *Run) noteSavedRows(m *topology.Map, f *Findings) {
 		if !added {
 			continue
 		}
-		listed := !k.Uncompared.IsZero() || k.Swapped && k.added != nil || sh == nil && earlier.shard(id) != nil
+		listed := !k.Uncompared.IsZero() || k.Swapped && k.added != nil || sh == nil && r.coveredEarlier(m, earlier, id)
 		if k.inherit(saved); k.Uncompared.IsZero() {
 			continue
 		}
 		if !listed {
 			f.Losses = append(f.Losses, uncomparedLoss(id))
 		}
+		if was := earlier.shard(id); sh == nil && was != nil && (!listed || earlier.listsSwap(id)) {
+			f.doubted = append(f.doubted, *was)
+			sh = &f.doubted[len(f.doubted)-1]
+		}
 		if sh != nil {
 			sh.Exact, sh.Doubt = false, otherHistoryDoubt
 			sh.Until = k.limit(sh.Until)
 		}
 	}
+}
+
+// coveredEarlier reports whether the earlier findings say what the saved rows of a shard can undo. That the shard
+// is among them is not enough, because a later run may have saved the rows without changing it.
+func (r *Run) coveredEarlier(m *topology.Map, earlier *Report, id ashlar.ShardID) bool {
+	if earlier.listsSwap(id) {
+		return true
+	}
+	// If the fork cannot be read, the last plan tells that the rows were compared.
+	return r.savedFork(m, id) == nil && earlier.shard(id) != nil && !r.readUnfinished(m).Accepted.Planned.listsSwap(id)
+}
+
+// listsSwap reports whether a loss says that rows are added to a shard without a comparison.
+func (f *Findings) listsSwap(id ashlar.ShardID) bool {
+	return slices.ContainsFunc(f.Losses, func(loss string) bool {
+		return strings.HasPrefix(strings.TrimPrefix(loss, acceptedEarlier), fmt.Sprintf("shard %d ", id)) && strings.Contains(loss, lostInSwap)
+	})
 }
 
 func uncomparedLoss(id ashlar.ShardID) string {

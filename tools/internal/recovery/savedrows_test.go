@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/store/row"
 )
@@ -113,6 +114,78 @@ func TestTwoRunsKeepWhatEitherHasRead(t *testing.T) {
 	}
 }
 
+// writtenBy gives a version the pieces of a write.
+func writtenBy(write ashlar.WriteID) func(*row.Object) {
+	return func(m *row.Object) {
+		m.Bytes, m.Extents = 1, row.FromExtents([]ashlar.Extent{{Write: write, Bytes: 1}})
+	}
+}
+
+// A rewrite frees the pieces that the earlier state names, whichever run has read that.
+func TestTheNewestSourceGivesAVersionItsContent(t *testing.T) {
+	for name, between := range map[string]func(own *history){
+		"with the same lock": func(*history) {},
+		"with another lock":  func(h *history) { h.editObject("n/x", hold) },
+		"in a later session": func(h *history) { h.lead() },
+	} {
+		for order := range 2 {
+			withCluster(t, name, func(c *cluster) {
+				forgotten, own := c.diverge()
+				forgotten.put("b")
+				earlier := own.lead().put("n/", "n/x").editObject("n/x", writtenBy(1)).snapshot()
+				between(own)
+				states := []*history{earlier, own.editObject("n/x", writtenBy(2))}
+				states[order].replicaOn(1)
+				c.interruptAt("import 1")
+				c.eraseReplicaOn(1)
+				states[1-order].replicaOn(2)
+				c.mustRun(command{accept: true})
+				if got := c.versions("n/x"); len(got) != 1 || got[0].Extents.Write[0] != 2 {
+					c.Errorf("the versions are %v", got)
+				}
+			})
+		}
+	}
+}
+
+// An older release has saved the rows with the keys that they have in the shard.
+func TestRowsThatAnOlderReleaseHasSavedGiveWay(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		forgotten, own := c.diverge()
+		forgotten.put("b")
+		own.lead().put("n/", "n/x", "n/y").editObject("n/x", writtenBy(1)).replicaOn(1)
+		c.interruptAt("import 1")
+		must(c.T, writeRows(c.path(forkRowsName), 1, adoptable(listedRows(own.sortedRows()))))
+		c.eraseReplicaOn(1)
+		own.editObject("n/x", writtenBy(2)).remove("n/y").replicaOn(2)
+		c.mustRun(command{accept: true})
+		if got := c.versions("n/x"); len(got) != 1 || got[0].Extents.Write[0] != 2 || len(c.versions("n/y")) != 1 {
+			c.Errorf("the versions are %v and %v", got, c.versions("n/y"))
+		}
+	})
+}
+
+func TestAVersionThatTwoRunsHaveSavedIsRejectedOnce(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		forgotten, own := c.diverge()
+		forgotten.put("b")
+		own.lead().put("gone/k").replicaOn(1)
+		c.interruptAt("import 1")
+		own.put("c").replicaOn(2)
+		expectLines(c.T, "losses", c.mustRun(command{}).Losses, "1 objects of the other history of shard 1 do not fit")
+	})
+}
+
+func TestManifestsAreSearchedOnlyIfOneIsLacking(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		id := bytes.Repeat([]byte{1}, 16)
+		c.objects.putMessage(slotOf(firstBucket).Manifest(id), &row.Manifest{Format: row.Format})
+		c.objects.put("a").editObject("a", func(m *row.Object) { m.Manifest = id })
+		unreadable := func(func(meta.Row) error) error { return errInjected }
+		must(c.T, withManifests(listedRows(c.objects.sortedRows()), unreadable)(func(meta.Row) error { return nil }))
+	})
+}
+
 // The manifest is older than the fork, so it is not among the changes of the history whose rows are added.
 func TestTheLockOfAVersionWithAManifestIsAdded(t *testing.T) {
 	for name, diverge := range map[string]func(forgotten, own *history){
@@ -170,6 +243,33 @@ func TestSavedRowsAreALossWithoutTheirFork(t *testing.T) {
 			c.expectRecovered(outcome{rows: "a b c"})
 			expectLines(c.T, "losses", report.Losses, savedLoss)
 			if slices.ContainsFunc(report.Shards, func(sh Shard) bool { return sh.Doubt != otherDoubt || sh.Until.After(forked) }) {
+				c.Errorf("it forked at %v, and reports %+v", forked, report.Shards)
+			}
+		})
+	}
+}
+
+// The first run has recovered the shard without a loss. The second saves rows, and then the shard returns.
+func TestSavedRowsAreALossAfterAnExactRecovery(t *testing.T) {
+	for name, spoiled := range map[string]bool{"with their fork": false, "whose fork cannot be read": true} {
+		withCluster(t, name, func(c *cluster) {
+			c.m.Shards[1].Replicas = c.m.Shards[1].Replicas[:1]
+			c.objects.keepWitness()
+			forgotten, own := c.diverge()
+			forked := own.changed
+			c.interruptAt(beforeAdding)
+			delete(c.stores, 1)
+			forgotten.put("b")
+			own.lead().put("c")
+			c.interruptAt("import 1")
+			if own.serve(); spoiled {
+				must(c.T, os.Truncate(c.path(forkName), 3))
+			}
+			c.mustReject(command{}, savedLoss)
+			report := c.mustRun(command{accept: true})
+			c.expectRecovered(outcome{rows: "a b c"})
+			expectLines(c.T, "losses", report.Losses, savedLoss)
+			if sh := report.Shards[0]; len(report.Shards) != 1 || sh.Exact || sh.Doubt != otherDoubt || sh.Until.After(forked) {
 				c.Errorf("it forked at %v, and reports %+v", forked, report.Shards)
 			}
 		})

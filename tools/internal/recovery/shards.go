@@ -99,7 +99,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	if len(down) == 0 && f.newerMap == nil {
 		return nil, errNoNewerMap
 	}
-	r.noteSavedRows(f.Map, f)
+	r.noteSavedForks(f.Map, f)
 	r.noteAbandoned(f, f.Map, f.newerMap)
 	f.warnOfOlderRelease()
 	if err := r.consent(f, append(plan, "Compare the rows with the disks. Pieces without a row are kept.")...); err != nil {

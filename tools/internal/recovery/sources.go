@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"ashlar"
+	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -37,6 +38,9 @@ func (v replica) source(id ashlar.ShardID) Shard {
 func (v replica) reaches(session, index uint64) bool {
 	return v.Reach >= index && (v.Applied.Session == 0 || v.Applied.Session >= session) // an older release does not say
 }
+
+// end returns how far the replica is with its entire log.
+func (v replica) end() journal.Mark { return journal.Mark{Session: v.Applied.Session, Index: v.Reach} }
 
 // newerFirst orders replicas. Elections make a log longer, but not newer.
 func newerFirst(a, b replica) int {

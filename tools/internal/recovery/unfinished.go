@@ -82,7 +82,7 @@ func (r *Run) saveUnfinished(m *topology.Map) (u topology.Unfinished, err error)
 		return !errors.Is(err, fs.ErrNotExist)
 	}
 	// Splits wait while the map names a recovery, so none can advance before it is repaired.
-	repairsSplits := len(r.repairFiles(m, ".rows")) > 0 || m.PartitionsMoved && len(r.repairFiles(m, ".json")) > 0
+	repairsSplits := len(r.repairFiles(m, ".rows")) > 0 || m.PartitionsMoved && (len(r.repairFiles(m, ".json")) > 0 || r.directoryForked(m))
 	if !repairsSplits && !slices.ContainsFunc(r.savedForks(m), hasRows) {
 		return u, nil
 	}
@@ -191,7 +191,7 @@ func (r *Run) removeUnfinished(m *topology.Map, rep *Report) error {
 // WorkDir, and abandons those elsewhere if the operator accepts that. Last is an earlier recovery, or nil.
 func (r *Run) endUnfinished(ctx context.Context, m *topology.Map, last *Findings) (*Report, error) {
 	f := &Findings{ID: m.Restore.Backup, Cluster: m.Name}
-	r.noteSavedRows(m, f)
+	r.noteSavedForks(m, f)
 	r.noteAbandoned(f, m)
 	switch _, other := r.otherUnfinished(m); {
 	case other && !r.AcceptDataLoss:
