@@ -1,11 +1,11 @@
 package ready
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -22,7 +22,28 @@ type cluster struct {
 	silent  atomic.Int32 // so many shards do not respond, from the first
 	started atomic.Int32
 	asked   atomic.Int32
-	log     bytes.Buffer
+	log     logBuffer
+}
+
+// logBuffer is a log that the test reads while a Watcher writes it.
+type logBuffer struct {
+	mu   sync.Mutex
+	text string
+}
+
+func (b *logBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.text += string(p)
+	return len(p), nil
+}
+
+// take returns what was written since the last call.
+func (b *logBuffer) take() (text string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	text, b.text = b.text, ""
+	return text
 }
 
 func (c *cluster) watch(t *testing.T) *Watcher {
@@ -54,12 +75,12 @@ func (c *cluster) watch(t *testing.T) *Watcher {
 
 func (c *cluster) says(t *testing.T, want ...string) {
 	t.Helper()
+	log := c.log.take()
 	for _, s := range want {
-		if !strings.Contains(c.log.String(), s) {
-			t.Errorf("%q is not in the log:\n%s", s, c.log.String())
+		if !strings.Contains(log, s) {
+			t.Errorf("%q is not in the log:\n%s", s, log)
 		}
 	}
-	c.log.Reset()
 }
 
 func formed() *topology.Map {
@@ -76,14 +97,14 @@ func TestFromNothingToServing(t *testing.T) {
 		c.silent.Store(4)
 		w := c.watch(t)
 		time.Sleep(4 * time.Second)
-		if c.log.Len() > 0 {
-			t.Errorf("a start that takes seconds is nobody's business: %s", c.log.String())
+		if log := c.log.take(); log != "" {
+			t.Errorf("a start that takes seconds is nobody's business: %s", log)
 		}
 		time.Sleep(2 * time.Second)
 		c.says(t, "s3gw-no-quorum", "10.0.0.1:7102 10.0.0.2:7102", "connection refused", "gateway.toml")
 		time.Sleep(50 * time.Second)
-		if c.log.Len() > 0 {
-			t.Errorf("it repeats itself: %s", c.log.String())
+		if log := c.log.take(); log != "" {
+			t.Errorf("it repeats itself: %s", log)
 		}
 		time.Sleep(15 * time.Second)
 		c.says(t, "s3gw-no-quorum")
