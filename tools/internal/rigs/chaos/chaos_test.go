@@ -56,6 +56,7 @@ func TestChaos(t *testing.T) {
 	}
 	cfg := clustertest.Config(t)
 	cfg.Gateways, cfg.TrashGrace, cfg.OutAfter = 2, chaosGrace, chaosOutAfter
+	cfg.Disks, cfg.Members = devtest.Scaled(cfg.Disks, 2), devtest.Scaled(cfg.Members, 3)
 	if *chaosKeep != "" {
 		cfg.Dir = *chaosKeep
 	}
@@ -66,7 +67,7 @@ func TestChaos(t *testing.T) {
 
 	stop := make(chan struct{}) // closed when the nemesis has ended
 	var wg sync.WaitGroup
-	for i := range chaosClients {
+	for i := range devtest.Scaled(chaosClients, 3) {
 		c := run.newClient(i)
 		wg.Go(func() {
 			for {
