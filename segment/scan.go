@@ -218,12 +218,23 @@ func batchAt(w *window, pos int64, life format.Life) bool {
 	return err == nil && b.Generation == life.Generation && b.Salt == life.Salt && int64(b.Offset) == pos
 }
 
-func recordAt(w *window, pos int64, life format.Life) (candidate, bool) {
-	p, err := w.span(pos, format.RecordBytes+format.KeyBytesMax)
-	if err != nil {
-		return candidate{}, false
+// headerAt decodes the record header at pos. It takes one more block at a time, because the
+// longest possible header may reach into an unreadable block that this record does not touch.
+func headerAt(w *window, pos int64, disk ashlar.DiskID) (format.Record, error) {
+	for end := format.AlignUp(pos+format.RecordBytes, w.block); ; end += w.block {
+		p, err := w.span(pos, end-pos)
+		if err != nil {
+			return format.Record{}, err
+		}
+		h, err := format.DecodeRecord(p, disk) // a header that is cut off has the wrong sum
+		if !errors.Is(err, format.ErrSum) || end-pos >= int64(format.RecordHeadBytes(format.KeyBytesMax)) {
+			return h, err
+		}
 	}
-	h, err := format.DecodeRecord(p, life.Disk)
+}
+
+func recordAt(w *window, pos int64, life format.Life) (candidate, bool) {
+	h, err := headerAt(w, pos, life.Disk)
 	if err != nil || h.Generation != life.Generation || h.Salt != life.Salt || int64(h.Offset) != pos {
 		return candidate{}, false
 	}
