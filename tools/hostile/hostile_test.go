@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/race"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
 )
@@ -29,6 +30,9 @@ func TestHealthyClientIsUnharmed(t *testing.T) {
 	t.Cleanup(cluster.Close)
 	o := options{endpoint: cluster.S3(), accessKey: cfg.AccessKey, secretKey: cfg.SecretKey, idle: 200, slow: 60, rude: 6, duration: 2 * time.Second,
 		serverPID: os.Getpid(), memoryBytes: 512 * ashlar.MiB} // the clients are in it too
+	if race.Enabled {
+		o.serverPID = 0 // most of the memory would be the detector's
+	}
 	r, err := run(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
