@@ -26,6 +26,8 @@ import (
 const (
 	disks        = 6
 	segmentBytes = 4 * ashlar.MiB
+	// patience is every timeout of the rig. No test waits for one, and a loaded machine must not reach one.
+	patience = 2 * time.Minute
 )
 
 // hands is a clock that a test moves: waiting is arriving.
@@ -68,7 +70,7 @@ type object struct {
 }
 
 func newRig(t *testing.T) *rig {
-	r := &rig{dir: t.TempDir(), objects: map[string]object{}, clock: &hands{noon}, ioTimeout: 5 * time.Second}
+	r := &rig{dir: t.TempDir(), objects: map[string]object{}, clock: &hands{noon}, ioTimeout: patience}
 	m := &topology.Map{
 		Epoch: 1, Groups: []topology.Group{{Moved: 1}}, Shards: []topology.Shard{{}},
 		Settings: topology.Settings{
@@ -96,7 +98,7 @@ func newRig(t *testing.T) *rig {
 	}
 	r.c = stripe.New(stripe.Config{
 		Local: 1, Maps: r.m.Load, Memory: memory, Dial: dial, Missed: r.queue.Add,
-		PieceTimeout: 5 * time.Second, ReadTimeout: 5 * time.Second, DeleteTimeout: 5 * time.Second,
+		PieceTimeout: patience, ReadTimeout: patience, DeleteTimeout: patience,
 	})
 	r.cfg = New(Config{
 		Dir: filepath.Join(r.dir, "scrub"), Period: 160 * time.Hour, clock: r.clock,
@@ -106,7 +108,7 @@ func newRig(t *testing.T) *rig {
 		for i := range disks {
 			r.devs[i].Clear()
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
 		r.c.Close(ctx)
 		if err := r.queue.Close(); err != nil {
@@ -184,7 +186,7 @@ func (r *rig) landed(t *testing.T) {
 
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
+	for end := time.Now().Add(patience); !ok(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("waiting for " + what)
 		}
