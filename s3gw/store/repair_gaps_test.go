@@ -9,10 +9,12 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/store/row"
 )
@@ -243,6 +245,113 @@ func TestRepairLeavesASplitOnUndamagedShards(t *testing.T) {
 		s.do(finishMove)
 		if got := s.listedKeys(); err != nil || len(names)+len(adoptions) > 0 || !slices.Equal(got, []string{"z"}) {
 			t.Errorf("the repair of %q adopts %v and leaves %q: %v", names, adoptions, got, err)
+		}
+	})
+}
+
+// The switch waits for the recovery, and its source serves meanwhile.
+func TestRepairCancelsASwitchThatHasNotBegun(t *testing.T) {
+	for _, damage := range []Damage{{Shards: []ashlar.ShardID{0}}, {Shards: []ashlar.ShardID{2}}, {Forked: true}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newScene(t, 1, putKey("a"), putKey("z"), moveAway, moveTo(2), reachPhase(row.Relocation_SWITCHING), removeKey("a"))
+			_, adoptions, err := s.repairAfter(damage)
+			s.do(putKey("y"), finishMove)
+			if got := s.listedKeys(); err != nil || len(adoptions) > 0 || !slices.Equal(got, []string{"y", "z"}) {
+				t.Errorf("the repair of %+v adopts %v and leaves %q: %v", damage, adoptions, got, err)
+			}
+		})
+	}
+}
+
+// A gateway that does not wait fences the source before any commit of the repair.
+func TestASourceServesIfItsSwitchBeginsDuringTheRepair(t *testing.T) {
+	for commit := range 2 {
+		synctest.Test(t, func(t *testing.T) {
+			s := newScene(t, 1, putKey("a"), moveAway, moveTo(2), reachPhase(row.Relocation_SWITCHING))
+			source, commits := s.bucket().Partition(0), 0
+			s.calls.before = func(c call) error {
+				if c.txn == nil {
+					return nil
+				}
+				if commits++; commits != commit+1 {
+					return nil
+				}
+				return s.meta.Commit(s.ctx, source.Shard, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Deletes: [][]byte{source.Guard(source.GuardID)}})
+			}
+			_, _, err := s.repairAfter(Damage{Shards: []ashlar.ShardID{0}})
+			want(t, err, nil)
+			if s.do(finishMove, putKey("z")); !slices.Equal(s.listedKeys(), []string{"a", "z"}) {
+				t.Errorf("with a fence before commit %d, the bucket has %q", commit, s.listedKeys())
+			}
+		})
+	}
+}
+
+// The directory forgets two moves, and a version has changed between them. The first target has not been purged.
+func TestRepairTakesAVersionFromItsLatestStray(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, putKey("a"))
+		before := s.record()[0]
+		s.do(moveTo(1), finishMove)
+		first := s.record()[0]
+		s.do(moveTo(2), finishMove)
+		_, err := s.SetTags(s.ctx, "b", "a", "", map[string]string{"changed": "yes"})
+		want(t, err, nil)
+		m := s.record()[0]
+		m[1] = first[1]
+		m.keepRows(before, 0, row.KindBucket)
+		f := s.recoveredTo(m)
+		if f.do(repairSplits); len(f.head(t, "a", "").Tags) == 0 {
+			t.Error("the version is as it was before the second move")
+		}
+	})
+}
+
+// The directory forgets that one partition has left its slot, and that another has taken it.
+func TestRepairAddsTheObjectsOfASlotThatWasUsedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 2)
+		before, b := s.record()[0], s.bucket()
+		for _, move := range []struct{ number, shard int }{{0, 2}, {1, 1}, {1, 0}} {
+			want(t, s.MovePartition(s.ctx, "b", move.number, ashlar.ShardID(move.shard)), nil)
+			s.do(finishMove)
+		}
+		if got := s.bucket().Partition(1); got.Shard != b.Partition(0).Shard || got.Slot != b.Partition(0).Slot {
+			t.Fatalf("the second partition is at %+v", got)
+		}
+		n := 0
+		for b.PartitionOf(numbered(n)).Number != 1 {
+			n++
+		}
+		s.do(putKey(numbered(n)))
+		m := s.record()[0]
+		m.keepRows(before, 0, row.KindBucket)
+		f := s.recoveredTo(m)
+		f.do(repairSplits)
+		f.head(t, numbered(n), "")
+	})
+}
+
+// Replicas and imports bring their ids, and two keys may have the same.
+func TestAddedVersionsWithTheSameIDKeepTheirOwnManifests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, id := newScene(t, 1, enableVersions, moveAway), row.NewVersionID(time.Now())
+		sizes := map[string]int{"a": row.InlineExtentsMax + 1, "b": row.InlineExtentsMax + 2}
+		before := s.record(moveTo(2), finishMove)[0]
+		for key, n := range sizes {
+			want(t, s.txns.Mutate(s.ctx, s.bucket(), key, func(ch *keytxn.Change) error {
+				ch.ForeignID = true
+				return ch.PutOnTop(s.ctx, &row.Object{Format: row.Format, Version: id[:], EtagParts: uint32(n)}, make([]ashlar.Extent, n), nil, nil)
+			}), nil)
+		}
+		m := s.record()[0]
+		m[0] = before[0]
+		f := s.recoveredTo(m)
+		f.do(repairSplits)
+		for key, n := range sizes {
+			if got := len(f.head(t, key, "").Extents); got != n {
+				t.Errorf("%s has %d extents, want %d", key, got, n)
+			}
 		}
 	})
 }

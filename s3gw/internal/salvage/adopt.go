@@ -85,6 +85,42 @@ var ErrNotAdopted = errors.New("it cannot be added")
 // Add adds the version in an object row, unless a later write has replaced it. If the key has it, only its
 // lock is added. It ignores other rows, and is safe for concurrent use. Errors: ErrNotAdopted.
 func (a *Adopter) Add(ctx context.Context, r meta.Row) error {
+	return a.change(ctx, r, func(ch *keytxn.Change, version keytxn.Version) error { return adopt(ctx, ch, version) })
+}
+
+// Renew gives a version its latest row, if it still has an outdated one. It keeps its lock, and frees no piece.
+// Errors: ErrNotAdopted.
+func (a *Adopter) Renew(ctx context.Context, outdated, latest meta.Row) error {
+	was, err := rowconv.DecodeObject(&outdated)
+	if err != nil {
+		return errors.Join(ErrNotAdopted, err)
+	}
+	return a.change(ctx, latest, func(ch *keytxn.Change, version keytxn.Version) error {
+		found, err := ch.ByID(ctx, row.VersionID(version.Row.Version))
+		if err != nil {
+			return err
+		}
+		m := inPlaceOf(version.Row, found.Row)
+		if !proto.Equal(inPlaceOf(was, found.Row), found.Row) || proto.Equal(m, found.Row) {
+			return storeerr.ErrNothing
+		}
+		current := bytes.Equal(m.Version, ch.Current.Row.Version)
+		if ch.Tally(found.Row, current, -1); len(found.Row.Manifest) > 0 {
+			ch.Deletes = append(ch.Deletes, ch.Partition.Manifest(found.Row.Manifest))
+		}
+		return store(ch, m, version, current)
+	})
+}
+
+// inPlaceOf returns a copy of a version's row with the lock of another, and with what that has from its position.
+func inPlaceOf(m, other *row.Object) *row.Object {
+	m = proto.CloneOf(m)
+	m.Lock, m.NullAt, m.DueNs = other.Lock, other.NullAt, other.DueNs
+	return m
+}
+
+// change calls fn in a transaction of the key that an object row has.
+func (a *Adopter) change(ctx context.Context, r meta.Row, fn func(*keytxn.Change, keytxn.Version) error) error {
 	key, _, ok := row.UserKey(r.Key)
 	if r.Key[0] != row.KindObject || !ok {
 		return nil
@@ -107,7 +143,7 @@ func (a *Adopter) Add(ctx context.Context, r meta.Row) error {
 		}
 		return a.s.Txns.Mutate(ctx, b, key, func(ch *keytxn.Change) error {
 			ch.Pass.Writer = gate.Recovery
-			return adopt(ctx, ch, version)
+			return fn(ch, version)
 		})
 	})
 	switch {
@@ -142,6 +178,12 @@ func adopt(ctx context.Context, ch *keytxn.Change, version keytxn.Version) error
 	} else if err := ch.MakeSpaceBelow(ctx, m); err != nil {
 		return err
 	}
+	return store(ch, m, version, onTop)
+}
+
+// store writes the row m with the content of a version.
+func store(ch *keytxn.Change, m *row.Object, version keytxn.Version, onTop bool) error {
+	ch.ForeignID = true // another key may have the id, and an earlier manifest of this version may have had it
 	if err := ch.SetContent(m, version.Extents, version.Sums, version.Salts); err != nil {
 		return err
 	}

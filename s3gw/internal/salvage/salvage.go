@@ -7,7 +7,8 @@
 //
 // A damaged journal can have only some steps of a split. RepairSplits makes each partition serve where the
 // record has it, and adds the objects of the slots that the record has forgotten. A version that has lost its
-// manifest gets a copy of it, or is removed so that its key can be used again.
+// manifest gets a copy of it, or is removed so that its key can be used again. RemoveLeftovers deletes the rows
+// that a lost purge has left in the slot of another partition.
 //
 // An Adopter adds the buckets and versions of another history of the metadata. Buckets come first, then
 // RepairBuckets gives them their partitions, and then the versions follow.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -52,10 +53,16 @@ func (a *Adopter) RepairSplits(ctx context.Context, shards int, damage split.Dam
 		}
 		added := false
 		if err == nil {
+			s.Splits.EndSwitches(ctx, b.ID)
 			added, err = a.adoptStrays(ctx, b, strays, damage, report)
 		}
 		return reopened || marked || added, err
 	})
+}
+
+// IncompleteSplits returns the splits that keep their source, because a target has lost a part of its copy.
+func (a *Adopter) IncompleteSplits(ctx context.Context) ([]split.Incomplete, error) {
+	return a.s.Splits.Incomplete(ctx)
 }
 
 // reopen repeats Reopen for each partition until it finds nothing to do, and returns the bucket as it is then.
@@ -84,7 +91,8 @@ func (s *Service) reopen(ctx context.Context, b *catalog.Bucket, damage split.Da
 	return b, reopened, nil
 }
 
-// prepareStrays returns the strays of a bucket, and keeps their manifests.
+// prepareStrays returns the strays of a bucket, and keeps their manifests. The latest comes first, because the
+// first row of a version decides its content.
 func (a *Adopter) prepareStrays(ctx context.Context, b *catalog.Bucket, shards int) (all []split.Stray, err error) {
 	for shard := range ashlar.ShardID(shards) {
 		strays, err := a.s.Splits.Strays(ctx, b, shard)
@@ -96,6 +104,7 @@ func (a *Adopter) prepareStrays(ctx context.Context, b *catalog.Bucket, shards i
 		}
 		all = append(all, strays...)
 	}
+	slices.SortStableFunc(all, func(a, b split.Stray) int { return cmp.Compare(b.GuardID, a.GuardID) })
 	return all, nil
 }
 

@@ -31,6 +31,11 @@ func (d Damage) Affects(shards ...ashlar.ShardID) bool {
 	return d.Forked || slices.ContainsFunc(d.Shards, func(id ashlar.ShardID) bool { return id == metadb.DirectoryShard || slices.Contains(shards, id) })
 }
 
+// hasShard reports whether the shard itself is damaged.
+func (d Damage) hasShard(id ashlar.ShardID) bool {
+	return slices.Contains(d.Shards, id) || d.Forked && id == metadb.DirectoryShard
+}
+
 var errRecovering = ashlar.E("store: partition", "", ashlar.Busy, errors.New("splits and moves wait until `ashlar recover` has ended"))
 
 // waitsForRecovery reports whether the split must not advance, because a recovery has yet to examine it. It could
@@ -105,6 +110,8 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 			return true, op.enterPhase(ctx, b, row.Relocation_SWITCHING)
 		case agrees && op.Phase == row.Relocation_COPYING && !fenced && !purged && !closed:
 			return true, op.enterPhase(ctx, b, row.Relocation_CANCELLING)
+		case agrees && op.Phase == row.Relocation_SWITCHING && !fenced && !purged && !closed && !damage.hasShard(pt.Shard):
+			return true, op.cancelSwitch(ctx, b) // no target has served, so they have only what the source has had
 		}
 		return true, op.giveUp(ctx, b, pt)
 	}
@@ -116,6 +123,76 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 		return false, err
 	}
 	return true, s.leaveOnlyGuard(ctx, pt)
+}
+
+// cancelSwitch takes back a switch, unless it has fenced its source by now. The source gets the spare guard
+// first, so that it serves after the cancellation even if a late step fences it.
+func (op *Operation) cancelSwitch(ctx context.Context, b *catalog.Bucket) error {
+	source := op.LoggedSource()
+	err := op.s.DB.CommitIn(ctx, source, &meta.Txn{Puts: []meta.Put{{Key: source.Guard(op.SpareGuard), Value: guardValue(false)}}})
+	switch err {
+	case nil:
+		return op.enterPhase(ctx, b, row.Relocation_CANCELLING)
+	case storeerr.ErrPartitionMoved:
+		return nil
+	}
+	return err
+}
+
+// EndSwitches follows Reopen. It tries to complete the switches that have fenced their source, because nothing can
+// be added to those partitions meanwhile, and no gateway may run. Gateways repeat what fails, and report it.
+func (s *Splitter) EndSwitches(ctx context.Context, id ashlar.BucketID) {
+	running, _ := s.RunningIn(ctx, id)
+	for _, op := range running {
+		if op.Phase != row.Relocation_SWITCHING {
+			continue
+		}
+		source := op.LoggedSource()
+		if _, err := s.DB.GetIn(ctx, source, source.Header(row.KindOpen)); err == storeerr.ErrPartitionMoved {
+			_, _ = s.Advance(ctx, op.Key(), true)
+		}
+	}
+}
+
+// Incomplete is a split that waits in CLEANING for ever, because a recovery has opened some of its targets.
+type Incomplete struct {
+	Bucket string
+	Source metadb.Place
+	// Targets are those whose copy is incomplete.
+	Targets []metadb.Place
+
+	op *Operation
+}
+
+// End removes the split, so that its partitions can split and move again. The source is not purged, as it may have
+// the only copy of an upload.
+func (i Incomplete) End(ctx context.Context) error { return i.op.end(ctx) }
+
+// Incomplete returns such splits of all buckets.
+func (s *Splitter) Incomplete(ctx context.Context) (all []Incomplete, err error) {
+	running, err := s.Running(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, op := range running {
+		if op.Phase != row.Relocation_CLEANING {
+			continue
+		}
+		found := Incomplete{Bucket: op.Bucket, Source: op.LoggedSource().Place, op: op}
+		for _, t := range op.Targets {
+			p, err := op.progressOf(ctx, t)
+			if err != nil {
+				return nil, err
+			}
+			if !isComplete(p) {
+				found.Targets = append(found.Targets, op.Partition(t).Place)
+			}
+		}
+		if len(found.Targets) > 0 {
+			all = append(all, found)
+		}
+	}
+	return all, nil
 }
 
 // shards returns those of the source and the targets.
@@ -197,7 +274,7 @@ func (op *Operation) hasClosedTarget(ctx context.Context) (bool, error) {
 func (op *Operation) allTargetsServe(ctx context.Context) (bool, error) {
 	for _, t := range op.Targets {
 		p, err := op.progressOf(ctx, t)
-		if err != nil || p.Stage != row.Copy_CLOSED || string(p.Cursor) == incompleteCopy {
+		if err != nil || !isComplete(p) {
 			return false, err
 		}
 		guard, err := op.s.DB.Get(ctx, ashlar.ShardID(t.Shard), op.Partition(t).Guard(t.Guard))

@@ -15,6 +15,10 @@ import (
 // incompleteCopy is the cursor of a target that was opened by a recovery, not by the end of its copy.
 const incompleteCopy = "incomplete"
 
+func isComplete(p *row.Copy) bool {
+	return p.Stage == row.Copy_CLOSED && string(p.Cursor) != incompleteCopy
+}
+
 // checkTargets keeps the source from being purged while it may have the only copy of a row.
 func (op *Operation) checkTargets(ctx context.Context) error {
 	for _, t := range op.Targets {
@@ -26,7 +30,7 @@ func (op *Operation) checkTargets(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if p.Stage != row.Copy_CLOSED || string(p.Cursor) == incompleteCopy {
+		if !isComplete(p) {
 			return ashlar.E("store: partition", op.Bucket, ashlar.Corrupt, fmt.Errorf(
 				"shard %d has lost rows that were copied to it, so shard %d keeps the originals", t.Shard, op.Source.Shard))
 		}

@@ -108,8 +108,10 @@ func (s *Splitter) Strays(ctx context.Context, b *catalog.Bucket, shard ashlar.S
 	}
 	return slices.DeleteFunc(strays, func(stray Stray) bool {
 		needs := func(op *Operation) bool { return op.Phase != row.Relocation_CLEANING && op.occupies(stray.Place) }
-		return slices.ContainsFunc(running, needs) ||
-			slices.ContainsFunc(fresh.Partitions(), func(pt metadb.Partition) bool { return pt.Shard == stray.Shard && pt.Slot == stray.Slot })
+		names := func(pt metadb.Partition) bool { // a later copy has brought other keys than the record says
+			return pt.Shard == stray.Shard && pt.Slot == stray.Slot && pt.GuardID >= stray.GuardID
+		}
+		return slices.ContainsFunc(running, needs) || slices.ContainsFunc(fresh.Partitions(), names)
 	}), nil
 }
 
