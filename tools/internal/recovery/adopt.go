@@ -210,8 +210,11 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 	if err := r.keepDone(m, rep); err != nil { // adding takes long, and no further run finds these buckets
 		return err
 	}
+	if err := r.addMoved(ctx, adopter, repairs, damage.Forked, rep); err != nil {
+		return err
+	}
 	for _, p := range repairs {
-		if err := r.addMoved(ctx, adopter, p, rep); err != nil {
+		if err := r.endRepair(ctx, adopter, p, damage, rep); err != nil {
 			return err
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -45,8 +44,7 @@ func (f *Findings) noteLostArrivals(ctx context.Context) error {
 				return ashlar.ShardID(p.Shard) == sh.Shard && p.Guard > reached[row.Slot{Bucket: ashlar.BucketID(b.Id), Slot: uint8(p.Slot)}]
 			}
 			if slices.ContainsFunc(b.Partitions, lacks) {
-				loss := fmt.Sprintf("shard %d: the journal lacks a split or move of bucket %s, so its end is lost", sh.Shard, name)
-				sh.Damaged, sh.Exact, sh.losses, f.Losses = true, false, append(sh.losses, loss), append(f.Losses, loss)
+				f.noteLostEnd(sh, lostEndLoss(sh.Shard, name))
 				break
 			}
 		}

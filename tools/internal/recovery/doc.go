@@ -44,7 +44,8 @@
 // The changes after a gap are kept. So are the versions that the gap has made noncurrent (displaced.go), and
 // each key's newest version becomes its current one (versionorder.go). If a gap has the copy of a split, the objects
 // come from the journal of its source (moved.go). They are saved in WorkDir, and splits wait until they are
-// added (repairs.go). The same is done if the lost end of a journal has the copy (arrivals.go).
+// added (repairs.go). The same is done if the lost end of a journal has the copy (arrivals.go), or that of
+// the directory has the switch (departures.go).
 //
 // Both procedures end in report.go. The shards may be complete up to different times, so it makes them
 // agree about each bucket, and adds the rows of a second history. It then runs a data check, which names

@@ -180,7 +180,7 @@ func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, prog
 		f.Losses = append(f.Losses, e.losses...)
 	}
 	f.doubtAfter(f.lastWrite)
-	return f.noteLostArrivals(ctx)
+	return f.noteLostEnds(ctx)
 }
 
 // examined is the findings about one shard, while its source is being chosen.

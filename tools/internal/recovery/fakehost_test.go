@@ -111,7 +111,11 @@ func (h fakeHost) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanR
 }
 
 func (h fakeHost) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	s, err := h.store(ctx, "commit", shard, txn.Puts[0].Key)
+	var key []byte
+	if len(txn.Puts) > 0 {
+		key = txn.Puts[0].Key
+	}
+	s, err := h.store(ctx, "commit", shard, key)
 	if err != nil {
 		return err
 	}

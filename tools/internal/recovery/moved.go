@@ -30,89 +30,12 @@ type place struct {
 	Slot  row.Slot       `json:"slot"`
 }
 
-// purge is a range of the numbers of a shard's changes. In it, a slot's deletes are not those of clients.
-type purge struct {
-	from, to int
-	// sure says that a purge is known to run. Otherwise the slot has had no write since a gap.
-	sure bool
-	// cancelled says that the slot was a target which never served.
-	cancelled bool
-}
-
-// slotHistory is what a journal tells of the splits in one slot.
-type slotHistory struct {
-	gaps   int // before its last change
-	purges []purge
-	// open is the purge that has not ended, or nil. While the slot is fenced, no write ends it.
-	open   *purge
-	fenced bool
-	// emptied says that objects were deleted in that purge.
-	emptied bool
-	// copyGuard is that of the last copy into the slot, and copying says that this goes on after the last gap.
-	copyGuard uint64
-	copying   bool
-	// holed says that a gap follows the beginning of that copy. Whole are the guards that the slot got without one.
-	holed bool
-	whole []uint64
-}
-
-// reach is called before each change, and at the end of the journal.
-func (h *slotHistory) reach(number, gaps int) {
-	if gaps == h.gaps {
-		return
-	}
-	if h.open == nil { // the gap may have the fence
-		h.open = &purge{from: number}
-	} else if !h.open.sure {
-		h.open.sure = h.emptied
-	}
-	h.gaps, h.holed, h.fenced, h.copying = gaps, true, false, false
-}
-
-func (h *slotHistory) note(c rowChange) {
-	h.reach(c.number, c.gaps)
-	slot, _, _ := row.CutHeader(c.Key)
-	switch {
-	case isRetired(c.Key):
-		if h.open == nil {
-			h.open = &purge{from: c.number}
-		}
-		// A source is retired under the guard of its redo log, and a target under that of its copy.
-		h.open.sure, h.open.cancelled, h.fenced = true, bytes.Equal(c.Key, slot.Retired(h.copyGuard)), c.Value != nil
-		return
-	case c.Value == nil:
-		h.emptied = h.emptied || h.open != nil && c.Key[0] == row.KindObject
-		return
-	case h.open != nil && !h.fenced: // a client's delete writes a counter, and a purge writes nothing
-		if h.open.to = c.number; h.open.sure {
-			h.purges = append(h.purges, *h.open)
-		}
-		h.open, h.emptied = nil, false
-	}
-	var progress row.Copy
-	if guard, ok := row.GuardOf(c.Key); ok && c.Key[0] == row.KindGuard && guard != 0 && !h.holed {
-		h.whole = append(h.whole, guard)
-	} else if len(c.Key) == len(slot.Copy(0)) && bytes.HasPrefix(c.Key, slot.Copies()) && row.Decode(c.Key, c.Value, &progress) == nil {
-		h.copyGuard, h.copying = binary.BigEndian.Uint64(c.Key[len(slot.Copies()):]), progress.Stage != row.Copy_CLOSED
-		h.holed = h.holed && (progress.Stage != row.Copy_ROWS || len(progress.Cursor) > 0)
-	}
-}
-
-// purgeAt returns the purge that a change is part of, or nil.
-func (h *slotHistory) purgeAt(number int) *purge {
-	if h.open != nil && number >= h.open.from {
-		return h.open
-	}
-	if i := slices.IndexFunc(h.purges, func(p purge) bool { return p.from <= number && number < p.to }); i >= 0 {
-		return &h.purges[i]
-	}
-	return nil
-}
-
 // movedJournal is the journal of a shard. Gaps counts a lost end too.
 type movedJournal struct {
 	*journalread.Shard
 	gaps int
+	// imported says that the shard is recovered from it.
+	imported bool
 }
 
 // movedVersions searches the journals of all shards.
@@ -121,8 +44,17 @@ type movedVersions struct {
 	slots    map[place]*slotHistory
 	// moving has the buckets of which a journal shows any step of a split.
 	moving map[ashlar.BucketID]bool
-	// found has the result. The key of a version ends with its shard, because slots on two shards can have one number.
+	// splits has those that the journal of the directory shows, by the guard of their redo log.
+	splits map[bucketGuard]*row.Relocation
+	// copiedUnder has that guard by those of their targets.
+	copiedUnder map[bucketGuard]uint64
+	// found has the result: manifests, and the rows of movedRow.
 	found journalread.Sorter
+}
+
+type bucketGuard struct {
+	bucket ashlar.BucketID
+	guard  uint64
 }
 
 // movedJournals returns the journals that can be read. Those of shards that are not recovered matter only after a split.
@@ -137,7 +69,7 @@ func (f *Findings) movedJournals(ctx context.Context) (map[ashlar.ShardID]movedJ
 			j.gaps = len(j.Gaps)
 		}
 		if sh != nil && sh.Damaged {
-			j.gaps = max(j.gaps, 1)
+			j.gaps, j.imported = max(j.gaps, 1), sh.journal != nil
 		}
 		return context.Cause(ctx)
 	})
@@ -154,7 +86,8 @@ func (f *Findings) movedJournals(ctx context.Context) (map[ashlar.ShardID]movedJ
 // if any bucket has had a split.
 func (f *Findings) findMoved(ctx context.Context, p *repair, save func(rowSource) error) (err error) {
 	opt := journalread.Options{TempDir: f.opt.TempDir, FS: f.opt.FS}
-	v := &movedVersions{slots: map[place]*slotHistory{}, moving: map[ashlar.BucketID]bool{}, found: journalread.NewSorter(opt)}
+	v := &movedVersions{slots: map[place]*slotHistory{}, moving: map[ashlar.BucketID]bool{}, found: journalread.NewSorter(opt),
+		splits: map[bucketGuard]*row.Relocation{}, copiedUnder: map[bucketGuard]uint64{}}
 	changes := byKey{journalread.NewSorter(opt)}
 	defer func() { err = errors.Join(err, v.found.Close(), changes.Close()) }()
 	if v.journals, err = f.movedJournals(ctx); err != nil {
@@ -169,8 +102,8 @@ func (f *Findings) findMoved(ctx context.Context, p *repair, save func(rowSource
 		switch h := v.slots[place{c.shard, slot}]; {
 		case h == nil:
 			return nil
-		case h.open == nil && len(h.purges) == 0: // nothing has left it
-			if c.inCheckpoint && v.journals[c.shard].gaps == 0 { // most rows of a cluster, and it lacks none
+		case h.open == nil && len(h.purges) == 0 && h.gaps == 0: // nothing has left it
+			if c.inCheckpoint { // most rows of a cluster, and it lacks none
 				return nil
 			}
 		case c.Key[0] == row.KindManifest && c.Value != nil:
@@ -203,10 +136,17 @@ func (v *movedVersions) noteSlot(c rowChange) error {
 	switch kind, b := c.Key[0], splitBucket(c); {
 	case b != nil:
 		v.moving[ashlar.BucketID(b.Id)] = true
+	case kind == row.KindRelocation:
+		if bucket, op := relocation(c); op != nil {
+			v.splits[bucketGuard{bucket, op.LoggedGuard}] = op
+			for _, t := range op.Targets {
+				v.copiedUnder[bucketGuard{bucket, t.Guard}] = op.LoggedGuard
+			}
+		}
 	case ok && (kind == row.KindGuard || kind == row.KindCounter || kind == row.KindObject):
 		at := place{c.shard, slot}
 		if v.slots[at] == nil {
-			v.slots[at] = &slotHistory{}
+			v.slots[at] = newSlotHistory()
 		}
 		if v.slots[at].note(c); kind == row.KindGuard {
 			v.moving[slot.Bucket] = true
@@ -215,37 +155,64 @@ func (v *movedVersions) noteSlot(c rowChange) error {
 	return nil
 }
 
+// relocation returns nil unless a change writes the row of a split.
+func relocation(c rowChange) (bucket ashlar.BucketID, op *row.Relocation) {
+	op = &row.Relocation{}
+	if copy(bucket[:], c.Key[1:]) < len(bucket) || c.Value == nil || row.Decode(c.Key, c.Value, op) != nil || op.Source == nil {
+		return bucket, nil
+	}
+	return bucket, op
+}
+
 // endSlots follows the first pass. It forgets the slots of buckets that have not moved.
 func (v *movedVersions) endSlots(p *repair) {
+	later := map[bucketGuard][]uint64{} // the guards that a split may give to a source
+	for at, op := range v.splits {
+		if at.guard = op.Source.Guard; at.guard < min(op.LoggedGuard, op.SpareGuard) {
+			later[at] = append(later[at], op.LoggedGuard, op.SpareGuard)
+		}
+	}
 	for at, h := range v.slots {
 		if !v.moving[at.Slot.Bucket] {
 			delete(v.slots, at)
 			continue
 		}
 		h.reach(math.MaxInt, v.journals[at.Shard].gaps)
-		p.Slots = append(p.Slots, repairSlot{at, h.whole, h.open != nil && (h.open.sure || h.emptied)})
+		for i := 0; i < len(h.whole); i++ { // a source stays whole, whenever it gets these guards
+			h.whole = append(h.whole, later[bucketGuard{at.Slot.Bucket, h.whole[i]}]...)
+		}
+		p.Slots = append(p.Slots, repairSlot{
+			place: at, Whole: slices.Compact(slices.Sorted(slices.Values(h.whole))), Guard: h.lastSpan().guard,
+			Purged: h.open != nil && (h.open.sure || h.emptied), Leftovers: h.gaps > 0 && v.journals[at.Shard].imported,
+		})
 	}
 }
 
 // examine is given the changes of one object key.
 func (v *movedVersions) examine(changes []rowChange) error {
-	slots := map[place]*keyInSlot{}
+	var stays []*stay
+	last := map[place]*stay{}
 	for _, c := range changes {
 		slot, _, _ := row.CutHeader(c.Key)
 		at := place{c.shard, slot}
-		if slots[at] == nil {
-			slots[at] = &keyInSlot{history: v.slots[at], journal: v.journals[c.shard], rows: map[string]rowChange{}}
+		h := v.slots[at]
+		if end := h.nextPurge(c.number); last[at] == nil || last[at].end != end {
+			last[at] = &stay{at: at, history: h, journal: v.journals[c.shard], end: end, rows: map[string]rowChange{}}
+			stays = append(stays, last[at])
 		}
-		slots[at].note(c)
+		last[at].note(c)
 	}
-	all := slices.Collect(maps.Values(slots))
-	for at, k := range slots {
-		for _, r := range k.left() {
-			key := olderKey(r.Key, r.Value)
-			if key == nil || slices.ContainsFunc(all, func(other *keyInSlot) bool { return other.settles(r) }) {
+	for _, s := range stays {
+		for _, r := range s.left() {
+			moved := v.rank(s, r)
+			if olderKey(r.Key, r.Value) == nil {
 				continue
 			}
-			if err := v.found.Add(binary.BigEndian.AppendUint32(key, uint32(at.Shard)), r.Value); err != nil {
+			moved.settled = slices.ContainsFunc(stays, func(other *stay) bool { return other.settles(r.Row, moved.guard) })
+			if _, kept := s.rows[string(r.Key)]; moved.settled && (!kept || r.gaps == s.journal.gaps) {
+				continue
+			}
+			if err := v.found.Add(moved.key(r.number), r.Value); err != nil {
 				return err
 			}
 		}
@@ -253,77 +220,127 @@ func (v *movedVersions) examine(changes []rowChange) error {
 	return nil
 }
 
-// cutMoved returns the row of a version that movedVersions has found, and where it was.
-func cutMoved(r meta.Row) (meta.Row, place) {
-	end := len(r.Key) - 4
-	slot, _, _ := row.CutHeader(r.Key)
-	return meta.Row{Key: r.Key[:end], Value: r.Value}, place{ashlar.ShardID(binary.BigEndian.Uint32(r.Key[end:])), slot}
+// rank finds out how late a row of a stay is. That of an unfinished copy is as late as those of its source before the fence.
+func (v *movedVersions) rank(s *stay, r rowChange) movedRow {
+	written := s.history.spanAt(r.number)
+	moved := movedRow{Row: r.Row, from: s.at, guard: written.guard, sure: !written.guessed && !s.history.dismissed, remains: s.end == s.history.open}
+	if written.unserved {
+		logged, known := v.copiedUnder[bucketGuard{s.at.Slot.Bucket, written.guard}]
+		if moved.sure = moved.sure && known; known {
+			moved.guard = logged
+		}
+	}
+	return moved
 }
 
-// keyInSlot follows the rows of one object key in one slot.
-type keyInSlot struct {
+// movedRow is the row of a version that movedVersions has found. A version can have one from each of its places.
+type movedRow struct {
+	meta.Row
+	from place
+	// guard is higher for a later row. Sure says that no guess is in it.
+	guard uint64
+	sure  bool
+	// remains says that no purge of its slot is known to have ended since.
+	remains bool
+	// settled says that it must not be added. It is saved because a gap may have left it in its slot.
+	settled bool
+}
+
+// movedSuffix ends the key of a saved movedRow. The rest names the version, in slot 0 of its bucket.
+type movedSuffix struct {
+	// Guard and Number are inverted, so that the latest row comes first.
+	Guard, Number          uint64
+	Shard                  uint32
+	Slot                   uint8
+	Sure, Remains, Settled bool
+}
+
+// key returns the key under which the row is saved. Number is that of its change.
+func (r movedRow) key(number int) []byte {
+	name, _, _ := row.UserKey(r.Key)
+	key := row.Slot{Bucket: r.from.Slot.Bucket}.OldObject(name, row.VersionID(object(r.Row).Version))
+	suffix := movedSuffix{^r.guard, ^uint64(number), uint32(r.from.Shard), r.from.Slot.Slot, r.sure, r.remains, r.settled}
+	key, _ = binary.Append(key, binary.BigEndian, suffix) // it has a fixed size
+	return key
+}
+
+// cutMoved is the inverse of movedRow.key. All rows of a version get the same key.
+func cutMoved(r meta.Row) (movedRow, error) {
+	var s movedSuffix
+	end := max(len(r.Key)-binary.Size(s), 0)
+	_, err := binary.Decode(r.Key[end:], binary.BigEndian, &s)
+	slot, _, _ := row.CutHeader(r.Key)
+	slot.Slot = s.Slot
+	return movedRow{meta.Row{Key: r.Key[:end], Value: r.Value}, place{ashlar.ShardID(s.Shard), slot}, ^s.Guard, s.Sure, s.Remains, s.Settled}, err
+}
+
+// stay follows the rows of one object key in one slot, up to the end of a purge.
+type stay struct {
+	at      place
 	history *slotHistory
 	journal movedJournal
-	rows    map[string]rowChange
-	// purged are the rows that purges have deleted, and changes the others since the last of them.
-	purged  []meta.Row
-	changes []rowChange
+	// end is that purge, or nil if the slot is written after the last gap and the last purge.
+	end  *purge
+	rows map[string]rowChange
+	// purged are the rows that the purge has deleted, and changes all the others.
+	purged, changes []rowChange
 }
 
-func (k *keyInSlot) note(c rowChange) {
-	was, existed := k.rows[string(c.Key)]
-	if p := k.history.purgeAt(c.number); p != nil && c.Value == nil {
-		if k.changes = nil; existed && !p.cancelled {
-			k.purged = append(k.purged, was.Row)
-		}
-	} else {
-		k.changes = append(k.changes, c)
+func (s *stay) note(c rowChange) {
+	was, existed := s.rows[string(c.Key)]
+	if c.Value != nil || s.history.purgeAt(c.number) == nil {
+		s.changes = append(s.changes, c)
+	} else if existed {
+		s.purged = append(s.purged, was)
 	}
 	if c.Value == nil {
-		delete(k.rows, string(c.Key))
+		delete(s.rows, string(c.Key))
 		return
 	}
 	if existed && isCurrent(c.Key) && was.gaps < c.gaps {
 		if old, _ := displaced(c.Key, was.Value, object(c.Row)); old != nil {
-			k.rows[string(old.Key)] = rowChange{Row: *old}
+			was.Row = *old
+			s.rows[string(old.Key)] = was
 		}
 	}
-	k.rows[string(c.Key)] = c
+	s.rows[string(c.Key)] = c
 }
 
-// left returns the versions that were in the slot when it ceased to serve, or may have. Later rows come last.
-func (k *keyInSlot) left() []meta.Row {
-	rows := slices.Clone(k.purged)
-	if open := k.history.open; open != nil && !open.cancelled {
-		for _, key := range slices.Sorted(maps.Keys(k.rows)) {
-			rows = append(rows, k.rows[key].Row)
+// left returns the versions that were in the slot when it ceased to serve, or may have. A gap can have an entire
+// split, after which the slot serves other keys.
+func (s *stay) left() []rowChange {
+	return slices.DeleteFunc(slices.AppendSeq(slices.Clone(s.purged), maps.Values(s.rows)), func(r rowChange) bool {
+		if s.end == nil {
+			return r.gaps == s.journal.gaps
 		}
-	}
-	return rows
+		return s.end.cancelled && s.history.spanAt(r.number).unserved
+	})
 }
 
-// settles reports whether the slot serves to the end of its journal, and shows that a version has arrived or
-// is deleted. A delete counts only after the last gap, which could have the rest of a copy, and not for a version
-// that is newer than the journal.
-func (k *keyInSlot) settles(version meta.Row) bool {
-	if k.history.open != nil || k.history.copying {
-		return false
-	}
+// settles reports whether the row of a version, which was written under a guard, is not needed.
+//
+// That is so if the version has arrived with its lock in a later place that has served: that place has it, has
+// deleted it, or has left it in turn. A slot that serves to the end of its journal also counts with all that follows
+// the last gap, which could have the rest of a copy. But it deletes no version that is newer than the journal.
+func (s *stay) settles(version meta.Row, guard uint64) bool {
 	m := object(version)
 	id := row.VersionID(m.Version)
-	end := cmp.Or(k.journal.Last, k.journal.Until)
-	return slices.ContainsFunc(k.changes, func(c rowChange) bool {
-		written := object(c.Row).GetVersion()
-		switch slot, _, _ := row.CutHeader(c.Key); {
-		case bytes.Equal(written, id[:]): // a gap may have the replay of a later lock
-			return c.gaps == k.journal.gaps || proto.Equal(object(c.Row).Lock, m.Lock)
-		case c.gaps < k.journal.gaps || id.Time().After(end.Add(time.Second)):
+	end := cmp.Or(s.journal.Last, s.journal.Until)
+	return slices.ContainsFunc(s.changes, func(c rowChange) bool {
+		written, in := object(c.Row).GetVersion(), s.history.spanAt(c.number)
+		isFinal := s.end == nil && c.gaps == s.journal.gaps
+		switch {
+		case in.unserved:
+			return false
+		case bytes.Equal(written, id[:]):
+			return isFinal || !in.guessed && in.guard > guard && proto.Equal(object(c.Row).Lock, m.Lock)
+		case !isFinal || id.Time().After(end.Add(time.Second)):
 			return false
 		case isCurrent(c.Key): // it has the highest id
 			return c.Value == nil || written != nil && bytes.Compare(written, id[:]) < 0
 		default:
 			name, _, _ := row.UserKey(c.Key)
-			return c.Value == nil && bytes.Equal(c.Key, slot.OldObject(name, id))
+			return c.Value == nil && bytes.Equal(c.Key, s.at.Slot.OldObject(name, id))
 		}
 	})
 }

@@ -71,8 +71,10 @@ func (emptyBody) Bytes() int64                      { return 0 }
 func (emptyBody) Algorithm() string                 { return "" }
 func (emptyBody) Sums() ([16]byte, *store.Checksum) { return [16]byte{}, nil }
 
-// record plays a script on the bucket "m", which begins on shard 0. "+k" writes a key and "-k" deletes it, ">1" moves
-// the first partition to a shard, "split" splits it, and "versions" enables those. "#" changes shard 1 apart from the bucket.
+// record plays a script on the bucket "m", which begins on shard 0. "+k" writes a key and "-k" deletes it. "~k" changes
+// the row of its version as a rewrite does, here by a tag. ">1" moves the first partition to a shard, "split" splits it,
+// "split1" splits the second, and "begin" only begins a split. "versions" enables those. "#" changes shard 1 apart from
+// the bucket, and "!" gives its journal a checkpoint.
 func record(t *testing.T, script string) (commits []recordedCommit) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, m, r := t.Context(), newCluster(t).m, &recorder{Store: metatest.NewModel()}
@@ -92,10 +94,16 @@ func record(t *testing.T, script string) (commits []recordedCommit) {
 				_, err = s.PutObject(ctx, &store.PutRequest{Bucket: "m", Key: word[1:]}, emptyBody{strings.NewReader("")})
 			case '-':
 				_, err = s.DeleteObject(ctx, "m", word[1:], "", "me", store.Conditions{})
+			case '~':
+				_, err = s.SetTags(ctx, "m", word[1:], "", map[string]string{"changed": "~"})
+			case 'b':
+				err = s.SplitPartition(ctx, "m", 0)
+			case '!':
+				r.commits = append(r.commits, recordedCommit{shard: 1, step: word})
 			case '>':
 				err = errors.Join(s.MovePartition(ctx, "m", 0, ashlar.ShardID(word[1]-'0')), s.Relocate(ctx, b.ID))
 			case 's':
-				err = errors.Join(s.SplitPartition(ctx, "m", 0), s.Relocate(ctx, b.ID))
+				err = errors.Join(s.SplitPartition(ctx, "m", strings.Count(word, "1")), s.Relocate(ctx, b.ID))
 			case '#':
 				err = r.Commit(ctx, 1, &meta.Txn{ID: ashlar.RequestID{1}, Puts: []meta.Put{{Key: []byte("U#"), Value: []byte{1}}}})
 			case 'v':
@@ -111,6 +119,11 @@ func record(t *testing.T, script string) (commits []recordedCommit) {
 // replayCommits makes the commits the histories of the cluster. Shard 0 serves, and the journal of shard 1 lacks
 // those for which lost is true.
 func (c *cluster) replayCommits(commits []recordedCommit, lost func(i int) bool) {
+	c.replayLosing(1, commits, lost)
+}
+
+// replayLosing is replayCommits with either shard as the one that does not serve.
+func (c *cluster) replayLosing(shard ashlar.ShardID, commits []recordedCommit, lost func(i int) bool) {
 	c.now, c.m.PartitionsMoved = time.Now().Add(time.Hour), true
 	for i, commit := range commits {
 		h := c.histories[commit.shard]
@@ -119,13 +132,30 @@ func (c *cluster) replayCommits(commits []recordedCommit, lost func(i int) bool)
 				h.apply(change)
 			}
 		}
-		if commit.shard == 1 && lost(i) {
+		switch {
+		case commit.step == "!":
+			h.trim().checkpoint()
+		case commit.shard == shard && lost(i):
 			h.unjournaled(apply)
-		} else {
+		default:
 			apply()
 		}
 	}
-	c.directory.serve()
+	delete(c.stores, shard)
+	c.histories[1-shard].serve()
+}
+
+// ofSteps returns the numbers of the commits with which some words of a script change a shard.
+func ofSteps(t *testing.T, commits []recordedCommit, shard ashlar.ShardID, words string) (numbers []int) {
+	for i, commit := range commits {
+		if commit.shard == shard && slices.Contains(strings.Fields(words), commit.step) {
+			numbers = append(numbers, i)
+		}
+	}
+	if len(numbers) == 0 {
+		t.Fatalf("%q does not change shard %d", words, shard)
+	}
+	return numbers
 }
 
 func (c *cluster) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
@@ -140,51 +170,213 @@ func (c *cluster) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Tx
 	return c.stores[shard].Commit(ctx, shard, txn)
 }
 
-// listedVersions returns the key of each version that a gateway finds in the bucket "m".
-func (c *cluster) listedVersions() (keys []string) {
-	s := store.New(c, nil, func() *topology.Map { return c.m }, store.Options{})
+// onGateway calls fn with a gateway that does not wait for a recovery, and with the id of the bucket "m".
+func (c *cluster) onGateway(fn func(s *store.Store, id ashlar.BucketID) error) {
+	c.Helper()
+	m := c.m.Clone()
+	m.PartitionsMove, m.Restore.Unfinished = true, topology.Unfinished{}
+	s := store.New(c, nil, func() *topology.Map { return m }, store.Options{})
 	defer s.Close()
-	page, err := s.ListVersions(c.Context(), store.VersionsRequest{Bucket: "m", Max: store.ListMax})
+	b, err := s.HeadBucket(c.Context(), "m")
 	must(c.T, err)
-	for _, v := range page.Objects {
-		keys = append(keys, v.Key)
-	}
+	must(c.T, fn(s, b.ID))
+}
+
+// listedVersions returns the key of each version that a gateway lists and finds in the bucket "m", and "~" after
+// that of a changed one.
+func (c *cluster) listedVersions() (keys []string) {
+	c.onGateway(func(s *store.Store, _ ashlar.BucketID) error {
+		page, err := s.ListVersions(c.Context(), store.VersionsRequest{Bucket: "m", Max: store.ListMax})
+		must(c.T, err)
+		for _, v := range page.Objects {
+			o, err := s.HeadObject(c.Context(), "m", v.Key, "")
+			must(c.T, err)
+			keys = append(keys, v.Key+o.Tags["changed"])
+		}
+		return nil
+	})
 	return keys
 }
 
-// A gap begins and ends anywhere in a step. All other steps are kept, so the bucket must be as the script left it.
+func (c *cluster) completeSplits() {
+	c.Helper()
+	c.onGateway(func(s *store.Store, id ashlar.BucketID) error { return s.Relocate(c.Context(), id) })
+}
+
+func (c *cluster) expectVersions(want string, report *Report) {
+	c.Helper()
+	if got := strings.Join(c.listedVersions(), " "); got != want {
+		c.Errorf("the bucket has %q, want %q. The losses are %q", got, want, report.Losses)
+	}
+}
+
+// gapTest is a script whose steps get a gap. All others are kept, so the bucket must be as the script left it.
+type gapTest struct{ name, script, steps, want string }
+
+// run tries the gaps at the beginning of the steps, at their end, and of one commit, for each stride-th commit.
+func (test gapTest) run(t *testing.T, stride int) {
+	commits := record(t, test.script)
+	ofStep := ofSteps(t, commits, 1, test.steps)
+	for n := 0; n < len(ofStep); n += stride {
+		gaps := [][]int{ofStep[:n+1], ofStep[n:], {ofStep[n]}}
+		for _, gap := range slices.CompactFunc(gaps, slices.Equal) {
+			withCluster(t, fmt.Sprint(test.name, gap), func(c *cluster) {
+				c.replayCommits(commits, func(i int) bool { return slices.Contains(gap, i) })
+				report := c.mustRun(command{accept: true})
+				if c.expectVersions(test.want, report); report.Shards[0].Exact {
+					c.Error("the recovery is called exact")
+				}
+			})
+		}
+	}
+}
+
+const sixKeys = "+a +b +c +d +e +f "
+
 func TestAGapInASplitLosesNoObject(t *testing.T) {
-	for _, test := range []struct{ name, script, step, want string }{
+	for _, test := range []gapTest{
 		{"from a shard that serves", "+a +b +c >1 -b +c +d", ">1", "a c d"},
 		{"to a shard that serves", ">1 +a +b >0 -b +d #", ">0", "a d"},
-		{"within the shard", ">1 +a +b +c +d +e +f split -b -e +g #", "split", "a c d f g"},
+		{"within the shard", ">1 " + sixKeys + "split -b -e +g #", "split", "a c d f g"},
 		{"with versions", "versions +a +a +b >1 +a", ">1", "a a a b"},
 		{"at the end of the journal", "+a +b >1", ">1", "a b"},
 		{"before another split", "+a +b +c +d >1 -b split -c #", ">1", "a d"},
 	} {
-		commits := record(t, test.script)
-		var ofStep []int
-		for i, commit := range commits {
-			if commit.shard == 1 && commit.step == test.step {
-				ofStep = append(ofStep, i)
-			}
-		}
-		if len(ofStep) == 0 {
-			t.Errorf("%s: the step does not change shard 1", test.name)
-		}
-		// The gaps at its beginning, at its end, and of one commit.
-		for n, i := range ofStep {
-			gaps := [][]int{ofStep[:n+1], ofStep[n:], {i}}
-			for _, gap := range slices.CompactFunc(gaps, slices.Equal) {
-				withCluster(t, fmt.Sprint(test.name, gap), func(c *cluster) {
-					c.replayCommits(commits, func(i int) bool { return slices.Contains(gap, i) })
-					report := c.mustRun(command{accept: true})
-					if got := strings.Join(c.listedVersions(), " "); got != test.want || report.Shards[0].Exact {
-						c.Errorf("the bucket has %q, want %q. The losses are %q", got, test.want, report.Losses)
+		test.run(t, 1)
+	}
+}
+
+func TestAGapInALaterSplitLeavesTheLatestVersions(t *testing.T) {
+	for _, test := range []gapTest{
+		{"after a rewrite", sixKeys + ">1 ~a ~b ~c ~d ~e ~f split #", "split", "a~ b~ c~ d~ e~ f~"},
+		{"around a rewrite", sixKeys + ">1 ~a ~b ~c ~d ~e ~f split #", ">1 split", "a~ b~ c~ d~ e~ f~"},
+		{"after a delete", sixKeys + ">1 -a -b -c -d split #", "split", "e f"},
+		{"beside a slot that has deleted the keys", sixKeys + "-a -b -c -d -e -f >1 " + sixKeys + "split #", "split", "a b c d e f"},
+		{"from a slot that is used again", ">1 " + sixKeys + "split split1 #", "split", "a b c d e f"},
+		{"back to a slot", ">1 +a +b >0 ~a >1again +c", ">0 >1again", "a~ b c"},
+		{"before a split has begun", "+a +b >1 -b ! # begin +c", "#", "a c"},
+	} {
+		test.run(t, 6)
+	}
+}
+
+// A copy reads a row, and the gap has the replay that gives it its last value.
+func TestAGapInAReplayLeavesTheLatestVersion(t *testing.T) {
+	commits := record(t, "+a ~a >1 #")
+	isObject := func(p meta.Put) bool { return p.Key[0] == row.KindObject }
+	objectOf := func(i int) meta.Put { return commits[i].changes[slices.IndexFunc(commits[i].changes, isObject)] }
+	copied := slices.IndexFunc(commits, func(c recordedCommit) bool { return c.shard == 1 && slices.ContainsFunc(c.changes, isObject) })
+	latest := objectOf(copied)
+	for name, earlier := range map[string][]byte{"delete": nil, "row": objectOf(ofSteps(t, commits, 0, "+a")[0]).Value} {
+		commits := slices.Insert(slices.Clone(commits), copied+1,
+			recordedCommit{1, "earlier", []meta.Put{{Key: latest.Key, Value: earlier}}}, recordedCommit{1, "latest", []meta.Put{latest}})
+		withCluster(t, "after an earlier "+name, func(c *cluster) {
+			c.replayCommits(commits, func(i int) bool { return commits[i].step == "latest" })
+			c.expectVersions("a~", c.mustRun(command{accept: true}))
+		})
+	}
+}
+
+// The second run finds only the row from before the rewrite, because shard 1 has a new journal by then.
+func TestARepeatedRecoveryTakesTheLatestRowOfAMovedVersion(t *testing.T) {
+	commits := record(t, "+a +b +c +d >1 ~a ~b ~c ~d split #")
+	for _, name := range []string{"0", "z"} { // its files sort before and after those of the first run
+		withCluster(t, name, func(c *cluster) {
+			c.replayCommits(commits, func(i int) bool { return commits[i].step == "split" })
+			c.interruptAt(beforeAdding)
+			first, err := readRepair(c.files("*-repair-*.json")[0])
+			must(c.T, err)
+			second := c.path(repairPrefix(c.m) + strings.Repeat(name, 40))
+			must(c.T, writeJSON(second+".json", first))
+			must(c.T, writeRows(second+".rows", 0, func(fn func(meta.Row) error) error {
+				return first.rows(func(r meta.Row) error {
+					if len(object(r).GetAttributes().GetTags()) > 0 {
+						return nil
 					}
+					return fn(r)
 				})
-			}
+			}))
+			c.expectVersions("a~ b~ c~ d~", c.mustRun(command{}))
+		})
+	}
+}
+
+// The partition returns to its first slot after the journals were read.
+func TestASoundMoveDuringARecoveryRestoresNoDeletedObject(t *testing.T) {
+	commits := record(t, "+a +b >1 -b ! # +c")
+	withCluster(t, "", func(c *cluster) {
+		c.replayCommits(commits, func(i int) bool { return commits[i].step == "#" })
+		c.interruptAt(beforeAdding)
+		c.onGateway(func(s *store.Store, _ ashlar.BucketID) error { return s.MovePartition(c.Context(), "m", 0, 0) })
+		c.completeSplits()
+		c.expectVersions("a c", c.mustRun(command{}))
+	})
+}
+
+// The directory is about to purge the source, and the journal of the target ends in the copy.
+func TestASplitEndsAlthoughItsCopyIsLost(t *testing.T) {
+	commits := record(t, "+a +b >1")
+	copying := ofSteps(t, commits, 1, ">1")
+	closing := copying[len(copying)-1]
+	withCluster(t, "", func(c *cluster) {
+		c.replayCommits(commits[:closing+2], func(i int) bool { return i == closing })
+		report := c.mustRun(command{accept: true})
+		expectLines(c.T, "losses", report.Losses, "its end is lost", "2 object versions were taken from the source", "shard 0 keeps the rows")
+		c.completeSplits()
+		c.onGateway(func(s *store.Store, _ ashlar.BucketID) error { return s.MovePartition(c.Context(), "m", 0, 0) })
+		c.completeSplits()
+		c.expectVersions("a b", report)
+	})
+}
+
+// The journal of the directory ends anywhere in a split, and shows no gap.
+func TestALostEndOfTheDirectoryLosesNoObject(t *testing.T) {
+	for _, test := range []struct{ script, step, want string }{
+		{"+a >1 +b", ">1", "a b z"},
+		{">1 +a +b >0", ">0", "a b z"},
+		{">1 +a +b +c +d split", "split", "a b c d z"},
+	} {
+		commits := record(t, test.script)
+		for _, end := range ofSteps(t, commits, 0, test.step) {
+			withCluster(t, fmt.Sprint(test.script, " ", end), func(c *cluster) {
+				c.replayLosing(0, commits, func(i int) bool { return i >= end })
+				report := c.mustRun(command{accept: true})
+				c.onGateway(func(s *store.Store, _ ashlar.BucketID) error {
+					_, err := s.PutObject(c.Context(), &store.PutRequest{Bucket: "m", Key: "z"}, emptyBody{strings.NewReader("")})
+					return err
+				})
+				c.completeSplits()
+				c.expectVersions(test.want, report)
+			})
 		}
+	}
+}
+
+func TestAnIntactDirectoryShowsNoLossAtAnyStepOfASplit(t *testing.T) {
+	commits := record(t, "+a +b >1 split")
+	for end := range commits {
+		withCluster(t, fmt.Sprint(end), func(c *cluster) {
+			c.replayLosing(0, commits[:end+1], func(int) bool { return false })
+			expectLines(c.T, "losses", c.mustRun(command{}).Losses)
+		})
+	}
+}
+
+func TestOlderGatewaysAreNamedBeforeSplitsAreRepaired(t *testing.T) {
+	commits := record(t, "+a >1 +b")
+	for _, test := range []struct {
+		level topology.Level
+		lost  string
+		want  bool
+	}{{topology.Level4, ">1", true}, {topology.Level4, "", false}, {topology.Level5, ">1", false}} {
+		withCluster(t, fmt.Sprint(test), func(c *cluster) {
+			c.m.Level = test.level
+			c.replayCommits(commits, func(i int) bool { return commits[i].step == test.lost })
+			_, err := c.run(command{accept: true, dryRun: true})
+			if !errors.Is(err, ErrDryRun) || strings.Contains(c.out, "stop or upgrade the gateways") != test.want {
+				c.Errorf("%v\n%s", err, c.out)
+			}
+		})
 	}
 }
 

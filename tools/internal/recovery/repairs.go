@@ -4,7 +4,9 @@ package recovery
 // next checkpoint. So those versions are saved in WorkDir before a shard is changed, and added when all serve.
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -31,7 +33,8 @@ type repair struct {
 	// HasRows says that a second file has the result of movedVersions.
 	HasRows bool `json:"has_rows,omitempty"`
 
-	path string // without the suffix
+	path  string // without the suffix
+	slots map[place]repairSlot
 }
 
 // repairSlot is a slot of a bucket that has had a split.
@@ -39,8 +42,12 @@ type repairSlot struct {
 	place
 	// Whole are the guards under which it has all that was copied to it.
 	Whole []uint64 `json:"whole,omitempty"`
+	// Guard is that of its last span.
+	Guard uint64 `json:"guard,omitempty"`
 	// Purged says that its journal ends after a fence, or in a purge.
 	Purged bool `json:"purged,omitempty"`
+	// Leftovers says that it is recovered from a journal whose gap may have the purge of an earlier partition.
+	Leftovers bool `json:"leftovers,omitempty"`
 }
 
 func repairPrefix(m *topology.Map) string {
@@ -63,6 +70,15 @@ func (r *Run) saveRepair(ctx context.Context, f *Findings) error {
 	return writeJSON(p.path+".json", p)
 }
 
+// warnOfOlderGateways says what a gateway of version 4 or older means for a repair.
+func (f *Findings) warnOfOlderGateways() {
+	needsRepair := func(sh Shard) bool { return sh.Damaged || sh.Shard == 0 && sh.fork != nil }
+	if slices.ContainsFunc(f.Shards, needsRepair) && f.Map.PartitionsMoved && !f.Map.Supports(topology.Level5) {
+		f.Warnings = append(f.Warnings, "a gateway of an older release does not wait for the repair of splits and moves, and can lose writes by completing one: "+
+			"stop or upgrade the gateways of such releases until the recovery has ended")
+	}
+}
+
 // repairFiles returns the paths of the saved repairs that have a suffix.
 func (r *Run) repairFiles(m *topology.Map, suffix string) (paths []string) {
 	entries, _ := os.ReadDir(r.WorkDir) // it may not exist
@@ -75,13 +91,16 @@ func (r *Run) repairFiles(m *topology.Map, suffix string) (paths []string) {
 }
 
 func readRepair(path string) (*repair, error) {
-	p := &repair{path: strings.TrimSuffix(path, ".json")}
+	p := &repair{path: strings.TrimSuffix(path, ".json"), slots: map[place]repairSlot{}}
 	b, err := os.ReadFile(path)
 	if err == nil {
 		err = json.Unmarshal(b, p)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading %s: %w", path, err)
+	}
+	for _, s := range p.Slots {
+		p.slots[s.place] = s
 	}
 	return p, nil
 }
@@ -132,37 +151,80 @@ func (p *repair) rows(fn func(meta.Row) error) error {
 	return readRows(p.path+".rows", 0, fn)
 }
 
-// addMoved adds each moved version if the partition that has its key now may lack it.
-func (r *Run) addMoved(ctx context.Context, adopter *store.Adopter, p *repair, rep *Report) error {
-	slots := map[place]repairSlot{}
-	for _, s := range p.Slots {
-		slots[s.place] = s
+// needs reports whether the partition that has the key of a row now may lack it.
+func (p *repair) needs(r movedRow, at place, guard uint64, forked bool) bool {
+	slot, damage := p.slots[at], store.Damage{Shards: p.Damaged}
+	switch {
+	case r.settled:
+		return false
+	case slot.Purged && (damage.Affects(at.Shard) || forked || guard <= slot.Guard): // or else a sound split has come since
+		return true
+	case at == r.from && r.remains:
+		return false
 	}
+	return p.isHoled(at, guard) || damage.Affects(at.Shard) && r.sure && r.guard > guard // the record has forgotten that place
+}
+
+// isHoled reports whether the damage may have taken a part of the copy into a partition.
+func (p *repair) isHoled(at place, guard uint64) bool {
+	return store.Damage{Shards: p.Damaged}.Affects(at.Shard) && !slices.Contains(p.slots[at].Whole, guard)
+}
+
+// eachMoved calls fn with the rows that all repairs have of one version, the latest first, and with the repair of each.
+func eachMoved(repairs []*repair, fn func([]movedRow, []*repair) error) error {
+	all := listedRows(nil)
+	for i, p := range repairs {
+		all = union(all, func(fn func(meta.Row) error) error {
+			return p.rows(func(r meta.Row) error {
+				if r.Key[0] != row.KindObject {
+					return nil
+				}
+				return fn(meta.Row{Key: binary.BigEndian.AppendUint32(r.Key, uint32(i)), Value: r.Value})
+			})
+		})
+	}
+	var rows []movedRow
+	var savedBy []*repair
+	err := all(func(saved meta.Row) error {
+		end := len(saved.Key) - 4
+		r, err := cutMoved(meta.Row{Key: saved.Key[:end], Value: saved.Value})
+		if err == nil && len(rows) > 0 && !bytes.Equal(r.Key, rows[0].Key) {
+			err, rows, savedBy = fn(rows, savedBy), nil, nil
+		}
+		rows, savedBy = append(rows, r), append(savedBy, repairs[binary.BigEndian.Uint32(saved.Key[end:])])
+		return err
+	})
+	if err != nil || len(rows) == 0 {
+		return err
+	}
+	return fn(rows, savedBy)
+}
+
+// addMoved adds each moved version if the partition that has its key now may lack it.
+func (r *Run) addMoved(ctx context.Context, adopter *store.Adopter, repairs []*repair, forked bool, rep *Report) error {
 	var mu sync.Mutex
 	results := map[string]store.Adoption{}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(adoptersMax)
-	err := p.rows(func(saved meta.Row) error {
-		if saved.Key[0] != row.KindObject {
-			return nil
-		}
-		version, from := cutMoved(saved)
-		bucket, to, err := adopter.Locate(ctx, version)
+	err := eachMoved(repairs, func(rows []movedRow, savedBy []*repair) error {
+		bucket, to, err := adopter.Locate(ctx, rows[0].Row)
 		if err != nil || bucket == "" {
 			return err
 		}
-		at := place{to.Shard, to.Slot}
-		holed := store.Damage{Shards: p.Damaged}.Affects(to.Shard) && !slices.Contains(slots[at].Whole, to.GuardID)
-		if !slots[at].Purged && (at == from || !holed) {
+		at, needed := place{to.Shard, to.Slot}, false
+		for i, p := range savedBy {
+			needed = needed || p.needs(rows[i], at, to.GuardID, forked)
+		}
+		if !needed {
 			return nil
 		}
 		g.Go(func() error {
-			err := adopter.Add(ctx, version)
+			rejected, err := addVersion(ctx, adopter, rows, at)
 			mu.Lock()
 			defer mu.Unlock()
 			result := results[bucket]
-			if result.Bucket, result.Versions = bucket, result.Versions+1; errors.Is(err, store.ErrNotAdopted) {
-				result.Rejected, err = result.Rejected+1, nil
+			if result.Bucket, result.Versions = bucket, result.Versions+1; rejected {
+				result.Rejected++
 			}
 			results[bucket] = result
 			return err
@@ -179,4 +241,63 @@ func (r *Run) addMoved(ctx context.Context, adopter *store.Adopter, p *repair, r
 		}
 	}
 	return err
+}
+
+// addVersion adds the rows that are not settled. The first gives the version its content, because a rewrite may have
+// freed that of an earlier place. The others add only their locks. A gap can have left one of those in the slot
+// that has the key now, by hiding a purge or the rest of a copy.
+func addVersion(ctx context.Context, adopter *store.Adopter, rows []movedRow, at place) (rejected bool, err error) {
+	latest := rows[slices.IndexFunc(rows, func(r movedRow) bool { return !r.settled })]
+	for _, r := range rows {
+		if r.from == at && r.sure && latest.sure && r.guard < latest.guard {
+			err = adopter.Renew(ctx, r.Row, latest.Row)
+		}
+		if err == nil && !r.settled {
+			err = adopter.Add(ctx, r.Row)
+		}
+		if errors.Is(err, store.ErrNotAdopted) {
+			rejected, err = true, nil
+		} else if err != nil {
+			return rejected, err
+		}
+	}
+	return rejected, nil
+}
+
+// endRepair follows addMoved, after which the rows of earlier places are not needed. It removes those that a gap
+// has left in the slot of another partition, and ends the splits that can never purge their source.
+func (r *Run) endRepair(ctx context.Context, adopter *store.Adopter, p *repair, damage store.Damage, rep *Report) error {
+	if !p.HasRows {
+		return nil
+	}
+	for _, s := range p.Slots {
+		// If the directory is affected, the rows may be later than the record.
+		if s.Leftovers && slices.Contains(p.Damaged, s.Shard) && !damage.Affects() {
+			if err := adopter.RemoveLeftovers(ctx, s.Shard, s.Slot); err != nil {
+				return err
+			}
+		}
+	}
+	splits, err := adopter.IncompleteSplits(ctx)
+	if err != nil {
+		return err
+	}
+	for _, s := range splits {
+		added := p.slots[place{s.Source.Shard, s.Source.Slot}].Purged // or else its journal could not be read
+		for _, t := range s.Targets {
+			added = added && p.isHoled(place{t.Shard, t.Slot}, t.GuardID)
+		}
+		if !added {
+			continue
+		}
+		loss := fmt.Sprintf("bucket %s: shard %d keeps the rows of a partition whose copy was incomplete, and no request uses them. "+
+			"Unfinished uploads may be lost", s.Bucket, s.Source.Shard)
+		if err := r.noteLoss(rep, loss); err != nil {
+			return err
+		}
+		if err := s.End(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }

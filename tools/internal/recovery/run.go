@@ -312,6 +312,7 @@ func (f *Findings) countDisks(disks []Disk) {
 // consent prints the findings and the plan, and stops where the operator has to decide.
 func (r *Run) consent(f *Findings, plan ...string) error {
 	f.check()
+	f.warnOfOlderGateways()
 	r.say("")
 	f.render(r.out())
 	r.list("Warning", f.Warnings)

@@ -91,7 +91,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	}
 	f, plan, err := r.examineAffected(ctx, wanted, down)
 	if err == nil {
-		err = f.noteLostArrivals(ctx)
+		err = f.noteLostEnds(ctx)
 	}
 	if err != nil {
 		return nil, err

@@ -1,0 +1,187 @@
+package recovery
+
+// The journal of the directory can lose its end too (see arrivals.go). A record then names a partition that has
+// left, and the later writes are in a slot that nothing names. The journals of the other shards show both.
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ashlar"
+	"ashlar/s3gw/store/row"
+	"ashlar/tools/internal/journalread"
+)
+
+// slotEnd is a slot at the end of its journal.
+type slotEnd struct {
+	// guards are those that have a row. Guard 0 holds while it has none.
+	guards map[uint64]bool
+	// open says that it has its marker, which a purge deletes before any object.
+	open bool
+	// filled says that it has got objects, and dismissed that an earlier recovery has dealt with its last copy.
+	filled, dismissed bool
+}
+
+func (s slotEnd) holds(guard uint64) bool { return s.guards[guard] != (guard == 0) }
+
+// serves reports whether it holds any guard that a split has given it.
+func (s slotEnd) serves() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(s.guards)), s.holds)
+}
+
+// noteLostEnds calls the shards damaged whose journals lack steps of a split that others have.
+func (f *Findings) noteLostEnds(ctx context.Context) error {
+	if err := f.noteLostArrivals(ctx); err != nil { // first, or the directory would be blamed for them
+		return err
+	}
+	directory := f.shard(0)
+	if !f.Map.PartitionsMoved || directory == nil || directory.journal == nil || !directory.hasPlainJournal() {
+		return nil
+	}
+	slots, err := f.slotEnds(ctx)
+	if err != nil || len(slots) == 0 {
+		return err
+	}
+	name, err := outdatedBucket(ctx, directory.journal, slots)
+	if name != "" {
+		e := examined{shard: *directory, losses: []string{lostEndLoss(0, name)}}
+		e.shard.Damaged = true
+		f.noteLostEnd(directory, e.withIdentities().losses[0])
+	}
+	return err
+}
+
+func lostEndLoss(id ashlar.ShardID, bucket string) string {
+	return fmt.Sprintf("shard %d: the journal lacks a split or move of bucket %s, so its end is lost", id, bucket)
+}
+
+func (f *Findings) noteLostEnd(sh *Shard, loss string) {
+	sh.Damaged, sh.Exact, sh.losses, f.Losses = true, false, append(sh.losses, loss), append(f.Losses, loss)
+}
+
+// hasPlainJournal reports whether a shard is undamaged, and needs neither a second history nor the rows of a replica.
+func (sh Shard) hasPlainJournal() bool { return !sh.Damaged && sh.fork == nil && sh.base == nil }
+
+// slotEnds returns the slots that have had a split, by bucket. It leaves out journals that may lack a change.
+func (f *Findings) slotEnds(ctx context.Context) (map[ashlar.BucketID]map[place]slotEnd, error) {
+	byShard := make([]map[row.Slot]slotEnd, len(f.Map.Shards))
+	err := eachShard(ctx, len(byShard), func(i int) error {
+		if sh := f.shard(ashlar.ShardID(i)); sh != nil && !sh.hasPlainJournal() {
+			return nil
+		}
+		if j := f.journalOf(ctx, ashlar.ShardID(i)); j != nil && len(j.Gaps) == 0 && j.Superseded.IsZero() {
+			if slots, err := readSlotEnds(ctx, j); err == nil { // a shard that serves may replace its journal meanwhile
+				byShard[i] = slots
+			}
+		}
+		return context.Cause(ctx)
+	})
+	all := map[ashlar.BucketID]map[place]slotEnd{}
+	for shard, slots := range byShard {
+		for slot, end := range slots {
+			if all[slot.Bucket] == nil {
+				all[slot.Bucket] = map[place]slotEnd{}
+			}
+			all[slot.Bucket][place{ashlar.ShardID(shard), slot}] = end
+		}
+	}
+	return all, err
+}
+
+func readSlotEnds(ctx context.Context, j *journalread.Shard) (map[row.Slot]slotEnd, error) {
+	slots := map[row.Slot]slotEnd{}
+	err := replay(ctx, j, func(c rowChange) error {
+		slot, _, ok := row.CutHeader(c.Key)
+		end, written := slots[slot], c.Value != nil
+		switch guard, isGuard := row.GuardOf(c.Key); {
+		case !ok:
+			return nil
+		case c.Key[0] == row.KindOpen:
+			end.open = written
+		case c.Key[0] == row.KindObject:
+			end.filled = end.filled || written
+		case c.Key[0] != row.KindGuard:
+			return nil
+		case isGuard && written:
+			if end.guards == nil {
+				end.guards = map[uint64]bool{}
+			}
+			end.guards[guard] = true
+		case isGuard:
+			delete(end.guards, guard)
+		default:
+			if progress := copyProgress(c); progress != nil {
+				end.dismissed = isDismissed(progress)
+			}
+		}
+		slots[slot] = end
+		return nil
+	})
+	maps.DeleteFunc(slots, func(_ row.Slot, end slotEnd) bool { return len(end.guards) == 0 })
+	return slots, err
+}
+
+// outdatedBucket returns the name of a bucket whose slots are further than the directory, or nothing.
+func outdatedBucket(ctx context.Context, directory *journalread.Shard, slots map[ashlar.BucketID]map[place]slotEnd) (string, error) {
+	buckets, splits := map[string]*row.Bucket{}, map[string]*row.Relocation{}
+	err := replay(ctx, directory, func(c rowChange) error {
+		switch c.Key[0] {
+		case row.KindBucket:
+			name, b := string(c.Key[1:]), &row.Bucket{}
+			delete(buckets, name)
+			if c.Value != nil && row.Decode(c.Key, c.Value, b) == nil && len(b.Id) == len(ashlar.BucketID{}) && slots[ashlar.BucketID(b.Id)] != nil {
+				buckets[name] = b
+			}
+		case row.KindRelocation:
+			delete(splits, string(c.Key))
+			if _, op := relocation(c); op != nil && op.Phase == row.Relocation_SWITCHING {
+				splits[string(c.Key)] = op
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return "", err
+	}
+	switches := map[string][]*row.Relocation{}
+	for _, op := range splits {
+		switches[op.Bucket] = append(switches[op.Bucket], op)
+	}
+	for _, name := range slices.Sorted(maps.Keys(buckets)) {
+		if b := buckets[name]; b.State == row.Bucket_ACTIVE && isOutdated(b, switches[name], slots[ashlar.BucketID(b.Id)]) {
+			return name, nil
+		}
+	}
+	return "", nil
+}
+
+// isOutdated reports whether other slots serve than a record names. No crash leaves that, except in a switch
+// whose source is fenced and not purged.
+func isOutdated(b *row.Bucket, switches []*row.Relocation, slots map[place]slotEnd) bool {
+	layout, err := row.PartitioningOf(b)
+	if err != nil {
+		return false
+	}
+	at := func(p *row.Partition) place {
+		return place{ashlar.ShardID(p.Shard), row.Slot{Bucket: ashlar.BucketID(b.Id), Slot: uint8(p.Slot)}}
+	}
+	rest := maps.Clone(slots)
+	for _, op := range switches {
+		if source, known := slots[at(op.Source)]; known && (!source.open || source.holds(op.LoggedGuard)) {
+			continue
+		}
+		delete(rest, at(op.Source))
+		for _, t := range op.Targets {
+			delete(rest, at(t))
+		}
+	}
+	for _, p := range layout.Partitions {
+		if end, known := rest[at(p)]; known && !end.holds(p.Guard) {
+			return true
+		}
+		delete(rest, at(p))
+	}
+	return slices.ContainsFunc(slices.Collect(maps.Values(rest)), func(end slotEnd) bool { return end.serves() && end.filled && !end.dismissed })
+}
