@@ -19,6 +19,7 @@ var exportLine = regexp.MustCompile(`export (AWS_.*)\n`)
 
 // TestFirstHour follows the guided tour, on the cluster that its own command starts.
 func TestFirstHour(t *testing.T) {
+	t.Parallel()
 	program := devtest.Program(t)
 	if _, err := exec.LookPath("aws"); err != nil {
 		t.Skip(err)

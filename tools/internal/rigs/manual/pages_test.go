@@ -2,7 +2,6 @@ package manual
 
 import (
 	"bytes"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -17,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"ashlar"
+	"ashlar/internal/freeport"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
@@ -36,6 +36,7 @@ var independent = []string{
 }
 
 func TestPages(t *testing.T) {
+	t.Parallel()
 	var webhookFails atomic.Bool
 	r, cluster := start(t, &webhookFails)
 	if status, _ := r.try("ashlar status"); strings.Contains(status, "STATE_DIR_NEARFULL") {
@@ -165,12 +166,11 @@ func start(t *testing.T, webhookFails *atomic.Bool) (*reader, *dev.Processes) {
 		}
 	}))
 	t.Cleanup(webhook.Close)
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := freeport.Take()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.S3 = free.Addr().String()
-	free.Close()
+	cfg.S3 = freeport.Address(port)
 	dir := filepath.Dir(cfg.Dir)
 	cfg.Dir = filepath.Join(dir, "ashlar-dev")
 	cfg.Zones, cfg.Hosts, cfg.Disks, cfg.Members, cfg.Gateways, cfg.TLSInside = 3, 1, 4, 3, 1, true

@@ -50,6 +50,7 @@ func (r *reader) rejected(line, text string) {
 
 // TestStandby follows the page on two small clusters, and tries the gateways' side of a pair.
 func TestStandby(t *testing.T) {
+	t.Parallel()
 	var cut atomic.Bool
 	var endpoints [2]atomic.Pointer[url.URL]
 	var readers [2]*reader
