@@ -397,13 +397,18 @@ func TestFault17Hang(t *testing.T) {
 	for n := range uint64(50) {
 		other.want(other.put(n, 1, 10_000))
 	}
-	wg.Wait()
-	if err := s.log.Close(); !ashlar.Is(err, ashlar.Unavailable) {
-		t.Errorf("close: %v", err)
-	}
-	if took := time.Since(began); took > bound {
-		t.Errorf("calls and close took %v", took)
-	}
+	var closing sync.WaitGroup
+	closing.Go(func() {
+		wg.Wait()
+		if err := s.log.Close(); !ashlar.Is(err, ashlar.Unavailable) {
+			t.Errorf("close: %v", err)
+		}
+		if took := time.Since(began); took > bound {
+			t.Errorf("calls and close took %v", took)
+		}
+	})
+	t.Parallel() // only now, so that the deadlines also pass during the tests that are not parallel
+	closing.Wait()
 	began = time.Now()
 	closed := make(chan error, 1)
 	go func() { closed <- s.disk.Close() }()

@@ -223,9 +223,8 @@ func TestPowerCutsOfALyingDisk(t *testing.T) {
 
 // loadAndCut lets the workers run for a while, then the power fails.
 func loadAndCut(s *stack, keys []known, base uint64, after time.Duration) int {
-	timer := time.AfterFunc(after, func() { s.dev.PowerCut(512) })
-	defer timer.Stop()
-	n := load(s, keys, base)
+	var n int
+	cutUnderLoad(s.dev, after, 16, func() { n = load(s, keys, base) })
 	s.close()
 	s.dev.PowerOn()
 	return n

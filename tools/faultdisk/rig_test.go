@@ -91,9 +91,7 @@ func cutRound(t *testing.T, d *faultdisk.Disk, round uint64, sum *tally) {
 			}
 		})
 	}
-	time.Sleep(time.Duration(5+round%7*5) * time.Millisecond)
-	d.PowerCut(512)
-	wg.Wait()
+	cutUnderLoad(d, time.Duration(5+round%7*5)*time.Millisecond, 6, wg.Wait)
 	f.Close()
 	d.PowerOn()
 	f = raw(t, d.Path())
