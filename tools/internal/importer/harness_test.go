@@ -30,7 +30,11 @@ import (
 	"ashlar/tools/signed"
 )
 
-func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }
+// TestMain raises the default of -parallel, because an import waits when it restricts a bucket.
+func TestMain(m *testing.M) { os.Exit(devtest.MainInParallel(m, 8)) }
+
+// plainClient stands in for http.DefaultClient, whose connections break whenever a test server closes.
+var plainClient = &http.Client{Transport: &http.Transport{}}
 
 // stripes keeps data in memory.
 type stripes struct{ sync.Map }
@@ -101,6 +105,7 @@ func (s site) as(key, secret string) site { return newSite(s.t, s.address(), key
 func gateway(t *testing.T, answers string, change ...func(*store.Options, *s3gw.Options)) site {
 	m, meta := &topology.Map{Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2)}, metatest.NewModel()
 	storeOptions, options := store.Options{}, s3gw.Options{Region: "us-east-1", Answers: answers}
+	options.Limits.ShutdownGrace = time.Millisecond // else a connection that was never used delays the end by five seconds
 	for _, fn := range change {
 		fn(&storeOptions, &options)
 	}
@@ -116,7 +121,6 @@ func gateway(t *testing.T, answers string, change ...func(*store.Options, *s3gw.
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(ctx, s3gw.Door{Listener: ln}) }()
 	t.Cleanup(func() {
-		http.DefaultClient.CloseIdleConnections()
 		stop()
 		must(t, <-served)
 	})
@@ -204,7 +208,7 @@ func (s site) fill() {
 }
 
 func (s site) minio() *minio.Client {
-	c, err := minio.New(s.address(), &minio.Options{Creds: credentials.NewStaticV4(s.AccessKey, s.SecretKey, ""), Region: s.Region, Transport: http.DefaultTransport})
+	c, err := minio.New(s.address(), &minio.Options{Creds: credentials.NewStaticV4(s.AccessKey, s.SecretKey, ""), Region: s.Region, Transport: plainClient.Transport})
 	must(s.t, err)
 	return c
 }
@@ -249,7 +253,7 @@ func wantEqual(t *testing.T, from, to site) {
 		}
 	}
 	for key, want := range map[string]int{"pub/x": 200, "dir/x": 403} {
-		resp, err := http.Get(to.Endpoint + "/photos/" + key)
+		resp, err := plainClient.Get(to.Endpoint + "/photos/" + key)
 		must(t, err)
 		if resp.Body.Close(); resp.StatusCode != want {
 			t.Errorf("anonymous GET of %s: %s", key, resp.Status)

@@ -83,6 +83,7 @@ func through(s site, fn func(*http.Response) error) site {
 }
 
 func TestImportResumesAndCopiesTheDifference(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
@@ -138,6 +139,7 @@ func TestImportResumesAndCopiesTheDifference(t *testing.T) {
 }
 
 func TestClientsWritesStay(t *testing.T) {
+	t.Parallel()
 	from, to := gateway(t, "minio"), gateway(t, "aws")
 	for _, bucket := range []string{"plain", "versions"} {
 		from.do("PUT", bucket, "")
@@ -191,6 +193,7 @@ func TestThePlanNamesNoRemovalThatAConflictPrevents(t *testing.T) {
 }
 
 func TestDamagedDataIsNotStored(t *testing.T) {
+	t.Parallel()
 	from, to := gateway(t, "minio"), gateway(t, "minio")
 	from.fill()
 	damaged := through(from, func(r *http.Response) error {
@@ -250,6 +253,7 @@ func wantAccess(t *testing.T, s site) {
 }
 
 func TestUsers(t *testing.T) {
+	t.Parallel()
 	to := gateway(t, "minio")
 	to.fill()
 	client := func(s site) *identity.Client {

@@ -31,7 +31,7 @@ func (s site) anonymous(method, target string, headers ...string) (int, http.Hea
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
 	}
-	resp, err := http.DefaultClient.Do(r)
+	resp, err := plainClient.Do(r)
 	must(s.t, err)
 	resp.Body.Close()
 	return resp.StatusCode, resp.Header

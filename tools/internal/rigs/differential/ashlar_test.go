@@ -11,6 +11,7 @@ func betweenGateways(t *testing.T, seed uint64) *world {
 }
 
 func TestFromAshlar(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint(seed+1), func(t *testing.T) {
 			t.Parallel()
@@ -24,6 +25,7 @@ func TestFromAshlar(t *testing.T) {
 }
 
 func TestConsolidation(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed+1), func(t *testing.T) {
 			t.Parallel()

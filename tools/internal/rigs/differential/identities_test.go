@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"ashlar/segment/segmenttest"
 	"ashlar/tools/internal/importplan"
 	"ashlar/tools/internal/minioiam"
 )
@@ -115,7 +116,7 @@ func (s *site) zipOf(files map[string]object) string {
 }
 
 func (s *site) save(content string) string {
-	path := filepath.Join(s.t.TempDir(), "iam.zip")
+	path := filepath.Join(segmenttest.MemoryDir(s.t), "iam.zip")
 	must(s.t, os.WriteFile(path, []byte(content), 0o600))
 	return path
 }

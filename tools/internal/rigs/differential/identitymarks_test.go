@@ -50,6 +50,7 @@ func withSecret(m *identities, file, id string) map[string]object {
 }
 
 func TestIdentitiesOfSeveralSources(t *testing.T) {
+	t.Parallel()
 	s, first := twoBuckets(t)
 	s.wantLines(first.files(), final)
 	other := &identities{policies: map[string]object{"one": policyOf(rule("Allow", "s3:*", "two"))},
@@ -67,6 +68,7 @@ func TestIdentitiesOfSeveralSources(t *testing.T) {
 }
 
 func TestGuardsOfIdentities(t *testing.T) {
+	t.Parallel()
 	s, m := twoBuckets(t)
 	renaming := identityRun{Options: minioiam.Options{Rename: map[string]string{"x": "y"}}}
 	s.wantLines(m.files(), renaming)
@@ -95,6 +97,7 @@ func TestGuardsOfIdentities(t *testing.T) {
 }
 
 func TestUndoOfIdentities(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(m *identities) map[string]object{
 		"user":   func(m *identities) map[string]object { delete(m.users, "bob"); return m.files() },
 		"key":    func(m *identities) map[string]object { m.accounts = nil; return m.files() },
@@ -116,6 +119,7 @@ func TestUndoOfIdentities(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			const before = "ann:one app:one bob:one bob:two"
 			for passed, done := 0, false; !done; passed++ { // the run is interrupted after each write in turn
 				s, m := twoBuckets(t)
@@ -144,6 +148,7 @@ func TestUndoOfIdentities(t *testing.T) {
 }
 
 func TestUndoAfterAnOrdinaryRun(t *testing.T) {
+	t.Parallel()
 	s, m := twoBuckets(t)
 	m.accounts["own"] = &account{parent: "bob"}
 	s.wantLines(m.files(), final)
@@ -159,6 +164,7 @@ func TestUndoAfterAnOrdinaryRun(t *testing.T) {
 }
 
 func TestRemovedIdentitiesAreDeletedLater(t *testing.T) {
+	t.Parallel()
 	s, m := twoBuckets(t)
 	s.wantLines(m.files(), final)
 	m.groups, m.accounts = nil, nil
@@ -183,6 +189,7 @@ func TestRemovedIdentitiesAreDeletedLater(t *testing.T) {
 
 // Version 4 marked keys, but not with their source.
 func TestIdentitiesOfUnknownSource(t *testing.T) {
+	t.Parallel()
 	s, m := twoBuckets(t)
 	s.administer("CreatePolicy", "PolicyName", "one", "Path", "/minio/", "PolicyDocument", jsonOf(policyOf(rule("Allow", "s3:*", "two"))))
 	for _, name := range []string{"ann", "bob", "own"} {
@@ -210,6 +217,7 @@ func TestIdentitiesOfUnknownSource(t *testing.T) {
 }
 
 func TestLocalUsersUnderLDAP(t *testing.T) {
+	t.Parallel()
 	s, m := twoBuckets(t)
 	m.accounts["own"] = &account{parent: sourceRoot}
 	asking := func(providers *minioiam.Providers, err error) identityRun {
@@ -225,6 +233,7 @@ func TestLocalUsersUnderLDAP(t *testing.T) {
 }
 
 func TestReachAndRenamedBuckets(t *testing.T) {
+	t.Parallel()
 	s, m := twoBuckets(t)
 	m.accounts["own"] = &account{parent: sourceRoot}
 	run := identityRun{Options: minioiam.Options{Rename: map[string]string{"one": "two"}}, buckets: map[string]string{"one": "two"}, others: []string{"one", "payroll"}}
@@ -250,6 +259,7 @@ func TestReachAndRenamedBuckets(t *testing.T) {
 }
 
 func TestKeptSecretsNeedPermission(t *testing.T) {
+	t.Parallel()
 	s, m := twoBuckets(t)
 	s.wantLines(m.files(), final)
 	s.administer("CreateUser", "UserName", "own")
@@ -276,6 +286,7 @@ func TestKeptSecretsNeedPermission(t *testing.T) {
 }
 
 func TestFinalRunWithoutUndoReplacesSecrets(t *testing.T) {
+	t.Parallel()
 	s, m := twoBuckets(t)
 	s.wantLines(withSecret(m, "users", "bob"), final)
 	s.wantLines(m.files(), identityRun{final: true, Options: minioiam.Options{Keep: -time.Hour}})
@@ -283,6 +294,7 @@ func TestFinalRunWithoutUndoReplacesSecrets(t *testing.T) {
 }
 
 func TestMarksCannotBeForged(t *testing.T) {
+	t.Parallel()
 	s, m := twoBuckets(t)
 	s.wantLines(m.files(), final)
 	s.administer("CreateGroup", "GroupName", "team")

@@ -113,6 +113,7 @@ func checkRules(s *site) {
 }
 
 func TestRules(t *testing.T) {
+	t.Parallel()
 	s := gateway(t, destinationRoot, "aws")
 	lines, err := s.apply(s.export(rulesSite(s)), minioiam.Options{})
 	must(t, err)
@@ -144,6 +145,7 @@ func TestRules(t *testing.T) {
 
 // An undo bucket, which ListBuckets hides, is not one of a user's buckets and takes no place in a page.
 func TestUndoBucketIsNotCounted(t *testing.T) {
+	t.Parallel()
 	s := gateway(t, destinationRoot, "aws")
 	s.do("PUT", "data", "")
 	s.do("PUT", "ashlar-import-undo-1", "")

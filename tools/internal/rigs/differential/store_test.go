@@ -31,7 +31,8 @@ import (
 	"ashlar/tools/signed"
 )
 
-func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }
+// TestMain raises the default of -parallel, because an import waits when it restricts a bucket.
+func TestMain(m *testing.M) { os.Exit(devtest.MainInParallel(m, 6)) }
 
 // The root keys of sources and destinations.
 const sourceRoot, destinationRoot = "source-root", "destination-root"
@@ -116,6 +117,7 @@ func gatewayAt(t *testing.T, root, answers string, level topology.Level, changes
 	}
 	users := directory.New(meta, accounts, directory.Options{Maps: maps})
 	options := s3gw.Options{Backend: backend, Credentials: users, Region: "us-east-1", Answers: answers, Maps: maps}
+	options.Limits.ShutdownGrace = time.Millisecond // else a connection that was never used delays the end by five seconds
 	for _, change := range changes {
 		change(&options)
 	}

@@ -92,6 +92,7 @@ func (s *site) wantLines(files map[string]object, opt identityRun, want ...strin
 func (s *site) through(pass func(action string) bool) *site {
 	target, _ := url.Parse(s.url)
 	proxy := httputil.NewSingleHostReverseProxy(target)
+	proxy.Transport = client.Transport // each test server that closes would break connections of the default one
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		form, _ := url.ParseQuery(string(body))
@@ -107,6 +108,7 @@ func (s *site) through(pass func(action string) bool) *site {
 
 // Each policy changes, and ann and bob exchange theirs. Neither export lets ann list the bucket two, or bob the bucket one.
 func TestAnInterruptedRunGivesNothingNew(t *testing.T) {
+	t.Parallel()
 	for passed, done := 0, false; !done; passed++ {
 		s, m := twoBuckets(t)
 		m.policies = map[string]object{"a": policyOf(rule("Allow", "s3:*", "one")), "b": policyOf(rule("Allow", "s3:*", "*"), rule("Deny", "s3:*", "one"))}
@@ -136,6 +138,7 @@ func TestAnInterruptedRunGivesNothingNew(t *testing.T) {
 }
 
 func TestRevocationAndRemoval(t *testing.T) {
+	t.Parallel()
 	s, m := twoBuckets(t)
 	s.wantLines(m.files(), identityRun{})
 	s.wantAccess("ann:one app:one bob:one bob:two")
@@ -176,6 +179,7 @@ func TestRevocationAndRemoval(t *testing.T) {
 }
 
 func TestNamesAreStable(t *testing.T) {
+	t.Parallel()
 	s, m := twoBuckets(t)
 	s.wantLines(m.files(), final)
 	m.users["Ann"] = &holder{policies: []string{"all"}}
@@ -189,6 +193,7 @@ func TestNamesAreStable(t *testing.T) {
 }
 
 func TestFailuresArePredicted(t *testing.T) {
+	t.Parallel()
 	s, m := twoBuckets(t)
 	s.wantLines(m.files(), final)
 	s.administer("CreateUser", "UserName", "taken")
@@ -213,6 +218,7 @@ func TestFailuresArePredicted(t *testing.T) {
 
 // Version 3 translated policies into AWS's rules, left out the members of a disabled group, and did not mark keys.
 func TestIdentitiesOfVersion3(t *testing.T) {
+	t.Parallel()
 	s, m := twoBuckets(t)
 	s.administer("CreatePolicy", "PolicyName", "one", "Path", "/minio/", "PolicyDocument", jsonOf(policyOf(rule("Allow", "s3:*", "*"))))
 	s.administer("CreateGroup", "GroupName", "staff", "Path", "/minio/")
@@ -233,6 +239,7 @@ func TestIdentitiesOfVersion3(t *testing.T) {
 }
 
 func TestOlderGatewaysStopTheImport(t *testing.T) {
+	t.Parallel()
 	_, m := twoBuckets(t)
 	s := gatewayAt(t, destinationRoot, "minio", topology.Level3)
 	if _, err := s.applyRun(s.export(m), identityRun{dryRun: true}); !strings.Contains(fmt.Sprint(err), "feature level 4") {
@@ -249,6 +256,7 @@ func TestOlderGatewaysStopTheImport(t *testing.T) {
 
 // Version 3 recorded no source, so its policy could be the administrator's. It must neither be removed nor open new objects.
 func TestBucketPolicyOfVersion3(t *testing.T) {
+	t.Parallel()
 	from, to := gateway(t, sourceRoot, "minio"), gateway(t, destinationRoot, "minio")
 	for _, s := range []*site{from, to} {
 		s.do("PUT", "web", "")
