@@ -5,10 +5,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ashlar/segment/segmenttest"
+	"ashlar/tools/dev/devtest"
 )
 
 func TestCompareBuckets(t *testing.T) {
-	o, dir := BucketOptions{Count: 9, Requests: 100, Idle: time.Millisecond, Progress: func(string) {}}, t.TempDir()
+	t.Parallel()
+	o, dir := BucketOptions{Count: 9, Requests: 100, Idle: time.Millisecond, Progress: func(string) {}}, segmenttest.MemoryDir(t)
 	var out strings.Builder
 	if err := CompareBuckets(t.Context(), "", dir, o, &out); err == nil || !strings.Contains(err.Error(), "--buckets 9") {
 		t.Errorf("too few buckets: %v", err)
@@ -17,7 +21,7 @@ func TestCompareBuckets(t *testing.T) {
 		t.Skip("starts two clusters")
 	}
 	o.Count = 20
-	if err := CompareBuckets(t.Context(), program(t), dir, o, &out); err != nil || strings.Count(out.String(), "of CPU") != 9 {
+	if err := CompareBuckets(t.Context(), devtest.Program(t), dir, o, &out); err != nil || strings.Count(out.String(), "of CPU") != 9 {
 		t.Errorf("%v\n%s", err, &out)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {

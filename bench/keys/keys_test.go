@@ -5,14 +5,20 @@ import (
 	"context"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"reflect"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
+
+	"ashlar/segment/segmenttest"
+	"ashlar/tools/dev/devtest"
 )
+
+// TestMain raises the default of -parallel, because a run mostly waits for its cluster to settle.
+func TestMain(m *testing.M) { os.Exit(devtest.MainInParallel(m, 4)) }
 
 func TestKeysDifferAndFillTheTree(t *testing.T) {
 	const n = 50_000
@@ -49,27 +55,17 @@ func TestOptionsThatCannotWork(t *testing.T) {
 	}
 }
 
-// program copies the binary that go run caches. go build would link it again.
-func program(t *testing.T) string {
-	path := filepath.Join(t.TempDir(), "ashlar")
-	cmd := exec.Command("go", "run", "-exec", "cp -t '"+filepath.Dir(path)+"'", "ashlar/tools/ashlar")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("go run: %v\n%s", err, out)
-	}
-	return path
-}
-
 // A whole run at a small scale: the same code makes 10,000,000 keys.
 func TestEveryKeyIsThereAfterKill(t *testing.T) {
 	if testing.Short() {
 		t.Skip("writes thousands of objects")
 	}
-	binary := program(t)
 	t.Parallel()
+	binary := devtest.Program(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	o := Options{
-		Program: binary, Dir: t.TempDir(), Checkpoints: []int{2_000, 4_000}, Listings: 20, Concurrent: 256,
+		Program: binary, Dir: segmenttest.MemoryDir(t), Checkpoints: []int{2_000, 4_000}, Listings: 20, Concurrent: 256,
 		Progress: func(text string) { t.Log(text) },
 	}
 	res, err := Run(ctx, o)
@@ -122,12 +118,12 @@ func TestBulkLoadIsBackedUpCheckedAndRecovered(t *testing.T) {
 	if testing.Short() {
 		t.Skip("recovers a cluster")
 	}
-	binary := program(t)
 	t.Parallel()
+	binary := devtest.Program(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	res, err := Run(ctx, Options{
-		Program: binary, Dir: t.TempDir(), Checkpoints: []int{1600}, Listings: 5, Concurrent: 16,
+		Program: binary, Dir: segmenttest.MemoryDir(t), Checkpoints: []int{1600}, Listings: 5, Concurrent: 16,
 		OneServer: true, Bulk: true, Puts: 100, BodyEvery: 50, Recover: true, Progress: func(text string) { t.Log(text) },
 	})
 	if err != nil {
@@ -151,6 +147,9 @@ func TestBulkLoadIsBackedUpCheckedAndRecovered(t *testing.T) {
 // script is a program that a run takes for ashlar.
 func script(t *testing.T, text string) string {
 	path := filepath.Join(t.TempDir(), "script")
+	// A program that another test forks meanwhile would keep the file open for writing.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+text+"\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -158,6 +157,7 @@ func script(t *testing.T, text string) string {
 }
 
 func TestStartThatWasCancelledLeavesNoProcess(t *testing.T) {
+	t.Parallel()
 	pidFile := filepath.Join(t.TempDir(), "pid")
 	o := Options{
 		Program: script(t, "echo $$ > "+pidFile+"; exec sleep 20"), Dir: t.TempDir(),

@@ -161,6 +161,7 @@ func TestForeignObjectsStay(t *testing.T) {
 }
 
 func TestServerThatIsAwayEndsTheRun(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("takes some seconds")
 	}
