@@ -32,43 +32,47 @@ func TestExtremeValues(t *testing.T) {
 		"medium": {[]string{"any", "ssd", "hdd"}, []string{"", "3"}},
 		"bool":   {}, "string": {}, "stringSlice": {}, "stringArray": {},
 	}
-	// set runs a command line up to the command itself, and returns the flag's value.
-	set := func(path []string, flag, value string) (string, error) {
-		top := root()
-		cmd, _, err := top.Find(path)
-		if err != nil {
-			t.Fatal(err)
+	// A command keeps the values of its flags, and a tree of commands is slow to build. So tree number n
+	// serves the nth value of every command.
+	var trees []*cobra.Command
+	for _, cmd := range allCommands(root()) {
+		path, used := strings.Fields(cmd.CommandPath())[1:], 0
+		set := func(flag, value string) (string, error) {
+			if used++; used > len(trees) {
+				trees = append(trees, root())
+			}
+			return setFlag(t, trees[used-1], path, flag, value)
 		}
-		cmd.Args, cmd.PreRunE, cmd.RunE = cobra.ArbitraryArgs, nil, func(*cobra.Command, []string) error { return nil }
-		cmd.Flags().VisitAll(func(f *pflag.Flag) { delete(f.Annotations, cobra.BashCompOneRequiredFlag) })
-		top.SetArgs(append(path, "--"+flag+"="+value))
-		err = top.Execute()
-		return strings.Trim(cmd.Flag(flag).Value.String(), "[]"), err
-	}
-	var visit func(cmd *cobra.Command)
-	visit = func(cmd *cobra.Command) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			path := strings.Fields(cmd.CommandPath())[1:]
 			e, ok := table[f.Value.Type()]
 			if !ok {
 				t.Errorf("%s --%s: the table lacks the type %s", path, f.Name, f.Value.Type())
 			}
 			for _, v := range e.kept {
-				if got, err := set(path, f.Name, v); err != nil || got != v {
+				if got, err := set(f.Name, v); err != nil || got != v {
 					t.Errorf("%s --%s %s is read as %s, %v", path, f.Name, v, got, err)
 				}
 			}
 			for _, v := range e.rejected {
-				if got, err := set(path, f.Name, v); err == nil || !strings.Contains(err.Error(), "--"+f.Name) {
+				if got, err := set(f.Name, v); err == nil || !strings.Contains(err.Error(), "--"+f.Name) {
 					t.Errorf("%s --%s %s is not rejected by name: %s, %v", path, f.Name, v, got, err)
 				}
 			}
 		})
-		for _, sub := range cmd.Commands() {
-			visit(sub)
-		}
 	}
-	visit(root())
+}
+
+// setFlag runs a command line up to the command itself, and returns the flag's value.
+func setFlag(t *testing.T, top *cobra.Command, path []string, flag, value string) (string, error) {
+	cmd, _, err := top.Find(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd.Args, cmd.PreRunE, cmd.RunE = cobra.ArbitraryArgs, nil, func(*cobra.Command, []string) error { return nil }
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { delete(f.Annotations, cobra.BashCompOneRequiredFlag) })
+	top.SetArgs(append(path, "--"+flag+"="+value))
+	err = top.Execute()
+	return strings.Trim(cmd.Flag(flag).Value.String(), "[]"), err
 }
 
 func TestFractionsOfSizes(t *testing.T) {

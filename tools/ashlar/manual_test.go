@@ -63,7 +63,10 @@ func anchors(page string) (all []string) {
 }
 
 func TestManualLinks(t *testing.T) {
-	all, inIndex := pages(t), map[string]bool{}
+	all, inIndex, anchorsOf := pages(t), map[string]bool{}, map[string][]string{}
+	for path, page := range all {
+		anchorsOf[path] = anchors(page)
+	}
 	for path, page := range all {
 		for _, link := range linkTarget.FindAllStringSubmatch(withoutCode(page), -1) {
 			if strings.Contains(link[1], "://") {
@@ -76,7 +79,7 @@ func TestManualLinks(t *testing.T) {
 			}
 			if _, err := os.Stat(target); err != nil {
 				t.Errorf("%s: %v", path, err)
-			} else if fragment != "" && !slices.Contains(anchors(all[target]), fragment) {
+			} else if fragment != "" && !slices.Contains(anchorsOf[target], fragment) {
 				t.Errorf("%s links to %s, which has no such heading", path, link[1])
 			}
 			inIndex[target] = inIndex[target] || path == filepath.Join(repository, "docs/README.md")
