@@ -9,7 +9,7 @@ import (
 
 // TestMain raises the default of -parallel, because the tests that start services mostly wait.
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "4"); err != nil {
+	if err := flag.Set("test.parallel", "6"); err != nil {
 		panic(err)
 	}
 	// Every gateway registers the same metrics. This registerer discards them.
