@@ -137,5 +137,6 @@ func TestAlertsFire(t *testing.T) {
 		t.Skip("evaluates the rules over days of samples")
 	}
 	t.Setenv("TMPDIR", segmenttest.MemoryDir(t)) // each case creates a database
+	t.Setenv("GOGC", "800")                      // a quarter of its time would go into collections
 	promtool(t, "test", "rules", "testdata/alerts.yml", "testdata/alerts-over-hours.yml")
 }
