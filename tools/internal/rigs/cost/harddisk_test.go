@@ -55,6 +55,9 @@ func newHardDisks(t *testing.T, stripeBytes, smallMax int64) *hardDisks {
 
 // TestHardDisks counts the requests that the daemons issue to their disks.
 func TestHardDisks(t *testing.T) {
+	if !devtest.IsCampaign() {
+		t.Parallel()
+	}
 	h, n := newHardDisks(t, *hardDiskStripe*ashlar.MiB, ashlar.MiB), *hardDiskObjects
 	body := clustertest.Content(1, "large", 1, 32*megabyte)
 	h.count("PUT of 1 MiB", 1, 1, func(i int) error { return h.put("round", i, body[:ashlar.MiB]) })

@@ -8,6 +8,7 @@ import (
 
 	"ashlar"
 	"ashlar/tools/dev"
+	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
 	"ashlar/tools/signed"
 )
@@ -30,6 +31,9 @@ func TestJournalCost(t *testing.T) {
 }
 
 func journalCost(t *testing.T, hosts, disks int) {
+	if !devtest.IsCampaign() {
+		t.Parallel()
+	}
 	// settle lets the journal write, and the last pieces land, within their turn.
 	const settle = 1100 * time.Millisecond
 	// inSequence PUTs are sent one at a time, for the latency.

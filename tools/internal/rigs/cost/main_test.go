@@ -6,4 +6,6 @@ import (
 	"ashlar/tools/internal/rigs/clustertest"
 )
 
-func TestMain(m *testing.M) { clustertest.Main(m) }
+func TestMain(m *testing.M) {
+	clustertest.Main(m, "TestDeletesShareFlushes", "TestHardDisks", "TestJournalCost")
+}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/race"
 	"ashlar/tools/internal/devparams"
 	"ashlar/tools/internal/rigs/clustertest"
 )
@@ -37,8 +39,18 @@ const (
 // its budget, and whoever is sent away succeeds later.
 // It runs alone, because it would starve the other tests.
 func TestMemory(t *testing.T) {
-	const uploads, size = 64, 32 * ashlar.MiB
+	const size = 32 * ashlar.MiB
+	uploads := 64
+	if race.Enabled {
+		uploads = 8
+	}
 	cfg := clustertest.Config(t)
+	onDisk, err := os.MkdirTemp("", "ashlar-memory-") // uploads must queue for their disks
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(onDisk) })
+	cfg.Dir = filepath.Join(onDisk, "cluster")
 	cfg.Members, cfg.Gateways, cfg.DiskBytes = 1, 2, 2*ashlar.GiB
 	p := clustertest.StartMany(t, cfg)
 	client := clustertest.S3Client(t, p.S3(), cfg)
@@ -73,7 +85,7 @@ func TestMemory(t *testing.T) {
 	}
 	wg.Wait()
 	took := time.Since(begin)
-	if stored.Load() != uploads {
+	if stored.Load() != int64(uploads) {
 		t.Errorf("%d of %d uploads stored", stored.Load(), uploads)
 	}
 	t.Logf("%d uploads of %d MiB in %.1f s, %d times 503", stored.Load(), size/ashlar.MiB, took.Seconds(), refused.Load())
@@ -83,7 +95,7 @@ func TestMemory(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(pids)) {
 		peak := peakBytes(t, pids[name])
 		t.Logf("%s: peak %d MiB", name, peak/ashlar.MiB)
-		if budget := budgets[name[0]]; peak > budget {
+		if budget := budgets[name[0]]; peak > budget && !race.Enabled { // the detector multiplies memory
 			t.Errorf("%s: peak of %d MiB, the budget is %d MiB", name, peak/ashlar.MiB, budget/ashlar.MiB)
 		}
 	}
