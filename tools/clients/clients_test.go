@@ -14,9 +14,11 @@ import (
 	"ashlar/tools/dev"
 )
 
-// startDevCluster starts a cluster in one process, as the README does. It returns a function
+// startDevCluster starts a cluster of three hosts in one process. It returns a function
 // that runs the checks of one client there.
-func startDevCluster(t *testing.T, cfg dev.Config) (check func(t *testing.T, client string)) {
+func startDevCluster(t *testing.T) (check func(t *testing.T, client string)) {
+	cfg := dev.Defaults()
+	cfg.Hosts, cfg.Disks, cfg.Members = 1, 2, 1
 	cfg.Dir = segmenttest.MemoryDir(t)
 	cfg.S3, cfg.Admin = "127.0.0.1:0", "127.0.0.1:0"
 	cfg.DiskBytes = 1 * ashlar.GiB
@@ -32,7 +34,7 @@ func startDevCluster(t *testing.T, cfg dev.Config) (check func(t *testing.T, cli
 	return func(t *testing.T, client string) {
 		o := options{
 			endpoint: cluster.S3(), accessKey: cfg.AccessKey, secretKey: cfg.SecretKey,
-			rclone: "rclone", treeFiles: 1010, only: client, queue: dev.WebhookARN,
+			rclone: "rclone", treeFiles: 1010, only: client, queue: dev.WebhookARN, scratch: segmenttest.MemoryDir(t),
 			fileMiB: 40, // three parts of 16 MiB, or more of a smaller size
 		}
 		switch client {
@@ -52,7 +54,7 @@ func TestDevCluster(t *testing.T) {
 		t.Skip("starts a cluster")
 	}
 	t.Parallel()
-	check := startDevCluster(t, dev.Defaults())
+	check := startDevCluster(t)
 	for _, client := range []struct {
 		name, debian string
 		installed    func() bool
@@ -85,9 +87,7 @@ func TestMountedBucket(t *testing.T) {
 		t.Skip("not installed: apt-get install s3fs")
 	}
 	t.Parallel()
-	cfg := dev.Defaults()
-	cfg.Hosts, cfg.Disks, cfg.Members = 1, 2, 1
-	startDevCluster(t, cfg)(t, "s3fs")
+	startDevCluster(t)(t, "s3fs")
 }
 
 func inPath(programs ...string) func() bool {

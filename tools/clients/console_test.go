@@ -44,7 +44,7 @@ func TestConsole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &suite{options: options{endpoint: cluster.S3(), accessKey: cfg.AccessKey, secretKey: cfg.SecretKey}, ctx: t.Context(), dir: t.TempDir(), client: "console", out: testLog{t}}
+	s := &suite{options: options{endpoint: cluster.S3(), accessKey: cfg.AccessKey, secretKey: cfg.SecretKey}, ctx: t.Context(), dir: segmenttest.MemoryDir(t), client: "console", out: testLog{t}}
 	dir := filepath.Join(s.dir, "js")
 	if err := prepareJavaScript(dir); err != nil {
 		t.Fatal(err)

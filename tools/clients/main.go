@@ -29,6 +29,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -68,11 +69,21 @@ func main() {
 var clients = []struct {
 	name  string
 	check func(*suite)
+	needs input
 }{
-	{"aws", (*suite).checkAWS}, {"boto3", (*suite).checkBoto3}, {"rclone", (*suite).checkRclone}, {"s3cmd", (*suite).checkS3cmd},
-	{"restic", (*suite).checkRestic}, {"s3fs", (*suite).checkS3fs}, {"aws-sdk-go-v2", (*suite).checkAWSGo}, {"minio-go", (*suite).checkMinioGo},
-	{"aws-sdk-js-v3", (*suite).checkSDK3}, {"aws-sdk-js-v2", (*suite).checkSDK2}, {"minio-js", (*suite).checkMinioJS},
-	{"browser", (*suite).checkBrowser}, {"terraform", (*suite).checkTerraform},
+	{"aws", (*suite).checkAWS, theFiles | theTree},
+	{"boto3", (*suite).checkBoto3, theFiles | theTree},
+	{"rclone", (*suite).checkRclone, theFiles | theTree},
+	{"s3cmd", (*suite).checkS3cmd, theFiles | theTree},
+	{"restic", (*suite).checkRestic, theTree},
+	{"s3fs", (*suite).checkS3fs, theFiles | theTree},
+	{"aws-sdk-go-v2", (*suite).checkAWSGo, theFiles},
+	{"minio-go", (*suite).checkMinioGo, theFiles},
+	{"aws-sdk-js-v3", (*suite).checkSDK3, theFiles},
+	{"aws-sdk-js-v2", (*suite).checkSDK2, theFiles},
+	{"minio-js", (*suite).checkMinioJS, theFiles},
+	{"browser", (*suite).checkBrowser, 0},
+	{"terraform", (*suite).checkTerraform, 0},
 }
 
 func clientNames() string {
@@ -86,19 +97,22 @@ func clientNames() string {
 // run drives the clients, writes a line for each check to out, and returns how
 // many checks failed.
 func run(ctx context.Context, o options, out io.Writer) (failed int, err error) {
-	dir, err := os.MkdirTemp("", "ashlar-clients-")
+	dir, err := os.MkdirTemp(o.scratch, "ashlar-clients-")
 	if err != nil {
 		return 0, err
 	}
 	defer os.RemoveAll(dir)
 	s := &suite{options: o, ctx: ctx, dir: dir, id: ashlar.NewID().String()[:10], out: out, adminKey: o.accessKey, adminSecret: o.secretKey}
-	if err := s.prepare(); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "aws-config"), []byte(awsConfig), 0o600); err != nil {
 		return 0, err
 	}
 	known := false
 	for _, client := range clients {
 		if o.only == "" || o.only == client.name {
 			known = true
+			if err := s.prepare(client.needs); err != nil {
+				return s.failed, err
+			}
 			s.client = client.name
 			s.withBucketKey(client.check)
 		}

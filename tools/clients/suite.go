@@ -31,6 +31,7 @@ type options struct {
 	endpoint, accessKey, secretKey string
 	only, aws, rclone, python      string
 	queue                          string
+	scratch                        string // holds the temporary folder; empty means TMPDIR
 	large                          bool
 	treeFiles, fileMiB             int
 }
@@ -80,11 +81,29 @@ func (s *suite) check(name string, err error) {
 // told otherwise, which nobody accepts any more.
 const awsConfig = "[default]\ns3 =\n  signature_version = s3v4\n  addressing_style = path\n"
 
-// prepare makes the files and the tree that all clients store.
-func (s *suite) prepare() error {
-	if err := os.WriteFile(filepath.Join(s.dir, "aws-config"), []byte(awsConfig), 0o600); err != nil {
-		return err
+// input is a set of things that a client stores.
+type input int
+
+const (
+	theFiles input = 1 << iota
+	theTree
+)
+
+// prepare makes what a client needs, unless an earlier client has needed it.
+func (s *suite) prepare(needs input) error {
+	if needs&theFiles != 0 && s.files == nil {
+		if err := s.makeFiles(); err != nil {
+			return err
+		}
 	}
+	if needs&theTree != 0 && s.tree == "" {
+		s.tree = filepath.Join(s.dir, "tree")
+		return makeTree(s.tree, s.treeFiles)
+	}
+	return nil
+}
+
+func (s *suite) makeFiles() error {
 	sizes := []int64{0, 1, 4 * ashlar.KiB, 5 * ashlar.MiB, int64(s.fileMiB) * ashlar.MiB}
 	if s.large {
 		sizes = append(sizes, 2*ashlar.GiB)
@@ -97,8 +116,7 @@ func (s *suite) prepare() error {
 		}
 		s.files = append(s.files, f)
 	}
-	s.tree = filepath.Join(s.dir, "tree")
-	return makeTree(s.tree, s.treeFiles)
+	return nil
 }
 
 func (f file) size() string { return report.Size(f.bytes) }

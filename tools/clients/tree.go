@@ -21,16 +21,15 @@ var oddNames = []string{
 // makeTree writes a tree like that of a program's source: many small files in
 // nested folders, some empty, some with odd names, one that needs several parts.
 func makeTree(root string, files int) error {
-	rng := rand.New(rand.NewPCG(2, uint64(files)))
+	source := rand.NewChaCha8([32]byte{2})
+	rng := rand.New(source)
 	write := func(name string, size int) error {
 		full := filepath.Join(root, name)
 		if err := os.MkdirAll(filepath.Dir(full), 0o755); err != nil {
 			return err
 		}
 		content := make([]byte, size)
-		for i := range content {
-			content[i] = byte(rng.Uint32())
-		}
+		_, _ = source.Read(content) // never fails
 		return os.WriteFile(full, content, 0o644)
 	}
 	for _, name := range oddNames {

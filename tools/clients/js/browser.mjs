@@ -6,7 +6,7 @@ import { createServer } from 'node:http'
 import * as s3 from '@aws-sdk/client-s3'
 import { createPresignedPost } from '@aws-sdk/s3-presigned-post'
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner'
-import { chromium } from 'playwright-core'
+import { browser } from './chromium.mjs'
 import { bucket as Bucket, adminKey, check, endpoint, etagOf, oddKey, refused, region } from './harness.mjs'
 
 const client = new s3.S3Client({ endpoint, region, forcePathStyle: true })
@@ -24,11 +24,6 @@ assert.ok(address && typeof address === 'object')
 const origin = `http://127.0.0.1:${address.port}`
 const otherOrigin = `http://localhost:${address.port}`
 
-const browser = await chromium.launch({
-  executablePath: process.env.CHROMIUM,
-  chromiumSandbox: process.getuid?.() !== 0, // it does not work for root
-  args: ['--disable-quic', '--disable-sync', '--disable-background-networking', '--disable-component-update'],
-})
 const page = await browser.newPage()
 
 /**

@@ -2,14 +2,9 @@
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import axe from 'axe-core'
-import { chromium } from 'playwright-core'
+import { browser } from './chromium.mjs'
 
 export const { CONSOLE: site = '', SHOTS } = process.env
-export const browser = await chromium.launch({
-  executablePath: process.env.CHROMIUM,
-  chromiumSandbox: process.getuid?.() !== 0, // it does not work for root
-  args: ['--disable-quic', '--disable-sync', '--disable-background-networking', '--disable-component-update', '--disable-gpu'],
-})
 export const desktop = { width: 1280, height: 760 }
 export const phone = { width: 375, height: 700 }
 export const page = await browser.newPage({ viewport: desktop, permissions: ['clipboard-read', 'clipboard-write'] })

@@ -5,9 +5,10 @@ import { randomBytes } from 'node:crypto'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import * as s3 from '@aws-sdk/client-s3'
+import { browser } from './chromium.mjs'
 import { checkAdministration } from './console-admin.mjs'
 import {
-  browser, control, desktop, download, drop, go, incidents, inspect, inspectVariant, leadsOn, names, page, phone, row, shows, signIn, site, startNew, violations, zipNames,
+  control, desktop, download, drop, go, incidents, inspect, inspectVariant, leadsOn, names, page, phone, row, shows, signIn, site, startNew, violations, zipNames,
 } from './console-page.mjs'
 import { accessKeyId, bucket as Bucket, check, endpoint, MiB, region, secretAccessKey } from './harness.mjs'
 

@@ -5,9 +5,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"testing"
 
 	"ashlar"
+	"ashlar/internal/race"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
@@ -24,7 +26,7 @@ func TestDevCluster(t *testing.T) {
 	dir := t.TempDir()
 	clients := filepath.Join(dir, "clients")
 	// Unlike go build, go run caches the binary.
-	if out, err := exec.CommandContext(t.Context(), "go", "run", "-exec", "cp -t '"+dir+"'", "ashlar/tools/clients").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "go", "run", "-race="+strconv.FormatBool(race.Enabled), "-exec", "cp -t '"+dir+"'", "ashlar/tools/clients").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	cfg := dev.Defaults()
@@ -47,7 +49,9 @@ func TestDevCluster(t *testing.T) {
 			if client == "aws" {
 				args = append(args, "-aws", forkingAWS(t))
 			}
-			out, err := exec.CommandContext(t.Context(), clients, args...).CombinedOutput()
+			cmd := exec.CommandContext(t.Context(), clients, args...)
+			cmd.Env = append(os.Environ(), "TMPDIR="+segmenttest.MemoryDir(t))
+			out, err := cmd.CombinedOutput()
 			if t.Logf("%s", out); err != nil {
 				t.Fatal(err)
 			}

@@ -22,8 +22,12 @@ def serve(path: str) -> None:
     loader = session.get_component("data_loader")
     files = type(loader.file_loader)
     files.load_file = staticmethod(functools.cache(files().load_file))  # each fork has its own copy
+    services = functools.cache(loader.list_available_services)  # it searches hundreds of directories
+    type(loader).list_available_services = staticmethod(lambda type_name: services(type_name))
     loader.load_data("endpoints")
-    loader.load_service_model("s3", "service-2")
+    for kind in ("service-2", "paginators-1", "waiters-2", "endpoint-rule-set-1"):
+        if "s3" in services(kind):  # older versions lack the last
+            loader.load_service_model("s3", kind)
     gc.freeze()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
