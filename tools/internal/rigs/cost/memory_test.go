@@ -18,6 +18,7 @@ import (
 
 	"ashlar"
 	"ashlar/internal/race"
+	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/devparams"
 	"ashlar/tools/internal/rigs/clustertest"
 )
@@ -40,10 +41,7 @@ const (
 // It runs alone, because it would starve the other tests.
 func TestMemory(t *testing.T) {
 	const size = 32 * ashlar.MiB
-	uploads := 64
-	if race.Enabled {
-		uploads = 8
-	}
+	uploads := devtest.Scaled(64, 8)
 	cfg := clustertest.Config(t)
 	onDisk, err := os.MkdirTemp("", "ashlar-memory-") // uploads must queue for their disks
 	if err != nil {
