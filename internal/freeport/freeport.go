@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"syscall"
 )
 
 // Take chooses a port that is at least Min and below Max.
@@ -28,14 +29,20 @@ var held struct {
 func Take() (int, error) {
 	for range Max - Min {
 		port := Min + rand.IntN(Max-Min)
-		if !Hold(port) { // before the probe, which could make the owner's start fail
-			continue
-		}
-		if probe, err := net.Listen("tcp", Address(port)); err == nil {
-			return port, probe.Close()
+		if Hold(port) && isFree(port) { // in this order, because the probe could make the owner's start fail
+			return port, nil
 		}
 	}
 	return 0, fmt.Errorf("no free port between %d and %d on 127.0.0.1", Min, Max)
+}
+
+// isFree probes a port by listening on it.
+func isFree(port int) bool {
+	// A child that is forked meanwhile would keep the socket listening until it starts its program.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	probe, err := net.Listen("tcp", Address(port))
+	return err == nil && probe.Close() == nil
 }
 
 // Hold reserves a port for this process. It returns false if any process holds it already.

@@ -2,7 +2,9 @@ package freeport
 
 import (
 	"net"
+	"os/exec"
 	"runtime"
+	"sync"
 	"testing"
 )
 
@@ -21,5 +23,31 @@ func TestTakenPortIsHeldAndCanBeUsedRepeatedly(t *testing.T) {
 		if Hold(port) {
 			t.Error("the port could be held twice")
 		}
+	}
+}
+
+func TestTakenPortIsFreeWhileProgramsStart(t *testing.T) {
+	var starting sync.WaitGroup
+	t.Cleanup(starting.Wait)
+	for range 4 {
+		starting.Go(func() {
+			for t.Context().Err() == nil {
+				if err := exec.Command("true").Run(); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	for range 500 {
+		port, err := Take()
+		if err != nil {
+			t.Fatal(err)
+		}
+		server, err := net.Listen("tcp", Address(port))
+		if err != nil {
+			t.Fatal(err)
+		}
+		server.Close()
 	}
 }
