@@ -85,3 +85,16 @@ func TestAClaimThatCannotBeReadBackNamesItsCause(t *testing.T) {
 		}
 	})
 }
+
+func TestAJournalThatCannotBeginIsBehind(t *testing.T) {
+	for _, call := range []string{"commit claim", "get claim"} {
+		withRig(t, 1, 3, func(r *rig) {
+			r.fail(call, errFault)
+			r.start()
+			sleep(time.Minute)
+			if got := r.status(); got.Lag < 50*sec || !strings.Contains(got.Error, errFault.Error()) {
+				r.Errorf("%s fails: status %+v", call, got)
+			}
+		})
+	}
+}

@@ -61,7 +61,13 @@ func (s *session) awaitPeers(ctx context.Context) error {
 	for {
 		found, changed := s.w.peers.get()
 		if found.ready {
-			s.l.update(func() { s.l.status, s.l.since = health.Journal{State: health.JournalStarting}, time.Now() })
+			s.l.update(func() {
+				// The wait for other hosts is no lag. An attempt that has failed is, so that the status names its cause.
+				if s.l.status.State == health.JournalWaiting || s.l.since.IsZero() {
+					s.l.since = time.Now()
+				}
+				s.l.status = health.Journal{State: health.JournalStarting}
+			})
 			return nil
 		}
 		if found.older != "" || patience == nil {
