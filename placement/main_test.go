@@ -5,6 +5,8 @@ import (
 	"os"
 	"runtime/debug"
 	"testing"
+
+	"ashlar/internal/race/racetest"
 )
 
 // TestMain raises the default of -parallel, because these tests mostly wait.
@@ -12,7 +14,7 @@ func TestMain(m *testing.M) {
 	if text := os.Getenv(memberVariable); text != "" {
 		runMember(text)
 	}
-	if err := flag.Set("test.parallel", "6"); err != nil {
+	if err := flag.Set("test.parallel", racetest.Scaled("20", "4")); err != nil {
 		panic(err)
 	}
 	debug.SetGCPercent(400) // less CPU time

@@ -130,6 +130,7 @@ func TestMuteMemberIsLeft(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for seconds")
 	}
+	t.Parallel()
 	mute, good := &fake{mute: true}, &fake{epoch: 4}
 	c := newClient(t, mute.serve(t), good.serve(t))
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -217,6 +218,7 @@ func TestDeltas(t *testing.T) {
 // TestHeartbeatFindsTheLiving: two of three members accept calls and never
 // answer, as when a zone is cut; every heartbeat arrives all the same.
 func TestHeartbeatFindsTheLiving(t *testing.T) {
+	t.Parallel()
 	good := &fake{}
 	c := newClient(t, (&fake{mute: true}).serve(t), (&fake{mute: true}).serve(t), good.serve(t))
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)

@@ -30,6 +30,7 @@ func (b *busy) Apply(_ context.Context, req *wire.ApplyRequest) (*wire.ApplyRepl
 }
 
 func TestSpreadPlansAgain(t *testing.T) {
+	t.Parallel()
 	b := &busy{changes: 1}
 	p, err := newClient(t, serve(t, b)).Spread(t.Context())
 	if err != nil || p.ID != "plan-2" {

@@ -200,7 +200,7 @@ func TestRejections(t *testing.T) {
 
 func TestKeepRenewsInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		id := identity(t, files(t, newTestCA(t, "c"), wire.RoleStorage, time.Now(), 6*time.Second), "")
+		id := identity(t, files(t, newTestCA(t, "c"), wire.RoleStorage, time.Now(), 3*time.Second), "")
 		first := id.Certificate()
 		ctx, cancel := context.WithCancel(t.Context())
 		id.Keep(ctx, func(context.Context) (*wire.CertificateReply, error) {

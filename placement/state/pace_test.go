@@ -82,6 +82,9 @@ func TestFlappingHostsShareMaps(t *testing.T) {
 	}
 	t.Parallel()
 	c := newCrowd(t, 400, 19)
+	for i := range c.beats {
+		c.beats[i].Service.Level = topology.CurrentLevel() // an older host's heartbeat costs a look at every disk
+	}
 	c.wrote = 0
 	c.flap(2 * time.Minute)
 	if c.wrote < 10 || c.wrote > 60 {
