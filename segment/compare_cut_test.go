@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/simdev"
 )
@@ -16,7 +17,7 @@ import (
 // status would say that the disk was set back.
 func TestPowerCutsKeepTheIndex(t *testing.T) {
 	t.Parallel()
-	seeds := uint64(8)
+	seeds := racetest.Scaled[uint64](8, 3)
 	if testing.Short() {
 		seeds = 2
 	}
@@ -27,7 +28,7 @@ func TestPowerCutsKeepTheIndex(t *testing.T) {
 		opt := crashOptions(nil, plant{})
 		opt.Writers = 1 + int(seed%3)
 		opt.Log = slog.New(slog.NewTextHandler(&messages, &slog.HandlerOptions{Level: slog.LevelWarn}))
-		for cut := range 60 {
+		for cut := range racetest.Scaled(60, 6) {
 			rebuilt := false
 			opt.hooks.fs, opt.Progress = fs, func(int, int) { rebuilt = true }
 			messages.Reset()

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/simdev"
 )
@@ -101,7 +102,7 @@ func openMixed(t *testing.T, opt Options, device, index image, indexIsNewer bool
 
 func TestADeviceAndAnIndexOfAnyTwoMoments(t *testing.T) {
 	t.Parallel()
-	seeds := uint64(6)
+	seeds := racetest.Scaled[uint64](6, 2)
 	if testing.Short() {
 		seeds = 1
 	}
@@ -110,7 +111,7 @@ func TestADeviceAndAnIndexOfAnyTwoMoments(t *testing.T) {
 		opt := crashOptions(nil, plant{})
 		opt.Writers = 1 + int(seed%3)
 		all := images(t, rng, opt, []int64{crashSegments, 30}[seed%2])
-		for i := range all {
+		for i := 0; i < len(all); i += racetest.Scaled(1, 13) {
 			for _, j := range []int{i, min(i+1, len(all)-1), max(i-1, 0), rng.IntN(len(all)), rng.IntN(len(all))} {
 				if _, err := openMixed(t, opt, all[i], all[j], j > i); err != nil {
 					t.Fatalf("seed %d, the device of step %d with the index of step %d: %v", seed, i, j, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/internal/sched"
 	"ashlar/segment/simdev"
@@ -27,7 +28,7 @@ import (
 //
 //	go test ./segment -run TestCrashStates -states 1000000 -timeout 30m
 var (
-	flagStates = flag.Int("states", 6_000, "crash states to explore")
+	flagStates = flag.Int("states", racetest.Scaled(6_000, 200), "crash states to explore")
 	flagSeed   = flag.Uint64("seed", 1, "first seed of the explorer")
 )
 
@@ -106,10 +107,19 @@ type plant struct {
 func crashRecord(key uint8, version uint64, bytes int) *Record {
 	r := &Record{Key: Key{Stripe: ashlar.StripeID{key}, Piece: key}, Written: time.Unix(0, int64(version)), Data: make([]byte, bytes)}
 	r.Owner.Key = strings.Repeat("k", int(version%40))
-	for i := range r.Data {
-		r.Data[i] = byte(uint64(i)*31 + version)
-	}
+	fillPattern(r.Data, version)
 	return r
+}
+
+// fillPattern writes the bytes of a version. They repeat, and copying them is quicker than computing them.
+func fillPattern(data []byte, version uint64) {
+	const period = 256
+	for i := range min(len(data), period) {
+		data[i] = byte(uint64(i)*31 + version)
+	}
+	for n := period; n < len(data); n *= 2 {
+		copy(data[n:], data[:n])
+	}
 }
 
 func crashOptions(fs vfs.FS, p plant) Options {

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/simdev"
 )
@@ -449,6 +450,7 @@ func TestIndexDamagedWhereNothingLooks(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds")
 	}
+	t.Parallel()
 	dev := simdev.New(crashBytes, 512, 1)
 	opt := crashOptions(vfs.Default, plant{})
 	opt.IndexDir = t.TempDir()
@@ -483,7 +485,7 @@ func TestIndexDamagedWhereNothingLooks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for at := 0; at < len(p); at += 61 {
+		for at := 0; at < len(p); at += racetest.Scaled(61, 610) {
 			dev, opt.IndexDir = simdev.FromMedium(medium, 512, 1), t.TempDir()
 			if err := os.CopyFS(opt.IndexDir, os.DirFS(pristine)); err != nil {
 				t.Fatal(err)
@@ -516,6 +518,7 @@ func TestIndexDamaged(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
+	t.Parallel()
 	dev := simdev.New(crashBytes, 512, 1)
 	dir := t.TempDir()
 	opt := crashOptions(vfs.Default, plant{})

@@ -3,8 +3,9 @@ package segment_test
 import (
 	"bytes"
 	"context"
+	"crypto/aes"
+	"crypto/cipher"
 	"encoding/binary"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment"
 	"ashlar/segment/segmenttest"
 )
@@ -47,10 +49,11 @@ func fullKey(n uint64) (k segment.Key) {
 }
 
 func fullData(n uint64, length int) []byte {
-	var seed [32]byte
-	binary.LittleEndian.PutUint64(seed[:], n)
+	var key [aes.BlockSize]byte
+	binary.LittleEndian.PutUint64(key[:], n)
+	block, _ := aes.NewCipher(key[:]) // the length of the key is valid
 	data := make([]byte, length)
-	rand.NewChaCha8(seed).Read(data)
+	cipher.NewCTR(block, key[:]).XORKeyStream(data, data) // quicker than math/rand, most of all under the race detector
 	return data
 }
 
@@ -266,7 +269,8 @@ func TestAFullLogWaitsForItsCompaction(t *testing.T) {
 		t.Skip("writes hundreds of megabytes to a loop device")
 	}
 	t.Parallel()
-	const writes, callers, length, percent = 5_000, 8, 100_000, 80
+	const callers, length, percent = 8, 100_000, 80
+	writes := racetest.Scaled[uint64](5_000, 2_600) // 2,500 fill the log
 	log, err := segment.Open(t.Context(), segmenttest.Loop(t, fullBytes, looptest.Attach), segment.Options{
 		Disk: ashlar.DiskID{1}, IndexDir: segmenttest.MemoryDir(t), SegmentBytes: fullSegmentBytes, Writers: fullWriters,
 	})

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment"
 	"ashlar/segment/segmenttest"
 )
@@ -47,9 +48,10 @@ func TestMain(m *testing.M) {
 		killChild(dir)
 		return
 	}
-	if err := flag.Set("test.parallel", "6"); err != nil { // the long tests wait for flushes
+	if err := flag.Set("test.parallel", racetest.Scaled("6", "3")); err != nil { // the long tests wait for flushes
 		panic(err)
 	}
+	racetest.ScaleRapid()
 	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" {
 		debug.SetGCPercent(400) // less CPU time
 	}

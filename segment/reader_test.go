@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/simdev"
 	"ashlar/tools/inspect"
@@ -23,7 +24,8 @@ const (
 // after it verified all segments, and got back what was bad, must be found by a reader that
 // has the device only: that is all there is when the index is lost.
 func TestReaderFindsWhatVerifyPassed(t *testing.T) {
-	for seed := range uint64(8) {
+	t.Parallel()
+	for seed := range racetest.Scaled[uint64](8, 1) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			d := &damagedDisk{rng: rand.New(rand.NewPCG(seed, 3))}

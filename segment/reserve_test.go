@@ -15,11 +15,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/simdev"
 )
 
-var flagFullSeeds = flag.Int("full-seeds", 8, "seeds of TestFullLogAlwaysDeletes, from -seed on")
+var flagFullSeeds = flag.Int("full-seeds", racetest.Scaled(8, 2), "seeds of TestFullLogAlwaysDeletes, from -seed on")
 
 // tight is a log with few free segments, and a model of it: for each key the versions of which
 // one is there, 0 for absence. There are two only after a call that the device did not survive.
@@ -58,9 +59,7 @@ func (m *tight) record(n, version uint64) *Record {
 	if n%2 == 1 {
 		binary.BigEndian.PutUint64(r.Stripe[8:], uint64(ashlar.JournalWrite))
 	}
-	for i := range r.Data {
-		r.Data[i] = byte(uint64(i)*31 + version)
-	}
+	fillPattern(r.Data, version)
 	return r
 }
 
@@ -238,7 +237,7 @@ func TestFullLogAlwaysDeletes(t *testing.T) {
 func TestRestartsLeaveSpaceForJournalAndDeletes(t *testing.T) {
 	for _, writers := range []int{1, 4} {
 		m := newTight(t, 1, writers, 4, 512)
-		m.longest = 1_000
+		m.longest = racetest.Scaled(1_000, 8_000) // fewer records fill the log
 		m.add(ofObjects, unlimited)
 		for i := range 8 {
 			m.restart()
@@ -282,6 +281,7 @@ func TestDeleteOnALogWithoutAFreeSegment(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
+	t.Parallel()
 	for _, writers := range []int{1, 3} {
 		for free := range 3 {
 			t.Run(fmt.Sprintf("writers=%d,free=%d", writers, free), func(t *testing.T) {

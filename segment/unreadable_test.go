@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/simdev"
 )
@@ -73,10 +74,11 @@ func (d *disk) hasSetAside() bool {
 }
 
 func TestAnOutageDuringOpenLosesNothing(t *testing.T) {
+	t.Parallel()
 	s := newSpread(t)
 	for _, how := range []struct{ withIndex, direct bool }{{true, true}, {false, true}, {false, false}} {
 		for _, length := range []int64{1, 5, 3 * unreadableMax, math.MaxInt32} {
-			for first, hit := int64(0), true; hit && !t.Failed(); first++ {
+			for first, hit := int64(0), true; hit && !t.Failed(); first += racetest.Scaled[int64](1, 7) {
 				t.Run(fmt.Sprintf("%+v, %d reads from %d", how, length, first), func(t *testing.T) {
 					d := s.copy(t, how.withIndex)
 					d.opt.hooks.direct = how.direct // one read at a time

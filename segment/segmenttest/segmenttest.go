@@ -12,7 +12,6 @@ package segmenttest
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -339,9 +338,7 @@ func manyCallers(b *bench) {
 }
 
 func fullDeleteCompact(b *bench) {
-	ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
-	defer cancel()
-	l := b.open()
+	ctx, l := b.Context(), b.open()
 	var n uint64
 	for {
 		err := l.Append(ctx, Piece(n+1, 60_000))
