@@ -68,6 +68,7 @@ func TestIdleReadersShareOneScan(t *testing.T) {
 }
 
 func TestIdleFeedsHaveABoundedCost(t *testing.T) {
+	t.Parallel()
 	idleReads := func(perShard int) (n int64) {
 		synctest.Test(t, func(t *testing.T) {
 			r := bareRig(t.Context())

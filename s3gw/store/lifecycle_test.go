@@ -14,6 +14,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
@@ -344,7 +345,7 @@ func TestAgendaAtRandom(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("seed %d", seed)
-	for range 12 {
+	for range racetest.Scaled(12, 1) {
 		m := &lifeMachine{rig: daily(t), rnd: rnd}
 		m.second = m.again()
 		m.second.txns.Days = m.txns.Days

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/split"
 	"ashlar/s3gw/store/row"
@@ -134,7 +135,7 @@ func listEqualsModel(t *testing.T, splits int) {
 		afters = append(afters, k, k[:rnd.IntN(len(k)+1)])
 	}
 	n := 0
-	for _, prefix := range prefixes {
+	for _, prefix := range racetest.Scaled(prefixes, prefixes[:1]) {
 		for _, delimiter := range []string{"", "/", "a", "//", "ä", "\x00", "\x01"} {
 			for _, after := range afters {
 				model := listing(keys, prefix, delimiter, after)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/store/row"
 )
 
@@ -340,7 +341,8 @@ func TestListingsUnderChange(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
-	for seed := range uint64(60) {
+	t.Parallel()
+	for seed := range racetest.Scaled[uint64](60, 6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			c := newChurn(t, seed)
 			for _, limit := range []int{1, 2, 3, 7, ListMax} {

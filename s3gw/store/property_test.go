@@ -473,6 +473,7 @@ func TestStoreEqualsPlainModel(t *testing.T) {
 	if testing.Short() {
 		t.Skip("computes for seconds")
 	}
+	t.Parallel()
 	ops := map[string]int{}
 	t.Cleanup(func() {
 		for _, what := range slices.Sorted(maps.Keys(ops)) {

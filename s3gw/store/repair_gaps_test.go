@@ -14,6 +14,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/store/row"
@@ -90,7 +91,7 @@ func (s *scene) eachGap(all []moment, fn func(name string, f *scene)) {
 			return !maps.EqualFunc(all[i][shard], all[i+1][shard], func(a, b meta.Row) bool { return a.Version == b.Version })
 		}
 		for to := 1; to < len(all); to++ {
-			for from := range to {
+			for from := 0; from < to; from += racetest.Scaled(1, 9) {
 				if changes(from) && changes(to-1) {
 					fn(fmt.Sprintf("shard %d lacks commits %d to %d of %d", shard, from+1, to, len(all)-1), s.recoveredTo(withGap(all, shard, from, to)))
 				}
@@ -137,6 +138,7 @@ func (s *scene) listedKeys() (keys []string) {
 }
 
 func TestABucketWorksAfterAnyGapInASplit(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ given, begin step }{
 		"a move":                    {then(), moveTo(1)},
 		"a move to its first place": {moveAway, moveTo(0)},

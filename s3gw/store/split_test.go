@@ -19,6 +19,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/references"
@@ -176,7 +177,7 @@ func TestSplitIsInterruptedAnywhere(t *testing.T) {
 		t.Skip("takes some seconds")
 	}
 	t.Parallel()
-	for seed := range uint64(6) {
+	for seed := range racetest.Scaled[uint64](6, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			r := bareRig(t.Context())
 			defer r.Close()
@@ -613,7 +614,7 @@ func pageCostByPartitions(t *testing.T) {
 		if len(page.Objects) != ListMax || scans.Load() > int64(partitions+partitions/8) || rows.Load() > 3*ListMax {
 			t.Errorf("%d partitions: the page of %d keys costs too much", partitions, len(page.Objects))
 		}
-		if partitions == 128 {
+		if partitions == racetest.Scaled(128, 8) {
 			return
 		}
 		for number := range partitions {
@@ -627,7 +628,8 @@ func TestPageCostByPartitionsWithPrefixes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := bareRig(t.Context())
 		defer r.Close()
-		const partitions, prefixes = 16, 600
+		const many, prefixes = 16, 600
+		partitions := racetest.Scaled(many, 2) // the bounds hold only for many
 		want(t, r.CreateBucketWith(r.ctx, "me", "b", "", BucketOptions{Slots: partitions}), nil)
 		for n := range 2 * partitions * prefixes {
 			r.put(t, "b", numbered(n%prefixes)+"/"+numbered(n), "")
@@ -637,7 +639,8 @@ func TestPageCostByPartitionsWithPrefixes(t *testing.T) {
 		page, err := r.ListObjects(r.ctx, ListRequest{Bucket: "b", Delimiter: "/", Max: prefixes - 1})
 		want(t, err, nil)
 		t.Logf("%d partitions, %d prefixes: %d scans for %d rows", partitions, len(page.Prefixes), scans.Load(), rows.Load())
-		if len(page.Prefixes) != prefixes-1 || scans.Load() > 3*partitions || rows.Load() > partitions*prefixes {
+		costly := partitions == many && (scans.Load() > 3*many || rows.Load() > many*prefixes)
+		if len(page.Prefixes) != prefixes-1 || costly {
 			t.Error("the page costs too much")
 		}
 	})

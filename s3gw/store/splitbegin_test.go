@@ -11,6 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/split"
 	"ashlar/s3gw/store/row"
@@ -18,7 +19,7 @@ import (
 
 // TestParallelSplits begins, advances and cancels them in random order.
 func TestParallelSplits(t *testing.T) {
-	for seed := range uint64(3) {
+	for seed := range racetest.Scaled[uint64](3, 1) {
 		synctest.Test(t, func(t *testing.T) {
 			r := bareRig(t.Context())
 			defer r.Close()

@@ -11,6 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/split"
 	"ashlar/s3gw/store/row"
@@ -80,12 +81,13 @@ func TestPageCostByRanges(t *testing.T) {
 	r := bareRig(t.Context())
 	defer r.Close()
 	want(t, r.CreateBucketWith(r.ctx, "me", "b", "", BucketOptions{Slots: 4}), nil)
-	const keys = 128 * 300 // a page has 250 of each share
+	partitions := racetest.Scaled(128, 16)
+	keys := partitions * 300 // a page has 250 of each share
 	name := func(n int) string { return fmt.Sprintf("d%d/%05d", n*2/keys, n) }
 	for n := range keys {
 		r.put(t, "b", name(n), "")
 	}
-	for r.splitAllByRange(t) < 128 {
+	for r.splitAllByRange(t) < partitions {
 	}
 	s := r.mover()
 	var scans atomic.Int64
@@ -105,7 +107,7 @@ func TestPageCostByRanges(t *testing.T) {
 		}
 	}
 	page, root := list(ListRequest{Delimiter: "/"})
-	t.Logf("128 partitions: at most %d scans for a page, %d for the two directories", most, root)
+	t.Logf("%d partitions: at most %d scans for a page, %d for the two directories", partitions, most, root)
 	if most > 8 || root > 16 || !slices.Equal(page.Prefixes, []string{"d0/", "d1/"}) {
 		t.Errorf("a listing costs too much, or the directories are %v", page.Prefixes)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/store/row"
 )
 
@@ -99,7 +100,7 @@ func inTurn(steps ...func(*rig) error) func(*rig) error {
 
 func holdEachStep(t *testing.T, begin, meanwhile func(*rig) error) {
 	step := 0
-	for held := true; held; step++ {
+	for held := true; held; step += racetest.Scaled(1, 3) {
 		held = false
 		t.Run(fmt.Sprint(step), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { held = holdSplit(t, begin, meanwhile, step) })
