@@ -111,6 +111,7 @@ var rejectedChanges = nameSet(`DeleteBucketAnalyticsConfiguration DeleteBucketIn
 
 // What a route changed is read from the transactions, not from the table that decides what is recorded.
 func TestEveryRouteIsAudited(t *testing.T) {
+	computes(t)
 	t.Run("admin", testEveryAdminRouteIsAudited)
 	w, rows := auditedTown(t)
 	w.as(t, rootOfHome, "POST", "/?x-ashlar-audit-settings&bucket=audit&days=1", "").want(t, 200, "")

@@ -68,6 +68,7 @@ func (w *town) userWith(t *testing.T, name string) credential {
 }
 
 func TestEveryRouteAgainstTheAuditBucket(t *testing.T) {
+	computes(t)
 	w, _ := auditedTown(t)
 	key := w.useAuditBucket(t, "bucket")
 	w.share(t, rootOfHome, "*") // no bucket policy opens it

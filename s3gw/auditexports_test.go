@@ -128,6 +128,7 @@ func TestExportsOfAnAuditBucketWaitForAnAuditor(t *testing.T) {
 }
 
 func TestReplicationOfAnAuditBucketWaitsForAnAuditor(t *testing.T) {
+	t.Parallel()
 	destination := newReplicaSite(t).start(nil).withLock()
 	w, _ := auditedTown(t, func(o *Options) { o.Replication = declare(t, false, destination) })
 	w.createLocked(t, "bucket")
@@ -174,6 +175,7 @@ func TestNothingIsReplicatedToAnAuditBucket(t *testing.T) {
 }
 
 func TestADiscardedEventDoesNotCountAsSent(t *testing.T) {
+	t.Parallel()
 	w, _ := auditedTown(t)
 	w.createLocked(t, "bucket")
 	w.putExport(t, rootOfHome, "/bucket?notification", exporting["PutBucketNotificationConfiguration"]).want(t, 200, "")

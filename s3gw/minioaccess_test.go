@@ -34,6 +34,7 @@ func (w *town) assumeRole(t *testing.T, who credential, arn string, params ...st
 }
 
 func TestDenialOfAdminActionsWinsWithAWSRules(t *testing.T) {
+	computes(t)
 	for name, statements := range map[string][]string{
 		"every resource":      {allowAll, `{"Effect":"Deny","Action":"admin:*","Resource":"*"}`},
 		"no resource":         {allowAll, `{"Effect":"Deny","Action":"ADMIN:*"}`},

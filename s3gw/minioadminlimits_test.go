@@ -33,6 +33,7 @@ func (b lateBody) Read(p []byte) (int, error) {
 }
 
 func TestAdminRequestDoesNotOutlastRevocation(t *testing.T) {
+	computes(t)
 	for name, revoke := range map[string][3]string{
 		"disabled":       {"PUT", "set-user-status?accessKey=admin&status=disabled"},
 		"removed":        {"DELETE", "remove-user?accessKey=admin"},

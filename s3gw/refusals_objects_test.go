@@ -209,6 +209,7 @@ func (w *world) lockRefusals() []refusal {
 // TestRefusedNames, TestRefusedDocuments and TestRefusedUnderLock: what is asked for
 // with a good signature and must not be done leaves everything as it was.
 func TestRefusedNames(t *testing.T) {
+	computes(t)
 	w := newWorld(t)
 	list := nameRefusals
 	for _, name := range badBuckets {
@@ -222,6 +223,7 @@ func TestRefusedDocuments(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds")
 	}
+	computes(t)
 	w := newWorld(t)
 	w.unchanged(t, func() { w.refuse(t, w.documentRefusals(), allForms, w.call) })
 }
@@ -254,6 +256,7 @@ func TestOriginOfRefusals(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
+	computes(t)
 	const origin = "https://a.example.test"
 	g := startReal(t, "bucket", withVersion2, func(o *Options) { o.Domains = []string{testDomain} })
 	g.do(t, testCall{method: "PUT", target: "/bucket?cors", body: corsDoc}).want(t, 200, "")

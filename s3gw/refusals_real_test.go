@@ -282,6 +282,7 @@ func TestRefusedBodies(t *testing.T) {
 // TestGoodCalls is the other half of the walks: what they spoil is good otherwise.
 // In every form, every route does what it is for, or says why this world does not let it.
 func TestGoodCalls(t *testing.T) {
+	computes(t)
 	excuses := map[string]string{
 		"ListAccounts": "NotImplemented", "ManageAccount": "InvalidArgument", "GetUsage": "NotImplemented", // there is no directory
 		"GetSiteStatus": "NotImplemented", "ManageSites": "NotImplemented", "ReportSites": "NotImplemented", opSitePeer: "NotImplemented",

@@ -263,6 +263,7 @@ func TestRefusedCredentials(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
+	computes(t)
 	var logged bytes.Buffer
 	g := start(t, func(o *Options) {
 		o.Backend = untouched{}

@@ -24,7 +24,8 @@ type replicaSite struct {
 	*gateway
 	t        *testing.T
 	endpoint *httptest.Server
-	foreign  bool // it does not say that it is Ashlar
+	foreign  bool             // it does not say that it is Ashlar
+	clock    func() time.Time // of its store; nil is time.Now
 	offline  atomic.Bool
 	rejects  atomic.Pointer[func(*http.Request) bool]
 	instead  atomic.Pointer[func(http.ResponseWriter, *http.Request) bool] // responds, if it reports true
@@ -78,7 +79,7 @@ func someTarget(t *testing.T) replicator.Targets {
 }
 
 func (s *replicaSite) start(targets replicator.Targets) *replicaSite {
-	s.gateway = startReal(s.t, "bucket", func(o *Options) { o.Replication, o.PlainKeys = targets, true })
+	s.gateway = startRealWith(s.t, "bucket", store.Options{Clock: s.clock}, func(o *Options) { o.Replication, o.PlainKeys = targets, true })
 	return s
 }
 
@@ -148,7 +149,7 @@ func decodeLines[T any](t *testing.T, a answer) (list []T) {
 // await waits until the destinations have these states, versions waiting and bytes waiting.
 func (s *replicaSite) await(want ...string) []replicator.Status {
 	s.t.Helper()
-	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+	for began := time.Now(); ; time.Sleep(20*time.Millisecond + time.Since(began)/50) {
 		list := decodeLines[[]replicator.Status](s.t, s.call("GET", "/bucket?"+replicator.SubresourceStatus, ""))[0]
 		if slices.EqualFunc(list, want, func(st replicator.Status, want string) bool {
 			return fmt.Sprint(st.State, " ", st.LagObjects, st.LagBytes) == want

@@ -76,8 +76,10 @@ func TestReplicaArrivesFromAThirdSite(t *testing.T) {
 	}
 	t.Parallel()
 	b := newReplicaSite(t).start(nil).withLock()
-	a := newReplicaSite(t).start(declare(t, false, b)).withLock()
-	id := someVersionID(t, a)
+	a := newReplicaSite(t)
+	// Ten of the fifteen seconds in which the replica may be in flight have passed when it is looked up.
+	a.clock = func() time.Time { return time.Now().Add(-10 * time.Second) }
+	id := someVersionID(t, a.start(declare(t, false, b)).withLock())
 	a.replicate(replicationRule("", ""))
 	a.await(upToDate)
 	a.receive("k", id)

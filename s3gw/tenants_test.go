@@ -64,6 +64,7 @@ func (w *town) anonymous(t *testing.T, target string) answer {
 var ofOwnAccount = []string{"ListBuckets", "DryRunBucketChange", "GetImportTarget", "GetAuditLog", "GetUsage"}
 
 func TestForeignAccountIsDeniedOnEveryRoute(t *testing.T) {
+	computes(t)
 	t.Run("admin", testForeignAccountOnEveryAdminRoute)
 	for _, victim := range []string{"the administrator", "a tenant"} {
 		w, _ := auditedTown(t)

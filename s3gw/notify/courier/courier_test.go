@@ -26,7 +26,7 @@ import (
 // TestMain lets many tests run at once, however few cores there are: they mostly wait.
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if err := flag.Set("test.parallel", "16"); err != nil {
+	if err := flag.Set("test.parallel", "32"); err != nil {
 		panic(err)
 	}
 	os.Exit(m.Run())
@@ -153,6 +153,7 @@ func brokers(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
 }
 
 func TestKafka(t *testing.T) {
+	t.Parallel()
 	c := brokers(t)
 	addresses := strings.Join(c.ListenAddrs(), ",")
 	k := opened(t, Config{Name: "log", Kind: KindKafka, Address: addresses, Topic: "events"})
@@ -240,6 +241,7 @@ func TestNATS(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
+	t.Parallel()
 	dir := t.TempDir()
 	s := streaming(t, 0, dir)
 	ctx := bounded(t)

@@ -140,6 +140,7 @@ func (p *place) send(t *testing.T, target Target, key string, n int, patience ti
 // TestSendEnds: whatever a target does, a Send and the end of the target come in time, and the events
 // arrive when it is healthy again.
 func TestSendEnds(t *testing.T) {
+	t.Parallel()
 	const delay = time.Second
 	faults := map[string]func(p *place, on bool){
 		"silent": func(p *place, on bool) { p.shut(on) },
