@@ -39,6 +39,7 @@ func (b *breaking) ReadStripes(_ context.Context, req wire.ReadRequest) (io.Read
 }
 
 func TestReadGoesOnWhereItBrokeOff(t *testing.T) {
+	t.Parallel()
 	text := strings.Repeat("0123456789", 10)
 	m := sixHosts()
 	one := func() *topology.Map { return m }

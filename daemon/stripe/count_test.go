@@ -11,6 +11,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/wire"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 )
 
@@ -70,7 +71,7 @@ func TestEachPieceIsReadOnce(t *testing.T) {
 		k := installed(t, 512*ashlar.MiB)
 		for _, c := range []struct{ content, clients, reads int64 }{
 			{ashlar.MiB, 1, 1}, {8 * ashlar.MiB, 1, 8}, {16 * ashlar.MiB, 1, 8}, {17 * ashlar.MiB, 1, 9},
-			{32 * ashlar.MiB, 1, 16}, {32e6, 1, 16}, {32e6, 32, 16},
+			{32 * ashlar.MiB, 1, 16}, {32e6, 1, 16}, {32e6, racetest.Scaled[int64](32, 4), 16},
 		} {
 			data, ext := k.writeEncrypted(t, uint64(c.content))
 			var clients sync.WaitGroup

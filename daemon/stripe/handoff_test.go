@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 )
 
@@ -55,7 +56,7 @@ func TestWritesContinueWithoutAZone(t *testing.T) {
 			k.c = New(k.c.cfg) // which can search
 			defer k.close()
 			all("without a zone")
-			for i := range k.disks {
+			for i := 0; i < len(k.disks); i += racetest.Scaled(1, 7) {
 				state := k.m.Load().Disks[i].State
 				k.edit(func(m *topology.Map) { m.Disks[i].State = topology.DiskFailed })
 				all(fmt.Sprint("without a zone and disk ", i))

@@ -3,6 +3,8 @@ package stripe
 import (
 	"bytes"
 	"context"
+	"crypto/aes"
+	"crypto/cipher"
 	"errors"
 	"fmt"
 	"io"
@@ -17,12 +19,14 @@ import (
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/client"
 	"ashlar/daemon/wire"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 )
 
 func randomBytes(n int, seed uint64) []byte {
-	b := make([]byte, n)
-	rand.NewChaCha8([32]byte{byte(seed), byte(seed >> 8)}).Read(b)
+	b, key := make([]byte, n), [aes.BlockSize]byte{byte(seed), byte(seed >> 8)}
+	block, _ := aes.NewCipher(key[:])               // the length of the key is valid
+	cipher.NewCTR(block, key[:]).XORKeyStream(b, b) // quicker than math/rand, most of all under the race detector
 	return b
 }
 
@@ -87,7 +91,7 @@ func TestWhatIsWrittenIsReadInAnySizeAndRange(t *testing.T) {
 					t.Fatalf("%s announced %d: %v, %d bytes", key, announced, err, ext.Bytes)
 				}
 				k.mustRead(t, key, data, 0, n, ext)
-				for range 4 {
+				for range racetest.Scaled(4, 1) {
 					off := rnd.IntN(n + 1)
 					k.mustRead(t, key, data, off, rnd.IntN(n-off+1), ext)
 				}
@@ -423,7 +427,7 @@ func TestManyUploadsShareOneBudget(t *testing.T) {
 	})
 	data := randomBytes(9_000_000, 1)
 	src := k.write(t, "src", data)
-	errs := make(chan error, 24)
+	errs := make(chan error, racetest.Scaled(24, 8))
 	for i := range cap(errs) {
 		go func() {
 			key := fmt.Sprint("k", i)

@@ -3,7 +3,6 @@ package blockdev_test
 import (
 	"bytes"
 	"errors"
-	"math/rand/v2"
 	"os"
 	"sync"
 	"syscall"
@@ -44,9 +43,9 @@ func TestManyAtOnce(t *testing.T) {
 		var all sync.WaitGroup
 		for c := range int64(callers) {
 			all.Go(func() {
-				want, got := random(each), blockdev.Aligned(each)
+				got := blockdev.Aligned(each)
 				for range 2 {
-					rand.Shuffle(len(want), func(i, j int) { want[i], want[j] = want[j], want[i] })
+					want := random(each)
 					_, write := d.WriteAt(want, c*each)
 					flush := d.Flush()
 					_, read := d.ReadAt(got, c*each)
@@ -186,6 +185,7 @@ func TestAHungDeviceHurtsNobodyElse(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds")
 	}
+	t.Parallel()
 	onEngines(t, func(t *testing.T) {
 		liar, path := mountLiar(t)
 		hung, sound := open(t, path), open(t, file(t, false))

@@ -58,6 +58,7 @@ func TestCatchUpUnderWrites(t *testing.T) {
 	if testing.Short() {
 		t.Skip("keeps a cluster under load for seconds")
 	}
+	t.Parallel()
 	c := newCluster(t, 3, 1, 3, false)
 	c.overGRPC, c.tick = true, defaultTick
 	keys, keep, txnRows := *catchUpKeys, uint64(logKeepEntries), 100

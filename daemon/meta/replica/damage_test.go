@@ -20,6 +20,7 @@ func TestDamagedStoreCostsItsReplicasOnly(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
+	t.Parallel()
 	c := newCluster(t, 3, 1, 3, false)
 	c.startAll()
 	store := c.store()
@@ -62,6 +63,7 @@ func TestDamagedStoreCostsItsReplicasOnly(t *testing.T) {
 // Damage that is met while the host runs stops its replicas, and the next start puts the
 // store aside.
 func TestDamageOfARunningStore(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, 1, 3, false)
 	c.startAll()
 	mustCommit(t, c.store(), simplePut("k", "v"))

@@ -94,6 +94,7 @@ func TestNoReplicaStartsFromAMapOfAnEarlierRun(t *testing.T) {
 }
 
 func TestReplicasAreAdded(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, 1, 1, true)
 	c.startAll()
 	store := c.store()

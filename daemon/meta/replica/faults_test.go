@@ -173,6 +173,7 @@ func generationOf(h *Host, r *replica) uint32 {
 // A replica whose directory is gone stays silent under its old id; the shard
 // lives, and takes in a replica with a new id in its place.
 func TestLostReplicaIsReplaced(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, 1, 3, true)
 	c.startAll()
 	store := c.store()

@@ -4,11 +4,13 @@ import (
 	"flag"
 	"runtime/debug"
 	"testing"
+
+	"ashlar/internal/race/racetest"
 )
 
 // TestMain raises the default of -parallel, because these tests mostly wait.
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "4"); err != nil {
+	if err := flag.Set("test.parallel", racetest.Scaled("12", "3")); err != nil {
 		panic(err)
 	}
 	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" {

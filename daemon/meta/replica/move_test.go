@@ -160,6 +160,7 @@ func TestNewReplicaThatForgetsIsNotBornTwice(t *testing.T) {
 // TestMoveWhileAnotherIsAway: the one that is to go is still needed for a
 // majority, and vouches for the new one in the place of the one that is away.
 func TestMoveWhileAnotherIsAway(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4, 1, 3, false)
 	c.startAll()
 	store := c.store()
@@ -172,6 +173,7 @@ func TestMoveWhileAnotherIsAway(t *testing.T) {
 
 // TestMoveOfTheOnlyReplica: the new one must not begin the shard anew.
 func TestMoveOfTheOnlyReplica(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 2, 1, 1, false)
 	c.startAll()
 	store := c.store()

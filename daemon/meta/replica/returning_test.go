@@ -87,6 +87,7 @@ func TestOldCopyStopsWhenItMeetsTheLeaderLater(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
+	t.Parallel()
 	c := newCluster(t, 3, 1, 3, true)
 	c.cutLinks = true
 	c.startAll()
