@@ -238,7 +238,7 @@ func wait(t *testing.T, c *client.Client, what string, ok func(*topology.Map) bo
 
 // patience is how long a test waits for what must come; nothing passes because
 // of it.
-const patience = 20 * time.Second
+const patience = time.Minute
 
 func await(t *testing.T, c <-chan struct{}, what string) {
 	t.Helper()

@@ -16,7 +16,7 @@ import (
 )
 
 // rebuildPatience allows for several members that join one after the other.
-const rebuildPatience = 3 * patience
+const rebuildPatience = 2 * patience
 
 func check(t *testing.T, err error) {
 	t.Helper()

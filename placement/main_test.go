@@ -9,12 +9,13 @@ import (
 	"ashlar/internal/race/racetest"
 )
 
-// TestMain raises the default of -parallel, because these tests mostly wait.
+// TestMain raises the default of -parallel, because these tests mostly wait. Many more would
+// wait too long for their members, whose engines start one after the other.
 func TestMain(m *testing.M) {
 	if text := os.Getenv(memberVariable); text != "" {
 		runMember(text)
 	}
-	if err := flag.Set("test.parallel", racetest.Scaled("20", "4")); err != nil {
+	if err := flag.Set("test.parallel", racetest.Scaled("14", "4")); err != nil {
 		panic(err)
 	}
 	debug.SetGCPercent(400) // less CPU time

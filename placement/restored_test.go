@@ -148,7 +148,12 @@ func TestOlderMemberWaitsForTheNewest(t *testing.T) {
 				return c.Code == health.QuorumLost && strings.Contains(c.Next, "directories: p1") && strings.Contains(c.Next, "`ashlar recover quorum` on p2")
 			}
 			c := q.client()
-			q.until("the status names the remedy", func() bool { return slices.ContainsFunc(status(t, c).Codes, lost) })
+			q.until("the status names the remedy", func() bool {
+				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				defer cancel()
+				st, err := c.Status(ctx) // it fails until a member has read its map
+				return err == nil && slices.ContainsFunc(st.Codes, lost)
+			})
 			if returns {
 				q.start(2)
 				q.converges()
