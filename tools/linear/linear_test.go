@@ -36,7 +36,9 @@ const faultsMin = 3
 const progressEvery = 30 * time.Second
 
 func TestMain(m *testing.M) {
-	os.Exit(devtest.MainOfClusters(m, 3, "TestLinear", "TestTwoSites", "TestPositionOutlivesItsReplicas", "TestTwoSitesFindALostChange"))
+	longest := []string{"TestLinear", "TestTwoSites", "TestPositionOutlivesItsReplicas", "TestTwoSitesFindALostChange"}
+	devtest.AloneUnderDetector(longest...)
+	os.Exit(devtest.MainOfClusters(m, 3, longest...))
 }
 
 // start brings up a cluster of processes: six hosts in three zones, three

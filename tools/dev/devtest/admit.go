@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"ashlar/internal/race"
 )
 
 const (
@@ -20,7 +22,7 @@ const (
 var admission struct {
 	sync.Mutex
 	atOnce           int // 0 admits all
-	longest          []string
+	longest, alone   []string
 	waiting, running []testing.TB
 }
 
@@ -42,6 +44,14 @@ func MainOfClusters(m *testing.M, atOnce int, longest ...string) int {
 	return Main(m)
 }
 
+// AloneUnderDetector names the tests with about ten processes or more; call it before MainOfClusters.
+// Under the race detector they need a quarter of a core when idle, so they run first, one at a time.
+func AloneUnderDetector(tests ...string) {
+	if race.Enabled {
+		admission.alone = tests
+	}
+}
+
 // Admit waits until the test may start clusters; call it after t.Parallel. The permission
 // includes its subtests, and ends with the test.
 func Admit(t testing.TB) {
@@ -54,7 +64,7 @@ func Admit(t testing.TB) {
 	a.waiting = append(a.waiting, t)
 	slices.SortStableFunc(a.waiting, func(x, y testing.TB) int { return rankLocked(x) - rankLocked(y) })
 	began := time.Now()
-	for admitted := false; !admitted; admitted = a.waiting[0] == t && len(a.running) < a.atOnce {
+	for admitted := false; !admitted; admitted = a.waiting[0] == t && fitsLocked(t) {
 		a.Unlock()
 		time.Sleep(admitEvery) // the first time, for the other tests to arrive
 		a.Lock()
@@ -70,7 +80,23 @@ func Admit(t testing.TB) {
 
 func within(t testing.TB, name string) bool { return strings.HasPrefix(t.Name()+"/", name+"/") }
 
+func runsAloneLocked(t testing.TB) bool {
+	return slices.ContainsFunc(admission.alone, func(name string) bool { return within(t, name) })
+}
+
+// fitsLocked reports whether a test may start beside those that run.
+func fitsLocked(t testing.TB) bool {
+	a := &admission
+	if runsAloneLocked(t) || slices.ContainsFunc(a.running, runsAloneLocked) {
+		return len(a.running) == 0
+	}
+	return len(a.running) < a.atOnce
+}
+
 func rankLocked(t testing.TB) int {
+	if runsAloneLocked(t) {
+		return -1
+	}
 	if i := slices.IndexFunc(admission.longest, func(name string) bool { return within(t, name) }); i >= 0 {
 		return i
 	}

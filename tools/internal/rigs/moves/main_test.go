@@ -3,10 +3,12 @@ package moves
 import (
 	"testing"
 
+	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
 )
 
 func TestMain(m *testing.M) {
+	devtest.AloneUnderDetector("TestMoverIsKilled")
 	clustertest.MainOnSmallServers(m,
 		"TestClusterGrowsAndShrinks",
 		"TestMoverTargetFillsUp",

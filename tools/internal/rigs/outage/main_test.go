@@ -3,10 +3,12 @@ package outage
 import (
 	"testing"
 
+	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
 )
 
 func TestMain(m *testing.M) {
+	devtest.AloneUnderDetector("TestZoneIsCutOff")
 	clustertest.MainOnSmallServers(m,
 		"TestZoneIsCutOff",
 		"TestEventsSurviveKills",

@@ -3,10 +3,12 @@ package recovery
 import (
 	"testing"
 
+	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
 )
 
 func TestMain(m *testing.M) {
+	devtest.AloneUnderDetector("TestIndexLost", "TestSixServers")
 	clustertest.MainOnSmallServers(m,
 		"TestShardsFromOneReplicaAndFromTheJournal",
 		"TestDisksDieForGood",
