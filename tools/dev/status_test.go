@@ -64,6 +64,9 @@ func sameStatus(t *testing.T, p *dev.Processes, verdict health.Verdict, reads, w
 		if err != nil {
 			return fmt.Errorf("%s: %w", ask.who, err)
 		}
+		if s.Scrub == nil {
+			return fmt.Errorf("%s: no disk reports its scrub", ask.who)
+		}
 		s.Capacity = health.Capacity{}                                           // usage moves
 		s.Scrub.LastSeconds, s.Scrub.DueSeconds, s.Scrub.OldestSeconds = 0, 0, 0 // as time does
 		s.Journal = nil                                                          // and its lag
