@@ -14,11 +14,12 @@ import (
 	"time"
 
 	"ashlar/daemon/meta/metatest"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 )
 
-var credentialSeeds = flag.Int("credential-seeds", 4, "number of seeds for TestCredentialsFollowTheModel")
+var credentialSeeds = flag.Int("credential-seeds", racetest.Scaled(4, 1), "number of seeds for TestCredentialsFollowTheModel")
 
 const (
 	modelSteps = 50

@@ -10,13 +10,14 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/keyring"
 )
 
 // TestKeyringsAndMetadataOfAnyAge mixes rotations with older and foreign files, restarts, outages
 // and restores. The model knows only the operator's files and the objects, not the roster.
 func TestKeyringsAndMetadataOfAnyAge(t *testing.T) {
-	seeds := uint64(40)
+	seeds := racetest.Scaled[uint64](40, 4)
 	if testing.Short() {
 		seeds = 2
 	}
