@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"sync"
@@ -112,7 +114,7 @@ func (s *scene) repairAfter(damage Damage) (names []string, adoptions []Adoption
 	return names, adoptions, err
 }
 
-// repairSplits requires that a repetition finds nothing to do.
+// repairSplits requires that each key is listed once, and that a repetition finds nothing to do.
 func repairSplits(s *scene) error {
 	_, adoptions, err := s.repairAfter(damagedShards)
 	for _, a := range adoptions {
@@ -120,6 +122,9 @@ func repairSplits(s *scene) error {
 	}
 	if err != nil {
 		return err
+	}
+	if keys := s.listedKeys(); len(slices.Compact(slices.Clone(keys))) < len(keys) {
+		return fmt.Errorf("the bucket lists a key twice: %q", keys)
 	}
 	names, _, err := s.repairAfter(damagedShards)
 	if len(names) > 0 {
@@ -309,28 +314,75 @@ func TestRepairTakesAVersionFromItsLatestStray(t *testing.T) {
 	})
 }
 
-// The directory forgets that one partition has left its slot, and that another has taken it.
+// movePartition moves a partition to the end.
+func movePartition(number int, to ashlar.ShardID) step {
+	return then(func(s *scene) error { return s.MovePartition(s.ctx, "b", number, to) }, finishMove)
+}
+
+// keysOf returns the first numbered keys that belong to a partition.
+func (s *scene) keysOf(number, count int) (keys []string) {
+	for n, b := 0, s.bucket(); len(keys) < count; n++ {
+		if b.PartitionOf(numbered(n)).Number == number {
+			keys = append(keys, numbered(n))
+		}
+	}
+	return keys
+}
+
+// The directory ends anywhere while one partition leaves its slot, and another takes it.
 func TestRepairAddsTheObjectsOfASlotThatWasUsedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newScene(t, 2)
-		before, b := s.record()[0], s.bucket()
-		for _, move := range []struct{ number, shard int }{{0, 2}, {1, 1}, {1, 0}} {
-			want(t, s.MovePartition(s.ctx, "b", move.number, ashlar.ShardID(move.shard)), nil)
-			s.do(finishMove)
-		}
-		if got := s.bucket().Partition(1); got.Shard != b.Partition(0).Shard || got.Slot != b.Partition(0).Slot {
+		s := newScene(t, 2, movePartition(0, 2), movePartition(1, 2), movePartition(0, 1))
+		left, first, second := s.bucket().Partition(0), s.keysOf(0, 1), s.keysOf(1, 2)
+		s.do(putKey(first[0]), putKey(second[0]))
+		all := s.record(movePartition(0, 2), movePartition(1, 1), putKey(second[1]))
+		if got := s.bucket().Partition(1); got.Shard != left.Shard || got.Slot != left.Slot {
 			t.Fatalf("the second partition is at %+v", got)
 		}
-		n := 0
-		for b.PartitionOf(numbered(n)).Number != 1 {
-			n++
+		keys := s.listedKeys()
+		for end := range len(all) - 1 {
+			if maps.EqualFunc(all[end][0], all[end+1][0], func(a, b meta.Row) bool { return a.Version == b.Version }) {
+				continue
+			}
+			f := s.recoveredTo(withGap(all, 0, end, len(all)-1))
+			if err := then(repairSplits, repairBuckets, finishMove)(f); err != nil || !slices.Equal(f.listedKeys(), keys) {
+				t.Errorf("after %d commits the bucket has %q, want %q: %v", end, f.listedKeys(), keys, err)
+				continue
+			}
+			for _, key := range keys {
+				f.head(t, key, "")
+				f.do(removeKey(key))
+			}
+			for _, pt := range f.bucket().Partitions() {
+				for _, r := range f.rows(t, pt.Shard) {
+					slot, _, _ := row.CutHeader(r.Key)
+					if n, _ := metadb.Counter(&r); slot == pt.Slot && (r.Key[0] == row.KindObject || r.Key[0] == row.KindCounter && n != 0) {
+						t.Errorf("after %d commits the emptied bucket has the row %q: %q", end, r.Key, r.Value)
+					}
+				}
+			}
 		}
-		s.do(putKey(numbered(n)))
+	})
+}
+
+// The only row of a version stays in a slot that was used again, if its own partition rejects it.
+func TestRepairKeepsTheRowThatItCannotAdd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 2, movePartition(0, 2), movePartition(1, 2), movePartition(0, 1))
+		before, left, keys := s.record()[0], s.bucket().Partition(0), s.keysOf(1, 2)
+		s.do(movePartition(0, 2), movePartition(1, 1), putKey(keys[0]), enableVersions, putKey(keys[1]))
 		m := s.record()[0]
-		m.keepRows(before, 0, row.KindBucket)
+		m[0] = before[0] // a bucket without versions
 		f := s.recoveredTo(m)
-		f.do(repairSplits)
-		f.head(t, numbered(n), "")
+		if _, got, err := f.repairAfter(damagedShards); err != nil || !reflect.DeepEqual(got, []Adoption{{Bucket: "b", Versions: 2, Rejected: 1}}) {
+			t.Fatalf("the repair reports %+v: %v", got, err)
+		}
+		rows := f.record()[0][left.Shard]
+		for i, stays := range []bool{false, true} {
+			if _, found := rows[string(left.Object(keys[i]))]; found != stays {
+				t.Errorf("the slot has the row of key %d: %v", i, found)
+			}
+		}
 	})
 }
 
@@ -356,6 +408,50 @@ func TestAddedVersionsWithTheSameIDKeepTheirOwnManifests(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A file that cannot be read must not make a version count as lost, and one that cannot be written is not needed.
+func TestAnAdopterKeepsManifestsInAFile(t *testing.T) {
+	for name, c := range map[string]struct {
+		flag           int
+		written, added bool
+	}{
+		"a sound file":       {os.O_RDWR, true, true},
+		"an unwritable file": {os.O_RDONLY, false, true},
+		"an unreadable file": {os.O_WRONLY, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				file, err := os.OpenFile(filepath.Join(t.TempDir(), "manifests"), c.flag|os.O_CREATE, 0o600)
+				want(t, err, nil)
+				defer file.Close()
+				s := newScene(t, 1, enableVersions, moveAway)
+				all := s.record(moveTo(2), finishMove, putManifest("old"), putManifest("new"))
+				f := s.recoveredTo(withGap(all, 0, 0, len(all)-1))
+				adopter, got := NewAdopter(f.calls), Adoption{}
+				adopter.KeepManifestsIn(file)
+				_, err = adopter.RepairSplits(f.ctx, testShards, damagedShards, func(a Adoption) error {
+					got = a
+					return nil
+				})
+				want(t, err, nil)
+				info, err := file.Stat()
+				want(t, err, nil)
+				if (info.Size() > 0) != c.written || (got.Failure == nil) != c.added || got.Rejected > 0 {
+					t.Fatalf("the file has %d bytes, and the repair reports %+v", info.Size(), got)
+				}
+				if !c.added {
+					f.do(repairSplits)
+				}
+				for _, content := range []string{"old", "new"} {
+					s.do(headVersion(content))
+					if f.do(headVersion(content)); f.response != s.response {
+						t.Errorf("the %s version is %s, want %s", content, f.response, s.response)
+					}
+				}
+			})
+		})
+	}
 }
 
 // The directory forgets a move, and the source keeps its object rows but not their manifests.

@@ -28,20 +28,20 @@ import (
 type Adopter struct {
 	s          *Service
 	references *references.Finder
-	manifests  map[string]*meta.Row // by manifestID
+	manifests  keptManifests
 }
 
 // NewAdopter returns an Adopter. Its user calls Prepare for all rows, then RepairBuckets, and then Add
 // for all rows.
 func (s *Service) NewAdopter() *Adopter {
-	return &Adopter{s: s, references: references.New(s.DB.Meta), manifests: map[string]*meta.Row{}}
+	return &Adopter{s: s, references: references.New(s.DB.Meta), manifests: keptManifests{byID: map[string]keptManifest{}}}
 }
 
 // Prepare adds the record of a bucket unless its name is in use, and keeps a manifest for Add. It
 // ignores other rows.
 func (a *Adopter) Prepare(ctx context.Context, r meta.Row) error {
 	if r.Key[0] == row.KindManifest {
-		a.manifests[manifestID(r.Key)] = &meta.Row{Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)}
+		a.manifests.put(r)
 	}
 	if r.Key[0] != row.KindBucket {
 		return nil
@@ -126,7 +126,14 @@ func (a *Adopter) change(ctx context.Context, r meta.Row, fn func(*keytxn.Change
 		return nil
 	}
 	from := row.Slot{Bucket: ashlar.BucketID(r.Key[1 : row.HeaderBytes-1]), Slot: r.Key[row.HeaderBytes-1]}
-	version, complete, err := keytxn.LoadFrom(from, &r, func(key []byte) (*meta.Row, error) { return a.manifests[manifestID(key)], nil })
+	var unread error // which is no fault of the version
+	version, complete, err := keytxn.LoadFrom(from, &r, func(key []byte) (manifest *meta.Row, _ error) {
+		manifest, unread = a.manifests.get(key)
+		return manifest, unread
+	})
+	if unread != nil {
+		return unread
+	}
 	if err != nil || !complete {
 		return errors.Join(ErrNotAdopted, cmp.Or(err, errors.New("its list of parts is missing")))
 	}

@@ -18,11 +18,6 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-// manifestID returns the key of a manifest without its slot. A manifest never changes, so any copy will do.
-func manifestID(key []byte) string {
-	return string(key[:row.HeaderBytes-1]) + string(key[row.HeaderBytes:])
-}
-
 // repairManifests gives each version on a damaged shard the manifest that it lacks, if Prepare was given one.
 // Otherwise it removes the version, whose pieces are then kept and named like all without a row.
 //
@@ -84,7 +79,10 @@ func (a *Adopter) restoreManifests(ctx context.Context, at metadb.Place) (lost [
 			return err
 		}
 		txn := &meta.Txn{Conds: []meta.Cond{sameAs(r), {Key: key, Kind: meta.CondAbsent}}}
-		other := a.manifests[manifestID(key)]
+		other, err := a.manifests.get(key)
+		if err != nil {
+			return err
+		}
 		if other != nil {
 			txn.Puts = []meta.Put{{Key: key, Value: other.Value}}
 		}

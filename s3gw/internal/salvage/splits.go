@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -51,9 +51,18 @@ func (a *Adopter) RepairSplits(ctx context.Context, shards int, damage split.Dam
 		if err == nil {
 			err = a.repairManifests(ctx, b, damage, report)
 		}
+		if err != nil {
+			return reopened || marked, err
+		}
+		s.Splits.EndSwitches(ctx, b.ID)
+		// The source of a switch is no stray until that has ended, but it may have taken another partition long ago.
+		fresh, err := s.Catalog.Read(ctx, b.Name)
+		if err == nil && fresh.Exists() && fresh.ID == b.ID && fresh.Version != b.Version {
+			b = fresh
+			strays, err = a.prepareStrays(ctx, b, shards)
+		}
 		added := false
 		if err == nil {
-			s.Splits.EndSwitches(ctx, b.ID)
 			added, err = a.adoptStrays(ctx, b, strays, damage, report)
 		}
 		return reopened || marked || added, err
@@ -112,49 +121,82 @@ func (a *Adopter) prepareStrays(ctx context.Context, b *catalog.Bucket, shards i
 // the recovery: its next run would fail likewise.
 func (a *Adopter) adoptStrays(ctx context.Context, b *catalog.Bucket, strays []split.Stray, damage split.Damage, report func(Adoption) error) (added bool, err error) {
 	result := Adoption{Bucket: b.Name}
-	var adopted []split.Stray
+	var adopted []adoptedStray
 	for _, stray := range strays {
 		before := result.Versions
-		if err := a.adoptStray(ctx, b, stray, damage, &result); err != nil {
+		rejected, err := a.adoptStray(ctx, b, stray, damage, &result)
+		if err != nil {
 			result.Failure = cmp.Or(result.Failure, err)
 		} else if result.Versions > before {
-			adopted = append(adopted, stray)
+			adopted = append(adopted, adoptedStray{stray, rejected})
 		}
 	}
 	if err = ctx.Err(); err == nil && (result.Versions > 0 || result.Failure != nil) {
 		err = report(result)
 	}
 	for i := 0; err == nil && i < len(adopted); i++ {
-		err = a.s.Splits.Dismiss(ctx, adopted[i])
+		err = a.s.dismiss(ctx, b, adopted[i], damage)
 	}
 	return result.Versions > result.Rejected, err
 }
 
-// adoptStray adds the versions for which the stray is a later place than their partition, if the damage affects
-// either. What an earlier place has left may have been deleted since, unless it has served in another history.
-func (a *Adopter) adoptStray(ctx context.Context, b *catalog.Bucket, stray split.Stray, damage split.Damage, result *Adoption) error {
-	var rejected atomic.Int64
+// adoptedStray is a stray whose versions were added, except those in the rejected rows.
+type adoptedStray struct {
+	split.Stray
+	rejected map[string]bool
+}
+
+// isTaken reports whether a row of a stray is added: it must be in a later place than its partition, and the damage must
+// affect either. What an earlier place has left may have been deleted since, unless it has served in another history.
+func isTaken(b *catalog.Bucket, stray split.Stray, r *meta.Row, damage split.Damage) bool {
+	key, _, _ := row.UserKey(r.Key)
+	pt := b.PartitionOf(key)
+	later := stray.GuardID > pt.GuardID || stray.Serves && damage.Forked
+	return later && damage.Affects(stray.Shard, pt.Shard)
+}
+
+// adoptStray adds the versions that are taken, and returns the keys of the rows that do not fit the bucket.
+func (a *Adopter) adoptStray(ctx context.Context, b *catalog.Bucket, stray split.Stray, damage split.Damage, result *Adoption) (map[string]bool, error) {
+	var mu sync.Mutex
+	rejected := map[string]bool{}
 	adds, ctx := errgroup.WithContext(ctx)
 	adds.SetLimit(addsAtOnce)
 	err := a.s.DB.EachRow(ctx, stray.Shard, stray.Header(row.KindObject), func(r *meta.Row) error {
-		version := *r
-		key, _, _ := row.UserKey(version.Key)
-		pt := b.PartitionOf(key)
-		if later := stray.GuardID > pt.GuardID || stray.Serves && damage.Forked; !later || !damage.Affects(stray.Shard, pt.Shard) {
+		if !isTaken(b, stray, r, damage) {
 			return nil
 		}
+		version := *r
 		result.Versions++
 		adds.Go(func() error {
 			err := a.Add(ctx, version)
-			if errors.Is(err, ErrNotAdopted) {
-				rejected.Add(1)
-				return nil
+			if !errors.Is(err, ErrNotAdopted) {
+				return err
 			}
-			return err
+			mu.Lock()
+			defer mu.Unlock()
+			rejected[string(version.Key)] = true
+			return nil
 		})
 		return nil
 	})
 	err = cmp.Or(adds.Wait(), err)
-	result.Rejected += int(rejected.Load())
-	return err
+	result.Rejected += len(rejected)
+	return rejected, err
+}
+
+// dismiss ends the adoption of a stray. If the record names its slot, it first removes the rows that were added to other
+// partitions, or they would be listed twice.
+func (s *Service) dismiss(ctx context.Context, b *catalog.Bucket, stray adoptedStray, damage split.Damage) error {
+	if pt, named := partitionIn(b, stray.Shard, stray.Slot); named {
+		err := s.eachForeignRow(ctx, b, pt, func(r *meta.Row) error {
+			if !isTaken(b, stray.Stray, r, damage) || stray.rejected[string(r.Key)] {
+				return nil
+			}
+			return s.removeRow(ctx, pt, r, stray.Counted)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return s.Splits.Dismiss(ctx, stray.Stray)
 }

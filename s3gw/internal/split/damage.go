@@ -154,19 +154,12 @@ func (s *Splitter) EndSwitches(ctx context.Context, id ashlar.BucketID) {
 	}
 }
 
-// Incomplete is a split that waits in CLEANING for ever, because a recovery has opened some of its targets.
+// Incomplete is a split that waits in CLEANING for ever, because a recovery has opened some of its targets. It is
+// neither purged nor removed: its source may have the only copy of a row, and nothing else points to that.
 type Incomplete struct {
 	Bucket string
-	Source metadb.Place
-	// Targets are those whose copy is incomplete.
-	Targets []metadb.Place
-
-	op *Operation
+	Source ashlar.ShardID
 }
-
-// End removes the split, so that its partitions can split and move again. The source is not purged, as it may have
-// the only copy of an upload.
-func (i Incomplete) End(ctx context.Context) error { return i.op.end(ctx) }
 
 // Incomplete returns such splits of all buckets.
 func (s *Splitter) Incomplete(ctx context.Context) (all []Incomplete, err error) {
@@ -178,18 +171,10 @@ func (s *Splitter) Incomplete(ctx context.Context) (all []Incomplete, err error)
 		if op.Phase != row.Relocation_CLEANING {
 			continue
 		}
-		found := Incomplete{Bucket: op.Bucket, Source: op.LoggedSource().Place, op: op}
-		for _, t := range op.Targets {
-			p, err := op.progressOf(ctx, t)
-			if err != nil {
-				return nil, err
-			}
-			if !isComplete(p) {
-				found.Targets = append(found.Targets, op.Partition(t).Place)
-			}
-		}
-		if len(found.Targets) > 0 {
-			all = append(all, found)
+		if err := op.checkTargets(ctx); ashlar.Is(err, ashlar.Corrupt) {
+			all = append(all, Incomplete{op.Bucket, ashlar.ShardID(op.Source.Shard)})
+		} else if err != nil {
+			return nil, err
 		}
 	}
 	return all, nil

@@ -21,6 +21,8 @@ type Stray struct {
 	metadb.Place
 	// Serves says that it would take the writes of a gateway whose record names it. No sound source does.
 	Serves bool
+	// Counted says that its last copy has come far enough to add the rows to the counters.
+	Counted bool
 }
 
 // slotState is what the rows of a slot say about its splits.
@@ -92,7 +94,7 @@ func (s *Splitter) Strays(ctx context.Context, b *catalog.Bucket, shard ashlar.S
 		default:
 			continue
 		}
-		strays = append(strays, Stray{at, state.serves()})
+		strays = append(strays, Stray{Place: at, Serves: state.serves(), Counted: state.copy.GetStage() >= row.Copy_FOLLOWING})
 	}
 	if len(strays) == 0 {
 		return nil, nil

@@ -193,6 +193,13 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 		}
 	}
 	repairs, damage, err := r.loadRepairs(m, rep)
+	if len(repairs) > 0 {
+		if file, err := os.CreateTemp(r.WorkDir, "manifests-"); err == nil { // or else they stay in memory
+			defer file.Close()
+			_ = os.Remove(file.Name()) // at once, so that a crash leaves nothing
+			adopter.KeepManifestsIn(file)
+		}
+	}
 	for i := 0; err == nil && i < len(repairs); i++ {
 		err = repairs[i].rows(func(saved meta.Row) error { return adopter.Prepare(ctx, saved) })
 	}

@@ -22,13 +22,21 @@ type slotEnd struct {
 	open bool
 	// filled says that it has got objects, and dismissed that an earlier recovery has dealt with its last copy.
 	filled, dismissed bool
+	// copying is the guard of its last copy if that has not ended, and otherwise 0.
+	copying uint64
 }
 
 func (s slotEnd) holds(guard uint64) bool { return s.guards[guard] != (guard == 0) }
 
-// serves reports whether it holds any guard that a split has given it.
-func (s slotEnd) serves() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Keys(s.guards)), s.holds)
+// holdsAny reports whether it holds a guard that a split has given it, and for which is returns true.
+func (s slotEnd) holdsAny(is func(guard uint64) bool) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(s.guards)), func(guard uint64) bool { return s.holds(guard) && is(guard) })
+}
+
+// precedes reports whether its own journal has ended before it got a guard. That no row shows the guard proves
+// nothing, because the checkpoint of a purged slot has none either.
+func (s slotEnd) precedes(guard uint64) bool {
+	return guard != 0 && s.copying == guard || s.open && s.holdsAny(func(held uint64) bool { return held < guard })
 }
 
 // noteLostEnds calls the shards damaged whose journals lack steps of a split that others have.
@@ -113,7 +121,10 @@ func readSlotEnds(ctx context.Context, j *journalread.Shard) (map[row.Slot]slotE
 			delete(end.guards, guard)
 		default:
 			if progress := copyProgress(c); progress != nil {
-				end.dismissed = isDismissed(progress)
+				end.dismissed, end.copying = isDismissed(progress), 0
+				if progress.Stage != row.Copy_CLOSED {
+					end.copying = lastGuard(c.Key)
+				}
 			}
 		}
 		slots[slot] = end
@@ -136,7 +147,7 @@ func outdatedBucket(ctx context.Context, directory *journalread.Shard, slots map
 			}
 		case row.KindRelocation:
 			delete(splits, string(c.Key))
-			if _, op := relocation(c); op != nil && op.Phase == row.Relocation_SWITCHING {
+			if _, op := relocation(c); op != nil {
 				splits[string(c.Key)] = op
 			}
 		}
@@ -145,21 +156,22 @@ func outdatedBucket(ctx context.Context, directory *journalread.Shard, slots map
 	if err != nil {
 		return "", err
 	}
-	switches := map[string][]*row.Relocation{}
+	running := map[string][]*row.Relocation{}
 	for _, op := range splits {
-		switches[op.Bucket] = append(switches[op.Bucket], op)
+		running[op.Bucket] = append(running[op.Bucket], op)
 	}
 	for _, name := range slices.Sorted(maps.Keys(buckets)) {
-		if b := buckets[name]; b.State == row.Bucket_ACTIVE && isOutdated(b, switches[name], slots[ashlar.BucketID(b.Id)]) {
+		if b := buckets[name]; b.State == row.Bucket_ACTIVE && isOutdated(b, running[name], slots[ashlar.BucketID(b.Id)]) {
 			return name, nil
 		}
 	}
 	return "", nil
 }
 
-// isOutdated reports whether other slots serve than a record names. No crash leaves that, except in a switch
-// whose source is fenced and not purged.
-func isOutdated(b *row.Bucket, switches []*row.Relocation, slots map[place]slotEnd) bool {
+// isOutdated reports whether a partition has left the slot that a record names, or serves in a later one. No crash
+// leaves that, except in a switch whose source is fenced and not purged. An earlier slot that still serves shows
+// only that its own journal has lost the fence.
+func isOutdated(b *row.Bucket, running []*row.Relocation, slots map[place]slotEnd) bool {
 	layout, err := row.PartitioningOf(b)
 	if err != nil {
 		return false
@@ -168,7 +180,14 @@ func isOutdated(b *row.Bucket, switches []*row.Relocation, slots map[place]slotE
 		return place{ashlar.ShardID(p.Shard), row.Slot{Bucket: ashlar.BucketID(b.Id), Slot: uint8(p.Slot)}}
 	}
 	rest := maps.Clone(slots)
-	for _, op := range switches {
+	var targets []uint64 // their guards
+	for _, op := range running {
+		for _, t := range op.Targets {
+			targets = append(targets, t.Guard)
+		}
+		if op.Phase != row.Relocation_SWITCHING {
+			continue
+		}
 		if source, known := slots[at(op.Source)]; known && (!source.open || source.holds(op.LoggedGuard)) {
 			continue
 		}
@@ -178,10 +197,11 @@ func isOutdated(b *row.Bucket, switches []*row.Relocation, slots map[place]slotE
 		}
 	}
 	for _, p := range layout.Partitions {
-		if end, known := rest[at(p)]; known && !end.holds(p.Guard) {
+		if end, known := rest[at(p)]; known && !end.holds(p.Guard) && !end.precedes(p.Guard) {
 			return true
 		}
 		delete(rest, at(p))
 	}
-	return slices.ContainsFunc(slices.Collect(maps.Values(rest)), func(end slotEnd) bool { return end.serves() && end.filled && !end.dismissed })
+	isLater := func(guard uint64) bool { return guard > b.Layout || slices.Contains(targets, guard) }
+	return slices.ContainsFunc(slices.Collect(maps.Values(rest)), func(end slotEnd) bool { return end.holdsAny(isLater) && end.filled && !end.dismissed })
 }

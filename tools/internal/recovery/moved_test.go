@@ -313,18 +313,26 @@ func TestASoundMoveDuringARecoveryRestoresNoDeletedObject(t *testing.T) {
 	})
 }
 
-// The directory is about to purge the source, and the journal of the target ends in the copy.
-func TestASplitEndsAlthoughItsCopyIsLost(t *testing.T) {
+// The directory is about to purge the source, and the journal of the target ends in the copy. Only the split
+// points to the source, which may have rows that no journal shows. And if the partition could move again,
+// a later recovery would take the objects that were deleted since from that source.
+func TestASplitKeepsItsSourceIfItsCopyIsLost(t *testing.T) {
 	commits := record(t, "+a +b >1")
 	copying := ofSteps(t, commits, 1, ">1")
 	closing := copying[len(copying)-1]
 	withCluster(t, "", func(c *cluster) {
 		c.replayCommits(commits[:closing+2], func(i int) bool { return i == closing })
 		report := c.mustRun(command{accept: true})
-		expectLines(c.T, "losses", report.Losses, "its end is lost", "2 object versions were taken from the source", "shard 0 keeps the rows")
-		c.completeSplits()
-		c.onGateway(func(s *store.Store, _ ashlar.BucketID) error { return s.MovePartition(c.Context(), "m", 0, 0) })
-		c.completeSplits()
+		expectLines(c.T, "losses", report.Losses, "its end is lost", "2 object versions were taken from the source", "cannot end")
+		c.onGateway(func(s *store.Store, id ashlar.BucketID) error {
+			if err := s.Relocate(c.Context(), id); !ashlar.Is(err, ashlar.Corrupt) {
+				c.Errorf("the move ends with %v", err)
+			}
+			if s.MovePartition(c.Context(), "m", 0, 0) == nil {
+				c.Error("the partition moves again")
+			}
+			return nil
+		})
 		c.expectVersions("a b", report)
 	})
 }
@@ -358,6 +366,40 @@ func TestAnIntactDirectoryShowsNoLossAtAnyStepOfASplit(t *testing.T) {
 		withCluster(t, fmt.Sprint(end), func(c *cluster) {
 			c.replayLosing(0, commits[:end+1], func(int) bool { return false })
 			expectLines(c.T, "losses", c.mustRun(command{}).Losses)
+		})
+	}
+}
+
+// Shard 1 serves, and its journal ends in a move. A source looks like that for ever once a gap has had its fence.
+func TestAnIntactDirectoryIsNotBlamedForAnotherJournal(t *testing.T) {
+	try := func(name string, commits []recordedCommit, end int) {
+		withCluster(t, fmt.Sprint(name, " ", end), func(c *cluster) {
+			c.replayCommits(commits, func(i int) bool { return i >= end })
+			c.objects.serve()
+			delete(c.stores, 0)
+			expectLines(c.T, "losses", c.mustRun(command{accept: true}).Losses)
+		})
+	}
+	commits := record(t, "+a +b >1")
+	for _, end := range ofSteps(t, commits, 1, ">1") {
+		try("of the target", commits, end)
+	}
+	commits = record(t, ">1 +a +b >0")
+	ofSource := ofSteps(t, commits, 1, ">0")
+	for _, end := range ofSource {
+		try("of the source", commits, end)
+	}
+	try("of a source that is being copied", commits[:ofSource[1]], ofSource[0])
+}
+
+// The checkpoint of the purged source no longer shows the guards that it has had, and the target is lost with the directory.
+func TestALostEndOfTheDirectoryIsFoundAfterACheckpoint(t *testing.T) {
+	commits := record(t, ">1 +a +b >0 !")
+	for _, end := range ofSteps(t, commits, 0, ">0")[:3] {
+		withCluster(t, fmt.Sprint(end), func(c *cluster) {
+			c.replayLosing(0, commits, func(i int) bool { return i >= end })
+			c.mustReject(command{}, "")
+			c.expectOutput("its end is lost")
 		})
 	}
 }

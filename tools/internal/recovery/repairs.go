@@ -265,7 +265,7 @@ func addVersion(ctx context.Context, adopter *store.Adopter, rows []movedRow, at
 }
 
 // endRepair follows addMoved, after which the rows of earlier places are not needed. It removes those that a gap
-// has left in the slot of another partition, and ends the splits that can never purge their source.
+// has left in the slot of another partition, and reports the splits that can never purge their source.
 func (r *Run) endRepair(ctx context.Context, adopter *store.Adopter, p *repair, damage store.Damage, rep *Report) error {
 	if !p.HasRows {
 		return nil
@@ -283,19 +283,9 @@ func (r *Run) endRepair(ctx context.Context, adopter *store.Adopter, p *repair, 
 		return err
 	}
 	for _, s := range splits {
-		added := p.slots[place{s.Source.Shard, s.Source.Slot}].Purged // or else its journal could not be read
-		for _, t := range s.Targets {
-			added = added && p.isHoled(place{t.Shard, t.Slot}, t.GuardID)
-		}
-		if !added {
-			continue
-		}
-		loss := fmt.Sprintf("bucket %s: shard %d keeps the rows of a partition whose copy was incomplete, and no request uses them. "+
-			"Unfinished uploads may be lost", s.Bucket, s.Source.Shard)
+		loss := fmt.Sprintf("bucket %s: a split or move cannot end, because its copy is incomplete. Its partitions serve, but cannot split or move again. "+
+			"Shard %d keeps the original rows, which no request uses. Objects and unfinished uploads that only those have are missing", s.Bucket, s.Source)
 		if err := r.noteLoss(rep, loss); err != nil {
-			return err
-		}
-		if err := s.End(ctx); err != nil {
 			return err
 		}
 	}
