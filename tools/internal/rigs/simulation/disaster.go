@@ -102,6 +102,9 @@ func (w *world) recoverShards() (loss bool) {
 func (w *world) followPlan(plan *recovery.Report, command func() (*recovery.Report, error)) error {
 	before := w.findEvidence()
 	planned := w.reportedLoss(&plan.Findings, before)
+	w.mu.Lock()
+	w.setbacks.notePlan(plan)
+	w.mu.Unlock()
 	if !before.complete {
 		w.change(w.setbacks.note)
 	}

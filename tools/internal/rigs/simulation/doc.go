@@ -275,7 +275,7 @@
 //   - Any time in a report, or none, and any damage: if no checkpoint of the shard's newest history can be
 //     read, or that history ended before the restore of a backup. Also if the shard may have two histories: it
 //     has written its journal since a snapshot of metadata or the quorum was restored, or since a recovery that
-//     lacked a host or disk.
+//     lacked a host or disk; or its replicas from before a recovery that was not exact have been restored.
 //   - Other losses in a plan: if a host or disk is silent, a journal is not whole, or after such a snapshot or
 //     recovery.
 //   - A report that overstates in any way: if disks come or go while it is made, or the network has a fault.

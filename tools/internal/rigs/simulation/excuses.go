@@ -34,6 +34,9 @@ func (w *world) excuseFor(s *snapshot) excuse {
 	if s.parts.has(partMetadata | partPlacement) {
 		w.setbacks.note()
 	}
+	if s.parts.has(partMetadata) {
+		w.setbacks.noteReplicasOf(s.taken)
+	}
 	if atRisk && (gone || hidden) {
 		w.sitesMayNotNotice()
 	}

@@ -152,15 +152,15 @@ func (w *world) checkShard(sh recovery.Shard, p proof, losses []string) {
 	}
 }
 
-// mayHaveTwoHistories reports whether a shard has written its journal since a setback. A recovery
-// then may give the time of the older history, or none. The caller holds mu.
+// mayHaveTwoHistories reports whether a shard has written its journal since a setback, or a replica has returned
+// that a recovery lacked. A recovery then may give the time of the older history, or none. The caller holds mu.
 func (w *world) mayHaveTwoHistories(shard ashlar.ShardID) bool {
 	for _, j := range w.model.journal {
 		if j.Shard == shard && !w.setbacks.first.IsZero() && !j.written.Before(w.setbacks.first) {
 			return true
 		}
 	}
-	return false
+	return slices.Contains(w.setbacks.outrun, shard)
 }
 
 // checkNamedObjects requires that what the data check calls unreadable is so. The caller holds mu.

@@ -7,12 +7,17 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/store/row"
+	"ashlar/tools/internal/recovery"
 )
 
 // setbacks is what the checker knows of earlier restores and recoveries. world.mu guards it.
 type setbacks struct {
 	// first is when metadata first went back while a disk or a replica may have kept a newer state.
 	first time.Time
+	// inexact are the recoveries that may have lacked the last changes of a shard.
+	inexact []inexactRecovery
+	// outrun are the shards whose replicas from before such a recovery have returned, perhaps with those changes.
+	outrun []ashlar.ShardID
 	// backupRestored is when the last restore of a backup ended.
 	backupRestored time.Time
 	// damaged is when a recovery last left rows of different times, with some missing in between.
@@ -24,6 +29,28 @@ type setbacks struct {
 	lostBuckets []ashlar.BucketID
 	// lostUploads are the keys of the uploads whose parts may have survived without them.
 	lostUploads []string
+}
+
+type inexactRecovery struct {
+	shard ashlar.ShardID
+	began time.Time
+}
+
+func (s *setbacks) notePlan(plan *recovery.Report) {
+	for _, sh := range plan.Shards {
+		if !sh.Exact {
+			s.inexact = append(s.inexact, inexactRecovery{sh.Shard, time.Now()})
+		}
+	}
+}
+
+// noteReplicasOf is for replicas that return as they were at a time.
+func (s *setbacks) noteReplicasOf(taken time.Time) {
+	for _, r := range s.inexact {
+		if !taken.After(r.began) {
+			s.outrun = append(s.outrun, r.shard)
+		}
+	}
 }
 
 func (s *setbacks) note() {
