@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
@@ -61,7 +62,7 @@ func TestOnePositionWritesLittle(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.wholeMax = wholeBytesMax
-	const positions = 40
+	positions := racetest.Scaled(40, 3)
 	for n := range positions {
 		next.Epoch++
 		g := &next.Groups[n*1600]

@@ -18,6 +18,6 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", racetest.Scaled("14", "4")); err != nil {
 		panic(err)
 	}
-	debug.SetGCPercent(400) // less CPU time
+	debug.SetGCPercent(racetest.Scaled(400, 100)) // less CPU time
 	m.Run()
 }

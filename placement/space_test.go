@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/client"
 	"ashlar/placement/state"
 	"ashlar/placement/topology"
@@ -85,13 +86,14 @@ func TestLargeBackupComesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	const groups = 1 << 18
+	bits := racetest.Scaled[uint8](18, 13) // under the detector the largest map misses the deadline of a write
+	groups := 1 << bits
 	large := &topology.Map{
 		Cluster: ashlar.ClusterID{1}, Name: "large", Epoch: 1000, NextHost: 401, NextReplica: 10,
 		Settings: NewCluster{}.withDefaults().settings(),
 		Groups:   make([]topology.Group, groups), Shards: make([]topology.Shard, 1),
 	}
-	large.Settings.GroupBits = 18
+	large.Settings.GroupBits = bits
 	for h := range 400 {
 		large.Hosts = append(large.Hosts, topology.Host{ID: ashlar.HostID(h + 1), Name: fmt.Sprint("host", h), Zone: "z"})
 	}

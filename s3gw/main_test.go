@@ -5,11 +5,14 @@ import (
 	"runtime/debug"
 	"sync"
 	"testing"
+
+	"ashlar/internal/race"
+	"ashlar/internal/race/racetest"
 )
 
 // TestMain raises the default of -parallel, because these tests mostly wait.
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "32"); err != nil {
+	if err := flag.Set("test.parallel", racetest.Scaled("32", "4")); err != nil {
 		panic(err)
 	}
 	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" {
@@ -23,6 +26,9 @@ var computing sync.Mutex
 // computes runs a test that keeps a core busy beside the tests that wait, but not beside another one
 // of its kind. The test must have no parallel subtests, whose turn might never come.
 func computes(t *testing.T) {
+	if race.Enabled { // it would starve them
+		return
+	}
 	t.Parallel()
 	computing.Lock()
 	t.Cleanup(computing.Unlock)

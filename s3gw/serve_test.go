@@ -55,7 +55,7 @@ func TestBalancersAreToldWhetherTheGatewayIsReady(t *testing.T) {
 // TestStoppingGateway: balancers hear of it while requests are served, connections end with a response,
 // and a transfer that makes progress completes.
 func TestStoppingGateway(t *testing.T) {
-	t.Parallel()
+	// It runs alone, because its requests must arrive within the delay.
 	m := newMemory()
 	s := New(Options{Backend: m, Credentials: keyring{testKey: testSecret}, Region: testRegion, HostID: "gw1",
 		Limits: Limits{ShutdownDelay: time.Second, ShutdownGrace: time.Minute}})

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"ashlar/internal/race/racetest"
 )
 
 // lockedBuffer collects log lines of several goroutines.
@@ -91,7 +93,7 @@ func TestReaderThatStops(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds")
 	}
-	g := start(t, func(o *Options) { o.Limits.WriteStall = time.Second }).withBucket(t, "bucket")
+	g := start(t, func(o *Options) { o.Limits.WriteStall = racetest.Scaled(time.Second, 4*time.Second) }).withBucket(t, "bucket")
 	if _, err := g.PutObject(ctx, putRequest("bucket", "k"), bodyOf(strings.Repeat("x", 32<<20))); err != nil {
 		t.Fatal(err)
 	}

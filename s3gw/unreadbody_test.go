@@ -118,7 +118,7 @@ func TestRejectedBodyIsBounded(t *testing.T) {
 // TestRejectionReachesWhoStillSends: a proxy that cannot write its client's body to the end drops our
 // response and makes one of its own, 502.
 func TestRejectionReachesWhoStillSends(t *testing.T) {
-	t.Parallel()
+	// It runs alone, because the body must arrive while the gateway lingers.
 	g := start(t).withBucket(t, "bucket")
 	g.server.refused = bodyBounds{discardBytes: 1 << 10, discard: 10 * time.Second, lingerBytes: 64 << 20, linger: 10 * time.Second}
 	const chunks = 256

@@ -9,6 +9,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment/segmenttest"
 )
 
@@ -34,7 +35,9 @@ func conform(t *testing.T, hosts, replicas int, overGRPC bool) {
 	const shards = 50
 	root := segmenttest.MemoryDir(t) // first, so that it outlives the hosts
 	c := newCluster(t, hosts, shards, replicas, false)
-	c.overGRPC, c.tick, c.cacheBytes = overGRPC, 30*time.Millisecond, defaultCacheBytes
+	c.overGRPC, c.cacheBytes = overGRPC, defaultCacheBytes
+	// Under the detector the largest transaction takes so long that short ticks cause one election after the other.
+	c.tick = racetest.Scaled(30*time.Millisecond, 500*time.Millisecond)
 	for _, n := range c.hosts {
 		n.dir = filepath.Join(root, filepath.Base(n.dir))
 	}

@@ -14,7 +14,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" {
-		debug.SetGCPercent(400) // less CPU time
+		debug.SetGCPercent(racetest.Scaled(400, 100)) // less CPU time
 	}
 	m.Run()
 }
