@@ -9,7 +9,8 @@ import (
 
 func TestMain(m *testing.M) {
 	devtest.AloneUnderDetector("TestStatus", "TestMoveOverToTLS", "TestRestart/processes", "TestKillAll/processes")
-	clustertest.MainOnSmallServers(m,
+	clustertest.UseSmallServers() // most tests start processes, and six of them starve the clusters in this one
+	clustertest.Main(m,
 		"TestLoopDevices",
 		"TestStatus",
 		"TestMoveOverToTLS",

@@ -48,10 +48,15 @@ func run(m *testing.M, atOnce int, longest []string) int {
 // MainOnSmallServers is Main with one core for each process that a test starts. Dozens of them share
 // two cores, and a second scheduler thread in each only spins. Tests that search for races use Main.
 func MainOnSmallServers(m *testing.M, longest ...string) {
+	UseSmallServers()
+	os.Exit(run(m, smallTestsAtOnce, longest))
+}
+
+// UseSmallServers gives Main the servers of MainOnSmallServers, with fewer tests at once.
+func UseSmallServers() {
 	if err := os.Setenv("GOMAXPROCS", "1"); err != nil {
 		panic(err)
 	}
-	os.Exit(run(m, smallTestsAtOnce, longest))
 }
 
 // Config is a small cluster on free ports in the test's directory. It waits for the test's turn.
