@@ -74,13 +74,27 @@ func (w *world) listDisks() (added bool) {
 }
 
 // reopenSetBack ends the warning about records that a device has lost. It lasts until the disk is opened again.
+// Blocks that stay unreadable can raise it at every start, and then the remedy is a new disk.
 func (w *world) reopenSetBack() {
 	for _, c := range w.status.Codes {
-		if name, _, _ := strings.Cut(c.Subject, "/"); c.Code == health.DiskLostData {
-			w.stop(w.hostNamed(name))
-			w.start(w.hostNamed(name))
-			w.disturb()
+		if c.Code != health.DiskLostData {
+			continue
 		}
+		name, _, _ := strings.Cut(c.Subject, "/")
+		h := w.hostNamed(name)
+		if i := slices.IndexFunc(h.disks, func(d *disk) bool { return d.name == c.Subject && !d.destroyed }); i >= 0 && h.disks[i].device.bad != nil {
+			d := h.disks[i]
+			if d.device.bad.reopened && w.status.Reads.Disks > 0 {
+				w.destroyDisk(d)
+				w.note("replaced: %s", w.replaceDead())
+				w.disturb()
+				return // the next one waits for the rebuild
+			}
+			d.device.bad.reopened = true
+		}
+		w.stop(h)
+		w.start(h)
+		w.disturb()
 	}
 }
 

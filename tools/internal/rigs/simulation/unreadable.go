@@ -44,6 +44,9 @@ func addUnreadableBlocks(s *Scenario) {
 // badBlocks has the offsets of the blocks that cannot be read. A write makes one readable, as a drive
 // replaces the sector.
 type badBlocks struct {
+	// reopened says that the operator has tried a restart.
+	reopened bool
+
 	mu      sync.Mutex
 	offsets []int64
 }
