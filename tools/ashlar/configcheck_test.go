@@ -14,7 +14,7 @@ func TestConfigCheck(t *testing.T) {
 	run := func() (string, int) {
 		var b strings.Builder
 		cmd := configCheckCommand(dir)
-		cmd.SetArgs(nil)
+		cmd.SetArgs([]string{}) // nil would mean those of the test program
 		cmd.SetOut(&b)
 		cmd.SilenceErrors, cmd.SilenceUsage = true, true
 		err := cmd.ExecuteContext(t.Context())
