@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta/journal"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/segment"
@@ -275,7 +276,7 @@ func (w *world) insistOnRead(o *object) (waits bool) {
 	w.check()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if waits = w.readsMayWait(); !waits {
+	if waits = w.readsMayWait() || w.awaitsSilentCheckpoint(); !waits {
 		w.failLocked(Readable, "GET %v still fails after %v: %v", o, searchLag, err)
 	}
 	return waits
@@ -307,6 +308,24 @@ func (w *world) shardAwaitsDisks() bool {
 	}
 	silent := slices.DeleteFunc(slices.Clone(w.disks), (*disk).responds)
 	return w.raised(health.ShardsUnavailable) && len(silent) >= w.operator.Map().Settings.JournalCopies().Pieces()
+}
+
+// awaitsSilentCheckpoint reports whether a shard says that it waits for its checkpoint, and only silent disks
+// have pieces of it. The shard cannot tell that from a checkpoint that a newer journal has deleted. It names
+// the disks until they are marked out.
+func (w *world) awaitsSilentCheckpoint() bool {
+	waits := func(c health.Code) bool {
+		return c.Code == health.ShardsUnavailable &&
+			(strings.Contains(c.Next, "no response from disks") || strings.Contains(c.Next, "its checkpoint is on no disk"))
+	}
+	has := func(d *disk, key segment.Key) bool { return d.exists() && d.pieces[key] != nil }
+	shows := func(d *disk, key segment.Key) bool { return has(d, key) && d.responds() }
+	for _, j := range w.model.journal {
+		if j.Kind == journal.Checkpoint && !j.deleted && w.countPieces(j.Stripe, has) > 0 && w.countPieces(j.Stripe, shows) == 0 {
+			return slices.ContainsFunc(w.status.Codes, waits)
+		}
+	}
+	return false
 }
 
 // insist fails the run unless a request succeeds within searchLag.

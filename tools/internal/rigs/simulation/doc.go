@@ -209,8 +209,9 @@
 //     restored. Restored ones count once the status is HEALTHY.
 //   - The same, under JOURNAL_BEHIND: after a split has begun; or with fewer than three replicas, in a run
 //     with encryption, rewrites or lifecycle rules.
-//   - The same, under SHARDS_UNAVAILABLE: if enough disks are silent to hold all copies of a journal stripe,
-//     or if the status names a missing checkpoint whose disks have all died or gone back. In that case the
+//   - The same, under SHARDS_UNAVAILABLE: if enough disks are silent to hold all copies of a journal stripe;
+//     if only silent disks have pieces of a checkpoint's stripe, and the status says that a shard waits for disks;
+//     or if the status names a missing checkpoint whose disks have all died or gone back. In the last case the
 //     operator runs "ashlar shard accept-rollback" after the last fault, and the model forgets nothing.
 //   - The same, while the status is not HEALTHY: if the gateways have the keyring of a snapshot.
 //   - A missing event: for an object that is older than six days.
