@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/placement/health"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/audit/audittest"
 	"ashlar/s3gw/store"
@@ -48,12 +49,23 @@ func (w *world) configureAudit() {
 	if w.shape.AuditDays == 0 {
 		return
 	}
-	w.insist(Administered, "naming the audit bucket", func() error {
+	configure := func() error {
 		return w.admin.gateways[0].log.Configure(w.ctx, func(s *audit.Settings) error {
 			s.Bucket, s.Days = "audit", w.shape.AuditDays
 			return nil
 		})
-	})
+	}
+	err := w.retry(configure)
+	if err != nil {
+		// After a recovery, the disks that are left may have no space for the journal.
+		if w.check(); w.raised(health.JournalBehind) && w.raised(health.DiskFull) {
+			w.enlarge()
+			err = w.retry(configure)
+		}
+	}
+	if err != nil {
+		w.fail(Administered, "naming the audit bucket still fails after %v: %v", searchLag, err)
+	}
 }
 
 // auditBucket keeps every version, and loses the response to some writes. world.mu guards it.

@@ -284,7 +284,13 @@ func (w *world) insistOnRead(o *object) (waits bool) {
 
 // readsMayWait reports whether the status names a true reason for which a GET fails.
 func (w *world) readsMayWait() bool {
-	return w.bucketAwaitsJournal() || w.shardAwaitsDisks() || w.awaitsKeys()
+	return w.bucketAwaitsJournal() || w.shardAwaitsDisks() || w.awaitsKeys() || w.shardAwaitsRecovery()
+}
+
+// shardAwaitsRecovery reports whether a disk that the last recovery lacked has returned, and may have
+// stopped a shard with newer changes. The operator recovers again after the last fault.
+func (w *world) shardAwaitsRecovery() bool {
+	return w.raised(health.ShardsRolledBack) && slices.ContainsFunc(w.setbacks.unread, (*disk).responds)
 }
 
 // bucketAwaitsJournal reports whether the bucket's rows may have a change that the journal lacks. A

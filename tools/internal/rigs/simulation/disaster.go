@@ -104,6 +104,7 @@ func (w *world) followPlan(plan *recovery.Report, command func() (*recovery.Repo
 	planned := w.reportedLoss(&plan.Findings, before)
 	w.mu.Lock()
 	w.setbacks.notePlan(plan)
+	silent := slices.DeleteFunc(slices.Clone(w.disks), (*disk).responds)
 	w.mu.Unlock()
 	if !before.complete {
 		w.change(w.setbacks.note)
@@ -116,6 +117,9 @@ func (w *world) followPlan(plan *recovery.Report, command func() (*recovery.Repo
 	report, err := command()
 	if err == nil {
 		w.checkReport(report, false, before)
+		w.mu.Lock()
+		w.setbacks.unread = silent
+		w.mu.Unlock()
 	} else {
 		report = plan
 	}

@@ -18,6 +18,8 @@ type setbacks struct {
 	inexact []inexactRecovery
 	// outrun are the shards whose replicas from before such a recovery have returned, perhaps with those changes.
 	outrun []ashlar.ShardID
+	// unread are the disks that were silent during the last recovery.
+	unread []*disk
 	// backupRestored is when the last restore of a backup ended.
 	backupRestored time.Time
 	// damaged is when a recovery last left rows of different times, with some missing in between.
