@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
 )
@@ -20,7 +21,7 @@ var (
 	operations = flag.Int("linear.operations", 0, "operations that TestLinear sends; 0 means as many as fit its duration")
 	duration   = flag.Duration("linear.duration", 25*time.Second, "how long TestLinear breaks things, unless operations are given")
 	seedFlag   = flag.Uint64("linear.seed", 0, "seed of TestLinear; 0 chooses one")
-	clients    = flag.Int("linear.clients", devtest.Scaled(32, 8), "clients of TestLinear")
+	clients    = flag.Int("linear.clients", racetest.Scaled(32, 8), "clients of TestLinear")
 	keepDir    = flag.String("linear.dir", "", "directory that TestLinear leaves its cluster in")
 	memoryDir  = flag.String("linear.memory", "", "directory on a tmpfs for the cluster, for example /dev/shm")
 )

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/race/racetest"
 	"ashlar/tools/dev"
-	"ashlar/tools/dev/devtest"
 )
 
-var raceKeys = flag.Int("linear.races", devtest.Scaled(50, 8), "keys for which TestRaces races 32 creations each")
+var raceKeys = flag.Int("linear.races", racetest.Scaled(50, 8), "keys for which TestRaces races 32 creations each")
 
 // racers is how many requests race for one key.
 const racers = 32

@@ -7,21 +7,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"ashlar/internal/race"
+	"ashlar/internal/race/racetest"
 )
-
-// Scaled returns the size or count of a plain run, or the smaller one under the race detector,
-// which makes servers several times slower.
-func Scaled(plain, underDetector int) int {
-	if race.Enabled {
-		return underDetector
-	}
-	return plain
-}
 
 // AtOnce returns how many tests with clusters may run side by side: n, or fewer under the race
 // detector, because starved servers take each other for dead.
-func AtOnce(n int) int { return Scaled(n, min(n, 2)) }
+func AtOnce(n int) int { return racetest.Scaled(n, min(n, 2)) }
 
 // raceLog begins the name of the file to which a child's race detector writes. The process id follows.
 const raceLog = "race"

@@ -15,6 +15,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"ashlar/internal/race/racetest"
 	placeclient "ashlar/placement/client"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
@@ -56,7 +57,7 @@ func TestChaos(t *testing.T) {
 	}
 	cfg := clustertest.Config(t)
 	cfg.Gateways, cfg.TrashGrace, cfg.OutAfter = 2, chaosGrace, chaosOutAfter
-	cfg.Disks, cfg.Members = devtest.Scaled(cfg.Disks, 2), devtest.Scaled(cfg.Members, 3)
+	cfg.Disks, cfg.Members = racetest.Scaled(cfg.Disks, 2), racetest.Scaled(cfg.Members, 3)
 	if *chaosKeep != "" {
 		cfg.Dir = *chaosKeep
 	}
@@ -67,7 +68,7 @@ func TestChaos(t *testing.T) {
 
 	stop := make(chan struct{}) // closed when the nemesis has ended
 	var wg sync.WaitGroup
-	for i := range devtest.Scaled(chaosClients, 3) {
+	for i := range racetest.Scaled(chaosClients, 3) {
 		c := run.newClient(i)
 		wg.Go(func() {
 			for {

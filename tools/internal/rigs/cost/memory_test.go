@@ -18,7 +18,7 @@ import (
 
 	"ashlar"
 	"ashlar/internal/race"
-	"ashlar/tools/dev/devtest"
+	"ashlar/internal/race/racetest"
 	"ashlar/tools/internal/devparams"
 	"ashlar/tools/internal/rigs/clustertest"
 )
@@ -41,7 +41,7 @@ const (
 // It runs alone, because it would starve the other tests.
 func TestMemory(t *testing.T) {
 	const size = 32 * ashlar.MiB
-	uploads := devtest.Scaled(64, 8)
+	uploads := racetest.Scaled(64, 8)
 	cfg := clustertest.Config(t)
 	onDisk, err := os.MkdirTemp("", "ashlar-memory-") // uploads must queue for their disks
 	if err != nil {
