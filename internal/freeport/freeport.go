@@ -36,13 +36,18 @@ func Take() (int, error) {
 	return 0, fmt.Errorf("no free port between %d and %d on 127.0.0.1", Min, Max)
 }
 
-// isFree probes a port by listening on it.
+// isFree probes a port as net.Listen does, but only binds it. A child that is forked meanwhile keeps the
+// socket until it starts its program, and a socket that listens would block the port for that long.
 func isFree(port int) bool {
-	// A child that is forked meanwhile would keep the socket listening until it starts its program.
-	syscall.ForkLock.RLock()
-	defer syscall.ForkLock.RUnlock()
-	probe, err := net.Listen("tcp", Address(port))
-	return err == nil && probe.Close() == nil
+	probe, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer syscall.Close(probe)
+	if syscall.SetsockoptInt(probe, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) != nil {
+		return false
+	}
+	return syscall.Bind(probe, &syscall.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}}) == nil
 }
 
 // Hold reserves a port for this process. It returns false if any process holds it already.

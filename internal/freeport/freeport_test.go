@@ -26,6 +26,21 @@ func TestTakenPortIsHeldAndCanBeUsedRepeatedly(t *testing.T) {
 	}
 }
 
+func TestPortOfAServerIsNotFree(t *testing.T) {
+	port, err := Take()
+	if err != nil {
+		t.Fatal(err)
+	}
+	server, err := net.Listen("tcp", Address(port))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	if isFree(port) {
+		t.Errorf("port %d counts as free", port)
+	}
+}
+
 func TestTakenPortIsFreeWhileProgramsStart(t *testing.T) {
 	var starting sync.WaitGroup
 	t.Cleanup(starting.Wait)
