@@ -133,7 +133,6 @@ func TestForeignDevicesAreRefusedUntouched(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds")
 	}
-	t.Parallel()
 	for _, f := range foreigners {
 		t.Run(f.name, func(t *testing.T) {
 			path := blankFile(t)

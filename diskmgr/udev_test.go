@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 		fmt.Println(strings.Join(lines, "\n"))
 		os.Exit(0)
 	}
-	if err := flag.Set("test.parallel", "8"); err != nil { // some tests wait for a device's holder
+	if err := flag.Set("test.parallel", "4"); err != nil { // some tests wait for a device's holder
 		panic(err)
 	}
 	os.Exit(m.Run())

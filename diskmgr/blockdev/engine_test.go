@@ -3,6 +3,7 @@ package blockdev_test
 import (
 	"bytes"
 	"errors"
+	"math/rand/v2"
 	"os"
 	"sync"
 	"syscall"
@@ -43,9 +44,9 @@ func TestManyAtOnce(t *testing.T) {
 		var all sync.WaitGroup
 		for c := range int64(callers) {
 			all.Go(func() {
-				got := blockdev.Aligned(each)
+				want, got := random(each), blockdev.Aligned(each)
 				for range 2 {
-					want := random(each)
+					rand.Shuffle(len(want), func(i, j int) { want[i], want[j] = want[j], want[i] })
 					_, write := d.WriteAt(want, c*each)
 					flush := d.Flush()
 					_, read := d.ReadAt(got, c*each)
@@ -185,7 +186,6 @@ func TestAHungDeviceHurtsNobodyElse(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds")
 	}
-	t.Parallel()
 	onEngines(t, func(t *testing.T) {
 		liar, path := mountLiar(t)
 		hung, sound := open(t, path), open(t, file(t, false))

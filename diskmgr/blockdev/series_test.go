@@ -36,7 +36,6 @@ func TestSeriesOfWrites(t *testing.T) {
 	}
 	t.Parallel()
 	onAll(t, func(t *testing.T, path string) {
-		t.Parallel()
 		d := open(t, path)
 		for _, length := range []int64{slice, slice, size / 4, size} {
 			want := random(size)
@@ -62,7 +61,6 @@ func TestSeriesOfWrites(t *testing.T) {
 
 // TestSeriesTellsOfAFailure in any of its writes, and the next is none the worse.
 func TestSeriesTellsOfAFailure(t *testing.T) {
-	t.Parallel()
 	onEngines(t, func(t *testing.T) {
 		liar, path := mountLiar(t)
 		d := open(t, path)
