@@ -120,7 +120,7 @@ func failing(at []byte, err error) Task {
 }
 
 // servedElsewhere reports whether a row is in a slot that does not serve its key, and returns the version as the
-// bucket has it. No rewrite changes such a row, and after a recovery it may stay for good.
+// bucket has it. No rewrite changes such a row, and after a recovery it may stay permanently.
 func (r *Rewriter) servedElsewhere(ctx context.Context, shard ashlar.ShardID, slot row.Slot, key string, m *row.Object) (serving keytxn.Version, elsewhere bool, err error) {
 	b, err := r.bucket(ctx, slot.Bucket)
 	if errors.Is(err, storeerr.ErrNoSuchBucket) {

@@ -1,6 +1,6 @@
 package recovery
 
-// A changed shard no longer shows what it has lost, so a repeated run cannot find that again. The findings
+// A changed shard does not show what it has lost, so a repeated run cannot find that again. The findings
 // that the operator has accepted therefore stay in WorkDir until a report has named them.
 
 import (

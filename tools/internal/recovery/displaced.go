@@ -36,7 +36,8 @@ type afterGap struct {
 // apart, so such a version comes back, as after any lost delete. While a version is current, no older row has
 // its id or a higher one, so the gap before that deletes those.
 func rowsAcrossGaps(ctx context.Context, j *journalread.Shard, opt journalread.Options, fn func(meta.Row) error) (err error) {
-	if opt.SkipGaps = true; len(j.Gaps) == 0 {
+	opt.SkipGaps = true
+	if len(j.Gaps) == 0 {
 		return j.Rows(ctx, opt, fn)
 	}
 	v := &gapVersions{changes: byKey{journalread.NewSorter(opt)}, byManifest: journalread.NewSorter(opt), byGap: journalread.NewSorter(opt),

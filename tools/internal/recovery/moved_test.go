@@ -392,7 +392,7 @@ func TestAnIntactDirectoryIsNotBlamedForAnotherJournal(t *testing.T) {
 	try("of a source that is being copied", commits[:ofSource[1]], ofSource[0])
 }
 
-// The checkpoint of the purged source no longer shows the guards that it has had, and the target is lost with the directory.
+// The checkpoint of the purged source does not show its former guards, and the target is lost with the directory.
 func TestALostEndOfTheDirectoryIsFoundAfterACheckpoint(t *testing.T) {
 	commits := record(t, ">1 +a +b >0 !")
 	for _, end := range ofSteps(t, commits, 0, ">0")[:3] {
