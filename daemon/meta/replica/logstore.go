@@ -184,14 +184,22 @@ func setEntry(b *pebble.Batch, id ashlar.ReplicaID, e *raftpb.Entry) {
 	op.Finish()
 }
 
+// decodeTerm reads only the term of a stored entry. Raft asks for terms with every vote, and
+// copying a large entry each time can outlast the election.
+func decodeTerm(index uint64, raw []byte) (uint64, error) {
+	if len(raw) < 9 {
+		return 0, fmt.Errorf("log entry %d of %d bytes", index, len(raw))
+	}
+	return binary.LittleEndian.Uint64(raw), nil
+}
+
 // decodeEntry copies what it keeps of raw.
 func decodeEntry(index uint64, raw []byte) (*raftpb.Entry, error) {
-	if len(raw) < 9 {
-		return nil, fmt.Errorf("log entry %d of %d bytes", index, len(raw))
+	term, err := decodeTerm(index, raw)
+	if err != nil {
+		return nil, err
 	}
-	e := &raftpb.Entry{
-		Index: new(index), Term: new(binary.LittleEndian.Uint64(raw)), Type: raftpb.EntryType(raw[8]).Enum(),
-	}
+	e := &raftpb.Entry{Index: new(index), Term: new(term), Type: raftpb.EntryType(raw[8]).Enum()}
 	if len(raw) > 9 {
 		e.Data = append([]byte{}, raw[9:]...)
 	}
@@ -219,8 +227,7 @@ func (s *logStore) Term(i uint64) (uint64, error) {
 		return 0, err
 	}
 	defer closer.Close()
-	e, err := decodeEntry(i, raw)
-	return e.GetTerm(), err
+	return decodeTerm(i, raw)
 }
 
 // LastIndex implements raft.Storage.
