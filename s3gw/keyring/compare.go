@@ -15,8 +15,12 @@ import (
 	"ashlar/s3gw/transit"
 )
 
+// addKeys never advises to replace the file. That may have the last copy of a key which the roster
+// and the sample have missed.
+const addKeys = "add the cluster's keys to keyring-file in their order, and keep a copy of any line that you replace"
+
 // Remedy tells an operator what to do about ErrMismatch.
-const Remedy = "put the cluster's keyring into keyring-file; `ashlar keyring status` shows what needs each key; " +
+const Remedy = addKeys + "; `ashlar keyring status` shows what needs each key; " +
 	"if a key is lost permanently, run `ashlar keyring forget --abandon-key NAME`"
 
 // ErrMismatch is in the errors of a gateway that lacks a key that the cluster uses.
@@ -24,8 +28,8 @@ var ErrMismatch = errors.New("the encryption keys of this gateway are not the cl
 
 var errNotCompared = errors.New("the gateway has not compared its encryption keys with the cluster's yet: check that metadata shard 0 responds")
 
-// errUnproven holds a new key back. The file that has it may turn out to be the wrong one, and the
-// remedy for that overwrites the file.
+// errUnproven holds a new key back. The file that has it may turn out to be the wrong one, and an
+// operator may then overwrite it.
 var errUnproven = errors.New("some metadata shards do not respond, and may need keys that this keyring lacks")
 
 // mismatchError says why a gateway's keys are not the cluster's.

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ashlar"
@@ -62,4 +64,22 @@ func TestOpenComparesBeforeItDeniesAKey(t *testing.T) {
 	if _, err := l.Open(t.Context(), store.SSEKMS, "second", nil, nil); !errors.Is(err, ErrMismatch) || !ashlar.Is(err, ashlar.Unavailable) {
 		t.Errorf("a key that the cluster uses: %v", err)
 	}
+}
+
+// Nothing tells a gateway that the row was deleted.
+func TestUnopenedRowIsReportedUntilItIsNoLongerRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, roster := &Live{path: "keyring"}, &Roster{}
+		for range 2 {
+			l.noteUnopened(roster, store.SealedKey{Mode: store.SSES3, KeyID: "rare"})
+			time.Sleep(unopenedFor - time.Second)
+			if problem := l.unopenedProblem(&Ring{}, roster); !strings.Contains(problem, "lacks sse-s3 rare") {
+				t.Errorf("after a read: %q", problem)
+			}
+		}
+		time.Sleep(time.Second)
+		if problem := l.unopenedProblem(&Ring{}, roster); problem != "" {
+			t.Errorf("without another read: %q", problem)
+		}
+	})
 }

@@ -33,6 +33,8 @@ type Live struct {
 	named  sync.Map // of Key: when a client last selected it by name
 	held   sync.Map // of Key: until when the roster is known to hold it
 	proved sync.Map // of sealed values: when Vault last opened it
+	// unopened has an unopenedRow for a Key without a digest.
+	unopened sync.Map
 	// cluster has the roster. It is nil before Join.
 	cluster *Cluster
 
@@ -91,6 +93,8 @@ func (l *Live) Open(ctx context.Context, mode store.EncryptionMode, name string,
 	if err != nil {
 		if cause := l.compareNow(ctx, v); cause != nil {
 			err = ashlar.E("keyring: open", name, ashlar.Unavailable, cause)
+		} else if v.roster != nil {
+			l.noteUnopened(v.roster, store.SealedKey{Mode: mode, KeyID: name, Sealed: sealed, AAD: aad})
 		}
 	}
 	return data, err
@@ -213,6 +217,9 @@ func (l *Live) publishLocked() {
 	}
 	if v.mismatch != nil { // a leader of version 4 reads only Problem
 		v.report.KeyringMismatch, v.report.Problem = v.mismatch.why, cmp.Or(v.report.Problem, v.mismatch.why)
+	}
+	if v.roster != nil && v.report.Problem == "" {
+		v.report.Problem = l.unopenedProblem(file, v.roster)
 	}
 	if old := l.view.Swap(v); old != nil {
 		close(old.replaced)

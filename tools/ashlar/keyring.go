@@ -185,7 +185,7 @@ func keyringAddCommand() *cobra.Command {
 			if err := keyfile.Edit(path, func(text []byte) ([]byte, error) { return keyring.Append(text, kind, name) }); err != nil {
 				return err
 			}
-			return say(cmd, "Added %s %s to %s.\nNext:  update your copy outside the cluster, then copy the file to all gateways. They use the key once all have it.\n", kind, name, path)
+			return say(cmd, "Added %s %s to %s.\nNext:  append its line to your copy outside the cluster, then to every gateway's. They use it once all have it.\n", kind, name, path)
 		},
 	}
 	addDirFlag(cmd)

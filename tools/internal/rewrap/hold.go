@@ -81,7 +81,7 @@ func (h *hold) extend(ctx context.Context, clearUnused bool) (unused bool, err e
 			a := r.Find(k)
 			switch {
 			case r.RemovedSomewhere(k):
-				return reject("%s was removed from a gateway: copy the keyring with that key to all gateways", k)
+				return reject("%s was removed from a gateway: add its line to the keyring of every gateway", k)
 			case a.Abandoned && !h.renewAt.IsZero():
 				return reject("%s was abandoned during the rewrap: make sure that all gateways keep it", k)
 			case clearUnused:

@@ -120,7 +120,7 @@ func TestSilentShardEndsNoMismatch(t *testing.T) {
 	})
 }
 
-// The remedy for the mismatch overwrites the file, so a key that only this file has must seal nothing.
+// An operator may overwrite the wrong file, so a key that only this file has must seal nothing.
 func TestWrongKeyringBesideASilentShard(t *testing.T) {
 	for _, correct := range []bool{false, true} {
 		inRig(t, func(t *testing.T, r *rig) {

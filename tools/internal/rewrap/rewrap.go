@@ -171,7 +171,7 @@ func (c *Cluster) check(ctx context.Context, req Request) error {
 			}
 		}
 		if missing := r.Missing(req.Ring); len(missing) > 0 {
-			return reject(ashlar.Denied, "this keyring lacks %s, which the cluster uses: use the cluster's newest keyring", missing[0])
+			return reject(ashlar.Denied, "this keyring lacks %s, which the cluster uses: add its line from the cluster's newest keyring", missing[0])
 		}
 		if req.Vault != nil {
 			if err := r.CheckVault(ctx, req.Vault); err != nil {
@@ -181,7 +181,7 @@ func (c *Cluster) check(ctx context.Context, req Request) error {
 		for _, k := range req.targets() {
 			for _, g := range r.Lacking(k) {
 				if g.Keyring != "" {
-					return reject(ashlar.Denied, "%s: copy the keyring there, or run `ashlar keyring forget --gateway %s` if it is gone", g.Lacks(k), g.Name)
+					return reject(ashlar.Denied, "%s: add its line there, or run `ashlar keyring forget --gateway %s` if it is gone", g.Lacks(k), g.Name)
 				}
 			}
 		}
@@ -302,13 +302,11 @@ func (w *wrapper) wrap(k *store.SealedKey) (bool, error) {
 
 // Forget drops gateways from the roster and abandons keys, both by name.
 func (c *Cluster) Forget(ctx context.Context, gateways, keys []string) error {
-	var sampled []store.SealedKey
-	if len(keys) > 0 { // as the gateways do, which also leave out what does not respond
-		objects, _ := store.SampleSealedKeys(ctx, c.Meta, c.Shards)
-		secrets, _ := directory.SampleSealedKeys(ctx, c.Meta)
-		sampled = append(objects, secrets...)
+	sampled, err := c.rowsNaming(ctx, keys)
+	if err != nil {
+		return err
 	}
-	_, err := keyring.UpdateRoster(ctx, c.Meta, func(r *keyring.Roster) error {
+	_, err = keyring.UpdateRoster(ctx, c.Meta, func(r *keyring.Roster) error {
 		unknown := map[string]bool{}
 		for _, name := range slices.Concat(gateways, keys) {
 			unknown[name] = true
@@ -331,4 +329,32 @@ func (c *Cluster) Forget(ctx context.Context, gateways, keys []string) error {
 		return nil
 	})
 	return err
+}
+
+// rowsNaming returns sealed keys from which Roster.Abandon can tell the kinds of the named keys. It
+// reads all rows only for a name that neither the roster nor a sample has.
+func (c *Cluster) rowsNaming(ctx context.Context, names []string) ([]store.SealedKey, error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	// As the gateways do, leave out what does not respond.
+	objects, _ := store.SampleSealedKeys(ctx, c.Meta, c.Shards)
+	secrets, _ := directory.SampleSealedKeys(ctx, c.Meta)
+	rows := append(objects, secrets...)
+	trial, err := keyring.ReadRoster(ctx, c.Meta) // it is not stored
+	if err != nil || !slices.ContainsFunc(names, func(name string) bool { return !trial.Abandon(name, rows) }) {
+		return rows, err
+	}
+	var mu sync.Mutex
+	seen := map[keyring.Key]bool{}
+	collect := func(s *store.SealedKey) (bool, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if k := trial.NeededBy(*s); !seen[k] {
+			seen[k], rows = true, append(rows, *s)
+		}
+		return false, nil
+	}
+	err = c.scan(ctx, c.Meta, trial, collect, nil, &Report{})
+	return rows, err
 }

@@ -305,7 +305,10 @@ func (r *Report) Render(out io.Writer) error {
 			state = "unused"
 			note("%s %s may be removed from the gateways. Keep a copy while you keep backups from before %s UTC.", u.Kind, u.Name, u.UnusedSince.Format(time.DateTime))
 		}
-		if state == "needed" && u.Kind == keyring.KindS3 && !u.Newest && u.hasData() {
+		if u.hasData() && !u.Abandoned && len(u.MissingOn) > 0 {
+			note("Data needs %s %s, which is not confirmed on %s: add its line there. Overwrite no keyring, because it may have the last copy.",
+				u.Kind, u.Name, strings.Join(u.MissingOn, ", "))
+		} else if state == "needed" && u.Kind == keyring.KindS3 && !u.Newest && u.hasData() {
 			note("%s %s is an old key: `ashlar keyring rewrap` replaces it.", u.Kind, u.Name)
 		}
 		if n := len(u.Buckets); n > 0 {
