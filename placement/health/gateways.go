@@ -98,7 +98,7 @@ func (st Status) noGatewayHasKeys() bool {
 func (r *raiser) keyrings() {
 	wrong := slices.DeleteFunc(gatewaysOf(r.f.Services), func(s Service) bool { return s.Gateway.KeyringMismatch == "" })
 	each(r, KeyringMismatch, wrong, func(s Service) {
-		r.add(KeyringMismatch, s.String(), "put the cluster's keyring into keyring-file on "+s.Name+"; ashlar keyring status shows what needs each key; "+
+		r.add(KeyringMismatch, s.String(), "add the cluster's keys to keyring-file on "+s.Name+", and save any line that you replace; ashlar keyring status shows what needs each key; "+
 			"if a key is lost permanently, ashlar keyring forget --abandon-key KEY", "Gateway %s is not ready and rejects writes: %s.", s.Name, oneLine(s.Gateway.KeyringMismatch))
 	})
 }
@@ -110,11 +110,11 @@ func (r *raiser) gateways() {
 		return slices.DeleteFunc(slices.Clone(all), func(s Service) bool { return !is(s.Gateway) })
 	}
 	each(r, SecretFileProblem, having(func(g GatewayReport) bool { return g.Problem != "" && g.Problem != g.KeyringMismatch }), func(s Service) {
-		r.add(SecretFileProblem, s.String(), "restore the file on "+s.Name+"; ashlar keyring status shows what needs each key", "Gateway %s: %s.", s.Name, oneLine(s.Gateway.Problem))
+		r.add(SecretFileProblem, s.String(), "restore what the file on "+s.Name+" lacks, and save any line that you replace; ashlar keyring status shows what needs each key", "Gateway %s: %s.", s.Name, oneLine(s.Gateway.Problem))
 	})
 	waiting := having(func(g GatewayReport) bool { return g.Waiting != "" })
 	if groups := groupBy(all, func(g GatewayReport) string { return g.Keyring }); len(groups) > 1 {
-		r.add(KeyringsDiffer, "", "copy the same keyring-file to all gateways; ashlar keyring status shows the differences", "Gateways have different keyrings: %s.",
+		r.add(KeyringsDiffer, "", "add the missing keys to each keyring-file, and save any line that you replace; ashlar keyring status shows the differences", "Gateways have different keyrings: %s.",
 			describe(groups, func(g GatewayReport) string { return " (" + oneLine(g.KeyNames) + ")" }))
 	} else if len(waiting) > 0 {
 		r.add(KeyringsDiffer, "", "ashlar keyring status", "A new encryption key is not in use yet: %s.", oneLine(waiting[0].Gateway.Waiting))
