@@ -260,6 +260,11 @@ func TestEveryStripeIsCountedOnce(t *testing.T) {
 			c.Done != c.Ranges || c.Ranges != 4 || len(c.Objects) != objectsMax || c.Objects[0].Pieces != 1 {
 			t.Errorf("%+v; laid were %d displaced, %d leftover, %d young, %d lost, %d at risk", c, displaced, leftover, young, lost, atRisk)
 		}
+		for i, o := range c.Objects { // stripes that are only at risk displace no lost one
+			if code, _ := ashlar.ParseCode(o.Code); (o.Pieces < int(code.K)) != (uint64(i) < lost) {
+				t.Fatalf("%d stripes are lost, and number %d of the list is %+v", lost, i, o)
+			}
+		}
 	}
 	check(r.count(t, 1))
 	check(r.count(t, 4))

@@ -385,11 +385,9 @@ func (s *share) count(ctx context.Context, f *found) {
 		default:
 			c.Unknown++
 		}
-		if len(c.Objects) < objectsMax {
-			c.Objects = append(c.Objects, wire.CountObject{
-				Stripe: f.Stripe.String(), Object: object, Code: f.Code.String(), Pieces: has, Away: s.offlineDisks(f),
-			})
-		}
+		c.Objects = nameIfWorse(c.Objects, wire.CountObject{
+			Stripe: f.Stripe.String(), Object: object, Code: f.Code.String(), Pieces: has, Away: s.offlineDisks(f),
+		})
 	})
 	// A stripe that only seems to be an orphan is queued too: repair looks its row up before it acts.
 	if has > 0 && has < n && (refers || has > k && f.row == nil || has >= k && s.lastCopy(ctx, f)) {

@@ -132,10 +132,6 @@ func (t *tally) count() wire.Count {
 		*names = slices.Compact(*names)
 	}
 	slices.SortFunc(sum.Codes, func(a, b wire.CodeCount) int { return cmp.Compare(a.Code, b.Code) })
-	slices.SortFunc(sum.Objects, func(a, b wire.CountObject) int {
-		return cmp.Or(cmp.Compare(a.Pieces, b.Pieces), cmp.Compare(a.Object, b.Object), cmp.Compare(a.Stripe, b.Stripe))
-	})
-	sum.Objects = sum.Objects[:min(len(sum.Objects), objectsMax)]
 	return sum
 }
 
@@ -147,8 +143,26 @@ func addLists(sum *wire.Count, p wire.Count) {
 			have[n] += stripes
 		}
 	}
-	sum.Objects = append(sum.Objects, p.Objects...)
+	for _, o := range p.Objects {
+		sum.Objects = nameIfWorse(sum.Objects, o)
+	}
 	sum.UnnamedStripes = append(sum.UnnamedStripes, p.UnnamedStripes[:min(len(p.UnnamedStripes), objectsMax-len(sum.UnnamedStripes))]...)
+}
+
+// nameIfWorse keeps the objectsMax worst stripes in their order. Those that can still be read come last,
+// so that they never displace an unreadable one, whatever its code.
+func nameIfWorse(named []wire.CountObject, o wire.CountObject) []wire.CountObject {
+	readable := func(o wire.CountObject) int {
+		if code, err := ashlar.ParseCode(o.Code); err == nil && o.Pieces >= int(code.K) {
+			return 1
+		}
+		return 0
+	}
+	at, _ := slices.BinarySearchFunc(named, o, func(a, b wire.CountObject) int {
+		return cmp.Or(readable(a)-readable(b), a.Pieces-b.Pieces, cmp.Compare(a.Object, b.Object), cmp.Compare(a.Stripe, b.Stripe))
+	})
+	named = slices.Insert(named, at, o)
+	return named[:min(len(named), objectsMax)]
 }
 
 // codeOf returns the counters of an erasure code, by the number of pieces found. It adds n if the code is new.
