@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"ashlar"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/textfile"
@@ -18,6 +19,7 @@ import (
 func (c *Config) keyring() (path string, err error) {
 	path = filepath.Join(c.Dir, "etc", "keyring")
 	text, err := textfile.Read(path)
+	had := len(text)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		text = fmt.Appendf(nil, "# Without this file, what was stored encrypted cannot be read.\nsse-s3 dev %s\n", newKey())
@@ -33,10 +35,13 @@ func (c *Config) keyring() (path string, err error) {
 			text = fmt.Appendf(text, "kms %s %s\n", name, newKey())
 		}
 	}
+	if len(text) == had {
+		return path, nil
+	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", err
 	}
-	return path, os.WriteFile(path, text, 0o600)
+	return path, ashlar.WriteFile(path, text, 0o600) // not in place: a crash or a full disk would lose the keys
 }
 
 func newKey() string {
