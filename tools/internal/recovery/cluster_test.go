@@ -54,6 +54,7 @@ type cluster struct {
 	shardStates map[ashlar.ShardID]health.Shard
 	hostStates  []health.Host
 	codes       []health.Code
+	builds      []health.Version
 	// stores has the rows of the shards that serve or are being imported.
 	stores map[ashlar.ShardID]meta.Store
 	// lineages are those with which recovered shards continue.

@@ -63,7 +63,7 @@ func (q fakeQuorum) Invoke(ctx context.Context, _ string, request, reply any, _ 
 	switch reply := reply.(type) {
 	case *secure.StatusReply:
 		reply.Status, err = respond("status", func() any {
-			st := health.Status{Codes: c.codes}
+			st := health.Status{Codes: c.codes, Versions: c.builds}
 			st.Placement.Leader = "p1"
 			return st
 		})

@@ -47,6 +47,8 @@ type Run struct {
 
 	DryRun, AcceptDataLoss, AcceptMissingKeys bool
 
+	// status asks the quorum. It is nil outside Recover.
+	status   func() (health.Status, error)
 	prepared *Findings
 	caughtUp bool // the quorum has been given the map from the disks
 	// forksSaved are the shards with two histories, of which this run has saved one in WorkDir.
@@ -95,6 +97,7 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 	if err := r.checkSavedRows(m); err != nil {
 		return nil, err
 	}
+	r.status = func() (health.Status, error) { return r.Place.Status(ctx) }
 	switch last := r.load(m); {
 	case m.Formed():
 		return r.recoverShards(ctx, shards, last)
@@ -104,6 +107,9 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 		return nil, reject("the quorum is restoring metadata that is not in %s. Run the interrupted command again on its server. "+
 			"To start over, stop all services, delete only `etcd` in each placement member's directory, and start the members", r.WorkDir)
 	case m.Restore.Importing:
+		if err := r.checkGateways(m, nil); err != nil {
+			return nil, err
+		}
 		r.say("Continuing the interrupted recovery of cluster %q.", last.Cluster)
 		if r.DryRun {
 			return nil, ErrDryRun
@@ -122,6 +128,9 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 		}
 	}
 	if err := r.checkNoDaemons(ctx); err != nil { // again, because daemons take a moment to find a new quorum
+		return nil, err
+	}
+	if err := r.checkGateways(r.prepared.Map, nil); err != nil { // Prepare may have run without the quorum
 		return nil, err
 	}
 	return r.restore(ctx, r.prepared)
@@ -325,7 +334,7 @@ func (r *Run) consent(f *Findings, plan ...string) error {
 	if len(f.Losses) > 0 && !r.AcceptDataLoss {
 		return reject("nothing was changed, because data may be lost: %s\nBring back what is missing, also disks that an old daemon.toml lacks, or continue with --accept-data-loss", f.Losses[0])
 	}
-	return nil
+	return r.checkGateways(cmp.Or(f.newerMap, f.Map), f.Shards)
 }
 
 func (r *Run) list(label string, lines []string) {

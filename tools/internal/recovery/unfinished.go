@@ -19,6 +19,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/topology"
+	secure "ashlar/placement/wire"
 )
 
 func (r *Run) unfinishedFile(m *topology.Map) string {
@@ -81,12 +82,41 @@ func (r *Run) saveUnfinished(m *topology.Map) (u topology.Unfinished, err error)
 		_, err := os.Stat(r.forkFile(m, id, "rows"))
 		return !errors.Is(err, fs.ErrNotExist)
 	}
-	// Splits wait while the map names a recovery, so none can advance before it is repaired.
-	repairsSplits := len(r.repairFiles(m, ".rows")) > 0 || m.PartitionsMoved && (len(r.repairFiles(m, ".json")) > 0 || r.directoryForked(m))
-	if !repairsSplits && !slices.ContainsFunc(r.savedForks(m), hasRows) {
+	if !r.repairsSplits(m) && !slices.ContainsFunc(r.savedForks(m), hasRows) {
 		return u, nil
 	}
 	return r.writeUnfinished(m, nil)
+}
+
+// repairsSplits reports whether WorkDir has a repair of splits. They wait while the map names a recovery, so
+// none can advance before it is repaired.
+func (r *Run) repairsSplits(m *topology.Map) bool {
+	return len(r.repairFiles(m, ".rows")) > 0 || m.PartitionsMoved && (len(r.repairFiles(m, ".json")) > 0 || r.directoryForked(m))
+}
+
+// checkGateways rejects a recovery with splits to repair while a gateway runs that would not wait for that.
+// It is not called if all shards serve already: finishing the recovery then ends the danger.
+func (r *Run) checkGateways(m *topology.Map, shards []Shard) error {
+	needsRepair := func(sh Shard) bool { return sh.Damaged || sh.Shard == 0 && sh.fork != nil }
+	if r.status == nil || !r.repairsSplits(m) && !(m.PartitionsMoved && slices.ContainsFunc(shards, needsRepair)) {
+		return nil
+	}
+	st, err := r.status()
+	if err != nil {
+		return err
+	}
+	var older []string
+	for _, v := range st.Versions {
+		if v.FeatureLevel < topology.Level5 {
+			older = append(older, v.Services[string(secure.RoleGateway)]...)
+		}
+	}
+	if len(older) == 0 {
+		return nil
+	}
+	slices.Sort(older)
+	return reject("nothing was changed, because gateways of version 4 or older can lose writes by completing a split or move before it is repaired: %s.\n"+
+		"Upgrade them, or stop them until the recovery has ended, and run the command again", strings.Join(slices.Compact(older), ", "))
 }
 
 // writeUnfinished names this recovery in WorkDir, with the id of an earlier run if there is one.

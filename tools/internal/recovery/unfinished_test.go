@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -287,4 +288,85 @@ func TestARunWithoutAnUnavailableShardChangesNothing(t *testing.T) {
 		c.expectOutput("The metadata has been recovered already.")
 		c.expectOrders("")
 	})
+}
+
+// runs adds services of a feature level to the status.
+func (c *cluster) runs(level topology.Level, role string, names ...string) {
+	c.builds = append(c.builds, health.Version{FeatureLevel: level, Services: map[string][]string{role: names}})
+}
+
+func TestNoSplitIsRepairedBesideAGatewayThatDoesNotWait(t *testing.T) {
+	const named = "before it is repaired: g1, g2, g3.\nUpgrade them, or stop them"
+	startOlder := func(c *cluster) {
+		c.runs(topology.Level4, "gateway", "g2", "g3")
+		c.runs(topology.Level3, "gateway", "g1")
+	}
+	gap := func(c *cluster) {
+		c.m.PartitionsMoved = true
+		c.objects.put("a").putUnjournaled("b").put("c")
+	}
+	fork := func(c *cluster) {
+		c.m.PartitionsMoved = true
+		twoShardsDiverge(c)
+	}
+	for name, prepare := range map[string]func(*cluster){
+		"a gap":                   gap,
+		"a fork of the directory": fork,
+		"a split that only the map on the disks knows": func(c *cluster) {
+			gap(c)
+			c.saveNewerMap()
+			c.m.PartitionsMoved = false
+		},
+	} {
+		withCluster(t, name, func(c *cluster) {
+			prepare(c)
+			startOlder(c)
+			c.mustReject(command{accept: true, dryRun: true}, named)
+			if c.mustReject(command{accept: true}, named); len(c.files("recovered-history-*")) > 0 {
+				c.Errorf("it leaves %q", c.files("*"))
+			}
+			c.builds = nil
+			c.runs(topology.Level5, "gateway", "g1")
+			c.runs(topology.Level4, "storage", "h1")
+			c.mustRun(command{accept: true})
+		})
+	}
+	withCluster(t, "it starts while the journal is read", func(c *cluster) {
+		gap(c)
+		c.on("read", func() error {
+			c.before = nil
+			startOlder(c)
+			return nil
+		})
+		c.mustReject(command{accept: true}, named)
+	})
+	withCluster(t, "it starts before a repeated run", func(c *cluster) {
+		fork(c)
+		c.interruptAt("imported 1")
+		startOlder(c)
+		c.mustReject(command{accept: true}, named)
+	})
+	for name, prepare := range map[string]func(*cluster){
+		"unless no partition has split": func(c *cluster) {
+			gap(c)
+			c.m.PartitionsMoved = false
+		},
+		"unless the journal is intact": func(c *cluster) {
+			c.m.PartitionsMoved = true
+			c.objects.put("a", "c")
+		},
+		"unless the shards serve already": func(c *cluster) {
+			gap(c)
+			c.interruptAt(beforeAdding)
+		},
+	} {
+		withCluster(t, name, func(c *cluster) {
+			prepare(c)
+			startOlder(c)
+			c.mustRun(command{accept: true})
+			if c.expectRows("a c"); !c.m.Restore.Unfinished.ID.IsZero() {
+				c.Error("the recovery is unfinished")
+			}
+		})
+	}
 }
