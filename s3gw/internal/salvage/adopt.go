@@ -88,6 +88,19 @@ func (a *Adopter) Add(ctx context.Context, r meta.Row) error {
 	return a.change(ctx, r, func(ch *keytxn.Change, version keytxn.Version) error { return adopt(ctx, ch, version) })
 }
 
+// Differs reports whether the key has the version in an object row with other pieces, keys, tags or grants, which
+// Add leaves as they are. It changes nothing. Errors: ErrNotAdopted.
+func (a *Adopter) Differs(ctx context.Context, r meta.Row) (differs bool, err error) {
+	err = a.change(ctx, r, func(ch *keytxn.Change, version keytxn.Version) error {
+		m := version.Row
+		found, err := ch.ByID(ctx, row.VersionID(m.Version))
+		differs = err == nil && !(slices.Equal(found.Extents, version.Extents) && proto.Equal(found.Row.Encryption, m.Encryption) &&
+			proto.Equal(found.Row.Attributes, m.Attributes) && bytes.Equal(found.Row.Acl, m.Acl))
+		return cmp.Or(err, storeerr.ErrNothing)
+	})
+	return differs, err
+}
+
 // Renew gives a version its latest row, if it still has an outdated one. It keeps its lock, and frees no piece.
 // Errors: ErrNotAdopted.
 func (a *Adopter) Renew(ctx context.Context, outdated, latest meta.Row) error {

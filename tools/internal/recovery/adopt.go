@@ -182,8 +182,8 @@ func readRows(path string, id ashlar.ShardID, fn func(meta.Row) error) error {
 // reconcile makes the shards agree about the buckets, repairs their splits, and adds the saved rows.
 //
 // The saved buckets of all shards come first, because an object can be in another shard than its bucket.
-// Then the buckets' partitions are opened, and only then can objects be added. A shard's files are removed
-// after its objects are added, and the cluster map is told last, so an interrupted run repeats the rest.
+// Then the buckets' partitions are opened, and only then can objects be added. The files are removed
+// after all objects are added, and the cluster map is told last, so an interrupted run repeats the rest.
 func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err error) {
 	m, adopter := r.Place.Map(), store.NewAdopter(rows)
 	ids := r.savedForks(m)
@@ -225,8 +225,12 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 			return err
 		}
 	}
+	omitted, err := r.addForks(ctx, adopter, m, ids)
+	if err != nil {
+		return err
+	}
 	for _, id := range ids {
-		if err := r.addFork(ctx, adopter, m, id, rep); err != nil {
+		if err := r.endFork(m, id, omitted[id], rep); err != nil {
 			return err
 		}
 	}
@@ -236,24 +240,35 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 	return r.finish(ctx, m)
 }
 
-// addFork adds the saved objects of a shard, and removes its files. It keeps the rows if any object is rejected.
-func (r *Run) addFork(ctx context.Context, adopter *store.Adopter, m *topology.Map, id ashlar.ShardID, rep *Report) error {
-	rejected, err := adopt(ctx, adopter, r.savedSource(m, id))
-	if err != nil {
-		return err
-	}
+// omissions has the keys of the saved objects that a bucket does not have as they were saved, by their versions.
+type omissions struct {
+	// rejected could not be added.
+	rejected map[string]string
+	// differing were there already with another content. No comparison finds those that a split has copied.
+	differing map[string]string
+}
+
+// endFork removes the files of a shard whose objects are added. It keeps the rows if any object is omitted.
+func (r *Run) endFork(m *topology.Map, id ashlar.ShardID, omitted omissions, rep *Report) (err error) {
 	file, kept := r.forkFile(m, id, "rows"), ""
-	if len(rejected) > 0 {
+	note := func(objects map[string]string, problem string) error {
+		if len(objects) == 0 {
+			return nil
+		}
 		digest, err := digestOf(file) // a repeated run chooses the same name, and no other rows replace these
 		if err != nil {
 			return err
 		}
 		kept = r.forkFile(m, id, digest)
-		loss := fmt.Sprintf("%d objects of the other history of shard %d do not fit their bucket any more. Their rows are kept in %s: %s",
-			len(rejected), id, kept, strings.Join(rejected[:min(len(rejected), namesMax)], ", "))
-		if err := r.noteLoss(rep, loss); err != nil {
-			return err
-		}
+		keys := slices.Sorted(maps.Values(objects))
+		return r.noteLoss(rep, fmt.Sprintf("%d objects of the other history of shard %d %s. Their rows are kept in %s: %s",
+			len(keys), id, problem, kept, strings.Join(keys[:min(len(keys), namesMax)], ", ")))
+	}
+	if err := note(omitted.rejected, "do not fit their bucket any more"); err != nil {
+		return err
+	}
+	if err := note(omitted.differing, "have other tags, ACLs or pieces in their bucket, and may be unreadable"); err != nil {
+		return err
 	}
 	if err := r.noteAdded(m, id); err != nil {
 		return err
@@ -289,36 +304,57 @@ func (r *Run) noteAdded(m *topology.Map, id ashlar.ShardID) error {
 	return writeJSON(r.forkFile(m, id, "json"), k)
 }
 
-// adopt adds saved objects, and returns the key of each version that cannot be added. The first row of a version
-// decides its content, so the rows of an older source wait for all of a newer one.
-func adopt(ctx context.Context, adopter *store.Adopter, saved rowSource) (rejected []string, err error) {
-	parts, err := bySource(saved)
-	if err != nil {
-		return nil, err
+// addForks adds the saved objects of some shards. The first row of a version decides its content, so each part
+// waits for all of a newer one.
+func (r *Run) addForks(ctx context.Context, adopter *store.Adopter, m *topology.Map, ids []ashlar.ShardID) (map[ashlar.ShardID]omissions, error) {
+	var all []savedPart
+	omitted := map[ashlar.ShardID]omissions{}
+	for _, id := range ids {
+		parts, err := byOrigin(id, r.savedSource(m, id))
+		if err != nil {
+			return nil, err
+		}
+		all, omitted[id] = append(all, parts...), omissions{map[string]string{}, map[string]string{}}
 	}
-	var mu sync.Mutex
-	keys := map[string]string{} // of the rejected versions, which several sources may have
-	for _, rows := range parts {
-		g, ctx := errgroup.WithContext(ctx)
-		g.SetLimit(adoptersMax)
-		err := rows(func(r meta.Row) error {
-			g.Go(func() error {
-				err := adopter.Add(ctx, r)
-				if !errors.Is(err, store.ErrNotAdopted) {
-					return err
-				}
-				version, _ := cutSavedKey(r.Key)
-				key, _, _ := row.UserKey(r.Key)
-				mu.Lock()
-				defer mu.Unlock()
-				keys[version] = fmt.Sprintf("%q", key)
-				return nil
-			})
-			return ctx.Err()
-		})
-		if err := cmp.Or(g.Wait(), err); err != nil {
+	slices.SortFunc(all, newestFirst)
+	for _, part := range all {
+		if err := adopt(ctx, adopter, part, omitted[part.shard]); err != nil {
 			return nil, err
 		}
 	}
-	return slices.Sorted(maps.Values(keys)), nil
+	return omitted, nil
+}
+
+// adopt adds the objects of a part, and notes those that are omitted.
+func adopt(ctx context.Context, adopter *store.Adopter, part savedPart, omitted omissions) error {
+	var mu sync.Mutex
+	note := func(objects map[string]string, r meta.Row) {
+		version, _ := cutSavedKey(r.Key)
+		key, _, _ := row.UserKey(r.Key)
+		mu.Lock()
+		defer mu.Unlock()
+		objects[version] = fmt.Sprintf("%q", key)
+	}
+	latest := part.age == 0 && part.role > 0 // other rows are expected to differ
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(adoptersMax)
+	err := part.rows(func(r meta.Row) error {
+		g.Go(func() error {
+			differs, err := false, adopter.Add(ctx, r)
+			if err == nil && latest {
+				differs, err = adopter.Differs(ctx, r)
+			}
+			switch {
+			case errors.Is(err, store.ErrNotAdopted):
+				note(omitted.rejected, r)
+			case err != nil:
+				return err
+			case differs:
+				note(omitted.differing, r)
+			}
+			return nil
+		})
+		return ctx.Err()
+	})
+	return cmp.Or(g.Wait(), err)
 }

@@ -6,6 +6,7 @@ package recovery
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -34,7 +35,11 @@ func (r *Run) saveSources(f *Findings) error {
 		if k == nil || k.added == nil {
 			continue
 		}
-		k.added = byVersion(withManifests(k.added, k.manifests), k.source)
+		roles, err := k.slotRoles()
+		if err != nil {
+			return err
+		}
+		k.added = byVersion(withManifests(k.added, k.manifests), k.source, roles)
 		if slices.Contains(r.savedForks(f.Map), sh.Shard) {
 			k.added = withoutWeakerBuckets(k.added, r.savedSource(f.Map, sh.Shard))
 		}
@@ -92,7 +97,7 @@ func listedRows(all []meta.Row) rowSource {
 
 // byVersion gives each object row a key that names its version, its source and its lock, so that no row of another
 // run replaces it. The Adopter takes only the bucket and the object key from it, and joins the locks of a version.
-func byVersion(rows rowSource, source journal.Mark) rowSource {
+func byVersion(rows rowSource, source journal.Mark, roles map[row.Slot]slotRole) rowSource {
 	return func(fn func(meta.Row) error) error {
 		var prefix []byte // of the rows of one object key, whose order may change
 		versions := map[string][]byte{}
@@ -116,7 +121,7 @@ func byVersion(rows rowSource, source journal.Mark) rowSource {
 				return fn(r)
 			}
 			prefix = bytes.Clone(r.Key[:len(r.Key)-len(suffix)])
-			versions[string(savedKey(r, source))] = bytes.Clone(r.Value)
+			versions[string(savedKey(r, source, roles))] = bytes.Clone(r.Value)
 			return nil
 		})
 		if err != nil {
@@ -127,10 +132,11 @@ func byVersion(rows rowSource, source journal.Mark) rowSource {
 }
 
 // The key of a saved version is that of a noncurrent one, then its source's session and index, and a digest of its lock.
-const sourceBytes, lockBytes = 16, 8
+// A last byte has the role of its slot, unless that is zero.
+const versionBytes, sourceBytes, lockBytes = 1 + len(row.VersionID{}), 16, 8
 
 // savedKey leaves its key to a row that cannot be decoded.
-func savedKey(r meta.Row, source journal.Mark) []byte {
+func savedKey(r meta.Row, source journal.Mark, roles map[row.Slot]slotRole) []byte {
 	m := object(r)
 	lock, err := proto.Marshal(m.GetLock())
 	if err != nil || len(m.GetVersion()) != len(row.VersionID{}) {
@@ -141,44 +147,76 @@ func savedKey(r meta.Row, source journal.Mark) []byte {
 	key := binary.BigEndian.AppendUint64(slot.OldObject(name, row.VersionID(m.Version)), source.Session)
 	key = binary.BigEndian.AppendUint64(key, source.Index)
 	digest := sha256.Sum256(lock)
-	return append(key, digest[:lockBytes]...)
-}
-
-// cutSavedKey returns the part of an object's key that names its version, and a text that is higher for a newer
-// source. That is empty if an older release has saved the row.
-func cutSavedKey(key []byte) (version, source string) {
-	if _, suffix, _ := row.UserKey(key); len(suffix) < sourceBytes+lockBytes {
-		return string(key), ""
+	key = append(key, digest[:lockBytes]...)
+	if role := roles[slot]; role != 0 {
+		key = append(key, byte(role))
 	}
-	end := len(key) - sourceBytes - lockBytes
-	return string(key[:end]), string(key[end : end+sourceBytes])
+	return key
 }
 
-// bySource returns the objects among saved rows, separately for each source. The newest source comes first.
-func bySource(saved rowSource) (parts []rowSource, err error) {
-	objects := func(fn func(r meta.Row, source string) error) error {
+// origin says where a saved version is from.
+type origin struct {
+	// source is higher for a newer one of the same shard. It is empty if an older release has saved the row.
+	source string
+	role   slotRole
+}
+
+// cutSavedKey returns the part of an object's key that names its version, and its origin.
+func cutSavedKey(key []byte) (version string, from origin) {
+	_, suffix, _ := row.UserKey(key)
+	if len(suffix) < versionBytes+sourceBytes+lockBytes {
+		return string(key), from
+	}
+	rest := suffix[versionBytes:]
+	from.source = string(rest[:sourceBytes])
+	if len(rest) > sourceBytes+lockBytes {
+		from.role = slotRole(rest[sourceBytes+lockBytes])
+	}
+	return string(key[:len(key)-len(rest)]), from
+}
+
+// savedPart has the saved objects of a shard that have one origin.
+type savedPart struct {
+	shard ashlar.ShardID
+	rows  rowSource
+	// age counts the newer sources of the shard.
+	age  int
+	role slotRole
+}
+
+// newestFirst orders the parts of all shards. Sources of different shards do not compare, but the roles of slots do.
+func newestFirst(a, b savedPart) int {
+	return cmp.Or(cmp.Compare(a.age, b.age), cmp.Compare(b.role, a.role), cmp.Compare(a.shard, b.shard))
+}
+
+// byOrigin divides the objects among the saved rows of a shard. The parts have no order.
+func byOrigin(id ashlar.ShardID, saved rowSource) (parts []savedPart, err error) {
+	objects := func(fn func(meta.Row, origin) error) error {
 		return saved(func(r meta.Row) error {
 			if r.Key[0] != row.KindObject {
 				return nil
 			}
-			_, source := cutSavedKey(r.Key)
-			return fn(r, source)
+			_, from := cutSavedKey(r.Key)
+			return fn(r, from)
 		})
 	}
-	sources := map[string]bool{}
-	err = objects(func(_ meta.Row, source string) error {
-		sources[source] = true
+	origins, sources := map[origin]bool{}, map[string]bool{}
+	err = objects(func(_ meta.Row, from origin) error {
+		origins[from], sources[from.source] = true, true
 		return nil
 	})
-	for _, wanted := range slices.Backward(slices.Sorted(maps.Keys(sources))) {
-		parts = append(parts, func(fn func(meta.Row) error) error {
-			return objects(func(r meta.Row, source string) error {
-				if source != wanted {
+	newestSources := slices.Sorted(maps.Keys(sources))
+	slices.Reverse(newestSources)
+	for wanted := range origins {
+		rows := func(fn func(meta.Row) error) error {
+			return objects(func(r meta.Row, from origin) error {
+				if from != wanted {
 					return nil
 				}
 				return fn(r)
 			})
-		})
+		}
+		parts = append(parts, savedPart{shard: id, rows: rows, age: slices.Index(newestSources, wanted.source), role: wanted.role})
 	}
 	return parts, err
 }
