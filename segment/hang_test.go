@@ -1,23 +1,17 @@
 package segment
 
 import (
-	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"ashlar"
+	"ashlar/internal/clocktest"
 	"ashlar/segment/simdev"
 )
 
 // withFakeClock lets a deadline pass only while the device hangs, never because the machine is busy.
-// Pooled operations have channels, which must not enter or leave the bubble. Two collections empty a pool.
-func withFakeClock(t *testing.T, test func(*testing.T)) {
-	emptyPools := func() { runtime.GC(); runtime.GC() }
-	emptyPools()
-	defer emptyPools()
-	synctest.Test(t, test)
-}
+var withFakeClock = clocktest.WithFakeClock
 
 // WithFakeClock is withFakeClock for the external tests.
 var WithFakeClock = withFakeClock

@@ -11,6 +11,7 @@ import (
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
 	"ashlar/ec"
+	"ashlar/internal/clocktest"
 	"ashlar/placement/topology"
 	"ashlar/segment"
 )
@@ -34,7 +35,6 @@ func (r *rig) backdate(t *testing.T, s ashlar.Stripe, written time.Time) {
 
 // The orphan search has deleted one piece, and has yet to reach the others.
 func TestOrphanIsNotRestored(t *testing.T) {
-	t.Parallel()
 	const old = uploadMax + time.Hour
 	absent := func(context.Context) (bool, error) { return false, nil }
 	for name, c := range map[string]struct {
@@ -60,37 +60,38 @@ func TestOrphanIsNotRestored(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			r := newRig(t)
-			s := r.settled(t)
-			r.backdate(t, s, time.Now().Add(-c.age))
-			if c.edit != nil {
-				r.edit(c.edit)
-			}
-			var lookups atomic.Int32
-			r.refers = func(ctx context.Context, _ ashlar.StripeID, _ ashlar.Owner) (string, bool, error) {
-				lookups.Add(1)
-				refers, err := c.row(ctx)
-				return "bucket/k1", refers, err
-			}
-			if err := r.queue.Load().Close(); err != nil {
-				t.Fatal(err)
-			}
-			r.start(t)
-			key := segment.Key{Stripe: s.ID, Piece: 3}
-			for round := range uint64(2) {
-				if r.logs[3].Has(key) {
-					r.shift(t, s, 3, 3, -1)
+			clocktest.WithFakeClock(t, func(t *testing.T) {
+				r := newRig(t)
+				s := r.settled(t)
+				r.backdate(t, s, time.Now().Add(-c.age))
+				if c.edit != nil {
+					r.edit(c.edit)
 				}
-				r.queue.Load().Add(stripe.Missed{PieceID: wire.PieceID{Stripe: s.ID, Index: 3}, Code: s.Code, StripeBytes: s.Bytes})
-				r.until(t, "a decision", func(st Stats) bool { return st.Queued == 0 && st.Gone+st.Repaired > round })
-				if r.logs[3].Has(key) != c.repaired {
-					t.Fatalf("repaired: %v, want %v", !c.repaired, c.repaired)
+				var lookups atomic.Int32
+				r.refers = func(ctx context.Context, _ ashlar.StripeID, _ ashlar.Owner) (string, bool, error) {
+					lookups.Add(1)
+					refers, err := c.row(ctx)
+					return "bucket/k1", refers, err
 				}
-			}
-			if n := lookups.Load(); n != c.lookups {
-				t.Errorf("%d lookups, want %d", n, c.lookups)
-			}
+				if err := r.queue.Load().Close(); err != nil {
+					t.Fatal(err)
+				}
+				r.start(t)
+				key := segment.Key{Stripe: s.ID, Piece: 3}
+				for round := range uint64(2) {
+					if r.logs[3].Has(key) {
+						r.shift(t, s, 3, 3, -1)
+					}
+					r.queue.Load().Add(stripe.Missed{PieceID: wire.PieceID{Stripe: s.ID, Index: 3}, Code: s.Code, StripeBytes: s.Bytes})
+					r.until(t, "a decision", func(st Stats) bool { return st.Queued == 0 && st.Gone+st.Repaired > round })
+					if r.logs[3].Has(key) != c.repaired {
+						t.Fatalf("repaired: %v, want %v", !c.repaired, c.repaired)
+					}
+				}
+				if n := lookups.Load(); n != c.lookups {
+					t.Errorf("%d lookups, want %d", n, c.lookups)
+				}
+			})
 		})
 	}
 }

@@ -19,15 +19,17 @@ import (
 	"ashlar/daemon/piece"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
+	"ashlar/internal/clocktest"
 	"ashlar/placement/topology"
 	"ashlar/segment"
+	"ashlar/segment/segmenttest"
 	"ashlar/segment/simdev"
 )
 
 // disks are in the only group, but for the last one.
 const disks = 7
 
-// patience is every timeout of the rig. No test waits for one, and a loaded machine must not reach one.
+// patience is every timeout of the rig. Its tests run in virtual time, so a loaded machine reaches none.
 const patience = 2 * time.Minute
 
 // rig is seven hosts of one real log each, a coordinator, and a queue behind it.
@@ -55,7 +57,7 @@ type object struct {
 }
 
 func newRig(t *testing.T) *rig {
-	r := &rig{dir: t.TempDir(), pool: buffer.NewPool(), objects: map[string]object{}}
+	r := &rig{dir: segmenttest.MemoryDir(t), pool: buffer.NewPool(), objects: map[string]object{}}
 	m := &topology.Map{
 		Epoch: 1, Groups: []topology.Group{{Moved: 1}}, Shards: []topology.Shard{{}},
 		Settings: topology.Settings{
@@ -208,96 +210,104 @@ func empty(s Stats) bool { return s.Queued == 0 }
 // TestDiskThatWasAwayIsFilledAgain writes while a disk is away, restarts the
 // host in between, and then does without two of the others.
 func TestDiskThatWasAwayIsFilledAgain(t *testing.T) {
-	r := newRig(t)
-	r.kill(2)
-	r.write(t, 8)
-	r.reported(t)
-	r.share = r.pool.Share(1400 * ashlar.KiB) // from here on: one piece and short columns
-	before := r.queue.Load().Stats().Queued
-	if err := r.queue.Load().Close(); err != nil {
-		t.Fatal(err)
-	}
-	r.start(t)
-	if after := r.queue.Load().Stats().Queued; after != before {
-		t.Fatalf("%d of %d pieces are queued after a restart", after, before)
-	}
-	r.revive(t, 2)
-	r.until(t, "repair", empty)
-	if s := r.queue.Load().Stats(); s.Repaired != before || s.Gone+s.Dropped != 0 || s.Bytes == 0 {
-		t.Errorf("%d pieces were queued: %+v", before, s)
-	}
-	r.kill(0)
-	r.kill(1)
-	r.readAll(t)
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		r := newRig(t)
+		r.kill(2)
+		r.write(t, 8)
+		r.reported(t)
+		r.share = r.pool.Share(1400 * ashlar.KiB) // from here on: one piece and short columns
+		before := r.queue.Load().Stats().Queued
+		if err := r.queue.Load().Close(); err != nil {
+			t.Fatal(err)
+		}
+		r.start(t)
+		if after := r.queue.Load().Stats().Queued; after != before {
+			t.Fatalf("%d of %d pieces are queued after a restart", after, before)
+		}
+		r.revive(t, 2)
+		r.until(t, "repair", empty)
+		if s := r.queue.Load().Stats(); s.Repaired != before || s.Gone+s.Dropped != 0 || s.Bytes == 0 {
+			t.Errorf("%d pieces were queued: %+v", before, s)
+		}
+		r.kill(0)
+		r.kill(1)
+		r.readAll(t)
+	})
 }
 
 // TestRotFoundByReadsIsRepaired destroys two disks' bytes, reads everything,
 // and then does without two others.
 func TestRotFoundByReadsIsRepaired(t *testing.T) {
-	r := newRig(t)
-	r.write(t, 8)
-	for _, i := range []int{0, 3} {
-		r.kill(i) // so that the records' heads are read again below
-		r.devs[i].Revive()
-		r.devs[i].Rot(2*ashlar.MiB, 8*ashlar.MiB, true)
-		r.revive(t, i)
-	}
-	r.readAll(t)
-	r.until(t, "repair", func(s Stats) bool { return s.Queued == 0 && s.Repaired > 0 })
-	t.Logf("%+v", r.queue.Load().Stats())
-	r.kill(4)
-	r.kill(5)
-	r.readAll(t)
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		r := newRig(t)
+		r.write(t, 8)
+		for _, i := range []int{0, 3} {
+			r.kill(i) // so that the records' heads are read again below
+			r.devs[i].Revive()
+			r.devs[i].Rot(2*ashlar.MiB, 8*ashlar.MiB, true)
+			r.revive(t, i)
+		}
+		r.readAll(t)
+		r.until(t, "repair", func(s Stats) bool { return s.Queued == 0 && s.Repaired > 0 })
+		t.Logf("%+v", r.queue.Load().Stats())
+		r.kill(4)
+		r.kill(5)
+		r.readAll(t)
+	})
 }
 
 // TestDeletedStripesAreForgotten deletes while a disk is away: the delete is
 // not confirmed, but the pieces are not made again either.
 func TestDeletedStripesAreForgotten(t *testing.T) {
-	r := newRig(t)
-	r.kill(2)
-	r.write(t, 4)
-	r.reported(t)
-	queued := r.queue.Load().Stats().Queued
-	for key, o := range r.objects {
-		if err := r.c.DeleteStripes(t.Context(), ashlar.BucketID{}, key, []ashlar.Extent{o.ext}); !ashlar.Is(err, ashlar.Unavailable) {
-			t.Errorf("delete with a disk away: %v", err)
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		r := newRig(t)
+		r.kill(2)
+		r.write(t, 4)
+		r.reported(t)
+		queued := r.queue.Load().Stats().Queued
+		for key, o := range r.objects {
+			if err := r.c.DeleteStripes(t.Context(), ashlar.BucketID{}, key, []ashlar.Extent{o.ext}); !ashlar.Is(err, ashlar.Unavailable) {
+				t.Errorf("delete with a disk away: %v", err)
+			}
 		}
-	}
-	r.revive(t, 2)
-	for key, o := range r.objects {
-		if err := r.c.DeleteStripes(t.Context(), ashlar.BucketID{}, key, []ashlar.Extent{o.ext}); err != nil {
-			t.Error(err)
+		r.revive(t, 2)
+		for key, o := range r.objects {
+			if err := r.c.DeleteStripes(t.Context(), ashlar.BucketID{}, key, []ashlar.Extent{o.ext}); err != nil {
+				t.Error(err)
+			}
 		}
-	}
-	r.until(t, "the end", empty)
-	if s := r.queue.Load().Stats(); s.Gone+s.Repaired != queued {
-		t.Errorf("%d were queued: %+v", queued, s)
-	}
-	for i, l := range r.logs {
-		if n := l.Usage().Records; n != 0 {
-			t.Errorf("disk %d holds %d pieces", i, n)
+		r.until(t, "the end", empty)
+		if s := r.queue.Load().Stats(); s.Gone+s.Repaired != queued {
+			t.Errorf("%d were queued: %+v", queued, s)
 		}
-	}
+		for i, l := range r.logs {
+			if n := l.Usage().Records; n != 0 {
+				t.Errorf("disk %d holds %d pieces", i, n)
+			}
+		}
+	})
 }
 
 // TestReportOfAPieceThatIsThereIsDropped: nothing is written for it.
 func TestReportOfAPieceThatIsThereIsDropped(t *testing.T) {
-	r := newRig(t)
-	r.write(t, 3)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	r.c.Close(ctx) // all pieces have landed
-	for key, o := range r.objects {
-		for s := range o.ext.Stripes(ashlar.BucketID{}, key, 0, o.ext.Bytes) {
-			for range 2 {
-				r.queue.Load().Add(stripe.Missed{PieceID: wire.PieceID{Stripe: s.ID, Index: 1}, Code: s.Code, StripeBytes: s.Bytes})
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		r := newRig(t)
+		r.write(t, 3)
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		r.c.Close(ctx) // all pieces have landed
+		for key, o := range r.objects {
+			for s := range o.ext.Stripes(ashlar.BucketID{}, key, 0, o.ext.Bytes) {
+				for range 2 {
+					r.queue.Load().Add(stripe.Missed{PieceID: wire.PieceID{Stripe: s.ID, Index: 1}, Code: s.Code, StripeBytes: s.Bytes})
+				}
 			}
 		}
-	}
-	r.until(t, "a look", empty)
-	if s := r.queue.Load().Stats(); s.Present < 3 || s.Repaired != 0 {
-		t.Errorf("%+v", s)
-	}
+		r.until(t, "a look", empty)
+		if s := r.queue.Load().Stats(); s.Present < 3 || s.Repaired != 0 {
+			t.Errorf("%+v", s)
+		}
+	})
 }
 
 func TestRowsComeBack(t *testing.T) {

@@ -18,15 +18,17 @@ import (
 	"ashlar/daemon/repair"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
+	"ashlar/internal/clocktest"
 	"ashlar/placement/topology"
 	"ashlar/segment"
+	"ashlar/segment/segmenttest"
 	"ashlar/segment/simdev"
 )
 
 const (
 	disks        = 6
 	segmentBytes = 4 * ashlar.MiB
-	// patience is every timeout of the rig. No test waits for one, and a loaded machine must not reach one.
+	// patience is every timeout of the rig. Its tests run in virtual time, so a loaded machine reaches none.
 	patience = 2 * time.Minute
 )
 
@@ -70,7 +72,7 @@ type object struct {
 }
 
 func newRig(t *testing.T) *rig {
-	r := &rig{dir: t.TempDir(), objects: map[string]object{}, clock: &hands{noon}, ioTimeout: patience}
+	r := &rig{dir: segmenttest.MemoryDir(t), objects: map[string]object{}, clock: &hands{noon}, ioTimeout: patience}
 	m := &topology.Map{
 		Epoch: 1, Groups: []topology.Group{{Moved: 1}}, Shards: []topology.Shard{{}},
 		Settings: topology.Settings{
@@ -276,7 +278,6 @@ func TestFault10RotIsFoundAndRepaired(t *testing.T) {
 	if testing.Short() {
 		t.Skip("computes for seconds")
 	}
-	t.Parallel()
 	for name, spoil := range map[string]func(d *simdev.Device, off int64){
 		"bit":    func(d *simdev.Device, off int64) { d.Rot(off+100_000, 1, false) },
 		"4KiB":   func(d *simdev.Device, off int64) { d.Rot(off+70_000, 4096, true) },
@@ -285,46 +286,48 @@ func TestFault10RotIsFoundAndRepaired(t *testing.T) {
 		"across": func(d *simdev.Device, off int64) { d.Rot(off-4096, ashlar.MiB, true) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.write(t, 6)
-			bad := 0
-			r.stripes(func(s ashlar.Stripe, key string) {
-				for p := range map[string]int{"k3": 1, "k5": 2}[key] { // of 4+2
-					spoil(r.devs[2*p], r.place(t, s, 2*p))
-					bad++
+			clocktest.WithFakeClock(t, func(t *testing.T) {
+				r := newRig(t)
+				r.write(t, 6)
+				bad := 0
+				r.stripes(func(s ashlar.Stripe, key string) {
+					for p := range map[string]int{"k3": 1, "k5": 2}[key] { // of 4+2
+						spoil(r.devs[2*p], r.place(t, s, 2*p))
+						bad++
+					}
+				})
+				for i := range disks {
+					r.begin(i)
+					r.pass(t, i)
 				}
+				found, repaired := 0, uint64(0)
+				for _, d := range r.scrubs {
+					found += len(d.pos.Waiting)
+				}
+				if found < bad {
+					t.Fatalf("%d pieces were found, %d were spoiled", found, bad)
+				}
+				r.repair(t)
+				for i, d := range r.scrubs {
+					r.pass(t, i)
+					if repaired += d.pos.Before.Repaired; d.status.Load().Waiting != 0 {
+						t.Errorf("disk %d: %+v", i, d.status.Load())
+					}
+				}
+				q := r.queue.Stats()
+				t.Logf("%d pieces spoiled, %d found by scrub, %d made again, %d confirmed", bad, found, q.Repaired, repaired)
+				if repaired != uint64(found) || q.Repaired != uint64(found) {
+					t.Errorf("%d found, %d confirmed, %+v", found, repaired, q)
+				}
+				r.reports = nil
+				for i := range disks {
+					r.pass(t, i)
+				}
+				if len(r.reports) != 0 {
+					t.Errorf("the next pass reported %v", r.reports)
+				}
+				r.sound(t)
 			})
-			for i := range disks {
-				r.begin(i)
-				r.pass(t, i)
-			}
-			found, repaired := 0, uint64(0)
-			for _, d := range r.scrubs {
-				found += len(d.pos.Waiting)
-			}
-			if found < bad {
-				t.Fatalf("%d pieces were found, %d were spoiled", found, bad)
-			}
-			r.repair(t)
-			for i, d := range r.scrubs {
-				r.pass(t, i)
-				if repaired += d.pos.Before.Repaired; d.status.Load().Waiting != 0 {
-					t.Errorf("disk %d: %+v", i, d.status.Load())
-				}
-			}
-			q := r.queue.Stats()
-			t.Logf("%d pieces spoiled, %d found by scrub, %d made again, %d confirmed", bad, found, q.Repaired, repaired)
-			if repaired != uint64(found) || q.Repaired != uint64(found) {
-				t.Errorf("%d found, %d confirmed, %+v", found, repaired, q)
-			}
-			r.reports = nil
-			for i := range disks {
-				r.pass(t, i)
-			}
-			if len(r.reports) != 0 {
-				t.Errorf("the next pass reported %v", r.reports)
-			}
-			r.sound(t)
 		})
 	}
 }
@@ -334,19 +337,21 @@ func TestFault11FlipOnTheWayIsNotRewritten(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
-	r := newRig(t)
-	r.write(t, 8)
-	d := r.begin(0)
-	appends, flips := r.logs[0].Stats().Appends, uint64(0)
-	for range 8 {
-		r.devs[0].Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.Flip, From: 2 * ashlar.MiB, Skip: 2, Count: 1})
-		r.pass(t, 0)
-		flips += d.pos.Before.Flips
-	}
-	t.Logf("8 flips, %d hit a piece", flips)
-	if flips == 0 || len(r.reports) != 0 || r.logs[0].Stats().Appends != appends {
-		t.Errorf("%d flips seen, %d reports, %d appends", flips, len(r.reports), r.logs[0].Stats().Appends-appends)
-	}
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		r := newRig(t)
+		r.write(t, 8)
+		d := r.begin(0)
+		appends, flips := r.logs[0].Stats().Appends, uint64(0)
+		for range 8 {
+			r.devs[0].Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.Flip, From: 2 * ashlar.MiB, Skip: 2, Count: 1})
+			r.pass(t, 0)
+			flips += d.pos.Before.Flips
+		}
+		t.Logf("8 flips, %d hit a piece", flips)
+		if flips == 0 || len(r.reports) != 0 || r.logs[0].Stats().Appends != appends {
+			t.Errorf("%d flips seen, %d reports, %d appends", flips, len(r.reports), r.logs[0].Stats().Appends-appends)
+		}
+	})
 }
 
 // TestFault09LatentSectorErrorIsRepaired: a sector that cannot be read stays so.
@@ -354,40 +359,42 @@ func TestFault09LatentSectorErrorIsRepaired(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds")
 	}
-	t.Parallel()
-	r := newRig(t)
-	r.write(t, 6)
-	r.stripes(func(s ashlar.Stripe, key string) {
-		if key == "k5" && s.Offset == 0 {
-			at := r.place(t, s, 1)&^4095 + 128*ashlar.KiB
-			r.devs[1].Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: at, To: at + 4096})
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		r := newRig(t)
+		r.write(t, 6)
+		r.stripes(func(s ashlar.Stripe, key string) {
+			if key == "k5" && s.Offset == 0 {
+				at := r.place(t, s, 1)&^4095 + 128*ashlar.KiB
+				r.devs[1].Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: at, To: at + 4096})
+			}
+		})
+		d := r.begin(1)
+		r.pass(t, 1)
+		if len(d.pos.Waiting) != 1 {
+			t.Fatalf("%+v", d.status.Load())
 		}
+		r.repair(t)
+		r.pass(t, 1)
+		if st := d.status.Load(); st.Repaired != 1 || st.Waiting != 0 {
+			t.Errorf("%+v", st)
+		}
+		r.sound(t)
 	})
-	d := r.begin(1)
-	r.pass(t, 1)
-	if len(d.pos.Waiting) != 1 {
-		t.Fatalf("%+v", d.status.Load())
-	}
-	r.repair(t)
-	r.pass(t, 1)
-	if st := d.status.Load(); st.Repaired != 1 || st.Waiting != 0 {
-		t.Errorf("%+v", st)
-	}
-	r.sound(t)
 }
 
 func TestPassAtOnceLeavesTheRestOfThePeriod(t *testing.T) {
-	t.Parallel()
-	r := newRig(t)
-	r.cfg.AtOnce = true
-	r.write(t, 1)
-	d := r.begin(0)
-	for d.pos.Last.IsZero() {
-		r.clock.wait(t.Context(), d.step(t.Context()))
-	}
-	if d.pos.Last.Sub(noon) > time.Second || !r.clock.t.Equal(noon.Add(r.cfg.Period)) {
-		t.Errorf("the pass ended at %v, and the next step is at %v", d.pos.Last, r.clock.t)
-	}
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		r := newRig(t)
+		r.cfg.AtOnce = true
+		r.write(t, 1)
+		d := r.begin(0)
+		for d.pos.Last.IsZero() {
+			r.clock.wait(t.Context(), d.step(t.Context()))
+		}
+		if d.pos.Last.Sub(noon) > time.Second || !r.clock.t.Equal(noon.Add(r.cfg.Period)) {
+			t.Errorf("the pass ended at %v, and the next step is at %v", d.pos.Last, r.clock.t)
+		}
+	})
 }
 
 // TestPassIsSpreadAndBounded looks at when segments are read.
@@ -395,37 +402,38 @@ func TestPassIsSpreadAndBounded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
-	t.Parallel()
-	r := newRig(t)
-	r.write(t, 8)
-	d := r.begin(0)
-	n := r.logs[0].Usage().SegmentsTotal
-	for i := range n {
-		if want := noon.Add(r.cfg.Period * time.Duration(i) / time.Duration(n)); r.clock.t.Before(want) || r.clock.t.Sub(want) > time.Second {
-			t.Errorf("segment %d of %d at %v, due at %v", i, n, r.clock.t, want)
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		r := newRig(t)
+		r.write(t, 8)
+		d := r.begin(0)
+		n := r.logs[0].Usage().SegmentsTotal
+		for i := range n {
+			if want := noon.Add(r.cfg.Period * time.Duration(i) / time.Duration(n)); r.clock.t.Before(want) || r.clock.t.Sub(want) > time.Second {
+				t.Errorf("segment %d of %d at %v, due at %v", i, n, r.clock.t, want)
+			}
+			r.clock.wait(t.Context(), d.step(t.Context()))
 		}
 		r.clock.wait(t.Context(), d.step(t.Context()))
-	}
-	r.clock.wait(t.Context(), d.step(t.Context()))
-	if d.pos.Last.IsZero() || d.pos.Bytes == 0 {
-		t.Fatalf("%+v", d.status.Load())
-	}
-	// Three periods later everything is due at once: now the budget bounds it.
-	r.cfg.BytesPerSecond = 256 * ashlar.KiB
-	r.clock.t = r.clock.t.Add(3 * r.cfg.Period)
-	begin, before, good := r.clock.t, r.devs[0].Counts().BytesRead, d.pos.Bytes
-	if age := begin.Sub(d.status.Load().Oldest); age < 3*r.cfg.Period {
-		t.Errorf("the oldest byte is %v old", age)
-	}
-	r.pass(t, 0)
-	read, took := r.devs[0].Counts().BytesRead-before, r.clock.t.Sub(begin)
-	t.Logf("%d bytes read for %d of good records in %v", read, d.pos.Bytes-good, took)
-	if rate := float64(read) / took.Seconds(); rate > 1.3*float64(r.cfg.BytesPerSecond) || rate < 0.7*float64(r.cfg.BytesPerSecond) {
-		t.Errorf("%.0f bytes a second, the budget is %d", rate, r.cfg.BytesPerSecond)
-	}
-	if age := r.clock.t.Sub(d.status.Load().Oldest); age > took {
-		t.Errorf("after a pass of %v the oldest byte is %v old", took, age)
-	}
+		if d.pos.Last.IsZero() || d.pos.Bytes == 0 {
+			t.Fatalf("%+v", d.status.Load())
+		}
+		// Three periods later everything is due at once: now the budget bounds it.
+		r.cfg.BytesPerSecond = 256 * ashlar.KiB
+		r.clock.t = r.clock.t.Add(3 * r.cfg.Period)
+		begin, before, good := r.clock.t, r.devs[0].Counts().BytesRead, d.pos.Bytes
+		if age := begin.Sub(d.status.Load().Oldest); age < 3*r.cfg.Period {
+			t.Errorf("the oldest byte is %v old", age)
+		}
+		r.pass(t, 0)
+		read, took := r.devs[0].Counts().BytesRead-before, r.clock.t.Sub(begin)
+		t.Logf("%d bytes read for %d of good records in %v", read, d.pos.Bytes-good, took)
+		if rate := float64(read) / took.Seconds(); rate > 1.3*float64(r.cfg.BytesPerSecond) || rate < 0.7*float64(r.cfg.BytesPerSecond) {
+			t.Errorf("%.0f bytes a second, the budget is %d", rate, r.cfg.BytesPerSecond)
+		}
+		if age := r.clock.t.Sub(d.status.Load().Oldest); age > took {
+			t.Errorf("after a pass of %v the oldest byte is %v old", took, age)
+		}
+	})
 }
 
 // TestRestartGoesOn stops in the middle of a pass with a bad piece known.
@@ -433,112 +441,119 @@ func TestRestartGoesOn(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
-	r := newRig(t)
-	r.write(t, 8)
-	r.stripes(func(s ashlar.Stripe, key string) {
-		if key == "k1" {
-			r.devs[0].Rot(r.place(t, s, 0)+10, 1, false)
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		r := newRig(t)
+		r.write(t, 8)
+		r.stripes(func(s ashlar.Stripe, key string) {
+			if key == "k1" {
+				r.devs[0].Rot(r.place(t, s, 0)+10, 1, false)
+			}
+		})
+		r.cfg.Report = nil // nobody repairs
+		d := r.begin(0)
+		for d.pos.Next < 8 {
+			r.clock.wait(t.Context(), d.step(t.Context()))
+		}
+		d.save()
+		again := r.begin(0)
+		if again.pos.Next != 8 || len(again.pos.Waiting) != 1 || *again.status.Load() != *d.status.Load() {
+			t.Fatalf("%+v\n%+v", *again.status.Load(), *d.status.Load())
+		}
+		before := r.devs[0].Counts().BytesRead
+		r.pass(t, 0)
+		if len(again.pos.Waiting) != 1 {
+			t.Errorf("%v waits", again.pos.Waiting)
+		}
+		rest := r.devs[0].Counts().BytesRead - before
+		r.pass(t, 0)
+		if all := r.devs[0].Counts().BytesRead - before - rest; rest*2 > all {
+			t.Errorf("the rest of a pass read %d bytes, a whole one %d", rest, all)
+		}
+		for name, b := range map[string][]byte{"cut": []byte(`{"version":1,`), "foreign": []byte(`{"version":1,"disk":"09000000000000000000000000000000"}`), "gone": nil} {
+			if err := os.WriteFile(again.path(), b, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if p := r.begin(0).pos; p.Next != 0 || !p.Since.Equal(r.clock.t) || p.Segments == 0 {
+				t.Errorf("%s: %+v", name, p)
+			}
 		}
 	})
-	r.cfg.Report = nil // nobody repairs
-	d := r.begin(0)
-	for d.pos.Next < 8 {
-		r.clock.wait(t.Context(), d.step(t.Context()))
-	}
-	d.save()
-	again := r.begin(0)
-	if again.pos.Next != 8 || len(again.pos.Waiting) != 1 || *again.status.Load() != *d.status.Load() {
-		t.Fatalf("%+v\n%+v", *again.status.Load(), *d.status.Load())
-	}
-	before := r.devs[0].Counts().BytesRead
-	r.pass(t, 0)
-	if len(again.pos.Waiting) != 1 {
-		t.Errorf("%v waits", again.pos.Waiting)
-	}
-	rest := r.devs[0].Counts().BytesRead - before
-	r.pass(t, 0)
-	if all := r.devs[0].Counts().BytesRead - before - rest; rest*2 > all {
-		t.Errorf("the rest of a pass read %d bytes, a whole one %d", rest, all)
-	}
-	for name, b := range map[string][]byte{"cut": []byte(`{"version":1,`), "foreign": []byte(`{"version":1,"disk":"09000000000000000000000000000000"}`), "gone": nil} {
-		if err := os.WriteFile(again.path(), b, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if p := r.begin(0).pos; p.Next != 0 || !p.Since.Equal(r.clock.t) || p.Segments == 0 {
-			t.Errorf("%s: %+v", name, p)
-		}
-	}
 }
 
 // TestUnwellDiskIsLeftAlone, whenever it begins to be unwell.
 func TestUnwellDiskIsLeftAlone(t *testing.T) {
-	r := newRig(t)
-	r.write(t, 4)
-	d := r.begin(0)
-	looks := 0
-	d.disk.Well = func() bool { looks++; return looks%4 != 0 } // never for a whole segment
-	for range 50 {
-		r.clock.wait(t.Context(), d.step(t.Context()))
-	}
-	d.disk.Well = func() bool { return false }
-	n := 0
-	for range 2 { // a read that was given up may reach the device behind the first steps
-		before := r.devs[0].Counts().Reads
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		r := newRig(t)
+		r.write(t, 4)
+		d := r.begin(0)
+		looks := 0
+		d.disk.Well = func() bool { looks++; return looks%4 != 0 } // never for a whole segment
 		for range 50 {
 			r.clock.wait(t.Context(), d.step(t.Context()))
 		}
-		n = r.devs[0].Counts().Reads - before
-	}
-	if n != 0 || d.pos.Now != (tally{}) || len(d.pos.Waiting) != 0 {
-		t.Errorf("%d reads, %+v", n, d.pos)
-	}
+		d.disk.Well = func() bool { return false }
+		n := 0
+		for range 2 { // a read that was given up may reach the device behind the first steps
+			before := r.devs[0].Counts().Reads
+			for range 50 {
+				r.clock.wait(t.Context(), d.step(t.Context()))
+			}
+			n = r.devs[0].Counts().Reads - before
+		}
+		if n != 0 || d.pos.Now != (tally{}) || len(d.pos.Waiting) != 0 {
+			t.Errorf("%d reads, %+v", n, d.pos)
+		}
+	})
 }
 
-// TestRemoveDoesNotWaitForAHungDisk runs the real goroutine on the real clock.
+// TestRemoveDoesNotWaitForAHungDisk runs the scrub's own goroutine, which no test steps.
 func TestRemoveDoesNotWaitForAHungDisk(t *testing.T) {
-	r := newRig(t)
-	r.ioTimeout = time.Hour // write opens the logs again
-	r.write(t, 4)
-	s := New(Config{Dir: r.cfg.Dir, Period: time.Millisecond, BytesPerSecond: ashlar.GiB})
-	t.Cleanup(s.Close)
-	id := ashlar.DiskID{1}
-	s.Add(Disk{ID: id, Name: "h/d0", Log: r.logs[0]})
-	await(t, "a full pass", func() bool { st, ok := s.Status(id); return ok && !st.Last.IsZero() && st.Bytes > 0 })
-	r.devs[0].Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.Hang})
-	faults := r.devs[0].Counts().Faults
-	await(t, "a hung read", func() bool { return r.devs[0].Counts().Faults > faults })
-	var removed atomic.Bool
-	go func() {
-		s.Remove(id)
-		removed.Store(true)
-	}()
-	await(t, "Remove, while the read still hangs", removed.Load)
-	if _, ok := s.Status(id); ok {
-		t.Error("it still has a status")
-	}
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		r := newRig(t)
+		r.ioTimeout = time.Hour // write opens the logs again
+		r.write(t, 4)
+		s := New(Config{Dir: r.cfg.Dir, Period: time.Millisecond, BytesPerSecond: ashlar.GiB})
+		t.Cleanup(s.Close)
+		id := ashlar.DiskID{1}
+		s.Add(Disk{ID: id, Name: "h/d0", Log: r.logs[0]})
+		await(t, "a full pass", func() bool { st, ok := s.Status(id); return ok && !st.Last.IsZero() && st.Bytes > 0 })
+		r.devs[0].Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.Hang})
+		faults := r.devs[0].Counts().Faults
+		await(t, "a hung read", func() bool { return r.devs[0].Counts().Faults > faults })
+		var removed atomic.Bool
+		go func() {
+			s.Remove(id)
+			removed.Store(true)
+		}()
+		await(t, "Remove, while the read still hangs", removed.Load)
+		if _, ok := s.Status(id); ok {
+			t.Error("it still has a status")
+		}
+	})
 }
 
 // TestWhatWasWrittenLastIsReadFirst damages a piece in a segment that the log names as
 // recent: it is reported within minutes, not when its turn comes.
 func TestWhatWasWrittenLastIsReadFirst(t *testing.T) {
-	t.Parallel()
-	r := newRig(t)
-	r.write(t, 6)
-	r.stripes(func(s ashlar.Stripe, key string) {
-		if key == "k5" && s.Offset == 0 {
-			at := r.place(t, s, 1)&^4095 + 128*ashlar.KiB
-			r.devs[1].Rot(at, at+4096, true)
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		r := newRig(t)
+		r.write(t, 6)
+		r.stripes(func(s ashlar.Stripe, key string) {
+			if key == "k5" && s.Offset == 0 {
+				at := r.place(t, s, 1)&^4095 + 128*ashlar.KiB
+				r.devs[1].Rot(at, at+4096, true)
+			}
+		})
+		d := r.begin(1)
+		d.disk.First = r.logs[1].Recent()
+		if len(d.disk.First) == 0 {
+			t.Fatal("no segment is recent")
+		}
+		for len(d.disk.First) > 0 {
+			d.step(t.Context())
+		}
+		if took := r.clock.now().Sub(noon); len(r.reports) != 1 || took > 10*time.Minute {
+			t.Errorf("%d pieces reported after %v", len(r.reports), took)
 		}
 	})
-	d := r.begin(1)
-	d.disk.First = r.logs[1].Recent()
-	if len(d.disk.First) == 0 {
-		t.Fatal("no segment is recent")
-	}
-	for len(d.disk.First) > 0 {
-		d.step(t.Context())
-	}
-	if took := r.clock.now().Sub(noon); len(r.reports) != 1 || took > 10*time.Minute {
-		t.Errorf("%d pieces reported after %v", len(r.reports), took)
-	}
 }

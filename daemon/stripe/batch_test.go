@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/internal/clocktest"
 	"ashlar/segment"
 	"ashlar/segment/simdev"
 )
@@ -25,7 +25,7 @@ func (d hardDisk) Flush() error {
 // TestTombstonesShareFlushes deletes as a page of the trash does: many objects at once, each
 // a moment after the one before.
 func TestTombstonesShareFlushes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.WithFakeClock(t, func(t *testing.T) {
 		r := newRig(t, 6)
 		r.m.Settings.StripeBytes = 32 * ashlar.KiB
 		for i, dev := range r.devs {

@@ -15,12 +15,15 @@ import (
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/piece"
 	"ashlar/daemon/wire"
+	"ashlar/internal/clocktest"
 	"ashlar/placement/topology"
 	"ashlar/segment"
+	"ashlar/segment/segmenttest"
 	"ashlar/segment/simdev"
 )
 
-// rig is a cluster of real logs on simulated devices, one for each host.
+// rig is a cluster of real logs on simulated devices, one for each host. It is for virtual time,
+// in which a loaded machine reaches none of its timeouts.
 type rig struct {
 	m      *topology.Map
 	devs   []*simdev.Device
@@ -31,7 +34,7 @@ type rig struct {
 }
 
 func newRig(t *testing.T, disks int) *rig {
-	r := &rig{dir: t.TempDir()}
+	r := &rig{dir: segmenttest.MemoryDir(t)}
 	r.m = &topology.Map{
 		Epoch:  1,
 		Groups: []topology.Group{{Moved: 1}}, Shards: []topology.Shard{{}},
@@ -90,58 +93,60 @@ func TestAcknowledgedSurvivesDeathAndPowerCuts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
-	r := newRig(t, 6)
-	seed := uint64(time.Now().UnixNano())
+	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
-	c := New(r.cfg)
-	var mu sync.Mutex
-	var acked []stored
-	refused := 0
-	var wg sync.WaitGroup
-	for client := range 4 {
-		wg.Go(func() {
-			rnd := rand.New(rand.NewPCG(seed, uint64(client)))
-			for n := range 12 {
-				key := fmt.Sprint("c", client, "-", n)
-				data := randomBytes(1+rnd.IntN(3_000_000)>>rnd.IntN(10), rnd.Uint64())
-				switch {
-				case client == 0 && n == 4:
-					r.devs[5].Kill() // one piece of each stripe fails from here on
-				case client == 1 && n == 9:
-					for _, d := range r.devs { // what was not flushed is lost or torn
-						d.Kill()
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		r := newRig(t, 6)
+		c := New(r.cfg)
+		var mu sync.Mutex
+		var acked []stored
+		refused := 0
+		var wg sync.WaitGroup
+		for client := range 4 {
+			wg.Go(func() {
+				rnd := rand.New(rand.NewPCG(seed, uint64(client)))
+				for n := range 12 {
+					key := fmt.Sprint("c", client, "-", n)
+					data := randomBytes(1+rnd.IntN(3_000_000)>>rnd.IntN(10), rnd.Uint64())
+					switch {
+					case client == 0 && n == 4:
+						r.devs[5].Kill() // one piece of each stripe fails from here on
+					case client == 1 && n == 9:
+						for _, d := range r.devs { // what was not flushed is lost or torn
+							d.Kill()
+						}
 					}
+					ext, err := c.WriteStripes(context.Background(), wire.WriteRequest{Key: key, Bytes: int64(len(data))}, bytes.NewReader(data))
+					mu.Lock()
+					if err == nil {
+						acked = append(acked, stored{key, data, ext})
+					} else if refused++; !ashlar.Is(err, ashlar.Unavailable) {
+						t.Error(err)
+					}
+					mu.Unlock()
 				}
-				ext, err := c.WriteStripes(context.Background(), wire.WriteRequest{Key: key, Bytes: int64(len(data))}, bytes.NewReader(data))
-				mu.Lock()
-				if err == nil {
-					acked = append(acked, stored{key, data, ext})
-				} else if refused++; !ashlar.Is(err, ashlar.Unavailable) {
-					t.Error(err)
-				}
-				mu.Unlock()
-			}
-		})
-	}
-	wg.Wait()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	c.Close(ctx)
-	for i, l := range r.logs {
-		r.stores[i].Remove(ashlar.DiskID{byte(i + 1)})
-		l.Close()
-		r.devs[i].Revive()
-		if i != 5 { // stays away
-			r.open(t, i, 1)
+			})
 		}
-	}
-	c = New(r.cfg)
-	defer c.Close(ctx)
-	lost := verify(t, c, acked)
-	t.Logf("%d acknowledged, %d refused, %d lost or changed", len(acked), refused, lost)
-	if len(acked) < 9 || lost > 0 {
-		t.Fail()
-	}
+		wg.Wait()
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		defer cancel()
+		c.Close(ctx)
+		for i, l := range r.logs {
+			r.stores[i].Remove(ashlar.DiskID{byte(i + 1)})
+			l.Close()
+			r.devs[i].Revive()
+			if i != 5 { // stays away
+				r.open(t, i, 1)
+			}
+		}
+		c = New(r.cfg)
+		defer c.Close(ctx)
+		lost := verify(t, c, acked)
+		t.Logf("%d acknowledged, %d refused, %d lost or changed", len(acked), refused, lost)
+		if len(acked) < 9 || lost > 0 {
+			t.Fail()
+		}
+	})
 }
 
 func verify(t *testing.T, c *Coordinator, acked []stored) (lost int) {
@@ -164,26 +169,28 @@ func verify(t *testing.T, c *Coordinator, acked []stored) (lost int) {
 
 // TestRotIsReadAround turns pages of two disks to zeros: every read is right.
 func TestRotIsReadAround(t *testing.T) {
-	r := newRig(t, 6)
-	c := New(r.cfg)
-	var acked []stored
-	for n := range 8 {
-		data := randomBytes(500_000+n*100_001, uint64(n))
-		ext, err := c.WriteStripes(t.Context(), wire.WriteRequest{Key: fmt.Sprint(n), Bytes: int64(len(data))}, bytes.NewReader(data))
-		if err != nil {
-			t.Fatal(err)
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		r := newRig(t, 6)
+		c := New(r.cfg)
+		var acked []stored
+		for n := range 8 {
+			data := randomBytes(500_000+n*100_001, uint64(n))
+			ext, err := c.WriteStripes(t.Context(), wire.WriteRequest{Key: fmt.Sprint(n), Bytes: int64(len(data))}, bytes.NewReader(data))
+			if err != nil {
+				t.Fatal(err)
+			}
+			acked = append(acked, stored{fmt.Sprint(n), data, ext})
 		}
-		acked = append(acked, stored{fmt.Sprint(n), data, ext})
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	c.Close(ctx) // all pieces have landed
-	for _, i := range []int{0, 4} {
-		r.devs[i].Rot(0, r.devs[i].Bytes(), true)
-	}
-	c = New(r.cfg)
-	defer c.Close(ctx)
-	if lost := verify(t, c, acked); lost > 0 {
-		t.Fatalf("%d of %d lost", lost, len(acked))
-	}
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		defer cancel()
+		c.Close(ctx) // all pieces have landed
+		for _, i := range []int{0, 4} {
+			r.devs[i].Rot(0, r.devs[i].Bytes(), true)
+		}
+		c = New(r.cfg)
+		defer c.Close(ctx)
+		if lost := verify(t, c, acked); lost > 0 {
+			t.Fatalf("%d of %d lost", lost, len(acked))
+		}
+	})
 }

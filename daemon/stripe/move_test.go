@@ -2,6 +2,7 @@ package stripe
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ashlar"
@@ -61,20 +62,22 @@ func TestReadsWhilePositionsMove(t *testing.T) {
 
 // TestSlowDiskBeforeIsReadAround: what the new disk lacks is on one that is late.
 func TestSlowDiskBeforeIsReadAround(t *testing.T) {
-	k := newCluster(t, 13)
-	data := randomBytes(4_000_000, 1)
-	ext := k.write(t, "k", data)
-	k.settled(t, 12)
-	k.move(3, 12)
-	k.disks[3].set(fault{delay: 20 * time.Second})
-	begin := time.Now()
-	for range 6 {
-		k.mustRead(t, "k", data, 0, len(data), ext)
-	}
-	if took := time.Since(begin); took > 10*time.Second { // half of one delay
-		t.Fatalf("six reads took %v", took)
-	}
-	if !k.c.slow.avoid(ashlar.DiskID{4}) || k.c.slow.avoid(ashlar.DiskID{13}) {
-		t.Error("the new disk was taken for the slow one")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, 13)
+		data := randomBytes(4_000_000, 1)
+		ext := k.write(t, "k", data)
+		k.settled(t, 12)
+		k.move(3, 12)
+		k.disks[3].set(fault{delay: 20 * time.Second})
+		begin := time.Now()
+		for range 6 {
+			k.mustRead(t, "k", data, 0, len(data), ext)
+		}
+		if took := time.Since(begin); took > 10*time.Second { // half of one delay
+			t.Fatalf("six reads took %v", took)
+		}
+		if !k.c.slow.avoid(ashlar.DiskID{4}) || k.c.slow.avoid(ashlar.DiskID{13}) {
+			t.Error("the new disk was taken for the slow one")
+		}
+	})
 }

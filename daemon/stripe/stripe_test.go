@@ -180,26 +180,28 @@ func TestMissingPiecesAreUnavailableNotNotFound(t *testing.T) {
 }
 
 func TestHungAndSlowDisksDoNotHoldReadsUp(t *testing.T) {
-	k := newCluster(t, 12)
-	data := randomBytes(4_000_000, 1)
-	ext := k.write(t, "k", data)
-	k.mustRead(t, "k", data, 0, len(data), ext)
-	k.settled(t, 12)
-	k.disks[0].set(fault{hang: true})
-	k.disks[3].set(fault{delay: 20 * time.Second})
-	begin := time.Now()
-	for range 4 {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, 12)
+		data := randomBytes(4_000_000, 1)
+		ext := k.write(t, "k", data)
 		k.mustRead(t, "k", data, 0, len(data), ext)
-	}
-	if took := time.Since(begin); took > 10*time.Second { // half of one delay
-		t.Fatalf("four reads took %v", took)
-	}
-	if !k.c.slow.avoid(ashlar.DiskID{1}) {
-		t.Error("the hung disk is still asked first")
-	}
-	small := k.write2(t, "small", randomBytes(1000, 2))
-	k.mustRead(t, "small", randomBytes(1000, 2), 0, 1000, small)
-	k.c.stop() // the put to the hung disk
+		k.settled(t, 12)
+		k.disks[0].set(fault{hang: true})
+		k.disks[3].set(fault{delay: 20 * time.Second})
+		begin := time.Now()
+		for range 4 {
+			k.mustRead(t, "k", data, 0, len(data), ext)
+		}
+		if took := time.Since(begin); took > 10*time.Second { // half of one delay
+			t.Fatalf("four reads took %v", took)
+		}
+		if !k.c.slow.avoid(ashlar.DiskID{1}) {
+			t.Error("the hung disk is still asked first")
+		}
+		small := k.write2(t, "small", randomBytes(1000, 2))
+		k.mustRead(t, "small", randomBytes(1000, 2), 0, 1000, small)
+		k.c.stop() // the put to the hung disk
+	})
 }
 
 // write2 writes where one disk of the group hangs: the quorum does not wait for it.
@@ -286,27 +288,29 @@ func TestTooFewDisksFailPromptlyAndLeaveNothing(t *testing.T) {
 }
 
 func TestDisksThatTheMapCallsDeadAreNotAsked(t *testing.T) {
-	k := newCluster(t, 12)
-	for _, i := range []int{0, 5} {
-		k.disks[i].set(fault{hang: true})
-		k.edit(func(m *topology.Map) { m.Disks[i].State = topology.DiskFailed })
-	}
-	data := randomBytes(1_000_000, 1)
-	begin := time.Now()
-	ext := k.write(t, "k", data)
-	k.mustRead(t, "k", data, 0, len(data), ext)
-	k.close()
-	if took := time.Since(begin); took > 10*time.Second {
-		t.Errorf("it took %v", took)
-	}
-	if len(k.missed) != 2 {
-		t.Errorf("%d pieces reported", len(k.missed))
-	}
-	k.edit(func(m *topology.Map) { m.Hosts[7].State = topology.HostDown })
-	r := &countingReader{}
-	if _, err := k.c.WriteStripes(t.Context(), wire.WriteRequest{Key: "k", Bytes: 1_000_000}, r); !ashlar.Is(err, ashlar.Unavailable) || r.n != 0 {
-		t.Errorf("below the quorum: %v after %d reads", err, r.n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, 12)
+		for _, i := range []int{0, 5} {
+			k.disks[i].set(fault{hang: true})
+			k.edit(func(m *topology.Map) { m.Disks[i].State = topology.DiskFailed })
+		}
+		data := randomBytes(1_000_000, 1)
+		begin := time.Now()
+		ext := k.write(t, "k", data)
+		k.mustRead(t, "k", data, 0, len(data), ext)
+		k.close()
+		if took := time.Since(begin); took > 10*time.Second {
+			t.Errorf("it took %v", took)
+		}
+		if len(k.missed) != 2 {
+			t.Errorf("%d pieces reported", len(k.missed))
+		}
+		k.edit(func(m *topology.Map) { m.Hosts[7].State = topology.HostDown })
+		r := &countingReader{}
+		if _, err := k.c.WriteStripes(t.Context(), wire.WriteRequest{Key: "k", Bytes: 1_000_000}, r); !ashlar.Is(err, ashlar.Unavailable) || r.n != 0 {
+			t.Errorf("below the quorum: %v after %d reads", err, r.n)
+		}
+	})
 }
 
 type countingReader struct{ n int }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"ashlar"
@@ -13,6 +12,7 @@ import (
 	"ashlar/daemon/meta/metatest"
 	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/wire"
+	"ashlar/internal/clocktest"
 	"ashlar/segment"
 )
 
@@ -30,7 +30,7 @@ func TestTrashOfLargeObjectsSharesFlushes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.WithFakeClock(t, func(t *testing.T) {
 		const objects, stripes = 1000, 2
 		r, code := newRig(t, 12), ashlar.Code{K: 8, M: 4}
 		for i, dev := range r.devs {
