@@ -13,6 +13,7 @@ import (
 	"ashlar/daemon/client"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/internal/race/racetest"
 	placeclient "ashlar/placement/client"
 	"ashlar/s3gw"
 	"ashlar/s3gw/iam"
@@ -93,7 +94,7 @@ func noTell(s meta.Store) meta.Store                    { return s }
 func rounds(t *testing.T, all []*S3, seed uint64, live int, between func()) []Finding {
 	t.Helper()
 	for begin := time.Now(); time.Since(begin) < plantedBound; seed++ {
-		load := &Load{Seed: seed, Clients: 16, Live: live, Gateways: all}
+		load := &Load{Seed: seed, Clients: racetest.Scaled(16, 8), Live: live, Gateways: all}
 		stop := make(chan struct{})
 		var wg sync.WaitGroup
 		wg.Go(func() { load.Run(math.MaxInt, stop) })
@@ -273,7 +274,9 @@ func TestFindsReadFromDeposedLeader(t *testing.T) {
 			mend()
 		}
 	})
+	m.mu.Lock() // the gateways' jobs still read
 	t.Logf("%d reads were answered from memory", m.served)
+	m.mu.Unlock()
 	if len(found) == 0 {
 		t.Fatal("reads from deposed leaders were not found")
 	}

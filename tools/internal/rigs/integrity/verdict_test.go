@@ -91,14 +91,14 @@ func newHealthRun(t *testing.T, seed uint64, scrub, missing time.Duration) *heal
 }
 
 // load writes, overwrites and deletes objects until ctx ends, some a second.
-func (v *healthRun) load(ctx context.Context) {
+func (v *healthRun) load(ctx context.Context, rng *rand.Rand) {
 	for ctx.Err() == nil {
 		v.seq++
-		o := clustertest.Object{Key: fmt.Sprint("o", v.rng.IntN(60)), Seq: v.seq}
-		o.Body = clustertest.Content(19, o.Key, o.Seq, 1+v.rng.IntN([]int{4000, 300_000, 2_000_000}[v.rng.IntN(3)]))
+		o := clustertest.Object{Key: fmt.Sprint("o", rng.IntN(60)), Seq: v.seq}
+		o.Body = clustertest.Content(19, o.Key, o.Seq, 1+rng.IntN([]int{4000, 300_000, 2_000_000}[rng.IntN(3)]))
 		call, end := context.WithTimeout(context.Background(), clustertest.RequestBound)
 		var err error
-		if remove := v.rng.IntN(8) == 0; remove {
+		if remove := rng.IntN(8) == 0; remove {
 			if _, err = v.client.DeleteObject(call, &s3.DeleteObjectInput{Bucket: aws.String(clustertest.BucketName), Key: &o.Key}); err == nil {
 				delete(v.objects, o.Key)
 			}
@@ -187,7 +187,8 @@ func (v *healthRun) round(faults int) {
 	ctx, stop := context.WithCancel(v.Context())
 	var all, load sync.WaitGroup
 	var count sync.Mutex
-	load.Go(func() { v.load(ctx) })
+	ofLoad := rand.New(rand.NewPCG(v.rng.Uint64(), 0))
+	load.Go(func() { v.load(ctx, ofLoad) })
 	for range faults {
 		rng := rand.New(rand.NewPCG(v.rng.Uint64(), 0))
 		time.Sleep(time.Duration(rng.IntN(2000)) * time.Millisecond)
