@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	placeclient "ashlar/placement/client"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
@@ -62,18 +63,14 @@ func TestMoveOverToTLS(t *testing.T) {
 		for _, r := range roles {
 			for _, name := range r.names {
 				restartWith(t, p, place, r.role, name, mode)
+				load.awaitRounds(1) // on a slow machine, one restart after the other would hold up the same round
 				if t.Failed() {
 					t.Fatalf("after %s got %s", name, mode)
 				}
 			}
 		}
 	}
-	before := load.rounds()
-	for end := time.Now().Add(clustertest.RequestBound); load.rounds() < before+2; time.Sleep(dev.PollEvery) {
-		if time.Now().After(end) {
-			t.Fatal("objects are written no more")
-		}
-	}
+	load.awaitRounds(2)
 	askPorts(t, p, func(name, _ string) bool { return name[0] == 'g' })
 	t.Logf("%d objects were written and read meanwhile", load.rounds())
 }
@@ -163,6 +160,13 @@ func (tr *traffic) rounds() int {
 	return tr.done
 }
 
+// awaitRounds waits until n more rounds have ended, or the test has failed. A round that takes too long fails it.
+func (tr *traffic) awaitRounds(n int) {
+	for want := tr.rounds() + n; tr.rounds() < want && !tr.t.Failed(); {
+		time.Sleep(dev.PollEvery)
+	}
+}
+
 func (tr *traffic) run(ctx context.Context) {
 	for n := 1; ctx.Err() == nil; n++ {
 		key, size := fmt.Sprint("o", n%20), 1000
@@ -181,7 +185,7 @@ func (tr *traffic) run(ctx context.Context) {
 		tr.mu.Lock()
 		tr.done = n
 		tr.mu.Unlock()
-		time.Sleep(5 * dev.PollEvery)
+		time.Sleep(racetest.Scaled(5*dev.PollEvery, 500*time.Millisecond)) // the services that start need CPU too
 	}
 }
 
