@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
 )
@@ -34,12 +35,12 @@ func startDevCluster(t *testing.T) (check func(t *testing.T, client string)) {
 	return func(t *testing.T, client string) {
 		o := options{
 			endpoint: cluster.S3(), accessKey: cfg.AccessKey, secretKey: cfg.SecretKey,
-			rclone: "rclone", treeFiles: 1010, only: client, queue: dev.WebhookARN, scratch: segmenttest.MemoryDir(t),
+			rclone: "rclone", treeFiles: racetest.Scaled(1010, 110), only: client, queue: dev.WebhookARN, scratch: segmenttest.MemoryDir(t),
 			fileMiB: 40, // three parts of 16 MiB, or more of a smaller size
 		}
 		switch client {
 		case "minio-js", "aws-sdk-go-v2": // parts of 64 MiB, and a single PUT
-			o.fileMiB = 100
+			o.fileMiB = racetest.Scaled(100, 70)
 		}
 		failed, err := run(t.Context(), o, testLog{t})
 		if err != nil || failed > 0 {

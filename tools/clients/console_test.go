@@ -12,12 +12,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
 )
 
 var (
-	consoleKeys  = flag.Int("console-keys", 1100, "keys that TestConsole selects, from 400 to 100,000")
+	consoleKeys  = flag.Int("console-keys", racetest.Scaled(1100, 400), "keys that TestConsole selects, from 400 to 100,000")
 	consoleShots = flag.String("console-shots", "", "`folder` for the screenshots of TestConsole, which then checks every page at both widths")
 )
 

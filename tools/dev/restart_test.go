@@ -18,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
@@ -115,21 +116,23 @@ func TestKillAll(t *testing.T) {
 			t.Parallel()
 			cfg := clustertest.Config(t)
 			args := []string{"dev", "--json", "--dir", cfg.Dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--disks", "2", "--disk-size", "512MiB"}
+			args = append(args, racetest.Scaled(nil, []string{"--hosts", "1", "--members", "1"})...)
+			children := 0
 			if form == "processes" {
-				args = append(args, "--processes")
+				args, children = append(args, "--processes"), racetest.Scaled(13, 6)
 			}
 			first := startCommand(t, cfg, args)
 			objects := clustertest.Samples(5, "killed")
 			client := clustertest.S3Client(t, first.S3, cfg)
 			clustertest.MakeBucket(t, client)
 			clustertest.PutAll(t, client, objects)
-			first.killTree(t, form == "processes")
+			first.killTree(t, children)
 
 			second := startCommand(t, cfg, args)
 			client = clustertest.S3Client(t, second.S3, cfg)
 			clustertest.CheckAll(t, client, objects, "after kill -9 of everything")
 			clustertest.PutAll(t, client, clustertest.Samples(6, "later"))
-			second.killTree(t, form == "processes")
+			second.killTree(t, children)
 		})
 	}
 }
@@ -175,11 +178,11 @@ func startCommand(t *testing.T, cfg dev.Config, args []string) *command {
 
 // killTree kills the command and waits until its children are gone as well:
 // they must not outlive it.
-func (c *command) killTree(t *testing.T, children bool) {
+func (c *command) killTree(t *testing.T, children int) {
 	t.Helper()
 	pids := childrenOf(c.cmd.Process.Pid)
-	if want := map[bool]int{true: 13, false: 0}[children]; len(pids) != want {
-		t.Errorf("%d children, want %d", len(pids), want)
+	if len(pids) != children {
+		t.Errorf("%d children, want %d", len(pids), children)
 	}
 	if err := c.cmd.Process.Kill(); err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	placeclient "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/tools/dev"
@@ -22,7 +23,7 @@ import (
 func TestStatus(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
-	cfg.MissingAfter = clustertest.MissingSoon
+	cfg.MissingAfter, cfg.Members = clustertest.MissingSoon, racetest.Scaled(5, 3)
 	p := clustertest.StartMany(t, cfg)
 	client := clustertest.S3Client(t, p.S3(), cfg)
 	clustertest.MakeBucket(t, client)

@@ -38,7 +38,7 @@ const progressEvery = 30 * time.Second
 
 func TestMain(m *testing.M) {
 	longest := []string{"TestLinear", "TestTwoSites", "TestPositionOutlivesItsReplicas", "TestTwoSitesFindALostChange"}
-	devtest.AloneUnderDetector(longest...)
+	devtest.AloneUnderDetector(append(longest, "TestFindsReadFromDeposedLeader")...)
 	os.Exit(devtest.MainOfClusters(m, 3, longest...))
 }
 

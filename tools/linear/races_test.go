@@ -100,7 +100,7 @@ func TestRaces(t *testing.T) {
 }
 
 // raceWidth is how many keys are raced for at a time.
-const raceWidth = 4
+var raceWidth = racetest.Scaled(4, 1)
 
 func raceCreations(t *testing.T, all []*S3) {
 	var mu sync.Mutex
@@ -133,7 +133,7 @@ func raceCreations(t *testing.T, all []*S3) {
 }
 
 // How many keys are updated, and how often each.
-const generations, updatedKeys = 10, 4
+var generations, updatedKeys = racetest.Scaled(10, 4), racetest.Scaled(4, 2)
 
 func raceUpdates(t *testing.T, all []*S3) {
 	var sum outcomes
@@ -162,7 +162,7 @@ func raceUpdates(t *testing.T, all []*S3) {
 	t.Logf("%d racing PUTs with If-Match in each of %d generations of %d keys: %v", racers, generations, updatedKeys, sum)
 }
 
-const completedKeys = 10
+var completedKeys = racetest.Scaled(10, 2)
 
 // raceCompletions races completions of different uploads of one key, of which
 // half demand that nothing is there.

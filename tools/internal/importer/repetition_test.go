@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ashlar/internal/race/racetest"
 )
 
 func TestOneUndoCoversAnInterruptedRunAndItsRepetition(t *testing.T) {
@@ -12,7 +14,7 @@ func TestOneUndoCoversAnInterruptedRunAndItsRepetition(t *testing.T) {
 		t.Skip("takes over a second")
 	}
 	t.Parallel()
-	for n := int64(1); ; n += 3 {
+	for n := int64(1); ; n += racetest.Scaled[int64](3, 11) {
 		from, to := storeWith(t, "old", false, "removed", "replaced", "stays"), gateway(t, "aws")
 		from.do("PUT", "gone", "")
 		from.versioning("gone", "Enabled")

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/tools/identity"
 )
@@ -223,7 +224,7 @@ func TestAnInterruptedRemovalOrUndoLosesNothing(t *testing.T) {
 		t.Skip("takes over a second")
 	}
 	t.Parallel()
-	for n, finished := int64(1), false; !finished; n++ {
+	for n, finished := int64(1), false; !finished; n += racetest.Scaled[int64](1, 4) {
 		from, to := storeWith(t, "old", false, "stays"), gateway(t, "aws")
 		from.do("PUT", "gone", "")
 		from.versioning("gone", "Enabled")

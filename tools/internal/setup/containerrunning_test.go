@@ -18,10 +18,11 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta/backup"
 	"ashlar/diskmgr"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 )
 
-var instructionSeeds = flag.Uint64("order-seeds", 25, "seeds for each kind of interruption of the containers' orders")
+var instructionSeeds = flag.Uint64("order-seeds", racetest.Scaled[uint64](25, 4), "seeds for each kind of interruption of the containers' orders")
 
 const never = -1
 

@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"ashlar/internal/race/racetest"
 )
 
 // TestMain raises the default of -parallel, because the tests that start services mostly wait.
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "6"); err != nil {
+	if err := flag.Set("test.parallel", racetest.Scaled("6", "2")); err != nil {
 		panic(err)
 	}
 	// Every gateway registers the same metrics. This registerer discards them.

@@ -3,10 +3,12 @@ package integrity
 import (
 	"testing"
 
+	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
 )
 
 func TestMain(m *testing.M) {
+	devtest.AloneUnderDetector("TestVerdictIsTrue")
 	clustertest.MainOnSmallServers(m,
 		"TestReportAndDisksAgree",
 		"TestAnObjectWithNoPieceLeftIsNamed",

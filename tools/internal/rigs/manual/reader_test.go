@@ -24,7 +24,10 @@ var (
 )
 
 // In memory, the status does not report how full the disk of this machine is.
-func TestMain(m *testing.M) { clustertest.MainOnSmallServers(m, "TestPages") }
+func TestMain(m *testing.M) {
+	devtest.AloneUnderDetector("TestPages")
+	clustertest.MainOnSmallServers(m, "TestPages")
+}
 
 const (
 	repository = "../../../.."

@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
@@ -77,13 +78,13 @@ func TestClusterGrowsAndShrinks(t *testing.T) {
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)
 	var objects []clustertest.Object
-	for i := range 4 {
+	for i := range racetest.Scaled(4, 1) {
 		objects = append(objects, clustertest.Samples(uint64(i), fmt.Sprint("grow", i))...)
 	}
 	clustertest.PutAll(t, g, objects)
 	in := clustertest.Inspect(c)
 	ctx := t.Context()
-	stop := busy(t, g, objects, 500*time.Millisecond)
+	stop := busy(t, g, objects, racetest.Scaled(500*time.Millisecond, 2*time.Second))
 
 	if err := c.Add(ctx, "b3", 0); err != nil {
 		t.Fatal(err)

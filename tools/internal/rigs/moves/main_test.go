@@ -8,7 +8,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	devtest.AloneUnderDetector("TestMoverIsKilled")
+	devtest.AloneUnderDetector("TestMoverIsKilled", "TestClusterGrowsAndShrinks")
 	clustertest.MainOnSmallServers(m,
 		"TestClusterGrowsAndShrinks",
 		"TestMoverTargetFillsUp",

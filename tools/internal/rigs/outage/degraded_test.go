@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
@@ -33,7 +34,7 @@ func TestDegraded(t *testing.T) {
 		zones, hosts, disks, zonesDown int
 		shortStripes                   bool
 	}{
-		{ashlar.Code{K: 4, M: 2}, 3, 2, 4, 3, true},
+		{ashlar.Code{K: 4, M: 2}, 3, 2, 4, racetest.Scaled(3, 1), true},
 		{ashlar.Code{K: 8, M: 4}, 3, 2, 2, 1, false},
 		{ashlar.Code{K: 1, M: 2}, 3, 2, 1, 1, true},
 	} {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/health"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
@@ -26,7 +27,7 @@ func TestDisksDieForGood(t *testing.T) {
 	c := clustertest.StartOne(t, cfg)
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)
-	objects := clustertest.ManySamples(4, "heal")
+	objects := clustertest.ManySamples(racetest.Scaled(4, 1), "heal")
 	clustertest.PutAll(t, g, objects)
 	devtest.AwaitHealthy(t, clustertest.HealBound, c.Status)
 	in := clustertest.Inspect(c)

@@ -15,13 +15,14 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
 )
 
 // sample is what runs without flags, the longest cases first.
-var sample = strings.Join([]string{
+var sample = []string{
 	"1of1-running-meta+placement+config+device",
 	"2of3-running-meta+placement",
 	"3of3-running-index+meta+placement+config+device",
@@ -29,10 +30,10 @@ var sample = strings.Join([]string{
 	"1of1-running-meta+placement",
 	"1of1-running-device",
 	"1of1-running-index+meta+placement",
-}, ",")
+}
 
 var (
-	caseList = flag.String("snapshots.cases", sample, "all, or a list of numbers, ranges such as 1-31, and names such as '2of3-running-*'")
+	caseList = flag.String("snapshots.cases", strings.Join(racetest.Scaled(sample, sample[:4]), ","), "all, or a list of numbers, ranges such as 1-31, and names such as '2of3-running-*'")
 	seed     = flag.Uint64("snapshots.seed", 1, "selects the servers, the devices, the changes and the objects")
 	atOnce   = flag.Int("snapshots.parallel", devtest.AtOnce(5), "cases that run at once")
 	program  = flag.String("snapshots.program", "", "absolute path of the ashlar binary (default: that of this tree)")
