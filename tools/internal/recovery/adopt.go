@@ -122,7 +122,7 @@ func (r *Run) savedFork(m *topology.Map, id ashlar.ShardID) *fork {
 
 // savedForks returns the shards whose recovery is not complete until their saved rows are added.
 func (r *Run) savedForks(m *topology.Map) (ids []ashlar.ShardID) {
-	for i := range m.Shards {
+	for i := range max(len(m.Shards), int(m.Restore.Shards)) { // a restored map lists none until the daemons join
 		// The rows can be added even if the fork's own file cannot be read.
 		if _, err := os.Stat(r.forkFile(m, ashlar.ShardID(i), "json")); !errors.Is(err, fs.ErrNotExist) {
 			ids = append(ids, ashlar.ShardID(i))

@@ -65,6 +65,8 @@ type cluster struct {
 	damagedStore map[ashlar.HostID]bool
 	olderRelease map[ashlar.HostID]bool
 	pins         map[ashlar.RequestID][]meta.Row
+	// writes are those of objects whose pieces the disks have.
+	writes []ashlar.WriteID
 
 	// calls names every call of the quorum or a host, and orders those that have changed the cluster.
 	calls, orders []string
@@ -166,6 +168,8 @@ func (c *cluster) later(d time.Duration, change func()) {
 type command struct {
 	shards         []ashlar.ShardID
 	dryRun, accept bool
+	// prepared is what Prepare has found, if that has run before the quorum was started.
+	prepared *Findings
 }
 
 func (c *cluster) run(cmd command) (*Report, error) { return c.runUntil(c.Context(), cmd) }
@@ -186,6 +190,7 @@ func (c *cluster) runUntil(ctx context.Context, cmd command) (*Report, error) {
 		defer c.mu.Unlock()
 		return c.enter(ctx, "start hosts")
 	}}
+	r.prepared = cmd.prepared
 	ctx, cancel := context.WithTimeout(ctx, time.Hour)
 	defer cancel()
 	report, err := r.Recover(ctx, cmd.shards)

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,6 +24,9 @@ const (
 	// electionTakes is the time after which a surviving replica serves.
 	electionTakes = 5 * time.Second
 )
+
+// errRestoring ends a recovery of everything where it would begin to change the quorum.
+var errRestoring error = ashlar.E("quorum", "", ashlar.Full, errors.New("a restore was requested"))
 
 // fakeQuorum is the connection to the placement quorum. It erases the replicas that it drops at once.
 type fakeQuorum struct{ c *cluster }
@@ -67,6 +71,8 @@ func (q fakeQuorum) Invoke(ctx context.Context, _ string, request, reply any, _ 
 			st.Placement.Leader = "p1"
 			return st
 		})
+	case *secure.RestoreReply:
+		err = cmp.Or(c.enter(ctx, "restore"), errRestoring)
 	case *secure.HostsReply:
 		reply.Hosts, err = respond("hosts", func() any { return c.hostStates })
 	case *secure.ShardsReply:

@@ -242,13 +242,19 @@ func (s *storedStripe) read() ([]byte, error) {
 
 // set returns the journal as a recovery reads it while no daemon runs.
 func (c *cluster) set() *journalread.Set {
-	stripes, set := slices.Clone(c.stripes), &journalread.Set{}
-	disk := Disk{read: func(_ context.Context, i int) ([]byte, error) { return stripes[i].read() }}
+	set := &journalread.Set{}
+	add(set, []Disk{c.disk()})
+	return set
+}
+
+// disk returns that of h1, which has the journal.
+func (c *cluster) disk() Disk {
+	stripes := slices.Clone(c.stripes)
+	disk := Disk{ID: diskOf(1), Cluster: c.m.Cluster, read: func(_ context.Context, i int) ([]byte, error) { return stripes[i].read() }}
 	for _, s := range stripes {
 		disk.Pieces = append(disk.Pieces, s.piece())
 	}
-	add(set, []Disk{disk})
-	return set
+	return disk
 }
 
 // serve lets the shard serve with the present rows.
