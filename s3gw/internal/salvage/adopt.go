@@ -26,9 +26,10 @@ import (
 // the disks already. Versions keep their ids, so the result is the same in any order and after any
 // number of repetitions. It may run beside gateways.
 type Adopter struct {
-	s          *Service
-	references *references.Finder
-	manifests  keptManifests
+	s           *Service
+	references  *references.Finder
+	manifests   keptManifests
+	countPieces PieceCounter
 }
 
 // NewAdopter returns an Adopter. Its user calls Prepare for all rows, then RepairBuckets, and then Add
@@ -82,10 +83,10 @@ func (a *Adopter) Locate(ctx context.Context, r meta.Row) (bucket string, at met
 // ErrNotAdopted says that a version does not fit the bucket as it is now.
 var ErrNotAdopted = errors.New("it cannot be added")
 
-// Add adds the version in an object row, unless a later write has replaced it. If the key has it, only its
-// lock is added. It ignores other rows, and is safe for concurrent use. Errors: ErrNotAdopted.
+// Add adds the version in an object row, unless a later write has replaced it. If the key has it, that gets only
+// its lock, and its extents in place of freed ones. It ignores other rows, and is safe for concurrent use. Errors: ErrNotAdopted.
 func (a *Adopter) Add(ctx context.Context, r meta.Row) error {
-	return a.change(ctx, r, func(ch *keytxn.Change, version keytxn.Version) error { return adopt(ctx, ch, version) })
+	return a.change(ctx, r, func(ch *keytxn.Change, version keytxn.Version) error { return a.adopt(ctx, ch, version) })
 }
 
 // Differs reports whether the key has the version in an object row with other pieces, keys, tags or grants, which
@@ -113,16 +114,24 @@ func (a *Adopter) Renew(ctx context.Context, outdated, latest meta.Row) error {
 		if err != nil {
 			return err
 		}
-		m := inPlaceOf(version.Row, found.Row)
-		if !proto.Equal(inPlaceOf(was, found.Row), found.Row) || proto.Equal(m, found.Row) {
+		m, expected := inPlaceOf(version.Row, found.Row), inPlaceOf(was, found.Row)
+		if slices.Equal(found.Extents, version.Extents) { // Add may have given them to the outdated row
+			m.Manifest, expected.Manifest, expected.Extents = found.Row.Manifest, found.Row.Manifest, found.Row.Extents
+		}
+		if !proto.Equal(expected, found.Row) || proto.Equal(m, found.Row) {
 			return storeerr.ErrNothing
 		}
-		current := bytes.Equal(m.Version, ch.Current.Row.Version)
-		if ch.Tally(found.Row, current, -1); len(found.Row.Manifest) > 0 {
-			ch.Deletes = append(ch.Deletes, ch.Partition.Manifest(found.Row.Manifest))
-		}
-		return store(ch, m, version, current)
+		return replace(ch, found.Row, m, version)
 	})
+}
+
+// replace stores the row m, with the content of a version, in place of another row of that version.
+func replace(ch *keytxn.Change, was, m *row.Object, version keytxn.Version) error {
+	current := bytes.Equal(m.Version, ch.Current.Row.Version)
+	if ch.Tally(was, current, -1); len(was.Manifest) > 0 {
+		ch.Deletes = append(ch.Deletes, ch.Partition.Manifest(was.Manifest))
+	}
+	return store(ch, m, version, current)
 }
 
 // inPlaceOf returns a copy of a version's row with the lock of another, and with what that has from its position.
@@ -176,14 +185,14 @@ func (a *Adopter) change(ctx context.Context, r meta.Row, fn func(*keytxn.Change
 }
 
 // adopt puts a version where its id belongs. storeerr.ErrNothing says that there is nothing to do.
-func adopt(ctx context.Context, ch *keytxn.Change, version keytxn.Version) error {
+func (a *Adopter) adopt(ctx context.Context, ch *keytxn.Change, version keytxn.Version) error {
 	m, cur := proto.CloneOf(version.Row), ch.Current.Row
 	m.NullAt, m.DueNs = nil, 0
 	if !m.NullVersion && ch.Versioning == row.Bucket_NEVER {
 		return storeerr.ErrBucketState
 	}
 	if found, err := ch.ByID(ctx, row.VersionID(m.Version)); err == nil {
-		return adoptLock(ch, found.Row, rowconv.LockOf(m.Lock, m.ModifiedNs))
+		return a.join(ctx, ch, found, version)
 	} else if err != storeerr.ErrNothing {
 		return err
 	}
@@ -214,15 +223,24 @@ func store(ch *keytxn.Change, m *row.Object, version keytxn.Version, onTop bool)
 	return ch.Write(ch.Partition.OldObject(ch.Key, row.VersionID(m.Version)), m)
 }
 
-// adoptLock gives a version that both histories have the protection of both.
-func adoptLock(ch *keytxn.Change, m *row.Object, other rowconv.Lock) error {
+// join gives a version that both histories have the protection of both, and extents that are not freed.
+func (a *Adopter) join(ctx context.Context, ch *keytxn.Change, found, other keytxn.Version) error {
+	m := proto.CloneOf(found.Row)
 	own := rowconv.LockOf(m.Lock, m.ModifiedNs)
-	joined := rowconv.JoinLocks(own, other, time.Now())
-	if joined == own {
-		return storeerr.ErrNothing
+	joined := rowconv.JoinLocks(own, rowconv.LockOf(other.Row.Lock, other.Row.ModifiedNs), time.Now())
+	if joined != own {
+		m.Lock = rowconv.RowLock(joined)
 	}
-	m = proto.CloneOf(m)
-	if m.Lock = rowconv.RowLock(joined); bytes.Equal(m.Version, ch.Current.Row.Version) {
+	extents := a.usableExtents(ctx, ch, found, other)
+	switch {
+	case ctx.Err() != nil: // the disks have not been asked
+		return context.Cause(ctx)
+	case !slices.Equal(extents, found.Extents):
+		found.Extents = extents
+		return replace(ch, found.Row, m, found)
+	case joined == own:
+		return storeerr.ErrNothing
+	case bytes.Equal(m.Version, ch.Current.Row.Version):
 		return ch.StoreCurrent(m)
 	}
 	return ch.Write(ch.Partition.OldObject(ch.Key, row.VersionID(m.Version)), m)

@@ -186,6 +186,7 @@ func readRows(path string, id ashlar.ShardID, fn func(meta.Row) error) error {
 // after all objects are added, and the cluster map is told last, so an interrupted run repeats the rest.
 func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err error) {
 	m, adopter := r.Place.Map(), store.NewAdopter(rows)
+	adopter.CountPiecesWith(r.countPieces)
 	ids := r.savedForks(m)
 	for _, id := range ids {
 		if err := r.savedRows(m, id, func(saved meta.Row) error { return adopter.Prepare(ctx, saved) }); err != nil {

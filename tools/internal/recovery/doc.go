@@ -45,7 +45,8 @@
 // each key's newest version becomes its current one (versionorder.go). If a gap has the copy of a split, the objects
 // come from the journal of its source (moved.go). They are saved in WorkDir, and splits wait until they are
 // added (repairs.go). The same is done if the lost end of a journal has the copy (arrivals.go), or that of
-// the directory has the switch (departures.go).
+// the directory has the switch (departures.go). Gateways of version 4 do not wait, so such a recovery is rejected
+// while one runs (Run.checkGateways). Nothing stops one that starts later.
 //
 // Both procedures end in report.go. The shards may be complete up to different times, so it makes them
 // agree about each bucket, and adds the rows of a second history. It then runs a data check, which names
@@ -69,7 +70,8 @@
 //  3. The shard continues with the forgotten history, from its replica or its journal.
 //  4. The saved rows are added by ordinary transactions. Versions keep their ids, so the later write of an
 //     object key wins. A version that both have gets the legal hold and the longer retention of either,
-//     in compliance mode if either still is.
+//     in compliance mode if either still is. It takes the saved pieces only if its own are freed (freed.go).
+//     Of the rows that a split has left in two slots, that of the serving one is added first (slotroles.go).
 //  5. The recovery is removed from the cluster map, and only then its id from WorkDir. Otherwise a repeated
 //     run would take the entry in the map for that of another recovery.
 //

@@ -80,6 +80,15 @@ func (h fakeHost) GetPiece(ctx context.Context, r wire.PieceRange, dst []byte) e
 	return err
 }
 
+func (h fakeHost) HasPieces(ctx context.Context, _ ashlar.DiskID, ids []wire.PieceID) (has []bool, _ error) {
+	h.c.mu.Lock()
+	defer h.c.mu.Unlock()
+	for _, id := range ids {
+		has = append(has, slices.Contains(h.c.writes, id.Stripe.Write()))
+	}
+	return has, h.enter(ctx, fmt.Sprintf("has pieces h%d %d", h.id, ids[0].Stripe.Write()))
+}
+
 func (h fakeHost) CountStripes(context.Context, wire.CountRequest) (wire.Count, error) {
 	return wire.Count{Ended: time.Now(), RowsChecked: true}, nil
 }

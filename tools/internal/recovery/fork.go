@@ -47,6 +47,8 @@ type fork struct {
 	// added are the rows to add, of the history that the shard does not continue with. Manifests has those
 	// of their objects that are older than the fork.
 	added, manifests rowSource
+	// guards has those of the history whose rows are added, among other rows.
+	guards rowSource
 	// source is how far the replica or the journal is from which they are read.
 	source journal.Mark
 }
@@ -263,14 +265,15 @@ func (k *fork) precedes(j *journalread.Shard) bool { return j.BaseSession() > k.
 
 // addJournal adds the rows of a journal of the forgotten history.
 func (f *Findings) addJournal(ctx context.Context, k *fork, j *journalread.Shard) {
-	k.Swapped, k.added = true, adoptable(f.journalRows(ctx, j))
+	k.guards = f.journalRows(ctx, j)
+	k.Swapped, k.added = true, adoptable(k.guards)
 	k.source = journal.Mark{Session: j.EndSession(), Index: j.End()}
 }
 
 // addReplica adds the rows that a replica of the forgotten history has written since the fork, and returns the loss.
 func (r *Run) addReplica(ctx context.Context, id ashlar.ShardID, k *fork, v replica) (loss string) {
 	rows := r.replicaRows(ctx, id, v)
-	k.manifests = rows
+	k.manifests, k.guards = rows, rows
 	// The versions of another log do not tell what was written since, so all its rows are added.
 	if !k.importedIn(v.Lineage) {
 		rows = writtenAfter(k.At.From.Index, rows)
@@ -399,7 +402,7 @@ func (r *Run) examineFork(ctx context.Context, f *Findings, set *journalread.Set
 	}
 	if d.added > 0 {
 		k.added = (&difference{at: d.at, own: d.own, other: d.other}).compare // a second pass yields the rows
-		k.source = own.end()
+		k.guards, k.source = d.own, own.end()
 	}
 	k.Losses = append(k.Losses, d.losses(id)...)
 	return k.conclude(e, step)

@@ -26,14 +26,11 @@ const (
 
 var errPastGuards = errors.New("no guard follows")
 
-// slotRoles returns the roles that the slots have in the history whose rows are added. It finds none if the fork is
-// Swapped, because k.manifests may then be of the other history. The lost changes of such a fork are listed.
+// slotRoles returns the roles that the slots have in the history whose rows are added. If only its changes since the fork
+// are known, a slot whose guard is older has none. That is still below a target that has begun to serve since.
 func (k *fork) slotRoles() (map[row.Slot]slotRole, error) {
 	roles := map[row.Slot]slotRole{}
-	if k.Swapped {
-		return roles, nil
-	}
-	err := k.manifests(func(r meta.Row) error {
+	err := k.guards(func(r meta.Row) error {
 		if r.Key[0] > row.KindGuard {
 			return errPastGuards
 		}

@@ -40,8 +40,12 @@ func (c *cluster) changeVersions(versioned bool) {
 			return err
 		}
 		_, err = s.DeleteObject(ctx, "m", "marker", "", "me", store.Conditions{})
-		return errors.Join(err, s.SetObjectLock(ctx, "m", nil), s.SetLegalHold(ctx, "m", "lock", "", true),
-			s.SetRetention(ctx, "m", "lock", "", store.Compliance, time.Now().Add(1000*time.Hour), false))
+		err = errors.Join(err, s.SetObjectLock(ctx, "m", nil))
+		for _, key := range []string{"lock", "tags"} {
+			err = errors.Join(err, s.SetLegalHold(ctx, "m", key, "", true),
+				s.SetRetention(ctx, "m", key, "", store.Compliance, time.Now().Add(1000*time.Hour), false))
+		}
+		return err
 	})
 }
 
@@ -81,6 +85,10 @@ type splitFork struct {
 	common int
 	// idle says that no client has changed the forgotten history of shard 1, which thus continues with its own.
 	idle bool
+	// swapped says that the split is in the forgotten histories, which only replaced replicas or journals have.
+	swapped, inJournal bool
+	// rewritten says that the version with the tags gets other pieces too.
+	rewritten bool
 }
 
 // divergeInSplit gives the own histories the commits, and then the changes of a gateway. It returns what that sees.
@@ -105,17 +113,35 @@ func (c *cluster) divergeInSplit(test splitFork, commits []recordedCommit) (want
 		}
 		own[i].lead()
 	}
-	play(own, commits[forked:])
+	splitting := own
+	if test.swapped {
+		splitting = forgotten
+	}
+	journaled := len(c.stripes)
+	if play(splitting, commits[forked:]); test.swapped && !test.inJournal {
+		c.stripes = c.stripes[:journaled]
+	}
 	c.m.PartitionsMoved = true
-	for _, h := range own {
+	for _, h := range splitting {
 		h.serve()
 	}
 	time.Sleep(time.Hour) // the script has run in another virtual time
 	c.changeVersions(strings.HasPrefix(test.script, "versions"))
+	if test.rewritten {
+		c.rewriteTagged()
+	}
 	want = c.describeVersions()
-	for _, h := range own {
-		h.takeServedRows()
-		h.replicaOn(1)
+	for i, h := range splitting {
+		switch {
+		case test.inJournal:
+			h.takeServedRows()
+			continue
+		case test.swapped:
+			h.unjournaled(h.takeServedRows).unlistedOn(3, replacedID-ashlar.ReplicaID(i))
+		default:
+			h.takeServedRows()
+		}
+		own[i].replicaOn(1)
 	}
 	clear(c.stores)
 	return want
@@ -124,6 +150,9 @@ func (c *cluster) divergeInSplit(test splitFork, commits []recordedCommit) (want
 // run stops the split after some of the steps at which two slots have a key, and recovers. Every other recovery is interrupted.
 func (test splitFork) run(t *testing.T, stride int, check func(c *cluster, got, want, losses []string)) {
 	commits, steps := record(t, test.script), 0
+	if test.rewritten {
+		withOriginalWrites(t, commits)
+	}
 	for end := len(commits); !strings.HasPrefix(commits[end-1].step, "+"); end-- {
 		if !hasCopies(commits[:end]) {
 			continue
@@ -153,8 +182,14 @@ const (
 
 // A tag stands for what a rewrite changes, because one row decides both.
 func TestAVersionThatTwoSlotsHaveGetsItsLatestRow(t *testing.T) {
-	for _, script := range []string{"versions" + splitWrites + ">1", ">1" + splitWrites + ">0", "versions" + splitWrites + "split"} {
-		splitFork{script: script}.run(t, 2, func(c *cluster, got, want, losses []string) {
+	for _, test := range []splitFork{
+		{script: "versions" + splitWrites + ">1"},
+		{script: ">1" + splitWrites + ">0"},
+		{script: "versions" + splitWrites + "split"},
+		{script: "versions" + splitWrites + ">1", swapped: true},
+		{script: ">1" + splitWrites + ">0", swapped: true, inJournal: true},
+	} {
+		test.run(t, 2, func(c *cluster, got, want, losses []string) {
 			if !slices.Equal(got, want) || strings.Contains(fmt.Sprint(losses), differingLoss) {
 				c.Errorf("the bucket has\n%s, want\n%s. The losses are %q", got, want, losses)
 			}
@@ -173,6 +208,9 @@ func TestALatestRowThatIsNotTakenIsNamedAndKept(t *testing.T) {
 			last := len(want) - 1 // the version with the tags
 			if len(got) != len(want) || !slices.Equal(got[:last], want[:last]) {
 				c.Fatalf("the bucket has\n%s, want\n%s", got, want)
+			}
+			if untagged := strings.NewReplacer("a:b", ""); untagged.Replace(got[last]) != untagged.Replace(want[last]) {
+				c.Errorf("the bucket has %q, which lacks more than the tags of %q", got[last], want[last])
 			}
 			kept := c.files("recovered-history-*")
 			named := len(kept) == 1 && strings.Contains(strings.Join(losses, "\n"), differingLoss+", and may be unreadable. Their rows are kept in "+kept[0]+`: "tags"`)
