@@ -4,6 +4,7 @@ package split
 // record may then name a source that is fenced or purged, and the rows may be in targets that nothing names.
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -116,7 +117,8 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 		return true, op.giveUp(ctx, b, pt)
 	}
 	if !fenced {
-		return changed, nil
+		dropped, err := s.dropEarlierGuards(ctx, pt)
+		return changed || dropped, err
 	}
 	// A switch ends by changing the record. So if that is unchanged, none has ended since the look at the guard.
 	if err := s.DB.Commit(ctx, metadb.DirectoryShard, &meta.Txn{Conds: []meta.Cond{unchanged(b)}}); err != nil {
@@ -243,6 +245,30 @@ func (s *Splitter) leaveOnlyGuard(ctx context.Context, pt metadb.Partition) erro
 		txn.Puts = []meta.Put{{Key: pt.Guard(0), Value: guardValue(false)}, {Key: pt.Guard(pt.GuardID), Value: guardValue(pt.Logged)}}
 	}
 	return s.DB.Commit(ctx, pt.Shard, txn)
+}
+
+// dropEarlierGuards completes a giveUp that was interrupted after the removal of its split, and reports whether
+// anything was left. No later switch would fence those guards, and the slot could still be retired under one.
+func (s *Splitter) dropEarlierGuards(ctx context.Context, pt metadb.Partition) (bool, error) {
+	if pt.GuardID == 0 {
+		return false, nil
+	}
+	txn := &meta.Txn{}
+	err := s.DB.EachRow(ctx, pt.Shard, pt.Header(row.KindGuard), func(r *meta.Row) error {
+		guard, isGuard := row.GuardOf(r.Key)
+		if isGuard && guard != 0 && guard < pt.GuardID || isRetired(r.Key) && bytes.Compare(r.Key, pt.Retired(pt.GuardID)) < 0 {
+			txn.Deletes = append(txn.Deletes, r.Key)
+		}
+		return nil
+	})
+	if err != nil || len(txn.Deletes) == 0 {
+		return false, err
+	}
+	txn.Puts = []meta.Put{{Key: pt.Guard(pt.GuardID), Value: guardValue(pt.Logged)}} // tells a reader of the journal that no purge runs
+	if err = s.DB.CommitIn(ctx, pt, txn); err == storeerr.ErrPartitionMoved {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 func (op *Operation) hasClosedTarget(ctx context.Context) (bool, error) {
