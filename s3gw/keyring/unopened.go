@@ -45,5 +45,5 @@ func (l *Live) unopenedProblem(file *Ring, roster *Roster) string {
 	if !errors.As(l.mismatch(file, missing), &found) {
 		return ""
 	}
-	return "a read has failed, because " + found.why + "; " + addKeys
+	return "a read has failed, because " + found.why + ", unless the row is damaged; " + addKeys
 }
