@@ -114,11 +114,8 @@ func (a *Adopter) Renew(ctx context.Context, outdated, latest meta.Row) error {
 		if err != nil {
 			return err
 		}
-		m, expected := inPlaceOf(version.Row, found.Row), inPlaceOf(was, found.Row)
-		if slices.Equal(found.Extents, version.Extents) { // Add may have given them to the outdated row
-			m.Manifest, expected.Manifest, expected.Extents = found.Row.Manifest, found.Row.Manifest, found.Row.Extents
-		}
-		if !proto.Equal(expected, found.Row) || proto.Equal(m, found.Row) {
+		m := inPlaceOf(version.Row, found.Row)
+		if !proto.Equal(inPlaceOf(was, found.Row), found.Row) || proto.Equal(m, found.Row) {
 			return storeerr.ErrNothing
 		}
 		return replace(ch, found.Row, m, version)

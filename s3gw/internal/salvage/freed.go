@@ -30,7 +30,7 @@ func (a *Adopter) usableExtents(ctx context.Context, ch *keytxn.Change, own, oth
 		if x == extents[i] || x.Bytes == 0 {
 			continue
 		}
-		if held, lacking := a.countPieces(ctx, extents[i].Stripe(ch.Bucket.ID, ch.Key, 0)); held > 0 || lacking == 0 {
+		if !a.isFreed(ctx, extents[i].Stripe(ch.Bucket.ID, ch.Key, 0)) {
 			continue
 		}
 		first := x.Stripe(ch.Bucket.ID, ch.Key, 0)
@@ -39,6 +39,13 @@ func (a *Adopter) usableExtents(ctx context.Context, ch *keytxn.Change, own, oth
 		}
 	}
 	return extents
+}
+
+// isFreed reports whether a stripe cannot be read, and silent disks are not the reason: too many for its code,
+// or most, say that they lack it. A disk that was away while it was freed may still have a piece.
+func (a *Adopter) isFreed(ctx context.Context, s ashlar.Stripe) bool {
+	held, lacking := a.countPieces(ctx, s)
+	return held < int(s.Code.K) && (lacking > int(s.Code.M) || 2*lacking > s.Code.Pieces())
 }
 
 // sameContent reports whether the extents of two rows of a version store the same bytes, as after a rewrite.

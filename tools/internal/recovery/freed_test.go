@@ -156,32 +156,68 @@ func TestARewriteDuringASplitIsNotUndone(t *testing.T) {
 	}
 }
 
-// The repair of a split adds the latest row of a version before it replaces the outdated one.
-func TestAnOutdatedRowIsRenewedAfterItHasTakenOtherPieces(t *testing.T) {
-	withCluster(t, "", func(c *cluster) {
-		ctx, key := c.Context(), slotOf(firstBucket).Object("a")
-		c.objects.put("a").rewrite(originalWrite, "").serve()
-		_, err := store.MendBuckets(ctx, c)
-		must(c.T, err)
-		outdated := c.objects.rows[string(key)]
-		m := object(c.objects.rewrite(copiedWrite, "").rows[string(key)])
-		m.Acl = []byte("grants")
-		latest := meta.Row{Key: key}
-		latest.Value, err = row.Encode(m)
-		must(c.T, err)
-
-		adopter := store.NewAdopter(c)
-		adopter.CountPiecesWith(func(_ context.Context, s ashlar.Stripe) (held, lacking int) {
-			if s.ID.Write() == copiedWrite {
-				return s.Code.Pieces(), 0
-			}
-			return 0, s.Code.Pieces()
+// rewrittenInTwoParts serves the object "a" with two extents of 4+2 pieces, and returns its row and that of a
+// rewrite, which has other grants too. The writes of the rewrite are copiedWrite and the next but one.
+func (c *cluster) rewrittenInTwoParts() (outdated, latest meta.Row) {
+	key, code := slotOf(firstBucket).Object("a"), ashlar.Code{K: 4, M: 2}
+	m := object(c.objects.put("a").rows[string(key)])
+	encode := func(write ashlar.WriteID) meta.Row {
+		m.Bytes, m.Extents = 2, row.FromExtents([]ashlar.Extent{
+			{Part: 1, Write: write, Bytes: 1, StripeBytes: 1024, Large: code, Small: code},
+			{Part: 2, Write: write + 2, Bytes: 1, StripeBytes: 1024, Large: code, Small: code},
 		})
-		if must(c.T, adopter.Add(ctx, latest)); c.writeAt(1, key) != copiedWrite {
-			c.Fatal("the version has its freed pieces")
+		value, err := row.Encode(m)
+		must(c.T, err)
+		return meta.Row{Key: key, Value: value}
+	}
+	outdated = encode(originalWrite)
+	m.Acl = []byte("grants")
+	c.objects.apply(meta.Put{Key: key, Value: outdated.Value}).serve()
+	_, err := store.MendBuckets(c.Context(), c)
+	must(c.T, err)
+	return outdated, encode(copiedWrite)
+}
+
+// adopterWith finds all pieces, except that the disks respond in this way for the original write.
+func (c *cluster) adopterWith(held, lacking int) *store.Adopter {
+	adopter := store.NewAdopter(c)
+	adopter.CountPiecesWith(func(_ context.Context, s ashlar.Stripe) (int, int) {
+		if s.ID.Write() == originalWrite {
+			return held, lacking
 		}
-		must(c.T, adopter.Renew(ctx, outdated, latest))
-		if differs, err := adopter.Differs(ctx, latest); differs || err != nil {
+		return s.Code.Pieces(), 0
+	})
+	return adopter
+}
+
+func TestSilentDisksAndStrayPiecesDoNotDecideWhatIsFreed(t *testing.T) {
+	for _, test := range []struct {
+		held, lacking int
+		want          ashlar.WriteID
+	}{
+		{0, 1, originalWrite}, {3, 2, originalWrite}, {4, 2, originalWrite},
+		{0, 3, copiedWrite}, {1, 5, copiedWrite}, {3, 3, copiedWrite},
+	} {
+		withCluster(t, fmt.Sprint(test.held, " held, ", test.lacking, " lacking"), func(c *cluster) {
+			_, latest := c.rewrittenInTwoParts()
+			must(c.T, c.adopterWith(test.held, test.lacking).Add(c.Context(), latest))
+			if got := c.writeAt(1, latest.Key); got != test.want {
+				c.Errorf("the version has write %d, want %d", got, test.want)
+			}
+		})
+	}
+}
+
+// The repair of a split finds the outdated row in the serving slot, and only its first extent freed.
+func TestAnOutdatedRowIsRenewedAlthoughSomeOfItsPiecesAreFreed(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		outdated, latest := c.rewrittenInTwoParts()
+		adopter, at := c.adopterWith(0, 6), place{1, slotOf(firstBucket)}
+		rows := []movedRow{{Row: latest, sure: true, guard: 2}, {Row: outdated, from: at, sure: true, guard: 1}}
+		if rejected, err := addVersion(c.Context(), adopter, rows, at); rejected || err != nil {
+			c.Fatalf("the version was not added: %v", err)
+		}
+		if differs, err := adopter.Differs(c.Context(), latest); differs || err != nil {
 			c.Errorf("the version does not have its latest row: %v", err)
 		}
 	})

@@ -248,17 +248,22 @@ func (r *Run) addMoved(ctx context.Context, adopter *store.Adopter, repairs []*r
 // that has the key now, by hiding a purge or the rest of a copy.
 func addVersion(ctx context.Context, adopter *store.Adopter, rows []movedRow, at place) (rejected bool, err error) {
 	latest := rows[slices.IndexFunc(rows, func(r movedRow) bool { return !r.settled })]
-	for _, r := range rows {
+	failed := func(err error) bool {
+		rejected = rejected || errors.Is(err, store.ErrNotAdopted)
+		return err != nil && !errors.Is(err, store.ErrNotAdopted)
+	}
+	for _, r := range rows { // first, because Add can change the outdated row, which Renew would then not recognize
 		if r.from == at && r.sure && latest.sure && r.guard < latest.guard {
-			err = adopter.Renew(ctx, r.Row, latest.Row)
+			if err := adopter.Renew(ctx, r.Row, latest.Row); failed(err) {
+				return rejected, err
+			}
 		}
-		if err == nil && !r.settled {
-			err = adopter.Add(ctx, r.Row)
-		}
-		if errors.Is(err, store.ErrNotAdopted) {
-			rejected, err = true, nil
-		} else if err != nil {
-			return rejected, err
+	}
+	for _, r := range rows {
+		if !r.settled {
+			if err := adopter.Add(ctx, r.Row); failed(err) {
+				return rejected, err
+			}
 		}
 	}
 	return rejected, nil
