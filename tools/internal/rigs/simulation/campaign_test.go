@@ -72,6 +72,9 @@ func TestCampaign(t *testing.T) {
 		return
 	}
 	if *seeds == "" {
+		if runsBeside(t) {
+			return
+		}
 		last := uint64(fixedSeeds)
 		if testing.Short() {
 			last /= 5
