@@ -58,7 +58,8 @@ func (w *world) configureAudit() {
 	err := w.retry(configure)
 	if err != nil {
 		// After a recovery, the disks that are left may have no space for the journal.
-		if w.check(); w.raised(health.JournalBehind) && w.raised(health.DiskFull) {
+		if w.check(); w.raised(health.JournalBehind) && (w.raised(health.DiskFull) || w.raised(health.Full)) {
+			w.reached(pathSpaceForAudit)
 			w.enlarge()
 			err = w.retry(configure)
 		}

@@ -48,8 +48,8 @@ const (
 	workerRuns = 100
 )
 
-// laterSeeds are fixed too. They have events that the first ones lack.
-var laterSeeds = []uint64{174, 296}
+// laterSeeds are fixed too. They have events that the first ones lack, or need an excuse that those do not.
+var laterSeeds = []uint64{174, 296, 1361, 2438}
 
 func TestMain(m *testing.M) {
 	if os.Getenv(workerEnv) == "" {

@@ -276,15 +276,15 @@ func (w *world) insistOnRead(o *object) (waits bool) {
 	w.check()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if waits = w.readsMayWait() || w.awaitsSilentCheckpoint(); !waits {
+	if waits = w.readsMayWait() || w.excused(pathSilentCheckpoint, w.awaitsSilentCheckpoint()); !waits {
 		w.failLocked(Readable, "GET %v still fails after %v: %v", o, searchLag, err)
 	}
 	return waits
 }
 
-// readsMayWait reports whether the status names a true reason for which a GET fails.
+// readsMayWait reports whether the status names a true reason for which a GET fails. The caller holds mu.
 func (w *world) readsMayWait() bool {
-	return w.bucketAwaitsJournal() || w.shardAwaitsDisks() || w.awaitsKeys() || w.shardAwaitsRecovery()
+	return w.bucketAwaitsJournal() || w.shardAwaitsDisks() || w.awaitsKeys() || w.excused(pathUnreadDisk, w.shardAwaitsRecovery())
 }
 
 // shardAwaitsRecovery reports whether a disk that the last recovery lacked has returned, and may have

@@ -63,6 +63,8 @@
 //
 // A campaign prints how many seeds reached each hard path. The fixed seeds fail if none reached one. To add a
 // path, count it where its effect shows, and give it a share that several of the fixed seeds reach.
+// Count a new excuse too. Add its seed to laterSeeds if that needs it in any order of the goroutines, as a binary
+// from "go test -c" shows. Otherwise write a test that sets up the situation.
 //
 // # What is checked
 //
@@ -322,8 +324,8 @@
 // an invariant (i) is violated. A campaign prints the share of such seeds, and some of them for each reason.
 // It fails if that is over 2 %. One of fewer than 200 seeds fails if more than four stop.
 //
-//   - "a damaged journal has left rows that every rewrite counts": They are in a slot that no bucket names, and
-//     nothing deletes them. The run has a rewrite, and ends before its final checks, after all objects were read.
+//   - "a recovery has lost the pair of sites": With -sites, it has lost the bucket or the settings of the pair,
+//     which the operator cannot add again.
 //   - "the bucket's settings may be lost": A restore that the cluster cannot notice reaches back to the creation
 //     of the bucket, or the operator cannot create it again within 2 minutes of a recovery.
 //   - "the cluster repeats the numbers of audit records": It cannot know that it has gone back, and the run

@@ -137,30 +137,33 @@ func (w *world) checkReport(report *recovery.Report, isPlan bool, before *eviden
 
 // checkShard needs mu.
 func (w *world) checkShard(sh recovery.Shard, p proof, losses []string) {
+	endsEarly, falseDamage := sh.Until.Before(p.until), sh.Damaged && p.whole
 	switch {
 	case p.until.IsZero():
 		w.count("recovery of a shard without a readable checkpoint", nil)
 	case w.mayHaveTwoHistories(sh.Shard):
 		w.count("recovery of a shard that may have two histories", nil)
-	case sh.Until.Before(p.until):
+	case (endsEarly || falseDamage) && slices.Contains(w.setbacks.outrun, sh.Shard): // that replica has a second history
+		w.count(pathOutrun, nil)
+	case endsEarly:
 		w.failLocked(NotOverstated, "the journal of shard %d is readable up to %v, but the recovery from %s is complete only up to %v: %q",
 			sh.Shard, p.until.UTC(), sh.Source, sh.Until, losses)
-	case sh.Damaged && p.whole:
+	case falseDamage:
 		w.failLocked(NotOverstated, "the journal of shard %d is whole, but the recovery calls it damaged: %q", sh.Shard, losses)
 	default:
 		w.count("recovery of a shard whose report agrees with the journal", nil)
 	}
 }
 
-// mayHaveTwoHistories reports whether a shard has written its journal since a setback, or a replica has returned
-// that a recovery lacked. A recovery then may give the time of the older history, or none. The caller holds mu.
+// mayHaveTwoHistories reports whether a shard has written its journal since a setback. A recovery
+// then may give the time of the older history, or none. The caller holds mu.
 func (w *world) mayHaveTwoHistories(shard ashlar.ShardID) bool {
 	for _, j := range w.model.journal {
 		if j.Shard == shard && !w.setbacks.first.IsZero() && !j.written.Before(w.setbacks.first) {
 			return true
 		}
 	}
-	return slices.Contains(w.setbacks.outrun, shard)
+	return false
 }
 
 // checkNamedObjects requires that what the data check calls unreadable is so. The caller holds mu.

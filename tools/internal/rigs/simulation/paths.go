@@ -37,6 +37,16 @@ const (
 	pathLegalHold        = "DELETE that a legal hold rejects"
 )
 
+// These are excuses of the checker and steps of the operator that about one seed in a thousand needs.
+// Fixed seeds reach the first two, and the tests in rare_test.go the others.
+const (
+	pathOutrun           = "excuse: a replica that a recovery lacked"
+	pathUnreadDisk       = "excuse: a disk that a recovery lacked"
+	pathSilentCheckpoint = "excuse: a checkpoint on silent disks"
+	pathSpaceForAudit    = "space that is added to name the audit bucket"
+	pathBadBlocksLast    = "disk that is replaced for its bad blocks"
+)
+
 var hardPaths = []string{
 	pathScanPage, pathBackupPage, pathBackupContinued, pathCheckContinued, pathCompaction, pathCompactionDamage, pathDamageRebuilt, pathSetAside,
 	pathAutomaticSplit, pathCacheServes, pathCacheValidates, pathBucketQuota, pathAccountQuota, pathAdmitted,
@@ -44,6 +54,7 @@ var hardPaths = []string{
 	lateStep(splitJob), lateStep(meterJob), lateStep(auditJob), lateStep(lifecycleJob), lateStep(rewriteJob),
 	"direct write", "write in a race that is rejected", "splits that slowed their writers", "switch of a rewrite",
 	"restore of a backup", "recovery of shards", "loss of all metadata",
+	pathOutrun, pathUnreadDisk,
 }
 
 // rareStream is the random stream that nothing else draws from.
@@ -89,6 +100,14 @@ func (w *world) reached(path string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.count(path, nil)
+}
+
+// excused counts an excuse if it applies, and reports whether it does. The caller holds mu.
+func (w *world) excused(path string, applies bool) bool {
+	if applies {
+		w.count(path, nil)
+	}
+	return applies
 }
 
 func (t *Totals) addPaths(c Counts) {

@@ -85,6 +85,7 @@ func (w *world) reopenSetBack() {
 		if i := slices.IndexFunc(h.disks, func(d *disk) bool { return d.name == c.Subject && !d.destroyed }); i >= 0 && h.disks[i].device.bad != nil {
 			d := h.disks[i]
 			if d.device.bad.reopened && w.status.Reads.Disks > 0 {
+				w.reached(pathBadBlocksLast)
 				w.destroyDisk(d)
 				w.note("replaced: %s", w.replaceDead())
 				w.disturb()
