@@ -6,6 +6,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -26,6 +27,9 @@ var faults = map[int]string{
 
 var claim = regexp.MustCompile(`[Ff]ault ?0*([0-9]+)`)
 
+// mayClaim finds the few files that are worth parsing. It is quick because it begins with a literal.
+var mayClaim = regexp.MustCompile(`ault ?[0-9]`)
+
 // claims returns the tests below root by the numbers that their names or comments claim.
 func claims(t *testing.T, root string) map[int][]string {
 	t.Helper()
@@ -37,7 +41,11 @@ func claims(t *testing.T, root string) map[int][]string {
 		if e.IsDir() || !strings.HasSuffix(path, "_test.go") {
 			return nil
 		}
-		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
+		text, err := os.ReadFile(path)
+		if err != nil || !mayClaim.Match(text) {
+			return err
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, text, parser.ParseComments)
 		if err != nil {
 			return err
 		}
@@ -64,6 +72,7 @@ func claims(t *testing.T, root string) map[int][]string {
 // TestEveryFaultOfOneDiskHasATest: some test claims each number, in its name or
 // its comment. Run it with -v for the list.
 func TestEveryFaultOfOneDiskHasATest(t *testing.T) {
+	t.Parallel()
 	found := claims(t, "../..")
 	var numbers []int
 	for n := range faults {

@@ -10,7 +10,7 @@ import (
 
 // TestMain raises the default of -parallel, because the tests mostly wait for their devices.
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "4"); err != nil {
+	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err)
 	}
 	m.Run()

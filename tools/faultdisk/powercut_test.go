@@ -156,6 +156,7 @@ type recovery struct {
 // earlier run. What was answered must be there, what was deleted must stay so,
 // and recovery must not read more and more.
 func TestPowerCuts(t *testing.T) {
+	t.Parallel()
 	dev := newDisk(t, *flagSeed)
 	s := newStack(t, dev)
 	keys := make([]known, loadKeys)

@@ -125,6 +125,7 @@ func cutRound(t *testing.T, d *faultdisk.Disk, round uint64, sum *tally) {
 // may be missing. The same writer on a disk that lies about its flushes loses
 // records, so the test can fail.
 func TestCuts(t *testing.T) {
+	t.Parallel()
 	const seed, cuts = 1, 30
 	for _, lying := range []bool{false, true} {
 		name := map[bool]string{false: "honest", true: "lying"}[lying]
