@@ -197,6 +197,7 @@ func (c *cluster) runUntil(ctx context.Context, cmd command) (*Report, error) {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		c.Errorf("the recovery does not end:\n%s", &out)
 	}
+	c.expectNoScratch()
 	c.out, c.known = out.String(), place.Map()
 	stop()
 	time.Sleep(time.Minute)

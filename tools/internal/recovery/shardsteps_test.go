@@ -1,0 +1,53 @@
+package recovery
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/client"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
+)
+
+func TestALongImportShowsItsProgress(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		for i := range progressRows + 1 {
+			key := fmt.Sprint("U", i)
+			c.objects.rows[key] = meta.Row{Key: []byte(key), Value: []byte{1}}
+		}
+		c.objects.put("a").checkpoint()
+		c.on("import 1", func() error {
+			c.mu.Unlock() // the quorum is slow, and a short command shows no progress
+			defer c.mu.Lock()
+			time.Sleep(4 * time.Second)
+			return nil
+		})
+		c.mustRun(command{})
+		c.expectOutput(fmt.Sprint(progressRows, " rows written"))
+	})
+}
+
+func TestAHostThatTheMapLacksIsNotAsked(t *testing.T) {
+	r := &Run{Hosts: client.NewHosts(func() *topology.Map { return &topology.Map{} })}
+	_, want := r.Hosts.Shards(7)
+	if _, err := r.ask(t.Context(), 7, wire.BackupRequest{}); want == nil || err.Error() != want.Error() {
+		t.Errorf("the error is %v, want %v", err, want)
+	}
+}
+
+func TestOnlyAShardWithAllItsReplicasInDamagedStoresIsAffected(t *testing.T) {
+	on := func(hosts ...ashlar.HostID) (sh topology.Shard) {
+		for _, host := range hosts {
+			sh.Replicas = append(sh.Replicas, topology.Replica{Host: host})
+		}
+		return sh
+	}
+	f := &Findings{Map: &topology.Map{Shards: []topology.Shard{on(1), on(), on(1, 3), on(1, 2), on(3)}},
+		Shards: []Shard{{Shard: 0}}, damaged: []topology.Host{{ID: 1}, {ID: 2}}}
+	if got := f.alsoDiscarded(); fmt.Sprint(got) != "[3]" {
+		t.Errorf("the shards %v are affected", got)
+	}
+}
