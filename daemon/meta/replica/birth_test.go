@@ -294,3 +294,16 @@ func TestWhoMayStandForElection(t *testing.T) {
 		}
 	}
 }
+
+func TestAReturningReplicaAppliesWhatItKnowsAsCommitted(t *testing.T) {
+	c := newStepped(t, 3, 3)
+	leader, h := c.begin(), c.on(2)
+	h.holdApply = true
+	leader.put("k")
+	c.on(3).lead() // the commit index is written with the vote
+	h.cut, h.holdApply = true, false
+	h.restart()
+	h.wantRows()
+	h.receive(response(1, wire.Birth{Born: true}), response(3, wire.Birth{Born: true}))
+	h.wantRows("k")
+}

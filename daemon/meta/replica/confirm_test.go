@@ -179,3 +179,18 @@ func TestAStoppedHostRejectsEveryCall(t *testing.T) {
 		t.Errorf("retired: %+v", got)
 	}
 }
+
+// The first entry of the new term is not on disk yet.
+func TestANewLeaderReadsOnceTheLogOfItsElectionIsCommitted(t *testing.T) {
+	for _, committed := range []bool{false, true} {
+		h := newStepped(t, 1, 1).withJournal().begin()
+		if committed {
+			h.sync()
+		}
+		h.restart()
+		h.cfg.Journal = func(term *Tenure) { h.tenure, h.holdLog = term, true }
+		if h.campaign(); !h.r().leading.Load() || h.r().commitKnown() != committed {
+			t.Errorf("committed %t: it leads %t, and reads %t", committed, h.r().leading.Load(), h.r().commitKnown())
+		}
+	}
+}

@@ -253,3 +253,43 @@ func TestLostReplicasAreListedInOrder(t *testing.T) {
 		t.Errorf("%v, want %v", h.Lost(), want)
 	}
 }
+
+func TestABatchOfTheApplierEndsAtItsSize(t *testing.T) {
+	h := newStepped(t, 1, 1).begin()
+	h.put("k")
+	r := h.r()
+	rowOf := func(size int) applyTask {
+		txn := putting(meta.Put{Key: []byte("k"), Value: make([]byte, size)})
+		return applyTask{r: r, entries: []*raftpb.Entry{entryOf(r.machine.state.index+1, 1, txn)}}
+	}
+	const sample = 3 * ashlar.MiB
+	b, probe := newApplyBatch(h.db), &machine{id: r.id, state: r.machine.state}
+	_, _, _, err := probe.applyEntry(b, rowOf(sample).entries[0], r.awaited)
+	must(t, err, probe.saveState(b.batch))
+	overhead := b.batch.Len() - sample
+	for size, want := range map[int]int{applyBatchBytesMax - 1: 2, applyBatchBytesMax: 1} {
+		if n, err := h.applySome([]applyTask{rowOf(size - overhead), {r: r}}); err != nil || n != want {
+			t.Errorf("%d tasks are applied after %d bytes, want %d: %v", n, size, want, err)
+		}
+	}
+}
+
+func TestTheShortestCollapsedPrefixCounts(t *testing.T) {
+	rule := func(from int, delim string) meta.Collapse { return meta.Collapse{From: from, Delim: []byte(delim)} }
+	for _, tc := range []struct {
+		rules []meta.Collapse
+		want  string
+	}{
+		{[]meta.Collapse{rule(0, "/")}, "a/"},
+		{[]meta.Collapse{rule(1, "/")}, "a/"},
+		{[]meta.Collapse{rule(2, "/")}, "a/b./"},
+		{[]meta.Collapse{rule(2, "/"), rule(0, ".")}, "a/b."},
+		{[]meta.Collapse{rule(0, "."), rule(2, "/")}, "a/b."},
+		{[]meta.Collapse{rule(6, "c"), rule(99, "c"), rule(2, "x")}, ""},
+	} {
+		const key = "a/b./c"
+		if got := key[:collapsedBytes([]byte(key), tc.rules)]; got != tc.want {
+			t.Errorf("%+v: %q", tc, got)
+		}
+	}
+}

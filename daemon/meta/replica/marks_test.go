@@ -106,3 +106,34 @@ func TestAChangeOfTheConfigurationNotesAllItsMembers(t *testing.T) {
 		}
 	}
 }
+
+// Without the later position, an old copy of the peer would pass.
+func TestAPeerThatAdvancesWhileItIsNotedIsNotedAgain(t *testing.T) {
+	h := bornAlone(t)
+	hear := func(at wire.Position) {
+		m := h.raftMessage(2, raftpb.MsgHeartbeatResp, firstTerm)
+		m.Durable = at
+		h.receive(m)
+	}
+	hear(wire.Position{Term: 1})
+	h.holdLog = true
+	hear(wire.Position{Term: 2})
+	first := h.logQueue.take(nil)
+	hear(wire.Position{Term: 3})
+	hear(wire.Position{Term: 3, Index: 9})
+	must(t, h.writeTasks(first))
+	h.c.settle()
+	hear(wire.Position{Term: 3, Index: 9})
+	if second := h.logQueue.take(nil); len(second) != 1 {
+		t.Errorf("a term is noted with %d writes", len(second))
+	} else {
+		must(t, h.writeTasks(second))
+	}
+	h.holdLog = false
+	h.c.settle()
+	h.tick(markTicks)
+	h.sync()
+	if h.restart(); h.r().core.seen[2] != (wire.Position{Term: 3, Index: 9}) {
+		t.Errorf("after a restart, it has seen the peer at %+v", h.r().core.seen[2])
+	}
+}

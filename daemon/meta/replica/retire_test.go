@@ -204,3 +204,11 @@ func TestPositionOfAReplica(t *testing.T) {
 		t.Errorf("a lost replica: %v", err)
 	}
 }
+
+func TestARetiredReplicaAsksNobody(t *testing.T) {
+	h := unanswered(t)
+	h.sent = nil
+	if h.c.list(replicaOf(2), replicaOf(3), replicaOf(4)); len(h.sent) > 0 {
+		t.Errorf("it sends %+v", h.sent)
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
+	"ashlar/internal/ctxleak"
 )
 
 // leftBehind returns a leader with fiveRows, and a follower that needs a snapshot for them: it has only the
@@ -263,4 +264,55 @@ func TestAnUnknownChangeOfTheConfigurationStopsTheReplica(t *testing.T) {
 			t.Errorf("%v: lost %v, sent %v", e, h.Lost(), sent)
 		}
 	}
+}
+
+// Its receiver would ignore a snapshot from before the change that has added it.
+func TestASnapshotWaitsUntilTheConfigurationIsApplied(t *testing.T) {
+	leader, h := newStepped(t, 3, 3).leftBehind(0)
+	r := leader.r()
+	for _, step := range []struct {
+		ahead uint64
+		rows  []string
+	}{{1, []string{"gone"}}, {0, fiveRows}} {
+		r.conf.Store(&confSeen{index: r.machine.applied.Load() + step.ahead, conf: r.conf.Load().conf})
+		leader.tick(heartbeatTicks)
+		h.wantRows(step.rows...)
+	}
+}
+
+func TestANewTransferEndsTheOneBefore(t *testing.T) {
+	leader, h := newStepped(t, 3, 3).leftBehind(0)
+	earlier, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	leader.r().core.follower(3).catchUp = &catchUp{progressAt: leader.r().core.ticks, cancel: cancel}
+	leader.tick(heartbeatTicks)
+	if h.wantRows(fiveRows...); earlier.Err() == nil {
+		t.Error("both continue")
+	}
+}
+
+func TestATransferLeavesNoContext(t *testing.T) {
+	leader, h := newStepped(t, 3, 3).leftBehind(0)
+	host := ctxleak.New()
+	leader.ctx = host
+	leader.tick(heartbeatTicks)
+	h.wantRows(fiveRows...)
+	must(t, leader.sendChunk(host, 3, &wire.SnapshotChunk{To: 3}))
+	if host.Left() > 0 {
+		t.Errorf("%d are left", host.Left())
+	}
+}
+
+// Those rows are the state now.
+func TestAnInstalledTransferIsOver(t *testing.T) {
+	c := newStepped(t, 3, 3)
+	leader, h := c.leftBehind(0)
+	only := c.chunks(leader)[0]
+	must(t, h.InstallSnapshot(t.Context(), only))
+	c.settle()
+	if err := h.InstallSnapshot(t.Context(), &wire.SnapshotChunk{To: 3, ID: only.ID, Seq: 1}); err == nil {
+		t.Error("it takes another chunk")
+	}
+	must(t, h.InstallSnapshot(t.Context(), &wire.SnapshotChunk{To: 3, ID: only.ID + 1}))
+	h.wantRows(fiveRows...)
 }

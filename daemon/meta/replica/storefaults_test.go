@@ -420,3 +420,45 @@ func TestFailuresWhileAStoreIsPutAside(t *testing.T) {
 		}
 	}
 }
+
+func TestNoTaskIsBegunAfterAFailedWrite(t *testing.T) {
+	for name, later := range map[string]logTask{"a snapshot": {install: &staged{appliedState{generation: 2}}}, "an erasure": {erase: true}} {
+		h := newStepped(t, 1, 1).begin()
+		h.put("k")
+		h.breakWrites()
+		later.r = h.r()
+		if err := h.writeTasks([]logTask{{r: h.r(), lost: true}, later}); !errors.Is(err, pebble.ErrReadOnly) {
+			t.Errorf("%s: %v", name, err)
+		}
+		h.wantRows("k")
+	}
+}
+
+// Without its write-ahead log, Pebble rejects only the writes that must be synced.
+func TestAnErasureThatIsNotDurableFails(t *testing.T) {
+	h := newStepped(t, 1, 1).begin()
+	db, err := pebble.Open("/db", &pebble.Options{FS: h.fs.CrashClone(crashAll), DisableWAL: true, Logger: quiet{}})
+	must(t, err, h.db.Close())
+	h.db = db
+	must(t, h.writeTasks([]logTask{{r: h.r(), truncIndex: firstIndex, truncTerm: firstTerm}}))
+	if h.writeTasks([]logTask{{r: h.r(), erase: true}}) == nil {
+		t.Error("it succeeds")
+	}
+}
+
+// Without their marks, the replicas of the damaged store would start again without their state.
+func TestAHostThatCannotNoteItsLostReplicasDoesNotStart(t *testing.T) {
+	empty := newStepped(t, 1, 0).on(1)
+	empty.restart()
+	empty.powerCut()
+	c := newStepped(t, 2, 2)
+	h := c.begin()
+	h.powerCut()
+	mark, err := h.fs.Create("/db/"+damagedMark, vfs.WriteCategoryUnspecified)
+	must(t, err, mark.Close())
+	c.config.Map = c.tm
+	c.config.Pebble = func(o *pebble.Options) { o.FS, o.ReadOnly = empty.fs, true }
+	if err := h.open(); !errors.Is(err, pebble.ErrReadOnly) {
+		t.Errorf("the start ends with %v", err)
+	}
+}

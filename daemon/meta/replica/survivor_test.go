@@ -1,12 +1,15 @@
 package replica
 
 import (
+	"errors"
 	"slices"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
 
@@ -96,5 +99,15 @@ func TestASurvivorDoesNotHearTheOthers(t *testing.T) {
 	h.tick(1)
 	if h.receive(h.raftMessage(2, raftpb.MsgHeartbeat, 9)); !h.r().leading.Load() || !slices.Equal(h.members(), []uint64{1}) {
 		t.Errorf("it follows a replica that was given up; members %v", h.members())
+	}
+}
+
+func TestASurvivorRefersNoClientToTheFormerLeader(t *testing.T) {
+	c := newStepped(t, 3, 3)
+	c.begin().cut = true
+	c.nameSurvivor(2)
+	_, err := c.on(2).Scan(t.Context(), 0, meta.ScanRequest{})
+	if other, ok := errors.AsType[*wire.NotLeader](err); !ok || other.Hint != 0 {
+		t.Errorf("a client is told %#v", err)
 	}
 }

@@ -88,3 +88,41 @@ func TestAfterAStartTheCommitIndexIsWrittenOnceItPassesTheOldLog(t *testing.T) {
 		}
 	}
 }
+
+// Whoever acknowledges an entry after a committed change must remember that it is committed (led.go).
+func TestTheCommitIndexIsWrittenOnceForEachChangeOfTheConfiguration(t *testing.T) {
+	h, r := newStepped(t, 1, 1).begin(), &replica{id: 7}
+	change := emptyEntries(3, 3)
+	change[0].Type = raftpb.EntryConfChangeV2.Enum()
+	for _, step := range []struct {
+		name   string
+		task   logTask
+		stored uint64
+	}{
+		{"a term", logTask{hard: hardState(2, 0, 0), entries: emptyEntries(1, 2)}, 0},
+		{"the change", logTask{hard: hardState(2, 0, 1), entries: change}, 0},
+		{"a vote before it is committed", logTask{hard: hardState(2, 3, 2)}, 2},
+		{"its commit alone", logTask{hard: hardState(2, 3, 3)}, 2},
+		{"the next entry", logTask{entries: emptyEntries(4, 4)}, 3},
+		{"a later entry", logTask{hard: hardState(2, 3, 4), entries: emptyEntries(5, 5)}, 3},
+	} {
+		step.task.r = r
+		must(t, h.writeTasks([]logTask{step.task}))
+		if hard, err := getUint64s(h.db, replicaKey(kindHard, r.id), 3); err != nil || hard[2] != step.stored {
+			t.Errorf("%s: term, vote and commit index are %v, want the index %d: %v", step.name, hard, step.stored, err)
+		}
+	}
+}
+
+// Each deleted range slows Pebble's reads down.
+func TestOnlyAShorterLogCostsADeletion(t *testing.T) {
+	h := newStepped(t, 1, 1).begin()
+	for old, writes := range map[uint64]uint32{4: 1, 5: 1, 6: 2} {
+		r, batch := &replica{id: 7}, h.db.NewBatch()
+		r.disk.last = old
+		if _, err := h.writeTask(batch, &logTask{r: r, entries: emptyEntries(5, 5)}); err != nil || batch.Count() != writes {
+			t.Errorf("entry 5 in a log of %d takes %d writes, want %d: %v", old, batch.Count(), writes, err)
+		}
+		must(t, batch.Close())
+	}
+}
