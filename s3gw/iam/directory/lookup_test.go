@@ -186,3 +186,31 @@ func TestNamesAccount(t *testing.T) {
 		}
 	}
 }
+
+// A request that has waited for a slow load takes its failure, but no answer that is too old by then.
+func TestAnAnswerAgesWhileItIsLoaded(t *testing.T) {
+	for _, result := range []error{nil, sigv4.ErrUnknownKey, errInjected} {
+		for _, takes := range []time.Duration{keepFor - 1, keepFor} {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCache()
+				go func() { _, _ = loadAfter(t.Context(), c, "key", takes, result) }() // TestRequestsShareALoad checks it
+				synctest.Wait()
+				loaded, err := loadAfter(t.Context(), c, "key", 0, result)
+				if loaded != (takes == keepFor && result != errInjected) || !errors.Is(err, result) {
+					t.Errorf("after %v in %v, it loads again: %t, and gets %v", result, takes, loaded, err)
+				}
+			})
+		}
+	}
+}
+
+func TestALoadLeavesNoTimer(t *testing.T) {
+	var used context.Context
+	_, err := newCache().get(t.Context(), time.Now, "key", func(ctx context.Context) (sigv4.Credential, time.Time, error) {
+		used = ctx
+		return sigv4.Credential{}, time.Time{}, nil
+	})
+	if must(t, err); used.Err() == nil {
+		t.Error("its context is alive")
+	}
+}
