@@ -7,6 +7,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/storeerr"
@@ -144,5 +145,20 @@ func TestDeletionContinuesBehindAnotherGateway(t *testing.T) {
 			return err
 		}
 		want(t, setTagging(s), ErrNoSuchBucket)
+	})
+}
+
+// A request that finds the deletion of another one has no part in it, and the audit log must not say so.
+func TestAContinuedDeletionIsNotTheChangeOfItsHelper(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, stallDeletion)
+		ctx, _ := audit.Begin(s.ctx, audit.Record{})
+		s.calls.before = func(c call) error {
+			if c.txn != nil && audit.ChangeOf(c.ctx) != nil {
+				t.Errorf("%v would write the record", c)
+			}
+			return nil
+		}
+		want(t, s.PutSetting(ctx, "b", "tagging", []byte("tags")), ErrNoSuchBucket)
 	})
 }

@@ -17,6 +17,10 @@ func TestReadsThatAreNotNeededAreNotMade(t *testing.T) {
 		_, err := s.refs.VersionExtents(s.ctx, s.bucket().ID, "k")
 		return err
 	}
+	lastParts := func(s *scene) error {
+		_, _, _, err := s.ListParts(s.ctx, "b", "k", s.uploadID, PartsMax, 9)
+		return err
+	}
 	uploads := string([]byte{row.KindUpload, row.KindPart, row.KindDone})
 	for name, c := range map[string]struct {
 		given, run step
@@ -24,6 +28,7 @@ func TestReadsThatAreNotNeededAreNotMade(t *testing.T) {
 	}{
 		"a put to a new key":          {then(), putObject("x"), string(rune(row.KindObject))},
 		"references to a plain write": {putObject("x"), askRefers("x"), uploads},
+		"parts after the last number": {uploadParts, lastParts, string(rune(row.KindPart))},
 		"the extents of versions":     {putObject("x"), versionExtents, uploads},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -97,3 +97,44 @@ func TestRequestsThatAskForNothing(t *testing.T) {
 		}
 	})
 }
+
+// S3 names the null version in the response to a copy or a read, and not in that to a PUT.
+func TestResponsesNameTheNullVersionOnceABucketHasHadVersioning(t *testing.T) {
+	for null, versioning := range map[string]step{"": then(), NullVersion: suspendVersions} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newScene(t, 1, versioning)
+			put := s.put(t, "b", "source", "x")
+			req := &CopyRequest{Put: PutRequest{Bucket: "b", Key: "k"}}
+			req.Source.Bucket, req.Source.Key = "b", "source"
+			copied, err := s.CopyObject(s.ctx, req)
+			want(t, err, nil)
+			found := s.head(t, "k", "")
+			deleted, err := s.DeleteObject(s.ctx, "b", "k", NullVersion, "me", Conditions{})
+			want(t, err, nil)
+			if got := [...]string{put.Version, copied.Version, found.Version, deleted.Version}; got != [...]string{"", null, null, null} {
+				t.Errorf("PUT, a copy, HEAD and DELETE respond with %q", got)
+			}
+		})
+	}
+}
+
+func TestOnlyTheCurrentVersionIsToldWhenItExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, enableVersions, setRule(lifecycle.Rule{ID: "rule", Days: 1}), putObject("older"), putObject("current"))
+		if current, older := s.head(t, "k", ""), s.head(t, "k", s.version("older")); current.ExpiryRule != "rule" || older.ExpiryRule != "" {
+			t.Errorf("the current version expires by %q, and the older one by %q", current.ExpiryRule, older.ExpiryRule)
+		}
+	})
+}
+
+func TestWhatAWriteRespondsWithIsReadableAfterARewrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1)
+		put := s.put(t, "b", "k", "x")
+		s.do(widenCode, runTasks(false))
+		want(t, s.stripes.DeleteStripes(s.ctx, put.Bucket, "k", put.Extents), nil)
+		if got := s.content(t, &put, 0, 1); got != "x" {
+			t.Errorf("the content is %q", got)
+		}
+	})
+}

@@ -247,3 +247,30 @@ func TestEndlessContentionEndsAnAbort(t *testing.T) {
 		}
 	})
 }
+
+// An attempt that is repeated must keep nothing of the one before.
+func TestRivalsOfAWriteOverTheNullVersion(t *testing.T) {
+	rivalry{
+		given:      then(putObject("null"), enableVersions, uploadParts),
+		operations: map[string]step{"put": putObject("new"), "complete": completeUpload},
+		rivals:     map[string]step{"delete null": deleteVersion("null"), "suspend": suspendVersions},
+	}.sweep(t)
+}
+
+func TestRivalsOfListingsOfUploads(t *testing.T) {
+	listUploads := func(s *scene) error {
+		ups, prefixes, truncated, err := s.ListUploads(s.ctx, "b", "", "/", "", "", 9)
+		s.response = fmt.Sprint(len(ups), prefixes, truncated)
+		return err
+	}
+	listParts := func(s *scene) error {
+		_, parts, truncated, err := s.ListParts(s.ctx, "b", "k", s.uploadID, 0, 9)
+		s.response = fmt.Sprint(len(parts), truncated)
+		return err
+	}
+	rivalry{
+		given:      then(createUploadWith(Upload{Key: "a"}), createUploadWith(Upload{Key: "d/1"}), uploadParts),
+		operations: map[string]step{"uploads": listUploads, "parts": listParts},
+		rivals:     map[string]step{"move": moveAway},
+	}.sweep(t)
+}
