@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -254,4 +255,19 @@ func TestAJournalThatFailsLaterIsNotTakenForAShorterOne(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Only the journal of the other shard shows that an end is lost, so a host that fails to send it must not hide that.
+func TestALostEndIsNotMissedBecauseAHostFails(t *testing.T) {
+	for name, other := range map[string]int{"the end of a copy is lost": 0, "the directory's end is lost": 1} {
+		d := movedDisasters(t)[name]
+		withCluster(t, name, func(c *cluster) {
+			d.prepare(c)
+			c.failNext(fmt.Sprintf("read shard-%d/", other))
+			c.mustFail(command{}, errInjected.Error())
+			c.expectOrders("")
+			c.mustReject(command{}, "its end is lost")
+			c.expectRepaired(d, c.mustRun(command{accept: true}), nil)
+		})
+	}
 }

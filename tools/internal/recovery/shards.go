@@ -91,7 +91,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	}
 	f, plan, err := r.examineAffected(ctx, wanted, down)
 	if err == nil {
-		err = f.noteLostEnds(ctx)
+		err = cmp.Or(f.noteLostEnds(ctx), r.failed.check()) // it passes over a journal that it cannot read
 	}
 	if err != nil {
 		return nil, err
