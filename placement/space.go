@@ -42,7 +42,7 @@ func (m *Member) tend() {
 	}
 }
 
-// reclaimSpace clears the engine's alarm about a full store, and rewrites the file if most of it is free.
+// reclaimSpace clears the engine's alarm about a full store, and rewrites a file that was full or is mostly free.
 func (m *Member) reclaimSpace() error {
 	ctx, cancel := context.WithTimeout(m.ctx, spaceTimeout)
 	defer cancel()
@@ -59,7 +59,8 @@ func (m *Member) reclaimSpace() error {
 		}
 	}
 	file, used := m.store()
-	if file >= m.cfg.storeBytesMax()/defragmentShare && used <= file/2 {
+	// What the compaction above has freed may still count as used, until the engine's next commit.
+	if file >= m.cfg.storeBytesMax()/defragmentShare && (used <= file/2 || len(full) > 0) {
 		if err := m.etcd.Server.Defragment(); err != nil {
 			return fmt.Errorf("defragment: %w", err)
 		}
