@@ -13,6 +13,7 @@ import (
 // overtake starts a call, and lets an event happen while the call waits for a lock. Nothing tells when it
 // has reached the lock. So the test must expect a result that is also right if the event comes first.
 func overtake(lock sync.Locker, call func() error, event func()) <-chan error {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // so the call runs whenever this goroutine yields
 	lock.Lock()
 	defer lock.Unlock()
 	started, result := make(chan struct{}), make(chan error, 1)

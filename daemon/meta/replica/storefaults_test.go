@@ -161,6 +161,7 @@ func TestAFailedReadFailsTheTransaction(t *testing.T) {
 		"a repetition": {ID: ashlar.RequestID{1}, Deletes: [][]byte{count}},
 		"a condition":  {Conds: []meta.Cond{{Key: []byte("a"), Kind: meta.CondAbsent}}, Deletes: [][]byte{[]byte("a")}},
 		"a limit":      {Conds: []meta.Cond{{Key: []byte("b"), Kind: meta.CondExists}, {Key: limit, Kind: meta.CondWithin, Sums: [][][]byte{{count}}}}},
+		"an excess":    {Conds: []meta.Cond{{Key: limit, Kind: meta.CondWithin, Sums: [][][]byte{{count, count}}}}},
 		"an add":       {Adds: []meta.Add{{Key: count, Delta: 1}}},
 	} {
 		h.failEachRead(name, func() (any, error) {
