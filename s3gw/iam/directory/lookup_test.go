@@ -214,3 +214,16 @@ func TestALoadLeavesNoTimer(t *testing.T) {
 		t.Error("its context is alive")
 	}
 }
+
+// Nothing in it can be trusted, so the audit log must not name a holder or a reason.
+func TestATokenThatDoesNotOpenStandsForNobody(t *testing.T) {
+	w := newWorld(t)
+	claims := session.Claims{Sort: session.OfRoot, Parent: "ROOT"}
+	own, other := w.mintFor(t, claims), w.mintFor(t, claims)
+	for _, token := range []string{other.Token, own.Token[:len(own.Token)/2]} {
+		_, err := w.two.Lookup(t.Context(), own.AccessKey, token)
+		if got := w.two.Examine(t.Context(), own.AccessKey, token); err != sigv4.ErrInvalidToken || got != (iam.Standing{}) {
+			t.Errorf("got %v and %+v", err, got)
+		}
+	}
+}
