@@ -88,6 +88,9 @@ func testDisasters(t *testing.T, all map[string]disaster) {
 			report := c.mustRun(command{accept: len(want.losses) > 0})
 			c.expectReport(report, want)
 			expectLines(c.T, "losses of the report", report.Losses, slices.Concat(want.laterLosses, want.losses)...)
+			if strings.Contains(c.out, "has served since") {
+				c.Errorf("the rows that this run has saved are called late:\n%s", c.out)
+			}
 			c.expectOutput(want.says...)
 			c.expectOrders(want.orders)
 			c.expectRecovered(want)

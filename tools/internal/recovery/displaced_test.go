@@ -100,6 +100,7 @@ func TestAGapKeepsVersionsAndTheirOrder(t *testing.T) {
 		{"written again after that", "o2 c3 gap -c1 o2 c4", "c4 o2"},
 		{"written in a later gap", "c1 gap -c1 gap o2", "c2"},
 		{"a copy replays an earlier write", "o2 c3 gap c1 p1", "c2 o1"},
+		{"a copy has promoted an older one", "o1 c2 gap c1t p1", "c1t"},
 		{"a copy has ended", "p1 o2 c3 checkpoint gap c1", "c1"},
 		{"a purge has not reached the older one", "r1 o1 c2 checkpoint gap -c2", "c1"},
 		{"a purge has ended", "r1 -r1 o1 c2 gap -c1", ""},
@@ -187,5 +188,14 @@ func TestRandomHistoriesOfAKeyWithGaps(t *testing.T) {
 				c.Errorf("%q gives %q, but the versions are %v", words, got, live)
 			}
 		})
+	}
+}
+
+// Only the current version says where the null version is, and when the key is due.
+func TestADisplacedVersionLosesWhatOnlyACurrentOneHas(t *testing.T) {
+	due := func(m *row.Object) { m.DueNs, m.NullAt = 7, make([]byte, len(row.VersionID{})) }
+	before, plain := currentRow(t, "k", 1, 0, due), currentRow(t, "k", 1, 0)
+	if old, _ := displaced(before.Key, before.Value, object(currentRow(t, "k", 2, 0))); !slices.Equal(old.Value, plain.Value) {
+		t.Errorf("the older version is %v", object(*old))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -245,4 +246,21 @@ func TestWhenASavedForkIsResumed(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A shard may have returned by itself since its repair was saved.
+func TestASavedRepairConcernsOnlyTheShardsThatAreStillDamaged(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		r, path := &Run{WorkDir: c.T.TempDir()}, repairPrefix(c.m)+"1"
+		must(c.T, writeRows(r.file(path+".rows"), 0, listedRows(nil)))
+		must(c.T, writeJSON(r.file(path+".json"), &repair{Damaged: []ashlar.ShardID{0, 1}, HasRows: true}))
+		for _, damaged := range []bool{true, false} {
+			rep := &Report{Findings: Findings{Shards: []Shard{{Shard: 1, Damaged: damaged}}}}
+			all, _, err := r.loadRepairs(c.m, rep)
+			must(c.T, err)
+			if p := all[0]; p.HasRows != damaged || !slices.Equal(p.Damaged, rep.damagedShards()) {
+				c.Errorf("with the damaged shards %v, the repair is %+v", rep.damagedShards(), p)
+			}
+		}
+	})
 }

@@ -74,3 +74,26 @@ func TestWhenAReplacedReplicaHasMoreOfTheForgottenHistory(t *testing.T) {
 		}
 	}
 }
+
+// The log before an import has higher indexes than the fork, but its changes are older.
+func TestChangesOfAnEarlierLogAreNotAdded(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		c.objects.put("#1", "#2", "#3", "old").reimport()
+		forgotten, own := c.diverge()
+		forgotten.put("b")
+		k := &fork{At: own.lead().lineage[1]}
+		if got := c.namesOf(adoptable((&Findings{}).journalRows(c.Context(), k.changes(c.Context(), c.set(), 1)))); got != "b" {
+			c.Errorf("the rows are %q", got)
+		}
+	})
+}
+
+// A repeated run compares that mark with its own source, to give each version its newest content.
+func TestTheRowsOfAJournalAreSavedWithItsEnd(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		h, k := c.objects.put("a").lead().putUnjournaled("b").put("c"), &fork{}
+		if (&Findings{}).addJournal(c.Context(), k, h.journal()); k.source != h.mark() {
+			c.Errorf("the source is %+v, want %+v", k.source, h.mark())
+		}
+	})
+}

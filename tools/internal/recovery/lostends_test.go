@@ -21,8 +21,12 @@ var splitSlot = row.Slot{Bucket: slotOf("m/").Bucket, Slot: 1}
 // its end, and "D5" its dismissal by a recovery. "m" is the marker, "o" an object and "n" a counter. "-" deletes the row.
 func (h *history) changeSlot(words string) *history {
 	for word := range strings.FieldsSeq(words) {
-		if word == "gap" {
+		switch word {
+		case "gap":
 			h.putUnjournaled("#1")
+			continue
+		case "damage":
+			h.damageLast()
 			continue
 		}
 		word, deleted := strings.CutPrefix(word, "-")

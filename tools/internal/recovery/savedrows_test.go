@@ -205,6 +205,11 @@ func TestTheLockOfAVersionWithAManifestIsAdded(t *testing.T) {
 			forgotten.editObject("a", hold)
 			own.lead()
 		},
+		"after an import whose journal is the source": func(forgotten, own *history) {
+			forgotten.editObject("a", hold)
+			own.reimport().replicaOn(1)
+			own.put("b")
+		},
 		"after an import": func(forgotten, own *history) {
 			forgotten.editObject("a", hold)
 			own.reimport().replicaOn(1)

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -50,4 +51,19 @@ func TestOnlyAShardWithAllItsReplicasInDamagedStoresIsAffected(t *testing.T) {
 	if got := f.alsoDiscarded(); fmt.Sprint(got) != "[3]" {
 		t.Errorf("the shards %v are affected", got)
 	}
+}
+
+func TestTheReplicasOfAShardAreListedNewestFirst(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		for host := range ashlar.HostID(3) {
+			c.objects.put("a").replicaOn(host + 1)
+		}
+		ask := func(ctx context.Context, host ashlar.HostID, req wire.BackupRequest) (wire.BackupReply, error) {
+			return fakeHost{c: c, id: host}.Backup(ctx, req)
+		}
+		all, _, err := (&Findings{Map: c.m}).replicas(c.Context(), ask, 1)
+		if err != nil || len(all) != 3 || all[0].Host != 3 || all[2].Host != 1 {
+			c.Errorf("the replicas are %+v: %v", all, err)
+		}
+	})
 }

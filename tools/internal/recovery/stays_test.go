@@ -50,6 +50,8 @@ func TestWhatARepairLearnsOfASlot(t *testing.T) {
 		"it is purged":                        {"g5 o r5 -o -r5", nil, repairSlot{Whole: []uint64{5}, Guard: 6, Purged: true}, 1},
 		"a client deletes the object":         {"g5 o -o n r5", nil, repairSlot{Whole: []uint64{5}, Guard: 6, Purged: true}, 0},
 		"it is written after a gap":           {"g5 o gap n", nil, repairSlot{Whole: []uint64{5}, Guard: 5, Leftovers: true}, 1},
+		"it is written between two gaps":      {"g5 gap o gap n", nil, repairSlot{Whole: []uint64{5}, Guard: unknownGuard, Leftovers: true}, 1},
+		"its journal has lost its end":        {"g5 o n damage", nil, repairSlot{Whole: []uint64{5}, Guard: 5, Leftovers: true}, 1},
 		"it is emptied after a gap":           {"g5 o gap -o", nil, repairSlot{Whole: []uint64{5}, Guard: 5, Leftovers: true, Purged: true}, 1},
 		"a copy into it is cancelled":         {"c5 o r5 -o", nil, repairSlot{Guard: 5, Purged: true}, 0},
 	} {
@@ -173,17 +175,17 @@ func TestASettledRowIsSavedOnlyIfItMayBeLeftOver(t *testing.T) {
 }
 
 func TestAVersionThatAGapHasDisplacedLeavesItsSlotAsAnOlderOne(t *testing.T) {
-	for gaps, want := range [][]string{nil, {string(versionChange(t, "o2").Key)}} {
-		s := &stay{history: newSlotHistory(), journal: movedJournal{gaps: 1}, rows: map[string]rowChange{}}
-		for i, word := range []string{"c2", "c3"} {
-			change := versionChange(t, word)
-			s.note(rowChange{Row: meta.Row{Key: change.Key, Value: change.Value}, gaps: []int{1 - gaps, 1}[i]})
-		}
+	first, second := versionChange(t, "c2"), versionChange(t, "c3")
+	current, older := string(second.Key), string(versionChange(t, "o2").Key)
+	for gaps, want := range [][]string{{current}, {current, older}} {
+		s := &stay{history: newSlotHistory(), end: &purge{}, rows: map[string]rowChange{}}
+		s.note(rowChange{Row: meta.Row{Key: first.Key, Value: first.Value}})
+		s.note(rowChange{Row: meta.Row{Key: second.Key, Value: second.Value}, gaps: gaps})
 		var got []string
 		for _, r := range s.left() {
 			got = append(got, string(r.Key))
 		}
-		if !slices.Equal(got, want) {
+		if slices.Sort(got); !slices.Equal(got, want) {
 			t.Errorf("with %d gaps between the versions, %q have left", gaps, got)
 		}
 	}
@@ -241,5 +243,39 @@ func TestTheChangesOfALargeJournalLeaveNoTemporaryFile(t *testing.T) {
 		if left, err := f.opt.FS.List("/sort"); err != nil || len(left) > 0 {
 			c.Errorf("it leaves %q: %v", left, err)
 		}
+	})
+}
+
+func TestASavedRowKeepsItsPlace(t *testing.T) {
+	change := versionChange(t, "o2")
+	from := place{3, row.Slot{Bucket: slotOf(firstBucket).Bucket, Slot: 4}}
+	for _, want := range []movedRow{{guard: 5, sure: true}, {remains: true}, {guard: unknownGuard, settled: true}} {
+		want.Row, want.from = meta.Row{Key: change.Key, Value: change.Value}, from
+		if got, err := cutMoved(meta.Row{Key: want.key(7), Value: want.Value}); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("the row is %+v, want %+v: %v", got, want, err)
+		}
+	}
+}
+
+func TestAMovedVersionThatCannotBeAddedIsCounted(t *testing.T) {
+	commits := record(t, "+a +b >1")
+	withCluster(t, "", func(c *cluster) {
+		c.replayCommits(commits, func(i int) bool { return commits[i].step == ">1" })
+		c.interruptAt(beforeAdding)
+		path := c.files("*-repair-*.rows")[0]
+		var saved []meta.Row
+		must(c.T, readRows(path, 0, func(r meta.Row) (err error) {
+			if name, _, _ := row.UserKey(r.Key); name == "a" {
+				m := object(r)
+				m.Manifest = []byte("a manifest that is lost")
+				r.Value, err = row.Encode(m)
+			}
+			saved = append(saved, r)
+			return err
+		}))
+		must(c.T, writeRows(path, 0, listedRows(saved)))
+		report := c.mustRun(command{})
+		expectLines(c.T, "losses", report.Losses[1:], "2 object versions were taken from the source of a split or move whose copy may be incomplete, and 1 of them")
+		c.expectVersions("b", report)
 	})
 }

@@ -545,6 +545,10 @@ func TestFindingTheFork(t *testing.T) {
 	}
 	retired := func(v *replica) { v.retired = true }
 	accepted := func(v *replica) { v.Lineage[0].Accepted = true }
+	ledAgain := func(v *replica) {
+		v.Lineage = append(v.Lineage, journal.Handover{From: v.Applied, To: later + 1000})
+		v.Applied.Session = later + 1000
+	}
 	for name, test := range map[string]struct {
 		replicas []replica
 		want     string // the index and the session that follows; the own, rival and retired replicas
@@ -557,6 +561,7 @@ func TestFindingTheFork(t *testing.T) {
 		"a rival that has left later":         {[]replica{at("a", 5, later), at("b", 7, earlier)}, "5 3000 a b "},
 		"a rival that has left earlier":       {[]replica{at("a", 5, later), at("b", 3, earlier)}, "3 3000 a b "},
 		"a replaced one with a higher number": {[]replica{at("a", 5, earlier), at("b", 3, later, retired)}, "3 2000 a  b"},
+		"the same, and a yet higher own one":  {[]replica{at("a", 5, earlier, ledAgain), at("b", 3, later, retired)}, "3 2000 a  b"},
 		"the same, which has left later":      {[]replica{at("a", 5, earlier), at("b", 7, later, retired)}, "5 2000 a  b"},
 	} {
 		withCluster(t, name, func(c *cluster) {
