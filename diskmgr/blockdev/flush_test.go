@@ -94,6 +94,8 @@ func mountLiar(t *testing.T) (*liar, string) {
 	file := &liar{bytes: make([]byte, size)}
 	root := &fs.Inode{}
 	dir := t.TempDir()
+	syscall.ForkLock.RLock() // Mount opens a file without O_CLOEXEC, with which a child would keep the mount busy
+	defer syscall.ForkLock.RUnlock()
 	server, err := fs.Mount(dir, root, &fs.Options{
 		MountOptions: fuse.MountOptions{DirectMountStrict: true, FsName: "ashlar-test"},
 		OnAdd: func(ctx context.Context) {

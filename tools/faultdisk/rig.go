@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
 
@@ -82,7 +83,11 @@ func New(t testing.TB, o Options) *Rig {
 	}
 	go r.server.Serve() // ends with the unmount
 	t.Cleanup(func() { r.unmount(t) })
-	if err := r.server.WaitMount(); err != nil {
+	// WaitMount opens a file without O_CLOEXEC. A child that inherited it would keep the mount busy for all its life.
+	syscall.ForkLock.RLock()
+	err = r.server.WaitMount()
+	syscall.ForkLock.RUnlock()
+	if err != nil {
 		t.Fatalf("mount: %v", err)
 	}
 	for _, d := range r.disks {
