@@ -104,6 +104,7 @@ func TestFaultsOfTheRepairOfSplits(t *testing.T) {
 		"a forgotten copy":       {given: in(row.Relocation_PREPARING), forgotten: finishMove},
 		"a forgotten fence":      {given: in(row.Relocation_PREPARING), forgotten: reachPhase(row.Relocation_CLEANING)},
 		"a forgotten switch":     {given: in(row.Relocation_COPYING), forgotten: finishMove, switches: true},
+		"a first move":           {given: then(putObject("old"), moveTo(2), reachPhase(row.Relocation_PREPARING))},
 		"a running copy":         {given: in(row.Relocation_COPYING)},
 		"a switch before fences": {given: in(row.Relocation_SWITCHING)},
 		"a damaged source":       {given: in(row.Relocation_SWITCHING), shards: []ashlar.ShardID{1}},
@@ -382,6 +383,23 @@ func TestRepairDropsWhatEarlierGuardsHaveLeft(t *testing.T) {
 			if names, _, err := s.repairAfter(damagedShards); err != nil || !slices.Equal(names, []string{"b"}) || s.unaudited() != sound {
 				t.Errorf("the repair of %q ends with %v:\n%s\nwant:\n%s", names, err, s.unaudited(), sound)
 			}
+		}
+	})
+}
+
+// Guard 0 still holds when a first copy begins. The cancellation must be the one to drop it, because only that
+// also leaves the mark that fences older gateways.
+func TestRepairLeavesGuardZeroToACancellation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, putObject("x"), moveTo(1), reachPhase(row.Relocation_COPYING), cancelMove)
+		if names, _, err := s.repairAfter(damagedShards); err != nil || len(names) > 0 {
+			t.Errorf("the repair changes %q: %v", names, err)
+		}
+		s.do(reachPhase(row.Relocation_DISCARDING))
+		var mark row.LifecycleMark
+		r, err := s.meta.Get(s.ctx, 0, s.bucket().Partition(0).Mark(row.MarkRules))
+		if err != nil || row.Decode(r.Key, r.Value, &mark) != nil || !mark.Guarded {
+			t.Errorf("the mark is %v: %v", &mark, err)
 		}
 	})
 }

@@ -78,6 +78,7 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 	if err != nil {
 		return changed, err
 	}
+	ending := false
 	for _, op := range running {
 		if min(int(op.Number), len(b.Layout.Partitions)-1) != pt.Number { // the record may lack its partition
 			continue
@@ -103,6 +104,7 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 		case err != nil:
 			return changed, err
 		case agrees && op.Phase >= row.Relocation_CLEANING: // the record names the side that stays
+			ending = true
 			continue
 		case damage.Forked && fenced && slot.serves(): // it was reopened, and has writes that are in no redo log
 		case agrees && op.Phase == row.Relocation_SWITCHING && fenced && (!purged || switched):
@@ -117,7 +119,7 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 		return true, op.giveUp(ctx, b, pt)
 	}
 	if !fenced {
-		dropped, err := s.dropEarlierGuards(ctx, pt)
+		dropped, err := s.dropEarlierGuards(ctx, pt, ending)
 		return changed || dropped, err
 	}
 	// A switch ends by changing the record. So if that is unchanged, none has ended since the look at the guard.
@@ -249,22 +251,29 @@ func (s *Splitter) leaveOnlyGuard(ctx context.Context, pt metadb.Partition) erro
 
 // dropEarlierGuards completes a giveUp that was interrupted after the removal of its split, and reports whether
 // anything was left. No later switch would fence those guards, and the slot could still be retired under one.
-func (s *Splitter) dropEarlierGuards(ctx context.Context, pt metadb.Partition) (bool, error) {
+// Guard 0 holds until it has a row. It is left to a split that is ending, which drops it together with the marks.
+func (s *Splitter) dropEarlierGuards(ctx context.Context, pt metadb.Partition, ending bool) (bool, error) {
 	if pt.GuardID == 0 {
 		return false, nil
 	}
-	txn := &meta.Txn{}
+	txn, dropZero := &meta.Txn{}, !ending
 	err := s.DB.EachRow(ctx, pt.Shard, pt.Header(row.KindGuard), func(r *meta.Row) error {
 		guard, isGuard := row.GuardOf(r.Key)
+		if isGuard && guard == 0 {
+			dropZero = false
+		}
 		if isGuard && guard != 0 && guard < pt.GuardID || isRetired(r.Key) && bytes.Compare(r.Key, pt.Retired(pt.GuardID)) < 0 {
 			txn.Deletes = append(txn.Deletes, r.Key)
 		}
 		return nil
 	})
-	if err != nil || len(txn.Deletes) == 0 {
+	if err != nil || len(txn.Deletes) == 0 && !dropZero {
 		return false, err
 	}
 	txn.Puts = []meta.Put{{Key: pt.Guard(pt.GuardID), Value: guardValue(pt.Logged)}} // tells a reader of the journal that no purge runs
+	if dropZero {
+		txn.Puts = append(txn.Puts, meta.Put{Key: pt.Guard(0), Value: guardValue(false)})
+	}
 	if err = s.DB.CommitIn(ctx, pt, txn); err == storeerr.ErrPartitionMoved {
 		return false, nil
 	}
