@@ -5,6 +5,7 @@ package recovery
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"maps"
@@ -21,12 +22,15 @@ func (f *Findings) noteLostArrivals(ctx context.Context) error {
 	if !f.Map.PartitionsMoved || !slices.ContainsFunc(f.Shards, trusted) {
 		return nil
 	}
-	directory := f.journalOf(ctx, 0)
-	if directory == nil {
-		return context.Cause(ctx)
-	}
-	buckets, err := splitBuckets(ctx, directory)
-	if err != nil || len(buckets) == 0 {
+	var buckets map[string]*row.Bucket
+	var readErr error
+	unread, err := f.readEvidence(ctx, []ashlar.ShardID{0}, func(directory *journalread.Shard) bool {
+		buckets, readErr = splitBuckets(ctx, directory)
+		return readErr == nil && isWhole(directory)
+	})
+	directory := f.shard(0)
+	unchecked := len(unread) > 0 && (directory == nil || !directory.Damaged) // that damage is reported and repaired anyway
+	if err = cmp.Or(err, readErr); err != nil || len(buckets) == 0 && !unchecked {
 		return err
 	}
 	for i := range f.Shards {
@@ -47,6 +51,9 @@ func (f *Findings) noteLostArrivals(ctx context.Context) error {
 				f.noteLostEnd(sh, lostEndLoss(sh.Shard, name))
 				break
 			}
+		}
+		if unchecked && !sh.Damaged {
+			f.noteLostEnd(sh, uncheckedEndLoss(sh.Shard, 0))
 		}
 	}
 	return nil

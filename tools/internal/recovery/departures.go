@@ -48,17 +48,25 @@ func (f *Findings) noteLostEnds(ctx context.Context) error {
 	if !f.Map.PartitionsMoved || directory == nil || directory.journal == nil || !directory.hasPlainJournal() {
 		return nil
 	}
-	slots, err := f.slotEnds(ctx)
-	if err != nil || len(slots) == 0 {
+	slots, unread, err := f.slotEnds(ctx)
+	var name string
+	if err == nil && len(slots) > 0 {
+		name, err = outdatedBucket(ctx, directory.journal, slots)
+	}
+	e := examined{shard: *directory}
+	switch {
+	case err != nil:
 		return err
+	case name != "":
+		e.losses = []string{lostEndLoss(0, name)}
+	case len(unread) > 0:
+		e.losses = []string{uncheckedEndLoss(0, unread[0])}
+	default:
+		return nil
 	}
-	name, err := outdatedBucket(ctx, directory.journal, slots)
-	if name != "" {
-		e := examined{shard: *directory, losses: []string{lostEndLoss(0, name)}}
-		e.shard.Damaged = true
-		f.noteLostEnd(directory, e.withIdentities().losses[0])
-	}
-	return err
+	e.shard.Damaged = true
+	f.noteLostEnd(directory, e.withIdentities().losses[0])
+	return nil
 }
 
 func lostEndLoss(id ashlar.ShardID, bucket string) string {
@@ -73,18 +81,24 @@ func (f *Findings) noteLostEnd(sh *Shard, loss string) {
 func (sh Shard) hasPlainJournal() bool { return !sh.Damaged && sh.fork == nil && sh.base == nil }
 
 // slotEnds returns the slots that have had a split, by bucket. It leaves out journals that may lack a change.
-func (f *Findings) slotEnds(ctx context.Context) (map[ashlar.BucketID]map[place]slotEnd, error) {
+// Unread are the shards of those, unless their examination has found that already.
+func (f *Findings) slotEnds(ctx context.Context) (_ map[ashlar.BucketID]map[place]slotEnd, unread []ashlar.ShardID, err error) {
+	var ids []ashlar.ShardID
+	for id := range ashlar.ShardID(len(f.Map.Shards)) {
+		if sh := f.shard(id); sh == nil || sh.hasPlainJournal() {
+			ids = append(ids, id)
+		}
+	}
 	byShard := make([]map[row.Slot]slotEnd, len(f.Map.Shards))
-	err := eachShard(ctx, len(byShard), func(i int) error {
-		if sh := f.shard(ashlar.ShardID(i)); sh != nil && !sh.hasPlainJournal() {
-			return nil
+	unread, err = f.readEvidence(ctx, ids, func(j *journalread.Shard) bool {
+		if !isWhole(j) {
+			return false
 		}
-		if j := f.journalOf(ctx, ashlar.ShardID(i)); j != nil && len(j.Gaps) == 0 && j.Superseded.IsZero() {
-			if slots, err := readSlotEnds(ctx, j); err == nil { // a shard that serves may replace its journal meanwhile
-				byShard[i] = slots
-			}
+		slots, err := readSlotEnds(ctx, j)
+		if err == nil {
+			byShard[j.ID] = slots
 		}
-		return context.Cause(ctx)
+		return err == nil
 	})
 	all := map[ashlar.BucketID]map[place]slotEnd{}
 	for shard, slots := range byShard {
@@ -95,7 +109,7 @@ func (f *Findings) slotEnds(ctx context.Context) (map[ashlar.BucketID]map[place]
 			all[slot.Bucket][place{ashlar.ShardID(shard), slot}] = end
 		}
 	}
-	return all, err
+	return all, unread, err
 }
 
 func readSlotEnds(ctx context.Context, j *journalread.Shard) (map[row.Slot]slotEnd, error) {

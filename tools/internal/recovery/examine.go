@@ -50,6 +50,8 @@ type Findings struct {
 	opt Options
 	// set has the journals of all shards, also of those that are not recovered.
 	set *journalread.Set
+	// listAgain returns a newer set. It is nil if no daemon runs: all shards are recovered then.
+	listAgain func(context.Context) (*journalread.Set, error)
 	// lastWrite is the time of the newest piece of an object, if no daemon runs.
 	lastWrite time.Time
 	// doubted are shards that an earlier run has recovered, and of which this one promises less.

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/journal"
 	"ashlar/s3gw/store/row"
 	"ashlar/tools/internal/journalread"
 )
@@ -242,8 +244,8 @@ func TestAJournalThatFailsLaterIsNotTakenForAShorterOne(t *testing.T) {
 		if err := f.noteLostEnds(c.Context()); !ashlar.Is(err, ashlar.Corrupt) || len(f.Losses) > 0 {
 			c.Errorf("%v, %q", err, f.Losses)
 		}
-		if slots, err := f.slotEnds(c.Context()); err != nil || len(slots) > 0 {
-			c.Errorf("the slots are %v: %v", slots, err)
+		if slots, unread, err := f.slotEnds(c.Context()); err != nil || len(slots) > 0 || !slices.Equal(unread, []ashlar.ShardID{1}) {
+			c.Errorf("the slots are %v, without the shards %v: %v", slots, unread, err)
 		}
 	})
 	withCluster(t, "the command is cancelled", func(c *cluster) {
@@ -263,15 +265,103 @@ func TestAJournalThatFailsLaterIsNotTakenForAShorterOne(t *testing.T) {
 
 // Only the journal of the other shard shows that an end is lost, so a host that fails to send it must not hide that.
 func TestALostEndIsNotMissedBecauseAHostFails(t *testing.T) {
-	for name, other := range map[string]int{"the end of a copy is lost": 0, "the directory's end is lost": 1} {
-		d := movedDisasters(t)[name]
+	withOtherJournal(t, func(c *cluster, d movedDisaster, other ashlar.ShardID) {
+		c.failNext(fmt.Sprintf("read shard-%d/", other))
+		c.mustFail(command{}, errInjected.Error())
+		c.expectOrders("")
+		c.mustReject(command{}, "its end is lost")
+		c.expectRepaired(d, c.mustRun(command{accept: true}), nil)
+	})
+}
+
+// withOtherJournal runs a test for each lost end. It is given the shard that serves, whose journal shows the loss.
+func withOtherJournal(t *testing.T, test func(c *cluster, d movedDisaster, other ashlar.ShardID)) {
+	disasters := movedDisasters(t)
+	for name, other := range map[string]ashlar.ShardID{"the end of a copy is lost": 0, "the directory's end is lost": 1} {
 		withCluster(t, name, func(c *cluster) {
-			d.prepare(c)
-			c.failNext(fmt.Sprintf("read shard-%d/", other))
-			c.mustFail(command{}, errInjected.Error())
-			c.expectOrders("")
-			c.mustReject(command{}, "its end is lost")
-			c.expectRepaired(d, c.mustRun(command{accept: true}), nil)
+			disasters[name].prepare(c)
+			test(c, disasters[name], other)
 		})
 	}
+}
+
+// replaceJournal makes the pieces of a shard's journal vanish until they are listed again, which returns next.
+func (c *cluster) replaceJournal(id ashlar.ShardID, next error) {
+	read, vanished := fmt.Sprintf("read shard-%d/", id), false
+	c.before = func(call string) error {
+		switch {
+		case strings.HasPrefix(call, read):
+			vanished = true
+			return hostError(ashlar.NotFound)
+		case call == "list pieces" && vanished:
+			c.before = nil
+			return next
+		}
+		return nil
+	}
+}
+
+func TestALostEndIsNotMissedBecauseAJournalIsReplaced(t *testing.T) {
+	withOtherJournal(t, func(c *cluster, d movedDisaster, other ashlar.ShardID) {
+		c.replaceJournal(other, errInjected)
+		c.mustFail(command{accept: true}, errInjected.Error())
+		c.expectOrders("")
+		c.replaceJournal(other, nil)
+		c.mustReject(command{}, "so its end is lost")
+		c.replaceJournal(other, nil)
+		c.expectRepaired(d, c.mustRun(command{accept: true}), nil)
+	})
+}
+
+func TestTheWaitForAnotherJournalCanBeCancelled(t *testing.T) {
+	withCluster(t, "the directory's", func(c *cluster) {
+		c.directory.loseCheckpoints()
+		ctx, cancel := context.WithTimeoutCause(c.Context(), listAgainAfter/2, errInjected)
+		defer cancel()
+		f := &Findings{Map: c.m, set: c.set()}
+		if _, err := f.readEvidence(ctx, []ashlar.ShardID{0}, isWhole); !errors.Is(err, errInjected) {
+			c.Errorf("it ends with %v", err)
+		}
+	})
+}
+
+func TestAnEndThatCannotBeCheckedNeedsConsent(t *testing.T) {
+	for name, damage := range map[string]func([]*storedStripe){
+		"no checkpoint": func(all []*storedStripe) {
+			for _, s := range all {
+				s.damaged = true
+			}
+		},
+		"a gap": func(all []*storedStripe) {
+			for _, s := range all {
+				s.damaged = s.stream.Kind == journal.Changes
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOtherJournal(t, func(c *cluster, d movedDisaster, other ashlar.ShardID) {
+				damage(slices.DeleteFunc(slices.Clone(c.stripes), func(s *storedStripe) bool {
+					return s.stream.Kind == journal.Map || s.stream.Shard != other
+				}))
+				loss := fmt.Sprintf("shard %d: the journal may lack a split or move at its end, and that of shard %d,", 1-other, other)
+				c.mustReject(command{}, loss)
+				report := c.mustRun(command{accept: true})
+				if other == 0 { // only the damaged journal has shown what the copy lacks
+					expectLines(c.T, "losses", report.Losses, loss, "Shard 0 keeps the original rows")
+					return
+				}
+				expectLines(c.T, "losses", report.Losses, loss, "1 object versions were found in the targets")
+				c.expectRepaired(d, report, nil)
+			})
+		})
+	}
+}
+
+func TestAnotherJournalIsNotNeededBeforeAMove(t *testing.T) {
+	withCluster(t, "the directory's is lost", func(c *cluster) {
+		c.objects.put("a")
+		c.directory.loseCheckpoints()
+		c.mustRun(command{})
+		c.expectRows("a")
+	})
 }

@@ -91,7 +91,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	}
 	f, plan, err := r.examineAffected(ctx, wanted, down)
 	if err == nil {
-		err = cmp.Or(f.noteLostEnds(ctx), r.failed.check()) // it passes over a journal that it cannot read
+		err = cmp.Or(f.noteLostEnds(ctx), r.failed.check()) // it takes a failed host for damage
 	}
 	if err != nil {
 		return nil, err
@@ -189,6 +189,12 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 	add(set, disks)
 	f = &Findings{ID: ashlar.NewID(), Cluster: m.Name, Map: m, opt: Options{TempDir: r.file(sortDir)}}
 	f.countDisks(disks)
+	f.listAgain = func(ctx context.Context) (*journalread.Set, error) {
+		disks, err := r.running(ctx, m)
+		newer := &journalread.Set{}
+		add(newer, disks)
+		return newer, err
+	}
 	var ids []ashlar.ShardID
 	for _, state := range shards {
 		ids = append(ids, state.Shard)
