@@ -33,6 +33,7 @@ var (
 	only     = flag.String("only", "", "skip the seeds whose schedule does not contain this text, such as snapshot")
 	restores = flag.Bool("undelete", false, "add versioning, and a restore to a time during each event")
 	sites    = flag.Bool("sites", false, "pair the cluster with a site in memory")
+	allPaths = flag.Bool("hard-paths", true, "require that the fixed seeds reach each hard path")
 	verbose  = flag.Bool("log", false, "print the log of all simulated processes (with -workers 0)")
 )
 
@@ -81,7 +82,8 @@ func TestCampaign(t *testing.T) {
 		}
 		totals := campaign(t, 1, last, laterSeeds...)
 		totals.PrintPaths(os.Stdout)
-		all := last == fixedSeeds && *only == "" && !*restores && !*sites && !t.Failed()
+		totals.PrintCoverage(os.Stdout)
+		all := *allPaths && last == fixedSeeds && *only == "" && !*restores && !*sites && !t.Failed()
 		if paths := totals.Unreached(); all && len(paths) > 0 {
 			t.Errorf("no seed has reached these hard paths: %q. Fix the workload, or raise their share in addRarePaths.", paths)
 		}

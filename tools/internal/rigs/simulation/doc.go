@@ -10,8 +10,8 @@
 //	                       │            │ what was acknowledged
 //	                     disks ──► truth.go ──► check.go ◄── status
 //
-// The checker takes nothing on trust: it knows the pieces from the disks, and the versions
-// from the responses that clients got. docs/internals/simulation.md says how to run it.
+// The checker knows the pieces from the disks, and the versions from the responses that clients
+// got. A section below says where it relies on the product. docs/internals/simulation.md says how to run it.
 //
 // # What a seed chooses
 //
@@ -128,9 +128,8 @@
 // not rounded to midnight. Each commit of the lifecycle job is compared with a listing of its key's versions,
 // and in the end nothing may be left that the rule applies to.
 //
-// The pieces that a PUT needs follow docs/reference/objects.md. The checker does use the product's decoders
-// for rows and extents, and the recovery's reader to learn how far the journal lags at the restore of a
-// snapshot.
+// The pieces that a PUT needs follow docs/reference/objects.md, and the journal's lag of 5 seconds
+// docs/reference/recovery-limits.md.
 //
 // A recovery must not report more loss than occurred (g). The checker follows the headers of the journal's
 // stripes on the disks that respond (proof.go). A plan must call a shard complete at least as far as a checkpoint
@@ -143,6 +142,22 @@
 // if it is gone, the model adopts each object that can be read, and all properties hold from there (afresh.go).
 //
 // Every exception to these properties is listed in the sections on excuses.
+//
+// # Where the checker relies on the product
+//
+// A defect in one of these can hide a violation:
+//
+//   - Decoders: those for rows, extents, trash entries and the keys of journal stripes.
+//   - Reads: listings, counters and audit records come through the gateway's store, and the audit log's own
+//     code verifies its chain.
+//   - The cluster map: it says which hosts have a shard's replicas (truth.go).
+//   - The status: some of its codes excuse a failing GET; see Excuses for requests.
+//   - The report of "ashlar recover": the model forgets what it names (reported.go). proof.go limits that.
+//   - The recovery's reader, recovery.Examine: at the restore of a snapshot that puts a shard at risk, it says
+//     how far the journal reaches (excuses.go). That decides which changes the model forgets, whether the feed,
+//     events, sessions, audit log and sites are still checked, and which objects must return with offline disks.
+//     proof.go does not limit this. If the reader fails or understates the journal, the model may forget all
+//     changes from 5 seconds before the snapshot on.
 //
 // # Snapshots
 //
@@ -322,7 +337,8 @@
 //
 // The checker stops when its model no longer knows what the cluster should have. The seed then passes, unless
 // an invariant (i) is violated. A campaign prints the share of such seeds, and some of them for each reason.
-// It fails if that is over 2 %. One of fewer than 200 seeds fails if more than four stop.
+// It fails if that is over 2 %. Fewer than 200 seeds, such as the fixed ones, cannot measure that share; they fail
+// if more than four stop.
 //
 //   - "a recovery has lost the pair of sites": With -sites, it has lost the bucket or the settings of the pair,
 //     which the operator cannot add again.

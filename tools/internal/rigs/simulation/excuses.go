@@ -16,6 +16,10 @@ import (
 	"ashlar/tools/internal/recovery"
 )
 
+// journalLagMax is the lag that docs/reference/recovery-limits.md allows. It is not the product's constant,
+// so that a change to that one does not widen the excuses.
+const journalLagMax = 5 * time.Second
+
 // excuse is what the model forgets at a restore. Like mayForget, apply is called before and after it.
 type excuse struct {
 	apply func()
@@ -41,7 +45,7 @@ func (w *world) excuseFor(s *snapshot) excuse {
 		w.sitesMayNotNotice()
 	}
 	w.mu.Unlock()
-	since := s.taken.Add(-health.JournalLagMax)
+	since := s.taken.Add(-journalLagMax)
 	switch {
 	case !atRisk:
 		return excuse{apply: func() {}}
@@ -164,7 +168,7 @@ func (w *world) rewind(since time.Time) {
 			delete(w.model.written, key)
 		}
 	}
-	if since.Before(w.configured.Add(-health.JournalLagMax)) {
+	if since.Before(w.configured.Add(-journalLagMax)) {
 		w.stopChecking(settingsLost)
 	}
 	w.repeatNumbers()
@@ -190,7 +194,7 @@ func (w *world) holdObjects(since time.Time) (all []*object) {
 // journaledUntil returns the time before which every change is in the journal, on any disk. That is
 // seconds ago, unless the journal could not be written.
 func (w *world) journaledUntil() time.Time {
-	until := time.Now().Add(-health.JournalLagMax)
+	until := time.Now().Add(-journalLagMax)
 	found, err := recovery.Examine(w.ctx, w.journal(), recovery.Options{FS: vfs.NewMem()})
 	if w.watch(err) != nil {
 		return until

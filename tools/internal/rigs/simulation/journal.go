@@ -11,7 +11,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
-	"ashlar/placement/health"
 	"ashlar/tools/internal/journalread"
 	"ashlar/tools/internal/recovery"
 )
@@ -71,7 +70,7 @@ func (w *world) loseAllMetadata() {
 	w.requests(r, 4, time.Second)
 	w.clients.Wait()
 	// The last pieces land meanwhile. The tests of the journal check shards that have no lag.
-	time.Sleep(health.JournalLagMax)
+	time.Sleep(journalLagMax)
 	w.note("all metadata is lost")
 	w.change(func() { w.count("loss of all metadata", nil) })
 	w.eraseQuorum()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"time"
 )
 
@@ -135,4 +136,11 @@ func (t *Totals) PrintPaths(out io.Writer) {
 	for _, path := range hardPaths {
 		fmt.Fprintf(out, "%-48s %6d %6d\n", path, t.reached[path], t.counts.Requests[path])
 	}
+}
+
+// PrintCoverage writes the line that .ci/run shows of a run that has passed.
+func (t *Totals) PrintCoverage(out io.Writer) {
+	rarest := slices.MinFunc(hardPaths, func(a, b string) int { return t.reached[a] - t.reached[b] })
+	fmt.Fprintf(out, "hard paths: %d of %d reached, the rarest (%s) by %d of %d seeds; seeds not checked to the end: %d\n",
+		len(hardPaths)-len(t.Unreached()), len(hardPaths), rarest, t.reached[rarest], t.Seeds, t.Stopped())
 }

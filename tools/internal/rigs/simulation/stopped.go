@@ -16,7 +16,9 @@ const (
 const (
 	// stoppedPercentMax is the share of its seeds that a campaign may leave unchecked.
 	stoppedPercentMax = 2
-	// sampleMin is the number of seeds that a smaller campaign is taken to have. Otherwise it would fail by chance.
+	// sampleMin is the number of seeds that a smaller run is taken to have, so four of the fixed seeds may stop.
+	// Each change to the product draws their histories anew. If 1 % of all seeds stop, more than two of 104 do
+	// after one change in 11, and more than four after one in 230.
 	sampleMin = 200
 )
 
