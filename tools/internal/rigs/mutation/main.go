@@ -32,10 +32,11 @@ const memoryBytesMax = 8 << 30
 
 func main() {
 	s := sample{targets: targets, equivalent: equivalent, out: os.Stdout}
-	// With -seeds, a mutation does not count as found because it has moved a seed off a hard path.
-	s.root, s.simulation = ".", []string{"./tools/internal/rigs/simulation", "-seeds", "1-100", "-failures", "1", "-shrink", "0"}
+	// These are the seeds of CI. A mutation is not found just because it has moved one off a hard path.
+	s.root, s.simulation = ".", []string{"./tools/internal/rigs/simulation", "-hard-paths=false", "-failures", "1", "-shrink", "0"}
 	flag.Uint64Var(&s.seed, "seed", 1, "selects the sample")
 	flag.IntVar(&s.size, "n", 150, "mutations in the sample")
+	flag.IntVar(&s.percentMin, "percent-min", 0, "fail if the tests find a smaller share of the mutations that are not equivalent")
 	flag.StringVar(&s.only, "only", "", "draw from the mutations whose key matches this regular expression")
 	flag.StringVar(&s.results, "results", "", "the file to which results are appended, and from which a run continues (required)")
 	flag.BoolVar(&s.retry, "retry", false, "run the survivors in the results file again")

@@ -181,7 +181,12 @@ func TestSampleIsRunAndContinued(t *testing.T) {
 	}
 
 	write(t, s.root, "p/p_test.go", testOf("p", "", "SetUntested(); Untested != 1"))
+	s.percentMin = 66
 	s.expect(t, summary...) // nothing runs again
+	s.percentMin = 67
+	if err := s.run(t.Context()); err == nil || !strings.Contains(err.Error(), "66 %, which is below 67 %") {
+		t.Errorf("with too small a share, the error is %v", err)
+	}
 	s.retry = true
 	s.expect(t, "2 found by package tests", "1 found by the simulation", "100 %")
 	s.size, s.equivalent = 2, ""

@@ -29,7 +29,7 @@ type sample struct {
 	tester
 	targets, equivalent string // the lists
 	seed                uint64
-	size                int
+	size, percentMin    int
 	only                string
 	results             string
 	retry, unreached    bool
@@ -86,7 +86,9 @@ func (s *sample) run(ctx context.Context) error {
 	}
 	fmt.Fprintf(s.out, "Seed %d draws %d of %d mutations.\n", s.seed, min(s.size, len(drawn)), len(drawn))
 	results, err := s.tryAll(ctx, drawn[:min(s.size, len(drawn))], reasons)
-	summarize(s.out, results)
+	if percent := summarize(s.out, results); err == nil && percent < s.percentMin {
+		return fmt.Errorf("the tests found %d %%, which is below %d %%: give each survivor a test", percent, s.percentMin)
+	}
 	return err
 }
 
@@ -143,7 +145,8 @@ func (s *sample) tryAll(ctx context.Context, drawn []mutation, reasons map[strin
 	return results, nil
 }
 
-func summarize(w io.Writer, results []result) {
+// summarize returns the share that was found, rounded down.
+func summarize(w io.Writer, results []result) (percent int) {
 	counts := map[outcome]int{}
 	for _, r := range results {
 		if counts[r.Outcome]++; r.Outcome == survived {
@@ -156,6 +159,8 @@ func summarize(w io.Writer, results []result) {
 	}
 	if counted := len(results) - counts[isEquivalent]; counted > 0 {
 		found := counted - counts[survived]
-		fmt.Fprintf(w, "Found %d of %d that are not equivalent: %d %%.\n", found, counted, 100*found/counted)
+		percent = 100 * found / counted
+		fmt.Fprintf(w, "Found %d of %d that are not equivalent: %d %%.\n", found, counted, percent)
 	}
+	return percent
 }
