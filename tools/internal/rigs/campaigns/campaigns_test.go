@@ -28,10 +28,16 @@ var fakes = [][3]string{
 	{"skips", "go test ./p -run Skips", `not run .* TestSkips: .*needs root`},
 	{"skips-some", "go test ./p -run 'Passes\\|Skips'", `incomplete .* TestSkips`},
 	{"skips-subtests", "go test ./p -run Parent", `incomplete .* TestParent/child`},
-	{"renamed", "go test ./p -run Nothing", `not run .* no test ran in m/p`},
-	{"half", "go test ./{p,untested} -run Passes", `incomplete .* no test ran in m/untested`},
+	{"renamed", "go test ./p -run Nothing", `not run .* no test ran in ashlar/p`},
+	{"half", "go test ./{p,untested} -run Passes", `incomplete .* no test ran in ashlar/untested`},
+	{"tree", "go test ./{p,untested}/... -run Passes", `passed .* 1 test`},
+	// The flag is false, because the detector needs cgo and another build.
+	{"detector", "A=1 go test -race=false ./tools/... -run 'Passes\\|Skips'", `passed .* 1 test; the simulation skipped 1`},
+	{"detector-skips", "A=1 go test -race=false ./p -run 'Passes\\|Skips'", `incomplete .* TestSkips`},
+	{"no-detector", "go test ./tools/... -run 'Passes\\|Skips'", `incomplete .* TestSkips`},
 	{"broken", "go test ./broken", `FAILED .* does not compile`},
 	{"program", `test "$GIVEN" = "a b"`, `passed`},
+	{"scratch", `mkdir "$SCRATCH/once"`, `passed`},
 	{"program-fails", "exit 3", `FAILED .* exit code 3`},
 	{"missing", "./no-such-program", `not run .* a program is missing`},
 	{"unset", "test $HOME", `not run .* give HOME=VALUE`},
@@ -44,8 +50,9 @@ func fakeTree(t *testing.T) string {
 	}
 	root := t.TempDir()
 	for name, text := range map[string]string{
-		listFile: page + "\nMore text.\n", "go.mod": "module m\n\ngo 1.26\n", "p/p_test.go": fakeTests,
+		listFile: page + "\nMore text.\n", "go.mod": "module ashlar\n\ngo 1.26\n", "p/p_test.go": fakeTests,
 		"untested/u.go": "package untested\n", "broken/b_test.go": "package broken\n\nvar _ = undefined\n",
+		"tools/internal/rigs/simulation/p_test.go": fakeTests,
 	} {
 		file := filepath.Join(root, name)
 		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
@@ -65,7 +72,7 @@ func TestOnlyWhatRanHasPassed(t *testing.T) {
 	var out bytes.Buffer
 	logs := t.TempDir()
 	err := run(t.Context(), &out, fakeTree(t), logs, []string{"GIVEN=a b"})
-	if want := "2 passed, 3 failed, 3 incomplete, 4 not run"; err == nil || err.Error() != want {
+	if want := "5 passed, 3 failed, 5 incomplete, 4 not run"; err == nil || err.Error() != want {
 		t.Errorf("the error is %v, want %s", err, want)
 	}
 	for _, f := range fakes {
@@ -84,6 +91,7 @@ func TestArguments(t *testing.T) {
 		"program GIVEN=a b":         "<nil>",
 		"program":                   "0 passed, 0 failed, 0 incomplete, 1 not run",
 		"missing program GIVEN=a b": "1 passed, 0 failed, 0 incomplete, 1 not run",
+		"scratch scratch":           "<nil>",
 		"programme":                 `no campaign is called "programme"`,
 		"program GIVN=a":            "no campaign has the variable GIVN",
 	} {
@@ -104,8 +112,16 @@ func TestListOfTheManual(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := parseList(string(page)); err != nil {
+	list, err := parseList(string(page))
+	if err != nil {
 		t.Error(err)
+	}
+	for _, c := range list {
+		for _, name := range c.variables() {
+			if !bytes.Contains(page, []byte(" "+name+"=/path/to/")) {
+				t.Errorf("%s needs %s, which the command for all campaigns does not give", c.name, name)
+			}
+		}
 	}
 	const row = "| `a` | b | `c` |\n"
 	for _, bad := range []string{"", tableHead + row + row, tableHead + row + "| no name | `c` |\n"} {

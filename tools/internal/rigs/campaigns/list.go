@@ -10,7 +10,11 @@ import (
 // campaign is a row of the table.
 type campaign struct{ name, command string }
 
-const tableHead = "| name | checks | command |\n|---|---|---|\n"
+const (
+	tableHead = "| name | checks | command |\n|---|---|---|\n"
+	// scratch is the variable that names a new directory beside the campaign's log.
+	scratch = "SCRATCH"
+)
 
 var (
 	tableRow = regexp.MustCompile("^\\| `([a-z0-9-]+)` \\| .+ \\| `([^`]+)` \\|$")
@@ -34,15 +38,18 @@ func parseList(page string) (list []campaign, err error) {
 	return list, nil
 }
 
+// variables returns those that the arguments must give.
 func (c campaign) variables() (names []string) {
 	for _, use := range variable.FindAllString(c.command, -1) {
-		names = append(names, use[1:])
+		if use != "$"+scratch {
+			names = append(names, use[1:])
+		}
 	}
 	return names
 }
 
 // choose returns the named campaigns, or all, and the values of variables. It takes none from the
-// environment, where DEVICE or ENDPOINT may be meant for something else.
+// environment, where a name such as MC may be meant for something else.
 func choose(list []campaign, args []string) (chosen []campaign, values map[string]string, err error) {
 	values = map[string]string{}
 	for _, arg := range args {

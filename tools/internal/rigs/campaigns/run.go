@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -21,7 +22,12 @@ const (
 
 	// commandNotFound is the shell's exit code for a missing program.
 	commandNotFound = 127
+	// shortUnderDetector is the package that sets -short under the race detector, and so always skips tests.
+	shortUnderDetector = "ashlar/tools/internal/rigs/simulation"
 )
+
+// goTest matches the start of a test command, with the variables that it sets.
+var goTest = regexp.MustCompile(`^(\w+=\w+ )*go test `)
 
 // run returns an error unless all chosen campaigns of the tree at root have passed.
 func run(ctx context.Context, out io.Writer, root, logs string, args []string) error {
@@ -41,6 +47,9 @@ func run(ctx context.Context, out io.Writer, root, logs string, args []string) e
 		logs, err = os.MkdirTemp("", "ashlar-campaigns-")
 	} else {
 		err = os.MkdirAll(logs, 0o755)
+	}
+	if err == nil {
+		logs, err = filepath.Abs(logs) // tests run in their package's directory
 	}
 	if err != nil {
 		return err
@@ -77,12 +86,19 @@ func (c campaign) run(ctx context.Context, root, logFile string, values map[stri
 		}
 		env = append(env, name+"="+values[name])
 	}
-	script := c.command
-	flags, isTest := strings.CutPrefix(script, "go test ")
-	if isTest {
-		script = "go test -json -count=1 " + flags
+	if strings.Contains(c.command, "$"+scratch) {
+		dir, err := os.MkdirTemp(filepath.Dir(logFile), c.name+"-") // a command would continue from earlier results
+		if err != nil {
+			return notRun, err.Error()
+		}
+		env = append(env, scratch+"="+dir)
 	}
-	r, err := testrun.Command{Args: []string{"bash", "-c", script}, Dir: root, Env: env, Log: log}.Run(ctx)
+	script := goTest.ReplaceAllString(c.command, "${0}-json -count=1 ")
+	command := testrun.Command{Args: []string{"bash", "-c", script}, Dir: root, Env: env, Log: log}
+	if strings.Contains(c.command, " -race") {
+		command.MaySkip = shortUnderDetector
+	}
+	r, err := command.Run(ctx)
 	switch {
 	case err != nil:
 		return notRun, err.Error()
@@ -96,23 +112,26 @@ func (c campaign) run(ctx context.Context, root, logFile string, values map[stri
 		return failed, "it does not compile"
 	case r.ExitCode != 0:
 		return failed, fmt.Sprint("exit code ", r.ExitCode)
-	case isTest:
-		return completeness(r)
+	case goTest.MatchString(c.command):
+		return c.completeness(r)
 	}
 	return passed, ""
 }
 
 // completeness returns the result of a go test command that has exited with 0.
-func completeness(r testrun.Result) (result, detail string) {
+func (c campaign) completeness(r testrun.Result) (result, detail string) {
 	result = incomplete
 	if r.Passed == 0 {
 		result = notRun
 	}
+	wholeTree := strings.Contains(c.command, "/...") // not all of its packages have tests
 	switch {
 	case len(r.Skipped) > 0:
 		return result, fmt.Sprintf("skipped %s: %s", ui.Some(r.Skipped), r.SkipReason)
-	case len(r.Untested) > 0 || r.Passed == 0:
+	case len(r.Untested) > 0 && !wholeTree || r.Passed == 0:
 		return result, "no test ran in " + ui.Some(r.Untested)
+	case r.AllowedSkips > 0:
+		return passed, fmt.Sprintf("%s; the simulation skipped %d", ui.Count(r.Passed, "test"), r.AllowedSkips)
 	}
 	return passed, ui.Count(r.Passed, "test")
 }

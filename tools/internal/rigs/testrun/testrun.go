@@ -26,6 +26,8 @@ type Command struct {
 	Env []string
 	// Log gets the output, as "go test -v" would print it.
 	Log io.Writer
+	// MaySkip is a package whose skipped tests are only counted, in AllowedSkips.
+	MaySkip string
 }
 
 // Result is what a command did. The lists of tests include subtests.
@@ -36,14 +38,15 @@ type Result struct {
 	Passed          int
 	Failed, Skipped []string
 	// SkipReason is the last message of the first test that was skipped.
-	SkipReason string
+	SkipReason   string
+	AllowedSkips int
 	// Untested are the packages in which no test ran.
 	Untested []string
 }
 
 // Run returns an error only if the command cannot be started, or its log cannot be written.
 func (c Command) Run(ctx context.Context) (Result, error) {
-	out := &events{log: c.Log, tested: map[string]bool{}, messages: map[string]string{}}
+	out := &events{log: c.Log, maySkip: c.MaySkip, tested: map[string]bool{}, messages: map[string]string{}}
 	cmd := exec.CommandContext(ctx, c.Args[0], c.Args[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = c.Dir, out, out
 	cmd.Env = append(cmd.Environ(), c.Env...)
@@ -63,6 +66,7 @@ func (c Command) Run(ctx context.Context) (Result, error) {
 // events reads the output of a command.
 type events struct {
 	Result
+	maySkip  string
 	log      io.Writer
 	err      error // of the log
 	partial  []byte
@@ -108,6 +112,10 @@ func (e *events) line(text []byte) {
 	case "fail":
 		e.Failed = append(e.Failed, event.Test)
 	case "skip":
+		if e.maySkip != "" && event.Package == e.maySkip {
+			e.AllowedSkips++
+			return
+		}
 		e.Skipped, e.SkipReason = append(e.Skipped, event.Test), cmp.Or(e.SkipReason, e.messages[event.Test])
 	}
 }
