@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"ashlar"
 	"ashlar/daemon/wire"
 )
@@ -27,7 +29,7 @@ const (
 	// sendBytesMax is about the most bytes of one parcel; one message may be larger.
 	sendBytesMax = 4 * ashlar.MiB
 	// bulkBytesMin is the size from which a message goes its own way, so that
-	// beats do not wait behind it. Raft does not mind the change of order.
+	// beats do not wait behind it.
 	bulkBytesMin = 32 * ashlar.KiB
 )
 
@@ -46,6 +48,8 @@ type Link struct {
 		peers map[way]*queue[*wire.RaftBatch]
 		// failing has the ways on which the last delivery did not reach the host.
 		failing map[way]bool
+		// large has, for each replica that has yet to acknowledge a large append, its last index.
+		large map[ashlar.ReplicaID]uint64
 	}
 }
 
@@ -68,6 +72,7 @@ func NewLink(dial func(ashlar.HostID) (wire.Shards, error), log *slog.Logger) *L
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.mu.peers = map[way]*queue[*wire.RaftBatch]{}
 	l.mu.failing = map[way]bool{}
+	l.mu.large = map[ashlar.ReplicaID]uint64{}
 	return l
 }
 
@@ -90,7 +95,7 @@ func (l *Link) Send(to ashlar.HostID, batch *wire.RaftBatch) {
 		_ = h.Deliver(l.ctx, batch) // a stopped host loses it, as the network would
 		return
 	}
-	small, bulk := split(batch)
+	small, bulk := l.split(batch)
 	for _, b := range []*wire.RaftBatch{small, bulk} {
 		if len(b.Messages) > 0 {
 			l.peer(way{to, b.Bulk}).put(sendQueueMax, b)
@@ -98,19 +103,41 @@ func (l *Link) Send(to ashlar.HostID, batch *wire.RaftBatch) {
 	}
 }
 
-// split parts the large messages from the small ones. The batch is used up.
-func split(batch *wire.RaftBatch) (small, bulk *wire.RaftBatch) {
+// split parts the messages by their way. The batch is used up.
+func (l *Link) split(batch *wire.RaftBatch) (small, bulk *wire.RaftBatch) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	bulk = &wire.RaftBatch{From: batch.From, Bulk: true}
 	kept := batch.Messages[:0]
 	for i := range batch.Messages {
-		if messageBytes(&batch.Messages[i]) < bulkBytesMin {
-			kept = append(kept, batch.Messages[i])
-		} else {
+		if l.isBulkLocked(&batch.Messages[i]) {
 			bulk.Messages = append(bulk.Messages, batch.Messages[i])
+		} else {
+			kept = append(kept, batch.Messages[i])
 		}
 	}
 	batch.Messages = kept
 	return batch, bulk
+}
+
+// isBulkLocked reports whether a message is large, or is an append behind a large one that may
+// still be on its way. If it overtook that one, the follower would reject it, and Raft would send
+// the large one again after every heartbeat: the slower the link, the more often.
+func (l *Link) isBulkLocked(m *wire.RaftMessage) bool {
+	if messageBytes(m) >= bulkBytesMin {
+		entries := m.Raft.GetEntries()
+		l.mu.large[m.To] = entries[len(entries)-1].GetIndex()
+		return true
+	}
+	index, pending := l.mu.large[m.To]
+	if !pending || m.Raft == nil {
+		return false
+	}
+	// The commit index of a heartbeat is at most what its receiver has acknowledged.
+	if m.Raft.GetType() == raftpb.MsgHeartbeat && m.Raft.GetCommit() >= index {
+		delete(l.mu.large, m.To)
+	}
+	return m.Raft.GetType() == raftpb.MsgApp
 }
 
 // peer returns the queue of a way; its goroutine ends with Close.
