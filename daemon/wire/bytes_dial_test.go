@@ -60,8 +60,7 @@ func TestReadToTheLastByteKeepsTheConnection(t *testing.T) {
 			}
 			body.Close()
 		}
-		// The transport drops a connection now and then when the machine is busy.
-		if dials := seen.dials.Load(); dials > reads/2 {
+		if dials := seen.dials.Load(); dials != 1 {
 			t.Errorf("%d connections for %d reads of %d bytes", dials, reads, n)
 		}
 	}
