@@ -16,6 +16,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/segment/segmenttest"
 )
 
 var (
@@ -59,11 +60,13 @@ func TestCatchUpUnderWrites(t *testing.T) {
 		t.Skip("keeps a cluster under load for seconds")
 	}
 	t.Parallel()
+	memory := segmenttest.MemoryDir(t) // first, so that it outlives the hosts
 	c := newCluster(t, 3, 1, 3, false)
 	c.overGRPC, c.tick = true, defaultTick
 	keys, keep, txnRows := *catchUpKeys, uint64(logKeepEntries), 100
 	if keys == 0 {
 		keys, keep = 12_000, 20
+		c.moveTo(memory) // only the measurement at full size depends on the machine's disk
 	} else {
 		c.cacheBytes = defaultCacheBytes
 	}
@@ -102,13 +105,7 @@ func TestCatchUpUnderWrites(t *testing.T) {
 	defer writers.Wait()
 	defer stop()
 	commit := func(rows ...meta.Put) {
-		txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: rows}
-		err := store.Commit(t.Context(), 0, txn)
-		for ashlar.Is(err, ashlar.Unavailable) && ctx.Err() == nil { // on a busy machine compactions stall writes
-			t.Logf("commit is repeated: %v", err)
-			err = store.Commit(t.Context(), 0, txn)
-		}
-		if err != nil && ctx.Err() == nil {
+		if err := store.Commit(t.Context(), 0, putting(rows...)); err != nil && ctx.Err() == nil {
 			t.Errorf("commit: %v", err)
 			stop()
 		}

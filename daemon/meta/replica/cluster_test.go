@@ -102,6 +102,13 @@ func newCluster(t testing.TB, hosts, shards, replicas int, inMemory bool) *clust
 	return c
 }
 
+// moveTo gives the hosts, before they start, directories below root. That must outlive the cluster.
+func (c *cluster) moveTo(root string) {
+	for _, n := range c.hosts {
+		n.dir = filepath.Join(root, filepath.Base(n.dir))
+	}
+}
+
 // startAll starts all hosts and waits until every replica is born: as long as
 // one is not, no other of its shard may be away.
 func (c *cluster) startAll() {

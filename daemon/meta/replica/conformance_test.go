@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -38,9 +37,7 @@ func conform(t *testing.T, hosts, replicas int, overGRPC bool) {
 	c.overGRPC, c.cacheBytes = overGRPC, defaultCacheBytes
 	// Under the detector the largest transaction takes so long that short ticks cause one election after the other.
 	c.tick = racetest.Scaled(30*time.Millisecond, 500*time.Millisecond)
-	for _, n := range c.hosts {
-		n.dir = filepath.Join(root, filepath.Base(n.dir))
-	}
+	c.moveTo(root)
 	c.startAll()
 	store, next := c.store(), ashlar.ShardID(0)
 	metatest.Run(t, func(t *testing.T) meta.Store {
