@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/memorytest"
 	"ashlar/placement/topology"
 )
 
@@ -23,7 +24,7 @@ func TestDeposedWriterIsFenced(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, err := Start(context.Background(), Config{
-		Name: "p1", Dir: t.TempDir(), Cluster: "test", RPCListener: l, SharePorts: true,
+		Name: "p1", Dir: memorytest.Dir(t), Cluster: "test", RPCListener: l, SharePorts: true,
 		Peers: map[string]string{"p1": "http://" + peer}, RPC: map[string]string{"p1": l.Addr().String()},
 	})
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/memorytest"
 	"ashlar/placement"
 	"ashlar/placement/client"
 	"ashlar/placement/topology"
@@ -73,7 +74,9 @@ func prepareQuorum(t *testing.T, n int, settings placement.NewCluster) *quorum {
 		name := fmt.Sprint("p", i+1)
 		peers[name], rpc[name] = "http://"+hold(t), hold(t)
 	}
-	dir := t.TempDir()
+	// The engines of one process start one after the other, and flush as they do. On the machine's
+	// disk, one stalled flush would hold up the members of all tests.
+	dir := memorytest.Dir(t)
 	log := slog.New(slog.NewTextHandler(testWriter{t: t, end: ending(t)}, &slog.HandlerOptions{Level: slog.LevelInfo}))
 	for i := range n {
 		name := fmt.Sprint("p", i+1)

@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 
+	"ashlar/internal/memorytest"
 	"ashlar/placement/wire"
 )
 
@@ -69,7 +70,7 @@ func joinScripted(t *testing.T, script ...listing) (*Member, []*wire.QuorumMembe
 	t.Cleanup(peer.Close)
 
 	m := &Member{ctx: t.Context(), log: slog.New(slog.DiscardHandler), cfg: Config{
-		Name: "p2", Dir: t.TempDir(), Cluster: "test", SharePorts: true,
+		Name: "p2", Dir: memorytest.Dir(t), Cluster: "test", SharePorts: true,
 		Peers: map[string]string{"p1": peer.URL, "p2": own}, RPC: map[string]string{"p2": addr},
 	}}
 	m.away.lost = make(chan struct{})

@@ -9,6 +9,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"ashlar"
+	"ashlar/internal/memorytest"
 	"ashlar/placement"
 	"ashlar/placement/layout"
 	"ashlar/placement/topology"
@@ -77,7 +78,7 @@ down-after = "3s"
 func TestBadConfig(t *testing.T) {
 	good := func() placement.Config {
 		return placement.Config{
-			Name: "p1", Dir: t.TempDir(), Cluster: "c",
+			Name: "p1", Dir: memorytest.Dir(t), Cluster: "c",
 			Peers: map[string]string{"p1": "http://127.0.0.1:1"}, RPC: map[string]string{"p1": "127.0.0.1:0"},
 		}
 	}
@@ -105,7 +106,7 @@ func TestBadConfig(t *testing.T) {
 func TestPortInUse(t *testing.T) {
 	q := startQuorum(t, 1, newCluster())
 	cfg := q.configs[0]
-	cfg.Dir, cfg.SharePorts = t.TempDir(), false
+	cfg.Dir, cfg.SharePorts = memorytest.Dir(t), false
 	if _, err := placement.Start(context.Background(), cfg); !ashlar.Is(err, ashlar.Unavailable) {
 		t.Errorf("a second member on the same address: %v", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/memorytest"
 	"ashlar/placement/client"
 )
 
@@ -68,7 +69,7 @@ func behindProxy(t *testing.T) {
 		t.Error("a status out of nowhere")
 	}
 	cfg := Config{
-		Name: "p1", Dir: t.TempDir(), Cluster: "test", ListenPeer: "127.0.0.1:0",
+		Name: "p1", Dir: memorytest.Dir(t), Cluster: "test", ListenPeer: "127.0.0.1:0",
 		Peers: map[string]string{"p1": "http://127.0.0.1:7101", "p2": "http://p2.onion:7101"},
 		RPC:   map[string]string{"p1": "127.0.0.1:7102", "p2": "p2.onion:7102"},
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/memorytest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/client"
 	"ashlar/placement/state"
@@ -27,7 +28,7 @@ func alone(t *testing.T) Config {
 		addrs[i] = addr
 	}
 	return Config{
-		Name: "p1", Dir: t.TempDir(), Cluster: "test", SharePorts: true,
+		Name: "p1", Dir: memorytest.Dir(t), Cluster: "test", SharePorts: true,
 		Peers: map[string]string{"p1": "http://" + addrs[0]}, RPC: map[string]string{"p1": addrs[1]},
 	}
 }
