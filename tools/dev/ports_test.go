@@ -112,7 +112,8 @@ func gatewayIsKeptOut(t *testing.T, p *dev.Processes) {
 			return place.Heartbeat(ctx, placeclient.Self{Name: "x"}, time.Second, func() placeclient.Report { return placeclient.Report{} })
 		},
 	} {
-		// On a busy machine a connection can time out before the call is evaluated.
+		// A connection is promised only eventually: by design a client gives up a handshake after
+		// a second or two, returns Unavailable, and connects again. The first other result is checked.
 		const caller = "ashlar://ashlar-dev/gateway/g1"
 		err := try()
 		for ashlar.Is(err, ashlar.Unavailable) && !strings.Contains(err.Error(), caller) && ashlar.Sleep(ctx, 100*time.Millisecond) == nil {

@@ -104,13 +104,15 @@ func sameHosts(t *testing.T, p *dev.Processes, failed string) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		hosts, err := c.Hosts(t.Context())
-		if ashlar.Is(err, ashlar.Unavailable) { // a busy machine can miss the call's deadline
-			devtest.Eventually(t, time.Minute, func() error {
-				hosts, err = c.Hosts(t.Context())
+		// A member promises a response only eventually: by design it is Unavailable while it knows
+		// no leader, or that one is late. The first other result is checked.
+		var hosts []health.Host
+		devtest.Eventually(t, time.Minute, func() error {
+			if hosts, err = c.Hosts(t.Context()); ashlar.Is(err, ashlar.Unavailable) {
 				return err
-			})
-		}
+			}
+			return nil
+		})
 		if err != nil || len(hosts) != len(p.Config().Layout()) {
 			t.Fatalf("%s: %d hosts, %v", addr, len(hosts), err)
 		}

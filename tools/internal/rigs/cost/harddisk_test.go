@@ -268,15 +268,17 @@ func (h *hardDisks) count(what string, n, clients int, do func(i int) error) dis
 	return got
 }
 
-// atMost is count for reads that have a limit. A busy machine makes reads late, and late ones are
-// hedged, so the best of several tries counts.
+// atMost is count for reads that have a limit. The product promises it only eventually: once the pieces
+// beyond the quorum are stored, and when no read is late, because a late one is hedged. Hedges are
+// rationed, so they cannot go on, whereas a needless read would. In virtual time, package stripe
+// asserts the exact numbers of the first read (TestEachPieceIsReadOnce).
 func (h *hardDisks) atMost(reads float64, what string, n, clients int, do func(i int) error) (got diskCounts) {
-	for range 10 {
-		if got = h.count(what, n, clients, do); got.reads <= reads {
-			return got
+	devtest.Eventually(h, 2*time.Minute, func() error {
+		if got = h.count(what, n, clients, do); got.reads > reads {
+			return fmt.Errorf("%s: %.2f reads, want %v or fewer", what, got.reads, reads)
 		}
-	}
-	h.Errorf("%s: %.2f reads, want %v or fewer", what, got.reads, reads)
+		return nil
+	})
 	return got
 }
 
