@@ -78,7 +78,7 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 	if err != nil {
 		return changed, err
 	}
-	ending := false
+	leaveZero := false // to a cancellation that drops it
 	for _, op := range running {
 		if min(int(op.Number), len(b.Layout.Partitions)-1) != pt.Number { // the record may lack its partition
 			continue
@@ -104,7 +104,7 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 		case err != nil:
 			return changed, err
 		case agrees && op.Phase >= row.Relocation_CLEANING: // the record names the side that stays
-			ending = true
+			leaveZero = leaveZero || op.Phase == row.Relocation_CANCELLING && op.Source.Guard == 0
 			continue
 		case damage.Forked && fenced && slot.serves(): // it was reopened, and has writes that are in no redo log
 		case agrees && op.Phase == row.Relocation_SWITCHING && fenced && (!purged || switched):
@@ -119,7 +119,7 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 		return true, op.giveUp(ctx, b, pt)
 	}
 	if !fenced {
-		dropped, err := s.dropEarlierGuards(ctx, pt, ending)
+		dropped, err := s.dropEarlierGuards(ctx, pt, leaveZero)
 		return changed || dropped, err
 	}
 	// A switch ends by changing the record. So if that is unchanged, none has ended since the look at the guard.
@@ -251,12 +251,12 @@ func (s *Splitter) leaveOnlyGuard(ctx context.Context, pt metadb.Partition) erro
 
 // dropEarlierGuards completes a giveUp that was interrupted after the removal of its split, and reports whether
 // anything was left. No later switch would fence those guards, and the slot could still be retired under one.
-// Guard 0 holds until it has a row. It is left to a split that is ending, which drops it together with the marks.
-func (s *Splitter) dropEarlierGuards(ctx context.Context, pt metadb.Partition, ending bool) (bool, error) {
+// Guard 0 holds until it has a row. A cancellation that drops it also writes the marks, so it may be left to that.
+func (s *Splitter) dropEarlierGuards(ctx context.Context, pt metadb.Partition, leaveZero bool) (bool, error) {
 	if pt.GuardID == 0 {
 		return false, nil
 	}
-	txn, dropZero := &meta.Txn{}, !ending
+	txn, dropZero := &meta.Txn{}, !leaveZero
 	err := s.DB.EachRow(ctx, pt.Shard, pt.Header(row.KindGuard), func(r *meta.Row) error {
 		guard, isGuard := row.GuardOf(r.Key)
 		if isGuard && guard == 0 {
