@@ -346,11 +346,12 @@ func TestAnEndThatCannotBeCheckedNeedsConsent(t *testing.T) {
 				loss := fmt.Sprintf("shard %d: the journal may lack a split or move at its end, and that of shard %d,", 1-other, other)
 				c.mustReject(command{}, loss)
 				report := c.mustRun(command{accept: true})
+				unread := fmt.Sprintf("the journal of shard %d could not be read completely", other)
 				if other == 0 { // only the damaged journal has shown what the copy lacks
-					expectLines(c.T, "losses", report.Losses, loss, "Shard 0 keeps the original rows")
+					expectLines(c.T, "losses", report.Losses, loss, unread, "Shard 0 keeps the original rows")
 					return
 				}
-				expectLines(c.T, "losses", report.Losses, loss, "1 object versions were found in the targets")
+				expectLines(c.T, "losses", report.Losses, loss, "1 object versions were found in the targets", unread)
 				c.expectRepaired(d, report, nil)
 			})
 		})

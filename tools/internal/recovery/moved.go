@@ -57,22 +57,25 @@ type bucketGuard struct {
 	guard  uint64
 }
 
-// movedJournals returns the journals that can be read. Those of shards that are not recovered matter only after a split.
-func (f *Findings) movedJournals(ctx context.Context) (map[ashlar.ShardID]movedJournal, error) {
+// movedJournals returns the journals that can be read, also in part, and notes the others in p. Those of shards
+// that are not recovered matter only after a split.
+func (f *Findings) movedJournals(ctx context.Context, p *repair) (map[ashlar.ShardID]movedJournal, error) {
+	var ids []ashlar.ShardID
+	for id := range ashlar.ShardID(len(f.Map.Shards)) {
+		if f.shard(id) != nil || f.Map.PartitionsMoved {
+			ids = append(ids, id)
+		}
+	}
 	all := make([]movedJournal, len(f.Map.Shards))
-	err := eachShard(ctx, len(all), func(i int) error {
-		j, sh := &all[i], f.shard(ashlar.ShardID(i))
-		if sh != nil || f.Map.PartitionsMoved {
-			j.Shard = f.journalOf(ctx, ashlar.ShardID(i))
+	unread, err := f.readEvidence(ctx, ids, func(j *journalread.Shard) bool {
+		m := movedJournal{Shard: j, gaps: len(j.Gaps)}
+		if sh := f.shard(j.ID); sh != nil && sh.Damaged {
+			m.gaps, m.imported = max(m.gaps, 1), sh.journal != nil
 		}
-		if j.Shard != nil {
-			j.gaps = len(j.Gaps)
-		}
-		if sh != nil && sh.Damaged {
-			j.gaps, j.imported = max(j.gaps, 1), sh.journal != nil
-		}
-		return context.Cause(ctx)
+		all[j.ID] = m
+		return isWhole(j)
 	})
+	p.Unread = slices.DeleteFunc(unread, func(id ashlar.ShardID) bool { return f.shard(id) != nil }) // those were examined
 	journals := map[ashlar.ShardID]movedJournal{}
 	for _, j := range all {
 		if j.Shard != nil {
@@ -90,7 +93,7 @@ func (f *Findings) findMoved(ctx context.Context, p *repair, save func(rowSource
 		splits: map[bucketGuard]*row.Relocation{}, copiedUnder: map[bucketGuard]uint64{}}
 	changes := byKey{journalread.NewSorter(opt)}
 	defer func() { err = errors.Join(err, v.found.Close(), changes.Close()) }()
-	if v.journals, err = f.movedJournals(ctx); err != nil {
+	if v.journals, err = f.movedJournals(ctx, p); err != nil {
 		return err
 	}
 	if err := v.replayAll(ctx, v.noteSlot); err != nil || len(v.moving) == 0 {

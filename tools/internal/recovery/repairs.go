@@ -30,6 +30,8 @@ import (
 type repair struct {
 	Damaged []ashlar.ShardID `json:"damaged"`
 	Slots   []repairSlot     `json:"slots,omitempty"`
+	// Unread are the shards that are not recovered, and whose journals could not be read completely.
+	Unread []ashlar.ShardID `json:"unread,omitempty"`
 	// HasRows says that a second file has the result of movedVersions.
 	HasRows bool `json:"has_rows,omitempty"`
 
@@ -272,6 +274,12 @@ func addVersion(ctx context.Context, adopter *store.Adopter, rows []movedRow, at
 // endRepair follows addMoved, after which the rows of earlier places are not needed. It removes those that a gap
 // has left in the slot of another partition, and reports the splits that can never purge their source.
 func (r *Run) endRepair(ctx context.Context, adopter *store.Adopter, p *repair, damage store.Damage, rep *Report) error {
+	for _, id := range p.Unread {
+		loss := fmt.Sprintf("the journal of shard %d could not be read completely, so objects that a split or move has copied from it may be missing, however old", id)
+		if err := r.noteLoss(rep, loss); err != nil {
+			return err
+		}
+	}
 	if !p.HasRows {
 		return nil
 	}
