@@ -55,11 +55,15 @@ func newDirectory(t *testing.T, kind, device string, fileBytes int64) *directory
 	t.Cleanup(func() { d.must(errors.Join(unix.Setns(int(outside.Fd()), unix.CLONE_NEWNS), outside.Close())) })
 	d.must(unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""))
 	d.must(unix.Mount(device, d.dir, kind, 0, ""))
-	t.Cleanup(func() { d.close(); d.must(unix.Unmount(d.dir, 0)) })
+	t.Cleanup(func() { d.close(); d.must(d.unmount()) })
 	d.path = diskmgr.FileOf(d.dir)
 	d.must(blockdev.Create(d.path, fileBytes, true))
 	d.claim()
 	return d
+}
+
+func (d *directory) unmount() error {
+	return afterChildren(func() error { return unix.Unmount(d.dir, 0) })
 }
 
 func (d *directory) must(err error) {
@@ -79,7 +83,7 @@ func TestPowerCutsInADirectory(t *testing.T) {
 			work()
 			dev.PowerCut(512)
 			d.close()
-			d.must(unix.Unmount(d.dir, 0))
+			d.must(d.unmount())
 			dev.Clear()
 			dev.PowerOn()
 			d.must(unix.Mount(d.device, d.dir, kind, 0, ""))

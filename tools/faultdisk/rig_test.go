@@ -22,7 +22,11 @@ import (
 // raw opens the device as a writer of one's own would: past the page cache.
 func raw(t *testing.T, path string) *os.File {
 	t.Helper()
-	f, err := os.OpenFile(path, os.O_RDWR|unix.O_DIRECT|unix.O_EXCL, 0)
+	var f *os.File
+	err := afterChildren(func() (err error) {
+		f, err = os.OpenFile(path, os.O_RDWR|unix.O_DIRECT|unix.O_EXCL, 0)
+		return err
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
