@@ -204,6 +204,26 @@ func TestAFreedSegmentWithUnreadableHeadersDoesNotComeBackForGood(t *testing.T) 
 	d.wantKind(ashlar.NotFound, r)
 }
 
+// The comparison with the device relies on a generation that never decreases.
+func TestAFreeSegmentHasItsGenerationAgainOnceItsHeadersAreReadable(t *testing.T) {
+	d := newDisk(t)
+	r := d.put(1, 1, 5000)
+	d.drop(r)
+	if d.reopen(); d.log.Compact(t.Context()) != nil || !d.log.table[0].is(segFree) {
+		t.Fatalf("the segment is not free: %+v", d.log.Stats())
+	}
+	want := d.log.table[0].generation.Load()
+	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: segmentAt(0), To: segmentAt(1)})
+	if d.loseIndex(); !d.log.table[0].is(segLost) {
+		t.Fatal("the segment is not set aside")
+	}
+	d.dev.Clear()
+	d.reopen()
+	if s := &d.log.table[0]; !s.is(segFree) || s.generation.Load() != want {
+		t.Errorf("free: %t; the generation is %d, want %d", s.is(segFree), s.generation.Load(), want)
+	}
+}
+
 // wantSetBack checks that the quorum would see a decrease, even if an append comes before any heartbeat.
 func (d *disk) wantSetBack(version uint64) {
 	d.Helper()

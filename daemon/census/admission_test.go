@@ -175,6 +175,35 @@ func TestAPeriodicCheckBeginsAsSoonAsItIsKnownToBeDue(t *testing.T) {
 	}
 }
 
+// countReads counts how often the last count is read.
+type countReads struct {
+	meta.Store
+	n atomic.Int64
+}
+
+func (s *countReads) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	if slices.Equal(key, []byte{KindCount}) {
+		s.n.Add(1)
+	}
+	return s.Store.Get(ctx, shard, key)
+}
+
+func TestARecentCountIsNotReadAgainBeforeTheNextIsDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, rows := newObjects(t), &countReads{Store: metatest.NewModel()}
+		if err := writeRow(t.Context(), rows, []byte{KindCount}, countRow{rowVersion, wire.Count{Ended: time.Now()}}); err != nil {
+			t.Fatal(err)
+		}
+		c := o.another(t.Context(), func(cfg *Config) { cfg.Store, cfg.Leads = rows, func() bool { return true } })
+		time.Sleep(firstAfter + lookEvery/2)
+		first := rows.n.Load()
+		time.Sleep(c.cfg.Period - firstAfter - lookEvery)
+		if n := rows.n.Load(); first == 0 || n != first {
+			t.Errorf("%d reads until the first look, and %d after it", first, n-first)
+		}
+	})
+}
+
 func TestAPeriodicCheckIsNeitherRepeatedNorSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, start := newObjects(t), time.Now()

@@ -100,6 +100,7 @@ func TestAComparisonThatMissedSomethingIsRepeated(t *testing.T) {
 
 func TestAComparisonThatIsStoppedProvesNothing(t *testing.T) {
 	play(t, "", func(t *testing.T, s *scene) {
+		s.r.Add(s.Disks[1].ID, s.Disks[1]) // a second local disk, which must not be listed any more
 		s.store(0, 1, time.Hour, 0, 1)
 		s.Move(0, 2, 3)
 		s.Move(1, 2, 3)

@@ -76,6 +76,19 @@ func TestASearchForDisksThatFailedIsRepeatedLater(t *testing.T) {
 	c.want("a new drain does not wait", 0, 0, 0, has)
 }
 
+func TestASearchForDisksThatSucceededDoesNotDelayTheNext(t *testing.T) {
+	c := newCrew(t)
+	first, _ := c.positions(0, 0)
+	second, _ := c.positions(1, 1)
+	c.fail(0, 0, true)
+	c.pass(2 * tick)
+	c.fail(1, 1, true)
+	c.pass(c.cfg.Settings.DiskOutAfter())
+	c.want("the first disk is out", 0, 0, 0, first)
+	c.pass(2 * tick)
+	c.want("the second disk is out", 1, 1, 0, second)
+}
+
 func TestOfflineAndNearlyFullDisksAreClosed(t *testing.T) {
 	m := newCrew(t).m().Clone()
 	m.Disks[2].State = topology.DiskFailed

@@ -3,11 +3,14 @@ package store
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/store/row"
 )
 
@@ -83,6 +86,20 @@ func TestAdoptedVersionsJoinInTheOrderOfTheirWrites(t *testing.T) {
 			r.audit(t)
 		}
 	}
+}
+
+func TestAStandbyAdoptsVersionsAlthoughItRejectsClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		createAgain := func(s *scene) error { // so that its writes must pass the gate of shard 0
+			s.m.Shards = s.m.Shards[:1]
+			return s.CreateBucketWith(s.ctx, "me", "b", "", BucketOptions{Slots: 1})
+		}
+		s := newScene(t, 1, deleteBucket, setGate(gate.Open), createAgain, diverge(putKey("saved")), setGate(gate.Closed))
+		want(t, putKey("new")(s), gate.ErrStandby)
+		if s.do(adoptForeign); !slices.Equal(s.listedKeys(), []string{"saved"}) {
+			t.Errorf("the bucket has %q", s.listedKeys())
+		}
+	})
 }
 
 func TestAVersionWithoutItsBucketIsNotAdopted(t *testing.T) {
