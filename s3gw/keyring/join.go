@@ -185,12 +185,14 @@ func (m *member) round(ctx context.Context, cluster *topology.Map) error {
 		m.enter(r, file, now)
 		m.dropPreviousEntry(r, c)
 		enterOlder(r, c, now)
+		m.seekUnopened(r, file)
 		waiting = m.accept(r, file, c)
 		m.enter(r, file, now)
 		return nil
 	})
 	if err == nil {
 		m.joined, m.settled, m.needed = true, m.sample.complete, roster.Missing(&Ring{})
+		m.forgetSought(roster, file)
 	} else if !compared {
 		return err
 	} else { // the metadata may be full, and readable all the same

@@ -36,10 +36,12 @@ type Roster struct {
 	Gateways []Gateway  `json:"gateways"`
 	// Keyrings are the gateways' files, by their digests.
 	Keyrings map[string][]Key `json:"keyrings"`
-	// VaultKeys have sealed something. Version 4 and earlier drop this field and the next.
+	// VaultKeys have sealed something. Version 4 and earlier drop this field and the following ones.
 	VaultKeys []VaultKey `json:"vault_keys,omitempty"`
 	// Generation is that of the cluster map when the roster was last compared with a sample of the rows.
 	Generation uint64 `json:"generation,omitempty"`
+	// Sought are the names of keys that a read or a scan has found rows for, and that Accepted does not demand.
+	Sought []Key `json:"sought,omitempty"`
 }
 
 // neverCompared is a Generation that no cluster map has. Zero is that of a cluster without a recovery.
@@ -110,10 +112,14 @@ func (r *Roster) Need(k Key) {
 }
 
 // Abandon lets gateways serve without the keys of a name, and reports whether there are any. A key
-// that the roster does not know is found in the sampled rows.
+// that was never accepted is found among the sought ones, or in the sampled rows.
 func (r *Roster) Abandon(name string, sampled []store.SealedKey) (found bool) {
+	inRows := slices.Clone(r.Sought)
 	for _, s := range sampled {
-		if k := r.NeededBy(s); k.Name == name && !slices.ContainsFunc(r.Accepted, func(a Accepted) bool { return a.sameName(k) }) {
+		inRows = append(inRows, r.NeededBy(s))
+	}
+	for _, k := range inRows {
+		if k.Name == name && !slices.ContainsFunc(r.Accepted, func(a Accepted) bool { return a.sameName(k) }) {
 			r.Accept(k)
 		}
 	}
@@ -189,8 +195,12 @@ func (r *Roster) hasKMS(name string) bool {
 	return false
 }
 
-// prune drops the keyrings of no gateway, and the unused keys of no keyring unless they are retired.
+// prune drops the keyrings of no gateway, the unused keys of no keyring unless they are retired,
+// and the sought keys that are now demanded or abandoned.
 func (r *Roster) prune() {
+	r.Sought = slices.DeleteFunc(r.Sought, func(k Key) bool {
+		return slices.ContainsFunc(r.Accepted, func(a Accepted) bool { return a.sameName(k) && (a.needed() || a.Abandoned) })
+	})
 	maps.DeleteFunc(r.Keyrings, func(digest string, _ []Key) bool {
 		return !slices.ContainsFunc(r.Gateways, func(g Gateway) bool { return g.Keyring == digest })
 	})

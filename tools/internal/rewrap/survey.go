@@ -128,6 +128,7 @@ func (c *Cluster) survey(ctx context.Context, rows meta.Store, fn store.Resealer
 			report.Unsure = cmp.Or(report.Unsure, "a gateway changed its key a moment ago")
 		}
 		report.conclude(r, began)
+		report.seek(r)
 		return nil
 	})
 	return report, err
@@ -274,6 +275,18 @@ func (r *Report) conclude(roster *keyring.Roster, began time.Time) {
 			for _, g := range roster.Gateways {
 				u.MissingOn = append(u.MissingOn, g.Name)
 			}
+		}
+	}
+}
+
+// seek makes gateways report the keys that data needs and they lack. Only a complete scan ends such a report.
+func (r *Report) seek(roster *keyring.Roster) {
+	if r.Unsure == "" {
+		roster.Sought = nil
+	}
+	for _, u := range r.Keys {
+		if u.hasData() {
+			roster.Seek(keyring.Key{Kind: u.Kind, Name: u.Name})
 		}
 	}
 }

@@ -152,3 +152,62 @@ func TestUnsampledKeyIsAbandoned(t *testing.T) {
 		}
 	})
 }
+
+// A restart or a quiet day must not hide a missing key, whether a read or a scan has found it.
+func TestReportOfAnUnsampledKeyLasts(t *testing.T) {
+	finders := map[string]func(*testing.T, *unsampled, *rigGateway){
+		"read": func(_ *testing.T, u *unsampled, g *rigGateway) { u.unreadable(g) },
+		"scan": func(t *testing.T, u *unsampled, _ *rigGateway) { must(u.Survey(t.Context())) },
+	}
+	for finder, find := range finders {
+		t.Run(finder, func(t *testing.T) {
+			withUnsampledKey(t, func(t *testing.T, u *unsampled) {
+				g := u.start("g", u.common)
+				pass()
+				find(t, u, g)
+				pass()
+				g.stop()
+				time.Sleep(25 * time.Hour)
+				g = u.start("g", u.common)
+				defer g.stop()
+				time.Sleep(2 * time.Minute)
+				if !strings.Contains(g.Report().Problem, "lacks "+u.kind+" rare") || !g.ready() {
+					t.Fatalf("after a restart, ready: %v, %+v", g.ready(), g.Report())
+				}
+				must(u.Survey(t.Context()))
+				if pass(); g.Report().Problem == "" {
+					t.Fatal("a scan has ended the report, although the object needs the key")
+				}
+				g.copy(u.rare + u.common)
+				if pass(); g.Report().Problem != "" {
+					t.Errorf("with the key: %+v", g.Report())
+				}
+			})
+		})
+	}
+}
+
+func TestReportOfAnUnsampledKeyEndsWithItsObject(t *testing.T) {
+	enders := map[string]func(*testing.T, *unsampled){
+		"scan":    func(t *testing.T, u *unsampled) { must(u.Survey(t.Context())) },
+		"abandon": func(t *testing.T, u *unsampled) { must(0, u.Forget(t.Context(), nil, []string{"rare"})) },
+	}
+	for ender, end := range enders {
+		t.Run(ender, func(t *testing.T) {
+			withUnsampledKey(t, func(t *testing.T, u *unsampled) {
+				g := u.start("g", u.common)
+				defer g.stop()
+				pass()
+				u.unreadable(g)
+				must(g.store.DeleteObject(t.Context(), "bucket", "z", "", "me", store.Conditions{}))
+				if time.Sleep(2 * time.Minute); g.Report().Problem == "" {
+					t.Fatal("the key is not reported")
+				}
+				end(t, u)
+				if time.Sleep(2 * time.Minute); g.Report().Problem != "" {
+					t.Errorf("%+v", g.Report())
+				}
+			})
+		})
+	}
+}
