@@ -247,6 +247,8 @@ type omissions struct {
 	rejected map[string]string
 	// differing were there already with another content. No comparison finds those that a split has copied.
 	differing map[string]string
+	// unranked differ too, but the role of their slot does not tell which row is the later one.
+	unranked map[string]string
 }
 
 // endFork removes the files of a shard whose objects are added. It keeps the rows if any object is omitted.
@@ -269,6 +271,9 @@ func (r *Run) endFork(m *topology.Map, id ashlar.ShardID, omitted omissions, rep
 		return err
 	}
 	if err := note(omitted.differing, "have other tags, ACLs or pieces in their bucket, and may be unreadable"); err != nil {
+		return err
+	}
+	if err := note(omitted.unranked, "have other tags, ACLs, pieces or keys than their bucket, whose rows may be older or newer"); err != nil {
 		return err
 	}
 	if err := r.noteAdded(m, id); err != nil {
@@ -315,7 +320,7 @@ func (r *Run) addForks(ctx context.Context, adopter *store.Adopter, m *topology.
 		if err != nil {
 			return nil, err
 		}
-		all, omitted[id] = append(all, parts...), omissions{map[string]string{}, map[string]string{}}
+		all, omitted[id] = append(all, parts...), omissions{map[string]string{}, map[string]string{}, map[string]string{}}
 	}
 	slices.SortFunc(all, newestFirst)
 	for _, part := range all {
@@ -323,20 +328,45 @@ func (r *Run) addForks(ctx context.Context, adopter *store.Adopter, m *topology.
 			return nil, err
 		}
 	}
-	return omitted, nil
+	return omitted, dropOutdated(all, omitted)
+}
+
+// dropOutdated removes the unranked objects of which a slot with a higher role has a later row.
+func dropOutdated(parts []savedPart, omitted map[ashlar.ShardID]omissions) error {
+	for _, o := range omitted {
+		for _, part := range parts {
+			if len(o.unranked) == 0 || part.age > 0 || part.role <= 0 {
+				continue
+			}
+			err := part.rows(func(r meta.Row) error {
+				delete(o.unranked, versionInBucket(r.Key))
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// versionInBucket names the version of a saved object, whichever slot it is from.
+func versionInBucket(key []byte) string {
+	version, _ := cutSavedKey(key)
+	slot, rest, _ := row.CutHeader([]byte(version))
+	return string(slot.Bucket[:]) + string(rest)
 }
 
 // adopt adds the objects of a part, and notes those that are omitted.
 func adopt(ctx context.Context, adopter *store.Adopter, part savedPart, omitted omissions) error {
 	var mu sync.Mutex
 	note := func(objects map[string]string, r meta.Row) {
-		version, _ := cutSavedKey(r.Key)
 		key, _, _ := row.UserKey(r.Key)
 		mu.Lock()
 		defer mu.Unlock()
-		objects[version] = fmt.Sprintf("%q", key)
+		objects[versionInBucket(r.Key)] = fmt.Sprintf("%q", key)
 	}
-	latest := part.age == 0 && part.role > 0 // other rows are expected to differ
+	latest := part.age == 0 && part.role != slotFills // other rows are expected to differ
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(adoptersMax)
 	err := part.rows(func(r meta.Row) error {
@@ -350,8 +380,10 @@ func adopt(ctx context.Context, adopter *store.Adopter, part savedPart, omitted 
 				note(omitted.rejected, r)
 			case err != nil:
 				return err
-			case differs:
+			case differs && part.role > 0:
 				note(omitted.differing, r)
+			case differs:
+				note(omitted.unranked, r)
 			}
 			return nil
 		})

@@ -646,11 +646,12 @@ func (d *difference) compareVersions() {
 			d.readded.add(d.key)
 		}
 	}
-	var changed, rewritten bool
+	var changed, rewritten, rewrapped bool
 	for id, other := range d.otherVersions {
 		if own := d.ownVersions[id]; own.sinceFork {
 			changed = changed || !proto.Equal(own.Lock, other.Lock) || !proto.Equal(own.Attributes, other.Attributes) || !bytes.Equal(own.Acl, other.Acl)
 			rewritten = rewritten || !proto.Equal(own.Extents, other.Extents) || !bytes.Equal(own.Manifest, other.Manifest)
+			rewrapped = rewrapped || !proto.Equal(own.Encryption, other.Encryption)
 		}
 	}
 	if changed {
@@ -658,6 +659,8 @@ func (d *difference) compareVersions() {
 	}
 	if rewritten {
 		d.drop("rewrites and transitions of objects, which may be unreadable without them")
+	} else if rewrapped {
+		d.drop("rewraps of objects, which need the keyring's earlier keys again")
 	}
 }
 
