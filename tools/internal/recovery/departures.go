@@ -45,7 +45,7 @@ func (f *Findings) noteLostEnds(ctx context.Context) error {
 		return err
 	}
 	directory := f.shard(0)
-	if !f.Map.PartitionsMoved || directory == nil || directory.journal == nil || !directory.hasPlainJournal() {
+	if !f.Map.PartitionsMoved || directory == nil || directory.journal == nil || directory.startsRepair() {
 		return nil
 	}
 	slots, unread, err := f.slotEnds(ctx)
@@ -77,15 +77,15 @@ func (f *Findings) noteLostEnd(sh *Shard, loss string) {
 	sh.Damaged, sh.Exact, sh.losses, f.Losses = true, false, append(sh.losses, loss), append(f.Losses, loss)
 }
 
-// hasPlainJournal reports whether a shard is undamaged, and needs neither a second history nor the rows of a replica.
-func (sh Shard) hasPlainJournal() bool { return !sh.Damaged && sh.fork == nil && sh.base == nil }
+// startsRepair reports whether the splits that involve a shard are repaired, whatever other journals show.
+func (sh Shard) startsRepair() bool { return sh.Damaged || sh.Shard == 0 && sh.fork != nil }
 
 // slotEnds returns the slots that have had a split, by bucket. It leaves out journals that may lack a change.
 // Unread are the shards of those, unless their examination has found that already.
 func (f *Findings) slotEnds(ctx context.Context) (_ map[ashlar.BucketID]map[place]slotEnd, unread []ashlar.ShardID, err error) {
 	var ids []ashlar.ShardID
 	for id := range ashlar.ShardID(len(f.Map.Shards)) {
-		if sh := f.shard(id); sh == nil || sh.hasPlainJournal() {
+		if sh := f.shard(id); sh == nil || !sh.startsRepair() {
 			ids = append(ids, id)
 		}
 	}

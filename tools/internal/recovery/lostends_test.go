@@ -366,3 +366,45 @@ func TestAnotherJournalIsNotNeededBeforeAMove(t *testing.T) {
 		c.expectRows("a")
 	})
 }
+
+// Neither the rows of a replica nor a second history make a journal useless as evidence, or prove that its end is there.
+func TestALostEndIsFoundBesideOtherRepairs(t *testing.T) {
+	commits := record(t, "+a >1 +b +c")
+	first := ofSteps(t, commits, 0, ">1")[0]
+	fillGap := func(h *history) {
+		h.putUnjournaled("#1").replicaOn(2)
+		h.put("#2")
+	}
+	for _, other := range []string{"a replica fills a gap of the directory", "a replica fills a gap of the target", "the target has two histories"} {
+		withCluster(t, other, func(c *cluster) {
+			switch {
+			case strings.HasSuffix(other, "of the directory"):
+				fillGap(c.directory)
+			case strings.HasSuffix(other, "of the target"):
+				fillGap(c.objects)
+			}
+			c.replayLosing(0, commits, func(i int) bool { return i >= first })
+			if strings.HasSuffix(other, "two histories") {
+				own := c.objects.snapshot()
+				c.objects.put("x")
+				own.lead().put("y").replicaOn(1)
+			}
+			if strings.Contains(other, "target") {
+				delete(c.stores, 1)
+			}
+			c.mustReject(command{}, "so its end is lost")
+			c.expectVersions("a b c", c.mustRun(command{accept: true}))
+		})
+	}
+}
+
+func TestAnUnreadJournalIsNamedIfItsShardContinuesFromAReplica(t *testing.T) {
+	commits := record(t, "+a +b >1 +c")
+	withCluster(t, "", func(c *cluster) {
+		c.replayCommits(commits, func(i int) bool { return commits[i].step == ">1" })
+		c.directory.loseCheckpoints().replicaOn(1)
+		delete(c.stores, 0)
+		expectLines(c.T, "losses", c.mustRun(command{accept: true}).Losses,
+			"shard 1: the journal is damaged", "the journal of shard 0 could not be read completely")
+	})
+}

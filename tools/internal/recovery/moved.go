@@ -75,7 +75,10 @@ func (f *Findings) movedJournals(ctx context.Context, p *repair) (map[ashlar.Sha
 		all[j.ID] = m
 		return isWhole(j)
 	})
-	p.Unread = slices.DeleteFunc(unread, func(id ashlar.ShardID) bool { return f.shard(id) != nil }) // those were examined
+	p.Unread = slices.DeleteFunc(unread, func(id ashlar.ShardID) bool {
+		sh := f.shard(id)
+		return sh != nil && sh.Damaged || !f.Map.PartitionsMoved // damage is reported already
+	})
 	journals := map[ashlar.ShardID]movedJournal{}
 	for _, j := range all {
 		if j.Shard != nil {

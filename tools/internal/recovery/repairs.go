@@ -30,7 +30,7 @@ import (
 type repair struct {
 	Damaged []ashlar.ShardID `json:"damaged"`
 	Slots   []repairSlot     `json:"slots,omitempty"`
-	// Unread are the shards that are not recovered, and whose journals could not be read completely.
+	// Unread are the shards that are not known to be damaged, and whose journals could not be read completely.
 	Unread []ashlar.ShardID `json:"unread,omitempty"`
 	// HasRows says that a second file has the result of movedVersions.
 	HasRows bool `json:"has_rows,omitempty"`
@@ -74,8 +74,7 @@ func (r *Run) saveRepair(ctx context.Context, f *Findings) error {
 
 // warnOfOlderGateways says what a gateway of version 4 or older means for a repair.
 func (f *Findings) warnOfOlderGateways() {
-	needsRepair := func(sh Shard) bool { return sh.Damaged || sh.Shard == 0 && sh.fork != nil }
-	if slices.ContainsFunc(f.Shards, needsRepair) && f.Map.PartitionsMoved && !f.Map.Supports(topology.Level5) {
+	if slices.ContainsFunc(f.Shards, Shard.startsRepair) && f.Map.PartitionsMoved && !f.Map.Supports(topology.Level5) {
 		f.Warnings = append(f.Warnings, "a gateway of an older release does not wait for the repair of splits and moves, and can lose writes by completing one: "+
 			"stop or upgrade the gateways of such releases until the recovery has ended")
 	}

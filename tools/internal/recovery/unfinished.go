@@ -97,8 +97,7 @@ func (r *Run) repairsSplits(m *topology.Map) bool {
 // checkGateways rejects a recovery with splits to repair while a gateway runs that would not wait for that.
 // It is not called if all shards serve already: finishing the recovery then ends the danger.
 func (r *Run) checkGateways(m *topology.Map, shards []Shard) error {
-	needsRepair := func(sh Shard) bool { return sh.Damaged || sh.Shard == 0 && sh.fork != nil }
-	if r.status == nil || !r.repairsSplits(m) && !(m.PartitionsMoved && slices.ContainsFunc(shards, needsRepair)) {
+	if r.status == nil || !r.repairsSplits(m) && !(m.PartitionsMoved && slices.ContainsFunc(shards, Shard.startsRepair)) {
 		return nil
 	}
 	st, err := r.status()
@@ -111,8 +110,12 @@ func (r *Run) checkGateways(m *topology.Map, shards []Shard) error {
 			older = append(older, v.Services[string(secure.RoleGateway)]...)
 		}
 	}
-	if len(older) == 0 {
+	if len(older) == 0 && (m.Supports(topology.Level5) || r.AcceptDataLoss) {
 		return nil
+	}
+	if len(older) == 0 { // the status lacks a gateway that is not connected to a member
+		return reject("nothing was changed, because not all services are known to be upgraded, and a gateway of version 4 or older can lose writes " +
+			"by completing a split or move before it is repaired.\nMake sure that none runs, and continue with --accept-data-loss")
 	}
 	slices.Sort(older)
 	return reject("nothing was changed, because gateways of version 4 or older can lose writes by completing a split or move before it is repaired: %s.\n"+

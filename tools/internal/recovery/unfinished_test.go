@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -329,6 +330,19 @@ func TestNoSplitIsRepairedBesideAGatewayThatDoesNotWait(t *testing.T) {
 			c.runs(topology.Level5, "gateway", "g1")
 			c.runs(topology.Level4, "storage", "h1")
 			c.mustRun(command{accept: true})
+		})
+	}
+	for level, needsConsent := range map[topology.Level]bool{topology.Level4: true, topology.Level5: false} {
+		withCluster(t, fmt.Sprint("the status lacks it at level ", level), func(c *cluster) {
+			c.m.Level, c.m.PartitionsMoved = level, true
+			own := c.directory.snapshot()
+			c.directory.put("#1")
+			own.lead().put("#2").replicaOn(1)
+			delete(c.stores, 0)
+			if needsConsent {
+				c.mustReject(command{}, "Make sure that none runs")
+			}
+			expectLines(c.T, "losses", c.mustRun(command{accept: needsConsent}).Losses)
 		})
 	}
 	withCluster(t, "it starts while the journal is read", func(c *cluster) {
