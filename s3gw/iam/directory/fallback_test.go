@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"ashlar"
 	"ashlar/daemon/meta"
@@ -45,7 +46,13 @@ func recovered(t *testing.T, rows meta.Store) (meta.Store, []byte) {
 	return out, all
 }
 
+// In real time, a slow machine can use up a lookup's deadline while it wraps the key for another root secret.
+// KeepFallback makes up for that in a gateway.
 func TestSecretsStayOffTheDataDisksWithoutAKeyring(t *testing.T) {
+	synctest.Test(t, secretsStayOffTheDataDisks)
+}
+
+func secretsStayOffTheDataDisks(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	w.one = gatewayWith(t, w.meta, "first root secret", topology.Level4)
 	id, secret := w.user(t, "ann")
