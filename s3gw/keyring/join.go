@@ -174,6 +174,7 @@ func (m *member) round(ctx context.Context, cluster *topology.Map) error {
 	}
 	c, waiting := m.census(ctx), ""
 	found, compared := comparison{generation: cluster.Generation}, false
+	var sought []Key
 	roster, err := UpdateRoster(ctx, m.fenced(), func(r *Roster) error {
 		err := m.compare(ctx, r, file, cluster)
 		if found.mismatch = nil; errors.As(err, &found.mismatch) || err != nil {
@@ -185,14 +186,18 @@ func (m *member) round(ctx context.Context, cluster *topology.Map) error {
 		m.enter(r, file, now)
 		m.dropPreviousEntry(r, c)
 		enterOlder(r, c, now)
-		m.seekUnopened(r, file)
+		if cluster.Supports(topology.Level5) {
+			sought = m.seekUnopened(r)
+		}
 		waiting = m.accept(r, file, c)
 		m.enter(r, file, now)
 		return nil
 	})
 	if err == nil {
 		m.joined, m.settled, m.needed = true, m.sample.complete, roster.Missing(&Ring{})
-		m.forgetSought(roster, file)
+		for _, k := range sought {
+			m.unopened.Delete(k)
+		}
 	} else if !compared {
 		return err
 	} else { // the metadata may be full, and readable all the same

@@ -71,7 +71,7 @@ func TestUnopenedRowIsReportedUntilItIsNoLongerRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, roster := &Live{path: "keyring"}, &Roster{}
 		for range 2 {
-			l.noteUnopened(roster, store.SealedKey{Mode: store.SSES3, KeyID: "rare"})
+			l.noteUnopened(roster, &Ring{}, store.SealedKey{Mode: store.SSES3, KeyID: "rare"})
 			time.Sleep(unopenedFor - time.Second)
 			if problem := l.unopenedProblem(&Ring{}, roster); !strings.Contains(problem, "lacks sse-s3 rare") {
 				t.Errorf("after a read: %q", problem)

@@ -94,7 +94,7 @@ func (l *Live) Open(ctx context.Context, mode store.EncryptionMode, name string,
 		if cause := l.compareNow(ctx, v); cause != nil {
 			err = ashlar.E("keyring: open", name, ashlar.Unavailable, cause)
 		} else if v.roster != nil {
-			l.noteUnopened(v.roster, store.SealedKey{Mode: mode, KeyID: name, Sealed: sealed, AAD: aad})
+			l.noteUnopened(v.roster, v.ring, store.SealedKey{Mode: mode, KeyID: name, Sealed: sealed, AAD: aad})
 		}
 	}
 	return data, err

@@ -6,7 +6,8 @@ package keyring
 //
 // If its file has no key of that name, the name goes into Roster.Sought, so that the report outlasts
 // a restart. A scan adds such names too, and removes those that no row has. If the file has a key of
-// that name, nothing tells another key from a damaged row, so only the process remembers the row.
+// that name, nothing tells another key from a damaged row, so only the process remembers the row. The same
+// holds for Vault's keys, and while a gateway of version 4 may drop the names from the roster.
 
 import (
 	"context"
@@ -24,12 +25,16 @@ const unopenedFor = 24 * time.Hour
 type unopenedRow struct {
 	store.SealedKey
 	read time.Time
+	// absent says that the key belongs in the file, which had none of its name then.
+	absent bool
 }
 
 // noteUnopened remembers the last such row for each name of a key.
-func (l *Live) noteUnopened(roster *Roster, s store.SealedKey) {
+func (l *Live) noteUnopened(roster *Roster, file *Ring, s store.SealedKey) {
 	s.Sealed, s.AAD = slices.Clone(s.Sealed), slices.Clone(s.AAD)
-	if _, known := l.unopened.Swap(roster.NeededBy(s), unopenedRow{s, time.Now()}); !known {
+	k := roster.NeededBy(s)
+	absent := k.Kind != kindVault && !slices.ContainsFunc(file.keys, k.sameName)
+	if _, known := l.unopened.Swap(k, unopenedRow{s, time.Now(), absent}); !known {
 		l.hurry()
 	}
 }
@@ -41,20 +46,16 @@ func (r *Roster) Seek(k Key) {
 	}
 }
 
-// seekUnopened adds to the roster the names that those rows need and a file lacks.
-func (l *Live) seekUnopened(roster *Roster, file *Ring) {
-	for name := range l.unopened.Range {
-		if k := name.(Key); !slices.ContainsFunc(file.keys, k.sameName) {
+// seekUnopened adds to the roster the absent keys of recent rows, and returns them. The caller forgets those
+// rows once the roster is stored, so that their names do not return after a scan has removed them.
+func (l *Live) seekUnopened(roster *Roster) (sought []Key) {
+	for name, value := range l.unopened.Range {
+		if k, row := name.(Key), value.(unopenedRow); row.absent && time.Since(row.read) < unopenedFor {
 			roster.Seek(k)
+			sought = append(sought, k)
 		}
 	}
-}
-
-// forgetSought forgets the rows whose names are stored, so that they do not return after a scan has removed them.
-func (l *Live) forgetSought(stored *Roster, file *Ring) {
-	for _, k := range stored.soughtBy(file) {
-		l.unopened.Delete(k)
-	}
+	return sought
 }
 
 // soughtBy returns the sought names under which a file has no key.

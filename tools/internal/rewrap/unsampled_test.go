@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/placement/topology"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/store"
 )
@@ -24,6 +25,7 @@ func withUnsampledKey(t *testing.T, test func(*testing.T, *unsampled)) {
 			t.Run(roster+" "+kind, func(t *testing.T) {
 				inRig(t, func(t *testing.T, r *rig) {
 					u := &unsampled{rig: r, common: line(keyring.KindS3, "common"), rare: line(kind, "rare"), kind: kind, kms: kms}
+					u.setLevel(topology.Level5)
 					g := r.start("g", u.common)
 					for i := range 100 {
 						must(g.put(fmt.Sprint("a", i), ""))
@@ -47,6 +49,12 @@ func withUnsampledKey(t *testing.T, test func(*testing.T, *unsampled)) {
 			})
 		}
 	}
+}
+
+func (u *unsampled) setLevel(level topology.Level) {
+	m := *u.cluster.Load()
+	m.Level = level
+	u.cluster.Store(&m)
 }
 
 func (u *unsampled) usage(r *Report) *Usage { return r.of(keyring.Key{Kind: u.kind, Name: "rare"}) }
@@ -210,4 +218,48 @@ func TestReportOfAnUnsampledKeyEndsWithItsObject(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestReportOfAnUnsampledKeySurvivesAnOlderGateway(t *testing.T) {
+	withUnsampledKey(t, func(t *testing.T, u *unsampled) {
+		u.setLevel(topology.Level4)
+		g := u.start("g", u.common)
+		defer g.stop()
+		pass()
+		u.unreadable(g)
+		pass()
+		must(keyring.UpdateRoster(t.Context(), u.Meta, func(r *keyring.Roster) error { // as version 4 writes it
+			r.Sought = nil
+			return nil
+		}))
+		if pass(); g.Report().Problem == "" {
+			t.Error("the report has ended")
+		}
+	})
+}
+
+// Other gateways may have Vault, and a key that fails to open a damaged row may be removed later.
+func TestOnlyAKeyThatTheFileLacksIsSought(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		(&unsampled{rig: r}).setLevel(topology.Level5)
+		old, current := line(keyring.KindS3, "old"), line(keyring.KindS3, "current")
+		g := r.start("g", old+current)
+		defer g.stop()
+		pass()
+		for name, sealed := range map[string]string{"old": "damaged", "in-vault": "vault:v1:abcd", "absent": "sealed"} {
+			if _, err := g.Open(t.Context(), store.SSES3, name, []byte(sealed), nil); err == nil {
+				t.Fatalf("%s opens", name)
+			}
+		}
+		sought := func() string { return fmt.Sprint(must(keyring.ReadRoster(t.Context(), r.Meta)).Sought) }
+		if time.Sleep(25 * time.Hour); sought() != "[sse-s3 absent]" {
+			t.Errorf("sought are %s", sought())
+		}
+		must(r.Survey(t.Context()))
+		pass()
+		g.copy(current)
+		if pass(); sought() != "[]" || g.Report().Problem != "" || strings.Contains(g.Report().KeyNames, "old") {
+			t.Errorf("after the removal, sought are %s: %+v", sought(), g.Report())
+		}
+	})
 }
