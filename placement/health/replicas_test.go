@@ -1,0 +1,104 @@
+package health
+
+import (
+	"math/bits"
+	"slices"
+	"strings"
+	"testing"
+
+	"ashlar"
+	"ashlar/placement/topology"
+)
+
+// Some remedies discard writes, so each must be offered only for its own cause.
+func TestEachUnavailableShardGetsTheRemedyOfItsCause(t *testing.T) {
+	// The replicas of shard i have the ids 10i+1, 10i+3 and 10i+5.
+	set := func(f *Facts, i int, states ...ReplicaState) {
+		for k, state := range states {
+			f.Replicas[ashlar.ReplicaID(10*i+2*k+1)] = state
+		}
+	}
+	causes := []struct {
+		remedy   string // # is the shard
+		discards bool
+		edit     func(m *topology.Map, f *Facts, i int)
+	}{
+		{"if they are destroyed run `ashlar recover shard #`", false, func(_ *topology.Map, f *Facts, i int) { set(f, i, ReplicaLags, ReplicaLags) }},
+		{"shard # is being recovered", true, func(m *topology.Map, _ *Facts, i int) { m.Shards[i].Survivor = ashlar.ReplicaID(10*i + 1) }},
+		{"(no response): bring offline disks back", false, func(_ *topology.Map, f *Facts, i int) {
+			f.Held[ashlar.ShardID(i)] = Journal{State: JournalComparing, Error: "no response"}
+		}},
+		{"wait until shard # has been compared", false, func(_ *topology.Map, f *Facts, i int) {
+			f.Held[ashlar.ShardID(i)] = Journal{State: JournalComparing, Error: Listing}
+		}},
+		{"hosts of shard #, which are up but have no leader", true, func(_ *topology.Map, f *Facts, i int) { f.Leaderless = append(f.Leaderless, ashlar.ShardID(i)) }},
+		{"`ashlar recover shard #`, or without a journal `ashlar shard accept-rollback #`", true, func(_ *topology.Map, f *Facts, i int) {
+			f.Held[ashlar.ShardID(i)] = Journal{State: JournalNewer}
+		}},
+		{"1 metadata shard (#) lost the data of too many replicas, on b1, b3. The replicas that are left may lack", true, func(_ *topology.Map, f *Facts, i int) {
+			set(f, i, ReplicaLost, ReplicaLost)
+		}},
+		{"The metadata store on b1 is damaged", false, func(_ *topology.Map, f *Facts, i int) {
+			f.Held[ashlar.ShardID(i)] = Journal{State: JournalStoreDamaged}
+		}},
+	}
+	m, f := withShard(t)
+	for subset := range 1 << len(causes) {
+		if n := bits.OnesCount(uint(subset)); n > 2 && n < len(causes) {
+			continue
+		}
+		m.Shards, f.Leaderless, f.Replicas, f.Held = nil, nil, replicaStates{}, map[ashlar.ShardID]Journal{}
+		discards := false
+		for i, c := range causes {
+			id := ashlar.ReplicaID(10 * i)
+			m.Shards = append(m.Shards, topology.Shard{Replicas: []topology.Replica{{ID: id + 1, Host: 1}, {ID: id + 3, Host: 3}, {ID: id + 5, Host: 5}}, Moved: 1})
+			if subset>>i&1 == 1 {
+				c.edit(m, &f, i)
+				discards = discards || c.discards
+			}
+		}
+		st, text := Judge(m, f), ""
+		for _, c := range st.Codes {
+			text += c.Summary + " " + c.Next + "\n"
+		}
+		for i, c := range causes {
+			if remedy := strings.ReplaceAll(c.remedy, "#", string(rune('0'+i))); strings.Contains(text, remedy) != (subset>>i&1 == 1) {
+				t.Fatalf("causes %08b and %q:\n%s", subset, remedy, text)
+			}
+		}
+		unavailable := subset&^(1<<7) != 0 // a damaged store has only its own code
+		if st.raises(ShardsUnavailable) != unavailable || strings.Contains(text, "no metadata was discarded") != (unavailable && !discards) ||
+			strings.Contains(text, "see "+ShardsRolledBack) != (subset>>5&1 == 1) || strings.Contains(text, "see "+ShardsLost) != (subset>>6&1 == 1) {
+			t.Fatalf("causes %08b:\n%s", subset, text)
+		}
+	}
+}
+
+func TestReplicasAreCountedOverAllShards(t *testing.T) {
+	m, f := withShard(t)
+	m.Shards, f.NoSeat = nil, 2
+	for _, shard := range [][]ReplicaState{
+		{ReplicaLeads, ReplicaVotes, ReplicaLags}, {ReplicaLeads, ReplicaLags, ReplicaVotes}, {ReplicaLeads, ReplicaVotes, ReplicaLags},
+		{ReplicaLeads, ReplicaLost, ReplicaVotes}, {ReplicaLeads, ReplicaVotes},
+		{ReplicaVotes, ReplicaLost, ReplicaLost}, {ReplicaLost, ReplicaLost}, // nothing replaces these
+	} {
+		sh := topology.Shard{Moved: 1}
+		for k, state := range shard {
+			id := ashlar.ReplicaID(10*len(m.Shards) + k + 1)
+			sh.Replicas, f.Replicas[id] = append(sh.Replicas, topology.Replica{ID: id, Host: ashlar.HostID(2*k + 1)}), state
+		}
+		m.Shards = append(m.Shards, sh)
+	}
+	st := Judge(m, f)
+	for code, want := range map[string]string{
+		ReplicasLagging: "3 metadata replicas have not caught up, on b3, b5.",
+		ReplicasLost:    "1 replica of metadata shards",
+		ReplicasTooFew:  "1 metadata shard has fewer than the 3",
+		ReplicasNoHost:  "2 metadata shards miss",
+		ShardsLost:      "2 metadata shards (5, 6) lost the data of too many replicas, on b1, b3, b5.",
+	} {
+		if !slices.ContainsFunc(raised(st, code), func(c Code) bool { return strings.HasPrefix(c.Summary, want) }) {
+			t.Errorf("%s: %+v, want %q", code, raised(st, code), want)
+		}
+	}
+}
