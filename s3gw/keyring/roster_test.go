@@ -1,0 +1,140 @@
+package keyring
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/metatest"
+	"ashlar/placement/health"
+	"ashlar/s3gw/store"
+)
+
+func TestARosterThatCannotBeReadIsNotReplaced(t *testing.T) {
+	for value, kind := range map[string]ashlar.Kind{`{"format":1,"accepted":7}`: ashlar.Corrupt, `{"format":2}`: ashlar.Invalid} {
+		rows := metatest.NewModel()
+		noError(t, rows.Commit(t.Context(), 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: rosterKey, Value: []byte(value)}}}))
+		_, err := UpdateRoster(t.Context(), rows, func(r *Roster) error { r.Format = rosterFormat; return nil })
+		if stored, _ := rows.Get(t.Context(), 0, rosterKey); !ashlar.Is(err, kind) || string(stored.Value) != value {
+			t.Errorf("%s became %s: %v", value, stored.Value, err)
+		}
+	}
+}
+
+func TestAnUpdateOfTheRosterKeepsThoseOfItsRivals(t *testing.T) {
+	for _, rivals := range []int{0, 1, attemptsMax - 1, attemptsMax} {
+		rows, ran := metatest.NewModel(), 0
+		_, err := UpdateRoster(t.Context(), rows, func(r *Roster) (err error) {
+			r.Format = rosterFormat
+			if r.Accept(Key{Name: "own"}); ran < rivals {
+				ran++
+				_, err = UpdateRoster(t.Context(), rows, func(r *Roster) error {
+					r.Format = rosterFormat
+					r.Accept(Key{Name: fmt.Sprint(ran)})
+					return nil
+				})
+			}
+			return err
+		})
+		r, failed := ReadRoster(t.Context(), rows)
+		noError(t, failed)
+		if busy := rivals == attemptsMax; ashlar.Is(err, ashlar.Busy) != busy || (r.Find(Key{Name: "own"}) == nil) != busy || len(r.Accepted) != min(rivals+1, attemptsMax) {
+			t.Errorf("%d rivals: %d keys, %v", rivals, len(r.Accepted), err)
+		}
+	}
+}
+
+// A scan counts a row for the key that Resolve names, and a read opens it with the one that the ring selects.
+func TestTheRosterAndTheRingAgreeOnTheKeyOfARow(t *testing.T) {
+	const arn = "arn:aws:kms:us-east-1:111122223333:key/"
+	text := ""
+	for _, line := range []string{"sse-s3 a", "sse-s3 b", "kms a", "kms c", "kms " + arn + "c", "kms aws/s3/b"} {
+		text += line + " " + key() + "\n"
+	}
+	ring, err := Parse([]byte(text))
+	noError(t, err)
+	r := &Roster{Keyrings: map[string][]Key{"digest": ring.keys}}
+	for mode, ids := range map[store.EncryptionMode][]string{
+		store.SSES3:  {"a", "b"},
+		store.SSEKMS: {"a", "c", arn + "a", arn + "c", "aws/s3/a", "aws/s3/b", arn + "aws/s3/a", arn + "aws/s3/b"},
+	} {
+		for _, id := range ids {
+			if got, want := r.Resolve(mode, id), ring.Selected(mode, id); !got.sameName(want) {
+				t.Errorf("%v %s: %v, want %v", mode, id, got, want)
+			}
+		}
+	}
+}
+
+func TestANewKeyWaitsForEveryGateway(t *testing.T) {
+	self, other := health.Gateway{Name: "self", ReportsKeys: true}, health.Gateway{Name: "other", ReportsKeys: true}
+	listing := func(gateways ...health.Gateway) health.Status { return health.Status{Gateways: gateways} }
+	twins := listing(self, self)
+	twins.Codes = []health.Code{{Code: health.KeyringsDiffer}}
+	for name, c := range map[string]struct {
+		status  health.Status
+		err     error
+		entered bool // the other gateway has an entry, without the key
+		waiting string
+	}{
+		"alone":                      {status: listing(self)},
+		"twins with one keyring":     {status: listing(self, self)},
+		"twins with two":             {status: twins, waiting: "self has not confirmed"},
+		"no entry":                   {status: listing(self, other), waiting: "other has not confirmed"},
+		"an offline one lacks it":    {status: listing(self), entered: true, waiting: "other does not have"},
+		"version 2":                  {status: listing(self, health.Gateway{Name: "other"}), waiting: "other runs an older version"},
+		"version 1":                  {status: listing(self, health.Gateway{Name: "192.0.2.1"}), waiting: "192.0.2.1 runs an older version"},
+		"no status":                  {status: listing(self), err: errInjected, waiting: "does not respond"},
+		"an old status":              {status: health.Status{Gateways: []health.Gateway{self}, AsOf: "noon"}, waiting: "does not respond"},
+		"a status that lacks itself": {waiting: "does not list gateway self"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			j := newJoined(t)
+			j.Status = func(context.Context) (health.Status, error) { return c.status, c.err }
+			j.needed = nil
+			j.change(func(r *Roster) {
+				r.Accepted = slices.DeleteFunc(r.Accepted, func(a Accepted) bool { return a.Key == j.named })
+				if c.entered {
+					enterOther(r, j.current, j.fallback)
+				}
+			})
+			for began := time.Now(); time.Since(began) <= confirmAfter; time.Sleep(time.Second) {
+				noError(t, j.round(t.Context(), j.Maps()))
+				accepted, waiting := j.stored().Find(j.named) != nil, j.Report().Waiting
+				if accepted != (c.waiting == "" && time.Since(began) == confirmAfter) || !strings.Contains(waiting, c.waiting) || c.waiting == "" && waiting != "" {
+					t.Errorf("%s, after %v: accepted is %t, %q", name, time.Since(began), accepted, waiting)
+				}
+			}
+		})
+	}
+}
+
+func TestAnOlderGatewayIsRememberedUntilItIsUpgraded(t *testing.T) {
+	r, began := &Roster{}, time.Unix(1e9, 0)
+	older := []health.Gateway{{Name: "a"}, {Name: "192.0.2.1"}, {Name: "b", ReportsKeys: true}}
+	step := func(when string, c census, after time.Duration, want string) {
+		t.Helper()
+		enterOlder(r, c, began.Add(after))
+		var got []string
+		for _, g := range r.Gateways {
+			got = append(got, fmt.Sprint(g.Name, g.Keyring, "@", g.Seen.Sub(began).Hours()))
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s: %q, want %q", when, got, want)
+		}
+	}
+	step("in an incomplete list", census{online: older, incomplete: "no leader"}, 0, "")
+	step("online", census{online: older}, 0, "a@0")
+	step("soon after", census{online: older}, seenEvery-1, "a@0")
+	step("later", census{online: older}, seenEvery, "a@1")
+	step("offline", census{}, 2*seenEvery, "a@1")
+	r.Gateways = append(r.Gateways, Gateway{Name: "a", Keyring: "+keys", Seen: began})
+	step("beside a newer one of its name", census{online: older}, 2*seenEvery, "a@2 a+keys@0")
+	step("upgraded", census{}, 2*seenEvery, "a+keys@0")
+}
