@@ -3,7 +3,9 @@ package scrub
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -272,5 +274,46 @@ func TestACrashLosesAtMostOneSaveGapOfAPass(t *testing.T) {
 func TestAZeroConfigScrubsWithTheDefaults(t *testing.T) {
 	if cfg := New(Config{}).cfg; cfg.Period != DefaultPeriod || cfg.BytesPerSecond != DefaultBytesPerSecond {
 		t.Errorf("%+v", cfg)
+	}
+}
+
+func TestEachReadWaitsForTheBudgetAndTheEndOfAPassIsSaved(t *testing.T) {
+	_, d := newScripted(t, 0)
+	d.cfg.AtOnce, d.cfg.BytesPerSecond = true, scriptedBytes
+	for i := range scriptedSegments {
+		if d.step(t.Context()); d.cfg.clock.now().Sub(noon) != time.Duration(i)*time.Second {
+			t.Errorf("segment %d was read after %v", i, d.cfg.clock.now().Sub(noon))
+		}
+	}
+	if st := finishPass(t, d); !newDisk(d.cfg, d.disk).pos.Last.Equal(st.Last) {
+		t.Errorf("the end of the pass at %v is not saved", st.Last)
+	}
+}
+
+func TestAStopEndsALookAndKeepsWhatWaits(t *testing.T) {
+	s, d := newScripted(t, 3)
+	s.failing("read 0", errRot)
+	d.segment(t.Context(), 1)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	calls := 0
+	s.fail = func(string, segment.Key) error {
+		calls++
+		stop()
+		return errRot
+	}
+	if d.lookAgain(ctx); calls != 1 || len(d.pos.Waiting) != 3 {
+		t.Errorf("%d calls, and %d pieces wait", calls, len(d.pos.Waiting))
+	}
+}
+
+func TestDamageIsLoggedOnceWithItsPlace(t *testing.T) {
+	s, d := newScripted(t, 1)
+	var log strings.Builder
+	d.log = slog.New(slog.NewTextHandler(&log, nil))
+	s.failing("read 0", ashlar.E("log", "", ashlar.Corrupt, &segment.CorruptError{Segment: 3, Offset: 4096}))
+	finishPass(t, d)
+	if text := log.String(); strings.Count(text, "not what was written") != 1 || !strings.Contains(text, "segment=3 offset=4096") {
+		t.Error(text)
 	}
 }
