@@ -27,9 +27,11 @@ var errInjected = errors.New("the metadata does not respond")
 type faultyRows struct {
 	meta.Store
 	calls, failing int
+	contexts       []context.Context
 }
 
 func (f *faultyRows) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	f.contexts = append(f.contexts, ctx)
 	if f.calls++; f.calls == f.failing {
 		return meta.Row{}, errInjected
 	}
@@ -37,6 +39,7 @@ func (f *faultyRows) Get(ctx context.Context, shard ashlar.ShardID, key []byte) 
 }
 
 func (f *faultyRows) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	f.contexts = append(f.contexts, ctx)
 	if f.calls++; f.calls == f.failing {
 		return errInjected
 	}

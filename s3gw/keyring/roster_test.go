@@ -138,3 +138,36 @@ func TestAnOlderGatewayIsRememberedUntilItIsUpgraded(t *testing.T) {
 	step("beside a newer one of its name", census{online: older}, 2*seenEvery, "a@2 a+keys@0")
 	step("upgraded", census{}, 2*seenEvery, "a+keys@0")
 }
+
+// A scan calls no key unused that an entry names.
+func TestAnEntryNamesTheKeyThatItsGatewayMaySealWith(t *testing.T) {
+	j, past := newJoined(t), time.Unix(1e9, 0)
+	for name, c := range map[string]struct {
+		accepted []Accepted
+		want     Key
+	}{
+		"not accepted yet": {nil, j.current},
+		"unused":           {[]Accepted{{Key: j.current, Unused: past}}, j.current},
+		"replaced":         {[]Accepted{{Key: j.current, Unused: past, Replaced: true}}, Key{}},
+		"abandoned":        {[]Accepted{{Key: j.current, Unused: past, Abandoned: true}}, Key{}},
+	} {
+		r := &Roster{Accepted: c.accepted, Keyrings: map[string][]Key{}}
+		j.enter(r, j.mu.file, time.Now())
+		if a := r.Find(j.current); r.Gateways[0].Current != c.want || a != nil && a.needed() != (c.want == j.current) {
+			t.Errorf("%s: the entry names %v; %+v", name, r.Gateways[0].Current, a)
+		}
+	}
+}
+
+func TestEachCallForTheRosterHasADeadlineAndLeavesNoTimer(t *testing.T) {
+	rows := &faultyRows{Store: metatest.NewModel()}
+	_, err := UpdateRoster(t.Context(), rows, func(r *Roster) error { r.Format = rosterFormat; return nil })
+	if err != nil || len(rows.contexts) != 2 {
+		t.Fatalf("%d calls: %v", len(rows.contexts), err)
+	}
+	for i, ctx := range rows.contexts {
+		if _, bounded := ctx.Deadline(); !bounded || ctx.Err() == nil {
+			t.Errorf("call %d: %v", i+1, ctx)
+		}
+	}
+}
