@@ -180,3 +180,17 @@ func TestAnInterruptEndsTheWaitForWritesInFlight(t *testing.T) {
 		}
 	})
 }
+
+// The commit of a row may or may not take effect, so the row needs both keys.
+func TestAScanCountsARewrappedRowForBothKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _, req := withEveryUse(t)
+		report, w := &Report{}, &wrapper{Request: req, ctx: t.Context()}
+		must(0, r.scan(t.Context(), r.Meta, must(keyring.ReadRoster(t.Context(), r.Meta)), w.wrap, nil, report))
+		for _, name := range []string{"old", "new"} {
+			if u := report.of(keyring.Key{Kind: keyring.KindS3, Name: name}); !u.hasData() {
+				t.Errorf("%+v", u)
+			}
+		}
+	})
+}
