@@ -251,3 +251,11 @@ func TestAMismatchIsLoggedAtIntervalsAndItsEndOnce(t *testing.T) {
 		rounds("after both were abandoned", 3, 1)
 	})
 }
+
+func TestAReadThatFindsAMismatchStartsTheNextComparison(t *testing.T) {
+	j := newJoined(t)
+	j.change(func(r *Roster) { r.Accept(Key{Kind: KindKMS, Name: "foreign"}) })
+	if _, err := j.Open(t.Context(), store.SSEKMS, "foreign", nil, nil); !errors.Is(err, ErrMismatch) || len(j.wake) != 1 {
+		t.Errorf("%v; %d signals", err, len(j.wake))
+	}
+}
