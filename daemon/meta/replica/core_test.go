@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -162,4 +163,17 @@ func TestAStoppingLeaderWaitsUntilItKnowsItsSuccessor(t *testing.T) {
 			t.Error("a host that has not led waits")
 		}
 	}
+}
+
+func TestAWriteIsBusyWhileABackupBegins(t *testing.T) {
+	leader := newStepped(t, 1, 1).begin()
+	leader.r().core.frozen.until = time.Now().Add(time.Hour)
+	txn := simplePut("a", "a")
+	result := leader.r().await(txn.ID)
+	if leader.propose(txn); len(result) != 1 || !ashlar.Is(<-result, ashlar.Busy) {
+		t.Error("the write is not rejected as Busy")
+	}
+	leader.r().core.frozen = freeze{}
+	leader.put("b")
+	leader.wantRows("b")
 }

@@ -186,3 +186,19 @@ func TestTheCacheKeepsUnappliedEntriesUpToALargerBound(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLogIsNotCutAtAnEntryWhoseTermIsUnknown(t *testing.T) {
+	l := newModelledLog(t)
+	l.write(1, 1, 0, 0, 0, 0)
+	must(t, l.db.Delete(logKey(l.id, 2), pebble.NoSync))
+	s, err := loadLogStore(l.db, l.id, &appliedState{index: 4})
+	must(t, err)
+	c, r := &core{h: &Host{cfg: Config{logKeep: 2}}}, &replica{machine: &machine{}}
+	r.core.store = s
+	defer func() {
+		if recover() == nil || s.truncIndex != 0 || len(c.logs) > 0 {
+			t.Errorf("the replica goes on, or its log is cut at %d", s.truncIndex)
+		}
+	}()
+	c.compact(r)
+}
