@@ -28,6 +28,8 @@ type faultyRows struct {
 	meta.Store
 	calls, failing int
 	contexts       []context.Context
+	// beforeCommit may be nil.
+	beforeCommit func()
 }
 
 func (f *faultyRows) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
@@ -39,6 +41,9 @@ func (f *faultyRows) Get(ctx context.Context, shard ashlar.ShardID, key []byte) 
 }
 
 func (f *faultyRows) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	if f.beforeCommit != nil {
+		f.beforeCommit()
+	}
 	f.contexts = append(f.contexts, ctx)
 	if f.calls++; f.calls == f.failing {
 		return errInjected

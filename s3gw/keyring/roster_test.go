@@ -171,3 +171,13 @@ func TestEachCallForTheRosterHasADeadlineAndLeavesNoTimer(t *testing.T) {
 		}
 	}
 }
+
+func TestAGatewayThatCannotWriteStillComparesItsKeys(t *testing.T) {
+	j := newJoined(t)
+	j.change(func(r *Roster) { r.Gateways = nil })
+	j.rows.calls, j.rows.failing = 0, 2
+	j.rows.beforeCommit = func() { j.change(func(r *Roster) { r.Accept(Key{Kind: KindKMS, Name: "foreign"}) }) }
+	if err := j.round(t.Context(), j.Maps()); err == nil || !j.Mismatched() {
+		t.Errorf("%v; %+v", err, j.Report())
+	}
+}
