@@ -126,7 +126,7 @@ func TestACommandReportsEachFailedCallAndFreesNoNeededKey(t *testing.T) {
 
 func TestAScanInDoubtMarksNoKeyAsUnused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _, _ := withEveryUse(t)
+		r, g, _ := withEveryUse(t)
 		before := r.snapshot()
 		damage := func(kind byte) func(snapshot, *health.Status) {
 			return func(rows snapshot, _ *health.Status) {
@@ -149,11 +149,22 @@ func TestAScanInDoubtMarksNoKeyAsUnused(t *testing.T) {
 		}{
 			"a damaged object": {damage(row.KindObject), "rows are damaged"},
 			"a damaged bucket": {damage(row.KindBucket), ""},
-			"an old status":    {status(health.Status{AsOf: "noon"}), ""},
-			"a new gateway":    {status(health.Status{Gateways: []health.Gateway{{Name: "h", ReportsKeys: true}}}), "h does not report"},
-			"version 2":        {status(health.Status{Gateways: []health.Gateway{{Name: "g"}}}), "g does not report"},
-			"version 3":        {status(health.Status{Gateways: []health.Gateway{{Name: "g", ReportsKeys: true}}, Versions: version(topology.Level4 - 1)}), "version 3 or earlier"},
-			"an older leader":  {status(health.Status{Versions: version(topology.Level4)}), "leader runs an older version"},
+			"a damaged inventory": {func(rows snapshot, _ *health.Status) {
+				r.restore(rows)
+				must(0, g.store.PutSetting(t.Context(), "bucket", inventory.Reader.Name, []byte("[")))
+				maps.Copy(rows, r.snapshot())
+			}, ""},
+			"an older gateway is offline": {func(rows snapshot, _ *health.Status) {
+				var roster keyring.Roster
+				must(0, json.Unmarshal(rows[rosterRow], &roster))
+				roster.Gateways = append([]keyring.Gateway{{Name: "h"}}, roster.Gateways...)
+				rows[rosterRow] = must(json.Marshal(roster))
+			}, "h does not report"},
+			"an old status":   {status(health.Status{AsOf: "noon"}), ""},
+			"a new gateway":   {status(health.Status{Gateways: []health.Gateway{{Name: "h", ReportsKeys: true}}}), "h does not report"},
+			"version 2":       {status(health.Status{Gateways: []health.Gateway{{Name: "g"}}}), "g does not report"},
+			"version 3":       {status(health.Status{Gateways: []health.Gateway{{Name: "g", ReportsKeys: true}}, Versions: version(topology.Level4 - 1)}), "version 3 or earlier"},
+			"an older leader": {status(health.Status{Versions: version(topology.Level4)}), "leader runs an older version"},
 		} {
 			rows, st := maps.Clone(before), health.Status{}
 			c.change(rows, &st)
