@@ -181,3 +181,23 @@ func TestAGatewayThatCannotWriteStillComparesItsKeys(t *testing.T) {
 		t.Errorf("%v; %+v", err, j.Report())
 	}
 }
+
+func TestTheRosterForgetsOnlyWhatNothingCanNeed(t *testing.T) {
+	past := time.Unix(1e9, 0)
+	r, err := UpdateRoster(t.Context(), metatest.NewModel(), func(r *Roster) error {
+		r.Accepted = []Accepted{{Key: Key{Name: "needed"}}, {Key: Key{Name: "removed"}, Unused: past},
+			{Key: Key{Name: "listed"}, Unused: past}, {Key: Key{Name: "replaced"}, Unused: past, Replaced: true}}
+		r.Keyrings["gone"], r.VaultKeys = []Key{{Name: "removed"}}, []VaultKey{{Name: "abandoned"}}
+		enterOther(r, Key{Name: "listed"})
+		r.Abandon("abandoned", nil)
+		return nil
+	})
+	noError(t, err)
+	var kept []string
+	for _, a := range r.Accepted {
+		kept = append(kept, a.Name)
+	}
+	if !slices.Equal(kept, []string{"needed", "listed", "replaced", "abandoned"}) || len(r.Keyrings) != 1 || len(r.VaultKeys) != 0 {
+		t.Errorf("%+v", r)
+	}
+}
