@@ -46,7 +46,7 @@ func TestALinkKnowsWhoIsUnreachable(t *testing.T) {
 		link := NewLink(func(ashlar.HostID) (wire.Shards, error) { return peer, nil }, nil)
 		defer link.Close()
 		down, busy := ashlar.E("link", "", ashlar.Unavailable, nil), ashlar.E("link", "", ashlar.Busy, nil)
-		for i, err := range []error{nil, down, nil, busy, nil} {
+		for i, err := range []error{nil, nil, down, down, nil, busy, busy, down, busy, nil} { // each after each
 			peer.err = err
 			link.Send(2, &wire.RaftBatch{From: 1, Messages: []wire.RaftMessage{{To: 2}}})
 			synctest.Wait()

@@ -179,10 +179,10 @@ func (l *Link) deliver(w way, q *queue[*wire.RaftBatch]) {
 			if (err == nil) != reachable {
 				reachable = err == nil
 				l.log.Info("metadata link", "code", "meta-link", "to", w.to, "reachable", reachable, "error", err)
-				l.mu.Lock()
-				l.mu.failing[w] = !reachable && !ashlar.Is(err, ashlar.Busy)
-				l.mu.Unlock()
 			}
+			l.mu.Lock()
+			l.mu.failing[w] = !reachable && !ashlar.Is(err, ashlar.Busy)
+			l.mu.Unlock()
 		}
 	}
 }
