@@ -77,6 +77,8 @@ func TestANewKeyWaitsForEveryGateway(t *testing.T) {
 	listing := func(gateways ...health.Gateway) health.Status { return health.Status{Gateways: gateways} }
 	twins := listing(self, self)
 	twins.Codes = []health.Code{{Code: health.KeyringsDiffer}}
+	confirmed := listing(self) // the entries decide, if each gateway has its own
+	confirmed.Codes = twins.Codes
 	for name, c := range map[string]struct {
 		status  health.Status
 		err     error
@@ -86,6 +88,7 @@ func TestANewKeyWaitsForEveryGateway(t *testing.T) {
 		"alone":                      {status: listing(self)},
 		"twins with one keyring":     {status: listing(self, self)},
 		"twins with two":             {status: twins, waiting: "self has not confirmed"},
+		"the status lags behind":     {status: confirmed},
 		"no entry":                   {status: listing(self, other), waiting: "other has not confirmed"},
 		"an offline one lacks it":    {status: listing(self), entered: true, waiting: "other does not have"},
 		"version 2":                  {status: listing(self, health.Gateway{Name: "other"}), waiting: "other runs an older version"},
