@@ -124,6 +124,29 @@ func TestACommandReportsEachFailedCallAndFreesNoNeededKey(t *testing.T) {
 	})
 }
 
+// Only a scan of all rows proves that nothing has a name.
+func TestAFailedCallDoesNotMakeAKeyUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _, _ := withEveryUse(t)
+		forget := func(failing int64) (calls int64, err error) {
+			rows, c := &failingCall{Store: r.Meta}, *r.Cluster
+			rows.left.Store(failing)
+			c.Meta = rows
+			err = c.Forget(t.Context(), nil, []string{"absent"})
+			return failing - rows.left.Load(), err
+		}
+		calls, err := forget(0)
+		if err == nil || !strings.Contains(err.Error(), "is not known") {
+			t.Fatalf("without a failure: %v", err)
+		}
+		for _, n := range []int64{calls - 1, calls} { // the end of the scan, and the read of the roster
+			if _, err := forget(n); !errors.Is(err, errFailingCall) {
+				t.Errorf("call %d of %d fails: %v", n, calls, err)
+			}
+		}
+	})
+}
+
 func TestAScanInDoubtMarksNoKeyAsUnused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, g, _ := withEveryUse(t)

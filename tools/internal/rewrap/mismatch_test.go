@@ -229,6 +229,26 @@ func TestSecretsShowTheKeyOfAStoreWithoutRoster(t *testing.T) {
 	})
 }
 
+func TestAnUnencryptedSecretIsReportedUntilARewrap(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		accounts := must(iam.NewStatic(iam.KeyConfig{AccessKey: "root", SecretKey: "secret"}, nil))
+		users := directory.New(r.Meta, accounts, directory.Options{})
+		must(users.Mint(t.Context(), session.Claims{Sort: session.OfRoot, Parent: "root", Account: accounts.Operator().Canonical, Expires: time.Now().Add(time.Hour).Unix()}))
+		text := line("sse-s3", "first")
+		r.start("g", text)
+		pass()
+		want := func(when string, unencrypted, sealed int64) {
+			report := must(r.Survey(t.Context()))
+			if key := report.of(keyring.Key{Kind: keyring.KindS3, Name: "first"}); report.Unencrypted != unencrypted || key.Secrets != sealed {
+				t.Errorf("%s: %d secrets are unencrypted, and %d sealed", when, report.Unencrypted, key.Secrets)
+			}
+		}
+		want("at first", 1, 0)
+		must(r.Rewrap(t.Context(), Request{Ring: must(keyring.Parse([]byte(text)))}))
+		want("after a rewrap", 0, 1)
+	})
+}
+
 func TestOnlyOneOfTwoNewKeyringsSeals(t *testing.T) {
 	for _, besideKeyless := range []bool{false, true} {
 		inRig(t, func(t *testing.T, r *rig) {
