@@ -182,6 +182,29 @@ func TestCloseEndsThePauseOfCompaction(t *testing.T) {
 	})
 }
 
+// keptTickers is a Pacer that keeps its tickers, so the garbage collector does not end them.
+type keptTickers chan *time.Ticker
+
+func (k keptTickers) Ticker(t *time.Ticker, _ time.Duration) { k <- t }
+func (keptTickers) Pause(d time.Duration) time.Duration      { return d }
+
+func TestCloseStopsTheTickerOfCompaction(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
+		d, tickers := newDisk(t), make(keptTickers, 1)
+		d.opt.CompactBytesPerSecond, d.opt.Pacer = 0, tickers
+		d.reopen()
+		ticker := <-tickers
+		if err := d.log.Close(); err != nil {
+			t.Fatal(err)
+		}
+		select {
+		case <-ticker.C:
+			t.Error("it still ticks")
+		case <-time.After(2 * compactEvery):
+		}
+	})
+}
+
 func TestACompactionThatFailsIsLoggedAndWaitsForAChange(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		d, all := compacting(t, 0)
