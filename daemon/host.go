@@ -88,6 +88,8 @@ type Options struct {
 	Machine *Machine
 	// NoJournal keeps the metadata off the data disks. It is for measuring what the journal costs.
 	NoJournal bool
+	// NoHedges makes reads wait for late pieces. It is for counting disk reads, also on a busy machine.
+	NoHedges bool
 }
 
 // Host is a running daemon.
@@ -123,6 +125,7 @@ type Host struct {
 	metadata  atomic.Pointer[replica.Host]      // shards once assembled, for the heartbeat
 	journal   atomic.Pointer[journaling.Writer] // nil until assembled
 	noJournal bool
+	noHedges  bool
 	link      *replica.Link
 	arrivals  *buffer.Share // pieces between the network and the disks
 	relays    *buffer.Share // pieces that a gateway sends to another host through this one
@@ -183,7 +186,7 @@ func Start(ctx context.Context, cfg Config, opt Options) (*Host, error) {
 	if opt.Log == nil {
 		opt.Log = slog.New(slog.DiscardHandler)
 	}
-	h := &Host{cfg: cfg, log: opt.Log.With("host", cfg.Name), registry: opt.Registry, noJournal: opt.NoJournal, failed: make(chan error, 4)}
+	h := &Host{cfg: cfg, log: opt.Log.With("host", cfg.Name), registry: opt.Registry, noJournal: opt.NoJournal, noHedges: opt.NoHedges, failed: make(chan error, 4)}
 	run, stop := context.WithCancel(context.WithoutCancel(ctx))
 	h.stop = stop
 	if opt.Machine != nil {
@@ -424,7 +427,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.repairs.Store(repairs)
 	h.coord = stripe.New(stripe.Config{
 		Local: h.id, Maps: h.place.Map, Dial: h.disksOf, LocalInProcess: true, Missed: repairs.Add, HandedOff: repairs.Add,
-		Memory: memory, Cache: pool.Share(cacheBytes), Log: h.log,
+		Memory: memory, Cache: pool.Share(cacheBytes), Log: h.log, NoHedges: h.noHedges,
 		WideCells: func() bool { return h.place.Map().Supports(topology.Level3) },
 	})
 	h.Stripes = h.coord

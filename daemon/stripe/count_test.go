@@ -86,6 +86,26 @@ func TestEachPieceIsReadOnce(t *testing.T) {
 	})
 }
 
+func TestALatePieceCostsAnotherReadOnlyWithHedges(t *testing.T) {
+	for noHedges, want := range map[bool]int64{false: 9, true: 8} {
+		synctest.Test(t, func(t *testing.T) {
+			k := installed(t, 512*ashlar.MiB)
+			k.c.cfg.NoHedges = noHedges
+			data, ext := k.writeEncrypted(t, 8*ashlar.MiB)
+			first := wire.PieceID{Stripe: ext.Stripe(ashlar.BucketID{}, "k", 0).ID}
+			for _, d := range k.disks {
+				if _, has := d.pieces[first]; has {
+					d.set(fault{delay: time.Second})
+				}
+			}
+			k.mustRead(t, "k", data, 0, len(data), ext)
+			if got := k.takeReads(); got != want {
+				t.Errorf("NoHedges is %t: %d reads, want %d", noHedges, got, want)
+			}
+		})
+	}
+}
+
 func TestSmallBuffersStillWriteAndReadDegraded(t *testing.T) {
 	for _, mib := range []int64{104, 128, 512} {
 		synctest.Test(t, func(t *testing.T) {

@@ -180,7 +180,7 @@ func (f *fetch) run() error {
 			f.take(a)
 			answered = time.Since(began)
 		case <-hedge.C:
-			if f.straggles(time.Since(began), answered) {
+			if !f.c.cfg.NoHedges && f.straggles(time.Since(began), answered) {
 				if err := f.widen(false); err != nil {
 					return err
 				}

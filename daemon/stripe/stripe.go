@@ -150,6 +150,8 @@ type Config struct {
 	StragglerTimeout time.Duration
 	// WindowBytes limits how much user data a stream fetches at once. Zero means a stripe.
 	WindowBytes int
+	// NoHedges makes a read wait for a late piece, and not ask other disks.
+	NoHedges bool
 }
 
 // Coordinator implements wire.Stripes. It is safe for concurrent use.

@@ -62,8 +62,8 @@ type Options struct {
 	// Restore, if not empty, is a backup that Start brings back before the cluster
 	// serves; its metadata must be lost.
 	Restore string
-	// NoJournal is that of daemon.Options.
-	NoJournal bool
+	// NoJournal and NoHedges are those of daemon.Options.
+	NoJournal, NoHedges bool
 }
 
 func (o *Options) fill() {
@@ -95,6 +95,7 @@ type base struct {
 type Cluster struct {
 	base
 	noJournal bool
+	noHedges  bool
 	restore   string
 	accounts  *iam.Static
 	log       *slog.Logger
@@ -122,7 +123,7 @@ func Start(ctx context.Context, cfg Config, opt Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{base: base{cfg: cfg, st: st, specs: cfg.layout()}, restore: opt.Restore, log: opt.Log, version: opt.Version, noJournal: opt.NoJournal, hosts: map[string]*daemon.Host{}}
+	c := &Cluster{base: base{cfg: cfg, st: st, specs: cfg.layout()}, restore: opt.Restore, log: opt.Log, version: opt.Version, noJournal: opt.NoJournal, noHedges: opt.NoHedges, hosts: map[string]*daemon.Host{}}
 	run, stop := context.WithCancel(context.Background())
 	c.stop = stop
 	begin, cancel := context.WithTimeout(ctx, startTimeout)
@@ -328,7 +329,7 @@ func (c *Cluster) startHost(ctx context.Context, spec hostSpec) (*daemon.Host, e
 
 func (c *Cluster) runHost(ctx context.Context, cfg daemon.Config) (*daemon.Host, error) {
 	return daemon.Start(ctx, cfg,
-		daemon.Options{Log: c.log, Version: c.version, NoJournal: c.noJournal, Registry: c.registry, References: func(m meta.Store) daemon.References { return store.NewReferences(m) }})
+		daemon.Options{Log: c.log, Version: c.version, NoJournal: c.noJournal, NoHedges: c.noHedges, Registry: c.registry, References: func(m meta.Store) daemon.References { return store.NewReferences(m) }})
 }
 
 // inProcess is the address of a host that opens no listener: a call to it

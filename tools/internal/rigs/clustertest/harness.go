@@ -85,6 +85,12 @@ func Smallest(t testing.TB) dev.Config {
 // StartOne starts a cluster in this process. If the test fails, its last warnings are printed.
 func StartOne(t testing.TB, cfg dev.Config) *dev.Cluster {
 	t.Helper()
+	return StartOneWith(t, cfg, dev.Options{})
+}
+
+// StartOneWith is StartOne with options. It replaces their log.
+func StartOneWith(t testing.TB, cfg dev.Config, opt dev.Options) *dev.Cluster {
+	t.Helper()
 	logs := t.TempDir()
 	if err := os.Mkdir(filepath.Join(logs, "log"), 0o700); err != nil {
 		t.Fatal(err)
@@ -98,8 +104,8 @@ func StartOne(t testing.TB, cfg dev.Config) *dev.Cluster {
 			devtest.PrintLogs(t, logs)
 		}
 	})
-	log := slog.New(slog.NewTextHandler(file, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	c, err := dev.Start(t.Context(), cfg, dev.Options{Log: log})
+	opt.Log = slog.New(slog.NewTextHandler(file, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	c, err := dev.Start(t.Context(), cfg, opt)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,9 +21,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar"
+	"ashlar/placement/topology"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
+	"ashlar/tools/operate"
 )
 
 var (
@@ -42,14 +44,20 @@ type hardDisks struct {
 	client  *s3.Client
 }
 
+// newHardDisks returns a cluster whose reads do not depend on how busy the machine is: a late piece is not
+// hedged, and no GET finds a piece missing that is still being stored. Package stripe counts hedges, in
+// virtual time.
 func newHardDisks(t *testing.T, stripeBytes, smallMax int64) *hardDisks {
 	h := &hardDisks{T: t, cfg: clustertest.Config(t)}
 	c := &h.cfg
 	c.Hosts, c.Disks, c.Members, c.DiskBytes, c.Profile = 1, 5, 1, 4*ashlar.GiB, ashlar.Code{K: 8, M: 4}
 	c.HardDisks, c.StripeBytes, c.SmallMax = true, stripeBytes, smallMax
 	c.OutAfter, c.TrashGrace = 20*time.Second, time.Second
-	h.start()
+	h.start(dev.Options{NoHedges: true})
 	clustertest.MakeBucket(t, h.client)
+	if _, err := h.cluster.Ask(t.Context(), operate.BucketAck, []string{clustertest.BucketName, "all"}); err != nil {
+		t.Fatal(err)
+	}
 	return h
 }
 
@@ -85,6 +93,8 @@ func TestHardDisks(t *testing.T) {
 	h.count("PUT of 200 MB", 1, 1, func(i int) error { return h.put("huge", i, huge) })
 	h.count("GET of 200 MB", 1, 1, func(i int) error { return h.get("huge", i, "") })
 	if *hardDiskTime > 0 {
+		h.cluster.Close()
+		h.start(dev.Options{}) // latency is measured with hedges
 		h.count("PUT of 0.5 MB", smallObjects, 8, func(i int) error { return h.put("small", i, body[:megabyte/2]) })
 		h.background()
 	}
@@ -109,7 +119,7 @@ func (h *hardDisks) background() {
 	h.Logf("scrub: %.0f MB/s a disk", (h.counts().minus(before).bytesRead/megabyte-float64(gets)/2)/15/time.Since(began).Seconds())
 	h.cluster.Close()
 	h.cfg.ScrubPeriod = 0
-	h.start()
+	h.start(dev.Options{})
 
 	h.rebuild("b1/d02", true)
 	if _, err := h.cluster.Placement().SetMoveBytes(h.Context(), 2*ashlar.GiB); err != nil { // so that the disks are the limit
@@ -207,9 +217,22 @@ func (h *hardDisks) latencyUntil(when string, during func() time.Time) int {
 	return len(took)
 }
 
-func (h *hardDisks) start() {
-	h.cluster = clustertest.StartOne(h, h.cfg)
+// start waits for all disks, because a cluster serves without those that are slow to open.
+func (h *hardDisks) start(opt dev.Options) {
+	h.cluster = clustertest.StartOneWith(h, h.cfg, opt)
 	h.client = clustertest.S3Client(h, h.cluster.S3(), h.cfg)
+	devtest.Eventually(h, 2*time.Minute, func() error {
+		m, live := h.cluster.Placement().Map(), 0
+		for n := range m.Disks {
+			if m.Live(topology.DiskNum(n)) {
+				live++
+			}
+		}
+		if live < 15 {
+			return fmt.Errorf("%d of 15 disks are online", live)
+		}
+		return nil
+	})
 }
 
 func (h *hardDisks) put(prefix string, i int, body []byte) error {
@@ -253,7 +276,7 @@ func (h *hardDisks) get(prefix string, i int, byteRange string) error {
 
 // count runs n operations and reports what each cost the disks.
 func (h *hardDisks) count(what string, n, clients int, do func(i int) error) diskCounts {
-	before := h.counts()
+	before := h.steadyCounts()
 	var all errgroup.Group
 	all.SetLimit(clients)
 	for i := range n {
@@ -262,23 +285,18 @@ func (h *hardDisks) count(what string, n, clients int, do func(i int) error) dis
 	if err := all.Wait(); err != nil {
 		h.Fatalf("%s: %v", what, err)
 	}
-	time.Sleep(200 * time.Millisecond) // for pieces beyond the quorum
-	got := h.counts().minus(before).per(float64(n))
+	time.Sleep(200 * time.Millisecond) // a needless read may end after the response
+	got := h.steadyCounts().minus(before).per(float64(n))
 	h.Logf("%-32s %v", what, got)
 	return got
 }
 
-// atMost is count for reads that have a limit. The product promises it only eventually: once the pieces
-// beyond the quorum are stored, and when no read is late, because a late one is hedged. Hedges are
-// rationed, so they cannot go on, whereas a needless read would. In virtual time, package stripe
-// asserts the exact numbers of the first read (TestEachPieceIsReadOnce).
-func (h *hardDisks) atMost(reads float64, what string, n, clients int, do func(i int) error) (got diskCounts) {
-	devtest.Eventually(h, 2*time.Minute, func() error {
-		if got = h.count(what, n, clients, do); got.reads > reads {
-			return fmt.Errorf("%s: %.2f reads, want %v or fewer", what, got.reads, reads)
-		}
-		return nil
-	})
+// atMost is count for reads that have a limit.
+func (h *hardDisks) atMost(reads float64, what string, n, clients int, do func(i int) error) diskCounts {
+	got := h.count(what, n, clients, do)
+	if got.reads > reads {
+		h.Errorf("%s: %.2f reads, want %v or fewer", what, got.reads, reads)
+	}
 	return got
 }
 
@@ -304,6 +322,21 @@ func (c diskCounts) String() string {
 
 // counts sums the metrics of all disks, without the periodic reads of their labels.
 func (h *hardDisks) counts() diskCounts { return h.countsOf("") }
+
+// steadyCounts is counts while no client reads. A scrape is no snapshot, and may have the read of a label in
+// only one of its two metrics. So two in a row must agree.
+func (h *hardDisks) steadyCounts() diskCounts {
+	last := h.counts()
+	for range 100 {
+		now := h.counts()
+		if now.reads == last.reads {
+			return now
+		}
+		last = now
+	}
+	h.Fatal("the disks are read without a client")
+	return last
+}
 
 // countsOf is counts for one disk, or for all if it has no name.
 func (h *hardDisks) countsOf(disk string) (c diskCounts) {
