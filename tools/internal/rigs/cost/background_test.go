@@ -30,7 +30,7 @@ var (
 func TestDeletesShareFlushes(t *testing.T) {
 	t.Parallel()
 	const stripeBytes = 64 * ashlar.KiB
-	h, n := newHardDisks(t, stripeBytes, stripeBytes/16), *deletedObjects
+	h, n := newHardDisks(t, stripeBytes, stripeBytes/16, dev.Options{}), *deletedObjects
 	body := clustertest.Content(1, "large", 1, 2*stripeBytes-6000)
 	h.count("PUT", n, 32, func(i int) error { return h.put("large", i, body) })
 	h.awaitRest()

@@ -47,13 +47,14 @@ type hardDisks struct {
 // newHardDisks returns a cluster whose reads do not depend on how busy the machine is: a late piece is not
 // hedged, and no GET finds a piece missing that is still being stored. Package stripe counts hedges, in
 // virtual time.
-func newHardDisks(t *testing.T, stripeBytes, smallMax int64) *hardDisks {
+func newHardDisks(t *testing.T, stripeBytes, smallMax int64, opt dev.Options) *hardDisks {
 	h := &hardDisks{T: t, cfg: clustertest.Config(t)}
 	c := &h.cfg
 	c.Hosts, c.Disks, c.Members, c.DiskBytes, c.Profile = 1, 5, 1, 4*ashlar.GiB, ashlar.Code{K: 8, M: 4}
 	c.HardDisks, c.StripeBytes, c.SmallMax = true, stripeBytes, smallMax
 	c.OutAfter, c.TrashGrace = 20*time.Second, time.Second
-	h.start(dev.Options{NoHedges: true})
+	opt.NoHedges = true
+	h.start(opt)
 	clustertest.MakeBucket(t, h.client)
 	if _, err := h.cluster.Ask(t.Context(), operate.BucketAck, []string{clustertest.BucketName, "all"}); err != nil {
 		t.Fatal(err)
@@ -66,7 +67,10 @@ func TestHardDisks(t *testing.T) {
 	if !devtest.IsCampaign() {
 		t.Parallel()
 	}
-	h, n := newHardDisks(t, *hardDiskStripe*ashlar.MiB, ashlar.MiB), *hardDiskObjects
+	// The journal may read its own pieces at any time, so only the campaign has it. That needs an idle machine:
+	// a client that is short of CPU counts as slow, and gets each piece in several reads.
+	n := *hardDiskObjects
+	h := newHardDisks(t, *hardDiskStripe*ashlar.MiB, ashlar.MiB, dev.Options{NoJournal: n < 32})
 	body := clustertest.Content(1, "large", 1, 32*megabyte)
 	h.count("PUT of 1 MiB", 1, 1, func(i int) error { return h.put("round", i, body[:ashlar.MiB]) })
 	h.count("PUT of 32 MB", n, 4, func(i int) error { return h.put("large", i, body) })
@@ -99,7 +103,7 @@ func TestHardDisks(t *testing.T) {
 		h.background()
 	}
 	h.cluster.Close()
-	h = newHardDisks(t, *hardDiskStripe*ashlar.MiB, ashlar.MiB)
+	h = newHardDisks(t, *hardDiskStripe*ashlar.MiB, ashlar.MiB, dev.Options{})
 	h.count("PUT of 32 MB", n, 4, func(i int) error { return h.put("large", i, body) })
 	h.Log("with objects of 32 MB alone:")
 	if got := h.rebuild("a1/d02", false); got.reads > 5 {
