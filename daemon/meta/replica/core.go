@@ -73,6 +73,8 @@ type core struct {
 	logs     []logTask
 	applies  []applyTask
 	seq      uint64
+	// quiescent: no replica needed ticks after the last one. asleep: and the ticker is slow. See quiesce.go.
+	quiescent, asleep bool
 }
 
 // run ends with ctx; whoever still waits is told by Host.wait.
@@ -94,11 +96,10 @@ func (c *core) run(ctx context.Context) {
 			c.handle(&events[i])
 		}
 		if ticked {
-			for _, r := range c.replicas {
-				c.guard(r, func() { c.tick(r) })
-			}
+			c.tickAll()
 		}
 		c.drain()
+		c.pace(ctx, ticker, ticked, events)
 	}
 }
 

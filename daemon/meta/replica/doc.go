@@ -114,6 +114,7 @@
 // timeout, which turns its callers away as Unavailable. The first replica of
 // the map's list is preferred: it offers itself early, and other leaders hand
 // over to it once it keeps up. A clean stop hands leadership over first.
+// A host whose replicas have no peers hardly ticks (quiesce.go).
 //
 // # Catching up
 //

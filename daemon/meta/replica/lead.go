@@ -31,6 +31,12 @@ const (
 	handOverPoll = 10 * time.Millisecond
 )
 
+func (c *core) tickAll() {
+	for _, r := range c.replicas {
+		c.guard(r, func() { c.tick(r) })
+	}
+}
+
 func (c *core) tick(r *replica) {
 	rc := &r.core
 	rc.ticks++
@@ -44,7 +50,7 @@ func (c *core) tick(r *replica) {
 	c.survive(r)
 	rc.node.Tick()
 	c.mark(r)
-	rc.follow.due = rc.follow.due || c.h.unconfirmed(r) || (uint64(rc.ticks)+uint64(r.id))%followTicks == 0
+	rc.follow.due = rc.follow.due || c.quiescent || c.h.unconfirmed(r) || (uint64(rc.ticks)+uint64(r.id))%followTicks == 0
 	preferred := len(rc.voters) > 0 && rc.voters[0].ID == r.id
 	switch {
 	case rc.lead == 0:
@@ -69,7 +75,7 @@ func (c *core) tick(r *replica) {
 			c.reconfigure(r)
 		}
 	}
-	if rc.ticks%markTicks == 0 {
+	if c.quiescent || rc.ticks%markTicks == 0 {
 		c.saveMarks(r)
 		c.h.pins.drop(func(_ pinKey, p *pin) bool { return time.Since(p.used) > pinIdleMax })
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/loop"
 )
 
 const measureEvery = 30 * time.Second
@@ -12,14 +13,7 @@ const measureEvery = 30 * time.Second
 // measure keeps the sizes of the led shards up to date. An estimate reads from the disk, so no
 // heartbeat waits for it.
 func (h *Host) measure(ctx context.Context) {
-	tick := ashlar.PollTicker(ctx, measureEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range loop.Ticks(ctx, measureEvery) {
 		for _, r := range *h.shards.Load() {
 			if !r.leading.Load() {
 				continue
