@@ -3,6 +3,7 @@ package placement
 import (
 	"os"
 	"path/filepath"
+	"time"
 
 	"go.etcd.io/etcd/server/v3/storage/datadir"
 
@@ -20,7 +21,13 @@ func (m *Member) keepStore(before *marks.Mark) {
 	if before != nil {
 		m.keepIfReplaced(before)
 	}
-	for ; m.ctx.Err() == nil; ashlar.Sleep(m.ctx, compareSoon) {
+	pause := func() time.Duration {
+		if m.leadsAlone() { // it must grow, and then miss the others for an election timeout, to be without a leader
+			return compareEvery
+		}
+		return compareSoon
+	}
+	for ; m.ctx.Err() == nil; ashlar.Sleep(m.ctx, ashlar.PollPause(m.ctx, pause())) {
 		if m.Leader() != "" || m.recovering.Load() {
 			continue
 		}
