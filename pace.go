@@ -2,6 +2,7 @@ package ashlar
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 )
 
@@ -24,7 +25,8 @@ func WithPacer(ctx context.Context, p Pacer) context.Context {
 	return context.WithValue(ctx, pacerKey{}, p)
 }
 
-// PollTicker is time.NewTicker for a loop that polls until ctx ends.
+// PollTicker is time.NewTicker for a loop that polls until ctx ends. To follow AlignPolls, the loop
+// resets it to PollPause at each tick.
 func PollTicker(ctx context.Context, period time.Duration) *time.Ticker {
 	t := time.NewTicker(period)
 	if p, ok := ctx.Value(pacerKey{}).(Pacer); ok {
@@ -33,10 +35,33 @@ func PollTicker(ctx context.Context, period time.Duration) *time.Ticker {
 	return t
 }
 
-// PollPause returns the pause between two polls: d, unless ctx has a Pacer.
+// PollPause returns the pause between two polls. It is d, unless a Pacer of ctx lengthens it or
+// AlignPolls shortens it, by less than a second.
 func PollPause(ctx context.Context, d time.Duration) time.Duration {
 	if p, ok := ctx.Value(pacerKey{}).(Pacer); ok {
 		return p.Pause(d)
+	}
+	if origin := pollOrigin.Load(); origin != nil {
+		return aligned(time.Since(*origin), d)
+	}
+	return d
+}
+
+// pollOrigin is nil until AlignPolls is called.
+var pollOrigin atomic.Pointer[time.Time]
+
+// AlignPolls makes the polling loops of this process wake at the same instants, because waking an idle
+// process costs more than a poll. The instants count from this call and not from the time of day, so
+// that the hosts of a cluster do not all call the quorum at once.
+func AlignPolls() { pollOrigin.Store(new(time.Now())) }
+
+// aligned shortens a pause that begins at elapsed, so that it ends on a whole, half or quarter second.
+// The unit divides d, so a loop keeps its period after the first pause.
+func aligned(elapsed, d time.Duration) time.Duration {
+	for _, unit := range []time.Duration{time.Second, time.Second / 2, time.Second / 4} {
+		if d > 0 && d%unit == 0 {
+			return d - elapsed%unit
+		}
 	}
 	return d
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/mover"
 	"ashlar/daemon/piece"
 	"ashlar/daemon/rollcall"
@@ -272,14 +273,9 @@ func writersPerDisk(cores, disks int) int {
 
 // watch looks after one disk until ctx ends.
 func (d *disks) watch(ctx context.Context, s *slot) {
-	tick := time.NewTicker(watchEvery)
-	defer tick.Stop()
-	for n := 1; ; n++ {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	n := 0
+	for range loop.Ticks(ctx, watchEvery) {
+		n++
 		off := d.cfg.FaultDir != "" && d.switchedOff(s)
 		s.mu.Lock()
 		disk, wal := s.disk, s.wal

@@ -172,6 +172,7 @@ func (h *Host) reportGarbage(run context.Context, worker *trash.Worker) {
 		case <-run.Done():
 			return
 		case <-tick.C:
+			tick.Reset(ashlar.PollPause(run, reportEvery))
 		}
 	}
 }

@@ -50,10 +50,8 @@ func (d *disks) taken(path string) bool {
 
 // watchNew puts new disks into service until ctx ends, and calls took with the slot of each.
 func (d *disks) watchNew(ctx context.Context, took func(*slot)) {
-	tick := time.NewTicker(watchEvery)
-	defer tick.Stop()
 	last, plugs := time.Now(), atomic.LoadUint64(&d.plugs)
-	for now := range loop.Receive(ctx, tick.C) {
+	for now := range loop.Ticks(ctx, watchEvery) {
 		seen := atomic.LoadUint64(&d.plugs)
 		if seen == plugs && (d.eventsOnly || now.Sub(last) < newEvery) {
 			continue

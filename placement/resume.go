@@ -167,7 +167,7 @@ func (m *Member) compareMarks() {
 		if m.Leader() == "" {
 			pause = compareSoon
 		}
-		ashlar.Sleep(m.ctx, pause)
+		ashlar.Sleep(m.ctx, ashlar.PollPause(m.ctx, pause))
 	}
 }
 

@@ -186,6 +186,7 @@ func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
 			}
 			s.publish()
 		case <-tick.C:
+			tick.Reset(ashlar.PollPause(ctx, tickEvery))
 			// A leader that lost its majority is told so by nobody.
 			if !s.m.leadsEngine() {
 				return ashlar.E("placement: schedule", s.m.cfg.Name, ashlar.Stale, errNotLeading)
@@ -389,7 +390,7 @@ func (s *scheduler) ping(ctx context.Context, wg *sync.WaitGroup) {
 		return
 	}
 	wg.Go(func() {
-		for pinged := map[string]bool{s.m.cfg.Name: true}; ctx.Err() == nil; ashlar.Sleep(ctx, pingEvery) {
+		for pinged := map[string]bool{s.m.cfg.Name: true}; ctx.Err() == nil; ashlar.Sleep(ctx, ashlar.PollPause(ctx, pingEvery)) {
 			for _, name := range s.m.names() {
 				if !pinged[name] {
 					pinged[name] = true
@@ -402,7 +403,7 @@ func (s *scheduler) ping(ctx context.Context, wg *sync.WaitGroup) {
 
 // pingMember goes on after a removal, because the name may be added again.
 func (s *scheduler) pingMember(ctx context.Context, name string) {
-	for ; ctx.Err() == nil; ashlar.Sleep(ctx, pingEvery) {
+	for ; ctx.Err() == nil; ashlar.Sleep(ctx, ashlar.PollPause(ctx, pingEvery)) {
 		var reply *wire.PingReply
 		if s.m.has(name) {
 			reply = s.m.pingOnce(ctx, name, pingTimeout)

@@ -114,6 +114,7 @@ func (s *service) Watch(req *wire.WatchRequest, stream wire.Placement_WatchServe
 		select {
 		case <-changed:
 		case <-alive.C:
+			alive.Reset(ashlar.PollPause(stream.Context(), wire.AliveEvery))
 			if err := stream.Send(&wire.WatchReply{ClockUnixNanos: time.Now().UnixNano(), Members: s.m.announced()}); err != nil {
 				return err
 			}

@@ -38,7 +38,7 @@ func (m *Member) tend() {
 		if err := m.reclaimSpace(); err != nil && m.ctx.Err() == nil {
 			m.log.Warn("no space could be freed in the member's store", "error", err)
 		}
-		ashlar.Sleep(m.ctx, tendEvery)
+		ashlar.Sleep(m.ctx, ashlar.PollPause(m.ctx, tendEvery))
 	}
 }
 

@@ -58,7 +58,8 @@ func (c *compactor) run() {
 		case <-ctx.Done():
 		}
 	}()
-	tick := ashlar.PollTicker(ashlar.WithPacer(ctx, l.opt.Pacer), compactEvery)
+	paced := ashlar.WithPacer(ctx, l.opt.Pacer)
+	tick := ashlar.PollTicker(paced, compactEvery)
 	defer tick.Stop()
 	for {
 		for {
@@ -75,6 +76,7 @@ func (c *compactor) run() {
 		select {
 		case <-c.kick:
 		case <-tick.C:
+			tick.Reset(ashlar.PollPause(paced, compactEvery))
 		case <-ctx.Done():
 			return
 		}

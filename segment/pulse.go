@@ -1,8 +1,11 @@
 package segment
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
+
+	"ashlar"
 )
 
 // pulse is the clock of deadlines on the way of an append, where a timer for each
@@ -26,12 +29,14 @@ func (p *pulse) start() {
 
 // run beats until all writers have ended, and once more.
 func (p *pulse) run(timeout time.Duration, writers []*writer) {
-	tick := time.NewTicker(max(1, timeout/pulseBeats))
+	period := max(1, timeout/pulseBeats)
+	tick := time.NewTicker(period)
 	defer tick.Stop()
 	for _, w := range writers {
 		for ended := false; !ended; {
 			select {
 			case <-tick.C:
+				tick.Reset(ashlar.PollPause(context.Background(), period)) // no Pacer may stretch a deadline
 				next := make(chan struct{})
 				p.beats.Add(1)
 				close(*p.next.Swap(&next))

@@ -54,6 +54,7 @@ func (q *Queue) rest(ctx context.Context, m *topology.Map, pause time.Duration) 
 		case <-q.wake:
 			return true
 		case <-poll.C:
+			poll.Reset(ashlar.PollPause(ctx, mapPoll))
 			if now := q.cfg.Maps(); now.Formed() && (m == nil || now.Epoch != m.Epoch) {
 				return true
 			}

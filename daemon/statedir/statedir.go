@@ -77,9 +77,7 @@ func Reported(usage func() health.Volume) *Dir {
 
 // Run looks at the volume until ctx ends.
 func (d *Dir) Run(ctx context.Context) {
-	tick := time.NewTicker(every)
-	defer tick.Stop()
-	for range loop.Receive(ctx, tick.C) {
+	for range loop.Ticks(ctx, every) {
 		if err := d.look(); err != nil {
 			d.log.Warn("the volume of the state directory cannot be looked at", "dir", d.path, "error", err)
 		}

@@ -117,18 +117,19 @@ type Shard struct {
 func (c *Client) Heartbeat(ctx context.Context, self Self, every time.Duration, report func() Report) error {
 	b := &beat{c: c, self: self, needFull: true, at: rand.IntN(len(c.members()))}
 	for n := 0; ctx.Err() == nil; n++ {
+		pause := ashlar.PollPause(ctx, every)
 		started := time.Now()
 		err := b.send(ctx, report(), n%fullEvery == 0)
 		if refused(err) {
 			return err
 		}
-		wait := every - time.Since(started)
+		wait := pause - time.Since(started)
 		if err != nil {
 			c.log.Debug("placement heartbeat failed", "error", err)
-			wait = min(every, retrying.Pause(b.failures-1))
+			wait = min(every, retrying.Pause(b.failures-1)) + max(0, pause-every) // a Pacer slows retries too
 		}
 		select {
-		case <-time.After(max(wait, pauseMin) + ashlar.PollPause(ctx, every) - every):
+		case <-time.After(max(wait, pauseMin)):
 		case <-c.beatNow:
 			ashlar.Sleep(ctx, pauseMin) // what else happens at this moment shares the heartbeat
 		case <-ctx.Done():

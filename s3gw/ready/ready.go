@@ -94,7 +94,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		if first {
 			pause = min(firstEvery, (firstEvery+time.Since(began))/10)
 		}
-		_ = ashlar.Sleep(ctx, pause)
+		_ = ashlar.Sleep(ctx, ashlar.PollPause(ctx, pause))
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ashlar"
 	"ashlar/bench"
 	"ashlar/tools/internal/exit"
 )
@@ -24,6 +25,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	useVolumeForScratch()
+	ashlar.AlignPolls()
 	var err error
 	if args := asMinIO(os.Args); args != nil {
 		err = runAsMinIO(ctx, args)

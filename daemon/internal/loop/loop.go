@@ -34,7 +34,12 @@ func Ticks(ctx context.Context, every time.Duration) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
 		tick := ashlar.PollTicker(ctx, every)
 		defer tick.Stop()
-		Receive(ctx, tick.C)(yield)
+		for now := range Receive(ctx, tick.C) {
+			tick.Reset(ashlar.PollPause(ctx, every))
+			if !yield(now) {
+				return
+			}
+		}
 	}
 }
 

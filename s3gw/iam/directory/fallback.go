@@ -193,15 +193,8 @@ func (d *Directory) repairFallbackLocked(ctx context.Context, id string, wrapped
 
 // KeepFallback keeps the fallback keys wrapped with the current root secret, until ctx ends.
 func (d *Directory) KeepFallback(ctx context.Context, log *slog.Logger) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
 	root, checked := "", time.Time{}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for ashlar.Sleep(ctx, ashlar.PollPause(ctx, time.Second)) == nil {
 		now := d.RootSecret()
 		if now == "" || now == root && time.Since(checked) < fallbackCheckEvery {
 			continue

@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"ashlar"
 	"ashlar/s3gw/s3"
 )
 
@@ -131,6 +132,7 @@ func (l *Log) Run(ctx context.Context) {
 			l.DeliverAll(last)
 			return
 		case <-ticker.C:
+			ticker.Reset(ashlar.PollPause(ctx, checkEvery))
 		case <-l.full:
 		}
 		l.DeliverDue(ctx)
