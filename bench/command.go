@@ -1,7 +1,7 @@
 // Package bench is the door to the benchmarks: the commands under `ashlar
 // bench` and nothing else.
 //
-//	ashlar bench s3 put|get    load an S3 endpoint (package bench/s3)
+//	ashlar bench s3 OPERATION  load an S3 endpoint (package bench/s3)
 //	ashlar bench keys DIR      fill a bucket with millions of keys and list it (package bench/keys)
 //	ashlar bench buckets DIR   compare many buckets and users with ten (package bench/internal/buckets)
 //	ashlar bench segment PATH  measure the log on a blank device (package bench/segment)
@@ -42,10 +42,14 @@ func Command() *cobra.Command {
 		SilenceUsage:  true, // for all commands below it
 		SilenceErrors: true,
 	}
-	s3 := &cobra.Command{Use: "s3", Short: "Load an S3 endpoint with puts or gets", Args: cobra.NoArgs,
+	s3 := &cobra.Command{Use: "s3", Short: "Load an S3 endpoint with one kind of operation", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
 	s3.AddCommand(s3Command("put", "Store objects and measure"), s3Command("get", "Store a set of objects, read them and measure"),
-		s3Command("mix", "Measure 95 % gets and 5 % puts"))
+		s3Command("mix", "Measure 95 % gets and 5 % puts"), s3Command("head", "Store a set of objects and measure reads of their metadata"),
+		s3Command("list", "Store a set of objects and measure listings of all of them"),
+		s3Command("delete", "Store a set of objects and measure their deletion, one in each request"),
+		s3Command("copy", "Store a set of objects and measure copies within the server"),
+		s3Command("multipart", "Measure uploads as aws-cli sends them: parts of 8 MiB with CRC-32, ten at a time"))
 	root.AddCommand(s3, keysCommand(), bucketsCommand(), segmentCommand(), rebuildCommand(), compareCommand(), peersCommand(), idleCommand(), disksCommand(), importCommand())
 	return root
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -14,11 +13,7 @@ import (
 
 	"ashlar/bench/internal/installed"
 	"ashlar/bench/peers"
-	"ashlar/bench/s3"
 )
-
-// defaultRows are small objects, middle ones and large ones, with fewer clients the larger they are.
-var defaultRows = []string{"put:4KiB:64", "get:4KiB:64", "put:1MiB:16", "get:1MiB:16", "put:64MiB:4", "get:64MiB:4"}
 
 // startFlags describe the servers of --start-in.
 var startFlags = []string{"minio", "seaweedfs", "other-ashlar", "one-process", "hosts", "use-tls", "encryption"}
@@ -50,6 +45,9 @@ SERVERS.toml has a table for each server:
   # metrics = ["http://127.0.0.1:7203/metrics"] # of Ashlar's daemons, to count device requests
   # disks = "/var/tmp/minio"              # or the DIR of "ashlar bench disks"
 
+A row is an operation of "ashlar bench s3", the size of its objects and a number of clients.
+"--row all" adds one client, head, list, delete, copy and multipart to the default rows.
+
 What is stored is removed after each turn, also when the run is interrupted.
 
 With --start-in in place of SERVERS.toml, the command starts the servers itself, on files in a
@@ -58,7 +56,7 @@ programs of --minio, --seaweedfs and --other-ashlar. All get the same number of 
 encryption. The command checks that these are in effect, and prints what still differs.`,
 		Example: `  ashlar bench peers servers.toml --save peers.json
   ashlar bench peers servers.toml --row put:4KiB:64 --row get:4KiB:64 --rounds 10
-  ashlar bench peers --start-in /var/tmp --minio /usr/local/bin/minio
+  ashlar bench peers --start-in /var/tmp --minio /usr/local/bin/minio --row all
   ashlar bench peers --start-in /var/tmp --hosts 1 --use-tls none --encryption none --seaweedfs ./weed
   ashlar bench peers --load peers.json --page again.html`,
 		Args: cobra.MaximumNArgs(1),
@@ -92,12 +90,12 @@ encryption. The command checks that these are in effect, and prints what still d
 		return runPeers(c, o, page, save)
 	}
 	f := c.Flags()
-	f.StringSliceVar(&rows, "row", defaultRows, "put, get or mix (95 % gets), size of the objects, clients; repeatable")
+	f.StringSliceVar(&rows, "row", defaultRows, "operation:size:clients, or all; repeatable")
 	f.IntVar(&o.Rounds, "rounds", 6, "number of rounds; ratios are rated from four on, and an even number lets each server start equally often")
 	f.DurationVar(&o.Duration, "duration", 10*time.Second, "length of each turn")
 	f.IntVar(&o.Count, "count", 0, "end a turn after this many operations, regardless of time")
 	f.DurationVar(&o.Warmup, "warmup", 2*time.Second, "work before each turn, not measured")
-	f.IntVar(&o.Objects, "objects", 0, "objects that get rows read from (default as many as make 1 GiB, at most 2000)")
+	f.IntVar(&o.Objects, "objects", 0, "objects that get, head and copy rows read from (default as many as make 1 GiB, at most 2000)")
 	f.Int64Var(&o.ReadBytesMax, "read-max", 0, "limit on the bytes that a turn stores to read from, or reads back, for example 256MiB")
 	f.DurationVar(&o.Timeout, "timeout", 30*time.Second, "maximum wait for the next bytes of a request")
 	f.StringVar(&start.Dir, "start-in", "", "start the servers, with their data in a temporary directory in `DIR`")
@@ -184,25 +182,6 @@ func writable(path string) error {
 		return os.Remove(path)
 	}
 	return nil
-}
-
-// parseRows reads rows such as put:4KiB:64.
-func parseRows(texts []string) (rows []peers.Row, err error) {
-	for _, text := range texts {
-		parts := strings.Split(text, ":")
-		if len(parts) != 3 || parts[0] != s3.Put && parts[0] != s3.Get && parts[0] != s3.Mix {
-			return nil, fmt.Errorf("--row %s: want put or get (or mix), a size and a number of clients, such as put:4KiB:64", text)
-		}
-		row := peers.Row{Operation: parts[0]}
-		if row.ObjectBytes, err = parseSize(parts[1]); err != nil {
-			return nil, fmt.Errorf("--row %s: %w", text, err)
-		}
-		if row.Concurrent, err = strconv.Atoi(parts[2]); err != nil || row.Concurrent < 1 || row.Concurrent > s3.ConcurrentMax {
-			return nil, fmt.Errorf("--row %s: want 1 to %d clients", text, s3.ConcurrentMax)
-		}
-		rows = append(rows, row)
-	}
-	return rows, nil
 }
 
 // typed returns the command line as the user gave it.

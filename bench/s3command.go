@@ -41,14 +41,21 @@ func s3Command(operation, short string) *cobra.Command {
 	f.StringVar(&o.Region, "region", "us-east-1", "region to sign for")
 	f.StringVar(&o.Bucket, "bucket", "", "bucket; created and removed by the run if it does not exist (default a new one)")
 	f.StringVar(&o.Prefix, "prefix", "ashlar-bench/", "prefix of the names of all objects of the run")
-	f.StringVar(&flags.size, "size", "1MiB", "size of every object, for example 4KiB or 64MiB")
-	f.IntVar(&o.Concurrent, "concurrent", 16, "requests in flight, each on its own connection")
+	size, concurrent := "1MiB", 16
+	switch operation {
+	case s3.Head, s3.List, s3.Delete:
+		size = "4KiB"
+	case s3.Multipart:
+		size, concurrent = "128MiB", 1
+	}
+	f.StringVar(&flags.size, "size", size, "size of every object, for example 4KiB or 64MiB")
+	f.IntVar(&o.Concurrent, "concurrent", concurrent, "operations in flight; they share no connections")
 	f.DurationVar(&o.Duration, "duration", 10*time.Second, "length of a measured round")
 	f.IntVar(&o.Count, "count", 0, "end a round after this many operations, regardless of time")
 	f.DurationVar(&o.Warmup, "warmup", 2*time.Second, "work before the first round, not measured")
 	f.IntVar(&o.Repeats, "repeat", 1, "measured rounds; three or more show the noise that compare needs")
 	f.BoolVar(&o.SignedPayload, "signed-payload", false, "sign the SHA-256 of every body (costs the client a pass over it)")
-	f.BoolVar(&o.Verify, "verify", true, "get: check every byte; put: read a sample back at the end")
+	f.BoolVar(&o.Verify, "verify", true, "get: check every byte; put, copy, multipart: read a sample back at the end")
 	f.Uint64Var(&o.Seed, "seed", 1, "seed of the content")
 	f.DurationVar(&o.Timeout, "timeout", 60*time.Second, "maximum wait for the next bytes of a request")
 	f.IntSliceVar(&o.ServerPIDs, "server-pid", nil, "process whose CPU time and memory is reported; repeatable")
@@ -58,7 +65,11 @@ func s3Command(operation, short string) *cobra.Command {
 	f.BoolVar(&flags.insecure, "insecure", false, "do not check the certificate of an https endpoint")
 	f.StringSliceVar(&o.Metrics, "metrics", nil, "`URL` of a daemon's /metrics, to report device reads, writes, seeks and flushes; repeatable. For ashlar dev: http://:SECRET_KEY@127.0.0.1:9001/metrics")
 	f.StringVar(&o.Disks, "disks-dir", "", "`DIR` of the server's modelled disks (ashlar bench disks), to report the same with a cold page cache")
-	if operation != s3.Put {
+	switch operation {
+	case s3.Put, s3.Multipart:
+	case s3.List:
+		f.IntVar(&o.Objects, "objects", 0, "objects that each listing must read from the bucket (default as many as make 1 GiB, at most 1000)")
+	default:
 		f.IntVar(&o.Objects, "objects", 0, "objects to read from (default as many as make 1 GiB, at most 2000)")
 	}
 	return c

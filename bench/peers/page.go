@@ -36,6 +36,7 @@ type section struct {
 	Heads    []string
 	Lines    []figureLine
 	Ratios   []ratioLine
+	Notes    []string
 	Troubles []string
 	Plots    []plot
 }
@@ -112,8 +113,8 @@ func (c *Comparison) title() string {
 }
 
 func (c *Comparison) section(row Row) section {
-	s := section{Name: row.Name()}
-	metrics := report.MetricsFor(row.ObjectBytes)
+	s := section{Name: row.Name(), Notes: c.notes(row)}
+	metrics := row.metrics()
 	cells := row.cells()
 	largest := make([]float64, len(metrics))
 	for i, m := range metrics {

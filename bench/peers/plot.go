@@ -52,7 +52,7 @@ func path(points []point) string {
 
 // timePlot has the rate of each second, round after round.
 func (c *Comparison) timePlot(row Row) plot {
-	rate := report.MetricsFor(row.ObjectBytes)[0]
+	rate := row.metrics()[0]
 	p := plot{Title: "Throughput by the second, " + rate.Name, Across: "seconds of measurement in each round"}
 	highest := 0.0
 	each(row, func(_, _ int, r *report.Round) {

@@ -34,13 +34,13 @@ type mark struct {
 	Beyond       bool // the difference is beyond the noise
 }
 
-// ratioPlot draws the metric of that number in report.MetricsFor.
+// ratioPlot draws the metric of that number in Row.metrics.
 func (c *Comparison) ratioPlot(number int) ratioPlot {
 	var p ratioPlot
 	octaves := 1.0 // on each side of one
 	y := ratioTop
 	for _, row := range c.Rows {
-		m := report.MetricsFor(row.ObjectBytes)[number]
+		m := row.metrics()[number]
 		top := y
 		for j, cell := range row.cells() {
 			if j == 0 {

@@ -7,6 +7,7 @@ import (
 
 	"ashlar/bench/measure"
 	"ashlar/bench/report"
+	"ashlar/bench/s3"
 )
 
 // watchOthers returns a function that gives the cores which all servers but one have used since,
@@ -27,6 +28,20 @@ func watchOthers(servers []Server, running int) func() *float64 {
 		}
 		return new((after.CPU - before.CPU).Seconds() / time.Since(began).Seconds())
 	}
+}
+
+// notes say what the figures of a row mean, where its title does not.
+func (c *Comparison) notes(row Row) (all []string) {
+	turns := slices.Concat(row.Turns...)
+	if i := slices.IndexFunc(turns, func(t Turn) bool { return t.Report != nil }); i >= 0 {
+		switch setup := turns[i].Report.Setup; row.Operation {
+		case s3.List:
+			all = append(all, fmt.Sprintf("Each operation lists %d objects.", setup.Objects))
+		case s3.Delete:
+			all = append(all, fmt.Sprintf("Each turn deletes %d objects. Space that a server frees later is not counted.", setup.Count))
+		}
+	}
+	return all
 }
 
 // remarks say what the figures depend on besides the servers' speed.

@@ -23,7 +23,7 @@ type Options struct {
 	Duration time.Duration // of a turn
 	Count    int           // ends a turn after so many operations instead, if it is not zero
 	Warmup   time.Duration // before each turn, not measured
-	Objects  int           // that get rows read from; zero is the default of package bench/s3
+	Objects  int           // that get, head and copy rows read from; zero is the default of package bench/s3
 	Timeout  time.Duration // longest wait for the next bytes of a request
 	Command  string        // what the user typed, for the reader
 	Progress func(string)
@@ -88,7 +88,7 @@ func Run(ctx context.Context, o Options) (*Comparison, error) {
 				t.WaitingCores = waiting()
 				row.Turns[j][round] = t
 				left = append(left, still...)
-				o.Progress(fmt.Sprintf("round %d of %d  %s  %s: %s", round+1, o.Rounds, row.Name(), o.Servers[j].Name, t.words()))
+				o.Progress(fmt.Sprintf("round %d of %d  %s  %s: %s", round+1, o.Rounds, row.Name(), o.Servers[j].Name, t.words(row)))
 			}
 		}
 	}
@@ -145,7 +145,8 @@ func (o *Options) turnOptions(s Server, row Row) (s3.Options, error) {
 		Bytes: row.ObjectBytes, Concurrent: row.Concurrent, Duration: o.Duration, Count: o.Count, Warmup: o.Warmup, Verify: true,
 		Timeout: o.Timeout, ServerPIDs: s.PIDs, ServerChildren: true, Metrics: s.Metrics, Disks: s.Disks,
 		Encryption: s.Encryption, KMSKey: s.KMSKey, ReadBytesMax: o.ReadBytesMax}
-	if row.Operation != s3.Put {
+	// The set of a listing or of deletes is their work, and keeps its size.
+	if slices.Contains([]string{s3.Get, s3.Mix, s3.Head, s3.Copy}, row.Operation) {
 		options.Objects = o.Objects
 	}
 	return options, nil
@@ -167,14 +168,14 @@ func reason(rep *report.Report, err error) string {
 }
 
 // words describes a turn for the progress output.
-func (t Turn) words() string {
+func (t Turn) words(row Row) string {
 	switch {
 	case t.Failure != "":
 		return "FAILED: " + plain(t.Failure)
 	case t.Report == nil:
 		return "interrupted"
 	}
-	rate := report.MetricsFor(t.Report.Setup.ObjectBytes)[0]
+	rate := row.metrics()[0]
 	return report.Thousands(rate.Of(&t.Report.Rounds[0])) + " " + rate.Name
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"ashlar/bench/report"
+	"ashlar/bench/s3"
 )
 
 // Name returns the title of the row.
@@ -15,6 +16,15 @@ func (r Row) Name() string {
 		clients = "client"
 	}
 	return fmt.Sprintf("%s %s, %d %s", strings.ToUpper(r.Operation), report.Size(r.ObjectBytes), r.Concurrent, clients)
+}
+
+// metrics returns the columns of the row: rate, CPU time, p50 and p99.
+func (r Row) metrics() []report.Metric {
+	all := report.MetricsFor(s3.MovedBytes(r.Operation, r.ObjectBytes))
+	if r.Operation == s3.List {
+		all[0].Name = report.CountedIn(r.Operation)
+	}
+	return all
 }
 
 // headOf returns the heading of a metric's column.
@@ -36,7 +46,7 @@ const roundsMin = 4
 func (r Row) cells() (all []cell) {
 	for _, turns := range r.Turns {
 		c := cell{trouble: troubleOf(turns)}
-		for _, m := range report.MetricsFor(r.ObjectBytes) {
+		for _, m := range r.metrics() {
 			var values, ratios []float64
 			for round, t := range turns {
 				value := t.value(m)
@@ -110,7 +120,7 @@ func (c *Comparison) conclusions() (all []string) {
 		count := map[string]int{}
 		for _, row := range c.Rows {
 			if ratio := row.cells()[j].ratios[0]; ratio.Median > 0 {
-				count[report.MetricsFor(row.ObjectBytes)[0].Verdict(ratio)]++
+				count[row.metrics()[0].Verdict(ratio)]++
 			}
 		}
 		var parts []string

@@ -51,7 +51,7 @@ func (c *Comparison) Print(w io.Writer) {
 }
 
 func (c *Comparison) rowLines(row Row) (lines [][]string) {
-	metrics := report.MetricsFor(row.ObjectBytes)
+	metrics := row.metrics()
 	head := []string{row.Name()}
 	for _, m := range metrics {
 		head = append(head, headOf(m))
@@ -76,6 +76,9 @@ func (c *Comparison) rowLines(row Row) (lines [][]string) {
 		if cost := report.DeviceCost(measured(turns)...); cost != "" {
 			lines = append(lines, []string{"  " + plain(c.Servers[j].Name) + ": " + cost})
 		}
+	}
+	for _, note := range c.notes(row) {
+		lines = append(lines, []string{"  " + plain(note)})
 	}
 	for j, cell := range cells {
 		if cell.trouble != "" {

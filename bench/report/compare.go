@@ -24,8 +24,11 @@ func Compare(w io.Writer, before, after *Report, anyway bool) error {
 	fmt.Fprintf(w, "%-14s %10s %10s %9s %18s   %s\n", "", "before", "after", "change", "run-to-run noise", "verdict")
 	for _, m := range metrics {
 		left, right := FigureOf(before.each(m.Of)), FigureOf(after.each(m.Of))
-		if left.Median == 0 || right.Median == 0 {
+		if left.Median == 0 || right.Median == 0 || m.Name == cpuGigabyte.Name && before.Rounds[0].Bytes == 0 {
 			continue
+		}
+		if m.Name == operations.Name {
+			m.Name = CountedIn(before.Setup.Operation)
 		}
 		change := Figure{Median: right.Median / left.Median, Noise: max(left.Noise, right.Noise)}
 		verdict := m.Verdict(change)

@@ -36,6 +36,14 @@ func MetricsFor(objectBytes int64) []Metric {
 	return []Metric{megabytes, cpuGigabyte, p50, p99}
 }
 
+// CountedIn returns the unit of an operation's rate. One listing has many objects.
+func CountedIn(operation string) string {
+	if operation == "list" {
+		return "lists/s"
+	}
+	return operations.Name
+}
+
 // Figure is the median of what rounds show, and their noise: half their range in percent of
 // its middle, NaN for fewer than two rounds, because one says nothing about noise.
 type Figure struct{ Median, Noise float64 }

@@ -35,26 +35,40 @@ func (d *Round) print(w io.Writer, s Setup, number, of int) {
 		title = fmt.Sprintf("round %d of %d: ", number+1, of)
 	}
 	unit, name := rateUnit(d.BytesPerSecond())
-	fmt.Fprintf(w, "  %sthroughput   %.4g %s   %s obj/s   errors %d\n", title, d.BytesPerSecond()/unit, name, Thousands(d.OperationsPerSecond()), d.Errors)
-	if d.Seconds >= 2 {
+	rate := Thousands(d.OperationsPerSecond()) + " " + CountedIn(s.Operation)
+	movedNothing := d.Bytes == 0 && s.ObjectBytes > 0 && d.Operations > 0
+	if !movedNothing {
+		rate = fmt.Sprintf("%.4g %s   %s", d.BytesPerSecond()/unit, name, rate)
+	}
+	fmt.Fprintf(w, "  %sthroughput   %s   errors %d\n", title, rate, d.Errors)
+	if d.Seconds >= 2 && !movedNothing {
 		fmt.Fprintf(w, "  1 s windows  slowest %.4g, median %.4g, fastest %.4g %s\n", d.Slowest/unit, d.Median/unit, d.Fastest/unit, name)
 	}
 	l := d.Latency
 	fmt.Fprintf(w, "  latency ms   p50 %s   p90 %s   p99 %s   p99.9 %s   max %s\n", millis(l.P50), millis(l.P90), millis(l.P99), millis(l.P999), millis(l.Max))
 	if d.ServerCPU > 0 {
-		fmt.Fprintf(w, "  server cpu   %.2f s = %.3g s/GB, %.4g µs/op   memory %s\n", d.ServerCPU, d.ServerSecondsPerGB(), d.ServerMicrosPerOperation(), Size(d.ServerResident))
+		fmt.Fprintf(w, "  server cpu   %s   memory %s\n", d.cpuText(d.ServerCPU), Size(d.ServerResident))
 	}
 	if cost := DeviceCost(d); cost != "" {
 		fmt.Fprintf(w, "  devices      %s\n", cost)
 	}
-	fmt.Fprintf(w, "  client cpu   %.2f s = %.3g s/GB, %.4g µs/op\n", d.ClientCPU, d.ClientCPU*1e9/max(d.Bytes, 1), d.ClientCPU*1e6/max(d.Operations, 1))
+	fmt.Fprintf(w, "  client cpu   %s\n", d.cpuText(d.ClientCPU))
 	if s.Verify && s.Operation == "get" {
 		fmt.Fprintf(w, "  verified     %s, every byte\n", Size(d.VerifiedBytes))
 	}
 }
 
+// cpuText gives CPU time for each operation, and for each GB if any bytes were moved.
+func (d *Round) cpuText(seconds float64) string {
+	perGB := ""
+	if d.Bytes > 0 {
+		perGB = fmt.Sprintf("%.3g s/GB, ", seconds*1e9/d.Bytes)
+	}
+	return fmt.Sprintf("%.2f s = %s%.4g µs/op", seconds, perGB, seconds*1e6/max(d.Operations, 1e-9))
+}
+
 func (r *Report) printTroubles(w io.Writer) {
-	if r.Setup.Verify && r.Setup.Operation == "put" && !r.Interrupted {
+	if (r.Setup.Verify && r.Setup.Operation == "put" || r.ReadBack > 0) && !r.Interrupted {
 		fmt.Fprintf(w, "  verified     %d of the objects read back, every byte\n", r.ReadBack)
 	}
 	for _, e := range r.ErrorSamples {

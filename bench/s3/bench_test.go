@@ -29,6 +29,6 @@ func BenchmarkSign(b *testing.B) {
 	var out []byte
 	b.ReportAllocs()
 	for b.Loop() {
-		out = s.sign(out[:0], now, "PUT", "/bucket/ashlar-bench/0123456789ab/put/0001/000000123", "", "127.0.0.1:9000", unsignedPayload, "")
+		out = s.sign(out[:0], now, "PUT", "/bucket/ashlar-bench/0123456789ab/put/0001/000000123", "", "127.0.0.1:9000", unsignedPayload)
 	}
 }

@@ -141,9 +141,8 @@ func (c *conn) deleteKeys(ctx context.Context, bucket string, keys []string) err
 	if err != nil {
 		return fmt.Errorf("delete: %w", err)
 	}
-	sum := md5.Sum(raw)
 	body, err := c.call(ctx, &request{method: "POST", path: "/" + escape(bucket, false), query: "delete=",
-		raw: raw, bytes: int64(len(raw)), contentMD5: base64.StdEncoding.EncodeToString(sum[:])})
+		raw: raw, bytes: int64(len(raw)), headers: contentMD5(raw)})
 	if err != nil {
 		return err
 	}
@@ -158,6 +157,11 @@ func (c *conn) deleteKeys(ctx context.Context, bucket string, keys []string) err
 		return fmt.Errorf("delete: %d keys failed, the first is %s: %s %s", len(result.Error), e.Key, e.Code, e.Message)
 	}
 	return nil
+}
+
+func contentMD5(body []byte) []header {
+	sum := md5.Sum(body)
+	return []header{{"content-md5", base64.StdEncoding.EncodeToString(sum[:])}}
 }
 
 // clean removes everything under the prefix. A pass that finds nothing proves

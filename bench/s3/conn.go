@@ -1,11 +1,13 @@
 package s3
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"net"
 	"net/http/httputil"
@@ -41,15 +43,24 @@ type conn struct {
 	out, in  []byte
 	pending  []byte // read from the socket, not yet consumed; part of in
 	hash     xxh3.Hasher
+	// The buffers of chunked bodies are created at their first use.
+	chunkedIn  *bufio.Reader
+	chunkedOut *bufio.Writer
 }
 
 // request is one request with a body made by content, or given as raw.
 type request struct {
 	method, path, query string // escaped
-	contentMD5          string
+	headers             []header
 	raw                 []byte
 	content             content
 	bytes               int64 // of the body
+	// payload, if not empty, is the value of x-amz-content-sha256.
+	payload string
+	// awaitContinue holds the body back until the server asks for it.
+	awaitContinue bool
+	// trailer, if not nil, gets the content, which is sent as aws-chunked. It needs awaitContinue.
+	trailer hash.Hash
 }
 
 // answer is the head of a response; the body is still on the connection.
@@ -60,8 +71,9 @@ type answer struct {
 	close   bool
 	server  string
 	// encryption is SSES3, SSEKMS or empty.
-	encryption string
-	etag       []byte // valid until the body is read
+	encryption  string
+	etag, crc32 []byte // valid until the body is read
+	objectBytes int64  // the Content-Length of a HEAD
 }
 
 // interrupt ends the request that is running and lets every later one fail.
@@ -125,16 +137,37 @@ func (c *conn) send(r *request, now time.Time) (a answer, err error) {
 	}
 	c.extend(nc, now)
 	c.head(r, now)
+	if r.awaitContinue {
+		if _, err = nc.Write(c.out); err == nil {
+			a, err = c.readHead(nc)
+		}
+		if err == nil && a.status != 100 && a.status < 300 {
+			err = fmt.Errorf("status %d before the body was sent", a.status)
+		}
+		if err != nil {
+			c.drop()
+			return a, err
+		}
+		if a.status != 100 {
+			a.close = true // the server may still expect the body
+			return a, nil
+		}
+		c.out = c.out[:0]
+	}
 	writeErr := c.write(nc, r)
 	// A server may answer before it has read the body, and close.
-	if a, err = c.readHead(nc); err != nil || writeErr != nil {
+	a, err = c.readHead(nc)
+	for err == nil && a.status/100 == 1 {
+		a, err = c.readHead(nc)
+	}
+	if err != nil || writeErr != nil {
 		if err == nil && a.status < 300 {
 			err = writeErr
 		}
 		a.close = true
 	}
 	if r.method == "HEAD" {
-		a.length, a.chunked = 0, false
+		a.objectBytes, a.length, a.chunked = a.length, 0, false
 	}
 	if err != nil {
 		c.drop()
@@ -146,6 +179,8 @@ func (c *conn) send(r *request, now time.Time) (a answer, err error) {
 func (c *conn) head(r *request, now time.Time) {
 	payload := unsignedPayload
 	switch {
+	case r.payload != "":
+		payload = r.payload
 	case r.bytes == 0:
 		payload = emptySHA256
 	case r.raw != nil:
@@ -160,22 +195,27 @@ func (c *conn) head(r *request, now time.Time) {
 	}
 	b = append(append(b, " HTTP/1.1\r\nHost: "...), c.to.host...)
 	b = append(b, "\r\nUser-Agent: ashlar-bench\r\n"...)
-	if r.bytes > 0 || r.method == "PUT" || r.method == "POST" {
+	if r.trailer != nil {
+		b = append(b, "Transfer-Encoding: chunked\r\n"...)
+	} else if r.bytes > 0 || r.method == "PUT" || r.method == "POST" {
 		b = strconv.AppendInt(append(b, "Content-Length: "...), r.bytes, 10)
 		b = append(b, "\r\n"...)
 	}
 	if c.sign.service == "iam" {
 		b = append(b, "Content-Type: application/x-www-form-urlencoded\r\n"...)
 	}
-	if r.contentMD5 != "" {
-		b = append(append(append(b, "Content-MD5: "...), r.contentMD5...), "\r\n"...)
+	if r.awaitContinue {
+		b = append(b, "Expect: 100-continue\r\n"...)
 	}
-	b = c.sign.sign(b, now, r.method, r.path, r.query, c.to.host, payload, r.contentMD5)
+	b = c.sign.sign(b, now, r.method, r.path, r.query, c.to.host, payload, r.headers...)
 	c.out = append(b, "\r\n"...)
 }
 
 // write sends c.out and the body; the body's first bytes ride with the head.
 func (c *conn) write(nc net.Conn, r *request) error {
+	if r.trailer != nil {
+		return c.writeChunked(nc, r)
+	}
 	if r.raw != nil {
 		c.out = append(c.out, r.raw...)
 		_, err := nc.Write(c.out)
@@ -218,10 +258,6 @@ func (c *conn) readHead(nc net.Conn) (answer, error) {
 		}
 		a, err := parseHead(buf[:end])
 		c.pending = buf[end+4:]
-		if err == nil && a.status/100 == 1 { // 100 Continue comes before the answer
-			buf = c.in[:copy(c.in, c.pending)]
-			continue
-		}
 		return a, err
 	}
 }
@@ -252,6 +288,8 @@ func parseHead(head []byte) (a answer, err error) {
 			a.server = string(value)
 		case bytes.EqualFold(name, []byte("ETag")):
 			a.etag = value
+		case bytes.EqualFold(name, []byte(checksumHeader)):
+			a.crc32 = value
 		case bytes.EqualFold(name, []byte("X-Amz-Server-Side-Encryption")):
 			a.encryption = encryptions[string(value)]
 		}
@@ -282,14 +320,15 @@ func (c *conn) Read(p []byte) (int, error) {
 // body reads the whole body in pieces that each is valid until it returns, and
 // leaves the connection ready for the next request, or dropped.
 func (c *conn) body(a answer, each func([]byte)) (total int64, err error) {
-	if a.length < 0 || a.chunked {
-		var from io.Reader = c
-		if a.chunked {
-			from = httputil.NewChunkedReader(c)
+	if a.chunked {
+		if total, err = c.chunkedBody(each); err != nil || a.close {
+			c.drop()
 		}
-		total, err = io.Copy(sink(each), from)
-		c.drop() // what follows a chunked body is not worth parsing here
 		return total, err
+	}
+	if a.length < 0 {
+		defer c.drop()
+		return io.Copy(sink(each), c)
 	}
 	for total < a.length {
 		part := c.pending[:min(int64(len(c.pending)), a.length-total)]
@@ -310,6 +349,19 @@ func (c *conn) body(a answer, each func([]byte)) (total int64, err error) {
 		c.drop()
 	}
 	return total, nil
+}
+
+// chunkedBody also reads the trailer, so that a server does not pay for its chunks with a new connection.
+func (c *conn) chunkedBody(each func([]byte)) (total int64, err error) {
+	if c.chunkedIn == nil {
+		c.chunkedIn = bufio.NewReaderSize(c, headBytesMax)
+	}
+	c.chunkedIn.Reset(c)
+	total, err = io.Copy(sink(each), httputil.NewChunkedReader(c.chunkedIn))
+	for line := []byte(nil); err == nil && string(line) != "\r\n"; {
+		line, err = c.chunkedIn.ReadSlice('\n')
+	}
+	return total, unexpected(err)
 }
 
 type sink func([]byte)

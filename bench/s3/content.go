@@ -20,6 +20,11 @@ func contentOf(seed uint64, key string) content {
 	return content{state: xxh3.HashStringSeed(key, seed)}
 }
 
+// from returns the content after an offset, which must be a multiple of eight.
+func (c content) from(offset int64) content {
+	return content{state: c.state + uint64(offset)/8*contentStep}
+}
+
 // The odd step visits every 64-bit state once; the multiplication mixes it.
 const (
 	contentStep = 0xa0761d6478bd642f

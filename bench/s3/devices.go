@@ -33,8 +33,5 @@ func (r *run) onDisks(steps ...func(devices.Modelled) error) error {
 	return nil
 }
 
-// reads reports whether the run reads a set of objects.
-func (o *Options) reads() bool { return o.Operation == Get || o.Operation == Mix }
-
 // cold reports whether a round reads each object once at most, so that no cache has it.
 func (o *Options) cold() bool { return o.Disks != "" && o.reads() }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/md5"
-	"encoding/base64"
 	"encoding/hex"
 	"encoding/xml"
 	"errors"
@@ -32,9 +31,8 @@ func (r *run) openBucket(ctx context.Context, c *conn) (made bool, err error) {
 		Key       string   `xml:"Rule>ApplyServerSideEncryptionByDefault>KMSMasterKeyID,omitempty"`
 	}{Algorithm: r.Encryption, Key: r.KMSKey})
 	if err == nil {
-		sum := md5.Sum(raw)
 		_, err = c.call(ctx, &request{method: "PUT", path: "/" + escape(r.Bucket, false), query: "encryption=",
-			raw: raw, bytes: int64(len(raw)), contentMD5: base64.StdEncoding.EncodeToString(sum[:])})
+			raw: raw, bytes: int64(len(raw)), headers: contentMD5(raw)})
 	}
 	if err != nil {
 		return false, errors.Join(fmt.Errorf("set the default encryption: %w", err), c.removeBucket(ctx, r.Bucket))

@@ -1,18 +1,19 @@
-// Package s3 loads an S3 endpoint with PUTs or GETs and measures what comes
+// Package s3 loads an S3 endpoint with one kind of operation and measures what comes
 // back. It is the library behind `ashlar bench s3`.
 //
 // A run makes its bucket (or uses one that exists), fills it where the workload
 // reads, warms up, measures one or more rounds, checks bytes, and removes what
 // it stored, also when its context is cancelled. Each of the concurrent workers
 // owns one connection and waits for each answer before it sends the next
-// request, so that "64 in flight" means exactly that.
+// request, so that "64 in flight" means exactly that. Only a multipart upload has
+// several connections. An operation counts only if its response passes its checks.
 //
 // The generator must cost less than the server that it measures, or the client
 // hides the result. It therefore speaks HTTP/1.1 on the socket itself, signs
 // with a signer of its own that keeps its keyed hashes, generates content at
 // memory speed and checks it with one pass of a fast hash. What it speaks is
 // the small, strict part of the protocol that a benchmark needs: path-style
-// addresses, Content-Length bodies, no redirects, no retries while measuring.
+// addresses, no redirects, no retries while measuring.
 //
 // The content of an object is a function of the seed and the key, incompressible
 // and different in every object, so that nothing on the way can cheat by
@@ -26,6 +27,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,7 +39,29 @@ const (
 	Put = "put"
 	Get = "get"
 	Mix = "mix" // one operation in mixPeriod is a put, the others are gets
+	// Head reads the metadata of an object of the set.
+	Head = "head"
+	// List lists the whole set, by default 1,000 objects.
+	List = "list"
+	// Delete deletes one object of the set. A round stores the set, has no warm-up, and ends when
+	// the set is empty.
+	Delete = "delete"
+	// Copy copies an object of the set with one CopyObject.
+	Copy = "copy"
+	// Multipart uploads an object as aws-cli does: in parts of 8 MiB with CRC-32, ten at a time.
+	Multipart = "multipart"
 )
+
+// Operations returns the operations that a run can measure.
+func Operations() []string { return []string{Put, Get, Mix, Head, List, Delete, Copy, Multipart} }
+
+// MovedBytes returns how many bytes of content one operation on objects of this size moves.
+func MovedBytes(operation string, objectBytes int64) int64 {
+	if operation == Head || operation == List || operation == Delete {
+		return 0
+	}
+	return objectBytes
+}
 
 // Bounds of a run.
 const (
@@ -46,13 +70,14 @@ const (
 	errorsMax     = 1000           // a run with more has nothing to measure
 	setBytesMax   = 1 * ashlar.GiB // default size of the set that is read
 	setObjectsMax = 2000
+	listObjects   = 1000 // a full page
 	mixPeriod     = 20
 )
 
 // Options describes one run. Endpoints, AccessKey and SecretKey must be given;
 // the zero value of every other field has a default.
 type Options struct {
-	Operation string // Put, Get or Mix
+	Operation string // one of Operations
 	// Endpoints are "http://host:port" or "https://…"; workers are spread over them.
 	Endpoints            []string
 	AccessKey, SecretKey string
@@ -86,8 +111,8 @@ type Options struct {
 
 	// SignedPayload signs the SHA-256 of every body instead of UNSIGNED-PAYLOAD.
 	SignedPayload bool
-	// Verify checks every byte of every answer of a Get run, and after a Put run
-	// reads a sample of the objects back.
+	// Verify checks every byte of every answer of a Get run, and after a run of Put, Copy
+	// or Multipart reads a sample of the objects back.
 	Verify bool
 	Seed   uint64
 	// Timeout bounds the wait for the next bytes of one request; default 60 s.
@@ -122,14 +147,16 @@ func (o Options) withDefaults() (Options, error) {
 	if o.Progress == nil {
 		o.Progress = func(string) {}
 	}
-	if o.reads() && o.Objects == 0 {
+	if o.hasSet() && o.Objects == 0 {
 		fit := int(min(setBytesMax/max(o.Bytes, 1), setObjectsMax))
-		o.Objects = max(fit, 2*o.Concurrent)
+		if o.Objects = max(fit, 2*o.Concurrent); o.Operation == List {
+			o.Objects = min(o.Objects, listObjects)
+		}
 	}
 	if o.ReadBytesMax > 0 {
 		o.Objects = int(min(int64(o.Objects), max(1, o.ReadBytesMax/max(o.Bytes, 1))))
 	}
-	if o.cold() && o.Count >= 0 {
+	if (o.cold() || o.Operation == Delete) && o.Count >= 0 {
 		o.Count, o.Warmup = min(cmp.Or(o.Count, o.Objects), o.Objects), 0
 	}
 	if o.Count == 0 {
@@ -138,6 +165,17 @@ func (o Options) withDefaults() (Options, error) {
 		o.Duration = 0
 	}
 	return o, o.check()
+}
+
+// reads reports whether each operation reads an object of the set.
+func (o *Options) reads() bool { return slices.Contains([]string{Get, Mix, Head, Copy}, o.Operation) }
+
+// hasSet reports whether the run stores a set of objects before it measures.
+func (o *Options) hasSet() bool { return o.reads() || o.Operation == List || o.Operation == Delete }
+
+// readsBack reports whether the run ends by reading a sample of what it has written.
+func (o *Options) readsBack() bool {
+	return o.Verify && slices.Contains([]string{Put, Copy, Multipart}, o.Operation)
 }
 
 func setDefault[T comparable](field *T, value T) {
@@ -149,8 +187,10 @@ func setDefault[T comparable](field *T, value T) {
 
 func (o *Options) check() error {
 	switch {
-	case o.Operation != Put && !o.reads():
-		return fmt.Errorf("operation %q: want %s, %s or %s", o.Operation, Put, Get, Mix)
+	case !slices.Contains(Operations(), o.Operation):
+		return fmt.Errorf("operation %q: want one of %s", o.Operation, strings.Join(Operations(), ", "))
+	case o.Operation == Multipart && o.Bytes == 0:
+		return errors.New("size 0: a multipart upload needs at least one byte")
 	case len(o.Endpoints) == 0:
 		return errors.New("no endpoint given")
 	case o.AccessKey == "" || o.SecretKey == "":

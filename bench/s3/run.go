@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"runtime"
@@ -37,9 +38,9 @@ type run struct {
 	endpoints []endpoint
 	prefix    string // of every object of this run
 	workers   []*worker
-	hashes    []uint64 // of the objects of the set that a Get run reads
+	set       []setObject
 	report    *report.Report
-	order     []int        // in which a cold round reads the set
+	order     []int        // in which a round reads the set if it is cold, or deletes it
 	begun     atomic.Int64 // operations of the round
 
 	errors struct {
@@ -47,6 +48,12 @@ type run struct {
 		count   int
 		samples []string
 	}
+}
+
+// setObject is what is known of an object that was stored before the measurement.
+type setObject struct {
+	hash uint64
+	etag string
 }
 
 // Run does one benchmark run. It returns a report whenever something was
@@ -77,7 +84,7 @@ func Run(ctx context.Context, options Options) (rep *report.Report, err error) {
 	if err = r.measure(ctx); err != nil {
 		r.report.Failure = err.Error()
 	}
-	r.report.ErrorSamples = r.errors.samples
+	r.report.Server, r.report.ErrorSamples = r.workers[0].server, r.errors.samples
 	if left := r.cleanup(ctx, made); left != nil {
 		left = fmt.Errorf("objects under %s in bucket %s: %w", r.prefix, r.Bucket, left)
 		r.report.Leftover = left.Error()
@@ -149,56 +156,73 @@ func (r *run) measure(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	for _, w := range r.workers {
-		defer context.AfterFunc(ctx, w.conn.interrupt)()
-		defer w.conn.drop()
+		for _, c := range w.conns {
+			defer context.AfterFunc(ctx, c.interrupt)()
+			defer c.drop()
+		}
 		w.tooMany = func() { cancel(errTooManyErrors) }
 	}
-	if r.reads() {
+	if r.hasSet() {
 		if err := r.prepare(ctx); err != nil {
 			return err
 		}
 	}
-	if r.Warmup > 0 {
-		r.Progress(fmt.Sprintf("warming up for %s", r.Warmup))
-		r.stretch(ctx, r.Warmup, 0)
+	if err := r.rounds(ctx); err != nil && ctx.Err() == nil {
+		return err
 	}
-	for n := range r.Repeats {
-		if ctx.Err() != nil {
-			break
-		}
-		r.Progress(fmt.Sprintf("measuring, round %d of %d", n+1, r.Repeats))
-		if err := r.onDisks(devices.Modelled.Evict, devices.Modelled.Timed); err != nil {
-			return err
-		}
-		r.report.Rounds = append(r.report.Rounds, r.stretch(ctx, r.Duration, r.Count))
-		if err := r.onDisks(devices.Modelled.Untimed); err != nil {
-			return err
-		}
-	}
-	r.report.Server = r.workers[0].server
 	if ctx.Err() != nil {
 		r.report.Interrupted = true
 		return context.Cause(ctx)
 	}
-	if r.Operation == Put && r.Verify {
+	if r.readsBack() {
 		return r.readBack(ctx)
 	}
 	return r.wrongBytes()
 }
 
-// prepare stores the set that a Get run reads; every object must succeed.
+// rounds warms up and measures.
+func (r *run) rounds(ctx context.Context) error {
+	if r.Warmup > 0 {
+		r.Progress(fmt.Sprintf("warming up for %s", r.Warmup))
+		r.stretch(ctx, r.Warmup, 0)
+	}
+	for n := 0; n < r.Repeats && ctx.Err() == nil; n++ {
+		if r.Operation == Delete && n > 0 {
+			if err := r.prepare(ctx); err != nil {
+				return err
+			}
+		}
+		r.Progress(fmt.Sprintf("measuring, round %d of %d", n+1, r.Repeats))
+		if err := r.onDisks(devices.Modelled.Evict, devices.Modelled.Timed); err != nil {
+			return err
+		}
+		round := r.stretch(ctx, r.Duration, r.Count)
+		r.report.Rounds = append(r.report.Rounds, round)
+		if err := r.onDisks(devices.Modelled.Untimed); err != nil {
+			return err
+		}
+		if r.Operation == Delete {
+			if err := r.checkDeleted(ctx, int(math.Round(round.Operations))); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// prepare stores the set; every object must succeed.
 func (r *run) prepare(ctx context.Context) error {
-	r.Progress(fmt.Sprintf("storing %d objects of %s to read", r.Objects, report.Size(r.Bytes)))
-	r.hashes = make([]uint64, r.Objects)
+	r.Progress(fmt.Sprintf("storing %d objects of %s", r.Objects, report.Size(r.Bytes)))
+	r.set = make([]setObject, r.Objects)
 	r.order = rand.New(rand.NewPCG(r.Seed, 0)).Perm(r.Objects)
 	failed := make([]error, len(r.workers))
 	r.everyWorker(func(w *worker) {
 		for n := w.number; n < r.Objects && ctx.Err() == nil; n += r.Concurrent {
 			key := r.setKey(n)
-			if failed[w.number] = w.put(key, time.Now()); failed[w.number] != nil {
+			if r.set[n].etag, failed[w.number] = w.put(key, time.Now()); failed[w.number] != nil {
 				return
 			}
-			r.hashes[n] = contentOf(r.Seed, key).hash(r.Bytes, w.buffer())
+			r.set[n].hash = contentOf(r.Seed, key).hash(r.Bytes, w.buffer())
 		}
 	})
 	if ctx.Err() != nil {
@@ -209,6 +233,8 @@ func (r *run) prepare(ctx context.Context) error {
 	}
 	return nil
 }
+
+func (r *run) setPrefix() string { return r.prefix + "set/" }
 
 func (r *run) setKey(n int) string { return fmt.Sprintf("%sset/%07d", r.prefix, n) }
 
@@ -221,26 +247,26 @@ func (r *run) everyWorker(f func(*worker)) {
 	all.Wait()
 }
 
-// readBack compares a sample of what a Put run stored, byte by byte.
+// readBack compares a sample of what the run stored, byte by byte.
 func (r *run) readBack(ctx context.Context) error {
-	var keys []string
+	var sample []written
 	for _, w := range r.workers {
-		keys = append(keys, w.sample...)
+		sample = append(sample, w.sample...)
 	}
-	rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
+	rand.Shuffle(len(sample), func(i, j int) { sample[i], sample[j] = sample[j], sample[i] })
 	fit := int(max(1, cmp.Or(r.ReadBytesMax, readBackBytesMax)/max(r.Bytes, 1)))
-	keys = keys[:min(len(keys), readBackMax, fit)]
-	r.Progress(fmt.Sprintf("reading %d objects back", len(keys)))
+	sample = sample[:min(len(sample), readBackMax, fit)]
+	r.Progress(fmt.Sprintf("reading %d objects back", len(sample)))
 	failed := make([]error, len(r.workers))
 	r.everyWorker(func(w *worker) {
-		for n := w.number; n < len(keys) && ctx.Err() == nil; n += r.Concurrent {
-			want := contentOf(r.Seed, keys[n]).hash(r.Bytes, w.buffer())
-			if err := w.get(keys[n], want, time.Now()); err != nil {
+		for n := w.number; n < len(sample) && ctx.Err() == nil; n += r.Concurrent {
+			want := sample[n].content.hash(r.Bytes, w.buffer())
+			if err := w.get(sample[n].key, want, time.Now()); err != nil {
 				failed[w.number] = errors.Join(failed[w.number], err)
 			}
 		}
 	})
-	r.report.ReadBack = len(keys)
+	r.report.ReadBack = len(sample)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -284,11 +310,12 @@ func (r *run) cleanup(ctx context.Context, removeBucket bool) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.CleanupTimeout)
 	defer cancel()
 	r.Progress("removing the objects of this run")
-	if err := r.clean(ctx, r.Bucket, r.prefix); err != nil || !removeBucket {
-		return err
-	}
 	c := r.connection(0)
 	defer c.drop()
 	defer context.AfterFunc(ctx, c.interrupt)()
+	aborted := r.abortUploads(ctx, c)
+	if err := errors.Join(aborted, r.clean(ctx, r.Bucket, r.prefix)); err != nil || !removeBucket {
+		return err
+	}
 	return c.removeBucket(ctx, r.Bucket)
 }

@@ -244,8 +244,8 @@ func TestSignerKeepsUpWithTheClock(t *testing.T) {
 	day := time.Date(2026, 3, 1, 23, 59, 59, 0, time.UTC)
 	for _, at := range []time.Time{day, day.Add(500 * time.Millisecond), day.Add(time.Second), day.Add(time.Hour)} {
 		fresh := newSigner(testAccess, testSecret, testRegion)
-		got := string(s.sign(nil, at, "GET", "/b/k", "", "h:1", emptySHA256, ""))
-		want := string(fresh.sign(nil, at, "GET", "/b/k", "", "h:1", emptySHA256, ""))
+		got := string(s.sign(nil, at, "GET", "/b/k", "", "h:1", emptySHA256))
+		want := string(fresh.sign(nil, at, "GET", "/b/k", "", "h:1", emptySHA256))
 		if got != want || !strings.Contains(got, fmt.Sprintf("/%s/%s/s3/", at.Format("20060102"), testRegion)) {
 			t.Errorf("%v:\n%s\n%s", at, got, want)
 		}

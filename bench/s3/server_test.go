@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -38,11 +39,18 @@ type testServer struct {
 	buckets map[string]map[string][]byte
 	counts  map[string]int // requests by "METHOD kind"
 	refused []string
+	uploads map[string]map[int][]byte // parts, by the object's key
 }
 
 func newTestServer(t *testing.T) *testServer {
-	s := &testServer{buckets: map[string]map[string][]byte{}, counts: map[string]int{}}
-	s.Server = httptest.NewServer(http.HandlerFunc(s.serve))
+	s := unstartedTestServer(t)
+	s.Start()
+	return s
+}
+
+func unstartedTestServer(t *testing.T) *testServer {
+	s := &testServer{buckets: map[string]map[string][]byte{}, counts: map[string]int{}, uploads: map[string]map[int][]byte{}}
+	s.Server = httptest.NewUnstartedServer(http.HandlerFunc(s.serve))
 	t.Cleanup(s.Close)
 	t.Cleanup(func() {
 		for _, why := range s.refused {
@@ -91,11 +99,21 @@ func (s *testServer) object(w http.ResponseWriter, r *http.Request, bucket, key 
 	switch {
 	case !ok:
 		fail(w, 404, "NoSuchBucket")
+	case r.URL.RawQuery != "":
+		s.multipart(w, r, objects, key, body)
+	case r.Header.Get("X-Amz-Copy-Source") != "":
+		objects[key] = objects[strings.TrimPrefix(r.Header.Get("X-Amz-Copy-Source"), "/"+bucket+"/")]
+		io.WriteString(w, " <CopyObjectResult><ETag>e</ETag></CopyObjectResult>")
 	case r.Method == "PUT":
 		objects[key] = body
+		w.Header().Set("ETag", cmp.Or(w.Header().Get("ETag"), checksumOf(body))) // spoil may have set one
 	case !found:
 		fail(w, 404, "NoSuchKey")
+	case r.Method == "DELETE":
+		delete(objects, key)
+		w.WriteHeader(204)
 	default:
+		w.Header().Set("ETag", checksumOf(data))
 		w.Header().Set("Content-Length", strconv.Itoa(len(data)))
 		w.Write(data)
 	}
@@ -140,7 +158,7 @@ func list(w io.Writer, query url.Values, objects map[string][]byte) {
 	fmt.Fprintf(w, "<ListBucketResult><IsTruncated>%v</IsTruncated>", len(keys) > page)
 	keys = keys[:min(page, len(keys))]
 	for _, k := range keys {
-		fmt.Fprintf(w, "<Contents><Key>%s</Key></Contents>", url.QueryEscape(k))
+		fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size></Contents>", url.QueryEscape(k), len(objects[k]))
 	}
 	if len(keys) > 0 {
 		fmt.Fprintf(w, "<NextContinuationToken>%s</NextContinuationToken>", keys[len(keys)-1])
@@ -161,7 +179,7 @@ func checkSignature(r *http.Request, body []byte) string {
 		return "date " + r.Header.Get("X-Amz-Date")
 	}
 	payload := r.Header.Get("X-Amz-Content-Sha256")
-	if sum := sha256.Sum256(body); payload != unsignedPayload && payload != hex.EncodeToString(sum[:]) {
+	if sum := sha256.Sum256(body); payload != unsignedPayload && payload != streamingPayload && payload != hex.EncodeToString(sum[:]) {
 		return "payload hash of " + r.URL.Path
 	}
 	got := r.Header.Get("Authorization")

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"hash"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 )
@@ -22,38 +23,39 @@ const (
 type signer struct {
 	accessKey, secretKey, region, service string
 
-	second int64  // of date
-	date   string // 20060102T150405Z
-	scope  string // 20060102/region/s3/aws4_request
-	mac    hash.Hash
-	digest hash.Hash
-	buf    []byte
-	sum    [sha256.Size]byte
+	second  int64  // of date
+	date    string // 20060102T150405Z
+	scope   string // 20060102/region/s3/aws4_request
+	mac     hash.Hash
+	digest  hash.Hash
+	headers []header
+	buf     []byte
+	sum     [sha256.Size]byte
 }
 
 func newSigner(accessKey, secretKey, region string) *signer {
 	return &signer{accessKey: accessKey, secretKey: secretKey, region: region, service: "s3", digest: sha256.New()}
 }
 
-// sign appends to dst the header lines that authenticate a request: x-amz-date,
+// header is a signed header. Its name is in lower case.
+type header struct{ name, value string }
+
+// sign appends to dst the given headers and those that authenticate a request: x-amz-date,
 // x-amz-content-sha256 and Authorization. Path and query must be escaped as
-// they are sent, the query's parameters sorted. A contentMD5 that is not empty
-// is signed with the rest; the caller sends that header itself.
-func (s *signer) sign(dst []byte, now time.Time, method, path, query, host, payload, contentMD5 string) []byte {
+// they are sent, the query's parameters sorted. The caller sends Host itself.
+func (s *signer) sign(dst []byte, now time.Time, method, path, query, host, payload string, more ...header) []byte {
 	s.at(now)
-	signed := "host;x-amz-content-sha256;x-amz-date"
+	s.headers = append(s.headers[:0], header{"host", host}, header{"x-amz-content-sha256", payload}, header{"x-amz-date", s.date})
+	s.headers = append(s.headers, more...)
+	slices.SortFunc(s.headers, func(a, b header) int { return strings.Compare(a.name, b.name) })
 	b := append(s.buf[:0], method...)
 	b = append(append(b, '\n'), path...)
 	b = append(append(b, '\n'), query...)
 	b = append(b, '\n')
-	if contentMD5 != "" {
-		signed = "content-md5;" + signed
-		b = append(append(append(b, "content-md5:"...), contentMD5...), '\n')
+	for _, h := range s.headers {
+		b = append(append(append(append(b, h.name...), ':'), h.value...), '\n')
 	}
-	b = append(append(b, "host:"...), host...)
-	b = append(append(b, "\nx-amz-content-sha256:"...), payload...)
-	b = append(append(b, "\nx-amz-date:"...), s.date...)
-	b = append(append(b, "\n\n"...), signed...)
+	b = s.appendNames(append(b, '\n'))
 	b = append(append(b, '\n'), payload...)
 
 	s.digest.Reset()
@@ -65,13 +67,24 @@ func (s *signer) sign(dst []byte, now time.Time, method, path, query, host, payl
 	s.mac.Write(b)
 	s.buf = b
 
+	for _, h := range more {
+		dst = append(append(append(append(dst, h.name...), ": "...), h.value...), "\r\n"...)
+	}
 	dst = append(append(dst, "x-amz-date: "...), s.date...)
 	dst = append(append(dst, "\r\nx-amz-content-sha256: "...), payload...)
 	dst = append(append(dst, "\r\nAuthorization: AWS4-HMAC-SHA256 Credential="...), s.accessKey...)
 	dst = append(append(dst, '/'), s.scope...)
-	dst = append(append(dst, ", SignedHeaders="...), signed...)
+	dst = s.appendNames(append(dst, ", SignedHeaders="...))
 	dst = hex.AppendEncode(append(dst, ", Signature="...), s.mac.Sum(s.sum[:0]))
 	return append(dst, "\r\n"...)
+}
+
+// appendNames appends the list of the signed headers.
+func (s *signer) appendNames(dst []byte) []byte {
+	for _, h := range s.headers {
+		dst = append(append(dst, h.name...), ';')
+	}
+	return dst[:len(dst)-1]
 }
 
 // at sets date, scope and the day's key.

@@ -20,22 +20,35 @@ const errorPause = 20 * time.Millisecond
 // samplePerWorker bounds the keys that a worker keeps for reading back.
 const samplePerWorker = 64
 
-// worker owns one connection and sends one request at a time.
+// worker does one operation at a time.
 type worker struct {
 	run     *run
 	number  int
 	conn    *conn
+	conns   []*conn // conn, and for Multipart those of the other parts in flight
 	rng     *rand.Rand
 	tooMany func()
 	server  string
-	stored  int      // objects stored so far
-	sample  []string // keys of some of them, each equally likely
-	wrong   error    // the first answer with wrong bytes
+	stored  int       // objects stored so far
+	sample  []written // some of them, each equally likely
+	aborts  []request // of the uploads that it has not completed
+	wrong   error     // the first answer with wrong bytes
 	scratch []byte
 }
 
+// written is an object that a worker has stored.
+type written struct {
+	key     string
+	content content
+}
+
 func newWorker(r *run, number int) *worker {
-	return &worker{run: r, number: number, conn: r.connection(number), rng: rand.New(rand.NewPCG(r.Seed, uint64(number)))}
+	w := &worker{run: r, number: number, conn: r.connection(number), rng: rand.New(rand.NewPCG(r.Seed, uint64(number)))}
+	w.conns = []*conn{w.conn}
+	for r.Operation == Multipart && len(w.conns) < partsInFlight {
+		w.conns = append(w.conns, r.connection(number+len(w.conns)))
+	}
+	return w
 }
 
 // buffer is 256 KiB that the worker may overwrite at any time.
@@ -50,79 +63,22 @@ func (w *worker) pathOf(key string) string {
 	return "/" + escape(w.run.Bucket, false) + "/" + escape(key, true)
 }
 
-func (w *worker) put(key string, now time.Time) error {
-	r := request{method: "PUT", path: w.pathOf(key), content: contentOf(w.run.Seed, key), bytes: w.run.Bytes}
-	a, err := w.conn.send(&r, now)
-	if err == nil {
-		w.server = a.server
-		_, err = w.conn.finish(a, 0)
-	}
-	if err == nil {
-		err = w.run.confirmed(a)
-	}
-	if err != nil {
-		return fmt.Errorf("PUT %s: %w", key, err)
-	}
-	return nil
-}
-
-// get reads the object; with Options.Verify its bytes must have the hash want.
-func (w *worker) get(key string, want uint64, now time.Time) error {
-	a, err := w.conn.send(&request{method: "GET", path: w.pathOf(key)}, now)
-	if err == nil && a.status != 200 {
-		_, err = w.conn.finish(a, 0)
-		if err == nil {
-			err = &statusError{status: a.status}
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("GET %s: %w", key, err)
-	}
-	w.server = a.server
-	h := &w.conn.hash
-	h.Reset()
-	each := func(p []byte) { h.Write(p) }
-	if !w.run.Verify {
-		each = func([]byte) {}
-	}
-	n, err := w.conn.body(a, each)
-	if err != nil {
-		return fmt.Errorf("GET %s after %d bytes: %w", key, n, err)
-	}
-	if n != w.run.Bytes || w.run.Verify && h.Sum64() != want {
-		err = fmt.Errorf("GET %s: WRONG BYTES: got %d of %d, or the hash differs", key, n, w.run.Bytes)
-		if w.wrong == nil {
-			w.wrong = err
-		}
-		return err
-	}
-	if err := w.run.confirmed(a); err != nil {
-		return fmt.Errorf("GET %s: %w", key, err)
-	}
-	return nil
-}
-
-// next does one operation of the workload.
-func (w *worker) next(now time.Time) error {
-	if turn := w.run.begun.Add(1) - 1; w.run.Operation == Get || w.run.Operation == Mix && turn%mixPeriod != mixPeriod/2 {
-		n := w.rng.IntN(w.run.Objects)
-		if w.run.cold() {
-			n = w.run.order[turn]
-		}
-		return w.get(w.run.setKey(n), w.run.hashes[n], now)
-	}
-	key := fmt.Sprintf("%sput/%04d/%09d", w.run.prefix, w.number, w.stored)
-	if err := w.put(key, now); err != nil {
-		return err
-	}
-	// Reservoir sampling: after n objects each is kept with the same chance.
+// keep offers an object to the sample. After n objects each is in it with the same chance.
+func (w *worker) keep(object written) {
 	if len(w.sample) < samplePerWorker {
-		w.sample = append(w.sample, key)
+		w.sample = append(w.sample, object)
 	} else if at := w.rng.IntN(w.stored + 1); at < samplePerWorker {
-		w.sample[at] = key
+		w.sample[at] = object
 	}
 	w.stored++
-	return nil
+}
+
+// wrongResult returns err, and makes the run fail: the server has responded with something that is untrue.
+func (w *worker) wrongResult(err error) error {
+	if w.wrong == nil {
+		w.wrong = err
+	}
+	return err
 }
 
 // tally is what one worker saw in one stretch.
@@ -183,8 +139,9 @@ func (w *worker) one(ctx context.Context, now time.Time, t *tally) {
 	switch {
 	case err == nil:
 		t.latency.Add(done.Sub(now))
-		t.timeline.Add(now, done, w.run.Bytes)
-		t.bytes += w.run.Bytes
+		moved := MovedBytes(w.run.Operation, w.run.Bytes)
+		t.timeline.Add(now, done, moved)
+		t.bytes += moved
 	case ctx.Err() != nil:
 		// the run was stopped, the operation did not fail
 	default:
