@@ -16,7 +16,7 @@ import (
 )
 
 // startFlags describe the servers of --start-in.
-var startFlags = []string{"minio", "seaweedfs", "other-ashlar", "one-process", "hosts", "use-tls", "encryption"}
+var startFlags = []string{"minio", "seaweedfs", "other-ashlar", "one-process", "read-cache", "hosts", "use-tls", "encryption"}
 
 func peersCommand() *cobra.Command {
 	o := peers.Options{}
@@ -53,7 +53,8 @@ What is stored is removed after each turn, also when the run is interrupted.
 With --start-in in place of SERVERS.toml, the command starts the servers itself, on files in a
 temporary directory: Ashlar as separate processes, the same cluster in one process, and the
 programs of --minio, --seaweedfs and --other-ashlar. All get the same number of hosts, TLS and
-encryption. The command checks that these are in effect, and prints what still differs.`,
+encryption. The command checks that these are in effect, and prints what still differs. Ashlar has
+the other settings of "ashlar setup" on SSDs, except that its read cache is off.`,
 		Example: `  ashlar bench peers servers.toml --save peers.json
   ashlar bench peers servers.toml --row put:4KiB:64 --row get:4KiB:64 --rounds 10
   ashlar bench peers --start-in /var/tmp --minio /usr/local/bin/minio --row all
@@ -102,6 +103,7 @@ encryption. The command checks that these are in effect, and prints what still d
 	f.StringVar(&start.MinIO, "minio", "", "with --start-in: also run this `PROGRAM` as MinIO; needs root, for a network namespace")
 	f.StringVar(&start.SeaweedFS, "seaweedfs", "", "with --start-in: also run this `PROGRAM` as SeaweedFS; needs root, for a network namespace")
 	f.BoolVar(&start.OneProcess, "one-process", true, "with --start-in: also run Ashlar's cluster in one process")
+	f.BoolVar(&start.ReadCache, "read-cache", false, "with --start-in: let Ashlar cache frequently read data, as an installed one does")
 	f.IntVar(&start.Hosts, "hosts", 3, "number of hosts of each server of --start-in: 1 with 4+2, or 3 with 8+4")
 	f.StringVar(&start.TLS, "use-tls", installed.TLSAll, "with --start-in: the connections that use TLS: all, internal or none")
 	f.StringVar(&start.Encryption, "encryption", installed.SSES3, "with --start-in: encryption of objects: sse-s3, sse-kms or none")

@@ -54,6 +54,9 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 			if (cfg.AccessKey == "") != (cfg.SecretKey == "") {
 				return exit.Errorf(exit.Usage, "set both of ASHLAR_ACCESS_KEY and ASHLAR_SECRET_KEY, or neither")
 			}
+			if cfg.SetupDefaults {
+				dropDevDefaults(&cfg, cmd.Flags().Changed)
+			}
 			opt := dev.Options{Log: log, Version: version, Progress: cmd.OutOrStdout(), Set: cmd.Flags().Changed}
 			if asJSON {
 				opt.Progress = cmd.ErrOrStderr()
@@ -90,6 +93,7 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 	cfg.StripeBytes, cfg.SmallMax = 16<<20, 1<<20
 	f.Var(sizeFlag{&cfg.StripeBytes}, "stripe-size", "stripe size of a new cluster; less on disks whose segments are too small for it")
 	f.Var(sizeFlag{&cfg.SmallMax}, "small-max", "largest object that a new cluster stores as copies")
+	f.BoolVar(&cfg.SetupDefaults, "setup-defaults", false, "use the sizes, times and numbers of shards and placement groups of an installed cluster, where no flag sets them")
 	f.StringSliceVar(&cfg.Devices, "devices", nil, "devices to use instead of files, zones × hosts × disks of them")
 	f.DurationVar(&cfg.ScrubPeriod, "scrub-period", 0, "time in which every byte of a disk is verified, for example 1m (default 336h)")
 	f.DurationVar(&cfg.OutAfter, "out-after", cfg.OutAfter, "how long a host may be down before it is marked out and its data is rebuilt; a disk gets a tenth of it")
@@ -125,6 +129,22 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 	}
 	cmd.AddCommand(devAddCommand())
 	return cmd
+}
+
+// dropDevDefaults clears the settings that only a dev cluster has, unless their flags were given.
+func dropDevDefaults(cfg *dev.Config, given func(flag string) bool) {
+	cfg.MissingAfter = 0
+	for flag, drop := range map[string]func(){
+		"stripe-size":     func() { cfg.StripeBytes = 0 },
+		"small-max":       func() { cfg.SmallMax = 0 },
+		"metadata-cache":  func() { cfg.MetadataCache = 0 },
+		"out-after":       func() { cfg.OutAfter = 0 },
+		"trusted-proxies": func() { cfg.TrustedProxies = nil },
+	} {
+		if !given(flag) {
+			drop()
+		}
+	}
 }
 
 // startProfile starts a CPU profile, or nothing if no file is named.

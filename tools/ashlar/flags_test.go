@@ -28,7 +28,7 @@ var meanings = map[string]string{
 	"group": "group", "hosts": "^number of hosts|^hosts per", "json": "JSON", "keyring": "keyring|encryption keys", "kms": "a key for SSE-KMS",
 	"measure": "baseline benchmark", "name": "name (in the certificate|of this server)", "objects": "objects .*read from",
 	"force": "may be missing|their reads fail", "minio": "as MinIO", "one-server": "cluster one host", "seaweedfs": "as SeaweedFS",
-	"partition-size": "partitions? ", "prefix": "begin with|prefix of", "region": "sign for", "role": "storage, gateway or operator",
+	"partition-size": "partitions? ", "prefix": "begin with|prefix of", "read-cache": "cache frequently read data", "region": "sign for", "role": "storage, gateway or operator",
 	"save": "as JSON to this", "seed": "^seed of", "since": "since this time or age", "size": "size of|length of", "small-max": "largest",
 	"smart-dir": "the results", "start": "^start recording|^create the index", "stop": "drop", "stripe-size": "stripe", "timeout": "^maximum wait", "until": "before this time",
 	"verify": "check every byte|compare", "wait": "^return when", "warmup": "not measured", "yes": "do not ask", "zone": "a zone|failure domain",

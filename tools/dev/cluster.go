@@ -591,8 +591,8 @@ func hostConfig(cfg *Config, spec hostSpec, members []string, bytes, rpc string)
 		ClaimBlank: true, FaultDir: cfg.faultDir(), NoReadCache: !cfg.ReadCache, ModelHardDisks: cfg.HardDisks,
 	}
 	switch {
-	case cfg.StripeBytes == 0:
-	case cfg.HardDisks || len(cfg.Devices) > 0 || cfg.Zones*cfg.Hosts == 1:
+	case cfg.StripeBytes == 0 && !cfg.SetupDefaults:
+	case cfg.SetupDefaults || cfg.HardDisks || len(cfg.Devices) > 0 || cfg.Zones*cfg.Hosts == 1:
 		h.BufferBytes = 0 // as on a real host
 	default: // reads of entire pieces need 27 stripes' worth
 		h.BufferBytes = max(h.BufferBytes, min(32*int64(cfg.stripeBytes()), 4*ashlar.GiB))

@@ -68,6 +68,9 @@ type Config struct {
 	// StripeBytes and SmallMax are stripe-bytes and small-max-bytes of a new cluster. 0 means
 	// sizes below those of a real cluster, with which tests need less data.
 	StripeBytes, SmallMax int64
+	// SetupDefaults gives the services no sizes but those of this Config, so that they choose as
+	// they do after `ashlar setup`. That includes a StripeBytes or SmallMax of 0.
+	SetupDefaults bool
 	// Devices, if given, are used instead of files: Zones × Hosts × Disks of
 	// them, in the order of the hosts.
 	Devices []string

@@ -57,6 +57,9 @@ func memberConfigs(cfg *Config, st *state) ([]placement.Config, error) {
 				ExpectHosts: cmp.Or(cfg.expectHosts, cfg.Zones*cfg.Hosts), ExpectDisks: cfg.Zones * cfg.Hosts * cfg.Disks,
 			},
 		})
+		if cfg.SetupDefaults {
+			cfgs[i].New = cfg.newClusterAsSetup(cfgs[i].New)
+		}
 	}
 	return cfgs, nil
 }

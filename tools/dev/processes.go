@@ -134,7 +134,11 @@ func (p *Processes) run(service, name string, cfg any) error {
 }
 
 func (p *Processes) configure(name string, cfg any) (path string, err error) {
-	b, err := toml.Marshal(cfg)
+	marshal := toml.Marshal
+	if p.cfg.SetupDefaults {
+		marshal = marshalSetKeys
+	}
+	b, err := marshal(cfg)
 	if err != nil {
 		return "", err
 	}

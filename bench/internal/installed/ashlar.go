@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"ashlar/bench/report"
 	"ashlar/internal/subprocess"
 )
 
@@ -24,7 +25,7 @@ func (s *side) ashlarProcesses(ctx context.Context) error {
 	if err := s.ashlar(ctx, form...); err != nil {
 		return err
 	}
-	raw, err := os.ReadFile(filepath.Join(s.dir, "dev", "dev.json"))
+	raw, err := os.ReadFile(filepath.Join(s.devDir(), "dev.json"))
 	if err != nil {
 		return err
 	}
@@ -49,22 +50,24 @@ func (s *side) ashlarProcess(ctx context.Context) error {
 	return s.ashlar(ctx)
 }
 
-// ashlar runs `ashlar dev`, with the names of flags that earlier releases know too.
+// ashlar runs `ashlar dev` with the settings that `ashlar setup` chooses for SSDs.
 func (s *side) ashlar(ctx context.Context, form ...string) error {
 	data, parity := s.code()
-	dir, code := filepath.Join(s.dir, "dev"), fmt.Sprint(data, "+", parity)
+	dir, code := s.devDir(), fmt.Sprint(data, "+", parity)
 	s.stop = os.Interrupt // it waits for its own children
 	s.traits = map[string]string{
-		md5:        "computed, although it is not the ETag",
-		redundancy: code + ", and three copies of objects up to 1 MiB",
-		reads:      "from the disks, with direct I/O and no read cache",
-		flushes:    "data and metadata",
-		endpoints:  "one",
+		md5:       "computed, although it is not the ETag",
+		reads:     "from the disks, with direct I/O and no read cache",
+		flushes:   "data and metadata",
+		endpoints: "one",
+	}
+	if s.ReadCache {
+		s.traits[reads] = "through its read cache"
 	}
 	args := append([]string{
-		"dev", "--json", "--dir", dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--zones", "1", "--members", "1",
+		"dev", "--json", "--dir", dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--zones", "1", "--members", fmt.Sprint(s.Hosts),
 		"--hosts", fmt.Sprint(s.Hosts), "--disks", fmt.Sprint(s.disksPerHost()), "--disk-size", fmt.Sprint(192/(data+parity), "GiB"),
-		"--profile", code, "--read-cache=false",
+		"--code", code, "--setup-defaults", fmt.Sprint("--read-cache=", s.ReadCache), "--console-listen", "",
 	}, form...)
 	if !s.EncryptBuckets {
 		args = append(args, "--default-encryption", "none")
@@ -89,7 +92,16 @@ func (s *side) ashlar(ctx context.Context, form ...string) error {
 		Access   string `json:"access_key"`
 		Secret   string `json:"secret_key"`
 	}
-	err = json.Unmarshal(line, &ready)
+	if err := json.Unmarshal(line, &ready); err != nil {
+		return err
+	}
 	s.Endpoints, s.AccessKey, s.SecretKey = []string{cmp.Or(ready.SecureS3, ready.S3)}, ready.Access, ready.Secret
-	return err
+	return s.await(ctx, func() error {
+		st, err := s.ashlarStatus(ctx)
+		if err != nil || len(st.Classes) == 0 {
+			return cmp.Or(err, errors.New("its status has no storage class"))
+		}
+		s.traits[redundancy] = fmt.Sprintf("%s, and three copies of objects up to %s", code, report.Size(st.Classes[0].SmallMax))
+		return nil
+	})
 }

@@ -58,8 +58,10 @@ type Options struct {
 	// MinIO and SeaweedFS need a network namespace: see Isolate.
 	MinIO, SeaweedFS string
 	// Garage is for Idle only.
-	Garage          string
-	OneProcess      bool
+	Garage     string
+	OneProcess bool
+	// ReadCache leaves Ashlar's read cache on, as setup does. Without it every GET reads the disks.
+	ReadCache       bool
 	Hosts           int
 	TLS, Encryption string
 	Progress        func(string)
