@@ -35,6 +35,7 @@ func devCommand() *cobra.Command {
 		asJSON    bool
 		logLevel  string
 		profile   string
+		program   string
 	)
 	cmd := &cobra.Command{
 		Use:   "dev",
@@ -57,7 +58,7 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 			if cfg.SetupDefaults {
 				dropDevDefaults(&cfg, cmd.Flags().Changed)
 			}
-			opt := dev.Options{Log: log, Version: version, Progress: cmd.OutOrStdout(), Set: cmd.Flags().Changed}
+			opt := dev.Options{Log: log, Version: version, Progress: cmd.OutOrStdout(), Set: cmd.Flags().Changed, Program: program}
 			if asJSON {
 				opt.Progress = cmd.ErrOrStderr()
 			}
@@ -121,6 +122,7 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 	f.StringVar(&cfg.Console, "console-listen", cfg.Console, "address of the console for browsers; a port 0 is chosen once and stays, '' for none")
 	f.StringVar(&cfg.ConsoleMode, "console-mode", cfg.ConsoleMode, "status, read-only or read-write: what the console allows")
 	f.BoolVar(&processes, "processes", false, "run every service as a process of its own, from TOML files in --dir/etc")
+	f.StringVar(&program, "service-program", "", "with --processes and --setup-defaults: run the services with this `PROGRAM`, another release of Ashlar")
 	f.BoolVar(&asJSON, "json", false, "print one line of JSON when ready; progress goes to standard error")
 	f.StringVar(&logLevel, "log-level", "error", "debug, info, warn or error")
 	f.StringVar(&profile, "cpu-profile", "", "write a CPU profile of this process to a file, from ready to the end")
@@ -163,6 +165,9 @@ func startProfile(path string) (stop func(), err error) {
 }
 
 func startDev(ctx context.Context, cfg dev.Config, opt dev.Options, processes, gatewaysGiven bool) (running, error) {
+	if opt.Program != "" && !(processes && cfg.SetupDefaults) {
+		return nil, exit.Errorf(exit.Usage, "--service-program needs --processes and --setup-defaults")
+	}
 	if processes {
 		return dev.StartProcesses(ctx, cfg, opt)
 	}

@@ -15,10 +15,11 @@ import (
 	"ashlar/internal/subprocess"
 )
 
-// ashlarProcesses starts every service as a process.
+// ashlarProcesses starts every service as a process. This release configures those of another
+// too, because the dev clusters of earlier releases cannot have the settings of setup.
 func (s *side) ashlarProcesses(ctx context.Context) error {
 	s.About = "separate processes"
-	form := []string{"--processes", "--gateways", "1"}
+	form := []string{"--processes", "--gateways", "1", "--service-program", s.program}
 	if s.TLS != TLSNone {
 		form = append(form, "--tls-inside")
 	}
@@ -78,7 +79,7 @@ func (s *side) ashlar(ctx context.Context, form ...string) error {
 	if s.KMSKey != "" {
 		args = append(args, "--kms-keys", s.KMSKey)
 	}
-	child, err := s.run(exec.Command(s.program, args...), subprocess.Options{ReadyLine: true})
+	child, err := s.run(exec.Command(s.Ashlar, args...), subprocess.Options{ReadyLine: true})
 	if err != nil {
 		return err
 	}
