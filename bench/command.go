@@ -8,6 +8,7 @@
 //	ashlar bench rebuild PATH  rebuild a lost index from a device (package bench/segment)
 //	ashlar bench compare A B   compare two saved reports (package bench/report)
 //	ashlar bench peers FILE    compare servers that run, in turns (package bench/peers)
+//	ashlar bench floor         hidden: the floor that peers starts (package bench/internal/floor)
 //	ashlar bench idle DIR      start time and idle cost beside other servers (package bench/internal/installed)
 //	ashlar bench import DIR    time the import of a directory beside rclone (package bench/internal/load)
 //	ashlar bench disks DIR     provide modelled hard disks (package bench/internal/harddisks)
@@ -50,7 +51,7 @@ func Command() *cobra.Command {
 		s3Command("delete", "Store a set of objects and measure their deletion, one in each request"),
 		s3Command("copy", "Store a set of objects and measure copies within the server"),
 		s3Command("multipart", "Measure uploads as aws-cli sends them: parts of 8 MiB with CRC-32, ten at a time"))
-	root.AddCommand(s3, keysCommand(), bucketsCommand(), segmentCommand(), rebuildCommand(), compareCommand(), peersCommand(), idleCommand(), disksCommand(), importCommand())
+	root.AddCommand(s3, keysCommand(), bucketsCommand(), segmentCommand(), rebuildCommand(), compareCommand(), peersCommand(), idleCommand(), disksCommand(), importCommand(), floorCommand())
 	return root
 }
 

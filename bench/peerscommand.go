@@ -16,7 +16,7 @@ import (
 )
 
 // startFlags describe the servers of --start-in.
-var startFlags = []string{"minio", "seaweedfs", "other-ashlar", "one-process", "read-cache", "hosts", "use-tls", "encryption"}
+var startFlags = []string{"minio", "seaweedfs", "other-ashlar", "one-process", "floor", "read-cache", "hosts", "use-tls", "encryption"}
 
 func peersCommand() *cobra.Command {
 	o := peers.Options{}
@@ -54,7 +54,10 @@ With --start-in in place of SERVERS.toml, the command starts the servers itself,
 temporary directory: Ashlar as separate processes, the same cluster in one process, and the
 programs of --minio, --seaweedfs and --other-ashlar. All get the same number of hosts, TLS and
 encryption. The command checks that these are in effect, and prints what still differs. Ashlar has
-the other settings of "ashlar setup" on SSDs, except that its read cache is off.`,
+the other settings of "ashlar setup" on SSDs, except that its read cache is off.
+
+The floor is an HTTP server that does only the required hashes, ciphers and device I/O. Each row
+shows Ashlar's CPU time as a multiple of the floor's.`,
 		Example: `  ashlar bench peers servers.toml --save peers.json
   ashlar bench peers servers.toml --row put:4KiB:64 --row get:4KiB:64 --rounds 10
   ashlar bench peers --start-in /var/tmp --minio /usr/local/bin/minio --row all
@@ -103,6 +106,7 @@ the other settings of "ashlar setup" on SSDs, except that its read cache is off.
 	f.StringVar(&start.MinIO, "minio", "", "with --start-in: also run this `PROGRAM` as MinIO; needs root, for a network namespace")
 	f.StringVar(&start.SeaweedFS, "seaweedfs", "", "with --start-in: also run this `PROGRAM` as SeaweedFS; needs root, for a network namespace")
 	f.BoolVar(&start.OneProcess, "one-process", true, "with --start-in: also run Ashlar's cluster in one process")
+	f.BoolVar(&start.Floor, "floor", true, "with --start-in: also run the floor")
 	f.BoolVar(&start.ReadCache, "read-cache", false, "with --start-in: let Ashlar cache frequently read data, as an installed one does")
 	f.IntVar(&start.Hosts, "hosts", 3, "number of hosts of each server of --start-in: 1 with 4+2, or 3 with 8+4")
 	f.StringVar(&start.TLS, "use-tls", installed.TLSAll, "with --start-in: the connections that use TLS: all, internal or none")

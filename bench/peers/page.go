@@ -71,7 +71,7 @@ func (c *Comparison) WritePage(w io.Writer) error {
 	p := page{Comparison: c, Title: c.title(), When: c.Started.Format("2 January 2006, 15:04 MST"), Length: c.length(), Machine: c.machine(), Verdicts: c.conclusions(),
 		Remarks: c.remarks()}
 	if len(c.Servers) > 1 {
-		rate, cpu := c.ratioPlot(0), c.ratioPlot(1)
+		rate, cpu := c.ratioPlot(0), c.ratioPlot(cpuColumn)
 		rate.Title, rate.Less, rate.More = "Throughput of "+c.Servers[0].Name+" beside the others", "slower", "faster"
 		cpu.Title, cpu.Less, cpu.More = "CPU time of "+c.Servers[0].Name+" for the same work", "less", "more"
 		for _, r := range []ratioPlot{rate, cpu} {
@@ -115,7 +115,7 @@ func (c *Comparison) title() string {
 func (c *Comparison) section(row Row) section {
 	s := section{Name: row.Name(), Notes: c.notes(row)}
 	metrics := row.metrics()
-	cells := row.cells()
+	cells := row.cells(c.Servers)
 	largest := make([]float64, len(metrics))
 	for i, m := range metrics {
 		s.Heads = append(s.Heads, headOf(m))
@@ -135,7 +135,7 @@ func (c *Comparison) section(row Row) section {
 			if r := cell.ratios[i]; r.Median == 0 {
 				ratios.Ratios = append(ratios.Ratios, ratioCell{Text: absent})
 			} else {
-				ratios.Ratios = append(ratios.Ratios, ratioCell{fmt.Sprintf("%.2f×", r.Median), noiseText(r), metrics[i].Verdict(r)})
+				ratios.Ratios = append(ratios.Ratios, ratioCell{fmt.Sprintf("%.2f×", r.Median), noiseText(r), c.rating(j, metrics[i], r)})
 			}
 		}
 		s.Lines = append(s.Lines, line)

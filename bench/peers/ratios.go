@@ -42,7 +42,7 @@ func (c *Comparison) ratioPlot(number int) ratioPlot {
 	for _, row := range c.Rows {
 		m := row.metrics()[number]
 		top := y
-		for j, cell := range row.cells() {
+		for j, cell := range row.cells(c.Servers) {
 			if j == 0 {
 				continue
 			}

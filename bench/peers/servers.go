@@ -28,6 +28,9 @@ type Server struct {
 	Insecure  bool     `toml:"insecure" json:"-"`
 	Bucket    string   `toml:"bucket" json:"-"` // one that exists; else each turn makes its own
 
+	// Floor: it does only the work that is required. Its CPU time is compared, and nothing else.
+	Floor bool `toml:"-" json:"floor,omitempty"`
+
 	// Encryption and KMSKey are those of s3.Options.
 	Encryption string `toml:"-" json:"-"`
 	KMSKey     string `toml:"-" json:"-"`

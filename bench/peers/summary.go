@@ -1,8 +1,10 @@
 package peers
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"ashlar/bench/report"
@@ -17,6 +19,9 @@ func (r Row) Name() string {
 	}
 	return fmt.Sprintf("%s %s, %d %s", strings.ToUpper(r.Operation), report.Size(r.ObjectBytes), r.Concurrent, clients)
 }
+
+// cpuColumn is the index of the CPU time in Row.metrics.
+const cpuColumn = 1
 
 // metrics returns the columns of the row: rate, CPU time, p50 and p99.
 func (r Row) metrics() []report.Metric {
@@ -43,18 +48,19 @@ type cell struct {
 const roundsMin = 4
 
 // cells sums the turns of a row up, by server.
-func (r Row) cells() (all []cell) {
-	for _, turns := range r.Turns {
+func (r Row) cells(servers []Server) (all []cell) {
+	for j, turns := range r.Turns {
 		c := cell{trouble: troubleOf(turns)}
-		for _, m := range r.metrics() {
+		for i, m := range r.metrics() {
 			var values, ratios []float64
+			compared := !servers[j].Floor || i == cpuColumn
 			for round, t := range turns {
 				value := t.value(m)
 				if value == 0 {
 					continue
 				}
 				values = append(values, value)
-				if first := r.Turns[0]; round < len(first) && first[round].value(m) > 0 {
+				if first := r.Turns[0]; compared && round < len(first) && first[round].value(m) > 0 {
 					ratios = append(ratios, first[round].value(m)/value)
 				}
 			}
@@ -114,12 +120,39 @@ func troubleOf(turns []Turn) string {
 	return strings.Join(all, "; ")
 }
 
+// rating returns the word after a ratio to server j. To be worse than the floor is no finding.
+func (c *Comparison) rating(j int, m report.Metric, ratio report.Figure) string {
+	if c.Servers[j].Floor {
+		return "times"
+	}
+	return m.Verdict(ratio)
+}
+
+// floorConclusion names the rows that are nearest to the floor and furthest from it, if any has figures.
+func (c *Comparison) floorConclusion(j int) []string {
+	multiple := func(r Row) float64 { return r.cells(c.Servers)[j].ratios[cpuColumn].Median }
+	rows := slices.DeleteFunc(slices.Clone(c.Rows), func(r Row) bool { return multiple(r) == 0 })
+	if len(rows) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(multiple(a), multiple(b)) })
+	text := fmt.Sprintf("%s uses %.2f times the CPU time of %s in %s", c.Servers[0].Name, multiple(rows[0]), c.Servers[j].Name, rows[0].Name())
+	if last := rows[len(rows)-1]; len(rows) > 1 {
+		text += fmt.Sprintf(", and up to %.2f times in %s", multiple(last), last.Name())
+	}
+	return []string{text + "."}
+}
+
 // conclusions says for each other server in how many rows the first one is faster.
 func (c *Comparison) conclusions() (all []string) {
 	for j := 1; j < len(c.Servers); j++ {
+		if c.Servers[j].Floor {
+			all = append(all, c.floorConclusion(j)...)
+			continue
+		}
 		count := map[string]int{}
 		for _, row := range c.Rows {
-			if ratio := row.cells()[j].ratios[0]; ratio.Median > 0 {
+			if ratio := row.cells(c.Servers)[j].ratios[0]; ratio.Median > 0 {
 				count[row.metrics()[0].Verdict(ratio)]++
 			}
 		}

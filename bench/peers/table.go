@@ -57,7 +57,7 @@ func (c *Comparison) rowLines(row Row) (lines [][]string) {
 		head = append(head, headOf(m))
 	}
 	lines = append(lines, head)
-	cells := row.cells()
+	cells := row.cells(c.Servers)
 	for j, cell := range cells {
 		line := []string{"  " + plain(c.Servers[j].Name)}
 		for _, f := range cell.figures {
@@ -68,7 +68,7 @@ func (c *Comparison) rowLines(row Row) (lines [][]string) {
 	for j := 1; j < len(cells); j++ {
 		line := []string{"  " + plain(c.Servers[0].Name+" / "+c.Servers[j].Name)}
 		for i, f := range cells[j].ratios {
-			line = append(line, ratioText(metrics[i], f))
+			line = append(line, ratioText(f, c.rating(j, metrics[i], f)))
 		}
 		lines = append(lines, line)
 	}
@@ -98,11 +98,11 @@ func figureText(f report.Figure) string {
 	return report.Thousands(f.Median) + noiseText(f)
 }
 
-func ratioText(m report.Metric, f report.Figure) string {
+func ratioText(f report.Figure, rating string) string {
 	if f.Median == 0 {
 		return absent
 	}
-	return fmt.Sprintf("%.2f%s %s", f.Median, noiseText(f), m.Verdict(f))
+	return fmt.Sprintf("%.2f%s %s", f.Median, noiseText(f), rating)
 }
 
 // noiseText is empty for too few rounds.

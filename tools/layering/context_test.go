@@ -28,6 +28,7 @@ var permittedContextKeys = map[contextKey]string{
 	{".", "pacerKey"}:              "lets the simulation slow down polling loops; it changes no result",
 
 	// Who calls. net/http and gRPC hand this to a handler only through its context.
+	{"bench/internal/floor", "sessionKey"}:   "the connection of a request",
 	{"placement/wire", "connKey"}:            "the connection of a request",
 	{"placement/wire", "stateKey"}:           "the caller's certificate",
 	{"placement", "commandKey"}:              "the caller's audit record, from the interceptor to the handler; writes take it as an argument",

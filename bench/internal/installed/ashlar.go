@@ -15,6 +15,8 @@ import (
 	"ashlar/internal/subprocess"
 )
 
+const directReads = "from the disks, with direct I/O and no read cache"
+
 // ashlarProcesses starts every service as a process. This release configures those of another
 // too, because the dev clusters of earlier releases cannot have the settings of setup.
 func (s *side) ashlarProcesses(ctx context.Context) error {
@@ -58,7 +60,7 @@ func (s *side) ashlar(ctx context.Context, form ...string) error {
 	s.stop = os.Interrupt // it waits for its own children
 	s.traits = map[string]string{
 		md5:       "computed, although it is not the ETag",
-		reads:     "from the disks, with direct I/O and no read cache",
+		reads:     directReads,
 		flushes:   "data and metadata",
 		endpoints: "one",
 	}
@@ -102,7 +104,13 @@ func (s *side) ashlar(ctx context.Context, form ...string) error {
 		if err != nil || len(st.Classes) == 0 {
 			return cmp.Or(err, errors.New("its status has no storage class"))
 		}
-		s.traits[redundancy] = fmt.Sprintf("%s, and three copies of objects up to %s", code, report.Size(st.Classes[0].SmallMax))
+		s.smallMax = st.Classes[0].SmallMax
+		s.traits[redundancy] = s.ashlarRedundancy()
 		return nil
 	})
+}
+
+func (s *side) ashlarRedundancy() string {
+	data, parity := s.code()
+	return fmt.Sprintf("%d+%d, and three copies of objects up to %s", data, parity, report.Size(s.smallMax))
 }

@@ -14,15 +14,15 @@ import (
 	"time"
 )
 
-// writeCertificate creates a self-signed certificate for the namespace's address, for servers
-// and clients. The files have the names that MinIO expects.
+// writeCertificate creates a self-signed certificate for the namespace's address and the loopback,
+// for servers and clients. The files have the names that MinIO expects.
 func writeCertificate(dir string) (certFile, keyFile string, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return "", "", err
 	}
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "ashlar bench"}, IPAddresses: []net.IP{net.ParseIP(address)},
+		Subject: pkix.Name{CommonName: "ashlar bench"}, IPAddresses: []net.IP{net.ParseIP(address), net.IPv4(127, 0, 0, 1)},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(0, 1, 0),
 		KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign, BasicConstraintsValid: true, IsCA: true,
 	}

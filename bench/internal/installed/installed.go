@@ -2,9 +2,9 @@
 //
 // Ashlar runs as users install it: a gateway, a placement member and one or three daemons as
 // separate processes. The same cluster can also run in one process, which shows what the path
-// between processes costs. Another release of Ashlar, MinIO and SeaweedFS can run beside them with
-// the same hosts, disks, TLS and encryption. Each server is checked for these before it is measured.
-// All processes end with this one.
+// between processes costs. Another release of Ashlar, MinIO, SeaweedFS and the floor can run beside them
+// with the same hosts, disks, TLS and encryption. Each server is checked for these before it is
+// measured. All processes end with this one.
 package installed
 
 import (
@@ -60,6 +60,8 @@ type Options struct {
 	// Garage is for Idle only.
 	Garage     string
 	OneProcess bool
+	// Floor adds the server of package floor.
+	Floor bool
 	// ReadCache leaves Ashlar's read cache on, as setup does. Without it every GET reads the disks.
 	ReadCache       bool
 	Hosts           int
@@ -146,6 +148,8 @@ type side struct {
 	leftovers func() []string
 	// internal has the addresses at which its processes reach each other.
 	internal []string
+	// smallMax is the size of the largest object that Ashlar or the floor stores as copies.
+	smallMax int64
 	// traits has, for each of aspects, how the server does it.
 	traits map[string]string
 }
@@ -187,23 +191,35 @@ func (s *Servers) start(ctx context.Context) (err error) {
 		if a.program == "" {
 			continue
 		}
-		o.Progress("starting " + a.name)
-		d := &side{Options: o, program: a.program, dir: filepath.Join(s.dir, fmt.Sprint(len(s.sides))), stop: os.Kill,
-			Server: peers.Server{Name: a.name, AccessKey: "bench", SecretKey: rand.Text(), Encryption: algorithms[o.Encryption]}}
-		if o.Encryption == SSEKMS {
-			d.KMSKey = kmsKey
-		}
-		s.sides = append(s.sides, d)
+		d := s.add(a.name, a.program)
 		starting.Go(func() {
 			if failure := d.start(ctx, a.start); failure != nil {
 				first.Do(func() { err = failure; fail(failure) })
 			}
 		})
 	}
-	if starting.Wait(); err != nil {
+	if starting.Wait(); err == nil && o.Floor {
+		d := s.add("floor", o.Ashlar)
+		d.smallMax = s.sides[0].smallMax
+		err = d.start(ctx, (*side).floor)
+	}
+	if err != nil {
 		return errors.Join(err, s.Stop())
 	}
 	return nil
+}
+
+// add returns a further server, which is yet to be started.
+func (s *Servers) add(name, program string) *side {
+	o := s.options
+	o.Progress("starting " + name)
+	d := &side{Options: o, program: program, dir: filepath.Join(s.dir, fmt.Sprint(len(s.sides))), stop: os.Kill,
+		Server: peers.Server{Name: name, AccessKey: "bench", SecretKey: rand.Text(), Encryption: algorithms[o.Encryption]}}
+	if o.Encryption == SSEKMS {
+		d.KMSKey = kmsKey
+	}
+	s.sides = append(s.sides, d)
+	return d
 }
 
 func (s *side) start(ctx context.Context, launch func(*side, context.Context) error) error {
