@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ashlar"
 	"ashlar/bench/internal/installed"
 	"ashlar/bench/peers"
 )
@@ -47,6 +48,8 @@ SERVERS.toml has a table for each server:
 
 A row is an operation of "ashlar bench s3", the size of its objects and a number of clients.
 "--row all" adds one client, head, list, delete, copy and multipart to the default rows.
+"--row rebuild" measures get and put while a server rebuilds a disk that was destroyed and replaced
+by a blank one. That needs --start-in, and a turn fails unless the rebuild outlasts it.
 
 What is stored is removed after each turn, also when the run is interrupted.
 
@@ -85,6 +88,9 @@ shows Ashlar's CPU time as a multiple of the floor's.`,
 		if o.Rows, err = parseRows(rows); err != nil {
 			return err
 		}
+		if start.Dir == "" && slices.ContainsFunc(o.Rows, func(r peers.Row) bool { return r.Rebuild }) {
+			return errors.New("the rows of a rebuild destroy a disk, so they need the servers of --start-in")
+		}
 		if o.Command = typed(); start.Dir != "" {
 			return startPeers(c, start, o, page, save)
 		}
@@ -94,13 +100,14 @@ shows Ashlar's CPU time as a multiple of the floor's.`,
 		return runPeers(c, o, page, save)
 	}
 	f := c.Flags()
-	f.StringSliceVar(&rows, "row", defaultRows, "operation:size:clients, or all; repeatable")
+	f.StringSliceVar(&rows, "row", defaultRows, "operation:size:clients, with :rebuild for get and put; or all, or rebuild; repeatable")
 	f.IntVar(&o.Rounds, "rounds", 6, "number of rounds; ratios are rated from four on, and an even number lets each server start equally often")
 	f.DurationVar(&o.Duration, "duration", 10*time.Second, "length of each turn")
 	f.IntVar(&o.Count, "count", 0, "end a turn after this many operations, regardless of time")
 	f.DurationVar(&o.Warmup, "warmup", 2*time.Second, "work before each turn, not measured")
 	f.IntVar(&o.Objects, "objects", 0, "objects that get, head and copy rows read from (default as many as make 1 GiB, at most 2000)")
 	f.Int64Var(&o.ReadBytesMax, "read-max", 0, "limit on the bytes that a turn stores to read from, or reads back, for example 256MiB")
+	f.Int64Var(&o.RebuildBytes, "rebuild-size", ashlar.GiB, "bytes that a turn stores before the server loses a disk")
 	f.DurationVar(&o.Timeout, "timeout", 30*time.Second, "maximum wait for the next bytes of a request")
 	f.StringVar(&start.Dir, "start-in", "", "start the servers, with their data in a temporary directory in `DIR`")
 	f.StringVar(&start.MinIO, "minio", "", "with --start-in: also run this `PROGRAM` as MinIO; needs root, for a network namespace")

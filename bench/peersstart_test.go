@@ -9,6 +9,8 @@ import (
 func TestPeersStartRejectsBadArguments(t *testing.T) {
 	for want, args := range map[string][]string{
 		"need --start-in":    {"--minio", "minio"},
+		"destroy a disk":     {"servers.toml", "--row", "all", "--row", "rebuild"},
+		"only get and put":   {"--start-in", t.TempDir(), "--row", "list:1:1:rebuild"},
 		"takes neither":      {"--start-in", t.TempDir(), "servers.toml"},
 		"writable directory": {"--start-in", t.TempDir() + "/absent"},
 		"want 1 or 3":        {"--start-in", t.TempDir(), "--hosts", "2"},

@@ -52,6 +52,8 @@ type Row struct {
 	Operation   string `json:"operation"` // as in package bench/s3
 	ObjectBytes int64  `json:"object_bytes"`
 	Concurrent  int    `json:"concurrent"`
+	// Rebuild: each turn is measured while the server rebuilds a disk that it has lost.
+	Rebuild bool `json:"rebuild,omitempty"`
 	// Turns are by server and round. A comparison that was interrupted has empty ones.
 	Turns [][]Turn `json:"turns"`
 }
@@ -60,6 +62,10 @@ type Row struct {
 type Turn struct {
 	Report  *report.Report `json:"report,omitempty"`
 	Failure string         `json:"failure,omitempty"`
+	// Skipped says why the server cannot run the row. That is no failure.
+	Skipped string `json:"skipped,omitempty"`
+	// Rebuild is nil unless the row has one and the turn has figures.
+	Rebuild *Rebuild `json:"rebuild,omitempty"`
 	// WaitingCores is the CPU time per second of the other servers; nil if it is unknown.
 	WaitingCores *float64 `json:"waiting_cores,omitempty"`
 }

@@ -41,6 +41,11 @@ func (c *Comparison) notes(row Row) (all []string) {
 			all = append(all, fmt.Sprintf("Each turn deletes %d objects. Space that a server frees later is not counted.", setup.Count))
 		}
 	}
+	for j, turns := range row.Turns {
+		if note := rebuildNote(turns); note != "" {
+			all = append(all, c.Servers[j].Name+": "+note+".")
+		}
+	}
 	return all
 }
 

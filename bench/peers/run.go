@@ -30,6 +30,8 @@ type Options struct {
 
 	// ReadBytesMax is that of s3.Options.
 	ReadBytesMax int64
+	// RebuildBytes are stored before a server loses a disk, in objects of the row's size.
+	RebuildBytes int64
 	// Differences are copied to the comparison.
 	Differences []string
 	// BeforeRound, if not nil, returns the servers of a round: those of Servers, which it may have
@@ -75,6 +77,10 @@ func Run(ctx context.Context, o Options) (*Comparison, error) {
 		}
 		for _, row := range c.Rows {
 			for _, j := range order(len(o.Servers), round) {
+				if why := o.Servers[j].skips(row); why != "" {
+					row.Turns[j][round].Skipped = why
+					continue
+				}
 				if o.BeforeTurn != nil && ctx.Err() == nil {
 					if err := o.BeforeTurn(ctx); err != nil {
 						interrupt(err)
@@ -117,6 +123,11 @@ func (o *Options) turn(ctx context.Context, s Server, row Row) (t Turn, left []r
 	if err != nil {
 		return Turn{Failure: err.Error()}, nil
 	}
+	var rebuild *Rebuild
+	if row.Rebuild {
+		rebuild = new(Rebuild)
+		o.duringRebuild(&options, s, rebuild)
+	}
 	rep, err := s3.Run(ctx, options)
 	if errors.Is(err, s3.ErrLeftover) {
 		left = []remains{{s, options}}
@@ -126,7 +137,7 @@ func (o *Options) turn(ctx context.Context, s Server, row Row) (t Turn, left []r
 	}
 	if rep != nil && rep.Failure == "" && rep.Rounds[0].Operations > 0 {
 		rep.Leftover = "" // it is tried again, and the comparison says what remains
-		return Turn{Report: rep}, left
+		return Turn{Report: rep, Rebuild: rebuild}, left
 	}
 	if ctx.Err() != nil {
 		return Turn{}, left

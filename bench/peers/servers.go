@@ -2,6 +2,7 @@ package peers
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -30,6 +31,11 @@ type Server struct {
 
 	// Floor: it does only the work that is required. Its CPU time is compared, and nothing else.
 	Floor bool `toml:"-" json:"floor,omitempty"`
+
+	// DuringRebuild makes the server lose a disk, calls turn while that is rebuilt, and returns when the
+	// server is healthy again. It fails unless the rebuild spanned the turn. If it is nil, NoRebuild may say why.
+	DuringRebuild func(ctx context.Context, turn func()) (Rebuild, error) `toml:"-" json:"-"`
+	NoRebuild     string                                                  `toml:"-" json:"-"`
 
 	// Encryption and KMSKey are those of s3.Options.
 	Encryption string `toml:"-" json:"-"`

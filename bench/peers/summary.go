@@ -17,6 +17,9 @@ func (r Row) Name() string {
 	if r.Concurrent == 1 {
 		clients = "client"
 	}
+	if r.Rebuild {
+		clients += ", rebuild"
+	}
 	return fmt.Sprintf("%s %s, %d %s", strings.ToUpper(r.Operation), report.Size(r.ObjectBytes), r.Concurrent, clients)
 }
 

@@ -22,6 +22,7 @@ package s3
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -130,6 +131,9 @@ type Options struct {
 	// a round, which begins with a cold page cache. A round that reads ends when it has read
 	// each object once, and has no warm-up.
 	Disks string
+	// Around, if not nil, is called when the set is stored, which a Put run then has too. It calls
+	// measure once, for the warm-up and the rounds. Its error makes the run fail.
+	Around func(ctx context.Context, measure func()) error
 	// Label is stored in the report.
 	Label string
 	// Progress is told what the run does now, in a few words; nil is allowed.
@@ -171,7 +175,9 @@ func (o Options) withDefaults() (Options, error) {
 func (o *Options) reads() bool { return slices.Contains([]string{Get, Mix, Head, Copy}, o.Operation) }
 
 // hasSet reports whether the run stores a set of objects before it measures.
-func (o *Options) hasSet() bool { return o.reads() || o.Operation == List || o.Operation == Delete }
+func (o *Options) hasSet() bool {
+	return o.reads() || o.Operation == List || o.Operation == Delete || o.Around != nil
+}
 
 // readsBack reports whether the run ends by reading a sample of what it has written.
 func (o *Options) readsBack() bool {

@@ -167,7 +167,7 @@ func (r *run) measure(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := r.rounds(ctx); err != nil && ctx.Err() == nil {
+	if err := r.roundsAround(ctx); err != nil && ctx.Err() == nil {
 		return err
 	}
 	if ctx.Err() != nil {
@@ -178,6 +178,25 @@ func (r *run) measure(ctx context.Context) error {
 		return r.readBack(ctx)
 	}
 	return r.wrongBytes()
+}
+
+// roundsAround runs the rounds within Options.Around. That may wait for longer than the server
+// keeps an idle connection, so none is carried across.
+func (r *run) roundsAround(ctx context.Context) (err error) {
+	if r.Around == nil {
+		return r.rounds(ctx)
+	}
+	dropAll := func() {
+		for _, w := range r.workers {
+			for _, c := range w.conns {
+				c.drop()
+			}
+		}
+	}
+	dropAll()
+	defer dropAll()
+	around := r.Around(ctx, func() { err = r.rounds(ctx) })
+	return errors.Join(err, around)
 }
 
 // rounds warms up and measures.

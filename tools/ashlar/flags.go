@@ -200,6 +200,6 @@ func withSizes(cmd *cobra.Command) *cobra.Command {
 	for _, c := range cmd.Commands() {
 		withSizes(c)
 	}
-	acceptSizes(cmd, "size", "file-size", "partition-size", "disk-size", "read-max")
+	acceptSizes(cmd, "size", "file-size", "partition-size", "disk-size", "read-max", "rebuild-size")
 	return cmd
 }

@@ -64,6 +64,7 @@ func (s *side) ashlar(ctx context.Context, form ...string) error {
 		flushes:   "data and metadata",
 		endpoints: "one",
 	}
+	s.offerRebuild(s.ashlarVictim())
 	if s.ReadCache {
 		s.traits[reads] = "through its read cache"
 	}

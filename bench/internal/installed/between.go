@@ -29,13 +29,7 @@ const (
 // BeforeRound returns the servers for the next round. If their files have grown large, it first
 // replaces all of them with empty ones.
 func (s *Servers) BeforeRound(ctx context.Context) ([]peers.Server, error) {
-	var used int64
-	err := eachFile(s.dir, func(path string) error {
-		var stat unix.Stat_t
-		err := unix.Stat(path, &stat)
-		used += stat.Blocks * 512
-		return err
-	})
+	used, err := allocatedBytes(s.dir)
 	if err == nil && used > usedBytesMax {
 		s.options.Progress(fmt.Sprintf("the servers' files take %s; restarting with empty disks", ashlar.FormatSize(used)))
 		if err = s.Stop(); err == nil {
@@ -45,11 +39,25 @@ func (s *Servers) BeforeRound(ctx context.Context) ([]peers.Server, error) {
 	return s.All(), err
 }
 
+// allocatedBytes returns the space that a file takes, or the files below a directory.
+func allocatedBytes(root string) (sum int64, err error) {
+	err = eachFile(root, func(path string) error {
+		var stat unix.Stat_t
+		err := unix.Stat(path, &stat)
+		sum += stat.Blocks * 512
+		return err
+	})
+	return sum, err
+}
+
 // Settle keeps the work of one turn out of the next. It waits a limited time for the servers to
 // become quiet, and flushes what they have left in the page cache.
 func (s *Servers) Settle(ctx context.Context) error {
 	var pids []int
 	for _, d := range s.sides {
+		if d.degraded {
+			return fmt.Errorf("%s has not rebuilt the disk that it lost, so its further turns would not be comparable", d.Name)
+		}
 		pids = append(pids, d.PIDs...)
 	}
 	// A server that has ended counts as quiet: its turns report it.

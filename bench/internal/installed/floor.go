@@ -15,6 +15,7 @@ import (
 // floor starts the server of package floor. It needs smallMax.
 func (s *side) floor(ctx context.Context) error {
 	s.About, s.Server.Floor = "one process with only the required hashes, ciphers and device I/O", true
+	s.NoRebuild = "it does not rebuild"
 	s.traits = map[string]string{
 		md5:        "computed, as the ETag shows",
 		redundancy: s.ashlarRedundancy(),

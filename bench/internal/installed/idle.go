@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"ashlar"
@@ -72,12 +71,7 @@ func Idle(ctx context.Context, o Options, settle, duration time.Duration) (all [
 	elapsed := time.Since(began)
 	for i := 0; err == nil && i < len(all); i++ {
 		all[i].Cores, all[i].ResidentBytes = float64(after[i].CPU-before[i].CPU)/float64(elapsed), after[i].ResidentBytes
-		err = eachFile(s.sides[i].data(), func(path string) error {
-			var st syscall.Stat_t
-			err := syscall.Lstat(path, &st)
-			all[i].DiskBytes += st.Blocks * 512
-			return err
-		})
+		all[i].DiskBytes, err = allocatedBytes(s.sides[i].data())
 	}
 	return all, err
 }

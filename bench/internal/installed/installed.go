@@ -148,6 +148,8 @@ type side struct {
 	leftovers func() []string
 	// internal has the addresses at which its processes reach each other.
 	internal []string
+	// degraded: it has lost a disk, and not yet rebuilt it.
+	degraded bool
 	// smallMax is the size of the largest object that Ashlar or the floor stores as copies.
 	smallMax int64
 	// traits has, for each of aspects, how the server does it.

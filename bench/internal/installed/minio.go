@@ -54,6 +54,7 @@ func (s *side) minio(ctx context.Context) (err error) {
 			drives = append(drives, drive)
 		}
 	}
+	s.offerRebuild(minioVictim(s.dir + "/n0d1"))
 	if s.Hosts > 1 {
 		s.internal, s.traits[endpoints] = nodes, "one on each host"
 	}

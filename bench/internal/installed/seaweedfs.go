@@ -54,8 +54,10 @@ func (s *side) seaweedFS(ctx context.Context) error {
 	port := func(n int) string { return fmt.Sprint(first + n) }
 	at := func(n int) string { return address + ":" + port(n) }
 	replication := "000"
+	s.NoRebuild = "it has no redundancy, so a dead disk loses objects"
 	if s.Hosts > 1 {
 		replication, s.traits[redundancy] = "001", "two copies"
+		s.NoRebuild = "it restores lost copies only when an operator or a script tells it to"
 	}
 	cert, key, err := s.configureSeaweedFS()
 	if err != nil {

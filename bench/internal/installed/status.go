@@ -12,6 +12,9 @@ import (
 
 // status is what the benchmarks read of `ashlar status --json`.
 type status struct {
+	Health string `json:"verdict"`
+	// Moves is nil unless pieces are rebuilt or moved.
+	Moves   *struct{} `json:"moves"`
 	Classes []struct {
 		SmallMax int64 `json:"small_max_bytes"`
 	} `json:"classes"`
