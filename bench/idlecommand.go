@@ -21,8 +21,9 @@ func idleCommand() *cobra.Command {
 		Short: "Measure start time, idle CPU and idle memory beside other servers",
 		Long: `Measure start time, idle CPU and idle memory beside other servers.
 
-Each server runs as one process on an empty directory below DIR; Ashlar runs as in its container.
-The start ends when an object is stored in a new bucket. The command needs root, because the
+Each server runs as one process on an empty directory below DIR; Ashlar runs as in its container,
+and also as a dev cluster with six disks. The start ends when an object is stored in a new bucket.
+Wake-ups are the voluntary context switches of all threads. The command needs root, because the
 servers run in namespaces without access to the network.`,
 		Example: "  ashlar bench idle /var/tmp --minio ./minio --garage ./garage --seaweedfs ./weed",
 		Args:    cobra.ExactArgs(1),
@@ -48,9 +49,9 @@ servers run in namespaces without access to the network.`,
 			return err
 		}
 		w := tabwriter.NewWriter(c.OutOrStdout(), 0, 0, 2, ' ', 0)
-		fmt.Fprintln(w, "SERVER\tSTART\tIDLE CPU\tRESIDENT MEMORY\tON DISK")
+		fmt.Fprintln(w, "SERVER\tSTART\tIDLE CPU\tWAKE-UPS\tRESIDENT MEMORY\tON DISK")
 		for _, f := range all {
-			fmt.Fprintf(w, "%s\t%.2f s\t%.2f %%\t%s\t%s\n", f.Name, f.Start.Seconds(), 100*f.Cores, ashlar.FormatSize(f.ResidentBytes), ashlar.FormatSize(f.DiskBytes))
+			fmt.Fprintf(w, "%s\t%.2f s\t%.2f %%\t%.1f/s\t%s\t%s\n", f.Name, f.Start.Seconds(), 100*f.Cores, f.Wakeups, ashlar.FormatSize(f.ResidentBytes), ashlar.FormatSize(f.DiskBytes))
 		}
 		return w.Flush()
 	}

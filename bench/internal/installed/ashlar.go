@@ -28,7 +28,7 @@ func (s *side) ashlarProcesses(ctx context.Context) error {
 	if err := s.ashlar(ctx, form...); err != nil {
 		return err
 	}
-	raw, err := os.ReadFile(filepath.Join(s.devDir(), "dev.json"))
+	raw, err := os.ReadFile(filepath.Join(s.data(), "dev.json"))
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (s *side) ashlarProcess(ctx context.Context) error {
 // ashlar runs `ashlar dev` with the settings that `ashlar setup` chooses for SSDs.
 func (s *side) ashlar(ctx context.Context, form ...string) error {
 	data, parity := s.code()
-	dir, code := s.devDir(), fmt.Sprint(data, "+", parity)
+	dir, code := s.data(), fmt.Sprint(data, "+", parity)
 	s.stop = os.Interrupt // it waits for its own children
 	s.traits = map[string]string{
 		md5:       "computed, although it is not the ETag",

@@ -24,12 +24,14 @@ type Footprint struct {
 	// Start lasts until an object was stored in a new bucket.
 	Start time.Duration
 	// Cores is the idle CPU time per second.
-	Cores                    float64
+	Cores float64
+	// Wakeups are the voluntary context switches of all its threads, per second.
+	Wakeups                  float64
 	ResidentBytes, DiskBytes int64
 }
 
-// Idle starts each server in its smallest form, one after the other. It lets them settle, and then
-// measures all at once. It needs Isolate.
+// Idle starts each server in its smallest form, and Ashlar also with six disks, one after the other.
+// It lets them settle, and then measures all at once. It needs Isolate.
 func Idle(ctx context.Context, o Options, settle, duration time.Duration) (all []Footprint, err error) {
 	s := &Servers{options: o}
 	if o.Dir, err = filepath.Abs(o.Dir); err == nil {
@@ -44,6 +46,7 @@ func Idle(ctx context.Context, o Options, settle, duration time.Duration) (all [
 		start         func(*side, context.Context) error
 	}{
 		{"Ashlar", o.Ashlar, (*side).singleAshlar},
+		{"Ashlar, six disks", o.Ashlar, (*side).sixDisks},
 		{"MinIO", o.MinIO, (*side).singleMinIO},
 		{"Garage", o.Garage, (*side).singleGarage},
 		{"SeaweedFS", o.SeaweedFS, (*side).singleSeaweedFS},
@@ -71,6 +74,7 @@ func Idle(ctx context.Context, o Options, settle, duration time.Duration) (all [
 	elapsed := time.Since(began)
 	for i := 0; err == nil && i < len(all); i++ {
 		all[i].Cores, all[i].ResidentBytes = float64(after[i].CPU-before[i].CPU)/float64(elapsed), after[i].ResidentBytes
+		all[i].Wakeups = float64(after[i].wakeups.Since(before[i].wakeups)) / elapsed.Seconds()
 		all[i].DiskBytes, err = allocatedBytes(s.sides[i].data())
 	}
 	return all, err
@@ -110,12 +114,20 @@ func (s *side) timeStart(ctx context.Context, launch func(*side, context.Context
 	return time.Since(began), err
 }
 
-func (s *Servers) usageAfter(ctx context.Context, wait time.Duration) (all []measure.Usage, err error) {
+type usage struct {
+	measure.Usage
+	wakeups measure.Wakeups
+}
+
+func (s *Servers) usageAfter(ctx context.Context, wait time.Duration) (all []usage, err error) {
 	if err := ashlar.Sleep(ctx, wait); err != nil {
 		return nil, err
 	}
 	for _, d := range s.sides {
-		u, err := measure.ProcessesUsage(d.PIDs)
+		var u usage
+		if u.Usage, err = measure.ProcessesUsage(d.PIDs); err == nil {
+			u.wakeups, err = measure.ProcessesWakeups(d.PIDs)
+		}
 		if err != nil {
 			return nil, d.children[0].Failure(fmt.Errorf("%s has ended: %w", d.Name, err))
 		}

@@ -127,7 +127,7 @@ func (v victim) awaitHealth(ctx context.Context) error {
 func (s *side) ashlarVictim() victim {
 	const name = "a1/d02"
 	return victim{
-		path: filepath.Join(s.devDir(), "hosts", name+".disk"),
+		path: filepath.Join(s.data(), "hosts", name+".disk"),
 		replace: func(ctx context.Context) error {
 			_, err := s.command(ctx, "dev", "kill-disk", name)
 			if err == nil {

@@ -38,6 +38,12 @@ func (s *side) singleAshlar(context.Context) error {
 	return s.serve(cmd, 9000)
 }
 
+// sixDisks runs the cluster of one server in one process.
+func (s *side) sixDisks(ctx context.Context) error {
+	s.Hosts, s.ReadCache, s.EncryptBuckets = 1, true, true
+	return s.ashlarProcess(ctx)
+}
+
 func (s *side) serve(cmd *exec.Cmd, port int) error {
 	s.Endpoints = []string{fmt.Sprint("http://127.0.0.1:", port)}
 	_, err := s.run(cmd, subprocess.Options{})

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"path/filepath"
 )
 
 // status is what the benchmarks read of `ashlar status --json`.
@@ -20,8 +19,6 @@ type status struct {
 	} `json:"classes"`
 }
 
-func (s *side) devDir() string { return filepath.Join(s.dir, "dev") }
-
 // ashlarStatus asks the running cluster. The command fails for one that is unhealthy, but prints its status.
 func (s *side) ashlarStatus(ctx context.Context) (st status, err error) {
 	out, err := s.command(ctx, "status", "--json")
@@ -33,7 +30,7 @@ func (s *side) ashlarStatus(ctx context.Context) (st status, err error) {
 
 // command runs a command of Ashlar on the server's cluster.
 func (s *side) command(ctx context.Context, args ...string) ([]byte, error) {
-	out, err := exec.CommandContext(ctx, s.Ashlar, append(args, "--dir", s.devDir())...).Output()
+	out, err := exec.CommandContext(ctx, s.Ashlar, append(args, "--dir", s.data())...).Output()
 	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = fmt.Errorf("ashlar %v: %w: %s", args, err, bytes.Join(bytes.Fields(failed.Stderr), []byte(" "))) // a turn shows one line
 	}
