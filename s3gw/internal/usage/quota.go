@@ -3,6 +3,9 @@ package usage
 import (
 	"context"
 	"fmt"
+	"maps"
+	"runtime"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -20,7 +23,13 @@ const (
 	changesMax, measuresAtOnce = 1000, 8
 	clockSkew                  = time.Second
 	recountTimeout             = 10 * time.Second
+	// An account is forgotten when it has been idle for idleFor. Writes wait for at most
+	// forgetBatch accounts to be examined.
+	idleFor, forgetBatch = 10 * time.Minute, 1000
 )
+
+// ownerSet has canonical ids.
+type ownerSet map[string]bool
 
 // holdings is what this gateway knows of an account's size. Deletes count only once they are
 // measured, so base + added + reserved is never too low by this gateway's own writes.
@@ -32,10 +41,9 @@ type holdings struct {
 	// base is the stored total minus counted, as of the time in read.
 	base int64
 	read time.Time
-	// limited accounts have a quota. The changes of urgent ones are stored within seconds.
-	limited, urgent bool
-	// watched is a tenant with changes that are not stored yet. It can get a quota at any time.
-	watched bool
+	// limited accounts have a quota.
+	limited bool
+	used    time.Time
 }
 
 // change is a bucket that has changed since it was last measured.
@@ -47,15 +55,36 @@ type change struct {
 // seenChange is a change as it was before a measurement.
 type seenChange struct {
 	change
-	of   subject
-	live *change
+	of       subject
+	live     *change
+	holdings *holdings
 }
 
 func (m *Meter) holdingsLocked(owner string) *holdings {
-	if m.sizes.owners[owner] == nil {
-		m.sizes.owners[owner] = &holdings{changed: map[string]*change{}}
+	h := m.sizes.owners[owner]
+	if h == nil {
+		h = &holdings{changed: map[string]*change{}}
+		m.sizes.owners[owner] = h
 	}
-	return m.sizes.owners[owner]
+	h.used = time.Now()
+	return h
+}
+
+// forgetIdle drops the accounts of which the stored total tells everything.
+func (m *Meter) forgetIdle() {
+	m.sizes.Lock()
+	defer m.sizes.Unlock()
+	examined, now := 0, time.Now()
+	for owner, h := range m.sizes.owners {
+		if len(h.changed) == 0 && h.reserved == 0 && now.Sub(h.used) >= idleFor {
+			delete(m.sizes.owners, owner)
+		}
+		if examined++; examined%forgetBatch == 0 { // a map may change between the steps of a loop
+			m.sizes.Unlock()
+			runtime.Gosched()
+			m.sizes.Lock()
+		}
+	}
 }
 
 // Reserve implements store.Meter. Before it rejects a write, it replaces its estimate by a measurement.
@@ -77,7 +106,8 @@ func (m *Meter) reserve(owner string, bytes, quota int64, justRead bool) bool {
 	m.sizes.Lock()
 	defer m.sizes.Unlock()
 	h := m.holdingsLocked(owner)
-	if h.limited = quota > 0; h.limited && (!justRead && time.Since(h.read) >= quotaInterval || h.base+h.added+h.reserved > quota-bytes) {
+	current := !h.read.IsZero() && (justRead || time.Since(h.read) < quotaInterval) // it may have been forgotten since that read
+	if h.limited = quota > 0; h.limited && (!current || h.base+h.added+h.reserved > quota-bytes) {
 		return false
 	}
 	h.reserved += bytes
@@ -134,63 +164,64 @@ func (m *Meter) Changed(owner, bucket string, reserved, added int64) {
 			return // the survey finds it
 		}
 		c = &change{}
-		h.changed[bucket] = c
+		h.changed[bucket], m.sizes.pending[owner] = c, true
 		m.sizes.changed++
 	}
 	c.number, c.last, c.added, h.added = c.number+1, m.Now(), c.added+max(added, 0), h.added+max(added, 0)
 	// A delete does not read the quota, so any tenant's may be what another gateway waits for.
-	if !h.urgent && (h.limited || added < 0 && account.IDOf(owner) != "") {
-		h.urgent = true
+	switch {
+	case m.sizes.urgent[owner]:
+	case h.limited || added < 0 && account.IDOf(owner) != "":
+		m.makeUrgentLocked(owner)
+		m.quotas.Wake(0)
+	case !m.sizes.watched[owner] && account.IDOf(owner) != "":
+		m.sizes.watched[owner] = true
 		m.quotas.Wake(0)
 	}
-	if !h.watched && !h.urgent && account.IDOf(owner) != "" {
-		h.watched = true
-		m.quotas.Wake(0)
-	}
+}
+
+func (m *Meter) makeUrgentLocked(owner string) {
+	m.sizes.urgent[owner] = true
+	delete(m.sizes.watched, owner)
 }
 
 // findNewQuotas makes the changes of a watched tenant urgent once it has a quota. Its next write
 // would do so too, but may go to another gateway.
 func (m *Meter) findNewQuotas(ctx context.Context) {
-	var watched []string
 	m.sizes.Lock()
-	for owner, h := range m.sizes.owners {
-		if h.watched && !h.urgent {
-			watched = append(watched, owner)
-		}
-	}
+	watched := slices.Collect(maps.Keys(m.sizes.watched))
 	m.sizes.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, quotaInterval)
 	defer cancel()
 	for _, owner := range watched {
 		if a, err := m.Describe(ctx, owner); err == nil && a.MaxBytes > 0 { // else the next turn asks again
 			m.sizes.Lock()
-			m.sizes.owners[owner].urgent = true
+			if m.sizes.watched[owner] { // or else its changes were stored meanwhile
+				m.makeUrgentLocked(owner)
+			}
 			m.sizes.Unlock()
 		}
 	}
 }
 
 // needsQuotaTurn reports whether any account is still urgent or watched.
-func (m *Meter) needsQuotaTurn() (some bool) {
+func (m *Meter) needsQuotaTurn() bool {
 	m.sizes.Lock()
 	defer m.sizes.Unlock()
-	for _, h := range m.sizes.owners {
-		if len(h.changed) == 0 {
-			h.urgent, h.watched = false, false
-		}
-		some = some || h.urgent || h.watched
-	}
-	return some
+	return len(m.sizes.urgent)+len(m.sizes.watched) > 0
 }
 
-// changes returns those of the wanted accounts, or of all.
-func (m *Meter) changes(wanted func(*holdings) bool) (list []seenChange) {
+// changes returns up to changesMax changes of any accounts.
+func (m *Meter) changes() []seenChange { return m.changesOf(m.sizes.pending) }
+
+func (m *Meter) urgentChanges() []seenChange { return m.changesOf(m.sizes.urgent) }
+
+func (m *Meter) changesOf(owners ownerSet) (list []seenChange) {
 	m.sizes.Lock()
 	defer m.sizes.Unlock()
-	for owner, h := range m.sizes.owners {
-		if wanted == nil || wanted(h) {
-			list = h.appendChanges(list, owner)
+	for owner := range owners {
+		if list = m.sizes.owners[owner].appendChanges(list, owner); len(list) == changesMax {
+			break
 		}
 	}
 	return list
@@ -201,7 +232,7 @@ func (h *holdings) appendChanges(list []seenChange, owner string) []seenChange {
 		if len(list) == changesMax {
 			break
 		}
-		list = append(list, seenChange{*c, subject{owner, bucket}, c})
+		list = append(list, seenChange{*c, subject{owner, bucket}, c, h})
 	}
 	return list
 }
@@ -239,11 +270,16 @@ func (m *Meter) recordOne(ctx context.Context, c *seenChange, spacing time.Durat
 	}
 	m.sizes.Lock()
 	defer m.sizes.Unlock()
-	h, more := m.sizes.owners[c.of.owner], max(c.added-c.live.counted, 0)
+	h, more := c.holdings, max(c.added-c.live.counted, 0)
 	h.counted, c.live.counted = h.counted+more, c.live.counted+more
 	if h.changed[c.of.bucket] == c.live && c.live.number == c.number {
 		delete(h.changed, c.of.bucket)
 		m.sizes.changed--
+		if len(h.changed) == 0 {
+			delete(m.sizes.pending, c.of.owner)
+			delete(m.sizes.urgent, c.of.owner)
+			delete(m.sizes.watched, c.of.owner)
+		}
 	}
 	return nil
 }

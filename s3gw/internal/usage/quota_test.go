@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -230,8 +231,8 @@ func TestAnotherGatewaysMeasurementIsUsed(t *testing.T) {
 			first.Now = func() time.Time { return time.Now().Add(m.after + m.age) }
 			c.flush(other)
 			c.measured.Store(0)
-			err := first.record(c.Context(), first.changes(nil), spacing)
-			if measures, waits := c.measured.Load() > 0, len(first.changes(nil)) > 0; err != nil || measures != m.measures || waits != m.waits {
+			err := first.record(c.Context(), first.changes(), spacing)
+			if measures, waits := c.measured.Load() > 0, len(first.changes()) > 0; err != nil || measures != m.measures || waits != m.waits {
 				c.Errorf("%s: measures: %v, waits: %v, %v", name, measures, waits, err)
 			}
 		})
@@ -259,7 +260,7 @@ func TestWritesDuringAMeasurementCountOnce(t *testing.T) {
 				}
 				return nil
 			})
-			if err := m.record(c.Context(), m.changes(nil), 0); err != nil {
+			if err := m.record(c.Context(), m.changes(), 0); err != nil {
 				c.Errorf("%s: %v", name, err)
 			}
 			c.flush(m)
@@ -280,7 +281,7 @@ func TestAnUnreadableHistoryIsNotReplaced(t *testing.T) {
 				c.Fatal(err)
 			}
 			c.write(m, "a", 1)
-			err := m.record(c.Context(), m.changes(nil), 0)
+			err := m.record(c.Context(), m.changes(), 0)
 			if r, _ := c.rows.Get(c.Context(), 0, key); !ashlar.Is(err, ashlar.Corrupt) || string(r.Value) != value {
 				c.Errorf("%s has become %s: %v", value, r.Value, err)
 			}
@@ -304,4 +305,55 @@ func TestAnEmptyBucketIsForgottenWithItsLastMonth(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestIdleAccountsAreForgotten(t *testing.T) {
+	for _, accounts := range []int{10, forgetBatch + 10} {
+		inCluster(t, func(c *cluster) {
+			m := c.running()
+			expect := func(when string, kept int) {
+				synctest.Wait()
+				m.sizes.Lock()
+				defer m.sizes.Unlock()
+				if s := &m.sizes; len(s.owners) != kept || len(s.pending)+len(s.urgent)+len(s.watched) > 0 {
+					c.Errorf("%s: %d accounts are kept, want %d; a turn visits %d", when, len(s.owners), kept, len(s.pending))
+				}
+			}
+			for i := range accounts {
+				m.Changed(account.CanonicalOf(fmt.Sprint(int64(1e11)+int64(i))), "a", 0, int64(i%2-1))
+			}
+			time.Sleep(idleFor / 2)
+			expect("when the changes are stored", accounts)
+			time.Sleep(idleFor)
+			expect("later", 0)
+		})
+	}
+}
+
+func TestForgettingGainsNoSpace(t *testing.T) {
+	for name, use := range map[string]func(c *cluster, m *Meter){
+		"stored":     func(c *cluster, m *Meter) { c.write(m, "a", 60); c.flush(m) },
+		"not stored": func(c *cluster, m *Meter) { c.write(m, "a", 60) },
+		"reserved":   func(c *cluster, m *Meter) { _ = m.Reserve(c.Context(), lab, 60) },
+		"while its total is read": func(c *cluster, m *Meter) {
+			c.write(m, "a", 60)
+			c.flush(m)
+			stall := sync.OnceFunc(func() { time.Sleep(idleFor); m.forgetIdle() })
+			intercept(m, func(call string) error {
+				if call == "Get" {
+					stall()
+				}
+				return nil
+			})
+		},
+	} {
+		inCluster(t, func(c *cluster) {
+			c.quota.Store(100)
+			m := c.gateway()
+			use(c, m)
+			time.Sleep(idleFor)
+			m.forgetIdle()
+			c.expectFree(m, name, 40)
+		})
+	}
 }

@@ -55,6 +55,9 @@ type Meter struct {
 		sync.Mutex
 		owners  map[string]*holdings
 		changed int // buckets in all of them
+		// pending are the owners with changes that are not stored yet. The changes of the urgent ones are
+		// stored within seconds. The watched ones are the other tenants, which can get a quota at any time.
+		pending, urgent, watched ownerSet
 	}
 	recounts singleflight.Group
 	traffic  traffic
@@ -81,13 +84,14 @@ func keyOf(kind byte, rest string) []byte { return append([]byte{row.KindUsage, 
 func New(c Config) *Meter {
 	m := &Meter{Config: c}
 	m.sizes.owners = map[string]*holdings{}
+	m.sizes.pending, m.sizes.urgent, m.sizes.watched = ownerSet{}, ownerSet{}, ownerSet{}
 	m.traffic.init()
 	m.quotas = m.worker("quota", time.Minute, func(ctx context.Context, _ *job.Turn) error {
 		if ashlar.Sleep(ctx, quotaInterval) != nil {
 			return nil
 		}
 		m.findNewQuotas(ctx)
-		err := m.record(ctx, m.changes(func(h *holdings) bool { return h.urgent }), quotaInterval)
+		err := m.record(ctx, m.urgentChanges(), quotaInterval)
 		if m.needsQuotaTurn() {
 			m.quotas.Wake(0)
 		}
@@ -112,7 +116,8 @@ func (m *Meter) Run(ctx context.Context) {
 		if m.traffic.due() {
 			err = m.storeTraffic(ctx)
 		}
-		recordErr := m.record(ctx, m.changes(nil), time.Minute/2) // also if the traffic could not be stored
+		recordErr := m.record(ctx, m.changes(), time.Minute/2) // also if the traffic could not be stored
+		m.forgetIdle()
 		return cmp.Or(err, recordErr)
 	})
 	job.RunAll(ctx, store, m.quotas, m.ranker, m.worker("usage survey", time.Minute, m.survey))
@@ -131,6 +136,6 @@ func (m *Meter) Flush(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	_ = m.record(ctx, m.changes(nil), 0) // the next turn or the survey does the rest
+	_ = m.record(ctx, m.changes(), 0) // the next turn or the survey does the rest
 	return nil
 }
