@@ -65,8 +65,9 @@ func listAccounts(c *call) error {
 	users, meter := c.s.tenants.users, c.s.tenants.meter
 	_ = meter.Flush(c.ctx) // a full cluster still shows what is stored
 	return c.respondWithLines(func(l *lines) error {
+		totals := meter.Totals()
 		line := func(info *account.Info) (err error) {
-			if info.Bytes, err = meter.Total(c.ctx, info.Canonical); err != nil {
+			if info.Bytes, err = totals.Of(c.ctx, info.Canonical); err != nil {
 				return err
 			}
 			return l.Line(account.Line[account.Info]{Item: info})

@@ -24,8 +24,20 @@ const (
 	asksMax = 8
 )
 
+// choicesMax is how many accounts a page offers in a list. With more, the operator types a name or id.
+const choicesMax = 100
+
+// accountFinder is Identities that can find one of many accounts without reading all.
+type accountFinder interface {
+	FirstAccounts(ctx context.Context, limit int) []*iam.Account
+	FindTenant(ctx context.Context, name string) (*directory.Tenant, error)
+}
+
+var _ accountFinder = (*directory.Directory)(nil)
+
 // accountPage shows a part of what an account has.
 type accountPage[T any] struct {
+	// Accounts has all that the visitor may choose from, unless there are too many.
 	Accounts []*iam.Account
 	Account  *iam.Account
 	Rows     []T
@@ -65,14 +77,45 @@ func newAccountPage[T any](v *visit, path string) (*accountPage[T], error) {
 		}
 		return &accountPage[T]{Account: v.id.Account, Own: true}, nil
 	}
-	p := &accountPage[T]{Accounts: v.Identities.Accounts(), complete: true}
-	at := slices.IndexFunc(p.Accounts, func(a *iam.Account) bool { return a.ID == id || id == "" && a.Canonical == v.Operator })
-	if at < 0 {
-		return nil, errNoAccount
+	p := &accountPage[T]{complete: true}
+	var err error
+	if p.Account, p.Accounts, err = v.chooseAccount(strings.TrimSpace(id)); err != nil {
+		return nil, err
 	}
-	p.Account, p.Own = p.Accounts[at], p.Accounts[at].Canonical == v.Operator
+	p.Own = p.Account.Canonical == v.Operator
 	return p, nil
 }
+
+// chooseAccount returns the account with an id or name, or without one the operator's. It also returns
+// all accounts, or more than choicesMax of them.
+func (v *visit) chooseAccount(name string) (chosen *iam.Account, choices []*iam.Account, err error) {
+	finder, finds := v.Identities.(accountFinder)
+	if finds {
+		choices = finder.FirstAccounts(v.r.Context(), choicesMax+1)
+	} else {
+		choices = v.Identities.Accounts()
+	}
+	at := slices.IndexFunc(choices, func(a *iam.Account) bool { return a.ID == name || name == "" && a.Canonical == v.Operator })
+	if at >= 0 {
+		return choices[at], choices, nil
+	}
+	if finds {
+		t, err := finder.FindTenant(v.r.Context(), name)
+		if err == nil && t.State != directory.Tenant_DELETED {
+			return t.Account(), choices, nil
+		}
+		if err != nil && !hasCode(err, s3.NoSuchEntity) && !hasCode(err, s3.ValidationError) { // the latter is a configured one
+			return nil, nil, err
+		}
+	}
+	if at = slices.IndexFunc(choices, func(a *iam.Account) bool { return a.Name == name }); at < 0 {
+		return nil, nil, errNoAccount
+	}
+	return choices[at], choices, nil
+}
+
+// TooManyAccounts reports whether the page asks for an account's name instead of offering a list.
+func (p *accountPage[T]) TooManyAccounts() bool { return len(p.Accounts) > choicesMax }
 
 // each fetches the details of every row, a few at a time.
 func (p *accountPage[T]) each(ask func(*T)) {

@@ -7,13 +7,18 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store"
 )
 
@@ -148,4 +153,68 @@ func TestNamesOfAccountsAreText(t *testing.T) {
 	f.Buckets, f.Identities = odd{}, odd{}
 	wantText(t, f.page("/buckets"), 5)
 	wantText(t, f.page("/users"), 7)
+}
+
+// scanTally counts the rows that scans return.
+type scanTally struct {
+	meta.Store
+	rows atomic.Int64
+}
+
+func (s *scanTally) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	page, err := s.Store.Scan(ctx, shard, req)
+	s.rows.Add(int64(len(page.Rows)))
+	return page, err
+}
+
+func TestPagesDoNotGrowWithAccounts(t *testing.T) {
+	f, rows := start(t), &scanTally{Store: metatest.NewModel()}
+	_, configured := f.real()
+	users := directory.New(rows, configured.Static, directory.Options{Clock: f.Clock, Keys: plainKeys{}})
+	f.Identities = users
+	var tenants []*directory.Tenant
+	growTo := func(accounts int) (read int64, page string) {
+		for len(tenants) < accounts {
+			tenant := &directory.Tenant{Name: fmt.Sprint("lab-", len(tenants))}
+			if _, err := users.CreateTenant(t.Context(), tenant); err != nil {
+				t.Fatal(err)
+			}
+			tenants = append(tenants, tenant)
+		}
+		rows.rows.Store(0)
+		page = f.page("/buckets")
+		return rows.rows.Load(), page
+	}
+	if _, page := growTo(3); strings.Count(page, "<option") != 3+len(configured.Accounts()) {
+		t.Errorf("a few accounts are not offered:\n%s", page)
+	}
+	fewer, _ := growTo(600)
+	if more, page := growTo(700); more != fewer || strings.Contains(page, "<option") {
+		t.Errorf("the page reads %d rows, and %d with fewer accounts:\n%s", more, fewer, page)
+	}
+	last := slices.MaxFunc(tenants, func(a, b *directory.Tenant) int { return strings.Compare(a.Id, b.Id) })
+	for typed, name := range map[string]string{last.Id: last.Name, last.Name: last.Name, "tenant": "Tenant", "Tenant": "Tenant"} {
+		if page := f.page("/users?account=" + typed); !strings.Contains(page, `name="account" value="`+name+`"`) {
+			t.Errorf("%s is not found:\n%s", typed, page)
+		}
+	}
+	if _, err := users.DeleteTenant(t.Context(), last.Id, func(context.Context, string) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	for _, typed := range []string{last.Id, last.Name, "nobody"} {
+		if a := f.ask("/users?account="+typed, nil, f.signIn("ROOT")); a.StatusCode != http.StatusNotFound {
+			t.Errorf("%s: status %d", typed, a.StatusCode)
+		}
+	}
+}
+
+// plainKeys saves a test the slow derivation of a key.
+type plainKeys struct{}
+
+func (plainKeys) Seal(_ context.Context, _ store.EncryptionMode, _ string, key sse.Key, _ []byte) (string, []byte, error) {
+	return "plain", key[:], nil
+}
+
+func (plainKeys) Open(_ context.Context, _ store.EncryptionMode, _ string, sealed, _ []byte) (sse.Key, error) {
+	return sse.Key(sealed), nil
 }

@@ -69,17 +69,23 @@ func (v *visit) tenants() error {
 	p := tenantsPage{Filter: strings.TrimSpace(v.query.Get("name"))}
 	err := readList(v, subresource(account.Subresource), func(t tenant) {
 		if t.Name > v.query.Get("after") && (nameContains(t.Name, p.Filter) || t.ID == p.Filter) {
-			p.Rows = append(p.Rows, t)
+			p.Rows = insertByName(p.Rows, t, rowsMax+1)
 		}
 	})
 	if err != nil {
 		return err
 	}
-	slices.SortFunc(p.Rows, func(a, b tenant) int { return cmp.Compare(a.Name, b.Name) })
 	if len(p.Rows) > rowsMax {
 		p.Rows, p.Next = p.Rows[:rowsMax], link(accountsPath, "name", p.Filter, "after", p.Rows[rowsMax-1].Name)
 	}
 	return v.page("tenants", "Accounts", p)
+}
+
+// insertByName adds to a sorted list, of which it keeps the first limit.
+func insertByName(list []tenant, t tenant, limit int) []tenant {
+	at, _ := slices.BinarySearchFunc(list, t, func(a, b tenant) int { return cmp.Compare(a.Name, b.Name) })
+	list = slices.Insert(list, at, t)
+	return list[:min(len(list), limit)]
 }
 
 type tenantPage struct {

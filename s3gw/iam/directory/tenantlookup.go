@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"math"
 	"slices"
 	"time"
 
@@ -94,11 +95,17 @@ func (d *Directory) AccountByID(id string) *iam.Account {
 
 // Accounts lists the configured accounts, and then the tenants that can be read.
 func (d *Directory) Accounts() []*iam.Account {
-	list := d.Static.Accounts()
-	for t, err := range d.Tenants(context.Background()) {
-		if err == nil {
-			list = append(list, t.Account())
+	return d.FirstAccounts(context.Background(), math.MaxInt)
+}
+
+// FirstAccounts is Accounts with at most limit tenants.
+func (d *Directory) FirstAccounts(ctx context.Context, limit int) []*iam.Account {
+	list, tenants := d.Static.Accounts(), 0
+	for t, err := range d.Tenants(ctx) {
+		if err != nil || tenants == limit {
+			break
 		}
+		list, tenants = append(list, t.Account()), tenants+1
 	}
 	return list
 }

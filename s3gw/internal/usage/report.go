@@ -1,10 +1,12 @@
 package usage
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"iter"
 	"math"
+	"slices"
 	"time"
 
 	"ashlar/daemon/meta"
@@ -98,3 +100,31 @@ func gather(at string, sizes, requests *cursor, month, now time.Time) (u account
 // Measure stores the sizes of one account's buckets that this gateway has changed. Unlike Flush,
 // it causes no work for other accounts.
 func (m *Meter) Measure(ctx context.Context, owner string) error { return m.recount(ctx, owner) }
+
+// Totals is Meter.Total for many accounts. In the order of their ids, a page of them costs one read.
+type Totals struct {
+	m *Meter
+	// page has all totals from the key start up to its Next.
+	start []byte
+	page  meta.ScanPage
+}
+
+// Totals returns a reader for one listing.
+func (m *Meter) Totals() *Totals { return &Totals{m: m} }
+
+// Of returns the bytes of an account.
+func (t *Totals) Of(ctx context.Context, owner string) (int64, error) {
+	key := keyOf(kindTotal, owner)
+	if t.start == nil || bytes.Compare(key, t.start) < 0 || t.page.Next != nil && bytes.Compare(key, t.page.Next) >= 0 {
+		page, err := t.m.Scan(ctx, 0, meta.ScanRequest{Start: key, End: row.Successor(keyOf(kindTotal, "")), Limit: pageRows})
+		if err != nil {
+			return 0, err
+		}
+		t.start, t.page = key, page
+	}
+	i, found := slices.BinarySearchFunc(t.page.Rows, key, func(r meta.Row, key []byte) int { return bytes.Compare(r.Key, key) })
+	if !found {
+		return 0, nil
+	}
+	return row.DecodeCounter(key, t.page.Rows[i].Value)
+}

@@ -251,3 +251,35 @@ func TestMetricsAreBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestTotalsAreReadInPages(t *testing.T) {
+	for accounts, want := range map[int]int{10: 1, 3 * pageRows: 2} {
+		inCluster(t, func(c *cluster) {
+			m, txn, scans := c.gateway(), &meta.Txn{}, 0
+			owner := func(i int) string { return fmt.Sprintf("%06d", i) }
+			for i := 1; i < accounts; i += 2 { // the others have never written
+				txn.Adds = append(txn.Adds, meta.Add{Key: keyOf(kindTotal, owner(i)), Delta: int64(i)})
+			}
+			if err := c.commit(c.Context(), 0, txn); err != nil {
+				c.Fatal(err)
+			}
+			m.Get, m.Scan = nil, func(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+				scans++
+				return c.rows.Scan(ctx, shard, req)
+			}
+			totals := m.Totals()
+			expect := func(i int) {
+				if got, err := totals.Of(c.Context(), owner(i)); err != nil || got != int64(i%2*i) {
+					c.Fatalf("account %d has %d bytes: %v", i, got, err)
+				}
+			}
+			for i := range accounts {
+				expect(i)
+			}
+			if scans != want {
+				c.Errorf("%d accounts take %d scans, want %d", accounts, scans, want)
+			}
+			expect(3) // out of order
+		})
+	}
+}
