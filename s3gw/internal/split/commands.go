@@ -54,19 +54,16 @@ func (s *Splitter) SplitByRange(ctx context.Context, name string, number int) er
 }
 
 func (s *Splitter) beginSplit(ctx context.Context, b *catalog.Bucket, number int, cut []byte) error {
-	z, err := s.Measure(ctx, partitionBytesUsual)
+	running, err := s.Running(ctx)
+	if err != nil {
+		return err
+	}
+	z, err := s.measureBeside(ctx, running, partitionBytesUsual, b.Partition(number))
 	if err == nil {
 		err = z.unread[b.Partition(number).Shard]
 	}
 	if err != nil {
 		return err
-	}
-	running, err := s.Running(ctx)
-	if err != nil {
-		return err
-	}
-	for _, op := range running {
-		z.anticipate(op)
 	}
 	return s.beginUnlessMoved(ctx, b.Name, b.Partition(number), cut, z.assign(b, b.Partition(number), 2))
 }

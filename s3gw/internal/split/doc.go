@@ -54,6 +54,6 @@
 //
 // # Who begins a split
 //
-// Operators do (commands.go), and a job does by size and load (plan.go, load.go). A second job completes
+// Operators do (commands.go), and a job does by size and load (measure.go, plan.go, load.go). A second job completes
 // whatever has begun (jobs.go). Package row has the formats, and design.go of package store the alternatives.
 package split

@@ -8,11 +8,9 @@ import (
 	"slices"
 
 	"ashlar"
-	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/metadb"
-	"ashlar/s3gw/internal/quotas"
 	"ashlar/s3gw/internal/references"
 	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/store/row"
@@ -22,87 +20,6 @@ import (
 
 // partitionBytesUsual is the size of the rows of a partition at which it splits by default.
 const partitionBytesUsual = 2 << 30
-
-const (
-	// rowBytesUsual stands for the size of a version's row in a small partition. In one that would
-	// matter with rowBytesLarge, sampleRows are measured.
-	rowBytesUsual, rowBytesLarge = 400, 16 << 10
-	sampleRows                   = 64
-	// The load of a partition with fewer than versionsFew is not tracked.
-	versionsFew = 1000
-)
-
-// sizes are estimates of what the rows of versions take.
-type sizes struct {
-	Shards      []int64
-	unread      map[ashlar.ShardID]error // these shards are neither sources nor targets
-	Partitions  map[metadb.Place]int64   // without guards
-	versions    map[Place]int64          // of the partitions with versionsFew or more
-	anticipated []*Operation             // those that count as done
-}
-
-func (z *sizes) of(pt metadb.Partition) int64 {
-	return z.Partitions[metadb.Place{Slot: pt.Slot, Shard: pt.Shard}]
-}
-
-// Measure reads the counters of all shards. Only the directory's must be available.
-func (s *Splitter) Measure(ctx context.Context, partitionBytes int64) (*sizes, error) {
-	m, err := s.DB.Formed()
-	if err != nil {
-		return nil, err
-	}
-	n := m.StartedShards()
-	z := &sizes{Shards: make([]int64, n), unread: map[ashlar.ShardID]error{}, Partitions: map[metadb.Place]int64{}, versions: map[Place]int64{}}
-	for shard := range ashlar.ShardID(n) {
-		err := s.measureShard(ctx, z, shard, partitionBytes)
-		if err == nil {
-			continue
-		}
-		if shard == metadb.DirectoryShard || ctx.Err() != nil {
-			return nil, err
-		}
-		z.unread[shard] = err
-	}
-	return z, nil
-}
-
-func (s *Splitter) measureShard(ctx context.Context, z *sizes, shard ashlar.ShardID, partitionBytes int64) error {
-	versions := map[row.Slot]int64{}
-	err := s.DB.EachRow(ctx, shard, []byte{row.KindCounter}, func(r *meta.Row) error {
-		at, which, _ := row.CutHeader(r.Key)
-		if len(which) != 1 || !slices.Contains(quotas.ObjectCounters, which[0]) {
-			return nil
-		}
-		n, err := metadb.Counter(r)
-		versions[at] += n
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	for at, n := range versions {
-		if n >= versionsFew {
-			z.versions[Place{Slot: at, Shard: shard}] = n
-		}
-		rowBytes := int64(rowBytesUsual)
-		if n*rowBytesLarge > partitionBytes {
-			if rowBytes, err = s.rowBytes(ctx, shard, at); err != nil {
-				return err
-			}
-		}
-		z.Partitions[metadb.Place{Slot: at, Shard: shard}] = n * rowBytes
-		z.Shards[shard] += n * rowBytes
-	}
-	return nil
-}
-
-func (s *Splitter) rowBytes(ctx context.Context, shard ashlar.ShardID, at row.Slot) (n int64, err error) {
-	page, err := s.DB.Scan(ctx, shard, metadb.Under(at.Header(row.KindObject), sampleRows))
-	for _, r := range page.Rows {
-		n += int64(len(r.Key) + len(r.Value))
-	}
-	return n / int64(max(len(page.Rows), 1)), err
-}
 
 // assign takes a partition off its shard, and returns the shards on which its parts weigh least.
 // Among equal ones it prefers those with the fewest partitions of the bucket.
@@ -160,14 +77,11 @@ func (s *Splitter) BeginDue(ctx context.Context, partitionBytes int64) (begun, m
 	if err != nil || free <= 0 {
 		return 0, 0, err
 	}
-	z, err := s.Measure(ctx, partitionBytes)
+	z, err := s.measureBeside(ctx, running, partitionBytes)
 	if err != nil {
 		return 0, 0, err
 	}
 	s.load.Observe(z.versions)
-	for _, op := range running {
-		z.anticipate(op)
-	}
 	names := references.New(s.DB.Meta)
 	for _, at := range slices.SortedFunc(maps.Keys(z.Partitions), func(a, b metadb.Place) int { return cmp.Compare(z.Partitions[b], z.Partitions[a]) }) {
 		if begun == free {
@@ -182,7 +96,7 @@ func (s *Splitter) BeginDue(ctx context.Context, partitionBytes int64) (begun, m
 			b, err = s.Catalog.Read(ctx, name)
 		}
 		if err != nil {
-			return begun, len(z.Partitions), err
+			return begun, z.measured, err
 		}
 		if b == nil || b.ID != at.Bucket || b.Row.State != row.Bucket_ACTIVE {
 			continue
@@ -196,13 +110,13 @@ func (s *Splitter) BeginDue(ctx context.Context, partitionBytes int64) (begun, m
 			z.anticipated, err = s.Running(ctx)
 		}
 		if err != nil {
-			return begun, len(z.Partitions), err
+			return begun, z.measured, err
 		}
 	}
 	if len(z.unread) > 0 {
 		err = z.unread[slices.Min(slices.Collect(maps.Keys(z.unread)))]
 	}
-	return begun, len(z.Partitions), err
+	return begun, z.measured, err
 }
 
 var errStays = errors.New("the partition stays as it is")
