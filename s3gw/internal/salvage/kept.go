@@ -6,13 +6,15 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"sync"
 
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/store/row"
 )
 
-// keptManifests has the manifests that Prepare was given. Calls of get may run at once, but not beside put.
+// keptManifests has the manifests that Prepare was given. It is safe for concurrent use.
 type keptManifests struct {
+	mu        sync.RWMutex
 	byID      map[string]keptManifest
 	file      *os.File // or nil
 	fileBytes int64
@@ -35,6 +37,8 @@ func manifestID(key []byte) string {
 }
 
 func (k *keptManifests) put(r meta.Row) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	if k.file != nil {
 		if n, err := k.file.WriteAt(r.Value, k.fileBytes); err == nil {
 			k.byID[manifestID(r.Key)] = keptManifest{offset: k.fileBytes, storedBytes: n}
@@ -47,7 +51,9 @@ func (k *keptManifests) put(r meta.Row) {
 
 // get returns nil if there is none.
 func (k *keptManifests) get(key []byte) (*meta.Row, error) {
+	k.mu.RLock()
 	m, found := k.byID[manifestID(key)]
+	k.mu.RUnlock()
 	if !found {
 		return nil, nil
 	}

@@ -1,9 +1,12 @@
 package salvage
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"sync"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
 	"ashlar/daemon/meta"
@@ -23,25 +26,36 @@ func (s *Service) RepairBuckets(ctx context.Context) (names []string, err error)
 	return s.repairEach(ctx, s.repairBucket)
 }
 
-// repairEach returns the names of the buckets for which repair reports a change.
+// bucketsAtOnce are repaired at the same time. Each takes a dozen calls, one after the other.
+const bucketsAtOnce = 64
+
+// repairEach returns the sorted names of the buckets for which repair reports a change. An error ends it,
+// but cancels no repair that has begun: a repetition would not report its change.
 func (s *Service) repairEach(ctx context.Context, repair func(context.Context, *catalog.Bucket) (bool, error)) (names []string, err error) {
-	for r, err := range s.DB.On(metadb.DirectoryShard).Rows(ctx, metadb.Under([]byte{row.KindBucket}, catalog.DirectoryScan)) {
-		if err != nil {
-			return names, err
+	var mu sync.Mutex
+	repairs, untilFailure := errgroup.WithContext(ctx)
+	repairs.SetLimit(bucketsAtOnce)
+	for r, unread := range s.DB.On(metadb.DirectoryShard).Rows(ctx, metadb.Under([]byte{row.KindBucket}, catalog.DirectoryScan)) {
+		if err = cmp.Or(unread, untilFailure.Err()); err != nil {
+			break
 		}
 		b, err := catalog.Decode(string(r.Key[1:]), &r)
 		if err != nil {
 			continue // no request can use it either
 		}
-		repaired, err := repair(ctx, b)
-		if repaired {
-			names = append(names, b.Name)
-		}
-		if err != nil {
-			return names, storeerr.Wrap("mend bucket", b.Name, err)
-		}
+		repairs.Go(func() error {
+			repaired, err := repair(ctx, b)
+			if repaired {
+				mu.Lock()
+				defer mu.Unlock()
+				names = append(names, b.Name)
+			}
+			return storeerr.Wrap("mend bucket", b.Name, err)
+		})
 	}
-	return names, nil
+	err = cmp.Or(repairs.Wait(), err)
+	slices.Sort(names)
+	return names, err
 }
 
 func (s *Service) repairBucket(ctx context.Context, b *catalog.Bucket) (repaired bool, err error) {

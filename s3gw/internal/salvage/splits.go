@@ -36,8 +36,9 @@ type Adoption struct {
 // RepairSplits follows Prepare and precedes RepairBuckets after a damage, and returns the names of the buckets
 // that it changed. Each partition then serves where the record has it, with the objects of its strays.
 // What a repetition would not find again is first given to report, so that an interruption cannot hide it.
+// Buckets are repaired side by side, but the calls of report do not overlap.
 func (a *Adopter) RepairSplits(ctx context.Context, shards int, damage split.Damage, report func(Adoption) error) (names []string, err error) {
-	s := a.s
+	s, report := a.s, oneAtATime(report)
 	return s.repairEach(ctx, func(ctx context.Context, b *catalog.Bucket) (bool, error) {
 		b, reopened, err := s.reopen(ctx, b, damage)
 		if err != nil || !b.Exists() {
@@ -67,6 +68,15 @@ func (a *Adopter) RepairSplits(ctx context.Context, shards int, damage split.Dam
 		}
 		return reopened || marked || added, err
 	})
+}
+
+func oneAtATime(report func(Adoption) error) func(Adoption) error {
+	turn := make(chan struct{}, 1) // no mutex: report may wait, and virtual time stands still at a mutex
+	return func(a Adoption) error {
+		turn <- struct{}{}
+		defer func() { <-turn }()
+		return report(a)
+	}
 }
 
 // IncompleteSplits returns the splits that keep their source, because a target has lost a part of its copy.
