@@ -10,6 +10,9 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
+// directoryScans read a page of records, and the renamed buckets before and after it.
+const directoryScans = 3
+
 func (r *rig) keysWithExtents(t *testing.T) map[string]bool {
 	var shards []ashlar.ShardID
 	for id := range ashlar.ShardID(testShards) {
@@ -38,7 +41,7 @@ func TestEmptyPartitionsCostAWalkNothing(t *testing.T) {
 	}
 	scans := 0
 	r.meta.onScan(func(meta.ScanRequest) { scans++ })
-	if seen := r.keysWithExtents(t); len(seen) != used*keys || scans > 1+3*testShards+3*used {
+	if seen := r.keysWithExtents(t); len(seen) != used*keys || scans > directoryScans+3*testShards+3*used {
 		t.Errorf("%d of %d keys in %d scans", len(seen), used*keys, scans)
 	}
 }

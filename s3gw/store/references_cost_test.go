@@ -100,7 +100,7 @@ func TestAWalkTakesNoScanForEachUpload(t *testing.T) {
 	}
 	r.meta.onScan(func(meta.ScanRequest) { scans++ })
 	owners, err := NewReferences(r.meta).Owners(r.ctx, writes)
-	if err != nil || len(owners) != uploads || scans > 3 {
+	if err != nil || len(owners) != uploads || scans > directoryScans+2 {
 		t.Errorf("%d owners with %d scans: %v", len(owners), scans, err)
 	}
 	for write, owner := range owners {

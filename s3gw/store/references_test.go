@@ -109,16 +109,10 @@ func TestExtentsOfShards(t *testing.T) {
 	}
 	r.putMany(t, b, "many", row.InlineExtentsMax+1)
 	r.part(t, "open", r.upload(t, "open", Upload{}), 7, "a part", nil)
-	directory, err := refs.finder.Directory(r.ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var shards []ashlar.ShardID
 	var last ashlar.ShardID
-	for _, k := range directory {
-		for _, sl := range k.Partitions() {
-			shards, last = append(shards, sl.Shard), max(last, sl.Shard)
-		}
+	for _, pt := range b.Partitions() {
+		shards, last = append(shards, pt.Shard), max(last, pt.Shard)
 	}
 	list := func(refs *References, shards ...ashlar.ShardID) (map[string]int, error) {
 		found := map[string]int{}

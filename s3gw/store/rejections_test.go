@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -158,7 +159,10 @@ func TestFaultsAfterAMoveAreReported(t *testing.T) {
 			given := newScene(t, 1, putObject("x"))
 			for n := 3; ; n++ {
 				s, calls := given.fork(), 0
-				s.calls.before = func(call) error {
+				s.calls.before = func(c call) error {
+					if calls == 0 && bytes.Equal(c.key, gate.Key(gate.SortRenamed)) { // a walk reads these before the record
+						return nil
+					}
 					switch calls++; calls {
 					case 2: // it has read the record
 						return elsewhere(moveAway)(s)

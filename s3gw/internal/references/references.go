@@ -10,6 +10,7 @@
 package references
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -181,24 +182,24 @@ func (r *Finder) NextLayout(ctx context.Context, b *catalog.Bucket) (*catalog.Bu
 // Owners walks through the rows of all buckets and returns the owners of those writes
 // that one of them refers to.
 func (r *Finder) Owners(ctx context.Context, writes map[ashlar.WriteID]bool) (map[ashlar.WriteID]ashlar.Owner, error) {
-	buckets, err := r.Directory(ctx)
-	if err != nil {
-		return nil, err
-	}
 	found := map[ashlar.WriteID]ashlar.Owner{}
-	for id, b := range buckets {
+	err := r.EachBucket(ctx, func(b *catalog.Bucket) error {
 		see := func(ref Reference) {
 			for _, x := range ref.Extents {
 				if writes[x.Write] {
-					found[x.Write] = ashlar.Owner{Bucket: id, Key: ref.Key, Part: x.Part}
+					found[x.Write] = ashlar.Owner{Bucket: b.ID, Key: ref.Key, Part: x.Part}
 				}
 			}
 		}
 		for n := range b.Layout.Partitions {
 			if err := r.walk(ctx, b, n, see); err != nil {
-				return nil, err
+				return err
 			}
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return found, nil
 }
@@ -207,10 +208,6 @@ func (r *Finder) Owners(ctx context.Context, writes map[ashlar.WriteID]bool) (ma
 // A shard that cannot be read does not keep the others from being read. A partition counts for the
 // shards that it has left lately too, so that calls for all shards miss none that moves between them.
 func (r *Finder) Extents(ctx context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
-	buckets, err := r.Directory(ctx)
-	if err != nil {
-		return fmt.Errorf("the list of buckets cannot be read: %w", err)
-	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	wanted := map[ashlar.ShardID]bool{}
@@ -218,29 +215,26 @@ func (r *Finder) Extents(ctx context.Context, shards []ashlar.ShardID, fn func(a
 		wanted[id] = true
 	}
 	var failure error
-	failed := map[ashlar.ShardID]bool{}
-	occupied := map[ashlar.ShardID]map[row.Slot]bool{}
-	for id, b := range buckets {
+	failed, searched := map[ashlar.ShardID]bool{}, map[ashlar.ShardID]bool{}
+	occupied, began := slotFilter{}, time.Now()
+	err := r.EachBucket(ctx, func(b *catalog.Bucket) error {
 		see := func(ref Reference) {
 			if ctx.Err() != nil {
 				return
 			}
-			if err := fn(id, ref.Key, ref.Extents); err != nil {
+			if err := fn(b.ID, ref.Key, ref.Extents); err != nil {
 				stop(err)
 			}
 		}
 		for _, pt := range b.Partitions() {
-			left := slices.ContainsFunc(b.Layout.Partitions[pt.Number].Former, func(f *row.Former) bool {
-				return wanted[ashlar.ShardID(f.Shard)] && time.Since(rowconv.FromNS(f.UntilNs)) < catalog.FormerFor
-			})
-			if !wanted[pt.Shard] && !left || failed[pt.Shard] {
+			if !countsFor(wanted, b.Layout.Partitions[pt.Number], began) || failed[pt.Shard] {
 				continue
 			}
 			var err error
-			if pt.GuardID == 0 && occupied[pt.Shard] == nil {
-				occupied[pt.Shard], err = r.occupied(ctx, pt.Shard)
+			if pt.GuardID == 0 && !searched[pt.Shard] {
+				searched[pt.Shard], err = true, r.addOccupied(ctx, pt.Shard, occupied)
 			}
-			if pt.GuardID != 0 || occupied[pt.Shard][pt.Slot] {
+			if err == nil && (pt.GuardID != 0 || occupied.mayHave(pt.Shard, pt.Slot)) {
 				err = r.walk(ctx, b, pt.Number, see)
 			}
 			if ctx.Err() != nil {
@@ -250,8 +244,20 @@ func (r *Finder) Extents(ctx context.Context, shards []ashlar.ShardID, fn func(a
 				failed[pt.Shard], failure = true, fmt.Errorf("metadata shard %d cannot be read: %w", pt.Shard, err)
 			}
 		}
-	}
-	return failure
+		return nil
+	})
+	return cmp.Or(err, failure)
+}
+
+// countsFor reports whether a walk of some shards includes a partition, whose record it has read since it began.
+//
+// A record forgets a former shard after catalog.FormerFor. So a walk that has taken half of that, by its own
+// clock, includes every partition that has ever moved: it may have been on one of the shards at the start.
+func countsFor(shards map[ashlar.ShardID]bool, p *row.Partition, began time.Time) bool {
+	return shards[ashlar.ShardID(p.Shard)] || slices.ContainsFunc(p.Former, func(f *row.Former) bool {
+		left := shards[ashlar.ShardID(f.Shard)] && began.Sub(rowconv.FromNS(f.UntilNs)) < catalog.FormerFor
+		return left || time.Since(began) > catalog.FormerFor/2
+	})
 }
 
 // Bucket finds a bucket by its id, nil if there is none.
@@ -272,7 +278,11 @@ func (r *Finder) Bucket(ctx context.Context, id ashlar.BucketID) (*catalog.Bucke
 		return k, nil
 	}
 	begin := time.Now()
-	slots, err := r.Directory(ctx)
+	slots := map[ashlar.BucketID]*catalog.Bucket{}
+	err := r.EachBucket(ctx, func(b *catalog.Bucket) error {
+		slots[b.ID] = b
+		return nil
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -298,19 +308,6 @@ func (r *Finder) cached(id ashlar.BucketID) (*catalog.Bucket, bool) {
 	}
 	at, ok := r.Gone[id]
 	return nil, ok && time.Since(at) < GoneFor
-}
-
-// Directory reads all buckets.
-func (r *Finder) Directory(ctx context.Context) (map[ashlar.BucketID]*catalog.Bucket, error) {
-	all := map[ashlar.BucketID]*catalog.Bucket{}
-	err := r.Scan(ctx, 0, []byte{row.KindBucket}, func(rw meta.Row) error {
-		b, err := decodeLayout(rw)
-		if err == nil {
-			all[b.ID] = b
-		}
-		return err
-	})
-	return all, err
 }
 
 // Name returns the name of a bucket, empty if there is none of that id.

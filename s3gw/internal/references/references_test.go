@@ -138,3 +138,26 @@ func (c *counted) leftoversOf(pt metadb.Partition, key string) (found []row.Vers
 	}
 	return found
 }
+
+func TestTheFilterOfSlotsIsBoundedAndMissesNone(t *testing.T) {
+	slot := func(n int) row.Slot {
+		return row.Slot{Bucket: ashlar.BucketID{byte(n >> 18), byte(n >> 10), byte(n >> 2)}, Slot: byte(n % 4)}
+	}
+	for _, slots := range []int{1000, 300_000} {
+		f, others := slotFilter{}, 0
+		for n := range slots {
+			f.add(0, slot(n))
+		}
+		for n := range slots {
+			if !f.mayHave(0, slot(n)) {
+				t.Fatalf("slot %d is missing", n)
+			}
+			if f.mayHave(1, slot(n)) {
+				others++
+			}
+		}
+		if len(f) > filterWordsMax || others > slots/20 {
+			t.Errorf("%d slots take %d words, and %d others pass for them", slots, len(f), others)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package reseal
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 
@@ -47,35 +48,32 @@ func NewJob(c *catalog.Catalog, change Change) *Job {
 // those scans, so their partitions are then read again. It stops at the first lasting error.
 func (r *Job) Run(ctx context.Context, p Pass) error {
 	refs := references.New(r.db.Meta)
-	buckets, err := refs.Directory(ctx)
-	if err != nil {
-		return err
-	}
 	before := map[metadb.Place]bool{} // a guard is never used again, and 0 is that of a partition that has never moved
-	for _, b := range buckets {
+	err := refs.EachBucket(ctx, func(b *catalog.Bucket) error {
 		for _, pt := range b.Partitions() {
 			if pt.GuardID != 0 && !pt.Logged {
 				before[pt.Place] = true
 			}
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	if err := Each(ctx, r.db.Jobs, p.Shards, func(ctx context.Context, shard ashlar.ShardID) error { return r.Shard(ctx, shard, p) }); err != nil {
 		return err
 	}
-	if buckets, err = refs.Directory(ctx); err != nil {
-		return err
-	}
 	moved, ctx := errgroup.WithContext(ctx)
 	moved.SetLimit(movedAtOnce)
-	for _, b := range buckets {
+	err = refs.EachBucket(ctx, func(b *catalog.Bucket) error {
 		for _, pt := range b.Partitions() {
 			if pt.GuardID != 0 && !before[pt.Place] || int(pt.Shard) >= p.Shards {
 				moved.Go(func() error { return r.Partition(ctx, refs, b, pt.Number) })
 			}
 		}
-	}
-	err = moved.Wait()
-	return err
+		return nil
+	})
+	return cmp.Or(moved.Wait(), err)
 }
 
 // Shard walks one shard.
