@@ -32,19 +32,19 @@ type Finder struct {
 	// reading is held by whoever reads the directory. Others wait for it within their own deadline.
 	reading chan struct{}
 
-	mu    sync.Mutex
-	slots map[ashlar.BucketID]*catalog.Bucket
-	// read is when slots was. A shard that was started again empty does not reject an old layout.
-	read time.Time
-	// reread has the buckets that were read by name since then.
+	mu sync.Mutex
+	// reread has the buckets that were asked for lately. A record is not used for long: a shard that was
+	// started again empty does not reject an old layout.
 	reread map[ashlar.BucketID]rereadBucket
+	// locator is from the last reading of the directory, or empty.
+	locator locator
 	// Gone ids were not in the directory at that time. An id is never used again,
 	// but a backup may bring one back: this is not trusted for long.
 	Gone map[ashlar.BucketID]time.Time
 }
 
-// goneMax bounds the ids of buckets that are known to be gone, goneFor how long they
-// and layouts are: much shorter than the time between two looks at an orphan.
+// goneMax bounds the cached records, and the ids that are known to be gone. GoneFor is how long
+// they are used: much shorter than the time between two looks at an orphan.
 const (
 	goneMax = 10_000
 	GoneFor = time.Minute
@@ -156,7 +156,7 @@ func (r *Finder) walk(ctx context.Context, b *catalog.Bucket, number int, fn fun
 
 // NextLayout returns the bucket once it has another layout, nil if it is gone.
 func (r *Finder) NextLayout(ctx context.Context, b *catalog.Bucket) (*catalog.Bucket, error) {
-	c := catalog.New(metadb.New(r.Meta, nil, nil, nil))
+	c, begin := catalog.New(metadb.New(r.Meta, nil, nil, nil)), time.Now()
 	fresh, err := c.AwaitLayout(ctx, b, func(ctx context.Context, name string) (*catalog.Bucket, error) {
 		found, err := c.Read(ctx, name)
 		if err != nil || found != nil && found.ID == b.ID {
@@ -170,12 +170,7 @@ func (r *Finder) NextLayout(ctx context.Context, b *catalog.Bucket) (*catalog.Bu
 	if err != nil || fresh == nil || fresh.ID != b.ID {
 		return nil, err
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.slots != nil {
-		r.slots[b.ID] = fresh
-	}
-	delete(r.reread, b.ID)
+	r.remember(fresh, begin)
 	return fresh, nil
 }
 
@@ -277,20 +272,32 @@ func (r *Finder) Bucket(ctx context.Context, id ashlar.BucketID) (*catalog.Bucke
 	if k, ok := r.cached(id); ok {
 		return k, nil
 	}
+	if b, known, err := r.readAgain(ctx, id); known { // another lookup may just have read the directory
+		return b, err
+	}
+	return r.search(ctx, id)
+}
+
+// search reads the whole directory, which alone proves that an id without a known name is gone.
+func (r *Finder) search(ctx context.Context, id ashlar.BucketID) (found *catalog.Bucket, err error) {
+	var fresh locator
 	begin := time.Now()
-	slots := map[ashlar.BucketID]*catalog.Bucket{}
-	err := r.EachBucket(ctx, func(b *catalog.Bucket) error {
-		slots[b.ID] = b
+	err = r.EachBucket(ctx, func(b *catalog.Bucket) error {
+		if fresh.add(b); b.ID == id {
+			found = b
+		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
+	if fresh.seal(); found != nil {
+		r.remember(found, begin)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.slots, r.read, r.reread = slots, begin, nil
-	if k, ok := slots[id]; ok {
-		return k, nil
+	if r.locator = fresh; found != nil {
+		return found, nil
 	}
 	if len(r.Gone) >= goneMax || r.Gone == nil {
 		r.Gone = map[ashlar.BucketID]time.Time{}
@@ -303,8 +310,8 @@ func (r *Finder) Bucket(ctx context.Context, id ashlar.BucketID) (*catalog.Bucke
 func (r *Finder) cached(id ashlar.BucketID) (*catalog.Bucket, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if k, ok := r.slots[id]; ok {
-		return k, time.Since(r.read) < GoneFor
+	if last, ok := r.reread[id]; ok {
+		return last.b, time.Since(last.at) < GoneFor
 	}
 	at, ok := r.Gone[id]
 	return nil, ok && time.Since(at) < GoneFor

@@ -20,6 +20,7 @@ type counted struct {
 	meta.Store
 	t           *testing.T
 	gets, scans int
+	rows        int // of the scans
 }
 
 func newCounted(t *testing.T) *counted { return &counted{Store: metatest.NewModel(), t: t} }
@@ -31,7 +32,9 @@ func (c *counted) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (me
 
 func (c *counted) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
 	c.scans++
-	return c.Store.Scan(ctx, shard, req)
+	page, err := c.Store.Scan(ctx, shard, req)
+	c.rows += len(page.Rows)
+	return page, err
 }
 
 func (c *counted) put(key []byte, m row.Message) {
@@ -48,13 +51,17 @@ func (c *counted) put(key []byte, m row.Message) {
 func TestWhatIsKnownOfBucketsIsBounded(t *testing.T) {
 	unknown, named := ashlar.BucketID{1}, ashlar.BucketID{2}
 	for known, want := range map[int]int{goneMax - 1: goneMax, goneMax: 1} {
-		r := New(newCounted(t))
+		m, index := newCounted(t), &meta.Txn{ID: ashlar.RequestID(ashlar.NewID())}
+		catalog.NewIndex(nil).Update(index, row.BucketKey("b"), nil, catalog.TermsOf(&row.Bucket{Id: named[:]}))
+		if err := m.Commit(t.Context(), 0, index); err != nil {
+			t.Fatal(err)
+		}
+		r := New(m)
 		r.Gone, r.reread = map[ashlar.BucketID]time.Time{}, map[ashlar.BucketID]rereadBucket{}
 		for n := range known {
 			id := ashlar.BucketID{0, byte(n >> 8), byte(n)}
 			r.Gone[id], r.reread[id] = time.Time{}, rereadBucket{}
 		}
-		r.slots = map[ashlar.BucketID]*catalog.Bucket{named: {Name: "b"}}
 		if b, err := r.Bucket(t.Context(), named); b != nil || err != nil || len(r.reread) != want {
 			t.Errorf("%d names are kept after %d, want %d: %v, %v", len(r.reread), known, want, b, err)
 		}

@@ -19,44 +19,49 @@ type rereadBucket struct {
 	key []byte
 }
 
-// readAgain finds a bucket whose name is known or indexed, without a scan of the directory. One that is not
-// under its name is gone, unless a standby site has renamed it.
+// readAgain finds a bucket whose name is known or indexed, or that the locator has, without a scan of the
+// directory. One that is not under its name is gone, unless a standby site has renamed it.
 func (r *Finder) readAgain(ctx context.Context, id ashlar.BucketID) (b *catalog.Bucket, known bool, err error) {
 	r.mu.Lock()
-	old, last := r.slots[id], r.reread[id]
+	key := r.reread[id].key
 	r.mu.Unlock()
-	if time.Since(last.at) < GoneFor {
-		return last.b, true, nil
-	}
 	ctx, cancel := metadb.Bounded(ctx, metadb.ReadTimeout)
 	defer cancel()
-	key := last.key
-	if old != nil {
-		key = row.BucketKey(old.Name)
-	} else if key == nil {
+	if key == nil {
 		key, err = catalog.NewIndex(&job.Runner{Scan: r.Meta.Scan}).Hint(ctx, catalog.ByID+hex.EncodeToString(id[:]))
 	}
-	if key == nil {
-		return nil, err != nil, err
-	}
 	begin := time.Now()
-	if b, err = r.under(ctx, key, id); err == nil && b == nil {
-		var name string
-		if name, err = catalog.Renamed(ctx, r.get, id); name != "" {
-			key = row.BucketKey(name)
-			b, err = r.under(ctx, key, id)
+	if key != nil {
+		if b, err = r.under(ctx, key, id); b == nil && err == nil {
+			b, err = r.renamed(ctx, id)
 		}
 	}
-	if err != nil {
-		return nil, true, err
+	if b == nil && err == nil {
+		b, err = r.located(ctx, id)
 	}
+	switch {
+	case err != nil:
+		return nil, true, err
+	case b != nil:
+		r.remember(b, begin)
+	case key != nil:
+		r.cache(id, rereadBucket{nil, begin, key})
+	}
+	return b, b != nil || key != nil, nil
+}
+
+// remember caches a record that was read after a time.
+func (r *Finder) remember(b *catalog.Bucket, read time.Time) {
+	r.cache(b.ID, rereadBucket{b, read, row.BucketKey(b.Name)})
+}
+
+func (r *Finder) cache(id ashlar.BucketID, entry rereadBucket) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.reread == nil || len(r.reread) >= goneMax {
 		r.reread = map[ashlar.BucketID]rereadBucket{}
 	}
-	r.reread[id] = rereadBucket{b, begin, key}
-	return b, true, nil
+	r.reread[id] = entry
 }
 
 // under returns the bucket in a directory row, or nil unless it has this id.
