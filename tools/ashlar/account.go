@@ -125,8 +125,8 @@ A name that it would evaluate gets a leading apostrophe.
 A gateway stores its counts every minute and when it stops. With more than 2,000 buckets in use it
 waits longer, up to an hour. A crash loses the requests since then, and none is counted twice.
 Each minute, it measures up to 1,000 buckets that it has changed. A survey measures 200 buckets a
-minute, and rests for an hour after each pass. After an upgrade, an idle bucket counts from when
-the survey reaches it.`,
+minute, or as many as a pass in about a day needs, and rests for an hour after each pass. After an
+upgrade, an idle bucket counts from when the survey reaches it.`,
 		Example: "  ashlar account report --month 2026-11 --totals"}
 	cmd.Flags().StringVar(&r.Month, "month", "", "month in UTC, as `YYYY-MM` (default: the current one)")
 	cmd.Flags().BoolVar(&r.Totals, "totals", false, "one line for each account instead of each bucket")

@@ -7,18 +7,25 @@ import (
 	"time"
 
 	"ashlar/daemon/meta"
+	"ashlar/internal/parallel"
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/store/row"
 )
 
-// The survey measures surveyRows buckets in a turn, however many there are, and then rests.
-const surveyRows, surveyRest = 200, time.Hour
+const (
+	// The survey measures at least surveyRows in a turn, and more if a pass would take over surveyTurns.
+	// It rests after each pass.
+	surveyRows, surveyTurns = 200, 24 * 60
+	surveyRest              = time.Hour
+)
 
 // position is in the bucket records, and then in the histories, whose buckets may be gone.
 type position struct {
 	Next  []byte
 	Ended time.Time
+	// Rows is how many this pass has read, and RowsBefore the last one. They only set the pace. Version 4 drops them.
+	Rows, RowsBefore int `json:",omitempty"`
 }
 
 func (m *Meter) survey(ctx context.Context, t *job.Turn) error {
@@ -30,38 +37,50 @@ func (m *Meter) survey(ctx context.Context, t *job.Turn) error {
 	if mine, err := t.Hold(ctx); !mine {
 		return err
 	}
+	var failed error // one bucket must not hold up the others
+	for left := max(max(at.Rows, at.RowsBefore)/surveyTurns, surveyRows); left > 0; left -= surveyRows {
+		rows, last, err := m.nextRows(ctx, &at, min(left, surveyRows))
+		if err != nil {
+			return err
+		}
+		failed = cmp.Or(failed, parallel.Try(measuresAtOnce, len(rows), func(i int) error {
+			if err := m.surveyRow(ctx, &rows[i]); !isConflict(err) {
+				return err
+			}
+			return nil
+		}))
+		if at.Next == nil {
+			at = position{Ended: m.Now(), RowsBefore: at.Rows}
+			failed = cmp.Or(failed, m.expire(ctx))
+		}
+		value, err := json.Marshal(at)
+		if err == nil { // also after a failure, so that the next turn moves on
+			err = m.Commit(ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: key, Value: value}}})
+		}
+		if err != nil || last {
+			return cmp.Or(failed, err)
+		}
+	}
+	return failed
+}
+
+// nextRows advances a position, and reports whether the rows are the last of their kind.
+func (m *Meter) nextRows(ctx context.Context, at *position, limit int) (rows []meta.Row, last bool, err error) {
 	prefix, following := []byte{row.KindBucket}, keyOf(kindHistory, "")
 	if len(at.Next) == 0 {
 		at.Next = prefix
 	} else if at.Next[0] == row.KindUsage {
 		prefix, following = following, nil
 	}
-	page, err := m.Scan(ctx, 0, meta.ScanRequest{Start: at.Next, End: row.Successor(prefix), Limit: surveyRows})
+	page, err := m.Scan(ctx, 0, meta.ScanRequest{Start: at.Next, End: row.Successor(prefix), Limit: limit})
 	if err != nil {
-		return err
+		return nil, false, err
 	}
-	var failed error // one bucket must not hold up the others
-	for i := range page.Rows {
-		if err := m.surveyRow(ctx, &page.Rows[i]); !isConflict(err) {
-			failed = cmp.Or(failed, err)
-		}
-	}
-	if at = (position{Next: page.Next}); at.Next == nil {
+	*at = position{Next: page.Next, Rows: at.Rows + len(page.Rows), RowsBefore: at.RowsBefore}
+	if last = page.Next == nil; last {
 		at.Next = following
 	}
-	if at.Next == nil {
-		at.Ended = m.Now()
-		if err := m.expire(ctx); failed == nil {
-			failed = err
-		}
-	}
-	value, err := json.Marshal(at)
-	if err != nil {
-		return err
-	}
-	// The position is saved after a failure too, so that the next turn moves on.
-	err = m.Commit(ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: key, Value: value}}})
-	return cmp.Or(failed, err)
+	return page.Rows, last, nil
 }
 
 func (m *Meter) surveyRow(ctx context.Context, r *meta.Row) error {

@@ -2,6 +2,7 @@ package usage
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -218,6 +219,45 @@ func TestSurveyFindsWhatNobodyReported(t *testing.T) {
 			c.Error(total, err, failed)
 		}
 	})
+}
+
+func TestTheSurveyKeepsPaceWithTheBuckets(t *testing.T) {
+	const buckets = 3 * surveyRows
+	for _, pace := range []struct {
+		stored position
+		want   int64
+	}{
+		{position{RowsBefore: surveyRows}, surveyRows},
+		{position{RowsBefore: 450 * surveyTurns}, 450},
+		{position{Rows: 250 * surveyTurns}, 250}, // the first pass
+	} {
+		inCluster(t, func(c *cluster) {
+			m, key := c.gateway(), row.LeaseKey("usage position")
+			stored, _ := json.Marshal(pace.stored)
+			txn := &meta.Txn{Puts: []meta.Put{{Key: key, Value: stored}}}
+			value, _ := row.Encode(&row.Bucket{Format: row.Format, Owner: lab})
+			for i := range buckets {
+				c.size(fmt.Sprint(i)).Store(1)
+				txn.Puts = append(txn.Puts, meta.Put{Key: row.BucketKey(fmt.Sprint(i)), Value: value})
+			}
+			if err := c.commit(c.Context(), 0, txn); err != nil {
+				c.Fatal(err)
+			}
+			var at position
+			for w, turn := m.worker("usage survey", time.Minute, m.survey), 0; at.Ended.IsZero() && turn < 10; turn++ {
+				_, err := w.Round(c.Context())
+				if r, _ := m.Get(c.Context(), 0, key); err != nil || json.Unmarshal(r.Value, &at) != nil {
+					c.Fatal(err)
+				}
+				if measured := c.measured.Load(); turn == 0 && measured != pace.want {
+					c.Errorf("%+v: a turn measures %d buckets, want %d", pace.stored, measured, pace.want)
+				}
+			}
+			if total, err := m.Total(c.Context(), lab); total != buckets || at.RowsBefore != pace.stored.Rows+2*buckets {
+				c.Errorf("%+v: the pass finds %d bytes, and ends with %+v: %v", pace.stored, total, at, err)
+			}
+		})
+	}
 }
 
 func TestMetricsAreBounded(t *testing.T) {
