@@ -218,9 +218,11 @@ func (m *Mirror) create(ctx context.Context, pass gate.Pass, name string, want *
 		return err
 	}
 	// Two records must never share an id, and so their partitions.
-	if keptAs, err := catalog.Renamed(ctx, s.DB.Get, id); err != nil {
+	keptAs, err := catalog.Renamed(ctx, s.DB.Get, id)
+	if err != nil {
 		return err
-	} else if keptAs != "" {
+	}
+	if keptAs != "" {
 		if kept, err := m.active(ctx, keptAs); err != nil {
 			return err
 		} else if kept != nil && kept.ID == id {
@@ -248,7 +250,10 @@ func (m *Mirror) create(ctx context.Context, pass gate.Pass, name string, want *
 	if err != nil {
 		return err
 	}
-	txn := &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondAbsent}}, Puts: []meta.Put{{Key: key, Value: value}}, Deletes: [][]byte{catalog.RenamedKey(id)}}
+	txn := &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondAbsent}}, Puts: []meta.Put{{Key: key, Value: value}}}
+	if keptAs != "" { // a host may still know the id under that name, and would take the bucket for gone
+		txn.Puts = append(txn.Puts, meta.Put{Key: catalog.RenamedKey(id), Value: []byte(name)})
+	}
 	s.Catalog.Index.Update(txn, key, nil, catalog.TermsOf(b.Row))
 	return s.Catalog.Commit(ctx, pass, b, txn)
 }

@@ -126,6 +126,41 @@ func TestKeptCopyIsReferredToAfterASplit(t *testing.T) {
 	})
 }
 
+// A host may know a bucket only by the name of a kept copy that is long gone.
+func TestBucketThatReturnsAfterItsKeptCopyIsReferredTo(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		ctx := t.Context()
+		w.must(east.createBucket("bucket", ""))
+		east.put("bucket", "k", "content")
+		w.pair(time.Hour)
+		references := store.NewReferences(west.rows)
+		check := func(bucket string) {
+			t.Helper()
+			time.Sleep(2 * time.Minute) // only the name is remembered for so long
+			o, err := west.any().store.HeadObject(ctx, bucket, "k", "")
+			w.must(err)
+			if found, err := references.Refers(ctx, o.Bucket, "k", o.Extents); err != nil || !found[0] {
+				t.Fatalf("nothing refers to the content of %s: %v", bucket, err)
+			}
+		}
+		restore := east.snapshot()
+		east.remove("bucket", "k", "")
+		w.must(east.any().store.DeleteBucket(ctx, "bucket"))
+		w.sync()
+		kept := west.status().KeptBuckets[0]
+		check(kept)
+		west.remove(kept, "k", "")
+		w.must(west.any().store.DeleteBucket(ctx, kept))
+		east.halt()
+		restore()
+		east.start()
+		w.await("the restored site stops", func() bool { return east.status().Problem != "" })
+		east.promote(true)
+		w.sync()
+		check("bucket")
+	})
+}
+
 // A subject can have entries in two shards, so one batch can carry two of its states in any order.
 func TestOvertakenWriteReturnsWithItsSite(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, east, west *site) {
