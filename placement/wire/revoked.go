@@ -68,7 +68,7 @@ func (id *Identity) Enforce(m *topology.Map) {
 	p.revoked = m.Revoked
 	for conn, cert := range p.open {
 		if CheckRevoked(p.revoked, cert) != nil {
-			conn.below.Close() // not the TLS layer, which would wait for the peer
+			conn.NetConn().Close() // not the TLS layer, which would wait for the peer
 		}
 	}
 }
@@ -90,22 +90,13 @@ func (p *peers) add(conn *secureConn, cert *x509.Certificate) error {
 	if p.open == nil {
 		p.open = map[*secureConn]*x509.Certificate{}
 	}
-	p.open[conn], conn.peers = cert, p
-	return nil
-}
-
-// Close implements net.Conn.
-func (c *secureConn) Close() error {
-	c.forget()
-	return c.Conn.Close()
-}
-
-func (c *secureConn) forget() {
-	if p := c.peers; p != nil {
+	p.open[conn] = cert
+	conn.OnClose = func() {
 		p.Lock()
-		delete(p.open, c)
-		p.Unlock()
+		defer p.Unlock()
+		delete(p.open, conn)
 	}
+	return nil
 }
 
 func fromRevoked(all []topology.Revocation) (out []*Revocation) {

@@ -21,12 +21,9 @@ import (
 
 // Limits for setting up a connection.
 const (
-	sessionsMax       = 1024 // servers whose sessions are resumed
-	handshakeMax      = 10 * time.Second
-	rejectionLogEvery = 10 * time.Second // a rejected connection is logged at most so often
-	lostAfter         = 5 * time.Second  // without an acknowledgement a connection is gone
-	tlsHandshake      = 0x16             // the first byte of a connection with TLS
-	handshakesMax     = 1024             // at once
+	sessionsMax  = 1024            // servers whose sessions are resumed
+	lostAfter    = 5 * time.Second // without an acknowledgement a connection is gone
+	tlsHandshake = 0x16            // the first byte of a connection with TLS
 )
 
 // errNoTLS is the error for a peer that does not use TLS.
@@ -86,8 +83,7 @@ func (id *Identity) accept(raw net.Conn) (conn net.Conn, state *tls.ConnectionSt
 		}
 		_ = raw.SetDeadline(time.Time{})
 	}()
-	begun := &stream{Conn: raw}
-	first, err := begun.first()
+	begun, first, err := peek(raw)
 	if err != nil {
 		return nil, nil, err // nothing was sent: a probe of the port
 	}
@@ -97,18 +93,17 @@ func (id *Identity) accept(raw net.Conn) (conn net.Conn, state *tls.ConnectionSt
 		}
 		return nil, nil, id.logRejection(raw, errors.New("it does not use TLS, which this service requires: set tls-dir there"))
 	}
-	secure := tls.Server(begun, id.server)
+	secure := tlsServer(begun, id.server)
 	if err := secure.Handshake(); err != nil {
 		return nil, nil, id.logRejection(raw, err)
 	}
 	now := secure.ConnectionState()
-	accepted := &secureConn{Conn: secure, below: begun}
 	if !id.Renews || !ForRenewal(&now) {
-		if err := id.peers.add(accepted, now.PeerCertificates[0]); err != nil {
+		if err := id.peers.add(secure, now.PeerCertificates[0]); err != nil {
 			return nil, nil, id.logRejection(raw, err)
 		}
 	}
-	return accepted, &now, nil
+	return secure, &now, nil
 }
 
 func (id *Identity) logRejection(conn net.Conn, err error) error {
@@ -127,8 +122,7 @@ func (id *Identity) logRejection(conn net.Conn, err error) error {
 
 // begin does the client's handshake on a raw connection to addr, which it then owns.
 func (id *Identity) begin(ctx context.Context, raw net.Conn, addr string, config *tls.Config) (net.Conn, *tls.ConnectionState, error) {
-	below := &stream{Conn: raw}
-	secure := tls.Client(below, config)
+	secure := tlsClient(raw, config)
 	ctx, cancel := context.WithTimeout(ctx, handshakeMax)
 	defer cancel()
 	err := secure.HandshakeContext(ctx)
@@ -137,9 +131,8 @@ func (id *Identity) begin(ctx context.Context, raw net.Conn, addr string, config
 	}
 	if err == nil {
 		state := secure.ConnectionState()
-		conn := &secureConn{Conn: secure, below: below}
-		if err = id.peers.add(conn, state.PeerCertificates[0]); err == nil {
-			return conn, &state, nil
+		if err = id.peers.add(secure, state.PeerCertificates[0]); err == nil {
+			return secure, &state, nil
 		}
 	}
 	raw.Close()
@@ -217,8 +210,8 @@ func info(state *tls.ConnectionState) credentials.AuthInfo {
 }
 
 func (g *grpcTLS) ClientHandshake(ctx context.Context, addr string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if local, ok := raw.(*LocalConn); ok {
-		return local, info(local.state), nil
+	if c, ok := raw.(*LocalConn); ok {
+		return c, info(c.local.State()), nil
 	}
 	config := g.id.clientConfig(g.roles)
 	if g.renewal {
@@ -229,8 +222,8 @@ func (g *grpcTLS) ClientHandshake(ctx context.Context, addr string, raw net.Conn
 }
 
 func (g *grpcTLS) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if local, ok := raw.(*LocalConn); ok {
-		return local, info(local.state), nil
+	if c, ok := raw.(*LocalConn); ok {
+		return c, info(c.local.State()), nil
 	}
 	if g.id == nil {
 		return raw, nil, nil

@@ -29,8 +29,8 @@ var permittedContextKeys = map[contextKey]string{
 
 	// Who calls. net/http and gRPC hand this to a handler only through its context.
 	{"bench/internal/floor", "sessionKey"}:   "the connection of a request",
-	{"placement/wire", "connKey"}:            "the connection of a request",
-	{"placement/wire", "stateKey"}:           "the caller's certificate",
+	{"daemon/transport", "connKey"}:          "the connection of a request",
+	{"daemon/transport", "stateKey"}:         "the caller's certificate",
 	{"placement", "commandKey"}:              "the caller's audit record, from the interceptor to the handler; writes take it as an argument",
 	{"s3gw/internal/tlsgather", "gatherKey"}: "the connection of a request",
 	{"s3gw/peer", "introductionKey"}:         "the client's address, as a proxy reports it",

@@ -13,7 +13,7 @@ import (
 	"net"
 	"sync/atomic"
 
-	"ashlar/placement/wire"
+	"ashlar/daemon/transport"
 	"ashlar/s3gw/peer"
 )
 
@@ -35,7 +35,7 @@ func (l Listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return wire.NewGatherConn(conn), nil
+	return transport.NewGatherConn(conn), nil
 }
 
 type gatherKey struct{}
@@ -43,7 +43,7 @@ type gatherKey struct{}
 // ConnContext is the ConnContext of an http.Server. It includes peer.WithConn.
 func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 	if outer, ok := conn.(*tls.Conn); ok {
-		if below, ok := outer.NetConn().(*wire.GatherConn); ok {
+		if below, ok := outer.NetConn().(*transport.GatherConn); ok {
 			ctx, conn = context.WithValue(ctx, gatherKey{}, below), below
 		}
 	}
@@ -62,7 +62,7 @@ func (b *Budget) ReadAhead(request context.Context, length int64) {
 	if length < readAheadMin {
 		return
 	}
-	below, ok := request.Value(gatherKey{}).(*wire.GatherConn)
+	below, ok := request.Value(gatherKey{}).(*transport.GatherConn)
 	if !ok {
 		return
 	}
@@ -79,7 +79,7 @@ func (b *Budget) Write(request context.Context, response io.Writer, p []byte) (n
 	if len(p) <= RecordBytes {
 		return response.Write(p)
 	}
-	below, ok := request.Value(gatherKey{}).(*wire.GatherConn)
+	below, ok := request.Value(gatherKey{}).(*transport.GatherConn)
 	if !ok {
 		return response.Write(p)
 	}

@@ -1,4 +1,4 @@
-package wire
+package transport
 
 import (
 	"crypto/tls"
@@ -23,11 +23,11 @@ type LocalConn struct {
 	net.Conn
 	socket *net.UnixConn
 	state  *tls.ConnectionState
-	secure *secureConn // through which a revocation closes the socket; nil without certificates
-	window *Window     // nil if the system provides none
-	ring   *Window     // likewise
-	in     io.Reader   // the socket, or on the daemon a ringReader
-	out    pairWriter  // the socket, or on the gateway a ringWriter
+	secure *TLSConn   // through which a revocation closes the socket; nil without certificates
+	window *Window    // nil if the system provides none
+	ring   *Window    // likewise
+	in     io.Reader  // the socket, or on the daemon a ringReader
+	out    pairWriter // the socket, or on the gateway a ringWriter
 	closed atomic.Bool
 
 	gathered *block // nil unless writes are gathered
@@ -45,6 +45,9 @@ func newLocalConn(raw net.Conn) *LocalConn {
 	_ = conn.SetWriteBuffer(localSendBytes) // the default works too
 	return &LocalConn{Conn: raw, socket: conn, in: conn, out: pairConn{conn}}
 }
+
+// State returns the result of the handshake. It is nil on a gateway without certificates.
+func (c *LocalConn) State() *tls.ConnectionState { return c.state }
 
 // Read implements net.Conn.
 func (c *LocalConn) Read(p []byte) (int, error) { return c.in.Read(p) }

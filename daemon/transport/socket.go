@@ -1,15 +1,10 @@
-package wire
+package transport
 
 import (
 	"net"
 
 	"ashlar/internal/race"
 )
-
-// Nonblocking returns ln.
-//
-// Deprecated: use the listener itself.
-func Nonblocking(ln net.Listener) net.Listener { return ln }
 
 // pairConn is a connection that can write two slices at once.
 type pairConn struct{ net.Conn }

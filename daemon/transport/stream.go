@@ -1,4 +1,4 @@
-package wire
+package transport
 
 import (
 	"context"
@@ -37,14 +37,13 @@ type stream struct {
 	}
 }
 
-// first reads one byte, which Read returns again.
-func (s *stream) first() (byte, error) {
+// Peek reads one byte, and returns a connection whose Read returns it again.
+func Peek(raw net.Conn) (net.Conn, byte, error) {
 	b := make([]byte, 1)
-	if _, err := s.Conn.Read(b); err != nil {
-		return 0, err
+	if _, err := raw.Read(b); err != nil {
+		return nil, 0, err
 	}
-	s.unread = b
-	return b[0], nil
+	return &stream{Conn: raw, unread: b}, b[0], nil
 }
 
 // Read implements net.Conn.
@@ -121,19 +120,48 @@ func (s *stream) flushLocked() error {
 	return err
 }
 
-// secureConn is a connection with TLS. One goroutine writes at a time.
-type secureConn struct {
+// TLSConn is a connection with TLS. One goroutine writes at a time.
+type TLSConn struct {
 	*tls.Conn
+	// OnClose is called by each Close. Set it before the connection is used.
+	OnClose func()
+
 	below     *stream
-	peers     *peers // that track it, if any
-	gathering bool   // Gather flushes, not Write
+	gathering bool // Gather flushes, not Write
+}
+
+// TLSServer is tls.Server. The connection may be one that Peek has returned.
+func TLSServer(raw net.Conn, config *tls.Config) *TLSConn {
+	below, peeked := raw.(*stream)
+	if !peeked {
+		below = &stream{Conn: raw}
+	}
+	return &TLSConn{Conn: tls.Server(below, config), below: below}
+}
+
+// TLSClient is tls.Client.
+func TLSClient(raw net.Conn, config *tls.Config) *TLSConn {
+	below := &stream{Conn: raw}
+	return &TLSConn{Conn: tls.Client(below, config), below: below}
+}
+
+// Close implements net.Conn.
+func (c *TLSConn) Close() error {
+	c.forget()
+	return c.Conn.Close()
+}
+
+func (c *TLSConn) forget() {
+	if c.OnClose != nil {
+		c.OnClose()
+	}
 }
 
 // recordBytes is the most that TLS encrypts at once.
 const recordBytes = 16 * ashlar.KiB
 
 // Write implements net.Conn.
-func (c *secureConn) Write(p []byte) (int, error) {
+func (c *TLSConn) Write(p []byte) (int, error) {
 	if len(p) <= recordBytes || c.gathering {
 		return c.Conn.Write(p)
 	}
@@ -149,7 +177,7 @@ func (c *secureConn) Write(p []byte) (int, error) {
 // with TLS leaves in blocks of about 256 KiB, and the rest when write returns.
 func Gather(ctx context.Context, write func() error) error {
 	switch c := ctx.Value(connKey{}).(type) {
-	case *secureConn:
+	case *TLSConn:
 		return c.gather(write)
 	case *LocalConn:
 		return c.gather(write)
@@ -157,7 +185,7 @@ func Gather(ctx context.Context, write func() error) error {
 	return write()
 }
 
-func (c *secureConn) gather(write func() error) (err error) {
+func (c *TLSConn) gather(write func() error) (err error) {
 	c.below.gather()
 	c.gathering = true
 	defer func() {

@@ -1,4 +1,4 @@
-package wire
+package transport
 
 import (
 	"context"
@@ -10,6 +10,15 @@ import (
 	"time"
 )
 
+// Limits for setting up a connection.
+const (
+	// HandshakeMax bounds one handshake.
+	HandshakeMax = 10 * time.Second
+	// RejectionLogEvery is how often a listener logs a rejected connection at most.
+	RejectionLogEvery = 10 * time.Second
+	handshakesMax     = 1024 // at once
+)
+
 type (
 	stateKey struct{}
 	connKey  struct{}
@@ -18,14 +27,23 @@ type (
 // ConnContext is for http.Server. It stores the result of a connection's handshake in the context of
 // its requests, where StateOf finds it.
 func ConnContext(ctx context.Context, conn net.Conn) context.Context {
-	switch c := conn.(type) {
-	case *secureConn:
+	if c, ok := conn.(*TLSConn); ok {
 		state := c.ConnectionState()
 		return context.WithValue(context.WithValue(ctx, connKey{}, c), stateKey{}, &state)
-	case *LocalConn:
+	}
+	if c := AsLocal(conn); c != nil {
 		return context.WithValue(context.WithValue(ctx, connKey{}, c), stateKey{}, c.state)
 	}
 	return ctx
+}
+
+// AsLocal returns the LocalConn that conn is, or that its method NetConn returns. Otherwise it is nil.
+func AsLocal(conn net.Conn) *LocalConn {
+	if wrapper, ok := conn.(interface{ NetConn() net.Conn }); ok {
+		conn = wrapper.NetConn()
+	}
+	local, _ := conn.(*LocalConn)
+	return local
 }
 
 // StateOf returns the TLS state of the connection that a request came over, or nil if it is unencrypted.
@@ -34,19 +52,8 @@ func StateOf(ctx context.Context) *tls.ConnectionState {
 	return state
 }
 
-// Listen makes a listener for HTTP, whose Accept returns connections after their handshake.
-func (id *Identity) Listen(ln net.Listener) net.Listener {
-	if id == nil {
-		return ln
-	}
-	return newListener(ln, func(raw net.Conn) (net.Conn, error) {
-		conn, _, err := id.accept(raw)
-		return conn, err
-	})
-}
-
-// newListener accepts the connections that begin returns. That closes those which it rejects.
-func newListener(ln net.Listener, begin func(net.Conn) (net.Conn, error)) net.Listener {
+// Listen accepts the connections that begin returns. That closes those which it rejects.
+func Listen(ln net.Listener, begin func(net.Conn) (net.Conn, error)) net.Listener {
 	l := &listener{Listener: ln, begin: begin, begun: make(chan net.Conn), closed: make(chan struct{})}
 	go l.run() // ends when the listener is closed
 	return l
@@ -74,7 +81,7 @@ func (l *listener) run() {
 			return
 		}
 		handshakes <- struct{}{}
-		go func() { // ends within handshakeMax, or when the listener is closed
+		go func() { // ends within HandshakeMax, or when the listener is closed
 			defer func() { <-handshakes }()
 			conn, err := l.begin(raw)
 			if err != nil {

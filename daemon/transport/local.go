@@ -1,18 +1,16 @@
-package wire
+package transport
 
 import (
 	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
-	"net/url"
 	"os"
 	"os/user"
 	"strconv"
@@ -93,23 +91,20 @@ func checkPeer(conn *net.UnixConn, name string) error {
 	return checkUser(int(peer.Uid), os.Geteuid(), name, user.Lookup)
 }
 
-// localGateway stands for the certificate of a gateway that has none, so that Rules give it a
-// gateway's permissions, not those of an unauthenticated connection.
-var localGateway = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{
-	RawSubject: []byte(gatewayUser), URIs: []*url.URL{Subject{Role: RoleGateway, Name: "local"}.URL()},
-}}}
+// ServerHandshake authenticates a caller. It returns a TLSConn, or for a caller without a certificate
+// the connection to read from, and what StateOf is to report.
+type ServerHandshake func(socket net.Conn) (net.Conn, *tls.ConnectionState, error)
 
-// ListenLocal opens the Unix socket that belongs to a daemon's TCP address. It accepts only
-// gateways. Its connections are for a server with ConnContext or LocalServerOptions.
-func (id *Identity) ListenLocal(addr string, self LocalHost, log *slog.Logger) (net.Listener, error) {
+// ListenLocal opens the Unix socket that belongs to a daemon's TCP address. Its connections are LocalConns.
+func ListenLocal(addr string, self LocalHost, handshake ServerHandshake, log *slog.Logger) (net.Listener, error) {
 	ln, err := net.Listen("unix", localSocket(addr))
 	if err != nil {
 		return nil, err
 	}
-	logged := &rate.Sometimes{Interval: rejectionLogEvery}
-	return newListener(ln, func(raw net.Conn) (net.Conn, error) {
+	logged := &rate.Sometimes{Interval: RejectionLogEvery}
+	return Listen(ln, func(raw net.Conn) (net.Conn, error) {
 		conn := newLocalConn(raw)
-		err := id.acceptLocal(conn, self)
+		err := conn.accept(self, handshake)
 		if err == nil {
 			return conn, nil
 		}
@@ -121,27 +116,20 @@ func (id *Identity) ListenLocal(addr string, self LocalHost, log *slog.Logger) (
 	}), nil
 }
 
-func (id *Identity) acceptLocal(c *LocalConn, self LocalHost) (err error) {
+func (c *LocalConn) accept(self LocalHost, handshake ServerHandshake) error {
 	if err := checkPeer(c.socket, gatewayUser); err != nil {
 		return err
 	}
-	begun := c.Conn
-	if id != nil {
-		if begun, c.state, err = id.accept(c.socket); err != nil {
-			return err
-		}
-	}
-	_ = c.SetDeadline(time.Now().Add(handshakeMax)) // on a closed connection the next read fails too
-	if c.state == nil {
-		c.state, err = localGateway, expect(begun, localGo)
-	} else {
-		c.secure = begun.(*secureConn)
-		if who, _ := callerOf(c.state); who.Role != RoleGateway {
-			err = fmt.Errorf("the Unix socket is for gateways, and the caller's certificate is %s", who)
-		}
-	}
+	begun, state, err := handshake(c.socket)
 	if err != nil {
 		return err
+	}
+	c.state = state
+	_ = c.SetDeadline(time.Now().Add(HandshakeMax)) // on a closed connection the next read fails too
+	if c.secure, _ = begun.(*TLSConn); c.secure == nil {
+		if err := expect(begun, localGo); err != nil {
+			return err
+		}
 	}
 	if _, err := begun.Write(self.greeting()); err != nil {
 		return err
@@ -168,9 +156,12 @@ func expect(r io.Reader, want ...byte) error {
 	return nil
 }
 
+// ClientHandshake authenticates a daemon.
+type ClientHandshake func(socket net.Conn) (*TLSConn, error)
+
 // DialLocal connects a gateway to the Unix socket of the daemon that has the TCP address. The error
-// is ECONNREFUSED if this server has no such socket. Client and Credentials pass the connection on.
-func (id *Identity) DialLocal(ctx context.Context, addr string, want LocalHost) (*LocalConn, error) {
+// is ECONNREFUSED if this server has no such socket. The handshake is nil without certificates.
+func DialLocal(ctx context.Context, addr string, want LocalHost, handshake ClientHandshake) (*LocalConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, localBeginMax)
 	defer cancel()
 	raw, err := (&net.Dialer{}).DialContext(ctx, "unix", localSocket(addr))
@@ -179,7 +170,7 @@ func (id *Identity) DialLocal(ctx context.Context, addr string, want LocalHost) 
 	}
 	conn := newLocalConn(raw)
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
-	if err = id.beginLocal(conn, want); !stop() {
+	if err = conn.begin(want, handshake); !stop() {
 		err = context.Cause(ctx)
 	}
 	if err != nil {
@@ -189,20 +180,16 @@ func (id *Identity) DialLocal(ctx context.Context, addr string, want LocalHost) 
 	return conn, nil
 }
 
-func (id *Identity) beginLocal(c *LocalConn, want LocalHost) (err error) {
+func (c *LocalConn) begin(want LocalHost, handshake ClientHandshake) (err error) {
 	if err := checkPeer(c.socket, daemonUser); err != nil {
 		return err
 	}
 	begun := c.Conn
-	if id == nil {
+	if handshake == nil {
 		_, err = begun.Write([]byte{localGo})
-	} else {
-		below := &stream{Conn: c.socket}
-		c.secure = &secureConn{Conn: tls.Client(below, id.clientConfig([]Role{RoleStorage})), below: below}
-		if begun, err = c.secure, c.secure.Handshake(); err == nil {
-			state := c.secure.ConnectionState()
-			c.state, err = &state, id.peers.add(c.secure, state.PeerCertificates[0])
-		}
+	} else if c.secure, err = handshake(c.socket); err == nil {
+		state := c.secure.ConnectionState()
+		begun, c.state = c.secure, &state
 	}
 	if err == nil {
 		err = expect(begun, want.greeting()...)
