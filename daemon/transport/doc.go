@@ -1,8 +1,14 @@
-// Package transport has the connections that carry object data between Ashlar's processes: TLS that
-// moves many records with one system call, and the Unix socket with shared memory between a gateway
-// and the daemon on its server.
+// Package transport carries calls and their object data between Ashlar's processes. A caller uses a
+// Link, and a host receives each call as an Incoming or in a PipeHandler. The Link chooses the carrier:
 //
-// It knows nothing of pieces, disks or the cluster map, and does not decide who may connect: package
-// placement/wire passes in the handshakes. It would be below an internal folder if that package did not
-// have to keep the names that version 4 released there.
+//	pipe     payloads of up to PipeBytesMax; many calls share one connection      pipe*.go
+//	HTTP     all others, and any call while there is no pipe                      http*.go, frame.go, pool.go
+//	window   the result of a Fetch on a Unix socket, in shared memory             window.go, borrow.go
+//
+// Below them is TCP, TCP with TLS (stream.go), or the Unix socket between a gateway and the daemon on
+// its server (local.go). conformance_test.go has what every carrier must do.
+//
+// The package knows nothing of pieces, disks or the cluster map. Package daemon/wire defines the calls,
+// and package placement/wire decides who may connect. It would be below an internal folder if that
+// package did not have to keep the names that version 4 released there.
 package transport

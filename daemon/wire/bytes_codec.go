@@ -92,15 +92,6 @@ func list[T any](c *codec, v *[]T, min int, one func(*T)) {
 	}
 }
 
-// timeout travels as what is left of the caller's deadline; 0 is none.
-func (c *codec) timeout(d *time.Duration) {
-	ms := uint64(max(0, *d/time.Millisecond))
-	c.uint(&ms)
-	if c.reading {
-		*d = time.Duration(min(ms, uint64(24*time.Hour/time.Millisecond))) * time.Millisecond
-	}
-}
-
 func (c *codec) time(t *time.Time) {
 	ns := uint64(0)
 	if !t.IsZero() {
@@ -183,11 +174,10 @@ func (c *codec) readRequest(r *ReadRequest) {
 // message is the request of one call, as its codec function.
 type message func(*codec)
 
-// encode returns the length and the request, with room for extra bytes behind.
-func encode(m message, extra int) []byte {
-	c := &codec{b: make([]byte, 4, 256+extra)}
+// encode returns the arguments of a call, or its result.
+func encode(m message) []byte {
+	c := &codec{b: make([]byte, 0, 256)}
 	m(c)
-	binary.LittleEndian.PutUint32(c.b, uint32(len(c.b)-4))
 	return c.b
 }
 

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/http"
 	"sync/atomic"
 	"testing"
 
 	"ashlar"
+	"ashlar/daemon/buffer"
 )
 
 // traffic counts what a BytesConn does with its sockets.
@@ -26,29 +26,26 @@ func (c countedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func trafficOf(c BytesConn) *traffic {
-	seen, b := &traffic{}, c.(*bytesConn)
-	for _, transport := range []*http.Transport{b.calls, b.streams} {
-		dial := transport.DialContext
-		transport.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := dial(ctx, network, addr)
-			if err != nil {
-				return nil, err
-			}
-			seen.dials.Add(1)
-			return bulkConn{countedConn{conn, &seen.writes}}, nil
+func serveCounted(t *testing.T, r *recorder) (BytesConn, *traffic) {
+	seen := &traffic{}
+	c := DialPeer(listen(t, r), Peer{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+		conn, err := DialTCP(ctx, addr)
+		if err != nil {
+			return nil, err
 		}
-	}
-	return seen
+		seen.dials.Add(1)
+		return countedConn{conn, &seen.writes}, nil
+	}})
+	t.Cleanup(func() { c.Close() })
+	return c, seen
 }
 
 // Who decrypts knows the length, and stops at the last byte without asking for io.EOF.
 func TestReadToTheLastByteKeepsTheConnection(t *testing.T) {
 	const reads = 20
-	for _, n := range []int{1, 4112, frameBytes, 300_000} {
+	for _, n := range []int{1, 4112, BriefBytesMax, 300_000} {
 		r := &recorder{body: randomBytes(n, 1)}
-		c := serve(t, r)
-		seen := trafficOf(c)
+		c, seen := serveCounted(t, r)
 		for range reads {
 			body, err := c.ReadStripes(t.Context(), ReadRequest{Length: uint64(n)})
 			if err != nil {
@@ -68,8 +65,7 @@ func TestReadToTheLastByteKeepsTheConnection(t *testing.T) {
 
 func TestShortRequestIsOneWrite(t *testing.T) {
 	data := randomBytes(4112, 2)
-	c := serve(t, &recorder{data: data})
-	seen := trafficOf(c)
+	c, seen := serveCounted(t, &recorder{data: data})
 	for name, call := range map[string]func() error{
 		callPut: func() error { return c.PutPiece(t.Context(), aPiece(data)) },
 		callGet: func() error { return c.GetPiece(t.Context(), PieceRange{}, make([]byte, len(data))) },
@@ -88,8 +84,8 @@ func TestShortRequestIsOneWrite(t *testing.T) {
 }
 
 func TestShortBodyThatEndsBadlyIsNotSent(t *testing.T) {
-	c := serve(t, &recorder{})
-	seen, digest := trafficOf(c), errors.New("digest differs")
+	c, seen := serveCounted(t, &recorder{})
+	digest := errors.New("digest differs")
 	write := func(n int, end error) error {
 		_, err := c.WriteStripes(t.Context(), WriteRequest{Bytes: 100}, io.MultiReader(bytes.NewReader(make([]byte, n)), failing{end}))
 		return err
@@ -106,5 +102,24 @@ func TestShortBodyThatEndsBadlyIsNotSent(t *testing.T) {
 	}
 	if n := seen.writes.Load(); n != 0 {
 		t.Errorf("%d writes", n)
+	}
+}
+
+func BenchmarkGetSmallPiece(b *testing.B) {
+	r := &recorder{data: make([]byte, 4112)}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		b.Fatal(err)
+	}
+	server := NewBytesServer(BytesConfig{Pieces: r, Stripes: r, Memory: buffer.NewPool().Share(ashlar.MiB)})
+	go server.Serve(l)
+	defer server.Close()
+	c := DialBytes(l.Addr().String())
+	defer c.Close()
+	dst := make([]byte, len(r.data))
+	for b.Loop() {
+		if err := c.GetPiece(b.Context(), PieceRange{}, dst); err != nil {
+			b.Fatal(err)
+		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/buffer"
+	"ashlar/daemon/transport"
 )
 
 // recorder is a test double behind the server: it remembers what arrived and
@@ -170,7 +171,7 @@ func aPiece(data []byte) *Piece {
 		PieceID: PieceID{Stripe: ashlar.StripeID{1, 2, 15: 9}, Index: 11}, Disk: ashlar.DiskID{3, 15: 4}, Epoch: 1 << 40,
 		Group: 4095, Code: ashlar.Code{K: 8, M: 4}, StripeBytes: 16 << 20,
 		Owner:   ashlar.Owner{Bucket: ashlar.BucketID{5}, Key: "a/\x00ü" + strings.Repeat("k", 1000), Part: 10000, Offset: 1 << 42},
-		Written: time.Unix(1700000000, 123456789), Data: data, Sum: sumOf(data),
+		Written: time.Unix(1700000000, 123456789), Data: data, Sum: transport.Sum(data),
 	}
 }
 
@@ -239,7 +240,7 @@ func TestBodiesTravel(t *testing.T) {
 	r := &recorder{}
 	c := serve(t, r)
 	misled := serve(t, &recorder{}) // a server may still note a call that its client has given up
-	for _, n := range []int{0, 1, frameBytes, frameBytes + 1, 3_000_000} {
+	for _, n := range []int{0, 1, BriefBytesMax, BriefBytesMax + 1, 3_000_000} {
 		data := randomBytes(n, 2)
 		var ext ashlar.Extent
 		for _, announced := range []int64{-1, int64(n)} {
@@ -530,10 +531,10 @@ func (s *slowPieces) PutPiece(ctx context.Context, _ *Piece) error {
 }
 
 func FuzzDecodeRequests(f *testing.F) {
-	f.Add(encode(func(c *codec) { c.piece(aPiece(nil)) }, 0)[4:])
+	f.Add(encode(func(c *codec) { c.piece(aPiece(nil)) }))
 	f.Add(encode(func(c *codec) {
 		c.readRequest(&ReadRequest{Key: "k", Extents: []ashlar.Extent{anExtent(1), anExtent(2)}, Length: 3})
-	}, 0)[4:])
+	}))
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var p Piece
@@ -547,31 +548,13 @@ func FuzzDecodeRequests(f *testing.F) {
 			if decode("fuzz", b, m) != nil {
 				continue
 			}
-			again := encode(m, 0)[4:] // what was understood is written as it was meant
+			again := encode(m) // what was understood is written as it was meant
 			if err := decode("fuzz", again, m); err != nil {
 				t.Fatal(err)
 			}
-			if !bytes.Equal(encode(m, 0)[4:], again) {
+			if !bytes.Equal(encode(m), again) {
 				t.Fatal("not stable")
 			}
-		}
-	})
-}
-
-func FuzzFrames(f *testing.F) {
-	var b bytes.Buffer
-	w := frameWriter{w: &b}
-	w.Write([]byte("hello"))
-	w.end(nil)
-	f.Add(b.Bytes())
-	f.Fuzz(func(t *testing.T, b []byte) {
-		r := &frameReader{r: bytes.NewReader(b), op: "fuzz"}
-		got, err := io.ReadAll(r)
-		if len(got) > len(b) {
-			t.Fatal("bytes out of nothing")
-		}
-		if err == nil && !bytes.Contains(b, make([]byte, frameHeader)) {
-			t.Fatal("an end without an end frame")
 		}
 	})
 }

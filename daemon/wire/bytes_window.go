@@ -2,28 +2,16 @@ package wire
 
 import (
 	"context"
-	"errors"
-	"net/http"
-	"strconv"
 
 	"ashlar"
 	"ashlar/daemon/buffer"
-	secure "ashlar/placement/wire"
+	"ashlar/daemon/transport"
 )
 
-// On a Unix socket, a host reads a long piece into the connection's secure.Window, and the gateway
-// uses it there or copies it. The response has windowHeader, and a body of one byte; the connection
-// takes no other call until the gateway is done. There is no sum: the bytes cross no network.
+// On a Unix socket, a host reads a long piece straight into the connection's transport.Window.
 const (
-	// windowHeader has the bytes of all windows that the gateway may hold at its clients' pace.
-	windowHeader = "Ashlar-Window"
 	// windowMin is the length from which a piece is worth a window.
 	windowMin = 64 * ashlar.KiB
-	// borrowMin is the length from which a saved copy is worth holding a connection.
-	borrowMin = 256 * ashlar.KiB
-	// borrowsMin is how many pieces must fit the limit in windowHeader for any to be borrowed. Otherwise a few
-	// streams would force the others onto the socket.
-	borrowsMin = 24
 	// windowsSpare is the memory that idle windows always leave to other calls: the longest record.
 	windowsSpare = 32 * ashlar.MiB
 )
@@ -51,7 +39,7 @@ func (h *bytesHandler) serveInWindow(ctx context.Context, in *incoming, n int, r
 	if n < windowMin {
 		return false, nil
 	}
-	window := secure.WindowOf(ctx)
+	window := transport.WindowOf(ctx)
 	if window == nil {
 		return false, nil
 	}
@@ -63,36 +51,5 @@ func (h *bytesHandler) serveInWindow(ctx context.Context, in *incoming, n int, r
 	if err := read(ctx, dst[:n]); err != nil {
 		return true, err
 	}
-	in.w.Header().Set(windowHeader, strconv.FormatInt(h.windowsMax()*3/4, 10))
-	return true, in.ok([]byte{0})
-}
-
-var errNoWindow = errors.New("the response names shared memory that the connection does not have")
-
-// takeFromWindow fills dst from a response that has windowHeader, or lends the window to into.
-func takeFromWindow(resp *http.Response, dst []byte, into *buffer.Buf) error {
-	body, ok := resp.Body.(*inlineBody)
-	if !ok || body.conn.local == nil || resp.ContentLength != 1 {
-		return errNoWindow
-	}
-	t, conn := body.t, body.conn
-	window := conn.local.Window()
-	if window == nil {
-		return errNoWindow
-	}
-	conn.windowBytes = max(conn.windowBytes, int64(len(dst)))
-	bytes, held := window.Bytes(len(dst)), conn.windowBytes
-	free, err := body.drainAndHold()
-	inUse := t.windowsHeld.Add(held)
-	giveBack := func() { t.windowsHeld.Add(-held); window.Release(); free() }
-	limit, _ := strconv.ParseInt(resp.Header.Get(windowHeader), 10, 64) // without one, nothing is lent
-	if err == nil && into != nil && len(bytes) >= borrowMin && borrowsMin*int64(len(bytes)) <= limit && inUse <= limit {
-		into.Borrow(bytes, giveBack)
-		return nil
-	}
-	defer giveBack()
-	if copy(dst, bytes) < len(dst) {
-		return errNoWindow
-	}
-	return err
+	return true, in.RespondInWindow(h.windowsMax() * 3 / 4)
 }

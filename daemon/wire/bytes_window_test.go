@@ -29,7 +29,16 @@ func (s *pieceSource) ReadPiece(_ context.Context, r PieceRead, dst []byte) erro
 	return nil
 }
 
-func serveLocally(t *testing.T, source Stripes, memory *buffer.Share) *bytesConn {
+// borrowMin is the length from which package transport lends a window.
+const borrowMin = 256 * ashlar.KiB
+
+// localBytesConn remembers the connections that it has opened.
+type localBytesConn struct {
+	*bytesConn
+	opened []*secure.LocalConn
+}
+
+func serveLocally(t *testing.T, source Stripes, memory *buffer.Share) *localBytesConn {
 	port, err := net.Listen("tcp", "127.0.0.1:0") // makes the socket's name unique
 	if err != nil {
 		t.Fatal(err)
@@ -41,14 +50,17 @@ func serveLocally(t *testing.T, source Stripes, memory *buffer.Share) *bytesConn
 	}
 	server := NewBytesServer(BytesConfig{Stripes: source, Memory: memory})
 	go server.Serve(ln)
-	c := DialPeer(port.Addr().String(), Peer{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-		return id.DialLocal(ctx, addr, secure.LocalHost{})
-	}})
+	c := &localBytesConn{}
+	c.bytesConn = newBytesConn(Peer{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+		conn, err := id.DialLocal(ctx, addr, secure.LocalHost{})
+		c.opened = append(c.opened, conn)
+		return conn, err
+	}}.host(port.Addr().String()))
 	t.Cleanup(func() { c.Close(); server.Close(); port.Close() })
-	return c.(*bytesConn)
+	return c
 }
 
-func checkPiece(t *testing.T, c *bytesConn, index uint8, n int) {
+func checkPiece(t *testing.T, c *localBytesConn, index uint8, n int) {
 	t.Helper()
 	dst := make([]byte, n)
 	if err := c.ReadPiece(t.Context(), PieceRead{Index: index}, dst); err != nil || bytes.Count(dst, []byte{index}) != n {
@@ -96,7 +108,7 @@ func TestAbandonedReadLandsInNoOtherWindow(t *testing.T) {
 	awaitUsed(t, memory, 2*ashlar.MiB)
 	close(source.late)
 	<-source.landed
-	window := c.shortCalls.idle[0].local.Window()
+	window := c.opened[1].Window()
 	defer window.Release()
 	if bytes.IndexByte(abandoned, 1) >= 0 || bytes.Count(window.Bytes(ashlar.MiB), []byte{2}) != ashlar.MiB {
 		t.Error("the late read changed memory that is used for something else")
@@ -144,17 +156,15 @@ func TestBorrowedPiecesStayUntilTheyAreReleased(t *testing.T) {
 				t.Errorf("piece %d: borrowed %v, want three quarters of the windows", i+1, borrowed)
 			}
 		}
-		if n := len(c.shortCalls.slots); n != 0 {
-			t.Errorf("borrowed pieces count as %d calls", n)
-		}
 		release()
 		awaitUsed(t, memory, 25*borrowMin)
 	}
-	conn := c.shortCalls.idle[len(c.shortCalls.idle)-1]
 	if read(borrowMin-1) || !read(borrowMin) || read(2*borrowMin) {
 		t.Error("the wrong lengths are borrowed")
 	}
-	conn.Close() // as a revocation does
+	for _, conn := range c.opened {
+		conn.Close() // as a revocation does
+	}
 	c.Close()
 	awaitUsed(t, memory, 0)
 	release()

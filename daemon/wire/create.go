@@ -146,11 +146,10 @@ func (h *bytesHandler) create(in *incoming) error {
 	}
 	var p NewPiece
 	var n uint32
-	ctx, cancel, err := in.request(func(c *codec) { c.newPiece(&p); integer(c, &n) })
+	ctx, err := in.request(func(c *codec) { c.newPiece(&p); integer(c, &n) })
 	if err != nil {
 		return err
 	}
-	defer cancel()
 	memory := h.cfg.Memory
 	if p.Route != RouteLocal {
 		memory = cmp.Or(h.cfg.Relays, memory)

@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/buffer"
+	"ashlar/daemon/transport"
 )
 
 type creatingServer struct {
@@ -43,7 +44,7 @@ func TestDirectWritesTravel(t *testing.T) {
 	host, data, written := conn.(PieceCreator), randomBytes(300_000, 1), time.Unix(5, 6)
 	grant := *NewGrant(ashlar.BucketID{1}, "k", anExtent(1<<30))
 	grant.Began = time.Unix(0, grant.Began.UnixNano())
-	p := &NewPiece{Grant: grant, Stripe: 3, Index: 5, Route: RouteToDisk, Disk: ashlar.DiskID{2}, Epoch: 9, Written: written, Data: data, Sum: sumOf(data)}
+	p := &NewPiece{Grant: grant, Stripe: 3, Index: 5, Route: RouteToDisk, Disk: ashlar.DiskID{2}, Epoch: 9, Written: written, Data: data, Sum: transport.Sum(data)}
 	if err := host.CreatePiece(t.Context(), p); err != nil || !reflect.DeepEqual(<-s.got, p) || !grant.Valid() {
 		t.Errorf("another piece arrived, or %v", err)
 	}

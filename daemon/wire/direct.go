@@ -6,6 +6,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/buffer"
+	"ashlar/daemon/transport"
 )
 
 // PieceRead asks for bytes of one piece of an object. Unlike a PieceRange it names the object
@@ -48,7 +49,11 @@ func (c *codec) pieceRead(r *PieceRead) {
 
 // ReadPiece implements PieceReader.
 func (b *bytesConn) ReadPiece(ctx context.Context, r PieceRead, dst []byte) error {
-	return b.fetchAnyWay(ctx, packetReadPiece, func(c *codec) { c.pieceRead(&r) }, dst, r.Into)
+	var borrow transport.Borrow
+	if r.Into != nil {
+		borrow = r.Into.Borrow
+	}
+	return b.fetch(ctx, callDirect, func(c *codec) { c.pieceRead(&r) }, dst, borrow)
 }
 
 func (cfg *BytesConfig) pieceReader() (PieceReader, error) {

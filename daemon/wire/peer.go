@@ -2,24 +2,16 @@ package wire
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net"
-	"sync/atomic"
 	"time"
 
-	"ashlar"
+	"ashlar/daemon/transport"
 	secure "ashlar/placement/wire"
 )
 
 const (
-	// lookEvery is how often a stream checks its progress. One that has made none for goneAfter ends if the map
-	// has its host down.
-	lookEvery = time.Second
-	goneAfter = 2 * time.Second
-	// A call lags if it took longer than lagMin and moved less than lagRate bytes a second.
-	lagMin  = 2 * time.Second
-	lagRate = ashlar.MiB
+	dialMax       = 2 * time.Second // to connect
+	keepAliveEach = 15 * time.Second
 )
 
 // Peer is what is known of the host at the other end of a BytesConn. All may be nil.
@@ -54,46 +46,7 @@ func (p Peer) connect(ctx context.Context, addr string) (net.Conn, error) {
 	return p.Identity.Client(ctx, conn, addr, secure.RoleStorage)
 }
 
-func (p Peer) down() bool { return p.Down != nil && p.Down() }
-
-// seen reports a call to Seen. It counts as late if it took long, and its size does not explain that.
-func (p Peer) seen(took time.Duration, bytes int64, err error) {
-	lags := took > lagMin && took.Seconds() > float64(bytes)/float64(lagRate)
-	if p.Seen == nil || errors.Is(err, context.Canceled) && !lags {
-		return // a call that its caller has cancelled says nothing about the host
-	}
-	p.Seen(err == nil && !lags)
-}
-
-// seenCall is seen for a call to a disk. Background work waits there behind clients, so that only
-// its failures say something about the host.
-func (p Peer) seenCall(ctx context.Context, took time.Duration, bytes int64, err error) {
-	waited := took > lagMin && (err == nil || errors.Is(err, context.Canceled))
-	if !waited || ashlar.IOClassOf(ctx) == ashlar.IOClient {
-		p.seen(took, bytes, err)
-	}
-}
-
-// watch cancels the context when tick was not called for stallMax, and soon if the map has
-// the host down.
-func (p Peer) watch(ctx context.Context) (_ context.Context, tick func(), stop context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	start := time.Now()
-	var moved atomic.Int64
-	var timer atomic.Pointer[time.Timer]
-	look := func() {
-		still := time.Since(start) - time.Duration(moved.Load())
-		switch {
-		case still >= stallMax:
-			cancel(ashlar.E("wire: stream", "", ashlar.Unavailable, fmt.Errorf("no byte moved for %v", stallMax)))
-		case still >= goneAfter && p.down():
-			cancel(ashlar.E("wire: stream", "", ashlar.Unavailable, errors.New("the host is down")))
-		case ctx.Err() == nil:
-			timer.Load().Reset(lookEvery)
-		}
-	}
-	t := time.AfterFunc(time.Hour, look)
-	timer.Store(t)
-	t.Reset(lookEvery)
-	return ctx, func() { moved.Store(int64(time.Since(start))) }, func() { cancel(nil); t.Stop() }
+func (p Peer) host(addr string) transport.Host {
+	dial := func(ctx context.Context) (net.Conn, error) { return p.connect(ctx, addr) }
+	return transport.Host{Addr: addr, Dial: dial, Down: p.Down, Seen: p.Seen, Explain: p.Identity.Explain}
 }

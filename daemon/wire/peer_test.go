@@ -44,20 +44,3 @@ func TestStreamsToAHostThatIsDownEnd(t *testing.T) {
 		t.Errorf("%d calls seen to go wrong, want 2", bad.Load())
 	}
 }
-
-func TestWaitingForADiskIsNoSlowLink(t *testing.T) {
-	var bad int
-	p := Peer{Seen: func(timely bool) {
-		if !timely {
-			bad++
-		}
-	}}
-	repair := ashlar.WithIOClass(t.Context(), ashlar.IORepair)
-	if p.seenCall(repair, 2*lagMin, 4096, nil); bad != 0 {
-		t.Error("a repair that waited behind clients counts against the host")
-	}
-	p.seenCall(repair, 2*lagMin, 4096, errTorn)
-	if p.seenCall(t.Context(), 2*lagMin, 4096, nil); bad != 2 {
-		t.Errorf("of a failed repair and a late client, %d count against the host", bad)
-	}
-}

@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -9,11 +8,11 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"path"
 	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -22,6 +21,7 @@ import (
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/daemon/transport"
 	secure "ashlar/placement/wire"
 )
 
@@ -37,6 +37,9 @@ type pipedHost struct {
 	released atomic.Bool // nothing hangs any more
 	class    atomic.Int32
 }
+
+// pipeCallsMax is how many calls package transport lets wait in one pipe.
+const pipeCallsMax = 512
 
 var hungDisk = ashlar.DiskID{'h'}
 
@@ -92,7 +95,7 @@ func startPiped(t *testing.T, how pipeSetup) (*pipedHost, *bytesConn, ShardsConn
 	web := NewBytesServer(BytesConfig{Pieces: h, Stripes: h, Memory: buffer.NewPool().Share(8 * ashlar.MiB), Pipes: h.pipes})
 	inner := web.Handler
 	web.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != bytesPath+callPipe {
+		if path.Base(r.URL.Path) != transport.PipeCall {
 			h.other.Add(1)
 		}
 		inner.ServeHTTP(w, r)
@@ -128,12 +131,18 @@ func startPiped(t *testing.T, how pipeSetup) (*pipedHost, *bytesConn, ShardsConn
 	}
 	t.Cleanup(func() { conn.Close(); shards.Close(); web.Close(); rpc.Stop() })
 	b := conn.(*bytesConn)
-	for end := time.Now().Add(time.Minute); how != toOlder && b.pipes.pipe(0) == nil; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(time.Minute); how != toOlder && sendMalformed(t.Context(), b, packetCommit) == transport.ErrNoPipe; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("no pipe opens")
 		}
 	}
 	return h, b, shards
+}
+
+// sendMalformed makes a call in the pipe that reaches neither disks nor rows.
+func sendMalformed(ctx context.Context, b *bytesConn, kind transport.PacketType) error {
+	_, err := b.link.Send(ctx, transport.Call{Packet: kind, PipeOnly: true, Args: []byte{0xff}}, nil, 0)
+	return err
 }
 
 func putRow(key string) *meta.Txn {
@@ -152,7 +161,7 @@ func TestShortCallsShareAPipe(t *testing.T) {
 		how    pipeSetup
 		bytes  int
 		others int32
-	}{{asHost, 0, 0}, {asHost, 4112, 0}, {asHost, pipeBytesMax, 0}, {asHost, pipeBytesMax + 1, 5}, {toOlder, 4112, 7}} {
+	}{{asHost, 0, 0}, {asHost, 4112, 0}, {asHost, transport.PipeBytesMax, 0}, {asHost, transport.PipeBytesMax + 1, 5}, {toOlder, 4112, 7}} {
 		h, b, shards := startPiped(t, c.how)
 		ctx, data := ashlar.WithIOClass(t.Context(), ashlar.IORepair), randomBytes(c.bytes, 1)
 		piece, got, direct := aPiece(data), make([]byte, c.bytes), make([]byte, c.bytes)
@@ -183,7 +192,7 @@ func TestShortCallsShareAPipe(t *testing.T) {
 
 func TestWriteRequestTravelsWholeThroughAPipe(t *testing.T) {
 	if n := reflect.TypeFor[WriteRequest]().NumField(); n != 9 {
-		t.Errorf("WriteRequest has %d fields: wholeWriteRequest needs a new packet type for more", n)
+		t.Errorf("WriteRequest has %d fields: writeOptions needs a new packet type for more", n)
 	}
 }
 
@@ -209,15 +218,12 @@ func TestPipeReportsFailures(t *testing.T) {
 			t.Errorf("call %d: %v, want %v", i, c.err, c.want)
 		}
 	}
-	p := b.pipes.pipe(0)
 	for kind := packetGetRow; int(kind) < len(pipeCalls); kind++ {
-		request := newRequest(ctx)
-		request.raw([]byte{0xff})
-		if response, err := p.exchange(ctx, kind, request); err != nil || !ashlar.Is(p.failureIn(kind, response), ashlar.Invalid) {
-			t.Errorf("%s with malformed arguments: %v, %v", pipeCalls[kind].name, response, err)
+		if err := sendMalformed(ctx, b, kind); !ashlar.Is(err, ashlar.Invalid) {
+			t.Errorf("%s with malformed arguments: %v", pipeCalls[kind].name, err)
 		}
 	}
-	if _, err := p.exchange(ctx, 200, newRequest(ctx)); err != errNoPipe {
+	if err := sendMalformed(ctx, b, 200); err != transport.ErrNoPipe {
 		t.Errorf("a call of a later release: %v", err)
 	}
 	if h.other.Load() != 0 {
@@ -282,50 +288,6 @@ func TestLostPipeRepeatsReadsButNoCommit(t *testing.T) {
 	}
 }
 
-// A stopping host fails its calls with any kind of error. Their callers must try another host.
-func TestEndingPipeSendsNoResponse(t *testing.T) {
-	for name, end := range map[string]func(*servedPipe){
-		"the server is closed": func(p *servedPipe) { p.cfg.Pipes.Close() },
-		"the pipe ends":        func(p *servedPipe) { go p.end() },
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			h := &pipedHost{hung: make(chan context.Context, 1)}
-			near, far := net.Pipe()
-			conn := slowToClose{far, make(chan struct{})}
-			p := &servedPipe{cfg: &BytesConfig{Pieces: h, Pipes: NewPipeServer(h)}, out: newOutbox(conn), slots: make(chan struct{}, 1)}
-			p.mu.calls = map[uint32]context.CancelFunc{}
-			request := newRequest(t.Context())
-			request.pieceRange(&PieceRange{Disk: hungDisk})
-			request.uint(new(uint64))
-			request.seal(1, packetGetPiece)
-			p.start(request)
-			<-h.hung
-			end(p)
-			_ = near.SetReadDeadline(time.Now().Add(2 * callMax))
-			if response, err := readPacket(near, textBytesMax); err == nil {
-				t.Errorf("%s: the caller got %q", name, response.body())
-			}
-			if len(p.slots) > 0 {
-				t.Errorf("%s: the call still runs", name)
-			}
-			close(conn.may)
-			p.end()
-			p.cfg.Pipes.Close()
-		})
-	}
-}
-
-// slowToClose is like TLS to a peer that does not read.
-type slowToClose struct {
-	net.Conn
-	may chan struct{}
-}
-
-func (c slowToClose) Close() error {
-	<-c.may
-	return c.Conn.Close()
-}
-
 // The Unix socket gives its callers the role of a gateway.
 func TestPipeKeepsTheRoles(t *testing.T) {
 	h, b, shards := startPiped(t, asGateway)
@@ -338,64 +300,4 @@ func TestPipeKeepsTheRoles(t *testing.T) {
 	if err := errors.Join(b.ReadPiece(ctx, PieceRead{}, nil), shards.Commit(ctx, 0, putRow("k"))); err != nil || h.other.Load() != 0 {
 		t.Errorf("a gateway's calls: %v, and %d came another way", err, h.other.Load())
 	}
-}
-
-func TestDamagedPacketIsRejected(t *testing.T) {
-	p := newPacket()
-	p.raw([]byte("body"))
-	p.seal(7, packetCommit)
-	if got, err := readPacket(bytes.NewReader(p.b), 4); err != nil || got.id() != 7 || string(got.body()) != "body" {
-		t.Fatal(got, err)
-	}
-	for bit := range 8 * len(p.b) {
-		b := bytes.Clone(p.b)
-		b[bit/8] ^= 1 << (bit % 8)
-		if _, err := readPacket(bytes.NewReader(b), pipeRequestBytesMax); err == nil {
-			t.Errorf("bit %d may change", bit)
-		}
-	}
-}
-
-// A host that responds to pings keeps its pipe, however long a call takes.
-func TestSilentHostLosesItsPipe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var silent atomic.Bool
-		d := newPipeDialer("host:1", &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
-			near, far := net.Pipe()
-			go func() {
-				in := bufio.NewReader(far)
-				http.ReadRequest(in)
-				io.WriteString(far, pipeAccepted)
-				for p, err := readPacket(in, 99); err == nil; p, err = readPacket(in, 99) {
-					if p.kind() == packetPing && !silent.Load() {
-						far.Write(p.b)
-					}
-				}
-			}()
-			return near, nil
-		}})
-		defer d.stop()
-		open := func() *pipeClient { d.pipe(0); synctest.Wait(); return d.open.Load() }
-		p, ended := open(), make(chan error, 1)
-		call := func() error { _, err := p.exchange(t.Context(), packetGetRow, newRequest(t.Context())); return err }
-		go func() { ended <- call() }()
-		if time.Sleep(time.Minute); len(ended) > 0 {
-			t.Fatalf("a slow call ended with %v", <-ended)
-		}
-		silent.Store(true)
-		began := time.Now()
-		time.Sleep(3*lookEvery + time.Millisecond)
-		if err := call(); err != errNoPipe {
-			t.Errorf("a call while a ping is overdue: %v", err)
-		}
-		if err := <-ended; err != errPipeLost || time.Since(began) > pipeSilenceMax+2*lookEvery {
-			t.Errorf("%v after %v", err, time.Since(began))
-		}
-		if time.Sleep(2 * pipeRetry); open() == nil {
-			t.Error("no new pipe opens")
-		}
-		if time.Sleep(idleMax + 2*lookEvery); d.open.Load() != nil {
-			t.Error("an idle pipe stays open")
-		}
-	})
 }

@@ -1,6 +1,10 @@
 package wire
 
-import "context"
+import (
+	"context"
+
+	"ashlar/daemon/transport"
+)
 
 // A disk computes the checksum of the bytes that it reads while it verifies them. Sending that one
 // saves a pass over them, and also covers their time in the host's memory.
@@ -35,5 +39,5 @@ func fillSummed(ctx context.Context, dst []byte, read func(context.Context, []by
 	if k.known {
 		return k.sum, nil
 	}
-	return sumOf(dst), nil
+	return transport.Sum(dst), nil
 }

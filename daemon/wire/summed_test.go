@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ashlar/daemon/buffer"
+	"ashlar/daemon/transport"
 
 	"ashlar"
 )
@@ -18,7 +19,7 @@ type summingDisk struct {
 
 func (d *summingDisk) GetPiece(ctx context.Context, _ PieceRange, dst []byte) error {
 	copy(dst, d.data)
-	ReportSum(ctx, dst, sumOf(dst))
+	ReportSum(ctx, dst, transport.Sum(dst))
 	d.after(ctx, dst)
 	return nil
 }

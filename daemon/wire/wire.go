@@ -1,5 +1,5 @@
 // Package wire is what one daemon answers to other processes: the requests,
-// their encoding on HTTP/1.1 (bytes) and gRPC (small calls), and the handlers
+// their encoding for package transport (bytes) and gRPC (small calls), and the handlers
 // that decode them.
 //
 // Three interfaces name what a host does. The daemon implements them directly;

@@ -1,4 +1,4 @@
-package wire
+package transport
 
 import (
 	"encoding/binary"
@@ -19,50 +19,55 @@ import (
 //
 //	u32 length of the body | u32 CRC-32C of all that follows | u32 id of the call | u8 type | body
 //
-// A request's body is its timeout, its ashlar.IOClass and its arguments. Each request gets exactly
-// one response, in any order, even if it was cancelled. A pipe is only a shortcut: each of its
-// calls also exists in HTTP or gRPC, which serve whenever there is no pipe.
+// A request's body is its timeout and its ashlar.IOClass as varints, its arguments and its payload.
+// Each request gets exactly one response, in any order, even if it was cancelled. A pipe is only a shortcut:
+// each of its calls also exists in HTTP or gRPC, which serve whenever there is no pipe.
 const (
+	// PipeCall is the name of the call that opens a pipe.
+	PipeCall     = "pipe"
 	packetHeader = 13
-	// pipeBytesMax is the longest payload of a request or a read: 16 KiB with encryption's tag, and
+	// PipeBytesMax is the longest payload of a request or a read: 16 KiB with encryption's tag, and
 	// short enough to delay no other call.
-	pipeBytesMax = 17 * ashlar.KiB
+	PipeBytesMax = 17 * ashlar.KiB
 	// pipeRequestBytesMax leaves space for the arguments.
-	pipeRequestBytesMax = pipeBytesMax + 4*ashlar.KiB
+	pipeRequestBytesMax = PipeBytesMax + 4*ashlar.KiB
+	// pipeResultBytesMax bounds a response, as gRPC does for the same call.
+	pipeResultBytesMax = 24 * ashlar.MiB
 	// pipeCallsMax bounds the requests without a response.
 	pipeCallsMax = 512
 	// pipeQueueBytes is how much may wait for the socket before responses wait too.
 	pipeQueueBytes = 256 * ashlar.KiB
 )
 
-// packetType is sent to other hosts: append new values, and never reorder them.
-type packetType uint8
+// PacketType is sent to other hosts: append new values, and never reorder them.
+type PacketType uint8
 
 const (
-	packetResult  packetType = iota
+	packetResult  PacketType = iota
 	packetFailure            // u8 kind, text
 	packetUnknown            // the response to a type of a later release: nothing was done
 	packetPing               // is sent back at once
 	packetCancel
-	packetGetRow
-	packetCommit
-	packetPutPiece
-	packetGetPiece
-	packetReadPiece
-	packetWriteStripes
-	packetReadStripes
+	// FirstCall and the types after it identify calls.
+	FirstCall
 )
 
 // packet is a header and a body. Whoever gets one releases it.
-type packet struct{ codec }
+type packet struct{ b []byte }
 
-var packets = sync.Pool{New: func() any { return &packet{codec{b: make([]byte, 0, 5*ashlar.KiB)}} }}
+var packets = sync.Pool{New: func() any { return &packet{b: make([]byte, 0, 5*ashlar.KiB)} }}
 
-// newPacket returns a packet to whose body its codec appends.
+// newPacket returns a packet with an empty body.
 func newPacket() *packet {
 	p := packets.Get().(*packet)
-	p.codec = codec{b: p.b[:packetHeader]}
+	p.b = p.b[:packetHeader]
 	return p
+}
+
+// detach releases the packet, and returns a copy of its body.
+func (p *packet) detach() []byte {
+	defer p.release()
+	return slices.Clone(p.body())
 }
 
 func (p *packet) release() {
@@ -72,7 +77,7 @@ func (p *packet) release() {
 }
 
 func (p *packet) id() uint32       { return binary.LittleEndian.Uint32(p.b[8:]) }
-func (p *packet) kind() packetType { return packetType(p.b[12]) }
+func (p *packet) kind() PacketType { return PacketType(p.b[12]) }
 func (p *packet) body() []byte     { return p.b[packetHeader:] }
 
 // extend lengthens the body by n bytes of any value, and returns them.
@@ -83,11 +88,11 @@ func (p *packet) extend(n int) []byte {
 }
 
 // seal fills in the header.
-func (p *packet) seal(id uint32, kind packetType) {
+func (p *packet) seal(id uint32, kind PacketType) {
 	binary.LittleEndian.PutUint32(p.b, uint32(len(p.body())))
 	binary.LittleEndian.PutUint32(p.b[8:], id)
 	p.b[12] = byte(kind)
-	binary.LittleEndian.PutUint32(p.b[4:], sumOf(p.b[8:]))
+	binary.LittleEndian.PutUint32(p.b[4:], Sum(p.b[8:]))
 }
 
 // readPacket returns a verified packet. After an error the connection is of no use.
@@ -103,7 +108,7 @@ func readPacket(r io.Reader, bodyBytesMax uint32) (*packet, error) {
 	if _, err := io.ReadFull(r, p.extend(int(n))); err != nil {
 		return nil, err
 	}
-	if sumOf(p.b[8:]) != binary.LittleEndian.Uint32(p.b[4:]) {
+	if Sum(p.b[8:]) != binary.LittleEndian.Uint32(p.b[4:]) {
 		return nil, errSum
 	}
 	return p, nil
@@ -150,7 +155,7 @@ func (o *outbox) send(p *packet, alone bool) {
 }
 
 // signal sends a packet without a body.
-func (o *outbox) signal(id uint32, kind packetType) {
+func (o *outbox) signal(id uint32, kind PacketType) {
 	p := newPacket()
 	p.seal(id, kind)
 	o.send(p, false)

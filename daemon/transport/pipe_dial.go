@@ -1,8 +1,10 @@
-package wire
+package transport
 
 import (
 	"bufio"
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"net"
 	"net/http"
@@ -23,15 +25,16 @@ const (
 )
 
 var (
-	// errNoPipe says that the host has done nothing; errPipeLost that it may have.
-	errNoPipe   = errors.New("no pipe takes the call")
-	errPipeLost = errors.New("the connection was lost before the response")
+	// ErrNoPipe says that the host has done nothing.
+	ErrNoPipe = errors.New("no pipe takes the call")
+	// ErrPipeLost says that the host may have done the call.
+	ErrPipeLost = errors.New("the connection was lost before the response")
 )
 
 // pipeDialer keeps a pipe to one host while there are calls. No call waits for a pipe to open.
 type pipeDialer struct {
 	addr string
-	dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	dial func(context.Context) (net.Conn, error)
 	ctx  context.Context // ends the pipe and its goroutines
 	stop context.CancelFunc
 
@@ -39,18 +42,27 @@ type pipeDialer struct {
 	open    atomic.Pointer[pipeClient]
 }
 
-func newPipeDialer(addr string, like *http.Transport) *pipeDialer {
-	d := &pipeDialer{addr: addr, dial: like.DialContext}
+func newPipeDialer(addr string, dial func(context.Context) (net.Conn, error)) *pipeDialer {
+	d := &pipeDialer{addr: addr, dial: dial}
 	d.ctx, d.stop = context.WithCancel(context.Background())
 	return d
 }
 
-// pipe returns the pipe for a call with so long a payload, nil if it goes the other way. A nil
-// dialer never has one.
-func (d *pipeDialer) pipe(payloadBytes uint64) *pipeClient {
-	if d == nil || payloadBytes > pipeBytesMax {
-		return nil
+// call is exchange on the open pipe. Moved is the length of the payload or of the expected result. A nil
+// dialer has no pipe.
+func (d *pipeDialer) call(ctx context.Context, call Call, payload []byte, moved uint64) (*packet, error) {
+	if d == nil || call.Packet == 0 || moved > PipeBytesMax {
+		return nil, ErrNoPipe
 	}
+	p := d.pipe()
+	if p == nil {
+		return nil, ErrNoPipe
+	}
+	return p.exchange(ctx, call.Packet, newPipeRequest(ctx, call, payload))
+}
+
+// pipe returns the open pipe. If there is none, it returns nil and has one opened.
+func (d *pipeDialer) pipe() *pipeClient {
 	p := d.open.Load()
 	if p == nil && d.running.CompareAndSwap(false, true) {
 		go d.keep()
@@ -77,11 +89,11 @@ func (d *pipeDialer) keep() {
 func (d *pipeDialer) connect() (*pipeClient, time.Duration) {
 	ctx, cancel := context.WithTimeout(d.ctx, headMax)
 	defer cancel()
-	req, err := http.NewRequest(http.MethodPost, "http://"+d.addr+bytesPath+callPipe, nil)
+	req, err := http.NewRequest(http.MethodPost, "http://"+d.addr+pathPrefix+PipeCall, nil)
 	if err != nil {
 		return nil, pipeRetryOlder
 	}
-	conn, err := d.dial(ctx, "tcp", d.addr)
+	conn, err := d.dial(ctx)
 	if err != nil {
 		return nil, pipeRetry
 	}
@@ -99,16 +111,15 @@ func (d *pipeDialer) connect() (*pipeClient, time.Duration) {
 		conn.Close()
 		return nil, pipeRetryOlder
 	}
-	p := &pipeClient{addr: d.addr, in: in, out: newOutbox(conn)}
+	p := &pipeClient{in: in, out: newOutbox(conn)}
 	p.mu.calls = map[uint32]chan *packet{}
 	return p, pipeRetry
 }
 
 // pipeClient is the caller's end of a pipe.
 type pipeClient struct {
-	addr string
-	in   *bufio.Reader
-	out  *outbox
+	in  *bufio.Reader
+	out *outbox
 
 	// silent counts the ticks of watch since the last packet.
 	silent atomic.Int32
@@ -119,7 +130,7 @@ type pipeClient struct {
 		// so that their number also bounds the host's work and the outbox. Nil after the end.
 		calls map[uint32]chan *packet
 		last  uint32
-		// doubted is set while a ping is overdue: new calls go the other way.
+		// doubted is set while a ping is overdue: new calls avoid the pipe.
 		doubted bool
 	}
 }
@@ -127,7 +138,7 @@ type pipeClient struct {
 // receive hands out the responses, and closes the channels of the calls that get none.
 func (p *pipeClient) receive() {
 	for {
-		response, err := readPacket(p.in, ShardsMessageBytesMax)
+		response, err := readPacket(p.in, pipeResultBytesMax)
 		if err != nil {
 			break
 		}
@@ -183,17 +194,17 @@ func (p *pipeClient) watch(ctx context.Context) {
 	}
 }
 
-// newRequest returns a packet to which the arguments of a call are to be appended.
-func newRequest(ctx context.Context) *packet {
-	p, timeout, class := newPacket(), left(ctx), ashlar.IOClassOf(ctx)
-	p.timeout(&timeout)
-	integer(&p.codec, &class)
+// newPipeRequest returns the packet of a call, which is still to be sealed.
+func newPipeRequest(ctx context.Context, call Call, payload []byte) *packet {
+	p := newPacket()
+	p.b = binary.AppendUvarint(appendTimeout(p.b, ctx), uint64(ashlar.IOClassOf(ctx)))
+	p.b = append(append(append(p.b, call.Args...), call.Options...), payload...)
 	return p
 }
 
 // exchange sends the request, which it releases, and returns a result or a failure. Its errors are
-// errNoPipe, errPipeLost and the context's cause.
-func (p *pipeClient) exchange(ctx context.Context, kind packetType, request *packet) (*packet, error) {
+// ErrNoPipe, ErrPipeLost and the context's cause.
+func (p *pipeClient) exchange(ctx context.Context, kind PacketType, request *packet) (*packet, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -204,7 +215,7 @@ func (p *pipeClient) exchange(ctx context.Context, kind packetType, request *pac
 	if p.mu.calls == nil || p.mu.doubted || others >= pipeCallsMax || p.mu.calls[id] != nil || len(request.body()) > pipeRequestBytesMax {
 		p.mu.Unlock()
 		request.release()
-		return nil, errNoPipe
+		return nil, ErrNoPipe
 	}
 	p.mu.calls[id] = done
 	p.mu.Unlock()
@@ -214,9 +225,9 @@ func (p *pipeClient) exchange(ctx context.Context, kind packetType, request *pac
 	case response := <-done:
 		switch {
 		case response == nil:
-			return nil, errPipeLost
+			return nil, ErrPipeLost
 		case response.kind() == packetUnknown:
-			return nil, errNoPipe
+			return nil, ErrNoPipe
 		}
 		return response, nil
 	case <-ctx.Done():
@@ -225,14 +236,23 @@ func (p *pipeClient) exchange(ctx context.Context, kind packetType, request *pac
 	}
 }
 
-// failureIn returns the error that a response carries, nil for a result.
-func (p *pipeClient) failureIn(kind packetType, response *packet) error {
-	name, body := pipeCalls[kind].name, response.body()
-	switch {
-	case response.kind() == packetResult:
-		return nil
-	case response.kind() != packetFailure || len(body) == 0:
-		return ashlar.E("wire: "+name, "host="+p.addr, ashlar.Unavailable, errors.New("a malformed response"))
+// resultReader is a stream that has arrived completely.
+type resultReader struct {
+	bytes.Reader
+	result *packet // nil once closed
+}
+
+func newResultReader(result *packet) *resultReader {
+	r := &resultReader{result: result}
+	r.Reset(result.body())
+	return r
+}
+
+func (r *resultReader) Close() error {
+	if r.result != nil {
+		r.Reset(nil)
+		r.result.release()
+		r.result = nil
 	}
-	return ashlar.E("wire: "+name, "host="+p.addr, ashlar.Kind(body[0]), errors.New(string(body[1:])))
+	return nil
 }

@@ -1,6 +1,7 @@
-package wire
+package transport
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -8,6 +9,20 @@ import (
 	"time"
 
 	"ashlar"
+)
+
+// A stream is cut into frames, and each is verified before a byte of it is handed on:
+//
+//	u32 length (1 … frameBytesMax) | u32 CRC-32C of the payload | payload
+//	u32 0                          | u32 0                        the end
+//	u32 failure + length           | u32 CRC-32C                | u8 kind, text
+//
+// A stream without its end frame was cut off.
+const (
+	frameBytesMax = 256 * ashlar.KiB
+	frameBytes    = 64 * ashlar.KiB // what we cut streams into
+	frameHeader   = 8
+	failure       = 1 << 31
 )
 
 // frameWriter cuts what is written into frames.
@@ -30,7 +45,7 @@ func (f *frameWriter) Write(p []byte) (int, error) {
 
 func (f *frameWriter) frame(length uint32, payload []byte) error {
 	binary.LittleEndian.PutUint32(f.head[:], length)
-	binary.LittleEndian.PutUint32(f.head[4:], sumOf(payload))
+	binary.LittleEndian.PutUint32(f.head[4:], Sum(payload))
 	if _, err := f.w.Write(f.head[:]); err != nil {
 		return err
 	}
@@ -103,7 +118,7 @@ func (f *frameReader) next(p []byte) (int, error) {
 		return 0, f.torn(err)
 	}
 	switch {
-	case sumOf(dst) != sum:
+	case Sum(dst) != sum:
 		return 0, ashlar.E(f.op, "", ashlar.Corrupt, errSum)
 	case failed:
 		return 0, ashlar.E(f.op, "", ashlar.Kind(dst[0]), errors.New(string(dst[1:])))
@@ -131,10 +146,11 @@ func (f *frameReader) torn(err error) error {
 	return ashlar.E(f.op, "", ashlar.Unavailable, err)
 }
 
-// framedBody turns a body into the stream of its frames, pulled by the
-// transport. If the body fails, the stream fails without an end.
+// framedBody turns a body into the stream of its frames, as it is read. If the body
+// fails, the stream fails without an end.
 type framedBody struct {
 	body io.Reader
+	op   string
 	size int    // of a full frame with its header
 	buf  []byte // made when a frame does not fit the caller's slice
 	out  []byte // what of buf was not read yet
@@ -146,12 +162,12 @@ type framedBody struct {
 }
 
 // newFramedBody frames a body of want bytes; -1 is any number.
-func newFramedBody(body io.Reader, want int64, tick func()) *framedBody {
+func newFramedBody(body io.Reader, want int64, op string, tick func()) *framedBody {
 	size := int64(frameBytes)
 	if want >= 0 {
 		size = min(size, want+1) // one more shows that the body is too long
 	}
-	return &framedBody{body: body, want: want, size: frameHeader + int(size), tick: tick}
+	return &framedBody{body: body, op: op, want: want, size: frameHeader + int(size), tick: tick}
 }
 
 // length is the length of the framed stream, -1 if it is not known.
@@ -162,13 +178,23 @@ func (f *framedBody) length() int64 {
 	return f.want + frameHeader*((f.want+frameBytes-1)/frameBytes+1)
 }
 
+func (f *framedBody) failed() bool { return f.err != nil && f.err != io.EOF }
+
+// readAll returns the stream of a body that fits one frame. It is in the memory of scratch.
+func (f *framedBody) readAll(scratch *bytes.Buffer) ([]byte, error) {
+	scratch.Grow(2 * f.size) // so that Read makes both frames in place
+	frames := scratch.AvailableBuffer()[:2*f.size]
+	n, err := io.ReadAtLeast(f, frames, int(f.length()))
+	return frames[:n], err
+}
+
 // gatherFor is how long a Read goes on adding frames: those of a slow body leave one by one.
 const gatherFor = 2 * time.Millisecond
 
 // Read makes frames in p itself while they fit.
 func (f *framedBody) Read(p []byte) (n int, err error) {
 	for began := time.Now(); len(f.out) == 0; {
-		failed, fits := f.err != nil && f.err != io.EOF, len(p)-n >= f.size
+		failed, fits := f.failed(), len(p)-n >= f.size
 		switch {
 		case n > 0 && (f.end || failed || !fits || time.Since(began) > gatherFor):
 			return n, nil
@@ -207,7 +233,7 @@ func (f *framedBody) fill(buf []byte) []byte {
 	}
 	f.got += int64(got)
 	if f.want >= 0 && (f.got > f.want || f.err == io.EOF && f.got < f.want) {
-		f.err = ashlar.E("wire: "+callWrite, "", ashlar.Invalid, fmt.Errorf("the body does not have the announced %d bytes", f.want))
+		f.err = ashlar.E(f.op, "", ashlar.Invalid, fmt.Errorf("the body does not have the announced %d bytes", f.want))
 		return nil
 	}
 	if got == 0 && f.err != io.EOF {
@@ -215,7 +241,7 @@ func (f *framedBody) fill(buf []byte) []byte {
 	}
 	payload := buf[frameHeader : frameHeader+got]
 	binary.LittleEndian.PutUint32(buf, uint32(got))
-	binary.LittleEndian.PutUint32(buf[4:], sumOf(payload))
+	binary.LittleEndian.PutUint32(buf[4:], Sum(payload))
 	f.end = got == 0
 	return buf[:frameHeader+got]
 }
