@@ -41,4 +41,3 @@ package stripe
 //     gateway's own buffers, it could change bytes on their way to the read cache, and an abandoned read could
 //     land in a reused buffer. The gateway copies pieces out while three quarters of that memory are in use, so
 //     that slow clients cannot hold all of it.
-//   - Writes from 64 KiB pass through a shared ring of 1 MiB. The daemon copies them out before it checks them.

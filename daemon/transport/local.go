@@ -30,7 +30,7 @@ import (
 //	both     do the TLS handshake of any connection; without certificates the gateway sends localGo
 //	daemon   sends localMagic | cluster id | u32 host id, the last bytes that are encrypted
 //	gateway  sends localGo
-//	daemon   sends localGo with the files of the connection's Window and ring
+//	daemon   sends localGo with the file of the connection's Window
 //
 // The handshake makes roles, expiry and revocation apply as they do on the network. The fourth step
 // keeps the gateway's TLS layer from reading ahead into what the daemon sends next.

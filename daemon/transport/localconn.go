@@ -3,7 +3,6 @@ package transport
 import (
 	"crypto/tls"
 	"errors"
-	"io"
 	"net"
 	"sync/atomic"
 
@@ -23,37 +22,30 @@ type LocalConn struct {
 	net.Conn
 	socket *net.UnixConn
 	state  *tls.ConnectionState
-	secure *TLSConn   // through which a revocation closes the socket; nil without certificates
-	window *Window    // nil if the system provides none
-	ring   *Window    // likewise
-	in     io.Reader  // the socket, or on the daemon a ringReader
-	out    pairWriter // the socket, or on the gateway a ringWriter
+	secure *TLSConn // through which a revocation closes the socket; nil without certificates
+	window *Window  // nil if the system provides none
+	out    pairConn
+	chunks *chunkWriter // nil unless the daemon is of version 4
 	closed atomic.Bool
 
 	gathered *block // nil unless writes are gathered
 	pending  int
 }
 
-// pairWriter can write two slices at once.
-type pairWriter interface {
-	io.Writer
-	writeBoth(head, p []byte) (int, error)
-}
-
 func newLocalConn(raw net.Conn) *LocalConn {
 	conn := raw.(*net.UnixConn)
 	_ = conn.SetWriteBuffer(localSendBytes) // the default works too
-	return &LocalConn{Conn: raw, socket: conn, in: conn, out: pairConn{conn}}
+	return &LocalConn{Conn: raw, socket: conn, out: pairConn{conn}}
 }
 
 // State returns the result of the handshake. It is nil on a gateway without certificates.
 func (c *LocalConn) State() *tls.ConnectionState { return c.state }
 
-// Read implements net.Conn.
-func (c *LocalConn) Read(p []byte) (int, error) { return c.in.Read(p) }
-
 // Write implements net.Conn.
 func (c *LocalConn) Write(p []byte) (int, error) {
+	if c.chunks != nil {
+		return c.chunks.Write(p)
+	}
 	if c.gathered != nil && len(p) <= gatherMax && c.pending+len(p) <= blockBytes {
 		c.pending += copy(c.gathered[c.pending:], p)
 		return len(p), nil
@@ -90,9 +82,6 @@ func (c *LocalConn) Close() error {
 	}
 	if c.window != nil && !c.closed.Swap(true) {
 		c.window.Release()
-		if c.ring != nil {
-			c.ring.Release()
-		}
 	}
 	return c.socket.Close()
 }

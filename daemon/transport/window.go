@@ -22,8 +22,7 @@ const windowBytes = 16 * ashlar.MiB
 //     abandons a request closes the connection, so a late read lands in memory that nobody uses.
 //   - The kernel frees it when both ends have closed the connection or died.
 //
-// One goroutine uses it at a time. Closing the connection meanwhile is safe. The ring of ring.go is
-// mapped and released in the same way, but the gateway writes it.
+// One goroutine uses it at a time. Closing the connection meanwhile is safe.
 type Window struct {
 	bytes   []byte
 	holders atomic.Int32 // the connection until it is closed, and the user
@@ -43,10 +42,7 @@ func mapWindow(fd, protection int) (*Window, error) {
 }
 
 // newWindow returns a window and its file, which the caller closes. It fails before Linux 5.1.
-func newWindow() (w *Window, fd int, err error) { return newShared(unix.F_SEAL_FUTURE_WRITE) }
-
-// newShared returns shared memory of a fixed size, with more seals.
-func newShared(seals int) (w *Window, fd int, err error) {
+func newWindow() (w *Window, fd int, err error) {
 	if fd, err = unix.MemfdCreate("ashlar-window", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING); err != nil {
 		return nil, 0, err
 	}
@@ -54,7 +50,7 @@ func newShared(seals int) (w *Window, fd int, err error) {
 		w, err = mapWindow(fd, unix.PROT_READ|unix.PROT_WRITE)
 	}
 	if err == nil {
-		seals |= unix.F_SEAL_SHRINK | unix.F_SEAL_GROW | unix.F_SEAL_SEAL
+		const seals = unix.F_SEAL_FUTURE_WRITE | unix.F_SEAL_SHRINK | unix.F_SEAL_GROW | unix.F_SEAL_SEAL
 		if _, err = unix.FcntlInt(uintptr(fd), unix.F_ADD_SEALS, seals); err == nil {
 			return w, fd, nil
 		}
@@ -64,16 +60,12 @@ func newShared(seals int) (w *Window, fd int, err error) {
 	return nil, 0, err
 }
 
-// sendShared sends localGo, with the files of a window and a ring if the system provides them.
+// sendShared sends localGo, with the file of a window if the system provides one.
 func (c *LocalConn) sendShared() error {
 	var rights []byte
-	if window, first, err := newWindow(); err == nil {
-		defer unix.Close(first)
-		c.window, rights = window, unix.UnixRights(first)
-		if ring, second, err := newShared(0); err == nil {
-			defer unix.Close(second)
-			c.ring, c.in, rights = ring, newRingReader(c.in, ring), unix.UnixRights(first, second)
-		}
+	if window, fd, err := newWindow(); err == nil {
+		defer unix.Close(fd)
+		c.window, rights = window, unix.UnixRights(fd)
 	}
 	_, _, err := c.socket.WriteMsgUnix([]byte{localGo}, rights, nil)
 	return err
@@ -99,10 +91,10 @@ func (c *LocalConn) receiveShared() error {
 	case len(fds) == 0:
 		return nil
 	}
-	if c.window, err = mapWindow(fds[0], unix.PROT_READ); err == nil && len(fds) > 1 {
-		c.ring, err = mapWindow(fds[1], unix.PROT_READ|unix.PROT_WRITE)
-		c.out = &ringWriter{socket: c.out, ring: c.ring}
+	if len(fds) > 1 {
+		c.chunks = &chunkWriter{socket: c.out}
 	}
+	c.window, err = mapWindow(fds[0], unix.PROT_READ)
 	return err
 }
 
