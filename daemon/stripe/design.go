@@ -32,7 +32,7 @@ package stripe
 // # Transport
 //
 //   - Data travels as HTTP POST with an end-to-end CRC-32C. Short calls, and pieces of up to 17 KiB, share a
-//     pipe (daemon/wire/pipe.go). Each has its own goroutine, deadline and role check, so a hung disk delays no
+//     pipe (daemon/transport). Each has its own goroutine, deadline and role check, so a hung disk delays no
 //     other. The calls of a lost pipe are repeated, except commits, whose outcome stays unknown.
 //   - Within a server, gateway and daemon use abstract Unix sockets that are named after the TCP addresses, so
 //     they need no setting. A user who takes the name first can only force the gateway onto the network. The TLS
