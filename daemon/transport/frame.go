@@ -221,15 +221,16 @@ func (f *framedBody) Read(p []byte) (n int, err error) {
 // fill makes the next frame in buf: what the body gives until the frame is full.
 func (f *framedBody) fill(buf []byte) []byte {
 	got := 0
-	for empty := 0; frameHeader+got < len(buf) && f.err == nil && empty < emptyReadsMax; empty++ {
+	for empty := 0; frameHeader+got < len(buf) && f.err == nil; empty++ {
+		if empty == emptyReadsMax { // only the last frame may be short: length and readAll rely on it
+			f.err = io.ErrNoProgress
+			return nil
+		}
 		var n int
 		if n, f.err = f.body.Read(buf[frameHeader+got:]); n > 0 {
 			got += n
 			empty = 0
 		}
-	}
-	if got == 0 && f.err == nil {
-		f.err = io.ErrNoProgress
 	}
 	f.got += int64(got)
 	if f.want >= 0 && (f.got > f.want || f.err == io.EOF && f.got < f.want) {
