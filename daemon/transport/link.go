@@ -143,7 +143,7 @@ func (l *link) Upload(ctx context.Context, call Call, body io.Reader, length int
 	}
 	result, err := l.piped(ctx, call, frames[frameHeader:][:length], uint64(length))
 	if err == ErrNoPipe {
-		return l.uploadHTTP(ctx, call, &request{lane: streams, head: frames})
+		return l.uploadHTTP(ctx, call, &request{lane: shortUploads, head: frames})
 	}
 	if err != nil {
 		return nil, err

@@ -23,13 +23,14 @@ const (
 type lane uint8
 
 const (
-	shortCalls lane = iota
-	longCalls       // with a long request
-	streams         // Downloads, and Uploads of one frame
+	shortCalls   lane = iota
+	longCalls         // with a long request
+	shortUploads      // of one frame, which is read before the exchange begins
+	streams           // Downloads
 	uploads
 )
 
-var exchangesMax = [...]int{shortCalls: 256, longCalls: 256, streams: 1024, uploads: 1024}
+var exchangesMax = [...]int{shortCalls: 256, longCalls: 256, shortUploads: 1024, streams: 1024, uploads: 1024}
 
 // pool has the HTTP connections to one host. An exchange runs in its caller's goroutine. An
 // http.Transport would hand each to two other goroutines and copy its payload, and could not keep a

@@ -151,6 +151,18 @@ func TestDownloadWithLongArgumentsCountsAsAStream(t *testing.T) {
 	}
 }
 
+func TestStalledClientsDoNotDelayAShortUpload(t *testing.T) {
+	h, l := startHost(t, frameBytes)
+	for _, stalled := range []lane{streams, uploads} {
+		for range exchangesMax[stalled] {
+			l.pool.slots[stalled] <- struct{}{}
+		}
+	}
+	if _, err := l.Upload(t.Context(), Call{Name: "upload"}, bytes.NewReader(h.content), frameBytes); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestWindowsAreKeptForFetches(t *testing.T) {
 	h, l := startHost(t, borrowMin)
 	var giveBack func()
