@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -177,6 +178,9 @@ func (c *Catalog) LookupAt(ctx context.Context, name string) (*Bucket, error) {
 	c.DB.Trouble.Saw(!ashlar.Is(err, ashlar.Unavailable))
 	return b, err
 }
+
+// KeptSuffix ends the name under which a standby keeps the copy of a deleted bucket.
+func KeptSuffix(id ashlar.BucketID) string { return fmt.Sprintf("-deleted-%x", id[len(id)-4:]) }
 
 func RenamedKey(id ashlar.BucketID) []byte { return gate.Key(gate.SortRenamed, id[:]...) }
 

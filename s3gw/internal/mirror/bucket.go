@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -377,7 +376,7 @@ func (m *Mirror) retire(ctx context.Context, pass gate.Pass, b *catalog.Bucket) 
 // keptName returns a valid name for the copy of a deleted bucket.
 func keptName(b *catalog.Bucket) string {
 	const nameMax = 63
-	suffix := fmt.Sprintf("-deleted-%x", b.ID[len(b.ID)-4:])
+	suffix := catalog.KeptSuffix(b.ID)
 	return strings.TrimRight(b.Name[:min(len(b.Name), nameMax-len(suffix))], ".-") + suffix
 }
 

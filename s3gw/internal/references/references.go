@@ -162,10 +162,10 @@ func (r *Finder) NextLayout(ctx context.Context, b *catalog.Bucket) (*catalog.Bu
 		if err != nil || found != nil && found.ID == b.ID {
 			return found, err
 		}
-		if name, err = catalog.Renamed(ctx, r.get, b.ID); name == "" {
-			return nil, err
+		if found, err = r.renamed(ctx, b.ID); found != nil || err != nil || provesGone(name, b.ID) {
+			return found, err
 		}
-		return c.Read(ctx, name)
+		return r.search(ctx, b.ID)
 	})
 	if err != nil || fresh == nil || fresh.ID != b.ID {
 		return nil, err
@@ -303,6 +303,7 @@ func (r *Finder) search(ctx context.Context, id ashlar.BucketID) (found *catalog
 		r.Gone = map[ashlar.BucketID]time.Time{}
 	}
 	r.Gone[id] = begin
+	delete(r.reread, id)
 	return nil, nil
 }
 

@@ -3,6 +3,7 @@ package references
 import (
 	"context"
 	"encoding/hex"
+	"strings"
 	"time"
 
 	"ashlar"
@@ -44,10 +45,18 @@ func (r *Finder) readAgain(ctx context.Context, id ashlar.BucketID) (b *catalog.
 		return nil, true, err
 	case b != nil:
 		r.remember(b, begin)
-	case key != nil:
+	case key != nil && provesGone(string(key), id):
 		r.cache(id, rereadBucket{nil, begin, key})
+	default:
+		return nil, false, nil
 	}
-	return b, b != nil || key != nil, nil
+	return b, true, nil
+}
+
+// provesGone reports whether a bucket is gone if it is neither under this name nor renamed. The name of a kept copy
+// does not prove that: a directory that was restored to before the rename has the first name, and no trace of this one.
+func provesGone(name string, id ashlar.BucketID) bool {
+	return !strings.HasSuffix(name, catalog.KeptSuffix(id))
 }
 
 // remember caches a record that was read after a time.
