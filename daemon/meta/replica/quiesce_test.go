@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ashlar"
 	"ashlar/internal/clocktest"
 	"ashlar/placement/topology"
 )
@@ -21,19 +22,24 @@ func settled(t *testing.T, hosts, replicas int, test func(*testing.T, *cluster))
 	})
 }
 
-// ticksDuring counts the ticks of a replica.
-func ticksDuring(r *replica, do func()) int {
-	synctest.Wait()
-	before := r.core.ticks
+// ticksDuring counts the ticks of a host's replica.
+func ticksDuring(c *cluster, host ashlar.HostID, do func()) int {
+	h, r := c.host(host), c.replicaOn(host, 0)
+	ticks := func() int {
+		synctest.Wait()
+		h.events.mu.Lock() // the core takes it before its next tick, which therefore follows this read
+		defer h.events.mu.Unlock()
+		return r.core.ticks
+	}
+	before := ticks()
 	do()
-	synctest.Wait()
-	return r.core.ticks - before
+	return ticks() - before
 }
 
 func TestOnlyReplicaSleepsAndServesAtOnce(t *testing.T) {
 	settled(t, 1, 1, func(t *testing.T, c *cluster) {
 		r, store, began := c.replicaOn(1, 0), c.store(), time.Now()
-		ticks := ticksDuring(r, func() {
+		ticks := ticksDuring(c, 1, func() {
 			for range 60 {
 				mustRead(t, store, "key", "value")
 				if age, known := r.age(c.host(1)); !known || age > followTicks*c.tick {
@@ -50,7 +56,7 @@ func TestOnlyReplicaSleepsAndServesAtOnce(t *testing.T) {
 		if waited := time.Since(began) - time.Minute; waited != 0 {
 			t.Errorf("the calls have waited for %v", waited)
 		}
-		if ticks := ticksDuring(r, func() { time.Sleep(sleepTicks * c.tick) }); ticks != 1 {
+		if ticks := ticksDuring(c, 1, func() { time.Sleep(sleepTicks * c.tick) }); ticks != 1 {
 			t.Errorf("%d ticks after a write, want one before it sleeps again", ticks)
 		}
 	})
@@ -84,7 +90,7 @@ func TestSleepingShardGrowsAndReplacesADeadLeader(t *testing.T) {
 		}
 		time.Sleep(2 * settleTicks * c.tick)
 		for host := range c.hosts {
-			if ticks := ticksDuring(c.replicaOn(host, 0), func() { time.Sleep(10 * c.tick) }); ticks != 10 {
+			if ticks := ticksDuring(c, host, func() { time.Sleep(10 * c.tick) }); ticks != 10 {
 				t.Errorf("host %d: %d ticks of 10, although its replica has peers", host, ticks)
 			}
 		}
@@ -106,7 +112,7 @@ func TestWhatKeepsAnOnlyReplicaAwake(t *testing.T) {
 				tm.Epoch++
 				change(&tm.Shards[0])
 				c.setMap(tm)
-				if ticks := ticksDuring(c.replicaOn(1, 0), func() { time.Sleep(2 * settleTicks * c.tick) }); ticks != 2*settleTicks {
+				if ticks := ticksDuring(c, 1, func() { time.Sleep(2 * settleTicks * c.tick) }); ticks != 2*settleTicks {
 					t.Errorf("%d ticks of %d", ticks, 2*settleTicks)
 				}
 			})
