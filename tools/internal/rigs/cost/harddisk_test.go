@@ -97,9 +97,9 @@ func TestHardDisks(t *testing.T) {
 	h.count("PUT of 200 MB", 1, 1, func(i int) error { return h.put("huge", i, huge) })
 	h.count("GET of 200 MB", 1, 1, func(i int) error { return h.get("huge", i, "") })
 	if *hardDiskTime > 0 {
+		h.count("PUT of 0.5 MB", smallObjects, 8, func(i int) error { return h.put("small", i, body[:megabyte/2]) })
 		h.cluster.Close()
 		h.start(dev.Options{}) // latency is measured with hedges
-		h.count("PUT of 0.5 MB", smallObjects, 8, func(i int) error { return h.put("small", i, body[:megabyte/2]) })
 		h.background()
 	}
 	h.cluster.Close()
