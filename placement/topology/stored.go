@@ -22,6 +22,8 @@ const (
 	StoresAuditedBuckets
 	// StoresSitePair: the cluster is or was one of two sites, so it may have to reject or log writes.
 	StoresSitePair
+	// StoresCompression: a bucket compresses its objects, or has done so.
+	StoresCompression
 )
 
 // storedFormats says who must understand each format. Gateways must understand all.
@@ -38,6 +40,7 @@ var storedFormats = []struct {
 	{StoresFallbackKeys, "secrets that are sealed without a keyring", Level4, false},
 	{StoresAuditedBuckets, "buckets whose requests are audited", Level4, false},
 	{StoresSitePair, "a pair of sites", Level5, true},
+	{StoresCompression, "buckets with compression", Level5, true},
 }
 
 // String names the formats for people.

@@ -6,6 +6,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/gate"
@@ -141,7 +142,7 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 	}
 	id := ashlar.BucketID(ashlar.NewID())
 	b := &catalog.Bucket{ID: id, Name: name, Row: &row.Bucket{
-		Format: row.Format, Id: id[:], Owner: owner, CreatedNs: s.db.Now().UnixNano(), Region: region,
+		Id: id[:], Owner: owner, CreatedNs: s.db.Now().UnixNano(), Region: region,
 		Slots: row.SpreadSlots(id, min(slots, row.SlotsMax), s.catalog.StartedShards(ctx)), Generation: catalog.GenerationFirst,
 		Versioning: state, DefaultEncryption: defaultEncryption(opt.Encryption),
 	}}
@@ -149,6 +150,12 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 		return err
 	}
 	b.Row.Settings = catalog.InitialSettings(owner, opt.Settings)
+	if s.compressNew && m.Supports(topology.Level5) {
+		if err := catalog.PutSetting(b.Row, row.SettingCompression, []byte(catalog.CompressionOn)); err != nil {
+			return err
+		}
+	}
+	b.Row.Format = row.FormatOf(b.Row)
 	mark, err := row.Encode(&row.Mark{Format: row.Format})
 	if err != nil {
 		return err

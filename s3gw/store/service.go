@@ -36,6 +36,9 @@ type Options struct {
 	Region string
 	// Keys seals the data keys of SSE-S3 and SSE-KMS. Nil has none.
 	Keys Keys
+	// CompressNewBuckets switches compression on in each bucket that is created, once the cluster
+	// has topology.Level5.
+	CompressNewBuckets bool
 	// Day is how long the lifecycle worker takes a day to be; 24 hours if zero.
 	Day time.Duration
 	// QueueMax is how many events of a target a shard keeps; 100,000 if zero.
@@ -63,6 +66,8 @@ type Options struct {
 type Store struct {
 	region string
 	keys   Keys
+	// compressNew is Options.CompressNewBuckets.
+	compressNew bool
 
 	// What S3's transactions are built from.
 	db      *metadb.DB
@@ -119,7 +124,7 @@ type Stats struct {
 // returns the newest map of the cluster, nil before there is one. Close the
 // Store when no call is running any more.
 func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Options) *Store {
-	s := &Store{region: opt.Region, keys: opt.Keys, db: metadb.New(m, maps, opt.Clock, opt.Log)}
+	s := &Store{region: opt.Region, keys: opt.Keys, compressNew: opt.CompressNewBuckets, db: metadb.New(m, maps, opt.Clock, opt.Log)}
 	s.catalog = catalog.New(s.db)
 	s.quotas = quotas.New(s.catalog)
 	s.data = stripeio.New(stripes, s.db, &s.background)

@@ -24,7 +24,12 @@ func TestFormatsAreRecordedAndFound(t *testing.T) {
 		"an ordinary policy": {setting(catalog.PolicySetting, `{"Version":"2012-10-17"}`), 0},
 		"MinIO's rules":      {setting(catalog.PolicySetting, `{"Version":"MinIO"}`), topology.StoresMinIOPolicies},
 		"audited requests":   {setting(AuditSetting, "requests"), topology.StoresAuditedBuckets},
-		"a split by hash":    {func(r *rig, s *Store) error { return s.SplitPartition(r.ctx, "b", 0) }, 0},
+		"compression":        {func(r *rig, s *Store) error { return s.SetCompression(r.ctx, "b", true) }, topology.StoresCompression},
+		"compression that was switched off": {func(r *rig, s *Store) error {
+			return errors.Join(s.SetCompression(r.ctx, "b", true), s.SetCompression(r.ctx, "b", false))
+		}, topology.StoresCompression},
+		"compression that was never on": {func(r *rig, s *Store) error { return s.SetCompression(r.ctx, "b", false) }, 0},
+		"a split by hash":               {func(r *rig, s *Store) error { return s.SplitPartition(r.ctx, "b", 0) }, 0},
 		"two splits at once": {func(r *rig, s *Store) error {
 			_ = s.SplitPartition(r.ctx, "b", 0) // it has begun already when this is repeated
 			return s.SplitPartition(r.ctx, "b", 1)

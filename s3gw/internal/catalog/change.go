@@ -50,6 +50,7 @@ func (c *Catalog) ChangeAs(ctx context.Context, pass gate.Pass, name string, fn 
 		if err != nil {
 			return err
 		}
+		rec.Format = row.FormatOf(rec)
 		value, err := row.Encode(rec)
 		if err != nil {
 			return err

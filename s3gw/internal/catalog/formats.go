@@ -47,8 +47,11 @@ func (c *Catalog) Survey(ctx context.Context) (needs Needs, err error) {
 
 // formatsOf returns what an older release would misread in a bucket's record.
 func formatsOf(rec *row.Bucket) (formats topology.StoredFormats) {
-	if rec.Format == row.FormatWithRanges {
+	if rec.HasRanges() {
 		formats |= topology.StoresRangeSplits
+	}
+	if rec.MayHoldCompressed() {
+		formats |= topology.StoresCompression
 	}
 	for _, setting := range rec.Settings {
 		switch {

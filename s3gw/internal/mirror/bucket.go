@@ -32,9 +32,11 @@ type BucketState struct {
 
 // portableBucket returns what two sites must agree on.
 func portableBucket(rec *row.Bucket) *row.Bucket {
-	return &row.Bucket{Format: row.Format, Id: rec.Id, Owner: rec.Owner, CreatedNs: rec.CreatedNs, Region: rec.Region, Versioning: rec.Versioning,
+	portable := &row.Bucket{Id: rec.Id, Owner: rec.Owner, CreatedNs: rec.CreatedNs, Region: rec.Region, Versioning: rec.Versioning,
 		Settings: rec.Settings, DefaultLock: rec.DefaultLock, Lifecycle: rec.Lifecycle, DefaultEncryption: rec.DefaultEncryption,
 		Quota: rec.Quota, Notification: rec.Notification}
+	portable.Format = row.FormatOf(portable)
+	return portable
 }
 
 func (state *BucketState) record() (*row.Bucket, error) {
@@ -389,6 +391,7 @@ func (m *Mirror) rename(ctx context.Context, pass gate.Pass, b *catalog.Bucket, 
 	}
 	rec, from, to := proto.CloneOf(b.Row), row.BucketKey(b.Name), row.BucketKey(name)
 	rec.Settings, rec.Lifecycle, rec.Notification = settings, nil, nil
+	rec.Format = row.FormatOf(rec)
 	value, err := row.Encode(rec)
 	if err != nil {
 		return err

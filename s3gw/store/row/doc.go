@@ -290,6 +290,9 @@
 // field settings: one change of it is one compare-and-set, and it goes with the
 // bucket. A name without an entry is not configured.
 //
+// The setting "compression" is "zstd" or "off". It stays once it is there, and gives
+// the row format 4.
+//
 // # Access
 //
 // Who owns a bucket, a version or an upload is the canonical id of an account.

@@ -21,7 +21,9 @@ const FormatPaired = 4
 
 // FormatOf returns the format that a message with this content has.
 func FormatOf(m Message) uint32 {
-	if b, ok := m.(*Bucket); ok && (b.Parallel || slices.ContainsFunc(b.Partitions, (*Partition).HasRange)) {
+	if b, ok := m.(*Bucket); ok && b.MayHoldCompressed() {
+		return FormatWithCompression
+	} else if ok && b.HasRanges() {
 		return FormatWithRanges
 	} else if ok && len(b.Partitions) > 0 {
 		return FormatWithPartitions
