@@ -26,9 +26,10 @@ const pooledAlign = format.BlockBytesMax
 // pages, outside the Go heap: each page of a request is an element of the command to
 // the device, and 1 MiB in small pages is 256 of them.
 type buffer struct {
-	bytes   []byte // of the whole size class, aligned
-	mapping []byte // in which they lie; nil on the heap
-	used    bool   // before, and so its pages are there
+	bytes   []byte    // of the whole size class, aligned
+	mapping []byte    // in which they lie; nil on the heap and in a slot
+	used    bool      // before, and so its pages are there
+	pool    *slotPool // of a slot
 }
 
 // The size classes of buffers: powers of two. Longer ones than the last are not kept.
@@ -57,6 +58,11 @@ func getBuffer(n int) *buffer {
 	if n > heapBytesMax {
 		return getLong(n, 1)
 	}
+	if n > slotBytesMin {
+		if b := slots.get(); b != nil {
+			return b
+		}
+	}
 	class := max(bits.Len(uint(n-1)), bufferBitsMin)
 	if b, ok := heapBuffers[class].Get().(*buffer); ok {
 		return b
@@ -73,6 +79,11 @@ func getLong(n, of int) *buffer {
 			return b
 		}
 	}
+	return mapHuge(n)
+}
+
+// mapHuge returns a new buffer of n bytes in huge pages.
+func mapHuge(n int) *buffer {
 	p, err := unix.Mmap(-1, 0, n+hugeBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil { // too many mappings, or no memory: the heap says which
 		return &buffer{bytes: aligned(n, pooledAlign)}
@@ -108,6 +119,8 @@ func putBuffer(b *buffer) {
 	class := bits.Len(uint(len(b.bytes) - 1))
 	b.used = true
 	switch {
+	case b.pool != nil:
+		b.pool.put(b)
 	case b.mapping == nil && len(b.bytes) <= heapBytesMax:
 		heapBuffers[class].Put(b)
 	case b.mapping == nil: // left to the collector
