@@ -14,6 +14,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/sse"
@@ -192,7 +193,7 @@ func TestVersionsWithTheSameForeignIDKeepTheirOwnManifests(t *testing.T) {
 		for key, n := range sizes {
 			want(t, s.txns.Mutate(s.ctx, s.bucket(), key, func(ch *keytxn.Change) error {
 				ch.ForeignID = true
-				return ch.PutOnTop(s.ctx, &row.Object{Format: row.Format, Version: id[:], EtagParts: uint32(n)}, make([]ashlar.Extent, n), nil, nil)
+				return ch.PutOnTop(s.ctx, &row.Object{Format: row.Format, Version: id[:], EtagParts: uint32(n)}, content.Content{Extents: make([]ashlar.Extent, n)})
 			}), nil)
 		}
 		for key, n := range sizes {

@@ -12,6 +12,7 @@ import (
 	"ashlar/daemon/meta/trash"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/store/row"
@@ -241,7 +242,7 @@ func (r *rig) putMany(t *testing.T, b *catalog.Bucket, key string, n int) {
 		list = append(list, got.Extents...)
 	}
 	want(t, r.txns.Mutate(r.ctx, b, key, func(ch *keytxn.Change) error {
-		return ch.Put(r.ctx, &row.Object{Bytes: uint64(n), EtagMd5: make([]byte, 16)}, list, nil, nil)
+		return ch.Put(r.ctx, &row.Object{Bytes: uint64(n), EtagMd5: make([]byte, 16)}, content.Content{Extents: list})
 	}), nil)
 }
 

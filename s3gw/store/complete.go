@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/rowconv"
@@ -134,7 +134,7 @@ func (s *Store) recall(ctx context.Context, b *catalog.Bucket, key, uploadID str
 	if m.Aborted || m.Object == nil {
 		return Object{}, notFound
 	}
-	o := object(b.ID, key, m.Object, nil)
+	o := object(b.ID, key, m.Object, content.Content{})
 	if len(m.Object.Version) > 0 {
 		o.Version = rowconv.WrittenVersion(m.Object)
 	}
@@ -145,9 +145,7 @@ func (s *Store) recall(ctx context.Context, b *catalog.Bucket, key, uploadID str
 type assembled struct {
 	up      *openUpload
 	parts   []storedPart
-	extents []ashlar.Extent
-	sums    []byte // the parts' checksums, if the object has one
-	salts   []byte // the parts' salts, if they are encrypted
+	content content.Content
 	object  *row.Object
 }
 
@@ -166,7 +164,7 @@ func (s *Store) assemble(ctx context.Context, up *openUpload, list []CompletePar
 	if err != nil {
 		return nil, err
 	}
-	a := &assembled{up: up, object: &row.Object{
+	a := &assembled{up: up, content: content.Content{Encrypted: up.enc != nil}, object: &row.Object{
 		EtagParts: uint32(len(list)), Attributes: rowAttributes(&up.Attributes), Owner: up.Owner,
 		Lock: rowLock(up.Lock), Encryption: up.enc, Acl: up.ACL,
 	}}
@@ -188,10 +186,7 @@ func (s *Store) assemble(ctx context.Context, up *openUpload, list []CompletePar
 			p.Checksum = &Checksum{Algorithm: defaultChecksum, Value: p.Row.Crc64Nvme}
 		}
 		plain = append(plain, p.Part)
-		a.extents = append(a.extents, p.Extent())
-		if up.enc != nil {
-			a.salts = append(a.salts, p.salt()...)
-		}
+		a.content.Append(uint32(p.Number), p.Content)
 	}
 	a.object.EtagMd5 = digests.Sum(nil)
 	joined := joinChecksums(cmp.Or(up.ChecksumAlgorithm, defaultChecksum), up.Composite, plain)
@@ -201,7 +196,7 @@ func (s *Store) assemble(ctx context.Context, up *openUpload, list []CompletePar
 	a.object.Checksum = rowChecksum(joined)
 	if joined != nil && up.ChecksumAlgorithm != "" {
 		for i := range plain {
-			a.sums = append(a.sums, plain[i].Checksum.Value...)
+			a.content.Sums = append(a.content.Sums, plain[i].Checksum.Value...)
 		}
 	}
 	return a, nil
@@ -264,7 +259,7 @@ func (s *Store) commitUpload(ctx context.Context, fence metadb.Options, b *catal
 			return err
 		}
 		noteConditions(ch, a.object, cond)
-		if err := s.putVersion(ctx, ch, cond.Replica, a.object, a.extents, a.sums, a.salts); err != nil {
+		if err := s.putVersion(ctx, ch, cond.Replica, a.object, a.content); err != nil {
 			return err
 		}
 		for _, p := range a.parts {
@@ -285,7 +280,7 @@ func (s *Store) commitUpload(ctx context.Context, fence metadb.Options, b *catal
 	if err != nil {
 		return Object{}, err
 	}
-	o := object(b.ID, up.Key, a.object, a.extents)
+	o := object(b.ID, up.Key, a.object, a.content)
 	o.Version = rowconv.WrittenVersion(a.object)
 	foretell(b, &o)
 	return o, nil

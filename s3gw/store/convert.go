@@ -2,6 +2,7 @@ package store
 
 import (
 	"ashlar"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/store/row"
 )
@@ -54,18 +55,18 @@ func checksum(m *row.Checksum) *Checksum {
 	return &Checksum{Algorithm: m.Algorithm, Value: m.Value, Parts: int(m.Parts)}
 }
 
-// object turns a row and its extents into an Object. The extents are nil where
-// nobody asks for them.
-func object(bucket ashlar.BucketID, key string, m *row.Object, extents []ashlar.Extent) Object {
+// object turns a row and its content into an Object. The content is zero where
+// nobody asks for it.
+func object(bucket ashlar.BucketID, key string, m *row.Object, c content.Content) Object {
 	o := Object{
 		Bucket: bucket, Key: key, ETag: rowconv.ETag(m.EtagMd5, m.EtagParts), Bytes: m.Bytes,
 		Modified: rowconv.FromNS(m.ModifiedNs), Attributes: attributes(m.Attributes),
-		Checksum: checksum(m.Checksum), Extents: extents, Owner: m.Owner, Lock: lock(m.Lock, m.ModifiedNs),
+		Checksum: checksum(m.Checksum), Extents: c.Extents, content: c, Owner: m.Owner, Lock: lock(m.Lock, m.ModifiedNs),
 		Encryption: encryption(m.Encryption), ACL: m.Acl,
 	}
 	if m.EtagParts > 0 {
-		for _, x := range extents {
-			o.PartBytes = append(o.PartBytes, rowconv.ContentBytes(m, x))
+		for i := range c.Extents {
+			o.PartBytes = append(o.PartBytes, c.PartBytes(i))
 		}
 	}
 	return o

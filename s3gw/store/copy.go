@@ -162,7 +162,7 @@ func (s *Store) rewriteObject(ctx context.Context, req *CopyRequest, source *Obj
 				md5, sum := whole.Sums()
 				m.EtagMd5, m.EtagParts, m.Checksum = md5[:], 0, rowChecksum(sum)
 			}
-			o = object(b.ID, key, m, ch.Current.Extents)
+			o = object(b.ID, key, m, ch.Current.Content)
 			o.Modified = ch.At
 			foretell(b, &o)
 			if err := ch.RewriteCurrent(m); err != nil {

@@ -1,15 +1,14 @@
 package store
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"slices"
 
 	"ashlar"
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
@@ -46,9 +45,9 @@ type Encryption struct {
 
 // sealing is what opens the content of an object.
 type sealing struct {
-	key           string // that sealed it
-	sealed, salts []byte
-	data          *sse.Key // once it was opened
+	key    string // that sealed it
+	sealed []byte
+	data   *sse.Key // once it was opened
 }
 
 var (
@@ -65,14 +64,7 @@ func encryption(m *row.Encryption) *Encryption {
 }
 
 // sealedFor binds keys and content to the place that they were made for.
-func sealedFor(b ashlar.BucketID, key string) []byte { return append(b[:], key...) }
-
-func sealedLength(n int64) int64 {
-	if n < 0 {
-		return n
-	}
-	return int64(sse.SealedBytes(uint64(n)))
-}
+func sealedFor(b ashlar.BucketID, key string) []byte { return content.PlaceOf(b, key) }
 
 // newEncryption makes a data key for a write that asks for encryption, or goes
 // to a bucket that has a default. Both results are nil if it does neither. The
@@ -203,103 +195,6 @@ func (o *Object) etagOf(md5 [16]byte) string {
 	}
 	return rowconv.ETag(md5[:], 0)
 }
-
-// salt is the salt of a stored part; one without bytes needs none.
-func (p *storedPart) salt() []byte {
-	if s := p.Row.Extents.GetSalts(); len(s) == sse.SaltBytes {
-		return s
-	}
-	return make([]byte, sse.SaltBytes)
-}
-
-// openSealed streams a range of an encrypted object.
-func (s *Store) openSealed(ctx context.Context, o *Object, off, length uint64) (io.ReadCloser, error) {
-	if o.sealing.data == nil {
-		var err error
-		if o.sealing.data, err = s.openKey(ctx, o.Encryption.Mode, o.sealing.key, o.sealing.sealed, sealedFor(o.Bucket, o.Key), nil); err != nil {
-			return nil, err
-		}
-	}
-	if length == 0 { // the key is open nevertheless: the ETag of nothing is made with it too
-		return io.NopCloser(bytes.NewReader(nil)), nil
-	}
-	if len(o.sealing.salts) != len(o.Extents)*sse.SaltBytes {
-		return nil, ashlar.E("store: encryption", o.Key, ashlar.Corrupt, errors.New("salts and extents differ in number"))
-	}
-	begin, _ := sealedRange(o.Extents, off)
-	_, end := sealedRange(o.Extents, off+length-1)
-	if end == 0 {
-		return nil, io.ErrUnexpectedEOF
-	}
-	src, err := s.readExtents(ctx, o, new(o.Extents), begin, end-begin)
-	if err != nil {
-		return nil, err
-	}
-	return &sealedReader{o: o, src: src, off: off, left: length}, nil
-}
-
-// sealedRange returns where the package with a byte of the content lies in the concatenation of
-// the extents, or zeros if they are too short.
-func sealedRange(extents []ashlar.Extent, off uint64) (begin, end uint64) {
-	for _, x := range extents {
-		n := sse.PlainBytes(x.Bytes)
-		if off < n {
-			span := sse.SpanOf(x.Bytes, off, 1)
-			return begin + span.Off, begin + span.Off + span.Length
-		}
-		off, begin = off-n, begin+x.Bytes
-	}
-	return 0, 0
-}
-
-// sealedReader decrypts a range of an object. Each extent is encrypted by itself, but all are read
-// as one stream, so that the disks read the next part while this one is sent.
-type sealedReader struct {
-	o    *Object
-	src  io.ReadCloser
-	next int    // the extent to open
-	off  uint64 // of the range, in what is left from there on
-	left uint64
-	cur  io.Reader
-	n    uint64 // that cur has still to give
-}
-
-// open continues with the next extent that holds bytes of the range; there is one.
-func (r *sealedReader) open() {
-	for ; r.n == 0; r.next++ {
-		x := r.o.Extents[r.next]
-		n := sse.PlainBytes(x.Bytes)
-		if r.off >= n {
-			r.off -= n
-			continue
-		}
-		r.n = min(n-r.off, r.left)
-		salt := r.o.sealing.salts[r.next*sse.SaltBytes:][:sse.SaltBytes]
-		r.cur = sse.NewOpener(r.src, sse.SpanOf(x.Bytes, r.off, r.n), *r.o.sealing.data, salt, sealedFor(r.o.Bucket, r.o.Key))
-		r.off = 0
-	}
-}
-
-func (r *sealedReader) Read(p []byte) (int, error) {
-	if r.left == 0 {
-		return 0, io.EOF
-	}
-	r.open()
-	n, err := r.cur.Read(p) // which yields r.n bytes at most
-	r.n -= uint64(n)
-	r.left -= uint64(n)
-	switch {
-	case errors.Is(err, sse.ErrContent):
-		err = ashlar.E("store: encryption", r.o.Key, ashlar.Corrupt, err)
-	case err == io.EOF && r.n > 0:
-		err = io.ErrUnexpectedEOF
-	case err == io.EOF:
-		err = nil
-	}
-	return n, err
-}
-
-func (r *sealedReader) Close() error { return r.src.Close() }
 
 // SetEncryption sets the encryption of objects that ask for none; nil removes
 // it. Other gateways follow within two seconds. Errors: ErrNoSuchBucket.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/store/row"
 )
@@ -53,7 +54,7 @@ func (s *Store) listObjects(ctx context.Context, b *catalog.Bucket, req ListRequ
 			page.Prefixes = append(page.Prefixes, e.name)
 			return true
 		}
-		page.Objects = append(page.Objects, object(b.ID, e.name, e.object, nil))
+		page.Objects = append(page.Objects, object(b.ID, e.name, e.object, content.Content{}))
 		return true
 	})
 }

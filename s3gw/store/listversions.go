@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/store/row"
 )
@@ -68,7 +69,7 @@ func (s *Store) listVersions(ctx context.Context, b *catalog.Bucket, req Version
 
 // listed is a row as a listing of versions shows it.
 func listed(b *catalog.Bucket, key string, m *row.Object, latest bool) Object {
-	o := object(b.ID, key, m, nil)
+	o := object(b.ID, key, m, content.Content{})
 	o.Version, o.Latest, o.DeleteMarker = rowconv.VersionOf(m), latest, m.DeleteMarker
 	describeReplication(b, &o, m)
 	return o

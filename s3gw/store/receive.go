@@ -10,6 +10,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/wire"
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/internal/stripeio"
@@ -19,10 +20,9 @@ import (
 // received is a body that was stored but is not referred to yet.
 type received struct {
 	stripeio.Written // at most one extent; none if the body was empty
-	bytes            uint64
+	content          content.Content
 	md5              [16]byte
 	sum              *Checksum
-	salt             []byte // of the stream, if it is encrypted
 }
 
 // watched is a body under way: it counts, enforces the maximum, and keeps the
@@ -79,35 +79,20 @@ func (s *Store) receive(ctx context.Context, b *catalog.Bucket, key, class strin
 		return received{}, ErrEntityTooLarge
 	}
 	w := &watched{body: body, max: max}
-	var extent ashlar.Extent
-	var src io.Reader = w
 	r := received{Written: stripeio.Written{Began: s.data.Now()}}
-	length, stored := body.Bytes(), func() uint64 { return w.n }
-	var tagBytes uint8
-	if data != nil {
-		tagBytes = uint8(sse.SealedBytes(wire.TagInterval) - wire.TagInterval)
-		r.salt = sse.NewSalt()
-		src = sse.NewSealer(w, *data, r.salt, sealedFor(b.ID, key))
-		length, stored = sealedLength(length), func() uint64 { return sse.SealedBytes(w.n) }
-	}
-	if body.Bytes() != 0 {
-		extent, err = s.data.WriteStripes(ctx, wire.WriteRequest{
-			Bucket: b.ID, Key: key, Part: part, Bytes: length, Epoch: m.Epoch, Ack: b.Ack(), TagBytes: tagBytes, Class: rowconv.WriteClass(m, class),
-		}, src)
-	}
+	r.content, err = content.Write(ctx, s.data, wire.WriteRequest{
+		Bucket: b.ID, Key: key, Part: part, Bytes: body.Bytes(), Epoch: m.Epoch, Ack: b.Ack(), Class: rowconv.WriteClass(m, class),
+	}, w, content.KeyOf(b.ID, key, data))
 	if err != nil {
 		if w.err != nil && !errors.Is(w.err, io.EOF) {
 			err = w.err
 		}
 		return received{}, err
 	}
-	r.bytes, r.At = w.n, time.Now().Round(0)
-	if extent.Bytes > 0 {
-		r.Extents = []ashlar.Extent{extent}
-	}
+	r.Extents, r.At = r.content.Extents, time.Now().Round(0)
 	err = w.finish()
-	if err == nil && extent.Bytes != stored() {
-		err = ashlar.E("store: receive", key, ashlar.Internal, fmt.Errorf("want %d bytes, stored %d", stored(), extent.Bytes))
+	if err == nil && r.content.Bytes() != w.n {
+		err = ashlar.E("store: receive", key, ashlar.Internal, fmt.Errorf("want %d bytes, stored %d", w.n, r.content.Bytes()))
 	}
 	if err != nil {
 		s.data.Discard(ctx, b, key, r.Extents)

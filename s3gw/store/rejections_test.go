@@ -8,6 +8,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/store/row"
@@ -53,7 +54,7 @@ func TestARowThatCannotBeEncodedIsNotStored(t *testing.T) {
 func TestAVersionThatItsExtentsDoNotFillIsNotStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		newScene(t, 1, putObject("old")).rejects("a byte without an extent", func(s *scene) error {
-			return s.txns.Mutate(s.ctx, s.bucket(), "k", func(ch *keytxn.Change) error { return ch.Put(s.ctx, &row.Object{Bytes: 1}, nil, nil, nil) })
+			return s.txns.Mutate(s.ctx, s.bucket(), "k", func(ch *keytxn.Change) error { return ch.Put(s.ctx, &row.Object{Bytes: 1}, content.Content{}) })
 		}, hasKind(ashlar.Corrupt))
 	})
 }

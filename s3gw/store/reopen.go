@@ -9,40 +9,40 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/s3gw/internal/content"
 )
 
 // A download may outlast the trash's grace period. That ends it if its version was deleted, but
 // must not if the version was only rewritten: it continues with the new extents.
 
-// storedReader streams bytes of an object as they are stored.
-type storedReader struct {
+// download streams a range of an object's content.
+type download struct {
 	s         *Store
 	ctx       context.Context
 	o         *Object
-	extents   *[]ashlar.Extent // all of the object, the newest that are known
-	off, left uint64           // in their concatenation
+	content   content.Content // the newest that is known
+	off, left uint64
 	cur       io.ReadCloser
 }
 
-// directReader keeps the WriteTo of a stream that has one.
-type directReader struct{ *storedReader }
+// directDownload keeps the WriteTo of a stream that has one.
+type directDownload struct{ *download }
 
-// readExtents streams a range of the concatenation of an object's extents. It replaces the list
-// if it finds that the version was rewritten.
-func (s *Store) readExtents(ctx context.Context, o *Object, extents *[]ashlar.Extent, off, length uint64) (io.ReadCloser, error) {
-	r := &storedReader{s: s, ctx: ctx, o: o, extents: extents, off: off, left: length}
+// download opens a range of an object whose data key, if it has one, is open.
+func (s *Store) download(ctx context.Context, o *Object, off, length uint64) (io.ReadCloser, error) {
+	r := &download{s: s, ctx: ctx, o: o, content: o.content, off: off, left: length}
+	r.content.Extents, r.content.Encrypted = o.Extents, o.Encryption != nil // a caller may have set these fields
 	if err := r.open(); err != nil && !r.reopen() {
 		return nil, err
 	}
 	if _, direct := r.cur.(io.WriterTo); direct {
-		return directReader{r}, nil
+		return directDownload{r}, nil
 	}
 	return r, nil
 }
 
-func (r *storedReader) open() error {
-	extents, off := overlapping(*r.extents, r.off, r.left)
-	next, err := r.s.data.Read(r.ctx, r.o.Bucket, r.o.Key, extents, off, r.left)
+func (r *download) open() error {
+	next, err := r.s.data.Open(r.ctx, r.o.Bucket, r.o.Key, r.content, r.o.sealing.data, r.off, r.left)
 	if err != nil {
 		return err
 	}
@@ -54,33 +54,33 @@ func (r *storedReader) open() error {
 }
 
 // reopen reports whether the version has other extents now, from which the stream continues.
-func (r *storedReader) reopen() bool {
+func (r *download) reopen() bool {
 	if r.left == 0 || r.o.bucketName == "" || r.ctx.Err() != nil {
 		return false
 	}
 	now, err := r.s.headObject(r.ctx, r.o.bucketName, r.o.Key, cmp.Or(r.o.Version, NullVersion))
 	same := err == nil && now.Bucket == r.o.Bucket && now.ETag == r.o.ETag && now.Modified.Equal(r.o.Modified) &&
-		bytes.Equal(now.sealing.salts, r.o.sealing.salts) &&
-		slices.EqualFunc(now.Extents, *r.extents, func(a, b ashlar.Extent) bool { return a.Part == b.Part && a.Bytes == b.Bytes })
-	if !same || slices.Equal(now.Extents, *r.extents) {
+		bytes.Equal(now.content.Salts, r.content.Salts) &&
+		slices.EqualFunc(now.Extents, r.content.Extents, func(a, b ashlar.Extent) bool { return a.Part == b.Part && a.Bytes == b.Bytes })
+	if !same || slices.Equal(now.Extents, r.content.Extents) {
 		return false
 	}
-	*r.extents = now.Extents
+	r.content = now.content
 	return r.open() == nil
 }
 
-func (r *storedReader) advance(n int64) { r.off, r.left = r.off+uint64(n), r.left-uint64(n) }
+func (r *download) advance(n int64) { r.off, r.left = r.off+uint64(n), r.left-uint64(n) }
 
-func (r *storedReader) Read(p []byte) (int, error) {
+func (r *download) Read(p []byte) (int, error) {
 	return r.next(func() (int, error) { return r.cur.Read(p) })
 }
 
 // Lend implements wire.Lender.
-func (r *storedReader) Lend(p []byte, use func([]byte)) (int, error) {
+func (r *download) Lend(p []byte, use func([]byte)) (int, error) {
 	return r.next(func() (int, error) { return wire.Lend(r.cur, p, use) })
 }
 
-func (r *storedReader) next(read func() (int, error)) (int, error) {
+func (r *download) next(read func() (int, error)) (int, error) {
 	for {
 		n, err := read()
 		if r.advance(int64(n)); err == nil || err == io.EOF || !r.reopen() {
@@ -92,9 +92,9 @@ func (r *storedReader) next(read func() (int, error)) (int, error) {
 	}
 }
 
-func (r *storedReader) Close() error { return r.cur.Close() }
+func (r *download) Close() error { return r.cur.Close() }
 
-func (r directReader) WriteTo(w io.Writer) (sum int64, err error) {
+func (r directDownload) WriteTo(w io.Writer) (sum int64, err error) {
 	for {
 		n, err := io.Copy(w, r.cur)
 		sum += n

@@ -17,6 +17,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
 	"ashlar/internal/race/racetest"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/store/row"
@@ -395,7 +396,7 @@ func TestAddedVersionsWithTheSameIDKeepTheirOwnManifests(t *testing.T) {
 		for key, n := range sizes {
 			want(t, s.txns.Mutate(s.ctx, s.bucket(), key, func(ch *keytxn.Change) error {
 				ch.ForeignID = true
-				return ch.PutOnTop(s.ctx, &row.Object{Format: row.Format, Version: id[:], EtagParts: uint32(n)}, make([]ashlar.Extent, n), nil, nil)
+				return ch.PutOnTop(s.ctx, &row.Object{Format: row.Format, Version: id[:], EtagParts: uint32(n)}, content.Content{Extents: make([]ashlar.Extent, n)})
 			}), nil)
 		}
 		m := s.record()[0]

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"ashlar"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/replicas"
 	"ashlar/s3gw/internal/storeerr"
@@ -69,11 +69,11 @@ func (s *Store) DeleteReplica(ctx context.Context, bucketName, key string, id Ve
 }
 
 // putVersion adds a new version to a change: as a replica if r is not nil.
-func (s *Store) putVersion(ctx context.Context, ch *keytxn.Change, r *Replica, m *row.Object, extents []ashlar.Extent, sums, salts []byte) error {
+func (s *Store) putVersion(ctx context.Context, ch *keytxn.Change, r *Replica, m *row.Object, c content.Content) error {
 	if r != nil {
-		return s.replicas.Put(ctx, ch, r.internal(), m, extents, sums, salts)
+		return s.replicas.Put(ctx, ch, r.internal(), m, c)
 	}
-	return ch.Put(ctx, m, extents, sums, salts)
+	return ch.Put(ctx, m, c)
 }
 
 func (r *Replica) internal() *replicas.Replica {

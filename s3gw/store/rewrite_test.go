@@ -18,6 +18,7 @@ import (
 	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/rewrites"
@@ -160,18 +161,18 @@ func (r *classRig) head(t *testing.T, key, version string) Object {
 }
 
 // manyParts stores an object that needs a manifest, with parts that S3 would find too small.
-func (r *classRig) manyParts(t *testing.T, key string) (content string) {
+func (r *classRig) manyParts(t *testing.T, key string) (text string) {
 	b, err := r.catalog.Lookup(r.ctx, "b")
 	want(t, err, nil)
 	var extents []ashlar.Extent
 	for n := range uint32(row.InlineExtentsMax + 1) {
 		x, err := r.WriteStripes(r.ctx, wire.WriteRequest{Bucket: b.ID, Key: key, Part: n + 1, Bytes: 4}, strings.NewReader(numbered(int(n))))
 		want(t, err, nil)
-		extents, content = append(extents, x), content+numbered(int(n))
+		extents, text = append(extents, x), text+numbered(int(n))
 	}
-	m := &row.Object{Bytes: uint64(len(content)), EtagMd5: bigSum[:], EtagParts: uint32(len(extents))}
-	want(t, r.txns.Mutate(r.ctx, b, key, func(ch *keytxn.Change) error { return ch.Put(r.ctx, m, extents, nil, nil) }), nil)
-	return content
+	m := &row.Object{Bytes: uint64(len(text)), EtagMd5: bigSum[:], EtagParts: uint32(len(extents))}
+	want(t, r.txns.Mutate(r.ctx, b, key, func(ch *keytxn.Change) error { return ch.Put(r.ctx, m, content.Content{Extents: extents}) }), nil)
+	return text
 }
 
 func TestRewriteChangesOnlyExtents(t *testing.T) {

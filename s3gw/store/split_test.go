@@ -21,6 +21,7 @@ import (
 	"ashlar/daemon/meta/trash"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/references"
 	"ashlar/s3gw/lifecycle"
@@ -388,7 +389,7 @@ func TestManifestMovesWithItsVersion(t *testing.T) {
 	b, err := r.catalog.Lookup(r.ctx, "b")
 	want(t, err, nil)
 	want(t, r.txns.Mutate(r.ctx, b, "k", func(ch *keytxn.Change) error {
-		return ch.Put(r.ctx, &row.Object{EtagParts: uint32(len(extents))}, extents, nil, nil)
+		return ch.Put(r.ctx, &row.Object{EtagParts: uint32(len(extents))}, content.Content{Extents: extents})
 	}), nil)
 	r.split(t, b.PartitionOf("k").Number)
 	if o, err := r.HeadObject(r.ctx, "b", "k", ""); err != nil || len(o.Extents) != len(extents) {

@@ -6,6 +6,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/split"
@@ -43,7 +44,7 @@ func TestManifestFollowsAVersionThatMovesBehindTheCursor(t *testing.T) {
 	b, err := r.catalog.LookupFresh(r.ctx, "b")
 	want(t, err, nil)
 	want(t, r.txns.Mutate(r.ctx, b, "k", func(ch *keytxn.Change) error {
-		return ch.Put(r.ctx, &row.Object{EtagParts: uint32(len(extents))}, extents, nil, nil)
+		return ch.Put(r.ctx, &row.Object{EtagParts: uint32(len(extents))}, content.Content{Extents: extents})
 	}), nil)
 	newer := r.put(t, "b", "k", "x")
 

@@ -15,6 +15,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
@@ -64,15 +65,15 @@ func putBeside(s *scene) error {
 }
 
 // putManifest stores an object of so many parts that it needs a manifest. Only the first has bytes.
-func putManifest(content string) step {
+func putManifest(text string) step {
 	return func(s *scene) error {
-		b, extents, sum := s.bucket(), make([]ashlar.Extent, row.InlineExtentsMax+1), md5.Sum([]byte(content))
-		first, err := s.WriteStripes(s.ctx, wire.WriteRequest{Bucket: b.ID, Key: "k", Part: 1, Bytes: -1}, strings.NewReader(content))
+		b, extents, sum := s.bucket(), make([]ashlar.Extent, row.InlineExtentsMax+1), md5.Sum([]byte(text))
+		first, err := s.WriteStripes(s.ctx, wire.WriteRequest{Bucket: b.ID, Key: "k", Part: 1, Bytes: -1}, strings.NewReader(text))
 		want(s.t, err, nil)
 		extents[0] = first
 		m := &row.Object{Bytes: first.Bytes, EtagMd5: sum[:], EtagParts: uint32(len(extents))}
-		err = s.txns.Mutate(s.ctx, b, "k", func(ch *keytxn.Change) error { return ch.Put(s.ctx, m, extents, nil, nil) })
-		s.versionOf[content] = row.VersionID(m.Version).String()
+		err = s.txns.Mutate(s.ctx, b, "k", func(ch *keytxn.Change) error { return ch.Put(s.ctx, m, content.Content{Extents: extents}) })
+		s.versionOf[text] = row.VersionID(m.Version).String()
 		return err
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/internal/storeerr"
 )
@@ -154,6 +155,7 @@ type Object struct {
 	// are those of the content, Extents those of what is stored.
 	Encryption *Encryption
 	sealing    sealing
+	content    content.Content
 	bucketName string // set where it can be opened
 	// ACL are its grants, in the gateway's words; nil for none.
 	ACL []byte

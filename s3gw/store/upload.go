@@ -226,14 +226,11 @@ func (s *Store) putPart(ctx context.Context, b *catalog.Bucket, up *openUpload, 
 		r.sum = sum
 	}
 	m := &row.Part{
-		Format: row.Format, Key: []byte(up.Key), Bytes: r.bytes, Md5: maskedMD5(up.enc, data, r.md5), Checksum: rowChecksum(r.sum),
-		Extents: row.FromExtents(r.Extents),
+		Format: row.Format, Key: []byte(up.Key), Bytes: r.content.Bytes(), Md5: maskedMD5(up.enc, data, r.md5), Checksum: rowChecksum(r.sum),
+		Extents: r.content.Columns(),
 	}
 	if up.ChecksumAlgorithm == "" {
 		m.Crc64Nvme = sum.Value
-	}
-	if m.Extents != nil {
-		m.Extents.Salts = r.salt
 	}
 	err = r.Fresh()
 	if err == nil {
@@ -295,7 +292,7 @@ func (s *Store) commitPart(ctx context.Context, options metadb.Options, b *catal
 				return err
 			}
 			delta -= int64(was.Row.Bytes)
-			if err := metadb.Trash(txn, up.sl, up.Key, was.Extents, now); err != nil {
+			if err := metadb.Trash(txn, up.sl, up.Key, was.Content.Extents, now); err != nil {
 				return err
 			}
 		}

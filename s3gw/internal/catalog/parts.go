@@ -47,7 +47,7 @@ func (c *Catalog) sweepPage(ctx context.Context, pt metadb.Partition, rows []met
 		txn.Conds = append(txn.Conds, meta.Cond{Key: p.Key, Kind: meta.CondVersion, Version: p.Version})
 		txn.Deletes = append(txn.Deletes, p.Key)
 		partBytes += int64(p.Row.Bytes)
-		byKey[string(p.Row.Key)] = append(byKey[string(p.Row.Key)], p.Extents...)
+		byKey[string(p.Row.Key)] = append(byKey[string(p.Row.Key)], p.Content.Extents...)
 	}
 	var only string // several keys are swept only in a bucket that is dropped, whose counters go too
 	for key, extents := range byKey {

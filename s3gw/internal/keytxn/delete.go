@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/internal/storeerr"
@@ -45,7 +46,7 @@ func (ch *Change) DeleteCurrent(ctx context.Context, owner string) (Deleted, err
 	if ch.ByRule {
 		m.Replication = &row.Replication{ByLifecycle: true}
 	}
-	err := ch.Put(ctx, m, nil, nil, nil)
+	err := ch.Put(ctx, m, content.Content{})
 	if err == nil {
 		err = ch.NotifyRemoved(ctx, m, true)
 	}

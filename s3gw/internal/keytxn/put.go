@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"ashlar"
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/replication"
@@ -18,36 +18,30 @@ import (
 // Put writes a new current version on top of what is there. The versioning of
 // the bucket says whether what is there stays: a version with an id does, the
 // null version only where the new one has an id.
-//
-// sums are the checksums of the parts of a multipart object, salts those of
-// encrypted extents; both may be nil.
-func (ch *Change) Put(ctx context.Context, m *row.Object, extents []ashlar.Extent, sums, salts []byte) error {
+func (ch *Change) Put(ctx context.Context, m *row.Object, c content.Content) error {
 	ch.stamp(m)
-	return ch.PutOnTop(ctx, m, extents, sums, salts)
+	return ch.PutOnTop(ctx, m, c)
 }
 
-func (ch *Change) PutOnTop(ctx context.Context, m *row.Object, extents []ashlar.Extent, sums, salts []byte) error {
+func (ch *Change) PutOnTop(ctx context.Context, m *row.Object, c content.Content) error {
 	if err := ch.ApplyLock(ctx, m); err != nil {
 		return err
 	}
 	if err := ch.Displace(ctx, m); err != nil {
 		return err
 	}
-	if err := ch.SetContent(m, extents, sums, salts); err != nil {
+	if err := ch.SetContent(m, c); err != nil {
 		return err
 	}
 	ch.Tally(m, true, 1)
 	return ch.StoreCurrent(m)
 }
 
-// SetContent gives a new version its extents.
-func (ch *Change) SetContent(m *row.Object, extents []ashlar.Extent, sums, salts []byte) error {
-	columns := row.FromExtents(extents)
-	if columns != nil {
-		columns.PartSums, columns.Salts = sums, salts
-	}
+// SetContent gives a new version its content.
+func (ch *Change) SetContent(m *row.Object, c content.Content) error {
+	columns := c.Columns()
 	m.Extents, m.Manifest = columns, nil
-	if len(extents) > row.InlineExtentsMax {
+	if len(c.Extents) > row.InlineExtentsMax {
 		m.Extents, m.Manifest = nil, m.Version
 		if ch.ForeignID {
 			m.Manifest = new(row.NewVersionID(ch.At))[:]
@@ -57,7 +51,7 @@ func (ch *Change) SetContent(m *row.Object, extents []ashlar.Extent, sums, salts
 		}
 	}
 	ch.Bounded = !m.DeleteMarker
-	return rowconv.CheckExtents(m, extents)
+	return c.Check(m)
 }
 
 // stamp gives a new version its id and its time.

@@ -7,6 +7,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/internal/storeerr"
@@ -17,9 +18,7 @@ import (
 type Version struct {
 	Row        *row.Object // nil if the key has no object
 	rowVersion uint64      // of the row
-	Extents    []ashlar.Extent
-	Sums       []byte // of the parts, one after the other
-	Salts      []byte // of the extents, if they are encrypted
+	content.Content
 }
 
 // Live reports whether there is an object: a delete marker is none.
@@ -76,11 +75,10 @@ func LoadFrom(pt row.Slot, r *meta.Row, get func(key []byte) (*meta.Row, error))
 		}
 		columns = m.Extents
 	}
-	if c.Extents, err = columns.List(); err != nil {
+	if c.Content, err = content.FromColumns(columns, c.Row.Encryption != nil); err != nil {
 		return c, false, err
 	}
-	c.Sums, c.Salts = columns.GetPartSums(), columns.GetSalts()
-	return c, true, rowconv.CheckExtents(c.Row, c.Extents)
+	return c, true, c.Check(c.Row)
 }
 
 // OtherKey returns the row key under which a version lies if it is not the

@@ -342,12 +342,12 @@ func (m *Mirror) repeat(ctx context.Context, o gate.Object, check func(*keytxn.C
 		if err := m.s.SealDataKey(ctx, ch.Bucket, ch.Key, next.Encryption, a.DataKey); err != nil {
 			return err
 		}
-		extents, err := m.s.content(ctx, ch, a)
+		c, err := m.s.content(ctx, ch, a)
 		if err != nil {
 			return err
 		}
 		next.Replication = nil
-		return ch.Put(ctx, next, extents, a.Sums, a.Salts)
+		return ch.Put(ctx, next, c)
 	}
 	for {
 		lacks, err := m.arrive(ctx, gate.Pass{}, v, nil, put)

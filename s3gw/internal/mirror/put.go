@@ -15,6 +15,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
@@ -23,7 +24,6 @@ import (
 	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/internal/stripeio"
 	"ashlar/s3gw/replication"
-	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )
 
@@ -69,6 +69,11 @@ func (a *arrival) upload() row.VersionID {
 	id := a.id()
 	binary.BigEndian.PutUint64(id[8:], xxh3.Hash(append(append([]byte(a.Key), a.row.Version...), a.row.EtagMd5...)))
 	return id
+}
+
+// contentIn returns the content with the extents that this site has stored it in.
+func (a *arrival) contentIn(extents []ashlar.Extent) content.Content {
+	return content.Content{Extents: extents, Sums: a.Sums, Encrypted: a.row.Encryption != nil, Salts: a.Salts}
 }
 
 // stagedNumber is a part's number in an upload, which has no part 0.
@@ -136,7 +141,7 @@ func (m *Mirror) ReplaceContent(ctx context.Context, pass gate.Pass, v *VersionS
 		} else if err != nil {
 			return err
 		}
-		extents, err := m.s.content(ctx, ch, a)
+		c, err := m.s.content(ctx, ch, a)
 		if err != nil {
 			return err
 		}
@@ -145,7 +150,7 @@ func (m *Mirror) ReplaceContent(ctx context.Context, pass gate.Pass, v *VersionS
 			ch.Deletes = append(ch.Deletes, ch.Partition.Manifest(next.Manifest))
 		}
 		ch.ForeignID = true // the manifest gets an id of its own
-		if err := ch.SetContent(next, extents, a.Sums, a.Salts); err != nil {
+		if err := ch.SetContent(next, c); err != nil {
 			return err
 		}
 		ch.Bounded, ch.Unrecorded = false, true
@@ -205,9 +210,7 @@ func (m *Mirror) receive(ctx context.Context, b *catalog.Bucket, a *arrival, p S
 		return stripeio.Written{}, err
 	}
 	req := wire.WriteRequest{Bucket: b.ID, Key: a.Key, Part: p.Number, Bytes: int64(p.Bytes), Epoch: formed.Epoch, Ack: b.Ack(), Class: rowconv.WriteClass(formed, rowconv.ClassOf(a.row))}
-	if a.row.Encryption != nil {
-		req.TagBytes = uint8(sse.SealedBytes(wire.TagInterval) - wire.TagInterval)
-	}
+	req.TagBytes = a.contentIn(nil).TagBytes()
 	r := stripeio.Written{Began: m.s.Data.Now()}
 	x, err := m.s.Data.WriteStripes(ctx, req, content)
 	if err != nil {
@@ -287,15 +290,15 @@ func (m *Mirror) Unstage(ctx context.Context, task gate.Object) error {
 	return err
 }
 
-// content returns the extents of an arrival, and adds to the transaction that they are staged no more.
-func (s *Site) content(ctx context.Context, ch *keytxn.Change, a *arrival) ([]ashlar.Extent, error) {
+// content returns the content of an arrival, and adds to the transaction that they are staged no more.
+func (s *Site) content(ctx context.Context, ch *keytxn.Change, a *arrival) (content.Content, error) {
 	if a.stored != nil {
-		return a.stored.Extents, a.stored.Fresh()
+		return a.contentIn(a.stored.Extents), a.stored.Fresh()
 	}
 	staged := map[uint32]rowconv.PartRow{}
 	endUpload, err := s.ReadUpload(ctx, ch, a.upload(), func(p rowconv.PartRow) { staged[uint32(p.PartNumber)] = p })
 	if err != nil && err != storeerr.ErrNoSuchUpload {
-		return nil, err
+		return content.Content{}, err
 	}
 	var extents []ashlar.Extent
 	for i, want := range a.Parts {
@@ -305,19 +308,19 @@ func (s *Site) content(ctx context.Context, ch *keytxn.Change, a *arrival) ([]as
 		case !ok:
 			a.lacks = append(a.lacks, i)
 		default:
-			extents = append(extents, p.Extent())
+			extents = append(extents, p.Content.Extents...)
 			ch.Conds = append(ch.Conds, meta.Cond{Key: p.Key, Kind: meta.CondVersion, Version: p.Version})
 			ch.Deletes = append(ch.Deletes, p.Key)
 			ch.Count(row.CountPartBytes, -int64(p.Row.Bytes))
 		}
 	}
 	if a.lacks != nil {
-		return nil, errLacking
+		return content.Content{}, errLacking
 	}
 	if endUpload != nil {
-		return extents, endUpload()
+		return a.contentIn(extents), endUpload()
 	}
-	return extents, nil
+	return a.contentIn(extents), nil
 }
 
 // insert puts a version where its id belongs. A null version replaces the key's other one.
@@ -327,7 +330,7 @@ func (s *Site) insert(ctx context.Context, ch *keytxn.Change, a *arrival) error 
 		return err
 	}
 	before := ch.Txn
-	extents, err := s.content(ctx, ch, a)
+	c, err := s.content(ctx, ch, a)
 	if err != nil {
 		return err
 	}
@@ -349,7 +352,7 @@ func (s *Site) insert(ctx context.Context, ch *keytxn.Change, a *arrival) error 
 	}
 	if err == nil {
 		ch.ForeignID = true // the manifest gets an id of its own
-		err = ch.SetContent(m, extents, a.Sums, a.Salts)
+		err = ch.SetContent(m, c)
 	}
 	if err == nil && !m.NullVersion {
 		err = allowVersions(ch)

@@ -9,9 +9,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/internal/storeerr"
@@ -154,7 +154,7 @@ func (s *Service) PutMarker(ctx context.Context, bucketName, key, owner string, 
 	return s.withReplicas(ctx, "put replica", bucketName, key, func(b *catalog.Bucket) error {
 		return s.Txns.Mutate(ctx, b, key, func(ch *keytxn.Change) error {
 			m := &row.Object{DeleteMarker: true, Owner: owner}
-			if err := s.Put(ctx, ch, r, m, nil, nil, nil); err != nil {
+			if err := s.Put(ctx, ch, r, m, content.Content{}); err != nil {
 				return err
 			}
 			return ch.NotifyRemoved(ctx, m, true)
@@ -246,7 +246,7 @@ func (s *Service) Delete(ctx context.Context, bucketName, key string, id row.Ver
 }
 
 // Put is Put for a version that has its id. It takes nothing away but an imported null version.
-func (s *Service) Put(ctx context.Context, ch *keytxn.Change, r *Replica, m *row.Object, extents []ashlar.Extent, sums, salts []byte) error {
+func (s *Service) Put(ctx context.Context, ch *keytxn.Change, r *Replica, m *row.Object, c content.Content) error {
 	cur := ch.Current.Row
 	ch.ForeignID, ch.Imported = true, r.Imported
 	if err := s.admitReplica(ctx, ch, r, m); err != nil {
@@ -265,12 +265,12 @@ func (s *Service) Put(ctx context.Context, ch *keytxn.Change, r *Replica, m *row
 		}
 	}
 	if bytes.Compare(m.Version, cur.GetVersion()) > 0 {
-		return ch.PutOnTop(ctx, m, extents, sums, salts)
+		return ch.PutOnTop(ctx, m, c)
 	}
 	if err := ch.ApplyLock(ctx, m); err != nil {
 		return err
 	}
-	if err := ch.SetContent(m, extents, sums, salts); err != nil {
+	if err := ch.SetContent(m, c); err != nil {
 		return err
 	}
 	ch.Tally(m, false, 1)

@@ -22,7 +22,6 @@ import (
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/internal/stripeio"
-	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )
 
@@ -224,9 +223,7 @@ func (s *Service) copyExtent(ctx context.Context, b *catalog.Bucket, key string,
 		return err
 	}
 	req := wire.WriteRequest{Bucket: b.ID, Key: key, Part: x.Part, Bytes: int64(x.Bytes), Epoch: s.DB.Maps().Epoch, Ack: wire.AckAll, NoHandoff: true, Class: class.Name}
-	if w.Found.Row.Encryption != nil {
-		req.TagBytes = uint8(sse.SealedBytes(wire.TagInterval) - wire.TagInterval)
-	}
+	req.TagBytes = w.Found.TagBytes()
 	sent, stored := xxh3.New(), xxh3.New()
 	made, err := s.Data.WriteStripes(ctx, req, io.TeeReader(source, sent))
 	source.Close()
@@ -277,14 +274,14 @@ func (s *Service) switchRow(ctx context.Context, ch *keytxn.Change, w *Swap) err
 	if err := w.first.Fresh(); err != nil {
 		return err
 	}
-	extents := slices.Clone(now.Extents)
+	next := now.Content
+	next.Extents = slices.Clone(now.Extents)
 	for n, i := range w.Positions {
-		if extents[i] = w.copies[n]; !s.online(ch.Bucket, ch.Key, w.copies[n]) {
+		if next.Extents[i] = w.copies[n]; !s.online(ch.Bucket, ch.Key, w.copies[n]) {
 			return ashlar.E("store: rewrite", "", ashlar.Unavailable, ErrDiskOffline)
 		}
 	}
-	columns := row.FromExtents(extents)
-	columns.PartSums, columns.Salts = now.Sums, now.Salts
+	columns := next.Columns()
 	if len(m.Manifest) == 0 {
 		m.Extents = columns
 	} else { // a manifest never changes: a reader pairs it with the row that it has read
@@ -293,5 +290,5 @@ func (s *Service) switchRow(ctx context.Context, ch *keytxn.Change, w *Swap) err
 		err = ch.Write(ch.Partition.Manifest(m.Manifest), &row.Manifest{Format: row.Format, Extents: columns})
 	}
 	originals, _ := w.originals()
-	return errors.Join(err, rowconv.CheckExtents(m, extents), metadb.Trash(&ch.Txn, ch.Partition, ch.Key, originals, ch.At), ch.Write(at, m))
+	return errors.Join(err, next.Check(m), metadb.Trash(&ch.Txn, ch.Partition, ch.Key, originals, ch.At), ch.Write(at, m))
 }

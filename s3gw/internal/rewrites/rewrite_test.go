@@ -6,6 +6,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
 )
 
@@ -22,7 +23,7 @@ func TestSwapInvariants(t *testing.T) {
 		"the original as a copy": {[]ashlar.Extent{old, other}, []ashlar.Extent{old}, false},
 		"an original that stays": {[]ashlar.Extent{old, old}, []ashlar.Extent{extent(5)}, false},
 	} {
-		w := &Swap{Found: keytxn.Version{Extents: c.found}, Positions: []int{0}, copies: c.copies}
+		w := &Swap{Found: keytxn.Version{Content: content.Content{Extents: c.found}}, Positions: []int{0}, copies: c.copies}
 		if err := w.check(); (err == nil) != c.holds {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -32,7 +33,7 @@ func TestSwapInvariants(t *testing.T) {
 // Empty extents have no write, so they all look alike.
 func TestSwapOfEmptyExtentsHasEachPositionOnce(t *testing.T) {
 	for second, holds := range map[int]bool{0: false, 1: true} {
-		w := &Swap{Found: keytxn.Version{Extents: make([]ashlar.Extent, 2)}, Positions: []int{0, second}, copies: make([]ashlar.Extent, 2)}
+		w := &Swap{Found: keytxn.Version{Content: content.Content{Extents: make([]ashlar.Extent, 2)}}, Positions: []int{0, second}, copies: make([]ashlar.Extent, 2)}
 		if err := w.check(); (err == nil) != holds {
 			t.Errorf("the positions %v: %v", w.Positions, err)
 		}

@@ -16,7 +16,6 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/storeerr"
-	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )
 
@@ -114,28 +113,6 @@ func CompareTags(a, b []*row.Tag) int {
 	return slices.CompareFunc(a, b, func(a, b *row.Tag) int {
 		return cmp.Or(bytes.Compare(a.Key, b.Key), bytes.Compare(a.Value, b.Value))
 	})
-}
-
-// ContentBytes is the length of the content that an extent of the object holds.
-func ContentBytes(m *row.Object, x ashlar.Extent) uint64 {
-	if m.Encryption == nil {
-		return x.Bytes
-	}
-	return sse.PlainBytes(x.Bytes)
-}
-
-// CheckExtents asserts that the extents are those of the row: one a part, and
-// together as long as the object.
-func CheckExtents(m *row.Object, extents []ashlar.Extent) error {
-	var sum uint64
-	for _, x := range extents {
-		sum += ContentBytes(m, x)
-	}
-	if sum != m.Bytes || (m.EtagParts > 0 && int(m.EtagParts) != len(extents)) {
-		return ashlar.E("store: extents", "", ashlar.Corrupt,
-			fmt.Errorf("%d extents of %d bytes for an object of %d parts and %d bytes", len(extents), sum, m.EtagParts, m.Bytes))
-	}
-	return nil
 }
 
 // CountVersion adds a version n times to the counters of a partition.

@@ -1,8 +1,8 @@
 package rowconv
 
 import (
-	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/store/row"
 )
@@ -16,9 +16,10 @@ const (
 type PartRow struct {
 	PartNumber int
 	Row        *row.Part
-	Extents    []ashlar.Extent
-	Key        []byte
-	Version    uint64
+	// Content does not say whether it is encrypted: only the upload knows.
+	Content content.Content
+	Key     []byte
+	Version uint64
 }
 
 // DecodePart reads the row of a part.
@@ -32,15 +33,6 @@ func DecodePart(r *meta.Row) (PartRow, error) {
 		return p, err
 	}
 	var err error
-	p.Extents, err = p.Row.Extents.List()
+	p.Content, err = content.FromColumns(p.Row.Extents, false)
 	return p, err
-}
-
-// Extent is the part's extent; an empty part has one too, so that extents and
-// parts of an object correspond.
-func (p *PartRow) Extent() ashlar.Extent {
-	if len(p.Extents) == 0 {
-		return ashlar.Extent{Part: uint32(p.PartNumber)}
-	}
-	return p.Extents[0]
 }

@@ -210,7 +210,7 @@ func (a *Adopter) adopt(ctx context.Context, ch *keytxn.Change, version keytxn.V
 // store writes the row m with the content of a version.
 func store(ch *keytxn.Change, m *row.Object, version keytxn.Version, onTop bool) error {
 	ch.ForeignID = true // another key may have the id, and an earlier manifest of this version may have had it
-	if err := ch.SetContent(m, version.Extents, version.Sums, version.Salts); err != nil {
+	if err := ch.SetContent(m, version.Content); err != nil {
 		return err
 	}
 	ch.Bounded = false // a quota has admitted it before

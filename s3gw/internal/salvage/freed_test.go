@@ -7,6 +7,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/store/row"
 )
@@ -16,8 +17,11 @@ func TestOnlyTheSameBytesReplaceAFreedExtent(t *testing.T) {
 	version := func(write ashlar.WriteID) keytxn.Version {
 		code := ashlar.Code{K: 4, M: 2}
 		return keytxn.Version{
-			Row: &row.Object{EtagMd5: []byte("etag")}, Sums: []byte("sums"), Salts: []byte("salts"),
-			Extents: []ashlar.Extent{{Part: 1, Write: write, Bytes: 100, StripeBytes: 1024, Large: code, Small: code}},
+			Row: &row.Object{EtagMd5: []byte("etag")},
+			Content: content.Content{
+				Sums: []byte("sums"), Salts: []byte("salts"),
+				Extents: []ashlar.Extent{{Part: 1, Write: write, Bytes: 100, StripeBytes: 1024, Large: code, Small: code}},
+			},
 		}
 	}
 	adopter := &Adopter{}

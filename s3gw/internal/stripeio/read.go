@@ -7,6 +7,8 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/s3gw/internal/content"
+	"ashlar/s3gw/sse"
 )
 
 // readAttempts bounds how often a read is sent again with a newer map.
@@ -32,4 +34,11 @@ func (s *Service) Read(ctx context.Context, bucket ashlar.BucketID, key string, 
 			return nil, err
 		}
 	}
+}
+
+// Open streams a range of an object's content. The data key is nil unless that is encrypted.
+func (s *Service) Open(ctx context.Context, bucket ashlar.BucketID, key string, c content.Content, data *sse.Key, off, length uint64) (io.ReadCloser, error) {
+	return c.Open(func(extents []ashlar.Extent, off, length uint64) (io.ReadCloser, error) {
+		return s.Read(ctx, bucket, key, extents, off, length)
+	}, content.KeyOf(bucket, key, data), off, length)
 }
