@@ -20,12 +20,27 @@ type source struct {
 	r   io.Reader
 	err error
 	got *atomic.Int64 // counts the bytes
+
+	next   [1]byte // the byte that more has read
+	peeked bool
+}
+
+// more reports whether the body has another byte. The error is the body's own, never io.EOF.
+func (s *source) more() (bool, error) {
+	n, err := s.fill(s.next[:])
+	if s.peeked = n > 0; err == io.EOF {
+		err = nil
+	}
+	return s.peeked, err
 }
 
 // fill reads until dst is full. It returns what it got and the body's own
 // error, io.EOF included, if dst could not be filled.
 func (s *source) fill(dst []byte) (int, error) {
 	got, empty := 0, 0
+	if s.peeked && len(dst) > 0 {
+		dst[0], got, s.peeked = s.next[0], 1, false
+	}
 	for got < len(dst) && s.err == nil {
 		var n int
 		n, s.err = s.r.Read(dst[got:])

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync/atomic"
 	"time"
 
 	"ashlar"
@@ -57,14 +56,14 @@ func (c *Coordinator) newUpload(ctx context.Context, m *topology.Map, class topo
 	}
 	u.fitMemory()
 	u.allowForTags()
+	u.allowForShrinking()
 	if m.Settings.WideCells && u.ext.Large.K > 1 && c.cfg.WideCells() {
 		u.ext = u.ext.WithWideCells()
 	}
 	u.body = &source{r: body, got: &u.receiving.bytes}
 	u.interrupt, _ = body.(wire.Interrupter)
 	if req.Bytes >= 0 {
-		u.ext.Bytes = uint64(req.Bytes)
-		u.ext.Table = class.TableFor(u.ext)
+		u.setLength(uint64(req.Bytes))
 	}
 	return u
 }
@@ -146,6 +145,7 @@ func (u *upload) fitMemory() {
 func (u *upload) stripeMemory() int64 {
 	e, size := u.ext, int(u.ext.StripeBytes)
 	if u.req.Bytes < 0 {
+		size = u.gatherBytes()
 		return max(weight(e.Large, size), weight(e.SmallCode(), size)) + buffer.Size(size)
 	}
 	if size = int(min(int64(size), max(u.req.Bytes, 1))); size <= int(e.SmallMax) {
@@ -173,6 +173,15 @@ func (u *upload) allowForTags() {
 	}
 }
 
+// allowForShrinking lowers the limit for copies if the body would exceed it without compression.
+// Otherwise three copies of what is left could take more space than the erasure code of all of it.
+// Below a quarter of the limit they cannot, and they save requests to the disks.
+func (u *upload) allowForShrinking() {
+	if e := &u.ext; u.req.Expected > int64(e.SmallMax) && e.SmallMax < e.StripeBytes {
+		e.SmallMax /= 4
+	}
+}
+
 // known stores a body whose length was announced.
 func (u *upload) known(ctx context.Context) error {
 	for n := uint32(0); uint64(n)*uint64(u.ext.StripeBytes) < u.ext.Bytes; n++ {
@@ -182,46 +191,6 @@ func (u *upload) known(ctx context.Context) error {
 		}
 	}
 	return u.body.end(u.ext.Bytes)
-}
-
-// unknown stores a body of unknown length: each stripe is gathered first,
-// because its layout depends on its length.
-func (u *upload) unknown(ctx context.Context) error {
-	for n := uint32(0); ; n++ {
-		full, err := u.gathered(ctx, n)
-		if err != nil || !full {
-			return err
-		}
-	}
-}
-
-// gathered stores stripe n and reports whether another one may follow.
-func (u *upload) gathered(ctx context.Context, n uint32) (bool, error) {
-	size := int(u.ext.StripeBytes)
-	// The bytes gathered and the pieces are leased together: waiting for the
-	// second while holding the first could deadlock.
-	lease, err := u.lease(ctx, u.stripeMemory())
-	if err != nil {
-		return false, err
-	}
-	defer lease.Close()
-	gather, err := lease.Get(size)
-	if err != nil {
-		return false, err
-	}
-	defer gather.Release()
-	got, err := u.body.fill(gather.B)
-	u.receiving.end()
-	if err != nil && err != io.EOF {
-		return false, err
-	}
-	if got == 0 {
-		return false, nil
-	}
-	u.ext.Bytes += uint64(got)
-	u.ext.Table = u.class.TableFor(u.ext) // a small object ends with its first stripe
-	s := u.ext.Stripe(u.req.Bucket, u.req.Key, n)
-	return err == nil, u.send(ctx, s, &source{r: &sliceReader{gather.B[:got]}, got: new(atomic.Int64)}, lease)
 }
 
 // stripe leases memory for one stripe and sends it.
@@ -263,31 +232,49 @@ func weight(code ashlar.Code, bytes int) int64 {
 
 // send reads one stripe from the body into its pieces and starts their flight.
 func (u *upload) send(ctx context.Context, s ashlar.Stripe, from *source, lease *buffer.Lease) error {
-	m, err := u.c.formed("stripe: write")
-	if err != nil {
-		return err
-	}
-	if err := u.placeable(m, s); err != nil {
-		return err
-	}
-	if err := canReach(m, s, u.req.Ack.Pieces(s.Code)); err != nil {
-		return err
-	}
-	p, err := newPieces(s, lease)
+	m, p, err := u.prepare(s, lease)
 	if err != nil {
 		return err
 	}
 	defer p.release()
-	for i := 0; i < len(p.views) && s.Code.K > 1; i++ {
-		p.unsummed[i] = u.c.inProcess(m.Seat(s.ID, i))
-	}
 	err = p.read(from)
 	u.receiving.end()
 	if err != nil {
 		return err
 	}
+	return u.launch(ctx, m, p)
+}
+
+// prepare returns empty pieces for a stripe that can be stored, and the map that says so.
+func (u *upload) prepare(s ashlar.Stripe, lease *buffer.Lease) (*topology.Map, *pieces, error) {
+	m, err := u.c.formed("stripe: write")
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := u.placeable(m, s); err != nil {
+		return nil, nil, err
+	}
+	if err := canReach(m, s, u.req.Ack.Pieces(s.Code)); err != nil {
+		return nil, nil, err
+	}
+	p, err := newPieces(s, lease)
+	if err != nil {
+		return nil, nil, err
+	}
+	for i := 0; i < len(p.views) && s.Code.K > 1; i++ {
+		p.unsummed[i] = u.c.inProcess(m.Seat(s.ID, i))
+	}
+	return m, p, nil
+}
+
+// launch starts the flight of filled pieces.
+func (u *upload) launch(ctx context.Context, m *topology.Map, p *pieces) error {
+	s := p.stripe
 	if err := ctx.Err(); err != nil {
 		return ashlar.E("stripe: write", s.ID.String(), ashlar.Unavailable, context.Cause(ctx))
+	}
+	if u.direct != nil {
+		u.direct = u.direct.withExtent(u.ext)
 	}
 	f, err := u.c.launch(m, s, ashlar.Owner{Bucket: u.req.Bucket, Key: u.req.Key, Part: u.req.Part, Offset: s.Offset}, p, u)
 	if err != nil {
@@ -405,20 +392,26 @@ func (p *pieces) release() {
 // read fills the data pieces from the body, and encodes and sums each row while
 // it is hot. The body's own errors are returned as they are.
 func (p *pieces) read(from *source) error {
+	got, err := p.fill(from)
+	return short(err, p.stripe.Offset+uint64(got))
+}
+
+// fill is read for a body that may end early: then it returns how much it got, and io.EOF.
+func (p *pieces) fill(from *source) (int, error) {
 	for off := 0; off < p.layout.Bytes(); {
 		row := p.layout.Row(off)
 		end := min(row.Hi*int(p.stripe.Code.K), p.layout.Bytes())
 		for s := range p.layout.Spans(off, end-off) {
 			if got, err := from.fill(p.views[s.Piece][s.Off : s.Off+s.Bytes]); err != nil {
-				return short(err, p.stripe.Offset+uint64(s.At+got))
+				return s.At + got, err
 			}
 		}
 		if err := p.encode(row.Lo, row.Hi); err != nil {
-			return err
+			return end, err
 		}
 		off = end
 	}
-	return nil
+	return p.layout.Bytes(), nil
 }
 
 func (p *pieces) encode(lo, hi int) error {

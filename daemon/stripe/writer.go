@@ -81,20 +81,25 @@ func (w *Writer) Close() {
 // the body, and the caller uses a coordinator.
 func (w *Writer) TryWrite(ctx context.Context, req wire.WriteRequest, body io.Reader) (_ ashlar.Extent, accepted bool, _ error) {
 	m := w.c.cfg.Maps()
-	if !m.Formed() || req.Bytes <= 0 || req.Epoch > m.Epoch {
+	length, grant := req.Bytes, wire.NewGrant
+	if length < 0 && m.Formed() && m.Supports(topology.Level5) {
+		length, grant = req.Expected, wire.NewOpenGrant
+	}
+	if !m.Formed() || length <= 0 || req.Epoch > m.Epoch {
 		return ashlar.Extent{}, false, nil
 	}
 	class, _ := m.Class(req.Class)
-	if req.Bytes <= int64(req.WithTags(uint64(class.SmallMax))) || !w.usable(m) {
+	if length <= int64(req.WithTags(uint64(class.SmallMax))) || !w.usable(m) {
 		return ashlar.Extent{}, false, nil
 	}
 	u := w.c.newUpload(ctx, m, class, req, body)
+	u.setLength(uint64(length))
 	memory := u.stripeMemory()
 	if !u.suitsGateway(m) || !w.admitted.TryAcquire(memory) {
 		return ashlar.Extent{}, false, nil
 	}
 	defer w.admitted.Release(memory)
-	u.direct = &directUpload{w: w, grant: wire.NewGrant(req.Bucket, req.Key, u.ext)}
+	u.direct = &directUpload{w: w, grant: grant(req.Bucket, req.Key, u.ext)}
 	u.ext = u.direct.grant.Extent
 	if u.direct.report(ctx, wire.UploadReport{State: wire.UploadBegins, Epoch: m.Epoch}, 1) != nil {
 		return ashlar.Extent{}, false, nil
@@ -128,7 +133,7 @@ func (u *upload) suitsGateway(m *topology.Map) bool {
 	e := u.ext
 	s := e.Stripe(u.req.Bucket, u.req.Key, 0)
 	return s.Code.K > 1 && e.StripeBytes >= u.class.StripeBytes &&
-		e.Bytes > uint64(e.StripeBytes/directFraction) && e.Bytes <= directStripesMax*uint64(e.StripeBytes) &&
+		e.Bytes > uint64(e.StripeBytes/directFraction) && uint64(u.req.BytesMax()) <= directStripesMax*uint64(e.StripeBytes) &&
 		canReach(m, s, u.req.Ack.Pieces(s.Code)) == nil
 }
 
@@ -136,6 +141,13 @@ func (u *upload) suitsGateway(m *topology.Map) bool {
 type directUpload struct {
 	w     *Writer
 	grant *wire.Grant
+}
+
+// withExtent returns the upload with the extent as far as it is known now. Flights under way keep theirs.
+func (d *directUpload) withExtent(e ashlar.Extent) *directUpload {
+	grant := *d.grant
+	grant.Extent = e
+	return &directUpload{w: d.w, grant: &grant}
 }
 
 // helpers returns the hosts that are up, in the order in which this upload asks them.

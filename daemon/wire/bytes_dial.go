@@ -143,6 +143,9 @@ func setWriteOptions(h http.Header, req WriteRequest) {
 	if req.NoHandoff {
 		h.Set(noHandoffHeader, "1")
 	}
+	if req.Expected > 0 {
+		h.Set(expectedHeader, strconv.FormatInt(req.Expected, 10))
+	}
 	if req.TagBytes != 0 {
 		h.Set(tagsHeader, strconv.Itoa(int(req.TagBytes)))
 	}

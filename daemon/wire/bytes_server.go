@@ -270,6 +270,9 @@ func getWriteOptions(h http.Header, req *WriteRequest) (err error) {
 	if n, err := strconv.ParseUint(h.Get(tagsHeader), 10, 8); err == nil {
 		req.TagBytes = uint8(n)
 	}
+	if n, err := strconv.ParseInt(h.Get(expectedHeader), 10, 64); err == nil {
+		req.Expected = n
+	}
 	req.NoHandoff = h.Get(noHandoffHeader) != ""
 	req.Class, err = url.QueryUnescape(h.Get(storageClassHeader))
 	return err

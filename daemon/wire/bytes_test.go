@@ -246,6 +246,9 @@ func TestBodiesTravel(t *testing.T) {
 		for _, announced := range []int64{-1, int64(n)} {
 			var err error
 			req := WriteRequest{Bucket: ashlar.BucketID{1}, Key: "k\n\x00", Part: 3, Bytes: announced, Epoch: 8, Ack: Ack(n % 3), TagBytes: uint8(n % 2 * 16)}
+			if announced < 0 {
+				req.Expected = int64(n)
+			}
 			ext, err = c.WriteStripes(t.Context(), req, dribble{bytes.NewReader(data)})
 			if err != nil || ext != anExtent(uint64(n)) || r.write != req || !bytes.Equal(r.body, data) {
 				t.Fatalf("write %d: %v, %+v", n, err, r.write)

@@ -26,25 +26,38 @@ type Grant struct {
 
 // NewGrant returns the grant of a new upload, whose extent is e with a WriteID of its own.
 func NewGrant(bucket ashlar.BucketID, key string, e ashlar.Extent) *Grant {
+	return newGrant(bucket, key, e, false)
+}
+
+// NewOpenGrant is NewGrant for a body of unknown length. It stays valid if the extent's Bytes and Table
+// change, so each call states the extent as far as it is known. Hosts below topology.Level5 reject it.
+func NewOpenGrant(bucket ashlar.BucketID, key string, e ashlar.Extent) *Grant {
+	return newGrant(bucket, key, e, true)
+}
+
+func newGrant(bucket ashlar.BucketID, key string, e ashlar.Extent, open bool) *Grant {
 	g := &Grant{Bucket: bucket, Key: key, Extent: e, Began: time.Now()}
 	for {
 		rand.Read(g.Secret[:]) // never fails
-		g.Extent.Write = g.writeID()
+		g.Extent.Write = g.writeID(open)
 		if g.Valid() {
 			return g
 		}
 	}
 }
 
-// Valid reports whether the secret is that of the extent, and no field was changed.
+// Valid reports whether the secret is that of the extent, and no field was changed that must not.
 func (g *Grant) Valid() bool {
 	w := g.Extent.Write
-	return w == g.writeID() && w != 0 && w != ashlar.JournalWrite
+	return (w == g.writeID(false) || w == g.writeID(true)) && w != 0 && w != ashlar.JournalWrite
 }
 
-func (g Grant) writeID() ashlar.WriteID {
+func (g Grant) writeID(open bool) ashlar.WriteID {
 	g.Extent.Write = 0
 	c := &codec{b: []byte("ashlar grant 1")}
+	if open {
+		c.b, g.Extent.Bytes, g.Extent.Table = []byte("ashlar open grant 1"), 0, 0
+	}
 	c.grant(&g)
 	mac := hmac.New(sha256.New, g.Secret[:])
 	mac.Write(c.b[:len(c.b)-len(g.Secret)])

@@ -10,6 +10,10 @@ const storageClassHeader = "Ashlar-Storage-Class"
 // noHandoffHeader is present with WriteRequest.NoHandoff. Hosts that know classes know it too.
 const noHandoffHeader = "Ashlar-No-Handoff"
 
+// expectedHeader carries WriteRequest.Expected. A host that does not know it takes more memory, and
+// chooses the code by the body's length alone. The extent says how it did.
+const expectedHeader = "Ashlar-Expected-Bytes"
+
 // TagInterval is the length of content to which encryption adds one tag.
 const TagInterval = 64 << 10
 

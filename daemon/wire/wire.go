@@ -17,6 +17,7 @@ package wire
 import (
 	"context"
 	"io"
+	"math"
 	"time"
 
 	"ashlar"
@@ -84,7 +85,10 @@ type WriteRequest struct {
 	Part   uint32
 	// Bytes is the length of the body, or -1 if it is not known.
 	Bytes int64
-	Epoch ashlar.Epoch
+	// Expected, if positive, is the length that the body has unless compression shrinks it. It bounds
+	// a body of unknown length (see BytesMax), and guides the choice between copies and erasure code.
+	Expected int64
+	Epoch    ashlar.Epoch
 	// Ack is when the write counts as done.
 	Ack Ack
 	// TagBytes is what encryption has added to each TagInterval of the content. The limits
@@ -94,6 +98,15 @@ type WriteRequest struct {
 	Class string
 	// NoHandoff: only pieces at their own positions count, and no handoff disk gets one.
 	NoHandoff bool
+}
+
+// BytesMax returns the most that the body may hold, or -1 if there is no limit. A body may exceed
+// Expected a little, since compression adds headers to what does not shrink.
+func (r WriteRequest) BytesMax() int64 {
+	if r.Bytes >= 0 || r.Expected <= 0 {
+		return r.Bytes
+	}
+	return r.Expected + min(r.Expected/1024+64, math.MaxInt64-r.Expected)
 }
 
 // BriefBytesMax is the length up to which a body is complete when it is sent: the

@@ -58,10 +58,14 @@ func (g *writer) current() *life {
 	return g.lives[len(g.lives)-1]
 }
 
-// TryWrite leaves a fifth of the writes to coordinators, as if its buffers were in use.
+// TryWrite leaves a fifth of the writes to coordinators, as if its buffers were in use. It hides the
+// length of another fifth, as compression does for bodies that are longer than the simulation's.
 func (g *writer) TryWrite(ctx context.Context, req wire.WriteRequest, body io.Reader) (ashlar.Extent, bool, error) {
 	if req.Bytes%5 == 0 {
 		return ashlar.Extent{}, false, nil
+	}
+	if req.Bytes%5 == 1 {
+		req.Bytes, req.Expected = -1, []int64{req.Bytes, req.Bytes - 1, 3 * req.Bytes}[req.Bytes%3]
 	}
 	x, accepted, err := g.current().writer.TryWrite(ctx, req, body)
 	if accepted {
