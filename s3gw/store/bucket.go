@@ -238,6 +238,8 @@ type Usage struct {
 	Uploads, PartBytes int64
 	// Others are older versions and delete markers, and the bytes of the former.
 	Others, OtherBytes int64
+	// SavedBytes is how much less than Bytes and OtherBytes is stored, because of compression.
+	SavedBytes int64
 }
 
 // BucketUsage adds up the bucket's counters.

@@ -350,6 +350,9 @@ func (r *rig) audit(t tester) {
 				}
 				add(rw.Key, objects, 1)
 				add(rw.Key, size, int64(m.Bytes))
+				if m.SavedBytes != nil {
+					add(rw.Key, row.CountSaved, *m.SavedBytes)
+				}
 				if len(m.Manifest) > 0 {
 					manifestRefs++
 				}

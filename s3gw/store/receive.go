@@ -69,7 +69,7 @@ func (w *watched) finish() error {
 // receive stores a body as the content of an object (part 0) or a part. On an
 // error nothing is left behind.
 //
-// With a data key, what is stored is sealed; the digests are those of the content.
+// It is compressed if the bucket says so, and sealed if there is a data key. The digests are those of the content.
 func (s *Store) receive(ctx context.Context, b *catalog.Bucket, key, class string, part uint32, body Body, max uint64, data *sse.Key) (received, error) {
 	m, err := s.db.Formed()
 	if err != nil {
@@ -82,8 +82,9 @@ func (s *Store) receive(ctx context.Context, b *catalog.Bucket, key, class strin
 	r := received{Written: stripeio.Written{Began: s.data.Now()}}
 	r.content, err = content.Write(ctx, s.data, wire.WriteRequest{
 		Bucket: b.ID, Key: key, Part: part, Bytes: body.Bytes(), Epoch: m.Epoch, Ack: b.Ack(), Class: rowconv.WriteClass(m, class),
-	}, w, content.KeyOf(b.ID, key, data))
+	}, w, content.Encoding{Key: content.KeyOf(b.ID, key, data), Compress: b.Compresses()})
 	if err != nil {
+		s.data.Discard(ctx, b, key, r.content.Extents)
 		if w.err != nil && !errors.Is(w.err, io.EOF) {
 			err = w.err
 		}

@@ -1,19 +1,18 @@
 package store
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"io"
 	"slices"
 
-	"ashlar"
 	"ashlar/daemon/wire"
 	"ashlar/s3gw/internal/content"
 )
 
 // A download may outlast the trash's grace period. That ends it if its version was deleted, but
-// must not if the version was only rewritten: it continues with the new extents.
+// must not if the version was only rewritten: it continues with the new extents,
+// which may be compressed differently. The data key of a version stays.
 
 // download streams a range of an object's content.
 type download struct {
@@ -60,8 +59,7 @@ func (r *download) reopen() bool {
 	}
 	now, err := r.s.headObject(r.ctx, r.o.bucketName, r.o.Key, cmp.Or(r.o.Version, NullVersion))
 	same := err == nil && now.Bucket == r.o.Bucket && now.ETag == r.o.ETag && now.Modified.Equal(r.o.Modified) &&
-		bytes.Equal(now.content.Salts, r.content.Salts) &&
-		slices.EqualFunc(now.Extents, r.content.Extents, func(a, b ashlar.Extent) bool { return a.Part == b.Part && a.Bytes == b.Bytes })
+		now.Bytes == r.o.Bytes && slices.Equal(now.PartBytes, r.o.PartBytes) && now.content.Encrypted == r.content.Encrypted
 	if !same || slices.Equal(now.Extents, r.content.Extents) {
 		return false
 	}

@@ -53,7 +53,7 @@ func newClassRig(t *testing.T) *classRig {
 func (r *classRig) WriteStripes(ctx context.Context, req wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
 	r.noHandoff = req.NoHandoff
 	e, err := r.stripes.WriteStripes(ctx, req, body)
-	if err != nil {
+	if err != nil || e.Bytes == 0 {
 		return e, err
 	}
 	class, _ := r.m.Class(req.Class)

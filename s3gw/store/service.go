@@ -133,7 +133,7 @@ func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Opti
 	s.txns = keytxn.New(s.quotas, keytxn.Config{Queues: s.queues, Days: lifecycle.Clock{Day: opt.Day}, AwaitTurn: s.splits.AwaitTurn})
 	s.feeds = feeds.New(s.catalog)
 	s.expiry = &expiry.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns, AbortUpload: s.abortUpload, AwaitsReplication: awaitsReplication}
-	s.rewrites = &rewrites.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns, Data: s.data}
+	s.rewrites = &rewrites.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns, Data: s.data, OpenDataKey: s.openDataKey}
 	s.replicas = &replicas.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns}
 
 	s.data.Disturbances = opt.Disturbances

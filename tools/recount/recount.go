@@ -28,17 +28,24 @@ type Count struct {
 	Uploads, PartBytes int64
 	// Others are older versions and delete markers, with the bytes of the former.
 	Others, OtherBytes int64
+	// SavedBytes is what compression has saved of all versions.
+	SavedBytes int64
 }
 
 func (c Count) String() string {
-	return fmt.Sprintf("%d objects of %d bytes, %d uploads with parts of %d bytes, %d other versions of %d bytes",
+	text := fmt.Sprintf("%d objects of %d bytes, %d uploads with parts of %d bytes, %d other versions of %d bytes",
 		c.Objects, c.Bytes, c.Uploads, c.PartBytes, c.Others, c.OtherBytes)
+	if c.SavedBytes != 0 {
+		text += fmt.Sprintf(", %d bytes saved by compression", c.SavedBytes)
+	}
+	return text
 }
 
 func (c *Count) add(o Count) {
 	c.Objects, c.Bytes = c.Objects+o.Objects, c.Bytes+o.Bytes
 	c.Uploads, c.PartBytes = c.Uploads+o.Uploads, c.PartBytes+o.PartBytes
 	c.Others, c.OtherBytes = c.Others+o.Others, c.OtherBytes+o.OtherBytes
+	c.SavedBytes += o.SavedBytes
 }
 
 // Bucket is a bucket counted in both ways.
@@ -139,6 +146,7 @@ func (c *Count) object(r meta.Row) error {
 	if !ok || len(suffix) == 0 {
 		return ashlar.E("recount: object", fmt.Sprintf("key=%q", r.Key), ashlar.Corrupt, nil)
 	}
+	c.SavedBytes += o.GetSavedBytes()
 	if suffix[0] == 0 && !o.DeleteMarker {
 		c.Objects, c.Bytes = c.Objects+1, c.Bytes+int64(o.Bytes)
 		return nil
@@ -154,6 +162,7 @@ func (c *Count) counter(r meta.Row) error {
 	into := map[byte]*int64{
 		row.CountObjects: &c.Objects, row.CountBytes: &c.Bytes, row.CountUploads: &c.Uploads,
 		row.CountPartBytes: &c.PartBytes, row.CountOthers: &c.Others, row.CountOtherBytes: &c.OtherBytes,
+		row.CountSaved: &c.SavedBytes,
 	}[r.Key[row.HeaderBytes]]
 	if into != nil { // others count what Count does not have
 		*into = int64(binary.LittleEndian.Uint64(r.Value))

@@ -16,6 +16,8 @@ type Usage struct {
 	Uploads, PartBytes int64
 	// Others are older versions and delete markers, and the bytes of the former.
 	Others, OtherBytes int64
+	// SavedBytes is how much less than Bytes and OtherBytes is stored, because of compression.
+	SavedBytes int64
 }
 
 // Usage adds up the counters of a bucket's partitions.
@@ -55,6 +57,8 @@ func (c *Catalog) sumCounters(ctx context.Context, b *Bucket) (u Usage, err erro
 				u.Others += n
 			case row.CountOtherBytes:
 				u.OtherBytes += n
+			case row.CountSaved:
+				u.SavedBytes += n
 			}
 		}
 	}

@@ -6,39 +6,53 @@ import (
 	"io"
 
 	"ashlar"
+	"ashlar/s3gw/internal/compress"
 	"ashlar/s3gw/sse"
 )
 
-// Fetch streams a range of the concatenation of some extents, as they are stored.
-type Fetch func(extents []ashlar.Extent, off, length uint64) (io.ReadCloser, error)
+// Source is where the content of an object is read from.
+type Source struct {
+	// Name is the object's key, for errors.
+	Name string
+	// Fetch streams a range of the concatenation of some extents, as they are stored.
+	Fetch func(extents []ashlar.Extent, off, length uint64) (io.ReadCloser, error)
+	// Key is nil unless the content is encrypted.
+	Key *Key
+}
 
-// Open streams a range of the content. The key is nil unless that is encrypted. Content that is stored
-// as it is comes straight from fetch, with whatever else that reader can do.
-func (c Content) Open(fetch Fetch, key *Key, off, length uint64) (io.ReadCloser, error) {
+// Open streams a range of the content. Content that is stored as it is comes straight from Fetch, with
+// whatever else that reader can do. Anything else is fetched as one stream too, so that the disks read
+// the next part while this one is sent. A range that begins or ends within a compressed extent first
+// fetches entries of its index.
+func (c Content) Open(from Source, off, length uint64) (io.ReadCloser, error) {
+	compressed := c.HasCompressed()
 	switch {
 	case length == 0:
 		return io.NopCloser(bytes.NewReader(nil)), nil
-	case !c.Encrypted:
-		return c.stored(fetch, off, length)
-	case len(c.Salts) != len(c.Extents)*sse.SaltBytes:
-		return nil, ashlar.E("store: encryption", "", ashlar.Corrupt, errors.New("salts and extents differ in number"))
+	case !c.Encrypted && !compressed:
+		return c.stored(from, off, length)
+	case c.Encrypted && len(c.Salts) != len(c.Extents)*sse.SaltBytes:
+		return nil, ashlar.E("store: encryption", from.Name, ashlar.Corrupt, errors.New("salts and extents differ in number"))
 	}
-	begin, _ := c.sealedRange(off)
-	_, end := c.sealedRange(off + length - 1)
-	if end == 0 {
-		return nil, io.ErrUnexpectedEOF
+	r := &reader{c: c, from: from, decodes: compressed}
+	if err := r.locate(off, length); err != nil {
+		return nil, r.classify(err)
 	}
-	src, err := c.stored(fetch, begin, end-begin)
+	first, last := r.sections[0], r.sections[len(r.sections)-1]
+	src, err := c.stored(from, first.begin, last.end-first.begin)
 	if err != nil {
 		return nil, err
 	}
-	return &reader{c: c, key: key, src: src, off: off, left: length}, nil
+	if r.src, r.at = src, first.begin; r.decodes {
+		return decodingReader{r}, nil
+	}
+	return r, nil
 }
 
 // stored streams a range of the concatenation of all extents.
-func (c Content) stored(fetch Fetch, off, length uint64) (io.ReadCloser, error) {
+func (c Content) stored(from Source, off, length uint64) (io.ReadCloser, error) {
 	extents, off := overlapping(c.Extents, off, length)
-	return fetch(extents, off, length)
+	return from.Fetch(extents, off, length)
 }
 
 // overlapping returns the extents that hold bytes of the range, and the
@@ -58,64 +72,170 @@ func overlapping(extents []ashlar.Extent, off, length uint64) ([]ashlar.Extent, 
 	return extents[first:last], off - at
 }
 
-// sealedRange returns where the package with a byte of the content lies in the concatenation of
-// the extents, or zeros if they are too short.
-func (c Content) sealedRange(off uint64) (begin, end uint64) {
-	for i, x := range c.Extents {
-		n := c.PartBytes(i)
-		if off < n {
-			span := sse.SpanOf(x.Bytes, off, 1)
-			return begin + span.Off, begin + span.Off + span.Length
-		}
-		off, begin = off-n, begin+x.Bytes
-	}
-	return 0, 0
+// section is what a range needs of one extent.
+type section struct {
+	extent     int
+	blocks     compress.Span // if the reader decodes
+	packages   sse.Span      // if the content is encrypted
+	begin, end uint64        // in the concatenation of the extents
 }
 
-// reader decrypts a range. Each extent is encrypted by itself, but all are read
-// as one stream, so that the disks read the next part while this one is sent.
+// reader decrypts and decompresses a range.
 type reader struct {
-	c    Content
-	key  *Key
-	src  io.ReadCloser
-	next int    // the extent to open
-	off  uint64 // of the range, in what is left from there on
-	left uint64
-	cur  io.Reader
-	n    uint64 // that cur has still to give
+	c        Content
+	from     Source
+	decodes  bool      // some extent is compressed. The decoder passes the others through
+	sections []section // that are still to be opened
+	src      io.ReadCloser
+	at       uint64    // where src is when cur has ended
+	cur      io.Reader // nil between two sections
+	err      error
 }
 
-// open continues with the next extent that holds bytes of the range; there is one.
-func (r *reader) open() {
-	for ; r.n == 0; r.next++ {
-		n := r.c.PartBytes(r.next)
-		if r.off >= n {
-			r.off -= n
-			continue
+// decodingReader lets the decoder write its blocks without a copy.
+type decodingReader struct{ *reader }
+
+// locate finds the sections of a range.
+func (r *reader) locate(off, length uint64) error {
+	var start uint64 // of the extent
+	for i := 0; length > 0; i++ {
+		if i == len(r.c.Extents) {
+			return io.ErrUnexpectedEOF
 		}
-		r.n = min(n-r.off, r.left)
-		r.cur = sse.NewOpener(r.src, sse.SpanOf(r.c.Extents[r.next].Bytes, r.off, r.n), r.key.Data, r.c.salt(r.next), r.key.Place)
-		r.off = 0
+		if size := r.c.PartBytes(i); off >= size {
+			off -= size
+		} else {
+			n := min(size-off, length)
+			s, err := r.sectionOf(i, start, off, n)
+			if err != nil {
+				return err
+			}
+			r.sections, off, length = append(r.sections, s), 0, length-n
+		}
+		start += r.c.Extents[i].Bytes
 	}
+	return nil
+}
+
+// sectionOf locates a range of the content of the extent that begins at start.
+func (r *reader) sectionOf(i int, start, off, length uint64) (section, error) {
+	if !r.decodes {
+		return r.streamSection(i, start, off, length), nil
+	}
+	layout := r.c.layout(i)
+	var index []byte
+	if at, n := layout.IndexRange(off, length); n > 0 {
+		index = make([]byte, n)
+		if err := r.readSection(r.streamSection(i, start, at, n), index); err != nil {
+			return section{}, err
+		}
+	}
+	blocks, err := layout.Locate(off, length, index)
+	if err != nil {
+		return section{}, err
+	}
+	s := r.streamSection(i, start, blocks.Off, blocks.Length)
+	s.blocks = blocks
+	return s, nil
+}
+
+// streamSection locates a range of what an extent was before it was encrypted.
+func (r *reader) streamSection(i int, start, off, length uint64) section {
+	s := section{extent: i}
+	if r.c.Encrypted {
+		s.packages = sse.SpanOf(r.c.Extents[i].Bytes, off, length)
+		off, length = s.packages.Off, s.packages.Length
+	}
+	s.begin, s.end = start+off, start+off+length
+	return s
+}
+
+// readSection fills p with a request of its own.
+func (r *reader) readSection(s section, p []byte) error {
+	src, err := r.c.stored(r.from, s.begin, s.end-s.begin)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	_, err = io.ReadFull(r.decrypt(src, s), p)
+	return unexpected(err)
+}
+
+func (r *reader) decrypt(src io.ReadCloser, s section) io.Reader {
+	if !r.c.Encrypted {
+		return src
+	}
+	return sse.NewOpener(src, s.packages, r.from.Key.Data, r.c.salt(s.extent), r.from.Key.Place)
+}
+
+// advance opens the next section unless one is open. It returns io.EOF after the last.
+func (r *reader) advance() error {
+	if r.cur != nil || r.err != nil {
+		return r.err
+	}
+	if len(r.sections) == 0 {
+		return io.EOF
+	}
+	s := r.sections[0]
+	if s.begin > r.at { // the index of the extent before
+		if _, err := io.CopyN(io.Discard, r.src, int64(s.begin-r.at)); err != nil {
+			r.err = unexpected(err)
+			return r.err
+		}
+	}
+	r.sections, r.at, r.cur = r.sections[1:], s.end, r.decrypt(r.src, s)
+	if r.decodes {
+		r.cur = compress.NewDecoder(r.cur, s.blocks)
+	}
+	return nil
 }
 
 func (r *reader) Read(p []byte) (int, error) {
-	if r.left == 0 {
-		return 0, io.EOF
+	for {
+		if err := r.advance(); err != nil {
+			return 0, err
+		}
+		n, err := r.cur.Read(p)
+		if err != io.EOF {
+			return n, r.classify(err)
+		}
+		if r.cur = nil; n > 0 {
+			return n, nil
+		}
 	}
-	r.open()
-	n, err := r.cur.Read(p) // which yields r.n bytes at most
-	r.n -= uint64(n)
-	r.left -= uint64(n)
-	switch {
-	case errors.Is(err, sse.ErrContent):
-		err = ashlar.E("store: encryption", string(r.key.Place[len(ashlar.BucketID{}):]), ashlar.Corrupt, err)
-	case err == io.EOF && r.n > 0:
-		err = io.ErrUnexpectedEOF
-	case err == io.EOF:
+}
+
+func (r decodingReader) WriteTo(w io.Writer) (sum int64, err error) {
+	for err = r.advance(); err == nil; err = r.advance() {
+		n, err := io.Copy(w, r.cur)
+		if sum += n; err != nil {
+			return sum, r.classify(err)
+		}
+		r.cur = nil
+	}
+	if err == io.EOF {
 		err = nil
 	}
-	return n, err
+	return sum, err
 }
 
 func (r *reader) Close() error { return r.src.Close() }
+
+// classify gives the kind Corrupt to content that does not decrypt or decode.
+func (r *reader) classify(err error) error {
+	switch {
+	case errors.Is(err, sse.ErrContent):
+		return ashlar.E("store: encryption", r.from.Name, ashlar.Corrupt, err)
+	case errors.Is(err, compress.ErrDamaged):
+		return ashlar.E("store: compression", r.from.Name, ashlar.Corrupt, err)
+	}
+	return err
+}
+
+// unexpected is for an end that must not look like that of the range.
+func unexpected(err error) error {
+	if err == io.EOF {
+		return io.ErrUnexpectedEOF
+	}
+	return err
+}

@@ -2,39 +2,78 @@ package content
 
 import (
 	"context"
+	"fmt"
 	"io"
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/s3gw/internal/compress"
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/sse"
 )
 
+// Encoding says how new content is to be stored.
+type Encoding struct {
+	// Key, if set, encrypts it with a new salt.
+	Key *Key
+	// Compress compresses those of its blocks that shrink.
+	Compress bool
+}
+
 // Write stores a body as one extent, or as none if it is empty. req.Bytes is the length of the body, or -1.
-// With a key, it is encrypted with a new salt.
-func Write(ctx context.Context, stripes wire.Stripes, req wire.WriteRequest, body io.Reader, key *Key) (Content, error) {
-	c := Content{Encrypted: key != nil}
-	if req.Bytes == 0 {
+// A result has its extent beside an error too, if that was stored: the caller then discards it.
+func Write(ctx context.Context, stripes wire.Stripes, req wire.WriteRequest, body io.Reader, how Encoding) (c Content, err error) {
+	c.Encrypted = how.Key != nil
+	length := req.Bytes
+	if length == 0 {
 		return c, nil
+	}
+	var encoder *compress.Encoder
+	var tried Compression
+	if how.Compress {
+		encoder = compress.NewEncoder(body, length)
+		if req.Bytes, err = encoder.Length(); err != nil {
+			return c, err
+		}
+		body, tried.Bytes = encoder, uint64(max(length, 0))
 	}
 	var salt []byte
 	if c.Encrypted {
 		salt = sse.NewSalt()
-		body, req.Bytes = sse.NewSealer(body, key.Data, salt, key.Place), sealedLength(req.Bytes)
+		body = sse.NewSealer(body, how.Key.Data, salt, how.Key.Place)
+		req.Bytes = sealedLength(req.Bytes)
 	}
-	req.TagBytes = c.TagBytes()
-	x, err := stripes.WriteStripes(ctx, req, body)
-	if err == nil && x.Bytes > 0 {
-		c.Extents, c.Salts = []ashlar.Extent{x}, salt
+	if req.Bytes != 0 {
+		x, err := stripes.WriteStripes(ctx, Request(req, c.Encrypted, tried), body)
+		if err != nil {
+			return c, err
+		}
+		if x.Bytes > 0 {
+			c.Extents, c.Salts = []ashlar.Extent{x}, salt
+		}
 	}
-	return c, err
+	if encoder == nil {
+		return c, nil
+	}
+	l := encoder.Layout()
+	if stored := c.Bytes(); stored != l.Stored { // without Compression, it is the length of the stream
+		return c, ashlar.E("store: write", req.Key, ashlar.Internal, fmt.Errorf("compressed to %d bytes, stored %d", l.Stored, stored))
+	}
+	if l.Bytes > 0 {
+		c.Compression = []Compression{{Bytes: l.Bytes, Plain: l.Plain}}
+	}
+	if length > 0 && l.Bytes != uint64(length) { // the writer of the stripes has not seen that length
+		return c, storeerr.ErrBodyLength
+	}
+	return c, nil
 }
 
-// TagBytes is that of a wire.WriteRequest for one of the extents.
-func (c Content) TagBytes() uint8 {
-	if !c.Encrypted {
-		return 0
+// Request adds to the write of an extent what tells the length of its content, by which its code is chosen.
+func Request(req wire.WriteRequest, encrypted bool, k Compression) wire.WriteRequest {
+	if req.Expected = int64(k.Bytes); encrypted {
+		req.TagBytes, req.Expected = uint8(sse.SealedBytes(wire.TagInterval)-wire.TagInterval), sealedLength(req.Expected)
 	}
-	return uint8(sse.SealedBytes(wire.TagInterval) - wire.TagInterval)
+	return req
 }
 
 // sealedLength keeps a length that is not known negative.

@@ -182,7 +182,7 @@ func (ch *Change) Options() metadb.Options { return ch.s.DB.Options() }
 
 // addCounts puts the counters' changes into the transaction.
 func (ch *Change) addCounts() {
-	for _, counter := range []byte{row.CountObjects, row.CountBytes, row.CountOthers, row.CountOtherBytes} {
+	for _, counter := range []byte{row.CountObjects, row.CountBytes, row.CountOthers, row.CountOtherBytes, row.CountSaved} {
 		ch.Count(counter, ch.counts[counter])
 	}
 }

@@ -37,10 +37,10 @@ func (ch *Change) PutOnTop(ctx context.Context, m *row.Object, c content.Content
 	return ch.StoreCurrent(m)
 }
 
-// SetContent gives a new version its content.
+// SetContent gives a new version its content. It comes before Tally.
 func (ch *Change) SetContent(m *row.Object, c content.Content) error {
 	columns := c.Columns()
-	m.Extents, m.Manifest = columns, nil
+	m.Extents, m.Manifest, m.SavedBytes = columns, nil, c.SavedBytes()
 	if len(c.Extents) > row.InlineExtentsMax {
 		m.Extents, m.Manifest = nil, m.Version
 		if ch.ForeignID {
@@ -52,6 +52,22 @@ func (ch *Change) SetContent(m *row.Object, c content.Content) error {
 	}
 	ch.Bounded = !m.DeleteMarker
 	return c.Check(m)
+}
+
+// ReplaceContent writes m, a copy of the row at a key, with the same content stored elsewhere. No quota
+// holds that. The caller disposes of the old extents.
+func (ch *Change) ReplaceContent(at []byte, m *row.Object, c content.Content) error {
+	current := bytes.Equal(at, ch.Partition.Object(ch.Key))
+	if ch.Tally(m, current, -1); len(m.Manifest) > 0 {
+		ch.Deletes = append(ch.Deletes, ch.Partition.Manifest(m.Manifest))
+	}
+	ch.ForeignID = true // a manifest never changes: a reader pairs it with the row that it has read
+	if err := ch.SetContent(m, c); err != nil {
+		return err
+	}
+	ch.Bounded = false
+	ch.Tally(m, current, 1)
+	return ch.Write(at, m)
 }
 
 // stamp gives a new version its id and its time.
@@ -111,7 +127,8 @@ func (ch *Change) cover() (nullAt []byte, err error) {
 // content. It must be the null version of a bucket without versioning enabled.
 func (ch *Change) RewriteCurrent(m *row.Object) error {
 	ch.stamp(m)
-	m.Extents, m.Manifest = ch.Current.Row.Extents, ch.Current.Row.Manifest
+	old := ch.Current.Row
+	m.Extents, m.Manifest, m.SavedBytes = old.Extents, old.Manifest, old.SavedBytes
 	return ch.StoreCurrent(m)
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -13,11 +14,13 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )
 
@@ -46,7 +49,7 @@ type VersionState struct {
 	// DataKey is that of SSE-S3 or SSE-KMS, unsealed.
 	DataKey []byte `json:",omitempty"`
 
-	extents []ashlar.Extent // at the site that has exported it
+	content content.Content // at the site that has exported it
 }
 
 // SameVersion reports whether both states exist, and have the same id.
@@ -58,8 +61,9 @@ func (v *VersionState) SameVersion(other *VersionState) bool {
 
 // StoredPart is a part of a version's content as it is stored.
 type StoredPart struct {
-	Number uint32
-	Bytes  uint64
+	Number      uint32
+	Bytes       uint64
+	Compression content.Compression `json:",omitzero"`
 }
 
 // bucket returns the bucket of a version, or ErrNoSuchBucket if the name belongs to another one.
@@ -150,9 +154,9 @@ func (m *Mirror) Export(ctx context.Context, o gate.Object) (*VersionState, erro
 }
 
 func (m *Mirror) describe(ctx context.Context, v *VersionState, found keytxn.Version) (err error) {
-	v.Sums, v.Salts, v.extents = found.Sums, found.Salts, found.Extents
-	for _, x := range found.Extents {
-		v.Parts = append(v.Parts, StoredPart{x.Part, x.Bytes})
+	v.Sums, v.Salts, v.content = found.Sums, found.Salts, found.Content
+	for i, x := range found.Extents {
+		v.Parts = append(v.Parts, StoredPart{x.Part, x.Bytes, found.CompressionOf(i)})
 	}
 	out := portable(found.Row)
 	if e := out.Encryption; e != nil && e.Mode != row.Encryption_SSE_C {
@@ -170,6 +174,7 @@ func (m *Mirror) describe(ctx context.Context, v *VersionState, found keytxn.Ver
 func portable(m *row.Object) *row.Object {
 	out := proto.CloneOf(m)
 	out.Format, out.Extents, out.Manifest, out.NullAt, out.DueNs = row.Format, nil, nil, nil, 0
+	out.SavedBytes = nil // each site may convert its copy
 	return out
 }
 
@@ -194,11 +199,35 @@ func digestOf(m proto.Message, id ashlar.BucketID) []byte {
 
 // OpenPart streams a part of a version that Export has returned, as it is stored.
 func (m *Mirror) OpenPart(ctx context.Context, v *VersionState, i int) (io.ReadCloser, error) {
-	x := v.extents[i]
+	x := v.content.Extents[i]
 	if x.Bytes == 0 {
 		return io.NopCloser(strings.NewReader("")), nil
 	}
 	return m.s.Data.Read(ctx, v.BucketID, v.Key, []ashlar.Extent{x}, 0, x.Bytes)
+}
+
+// SumPart hashes the content of a part of a version that Export has returned, and its data key. So the sum
+// does not depend on whether a site has compressed it. SSE-C is never converted, and is hashed as it is stored.
+func (m *Mirror) SumPart(ctx context.Context, v *VersionState, i int) ([]byte, error) {
+	h, part := sha256.New(), v.content.Part(i)
+	h.Write(v.DataKey)
+	var r io.ReadCloser
+	var err error
+	switch {
+	case !part.Encrypted:
+		r, err = m.s.Data.Open(ctx, v.BucketID, v.Key, part, nil, 0, part.Bytes())
+	case v.DataKey != nil:
+		r, err = m.s.Data.Open(ctx, v.BucketID, v.Key, part, (*sse.Key)(v.DataKey), 0, part.Bytes())
+	default:
+		fmt.Fprint(h, part.Salts, part.Compression)
+		r, err = m.OpenPart(ctx, v, i)
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	_, err = io.Copy(h, r)
+	return h.Sum(nil), err
 }
 
 // Knows reports whether this site has a version, and whether it has dropped it lately.

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -14,6 +15,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/gate"
@@ -64,16 +66,27 @@ func newArrival(v *VersionState) (*arrival, error) {
 
 func (a *arrival) id() row.VersionID { return row.VersionID(a.row.Version) }
 
-// upload is the id of the upload that stages the content. Replicas of two keys can have one version id.
+// upload is the id of the upload that stages the content. Replicas of two keys can have one version id. A
+// version that is converted during its transfer gets another upload: what was staged no longer fits its state.
 func (a *arrival) upload() row.VersionID {
+	text := slices.Concat([]byte(a.Key), a.row.Version, a.row.EtagMd5, a.Salts)
+	for _, p := range a.Parts {
+		for _, n := range []uint64{p.Bytes, p.Compression.Bytes, p.Compression.Plain} {
+			text = binary.AppendUvarint(text, n)
+		}
+	}
 	id := a.id()
-	binary.BigEndian.PutUint64(id[8:], xxh3.Hash(append(append([]byte(a.Key), a.row.Version...), a.row.EtagMd5...)))
+	binary.BigEndian.PutUint64(id[8:], xxh3.Hash(text))
 	return id
 }
 
-// contentIn returns the content with the extents that this site has stored it in.
+// contentIn returns the content with the extents, one for each part, that this site has stored it in.
 func (a *arrival) contentIn(extents []ashlar.Extent) content.Content {
-	return content.Content{Extents: extents, Sums: a.Sums, Encrypted: a.row.Encryption != nil, Salts: a.Salts}
+	c := content.Content{Extents: extents, Sums: a.Sums, Encrypted: a.row.Encryption != nil, Salts: a.Salts}
+	for _, p := range a.Parts {
+		c.Compression = append(c.Compression, p.Compression)
+	}
+	return c
 }
 
 // stagedNumber is a part's number in an upload, which has no part 0.
@@ -145,16 +158,8 @@ func (m *Mirror) ReplaceContent(ctx context.Context, pass gate.Pass, v *VersionS
 		if err != nil {
 			return err
 		}
-		next := proto.CloneOf(found.Row)
-		if len(next.Manifest) > 0 {
-			ch.Deletes = append(ch.Deletes, ch.Partition.Manifest(next.Manifest))
-		}
-		ch.ForeignID = true // the manifest gets an id of its own
-		if err := ch.SetContent(next, c); err != nil {
-			return err
-		}
-		ch.Bounded, ch.Unrecorded = false, true
-		return errors.Join(metadb.Trash(&ch.Txn, ch.Partition, ch.Key, found.Extents, ch.At), ch.Write(at, next))
+		ch.Unrecorded = true
+		return errors.Join(metadb.Trash(&ch.Txn, ch.Partition, ch.Key, found.Extents, ch.At), ch.ReplaceContent(at, proto.CloneOf(found.Row), c))
 	})
 }
 
@@ -203,21 +208,24 @@ func (m *Mirror) arrive(ctx context.Context, pass gate.Pass, v *VersionState, co
 	return nil, err
 }
 
-// receive stores a part as it comes. content fails instead of ending if it is not intact.
-func (m *Mirror) receive(ctx context.Context, b *catalog.Bucket, a *arrival, p StoredPart, content io.Reader) (stripeio.Written, error) {
+// receive stores a part as it comes. body fails instead of ending if it is not intact.
+func (m *Mirror) receive(ctx context.Context, b *catalog.Bucket, a *arrival, p StoredPart, body io.Reader) (stripeio.Written, error) {
 	formed, err := m.s.DB.Formed()
+	if err == nil && p.Compression.Shrank() && !b.MayHoldCompressed() { // the bucket's setting may arrive later
+		err = m.s.Catalog.RequireFormats(ctx, topology.StoresCompression)
+	}
 	if err != nil {
 		return stripeio.Written{}, err
 	}
 	req := wire.WriteRequest{Bucket: b.ID, Key: a.Key, Part: p.Number, Bytes: int64(p.Bytes), Epoch: formed.Epoch, Ack: b.Ack(), Class: rowconv.WriteClass(formed, rowconv.ClassOf(a.row))}
-	req.TagBytes = a.contentIn(nil).TagBytes()
+	req = content.Request(req, a.row.Encryption != nil, p.Compression)
 	r := stripeio.Written{Began: m.s.Data.Now()}
-	x, err := m.s.Data.WriteStripes(ctx, req, content)
+	x, err := m.s.Data.WriteStripes(ctx, req, body)
 	if err != nil {
 		return r, err
 	}
 	r.Extents, r.At = []ashlar.Extent{x}, time.Now().Round(0)
-	rest, err := io.Copy(io.Discard, content)
+	rest, err := io.Copy(io.Discard, body)
 	if err == nil && (rest != 0 || x.Bytes != p.Bytes) {
 		err = storeerr.ErrBodyLength
 	}
@@ -240,7 +248,7 @@ func (m *Mirror) Stage(ctx context.Context, v *VersionState, i int, content io.R
 	if err != nil {
 		return err
 	}
-	r, err := m.receive(ctx, b, a, StoredPart{stagedNumber(v.Parts[i]), v.Parts[i].Bytes}, content)
+	r, err := m.receive(ctx, b, a, StoredPart{stagedNumber(v.Parts[i]), v.Parts[i].Bytes, v.Parts[i].Compression}, content)
 	if err != nil {
 		return err
 	}
@@ -387,6 +395,7 @@ func evict(ctx context.Context, ch *keytxn.Change, found keytxn.Version) error {
 func update(ch *keytxn.Change, found keytxn.Version, want *row.Object) error {
 	m, old := proto.CloneOf(want), found.Row
 	m.Format, m.Extents, m.Manifest, m.NullAt, m.DueNs, m.Encryption = old.Format, old.Extents, old.Manifest, old.NullAt, old.DueNs, old.Encryption
+	m.SavedBytes = old.SavedBytes
 	own, wanted := rowconv.LockOf(old.Lock, old.ModifiedNs), rowconv.LockOf(m.Lock, m.ModifiedNs)
 	if own.Mode == rowconv.Compliance && own.Until.After(ch.At) && (wanted.Mode != rowconv.Compliance || wanted.Until.Before(own.Until)) {
 		m.Lock = rowconv.RowLock(rowconv.JoinLocks(wanted, rowconv.Lock{Mode: own.Mode, Until: own.Until}, ch.At))

@@ -3,10 +3,8 @@ package pair
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"sync"
 	"time"
@@ -285,7 +283,7 @@ func (r reading) String() string {
 // readAtBoth compares all parts of a version. It fails if the other site cannot be asked.
 func (v *verification) readAtBoth(ctx context.Context, own *mirror.VersionState) (r reading, err error) {
 	for part := range own.Parts {
-		here, failed := v.sum(ctx, own, part)
+		here, failed := v.objects.SumPart(ctx, own, part)
 		if failed != nil {
 			r.here = failed
 		}
@@ -300,7 +298,7 @@ func (v *verification) readAtBoth(ctx context.Context, own *mirror.VersionState)
 		case failed == nil && !bytes.Equal(here, rep.Digest):
 			r.differs = true
 		}
-		if own.Parts[part].Bytes > inlineBytesMax/2 { // the reader waits only so long for a line
+		if p := own.Parts[part]; max(p.Bytes, p.Compression.Bytes) > inlineBytesMax/2 { // the reader waits only so long for a line
 			if err := v.say(replication.SiteLine{Compared: v.compared}); err != nil {
 				return r, err
 			}
@@ -347,7 +345,7 @@ func (s *Service) replaceContent(ctx context.Context, st *state, v *mirror.Versi
 	return s.objects.ReplaceContent(ctx, pass, v)
 }
 
-// checksum is sum for a version that the other site names. It is nil if this site does not have that.
+// checksum is SumPart for a version that the other site names. It is nil if this site does not have that.
 func (s *Service) checksum(ctx context.Context, named *mirror.VersionState, part int) ([]byte, error) {
 	if named == nil {
 		return nil, errors.New("no version is named")
@@ -356,18 +354,5 @@ func (s *Service) checksum(ctx context.Context, named *mirror.VersionState, part
 	if err != nil || !v.SameVersion(named) || part < 0 || part >= len(v.Parts) {
 		return nil, err
 	}
-	return s.sum(ctx, v, part)
-}
-
-// sum hashes a part as it is stored, and what decrypts it.
-func (s *Service) sum(ctx context.Context, v *mirror.VersionState, part int) ([]byte, error) {
-	r, err := s.objects.OpenPart(ctx, v, part)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	h := sha256.New()
-	h.Write(slices.Concat(v.DataKey, v.Salts))
-	_, err = io.Copy(h, r)
-	return h.Sum(nil), err
+	return s.objects.SumPart(ctx, v, part)
 }

@@ -17,6 +17,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/rowconv"
@@ -68,11 +69,7 @@ func (s *Service) RewriteVersion(ctx context.Context, b *catalog.Bucket, key str
 			return done, err
 		}
 		var found keytxn.Version
-		err = s.Catalog.Located(ctx, b, func(now *catalog.Bucket) (err error) {
-			b = now
-			found, err = s.Txns.Find(ctx, b.PartitionOf(key), key, to.version)
-			return err
-		})
+		b, found, err = s.find(ctx, b, key, to.version)
 		if err != nil || !found.Live() || to.id != nil && !bytes.Equal(to.id, found.Row.Version) {
 			return done, err
 		}
@@ -98,17 +95,33 @@ func (s *Service) RewriteVersion(ctx context.Context, b *catalog.Bucket, key str
 	}
 }
 
+// find reads a version, and returns the bucket's record that has located it.
+func (s *Service) find(ctx context.Context, b *catalog.Bucket, key, version string) (_ *catalog.Bucket, found keytxn.Version, err error) {
+	err = s.Catalog.Located(ctx, b, func(now *catalog.Bucket) (err error) {
+		b = now
+		found, err = s.Txns.Find(ctx, b.PartitionOf(key), key, version)
+		return err
+	})
+	return b, found, err
+}
+
 // NextBatch returns the positions of the first extents that do not have the layout of the class.
 func NextBatch(class topology.Class, extents []ashlar.Extent) (positions []int) {
-	var size uint64
 	for i, x := range extents {
-		if class.Holds(x) {
-			continue
+		if !class.Holds(x) {
+			positions = append(positions, i)
 		}
-		if size += x.Bytes; size > rewriteBatchBytes && len(positions) > 0 {
-			break
+	}
+	return firstBatch(positions, func(i int) uint64 { return extents[i].Bytes })
+}
+
+// firstBatch returns as many of the positions as are copied for one switch.
+func firstBatch(positions []int, length func(int) uint64) []int {
+	var size uint64
+	for n, i := range positions {
+		if size += length(i); size > rewriteBatchBytes && n > 0 {
+			return positions[:n]
 		}
-		positions = append(positions, i)
 	}
 	return positions
 }
@@ -116,18 +129,20 @@ func NextBatch(class topology.Class, extents []ashlar.Extent) (positions []int) 
 // Swap is one switch of a row: copies replace the extents at some positions.
 //
 // Invariants, which check verifies before the switch:
-//   - The positions ascend, and each has one copy, of the same part and length as its original.
+//   - The positions ascend, and each has one copy, of the same part and length as its original. In a
+//     conversion, that is the length of the content.
 //   - Every copy is a new write, and no original is also at a position that stays. So the trash gets
 //     no extent that the row still names.
 //
 // The switch is conditional on the row still having exactly the extents of found.
 type Swap struct {
-	Found     keytxn.Version // the version that was copied
-	Label     string         // its storage class afterwards
-	byRule    bool
-	Positions []int
-	copies    []ashlar.Extent
-	first     stripeio.Written // tells how old the copies are
+	Found      keytxn.Version // the version that was copied
+	Label      string         // its storage class afterwards
+	byRule     bool
+	Positions  []int
+	copies     []ashlar.Extent
+	first      stripeio.Written // tells how old the copies are
+	conversion *conversion      // nil if the stored bytes are copied
 }
 
 func (w *Swap) check() error {
@@ -146,13 +161,35 @@ func (w *Swap) check() error {
 		switch old, made := w.Found.Extents[i], w.copies[n]; {
 		case n > 0 && i <= w.Positions[n-1]:
 			return fmt.Errorf("the positions %v do not ascend", w.Positions)
-		case made.Bytes != old.Bytes || made.Part != old.Part:
+		case w.copyOf(n).Bytes() != w.Found.PartBytes(i) || w.conversion == nil && made.Bytes != old.Bytes || made.Part != old.Part:
 			return fmt.Errorf("the copy of extent %d has another part or length", i)
 		case old.Bytes > 0 && uses[write{old.Write, int(old.Part)}]+uses[write{made.Write, int(made.Part)}] > 2:
 			return fmt.Errorf("extent %d or its copy is used twice", i)
 		}
 	}
 	return nil
+}
+
+// copyOf returns what replaces the extent at the nth position.
+func (w *Swap) copyOf(n int) content.Content {
+	if w.conversion != nil {
+		return w.conversion.parts[n]
+	}
+	part := w.Found.Part(w.Positions[n])
+	part.Extents[0] = w.copies[n]
+	return part
+}
+
+// planned returns the originals with the greatest lengths that their copies may get, and the sum of those.
+func (w *Swap) planned() (extents []ashlar.Extent, size uint64) {
+	for _, i := range w.Positions {
+		x := w.Found.Extents[i]
+		if w.conversion != nil {
+			x.Bytes = max(x.Bytes, w.Found.PartBytes(i))
+		}
+		extents, size = append(extents, x), size+x.Bytes
+	}
+	return extents, size
 }
 
 func (w *Swap) originals() (extents []ashlar.Extent, size uint64) {
@@ -163,23 +200,24 @@ func (w *Swap) originals() (extents []ashlar.Extent, size uint64) {
 }
 
 func (s *Service) RewriteBatch(ctx context.Context, b *catalog.Bucket, key string, w *Swap, class topology.Class, admit Admit) (size uint64, err error) {
-	originals, size := w.originals()
-	for _, x := range originals {
+	_, size = w.originals()
+	planned, most := w.planned()
+	for _, x := range planned {
 		probe := ashlar.Extent{Part: x.Part, Bytes: x.Bytes, StripeBytes: class.StripeBytes, SmallMax: class.SmallMax, Large: class.Large, Small: class.Small}
 		if probe.Table = class.TableFor(probe); !s.online(b, key, probe) {
 			return 0, ashlar.E("store: rewrite", "", ashlar.Unavailable, ErrDiskOffline)
 		}
 	}
-	done, err := admit(ctx, class, originals)
+	done, err := admit(ctx, class, planned)
 	if err != nil {
 		return 0, err
 	}
 	defer done()
-	copying, cancel := context.WithTimeout(ctx, rewriteTimeout+time.Duration(size/rewriteRateMin)*time.Second)
+	copying, cancel := context.WithTimeout(ctx, rewriteTimeout+time.Duration(most/rewriteRateMin)*time.Second)
 	defer cancel()
 	began := s.Data.Now()
-	for _, x := range originals {
-		if err = s.copyExtent(copying, b, key, w, class, x); err != nil {
+	for _, i := range w.Positions {
+		if err = s.copyExtent(copying, b, key, w, class, w.Found.Part(i)); err != nil {
 			break
 		}
 	}
@@ -214,32 +252,31 @@ func (s *Service) online(b *catalog.Bucket, key string, x ashlar.Extent) bool {
 	return true
 }
 
-// copyExtent stores every piece of a copy, adds it to the swap, and reads it back. The bytes are
-// those on the disks, so it needs no encryption key.
-func (s *Service) copyExtent(ctx context.Context, b *catalog.Bucket, key string, w *Swap, class topology.Class, x ashlar.Extent) error {
+// copyExtent stores every piece of a copy, adds it to the swap, and reads it back.
+func (s *Service) copyExtent(ctx context.Context, b *catalog.Bucket, key string, w *Swap, class topology.Class, original content.Content) error {
 	const op = "store: rewrite"
-	source, err := s.Data.Read(ctx, b.ID, key, []ashlar.Extent{x}, 0, x.Bytes)
+	source, length, err := s.open(ctx, b, key, w, original)
 	if err != nil {
 		return err
 	}
-	req := wire.WriteRequest{Bucket: b.ID, Key: key, Part: x.Part, Bytes: int64(x.Bytes), Epoch: s.DB.Maps().Epoch, Ack: wire.AckAll, NoHandoff: true, Class: class.Name}
-	req.TagBytes = w.Found.TagBytes()
+	x := original.Extents[0]
+	req := wire.WriteRequest{Bucket: b.ID, Key: key, Part: x.Part, Bytes: int64(length), Epoch: s.DB.Maps().Epoch, Ack: wire.AckAll, NoHandoff: true, Class: class.Name}
 	sent, stored := xxh3.New(), xxh3.New()
-	made, err := s.Data.WriteStripes(ctx, req, io.TeeReader(source, sent))
+	copied, err := s.write(ctx, req, w, original, io.TeeReader(source, sent))
 	source.Close()
 	if err != nil {
 		return err
 	}
-	if w.copies = append(w.copies, made); len(w.copies) == 1 {
+	if len(w.copies) == 1 {
 		w.first.At = time.Now().Round(0)
 	}
 	switch {
-	case made.Bytes != x.Bytes || made.Part != x.Part:
-		return ashlar.E(op, "", ashlar.Internal, fmt.Errorf("want %d bytes of part %d, stored %d of part %d", x.Bytes, x.Part, made.Bytes, made.Part))
-	case !class.Holds(made):
+	case len(copied.Extents) != 1 || copied.Bytes() != original.Bytes() || copied.Extents[0].Part != x.Part || w.conversion == nil && copied.Extents[0].Bytes != x.Bytes:
+		return ashlar.E(op, "", ashlar.Internal, fmt.Errorf("want %d bytes of part %d, stored %+v", length, x.Part, copied.Extents))
+	case !class.Holds(copied.Extents[0]):
 		return ashlar.E(op, "", ashlar.Stale, ErrOtherLayout)
 	}
-	back, err := s.Data.Read(ctx, b.ID, key, []ashlar.Extent{made}, 0, made.Bytes)
+	back, _, err := s.open(ctx, b, key, w, copied)
 	if err != nil {
 		return err
 	}
@@ -274,21 +311,12 @@ func (s *Service) switchRow(ctx context.Context, ch *keytxn.Change, w *Swap) err
 	if err := w.first.Fresh(); err != nil {
 		return err
 	}
-	next := now.Content
-	next.Extents = slices.Clone(now.Extents)
+	next := now.Clone()
 	for n, i := range w.Positions {
-		if next.Extents[i] = w.copies[n]; !s.online(ch.Bucket, ch.Key, w.copies[n]) {
+		if next.SetPart(i, w.copyOf(n)); !s.online(ch.Bucket, ch.Key, w.copies[n]) {
 			return ashlar.E("store: rewrite", "", ashlar.Unavailable, ErrDiskOffline)
 		}
 	}
-	columns := next.Columns()
-	if len(m.Manifest) == 0 {
-		m.Extents = columns
-	} else { // a manifest never changes: a reader pairs it with the row that it has read
-		ch.Deletes = append(ch.Deletes, ch.Partition.Manifest(m.Manifest))
-		m.Manifest = new(row.NewVersionID(ch.At))[:]
-		err = ch.Write(ch.Partition.Manifest(m.Manifest), &row.Manifest{Format: row.Format, Extents: columns})
-	}
 	originals, _ := w.originals()
-	return errors.Join(err, next.Check(m), metadb.Trash(&ch.Txn, ch.Partition, ch.Key, originals, ch.At), ch.Write(at, m))
+	return errors.Join(metadb.Trash(&ch.Txn, ch.Partition, ch.Key, originals, ch.At), ch.ReplaceContent(at, m, next))
 }

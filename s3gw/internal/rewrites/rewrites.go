@@ -4,7 +4,8 @@
 // A Rewriter finds the versions. For each batch of their extents, the steps are:
 //
 //  1. Check that every disk of the copy is online. On handoff disks it would survive less than the original.
-//  2. Copy the bytes as they are stored, which needs no encryption key, and wait for all pieces.
+//  2. Copy the bytes as they are stored, which needs no encryption key, and wait for all pieces. A conversion
+//     copies the content instead, and compresses or decompresses it.
 //  3. Read the copy back, and compare it.
 //  4. Switch the row, if it still has the extents that were copied. The same transaction puts the originals
 //     into the trash.
@@ -13,12 +14,16 @@
 package rewrites
 
 import (
+	"context"
 	"sync/atomic"
 
+	"ashlar"
 	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/stripeio"
+	"ashlar/s3gw/sse"
+	"ashlar/s3gw/store/row"
 )
 
 // Service copies the data of versions to another erasure code or storage class.
@@ -27,6 +32,8 @@ type Service struct {
 	Catalog *catalog.Catalog
 	Txns    *keytxn.Service
 	Data    *stripeio.Service
+	// OpenDataKey opens that of SSE-S3 or SSE-KMS, for a conversion.
+	OpenDataKey func(ctx context.Context, bucket ashlar.BucketID, key string, e *row.Encryption) (*sse.Key, error)
 
 	// Transitioned counts the versions that moved to another class, RewrittenBytes what was copied for
 	// any reason, and Errors the copies that were begun and failed.

@@ -123,6 +123,9 @@ func CountVersion(counts map[byte]int64, m *row.Object, current bool, n int64) {
 	}
 	counts[objects] += n
 	counts[size] += n * int64(m.Bytes)
+	if m.SavedBytes != nil {
+		counts[row.CountSaved] += n * *m.SavedBytes
+	}
 }
 
 // ClassOf returns the storage class of a version as it is stored, empty for STANDARD.

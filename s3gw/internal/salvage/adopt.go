@@ -228,12 +228,12 @@ func (a *Adopter) join(ctx context.Context, ch *keytxn.Change, found, other keyt
 	if joined != own {
 		m.Lock = rowconv.RowLock(joined)
 	}
-	extents := a.usableExtents(ctx, ch, found, other)
+	usable, encryption := a.usableContent(ctx, ch, found, other)
 	switch {
 	case ctx.Err() != nil: // the disks have not been asked
 		return context.Cause(ctx)
-	case !slices.Equal(extents, found.Extents):
-		found.Extents = extents
+	case !slices.Equal(usable.Extents, found.Extents):
+		found.Content, m.Encryption = usable, encryption
 		return replace(ch, found.Row, m, found)
 	case joined == own:
 		return storeerr.ErrNothing

@@ -9,7 +9,9 @@ import (
 	"slices"
 
 	"ashlar"
+	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/store/row"
 )
 
 // PieceCounter returns how many disks have their piece of a stripe, and how many say that they do not.
@@ -19,26 +21,36 @@ type PieceCounter func(context.Context, ashlar.Stripe) (held, lacking int)
 // CountPiecesWith lets Add replace the extents of a version that are freed. It must be called before Add.
 func (a *Adopter) CountPiecesWith(count PieceCounter) { a.countPieces = count }
 
-// usableExtents returns the extents of a version. In place of one that is freed it has that of another row of
-// the version, if that is on the disks. An extent is freed as a whole, so its first stripe stands for all.
-func (a *Adopter) usableExtents(ctx context.Context, ch *keytxn.Change, own, other keytxn.Version) []ashlar.Extent {
+// usableContent returns the content of a version, and its encryption. In place of an extent that is freed it
+// has that of another row of the version, if that is on the disks. An extent is freed as a whole, so its first
+// stripe stands for all.
+func (a *Adopter) usableContent(ctx context.Context, ch *keytxn.Change, own, other keytxn.Version) (content.Content, *row.Encryption) {
 	if a.countPieces == nil || !sameContent(own, other) {
-		return own.Extents
+		return own.Content, own.Row.Encryption
 	}
-	extents := slices.Clone(own.Extents)
-	for i, x := range other.Extents {
-		if x == extents[i] || x.Bytes == 0 {
-			continue
-		}
-		if !a.isFreed(ctx, extents[i].Stripe(ch.Bucket.ID, ch.Key, 0)) {
-			continue
+	missing := func(x ashlar.Extent) bool {
+		if x.Bytes == 0 {
+			return false
 		}
 		first := x.Stripe(ch.Bucket.ID, ch.Key, 0)
-		if held, _ := a.countPieces(ctx, first); held >= int(first.Code.K) {
-			extents[i] = x
+		held, _ := a.countPieces(ctx, first)
+		return held < int(first.Code.K)
+	}
+	sameSeal := bytes.Equal(own.Row.Encryption.GetSealed(), other.Row.Encryption.GetSealed())
+	c := own.Clone()
+	for i, x := range other.Extents {
+		if x == c.Extents[i] || x.Bytes == 0 || !a.isFreed(ctx, c.Extents[i].Stripe(ch.Bucket.ID, ch.Key, 0)) || missing(x) {
+			continue
+		}
+		switch part := other.Part(i); {
+		case sameSeal || bytes.Equal(part.Salts, own.Part(i).Salts):
+			c.SetPart(i, part)
+		case !slices.ContainsFunc(other.Extents, missing):
+			// After a conversion and a rewrap, nothing shows that the rows have one data key. So none is mixed.
+			return other.Content, other.Row.Encryption
 		}
 	}
-	return extents
+	return c, own.Row.Encryption
 }
 
 // isFreed reports whether a stripe cannot be read, and silent disks are not the reason: too many for its code,
@@ -48,9 +60,16 @@ func (a *Adopter) isFreed(ctx context.Context, s ashlar.Stripe) bool {
 	return held < int(s.Code.K) && (lacking > int(s.Code.M) || 2*lacking > s.Code.Pieces())
 }
 
-// sameContent reports whether the extents of two rows of a version store the same bytes, as after a rewrite.
+// sameContent reports whether two rows of a version have the same content in the same parts, as after a rewrite
+// or a conversion.
 func sameContent(a, b keytxn.Version) bool {
-	samePart := func(x, y ashlar.Extent) bool { return x.Part == y.Part && x.Bytes == y.Bytes }
-	return slices.EqualFunc(a.Extents, b.Extents, samePart) &&
-		bytes.Equal(a.Row.EtagMd5, b.Row.EtagMd5) && bytes.Equal(a.Sums, b.Sums) && bytes.Equal(a.Salts, b.Salts)
+	if len(a.Extents) != len(b.Extents) || a.Row.Encryption.GetMode() != b.Row.Encryption.GetMode() {
+		return false
+	}
+	for i, x := range a.Extents {
+		if x.Part != b.Extents[i].Part || a.PartBytes(i) != b.PartBytes(i) {
+			return false
+		}
+	}
+	return bytes.Equal(a.Row.EtagMd5, b.Row.EtagMd5) && bytes.Equal(a.Sums, b.Sums)
 }

@@ -2,28 +2,34 @@ package salvage
 
 import (
 	"context"
-	"slices"
+	"reflect"
 	"testing"
 
 	"ashlar"
 	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )
 
-func TestOnlyTheSameBytesReplaceAFreedExtent(t *testing.T) {
+func TestOnlyTheSameContentReplacesAFreedExtent(t *testing.T) {
 	const freed, copied ashlar.WriteID = 1, 2
 	version := func(write ashlar.WriteID) keytxn.Version {
 		code := ashlar.Code{K: 4, M: 2}
 		return keytxn.Version{
-			Row: &row.Object{EtagMd5: []byte("etag")},
+			Row: &row.Object{EtagMd5: []byte("etag"), Encryption: &row.Encryption{Mode: row.Encryption_SSE_S3, Sealed: []byte("key")}},
 			Content: content.Content{
-				Sums: []byte("sums"), Salts: []byte("salts"),
-				Extents: []ashlar.Extent{{Part: 1, Write: write, Bytes: 100, StripeBytes: 1024, Large: code, Small: code}},
+				Sums: []byte("sums"), Encrypted: true, Salts: make([]byte, sse.SaltBytes),
+				Extents: []ashlar.Extent{{Part: 1, Write: write, Bytes: sse.SealedBytes(100), StripeBytes: 1024, Large: code, Small: code}},
 			},
 		}
 	}
+	convert := func(v *keytxn.Version) {
+		v.Salts[0]++
+		v.Extents[0].Bytes, v.Compression = sse.SealedBytes(40), []content.Compression{{Bytes: 100}}
+	}
+	rewrap := func(v *keytxn.Version) { v.Row.Encryption.Sealed[0]++ }
 	adopter := &Adopter{}
 	adopter.CountPiecesWith(func(_ context.Context, s ashlar.Stripe) (held, lacking int) {
 		if s.ID.Write() == freed {
@@ -31,24 +37,34 @@ func TestOnlyTheSameBytesReplaceAFreedExtent(t *testing.T) {
 		}
 		return s.Code.Pieces(), 0
 	})
-	for differs, change := range map[string]func(*keytxn.Version){
-		"nothing":         func(*keytxn.Version) {},
-		"the part number": func(v *keytxn.Version) { v.Extents[0].Part++ },
-		"the length":      func(v *keytxn.Version) { v.Extents[0].Bytes++ },
-		"a further part":  func(v *keytxn.Version) { v.Extents = append(v.Extents, v.Extents[0]) },
-		"the ETag":        func(v *keytxn.Version) { v.Row.EtagMd5[0]++ },
-		"a checksum":      func(v *keytxn.Version) { v.Sums[0]++ },
-		"a salt":          func(v *keytxn.Version) { v.Salts[0]++ },
+	for differs, c := range map[string]struct {
+		change          func(*keytxn.Version)
+		takes, takesKey bool
+	}{
+		"nothing":              {change: func(*keytxn.Version) {}, takes: true},
+		"the compression":      {change: convert, takes: true},
+		"the seal":             {change: rewrap, takes: true},
+		"compression and seal": {change: func(v *keytxn.Version) { convert(v); rewrap(v) }, takes: true, takesKey: true},
+		"the part number":      {change: func(v *keytxn.Version) { v.Extents[0].Part++ }},
+		"the length":           {change: func(v *keytxn.Version) { v.Extents[0].Bytes++ }},
+		"the content's length": {change: func(v *keytxn.Version) { convert(v); v.Compression[0].Bytes++ }},
+		"a further part":       {change: func(v *keytxn.Version) { v.Extents = append(v.Extents, v.Extents[0]) }},
+		"the ETag":             {change: func(v *keytxn.Version) { v.Row.EtagMd5[0]++ }},
+		"a checksum":           {change: func(v *keytxn.Version) { v.Sums[0]++ }},
+		"the encryption":       {change: func(v *keytxn.Version) { v.Row.Encryption.Mode = row.Encryption_SSE_C }},
 	} {
 		own, other := version(freed), version(copied)
-		change(&other)
-		want := own.Extents
-		if differs == "nothing" {
-			want = other.Extents
+		c.change(&other)
+		want, wantKey := version(freed).Content, own.Row.Encryption
+		if c.takes {
+			want = other.Content
 		}
-		got := adopter.usableExtents(t.Context(), &keytxn.Change{Bucket: &catalog.Bucket{}, Key: "key"}, own, other)
-		if !slices.Equal(got, want) {
-			t.Errorf("if %s differs: %+v, want %+v", differs, got, want)
+		if c.takesKey {
+			wantKey = other.Row.Encryption
+		}
+		got, key := adopter.usableContent(t.Context(), &keytxn.Change{Bucket: &catalog.Bucket{}, Key: "key"}, own, other)
+		if !reflect.DeepEqual(got, want) || key != wantKey {
+			t.Errorf("if %s differs: %+v under %v, want %+v under %v", differs, got, key, want, wantKey)
 		}
 	}
 }

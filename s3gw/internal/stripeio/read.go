@@ -38,7 +38,8 @@ func (s *Service) Read(ctx context.Context, bucket ashlar.BucketID, key string, 
 
 // Open streams a range of an object's content. The data key is nil unless that is encrypted.
 func (s *Service) Open(ctx context.Context, bucket ashlar.BucketID, key string, c content.Content, data *sse.Key, off, length uint64) (io.ReadCloser, error) {
-	return c.Open(func(extents []ashlar.Extent, off, length uint64) (io.ReadCloser, error) {
+	fetch := func(extents []ashlar.Extent, off, length uint64) (io.ReadCloser, error) {
 		return s.Read(ctx, bucket, key, extents, off, length)
-	}, content.KeyOf(bucket, key, data), off, length)
+	}
+	return c.Open(content.Source{Name: key, Fetch: fetch, Key: content.KeyOf(bucket, key, data)}, off, length)
 }

@@ -71,7 +71,8 @@
 //
 // The values are the messages of row.proto; each begins with the version of its
 // meaning (format = 1), and a reader refuses one that it does not know. A row
-// with an extent outside table 0 of the placement groups has format 2.
+// with an extent outside table 0 of the placement groups has format 2, and one with a compressed
+// extent format 3.
 //
 // A key is 1 to 1,024 bytes of UTF-8 and holds no 0x00. The terminator 0x00 therefore
 // keeps the byte order of keys ("a" < "a/b" < "a0"), and a scan that collapses
@@ -79,8 +80,8 @@
 //
 // Counters: 'o' objects that are current, 'b' their bytes, 'u' uploads that
 // are neither completed nor aborted, 'q' bytes of parts, 'v' older versions
-// and delete markers, 'w' bytes of older versions. Each is changed in the
-// transaction that changes what it counts, and is exact.
+// and delete markers, 'w' bytes of older versions, 's' what compression has saved of all versions.
+// Each is changed in the transaction that changes what it counts, and is exact.
 //
 // # Partitions
 //
@@ -324,6 +325,17 @@
 // content; extents are about what is stored. The data key is in the object's and
 // the upload's row, sealed, and bound to bucket id and key. The entity tags of
 // SSE-C and SSE-KMS are masked with it.
+//
+// # Compression
+//
+// An extent that was written with compression has its content's length in content_bytes. If plain_bytes is
+// less, it holds a stream of ashlar/s3gw/internal/compress, which is then sealed like any content. Otherwise
+// nothing has shrunk: it is stored as without compression, its row keeps its format, and the two numbers only
+// spare it a second attempt. The extents of one object may differ in this. The index of a stream's blocks is
+// at its end, so a row grows by two numbers a part.
+//
+// A conversion is a rewrite that compresses or decompresses extents. They get other lengths and new salts,
+// and the data key stays.
 //
 // # If the index is lost
 //

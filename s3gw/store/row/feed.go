@@ -44,6 +44,9 @@ func FormatOf(m Message) uint32 {
 	if ok && mark.Feed != nil {
 		return FormatWithFeed
 	}
+	if hasCompressed(m) {
+		return FormatCompressed
+	}
 	if inOtherTable(m) {
 		return FormatWithTable
 	}

@@ -41,6 +41,8 @@ const (
 	// current object: older versions and delete markers.
 	CountOthers     = 'v'
 	CountOtherBytes = 'w'
+	// CountSaved is the sum of Object.SavedBytes over all versions.
+	CountSaved = 's'
 	// CountLimit is not a counter: it bounds them. Limits of bytes and of objects,
 	// 8 bytes each, little-endian, signed, and 16 bytes that say who set them.
 	CountLimit = 'l'

@@ -2451,14 +2451,15 @@ type Object struct {
 	Checksum      *Checksum              `protobuf:"bytes,9,opt,name=checksum,proto3" json:"checksum,omitempty"`
 	Attributes    *Attributes            `protobuf:"bytes,10,opt,name=attributes,proto3" json:"attributes,omitempty"`
 	Owner         string                 `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"`
-	Extents       *Extents               `protobuf:"bytes,12,opt,name=extents,proto3" json:"extents,omitempty"`             // unset when they are in a manifest row
-	Manifest      []byte                 `protobuf:"bytes,13,opt,name=manifest,proto3" json:"manifest,omitempty"`           // the id of the manifest row, 16 bytes, or empty
-	NullAt        []byte                 `protobuf:"bytes,14,opt,name=null_at,json=nullAt,proto3" json:"null_at,omitempty"` // on a current row: the version under which the null version lies
-	Lock          *Lock                  `protobuf:"bytes,15,opt,name=lock,proto3" json:"lock,omitempty"`                   // unset: none
-	DueNs         int64                  `protobuf:"varint,16,opt,name=due_ns,json=dueNs,proto3" json:"due_ns,omitempty"`   // on a current row: when its agenda row is due; 0: it has none
-	Encryption    *Encryption            `protobuf:"bytes,17,opt,name=encryption,proto3" json:"encryption,omitempty"`       // unset: the content is stored as it is
-	Acl           []byte                 `protobuf:"bytes,18,opt,name=acl,proto3" json:"acl,omitempty"`                     // grants as the gateway writes them; empty: all to the owner, nothing to others
-	Replication   *Replication           `protobuf:"bytes,19,opt,name=replication,proto3" json:"replication,omitempty"`     // unset: it is no replica, and nothing was sent
+	Extents       *Extents               `protobuf:"bytes,12,opt,name=extents,proto3" json:"extents,omitempty"`                                  // unset when they are in a manifest row
+	Manifest      []byte                 `protobuf:"bytes,13,opt,name=manifest,proto3" json:"manifest,omitempty"`                                // the id of the manifest row, 16 bytes, or empty
+	NullAt        []byte                 `protobuf:"bytes,14,opt,name=null_at,json=nullAt,proto3" json:"null_at,omitempty"`                      // on a current row: the version under which the null version lies
+	Lock          *Lock                  `protobuf:"bytes,15,opt,name=lock,proto3" json:"lock,omitempty"`                                        // unset: none
+	DueNs         int64                  `protobuf:"varint,16,opt,name=due_ns,json=dueNs,proto3" json:"due_ns,omitempty"`                        // on a current row: when its agenda row is due; 0: it has none
+	Encryption    *Encryption            `protobuf:"bytes,17,opt,name=encryption,proto3" json:"encryption,omitempty"`                            // unset: the content is stored as it is
+	Acl           []byte                 `protobuf:"bytes,18,opt,name=acl,proto3" json:"acl,omitempty"`                                          // grants as the gateway writes them; empty: all to the owner, nothing to others
+	Replication   *Replication           `protobuf:"bytes,19,opt,name=replication,proto3" json:"replication,omitempty"`                          // unset: it is no replica, and nothing was sent
+	SavedBytes    *int64                 `protobuf:"zigzag64,20,opt,name=saved_bytes,json=savedBytes,proto3,oneof" json:"saved_bytes,omitempty"` // bytes less the length of the compressed streams; unset: no extent is compressed. With it the format is 3
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2624,6 +2625,13 @@ func (x *Object) GetReplication() *Replication {
 		return x.Replication
 	}
 	return nil
+}
+
+func (x *Object) GetSavedBytes() int64 {
+	if x != nil && x.SavedBytes != nil {
+		return *x.SavedBytes
+	}
+	return 0
 }
 
 // Replication is what bucket replication knows of a version.
@@ -3457,14 +3465,17 @@ func (x *Tag) GetValue() []byte {
 // entry per extent, except that layout is empty when all its entries are 0. A
 // multipart object has the checksums of its parts beside them.
 type Extents struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Layouts       []*Layout              `protobuf:"bytes,1,rep,name=layouts,proto3" json:"layouts,omitempty"`
-	Write         []uint64               `protobuf:"fixed64,2,rep,packed,name=write,proto3" json:"write,omitempty"`
-	Part          []uint32               `protobuf:"varint,3,rep,packed,name=part,proto3" json:"part,omitempty"`
-	Bytes         []uint64               `protobuf:"varint,4,rep,packed,name=bytes,proto3" json:"bytes,omitempty"`
-	Layout        []uint32               `protobuf:"varint,5,rep,packed,name=layout,proto3" json:"layout,omitempty"`
-	Salts         []byte                 `protobuf:"bytes,7,opt,name=salts,proto3" json:"salts,omitempty"`                       // of encrypted extents, 16 bytes each, one after the other
-	PartSums      []byte                 `protobuf:"bytes,6,opt,name=part_sums,json=partSums,proto3" json:"part_sums,omitempty"` // the parts' checksums one after the other, of the object's algorithm; empty if a part has none
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Layouts  []*Layout              `protobuf:"bytes,1,rep,name=layouts,proto3" json:"layouts,omitempty"`
+	Write    []uint64               `protobuf:"fixed64,2,rep,packed,name=write,proto3" json:"write,omitempty"`
+	Part     []uint32               `protobuf:"varint,3,rep,packed,name=part,proto3" json:"part,omitempty"`
+	Bytes    []uint64               `protobuf:"varint,4,rep,packed,name=bytes,proto3" json:"bytes,omitempty"`
+	Layout   []uint32               `protobuf:"varint,5,rep,packed,name=layout,proto3" json:"layout,omitempty"`
+	Salts    []byte                 `protobuf:"bytes,7,opt,name=salts,proto3" json:"salts,omitempty"`                       // of encrypted extents, 16 bytes each, one after the other
+	PartSums []byte                 `protobuf:"bytes,6,opt,name=part_sums,json=partSums,proto3" json:"part_sums,omitempty"` // the parts' checksums one after the other, of the object's algorithm; empty if a part has none
+	// These two are empty if no extent was written with compression.
+	ContentBytes  []uint64 `protobuf:"varint,8,rep,packed,name=content_bytes,json=contentBytes,proto3" json:"content_bytes,omitempty"` // the length of the content; 0: written without compression
+	PlainBytes    []uint64 `protobuf:"varint,9,rep,packed,name=plain_bytes,json=plainBytes,proto3" json:"plain_bytes,omitempty"`       // of its beginning, which is stored as it is. If any is less, the row has format 3
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3544,6 +3555,20 @@ func (x *Extents) GetSalts() []byte {
 func (x *Extents) GetPartSums() []byte {
 	if x != nil {
 		return x.PartSums
+	}
+	return nil
+}
+
+func (x *Extents) GetContentBytes() []uint64 {
+	if x != nil {
+		return x.ContentBytes
+	}
+	return nil
+}
+
+func (x *Extents) GetPlainBytes() []uint64 {
+	if x != nil {
+		return x.PlainBytes
 	}
 	return nil
 }
@@ -4521,7 +4546,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\"\x99\x05\n" +
+	"generation\"\xcf\x05\n" +
 	"\x06Object\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\fR\aversion\x12!\n" +
@@ -4548,7 +4573,10 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"encryption\x18\x11 \x01(\v2\x16.ashlar.row.EncryptionR\n" +
 	"encryption\x12\x10\n" +
 	"\x03acl\x18\x12 \x01(\fR\x03acl\x129\n" +
-	"\vreplication\x18\x13 \x01(\v2\x17.ashlar.row.ReplicationR\vreplication\"\xf6\x02\n" +
+	"\vreplication\x18\x13 \x01(\v2\x17.ashlar.row.ReplicationR\vreplication\x12$\n" +
+	"\vsaved_bytes\x18\x14 \x01(\x12H\x00R\n" +
+	"savedBytes\x88\x01\x01B\x0e\n" +
+	"\f_saved_bytes\"\xf6\x02\n" +
 	"\vReplication\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\bR\areplica\x12\x17\n" +
 	"\atags_ns\x18\x02 \x01(\x03R\x06tagsNs\x12!\n" +
@@ -4635,7 +4663,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	" \x03(\v2\x0f.ashlar.row.TagR\x04tags\"-\n" +
 	"\x03Tag\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xc2\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\x88\x02\n" +
 	"\aExtents\x12,\n" +
 	"\alayouts\x18\x01 \x03(\v2\x12.ashlar.row.LayoutR\alayouts\x12\x14\n" +
 	"\x05write\x18\x02 \x03(\x06R\x05write\x12\x12\n" +
@@ -4643,7 +4671,10 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\x05bytes\x18\x04 \x03(\x04R\x05bytes\x12\x16\n" +
 	"\x06layout\x18\x05 \x03(\rR\x06layout\x12\x14\n" +
 	"\x05salts\x18\a \x01(\fR\x05salts\x12\x1b\n" +
-	"\tpart_sums\x18\x06 \x01(\fR\bpartSums\"\xc2\x01\n" +
+	"\tpart_sums\x18\x06 \x01(\fR\bpartSums\x12#\n" +
+	"\rcontent_bytes\x18\b \x03(\x04R\fcontentBytes\x12\x1f\n" +
+	"\vplain_bytes\x18\t \x03(\x04R\n" +
+	"plainBytes\"\xc2\x01\n" +
 	"\x06Layout\x12!\n" +
 	"\fstripe_bytes\x18\x01 \x01(\rR\vstripeBytes\x12\x1b\n" +
 	"\tsmall_max\x18\x02 \x01(\rR\bsmallMax\x12\x17\n" +
@@ -4862,6 +4893,7 @@ func file_s3gw_store_row_row_proto_init() {
 	if File_s3gw_store_row_row_proto != nil {
 		return
 	}
+	file_s3gw_store_row_row_proto_msgTypes[23].OneofWrappers = []any{}
 	file_s3gw_store_row_row_proto_msgTypes[27].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

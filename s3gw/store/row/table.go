@@ -21,7 +21,7 @@ func inOtherTable(m Message) bool {
 // withFormatOfExtents returns the message, or a copy with the format that its extents need.
 func withFormatOfExtents(m Message) Message {
 	have, want := m.GetFormat(), FormatOf(m)
-	if _, ok := m.(withExtents); !ok || have == want || have != Format && have != FormatWithTable {
+	if _, ok := m.(withExtents); !ok || have == want || have != Format && have != FormatWithTable && have != FormatCompressed {
 		return m
 	}
 	m = proto.CloneOf(m)
