@@ -69,6 +69,9 @@ func (r *request) format(ctx context.Context, out *bytes.Buffer, addr string, ca
 	if class := ashlar.IOClassOf(ctx); class != ashlar.IOClient {
 		field(classHeader, strconv.Itoa(int(class)))
 	}
+	if call.Sparse {
+		field(sparseHeader, "1")
+	}
 	_ = call.Header.Write(out) // a Buffer does not fail
 	out.WriteString("\r\n")
 	out.Write(r.head)

@@ -194,7 +194,13 @@ func (in *Incoming) gathered(write func() error) error {
 }
 
 // moving pushes the connection's deadlines out: a peer that stalls loses it.
-func (in *Incoming) moving() { in.setDeadlines(time.Now().Add(stallMax)) }
+func (in *Incoming) moving() {
+	limit := stallMax
+	if in.Request.Header.Get(sparseHeader) != "" {
+		limit = sparseStallMax
+	}
+	in.setDeadlines(time.Now().Add(limit))
+}
 
 func (in *Incoming) setDeadlines(end time.Time) {
 	_ = in.control.SetReadDeadline(end) // a connection that is gone says so itself

@@ -39,6 +39,8 @@ type Call struct {
 	Packet PacketType
 	// PipeOnly makes Send return ErrNoPipe or ErrPipeLost instead of using HTTP.
 	PipeOnly bool
+	// Sparse lets the body of an Upload take long for a frame.
+	Sparse bool
 	// Args are the encoded arguments.
 	Args []byte
 	// Header is sent in HTTP. In a pipe, Options follow Args instead.
@@ -130,6 +132,9 @@ func (l *link) Fetch(ctx context.Context, call Call, dst []byte, borrow Borrow) 
 func (l *link) Upload(ctx context.Context, call Call, body io.Reader, length int64) ([]byte, error) {
 	ctx, tick, stop := l.host.watch(ctx)
 	defer stop()
+	if call.Sparse {
+		body = newSparseBody(ctx, body, tick)
+	}
 	framed := newFramedBody(body, length, call.op(), tick)
 	if length < 0 || length > frameBytes {
 		return l.uploadHTTP(ctx, call, &request{lane: uploads, stream: framed})
