@@ -475,6 +475,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 		opt.signOn = signon.New(opt.providers, users, opt.Log)
 	}
 	opt.sites = opt.openSites(backend, storeOpt.RecordFormats)
+	opt.recordFormats = storeOpt.RecordFormats
 	gateway := New(opt) // before the jobs, which use its meter
 	var work sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
@@ -496,6 +497,9 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 		surveyor := &survey.Surveyor{Quorum: surveyed, Maps: maps, Buckets: backend.Survey, Log: opt.Log}
 		if users, ok := opt.Credentials.(*directory.Directory); ok {
 			surveyor.Identities = users.Survey
+		}
+		if gateway.tenants != nil {
+			surveyor.Usage = gateway.tenants.meter.Survey
 		}
 		work.Go(func() { surveyor.Run(ctx) })
 	}

@@ -252,6 +252,8 @@ type Options struct {
 	// ReportSite does the same for a pair of sites.
 	ReportSite func(func() health.SiteReport)
 	sites      *pair.Service // set by Run
+
+	recordFormats func(context.Context, topology.StoredFormats) error // set by Run
 	// Disturbances is that of store.Options, for the Backend of Run.
 	Disturbances func() (count uint64, complete bool)
 	// LifecycleDay is how long the lifecycle worker of Run takes a day to be; 24
@@ -375,7 +377,7 @@ func New(o Options) *Server {
 		s.remotes, s.replicator = o.Replication, replicator.New(s.replicas, o.Replication, o.Log)
 		s.replicator.AccountID = s.accountID
 	}
-	s.tenants = newTenancy(users, s.replicas, o.Metrics)
+	s.tenants = newTenancy(users, s.replicas, &o)
 	if o.Rates != nil {
 		s.userRates, s.bucketRates = newLimiter(o.Rates.User, o.Rates.Users), newLimiter(o.Rates.Bucket, o.Rates.Buckets)
 	}

@@ -7,8 +7,6 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
@@ -28,15 +26,15 @@ type tenancy struct {
 }
 
 // newTenancy must be called before the backend is used.
-func newTenancy(users *directory.Directory, backend *store.Store, metrics prometheus.Registerer) *tenancy {
+func newTenancy(users *directory.Directory, backend *store.Store, o *Options) *tenancy {
 	if users == nil || backend == nil {
 		return nil
 	}
 	t := &tenancy{users: users, rates: ratelimit.New(ratelimit.Rate{}, nil)}
-	t.meter = usage.New(usage.Config{Runner: backend.Jobs(), SizeOf: backend.SizeOf, Describe: t.describe, ID: t.idOf})
+	t.meter = usage.New(usage.Config{Runner: backend.Jobs(), SizeOf: backend.SizeOf, Describe: t.describe, ID: t.idOf, RecordFormats: o.recordFormats})
 	backend.SetMeter(t.meter)
-	if metrics != nil {
-		metrics.MustRegister(t.meter.Collector())
+	if o.Metrics != nil {
+		o.Metrics.MustRegister(t.meter.Collector())
 	}
 	return t
 }

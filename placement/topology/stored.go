@@ -24,6 +24,8 @@ const (
 	StoresSitePair
 	// StoresCompression: a bucket compresses its objects, or has done so.
 	StoresCompression
+	// StoresSpreadUsage: the request counts of usage reports can be on any shard.
+	StoresSpreadUsage
 )
 
 // storedFormats says who must understand each format. Gateways must understand all.
@@ -41,6 +43,7 @@ var storedFormats = []struct {
 	{StoresAuditedBuckets, "buckets whose requests are audited", Level4, false},
 	{StoresSitePair, "a pair of sites", Level5, true},
 	{StoresCompression, "buckets with compression", Level5, true},
+	{StoresSpreadUsage, "usage counts on several shards", Level5, false},
 }
 
 // String names the formats for people.

@@ -37,9 +37,10 @@ type Quorum interface {
 type Surveyor struct {
 	Quorum Quorum
 	Maps   func() *topology.Map
-	// Buckets and Identities read the rows. Identities may be nil.
+	// Buckets, Identities and Usage read the rows. The last two may be nil.
 	Buckets    func(context.Context) (store.Needs, error)
 	Identities func(context.Context) (topology.StoredFormats, error)
+	Usage      func(context.Context) (topology.StoredFormats, error)
 	// Log may be nil.
 	Log *slog.Logger
 
@@ -98,10 +99,12 @@ func (s *Surveyor) refresh(ctx context.Context, m *topology.Map) error {
 		return nil
 	}
 	needs, err := s.Buckets(ctx)
-	if err == nil && s.Identities != nil {
-		var formats topology.StoredFormats
-		formats, err = s.Identities(ctx)
-		needs.Formats |= formats
+	for _, read := range []func(context.Context) (topology.StoredFormats, error){s.Identities, s.Usage} {
+		if err == nil && read != nil {
+			var formats topology.StoredFormats
+			formats, err = read(ctx)
+			needs.Formats |= formats
+		}
 	}
 	if err == nil {
 		s.formats = needs.Formats

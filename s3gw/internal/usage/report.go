@@ -47,7 +47,7 @@ func (m *Meter) Report(ctx context.Context, month time.Time, owner string, fn fu
 	}
 	pullSizes, stopSizes := iter.Pull2(m.under(ctx, keyOf(kindHistory, owner)))
 	defer stopSizes()
-	pullRequests, stopRequests := iter.Pull2(m.under(ctx, keyOf(kindTraffic, name+owner)))
+	pullRequests, stopRequests := iter.Pull2(m.counters(ctx, keyOf(kindTraffic, name+owner)))
 	defer stopRequests()
 	sizes, requests := &cursor{pull: pullSizes, head: 2}, &cursor{pull: pullRequests, head: 2 + len(name), tail: 2}
 	sizes.next()
@@ -91,7 +91,9 @@ func gather(at string, sizes, requests *cursor, month, now time.Time) (u account
 	}
 	for fields := []*int64{&u.Requests, &u.ReceivedBytes, &u.SentBytes}; requests.subject == at && err == nil; requests.next() {
 		if r := &requests.row; int(r.Key[len(r.Key)-1]) < len(fields) {
-			*fields[r.Key[len(r.Key)-1]], err = row.DecodeCounter(r.Key, r.Value)
+			var n int64
+			n, err = row.DecodeCounter(r.Key, r.Value)
+			*fields[r.Key[len(r.Key)-1]] += n // several shards can have a part
 		}
 	}
 	return u, cmp.Or(err, sizes.err, requests.err)

@@ -8,7 +8,6 @@ import (
 
 	"ashlar/daemon/meta"
 	"ashlar/internal/parallel"
-	"ashlar/s3gw/account"
 	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/store/row"
 )
@@ -97,26 +96,4 @@ func (m *Meter) surveyRow(ctx context.Context, r *meta.Row) error {
 		return err
 	}
 	return m.measure(ctx, s, false)
-}
-
-// expire deletes the requests of the three months before the oldest. A clock that is years ahead
-// thus cannot delete all of them.
-func (m *Meter) expire(ctx context.Context) error {
-	end := Oldest(m.Now())
-	for _, kind := range []byte{kindTraffic, kindBatch} {
-		req := meta.ScanRequest{Start: keyOf(kind, end.AddDate(0, -3, 0).Format(account.MonthLayout)), End: keyOf(kind, end.Format(account.MonthLayout)), Limit: pageRows, KeysOnly: true}
-		for page, err := range m.Shard(0).Pages(ctx, req) {
-			txn := &meta.Txn{}
-			for _, r := range page.Rows {
-				txn.Deletes = append(txn.Deletes, r.Key)
-			}
-			if txn.Deletes != nil {
-				err = m.Commit(ctx, 0, txn)
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }

@@ -2,11 +2,14 @@ package usage
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/parallel"
 	"ashlar/s3gw/account"
 )
 
@@ -31,15 +34,23 @@ type traffic struct {
 	buckets, accounts series
 
 	// storing has a token while the fields below are in use.
-	storing chan struct{}
-	// batch may or may not have been applied. previous is the mark of the one before.
-	batch    *meta.Txn
+	storing   chan struct{}
+	batches   []batches // by shard
+	counted   time.Time // the rows of shard 0
+	crowdedAt int       // spreadRows, except in tests
+}
+
+// batches are a gateway's last two in one shard.
+type batches struct {
+	// open may or may not have been applied. previous is the mark of the one before.
+	open     *meta.Txn
 	previous [][]byte
 }
 
 func (t *traffic) init() {
 	t.pending, t.stored, t.storing = map[monthly]*counts{}, time.Now(), make(chan struct{}, 1)
 	t.buckets, t.accounts = series{}, series{}
+	t.crowdedAt = spreadRows
 }
 
 // Count adds a request. The strings are retained, and bucket may be empty.
@@ -69,7 +80,7 @@ func (t *traffic) due() bool {
 	return len(t.pending) > bucketsMax/2 || time.Since(t.stored) >= min(time.Duration(len(t.pending))*delayPerBucket, delayMax)
 }
 
-// storeTraffic adds each batch exactly once: it is repeated until its mark is known to exist.
+// storeTraffic stores the pending counts. A shard that fails holds up only its own.
 func (m *Meter) storeTraffic(ctx context.Context) error {
 	t := &m.traffic
 	select {
@@ -79,44 +90,90 @@ func (m *Meter) storeTraffic(ctx context.Context) error {
 		return ctx.Err()
 	}
 	t.Lock()
-	left := len(t.pending)
+	keys := slices.AppendSeq(make([]monthly, 0, len(t.pending)), maps.Keys(t.pending))
 	t.stored = time.Now()
 	t.Unlock()
-	for left > 0 || t.batch != nil {
-		if t.batch == nil {
-			t.batch, left = t.nextBatch(m.Now()), left-pageRows
+	shards := 0
+	if len(keys) > 0 {
+		var err error
+		if shards, err = m.shardsToWrite(ctx); err != nil {
+			return err
+		}
+	}
+	t.batches = append(t.batches, make([]batches, max(shards-len(t.batches), 0))...)
+	byShard := make([][]monthly, len(t.batches))
+	for _, key := range keys {
+		i := shardOf(key.subject, shards)
+		byShard[i] = append(byShard[i], key)
+	}
+	return parallel.Try(shardsAtOnce, len(byShard), func(i int) error { return m.storeIn(ctx, ashlar.ShardID(i), byShard[i]) })
+}
+
+// storeIn adds each batch exactly once: it is repeated, in the same shard, until its mark is known to exist.
+func (m *Meter) storeIn(ctx context.Context, shard ashlar.ShardID, keys []monthly) error {
+	for b := &m.traffic.batches[shard]; len(keys) > 0 || b.open != nil; {
+		if b.open == nil {
+			n := min(len(keys), pageRows)
+			b.open, keys = m.traffic.takeBatch(keys[:n], m.Now()), keys[n:]
 		}
 		step, cancel := context.WithTimeout(ctx, stepTimeout)
-		err := m.Commit(step, 0, new(*t.batch))
-		if err == nil && t.previous != nil { // apart, because a transaction that deletes may use the space kept for deletes
-			_ = m.Commit(step, 0, &meta.Txn{Deletes: t.previous}) // otherwise it expires with its month
+		err := m.Commit(step, shard, new(*b.open))
+		if err == nil && b.previous != nil { // apart, because a transaction that deletes may use the space kept for deletes
+			_ = m.Commit(step, shard, &meta.Txn{Deletes: b.previous}) // otherwise it expires with its month
 		}
 		if cancel(); err != nil && !isConflict(err) {
 			return err
 		}
-		t.previous, t.batch = [][]byte{t.batch.Puts[0].Key}, nil
+		b.previous, b.open = [][]byte{b.open.Puts[0].Key}, nil
 	}
 	return nil
 }
 
-func (t *traffic) nextBatch(now time.Time) *meta.Txn {
+// takeBatch moves pending counts into a transaction.
+func (t *traffic) takeBatch(keys []monthly, now time.Time) *meta.Txn {
 	id := ashlar.NewID()
 	mark := append(keyOf(kindBatch, now.UTC().Format(account.MonthLayout)), id[:]...)
 	txn := &meta.Txn{Conds: []meta.Cond{{Key: mark, Kind: meta.CondAbsent}}, Puts: []meta.Put{{Key: mark, Value: []byte{1}}}}
 	t.Lock()
 	defer t.Unlock()
-	taken := 0
-	for key, c := range t.pending {
+	for _, key := range keys {
 		prefix := time.Unix(key.month, 0).UTC().Format(account.MonthLayout) + key.String()
-		for i, n := range c {
+		for i, n := range t.pending[key] {
 			if n != 0 {
 				txn.Adds = append(txn.Adds, meta.Add{Key: append(keyOf(kindTraffic, prefix), 0, byte(i)), Delta: n})
 			}
 		}
 		delete(t.pending, key)
-		if taken++; taken == pageRows {
-			break
-		}
 	}
 	return txn
+}
+
+// expire deletes the requests of the three months before the oldest. A clock that is years ahead
+// thus cannot delete all of them.
+func (m *Meter) expire(ctx context.Context) error {
+	shards, err := m.shardsToRead(ctx)
+	if err != nil {
+		return err
+	}
+	return parallel.Try(shardsAtOnce, shards, func(i int) error { return m.expireIn(ctx, ashlar.ShardID(i)) })
+}
+
+func (m *Meter) expireIn(ctx context.Context, shard ashlar.ShardID) error {
+	end := Oldest(m.Now())
+	for _, kind := range []byte{kindTraffic, kindBatch} {
+		req := meta.ScanRequest{Start: keyOf(kind, end.AddDate(0, -3, 0).Format(account.MonthLayout)), End: keyOf(kind, end.Format(account.MonthLayout)), Limit: pageRows, KeysOnly: true}
+		for page, err := range m.Shard(shard).Pages(ctx, req) {
+			txn := &meta.Txn{}
+			for _, r := range page.Rows {
+				txn.Deletes = append(txn.Deletes, r.Key)
+			}
+			if txn.Deletes != nil {
+				err = m.Commit(ctx, shard, txn)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

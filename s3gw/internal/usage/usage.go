@@ -4,9 +4,10 @@
 //	'U' 'a' owner                                counter: the sum of the last sizes
 //	'U' 't' month owner 0x00 bucket 0x00 n(1)    counters: requests, received and sent bytes
 //	'U' 'f' month id(16)                         a gateway's last batch of those was added
+//	'U' 'x'                                      those two kinds can be on any shard: see spread.go
 //	'e' "usage position"                         how far the survey is
 //
-// All rows are on shard 0, and the owner is a canonical id. The partitions' counters are the truth
+// All other rows are on shard 0, and the owner is a canonical id. The partitions' counters are the truth
 // about sizes. A gateway copies them for the buckets that it has changed, and a slow survey for all
 // others, which covers crashes and older gateways. Requests are counted in memory and added in batches.
 package usage
@@ -21,6 +22,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"ashlar"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/store/row"
@@ -46,6 +48,8 @@ type Config struct {
 	// Describe returns an account's id, name and quota, and ID only the first, without a read.
 	Describe func(ctx context.Context, owner string) (account.Info, error)
 	ID       func(owner string) string
+	// RecordFormats is that of store.Options. Without it, all rows stay on shard 0.
+	RecordFormats func(context.Context, topology.StoredFormats) error
 }
 
 // Meter is the usage as one gateway counts it. It is safe for concurrent use.
@@ -76,7 +80,7 @@ func parseSubject(key []byte) (s subject) {
 	return s
 }
 
-const kindHistory, kindTotal, kindTraffic, kindBatch = 's', 'a', 't', 'f'
+const kindHistory, kindTotal, kindTraffic, kindBatch, kindSpread = 's', 'a', 't', 'f', 'x'
 
 func keyOf(kind byte, rest string) []byte { return append([]byte{row.KindUsage, kind}, rest...) }
 

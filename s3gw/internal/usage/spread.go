@@ -1,0 +1,158 @@
+package usage
+
+// The counters of requests begin on shard 0, where version 4 reads them. Once a month has many, the cluster
+// switches permanently to all shards, and records that format. No row moves: a report adds up what any shard
+// has for a bucket. So it does not matter which gateway has added where, nor how many shards it knew.
+
+import (
+	"bytes"
+	"context"
+	"hash/crc32"
+	"iter"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/internal/parallel"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/account"
+	"ashlar/s3gw/store/row"
+)
+
+const (
+	// spreadRows in one month, those of 10,000 buckets, cause the switch. A gateway counts them every countEvery.
+	spreadRows, countEvery = 30_000, time.Hour
+	shardsAtOnce           = 16
+	// pageRowsMin keeps the pages small while a report has one of every shard.
+	pageRowsMin = 100
+)
+
+// shardOf leaves out shard 0 if there are others. It depends on the bucket, because one account can own most of them.
+func shardOf(of subject, shards int) int {
+	if shards < 2 {
+		return 0
+	}
+	return 1 + int(crc32.ChecksumIEEE([]byte(of.String()))%uint32(shards-1))
+}
+
+func mapSaysSpread(cluster *topology.Map) bool {
+	return cluster != nil && cluster.Stored&topology.StoresSpreadUsage != 0
+}
+
+// Survey returns the formats that an older release would misread.
+func (m *Meter) Survey(ctx context.Context) (topology.StoredFormats, error) {
+	if mark, err := m.Get(ctx, 0, keyOf(kindSpread, "")); mark == nil {
+		return 0, err
+	}
+	return topology.StoresSpreadUsage, nil
+}
+
+// shardsToRead returns how many shards can have counters. Either the map or shard 0 may have gone back in time.
+func (m *Meter) shardsToRead(ctx context.Context) (int, error) {
+	if m.Shards() < 2 {
+		return 1, nil
+	}
+	if !mapSaysSpread(m.Map()) {
+		if formats, err := m.Survey(ctx); formats == 0 {
+			return 1, err
+		}
+	}
+	return m.Shards(), nil
+}
+
+// shardsToWrite returns over how many shards new counts are spread, and switches if that is due.
+// The caller has the token of traffic.storing.
+func (m *Meter) shardsToWrite(ctx context.Context) (int, error) {
+	if m.Shards() < 2 || !m.Map().Supports(topology.Level5) || m.RecordFormats == nil {
+		return 1, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	marked, err := m.Survey(ctx)
+	if err != nil {
+		return 0, err
+	}
+	if !mapSaysSpread(m.Map()) {
+		due := marked != 0 || m.shardZeroIsCrowded(ctx)
+		if !due || m.RecordFormats(ctx, topology.StoresSpreadUsage) != nil || !mapSaysSpread(m.Map()) {
+			return 1, nil // a later call finds the format in the map
+		}
+	}
+	if marked == 0 {
+		err = m.Commit(ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: keyOf(kindSpread, ""), Value: []byte{1}}}})
+	}
+	return m.Shards(), err
+}
+
+// shardZeroIsCrowded reports false unless it has just counted spreadRows.
+func (m *Meter) shardZeroIsCrowded(ctx context.Context) bool {
+	if time.Since(m.traffic.counted) < countEvery {
+		return false
+	}
+	m.traffic.counted = time.Now()
+	rows, month := 0, keyOf(kindTraffic, m.Now().UTC().Format(account.MonthLayout))
+	for page := range m.Shard(0).Pages(ctx, meta.ScanRequest{Start: month, End: row.Successor(month), KeysOnly: true}) {
+		if rows += len(page.Rows); rows >= m.traffic.crowdedAt {
+			return true
+		}
+	}
+	return false
+}
+
+// shardReader has the unread rows of one shard's page.
+type shardReader struct {
+	scan meta.Scanner
+	req  meta.ScanRequest
+	rows []meta.Row
+}
+
+// fill leaves rows empty only at the end.
+func (r *shardReader) fill(ctx context.Context) error {
+	for len(r.rows) == 0 && r.req.Start != nil {
+		page, err := r.scan(ctx, r.req)
+		if err != nil {
+			return err
+		}
+		r.rows, r.req.Start = page.Rows, page.Next
+	}
+	return nil
+}
+
+// counters yields the rows with a prefix from all shards, in the order of their keys. A key can repeat.
+// It fails if a shard cannot be read, because a part of the sum would look like all of it.
+func (m *Meter) counters(ctx context.Context, prefix []byte) iter.Seq2[meta.Row, error] {
+	return func(yield func(meta.Row, error) bool) {
+		shards, err := m.shardsToRead(ctx)
+		readers := make([]*shardReader, shards)
+		if err == nil {
+			req := meta.ScanRequest{Start: prefix, End: row.Successor(prefix), Limit: max(pageRows/shards, pageRowsMin)}
+			err = parallel.Try(shardsAtOnce, shards, func(i int) error {
+				readers[i] = &shardReader{scan: m.Shard(ashlar.ShardID(i)), req: req}
+				return readers[i].fill(ctx)
+			})
+		}
+		var queue []*shardReader // the lowest key is last
+		enqueue := func(r *shardReader) {
+			if len(r.rows) > 0 {
+				i, _ := slices.BinarySearchFunc(queue, r, func(a, b *shardReader) int { return bytes.Compare(b.rows[0].Key, a.rows[0].Key) })
+				queue = slices.Insert(queue, i, r)
+			}
+		}
+		for i := 0; err == nil && i < shards; i++ {
+			enqueue(readers[i])
+		}
+		for err == nil && len(queue) > 0 {
+			r := queue[len(queue)-1]
+			if !yield(r.rows[0], nil) {
+				return
+			}
+			queue, r.rows = queue[:len(queue)-1], r.rows[1:]
+			err = r.fill(ctx)
+			enqueue(r)
+		}
+		if err != nil {
+			yield(meta.Row{}, err)
+		}
+	}
+}
