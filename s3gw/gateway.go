@@ -515,7 +515,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	defer cancel()
 	if opt.signOn != nil {
 		work.Go(func() {
-			workers := append(opt.signOn.Workers(backend.Jobs()), backend.Jobs().Worker(opt.signOn.GroupsJob()))
+			workers := append(opt.signOn.Workers(backend.Jobs()), backend.Jobs().Worker(opt.signOn.GroupsJob(backend.Jobs())))
 			withKeys(ctx, func(ctx context.Context) {
 				gateway.whileNotStandby(ctx, func(ctx context.Context) { job.RunAll(ctx, workers...) })
 			})

@@ -197,6 +197,8 @@ type change struct {
 	// pass says who writes, in a paired cluster. A local change means nothing to the other site.
 	pass  gate.Pass
 	local bool
+	// externals are the external users that were read, by key.
+	externals map[string]*Principal
 }
 
 // read fills m with the row under key and reports whether there is one. The change
@@ -211,6 +213,9 @@ func (ch *change) read(key []byte, m record) (bool, error) {
 		cond = meta.Cond{Key: key, Kind: meta.CondVersion, Version: version}
 	}
 	ch.txn.Conds = append(ch.txn.Conds, cond)
+	if version != 0 {
+		ch.noteRead(key, m)
+	}
 	return version != 0, nil
 }
 
@@ -239,6 +244,8 @@ type commitOptions struct {
 	meta  meta.Options
 	// began is the cluster map from before the reads that the transaction depends on, if there were any.
 	began *topology.Map
+	// renewals are the keys of the users whose cached identities stay correct.
+	renewals []string
 }
 
 // forRequest returns the options for a change that a caller of an exported method asks for.
@@ -259,11 +266,16 @@ func (d *Directory) change(ctx context.Context, fn func(*change) error) error {
 }
 
 // changeWith decides by fn and commits, until nothing came in between. It forgets what
-// Lookup remembers.
+// Lookup remembers, unless the change only renews users.
 func (d *Directory) changeWith(ctx context.Context, options commitOptions, fn func(*change) error) error {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	defer d.cache.clear()
+	keepCache := false
+	defer func() {
+		if !keepCache {
+			d.cache.clear()
+		}
+	}()
 	for n := range attemptsMax {
 		options.began = d.newestMap()
 		ch := &change{d: d, ctx: ctx, options: options}
@@ -274,6 +286,7 @@ func (d *Directory) changeWith(ctx context.Context, options commitOptions, fn fu
 		var refused *meta.ConditionError
 		switch {
 		case err == nil:
+			keepCache = ch.changesNoIdentity()
 			return nil
 		case !errors.As(err, &refused):
 			return err
@@ -294,7 +307,10 @@ func (d *Directory) commit(ctx context.Context, options commitOptions, txn *meta
 	if err := d.record(ctx, txn.Puts); err != nil {
 		return err
 	}
-	defer d.unchanged.Invalidate(d.unchanged.Announce(txn))
+	announced := *txn
+	announced.Puts = options.withoutRenewals(txn.Puts)
+	defer d.unchanged.Invalidate(d.unchanged.Announce(&announced))
+	txn.Adds = announced.Adds
 	txn.ID = ashlar.RequestID(ashlar.NewID())
 	began := cmp.Or(options.began, d.newestMap())
 	if began != nil {

@@ -37,6 +37,7 @@ func hasSecret(key []byte) bool { return isSort(key, sortKey) || isSort(key, sor
 
 // commit commits the change. One that both sites must have passes the gate.
 func (ch *change) commit() error {
+	ch.noteExternalWrites()
 	keys := slices.Clone(ch.txn.Deletes)
 	for _, p := range ch.txn.Puts {
 		keys = append(keys, p.Key)

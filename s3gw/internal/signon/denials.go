@@ -25,14 +25,14 @@ func (s *Service) denyingGroups(ctx context.Context, a *iam.Account, listed Poli
 }
 
 // GroupsJob fails while users are paused for a group with a denial, so that `ashlar status` shows that.
-func (s *Service) GroupsJob() job.Job {
+func (s *Service) GroupsJob(r *job.Runner) job.Job {
 	return job.Job{Name: "sign-on groups", Shards: 1, Every: s.cfg.CheckEvery / turnsPerCheck, Turn: func(ctx context.Context, _ *job.Turn) error {
 		a, err := s.account()
 		if err != nil {
 			return job.ErrSkipped // the checks of the users report it
 		}
 		if s.oidc != nil {
-			err = s.checkOIDCGroups(ctx, a)
+			err = s.checkOIDCGroups(ctx, r, a)
 		}
 		if s.ldap != nil && (err == nil || errors.Is(err, job.ErrSkipped)) {
 			if ldapErr := s.checkLDAPGroups(ctx, a); ldapErr != nil {

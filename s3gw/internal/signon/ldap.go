@@ -13,12 +13,12 @@ import (
 	"github.com/go-ldap/ldap/v3"
 
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/signonindex"
 	"ashlar/s3gw/s3"
 )
 
 const (
-	// ldapProvider is no URL: an entry's id is the same at every replica.
-	ldapProvider                    = "ldap"
+	ldapProvider                    = signonindex.LDAP
 	loginBytesMax, passwordBytesMax = 256, 1024
 )
 

@@ -101,7 +101,7 @@ func TestGroupThatWasNeverSeen(t *testing.T) {
 }
 
 // groupsStatus returns what `ashlar status` would say about the groups.
-func (s *site) groupsStatus() error { return s.service.GroupsJob().Turn(s.t.Context(), nil) }
+func (s *site) groupsStatus() error { return s.service.GroupsJob(s.jobs).Turn(s.t.Context(), nil) }
 
 func TestNewMemberOfAPartlyHiddenGroup(t *testing.T) {
 	for name, c := range map[string]struct {

@@ -81,21 +81,24 @@ func (s *Service) reportedSince(ctx context.Context, a *iam.Account, groups []st
 }
 
 // checkOIDCGroups fails while doubtRename pauses a user who has credentials.
-func (s *Service) checkOIDCGroups(ctx context.Context, a *iam.Account) error {
+func (s *Service) checkOIDCGroups(ctx context.Context, r *job.Runner, a *iam.Account) error {
 	denying, err := s.denyingGroups(ctx, a, s.cfg.OIDC.Policies)
-	var users []*directory.Principal
-	if len(denying) > 0 {
-		users, err = s.users.ExternalUsers(ctx, a)
-	}
 	if err != nil {
 		return job.Skip(err)
 	}
-	for _, p := range users {
+	if len(denying) == 0 {
+		return nil
+	}
+	x, err := s.indexed(ctx, r, a)
+	if err != nil {
+		return job.Skip(err)
+	}
+	return x.pausedUsers(ctx, s.cfg.OIDC.provider(), func(p *directory.Principal) error {
 		for _, group := range p.External.MissedGroups {
 			if slices.Contains(denying, group) && s.now().Unix() < p.External.NeededUntilS {
 				return fmt.Errorf("the user %s is paused, because %s", p.Name, renamedGroupProblem(group))
 			}
 		}
-	}
-	return nil
+		return nil
+	})
 }

@@ -1,7 +1,6 @@
 package signon
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -14,7 +13,7 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/job"
-	"ashlar/s3gw/s3"
+	"ashlar/s3gw/internal/signonindex"
 )
 
 const (
@@ -42,7 +41,8 @@ func (s *Service) Workers(r *job.Runner) (workers []*job.Worker) {
 		}
 		every := s.cfg.CheckEvery / turnsPerCheck
 		// Yield gives the next turn to any gateway, in case this one cannot reach the provider.
-		workers = append(workers, r.Worker(job.Job{Name: name, Shards: 1, Every: every, Eager: true, Lease: max(every, leaseMin), Yield: true, Exclusive: true, Turn: c.turn}))
+		workers = append(workers, r.Worker(job.Job{Name: name, Shards: 1, Every: every, Eager: true, Lease: max(every, leaseMin), Yield: true, Exclusive: true,
+			Turn: func(ctx context.Context, t *job.Turn) error { return c.turn(ctx, r, t) }}))
 	}
 	if s.oidc != nil {
 		add("sign-on-oidc", checker{s, s.cfg.OIDC.provider(), s.checkOIDC})
@@ -53,71 +53,92 @@ func (s *Service) Workers(r *job.Runner) (workers []*job.Worker) {
 	return workers
 }
 
-func (c checker) turn(ctx context.Context, t *job.Turn) error {
+// turn takes the lease only for work, because gateways with another issuer need the same lease.
+func (c checker) turn(ctx context.Context, r *job.Runner, t *job.Turn) error {
 	a, err := c.account()
 	if err != nil {
 		return err
 	}
-	people, err := c.duePeople(ctx, a)
+	x, err := c.indexed(ctx, r, a)
 	if err != nil {
 		return job.Skip(err)
 	}
-	if len(people) == 0 {
-		return nil
+	var buildErr error
+	if x.state.BuildDue && !x.state.Complete {
+		if mine, err := t.Hold(ctx); !mine {
+			return job.Skip(err)
+		}
+		buildErr = x.build(ctx) // if it fails, the checks find their users by a listing
+	}
+	err = c.checkDue(ctx, x, t)
+	if x.state.BuildDue && x.state.Complete && err != job.ErrSkipped { // the daily one must not delay the checks
+		if mine, _ := t.Hold(ctx); mine {
+			buildErr = x.build(ctx)
+		}
+	}
+	if buildErr != nil && ctx.Err() == nil {
+		c.log.Info("the index of sign-on users is built again in the next turn", "error", buildErr)
+	}
+	return err
+}
+
+// task reports whether it has checked a user, rather than only tidied the index.
+type task func() (checked bool, err error)
+
+func (c checker) checkDue(ctx context.Context, x *indexed, t *job.Turn) error {
+	people, err := x.peopleOutsideChecks(ctx, c.provider)
+	if err != nil {
+		return job.Skip(err)
+	}
+	var tasks []task
+	listed := map[string]bool{}
+	for _, users := range people {
+		for _, p := range users {
+			listed[p.Name] = true
+		}
+		if c.mergeable(users) || slices.ContainsFunc(users, func(p *directory.Principal) bool { return c.due(p.External) }) {
+			tasks = append(tasks, func() (bool, error) { return true, c.checkPerson(ctx, x, users) })
+		}
+	}
+	if len(tasks) == 0 {
+		if first, err := x.index.Due(ctx, c.provider, c.now(), c.dueAfter(), 1); err != nil {
+			return job.Skip(err)
+		} else if len(first) == 0 {
+			return nil
+		}
 	}
 	if mine, err := t.Hold(ctx); !mine {
 		return job.Skip(err)
 	}
+	entries, err := x.index.Due(ctx, c.provider, c.now(), c.dueAfter(), 0)
+	if err != nil && len(tasks) == 0 {
+		return job.Skip(err)
+	}
+	for _, f := range entries {
+		tasks = append(tasks, func() (bool, error) { return c.checkEntry(ctx, x, f, listed[f.Name]) })
+	}
+	return runTasks(ctx, tasks)
+}
+
+func runTasks(ctx context.Context, tasks []task) error {
 	var group errgroup.Group
 	var failures atomic.Int64
 	group.SetLimit(checksAtOnce)
-	for _, i := range rand.Perm(len(people)) { // so that users whose check fails hold up nobody
+	for _, i := range rand.Perm(len(tasks)) { // so that users whose check fails hold up nobody
 		if ctx.Err() != nil || failures.Load() >= failuresMax {
 			break
 		}
 		group.Go(func() error {
-			if err := c.checkPerson(ctx, a, people[i]); err != nil {
+			checked, err := tasks[i]()
+			if err != nil {
 				failures.Add(1)
-				return err
+			} else if checked {
+				failures.Store(0)
 			}
-			failures.Store(0)
-			return nil
+			return err
 		})
 	}
 	return group.Wait()
-}
-
-// duePeople returns the users of each person who is due for a check or a merge. There are several
-// if an older release created a user for each of the person's names. The best one to keep comes
-// first, because the provider may have revoked the refresh tokens of the others.
-func (c checker) duePeople(ctx context.Context, a *iam.Account) (people [][]*directory.Principal, err error) {
-	all, err := c.users.ExternalUsers(ctx, a)
-	slices.SortFunc(all, func(p, q *directory.Principal) int {
-		return cmp.Or(cmp.Compare(c.rank(q.External), c.rank(p.External)), cmp.Compare(q.External.AskedNs, p.External.AskedNs), cmp.Compare(q.CreatedNs, p.CreatedNs))
-	})
-	bySubject := map[string][]*directory.Principal{}
-	for _, p := range all {
-		if e := p.External; e.Provider == c.provider {
-			bySubject[e.Subject] = append(bySubject[e.Subject], p)
-		}
-	}
-	for _, users := range bySubject {
-		if c.mergeable(users) || slices.ContainsFunc(users, func(p *directory.Principal) bool { return c.due(p.External) }) {
-			people = append(people, users)
-		}
-	}
-	return people, err
-}
-
-// rank is highest for an active user that can be confirmed again with a refresh token.
-func (c checker) rank(e *directory.External) int {
-	switch {
-	case e.Status(c.now()) != "Active":
-		return 0
-	case len(e.RefreshToken) == 0:
-		return 1
-	}
-	return 2
 }
 
 // mergeable reports whether the provider has confirmed one of several users. Otherwise the check
@@ -128,26 +149,54 @@ func (c checker) mergeable(users []*directory.Principal) bool {
 
 // checkPerson merges without waiting for a check, which each sign-in postpones: until the merge,
 // the person is free of the other users' denials.
-func (c checker) checkPerson(ctx context.Context, a *iam.Account, users []*directory.Principal) (failed error) {
+func (c checker) checkPerson(ctx context.Context, x *indexed, users []*directory.Principal) (failed error) {
 	if c.mergeable(users) {
-		if err := c.users.MergeUsers(ctx, a, users[0]); err != nil {
+		if err := c.users.MergeUsers(ctx, x.a, users[0]); err != nil {
 			failed = fmt.Errorf("the user %s cannot be merged with the person's others: %w", users[0].Name, err)
 		}
 		if !c.due(users[0].External) { // a sign-in may have delayed the merge, and revoked the others' tokens
 			return failed
 		}
 	}
-	for _, p := range users {
-		if err := c.check(ctx, a, p.Name, len(users) > 1); err != nil {
-			failed = fmt.Errorf("the user %s cannot be confirmed: %w", p.Name, err)
+	for _, listed := range users {
+		// The list is older than the lease, so another gateway may have used up its refresh token.
+		p, err := x.user(ctx, listed.Name)
+		if p != nil && c.due(p.External) {
+			err = c.check(ctx, x.a, p, len(users) > 1)
+		}
+		if err != nil {
+			failed = errUnconfirmed(listed.Name, err)
 		}
 	}
 	return failed
 }
 
+// checkEntry checks the user of an entry, and then retires the entry if that has outdated it.
+func (c checker) checkEntry(ctx context.Context, x *indexed, f signonindex.Found, listed bool) (checked bool, err error) {
+	p, err := x.follow(ctx, f)
+	if checked = p != nil && !listed && c.due(p.External); checked {
+		err = c.check(ctx, x.a, p, false)
+	}
+	if checked && err == nil {
+		if f, there := x.index.Reread(ctx, f); there { // the claim of a refresh token has written it again
+			_, _ = x.follow(ctx, f) // if this fails, the next turn does it
+		}
+	}
+	if err != nil {
+		err = errUnconfirmed(f.Name, err)
+	}
+	return checked, err
+}
+
+func errUnconfirmed(name string, cause error) error {
+	return fmt.Errorf("the user %s cannot be confirmed: %w", name, cause)
+}
+
+func (c checker) dueAfter() time.Duration { return c.cfg.CheckEvery - c.cfg.CheckEvery/turnsPerCheck }
+
 // due skips the users of another issuer, whose refresh tokens this one must not see.
 func (c checker) due(e *directory.External) bool {
-	if e.GetProvider() != c.provider || c.now().Sub(time.Unix(0, e.AskedNs)).Abs() < c.cfg.CheckEvery-c.cfg.CheckEvery/turnsPerCheck {
+	if e.GetProvider() != c.provider || c.now().Sub(time.Unix(0, e.AskedNs)).Abs() < c.dueAfter() {
 		return false
 	}
 	return len(e.RefreshToken) > 0 && !e.RefreshClaimed(c.now()) || c.provider == ldapProvider && c.needed(e)
@@ -156,15 +205,7 @@ func (c checker) due(e *directory.External) bool {
 // needed reports whether the user may have a key or session that has not expired.
 func (c checker) needed(e *directory.External) bool { return c.now().Unix() < e.NeededUntilS }
 
-func (c checker) check(ctx context.Context, a *iam.Account, name string, duplicated bool) error {
-	// The list is older than the lease, so another gateway may have used up its refresh token.
-	p, err := c.users.Get(ctx, a, directory.User, name)
-	if err != nil && s3.Classify(err).Code == s3.NoSuchEntity { // deleted, renamed or merged since
-		return nil
-	}
-	if err != nil || !c.due(p.External) {
-		return err
-	}
+func (c checker) check(ctx context.Context, a *iam.Account, p *directory.Principal, duplicated bool) error {
 	if !c.needed(p.External) {
 		return c.users.SetRefreshToken(ctx, a, p, "")
 	}

@@ -59,13 +59,14 @@ type site struct {
 	service *signon.Service
 	api     *api.Server
 	console *console.Console
+	jobs    *job.Runner
 	workers []*job.Worker
 	cookies map[string]*http.Cookie
 }
 
 func newSite(t *testing.T) *site {
 	s := &site{providers: newProviders(t), t: t, rows: metatest.NewModel(), cookies: map[string]*http.Cookie{},
-		cluster: &topology.Map{Epoch: 1, Level: topology.Level4, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1)}}
+		cluster: &topology.Map{Epoch: 1, Level: topology.Level5, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1)}}
 	s.start(s.config())
 	s.want(s.iam(root, "CreatePolicy", "PolicyName", "write", "PolicyDocument", allowWrites), "<Arn>")
 	return s
@@ -88,7 +89,8 @@ func (s *site) start(cfg signon.Config) {
 	s.api.UseSignOn(s.service)
 	backend := store.New(s.rows, nil, maps, store.Options{})
 	s.t.Cleanup(backend.Close)
-	s.workers = s.service.Workers(backend.Jobs())
+	s.jobs = backend.Jobs()
+	s.workers = s.service.Workers(s.jobs)
 	gateway := s3gw.New(s3gw.Options{Backend: backend, Credentials: s.users, Clock: s.now})
 	s.console = console.New(console.Options{Buckets: backend, Identities: s.users, Credentials: s.users, Operator: iam.RootCanonical(), Clock: s.now, SignOn: s.service,
 		Gateway: &console.Gateway{Handler: gateway.Handler(), Region: "us-east-1", Writable: true, Authorizer: gateway.Authorizer()}})
