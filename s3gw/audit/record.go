@@ -74,6 +74,8 @@ type Batch struct {
 	From        time.Time `json:"from"`
 	To          time.Time `json:"to"`
 	LockedUntil time.Time `json:"locked_until"`
+	// Index has hashes of the accounts and buckets of object requests, so that a query can skip the object.
+	Index string `json:"index,omitempty"`
 }
 
 // Failed reports whether the result is an error.

@@ -32,7 +32,8 @@ const (
 // object is the row of an object with chained records.
 type object struct {
 	audit.Batch
-	Last audit.Link `json:"last"`
+	Last     audit.Link `json:"last"`
+	IndexRow *indexRow  `json:"index_row,omitempty"`
 }
 
 // archive does one step of moving records to the bucket, or of dropping the oldest.
@@ -86,6 +87,11 @@ func (l *Log) move(ctx context.Context, st *state) (*meta.Txn, error) {
 		lines, txn.Deletes = append(append(lines, rows[i].Value...), '\n'), append(txn.Deletes, rows[i].Key)
 		tail.Bytes += int64(len(rows[i].Value))
 	}
+	indexes, err := l.indexesUpTo(ctx, 0, sortBlockIndex, o.Last.Seq)
+	if err != nil {
+		return nil, err
+	}
+	txn.Deletes = append(txn.Deletes, indexes...)
 	if tail.Moved = o.Last.Seq; st.settings.Value.Bucket == "" {
 		tail.Expired = o.Last
 		l.dropping.Do(func() {
@@ -97,6 +103,7 @@ func (l *Log) move(ctx context.Context, st *state) (*meta.Txn, error) {
 	if err := l.store(ctx, st.settings.Value, &o.Batch, lines); err != nil {
 		return nil, err
 	}
+	o.IndexRow = l.indexObject(ctx, o.Last.Seq, lines)
 	if tail.MovedAt = l.Now(); tail.Expires.IsZero() {
 		tail.Expires = o.LockedUntil.Add(expiryGrace)
 	}
@@ -133,6 +140,7 @@ func (l *Log) expire(ctx context.Context, st *state) (*meta.Txn, error) {
 	}
 	if tail.Expires = l.Now().Add(min(until.Sub(l.Now()), 24*time.Hour) + expiryGrace); l.Now().After(tail.Expires) {
 		tail.Expired, txn.Deletes = o.Value.Last, [][]byte{rows[0].Key}
+		l.dropIndex(ctx, &o.Value)
 	}
 	return txn, nil
 }

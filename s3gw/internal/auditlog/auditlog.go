@@ -5,7 +5,7 @@
 // the head row. Object requests bypass the metadata: each gateway stores them in batches in the
 // audit bucket, and the chain has the hash of each batch. The package knows no HTTP and no policies.
 //
-// All rows are JSON, on shard 0. Older releases ignore them. One scan reads 'c' to 'j'.
+// All rows but the indexes are JSON, on shard 0. Older releases ignore them. One scan reads 'c' to 'j'.
 //
 //	'A' 'a'          the names of all audit buckets, present and former
 //	'A' 'b'          the last object whose bucket is known to be marked
@@ -17,6 +17,11 @@
 //	'A' 'k' key      a deleted access key; package directory keeps it, as protobuf
 //	'A' 'l' seq(8)   a chained record
 //	'A' 's' seq(8)   an object in the audit bucket, by its last record
+//
+// The indexes (index.go) have their last record and their checksum in the key.
+//
+//	'A' 'r' seq(8) sum(8)   of a block of chained records
+//	'A' 'x' seq(8) sum(8)   of an object, on the shard that the object's row names
 package auditlog
 
 import (
@@ -43,6 +48,7 @@ const (
 	sortSettings, sortTail, sortHead   = 'c', 'd', 'h'
 	sortMarker, sortRecord, sortObject = 'j', 'l', 's'
 	sortBuckets, sortSearched          = 'a', 'b'
+	sortBlockIndex, sortObjectIndex    = 'r', 'x'
 
 	format   = 1
 	pageRows = 256

@@ -36,8 +36,11 @@ type world struct {
 	flaky, bucketDown atomic.Bool
 	full              atomic.Bool
 	commits, scans    atomic.Int64
-	generation        atomic.Uint64
-	objects           sync.Map // *lockedObject by key
+	// spread allows other shards than 0, and othersDown fails them.
+	spread, othersDown  atomic.Bool
+	fetched, recordRows atomic.Int64
+	generation          atomic.Uint64
+	objects             sync.Map // *lockedObject by key
 
 	mu       sync.Mutex
 	commands []string
@@ -82,6 +85,7 @@ func (w *world) object(b *audit.Batch) (*lockedObject, error) {
 }
 
 func (w *world) Get(_ context.Context, b *audit.Batch) ([]byte, error) {
+	w.fetched.Add(1)
 	o, err := w.object(b)
 	return o.content, err
 }
@@ -120,7 +124,7 @@ func (k *link) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 	if k.w.flaky.Load() {
 		time.Sleep(rand.N(100 * time.Millisecond))
 	}
-	if k.dead.Load() || k.w.fault() != nil {
+	if k.dead.Load() || shard != 0 && k.w.othersDown.Load() || k.w.fault() != nil {
 		return errDown
 	}
 	if k.w.full.Load() && !meta.Removal(ctx) {
@@ -134,10 +138,17 @@ func (k *link) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 }
 
 func (k *link) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
-	if k.w.scans.Add(1); shard != 0 {
+	if k.w.scans.Add(1); shard != 0 && !k.w.spread.Load() {
 		k.w.Errorf("shard %d is read", shard)
 	}
-	return k.Store.Scan(ctx, shard, req)
+	if shard != 0 && k.w.othersDown.Load() {
+		return meta.ScanPage{}, errDown
+	}
+	page, err := k.Store.Scan(ctx, shard, req)
+	if bytes.HasPrefix(req.Start, row.AuditKey(sortRecord, nil)) {
+		k.w.recordRows.Add(int64(len(page.Rows)))
+	}
+	return page, err
 }
 
 type gateway struct {

@@ -81,6 +81,9 @@ func (l *Log) chain(ctx context.Context, st *state, collect bool) error {
 		h.Bytes += int64(len(records[i]))
 		txn.Puts = append(txn.Puts, meta.Put{Key: seqKey(sortRecord, h.Last.Seq), Value: records[i]})
 	}
+	if err := l.indexBlocks(ctx, st, txn, records); err != nil {
+		return err
+	}
 	targets := slices.Compact(slices.Sorted(slices.Values(slices.Concat(h.Notify, st.settings.Value.Notify))))
 	h.Notify = st.settings.Value.Notify
 	queues, err := l.enqueue(ctx, txn, targets, records)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"ashlar"
@@ -28,7 +29,15 @@ type reader struct {
 	audit.Query
 	out     Lines
 	at, end uint64 // the last record that was read, and the last to read
+	moved   uint64 // the last that had left the metadata at the start
 	flushed time.Time
+
+	// wanted is nil unless indexes can narrow the query.
+	wanted  []term
+	indexes indexPages
+	// verifying is the index of the block that ends with the record verifyingTo.
+	verifying   *block
+	verifyingTo uint64
 }
 
 // Read writes the records that q selects. They include every change that was acknowledged before the call.
@@ -38,7 +47,7 @@ func (l *Log) Read(ctx context.Context, q audit.Query, out Lines) error {
 	}
 	generation := l.Map().Generation
 	ctx = meta.WithGeneration(ctx, generation) // as in turn
-	r := &reader{Log: l, Query: q, out: out, flushed: time.Now()}
+	r := &reader{Log: l, Query: q, out: out, flushed: time.Now(), wanted: wantedBy(&q)}
 	r.catchUp(ctx)
 	if q.Verify { // before the head is read, so that none lies beyond it
 		if err := r.anchors(ctx); err != nil {
@@ -58,11 +67,14 @@ func (l *Log) Read(ctx context.Context, q audit.Query, out Lines) error {
 			return err
 		}
 	}
-	r.end = end.Seq
-	for err = r.start(start); err == nil && r.at < r.end; {
-		err = r.page(ctx)
+	r.end, r.moved = end.Seq, st.tail.Value.Moved
+	if err := r.start(start); err != nil {
+		return err
 	}
-	if err != nil {
+	if err := r.blocks(ctx); err != nil {
+		return err
+	}
+	if err := r.readTo(ctx, r.end); err != nil {
 		return err
 	}
 	return out.Line(audit.Control{End: &end, Generation: generation})
@@ -106,9 +118,21 @@ func (r *reader) problem(format string, args ...any) error {
 	return r.out.Line(audit.Control{Problem: fmt.Sprintf(format, args...)})
 }
 
+// readTo reads on to a record, or further if that is in an object.
+func (r *reader) readTo(ctx context.Context, seq uint64) (err error) {
+	for err == nil && r.at < seq {
+		limit := min(seq-r.at, 4*pageRows)
+		if r.at < r.moved { // the rows only show where a gap ends
+			limit = 1
+		}
+		err = r.page(ctx, int(limit))
+	}
+	return err
+}
+
 // page reads on from r.at. Records move from rows to objects and then expire, so it looks in that order.
-func (r *reader) page(ctx context.Context) error {
-	rows, err := r.after(ctx, sortRecord, r.at, 4*pageRows)
+func (r *reader) page(ctx context.Context, limit int) error {
+	rows, err := r.after(ctx, sortRecord, r.at, limit)
 	if err != nil {
 		return err
 	}
@@ -143,9 +167,18 @@ func (r *reader) objects(ctx context.Context, rows []meta.Row) error {
 			return err
 		}
 		o := &row.Value
+		if r.skipsObject(ctx, o) {
+			r.at = seqOf(&rows[i])
+			if err := r.keepAlive(); err != nil {
+				return err
+			}
+			continue
+		}
 		lines, expired, err := r.open(ctx, &o.Batch)
 		if expired {
 			err = r.start(o.Last)
+		} else if err == nil && lines != nil && r.Verify {
+			err = r.verifyObjectIndex(ctx, o, lines)
 		}
 		seq := o.Last.Seq - uint64(o.Records)
 		for line := range bytes.Lines(lines) {
@@ -178,26 +211,48 @@ func (r *reader) open(ctx context.Context, b *audit.Batch) (lines []byte, expire
 }
 
 func (r *reader) record(ctx context.Context, line []byte) (err error) {
-	var rec audit.Record
+	rec := parse(line)
 	switch {
-	case !audit.IsRecord(line) || json.Unmarshal(line, &rec) != nil:
+	case rec == nil:
 		return r.problem("record %d is unreadable", r.at)
-	case r.Matches(&rec):
+	case r.Matches(rec):
 		err = r.out.Line(json.RawMessage(line))
 	}
-	if err == nil && rec.Batch != nil && (r.Requests || r.Verify) {
-		var lines []byte
-		lines, _, err = r.open(ctx, rec.Batch)
-		for line := range bytes.Lines(lines) {
-			if err == nil && r.Requests {
-				err = r.request(line)
-			}
-		}
+	if err == nil && r.at <= r.verifyingTo && !slices.Equal(r.verifying[(r.at-1)%blockRecords], termsInBlock(rec)) {
+		err = r.problem("the index disagrees with record %d", r.at)
 	}
-	if err == nil && time.Since(r.flushed) >= positionEvery {
-		r.flushed = time.Now()
-		if err = r.out.Line(audit.Control{Position: r.at}); err == nil {
-			err = r.out.Flush()
+	if err == nil && rec.Batch != nil && (r.Requests || r.Verify) {
+		err = r.batch(ctx, rec.Batch)
+	}
+	if err != nil {
+		return err
+	}
+	return r.keepAlive()
+}
+
+func (r *reader) keepAlive() error {
+	if time.Since(r.flushed) < positionEvery {
+		return nil
+	}
+	r.flushed = time.Now()
+	if err := r.out.Line(audit.Control{Position: r.at}); err != nil {
+		return err
+	}
+	return r.out.Flush()
+}
+
+func (r *reader) batch(ctx context.Context, b *audit.Batch) error {
+	terms, indexed := termsOfBatch(b)
+	if indexed && r.wanted != nil && !hasAny(terms, r.wanted) {
+		return nil
+	}
+	lines, _, err := r.open(ctx, b)
+	if err == nil && lines != nil && indexed && r.Verify && b.Index != indexOfRequests(lines) {
+		err = r.problem("the index in record %d disagrees with the object %s", r.at, b.Key)
+	}
+	for line := range bytes.Lines(lines) {
+		if err == nil && r.Requests {
+			err = r.request(line)
 		}
 	}
 	return err

@@ -42,6 +42,7 @@ func (m *marker) add(records int64, since time.Time) {
 type batch struct {
 	audit.Batch
 	lines  []byte
+	terms  termSet
 	closed bool
 	txn    *meta.Txn // set once the object is stored
 }
@@ -113,10 +114,12 @@ func (l *Log) Request(r *audit.Record) {
 			l.lose("requests to "+r.Bucket, 1)
 			return
 		}
-		q.batches, q.spare = append(q.batches, &batch{lines: q.spare}), nil
+		q.batches, q.spare = append(q.batches, &batch{lines: q.spare, terms: termSet{}}), nil
 	}
 	b := q.batches[len(q.batches)-1]
+	start := len(b.lines)
 	b.lines, b.Records = append(r.Append(b.lines), '\n'), b.Records+1
+	b.terms.addRequest(r, b.lines[start:])
 	if widen(&b.Batch, r.Time); len(b.lines) >= batchBytes {
 		b.closed = true
 		signal(q.wake)
@@ -161,6 +164,9 @@ func (l *Log) storeBatch(ctx context.Context, b *batch) error {
 			return err
 		}
 		b.Key = fmt.Sprintf("%s%s-%s%s", audit.RequestsPrefix, b.From.Format(requestsLayout), ashlar.NewID(), audit.ObjectSuffix)
+		if len(b.terms) <= requestTermsMax {
+			b.Index = b.terms.encodeText()
+		}
 		if err := l.store(ctx, settings, &b.Batch, b.lines); err != nil {
 			return err
 		}
