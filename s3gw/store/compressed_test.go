@@ -319,6 +319,9 @@ func TestCompressedObjectsEqualPlainOnes(t *testing.T) {
 				w.compare(r.rig, at)
 				w.compareUsage(r.rig)
 			}
+			r.resealAll(t, true)
+			r.split(t, seed%4)
+			w.compareUsage(r.rig)
 			w.each(func(r *classRig) error {
 				r.rule(t, lifecycle.Rule{Greater: new(uint64), Transitions: []lifecycle.Transition{{Class: "WARM", Days: 1}}})
 				r.pass(t, 3)
@@ -441,8 +444,13 @@ func TestDownloadOutlastsAConversion(t *testing.T) {
 }
 
 func TestConversionKeepsTheOriginalUnlessItSucceeds(t *testing.T) {
-	text := logLines(rand.New(rand.NewPCG(1, 0)), 9999)
+	text := logLines(rand.New(rand.NewPCG(1, 0)), compress.BlockBytes+9999)
 	for name, disturb := range map[string]func(*classRig){
+		"a damaged index": func(r *classRig) {
+			want(t, r.SetCompression(r.ctx, "b", false), nil)
+			r.putBytes(t, "k", nil, text) // the tag of encryption would show the damage
+			r.written = func(x *memExtent) { x.data[len(x.data)-8]++ }
+		},
 		"a damaged copy": func(r *classRig) { r.written = func(x *memExtent) { x.data[len(x.data)/2]++ } },
 		"a new version":  func(r *classRig) { r.written = func(*memExtent) { r.putBytes(t, "k", nil, text) } },
 		"a missing key":  func(r *classRig) { r.keys = nil },

@@ -1,6 +1,7 @@
 package compress
 
 import (
+	"bytes"
 	"encoding/binary"
 	"io"
 
@@ -27,6 +28,7 @@ type Decoder struct {
 	unread uint64 // bytes of the span
 	srcErr error  // why no more blocks are read; io.EOF at the span's end
 	header [headerBytes]byte
+	index  []byte // of the frames that were read, if the span has one
 
 	pipeline pipeline
 	offset   uint64  // in the content, of the next block to leave the pipeline
@@ -102,7 +104,7 @@ func (d *Decoder) advance() error {
 func (d *Decoder) readBlock() error {
 	l := d.span.layout
 	if d.next >= d.span.to {
-		return io.EOF
+		return d.finish()
 	}
 	if d.next < l.Plain {
 		buf := newBuffer(int(min(l.Plain-d.next, d.span.to-d.next, BlockBytes)))
@@ -112,6 +114,9 @@ func (d *Decoder) readBlock() error {
 		d.next += uint64(len(buf.b))
 		d.pipeline.add(&block{bytes: len(buf.b), buf: buf})
 		return nil
+	}
+	if d.span.indexBytes > 0 && d.next > l.Plain {
+		d.index = binary.LittleEndian.AppendUint64(d.index, d.span.Length-d.unread)
 	}
 	if err := d.read(d.header[:]); err != nil {
 		return err
@@ -130,11 +135,23 @@ func (d *Decoder) readBlock() error {
 	}
 	d.next += uint64(b.bytes)
 	more := d.next < d.span.to
-	if !more && d.unread > 0 {
-		return damaged("block %d ends %d bytes early", b.number, d.unread)
+	if !more && d.unread > d.span.indexBytes {
+		return damaged("block %d ends %d bytes early", b.number, d.unread-d.span.indexBytes)
 	}
 	d.pipeline.start(b, expand, more && b.kind == kindZstd)
 	return nil
+}
+
+// finish returns io.EOF, unless the span ends with an index that does not fit its frames.
+func (d *Decoder) finish() error {
+	stored := make([]byte, d.span.indexBytes)
+	if err := d.read(stored); err != nil {
+		return err
+	}
+	if !bytes.Equal(stored, d.index) {
+		return damaged("the index does not have the offsets of the frames")
+	}
+	return io.EOF
 }
 
 // read fills p from the span.

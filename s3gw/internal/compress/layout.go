@@ -95,6 +95,20 @@ type Span struct {
 	Off, Length uint64 // in the stream
 	layout      Layout
 	from, to    uint64 // the range, in the content
+	indexBytes  uint64 // at its end, which the Decoder compares with the frames
+}
+
+// Whole returns the span of the entire stream. Its Decoder yields all content, and ends with io.EOF
+// only if the index is right too.
+func (l Layout) Whole() (Span, error) {
+	if err := l.Check(); err != nil {
+		return Span{}, err
+	}
+	s := Span{Length: l.Stored, layout: l, to: l.Bytes}
+	if l.Compressed() {
+		s.indexBytes = l.Stored - l.indexStart()
+	}
+	return s, nil
 }
 
 // Locate returns the span of length > 0 bytes of content from off. index has the bytes that

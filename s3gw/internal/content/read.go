@@ -18,6 +18,9 @@ type Source struct {
 	Fetch func(extents []ashlar.Extent, off, length uint64) (io.ReadCloser, error)
 	// Key is nil unless the content is encrypted.
 	Key *Key
+	// Verify also reads and checks the index of each compressed extent that the range covers entirely.
+	// Only other ranges need it, so its loss would go unnoticed.
+	Verify bool
 }
 
 // Open streams a range of the content. Content that is stored as it is comes straight from Fetch, with
@@ -122,21 +125,29 @@ func (r *reader) sectionOf(i int, start, off, length uint64) (section, error) {
 	if !r.decodes {
 		return r.streamSection(i, start, off, length), nil
 	}
-	layout := r.c.layout(i)
-	var index []byte
-	if at, n := layout.IndexRange(off, length); n > 0 {
-		index = make([]byte, n)
-		if err := r.readSection(r.streamSection(i, start, at, n), index); err != nil {
-			return section{}, err
-		}
-	}
-	blocks, err := layout.Locate(off, length, index)
+	blocks, err := r.blocksOf(i, start, off, length)
 	if err != nil {
 		return section{}, err
 	}
 	s := r.streamSection(i, start, blocks.Off, blocks.Length)
 	s.blocks = blocks
 	return s, nil
+}
+
+// blocksOf fetches the entries of the index that such a range needs.
+func (r *reader) blocksOf(i int, start, off, length uint64) (compress.Span, error) {
+	layout := r.c.layout(i)
+	if r.from.Verify && length == layout.Bytes {
+		return layout.Whole()
+	}
+	at, n := layout.IndexRange(off, length)
+	index := make([]byte, n)
+	if n > 0 {
+		if err := r.readSection(r.streamSection(i, start, at, n), index); err != nil {
+			return compress.Span{}, err
+		}
+	}
+	return layout.Locate(off, length, index)
 }
 
 // streamSection locates a range of what an extent was before it was encrypted.

@@ -215,9 +215,9 @@ func (m *Mirror) SumPart(ctx context.Context, v *VersionState, i int) ([]byte, e
 	var err error
 	switch {
 	case !part.Encrypted:
-		r, err = m.s.Data.Open(ctx, v.BucketID, v.Key, part, nil, 0, part.Bytes())
+		r, err = m.s.Data.Verify(ctx, v.BucketID, v.Key, part, nil)
 	case v.DataKey != nil:
-		r, err = m.s.Data.Open(ctx, v.BucketID, v.Key, part, (*sse.Key)(v.DataKey), 0, part.Bytes())
+		r, err = m.s.Data.Verify(ctx, v.BucketID, v.Key, part, (*sse.Key)(v.DataKey))
 	default:
 		fmt.Fprint(h, part.Salts, part.Compression)
 		r, err = m.OpenPart(ctx, v, i)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ashlar"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )
@@ -24,6 +25,7 @@ func TestCompressedContentTravelsAsItIsStored(t *testing.T) {
 		w.pair(0)
 		small, part, before := strings.Repeat("small ", 999), strings.Repeat("x", store.PartBytesMin), w.bytes.Load()
 		east.put("b", "small", small)
+		east.put("b", "indexed", part[:ashlar.MiB])
 		east.upload("b", "sse-c", &store.Encryption{Mode: store.SSEC, CustomerKey: customerKey}, part, "end")
 		east.upload("b", "sse-s3", &store.Encryption{Mode: store.SSES3}, part, small)
 		w.sync()
@@ -34,7 +36,12 @@ func TestCompressedContentTravelsAsItIsStored(t *testing.T) {
 		w.must(err)
 		w.sync()
 		west.lose("b", "sse-s3", "")
-		if types := east.repair(); !slices.Equal(types, []string{replication.Repaired}) {
+		o, err := west.any().store.HeadObject(ctx, "b", "indexed", "")
+		w.must(err)
+		west.stripes.mu.Lock()
+		west.stripes.data[o.Extents[0].Write][o.Extents[0].Bytes-8]++ // in the index, which a whole read does not need
+		west.stripes.mu.Unlock()
+		if types := east.repair(); !slices.Equal(types, []string{replication.Repaired, replication.Repaired}) {
 			t.Errorf("the repair says %q", types)
 		}
 		west.has("b", "small", small)

@@ -104,6 +104,14 @@ func (s *Service) open(ctx context.Context, b *catalog.Bucket, key string, w *Sw
 	return r, length, err
 }
 
+// readBack is open for a copy, of which every stored byte must be intact.
+func (s *Service) readBack(ctx context.Context, b *catalog.Bucket, key string, w *Swap, part content.Content) (io.ReadCloser, error) {
+	if w.conversion == nil {
+		return s.Data.Read(ctx, b.ID, key, part.Extents, 0, part.Extents[0].Bytes)
+	}
+	return s.Data.Verify(ctx, b.ID, key, part, w.conversion.data)
+}
+
 // write stores what open has returned for an extent, and adds the copy to the swap, also one that is then rejected.
 func (s *Service) write(ctx context.Context, req wire.WriteRequest, w *Swap, original content.Content, body io.Reader) (made content.Content, err error) {
 	if c := w.conversion; c != nil {

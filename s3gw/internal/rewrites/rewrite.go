@@ -276,7 +276,7 @@ func (s *Service) copyExtent(ctx context.Context, b *catalog.Bucket, key string,
 	case !class.Holds(copied.Extents[0]):
 		return ashlar.E(op, "", ashlar.Stale, ErrOtherLayout)
 	}
-	back, _, err := s.open(ctx, b, key, w, copied)
+	back, err := s.readBack(ctx, b, key, w, copied)
 	if err != nil {
 		return err
 	}

@@ -42,13 +42,13 @@ func (a *Adopter) usableContent(ctx context.Context, ch *keytxn.Change, own, oth
 		if x == c.Extents[i] || x.Bytes == 0 || !a.isFreed(ctx, c.Extents[i].Stripe(ch.Bucket.ID, ch.Key, 0)) || missing(x) {
 			continue
 		}
-		switch part := other.Part(i); {
-		case sameSeal || bytes.Equal(part.Salts, own.Part(i).Salts):
-			c.SetPart(i, part)
-		case !slices.ContainsFunc(other.Extents, missing):
-			// After a conversion and a rewrap, nothing shows that the rows have one data key. So none is mixed.
+		// After a conversion and a rewrap, nothing shows that the rows have one data key. So they are mixed
+		// only if neither is complete. With another key, the part is then as unreadable as the freed one.
+		part := other.Part(i)
+		if !sameSeal && !bytes.Equal(part.Salts, own.Part(i).Salts) && !slices.ContainsFunc(other.Extents, missing) {
 			return other.Content, other.Row.Encryption
 		}
+		c.SetPart(i, part)
 	}
 	return c, own.Row.Encryption
 }

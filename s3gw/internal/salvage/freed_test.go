@@ -67,4 +67,16 @@ func TestOnlyTheSameContentReplacesAFreedExtent(t *testing.T) {
 			t.Errorf("if %s differs: %+v under %v, want %+v under %v", differs, got, key, want, wantKey)
 		}
 	}
+
+	// Each history has converted another part, and one has been rewrapped.
+	own, other, converted := version(freed), version(copied), version(copied)
+	convert(&converted)
+	convert(&other)
+	rewrap(&other)
+	own.Append(1, converted.Content)
+	other.Append(1, version(freed).Content)
+	got, _ := adopter.usableContent(t.Context(), &keytxn.Change{Bucket: &catalog.Bucket{}, Key: "key"}, own, other)
+	if !reflect.DeepEqual(got.Part(0), other.Part(0)) || !reflect.DeepEqual(got.Part(1), own.Part(1)) {
+		t.Errorf("two halves make %+v", got)
+	}
 }

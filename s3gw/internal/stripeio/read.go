@@ -38,8 +38,19 @@ func (s *Service) Read(ctx context.Context, bucket ashlar.BucketID, key string, 
 
 // Open streams a range of an object's content. The data key is nil unless that is encrypted.
 func (s *Service) Open(ctx context.Context, bucket ashlar.BucketID, key string, c content.Content, data *sse.Key, off, length uint64) (io.ReadCloser, error) {
+	return c.Open(s.source(ctx, bucket, key, data), off, length)
+}
+
+// Verify is Open for all of the content. The stream ends with io.EOF only if every stored byte is intact.
+func (s *Service) Verify(ctx context.Context, bucket ashlar.BucketID, key string, c content.Content, data *sse.Key) (io.ReadCloser, error) {
+	from := s.source(ctx, bucket, key, data)
+	from.Verify = true
+	return c.Open(from, 0, c.Bytes())
+}
+
+func (s *Service) source(ctx context.Context, bucket ashlar.BucketID, key string, data *sse.Key) content.Source {
 	fetch := func(extents []ashlar.Extent, off, length uint64) (io.ReadCloser, error) {
 		return s.Read(ctx, bucket, key, extents, off, length)
 	}
-	return c.Open(content.Source{Name: key, Fetch: fetch, Key: content.KeyOf(bucket, key, data)}, off, length)
+	return content.Source{Name: key, Fetch: fetch, Key: content.KeyOf(bucket, key, data)}
 }
