@@ -257,7 +257,10 @@ func (g *gateway) compareQueries(r *rand.Rand, names []string) bool {
 	for _, name := range names {
 		var stored audit.Record
 		g.w.must(json.Unmarshal((&audit.Record{Bucket: name}).Append(nil), &stored))
-		for _, q := range []audit.Query{{Account: stored.Bucket}, {Bucket: stored.Bucket}, {Account: stored.Bucket, Bucket: "of-other1"}} {
+		for _, q := range []audit.Query{{Account: stored.Bucket}, {Bucket: stored.Bucket}} {
+			if q.Account != "" && r.IntN(4) == 0 {
+				q.Bucket = "of-other1"
+			}
 			if q.Requests = r.IntN(2) == 0; r.IntN(2) == 0 {
 				q.After = everything.Head.Seq - uint64(r.IntN(600))
 			}

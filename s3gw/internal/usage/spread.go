@@ -7,6 +7,8 @@ package usage
 import (
 	"bytes"
 	"context"
+	"encoding/json"
+	"errors"
 	"hash/crc32"
 	"iter"
 	"slices"
@@ -42,23 +44,45 @@ func mapSaysSpread(cluster *topology.Map) bool {
 
 // Survey returns the formats that an older release would misread.
 func (m *Meter) Survey(ctx context.Context) (topology.StoredFormats, error) {
-	if mark, err := m.Get(ctx, 0, keyOf(kindSpread, "")); mark == nil {
+	if mark, _, err := m.readMark(ctx); mark == nil {
 		return 0, err
 	}
 	return topology.StoresSpreadUsage, nil
 }
 
+// spreadMark says that counts were spread over so many shards, with the cluster map of an epoch.
+type spreadMark struct {
+	Shards int
+	Epoch  ashlar.Epoch
+}
+
+// readMark returns the mark, if it exists, and the condition that it is unchanged.
+func (m *Meter) readMark(ctx context.Context) (mark *spreadMark, unchanged meta.Cond, err error) {
+	key := keyOf(kindSpread, "")
+	r, err := m.Get(ctx, 0, key)
+	if r == nil {
+		return nil, meta.Cond{Key: key, Kind: meta.CondAbsent}, err
+	}
+	mark = &spreadMark{}
+	_ = json.Unmarshal(r.Value, mark) // a damaged one still marks, and is replaced
+	return mark, meta.Cond{Key: key, Kind: meta.CondVersion, Version: r.Version}, nil
+}
+
+var errMapIsBehind = errors.New("shards were just added, and this gateway does not know them yet: try again")
+
 // shardsToRead returns how many shards can have counters. Either the map or shard 0 may have gone back in time.
 func (m *Meter) shardsToRead(ctx context.Context) (int, error) {
-	if m.Shards() < 2 {
+	mark, _, err := m.readMark(ctx)
+	cluster := m.Map()
+	switch {
+	case err != nil:
+		return 0, err
+	case !cluster.Formed() || mark == nil && !mapSaysSpread(cluster):
 		return 1, nil
+	case mark != nil && mark.Shards > len(cluster.Shards) && mark.Epoch > cluster.Epoch: // a newer map may lack them permanently
+		return 0, ashlar.E("usage: read", "", ashlar.Unavailable, errMapIsBehind)
 	}
-	if !mapSaysSpread(m.Map()) {
-		if formats, err := m.Survey(ctx); formats == 0 {
-			return 1, err
-		}
-	}
-	return m.Shards(), nil
+	return max(len(cluster.Shards), 1), nil
 }
 
 // shardsToWrite returns over how many shards new counts are spread, and switches if that is due.
@@ -69,20 +93,25 @@ func (m *Meter) shardsToWrite(ctx context.Context) (int, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	marked, err := m.Survey(ctx)
+	mark, unchanged, err := m.readMark(ctx)
 	if err != nil {
 		return 0, err
 	}
 	if !mapSaysSpread(m.Map()) {
-		due := marked != 0 || m.shardZeroIsCrowded(ctx)
+		due := mark != nil || m.shardZeroIsCrowded(ctx)
 		if !due || m.RecordFormats(ctx, topology.StoresSpreadUsage) != nil || !mapSaysSpread(m.Map()) {
 			return 1, nil // a later call finds the format in the map
 		}
 	}
-	if marked == 0 {
-		err = m.Commit(ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: keyOf(kindSpread, ""), Value: []byte{1}}}})
+	cluster := m.Map()
+	if mark != nil && mark.Shards >= len(cluster.Shards) {
+		return len(cluster.Shards), nil
 	}
-	return m.Shards(), err
+	value, err := json.Marshal(spreadMark{len(cluster.Shards), cluster.Epoch})
+	if err == nil { // after a conflict, the counts wait for the next call
+		err = m.Commit(ctx, 0, &meta.Txn{Conds: []meta.Cond{unchanged}, Puts: []meta.Put{{Key: unchanged.Key, Value: value}}})
+	}
+	return len(cluster.Shards), err
 }
 
 // shardZeroIsCrowded reports false unless it has just counted spreadRows.

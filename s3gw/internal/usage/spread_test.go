@@ -238,6 +238,27 @@ func TestSpreadCountsSurviveAnOlderMapOrShardZero(t *testing.T) {
 	})
 }
 
+func TestAReportNeedsAMapWithAllShards(t *testing.T) {
+	withShards(t, 2, func(c *sharded) {
+		c.cluster.Stored = topology.StoresSpreadUsage
+		m, month, older := c.gateway(false), MonthOf(time.Now()), c.cluster
+		for _, shards := range []int{2, 3} {
+			c.cluster.Shards, c.cluster.Epoch = make([]topology.Shard, shards), c.cluster.Epoch+1
+			c.count(m, 0, 20)
+			c.must(m.Flush(c.Context()))
+		}
+		c.expect(month, "")
+		c.cluster = older
+		if got, err := c.report(m, month, ""); !ashlar.Is(err, ashlar.Unavailable) {
+			c.Errorf("with an older map, a report has %d lines: %v", len(got), err)
+		}
+		c.cluster.Epoch += 3
+		if _, err := c.report(m, month, ""); err != nil {
+			c.Errorf("a shard that was lost permanently prevents reports: %v", err)
+		}
+	})
+}
+
 // What varies: lost requests and responses, shards that are down or new, months, the time of the
 // switch, and which of an old and two new gateways store at the same time.
 func TestSpreadCountsAreExact(t *testing.T) {
