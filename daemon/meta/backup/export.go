@@ -85,9 +85,10 @@ func (t *taking) tellHolders(ctx context.Context, req wire.BackupRequest) {
 // write exports the pinned states, and returns the number of rows. While an older release runs, it
 // writes the format that the older release can restore, one shard after the other.
 func (t *taking) write(ctx context.Context, w *writer, info Info) (_ uint64, err error) {
-	interleaved := t.m.Supports(topology.Level4)
+	version := interleavedVersion(info.Map)
+	interleaved := t.m.Supports(topology.Level4) || version == formatLevel5
 	if interleaved {
-		err = w.beginVersion(info, formatInterleaved)
+		err = w.beginVersion(info, version)
 	} else {
 		err = w.begin(info)
 	}

@@ -39,7 +39,7 @@
 // otherwise; bytes are a uvarint length and the bytes.
 //
 //	type  payload
-//	'H'   magic "ashlar backup" 0x0a, format version (1; 1 to 3), backup id (16),
+//	'H'   magic "ashlar backup" 0x0a, format version (1; 1 to 4), backup id (16),
 //	      nanoseconds since 1970 (8), number of shards (4)
 //	'M'   the map, as placement/wire.Map
 //	'S'   shard (4), applied index (8): its rows follow
@@ -52,7 +52,8 @@
 // Order: H M (S R* E)* Z, shards ascending, each once. A stream without its Z was
 // cut off. A version, type or order that is not known is refused.
 //
-// Version 3 is H M (P | E)* Z: the shards are interleaved, and each ends with its E.
+// Version 3 is H M (P | E)* Z: the shards are interleaved, and each ends with its E. Version 4 is
+// the same, for rows that only feature level 5 can read.
 package backup
 
 import (
@@ -83,7 +84,10 @@ const (
 	formatMoving = 2
 	// formatInterleaved is written from feature level 4 on.
 	formatInterleaved = 3
-	frameBytesMax     = 64 * ashlar.MiB
+	// formatLevel5 is formatInterleaved with rows, such as those of compressed objects, that version 4
+	// would restore into a cluster that cannot read them.
+	formatLevel5  = 4
+	frameBytesMax = 64 * ashlar.MiB
 
 	frameHead  = 'H'
 	frameMap   = 'M'
@@ -141,6 +145,14 @@ func (w *writer) begin(info Info) error {
 		version = formatMoving
 	}
 	return w.beginVersion(info, version)
+}
+
+// interleavedVersion returns the lowest version with interleaved shards that may hold a cluster's rows.
+func interleavedVersion(m *topology.Map) byte {
+	if m.Stored.HostLevelMin() >= topology.Level5 {
+		return formatLevel5
+	}
+	return formatInterleaved
 }
 
 func (w *writer) beginVersion(info Info, version byte) error {
@@ -280,7 +292,7 @@ func (d *reader) run(v Visitor) error {
 }
 
 func (d *reader) shards(v Visitor) error {
-	if d.version == formatInterleaved {
+	if d.version >= formatInterleaved {
 		return d.interleaved(newShardReaders(d.info.Shards), v)
 	}
 	for shard := range d.info.Shards {
@@ -303,8 +315,8 @@ func (d *reader) head() error {
 		return err
 	}
 	b = b[len(magic):]
-	if d.version = b[0]; d.version < formatVersion || d.version > formatInterleaved {
-		return invalid("a backup of format version %d; this ashlar knows up to %d", b[0], formatInterleaved)
+	if d.version = b[0]; d.version < formatVersion || d.version > formatLevel5 {
+		return invalid("a backup of format version %d; this ashlar knows up to %d", b[0], formatLevel5)
 	}
 	copy(d.info.ID[:], b[1:])
 	d.info.Created = time.Unix(0, int64(binary.LittleEndian.Uint64(b[17:]))).UTC()

@@ -64,6 +64,30 @@ func TestVersion3(t *testing.T) {
 	}
 }
 
+// Version 4 of Ashlar reads backups up to version 3.
+func TestBackupOfCompressedBucketsHasVersion4(t *testing.T) {
+	for stored, want := range map[topology.StoredFormats]byte{topology.StoresAccounts | topology.StoresRangeSplits: 3, topology.StoresCompression: 4} {
+		_, info, _ := image(t)
+		info.Map.Stored = stored
+		var out bytes.Buffer
+		var parts [2]bytes.Buffer
+		for shard := range parts {
+			if err := WriteShard(&parts[shard], ashlar.ShardID(shard), func(_ ashlar.ShardID, fn func(meta.Row) error) error {
+				return fn(meta.Row{Key: []byte("a")})
+			}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := Join(t.Context(), &out, info, []io.Reader{&parts[0], &parts[1]}); err != nil {
+			t.Fatal(err)
+		}
+		_, rest, _ := bytes.Cut(out.Bytes(), []byte(magic))
+		if back, err := Read(bytes.NewReader(out.Bytes()), Visitor{}); err != nil || rest[0] != want || back.Rows != 2 || back.Map.Stored != stored {
+			t.Errorf("with %v: version %d, %+v, %v", stored, rest[0], back, err)
+		}
+	}
+}
+
 // paged is a host with ten pages in each shard, which take a second each.
 type paged struct {
 	wire.Shards

@@ -78,7 +78,7 @@ func (s snapshot) complete(ctx context.Context, c Cluster, f *os.File, out io.Wr
 	defer t.release()
 	defer t.keepPinned(ctx)()
 	d, written := newReader(io.NewSectionReader(f, 0, math.MaxInt64)), newShardReaders(len(t.at))
-	if d.head() != nil || d.info.ID != s.Backup || d.info.Shards != len(t.at) || d.version != formatInterleaved ||
+	if d.head() != nil || d.info.ID != s.Backup || d.info.Shards != len(t.at) || d.version < formatInterleaved ||
 		d.info.Map.Cluster != t.m.Cluster || slices.Max(t.at) == 0 {
 		return Info{}, 0, nil
 	}
