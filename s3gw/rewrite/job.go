@@ -1,7 +1,8 @@
 // Package rewrite moves stored data to the erasure code and the disks of its storage class.
 //
 // Two kinds of work share one mechanism (store.Rewriter) and one budget. The job rewrites every
-// version that does not have its class's current code; an operator starts it with a Plan.
+// version that does not have its class's current code, or is not compressed as its bucket's setting
+// says at that moment; an operator starts it with a Plan.
 // Transitions are queued by lifecycle rules and need no plan. Every gateway calls Run and takes
 // shards under leases, so the work survives any restart.
 //
@@ -82,6 +83,8 @@ type job struct {
 	Format  int      `json:"format"`
 	Plan    string   `json:"plan"`
 	Targets []target `json:"targets"`
+	// Compression is the last change of a bucket's compression before the job began.
+	Compression string `json:"compression,omitempty"`
 	// Run tells the progress of this job from that of an earlier one.
 	Run uint64 `json:"run"`
 	// Versions and Bytes are what the plan expected.

@@ -32,6 +32,11 @@ type Plan struct {
 	// ID is empty if there is nothing to start.
 	ID      string      `json:"id"`
 	Classes []ClassPlan `json:"classes,omitempty"`
+	// Compress and Decompress are the versions that are not stored as their bucket's setting says.
+	// CustomerEncrypted counts further ones that stay so, because only their clients have the keys (SSE-C).
+	Compress          ConversionPlan `json:"compress,omitzero"`
+	Decompress        ConversionPlan `json:"decompress,omitzero"`
+	CustomerEncrypted uint64         `json:"customer_encrypted,omitempty"`
 	// Estimated: the numbers come from a sample of the versions.
 	Estimated bool `json:"estimated"`
 	// Seconds is about how long it takes at the budget.
@@ -53,9 +58,9 @@ type ClassPlan struct {
 }
 
 // PlanID names the plan for the classes of a map. It is empty if all stored data must have its
-// class's layout: there is one class, and no former erasure code.
+// class's layout: there is one class, no former erasure code, and no bucket has ever had compression.
 func PlanID(m *topology.Map) string {
-	if m.TableCount() == 1 && len(m.Table(0).Former) == 0 {
+	if m.TableCount() == 1 && len(m.Table(0).Former) == 0 && m.Stored&topology.StoresCompression == 0 {
 		return ""
 	}
 	sum := sha256.Sum256(fmt.Append(nil, m.Cluster, targets(m)))
@@ -69,10 +74,15 @@ func (c *Cluster) Plan(ctx context.Context) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
+	change, err := c.compressionChange(ctx, m)
+	if err != nil {
+		return Plan{}, err
+	}
 	id := PlanID(m)
+	applied := j.Plan == id && j.Compression == change
 	var p Plan
 	if j.running(m) {
-		if p.Running, err = c.report(ctx, &j); err != nil || j.Plan == id {
+		if p.Running, err = c.report(ctx, &j); err != nil || applied {
 			return p, err
 		}
 	}
@@ -83,8 +93,8 @@ func (c *Cluster) Plan(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	// A sample proves nothing. A finished job does, unless an old code outlives it.
-	covered := j.Plan == id && !j.Finished.IsZero() && (!hasFormerCode(m) || time.Since(j.Finished) < formerCodeLingers)
-	if len(p.Classes) > 0 || p.Estimated && !covered {
+	covered := applied && !j.Finished.IsZero() && (!hasFormerCode(m) || time.Since(j.Finished) < formerCodeLingers)
+	if len(p.Classes) > 0 || p.Compress.Versions+p.Decompress.Versions > 0 || p.Estimated && !covered {
 		p.ID = id
 	}
 	return p, nil
@@ -106,6 +116,7 @@ func (c *Cluster) sample(ctx context.Context, m *topology.Map, p *Plan) error {
 	sums := map[string]ClassPlan{}
 	err := eachShard(len(m.Shards), func(shard ashlar.ShardID) error {
 		found := map[string]ClassPlan{}
+		var converted conversions
 		var versions, bytes uint64
 		var from []byte
 		for rows := max(sampleRows/len(m.Shards), sampleRowsMin); ; {
@@ -113,6 +124,7 @@ func (c *Cluster) sample(ctx context.Context, m *topology.Map, p *Plan) error {
 			if err != nil {
 				return err
 			}
+			converted.add(page)
 			for _, t := range page.List {
 				if len(t.Extents) > 0 {
 					found[t.Class.Name] = found[t.Class.Name].plus(classPlan(t.Class, t.Extents), 1, 1)
@@ -134,6 +146,7 @@ func (c *Cluster) sample(ctx context.Context, m *topology.Map, p *Plan) error {
 		mu.Lock()
 		defer mu.Unlock()
 		p.Estimated = p.Estimated || from != nil
+		converted.addTo(p, perVersion, perByte, budget(m))
 		for name, one := range found {
 			sums[name] = sums[name].plus(one, perVersion, perByte)
 		}
@@ -169,7 +182,6 @@ func rawBytes(x ashlar.Extent) (sum uint64) {
 func (p ClassPlan) diskBytes() uint64 { return 2*p.Bytes + p.RawBytesAfter }
 
 func (p ClassPlan) plus(more ClassPlan, perVersion, perByte float64) ClassPlan {
-	scaled := func(n uint64, by float64) uint64 { return uint64(float64(n) * by) }
 	more.Versions = p.Versions + scaled(more.Versions, perVersion)
 	more.Bytes = p.Bytes + scaled(more.Bytes, perByte)
 	more.RawBytes = p.RawBytes + scaled(more.RawBytes, perByte)
@@ -177,16 +189,22 @@ func (p ClassPlan) plus(more ClassPlan, perVersion, perByte float64) ClassPlan {
 	return more
 }
 
-// Apply starts the job of a plan, unless it runs already. The error is Stale if a class has
-// changed since the plan was made.
+func scaled(n uint64, by float64) uint64 { return uint64(float64(n) * by) }
+
+// Apply starts the job of a plan, unless it runs already and no bucket's compression has been switched
+// since. The error is Stale if a class has changed since the plan was made.
 func (c *Cluster) Apply(ctx context.Context, id string) error {
 	for {
 		m := c.Maps()
+		change, err := c.compressionChange(ctx, m)
+		if err != nil {
+			return err
+		}
 		old, err := c.job(ctx)
 		switch {
 		case err != nil:
 			return err
-		case old.Plan == id && !old.superseded(m) && (old.Finished.IsZero() || PlanID(m) == ""):
+		case old.Plan == id && old.Compression == change && !old.superseded(m) && (old.Finished.IsZero() || PlanID(m) == ""):
 			return nil
 		case id == "" || id != PlanID(m):
 			return ashlar.E("rewrite: apply", id, ashlar.Stale, errors.New("the storage classes have changed since the plan was made"))
@@ -195,8 +213,8 @@ func (c *Cluster) Apply(ctx context.Context, id string) error {
 		if err := c.sample(ctx, m, &p); err != nil {
 			return err
 		}
-		j := job{Format: format, Plan: id, Targets: targets(m), Run: uint64(ashlar.NewWriteID()), Started: time.Now().UTC(), Round: 1}
-		j.Begin = j.Started
+		j := job{Format: format, Plan: id, Targets: targets(m), Compression: change, Run: uint64(ashlar.NewWriteID()), Started: time.Now().UTC(), Round: 1}
+		j.Begin, j.Versions, j.Bytes = j.Started, p.Compress.Versions+p.Decompress.Versions, p.Compress.Bytes+p.Decompress.Bytes
 		for _, class := range p.Classes {
 			j.Versions, j.Bytes = j.Versions+class.Versions, j.Bytes+class.Bytes
 		}

@@ -10,8 +10,8 @@ import (
 func (a *Access) Compresses() bool { return catalog.Compresses(a.settings) }
 
 // SetCompression changes that. Gateways see it within two seconds. Once it has been on, the
-// cluster is closed to version 4 and older. Errors: ErrNoSuchBucket; kinds besides: Invalid (not
-// every service has been upgraded), Unavailable.
+// cluster is closed to version 4 and older. Errors: ErrNoSuchBucket; kinds besides: Unavailable, also
+// until every service has been upgraded.
 func (s *Store) SetCompression(ctx context.Context, bucket string, on bool) error {
 	return s.catalog.SetCompression(ctx, bucket, on)
 }

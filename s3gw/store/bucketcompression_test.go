@@ -26,7 +26,7 @@ func TestCompressionSetting(t *testing.T) {
 			t.Fatalf("%s: compression is %v in a record of format %d, want %v and %d", bucket, a.Compresses(), b.Row.Format, on, format)
 		}
 	}
-	if err := upgrading.SetCompression(r.ctx, "b", true); !ashlar.Is(err, ashlar.Invalid) || !strings.Contains(err.Error(), "complete the upgrade") {
+	if err := upgrading.SetCompression(r.ctx, "b", true); !ashlar.Is(err, ashlar.Unavailable) || !strings.Contains(err.Error(), "complete the upgrade") {
 		t.Errorf("during an upgrade: %v", err)
 	}
 	want(t, upgrading.SetCompression(r.ctx, "b", false), nil)

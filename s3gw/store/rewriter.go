@@ -9,8 +9,8 @@ import (
 	"ashlar/s3gw/internal/rewrites"
 )
 
-// Rewriter finds the versions whose data is not stored as their class demands, and those that a
-// lifecycle rule moves to another class. Package s3gw/rewrite decides when they are rewritten.
+// Rewriter finds the versions whose data is not stored as their class or their bucket's compression demands,
+// and those that a lifecycle rule moves to another class. Package s3gw/rewrite decides when they are rewritten.
 type Rewriter struct{ rewriter *rewrites.Rewriter }
 
 // Rewriter returns one. Its methods may be called from many goroutines.
@@ -24,9 +24,17 @@ type Task struct {
 	At []byte
 	// Class is where Extents are to go. Both are zero for a transition, and for a row that
 	// could not be read.
-	Class   topology.Class
-	Extents []ashlar.Extent
-	run     func(context.Context, Admit) (Rewritten, error)
+	Class      topology.Class
+	Extents    []ashlar.Extent
+	Conversion Conversion
+	run        func(context.Context, Admit) (Rewritten, error)
+}
+
+// Conversion is what a task compresses or decompresses. The zero value is nothing.
+type Conversion struct {
+	Compress bool
+	// Bytes is how long that is stored now. Growth is how much decompressing it adds.
+	Bytes, Growth uint64
 }
 
 // Run does what is still to be done. It changes nothing that a client can see but the class
@@ -42,16 +50,18 @@ type Tasks struct {
 	Next []byte
 	// Versions and Bytes count all that Outdated has looked at, delete markers too.
 	Versions, Bytes uint64
+	// CustomerEncrypted counts the versions that cannot be converted, because they have SSE-C.
+	CustomerEncrypted uint64
 }
 
 func tasksOf(page rewrites.Tasks) Tasks {
-	out := Tasks{Next: page.Next, Versions: page.Versions, Bytes: page.Bytes}
+	out := Tasks{Next: page.Next, Versions: page.Versions, Bytes: page.Bytes, CustomerEncrypted: page.CustomerEncrypted}
 	for _, t := range page.List {
 		run := func(ctx context.Context, admit Admit) (Rewritten, error) {
 			done, err := t.Run(ctx, rewrites.Admit(admit))
 			return Rewritten(done), err
 		}
-		out.List = append(out.List, Task{At: t.At, Class: t.Class, Extents: t.Extents, run: run})
+		out.List = append(out.List, Task{At: t.At, Class: t.Class, Extents: t.Extents, Conversion: Conversion(t.Conversion), run: run})
 	}
 	return out
 }

@@ -23,9 +23,10 @@ func planCommand() *cobra.Command {
 		Long: `Show a plan that rebalances the data and rewrites it to its erasure code.
 
 Use this after adding disks, hosts, racks or zones, or after replacing disks with larger ones:
-they receive data only when a plan is applied. After a class got another erasure code, the plan
-also rewrites the stored versions. This command changes nothing. A plan's name
-identifies its content, so an outdated plan is rejected.
+they receive data only when a plan is applied. After a class got another erasure code, or a
+bucket's compression was switched on or off, the plan also rewrites the stored versions. This
+command changes nothing. A plan's name identifies its moves and erasure codes, so an outdated
+plan is rejected.
 
 With more than 200,000 versions, the numbers of a rewrite are estimates from a sample.`,
 		Args: cobra.NoArgs,

@@ -57,6 +57,7 @@ func (c *Catalog) ChangeAs(ctx context.Context, pass gate.Pass, name string, fn 
 		}
 		txn.Puts = append(txn.Puts, meta.Put{Key: key, Value: value})
 		c.Index.Update(txn, key, TermsOf(b.Row), TermsOf(rec))
+		noteCompressionChange(txn, b.Row, rec)
 		err = c.Commit(ctx, pass, b, txn)
 		c.Forget(name)
 		if _, _, changed := metadb.ConditionAt(err); !changed {

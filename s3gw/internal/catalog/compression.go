@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/store/row"
@@ -16,8 +17,9 @@ const (
 	compressionOff = "off"
 )
 
-var errCompressionLevel = errors.New("compression needs feature level 5, because older releases cannot read compressed objects: " +
-	"complete the upgrade, and start what is offline; `ashlar status` names those services")
+// errCompressionLevel is Unavailable, because a new cluster has its level only after some seconds.
+var errCompressionLevel = ashlar.E("store", "", ashlar.Unavailable, errors.New("compression needs feature level 5, because older releases cannot read compressed objects: " +
+	"complete the upgrade, and start what is offline; `ashlar status` names those services"))
 
 // Compresses reports whether new content of a bucket with these settings is compressed.
 func Compresses(settings []*row.Setting) bool {
@@ -31,17 +33,24 @@ func (b *Bucket) Compresses() bool { return Compresses(b.Row.Settings) }
 func (b *Bucket) MayHoldCompressed() bool { return b.Row.MayHoldCompressed() }
 
 // SetCompression switches the compression of new content on or off. A bucket that never had it
-// keeps a record that older releases can read. Errors: ErrNoSuchBucket; kinds besides: Invalid.
+// keeps a record that older releases can read. Errors: ErrNoSuchBucket; kinds besides: Unavailable.
 func (c *Catalog) SetCompression(ctx context.Context, name string, on bool) error {
 	return storeerr.Wrap("set compression", name, c.Change(ctx, name, func(b *Bucket, rec *row.Bucket) error {
 		switch {
 		case !b.MayHoldCompressed() && !on:
 			return nil
 		case !b.MayHoldCompressed() && !c.DB.Maps().Supports(topology.Level5):
-			return ashlar.E("store", "", ashlar.Invalid, errCompressionLevel)
+			return errCompressionLevel
 		case on:
 			return PutSetting(rec, row.SettingCompression, []byte(CompressionOn))
 		}
 		return PutSetting(rec, row.SettingCompression, []byte(compressionOff))
 	}))
+}
+
+// noteCompressionChange tells rewrite plans if a transaction switches a bucket's compression.
+func noteCompressionChange(txn *meta.Txn, before, after *row.Bucket) {
+	if Compresses(before.Settings) != Compresses(after.Settings) {
+		txn.Puts = append(txn.Puts, meta.Put{Key: row.CompressionChangeKey(), Value: []byte(ashlar.NewID().String())})
+	}
 }

@@ -1,6 +1,7 @@
 package rewrites
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,8 +19,8 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-// Rewriter finds the versions whose data is not stored as their class demands, and those that a
-// lifecycle rule moves to another class. Package s3gw/rewrite decides when they are rewritten.
+// Rewriter finds the versions whose data is not stored as their class or their bucket's compression demands,
+// and those that a lifecycle rule moves to another class. Package s3gw/rewrite decides when they are rewritten.
 type Rewriter struct {
 	s     *Service
 	names *references.Finder
@@ -36,7 +37,9 @@ type Task struct {
 	// could not be read.
 	Class   topology.Class
 	Extents []ashlar.Extent
-	run     func(context.Context, Admit) (Rewritten, error)
+	// Conversion is done first, and stores what it copies in that class too.
+	Conversion Conversion
+	run        func(context.Context, Admit) (Rewritten, error)
 }
 
 // Run does what is still to be done. It changes nothing that a client can see but the class
@@ -50,6 +53,8 @@ type Tasks struct {
 	Next []byte
 	// Versions and Bytes count all that Outdated has looked at, delete markers too.
 	Versions, Bytes uint64
+	// CustomerEncrypted counts the versions that cannot be converted, because they have SSE-C.
+	CustomerEncrypted uint64
 }
 
 // Outdated looks at up to limit versions of a shard. From is nil, a Task's At, or the Next of a page.
@@ -67,6 +72,7 @@ func (r *Rewriter) Outdated(ctx context.Context, shard ashlar.ShardID, from []by
 		return out, err
 	}
 	out.Next = page.Next
+	buckets := converted{r: r, m: m}
 	for i := range page.Rows {
 		rw := &page.Rows[i]
 		pt, _, _ := row.CutHeader(rw.Key)
@@ -81,17 +87,29 @@ func (r *Rewriter) Outdated(ctx context.Context, shard ashlar.ShardID, from []by
 		}
 		out.Versions, out.Bytes = out.Versions+1, out.Bytes+found.Row.Bytes
 		key, _, _ := row.UserKey(rw.Key)
-		t := taskOf(m, rw.Key, found)
-		if len(t.Extents) > 0 || !complete {
+		b, err := buckets.bucket(ctx, pt.Bucket)
+		if ashlar.Is(err, ashlar.Corrupt) {
+			out.List = append(out.List, failing(rw.Key, err))
+			continue
+		}
+		if err != nil {
+			return out, err
+		}
+		t, lacksKey := taskOf(m, b, rw.Key, found)
+		if lacksKey {
+			out.CustomerEncrypted++
+		}
+		if t.due() || !complete {
 			switch serving, elsewhere, err := r.servedElsewhere(ctx, shard, pt, key, found.Row); {
 			case err != nil:
 				out.List = append(out.List, failing(rw.Key, storeerr.Wrap("rewrite", key, err)))
 				continue
 			case elsewhere:
-				t, complete = taskOf(m, rw.Key, serving), true
+				t, _ = taskOf(m, b, rw.Key, serving)
+				complete = true
 			}
 		}
-		if len(t.Extents) > 0 || !complete {
+		if t.due() || !complete {
 			t.run = r.rewriting(pt.Bucket, key, rowconv.VersionOf(found.Row))
 			out.List = append(out.List, t)
 		}
@@ -99,11 +117,11 @@ func (r *Rewriter) Outdated(ctx context.Context, shard ashlar.ShardID, from []by
 	return out, nil
 }
 
-// taskOf returns a task without extents if the version is stored as its class demands, or has no row.
-func taskOf(m *topology.Map, at []byte, v keytxn.Version) Task {
-	t := Task{At: at}
-	if v.Row == nil {
-		return t
+// taskOf returns a task that is not due if the version is stored as it should be, or has no row. The bucket and
+// lacksKey are those of conversionOf.
+func taskOf(m *topology.Map, b *catalog.Bucket, at []byte, v keytxn.Version) (t Task, lacksKey bool) {
+	if t.At = at; v.Row == nil {
+		return t, false
 	}
 	t.Class, _ = m.Class(rowconv.ClassOf(v.Row))
 	for _, x := range v.Extents {
@@ -111,8 +129,11 @@ func taskOf(m *topology.Map, at []byte, v keytxn.Version) Task {
 			t.Extents = append(t.Extents, x)
 		}
 	}
-	return t
+	t.Conversion, lacksKey = conversionOf(b, v)
+	return t, lacksKey
 }
+
+func (t Task) due() bool { return len(t.Extents) > 0 || t.Conversion.Bytes > 0 }
 
 // failing returns a task that reports the error of one row, so that the scan goes on.
 func failing(at []byte, err error) Task {
@@ -149,8 +170,14 @@ func (r *Rewriter) rewriting(id ashlar.BucketID, key, version string) func(conte
 		if err != nil {
 			return Rewritten{}, err
 		}
+		var first Rewritten
+		var unconverted error // it must not keep the version from its erasure code, which needs no key
+		if b.MayHoldCompressed() {
+			first, unconverted = r.s.Convert(ctx, b, key, version, b.Compresses(), admit)
+		}
 		done, err := r.s.RewriteVersion(ctx, b, key, Destination{version: version}, admit)
-		return done, storeerr.Wrap("rewrite", storeerr.Subject(b.Name, key), err)
+		done = Rewritten{Versions: max(first.Versions, done.Versions), Bytes: first.Bytes + done.Bytes}
+		return done, storeerr.Wrap("rewrite", storeerr.Subject(b.Name, key), cmp.Or(err, unconverted))
 	}
 }
 

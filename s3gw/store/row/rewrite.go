@@ -16,6 +16,10 @@ func (l *Lifecycle) hasTransitions() bool {
 	return slices.ContainsFunc(l.GetRules(), func(r *LifecycleRule) bool { return len(r.Transitions) > 0 })
 }
 
+// CompressionChangeKey is the key of a row on the directory's shard. It gets a new, random value
+// whenever a bucket's compression is switched, so that a plan need not read all buckets to notice.
+func CompressionChangeKey() []byte { return []byte{KindRewrite, 'c'} }
+
 // Transitions is the prefix of the rows of a shard's transition queue.
 func Transitions() []byte { return []byte{KindRewrite, 't'} }
 

@@ -58,7 +58,7 @@ func planRewrite(ctx context.Context, q *connect.Quorum, warnings io.Writer) *re
 		fmt.Fprintf(warnings, "Warning: it is not known whether stored data needs a rewrite: %v\n", err)
 		return nil
 	}
-	if p.ID == "" && p.Running == nil {
+	if p.ID == "" && p.Running == nil && p.CustomerEncrypted == 0 {
 		return nil
 	}
 	return p
@@ -71,19 +71,29 @@ func renderRewritePlan(out io.Writer, p *rewrite.Plan) {
 	if p.Running != nil {
 		fmt.Fprintf(out, "  A rewrite is under way: %s\n", rewriteText(p.Running))
 	}
-	if p.ID == "" {
-		return
-	}
 	about := ""
 	if p.Estimated {
 		about = "about "
+	}
+	if n := p.CustomerEncrypted; n > 0 {
+		fmt.Fprintf(out, "  A plan cannot compress or decompress %s%s with SSE-C: only a client with the key can write them again.\n", about, ui.Count(int(n), "version"))
+	}
+	if p.ID == "" {
+		return
 	}
 	for _, c := range p.Classes {
 		fmt.Fprintf(out, "  rewrites   %s%s in %s to class %s (%v, small objects %v): %s on the disks now, %s afterwards\n", about,
 			ashlar.FormatSize(c.Bytes), ui.Count(int(c.Versions), "version"), c.Class, c.Code, c.SmallCode, ashlar.FormatSize(c.RawBytes), ashlar.FormatSize(c.RawBytesAfter))
 	}
-	if len(p.Classes) == 0 {
-		fmt.Fprint(out, "  rewrites   whatever lacks the erasure code of its class; a sample of the versions had none\n")
+	if c := p.Compress; c.Versions > 0 {
+		fmt.Fprintf(out, "  compresses %s%s in %s\n", about, ashlar.FormatSize(c.Bytes), ui.Count(int(c.Versions), "version"))
+	}
+	if c := p.Decompress; c.Versions > 0 {
+		fmt.Fprintf(out, "  expands    %s%s in %s to %s, in buckets whose compression is off\n", about,
+			ashlar.FormatSize(c.Bytes), ui.Count(int(c.Versions), "version"), ashlar.FormatSize(c.Bytes+c.Growth))
+	}
+	if len(p.Classes) == 0 && p.Compress.Versions+p.Decompress.Versions == 0 {
+		fmt.Fprint(out, "  rewrites   whatever lacks the erasure code of its class or the compression of its bucket; a sample of the versions had none\n")
 	} else {
 		fmt.Fprintf(out, "  time       at least %s for the rewrite, longer if it must wait for the trash to free space\n", ui.Duration(time.Duration(p.Seconds*float64(time.Second))))
 	}
