@@ -31,7 +31,7 @@ func newTenancy(users *directory.Directory, backend *store.Store, o *Options) *t
 		return nil
 	}
 	t := &tenancy{users: users, rates: ratelimit.New(ratelimit.Rate{}, nil)}
-	t.meter = usage.New(usage.Config{Runner: backend.Jobs(), SizeOf: backend.SizeOf, Describe: t.describe, ID: t.idOf, RecordFormats: o.recordFormats})
+	t.meter = usage.New(usage.Config{Runner: backend.Jobs(), SizeOf: backend.SizesOf, Describe: t.describe, ID: t.idOf, RecordFormats: o.recordFormats})
 	backend.SetMeter(t.meter)
 	if o.Metrics != nil {
 		o.Metrics.MustRegister(t.meter.Collector())

@@ -257,6 +257,9 @@ func (b bucket) Bytes() uint64 {
 	return uint64(max(0, b.Usage.Bytes+b.Usage.OtherBytes+b.Usage.PartBytes))
 }
 
+// Saved is by how much compression has shrunk its versions.
+func (b bucket) Saved() uint64 { return uint64(max(0, b.Usage.SavedBytes)) }
+
 // Objects are all versions and delete markers, as the quota counts them.
 func (b bucket) Objects() uint64 { return uint64(max(0, b.Usage.Objects+b.Usage.Others)) }
 

@@ -78,6 +78,28 @@ func TestBuckets(t *testing.T) {
 	}
 }
 
+// saving says that compression has shrunk each bucket.
+type saving struct{ Buckets }
+
+func (saving) BucketUsage(context.Context, string) (store.Usage, error) {
+	return store.Usage{Objects: 1, Bytes: 4 << 20, SavedBytes: 3 << 20}, nil
+}
+
+func TestPagesShowWhatCompressionSaves(t *testing.T) {
+	f := start(t)
+	s, _ := f.real()
+	if err := s.CreateBucket(t.Context(), f.Operator, "logs", ""); err != nil {
+		t.Fatal(err)
+	}
+	if page := f.page("/buckets"); strings.Contains(page, "ompression") {
+		t.Error(page)
+	}
+	f.Buckets = saving{s}
+	if page := f.page("/buckets"); !strings.Contains(page, "compression saves 3.0 MiB") {
+		t.Error(page)
+	}
+}
+
 // empty is a body without a byte: it needs no disks.
 type empty struct{ io.Reader }
 

@@ -22,10 +22,12 @@ func (s *Store) SetMeter(m Meter) { s.quotas.Meter = m }
 
 // SizeOf returns what a quota counts of a bucket, or zeros if the owner has none of this name.
 func (s *Store) SizeOf(ctx context.Context, owner, name string) (bytes, objects int64, err error) {
-	b, err := s.catalog.Read(ctx, name)
-	if err != nil || !b.Exists() || b.Owner != owner {
-		return 0, 0, fail("usage", name, err)
-	}
-	u, err := s.catalog.Usage(ctx, b)
-	return u.Bytes + u.OtherBytes + u.PartBytes, u.Objects + u.Others, fail("usage", name, err)
+	bytes, objects, _, err = s.SizesOf(ctx, owner, name)
+	return bytes, objects, err
+}
+
+// SizesOf is SizeOf, and also returns how many of the bytes compression has saved.
+func (s *Store) SizesOf(ctx context.Context, owner, name string) (bytes, objects, saved int64, err error) {
+	u, err := s.catalog.UsageOfOwned(ctx, owner, name)
+	return u.Bytes + u.OtherBytes + u.PartBytes, u.Objects + u.Others, u.SavedBytes, fail("usage", name, err)
 }

@@ -115,7 +115,7 @@ The cluster's root key gets all accounts. A key of any other account gets that a
 The last 24 months are kept, also for deleted buckets and accounts.
 
 bytes, objects    all versions, parts and delete markers at the end of the month, or now
-gb_hours          storage over time, in units of 10^9 bytes for one hour
+gb_hours          storage over time, in units of 10^9 bytes for one hour; like bytes, before compression
 requests          requests; received_bytes and sent_bytes count their bodies
 
 A request counts for the bucket that allowed it. Others, such as denied ones and IAM, count for

@@ -29,6 +29,15 @@ func (c *Catalog) Usage(ctx context.Context, b *Bucket) (u Usage, err error) {
 	return u, err
 }
 
+// UsageOfOwned returns zeros if the owner has no bucket of this name.
+func (c *Catalog) UsageOfOwned(ctx context.Context, owner, name string) (Usage, error) {
+	b, err := c.Read(ctx, name)
+	if err != nil || !b.Exists() || b.Owner != owner {
+		return Usage{}, err
+	}
+	return c.Usage(ctx, b)
+}
+
 func (c *Catalog) sumCounters(ctx context.Context, b *Bucket) (u Usage, err error) {
 	for _, pt := range b.Partitions() {
 		header := pt.Header(row.KindCounter)

@@ -19,6 +19,8 @@ type history struct {
 	Format   int
 	Measured time.Time
 	Months   []monthSize
+	// Saved is what compression saves now. Only the metrics show it.
+	Saved int64 `json:",omitempty"`
 }
 
 // monthSize assumes that the size stays until the month ends.
@@ -94,14 +96,15 @@ func (m *Meter) load(ctx context.Context, of subject) (*stored, error) {
 // because another gateway may be about to store an older one.
 func (m *Meter) measure(ctx context.Context, s *stored, changed bool) error {
 	now, was := m.Now(), s.last()
-	bytes, objects, err := m.SizeOf(ctx, s.of.owner, s.of.bucket)
+	bytes, objects, saved, err := m.SizeOf(ctx, s.of.owner, s.of.bucket)
 	if err != nil {
 		return err
 	}
 	txn := &meta.Txn{Conds: []meta.Cond{s.cond}}
 	switch {
-	case changed || bytes != was.Bytes || objects != was.Objects:
+	case changed || bytes != was.Bytes || objects != was.Objects || saved != s.Saved:
 		s.set(now, bytes, objects)
+		s.Saved = saved
 		value, err := json.Marshal(s.history)
 		if err != nil {
 			return err

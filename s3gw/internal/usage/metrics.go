@@ -48,9 +48,9 @@ func (s series) add(of subject, one counts, now time.Time) {
 
 // family is the metrics of buckets or of accounts.
 type family struct {
-	counts         [3]*prometheus.Desc
-	bytes, objects *prometheus.Desc
-	labels         int
+	counts                [3]*prometheus.Desc
+	bytes, objects, saved *prometheus.Desc
+	labels                int
 }
 
 func newFamily(of string, labels ...string) *family {
@@ -63,7 +63,8 @@ func newFamily(of string, labels ...string) *family {
 			desc("received_bytes_total", "Bytes of request bodies at this gateway."),
 			desc("sent_bytes_total", "Bytes of response bodies at this gateway."),
 		},
-		bytes:   desc("bytes", "Bytes of all versions and parts in the "+of+"."),
+		bytes:   desc("bytes", "Bytes of all versions and parts in the "+of+", before compression."),
+		saved:   desc("saved_bytes", "Bytes that compression saves in the "+of+", if any."),
 		objects: desc("objects", "Versions and delete markers in the "+of+"."),
 		labels:  len(labels),
 	}
@@ -99,7 +100,7 @@ type collector struct{ m *Meter }
 // Describe implements prometheus.Collector.
 func (collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range slices.Concat(ofBuckets.counts[:], ofAccounts.counts[:],
-		[]*prometheus.Desc{ofBuckets.bytes, ofBuckets.objects, ofAccounts.bytes, ofAccounts.objects, infoDesc, quotaDesc}) {
+		[]*prometheus.Desc{ofBuckets.bytes, ofBuckets.objects, ofBuckets.saved, ofAccounts.bytes, ofAccounts.objects, ofAccounts.saved, infoDesc, quotaDesc}) {
 		ch <- d
 	}
 }
@@ -146,7 +147,7 @@ func (m *Meter) gauges() []prometheus.Metric {
 
 type sized struct {
 	subject
-	bytes, objects int64
+	bytes, objects, saved int64
 }
 
 // largest keeps the largest subjects, and the sum of the rest.
@@ -160,6 +161,7 @@ func (l *largest) add(s sized) {
 	if n := len(l.top); n > 0 && l.top[n-1].subject == s.subject {
 		l.top[n-1].bytes += s.bytes
 		l.top[n-1].objects += s.objects
+		l.top[n-1].saved += s.saved
 		return
 	}
 	if len(l.top) >= 2*seriesMax {
@@ -172,7 +174,7 @@ func (l *largest) trim() {
 	slices.SortStableFunc(l.top, func(a, b sized) int { return cmp.Compare(b.bytes, a.bytes) })
 	keep := min(len(l.top), seriesMax)
 	for _, s := range l.top[keep:] {
-		l.rest = sized{other, l.rest.bytes + s.bytes, l.rest.objects + s.objects}
+		l.rest = sized{other, l.rest.bytes + s.bytes, l.rest.objects + s.objects, l.rest.saved + s.saved}
 	}
 	l.top = l.top[:keep]
 }
@@ -194,8 +196,8 @@ func (m *Meter) rank(ctx context.Context, _ *job.Turn) error {
 			return err
 		}
 		if of, s := parseSubject(r.Key[2:]), h.last(); s.Bytes != 0 || s.Objects != 0 {
-			buckets.add(sized{of, s.Bytes, s.Objects})
-			accounts.add(sized{subject{owner: of.owner}, s.Bytes, s.Objects})
+			buckets.add(sized{of, s.Bytes, s.Objects, h.Saved})
+			accounts.add(sized{subject{owner: of.owner}, s.Bytes, s.Objects, h.Saved})
 		}
 	}
 	gauges, err := m.gaugesOf(ctx, &buckets, &accounts)
@@ -217,6 +219,9 @@ func (m *Meter) gaugesOf(ctx context.Context, buckets, accounts *largest) (list 
 			if s != (sized{}) {
 				gauge(f.bytes, s.bytes, m.labels(f, s.subject)...)
 				gauge(f.objects, s.objects, m.labels(f, s.subject)...)
+			}
+			if s.saved > 0 {
+				gauge(f.saved, s.saved, m.labels(f, s.subject)...)
 			}
 		}
 	}

@@ -33,9 +33,9 @@ func intercept(m *Meter, before func(call string) error) {
 		}
 		return commit(ctx, shard, txn)
 	}
-	m.SizeOf = func(ctx context.Context, owner, bucket string) (int64, int64, error) {
+	m.SizeOf = func(ctx context.Context, owner, bucket string) (int64, int64, int64, error) {
 		if err := before("SizeOf"); err != nil {
-			return 0, 0, err
+			return 0, 0, 0, err
 		}
 		return sizeOf(ctx, owner, bucket)
 	}

@@ -43,8 +43,8 @@ const (
 // Config connects a Meter.
 type Config struct {
 	*job.Runner
-	// SizeOf returns zeros if the owner has no such bucket.
-	SizeOf func(ctx context.Context, owner, bucket string) (bytes, objects int64, err error)
+	// SizeOf returns zeros if the owner has no such bucket. Saved is the part of bytes that compression has saved.
+	SizeOf func(ctx context.Context, owner, bucket string) (bytes, objects, saved int64, err error)
 	// Describe returns an account's id, name and quota, and ID only the first, without a read.
 	Describe func(ctx context.Context, owner string) (account.Info, error)
 	ID       func(owner string) string

@@ -24,6 +24,7 @@ import (
 
 // cluster has the rows, and the true sizes of the buckets. Its clock starts on 1 January 2000.
 type cluster struct {
+	saved atomic.Int64 // in each bucket
 	*testing.T
 	rows     meta.Store
 	quota    atomic.Int64
@@ -70,9 +71,9 @@ func (c *cluster) gateway() *Meter {
 		Describe: func(_ context.Context, owner string) (account.Info, error) {
 			return account.Info{ID: owner, MaxBytes: c.quota.Load()}, nil
 		},
-		SizeOf: func(_ context.Context, _, bucket string) (int64, int64, error) {
+		SizeOf: func(_ context.Context, _, bucket string) (int64, int64, int64, error) {
 			c.measured.Add(1)
-			return c.size(bucket).Load(), 0, nil
+			return c.size(bucket).Load(), 0, c.saved.Load(), nil
 		}})
 }
 
@@ -265,6 +266,7 @@ func TestMetricsAreBounded(t *testing.T) {
 		const buckets = 2*seriesMax + 10
 		m, reg := c.running(), prometheus.NewPedanticRegistry()
 		reg.MustRegister(m.Collector())
+		c.saved.Store(1)
 		for i := range buckets {
 			name := fmt.Sprint(i)
 			c.size(name).Store(1)
@@ -284,7 +286,7 @@ func TestMetricsAreBounded(t *testing.T) {
 				c.Errorf("%s has %d series", f.GetName(), len(f.Metric))
 			}
 		}
-		for _, name := range []string{"bucket_bytes", "account_bytes", "bucket_requests_total", "account_sent_bytes_total"} {
+		for _, name := range []string{"bucket_bytes", "account_bytes", "bucket_saved_bytes", "account_saved_bytes", "bucket_requests_total", "account_sent_bytes_total"} {
 			if err != nil || sums["ashlar_"+name] != buckets {
 				c.Errorf("%s adds up to %v: %v", name, sums["ashlar_"+name], err)
 			}

@@ -73,7 +73,7 @@ func (h holdings) size() (held store.Quota) {
 
 func (w *world) newMeter(s *store.Store) *usagetest.Meter {
 	return usagetest.New(usagetest.Config{
-		Runner: s.Jobs(), SizeOf: s.SizeOf, ID: func(owner string) string { return owner },
+		Runner: s.Jobs(), SizeOf: s.SizesOf, ID: func(owner string) string { return owner },
 		Describe: func(_ context.Context, owner string) (accounts.Info, error) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
