@@ -145,6 +145,8 @@ type Config struct {
 	// LifecycleDay is how long the lifecycle worker takes a day to be: for test
 	// clusters. 24 hours, due at midnight, if zero.
 	LifecycleDay Duration `toml:"lifecycle-day"`
+	// CompressNewBuckets switches compression on in each bucket that this gateway creates: for test clusters.
+	CompressNewBuckets bool `toml:"compress-new-buckets,omitempty"`
 
 	// Version of the build, for the cluster's status.
 	Version string `toml:"-"`
@@ -410,7 +412,7 @@ func (c *Config) service() health.Service {
 func (c *Config) options() Options {
 	return Options{
 		ObjectOwnership: c.ObjectOwnership, Region: c.Region, AnyRegion: c.AnyRegion, SignatureV2: c.SignatureV2, Domains: c.Domains, WebsiteDomains: c.WebsiteDomains, HostID: c.Name,
-		LifecycleDay: time.Duration(c.LifecycleDay), PlainKeys: c.PlainCustomerKeys, TrustedProxies: c.TrustedProxies, Answers: c.Answers,
+		LifecycleDay: time.Duration(c.LifecycleDay), CompressNewBuckets: c.CompressNewBuckets, PlainKeys: c.PlainCustomerKeys, TrustedProxies: c.TrustedProxies, Answers: c.Answers,
 		CORSOrigins: c.CORSOrigins, DefaultEncryption: c.DefaultEncryption, ConsoleMode: c.ConsoleMode, ConsoleS3URL: c.ConsoleS3URL, consoleBehindProxy: c.consoleBehindProxy(),
 		Targets: c.Notify, QueueMax: c.NotifyQueueMax, PartitionBytes: c.PartitionBytes, Issuers: c.OIDCIssuers, Rates: c.Rates, Limits: c.limits(),
 	}
@@ -422,7 +424,8 @@ func (c *Config) options() Options {
 // metadata have.
 func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry *hosts.Hosts, opt Options) error {
 	rows := hosts.NewMeta(maps, registry.Shards).Over(registry)
-	storeOpt := store.Options{Log: opt.Log, Region: opt.Region, Day: opt.LifecycleDay, Keys: opt.Keys, QueueMax: opt.QueueMax, Disturbances: opt.Disturbances}
+	storeOpt := store.Options{Log: opt.Log, Region: opt.Region, Day: opt.LifecycleDay, Keys: opt.Keys, QueueMax: opt.QueueMax, Disturbances: opt.Disturbances,
+		CompressNewBuckets: opt.CompressNewBuckets}
 	if opt.Splits != nil {
 		storeOpt.BeginPartitionMoves = opt.Splits.BeginPartitionMoves
 	}

@@ -20,7 +20,7 @@ func TestConfigReachesTheServer(t *testing.T) {
 	c := Config{
 		Name: "x", Region: "x", AnyRegion: true, SignatureV2: true, Domains: list, WebsiteDomains: list, PlainCustomerKeys: true, ObjectOwnership: "x", Answers: "x",
 		Notify: []courier.Config{{}}, NotifyQueueMax: 1, PartitionBytes: 1 << 20, OIDCIssuers: list, Rates: &Rates{}, LifecycleDay: Duration(time.Second), TrustedProxies: make(peer.Proxies, 1),
-		DefaultEncryption: "x", ConsoleMode: "x", ConsoleS3URL: "x", ShutdownGrace: new(Duration), CORSOrigins: list,
+		DefaultEncryption: "x", CompressNewBuckets: true, ConsoleMode: "x", ConsoleS3URL: "x", ShutdownGrace: new(Duration), CORSOrigins: list,
 	}
 	// What these name is opened or looked up first.
 	elsewhere := map[string]bool{"Listen": true, "TLSListen": true, "TLSCertFile": true, "TLSKeyFile": true, "TLSDir": true, "TLSMode": true, "MetricsListen": true, "Console": true, "Placement": true,

@@ -259,6 +259,8 @@ type Options struct {
 	// LifecycleDay is how long the lifecycle worker of Run takes a day to be; 24
 	// hours if zero.
 	LifecycleDay time.Duration
+	// CompressNewBuckets is that of store.Options, for the Backend of Run.
+	CompressNewBuckets bool
 
 	// Audit is set by Run. Without it nothing is recorded.
 	Audit *auditlog.Log

@@ -26,6 +26,7 @@ audit requests photos on | ashlar:SetAuditSettings OK
 bucket set photos reads=stale | ashlar:PutBucketReads OK
 bucket quota photos --max-objects 5 | ashlar:SetBucketQuota OK
 bucket ack photos all | ashlar:SetBucketAck OK
+bucket compression photos off | ashlar:SetBucketCompression OK
 changes photos --start | ashlar:SetBucketChanges OK
 find photos --start | ashlar:SetBucketSearch OK
 replication resync photos | ashlar:ResyncReplication ReplicationConfigurationNotFoundError

@@ -14,7 +14,8 @@ import (
 
 func bucketCommand() *cobra.Command {
 	return group("bucket", "Create, list, delete and configure buckets",
-		bucketCreateCommand(), bucketListCommand(), bucketDeleteCommand(), bucketSetCommand(), bucketQuotaCommand(), bucketAckCommand(), bucketClassCommand())
+		bucketCreateCommand(), bucketListCommand(), bucketDeleteCommand(), bucketSetCommand(), bucketQuotaCommand(), bucketAckCommand(), bucketClassCommand(),
+		bucketCompressionCommand())
 }
 
 func bucketQuotaCommand() *cobra.Command {
@@ -32,9 +33,9 @@ func bucketQuotaCommand() *cobra.Command {
 		Long: `Show or set a bucket's quota.
 
 A quota is exact: once this command returns, a write that would exceed it is rejected with
-QuotaExceeded (403). All versions and the parts of uploads count, and delete markers count as
-objects. Existing objects stay, and deletes always work. --max-bytes and --max-objects set
-both limits: one that you omit is removed.`,
+QuotaExceeded (403). All versions and the parts of uploads count, with their sizes before
+compression, and delete markers count as objects. Existing objects stay, and deletes always
+work. --max-bytes and --max-objects set both limits: one that you omit is removed.`,
 		Args: exactArgs(1, "a bucket"),
 	}
 	arguments := func(args []string) ([]string, error) {
@@ -120,4 +121,22 @@ within two seconds. Existing objects keep their class: a lifecycle transition mo
 		Args: oneOrTwoArgs("want a bucket, and a storage class to change its default"),
 	}
 	return asking(cmd, operate.BucketClass, &operate.DefaultClass{}, nil)
+}
+
+func bucketCompressionCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "compression BUCKET [on|off]",
+		Short: "Show or set whether a bucket compresses its objects, and what that saves",
+		Example: `  ashlar bucket compression logs
+  ashlar bucket compression logs on`,
+		Long: `Show or set whether a bucket compresses its objects, and what that saves.
+
+It is off by default, because stored lengths reveal how well the content compresses, also with
+encryption. Switching it on rules out a downgrade to version 4. Gateways apply a change within
+two seconds. Existing objects stay as they are until a plan converts them: see ashlar plan.
+
+The sizes are those of all versions, without parity and without the parts of open uploads.`,
+		Args: oneOrTwoArgs("want a bucket, and on or off to change it"),
+	}
+	return asking(cmd, operate.BucketCompression, &operate.Compression{}, nil)
 }

@@ -113,6 +113,7 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 	f.BoolVar(&cfg.AnyRegion, "any-region", false, "with --region: accept requests signed for other regions too")
 	f.BoolVar(&cfg.SignatureV2, "signature-v2", false, "accept Signature Version 2 in headers, which signs neither host nor body; presigned URLs may always use it")
 	f.StringVar(&cfg.DefaultEncryption, "default-encryption", "", "encryption of new buckets, AES256 or none (default AES256)")
+	f.BoolVar(&cfg.Compress, "compress", false, "switch compression on in each new bucket")
 	f.StringSliceVar(&cfg.OIDCIssuers, "oidc-issuers", nil, "`URLs` of the OpenID Connect providers whose tokens AssumeRoleWithWebIdentity accepts")
 	f.StringSliceVar(&cfg.TrustedProxies, "trusted-proxies", cfg.TrustedProxies, "`addresses` and networks of proxies trusted to report the client's address; '' for none")
 	f.DurationVar(&cfg.ShutdownDelay, "shutdown-delay", 0, "how long a stopping gateway keeps serving while it reports that it is not ready")

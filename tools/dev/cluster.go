@@ -162,7 +162,7 @@ func (c *Cluster) start(ctx, run context.Context, st *state, p *progress) error 
 	if err := c.bringUp(ctx); err != nil {
 		return err
 	}
-	if _, err := c.place.Wait(ctx, writable); err != nil {
+	if _, err := c.place.Wait(ctx, c.cfg.usable); err != nil {
 		return fmt.Errorf("the cluster did not form: %w", err)
 	}
 	p.hosts(c.specs)
@@ -182,6 +182,11 @@ func (c *Cluster) start(ctx, run context.Context, st *state, p *progress) error 
 // writable reports whether the cluster is formed and every metadata shard accepts writes.
 func writable(m *topology.Map) bool {
 	return m.Formed() && !slices.ContainsFunc(m.Shards, func(s topology.Shard) bool { return s.Starting })
+}
+
+// usable also waits for the feature level without which the first buckets would not be compressed.
+func (c *Config) usable(m *topology.Map) bool {
+	return writable(m) && (!c.Compress || m.Supports(topology.Level5))
 }
 
 // openDoors opens the listeners of the gateway.
@@ -361,7 +366,7 @@ func (c *Cluster) serve(run context.Context) {
 		defer close(ended)
 		if err := s3gw.Run(serving, c.doors, c.place.Map, c.registry, s3gw.Options{
 			Credentials: accounts, ObjectOwnership: c.cfg.ObjectOwnership, Answers: c.cfg.Answers, Region: c.cfg.Region, AnyRegion: c.cfg.AnyRegion, SignatureV2: c.cfg.SignatureV2,
-			DefaultEncryption: c.cfg.DefaultEncryption, Console: c.console, ConsoleMode: c.cfg.ConsoleMode, Cluster: gatewayQuorum{c.place, c.collector}, Splits: c.place, Replication: c.remotes,
+			DefaultEncryption: c.cfg.DefaultEncryption, CompressNewBuckets: c.cfg.Compress, Console: c.console, ConsoleMode: c.cfg.ConsoleMode, Cluster: gatewayQuorum{c.place, c.collector}, Splits: c.place, Replication: c.remotes,
 			HostID: "dev", Metrics: all, Log: c.log, Keys: c.keys, Keyring: c.keys, LifecycleDay: c.cfg.LifecycleDay, PartitionBytes: c.cfg.PartitionBytes, Capacity: c.place.Capacity, Disturbances: c.place.Disturbances,
 			WebsiteDomains: []string{websiteDomain}, Targets: c.cfg.targets(), Issuers: c.cfg.OIDCIssuers, TrustedProxies: c.cfg.proxies(), ReportJobs: c.collector.ReportFailingJob, ReportSite: c.collector.ReportSite,
 			Limits: s3gw.Limits{ShutdownDelay: c.cfg.ShutdownDelay, ShutdownGrace: max(c.cfg.ShutdownGrace, 1)}, // zero is the default of Limits

@@ -96,6 +96,8 @@ type Config struct {
 	// LifecycleDay is how long the gateways take a day of a lifecycle rule to be; 0
 	// means 24 hours.
 	LifecycleDay time.Duration
+	// Compress is compress-new-buckets of the gateways.
+	Compress bool
 	// PartitionBytes is partition-bytes of the gateways.
 	PartitionBytes int64
 	// S3 and Admin are the addresses to listen on. TLS, if not empty, is one more for

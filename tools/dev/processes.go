@@ -91,7 +91,7 @@ func (p *Processes) start(ctx, run context.Context, opt Options, out *progress) 
 	if err := out.placement(ctx, p.place); err != nil {
 		return fmt.Errorf("%w; see %s", err, filepath.Join(p.cfg.Dir, "log"))
 	}
-	if _, err := p.place.Wait(ctx, func(m *topology.Map) bool { return writable(m) && allUp(m, p.specs) }); err != nil {
+	if _, err := p.place.Wait(ctx, func(m *topology.Map) bool { return p.cfg.usable(m) && allUp(m, p.specs) }); err != nil {
 		return fmt.Errorf("not all hosts came up; see %s: %w", filepath.Join(p.cfg.Dir, "log"), err)
 	}
 	out.hosts(p.specs)
@@ -199,7 +199,7 @@ func (p *Processes) startGateways(members []string) error {
 		p.s3 = append(p.s3, addr)
 		gw := s3gw.Config{Name: name, Listen: addr, Placement: members, RootAccessKey: p.cfg.AccessKey, RootSecretFile: secret,
 			LifecycleDay: s3gw.Duration(p.cfg.LifecycleDay), PartitionBytes: p.cfg.PartitionBytes, KeyringFile: keys, ObjectOwnership: p.cfg.ObjectOwnership, Answers: p.cfg.Answers, Region: p.cfg.Region, AnyRegion: p.cfg.AnyRegion, SignatureV2: p.cfg.SignatureV2,
-			DefaultEncryption: p.cfg.DefaultEncryption, Replication: remotes,
+			DefaultEncryption: p.cfg.DefaultEncryption, CompressNewBuckets: p.cfg.Compress, Replication: remotes,
 			WebsiteDomains: []string{websiteDomain}, Notify: p.cfg.targets(), OIDCIssuers: p.cfg.OIDCIssuers, TrustedProxies: p.cfg.proxies(),
 			ShutdownDelay: (*s3gw.Duration)(&p.cfg.ShutdownDelay), ShutdownGrace: (*s3gw.Duration)(&p.cfg.ShutdownGrace)}
 		if len(p.specs) > 1 { // as on real servers

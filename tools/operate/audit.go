@@ -24,6 +24,8 @@ func recordOf(question string, args []string) (r audit.Record) {
 		r = audit.Record{Action: "ashlar:SetBucketAck", Bucket: args[0], Details: map[string]string{"Ack": args[1]}}
 	case question == BucketClass && len(args) == 2:
 		r = audit.Record{Action: "ashlar:SetBucketClass", Bucket: args[0], Details: map[string]string{"Class": args[1]}}
+	case question == BucketCompression && len(args) == 2:
+		r = audit.Record{Action: "ashlar:SetBucketCompression", Bucket: args[0], Details: map[string]string{"Compression": args[1]}}
 	case question == BucketPartitions && len(args) > 1:
 		r = audit.Record{Action: "ashlar:ChangePartitions", Bucket: args[0], Details: map[string]string{"Change": strings.Join(args[1:], " ")}}
 	case question == RewriteApply:

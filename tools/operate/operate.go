@@ -88,6 +88,8 @@ func (c *Cluster) answer(ctx context.Context, question string, args []string) (a
 		answer, err = c.ack(ctx, args)
 	case question == BucketClass && (len(args) == 1 || len(args) == 2):
 		answer, err = c.class(ctx, args)
+	case question == BucketCompression && (len(args) == 1 || len(args) == 2):
+		answer, err = c.compression(ctx, args)
 	case question == RewritePlan, question == RewriteStatus, question == RewriteApply && len(args) == 1:
 		answer, err = c.rewrite(ctx, question, args)
 	case question == BucketPartitions && len(args) >= 1:

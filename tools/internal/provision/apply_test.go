@@ -93,7 +93,7 @@ func newSite(t *testing.T, targets ...replicator.Config) *site {
 	must(t, err)
 	s := &site{t: t, meta: &countingStore{Store: metatest.NewModel()}}
 	s.Gateway = signed.Client{Endpoint: "http://" + listener.Addr().String(), Keys: signed.Keys{AccessKey: "root", SecretKey: "root-secret", Region: "us-east-1"}}
-	m := &topology.Map{Cluster: ashlar.ClusterID(ashlar.NewID()), Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2)}
+	m := &topology.Map{Cluster: ashlar.ClusterID(ashlar.NewID()), Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Level: topology.Level5}
 	maps := func() *topology.Map { return m }
 	s.Ask = func(ctx context.Context, question string, args []string) ([]byte, error) {
 		return operate.Do(ctx, &operate.Cluster{Maps: maps, Meta: s.meta}, question, args)
@@ -200,7 +200,7 @@ groups: {readers: {remove: true}}
 policies: {listing: {remove: true}}
 buckets:
   archive: {object-lock: true, retention: {}, ownership: none}
-  photos: {versioning: false, tags: {}, quota: {}, ack: quorum, reads: none, policy: {}, block-public-access: false,
+  photos: {versioning: false, tags: {}, quota: {}, ack: quorum, compression: false, reads: none, policy: {}, block-public-access: false,
     cors: [], website: {}, lifecycle: [], logging: {}, notifications: [], replication: []}`
 
 func TestChangesOnlyWhatIsDeclared(t *testing.T) {

@@ -46,6 +46,7 @@ type bucket struct {
 	Quota         *quota             `key:"quota"`
 	Class         *string            `key:"class"`
 	Ack           *string            `key:"ack" one-of:"all quorum fast"`
+	Compression   *bool              `key:"compression"`
 }
 
 var bucketFields = fieldsOf(reflect.TypeFor[bucket]())

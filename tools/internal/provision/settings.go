@@ -58,6 +58,8 @@ var settings = []*setting{
 		arguments: func(name string, b *bucket) []string { return []string{name, *b.Class} }},
 	{key: "ack", question: operate.BucketAck, decode: decodeAck, byDefault: "quorum",
 		arguments: func(name string, b *bucket) []string { return []string{name, *b.Ack} }},
+	{key: "compression", question: operate.BucketCompression, decode: decodeCompression, byDefault: "false",
+		arguments: func(name string, b *bucket) []string { return operate.CompressionArgs(name, *b.Compression) }},
 	{key: "block-public-access", subresource: "publicAccessBlock", encode: encodePublicBlock, decode: decodePublicBlock, byDefault: "false", preset: true},
 	{key: "policy", subresource: "policy", encode: encodePolicy, decode: decodePolicy},
 	{key: "logging", subresource: "logging", encode: encodeLogging, decode: decodeLogging, noDelete: true, hasTarget: true},
@@ -244,6 +246,12 @@ func decodeClass(b *bucket, doc []byte) error {
 func decodeAck(b *bucket, doc []byte) error {
 	a, err := fromJSON[operate.Acknowledged](doc)
 	b.Ack = &a.Ack
+	return err
+}
+
+func decodeCompression(b *bucket, doc []byte) error {
+	c, err := fromJSON[operate.Compression](doc)
+	b.Compression = &c.On
 	return err
 }
 

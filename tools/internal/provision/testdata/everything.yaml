@@ -15,6 +15,7 @@ buckets:
     tags: {team: café, year: 2026, code: 007, public: no}
     quota: {bytes: 10GB, objects: 1000}
     ack: all
+    compression: on
     class: STANDARD
     reads: follower,stale
     policy: public-read

@@ -33,6 +33,7 @@ buckets:
     block-public-access:
       - BlockPublicAcls
       - IgnorePublicAcls
+    compression: true
     cors:
       - expose:
           - ETag

@@ -68,6 +68,9 @@ func TestPages(t *testing.T) {
 				r.await("ashlar status --json", `"feature_level": ?5`, "")
 				deleteByMistake()
 			}
+			if page == compressionPage {
+				r.storeDump()
+			}
 			r.showPage(page)
 		}
 		return
@@ -133,6 +136,8 @@ func TestPages(t *testing.T) {
 	r.show("tasks/status.md", "History", 0)
 	r.show("tasks/classes.md", "Change the erasure code", 0)
 	r.show("tasks/rewrite.md", "Rewrite stored data", 0)
+	r.storeDump()
+	r.showPage(compressionPage)
 	r.show("tasks/disks.md", "Drain a disk, host or rack", 0)
 	r.show("tasks/rewrite.md", "Choose a class", 0)
 
@@ -152,6 +157,14 @@ func TestPages(t *testing.T) {
 	r.run("rm -r ashlar-dev/placement ashlar-dev/hosts/*/state")
 	r.show("tasks/recovery.md", "Everything but the data disks", 0)
 	r.checkAllShown()
+}
+
+const compressionPage = "tasks/compression.md"
+
+// storeDump creates the bucket that compressionPage converts.
+func (r *reader) storeDump() {
+	r.await("ashlar status --json", `"feature_level": ?5`, "")
+	r.run("ashlar bucket create dumps && seq 1000000 | aws s3 cp - s3://dumps/numbers.txt")
 }
 
 // start starts three hosts with four disks each. They replicate to their own endpoint.

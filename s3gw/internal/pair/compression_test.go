@@ -1,0 +1,43 @@
+package pair
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"ashlar/placement/topology"
+)
+
+// The setting reaches the standby with a new bucket and with a change, and closes that site to older releases.
+func TestStandbyGetsCompressionSetting(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		g, ctx, text := east.any(), t.Context(), strings.Repeat("a line\n", 2000)
+		w.must(errors.Join(east.createBucket("early", ""), east.createBucket("late", ""), g.store.SetCompression(ctx, "early", true)))
+		east.put("early", "key", text)
+		w.pair(time.Hour)
+		w.must(errors.Join(g.store.SetCompression(ctx, "early", false), g.store.SetCompression(ctx, "late", true)))
+		w.sync()
+		time.Sleep(2 * time.Second) // for the caches
+		for bucket, want := range map[string]bool{"early": false, "late": true} {
+			if a, err := west.any().store.Access(ctx, bucket); err != nil || a.Compresses() != want {
+				t.Errorf("%s compresses at the standby: %t, %v", bucket, a.Compresses(), err)
+			}
+		}
+		if stored := west.m.Load().Stored; stored&topology.StoresCompression == 0 {
+			t.Errorf("the standby's map has only %v", stored)
+		}
+		if err := west.any().store.SetCompression(ctx, "early", true); err == nil {
+			t.Error("the standby accepts a change")
+		}
+		west.has("early", "key", text)
+		w.agree()
+
+		east.remove("early", "key", "")
+		w.sync()
+		w.must(errors.Join(g.store.DeleteBucket(ctx, "early"), east.createBucket("early", "")))
+		w.sync()
+		w.await("the standby keeps a copy", func() bool { return len(west.status().KeptBuckets) == 1 })
+		west.has(west.status().KeptBuckets[0], "key", text)
+	})
+}

@@ -1,0 +1,82 @@
+//go:build upgrade
+
+package upgrade
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+	"ashlar/tools/internal/rigs/clustertest"
+	"ashlar/tools/internal/rigs/released"
+	"ashlar/tools/operate"
+)
+
+func TestReleasesRejectCompression(t *testing.T) {
+	for name := range strings.SplitSeq(*from, ",") {
+		t.Run(filepath.Base(name), func(t *testing.T) { rejectCompression(t, released.Program(t, name)) })
+	}
+}
+
+func rejectCompression(t *testing.T, older string) {
+	c := newCluster(t, older)
+	c.restart(older, services...)
+	c.await("the release is healthy", healthy)
+	client := clustertest.S3Client(t, c.url, c.cfg)
+	clustertest.MakeBucket(t, client)
+	objects := []clustertest.Object{{Key: "before", Seq: 1, Body: bytes.Repeat([]byte("an old line\n"), 1e5)}}
+	must(t, clustertest.Put(t.Context(), client, objects[0]))
+	compression := func(word ...string) (state operate.Compression, err error) {
+		out, err := c.try(append([]string{"bucket", "compression", "--json", "--placement", c.members, clustertest.BucketName}, word...)...)
+		if err == nil {
+			err = json.Unmarshal(out, &state)
+		}
+		return state, err
+	}
+
+	c.restart(c.current, "p1", "p2", "p3", "a1", "c1", "g1")
+	c.await("one host runs the release", func(st health.Status) bool { return healthy(st) && st.FeatureLevel < topology.Level5 })
+	if _, err := compression("on"); err == nil || !strings.Contains(err.Error(), "complete the upgrade") {
+		t.Fatalf("with an older host: %v", err)
+	}
+	c.restart(c.current, "b1")
+	c.await("the upgrade is complete", upgraded)
+	_, err := compression("on")
+	must(t, err)
+	time.Sleep(2 * time.Second) // until the gateway applies it
+	objects = append(objects, clustertest.Object{Key: "after", Seq: 1, Body: bytes.Repeat([]byte("a new line\n"), 1e5)})
+	must(t, clustertest.Put(t.Context(), client, objects[1]))
+	if state, err := compression("off"); err != nil || state.SavedBytes < 1e6 {
+		t.Fatalf("%+v, %v", state, err)
+	}
+
+	for _, name := range []string{"b1", "g1"} {
+		c.restart(older, name)
+		c.await(name+" is rejected", func(st health.Status) bool { return clustertest.Raised(st, health.ServiceTooOld, name) })
+		c.restart(c.current, name)
+	}
+
+	// An older quorum knows nothing of the format, so the rows themselves must keep the release out.
+	c.restart(older, services...)
+	time.Sleep(20 * time.Second)
+	for _, o := range objects {
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		_, err := client.GetObject(ctx, &s3.GetObjectInput{Bucket: new(clustertest.BucketName), Key: &o.Key})
+		cancel()
+		t.Logf("GET %s from the release: %v", o.Key, err)
+		if err == nil || strings.Contains(err.Error(), "StatusCode: 404") {
+			t.Errorf("the release does not reject %s", o.Key)
+		}
+	}
+	c.restart(c.current, services...)
+	c.await("the second upgrade is complete", upgraded)
+	clustertest.CheckAll(t, client, objects, "at the end")
+}
