@@ -41,6 +41,7 @@
 //     versions, set lifecycle transitions, add or move a shard, split up to three bucket partitions at once by
 //     hash or by range, move them, maintenance, declare lost, set lifecycle expiry, set the quotas of the
 //     bucket and its owner, rotate keys as in docs/tasks/keys.md, back up, restore, recover shards.
+//   - Compression: in a third of the seeds above 100, it is switched on and off, and plans convert the versions.
 //
 // Most schedules have four to thirteen events, and a few have 30 or more. Nothing keeps them within the tolerance.
 //
@@ -121,7 +122,7 @@
 //
 // A separate gateway does rewrites, transitions and expiry, and may crash in the middle. It may switch a
 // version only to a copy with all pieces (b). At the end, each version must have its class and that class's
-// erasure code (f).
+// erasure code, and be compressed as the bucket's setting says (f).
 //
 // The expected results do not come from the code under test. Expiry (expiry.go) and locks (locks.go) follow
 // the Amazon S3 User Guide, and quotas (quotas.go) the manual. A day of a lifecycle rule has 20 seconds, and is

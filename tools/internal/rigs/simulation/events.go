@@ -75,6 +75,8 @@ var kinds = []struct {
 	{"device-rots", 0, (*world).deviceRots},
 	{"check-interrupted", 0, (*world).checkInterrupted},
 	{"blocks-unreadable", 0, (*world).blocksUnreadable}, // see addUnreadableBlocks
+	{"compression", 0, (*world).switchCompression},      // for these, see addCompression
+	{"compression-plan", 0, (*world).convert},
 }
 
 // moveCauses are the kinds that start a move soon. Each scenario has one among its kinds.

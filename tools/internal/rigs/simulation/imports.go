@@ -30,7 +30,7 @@ func (w *world) newImported(r *rand.Rand, source uint64) *store.Replica {
 
 // importing returns a write that brings a version of either source.
 func (w *world) importing(g *gateway, r *rand.Rand, commits *store.SharedCommits) write {
-	return w.importOf(g, w.newImported(r, oneOf(r, sources...)), someContent(r), commits)
+	return w.importOf(g, w.newImported(r, oneOf(r, sources...)), w.someContent(r), commits)
 }
 
 func (w *world) importOf(g *gateway, replica *store.Replica, content []byte, commits *store.SharedCommits) write {

@@ -251,7 +251,7 @@ func (w *world) removeKeys(r *rand.Rand, names []string, recoveries int) {
 
 // putSlowly sends a PUT that ends at a random time, or soon after the rotation's scan.
 func (w *world) putSlowly(r *rand.Rand, e *store.Encryption, scanned <-chan struct{}) {
-	g, content := oneOf(r, w.gateways...), someContent(r)
+	g, content := oneOf(r, w.gateways...), w.someContent(r)
 	most, after := oneOf(r, rewrapMax, rewrapMax, rewrapMax, time.Duration(r.Int64N(int64(time.Minute)))), oneOf(r, 0, 0, 0, 2*step, loadTime)
 	b := newBody(content)
 	b.stall = func() {

@@ -229,7 +229,7 @@ func (w *world) changeOne(r *rand.Rand, at *site) error {
 		s := oneOf(r, existing...)
 		return w.deleteMirrored(at, s.bucket, s.key, s.version)
 	}
-	content := someContent(r)
+	content := w.someContent(r)
 	return w.changeSubject(at, name, key, "", valueOf(content, ""), func(ctx context.Context) (string, error) {
 		stored, err := w.putMirrored(ctx, r, at, name, key, content)
 		return stored.Version, err
@@ -283,7 +283,7 @@ func (w *world) stepPassing(r *rand.Rand, at *site) error {
 	defer cancel()
 	err := at.CreateBucket(ctx, account, passingBucket, "")
 	if err == nil {
-		_, err = w.putMirrored(ctx, r, at, passingBucket, passingKey, someContent(r))
+		_, err = w.putMirrored(ctx, r, at, passingBucket, passingKey, w.someContent(r))
 	} else if _, err = at.DeleteObject(ctx, passingBucket, passingKey, "", account, store.Conditions{}); err == nil {
 		err = at.DeleteBucket(ctx, passingBucket)
 		w.change(func() { w.count("deletion of a mirrored bucket", err) })

@@ -36,6 +36,10 @@ const (
 	pathGovernance       = "request that a governance retention rejects"
 	pathCompliance       = "request that a compliance retention rejects"
 	pathLegalHold        = "DELETE that a legal hold rejects"
+	pathCompressedRead   = "GET of a compressed object"
+	pathCompressing      = "rewrite that compresses"
+	pathDecompressing    = "rewrite that decompresses"
+	pathIncompressible   = "plan that ends despite incompressible data"
 )
 
 // These are excuses of the checker and steps of the operator that about one seed in a thousand needs.
@@ -55,6 +59,7 @@ var hardPaths = []string{
 	lateStep(splitJob), lateStep(meterJob), lateStep(auditJob), lateStep(lifecycleJob), lateStep(rewriteJob),
 	"direct write", "write in a race that is rejected", "splits that slowed their writers", "switch of a rewrite",
 	"restore of a backup", "recovery of shards", "loss of all metadata",
+	pathCompressedRead, pathCompressing, pathDecompressing, pathIncompressible,
 	pathOutrun, pathUnreadDisk,
 }
 

@@ -371,6 +371,9 @@ func (w *world) populate() {
 		return
 	}
 	w.insist(Recovery, "creating the bucket", w.createBucketOfClients)
+	if w.shape.Compression.AtFirst {
+		w.insist(Recovery, "switching compression on", func() error { return w.setCompression(true) })
+	}
 	w.startAdministration()
 	w.configured = time.Now()
 	for range w.shape.Objects {

@@ -57,10 +57,14 @@ type rewrites struct {
 func (w *world) rewriteCode(c choice) string {
 	targets := w.changeCode(c)
 	if targets != "" {
-		w.runRewrites(c)
-		w.after(c.For%(5*time.Second), func() { w.note("a rewrite starts: %t", w.applyRewrite() == nil) })
+		w.rewriteSoon(c)
 	}
 	return targets
+}
+
+func (w *world) rewriteSoon(c choice) {
+	w.runRewrites(c)
+	w.after(c.For%(5*time.Second), func() { w.note("a rewrite starts: %t", w.applyRewrite() == nil) })
 }
 
 // transition gives the bucket a rule that moves versions to otherClass, and back when they are covered.
@@ -124,10 +128,14 @@ func (w *world) startRewriter() {
 	ctx, cancel := context.WithCancel(ashlar.WithPacer(w.ctx, w.gatewayPacer))
 	place, crashed := w.rewrites.place, new(atomic.Bool)
 	w.rewrites.crash = func() { crashed.Store(true); cancel() }
+	var keys store.Keys // only a conversion needs them
+	if ring := w.gateways[0].ring; ring != nil && w.shape.Compression.Switched {
+		keys = ring
+	}
 	open := func(expires bool) (*rewriter, *store.Store) {
 		stripes := client.NewStripes(place.Map, w.registry.Stripes, "").WriteWith(w.gateways[0].writer)
 		g := &rewriter{Store: w.rows, Stripes: stripes, w: w, crashed: crashed, expires: expires, results: map[ashlar.RequestID]expiryResult{}}
-		return g, w.newStore(g, g, place, nil)
+		return g, w.newStore(g, g, place, keys)
 	}
 	rewriteAll := func(ctx context.Context) {
 		g, s := open(false)
@@ -245,7 +253,9 @@ func (g *rewriter) commit(ctx context.Context, shard ashlar.ShardID, txn *meta.T
 	case len(copies) == 0:
 		w.expired(held, dropped, result, sent, recoveries, err)
 	default:
-		w.switched(dropped[0], copies, recoveries, err)
+		if w.switched(dropped[0], copies, recoveries, err); err == nil {
+			w.countConversion(dropped[0].Extents[0], copies[0])
+		}
 	}
 	return err
 }
@@ -338,6 +348,7 @@ func (w *world) finishRewrites() {
 	if w.rewrites.transitions || w.rewrites.expiry != nil {
 		w.insist(Recovery, "setting the lifecycle", func() error { return w.setLifecycle(0) })
 	}
+	w.finishCompression()
 	if w.rewrites.expiry != nil && w.shape.Versioned { // the operator has deleted the earlier markers
 		w.writeExpiring(w.fork())
 	}
@@ -369,11 +380,12 @@ func (w *world) rewritten() error {
 	case err != nil:
 		return err
 	case p.ID != "":
-		return errors.Join(fmt.Errorf("there is a plan: %+v", p.Classes), w.applyRewrite())
+		return errors.Join(fmt.Errorf("there is a plan: %+v", p), w.applyRewrite())
 	case p.Running != nil:
 		return fmt.Errorf("the rewrite is %+v", *p.Running)
 	}
 	page, err := w.s3.ListVersions(ctx, store.VersionsRequest{Bucket: bucket, Max: store.ListMax})
+	var saved int64
 	for _, v := range page.Objects {
 		if v.DeleteMarker {
 			continue
@@ -386,6 +398,10 @@ func (w *world) rewritten() error {
 		if w.rewrites.transitions && v.Latest != (class.Name == otherClass) || !storedAs(class, o) {
 			return fmt.Errorf("%s (current: %t) has class %s and extent %+v", v.Key, v.Latest, class.Name, o.Extents[0])
 		}
+		if err := w.unconverted(ctx, o); err != nil {
+			return err
+		}
+		saved += savedBytes(o)
 	}
-	return errors.Join(err, w.unexpired(page.Objects))
+	return errors.Join(err, w.unexpired(page.Objects), w.miscounted(ctx, saved))
 }

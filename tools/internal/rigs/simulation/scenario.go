@@ -41,6 +41,7 @@ type Shape struct {
 	RealLogs bool
 	Clients
 	Limits
+	Compression Compression
 }
 
 // Event is a failure or a command. Its targets are chosen when it happens, so it stays
@@ -100,6 +101,7 @@ func Generate(seed uint64) Scenario {
 	addSnapshots(&s)
 	addRarePaths(&s)
 	addUnreadableBlocks(&s)
+	addCompression(&s)
 	return s
 }
 
@@ -158,6 +160,9 @@ func (s Shape) String() string {
 func (s Scenario) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %v, clients %+v, limits %+v\n", s.Seed, s.Shape, s.Shape.Clients, s.Shape.Limits)
+	if c := s.Shape.Compression; c.Switched {
+		fmt.Fprintf(&b, "  compression is on at first: %t\n", c.AtFirst)
+	}
 	if s.Undelete {
 		b.WriteString("  during each event: a restore to a time (-undelete)\n")
 	}

@@ -86,7 +86,7 @@ func (w *world) startUpload(g *gateway, r *rand.Rand) {
 
 // putPart adds or replaces a part.
 func (w *world) putPart(g *gateway, r *rand.Rand, u *upload) {
-	number, content := 1+r.IntN(partsMax), someContent(r)
+	number, content := 1+r.IntN(partsMax), w.someContent(r)
 	p := u.parts[number-1]
 	w.mu.Lock()
 	w.model.doubt(p, content)

@@ -58,10 +58,6 @@ func randomContent(r *rand.Rand, size int) []byte {
 	return content
 }
 
-func someContent(r *rand.Rand) []byte {
-	return randomContent(r, oneOf(r, 1+r.IntN(smallMax), 1+r.IntN(smallMax), stripeBytes, 1+r.IntN(3*stripeBytes), 1+r.IntN(3*stripeBytes)))
-}
-
 // request sends one random request, or a few that belong together, and waits for the responses.
 func (w *world) request(r *rand.Rand) {
 	defer w.readFeed()
@@ -226,7 +222,7 @@ func (w *world) put(r *rand.Rand, over *object) {
 // putKey sends a random content to the target of a write.
 func (w *world) putKey(r *rand.Rand, req write) error {
 	g, encryption := oneOf(r, w.gateways...), w.someEncryption(r)
-	req.method, req.content = "PUT", someContent(r)
+	req.method, req.content = "PUT", w.someContent(r)
 	req.send = func(ctx context.Context, key string) (store.Object, error) {
 		return g.PutObject(ctx, &store.PutRequest{Bucket: bucket, Key: key, Owner: account, Encryption: encryption}, newBody(req.content))
 	}
@@ -352,6 +348,9 @@ func (w *world) getVia(g *gateway, o *object) error {
 		w.failLocked(Readable, "GET %v returns %d bytes that it must not have", o, len(content))
 	case content != nil:
 		w.checkMarks(o, found)
+		if savedBytes(found) > 0 {
+			w.count(pathCompressedRead, nil)
+		}
 	}
 	return err
 }

@@ -45,8 +45,10 @@ type world struct {
 	registry       *client.Hosts
 	rows           meta.Store // as the gateway reaches them
 	rewrites       *rewrites  // nil until an event needs it
-	past           *pastState // nil without Scenario.Undelete
-	sites          *sitePair  // nil without Scenario.Sites
+	// compresses is the setting that the operator has last asked for.
+	compresses bool
+	past       *pastState // nil without Scenario.Undelete
+	sites      *sitePair  // nil without Scenario.Sites
 
 	// mu guards the state of everything that is simulated. It is never held during a call
 	// of the product, nor while waiting.
