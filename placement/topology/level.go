@@ -51,8 +51,10 @@ func (m *Map) MemberLevelMin() Level {
 		return Level2
 	case FormatMaintenance, FormatRecovery, FormatClasses:
 		return Level3
+	case FormatGeneration:
+		return Level4
 	}
-	return Level4
+	return Level5
 }
 
 // HostLevelMin returns the level below which a host is rejected.

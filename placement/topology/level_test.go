@@ -15,7 +15,7 @@ func TestLevelsThatAMapNeeds(t *testing.T) {
 		{"a partition has moved", Map{PartitionsMoved: true}, Level3, Level3},
 		{"with an account", Map{Stored: StoresAccounts}, Level4, Level1},
 		{"after a split by range", Map{PartitionsMoved: true, Stored: StoresRangeSplits}, Level4, Level4},
-		{"with compression", Map{Stored: StoresCompression}, Level4, Level5},
+		{"with compression", Map{Stored: StoresCompression}, Level5, Level5},
 		{"after a recovery", Map{Generation: 1}, Level4, Level1},
 	} {
 		if member, host := c.m.MemberLevelMin(), c.m.HostLevelMin(); member != c.member || host != c.host {

@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,6 +17,7 @@ import (
 
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
+	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
 	"ashlar/tools/internal/rigs/released"
 	"ashlar/tools/operate"
@@ -64,11 +67,17 @@ func rejectCompression(t *testing.T, older string) {
 		c.restart(c.current, name)
 	}
 
-	// An older quorum knows nothing of the format, so the rows themselves must keep the release out.
 	c.restart(older, services...)
-	time.Sleep(20 * time.Second)
+	devtest.Eventually(t, patience, func() error {
+		for _, name := range []string{"p1", "p2", "p3"} {
+			if log, _ := os.ReadFile(c.log(name)); bytes.Contains(log, []byte("versions 1 to 4 would misread the metadata")) {
+				return nil
+			}
+		}
+		return errors.New("no older member says why it does not lead")
+	})
 	for _, o := range objects {
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		_, err := client.GetObject(ctx, &s3.GetObjectInput{Bucket: new(clustertest.BucketName), Key: &o.Key})
 		cancel()
 		t.Logf("GET %s from the release: %v", o.Key, err)
