@@ -361,6 +361,9 @@ func (m *Mirror) retire(ctx context.Context, pass gate.Pass, b *catalog.Bucket) 
 			settings[name] = value
 		}
 	}
+	if value := b.Setting(row.SettingCompression); value != nil { // it also marks what older releases cannot read
+		settings[row.SettingCompression] = value
+	}
 	err = m.s.Catalog.Located(ctx, b, func(b *catalog.Bucket) error {
 		for _, pt := range b.Partitions() {
 			if err := m.s.Catalog.MarkLifecycle(ctx, b, pt, &row.Bucket{}); err != nil {

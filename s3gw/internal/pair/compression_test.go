@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar/placement/topology"
+	"ashlar/s3gw/store/row"
 )
 
 // The setting reaches the standby with a new bucket and with a change, and closes that site to older releases.
@@ -38,6 +39,10 @@ func TestStandbyGetsCompressionSetting(t *testing.T) {
 		w.must(errors.Join(g.store.DeleteBucket(ctx, "early"), east.createBucket("early", "")))
 		w.sync()
 		w.await("the standby keeps a copy", func() bool { return len(west.status().KeptBuckets) == 1 })
-		west.has(west.status().KeptBuckets[0], "key", text)
+		kept := west.status().KeptBuckets[0]
+		west.has(kept, "key", text)
+		if a, err := west.any().store.Access(ctx, kept); err != nil || a.Setting(row.SettingCompression) == nil {
+			t.Errorf("the kept copy does not say that it may hold compressed objects: %v", err)
+		}
 	})
 }
