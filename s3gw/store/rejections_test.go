@@ -39,7 +39,7 @@ func TestARowThatCannotBeEncodedIsNotStored(t *testing.T) {
 			},
 			"a record": func(s *scene) error {
 				return s.catalog.Change(s.ctx, "b", func(_ *catalog.Bucket, rec *row.Bucket) error {
-					rec.Format = 99
+					rec.Owner = notUTF8
 					return nil
 				})
 			},
