@@ -17,11 +17,11 @@ import (
 )
 
 // startFlags describe the servers of --start-in.
-var startFlags = []string{"minio", "seaweedfs", "other-ashlar", "one-process", "floor", "read-cache", "hosts", "use-tls", "encryption"}
+var startFlags = []string{"minio", "seaweedfs", "other-ashlar", "one-process", "floor", "read-cache", "hosts", "use-tls", "encryption", "compression"}
 
 func peersCommand() *cobra.Command {
 	o := peers.Options{}
-	var rows []string
+	var rows, content []string
 	var page, save, from string
 	var start installed.Options
 	c := &cobra.Command{
@@ -91,6 +91,9 @@ shows Ashlar's CPU time as a multiple of the floor's.`,
 		if start.Dir == "" && slices.ContainsFunc(o.Rows, func(r peers.Row) bool { return r.Rebuild }) {
 			return errors.New("the rows of a rebuild destroy a disk, so they need the servers of --start-in")
 		}
+		if err := useContent(content, &o, &start); err != nil {
+			return err
+		}
 		if o.Command = typed(); start.Dir != "" {
 			return startPeers(c, start, o, page, save)
 		}
@@ -118,6 +121,8 @@ shows Ashlar's CPU time as a multiple of the floor's.`,
 	f.IntVar(&start.Hosts, "hosts", 3, "number of hosts of each server of --start-in: 1 with 4+2, or 3 with 8+4")
 	f.StringVar(&start.TLS, "use-tls", installed.TLSAll, "with --start-in: the connections that use TLS: all, internal or none")
 	f.StringVar(&start.Encryption, "encryption", installed.SSES3, "with --start-in: encryption of objects: sse-s3, sse-kms or none")
+	f.BoolVar(&start.Compress, "compression", false, "with --start-in: let the servers compress; a plain Ashlar replaces the floor")
+	f.StringArrayVar(&content, "content", nil, "cut the objects from the files at `PATH` instead of random data; repeatable")
 	f.StringVar(&start.Other, "other-ashlar", "", "with --start-in: also run this `PROGRAM`, another release of Ashlar")
 	f.StringVar(&page, "page", "peers.html", "write the page to this `FILE`; empty for none")
 	f.StringVar(&save, "save", "", "write the comparison as JSON to this `FILE`")

@@ -18,6 +18,8 @@ func TestPeersStartRejectsBadArguments(t *testing.T) {
 		"sse-kms or none":    {"--start-in", t.TempDir(), "--encryption", "aes"},
 		"on one port":        {"--start-in", t.TempDir(), "--use-tls", "internal", "--minio", "minio"},
 		"key service":        {"--start-in", t.TempDir(), "--encryption", "sse-kms", "--seaweedfs", "weed"},
+		"Ashlar and MinIO":   {"--start-in", t.TempDir(), "--compression", "--seaweedfs", "weed"},
+		"name at least":      {"--start-in", t.TempDir(), "--content", t.TempDir()},
 		"server's program":   {"--start-in", t.TempDir(), "--other-ashlar", t.TempDir() + "/absent"},
 	} {
 		c := peersCommand()

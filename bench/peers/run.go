@@ -28,8 +28,9 @@ type Options struct {
 	Command  string        // what the user typed, for the reader
 	Progress func(string)
 
-	// ReadBytesMax is that of s3.Options.
+	// ReadBytesMax and Corpus are those of s3.Options.
 	ReadBytesMax int64
+	Corpus       *s3.Corpus
 	// RebuildBytes are stored before a server loses a disk, in objects of the row's size.
 	RebuildBytes int64
 	// Differences are copied to the comparison.
@@ -155,7 +156,7 @@ func (o *Options) turnOptions(s Server, row Row) (s3.Options, error) {
 		Region: s.Region, TLS: trust, Bucket: cmp.Or(s.Bucket, "ashlar-bench-"+id), Prefix: "ashlar-bench/" + id,
 		Bytes: row.ObjectBytes, Concurrent: row.Concurrent, Duration: o.Duration, Count: o.Count, Warmup: o.Warmup, Verify: true,
 		Timeout: o.Timeout, ServerPIDs: s.PIDs, ServerChildren: true, Metrics: s.Metrics, Disks: s.Disks,
-		Encryption: s.Encryption, KMSKey: s.KMSKey, ReadBytesMax: o.ReadBytesMax}
+		Encryption: s.Encryption, KMSKey: s.KMSKey, ReadBytesMax: o.ReadBytesMax, Corpus: o.Corpus}
 	// The set of a listing or of deletes is their work, and keeps its size.
 	if slices.Contains([]string{s3.Get, s3.Mix, s3.Head, s3.Copy}, row.Operation) {
 		options.Objects = o.Objects

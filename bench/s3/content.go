@@ -14,6 +14,8 @@ import (
 // produced from any offset, one multiplication for every eight bytes.
 type content struct {
 	state uint64
+	// corpus, if not nil, has the bytes instead, from the offset state on.
+	corpus *Corpus
 }
 
 func contentOf(seed uint64, key string) content {
@@ -22,6 +24,9 @@ func contentOf(seed uint64, key string) content {
 
 // from returns the content after an offset, which must be a multiple of eight.
 func (c content) from(offset int64) content {
+	if c.corpus != nil {
+		return content{corpus: c.corpus, state: c.state + uint64(offset)}
+	}
 	return content{state: c.state + uint64(offset)/8*contentStep}
 }
 
@@ -40,6 +45,10 @@ func (c content) word(n uint64) uint64 {
 // fill writes the bytes of the object from offset on into buf. The offset must
 // be a multiple of eight.
 func (c content) fill(buf []byte, offset int64) {
+	if c.corpus != nil {
+		c.corpus.fill(buf, c.state+uint64(offset))
+		return
+	}
 	n := uint64(offset) / 8
 	for len(buf) >= 32 {
 		binary.LittleEndian.PutUint64(buf, c.word(n))

@@ -53,7 +53,7 @@ func (w *worker) upload(key string) error {
 		return fmt.Errorf("create the upload of %s: %w", key, err)
 	}
 	query := "uploadId=" + escape(created.UploadID, false)
-	parts, err := w.uploadParts(path, query, contentOf(w.run.Seed, key))
+	parts, err := w.uploadParts(path, query, w.run.contentOf(key))
 	if err == nil {
 		err = w.conn.complete(path, query, parts)
 	}

@@ -38,7 +38,7 @@ func (w *worker) next(now time.Time) error {
 		_, err = w.put(key, now)
 	}
 	if err == nil {
-		w.keep(written{key, contentOf(r.Seed, origin)})
+		w.keep(written{key, r.contentOf(origin)})
 	}
 	return err
 }
@@ -53,7 +53,11 @@ func (w *worker) choose(turn int64) int {
 
 // put stores an object and returns its ETag.
 func (w *worker) put(key string, now time.Time) (etag string, err error) {
-	r := request{method: "PUT", path: w.pathOf(key), content: contentOf(w.run.Seed, key), bytes: w.run.Bytes}
+	return w.putContent(key, w.run.contentOf(key), now)
+}
+
+func (w *worker) putContent(key string, c content, now time.Time) (etag string, err error) {
+	r := request{method: "PUT", path: w.pathOf(key), content: c, bytes: w.run.Bytes}
 	a, err := w.conn.send(&r, now)
 	if err == nil {
 		w.server, etag = a.server, string(a.etag)

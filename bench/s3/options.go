@@ -17,7 +17,7 @@
 //
 // The content of an object is a function of the seed and the key, incompressible
 // and different in every object, so that nothing on the way can cheat by
-// compressing or by sharing.
+// compressing or by sharing. Options.Corpus replaces it with real data.
 package s3
 
 import (
@@ -96,6 +96,8 @@ type Options struct {
 	Prefix string // default ashlar-bench/
 	// Bytes is the size of every object.
 	Bytes int64
+	// Corpus, if not nil, has the content of the objects.
+	Corpus *Corpus
 	// Objects is the size of the set that a Get run reads; by default as many as
 	// make 1 GiB, at most 2,000 and at least two for each worker.
 	Objects    int

@@ -241,7 +241,7 @@ func (r *run) prepare(ctx context.Context) error {
 			if r.set[n].etag, failed[w.number] = w.put(key, time.Now()); failed[w.number] != nil {
 				return
 			}
-			r.set[n].hash = contentOf(r.Seed, key).hash(r.Bytes, w.buffer())
+			r.set[n].hash = r.contentOf(key).hash(r.Bytes, w.buffer())
 		}
 	})
 	if ctx.Err() != nil {

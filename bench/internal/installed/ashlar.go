@@ -47,6 +47,12 @@ func (s *side) ashlarProcesses(ctx context.Context) error {
 	return nil
 }
 
+// ashlarUncompressed is ashlarProcesses without compression.
+func (s *side) ashlarUncompressed(ctx context.Context) error {
+	s.Compress = false
+	return s.ashlarProcesses(ctx)
+}
+
 // ashlarProcess starts all services in one process.
 func (s *side) ashlarProcess(ctx context.Context) error {
 	s.About = "all services in one process, without internal TLS"
@@ -73,6 +79,10 @@ func (s *side) ashlar(ctx context.Context, form ...string) error {
 		"--hosts", fmt.Sprint(s.Hosts), "--disks", fmt.Sprint(s.disksPerHost()), "--disk-size", fmt.Sprint(192/(data+parity), "GiB"),
 		"--code", code, "--setup-defaults", fmt.Sprint("--read-cache=", s.ReadCache), "--console-listen", "",
 	}, form...)
+	s.used = s.ashlarUsed
+	if s.Compress {
+		args = append(args, "--compress")
+	}
 	if !s.EncryptBuckets {
 		args = append(args, "--default-encryption", "none")
 	}

@@ -16,7 +16,7 @@ const (
 
 var aspects = []string{md5, reads, flushes, redundancy, endpoints}
 
-// Differences returns a line for what was checked, and one for each aspect.
+// Differences returns a line for what was checked, one for each aspect, and one for each sample.
 func (s *Servers) Differences() []string {
 	o := &s.options
 	lines := []string{fmt.Sprintf("All servers: %d × %d disks; TLS: %s; encryption: %s.", o.Hosts, o.disksPerHost(), o.TLS, o.Encryption)}
@@ -40,5 +40,5 @@ func (s *Servers) Differences() []string {
 		}
 		lines = append(lines, line)
 	}
-	return lines
+	return append(lines, s.sampleLines()...)
 }

@@ -69,6 +69,11 @@ type Options struct {
 	Progress        func(string)
 	// EncryptBuckets gives Ashlar's new buckets SSE-S3, for clients that do not ask for it.
 	EncryptBuckets bool
+	// Compress turns compression on. Ashlar then also runs without it, and the floor does not run.
+	Compress bool
+	// Ashlar and MinIO are measured for the space that objects of SampleSizes from Corpus take.
+	Corpus      *s3.Corpus
+	SampleSizes []int64
 }
 
 // Check rejects a set-up that not all servers can have, and programs that do not exist.
@@ -83,6 +88,8 @@ func (o *Options) Check() error {
 		return fmt.Errorf("--encryption %s: want sse-s3, sse-kms or none", o.Encryption)
 	case o.TLS == TLSInternal && o.MinIO != "" && o.Hosts > 1:
 		return errors.New("--use-tls internal: MinIO's nodes serve clients and each other on one port; use all or none, or --hosts 1")
+	case o.Compress && o.SeaweedFS+o.Other != "":
+		return errors.New("--compression compares this Ashlar and MinIO only: leave out --seaweedfs and --other-ashlar")
 	case o.Encryption == SSEKMS && o.SeaweedFS != "":
 		return errors.New("--encryption sse-kms: SeaweedFS would need an external key service; use sse-s3 or none")
 	}
@@ -152,6 +159,9 @@ type side struct {
 	degraded bool
 	// smallMax is the size of the largest object that Ashlar or the floor stores as copies.
 	smallMax int64
+	// used, if not nil, returns the space that its objects take.
+	used    func(context.Context) (int64, error)
+	samples []sample
 	// traits has, for each of aspects, how the server does it.
 	traits map[string]string
 }
@@ -178,6 +188,10 @@ func (s *Servers) start(ctx context.Context) (err error) {
 	if o.OneProcess {
 		oneProcess = o.Ashlar
 	}
+	uncompressed := ""
+	if o.Compress {
+		uncompressed = o.Ashlar
+	}
 	var starting sync.WaitGroup
 	var first sync.Once
 	for _, a := range []struct {
@@ -188,6 +202,7 @@ func (s *Servers) start(ctx context.Context) (err error) {
 		{"MinIO", o.MinIO, (*side).minio},
 		{"SeaweedFS", o.SeaweedFS, (*side).seaweedFS},
 		{"other Ashlar", o.Other, (*side).ashlarProcesses},
+		{"uncompressed", uncompressed, (*side).ashlarUncompressed},
 		{"one process", oneProcess, (*side).ashlarProcess},
 	} {
 		if a.program == "" {
@@ -200,7 +215,7 @@ func (s *Servers) start(ctx context.Context) (err error) {
 			}
 		})
 	}
-	if starting.Wait(); err == nil && o.Floor {
+	if starting.Wait(); err == nil && o.Floor && !o.Compress {
 		d := s.add("floor", o.Ashlar)
 		d.smallMax = s.sides[0].smallMax
 		err = d.start(ctx, (*side).floor)
@@ -231,11 +246,17 @@ func (s *side) start(ctx context.Context, launch func(*side, context.Context) er
 	if err := launch(s, ctx); err != nil {
 		return fmt.Errorf("%s did not start: %w", s.Name, err)
 	}
+	if err := s.measureSamples(ctx, s.SampleSizes); err != nil {
+		return fmt.Errorf("%s: measuring the space of a sample: %w", s.Name, err)
+	}
 	if err := s.verify(ctx); err != nil {
 		return fmt.Errorf("%s cannot be compared with --use-tls %s and --encryption %s: %w", s.Name, s.TLS, s.Options.Encryption, err)
 	}
 	s.About = fmt.Sprintf("%s: %s; %d × %d disks; TLS: %s; encryption: %s",
 		filepath.Base(s.program), s.About, s.Hosts, s.disksPerHost(), s.TLS, s.Options.Encryption)
+	if s.Compress {
+		s.About += "; compression"
+	}
 	return nil
 }
 

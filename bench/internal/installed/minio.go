@@ -36,6 +36,10 @@ func (s *side) minio(ctx context.Context) (err error) {
 		rand.Read(key)
 		env = append(env, "MINIO_KMS_SECRET_KEY="+kmsKey+":"+base64.StdEncoding.EncodeToString(key))
 	}
+	s.used = s.minioUsed
+	if s.Compress {
+		env = append(env, minioCompression...)
+	}
 	if s.TLS == TLSAll {
 		if s.CAFile, _, err = writeCertificate(certs); err != nil {
 			return err

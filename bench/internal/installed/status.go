@@ -17,6 +17,9 @@ type status struct {
 	Classes []struct {
 		SmallMax int64 `json:"small_max_bytes"`
 	} `json:"classes"`
+	Capacity struct {
+		UsedBytes int64 `json:"used_bytes"`
+	} `json:"capacity"`
 }
 
 // ashlarStatus asks the running cluster. The command fails for one that is unhealthy, but prints its status.
