@@ -102,6 +102,9 @@ const (
 	// up for others, if it then brought fewer than crawlBytesPerSecond.
 	crawlAfter          = 5 * time.Second
 	crawlBytesPerSecond = 64 * ashlar.KiB
+	// A body that is being compressed arrives more slowly than its client sends, and in bursts. It gets
+	// so many times as long, which suits logs. An idle client still cannot keep the memory.
+	compressedPatience = 16
 )
 
 // errCrawls is Busy: the client may send its body again, preferably faster.
@@ -112,6 +115,8 @@ var errCrawls = ashlar.E("stripe: write", "", ashlar.Busy, errors.New("the body 
 type receiving struct {
 	since atomic.Int64 // Unix nanoseconds; 0 while nothing is received
 	bytes atomic.Int64
+
+	compressed bool
 }
 
 func (r *receiving) begin(now time.Time) {
@@ -128,6 +133,9 @@ func (r *receiving) crawls(now time.Time) bool {
 		return false
 	}
 	took := now.Sub(time.Unix(0, since))
+	if r.compressed {
+		took /= compressedPatience
+	}
 	return took > crawlAfter && float64(r.bytes.Load()) < took.Seconds()*crawlBytesPerSecond
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/wire"
@@ -146,6 +147,29 @@ func TestHostsLearnTheRealLengthOfMissedPieces(t *testing.T) {
 		}
 		if want := [][2]int{{testStripe, 8}, {100, 1}}; !slices.Equal(got, want) {
 			t.Errorf("lengths and data pieces of the stripes to repair: %v, want %v", got, want)
+		}
+	})
+}
+
+func TestACompressedBodyMayArriveMoreSlowly(t *testing.T) {
+	withOpenGrants(t, func(t *testing.T, k *cluster, _ *writingGateway) {
+		for _, c := range []struct {
+			req    wire.WriteRequest
+			rate   int64 // bytes a second
+			crawls bool
+		}{
+			{expecting(ashlar.GiB), crawlBytesPerSecond / 10, false},
+			{expecting(ashlar.GiB), 0, true},
+			{wire.WriteRequest{Bytes: -1}, crawlBytesPerSecond / 10, true},
+			{wire.WriteRequest{Bytes: ashlar.MiB, Expected: ashlar.GiB}, crawlBytesPerSecond / 10, true},
+		} {
+			m, class := k.c.class(t.Context(), k.m.Load(), c.req)
+			r, began := &k.c.newUpload(t.Context(), m, class, c.req, nil).receiving, time.Now()
+			r.begin(began)
+			r.bytes.Store(100 * c.rate)
+			if got := r.crawls(began.Add(100 * time.Second)); got != c.crawls {
+				t.Errorf("%+v: crawls is %t", c, got)
+			}
 		}
 	})
 }

@@ -61,6 +61,7 @@ func (c *Coordinator) newUpload(ctx context.Context, m *topology.Map, class topo
 		u.ext = u.ext.WithWideCells()
 	}
 	u.body = &source{r: body, got: &u.receiving.bytes}
+	u.receiving.compressed = req.Bytes < 0 && req.Expected > 0
 	u.interrupt, _ = body.(wire.Interrupter)
 	if req.Bytes >= 0 {
 		u.setLength(uint64(req.Bytes))
