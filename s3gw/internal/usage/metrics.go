@@ -64,7 +64,7 @@ func newFamily(of string, labels ...string) *family {
 			desc("sent_bytes_total", "Bytes of response bodies at this gateway."),
 		},
 		bytes:   desc("bytes", "Bytes of all versions and parts in the "+of+", before compression."),
-		saved:   desc("saved_bytes", "Bytes that compression saves in the "+of+", if any."),
+		saved:   desc("saved_bytes", "Bytes that compression saves in the "+of+"."),
 		objects: desc("objects", "Versions and delete markers in the "+of+"."),
 		labels:  len(labels),
 	}
@@ -219,8 +219,6 @@ func (m *Meter) gaugesOf(ctx context.Context, buckets, accounts *largest) (list 
 			if s != (sized{}) {
 				gauge(f.bytes, s.bytes, m.labels(f, s.subject)...)
 				gauge(f.objects, s.objects, m.labels(f, s.subject)...)
-			}
-			if s.saved > 0 {
 				gauge(f.saved, s.saved, m.labels(f, s.subject)...)
 			}
 		}
