@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/dirindex"
 	"ashlar/s3gw/internal/job"
@@ -31,6 +32,9 @@ func NewIndex(r *job.Runner) *dirindex.Index {
 		},
 	}
 }
+
+// TermOfID is the term under which the index has the name of a bucket.
+func TermOfID(id ashlar.BucketID) string { return ByID + hex.EncodeToString(id[:]) }
 
 func TermsOf(rec *row.Bucket) []string {
 	terms := []string{ByOwner + rec.Owner, ByID + hex.EncodeToString(rec.Id)}

@@ -230,6 +230,14 @@ func (m *Mirror) create(ctx context.Context, pass gate.Pass, name string, want *
 			return m.rename(ctx, pass, kept, name, want.Settings)
 		}
 	}
+	// If the bucket has been here before, a host may still look for its rows in the former slots.
+	before, err := s.Catalog.Index.Hint(ctx, catalog.TermOfID(id))
+	if before != nil {
+		err = ashlar.Sleep(ctx, catalog.CacheFor)
+	}
+	if err != nil {
+		return err
+	}
 	b := &catalog.Bucket{ID: id, Name: name, Owner: want.Owner, Row: portableBucket(want)}
 	b.Row.Versioning, b.Row.DefaultLock, b.Row.Lifecycle, b.Row.Quota = row.Bucket_NEVER, nil, nil, nil
 	b.Row.Slots, b.Row.Generation = row.SpreadSlots(id, min(catalog.DefaultPartitions(formed), row.SlotsMax), s.Catalog.StartedShards(ctx)), catalog.GenerationFirst

@@ -6,9 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/mirror"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
@@ -235,4 +237,62 @@ func TestVersionThatARestoreRevivesIsReported(t *testing.T) {
 			t.Errorf("the conflicts are %+v", all)
 		}
 	})
+}
+
+// Repair skips a stripe to which nothing refers, so no earlier lookup may hide a bucket that has returned.
+func TestBucketThatReturnsIsReferredToAtOnce(t *testing.T) {
+	for _, known := range []string{"as gone", "as gone, without its name", "in other slots"} {
+		inWorld(t, func(t *testing.T, w *world, east, west *site) {
+			ctx, references := t.Context(), store.NewReferences(west.rows)
+			w.must(east.createBucket("bucket", ""))
+			w.pair(time.Hour)
+			b, err := west.any().store.Access(ctx, "bucket")
+			w.must(err)
+			ask := func(key string, extents []ashlar.Extent) bool {
+				found, err := references.Refers(ctx, b.ID, key, extents)
+				w.must(err)
+				return found[0]
+			}
+			const keys = 8
+			for n := range keys {
+				east.put("bucket", fmt.Sprint(n), "content")
+			}
+			restore := east.snapshot()
+			for n := range keys {
+				east.remove("bucket", fmt.Sprint(n), "")
+			}
+			w.sync()
+			began := time.Now()
+			ask("0", make([]ashlar.Extent, 1))
+			w.must(east.any().store.DeleteBucket(ctx, "bucket"))
+			w.sync()
+			switch known {
+			case "in other slots":
+				west.changeMap(func(m *topology.Map) { m.Settings.BucketShards = 7 })
+			case "as gone, without its name":
+				entry, err := west.rows.Scan(ctx, 0, metadb.Under(row.LeaseKey("index bucket\x00i"), 1))
+				w.must(err)
+				w.must(west.rows.Commit(ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Deletes: [][]byte{entry.Rows[0].Key}}))
+				fallthrough
+			default:
+				references, began = store.NewReferences(west.rows), time.Now()
+				ask("0", make([]ashlar.Extent, 1))
+			}
+			east.halt()
+			restore()
+			east.start()
+			w.await("the restored site stops", func() bool { return east.status().Problem != "" })
+			east.promote(true)
+			w.sync()
+			if took := time.Since(began); took >= time.Minute {
+				t.Fatalf("the return took %v, so the lookup is forgotten anyway", took)
+			}
+			for n := range keys {
+				o, err := west.any().store.HeadObject(ctx, "bucket", fmt.Sprint(n), "")
+				if w.must(err); !ask(fmt.Sprint(n), o.Extents) {
+					t.Errorf("known %s: nothing refers to the content of key %d", known, n)
+				}
+			}
+		})
+	}
 }

@@ -39,7 +39,7 @@ type Finder struct {
 	// locator is from the last reading of the directory, or empty.
 	locator locator
 	// Gone ids were not in the directory at that time. An id is never used again,
-	// but a backup may bring one back: this is not trusted for long.
+	// but a backup or a primary site may bring one back: this is not trusted for long.
 	Gone map[ashlar.BucketID]time.Time
 }
 
@@ -99,7 +99,7 @@ func (r *Finder) VersionExtents(ctx context.Context, id ashlar.BucketID, key str
 // those parts that are asked for, or all if parts is nil, and then the versions.
 // In a bucket that is gone there are none.
 func (r *Finder) Each(ctx context.Context, id ashlar.BucketID, key string, parts map[uint32]bool, fn func(Reference)) error {
-	b, err := r.Bucket(ctx, id)
+	b, err := r.current(ctx, id)
 	if err != nil || b == nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package references
 
 import (
 	"context"
-	"encoding/hex"
 	"strings"
 	"time"
 
@@ -20,6 +19,23 @@ type rereadBucket struct {
 	key []byte
 }
 
+// current is Bucket for a question whose answer can free a piece, or keep it from being repaired.
+//
+// A deleted bucket can return to a standby site, with its id but in other slots. That writes its index entry, and
+// comes no sooner than catalog.CacheFor after the deletion. So an older record is read again, and so is any absence.
+func (r *Finder) current(ctx context.Context, id ashlar.BucketID) (*catalog.Bucket, error) {
+	r.mu.Lock()
+	last := r.reread[id]
+	r.mu.Unlock()
+	if last.b != nil && time.Since(last.at) < catalog.CacheFor {
+		return last.b, nil
+	}
+	if b, known, err := r.readAgain(ctx, id); known {
+		return b, err
+	}
+	return r.Bucket(ctx, id)
+}
+
 // readAgain finds a bucket whose name is known or indexed, or that the locator has, without a scan of the
 // directory. One that is not under its name is gone, unless a standby site has renamed it.
 func (r *Finder) readAgain(ctx context.Context, id ashlar.BucketID) (b *catalog.Bucket, known bool, err error) {
@@ -29,7 +45,7 @@ func (r *Finder) readAgain(ctx context.Context, id ashlar.BucketID) (b *catalog.
 	ctx, cancel := metadb.Bounded(ctx, metadb.ReadTimeout)
 	defer cancel()
 	if key == nil {
-		key, err = catalog.NewIndex(&job.Runner{Scan: r.Meta.Scan}).Hint(ctx, catalog.ByID+hex.EncodeToString(id[:]))
+		key, err = catalog.NewIndex(&job.Runner{Scan: r.Meta.Scan}).Hint(ctx, catalog.TermOfID(id))
 	}
 	begin := time.Now()
 	if key != nil {
