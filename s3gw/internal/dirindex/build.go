@@ -1,6 +1,8 @@
 package dirindex
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -21,6 +23,8 @@ const (
 	// rebuildAfter bounds the effect of an older gateway that the placement quorum never saw.
 	rebuildAfter = 24 * time.Hour
 	lastingFor   = 30 * 24 * time.Hour
+	// sectionEntries bounds the memory of a build, to 36 MiB. Each section costs a scan of the rows.
+	sectionEntries = 1 << 22
 )
 
 type state struct {
@@ -87,27 +91,69 @@ func (x *Index) turn(ctx context.Context, t *job.Turn) error {
 	return x.Commit(ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: x.stateKey(), Value: value}}})
 }
 
-// build writes only what differs, so one that was interrupted loses little.
-func (x *Index) build(ctx context.Context) error {
+// build writes only what differs, so one that was interrupted loses little. It compares all rows with one
+// section of the entries at a time.
+func (x *Index) build(ctx context.Context) (err error) {
 	first := append(x.stateKey(), 0)
-	entries := x.Shard(0).Rows(ctx, meta.ScanRequest{Start: first, End: row.Successor(first), Limit: pageRows})
-	seed, unclaimed := maphash.MakeSeed(), map[uint64]bool{}
-	for e, err := range entries {
-		if err != nil {
-			return err
+	for start, end := first, row.Successor(first); err == nil && !bytes.Equal(start, end); {
+		var s *section
+		if s, err = x.readSection(ctx, start, end); err == nil {
+			start, err = s.End, x.buildSection(ctx, s)
 		}
-		unclaimed[maphash.Bytes(seed, e.Key)] = true
 	}
-	err := x.fill(ctx, func(entry []byte) bool {
-		hash := maphash.Bytes(seed, entry)
-		defer delete(unclaimed, hash)
-		return unclaimed[hash]
-	})
-	if err != nil || len(unclaimed) == 0 {
+	return err
+}
+
+// section is a range of the entries.
+type section struct {
+	meta.ScanRequest
+	seed maphash.Seed
+	// hashes are sorted, and claimed says for each whether a row has that entry.
+	hashes  []uint64
+	claimed []bool
+}
+
+// readSection returns the first section of a range.
+func (x *Index) readSection(ctx context.Context, start, end []byte) (*section, error) {
+	s := &section{ScanRequest: meta.ScanRequest{Start: start, End: end, Limit: pageRows}, seed: maphash.MakeSeed()}
+	for e, err := range x.Shard(0).Rows(ctx, s.ScanRequest) {
+		if err != nil {
+			return nil, err
+		}
+		if len(s.hashes) == cmp.Or(x.sectionEntries, sectionEntries) {
+			s.End = e.Key
+			break
+		}
+		s.hashes = append(s.hashes, maphash.Bytes(s.seed, e.Key))
+	}
+	slices.Sort(s.hashes)
+	s.claimed = make([]bool, len(s.hashes))
+	return s, nil
+}
+
+func (s *section) find(entry []byte) (int, bool) {
+	return slices.BinarySearch(s.hashes, maphash.Bytes(s.seed, entry))
+}
+
+// claim notes that a row has an entry, and reports whether that belongs into the section and is missing.
+func (s *section) claim(entry []byte) (missing bool) {
+	if bytes.Compare(entry, s.Start) < 0 || bytes.Compare(entry, s.End) >= 0 {
+		return false
+	}
+	i, found := s.find(entry)
+	if !found || s.claimed[i] {
+		return true
+	}
+	s.claimed[i] = true
+	return false
+}
+
+func (x *Index) buildSection(ctx context.Context, s *section) error {
+	if err := x.fill(ctx, s.claim); err != nil || !slices.Contains(s.claimed, false) {
 		return err
 	}
-	for e, err := range entries {
-		if err == nil && unclaimed[maphash.Bytes(seed, e.Key)] {
+	for e, err := range x.Shard(0).Rows(ctx, s.ScanRequest) {
+		if i, found := s.find(e.Key); err == nil && found && !s.claimed[i] {
 			err = x.retire(ctx, &e)
 		}
 		if err != nil {
@@ -117,8 +163,8 @@ func (x *Index) build(ctx context.Context) error {
 	return nil
 }
 
-// fill adds the entries that do not exist. It needs no conditions: an outdated entry does no harm.
-func (x *Index) fill(ctx context.Context, exists func(entry []byte) bool) error {
+// fill adds the entries that are missing. It needs no conditions: an outdated entry does no harm.
+func (x *Index) fill(ctx context.Context, isMissing func(entry []byte) bool) error {
 	var missing []meta.Put
 	for r, err := range x.Shard(0).Rows(ctx, meta.ScanRequest{Start: x.Prefix, End: row.Successor(x.Prefix), Limit: pageRows}) {
 		var terms []string
@@ -126,7 +172,7 @@ func (x *Index) fill(ctx context.Context, exists func(entry []byte) bool) error 
 			terms, err = x.Terms(&r)
 		}
 		for _, term := range terms {
-			if entry := x.entry(term, r.Key); !exists(entry) {
+			if entry := x.entry(term, r.Key); isMissing(entry) {
 				missing = append(missing, meta.Put{Key: entry, Value: []byte{format}})
 			}
 		}

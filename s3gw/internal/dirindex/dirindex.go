@@ -40,7 +40,8 @@ type Index struct {
 	// Lasting, if set, selects the terms whose entries outlive their row by lastingFor.
 	Lasting func(term string) bool
 
-	worker atomic.Pointer[job.Worker]
+	worker         atomic.Pointer[job.Worker]
+	sectionEntries int // for tests; zero: the constant
 }
 
 func (x *Index) stateKey() []byte { return row.LeaseKey("index " + x.Name) }
