@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -96,6 +97,14 @@ func (h *Host) newCensus() *census.Census {
 		refers := h.refers()
 		cfg.Rows = func(ctx context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
 			return rows.Extents(wire.WithUnjournaled(ctx), shards, fn)
+		}
+		if list, ok := rows.(partitionLister); ok {
+			cfg.Partitions = func(ctx context.Context, fn func(ashlar.ShardID, []byte) error) error {
+				return list.ListPartitions(wire.WithUnjournaled(ctx), fn)
+			}
+			cfg.PartitionRows = func(ctx context.Context, entries iter.Seq2[[]byte, error], fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
+				return list.ListedExtents(wire.WithUnjournaled(ctx), entries, fn)
+			}
 		}
 		cfg.Refers = func(ctx context.Context, id ashlar.StripeID, o ashlar.Owner) (string, bool, error) {
 			return refers(wire.WithUnjournaled(ctx), id, o)

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"iter"
 	"time"
 
 	"ashlar"
@@ -24,6 +25,11 @@ type (
 		// Extents calls fn for every version and part on some shards. It continues past a shard that
 		// fails, and returns the error at the end.
 		Extents(ctx context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error
+	}
+	partitionLister interface {
+		// ListPartitions calls fn with an entry for every partition, and ListedExtents is Extents for some entries.
+		ListPartitions(ctx context.Context, fn func(ashlar.ShardID, []byte) error) error
+		ListedExtents(ctx context.Context, entries iter.Seq2[[]byte, error], fn func(ashlar.BucketID, string, []ashlar.Extent) error) error
 	}
 	walker interface {
 		// Owners reads all rows, and returns the owners of those writes that one refers to.

@@ -22,6 +22,10 @@ type request struct {
 	Owner   *ownerRequest    `json:",omitempty"`
 	Release bool             `json:",omitempty"`
 	Merge   *merge           `json:",omitempty"`
+	// Block asks the coordinator for a part of the list of partitions of the task in Table.
+	Block *int `json:",omitempty"`
+	// Partitions goes with Sort, and names the list of those on its shards.
+	Partitions *source `json:",omitempty"`
 }
 
 type pageRequest struct {
@@ -51,7 +55,7 @@ type merge struct {
 	Silent []string `json:",omitempty"`
 }
 
-// source is a sorted list and the host that has it.
+// source is a list and the host that has it.
 type source struct {
 	Host ashlar.HostID
 	Task int
@@ -85,7 +89,9 @@ func (c *Census) serve(req request) (r reply, err error) {
 	case c.cfg.Rows == nil:
 		err = ashlar.E("census: check", "", ashlar.Invalid, errors.New("this host cannot read rows"))
 	case req.Sort != nil:
-		r.Sorted, err = c.sortRows(req.Table, req.Sort)
+		r.Sorted, err = c.sortRows(req)
+	case req.Block != nil:
+		r.Page, r.More, err = c.partitionBlock(req.Table, *req.Block)
 	case req.Page != nil:
 		err = c.read(req.Table, func(t *expected.Table) (err error) {
 			r.Page, r.More, err = t.Page(req.Page.From, req.Page.To, min(max(req.Page.Max, pageMin), pageMax))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"log/slog"
 	"sync"
 	"time"
@@ -43,8 +44,12 @@ type Config struct {
 	Kept func(ctx context.Context, at topology.Seat, id wire.PieceID) (bool, error)
 	// Rows calls fn for every version and part on some shards. It continues past a shard that
 	// fails, and returns the error at the end. Nil: stripes are counted from the disks alone,
-	// and the next five fields are not used.
+	// and the next seven fields are not used.
 	Rows func(ctx context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error
+	// Partitions calls fn with an entry for each partition of each bucket, and with its shard. PartitionRows is Rows
+	// for some of those entries, on any host. If they are nil, every host that sorts calls Rows, which reads all buckets.
+	Partitions    func(ctx context.Context, fn func(shard ashlar.ShardID, entry []byte) error) error
+	PartitionRows func(ctx context.Context, entries iter.Seq2[[]byte, error], fn func(ashlar.BucketID, string, []ashlar.Extent) error) error
 	// Refers reports whether a row refers to a stripe now, and names the object.
 	Refers func(context.Context, ashlar.StripeID, ashlar.Owner) (object string, refers bool, err error)
 	// Self returns the id of this host.
@@ -84,6 +89,8 @@ type Census struct {
 		tables map[tableID]*table
 		report *health.Check // the stored result; nil unless this host leads shard 0 and has read it
 		swept  time.Time     // when this host last looked for orphans in its share
+		// partitions are those of the checks that this host coordinates.
+		partitions map[ashlar.ID]*partitionLists
 	}
 	wg sync.WaitGroup // added to under mu, while ctx is set
 }
@@ -100,6 +107,7 @@ func New(cfg Config) *Census {
 	c := &Census{cfg: cfg, levels: &level.Hosts{Dial: cfg.Dial}, beat: make(chan *health.CheckRequest, 1)}
 	c.limit = rate.NewLimiter(piecesPerSecond, piecesPerSecond)
 	c.mu.tables = map[tableID]*table{}
+	c.mu.partitions = map[ashlar.ID]*partitionLists{}
 	c.mu.runs = map[wire.CountRequest]*run{}
 	return c
 }

@@ -14,8 +14,9 @@
 // Rows are ordered by object key, and indexes by stripe id. Looking up every stripe would be too slow, so
 // the check is a sort and a merge, shared among the hosts:
 //
-//  1. Sort (sort.go). For each shard, one host reads the rows and sorts their stripe ids, in temporary
-//     files if necessary. It reads the trash last, because references only move towards it.
+//  1. Sort (sort.go). The coordinator lists the bucket partitions of each shard (partitions.go). One host reads
+//     their rows and sorts the stripe ids, in temporary files if necessary. It reads the trash last, because
+//     references only move towards it.
 //  2. Divide (ranges.go). The coordinator cuts the stripe ids into ranges, and gives each host a few at a
 //     time. An id begins with its placement group, so few disks have much of one range.
 //  3. Merge (share.go, page.go, merge.go). A host reads its range from all sorted lists and from the

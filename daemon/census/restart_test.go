@@ -180,7 +180,7 @@ func TestASourceIsAskedOnceForManyPages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const stripes = 1000
 		_, hosts := newRestarting(t, stripes-20)
-		if _, err := hosts[1].running.Load().sortRows(tableID{}, []ashlar.ShardID{0, 1, 2}); err != nil {
+		if _, err := hosts[1].running.Load().sortRows(request{Table: tableID{}, Sort: []ashlar.ShardID{0, 1, 2}}); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()

@@ -49,9 +49,10 @@ type table struct {
 }
 
 // sortRows begins to sort the stripes of some shards, or returns the progress if the list is known.
-func (c *Census) sortRows(id tableID, shards []ashlar.ShardID) (sorted, error) {
+func (c *Census) sortRows(req request) (sorted, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	id := req.Table
 	t := c.mu.tables[id]
 	switch {
 	case t != nil:
@@ -64,7 +65,7 @@ func (c *Census) sortRows(id tableID, shards []ashlar.ShardID) (sorted, error) {
 		t = &table{release: cancel, idle: time.AfterFunc(tableIdle, cancel)}
 		c.mu.tables[id] = t
 		c.wg.Go(func() {
-			c.keep(ctx, t, shards)
+			c.keep(ctx, t, req)
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			t.idle.Stop()
@@ -78,8 +79,8 @@ func (c *Census) sortRows(id tableID, shards []ashlar.ShardID) (sorted, error) {
 }
 
 // keep fills a table and holds it until ctx ends.
-func (c *Census) keep(ctx context.Context, t *table, shards []ashlar.ShardID) {
-	list := expected.New(c.cfg.TempDir, c.cfg.TempSpace)
+func (c *Census) keep(ctx context.Context, t *table, req request) {
+	shards, list := req.Sort, expected.New(c.cfg.TempDir, c.cfg.TempSpace)
 	defer list.Close()
 	var full error // the list cannot take more, for example because TempDir is full
 	began, rows := time.Now(), 0
@@ -89,7 +90,7 @@ func (c *Census) keep(ctx context.Context, t *table, shards []ashlar.ShardID) {
 		}
 		return full
 	}
-	err := c.cfg.Rows(ctx, shards, func(bucket ashlar.BucketID, key string, extents []ashlar.Extent) error {
+	err := c.rows(ctx, req, func(bucket ashlar.BucketID, key string, extents []ashlar.Extent) error {
 		rows++
 		return add(bucket, key, extents, false)
 	})
@@ -119,6 +120,14 @@ func (c *Census) keep(ctx context.Context, t *table, shards []ashlar.ShardID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.list = nil
+}
+
+// rows calls fn for the versions and parts that a request asks to sort.
+func (c *Census) rows(ctx context.Context, req request, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
+	if req.Partitions == nil || c.cfg.PartitionRows == nil {
+		return c.cfg.Rows(ctx, req.Sort, fn)
+	}
+	return c.cfg.PartitionRows(ctx, c.partitions(ctx, req.Table.Check, *req.Partitions), fn)
 }
 
 // read calls fn with a sorted list.

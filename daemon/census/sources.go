@@ -38,6 +38,8 @@ type sources struct {
 	standby chan struct{} // closed by lost
 	lost    func()
 	wg      sync.WaitGroup
+	// partitions is nil if the hosts find those of their shards themselves.
+	partitions *partitionLists
 
 	mu      sync.Mutex
 	lists   [][2]*sortedList   // by task: the list and its standby; nil while it is sorted
@@ -56,6 +58,12 @@ func (c *Census) newSources(ctx context.Context, id ashlar.ID, hosts []ashlar.Ho
 		load: map[ashlar.HostID]int{}, standby: make(chan struct{}), changed: make(chan struct{}), doubted: make(chan struct{}),
 	}
 	s.lost = sync.OnceFunc(func() { close(s.standby) })
+	var release func()
+	s.partitions, release = c.listPartitions(ctx, id, shards, tasks)
+	s.wg.Go(func() {
+		<-ctx.Done()
+		release()
+	})
 	for task := range tasks {
 		var own []ashlar.ShardID
 		for shard := task; shard < shards; shard += tasks {
@@ -95,6 +103,9 @@ func (s *sources) sort(ctx context.Context, task, nth int, shards []ashlar.Shard
 	for n, unreadable := 1, 0; ; n++ {
 		l := sortedList{source: s.choose(task, nth, n == sortsMax || unreadable > 0)}
 		req := request{Table: tableID{s.id, l.Task}, Sort: shards}
+		if s.partitions.usable(s.c.cfg.Maps()) {
+			req.Partitions = &source{s.c.cfg.Self(), task}
+		}
 		r, err := s.c.await(ctx, l.Host, req, func(r reply) bool { return r.Sorted.Done })
 		l.sorted = r.Sorted
 		switch {
@@ -102,6 +113,8 @@ func (s *sources) sort(ctx context.Context, task, nth int, shards []ashlar.Shard
 			l.Error = err.Error()
 		case l.Error != "":
 			unreadable++
+		case req.Partitions != nil && !s.partitions.usable(s.c.cfg.Maps()):
+			l.Error = "a metadata shard was recovered while the rows were read"
 		case time.Since(s.began) > resortFor:
 			l.Error = "the metadata shards were read too far apart in time"
 			return l

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"iter"
 
 	"ashlar"
 	"ashlar/daemon/meta"
@@ -58,6 +59,17 @@ func (r *References) Owners(ctx context.Context, writes map[ashlar.WriteID]bool)
 // shards that it has left lately too, so that calls for all shards miss none that moves between them.
 func (r *References) Extents(ctx context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
 	return r.finder.Extents(ctx, shards, fn)
+}
+
+// ListPartitions calls fn with an entry for every partition, and with its shard, until fn fails. Fn must not keep it.
+func (r *References) ListPartitions(ctx context.Context, fn func(shard ashlar.ShardID, entry []byte) error) error {
+	return r.finder.ListPartitions(ctx, fn)
+}
+
+// ListedExtents is Extents for some entries of ListPartitions, so it does not read all buckets. It follows a
+// partition that has split or moved since. A recovery of a shard outdates the entries.
+func (r *References) ListedExtents(ctx context.Context, entries iter.Seq2[[]byte, error], fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
+	return r.finder.ListedExtents(ctx, entries, fn)
 }
 
 // Name returns the name of a bucket, empty if there is none of that id.

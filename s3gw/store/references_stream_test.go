@@ -3,6 +3,9 @@ package store
 import (
 	"context"
 	"fmt"
+	"iter"
+	"math/rand/v2"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -133,6 +136,20 @@ var walksOfAllBuckets = map[string]func(*scene, *References, *Object) (bool, err
 		})
 		return found, err
 	},
+	"a data check with lists": func(s *scene, refs *References, o *Object) (found bool, err error) {
+		var entries [][]byte
+		err = refs.ListPartitions(s.ctx, func(_ ashlar.ShardID, entry []byte) error {
+			entries = append(entries, slices.Clone(entry))
+			return nil
+		})
+		if err == nil {
+			err = NewReferences(s.meta).ListedExtents(s.ctx, listOf(entries), func(id ashlar.BucketID, _ string, extents []ashlar.Extent) error {
+				found = found || id == o.Bucket && extents[0] == o.Extents[0]
+				return nil
+			})
+		}
+		return found, err
+	},
 	"a search for owners": func(s *scene, refs *References, o *Object) (bool, error) {
 		owners, err := refs.Owners(s.ctx, map[ashlar.WriteID]bool{o.Extents[0].Write: true})
 		return len(owners) == 1, err
@@ -160,6 +177,79 @@ func TestTheDigestNoticesAMoveBehindItsScan(t *testing.T) {
 		}
 		if during, after := digest(pages), digest(s.meta); moved == before || during != moved || after != moved {
 			t.Errorf("the digest was %x; after a move it is %x, during a rename %x, and then %x", before, moved, during, after)
+		}
+	})
+}
+
+func listOf(entries [][]byte) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		for i := 0; i < len(entries) && yield(entries[i], nil); i++ {
+		}
+	}
+}
+
+func (r *rig) listsByShard(t *testing.T) map[ashlar.ShardID][][]byte {
+	lists := map[ashlar.ShardID][][]byte{}
+	want(t, NewReferences(r.meta).ListPartitions(r.ctx, func(shard ashlar.ShardID, entry []byte) error {
+		lists[shard] = append(lists[shard], slices.Clone(entry))
+		return nil
+	}), nil)
+	return lists
+}
+
+// Partitions split and move before they are listed, and between the walks of the lists.
+func TestTheListsOfAllShardsHaveEachKeyOnce(t *testing.T) {
+	const keys = 40
+	for seed := range uint64(12) {
+		r, rng := newRig(t), rand.New(rand.NewPCG(seed, 0))
+		for i := range keys {
+			r.put(t, "b", numbered(i), "x")
+		}
+		change := func(times uint64) {
+			for range times {
+				switch number := rng.IntN(4); rng.IntN(2) {
+				case 0:
+					r.split(t, number)
+				default:
+					want(t, r.MovePartition(r.ctx, "b", number, ashlar.ShardID(rng.IntN(testShards))), nil)
+					want(t, r.Relocate(r.ctx, r.bucketID(t)), nil)
+				}
+			}
+		}
+		change(seed % 4)
+		lists, seen := r.listsByShard(t), map[string]int{}
+		for shard := range ashlar.ShardID(testShards) {
+			change(seed % 3)
+			pages := &shortPages{Store: r.meta}
+			want(t, NewReferences(pages).ListedExtents(r.ctx, listOf(lists[shard]), func(_ ashlar.BucketID, key string, _ []ashlar.Extent) error {
+				seen[key]++
+				return nil
+			}), nil)
+			if pages.read > 0 {
+				t.Errorf("seed %d: the walk of shard %d scans the directory", seed, shard)
+			}
+		}
+		for i := range keys {
+			if n := seen[numbered(i)]; n != 1 {
+				t.Errorf("seed %d: key %d is seen %d times", seed, i, n)
+			}
+		}
+	}
+}
+
+func TestAListedPartitionThatItsShardLacksFailsTheWalk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, putObject("x"), moveAway)
+		pt, nothing := s.bucket().Partition(0), func(ashlar.BucketID, string, []ashlar.Extent) error { return nil }
+		entries := s.listsByShard(t)[pt.Shard]
+		want(t, s.db.DeleteRange(s.ctx, pt.Shard, []byte{row.KindGuard}, []byte{row.KindObject + 1}), nil)
+		if err := s.refs.ListedExtents(s.ctx, listOf(entries), nothing); !ashlar.Is(err, ashlar.Unavailable) {
+			t.Errorf("a shard has lost a partition: %v", err)
+		}
+		for length := range len(ashlar.BucketID{}) + 10 {
+			if err := s.refs.ListedExtents(s.ctx, listOf([][]byte{entries[0][:length]}), nothing); !ashlar.Is(err, ashlar.Corrupt) {
+				t.Errorf("an entry of %d bytes: %v", length, err)
+			}
 		}
 	})
 }

@@ -138,7 +138,12 @@ func (r *Finder) rows(ctx context.Context, b *catalog.Bucket, pt metadb.Partitio
 
 // walk reads all rows of the keys that a partition had. It may see some twice.
 func (r *Finder) walk(ctx context.Context, b *catalog.Bucket, number int, fn func(Reference)) error {
-	err := r.rows(ctx, b, b.Partition(number), nil, nil, fn)
+	return r.follow(ctx, b, number, func(b *catalog.Bucket, pt metadb.Partition) error { return r.rows(ctx, b, pt, nil, nil, fn) })
+}
+
+// follow calls read for a partition, and for its successors if that returns storeerr.ErrPartitionMoved.
+func (r *Finder) follow(ctx context.Context, b *catalog.Bucket, number int, read func(*catalog.Bucket, metadb.Partition) error) error {
+	err := read(b, b.Partition(number))
 	if err != storeerr.ErrPartitionMoved {
 		return err
 	}
@@ -147,7 +152,7 @@ func (r *Finder) walk(ctx context.Context, b *catalog.Bucket, number int, fn fun
 		return err
 	}
 	for _, successor := range fresh.Layout.Heirs(b.Layout.Partitions[number]) {
-		if err := r.walk(ctx, fresh, successor, fn); err != nil {
+		if err := r.follow(ctx, fresh, successor, read); err != nil {
 			return err
 		}
 	}
@@ -203,43 +208,53 @@ func (r *Finder) Owners(ctx context.Context, writes map[ashlar.WriteID]bool) (ma
 // A shard that cannot be read does not keep the others from being read. A partition counts for the
 // shards that it has left lately too, so that calls for all shards miss none that moves between them.
 func (r *Finder) Extents(ctx context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	wanted := map[ashlar.ShardID]bool{}
+	wanted, began := map[ashlar.ShardID]bool{}, time.Now()
 	for _, id := range shards {
 		wanted[id] = true
 	}
+	return r.extents(ctx, fn, func(ctx context.Context, visit visitor) error {
+		return r.EachBucket(ctx, func(b *catalog.Bucket) (err error) {
+			for number, p := range b.Layout.Partitions {
+				if err == nil && countsFor(wanted, p, began) {
+					err = visit(b, number)
+				}
+			}
+			return err
+		})
+	})
+}
+
+// visitor is given one partition of a bucket.
+type visitor func(b *catalog.Bucket, number int) error
+
+// extents is Extents for the partitions that each visits.
+func (r *Finder) extents(ctx context.Context, fn func(ashlar.BucketID, string, []ashlar.Extent) error, each func(context.Context, visitor) error) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 	var failure error
-	failed, searched := map[ashlar.ShardID]bool{}, map[ashlar.ShardID]bool{}
-	occupied, began := slotFilter{}, time.Now()
-	err := r.EachBucket(ctx, func(b *catalog.Bucket) error {
-		see := func(ref Reference) {
-			if ctx.Err() != nil {
-				return
-			}
-			if err := fn(b.ID, ref.Key, ref.Extents); err != nil {
-				stop(err)
-			}
+	failed, searched, occupied := map[ashlar.ShardID]bool{}, map[ashlar.ShardID]bool{}, new(slotFilter)
+	err := each(ctx, func(b *catalog.Bucket, number int) (err error) {
+		pt := b.Partition(number)
+		if failed[pt.Shard] {
+			return nil
 		}
-		for _, pt := range b.Partitions() {
-			if !countsFor(wanted, b.Layout.Partitions[pt.Number], began) || failed[pt.Shard] {
-				continue
-			}
-			var err error
-			if pt.GuardID == 0 && !searched[pt.Shard] {
-				searched[pt.Shard], err = true, r.addOccupied(ctx, pt.Shard, occupied)
-			}
-			if err == nil && (pt.GuardID != 0 || occupied.mayHave(pt.Shard, pt.Slot)) {
-				err = r.walk(ctx, b, pt.Number, see)
-			}
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			if err != nil {
-				failed[pt.Shard], failure = true, fmt.Errorf("metadata shard %d cannot be read: %w", pt.Shard, err)
-			}
+		if pt.GuardID == 0 && !searched[pt.Shard] {
+			searched[pt.Shard], err = true, r.addOccupied(ctx, pt.Shard, occupied)
 		}
-		return nil
+		if err == nil && (pt.GuardID != 0 || occupied.mayHave(pt.Shard, pt.Slot)) {
+			err = r.walk(ctx, b, number, func(ref Reference) {
+				if ctx.Err() != nil {
+					return
+				}
+				if err := fn(b.ID, ref.Key, ref.Extents); err != nil {
+					stop(err)
+				}
+			})
+		}
+		if err != nil {
+			failed[pt.Shard], failure = true, fmt.Errorf("metadata shard %d cannot be read: %w", pt.Shard, err)
+		}
+		return context.Cause(ctx)
 	})
 	return cmp.Or(err, failure)
 }
