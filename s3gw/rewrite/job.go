@@ -7,8 +7,8 @@
 // shards under leases, so the work survives any restart.
 //
 // The job walks the object rows of all shards in rounds. It is finished after a round that found
-// nothing to do, which also covers rows that moved behind a cursor in the round before. A version
-// that fails is counted and tried again in the next round.
+// nothing to do, not even in the partitions that moved meanwhile (moved.go). A version that fails is
+// counted and tried again in the next round.
 //
 //	key       value, JSON with a format   where
 //	'w' 'j'   job                         shard 0
@@ -99,8 +99,6 @@ type job struct {
 	// Failed and Error are those of the last complete round.
 	Failed uint64 `json:"failed,omitempty"`
 	Error  string `json:"error,omitempty"`
-	// Layout is the store.LayoutDigest from before the round; 0 in the first.
-	Layout uint64 `json:"layout,omitempty"`
 
 	version uint64 // of the row; 0: there is none
 }
@@ -132,6 +130,8 @@ type round struct {
 	Round  int    `json:"round"`
 	Cursor []byte `json:"cursor,omitempty"`
 	Done   bool   `json:"done,omitempty"`
+	// Start is zero if a gateway of version 4 has had a turn.
+	Start start `json:"start,omitzero"`
 	// Rewrote says that something was rewritten. Failed counts what could not be, Error is the last reason.
 	Rewrote bool   `json:"rewrote,omitempty"`
 	Failed  uint64 `json:"failed,omitempty"`

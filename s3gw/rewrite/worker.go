@@ -141,31 +141,51 @@ func (w *worker) step(ctx context.Context, j *job) bool {
 	if err != nil || slices.ContainsFunc(all, func(p progress) bool { return !p.Done || p.Round != j.Round }) {
 		return false
 	}
-	next, rewrote := *j, false
+	end := func(ctx context.Context, t *jobs.Turn) (err error) { // it may read all buckets, so one gateway does it
+		if mine, err := t.Hold(ctx); !mine {
+			return jobs.Skip(err)
+		}
+		t.Advanced, err = w.endRound(ctx, j, all)
+		return err
+	}
+	ended, _ := w.shardWorker(jobs.Job{Name: "rewrite", Turn: end}).RoundOf(ctx, []int{0})
+	return ended
+}
+
+// endRound begins the next round, or finishes the job. It reports whether it has done either.
+func (w *worker) endRound(ctx context.Context, j *job, all []progress) (bool, error) {
+	if now, err := w.job(ctx); err != nil || now.version != j.version {
+		return false, jobs.Skip(err)
+	}
+	next, again := *j, false
 	next.Failed, next.Error = 0, ""
 	for _, p := range all {
-		next.Failed, next.Error, rewrote = next.Failed+p.Failed, cmp.Or(next.Error, p.Error), rewrote || p.Rewrote
+		next.Failed, next.Error, again = next.Failed+p.Failed, cmp.Or(next.Error, p.Error), again || p.Rewrote
 	}
-	if next.Layout, _, err = store.LayoutDigest(ctx, w.Meta, len(all)); err != nil {
-		return false
+	if !again && next.Failed == 0 {
+		var err error
+		if again, err = w.missed(ctx, j, all); err != nil {
+			return false, err
+		}
 	}
 	switch {
-	case rewrote, next.Layout != j.Layout: // a partition that moved may have passed the walks
+	case again:
 		next.Round, next.Rest = j.Round+1, 0
 	case next.Failed > 0:
 		next.Round, next.Rest = j.Round+1, min(max(2*j.Rest, backoff.Min), backoff.Max)
 	default:
 		next.Finished = time.Now().UTC()
 	}
-	if next.Begin = time.Now().UTC().Add(next.Rest); w.write(ctx, 0, jobKey, j.version, next) != nil {
-		return false
+	next.Begin = time.Now().UTC().Add(next.Rest)
+	if err := w.write(ctx, 0, jobKey, j.version, next); err != nil {
+		return false, jobs.Skip(err)
 	}
 	if next.Failed > 0 {
 		w.log.Warn("rewrite: some versions could not be rewritten, and are tried again", "plan", j.Plan, "versions", next.Failed, "error", next.Error)
 	} else if !next.Finished.IsZero() {
 		w.log.Info("rewrite: finished; earlier backups refer to pieces that are freed, so take a new one", "plan", j.Plan)
 	}
-	return true
+	return true, nil
 }
 
 // walk continues the round in one shard for a turn. It reports whether it made progress, and why the last
@@ -179,8 +199,11 @@ func (w *worker) walk(ctx context.Context, j *job, shard ashlar.ShardID) (advanc
 	if err != nil || p.Done || p.Round != j.Round {
 		return false, jobs.ErrSkipped
 	}
-	ctx, cancel := context.WithCancel(ctx)
 	t := &tracker{w: w, j: j, shard: shard, p: p}
+	if p.Cursor == nil && !t.begin(ctx) {
+		return false, jobs.ErrSkipped
+	}
+	ctx, cancel := context.WithCancel(ctx)
 	var saving sync.WaitGroup
 	saving.Go(func() {
 		for ashlar.Sleep(ctx, saveEvery) == nil && t.save(ctx) {
@@ -194,12 +217,12 @@ func (w *worker) walk(ctx context.Context, j *job, shard ashlar.ShardID) (advanc
 		return w.gate.admit(ctx, to, extents, j.mayProceed)
 	}
 	for deadline := time.Now().Add(turnLength); !p.Done && ctx.Err() == nil && time.Now().Before(deadline); {
-		page, err := w.rewriter.Outdated(ctx, shard, p.Cursor, pageRows)
+		page, err := w.due(ctx, j, shard, p.Cursor)
 		if err != nil {
 			t.change(func(p *progress) { p.Waiting = err.Error() })
 			break
 		}
-		tasks := slices.DeleteFunc(page.List, func(t store.Task) bool { return t.Class.Name != "" && !j.covers(t.Class.Name) })
+		tasks := page.List
 		out := runTasks(ctx, tasks, deadline, admit, t.count)
 		failure = cmp.Or(out.failure, failure)
 		p = t.change(func(p *progress) {
@@ -217,6 +240,13 @@ func (w *worker) walk(ctx context.Context, j *job, shard ashlar.ShardID) (advanc
 	cancel()
 	saving.Wait()
 	return t.save(ctx) && advanced, failure
+}
+
+// due returns what the job has to do in a page of a shard.
+func (w *worker) due(ctx context.Context, j *job, shard ashlar.ShardID, from []byte) (store.Tasks, error) {
+	page, err := w.rewriter.Outdated(ctx, shard, from, pageRows)
+	page.List = slices.DeleteFunc(page.List, func(t store.Task) bool { return t.Class.Name != "" && !j.covers(t.Class.Name) })
+	return page, err
 }
 
 // covers reports whether the class existed when the plan was made.
