@@ -27,10 +27,11 @@ type position struct {
 	Rows, RowsBefore int `json:",omitempty"`
 }
 
+var positionKey = row.LeaseKey("usage position")
+
 func (m *Meter) survey(ctx context.Context, t *job.Turn) error {
-	key, at := row.LeaseKey("usage position"), position{}
-	r, err := m.Get(ctx, 0, key)
-	if err != nil || r != nil && json.Unmarshal(r.Value, &at) == nil && m.Now().Sub(at.Ended).Abs() < surveyRest {
+	var at position
+	if _, err := m.readJSON(ctx, 0, positionKey, &at); err != nil || m.Now().Sub(at.Ended).Abs() < surveyRest {
 		return err
 	}
 	if mine, err := t.Hold(ctx); !mine {
@@ -54,7 +55,7 @@ func (m *Meter) survey(ctx context.Context, t *job.Turn) error {
 		}
 		value, err := json.Marshal(at)
 		if err == nil { // also after a failure, so that the next turn moves on
-			err = m.Commit(ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: key, Value: value}}})
+			err = m.Commit(ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: positionKey, Value: value}}})
 		}
 		if err != nil || last {
 			return cmp.Or(failed, err)

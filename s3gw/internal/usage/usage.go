@@ -6,6 +6,7 @@
 //	'U' 'f' month id(16)                         a gateway's last batch of those was added
 //	'U' 'x'                                      those two kinds can be on any shard: see spread.go
 //	'e' "usage position"                         how far the survey is
+//	'e' "usage mark"                             on each shard: which of its changes are measured (recent.go)
 //
 // All other rows are on shard 0, and the owner is a canonical id. The partitions' counters are the truth
 // about sizes. A gateway copies them for the buckets that it has changed, and a slow survey for all
@@ -124,7 +125,7 @@ func (m *Meter) Run(ctx context.Context) {
 		m.forgetIdle()
 		return cmp.Or(err, recordErr)
 	})
-	job.RunAll(ctx, store, m.quotas, m.ranker, m.worker("usage survey", time.Minute, m.survey))
+	job.RunAll(ctx, store, m.quotas, m.ranker, m.recentWorker(), m.worker("usage survey", time.Minute, m.survey))
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
