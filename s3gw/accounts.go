@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"net/http"
 	"slices"
 	"strconv"
@@ -58,16 +59,42 @@ func configuredInfo(a *iam.Account) *account.Info {
 	return &account.Info{ID: a.ID, Canonical: a.Canonical, Name: a.Name, State: account.Configured}
 }
 
+// accountPageMax bounds a page of the list, in which each account costs two reads.
+const accountPageMax = 1000
+
+// listedTenants returns all tenants, or the page that the request names.
+func (c *call) listedTenants() (_ iter.Seq2[*directory.Tenant, error], paged bool, err error) {
+	text, paged := c.query.Get(account.ParameterLimit)
+	if !paged {
+		if err := c.checkAccountRequest(); err != nil {
+			return nil, false, err
+		}
+		return c.s.tenants.users.Tenants(c.ctx), false, nil
+	}
+	if err := c.checkAccountRequest(account.ParameterLimit, account.ParameterAfter, account.ParameterContains); err != nil {
+		return nil, true, err
+	}
+	limit, err := strconv.Atoi(text)
+	if err != nil || limit < 1 || limit > accountPageMax {
+		return nil, true, invalidArgument(account.ParameterLimit, text, "Want a number from 1 to "+strconv.Itoa(accountPageMax)+".")
+	}
+	return c.s.tenants.users.TenantsByName(c.ctx, c.query.Value(account.ParameterAfter), c.query.Value(account.ParameterContains), limit), true, nil
+}
+
 func listAccounts(c *call) error {
-	if err := c.checkAccountRequest(); err != nil {
+	tenants, paged, err := c.listedTenants()
+	if err != nil {
 		return err
 	}
 	users, meter := c.s.tenants.users, c.s.tenants.meter
 	_ = meter.Flush(c.ctx) // a full cluster still shows what is stored
 	return c.respondWithLines(func(l *lines) error {
-		totals := meter.Totals()
+		total := meter.Totals().Of
+		if paged { // its ids are not in order
+			total = meter.Total
+		}
 		line := func(info *account.Info) (err error) {
-			if info.Bytes, err = totals.Of(c.ctx, info.Canonical); err != nil {
+			if info.Bytes, err = total(c.ctx, info.Canonical); err != nil {
 				return err
 			}
 			return l.Line(account.Line[account.Info]{Item: info})
@@ -77,7 +104,7 @@ func listAccounts(c *call) error {
 				return err
 			}
 		}
-		for t, err := range users.Tenants(c.ctx) {
+		for t, err := range tenants {
 			if err == nil {
 				err = line(tenantInfo(t))
 			}

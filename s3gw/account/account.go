@@ -6,6 +6,9 @@
 //	GET  /?x-ashlar-usage&month=2026-12         a Line of Usage for each bucket, grouped by account
 //	GET  /?x-ashlar-usage=quota                 one Info, without the root key
 //
+// With limit=…, the list has the configured accounts and up to so many tenants, by name. Only then after and
+// contains are allowed.
+//
 // With account=…, the usage is that of one account. Only the operator's account gets another's than its own.
 //
 // Package iam/directory stores tenants, and internal/usage counts.
@@ -45,6 +48,13 @@ const (
 	ParameterTargets = "notify-targets" // separated by commas
 	ParameterOverlap = "overlap"        // a duration such as 1h
 	ParameterMonth   = "month"
+)
+
+// The query parameters of a page of the list.
+const (
+	ParameterLimit    = "limit"
+	ParameterAfter    = "after"    // a name
+	ParameterContains = "contains" // a part of the name, or the id
 )
 
 // MonthLayout formats a month, which begins and ends in UTC.

@@ -67,7 +67,7 @@ type tenantsPage struct {
 
 func (v *visit) tenants() error {
 	p := tenantsPage{Filter: strings.TrimSpace(v.query.Get("name"))}
-	err := readList(v, subresource(account.Subresource), func(t tenant) {
+	err := readList(v, accountsAfter(v.query.Get("after"), p.Filter), func(t tenant) {
 		if t.Name > v.query.Get("after") && (nameContains(t.Name, p.Filter) || t.ID == p.Filter) {
 			p.Rows = insertByName(p.Rows, t, rowsMax+1)
 		}
@@ -79,6 +79,11 @@ func (v *visit) tenants() error {
 		p.Rows, p.Next = p.Rows[:rowsMax], link(accountsPath, "name", p.Filter, "after", p.Rows[rowsMax-1].Name)
 	}
 	return v.page("tenants", "Accounts", p)
+}
+
+// accountsAfter asks for one more tenant than a page shows. The response also has all configured accounts.
+func accountsAfter(name, filter string) s3.Query {
+	return subresource(account.Subresource, account.ParameterLimit, strconv.Itoa(rowsMax+1), account.ParameterAfter, name, account.ParameterContains, filter)
 }
 
 // insertByName adds to a sorted list, of which it keeps the first limit.
@@ -124,7 +129,7 @@ func (v *visit) findTenant(id string) (found tenant, err error) {
 	if v.may(getUsage) {
 		return v.readQuota(id)
 	}
-	err = readList(v, subresource(account.Subresource), func(t tenant) {
+	err = readList(v, accountsAfter("", id), func(t tenant) {
 		if t.ID == id {
 			found = t
 		}

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"ashlar/daemon/meta"
@@ -118,6 +119,42 @@ func (d *Directory) Tenants(ctx context.Context) iter.Seq2[*Tenant, error] {
 			err := decode(r, t)
 			return err == nil && (t.State == Tenant_DELETED || yield(t, nil)), err
 		})
+		if err != nil {
+			yield(nil, err)
+		}
+	}
+}
+
+// TenantsByName yields up to limit tenants whose names follow after. Unless contains is empty, it is a part
+// of their names, in any case, or the id of the only one.
+func (d *Directory) TenantsByName(ctx context.Context, after, contains string, limit int) iter.Seq2[*Tenant, error] {
+	return func(yield func(*Tenant, error) bool) {
+		left, part := limit, strings.ToLower(contains)
+		offer := func(id string) (more bool, err error) {
+			t, err := d.untrackedReader().readTenant(ctx, id)
+			if err != nil || t.State == Tenant_DELETED || t.Name <= after {
+				return err == nil, err
+			}
+			left--
+			return yield(t, nil) && left > 0, nil
+		}
+		more, err := true, error(nil)
+		if account.IsID(contains) {
+			more, err = offer(contains)
+		}
+		if prefix := tenantNameRow(""); more && left == limit {
+			// No name is so long, and a key has a limit.
+			err = d.pages(ctx, prefix, tenantNameRow(after[:min(len(after), 255)]), func(r *meta.Row) (bool, error) {
+				if !strings.Contains(string(r.Key[len(prefix):]), part) {
+					return true, nil
+				}
+				named := &Tenant{}
+				if err := decode(r, named); err != nil {
+					return false, err
+				}
+				return offer(named.Id)
+			})
+		}
 		if err != nil {
 			yield(nil, err)
 		}
