@@ -113,12 +113,23 @@ func (f *Findings) slotEnds(ctx context.Context) (_ map[ashlar.BucketID]map[plac
 }
 
 func readSlotEnds(ctx context.Context, j *journalread.Shard) (map[row.Slot]slotEnd, error) {
+	// Most slots never get a guard, and are not kept. In the checkpoint, the guards precede the other rows that matter.
 	slots := map[row.Slot]slotEnd{}
-	err := replay(ctx, j, func(c rowChange) error {
+	err := j.EachChange(ctx, func(_ int, key, _ []byte) error {
+		if slot, _, ok := row.CutHeader(key); ok && key[0] == row.KindGuard {
+			slots[slot] = slotEnd{}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = replay(ctx, j, func(c rowChange) error {
 		slot, _, ok := row.CutHeader(c.Key)
-		end, written := slots[slot], c.Value != nil
+		end, guarded := slots[slot]
+		written := c.Value != nil
 		switch guard, isGuard := row.GuardOf(c.Key); {
-		case !ok:
+		case !ok, !guarded && c.Key[0] != row.KindGuard:
 			return nil
 		case c.Key[0] == row.KindOpen:
 			end.open = written

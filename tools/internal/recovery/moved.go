@@ -99,7 +99,10 @@ func (f *Findings) findMoved(ctx context.Context, p *repair, save func(rowSource
 	if v.journals, err = f.movedJournals(ctx, p); err != nil {
 		return err
 	}
-	if err := v.replayAll(ctx, v.noteSlot); err != nil || len(v.moving) == 0 {
+	if err := v.replayAll(ctx, v.noteSplit); err != nil || len(v.moving) == 0 {
+		return err
+	}
+	if err := v.replayAll(ctx, v.noteSlot); err != nil {
 		return err
 	}
 	v.endSlots(p)
@@ -136,8 +139,8 @@ func (v *movedVersions) replayAll(ctx context.Context, fn func(rowChange) error)
 	return nil
 }
 
-// noteSlot is the first pass.
-func (v *movedVersions) noteSlot(c rowChange) error {
+// noteSplit is the first pass.
+func (v *movedVersions) noteSplit(c rowChange) error {
 	slot, _, ok := row.CutHeader(c.Key)
 	switch kind, b := c.Key[0], splitBucket(c); {
 	case b != nil:
@@ -149,15 +152,23 @@ func (v *movedVersions) noteSlot(c rowChange) error {
 				v.copiedUnder[bucketGuard{bucket, t.Guard}] = op.LoggedGuard
 			}
 		}
-	case ok && (kind == row.KindGuard || kind == row.KindCounter || kind == row.KindObject):
-		at := place{c.shard, slot}
-		if v.slots[at] == nil {
-			v.slots[at] = newSlotHistory()
-		}
-		if v.slots[at].note(c); kind == row.KindGuard {
-			v.moving[slot.Bucket] = true
-		}
+	case ok && kind == row.KindGuard:
+		v.moving[slot.Bucket] = true
 	}
+	return nil
+}
+
+// noteSlot is the second pass. Most buckets never split, so their slots take no memory.
+func (v *movedVersions) noteSlot(c rowChange) error {
+	slot, _, ok := row.CutHeader(c.Key)
+	if kind := c.Key[0]; !ok || !v.moving[slot.Bucket] || kind != row.KindGuard && kind != row.KindCounter && kind != row.KindObject {
+		return nil
+	}
+	at := place{c.shard, slot}
+	if v.slots[at] == nil {
+		v.slots[at] = newSlotHistory()
+	}
+	v.slots[at].note(c)
 	return nil
 }
 
@@ -170,7 +181,7 @@ func relocation(c rowChange) (bucket ashlar.BucketID, op *row.Relocation) {
 	return bucket, op
 }
 
-// endSlots follows the first pass. It forgets the slots of buckets that have not moved.
+// endSlots follows the second pass.
 func (v *movedVersions) endSlots(p *repair) {
 	later := map[bucketGuard][]uint64{} // the guards that a split may give to a source
 	for at, op := range v.splits {
@@ -179,10 +190,6 @@ func (v *movedVersions) endSlots(p *repair) {
 		}
 	}
 	for at, h := range v.slots {
-		if !v.moving[at.Slot.Bucket] {
-			delete(v.slots, at)
-			continue
-		}
 		h.reach(math.MaxInt, v.journals[at.Shard].gaps)
 		for i := 0; i < len(h.whole); i++ { // a source stays whole, whenever it gets these guards
 			h.whole = append(h.whole, later[bucketGuard{at.Slot.Bucket, h.whole[i]}]...)
