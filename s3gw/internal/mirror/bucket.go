@@ -219,12 +219,14 @@ func (m *Mirror) create(ctx context.Context, pass gate.Pass, name string, want *
 		return err
 	}
 	// Two records must never share an id, and so their partitions.
-	keptAs, err := catalog.Renamed(ctx, s.DB.Get, id)
+	sameName := meta.Cond{Key: catalog.RenamedKey(id), Kind: meta.CondAbsent}
+	keptAs, err := s.DB.Get(ctx, metadb.DirectoryShard, sameName.Key)
 	if err != nil {
 		return err
 	}
-	if keptAs != "" {
-		if kept, err := m.active(ctx, keptAs); err != nil {
+	if keptAs != nil {
+		sameName.Kind, sameName.Version = meta.CondVersion, keptAs.Version
+		if kept, err := m.active(ctx, string(keptAs.Value)); err != nil {
 			return err
 		} else if kept != nil && kept.ID == id {
 			return m.rename(ctx, pass, kept, name, want.Settings)
@@ -259,8 +261,8 @@ func (m *Mirror) create(ctx context.Context, pass gate.Pass, name string, want *
 	if err != nil {
 		return err
 	}
-	txn := &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondAbsent}}, Puts: []meta.Put{{Key: key, Value: value}}}
-	if keptAs != "" { // a host may still know the id under that name, and would take the bucket for gone
+	txn := &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondAbsent}, sameName}, Puts: []meta.Put{{Key: key, Value: value}}}
+	if keptAs != nil { // a host may still know the id under that name, and would take the bucket for gone
 		txn.Puts = append(txn.Puts, meta.Put{Key: catalog.RenamedKey(id), Value: []byte(name)})
 	}
 	s.Catalog.Index.Update(txn, key, nil, catalog.TermsOf(b.Row))
