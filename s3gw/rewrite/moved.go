@@ -5,11 +5,14 @@ package rewrite
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"ashlar"
+	jobs "ashlar/s3gw/internal/job"
 	"ashlar/s3gw/internal/references"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
@@ -35,8 +38,30 @@ func (t *tracker) begin(ctx context.Context) bool {
 
 var errMissed = errors.New("a version has passed the walks")
 
-// missed reports whether a partition that has moved during the round has something to rewrite.
+// missed reports whether a partition that has moved during the round has something to rewrite. Meanwhile the
+// progress of shard 0 shows that a gateway is at work, and then why it has failed.
 func (w *worker) missed(ctx context.Context, j *job, all []progress) (bool, error) {
+	p, err := w.progress(ctx, j, 0)
+	if err != nil || !p.Done {
+		return false, cmp.Or(err, jobs.ErrSkipped)
+	}
+	t := &tracker{w: w, j: j, p: p}
+	searching, stop := context.WithCancel(ctx)
+	var saving sync.WaitGroup
+	saving.Go(func() {
+		for ashlar.Sleep(searching, saveEvery) == nil && t.save(ctx) {
+		}
+	})
+	found, err := w.searchArrivals(ctx, j, all)
+	stop()
+	if saving.Wait(); err != nil && ctx.Err() == nil {
+		t.change(func(p *progress) { p.Waiting = err.Error() })
+		t.save(ctx)
+	}
+	return found, err
+}
+
+func (w *worker) searchArrivals(ctx context.Context, j *job, all []progress) (bool, error) {
 	generation, began := w.Maps().Generation, make([]uint64, len(all))
 	for shard, p := range all {
 		if p.Start.Generation == generation {

@@ -3,6 +3,7 @@ package rewrite
 import (
 	"bytes"
 	"context"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -148,6 +149,29 @@ func TestPartitionsThatMovedBeforeARoundAreReadOnce(t *testing.T) {
 		r.gateway()
 		if report := r.after(time.Minute); report.State != Finished {
 			t.Errorf("%+v", report)
+		}
+	})
+}
+
+func TestTheReportShowsTheEndOfARound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var slow atomic.Bool
+		r := newMovingRig(t, func(_ ashlar.ShardID, req meta.ScanRequest) {
+			if req.Start[0] == row.KindBucket && slow.Load() {
+				time.Sleep(2 * silentAfter) // which also exceeds the deadline of the scan
+			}
+		})
+		r.start(wide)
+		slow.Store(true)
+		r.gateway()
+		if report := r.after(3 * silentAfter / 2); report.State != Running || report.Waiting != "" {
+			t.Errorf("during the search: %+v", report)
+		}
+		if report := r.after(silentAfter); !strings.Contains(report.Waiting, "list of buckets") {
+			t.Errorf("after its failure: %+v", report)
+		}
+		if slow.Store(false); r.after(3*silentAfter).State != Finished {
+			t.Error("the job does not end")
 		}
 	})
 }
