@@ -18,7 +18,7 @@ const (
 )
 
 // errCompressionLevel is Unavailable, because a new cluster has its level only after some seconds.
-var errCompressionLevel = ashlar.E("store", "", ashlar.Unavailable, errors.New("compression needs feature level 5, because older releases cannot read compressed objects: " +
+var errCompressionLevel = ashlar.E("store", "", ashlar.Unavailable, errors.New("compression needs feature level 5, because older releases cannot read compressed objects: "+
 	"complete the upgrade, and start what is offline; `ashlar status` names those services"))
 
 // Compresses reports whether new content of a bucket with these settings is compressed.
