@@ -427,18 +427,16 @@ func (m *Member) serve() {
 }
 
 // guard ends the member if its engine ends by itself, says when it is ready,
-// notices when the leader is away, and stops the engine's clock while nothing needs it.
+// and notices when the leader is away.
 func (m *Member) guard() {
 	ready := m.etcd.Server.ReadyNotify()
 	held := m.maps.held()
-	clock := clockOf(m.etcd.Server)
 	look := time.NewTicker(awayEvery)
 	defer look.Stop()
 	for {
 		select {
 		case now := <-look.C:
 			look.Reset(ashlar.PollPause(m.ctx, awayEvery))
-			clock.run(!m.leadsAlone())
 			m.away.look(now, m.etcd.Server.Leader() != 0)
 		case <-m.ctx.Done():
 			return
