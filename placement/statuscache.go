@@ -37,6 +37,7 @@ func isLarge(m *topology.Map) bool {
 type verdict struct {
 	sync.Mutex // held while the next is computed
 	until      time.Time
+	walked     *health.WalkedMap
 	last       atomic.Pointer[judged]
 	next       singleflight.Group
 }
@@ -57,7 +58,10 @@ func (s *scheduler) judge() (*judged, error) {
 		return s.verdict.last.Load(), nil
 	}
 	j := &judged{view: s.viewAt(now)}
-	j.status = s.m.worded(health.Judge(j.m, j.facts))
+	if !s.verdict.walked.Of(j.m) {
+		s.verdict.walked = health.WalkMap(j.m)
+	}
+	j.status = s.m.worded(s.verdict.walked.Judge(j.facts))
 	var err error
 	if j.reply, err = encodeStatus(j.status); err != nil {
 		return nil, err

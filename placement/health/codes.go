@@ -8,7 +8,6 @@ import (
 	"unicode"
 
 	"ashlar"
-	"ashlar/placement/layout"
 	"ashlar/placement/topology"
 )
 
@@ -154,8 +153,8 @@ const fullPercent = 95
 const perCodeMax = 8
 
 // raise lists every code that holds, gravest first.
-func raise(m *topology.Map, f Facts, t *seats, st *Status, shared []machine) []Code {
-	r := &raiser{m: m, f: f, st: st, seats: t, out: []Code{}}
+func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared []machine) []Code {
+	r := &raiser{m: walked.m, walked: walked, f: f, st: st, seats: t, out: []Code{}}
 	r.tooOld() // the cause of what follows
 	r.service()
 	r.keyrings()
@@ -200,6 +199,8 @@ type raiser struct {
 	seats *seats
 	out   []Code
 	old   []Service // those that SERVICE_TOO_OLD names
+
+	walked *WalkedMap
 }
 
 func (r *raiser) add(code, subject, next, summary string, args ...any) {
@@ -388,7 +389,7 @@ func (r *raiser) tables() {
 			"PUTs to %d of %s get 503: %v needs %d durable pieces, %v needs %d.", n, plural(len(r.m.Groups), "group"),
 			table.Large, table.Large.Quorum(), table.Small, table.Small.Quorum())
 	}
-	if broken := layout.Check(r.m); len(broken) > 0 {
+	if broken := r.walked.violations(); len(broken) > 0 {
 		r.add(LayoutBroken, "", "ashlar plan, when no data is moving; if it has nothing to move, add hosts or zones",
 			"%s of the placement rules, the first: %v.", plural(len(broken), "violation"), broken[0])
 	}

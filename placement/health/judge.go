@@ -7,7 +7,11 @@ import (
 )
 
 // Judge computes the status. It keeps neither m nor f.
-func Judge(m *topology.Map, f Facts) Status {
+func Judge(m *topology.Map, f Facts) Status { return WalkMap(m).Judge(f) }
+
+// Judge computes the status of the map. It does not keep f.
+func (walked *WalkedMap) Judge(f Facts) Status {
+	m := walked.m
 	st := Status{
 		Cluster: m.Name, Epoch: m.Epoch, Formed: m.Formed(), Code: m.Settings.Large.String(),
 		Groups: len(m.Groups), Shards: len(m.Shards), RepairPieces: f.RepairPieces, HostsChecking: f.Unchecked,
@@ -29,7 +33,7 @@ func Judge(m *topology.Map, f Facts) Status {
 		st.Verdict = Unavailable
 		st.promiseNothing()
 	} else {
-		c := count(m, f)
+		c := walked.groups().withShards(m, f)
 		if f.RepairSurvives != nil {
 			c.reads = c.reads.Worst(*f.RepairSurvives)
 			c.atRisk = c.atRisk || f.RepairSurvives.Disks <= 0
@@ -48,7 +52,7 @@ func Judge(m *topology.Map, f Facts) Status {
 		st.Verdict = Unavailable
 		st.promiseNothing()
 	}
-	st.Codes = raise(m, f, t, &st, shared)
+	st.Codes = raise(walked, f, t, &st, shared)
 	st.followCodes()
 	if !f.Heard {
 		return st.WithoutQuorum()

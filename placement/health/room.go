@@ -204,7 +204,7 @@ func (r *rooms) leastTaken(perDisk []float64) float64 {
 // few disks; not ok: it has too few as it is.
 func (r *rooms) takes(g *topology.Group, perDisk []float64) (bytes float64, ok bool) {
 	code := r.m.Settings.Large
-	var left []float64
+	left := make([]float64, 0, 32) // on the stack, for all but the widest codes
 	for _, n := range g.Disks[:min(code.Pieces(), len(g.Disks))] {
 		if r.m.Live(n) {
 			left = append(left, perDisk[n])

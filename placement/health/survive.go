@@ -24,7 +24,9 @@ type census struct {
 }
 
 // count walks the group table and the shards of a formed map.
-func count(m *topology.Map, f Facts) census {
+func count(m *topology.Map, f Facts) census { return countGroups(m).withShards(m, f) }
+
+func countGroups(m *topology.Map) census {
 	all := int(^uint(0) >> 1)
 	c := census{reads: Survival{all, all, all}, writes: Survival{all, all, all}, byLosses: map[int]int{}}
 	for t := range m.TableCount() {
@@ -35,6 +37,12 @@ func count(m *topology.Map, f Facts) census {
 		c.tables, c.reads = append(c.tables, c.reads), Survival{all, all, all}
 		c.puts(m, []ashlar.Code{view.Settings.Large, view.Settings.Small})
 	}
+	return c
+}
+
+// withShards returns a copy that also counts the shards.
+func (c census) withShards(m *topology.Map, f Facts) census {
+	c.byLosses, c.tables = maps.Clone(c.byLosses), slices.Clone(c.tables)
 	wanted := replicasWanted(m)
 	for i := range m.Shards {
 		c.shard(m, standingOf(m, f, i))
