@@ -47,13 +47,16 @@ type RaftBatch struct {
 	Bulk bool
 }
 
-// RaftMessage is one message between two replicas of a shard: of raft, or
-// about the first start of a replica. Exactly one of Raft and Birth is set.
+// RaftMessage is one message between two replicas of a shard: of raft, about the first
+// start of a replica, or of a shard without writes. Exactly one of Raft, Birth and Quiet is set.
 type RaftMessage struct {
 	Shard    ashlar.ShardID
 	From, To ashlar.ReplicaID
 	Raft     *raftpb.Message
 	Birth    *Birth
+	// Quiet is the sender's term and commit index. It stands for a heartbeat or its response.
+	// Version 4 and older drop such a message.
+	Quiet *Position
 	// Durable is how far the life of the sender is on its disk. It rides on
 	// messages of raft.
 	Durable Position

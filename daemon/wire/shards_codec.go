@@ -184,6 +184,9 @@ func batchToPB(b *RaftBatch) (*shardspb.RaftBatch, error) {
 			}
 			pm.Raft, pm.Durable = raw, positionToPB(msg.Durable)
 		}
+		if msg.Quiet != nil {
+			pm.Quiet = positionToPB(*msg.Quiet)
+		}
 		if msg.Birth != nil {
 			pm.Birth = &shardspb.Birth{
 				Reply: msg.Birth.Reply, Born: msg.Birth.Born, Heard: msg.Birth.Heard, Behind: msg.Birth.Behind,
@@ -213,6 +216,8 @@ func batchFromPB(m *shardspb.RaftBatch) (*RaftBatch, error) {
 			for _, v := range pm.Birth.Voters {
 				msg.Birth.Voters = append(msg.Birth.Voters, ashlar.ReplicaID(v))
 			}
+		} else if pm.Quiet != nil {
+			msg.Quiet = new(positionFromPB(pm.Quiet))
 		} else {
 			msg.Raft, msg.Durable = new(raftpb.Message), positionFromPB(pm.Durable)
 			if err := proto.Unmarshal(pm.Raft, msg.Raft); err != nil {

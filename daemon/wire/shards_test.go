@@ -130,13 +130,14 @@ func TestShardsDeliverAndSnapshotOverGRPC(t *testing.T) {
 		{Shard: 1, From: 1, To: 2, Raft: message},
 		{Shard: 2, From: 3, To: 4, Birth: &wire.Birth{Reply: true, Born: true, Heard: true, Voters: []ashlar.ReplicaID{3, 4}}},
 		{Shard: 2, From: 3, To: 4, Birth: &wire.Birth{}},
+		{Shard: 3, From: 5, To: 6, Quiet: &wire.Position{Term: 7, Index: 8}},
 	}}
 	ctx := within(t, 20*time.Second)
 	if err := conn.Deliver(ctx, sent); err != nil {
 		t.Fatal(err)
 	}
 	got := <-shards.batches
-	if got.From != 4 || len(got.Messages) != 3 || !proto.Equal(got.Messages[0].Raft, message) {
+	if got.From != 4 || len(got.Messages) != 4 || !proto.Equal(got.Messages[0].Raft, message) {
 		t.Fatalf("raft message arrives as %v", got.Messages[0].Raft.GetType())
 	}
 	birth := got.Messages[1].Birth
@@ -145,6 +146,9 @@ func TestShardsDeliverAndSnapshotOverGRPC(t *testing.T) {
 	}
 	if got.Messages[2].Birth == nil || got.Messages[2].Birth.Reply {
 		t.Fatalf("question arrives as %+v", got.Messages[2])
+	}
+	if m := got.Messages[3]; m.Quiet == nil || *m.Quiet != (wire.Position{Term: 7, Index: 8}) || m.Raft != nil {
+		t.Fatalf("a quiet shard arrives as %+v", m)
 	}
 	chunk := &wire.SnapshotChunk{Shard: 1, From: 2, To: 3, ID: 4, Seq: 5, Rows: []byte("rows"), Last: message}
 	if err := conn.InstallSnapshot(ctx, chunk); err != nil {

@@ -90,6 +90,8 @@ func (c *core) receive(r *replica, m *wire.RaftMessage) {
 			rc.birth[m.From] = m.Birth
 			c.tryBirth(r)
 		}
+	case m.Quiet != nil && rc.node != nil:
+		c.hearQuiet(r, m.From, *m.Quiet)
 	case m.Raft == nil || rc.node == nil:
 	case m.Raft.GetFrom() != uint64(m.From) || m.Raft.GetTo() != uint64(r.id) || rc.peers[m.From] == 0:
 	case m.Raft.GetType() == raftpb.MsgSnap: // comes by InstallSnapshot, with its rows

@@ -56,6 +56,8 @@ type cluster struct {
 	// sieve, with cutLinks, is asked about each message of raft: what it returns arrives
 	// instead, nil is lost. It may not change the message.
 	sieve func(from, to ashlar.HostID, m *raftpb.Message) *raftpb.Message
+	// filter, with cutLinks, is asked before it about every message, and reports whether that arrives.
+	filter func(from, to ashlar.HostID, m *wire.RaftMessage) bool
 }
 
 // node is one host: what survives a kill, and what runs.
@@ -76,7 +78,7 @@ func newCluster(t testing.TB, hosts, shards, replicas int, inMemory bool) *clust
 		conns: map[string]wire.ShardsConn{},
 		hosts: map[ashlar.HostID]*node{}, cut: map[[2]ashlar.HostID]bool{},
 	}
-	c.tm = &topology.Map{Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, shards)}
+	c.tm = &topology.Map{Epoch: 1, Level: topology.Level5, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, shards)}
 	for i := range hosts {
 		id := ashlar.HostID(i + 1)
 		c.tm.Hosts = append(c.tm.Hosts, topology.Host{ID: id, Name: fmt.Sprint("h", id)})
@@ -143,12 +145,15 @@ func (f faultyShards) Deliver(ctx context.Context, b *wire.RaftBatch) error {
 		return err
 	}
 	f.c.mu.Lock()
-	sieve := f.c.sieve
+	sieve, filter := f.c.sieve, f.c.filter
 	f.c.mu.Unlock()
-	if sieve != nil {
+	if sieve != nil || filter != nil {
 		left := wire.RaftBatch{From: b.From}
 		for _, m := range b.Messages {
-			if m.Raft != nil {
+			if filter != nil && !filter(f.from, f.to, &m) || sieve != nil && m.Quiet != nil { // a beat would get past the sieve
+				continue
+			}
+			if m.Raft != nil && sieve != nil {
 				if m.Raft = sieve(f.from, f.to, m.Raft); m.Raft == nil {
 					continue
 				}

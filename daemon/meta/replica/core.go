@@ -73,6 +73,8 @@ type core struct {
 	logs     []logTask
 	applies  []applyTask
 	seq      uint64
+	// ticks times what all replicas do together, so that their messages share a batch.
+	ticks int
 	// quiescent: no replica needed ticks after the last one. asleep: and the ticker is slow. See quiesce.go.
 	quiescent, asleep bool
 }
@@ -228,6 +230,7 @@ func (c *core) step(r *replica, m *raftpb.Message) {
 		return
 	}
 	c.mark(r)
+	r.core.noteHeartbeat(m)
 	// The errors say that a message was of no use (from a stranger, a proposal
 	// without a leader): raft has no more to say about it, nor have we.
 	_ = r.core.node.Step(m)
@@ -380,7 +383,7 @@ func (c *core) noteRole(r *replica) {
 		c.failCalls(r)
 	}
 	if st.Lead != rc.lead || st.GetTerm() != rc.term {
-		rc.leadTicks = 0
+		rc.leadTicks, rc.quietLeader, rc.quietFollower = 0, quietLeader{}, quietFollower{}
 	}
 	if st.Lead != 0 {
 		rc.lonely = 0

@@ -114,7 +114,8 @@
 // timeout, which turns its callers away as Unavailable. The first replica of
 // the map's list is preferred: it offers itself early, and other leaders hand
 // over to it once it keeps up. A clean stop hands leadership over first.
-// A host whose replicas have no peers hardly ticks (quiesce.go).
+// A host whose replicas have no peers hardly ticks (quiesce.go). Shards without
+// writes share one beat between two hosts (quietgroup.go).
 //
 // # Catching up
 //

@@ -1,26 +1,43 @@
 package replica
 
 import (
+	"fmt"
+	"syscall"
 	"testing"
 	"time"
 
 	"ashlar"
+	"ashlar/placement/topology"
 )
 
-// BenchmarkIdle reports what a cluster costs that does nothing: 6 hosts, 64
-// shards of 3 replicas.
+// BenchmarkIdle reports what a cluster costs that does nothing: 3 hosts that talk over sockets, with
+// shards of 3 replicas. At level 4 those keep their heartbeats.
 func BenchmarkIdle(b *testing.B) {
-	c := newCluster(b, 6, 64, 3, false)
-	c.tick = defaultTick
-	begin := time.Now()
-	c.startAll()
-	for s := range 64 {
-		c.leaderOf(ashlar.ShardID(s))
+	const seconds = 10
+	switches := func() int64 {
+		var usage syscall.Rusage
+		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+			b.Fatal(err)
+		}
+		return int64(usage.Nvcsw)
 	}
-	b.ReportMetric(time.Since(begin).Seconds(), "s-to-start")
-	before := cpu()
-	b.ResetTimer()
-	time.Sleep(3 * time.Second)
-	b.StopTimer()
-	b.ReportMetric(float64((cpu()-before).Milliseconds())/3, "cpu-ms/s")
+	for _, shards := range []int{16, 64} {
+		for _, level := range []topology.Level{topology.Level4, topology.Level5} {
+			b.Run(fmt.Sprint(shards, " shards, level ", level), func(b *testing.B) {
+				c := newCluster(b, 3, shards, 3, false)
+				c.tick, c.overGRPC, c.tm.Level = defaultTick, true, level
+				begin := time.Now()
+				c.startAll()
+				for s := range shards {
+					c.leaderOf(ashlar.ShardID(s))
+				}
+				b.ReportMetric(time.Since(begin).Seconds(), "s-to-start")
+				time.Sleep(2 * preferTicks * c.tick)
+				cpuBefore, switchesBefore := cpu(), switches()
+				time.Sleep(seconds * time.Second)
+				b.ReportMetric(float64((cpu()-cpuBefore).Milliseconds())/seconds, "cpu-ms/s")
+				b.ReportMetric(float64(switches()-switchesBefore)/seconds, "wake-ups/s")
+			})
+		}
+	}
 }

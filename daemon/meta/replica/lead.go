@@ -32,6 +32,7 @@ const (
 )
 
 func (c *core) tickAll() {
+	c.ticks++
 	for _, r := range c.replicas {
 		c.guard(r, func() { c.tick(r) })
 	}
@@ -48,9 +49,9 @@ func (c *core) tick(r *replica) {
 	}
 	r.outdated.Store(rc.outdated())
 	c.survive(r)
-	rc.node.Tick()
+	c.tickRaft(r)
 	c.mark(r)
-	rc.follow.due = rc.follow.due || c.quiescent || c.h.unconfirmed(r) || (uint64(rc.ticks)+uint64(r.id))%followTicks == 0
+	rc.follow.due = rc.follow.due || c.quiescent || c.h.unconfirmed(r) || c.ticks%followTicks == 0
 	preferred := len(rc.voters) > 0 && rc.voters[0].ID == r.id
 	switch {
 	case rc.lead == 0:

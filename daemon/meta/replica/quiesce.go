@@ -3,7 +3,7 @@ package replica
 // Ticks drive heartbeats, elections and changes of the replicas. A leader that is its shard's only member
 // needs none of that, and its reads and writes complete without a tick. So a host that has no other
 // replicas sleeps: it ticks rarely, and each such tick saves marks, drops pins and renews the age of the
-// state. A replica with peers never sleeps, because its ticks are how a failure is noticed.
+// state. A host with other replicas keeps its ticks, which notice failures; see quietgroup.go.
 
 import (
 	"context"

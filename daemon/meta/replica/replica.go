@@ -100,6 +100,9 @@ type replicaCore struct {
 	follow    follow
 	learn     learning
 
+	quietLeader   quietLeader
+	quietFollower quietFollower
+
 	peersSeen // see marks.go
 	// compared has the peers whose log was compared with this one; see forked.go.
 	compared map[ashlar.ReplicaID]comparison

@@ -253,6 +253,7 @@ func (h *steppedHost) r() *replica { return (*h.shards.Load())[0] }
 
 func (h *steppedHost) tick(n int) {
 	for range n {
+		h.core.ticks++
 		for _, r := range h.core.replicas {
 			h.core.tick(r)
 		}

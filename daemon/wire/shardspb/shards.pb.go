@@ -886,6 +886,7 @@ type RaftMessage struct {
 	Birth         *Birth                 `protobuf:"bytes,5,opt,name=birth,proto3" json:"birth,omitempty"`
 	Durable       *Position              `protobuf:"bytes,6,opt,name=durable,proto3" json:"durable,omitempty"`
 	Mark          []byte                 `protobuf:"bytes,7,opt,name=mark,proto3" json:"mark,omitempty"` // journal.Mark
+	Quiet         *Position              `protobuf:"bytes,8,opt,name=quiet,proto3" json:"quiet,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -965,6 +966,13 @@ func (x *RaftMessage) GetDurable() *Position {
 func (x *RaftMessage) GetMark() []byte {
 	if x != nil {
 		return x.Mark
+	}
+	return nil
+}
+
+func (x *RaftMessage) GetQuiet() *Position {
+	if x != nil {
+		return x.Quiet
 	}
 	return nil
 }
@@ -1919,7 +1927,7 @@ const file_shards_proto_rawDesc = "" +
 	"\x04seen\x18\x02 \x01(\x04R\x04seen\"^\n" +
 	"\tRaftBatch\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\rR\x04from\x12=\n" +
-	"\bmessages\x18\x02 \x03(\v2!.ashlar.daemon.shards.RaftMessageR\bmessages\"\xdc\x01\n" +
+	"\bmessages\x18\x02 \x03(\v2!.ashlar.daemon.shards.RaftMessageR\bmessages\"\x92\x02\n" +
 	"\vRaftMessage\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x0e\n" +
@@ -1927,7 +1935,8 @@ const file_shards_proto_rawDesc = "" +
 	"\x04raft\x18\x04 \x01(\fR\x04raft\x121\n" +
 	"\x05birth\x18\x05 \x01(\v2\x1b.ashlar.daemon.shards.BirthR\x05birth\x128\n" +
 	"\adurable\x18\x06 \x01(\v2\x1e.ashlar.daemon.shards.PositionR\adurable\x12\x12\n" +
-	"\x04mark\x18\a \x01(\fR\x04mark\"\xd1\x01\n" +
+	"\x04mark\x18\a \x01(\fR\x04mark\x124\n" +
+	"\x05quiet\x18\b \x01(\v2\x1e.ashlar.daemon.shards.PositionR\x05quiet\"\xd1\x01\n" +
 	"\x05Birth\x12\x14\n" +
 	"\x05reply\x18\x01 \x01(\bR\x05reply\x12\x12\n" +
 	"\x04born\x18\x02 \x01(\bR\x04born\x12\x14\n" +
@@ -2035,29 +2044,30 @@ var file_shards_proto_depIdxs = []int32{
 	12, // 18: ashlar.daemon.shards.RaftBatch.messages:type_name -> ashlar.daemon.shards.RaftMessage
 	13, // 19: ashlar.daemon.shards.RaftMessage.birth:type_name -> ashlar.daemon.shards.Birth
 	14, // 20: ashlar.daemon.shards.RaftMessage.durable:type_name -> ashlar.daemon.shards.Position
-	14, // 21: ashlar.daemon.shards.Birth.position:type_name -> ashlar.daemon.shards.Position
-	1,  // 22: ashlar.daemon.shards.BackupReply.failure:type_name -> ashlar.daemon.shards.Failure
-	0,  // 23: ashlar.daemon.shards.BackupReply.rows:type_name -> ashlar.daemon.shards.Row
-	1,  // 24: ashlar.daemon.shards.InstallSnapshotReply.failure:type_name -> ashlar.daemon.shards.Failure
-	0,  // 25: ashlar.daemon.shards.Failure.Condition.row:type_name -> ashlar.daemon.shards.Row
-	24, // 26: ashlar.daemon.shards.CommitRequest.Cond.sums:type_name -> ashlar.daemon.shards.CommitRequest.Sum
-	2,  // 27: ashlar.daemon.shards.Shards.Get:input_type -> ashlar.daemon.shards.GetRequest
-	7,  // 28: ashlar.daemon.shards.Shards.Scan:input_type -> ashlar.daemon.shards.ScanRequest
-	9,  // 29: ashlar.daemon.shards.Shards.Commit:input_type -> ashlar.daemon.shards.CommitRequest
-	11, // 30: ashlar.daemon.shards.Shards.Deliver:input_type -> ashlar.daemon.shards.RaftBatch
-	16, // 31: ashlar.daemon.shards.Shards.InstallSnapshot:input_type -> ashlar.daemon.shards.SnapshotChunk
-	17, // 32: ashlar.daemon.shards.Shards.Backup:input_type -> ashlar.daemon.shards.BackupRequest
-	6,  // 33: ashlar.daemon.shards.Shards.Get:output_type -> ashlar.daemon.shards.GetReply
-	8,  // 34: ashlar.daemon.shards.Shards.Scan:output_type -> ashlar.daemon.shards.ScanReply
-	10, // 35: ashlar.daemon.shards.Shards.Commit:output_type -> ashlar.daemon.shards.CommitReply
-	15, // 36: ashlar.daemon.shards.Shards.Deliver:output_type -> ashlar.daemon.shards.DeliverReply
-	19, // 37: ashlar.daemon.shards.Shards.InstallSnapshot:output_type -> ashlar.daemon.shards.InstallSnapshotReply
-	18, // 38: ashlar.daemon.shards.Shards.Backup:output_type -> ashlar.daemon.shards.BackupReply
-	33, // [33:39] is the sub-list for method output_type
-	27, // [27:33] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	14, // 21: ashlar.daemon.shards.RaftMessage.quiet:type_name -> ashlar.daemon.shards.Position
+	14, // 22: ashlar.daemon.shards.Birth.position:type_name -> ashlar.daemon.shards.Position
+	1,  // 23: ashlar.daemon.shards.BackupReply.failure:type_name -> ashlar.daemon.shards.Failure
+	0,  // 24: ashlar.daemon.shards.BackupReply.rows:type_name -> ashlar.daemon.shards.Row
+	1,  // 25: ashlar.daemon.shards.InstallSnapshotReply.failure:type_name -> ashlar.daemon.shards.Failure
+	0,  // 26: ashlar.daemon.shards.Failure.Condition.row:type_name -> ashlar.daemon.shards.Row
+	24, // 27: ashlar.daemon.shards.CommitRequest.Cond.sums:type_name -> ashlar.daemon.shards.CommitRequest.Sum
+	2,  // 28: ashlar.daemon.shards.Shards.Get:input_type -> ashlar.daemon.shards.GetRequest
+	7,  // 29: ashlar.daemon.shards.Shards.Scan:input_type -> ashlar.daemon.shards.ScanRequest
+	9,  // 30: ashlar.daemon.shards.Shards.Commit:input_type -> ashlar.daemon.shards.CommitRequest
+	11, // 31: ashlar.daemon.shards.Shards.Deliver:input_type -> ashlar.daemon.shards.RaftBatch
+	16, // 32: ashlar.daemon.shards.Shards.InstallSnapshot:input_type -> ashlar.daemon.shards.SnapshotChunk
+	17, // 33: ashlar.daemon.shards.Shards.Backup:input_type -> ashlar.daemon.shards.BackupRequest
+	6,  // 34: ashlar.daemon.shards.Shards.Get:output_type -> ashlar.daemon.shards.GetReply
+	8,  // 35: ashlar.daemon.shards.Shards.Scan:output_type -> ashlar.daemon.shards.ScanReply
+	10, // 36: ashlar.daemon.shards.Shards.Commit:output_type -> ashlar.daemon.shards.CommitReply
+	15, // 37: ashlar.daemon.shards.Shards.Deliver:output_type -> ashlar.daemon.shards.DeliverReply
+	19, // 38: ashlar.daemon.shards.Shards.InstallSnapshot:output_type -> ashlar.daemon.shards.InstallSnapshotReply
+	18, // 39: ashlar.daemon.shards.Shards.Backup:output_type -> ashlar.daemon.shards.BackupReply
+	34, // [34:40] is the sub-list for method output_type
+	28, // [28:34] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_shards_proto_init() }
