@@ -26,6 +26,8 @@ const (
 	StoresCompression
 	// StoresSpreadUsage: the request counts of usage reports can be on any shard.
 	StoresSpreadUsage
+	// StoresMerges: an empty partition of a bucket has merged into another.
+	StoresMerges
 )
 
 // storedFormats says who must understand each format. Gateways must understand all.
@@ -44,6 +46,7 @@ var storedFormats = []struct {
 	{StoresSitePair, "a pair of sites", Level5, true},
 	{StoresCompression, "buckets with compression", Level5, true},
 	{StoresSpreadUsage, "usage counts on several shards", Level5, false},
+	{StoresMerges, "partitions that have merged", Level5, true},
 }
 
 // String names the formats for people.

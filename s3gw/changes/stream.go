@@ -88,7 +88,7 @@ func Stream(ctx context.Context, feed *store.Feed, req Request, out Output) erro
 	return nil
 }
 
-// following repeats fn for as long as partitions split or move under it.
+// following repeats fn for as long as partitions split, move or merge under it.
 func (s *stream) following(ctx context.Context, fn func() error) error {
 	for {
 		err := fn()
@@ -191,7 +191,8 @@ func (s *stream) changes(ctx context.Context, goal store.Position) (moved bool, 
 	for again := time.Now().Add(time.Second); ; moved = true {
 		next := -1
 		for slot := range queues {
-			if goal != nil && s.at[slot].Seq >= goal[slot].Seq {
+			// A cursor has no epoch if a merge has overtaken its position.
+			if goal != nil && s.at[slot].Epoch != 0 && goal[slot].Epoch != 0 && s.at[slot].Seq >= goal[slot].Seq {
 				continue
 			}
 			if len(queues[slot]) == 0 && !dry[slot] {

@@ -7,7 +7,6 @@ import (
 	"crypto/md5"
 	"errors"
 	"slices"
-	"time"
 
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/catalog"
@@ -22,7 +21,7 @@ import (
 
 const (
 	// doneKeep is how long it is remembered how an upload ended.
-	doneKeep = 24 * time.Hour
+	doneKeep = row.DoneKeep
 	// One in tidyEvery uploads that end looks for up to tidyRows memories that
 	// are older than doneKeep.
 	tidyEvery = 8

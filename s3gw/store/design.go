@@ -23,6 +23,8 @@ package store
 //     stays valid in both.
 //   - A bucket begins with four hash shares, so that ascending keys go to four shards. Growth divides only the key
 //     ranges, so a page of a listing costs the same in any bucket.
+//   - Only empty ranges merge. Two feeds with changes cannot become one in which the cursors of both stay valid,
+//     and a merge that adds no rows cannot make a split due.
 //
 // # Lifecycle
 //

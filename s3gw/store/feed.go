@@ -73,13 +73,18 @@ func (f *Feed) Reopen(ctx context.Context) (*Feed, error) {
 	return &Feed{f.s, next.Bucket}, nil
 }
 
-// Extend returns what a position from before splits is now: both halves continue from the cursor
-// of the slot that they were.
-func (f *Feed) Extend(p Position) Position {
-	for len(p) >= len(f.b.Row.Slots) && len(p) < f.Slots() {
-		p = append(p[:len(p):len(p)], p[f.b.Layout.Partitions[len(p)].Parent])
+// Extend returns what a position from before splits and merges is now: both halves continue from the cursor
+// of the slot that they were. If the position lacks changes of a slot that has merged, Read returns
+// ErrCursorGone for all cursors of the result.
+func (f *Feed) Extend(p Position) (now Position) {
+	cursors := make([]feeds.Cursor, len(p))
+	for i, c := range p {
+		cursors[i] = feeds.Cursor(c)
 	}
-	return p
+	for _, c := range f.internal().Translate(cursors) {
+		now = append(now, Cursor(c))
+	}
+	return now
 }
 
 // Head returns the point behind the newest change of a slot. Errors: ErrNoFeed.
@@ -105,6 +110,7 @@ func (f *Feed) Position(ctx context.Context) (p Position, err error) {
 func (f *Feed) Read(ctx context.Context, slot int, after Cursor, limit int) ([]Change, error) {
 	rows, _, err := f.internal().Read(ctx, f.b.Partition(slot), feeds.Cursor(after), limit)
 	changes := make([]Change, len(rows))
+	after.Merges = f.b.Row.Merges.GetCount()
 	for i, m := range rows {
 		after.Seq++
 		changes[i] = Change{

@@ -377,7 +377,11 @@ func TestWorkersMoveToAnotherGateway(t *testing.T) {
 }
 
 func TestPositionText(t *testing.T) {
-	p := Position{{1 << 63, 0}, {1 << 63, 300}, {5, 1 << 40}}
+	testPositionText(t, Position{{Epoch: 1 << 63}, {Epoch: 1 << 63, Seq: 300}, {Epoch: 5, Seq: 1 << 40}})
+	testPositionText(t, Position{{Epoch: 5, Merges: 300}, {Epoch: 5, Seq: 7, Merges: 300}})
+}
+
+func testPositionText(t *testing.T, p Position) {
 	text := p.String()
 	if got, err := ParsePosition(text); err != nil || !slices.Equal(got, p) {
 		t.Errorf("%s is %v, %v", text, got, err)

@@ -15,12 +15,14 @@ import (
 type Partitions struct {
 	Bucket     string      `json:"bucket"`
 	Partitions []Partition `json:"partitions"`
-	// Relocations are the splits and moves in progress, and Relocation is the first of them.
+	// Relocations are the splits, moves and merges in progress, and Relocation is the first of them.
 	// Version 3 sets only that.
 	Relocation  *Relocation   `json:"relocation,omitempty"`
 	Relocations []*Relocation `json:"relocations,omitempty"`
 	// AtOnce is how many of them the gateways work on at the same time; 0 stands for one.
 	AtOnce int `json:"at_once,omitempty"`
+	// Merged is how many emptied partitions have merged into others.
+	Merged uint64 `json:"merged,omitempty"`
 }
 
 // Partition is a share of a bucket's keys.
@@ -36,7 +38,7 @@ type Partition struct {
 	Error    string `json:"error,omitempty"`
 }
 
-// Relocation is a move to one shard, or a split onto two.
+// Relocation is a move to one shard, a split onto two, or a merge.
 type Relocation struct {
 	Partition int              `json:"partition"`
 	Shards    []ashlar.ShardID `json:"shards"`
@@ -44,6 +46,9 @@ type Relocation struct {
 	Phase string `json:"phase"`
 	// Error is that of the last attempt.
 	Error string `json:"error,omitempty"`
+	// Into is set for a merge: the number of the partition that gets the keys. From the phase cleaning on,
+	// Partition is the number that the empty one had.
+	Into *int `json:"into,omitempty"`
 }
 
 // ErrRelocating says that the partition is being split or moved or, while a service of version 3
@@ -56,7 +61,7 @@ func (s *Store) Partitions(ctx context.Context, name string) (*Partitions, error
 	if err != nil {
 		return nil, err
 	}
-	out := &Partitions{Bucket: name, AtOnce: list.AtOnce}
+	out := &Partitions{Bucket: name, AtOnce: list.AtOnce, Merged: list.Merged}
 	for _, p := range list.Partitions {
 		out.Partitions = append(out.Partitions, Partition(p))
 	}
@@ -120,8 +125,8 @@ func (s *Store) StalledRelocation() string {
 // Spread begins to split the partitions whose rows take more than partitionBytes, and to move
 // partitions from the largest shards to the smallest. It returns how many it has begun.
 // It splits by range, and by hash while a service of version 3 runs. It also splits by hash those
-// that its calls have found busy for minutes. If a shard cannot be read, it begins the splits among
-// the others, and returns that shard's error.
+// that its calls have found busy for minutes, and merges an empty range of each bucket that has no split running.
+// If a shard cannot be read, it begins the splits among the others, and returns that shard's error.
 func (s *Store) Spread(ctx context.Context, partitionBytes int64) (begun int, err error) {
 	begun, _, err = s.splits.BeginDue(ctx, partitionBytes)
 	return begun, err

@@ -15,21 +15,30 @@ type Cursor struct {
 	Epoch uint64
 	// Seq is the number of the last change before the point; 0 is the start of the feed.
 	Seq uint64
+	// Merges is how many the bucket had had. It tells Feed.Extend how the slots of a Position are numbered.
+	Merges uint64 `json:",omitempty"`
 }
 
 // Position is a point in the changes of a bucket: a Cursor for each slot.
 type Position []Cursor
 
 // positionPrefix is the version of the text, and keeps it from looking like a flag.
-// The second version is for more than SlotsMax slots, whose number is a uvarint.
-const positionPrefix, longPositionPrefix = "p1", "p2"
+// The second version is for more than SlotsMax slots, whose number is a uvarint. The third
+// is for a bucket that has had merges, whose number follows that of the slots.
+const positionPrefix, longPositionPrefix, mergedPositionPrefix = "p1", "p2", "p3"
 
 func (p Position) String() string {
 	prefix, b := positionPrefix, binary.AppendUvarint(nil, uint64(len(p)))
 	if len(p) > SlotsMax {
 		prefix = longPositionPrefix
 	}
-	var epoch uint64
+	var epoch, merges uint64
+	for _, c := range p {
+		merges = max(merges, c.Merges)
+	}
+	if merges > 0 {
+		prefix, b = mergedPositionPrefix, binary.AppendUvarint(b, merges)
+	}
 	for _, c := range p { // the slots usually have one epoch
 		b = binary.AppendUvarint(binary.AppendUvarint(b, c.Epoch^epoch), c.Seq)
 		epoch = c.Epoch
@@ -46,6 +55,11 @@ func ParsePosition(text string) (Position, error) {
 		encoded, ok = strings.CutPrefix(text, longPositionPrefix)
 		most = row.PartitionsMax
 	}
+	merged := false
+	if !ok {
+		encoded, merged = strings.CutPrefix(text, mergedPositionPrefix)
+		ok = merged
+	}
 	b, err := base64.RawURLEncoding.DecodeString(encoded)
 	next := func() uint64 {
 		v, n := binary.Uvarint(b)
@@ -57,10 +71,13 @@ func ParsePosition(text string) (Position, error) {
 		return nil, bad
 	}
 	p := make(Position, slots)
-	var epoch uint64
+	var epoch, merges uint64
+	if merged {
+		merges = next()
+	}
 	for i := range p {
 		epoch ^= next()
-		p[i] = Cursor{Epoch: epoch, Seq: next()}
+		p[i] = Cursor{Epoch: epoch, Seq: next(), Merges: merges}
 	}
 	if !ok || len(b) > 0 {
 		return nil, bad

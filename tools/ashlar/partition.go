@@ -14,7 +14,7 @@ import (
 
 func partitionCommand() *cobra.Command {
 	return group("partition", "List, split and move the partitions of a bucket", asking(&cobra.Command{
-		Use: "list BUCKET", Short: "List the partitions of a bucket, and the splits and moves in progress", Args: exactArgs(1, "a bucket"),
+		Use: "list BUCKET", Short: "List the partitions of a bucket, and the splits, moves and merges in progress", Args: exactArgs(1, "a bucket"),
 	}, operate.BucketPartitions, &operate.Partitions{}, nil), partitionSplitCommand(), partitionMoveCommand(), partitionCancelCommand())
 }
 
@@ -32,7 +32,11 @@ func changingPartitions(cmd *cobra.Command, changes func(args []string, now *ope
 		if err != nil {
 			return exit.With(exit.Usage, err)
 		}
+		merged := now.Merged
 		for i, change := range all {
+			if now.Merged != merged {
+				return fmt.Errorf("a merge has renumbered the partitions after %d of %d changes: see `ashlar partition list`, and name the others one by one", i, len(all))
+			}
 			switch now, err = rebalance.Partitions(ctx, target, args[0], change...); {
 			case err != nil:
 			case i < len(all)-1:
@@ -65,8 +69,8 @@ func partitionSplitCommand() *cobra.Command {
 
 Partitions split automatically as they grow, by key range. This command splits by hash: use it to
 prepare for a large import, or to spread a busy bucket over more hosts. The halves go to the smallest
-shards. A gateway does the work while the bucket is in use. A split cannot be undone, and each split
-by hash makes listings slower.`,
+shards. A gateway does the work while the bucket is in use. A split by hash cannot be undone, and
+makes listings slower. A key range that becomes empty merges into the next automatically.`,
 		Example: "  ashlar partition split photos --wait",
 		Args:    cobra.RangeArgs(1, 2),
 	}, func(args []string, now *operate.Partitions) (changes [][]string, err error) {

@@ -89,10 +89,16 @@ func (p *Partitions) Render(w io.Writer) error {
 		}
 		t.Line("%d\t%d\t%s\t%s", one.Number, one.Shard, keys, versions)
 	}
+	if p.Merged > 0 {
+		t.Line("Empty partitions merged so far: %d.", p.Merged)
+	}
 	for _, r := range p.InProgress() {
-		if len(r.Shards) == 1 {
+		switch {
+		case r.Into != nil:
+			t.Line("An empty partition is being merged into partition %d: %s.", *r.Into, r.Phase)
+		case len(r.Shards) == 1:
 			t.Line("Partition %d is moving to shard %d: %s.", r.Partition, r.Shards[0], r.Phase)
-		} else {
+		default:
 			t.Line("Partition %d is being split onto shards %d and %d: %s.", r.Partition, r.Shards[0], r.Shards[1], r.Phase)
 		}
 		if r.Error != "" {

@@ -53,6 +53,9 @@ func formatsOf(rec *row.Bucket) (formats topology.StoredFormats) {
 	if rec.MayHoldCompressed() {
 		formats |= topology.StoresCompression
 	}
+	if rec.Merges != nil {
+		formats |= topology.StoresMerges
+	}
 	for _, setting := range rec.Settings {
 		switch {
 		case setting.Name == AuditSetting:

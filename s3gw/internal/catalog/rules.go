@@ -124,11 +124,11 @@ func (c *Catalog) RulesAt(ctx context.Context, shard ashlar.ShardID, at row.Slot
 	if err != storeerr.ErrPartitionMoved {
 		return pt, rules, err
 	}
-	page, err := c.DB.Scan(ctx, shard, meta.ScanRequest{Start: at.Guard(1), End: row.Successor(at.Copies())})
-	if err != nil {
-		return pt, rules, err
-	}
-	for _, r := range page.Rows {
+	// A slot keeps a row of each copy, so one that is used again for years has more than a page.
+	for r, err := range c.DB.On(shard).Rows(ctx, meta.ScanRequest{Start: at.Guard(1), End: row.Successor(at.Copies())}) {
+		if err != nil {
+			return pt, rules, err
+		}
 		var guard row.Guard
 		var copying row.Copy
 		if id, ok := row.GuardOf(r.Key); ok { // the last is the newest

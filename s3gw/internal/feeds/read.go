@@ -66,7 +66,7 @@ func (f *Feed) Head(ctx context.Context, partition int) (Cursor, error) {
 	if err == storeerr.ErrCursorGone {
 		err = storeerr.ErrNoFeed
 	}
-	return Cursor{Epoch: rules.Feed.GetId() ^ mask, Seq: seq}, storeerr.Wrap("feed", f.Bucket.Name, err)
+	return f.cursor(rules.Feed.GetId()^mask, seq), storeerr.Wrap("feed", f.Bucket.Name, err)
 }
 
 func (s *Service) lastChange(ctx context.Context, pt metadb.Partition, id uint64) (uint64, error) {
@@ -141,10 +141,10 @@ func (f *Feed) Seek(ctx context.Context, partition int, since time.Time) (at Cur
 	if err != nil {
 		return at, false, storeerr.Wrap("feed", f.Bucket.Name, err)
 	}
-	at, complete = Cursor{Epoch: head.Epoch}, !since.Before(rowconv.FromNS(rules.Feed.GetStartedNs()))
+	at, complete = f.cursor(head.Epoch, 0), !since.Before(rowconv.FromNS(rules.Feed.GetStartedNs()))
 	for high := head.Seq; at.Seq < high; {
 		middle := at.Seq + (high-at.Seq)/2
-		list, _, err := f.Read(ctx, pt, Cursor{head.Epoch, middle}, 1)
+		list, _, err := f.Read(ctx, pt, Cursor{Epoch: head.Epoch, Seq: middle}, 1)
 		switch {
 		case err != nil && err != storeerr.ErrCursorGone:
 			return at, false, storeerr.Wrap("feed", f.Bucket.Name, err)
@@ -154,7 +154,7 @@ func (f *Feed) Seek(ctx context.Context, partition int, since time.Time) (at Cur
 			high = middle
 		}
 	}
-	return at, complete, nil
+	return at, complete && !f.mergedSince(since), nil
 }
 
 // Cursor is a point in the changes of one partition. The zero Cursor is none of any feed.
@@ -163,6 +163,8 @@ type Cursor struct {
 	Epoch uint64
 	// Seq is the number of the last change before the point; 0 is the start of the feed.
 	Seq uint64
+	// Merges is how many the bucket had had. It says how the partitions of a position are numbered.
+	Merges uint64
 }
 
 // Identity tells a bucket from every other one, in any cluster. A restore or recovery of the

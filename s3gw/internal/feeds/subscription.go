@@ -106,7 +106,7 @@ func (f *Feed) Subscription(ctx context.Context, reader string, partition int) (
 	if err != nil {
 		return nil, storeerr.Wrap("subscription", f.Bucket.Name, err)
 	}
-	return &Subscription{Feed: f, Partition: partition, Done: Cursor{m.DoneEpoch, m.DoneSeq}, State: m.State, Reader: m.Reader, Version: version}, nil
+	return &Subscription{Feed: f, Partition: partition, Done: f.cursor(m.DoneEpoch, m.DoneSeq), State: m.State, Reader: m.Reader, Version: version}, nil
 }
 
 func (s *Service) readSubscription(ctx context.Context, pt metadb.Partition, reader string) (*row.Subscription, uint64, error) {

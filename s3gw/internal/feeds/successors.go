@@ -6,11 +6,13 @@ import (
 	"slices"
 	"strings"
 
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/store/row"
 )
 
 // A Snapshot continues when its partition splits or moves. The new ones have its feed under the same
-// numbers, so their snapshots at the same cursor add up to the rest of it.
+// numbers, so their snapshots at the same cursor add up to the rest of it. One that has merged since adds nothing:
+// it was empty, and has not changed since the cursor unless those changes are gone.
 
 // successor is one of them, with the versions that it has read ahead.
 type successor[T any] struct {
@@ -23,7 +25,17 @@ func (s *Snapshot[T]) handOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, number := range feed.Bucket.Layout.Heirs(s.f.Bucket.Layout.Partitions[s.partition.Number]) {
+	lineage, ok := feed.Bucket.Row.LineageFrom(s.f.Bucket.Row.Merges.GetCount(), len(s.f.Bucket.Layout.Partitions))
+	changed := func(ended row.EndedFeed) bool {
+		return ended.Origin == s.partition.Number && !feed.Service.isAtEnd(s.at, ended)
+	}
+	if !ok || slices.ContainsFunc(lineage.Ended, changed) {
+		return storeerr.ErrCursorGone
+	}
+	for number, origin := range lineage.Origins {
+		if origin != s.partition.Number {
+			continue
+		}
 		h := &successor[T]{Snapshot: NewSnapshot(feed, s.format, number, s.at, s.prefix, "")}
 		h.start = append(h.partition.Header(row.KindObject), s.start[row.HeaderBytes:]...)
 		s.successors = append(s.successors, h)

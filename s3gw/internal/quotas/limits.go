@@ -246,9 +246,10 @@ func (s *Service) distributePinned(ctx context.Context, b *catalog.Bucket, q Quo
 		case free.Lacks(Amount{}):
 			continue // what is pinned stays so until something was deleted
 		default:
+			isNeedy := pt.Slot == needy.Slot && pt.Shard == needy.Shard // needy may be of a view with other numbers
 			l := Limits{By: by, Amount: Amount{
-				limit(q.Bytes, held[i].Bytes, free.Bytes, need.Bytes, i == needy.Number, len(slots)),
-				limit(q.Objects, held[i].Objects, free.Objects, need.Objects, i == needy.Number, len(slots)),
+				limit(q.Bytes, held[i].Bytes, free.Bytes, need.Bytes, isNeedy, len(slots)),
+				limit(q.Objects, held[i].Objects, free.Objects, need.Objects, isNeedy, len(slots)),
 			}}
 			txn.Puts = []meta.Put{{Key: pt.Counter(row.CountLimit), Value: l.Encode()}}
 		}

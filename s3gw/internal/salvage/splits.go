@@ -103,8 +103,12 @@ func (s *Service) reopen(ctx context.Context, b *catalog.Bucket, damage split.Da
 		if attempts++; attempts == metadb.AttemptsMax {
 			return b, reopened, storeerr.ErrContended
 		}
+		merges := b.Row.Merges.GetCount()
 		if b, err = s.Catalog.Read(ctx, b.Name); err != nil {
 			return b, reopened, err
+		}
+		if b.Exists() && b.Row.Merges.GetCount() != merges { // the partitions have other numbers
+			number = 0
 		}
 	}
 	return b, reopened, nil
@@ -114,7 +118,7 @@ func (s *Service) reopen(ctx context.Context, b *catalog.Bucket, damage split.Da
 // first row of a version decides its content.
 func (a *Adopter) prepareStrays(ctx context.Context, b *catalog.Bucket, shards int) (all []split.Stray, err error) {
 	for shard := range ashlar.ShardID(shards) {
-		strays, err := a.s.Splits.Strays(ctx, b, shard)
+		strays, err := a.s.straysOn(ctx, b, shard)
 		for i := 0; err == nil && i < len(strays); i++ {
 			err = a.s.DB.EachRow(ctx, shard, strays[i].Header(row.KindManifest), func(r *meta.Row) error { return a.Prepare(ctx, *r) })
 		}
@@ -125,6 +129,18 @@ func (a *Adopter) prepareStrays(ctx context.Context, b *catalog.Bucket, shards i
 	}
 	slices.SortStableFunc(all, func(a, b split.Stray) int { return cmp.Compare(b.GuardID, a.GuardID) })
 	return all, nil
+}
+
+// straysOn returns the strays of a shard, and the forgotten heirs that are not among them.
+func (s *Service) straysOn(ctx context.Context, b *catalog.Bucket, shard ashlar.ShardID) ([]split.Stray, error) {
+	strays, err := s.Splits.Strays(ctx, b, shard)
+	if err != nil {
+		return nil, err
+	}
+	heirs, err := s.Splits.ForgottenHeirs(ctx, b, shard)
+	return append(strays, slices.DeleteFunc(heirs, func(heir split.Stray) bool {
+		return slices.ContainsFunc(strays, func(stray split.Stray) bool { return stray.Slot == heir.Slot })
+	})...), err
 }
 
 // adoptStrays reports whether it has added a version. A stray that fails is not dismissed, and does not stop
@@ -162,6 +178,9 @@ func isTaken(b *catalog.Bucket, stray split.Stray, r *meta.Row, damage split.Dam
 	key, _, _ := row.UserKey(r.Key)
 	pt := b.PartitionOf(key)
 	later := stray.GuardID > pt.GuardID || stray.Serves && damage.Forked
+	if stray.Heir != nil {
+		later = split.IsInherited(stray.Heir, r)
+	}
 	return later && damage.Affects(stray.Shard, pt.Shard)
 }
 
@@ -204,7 +223,7 @@ func (s *Service) dismiss(ctx context.Context, b *catalog.Bucket, stray adoptedS
 			}
 			return s.removeRow(ctx, pt, r, stray.Counted)
 		})
-		if err != nil {
+		if err != nil || stray.Heir != nil { // it has had no copy
 			return err
 		}
 	}

@@ -22,19 +22,19 @@ var ErrOlderRelease = ashlar.E("store: partition", "", ashlar.Denied, errors.New
 	"partitions split and move only when all hosts, gateways and placement members are known to run this release: "+
 		"upgrade them, and start or remove hosts that are offline"))
 
-// occupies reports whether the partition is the source or a target.
+// occupies reports whether the partition is the source, a target or the heir.
 func (op *Operation) occupies(at metadb.Place) bool {
 	same := func(p *row.Partition) bool {
 		return op.Partition(p).Slot == at.Slot && op.Partition(p).Shard == at.Shard
 	}
-	return same(op.Source) || slices.ContainsFunc(op.Targets, same)
+	return same(op.Source) || op.isMerge() && same(op.Heir) || slices.ContainsFunc(op.Targets, same)
 }
 
 // mustWait reports whether one of the splits keeps a partition from beginning its own.
-// Version 3 knows only one in a bucket.
+// Version 3 knows only one in a bucket, and a merge changes the numbers of the others.
 func (s *Splitter) mustWait(at metadb.Place, running []*Operation) bool {
 	return slices.ContainsFunc(running, func(op *Operation) bool {
-		return op.BucketID == at.Bucket && (op.occupies(at) || !s.DB.Maps().Supports(topology.Level4))
+		return op.BucketID == at.Bucket && (op.occupies(at) || op.isMerge() || !s.DB.Maps().Supports(topology.Level4))
 	})
 }
 
@@ -133,6 +133,12 @@ func (op *Operation) chooseSlot(ctx context.Context, t *row.Partition, taken []*
 // excludeOlderReleases succeeds when none runs that cannot read the targets, and none can join
 // the cluster any more.
 func (op *Operation) excludeOlderReleases(ctx context.Context) error {
+	if op.isMerge() {
+		if !op.s.DB.Maps().Supports(topology.Level5) {
+			return ErrOlderRelease
+		}
+		return op.s.Catalog.RequireFormats(ctx, topology.StoresMerges)
+	}
 	m, needsLevel4 := op.s.DB.Maps(), op.Parallel || op.Targets[0].Cuts > op.Source.Cuts
 	if !m.PartitionsMove || needsLevel4 && !m.Supports(topology.Level4) || !m.PartitionsMoved && op.s.BeginPartitionMoves == nil {
 		return ErrOlderRelease

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -101,14 +102,16 @@ func (b *batch) full() bool { return len(b.rows) >= batchRows || b.sizeBytes >= 
 func (c *copier) wants(key string) bool { return c.share == nil || c.layout.Has(c.share, key) }
 
 // rekey returns the key that a row of the source has in the target.
-func (c *copier) rekey(key []byte) []byte {
+func (c *copier) rekey(key []byte) []byte { return rekey(key, c.to.Slot) }
+
+func rekey(key []byte, to row.Slot) []byte {
 	key = bytes.Clone(key)
 	switch key[0] {
 	case row.KindTombstone:
 	case row.KindAgenda:
-		key[row.AgendaBytes-1] = c.to.Slot.Slot
+		key[row.AgendaBytes-1] = to.Slot
 	default:
-		key[row.HeaderBytes-1] = c.to.Slot.Slot
+		key[row.HeaderBytes-1] = to.Slot
 	}
 	return key
 }
@@ -242,8 +245,13 @@ func (c *copier) prefixes() [][]byte {
 	for _, kind := range []byte{row.KindDone, row.KindObject, row.KindPart, row.KindUpload, row.KindDerived} {
 		all = append(all, c.from.Header(kind))
 	}
+	return append(all, c.s.tombstones(c.from.Bucket)...)
+}
+
+// tombstones returns, in order, where those of a bucket are that may still be needed.
+func (s *Splitter) tombstones(id ashlar.BucketID) (all [][]byte) {
 	for hours := -1; hours <= 2; hours++ {
-		all = append(all, append(row.Tombstones(c.s.DB.Now().Add(time.Duration(hours)*row.TombstonePeriod)), c.from.Bucket[:]...))
+		all = append(all, append(row.Tombstones(s.DB.Now().Add(time.Duration(hours)*row.TombstonePeriod)), id[:]...))
 	}
 	return all
 }
@@ -341,18 +349,17 @@ func companions(pt metadb.Partition, r *meta.Row) (agenda, manifest []byte, err 
 
 // readers returns what reads the source's feed once. Call that after reading the rows it is for.
 func (c *copier) readers(ctx context.Context) func() (*row.Feed, error) {
-	var mark *row.LifecycleMark
-	return func() (*row.Feed, error) {
-		if mark != nil {
-			return mark.Feed, nil
-		}
-		r, err := c.reads.Get(ctx, c.from.Shard, c.from.Mark(row.MarkRules))
-		mark = new(row.LifecycleMark)
-		if r != nil {
-			err = row.Decode(r.Key, r.Value, mark)
-		}
-		return mark.Feed, err
+	return sync.OnceValues(func() (*row.Feed, error) { return readFeed(ctx, c.reads, c.from) })
+}
+
+// readFeed reads the feed of a source, which may be fenced. It is nil if there is none.
+func readFeed(ctx context.Context, db *metadb.DB, pt metadb.Partition) (*row.Feed, error) {
+	var mark row.LifecycleMark
+	r, err := db.Get(ctx, pt.Shard, pt.Mark(row.MarkRules))
+	if r != nil {
+		err = row.Decode(r.Key, r.Value, &mark)
 	}
+	return mark.Feed, err
 }
 
 // take puts a row into the batch if it belongs to the target.

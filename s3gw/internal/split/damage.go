@@ -80,6 +80,17 @@ func (s *Splitter) Reopen(ctx context.Context, b *catalog.Bucket, pt metadb.Part
 	}
 	leaveZero := false // to a cancellation that drops it
 	for _, op := range running {
+		if op.isMerge() {
+			if damage.Affects(op.shards()...) {
+				if gaveUp, err := op.reopenMerge(ctx, b, damage); gaveUp || err != nil {
+					return changed || gaveUp, err
+				}
+			}
+			if op.occupies(pt.Place) && (op.Phase < row.Relocation_CLEANING || !damage.Affects(op.shards()...)) {
+				return changed, nil
+			}
+			continue
+		}
 		if min(int(op.Number), len(b.Layout.Partitions)-1) != pt.Number { // the record may lack its partition
 			continue
 		}
@@ -184,9 +195,12 @@ func (s *Splitter) Incomplete(ctx context.Context) (all []Incomplete, err error)
 	return all, nil
 }
 
-// shards returns those of the source and the targets.
+// shards returns those of the source, and of the targets or the heir.
 func (op *Operation) shards() []ashlar.ShardID {
 	all := []ashlar.ShardID{ashlar.ShardID(op.Source.Shard)}
+	if op.isMerge() {
+		return append(all, ashlar.ShardID(op.Heir.Shard))
+	}
 	for _, t := range op.Targets {
 		all = append(all, ashlar.ShardID(t.Shard))
 	}
@@ -197,26 +211,31 @@ func unchanged(b *catalog.Bucket) meta.Cond {
 	return meta.Cond{Key: row.BucketKey(b.Name), Kind: meta.CondVersion, Version: b.Version}
 }
 
-// giveUp removes a split and keeps its targets, which may have the only copy of a row. The source gets the
-// spare guard, so that a late step of the switch cannot fence it.
-func (op *Operation) giveUp(ctx context.Context, b *catalog.Bucket, pt metadb.Partition) error {
+// giveUp removes a split and keeps its targets, which may have the only copy of a row. The partitions serve afterwards.
+// The source gets the spare guard, so that a late step of the switch cannot fence it. So does the heir of a merge.
+func (op *Operation) giveUp(ctx context.Context, b *catalog.Bucket, partitions ...metadb.Partition) error {
 	txn := &meta.Txn{
 		Conds:   []meta.Cond{unchanged(b), {Key: op.Key(), Kind: meta.CondVersion, Version: op.version}},
 		Deletes: [][]byte{op.Key()},
 	}
-	if spare := op.sourceUnder(op.SpareGuard); spare.Shard == uint32(pt.Shard) && spare.Slot == uint32(pt.Slot.Slot) && pt.GuardID < spare.Guard {
-		rec := proto.CloneOf(b.Row)
-		rec.Partitions = slices.Clone(b.Layout.Partitions)
+	rec := proto.CloneOf(b.Row)
+	rec.Partitions, rec.Layout = slices.Clone(b.Layout.Partitions), max(rec.Layout, op.lastGuard())+1
+	for i := range partitions {
+		pt := &partitions[i]
+		isSource := op.Source.Shard == uint32(pt.Shard) && op.Source.Slot == uint32(pt.Slot.Slot)
+		if !isSource && !op.isMerge() || pt.GuardID >= op.SpareGuard {
+			continue
+		}
 		serving := proto.CloneOf(rec.Partitions[pt.Number])
-		serving.Guard, serving.Logged = spare.Guard, false
-		rec.Partitions[pt.Number], rec.Layout = serving, max(rec.Layout, op.Targets[len(op.Targets)-1].Guard)+1
+		serving.Guard, serving.Logged = op.SpareGuard, false
+		rec.Partitions[pt.Number] = serving
 		rec.Format = row.FormatOf(rec)
 		value, err := row.Encode(rec)
 		if err != nil {
 			return err
 		}
 		txn.Puts = []meta.Put{{Key: row.BucketKey(b.Name), Value: value}}
-		pt.GuardID, pt.Logged = spare.Guard, false
+		pt.GuardID, pt.Logged = op.SpareGuard, false
 		// The guard must hold before the record names it, as the repair may be interrupted.
 		guard := meta.Put{Key: pt.Guard(pt.GuardID), Value: guardValue(false)}
 		if err := op.s.DB.Commit(ctx, pt.Shard, &meta.Txn{Puts: []meta.Put{guard}}); err != nil {
@@ -224,10 +243,19 @@ func (op *Operation) giveUp(ctx context.Context, b *catalog.Bucket, pt metadb.Pa
 		}
 	}
 	defer op.s.Catalog.Forget(b.Name)
-	if err := op.s.DB.Commit(ctx, metadb.DirectoryShard, txn); err != nil {
-		return err
+	err := op.s.DB.Commit(ctx, metadb.DirectoryShard, txn)
+	for i := 0; i < len(partitions) && err == nil; i++ {
+		err = op.s.leaveOnlyGuard(ctx, partitions[i])
 	}
-	return op.s.leaveOnlyGuard(ctx, pt)
+	return err
+}
+
+// lastGuard returns the highest guard that was given out for it.
+func (op *Operation) lastGuard() uint64 {
+	if op.isMerge() {
+		return op.HeirGuard
+	}
+	return op.Targets[len(op.Targets)-1].Guard
 }
 
 // leaveOnlyGuard makes a partition's guard hold, and drops the others of its slot. The slot ceases to be retired,

@@ -1,6 +1,7 @@
 // Package split divides a bucket partition in two, or moves it to another metadata shard, while clients
 // read and write it. A move is a split with one target, so "split" means both here. Stored rows and
-// released names call it a relocation, and the job that plans it has the lease "spread".
+// released names call it a relocation, and the job that plans it has the lease "spread". It also merges
+// an empty partition into another.
 //
 // # What it builds on
 //
@@ -52,8 +53,30 @@
 // left too. If a target has lost rows nevertheless, RestoreGuard marks it, and CLEANING keeps the source.
 // A damaged journal can leave any mixture of steps (damage.go, strays.go), so splits wait until that recovery ends.
 //
+// # Merges
+//
+// A bucket whose keys ascend and expire leaves empty ranges behind. Such a partition merges into the one next to it,
+// its heir, which stays in its slot and only gets a wider range. So no object is copied, and two feeds need not become
+// one: a source must have no objects, uploads, kept changes or rows of feed readers. A merge is a split without
+// targets, and has the same phases (merge.go):
+//
+//  1. PREPARING is that of a split.
+//  2. COPYING drops the first guard, and gives the heir the source's tombstones and memories of uploads.
+//  3. SWITCHING reads that the source is empty, and fences it on the condition that it has no redo log. So a write that
+//     has arrived since the first guard was dropped cancels the merge, and none can follow. Then the heir's guard is
+//     replaced, so that the guards of a key still only grow, and its events stay in order. Last, the record gives the
+//     heir the range and drops the source. Requests to both wait meanwhile, and complete the switch after a crash.
+//  4. CLEANING deletes the source's counters and marks. Its share of a quota is distributed again when it is needed.
+//
+// The partitions behind the source get lower numbers, and its slot is free again. So a merge runs alone in its bucket,
+// and the record remembers recent merges for positions in the feed (row.Lineage). The heir gets the row of a closed
+// copy: if the directory forgets the merge, a recovery takes the heir for a stray, and adds its objects where the
+// record has their keys. If a gap has that row too, new objects outside its range show the merge (strays.go).
+// Partition 0 never merges, nor do the halves of a split by hash (mergeplan.go).
+//
 // # Who begins a split
 //
-// Operators do (commands.go), and a job does by size and load (measure.go, plan.go, load.go). A second job completes
-// whatever has begun (jobs.go). Package row has the formats, and design.go of package store the alternatives.
+// Operators do (commands.go), and a job does by size and load (measure.go, plan.go, load.go). It also begins merges.
+// A second job completes whatever has begun (jobs.go). Package row has the formats, and design.go of package store
+// the alternatives.
 package split

@@ -18,6 +18,8 @@ type Listing struct {
 	Running    []Progress
 	// AtOnce is how many splits the gateways work on at the same time; 0 stands for one.
 	AtOnce int
+	// Merged is how many partitions have merged into others.
+	Merged uint64
 }
 
 // Partition is a share of a bucket's keys.
@@ -41,6 +43,8 @@ type Progress struct {
 	Phase string
 	// Error is that of the last attempt.
 	Error string
+	// Into is set for a merge: the number of the partition that gets the keys, on the one shard.
+	Into *int
 }
 
 // List returns the partitions of a bucket. Errors: ErrNoSuchBucket.
@@ -60,11 +64,14 @@ func (s *Splitter) List(ctx context.Context, name string) (*Listing, error) {
 		}
 		settled = b.ID == before.ID && b.Row.Layout == before.Row.Layout
 	}
-	out := &Listing{}
+	out := &Listing{Merged: b.Row.Merges.GetCount()}
 	for _, op := range running {
 		r := Progress{Partition: int(op.Number), Phase: strings.ToLower(op.Phase.String()), Error: op.Error}
 		for _, t := range op.Targets {
 			r.Shards = append(r.Shards, ashlar.ShardID(t.Shard))
+		}
+		if op.isMerge() {
+			r.Shards, r.Into = []ashlar.ShardID{ashlar.ShardID(op.Heir.Shard)}, new(numberOf(b, op.Heir))
 		}
 		out.Running = append(out.Running, r)
 	}

@@ -20,10 +20,12 @@ const (
 	movesMax = 1<<16 - 1
 )
 
-// Operation is the row of a split or move as it was read.
+// Operation is the row of a split, move or merge as it was read.
 //
 // Invariants, which check verifies before each phase:
 //   - The targets divide the keys of the source: one has them all, or two have a half each.
+//     A merge has no targets. Its heir is next to the source, and takes their place in all that follows,
+//     except that the record names it under its old guard before CLEANING.
 //   - Each guard is newer than the one before: the source's, LoggedGuard, SpareGuard, the targets'.
 //     So a guard that was dropped never holds again.
 //   - The bucket's record changes in the same transaction as Phase. In CLEANING it names all
@@ -40,11 +42,14 @@ type Operation struct {
 
 // check compares the split with the bucket's record of the same moment.
 func (op *Operation) check(b *catalog.Bucket) error {
-	named := func(p *row.Partition) int {
-		return slices.IndexFunc(b.Layout.Partitions, func(q *row.Partition) bool { return q.Shard == p.Shard && q.Slot == p.Slot })
-	}
+	named := func(p *row.Partition) int { return numberOf(b, p) }
 	source, guards := op.Source, []uint64{op.Source.Guard, op.LoggedGuard, op.SpareGuard}
-	if !source.IsDividedBy(op.Targets) {
+	if op.isMerge() {
+		if err := op.checkHeir(b); err != nil {
+			return err
+		}
+		guards = append(guards, op.HeirGuard)
+	} else if !source.IsDividedBy(op.Targets) {
 		return errors.New("the targets do not divide the keys of the source")
 	}
 	for i, t := range op.Targets {
@@ -63,10 +68,13 @@ func (op *Operation) check(b *catalog.Bucket) error {
 	case row.Relocation_DISCARDING:
 		guard = op.SpareGuard
 	case row.Relocation_CLEANING:
-		serving, guard = op.Targets[0], op.Targets[0].Guard
 		if named(source) >= 0 {
 			return errors.New("the bucket names a source that is being purged")
 		}
+		if op.isMerge() {
+			return nil
+		}
+		serving, guard = op.Targets[0], op.Targets[0].Guard
 	}
 	if at := named(serving); at != int(op.Number) || b.Layout.Partitions[at].Guard != guard {
 		return fmt.Errorf("in phase %v, partition %d is not on shard %d under guard %d", op.Phase, op.Number, serving.Shard, guard)
@@ -80,7 +88,7 @@ func decode(s *Splitter, r *meta.Row) (*Operation, error) {
 	if err := row.Decode(r.Key, r.Value, op.Relocation); err != nil {
 		return nil, err
 	}
-	if op.Source == nil || len(op.Targets) == 0 {
+	if op.Source == nil || len(op.Targets) == 0 && !op.isMerge() {
 		return nil, ashlar.E("store: relocation", op.Bucket, ashlar.Corrupt, nil)
 	}
 	return op, nil
@@ -122,6 +130,12 @@ func (s *Splitter) OperationAt(ctx context.Context, key []byte) (*Operation, err
 		return nil, err
 	}
 	return decode(s, r)
+}
+
+// isOvertaken reports whether the row has changed since it was read.
+func (op *Operation) isOvertaken(ctx context.Context) (bool, error) {
+	now, err := op.s.OperationAt(ctx, op.Key())
+	return now == nil || now.version != op.version, err
 }
 
 // sourceUnder returns the source with one of its guards.
@@ -176,15 +190,24 @@ func useReserve(txn *meta.Txn, source metadb.Partition) {
 
 // enterPhase ends a phase. The partitions, if any, take the place of the source.
 func (op *Operation) enterPhase(ctx context.Context, b *catalog.Bucket, phase row.Relocation_Phase, partitions ...*row.Partition) error {
-	const condBucket = 1
-	op.Phase, op.Error = phase, ""
 	if len(partitions) == 0 {
+		op.Phase, op.Error = phase, ""
 		return op.save(ctx, nil, nil)
 	}
+	return op.enterPhaseWith(ctx, b, phase, func(rec *row.Bucket) {
+		rec.Partitions[op.Number] = partitions[0]
+		rec.Partitions = append(rec.Partitions, partitions[1:]...)
+	})
+}
+
+// enterPhaseWith ends a phase together with a change of the partitions, which may be called again.
+func (op *Operation) enterPhaseWith(ctx context.Context, b *catalog.Bucket, phase row.Relocation_Phase, change func(*row.Bucket)) error {
+	const condBucket = 1
+	op.Phase, op.Error = phase, ""
 	for n := 0; ; n++ {
 		rec := proto.CloneOf(b.Row)
-		rec.Partitions[op.Number] = partitions[0]
-		rec.Partitions, rec.Layout = append(rec.Partitions, partitions[1:]...), rec.Layout+1
+		change(rec)
+		rec.Layout++
 		err := op.save(ctx, b, rec)
 		if at, _, changed := metadb.ConditionAt(err); !changed || at != condBucket || n == metadb.AttemptsMax {
 			return err

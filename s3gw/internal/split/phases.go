@@ -94,17 +94,29 @@ func (s *Splitter) Advance(ctx context.Context, key []byte, switchOnly bool) (do
 		return false, storeerr.Invalid("phase %d of a split or move needs a newer release", op.Phase)
 	}
 	if broken := op.check(b); broken != nil {
-		if now, err := s.OperationAt(ctx, key); now == nil || now.version != op.version {
+		if late, err := op.isOvertaken(ctx); late || err != nil {
 			return false, err // another gateway ended the phase between the two reads
 		}
 		return false, s.DB.Violated(op.Bucket, broken)
 	}
-	switch op.Phase {
+	if err = op.doPhase(ctx, b); op.isMerge() && (err == errShardWentBack || err == storeerr.ErrPartitionMoved) {
+		if late, err := op.isOvertaken(ctx); late || err != nil {
+			return false, err // this step is late, and the slots have gone on
+		}
+	}
+	return false, err
+}
+
+func (op *Operation) doPhase(ctx context.Context, b *catalog.Bucket) (err error) {
+	switch s := op.s; op.Phase {
 	case row.Relocation_PREPARING:
 		err = op.prepare(ctx, b)
 	case row.Relocation_COPYING:
 		err = op.copy(ctx, b)
 	case row.Relocation_SWITCHING:
+		if op.isMerge() {
+			return op.mergeOver(ctx, b)
+		}
 		err = op.switchOver(ctx, b)
 	case row.Relocation_CANCELLING:
 		spare := op.sourceUnder(op.SpareGuard)
@@ -126,7 +138,7 @@ func (s *Splitter) Advance(ctx context.Context, key []byte, switchOnly bool) (do
 			err = op.discardTargets(ctx)
 		}
 	}
-	return false, err
+	return err
 }
 
 // prepare makes writers log. Until the first guard is dropped both are valid, so nobody waits.
@@ -173,7 +185,13 @@ func (op *Operation) copy(ctx context.Context, b *catalog.Bucket) error {
 	if b.Reads().Follower { // a view that is older would let a follower hide a session's writes
 		_ = ashlar.Sleep(ctx, catalog.CacheFor) // the copy fails if ctx has ended
 	}
-	if err := op.fill(ctx, b, false); err != nil {
+	var err error
+	if op.isMerge() {
+		err = op.handOver(ctx)
+	} else {
+		err = op.fill(ctx, b, false)
+	}
+	if err != nil {
 		return err
 	}
 	if err := op.excludeOlderReleases(ctx); err != nil { // again, as the map may be from a backup
@@ -187,9 +205,7 @@ func (op *Operation) switchOver(ctx context.Context, b *catalog.Bucket) error {
 	endSwitch := op.s.switches.Begin()
 	defer endSwitch()
 	source, began := op.LoggedSource(), time.Now()
-	err := op.s.DB.CommitIn(ctx, source, &meta.Txn{
-		Deletes: [][]byte{source.Guard(source.GuardID)}, Puts: []meta.Put{{Key: source.Retired(source.GuardID), Value: guardValue(false)}},
-	})
+	err := op.s.DB.CommitIn(ctx, source, fence(source))
 	if err == nil || err == storeerr.ErrPartitionMoved {
 		err = op.fill(ctx, b, true)
 	}
@@ -216,6 +232,11 @@ func (op *Operation) switchOver(ctx context.Context, b *catalog.Bucket) error {
 	op.s.DB.Log.Info("store: a partition was split or moved", "bucket", op.Bucket, "partition", op.Number, "targets", len(op.Targets),
 		"took", now.Sub(rowconv.FromNS(op.StartedNs)), "pause", paused)
 	return nil
+}
+
+// fence returns the transaction after which a source never serves again, and may be purged.
+func fence(source metadb.Partition) *meta.Txn {
+	return &meta.Txn{Deletes: [][]byte{source.Guard(source.GuardID)}, Puts: []meta.Put{{Key: source.Retired(source.GuardID), Value: guardValue(false)}}}
 }
 
 // notePause keeps the longest pause in LongestPause.

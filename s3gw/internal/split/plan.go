@@ -113,7 +113,8 @@ func (s *Splitter) BeginDue(ctx context.Context, partitionBytes int64) (begun, m
 			return begun, z.measured, err
 		}
 	}
-	if len(z.unread) > 0 {
+	merges, err := s.beginMerges(ctx, z, names, free-begun)
+	if begun += merges; len(z.unread) > 0 {
 		err = z.unread[slices.Min(slices.Collect(maps.Keys(z.unread)))]
 	}
 	return begun, z.measured, err

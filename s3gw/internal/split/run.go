@@ -18,16 +18,30 @@ func (s *Splitter) Run(ctx context.Context, partitionBytes int64) {
 
 // tasks lists the splits that have begun, and can advance.
 func (s *Splitter) tasks(ctx context.Context) (list []task, err error) {
+	for _, between := range s.merging.Range { // or its task would be cancelled between two merges
+		list = append(list, between.(task))
+	}
 	all, err := s.Running(ctx)
 	for _, op := range all {
 		if waits, _ := op.waitsForRecovery(ctx); waits { // after an error, the task asks again
 			continue
 		}
 		list = append(list, task{
-			id: fmt.Sprintf("%x", op.Key()), bucket: op.Bucket, cancelling: op.Phase == row.Relocation_CANCELLING, complete: op.completeOrRecord,
+			id: fmt.Sprintf("%x", op.Key()), bucket: op.Bucket, cancelling: op.Phase == row.Relocation_CANCELLING, complete: op.runTask,
 		})
 	}
 	return list, err
+}
+
+func (op *Operation) runTask(ctx context.Context) error {
+	err := op.completeOrRecord(ctx)
+	if err == nil && op.isMerge() && op.Phase < row.Relocation_CANCELLING {
+		id := fmt.Sprintf("%x", op.Key())
+		op.s.merging.Store(id, task{id: id, bucket: op.Bucket, complete: func(context.Context) error { return nil }})
+		defer op.s.merging.Delete(id)
+		_ = op.s.mergeRest(ctx, op.Bucket) // a merge that has begun is listed, and the planner meets other errors too
+	}
+	return err
 }
 
 // completeOrRecord leaves the cause of a failure in the row, for operators.

@@ -38,6 +38,7 @@ type shared struct {
 	background *sync.WaitGroup
 	subjects   map[string]func(rowKey []byte) string // by feed reader; see SetSubject
 	helping    sync.Map                              // the buckets and splits whose switch a request is completing
+	merging    sync.Map                              // the tasks that are in mergeRest, by id
 	switches   Switches
 	load       Load
 }

@@ -13,6 +13,8 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/store/row"
 )
 
@@ -23,6 +25,57 @@ type Stray struct {
 	Serves bool
 	// Counted says that its last copy has come far enough to add the rows to the counters.
 	Counted bool
+	// Heir is set if the slot has no sign of a copy, but the record seems to have forgotten a merge into it.
+	Heir *row.Partition
+}
+
+// IsInherited reports whether the row of a version in the slot of a partition shows a forgotten merge: it is outside
+// the range, and newer than the partition's arrival, unlike what an earlier partition may have left there.
+// A replica has the time of its source, so it counts in any case.
+func IsInherited(p *row.Partition, r *meta.Row) bool {
+	key, _, _ := row.UserKey(r.Key)
+	if p.InRange(key) || len(p.Former) == 0 {
+		return false
+	}
+	m, err := rowconv.DecodeObject(r)
+	return err == nil && (m.Replication.GetReplica() || m.Replication.GetImported() || m.ModifiedNs > p.Former[len(p.Former)-1].UntilNs)
+}
+
+// ForgottenHeirs returns the partitions of a shard that have such rows. One gap can have all steps of a merge,
+// and leave the later writes to the heir.
+func (s *Splitter) ForgottenHeirs(ctx context.Context, b *catalog.Bucket, shard ashlar.ShardID) (heirs []Stray, err error) {
+	for number, p := range b.Layout.Partitions {
+		pt := b.Partition(number)
+		if pt.Shard != shard || !p.HasRange() {
+			continue
+		}
+		found, err := s.hasInherited(ctx, pt, p)
+		if err != nil && err != storeerr.ErrPartitionMoved {
+			return nil, err
+		}
+		if found {
+			heirs = append(heirs, Stray{Place: pt.Place, Counted: true, Heir: p})
+		}
+	}
+	return heirs, nil
+}
+
+func (s *Splitter) hasInherited(ctx context.Context, pt metadb.Partition, p *row.Partition) (bool, error) {
+	var outside []meta.ScanRequest
+	if len(p.From) > 0 {
+		outside = append(outside, objectsIn(pt, nil, p.From))
+	}
+	if len(p.To) > 0 {
+		outside = append(outside, objectsIn(pt, p.To, nil))
+	}
+	for _, req := range outside {
+		for r, err := range s.DB.In(pt).Rows(ctx, req) {
+			if err != nil || IsInherited(p, &r) {
+				return err == nil, err
+			}
+		}
+	}
+	return false, nil
 }
 
 // slotState is what the rows of a slot say about its splits.

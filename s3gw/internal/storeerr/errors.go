@@ -75,7 +75,7 @@ var ErrPartitionMoved = errors.New("a partition of the bucket was split or moved
 
 // ErrSplitting says that the partition is being split or moved or, while a service of version 3
 // runs, any of the bucket.
-var ErrSplitting = errors.New("a partition of the bucket is being split or moved: wait until that is done")
+var ErrSplitting = errors.New("a partition of the bucket is being split, moved or merged: wait until that is done")
 
 var (
 	ErrNotFormed  = errors.New("the cluster is not formed yet")

@@ -21,6 +21,12 @@ const FormatPaired = 4
 
 // FormatOf returns the format that a message with this content has.
 func FormatOf(m Message) uint32 {
+	if b, ok := m.(*Bucket); ok && b.Merges != nil {
+		return FormatWithMerges
+	}
+	if r, ok := m.(*Relocation); ok && r.Heir != nil {
+		return FormatMerge
+	}
 	if b, ok := m.(*Bucket); ok && b.MayHoldCompressed() {
 		return FormatWithCompression
 	} else if ok && b.HasRanges() {

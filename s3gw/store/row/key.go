@@ -178,6 +178,9 @@ func (s Slot) Part(id VersionID, number uint16) []byte {
 	return binary.BigEndian.AppendUint16(s.Parts(id), number)
 }
 
+// DoneKeep is how long it is remembered how an upload ended.
+const DoneKeep = 24 * time.Hour
+
 // Done is the key of the row that remembers how an upload ended.
 func (s Slot) Done(id VersionID) []byte { return append(s.Header(KindDone), id[:]...) }
 

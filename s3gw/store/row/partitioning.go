@@ -56,6 +56,9 @@ func PartitioningOf(b *Bucket) (*Partitioning, error) {
 		}
 		return l, nil
 	}
+	if b.partitionsAfterMerge() > len(b.Partitions) {
+		return corrupt()
+	}
 	l.byShare = map[share][]int{}
 	for i, p := range b.Partitions {
 		if p.Slot > 0xff || int(p.Parent) > i || !before(p.From, p.To) || bytes.IndexByte(p.From, 0) >= 0 {

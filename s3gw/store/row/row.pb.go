@@ -440,7 +440,7 @@ func (x Relocation_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Relocation_Phase.Descriptor instead.
 func (Relocation_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{38, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{40, 0}
 }
 
 type Copy_Stage int32
@@ -495,7 +495,7 @@ func (x Copy_Stage) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Copy_Stage.Descriptor instead.
 func (Copy_Stage) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{39, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{41, 0}
 }
 
 // Bucket is the value of a directory row.
@@ -520,6 +520,7 @@ type Bucket struct {
 	Layout            uint64                 `protobuf:"varint,31,opt,name=layout,proto3" json:"layout,omitempty"`                                               // grows with every change of them, and gives out guards
 	Parallel          bool                   `protobuf:"varint,32,opt,name=parallel,proto3" json:"parallel,omitempty"`                                           // it has had a parallel Relocation; then the format is 3
 	SparesUploads     uint64                 `protobuf:"varint,33,opt,name=spares_uploads,json=sparesUploads,proto3" json:"spares_uploads,omitempty"`            // the generation whose deletion an open upload stops; unset: none
+	Merges            *Merges                `protobuf:"bytes,40,opt,name=merges,proto3" json:"merges,omitempty"`                                                // unset: it has had none. With them the format is 4
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -685,6 +686,13 @@ func (x *Bucket) GetSparesUploads() uint64 {
 		return x.SparesUploads
 	}
 	return 0
+}
+
+func (x *Bucket) GetMerges() *Merges {
+	if x != nil {
+		return x.Merges
+	}
+	return nil
 }
 
 // Quota bounds what a bucket holds; 0 is no bound.
@@ -3675,7 +3683,7 @@ type Partition struct {
 	Root          uint32                 `protobuf:"varint,5,opt,name=root,proto3" json:"root,omitempty"`     // its keys have this remainder of hash / len(Bucket.slots),
 	Depth         uint32                 `protobuf:"varint,6,opt,name=depth,proto3" json:"depth,omitempty"`   // and so many low bits of the quotient
 	Bits          uint32                 `protobuf:"varint,7,opt,name=bits,proto3" json:"bits,omitempty"`     // are these
-	Parent        uint32                 `protobuf:"varint,8,opt,name=parent,proto3" json:"parent,omitempty"` // the number of the partition that it was split from
+	Parent        uint32                 `protobuf:"varint,8,opt,name=parent,proto3" json:"parent,omitempty"` // the number of the partition that it was split from; 0 after a merge
 	Moves         uint32                 `protobuf:"varint,9,opt,name=moves,proto3" json:"moves,omitempty"`   // how often its keys have changed their place
 	Former        []*Former              `protobuf:"bytes,10,rep,name=former,proto3" json:"former,omitempty"` // where they were lately
 	From          []byte                 `protobuf:"bytes,11,opt,name=from,proto3" json:"from,omitempty"`     // its keys are not below this,
@@ -3806,6 +3814,152 @@ func (x *Partition) GetCuts() uint32 {
 	return 0
 }
 
+// Merges is what a bucket knows of those that it has had.
+type Merges struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Count         uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	Partitions    uint32                 `protobuf:"varint,2,opt,name=partitions,proto3" json:"partitions,omitempty"` // how many the last one has left
+	Recent        []*Merge               `protobuf:"bytes,3,rep,name=recent,proto3" json:"recent,omitempty"`          // the last ones, while a position in the feed may be from before them
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Merges) Reset() {
+	*x = Merges{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Merges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Merges) ProtoMessage() {}
+
+func (x *Merges) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Merges.ProtoReflect.Descriptor instead.
+func (*Merges) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *Merges) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Merges) GetPartitions() uint32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return 0
+}
+
+func (x *Merges) GetRecent() []*Merge {
+	if x != nil {
+		return x.Recent
+	}
+	return nil
+}
+
+// Merge says how one has changed the numbers of the partitions.
+type Merge struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Source        uint32                 `protobuf:"varint,1,opt,name=source,proto3" json:"source,omitempty"`          // the number of the partition that was removed
+	Partitions    uint32                 `protobuf:"varint,2,opt,name=partitions,proto3" json:"partitions,omitempty"`  // how many there were
+	Parents       []uint32               `protobuf:"varint,3,rep,packed,name=parents,proto3" json:"parents,omitempty"` // of the last of them, which splits had added since the merge before
+	Feed          uint64                 `protobuf:"fixed64,4,opt,name=feed,proto3" json:"feed,omitempty"`             // the id of the source's feed,
+	Last          uint64                 `protobuf:"varint,5,opt,name=last,proto3" json:"last,omitempty"`              // and the number of its last change
+	AtNs          int64                  `protobuf:"varint,6,opt,name=at_ns,json=atNs,proto3" json:"at_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Merge) Reset() {
+	*x = Merge{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Merge) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Merge) ProtoMessage() {}
+
+func (x *Merge) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Merge.ProtoReflect.Descriptor instead.
+func (*Merge) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *Merge) GetSource() uint32 {
+	if x != nil {
+		return x.Source
+	}
+	return 0
+}
+
+func (x *Merge) GetPartitions() uint32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return 0
+}
+
+func (x *Merge) GetParents() []uint32 {
+	if x != nil {
+		return x.Parents
+	}
+	return nil
+}
+
+func (x *Merge) GetFeed() uint64 {
+	if x != nil {
+		return x.Feed
+	}
+	return 0
+}
+
+func (x *Merge) GetLast() uint64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *Merge) GetAtNs() int64 {
+	if x != nil {
+		return x.AtNs
+	}
+	return 0
+}
+
 type Former struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -3816,7 +3970,7 @@ type Former struct {
 
 func (x *Former) Reset() {
 	*x = Former{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[36]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3828,7 +3982,7 @@ func (x *Former) String() string {
 func (*Former) ProtoMessage() {}
 
 func (x *Former) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[36]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3841,7 +3995,7 @@ func (x *Former) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Former.ProtoReflect.Descriptor instead.
 func (*Former) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{36}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Former) GetShard() uint32 {
@@ -3869,7 +4023,7 @@ type Guard struct {
 
 func (x *Guard) Reset() {
 	*x = Guard{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[37]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3881,7 +4035,7 @@ func (x *Guard) String() string {
 func (*Guard) ProtoMessage() {}
 
 func (x *Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[37]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3894,7 +4048,7 @@ func (x *Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guard.ProtoReflect.Descriptor instead.
 func (*Guard) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{37}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Guard) GetFormat() uint32 {
@@ -3911,7 +4065,7 @@ func (x *Guard) GetLogged() bool {
 	return false
 }
 
-// Relocation is the split or move of one partition.
+// Relocation is the split, move or merge of one partition.
 type Relocation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
@@ -3923,15 +4077,17 @@ type Relocation struct {
 	Targets       []*Partition           `protobuf:"bytes,7,rep,name=targets,proto3" json:"targets,omitempty"`
 	Phase         Relocation_Phase       `protobuf:"varint,8,opt,name=phase,proto3,enum=ashlar.row.Relocation_Phase" json:"phase,omitempty"`
 	StartedNs     int64                  `protobuf:"varint,9,opt,name=started_ns,json=startedNs,proto3" json:"started_ns,omitempty"`
-	Error         string                 `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`        // of the last attempt, for people
-	Parallel      bool                   `protobuf:"varint,11,opt,name=parallel,proto3" json:"parallel,omitempty"` // it began while the bucket had another
+	Error         string                 `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`                           // of the last attempt, for people
+	Parallel      bool                   `protobuf:"varint,11,opt,name=parallel,proto3" json:"parallel,omitempty"`                    // it began while the bucket had another
+	Heir          *Partition             `protobuf:"bytes,12,opt,name=heir,proto3" json:"heir,omitempty"`                             // of a merge, as it was before: it gets the keys. Then there are no targets, and the format is 3
+	HeirGuard     uint64                 `protobuf:"varint,13,opt,name=heir_guard,json=heirGuard,proto3" json:"heir_guard,omitempty"` // of the heir afterwards
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Relocation) Reset() {
 	*x = Relocation{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[38]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3943,7 +4099,7 @@ func (x *Relocation) String() string {
 func (*Relocation) ProtoMessage() {}
 
 func (x *Relocation) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[38]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3956,7 +4112,7 @@ func (x *Relocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relocation.ProtoReflect.Descriptor instead.
 func (*Relocation) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{38}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Relocation) GetFormat() uint32 {
@@ -4036,6 +4192,20 @@ func (x *Relocation) GetParallel() bool {
 	return false
 }
 
+func (x *Relocation) GetHeir() *Partition {
+	if x != nil {
+		return x.Heir
+	}
+	return nil
+}
+
+func (x *Relocation) GetHeirGuard() uint64 {
+	if x != nil {
+		return x.HeirGuard
+	}
+	return 0
+}
+
 // Copy says how far a target of a Relocation is.
 type Copy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4051,7 +4221,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[39]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4063,7 +4233,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[39]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4076,7 +4246,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{39}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Copy) GetFormat() uint32 {
@@ -4134,7 +4304,7 @@ type Pace struct {
 
 func (x *Pace) Reset() {
 	*x = Pace{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[40]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4146,7 +4316,7 @@ func (x *Pace) String() string {
 func (*Pace) ProtoMessage() {}
 
 func (x *Pace) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[40]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4159,7 +4329,7 @@ func (x *Pace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pace.ProtoReflect.Descriptor instead.
 func (*Pace) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{40}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Pace) GetFormat() uint32 {
@@ -4204,7 +4374,7 @@ type Redo struct {
 
 func (x *Redo) Reset() {
 	*x = Redo{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[41]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4216,7 +4386,7 @@ func (x *Redo) String() string {
 func (*Redo) ProtoMessage() {}
 
 func (x *Redo) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[41]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4229,7 +4399,7 @@ func (x *Redo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo.ProtoReflect.Descriptor instead.
 func (*Redo) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{41}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Redo) GetFormat() uint32 {
@@ -4277,7 +4447,7 @@ type Redo_Add struct {
 
 func (x *Redo_Add) Reset() {
 	*x = Redo_Add{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[42]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4289,7 +4459,7 @@ func (x *Redo_Add) String() string {
 func (*Redo_Add) ProtoMessage() {}
 
 func (x *Redo_Add) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[42]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4302,7 +4472,7 @@ func (x *Redo_Add) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo_Add.ProtoReflect.Descriptor instead.
 func (*Redo_Add) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{41, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{43, 0}
 }
 
 func (x *Redo_Add) GetCounter() uint32 {
@@ -4324,7 +4494,7 @@ var File_s3gw_store_row_row_proto protoreflect.FileDescriptor
 const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\n" +
 	"\x18s3gw/store/row/row.proto\x12\n" +
-	"ashlar.row\"\x85\a\n" +
+	"ashlar.row\"\xb1\a\n" +
 	"\x06Bucket\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x14\n" +
@@ -4352,7 +4522,8 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"partitions\x12\x16\n" +
 	"\x06layout\x18\x1f \x01(\x04R\x06layout\x12\x1a\n" +
 	"\bparallel\x18  \x01(\bR\bparallel\x12%\n" +
-	"\x0espares_uploads\x18! \x01(\x04R\rsparesUploads\">\n" +
+	"\x0espares_uploads\x18! \x01(\x04R\rsparesUploads\x12*\n" +
+	"\x06merges\x18( \x01(\v2\x12.ashlar.row.MergesR\x06merges\">\n" +
 	"\x05State\x12\n" +
 	"\n" +
 	"\x06ACTIVE\x10\x00\x12\f\n" +
@@ -4697,13 +4868,28 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	" \x03(\v2\x12.ashlar.row.FormerR\x06former\x12\x12\n" +
 	"\x04from\x18\v \x01(\fR\x04from\x12\x0e\n" +
 	"\x02to\x18\f \x01(\fR\x02to\x12\x12\n" +
-	"\x04cuts\x18\r \x01(\rR\x04cuts\"9\n" +
+	"\x04cuts\x18\r \x01(\rR\x04cuts\"i\n" +
+	"\x06Merges\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x02 \x01(\rR\n" +
+	"partitions\x12)\n" +
+	"\x06recent\x18\x03 \x03(\v2\x11.ashlar.row.MergeR\x06recent\"\x96\x01\n" +
+	"\x05Merge\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\rR\x06source\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x02 \x01(\rR\n" +
+	"partitions\x12\x18\n" +
+	"\aparents\x18\x03 \x03(\rR\aparents\x12\x12\n" +
+	"\x04feed\x18\x04 \x01(\x06R\x04feed\x12\x12\n" +
+	"\x04last\x18\x05 \x01(\x04R\x04last\x12\x13\n" +
+	"\x05at_ns\x18\x06 \x01(\x03R\x04atNs\"9\n" +
 	"\x06Former\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x19\n" +
 	"\buntil_ns\x18\x02 \x01(\x03R\auntilNs\"7\n" +
 	"\x05Guard\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
-	"\x06logged\x18\x02 \x01(\bR\x06logged\"\xdf\x03\n" +
+	"\x06logged\x18\x02 \x01(\bR\x06logged\"\xa9\x04\n" +
 	"\n" +
 	"Relocation\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
@@ -4719,7 +4905,10 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"started_ns\x18\t \x01(\x03R\tstartedNs\x12\x14\n" +
 	"\x05error\x18\n" +
 	" \x01(\tR\x05error\x12\x1a\n" +
-	"\bparallel\x18\v \x01(\bR\bparallel\"`\n" +
+	"\bparallel\x18\v \x01(\bR\bparallel\x12)\n" +
+	"\x04heir\x18\f \x01(\v2\x15.ashlar.row.PartitionR\x04heir\x12\x1d\n" +
+	"\n" +
+	"heir_guard\x18\r \x01(\x04R\theirGuard\"`\n" +
 	"\x05Phase\x12\r\n" +
 	"\tPREPARING\x10\x00\x12\v\n" +
 	"\aCOPYING\x10\x01\x12\r\n" +
@@ -4772,7 +4961,7 @@ func file_s3gw_store_row_row_proto_rawDescGZIP() []byte {
 }
 
 var file_s3gw_store_row_row_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_s3gw_store_row_row_proto_goTypes = []any{
 	(Bucket_State)(0),          // 0: ashlar.row.Bucket.State
 	(Bucket_Versioning)(0),     // 1: ashlar.row.Bucket.Versioning
@@ -4819,13 +5008,15 @@ var file_s3gw_store_row_row_proto_goTypes = []any{
 	(*Extents)(nil),            // 42: ashlar.row.Extents
 	(*Layout)(nil),             // 43: ashlar.row.Layout
 	(*Partition)(nil),          // 44: ashlar.row.Partition
-	(*Former)(nil),             // 45: ashlar.row.Former
-	(*Guard)(nil),              // 46: ashlar.row.Guard
-	(*Relocation)(nil),         // 47: ashlar.row.Relocation
-	(*Copy)(nil),               // 48: ashlar.row.Copy
-	(*Pace)(nil),               // 49: ashlar.row.Pace
-	(*Redo)(nil),               // 50: ashlar.row.Redo
-	(*Redo_Add)(nil),           // 51: ashlar.row.Redo.Add
+	(*Merges)(nil),             // 45: ashlar.row.Merges
+	(*Merge)(nil),              // 46: ashlar.row.Merge
+	(*Former)(nil),             // 47: ashlar.row.Former
+	(*Guard)(nil),              // 48: ashlar.row.Guard
+	(*Relocation)(nil),         // 49: ashlar.row.Relocation
+	(*Copy)(nil),               // 50: ashlar.row.Copy
+	(*Pace)(nil),               // 51: ashlar.row.Pace
+	(*Redo)(nil),               // 52: ashlar.row.Redo
+	(*Redo_Add)(nil),           // 53: ashlar.row.Redo.Add
 }
 var file_s3gw_store_row_row_proto_depIdxs = []int32{
 	0,  // 0: ashlar.row.Bucket.state:type_name -> ashlar.row.Bucket.State
@@ -4837,55 +5028,58 @@ var file_s3gw_store_row_row_proto_depIdxs = []int32{
 	10, // 6: ashlar.row.Bucket.quota:type_name -> ashlar.row.Quota
 	28, // 7: ashlar.row.Bucket.notification:type_name -> ashlar.row.Notification
 	44, // 8: ashlar.row.Bucket.partitions:type_name -> ashlar.row.Partition
-	2,  // 9: ashlar.row.DefaultLock.mode:type_name -> ashlar.row.Lock.Mode
-	2,  // 10: ashlar.row.Lock.mode:type_name -> ashlar.row.Lock.Mode
-	3,  // 11: ashlar.row.Lock.hold:type_name -> ashlar.row.Lock.Hold
-	13, // 12: ashlar.row.Lock.until:type_name -> ashlar.row.Instant
-	24, // 13: ashlar.row.LifecycleMark.lifecycle:type_name -> ashlar.row.Lifecycle
-	17, // 14: ashlar.row.LifecycleMark.feed:type_name -> ashlar.row.Feed
-	18, // 15: ashlar.row.Feed.readers:type_name -> ashlar.row.Reader
-	18, // 16: ashlar.row.Subscription.reader:type_name -> ashlar.row.Reader
-	21, // 17: ashlar.row.Change.edits:type_name -> ashlar.row.Edit
-	32, // 18: ashlar.row.Edit.before:type_name -> ashlar.row.Object
-	32, // 19: ashlar.row.Edit.after:type_name -> ashlar.row.Object
-	25, // 20: ashlar.row.Lifecycle.rules:type_name -> ashlar.row.LifecycleRule
-	41, // 21: ashlar.row.LifecycleRule.tags:type_name -> ashlar.row.Tag
-	4,  // 22: ashlar.row.LifecycleRule.form:type_name -> ashlar.row.LifecycleRule.Form
-	13, // 23: ashlar.row.LifecycleRule.far_date:type_name -> ashlar.row.Instant
-	26, // 24: ashlar.row.LifecycleRule.transitions:type_name -> ashlar.row.Transition
-	13, // 25: ashlar.row.Transition.date:type_name -> ashlar.row.Instant
-	5,  // 26: ashlar.row.Encryption.mode:type_name -> ashlar.row.Encryption.Mode
-	29, // 27: ashlar.row.Notification.rules:type_name -> ashlar.row.NotificationRule
-	6,  // 28: ashlar.row.NotificationRule.kind:type_name -> ashlar.row.NotificationRule.Kind
-	39, // 29: ashlar.row.Object.checksum:type_name -> ashlar.row.Checksum
-	40, // 30: ashlar.row.Object.attributes:type_name -> ashlar.row.Attributes
-	42, // 31: ashlar.row.Object.extents:type_name -> ashlar.row.Extents
-	12, // 32: ashlar.row.Object.lock:type_name -> ashlar.row.Lock
-	27, // 33: ashlar.row.Object.encryption:type_name -> ashlar.row.Encryption
-	33, // 34: ashlar.row.Object.replication:type_name -> ashlar.row.Replication
-	34, // 35: ashlar.row.Replication.deliveries:type_name -> ashlar.row.Delivery
-	42, // 36: ashlar.row.Manifest.extents:type_name -> ashlar.row.Extents
-	40, // 37: ashlar.row.Upload.attributes:type_name -> ashlar.row.Attributes
-	12, // 38: ashlar.row.Upload.lock:type_name -> ashlar.row.Lock
-	27, // 39: ashlar.row.Upload.encryption:type_name -> ashlar.row.Encryption
-	39, // 40: ashlar.row.Part.checksum:type_name -> ashlar.row.Checksum
-	42, // 41: ashlar.row.Part.extents:type_name -> ashlar.row.Extents
-	32, // 42: ashlar.row.Done.object:type_name -> ashlar.row.Object
-	41, // 43: ashlar.row.Attributes.user:type_name -> ashlar.row.Tag
-	41, // 44: ashlar.row.Attributes.tags:type_name -> ashlar.row.Tag
-	43, // 45: ashlar.row.Extents.layouts:type_name -> ashlar.row.Layout
-	45, // 46: ashlar.row.Partition.former:type_name -> ashlar.row.Former
-	44, // 47: ashlar.row.Relocation.source:type_name -> ashlar.row.Partition
-	44, // 48: ashlar.row.Relocation.targets:type_name -> ashlar.row.Partition
-	7,  // 49: ashlar.row.Relocation.phase:type_name -> ashlar.row.Relocation.Phase
-	8,  // 50: ashlar.row.Copy.stage:type_name -> ashlar.row.Copy.Stage
-	41, // 51: ashlar.row.Redo.puts:type_name -> ashlar.row.Tag
-	51, // 52: ashlar.row.Redo.adds:type_name -> ashlar.row.Redo.Add
-	53, // [53:53] is the sub-list for method output_type
-	53, // [53:53] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	45, // 9: ashlar.row.Bucket.merges:type_name -> ashlar.row.Merges
+	2,  // 10: ashlar.row.DefaultLock.mode:type_name -> ashlar.row.Lock.Mode
+	2,  // 11: ashlar.row.Lock.mode:type_name -> ashlar.row.Lock.Mode
+	3,  // 12: ashlar.row.Lock.hold:type_name -> ashlar.row.Lock.Hold
+	13, // 13: ashlar.row.Lock.until:type_name -> ashlar.row.Instant
+	24, // 14: ashlar.row.LifecycleMark.lifecycle:type_name -> ashlar.row.Lifecycle
+	17, // 15: ashlar.row.LifecycleMark.feed:type_name -> ashlar.row.Feed
+	18, // 16: ashlar.row.Feed.readers:type_name -> ashlar.row.Reader
+	18, // 17: ashlar.row.Subscription.reader:type_name -> ashlar.row.Reader
+	21, // 18: ashlar.row.Change.edits:type_name -> ashlar.row.Edit
+	32, // 19: ashlar.row.Edit.before:type_name -> ashlar.row.Object
+	32, // 20: ashlar.row.Edit.after:type_name -> ashlar.row.Object
+	25, // 21: ashlar.row.Lifecycle.rules:type_name -> ashlar.row.LifecycleRule
+	41, // 22: ashlar.row.LifecycleRule.tags:type_name -> ashlar.row.Tag
+	4,  // 23: ashlar.row.LifecycleRule.form:type_name -> ashlar.row.LifecycleRule.Form
+	13, // 24: ashlar.row.LifecycleRule.far_date:type_name -> ashlar.row.Instant
+	26, // 25: ashlar.row.LifecycleRule.transitions:type_name -> ashlar.row.Transition
+	13, // 26: ashlar.row.Transition.date:type_name -> ashlar.row.Instant
+	5,  // 27: ashlar.row.Encryption.mode:type_name -> ashlar.row.Encryption.Mode
+	29, // 28: ashlar.row.Notification.rules:type_name -> ashlar.row.NotificationRule
+	6,  // 29: ashlar.row.NotificationRule.kind:type_name -> ashlar.row.NotificationRule.Kind
+	39, // 30: ashlar.row.Object.checksum:type_name -> ashlar.row.Checksum
+	40, // 31: ashlar.row.Object.attributes:type_name -> ashlar.row.Attributes
+	42, // 32: ashlar.row.Object.extents:type_name -> ashlar.row.Extents
+	12, // 33: ashlar.row.Object.lock:type_name -> ashlar.row.Lock
+	27, // 34: ashlar.row.Object.encryption:type_name -> ashlar.row.Encryption
+	33, // 35: ashlar.row.Object.replication:type_name -> ashlar.row.Replication
+	34, // 36: ashlar.row.Replication.deliveries:type_name -> ashlar.row.Delivery
+	42, // 37: ashlar.row.Manifest.extents:type_name -> ashlar.row.Extents
+	40, // 38: ashlar.row.Upload.attributes:type_name -> ashlar.row.Attributes
+	12, // 39: ashlar.row.Upload.lock:type_name -> ashlar.row.Lock
+	27, // 40: ashlar.row.Upload.encryption:type_name -> ashlar.row.Encryption
+	39, // 41: ashlar.row.Part.checksum:type_name -> ashlar.row.Checksum
+	42, // 42: ashlar.row.Part.extents:type_name -> ashlar.row.Extents
+	32, // 43: ashlar.row.Done.object:type_name -> ashlar.row.Object
+	41, // 44: ashlar.row.Attributes.user:type_name -> ashlar.row.Tag
+	41, // 45: ashlar.row.Attributes.tags:type_name -> ashlar.row.Tag
+	43, // 46: ashlar.row.Extents.layouts:type_name -> ashlar.row.Layout
+	47, // 47: ashlar.row.Partition.former:type_name -> ashlar.row.Former
+	46, // 48: ashlar.row.Merges.recent:type_name -> ashlar.row.Merge
+	44, // 49: ashlar.row.Relocation.source:type_name -> ashlar.row.Partition
+	44, // 50: ashlar.row.Relocation.targets:type_name -> ashlar.row.Partition
+	7,  // 51: ashlar.row.Relocation.phase:type_name -> ashlar.row.Relocation.Phase
+	44, // 52: ashlar.row.Relocation.heir:type_name -> ashlar.row.Partition
+	8,  // 53: ashlar.row.Copy.stage:type_name -> ashlar.row.Copy.Stage
+	41, // 54: ashlar.row.Redo.puts:type_name -> ashlar.row.Tag
+	53, // 55: ashlar.row.Redo.adds:type_name -> ashlar.row.Redo.Add
+	56, // [56:56] is the sub-list for method output_type
+	56, // [56:56] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_s3gw_store_row_row_proto_init() }
@@ -4901,7 +5095,7 @@ func file_s3gw_store_row_row_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_s3gw_store_row_row_proto_rawDesc), len(file_s3gw_store_row_row_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   43,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -207,7 +207,11 @@ func isOutdated(b *row.Bucket, running []*row.Relocation, slots map[place]slotEn
 	rest := maps.Clone(slots)
 	var targets []uint64 // their guards
 	for _, op := range running {
-		for _, t := range op.Targets {
+		successors := op.Targets
+		if op.Heir != nil {
+			successors = []*row.Partition{op.Heir.Joined(op.Source, op.HeirGuard)}
+		}
+		for _, t := range successors {
 			targets = append(targets, t.Guard)
 		}
 		if op.Phase != row.Relocation_SWITCHING {
@@ -217,7 +221,7 @@ func isOutdated(b *row.Bucket, running []*row.Relocation, slots map[place]slotEn
 			continue
 		}
 		delete(rest, at(op.Source))
-		for _, t := range op.Targets {
+		for _, t := range successors {
 			delete(rest, at(t))
 		}
 	}

@@ -158,6 +158,16 @@ func TestWhichSlotsShowThatARecordIsOutdated(t *testing.T) {
 			t.Errorf("%s: outdated: %t", name, got)
 		}
 	}
+	merged := movedBucket(1)
+	merged.Partitions[0].To = []byte("m")
+	heir := &row.Partition{Shard: 1, Slot: 2, Guard: 2, From: []byte("m")}
+	merged.Partitions = append(merged.Partitions, heir)
+	for phase, outdated := range map[row.Relocation_Phase]bool{row.Relocation_COPYING: true, row.Relocation_SWITCHING: false} {
+		merge := []*row.Relocation{{Phase: phase, Source: merged.Partitions[0], LoggedGuard: 5, Heir: heir, HeirGuard: 7}}
+		if got := isOutdated(merged, merge, slots{named: fenced, target: serving(7)}); got != outdated {
+			t.Errorf("an heir has its new guard in %v: outdated: %t", phase, got)
+		}
+	}
 	senseless := movedBucket(1)
 	if senseless.Slots = nil; isOutdated(senseless, nil, slots{target: serving(6)}) {
 		t.Error("a record that makes no sense is called outdated")

@@ -183,10 +183,13 @@ func relocation(c rowChange) (bucket ashlar.BucketID, op *row.Relocation) {
 
 // endSlots follows the second pass.
 func (v *movedVersions) endSlots(p *repair) {
-	later := map[bucketGuard][]uint64{} // the guards that a split may give to a source
+	later := map[bucketGuard][]uint64{} // the guards that a split may give to a source, or a merge to its heir
 	for at, op := range v.splits {
 		if at.guard = op.Source.Guard; at.guard < min(op.LoggedGuard, op.SpareGuard) {
 			later[at] = append(later[at], op.LoggedGuard, op.SpareGuard)
+		}
+		if at.guard = op.Heir.GetGuard(); op.Heir != nil && at.guard < min(op.SpareGuard, op.HeirGuard) {
+			later[at] = append(later[at], op.SpareGuard, op.HeirGuard)
 		}
 	}
 	for at, h := range v.slots {
