@@ -298,7 +298,7 @@ func (w *world) shardAwaitsRecovery() bool {
 // whose switch has begun.
 func (w *world) bucketAwaitsJournal() bool {
 	few := len(w.operator.Map().Shards[0].Replicas) < topology.ShardReplicas
-	return w.raised(health.JournalBehind) && (w.result.Counts.Events["split-partition"]+w.result.Counts.Events["automatic-splits"] > 0 || few && (w.rewrites != nil || w.shape.Encrypted))
+	return w.raised(health.JournalBehind) && (w.result.Counts.Events["split-partition"]+w.result.Counts.Events["automatic-splits"]+w.result.Counts.Events["merge-partition"] > 0 || few && (w.rewrites != nil || w.shape.Encrypted))
 }
 
 // shardAwaitsDisks reports whether a shard may be unable to compare its rows with the journal after

@@ -24,7 +24,7 @@ const (
 )
 
 // uncompressedSeeds are fixed seeds above olderSeeds, which were chosen for their schedules without compression.
-var uncompressedSeeds = []uint64{174, 296, 1361, 2438}
+var uncompressedSeeds = []uint64{144, 152, 174, 296, 1361, 2438}
 
 // Compression is what a seed decides about it.
 type Compression struct {

@@ -74,6 +74,7 @@ var kinds = []struct {
 	{"backup-killed", 0, (*world).backupKilled},
 	{"device-rots", 0, (*world).deviceRots},
 	{"check-interrupted", 0, (*world).checkInterrupted},
+	{"merge-partition", 0, (*world).mergePartition},     // see addMerges
 	{"blocks-unreadable", 0, (*world).blocksUnreadable}, // see addUnreadableBlocks
 	{"compression", 0, (*world).switchCompression},      // for these, see addCompression
 	{"compression-plan", 0, (*world).convert},

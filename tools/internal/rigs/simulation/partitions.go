@@ -49,14 +49,14 @@ func (w *world) splitPartition(c choice) string {
 		return ""
 	}
 	r := rand.New(rand.NewPCG(c.Uint64(), 0))
-	w.wg.Go(func() { w.completeSplits(r, b.ID) }) // also after another error: the split may have begun
+	w.wg.Go(func() { w.completeSplits(r, b.ID, w.countMerge) }) // also after another error: the split may have begun
 	w.requests(c.Rand, 4, eventPace)
 	return strings.Join(begun, ", ")
 }
 
 // completeSplits stops its gateway again and again, so that the phases overlap with other events.
-func (w *world) completeSplits(r *rand.Rand, id ashlar.BucketID) {
-	paced := w.splitting(context.WithValue(w.ctx, aimKey{}, w.aimAtRelocation(r)), id)
+func (w *world) completeSplits(r *rand.Rand, id ashlar.BucketID, committed func(*meta.Txn)) {
+	paced := observed(w.splitting(context.WithValue(w.ctx, aimKey{}, w.aimAtRelocation(r)), id), committed)
 	for limit := 10 * time.Millisecond; w.ctx.Err() == nil; limit = min(limit+limit/2, time.Minute) {
 		ctx, cancel := context.WithTimeout(paced, limit)
 		err := w.watch(w.s3.Relocate(ctx, id))
@@ -94,7 +94,7 @@ func (w *world) splitAutomatically(c choice) string {
 			})
 		}
 		jobs.Wait()
-		w.completeSplits(r, b.ID)
+		w.completeSplits(r, b.ID, w.countMerge)
 	})
 	w.requests(c.Rand, 6, 2*eventPace)
 	return fmt.Sprintf("above %d bytes", partitionBytes)
@@ -102,7 +102,9 @@ func (w *world) splitAutomatically(c choice) string {
 
 // countBegun counts a transaction that creates the row of a split.
 func (w *world) countBegun(txn *meta.Txn) {
-	if slices.ContainsFunc(txn.Conds, func(c meta.Cond) bool { return c.Kind == meta.CondAbsent && c.Key[0] == row.KindRelocation }) {
+	if relocationIn(txn).GetHeir() != nil {
+		w.countMerge(txn)
+	} else if slices.ContainsFunc(txn.Conds, func(c meta.Cond) bool { return c.Kind == meta.CondAbsent && c.Key[0] == row.KindRelocation }) {
 		w.reached(pathAutomaticSplit)
 	}
 }

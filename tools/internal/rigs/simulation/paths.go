@@ -22,6 +22,8 @@ const (
 	pathDamageRebuilt    = "damaged piece that the cluster rebuilds"
 	pathSetAside         = "segment that a start sets aside"
 	pathAutomaticSplit   = "automatic split"
+	pathMerge            = "merge of an empty partition"
+	pathMergeCancelled   = "merge that a write cancels"
 	pathCacheServes      = "removed bucket or key that is still cached"
 	pathCacheValidates   = "cache that reads which rows have changed"
 	pathBucketQuota      = "write beyond a bucket's quota"
@@ -54,7 +56,7 @@ const (
 
 var hardPaths = []string{
 	pathScanPage, pathBackupPage, pathBackupContinued, pathCheckContinued, pathCompaction, pathCompactionDamage, pathDamageRebuilt, pathSetAside,
-	pathAutomaticSplit, pathCacheServes, pathCacheValidates, pathBucketQuota, pathAccountQuota, pathAdmitted,
+	pathAutomaticSplit, pathMerge, pathMergeCancelled, pathCacheServes, pathCacheValidates, pathBucketQuota, pathAccountQuota, pathAdmitted,
 	pathExpiry, pathNoncurrent, pathNoncurrentKept, pathLoneMarker, pathExtended, pathBypassed, pathGovernance, pathCompliance, pathLegalHold,
 	lateStep(splitJob), lateStep(meterJob), lateStep(auditJob), lateStep(lifecycleJob), lateStep(rewriteJob),
 	"direct write", "write in a race that is rejected", "splits that slowed their writers", "switch of a rewrite",

@@ -370,6 +370,9 @@ func (w *world) populate() {
 		w.fail(Recovery, "the cluster does not form: %v", err)
 		return
 	}
+	if w.shape.EmptyRanges {
+		w.insist(Recovery, "creating empty ranges", w.createEmptyRanges)
+	}
 	w.insist(Recovery, "creating the bucket", w.createBucketOfClients)
 	if w.shape.Compression.AtFirst {
 		w.insist(Recovery, "switching compression on", func() error { return w.setCompression(true) })

@@ -39,6 +39,8 @@ type Shape struct {
 	Paused    bool
 	// RealLogs gives each disk the segment log and its index.
 	RealLogs bool
+	// EmptyRanges gives the bucket partitions that can merge.
+	EmptyRanges bool
 	Clients
 	Limits
 	Compression Compression
@@ -102,6 +104,7 @@ func Generate(seed uint64) Scenario {
 	addRarePaths(&s)
 	addUnreadableBlocks(&s)
 	addCompression(&s)
+	addMerges(&s)
 	return s
 }
 
@@ -162,6 +165,9 @@ func (s Scenario) String() string {
 	fmt.Fprintf(&b, "seed %d: %v, clients %+v, limits %+v\n", s.Seed, s.Shape, s.Shape.Clients, s.Shape.Limits)
 	if c := s.Shape.Compression; c.Switched {
 		fmt.Fprintf(&b, "  compression is on at first: %t\n", c.AtFirst)
+	}
+	if s.Shape.EmptyRanges {
+		b.WriteString("  the bucket begins with empty ranges\n")
 	}
 	if s.Undelete {
 		b.WriteString("  during each event: a restore to a time (-undelete)\n")
