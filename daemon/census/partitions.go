@@ -40,7 +40,7 @@ func (c *Census) listPartitions(ctx context.Context, check ashlar.ID, shards, ta
 		return p.lists.Add(int(shard)%tasks, entry)
 	})
 	if err != nil {
-		c.cfg.Log.Info("census: each host of the data check reads the list of buckets itself", "reason", err)
+		c.cfg.Log.Info("census: each host of the data check reads the list of buckets itself", "error", err)
 		p.lists.Close()
 		return nil, func() {}
 	}

@@ -64,7 +64,7 @@ func TestAmongManyBucketsThoseThatHaveChangedAreMeasured(t *testing.T) {
 		expect("no change", 0, 2)
 
 		sizeOf := m.SizeOf
-		m.SizeOf = func(ctx context.Context, owner, bucket string) (int64, int64, error) {
+		m.SizeOf = func(ctx context.Context, owner, bucket string) (int64, int64, int64, error) {
 			m.SizeOf = sizeOf
 			grow(1)
 			return sizeOf(ctx, owner, bucket)
@@ -73,8 +73,8 @@ func TestAmongManyBucketsThoseThatHaveChangedAreMeasured(t *testing.T) {
 		expect("a change behind the scan", 1, 3)
 		expect("the turn after it", 1, 4)
 
-		m.SizeOf = func(context.Context, string, string) (int64, int64, error) {
-			return 0, 0, ashlar.E("test", "", ashlar.Unavailable, nil)
+		m.SizeOf = func(context.Context, string, string) (int64, int64, int64, error) {
+			return 0, 0, 0, ashlar.E("test", "", ashlar.Unavailable, nil)
 		}
 		grow(5)
 		expect("a shard is unavailable", 0, 4)

@@ -152,8 +152,8 @@ func TestARecoveryWithManyBuckets(t *testing.T) {
 				damage := store.Damage{Shards: []ashlar.ShardID{1}}
 				_, err := store.NewAdopter(rows).RepairSplits(t.Context(), manybuckets.Shards, damage, func(store.Adoption) error { return nil })
 				must(t, err)
-				if mended, err := store.MendBuckets(t.Context(), rows); err != nil || len(mended) > 0 || int(rows.Records.Load()) < 2*rows.Buckets {
-					t.Errorf("%d records are checked, and %d buckets repaired: %v", rows.Records.Load(), len(mended), err)
+				if repaired, err := store.MendBuckets(t.Context(), rows); err != nil || len(repaired) > 0 || int(rows.Records.Load()) < 2*rows.Buckets {
+					t.Errorf("%d records are checked, and %d buckets repaired: %v", rows.Records.Load(), len(repaired), err)
 				}
 			}
 		})

@@ -1,5 +1,8 @@
 // Package manybuckets measures how the memory of a task grows with the number of buckets. It computes their
 // rows whenever they are read, so only the task has any in the heap.
+//
+// Compare runs a task at two sizes, and samples the live heap while the task reads. The flag -buckets sets the larger
+// size. The tests here measure a data check and a split, and package recovery measures a recovery.
 package manybuckets
 
 import (
