@@ -222,11 +222,11 @@ func TestMergeIsInterruptedAnywhere(t *testing.T) {
 			meanwhile step
 			keys      []string
 		}{
-			"nothing":            {then(), []string{"a", "z"}},
-			"a write to source":  {putKey("k"), []string{"a", "k", "z"}},
-			"a write to heir":    {putKey("zz"), []string{"a", "z", "zz"}},
-			"a write and delete": {then(putKey("k"), dropKey("k")), []string{"a", "z"}},
-			"a cancellation":     {tryToCancel, []string{"a", "z"}},
+			"nothing":              {then(), []string{"a", "z"}},
+			"a write to source":    {putKey("k"), []string{"a", "k", "z"}},
+			"a write to successor": {putKey("zz"), []string{"a", "z", "zz"}},
+			"a write and delete":   {then(putKey("k"), dropKey("k")), []string{"a", "z"}},
+			"a cancellation":       {tryToCancel, []string{"a", "z"}},
 		} {
 			for n, stopped := 0, true; stopped; n++ {
 				f := s.fork()
@@ -330,12 +330,12 @@ func TestMergeKeepsWhatOutlastsAnObject(t *testing.T) {
 		want(t, s.db.CommitIn(s.ctx, source, &meta.Txn{Puts: []meta.Put{tombstone}}), nil)
 		s.do(mergeOne, hasPartitions(2), completeUpload, hasKeys("a", "z"))
 		if r, err := s.db.Get(s.ctx, s.bucket().PartitionOf("k").Shard, tombstone.Key); r == nil || s.census(t)[row.KindDone] != 1 {
-			t.Errorf("the heir has the tombstone %v, %v, and the rows are %v", r, err, s.census(t))
+			t.Errorf("the successor has the tombstone %v, %v, and the rows are %v", r, err, s.census(t))
 		}
 	})
 }
 
-// The upload of the heir stays open, and a listing continues behind a key of the source.
+// The upload of the successor stays open, and a listing continues behind a key of the source.
 func TestUploadsAndTokensOutlastAMerge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScene(t, 1, threeRanges, dropKey("z"), uploadParts)
@@ -512,7 +512,7 @@ func TestABucketWorksAfterAnyGapInAMerge(t *testing.T) {
 	})
 }
 
-// Source, heir and directory share a shard, so one gap can have any steps of the merge, or all of them.
+// Source, successor and directory share a shard, so one gap can have any steps of the merge, or all of them.
 func TestWritesOutlastAGapThatHasTheirMerge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScene(t, 1, emptyMiddle, movePartition(1, 0), movePartition(2, 0), waitDays(1))

@@ -131,15 +131,15 @@ func (a *Adopter) prepareStrays(ctx context.Context, b *catalog.Bucket, shards i
 	return all, nil
 }
 
-// straysOn returns the strays of a shard, and the forgotten heirs that are not among them.
+// straysOn returns the strays of a shard, and the forgotten successors that are not among them.
 func (s *Service) straysOn(ctx context.Context, b *catalog.Bucket, shard ashlar.ShardID) ([]split.Stray, error) {
 	strays, err := s.Splits.Strays(ctx, b, shard)
 	if err != nil {
 		return nil, err
 	}
-	heirs, err := s.Splits.ForgottenHeirs(ctx, b, shard)
-	return append(strays, slices.DeleteFunc(heirs, func(heir split.Stray) bool {
-		return slices.ContainsFunc(strays, func(stray split.Stray) bool { return stray.Slot == heir.Slot })
+	successors, err := s.Splits.ForgottenSuccessors(ctx, b, shard)
+	return append(strays, slices.DeleteFunc(successors, func(successor split.Stray) bool {
+		return slices.ContainsFunc(strays, func(stray split.Stray) bool { return stray.Slot == successor.Slot })
 	})...), err
 }
 
@@ -178,8 +178,8 @@ func isTaken(b *catalog.Bucket, stray split.Stray, r *meta.Row, damage split.Dam
 	key, _, _ := row.UserKey(r.Key)
 	pt := b.PartitionOf(key)
 	later := stray.GuardID > pt.GuardID || stray.Serves && damage.Forked
-	if stray.Heir != nil {
-		later = split.IsInherited(stray.Heir, r)
+	if stray.Successor != nil {
+		later = split.IsInherited(stray.Successor, r)
 	}
 	return later && damage.Affects(stray.Shard, pt.Shard)
 }
@@ -223,7 +223,7 @@ func (s *Service) dismiss(ctx context.Context, b *catalog.Bucket, stray adoptedS
 			}
 			return s.removeRow(ctx, pt, r, stray.Counted)
 		})
-		if err != nil || stray.Heir != nil { // it has had no copy
+		if err != nil || stray.Successor != nil { // it has had no copy
 			return err
 		}
 	}

@@ -22,12 +22,12 @@ var ErrOlderRelease = ashlar.E("store: partition", "", ashlar.Denied, errors.New
 	"partitions split and move only when all hosts, gateways and placement members are known to run this release: "+
 		"upgrade them, and start or remove hosts that are offline"))
 
-// occupies reports whether the partition is the source, a target or the heir.
+// occupies reports whether the partition is the source, a target or the successor.
 func (op *Operation) occupies(at metadb.Place) bool {
 	same := func(p *row.Partition) bool {
 		return op.Partition(p).Slot == at.Slot && op.Partition(p).Shard == at.Shard
 	}
-	return same(op.Source) || op.isMerge() && same(op.Heir) || slices.ContainsFunc(op.Targets, same)
+	return same(op.Source) || op.isMerge() && same(op.Successor) || slices.ContainsFunc(op.Targets, same)
 }
 
 // mustWait reports whether one of the splits keeps a partition from beginning its own.

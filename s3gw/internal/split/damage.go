@@ -195,11 +195,11 @@ func (s *Splitter) Incomplete(ctx context.Context) (all []Incomplete, err error)
 	return all, nil
 }
 
-// shards returns those of the source, and of the targets or the heir.
+// shards returns those of the source, and of the targets or the successor.
 func (op *Operation) shards() []ashlar.ShardID {
 	all := []ashlar.ShardID{ashlar.ShardID(op.Source.Shard)}
 	if op.isMerge() {
-		return append(all, ashlar.ShardID(op.Heir.Shard))
+		return append(all, ashlar.ShardID(op.Successor.Shard))
 	}
 	for _, t := range op.Targets {
 		all = append(all, ashlar.ShardID(t.Shard))
@@ -212,7 +212,7 @@ func unchanged(b *catalog.Bucket) meta.Cond {
 }
 
 // giveUp removes a split and keeps its targets, which may have the only copy of a row. The partitions serve afterwards.
-// The source gets the spare guard, so that a late step of the switch cannot fence it. So does the heir of a merge.
+// The source gets the spare guard, so that a late step of the switch cannot fence it. So does the successor of a merge.
 func (op *Operation) giveUp(ctx context.Context, b *catalog.Bucket, partitions ...metadb.Partition) error {
 	txn := &meta.Txn{
 		Conds:   []meta.Cond{unchanged(b), {Key: op.Key(), Kind: meta.CondVersion, Version: op.version}},
@@ -253,7 +253,7 @@ func (op *Operation) giveUp(ctx context.Context, b *catalog.Bucket, partitions .
 // lastGuard returns the highest guard that was given out for it.
 func (op *Operation) lastGuard() uint64 {
 	if op.isMerge() {
-		return op.HeirGuard
+		return op.SuccessorGuard
 	}
 	return op.Targets[len(op.Targets)-1].Guard
 }

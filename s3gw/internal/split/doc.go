@@ -56,21 +56,21 @@
 // # Merges
 //
 // A bucket whose keys ascend and expire leaves empty ranges behind. Such a partition merges into the one next to it,
-// its heir, which stays in its slot and only gets a wider range. So no object is copied, and two feeds need not become
+// its successor, which stays in its slot and only gets a wider range. So no object is copied, and two feeds need not become
 // one: a source must have no objects, uploads, kept changes or rows of feed readers. A merge is a split without
 // targets, and has the same phases (merge.go):
 //
 //  1. PREPARING is that of a split.
-//  2. COPYING drops the first guard, and gives the heir the source's tombstones and memories of uploads.
+//  2. COPYING drops the first guard, and gives the successor the source's tombstones and memories of uploads.
 //  3. SWITCHING reads that the source is empty, and fences it on the condition that it has no redo log. So a write that
-//     has arrived since the first guard was dropped cancels the merge, and none can follow. Then the heir's guard is
+//     has arrived since the first guard was dropped cancels the merge, and none can follow. Then the successor's guard is
 //     replaced, so that the guards of a key still only grow, and its events stay in order. Last, the record gives the
-//     heir the range and drops the source. Requests to both wait meanwhile, and complete the switch after a crash.
+//     successor the range and drops the source. Requests to both wait meanwhile, and complete the switch after a crash.
 //  4. CLEANING deletes the source's counters and marks. Its share of a quota is distributed again when it is needed.
 //
 // The partitions behind the source get lower numbers, and its slot is free again. So a merge runs alone in its bucket,
-// and the record remembers recent merges for positions in the feed (row.Lineage). The heir gets the row of a closed
-// copy: if the directory forgets the merge, a recovery takes the heir for a stray, and adds its objects where the
+// and the record remembers recent merges for positions in the feed (row.Lineage). The successor gets the row of a closed
+// copy: if the directory forgets the merge, a recovery takes the successor for a stray, and adds its objects where the
 // record has their keys. If a gap has that row too, new objects outside its range show the merge (strays.go).
 // Partition 0 never merges, nor do the halves of a split by hash (mergeplan.go).
 //

@@ -71,7 +71,7 @@ func (s *Splitter) List(ctx context.Context, name string) (*Listing, error) {
 			r.Shards = append(r.Shards, ashlar.ShardID(t.Shard))
 		}
 		if op.isMerge() {
-			r.Shards, r.Into = []ashlar.ShardID{ashlar.ShardID(op.Heir.Shard)}, new(numberOf(b, op.Heir))
+			r.Shards, r.Into = []ashlar.ShardID{ashlar.ShardID(op.Successor.Shard)}, new(numberOf(b, op.Successor))
 		}
 		out.Running = append(out.Running, r)
 	}

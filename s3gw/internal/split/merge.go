@@ -1,6 +1,6 @@
 package split
 
-// The steps in which a merge differs from a split. It has no targets, and an heir instead.
+// The steps in which a merge differs from a split. It has no targets, and a successor instead.
 
 import (
 	"context"
@@ -21,27 +21,29 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-func (op *Operation) isMerge() bool { return op.Heir != nil }
+func (op *Operation) isMerge() bool { return op.Successor != nil }
 
-// joined returns the heir as it is after the merge.
-func (op *Operation) joined() *row.Partition { return op.Heir.Joined(op.Source, op.HeirGuard) }
+// joined returns the successor as it is after the merge.
+func (op *Operation) joined() *row.Partition {
+	return op.Successor.Joined(op.Source, op.SuccessorGuard)
+}
 
 // numberOf returns the number of the partition that a bucket has in the slot of p, or -1.
 func numberOf(b *catalog.Bucket, p *row.Partition) int {
 	return slices.IndexFunc(b.Layout.Partitions, func(q *row.Partition) bool { return q.Shard == p.Shard && q.Slot == p.Slot })
 }
 
-// checkHeir is the part of check that is about the heir.
-func (op *Operation) checkHeir(b *catalog.Bucket) error {
-	if len(op.Targets) > 0 || !op.Source.Precedes(op.Heir) && !op.Heir.Precedes(op.Source) {
-		return errors.New("the heir is not next to the source")
+// checkSuccessor is the part of check that is about the successor.
+func (op *Operation) checkSuccessor(b *catalog.Bucket) error {
+	if len(op.Targets) > 0 || !op.Source.Precedes(op.Successor) && !op.Successor.Precedes(op.Source) {
+		return errors.New("the successor is not next to the source")
 	}
-	guard := op.Heir.Guard
+	guard := op.Successor.Guard
 	if op.Phase == row.Relocation_CLEANING {
-		guard = op.HeirGuard
+		guard = op.SuccessorGuard
 	}
-	if at := numberOf(b, op.Heir); at < 0 || b.Layout.Partitions[at].Guard != guard || op.Heir.Guard >= op.LoggedGuard {
-		return fmt.Errorf("in phase %v, the heir is not on shard %d under guard %d", op.Phase, op.Heir.Shard, guard)
+	if at := numberOf(b, op.Successor); at < 0 || b.Layout.Partitions[at].Guard != guard || op.Successor.Guard >= op.LoggedGuard {
+		return fmt.Errorf("in phase %v, the successor is not on shard %d under guard %d", op.Phase, op.Successor.Shard, guard)
 	}
 	return nil
 }
@@ -63,10 +65,10 @@ func (s *Splitter) isEmpty(ctx context.Context, pt metadb.Partition) (bool, erro
 	return true, nil
 }
 
-// handOver is the copy of a merge. The heir gets the rows that outlast an object: the tombstones of replicas,
+// handOver is the copy of a merge. The successor gets the rows that outlast an object: the tombstones of replicas,
 // and the memories of uploads. They do no harm there if the merge is cancelled.
 func (op *Operation) handOver(ctx context.Context) error {
-	from, to := op.LoggedSource(), op.Partition(op.Heir)
+	from, to := op.LoggedSource(), op.Partition(op.Successor)
 	prefixes := [][]byte{from.Header(row.KindDone)}
 	if from.Shard != to.Shard {
 		prefixes = append(prefixes, op.s.tombstones(from.Bucket)...)
@@ -88,11 +90,11 @@ func (op *Operation) handOver(ctx context.Context) error {
 			}
 		}
 	}
-	_, err := op.s.DB.GetIn(ctx, to, to.Header(row.KindOpen)) // the source is not fenced for an heir that is unavailable
+	_, err := op.s.DB.GetIn(ctx, to, to.Header(row.KindOpen)) // the source is not fenced for a successor that is unavailable
 	return err
 }
 
-// isRemembered is false for the memory of an upload that has expired. It would otherwise pass from heir to heir.
+// isRemembered is false for the memory of an upload that has expired. It would otherwise pass from successor to successor.
 func (s *Splitter) isRemembered(r *meta.Row) (bool, error) {
 	if r.Key[0] != row.KindDone {
 		return true, nil
@@ -132,7 +134,7 @@ func (op *Operation) mergeOver(ctx context.Context, b *catalog.Bucket) error {
 		err = op.checkSourceEnded(ctx)
 	}
 	if err == nil {
-		err = op.widenHeir(ctx)
+		err = op.widenSuccessor(ctx)
 	}
 	if err == nil {
 		err = op.removeSource(ctx, b)
@@ -162,10 +164,10 @@ func (op *Operation) checkSourceEnded(ctx context.Context) error {
 	return err
 }
 
-// widenHeir replaces the guard of the heir. The row of a closed copy tells a recovery that the slot
+// widenSuccessor replaces the guard of the successor. The row of a closed copy tells a recovery that the slot
 // may have other keys than an earlier record says; see Strays. Errors: errShardWentBack.
-func (op *Operation) widenHeir(ctx context.Context) error {
-	old, next := op.Partition(op.Heir), op.Partition(op.joined())
+func (op *Operation) widenSuccessor(ctx context.Context) error {
+	old, next := op.Partition(op.Successor), op.Partition(op.joined())
 	closed, err := row.Encode(&row.Copy{Format: row.Format, Stage: row.Copy_CLOSED})
 	if err != nil {
 		return err
@@ -184,7 +186,7 @@ func (op *Operation) widenHeir(ctx context.Context) error {
 	return err
 }
 
-// removeSource ends the switch: the record gives the keys of the source to the heir.
+// removeSource ends the switch: the record gives the keys of the source to the successor.
 func (op *Operation) removeSource(ctx context.Context, b *catalog.Bucket) error {
 	source, now := op.LoggedSource(), op.s.DB.Now()
 	feed, err := readFeed(ctx, op.s.DB, source)
@@ -205,14 +207,14 @@ func (op *Operation) removeSource(ctx context.Context, b *catalog.Bucket) error 
 			keep = max(keep, time.Duration(r.KeepNs))
 		}
 	}
-	heir := numberOf(b, op.Heir)
+	successor := numberOf(b, op.Successor)
 	return op.enterPhaseWith(ctx, b, row.Relocation_CLEANING, func(rec *row.Bucket) {
-		rec.Partitions[heir] = op.joined()
+		rec.Partitions[successor] = op.joined()
 		rec.RemovePartition(&row.Merge{Source: op.Number, Feed: feed.GetId(), Last: uint64(last), AtNs: now.UnixNano()}, now.UnixNano()-int64(keep))
 	})
 }
 
-// reopenMerge is Reopen for a merge on a damaged shard. It lets one end that has fenced an empty source, if the heir
+// reopenMerge is Reopen for a merge on a damaged shard. It lets one end that has fenced an empty source, if the successor
 // can follow. It gives up any other that has not been decided, and reports whether it did.
 func (op *Operation) reopenMerge(ctx context.Context, b *catalog.Bucket, damage Damage) (gaveUp bool, err error) {
 	agrees := op.check(b) == nil
@@ -225,7 +227,7 @@ func (op *Operation) reopenMerge(ctx context.Context, b *catalog.Bucket, damage 
 		}
 	}
 	var sides []metadb.Partition
-	for _, p := range []*row.Partition{op.Source, op.Heir} {
+	for _, p := range []*row.Partition{op.Source, op.Successor} {
 		at := numberOf(b, p)
 		if at < 0 || b.Partition(at).GuardID >= op.SpareGuard {
 			continue
@@ -242,7 +244,7 @@ func (op *Operation) reopenMerge(ctx context.Context, b *catalog.Bucket, damage 
 	return true, op.giveUp(ctx, b, sides...)
 }
 
-// canEnd reports whether the source is fenced and empty, and the heir has its old or its new guard, but no spare one.
+// canEnd reports whether the source is fenced and empty, and the successor has its old or its new guard, but no spare one.
 func (op *Operation) canEnd(ctx context.Context) (bool, error) {
 	source := op.LoggedSource()
 	if _, err := op.s.DB.GetIn(ctx, source, source.Header(row.KindOpen)); err != storeerr.ErrPartitionMoved {
@@ -253,29 +255,29 @@ func (op *Operation) canEnd(ctx context.Context) (bool, error) {
 	} else if err != nil {
 		return false, err
 	}
-	heir := op.Partition(op.Heir)
+	successor := op.Partition(op.Successor)
 	holds := map[uint64]bool{}
-	for _, guard := range []uint64{op.Heir.Guard, op.SpareGuard, op.HeirGuard} {
-		r, err := op.s.DB.Get(ctx, heir.Shard, heir.Guard(guard))
+	for _, guard := range []uint64{op.Successor.Guard, op.SpareGuard, op.SuccessorGuard} {
+		r, err := op.s.DB.Get(ctx, successor.Shard, successor.Guard(guard))
 		if err != nil {
 			return false, err
 		}
 		holds[guard] = r != nil
 	}
-	return !holds[op.SpareGuard] && (holds[op.Heir.Guard] || holds[op.HeirGuard]), nil
+	return !holds[op.SpareGuard] && (holds[op.Successor.Guard] || holds[op.SuccessorGuard]), nil
 }
 
 // newMerge returns the row of a merge, and the bucket's record that has given out its guards.
-func (s *Splitter) newMerge(ctx context.Context, b *catalog.Bucket, source, heir int) (*Operation, *row.Bucket, error) {
+func (s *Splitter) newMerge(ctx context.Context, b *catalog.Bucket, source, successor int) (*Operation, *row.Bucket, error) {
 	// A directory that went back in time gives out guards again, and Strays looks only at the highest copy.
-	slot, err := s.readSlot(ctx, b.Partition(heir).Place)
+	slot, err := s.readSlot(ctx, b.Partition(successor).Place)
 	rec := proto.CloneOf(b.Row)
 	if slot.copyGuard != math.MaxUint64 { // which stands for an unknown guard; see Stray
 		rec.Layout = max(rec.Layout, slot.copyGuard)
 	}
 	rec.Layout += 3
 	return &Operation{s: s, BucketID: b.ID, Relocation: &row.Relocation{
-		Bucket: b.Name, Number: uint32(source), Source: b.Layout.Partitions[source], Heir: b.Layout.Partitions[heir], StartedNs: s.DB.Now().UnixNano(),
-		LoggedGuard: rec.Layout - 2, SpareGuard: rec.Layout - 1, HeirGuard: rec.Layout,
+		Bucket: b.Name, Number: uint32(source), Source: b.Layout.Partitions[source], Successor: b.Layout.Partitions[successor], StartedNs: s.DB.Now().UnixNano(),
+		LoggedGuard: rec.Layout - 2, SpareGuard: rec.Layout - 1, SuccessorGuard: rec.Layout,
 	}}, rec, err
 }

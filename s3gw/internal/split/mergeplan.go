@@ -66,7 +66,7 @@ func (s *Splitter) beginFirstMerge(ctx context.Context, names *references.Finder
 		return nil, err
 	}
 	for number, p := range b.Layout.Partitions {
-		if heir := heirOf(b, number); heir < 0 || unread[ashlar.ShardID(p.Shard)] != nil || unread[b.Partition(heir).Shard] != nil {
+		if successor := successorOf(b, number); successor < 0 || unread[ashlar.ShardID(p.Shard)] != nil || unread[b.Partition(successor).Shard] != nil {
 			continue
 		}
 		if op, err := s.beginMerge(ctx, b, number); op != nil || err != nil {
@@ -100,9 +100,9 @@ func (s *Splitter) mergeRest(ctx context.Context, name string) error {
 	return nil
 }
 
-// heirOf returns the number of the partition that could take the keys of another, or -1. Partition 0 stays,
+// successorOf returns the number of the partition that could take the keys of another, or -1. Partition 0 stays,
 // because feed readers keep there what concerns the entire bucket.
-func heirOf(b *catalog.Bucket, number int) int {
+func successorOf(b *catalog.Bucket, number int) int {
 	if number <= 0 || b.Layout.Partitions[number].Moves == movesMax {
 		return -1
 	}
@@ -115,22 +115,22 @@ func heirOf(b *catalog.Bucket, number int) int {
 
 // beginMerge returns nil if the partition cannot merge now.
 func (s *Splitter) beginMerge(ctx context.Context, b *catalog.Bucket, number int) (*Operation, error) {
-	heir := heirOf(b, number)
-	if heir < 0 || b.Row.State != row.Bucket_ACTIVE {
+	successor := successorOf(b, number)
+	if successor < 0 || b.Row.State != row.Bucket_ACTIVE {
 		return nil, nil
 	}
 	s = s.With(s.DB.Fence())
-	op, err := s.beginIfEmpty(ctx, b, number, heir)
+	op, err := s.beginIfEmpty(ctx, b, number, successor)
 	if _, _, changed := metadb.ConditionAt(err); changed || err == storeerr.ErrPartitionMoved {
 		return nil, nil
 	}
 	return op, err
 }
 
-func (s *Splitter) beginIfEmpty(ctx context.Context, b *catalog.Bucket, number, heir int) (*Operation, error) {
+func (s *Splitter) beginIfEmpty(ctx context.Context, b *catalog.Bucket, number, successor int) (*Operation, error) {
 	source := b.Partition(number)
-	// A recovery can leave rows of the source's keys with the heir. They are outdated, and must not come back.
-	for _, pt := range []metadb.Partition{source, b.Partition(heir)} {
+	// A recovery can leave rows of the source's keys with the successor. They are outdated, and must not come back.
+	for _, pt := range []metadb.Partition{source, b.Partition(successor)} {
 		if has, err := s.hasObjects(ctx, pt, b.Layout.Partitions[number]); has || err != nil {
 			return nil, err
 		}
@@ -144,7 +144,7 @@ func (s *Splitter) beginIfEmpty(ctx context.Context, b *catalog.Bucket, number, 
 	if running, err := s.RunningIn(ctx, b.ID); len(running) > 0 || err != nil {
 		return nil, err
 	}
-	op, rec, err := s.newMerge(ctx, b, number, heir)
+	op, rec, err := s.newMerge(ctx, b, number, successor)
 	if err == nil {
 		err = op.excludeOlderReleases(ctx)
 	}

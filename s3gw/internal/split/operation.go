@@ -24,7 +24,7 @@ const (
 //
 // Invariants, which check verifies before each phase:
 //   - The targets divide the keys of the source: one has them all, or two have a half each.
-//     A merge has no targets. Its heir is next to the source, and takes their place in all that follows,
+//     A merge has no targets. Its successor is next to the source, and takes their place in all that follows,
 //     except that the record names it under its old guard before CLEANING.
 //   - Each guard is newer than the one before: the source's, LoggedGuard, SpareGuard, the targets'.
 //     So a guard that was dropped never holds again.
@@ -45,10 +45,10 @@ func (op *Operation) check(b *catalog.Bucket) error {
 	named := func(p *row.Partition) int { return numberOf(b, p) }
 	source, guards := op.Source, []uint64{op.Source.Guard, op.LoggedGuard, op.SpareGuard}
 	if op.isMerge() {
-		if err := op.checkHeir(b); err != nil {
+		if err := op.checkSuccessor(b); err != nil {
 			return err
 		}
-		guards = append(guards, op.HeirGuard)
+		guards = append(guards, op.SuccessorGuard)
 	} else if !source.IsDividedBy(op.Targets) {
 		return errors.New("the targets do not divide the keys of the source")
 	}

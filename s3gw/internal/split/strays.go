@@ -25,8 +25,8 @@ type Stray struct {
 	Serves bool
 	// Counted says that its last copy has come far enough to add the rows to the counters.
 	Counted bool
-	// Heir is set if the slot has no sign of a copy, but the record seems to have forgotten a merge into it.
-	Heir *row.Partition
+	// Successor is set if the slot has no sign of a copy, but the record seems to have forgotten a merge into it.
+	Successor *row.Partition
 }
 
 // IsInherited reports whether the row of a version in the slot of a partition shows a forgotten merge: it is outside
@@ -41,9 +41,9 @@ func IsInherited(p *row.Partition, r *meta.Row) bool {
 	return err == nil && (m.Replication.GetReplica() || m.Replication.GetImported() || m.ModifiedNs > p.Former[len(p.Former)-1].UntilNs)
 }
 
-// ForgottenHeirs returns the partitions of a shard that have such rows. One gap can have all steps of a merge,
-// and leave the later writes to the heir.
-func (s *Splitter) ForgottenHeirs(ctx context.Context, b *catalog.Bucket, shard ashlar.ShardID) (heirs []Stray, err error) {
+// ForgottenSuccessors returns the partitions of a shard that have such rows. One gap can have all steps of a merge,
+// and leave the later writes to the successor.
+func (s *Splitter) ForgottenSuccessors(ctx context.Context, b *catalog.Bucket, shard ashlar.ShardID) (successors []Stray, err error) {
 	for number, p := range b.Layout.Partitions {
 		pt := b.Partition(number)
 		if pt.Shard != shard || !p.HasRange() {
@@ -54,10 +54,10 @@ func (s *Splitter) ForgottenHeirs(ctx context.Context, b *catalog.Bucket, shard 
 			return nil, err
 		}
 		if found {
-			heirs = append(heirs, Stray{Place: pt.Place, Counted: true, Heir: p})
+			successors = append(successors, Stray{Place: pt.Place, Counted: true, Successor: p})
 		}
 	}
-	return heirs, nil
+	return successors, nil
 }
 
 func (s *Splitter) hasInherited(ctx context.Context, pt metadb.Partition, p *row.Partition) (bool, error) {

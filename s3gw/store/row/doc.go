@@ -113,9 +113,9 @@
 // its partition, it has format 2, and the directory row has format 3 from then on. No slot is the
 // source or a target of two.
 //
-// A merge is a Relocation with an heir instead of targets, and has format 3. Its source is empty, and the heir is
+// A merge is a Relocation with a successor instead of targets, and has format 3. Its source is empty, and the successor is
 // the partition next to it, which keeps its slot. SWITCHING drops the source's guard only if it has no log, gives
-// the heir a new guard and a closed Copy, and removes the source from the directory row, which has format 4
+// the successor a new guard and a closed Copy, and removes the source from the directory row, which has format 4
 // from then on. The later partitions get lower numbers, so a bucket has no other Relocation meanwhile.
 //
 // From COPYING an operator can lead to CANCELLING, which gives the source a guard without

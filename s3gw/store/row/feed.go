@@ -24,7 +24,7 @@ func FormatOf(m Message) uint32 {
 	if b, ok := m.(*Bucket); ok && b.Merges != nil {
 		return FormatWithMerges
 	}
-	if r, ok := m.(*Relocation); ok && r.Heir != nil {
+	if r, ok := m.(*Relocation); ok && r.Successor != nil {
 		return FormatMerge
 	}
 	if b, ok := m.(*Bucket); ok && b.MayHoldCompressed() {

@@ -4067,22 +4067,22 @@ func (x *Guard) GetLogged() bool {
 
 // Relocation is the split, move or merge of one partition.
 type Relocation struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
-	Bucket        string                 `protobuf:"bytes,2,opt,name=bucket,proto3" json:"bucket,omitempty"`                               // its name
-	Number        uint32                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`                              // of the partition
-	Source        *Partition             `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`                               // as it was before
-	LoggedGuard   uint64                 `protobuf:"varint,5,opt,name=logged_guard,json=loggedGuard,proto3" json:"logged_guard,omitempty"` // of the source during the copy
-	SpareGuard    uint64                 `protobuf:"varint,6,opt,name=spare_guard,json=spareGuard,proto3" json:"spare_guard,omitempty"`    // of the source after a cancellation
-	Targets       []*Partition           `protobuf:"bytes,7,rep,name=targets,proto3" json:"targets,omitempty"`
-	Phase         Relocation_Phase       `protobuf:"varint,8,opt,name=phase,proto3,enum=ashlar.row.Relocation_Phase" json:"phase,omitempty"`
-	StartedNs     int64                  `protobuf:"varint,9,opt,name=started_ns,json=startedNs,proto3" json:"started_ns,omitempty"`
-	Error         string                 `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`                           // of the last attempt, for people
-	Parallel      bool                   `protobuf:"varint,11,opt,name=parallel,proto3" json:"parallel,omitempty"`                    // it began while the bucket had another
-	Heir          *Partition             `protobuf:"bytes,12,opt,name=heir,proto3" json:"heir,omitempty"`                             // of a merge, as it was before: it gets the keys. Then there are no targets, and the format is 3
-	HeirGuard     uint64                 `protobuf:"varint,13,opt,name=heir_guard,json=heirGuard,proto3" json:"heir_guard,omitempty"` // of the heir afterwards
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Format         uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Bucket         string                 `protobuf:"bytes,2,opt,name=bucket,proto3" json:"bucket,omitempty"`                               // its name
+	Number         uint32                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`                              // of the partition
+	Source         *Partition             `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`                               // as it was before
+	LoggedGuard    uint64                 `protobuf:"varint,5,opt,name=logged_guard,json=loggedGuard,proto3" json:"logged_guard,omitempty"` // of the source during the copy
+	SpareGuard     uint64                 `protobuf:"varint,6,opt,name=spare_guard,json=spareGuard,proto3" json:"spare_guard,omitempty"`    // of the source after a cancellation
+	Targets        []*Partition           `protobuf:"bytes,7,rep,name=targets,proto3" json:"targets,omitempty"`
+	Phase          Relocation_Phase       `protobuf:"varint,8,opt,name=phase,proto3,enum=ashlar.row.Relocation_Phase" json:"phase,omitempty"`
+	StartedNs      int64                  `protobuf:"varint,9,opt,name=started_ns,json=startedNs,proto3" json:"started_ns,omitempty"`
+	Error          string                 `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`                                          // of the last attempt, for people
+	Parallel       bool                   `protobuf:"varint,11,opt,name=parallel,proto3" json:"parallel,omitempty"`                                   // it began while the bucket had another
+	Successor      *Partition             `protobuf:"bytes,12,opt,name=successor,proto3" json:"successor,omitempty"`                                  // of a merge, as it was before: it gets the keys. Then there are no targets, and the format is 3
+	SuccessorGuard uint64                 `protobuf:"varint,13,opt,name=successor_guard,json=successorGuard,proto3" json:"successor_guard,omitempty"` // of the successor afterwards
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Relocation) Reset() {
@@ -4192,16 +4192,16 @@ func (x *Relocation) GetParallel() bool {
 	return false
 }
 
-func (x *Relocation) GetHeir() *Partition {
+func (x *Relocation) GetSuccessor() *Partition {
 	if x != nil {
-		return x.Heir
+		return x.Successor
 	}
 	return nil
 }
 
-func (x *Relocation) GetHeirGuard() uint64 {
+func (x *Relocation) GetSuccessorGuard() uint64 {
 	if x != nil {
-		return x.HeirGuard
+		return x.SuccessorGuard
 	}
 	return 0
 }
@@ -4889,7 +4889,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\buntil_ns\x18\x02 \x01(\x03R\auntilNs\"7\n" +
 	"\x05Guard\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
-	"\x06logged\x18\x02 \x01(\bR\x06logged\"\xa9\x04\n" +
+	"\x06logged\x18\x02 \x01(\bR\x06logged\"\xbd\x04\n" +
 	"\n" +
 	"Relocation\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
@@ -4905,10 +4905,9 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"started_ns\x18\t \x01(\x03R\tstartedNs\x12\x14\n" +
 	"\x05error\x18\n" +
 	" \x01(\tR\x05error\x12\x1a\n" +
-	"\bparallel\x18\v \x01(\bR\bparallel\x12)\n" +
-	"\x04heir\x18\f \x01(\v2\x15.ashlar.row.PartitionR\x04heir\x12\x1d\n" +
-	"\n" +
-	"heir_guard\x18\r \x01(\x04R\theirGuard\"`\n" +
+	"\bparallel\x18\v \x01(\bR\bparallel\x123\n" +
+	"\tsuccessor\x18\f \x01(\v2\x15.ashlar.row.PartitionR\tsuccessor\x12'\n" +
+	"\x0fsuccessor_guard\x18\r \x01(\x04R\x0esuccessorGuard\"`\n" +
 	"\x05Phase\x12\r\n" +
 	"\tPREPARING\x10\x00\x12\v\n" +
 	"\aCOPYING\x10\x01\x12\r\n" +
@@ -5071,7 +5070,7 @@ var file_s3gw_store_row_row_proto_depIdxs = []int32{
 	44, // 49: ashlar.row.Relocation.source:type_name -> ashlar.row.Partition
 	44, // 50: ashlar.row.Relocation.targets:type_name -> ashlar.row.Partition
 	7,  // 51: ashlar.row.Relocation.phase:type_name -> ashlar.row.Relocation.Phase
-	44, // 52: ashlar.row.Relocation.heir:type_name -> ashlar.row.Partition
+	44, // 52: ashlar.row.Relocation.successor:type_name -> ashlar.row.Partition
 	8,  // 53: ashlar.row.Copy.stage:type_name -> ashlar.row.Copy.Stage
 	41, // 54: ashlar.row.Redo.puts:type_name -> ashlar.row.Tag
 	53, // 55: ashlar.row.Redo.adds:type_name -> ashlar.row.Redo.Add

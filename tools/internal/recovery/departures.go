@@ -208,8 +208,8 @@ func isOutdated(b *row.Bucket, running []*row.Relocation, slots map[place]slotEn
 	var targets []uint64 // their guards
 	for _, op := range running {
 		successors := op.Targets
-		if op.Heir != nil {
-			successors = []*row.Partition{op.Heir.Joined(op.Source, op.HeirGuard)}
+		if op.Successor != nil {
+			successors = []*row.Partition{op.Successor.Joined(op.Source, op.SuccessorGuard)}
 		}
 		for _, t := range successors {
 			targets = append(targets, t.Guard)

@@ -160,12 +160,12 @@ func TestWhichSlotsShowThatARecordIsOutdated(t *testing.T) {
 	}
 	merged := movedBucket(1)
 	merged.Partitions[0].To = []byte("m")
-	heir := &row.Partition{Shard: 1, Slot: 2, Guard: 2, From: []byte("m")}
-	merged.Partitions = append(merged.Partitions, heir)
+	successor := &row.Partition{Shard: 1, Slot: 2, Guard: 2, From: []byte("m")}
+	merged.Partitions = append(merged.Partitions, successor)
 	for phase, outdated := range map[row.Relocation_Phase]bool{row.Relocation_COPYING: true, row.Relocation_SWITCHING: false} {
-		merge := []*row.Relocation{{Phase: phase, Source: merged.Partitions[0], LoggedGuard: 5, Heir: heir, HeirGuard: 7}}
+		merge := []*row.Relocation{{Phase: phase, Source: merged.Partitions[0], LoggedGuard: 5, Successor: successor, SuccessorGuard: 7}}
 		if got := isOutdated(merged, merge, slots{named: fenced, target: serving(7)}); got != outdated {
-			t.Errorf("an heir has its new guard in %v: outdated: %t", phase, got)
+			t.Errorf("a successor has its new guard in %v: outdated: %t", phase, got)
 		}
 	}
 	senseless := movedBucket(1)

@@ -183,13 +183,13 @@ func relocation(c rowChange) (bucket ashlar.BucketID, op *row.Relocation) {
 
 // endSlots follows the second pass.
 func (v *movedVersions) endSlots(p *repair) {
-	later := map[bucketGuard][]uint64{} // the guards that a split may give to a source, or a merge to its heir
+	later := map[bucketGuard][]uint64{} // the guards that a split may give to a source, or a merge to its successor
 	for at, op := range v.splits {
 		if at.guard = op.Source.Guard; at.guard < min(op.LoggedGuard, op.SpareGuard) {
 			later[at] = append(later[at], op.LoggedGuard, op.SpareGuard)
 		}
-		if at.guard = op.Heir.GetGuard(); op.Heir != nil && at.guard < min(op.SpareGuard, op.HeirGuard) {
-			later[at] = append(later[at], op.SpareGuard, op.HeirGuard)
+		if at.guard = op.Successor.GetGuard(); op.Successor != nil && at.guard < min(op.SpareGuard, op.SuccessorGuard) {
+			later[at] = append(later[at], op.SpareGuard, op.SuccessorGuard)
 		}
 	}
 	for at, h := range v.slots {

@@ -106,7 +106,7 @@ func (w *world) mergePartition(c choice) string {
 	}
 	var begun *row.Relocation
 	_, _ = w.s3.Spread(context.WithValue(ctx, aimKey{}, func(txn *meta.Txn) { // after an error, it may have begun all the same
-		if op := relocationIn(txn); op.GetHeir() != nil && op.Bucket == bucket {
+		if op := relocationIn(txn); op.GetSuccessor() != nil && op.Bucket == bucket {
 			begun = op
 		}
 	}), noSplits)
@@ -149,7 +149,7 @@ func relocationIn(txn *meta.Txn) *row.Relocation {
 // countMerge counts a transaction that decides a merge.
 func (w *world) countMerge(txn *meta.Txn) {
 	switch op := relocationIn(txn); {
-	case op.GetHeir() == nil:
+	case op.GetSuccessor() == nil:
 	case op.Phase == row.Relocation_CLEANING:
 		w.reached(pathMerge)
 	case op.Phase == row.Relocation_CANCELLING:

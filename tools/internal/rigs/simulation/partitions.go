@@ -102,7 +102,7 @@ func (w *world) splitAutomatically(c choice) string {
 
 // countBegun counts a transaction that creates the row of a split.
 func (w *world) countBegun(txn *meta.Txn) {
-	if relocationIn(txn).GetHeir() != nil {
+	if relocationIn(txn).GetSuccessor() != nil {
 		w.countMerge(txn)
 	} else if slices.ContainsFunc(txn.Conds, func(c meta.Cond) bool { return c.Kind == meta.CondAbsent && c.Key[0] == row.KindRelocation }) {
 		w.reached(pathAutomaticSplit)
