@@ -18,6 +18,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -514,18 +515,39 @@ func TestABucketWorksAfterAnyGapInAMerge(t *testing.T) {
 
 // Source, successor and directory share a shard, so one gap can have any steps of the merge, or all of them.
 func TestWritesOutlastAGapThatHasTheirMerge(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newScene(t, 1, emptyMiddle, movePartition(1, 0), movePartition(2, 0), waitDays(1))
-		all := s.record(mergeOne, putKey("m"))
-		for to := len(all) - 2; to > 0; to -= 2 {
-			for from := 0; from < to; from += racetest.Scaled(1, 3) {
-				f := s.recoveredTo(withGap(all, 0, from, to))
-				if err := worksAfterRepair(Damage{Shards: []ashlar.ShardID{0}}, []string{"a", "m", "z"})(f); err != nil {
-					t.Fatalf("without commits %d to %d of %d: %v", from+1, to, len(all)-1, err)
+	for name, c := range map[string]struct {
+		given step
+		// backdate makes the written version one that has come from another cluster.
+		backdate func(*row.Object)
+	}{
+		"by a client": {then(), func(*row.Object) {}},
+		"a replica":   {then(), func(m *row.Object) { m.ModifiedNs, m.Replication = 1, &row.Replication{Replica: true} }},
+		"an import":   {then(), func(m *row.Object) { m.ModifiedNs, m.Replication = 1, &row.Replication{Imported: true} }},
+		"by a site":   {setGate(gate.Free), func(m *row.Object) { m.ModifiedNs = 1 }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newScene(t, 1, emptyMiddle, movePartition(1, 0), movePartition(2, 0), waitDays(1), c.given)
+				all := s.record(mergeOne, putKey("m"))
+				rows, key := all[len(all)-1][0], string(s.bucket().PartitionOf("m").Object("m"))
+				written, m := rows[key], &row.Object{}
+				want(t, row.Decode(written.Key, written.Value, m), nil)
+				c.backdate(m)
+				var err error
+				written.Value, err = row.Encode(m)
+				want(t, err, nil)
+				rows[key] = written
+				for to := len(all) - 2; to > 0; to -= 2 {
+					for from := 0; from < to; from += racetest.Scaled(1, 3) {
+						f := s.recoveredTo(withGap(all, 0, from, to))
+						if err := worksAfterRepair(Damage{Shards: []ashlar.ShardID{0}}, []string{"a", "m", "z"})(f); err != nil {
+							t.Fatalf("without commits %d to %d of %d: %v", from+1, to, len(all)-1, err)
+						}
+					}
 				}
-			}
-		}
-	})
+			})
+		})
+	}
 }
 
 func equalRows(a, b map[string]meta.Row) bool {

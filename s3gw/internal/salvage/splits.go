@@ -179,7 +179,7 @@ func isTaken(b *catalog.Bucket, stray split.Stray, r *meta.Row, damage split.Dam
 	pt := b.PartitionOf(key)
 	later := stray.GuardID > pt.GuardID || stray.Serves && damage.Forked
 	if stray.Successor != nil {
-		later = split.IsInherited(stray.Successor, r)
+		later = stray.Inherited(r)
 	}
 	return later && damage.Affects(stray.Shard, pt.Shard)
 }

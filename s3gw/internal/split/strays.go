@@ -8,10 +8,12 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
+	"sync"
 
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/internal/storeerr"
@@ -27,40 +29,64 @@ type Stray struct {
 	Counted bool
 	// Successor is set if the slot has no sign of a copy, but the record seems to have forgotten a merge into it.
 	Successor *row.Partition
+	// paired: versions may have come from another site.
+	paired bool
 }
 
-// IsInherited reports whether the row of a version in the slot of a partition shows a forgotten merge: it is outside
+// Inherited reports whether the row of a version in the slot of a Successor shows a forgotten merge: it is outside
 // the range, and newer than the partition's arrival, unlike what an earlier partition may have left there.
-// A replica has the time of its source, so it counts in any case.
-func IsInherited(p *row.Partition, r *meta.Row) bool {
+// A version from another cluster has the time of its source, so it counts in any case: to bring back a deleted
+// version, which the recovery reports, is better than to lose one.
+func (s Stray) Inherited(r *meta.Row) bool {
 	key, _, _ := row.UserKey(r.Key)
+	p := s.Successor
 	if p.InRange(key) || len(p.Former) == 0 {
 		return false
 	}
 	m, err := rowconv.DecodeObject(r)
-	return err == nil && (m.Replication.GetReplica() || m.Replication.GetImported() || m.ModifiedNs > p.Former[len(p.Former)-1].UntilNs)
+	if err != nil {
+		return false
+	}
+	foreign := s.paired || m.Replication.GetReplica() || m.Replication.GetImported()
+	return foreign || m.ModifiedNs > p.Former[len(p.Former)-1].UntilNs
 }
 
 // ForgottenSuccessors returns the partitions of a shard that have such rows. One gap can have all steps of a merge,
 // and leave the later writes to the successor.
 func (s *Splitter) ForgottenSuccessors(ctx context.Context, b *catalog.Bucket, shard ashlar.ShardID) (successors []Stray, err error) {
+	wasPaired := sync.OnceValues(func() (bool, error) { return s.wasPaired(ctx, shard) })
 	for number, p := range b.Layout.Partitions {
 		pt := b.Partition(number)
 		if pt.Shard != shard || !p.HasRange() {
 			continue
 		}
-		found, err := s.hasInherited(ctx, pt, p)
+		successor := Stray{Place: pt.Place, Counted: true, Successor: p}
+		if successor.paired, err = wasPaired(); err != nil {
+			return nil, err
+		}
+		found, err := s.hasInherited(ctx, pt, successor)
 		if err != nil && err != storeerr.ErrPartitionMoved {
 			return nil, err
 		}
 		if found {
-			successors = append(successors, Stray{Place: pt.Place, Counted: true, Successor: p})
+			successors = append(successors, successor)
 		}
 	}
 	return successors, nil
 }
 
-func (s *Splitter) hasInherited(ctx context.Context, pt metadb.Partition, p *row.Partition) (bool, error) {
+// wasPaired also asks the directory, because the shard may have lost its gate in a gap.
+func (s *Splitter) wasPaired(ctx context.Context, shard ashlar.ShardID) (bool, error) {
+	for _, asked := range []ashlar.ShardID{shard, metadb.DirectoryShard} {
+		if g, err := s.Catalog.Gates.Read(ctx, asked); g.Mode != gate.Absent || err != nil {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+func (s *Splitter) hasInherited(ctx context.Context, pt metadb.Partition, successor Stray) (bool, error) {
+	p := successor.Successor
 	var outside []meta.ScanRequest
 	if len(p.From) > 0 {
 		outside = append(outside, objectsIn(pt, nil, p.From))
@@ -70,7 +96,7 @@ func (s *Splitter) hasInherited(ctx context.Context, pt metadb.Partition, p *row
 	}
 	for _, req := range outside {
 		for r, err := range s.DB.In(pt).Rows(ctx, req) {
-			if err != nil || IsInherited(p, &r) {
+			if err != nil || successor.Inherited(&r) {
 				return err == nil, err
 			}
 		}
