@@ -20,14 +20,14 @@ const (
 	// FormatGeneration adds Map.Generation. Only the leader of the quorum must know it. A map with
 	// Map.Stored has it too, because a leader of versions 1 to 3 would misreport the cluster.
 	FormatGeneration = 6
-	// FormatStored is that of a map whose Map.Stored rules out hosts of version 4. A leader of that
+	// FormatStored is that of a map whose Map.Stored rules out version 4. A leader of that
 	// version would drop the field, and admit them.
 	FormatStored = 7
 )
 
 // LeaderFormat returns the format that a placement member must know to change this map.
 func (m *Map) LeaderFormat() int {
-	if m.Stored.HostLevelMin() >= Level5 {
+	if m.Stored.GatewayLevelMin() >= Level5 {
 		return FormatStored
 	}
 	if m.Generation != 0 || m.Stored != 0 {

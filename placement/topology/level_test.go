@@ -16,6 +16,8 @@ func TestLevelsThatAMapNeeds(t *testing.T) {
 		{"with an account", Map{Stored: StoresAccounts}, Level4, Level1},
 		{"after a split by range", Map{PartitionsMoved: true, Stored: StoresRangeSplits}, Level4, Level4},
 		{"with compression", Map{Stored: StoresCompression}, Level5, Level5},
+		{"after a merge", Map{Stored: StoresMerges}, Level5, Level5},
+		{"with usage counts on all shards", Map{Stored: StoresSpreadUsage}, Level5, Level1},
 		{"after a recovery", Map{Generation: 1}, Level4, Level1},
 	} {
 		if member, host := c.m.MemberLevelMin(), c.m.HostLevelMin(); member != c.member || host != c.host {

@@ -149,7 +149,7 @@ func (w *writer) begin(info Info) error {
 
 // interleavedVersion returns the lowest version with interleaved shards that may hold a cluster's rows.
 func interleavedVersion(m *topology.Map) byte {
-	if m.Stored.HostLevelMin() >= topology.Level5 {
+	if m.Stored.GatewayLevelMin() >= topology.Level5 {
 		return formatLevel5
 	}
 	return formatInterleaved

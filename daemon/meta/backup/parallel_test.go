@@ -66,7 +66,9 @@ func TestVersion3(t *testing.T) {
 
 // Version 4 of Ashlar reads backups up to version 3.
 func TestBackupOfCompressedBucketsHasVersion4(t *testing.T) {
-	for stored, want := range map[topology.StoredFormats]byte{topology.StoresAccounts | topology.StoresRangeSplits: 3, topology.StoresCompression: 4} {
+	for stored, want := range map[topology.StoredFormats]byte{
+		topology.StoresAccounts | topology.StoresRangeSplits: 3, topology.StoresCompression: 4, topology.StoresMerges: 4, topology.StoresSpreadUsage: 4,
+	} {
 		_, info, _ := image(t)
 		info.Map.Stored = stored
 		var out bytes.Buffer
