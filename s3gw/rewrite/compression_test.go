@@ -108,6 +108,23 @@ func TestAnotherSettingNeedsAnotherPlan(t *testing.T) {
 	})
 }
 
+func TestGatewayWithAnOldMapDoesNotFinishAConversion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.setCompression(true)
+		r.must(r.Apply(t.Context(), r.plan().ID))
+		r.change(func() { r.m.Stored = 0 })
+		r.gateway()
+		if report := r.after(5 * time.Minute); report.State == Finished {
+			t.Fatalf("%d bytes are saved: %+v", r.saved("b"), report)
+		}
+		r.change(func() { r.m.Stored = topology.StoresCompression })
+		if report := r.after(5 * time.Minute); report.State != Finished || r.saved("b") == 0 {
+			t.Errorf("%d bytes are saved: %+v", r.saved("b"), report)
+		}
+	})
+}
+
 func TestDecompressionWaitsForFreeSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

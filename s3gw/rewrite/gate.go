@@ -41,6 +41,7 @@ const (
 	errPaused     = waitError("moves are paused")
 	errMovesFirst = waitError("rebuilds and rebalancing go first")
 	errSuperseded = waitError("a storage class has changed")
+	errOldMap     = waitError("the cluster map does not show yet that buckets have compression")
 	errNoStatus   = waitError("the free space is not known while hosts or the placement quorum are offline")
 )
 

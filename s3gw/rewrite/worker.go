@@ -89,6 +89,8 @@ func (j *job) mayProceed(m *topology.Map) error {
 		return errMovesFirst
 	case j.superseded(m):
 		return errSuperseded
+	case j.Compression != "" && m.Stored&topology.StoresCompression == 0: // a scan would skip all conversions
+		return errOldMap
 	}
 	return nil
 }
