@@ -199,6 +199,8 @@ func serveReadPiece(ctx context.Context, cfg *BytesConfig, args, result *codec) 
 }
 
 // writeOptions codes the fields that HTTP carries in headers.
+// Expected is left out, which version 4 could not decode: a body in a pipe has a known length, and is so short that
+// the default classes store it as copies in any case.
 func (c *codec) writeOptions(r *WriteRequest) {
 	integer(c, &r.Ack)
 	integer(c, &r.TagBytes)
