@@ -47,7 +47,7 @@ type converted struct {
 }
 
 // bucket returns nil for one that is gone, or has never had compression. It reads past the cache: with
-// an old setting, a scan would skip versions for good.
+// an old setting, a scan would skip versions permanently.
 func (c *converted) bucket(ctx context.Context, id ashlar.BucketID) (*catalog.Bucket, error) {
 	if id == c.id || c.m.Stored&topology.StoresCompression == 0 {
 		return c.b, c.err
