@@ -143,6 +143,7 @@ func (c *core) hearQuiet(r *replica, from ashlar.ReplicaID, at wire.Position) {
 	case at != wire.Position{Term: st.GetTerm(), Index: st.GetCommit()}:
 	case st.RaftState == raft.StateFollower && st.Lead == uint64(from):
 		rc.quietFollower.skip, rc.quietFollower.respond = rc.quietFollower.counted, true
+	case rc.quietLeader.rested < restTicks: // it responds to a beat from before the last write
 	case st.RaftState == raft.StateLeader && rc.quietLeader.at == at && slices.Contains(r.conf.Load().conf.GetVoters(), uint64(from)):
 		if rc.quietLeader.heard == nil {
 			rc.quietLeader.heard = map[ashlar.ReplicaID]int{}

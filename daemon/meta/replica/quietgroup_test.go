@@ -110,8 +110,12 @@ func TestQuietShardsSendNoHeartbeatsAndServeAtOnce(t *testing.T) {
 		if waited := time.Since(began); waited != 0 {
 			t.Errorf("the calls have waited for %v", waited)
 		}
-		if time.Sleep(2 * c.tick); c.stoppedClocks() != quietShards-1 {
-			t.Errorf("%d shards are quiet after a write to one", c.stoppedClocks())
+		time.Sleep(c.tick / 2) // look between the ticks
+		for tick := 1; tick <= restTicks; tick++ {
+			time.Sleep(c.tick)
+			if n := c.stoppedClocks(); n != quietShards-1 {
+				t.Fatalf("%d shards are quiet %d ticks after a write to one", n, tick)
+			}
 		}
 		c.wantQuietAfter(2 * electionTicks)
 	})
