@@ -92,6 +92,8 @@ func TestClusterGrowsAndShrinks(t *testing.T) {
 	if err := c.Add(ctx, "a1/d05", 2*ashlar.GiB); err != nil {
 		t.Fatal(err)
 	}
+	// On a busy machine a1 restarts for longer than OutAfter, and a plan leaves alone what returns to it.
+	awaitMoved(t, c, c.Placement().Map().Epoch, "the restart")
 	p, err := c.Placement().Plan(ctx)
 	if err != nil || p.ID == "" {
 		t.Fatalf("%+v, %v", p, err)
