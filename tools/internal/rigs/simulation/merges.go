@@ -53,7 +53,7 @@ func addMerges(s *Scenario) {
 // createEmptyRanges creates the bucket, and divides it into eight ranges. The clients' keys reach only the first ones.
 // It can be repeated after an error.
 func (w *world) createEmptyRanges() error {
-	if m := w.gateways[0].Jobs().Map(); !m.PartitionsMove || !m.Supports(topology.Level5) {
+	if m := w.gateways[0].Jobs().Map(); m == nil || !m.PartitionsMove || !m.Supports(topology.Level5) {
 		return errors.New("the cluster has not reached its feature level")
 	}
 	err := w.s3.CreateBucketWith(w.ctx, account, bucket, "", store.BucketOptions{Slots: 1})
