@@ -273,6 +273,20 @@ func (w *twins) compare(r *rig, at place) {
 	}
 }
 
+// checkTransition checks that the rule of bucket "b" has moved an object's extents.
+func (w *twins) checkTransition(at place) {
+	if at.bucket != "b" || len(w.model[at]) == 0 {
+		return
+	}
+	o := w.rigs[1].head(w.t, at.key, "")
+	if o.StorageClass != "WARM" || slices.ContainsFunc(o.Extents, func(x ashlar.Extent) bool { return x.Bytes > 0 && x.Table != 1 }) {
+		w.t.Errorf("%v has class %q and extents %+v", at, o.StorageClass, o.Extents)
+	}
+	if streamBytes(&o) != o.Bytes {
+		w.seen[fmt.Sprint("transition, encrypted ", o.Encryption != nil)]++
+	}
+}
+
 // compareUsage checks that the counters count logical bytes, and that the saving is that of the extents.
 func (w *twins) compareUsage(r *rig) {
 	plain, err := w.rigs[0].BucketUsage(r.ctx, "b")
@@ -331,14 +345,16 @@ func TestCompressedObjectsEqualPlainOnes(t *testing.T) {
 			r.emptyTrash(t)
 			recovered.adopt(t, r.rig, w.random)
 			for _, at := range twinPlaces {
-				w.compare([]*rig{r.rig, recovered}[w.random.IntN(2)], at)
+				w.compare(r.rig, at)
+				w.compare(recovered, at)
+				w.checkTransition(at)
 			}
 			w.compareUsage(r.rig)
 			w.compareUsage(recovered)
 		})
 	}
 	for _, form := range []string{"parts false, false", "parts false, true", "parts true, false", "parts true, true",
-		"conversion to compressed false", "conversion to compressed true"} {
+		"conversion to compressed false", "conversion to compressed true", "transition, encrypted false", "transition, encrypted true"} {
 		if seen[form] == 0 {
 			t.Errorf("no seed has had %q: %v", form, seen)
 		}
