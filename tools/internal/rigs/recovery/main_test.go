@@ -20,6 +20,7 @@ func TestMain(m *testing.M) {
 		"TestRestoreOfABackupFromBeforeMoves",
 		"TestStatusWhileADiskHeals",
 		"TestOneServer",
+		"TestCompressedObjectsEqualPlainOnes",
 		"TestRestoreReportsFreedObjects",
 		"TestPartitionsOnAddedShards",
 	)
