@@ -42,15 +42,34 @@ func (a *Adopter) usableContent(ctx context.Context, ch *keytxn.Change, own, oth
 		if x == c.Extents[i] || x.Bytes == 0 || !a.isFreed(ctx, c.Extents[i].Stripe(ch.Bucket.ID, ch.Key, 0)) || missing(x) {
 			continue
 		}
-		// After a conversion and a rewrap, nothing shows that the rows have one data key. So they are mixed
-		// only if neither is complete. With another key, the part is then as unreadable as the freed one.
+		// Another seal and another salt come from a rewrap and a conversion, or from another data key.
 		part := other.Part(i)
-		if !sameSeal && !bytes.Equal(part.Salts, own.Part(i).Salts) && !slices.ContainsFunc(other.Extents, missing) {
-			return other.Content, other.Row.Encryption
+		if !sameSeal && !bytes.Equal(part.Salts, own.Part(i).Salts) {
+			if !slices.ContainsFunc(other.Extents, missing) {
+				return other.Content, other.Row.Encryption
+			}
+			if !sameWrite(own, other) { // a part that cannot be decrypted would pass for intact
+				continue
+			}
 		}
 		c.SetPart(i, part)
 	}
 	return c, own.Row.Encryption
+}
+
+// sameWrite reports whether two rows of an encrypted version are known to come from one write, and so have one
+// data key. A write chooses a random id. But a replica or an import has that of its source, and each history may
+// have received it by itself. Then only a common salt tells.
+func sameWrite(a, b keytxn.Version) bool {
+	if r := a.Row.Replication; !r.GetReplica() && !r.GetImported() {
+		return true
+	}
+	for i, x := range a.Extents {
+		if x.Bytes > 0 && bytes.Equal(a.Part(i).Salts, b.Part(i).Salts) {
+			return true
+		}
+	}
+	return false
 }
 
 // isFreed reports whether a stripe cannot be read, and silent disks are not the reason: too many for its code,

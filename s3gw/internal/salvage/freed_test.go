@@ -79,4 +79,21 @@ func TestOnlyTheSameContentReplacesAFreedExtent(t *testing.T) {
 	if !reflect.DeepEqual(got.Part(0), other.Part(0)) || !reflect.DeepEqual(got.Part(1), own.Part(1)) {
 		t.Errorf("two halves make %+v", got)
 	}
+
+	// Each history may have received the version by itself, and encrypted it with another data key.
+	for _, origin := range []*row.Replication{{Replica: true}, {Imported: true}} {
+		own, other := own, other
+		own.Row.Replication, other.Row.Replication = origin, origin
+		for _, c := range []struct {
+			common content.Content
+			mixes  bool
+		}{{content.Content{}, false}, {version(copied).Content, true}} {
+			own.Append(1, c.common)
+			other.Append(1, c.common)
+			got, _ := adopter.usableContent(t.Context(), &keytxn.Change{Bucket: &catalog.Bucket{}, Key: "key"}, own, other)
+			if mixes := got.Extents[0].Write != freed; mixes != c.mixes {
+				t.Errorf("%v with the common part %+v: the parts are mixed: %t", origin, c.common, mixes)
+			}
+		}
+	}
 }
