@@ -3,6 +3,7 @@ package catalog
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"ashlar"
 	"ashlar/daemon/meta"
@@ -48,9 +49,19 @@ func (c *Catalog) SetCompression(ctx context.Context, name string, on bool) erro
 	}))
 }
 
-// noteCompressionChange tells rewrite plans if a transaction switches a bucket's compression.
+// KeepCompressed lets the bucket of rec hold the compressed content of other: if only other has had
+// compression, rec gets it as switched off. Without that, plans would skip the content.
+func KeepCompressed(rec, other *row.Bucket) error {
+	if rec.MayHoldCompressed() || !other.MayHoldCompressed() {
+		return nil
+	}
+	rec.Settings = slices.Clone(rec.Settings) // another record may share them
+	return PutSetting(rec, row.SettingCompression, []byte(compressionOff))
+}
+
+// noteCompressionChange tells rewrite plans if a transaction switches a bucket's compression, or adds the setting.
 func noteCompressionChange(txn *meta.Txn, before, after *row.Bucket) {
-	if Compresses(before.Settings) != Compresses(after.Settings) {
+	if Compresses(before.Settings) != Compresses(after.Settings) || before.MayHoldCompressed() != after.MayHoldCompressed() {
 		txn.Puts = append(txn.Puts, meta.Put{Key: row.CompressionChangeKey(), Value: []byte(ashlar.NewID().String())})
 	}
 }

@@ -269,7 +269,8 @@ func (m *Mirror) create(ctx context.Context, pass gate.Pass, name string, want *
 	return s.Catalog.Commit(ctx, pass, b, txn)
 }
 
-// configure gives a bucket the settings of want. Versioning and object lock cannot be taken back.
+// configure gives a bucket the settings of want. Versioning and object lock cannot be taken back, nor that
+// it has had compression.
 func (m *Mirror) configure(ctx context.Context, pass gate.Pass, b *catalog.Bucket, want *row.Bucket, readers []feeds.Reader) error {
 	s := m.s
 	if proto.Equal(portableBucket(b.Row), want) && readers == nil && want.Quota == nil {
@@ -291,6 +292,9 @@ func (m *Mirror) configure(ctx context.Context, pass gate.Pass, b *catalog.Bucke
 		newRules := !proto.Equal(rec.Lifecycle, want.Lifecycle)
 		rec.Settings, rec.DefaultLock, rec.Lifecycle = want.Settings, want.DefaultLock, want.Lifecycle
 		rec.DefaultEncryption, rec.Quota, rec.Notification = want.DefaultEncryption, want.Quota, want.Notification
+		if err := catalog.KeepCompressed(rec, now.Row); err != nil {
+			return err
+		}
 		for _, pt := range now.Partitions() {
 			if newRules {
 				if err := s.Catalog.MarkLifecycle(ctx, now, pt, rec); err != nil {
@@ -404,6 +408,9 @@ func (m *Mirror) rename(ctx context.Context, pass gate.Pass, b *catalog.Bucket, 
 	}
 	rec, from, to := proto.CloneOf(b.Row), row.BucketKey(b.Name), row.BucketKey(name)
 	rec.Settings, rec.Lifecycle, rec.Notification = settings, nil, nil
+	if err := catalog.KeepCompressed(rec, b.Row); err != nil {
+		return err
+	}
 	rec.Format = row.FormatOf(rec)
 	value, err := row.Encode(rec)
 	if err != nil {
@@ -487,6 +494,12 @@ func (m *Mirror) MergeBucket(ctx context.Context, how gate.Merge, state *BucketS
 	}
 	if err := m.narrowBucket(ctx, b, want); err != nil {
 		return err
+	}
+	if want.MayHoldCompressed() && !b.MayHoldCompressed() { // its objects arrive as they are stored
+		err := m.s.Catalog.Change(ctx, b.Name, func(_ *catalog.Bucket, rec *row.Bucket) error { return catalog.KeepCompressed(rec, want) })
+		if err != nil {
+			return err
+		}
 	}
 	return m.keepVersions(ctx, b.Name, want.Versioning)
 }

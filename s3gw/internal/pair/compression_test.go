@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store/row"
 )
@@ -44,5 +46,49 @@ func TestStandbyGetsCompressionSetting(t *testing.T) {
 		if a, err := west.any().store.Access(ctx, kept); err != nil || a.Setting(row.SettingCompression) == nil {
 			t.Errorf("the kept copy does not say that it may hold compressed objects: %v", err)
 		}
+	})
+}
+
+// holdsCompressed requires compressed content in a bucket whose record has compression as switched off.
+func (s *site) holdsCompressed(t *testing.T, bucket string) {
+	t.Helper()
+	time.Sleep(2 * time.Second) // for the caches
+	a, err := s.any().store.Access(t.Context(), bucket)
+	s.w.must(err)
+	if setting := string(a.Setting(row.SettingCompression)); setting != "off" || s.saved(bucket) == 0 {
+		t.Errorf("%s has the setting %q, and saves %d bytes", s.name, setting, s.saved(bucket))
+	}
+	if stored := s.m.Load().Stored; stored&topology.StoresCompression == 0 {
+		t.Errorf("the map of %s has only %v", s.name, stored)
+	}
+}
+
+func TestConflictKeepsThatABucketHadCompression(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		w.must(east.createBucket("bucket", ""))
+		w.separate(func() {
+			w.must(east.any().store.SetCompression(t.Context(), "bucket", true))
+			w.must(west.any().store.SetCompression(t.Context(), "bucket", false)) // a change, but no setting
+			east.put("bucket", "key", strings.Repeat("a line\n", 2000))
+		})
+		east.holdsCompressed(t, "bucket")
+		west.holdsCompressed(t, "bucket")
+	})
+}
+
+// A recovery may give the primary a record from before the setting.
+func TestStandbyKeepsThatABucketHadCompression(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		g, ctx := east.any(), t.Context()
+		w.must(east.createBucket("bucket", ""))
+		w.pair(0)
+		before, err := east.rows.Get(ctx, 0, row.BucketKey("bucket"))
+		w.must(errors.Join(err, g.store.SetCompression(ctx, "bucket", true)))
+		east.put("bucket", "key", strings.Repeat("a line\n", 2000))
+		w.sync()
+		w.must(east.rows.Commit(ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: row.BucketKey("bucket"), Value: before.Value}}}))
+		w.must(g.store.SetCompression(ctx, "bucket", false)) // sends the record
+		w.sync()
+		west.holdsCompressed(t, "bucket")
 	})
 }
