@@ -138,6 +138,19 @@ func (w *world) unconverted(ctx context.Context, o store.Object) error {
 	return nil
 }
 
+// checkSavedBytes checks the counter in a run without a rewrite, whose versions stay as they were written.
+func (w *world) checkSavedBytes() {
+	if !w.shape.Compression.Switched {
+		return
+	}
+	w.insist(Recovery, "counting what compression saves", func() error {
+		ctx, cancel := w.requestContext()
+		defer cancel()
+		_, err := w.checkVersions(ctx, func(store.Object, bool) error { return nil })
+		return err
+	})
+}
+
 // miscounted compares the bucket's counter with what its versions save. A recovery may leave counters off.
 func (w *world) miscounted(ctx context.Context, saved int64) error {
 	w.mu.Lock()

@@ -340,6 +340,7 @@ func (w *world) acquireKey(ctx context.Context, key string) (held []*object) {
 // finishRewrites requires that the job ends, and that every version is then where it belongs.
 func (w *world) finishRewrites() {
 	if w.rewrites == nil {
+		w.checkSavedBytes()
 		return
 	}
 	if _, defined := w.operator.Map().Class(otherClass); !defined { // a restore has undone its creation
@@ -384,24 +385,39 @@ func (w *world) rewritten() error {
 	case p.Running != nil:
 		return fmt.Errorf("the rewrite is %+v", *p.Running)
 	}
+	versions, err := w.checkVersions(ctx, func(o store.Object, current bool) error {
+		class, _ := w.operator.Map().Class(o.StorageClass)
+		if w.rewrites.transitions && current != (class.Name == otherClass) || !storedAs(class, o) {
+			return fmt.Errorf("%s (current: %t) has class %s and extent %+v", o.Key, current, class.Name, o.Extents[0])
+		}
+		return w.unconverted(ctx, o)
+	})
+	if err != nil {
+		return err
+	}
+	return w.unexpired(versions)
+}
+
+// checkVersions calls check for each version with content, and compares what they save with the bucket's counter.
+// It returns the listing.
+func (w *world) checkVersions(ctx context.Context, check func(o store.Object, current bool) error) ([]store.Object, error) {
 	page, err := w.s3.ListVersions(ctx, store.VersionsRequest{Bucket: bucket, Max: store.ListMax})
+	if err != nil {
+		return nil, err
+	}
 	var saved int64
 	for _, v := range page.Objects {
 		if v.DeleteMarker {
 			continue
 		}
 		o, err := w.s3.HeadObject(w.ctx, bucket, v.Key, v.Version)
+		if err == nil {
+			err = check(o, v.Latest)
+		}
 		if err != nil {
-			return err
-		}
-		class, _ := w.operator.Map().Class(o.StorageClass)
-		if w.rewrites.transitions && v.Latest != (class.Name == otherClass) || !storedAs(class, o) {
-			return fmt.Errorf("%s (current: %t) has class %s and extent %+v", v.Key, v.Latest, class.Name, o.Extents[0])
-		}
-		if err := w.unconverted(ctx, o); err != nil {
-			return err
+			return nil, err
 		}
 		saved += savedBytes(o)
 	}
-	return errors.Join(err, w.unexpired(page.Objects), w.miscounted(ctx, saved))
+	return page.Objects, w.miscounted(ctx, saved)
 }
