@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ashlar"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
 )
@@ -89,7 +90,7 @@ func TestPlanConvertsInBothDirections(t *testing.T) {
 	})
 }
 
-// A job may have passed a bucket before its setting changes, so applying the plan again starts over.
+// A job may have passed a bucket before its setting changes, so the next plan starts over.
 func TestAnotherSettingNeedsAnotherPlan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
@@ -104,6 +105,26 @@ func TestAnotherSettingNeedsAnotherPlan(t *testing.T) {
 		r.must(r.Apply(t.Context(), r.plan().ID))
 		if second := r.after(time.Second); !second.Started.After(first.Started) {
 			t.Errorf("%+v continues as %+v", first, second)
+		}
+	})
+}
+
+func TestPlanFromBeforeASwitchIsRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.gateway()
+		r.setCompression(true)
+		compressing := r.plan()
+		r.finish(compressing)
+		r.setCompression(false)
+		if err := r.Apply(t.Context(), compressing.ID); !ashlar.Is(err, ashlar.Stale) {
+			t.Errorf("the plan that compresses: %v", err)
+		}
+		if r.after(time.Minute); r.saved("b") == 0 {
+			t.Error("it has decompressed the objects")
+		}
+		if id, err := r.CurrentID(t.Context()); err != nil || id != r.plan().ID {
+			t.Errorf("the current name is %q, and the plan's %q: %v", id, r.plan().ID, err)
 		}
 	})
 }

@@ -59,12 +59,29 @@ type ClassPlan struct {
 
 // PlanID names the plan for the classes of a map. It is empty if all stored data must have its
 // class's layout: there is one class, no former erasure code, and no bucket has ever had compression.
+// Once a bucket's compression was switched, it is only the beginning of the name: see CurrentID.
 func PlanID(m *topology.Map) string {
 	if m.TableCount() == 1 && len(m.Table(0).Former) == 0 && m.Stored&topology.StoresCompression == 0 {
 		return ""
 	}
 	sum := sha256.Sum256(fmt.Append(nil, m.Cluster, targets(m)))
 	return fmt.Sprintf("plan-%x", sum[:4])
+}
+
+// CurrentID returns the only name that Apply starts a job for.
+func (c *Cluster) CurrentID(ctx context.Context) (string, error) {
+	m := c.Maps()
+	change, err := c.compressionChange(ctx, m)
+	return planID(m, change), err
+}
+
+// planID appends six digits for the last change of a bucket's compression, which no map shows.
+func planID(m *topology.Map, change string) string {
+	if change == "" {
+		return PlanID(m)
+	}
+	sum := sha256.Sum256([]byte(change))
+	return fmt.Sprintf("%s%x", PlanID(m), sum[:3])
 }
 
 // Plan finds out what is to be rewritten. It changes nothing.
@@ -78,8 +95,8 @@ func (c *Cluster) Plan(ctx context.Context) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	id := PlanID(m)
-	applied := j.Plan == id && j.Compression == change
+	id := planID(m, change)
+	applied := j.Plan == id
 	var p Plan
 	if j.running(m) {
 		if p.Running, err = c.report(ctx, &j); err != nil || applied {
@@ -191,8 +208,8 @@ func (p ClassPlan) plus(more ClassPlan, perVersion, perByte float64) ClassPlan {
 
 func scaled(n uint64, by float64) uint64 { return uint64(float64(n) * by) }
 
-// Apply starts the job of a plan, unless it runs already and no bucket's compression has been switched
-// since. The error is Stale if a class has changed since the plan was made.
+// Apply starts the job of a plan, unless it runs already. The error is Stale if a class or a bucket's
+// compression has changed since the plan was made.
 func (c *Cluster) Apply(ctx context.Context, id string) error {
 	for {
 		m := c.Maps()
@@ -206,8 +223,8 @@ func (c *Cluster) Apply(ctx context.Context, id string) error {
 			return err
 		case old.Plan == id && old.Compression == change && !old.superseded(m) && (old.Finished.IsZero() || PlanID(m) == ""):
 			return nil
-		case id == "" || id != PlanID(m):
-			return ashlar.E("rewrite: apply", id, ashlar.Stale, errors.New("the storage classes have changed since the plan was made"))
+		case id == "" || id != planID(m, change):
+			return ashlar.E("rewrite: apply", id, ashlar.Stale, errors.New("a storage class or a bucket's compression has changed since the plan was made"))
 		}
 		var p Plan
 		if err := c.sample(ctx, m, &p); err != nil {

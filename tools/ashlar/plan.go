@@ -25,8 +25,8 @@ func planCommand() *cobra.Command {
 Use this after adding disks, hosts, racks or zones, or after replacing disks with larger ones:
 they receive data only when a plan is applied. After a class got another erasure code, or a
 bucket's compression was switched on or off, the plan also rewrites the stored versions. This
-command changes nothing. A plan's name identifies its moves and erasure codes, so an outdated
-plan is rejected.
+command changes nothing. A plan's name identifies its moves, erasure codes and compression
+settings, so an outdated plan is rejected.
 
 With more than 200,000 versions, the numbers of a rewrite are estimates from a sample.`,
 		Args: cobra.NoArgs,

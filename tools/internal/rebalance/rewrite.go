@@ -34,15 +34,18 @@ func joinPlans(moves, rewrites string) string {
 }
 
 // splitPlan is the inverse of joinPlans, for the rewrite that the map asks for. It reports false
-// if the ID names two plans, and the rewrite is another.
+// if the ID names a rewrite for other classes. The name of a rewrite may have six digits more than the map
+// tells; the job checks those.
 func splitPlan(id string, m *topology.Map) (moves, rewrites string, ok bool) {
 	const digits = 8
-	switch want := rewrite.PlanID(m); {
-	case want != "" && id == want:
-		return "", id, true
-	case len(id) == len(planPrefix)+2*digits:
-		rewrites = planPrefix + id[len(id)-digits:]
-		return id[:len(id)-digits], rewrites, rewrites == want
+	want := rewrite.PlanID(m)
+	fits := func(id string) bool { return want != "" && strings.HasPrefix(id, want) }
+	switch end := len(planPrefix) + digits; {
+	case len(id) >= end+digits:
+		rewrites = planPrefix + id[end:]
+		return id[:end], rewrites, fits(rewrites)
+	case len(id) > end || fits(id):
+		return "", id, fits(id)
 	}
 	return id, "", true
 }
@@ -133,7 +136,7 @@ func followRewrite(ctx context.Context, target connect.Target, id string, bar *u
 		case err != nil:
 			text = err.Error()
 		case r == nil || r.Plan != id || r.State == rewrite.Superseded:
-			return exit.Errorf(exit.Stale, "the rewrite has stopped, because a storage class has changed again: `ashlar plan` makes a new plan")
+			return exit.Errorf(exit.Stale, "the rewrite has stopped, because a storage class or a bucket's compression has changed again: `ashlar plan` makes a new plan")
 		case r.State == rewrite.Finished:
 			return nil
 		default:

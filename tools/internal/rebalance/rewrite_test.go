@@ -46,13 +46,16 @@ func TestOneIDNamesRebalancingAndRewrite(t *testing.T) {
 	m.SetTable(0, topology.Table{Former: []topology.Former{{}}})
 	const rebalancing = "plan-3f9a12bc"
 	id := rewrite.PlanID(m)
-	for _, want := range [][2]string{{rebalancing, ""}, {"", id}, {rebalancing, id}} {
+	converting := id + "c0ffee"
+	for _, want := range [][2]string{{rebalancing, ""}, {"", id}, {rebalancing, id}, {"", converting}, {rebalancing, converting}} {
 		if moves, rewrites, ok := splitPlan(joinPlans(want[0], want[1]), m); !ok || want != [2]string{moves, rewrites} {
 			t.Errorf("%q comes apart as %q and %q, %t", want, moves, rewrites, ok)
 		}
 	}
 	m.Settings.Large.K++
-	if _, _, ok := splitPlan(joinPlans(rebalancing, id), m); ok {
-		t.Error("a plan is accepted after its class has changed")
+	for _, old := range []string{joinPlans(rebalancing, id), joinPlans(rebalancing, converting), converting} {
+		if _, _, ok := splitPlan(old, m); ok {
+			t.Errorf("%s is accepted after its class has changed", old)
+		}
 	}
 }

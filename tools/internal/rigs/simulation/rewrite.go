@@ -105,7 +105,11 @@ func (w *world) operatorsJob() *rewrite.Cluster {
 func (w *world) applyRewrite() error {
 	ctx, cancel := w.requestContext()
 	defer cancel()
-	return w.operatorsJob().Apply(ctx, rewrite.PlanID(w.operator.Map()))
+	id, err := w.operatorsJob().CurrentID(ctx)
+	if err != nil {
+		return err
+	}
+	return w.operatorsJob().Apply(ctx, id)
 }
 
 // runRewrites starts the gateway if it does not run, and often lets it crash in the middle of its work.
