@@ -35,19 +35,35 @@ func (ch *change) noteExternalWrites() {
 	for _, put := range ch.txn.Puts {
 		writes[string(put.Key)]++
 	}
+	for _, key := range ch.txn.Deletes { // not those that the loop adds
+		if writes[string(key)] == 0 {
+			ch.removeKnown(key, nil)
+		}
+	}
 	for _, put := range ch.txn.Puts { // not those that the loop adds
 		p := &Principal{}
 		if !isSort(put.Key, byte(User)) || len(put.Key) < 2+accountBytes || proto.Unmarshal(put.Value, p) != nil || p.External == nil {
 			continue
 		}
-		if account := hex.EncodeToString(put.Key[2 : 2+accountBytes]); ch.pass.Writer == gate.Client {
-			signonindex.Add(&ch.txn, account, signonindex.EntriesOf(p.Name, p.External, now))
+		known := signonindex.KnownAs(p.Name, p.External)
+		ch.removeKnown(put.Key, known)
+		if account := accountOfUser(put.Key); ch.pass.Writer == gate.Client {
+			signonindex.Add(&ch.txn, account, append(known, signonindex.EntriesOf(p.Name, p.External, now)...))
 		} else { // no job retires entries at a standby, and a merge of two sites can duplicate a person
 			signonindex.Invalidate(&ch.txn, account)
 		}
 		if was := ch.externals[string(put.Key)]; was != nil && writes[string(put.Key)] == 1 && onlyRenews(was, p, now) {
 			ch.options.renewals = append(ch.options.renewals, string(put.Key))
 		}
+	}
+}
+
+func accountOfUser(key []byte) string { return hex.EncodeToString(key[2 : 2+accountBytes]) }
+
+// removeKnown deletes the entries that the user under a key had when it was read, unless it keeps them.
+func (ch *change) removeKnown(key []byte, keeps []signonindex.Entry) {
+	if was := ch.externals[string(key)]; was != nil {
+		signonindex.Remove(&ch.txn, accountOfUser(key), signonindex.KnownAs(was.Name, was.External), keeps)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/internal/signonindex"
 	"ashlar/s3gw/s3"
 )
 
@@ -77,6 +78,38 @@ func (d *Directory) ExternalUsers(ctx context.Context, a *iam.Account) (all []*P
 	}
 }
 
+// ExternalUsersFor returns at least the person's users, and those who had the person's preferred name.
+// It returns all users unless the index is complete, and agrees with their rows.
+func (d *Directory) ExternalUsersFor(ctx context.Context, a *iam.Account, c Confirmation) (users []*Principal, err error) {
+	index := signonindex.Index{Runner: d.members.Runner, Account: a.Canonical}
+	if state, err := index.State(ctx); err != nil {
+		return nil, err
+	} else if !state.Complete {
+		return d.ExternalUsers(ctx, a)
+	}
+	terms := []string{signonindex.PersonTerm(c.Provider, c.Subject)}
+	if names := c.userNames(); len(names) > 0 {
+		terms = append(terms, signonindex.FormerNameTerm(names[0]))
+	}
+	for _, term := range terms {
+		entries, err := index.All(ctx, signonindex.Known, term)
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range entries {
+			p := &Principal{}
+			if _, err := d.get(ctx, keyOf(a, byte(User), f.Name), p); err != nil {
+				return nil, err
+			}
+			if !slices.Contains(signonindex.KnownAs(p.Name, p.External), f.Entry) { // it may just have been renamed
+				return d.ExternalUsers(ctx, a)
+			}
+			users = append(users, p)
+		}
+	}
+	return users, nil
+}
+
 // usersNamed reads those of the names that are users of the person.
 func (ch *change) usersNamed(a *iam.Account, c Confirmation, names []string) (own []*Principal, err error) {
 	for _, name := range names {
@@ -91,10 +124,10 @@ func (ch *change) usersNamed(a *iam.Account, c Confirmation, names []string) (ow
 	return own, nil
 }
 
-// searchUsers finds the person's users under any name. It reads all users, because older gateways
-// would keep no index, so it is only for first sign-ins, renames and merges.
+// searchUsers finds the person's users under any name, and also returns those of ExternalUsersFor.
+// That can read all users, so it is only for first sign-ins, renames and merges.
 func (ch *change) searchUsers(a *iam.Account, c Confirmation) (own, all []*Principal, err error) {
-	if all, err = ch.d.ExternalUsers(ch.ctx, a); err != nil {
+	if all, err = ch.d.ExternalUsersFor(ch.ctx, a, c); err != nil {
 		return nil, nil, err
 	}
 	names := c.userNames() // a user that was just renamed may be missing in the list

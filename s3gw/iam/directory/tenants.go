@@ -240,6 +240,7 @@ func (d *Directory) purge(ctx context.Context, options commitOptions, a *iam.Acc
 				var user Principal
 				if r.Key[1] == byte(User) {
 					err = cmp.Or(err, decode(&r, &user))
+					ch.noteRead(r.Key, &user)
 				}
 				for _, id := range user.Keys {
 					deleteErr := ch.deleteKey(a, iam.ARN(a, "user", user.Path, user.Name), id)

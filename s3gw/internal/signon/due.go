@@ -44,6 +44,7 @@ func (x *indexed) build(ctx context.Context) error {
 				continue
 			}
 			entries = append(entries, x.entriesOf(p)...)
+			entries = append(entries, signonindex.KnownAs(p.Name, e)...)
 			person := maphash.Comparable(seed, [2]string{e.Provider, e.Subject})
 			if other, seen := names[person]; seen {
 				for _, name := range []string{other, p.Name} {

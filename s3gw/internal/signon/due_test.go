@@ -16,10 +16,12 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/iam/session"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/signon"
+	"ashlar/s3gw/internal/signonindex"
 	"ashlar/s3gw/store/row"
 )
 
@@ -105,8 +107,17 @@ func (s *site) commit(txn *meta.Txn) {
 }
 
 func (s *site) indexRows() []meta.Row {
-	return must(s.rows.Scan(s.t.Context(), 0, meta.ScanRequest{Start: indexPrefix, End: row.Successor(indexPrefix)})).Rows
+	return must(s.rows.Scan(s.t.Context(), 0, meta.ScanRequest{Start: indexPrefix, End: row.Successor(indexPrefix), Limit: meta.ScanRowsMax})).Rows
 }
+
+// isKnown reports whether a row of the index is in the list that only sign-ins read.
+func isKnown(r meta.Row) bool {
+	at := len(indexPrefix) + len(iam.RootCanonical())
+	return len(r.Key) > at && signonindex.List(r.Key[at]) == signonindex.Known
+}
+
+// jobRows returns the state of the index, and the entries for the job.
+func (s *site) jobRows() []meta.Row { return slices.DeleteFunc(s.indexRows(), isKnown) }
 
 // addIdleUsers stores users whose credentials have expired.
 func (s *site) addIdleUsers(n int) {
@@ -158,8 +169,8 @@ func TestChecksReadOnlyTheUsersThatAreDue(t *testing.T) {
 			t.Errorf("turns without work make %d commits and %d requests", commits, asked)
 		}
 		dueRows, _, asked := cost(1)
-		if asked == 0 || len(s.indexRows()) != 3 {
-			t.Errorf("the checks make %d requests, and leave %d rows in the index", asked, len(s.indexRows()))
+		if asked == 0 || len(s.jobRows()) != 3 {
+			t.Errorf("the checks make %d requests, and leave %d rows in the index", asked, len(s.jobRows()))
 		}
 		costs = append(costs, fmt.Sprintf("three turns without work read %d rows, and one with two checks %d", quietRows, dueRows))
 		g.turns(int(revokeWithin / turnEvery))
@@ -227,8 +238,8 @@ func TestTheIndexFindsUsersOfVersion4ToMerge(t *testing.T) {
 		s.turns(1)
 		s.wantUsers("second Active")
 		s.can("Get", keys...)
-		if s.turns(8); len(s.indexRows()) != 2 {
-			s.t.Errorf("the index has %d rows, want its state and one entry", len(s.indexRows()))
+		if s.turns(8); len(s.jobRows()) != 2 {
+			s.t.Errorf("the index has %d rows, want its state and one entry", len(s.jobRows()))
 		}
 	})
 }
@@ -242,8 +253,8 @@ func TestTheIndexFindsPausedUsers(t *testing.T) {
 	i.want(fmt.Sprint(i.groupsStatus()), "is paused")
 	i.claim("limited")
 	i.checks(1)
-	if err := i.groupsStatus(); err != nil || len(i.indexRows()) != 2 {
-		t.Errorf("the index has %d rows: %v", len(i.indexRows()), err)
+	if err := i.groupsStatus(); err != nil || len(i.jobRows()) != 2 {
+		t.Errorf("the index has %d rows: %v", len(i.jobRows()), err)
 	}
 }
 

@@ -124,7 +124,7 @@ func (s *Service) userOf(ctx context.Context, c *directory.Confirmation) (*direc
 	if err != nil {
 		return nil, err
 	}
-	users, err := s.users.ExternalUsers(ctx, a)
+	users, err := s.users.ExternalUsersFor(ctx, a, *c)
 	for _, p := range users {
 		if e := p.External; e.Provider == c.Provider && e.Subject == c.Subject && len(e.Groups) > 0 {
 			return p, nil

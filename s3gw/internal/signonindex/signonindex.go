@@ -1,4 +1,4 @@
-// Package signonindex finds the users of single sign-on that need work, without reading the others.
+// Package signonindex finds the users of single sign-on that need work or sign in, without reading the others.
 //
 //	'e' "sign-on index " account                                   the state of the last build, as JSON
 //	'e' "sign-on index " account list provider(16) asked(8) name   an entry; provider is a hash
@@ -34,7 +34,7 @@ const (
 	// LDAP is the provider of a directory's users. It is no URL: an entry's id is the same at every replica.
 	LDAP = "ldap"
 
-	format   = 1
+	format   = 2
 	pageRows = 1000
 	// rebuildAfter bounds the effect of an older gateway that the placement quorum never saw.
 	rebuildAfter = 24 * time.Hour
@@ -50,6 +50,8 @@ const (
 	Duplicates List = 'd'
 	// Paused are the users with credentials that do not work because a group may have been renamed.
 	Paused List = 'p'
+	// Known has every user under its subject and its former names. Such a term takes the place of the provider.
+	Known List = 'k'
 )
 
 // Entry puts a user on a list.
@@ -69,7 +71,7 @@ type External interface {
 	GetMissedGroups() []string
 }
 
-// EntriesOf returns the entries that a user must have, except for Duplicates. Time only removes some.
+// EntriesOf returns the entries that a user must have, except for Duplicates and Known. Time only removes some.
 func EntriesOf(name string, e External, now time.Time) (entries []Entry) {
 	needed := now.Unix() < e.GetNeededUntilS()
 	if len(e.GetRefreshToken()) > 0 || e.GetProvider() == LDAP && needed {
@@ -156,12 +158,14 @@ func (x Index) State(ctx context.Context) (State, error) {
 
 // Insert writes entries for a build. It needs no conditions: an outdated entry does no harm.
 func (x Index) Insert(ctx context.Context, entries []Entry) error {
-	if len(entries) == 0 {
-		return nil
+	for batch := range slices.Chunk(entries, pageRows) {
+		txn := &meta.Txn{}
+		Add(txn, x.Account, batch)
+		if err := x.Commit(ctx, 0, txn); err != nil {
+			return err
+		}
 	}
-	txn := &meta.Txn{}
-	Add(txn, x.Account, entries)
-	return x.Commit(ctx, 0, txn)
+	return nil
 }
 
 // Finish ends a build that has inserted the entries of all users. began is from before it read the first.
