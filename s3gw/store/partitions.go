@@ -116,7 +116,7 @@ func (s *Store) RunPartitions(ctx context.Context, partitionBytes int64) {
 	s.splits.Run(ctx, partitionBytes)
 }
 
-// StalledRelocation names a split or move that RunPartitions keeps failing to complete, and the
+// StalledRelocation names a split or move that RunPartitions keeps failing to complete or cannot begin, and the
 // cause. It is empty if there is none, and does not block.
 func (s *Store) StalledRelocation() string {
 	return s.splits.Stalled()

@@ -1,11 +1,13 @@
 package store
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"ashlar"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/quotas"
 	"ashlar/s3gw/lifecycle"
@@ -28,20 +30,48 @@ func forgePartitions(count int) step {
 	}
 }
 
+// forgeMoves sets the number of moves of the only partition.
+func forgeMoves(times uint32) step {
+	return func(s *scene) error {
+		return s.catalog.Change(s.ctx, "b", func(_ *catalog.Bucket, rec *row.Bucket) error {
+			rec.Partitions = []*row.Partition{{Moves: times}}
+			rec.Format = row.FormatOf(rec)
+			return nil
+		})
+	}
+}
+
+func TestLimitThatPreventsADueSplitIsReported(t *testing.T) {
+	for cause, given := range map[string]step{"at most 65535 times": forgeMoves(1<<16 - 1), "at most 1024 partitions": forgePartitions(row.PartitionsMax)} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newScene(t, 1, putKey("a"), putKey("b"), given)
+			s.m.Shards, s.m.Level = s.m.Shards[:1], topology.Level4 // so that nothing moves or merges instead
+			reports := func(partitionBytes int64) string {
+				begun, err := s.Spread(s.ctx, partitionBytes)
+				if want(t, err, nil); begun > 0 {
+					t.Fatalf("%s: %d have begun", cause, begun)
+				}
+				return s.StalledRelocation()
+			}
+			if got := reports(1); !strings.HasPrefix(got, "bucket b: ") || !strings.Contains(got, cause) {
+				t.Errorf("%s: the report is %q", cause, got)
+			}
+			if got := reports(noSplits); got != "" {
+				t.Errorf("%s: no split is due, and the report is %q", cause, got)
+			}
+			reports(1)
+			if time.Sleep(time.Hour); s.StalledRelocation() != "" {
+				t.Errorf("%s: a gateway that no longer measures still reports it", cause)
+			}
+		})
+	}
+}
+
 func TestLimitsOfSplitsAndMoves(t *testing.T) {
 	split := func(number int) step { return func(s *scene) error { return s.SplitPartition(s.ctx, "b", number) } }
 	onShard0 := func(s *scene) error {
 		s.m.Shards = s.m.Shards[:1]
 		return nil
-	}
-	moved := func(times uint32) step {
-		return func(s *scene) error {
-			return s.catalog.Change(s.ctx, "b", func(_ *catalog.Bucket, rec *row.Bucket) error {
-				rec.Partitions = []*row.Partition{{Moves: times}}
-				rec.Format = row.FormatOf(rec)
-				return nil
-			})
-		}
 	}
 	for name, c := range map[string]struct {
 		given, run step
@@ -53,8 +83,8 @@ func TestLimitsOfSplitsAndMoves(t *testing.T) {
 		"no slot":                 {forgePartitions(1 + 256), moveTo(1), false},
 		"the last partition":      {then(forgePartitions(row.PartitionsMax-1), onShard0), split(0), true},
 		"one partition too many":  {then(forgePartitions(row.PartitionsMax), onShard0), split(0), false},
-		"the last move":           {moved(1<<16 - 2), moveTo(1), true},
-		"one move too many":       {moved(1<<16 - 1), moveTo(1), false},
+		"the last move":           {forgeMoves(1<<16 - 2), moveTo(1), true},
+		"one move too many":       {forgeMoves(1<<16 - 1), moveTo(1), false},
 		"a move of one too many":  {forgePartitions(row.PartitionsMax), moveTo(2), true},
 		"another takes the last":  {then(forgePartitions(row.PartitionsMax-1), split(1), onShard0), split(0), false},
 		"another is counted once": {then(forgePartitions(row.PartitionsMax-2), onShard0, split(0), reachPhase(row.Relocation_CLEANING)), split(1), true},

@@ -22,6 +22,8 @@ var ErrOlderRelease = ashlar.E("store: partition", "", ashlar.Denied, errors.New
 	"partitions split and move only when all hosts, gateways and placement members are known to run this release: "+
 		"upgrade them, and start or remove hosts that are offline"))
 
+var errTooMany = storeerr.Invalid("a bucket has at most %d partitions, and each splits by hash at most %d times", row.PartitionsMax, row.DepthMax)
+
 // occupies reports whether the partition is the source, a target or the successor.
 func (op *Operation) occupies(at metadb.Place) bool {
 	same := func(p *row.Partition) bool {
@@ -83,7 +85,7 @@ func (s *Splitter) begin(ctx context.Context, b *catalog.Bucket, number int, cut
 	case int(slices.Max(shards)) >= m.StartedShards():
 		return storeerr.Invalid("there are %d shards, numbered from 0", m.StartedShards())
 	case len(shards) > 1 && (partitions >= row.PartitionsMax || len(cut) == 0 && source.Depth == row.DepthMax):
-		return storeerr.Invalid("a bucket has at most %d partitions, and each splits by hash at most %d times", row.PartitionsMax, row.DepthMax)
+		return errTooMany
 	case source.Moves == movesMax:
 		return storeerr.Invalid("a partition moves at most %d times", movesMax)
 	}

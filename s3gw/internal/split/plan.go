@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"ashlar"
 	"ashlar/placement/topology"
@@ -83,6 +85,7 @@ func (s *Splitter) BeginDue(ctx context.Context, partitionBytes int64) (begun, m
 	}
 	s.load.Observe(z.versions)
 	names := references.New(s.DB.Meta)
+	var stuck string // about the largest partition that a limit keeps from splitting
 	for _, at := range slices.SortedFunc(maps.Keys(z.Partitions), func(a, b metadb.Place) int { return cmp.Compare(z.Partitions[b], z.Partitions[a]) }) {
 		if begun == free {
 			break
@@ -102,6 +105,9 @@ func (s *Splitter) BeginDue(ctx context.Context, partitionBytes int64) (begun, m
 			continue
 		}
 		err = s.beginOne(ctx, z, b, at, partitionBytes)
+		if stuck == "" && z.Partitions[at] > partitionBytes && ashlar.Is(err, ashlar.Invalid) {
+			stuck = fmt.Sprintf("bucket %s: a partition exceeds partition-bytes, and cannot split: %v", b.Name, err)
+		}
 		if _, _, changed := metadb.ConditionAt(err); changed || err == errStays || err == storeerr.ErrPartitionMoved || err == storeerr.ErrSplitting || ashlar.Is(err, ashlar.Invalid) {
 			continue
 		}
@@ -113,6 +119,7 @@ func (s *Splitter) BeginDue(ctx context.Context, partitionBytes int64) (begun, m
 			return begun, z.measured, err
 		}
 	}
+	s.stuck.Store(&finding{stuck, time.Now()})
 	merges, err := s.beginMerges(ctx, z, names, free-begun)
 	if begun += merges; len(z.unread) > 0 {
 		err = z.unread[slices.Min(slices.Collect(maps.Keys(z.unread)))]
@@ -145,6 +152,8 @@ func (s *Splitter) beginOne(ctx context.Context, z *sizes, b *catalog.Bucket, at
 		shards = []ashlar.ShardID{pt.Shard, slices.MinFunc(idle, func(a, b ashlar.ShardID) int { return cmp.Compare(z.Shards[a], z.Shards[b]) })}
 	case z.mayMove(at, partitionBytes):
 		shards = z.assign(b, pt, 1)
+	case z.Partitions[at] > partitionBytes && len(b.Layout.Partitions) >= row.PartitionsMax:
+		return errTooMany
 	default:
 		return errStays
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"ashlar/s3gw/store/row"
 )
@@ -60,9 +61,21 @@ func (op *Operation) completeOrRecord(ctx context.Context) error {
 	return err
 }
 
-// Stalled names a split or move that Run keeps failing to complete, and the
+// finding says why a partition cannot split. Its text is empty if all can.
+type finding struct {
+	text string
+	at   time.Time
+}
+
+// findingFor outlasts the rest between two measurements. After that, another gateway has the lease.
+const findingFor = 2 * restMax
+
+// Stalled names a split or move that Run keeps failing to complete, or that a limit keeps from beginning, and the
 // cause. It is empty if there is none, and does not block.
 func (s *Splitter) Stalled() string {
 	_, cause := s.DB.Jobs.Failing(func(name string) bool { return name == Job })
+	if last := s.stuck.Load(); cause == "" && last != nil && time.Since(last.at) < findingFor {
+		return last.text
+	}
 	return cause
 }

@@ -39,6 +39,7 @@ type shared struct {
 	subjects   map[string]func(rowKey []byte) string // by feed reader; see SetSubject
 	helping    sync.Map                              // the buckets and splits whose switch a request is completing
 	merging    sync.Map                              // the tasks that are in mergeRest, by id
+	stuck      atomic.Pointer[finding]               // of the last measurement here
 	switches   Switches
 	load       Load
 }
