@@ -2,6 +2,7 @@ package split
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"ashlar"
@@ -11,16 +12,26 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
+var errRenumbered = ashlar.E("store: partition", "", ashlar.Denied, errors.New(
+	"a merge has just renumbered the partitions, so nothing was begun: see `ashlar partition list`"))
+
 // onPartition runs fn on a bucket whose partition may begin a split, until fn is not overtaken.
+// It gives up after a merge, because the number may then name another range.
 func (s *Splitter) onPartition(ctx context.Context, verb, name string, number int, fn func(*catalog.Bucket) error) error {
+	var merges uint64
 	for n := 0; ; n++ {
 		b, err := s.Catalog.LookupFresh(ctx, name)
 		if err != nil {
 			return storeerr.Wrap(verb, name, err)
 		}
+		if n == 0 {
+			merges = b.Row.Merges.GetCount()
+		}
 		switch running, err := s.RunningIn(ctx, b.ID); {
 		case err != nil:
 			return storeerr.Wrap(verb, name, err)
+		case b.Row.Merges.GetCount() != merges:
+			return storeerr.Wrap(verb, name, errRenumbered)
 		case number < 0 || number >= len(b.Layout.Partitions):
 			return storeerr.Wrap(verb, name, storeerr.Invalid("the bucket has %d partitions, numbered from 0", len(b.Layout.Partitions)))
 		case s.mustWait(b.Partition(number).Place, running):
