@@ -40,6 +40,9 @@ func Apply(ctx context.Context, q *connect.Quorum, id string, wait bool, bar *ui
 	}
 	if err == nil && rewrites != "" {
 		_, err = q.Target.Ask(ctx, new(rewrite.Report), operate.RewriteApply, rewrites)
+		if err != nil && moves != "" {
+			err = fmt.Errorf("the plan's moves have begun, but not its rewrite: %w", err)
+		}
 	}
 	if ashlar.Is(err, ashlar.Stale) {
 		return a, exit.Errorf(exit.Stale, "%w: `ashlar plan` makes a new one", err)
