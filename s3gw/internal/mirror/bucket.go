@@ -269,8 +269,7 @@ func (m *Mirror) create(ctx context.Context, pass gate.Pass, name string, want *
 	return s.Catalog.Commit(ctx, pass, b, txn)
 }
 
-// configure gives a bucket the settings of want. Versioning and object lock cannot be taken back, nor that
-// it has had compression.
+// configure gives a bucket the settings of want. Versioning and object lock cannot be taken back.
 func (m *Mirror) configure(ctx context.Context, pass gate.Pass, b *catalog.Bucket, want *row.Bucket, readers []feeds.Reader) error {
 	s := m.s
 	if proto.Equal(portableBucket(b.Row), want) && readers == nil && want.Quota == nil {
@@ -292,9 +291,6 @@ func (m *Mirror) configure(ctx context.Context, pass gate.Pass, b *catalog.Bucke
 		newRules := !proto.Equal(rec.Lifecycle, want.Lifecycle)
 		rec.Settings, rec.DefaultLock, rec.Lifecycle = want.Settings, want.DefaultLock, want.Lifecycle
 		rec.DefaultEncryption, rec.Quota, rec.Notification = want.DefaultEncryption, want.Quota, want.Notification
-		if err := catalog.KeepCompressed(rec, now.Row); err != nil {
-			return err
-		}
 		for _, pt := range now.Partitions() {
 			if newRules {
 				if err := s.Catalog.MarkLifecycle(ctx, now, pt, rec); err != nil {

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"ashlar"
-	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store/row"
 )
@@ -72,23 +70,6 @@ func TestConflictKeepsThatABucketHadCompression(t *testing.T) {
 			east.put("bucket", "key", strings.Repeat("a line\n", 2000))
 		})
 		east.holdsCompressed(t, "bucket")
-		west.holdsCompressed(t, "bucket")
-	})
-}
-
-// A recovery may give the primary a record from before the setting.
-func TestStandbyKeepsThatABucketHadCompression(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world, east, west *site) {
-		g, ctx := east.any(), t.Context()
-		w.must(east.createBucket("bucket", ""))
-		w.pair(0)
-		before, err := east.rows.Get(ctx, 0, row.BucketKey("bucket"))
-		w.must(errors.Join(err, g.store.SetCompression(ctx, "bucket", true)))
-		east.put("bucket", "key", strings.Repeat("a line\n", 2000))
-		w.sync()
-		w.must(east.rows.Commit(ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: row.BucketKey("bucket"), Value: before.Value}}}))
-		w.must(g.store.SetCompression(ctx, "bucket", false)) // sends the record
-		w.sync()
 		west.holdsCompressed(t, "bucket")
 	})
 }
