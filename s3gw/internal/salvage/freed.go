@@ -61,7 +61,8 @@ func (a *Adopter) usableContent(ctx context.Context, ch *keytxn.Change, own, oth
 // data key. A write chooses a random id. But a replica or an import has that of its source, and each history may
 // have received it by itself. Then only a common salt tells.
 func sameWrite(a, b keytxn.Version) bool {
-	if r := a.Row.Replication; !r.GetReplica() && !r.GetImported() {
+	received := func(v keytxn.Version) bool { return v.Row.Replication.GetReplica() || v.Row.Replication.GetImported() }
+	if !received(a) && !received(b) {
 		return true
 	}
 	for i, x := range a.Extents {

@@ -81,9 +81,10 @@ func TestOnlyTheSameContentReplacesAFreedExtent(t *testing.T) {
 	}
 
 	// Each history may have received the version by itself, and encrypted it with another data key.
-	for _, origin := range []*row.Replication{{Replica: true}, {Imported: true}} {
+	replica, imported := &row.Replication{Replica: true}, &row.Replication{Imported: true}
+	for _, origin := range [][2]*row.Replication{{replica, replica}, {imported, imported}, {nil, replica}, {imported, nil}} {
 		own, other := own, other
-		own.Row.Replication, other.Row.Replication = origin, origin
+		own.Row.Replication, other.Row.Replication = origin[0], origin[1]
 		for _, c := range []struct {
 			common content.Content
 			mixes  bool
