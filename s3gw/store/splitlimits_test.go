@@ -67,6 +67,24 @@ func TestLimitThatPreventsADueSplitIsReported(t *testing.T) {
 	}
 }
 
+func TestReportOfALimitOutlastsAnUnreadShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 1, putKey("a"), putKey("b"), forgeMoves(1<<16-1))
+		if _, err := s.Spread(s.ctx, 1); err != nil || s.StalledRelocation() == "" {
+			t.Fatalf("nothing is reported: %v", err)
+		}
+		s.calls.before = func(c call) error {
+			if c.on == 1 {
+				return errLost
+			}
+			return nil
+		}
+		if _, err := s.Spread(s.ctx, noSplits); err == nil || s.StalledRelocation() == "" {
+			t.Errorf("after an incomplete measurement the report is %q: %v", s.StalledRelocation(), err)
+		}
+	})
+}
+
 func TestLimitsOfSplitsAndMoves(t *testing.T) {
 	split := func(number int) step { return func(s *scene) error { return s.SplitPartition(s.ctx, "b", number) } }
 	onShard0 := func(s *scene) error {

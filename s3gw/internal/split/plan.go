@@ -85,12 +85,18 @@ func (s *Splitter) BeginDue(ctx context.Context, partitionBytes int64) (begun, m
 	}
 	s.load.Observe(z.versions)
 	names := references.New(s.DB.Meta)
-	var stuck string // about the largest partition that a limit keeps from splitting
+	var stuck string             // about the largest partition that a limit keeps from splitting
+	sawAll := len(z.unread) == 0 // otherwise an earlier finding stays
 	for _, at := range slices.SortedFunc(maps.Keys(z.Partitions), func(a, b metadb.Place) int { return cmp.Compare(z.Partitions[b], z.Partitions[a]) }) {
 		if begun == free {
+			sawAll = false
 			break
 		}
-		if z.unread[at.Shard] != nil || z.Partitions[at] <= partitionBytes && !z.mayMove(at, partitionBytes) && s.relief(z, at) == nil || s.mustWait(at, z.anticipated) {
+		if z.unread[at.Shard] != nil || z.Partitions[at] <= partitionBytes && !z.mayMove(at, partitionBytes) && s.relief(z, at) == nil {
+			continue
+		}
+		if s.mustWait(at, z.anticipated) {
+			sawAll = false
 			continue
 		}
 		var b *catalog.Bucket
@@ -119,7 +125,9 @@ func (s *Splitter) BeginDue(ctx context.Context, partitionBytes int64) (begun, m
 			return begun, z.measured, err
 		}
 	}
-	s.stuck.Store(&finding{stuck, time.Now()})
+	if stuck != "" || sawAll {
+		s.stuck.Store(&finding{stuck, time.Now()})
+	}
 	merges, err := s.beginMerges(ctx, z, names, free-begun)
 	if begun += merges; len(z.unread) > 0 {
 		err = z.unread[slices.Min(slices.Collect(maps.Keys(z.unread)))]
