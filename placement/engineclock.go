@@ -24,8 +24,9 @@ func (m *Member) driveEngine() {
 	etcdprivate.StopLeaseTimer(srv) // no release has used leases
 	clock := engineClock{ticker: etcdprivate.RaftOf(srv).Ticker}
 	for committed := uint64(0); ; {
+		applied := srv.AppliedIndex() // first, so that a member who joins meanwhile ends the wait below
 		clock.run(!m.leadsAlone())
-		if applied := srv.AppliedIndex(); applied != committed {
+		if applied != committed {
 			etcdprivate.CommitStore(srv)
 			committed = applied
 		}
