@@ -6,6 +6,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/topology"
+	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
 )
 
@@ -21,19 +22,29 @@ func TestGroupsDouble(t *testing.T) {
 	old := clustertest.Samples(51, "before")
 	clustertest.PutAll(t, g, old)
 
+	double := func(groups int) (err error) {
+		devtest.Eventually(t, clustertest.HealBound, func() error {
+			if _, err = c.Placement().DoubleGroups(t.Context(), groups); ashlar.Is(err, ashlar.Unavailable) {
+				return err // the members of a busy machine elect again
+			}
+			return nil
+		})
+		return err
+	}
+
 	stop := busy(t, g, old, 0)
 	for range 2 {
 		groups := 2 * len(c.Placement().Map().Groups)
 		time.Sleep(time.Second) // requests of the map before
 		for range 2 {           // asking again is safe
-			if _, err := c.Placement().DoubleGroups(t.Context(), groups); err != nil {
+			if err := double(groups); err != nil {
 				t.Error(err)
 			}
 		}
 		if _, err := c.Placement().Wait(t.Context(), func(m *topology.Map) bool { return len(m.Groups) == groups }); err != nil {
 			t.Error(err)
 		}
-		if _, err := c.Placement().DoubleGroups(t.Context(), 4*groups); !ashlar.Is(err, ashlar.Invalid) {
+		if err := double(4 * groups); !ashlar.Is(err, ashlar.Invalid) {
 			t.Errorf("four times as many groups: %v", err)
 		}
 	}
