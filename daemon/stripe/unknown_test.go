@@ -145,6 +145,7 @@ func TestHostsLearnTheRealLengthOfMissedPieces(t *testing.T) {
 		for _, m := range k.missed {
 			got = append(got, [2]int{int(m.StripeBytes), int(m.Code.K)})
 		}
+		slices.SortFunc(got, func(a, b [2]int) int { return b[0] - a[0] }) // the stripes are written in parallel
 		if want := [][2]int{{testStripe, 8}, {100, 1}}; !slices.Equal(got, want) {
 			t.Errorf("lengths and data pieces of the stripes to repair: %v, want %v", got, want)
 		}
