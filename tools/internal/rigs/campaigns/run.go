@@ -22,7 +22,7 @@ const (
 
 	// commandNotFound is the shell's exit code for a missing program.
 	commandNotFound = 127
-	// shortUnderDetector is the package that sets -short under the race detector, and so always skips tests.
+	// shortUnderDetector and the packages below it set -short under the race detector, and so always skip tests.
 	shortUnderDetector = "ashlar/tools/internal/rigs/simulation"
 )
 

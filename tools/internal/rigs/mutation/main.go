@@ -33,7 +33,10 @@ const memoryBytesMax = 8 << 30
 func main() {
 	s := sample{targets: targets, equivalent: equivalent, out: os.Stdout}
 	// These are the seeds of CI. A mutation is not found just because it has moved one off a hard path.
-	s.root, s.simulation = ".", []string{"./tools/internal/rigs/simulation", "-hard-paths=false", "-failures", "1", "-shrink", "0"}
+	s.root, s.simulation = ".", [][]string{
+		{"./tools/internal/rigs/simulation"},
+		{"./tools/internal/rigs/simulation/campaign", "-hard-paths=false", "-failures", "1", "-shrink", "0"},
+	}
 	flag.Uint64Var(&s.seed, "seed", 1, "selects the sample")
 	flag.IntVar(&s.size, "n", 150, "mutations in the sample")
 	flag.IntVar(&s.percentMin, "percent-min", 0, "fail if the tests find a smaller share of the mutations that are not equivalent")

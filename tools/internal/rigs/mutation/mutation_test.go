@@ -148,7 +148,7 @@ func newSample(t *testing.T) *sample {
 	}
 	t.Parallel()
 	s := &sample{targets: "p *", size: 10, results: filepath.Join(t.TempDir(), "results")}
-	s.tester = tester{root: t.TempDir(), simulation: []string{"./sim"}, timeout: time.Hour, grace: time.Hour}
+	s.tester = tester{root: t.TempDir(), simulation: [][]string{{"./sim"}}, timeout: time.Hour, grace: time.Hour}
 	for name, text := range module {
 		write(t, s.root, name, text)
 	}

@@ -16,8 +16,8 @@ const slowdownMax = 5
 // tester runs the tests of a module on mutations.
 type tester struct {
 	root string
-	// simulation is the package and the flags of the tests for survivors.
-	simulation   []string
+	// simulation has the packages of the tests for survivors, each followed by its flags.
+	simulation   [][]string
 	packagesOnly bool
 	// timeout limits a test without a mutation. With one, it gets grace and slowdownMax.
 	timeout, grace time.Duration
@@ -55,11 +55,16 @@ func (t *tester) try(ctx context.Context, m mutation) (outcome, string, error) {
 	if t.packagesOnly {
 		return survived, "", nil
 	}
-	simulation, err := t.suite(ctx, t.simulation[0], t.simulation[1:]...)
-	if err != nil {
-		return "", "", err
+	for _, command := range t.simulation {
+		tests, err := t.suite(ctx, command[0], command[1:]...)
+		if err != nil {
+			return "", "", err
+		}
+		if o, by, err := t.stage(ctx, m, foundBySimulation, tests...); o != survived {
+			return o, by, err
+		}
 	}
-	return t.stage(ctx, m, foundBySimulation, simulation...)
+	return survived, "", nil
 }
 
 // stage runs those tests that reach the mutation, up to the first failure. A failure counts only if the

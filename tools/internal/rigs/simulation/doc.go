@@ -67,8 +67,8 @@
 //
 // A campaign prints how many seeds reached each hard path. The fixed seeds fail if none reached one. To add a
 // path, count it where its effect shows, and give it a share that several of the fixed seeds reach.
-// Count a new excuse too. Add its seed to laterSeeds if that needs it in any order of the goroutines, as a binary
-// from "go test -c" shows. Otherwise write a test that sets up the situation.
+// Count a new excuse too. Add its seed to laterSeeds in package campaign if that needs it in any order of the
+// goroutines, as a binary from "go test -c" shows. Otherwise write a test that sets up the situation.
 //
 // # What is checked
 //
@@ -386,7 +386,7 @@
 // but its timers run. A gateway that runs rewrites, events or the audit job does not restart after a snapshot.
 //
 // A split copies seven rows in a step, so that a few writes make it slow the clients. The gateways' split jobs and
-// meters run for 12 seconds after their event. "-run AutomaticSplits -split-seeds 100" plays the first seeds
+// meters run for 12 seconds after their event. "-run AutomaticSplits -split-seeds 100" in campaign plays the first seeds
 // with the split jobs running throughout. Pages are tiny only for rows of which there can be any number, and
 // only where they cross the network.
 //

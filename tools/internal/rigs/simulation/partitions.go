@@ -100,6 +100,35 @@ func (w *world) splitAutomatically(c choice) string {
 	return fmt.Sprintf("above %d bytes", partitionBytes)
 }
 
+// WithAutomaticSplits returns the scenario in which only the gateways split partitions: those of more than about two rows.
+func (s Scenario) WithAutomaticSplits() Scenario {
+	s.AutomaticSplits, s.Shape.Objects = true, max(s.Shape.Objects, 16)
+	s.Events = slices.DeleteFunc(slices.Clone(s.Events), func(e Event) bool { return e.Kind == "split-partition" || e.At == splitStep })
+	return s
+}
+
+// startSplitters runs the gateways' own jobs until the run ends.
+func (w *world) startSplitters() {
+	const partitionBytes = 400
+	w.change(func() { w.result.Counts.Events["split-partition"]++ }) // for bucketAwaitsJournal
+	for _, g := range w.gateways {
+		w.wg.Go(func() { g.RunPartitions(ashlar.WithPacer(w.ctx, w.gatewayPacer), partitionBytes) })
+	}
+}
+
+// countSplits sets Result.Splits. It stays 0 if the run has lost the bucket.
+func (w *world) countSplits() {
+	list, err := w.s3.Partitions(w.ctx, bucket)
+	if err != nil {
+		return
+	}
+	for _, p := range list.Partitions {
+		if p.From != "" {
+			w.change(func() { w.result.Splits++ })
+		}
+	}
+}
+
 // countBegun counts a transaction that creates the row of a split.
 func (w *world) countBegun(txn *meta.Txn) {
 	if relocationIn(txn).GetSuccessor() != nil {

@@ -28,6 +28,8 @@ type Result struct {
 	// History lists the events with their targets, and the changes of the status.
 	History []string
 	Counts  Counts
+	// Splits counts the key ranges that were added to the bucket, in a scenario WithAutomaticSplits.
+	Splits int
 	// Choices differs between runs that made different numbers of random choices.
 	Choices uint64
 }
@@ -63,20 +65,25 @@ func (w *world) collect() {
 	for w.ctx.Err() == nil {
 		_ = ashlar.Sleep(w.ctx, w.gatewayPacer.Pause(time.Second))
 		time.Sleep(time.Nanosecond)
-		if heapBytes() > 2*live+garbageMax {
+		if HeapBytes() > 2*live+garbageMax {
 			runtime.GC()
-			live = heapBytes()
+			live = HeapBytes()
 		}
 	}
 }
 
-func heapBytes() uint64 {
+// HeapBytes returns the size of the heap's objects, live or not.
+func HeapBytes() uint64 {
 	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 	metrics.Read(heap)
 	return heap[0].Value.Uint64()
 }
 
 func (w *world) play(s Scenario) {
+	if s.AutomaticSplits {
+		w.startSplitters()
+		defer w.countSplits()
+	}
 	w.populate()
 	if s.Sites && !w.over() {
 		w.startSites(s.Seed)

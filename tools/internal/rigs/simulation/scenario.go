@@ -18,8 +18,8 @@ type Scenario struct {
 	Events []Event
 	// Tail is the time from the last event until all faults end.
 	Tail time.Duration
-	// Undelete is set by WithUndelete, and Sites by WithSites.
-	Undelete, Sites bool
+	// Each is set by a method such as WithUndelete.
+	Undelete, Sites, AutomaticSplits bool
 }
 
 // Shape is the cluster at the start.
@@ -174,6 +174,9 @@ func (s Scenario) String() string {
 	}
 	if s.Sites {
 		b.WriteString("  during each event: changes of a pair of sites (-sites)\n")
+	}
+	if s.AutomaticSplits {
+		b.WriteString("  all the time: the gateways split partitions\n")
 	}
 	for _, e := range s.Events {
 		when := fmt.Sprint("after ", e.After)

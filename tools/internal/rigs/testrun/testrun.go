@@ -26,7 +26,7 @@ type Command struct {
 	Env []string
 	// Log gets the output, as "go test -v" would print it.
 	Log io.Writer
-	// MaySkip is a package whose skipped tests are only counted, in AllowedSkips.
+	// MaySkip is a package whose skipped tests are only counted, in AllowedSkips, as are those of the packages below it.
 	MaySkip string
 }
 
@@ -112,7 +112,7 @@ func (e *events) line(text []byte) {
 	case "fail":
 		e.Failed = append(e.Failed, event.Test)
 	case "skip":
-		if e.maySkip != "" && event.Package == e.maySkip {
+		if e.maySkip != "" && strings.HasPrefix(event.Package+"/", e.maySkip+"/") {
 			e.AllowedSkips++
 			return
 		}

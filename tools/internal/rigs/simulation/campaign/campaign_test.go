@@ -1,4 +1,4 @@
-package simulation
+package campaign
 
 import (
 	"bufio"
@@ -20,8 +20,8 @@ import (
 	"testing"
 	"time"
 
-	"ashlar/internal/race"
 	"ashlar/tools/internal/rigs/seeded"
+	"ashlar/tools/internal/rigs/simulation"
 )
 
 var (
@@ -53,17 +53,29 @@ const (
 var laterSeeds = []uint64{125, 132, 133, 134, 144, 152, 174, 296, 441, 1361, 2438}
 
 func TestMain(m *testing.M) {
-	if os.Getenv(workerEnv) == "" {
-		if err := seeded.Relink(); err != nil { // the tests of seeded fail if this is a defect
-			fmt.Printf("A seed may not repeat its history: %v\n", err)
-		}
+	if os.Getenv(workerEnv) != "" { // its standard output has only results
+		m.Run()
+		return
 	}
-	if race.Enabled { // it makes a run ten times slower; -short=false runs all tests, and needs a -timeout
-		if err := flag.Set("test.short", "true"); err != nil {
-			panic(err)
-		}
+	simulation.Main(m)
+}
+
+// besideOthers makes a test parallel if its runs are in other processes: those of one process must not overlap.
+func besideOthers(t *testing.T) {
+	if *workers > 0 {
+		t.Parallel()
 	}
-	m.Run()
+}
+
+// longTest skips a test under -short, and otherwise returns its worker.
+func longTest(t *testing.T) *worker {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
+	besideOthers(t)
+	w := &worker{t: t}
+	t.Cleanup(w.stop)
+	return w
 }
 
 // TestCampaign runs the fixed seeds, or those of -seeds.
@@ -73,9 +85,7 @@ func TestCampaign(t *testing.T) {
 		return
 	}
 	if *seeds == "" {
-		if runsBeside(t) {
-			return
-		}
+		besideOthers(t)
 		last := uint64(fixedSeeds)
 		if testing.Short() {
 			last /= 5
@@ -104,22 +114,18 @@ func TestCampaign(t *testing.T) {
 // A seed gives the same run in another process and after other seeds. One may differ, because the
 // order of some maps depends on addresses.
 func TestSeedsRepeat(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	up, down := longTest(t), &worker{t: t}
+	defer down.stop()
 	if !seeded.Linked() {
 		t.Skip("the runtime is not seeded")
 	}
-	up, down := &worker{t: t}, &worker{t: t}
-	defer up.stop()
-	defer down.stop()
-	var results []Result
+	var results []simulation.Result
 	for seed := range uint64(5) {
-		results = append(results, up.play(Generate(seed+1)))
+		results = append(results, up.play(simulation.Generate(seed+1)))
 	}
 	var differ []string
 	for _, r := range slices.Backward(results) {
-		if d := difference(r, down.play(Generate(r.Seed))); d != "" {
+		if d := difference(r, down.play(simulation.Generate(r.Seed))); d != "" {
 			differ = append(differ, d)
 		}
 	}
@@ -128,7 +134,7 @@ func TestSeedsRepeat(t *testing.T) {
 	}
 }
 
-func play(t *testing.T, s Scenario) Result {
+func play(t *testing.T, s simulation.Scenario) simulation.Result {
 	done := make(chan struct{})
 	defer close(done)
 	go watch(s.Seed, done)
@@ -136,7 +142,7 @@ func play(t *testing.T, s Scenario) Result {
 	if *verbose {
 		log = slog.New(slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
-	return Run(t, s, log)
+	return simulation.Run(t, s, log)
 }
 
 // watch panics if a run spins, fills the memory, or uses no CPU: virtual time stands still while a
@@ -149,7 +155,7 @@ func watch(seed uint64, done <-chan struct{}) {
 			return
 		case <-time.After(5 * time.Second):
 		}
-		if heap := heapBytes(); heap > heapMax {
+		if heap := simulation.HeapBytes(); heap > heapMax {
 			debug.SetTraceback("all")
 			panic(fmt.Sprintf("seed %d has a heap of %d MiB", seed, heap>>20))
 		}
@@ -174,7 +180,7 @@ func cpuTime() time.Duration {
 func work(t *testing.T) {
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	for {
-		var s Scenario
+		var s simulation.Scenario
 		if in.Decode(&s) != nil {
 			return
 		}
@@ -194,7 +200,7 @@ type worker struct {
 	runs   int
 }
 
-func (w *worker) play(s Scenario) (r Result) {
+func (w *worker) play(s simulation.Scenario) (r simulation.Result) {
 	if *workers == 0 {
 		return play(w.t, s)
 	}
@@ -214,7 +220,7 @@ func (w *worker) play(s Scenario) (r Result) {
 	}
 	if err != nil {
 		w.stop()
-		return Result{Seed: s.Seed, Failure: &Failure{Property: "no process crashes", Text: fmt.Sprintf("%v\n%s%s", err, line, &w.stderr)}}
+		return simulation.Result{Seed: s.Seed, Failure: &simulation.Failure{Property: "no process crashes", Text: fmt.Sprintf("%v\n%s%s", err, line, &w.stderr)}}
 	}
 	return r
 }
@@ -248,11 +254,11 @@ func (w *worker) stop() {
 }
 
 // campaign runs the seeds from first to last, and the others.
-func campaign(t *testing.T, first, last uint64, others ...uint64) *Totals {
+func campaign(t *testing.T, first, last uint64, others ...uint64) *simulation.Totals {
 	var (
 		mu          sync.Mutex
 		wg          sync.WaitGroup
-		totals      Totals
+		totals      simulation.Totals
 		next        = first
 		all         = last - first + 1 + uint64(len(others))
 		began, told = time.Now(), time.Now()
@@ -273,7 +279,7 @@ func campaign(t *testing.T, first, last uint64, others ...uint64) *Totals {
 			w := &worker{t: t}
 			defer w.stop()
 			for seed, ok := take(); ok; seed, ok = take() {
-				s := Generate(seed)
+				s := simulation.Generate(seed)
 				if *restores {
 					s = s.WithUndelete()
 				}
@@ -314,7 +320,7 @@ func campaign(t *testing.T, first, last uint64, others ...uint64) *Totals {
 }
 
 // difference describes how two runs of a seed differ. It is empty if they made the same choices.
-func difference(first, again Result) string {
+func difference(first, again simulation.Result) string {
 	if reflect.DeepEqual(first, again) {
 		return ""
 	}
@@ -323,10 +329,10 @@ func difference(first, again Result) string {
 }
 
 // report describes a failure, with the smallest schedule that shows it if that is wanted.
-func report(w *worker, s Scenario, r Result, shrunk bool) string {
+func report(w *worker, s simulation.Scenario, r simulation.Result, shrunk bool) string {
 	head := fmt.Sprintf("FAILED seed %d: %v\n", s.Seed, r.Failure)
 	if events := len(s.Events); shrunk && r.History != nil {
-		s = Shrink(s, func(smaller Scenario) bool {
+		s = simulation.Shrink(s, func(smaller simulation.Scenario) bool {
 			again := w.play(smaller)
 			if again.Failure == nil || again.Failure.Property != r.Failure.Property {
 				return false

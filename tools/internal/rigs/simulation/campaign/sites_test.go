@@ -1,16 +1,16 @@
-package simulation
+package campaign
 
-import "testing"
+import (
+	"testing"
+
+	"ashlar/tools/internal/rigs/simulation"
+)
 
 // The campaign with -sites runs more seeds.
 func TestPairOfSites(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
-	w := &worker{t: t}
-	defer w.stop()
+	w := longTest(t)
 	for seed := range uint64(3) {
-		s := Generate(seed + 1).WithSites()
+		s := simulation.Generate(seed + 1).WithSites()
 		if r := w.play(s); r.Failure != nil {
 			t.Error(report(w, s, r, false))
 		}

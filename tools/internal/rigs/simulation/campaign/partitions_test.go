@@ -1,0 +1,26 @@
+package campaign
+
+import (
+	"flag"
+	"testing"
+
+	"ashlar/tools/internal/rigs/simulation"
+)
+
+var splitSeeds = flag.Uint64("split-seeds", 2, "the number of seeds that run with automatic splits")
+
+func TestAutomaticSplits(t *testing.T) {
+	w := longTest(t)
+	automatic := 0
+	for seed := uint64(1); seed <= *splitSeeds; seed++ {
+		s := simulation.Generate(seed).WithAutomaticSplits()
+		r := w.play(s)
+		if r.Failure != nil {
+			t.Error(report(w, s, r, false))
+		}
+		automatic += r.Splits
+	}
+	if t.Logf("%d seeds, %d automatic splits", *splitSeeds, automatic); automatic == 0 {
+		t.Error("no partition has split")
+	}
+}

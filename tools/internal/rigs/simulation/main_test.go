@@ -1,0 +1,5 @@
+package simulation
+
+import "testing"
+
+func TestMain(m *testing.M) { Main(m) }
