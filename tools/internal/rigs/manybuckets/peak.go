@@ -64,6 +64,8 @@ func Compare(t *testing.T, limited int64, prepare func(*testing.T, *Rows) (task 
 	if *buckets%unit != 0 || *buckets <= unit {
 		t.Fatalf("-buckets must be a multiple of %d, and larger", unit)
 	}
+	// With more processors the task goes on during a sample, and its garbage counts as live.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the heap is small, and each sample collects it
 	sizes, peaks := [2]int{max(*buckets/100/unit*unit, unit), *buckets}, [2]int64{}
 	for i, size := range sizes {
