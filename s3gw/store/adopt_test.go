@@ -11,6 +11,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )
 
@@ -44,6 +45,67 @@ func (r *rig) adopt(t *testing.T, other *rig, random *rand.Rand) {
 	want(t, err, nil)
 	for _, rw := range rows {
 		want(t, a.Add(r.ctx, rw), nil)
+	}
+	for _, rw := range rows {
+		want(t, a.Requeue(r.ctx, rw), nil)
+	}
+}
+
+// Both histories put and delete keys, and the target is away. Afterwards its reader must know each current
+// object of the other history, and no event of that may contradict what a key has.
+func TestAdoptedObjectsKeepTheirUnsentEvents(t *testing.T) {
+	for seed := range uint64(20) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		r := newRig(t)
+		if seed%2 == 0 {
+			want(t, r.SetVersioning(r.ctx, "b", VersioningEnabled), nil)
+		}
+		r.tells(t, "b")
+		r.put(t, "b", "shared", "both histories have its event")
+		other, own := r.branch(t), 1
+		last := map[string]*rig{}
+		for i := range 12 {
+			r.clock.advance(time.Second)
+			key, history := fmt.Sprint(random.IntN(5)), []*rig{r, other}[random.IntN(2)]
+			history.put(t, "b", key, fmt.Sprint("content ", i))
+			if last[key] = history; history == r {
+				own++
+			}
+		}
+		other.put(t, "b", "deleted", "and so not added")
+		_, err := other.DeleteObject(r.ctx, "b", "deleted", "", "me", Conditions{})
+		want(t, err, nil)
+		added := 0
+		for _, history := range last {
+			if history == other {
+				added++
+			}
+		}
+		if seed%2 == 0 {
+			added++ // the delete marker
+		}
+		r.adopt(t, other, random)
+		r.adopt(t, other, random)
+		queues, err := r.Queues(r.ctx)
+		want(t, err, nil)
+		var e ear
+		_, _, err = pour(r.ctx, r.Store, &e)
+		want(t, err, nil)
+		if len(e.heard) != own+added || queues[0].Pending != int64(own+added) {
+			t.Fatalf("seed %d: %d events are sent of %d that wait, want %d own and %d added ones", seed, len(e.heard), queues[0].Pending, own, added)
+		}
+		newest := map[string]notify.Event{}
+		for _, event := range e.heard {
+			if event.Sequence >= newest[event.Key].Sequence {
+				newest[event.Key] = event
+			}
+		}
+		for key := range last {
+			o, err := r.HeadObject(r.ctx, "b", key, "")
+			if want(t, err, nil); newest[key].ETag != o.ETag {
+				t.Errorf("seed %d: %s has the ETag %s, but its newest event is %+v", seed, key, o.ETag, newest[key])
+			}
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )
@@ -69,9 +70,30 @@ func (ch *Change) Notify(ctx context.Context, name string, m *row.Object) error 
 	if ch.Current.Row != nil {
 		id = id.Above(ch.Current.Row.Version)
 	}
+	return ch.enqueue(target, id, e)
+}
+
+func (ch *Change) enqueue(target string, id row.VersionID, e *row.Event) error {
 	ch.targets = append(ch.targets, target)
 	ch.Adds = append(ch.Adds, meta.Add{Key: row.Queued(target, row.CountEvents), Delta: 1})
 	return ch.Write(ch.Partition.Event(target, ch.Key, id), e)
+}
+
+// Requeue queues an event of another history. It keeps its id, by which readers recognize a duplicate.
+// storeerr.ErrNothing says that the queue has it.
+func (ch *Change) Requeue(ctx context.Context, entry row.QueueEntry, e *row.Event) error {
+	at := ch.Partition.Event(entry.Target, ch.Key, entry.ID)
+	queued, err := ch.s.DB.GetIn(ctx, ch.Partition, at)
+	if err != nil {
+		return err
+	}
+	if queued != nil {
+		return storeerr.ErrNothing
+	}
+	ch.RowConds = append(ch.RowConds, len(ch.Conds))
+	ch.Conds = append(ch.Conds, meta.Cond{Key: at, Kind: meta.CondAbsent})
+	e.Moves = ch.Partition.Moves
+	return ch.enqueue(entry.Target, entry.ID, e)
 }
 
 // NotifyRemoved is tell for a version that goes, or a delete marker that comes.

@@ -156,7 +156,12 @@ func (a *Adopter) change(ctx context.Context, r meta.Row, fn func(*keytxn.Change
 	if err != nil || !complete {
 		return errors.Join(ErrNotAdopted, cmp.Or(err, errors.New("its list of parts is missing")))
 	}
-	name, err := a.references.Name(ctx, from.Bucket)
+	return a.mutate(ctx, from.Bucket, key, func(ch *keytxn.Change) error { return fn(ch, version) })
+}
+
+// mutate calls fn in a transaction of a key. Errors: ErrNotAdopted.
+func (a *Adopter) mutate(ctx context.Context, bucket ashlar.BucketID, key string, fn func(*keytxn.Change) error) error {
+	name, err := a.references.Name(ctx, bucket)
 	if err != nil {
 		return err
 	}
@@ -164,12 +169,12 @@ func (a *Adopter) change(ctx context.Context, r meta.Row, fn func(*keytxn.Change
 		return errors.Join(ErrNotAdopted, storeerr.ErrNoSuchBucket)
 	}
 	err = a.s.Catalog.Reading(ctx, name, storeerr.ErrNoSuchVersion, func(b *catalog.Bucket) error {
-		if b.ID != from.Bucket {
+		if b.ID != bucket {
 			return storeerr.ErrNoSuchBucket
 		}
 		return a.s.Txns.Mutate(ctx, b, key, func(ch *keytxn.Change) error {
 			ch.Pass.Writer = gate.Recovery
-			return fn(ch, version)
+			return fn(ch)
 		})
 	})
 	switch {

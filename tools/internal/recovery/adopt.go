@@ -328,7 +328,25 @@ func (r *Run) addForks(ctx context.Context, adopter *store.Adopter, m *topology.
 			return nil, err
 		}
 	}
+	for _, id := range ids {
+		if err := requeue(ctx, adopter, r.savedSource(m, id)); err != nil {
+			return nil, err
+		}
+	}
 	return omitted, dropOutdated(all, omitted)
+}
+
+// requeue queues the saved events of the objects that were added.
+func requeue(ctx context.Context, adopter *store.Adopter, saved rowSource) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(adoptersMax)
+	err := saved(func(r meta.Row) error {
+		if r.Key[0] == row.KindEvent {
+			g.Go(func() error { return adopter.Requeue(ctx, r) })
+		}
+		return ctx.Err()
+	})
+	return cmp.Or(g.Wait(), err)
 }
 
 // dropOutdated removes the unranked objects of which a slot with a higher role has a later row.

@@ -2,7 +2,8 @@ package recovery
 
 // A shard that has served from old rows has two histories: the one that it had forgotten, and its own
 // since then. It continues with the forgotten one. The buckets and object versions that only its own has
-// are saved in WorkDir first, and added afterwards. Whatever else that has changed is a loss.
+// are saved in WorkDir first, with their unsent events, and added afterwards. Whatever else that has changed
+// is a loss.
 
 import (
 	"bytes"
@@ -538,10 +539,11 @@ func isAdoptable(key []byte) bool {
 	return key[0] == row.KindBucket || key[0] == row.KindObject || key[0] == row.KindManifest
 }
 
+// adoptable selects the rows that can be added, and the events that are yet to be sent.
 func adoptable(rows rowSource) rowSource {
 	return func(fn func(meta.Row) error) error {
 		return rows(func(r meta.Row) error {
-			if !isAdoptable(r.Key) {
+			if !isAdoptable(r.Key) && r.Key[0] != row.KindEvent {
 				return nil
 			}
 			return fn(r)
@@ -702,6 +704,9 @@ func (d *difference) compare(add func(meta.Row) error) error {
 			other, more = next()
 		}
 		d.noteVersion(own, true)
+		if own.Key[0] == row.KindEvent && same == nil { // not counted, because it matters only with its object
+			return add(own)
+		}
 		if !d.isAdded(own, same) {
 			return nil
 		}

@@ -6,11 +6,11 @@ import (
 	"ashlar/tools/internal/rigs/simulation"
 )
 
-// The campaign with -sites runs more seeds.
+// The campaign with -sites runs more seeds. In 135, a recovery adds an object whose event is yet to be sent.
 func TestPairOfSites(t *testing.T) {
 	w := longTest(t)
-	for seed := range uint64(3) {
-		s := simulation.Generate(seed + 1).WithSites()
+	for _, seed := range []uint64{1, 2, 3, 135} {
+		s := simulation.Generate(seed).WithSites()
 		if r := w.play(s); r.Failure != nil {
 			t.Error(report(w, s, r, false))
 		}
