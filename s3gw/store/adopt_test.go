@@ -61,7 +61,7 @@ func TestAdoptedObjectsKeepTheirUnsentEvents(t *testing.T) {
 			want(t, r.SetVersioning(r.ctx, "b", VersioningEnabled), nil)
 		}
 		r.tells(t, "b")
-		r.put(t, "b", "shared", "both histories have its event")
+		shared := r.put(t, "b", "shared", "both histories have its event")
 		other, own := r.branch(t), 1
 		last := map[string]*rig{}
 		for i := range 12 {
@@ -72,18 +72,17 @@ func TestAdoptedObjectsKeepTheirUnsentEvents(t *testing.T) {
 				own++
 			}
 		}
-		other.put(t, "b", "deleted", "and so not added")
+		other.put(t, "b", "deleted", "so its creation is not announced")
 		_, err := other.DeleteObject(r.ctx, "b", "deleted", "", "me", Conditions{})
 		want(t, err, nil)
-		added := 0
+		added := 1 // the delete, or its marker
 		for _, history := range last {
 			if history == other {
 				added++
 			}
 		}
-		if seed%2 == 0 {
-			added++ // the delete marker
-		}
+		_, err = other.DeleteObject(r.ctx, "b", "shared", shared.Version, "me", Conditions{}) // it comes back
+		want(t, err, nil)
 		r.adopt(t, other, random)
 		r.adopt(t, other, random)
 		queues, err := r.Queues(r.ctx)

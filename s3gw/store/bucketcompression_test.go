@@ -1,6 +1,7 @@
 package store
 
 import (
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -43,4 +44,24 @@ func TestCompressionSetting(t *testing.T) {
 	defer upgraded.Close()
 	want(t, upgraded.CreateBucket(r.ctx, "me", "late", ""), nil)
 	expect("late", true, row.FormatWithCompression)
+}
+
+func TestARecordFromBeforeCompressionIsRepaired(t *testing.T) {
+	r := newRig(t)
+	want(t, r.CreateBucket(r.ctx, "me", "plain", ""), nil)
+	text := strings.Repeat("a line of a log\n", 9999)
+	r.put(t, "plain", "k", text)
+	other := r.branch(t)
+	want(t, other.SetCompression(r.ctx, "b", true), nil)
+	other.put(t, "b", "k", text)
+	r.adopt(t, other, rand.New(rand.NewPCG(1, 0)))
+	for _, wanted := range []string{"b", ""} {
+		if names, err := MendCompression(r.ctx, r.meta); err != nil || strings.Join(names, " ") != wanted {
+			t.Errorf("%v are repaired, want %q: %v", names, wanted, err)
+		}
+	}
+	b, err := r.catalog.Read(r.ctx, "b")
+	if want(t, err, nil); b.Compresses() || !b.MayHoldCompressed() || b.Row.Format != row.FormatWithCompression {
+		t.Errorf("the record is %v, want compression switched off", b.Row)
+	}
 }

@@ -16,6 +16,15 @@ func MendBuckets(ctx context.Context, m meta.Store) (names []string, err error) 
 	return newSalvage(m).RepairBuckets(ctx)
 }
 
+// MendCompression lets rewrite plans find the compressed objects of buckets whose records went back to before
+// their compression, and returns the names of those. It may run beside gateways.
+func MendCompression(ctx context.Context, m meta.Store) (names []string, err error) {
+	return newSalvage(m).RepairCompression(ctx)
+}
+
+// IsVersionEvent reports whether a row is an event that Adopter.Requeue may queue.
+func IsVersionEvent(r meta.Row) bool { return salvage.IsVersionEvent(r) }
+
 // Damage names the shards whose rows Adopter.RepairSplits must not trust. A damaged journal may have only some
 // steps of a split.
 type Damage = split.Damage

@@ -52,7 +52,15 @@ func (c *Catalog) SetCompression(ctx context.Context, name string, on bool) erro
 // KeepCompressed lets the bucket of rec hold the compressed content of other: if only other has had
 // compression, rec gets it as switched off. Without that, plans would skip the content.
 func KeepCompressed(rec, other *row.Bucket) error {
-	if rec.MayHoldCompressed() || !other.MayHoldCompressed() {
+	if !other.MayHoldCompressed() {
+		return nil
+	}
+	return AllowCompressed(rec)
+}
+
+// AllowCompressed gives a bucket that never had compression the setting, as switched off.
+func AllowCompressed(rec *row.Bucket) error {
+	if rec.MayHoldCompressed() {
 		return nil
 	}
 	rec.Settings = slices.Clone(rec.Settings) // another record may share them

@@ -80,7 +80,7 @@ func (ch *Change) enqueue(target string, id row.VersionID, e *row.Event) error {
 }
 
 // Requeue queues an event of another history. It keeps its id, by which readers recognize a duplicate.
-// storeerr.ErrNothing says that the queue has it.
+// It may exceed the queue's limit, because the other history has admitted it. storeerr.ErrNothing says that the queue has it.
 func (ch *Change) Requeue(ctx context.Context, entry row.QueueEntry, e *row.Event) error {
 	at := ch.Partition.Event(entry.Target, ch.Key, entry.ID)
 	queued, err := ch.s.DB.GetIn(ctx, ch.Partition, at)

@@ -230,6 +230,12 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 	if err != nil {
 		return err
 	}
+	if m.Stored&topology.StoresCompression != 0 {
+		repaired, err := store.MendCompression(ctx, rows)
+		if rep.addRepaired(repaired); err != nil {
+			return err
+		}
+	}
 	for _, id := range ids {
 		if err := r.endFork(m, id, omitted[id], rep); err != nil {
 			return err
@@ -336,7 +342,7 @@ func (r *Run) addForks(ctx context.Context, adopter *store.Adopter, m *topology.
 	return omitted, dropOutdated(all, omitted)
 }
 
-// requeue queues the saved events of the objects that were added.
+// requeue queues the saved events that are true once the objects are added.
 func requeue(ctx context.Context, adopter *store.Adopter, saved rowSource) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(adoptersMax)

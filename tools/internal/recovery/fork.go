@@ -22,6 +22,7 @@ import (
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 	"ashlar/tools/internal/journalread"
 )
@@ -543,7 +544,7 @@ func isAdoptable(key []byte) bool {
 func adoptable(rows rowSource) rowSource {
 	return func(fn func(meta.Row) error) error {
 		return rows(func(r meta.Row) error {
-			if !isAdoptable(r.Key) && r.Key[0] != row.KindEvent {
+			if !isAdoptable(r.Key) && !store.IsVersionEvent(r) {
 				return nil
 			}
 			return fn(r)
@@ -704,10 +705,7 @@ func (d *difference) compare(add func(meta.Row) error) error {
 			other, more = next()
 		}
 		d.noteVersion(own, true)
-		if own.Key[0] == row.KindEvent && same == nil { // not counted, because it matters only with its object
-			return add(own)
-		}
-		if !d.isAdded(own, same) {
+		if unsent := same == nil && store.IsVersionEvent(own); !unsent && !d.isAdded(own, same) {
 			return nil
 		}
 		d.added++

@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )
 
@@ -287,4 +288,32 @@ func TestRowsThatAreAddedLateAreWarnedOf(t *testing.T) {
 		c.interruptAt(beforeAdding)
 		expectLines(c.T, "warnings", c.mustRun(command{}).Warnings, "come back if clients have deleted them meanwhile")
 	})
+}
+
+// The shard continues with the forgotten history, so an event of its own can arrive only through WorkDir.
+func TestUnsentEventsThatAreTrueAreKept(t *testing.T) {
+	event := func(key string) []byte { return slotOf(firstBucket).Event("receiver", key, row.VersionID{1}) }
+	for _, test := range []struct {
+		name, key, rows string
+		puts, kept      bool
+	}{
+		{notify.Put, "c", "a b c", true, true},
+		{notify.Put, "c", "a b", false, false},
+		{notify.Delete, "c", "a b", false, true},
+		{notify.Delete, "b", "a b", false, false},
+	} {
+		withCluster(t, "", func(c *cluster) {
+			forgotten, own := c.diverge()
+			forgotten.put("b")
+			if own.lead(); test.puts {
+				own.put(test.key)
+			}
+			own.putMessage(event(test.key), &row.Event{Format: row.Format, Name: test.name}).replicaOn(1)
+			c.mustRun(command{})
+			c.expectRecovered(outcome{rows: test.rows})
+			if c.hasRow(event(test.key)) != test.kept {
+				c.Errorf("%+v: the queue differs", test)
+			}
+		})
+	}
 }

@@ -1,0 +1,36 @@
+package salvage
+
+import (
+	"context"
+	"errors"
+
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/store/row"
+)
+
+// RepairCompression notes in the record of each bucket with compressed objects that it has them, and returns
+// the names of those whose record was from before. Their compression stays off. It comes after all objects are added.
+func (s *Service) RepairCompression(ctx context.Context) (names []string, err error) {
+	return s.repairEach(ctx, func(ctx context.Context, b *catalog.Bucket) (bool, error) {
+		if !b.Exists() || b.MayHoldCompressed() {
+			return false, nil
+		}
+		usage, err := s.Catalog.Usage(ctx, b)
+		repaired := err == nil && usage.SavedBytes != 0
+		if repaired {
+			err = s.Catalog.ChangeAs(ctx, gate.Pass{Writer: gate.Recovery}, b.Name, func(now *catalog.Bucket, rec *row.Bucket, _ *meta.Txn) error {
+				if now.ID != b.ID {
+					return storeerr.ErrNoSuchBucket
+				}
+				return catalog.AllowCompressed(rec)
+			})
+		}
+		if errors.Is(err, storeerr.ErrNoSuchBucket) { // a client has deleted it meanwhile
+			return false, nil
+		}
+		return repaired && err == nil, err
+	})
+}
