@@ -320,11 +320,16 @@ func (r *Run) noteAdded(m *topology.Map, id ashlar.ShardID) error {
 // waits for all of a newer one.
 func (r *Run) addForks(ctx context.Context, adopter *store.Adopter, m *topology.Map, ids []ashlar.ShardID) (map[ashlar.ShardID]omissions, error) {
 	var all []savedPart
+	var withEvents []rowSource // most have none, and are not read again
 	omitted := map[ashlar.ShardID]omissions{}
 	for _, id := range ids {
-		parts, err := byOrigin(id, r.savedSource(m, id))
+		saved := r.savedSource(m, id)
+		parts, hasEvents, err := byOrigin(id, saved)
 		if err != nil {
 			return nil, err
+		}
+		if hasEvents {
+			withEvents = append(withEvents, saved)
 		}
 		all, omitted[id] = append(all, parts...), omissions{map[string]string{}, map[string]string{}, map[string]string{}}
 	}
@@ -334,8 +339,8 @@ func (r *Run) addForks(ctx context.Context, adopter *store.Adopter, m *topology.
 			return nil, err
 		}
 	}
-	for _, id := range ids {
-		if err := requeue(ctx, adopter, r.savedSource(m, id)); err != nil {
+	for _, saved := range withEvents {
+		if err := requeue(ctx, adopter, saved); err != nil {
 			return nil, err
 		}
 	}

@@ -190,7 +190,8 @@ func newestFirst(a, b savedPart) int {
 }
 
 // byOrigin divides the objects among the saved rows of a shard. The parts have no order.
-func byOrigin(id ashlar.ShardID, saved rowSource) (parts []savedPart, err error) {
+// It also reports whether there are events among the rows.
+func byOrigin(id ashlar.ShardID, saved rowSource) (parts []savedPart, hasEvents bool, err error) {
 	objects := func(fn func(meta.Row, origin) error) error {
 		return saved(func(r meta.Row) error {
 			if r.Key[0] != row.KindObject {
@@ -201,8 +202,14 @@ func byOrigin(id ashlar.ShardID, saved rowSource) (parts []savedPart, err error)
 		})
 	}
 	origins, sources := map[origin]bool{}, map[string]bool{}
-	err = objects(func(_ meta.Row, from origin) error {
-		origins[from], sources[from.source] = true, true
+	err = saved(func(r meta.Row) error {
+		switch r.Key[0] {
+		case row.KindObject:
+			_, from := cutSavedKey(r.Key)
+			origins[from], sources[from.source] = true, true
+		case row.KindEvent:
+			hasEvents = true
+		}
 		return nil
 	})
 	newestSources := slices.Sorted(maps.Keys(sources))
@@ -218,7 +225,7 @@ func byOrigin(id ashlar.ShardID, saved rowSource) (parts []savedPart, err error)
 		}
 		parts = append(parts, savedPart{shard: id, rows: rows, age: slices.Index(newestSources, wanted.source), role: wanted.role})
 	}
-	return parts, err
+	return parts, hasEvents, err
 }
 
 // protection orders the states of a bucket's versioning. None can follow one with a higher number.
