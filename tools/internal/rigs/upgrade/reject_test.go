@@ -17,6 +17,7 @@ import (
 
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/store"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
 	"ashlar/tools/internal/rigs/released"
@@ -60,7 +61,46 @@ func rejectCompression(t *testing.T, older string) {
 	if state, err := compression("off"); err != nil || state.SavedBytes < 1e6 {
 		t.Fatalf("%+v, %v", state, err)
 	}
+	c.expectRejection(older, client, objects)
+}
 
+func TestReleasesRejectMerges(t *testing.T) {
+	for name := range strings.SplitSeq(*from, ",") {
+		t.Run(filepath.Base(name), func(t *testing.T) { rejectMerges(t, released.Program(t, name)) })
+	}
+}
+
+func rejectMerges(t *testing.T, older string) {
+	c := newCluster(t, older)
+	gateway, err := os.ReadFile(c.file("g1"))
+	must(t, err)
+	must(t, os.WriteFile(c.file("g1"), append([]byte("partition-bytes = 65536\n"), gateway...), 0o600))
+	c.restart(c.current, services...)
+	c.await("the upgrade is complete", upgraded)
+	client := clustertest.S3Client(t, c.url, c.cfg)
+	clustertest.MakeBucket(t, client)
+	unsplit := len(c.partitions())
+	objects := c.fillUntil(client, nil, "split", unsplit+4, func(store.Partition) bool { return true })
+	deleted, kept := objects[:len(objects)-1], objects[len(objects)-1:]
+	for _, o := range deleted {
+		_, err := client.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: new(clustertest.BucketName), Key: &o.Key})
+		must(t, err)
+	}
+	most := 0
+	devtest.Eventually(t, patience, func() error {
+		n := len(c.partitions())
+		if most = max(most, n); n == most {
+			return errors.New("no partition has merged")
+		}
+		return nil
+	})
+	must(t, os.WriteFile(c.file("g1"), gateway, 0o600)) // version 2 does not know the key
+	c.expectRejection(older, client, kept)
+}
+
+// expectRejection requires that the older release neither joins nor serves, and that it does no harm.
+func (c *cluster) expectRejection(older string, client *s3.Client, objects []clustertest.Object) {
+	t := c.t
 	for _, name := range []string{"b1", "g1"} {
 		c.restart(older, name)
 		c.await(name+" is rejected", func(st health.Status) bool { return clustertest.Raised(st, health.ServiceTooOld, name) })
@@ -80,7 +120,7 @@ func rejectCompression(t *testing.T, older string) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		_, err := client.GetObject(ctx, &s3.GetObjectInput{Bucket: new(clustertest.BucketName), Key: &o.Key})
 		cancel()
-		t.Logf("GET %s from the release: %v", o.Key, err)
+		t.Logf("GET %.6s from the release: %v", o.Key, err)
 		if err == nil || strings.Contains(err.Error(), "StatusCode: 404") {
 			t.Errorf("the release does not reject %s", o.Key)
 		}
