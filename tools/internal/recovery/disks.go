@@ -108,6 +108,14 @@ func (u *unreachable) check() error {
 	return nil
 }
 
+func idsOf(disks []Disk) map[ashlar.DiskID]bool {
+	ids := map[ashlar.DiskID]bool{}
+	for _, d := range disks {
+		ids[d.ID] = true
+	}
+	return ids
+}
+
 // missing returns the disks of a map that hold data and are not among those found, and the number
 // of placement groups that lack more of them than a large or former erasure code has parity.
 func missing(m *topology.Map, found map[ashlar.DiskID]bool) (names []string, groups int) {

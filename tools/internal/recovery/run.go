@@ -302,9 +302,8 @@ func add(set *journalread.Set, disks []Disk) {
 
 // countDisks compares the disks that were read with the map.
 func (f *Findings) countDisks(disks []Disk) {
-	found := map[ashlar.DiskID]bool{}
+	found := idsOf(disks)
 	for _, d := range disks {
-		found[d.ID] = true
 		if d.LastWrite.After(f.lastWrite) {
 			f.lastWrite = d.LastWrite
 		}

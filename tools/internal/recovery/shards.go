@@ -257,6 +257,9 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 		}
 	}
 	if f.newerMap != nil {
+		if m.LacksChangesOf(f.newerMap) { // it may name a disk that was replaced since, by one with the same name
+			f.DisksMissing, _ = missing(f.newerMap, idsOf(disks))
+		}
 		plan = slices.Insert(plan, 0, "Give the placement quorum what it lacks of the cluster map on the disks. Then read the journal again.")
 	}
 	for _, h := range f.damaged {
