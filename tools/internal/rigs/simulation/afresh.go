@@ -50,8 +50,9 @@ func (w *world) startAfresh(l loss, pause *clientPause, recoveryFailed bool) {
 	defer s.Close()
 	w.hurry(bucketCacheTime)
 	time.Sleep(bucketCacheTime)
-	if recoveryFailed && w.directoryIsUnavailable(s) { // the next recovery reports the loss again
-		l.settings = false
+	w.setbacks.unfinished = nil
+	if recoveryFailed && w.directoryIsUnavailable(s) {
+		w.setbacks.unfinished, l.settings = new(l), false
 	}
 	if l.settings {
 		w.recreateBucket(s)

@@ -102,6 +102,9 @@ func (w *world) recoverShards() (loss bool) {
 func (w *world) followPlan(plan *recovery.Report, command func() (*recovery.Report, error)) error {
 	before := w.findEvidence()
 	planned := w.reportedLoss(&plan.Findings, before)
+	if earlier := w.setbacks.unfinished; earlier != nil {
+		planned = planned.and(*earlier)
+	}
 	w.mu.Lock()
 	w.setbacks.notePlan(plan)
 	silent := slices.DeleteFunc(slices.Clone(w.disks), (*disk).responds)

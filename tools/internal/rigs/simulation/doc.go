@@ -295,11 +295,13 @@
 //   - A report that says that changes after the end of the journal may be missing: always, since nothing shows
 //     that there were none.
 //   - A whole journal that is called damaged: if a placement group may lack more disks than the weakest erasure
-//     code allows.
+//     code allows. Also if a partition has moved, and a journal that would show that is not whole: that of
+//     shard 0, or for shard 0 any other.
 //   - Any time in a report, or none, and any damage: if no checkpoint of the shard's newest history can be
 //     read, or that history ended before the restore of a backup. Also if the shard may have two histories: it
 //     has written its journal since a snapshot of metadata or the quorum was restored, or since a recovery that
-//     lacked a host or disk; or its replicas from before a recovery that was not exact have been restored.
+//     lacked a host or disk; or its replicas from before a recovery that was not exact have been restored, or
+//     replicas from after the end of an exact journal, which may have changes that were never acknowledged.
 //   - Other losses in a plan: if a host or disk is silent, a journal is not whole, or after such a snapshot or
 //     recovery.
 //   - A report that overstates in any way: if disks come or go while it is made, or the network has a fault.

@@ -76,7 +76,7 @@ func (w *world) list(g *gateway, pageLen int) error {
 	}
 	for _, o := range w.model.objects {
 		var want []int
-		if o.live() {
+		if o.live() || o.isEmpty() {
 			want = []int{len(o.contents[0])}
 		}
 		// An expiry in flight holds the object, and has not counted as a change yet.

@@ -80,6 +80,12 @@ func (o *object) String() string { return cmp.Or(o.bucket, bucket) + "/" + o.key
 // live reports whether the object certainly exists.
 func (o *object) live() bool { return len(o.stripes) > 0 }
 
+// isEmpty reports whether the object certainly exists without content. Only createEmptyRanges writes such
+// objects, and a recovery from a damaged journal can bring them back.
+func (o *object) isEmpty() bool {
+	return len(o.contents) == 1 && o.contents[0] != nil && len(o.contents[0]) == 0
+}
+
 // add returns an object that does not exist yet, as busy.
 func (m *model) add(key string) *object {
 	o := &object{key: key, contents: [][]byte{nil}, busy: true}

@@ -128,11 +128,26 @@ func (w *world) checkReport(report *recovery.Report, isPlan bool, before *eviden
 		}
 		nothingLost = nothingLost && p.whole
 		p.whole = p.whole && before.tolerated && after.tolerated // otherwise its end may be on the silent disks
+		if p.whole && sh.Damaged && report.Map.PartitionsMoved && !(before.showsSplits(sh.Shard, report.Map) && after.showsSplits(sh.Shard, report.Map)) {
+			w.count("recovery of a whole journal that no other one confirms", nil)
+			p.whole = false
+		}
 		w.checkShard(sh, p, report.Losses)
 	}
 	if nothingLost && len(report.Losses) > 0 {
 		w.failLocked(NotOverstated, "all disks respond and the journal is whole, but the recovery reports losses: %q", report.Losses)
 	}
+}
+
+// showsSplits reports whether the journals are whole that would show a split at the lost end of a shard's.
+// Those are all for shard 0, and otherwise that of shard 0.
+func (e *evidence) showsSplits(shard ashlar.ShardID, m *topology.Map) bool {
+	for other := range ashlar.ShardID(len(m.Shards)) {
+		if (shard == 0 || other == 0) && !e.prove(other).whole {
+			return false
+		}
+	}
+	return true
 }
 
 // checkShard needs mu.

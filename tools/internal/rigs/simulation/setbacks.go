@@ -24,6 +24,9 @@ type setbacks struct {
 	backupRestored time.Time
 	// damaged is when a recovery last left rows of different times, with some missing in between.
 	damaged time.Time
+	// unfinished is the loss of a recovery that failed before the bucket could be checked. The run that ends it
+	// cannot name that again, because each run has a work directory of its own.
+	unfinished *loss
 	// relocated is when a split or a move of a partition last sent a step.
 	relocated time.Time
 	// bucket is the id of the clients' bucket. lostBuckets are its former ones that may still have rows.
@@ -35,13 +38,17 @@ type setbacks struct {
 
 type inexactRecovery struct {
 	shard ashlar.ShardID
-	began time.Time
+	// A replica that is copied between these times may have changes that the recovery lacked.
+	from, began time.Time
 }
 
 func (s *setbacks) notePlan(plan *recovery.Report) {
 	for _, sh := range plan.Shards {
-		if !sh.Exact {
-			s.inexact = append(s.inexact, inexactRecovery{sh.Shard, time.Now()})
+		switch {
+		case !sh.Exact:
+			s.inexact = append(s.inexact, inexactRecovery{shard: sh.Shard, began: time.Now()})
+		case sh.Source == "journal": // it lacks the changes whose responses still waited for it
+			s.inexact = append(s.inexact, inexactRecovery{sh.Shard, sh.Until, time.Now()})
 		}
 	}
 }
@@ -49,7 +56,7 @@ func (s *setbacks) notePlan(plan *recovery.Report) {
 // noteReplicasOf is for replicas that return as they were at a time.
 func (s *setbacks) noteReplicasOf(taken time.Time) {
 	for _, r := range s.inexact {
-		if !taken.After(r.began) {
+		if !taken.Before(r.from) && !taken.After(r.began) {
 			s.outrun = append(s.outrun, r.shard)
 		}
 	}
