@@ -310,6 +310,7 @@
 //   - An audit log that differs from its anchors, or lacks records of commands: after a recovery or restore
 //     that may have lost changes.
 //   - Pieces that are never freed: those of a bucket whose record a recovery has lost, if there are other shards.
+//     Also the unused parts of an upload that one history has completed, and that is aborted in the other.
 //   - No restore of a backup, and no loss of all metadata: if the cluster has fewer hosts or disks than at first.
 //
 // A recovery from a journal with a gap, or without its checkpoint, keeps later changes without earlier ones.

@@ -32,7 +32,7 @@ type setbacks struct {
 	// bucket is the id of the clients' bucket. lostBuckets are its former ones that may still have rows.
 	bucket      ashlar.BucketID
 	lostBuckets []ashlar.BucketID
-	// lostUploads are the keys of the uploads whose parts may have survived without them.
+	// lostUploads are the keys of the uploads whose parts may have survived without them, or beside their object.
 	lostUploads []string
 }
 

@@ -173,6 +173,12 @@ func (w *world) abortUploads(of func(key string) bool) error {
 	defer cancel()
 	all, _, _, err := w.s3.ListUploads(ctx, bucket, "", "", "", "", store.ListMax)
 	w.mu.Lock()
+	for _, up := range all {
+		if of(up.Key) && w.isCompletedElsewhere(up) {
+			w.count("abort of an upload that another history has completed", nil)
+			w.setbacks.lostUploads = append(w.setbacks.lostUploads, up.Key)
+		}
+	}
 	for _, u := range w.model.started {
 		if of(u.key) {
 			w.doubtUpload(u)
@@ -189,6 +195,13 @@ func (w *world) abortUploads(of func(key string) bool) error {
 		}
 	}
 	return err
+}
+
+// isCompletedElsewhere reports whether a recovery has joined an open upload with the object that its completion
+// has made. The trash keeps all its parts while that object has one. The caller holds mu.
+func (w *world) isCompletedElsewhere(up store.Upload) bool {
+	unended := slices.ContainsFunc(w.model.uploads, func(u *upload) bool { return u.id == up.ID })
+	return w.model.recoveries > 0 && !unended && slices.ContainsFunc(w.model.objects, func(o *object) bool { return o.key == up.Key && o.live() })
 }
 
 // finishUploads ends and reads the uploads that are open, in some runs only days later.
