@@ -386,7 +386,8 @@
 // tests repeat, overlap and interrupt it against a gateway.
 //
 // All hosts have the same clock and the same release. A host that hangs is cut from the network and its disks,
-// but its timers run. A gateway that runs rewrites, events or the audit job does not restart after a snapshot.
+// but its timers run. A gateway that runs rewrites, events or the audit job does not restart after a snapshot,
+// unless the rewrites stall in the end because it has a map that all servers have forgotten.
 //
 // A split copies seven rows in a step, so that a few writes make it slow the clients. The gateways' split jobs and
 // meters run for 12 seconds after their event. "-run AutomaticSplits -split-seeds 100" in campaign plays the first seeds

@@ -368,6 +368,7 @@ func (w *world) finishRewrites() {
 		}
 		if wait == time.Minute {
 			w.enlarge()
+			w.restartRewriterIfAhead()
 		}
 		w.operate()
 		w.pass(wait)
@@ -375,6 +376,19 @@ func (w *world) finishRewrites() {
 	w.rewrites.crash()
 	w.pass(requestTimeout)
 	w.resolveDoubts()
+}
+
+// restartRewriterIfAhead follows docs/tasks/snapshots.md if that gateway has the map of a history that all servers
+// have forgotten.
+func (w *world) restartRewriterIfAhead() {
+	own, quorum := w.rewrites.place.Map(), w.operator.Map()
+	if own.Epoch <= quorum.Epoch && len(own.Shards) <= len(quorum.Shards) {
+		return
+	}
+	w.note("the gateway that rewrites has a forgotten map, and is restarted")
+	w.rewrites.crash()
+	w.rewrites.place = w.follow(&process{at: &w.gateway}, health.Service{})
+	w.startRewriter()
 }
 
 // rewritten applies the plan if there is one, and says what is left to do.
