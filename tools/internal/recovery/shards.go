@@ -258,7 +258,8 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 	}
 	if f.newerMap != nil {
 		if m.LacksChangesOf(f.newerMap) { // it may name a disk that was replaced since, by one with the same name
-			f.DisksMissing, _ = missing(f.newerMap, idsOf(disks))
+			still, _ := missing(f.newerMap, idsOf(disks))
+			f.DisksMissing = slices.DeleteFunc(f.DisksMissing, func(name string) bool { return !slices.Contains(still, name) })
 		}
 		plan = slices.Insert(plan, 0, "Give the placement quorum what it lacks of the cluster map on the disks. Then read the journal again.")
 	}
