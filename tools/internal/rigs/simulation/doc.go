@@ -84,7 +84,7 @@
 //   - (c) "ashlar status" promises no more than the disks and replicas can survive. HEALTHY means that every
 //     piece exists. "host ok-to-stop" is right.
 //   - (d) A disk that is called safe to pull has no only copy. For a failed disk: none that an unreadable
-//     stripe needs.
+//     stripe needs. One that hangs has failed.
 //   - (e) Beyond the tolerance the status is UNAVAILABLE, lost objects are named, and requests get 503,
 //     never 404. Nothing is freed in the days after a shard is lost. A data check that was interrupted counts
 //     every unreadable stripe.
@@ -314,7 +314,7 @@
 //   - No restore of a backup, and no loss of all metadata: if the cluster has fewer hosts or disks than at first.
 //
 // A recovery from a journal with a gap, or without its checkpoint, keeps later changes without earlier ones.
-// From then on the checker also accepts these:
+// So may any from a damaged journal of a shard with two histories. From then on the checker also accepts these:
 //
 //   - Counters of the bucket that differ from its listing, and writes beyond its quota.
 //   - An audit log that does not verify, or has an earlier change twice. Later changes must be in it once.

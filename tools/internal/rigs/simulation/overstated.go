@@ -22,7 +22,7 @@ type evidence struct {
 	// disks respond, and the cluster map has them on hosts that are up. Pieces is what they hold.
 	disks  map[*disk]*diskLog
 	pieces map[*disk]map[segment.Key]*segment.Record
-	names  []string // that the map has for them
+	names  []string // that the map has for them, and for no other disk
 	// journal has the number of pieces that they hold of each stripe of a shard's journal.
 	journal map[*journalStripe]int
 	// connected: nothing hangs or is cut.
@@ -50,6 +50,11 @@ func (w *world) findEvidence() *evidence {
 	for _, known := range m.Disks {
 		if d := w.diskWith(known); up[d.host] && d.responds() {
 			e.disks[d], e.pieces[d], e.names = d.log, maps.Clone(d.pieces), append(e.names, known.Name)
+		}
+	}
+	for _, known := range m.Disks { // a dead disk and its replacement have the same name
+		if e.disks[w.diskWith(known)] == nil {
+			e.names = slices.DeleteFunc(e.names, func(name string) bool { return name == known.Name })
 		}
 	}
 	lacking := mostLacking(m, func(n topology.DiskNum) bool { return e.disks[w.diskWith(m.Disks[n])] == nil })

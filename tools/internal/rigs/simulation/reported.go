@@ -37,7 +37,9 @@ func (w *world) reportedLoss(f *recovery.Findings, e *evidence) loss {
 	w.watchLocked(strings.Join(f.Losses, "; "))
 	l := loss{since: time.Now()}
 	for _, sh := range f.Shards {
-		relocated, holes := w.setbacks.relocated.After(sh.Until), sh.Damaged && !e.prove(sh.Shard).whole
+		relocated := w.setbacks.relocated.After(sh.Until)
+		// The proof follows the newest history, and the recovery may use another.
+		holes := sh.Damaged && (!e.prove(sh.Shard).whole || w.mayHaveTwoHistories(sh.Shard))
 		switch {
 		case sh.Exact:
 			w.noteLocked("shard %d lacks nothing", sh.Shard)
