@@ -31,7 +31,9 @@ type Disk struct {
 
 	// discovered: its server was found in a network or a cluster map, and not named.
 	discovered bool
-	read       func(ctx context.Context, piece int) ([]byte, error)
+	// undescribed are missing from Pieces. Only a disk that is read through its daemon has any.
+	undescribed []undescribed
+	read        func(ctx context.Context, piece int) ([]byte, error)
 }
 
 // Piece describes a piece of the journal.

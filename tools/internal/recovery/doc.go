@@ -31,6 +31,7 @@
 //  1. It waits for indexes that are being rebuilt, because their part of the journal would count as lost.
 //  2. It reads the journal through the daemons (running.go), and asks the hosts how far their replicas
 //     are. That includes replicas that were replaced, and those that the map has forgotten (unlisted.go).
+//     A piece in a bad block matters only if its stripe needs it (badblocks.go).
 //  3. It chooses each shard's source (sources.go). The newest replica is preferred, unless the journal is
 //     further or has changes of a later session. A long log proves nothing: a leader that was cut off has
 //     entries that were never committed. If the journal has a gap, an old replica fills it in (base.go).

@@ -40,8 +40,10 @@ func (r *Run) running(ctx context.Context, m *topology.Map) (all []Disk, err err
 			return nil
 		})
 	}
-	err = g.Wait()
-	return all, err
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	return r.tolerateBadBlocks(ctx, all), nil
 }
 
 // disksOf lists the journal's pieces on the disks of one running host.
@@ -69,7 +71,14 @@ func (r *Run) disksOf(ctx context.Context, h topology.Host) ([]Disk, error) {
 		describing.Go(func() error {
 			for _, p := range ids {
 				told, err := host.DescribePiece(ctx, at(p))
+				if ashlar.Is(err, ashlar.Unavailable) { // only a bad block fails again
+					told, err = host.DescribePiece(ctx, at(p))
+				}
 				if absent(err) {
+					continue
+				}
+				if ashlar.Is(err, ashlar.Unavailable) && len(d.undescribed) < undescribedMax {
+					d.undescribed = append(d.undescribed, undescribed{p.Stripe, err})
 					continue
 				}
 				if err != nil {
@@ -82,16 +91,17 @@ func (r *Run) disksOf(ctx context.Context, h topology.Host) ([]Disk, error) {
 		d.read = func(ctx context.Context, i int) ([]byte, error) {
 			p := d.Pieces[i]
 			b := make([]byte, ec.NewLayout(p.Code, int(p.StripeBytes)).PieceBytes())
-			err := host.GetPiece(ctx, at(p.PieceID), b)
-			if absent(err) {
+			if err := host.GetPiece(ctx, at(p.PieceID), b); err != nil {
 				return nil, err
-			} else if err != nil {
-				return nil, r.failed.note(err)
 			}
 			return b, nil
 		}
 	}
-	return disks, describing.Wait()
+	err = describing.Wait()
+	if err == nil && slices.ContainsFunc(disks, func(d Disk) bool { return len(d.undescribed) > 0 }) {
+		_, err = lister.ListPieces(ctx, wire.ListRequest{Max: 1}) // has the host failed?
+	}
+	return disks, err
 }
 
 func absent(err error) bool { return ashlar.Is(err, ashlar.NotFound) || ashlar.Is(err, ashlar.Corrupt) }

@@ -189,6 +189,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 	add(set, disks)
 	f = &Findings{ID: ashlar.NewID(), Cluster: m.Name, Map: m, opt: Options{TempDir: r.file(sortDir)}}
 	f.countDisks(disks)
+	f.noteUndescribed(disks)
 	f.listAgain = func(ctx context.Context) (*journalread.Set, error) {
 		disks, err := r.running(ctx, m)
 		newer := &journalread.Set{}
