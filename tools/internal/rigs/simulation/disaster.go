@@ -94,6 +94,9 @@ func (w *world) recoverShards() (loss bool) {
 		})
 	}
 	w.note("ashlar recover: %v", cmp.Or[any](err, "done"))
+	if w.recovering && err != nil && strings.Contains(err.Error(), "`ashlar shard accept-rollback 0`") { // no further disk will return
+		w.note("ashlar shard accept-rollback 0: %v", cmp.Or[any](w.operator.AcceptRollback(ctx, 0), "done"))
+	}
 	w.change(func() { w.count("recovery of shards", err) })
 	return plan != nil && len(plan.Losses) > 0
 }

@@ -27,6 +27,8 @@ type evidence struct {
 	journal map[*journalStripe]int
 	// connected: nothing hangs or is cut.
 	connected bool
+	// badBlocks: one of them lists a piece of the journal that it cannot read, and so cannot tell what that is.
+	badBlocks bool
 	// tolerated: no placement group lacks more disks than any erasure code allows.
 	tolerated bool
 	// complete: no host of the map is silent, and no placement group lacks a disk.
@@ -52,13 +54,16 @@ func (w *world) findEvidence() *evidence {
 			e.disks[d], e.pieces[d], e.names = d.log, maps.Clone(d.pieces), append(e.names, known.Name)
 		}
 	}
+	for d := range e.disks {
+		e.badBlocks = e.badBlocks || d.hasUnreadableJournal()
+	}
 	for _, known := range m.Disks { // a dead disk and its replacement have the same name
 		if e.disks[w.diskWith(known)] == nil {
 			e.names = slices.DeleteFunc(e.names, func(name string) bool { return name == known.Name })
 		}
 	}
 	lacking := mostLacking(m, func(n topology.DiskNum) bool { return e.disks[w.diskWith(m.Disks[n])] == nil })
-	e.tolerated, e.complete = lacking <= leastParity(m), e.complete && lacking == 0
+	e.tolerated, e.complete = lacking <= leastParity(m) && !e.badBlocks, e.complete && lacking == 0
 	for _, j := range w.model.journal {
 		if n := w.countPieces(j.Stripe, e.has); n > 0 && j.Kind != journal.Map {
 			e.journal[j] = n
@@ -125,7 +130,7 @@ func (w *world) checkReport(report *recovery.Report, isPlan bool, before *eviden
 			w.failLocked(NotOverstated, "%s responds, but the recovery calls it missing", name)
 		}
 	}
-	nothingLost := before.complete && after.complete && w.setbacks.first.IsZero()
+	nothingLost := before.complete && after.complete && !before.badBlocks && w.setbacks.first.IsZero()
 	for _, sh := range report.Shards {
 		p := before.prove(sh.Shard)
 		if p != after.prove(sh.Shard) || p.until.Before(w.setbacks.backupRestored) { // the latter is of an abandoned history

@@ -105,6 +105,19 @@ func (w *world) blocksUnreadable(c choice) string {
 	return fmt.Sprintf("%s, bytes %d to %d of a segment: %s", d.name, from-front, to-front, how)
 }
 
+// hasUnreadableJournal reports whether bad blocks have hit a piece of the journal. The caller holds mu.
+func (d *disk) hasUnreadableJournal() bool {
+	if d.device == nil || d.device.bad == nil {
+		return false
+	}
+	for key := range d.device.missing {
+		if key.Stripe.IsJournal() {
+			return true
+		}
+	}
+	return false
+}
+
 // restartAround calls edit, with mu held, while the disk's daemon does not run. The disk may lose its index.
 func (w *world) restartAround(c choice, d *disk, edit func()) string {
 	how := oneOf(c.Rand, "a kill", "a kill", "a power cut", "a stop")
