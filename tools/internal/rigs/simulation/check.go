@@ -192,7 +192,7 @@ func (w *world) doubtPull(safe []*disk) (all []doubt) {
 	rest := w.locate(func(d *disk) bool { return d.exists() && !slices.Contains(safe, d) })
 	for _, d := range safe {
 		serves := d.serves() && time.Since(d.log.opened) > heartbeatLag // until then the leader takes it for failed
-		serves = serves && (d.hung.IsZero() || time.Since(d.hung) <= heartbeatLag)
+		serves = serves && !d.log.suspended
 		for key := range d.pieces {
 			s := w.model.stripes[key.Stripe]
 			if s == nil || len(rest[s][key.Piece]) > 0 || !serves && rest[s].pieces() >= int(s.Code.K) {

@@ -94,7 +94,10 @@ func (w *world) recoverShards() (loss bool) {
 		})
 	}
 	w.note("ashlar recover: %v", cmp.Or[any](err, "done"))
-	if w.recovering && err != nil && strings.Contains(err.Error(), "`ashlar shard accept-rollback 0`") { // no further disk will return
+	w.mu.Lock()
+	gone := w.recovering && w.journalIsGone(w.began) // and no further disk will return
+	w.mu.Unlock()
+	if gone && err != nil && strings.Contains(err.Error(), "`ashlar shard accept-rollback 0`") {
 		w.note("ashlar shard accept-rollback 0: %v", cmp.Or[any](w.operator.AcceptRollback(ctx, 0), "done"))
 	}
 	w.change(func() { w.count("recovery of shards", err) })

@@ -296,7 +296,7 @@
 //     that there were none.
 //   - A whole journal that is called damaged: if a placement group may lack more disks than the weakest erasure
 //     code allows. Also if a partition has moved, and a journal that would show that is not whole: that of
-//     shard 0, or for shard 0 any other. Also, like any other loss in a plan, if bad blocks have hit the journal.
+//     shard 0, or for shard 0 any other. Also, like any other loss in a plan, if bad blocks hide a stripe of the journal.
 //   - Any time in a report, or none, and any damage: if no checkpoint of the shard's newest history can be
 //     read, or that history ended before the restore of a backup. Also if the shard may have two histories: it
 //     has written its journal since a snapshot of metadata or the quorum was restored, or since a recovery that
@@ -307,7 +307,8 @@
 //   - A report that overstates in any way: if disks come or go while it is made, or the network has a fault.
 //     One that calls objects unreadable: if it says that a host did not respond.
 //   - A recovery that fails: if the cluster is HEALTHY after at most three more, once the faults have ended.
-//     If it finds no newer map for an outdated quorum, the operator runs "ashlar shard accept-rollback 0", as it says.
+//     If it finds no newer map for an outdated quorum, and a stripe of the journal is destroyed, the operator
+//     runs "ashlar shard accept-rollback 0", as it says.
 //   - An audit log that differs from its anchors, or lacks records of commands: after a recovery or restore
 //     that may have lost changes.
 //   - Pieces that are never freed: those of a bucket whose record a recovery has lost, if there are other shards.

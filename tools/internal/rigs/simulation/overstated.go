@@ -27,8 +27,10 @@ type evidence struct {
 	journal map[*journalStripe]int
 	// connected: nothing hangs or is cut.
 	connected bool
-	// badBlocks: one of them lists a piece of the journal that it cannot read, and so cannot tell what that is.
+	// badBlocks: one of them lists a piece of the journal that it cannot read, and that no other makes up for.
 	badBlocks bool
+	// forked are the shards that may have two histories.
+	forked []ashlar.ShardID
 	// tolerated: no placement group lacks more disks than any erasure code allows.
 	tolerated bool
 	// complete: no host of the map is silent, and no placement group lacks a disk.
@@ -55,7 +57,12 @@ func (w *world) findEvidence() *evidence {
 		}
 	}
 	for d := range e.disks {
-		e.badBlocks = e.badBlocks || d.hasUnreadableJournal()
+		e.badBlocks = e.badBlocks || w.hasUnreadableJournal(d, e)
+	}
+	for shard := range ashlar.ShardID(len(m.Shards)) {
+		if w.mayHaveTwoHistories(shard) {
+			e.forked = append(e.forked, shard)
+		}
 	}
 	for _, known := range m.Disks { // a dead disk and its replacement have the same name
 		if e.disks[w.diskWith(known)] == nil {

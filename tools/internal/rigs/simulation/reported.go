@@ -3,6 +3,7 @@ package simulation
 // What the model forgets because of a recovery's report.
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -39,7 +40,7 @@ func (w *world) reportedLoss(f *recovery.Findings, e *evidence) loss {
 	for _, sh := range f.Shards {
 		relocated := w.setbacks.relocated.After(sh.Until)
 		// The proof follows the newest history, and the recovery may use another.
-		holes := sh.Damaged && (!e.prove(sh.Shard).whole || w.mayHaveTwoHistories(sh.Shard))
+		holes := sh.Damaged && (!e.prove(sh.Shard).whole || slices.Contains(e.forked, sh.Shard))
 		switch {
 		case sh.Exact:
 			w.noteLocked("shard %d lacks nothing", sh.Shard)

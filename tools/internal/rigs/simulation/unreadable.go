@@ -105,13 +105,14 @@ func (w *world) blocksUnreadable(c choice) string {
 	return fmt.Sprintf("%s, bytes %d to %d of a segment: %s", d.name, from-front, to-front, how)
 }
 
-// hasUnreadableJournal reports whether bad blocks have hit a piece of the journal. The caller holds mu.
-func (d *disk) hasUnreadableJournal() bool {
+// hasUnreadableJournal reports whether bad blocks have hit a piece of the journal whose stripe cannot be read
+// without it. The caller holds mu.
+func (w *world) hasUnreadableJournal(d *disk, e *evidence) bool {
 	if d.device == nil || d.device.bad == nil {
 		return false
 	}
 	for key := range d.device.missing {
-		if key.Stripe.IsJournal() {
+		if j := w.model.journal[key.Stripe]; j != nil && w.countPieces(j.Stripe, e.has) < int(j.Code.K) {
 			return true
 		}
 	}

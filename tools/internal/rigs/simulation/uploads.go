@@ -201,7 +201,7 @@ func (w *world) abortUploads(of func(key string) bool) error {
 // has made. The trash keeps all its parts while that object has one. The caller holds mu.
 func (w *world) isCompletedElsewhere(up store.Upload) bool {
 	unended := slices.ContainsFunc(w.model.uploads, func(u *upload) bool { return u.id == up.ID })
-	return w.model.recoveries > 0 && !unended && slices.ContainsFunc(w.model.objects, func(o *object) bool { return o.key == up.Key && o.live() })
+	return !w.setbacks.first.IsZero() && !unended && slices.ContainsFunc(w.model.objects, func(o *object) bool { return o.key == up.Key && o.live() })
 }
 
 // finishUploads ends and reads the uploads that are open, in some runs only days later.
