@@ -18,8 +18,7 @@ func (s *Service) RepairCompression(ctx context.Context) (names []string, err er
 		if !b.Exists() || b.MayHoldCompressed() {
 			return false, nil
 		}
-		usage, err := s.Catalog.Usage(ctx, b)
-		repaired := err == nil && usage.SavedBytes != 0
+		repaired, err := s.savesBytes(ctx, b)
 		if repaired {
 			err = s.Catalog.ChangeAs(ctx, gate.Pass{Writer: gate.Recovery}, b.Name, func(now *catalog.Bucket, rec *row.Bucket, _ *meta.Txn) error {
 				if now.ID != b.ID {
@@ -33,4 +32,22 @@ func (s *Service) RepairCompression(ctx context.Context) (names []string, err er
 		}
 		return repaired && err == nil, err
 	})
+}
+
+// savesBytes reports whether a partition counts saved bytes. It ignores the guards, because no gateway may be
+// there to complete a split that has fenced one.
+func (s *Service) savesBytes(ctx context.Context, b *catalog.Bucket) (bool, error) {
+	for _, pt := range b.Partitions() {
+		r, err := s.DB.Get(ctx, pt.Shard, pt.Counter(row.CountSaved))
+		if err != nil {
+			return false, err
+		}
+		if r == nil {
+			continue
+		}
+		if saved, damaged := row.DecodeCounter(r.Key, r.Value); saved != 0 || damaged != nil {
+			return true, nil
+		}
+	}
+	return false, nil
 }

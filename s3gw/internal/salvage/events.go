@@ -1,6 +1,7 @@
 package salvage
 
 import (
+	"bytes"
 	"context"
 	"errors"
 
@@ -42,7 +43,7 @@ func (a *Adopter) Requeue(ctx context.Context, r meta.Row) error {
 		return nil
 	}
 	err := a.mutate(ctx, entry.Bucket, entry.Key, func(ch *keytxn.Change) error {
-		holds, err := isTrue(ctx, ch, event)
+		holds, err := isTrue(ctx, ch, entry.ID, event)
 		if err != nil {
 			return err
 		}
@@ -57,8 +58,9 @@ func (a *Adopter) Requeue(ctx context.Context, r meta.Row) error {
 	return err
 }
 
-// isTrue reports whether an event announces the current version, or removes one that the key does not have.
-func isTrue(ctx context.Context, ch *keytxn.Change, event *row.Event) (bool, error) {
+// isTrue reports whether an event announces the current version, or removes one that the key does not have
+// and is later than the current one.
+func isTrue(ctx context.Context, ch *keytxn.Change, eventID row.VersionID, event *row.Event) (bool, error) {
 	if event.Name != notify.Delete && event.Name != notify.Expired {
 		return announces(event, ch.Current.Row), nil
 	}
@@ -66,7 +68,7 @@ func isTrue(ctx context.Context, ch *keytxn.Change, event *row.Event) (bool, err
 		return true, nil
 	}
 	id, hasID := row.ParseVersionID(event.Version)
-	if !hasID { // without an id, the event says that the key is gone
+	if !hasID || bytes.Compare(eventID[:], ch.Current.Row.Version) < 0 { // without an id, the event says that the key is gone
 		return false, nil
 	}
 	_, err := ch.ByID(ctx, id)

@@ -351,12 +351,28 @@ func (r *Run) addForks(ctx context.Context, adopter *store.Adopter, m *topology.
 func requeue(ctx context.Context, adopter *store.Adopter, saved rowSource) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(adoptersMax)
+	var events []meta.Row // of one object key, which must keep their order
+	start := func() {
+		own := events
+		g.Go(func() (err error) {
+			for i := 0; err == nil && i < len(own); i++ {
+				err = adopter.Requeue(ctx, own[i])
+			}
+			return err
+		})
+		events = nil
+	}
+	var lastKey string
 	err := saved(func(r meta.Row) error {
-		if r.Key[0] == row.KindEvent {
-			g.Go(func() error { return adopter.Requeue(ctx, r) })
+		if entry, ok := row.ParseEvent(r.Key); ok {
+			if entry.Key != lastKey {
+				start()
+			}
+			events, lastKey = append(events, r), entry.Key
 		}
 		return ctx.Err()
 	})
+	start()
 	return cmp.Or(g.Wait(), err)
 }
 

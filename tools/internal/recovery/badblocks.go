@@ -105,3 +105,21 @@ func (f *Findings) noteUndescribed(disks []Disk) {
 		}
 	}
 }
+
+// newlyUndescribed fails if a later listing has such a piece that the findings do not know of.
+func newlyUndescribed(first, later []Disk) error {
+	known := map[ashlar.StripeID]bool{}
+	for _, d := range first {
+		for _, p := range d.undescribed {
+			known[p.stripe] = true
+		}
+	}
+	for _, d := range later {
+		for _, p := range d.undescribed {
+			if !known[p.stripe] {
+				return fmt.Errorf("a piece of the journal on %s has become unreadable; run the command again: %w", d.Where, p.err)
+			}
+		}
+	}
+	return nil
+}

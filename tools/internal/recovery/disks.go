@@ -118,6 +118,15 @@ func idsOf(disks []Disk) map[ashlar.DiskID]bool {
 	return ids
 }
 
+// withoutReplaced removes the names that a newer map gives to a disk that was found, and to none that is missing.
+func withoutReplaced(names []string, newer *topology.Map, found map[ashlar.DiskID]bool) []string {
+	still, _ := missing(newer, found)
+	return slices.DeleteFunc(names, func(name string) bool {
+		replaces := func(d topology.Disk) bool { return d.Name == name && found[d.ID] }
+		return slices.ContainsFunc(newer.Disks, replaces) && !slices.Contains(still, name)
+	})
+}
+
 // missing returns the disks of a map that hold data and are not among those found, and the number
 // of placement groups that lack more of them than a large or former erasure code has parity.
 func missing(m *topology.Map, found map[ashlar.DiskID]bool) (names []string, groups int) {

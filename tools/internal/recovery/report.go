@@ -201,7 +201,7 @@ func (r *Report) Render(out io.Writer) error {
 		fmt.Fprintf(&b, "Loss: %s\n", loss)
 	}
 	if n := len(r.Mended); n > 0 {
-		fmt.Fprintf(&b, "A shard lacked the latest state of %d buckets, now corrected: %s. Set their lifecycle rules, quotas and change feeds again.\n",
+		fmt.Fprintf(&b, "A shard lacked the latest state of %d buckets, now corrected: %s. Set their lifecycle rules, quotas, change feeds and compression again.\n",
 			n, strings.Join(r.Mended[:min(n, namesMax)], ", "))
 	}
 	if !c.Ended.IsZero() {

@@ -71,13 +71,17 @@ func (r *Run) disksOf(ctx context.Context, h topology.Host) ([]Disk, error) {
 		describing.Go(func() error {
 			for _, p := range ids {
 				told, err := host.DescribePiece(ctx, at(p))
-				if ashlar.Is(err, ashlar.Unavailable) { // only a bad block fails again
+				if ashlar.Is(err, ashlar.Unavailable) { // a bad block fails again
 					told, err = host.DescribePiece(ctx, at(p))
 				}
 				if absent(err) {
 					continue
 				}
 				if ashlar.Is(err, ashlar.Unavailable) && len(d.undescribed) < undescribedMax {
+					// Its index is still read. That fails if the host is silent, or the disk hangs.
+					if _, err := host.HasPieces(ctx, id, []wire.PieceID{p}); err != nil {
+						return err
+					}
 					d.undescribed = append(d.undescribed, undescribed{p.Stripe, err})
 					continue
 				}
@@ -97,11 +101,7 @@ func (r *Run) disksOf(ctx context.Context, h topology.Host) ([]Disk, error) {
 			return b, nil
 		}
 	}
-	err = describing.Wait()
-	if err == nil && slices.ContainsFunc(disks, func(d Disk) bool { return len(d.undescribed) > 0 }) {
-		_, err = lister.ListPieces(ctx, wire.ListRequest{Max: 1}) // has the host failed?
-	}
-	return disks, err
+	return disks, describing.Wait()
 }
 
 func absent(err error) bool { return ashlar.Is(err, ashlar.NotFound) || ashlar.Is(err, ashlar.Corrupt) }

@@ -191,10 +191,10 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 	f.countDisks(disks)
 	f.noteUndescribed(disks)
 	f.listAgain = func(ctx context.Context) (*journalread.Set, error) {
-		disks, err := r.running(ctx, m)
+		again, err := r.running(ctx, m)
 		newer := &journalread.Set{}
-		add(newer, disks)
-		return newer, err
+		add(newer, again)
+		return newer, cmp.Or(err, newlyUndescribed(disks, again))
 	}
 	var ids []ashlar.ShardID
 	for _, state := range shards {
@@ -259,8 +259,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 	}
 	if f.newerMap != nil {
 		if m.LacksChangesOf(f.newerMap) { // it may name a disk that was replaced since, by one with the same name
-			still, _ := missing(f.newerMap, idsOf(disks))
-			f.DisksMissing = slices.DeleteFunc(f.DisksMissing, func(name string) bool { return !slices.Contains(still, name) })
+			f.DisksMissing = withoutReplaced(f.DisksMissing, f.newerMap, idsOf(disks))
 		}
 		plan = slices.Insert(plan, 0, "Give the placement quorum what it lacks of the cluster map on the disks. Then read the journal again.")
 	}
