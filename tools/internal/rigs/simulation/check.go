@@ -77,7 +77,10 @@ func (w *world) checkDelete(from *disk, key segment.Key) {
 		}
 		return
 	}
-	w.freed[key.Stripe.Write()] = fmt.Sprintf("%s deleted the last copy of piece %v at %v", from.name, key, time.Since(w.began).Round(time.Millisecond))
+	// A restored cluster may know neither the row nor the disk with the other copy. They return together.
+	if !slices.ContainsFunc(w.disks, func(d *disk) bool { return d.unlisted && d.exists() && d.pieces[key] != nil }) {
+		w.freed[key.Stripe.Write()] = fmt.Sprintf("%s deleted the last copy of piece %v at %v", from.name, key, time.Since(w.began).Round(time.Millisecond))
+	}
 	w.checkPrevious(from, key)
 	if s := cmp.Or(w.model.stripes[key.Stripe], w.model.held[key.Stripe]); s != nil {
 		w.failLocked(SafeDelete, "%s deletes piece %v of %v, and no other disk in service has it", from.name, key, s.of)

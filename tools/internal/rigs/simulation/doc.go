@@ -260,7 +260,8 @@
 //     gone, or that a failed disk is back.
 //   - A wrong "host ok-to-stop": while the status lags, or for a stripe that is at most 10 seconds old.
 //   - Notes and BACKUP_OLD in the final status: always.
-//   - The deletion of a last copy: if the simulation took another copy away within the last minute.
+//   - The deletion of a last copy: if the simulation took another copy away within the last minute. Also if
+//     the model has forgotten its version, and a disk that a restored configuration lacks has another.
 //   - The deletion of a replaced part of an open upload: also if a restore has taken the part that replaced
 //     it.
 //   - A row that refers to deleted pieces: if it came back with a recovery after the journal had met a full
