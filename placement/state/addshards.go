@@ -66,18 +66,19 @@ func (s *Machine) cannotAddShards() string {
 func (s *Machine) appendShards(total int) {
 	load, firsts := s.load(), s.firsts()
 	for m := s.edit(); len(m.Shards) < total; {
-		m.Shards = append(m.Shards, s.newShard(load, firsts))
+		m.Shards = append(m.Shards, s.newShard(load, firsts, nil))
 	}
 }
 
 // newShard puts replicas on the hosts that spread it best and have the fewest, and counts them.
-func (s *Machine) newShard(load, firsts map[ashlar.HostID]int) topology.Shard {
+// A host that is up must remain beside those to avoid.
+func (s *Machine) newShard(load, firsts map[ashlar.HostID]int, avoid []ashlar.HostID) topology.Shard {
 	m, sh := s.edit(), topology.Shard{Starting: true}
 	for at := range topology.ShardReplicas {
 		var best *topology.Host
 		for k := range m.Hosts {
 			h := &m.Hosts[k]
-			if h.State == topology.HostUp && !holds(&sh, h.ID) &&
+			if h.State == topology.HostUp && !holds(&sh, h.ID) && !slices.Contains(avoid, h.ID) &&
 				(best == nil || cmp.Or(s.crowd(&sh, at, h).compare(s.crowd(&sh, at, best)), load[h.ID]-load[best.ID]) < 0) {
 				best = h
 			}
@@ -128,7 +129,7 @@ func (s *Machine) growShards(now time.Time) {
 }
 
 // restartShards gives other replicas to an added shard that cannot start because one of its hosts
-// is marked out. It has accepted no write.
+// is marked out, or has lost its replica. It has accepted no write.
 func (s *Machine) restartShards(now time.Time) {
 	if m := s.Map(); m.Shards[0].Starting || now.Sub(s.listening) < leaderlessAfter {
 		return
@@ -137,8 +138,27 @@ func (s *Machine) restartShards(now time.Time) {
 		sh := &s.Map().Shards[i]
 		_, reported := s.shards[ashlar.ShardID(i)]
 		if sh.Starting && !sh.Existed() && !reported && sh.Import.IsZero() && slices.ContainsFunc(sh.Replicas, s.gone) && s.cannotAddShards() == "" {
-			next := s.newShard(s.load(), s.firsts())
+			next := s.newShard(s.load(), s.firsts(), s.hostsThatLose())
 			s.edit().Shards[i] = next
 		}
 	}
+}
+
+// hostsThatLose returns the hosts that report a lost replica, unless all do that are up. One with a damaged
+// store would lose each new replica too, and the shard would be given others for ever.
+func (s *Machine) hostsThatLose() (losing []ashlar.HostID) {
+	up := 0
+	for _, h := range s.Map().Hosts {
+		if h.State != topology.HostUp {
+			continue
+		}
+		up++
+		if mem := s.heard[h.ID]; mem != nil && len(mem.lost) > 0 {
+			losing = append(losing, h.ID)
+		}
+	}
+	if len(losing) == up {
+		return nil
+	}
+	return losing
 }

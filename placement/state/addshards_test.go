@@ -115,3 +115,27 @@ func TestAddedShardStartsWithoutAHostThatIsOut(t *testing.T) {
 		t.Errorf("%+v, was %+v", sh, before)
 	}
 }
+
+// The last hosts have damaged stores, and so lose each replica of the added shard.
+func TestAddedShardStartsWithoutHostsThatLoseItsReplicas(t *testing.T) {
+	for damaged := 1; damaged <= 2; damaged++ {
+		r := newGrowingRig(t, 3)
+		r.settle()
+		if err := r.s.AddShards(2); err != nil {
+			t.Fatal(err)
+		}
+		healthy, first := ashlar.HostID(3-damaged), r.s.Map().NextReplica
+		for range 60 {
+			for _, v := range r.s.Map().Shards[1].Replicas {
+				if v.Host > healthy {
+					r.hosts[v.Host-1].Lost = []ashlar.ReplicaID{v.ID}
+				}
+			}
+			r.run(time.Second)
+		}
+		m := r.s.Map()
+		if sh := m.Shards[1]; len(sh.Replicas) != int(healthy) || m.NextReplica != first+ashlar.ReplicaID(healthy) {
+			t.Errorf("with %d damaged hosts, the shard is %+v after %d new replicas", damaged, sh, m.NextReplica-first)
+		}
+	}
+}

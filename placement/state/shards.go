@@ -234,6 +234,12 @@ func (s *Machine) grow(now time.Time, i int) int {
 // withdraw takes a replica that was being added off the list again.
 func (s *Machine) withdraw(i, at int) {
 	sh := &s.edit().Shards[i]
+	if r := sh.Replicas[at]; s.lost(r) { // or else grow would begin the same tries again
+		if s.unfit == nil {
+			s.unfit = map[ashlar.HostID]ashlar.BootID{}
+		}
+		s.unfit[r.Host] = s.Map().Host(r.Host).Boot
+	}
 	sh.Leaving = append(sh.Leaving, sh.Replicas[at])
 	sh.Replicas = slices.Delete(sh.Replicas, at, at+1)
 	sh.Joining, sh.Moved = 0, s.nextEpoch()
@@ -337,6 +343,9 @@ func (s *Machine) bestHost(sh *topology.Shard, at int) (ashlar.HostID, bool) {
 	}
 	for k := range m.Hosts {
 		h := &m.Hosts[k]
+		if boot, unfit := s.unfit[h.ID]; unfit && boot == h.Boot {
+			continue
+		}
 		if h.State == topology.HostUp && !holds(sh, h.ID) && (best == nil || better(h, best)) {
 			best = h
 		}

@@ -196,6 +196,26 @@ func TestReplicaWhoseHostNeverCameIsWithdrawn(t *testing.T) {
 	}
 }
 
+func TestAHostThatLosesEveryAddedReplicaGetsNoMoreUntilItRestarts(t *testing.T) {
+	r := newShardRig(t, 1)
+	r.settle()
+	r.join("h2")
+	first := r.s.Map().NextReplica
+	for range 100 {
+		r.run(time.Second)
+		if sh := r.shard(); sh.Joining != 0 {
+			r.hosts[1].Lost = []ashlar.ReplicaID{sh.Joining}
+		}
+	}
+	if tries := r.s.Map().NextReplica - first; tries > leavingMax+1 || r.shard().Changing() {
+		t.Fatalf("after %d tries: %+v", tries, r.shard())
+	}
+	r.hosts[1].Boot[0]++
+	if r.run(time.Minute); len(r.shard().Replicas) != 2 {
+		t.Errorf("after the restart: %+v", r.shard())
+	}
+}
+
 func TestRollbackWaitsForTheOperator(t *testing.T) {
 	r := newShardRig(t, 1)
 	r.settle()
