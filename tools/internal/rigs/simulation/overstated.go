@@ -121,7 +121,7 @@ func leastParity(m *topology.Map) int {
 // checkReport compares a plan or a report with what the disks have shown both before and after it was made.
 // Only a plan is compared with the journal, because the recovery replaces that.
 func (w *world) checkReport(report *recovery.Report, isPlan bool, before *evidence) {
-	after := w.findEvidence()
+	after, m := w.findEvidence(), w.operator.Map()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !maps.Equal(before.disks, after.disks) || !before.connected || !after.connected {
@@ -145,7 +145,7 @@ func (w *world) checkReport(report *recovery.Report, isPlan bool, before *eviden
 		}
 		nothingLost = nothingLost && p.whole
 		p.whole = p.whole && before.tolerated && after.tolerated // otherwise its end may be on the silent disks
-		if p.whole && sh.Damaged && report.Map.PartitionsMoved && !(before.showsSplits(sh.Shard, report.Map) && after.showsSplits(sh.Shard, report.Map)) {
+		if p.whole && sh.Damaged && m.PartitionsMoved && !(before.showsSplits(sh.Shard, m) && after.showsSplits(sh.Shard, m)) {
 			w.count("recovery of a whole journal that no other one confirms", nil)
 			p.whole = false
 		}
