@@ -49,6 +49,8 @@ const (
 	// leavingMax bounds the tries on a host that loses one replica after the other. Each restart
 	// of the host allows one more: it sets a damaged store aside.
 	leavingMax = 8
+	// unfitFor is how long such a host then gets no further replica, unless it restarts.
+	unfitFor = 10 * time.Minute
 	// reportMax is the age up to which a leader's report counts.
 	reportMax = 5 * time.Second
 	// leaderlessAfter is how long a shard may be without such a report before it counts as
@@ -236,9 +238,9 @@ func (s *Machine) withdraw(i, at int) {
 	sh := &s.edit().Shards[i]
 	if r := sh.Replicas[at]; s.lost(r) { // or else grow would begin the same tries again
 		if s.unfit == nil {
-			s.unfit = map[ashlar.HostID]ashlar.BootID{}
+			s.unfit = map[ashlar.HostID]failedTries{}
 		}
-		s.unfit[r.Host] = s.Map().Host(r.Host).Boot
+		s.unfit[r.Host] = failedTries{s.Map().Host(r.Host).Boot, s.ticked}
 	}
 	sh.Leaving = append(sh.Leaving, sh.Replicas[at])
 	sh.Replicas = slices.Delete(sh.Replicas, at, at+1)
@@ -343,10 +345,7 @@ func (s *Machine) bestHost(sh *topology.Shard, at int) (ashlar.HostID, bool) {
 	}
 	for k := range m.Hosts {
 		h := &m.Hosts[k]
-		if boot, unfit := s.unfit[h.ID]; unfit && boot == h.Boot {
-			continue
-		}
-		if h.State == topology.HostUp && !holds(sh, h.ID) && (best == nil || better(h, best)) {
+		if s.takesReplicas(h) && !holds(sh, h.ID) && (best == nil || better(h, best)) {
 			best = h
 		}
 	}
@@ -354,6 +353,18 @@ func (s *Machine) bestHost(sh *topology.Shard, at int) (ashlar.HostID, bool) {
 		return 0, false
 	}
 	return best.ID, true
+}
+
+// failedTries says in which run, and when, a host has lost the last try to add a replica.
+type failedTries struct {
+	boot ashlar.BootID
+	at   time.Time
+}
+
+// takesReplicas reports whether a host is up, and has not just lost one new replica after the other.
+func (s *Machine) takesReplicas(h *topology.Host) bool {
+	failed, ok := s.unfit[h.ID]
+	return h.State == topology.HostUp && (!ok || failed.boot != h.Boot || s.ticked.Sub(failed.at) >= unfitFor)
 }
 
 func holds(sh *topology.Shard, host ashlar.HostID) bool {
@@ -477,7 +488,7 @@ func (s *Machine) betterSeat(i int, load map[ashlar.HostID]int) (at int, host as
 		here := s.crowd(sh, at, m.Host(r.Host))
 		for k := range m.Hosts {
 			h := &m.Hosts[k]
-			if h.State != topology.HostUp || holds(sh, h.ID) {
+			if !s.takesReplicas(h) || holds(sh, h.ID) {
 				continue
 			}
 			if c := s.crowd(sh, at, h).compare(here); c < 0 || c == 0 && load[r.Host]-load[h.ID] >= 2 {

@@ -196,23 +196,32 @@ func TestReplicaWhoseHostNeverCameIsWithdrawn(t *testing.T) {
 	}
 }
 
-func TestAHostThatLosesEveryAddedReplicaGetsNoMoreUntilItRestarts(t *testing.T) {
-	r := newShardRig(t, 1)
-	r.settle()
-	r.join("h2")
-	first := r.s.Map().NextReplica
-	for range 100 {
-		r.run(time.Second)
-		if sh := r.shard(); sh.Joining != 0 {
-			r.hosts[1].Lost = []ashlar.ReplicaID{sh.Joining}
+func TestAHostThatLosesEveryAddedReplicaRestsUntilItRestarts(t *testing.T) {
+	for _, restarts := range []bool{true, false} {
+		r := newShardRig(t, 1)
+		r.settle()
+		r.join("h2")
+		first := r.s.Map().NextReplica
+		for range 100 {
+			r.run(time.Second)
+			if sh := r.shard(); sh.Joining != 0 {
+				r.hosts[1].Lost = []ashlar.ReplicaID{sh.Joining}
+			}
 		}
-	}
-	if tries := r.s.Map().NextReplica - first; tries > leavingMax+1 || r.shard().Changing() {
-		t.Fatalf("after %d tries: %+v", tries, r.shard())
-	}
-	r.hosts[1].Boot[0]++
-	if r.run(time.Minute); len(r.shard().Replicas) != 2 {
-		t.Errorf("after the restart: %+v", r.shard())
+		if tries := r.s.Map().NextReplica - first; tries > leavingMax+1 || r.shard().Changing() {
+			t.Fatalf("after %d tries: %+v", tries, r.shard())
+		}
+		if _, to := r.s.betterSeat(0, map[ashlar.HostID]int{1: 9}); to != 0 {
+			t.Errorf("a crowded host would give its replica to host %d", to)
+		}
+		wait := unfitFor
+		if restarts {
+			r.hosts[1].Boot[0]++
+			wait = time.Minute
+		}
+		if r.run(wait); len(r.shard().Replicas) != 2 {
+			t.Errorf("after %v: %+v", wait, r.shard())
+		}
 	}
 }
 

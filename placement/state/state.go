@@ -204,11 +204,11 @@ type Machine struct {
 	stirred  ashlar.Epoch
 	forming  string // what is missing before the cluster can be formed
 	shards   map[ashlar.ShardID]shardHeard
-	tried    map[int]ashlar.BootID           // by shard: the run of the host that got its newest replica
-	unfit    map[ashlar.HostID]ashlar.BootID // the run in which a host lost all tries to add a replica
-	improved time.Time                       // when improve last looked
-	recorded time.Time                       // when RecordCommitted last ran
-	laid     time.Time                       // when this machine created the shards
+	tried    map[int]ashlar.BootID // by shard: the run of the host that got its newest replica
+	unfit    map[ashlar.HostID]failedTries
+	improved time.Time // when improve last looked
+	recorded time.Time // when RecordCommitted last ran
+	laid     time.Time // when this machine created the shards
 	// least is the epoch that the next map has at least: after a restore, and when
 	// hosts have seen newer ones.
 	least ashlar.Epoch
