@@ -19,6 +19,13 @@ func (s *Service) RepairCompression(ctx context.Context) (names []string, err er
 			return false, nil
 		}
 		repaired, err := s.savesBytes(ctx, b)
+		for err == nil && !repaired { // a split that ends meanwhile takes the counters elsewhere
+			layout := b.Row.Layout
+			if b, err = s.Catalog.Read(ctx, b.Name); err != nil || !b.Exists() || b.Row.Layout == layout {
+				return false, err
+			}
+			repaired, err = s.savesBytes(ctx, b)
+		}
 		if repaired {
 			err = s.Catalog.ChangeAs(ctx, gate.Pass{Writer: gate.Recovery}, b.Name, func(now *catalog.Bucket, rec *row.Bucket, _ *meta.Txn) error {
 				if now.ID != b.ID {

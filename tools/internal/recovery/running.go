@@ -80,7 +80,7 @@ func (r *Run) disksOf(ctx context.Context, h topology.Host) ([]Disk, error) {
 				if ashlar.Is(err, ashlar.Unavailable) && len(d.undescribed) < undescribedMax {
 					// Its index is still read. That fails if the host is silent, or the disk hangs.
 					if _, err := host.HasPieces(ctx, id, []wire.PieceID{p}); err != nil {
-						return err
+						return fmt.Errorf("%w\nRun the command again when that disk responds, or has failed", err)
 					}
 					d.undescribed = append(d.undescribed, undescribed{p.Stripe, err})
 					continue
