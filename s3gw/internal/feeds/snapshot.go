@@ -95,14 +95,18 @@ func (s *Snapshot[T]) page(ctx context.Context) ([]T, error) {
 		return nil, err
 	}
 	rows := s.takeBack(page)
-	list := make([]T, len(rows))
+	list := make([]T, 0, len(rows))
+	from, to := s.f.Bucket.KeyRange(s.partition)
 	for i := range rows {
+		key, suffix, _ := row.UserKey(rows[i].Key)
+		if key < from || to != "" && key >= to { // a recovery has left it in the slot, and no listing shows it
+			continue
+		}
 		m, err := rowconv.DecodeObject(&rows[i])
 		if err != nil {
 			return nil, err
 		}
-		key, suffix, _ := row.UserKey(rows[i].Key)
-		list[i] = s.format.Describe(s.f.Bucket, key, m, len(suffix) == 1)
+		list = append(list, s.format.Describe(s.f.Bucket, key, m, len(suffix) == 1))
 	}
 	return list, nil
 }
