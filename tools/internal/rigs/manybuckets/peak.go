@@ -4,6 +4,7 @@ import (
 	"flag"
 	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"sync"
 	"testing"
 
@@ -25,11 +26,12 @@ type peak struct {
 	bytes   int64
 }
 
+// liveHeap returns what a collection has marked. HeapAlloc would add what the task allocates during the sweep.
 func liveHeap() int64 {
-	var stats runtime.MemStats
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	runtime.GC()
-	runtime.ReadMemStats(&stats)
-	return int64(stats.HeapAlloc)
+	metrics.Read(live)
+	return int64(live[0].Value.Uint64())
 }
 
 // Advance notes that the task has read some rows, and samples the heap if that is due. Other readers wait meanwhile.
