@@ -231,6 +231,9 @@ func (c *core) step(r *replica, m *raftpb.Message) {
 	}
 	c.mark(r)
 	r.core.noteHeartbeat(m)
+	if t := m.GetType(); t == raftpb.MsgAppResp || t == raftpb.MsgHeartbeatResp {
+		r.core.noteResponse(m.GetFrom())
+	}
 	// The errors say that a message was of no use (from a stranger, a proposal
 	// without a leader): raft has no more to say about it, nor have we.
 	_ = r.core.node.Step(m)

@@ -37,6 +37,8 @@ type follower struct {
 	// target was the commit index at targetAt. The replica has all that was committed at currentAt.
 	target              uint64
 	targetAt, currentAt int
+	// heardAt is when it last responded. Raft's own record ages by a clock that a quiet shard stops.
+	heardAt int
 	// catchUp is set from the start of a snapshot until the replica is current.
 	catchUp *catchUp
 }
@@ -59,13 +61,25 @@ type followed struct {
 func (rc *replicaCore) follower(id uint64) *follower {
 	f := rc.followers[id]
 	if f == nil {
-		f = &follower{target: rc.node.BasicStatus().GetCommit(), targetAt: rc.ticks, currentAt: rc.ticks - lagTicks + firstLookTicks}
+		f = &follower{target: rc.node.BasicStatus().GetCommit(), targetAt: rc.ticks, currentAt: rc.ticks - lagTicks + firstLookTicks, heardAt: rc.ticks}
 		if rc.followers == nil {
 			rc.followers = map[uint64]*follower{}
 		}
 		rc.followers[id] = f
 	}
 	return f
+}
+
+// noteResponse records that a follower has responded to its leader, through Raft or in a beat.
+func (rc *replicaCore) noteResponse(id uint64) {
+	if f := rc.followers[id]; f != nil {
+		f.heardAt = rc.ticks
+	}
+}
+
+// lags reports whether a follower is behind, or will have been silent for lagTicks before the next look.
+func (f *follower) lags(now int) bool {
+	return now-f.currentAt > lagTicks || now+watchTicks-f.heardAt > lagTicks
 }
 
 // release stops the snapshot, if it is still being sent, and lets the log be cut.
@@ -101,7 +115,7 @@ func (c *core) watchFollowers(r *replica) {
 			f.currentAt, f.target, f.targetAt = f.targetAt, commit, rc.ticks
 		}
 		c.watchCatchUp(r, id, f, pr.Match)
-		if f.catchUp != nil || pr.State == tracker.StateSnapshot || rc.ticks-f.currentAt > lagTicks {
+		if f.catchUp != nil || pr.State == tracker.StateSnapshot || f.lags(rc.ticks) {
 			seen.lagging = append(seen.lagging, id)
 		}
 		silent = silent || pr.Match == 0

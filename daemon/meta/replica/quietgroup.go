@@ -149,6 +149,7 @@ func (c *core) hearQuiet(r *replica, from ashlar.ReplicaID, at wire.Position) {
 			rc.quietLeader.heard = map[ashlar.ReplicaID]int{}
 		}
 		rc.quietLeader.heard[from] = rc.ticks
+		rc.noteResponse(uint64(from))
 	}
 }
 

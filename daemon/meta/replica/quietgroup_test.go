@@ -267,3 +267,37 @@ func TestShardsKeepTheirHeartbeatsForAnOlderHost(t *testing.T) {
 		}
 	})
 }
+
+// Raft's own record of who is active ages by its clock, which a quiet shard stops and shifts.
+func TestADeadFollowerLagsInTimeAtEachPhase(t *testing.T) {
+	const never = -1
+	for _, level := range []topology.Level{topology.Level4, topology.Level5} {
+		// The shard gets one write, so many ticks after the first moment at which the follower can die.
+		for _, writeAt := range []int{never, 0, silenceTicks, electionTicks} {
+			t.Run(fmt.Sprintf("level %d, write at %d", level, writeAt), func(t *testing.T) {
+				quietCluster(t, 3, 3, level, func(t *testing.T, c *cluster) {
+					time.Sleep(c.tick / 2) // look between the ticks
+					for deathAt := range electionTicks {
+						leader := c.leaderOf(0)
+						follower := leader%3 + 1
+						tick := 0
+						for ; len(c.replicaOn(leader, 0).followed.Load().lagging) == 0 && tick < 2*lagTicks; tick++ {
+							if tick == deathAt {
+								c.kill(follower)
+							}
+							if tick == writeAt {
+								mustCommit(t, c.store(), simplePut("key", "value"))
+							}
+							time.Sleep(c.tick)
+						}
+						if took := tick - deathAt; took < lagTicks-electionTicks || took > lagTicks {
+							t.Errorf("dead at tick %d, it lags %d ticks later", deathAt, took)
+						}
+						c.start(follower)
+						time.Sleep(3 * preferTicks * c.tick)
+					}
+				})
+			})
+		}
+	}
+}
