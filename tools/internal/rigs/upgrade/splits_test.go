@@ -20,17 +20,24 @@ import (
 	"ashlar/tools/internal/rigs/released"
 )
 
+// Version 2 splits no partitions, so it is no case of this test.
 func TestSplitPartitionsContinueToSplit(t *testing.T) {
+	cases := 0
 	for name := range strings.SplitSeq(*from, ",") {
-		t.Run(filepath.Base(name), func(t *testing.T) { continueToSplit(t, name) })
+		older := released.Program(t, name)
+		help, err := (&cluster{}).command(t.Context(), older, "dev", "--help").Output()
+		must(t, err)
+		if strings.Contains(string(help), "--partition-size") {
+			cases++
+			t.Run(filepath.Base(name), func(t *testing.T) { continueToSplit(t, name, older) })
+		}
+	}
+	if cases == 0 {
+		t.Skipf("none of %s splits partitions", *from)
 	}
 }
 
-func continueToSplit(t *testing.T, name string) {
-	older := released.Program(t, name)
-	if help, _ := (&cluster{}).command(t.Context(), older, "dev", "--help").Output(); !strings.Contains(string(help), "--partition-size") {
-		t.Skipf("%s splits no partitions", name)
-	}
+func continueToSplit(t *testing.T, name, older string) {
 	c := newCluster(t, older, "--partition-size", "64KiB")
 	c.restart(older, services...)
 	c.await("the release is healthy", healthy)
