@@ -265,11 +265,17 @@ func TestShardsKeepTheirHeartbeatsForAnOlderHost(t *testing.T) {
 		if n := c.stoppedClocks(); n != 0 {
 			t.Errorf("%d shards are quiet", n)
 		}
+		if lagging := c.replicaOn(c.leaderOf(0), 0).followed.Load().lagging; len(lagging) > 0 {
+			t.Errorf("%v lag", lagging)
+		}
 	})
 }
 
 // Raft's own record of who is active ages by its clock, which a quiet shard stops and shifts.
 func TestADeadFollowerLagsInTimeAtEachPhase(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
 	const never = -1
 	for _, level := range []topology.Level{topology.Level4, topology.Level5} {
 		// The shard gets one write, so many ticks after the first moment at which the follower can die.
@@ -278,8 +284,12 @@ func TestADeadFollowerLagsInTimeAtEachPhase(t *testing.T) {
 				quietCluster(t, 3, 3, level, func(t *testing.T, c *cluster) {
 					time.Sleep(c.tick / 2) // look between the ticks
 					for deathAt := range electionTicks {
+						if level == topology.Level5 {
+							c.wantQuietAfter(0)
+						}
 						leader := c.leaderOf(0)
 						follower := leader%3 + 1
+						dead := []uint64{uint64(c.replicaOn(follower, 0).id)}
 						tick := 0
 						for ; len(c.replicaOn(leader, 0).followed.Load().lagging) == 0 && tick < 2*lagTicks; tick++ {
 							if tick == deathAt {
@@ -293,8 +303,12 @@ func TestADeadFollowerLagsInTimeAtEachPhase(t *testing.T) {
 						if took := tick - deathAt; took < lagTicks-electionTicks || took > lagTicks {
 							t.Errorf("dead at tick %d, it lags %d ticks later", deathAt, took)
 						}
+						if lagging := c.replicaOn(leader, 0).followed.Load().lagging; !slices.Equal(lagging, dead) {
+							t.Errorf("%v lag, want %v", lagging, dead)
+						}
 						c.start(follower)
-						time.Sleep(3 * preferTicks * c.tick)
+						// Rounds are equally long, so that each one has the next phase.
+						time.Sleep(time.Duration(4*lagTicks-tick) * c.tick)
 					}
 				})
 			})
