@@ -408,7 +408,7 @@ func reportShards(r *placement.Report, shards *replica.Host) {
 		})
 	}
 	r.Lost, r.Leaderless, r.Outdated = shards.Lost(), shards.Leaderless(), shards.Outdated()
-	r.ShardsHeld = shards.ShardsHeld()
+	r.ShardsHeld, r.ReplicasBelow = shards.ShardsHeld(), shards.ReplicasBelow()
 }
 
 // assemble puts the rooms together, from the disks upwards.

@@ -90,6 +90,8 @@ type Report struct {
 	Check *health.Check
 	// ShardsHeld is one more than the highest metadata shard that the host has state of.
 	ShardsHeld int
+	// ReplicasBelow is one more than the highest id of a replica that it has state of, or 0 if it cannot tell yet.
+	ReplicasBelow ashlar.ReplicaID
 }
 
 // Shard is the committed configuration of a metadata shard, as its leader knows it.
@@ -236,7 +238,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 		UnreadableStripes: r.UnreadableStripes, UnreadableObjects: r.UnreadableObjects, UnusedDevices: r.UnusedDevices,
 		StateSize: r.StateDir.Size, StateFree: r.StateDir.Free, StateReserve: r.StateDir.Reserve, ClockUnixNanos: time.Now().UnixNano(),
 		Moves: wire.FromMoves(r.Moves), Service: b.c.describe(), Number: b.number,
-		UnreadableIds: r.UnreadableIDs, Check: wire.FromCheck(r.Check), ShardsHeld: uint32(r.ShardsHeld),
+		UnreadableIds: r.UnreadableIDs, Check: wire.FromCheck(r.Check), ShardsHeld: uint32(r.ShardsHeld), ReplicasBelow: uint64(r.ReplicasBelow),
 	}
 	if m := b.c.Map(); m != nil {
 		req.GenerationSeen = m.Generation

@@ -174,6 +174,23 @@ func (s *Machine) needsForgotten(shard ashlar.ShardID) bool {
 	return forgotten > 0 && 2*forgotten >= len(voters)
 }
 
+// lostForgotten reports whether all hosts have said, since a shard's last report, that they have no forgotten
+// replica of it. The end of the reports proves nothing: a leader sends none once its host follows a map that
+// lacks it. While a newer map is known to exist, this one may lack hosts too.
+func (s *Machine) lostForgotten(shard ashlar.ShardID) bool {
+	mayHave := func(h topology.Host) bool {
+		mem := s.heard[h.ID]
+		switch {
+		case h.Lost:
+			return false
+		case mem == nil || mem.replicasBelow == 0 || !mem.at.After(s.shards[shard].at):
+			return true
+		}
+		return mem.shardsHeld > int(shard) && mem.replicasBelow > s.Map().NextReplica
+	}
+	return !s.forgotMap() && !slices.ContainsFunc(s.Map().Hosts, mayHave)
+}
+
 // skipReplicaIDs continues the ids at next. Hosts then erase the replicas below it that the quorum has
 // forgotten. So the lists of their shards count as new: a leader follows none that is older than its voters.
 func (s *Machine) skipReplicaIDs(next ashlar.ReplicaID) {

@@ -120,7 +120,7 @@ func (s *Machine) AbandonNothing(shard ashlar.ShardID) {
 // othersKeepMajority fails if the recovery of a shard may not skip the ids of forgotten replicas.
 func (s *Machine) othersKeepMajority(shard ashlar.ShardID) error {
 	for other := range ashlar.ShardID(len(s.Map().Shards)) {
-		if other != shard && s.needsForgotten(other) {
+		if other != shard && s.needsForgotten(other) && !s.lostForgotten(other) {
 			return notRecovered(shard, ashlar.Denied, "shard %d depends on replicas that the cluster map lacks, and this recovery would erase them: "+
 				"recover everything from the data disks, see docs/tasks/recovery.md", other)
 		}

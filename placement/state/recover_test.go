@@ -3,6 +3,7 @@ package state
 import (
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -106,6 +107,54 @@ func TestWhenARecoveryIsRejected(t *testing.T) {
 		r.s = New(r.s.cfg, nil, r.now)
 		r.urgent()
 		r.wantUnchanged(name+", no cluster", ashlar.Denied, begin(r, 0, left))
+	}
+}
+
+// Another shard had only forgotten replicas, and its leader reports no more. They must block a recovery
+// only while a host may have one. Otherwise two such shards block each other for ever.
+func TestForgottenReplicasBlockARecoveryWhileTheyMayExist(t *testing.T) {
+	holds := func(r *shardRig, shards int, forgotten ashlar.ReplicaID) {
+		r.hosts[0].ShardsHeld, r.hosts[0].ReplicasBelow = shards, r.s.Map().NextReplica+forgotten
+	}
+	// Each changes the first host, and returns whether a forgotten replica of shard 1 may then exist.
+	cases := map[string]func(*shardRig) bool{
+		"has nothing":                    func(*shardRig) bool { return false },
+		"has only listed replicas":       func(r *shardRig) bool { holds(r, 2, 0); return false },
+		"has a forgotten one of shard 0": func(r *shardRig) bool { holds(r, 1, 1); return false },
+		"has a forgotten one of shard 1": func(r *shardRig) bool { holds(r, 2, 1); return true },
+		"proves that a newer map exists": func(r *shardRig) bool { holds(r, 3, 0); return true },
+		"opens its store":                func(r *shardRig) bool { r.hosts[0].ReplicasBelow = 0; return true },
+		"sends no heartbeat":             func(r *shardRig) bool { r.hosts = r.hosts[1:]; return true },
+		"is declared lost": func(r *shardRig) bool {
+			r.hosts = r.hosts[1:]
+			r.run(leaderlessAfter)
+			r.must(r.s.DeclareLost(r.now, []string{"h1"}))
+			return false
+		},
+	}
+	for name, begin := range recoveries {
+		for state, change := range cases {
+			r, left := brokenRig(t, 3)
+			r.addSilentShard()
+			for i := range r.hosts {
+				r.hosts[i].ReplicasBelow = 1
+			}
+			r.hosts[2].Leaderless = []ashlar.ReplicaID{left.ID}
+			r.run(time.Second)
+			forgotten := r.s.Map().NextReplica
+			r.report = &ShardReport{Shard: 1, Leader: forgotten, Voters: []ashlar.ReplicaID{forgotten}}
+			r.run(time.Second)
+			if name == "unlisted" {
+				left.ID = forgotten + 1
+			}
+			r.report = nil
+			mayHave := change(r)
+			r.run(2 * leaderlessAfter)
+			err := begin(r, 0, left)
+			if blocked := err != nil && strings.Contains(err.Error(), "would erase them"); blocked != mayHave || !blocked && err != nil {
+				t.Errorf("%s, a host %s: %v", name, state, err)
+			}
+		}
 	}
 }
 

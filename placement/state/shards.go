@@ -89,7 +89,7 @@ type shardHeard struct {
 // hearShards takes in what a host says of metadata.
 func (s *Machine) hearShards(now time.Time, host ashlar.HostID, mem *heard, hb Heartbeat) {
 	mem.lost, mem.leaderless, mem.outdated = mem.lost[:0], hb.Leaderless, hb.Outdated
-	mem.shardsHeld = hb.ShardsHeld
+	mem.shardsHeld, mem.replicasBelow = hb.ShardsHeld, hb.ReplicasBelow
 	s.awaitComparison(now, mem)
 	for _, id := range hb.Lost {
 		for i := range s.Map().Shards {

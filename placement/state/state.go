@@ -142,6 +142,9 @@ type Heartbeat struct {
 	Leaderless, Outdated []ashlar.ReplicaID
 	// ShardsHeld is one more than the highest shard that the host has state of.
 	ShardsHeld int
+	// ReplicasBelow is one more than the highest id of a replica that it has state of. It is 0
+	// while the host opens its metadata store, and from versions 1 to 4.
+	ReplicasBelow ashlar.ReplicaID
 	// Moves is nil from a host that knows of no seats that move.
 	Moves *health.Moves
 	// Service is what the host's daemon says of itself, zero if it is an older one.
@@ -256,6 +259,7 @@ type heard struct {
 	outdated       []ashlar.ReplicaID
 	leaderless     []ashlar.ReplicaID
 	shardsHeld     int
+	replicasBelow  ashlar.ReplicaID
 	moves          *health.Moves
 	service        health.Service
 	// comparedSet indexes the comparisons of the report comparedOf.

@@ -558,7 +558,10 @@ type HeartbeatRequest struct {
 	// Its leaderless replicas that lack entries which the map knows as committed.
 	OutdatedReplicas []uint64 `protobuf:"varint,42,rep,packed,name=outdated_replicas,json=outdatedReplicas,proto3" json:"outdated_replicas,omitempty"`
 	// One more than the highest metadata shard that the host has state of.
-	ShardsHeld    uint32 `protobuf:"varint,70,opt,name=shards_held,json=shardsHeld,proto3" json:"shards_held,omitempty"`
+	ShardsHeld uint32 `protobuf:"varint,70,opt,name=shards_held,json=shardsHeld,proto3" json:"shards_held,omitempty"`
+	// One more than the highest id of a replica that it has state of. 0 while it opens its metadata
+	// store, and from versions 1 to 4.
+	ReplicasBelow uint64 `protobuf:"varint,71,opt,name=replicas_below,json=replicasBelow,proto3" json:"replicas_below,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -834,6 +837,13 @@ func (x *HeartbeatRequest) GetOutdatedReplicas() []uint64 {
 func (x *HeartbeatRequest) GetShardsHeld() uint32 {
 	if x != nil {
 		return x.ShardsHeld
+	}
+	return 0
+}
+
+func (x *HeartbeatRequest) GetReplicasBelow() uint64 {
+	if x != nil {
+		return x.ReplicasBelow
 	}
 	return 0
 }
@@ -6956,7 +6966,7 @@ const file_placement_proto_rawDesc = "" +
 	"\fservers_left\x18\x06 \x01(\rR\vserversLeft\x1af\n" +
 	"\x11CertificatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12;\n" +
-	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\x87\n" +
+	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\xae\n" +
 	"\n" +
 	"\x10HeartbeatRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
@@ -6998,7 +7008,8 @@ const file_placement_proto_rawDesc = "" +
 	"\tcertified\x18\x1e \x01(\tR\tcertified\x12+\n" +
 	"\x11outdated_replicas\x18* \x03(\x04R\x10outdatedReplicas\x12\x1f\n" +
 	"\vshards_held\x18F \x01(\rR\n" +
-	"shardsHeld\"\x9e\x03\n" +
+	"shardsHeld\x12%\n" +
+	"\x0ereplicas_below\x18G \x01(\x04R\rreplicasBelow\"\x9e\x03\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

@@ -45,3 +45,14 @@ func (h *Host) ShardsHeld() (n int) {
 	}
 	return n
 }
+
+// ReplicasBelow returns one more than the highest id of a replica that this host has state of, and 1 without any.
+func (h *Host) ReplicasBelow() ashlar.ReplicaID {
+	var highest ashlar.ReplicaID
+	for id, r := range *h.byID.Load() {
+		if r.born.Load() {
+			highest = max(highest, id)
+		}
+	}
+	return highest + 1
+}
