@@ -38,6 +38,7 @@ func (c *racer) bulk(ctx context.Context, g int) {
 		}
 		ops[i].Call, ops[i].Return = called, returned
 		c.ended(keys[i], &ops[i], c.wrote(keys[i], etags[i], err))
+		keys[i].end()
 	}
 }
 

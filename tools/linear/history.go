@@ -15,6 +15,9 @@ const (
 	keyOperationsMax = 48  // requests that clients send for it
 	keyOpenMax       = 3   // open-ended ones, from which on it is given up
 	keyListedMax     = 160 // operations from which on pages of listings no longer join
+	// keyUnansweredMax bounds the requests that are in progress or open-ended. The search for an order
+	// doubles with each of them, and a shard that stalls collects the requests of all clients.
+	keyUnansweredMax = 8
 )
 
 // Key is one register and its history. It is safe for concurrent use.
@@ -25,6 +28,7 @@ type Key struct {
 	ops     []Operation
 	sent    int
 	open    int
+	running int // requests between begin and end
 	etags   map[string]Value
 	sums    [][md5.Size]byte // of the values, from 1
 	current string           // the ETag that was seen last, for conditions
@@ -75,7 +79,15 @@ func (k *Key) begin() (full bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.sent++
-	return k.sent >= keyOperationsMax || k.open >= keyOpenMax
+	k.running++
+	return k.sent >= keyOperationsMax || k.open >= keyOpenMax || k.running+k.open >= keyUnansweredMax
+}
+
+// end follows begin, once the request's operation is in the history or is known to have none.
+func (k *Key) end() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.running--
 }
 
 func (k *Key) add(o Operation) {
@@ -121,7 +133,7 @@ func (r *keyring) newLocked() *Key {
 	return k
 }
 
-// at returns the key in a place; one that takes no more is replaced.
+// at returns the key in a place; one that takes no more is replaced. The caller calls end on it.
 func (r *keyring) at(place int) *Key {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -99,6 +99,7 @@ func (c *racer) step() {
 		return
 	}
 	k := c.ring.at(c.rng.IntN(c.Live))
+	defer k.end()
 	o := Operation{Client: c.number, Gateway: g}
 	var err error
 	switch {

@@ -18,7 +18,7 @@
 // After the last fault every key is read once more, and joins its history.
 //
 // A key is given up after some dozens of requests, or when a few of them are
-// open-ended: both keep the search for an order short. Keys are independent
+// open-ended or in progress: that keeps the search for an order short. Keys are independent
 // registers, and histories of independent objects are linearizable together if
 // each of them is (Herlihy and Wing).
 package linear
@@ -165,13 +165,43 @@ func (v Value) String() string {
 	return fmt.Sprintf("v%d", int(v))
 }
 
-// model is porcupine's view of one key.
-var model = porcupine.Model{
-	Init: func() any { return Nothing },
-	Step: func(state, input, _ any) (bool, any) {
-		ok, next := input.(*Operation).step(state.(Value))
-		return ok, next
-	},
+// register is the state of a key during the search, with the reads that have their place in the order.
+type register struct {
+	value Value
+	// reads counts those of the value, which is written only once. Nothing can return, so misses is never reset.
+	reads, misses int
+}
+
+// modelOf returns porcupine's view of a pruned history. Of two reads of one value in it, the one that began
+// first also ended first, so they can always stand in that order. The model accepts no other: the search
+// would try every subset of the reads that overlap.
+func modelOf(ops []Operation) porcupine.Model {
+	earlier := map[*Operation]int{}
+	for i := range ops {
+		for _, p := range ops {
+			if p.Kind.reads() && p.Value == ops[i].Value && p.Call < ops[i].Call {
+				earlier[&ops[i]]++
+			}
+		}
+	}
+	return porcupine.Model{
+		Init: func() any { return register{} },
+		Step: func(state, input, _ any) (bool, any) {
+			r, o := state.(register), input.(*Operation)
+			ok, next := o.step(r.value)
+			switch {
+			case o.Kind.reads() && o.Value == Nothing:
+				ok = ok && earlier[o] == r.misses
+				r.misses++
+			case o.Kind.reads():
+				ok = ok && earlier[o] == r.reads
+				r.reads++
+			case next != r.value:
+				r.value, r.reads = next, 0
+			}
+			return ok, r
+		},
+	}
 }
 
 // Verdict is what the checker found out about one history.
@@ -186,7 +216,8 @@ const (
 
 // Check judges the history of one key. It does not change ops.
 func Check(ops []Operation, timeout time.Duration) Verdict {
-	return search(prune(ops), timeout)
+	ops = prune(ops)
+	return search(modelOf(ops), ops, timeout)
 }
 
 // prune leaves out reads that decide nothing: one during which another operation
@@ -214,7 +245,7 @@ func (o *Operation) spans(p *Operation) bool {
 	return o.Kind.reads() && p.Outcome == Done && p.Value == o.Value && o.Call <= p.Call && p.Return <= o.Return
 }
 
-func search(ops []Operation, timeout time.Duration) Verdict {
+func search(model porcupine.Model, ops []Operation, timeout time.Duration) Verdict {
 	events := make([]porcupine.Operation, len(ops))
 	for i := range ops {
 		events[i] = porcupine.Operation{ClientId: ops[i].Client, Input: &ops[i], Call: int64(ops[i].Call), Return: int64(ops[i].Return)}

@@ -5,10 +5,18 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/anishathalye/porcupine"
 )
 
-// TestPrune compares the verdicts with and without reads that decide nothing, on
-// small histories of all kinds.
+// anyOrder is the model without the shortcuts of modelOf.
+var anyOrder = porcupine.Model{
+	Init: func() any { return Nothing },
+	Step: func(state, input, _ any) (bool, any) { return input.(*Operation).step(state.(Value)) },
+}
+
+// TestPrune compares the verdicts of Check with those of a search through all orders
+// of all operations, on small histories of all kinds.
 func TestPrune(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
@@ -36,7 +44,7 @@ func TestPrune(t *testing.T) {
 		}
 		short := prune(ops)
 		pruned += len(ops) - len(short)
-		got, want := search(short, time.Minute), search(ops, time.Minute)
+		got, want := Check(ops, time.Minute), search(anyOrder, ops, time.Minute)
 		if got != want {
 			t.Fatalf("seed %d, history %d: verdict %d without and %d with reads that decide nothing:\n%s", seed, n, got, want, Render(ops))
 		}
@@ -125,5 +133,48 @@ func TestModel(t *testing.T) {
 	}
 	if text := Render(part); !strings.Contains(text, "►") || !strings.Contains(text, "saw v1") {
 		t.Errorf("rendered as\n%s", text)
+	}
+}
+
+// TestStall judges keys whose shard collects the writes of all clients, while listings still show nothing.
+func TestStall(t *testing.T) {
+	t.Parallel()
+	for _, outcome := range []Outcome{Done, Open} {
+		ring := newKeyring(1)
+		var stalled []*Key
+		for range 24 {
+			stalled = append(stalled, ring.at(0))
+		}
+		last := map[*Key]Value{}
+		for i, k := range stalled {
+			last[k]++
+			k.add(Operation{Kind: Put, Value: last[k], Call: time.Duration(i), Return: 5000, Outcome: outcome})
+			k.end()
+		}
+		for k, v := range last {
+			for at := time.Duration(100); at < 1100; at += 10 {
+				k.add(Operation{Kind: List, Call: at, Return: at + 325}) // 32 overlap
+			}
+			k.add(Operation{Kind: Get, Value: v, Call: 6000, Return: 6001})
+			if got := Check(k.History(), time.Minute); got != Linearizable || v < keyUnansweredMax {
+				t.Fatalf("outcome %d: verdict %d of %d writes", outcome, got, v)
+			}
+			k.add(Operation{Kind: Get, Value: Foreign, Call: 6002, Return: 6003})
+			if got := Check(k.History(), time.Minute); got != Violated {
+				t.Fatalf("outcome %d: verdict %d of %d writes and a wrong read", outcome, got, v)
+			}
+		}
+	}
+}
+
+// TestAnsweredRequestsLeaveAKeyInUse: only requests in progress count towards keyUnansweredMax.
+func TestAnsweredRequestsLeaveAKeyInUse(t *testing.T) {
+	t.Parallel()
+	ring := newKeyring(1)
+	for range keyOperationsMax - 1 {
+		ring.at(0).end()
+	}
+	if len(ring.all) != 1 {
+		t.Errorf("%d keys", len(ring.all))
 	}
 }
