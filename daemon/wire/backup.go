@@ -68,11 +68,13 @@ type ReplicaPosition struct {
 	Forked bool
 	// Pending is the last entry that changes rows and is not applied, or 0. It may have been acknowledged.
 	Pending uint64
+	// Term is the later of those of Applied and Reach, or 0. It orders replicas that have no session.
+	Term uint64
 }
 
 // Page encodes the position for the reply to BackupPosition.
 func (p ReplicaPosition) Page() meta.ScanPage {
-	rows := []meta.Row{{Value: p.Applied.Append(nil), Version: p.Reach}, {Value: p.Lineage.Row().Value}, {Version: p.Pending}}
+	rows := []meta.Row{{Value: p.Applied.Append(nil), Version: p.Reach}, {Value: p.Lineage.Row().Value}, {Version: p.Pending}, {Version: p.Term}}
 	if p.Forked {
 		rows[1].Version = 1
 	}
@@ -91,6 +93,9 @@ func PositionOf(reply BackupReply) ReplicaPosition {
 	}
 	if len(rows) > 2 {
 		p.Pending = rows[2].Version
+	}
+	if len(rows) > 3 {
+		p.Term = rows[3].Version
 	}
 	return p
 }

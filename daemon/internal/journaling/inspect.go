@@ -223,11 +223,15 @@ func (in *inspection) compareAll(ctx context.Context) (failure error) {
 }
 
 // compareRetired erases the replaced replicas that have nothing which their shard lacks. Each must pass
-// two comparisons, inspectAgain apart.
+// two comparisons, inspectAgain apart. One without a session cannot be compared, so after a recovery it
+// stays as long as the pieces without a row do.
 func (in *inspection) compareRetired(ctx context.Context) (failure error) {
 	before := in.retired
 	in.retired = map[ashlar.ReplicaID]time.Time{}
 	for _, v := range in.cfg.Replicas().Retired() {
+		if v.Mark.Session == 0 && in.cfg.Maps().Restore.Created.Equal(topology.KeepAll) {
+			continue
+		}
 		first, again := before[v.ID]
 		if again && time.Since(first) < inspectAgain {
 			in.retired[v.ID] = first
@@ -244,10 +248,15 @@ func (in *inspection) compareRetired(ctx context.Context) (failure error) {
 	return failure
 }
 
-// compareReplica stops the shard, and fails, if the replica is of another history.
+// compareReplica stops the shard, and fails, if the replica is of another history. It also fails while the
+// shard does not serve, because a recovery may need the replica.
 func (in *inspection) compareReplica(ctx context.Context, v replica.Retired) error {
 	ctx, cancel := context.WithTimeout(ctx, compareCall)
 	defer cancel()
+	if v.Mark.Session == 0 { // no lineage reaches back to before the first session
+		_, err := lastSession(ctx, in.cfg.Store.Get, v.Shard)
+		return err
+	}
 	lineage, last, err := in.lineage(ctx, in.cfg.Maps(), v.Shard)
 	_, forked := lineage.Open().Fork(v.Mark)
 	if at, _ := lineage.Outnumbered(v.Lineage); forked || at >= 0 {

@@ -2,6 +2,8 @@ package replica
 
 // A replica that was replaced while its host was offline may be all that is left of a forgotten history
 // (forked.go). So on a host with a journal, its rows stay until they have been compared with the lineage.
+// That includes a replica without a session: an older release has kept the journal from beginning, so
+// the replica may have the only copy of its rows.
 
 import (
 	"cmp"
@@ -58,7 +60,8 @@ func (h *Host) keepOrErase(r *replica) error {
 	h.update.Lock()
 	defer h.update.Unlock()
 	delete(h.update.retiring, r.id)
-	if h.cfg.Journal == nil || r.lastMark.Session == 0 || r.lost.Load() || r.failed.Load() || (*h.byID.Load())[r.id] != nil {
+	partial := r.lastMark.Session == 0 && (r.lastIndex == 0 || !r.importing.Load().IsZero())
+	if h.cfg.Journal == nil || partial || r.lost.Load() || r.failed.Load() || (*h.byID.Load())[r.id] != nil {
 		return h.erase(r)
 	}
 	h.update.kept[r.id] = r
@@ -176,7 +179,8 @@ func (h *Host) unlisted(shard ashlar.ShardID) []*replica {
 	return all
 }
 
-// unlistedPosition responds to wire.BackupRetired with the newest of them that has usable state.
+// unlistedPosition responds to wire.BackupRetired with the newest of them that has usable state. One
+// without a session comes last. It may have only a part of an import, which the caller must rule out.
 func (h *Host) unlistedPosition(ctx context.Context, shard ashlar.ShardID) (reply wire.BackupReply, err error) {
 	if h.failed.Load() != nil || h.Damaged() { // none can be read
 		return reply, nil
@@ -189,8 +193,11 @@ func (h *Host) unlistedPosition(ctx context.Context, shard ashlar.ShardID) (repl
 		} else if err != nil {
 			return reply, err
 		}
-		// Without a session, it may have only a part of an import.
-		if p.Applied.Session != 0 && cmp.Or(cmp.Compare(p.Applied.Session, best.Applied.Session), cmp.Compare(p.Reach, best.Reach)) > 0 {
+		leader := cmp.Compare(p.Applied.Session, best.Applied.Session)
+		if leader == 0 && p.Applied.Session == 0 {
+			leader = cmp.Compare(p.Term, best.Term)
+		}
+		if cmp.Or(leader, cmp.Compare(p.Reach, best.Reach)) > 0 {
 			best, reply = p, wire.BackupReply{Index: uint64(r.id), Page: p.Page()}
 		}
 	}

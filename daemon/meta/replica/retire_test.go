@@ -41,20 +41,25 @@ func (h *steppedHost) keysOf(id ashlar.ReplicaID) (n int) {
 }
 
 func TestARetiredReplicaIsKeptOnlyIfItMayHoldAnotherHistory(t *testing.T) {
-	for _, why := range []string{"kept", "no journal", "no session", "lost", "failed"} {
+	for _, why := range []string{"kept", "no journal", "no session", "importing", "lost", "failed"} {
 		c := newStepped(t, 2, 1)
 		if why != "no journal" {
 			c.withJournal()
 		}
 		h := c.begin()
-		if why != "no session" {
+		switch why {
+		case "no session":
+			h.put("from before the journal")
+		case "importing":
+			c.edit(func(_ *topology.Map, sh *topology.Shard) { sh.Import = ashlar.ID{1} })
+		default:
 			must(t, h.commit(putting(journal.SessionRow(5))))
 		}
 		r := h.r()
 		r.lost.Store(why == "lost")
 		r.failed.Store(why == "failed")
 		c.list(replicaOf(2))
-		if kept := why == "kept"; (len(h.Retired()) == 1) != kept || signalled(h.Retirements()) != kept || (h.keysOf(1) > 0) != kept || r.leading.Load() {
+		if kept := why == "kept" || why == "no session"; (len(h.Retired()) == 1) != kept || signalled(h.Retirements()) != kept || (h.keysOf(1) > 0) != kept || r.leading.Load() {
 			t.Errorf("%s: retired %v with %d keys", why, h.Retired(), h.keysOf(1))
 		}
 		must(t, h.Erase(1), h.Erase(1))
@@ -120,20 +125,20 @@ func TestEntriesThatChangeNoRowAreNoLoss(t *testing.T) {
 func TestARecoveryIsOfferedTheNewestUnlistedReplica(t *testing.T) {
 	c := newStepped(t, 1, 1).withJournal()
 	h := c.begin()
-	h.put("a part of an import")
-	var retired []ashlar.ReplicaID
+	h.put("from before the journal")
+	retired := []ashlar.ReplicaID{1}
 	for i, tc := range []struct {
 		session uint64
 		writes  int
 		best    uint64
-	}{{0, 9, 0}, {5, 1, 11}, {5, 2, 12}, {5, 2, 12}, {4, 9, 12}, {6, 0, 15}, {7, 0, 15}, {0, 0, 15}} {
+	}{{0, 9, 10}, {5, 1, 11}, {5, 2, 12}, {5, 2, 12}, {4, 9, 12}, {6, 0, 15}, {7, 0, 15}, {0, 0, 15}} {
 		id := ashlar.ReplicaID(10 + i)
 		c.list(topology.Replica{ID: id, Host: 1})
 		h.lead()
 		if tc.session != 0 {
 			must(t, h.commit(putting(journal.SessionRow(tc.session))))
-			retired = append(retired, id)
 		}
+		retired = append(retired, id)
 		h.put(slices.Repeat([]string{"k"}, tc.writes)...)
 		if tc.session == 7 {
 			c.edit(func(_ *topology.Map, sh *topology.Shard) { sh.Import = ashlar.ID{1} })
@@ -180,9 +185,9 @@ func TestPositionOfAReplica(t *testing.T) {
 			t.Errorf("index %d and %+v, want %d and %+v: %v", reply.Index, got, index, want, err)
 		}
 	}
-	check(wire.BackupPosition, 5, wire.ReplicaPosition{Applied: journal.Mark{Session: 5, Term: 3, Index: 5}, Reach: 4})
+	check(wire.BackupPosition, 5, wire.ReplicaPosition{Applied: journal.Mark{Session: 5, Term: 3, Index: 5}, Reach: 4, Term: 3})
 	c.list(replicaOf(2))
-	check(wire.BackupRetired, 1, wire.ReplicaPosition{Applied: journal.Mark{Session: 5, Term: 2, Index: 4}, Reach: 4})
+	check(wire.BackupRetired, 1, wire.ReplicaPosition{Applied: journal.Mark{Session: 5, Term: 2, Index: 4}, Reach: 4, Term: 2})
 	if _, err := h.backup(wire.BackupRequest{Step: wire.BackupPosition}); !isNoReplica(err) {
 		t.Errorf("without a listed replica: %v", err)
 	}
@@ -190,7 +195,7 @@ func TestPositionOfAReplica(t *testing.T) {
 	h.lead()
 	h.holdApply = true
 	h.propose(simplePut("k", "pending"))
-	check(wire.BackupPosition, 7, wire.ReplicaPosition{Applied: journal.Mark{Session: 5, Term: 4, Index: 6}, Reach: 7, Pending: 7})
+	check(wire.BackupPosition, 7, wire.ReplicaPosition{Applied: journal.Mark{Session: 5, Term: 4, Index: 6}, Reach: 7, Pending: 7, Term: 4})
 	_, errPin := h.backup(wire.BackupRequest{Step: wire.BackupPinLog, Start: binary.LittleEndian.AppendUint64(nil, 1)})
 	if reply, err := h.backup(wire.BackupRequest{Step: wire.BackupExport, Start: []byte("k")}); errPin != nil || err != nil || string(reply.Page.Rows[0].Value) != "pending" {
 		t.Errorf("a recovery reads %+v: %v, %v", reply.Page, errPin, err)

@@ -105,6 +105,6 @@ func (h *Host) positionOf(ctx context.Context, r *replica) (p wire.ReplicaPositi
 	}
 	last = p.Reach
 	reach, _, err := h.reach(r, last)
-	p.Reach = reach.Index
+	p.Reach, p.Term = reach.Index, max(reach.Term, p.Applied.Term)
 	return p, last, err
 }

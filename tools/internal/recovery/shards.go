@@ -214,6 +214,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 		if err != nil {
 			return nil, nil, err
 		}
+		retired, doubts := f.vetUnlisted(e.shard, replicas, retired)
 		replicas, retired = f.withUnlisted(ctx, set, e.shard, replicas, retired)
 		k := findFork(ctx, set, id, slices.Concat(replicas, retired))
 		if k == nil { // the replicas that showed the fork may be gone
@@ -236,16 +237,19 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 		e = withRemains(ctx, set, e).withIdentities()
 		e.shard.noteHorizon(ctx, set, slices.Concat(replicas, retired))
 		e.shard.Until = e.shard.completeUntil()
-		sh, warnings, losses := e.shard, e.warnings, e.losses
+		sh, warnings, losses := e.shard, e.warnings, slices.Concat(e.losses, doubts)
 		if k == nil && slices.ContainsFunc(replicas, func(v replica) bool { return v.Forked }) {
 			losses = append(losses, fmt.Sprintf("shard %d has served from old rows, and the disk or replica with its other history cannot be read now", id))
 		}
 		if state.Comparing != "" && m.Shards[id].Import.IsZero() { // the replicas of an unfinished import cannot compare
 			losses = append(losses, fmt.Sprintf("shard %d may be older than its journal (%s)", id, state.Comparing))
 		}
+		outlook := "If so, the shard stops when the host returns, until `ashlar recover` has added its objects"
+		if beforeJournal(all[i].shard, replicas) {
+			outlook = "Without a journal, they may never be added: start the host first if you can"
+		}
 		for _, host := range offline {
-			losses = append(losses, fmt.Sprintf("shard %d has a replica on %s, which is offline. It may have newer writes. "+
-				"If so, the shard stops when the host returns, until `ashlar recover` has added its objects", id, host))
+			losses = append(losses, fmt.Sprintf("shard %d has a replica on %s, which is offline. It may have newer writes. %s", id, host, outlook))
 		}
 		sh.losses = losses
 		f.Shards = append(f.Shards, sh)

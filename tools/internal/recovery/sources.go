@@ -42,13 +42,17 @@ func (v replica) reaches(session, index uint64) bool {
 // end returns how far the replica is with its entire log.
 func (v replica) end() journal.Mark { return journal.Mark{Session: v.Applied.Session, Index: v.Reach} }
 
-// newerFirst orders replicas. Elections make a log longer, but not newer.
+// newerFirst orders replicas. Elections make a log longer, but not newer. So do the entries of a leader
+// that was cut off.
 func newerFirst(a, b replica) int {
-	var session int
-	if a.Applied.Session != 0 && b.Applied.Session != 0 {
-		session = cmp.Compare(b.Applied.Session, a.Applied.Session)
+	var leader int
+	switch {
+	case a.Applied.Session != 0 && b.Applied.Session != 0:
+		leader = cmp.Compare(b.Applied.Session, a.Applied.Session)
+	case a.Applied.Session == b.Applied.Session && a.Term != 0 && b.Term != 0: // before the journal
+		leader = cmp.Compare(b.Term, a.Term)
 	}
-	return cmp.Or(session, cmp.Compare(b.Reach, a.Reach), cmp.Compare(b.last, a.last))
+	return cmp.Or(leader, cmp.Compare(b.Reach, a.Reach), cmp.Compare(b.last, a.last))
 }
 
 // replicas returns a shard's replicas that have state, newest first, and the offline hosts that have one.

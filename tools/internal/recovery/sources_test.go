@@ -74,6 +74,50 @@ func TestAShardContinuesFromItsNewestSource(t *testing.T) {
 			return outcome{shards: []Shard{sh}, plan: []string{continueStep(2)},
 				losses: []string{"the journal is damaged between " + stamp(until)}, orders: "continue 1 from 20 on h2", rows: "a b c"}
 		},
+		"a replaced replica from before the journal": func(c *cluster) outcome {
+			h := c.objects.put("a")
+			h.replicaOn(1).Applied.Session = 0
+			h.put("b").trim().unlistedOn(2, replacedID).Applied.Session = 0
+			return outcome{shards: []Shard{h.inReplica(2)}, plan: []string{continueStep(2)}, orders: "continue 1 from 15 on h2", rows: "a b"}
+		},
+		"the long log of a leader that was cut off, from before the journal": func(c *cluster) outcome {
+			h := c.objects.put("a")
+			cutOff := h.snapshot().putUnjournaled("x", "y", "z").unlistedOn(2, replacedID)
+			listed := h.put("b").trim().replicaOn(1)
+			cutOff.Applied.Session, cutOff.Term, listed.Applied.Session, listed.Term = 0, 2, 0, 3
+			return outcome{shards: []Shard{h.inReplica(1)}, plan: []string{continueStep(1)}, orders: "continue 1 from 11", rows: "a b"}
+		},
+		"an offline replica from before the journal": func(c *cluster) outcome {
+			c.m.Host(3).State = topology.HostDown
+			c.objects.put("a").trim().replicaOn(1).Applied.Session = 0
+			return outcome{shards: []Shard{c.objects.inReplica(1)}, plan: []string{continueStep(1)},
+				losses: []string{"Without a journal, they may never be added"}, orders: "continue 1 from 11", rows: "a"}
+		},
+		"a part of an import that has its session row": func(c *cluster) outcome {
+			v := c.objects.put("a").snapshot().putUnjournaled("x", "y").unlistedOn(2, forgottenID)
+			imported := journal.Handover{From: c.objects.mark(), Imported: true}
+			v.Lineage, v.Applied.Session = append(v.Lineage, imported), imported.ImportedSession()
+			return outcome{shards: []Shard{c.objects.inJournal()}, plan: []string{writeStep},
+				losses: []string{"a replica on h2 may have only a part of an import"}, orders: importOrders, rows: "a"}
+		},
+		"a replaced replica from before the journal, after a rollback": func(c *cluster) outcome {
+			c.m.Shards[1].Overridden = 1
+			h := c.objects.put("a")
+			h.replicaOn(1).Applied.Session = 0
+			h.put("b").trim().unlistedOn(2, replacedID).Applied.Session = 0
+			return outcome{shards: []Shard{h.inReplica(2)}, plan: []string{continueStep(2)},
+				losses: []string{"may be of a history that was abandoned"}, orders: "continue 1 from 15 on h2", rows: "a b"}
+		},
+		"a part of an import, beside a journal": func(c *cluster) outcome {
+			c.objects.put("a").snapshot().putUnjournaled("x", "y").unlistedOn(2, forgottenID).Applied.Session = 0
+			return outcome{shards: []Shard{c.objects.inJournal()}, plan: []string{writeStep}, orders: importOrders, rows: "a"}
+		},
+		"a part of an import, beside a replica": func(c *cluster) outcome {
+			h := c.objects.put("a")
+			h.replicaOn(1)
+			h.snapshot().putUnjournaled("x", "y").unlistedOn(2, forgottenID).Applied.Session = 0
+			return outcome{shards: []Shard{h.trim().inReplica(1)}, plan: []string{continueStep(1)}, orders: "continue 1 from 11", rows: "a"}
+		},
 		"a replica of an older release": func(c *cluster) outcome {
 			c.olderRelease[2], c.m.Level = true, topology.Level4
 			c.objects.put("a").replicaOn(2)

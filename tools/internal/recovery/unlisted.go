@@ -26,6 +26,7 @@ func (f *Findings) withUnlisted(ctx context.Context, set *journalread.Set, sh Sh
 		}
 	}
 	slices.SortStableFunc(all, newerFirst)
+	slices.SortStableFunc(retired, newerFirst) // those that vetUnlisted has left out may have disturbed the order
 	if len(retired) == 0 || findFork(ctx, set, sh.Shard, slices.Concat(all, retired)) != nil {
 		return all, retired
 	}
@@ -36,6 +37,39 @@ func (f *Findings) withUnlisted(ctx context.Context, set *journalread.Set, sh Sh
 	}
 	v.retired = false
 	return slices.Insert(all, 0, v), retired[1:]
+}
+
+// vetUnlisted leaves out the unlisted replicas that may have only a part of an import. Doubts names those
+// whose use, or omission, can lose changes.
+func (f *Findings) vetUnlisted(sh Shard, listed, unlisted []replica) (usable []replica, doubts []string) {
+	entry, early := f.Map.Shards[sh.Shard], beforeJournal(sh, slices.Concat(listed, unlisted))
+	for _, v := range unlisted {
+		switch {
+		case v.Applied.Session == 0 && !early: // if it is whole, it is older than the journal
+		case v.Applied.Session == 0 && !entry.Import.IsZero(), v.onlyImported() && !sh.Damaged:
+			doubts = append(doubts, fmt.Sprintf("shard %d: a replica on %s may have only a part of an import, and is not used. "+
+				"If it is whole, it may have changes that exist nowhere else", sh.Shard, v.hostName))
+		default:
+			usable = append(usable, v)
+			if v.Applied.Session == 0 && entry.Overridden != 0 && len(listed) > 0 && newerFirst(v, listed[0]) < 0 {
+				doubts = append(doubts, fmt.Sprintf("shard %d: the newest replica, on %s, may be of a history that was abandoned. "+
+					"If so, stop that host and run the command again", sh.Shard, v.hostName))
+			}
+		}
+	}
+	return usable, doubts
+}
+
+// beforeJournal reports whether a shard has nothing but replicas without a session. That is so until the
+// last host of version 1 or 2 is upgraded.
+func beforeJournal(sh Shard, replicas []replica) bool {
+	return sh.journal == nil && !slices.ContainsFunc(replicas, func(v replica) bool { return v.Applied.Session != 0 })
+}
+
+// onlyImported reports whether no session has followed the import that wrote the replica.
+func (v replica) onlyImported() bool {
+	n := len(v.Lineage) - 1
+	return n >= 0 && v.Lineage[n].To == 0 && v.Applied.Session == v.Lineage[n].ImportedSession()
 }
 
 // listed returns those of the replicas that the map names.

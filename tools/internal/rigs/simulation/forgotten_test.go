@@ -43,11 +43,13 @@ func (h *histories) imageOfJournal() (restore func()) {
 }
 
 // The quorum and the journal go back to before a replica moved, and only the new replica has the last writes.
+// Without a journal, it has them from before an upgrade.
 func TestRecoveryContinuesFromAReplicaThatTheMapLacks(t *testing.T) {
 	shape := Shape{Hosts: 4, Zones: 4, Disks: 1, Large: ashlar.Code{K: 1, M: 3}, Small: ashlar.Code{K: 1, M: 3}}
-	for n := range 4 {
+	for n := range 8 {
 		retired, oldReplica := n&1 != 0, n&2 != 0
-		t.Run(fmt.Sprintf("retired=%t,oldReplica=%t", retired, oldReplica), func(t *testing.T) {
+		shape.NoJournal = n&4 != 0
+		t.Run(fmt.Sprintf("retired=%t,oldReplica=%t,noJournal=%t", retired, oldReplica, shape.NoJournal), func(t *testing.T) {
 			runHistories(t, shape, func(h *histories) {
 				m := h.operator.Map()
 				holder := func(i int) *host { return h.hostNamed(m.Host(m.Shards[0].Replicas[i].Host).Name) }
@@ -73,6 +75,9 @@ func TestRecoveryContinuesFromAReplicaThatTheMapLacks(t *testing.T) {
 				})
 				restoreJournal()
 				restoreQuorum()
+				if shape.NoJournal {
+					h.change(func() { h.shape.NoJournal = false })
+				}
 				for _, one := range h.hosts {
 					h.power(one, -1)
 				}
@@ -87,15 +92,34 @@ func TestRecoveryContinuesFromAReplicaThatTheMapLacks(t *testing.T) {
 				if !h.shows(health.ShardsUnavailable) {
 					t.Errorf("status: %+v", h.status.Codes)
 				}
-				if report, err := h.recoverWith(false); err != nil || !strings.HasSuffix(report.Shards[0].Source, to.name) {
+				unproven := shape.NoJournal && !oldReplica // nothing shows how recent the replica is
+				if report, err := h.recoverWith(unproven); err != nil || !strings.HasSuffix(report.Shards[0].Source, to.name) {
 					t.Errorf("recovery: %+v, %v", report, err)
 				}
 				h.requireAll()
 				if sh := h.operator.Map().Shards[0]; len(sh.Replicas) != topology.ShardReplicas {
 					t.Errorf("the shard has not healed: %+v", sh)
 				}
+				if shape.NoJournal && oldReplica {
+					h.requireKeptUntilRelease(m.Shards[0].Replicas[1])
+				}
 			})
 		})
+	}
+}
+
+// requireKeptUntilRelease checks what becomes of a dropped replica that has no session to compare.
+func (h *histories) requireKeptUntilRelease(dropped topology.Replica) {
+	h.wait(time.Minute)
+	if id := h.unlistedOn(dropped.Host); id != dropped.ID {
+		h.t.Errorf("replica %d is kept, want %d", id, dropped.ID)
+	}
+	if err := h.operator.Release(h.ctx, h.operator.Map().Restore.Backup); err != nil {
+		h.t.Error(err)
+	}
+	h.wait(time.Minute)
+	if id := h.unlistedOn(dropped.Host); id != 0 {
+		h.t.Errorf("replica %d is not erased", id)
 	}
 }
 

@@ -121,6 +121,19 @@ func (h *histories) recoverWith(acceptLoss bool) (*recovery.Report, error) {
 	return report, err
 }
 
+// unlistedOn returns the replica of shard 0 that a host has and the map does not name, or 0.
+func (h *histories) unlistedOn(host ashlar.HostID) ashlar.ReplicaID {
+	shards, err := h.operatorsHosts.Shards(host)
+	var reply wire.BackupReply
+	if err == nil {
+		reply, err = shards.(wire.Backups).Backup(h.ctx, wire.BackupRequest{Step: wire.BackupRetired})
+	}
+	if err != nil {
+		h.t.Errorf("host %d: %v", host, err)
+	}
+	return ashlar.ReplicaID(reply.Index)
+}
+
 // requireAll checks the objects, also after a restart, and that the cluster becomes healthy.
 func (h *histories) requireAll() {
 	for range 2 {
@@ -292,13 +305,8 @@ func TestReplacedReplicaReturns(t *testing.T) {
 					}
 					h.wait(2 * time.Minute)
 				}
-				shards, err := h.operatorsHosts.Shards(replaced.Host)
-				var reply wire.BackupReply
-				if err == nil {
-					reply, err = shards.(wire.Backups).Backup(h.ctx, wire.BackupRequest{Step: wire.BackupRetired})
-				}
-				if err != nil || reply.Index != 0 {
-					t.Errorf("replica %d is not erased: %v", reply.Index, err)
+				if id := h.unlistedOn(replaced.Host); id != 0 {
+					t.Errorf("replica %d is not erased", id)
 				}
 				h.requireAll()
 			})
