@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/internal/race/racetest"
+	"ashlar/placement/plan"
 	"ashlar/placement/topology"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
@@ -54,9 +55,13 @@ func busy(t *testing.T, g *s3.Client, old []clustertest.Object, pause time.Durat
 			}
 		})
 	}
-	return func() (all []clustertest.Object) {
+	halt := sync.OnceFunc(func() {
 		close(end)
 		wg.Wait()
+	})
+	t.Cleanup(halt) // a writer that outlives a failed test would crash the others
+	return func() (all []clustertest.Object) {
+		halt()
 		for _, objects := range written {
 			if len(objects) < len(sizes) {
 				t.Errorf("only %d objects were written meanwhile", len(objects))
@@ -92,16 +97,7 @@ func TestClusterGrowsAndShrinks(t *testing.T) {
 	if err := c.Add(ctx, "a1/d05", 2*ashlar.GiB); err != nil {
 		t.Fatal(err)
 	}
-	// On a busy machine a1 restarts for longer than OutAfter, and a plan leaves alone what returns to it.
-	awaitMoved(t, c, c.Placement().Map().Epoch, "the restart")
-	p, err := c.Placement().Plan(ctx)
-	if err != nil || p.ID == "" {
-		t.Fatalf("%+v, %v", p, err)
-	}
-	epoch, err := c.Placement().Apply(ctx, p.ID)
-	if err != nil {
-		t.Fatal(err)
-	}
+	p, epoch := applyPlan(t, c)
 	if _, err := c.Placement().Wait(ctx, func(m *topology.Map) bool { return m.Epoch >= epoch }); err != nil {
 		t.Fatal(err)
 	}
@@ -131,6 +127,23 @@ func TestClusterGrowsAndShrinks(t *testing.T) {
 	clustertest.AwaitWhole(t, c, in, objects, "in the end")
 	clustertest.CheckAll(t, g, objects, "in the end")
 	t.Logf("%d objects", len(objects))
+}
+
+// applyPlan applies a plan, and returns it with its epoch. On a busy machine a host restarts for longer than
+// OutAfter. A plan leaves alone what returns to that host, and is outdated by moves that begin after it.
+func applyPlan(t *testing.T, c *dev.Cluster) (p plan.Plan, epoch ashlar.Epoch) {
+	t.Helper()
+	devtest.Eventually(t, clustertest.HealBound, func() (err error) {
+		awaitMoved(t, c, c.Placement().Map().Epoch, "before the plan")
+		if p, err = c.Placement().Plan(t.Context()); err != nil || p.ID == "" {
+			t.Fatalf("%+v, %v", p, err)
+		}
+		if epoch, err = c.Placement().Apply(t.Context(), p.ID); err != nil && !ashlar.Is(err, ashlar.Stale) {
+			t.Fatal(err)
+		}
+		return err
+	})
+	return p, epoch
 }
 
 func mib(n uint64) float64 { return float64(n) / (1 << 20) }

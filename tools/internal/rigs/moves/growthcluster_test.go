@@ -210,6 +210,10 @@ func (c *cluster) applyPlans() (said string) {
 		if !found {
 			return said
 		}
-		c.run("apply", strings.TrimSpace(id), "--wait")
+		out, err := c.try("apply", strings.TrimSpace(id), "--wait")
+		c.t.Logf("ashlar apply: %v\n%s", err, out)
+		if err != nil && !strings.Contains(err.Error(), "`ashlar plan` makes a new one") { // a repair can outdate it
+			c.t.Fatal(err)
+		}
 	}
 }
