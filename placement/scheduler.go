@@ -191,8 +191,12 @@ func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
 			if !s.m.leadsEngine() {
 				return ashlar.E("placement: schedule", s.m.cfg.Name, ashlar.Stale, errNotLeading)
 			}
+			now := time.Now()
+			if err := s.waitingBeats(ctx); err != nil {
+				return err
+			}
 			s.machine.Older(s.membersBelow(topology.Level2))
-			s.machine.Tick(time.Now())
+			s.machine.Tick(now)
 			lowest, complete := s.lowestLevel()
 			s.machine.HearLevel(time.Now(), lowest, complete)
 			s.machine.AllowPartitionMoves(lowest < topology.Level3 || s.doubtfulMember() != "")
@@ -219,6 +223,17 @@ func (s *scheduler) tell() {
 		s.m.log.Log(context.Background(), level, e.Text, fields...)
 		s.past.note(eventOf(e, time.Now()))
 	}
+}
+
+// waitingBeats takes in the heartbeats that have arrived so far. A tick would take their hosts for silent.
+// It does not follow later ones, which could postpone the tick forever.
+func (s *scheduler) waitingBeats(ctx context.Context) error {
+	for n := len(s.queue); n > 0; n -= batchMax {
+		if err := s.beats(ctx, <-s.queue); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // beats takes in a heartbeat and those that wait behind it, writes the map

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -15,6 +17,9 @@ import (
 // transactions that compare revisions.
 type memoryStore struct {
 	pb.KVClient
+
+	// writeTime is how long a transaction takes, in nanoseconds.
+	writeTime atomic.Int64
 
 	mu       sync.Mutex
 	revision int64
@@ -38,6 +43,9 @@ func (s *memoryStore) read(req *pb.RangeRequest) *pb.RangeResponse {
 }
 
 func (s *memoryStore) Txn(ctx context.Context, req *pb.TxnRequest, _ ...grpc.CallOption) (*pb.TxnResponse, error) {
+	if d := s.writeTime.Load(); d > 0 {
+		time.Sleep(time.Duration(d))
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := ctx.Err(); err != nil {
