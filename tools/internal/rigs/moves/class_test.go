@@ -30,7 +30,7 @@ func TestCodeChangesUnderLoad(t *testing.T) {
 	objects := clustertest.Samples(52, "before")[:7]
 	clustertest.PutAll(t, g, objects)
 
-	stop := busy(t, g, objects, 0)
+	stop := busy(t, c, g, objects, 0)
 	epoch, err := c.Placement().SetClass(t.Context(), placement.ClassChange{Name: topology.Standard, Large: ashlar.Code{K: 6, M: 3}})
 	if err == nil {
 		_, err = c.Placement().Wait(t.Context(), func(m *topology.Map) bool { return m.Epoch >= epoch })

@@ -32,7 +32,7 @@ func TestGroupsDouble(t *testing.T) {
 		return err
 	}
 
-	stop := busy(t, g, old, 0)
+	stop := busy(t, c, g, old, 0)
 	for range 2 {
 		groups := 2 * len(c.Placement().Map().Groups)
 		time.Sleep(time.Second) // requests of the map before

@@ -13,15 +13,27 @@ import (
 	"ashlar"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/plan"
+	"ashlar/placement/state"
 	"ashlar/placement/topology"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
 )
 
+// tolerateLateHeartbeats raises down-after to out-after. All hosts share one process, so on a busy machine
+// their heartbeats are late together. With all of them down, requests must fail.
+func tolerateLateHeartbeats(t *testing.T, c *dev.Cluster) {
+	change := state.SettingsChange{DownAfter: min(c.Placement().Map().Settings.OutAfter, time.Minute)}
+	devtest.Eventually(t, clustertest.HealBound, func() error {
+		_, err := c.Placement().SetSettings(t.Context(), change)
+		return err
+	})
+}
+
 // busy writes and reads until stop is called, which returns what was acknowledged. No request
 // may fail. Each writer pauses between its objects, and writes one of each size at least.
-func busy(t *testing.T, g *s3.Client, old []clustertest.Object, pause time.Duration) (stop func() []clustertest.Object) {
+func busy(t *testing.T, c *dev.Cluster, g *s3.Client, old []clustertest.Object, pause time.Duration) (stop func() []clustertest.Object) {
+	tolerateLateHeartbeats(t, c)
 	const writers = 3
 	sizes := []int{500, 300_000, 2 << 20}
 	end := make(chan struct{})
@@ -89,7 +101,7 @@ func TestClusterGrowsAndShrinks(t *testing.T) {
 	clustertest.PutAll(t, g, objects)
 	in := clustertest.Inspect(c)
 	ctx := t.Context()
-	stop := busy(t, g, objects, racetest.Scaled(500*time.Millisecond, 2*time.Second))
+	stop := busy(t, c, g, objects, racetest.Scaled(500*time.Millisecond, 2*time.Second))
 
 	if err := c.Add(ctx, "b3", 0); err != nil {
 		t.Fatal(err)
