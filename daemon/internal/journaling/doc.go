@@ -98,7 +98,7 @@
 //     it with the lineages (inspect.go). So the cost does not grow with the cluster. No piece of the
 //     journal leaves a disk before that, since the disk that it would move to is not listed again.
 //  2. It compares a replica that was replaced in the same way, before it erases that. One from before
-//     the first session stays while its shard does not serve, and after a recovery until `ashlar gc release`.
+//     the first session cannot be compared. It is erased only if its own log shows that others took over.
 //  3. If it finds another history, it commits a row that stops the shard. Package
 //     tools/internal/recovery then joins the two.
 //  4. It records in shard 0 what it has compared (compared.go). The orphan search waits for all online

@@ -223,13 +223,13 @@ func (in *inspection) compareAll(ctx context.Context) (failure error) {
 }
 
 // compareRetired erases the replaced replicas that have nothing which their shard lacks. Each must pass
-// two comparisons, inspectAgain apart. One without a session cannot be compared, so after a recovery it
-// stays as long as the pieces without a row do.
+// two comparisons, inspectAgain apart. One without a session cannot be compared. It stays for good unless
+// its own log shows that it is not needed, and then while a recovery keeps the pieces without a row.
 func (in *inspection) compareRetired(ctx context.Context) (failure error) {
 	before := in.retired
 	in.retired = map[ashlar.ReplicaID]time.Time{}
 	for _, v := range in.cfg.Replicas().Retired() {
-		if v.Mark.Session == 0 && in.cfg.Maps().Restore.Created.Equal(topology.KeepAll) {
+		if v.Mark.Session == 0 && (!v.Spare || in.cfg.Maps().Restore.Created.Equal(topology.KeepAll)) {
 			continue
 		}
 		first, again := before[v.ID]

@@ -3,7 +3,8 @@ package replica
 // A replica that was replaced while its host was offline may be all that is left of a forgotten history
 // (forked.go). So on a host with a journal, its rows stay until they have been compared with the lineage.
 // That includes a replica without a session: an older release has kept the journal from beginning, so
-// the replica may have the only copy of its rows.
+// the replica may have the only copy of its rows. No lineage reaches back to it, so only its own log can
+// show that it is not needed.
 
 import (
 	"cmp"
@@ -76,6 +77,8 @@ type Retired struct {
 	// Mark is that of its last change.
 	Mark    journal.Mark
 	Lineage journal.Lineage
+	// Spare says that its own log shows that it is not needed: it has no change, or it was voted out.
+	Spare bool
 }
 
 // Retired returns those replicas, in the order of their ids.
@@ -83,27 +86,38 @@ func (h *Host) Retired() (all []Retired) {
 	h.update.Lock()
 	defer h.update.Unlock()
 	for _, r := range h.update.kept {
-		all = append(all, Retired{r.shard, r.id, h.lastChange(r), r.machine.history.handovers()})
+		mark, pending := h.lastChange(r)
+		unchanged := mark.Index <= firstIndex && !pending
+		all = append(all, Retired{r.shard, r.id, mark, r.machine.history.handovers(), unchanged || r.votedOut()})
 	}
 	slices.SortFunc(all, func(a, b Retired) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
 
+// votedOut reports whether the replica has applied the change of voters that removes it. Then the history
+// that has its rows replaced it, and not one that has forgotten them.
+func (r *replica) votedOut() bool {
+	conf := r.conf.Load().conf
+	staying := slices.Concat(conf.GetVoters(), conf.GetLearners(), conf.GetLearnersNext())
+	return len(staying) > 0 && !slices.Contains(staying, uint64(r.id))
+}
+
 // lastChange returns the mark of a retired replica, without the entries at its end that write no row which
 // the journal covers. Those are no loss. What the log no longer has counts as a change, and so does
 // an entry that is not applied. The mark never passes the applied entry: a later one may not be committed.
-func (h *Host) lastChange(r *replica) journal.Mark {
-	mark := r.lastMark
-	if pending, err := h.lastPending(r.id, mark.Index); err != nil || pending != 0 {
-		return mark
+// Pending says that such an entry may have a change.
+func (h *Host) lastChange(r *replica) (mark journal.Mark, pending bool) {
+	mark = r.lastMark
+	if last, err := h.lastPending(r.id, mark.Index); err != nil || last != 0 {
+		return mark, true
 	}
 	if h.pin(opView) != nil {
-		return mark
+		return mark, false
 	}
 	defer h.readers.RUnlock()
 	it, err := h.db.NewIter(&pebble.IterOptions{LowerBound: logKey(r.id, 0), UpperBound: logKey(r.id, mark.Index+1)})
 	if err != nil {
-		return mark
+		return mark, false
 	}
 	defer it.Close()
 	for ok := it.Last(); ok && binary.BigEndian.Uint64(it.Key()[prefixBytes:]) == mark.Index; ok = it.Prev() {
@@ -120,7 +134,7 @@ func (h *Host) lastChange(r *replica) journal.Mark {
 		}
 		mark.Index--
 	}
-	return mark
+	return mark, false
 }
 
 // Retirements receives when Retired has another replica.

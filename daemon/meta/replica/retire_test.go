@@ -115,8 +115,56 @@ func TestEntriesThatChangeNoRowAreNoLoss(t *testing.T) {
 		{"2e", 12, journal.Mark{Term: 3, Index: 12}},
 	} {
 		r := &replica{id: 7, lastMark: journal.Mark{Term: 3, Index: tc.applied}}
-		if h.writeLog(r.id, tc.log); h.lastChange(r) != tc.want {
-			t.Errorf("%q, applied to %d: %v, want %v", tc.log, tc.applied, h.lastChange(r), tc.want)
+		h.writeLog(r.id, tc.log)
+		if got, _ := h.lastChange(r); got != tc.want {
+			t.Errorf("%q, applied to %d: %v, want %v", tc.log, tc.applied, got, tc.want)
+		}
+	}
+}
+
+func TestARetiredReplicaWithoutAChangeIsSpare(t *testing.T) {
+	for _, change := range []string{"none", "applied", "pending"} {
+		c := newStepped(t, 2, 1).withJournal()
+		h := c.begin()
+		switch change {
+		case "applied":
+			h.put("k")
+		case "pending": // after a restart, not even the election is applied
+			h.holdApply = true
+			h.propose(simplePut("k", "v"))
+			h.r().core.store.applied = firstIndex
+		}
+		h.holdApply = change == "pending"
+		c.list(replicaOf(2))
+		h.holdApply = false
+		if c.settle(); len(h.Retired()) != 1 || h.Retired()[0].Spare != (change == "none") {
+			t.Errorf("change %s: %+v", change, h.Retired())
+		}
+	}
+}
+
+// A leader that was cut off has the longer log, and its successor the acknowledged changes.
+func TestTermsOrderUnlistedReplicasWithoutASession(t *testing.T) {
+	for _, laterTermFirst := range []bool{false, true} {
+		c := newStepped(t, 1, 1).withJournal()
+		h := c.begin()
+		want := uint64(0)
+		for i, laterTerm := range []bool{laterTermFirst, !laterTermFirst} {
+			id := ashlar.ReplicaID(10 + i)
+			c.list(topology.Replica{ID: id, Host: 1})
+			h.lead()
+			if laterTerm {
+				h.restart()
+				h.lead()
+				h.put("acknowledged")
+				want = uint64(id)
+			} else {
+				h.put(slices.Repeat([]string{"k"}, 9)...)
+			}
+			c.edit(func(_ *topology.Map, sh *topology.Shard) { sh.Replicas = nil })
+		}
+		if reply, err := h.backup(wire.BackupRequest{Step: wire.BackupRetired}); err != nil || reply.Index != want {
+			t.Errorf("replica %d is offered, want %d: %v", reply.Index, want, err)
 		}
 	}
 }

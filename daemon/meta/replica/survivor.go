@@ -101,7 +101,7 @@ func (h *Host) positionOf(ctx context.Context, r *replica) (p wire.ReplicaPositi
 		return p, 0, err
 	}
 	if r.retired.Load() {
-		p.Applied = h.lastChange(r)
+		p.Applied, _ = h.lastChange(r)
 	}
 	last = p.Reach
 	reach, _, err := h.reach(r, last)

@@ -101,26 +101,18 @@ func TestRecoveryContinuesFromAReplicaThatTheMapLacks(t *testing.T) {
 					t.Errorf("the shard has not healed: %+v", sh)
 				}
 				if shape.NoJournal && oldReplica {
-					h.requireKeptUntilRelease(m.Shards[0].Replicas[1])
+					h.requireKeptAfterRelease(m.Shards[0].Replicas[1])
 				}
 			})
 		})
 	}
 }
 
-// requireKeptUntilRelease checks what becomes of a dropped replica that has no session to compare.
-func (h *histories) requireKeptUntilRelease(dropped topology.Replica) {
-	h.wait(time.Minute)
-	if id := h.unlistedOn(dropped.Host); id != dropped.ID {
-		h.t.Errorf("replica %d is kept, want %d", id, dropped.ID)
-	}
-	if err := h.operator.Release(h.ctx, h.operator.Map().Restore.Backup); err != nil {
-		h.t.Error(err)
-	}
-	h.wait(time.Minute)
-	if id := h.unlistedOn(dropped.Host); id != 0 {
-		h.t.Errorf("replica %d is not erased", id)
-	}
+// requireKeptAfterRelease checks what becomes of a dropped replica that has no session to compare.
+func (h *histories) requireKeptAfterRelease(dropped topology.Replica) {
+	h.requireUnlisted(dropped.Host, dropped.ID, "after the recovery")
+	h.release()
+	h.requireUnlisted(dropped.Host, dropped.ID, "after the release")
 }
 
 // blockMaps makes the disks fail the writes of cluster maps.

@@ -206,7 +206,7 @@ func (h *host) config() daemon.Config {
 
 func (w *world) options(h *host, p *process, state vfs.FS) daemon.Options {
 	return daemon.Options{
-		Log: w.log, NoJournal: w.shape.NoJournal, References: func(m meta.Store) daemon.References { return store.NewReferences(m) },
+		Log: w.log, References: func(m meta.Store) daemon.References { return store.NewReferences(m) },
 		Machine: &daemon.Machine{
 			FS: state, Pebble: tunePebble, Hosts: w.dialer(p),
 			Placement: func(string) grpc.ClientConnInterface { return &quorumConn{w, p} },

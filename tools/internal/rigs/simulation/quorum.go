@@ -119,7 +119,7 @@ func (c *quorumConn) Invoke(ctx context.Context, method string, args, reply any,
 	name := path.Base(method)
 	if beat, ok := args.(*wire.HeartbeatRequest); ok {
 		c.w.mu.Lock()
-		if c.from.at.older {
+		if c.from.at.older || c.w.shape.NoJournal {
 			beat.Service.Level = uint32(topology.Level2)
 		}
 		c.w.mu.Unlock()

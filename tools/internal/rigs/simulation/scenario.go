@@ -41,7 +41,7 @@ type Shape struct {
 	RealLogs bool
 	// EmptyRanges gives the bucket partitions that can merge.
 	EmptyRanges bool
-	// NoJournal starts hosts without a journal, as beside a host of version 2. A test may end that.
+	// NoJournal makes the hosts report the level of version 2, so no journal begins. A test may end that.
 	NoJournal bool
 	Clients
 	Limits
