@@ -62,6 +62,7 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	}
 	mem.number, mem.restarted = hb.Number, mem.restarted || h.Boot != hb.Boot
 	mem.reported, mem.seen = min(mem.seen, hb.Seen), hb.Seen // a host reads its epoch after its disks
+	mem.pauses = s.pauses
 	mem.at, mem.repairPieces, mem.checked = now, hb.RepairPieces, hb.Checked
 	mem.survives, mem.unreadable, mem.objects = hb.RepairSurvives, hb.Unreadable, hb.UnreadableObjects
 	mem.devices, mem.stateDir, mem.ahead = hb.UnusedDevices, hb.StateDir, hb.Ahead

@@ -81,6 +81,9 @@ const (
 	// sleepMax is the pause between ticks after which the machine takes itself
 	// to have been asleep.
 	sleepMax = time.Second
+	// pausesMax is how many such pauses excuse the silence of a host. Slow writes cause them too, and
+	// must not keep a dead host up.
+	pausesMax = 10
 )
 
 // Config is what a new cluster is made with.
@@ -200,6 +203,8 @@ type Machine struct {
 	// listening is when silence began to count.
 	listening time.Time
 	ticked    time.Time
+	// pauses counts how often listening began again.
+	pauses int
 	// suspectedAt is when a host that is down was last one of many lost at once.
 	suspectedAt map[ashlar.HostID]time.Time
 	// stirred is the epoch in which somebody last came or went, as far as this
@@ -237,6 +242,7 @@ type Machine struct {
 // heard is what this machine heard of a host.
 type heard struct {
 	at           time.Time
+	pauses       int // of the machine, at that time
 	number       uint64
 	restarted    bool                   // since this machine began
 	full         bool                   // a full list arrived
@@ -367,12 +373,13 @@ func set[T comparable](s *Machine, read func(*topology.Map) *T, v T) {
 func (s *Machine) Tick(now time.Time) {
 	if now.Sub(s.ticked) > max(sleepMax, s.Map().Settings.DownAfter/2) {
 		s.listening = now
+		s.pauses++
 	}
 	s.ticked = now
 	s.pace.pass(now)
 	for i := range s.Map().Hosts {
 		h := s.Map().Hosts[i]
-		if h.State == topology.HostUp && now.Sub(s.lastHeard(h.ID)) > s.Map().Settings.DownAfter {
+		if h.State == topology.HostUp && s.silent(now, h.ID) {
 			s.setHostState(i, topology.HostDown, now)
 		}
 	}
@@ -410,6 +417,15 @@ func (s *Machine) graceFrom(h topology.Host) time.Time {
 		}
 	}
 	return from
+}
+
+// silent reports whether a host has sent no heartbeat for too long.
+func (s *Machine) silent(now time.Time, id ashlar.HostID) bool {
+	pauses := s.pauses
+	if h := s.heard[id]; h != nil {
+		pauses -= h.pauses
+	}
+	return pauses > pausesMax || now.Sub(s.lastHeard(id)) > s.Map().Settings.DownAfter
 }
 
 // lastHeard is when the host was last known to live, as far as we may judge.

@@ -32,7 +32,7 @@ func TestASlowLeaderMarksOnlySilentHostsDown(t *testing.T) {
 				}
 
 				h.power(h.hostNamed(after.Hosts[0].Name), 1)
-				h.wait(after.Settings.DownAfter + 4*writeTime + time.Second) // two commands may still be written
+				h.changeSettingsFor(after.Settings.DownAfter + 60*writeTime)
 				if got := h.operator.Map().Hosts[0].State; got != topology.HostDown {
 					t.Errorf("a host without power is %v", got)
 				}
