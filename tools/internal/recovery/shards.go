@@ -214,7 +214,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 		if err != nil {
 			return nil, nil, err
 		}
-		retired, doubts := f.vetUnlisted(e.shard, replicas, retired)
+		retired, doubts := f.vetUnlisted(set, e.shard, replicas, retired)
 		replicas, retired = f.withUnlisted(ctx, set, e.shard, replicas, retired)
 		k := findFork(ctx, set, id, slices.Concat(replicas, retired))
 		if k == nil { // the replicas that showed the fork may be gone
@@ -245,7 +245,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 			losses = append(losses, fmt.Sprintf("shard %d may be older than its journal (%s)", id, state.Comparing))
 		}
 		outlook := "If so, the shard stops when the host returns, until `ashlar recover` has added its objects"
-		if beforeJournal(all[i].shard, replicas) {
+		if beforeJournal(set, id, replicas) {
 			outlook = "Without a journal, they may never be added: start the host first if you can"
 		}
 		for _, host := range offline {

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -78,7 +79,8 @@ func TestAShardContinuesFromItsNewestSource(t *testing.T) {
 			h := c.objects.put("a")
 			h.replicaOn(1).Applied.Session = 0
 			h.put("b").trim().unlistedOn(2, replacedID).Applied.Session = 0
-			return outcome{shards: []Shard{h.inReplica(2)}, plan: []string{continueStep(2)}, orders: "continue 1 from 15 on h2", rows: "a b"}
+			return outcome{shards: []Shard{h.inReplica(2)}, plan: []string{continueStep(2)},
+				losses: []string{"may be of a history that was abandoned"}, orders: "continue 1 from 15 on h2", rows: "a b"}
 		},
 		"the long log of a leader that was cut off, from before the journal": func(c *cluster) outcome {
 			h := c.objects.put("a")
@@ -100,13 +102,13 @@ func TestAShardContinuesFromItsNewestSource(t *testing.T) {
 			return outcome{shards: []Shard{c.objects.inJournal()}, plan: []string{writeStep},
 				losses: []string{"a replica on h2 may have only a part of an import"}, orders: importOrders, rows: "a"}
 		},
-		"a replaced replica from before the journal, after a rollback": func(c *cluster) outcome {
+		"a forgotten replica from before the journal, after a rollback": func(c *cluster) outcome {
 			c.m.Shards[1].Overridden = 1
 			h := c.objects.put("a")
 			h.replicaOn(1).Applied.Session = 0
-			h.put("b").trim().unlistedOn(2, replacedID).Applied.Session = 0
+			h.put("b").trim().unlistedOn(2, forgottenID).Applied.Session = 0
 			return outcome{shards: []Shard{h.inReplica(2)}, plan: []string{continueStep(2)},
-				losses: []string{"may be of a history that was abandoned"}, orders: "continue 1 from 15 on h2", rows: "a b"}
+				losses: []string{"may be of a history that was abandoned"}, orders: fmt.Sprint("continue 1 from ", forgottenID, " on h2"), rows: "a b"}
 		},
 		"a part of an import, beside a journal": func(c *cluster) outcome {
 			c.objects.put("a").snapshot().putUnjournaled("x", "y").unlistedOn(2, forgottenID).Applied.Session = 0
@@ -137,6 +139,12 @@ func TestAShardContinuesFromItsNewestSource(t *testing.T) {
 			c.shardStates[1] = health.Shard{JournalNewer: true}
 			return outcome{shards: []Shard{c.objects.put("b").inJournal()}, plan: []string{adoptStep, "The replica on h2 is older"},
 				orders: "adopt, " + importOrders, rows: "a b"}
+		},
+		"a replaced replica from before the journal, and no checkpoint": func(c *cluster) outcome {
+			c.objects.put("a").unlistedOn(2, replacedID).Applied.Session = 0
+			c.objects.remove("a").put("b").loseCheckpoints()
+			return outcome{shards: []Shard{{Shard: 1, Source: fromJournal, Damaged: true}}, plan: []string{writeStep},
+				losses: []string{"shard 1 has no usable checkpoint"}, orders: importOrders, rows: "b"}
 		},
 		"nothing": func(c *cluster) outcome {
 			c.objects.put("a").trim()

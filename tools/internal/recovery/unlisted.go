@@ -41,8 +41,8 @@ func (f *Findings) withUnlisted(ctx context.Context, set *journalread.Set, sh Sh
 
 // vetUnlisted leaves out the unlisted replicas that may have only a part of an import. Doubts names those
 // whose use, or omission, can lose changes.
-func (f *Findings) vetUnlisted(sh Shard, listed, unlisted []replica) (usable []replica, doubts []string) {
-	entry, early := f.Map.Shards[sh.Shard], beforeJournal(sh, slices.Concat(listed, unlisted))
+func (f *Findings) vetUnlisted(set *journalread.Set, sh Shard, listed, unlisted []replica) (usable []replica, doubts []string) {
+	entry, early := f.Map.Shards[sh.Shard], beforeJournal(set, sh.Shard, slices.Concat(listed, unlisted))
 	for _, v := range unlisted {
 		switch {
 		case v.Applied.Session == 0 && !early: // if it is whole, it is older than the journal
@@ -51,7 +51,9 @@ func (f *Findings) vetUnlisted(sh Shard, listed, unlisted []replica) (usable []r
 				"If it is whole, it may have changes that exist nowhere else", sh.Shard, v.hostName))
 		default:
 			usable = append(usable, v)
-			if v.Applied.Session == 0 && entry.Overridden != 0 && len(listed) > 0 && newerFirst(v, listed[0]) < 0 {
+			// Replicas that were restored from a snapshot replace the one that was ahead of them.
+			mayBeAbandoned := entry.Overridden != 0 || v.ID < f.Map.NextReplica
+			if v.Applied.Session == 0 && mayBeAbandoned && len(listed) > 0 && newerFirst(v, listed[0]) < 0 {
 				doubts = append(doubts, fmt.Sprintf("shard %d: the newest replica, on %s, may be of a history that was abandoned. "+
 					"If so, stop that host and run the command again", sh.Shard, v.hostName))
 			}
@@ -60,10 +62,10 @@ func (f *Findings) vetUnlisted(sh Shard, listed, unlisted []replica) (usable []r
 	return usable, doubts
 }
 
-// beforeJournal reports whether a shard has nothing but replicas without a session. That is so until the
-// last host of version 1 or 2 is upgraded.
-func beforeJournal(sh Shard, replicas []replica) bool {
-	return sh.journal == nil && !slices.ContainsFunc(replicas, func(v replica) bool { return v.Applied.Session != 0 })
+// beforeJournal reports whether a shard has nothing but replicas without a session, and no piece of a
+// journal. That is so until the last host of version 1 or 2 is upgraded.
+func beforeJournal(set *journalread.Set, id ashlar.ShardID, replicas []replica) bool {
+	return len(set.Sessions(id)) == 0 && !slices.ContainsFunc(replicas, func(v replica) bool { return v.Applied.Session != 0 })
 }
 
 // onlyImported reports whether no session has followed the import that wrote the replica.

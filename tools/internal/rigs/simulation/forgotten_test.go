@@ -92,7 +92,7 @@ func TestRecoveryContinuesFromAReplicaThatTheMapLacks(t *testing.T) {
 				if !h.shows(health.ShardsUnavailable) {
 					t.Errorf("status: %+v", h.status.Codes)
 				}
-				unproven := shape.NoJournal && !oldReplica // nothing shows how recent the replica is
+				unproven := shape.NoJournal && (!oldReplica || retired) // nothing shows that it is recent, and not abandoned
 				if report, err := h.recoverWith(unproven); err != nil || !strings.HasSuffix(report.Shards[0].Source, to.name) {
 					t.Errorf("recovery: %+v, %v", report, err)
 				}
