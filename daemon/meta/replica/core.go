@@ -344,7 +344,7 @@ func (c *core) applyTaskOf(r *replica, m *raftpb.Message) applyTask {
 		r.core.confMoved = max(r.core.confMoved, moved)
 		t.conf, t.confIndex, t.confMoved = conf, e.GetIndex(), r.core.confMoved
 		r.core.store.conf = conf
-		r.conf.Store(&confSeen{index: e.GetIndex(), conf: conf})
+		r.conf.Store(&confSeen{index: e.GetIndex(), conf: conf, applied: time.Now()})
 		r.core.learn.begin(r.conf.Load().final())
 		c.restartReads(r)
 	}

@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -38,6 +39,8 @@ func (h *Host) Leaderless() []ashlar.ReplicaID {
 type confSeen struct {
 	index uint64
 	conf  *raftpb.ConfState
+	// applied is when its entry was applied. It is zero if it came from the disk or from a snapshot.
+	applied time.Time
 	// learnt: a majority of the voters has it on disk that it is committed. It never
 	// ceases to be so, and only a leader finds it out.
 	learnt bool
@@ -72,7 +75,7 @@ func (l *learning) begin(due bool) { l.after, l.due = l.handed, due }
 func (r *replica) learnt(e *raftpb.Entry) {
 	l, seen := &r.core.learn, r.conf.Load()
 	if r.leading.Load() && e.GetTerm() == r.core.term && e.GetIndex() > l.after && !seen.learnt {
-		r.conf.Store(&confSeen{index: seen.index, conf: seen.conf, learnt: true})
+		r.conf.Store(&confSeen{index: seen.index, conf: seen.conf, applied: seen.applied, learnt: true})
 	}
 }
 

@@ -60,9 +60,10 @@ type replica struct {
 		commit, change uint64
 	}
 
-	// lastMark and lastIndex, the end of its log, are set when it is retired.
+	// lastMark, lastIndex (the end of its log) and votedOut are set when it is retired.
 	lastMark  journal.Mark
 	lastIndex uint64
+	votedOut  bool
 
 	// recv is the snapshot that is being received; see snapshot.go.
 	recv receiver

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3/raftpb"
@@ -24,6 +25,9 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
+
+// retiredWithin is how long the map may take to retire a replica that was voted out.
+const retiredWithin = time.Minute
 
 // errGone says that the rows are removed because the replica was swapped out.
 var errGone = errors.New("the replica was swapped out")
@@ -46,12 +50,12 @@ func (c *core) retire(m *topology.Map) {
 			return false
 		}
 		if r.lastMark = r.mark(); r.born.Load() {
-			r.lastIndex = r.core.store.last
+			r.lastIndex, r.votedOut = r.core.store.last, r.conf.Load().justRemoved(r.id)
 		}
 		r.retired.Store(true)
 		c.halt(r)
 		c.applies = append(c.applies, applyTask{r: r, retire: true})
-		r.log.Info("the replica was swapped out; its data will be removed", "code", "meta-replica-retired")
+		r.log.Info("the replica was swapped out; its data is removed unless it may be the only copy", "code", "meta-replica-retired")
 		return true
 	})
 }
@@ -77,7 +81,7 @@ type Retired struct {
 	// Mark is that of its last change.
 	Mark    journal.Mark
 	Lineage journal.Lineage
-	// Spare says that its own log shows that it is not needed: it has no change, or it was voted out.
+	// Spare says that its own log shows that it is not needed: it has no change, or it had just been voted out.
 	Spare bool
 }
 
@@ -88,18 +92,18 @@ func (h *Host) Retired() (all []Retired) {
 	for _, r := range h.update.kept {
 		mark, pending := h.lastChange(r)
 		unchanged := mark.Index <= firstIndex && !pending
-		all = append(all, Retired{r.shard, r.id, mark, r.machine.history.handovers(), unchanged || r.votedOut()})
+		all = append(all, Retired{r.shard, r.id, mark, r.machine.history.handovers(), unchanged || r.votedOut})
 	}
 	slices.SortFunc(all, func(a, b Retired) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
 
-// votedOut reports whether the replica has applied the change of voters that removes it. Then the history
-// that has its rows replaced it, and not one that has forgotten them.
-func (r *replica) votedOut() bool {
-	conf := r.conf.Load().conf
-	staying := slices.Concat(conf.GetVoters(), conf.GetLearners(), conf.GetLearnersNext())
-	return len(staying) > 0 && !slices.Contains(staying, uint64(r.id))
+// justRemoved reports whether a replica has applied, a moment ago, a change of voters that removes it. Then
+// the history that has its rows replaced it, and not one that has forgotten them. After a longer time it
+// proves nothing: the replica may have served during the change, and then been cut off from the others.
+func (s *confSeen) justRemoved(id ashlar.ReplicaID) bool {
+	staying := slices.Concat(s.conf.GetVoters(), s.conf.GetLearners(), s.conf.GetLearnersNext())
+	return time.Since(s.applied) < retiredWithin && !slices.Contains(staying, uint64(id))
 }
 
 // lastChange returns the mark of a retired replica, without the entries at its end that write no row which

@@ -5,8 +5,10 @@ import (
 	"encoding/binary"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"ashlar"
 	"ashlar/daemon/meta"
@@ -139,6 +141,17 @@ func TestARetiredReplicaWithoutAChangeIsSpare(t *testing.T) {
 		h.holdApply = false
 		if c.settle(); len(h.Retired()) != 1 || h.Retired()[0].Spare != (change == "none") {
 			t.Errorf("change %s: %+v", change, h.Retired())
+		}
+	}
+}
+
+func TestOnlyARecentRemovalShowsThatAReplicaIsSpare(t *testing.T) {
+	joint := &raftpb.ConfState{Voters: []uint64{2, 3}, VotersOutgoing: []uint64{1, 2}, Learners: []uint64{4}, LearnersNext: []uint64{5}}
+	for when, applied := range map[string]time.Time{"now": time.Now(), "earlier": time.Now().Add(-retiredWithin), "before a restart": {}} {
+		for id := ashlar.ReplicaID(1); id <= 5; id++ {
+			if got := (&confSeen{conf: joint, applied: applied}).justRemoved(id); got != (id == 1 && when == "now") {
+				t.Errorf("replica %d, applied %s: removed is %t", id, when, got)
+			}
 		}
 	}
 }
