@@ -29,6 +29,10 @@ import (
 	"time"
 )
 
+// growthMax allows 512 MiB for the connections. Slow readers also fill the 384 MiB that a gateway has at most
+// for the streams of direct reads.
+const growthMax = (512 + 384) << 20
+
 func main() {
 	var o options
 	flag.StringVar(&o.endpoint, "endpoint", "", "`URL` of the S3 endpoint, http only")
@@ -39,7 +43,7 @@ func main() {
 	flag.IntVar(&o.slow, "slow", 1000, "connections that are slow")
 	flag.IntVar(&o.rude, "rude", 16, "connections that never come to an end")
 	flag.DurationVar(&o.duration, "duration", 30*time.Second, "how long each stretch is measured")
-	flag.Int64Var(&o.memoryBytes, "memory", 512<<20, "growth of the server's memory, in bytes, that is a failure")
+	flag.Int64Var(&o.memoryBytes, "memory", growthMax, "growth of the server's memory, in bytes, that is a failure")
 	flag.Parse()
 	if o.endpoint == "" || o.accessKey == "" || o.secretKey == "" || flag.NArg() > 0 {
 		flag.Usage()

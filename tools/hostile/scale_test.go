@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"ashlar"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
 )
@@ -21,7 +20,7 @@ func TestConnectionsAtScale(t *testing.T) {
 	cluster := clustertest.StartMany(t, cfg)
 	o := options{
 		endpoint: cluster.S3(), accessKey: cfg.AccessKey, secretKey: cfg.SecretKey, serverPID: cluster.PIDs()["g1"],
-		idle: 10_000, slow: 1000, rude: 16, duration: 30 * time.Second, memoryBytes: 512 * ashlar.MiB,
+		idle: 10_000, slow: 1000, rude: 16, duration: 30 * time.Second, memoryBytes: growthMax,
 	}
 	r, err := run(t.Context(), o)
 	if err != nil {
