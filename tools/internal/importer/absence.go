@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -41,6 +42,9 @@ var forms = map[string]form{
 	"versioning":        {[]string{"VersioningConfiguration"}, "versioning"},
 	"website":           {[]string{"WebsiteConfiguration"}, "website"},
 }
+
+// cephRequestID recognizes Ceph's RGW, which need not send a Server header.
+var cephRequestID = regexp.MustCompile(`^tx[0-9a-f]{21}-[0-9a-f]{10}-`)
 
 // setting returns a configuration of the bucket on one side, or nil if there is none. A response that
 // proves neither is an error.
@@ -91,6 +95,8 @@ func (b *bucket) lacksSetting(ctx context.Context, name string, h http.Header, d
 		return true
 	case err == nil && strings.HasPrefix(h.Get("Server"), "SeaweedFS"): // it ignores parameters that it does not know
 		return empty || rootOf(doc) == "ListBucketResult"
+	case err == nil && name == "encryption" && cephRequestID.MatchString(h.Get("X-Amz-Request-Id")):
+		return rootOf(doc) == "ListBucketResult" // Ceph 16 has no default encryption, and ignores the parameter
 	case empty && (name == "cors" || name == "lifecycle" || name == "website"):
 		return b.isGarage(ctx)
 	}

@@ -42,6 +42,16 @@ func TestOnlyAnS3DocumentProvesThatASettingIsGone(t *testing.T) {
 	}
 }
 
+// asCeph responds with a listing to the request for a setting.
+func asCeph(setting string) func(*http.Response) {
+	return func(r *http.Response) {
+		if asks(r, setting) {
+			respond(r, 200, "<ListBucketResult><Name>data</Name></ListBucketResult>")
+		}
+		r.Header.Set("X-Amz-Request-Id", "tx00000a8aba53097284bb8-006b36dca5-100d-default")
+	}
+}
+
 func TestStoresThatImplyThatThereIsNoSetting(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -62,6 +72,12 @@ func TestStoresThatImplyThatThereIsNoSetting(t *testing.T) {
 				respond(r, 200, "<ListBucketResult><Name>data</Name></ListBucketResult>")
 			}
 		}, nil},
+		"Ceph":                {asCeph("encryption"), nil},
+		"a proxy before Ceph": {asCeph("lifecycle"), []string{"failed data/lifecycle: the source does not respond with the setting lifecycle"}},
+		"a listing of another store": {func(r *http.Response) {
+			asCeph("encryption")(r)
+			r.Header.Del("X-Amz-Request-Id")
+		}, []string{"failed data/encryption: the source does not respond with the setting encryption"}},
 		"a proxy": {func(r *http.Response) {
 			if asks(r, "lifecycle") {
 				respond(r, 404, "")
