@@ -200,7 +200,7 @@ func (s *Machine) Adopt(now time.Time, m *topology.Map) error {
 		return ashlar.E("recover", "", ashlar.Invalid, fmt.Errorf("the map is not that of a formed cluster"))
 	}
 	s.next, s.least, s.urgent, s.listening = m.Clone(), m.Epoch+1, true, now
-	s.stirred, s.compared = s.nextEpoch(), comparison{}
+	s.stirred, s.compared, s.pauses = s.nextEpoch(), comparison{}, 0
 	s.recallDown(now)
 	s.numbers = make(map[ashlar.DiskID]int, len(m.Disks))
 	for i, d := range m.Disks {
