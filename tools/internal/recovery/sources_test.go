@@ -144,7 +144,7 @@ func TestAShardContinuesFromItsNewestSource(t *testing.T) {
 			c.objects.put("a").unlistedOn(2, replacedID).Applied.Session = 0
 			c.objects.remove("a").put("b").loseCheckpoints()
 			return outcome{shards: []Shard{{Shard: 1, Source: fromJournal, Damaged: true}}, plan: []string{writeStep},
-				losses: []string{"shard 1 has no usable checkpoint"}, orders: importOrders, rows: "b"}
+				losses: []string{"shard 1 has no usable checkpoint", "a replica on h2 is from before the journal"}, orders: importOrders, rows: "b"}
 		},
 		"nothing": func(c *cluster) outcome {
 			c.objects.put("a").trim()

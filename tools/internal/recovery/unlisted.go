@@ -46,6 +46,10 @@ func (f *Findings) vetUnlisted(set *journalread.Set, sh Shard, listed, unlisted 
 	for _, v := range unlisted {
 		switch {
 		case v.Applied.Session == 0 && !early: // if it is whole, it is older than the journal
+			if len(listed) == 0 && sh.lacksCheckpoint() {
+				doubts = append(doubts, fmt.Sprintf("shard %d: a replica on %s is from before the journal, and is not used: "+
+					"it could revive deleted objects and access keys. It may have rows that exist nowhere else", sh.Shard, v.hostName))
+			}
 		case v.Applied.Session == 0 && !entry.Import.IsZero(), v.onlyImported() && !sh.Damaged:
 			doubts = append(doubts, fmt.Sprintf("shard %d: a replica on %s may have only a part of an import, and is not used. "+
 				"If it is whole, it may have changes that exist nowhere else", sh.Shard, v.hostName))
