@@ -103,7 +103,9 @@ func (h *Host) Retired() (all []Retired) {
 // proves nothing: the replica may have served during the change, and then been cut off from the others.
 func (s *confSeen) justRemoved(id ashlar.ReplicaID) bool {
 	staying := slices.Concat(s.conf.GetVoters(), s.conf.GetLearners(), s.conf.GetLearnersNext())
-	return time.Since(s.applied) < retiredWithin && !slices.Contains(staying, uint64(id))
+	// Both clocks count: the monotonic one stops in a suspended machine, and the wall clock can be set back.
+	age := max(time.Since(s.applied), time.Since(s.applied.Round(0)))
+	return age < retiredWithin && !slices.Contains(staying, uint64(id))
 }
 
 // lastChange returns the mark of a retired replica, without the entries at its end that write no row which
