@@ -12,6 +12,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"testing/iotest"
 	"time"
 )
 
@@ -37,12 +38,27 @@ func (t Transport) RoundTrip(sent *http.Request) (*http.Response, error) {
 		r.TLS = &tls.ConnectionState{Version: tls.VersionTLS13, HandshakeComplete: true}
 	}
 	w := httptest.NewRecorder()
-	if t.Handler.ServeHTTP(w, r.WithContext(ctx)); ctx.Err() != nil {
+	var body io.Reader = w.Body
+	if aborted := t.serve(w, r.WithContext(ctx)); ctx.Err() != nil {
 		return nil, ctx.Err()
+	} else if aborted {
+		body = io.MultiReader(body, iotest.ErrReader(io.ErrUnexpectedEOF))
 	}
 	header := http.Header{"Date": {time.Now().UTC().Format(http.TimeFormat)}}
 	for name, values := range w.Header() {
 		header[http.CanonicalHeaderKey(name)] = values
 	}
-	return &http.Response{StatusCode: w.Code, Status: http.StatusText(w.Code), Header: header, Body: io.NopCloser(w.Body), Request: sent}, nil
+	return &http.Response{StatusCode: w.Code, Status: http.StatusText(w.Code), Header: header, Body: io.NopCloser(body), Request: sent}, nil
+}
+
+// serve reports whether the handler has aborted its response, for which a server cuts the connection.
+func (t Transport) serve(w http.ResponseWriter, r *http.Request) (aborted bool) {
+	defer func() {
+		cause := recover()
+		if aborted = cause == http.ErrAbortHandler; cause != nil && !aborted {
+			panic(cause)
+		}
+	}()
+	t.Handler.ServeHTTP(w, r)
+	return false
 }
