@@ -4,7 +4,6 @@ package simulation
 // knows only contents and stripes, so every other property holds unchanged.
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -115,12 +114,14 @@ func (w *world) finishCompression() {
 }
 
 // unconverted says why a version is not stored as the setting demands, once no plan is left.
-func (w *world) unconverted(ctx context.Context, o store.Object) error {
+func (w *world) unconverted(o store.Object) error {
 	switch saved := savedBytes(o); {
 	case !w.shape.Compression.Switched:
 	case saved < 0 || saved > 0 && !w.compresses:
 		return fmt.Errorf("%s saves %d bytes (compression: %t)", o.Key, saved, w.compresses)
 	case saved == 0 && w.compresses && o.Bytes >= shrinksFrom:
+		ctx, cancel := w.requestContext()
+		defer cancel()
 		r, err := w.s3.OpenObject(ctx, &o, 0, 1)
 		if err != nil {
 			return err
@@ -144,21 +145,21 @@ func (w *world) checkSavedBytes() {
 		return
 	}
 	w.insist(Recovery, "counting what compression saves", func() error {
-		ctx, cancel := w.requestContext()
-		defer cancel()
-		_, err := w.checkVersions(ctx, func(store.Object, bool) error { return nil })
+		_, err := w.checkVersions(func(store.Object, bool) error { return nil })
 		return err
 	})
 }
 
 // miscounted compares the bucket's counter with what its versions save. A recovery may leave counters off.
-func (w *world) miscounted(ctx context.Context, saved int64) error {
+func (w *world) miscounted(saved int64) error {
 	w.mu.Lock()
 	exact := w.shape.Compression.Switched && w.model.recoveries == 0
 	w.mu.Unlock()
 	if !exact {
 		return nil
 	}
+	ctx, cancel := w.requestContext()
+	defer cancel()
 	u, err := w.s3.BucketUsage(ctx, bucket)
 	if err == nil && u.SavedBytes != saved {
 		err = fmt.Errorf("the versions save %d bytes, and the counter says %d", saved, u.SavedBytes)

@@ -403,12 +403,12 @@ func (w *world) rewritten() error {
 	case p.Running != nil:
 		return fmt.Errorf("the rewrite is %+v", *p.Running)
 	}
-	versions, err := w.checkVersions(ctx, func(o store.Object, current bool) error {
+	versions, err := w.checkVersions(func(o store.Object, current bool) error {
 		class, _ := w.operator.Map().Class(o.StorageClass)
 		if w.rewrites.transitions && current != (class.Name == otherClass) || !storedAs(class, o) {
 			return fmt.Errorf("%s (current: %t) has class %s and extent %+v", o.Key, current, class.Name, o.Extents[0])
 		}
-		return w.unconverted(ctx, o)
+		return w.unconverted(o)
 	})
 	if err != nil {
 		return err
@@ -417,8 +417,10 @@ func (w *world) rewritten() error {
 }
 
 // checkVersions calls check for each version with content, and compares what they save with the bucket's counter.
-// It returns the listing.
-func (w *world) checkVersions(ctx context.Context, check func(o store.Object, current bool) error) ([]store.Object, error) {
+// It returns the listing. The requests share no deadline: many versions on slow disks would outlast it.
+func (w *world) checkVersions(check func(o store.Object, current bool) error) ([]store.Object, error) {
+	ctx, cancel := w.requestContext()
+	defer cancel()
 	page, err := w.s3.ListVersions(ctx, store.VersionsRequest{Bucket: bucket, Max: store.ListMax})
 	if err != nil {
 		return nil, err
@@ -437,5 +439,5 @@ func (w *world) checkVersions(ctx context.Context, check func(o store.Object, cu
 		}
 		saved += savedBytes(o)
 	}
-	return page.Objects, w.miscounted(ctx, saved)
+	return page.Objects, w.miscounted(saved)
 }
