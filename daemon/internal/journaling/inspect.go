@@ -223,7 +223,7 @@ func (in *inspection) compareAll(ctx context.Context) (failure error) {
 }
 
 // compareRetired erases the replaced replicas that have nothing which their shard lacks. Each must pass
-// two comparisons, inspectAgain apart. One without a session cannot be compared. It stays for good unless
+// two comparisons, inspectAgain apart. One without a session cannot be compared. It is kept permanently unless
 // its own log shows that it is not needed, and then while a recovery keeps the pieces without a row.
 func (in *inspection) compareRetired(ctx context.Context) (failure error) {
 	before := in.retired
