@@ -60,13 +60,14 @@ func (c *core) retire(m *topology.Map) {
 	})
 }
 
-// keepOrErase is the last step of a retirement.
+// keepOrErase is the last step of a retirement. A replica that Raft has stopped is kept like any other: its rows
+// are intact, and Raft may have stopped it because they are of another history.
 func (h *Host) keepOrErase(r *replica) error {
 	h.update.Lock()
 	defer h.update.Unlock()
 	delete(h.update.retiring, r.id)
 	partial := r.lastMark.Session == 0 && (r.lastIndex == 0 || !r.importing.Load().IsZero())
-	if h.cfg.Journal == nil || partial || r.lost.Load() || r.failed.Load() || (*h.byID.Load())[r.id] != nil {
+	if h.cfg.Journal == nil || partial || r.lost.Load() || (*h.byID.Load())[r.id] != nil {
 		return h.erase(r)
 	}
 	h.update.kept[r.id] = r

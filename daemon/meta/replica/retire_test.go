@@ -61,8 +61,11 @@ func TestARetiredReplicaIsKeptOnlyIfItMayHoldAnotherHistory(t *testing.T) {
 		r.lost.Store(why == "lost")
 		r.failed.Store(why == "failed")
 		c.list(replicaOf(2))
-		if kept := why == "kept" || why == "no session"; (len(h.Retired()) == 1) != kept || signalled(h.Retirements()) != kept || (h.keysOf(1) > 0) != kept || r.leading.Load() {
+		if kept := why == "kept" || why == "no session" || why == "failed"; (len(h.Retired()) == 1) != kept || signalled(h.Retirements()) != kept || (h.keysOf(1) > 0) != kept || r.leading.Load() {
 			t.Errorf("%s: retired %v with %d keys", why, h.Retired(), h.keysOf(1))
+		}
+		if reply, err := h.backup(wire.BackupRequest{Step: wire.BackupRetired}); err != nil || int(reply.Index) != len(h.Retired()) {
+			t.Errorf("%s: a recovery is offered replica %d: %v", why, reply.Index, err)
 		}
 		must(t, h.Erase(1), h.Erase(1))
 		_, errRow := h.row("", r, []byte("k"))

@@ -86,7 +86,8 @@ func (h *Host) positionOf(ctx context.Context, r *replica) (p wire.ReplicaPositi
 		if r.born.Load() && !r.retired.Load() {
 			at = wire.ReplicaPosition{Applied: r.mark(), Reach: r.core.store.last}
 		}
-		if at.Reach == 0 || r.lost.Load() || r.failed.Load() || !r.importing.Load().IsZero() {
+		stopped := r.failed.Load() && !r.retired.Load() // a retired one is only read
+		if at.Reach == 0 || r.lost.Load() || stopped || !r.importing.Load().IsZero() {
 			return ashlar.E(op, r.String(), ashlar.NotFound, errors.New("the replica has no usable state"))
 		}
 		at.Lineage, at.Forked = r.machine.history.handovers(), r.machine.history.forked.Load()
