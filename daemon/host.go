@@ -345,6 +345,9 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 				reportShards(&r, shards)
 				h.reportJournals(r.Shards)
 			}
+			if w := h.journal.Load(); w != nil {
+				r.KeepBefore = w.KeepBefore()
+			}
 			h.told.Store(&r)
 			return r
 		})

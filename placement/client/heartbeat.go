@@ -92,6 +92,8 @@ type Report struct {
 	ShardsHeld int
 	// ReplicasBelow is one more than the highest id of a replica that it has state of, or 0 if it cannot tell yet.
 	ReplicasBelow ashlar.ReplicaID
+	// KeepBefore, unless zero, asks that older pieces without a row are kept: a replaced replica may have their rows.
+	KeepBefore time.Time
 }
 
 // Shard is the committed configuration of a metadata shard, as its leader knows it.
@@ -239,6 +241,9 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 		StateSize: r.StateDir.Size, StateFree: r.StateDir.Free, StateReserve: r.StateDir.Reserve, ClockUnixNanos: time.Now().UnixNano(),
 		Moves: wire.FromMoves(r.Moves), Service: b.c.describe(), Number: b.number,
 		UnreadableIds: r.UnreadableIDs, Check: wire.FromCheck(r.Check), ShardsHeld: uint32(r.ShardsHeld), ReplicasBelow: uint64(r.ReplicasBelow),
+	}
+	if !r.KeepBefore.IsZero() {
+		req.KeepBeforeUnixNanos = r.KeepBefore.UnixNano()
 	}
 	if m := b.c.Map(); m != nil {
 		req.GenerationSeen = m.Generation

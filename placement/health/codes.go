@@ -56,6 +56,7 @@ const (
 	ReplicasTooFew     = "REPLICAS_TOO_FEW"
 	ReplicasNoHost     = "REPLICAS_NO_HOST"
 	ReplicasMoving     = "REPLICAS_MOVING"
+	ReplicaKept        = "REPLICA_KEPT"
 	VersionsMixed      = "VERSIONS_MIXED"
 
 	SecretFileProblem    = "SECRET_FILE_PROBLEM"
@@ -142,6 +143,7 @@ func Names() []string {
 		ReplicasTooFew,
 		ReplicasNoHost,
 		ReplicasMoving,
+		ReplicaKept,
 		VersionsMixed,
 	}
 }
@@ -215,7 +217,7 @@ func (r *raiser) note() { r.out[len(r.out)-1].Note = true }
 // wantsAction reports whether somebody should do something about a note, when convenient.
 func (c Code) wantsAction() bool {
 	return c.Code == HostOut || c.Code == DiskReplace || c.Code == DiskUnused || c.Code == MovesStalled || c.Code == VersionsMixed || c.Code == KeyringsDiffer ||
-		c.Code == JobFailing
+		c.Code == JobFailing || c.Code == ReplicaKept
 }
 
 // service raises what stops the cluster from serving.

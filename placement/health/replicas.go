@@ -140,4 +140,9 @@ func (r *raiser) replicas() {
 			true: "The replicas of 1 metadata shard are", false: fmt.Sprintf("The replicas of %d metadata shards are", moving)}[moving == 1])
 		r.note()
 	}
+	if r.m.Restore.KeepsForReplica() {
+		r.add(ReplicaKept, "", "ashlar gc release, unless metadata was restored from a snapshot beside a host of version 1 or 2",
+			"A replaced metadata replica from before the journal cannot be compared with its shard. Older pieces without a row are kept.")
+		r.note()
+	}
 }

@@ -39,11 +39,28 @@ func notRecovered(shard ashlar.ShardID, kind ashlar.Kind, format string, args ..
 // keepUnreferenced keeps pieces without a row until an operator releases them.
 func (s *Machine) keepUnreferenced(now time.Time, run ashlar.ID) {
 	r := &s.edit().Restore
-	if r.Backup.IsZero() {
+	if r.Backup.IsZero() || r.ForReplica() {
 		r.Backup = run
 	}
 	r.Created, r.Adopted = topology.KeepAll, now.Round(0)
 	s.drained = s.nextEpoch() // a drained disk counts as empty despite its orphans
+}
+
+// keepForReplica keeps the pieces from before a time, because a replaced replica may have their only rows. The
+// host repeats its request until it is released. So the request can wait while the quorum may be outdated, and
+// while a restore or a recovery keeps pieces: their release must not free these unnoticed.
+func (s *Machine) keepForReplica(now, before time.Time) {
+	r := s.Map().Restore
+	otherKeep := !r.Created.IsZero() && !r.ForReplica()
+	if before.IsZero() || r.Granted(before) || otherKeep || !s.Map().Formed() || !s.mayMoveData(now) {
+		return
+	}
+	if before.Before(now) {
+		before = now
+	}
+	id := topology.ReplicaKeepID(before)
+	s.edit().Restore.Backup = id
+	s.keepUnreferenced(before, id)
 }
 
 // nextGeneration follows the clock, because the map may have gone back in time with the shards.

@@ -362,3 +362,50 @@ func TestTheNameInACertificateIsKeptIfItDiffers(t *testing.T) {
 		}
 	}
 }
+
+func TestAHostKeepsPiecesForAReplacedReplica(t *testing.T) {
+	for name, test := range map[string]struct {
+		created time.Time
+		ahead   time.Duration
+	}{
+		"nothing is kept":   {},
+		"its clock is slow": {ahead: -time.Hour},
+		"its clock is fast": {ahead: time.Hour},
+		"after a recovery":  {created: topology.KeepAll},
+		"after a restore":   {created: time.Unix(1e9, 0)},
+	} {
+		r := newShardRig(t, 3)
+		r.settle()
+		r.run(compareMax)
+		earlier := topology.Restore{Backup: recoveryID, Created: test.created}
+		r.s.edit().Restore = earlier
+		asked := r.now
+		r.hosts[0].KeepBefore = asked.Add(test.ahead)
+		if r.run(time.Second); !test.created.IsZero() {
+			if got := r.s.Map().Restore; got != earlier {
+				t.Errorf("%s: before the release, the map has %+v", name, got)
+			}
+			r.must(r.s.Release(recoveryID))
+			r.run(time.Second)
+		}
+		m := r.s.Current()
+		if !m.Restore.KeepsForReplica() || m.Restore.Adopted.Before(asked) || m.Restore.Adopted.Before(r.hosts[0].KeepBefore) {
+			t.Errorf("%s: the map has %+v", name, m.Restore)
+		}
+		if r.run(time.Second); r.s.Current().Restore != m.Restore {
+			t.Errorf("%s: a repeated request changes the map", name)
+		}
+		r.hosts[1].KeepBefore = m.Restore.Adopted.Add(time.Minute)
+		if r.run(time.Second); !r.s.Current().Restore.Adopted.Equal(r.hosts[1].KeepBefore) {
+			t.Errorf("%s: after a later request, the map has %+v", name, r.s.Current().Restore)
+		}
+		r.must(r.s.Release(r.s.Current().Restore.Backup))
+		if r.run(time.Second); r.s.Current().Restore.KeepsForReplica() {
+			t.Errorf("%s: a request that was released keeps the pieces again", name)
+		}
+		r.s.keepUnreferenced(r.now, recoveryID)
+		if r.run(time.Second); r.s.Current().Restore.Backup != recoveryID {
+			t.Errorf("%s: a later recovery has %+v", name, r.s.Current().Restore)
+		}
+	}
+}

@@ -91,6 +91,7 @@ func (s *Machine) hearShards(now time.Time, host ashlar.HostID, mem *heard, hb H
 	mem.lost, mem.leaderless, mem.outdated = mem.lost[:0], hb.Leaderless, hb.Outdated
 	mem.shardsHeld, mem.replicasBelow = hb.ShardsHeld, hb.ReplicasBelow
 	s.awaitComparison(now, mem)
+	s.keepForReplica(now, hb.KeepBefore)
 	for _, id := range hb.Lost {
 		for i := range s.Map().Shards {
 			if slices.Contains(s.Map().Shards[i].All(), topology.Replica{ID: id, Host: host}) {

@@ -143,6 +143,8 @@ type Heartbeat struct {
 	// Leaderless are its replicas that know of no leader; Outdated those of them that lack
 	// entries which the map knows as committed.
 	Leaderless, Outdated []ashlar.ReplicaID
+	// KeepBefore, unless zero, asks that older pieces without a row are kept.
+	KeepBefore time.Time
 	// ShardsHeld is one more than the highest shard that the host has state of.
 	ShardsHeld int
 	// ReplicasBelow is one more than the highest id of a replica that it has state of. It is 0

@@ -562,8 +562,10 @@ type HeartbeatRequest struct {
 	// One more than the highest id of a replica that it has state of. 0 while it opens its metadata
 	// store, and from versions 1 to 4.
 	ReplicasBelow uint64 `protobuf:"varint,71,opt,name=replicas_below,json=replicasBelow,proto3" json:"replicas_below,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Unless 0, older pieces without a row must be kept: a replaced replica of the host may have their rows.
+	KeepBeforeUnixNanos int64 `protobuf:"varint,72,opt,name=keep_before_unix_nanos,json=keepBeforeUnixNanos,proto3" json:"keep_before_unix_nanos,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *HeartbeatRequest) Reset() {
@@ -844,6 +846,13 @@ func (x *HeartbeatRequest) GetShardsHeld() uint32 {
 func (x *HeartbeatRequest) GetReplicasBelow() uint64 {
 	if x != nil {
 		return x.ReplicasBelow
+	}
+	return 0
+}
+
+func (x *HeartbeatRequest) GetKeepBeforeUnixNanos() int64 {
+	if x != nil {
+		return x.KeepBeforeUnixNanos
 	}
 	return 0
 }
@@ -6966,7 +6975,7 @@ const file_placement_proto_rawDesc = "" +
 	"\fservers_left\x18\x06 \x01(\rR\vserversLeft\x1af\n" +
 	"\x11CertificatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12;\n" +
-	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\xae\n" +
+	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\xe3\n" +
 	"\n" +
 	"\x10HeartbeatRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
@@ -7009,7 +7018,8 @@ const file_placement_proto_rawDesc = "" +
 	"\x11outdated_replicas\x18* \x03(\x04R\x10outdatedReplicas\x12\x1f\n" +
 	"\vshards_held\x18F \x01(\rR\n" +
 	"shardsHeld\x12%\n" +
-	"\x0ereplicas_below\x18G \x01(\x04R\rreplicasBelow\"\x9e\x03\n" +
+	"\x0ereplicas_below\x18G \x01(\x04R\rreplicasBelow\x123\n" +
+	"\x16keep_before_unix_nanos\x18H \x01(\x03R\x13keepBeforeUnixNanos\"\x9e\x03\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

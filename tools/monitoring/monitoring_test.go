@@ -108,6 +108,7 @@ var notAlerted = map[string]string{
 	health.QuorumLost: "AshlarQuorumLost", health.DiskFailed: "what is left of the redundancy", health.Forming: "whoever installs it",
 	health.ShardsLost: "AshlarUnreadable", health.ShardsRolledBack: "AshlarUnreadable", health.ReplicasLagging: "AshlarMetadataAtEdge",
 	health.ReplicasLost: "AshlarMetadataAtEdge", health.ReplicasMoving: "nobody: it ends by itself",
+	health.ReplicaKept:     "nobody: it only holds space",
 	health.HostMaintenance: "whoever started it",
 	health.DiskDraining:    "whoever wanted it", health.DiskUnused: "whoever added it", health.VersionsMixed: "AshlarVersionsMixed",
 }

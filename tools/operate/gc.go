@@ -15,6 +15,7 @@ import (
 	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/orphan"
 	"ashlar/daemon/wire"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
 	"ashlar/tools/internal/ui"
@@ -33,10 +34,20 @@ type Garbage struct {
 type Restored struct {
 	Backup  string    `json:"backup"`
 	Created time.Time `json:"created"`
+	// ForReplica says that there was no restore: the pieces are kept for a replaced metadata replica.
+	ForReplica bool `json:"for_replica,omitempty"`
+}
+
+func restoredOf(m *topology.Map) *Restored {
+	return &Restored{m.Restore.Backup.String(), m.Restore.Created, m.Restore.ForReplica()}
 }
 
 // Render prints it for people, when what is newer than the backup was released.
 func (r *Restored) Render(w io.Writer) error {
+	if r.ForReplica {
+		_, err := fmt.Fprintln(w, "The pieces that have no row are freed from the next walk on.")
+		return err
+	}
 	if topology.KeepsAll(r.Created) {
 		_, err := fmt.Fprintln(w, "The pieces that were kept after the recovery and have no row are freed from the next walk on.")
 		return err
@@ -50,8 +61,8 @@ const AcceptDataLoss = "accept-data-loss"
 
 // release lets what is newer than the backup be freed.
 func (c *Cluster) release(ctx context.Context, acceptLoss bool) (*Restored, error) {
-	from := c.Maps().Restore
-	if from.Created.IsZero() {
+	m := c.Maps()
+	if m.Restore.Created.IsZero() {
 		return nil, errors.New("nothing is kept for a restore: the cluster was not restored from a backup, or it was released before")
 	}
 	if !acceptLoss {
@@ -59,7 +70,7 @@ func (c *Cluster) release(ctx context.Context, acceptLoss bool) (*Restored, erro
 			return nil, err
 		}
 	}
-	return &Restored{from.Backup.String(), from.Created}, c.Release(ctx, from.Backup)
+	return restoredOf(m), c.Release(ctx, m.Restore.Backup)
 }
 
 // allReadable is Denied unless the data check has found every object readable. A restored row may
@@ -101,8 +112,8 @@ type ShardGarbage struct {
 
 func (c *Cluster) garbage(ctx context.Context) (*Garbage, error) {
 	g := &Garbage{}
-	if from := c.Maps().Restore; !from.Created.IsZero() {
-		g.Restored = &Restored{from.Backup.String(), from.Created}
+	if m := c.Maps(); !m.Restore.Created.IsZero() {
+		g.Restored = restoredOf(m)
 	}
 	var err error
 	if g.Hosts, err = orphan.Reports(ctx, c.Meta); err != nil {
@@ -178,8 +189,12 @@ func (g *Garbage) renderKept(w io.Writer) error {
 		stripes, bytes = stripes+h.Kept, bytes+h.KeptBytes
 	}
 	if topology.KeepsAll(g.Restored.Created) {
-		_, err := fmt.Fprintf(w, "\nMetadata was recovered. Pieces that have no row are kept (%d stripes, %d bytes were found so far).\n"+
-			"`ashlar gc release` lets them be freed.\n", stripes, bytes)
+		why := "Metadata was recovered"
+		if g.Restored.ForReplica {
+			why = "The status shows " + health.ReplicaKept
+		}
+		_, err := fmt.Fprintf(w, "\n%s. Pieces that have no row are kept (%d stripes, %d bytes were found so far).\n"+
+			"`ashlar gc release` lets them be freed.\n", why, stripes, bytes)
 		return err
 	}
 	_, err := fmt.Fprintf(w, "\nThe cluster was restored from backup %s of %s. %d stripes, %d bytes, were found that are newer\n"+

@@ -12,6 +12,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
@@ -59,8 +60,9 @@ func (w *Writer) Listed(disk ashlar.DiskID) bool {
 
 // inspection is the state of a host's search. Only its goroutine changes it.
 type inspection struct {
-	cfg    *Config
-	listed *sync.Map
+	cfg        *Config
+	listed     *sync.Map
+	keepBefore *atomic.Pointer[time.Time]
 	// found has the last piece of each session, for the shards that are yet to be compared.
 	found map[ashlar.ShardID]*traces
 	// retired has the time of the first comparison of each replica that was replaced.
@@ -76,7 +78,7 @@ type traces struct {
 
 // inspect runs until ctx ends.
 func (w *Writer) inspect(ctx context.Context) {
-	in := &inspection{cfg: &w.cfg, listed: &w.inspected, found: map[ashlar.ShardID]*traces{}}
+	in := &inspection{cfg: &w.cfg, listed: &w.inspected, keepBefore: &w.keepBefore, found: map[ashlar.ShardID]*traces{}}
 	in.retired = map[ashlar.ReplicaID]time.Time{}
 	for failures := 0; ; {
 		mapChanged := w.cfg.MapChanged()
@@ -228,8 +230,13 @@ func (in *inspection) compareAll(ctx context.Context) (failure error) {
 func (in *inspection) compareRetired(ctx context.Context) (failure error) {
 	before := in.retired
 	in.retired = map[ashlar.ReplicaID]time.Time{}
+	var permanent []replica.Retired
 	for _, v := range in.cfg.Replicas().Retired() {
-		if v.Mark.Session == 0 && (!v.Spare || in.cfg.Maps().Restore.Created.Equal(topology.KeepAll)) {
+		if v.Mark.Session == 0 && !v.Spare {
+			permanent = append(permanent, v)
+			continue
+		}
+		if v.Mark.Session == 0 && in.cfg.Maps().Restore.Created.Equal(topology.KeepAll) {
 			continue
 		}
 		first, again := before[v.ID]
@@ -245,7 +252,7 @@ func (in *inspection) compareRetired(ctx context.Context) (failure error) {
 		}
 		failure = cmp.Or(err, failure)
 	}
-	return failure
+	return cmp.Or(in.keepPieces(ctx, permanent), failure)
 }
 
 // compareReplica stops the shard, and fails, if the replica is of another history. It also fails while the

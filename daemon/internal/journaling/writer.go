@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
@@ -70,6 +71,7 @@ type Writer struct {
 	peers         peers
 	survey        *survey
 	inspected     sync.Map // the onlinePeriod in which each disk of this host was last listed (inspect.go)
+	keepBefore    atomic.Pointer[time.Time]
 
 	mu sync.Mutex
 	// A shard can have two: a restored quorum names an old replica again, while its successor still leads.

@@ -2,10 +2,12 @@ package simulation
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"ashlar"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -18,6 +20,36 @@ func (h *histories) requireUnlisted(host ashlar.HostID, want ashlar.ReplicaID, w
 	h.wait(time.Minute)
 	if id := h.unlistedOn(host); id != want {
 		h.t.Errorf("%s: host %d keeps replica %d, want %d", when, host, id, want)
+	}
+}
+
+// piecesOfKeys counts the pieces of the keys with a prefix.
+func (h *histories) piecesOfKeys(prefix string) (n int) {
+	h.change(func() {
+		for _, d := range h.disks {
+			for _, r := range d.pieces {
+				if strings.HasPrefix(r.Owner.Key, prefix) {
+					n++
+				}
+			}
+		}
+	})
+	return n
+}
+
+// requireKeptUntilReleased checks the pieces that only a replaced replica names: they outlast the orphan search,
+// and the status says so. After a release they are freed, although the host of the replica restarts.
+func (h *histories) requireKeptUntilReleased(prefix string) {
+	before := h.piecesOfKeys(prefix)
+	h.passDays()
+	if left := h.piecesOfKeys(prefix); before == 0 || left != before || !h.shows(health.ReplicaKept) {
+		h.t.Errorf("%d of %d pieces are left, with %+v", left, before, h.status.Codes)
+	}
+	h.release()
+	h.restartAll()
+	h.passDays()
+	if left := h.piecesOfKeys(prefix); left > 0 || h.shows(health.ReplicaKept) {
+		h.t.Errorf("after the release, %d pieces are left, with %+v", left, h.status.Codes)
 	}
 }
 
@@ -83,10 +115,17 @@ func TestTheOnlyCopyOfRowsFromBeforeTheJournalIsKept(t *testing.T) {
 				if upgradeFirst {
 					h.upgrade()
 				}
+				forget := h.imageOf(nil, false, true)
 				h.power(last, -1)
 				h.requireUnlisted(replicas[2].Host, replicas[2].ID, "after its return")
 				h.upgrade()
 				h.requireUnlisted(replicas[2].Host, replicas[2].ID, "after the upgrade")
+				if upgradeFirst { // the quorum goes back to before the host's request
+					forget()
+					h.wait(10 * time.Minute)
+				}
+				h.requireKeptUntilReleased("only here")
+				h.requireUnlisted(replicas[2].Host, replicas[2].ID, "after the release")
 			})
 		})
 	}
