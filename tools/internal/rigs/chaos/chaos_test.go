@@ -88,10 +88,9 @@ func TestChaos(t *testing.T) {
 	n.run(*chaosDuration)
 	close(stop)
 	wg.Wait()
-	n.heal()
-
 	begin := time.Now()
-	devtest.AwaitHealthy(t, clustertest.HealBound, p.Status)
+	n.heal()
+	devtest.AwaitHealthy(t, healBound(), p.Status)
 	run.logf("healthy, nothing to repair, %.1f s after the last fault", time.Since(begin).Seconds())
 	run.readBack()
 	run.checkList()

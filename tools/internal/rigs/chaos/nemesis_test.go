@@ -187,6 +187,9 @@ func (n *nemesis) revive(due func(time.Time) bool) {
 	}
 }
 
+// healBound is how long the repairs may take. Faults come faster than repairs, so the backlog grows with their duration.
+func healBound() time.Duration { return max(clustertest.HealBound, *chaosDuration/2) }
+
 // heal brings everything back.
 func (n *nemesis) heal() {
 	n.revive(func(time.Time) bool { return true })
@@ -199,7 +202,7 @@ func (n *nemesis) heal() {
 		}
 	}
 	// The last kill may be so recent that the status is still HEALTHY, and a gateway not started again.
-	clustertest.AwaitHeard(n.t, n.p)
+	clustertest.AwaitHeard(n.t, healBound(), n.p)
 	for _, g := range n.gateways {
 		devtest.Eventually(n.t, clustertest.HealBound, func() error {
 			_, err := g.HeadBucket(n.t.Context(), &s3.HeadBucketInput{Bucket: new(clustertest.BucketName)})

@@ -33,9 +33,9 @@ func AwaitStatus(t *testing.T, c *dev.Cluster, want func(health.Status) bool) (s
 
 // AwaitHeard waits until no report of a host is older than the call, in a cluster that can spare a host.
 // Before that, the status can be HEALTHY because it does not know yet that a daemon has ended.
-func AwaitHeard(t *testing.T, p *dev.Processes) {
+func AwaitHeard(t *testing.T, within time.Duration, p *dev.Processes) {
 	t.Helper()
-	devtest.Eventually(t, HealBound, func() error {
+	devtest.Eventually(t, within, func() error {
 		stop, err := p.Placement().OkToStop(t.Context(), p.HostNames()[:1])
 		if err == nil && !stop.OK {
 			err = fmt.Errorf("%q", stop.Reasons)

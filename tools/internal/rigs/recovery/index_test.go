@@ -62,7 +62,7 @@ func TestIndexLost(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		clustertest.AwaitHeard(t, p)
+		clustertest.AwaitHeard(t, clustertest.HealBound, p)
 		devtest.AwaitHealthy(t, clustertest.HealBound, p.Status)
 		wantCensus(t, in, objects, whole)
 		clustertest.CheckAll(t, c, objects, "every index was rebuilt")
