@@ -146,6 +146,8 @@ func (c *compactor) short() bool {
 func (c *compactor) pick() (segment int, empty bool) {
 	l := c.log
 	short, room := c.short(), l.segBytes-l.overhead()
+	// A move that is split between two segments pads one more batch, so it must save more than that.
+	goneMin := max((1-utilizationMax)*float64(room), float64(l.block+format.BatchBytes))
 	newest := l.generation.Load()
 	var dead, sealed int64
 	best, bestScore, bestUtil := -1, 0.0, 0.0
@@ -167,7 +169,7 @@ func (c *compactor) pick() (segment int, empty bool) {
 		}
 		// What is missing may be its unwritten end: for the records of a segment that is
 		// more than half full of them another one is no better.
-		if gone := int64(s.end.Load()) - l.packed(s); gain < room/2 && float64(gone) < (1-utilizationMax)*float64(room) {
+		if gone := int64(s.end.Load()) - l.packed(s); gain < room/2 && float64(gone) < goneMin {
 			continue
 		}
 		score := (1 - util) / (1 + util)

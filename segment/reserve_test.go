@@ -324,3 +324,27 @@ func TestDamagedSegmentsDoNotUseUpTheReserve(t *testing.T) {
 	}
 	m.empty()
 }
+
+// A move that is split between two segments pads one more batch. Where a block is a large share of a segment,
+// that padding must not count as a reason for the next move.
+func TestCompactionEnds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes over a second")
+	}
+	t.Parallel()
+	for seed := range uint64(racetest.Scaled(20, 4)) {
+		m := newTight(t, seed, 1, 12, 4096)
+		m.next = seed * 1000 // it decides the lengths of the records
+		for range 8 {
+			m.add(ofObjects, unlimited)
+			for moves, worked := 0, true; worked; moves++ {
+				var err error
+				if worked, err = m.log.compact.step(t.Context(), false); err != nil || moves > 10*len(m.log.table) {
+					t.Errorf("seed %d, after %d moves: %v, with %+v", seed, moves, err, m.log.Usage())
+					break
+				}
+			}
+		}
+		m.log.Close()
+	}
+}
