@@ -8,6 +8,7 @@ import (
 	"flag"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -19,17 +20,20 @@ import (
 	"ashlar/tools/internal/rigs/pages"
 )
 
-var minioDir = flag.String("minio", "/opt/minio/bin", "`directory` with the programs minio and mc")
+var (
+	minioProgram = flag.String("minio", "/opt/minio/bin/minio", "absolute `path` of the program minio")
+	mcProgram    = flag.String("mc", "/opt/minio/bin/mc", "absolute `path` of the program mc")
+)
 
 // importMinIO fills a volume with MinIO, and runs the manual's Job on it.
 func (r *release) importMinIO(t *testing.T) {
 	const user, password = "old-root", "-a/pass:word@1"
 	volume := strings.Fields(run(t, "kubectl", "get", "pv", `--template={{range .items}}{{if and (not .spec.claimRef) (eq .spec.volumeMode "Filesystem")}}{{.metadata.name}} {{end}}{{end}}`))[0]
 	dir := r.dir + "/volumes/" + volume
-	server := exec.Command(*minioDir+"/minio", "server", "--address=127.0.0.1:9500", dir)
+	server := exec.Command(*minioProgram, "server", "--address=127.0.0.1:9500", dir)
 	server.Env = append(os.Environ(), "MINIO_ROOT_USER="+user, "MINIO_ROOT_PASSWORD="+password, "MINIO_UPDATE=off", "MINIO_BROWSER=off")
 	check(t, server.Start())
-	mc := *minioDir + "/mc"
+	mc := *mcProgram
 	eventually(t, "MinIO", func() error {
 		_, err := try("", mc, "alias", "set", "--", "old", "http://127.0.0.1:9500", user, password)
 		return err
@@ -58,7 +62,7 @@ func (r *release) importMinIO(t *testing.T) {
 
 // loadMinIOImage gives a node an image of the Job's name, with the two programs.
 func (r *release) loadMinIOImage(t *testing.T, zone string) {
-	files := []string{*minioDir + "/minio", *minioDir + "/mc"}
+	files := []string{*minioProgram, *mcProgram}
 	mc, err := elf.Open(files[1])
 	check(t, err)
 	defer mc.Close()
@@ -69,6 +73,7 @@ func (r *release) loadMinIOImage(t *testing.T, zone string) {
 	}
 	run(t, "tar", append([]string{"-chf", r.dir + "/minio-layer.tar"}, files...)...)
 	name := regexp.MustCompile(`&minio (\S+)`).FindStringSubmatch(read(t, importJob))[1]
-	writeImage(t, r.dir+"/minio.tar", name, v1.Config{Env: []string{"PATH=" + *minioDir}}, r.dir+"/minio-layer.tar", tarball.WithCompressionLevel(gzip.NoCompression))
+	path := "PATH=" + filepath.Dir(*minioProgram) + ":" + filepath.Dir(*mcProgram)
+	writeImage(t, r.dir+"/minio.tar", name, v1.Config{Env: []string{path}}, r.dir+"/minio-layer.tar", tarball.WithCompressionLevel(gzip.NoCompression))
 	run(t, "ctr", "--address=/run/"+zone+"/containerd.sock", "--namespace=k8s.io", "images", "import", r.dir+"/minio.tar")
 }

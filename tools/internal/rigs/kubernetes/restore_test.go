@@ -54,7 +54,8 @@ func (r *release) restores(t *testing.T) {
 }
 
 func useNamespace(t *testing.T, name string) {
-	apply(t, fmt.Sprintf("{apiVersion: v1, kind: Namespace, metadata: {name: %s, labels: {pod-security.kubernetes.io/enforce: restricted}}}", name))
+	// Without the dashes, kubectl takes a document that begins with a brace for JSON.
+	apply(t, fmt.Sprintf("---\n{apiVersion: v1, kind: Namespace, metadata: {name: %s, labels: {pod-security.kubernetes.io/enforce: restricted}}}", name))
 	run(t, "kubectl", "config", "set-context", "--current", "--namespace="+name)
 }
 
