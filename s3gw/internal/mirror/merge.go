@@ -98,6 +98,8 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, wit
 			if null, err = subject(ctx, ch, row.VersionID{}); err != nil {
 				return err
 			}
+		} else if cur := ch.Current.Row; witness != nil && cur.GetNullVersion() && !cur.DeleteMarker && !witness.knew(cur) {
+			null = ch.Current // the arrival may hide it, and the next write would then replace it unseen
 		}
 		if witness == nil && ch.Current.Row != nil {
 			result.Rivals = []row.VersionID{row.VersionID(ch.Current.Row.Version)}
@@ -109,10 +111,8 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, wit
 		// A null delete marker is a permanent deletion of the version that it has replaced.
 		deleted := null.Row != nil && witness.dropped(null.Row) && a.row.DeleteMarker && !null.Row.DeleteMarker
 		if deleted || null.Row != nil && !witness.dropped(null.Row) { // both keep their content, under their ids
-			if ch.Bucket.Row.Versioning == row.Bucket_NEVER {
-				if err := m.with(ch.Options()).keepVersions(ctx, ch.BucketName, row.Bucket_SUSPENDED); err != nil {
-					return err
-				}
+			if err := m.allowNamed(ctx, ch); err != nil {
+				return err
 			}
 			named := proto.CloneOf(null.Row)
 			named.NullVersion, ch.Prepares = false, true
@@ -122,6 +122,11 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, wit
 				}
 			}
 			return replace(ch, null, named)
+		}
+		if !a.row.NullVersion { // an earlier merge may have named it
+			if err := m.allowNamed(ctx, ch); err != nil {
+				return err
+			}
 		}
 		if err := m.s.reportRival(ctx, ch, how, a, witness); err != nil {
 			return err
@@ -142,6 +147,14 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, wit
 	return result, err
 }
 
+// allowNamed suspends versioning in a bucket that never had it, so that a key can have versions with ids.
+func (m *Mirror) allowNamed(ctx context.Context, ch *keytxn.Change) error {
+	if ch.Bucket.Row.Versioning != row.Bucket_NEVER {
+		return nil
+	}
+	return m.with(ch.Options()).keepVersions(ctx, ch.BucketName, row.Bucket_SUSPENDED)
+}
+
 // Name makes a former primary keep a null version under its id, as the primary does. Otherwise the
 // key's next null version could arrive first, and replace it. Errors: ErrNoSuchBucket.
 func (m *Mirror) Name(ctx context.Context, session uint64, v *VersionState) error {
@@ -159,6 +172,8 @@ func (m *Mirror) Name(ctx context.Context, session uint64, v *VersionState) erro
 		}
 		named := proto.CloneOf(found.Row)
 		named.NullVersion = false
+		// The entry of the null version no longer leads to it. A primary that forgets this merge must get it again.
+		ch.Puts = append(ch.Puts, gate.Subject{Object: ch.Bucket.SubjectOf(ch.Key, named)}.Changed(ch.At))
 		return replace(ch, found, named)
 	})
 }

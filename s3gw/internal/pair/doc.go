@@ -66,7 +66,8 @@
 //   - What cannot be in force at the same time becomes a conflict.
 //   - Where both may have changed who has access, only what both allow stays in force.
 //
-// The returning site keeps its log until all is merged, and starts again after any error. Then it is rebased.
+// The returning site keeps its log until all is merged, and starts again after any error, or if the
+// primary has gone back in time meanwhile. Then it is rebased.
 //
 // # Files
 //

@@ -50,6 +50,10 @@ func (s *Service) merge(ctx context.Context, st *state, primary standing) error 
 	if err := s.setGates(ctx, st); err != nil { // the log must not grow behind the merge
 		return err
 	}
+	attempt := request{Merging: newID()}
+	if _, err := s.ask(ctx, st, opMerging, attempt); err != nil {
+		return err
+	}
 	unfinished := incarnationOf(s.rows.Map()).Unfinished // read first: rows may be added behind the merge
 	agree, older := st.Token.agrees(primary.Token), st.Token.older(primary.Token)
 	m := &merger{Service: s, st: st, gone: map[string]bool{}, all: !agree && !older || st.Scan != nil || primary.Partial}
@@ -70,7 +74,7 @@ func (s *Service) merge(ctx context.Context, st *state, primary standing) error 
 	if unfinished {
 		return errUnfinished
 	}
-	rep, err := s.ask(ctx, st, opMerged, request{})
+	rep, err := s.ask(ctx, st, opMerged, attempt)
 	if err != nil {
 		return err
 	}

@@ -105,6 +105,9 @@ type request struct {
 	Merge   gate.Merge           `json:",omitzero"`
 	Witness *mirror.Witness      `json:",omitempty"`
 
+	// Merging is the random id of one attempt to merge.
+	Merging string `json:",omitempty"`
+
 	// Damaged is the result of a verification.
 	Damaged bool `json:",omitempty"`
 

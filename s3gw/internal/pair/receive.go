@@ -36,6 +36,7 @@ const (
 
 	// Of a standby.
 	opYield        = "yield"
+	opMerging      = "merging"
 	opMerge        = "merge"
 	opMergeContent = "merge-content" // with content
 	opMerged       = "merged"
@@ -64,6 +65,8 @@ func (s *Service) Handle(ctx context.Context, operation string, body io.Reader) 
 }
 
 var errOtherTerm = fmt.Errorf("the roles of the sites have changed: %w", gate.ErrSession)
+
+var errMergeForgotten = errors.New("the primary was restored or recovered during the merge, which is repeated")
 
 // expect fails unless the caller has one role in the site's term, and this site has the other.
 func (st *state) expect(from standing, role string) error {
@@ -101,10 +104,19 @@ func (s *Service) serve(ctx context.Context, operation string, req *request, con
 	case opYield:
 		rep.Waiting, err = s.yield(ctx, req.From)
 		return err
+	case opMerging:
+		_, err = s.update(ctx, func(st *state) error {
+			st.Merging = req.Merging
+			return st.expect(req.From, standby)
+		})
+		return err
 	case opMerged:
 		st, err = s.update(ctx, func(st *state) error {
 			if err := st.expect(req.From, standby); err != nil {
 				return err
+			}
+			if st.Merging != req.Merging {
+				return errMergeForgotten
 			}
 			st.rebase(req.From, s.now())
 			st.Partial, st.action = st.Partial && req.From.Partial, "Merge"

@@ -2,12 +2,16 @@ package pair
 
 import (
 	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/replication"
+	"ashlar/s3gw/store"
 )
 
 // A standby that has lost an object still has newer identities than a primary that was restored.
@@ -122,4 +126,58 @@ func TestKeepIsRejectedWhileAPromotionDeletes(t *testing.T) {
 		w.must(err)
 		wantError(t, g.DecideDeletions(ctx, replication.DeletionsKeep), "already")
 	})
+}
+
+// A returning site gives a contested null version its id. Then the primary forgets the merge: it is restored
+// between two attempts, or recovered while the attempt goes on.
+func TestPrimaryThatForgetsAMergeGetsItAgain(t *testing.T) {
+	for n := range 8 {
+		versioning, eastFirst, goesOn := []store.Versioning{"", store.VersioningSuspended}[n&1], n&2 != 0, n&4 != 0
+		t.Run(fmt.Sprintf("versioning=%s,eastFirst=%t,goesOn=%t", versioning, eastFirst, goesOn), func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world, east, west *site) {
+				w.must(east.createBucket("bucket", versioning))
+				w.pair(0)
+				w.cut.Store(true)
+				west.promote(true)
+				writers := []*site{west, east}
+				if eastFirst {
+					slices.Reverse(writers)
+				}
+				for _, s := range writers {
+					time.Sleep(time.Second)
+					s.put("bucket", "k", s.name)
+				}
+				restore := west.snapshot()
+				var offered atomic.Bool
+				restored := make(chan struct{})
+				w.tap.Store(new(func(operation string, _ []byte) error {
+					if operation != opMerged || offered.Swap(true) {
+						return nil
+					}
+					if <-restored; goesOn {
+						return nil
+					}
+					return errLink
+				}))
+				w.cut.Store(false)
+				w.await("east has offered everything", offered.Load)
+				west.halt()
+				restore()
+				west.start()
+				close(restored)
+				w.sync()
+				if !slices.ContainsFunc(west.conflicts(), func(c *replication.Conflict) bool { return c.Kind == replication.ConflictWrite }) {
+					t.Errorf("the writes are no conflict: %v", west.conflicts())
+				}
+				west.put("bucket", "k", "later")
+				w.sync()
+				for _, s := range w.sites {
+					if got := (&history{world: w}).contents(s, "bucket", "k"); got["east"] == "" || got["west"] == "" {
+						t.Errorf("%s has %v", s.name, got)
+					}
+				}
+				w.agree()
+			})
+		})
+	}
 }

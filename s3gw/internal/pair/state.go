@@ -174,7 +174,9 @@ type state struct {
 	Peer        string
 	KeepDeleted time.Duration
 	Incarnation incarnation
-	Since       time.Time // when the standby was added
+	// Merging is the returning site's last attempt to merge, unless this site has gone back in time since it began.
+	Merging string    `json:",omitempty"`
+	Since   time.Time // when the standby was added
 
 	// Step is that of the gates. Shards is how many of them there may be.
 	Step   uint64
@@ -253,7 +255,7 @@ func (st *state) noteIncarnation(i incarnation, now time.Time) {
 
 // forgetToken makes the site the older one.
 func (st *state) forgetToken(now time.Time) {
-	st.Token, st.Horizon = token{ID: newID()}, time.Time{}
+	st.Token, st.Horizon, st.Merging = token{ID: newID()}, time.Time{}, ""
 	if st.step(now); st.Role == standby {
 		st.Complete, st.Partial, st.Outdated = time.Time{}, true, true
 	}
