@@ -52,7 +52,7 @@ func (s *Machine) keepUnreferenced(now time.Time, run ashlar.ID) {
 func (s *Machine) keepForReplica(now, before time.Time) {
 	r := s.Map().Restore
 	otherKeep := !r.Created.IsZero() && !r.ForReplica()
-	if before.IsZero() || r.Granted(before) || otherKeep || !s.Map().Formed() || !s.mayMoveData(now) {
+	if !before.After(r.GrantedBefore()) || otherKeep || !s.Map().Formed() || !s.mayMoveData(now) {
 		return
 	}
 	if before.Before(now) {

@@ -25,7 +25,10 @@ func (r Restore) ForReplica() bool { return bytes.HasPrefix(r.Backup[:], []byte(
 // KeepsForReplica reports whether they are still kept.
 func (r Restore) KeepsForReplica() bool { return r.ForReplica() && !r.Created.IsZero() }
 
-// Granted reports whether a host's request to keep the pieces from before a time is in force, or was released.
-func (r Restore) Granted(before time.Time) bool {
-	return r.ForReplica() && int64(binary.BigEndian.Uint64(r.Backup[len(replicaKeepPrefix):])) >= before.UnixNano()
+// GrantedBefore returns the time of the last such request, which is in force or was released. It is zero without one.
+func (r Restore) GrantedBefore() time.Time {
+	if !r.ForReplica() {
+		return time.Time{}
+	}
+	return time.Unix(0, int64(binary.BigEndian.Uint64(r.Backup[len(replicaKeepPrefix):]))).UTC()
 }

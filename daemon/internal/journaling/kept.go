@@ -11,7 +11,6 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
 	"ashlar"
@@ -74,20 +73,22 @@ func (in *inspection) requestOf(ctx context.Context, v replica.Retired) (request
 	ctx, cancel := context.WithTimeout(ctx, compareCall)
 	defer cancel()
 	row, err := in.cfg.Store.Get(ctx, 0, keepKey(v.ID))
-	if ashlar.Is(err, ashlar.NotFound) {
+	if err != nil && !ashlar.Is(err, ashlar.NotFound) {
+		return request, err
+	}
+	r := in.cfg.Maps().Restore
+	switch {
+	case err != nil || json.Unmarshal(row.Value, &request) != nil || request.Version != keepVersion: // asking again is safe
 		in.cfg.Log.Warn("journal: a replaced replica from before the journal cannot be compared with its shard, so older pieces are kept",
 			"code", "meta-replica-kept", "shard", v.Shard, "replica", v.ID)
 		request = keepRequest{Version: keepVersion, Before: time.Now().UTC()}
-		return request, request.write(ctx, in.cfg.Store, v.ID)
-	} else if err != nil {
-		return request, err
-	}
-	if err := json.Unmarshal(row.Value, &request); err != nil || request.Version != keepVersion {
-		return request, fmt.Errorf("the row of kept replica %d is damaged or of a later release", v.ID)
-	}
-	if r := in.cfg.Maps().Restore; !request.Released && r.Granted(request.Before) && r.Created.IsZero() {
+		if last := r.GrantedBefore(); !request.Before.After(last) { // clocks differ, and an earlier release must not count
+			request.Before = last.Add(time.Nanosecond)
+		}
+	case !request.Released && !request.Before.After(r.GrantedBefore()) && r.Created.IsZero():
 		request.Released = true
-		return request, request.write(ctx, in.cfg.Store, v.ID)
+	default:
+		return request, nil
 	}
-	return request, nil
+	return request, request.write(ctx, in.cfg.Store, v.ID)
 }
