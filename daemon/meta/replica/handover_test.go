@@ -8,6 +8,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
 )
 
 func TestAStopWaitsOnlyForALeaderThatCanLast(t *testing.T) {
@@ -28,6 +29,39 @@ func TestAStopWaitsOnlyForALeaderThatCanLast(t *testing.T) {
 		c.config.Unreachable = func(host ashlar.HostID) bool { return slices.Contains(tc.unreachable, host) }
 		if waits := c.begin().core.handOverAll() > 0; waits != tc.waits {
 			t.Errorf("%d voters, %v unreachable: the leader waits: %t", tc.voters, tc.unreachable, waits)
+		}
+	}
+}
+
+func TestAStopHandsOverToAReplicaThatStays(t *testing.T) {
+	for _, tc := range []struct{ leaving, behind, silent, want ashlar.HostID }{
+		{leaving: 2, want: 3},
+		{leaving: 3, want: 2},
+		{leaving: 2, behind: 3, want: 3},
+		{leaving: 3, behind: 2, want: 2},
+		{leaving: 2, silent: 3, want: 2},
+		{leaving: 3, silent: 2, want: 3},
+		{behind: 2, want: 3},
+		{behind: 3, want: 2},
+	} {
+		c := newStepped(t, 4, 3)
+		leader := c.begin()
+		if tc.silent != 0 {
+			c.on(tc.silent).cut = true
+			leader.tick(2*electionTicks + heartbeatTicks) // Raft forgets who was active
+		}
+		if tc.behind != 0 {
+			c.on(tc.behind).holdLog = true
+		}
+		leader.put("k")
+		if tc.leaving != 0 {
+			c.edit(func(m *topology.Map, sh *topology.Shard) {
+				sh.Replicas[tc.leaving-1], sh.Leaving, sh.Moved = replicaOf(4), []topology.Replica{replicaOf(tc.leaving)}, m.Epoch
+			})
+		}
+		leader.core.handOverAll()
+		if got := leader.r().core.node.BasicStatus().LeadTransferee; got != uint64(tc.want) {
+			t.Errorf("%+v: leadership moves to %d", tc, got)
 		}
 	}
 }

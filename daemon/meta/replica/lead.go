@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -13,6 +14,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
 )
 
 const (
@@ -133,16 +135,7 @@ func (c *core) handOverAll() (left int) {
 			}
 			continue
 		}
-		var best, match uint64
-		alone := true
-		r.core.node.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-			if id == uint64(r.id) || pr.IsLearner {
-				return
-			}
-			if alone = false; pr.RecentActive && pr.Match >= match {
-				best, match = id, pr.Match
-			}
-		})
+		best, alone := r.successor()
 		if alone {
 			continue
 		}
@@ -159,6 +152,26 @@ func (c *core) handOverAll() (left int) {
 		c.mark(r)
 	}
 	return left
+}
+
+// successor returns the active voter with the longest log, or 0, and whether there is no other voter at all.
+// One that is being replaced comes last: it steps down at its removal, and the shard then waits for an election.
+func (r *replica) successor() (best uint64, alone bool) {
+	var match uint64
+	var bestStays bool
+	alone = true
+	r.core.node.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		if id == uint64(r.id) || pr.IsLearner {
+			return
+		}
+		alone = false
+		stays := slices.ContainsFunc(r.core.voters, func(v topology.Replica) bool { return uint64(v.ID) == id })
+		better := stays && !bestStays || stays == bestStays && pr.Match >= match
+		if pr.RecentActive && better {
+			best, match, bestStays = id, pr.Match, stays
+		}
+	})
+	return best, alone
 }
 
 // worthHandingOver is false if so many voters are unreachable that the rest is no majority without
