@@ -44,11 +44,14 @@ func MainOfClusters(m *testing.M, atOnce int, longest ...string) int {
 	return Main(m)
 }
 
+// Alone names tests that run first, one at a time; call it before MainOfClusters.
+func Alone(tests ...string) { admission.alone = append(admission.alone, tests...) }
+
 // AloneUnderDetector names the tests with about ten processes or more; call it before MainOfClusters.
 // Under the race detector they need a quarter of a core when idle, so they run first, one at a time.
 func AloneUnderDetector(tests ...string) {
 	if race.Enabled {
-		admission.alone = tests
+		Alone(tests...)
 	}
 }
 

@@ -8,9 +8,11 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	devtest.AloneUnderDetector("TestMoverIsKilled", "TestClusterGrowsAndShrinks")
+	// No request may fail while hosts restart. Beside the other tests, its seven hosts get too little
+	// of the one process to elect a leader in time.
+	devtest.Alone("TestClusterGrowsAndShrinks")
+	devtest.AloneUnderDetector("TestMoverIsKilled")
 	clustertest.MainOnSmallServers(m,
-		"TestClusterGrowsAndShrinks",
 		"TestMoverTargetFillsUp",
 		"TestMoverIsKilled",
 		"TestCodeChangesUnderLoad",
