@@ -242,8 +242,7 @@ func (r *raiser) service() {
 			"%s cannot be read: too few of their pieces are left%s.", plural(int(n), "stripe"), objects(r.st.UnreadableObjects))
 	}
 	if w.Unreadable > 0 {
-		r.add(GroupsUnreadable, "", "bring the hosts and disks below back; no data was discarded",
-			"%s cannot be read: fewer than k of their disks respond.", plural(w.Unreadable, "group"))
+		r.unreadableGroups()
 	}
 	if w.NoMajority > 0 {
 		r.unavailableShards()
@@ -256,6 +255,24 @@ func (r *raiser) service() {
 		r.add(QuorumLost, "", "systemctl start ashlar-placement on the offline members; if their directories are lost, `ashlar recover quorum` on one that is left",
 			noLeader)
 	}
+}
+
+// unreadableGroups tells groups whose disks are offline from those that only wait for a comparison of their pieces.
+func (r *raiser) unreadableGroups() {
+	const why = "some of their disks were set back or replace a lost disk, and it is not known yet which pieces they lack"
+	unproven := r.walked.groups().unproven
+	offline := r.st.Worst.Unreadable - unproven
+	if offline == 0 {
+		r.add(GroupsUnreadable, "", "wait until their pieces have been checked and rebuilt; bring back any host or disk that is offline",
+			"Some data in %s may be unreadable: %s.", plural(unproven, "group"), why)
+		return
+	}
+	more := ""
+	if unproven > 0 {
+		more = fmt.Sprintf(" Some data in %d more may be unreadable: %s.", unproven, why)
+	}
+	r.add(GroupsUnreadable, "", "bring the hosts and disks below back; no data was discarded",
+		"%s cannot be read: fewer than k of their disks respond.%s", plural(offline, "group"), more)
 }
 
 // FinishRecovery is the remedy for an unfinished recovery.

@@ -111,3 +111,53 @@ func TestWhatIsSaidOfADisk(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreadableGroupsNameTheirCause(t *testing.T) {
+	const (
+		offline  = "1 group cannot be read: fewer than k of their disks respond."
+		unproven = " may be unreadable: some of their disks were set back or replace a lost disk, and it is not known yet which pieces they lack."
+	)
+	// Each letter is a position of a 4+2 group: whole, failed, set back, with a gap, or with a source that has failed.
+	for groups, want := range map[string]string{
+		"wwwwfs":        "",
+		"wwwfff":        offline,
+		"wwwffm":        offline,
+		"wwsfff":        offline,
+		"wwwsss":        "Some data in 1 group" + unproven,
+		"wwwggg":        "Some data in 1 group" + unproven,
+		"wwwffg":        "Some data in 1 group" + unproven,
+		"wwwsgm wwwffs": "Some data in 2 groups" + unproven,
+		"wwwfff wwwsss": offline + " Some data in 1 more" + unproven,
+	} {
+		m, f := healthy(t)
+		m.Groups = nil
+		const liveSource, failedSource = 22, 23
+		m.Disks[failedSource].State = topology.DiskFailed
+		for n, positions := range strings.Fields(groups) {
+			var g topology.Group
+			for i, kind := range positions {
+				disk := topology.DiskNum(6*n + i)
+				g.Disks = append(g.Disks, disk)
+				switch kind {
+				case 'f':
+					m.Disks[disk].State = topology.DiskFailed
+				case 's':
+					m.Disks[disk].Doubt = 9
+				case 'g':
+					g.Fills = append(g.Fills, topology.Fill{Position: uint8(i), From: liveSource, Gap: true})
+				case 'm':
+					g.Fills = append(g.Fills, topology.Fill{Position: uint8(i), From: failedSource})
+				}
+			}
+			m.Groups = append(m.Groups, g)
+		}
+		m.Settings.GroupBits = uint8(len(m.Groups) - 1)
+		var got Code
+		if codes := raised(Judge(m, f), GroupsUnreadable); len(codes) > 0 {
+			got = codes[0]
+		}
+		if waits := strings.HasPrefix(want, "Some"); got.Summary != want || strings.HasPrefix(got.Next, "wait") != waits {
+			t.Errorf("%s: %+v", groups, got)
+		}
+	}
+}

@@ -17,6 +17,8 @@ type census struct {
 	atRisk bool
 	// unhealed: a piece is missing, and no disk is being given it; or a shard has too few replicas.
 	unhealed bool
+	// unproven counts those of the unreadable groups in which enough disks respond: some are in doubt or have a gap.
+	unproven int
 	// byLosses counts the groups by how many more pieces they can lose.
 	byLosses map[int]int
 	// tables is reads for each table.
@@ -107,7 +109,7 @@ func (s *spread) on(m *topology.Map, n topology.DiskNum, piece int) {
 
 // group judges one group for every code that stripes on it may have.
 func (c *census) group(m *topology.Map, g *topology.Group, codes []ashlar.Code) {
-	missing, edge, unreadable := false, false, false
+	missing, edge, unreadable, offline := false, false, false, false
 	least := len(g.Disks)
 	for i, n := range g.Disks {
 		c.unhealed = c.unhealed || !m.Live(n) || m.Disks[n].Doubt != 0 && g.Fill(i) == nil
@@ -121,12 +123,23 @@ func (c *census) group(m *topology.Map, g *topology.Group, codes []ashlar.Code) 
 		missing = missing || lost > 0
 		edge = edge || lost > 0 && left == 0
 		unreadable = unreadable || left < 0
+		offline = offline || left < 0 && responding(m, g, pieces) < int(code.K)
 		c.atRisk = c.atRisk || lost >= 1 && left <= 0 || lost >= 2 && left <= 1
 	}
 	c.byLosses[max(least, -1)]++
 	c.worst.Missing += one(missing)
 	c.worst.Edge += one(edge)
 	c.worst.Unreadable += one(unreadable)
+	c.unproven += one(unreadable && !offline)
+}
+
+// responding counts the positions of a group whose disks are all live, whatever pieces they have.
+func responding(m *topology.Map, g *topology.Group, pieces []topology.DiskNum) (n int) {
+	for i, disk := range pieces {
+		f := g.Fill(i)
+		n += one(m.Live(disk) && (f == nil || m.Live(f.From)))
+	}
+	return n
 }
 
 // shard judges one metadata shard: it lives while a majority of its replicas
