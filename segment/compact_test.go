@@ -101,14 +101,15 @@ func TestWhoMayUseTheReserve(t *testing.T) {
 		excluded     bool // from the open segment
 	}{
 		"a piece":                             {own, 3, forPieces, 0, piece, forPieces, false},
-		"a piece behind tombstones":           {own, 3, forDeletes, 0, piece, forPieces, true},
-		"that piece once space is back":       {own, 4, forDeletes, 0, piece, forPieces, false},
-		"a tombstone":                         {own, 3, forDeletes, half, tombstone, forDeletes, false},
+		"a piece behind tombstones":           {own, 2, forDeletes, 0, piece, forPieces, true},
+		"that piece once space is back":       {own, 3, forDeletes, 0, piece, forPieces, false},
+		"a tombstone":                         {own, 2, forDeletes, half, tombstone, forDeletes, false},
 		"the journal":                         {own, 4, forPieces, 0, journal(quarter), forPieces, false},
 		"the journal of a full log":           {own, 3, forPieces, 0, journal(quarter), forDeletes, false},
 		"a long record of it":                 {own, 3, forPieces, 0, journal(quarter + 1), forPieces, false},
-		"the journal in the first half":       {own, 3, forDeletes, half - 100, journal(100), forPieces, false},
-		"the journal in the second half":      {own, 3, forDeletes, half - 99, journal(100), forPieces, true},
+		"the journal in the first half":       {own, 2, forDeletes, half - 100, journal(100), forPieces, false},
+		"the journal in the second half":      {own, 2, forDeletes, half - 99, journal(100), forPieces, true},
+		"that journal once space is back":     {own, 3, forDeletes, half - 99, journal(100), forDeletes, false},
 		"a shared tombstone":                  {shared, 1, forCompaction, half, tombstone, forSharedDeletes, false},
 		"a tombstone during the last move":    {shared, 0, forCompaction, 0, tombstone, forSharedDeletes, true},
 		"a copy during the last move":         {shared, 0, forCompaction, half, copied, forCompaction, false},
@@ -117,7 +118,8 @@ func TestWhoMayUseTheReserve(t *testing.T) {
 		"the shared journal, in a second":     {shared, 1, forDeletes, half, journal(100), forDeletes, true},
 	} {
 		w := newSketch(c.free).writers[c.writer]
-		if w.class, w.pos = c.open, c.pos; w.classFor(c.r) != c.opens || w.inReserve(c.r) != c.excluded {
+		w.class, w.pos = c.open, c.pos
+		if w.leaveReserve(); w.classFor(c.r) != c.opens || w.inReserve(c.r) != c.excluded {
 			t.Errorf("%s: opens a segment of class %d; excluded from the open one: %t", name, w.classFor(c.r), w.inReserve(c.r))
 		}
 	}

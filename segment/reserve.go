@@ -72,12 +72,19 @@ func (w *writer) classFor(r *request) class {
 	return forPieces
 }
 
+// leaveReserve opens a segment that was taken for tombstones to pieces, once the reserve is whole without it.
+func (w *writer) leaveReserve() {
+	if w.class == forDeletes && w != w.log.shared() && w.log.freeSegments() >= w.log.reserve() {
+		w.class = forPieces
+	}
+}
+
 // inReserve reports whether the rest of the open segment is reserved for others than r.
 func (w *writer) inReserve(r *request) bool {
 	l := w.log
 	firstHalf := w.pos+r.bytes <= l.segBytes/2
 	if w != l.shared() {
-		return w.class == forDeletes && r.rec != nil && !(r.urgent && firstHalf) && l.freeSegments() <= l.reserve()
+		return w.class == forDeletes && r.rec != nil && !(r.urgent && firstHalf)
 	}
 	if r.from != nil {
 		return false

@@ -250,6 +250,20 @@ func TestRestartsLeaveSpaceForJournalAndDeletes(t *testing.T) {
 	}
 }
 
+// In the smallest log, only the open segments are not in the reserve. One that was opened for tombstones must take pieces again.
+func TestTheSmallestLogTakesPiecesAfterDeletes(t *testing.T) {
+	m := newTight(t, 1, 1, 0, 512)
+	m.longest = 3_000
+	m.add(ofObjects, 2)
+	m.restart()
+	m.change(1, false)
+	m.compact() // the other piece opens the shared writer's segment
+	if free := m.log.freeSegments(); free != m.log.reserve() {
+		t.Fatalf("%d segments are free, want only the reserve", free)
+	}
+	m.empty()
+}
+
 // copyOne leaves what a move leaves that is interrupted after its first record.
 func (m *tight) copyOne(i int) {
 	entries, err := m.log.entries(m.Context(), i)

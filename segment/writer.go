@@ -232,6 +232,7 @@ func (w *writer) plan(reqs []*request) (int, []*request) {
 		if len(batch) > 0 && bytes >= int64(w.log.opt.BatchBytes) {
 			return i, batch
 		}
+		w.leaveReserve()
 		if !w.fits(len(batch)+1, bytes+r.bytes) || w.inReserve(r) {
 			if len(batch) > 0 {
 				return i, batch
