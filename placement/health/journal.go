@@ -55,6 +55,8 @@ type Journal struct {
 	Error string
 	// MapEpoch is that of the cluster map in the journal of shard 0.
 	MapEpoch ashlar.Epoch
+	// PartitionsMoved is that of the same map. The shard remembers it even if the map is lost.
+	PartitionsMoved bool
 }
 
 // Journals is the state of the journals of all shards.

@@ -15,6 +15,7 @@ package state
 //   - The quorum and the map on the disks can both lack a shard, or the move of a replica. A host keeps such a
 //     replica while its shard does not serve, and the quorum creates no replica meanwhile, because it would give
 //     out that id again. If all shards serve without the replica, the quorum skips its id.
+//   - Whether partitions have moved is taken from shard 0's report at once, because the newer map may be lost.
 //   - A leader that starts together with a host has not heard how far that host's disks were. A missing witness
 //     proves nothing, so it asks for the two data checks of a restore.
 //   - A restore skips numbers: epochs, host ids and replica ids continue far beyond those of the backup, so that

@@ -60,6 +60,10 @@ func (s *Machine) hearJournalMap(now time.Time, mem *heard, j health.Journal) {
 	if j.MapEpoch > s.nextEpoch() && j.MapEpoch-s.written.Epoch < forgottenMax {
 		s.skipEpochs(now, j.MapEpoch)
 	}
+	// No readable map may have this. Without it the quorum would stay outdated, and a recovery would overlook splits.
+	if j.PartitionsMoved {
+		set(s, func(m *topology.Map) *bool { return &m.PartitionsMoved }, true)
+	}
 	switch {
 	case j.State != health.JournalMapNewer:
 		// A session that has not read its head has compared nothing, and an older release never will.

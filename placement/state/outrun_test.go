@@ -42,9 +42,33 @@ func (r restoredRig) follow(d time.Duration) {
 	for end := r.now.Add(d); r.now.Before(end); {
 		r.run(time.Second / 2)
 		r.hosts[0].Seen = r.s.Current().Epoch
-		r.report.Journal = health.Journal{State: health.JournalComplete, MapEpoch: r.saved.Epoch}
+		r.report.Journal = health.Journal{State: health.JournalComplete, MapEpoch: r.saved.Epoch, PartitionsMoved: r.saved.PartitionsMoved}
 		if r.s.Current().LacksChangesOf(r.saved) {
 			r.report.Journal.State = health.JournalMapNewer
+		}
+	}
+}
+
+// The saved map is lost with the disks. A recovery gives the quorum what it can derive, or the operator gives the rest up.
+func TestAQuorumLearnsThatPartitionsMovedWithoutTheMap(t *testing.T) {
+	for _, moved := range []bool{false, true} {
+		for _, remedy := range []string{"recover", "accept-rollback"} {
+			r := newRestoredRig(t, false, func(m *topology.Map) { m.PartitionsMoved, m.NextReplica = moved, m.NextReplica+3 })
+			if r.follow(2 * time.Second); !r.s.forgotMap() {
+				t.Fatalf("moved %t: the quorum is not outdated", moved)
+			}
+			derived := r.saved.Clone()
+			derived.PartitionsMoved = false
+			var err error
+			if remedy == "recover" {
+				err = r.s.Adopt(r.now, derived)
+			} else {
+				err = r.s.AcceptRollback(r.now, 0, ashlar.NewID())
+			}
+			r.follow(2 * time.Second)
+			if got := r.s.Current().PartitionsMoved; err != nil || got != moved || remedy == "recover" && r.s.forgotMap() {
+				t.Errorf("moved %t, %s: the map says %t, outdated %t: %v", moved, remedy, got, r.s.forgotMap(), err)
+			}
 		}
 	}
 }

@@ -1937,13 +1937,14 @@ func (x *RecordFormatsRequest) GetFormats() uint32 {
 
 // The journal of a shard on the data disks; see health.Journal.
 type JournalReport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	State         uint32                 `protobuf:"varint,1,opt,name=state,proto3" json:"state,omitempty"`
-	LagNanos      int64                  `protobuf:"varint,2,opt,name=lag_nanos,json=lagNanos,proto3" json:"lag_nanos,omitempty"`
-	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
-	MapEpoch      uint64                 `protobuf:"varint,4,opt,name=map_epoch,json=mapEpoch,proto3" json:"map_epoch,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	State           uint32                 `protobuf:"varint,1,opt,name=state,proto3" json:"state,omitempty"`
+	LagNanos        int64                  `protobuf:"varint,2,opt,name=lag_nanos,json=lagNanos,proto3" json:"lag_nanos,omitempty"`
+	Error           string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	MapEpoch        uint64                 `protobuf:"varint,4,opt,name=map_epoch,json=mapEpoch,proto3" json:"map_epoch,omitempty"`
+	PartitionsMoved bool                   `protobuf:"varint,5,opt,name=partitions_moved,json=partitionsMoved,proto3" json:"partitions_moved,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JournalReport) Reset() {
@@ -2002,6 +2003,13 @@ func (x *JournalReport) GetMapEpoch() uint64 {
 		return x.MapEpoch
 	}
 	return 0
+}
+
+func (x *JournalReport) GetPartitionsMoved() bool {
+	if x != nil {
+		return x.PartitionsMoved
+	}
+	return false
 }
 
 type DiskReport struct {
@@ -7117,12 +7125,13 @@ const file_placement_proto_rawDesc = "" +
 	"\tforwarded\x18\x01 \x01(\bR\tforwarded\"N\n" +
 	"\x14RecordFormatsRequest\x12\x1c\n" +
 	"\tforwarded\x18\x01 \x01(\bR\tforwarded\x12\x18\n" +
-	"\aformats\x18\x02 \x01(\rR\aformats\"u\n" +
+	"\aformats\x18\x02 \x01(\rR\aformats\"\xa0\x01\n" +
 	"\rJournalReport\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\rR\x05state\x12\x1b\n" +
 	"\tlag_nanos\x18\x02 \x01(\x03R\blagNanos\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1b\n" +
-	"\tmap_epoch\x18\x04 \x01(\x04R\bmapEpoch\"\xa8\x06\n" +
+	"\tmap_epoch\x18\x04 \x01(\x04R\bmapEpoch\x12)\n" +
+	"\x10partitions_moved\x18\x05 \x01(\bR\x0fpartitionsMoved\"\xa8\x06\n" +
 	"\n" +
 	"DiskReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +

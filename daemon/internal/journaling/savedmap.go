@@ -32,7 +32,7 @@ func (saved savedMap) describe(report *health.Journal, m *topology.Map) {
 	if report.State.Held() {
 		return
 	}
-	report.MapEpoch = saved.epoch
+	report.MapEpoch, report.PartitionsMoved = saved.epoch, saved.mark.PartitionsMoved
 	if saved.newerThan(m) {
 		report.State = health.JournalMapNewer
 	}

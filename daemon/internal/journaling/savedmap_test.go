@@ -35,3 +35,14 @@ func TestTheSavedMapIsReplacedOnlyByOneThatLacksNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestTheReportSaysWhetherPartitionsMovedInTheSavedMap(t *testing.T) {
+	for _, moved := range []bool{false, true} {
+		report := health.Journal{State: health.JournalComplete}
+		saved := savedMap{epoch: 20, mark: topology.Mark{PartitionsMoved: moved}}
+		saved.describe(&report, &topology.Map{Shards: make([]topology.Shard, 1)})
+		if report.PartitionsMoved != moved {
+			t.Errorf("moved %t: reported %+v", moved, report)
+		}
+	}
+}

@@ -224,6 +224,7 @@ func (q fakeQuorum) adopt(encoded *secure.Map) error {
 	c := q.c
 	m := c.edit()
 	m.Shards, m.NextReplica, c.codes = saved.Shards, saved.NextReplica, nil
+	m.PartitionsMoved = m.PartitionsMoved || saved.PartitionsMoved
 	if m.Restore.Run != saved.Restore.Run {
 		m.Restore.Run = saved.Restore.Run
 		for i, h := range m.Hosts {

@@ -122,6 +122,21 @@ func TestAnOutdatedQuorumWithoutANewerMapIsLeftAlone(t *testing.T) {
 	}
 }
 
+func TestPartitionsMayHaveMovedToAForgottenShard(t *testing.T) {
+	for name, disaster := range map[string]disaster{"journal": forgottenShard, "replica": forgottenShardInReplica} {
+		for _, possible := range []bool{false, true} {
+			withCluster(t, name, func(c *cluster) {
+				c.m.PartitionsMove, c.m.PartitionsMoved = possible, false
+				c.directory.saveMap(c.edit())
+				disaster(c)
+				if c.mustRun(command{accept: true}); c.m.PartitionsMoved != possible {
+					c.Errorf("partitions could move: %t, and the recovered map says that they have: %t", possible, c.m.PartitionsMoved)
+				}
+			})
+		}
+	}
+}
+
 func TestAddingAShardToTheMapCanBeRepeated(t *testing.T) {
 	testInterruptions(t, forgottenShard, "adopt|hosts|read map|read shard-2/.*/checkpoint")
 }

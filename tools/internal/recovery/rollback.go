@@ -36,8 +36,10 @@ func addShards(ctx context.Context, set *journalread.Set, m *topology.Map) (warn
 	return warnings
 }
 
-// addShardsUpTo gives the shards that it adds new replicas, on the hosts of shard 0.
+// addShardsUpTo gives the shards that it adds new replicas, on the hosts of shard 0. The map that had them
+// is lost, so partitions may have moved to them.
 func addShardsUpTo(m *topology.Map, last ashlar.ShardID) {
+	m.PartitionsMoved = m.PartitionsMoved || m.PartitionsMove
 	for m.NextReplica += replicaIDGap; len(m.Shards) <= int(last); {
 		added := topology.Shard{Moved: 1}
 		for _, r := range m.Shards[0].Replicas {
