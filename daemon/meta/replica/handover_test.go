@@ -34,11 +34,13 @@ func TestAStopWaitsOnlyForALeaderThatCanLast(t *testing.T) {
 }
 
 func TestAStopHandsOverToAReplicaThatStays(t *testing.T) {
-	for _, tc := range []struct{ leaving, behind, silent, want ashlar.HostID }{
+	for _, tc := range []struct{ leaving, behind, farBehind, silent, want ashlar.HostID }{
 		{leaving: 2, want: 3},
 		{leaving: 3, want: 2},
 		{leaving: 2, behind: 3, want: 3},
 		{leaving: 3, behind: 2, want: 2},
+		{leaving: 2, farBehind: 3, want: 2},
+		{leaving: 3, farBehind: 2, want: 3},
 		{leaving: 2, silent: 3, want: 2},
 		{leaving: 3, silent: 2, want: 3},
 		{behind: 2, want: 3},
@@ -52,6 +54,10 @@ func TestAStopHandsOverToAReplicaThatStays(t *testing.T) {
 		}
 		if tc.behind != 0 {
 			c.on(tc.behind).holdLog = true
+		}
+		if tc.farBehind != 0 {
+			c.on(tc.farBehind).holdLog = true
+			leader.put(slices.Repeat([]string{"k"}, inflightMax)...)
 		}
 		leader.put("k")
 		if tc.leaving != 0 {

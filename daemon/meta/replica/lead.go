@@ -93,10 +93,15 @@ func (c *core) prefer(r *replica) {
 	first := uint64(r.core.voters[0].ID)
 	last, _ := r.core.store.LastIndex()
 	r.core.node.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if id == first && !pr.IsLearner && pr.RecentActive && pr.State == tracker.StateReplicate && pr.Match+inflightMax >= last {
+		if id == first && !pr.IsLearner && pr.RecentActive && isNearlyCurrent(pr, last) {
 			defer r.core.node.TransferLeader(first)
 		}
 	})
+}
+
+// isNearlyCurrent reports whether a follower lacks so little of a log that it can take over at once.
+func isNearlyCurrent(pr tracker.Progress, last uint64) bool {
+	return pr.State == tracker.StateReplicate && pr.Match+inflightMax >= last
 }
 
 // handOver transfers the leadership of every shard that has somebody else.
@@ -155,10 +160,12 @@ func (c *core) handOverAll() (left int) {
 }
 
 // successor returns the active voter with the longest log, or 0, and whether there is no other voter at all.
-// One that is being replaced comes last: it steps down at its removal, and the shard then waits for an election.
+// One that stays and keeps up comes first. One that is being replaced steps down at its removal, and the
+// shard then waits for an election.
 func (r *replica) successor() (best uint64, alone bool) {
 	var match uint64
-	var bestStays bool
+	var bestLasts bool
+	last, _ := r.core.store.LastIndex()
 	alone = true
 	r.core.node.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if id == uint64(r.id) || pr.IsLearner {
@@ -166,9 +173,10 @@ func (r *replica) successor() (best uint64, alone bool) {
 		}
 		alone = false
 		stays := slices.ContainsFunc(r.core.voters, func(v topology.Replica) bool { return uint64(v.ID) == id })
-		better := stays && !bestStays || stays == bestStays && pr.Match >= match
+		lasts := stays && isNearlyCurrent(pr, last)
+		better := lasts && !bestLasts || lasts == bestLasts && pr.Match >= match
 		if pr.RecentActive && better {
-			best, match, bestStays = id, pr.Match, stays
+			best, match, bestLasts = id, pr.Match, lasts
 		}
 	})
 	return best, alone
@@ -292,7 +300,7 @@ func (c *core) leaveLead(r *replica, want map[uint64]bool) bool {
 	last, _ := r.core.store.LastIndex()
 	var to uint64
 	r.core.node.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if want[id] && !pr.IsLearner && pr.RecentActive && pr.State == tracker.StateReplicate && pr.Match+inflightMax >= last {
+		if want[id] && !pr.IsLearner && pr.RecentActive && isNearlyCurrent(pr, last) {
 			to = id
 		}
 	})
