@@ -2,6 +2,7 @@ package journalread
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -97,6 +98,9 @@ func (s *Set) Shard(ctx context.Context, id ashlar.ShardID) (*Shard, error) {
 		return nil, ashlar.E(op, subject, ashlar.NotFound, errors.New("these disks hold no journal of it"))
 	}
 	w := &walk{ctx: ctx, names: names, sh: &Shard{ID: id, set: s, newest: names[0].Session}}
+	if id == 0 {
+		w.see = s.SeeDirectory
+	}
 	found := w.run()
 	switch {
 	case ctx.Err() != nil:
@@ -153,7 +157,8 @@ type walk struct {
 	ctx   context.Context
 	names []journal.Stream
 	sh    *Shard
-	newer error // a stripe has a newer format
+	newer error                   // a stripe has a newer format
+	see   func(key, value []byte) // nil if nobody wants the rows
 }
 
 // run reports whether it has found a usable checkpoint that the newest history continues. If a history
@@ -229,6 +234,9 @@ func (w *walk) checkpoint(session, end uint64) bool {
 			if isLineage(key) {
 				lineage = value
 			}
+			if w.see != nil {
+				w.see(key, value)
+			}
 		}
 		r.ahead.wait()
 		c.Index, c.Written, c.Bytes = r.header.To, r.header.Time, r.bytes
@@ -253,7 +261,7 @@ func (w *walk) checkpoint(session, end uint64) bool {
 func (w *walk) scan(name journal.Stream, from, end uint64) (all []record) {
 	stripes := w.sh.set.streams[name]
 	var open *record
-	var first []byte // the bytes of the session's first record
+	var data []byte // of the open record, if its rows are needed
 	next := from
 	numbers := slices.DeleteFunc(slices.Sorted(maps.Keys(stripes)), func(n uint64) bool { return n < from || n >= end })
 	ahead := &readAhead{ctx: w.ctx}
@@ -275,26 +283,42 @@ func (w *walk) scan(name journal.Stream, from, end uint64) (all []record) {
 			continue
 		}
 		if header.First {
-			open = &record{stream: name, header: header}
+			open, data = &record{stream: name, header: header}, nil
 		}
 		if open == nil { // the rest of a record whose beginning is lost
 			continue
 		}
 		open.stripes = append(open.stripes, st.stripe)
 		open.sum = append(open.sum, st.sum[:]...)
-		if open.stripes[0] == stripes[0] {
-			first = append(first, st.data...)
-			if header.Last {
-				open.lineage, first = lineageIn(first), nil
-			}
+		isFirst := open.stripes[0] == stripes[0]
+		if isFirst || w.see != nil {
+			data = append(data, st.data...)
 		}
 		open.bytes += uint64(stripes[n].bytes)
 		if header.Last {
+			if isFirst {
+				open.lineage = lineageIn(data)
+			}
+			w.show(data)
 			all = append(all, *open)
 			open = nil
 		}
 	}
 	return all
+}
+
+// show gives the rows in the bytes of a record to whoever wants them.
+func (w *walk) show(record []byte) {
+	if w.see == nil {
+		return
+	}
+	for rows := bufio.NewReader(bytes.NewReader(record)); ; {
+		key, value, err := journal.ReadRow(rows)
+		if err != nil {
+			return
+		}
+		w.see(key, value)
+	}
 }
 
 // follow finds out how far the records after the checkpoint are complete. Only the log indexes decide that:

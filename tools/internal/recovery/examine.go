@@ -167,7 +167,14 @@ func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, prog
 	for i := range f.Map.Shards {
 		ids = append(ids, ashlar.ShardID(i))
 	}
+	// The map may be from before the first split, if the later ones are lost. Without
+	// the flag, neither this recovery nor a later one would check the splits.
+	moved := f.Map.PartitionsMoved
+	if !moved {
+		set.SeeDirectory = func(key, value []byte) { moved = moved || showsSplit(key, value) }
+	}
 	all, err := f.examineEach(ctx, set, ids, progress)
+	set.SeeDirectory, f.Map.PartitionsMoved = nil, moved
 	if err != nil {
 		return err
 	}
