@@ -217,3 +217,24 @@ func TestMovesSurvive(t *testing.T) {
 		t.Error("a host that says nothing of moves is not told from one that has none")
 	}
 }
+
+// TestJournalSurvives sets every field of what a shard's leader says of its journal.
+func TestJournalSurvives(t *testing.T) {
+	want := health.Journal{State: health.JournalMapNewer, Lag: time.Second, Error: "e", MapEpoch: 7, PartitionsMoved: true}
+	b, err := proto.Marshal(FromJournal(want))
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := &JournalReport{}
+	if err := proto.Unmarshal(b, w); err != nil {
+		t.Fatal(err)
+	}
+	if got := ToJournal(w); got != want {
+		t.Errorf("got  %+v\nwant %+v", got, want)
+	}
+	for v, i := reflect.ValueOf(want), 0; i < v.NumField(); i++ {
+		if v.Field(i).IsZero() {
+			t.Errorf("the sample leaves %s zero", v.Type().Field(i).Name)
+		}
+	}
+}
