@@ -113,10 +113,22 @@ func (sh *Shard) Lineage() journal.Lineage {
 }
 
 // lineageIn returns the value of that row in the bytes of a record, or nil.
-func lineageIn(record []byte) []byte {
-	for rows := bufio.NewReader(bytes.NewReader(record)); ; {
-		if key, value, err := journal.ReadRow(rows); err != nil || isLineage(key) {
-			return value
+func lineageIn(record []byte) (lineage []byte) {
+	eachRowIn(record, func(key, value []byte) {
+		if lineage == nil && isLineage(key) {
+			lineage = value
 		}
+	})
+	return lineage
+}
+
+// eachRowIn calls fn for the rows in the bytes of a record, as far as they can be decoded.
+func eachRowIn(record []byte, fn func(key, value []byte)) {
+	for rows := bufio.NewReader(bytes.NewReader(record)); ; {
+		key, value, err := journal.ReadRow(rows)
+		if err != nil {
+			return
+		}
+		fn(key, value)
 	}
 }

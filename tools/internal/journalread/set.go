@@ -34,9 +34,9 @@ type Piece struct {
 // Set is the journal's pieces on the disks of one cluster. The zero value is empty. After the
 // last Add it is safe for concurrent use.
 type Set struct {
-	// SeeDirectory, if set, gets the rows and changes of shard 0 while Shard verifies them, also those that it
-	// then cannot use. That saves reading them again. The value of a delete is nil.
-	SeeDirectory func(key, value []byte)
+	// See, if set, gets the rows and changes that Shard verifies, also those that it then cannot use. That saves
+	// reading them again. The value of a delete is nil. Concurrent calls of Shard call it concurrently.
+	See func(key, value []byte)
 
 	streams map[journal.Stream]stream
 	// witnesses has the stripes that belong to no stream, by their owner's key.

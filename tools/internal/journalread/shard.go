@@ -2,7 +2,6 @@ package journalread
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -97,10 +96,7 @@ func (s *Set) Shard(ctx context.Context, id ashlar.ShardID) (*Shard, error) {
 	if len(names) == 0 {
 		return nil, ashlar.E(op, subject, ashlar.NotFound, errors.New("these disks hold no journal of it"))
 	}
-	w := &walk{ctx: ctx, names: names, sh: &Shard{ID: id, set: s, newest: names[0].Session}}
-	if id == 0 {
-		w.see = s.SeeDirectory
-	}
+	w := &walk{ctx: ctx, names: names, sh: &Shard{ID: id, set: s, newest: names[0].Session}, see: s.See}
 	found := w.run()
 	switch {
 	case ctx.Err() != nil:
@@ -299,26 +295,14 @@ func (w *walk) scan(name journal.Stream, from, end uint64) (all []record) {
 			if isFirst {
 				open.lineage = lineageIn(data)
 			}
-			w.show(data)
+			if w.see != nil {
+				eachRowIn(data, w.see)
+			}
 			all = append(all, *open)
 			open = nil
 		}
 	}
 	return all
-}
-
-// show gives the rows in the bytes of a record to whoever wants them.
-func (w *walk) show(record []byte) {
-	if w.see == nil {
-		return
-	}
-	for rows := bufio.NewReader(bytes.NewReader(record)); ; {
-		key, value, err := journal.ReadRow(rows)
-		if err != nil {
-			return
-		}
-		w.see(key, value)
-	}
 }
 
 // follow finds out how far the records after the checkpoint are complete. Only the log indexes decide that:

@@ -39,15 +39,6 @@ func (s slotEnd) precedes(guard uint64) bool {
 	return guard != 0 && s.copying == guard || s.open && s.holdsAny(func(held uint64) bool { return held < guard })
 }
 
-// showsSplit reports whether a row of the directory can only follow the beginning of a split, move or merge.
-func showsSplit(key, value []byte) bool {
-	if value == nil {
-		return false
-	}
-	var b row.Bucket
-	return key[0] == row.KindRelocation || key[0] == row.KindBucket && row.Decode(key, value, &b) == nil && b.Layout != 0
-}
-
 // noteLostEnds calls the shards damaged whose journals lack steps of a split that others have.
 func (f *Findings) noteLostEnds(ctx context.Context) error {
 	if err := f.noteLostArrivals(ctx); err != nil { // first, or the directory would be blamed for them

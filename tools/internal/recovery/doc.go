@@ -48,7 +48,7 @@
 // added (repairs.go). The same is done if the lost end of a journal has the copy (arrivals.go), or that of
 // the directory has the switch (departures.go). Gateways of version 4 do not wait, so such a recovery is rejected
 // while the status lists one, and needs consent until all services are upgraded (Run.checkGateways). Nothing stops
-// a gateway that starts later.
+// a gateway that starts later. A cluster map from before the first split would skip all this (firstsplit.go).
 //
 // Both procedures end in report.go. The shards may be complete up to different times, so it makes them
 // agree about each bucket, and adds the rows of a second history. It then runs a data check, which names

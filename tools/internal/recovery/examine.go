@@ -163,18 +163,12 @@ func (f *Findings) examineMap(ctx context.Context, set *journalread.Set) error {
 
 // examineShards examines every shard of the map when no replica is left, so that the journal is the only source.
 func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, progress func(done, all int)) error {
-	var ids []ashlar.ShardID
-	for i := range f.Map.Shards {
-		ids = append(ids, ashlar.ShardID(i))
+	var splits splitSearch
+	if !f.Map.PartitionsMoved {
+		set.See = splits.see // so nothing is read twice
 	}
-	// The map may be from before the first split, if the later ones are lost. Without
-	// the flag, neither this recovery nor a later one would check the splits.
-	moved := f.Map.PartitionsMoved
-	if !moved {
-		set.SeeDirectory = func(key, value []byte) { moved = moved || showsSplit(key, value) }
-	}
-	all, err := f.examineEach(ctx, set, ids, progress)
-	set.SeeDirectory, f.Map.PartitionsMoved = nil, moved
+	all, err := f.examineEach(ctx, set, f.allShards(), progress)
+	set.See = nil
 	if err != nil {
 		return err
 	}
@@ -187,6 +181,10 @@ func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, prog
 		f.Shards = append(f.Shards, e.shard)
 		f.Warnings = append(f.Warnings, e.warnings...)
 		f.Losses = append(f.Losses, e.losses...)
+	}
+	if !f.Map.PartitionsMoved {
+		splits.readForks(ctx, f)
+		splits.correctMap(f)
 	}
 	f.doubtAfter(f.lastWrite)
 	return f.noteLostEnds(ctx)

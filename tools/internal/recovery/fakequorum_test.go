@@ -114,6 +114,12 @@ func (q fakeQuorum) order(request any) (name string, do func() error) {
 	if req, ok := request.(*secure.AdoptMapRequest); ok {
 		return "adopt", func() error { return q.adopt(req.Map) }
 	}
+	if _, ok := request.(*secure.BeginPartitionMovesRequest); ok {
+		return "begin moves", func() error {
+			q.c.edit().PartitionsMoved = true
+			return nil
+		}
+	}
 	req := request.(*secure.RecoverShardRequest)
 	id := ashlar.ShardID(req.Shard)
 	switch {

@@ -82,29 +82,6 @@ func (c *cluster) examineAfterMoves() *Findings {
 	return c.examineDisks()
 }
 
-func TestTheDirectoryShowsSplitsThatTheMapLacks(t *testing.T) {
-	id := splitSlot.Bucket[:]
-	for name, test := range map[string]struct {
-		write func(*history)
-		moved bool
-	}{
-		"no split":       {func(h *history) { h.putBucket("m", &row.Bucket{Id: id}) }, false},
-		"one has ended":  {func(h *history) { h.putBucket("m", &row.Bucket{Id: id, Layout: 3}) }, true},
-		"one is running": {func(h *history) { h.putSplit(&row.Relocation{Source: &row.Partition{}}) }, true},
-	} {
-		for _, inCheckpoint := range []bool{false, true} {
-			withCluster(t, name, func(c *cluster) {
-				if test.write(c.directory); inCheckpoint {
-					c.directory.trim().checkpoint().saveMap(c.m)
-				}
-				if got := c.examineDisks().Map.PartitionsMoved; got != test.moved || c.m.PartitionsMoved {
-					c.Errorf("in the checkpoint %t: the recovered map says that partitions have moved: %t", inCheckpoint, got)
-				}
-			})
-		}
-	}
-}
-
 func guardRows(guards ...uint64) map[uint64]bool {
 	all := map[uint64]bool{}
 	for _, guard := range guards {

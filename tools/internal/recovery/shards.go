@@ -91,7 +91,10 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	}
 	f, plan, err := r.examineAffected(ctx, wanted, down)
 	if err == nil {
-		err = cmp.Or(f.noteLostEnds(ctx), r.failed.check()) // it takes a failed host for damage
+		err = f.searchForSplits(ctx)
+	}
+	if err == nil {
+		err = cmp.Or(f.noteLostEnds(ctx), r.failed.check()) // both take a failed host for damage
 	}
 	if err != nil {
 		return nil, err
@@ -133,6 +136,9 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 			return nil, err
 		}
 		return r.recoverShards(ctx, wanted, nil) // again: the shards in those stores have served until now
+	}
+	if err := r.recordSplits(ctx, f); err != nil {
+		return nil, err
 	}
 	if f.opt, err = r.scratch(); err != nil {
 		return nil, err

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/s3gw/store"
@@ -159,21 +158,13 @@ func TestObjectsOutlastAGapInTheirSplit(t *testing.T) {
 				}
 				h.wait(30 * time.Second)
 				h.playPhase(0)
-				ofShard1 := func() []*segment.Record {
-					return slices.DeleteFunc(h.pieces("changes"), func(r *segment.Record) bool {
-						name, _ := journal.ParseKey(r.Owner.Key)
-						return name.Shard != 1
-					})
-				}
-				known := ofShard1()
+				known := h.pieces("changes")
 				b, err := h.s3.HeadBucket(h.ctx, bucket)
 				if err = errors.Join(err, begin(h), h.s3.Relocate(h.ctx, b.ID)); err != nil {
 					t.Error(err)
 				}
 				h.wait(2 * health.JournalLagMax)
-				copied := slices.DeleteFunc(ofShard1(), func(r *segment.Record) bool {
-					return slices.ContainsFunc(known, func(k *segment.Record) bool { return k.Stripe == r.Stripe })
-				})
+				copied := h.changesOf(1, known)
 				h.playPhase(1)
 				for _, one := range h.hosts {
 					h.power(one, 1)
