@@ -1,10 +1,13 @@
 package recovery
 
 // The checks and repairs of splits run only if the cluster map says that partitions have moved. But the map may be
-// from before the first split, if the later ones are lost. So the journals are searched for a row of a split.
+// from before the first split, if the later ones are lost. So the journals are searched for a row of a split:
+// by examineShards if everything is recovered, and by searchForSplits if the cluster runs.
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -30,7 +33,7 @@ func showsSplit(key, value []byte) bool {
 	return false
 }
 
-const olderMapWarning = "the cluster map is from before the first split or move of a partition, which the journal shows. The recovery corrects that"
+const olderMapWarning = "the cluster map is from before the first split or move of a partition, which the journal shows"
 
 // splitSearch looks at rows. It is safe for concurrent use.
 type splitSearch struct{ found atomic.Bool }
@@ -41,29 +44,47 @@ func (s *splitSearch) see(key, value []byte) {
 	}
 }
 
-// read reports whether it has seen all of a journal.
-func (s *splitSearch) read(ctx context.Context, j *journalread.Shard) bool {
-	err := replay(ctx, j, func(c rowChange) error {
+func (s *splitSearch) read(ctx context.Context, j *journalread.Shard) error {
+	return replay(ctx, j, func(c rowChange) error {
 		s.see(c.Key, c.Value)
 		return nil
 	})
-	return err == nil && isWhole(j)
 }
 
-// readForks searches both histories of the shards that have two. What cannot be read of them is a loss already.
+// readWhatIsLeft searches as much of a shard's journal as can be read, also without a checkpoint.
+func (s *splitSearch) readWhatIsLeft(ctx context.Context, set *journalread.Set, id ashlar.ShardID) {
+	j, err := set.Shard(ctx, id)
+	if err != nil {
+		j = set.Remains(ctx, id)
+	}
+	if j != nil {
+		_ = s.read(ctx, j) // Run.failed notes a host that fails
+	}
+}
+
+// readShards searches the journals of some shards, and reports whether all were complete. The source of a shard
+// that is recovered may include the rows of a replica. If that cannot be read, the search fails.
+func (s *splitSearch) readShards(ctx context.Context, f *Findings, ids []ashlar.ShardID) (complete bool, err error) {
+	failures := make([]error, len(f.Map.Shards))
+	unread, err := f.readEvidence(ctx, ids, func(j *journalread.Shard) bool {
+		err := s.read(ctx, j)
+		if sh := f.shard(j.ID); sh != nil && sh.journal != nil {
+			failures[j.ID] = err
+		}
+		return err == nil && isWhole(j)
+	})
+	for _, id := range unread {
+		s.readWhatIsLeft(ctx, f.set, id)
+	}
+	return len(unread) == 0, cmp.Or(err, errors.Join(failures...))
+}
+
+// readForks searches both histories of the shards that have two.
 func (s *splitSearch) readForks(ctx context.Context, f *Findings) {
 	for _, sh := range f.Shards {
-		if sh.fork == nil || s.found.Load() {
-			continue
-		}
-		for _, set := range []*journalread.Set{f.set, sh.fork.forgotten(f.set, sh.Shard)} {
-			j, err := set.Shard(ctx, sh.Shard)
-			if err != nil {
-				j = set.Remains(ctx, sh.Shard)
-			}
-			if j != nil {
-				s.read(ctx, j)
-			}
+		if sh.fork != nil && !s.found.Load() {
+			s.readWhatIsLeft(ctx, f.set, sh.Shard)
+			s.readWhatIsLeft(ctx, sh.fork.forgotten(f.set, sh.Shard), sh.Shard)
 		}
 	}
 }
@@ -77,32 +98,33 @@ func (s *splitSearch) correctMap(f *Findings) {
 	}
 }
 
-// searchForSplits is for a cluster that runs. The directory shows every split, unless it has lost changes. That
-// is possible if it is recovered, or if the operator has left it out, which matters only for a repair.
+// searchForSplits reads the journal of the directory, which shows every split unless it has lost changes. So the
+// other journals are searched too if it is incomplete or is being recovered, or if another shard is damaged.
 func (f *Findings) searchForSplits(ctx context.Context) error {
 	if f.Map.PartitionsMoved || len(f.Shards) == 0 {
 		return nil
 	}
 	var s splitSearch
-	read := func(j *journalread.Shard) bool { return s.read(ctx, j) }
 	s.readForks(ctx, f)
-	unread, err := f.readEvidence(ctx, []ashlar.ShardID{0}, read)
-	if err == nil && !s.found.Load() && (len(unread) > 0 || f.shard(0) != nil || slices.ContainsFunc(f.Shards, Shard.startsRepair)) {
-		_, err = f.readEvidence(ctx, f.allShards()[1:], read)
+	complete, err := s.readShards(ctx, f, []ashlar.ShardID{0})
+	if err == nil && !s.found.Load() && (!complete || f.shard(0) != nil || slices.ContainsFunc(f.Shards, Shard.startsRepair)) {
+		_, err = s.readShards(ctx, f, f.allShards()[1:])
 	}
 	s.correctMap(f)
 	return err
 }
 
-// recordSplits tells the quorum what searchForSplits has found. It declines while it cannot rule out an older
-// release. The recovery goes on then: it uses the map of its findings, and a later one searches again.
+// recordSplits tells the quorum what searchForSplits has found. The quorum declines while it cannot rule out an
+// older release. The recovery goes on then: it uses the map of its findings, and a later one searches again.
 func (r *Run) recordSplits(ctx context.Context, f *Findings) error {
 	if !f.Map.PartitionsMoved || r.Place.Map().PartitionsMoved {
 		return nil
 	}
 	err := r.Place.BeginPartitionMoves(ctx)
 	if ashlar.Is(err, ashlar.Denied) {
-		r.say("The placement quorum does not record yet that partitions have moved: %v", err)
+		warning := fmt.Sprintf("the placement quorum does not record that partitions have moved, so add no host of version 1 or 2: %v", err)
+		f.Warnings = append(f.Warnings, warning)
+		r.list("Warning", []string{warning})
 		return nil
 	}
 	if err == nil {

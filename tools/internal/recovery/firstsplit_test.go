@@ -74,8 +74,10 @@ func TestSplitsAreRepairedIfTheQuorumDeclinesToRecordThem(t *testing.T) {
 			d.prepare(c)
 			c.m.PartitionsMoved = false
 			c.on("begin moves", func() error { return denied("p2 is offline") })
-			c.expectRepaired(d, c.mustRun(command{accept: true}), nil)
+			report := c.mustRun(command{accept: true})
+			c.expectRepaired(d, report, nil)
 			c.expectOutput("p2 is offline")
+			expectLines(c.T, "warnings", report.Warnings, olderMapWarning, "a gateway of an older release", "p2 is offline")
 		})
 	}
 }
@@ -86,6 +88,42 @@ func TestASplitIsNotMissedBecauseAHostFails(t *testing.T) {
 		c.failNext(fmt.Sprintf("read shard-%d/", other))
 		c.mustFail(command{accept: true}, errInjected.Error())
 		c.expectOrders("")
+	})
+}
+
+func TestASplitIsNotMissedBecauseAReplicaFails(t *testing.T) {
+	prepare := func(c *cluster) {
+		c.directory.unjournaled(func() { c.directory.putBucket("m", movedBucket(1)) })
+		c.directory.replicaOn(2)
+		c.directory.put("#2")
+		c.objects.put("a")
+		delete(c.stores, 0)
+	}
+	const loss = "shard 1: the journal lacks a split or move of bucket m"
+	var calls []string
+	withCluster(t, "undisturbed", func(c *cluster) {
+		prepare(c)
+		c.mustReject(command{}, loss)
+		calls = c.calls
+	})
+	counts := map[string]int{}
+	for _, call := range calls {
+		counts[call]++
+		withCluster(t, call, func(c *cluster) {
+			prepare(c)
+			c.failOccurrence(call, counts[call]-1)
+			if _, err := c.run(command{}); err == nil || len(c.orders) > 0 {
+				c.Errorf("the recovery goes on without consent: %v, %q", err, c.orders)
+			}
+		})
+	}
+}
+
+func TestChangesWithoutACheckpointAreSearched(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		c.directory.putBucket("m", movedBucket(1)).loseCheckpoints()
+		c.objects.put("a")
+		c.mustReject(command{}, "that of shard 0, which would show it, cannot be read")
 	})
 }
 
