@@ -210,7 +210,7 @@ func FuzzDocuments(f *testing.F) {
 
 // FuzzRange compares with counting: the bytes of a range are those whose places lie in it.
 func FuzzRange(f *testing.F) {
-	for _, header := range []string{"bytes=0-5", "bytes=5-", "bytes=-3", "bytes=9-2", "bytes=0-99999999999999999999", "bytes=18446744073709551615-", "bytes=-0", "bytes=1-2,3-4", "bytes =1-2", "bytes=+1-2"} {
+	for _, header := range []string{"bytes=0-5", "bytes=5-", "bytes=-3", "bytes=9-2", "bytes=0-99999999999999999999", "bytes=18446744073709551615-", "bytes=-0", "bytes=1-2,3-4", "bytes =1-2", "bytes=+1-2", "bytes=7-7", "bytes=8-8"} {
 		f.Add(header, uint8(7))
 	}
 	f.Fuzz(func(t *testing.T, header string, size uint8) {
@@ -261,8 +261,13 @@ func FuzzRange(f *testing.F) {
 		if err == nil && (first == "" || last == "" || strict.Length == 0 || strict != r) {
 			t.Fatalf("%q of %d as the range of a source: %+v", header, size, strict)
 		}
-		if err != nil && codeOf(err) != "InvalidArgument" {
-			t.Fatal(err)
+		want := "InvalidArgument"
+		if first != "" && last != "" && at(first) > int(size) && at(last) >= at(first) {
+			want = "InvalidRequest" // as at AWS, if the range begins beyond the end
+		}
+		unordered := at(first) == 1000 && at(last) == 1000 // at cannot tell which is larger
+		if got := codeOf(err); err != nil && got != want && !(unordered && got == "InvalidArgument") {
+			t.Fatalf("%q of %d as the range of a source: %v, want %s", header, size, err, want)
 		}
 	})
 }

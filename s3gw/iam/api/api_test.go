@@ -180,11 +180,12 @@ func TestPoliciesKnowTheActions(t *testing.T) {
 // FuzzForm reads any form: it names an action and only parameters that the action accepts, or is rejected
 // with an error of IAM.
 func FuzzForm(f *testing.F) {
-	for _, s := range []string{"Action=CreateUser&UserName=a&Version=2010-05-08", "Action=AssumeRole&RoleArn=x&RoleSessionName=y&PolicyArns.member.1.arn=z", "Action=", "a=%zz", "Action=CreateUser&UserName=a;b=c", "&&="} {
-		f.Add(s)
+	for _, s := range []string{"Action=CreateUser&UserName=a&Version=2010-05-08", "Action=AssumeRole&RoleArn=x&RoleSessionName=y&PolicyArns.member.1.arn=z", "Action=", "a=%zz", "Action=CreateUser&UserName=a;b=c", "&&=", "Action=CreateUser", "Action=AssumeRole"} {
+		f.Add(s, false)
+		f.Add(s, true)
 	}
-	f.Fuzz(func(t *testing.T, form string) {
-		q := &query{Request: &Request{Form: []byte(form)}}
+	f.Fuzz(func(t *testing.T, form string, roleless bool) {
+		q := &query{Server: &Server{Roleless: roleless}, Request: &Request{Form: []byte(form)}}
 		if err := q.parse(); err != nil {
 			if code := s3.Classify(err).Code; code != s3.ValidationError && code != s3.InvalidAction || q.Action() != "" {
 				t.Fatal(err, q.Action())
