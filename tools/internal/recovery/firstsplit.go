@@ -33,7 +33,11 @@ func showsSplit(key, value []byte) bool {
 	return false
 }
 
-const olderMapWarning = "the cluster map is from before the first split or move of a partition, which the journal shows"
+const (
+	olderMapWarning   = "the cluster map is from before the first split or move of a partition, which the journal shows"
+	unsearchedWarning = "the journal of shard 0 cannot be read completely, so only the cluster map says that no partition has split or moved. " +
+		"If the placement quorum was restored, that may be outdated, and older objects may be missing"
+)
 
 // splitSearch looks at rows. It is safe for concurrent use.
 type splitSearch struct{ found atomic.Bool }
@@ -109,6 +113,9 @@ func (f *Findings) searchForSplits(ctx context.Context) error {
 	complete, err := s.readShards(ctx, f, []ashlar.ShardID{0})
 	if err == nil && !s.found.Load() && (!complete || f.shard(0) != nil || slices.ContainsFunc(f.Shards, Shard.startsRepair)) {
 		_, err = s.readShards(ctx, f, f.allShards()[1:])
+	}
+	if !complete && !s.found.Load() && f.shard(0) == nil { // otherwise its own findings say what it lacks
+		f.Warnings = append(f.Warnings, unsearchedWarning)
 	}
 	s.correctMap(f)
 	return err
