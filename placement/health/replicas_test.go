@@ -69,6 +69,9 @@ func TestEachUnavailableShardGetsTheRemedyOfItsCause(t *testing.T) {
 		if strings.Contains(text, "otherwise `ashlar recover shard 6`") != (subset>>6&1 == 1) || strings.Contains(text, "have no leader") != (subset>>4&1 == 1) {
 			t.Fatalf("causes %08b:\n%s", subset, text)
 		}
+		if strings.Contains(text, "wait until shard") != (subset>>3&1 == 1) {
+			t.Fatalf("causes %08b and the advice to wait:\n%s", subset, text)
+		}
 		unavailable := subset&^(1<<7) != 0 // a damaged store has only its own code
 		if st.raises(ShardsUnavailable) != unavailable || strings.Contains(text, "no metadata was discarded") != (unavailable && !discards) ||
 			strings.Contains(text, "see "+ShardsRolledBack) != (subset>>5&1 == 1) || strings.Contains(text, "see "+ShardsLost) != (subset>>6&1 == 1) {

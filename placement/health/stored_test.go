@@ -28,3 +28,19 @@ func TestStoredBytesFollowTheMixOfCodes(t *testing.T) {
 		}
 	}
 }
+
+// Short objects fill the end of a segment, which pieces of whole stripes leave empty.
+func TestUsableBytesIncludeAllThatShortObjectsFill(t *testing.T) {
+	m, f := cluster(t, 3, 1, 1, ashlar.Code{K: 1, M: 2}), facts("p2")
+	segments := m.Disks[0].Bytes / testSegment
+	for _, used := range []uint64{0, segments / 2, segments} {
+		for i := range m.Disks {
+			f.Disks[topology.DiskNum(i)] = DiskFacts{UsedBytes: used * testSegment}
+		}
+		roomy(m, &f, func(int) uint32 { return uint32(segments - used) })
+		stored, free := used*testSegment, (segments-used)*(testSegment-testStripe)
+		if c := Judge(m, f).Capacity; c.StoredBytes != stored || c.UsableBytes != stored+free {
+			t.Errorf("%d segments used: %+v, want %d stored of %d usable", used, c, stored, stored+free)
+		}
+	}
+}

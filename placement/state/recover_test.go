@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/health"
+	"ashlar/placement/layout"
 	"ashlar/placement/topology"
 )
 
@@ -350,6 +351,23 @@ func TestARestoreWaitsForItsHosts(t *testing.T) {
 	c.pass(time.Second)
 	if m := c.m(); c.s.Facts().Forming != "a backup is being restored" || len(m.Shards) != 1 || len(m.Disks) != len(saved.Disks) {
 		t.Errorf("%q: %+v", c.s.Facts().Forming, m)
+	}
+}
+
+func TestARestoreSaysWhyItCannotPlaceTheShards(t *testing.T) {
+	c := newCrew(t)
+	saved := c.m()
+	c.cfg.ExpectHosts = 0 // so the layout is tried without a host
+	c.s = New(c.cfg, nil, c.now)
+	c.must(c.s.Restore(c.now, c.now, ashlar.ID{1}, recoveryID, saved))
+	c.s.Tick(c.now)
+	_, err := layout.Replicas(nil, len(saved.Shards), 1)
+	if got := c.s.Facts().Forming; err == nil || got != Reason(err) || c.s.Map().Laid() {
+		t.Errorf("without a host: %q, want the reason of %v", got, err)
+	}
+	c.pass(time.Second)
+	if got := c.s.Facts().Forming; got != "a backup is being restored" || !c.s.Map().Laid() {
+		t.Errorf("with hosts: %q", got)
 	}
 }
 

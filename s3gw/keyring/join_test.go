@@ -1,6 +1,7 @@
 package keyring
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/placement/health"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store"
 )
@@ -81,5 +83,32 @@ func TestUnopenedRowIsReportedUntilItIsNoLongerRead(t *testing.T) {
 		if problem := l.unopenedProblem(&Ring{}, roster); problem != "" {
 			t.Errorf("without another read: %q", problem)
 		}
+	})
+}
+
+func TestAnIdleGatewayAsksForTheStatusOnlyAtIntervals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j, calls, failure := newJoined(t), 0, errInjected
+		j.Status = func(context.Context) (health.Status, error) {
+			calls++
+			return health.Status{Gateways: []health.Gateway{{Name: j.Self.Name, ReportsKeys: true}}}, failure
+		}
+		twoRounds := func(when string, want int) {
+			t.Helper()
+			calls = 0
+			for range 2 {
+				noError(t, j.round(t.Context(), j.Maps()))
+			}
+			if calls != want {
+				t.Errorf("%s: %d calls for the status, want %d", when, calls, want)
+			}
+		}
+		twoRounds("while the quorum does not respond", 2)
+		failure = nil
+		twoRounds("when it responds", 1)
+		time.Sleep(seenEvery - time.Second)
+		twoRounds("within the interval", 0)
+		time.Sleep(time.Second)
+		twoRounds("after the interval", 1)
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/ctxleak"
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/s3"
 )
@@ -164,6 +165,20 @@ func TestWhichChangesAreUrgent(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestFindingNewQuotasLeavesNoContext(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		m, parent := c.gateway(), ctxleak.New()
+		c.write(m, "a", 1)
+		for urgent, quota := range []int64{0, 10} {
+			c.quota.Store(quota)
+			m.findNewQuotas(parent)
+			if got := len(m.urgentChanges()); got != urgent || parent.Left() != 0 {
+				c.Errorf("with the quota %d: %d urgent changes, want %d; %d contexts are left", quota, got, urgent, parent.Left())
+			}
+		}
+	})
 }
 
 func TestWaitingChangesAreBounded(t *testing.T) {
