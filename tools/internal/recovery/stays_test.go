@@ -35,6 +35,11 @@ func TestWhatARepairLearnsOfASlot(t *testing.T) {
 	split := func(source, logged, spare uint64) *row.Relocation {
 		return &row.Relocation{Source: &row.Partition{Guard: source}, LoggedGuard: logged, SpareGuard: spare}
 	}
+	merge := func(successor, spare, joined uint64) *row.Relocation {
+		op := split(1, spare-1, spare)
+		op.Successor, op.SuccessorGuard = &row.Partition{Guard: successor}, joined
+		return op
+	}
 	for name, test := range map[string]struct {
 		words string
 		split *row.Relocation
@@ -46,6 +51,8 @@ func TestWhatARepairLearnsOfASlot(t *testing.T) {
 		"it is the source of a split":         {"g5 o", split(5, 6, 7), repairSlot{Whole: []uint64{5, 6, 7}, Guard: 5}, 0},
 		"another slot is":                     {"g5 o", split(4, 6, 7), repairSlot{Whole: []uint64{5}, Guard: 5}, 0},
 		"the guards of the split do not grow": {"g5 o", split(5, 5, 7), repairSlot{Whole: []uint64{5}, Guard: 5}, 0},
+		"it is the successor of a merge":      {"g5 o", merge(5, 7, 8), repairSlot{Whole: []uint64{5, 7, 8}, Guard: 5}, 0},
+		"the guards of the merge do not grow": {"g5 o", merge(5, 5, 8), repairSlot{Whole: []uint64{5}, Guard: 5}, 0},
 		"it is retired":                       {"g5 o r5", nil, repairSlot{Whole: []uint64{5}, Guard: 6, Purged: true}, 1},
 		"it is purged":                        {"g5 o r5 -o -r5", nil, repairSlot{Whole: []uint64{5}, Guard: 6, Purged: true}, 1},
 		"a client deletes the object":         {"g5 o -o n r5", nil, repairSlot{Whole: []uint64{5}, Guard: 6, Purged: true}, 0},
