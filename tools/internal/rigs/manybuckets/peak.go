@@ -39,8 +39,15 @@ func (r *Rows) Advance(rows int) {
 	p := r.peak
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.rows += rows; p.running && p.rows >= p.every {
-		p.rows, p.bytes = 0, max(p.bytes, liveHeap())
+	p.rows += rows
+	if !p.running || p.rows < p.every {
+		return
+	}
+	p.rows = 0
+	// The task's other goroutines run until their next read, and a collection marks all that is allocated
+	// during it. So a new peak needs a second collection, which does not count that garbage.
+	if liveHeap() > p.bytes {
+		p.bytes = max(p.bytes, liveHeap())
 	}
 }
 
