@@ -82,6 +82,7 @@ type Rule struct {
 // Device is the device. It satisfies segment.Device.
 type Device struct {
 	block int
+	bytes int64 // that of the medium, for calls without the lock
 
 	mu      sync.Mutex
 	rng     *rand.Rand
@@ -107,7 +108,7 @@ func New(bytes int64, block int, seed uint64) *Device {
 		panic(fmt.Sprintf("simdev: %d bytes in blocks of %d", bytes, block))
 	}
 	return &Device{
-		block: block, rng: rand.New(rand.NewPCG(seed, 0x5eed)), medium: newMedium(bytes),
+		block: block, bytes: bytes, rng: rand.New(rand.NewPCG(seed, 0x5eed)), medium: newMedium(bytes),
 		cache: map[int64][][]byte{}, left: -1, cleared: make(chan struct{}),
 	}
 }
@@ -120,7 +121,7 @@ func FromMedium(medium []byte, block int, seed uint64) *Device {
 }
 
 // Bytes is the length of the device.
-func (d *Device) Bytes() int64 { return d.medium.bytes }
+func (d *Device) Bytes() int64 { return d.bytes }
 
 // BlockBytes is the block size.
 func (d *Device) BlockBytes() int { return d.block }
@@ -182,8 +183,8 @@ func (d *Device) Reboot(percent int) *Device {
 	d.cutLocked(percent)
 	d.dead = true
 	next := New(0, d.block, d.rng.Uint64())
-	next.medium = d.medium
-	d.medium = newMedium(next.medium.bytes)
+	next.bytes, next.medium = d.bytes, d.medium
+	d.medium = newMedium(d.bytes)
 	return next
 }
 
@@ -192,7 +193,7 @@ func (d *Device) Snapshot(percent int) *Device {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	image := New(0, d.block, d.rng.Uint64())
-	image.medium, image.cache = d.medium.clone(), maps.Clone(d.cache)
+	image.bytes, image.medium, image.cache = d.bytes, d.medium.clone(), maps.Clone(d.cache)
 	image.cutLocked(percent)
 	return image
 }
@@ -305,7 +306,7 @@ func (d *Device) begin(op Op, off, n int64) (Rule, error) {
 }
 
 func (d *Device) check(p []byte, off int64) {
-	if off < 0 || off%int64(d.block) != 0 || len(p)%d.block != 0 || off+int64(len(p)) > d.medium.bytes ||
+	if off < 0 || off%int64(d.block) != 0 || len(p)%d.block != 0 || off+int64(len(p)) > d.bytes ||
 		len(p) > 0 && uintptr(unsafe.Pointer(unsafe.SliceData(p)))%uintptr(d.block) != 0 {
 		panic(fmt.Sprintf("simdev: access of %d bytes at %d breaks the rules of the device", len(p), off))
 	}
