@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/race/racetest"
 	"ashlar/tools/internal/rigs/seeded"
 	"ashlar/tools/internal/rigs/simulation"
 )
@@ -40,14 +41,15 @@ var (
 const (
 	// workerEnv makes the test binary run the seeds that it reads, and print their results.
 	workerEnv = "ASHLAR_SIMULATION_WORKER"
-	// spinningAfter is the CPU time after which a run counts as endless.
-	spinningAfter = 2 * time.Minute
 	// heapMax is far above the needs of a run. Garbage is collected only while virtual time passes.
 	heapMax    = 4 << 30
 	fixedSeeds = 100
 	// workerRuns is how many scenarios one process plays. It gets slower with each one.
 	workerRuns = 100
 )
+
+// spinningAfter is the CPU time after which a run counts as endless.
+var spinningAfter = racetest.Scaled(2*time.Minute, 20*time.Minute)
 
 // laterSeeds are fixed too. They have events that the first ones lack, or need an excuse that those do not.
 var laterSeeds = []uint64{125, 132, 133, 134, 144, 152, 174, 296, 441, 1361, 1489, 2438, 3792, 5722, 5943, 7068, 9945, 9959}
