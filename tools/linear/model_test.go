@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"ashlar/internal/race/racetest"
 )
 
 // anyOrder is the model without the shortcuts of modelOf.
@@ -139,6 +141,8 @@ func TestModel(t *testing.T) {
 // TestStall judges keys whose shard collects the writes of all clients, while listings still show nothing.
 func TestStall(t *testing.T) {
 	t.Parallel()
+	// Under the detector the full search takes minutes, and starves the clusters of other tests.
+	listingsEnd := racetest.Scaled[time.Duration](1100, 150)
 	for _, outcome := range []Outcome{Done, Open} {
 		ring := newKeyring(1)
 		var stalled []*Key
@@ -152,7 +156,7 @@ func TestStall(t *testing.T) {
 			k.end()
 		}
 		for k, v := range last {
-			for at := time.Duration(100); at < 1100; at += 10 {
+			for at := time.Duration(100); at < listingsEnd; at += 10 {
 				k.add(Operation{Kind: List, Call: at, Return: at + 325}) // 32 overlap
 			}
 			k.add(Operation{Kind: Get, Value: v, Call: 6000, Return: 6001})
