@@ -50,7 +50,8 @@ func TestAnEarlierRecoveryIsNotReportedForAnInterruptedOne(t *testing.T) {
 		c.objects.put("b").damageLast()
 		saved, err := os.ReadFile(c.path(findingsFile))
 		must(c.T, err)
-		c.interruptAt(beforeAdding)
+		c.failAfter("imported 1", beforeAdding) // the search for splits makes that call too
+		c.mustFail(command{accept: true}, errInjected.Error())
 		must(c.T, os.WriteFile(c.path(findingsFile), saved, 0o600)) // as a run leaves it that ends with its last order
 		report := c.mustRun(command{})
 		c.expectReport(report, want)

@@ -52,6 +52,8 @@ type Findings struct {
 	set *journalread.Set
 	// listAgain returns a newer set. It is nil if no daemon runs: all shards are recovered then.
 	listAgain func(context.Context) (*journalread.Set, error)
+	// survivorRows read the replicas from which shards will continue.
+	survivorRows map[ashlar.ShardID]rowSource
 	// lastWrite is the time of the newest piece of an object, if no daemon runs.
 	lastWrite time.Time
 	// doubted are shards that an earlier run has recovered, and of which this one promises less.

@@ -2,7 +2,8 @@ package recovery
 
 // The checks and repairs of splits run only if the cluster map says that partitions have moved. But the map may be
 // from before the first split, if the later ones are lost. So the journals are searched for a row of a split:
-// by examineShards if everything is recovered, and by searchForSplits if the cluster runs.
+// by examineShards if everything is recovered, and by searchForSplits if the cluster runs. The latter reads a
+// shard's rows if its journal is incomplete (splitrows.go), and assumes a split that it cannot rule out.
 
 import (
 	"cmp"
@@ -33,11 +34,12 @@ func showsSplit(key, value []byte) bool {
 	return false
 }
 
-const (
-	olderMapWarning   = "the cluster map is from before the first split or move of a partition, which the journal shows"
-	unsearchedWarning = "the journal of shard 0 cannot be read completely, so only the cluster map says that no partition has split or moved. " +
-		"If the placement quorum was restored, that may be outdated, and older objects may be missing"
-)
+const olderMapWarning = "the cluster map is from before the first split or move of a partition, which the metadata shows"
+
+func unsearchedLoss(id ashlar.ShardID) string {
+	return fmt.Sprintf("neither the journal nor the rows of shard %d can be read completely, so a split or move cannot be ruled out, "+
+		"and older objects may be missing. Unless that shard serves or is recovered too, hosts of version 1 or 2 are excluded permanently", id)
+}
 
 // splitSearch looks at rows. It is safe for concurrent use.
 type splitSearch struct{ found atomic.Bool }
@@ -66,11 +68,11 @@ func (s *splitSearch) readWhatIsLeft(ctx context.Context, set *journalread.Set, 
 	}
 }
 
-// readShards searches the journals of some shards, and reports whether all were complete. The source of a shard
-// that is recovered may include the rows of a replica. If that cannot be read, the search fails.
-func (s *splitSearch) readShards(ctx context.Context, f *Findings, ids []ashlar.ShardID) (complete bool, err error) {
+// readShards searches the journals of some shards, and returns those whose journals are incomplete. The source of a
+// shard that is recovered may include the rows of a replica. If that cannot be read, the search fails.
+func (s *splitSearch) readShards(ctx context.Context, f *Findings, ids []ashlar.ShardID) (unread []ashlar.ShardID, err error) {
 	failures := make([]error, len(f.Map.Shards))
-	unread, err := f.readEvidence(ctx, ids, func(j *journalread.Shard) bool {
+	unread, err = f.readEvidence(ctx, ids, func(j *journalread.Shard) bool {
 		err := s.read(ctx, j)
 		if sh := f.shard(j.ID); sh != nil && sh.journal != nil {
 			failures[j.ID] = err
@@ -80,7 +82,7 @@ func (s *splitSearch) readShards(ctx context.Context, f *Findings, ids []ashlar.
 	for _, id := range unread {
 		s.readWhatIsLeft(ctx, f.set, id)
 	}
-	return len(unread) == 0, cmp.Or(err, errors.Join(failures...))
+	return unread, cmp.Or(err, errors.Join(failures...))
 }
 
 // readForks searches both histories of the shards that have two.
@@ -96,28 +98,39 @@ func (s *splitSearch) readForks(ctx context.Context, f *Findings) {
 // correctMap makes the map of the findings say what the search has found.
 func (s *splitSearch) correctMap(f *Findings) {
 	if s.found.Load() {
-		f.Map = f.Map.Clone() // the placement client may share it
-		f.Map.PartitionsMoved = true
+		f.noteMoves()
 		f.Warnings = append(f.Warnings, olderMapWarning)
 	}
 }
 
+func (f *Findings) noteMoves() {
+	f.Map = f.Map.Clone() // the placement client may share it
+	f.Map.PartitionsMoved = true
+}
+
 // searchForSplits reads the journal of the directory, which shows every split unless it has lost changes. So the
 // other journals are searched too if it is incomplete or is being recovered, or if another shard is damaged.
-func (f *Findings) searchForSplits(ctx context.Context) error {
+func (r *Run) searchForSplits(ctx context.Context, f *Findings) error {
 	if f.Map.PartitionsMoved || len(f.Shards) == 0 {
 		return nil
 	}
 	var s splitSearch
 	s.readForks(ctx, f)
-	complete, err := s.readShards(ctx, f, []ashlar.ShardID{0})
-	if err == nil && !s.found.Load() && (!complete || f.shard(0) != nil || slices.ContainsFunc(f.Shards, Shard.startsRepair)) {
-		_, err = s.readShards(ctx, f, f.allShards()[1:])
+	incomplete, err := s.readShards(ctx, f, []ashlar.ShardID{0})
+	if err == nil && !s.found.Load() && (len(incomplete) > 0 || f.shard(0) != nil || slices.ContainsFunc(f.Shards, Shard.startsRepair)) {
+		var others []ashlar.ShardID
+		others, err = s.readShards(ctx, f, f.allShards()[1:])
+		incomplete = append(incomplete, others...)
 	}
-	if !complete && !s.found.Load() && f.shard(0) == nil { // otherwise its own findings say what it lacks
-		f.Warnings = append(f.Warnings, unsearchedWarning)
+	var unsearched []ashlar.ShardID
+	if err == nil && !s.found.Load() {
+		unsearched, err = r.searchRows(ctx, f, &s, f.neededRows(incomplete))
 	}
 	s.correctMap(f)
+	if !s.found.Load() && len(unsearched) > 0 {
+		f.noteMoves()
+		f.Losses = append(f.Losses, unsearchedLoss(unsearched[0]))
+	}
 	return err
 }
 

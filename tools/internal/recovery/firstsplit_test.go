@@ -127,14 +127,6 @@ func TestChangesWithoutACheckpointAreSearched(t *testing.T) {
 	})
 }
 
-func TestAnUnreadableDirectoryIsNoProofThatNothingHasMoved(t *testing.T) {
-	withCluster(t, "", func(c *cluster) {
-		c.objects.put("a")
-		c.directory.loseCheckpoints()
-		expectLines(c.T, "warnings", c.mustRun(command{}).Warnings, unsearchedWarning)
-	})
-}
-
 func TestADamagedShardIsSearchedIfTheDirectoryShowsNoSplit(t *testing.T) {
 	withCluster(t, "", func(c *cluster) {
 		c.objects.changeSlot("gap g5")

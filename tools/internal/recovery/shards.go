@@ -91,7 +91,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	}
 	f, plan, err := r.examineAffected(ctx, wanted, down)
 	if err == nil {
-		err = f.searchForSplits(ctx)
+		err = r.searchForSplits(ctx, f)
 	}
 	if err == nil {
 		err = cmp.Or(f.noteLostEnds(ctx), r.failed.check()) // both take a failed host for damage
@@ -194,6 +194,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 	set := &journalread.Set{}
 	add(set, disks)
 	f = &Findings{ID: ashlar.NewID(), Cluster: m.Name, Map: m, opt: Options{TempDir: r.file(sortDir)}}
+	f.survivorRows = map[ashlar.ShardID]rowSource{}
 	f.countDisks(disks)
 	f.noteUndescribed(disks)
 	f.listAgain = func(ctx context.Context) (*journalread.Set, error) {
@@ -243,6 +244,11 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 		e = withRemains(ctx, set, e).withIdentities()
 		e.shard.noteHorizon(ctx, set, slices.Concat(replicas, retired))
 		e.shard.Until = e.shard.completeUntil()
+		for _, v := range slices.Concat(replicas, retired) {
+			if v.ID == e.shard.survivor {
+				f.survivorRows[id] = r.replicaRows(ctx, id, v)
+			}
+		}
 		sh, warnings, losses := e.shard, e.warnings, slices.Concat(e.losses, doubts)
 		if k == nil && slices.ContainsFunc(replicas, func(v replica) bool { return v.Forked }) {
 			losses = append(losses, fmt.Sprintf("shard %d has served from old rows, and the disk or replica with its other history cannot be read now", id))

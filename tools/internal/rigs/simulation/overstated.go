@@ -138,6 +138,7 @@ func (w *world) checkReport(report *recovery.Report, isPlan bool, before *eviden
 		}
 	}
 	nothingLost := before.complete && after.complete && !before.badBlocks && w.setbacks.first.IsZero()
+	mayHaveMoved := m.PartitionsMoved || report.Map != nil && report.Map.PartitionsMoved // a recovery assumes what it cannot rule out
 	for _, sh := range report.Shards {
 		p := before.prove(sh.Shard)
 		if p != after.prove(sh.Shard) || p.until.Before(w.setbacks.backupRestored) { // the latter is of an abandoned history
@@ -145,7 +146,7 @@ func (w *world) checkReport(report *recovery.Report, isPlan bool, before *eviden
 		}
 		nothingLost = nothingLost && p.whole
 		p.whole = p.whole && before.tolerated && after.tolerated // otherwise its end may be on the silent disks
-		if p.whole && sh.Damaged && m.PartitionsMoved && !(before.showsSplits(sh.Shard, m) && after.showsSplits(sh.Shard, m)) {
+		if p.whole && sh.Damaged && mayHaveMoved && !(before.showsSplits(sh.Shard, m) && after.showsSplits(sh.Shard, m)) {
 			w.count("recovery of a whole journal that no other one confirms", nil)
 			p.whole = false
 		}
