@@ -157,7 +157,7 @@ func TestStall(t *testing.T) {
 		}
 		for k, v := range last {
 			for at := time.Duration(100); at < listingsEnd; at += 10 {
-				k.add(Operation{Kind: List, Call: at, Return: at + 325}) // 32 overlap
+				k.add(Operation{Kind: List, Call: at, Return: at + 325}) // up to 32 overlap
 			}
 			k.add(Operation{Kind: Get, Value: v, Call: 6000, Return: 6001})
 			if got := Check(k.History(), time.Minute); got != Linearizable || v < keyUnansweredMax {
