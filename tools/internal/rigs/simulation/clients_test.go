@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"errors"
 	"math"
 	"strings"
 	"testing"
@@ -97,4 +98,35 @@ func TestClientsNotice(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A write that has failed gives no ETag, so the client's next condition cannot name its content.
+func TestAConditionAfterAnUnknownWriteIsJudgedAsSent(t *testing.T) {
+	shape := threeHosts
+	shape.Groups, shape.Shards, shape.Objects, shape.Fill = 2, 1, 3, 2
+	run(t, Scenario{Shape: shape}, nil, func(w *world) {
+		w.populate()
+		g, r, c := w.gateways[0], w.fork(), w.newContest(nil)
+		side, content := []*node{g.node}, smallContent(r)
+		cutOff := &cut{from: side, to: w.others(side)}
+		w.change(func() { w.cuts = append(w.cuts, cutOff) })
+		last, err := c.write(g, content, nil)
+		if err == nil {
+			t.Error("a gateway that is cut off has written")
+		}
+		w.change(func() { w.cuts = nil })
+		w.pass(time.Minute)
+		if _, err := g.PutObject(w.ctx, &store.PutRequest{Bucket: bucket, Key: c.o.key, Owner: account}, newBody(content)); err != nil { // it arrives late
+			t.Error(err)
+		}
+		if found, err := c.get(g); err != nil || found.content != string(content) {
+			t.Errorf("the late write is not read: %v", err)
+		}
+		if _, err := c.write(g, smallContent(r), &last); !errors.Is(err, store.ErrPreconditionFailed) {
+			t.Errorf("the conditional write ends with %v", err)
+		}
+		if !linearizable("", c.history) {
+			t.Errorf("the history is not linearizable:\n%v", c)
+		}
+	})
 }

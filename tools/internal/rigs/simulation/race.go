@@ -194,7 +194,10 @@ func (c *contest) write(g *gateway, content []byte, expects *seen) (seen, error)
 	}
 	w.count("write in a race", err)
 	c.record(a, call)
-	return seen{content: a.content, etag: stored.ETag}, err
+	if err != nil { // without the ETag, no later condition can demand this content
+		return seen{}, err
+	}
+	return seen{content: a.content, etag: stored.ETag}, nil
 }
 
 // acknowledged enters a PUT. With versioning no later request of the race removes its stripes.
