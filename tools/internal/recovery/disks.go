@@ -132,23 +132,9 @@ func withoutReplaced(names []string, newer *topology.Map, found map[ashlar.DiskI
 func missing(m *topology.Map, found map[ashlar.DiskID]bool) (names []string, groups int) {
 	absent := map[topology.DiskNum]bool{}
 	for id, g := range m.Groups {
-		var lacks []int // positions
-		for i, num := range g.Disks {
-			holders, incomplete := []topology.DiskNum{num}, false
-			for _, f := range g.Fills {
-				if int(f.Position) == i { // the older pieces are still on the previous disk
-					holders = append(holders, f.From)
-					incomplete = f.Gap
-				}
-			}
-			for _, num := range holders {
-				if !found[m.Disks[num].ID] {
-					absent[num], incomplete = true, true
-				}
-			}
-			if incomplete {
-				lacks = append(lacks, i)
-			}
+		lacks, disks := lacking(m, g, found)
+		for _, num := range disks {
+			absent[num] = true
 		}
 		t := m.Table(m.TableOf(ashlar.GroupID(id)))
 		if slices.ContainsFunc(t.Codes(), func(c ashlar.Code) bool {
@@ -164,4 +150,27 @@ func missing(m *topology.Map, found map[ashlar.DiskID]bool) (names []string, gro
 		}
 	}
 	return names, groups
+}
+
+// lacking returns the positions of a placement group whose pieces are not all on the disks found, in ascending
+// order, and the other disks that hold them.
+func lacking(m *topology.Map, g topology.Group, found map[ashlar.DiskID]bool) (positions []int, absent []topology.DiskNum) {
+	for i, num := range g.Disks {
+		holders, incomplete := []topology.DiskNum{num}, false
+		for _, f := range g.Fills {
+			if int(f.Position) == i { // the older pieces are still on the previous disk
+				holders = append(holders, f.From)
+				incomplete = f.Gap
+			}
+		}
+		for _, num := range holders {
+			if !found[m.Disks[num].ID] {
+				absent, incomplete = append(absent, num), true
+			}
+		}
+		if incomplete {
+			positions = append(positions, i)
+		}
+	}
+	return positions, absent
 }

@@ -64,6 +64,8 @@ type Findings struct {
 	newerMap *topology.Map
 	// beyondTolerance: the end of a journal may be on the missing disks, and nothing would show that.
 	beyondTolerance bool
+	// lacksJournalQuorum: the same is true only if a disk was slow (fewcopies.go).
+	lacksJournalQuorum bool
 }
 
 // Shard is what can be recovered of one shard.
@@ -189,6 +191,7 @@ func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, prog
 		splits.correctMap(f)
 	}
 	f.doubtAfter(f.lastWrite)
+	f.doubtFewCopies()
 	return f.noteLostEnds(ctx)
 }
 

@@ -311,6 +311,7 @@ func (f *Findings) countDisks(disks []Disk) {
 	var groups int
 	f.DisksFound = len(found)
 	f.DisksMissing, groups = missing(cmp.Or(f.newerMap, f.Map), found)
+	f.lacksJournalQuorum = lacksJournalQuorum(cmp.Or(f.newerMap, f.Map), disks)
 	if groups > 0 {
 		f.beyondTolerance = true
 		f.Losses = append(f.Losses, fmt.Sprintf("%d placement groups lack more disks than their erasure code tolerates: objects and the newest metadata in them may be lost", groups))

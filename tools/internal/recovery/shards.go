@@ -268,6 +268,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 		f.Warnings = append(f.Warnings, warnings...)
 		f.Losses = append(f.Losses, losses...)
 	}
+	f.doubtFewCopies()
 	if !r.caughtUp {
 		if err := f.findNewerMap(ctx, set, slices.ContainsFunc(shards, func(sh health.Shard) bool { return sh.JournalNewer })); err != nil {
 			return nil, nil, err

@@ -153,7 +153,7 @@ func (w *world) sitesMayNotNotice() {
 
 // journalLags reports whether a shard's journal may lack a committed change. The caller holds mu.
 func (w *world) journalLags(sh recovery.Shard) bool {
-	return !sh.Exact && (sh.Damaged || !sh.Until.After(w.model.committed[sh.Shard]))
+	return !mustLackNothing(sh) && (sh.Damaged || !sh.Until.After(w.model.committed[sh.Shard]))
 }
 
 // survivesMerge reports whether a state is a new version. Other changes of a returning site may become conflicts.

@@ -31,6 +31,11 @@ func (l loss) and(other loss) loss {
 	return loss{l.since, l.deep || other.deep, l.holes || other.holes, l.settings || other.settings}
 }
 
+// mustLackNothing demands more than a report promises: missing disks alone excuse no loss within the tolerance.
+func mustLackNothing(sh recovery.Shard) bool {
+	return sh.Exact || sh.Doubt == recovery.FewCopiesDoubt && !sh.Damaged
+}
+
 // reportedLoss takes the evidence from before the recovery.
 func (w *world) reportedLoss(f *recovery.Findings, e *evidence) loss {
 	w.mu.Lock()
@@ -42,7 +47,7 @@ func (w *world) reportedLoss(f *recovery.Findings, e *evidence) loss {
 		// The proof follows the newest history, and the recovery may use another.
 		holes := sh.Damaged && (!e.prove(sh.Shard).whole || slices.Contains(e.forked, sh.Shard))
 		switch {
-		case sh.Exact:
+		case mustLackNothing(sh):
 			w.noteLocked("shard %d lacks nothing", sh.Shard)
 		case sh.Until.IsZero(), sh.Damaged && relocated: // the report says that a split can lose older rows
 			w.noteLocked("shard %d (%s) may lack anything, with holes: %t", sh.Shard, sh.Source, holes)

@@ -45,7 +45,7 @@ type inexactRecovery struct {
 func (s *setbacks) notePlan(plan *recovery.Report) {
 	for _, sh := range plan.Shards {
 		switch {
-		case !sh.Exact:
+		case !mustLackNothing(sh):
 			s.inexact = append(s.inexact, inexactRecovery{shard: sh.Shard, began: time.Now()})
 		case sh.Source == "journal": // it lacks the changes whose responses still waited for it
 			s.inexact = append(s.inexact, inexactRecovery{sh.Shard, sh.Until, time.Now()})

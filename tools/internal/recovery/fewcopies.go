@@ -1,0 +1,37 @@
+package recovery
+
+// A response waits only for a quorum of the journal's copies if a disk is slow. So fewer than m+1 lost disks can take
+// the last changes, and that leaves no gap.
+
+import (
+	"slices"
+
+	"ashlar"
+	"ashlar/placement/topology"
+)
+
+// FewCopiesDoubt is the Doubt of a shard that would be exact if more disks had been read.
+const FewCopiesDoubt = "the last changes, if a disk was slow and only missing or damaged disks have them"
+
+// lacksJournalQuorum reports whether a quorum of the copies of a change can be outside what was read of the disks.
+func lacksJournalQuorum(m *topology.Map, disks []Disk) bool {
+	read := idsOf(slices.DeleteFunc(slices.Clone(disks), func(d Disk) bool { return d.Problem != "" }))
+	copies := m.Settings.JournalCopies()
+	for id, g := range m.Groups {
+		positions, _ := lacking(m, g, read)
+		lacks, _ := slices.BinarySearch(positions, copies.Pieces())
+		if m.TableOf(ashlar.GroupID(id)) == 0 && lacks >= copies.Quorum() { // the journal uses the first table
+			return true
+		}
+	}
+	return false
+}
+
+// doubtFewCopies follows all other examinations, because any other doubt says more.
+func (f *Findings) doubtFewCopies() {
+	for i := range f.Shards {
+		if sh := &f.Shards[i]; sh.Exact && f.lacksJournalQuorum {
+			sh.Exact, sh.Doubt = false, FewCopiesDoubt
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package recovery
+
+import (
+	"fmt"
+	"math/bits"
+	"testing"
+
+	"ashlar"
+	"ashlar/placement/topology"
+)
+
+// Each subset of a group's disks is missing or damaged in turn. The journal's copies are on the first m+1.
+func TestWhichDisksCanHideTheLastChange(t *testing.T) {
+	for parity, acknowledgedCopies := range []int{1, 2, 2, 3, 3} {
+		code := ashlar.Code{K: 2, M: uint8(parity)}
+		m := &topology.Map{Settings: topology.Settings{Large: code, Small: ashlar.Code{K: 1}}, Groups: make([]topology.Group, 1)}
+		for i := range code.Pieces() {
+			m.Disks = append(m.Disks, topology.Disk{ID: ashlar.DiskID{byte(i + 1)}})
+			m.Groups[0].Disks = append(m.Groups[0].Disks, topology.DiskNum(i))
+		}
+		for unread := range uint(1) << code.Pieces() {
+			for _, problem := range []string{"", "1 segments cannot be read"} {
+				var disks []Disk
+				for i, d := range m.Disks {
+					if unread>>i&1 == 0 {
+						disks = append(disks, Disk{ID: d.ID})
+					} else if problem != "" {
+						disks = append(disks, Disk{ID: d.ID, Problem: problem})
+					}
+				}
+				want := bits.OnesCount(unread&(1<<(parity+1)-1)) >= acknowledgedCopies
+				if got := lacksJournalQuorum(m, disks); got != want {
+					t.Errorf("%v, the disks %b with the problem %q: %t, want %t", code, unread, problem, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestAReportIsExactOnlyIfEveryQuorumWasRead(t *testing.T) {
+	for offline, doubt := range []string{"", "", FewCopiesDoubt} {
+		withCluster(t, fmt.Sprint(offline, " disks are missing"), func(c *cluster) {
+			c.m.Shards[1].Replicas = c.m.Shards[1].Replicas[:1]
+			c.objects.keepWitness().put("a")
+			var disks []Disk
+			for host := range ashlar.HostID(3) {
+				if int(host)+offline < 3 {
+					disks = append(disks, Disk{ID: diskOf(host + 1)})
+				} else {
+					c.m.Host(host + 1).State = topology.HostDown
+				}
+			}
+			stopped := &Findings{Map: c.m}
+			stopped.countDisks(disks)
+			must(c.T, stopped.examineShards(c.Context(), c.set(), func(int, int) {}))
+			running, _ := c.run(command{dryRun: true})
+			if running == nil {
+				c.Fatalf("the dry run is rejected:\n%s", c.out)
+			}
+			for _, sh := range []*Shard{stopped.shard(1), running.shard(1)} {
+				if sh.Doubt != doubt || sh.Exact != (doubt == "") {
+					c.Errorf("exact: %t, doubt: %q", sh.Exact, sh.Doubt)
+				}
+			}
+		})
+	}
+}
