@@ -115,8 +115,10 @@ func (b *bucket) sourceState(ctx context.Context, p *pair, response http.Header,
 	if err != nil {
 		return nil, err
 	}
-	// MinIO always counts tags. Elsewhere a final run asks for those of each version, and other runs for one.
-	if !hasTags(response) && !sure && (b.source.minio || !b.opt.Final && b.trustsTagCount(ctx, get)) {
+	// MinIO always counts tags. Elsewhere a run asks for those of one version, or of each if it is final or
+	// if they decide who has access.
+	askEach := b.opt.Final || b.access.dependsOnTags
+	if !hasTags(response) && !sure && (b.source.minio || !askEach && b.trustsTagCount(ctx, get)) {
 		return h, nil
 	}
 	return h, b.from.addTags(ctx, get, h)

@@ -33,6 +33,8 @@ type access struct {
 	unreadable   error
 	// public is want, if that makes the bucket public.
 	public *policy.Policy
+	// dependsOnTags says that want has a condition on the tags of stored objects.
+	dependsOnTags bool
 	// has is the destination's, and owner says whose it is.
 	has   []byte
 	owner owner
@@ -211,6 +213,7 @@ func (b *bucket) readPolicy(ctx context.Context) error {
 		b.access.public = parsed
 	}
 	b.access.want = doc
+	b.access.dependsOnTags = bytes.Contains(bytes.ToLower(doc), []byte("existingobjecttag"))
 	return nil
 }
 
