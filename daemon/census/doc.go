@@ -1,10 +1,10 @@
 // Package census is the data check: it compares the stripes that the metadata refers to with the pieces
 // that the disks hold, and counts how many of its pieces each stripe has.
 //
-// The check starts from the rows, because disks cannot report a stripe with no piece left. It reads only
-// rows and the disks' indexes; finding corrupted bytes is the job of package scrub. It is the only periodic
-// walk over all pieces, so it also feeds repair, the orphan search and the mover. While it is overdue,
-// package rollcall, which needs no metadata, takes its place.
+// The check starts from the rows, because disks cannot report a stripe with no piece left. It reads only rows and
+// the disks' indexes; finding corrupted bytes is the job of package scrub. It is the only periodic walk over all
+// pieces, so it also feeds repair, the orphan search and the mover. While it is overdue, package rollcall compares
+// all pieces. That needs no metadata, but cannot find a stripe with no piece left.
 //
 // The host that leads shard 0 runs a check once in a Period, and whenever the placement leader asks for one
 // (report.go). `ashlar repair report --now` starts one too. The host that runs a check is its coordinator.
@@ -14,9 +14,9 @@
 // Rows are ordered by object key, and indexes by stripe id. Looking up every stripe would be too slow, so
 // the check is a sort and a merge, shared among the hosts:
 //
-//  1. Sort (sort.go). The coordinator lists the bucket partitions of each shard (partitions.go). One host reads
-//     their rows and sorts the stripe ids, in temporary files if necessary. It reads the trash last, because
-//     references only move towards it.
+//  1. Sort (sort.go). The coordinator lists the bucket partitions of each shard (partitions.go). The shards are
+//     divided among the hosts. Each host reads the rows of its shards and sorts their stripe ids, in temporary
+//     files if necessary. It reads the trash last, because references only move towards it.
 //  2. Divide (ranges.go). The coordinator cuts the stripe ids into ranges, and gives each host a few at a
 //     time. An id begins with its placement group, so few disks have much of one range.
 //  3. Merge (share.go, page.go, merge.go). A host reads its range from all sorted lists and from the
@@ -56,9 +56,9 @@
 //
 // A check is incomplete if it could not read all rows, did not hear from an online host, or found more missing
 // pieces than the repair queues hold. It proves nothing by what it did not find, so it clears no earlier finding.
-// If a host was silent, it adds no unreadable objects to the health status either: that host may have the pieces.
-// Checks can also overlap: one does not clear what a later one has found, or what another reported while it ran
-// (result.go).
+// If it has read all rows, it still confirms the positions at which it saw every piece. If a host was silent, it
+// adds no unreadable objects to the health status either: that host may have the pieces. Checks can also overlap:
+// one does not clear what a later one has found, or what another reported while it ran (result.go).
 //
 // Without Config.Rows, stripes are counted from the disks alone (cluster.go). The leader of shard 0 also
 // keeps a record of how long repairs took, for the estimate of durability (repairs.go).

@@ -7,7 +7,7 @@
 //	position       the place of piece i of a stripe; the cluster map gives each a disk
 //	previous disk  the disk that had a position before, while the new one is being filled
 //	rebuild        filling a position whose previous disk cannot supply the pieces
-//	settled        older than Config.Settle: no coordinator is still writing the stripe
+//	settled        older than Config.Settle: no host is still writing the stripe
 //	comparison     for some local pieces, asking the other positions whether they have theirs
 //	responsible    the one host that compares a stripe; the others delegate the stripe to it
 //	event          a change of a host's boot or state, or of a disk's state
@@ -21,9 +21,9 @@
 //	a position is being filled      those of its placement group   fills.go, backlog.go
 //	the data check is overdue       all                            fallback.go
 //
-// Events matter because a coordinator that is killed after its quorum forgets the pieces that were
-// still in flight. They are found within DownAfter + Settle and a few seconds. All reasons use the
-// one comparison of compare.go.
+// Events matter because a host that is killed after it has acknowledged a write forgets the pieces that were still
+// in flight. They are found within DownAfter + Settle and a few seconds. All reasons use the one comparison of
+// compare.go.
 package rollcall
 
 import (

@@ -13,10 +13,11 @@
 //	lineage     a row with the last 256 changes of session, and the log entry at which each took place
 //	mark        how far a copy of the shard is: its newest session and a committed log entry
 //
-// The journal is the newest checkpoint and the changes after it. Both are ordinary stripes with a
-// reserved owner, so they are repaired and moved like objects. They survive as many lost disks as the
-// better of the cluster's two erasure codes: changes are m+1 copies, and checkpoints use the large
-// code. Only a shard's leader writes. The leader of shard 0 also writes the cluster map.
+// The journal is the newest checkpoint and the changes after it. Both are ordinary stripes with a reserved owner,
+// so they are repaired and moved like objects. Once all their pieces are stored, they survive as many lost disks as
+// the better of the cluster's two erasure codes: changes are m+1 copies, and checkpoints use the large code. A
+// write waits only for a quorum if a disk is slow, so the newest changes can have fewer copies. Only a shard's
+// leader writes. The leader of shard 0 also writes the cluster map.
 //
 // # The steps of a session
 //
@@ -28,10 +29,10 @@
 //     that row, so a deposed leader can no longer change the head. Its stripes do no harm, because a
 //     reader follows the links back from the newest session.
 //     It writes no stripe before the claim: after a crash, that would look like a newer journal.
-//  3. It writes the changes, once a second or as soon as a response waits for them. The Raft log tells
-//     which rows have changed, and a snapshot of the store what they are. So followers do nothing, an
-//     idle shard writes nothing, and a new leader needs no checkpoint if its log reaches back to the head.
-//     The first record follows the stripes by which restored rows notice this session (see the comparison).
+//  3. It writes the changes, once a second or as soon as a response waits for them. The Raft log tells which rows
+//     have changed, and a snapshot of the store what they are. So followers do nothing, an idle shard writes
+//     nothing, and a new leader needs no checkpoint if its log reaches back to the head. Before its first record,
+//     it writes the stripes by which restored rows notice this session (see the comparison).
 //  4. It commits the head every few seconds. That bounds what the next leader has to write again.
 //  5. It writes a checkpoint in the background (tasks.go) when the changes have grown to the size of the
 //     last one and to 1 MiB, and at least weekly. A shard therefore occupies at most two checkpoints and
@@ -46,10 +47,11 @@
 //
 // # Who waits for the journal
 //
-// With three replicas, Raft protects a write, and the journal follows within seconds. With fewer, the
-// loss of one system disk could lose it, so responses wait for the journal and share its writes. Reads
-// wait too if they would show something that it lacks, except at a follower without a leader. Changes alone
-// recover nothing, so responses also wait for a journal's first checkpoint, but for at most two seconds.
+// With three replicas, Raft protects a write, and the journal follows within seconds. Only calls that ask for it,
+// such as the steps of a split, wait for the journal. With fewer replicas, the loss of one system disk could lose a
+// write, so responses wait for the journal and share its writes. Reads wait too if they would show something that
+// it lacks, except at a follower without a leader. Changes alone recover nothing, so responses also wait for a
+// journal's first checkpoint, but for at most two seconds.
 //
 // In both cases the trash is freed only when the journal has the deletion (trash.go). Otherwise a
 // recovery would bring back an object whose pieces are gone.
@@ -68,9 +70,10 @@
 //
 // # The comparison at a start
 //
-// All replicas can be restored from snapshots together, and then only the data disks show it. So a new
-// leader looks for a journal that is newer than its rows (compare.go). It skips that if it has followed
-// a serving leader within the last ten seconds, so that a failover needs no disk.
+// All replicas can be restored from snapshots together, and then only the data disks show it. So a new leader looks
+// for a journal that is newer than its rows (compare.go). It skips that if it has followed a serving leader within
+// the last ten seconds, so that a failover needs no disk. It also skips it after the restore of a backup, and after
+// an operator's override.
 //
 //  1. It asks every disk for the stripes whose names it can derive: the next changes of its last
 //     session, the stripe that each successor leaves, and its own checkpoint. It asks every disk

@@ -7,6 +7,8 @@
 //	shard-3/SESSION/checkpoint-N   all rows, as they were before stripe N of those changes
 //	map/SESSION/EPOCH              the cluster map, as placement/wire.Map
 //
+// The journal omits some rows, such as leases and reports; see Covers.
+//
 // A session is one leader's run of writes for one shard. Its number, in hexadecimal, is above that of
 // the session before. It follows the clock, so that no two histories of a shard use the same one. Each
 // stripe names the session that its own continues, and up to which stripe. A reader starts with the

@@ -5,11 +5,15 @@
 //
 // # What it builds on
 //
-// A partition has a guard, which is a row on its shard. Every read and transaction of the partition
-// requires the guard that the caller's copy of the bucket's record names. To fence is to drop a guard:
-// whoever still names it is rejected, reads the record again and retries. A dropped guard never holds again.
-// A partition begins with guard 0, which is inverted: it holds while its row is absent, and writing that drops it.
-// Marks are the rows in which a partition keeps its bucket's versioning, object lock and lifecycle state.
+// A partition has a guard, which is a row on its shard. Every read and transaction of the partition requires the
+// guard that the caller's copy of the bucket's record names. To fence is to drop a guard: whoever still names it is
+// rejected, reads the record again and retries. A dropped guard never holds again. A bucket's first partitions
+// begin with guard 0, which is inverted: it holds while its row is absent, and writing that drops it. A target
+// drops it in its first step, and so serves nothing until it gets its own guard. Marks are the rows in which a
+// partition keeps its bucket's versioning, object lock and lifecycle state.
+//
+// A slot is the prefix of a partition's rows on its shard, and can be used again. The directory is shard 0, which has
+// the buckets' records. A stray is a slot with objects that neither a record nor a split names.
 //
 // No transaction spans two shards. So a split is a row beside the bucket's record (Operation), whose phase
 // changes by compare-and-set. If a phase changes the record, it does so in that same transaction. The work
@@ -48,10 +52,11 @@
 // read to its end after the fence. No target serves before that fence, and the source never serves after
 // it. Before each phase and each step, the invariants at Operation and copier are checked.
 //
-// A recovery can bring each shard back as of another moment. So the calls of a split wait for the journal on
-// the data disks, which orders them across shards: a recovery then finds a state that a crash could have
-// left too. If a target has lost rows nevertheless, RestoreGuard marks it, and CLEANING keeps the source.
-// A damaged journal can leave any mixture of steps (damage.go, strays.go), so splits wait until that recovery ends.
+// A recovery can bring each shard back as of another moment. So the calls of a split wait for the journal on the
+// data disks, which orders them across shards: a recovery then finds a state that a crash could have left too. If a
+// target has lost rows nevertheless, RestoreGuard marks it, and the split stays in CLEANING permanently and keeps
+// the source. A damaged journal can leave any mixture of steps (damage.go, strays.go), so splits wait until that
+// recovery ends, except a switch that has fenced its source.
 //
 // # Merges
 //

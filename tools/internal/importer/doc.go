@@ -35,7 +35,8 @@
 //  2. Check the guards (passGuards). A guard is a reason to doubt the source, such as a new deployment
 //     id or the loss of half a bucket. It stops the run until the operator passes its code. The code is
 //     a digest of what the guard showed, so it accepts nothing that has changed since.
-//  3. Ask the operator (ask), if a final run will remove or replace something.
+//  3. Ask the operator (ask), if the run will remove something, also a setting, or if a final run will replace
+//     objects. Without a terminal, the command does not ask.
 //  4. Import the identities (Options.Identities). They precede the objects, so that a key which the
 //     source has revoked cannot read what this run copies.
 //  5. Copy (bucket.copy). A missing bucket is created together with its record, so that no interruption
@@ -50,8 +51,9 @@
 //  7. Check (bucket.complete). A listing can skip entries where a page ends, so the source is listed
 //     again with other requests and another page size. What the copy missed is imported now. A key
 //     fails if clients would get something else than at the source.
-//  8. Install the settings (completeSettings), now that the run knows which versions they will reach.
-//     Only a final run activates lifecycle rules. The policy is last, because it may deny the import.
+//  8. Install the settings other than versioning and object lock (completeSettings), now that the run knows which
+//     versions they will reach. Only a final run activates lifecycle rules. The policy is last, because it may deny
+//     the import.
 //  9. Finish. The run identifies the source once more, and fails if it has changed. It then marks its undo
 //     buckets as finished, and deletes the expired ones of earlier runs.
 //
@@ -65,17 +67,19 @@
 //
 // # Why a removal is safe
 //
-// Absence needs proof. A key of an existing bucket is absent only if two listings lack it and a GET returns
-// the error document NoSuchKey. A setting is absent only if the source says so in an S3 document, because a
-// proxy's error page or an empty response proves nothing (absence.go has the exceptions for particular stores).
+// Absence needs proof. A key of an existing bucket is absent only if two listings lack it and a GET returns the
+// error document NoSuchKey. If the key still exists, a noncurrent version is absent if repeated listings lack it;
+// no GET confirms that. A setting is absent only if the source says so in an S3 document, because a proxy's error
+// page or an empty response proves nothing (absence.go has the exceptions for particular stores).
 //
-// A URL can lead to another store at any moment. So a run identifies the source again after the
-// question, before it replaces or removes objects, and at its end.
+// A URL can lead to another store at any moment. So a run identifies the source again after the question, before it
+// replaces or removes objects, and at its end. It does not compare the list of buckets if the source is a
+// directory, or if the access key may not list them.
 //
-// Before a final run removes or replaces something, it copies it into an undo bucket: first the data,
-// then an entry that describes it. Whatever is gone thus has a complete entry, wherever the run was
-// interrupted. [Import.Undo] applies these entries, and needs no source. A run that is not final does the
-// same for what it replaces if it may be reading another store, or an outdated copy of the source.
+// Before a final run removes or replaces something, it copies it into an undo bucket, unless that is turned off:
+// first the data, then an entry that describes it. Whatever is gone thus has a complete entry, wherever the run was
+// interrupted. [Import.Undo] applies these entries, and needs no source. A run that is not final does the same for
+// what it replaces if it may be reading another store, or an outdated copy of the source.
 //
 // # Imports that run at once
 //

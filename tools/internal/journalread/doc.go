@@ -10,13 +10,14 @@
 //  1. The caller passes every piece that it finds to Set.Add. Each piece names its owner, so the Set
 //     can group the pieces into stripes, and those into the streams of each session, without an index.
 //  2. Set.Maps decodes the cluster maps, newest first.
-//  3. Set.Shard walks back from a shard's newest session until it finds a checkpoint that can be read
-//     (shard.go). Each session names the one that it continues, and how many of that one's stripes
-//     count. The walk follows only these links, so it ignores what a deposed leader wrote afterwards,
-//     and the history before a restore.
-//  4. It then reads the changes after that checkpoint, and checks that their log indexes form a chain.
-//     A record that the stream ends in was never acknowledged, and is left out. Any other record that
-//     cannot be read is a Gap. The Shard says up to which time it is complete.
+//  3. Set.Shard walks back from a shard's newest session until it finds a checkpoint that can be read (shard.go).
+//     Each session names the one that it continues, and how many of that one's stripes count. The walk follows
+//     these links, so it ignores what a deposed leader wrote afterwards. It uses the history before a restore only
+//     if the newer one has no usable checkpoint (Shard.Superseded).
+//  4. It then reads the changes after that checkpoint, and checks that their log indexes form a chain. An
+//     incomplete last record is left out. Any other record that cannot be read is a Gap, unless a later one covers
+//     its log indexes. If all pieces of the last records are lost, the journal looks intact and only ends earlier.
+//     The Shard says up to which time it is complete.
 //  5. Shard.Rows sorts the changes by key (sorter.go), and merges them with the checkpoint, which is
 //     sorted already. The latest change of a key wins. Changes after a gap are applied only on request:
 //     the result is newer, but is no state that the shard ever had.

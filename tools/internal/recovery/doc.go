@@ -5,7 +5,9 @@
 // The disks may hold the only copy, so every recovery follows three rules:
 //
 //   - It reads and verifies first, and changes nothing before it has printed its Findings and its plan.
-//     Anything that may be lost is listed there, and needs the operator's consent (Run.consent).
+//     Findings.Losses need the operator's consent, which is a flag (Run.consent). What a shard may lack without a
+//     sign of damage, such as the last seconds of its journal, is listed but needs none. Losses that are found
+//     while the shards are reconciled appear only in the report.
 //   - It saves in Run.WorkDir what it is about to replace and still needs, so that an interrupted run
 //     can be repeated. That includes the accepted findings, so the last run reports those of all (accepted.go).
 //   - It frees no piece. Those without a row are kept until `ashlar gc release`.
@@ -80,8 +82,10 @@
 // A repeated run keeps every saved version and lock beside those that it reads, and lists what that may undo.
 // It also lists what earlier comparisons have found. A version gets the content that the newest source has.
 //
-// The roles of the two histories are swapped if the forgotten journal has lost its checkpoint, or if row
-// versions cannot tell what has changed: when no replica is left, or an import lies in between.
+// The roles of the two histories are swapped if the forgotten one has no changes, has lost its checkpoint or is
+// newest on a replaced replica, or if row versions cannot tell what has changed: when no replica is left, or an
+// import lies in between. The shard then keeps its own history, and gets only the buckets and objects of the
+// forgotten one. The deletes and other changes of that one are lost.
 //
 // # A recovery abandons only what it has seen (horizon.go)
 //
@@ -92,7 +96,7 @@
 //
 // # Only the quorum is lost (quorum.go)
 //
-// Run.Quorum gives an empty quorum the newest map of the running daemons, or else that on the disks, and
-// leaves the shards as they are. An empty quorum does not reject running hosts for this reason: they may
-// have the last copy of the map.
+// Run.Quorum gives an empty quorum the newest map of the running daemons, or on request the newest on the disks,
+// and leaves the shards as they are. An empty quorum does not reject running hosts for this reason: they may have
+// the last copy of the map.
 package recovery

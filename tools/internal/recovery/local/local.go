@@ -1,8 +1,8 @@
 // Package local runs a recovery from the operator's server.
 //
-// It takes the disks, the keyring and the placement member from the configuration files in
-// /etc/ashlar, or from a dev cluster, which it starts if that is stopped. Package recovery does the
-// work and makes all decisions about data. The recover commands call this package.
+// It takes the disks, the keyring and the placement member from the configuration files in /etc/ashlar, or from a
+// dev cluster, which it starts if that is stopped. Package recovery does the work, except that PlacementQuorum can
+// make this server's placement member a quorum by itself. The recover commands call this package.
 package local
 
 import (
