@@ -169,7 +169,8 @@ func (b *bucket) mayReadCopies(ctx context.Context, get s3client.Call) error {
 
 // reconcile brings the tags and the lock of a copy up to date.
 func (b *bucket) reconcile(ctx context.Context, p *pair) error {
-	if p.marker() || b.opt.Quick || b.root != nil {
+	quick := b.opt.Quick && (b.access.open || !b.access.dependsOnTags) // a new policy must not meet old tags
+	if p.marker() || quick || b.root != nil {
 		return nil
 	}
 	source, _, err := b.from.do(ctx, b.read(http.MethodHead, p))

@@ -107,6 +107,9 @@ func (b *bucket) importVersion(ctx context.Context, k *key, m *matched, p *pair)
 	if p.copy != nil {
 		if err := b.reconcile(ctx, p); err != errReplaced {
 			b.Present.Add(1)
+			if err != nil {
+				b.access.mayLackTags.Store(true)
+			}
 			return err
 		}
 		// Only the metadata has changed, which gives the same id. The new copy needs a higher one.

@@ -33,8 +33,10 @@ type access struct {
 	unreadable   error
 	// public is want, if that makes the bucket public.
 	public *policy.Policy
-	// dependsOnTags says that want has a condition on the tags of stored objects.
+	// dependsOnTags says that a policy of either side has a condition on the tags of stored objects.
+	// mayLackTags says that those of a copy could not be brought up to date.
 	dependsOnTags bool
+	mayLackTags   atomic.Bool
 	// has is the destination's, and owner says whose it is.
 	has   []byte
 	owner owner
@@ -64,6 +66,7 @@ func (b *bucket) restrictAccess(ctx context.Context) (err error) {
 		return a.unreadable
 	}
 	a.opens = openedPrefixes(a.want, b.name)
+	a.dependsOnTags = testsTags(a.source) || testsTags(a.has)
 	if a.owner, err = b.review(ctx, "policy", string(a.has)); err != nil {
 		return err
 	}
@@ -213,7 +216,6 @@ func (b *bucket) readPolicy(ctx context.Context) error {
 		b.access.public = parsed
 	}
 	b.access.want = doc
-	b.access.dependsOnTags = bytes.Contains(bytes.ToLower(doc), []byte("existingobjecttag"))
 	return nil
 }
 
@@ -280,6 +282,8 @@ func (b *bucket) installPolicy(ctx context.Context) error {
 	case held != nil:
 	case a.reachesOthers.Load() && (!a.open || len(b.others) > 0), !a.open && b.servesMore.Load() && allowsSomething(a.want):
 		held = errors.New("it would also open objects that only the destination has: remove them, or set it yourself")
+	case !a.open && a.mayLackTags.Load() && testsTags(a.want) && allowsSomething(a.want):
+		held = errors.New("it depends on tags that could not be compared: remove the cause of those failures, and run the import again")
 	case a.public != nil:
 		held = b.liftBlock(ctx, false) // an administrator may have set a block during the run
 	}

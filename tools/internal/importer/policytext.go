@@ -158,3 +158,8 @@ func renamed(doc []byte, from, to string) (out []byte, err error) {
 	})
 	return out, err
 }
+
+// testsTags reports whether a policy has a condition on the tags of stored objects.
+func testsTags(doc []byte) bool {
+	return bytes.Contains(bytes.ToLower(doc), []byte("existingobjecttag"))
+}

@@ -195,22 +195,3 @@ func TestTheRegionIsNamed(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
-
-// The source counts no tags in its responses, and the first object that the run asks about has none.
-func TestAConditionOnTagsHoldsBeforeTheFinalRun(t *testing.T) {
-	from, to := gateway(t, "aws"), gateway(t, "aws")
-	from.do("PUT", "data", "")
-	for i := range 40 {
-		from.put(fmt.Sprint("data/open", i), "x")
-	}
-	from.put("data/secret", "x", "X-Amz-Tagging", "class=secret")
-	from.publish(`{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::data/*",
-		"Condition":{"StringNotEquals":{"s3:ExistingObjectTag/class":"secret"}}}`)
-	wantRun(t, through(from, func(r *http.Response) error {
-		r.Header.Del("X-Amz-Tagging-Count")
-		return nil
-	}), to, Options{})
-	if !to.isPublic("data/open0") || to.isPublic("data/secret") {
-		t.Errorf("public are the untagged object: %t, and the tagged one: %t", to.isPublic("data/open0"), to.isPublic("data/secret"))
-	}
-}

@@ -1,0 +1,78 @@
+package importer
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+const (
+	allowUnlessSecret = `{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::data/*",
+		"Condition":{"StringNotEquals":{"s3:ExistingObjectTag/class":"secret"}}}`
+	denyDeletingSecret = `{"Effect":"Deny","Principal":"*","Action":"s3:DeleteObjectTagging","Resource":"arn:aws:s3:::data/*",
+		"Condition":{"StringEquals":{"s3:ExistingObjectTag/class":"secret"}}}`
+)
+
+// uncountedTags returns a source that sends no tag count. The objects about which a run asks first have no tags.
+func uncountedTags(t *testing.T) (from, uncounted, to site) {
+	from, to = gateway(t, "aws"), gateway(t, "aws")
+	from.do("PUT", "data", "")
+	for i := range 40 {
+		from.put(fmt.Sprint("data/open", i), "x")
+	}
+	from.put("data/secret", "x", "X-Amz-Tagging", "class=secret")
+	return from, through(from, func(r *http.Response) error {
+		r.Header.Del("X-Amz-Tagging-Count")
+		return nil
+	}), to
+}
+
+func TestAConditionOnTagsHoldsBeforeTheFinalRun(t *testing.T) {
+	for _, copiedBefore := range []bool{false, true} {
+		for _, quick := range []bool{false, true} {
+			from, uncounted, to := uncountedTags(t)
+			if copiedBefore {
+				wantRun(t, uncounted, to, Options{})
+			}
+			from.publish(allowUnlessSecret)
+			if copiedBefore {
+				to.do("DELETE", "data|publicAccessBlock", "")
+			}
+			wantRun(t, uncounted, to, Options{Quick: quick})
+			if open, secret := to.isPublic("data/open0"), to.isPublic("data/secret"); !open || secret {
+				t.Errorf("copied before %t, quick %t: public are the untagged object: %t, and the tagged one: %t", copiedBefore, quick, open, secret)
+			}
+		}
+	}
+}
+
+func TestAPolicyWaitsForTheTagsOnWhichItDepends(t *testing.T) {
+	from, uncounted, to := uncountedTags(t)
+	wantRun(t, uncounted, to, Options{})
+	from.publish(allowUnlessSecret)
+	to.do("DELETE", "data|publicAccessBlock", "")
+	_, notices, err := run(t.Context(), through(uncounted, func(r *http.Response) error {
+		if asks(r, "tagging") && r.Request.URL.Path == "/data/secret" {
+			respond(r, http.StatusForbidden, "<Error><Code>AccessDenied</Code></Error>")
+		}
+		return nil
+	}), to, Options{})
+	if said := fmt.Sprint(err, notices); to.isPublic("data/secret") || !strings.Contains(said, "it depends on tags that could not be compared") {
+		t.Errorf("the tagged object is public: %t, and the run says %s", to.isPublic("data/secret"), said)
+	}
+	to.do("DELETE", "data|publicAccessBlock", "")
+	if wantRun(t, uncounted, to, Options{}); !to.isPublic("data/open0") || to.isPublic("data/secret") {
+		t.Error("the next run has not installed the policy over the right tags")
+	}
+}
+
+func TestTagsAreReadForThePolicyOfTheDestination(t *testing.T) {
+	_, uncounted, to := uncountedTags(t)
+	to.do("PUT", "data", "")
+	to.do("PUT", "data|policy", bucketPolicy(denyDeletingSecret))
+	wantRun(t, uncounted, to, Options{}, "changed data/policy: the source has none, and the denials of the destination were kept")
+	if tags := to.read("data/secret|tagging"); !strings.Contains(tags, "secret") {
+		t.Error("the copy has the tags", tags)
+	}
+}
