@@ -96,7 +96,7 @@ func (r *Report) include(earlier *Report) {
 			r.Shards = append(r.Shards, was)
 			continue
 		}
-		sh.Exact, sh.Damaged, sh.Doubt = sh.Exact && was.Exact, sh.Damaged || was.Damaged, cmp.Or(sh.Doubt, was.Doubt)
+		sh.Exact, sh.Damaged, sh.Doubt = sh.Exact && was.Exact, sh.Damaged || was.Damaged, greaterDoubt(*sh, was)
 		if !was.Exact && was.Until.Before(sh.Until) {
 			sh.Until = was.Until
 		}

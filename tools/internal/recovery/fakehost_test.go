@@ -64,7 +64,11 @@ func (c *cluster) stripe(id wire.PieceID) *storedStripe {
 }
 
 func (h fakeHost) DescribePiece(_ context.Context, r wire.PieceRange) (wire.Piece, error) {
-	p := h.c.stripe(r.PieceID).piece()
+	s := h.c.stripe(r.PieceID)
+	if s.headerCorrupt {
+		return wire.Piece{}, hostError(ashlar.Corrupt)
+	}
+	p := s.piece()
 	return wire.Piece{Code: p.Code, StripeBytes: p.StripeBytes, Owner: p.Owner}, nil
 }
 

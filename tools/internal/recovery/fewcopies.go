@@ -4,6 +4,7 @@ package recovery
 // the last changes, and that leaves no gap.
 
 import (
+	"cmp"
 	"slices"
 
 	"ashlar"
@@ -34,4 +35,16 @@ func (f *Findings) doubtFewCopies() {
 			sh.Exact, sh.Doubt = false, FewCopiesDoubt
 		}
 	}
+}
+
+// greaterDoubt returns the Doubt of a shard that two runs have examined. FewCopiesDoubt promises the most, so it
+// yields to any other reason why the shard is not exact, also to one without a text.
+func greaterDoubt(a, b Shard) string {
+	switch {
+	case a.Doubt == FewCopiesDoubt && !b.Exact:
+		return b.Doubt
+	case b.Doubt == FewCopiesDoubt && !a.Exact:
+		return a.Doubt
+	}
+	return cmp.Or(a.Doubt, b.Doubt)
 }

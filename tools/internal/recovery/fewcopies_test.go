@@ -65,3 +65,29 @@ func TestAReportIsExactOnlyIfEveryQuorumWasRead(t *testing.T) {
 		})
 	}
 }
+
+func TestARepeatedRunReportsTheGreaterDoubt(t *testing.T) {
+	exact, few := Shard{Exact: true}, Shard{Doubt: FewCopiesDoubt}
+	for _, pair := range [][2]Shard{{exact, few}, {few, few}, {few, {Doubt: otherHistoryDoubt}}, {few, {}}} {
+		want := pair[1].Doubt
+		for first := range 2 {
+			report := &Report{Findings: Findings{Shards: []Shard{pair[first]}}}
+			report.include(&Report{Findings: Findings{Shards: []Shard{pair[1-first]}}})
+			if sh := report.Shards[0]; sh.Exact || sh.Doubt != want {
+				t.Errorf("%+v: exact: %t, doubt: %q", pair, sh.Exact, sh.Doubt)
+			}
+		}
+	}
+}
+
+func TestCorruptHeadersAtRunningDaemonsRaiseTheDoubt(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		c.m.Shards[1].Replicas = c.m.Shards[1].Replicas[:1]
+		c.objects.keepWitness().put("a").put("b")
+		c.m.Settings.Large.M, c.m.Settings.Small.M = 0, 0 // the fake has one copy of each change
+		c.stripes[len(c.stripes)-1].headerCorrupt = true
+		if report, _ := c.run(command{dryRun: true}); report == nil || report.shard(1).Doubt != FewCopiesDoubt {
+			c.Errorf("the report is\n%s", c.out)
+		}
+	})
+}

@@ -73,6 +73,8 @@ type storedStripe struct {
 	to      uint64
 	bytes   []byte
 	damaged bool
+	// headerCorrupt makes a daemon fail to describe it.
+	headerCorrupt bool
 }
 
 // newHistory begins with an empty checkpoint, and log entry 1.

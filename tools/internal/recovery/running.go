@@ -74,6 +74,9 @@ func (r *Run) disksOf(ctx context.Context, h topology.Host) ([]Disk, error) {
 				if ashlar.Is(err, ashlar.Unavailable) { // a bad block fails again
 					told, err = host.DescribePiece(ctx, at(p))
 				}
+				if ashlar.Is(err, ashlar.Corrupt) {
+					d.Problem = "record headers cannot be read"
+				}
 				if absent(err) {
 					continue
 				}
