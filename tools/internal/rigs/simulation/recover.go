@@ -68,6 +68,11 @@ func (w *world) recover() {
 			return
 		}
 	}
+	if l := w.setbacks.unfinished; l != nil { // the directory has returned without another recovery
+		if w.startAfresh(*l, &clientPause{w: w}, false); w.over() {
+			return
+		}
+	}
 	w.insistOnRows()
 	w.checkReads(len(w.model.objects))
 	w.finishUndelete()
