@@ -161,5 +161,6 @@ func renamed(doc []byte, from, to string) (out []byte, err error) {
 
 // testsTags reports whether a policy has a condition on the tags of stored objects.
 func testsTags(doc []byte) bool {
+	doc = editPolicy(doc, func(statement) bool { return true }) // that decodes escaped letters
 	return bytes.Contains(bytes.ToLower(doc), []byte("existingobjecttag"))
 }

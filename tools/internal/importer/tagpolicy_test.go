@@ -76,3 +76,11 @@ func TestTagsAreReadForThePolicyOfTheDestination(t *testing.T) {
 		t.Error("the copy has the tags", tags)
 	}
 }
+
+func TestAConditionOnTagsIsFoundInAnySpelling(t *testing.T) {
+	for name, want := range map[string]bool{"ExistingObjectTag": true, "existingobjecttag": true, `\u0045xistingObjectTag`: true, "RequestObjectTag": false} {
+		if doc := bucketPolicy(strings.Replace(allowUnlessSecret, "ExistingObjectTag", name, 1)); testsTags([]byte(doc)) != want {
+			t.Errorf("%s: want %t", name, want)
+		}
+	}
+}
