@@ -1,8 +1,10 @@
 package simulation
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -87,6 +89,12 @@ func (w *world) splitAutomatically(c choice) string {
 	w.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(w.ctx, 3*eventPace)
 		defer cancel()
+		others := map[ashlar.BucketID]bool{} // guarded by w.mu
+		ctx = context.WithValue(ctx, aimKey{}, func(txn *meta.Txn) { // before the commit, whose outcome may stay unknown
+			if id, ok := begunIn(txn); ok && id != b.ID {
+				w.change(func() { others[id] = true })
+			}
+		})
 		var jobs sync.WaitGroup
 		for _, g := range gateways {
 			jobs.Go(func() {
@@ -94,10 +102,23 @@ func (w *world) splitAutomatically(c choice) string {
 			})
 		}
 		jobs.Wait()
+		w.completeOthers(others)
 		w.completeSplits(r, b.ID, w.countMerge)
 	})
 	w.requests(c.Rand, 6, 2*eventPace)
 	return fmt.Sprintf("above %d bytes", partitionBytes)
+}
+
+// completeOthers completes the splits that the jobs have begun in other buckets. A real gateway never stops
+// its jobs. A switch that was left behind would keep every later data check from reading its partition.
+func (w *world) completeOthers(buckets map[ashlar.BucketID]bool) {
+	w.mu.Lock()
+	ids := slices.SortedFunc(maps.Keys(buckets), func(a, b ashlar.BucketID) int { return bytes.Compare(a[:], b[:]) })
+	w.mu.Unlock()
+	for _, id := range ids {
+		r := w.fork()
+		w.wg.Go(func() { w.completeSplits(r, id, func(*meta.Txn) {}) })
+	}
 }
 
 // WithAutomaticSplits returns the scenario in which only the gateways split partitions: those of more than about two rows.
@@ -133,9 +154,20 @@ func (w *world) countSplits() {
 func (w *world) countBegun(txn *meta.Txn) {
 	if relocationIn(txn).GetSuccessor() != nil {
 		w.countMerge(txn)
-	} else if slices.ContainsFunc(txn.Conds, func(c meta.Cond) bool { return c.Kind == meta.CondAbsent && c.Key[0] == row.KindRelocation }) {
+	} else if _, ok := begunIn(txn); ok {
 		w.reached(pathAutomaticSplit)
 	}
+}
+
+// begunIn returns the bucket in which a transaction begins a split, move or merge.
+func begunIn(txn *meta.Txn) (id ashlar.BucketID, ok bool) {
+	for _, c := range txn.Conds {
+		if c.Kind == meta.CondAbsent && c.Key[0] == row.KindRelocation {
+			copy(id[:], c.Key[1:])
+			return id, true
+		}
+	}
+	return id, false
 }
 
 func (w *world) beginRelocation(ctx context.Context, c choice, name string, number int) (string, error) {
