@@ -65,10 +65,20 @@ func (w *world) loseShard(c choice) string {
 	return names(hosts)
 }
 
+// workDir is the work directory of recoveries. A random name would depend on the seed.
+func workDir() string {
+	return filepath.Join(os.TempDir(), fmt.Sprint("ashlar-simulation-", os.Getpid()))
+}
+
 // recoverShards runs `ashlar recover --dry-run`, and then the recovery. It reports whether that names a loss.
 func (w *world) recoverShards() (loss bool) {
-	dir := filepath.Join(os.TempDir(), fmt.Sprint("ashlar-simulation-", os.Getpid())) // a random name would depend on the seed
-	defer os.RemoveAll(dir)
+	dir := workDir()
+	defer func() {
+		// An unfinished recovery needs its directory again. The operator's cluster map may not name it yet.
+		if unfinished, _ := filepath.Glob(filepath.Join(dir, "recovered-history-*")); len(unfinished) == 0 {
+			_ = os.RemoveAll(dir)
+		}
+	}()
 	w.disturb()
 	defer w.disturb()
 	ctx, cancel := context.WithTimeout(w.ctx, commandMax)

@@ -3,6 +3,7 @@ package simulation
 import (
 	"log/slog"
 	"math/rand/v2"
+	"os"
 	"runtime"
 	"runtime/metrics"
 	"slices"
@@ -41,6 +42,7 @@ func Run(t *testing.T, s Scenario, log *slog.Logger) Result {
 }
 
 func run(t *testing.T, s Scenario, log *slog.Logger, direct func(*world)) (result Result) {
+	defer os.RemoveAll(workDir())
 	cryptotest.SetGlobalRandom(t, s.Seed)
 	seeded.Run(s.Seed, func() {
 		synctest.Test(t, func(*testing.T) {

@@ -52,7 +52,7 @@ const (
 var spinningAfter = racetest.Scaled(2*time.Minute, 20*time.Minute)
 
 // laterSeeds are fixed too. They have events that the first ones lack, or need an excuse that those do not.
-var laterSeeds = []uint64{125, 132, 133, 134, 144, 152, 174, 296, 441, 1361, 1489, 2438, 3792, 5722, 5943, 7068, 9945, 9959}
+var laterSeeds = []uint64{125, 132, 133, 134, 144, 152, 174, 296, 441, 1361, 1489, 2438, 3792, 5722, 5943, 7068, 9432, 9542, 9945, 9959}
 
 func TestMain(m *testing.M) {
 	if os.Getenv(workerEnv) != "" { // its standard output has only results
