@@ -103,7 +103,9 @@ func (b *bucket) headers(ctx context.Context, p *pair, source http.Header) (http
 	if p.target != nil {
 		return p.target.state.Clone(), nil
 	}
-	h, err := b.sourceState(ctx, p, source, false)
+	// A user's policy may depend on the tags, and the import's key need not be allowed to read that policy.
+	mayOmitTagCount := !b.source.minio && !b.source.amazon
+	h, err := b.sourceState(ctx, p, source, mayOmitTagCount)
 	if err == nil {
 		_, err = s3.TagsOf(h)
 	}

@@ -28,12 +28,19 @@ func uncountedTags(t *testing.T) (from, uncounted, to site) {
 	}), to
 }
 
+// importBeforeTagging leaves a copy that lacks the tags of its original.
+func importBeforeTagging(t *testing.T, from, uncounted, to site) {
+	from.do("DELETE", "data/secret|tagging", "")
+	wantRun(t, uncounted, to, Options{})
+	from.do("PUT", "data/secret|tagging", "<Tagging><TagSet><Tag><Key>class</Key><Value>secret</Value></Tag></TagSet></Tagging>")
+}
+
 func TestAConditionOnTagsHoldsBeforeTheFinalRun(t *testing.T) {
 	for _, copiedBefore := range []bool{false, true} {
 		for _, quick := range []bool{false, true} {
 			from, uncounted, to := uncountedTags(t)
 			if copiedBefore {
-				wantRun(t, uncounted, to, Options{})
+				importBeforeTagging(t, from, uncounted, to)
 			}
 			from.publish(allowUnlessSecret)
 			if copiedBefore {
@@ -49,7 +56,7 @@ func TestAConditionOnTagsHoldsBeforeTheFinalRun(t *testing.T) {
 
 func TestAPolicyWaitsForTheTagsOnWhichItDepends(t *testing.T) {
 	from, uncounted, to := uncountedTags(t)
-	wantRun(t, uncounted, to, Options{})
+	importBeforeTagging(t, from, uncounted, to)
 	from.publish(allowUnlessSecret)
 	to.do("DELETE", "data|publicAccessBlock", "")
 	_, notices, err := run(t.Context(), through(uncounted, func(r *http.Response) error {
@@ -68,8 +75,8 @@ func TestAPolicyWaitsForTheTagsOnWhichItDepends(t *testing.T) {
 }
 
 func TestTagsAreReadForThePolicyOfTheDestination(t *testing.T) {
-	_, uncounted, to := uncountedTags(t)
-	to.do("PUT", "data", "")
+	from, uncounted, to := uncountedTags(t)
+	importBeforeTagging(t, from, uncounted, to)
 	to.do("PUT", "data|policy", bucketPolicy(denyDeletingSecret))
 	wantRun(t, uncounted, to, Options{}, "changed data/policy: the source has none, and the denials of the destination were kept")
 	if tags := to.read("data/secret|tagging"); !strings.Contains(tags, "secret") {
@@ -81,6 +88,20 @@ func TestAConditionOnTagsIsFoundInAnySpelling(t *testing.T) {
 	for name, want := range map[string]bool{"ExistingObjectTag": true, "existingobjecttag": true, `\u0045xistingObjectTag`: true, "RequestObjectTag": false} {
 		if doc := bucketPolicy(strings.Replace(allowUnlessSecret, "ExistingObjectTag", name, 1)); testsTags([]byte(doc)) != want {
 			t.Errorf("%s: want %t", name, want)
+		}
+	}
+}
+
+// Users' policies can have conditions on tags too, so no copy may lack them.
+func TestACopyHasItsTagsWithoutABucketPolicy(t *testing.T) {
+	for _, quick := range []bool{false, true} {
+		from, uncounted, to := uncountedTags(t)
+		from.put("data/secret-large", strings.Repeat("x", 2<<20), "X-Amz-Tagging", "class=secret")
+		wantRun(t, uncounted, to, Options{Quick: quick})
+		for _, key := range []string{"secret", "secret-large"} {
+			if tags := to.read("data/" + key + "|tagging"); !strings.Contains(tags, "<Value>secret</Value>") {
+				t.Errorf("quick %t: the copy of %s has the tags %s", quick, key, tags)
+			}
 		}
 	}
 }
