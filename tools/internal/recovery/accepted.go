@@ -81,6 +81,7 @@ func (r *Run) newReport(m *topology.Map, f *Findings) *Report {
 func (r *Report) include(earlier *Report) {
 	if r.DisksFound == 0 { // this run has read no disk
 		r.DisksFound, r.DisksMissing, r.Warnings = earlier.DisksFound, earlier.DisksMissing, earlier.Warnings
+		r.DisksDamaged = earlier.DisksDamaged
 	}
 	r.MapWritten = cmp.Or(r.MapWritten, earlier.MapWritten)
 	r.addRepaired(earlier.Mended)

@@ -38,6 +38,8 @@ type Findings struct {
 	// DisksFound belong to the cluster. DisksMissing hold data and were not found.
 	DisksFound   int      `json:"disks_found"`
 	DisksMissing []string `json:"disks_missing"`
+	// DisksDamaged counts those of which a part cannot be read.
+	DisksDamaged int `json:"disks_damaged,omitempty"`
 	// Warnings cost no metadata. Losses do, and need the operator's consent.
 	Warnings []string `json:"warnings"`
 	Losses   []string `json:"losses"`

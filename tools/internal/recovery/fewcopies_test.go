@@ -3,11 +3,14 @@ package recovery
 import (
 	"fmt"
 	"math/bits"
+	"strings"
 	"testing"
 
 	"ashlar"
 	"ashlar/placement/topology"
 )
+
+const offlineCondition = "unless other disks were offline at the failure"
 
 // Each subset of a group's disks is missing or damaged in turn. The journal's copies are on the first m+1.
 func TestWhichDisksCanHideTheLastChange(t *testing.T) {
@@ -62,6 +65,9 @@ func TestAReportIsExactOnlyIfEveryQuorumWasRead(t *testing.T) {
 					c.Errorf("exact: %t, doubt: %q", sh.Exact, sh.Doubt)
 				}
 			}
+			if out := c.out; strings.Contains(out, offlineCondition) != (offline == 1) {
+				c.Errorf("the report is\n%s", out)
+			}
 		})
 	}
 }
@@ -88,6 +94,21 @@ func TestCorruptHeadersAtRunningDaemonsRaiseTheDoubt(t *testing.T) {
 		c.stripes[len(c.stripes)-1].headerCorrupt = true
 		if report, _ := c.run(command{dryRun: true}); report == nil || report.shard(1).Doubt != FewCopiesDoubt {
 			c.Errorf("the report is\n%s", c.out)
+		}
+	})
+}
+
+func TestADamagedDiskLimitsThePromise(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		for _, problem := range []string{"", "1 segments cannot be read"} {
+			first := Findings{Map: c.m, Shards: []Shard{{Source: fromJournal, Exact: true}}}
+			first.countDisks([]Disk{{ID: diskOf(1), Problem: problem}, {ID: diskOf(2)}, {ID: diskOf(3)}})
+			repeated := &Report{}
+			repeated.include(&Report{Findings: first})
+			var out strings.Builder
+			if repeated.render(&out); strings.Contains(out.String(), offlineCondition) != (problem != "") {
+				c.Errorf("with the problem %q, the report is\n%s", problem, &out)
+			}
 		}
 	})
 }

@@ -170,6 +170,8 @@ func (f *Findings) render(out io.Writer) {
 			missing = "any later change, and older objects that a later split or move has copied"
 		case sh.Doubt != "":
 			missing = sh.Doubt
+		case sh.Exact && len(f.DisksMissing)+f.DisksDamaged > 0: // the journal is written to whichever disks are up
+			missing = "nothing that was acknowledged, unless other disks were offline at the failure"
 		case sh.Exact:
 			missing = "nothing that was acknowledged"
 		}

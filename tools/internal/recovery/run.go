@@ -303,9 +303,13 @@ func add(set *journalread.Set, disks []Disk) {
 // countDisks compares the disks that were read with the map.
 func (f *Findings) countDisks(disks []Disk) {
 	found := idsOf(disks)
+	f.DisksDamaged = 0
 	for _, d := range disks {
 		if d.LastWrite.After(f.lastWrite) {
 			f.lastWrite = d.LastWrite
+		}
+		if d.Problem != "" && d.ID != (ashlar.DiskID{}) {
+			f.DisksDamaged++
 		}
 	}
 	var groups int
