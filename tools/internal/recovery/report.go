@@ -63,6 +63,9 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	c := &operate.Cluster{Maps: r.Place.Map, Meta: client.NewMeta(r.Place.Map, r.Hosts.Shards), Pieces: r.Hosts.Pieces, Status: r.Place.Status}
 	r.warnOfLateRows(m, rep)
 	err = r.reconcile(ctx, c.Meta, rep)
+	if err != nil && ctx.Err() == nil {
+		err = errors.Join(err, r.postpone(ctx))
+	}
 	if err := errors.Join(err, r.keepDone(m, rep)); err != nil { // no further run finds what this one has repaired
 		return nil, fmt.Errorf("the metadata is recovered, but the buckets were not checked: %w\nRun the command again to continue", err)
 	}

@@ -384,3 +384,17 @@ func TestNoSplitIsRepairedBesideAGatewayThatDoesNotWait(t *testing.T) {
 		})
 	}
 }
+
+func TestTheMapNamesARecoveryThatCannotCheckTheBuckets(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		c.objects.put("a")
+		c.failAfter("imported 1", beforeAdding)
+		if c.mustFail(command{}, "the buckets were not checked"); c.m.Restore.Unfinished.WorkDir != c.workDir {
+			c.Errorf("the map names %+v", c.m.Restore.Unfinished)
+		}
+		c.before = nil
+		c.mustRun(command{})
+		c.expectOrders(importOrders + ", mark, finish")
+		c.expectRecovered(outcome{rows: "a"})
+	})
+}
