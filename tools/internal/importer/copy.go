@@ -103,9 +103,8 @@ func (b *bucket) headers(ctx context.Context, p *pair, source http.Header) (http
 	if p.target != nil {
 		return p.target.state.Clone(), nil
 	}
-	// A user's policy may depend on the tags, and the import's key need not be allowed to read that policy.
-	mayOmitTagCount := !b.source.minio && !b.source.amazon
-	h, err := b.sourceState(ctx, p, source, mayOmitTagCount)
+	// A user's policy may depend on the tags, and only MinIO always counts them.
+	h, err := b.sourceState(ctx, p, source, !b.source.minio)
 	if err == nil {
 		_, err = s3.TagsOf(h)
 	}

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/minio/minio-go/v7"
 )
 
 const (
@@ -96,12 +98,33 @@ func TestAConditionOnTagsIsFoundInAnySpelling(t *testing.T) {
 func TestACopyHasItsTagsWithoutABucketPolicy(t *testing.T) {
 	for _, quick := range []bool{false, true} {
 		from, uncounted, to := uncountedTags(t)
-		from.put("data/secret-large", strings.Repeat("x", 2<<20), "X-Amz-Tagging", "class=secret")
+		core := minio.Core{Client: from.minio()}
+		id, err := core.NewMultipartUpload(t.Context(), "data", "parts", minio.PutObjectOptions{UserTags: map[string]string{"class": "secret"}})
+		must(t, err)
+		part, err := core.PutObjectPart(t.Context(), "data", "parts", id, 1, strings.NewReader("x"), 1, minio.PutObjectPartOptions{})
+		must(t, err)
+		_, err = core.CompleteMultipartUpload(t.Context(), "data", "parts", id, []minio.CompletePart{{PartNumber: 1, ETag: part.ETag}}, minio.PutObjectOptions{})
+		must(t, err)
 		wantRun(t, uncounted, to, Options{Quick: quick})
-		for _, key := range []string{"secret", "secret-large"} {
+		for _, key := range []string{"secret", "parts"} {
 			if tags := to.read("data/" + key + "|tagging"); !strings.Contains(tags, "<Value>secret</Value>") {
 				t.Errorf("quick %t: the copy of %s has the tags %s", quick, key, tags)
 			}
 		}
+	}
+}
+
+// Amazon S3 omits the count for an object whose tags the key may not read.
+func TestAVersionWithHiddenTagsIsNotCopied(t *testing.T) {
+	_, uncounted, to := uncountedTags(t)
+	_, notices, _ := run(t.Context(), through(uncounted, func(r *http.Response) error {
+		r.Header.Set("Server", "AmazonS3")
+		if asks(r, "tagging") && r.Request.URL.Path == "/data/secret" {
+			respond(r, http.StatusForbidden, "<Error><Code>AccessDenied</Code></Error>")
+		}
+		return nil
+	}), to, Options{})
+	if _, _, err := to.try("HEAD", "data/secret", ""); err == nil || !strings.Contains(fmt.Sprint(notices), "the key may not read its tagging") {
+		t.Errorf("HEAD of the copy returns %v, and the run says %v", err, notices)
 	}
 }
