@@ -89,10 +89,12 @@ func (w *world) splitAutomatically(c choice) string {
 	w.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(w.ctx, 3*eventPace)
 		defer cancel()
-		others := map[ashlar.BucketID]bool{} // guarded by w.mu
+		others := map[ashlar.BucketID]bool{}                         // guarded by w.mu
 		ctx = context.WithValue(ctx, aimKey{}, func(txn *meta.Txn) { // before the commit, whose outcome may stay unknown
-			if id, ok := begunIn(txn); ok && id != b.ID {
-				w.change(func() { others[id] = true })
+			for _, put := range txn.Puts {
+				if put.Key[0] == row.KindRelocation && ashlar.BucketID(put.Key[1:]) != b.ID {
+					w.change(func() { others[ashlar.BucketID(put.Key[1:])] = true })
+				}
 			}
 		})
 		var jobs sync.WaitGroup
@@ -109,8 +111,8 @@ func (w *world) splitAutomatically(c choice) string {
 	return fmt.Sprintf("above %d bytes", partitionBytes)
 }
 
-// completeOthers completes the splits that the jobs have begun in other buckets. A real gateway never stops
-// its jobs. A switch that was left behind would keep every later data check from reading its partition.
+// completeOthers completes the splits that the jobs have begun or advanced in other buckets. A real gateway
+// never stops its jobs. A switch that was left behind would keep every later data check from reading its partition.
 func (w *world) completeOthers(buckets map[ashlar.BucketID]bool) {
 	w.mu.Lock()
 	ids := slices.SortedFunc(maps.Keys(buckets), func(a, b ashlar.BucketID) int { return bytes.Compare(a[:], b[:]) })
@@ -154,20 +156,9 @@ func (w *world) countSplits() {
 func (w *world) countBegun(txn *meta.Txn) {
 	if relocationIn(txn).GetSuccessor() != nil {
 		w.countMerge(txn)
-	} else if _, ok := begunIn(txn); ok {
+	} else if slices.ContainsFunc(txn.Conds, func(c meta.Cond) bool { return c.Kind == meta.CondAbsent && c.Key[0] == row.KindRelocation }) {
 		w.reached(pathAutomaticSplit)
 	}
-}
-
-// begunIn returns the bucket in which a transaction begins a split, move or merge.
-func begunIn(txn *meta.Txn) (id ashlar.BucketID, ok bool) {
-	for _, c := range txn.Conds {
-		if c.Kind == meta.CondAbsent && c.Key[0] == row.KindRelocation {
-			copy(id[:], c.Key[1:])
-			return id, true
-		}
-	}
-	return id, false
 }
 
 func (w *world) beginRelocation(ctx context.Context, c choice, name string, number int) (string, error) {
