@@ -81,7 +81,6 @@ func (r *Run) newReport(m *topology.Map, f *Findings) *Report {
 func (r *Report) include(earlier *Report) {
 	if r.DisksFound == 0 { // this run has read no disk
 		r.DisksFound, r.DisksMissing, r.Warnings = earlier.DisksFound, earlier.DisksMissing, earlier.Warnings
-		r.DisksDamaged = earlier.DisksDamaged
 	}
 	r.MapWritten = cmp.Or(r.MapWritten, earlier.MapWritten)
 	r.addRepaired(earlier.Mended)
@@ -98,6 +97,7 @@ func (r *Report) include(earlier *Report) {
 			continue
 		}
 		sh.Exact, sh.Damaged, sh.Doubt = sh.Exact && was.Exact, sh.Damaged || was.Damaged, greaterDoubt(*sh, was)
+		sh.DisksUnread = sh.DisksUnread || was.DisksUnread
 		if !was.Exact && was.Until.Before(sh.Until) {
 			sh.Until = was.Until
 		}

@@ -189,6 +189,7 @@ func (r *Run) restore(ctx context.Context, f *Findings) (*Report, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w\nRun the command again to continue", err)
 	}
+	r.recoveredShards = true
 	return r.report(ctx, f)
 }
 

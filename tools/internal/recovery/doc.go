@@ -56,9 +56,10 @@
 // agree about each bucket, and adds the rows of a second history. It then runs a data check, which names
 // the objects that cannot be read.
 //
-// These last steps need all shards. If one that this run did not recover is unavailable, or a bucket cannot be checked,
-// Run.postpone (unfinished.go) records the recovery as unfinished in the cluster map, unless that names another one. The
-// status then asks for another run, even if the shard returns by itself. That run does the remaining steps.
+// These last steps need all shards. If one that this run did not recover is unavailable, or a bucket cannot be
+// checked, Run.postpone (unfinished.go) records the recovery as unfinished in the cluster map, unless that names
+// another one. The status then asks for another run, even if the shard returns by itself. That run does the
+// remaining steps.
 //
 // # Two histories (fork.go, savedrows.go, adopt.go)
 //

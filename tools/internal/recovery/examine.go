@@ -38,8 +38,6 @@ type Findings struct {
 	// DisksFound belong to the cluster. DisksMissing hold data and were not found.
 	DisksFound   int      `json:"disks_found"`
 	DisksMissing []string `json:"disks_missing"`
-	// DisksDamaged counts those of which a part cannot be read.
-	DisksDamaged int `json:"disks_damaged,omitempty"`
 	// Warnings cost no metadata. Losses do, and need the operator's consent.
 	Warnings []string `json:"warnings"`
 	Losses   []string `json:"losses"`
@@ -68,6 +66,8 @@ type Findings struct {
 	beyondTolerance bool
 	// lacksJournalQuorum: the same is true only if a disk was slow (fewcopies.go).
 	lacksJournalQuorum bool
+	// disksUnread: a disk is missing or damaged.
+	disksUnread bool
 }
 
 // Shard is what can be recovered of one shard.
@@ -83,6 +83,9 @@ type Shard struct {
 	// responses normally wait for it.
 	Exact bool   `json:"exact"`
 	Doubt string `json:"doubt,omitempty"`
+	// DisksUnread: Exact holds only if no other disks were offline at the failure. The journal is written
+	// to whichever disks are up, so the missing or damaged ones may then have the only copies of a change.
+	DisksUnread bool `json:"disks_unread,omitempty"`
 	// Damaged: changes are or may be missing that the source once had. A split copies older rows, so
 	// objects from before Until may be missing too.
 	Damaged bool   `json:"damaged"`

@@ -31,7 +31,9 @@ func lacksJournalQuorum(m *topology.Map, disks []Disk) bool {
 // doubtFewCopies follows all other examinations, because any other doubt says more.
 func (f *Findings) doubtFewCopies() {
 	for i := range f.Shards {
-		if sh := &f.Shards[i]; sh.Exact && f.lacksJournalQuorum {
+		sh := &f.Shards[i]
+		sh.DisksUnread = f.disksUnread
+		if sh.Exact && f.lacksJournalQuorum {
 			sh.Exact, sh.Doubt = false, FewCopiesDoubt
 		}
 	}

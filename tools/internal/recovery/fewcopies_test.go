@@ -103,11 +103,14 @@ func TestADamagedDiskLimitsThePromise(t *testing.T) {
 		for _, problem := range []string{"", "1 segments cannot be read"} {
 			first := Findings{Map: c.m, Shards: []Shard{{Source: fromJournal, Exact: true}}}
 			first.countDisks([]Disk{{ID: diskOf(1), Problem: problem}, {ID: diskOf(2)}, {ID: diskOf(3)}})
-			repeated := &Report{}
-			repeated.include(&Report{Findings: first})
-			var out strings.Builder
-			if repeated.render(&out); strings.Contains(out.String(), offlineCondition) != (problem != "") {
-				c.Errorf("with the problem %q, the report is\n%s", problem, &out)
+			first.doubtFewCopies()
+			for again := range ashlar.ShardID(2) { // a later run finds all disks, and recovers the same shard or another
+				later := &Report{Findings: Findings{DisksFound: 3, Shards: []Shard{{Shard: again, Source: fromJournal, Exact: true}}}}
+				later.include(&Report{Findings: first})
+				var out strings.Builder
+				if later.render(&out); strings.Contains(out.String(), offlineCondition) != (problem != "") {
+					c.Errorf("with the problem %q, the report is\n%s", problem, &out)
+				}
 			}
 		}
 	})

@@ -39,6 +39,8 @@ const (
 	checkTries = 5
 	// stuckMax bounds the time in which no host responds to the check.
 	stuckMax = time.Minute
+	// postponeMax bounds the time in which a failed or interrupted run tells the placement quorum.
+	postponeMax = 5 * time.Second
 )
 
 // report ends every recovery. It reconciles the shards with each other, and then runs a data check.
@@ -63,8 +65,10 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	c := &operate.Cluster{Maps: r.Place.Map, Meta: client.NewMeta(r.Place.Map, r.Hosts.Shards), Pieces: r.Hosts.Pieces, Status: r.Place.Status}
 	r.warnOfLateRows(m, rep)
 	err = r.reconcile(ctx, c.Meta, rep)
-	if err != nil && ctx.Err() == nil {
-		err = errors.Join(err, r.postpone(ctx))
+	if err != nil && r.recoveredShards { // no other run does it, so that a lasting error can be abandoned
+		uninterrupted, cancel := context.WithTimeout(context.WithoutCancel(ctx), postponeMax)
+		defer cancel()
+		err = errors.Join(err, r.postpone(uninterrupted))
 	}
 	if err := errors.Join(err, r.keepDone(m, rep)); err != nil { // no further run finds what this one has repaired
 		return nil, fmt.Errorf("the metadata is recovered, but the buckets were not checked: %w\nRun the command again to continue", err)
@@ -173,7 +177,7 @@ func (f *Findings) render(out io.Writer) {
 			missing = "any later change, and older objects that a later split or move has copied"
 		case sh.Doubt != "":
 			missing = sh.Doubt
-		case sh.Exact && len(f.DisksMissing)+f.DisksDamaged > 0: // the journal is written to whichever disks are up
+		case sh.Exact && sh.DisksUnread:
 			missing = "nothing that was acknowledged, unless other disks were offline at the failure"
 		case sh.Exact:
 			missing = "nothing that was acknowledged"

@@ -51,6 +51,8 @@ type Run struct {
 	status   func() (health.Status, error)
 	prepared *Findings
 	caughtUp bool // the quorum has been given the map from the disks
+	// recoveredShards: this run has done so itself, and does not only repeat the last steps of another.
+	recoveredShards bool
 	// forksSaved are the shards with two histories, of which this run has saved one in WorkDir.
 	forksSaved map[ashlar.ShardID]bool
 	abandoned  []string        // the losses of other, unfinished recoveries
@@ -303,19 +305,17 @@ func add(set *journalread.Set, disks []Disk) {
 // countDisks compares the disks that were read with the map.
 func (f *Findings) countDisks(disks []Disk) {
 	found := idsOf(disks)
-	f.DisksDamaged = 0
 	for _, d := range disks {
 		if d.LastWrite.After(f.lastWrite) {
 			f.lastWrite = d.LastWrite
-		}
-		if d.Problem != "" && d.ID != (ashlar.DiskID{}) {
-			f.DisksDamaged++
 		}
 	}
 	var groups int
 	f.DisksFound = len(found)
 	f.DisksMissing, groups = missing(cmp.Or(f.newerMap, f.Map), found)
 	f.lacksJournalQuorum = lacksJournalQuorum(cmp.Or(f.newerMap, f.Map), disks)
+	isDamaged := func(d Disk) bool { return d.Problem != "" && d.ID != ashlar.DiskID{} }
+	f.disksUnread = len(f.DisksMissing) > 0 || slices.ContainsFunc(disks, isDamaged)
 	if groups > 0 {
 		f.beyondTolerance = true
 		f.Losses = append(f.Losses, fmt.Sprintf("%d placement groups lack more disks than their erasure code tolerates: objects and the newest metadata in them may be lost", groups))

@@ -174,6 +174,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	if err := r.save(f); err != nil {
 		return nil, err
 	}
+	r.recoveredShards = true
 	return r.report(ctx, f)
 }
 

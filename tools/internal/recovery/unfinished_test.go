@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -386,15 +387,44 @@ func TestNoSplitIsRepairedBesideAGatewayThatDoesNotWait(t *testing.T) {
 }
 
 func TestTheMapNamesARecoveryThatCannotCheckTheBuckets(t *testing.T) {
+	for _, interrupted := range []bool{false, true} {
+		withCluster(t, fmt.Sprint("interrupted: ", interrupted), func(c *cluster) {
+			c.objects.put("a")
+			ctx, cancel := context.WithCancel(c.Context())
+			defer cancel()
+			c.on("imported 1", func() error {
+				c.on(beforeAdding, func() error {
+					if interrupted {
+						cancel()
+					}
+					return errInjected
+				})
+				return nil
+			})
+			if _, err := c.runUntil(ctx, command{}); err == nil || c.m.Restore.Unfinished.WorkDir != c.workDir {
+				c.Errorf("the run ends with %v, and the map names %+v", err, c.m.Restore.Unfinished)
+			}
+			c.before = nil
+			c.mustRun(command{})
+			c.expectOrders(importOrders + ", mark, finish")
+			c.expectRecovered(outcome{rows: "a"})
+		})
+	}
+}
+
+// Backups and splits wait for an unfinished recovery, so an error that lasts must not stop them permanently.
+func TestAFailingCheckOfTheBucketsCanBeAbandoned(t *testing.T) {
 	withCluster(t, "", func(c *cluster) {
 		c.objects.put("a")
-		c.failAfter("imported 1", beforeAdding)
-		if c.mustFail(command{}, "the buckets were not checked"); c.m.Restore.Unfinished.WorkDir != c.workDir {
+		c.on("imported 1", func() error {
+			c.on("get 1", func() error { return errInjected })
+			return nil
+		})
+		c.mustFail(command{}, "the buckets were not checked")
+		c.workDir += "-other"
+		c.mustReject(command{}, "--accept-data-loss")
+		if c.mustFail(command{accept: true}, "the buckets were not checked"); !c.m.Restore.Unfinished.ID.IsZero() {
 			c.Errorf("the map names %+v", c.m.Restore.Unfinished)
 		}
-		c.before = nil
-		c.mustRun(command{})
-		c.expectOrders(importOrders + ", mark, finish")
-		c.expectRecovered(outcome{rows: "a"})
 	})
 }
