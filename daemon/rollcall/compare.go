@@ -57,7 +57,7 @@ type scope struct {
 type comparison struct {
 	scope
 	r *Roll
-	// ours, if set, is given the stripes for which this host is responsible.
+	// ours, if set, is given the stripes for which only this host is responsible.
 	ours func(context.Context, []Held)
 	// postpone, if set, is offered each settled stripe that lacks pieces. What it takes is not reported.
 	postpone   func(*candidate) bool
@@ -98,7 +98,9 @@ type candidate struct {
 	nextEarlier int
 	// delegated: another host is responsible.
 	delegated bool
-	missing   []int // positions
+	// earlierSilent: an earlier position did not respond, so its host may be responsible too.
+	earlierSilent bool
+	missing       []int // positions
 }
 
 func (s *candidate) position() int      { return int(s.Index) }
@@ -117,11 +119,7 @@ func (c *comparison) compare(ctx context.Context, batch []Held) {
 	c.delegateToEarlier(ctx, stripes)
 	stripes = slices.DeleteFunc(stripes, func(s *candidate) bool { return s.delegated })
 	if c.ours != nil && ctx.Err() == nil {
-		ours := make([]Held, len(stripes))
-		for i, s := range stripes {
-			ours[i] = s.Held
-		}
-		c.ours(ctx, ours)
+		c.ours(ctx, onlyOurs(stripes))
 	}
 	c.findMissing(ctx, stripes)
 	c.leaveToMover(ctx, stripes)
@@ -129,6 +127,17 @@ func (c *comparison) compare(ctx context.Context, batch []Held) {
 		c.leaveToRebuild(stripes)
 	}
 	c.confirmMissing(ctx, stripes)
+}
+
+// onlyOurs leaves out the stripes for which another host may be responsible too. Comparing one twice is
+// harmless, but the hosts' counts of orphans are added up.
+func onlyOurs(stripes []*candidate) (ours []Held) {
+	for _, s := range stripes {
+		if !s.earlierSilent {
+			ours = append(ours, s.Held)
+		}
+	}
+	return ours
 }
 
 // candidates leaves out displaced pieces. One on a previous disk counts while positions are filled.
@@ -190,6 +199,8 @@ func (c *comparison) delegateToEarlier(ctx context.Context, stripes []*candidate
 				s.delegated = c.filling == nil || !s.filling(q.position)
 			case absent:
 				s.missing = append(s.missing, q.position)
+			case unknown:
+				s.earlierSilent = true
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package rollcall
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -42,6 +43,54 @@ func TestAHostComparesOnlyTheStripesForWhichItIsResponsible(t *testing.T) {
 			t.Errorf("%+v, want %+v", got, want)
 		}
 	})
+}
+
+// Hosts that start together are silent for a moment. Two of them must not both count an orphan.
+func TestAStripeIsOursOnlyIfNoEarlierPositionCanHaveItsPiece(t *testing.T) {
+	states := []string{"has", "lacks", "silent", "offline"}
+	for local := range 3 {
+		for _, state1 := range states {
+			for _, state2 := range states {
+				play(t, fmt.Sprint(local, ",", state1, ",", state2), func(t *testing.T, s *scene) {
+					checkClaim(t, s, local, map[topology.DiskNum]string{1: state1, 2: state2})
+				})
+			}
+		}
+	}
+}
+
+// checkClaim compares one stripe that has the local disk at a position, and disks 1 and 2 in some states.
+func checkClaim(t *testing.T, s *scene, local int, states map[topology.DiskNum]string) {
+	group := slices.Insert([]topology.DiskNum{1, 2}, local, 0)
+	holders, silent, want := []int{-1, -1, -1}, map[ashlar.DiskID]bool{}, 1
+	s.Edit(func(m *topology.Map) {
+		m.Groups[0].Disks = group
+		for i, disk := range group {
+			if states[disk] != "lacks" {
+				holders[i] = int(disk)
+			}
+			if states[disk] == "offline" {
+				m.Disks[disk].State = topology.DiskFailed
+			}
+			silent[m.Disks[disk].ID] = states[disk] == "silent"
+			if i < local && (states[disk] == "has" || states[disk] == "silent") {
+				want = 0
+			}
+		}
+	})
+	s.store(0, 1, time.Hour, holders...)
+	s.Intercept(func(_ context.Context, call memdisks.Call) error {
+		if silent[s.Disks[call.Disk].ID] {
+			return memdisks.ErrInjected
+		}
+		return nil
+	})
+	claimed := 0
+	s.r.cfg.Ours = func(_ context.Context, all []Held) { claimed += len(all) }
+	s.r.compareAll(t.Context())
+	if claimed != want {
+		t.Errorf("the stripe is claimed %d times, want %d", claimed, want)
+	}
 }
 
 func TestAPieceThatArrivesBetweenTheTwoQueriesIsNotReported(t *testing.T) {

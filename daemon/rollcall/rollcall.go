@@ -94,7 +94,7 @@ type Config struct {
 	// LastDataCheck returns when the last complete data check ended, zero if that is not known.
 	// Nil: there is no data check, and all stripes are compared once in a Period.
 	LastDataCheck func(context.Context) time.Time
-	// Ours, if set, is given the stripes for which this host is responsible, whenever all are
+	// Ours, if set, is given the stripes for which only this host is responsible, whenever all are
 	// compared in place of a data check. It may take its time, and may not keep the slice.
 	Ours func(context.Context, []Held)
 	// Settle is the age from which a stripe is compared, Period the interval of the data check.
