@@ -98,9 +98,9 @@ type candidate struct {
 	nextEarlier int
 	// delegated: another host is responsible.
 	delegated bool
-	// earlierSilent: an earlier position did not respond, so its host may be responsible too.
-	earlierSilent bool
-	missing       []int // positions
+	// contested: an earlier position is silent or offline. Its host is responsible too once it is back.
+	contested bool
+	missing   []int // positions
 }
 
 func (s *candidate) position() int      { return int(s.Index) }
@@ -133,7 +133,7 @@ func (c *comparison) compare(ctx context.Context, batch []Held) {
 // harmless, but the hosts' counts of orphans are added up.
 func onlyOurs(stripes []*candidate) (ours []Held) {
 	for _, s := range stripes {
-		if !s.earlierSilent {
+		if !s.contested {
 			ours = append(ours, s.Held)
 		}
 	}
@@ -183,6 +183,7 @@ func (c *comparison) delegateToEarlier(ctx context.Context, stripes []*candidate
 		var queries []*query
 		for _, s := range stripes {
 			for s.nextEarlier < s.position() && !s.current[s.nextEarlier].Live {
+				s.contested = s.contested || c.mayReturn(s.current[s.nextEarlier])
 				s.nextEarlier++
 			}
 			if !s.delegated && !s.rebuiltHere() && s.nextEarlier < s.position() {
@@ -200,10 +201,16 @@ func (c *comparison) delegateToEarlier(ctx context.Context, stripes []*candidate
 			case absent:
 				s.missing = append(s.missing, q.position)
 			case unknown:
-				s.earlierSilent = true
+				s.contested = true
 			}
 		}
 	}
+}
+
+// mayReturn reports whether an offline disk was neither replaced nor lost with its host.
+func (c *scope) mayReturn(at topology.Seat) bool {
+	h := c.m.Host(at.Host)
+	return h != nil && !h.Lost
 }
 
 // findMissing asks the positions that delegateToEarlier has not.

@@ -45,9 +45,9 @@ func TestAHostComparesOnlyTheStripesForWhichItIsResponsible(t *testing.T) {
 	})
 }
 
-// Hosts that start together are silent for a moment. Two of them must not both count an orphan.
+// Hosts that start together are silent or offline for a moment. Two of them must not both count an orphan.
 func TestAStripeIsOursOnlyIfNoEarlierPositionCanHaveItsPiece(t *testing.T) {
-	states := []string{"has", "lacks", "silent", "offline"}
+	states := []string{"has", "lacks", "silent", "failed", "down", "replaced", "lost"}
 	for local := range 3 {
 		for _, state1 := range states {
 			for _, state2 := range states {
@@ -69,11 +69,18 @@ func checkClaim(t *testing.T, s *scene, local int, states map[topology.DiskNum]s
 			if states[disk] != "lacks" {
 				holders[i] = int(disk)
 			}
-			if states[disk] == "offline" {
-				m.Disks[disk].State = topology.DiskFailed
+			switch d, h := &m.Disks[disk], m.Host(m.Disks[disk].Host); states[disk] {
+			case "failed":
+				d.State = topology.DiskFailed
+			case "down":
+				h.State = topology.HostDown
+			case "replaced":
+				d.State, d.Host = topology.DiskOut, 0
+			case "lost":
+				h.State, h.Lost = topology.HostOut, true
 			}
 			silent[m.Disks[disk].ID] = states[disk] == "silent"
-			if i < local && (states[disk] == "has" || states[disk] == "silent") {
+			if i < local && slices.Contains([]string{"has", "silent", "failed", "down"}, states[disk]) {
 				want = 0
 			}
 		}

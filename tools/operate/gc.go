@@ -197,7 +197,7 @@ func (g *Garbage) renderKept(w io.Writer) error {
 			"`ashlar gc release` lets them be freed.\n", why, stripes, bytes)
 		return err
 	}
-	_, err := fmt.Fprintf(w, "\nThe cluster was restored from backup %s of %s. %d stripes, %d bytes, were found that are newer\n"+
+	_, err := fmt.Fprintf(w, "\nThe cluster was restored from backup %s of %s. %d stripes, %d bytes, were found so far that are newer\n"+
 		"and have no row: they are kept, and may be all that is left of what was written since. `ashlar gc release`\nlets them be freed.\n",
 		g.Restored.Backup, g.Restored.Created.UTC().Format(time.DateTime), stripes, bytes)
 	return err
