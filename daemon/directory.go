@@ -9,6 +9,7 @@ import (
 	"ashlar"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/label"
+	"ashlar/placement/health"
 	"ashlar/segment"
 )
 
@@ -85,7 +86,8 @@ func (d *disks) rejectOlderCopy(l label.Label) error {
 		return nil
 	}
 	return ashlar.E("daemon: open disk", "", ashlar.Stale, fmt.Errorf(
-		"it is an older copy of %s: mount or name the directory that was in use last. If that is lost, delete %s to use this copy without the newer pieces", l.Name, path))
+		"%s%s: mount or name the directory that was in use last. If that is lost, delete %s to use this copy without the newer pieces",
+		health.OlderCopyOf, l.Name, path))
 }
 
 // steadyCapacity returns the capacity to report, and ignores changes below 2 %. The capacity of a directory

@@ -11,6 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr"
+	"ashlar/placement/health"
 	"ashlar/segment"
 )
 
@@ -78,11 +79,12 @@ func TestAnOlderCopyOfADirectoryIsNotServed(t *testing.T) {
 	if err := start(dirs...); err != nil || len(d.report()) != 1 {
 		t.Fatalf("both at once: %v, %+v", err, d.report())
 	}
+	name := d.report()[0].Name
 	if d.report()[0].Drive.Path != dirs[0].File() {
 		slices.Reverse(dirs)
 	}
 	for range 3 {
-		if err := start(dirs[1]); err == nil || !strings.Contains(err.Error(), "older copy") {
+		if err := start(dirs[1]); err == nil || !strings.Contains(err.Error(), health.OlderCopyOf+name+":") {
 			t.Fatalf("the copy: %v", err)
 		}
 	}

@@ -9,6 +9,9 @@ import (
 	"ashlar/placement/topology"
 )
 
+// OlderCopyOf is followed by a disk's name and a colon in the reason why a host rejects an older copy of that disk.
+const OlderCopyOf = "it is an older copy of "
+
 // disks raises the health codes of single disks that have not failed.
 func (r *raiser) disks() {
 	full := 0
@@ -37,8 +40,11 @@ func (r *raiser) disks() {
 		}
 	}
 	for _, d := range r.f.UnusedDevices[:min(len(r.f.UnusedDevices), perCodeMax)] {
-		r.add(DeviceRefused, d.Host, "ashlar disk list on "+d.Host+"; remove it from disks in daemon.toml, or replace or claim it",
-			"%s does not use %s.", d.Host, strings.TrimSuffix(d.Why, "."))
+		next := "ashlar disk list on " + d.Host + "; remove it from disks in daemon.toml, or replace or claim it"
+		if strings.Contains(d.Why, OlderCopyOf) {
+			next = useNewerCopy(d.Host)
+		}
+		r.add(DeviceRefused, d.Host, next, "%s does not use %s.", d.Host, strings.TrimSuffix(d.Why, "."))
 	}
 	r.more(DeviceRefused, len(r.f.UnusedDevices), "device")
 	r.more(DiskFull, full, "disk")
@@ -98,7 +104,7 @@ func (r *raiser) failed() {
 		case r.seats.gaps > 0:
 			fate = " What it may have received during a move is being rebuilt."
 		}
-		if r.f.Disks[topology.DiskNum(i)].Absent && r.m.Host(d.Host) != nil {
+		if r.f.Disks[topology.DiskNum(i)].Absent && r.m.Host(d.Host) != nil && !r.hasOlderCopy(i) {
 			fate += " If daemon.toml no longer names it, add it to disks there, and restart the daemon."
 		}
 		r.add(DiskFailed, d.Name, r.afterFailure(i), "%s: %s.%s", d.Name, r.whyFailed(i), fate)
@@ -112,12 +118,28 @@ func (r *raiser) afterFailure(i int) string {
 	switch h := r.m.Host(d.Host); {
 	case h == nil && r.seats.has[i] == 0: // it was replaced
 		return "wait until the rebuild is done"
+	case r.hasOlderCopy(i): // replacing it would give up the pieces that the copy has
+		return useNewerCopy(h.Name)
 	case h != nil && r.seats.has[i] > 0 && r.seats.waiting > 0 && r.f.Moves.NoDisk != "": // DISK_REPLACE would never follow
 		return "install a new drive, and keep the failed one until the rebuild is done; then on " + h.Name + ": ashlar disk replace " + d.Name
 	case h != nil && r.f.Disks[topology.DiskNum(i)].Absent:
 		return "check the drive with journalctl -u ashlar-daemon on " + h.Name + "; if daemon.toml is an older copy, add the disk to it on " + h.Name + ", and restart the daemon"
 	}
 	return "journalctl -u ashlar-daemon on " + r.hostName(d.Host)
+}
+
+// hasOlderCopy reports whether the host of a disk has rejected an older copy of it.
+func (r *raiser) hasOlderCopy(i int) bool {
+	d := &r.m.Disks[i]
+	h := r.m.Host(d.Host)
+	return h != nil && slices.ContainsFunc(r.f.UnusedDevices, func(unused Device) bool {
+		return unused.Host == h.Name && strings.Contains(unused.Why, OlderCopyOf+d.Name+":")
+	})
+}
+
+func useNewerCopy(host string) string {
+	return "on " + host + ", mount the directory that was in use last; if that is lost, delete the file that " + DeviceRefused +
+		" names; then restart the daemon"
 }
 
 func (r *raiser) whyFailed(i int) string {

@@ -112,6 +112,32 @@ func TestWhatIsSaidOfADisk(t *testing.T) {
 	}
 }
 
+func TestAnOlderCopyOfADirectoryHasItsOwnRemedy(t *testing.T) {
+	for _, c := range []struct {
+		host, copyOf string
+		same         bool // as the failed disk
+	}{{"b1", "b1/d01", true}, {"b1", "b1/d011", false}, {"b1", "b1/d02", false}, {"b2", "b1/d01", false}} {
+		for _, noDisk := range []string{"", "none is free"} {
+			for _, state := range []topology.DiskState{topology.DiskFailed, topology.DiskOut} {
+				m, f := healthy(t)
+				m.Disks[0].State, f.Disks[0], f.Moves.NoDisk = state, DiskFacts{Absent: true}, noDisk
+				f.UnusedDevices = []Device{{c.host, "/d1: " + OlderCopyOf + c.copyOf + ": mount another"}}
+				st := Judge(m, f)
+				failed, rejected := raised(st, DiskFailed), raised(st, DeviceRefused)
+				if len(failed) != 1 || len(rejected) != 1 {
+					t.Fatalf("%+v, %v: %+v", c, state, st.Codes)
+				}
+				if !strings.HasPrefix(rejected[0].Next, "on "+c.host+", mount the directory that was in use last") {
+					t.Errorf("%+v, %v: %+v", c, state, rejected[0])
+				}
+				if (st.Next() == rejected[0].Next) != c.same || strings.Contains(failed[0].Summary, "daemon.toml") == c.same {
+					t.Errorf("%+v, %v, %q: %+v; next: %s", c, state, noDisk, failed[0], st.Next())
+				}
+			}
+		}
+	}
+}
+
 func TestUnreadableGroupsNameTheirCause(t *testing.T) {
 	const (
 		offline  = "1 group cannot be read: fewer than k of their disks respond."
