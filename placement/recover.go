@@ -57,7 +57,7 @@ func (s *scheduler) recordUnfinished(ctx context.Context, op string, req *wire.R
 			return nil
 		})
 	}
-	return s.obeyOperator(ctx, "", fmt.Sprintf("a recovery on %q has objects to add", u.Server), func(m *state.Machine) error { return m.MarkUnfinished(u) })
+	return s.obeyOperator(ctx, "", fmt.Sprintf("a recovery on %q is unfinished", u.Server), func(m *state.Machine) error { return m.MarkUnfinished(u) })
 }
 
 // AdoptMap makes an empty quorum continue with a map.

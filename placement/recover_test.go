@@ -62,7 +62,7 @@ func TestEachRequestRecoversAShardInItsWay(t *testing.T) {
 		"no such shard":   {[]*wire.RecoverShardRequest{{Run: run[:], Shard: 1, Survivor: 1, Blind: true}}, result{}, "numbered from 0", true},
 		"a zero id":       {[]*wire.RecoverShardRequest{{Run: make([]byte, len(run))}}, result{}, "has no id", true},
 		"a short id":      {[]*wire.RecoverShardRequest{{Run: run[:3]}}, result{}, "has no id", true},
-		"unfinished":      {[]*wire.RecoverShardRequest{{Unfinished: wire.FromUnfinished(u)}}, result{unfinished: run}, "has objects to add", false},
+		"unfinished":      {[]*wire.RecoverShardRequest{{Unfinished: wire.FromUnfinished(u)}}, result{unfinished: run}, "is unfinished", false},
 		"without an id":   {[]*wire.RecoverShardRequest{{Unfinished: wire.FromUnfinished(topology.Unfinished{Server: "s1"}), Finished: true}}, result{}, "has no id", true},
 		"finished": {[]*wire.RecoverShardRequest{{Unfinished: wire.FromUnfinished(u)}, {Unfinished: wire.FromUnfinished(u), Finished: true}},
 			result{}, "has ended", false},

@@ -235,7 +235,7 @@ func (r *raiser) service() {
 	}
 	if u := r.m.Restore.Unfinished; !u.ID.IsZero() {
 		r.add(RecoveryUnfinished, oneLine(u.Server), FinishRecovery(u),
-			"A recovery on %s has not reconciled the metadata shards yet. Objects of a shard's second history get 404, or an older version.", oneLine(u.Server))
+			"A recovery on %s has not reconciled the metadata shards yet, so they may disagree about a bucket. If a shard has a second history, its objects get 404, or an older version.", oneLine(u.Server))
 	}
 	if n := r.st.UnreadableStripes; n > 0 {
 		r.add(StripesUnreadable, "", "bring back every disk and host that held their pieces; if daemon.toml lacks disks, add them and restart the daemon; what stays lost must come from another copy",

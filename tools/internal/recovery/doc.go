@@ -56,10 +56,9 @@
 // agree about each bucket, and adds the rows of a second history. It then runs a data check, which names
 // the objects that cannot be read.
 //
-// These last steps need all shards. If one that this run did not recover is unavailable, or a bucket cannot be
-// checked, Run.postpone (unfinished.go) records the recovery as unfinished in the cluster map, unless that names
-// another one. The status then asks for another run, even if the shard returns by itself. That run does the
-// remaining steps.
+// Until the shards agree, Run.postpone (unfinished.go) records the recovery as unfinished in the cluster map, unless
+// that names another one. So the status asks for another run if this one fails or is killed, or if a shard that it
+// did not recover is unavailable, even after that shard has returned by itself. That run does the remaining steps.
 //
 // # Two histories (fork.go, savedrows.go, adopt.go)
 //

@@ -39,8 +39,8 @@ const (
 	checkTries = 5
 	// stuckMax bounds the time in which no host responds to the check.
 	stuckMax = time.Minute
-	// postponeMax bounds the time in which a failed or interrupted run tells the placement quorum.
-	postponeMax = 5 * time.Second
+	// postponeMax bounds the time in which a run, even an interrupted one, tells the placement quorum.
+	postponeMax = 30 * time.Second
 )
 
 // report ends every recovery. It reconciles the shards with each other, and then runs a data check.
@@ -64,11 +64,15 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	r.say("The metadata is back. Checking the buckets, and comparing the rows with the disks.")
 	c := &operate.Cluster{Maps: r.Place.Map, Meta: client.NewMeta(r.Place.Map, r.Hosts.Shards), Pieces: r.Hosts.Pieces, Status: r.Place.Status}
 	r.warnOfLateRows(m, rep)
-	err = r.reconcile(ctx, c.Meta, rep)
-	if err != nil && r.recoveredShards { // no other run does it, so that a lasting error can be abandoned
+	// The map names the recovery in advance, because a killed command can tell nobody. A repeated run
+	// does not do that, so that a lasting error can be abandoned.
+	if r.recoveredShards && !r.marked {
 		uninterrupted, cancel := context.WithTimeout(context.WithoutCancel(ctx), postponeMax)
 		defer cancel()
-		err = errors.Join(err, r.postpone(uninterrupted))
+		err = r.postpone(uninterrupted)
+	}
+	if err == nil {
+		err = r.reconcile(ctx, c.Meta, rep)
 	}
 	if err := errors.Join(err, r.keepDone(m, rep)); err != nil { // no further run finds what this one has repaired
 		return nil, fmt.Errorf("the metadata is recovered, but the buckets were not checked: %w\nRun the command again to continue", err)

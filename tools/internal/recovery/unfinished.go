@@ -160,8 +160,8 @@ func (r *Run) markUnfinished(ctx context.Context, m *topology.Map) error {
 	return r.mark(ctx, own)
 }
 
-// postpone makes the cluster map name this recovery while the shards cannot be reconciled. Otherwise
-// nothing would ask for that when the other shards return by themselves.
+// postpone makes the cluster map name this recovery until the shards are reconciled. Otherwise nothing
+// would ask for that after an interruption, or when the other shards return by themselves.
 func (r *Run) postpone(ctx context.Context) error {
 	m := r.Place.Map()
 	if _, other := r.otherUnfinished(m); other { // that one reconciles the shards too
@@ -175,6 +175,7 @@ func (r *Run) postpone(ctx context.Context) error {
 }
 
 func (r *Run) mark(ctx context.Context, own topology.Unfinished) error {
+	r.marked = true
 	_, err := r.Place.MarkUnfinished(ctx, own)
 	switch {
 	case ashlar.Is(err, ashlar.Denied):

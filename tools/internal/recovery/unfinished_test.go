@@ -93,7 +93,7 @@ func TestAnAbandonedRecoveryIsReportedOnce(t *testing.T) {
 		preview, _ := c.run(command{dryRun: true, accept: true})
 		expectLines(c.T, "losses of the dry run", preview.Losses, abandonLoss)
 		expectLines(c.T, "losses", c.mustRun(command{accept: true}).Losses, abandonLoss)
-		c.expectOrders("finish, adopt, " + importOrders)
+		c.expectOrders("finish, adopt, " + importOrders + checkOrders)
 	})
 }
 
@@ -226,7 +226,7 @@ func TestAnUnavailableShardPostponesTheLastSteps(t *testing.T) {
 		}
 		c.directory.serve()
 		c.mustRun(command{})
-		c.expectOrders(importOrders + ", mark, finish")
+		c.expectOrders(importOrders + checkOrders)
 		c.expectRecovered(outcome{rows: "a"})
 	})
 	withCluster(t, "to another recovery that has begun", func(c *cluster) {
@@ -406,7 +406,7 @@ func TestTheMapNamesARecoveryThatCannotCheckTheBuckets(t *testing.T) {
 			}
 			c.before = nil
 			c.mustRun(command{})
-			c.expectOrders(importOrders + ", mark, finish")
+			c.expectOrders(importOrders + checkOrders)
 			c.expectRecovered(outcome{rows: "a"})
 		})
 	}
@@ -426,5 +426,25 @@ func TestAFailingCheckOfTheBucketsCanBeAbandoned(t *testing.T) {
 		if c.mustFail(command{accept: true}, "the buckets were not checked"); !c.m.Restore.Unfinished.ID.IsZero() {
 			c.Errorf("the map names %+v", c.m.Restore.Unfinished)
 		}
+	})
+}
+
+// A killed command cannot tell the quorum afterwards.
+func TestTheMapNamesARecoveryBeforeItChecksTheBuckets(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		c.objects.put("a")
+		scans := 0
+		c.before = func(call string) error {
+			if strings.HasPrefix(call, beforeAdding) && slices.Contains(c.orders, "imported 1") && !slices.Contains(c.orders, "finish") {
+				if scans++; c.m.Restore.Unfinished.WorkDir != c.workDir {
+					c.Errorf("while the buckets are read, the map names %+v", c.m.Restore.Unfinished)
+				}
+			}
+			return nil
+		}
+		if c.mustRun(command{}); scans == 0 {
+			c.Error("the buckets were not read")
+		}
+		c.expectRecovered(outcome{rows: "a"})
 	})
 }
