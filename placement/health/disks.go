@@ -41,7 +41,7 @@ func (r *raiser) disks() {
 	}
 	for _, d := range r.f.UnusedDevices[:min(len(r.f.UnusedDevices), perCodeMax)] {
 		next := "ashlar disk list on " + d.Host + "; remove it from disks in daemon.toml, or replace or claim it"
-		if strings.Contains(d.Why, OlderCopyOf) {
+		if d.isOlderCopy() {
 			next = useNewerCopy(d.Host)
 		}
 		r.add(DeviceRefused, d.Host, next, "%s does not use %s.", d.Host, strings.TrimSuffix(d.Why, "."))
@@ -127,6 +127,8 @@ func (r *raiser) afterFailure(i int) string {
 	}
 	return "journalctl -u ashlar-daemon on " + r.hostName(d.Host)
 }
+
+func (d Device) isOlderCopy() bool { return strings.Contains(d.Why, OlderCopyOf) }
 
 // hasOlderCopy reports whether the host of a disk has rejected an older copy of it.
 func (r *raiser) hasOlderCopy(i int) bool {

@@ -138,6 +138,14 @@ func TestAnOlderCopyOfADirectoryHasItsOwnRemedy(t *testing.T) {
 	}
 }
 
+func TestAWaitingShardIsOfferedTheNewerCopyBeforeARollback(t *testing.T) {
+	olderCopy := problem{useNewerCopy("b1"), func(_ *topology.Map, f *Facts) { f.UnusedDevices = []Device{{"b1", OlderCopyOf + "b1/d01:"}} }}
+	first, _, offered := strings.Cut(nextWith(t, olderCopy, waitingShard), "accept-rollback")
+	if !offered || !strings.Contains(first, olderCopy.remedy) {
+		t.Errorf("the next step begins with %q", first)
+	}
+}
+
 func TestUnreadableGroupsNameTheirCause(t *testing.T) {
 	const (
 		offline  = "1 group cannot be read: fewer than k of their disks respond."

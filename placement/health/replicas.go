@@ -57,9 +57,12 @@ func (r *raiser) unavailableShards() {
 		next = append(next, "shard "+list(recovering)+" is being recovered: if that was interrupted, run `ashlar recover` again")
 	}
 	if len(comparing) > 0 {
+		remedy := "if daemon.toml lacks disks, add them and restart the daemon"
+		if i := slices.IndexFunc(r.f.UnusedDevices, Device.isOlderCopy); i >= 0 {
+			remedy = useNewerCopy(r.f.UnusedDevices[i].Host) + "; " + remedy
+		}
 		next = append(next, "shard "+list(comparing)+" serves when it has been compared with its journal ("+cause+"): bring offline disks back; "+
-			"if daemon.toml lacks disks, add them and restart the daemon; "+
-			"if it still waits, because disks were destroyed or restored from a snapshot, run `ashlar shard accept-rollback "+comparing[0]+"`")
+			remedy+"; if it still waits, because disks were destroyed or restored from a snapshot, run `ashlar shard accept-rollback "+comparing[0]+"`")
 	}
 	if len(listing) > 0 { // accept-rollback would give up a newer journal that the listing is about to find
 		next = append(next, "wait until shard "+list(listing)+" has been compared with its journal ("+Listing+")")

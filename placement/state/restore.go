@@ -99,7 +99,7 @@ func (s *Machine) Release(backup ashlar.ID) error {
 		return ashlar.E("placement: release", backup.String(), ashlar.Denied, fmt.Errorf("the cluster was not restored from this backup"))
 	}
 	if u := m.Restore.Unfinished; !u.ID.IsZero() {
-		return ashlar.E("placement: release", backup.String(), ashlar.Denied, fmt.Errorf("a recovery has not added all objects yet, and their pieces would be freed: %s", health.FinishRecovery(u)))
+		return ashlar.E("placement: release", backup.String(), ashlar.Denied, fmt.Errorf("a recovery is unfinished, and may still need those pieces: %s", health.FinishRecovery(u)))
 	}
 	if !m.Restore.Created.IsZero() {
 		r := &s.edit().Restore

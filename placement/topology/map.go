@@ -271,9 +271,8 @@ type Restore struct {
 	Unfinished Unfinished
 }
 
-// Unfinished names a recovery that has saved rows of a shard's second history in its work directory,
-// and has not added them yet. That directory may have the only copy. A recovery without such rows is named
-// too if another unavailable shard has kept it from reconciling the shards.
+// Unfinished names a recovery that has not reconciled the shards yet. Its work directory may have the only
+// copy of the rows of a shard's second history.
 type Unfinished struct {
 	ID              ashlar.ID
 	Server, WorkDir string

@@ -23,7 +23,7 @@ import (
 const clockMargin = 15 * time.Minute
 
 // errUnfinished keeps a site returning. As a standby it would never offer the rows that are added later.
-var errUnfinished = errors.New("a recovery of the former primary has objects to add: follow `ashlar status` there")
+var errUnfinished = errors.New("a recovery of the former primary is unfinished: follow `ashlar status` there")
 
 // merger gives the primary what a returning site has.
 type merger struct {

@@ -123,7 +123,7 @@ type incarnation struct {
 	Restore    ashlar.ID
 	Generation uint64
 	Epoch      ashlar.Epoch
-	// Unfinished says that the recovery has yet to add the rows of a shard's second history.
+	// Unfinished says that the recovery has yet to reconcile the shards, and may add rows.
 	Unfinished bool `json:",omitempty"`
 }
 

@@ -87,7 +87,7 @@ func TestAnOldReplicaFillsInWhatTheJournalHasLost(t *testing.T) {
 			h := c.objects.put("a").loseCheckpoints()
 			h.replicaOn(3)
 			h.put("b").replicaOn(2)
-			return outcome{shards: []Shard{h.inReplica(2)}, plan: []string{continueStep(2)}, orders: "continue 1 from 12", rows: "a b"}
+			return outcome{shards: []Shard{h.inReplica(2)}, plan: []string{continueStep(2)}, orders: "mark, continue 1 from 12, finish", rows: "a b"}
 		},
 	})
 }
@@ -131,7 +131,7 @@ func TestADamagedCopyOfAReplicaIsNamed(t *testing.T) {
 		path := c.path("recovered-replica-ID-1.rows")
 		must(c.T, os.Truncate(path, 20))
 		c.mustFail(command{accept: true}, "reading "+path)
-		c.expectOrders("import 1")
+		c.expectOrders("mark, import 1")
 	})
 }
 

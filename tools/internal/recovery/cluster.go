@@ -119,7 +119,7 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	if err := r.saveRepair(ctx, f); err != nil {
 		return err
 	}
-	if f.Map.Restore.Unfinished, err = r.saveUnfinished(f.Map); err != nil { // the quorum gets it with the map
+	if f.Map.Restore.Unfinished, err = r.writeUnfinished(f.Map, nil); err != nil { // the quorum gets it with the map
 		return err
 	}
 	draft := filepath.Join(f.opt.TempDir, backupFile) // the next run removes what a crash leaves there
@@ -189,7 +189,6 @@ func (r *Run) restore(ctx context.Context, f *Findings) (*Report, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w\nRun the command again to continue", err)
 	}
-	r.recoveredShards = true
 	return r.report(ctx, f)
 }
 

@@ -26,7 +26,7 @@ func sharedStore(c *cluster) outcome {
 	c.directory.saveMap(c.edit())
 	want := damagedStore(c)
 	want.shards = slices.Insert(want.shards, 0, first)
-	want.plan, want.orders, want.rows = []string{discardStep, "Write shard 0", writeStep}, "discard on h2, import 0, imported 0, "+importOrders, "@ann a"
+	want.plan, want.orders, want.rows = []string{discardStep, "Write shard 0", writeStep}, "discard on h2, mark, import 0, imported 0, import 1, imported 1, finish", "@ann a"
 	return want
 }
 

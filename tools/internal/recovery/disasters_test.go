@@ -33,8 +33,7 @@ type outcome struct {
 
 // Common parts of outcomes.
 const (
-	importOrders = "import 1, imported 1"
-	checkOrders  = ", mark, finish" // around the check of the buckets, unless the map names the recovery already
+	importOrders = "mark, import 1, imported 1, finish"
 	writeStep    = "Write shard 1 from the journal into new replicas, and drop the previous ones."
 	addStep      = "Add the buckets and objects that only the other history of shard 1 has."
 	adoptStep    = "Give the placement quorum what it lacks of the cluster map on the disks."
@@ -93,9 +92,6 @@ func testDisasters(t *testing.T, all map[string]disaster) {
 				c.Errorf("the rows that this run has saved are called late:\n%s", c.out)
 			}
 			c.expectOutput(want.says...)
-			if len(want.shards) > 0 && !strings.HasSuffix(want.orders, "finish") {
-				want.orders += checkOrders
-			}
 			c.expectOrders(want.orders)
 			c.expectRecovered(want)
 			c.expectHorizons(seen)

@@ -56,9 +56,9 @@
 // agree about each bucket, and adds the rows of a second history. It then runs a data check, which names
 // the objects that cannot be read.
 //
-// Until the shards agree, Run.postpone (unfinished.go) records the recovery as unfinished in the cluster map, unless
-// that names another one. So the status asks for another run if this one fails or is killed, or if a shard that it
-// did not recover is unavailable, even after that shard has returned by itself. That run does the remaining steps.
+// From before a shard is replaced until the shards agree, the cluster map names the recovery as unfinished
+// (unfinished.go). So the status asks for another run if this one fails or is killed, or if a shard that it did
+// not recover is unavailable, even after that shard has returned by itself. That run does the remaining steps.
 //
 // # Two histories (fork.go, savedrows.go, adopt.go)
 //

@@ -28,7 +28,7 @@ func forgottenShard(c *cluster) outcome {
 	h := c.newHistory(2).put("#1")
 	c.hostStates = []health.Host{{Name: "h1", ForgottenShard: 2}}
 	return outcome{shards: []Shard{h.inJournal()}, plan: []string{adoptStep}, warnings: []string{"shard 2 is newer than the cluster map"},
-		orders: "adopt, import 2, imported 2", rows: "#1 a"}
+		orders: "adopt, mark, import 2, imported 2, finish", rows: "#1 a"}
 }
 
 func forgottenShardInReplica(c *cluster) outcome {
@@ -38,7 +38,7 @@ func forgottenShardInReplica(c *cluster) outcome {
 	c.hostStates = []health.Host{{Name: "h1"}, {Name: "h2", ForgottenShard: 2}, {Name: "h3"}}
 	return outcome{shards: []Shard{h.inReplica(2)}, plan: []string{"Add the shards up to 2 to the cluster map"},
 		losses: []string{"h2 has a replica of shard 2"}, laterLosses: []string{"shard 2 has no usable checkpoint"},
-		orders: "adopt, continue 2 from 30 on h2", rows: "#1 a"}
+		orders: "adopt, mark, continue 2 from 30 on h2, finish", rows: "#1 a"}
 }
 
 // forgottenReplicas are those of a shard that serves.
@@ -92,7 +92,7 @@ func TestAnOutdatedQuorumGetsWhatItLacks(t *testing.T) {
 			own := c.directory.snapshot()
 			c.directory.put("n/").saveMap(newer)
 			own.lead().saveMap(c.m).replicaOn(1)
-			return outcome{shards: []Shard{c.directory.inJournal()}, plan: []string{adoptStep, "Write shard 0"}, orders: "adopt, import 0, imported 0", rows: "a n/"}
+			return outcome{shards: []Shard{c.directory.inJournal()}, plan: []string{adoptStep, "Write shard 0"}, orders: "adopt, mark, import 0, imported 0, finish", rows: "a n/"}
 		},
 	})
 }

@@ -39,8 +39,6 @@ const (
 	checkTries = 5
 	// stuckMax bounds the time in which no host responds to the check.
 	stuckMax = time.Minute
-	// postponeMax bounds the time in which a run, even an interrupted one, tells the placement quorum.
-	postponeMax = 30 * time.Second
 )
 
 // report ends every recovery. It reconciles the shards with each other, and then runs a data check.
@@ -64,16 +62,7 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	r.say("The metadata is back. Checking the buckets, and comparing the rows with the disks.")
 	c := &operate.Cluster{Maps: r.Place.Map, Meta: client.NewMeta(r.Place.Map, r.Hosts.Shards), Pieces: r.Hosts.Pieces, Status: r.Place.Status}
 	r.warnOfLateRows(m, rep)
-	// The map names the recovery in advance, because a killed command can tell nobody. A repeated run
-	// does not do that, so that a lasting error can be abandoned.
-	if r.recoveredShards && !r.marked {
-		uninterrupted, cancel := context.WithTimeout(context.WithoutCancel(ctx), postponeMax)
-		defer cancel()
-		err = r.postpone(uninterrupted)
-	}
-	if err == nil {
-		err = r.reconcile(ctx, c.Meta, rep)
-	}
+	err = r.reconcile(ctx, c.Meta, rep)
 	if err := errors.Join(err, r.keepDone(m, rep)); err != nil { // no further run finds what this one has repaired
 		return nil, fmt.Errorf("the metadata is recovered, but the buckets were not checked: %w\nRun the command again to continue", err)
 	}

@@ -51,9 +51,6 @@ type Run struct {
 	status   func() (health.Status, error)
 	prepared *Findings
 	caughtUp bool // the quorum has been given the map from the disks
-	// recoveredShards: this run has done so itself, and does not only repeat the last steps of another.
-	recoveredShards bool
-	marked          bool // this run has asked the quorum to name it as unfinished
 	// forksSaved are the shards with two histories, of which this run has saved one in WorkDir.
 	forksSaved map[ashlar.ShardID]bool
 	abandoned  []string        // the losses of other, unfinished recoveries

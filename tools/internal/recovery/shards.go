@@ -155,7 +155,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	if err := r.saveRepair(ctx, f); err != nil {
 		return nil, err
 	}
-	if err := r.markUnfinished(ctx, f.Map); err != nil {
+	if err := r.markAlways(ctx, f.Map); err != nil {
 		return nil, err
 	}
 	var written atomic.Uint64
@@ -174,7 +174,6 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	if err := r.save(f); err != nil {
 		return nil, err
 	}
-	r.recoveredShards = true
 	return r.report(ctx, f)
 }
 

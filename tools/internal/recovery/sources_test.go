@@ -28,14 +28,14 @@ func TestAShardContinuesFromItsNewestSource(t *testing.T) {
 			c.objects.put("a").replicaOn(1)
 			c.objects.put("b").replicaOn(3)
 			return outcome{shards: []Shard{c.objects.inBoth(3)}, plan: []string{continueStep(3)},
-				says: []string{"Shard 1 continues from its replica on h3."}, orders: "continue 1 from 13", rows: "a b"}
+				says: []string{"Shard 1 continues from its replica on h3."}, orders: "mark, continue 1 from 13, finish", rows: "a b"}
 		},
 		"a replica with entries that it has not applied": func(c *cluster) outcome {
 			h := c.objects.put("a")
 			v, sh := h.replicaOn(2), h.inBoth(2)
 			v.log(h.putUnjournaled("b"))
 			sh.Index = h.index
-			return outcome{shards: []Shard{sh}, plan: []string{continueStep(2)}, orders: "continue 1 from 12", rows: "a b"}
+			return outcome{shards: []Shard{sh}, plan: []string{continueStep(2)}, orders: "mark, continue 1 from 12, finish", rows: "a b"}
 		},
 		"a replica that lacks one entry": func(c *cluster) outcome {
 			c.objects.put("a").replicaOn(2)
@@ -56,7 +56,7 @@ func TestAShardContinuesFromItsNewestSource(t *testing.T) {
 			c.objects.put("a").replicaOn(2)
 			c.shardStates[1] = health.Shard{Comparing: "d3 is silent"}
 			return outcome{shards: []Shard{c.objects.inBoth(2)}, plan: []string{continueStep(2)},
-				losses: []string{"shard 1 may be older than its journal (d3 is silent)"}, orders: "continue 1 from 12", rows: "a"}
+				losses: []string{"shard 1 may be older than its journal (d3 is silent)"}, orders: "mark, continue 1 from 12, finish", rows: "a"}
 		},
 		"a replica that the map has forgotten": forgottenReplica,
 		"the newer of two replaced replicas": func(c *cluster) outcome {
@@ -65,7 +65,7 @@ func TestAShardContinuesFromItsNewestSource(t *testing.T) {
 			sh := h.inBoth(3)
 			h.putUnjournaled("b").unlistedOn(3, replacedID+1)
 			sh.Index = h.index
-			return outcome{shards: []Shard{sh}, plan: []string{continueStep(3)}, orders: "continue 1 from 16 on h3", rows: "a b"}
+			return outcome{shards: []Shard{sh}, plan: []string{continueStep(3)}, orders: "mark, continue 1 from 16 on h3, finish", rows: "a b"}
 		},
 		"a forgotten replica, which does not excuse a gap": func(c *cluster) outcome {
 			h := c.objects.put("a")
@@ -73,27 +73,27 @@ func TestAShardContinuesFromItsNewestSource(t *testing.T) {
 			h.putUnjournaled("b").put("c").unlistedOn(2, forgottenID)
 			sh := h.inBoth(2)
 			return outcome{shards: []Shard{sh}, plan: []string{continueStep(2)},
-				losses: []string{"the journal is damaged between " + stamp(until)}, orders: "continue 1 from 20 on h2", rows: "a b c"}
+				losses: []string{"the journal is damaged between " + stamp(until)}, orders: "mark, continue 1 from 20 on h2, finish", rows: "a b c"}
 		},
 		"a replaced replica from before the journal": func(c *cluster) outcome {
 			h := c.objects.put("a")
 			h.replicaOn(1).Applied.Session = 0
 			h.put("b").trim().unlistedOn(2, replacedID).Applied.Session = 0
 			return outcome{shards: []Shard{h.inReplica(2)}, plan: []string{continueStep(2)},
-				losses: []string{"may be of a history that was abandoned"}, orders: "continue 1 from 15 on h2", rows: "a b"}
+				losses: []string{"may be of a history that was abandoned"}, orders: "mark, continue 1 from 15 on h2, finish", rows: "a b"}
 		},
 		"the long log of a leader that was cut off, from before the journal": func(c *cluster) outcome {
 			h := c.objects.put("a")
 			cutOff := h.snapshot().putUnjournaled("x", "y", "z").unlistedOn(2, replacedID)
 			listed := h.put("b").trim().replicaOn(1)
 			cutOff.Applied.Session, cutOff.Term, listed.Applied.Session, listed.Term = 0, 2, 0, 3
-			return outcome{shards: []Shard{h.inReplica(1)}, plan: []string{continueStep(1)}, orders: "continue 1 from 11", rows: "a b"}
+			return outcome{shards: []Shard{h.inReplica(1)}, plan: []string{continueStep(1)}, orders: "mark, continue 1 from 11, finish", rows: "a b"}
 		},
 		"an offline replica from before the journal": func(c *cluster) outcome {
 			c.m.Host(3).State = topology.HostDown
 			c.objects.put("a").trim().replicaOn(1).Applied.Session = 0
 			return outcome{shards: []Shard{c.objects.inReplica(1)}, plan: []string{continueStep(1)},
-				losses: []string{"Without a journal, they may never be added"}, orders: "continue 1 from 11", rows: "a"}
+				losses: []string{"Without a journal, they may never be added"}, orders: "mark, continue 1 from 11, finish", rows: "a"}
 		},
 		"a part of an import that has its session row": func(c *cluster) outcome {
 			v := c.objects.put("a").snapshot().putUnjournaled("x", "y").unlistedOn(2, forgottenID)
@@ -108,7 +108,7 @@ func TestAShardContinuesFromItsNewestSource(t *testing.T) {
 			h.replicaOn(1).Applied.Session = 0
 			h.put("b").trim().unlistedOn(2, forgottenID).Applied.Session = 0
 			return outcome{shards: []Shard{h.inReplica(2)}, plan: []string{continueStep(2)},
-				losses: []string{"may be of a history that was abandoned"}, orders: fmt.Sprint("continue 1 from ", forgottenID, " on h2"), rows: "a b"}
+				losses: []string{"may be of a history that was abandoned"}, orders: fmt.Sprint("mark, continue 1 from ", forgottenID, " on h2, finish"), rows: "a b"}
 		},
 		"a part of an import, beside a journal": func(c *cluster) outcome {
 			c.objects.put("a").snapshot().putUnjournaled("x", "y").unlistedOn(2, forgottenID).Applied.Session = 0
@@ -118,13 +118,13 @@ func TestAShardContinuesFromItsNewestSource(t *testing.T) {
 			h := c.objects.put("a")
 			h.replicaOn(1)
 			h.snapshot().putUnjournaled("x", "y").unlistedOn(2, forgottenID).Applied.Session = 0
-			return outcome{shards: []Shard{h.trim().inReplica(1)}, plan: []string{continueStep(1)}, orders: "continue 1 from 11", rows: "a"}
+			return outcome{shards: []Shard{h.trim().inReplica(1)}, plan: []string{continueStep(1)}, orders: "mark, continue 1 from 11, finish", rows: "a"}
 		},
 		"a replica of an older release": func(c *cluster) outcome {
 			c.olderRelease[2], c.m.Level = true, topology.Level4
 			c.objects.put("a").replicaOn(2)
 			return outcome{shards: []Shard{c.objects.inBoth(2)}, plan: []string{continueStep(2)},
-				warnings: []string{"a service runs an older release"}, orders: "continue 1 from 12", rows: "a"}
+				warnings: []string{"a service runs an older release"}, orders: "mark, continue 1 from 12, finish", rows: "a"}
 		},
 		"an old copy of an older release, and no checkpoint": func(c *cluster) outcome {
 			c.olderRelease[2] = true
@@ -132,7 +132,7 @@ func TestAShardContinuesFromItsNewestSource(t *testing.T) {
 			sh := c.objects.inReplica(2)
 			c.objects.put("b").loseCheckpoints()
 			return outcome{shards: []Shard{sh}, plan: []string{continueStep(2)},
-				losses: []string{"its replicas are old copies"}, orders: "continue 1 from 12 and abandon all else", rows: "a"}
+				losses: []string{"its replicas are old copies"}, orders: "mark, continue 1 from 12 and abandon all else, finish", rows: "a"}
 		},
 		"replicas that were rolled back": func(c *cluster) outcome {
 			c.objects.put("a").replicaOn(2)
@@ -161,7 +161,7 @@ func forgottenReplica(c *cluster) outcome {
 	sh := h.inBoth(3)
 	h.putUnjournaled("b").unlistedOn(3, forgottenID)
 	sh.Index = h.index
-	return outcome{shards: []Shard{sh}, plan: []string{continueStep(3)}, orders: "continue 1 from 20 on h3", rows: "a b"}
+	return outcome{shards: []Shard{sh}, plan: []string{continueStep(3)}, orders: "mark, continue 1 from 20 on h3, finish", rows: "a b"}
 }
 
 func TestTheRecoveryFromAReplicaCanBeRepeated(t *testing.T) {

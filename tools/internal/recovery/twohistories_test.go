@@ -12,9 +12,7 @@ import (
 )
 
 const (
-	forkOrders  = "mark, " + importOrders + ", finish"
-	ownOrders   = "horizon on h1, continue 1 from 11"
-	swapOrders  = "mark, " + ownOrders + ", finish"
+	ownOrders   = "mark, horizon on h1, continue 1 from 11, finish"
 	otherDoubt  = "changes of its other history"
 	secondLoss  = "the disks hold a second history of it"
 	retiredLoss = "only a replaced replica on h3 has the newer ones"
@@ -35,7 +33,7 @@ func forgottenJournal(c *cluster) outcome {
 	forgotten, own := c.diverge()
 	forgotten.put("b")
 	own.lead().put("c").replicaOn(1)
-	return outcome{shards: []Shard{forgotten.inJournal()}, plan: []string{writeStep, addStep}, orders: forkOrders, rows: "a b c"}
+	return outcome{shards: []Shard{forgotten.inJournal()}, plan: []string{writeStep, addStep}, orders: importOrders, rows: "a b c"}
 }
 
 // saveNewerMap puts a map on the disks that has replaced the replica of shard 1 on h1.
@@ -84,14 +82,14 @@ func TestAShardContinuesWithItsForgottenHistory(t *testing.T) {
 			forgotten.putUnjournaled("b").replicaOn(2)
 			forgotten.put("c")
 			own.lead().put("d").replicaOn(1)
-			return outcome{shards: []Shard{forgotten.inJournal()}, plan: []string{baseStep, addStep}, orders: forkOrders, rows: "a b c d"}
+			return outcome{shards: []Shard{forgotten.inJournal()}, plan: []string{baseStep, addStep}, orders: importOrders, rows: "a b c d"}
 		},
 		"in a journal with a gap after a checkpoint of its own": func(c *cluster) outcome {
 			forgotten, own := c.diverge()
 			sh := damagedShard(forgotten.put("#1").checkpoint().inJournal())
 			forgotten.put("b").damageLast()
 			own.lead().put("c").replicaOn(1)
-			return outcome{shards: []Shard{sh}, plan: []string{writeStep, addStep}, losses: []string{"the journal is damaged"}, orders: forkOrders, rows: "#1 a c"}
+			return outcome{shards: []Shard{sh}, plan: []string{writeStep, addStep}, losses: []string{"the journal is damaged"}, orders: importOrders, rows: "#1 a c"}
 		},
 		"when its own has only deleted": ownDelete,
 		"when its own is exact": func(c *cluster) outcome {
@@ -100,7 +98,7 @@ func TestAShardContinuesWithItsForgottenHistory(t *testing.T) {
 			sh := forgotten.keepWitness().put("b").inJournal()
 			sh.Exact = true
 			own.lead().put("c").replicaOn(1)
-			return outcome{shards: []Shard{sh}, plan: []string{writeStep, addStep}, orders: forkOrders, rows: "a b c"}
+			return outcome{shards: []Shard{sh}, plan: []string{writeStep, addStep}, orders: importOrders, rows: "a b c"}
 		},
 		"with users, and a bucket whose objects are in another shard": twoShardsDiverge,
 	})
@@ -127,7 +125,7 @@ func twoShardsDiverge(c *cluster) outcome {
 	return outcome{shards: []Shard{c.directory.inJournal(), forgotten.inJournal()},
 		plan:   []string{"Write shard 0 from the journal", "other history of shard 0", writeStep, addStep},
 		losses: []string{"what it changed meanwhile of these is lost: users, policies and access keys", `that you had deleted: "ann"`},
-		orders: "mark, import 0, imported 0, " + importOrders + ", finish", rows: "@ann @bob a b m/ n/ n/x"}
+		orders: "mark, import 0, imported 0, import 1, imported 1, finish", rows: "@ann @bob a b m/ n/ n/x"}
 }
 
 func twoJournals(c *cluster) outcome {
@@ -136,7 +134,7 @@ func twoJournals(c *cluster) outcome {
 	forgotten.put("b", "#1")
 	sh := inDoubt(own.lead().put("c").inJournal())
 	sh.Until = forked
-	return outcome{shards: []Shard{sh}, plan: []string{writeStep}, losses: []string{secondLoss}, orders: forkOrders, rows: "a b c"}
+	return outcome{shards: []Shard{sh}, plan: []string{writeStep}, losses: []string{secondLoss}, orders: importOrders, rows: "a b c"}
 }
 
 func TestAShardKeepsItsOwnHistoryIfTheOtherIsNoSource(t *testing.T) {
@@ -173,21 +171,21 @@ func TestAShardKeepsItsOwnHistoryIfTheOtherIsNoSource(t *testing.T) {
 			forgotten, own := c.diverge()
 			forgotten.putUnjournaled("b", "#1").unlistedOn(3, replacedID).log(forgotten.putUnjournaled("c"))
 			own.lead().remove("a").put("d").replicaOn(1)
-			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1), addStep}, losses: []string{retiredLoss}, orders: swapOrders, rows: "b c d"}
+			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1), addStep}, losses: []string{retiredLoss}, orders: ownOrders, rows: "b c d"}
 		},
 		"the other has lost its checkpoint": func(c *cluster) outcome {
 			forgotten, own := c.diverge()
 			forgotten.put("b", "#1").loseCheckpoints()
 			own.lead().remove("a").put("c").checkpoint().replicaOn(1)
 			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1), addStep},
-				losses: []string{"the newer journal has lost its checkpoint"}, orders: swapOrders, rows: "b c"}
+				losses: []string{"the newer journal has lost its checkpoint"}, orders: ownOrders, rows: "b c"}
 		},
 		"the other has a gap, and no checkpoint of its own": func(c *cluster) outcome {
 			forgotten, own := c.diverge()
 			forgotten.checkpoint().put("b").putUnjournaled("c").put("d")
 			own.lead().put("e").replicaOn(1)
 			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1), addStep},
-				losses: []string{"The buckets and objects in its changes are added", unreadLoss}, orders: swapOrders, rows: "a b d e"}
+				losses: []string{"The buckets and objects in its changes are added", unreadLoss}, orders: ownOrders, rows: "a b d e"}
 		},
 	})
 }
@@ -211,7 +209,7 @@ func TestUnreadableChangesOfAForgottenJournalAreALoss(t *testing.T) {
 			forgotten.put("b").put("x").damageLast().put("d")
 			sh := inDoubt(own.lead().put("c").inJournal())
 			sh.Until = forked
-			return outcome{shards: []Shard{sh}, plan: []string{writeStep}, losses: []string{secondLoss, unreadLoss}, orders: forkOrders, rows: "a b c d"}
+			return outcome{shards: []Shard{sh}, plan: []string{writeStep}, losses: []string{secondLoss, unreadLoss}, orders: importOrders, rows: "a b c d"}
 		},
 	})
 }
@@ -223,14 +221,14 @@ func TestAReplacedReplicaIsComparedWithTheOtherSources(t *testing.T) {
 			forgotten.putUnjournaled("b").unlistedOn(3, replacedID)
 			forgotten.put("c")
 			own.lead().put("d").replicaOn(1)
-			return outcome{shards: []Shard{forgotten.inJournal()}, plan: []string{"from the rows of its replica on h3", addStep}, orders: forkOrders, rows: "a b c d"}
+			return outcome{shards: []Shard{forgotten.inJournal()}, plan: []string{"from the rows of its replica on h3", addStep}, orders: importOrders, rows: "a b c d"}
 		},
 		"elections have made the log of an older replica longer": func(c *cluster) outcome {
 			forgotten, own := c.diverge()
 			forgotten.put("b").replicaOn(2).last += 3
 			forgotten.putUnjournaled("c").unlistedOn(3, replacedID)
 			own.lead().put("d").replicaOn(1)
-			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1), addStep}, losses: []string{retiredLoss}, orders: swapOrders, rows: "a b c d"}
+			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1), addStep}, losses: []string{retiredLoss}, orders: ownOrders, rows: "a b c d"}
 		},
 	})
 }
@@ -244,7 +242,7 @@ func importedFork(c *cluster) outcome {
 	own.reimport().replicaOn(1)
 	sh := inDoubt(own.put("d").inJournal())
 	sh.Until = forked
-	return outcome{shards: []Shard{sh}, plan: []string{"The replica on h1 is older", addStep}, losses: []string{secondLoss}, orders: forkOrders, rows: "a b c d"}
+	return outcome{shards: []Shard{sh}, plan: []string{"The replica on h1 is older", addStep}, losses: []string{secondLoss}, orders: importOrders, rows: "a b c d"}
 }
 
 func TestAnImportedShardKeepsItsOwnHistory(t *testing.T) {
@@ -258,7 +256,7 @@ func TestAnImportedShardKeepsItsOwnHistory(t *testing.T) {
 			own.reimport().remove("a").put("d").replicaOn(1)
 			sh := inDoubt(own.inReplica(1))
 			sh.Until = forked
-			return outcome{shards: []Shard{sh}, plan: []string{continueStep(1), addStep}, losses: []string{retiredLoss}, orders: swapOrders, rows: "b c d"}
+			return outcome{shards: []Shard{sh}, plan: []string{continueStep(1), addStep}, losses: []string{retiredLoss}, orders: ownOrders, rows: "b c d"}
 		},
 		"its own has lost its checkpoint": func(c *cluster) outcome {
 			forgotten, own := c.diverge()
@@ -268,7 +266,7 @@ func TestAnImportedShardKeepsItsOwnHistory(t *testing.T) {
 			sh := damagedShard(inDoubt(own.put("d").inJournal()))
 			sh.Until = forked
 			return outcome{shards: []Shard{sh}, plan: []string{baseStep, addStep},
-				losses: []string{"the journal has no usable checkpoint", secondLoss}, orders: forkOrders, rows: "a b c d"}
+				losses: []string{"the journal has no usable checkpoint", secondLoss}, orders: importOrders, rows: "a b c d"}
 		},
 	})
 }
@@ -304,14 +302,14 @@ func TestAForgottenHistoryThatWasImportedIsJoined(t *testing.T) {
 			forgotten, own := c.diverge()
 			forgotten.reimport().put("b")
 			own.lead().put("c").replicaOn(1)
-			return outcome{shards: []Shard{forgotten.inJournal()}, plan: []string{writeStep, addStep}, orders: forkOrders, rows: "#1 #2 #3 a b c"}
+			return outcome{shards: []Shard{forgotten.inJournal()}, plan: []string{writeStep, addStep}, orders: importOrders, rows: "#1 #2 #3 a b c"}
 		},
 		"from a journal that is shorter than a replaced replica of the log before": func(c *cluster) outcome {
 			forgotten, own := c.diverge()
 			forgotten.put("b", "c", "d").unlistedOn(3, replacedID)
 			forgotten.reimport().put("e")
 			own.lead().put("f").replicaOn(1)
-			return outcome{shards: []Shard{forgotten.inJournal()}, plan: []string{writeStep, addStep}, orders: forkOrders, rows: "a b c d e f"}
+			return outcome{shards: []Shard{forgotten.inJournal()}, plan: []string{writeStep, addStep}, orders: importOrders, rows: "a b c d e f"}
 		},
 		"from a replaced replica": func(c *cluster) outcome {
 			c.objects.put("#1")
@@ -319,7 +317,7 @@ func TestAForgottenHistoryThatWasImportedIsJoined(t *testing.T) {
 			forgotten.reimport().put("b").putUnjournaled("c", "d").unlistedOn(3, replacedID)
 			own.lead().put("e").replicaOn(1)
 			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1), addStep}, losses: []string{retiredLoss},
-				orders: swapOrders, rows: "#1 a b c d e"}
+				orders: ownOrders, rows: "#1 a b c d e"}
 		},
 		"from a replaced replica that is shorter than the common log": func(c *cluster) outcome {
 			c.objects.put("#1", "#2", "#3")
@@ -327,7 +325,7 @@ func TestAForgottenHistoryThatWasImportedIsJoined(t *testing.T) {
 			forgotten.unjournaled(func() { forgotten.reimport().put("b") }).unlistedOn(3, replacedID)
 			own.lead().put("c").replicaOn(1)
 			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1), addStep}, losses: []string{retiredLoss},
-				orders: swapOrders, rows: "#1 #2 #3 a b c"}
+				orders: ownOrders, rows: "#1 #2 #3 a b c"}
 		},
 		"from a replica that is shorter than the journal and a replaced replica of the log before": func(c *cluster) outcome {
 			forgotten, own := c.diverge()
@@ -344,7 +342,7 @@ func TestAForgottenHistoryThatWasImportedIsJoined(t *testing.T) {
 			own.reimport().put("e").replicaOn(1)
 			sh := inDoubt(own.inReplica(1))
 			sh.Until = forked
-			return outcome{shards: []Shard{sh}, plan: []string{continueStep(1), addStep}, losses: []string{retiredLoss}, orders: swapOrders, rows: "a b c d e"}
+			return outcome{shards: []Shard{sh}, plan: []string{continueStep(1), addStep}, losses: []string{retiredLoss}, orders: ownOrders, rows: "a b c d e"}
 		},
 		"from a short journal that has lost its checkpoint": func(c *cluster) outcome {
 			c.objects.put("#1", "#2", "#3")
@@ -352,7 +350,7 @@ func TestAForgottenHistoryThatWasImportedIsJoined(t *testing.T) {
 			forgotten.reimport().put("b").loseCheckpoints()
 			own.lead().put("c").replicaOn(1)
 			return outcome{shards: []Shard{inDoubt(own.inReplica(1))}, plan: []string{continueStep(1), addStep},
-				losses: []string{"the newer journal has lost its checkpoint"}, orders: swapOrders, rows: "#1 #2 #3 a b c"}
+				losses: []string{"the newer journal has lost its checkpoint"}, orders: ownOrders, rows: "#1 #2 #3 a b c"}
 		},
 	})
 }

@@ -1,9 +1,11 @@
 package recovery
 
-// From the first change of a shard with two histories until its saved rows are added, WorkDir may have the
-// only copy of them. The cluster map names the recovery meanwhile, so that the status shows it and the pieces
-// are not released. A file in WorkDir has the same id: the names of server and directory do not prove that
-// the rows are still there. That file also has the accepted findings (accepted.go), and stays until the report.
+// From the first change of a shard until the shards are reconciled, they may disagree about a bucket, and
+// WorkDir may have the only copy of a second history. The cluster map names the recovery meanwhile, so that
+// the status shows it even after a kill, and the pieces are not released.
+//
+// A file in WorkDir has the same id: the names of server and directory do not prove that the rows are still
+// there. That file also has the accepted findings (accepted.go), and stays until the report.
 
 import (
 	"cmp"
@@ -142,13 +144,27 @@ func (r *Run) writeUnfinished(m *topology.Map, a *accepted) (u topology.Unfinish
 	return u, writeJSON(r.unfinishedFile(m), unfinished{u, cmp.Or(a, saved.Accepted)})
 }
 
-// markUnfinished makes the cluster map name this recovery if saveUnfinished says so, and no other. It is called
-// after the operator's consent, and before any shard is changed.
+// markUnfinished makes the cluster map name this recovery if saveUnfinished says so, and no other. It is for
+// the steps that replace no shard. They need no mark otherwise, so that a lasting error can be abandoned.
 func (r *Run) markUnfinished(ctx context.Context, m *topology.Map) error {
 	own, err := r.saveUnfinished(m)
 	if err != nil {
 		return err
 	}
+	return r.replaceMark(ctx, m, own)
+}
+
+// markAlways makes the cluster map name this recovery, and no other, before a shard is replaced.
+func (r *Run) markAlways(ctx context.Context, m *topology.Map) error {
+	own, err := r.writeUnfinished(m, nil)
+	if err != nil {
+		return err
+	}
+	return r.replaceMark(ctx, m, own)
+}
+
+// replaceMark abandons another recovery, so it needs the operator's consent. Own may be the zero value.
+func (r *Run) replaceMark(ctx context.Context, m *topology.Map, own topology.Unfinished) error {
 	if other, ok := r.otherUnfinished(m); ok {
 		if err := r.clearUnfinished(ctx, other); err != nil {
 			return err
@@ -160,8 +176,8 @@ func (r *Run) markUnfinished(ctx context.Context, m *topology.Map) error {
 	return r.mark(ctx, own)
 }
 
-// postpone makes the cluster map name this recovery until the shards are reconciled. Otherwise nothing
-// would ask for that after an interruption, or when the other shards return by themselves.
+// postpone makes the cluster map name this recovery while the shards cannot be reconciled. Otherwise
+// nothing would ask for that when the other shards return by themselves.
 func (r *Run) postpone(ctx context.Context) error {
 	m := r.Place.Map()
 	if _, other := r.otherUnfinished(m); other { // that one reconciles the shards too
@@ -175,7 +191,6 @@ func (r *Run) postpone(ctx context.Context) error {
 }
 
 func (r *Run) mark(ctx context.Context, own topology.Unfinished) error {
-	r.marked = true
 	_, err := r.Place.MarkUnfinished(ctx, own)
 	switch {
 	case ashlar.Is(err, ashlar.Denied):

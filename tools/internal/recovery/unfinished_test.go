@@ -2,11 +2,13 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -61,7 +63,7 @@ func TestTheMapNamesTheWorkDirectoryUntilItsRowsAreAdded(t *testing.T) {
 func TestAnotherWorkDirectoryAbandonsSavedRowsOnlyWithConsent(t *testing.T) {
 	for name, test := range map[string]struct{ interruptAt, orders, rows string }{
 		"the shard serves":         {beforeAdding, "finish", "a b"},
-		"the shard is not changed": {"import 1", "finish, " + forkOrders, "a b c"},
+		"the shard is not changed": {"import 1", "finish, " + importOrders, "a b c"},
 	} {
 		withCluster(t, name, func(c *cluster) {
 			forgottenJournal(c)
@@ -93,7 +95,7 @@ func TestAnAbandonedRecoveryIsReportedOnce(t *testing.T) {
 		preview, _ := c.run(command{dryRun: true, accept: true})
 		expectLines(c.T, "losses of the dry run", preview.Losses, abandonLoss)
 		expectLines(c.T, "losses", c.mustRun(command{accept: true}).Losses, abandonLoss)
-		c.expectOrders("finish, adopt, " + importOrders + checkOrders)
+		c.expectOrders("finish, adopt, " + importOrders)
 	})
 }
 
@@ -226,7 +228,7 @@ func TestAnUnavailableShardPostponesTheLastSteps(t *testing.T) {
 		}
 		c.directory.serve()
 		c.mustRun(command{})
-		c.expectOrders(importOrders + checkOrders)
+		c.expectOrders("mark, import 1, imported 1, mark, finish")
 		c.expectRecovered(outcome{rows: "a"})
 	})
 	withCluster(t, "to another recovery that has begun", func(c *cluster) {
@@ -236,13 +238,16 @@ func TestAnUnavailableShardPostponesTheLastSteps(t *testing.T) {
 			return nil
 		})
 		c.mustRun(onlySecond)
-		c.expectOrders(importOrders)
+		c.expectOrders("mark, import 1, imported 1")
 	})
 	withCluster(t, "only if the next run will know its own mark", func(c *cluster) {
 		prepare(c)
-		c.on("imported 1", func() error { return obstruct(c.path(unfinishedName)) })
+		c.on("imported 1", func() error {
+			c.edit().Restore.Unfinished = topology.Unfinished{} // as a leader of version 4 does
+			return obstruct(c.path(unfinishedName))
+		})
 		c.mustFail(onlySecond, c.path(unfinishedName))
-		c.expectOrders(importOrders)
+		c.expectOrders("mark, import 1, imported 1")
 	})
 }
 
@@ -262,11 +267,20 @@ func TestALeaderOfAnOlderReleaseNamesNoRecovery(t *testing.T) {
 }
 
 func TestAnOrderThatTheQuorumDeniesIsARefusal(t *testing.T) {
-	for call, prepare := range map[string]disaster{"mark": forgottenJournal, "import": gapAndReplica, "continue": forgottenReplica, "adopt": forgottenShard} {
+	for call, test := range map[string]struct {
+		prepare disaster
+		before  string // the orders
+	}{"mark": {forgottenJournal, ""}, "import": {gapAndReplica, "mark"}, "continue": {forgottenReplica, "mark"}, "adopt": {forgottenShard, ""}} {
 		withCluster(t, call, func(c *cluster) {
-			prepare(c)
+			want := test.prepare(c)
 			c.on(call, func() error { return denied("not now") })
-			c.mustReject(command{}, "not now")
+			if err := c.mustFail(command{}, "not now"); !errors.As(err, new(Refusal)) {
+				c.Errorf("%v is no refusal", err)
+			}
+			c.expectOrders(test.before)
+			c.before = nil
+			c.mustRun(command{})
+			c.expectRecovered(want)
 		})
 	}
 }
@@ -406,7 +420,7 @@ func TestTheMapNamesARecoveryThatCannotCheckTheBuckets(t *testing.T) {
 			}
 			c.before = nil
 			c.mustRun(command{})
-			c.expectOrders(importOrders + checkOrders)
+			c.expectOrders(importOrders)
 			c.expectRecovered(outcome{rows: "a"})
 		})
 	}
@@ -430,21 +444,30 @@ func TestAFailingCheckOfTheBucketsCanBeAbandoned(t *testing.T) {
 }
 
 // A killed command cannot tell the quorum afterwards.
-func TestTheMapNamesARecoveryBeforeItChecksTheBuckets(t *testing.T) {
-	withCluster(t, "", func(c *cluster) {
-		c.objects.put("a")
-		scans := 0
-		c.before = func(call string) error {
-			if strings.HasPrefix(call, beforeAdding) && slices.Contains(c.orders, "imported 1") && !slices.Contains(c.orders, "finish") {
-				if scans++; c.m.Restore.Unfinished.WorkDir != c.workDir {
-					c.Errorf("while the buckets are read, the map names %+v", c.m.Restore.Unfinished)
+func TestTheMapNamesARecoveryAtEveryCallFromItsFirstChange(t *testing.T) {
+	for name, prepare := range map[string]disaster{"import": gapAndReplica, "continue": forgottenReplica, "two histories": forgottenJournal} {
+		withCluster(t, name, func(c *cluster) {
+			want := prepare(c)
+			var scanned atomic.Bool
+			c.before = func(call string) error {
+				replaces := func(order string) bool {
+					return strings.HasPrefix(order, "import") || strings.HasPrefix(order, "continue")
 				}
+				if !replaces(call) && !slices.ContainsFunc(c.orders, replaces) || slices.Contains(c.orders, "finish") {
+					return nil
+				}
+				if strings.HasPrefix(call, beforeAdding) {
+					scanned.Store(true)
+				}
+				if c.m.Restore.Unfinished.WorkDir != c.workDir {
+					c.Errorf("before %q, the map names %+v", call, c.m.Restore.Unfinished)
+				}
+				return nil
 			}
-			return nil
-		}
-		if c.mustRun(command{}); scans == 0 {
-			c.Error("the buckets were not read")
-		}
-		c.expectRecovered(outcome{rows: "a"})
-	})
+			if c.mustRun(command{}); !scanned.Load() {
+				c.Error("the buckets were not read meanwhile")
+			}
+			c.expectRecovered(want)
+		})
+	}
 }
