@@ -31,7 +31,7 @@ func (c *Client) Imported(ctx context.Context, shard ashlar.ShardID, run ashlar.
 	return c.recoverShard(ctx, &wire.RecoverShardRequest{Shard: uint32(shard), Run: run[:], Imported: true})
 }
 
-// MarkUnfinished records a recovery that has work left. It is Denied while another one is recorded,
+// MarkUnfinished records a recovery that has work left. It is Denied while another one with rows is recorded,
 // and Invalid at a leader of version 4. Asking again is safe.
 func (c *Client) MarkUnfinished(ctx context.Context, u topology.Unfinished) (ashlar.Epoch, error) {
 	return c.recoverShard(ctx, &wire.RecoverShardRequest{Unfinished: wire.FromUnfinished(u)})

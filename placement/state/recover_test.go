@@ -427,3 +427,16 @@ func TestAHostKeepsPiecesForAReplacedReplica(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyARecoveryWithoutRowsIsTakenOver(t *testing.T) {
+	r, _ := brokenRig(t, 3)
+	withRows := topology.Unfinished{ID: ashlar.ID{3}}
+	for _, u := range []topology.Unfinished{{ID: ashlar.ID{1}, NoRows: true}, {ID: ashlar.ID{2}, NoRows: true}, withRows} {
+		if r.must(r.s.MarkUnfinished(u)); r.urgent().Restore.Unfinished != u {
+			t.Errorf("the map names %+v, want %+v", r.s.Map().Restore.Unfinished, u)
+		}
+	}
+	for _, noRows := range []bool{false, true} {
+		r.wantUnchanged("another", ashlar.Denied, r.s.MarkUnfinished(topology.Unfinished{ID: ashlar.ID{4}, NoRows: noRows}))
+	}
+}

@@ -108,11 +108,11 @@ func (s *Machine) Release(backup ashlar.ID) error {
 	return nil
 }
 
-// MarkUnfinished records a recovery that has work left. It is Denied while another one is recorded.
+// MarkUnfinished records a recovery that has work left. It is Denied while another one with rows is recorded.
 func (s *Machine) MarkUnfinished(u topology.Unfinished) error {
 	switch have := s.Map().Restore.Unfinished; {
 	case have == u:
-	case !have.ID.IsZero() && have.ID != u.ID:
+	case !have.ID.IsZero() && have.ID != u.ID && !have.NoRows:
 		return ashlar.E("recover", "", ashlar.Denied, fmt.Errorf("another recovery is unfinished: %s", health.FinishRecovery(have)))
 	default:
 		s.edit().Restore.Unfinished, s.urgent = u, true

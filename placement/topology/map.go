@@ -276,6 +276,8 @@ type Restore struct {
 type Unfinished struct {
 	ID              ashlar.ID
 	Server, WorkDir string
+	// NoRows: WorkDir has no rows to add and no split to repair, so any other recovery may take over.
+	NoRows bool
 }
 
 // KeepAll is Restore.Created after a recovery without a backup: every older piece is kept. A

@@ -217,12 +217,12 @@ func FromUnfinished(u topology.Unfinished) *Unfinished {
 	if u.ID.IsZero() {
 		return nil
 	}
-	return &Unfinished{Id: bytes16(u.ID), Server: u.Server, WorkDir: u.WorkDir}
+	return &Unfinished{Id: bytes16(u.ID), Server: u.Server, WorkDir: u.WorkDir, NoRows: u.NoRows}
 }
 
 // ToUnfinished is the inverse of FromUnfinished.
 func ToUnfinished(w *Unfinished) (topology.Unfinished, error) {
-	u := topology.Unfinished{Server: w.GetServer(), WorkDir: w.GetWorkDir()}
+	u := topology.Unfinished{Server: w.GetServer(), WorkDir: w.GetWorkDir(), NoRows: w.GetNoRows()}
 	err := into16(u.ID[:], w.GetId())
 	return u, err
 }

@@ -5942,12 +5942,13 @@ func (x *Restore) GetUnfinished() *Unfinished {
 	return nil
 }
 
-// A recovery that still has rows to add from its work directory.
+// A recovery that has not reconciled the shards yet. See topology.Unfinished.
 type Unfinished struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Server        string                 `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"`
 	WorkDir       string                 `protobuf:"bytes,3,opt,name=work_dir,json=workDir,proto3" json:"work_dir,omitempty"`
+	NoRows        bool                   `protobuf:"varint,4,opt,name=no_rows,json=noRows,proto3" json:"no_rows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6001,6 +6002,13 @@ func (x *Unfinished) GetWorkDir() string {
 		return x.WorkDir
 	}
 	return ""
+}
+
+func (x *Unfinished) GetNoRows() bool {
+	if x != nil {
+		return x.NoRows
+	}
+	return false
 }
 
 type Settings struct {
@@ -7430,12 +7438,13 @@ const file_placement_proto_rawDesc = "" +
 	"\x12adopted_unix_nanos\x18\x06 \x01(\x03R\x10adoptedUnixNanos\x12?\n" +
 	"\n" +
 	"unfinished\x18\a \x01(\v2\x1f.ashlar.placement.v1.UnfinishedR\n" +
-	"unfinished\"O\n" +
+	"unfinished\"h\n" +
 	"\n" +
 	"Unfinished\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12\x19\n" +
-	"\bwork_dir\x18\x03 \x01(\tR\aworkDir\"\xed\x02\n" +
+	"\bwork_dir\x18\x03 \x01(\tR\aworkDir\x12\x17\n" +
+	"\ano_rows\x18\x04 \x01(\bR\x06noRows\"\xed\x02\n" +
 	"\bSettings\x12\x14\n" +
 	"\x05large\x18\x01 \x01(\tR\x05large\x12\x14\n" +
 	"\x05small\x18\x02 \x01(\tR\x05small\x12\x1b\n" +

@@ -150,7 +150,7 @@ func (q fakeQuorum) noteUnfinished(req *secure.RecoverShardRequest) error {
 	case req.Finished && named == u.ID:
 		q.c.edit().Restore.Unfinished = topology.Unfinished{}
 	case req.Finished:
-	case !named.IsZero() && named != u.ID:
+	case !named.IsZero() && named != u.ID && !q.c.m.Restore.Unfinished.NoRows:
 		return denied("another recovery is unfinished")
 	default:
 		q.c.edit().Restore.Unfinished = u

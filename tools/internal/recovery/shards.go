@@ -120,7 +120,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 		if err := r.keepDone(f.Map, r.newReport(f.Map, f)); err != nil {
 			return nil, err
 		}
-		if err := r.markUnfinished(ctx, f.Map); err != nil {
+		if err := r.markIfRows(ctx, f.Map); err != nil {
 			return nil, err
 		}
 		if err := r.catchUp(ctx, f.newerMap); err != nil {
@@ -155,7 +155,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	if err := r.saveRepair(ctx, f); err != nil {
 		return nil, err
 	}
-	if err := r.markAlways(ctx, f.Map); err != nil {
+	if err := r.markUnfinished(ctx, f.Map); err != nil {
 		return nil, err
 	}
 	var written atomic.Uint64

@@ -48,13 +48,14 @@ func (r *Run) ownUnfinished(m *topology.Map) topology.Unfinished {
 	return r.readUnfinished(m).Unfinished
 }
 
-// otherUnfinished returns the recovery that a map names, unless its rows are in WorkDir. The map may be nil.
+// otherUnfinished returns the recovery that a map names, if it has rows and they are not in WorkDir.
+// The map may be nil.
 func (r *Run) otherUnfinished(m *topology.Map) (u topology.Unfinished, ok bool) {
 	if m == nil {
 		return u, false
 	}
 	u = m.Restore.Unfinished
-	return u, !u.ID.IsZero() && u.ID != r.ownUnfinished(m).ID
+	return u, !u.ID.IsZero() && !u.NoRows && u.ID != r.ownUnfinished(m).ID
 }
 
 // hasUnfinished reports whether an earlier run has left something to finish in WorkDir.
@@ -78,16 +79,12 @@ func (r *Run) noteAbandoned(f *Findings, maps ...*topology.Map) {
 	}
 }
 
-// saveUnfinished returns what the cluster map has to name: the zero value if WorkDir has no rows to add and no split to repair.
-func (r *Run) saveUnfinished(m *topology.Map) (u topology.Unfinished, err error) {
-	hasRows := func(id ashlar.ShardID) bool {
+// hasRows reports whether WorkDir has rows to add or a split to repair.
+func (r *Run) hasRows(m *topology.Map) bool {
+	return r.repairsSplits(m) || slices.ContainsFunc(r.savedForks(m), func(id ashlar.ShardID) bool {
 		_, err := os.Stat(r.forkFile(m, id, "rows"))
 		return !errors.Is(err, fs.ErrNotExist)
-	}
-	if !r.repairsSplits(m) && !slices.ContainsFunc(r.savedForks(m), hasRows) {
-		return u, nil
-	}
-	return r.writeUnfinished(m, nil)
+	})
 }
 
 // repairsSplits reports whether WorkDir has a repair of splits. They wait while the map names a recovery, so
@@ -134,6 +131,7 @@ func (r *Run) writeUnfinished(m *topology.Map, a *accepted) (u topology.Unfinish
 	if err := os.MkdirAll(r.WorkDir, 0o700); err != nil {
 		return u, err
 	}
+	u.NoRows = !r.hasRows(m)
 	if u.Server, err = os.Hostname(); err != nil {
 		return u, err
 	}
@@ -144,36 +142,42 @@ func (r *Run) writeUnfinished(m *topology.Map, a *accepted) (u topology.Unfinish
 	return u, writeJSON(r.unfinishedFile(m), unfinished{u, cmp.Or(a, saved.Accepted)})
 }
 
-// markUnfinished makes the cluster map name this recovery if saveUnfinished says so, and no other. It is for
-// the steps that replace no shard. They need no mark otherwise, so that a lasting error can be abandoned.
+// markUnfinished makes the cluster map name this recovery, and no other. It is called after the operator's
+// consent, and before any shard is changed.
 func (r *Run) markUnfinished(ctx context.Context, m *topology.Map) error {
-	own, err := r.saveUnfinished(m)
-	if err != nil {
-		return err
-	}
-	return r.replaceMark(ctx, m, own)
-}
-
-// markAlways makes the cluster map name this recovery, and no other, before a shard is replaced.
-func (r *Run) markAlways(ctx context.Context, m *topology.Map) error {
 	own, err := r.writeUnfinished(m, nil)
 	if err != nil {
 		return err
 	}
-	return r.replaceMark(ctx, m, own)
-}
-
-// replaceMark abandons another recovery, so it needs the operator's consent. Own may be the zero value.
-func (r *Run) replaceMark(ctx context.Context, m *topology.Map, own topology.Unfinished) error {
-	if other, ok := r.otherUnfinished(m); ok {
-		if err := r.clearUnfinished(ctx, other); err != nil {
-			return err
-		}
-	}
-	if own.ID.IsZero() {
-		return nil
+	if err := r.abandonOther(ctx, m); err != nil {
+		return err
 	}
 	return r.mark(ctx, own)
+}
+
+// markIfRows is markUnfinished for the steps that replace no shard. Without rows they set no mark, so that
+// a recovery with a lasting error can be abandoned.
+func (r *Run) markIfRows(ctx context.Context, m *topology.Map) error {
+	if r.hasRows(m) {
+		return r.markUnfinished(ctx, m)
+	}
+	return r.abandonOther(ctx, m)
+}
+
+func (r *Run) abandonOther(ctx context.Context, m *topology.Map) error {
+	if other, ok := r.otherUnfinished(m); ok {
+		return r.clearUnfinished(ctx, other)
+	}
+	return nil
+}
+
+// takeOver deals with the mark of a recovery without rows. It replaces the mark, or drops it if the operator
+// accepts losses: backups would otherwise wait forever behind a lasting error.
+func (r *Run) takeOver(ctx context.Context, m *topology.Map) error {
+	if r.AcceptDataLoss {
+		return r.clearUnfinished(ctx, m.Restore.Unfinished)
+	}
+	return r.markUnfinished(ctx, m)
 }
 
 // postpone makes the cluster map name this recovery while the shards cannot be reconciled. Otherwise
@@ -265,7 +269,11 @@ func (r *Run) endUnfinished(ctx context.Context, m *topology.Map, last *Findings
 	if err := r.keepDone(m, rep); err != nil {
 		return nil, err
 	}
-	if err := r.markUnfinished(ctx, m); err != nil {
+	mark := r.markIfRows
+	if u := m.Restore.Unfinished; u.NoRows && u.ID != r.ownUnfinished(m).ID && !r.hasRows(m) {
+		mark = r.takeOver
+	}
+	if err := mark(ctx, m); err != nil {
 		return nil, err
 	}
 	return r.report(ctx, &rep.Findings)

@@ -84,6 +84,30 @@ func TestAnotherWorkDirectoryAbandonsSavedRowsOnlyWithConsent(t *testing.T) {
 	}
 }
 
+func TestAnotherWorkDirectoryFinishesARecoveryWithoutRows(t *testing.T) {
+	for name, test := range map[string]struct {
+		interruptAt, orders string
+		accept              bool
+	}{
+		"the shard is not changed": {"import 1", importOrders, false},
+		"the shard serves":         {beforeAdding, "mark, finish", false},
+		"it is abandoned":          {beforeAdding, "finish", true},
+	} {
+		withCluster(t, name, func(c *cluster) {
+			c.objects.put("a")
+			c.interruptAt(test.interruptAt)
+			if u := c.m.Restore.Unfinished; !u.NoRows || u.WorkDir != c.workDir {
+				c.Errorf("the map names %+v", u)
+			}
+			c.workDir += "2"
+			c.orders = nil
+			expectLines(c.T, "losses", c.mustRun(command{accept: test.accept}).Losses)
+			c.expectOrders(test.orders)
+			c.expectRecovered(outcome{rows: "a"})
+		})
+	}
+}
+
 // The report is made from a second examination, when the map names the other recovery no longer.
 func TestAnAbandonedRecoveryIsReportedOnce(t *testing.T) {
 	withCluster(t, "", func(c *cluster) {
@@ -234,7 +258,7 @@ func TestAnUnavailableShardPostponesTheLastSteps(t *testing.T) {
 	withCluster(t, "to another recovery that has begun", func(c *cluster) {
 		prepare(c)
 		c.on("imported 1", func() error {
-			c.edit().Restore.Unfinished.ID = ashlar.NewID()
+			c.edit().Restore.Unfinished = topology.Unfinished{ID: ashlar.NewID()}
 			return nil
 		})
 		c.mustRun(onlySecond)
@@ -436,7 +460,10 @@ func TestAFailingCheckOfTheBucketsCanBeAbandoned(t *testing.T) {
 		})
 		c.mustFail(command{}, "the buckets were not checked")
 		c.workDir += "-other"
-		c.mustReject(command{}, "--accept-data-loss")
+		if c.mustFail(command{}, "the buckets were not checked"); c.m.Restore.Unfinished.WorkDir != c.workDir {
+			c.Errorf("without consent, the map names %+v", c.m.Restore.Unfinished)
+		}
+		c.workDir += "2"
 		if c.mustFail(command{accept: true}, "the buckets were not checked"); !c.m.Restore.Unfinished.ID.IsZero() {
 			c.Errorf("the map names %+v", c.m.Restore.Unfinished)
 		}
