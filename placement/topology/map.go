@@ -276,7 +276,7 @@ type Restore struct {
 type Unfinished struct {
 	ID              ashlar.ID
 	Server, WorkDir string
-	// NoRows: WorkDir has no rows to add and no split to repair, so any other recovery may take over.
+	// NoRows: WorkDir has no rows to add and no split to repair, so another recovery may take over without consent.
 	NoRows bool
 }
 

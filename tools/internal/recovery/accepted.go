@@ -80,7 +80,8 @@ func (r *Run) newReport(m *topology.Map, f *Findings) *Report {
 // include adds the report of earlier steps. A shard that both have gets the weaker promise.
 func (r *Report) include(earlier *Report) {
 	if r.DisksFound == 0 { // this run has read no disk
-		r.DisksFound, r.DisksMissing, r.Warnings = earlier.DisksFound, earlier.DisksMissing, earlier.Warnings
+		r.DisksFound, r.DisksMissing = earlier.DisksFound, earlier.DisksMissing
+		r.Warnings = slices.Concat(earlier.Warnings, without(r.Warnings, earlier.Warnings))
 	}
 	r.MapWritten = cmp.Or(r.MapWritten, earlier.MapWritten)
 	r.addRepaired(earlier.Mended)

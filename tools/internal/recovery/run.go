@@ -59,7 +59,7 @@ type Run struct {
 	bar        *ui.Progress
 }
 
-// Refusal is an error for which nothing was changed, and that the operator has to decide about.
+// Refusal is an error for which a step has changed nothing, and that the operator has to decide about.
 type Refusal string
 
 func (r Refusal) Error() string { return string(r) }

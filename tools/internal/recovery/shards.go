@@ -104,6 +104,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	}
 	r.noteSavedForks(f.Map, f)
 	r.noteAbandoned(f, f.Map, f.newerMap)
+	r.noteTakeOver(f, f.Map)
 	f.warnOfOlderRelease()
 	if err := r.consent(f, append(plan, "Compare the rows with the disks. Pieces without a row are kept.")...); err != nil {
 		return nil, err
@@ -161,7 +162,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	var written atomic.Uint64
 	err = eachShard(ctx, len(f.Shards), func(i int) error {
 		if err := r.recoverShard(ctx, f, &f.Shards[i], &written); ashlar.Is(err, ashlar.Denied) {
-			return Refusal(err.Error())
+			return Refusal(err.Error() + "\nRun the command again to end the recovery")
 		} else if err != nil {
 			return fmt.Errorf("shard %d: %w\nRun the command again to continue", f.Shards[i].Shard, err)
 		}

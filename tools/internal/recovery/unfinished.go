@@ -43,7 +43,7 @@ func (r *Run) readUnfinished(m *topology.Map) (u unfinished) {
 	return u
 }
 
-// ownUnfinished returns the recovery whose rows are in WorkDir, or the zero value.
+// ownUnfinished returns the recovery that WorkDir names, or the zero value.
 func (r *Run) ownUnfinished(m *topology.Map) topology.Unfinished {
 	return r.readUnfinished(m).Unfinished
 }
@@ -77,6 +77,17 @@ func (r *Run) noteAbandoned(f *Findings, maps ...*topology.Map) {
 			r.abandoned = append(r.abandoned, loss)
 		}
 	}
+}
+
+// noteTakeOver reports whether the map names a recovery without rows in another directory, and warns of that.
+func (r *Run) noteTakeOver(f *Findings, m *topology.Map) bool {
+	u := m.Restore.Unfinished
+	if !u.NoRows || u.ID == r.ownUnfinished(m).ID {
+		return false
+	}
+	f.Warnings = append(f.Warnings, fmt.Sprintf("this run takes over a recovery that began in %s on %s. Use that --work-dir if you still have it: "+
+		"only it lists the losses that were accepted, and it may have a copy of a replica that was replaced", u.WorkDir, u.Server))
+	return true
 }
 
 // hasRows reports whether WorkDir has rows to add or a split to repair.
@@ -171,20 +182,11 @@ func (r *Run) abandonOther(ctx context.Context, m *topology.Map) error {
 	return nil
 }
 
-// takeOver deals with the mark of a recovery without rows. It replaces the mark, or drops it if the operator
-// accepts losses: backups would otherwise wait forever behind a lasting error.
-func (r *Run) takeOver(ctx context.Context, m *topology.Map) error {
-	if r.AcceptDataLoss {
-		return r.clearUnfinished(ctx, m.Restore.Unfinished)
-	}
-	return r.markUnfinished(ctx, m)
-}
-
 // postpone makes the cluster map name this recovery while the shards cannot be reconciled. Otherwise
 // nothing would ask for that when the other shards return by themselves.
 func (r *Run) postpone(ctx context.Context) error {
 	m := r.Place.Map()
-	if _, other := r.otherUnfinished(m); other { // that one reconciles the shards too
+	if u := m.Restore.Unfinished; !u.ID.IsZero() { // whichever it names reconciles the shards
 		return nil
 	}
 	own, err := r.writeUnfinished(m, nil)
@@ -217,7 +219,7 @@ func (r *Run) clearUnfinished(ctx context.Context, u topology.Unfinished) error 
 	return err
 }
 
-// finish removes this recovery from the cluster map, once the saved rows are added.
+// finish removes this recovery from the cluster map, once the shards are reconciled.
 func (r *Run) finish(ctx context.Context, m *topology.Map) error {
 	own := r.ownUnfinished(m)
 	if own.ID.IsZero() {
@@ -246,6 +248,7 @@ func (r *Run) endUnfinished(ctx context.Context, m *topology.Map, last *Findings
 	f := &Findings{ID: m.Restore.Backup, Cluster: m.Name}
 	r.noteSavedForks(m, f)
 	r.noteAbandoned(f, m)
+	takesOver := r.noteTakeOver(f, m)
 	switch _, other := r.otherUnfinished(m); {
 	case other && !r.AcceptDataLoss:
 		return nil, reject("nothing was changed, because %s.\nIf that directory is gone, continue with --accept-data-loss", f.Losses[0])
@@ -258,6 +261,7 @@ func (r *Run) endUnfinished(ctx context.Context, m *topology.Map, last *Findings
 	case !r.caughtUp:
 		r.say("Continuing the interrupted recovery of cluster %q.", m.Name)
 	}
+	r.list("Warning", f.Warnings)
 	r.list("Loss", f.Losses)
 	rep := r.newReport(m, f)
 	if last != nil && r.readUnfinished(m).Accepted == nil { // otherwise it may be one that has ended
@@ -269,12 +273,24 @@ func (r *Run) endUnfinished(ctx context.Context, m *topology.Map, last *Findings
 	if err := r.keepDone(m, rep); err != nil {
 		return nil, err
 	}
-	mark := r.markIfRows
-	if u := m.Restore.Unfinished; u.NoRows && u.ID != r.ownUnfinished(m).ID && !r.hasRows(m) {
-		mark = r.takeOver
+	if takesOver {
+		return r.takeOver(ctx, m, &rep.Findings)
 	}
-	if err := mark(ctx, m); err != nil {
+	if err := r.markIfRows(ctx, m); err != nil {
 		return nil, err
 	}
 	return r.report(ctx, &rep.Findings)
+}
+
+// takeOver ends a recovery without rows that began in another directory. If that fails and the operator
+// accepts losses, it drops the mark: backups would otherwise wait forever behind a lasting error.
+func (r *Run) takeOver(ctx context.Context, m *topology.Map, f *Findings) (*Report, error) {
+	if err := r.markUnfinished(ctx, m); err != nil {
+		return nil, err
+	}
+	rep, err := r.report(ctx, f)
+	if err != nil && r.AcceptDataLoss && ctx.Err() == nil && !r.hasRows(m) {
+		err = errors.Join(err, r.finish(ctx, m))
+	}
+	return rep, err
 }

@@ -91,7 +91,7 @@ func TestAnotherWorkDirectoryFinishesARecoveryWithoutRows(t *testing.T) {
 	}{
 		"the shard is not changed": {"import 1", importOrders, false},
 		"the shard serves":         {beforeAdding, "mark, finish", false},
-		"it is abandoned":          {beforeAdding, "finish", true},
+		"losses are accepted":      {beforeAdding, "mark, finish", true},
 	} {
 		withCluster(t, name, func(c *cluster) {
 			c.objects.put("a")
@@ -99,9 +99,13 @@ func TestAnotherWorkDirectoryFinishesARecoveryWithoutRows(t *testing.T) {
 			if u := c.m.Restore.Unfinished; !u.NoRows || u.WorkDir != c.workDir {
 				c.Errorf("the map names %+v", u)
 			}
+			warning := "takes over a recovery that began in " + c.workDir + " on "
 			c.workDir += "2"
 			c.orders = nil
-			expectLines(c.T, "losses", c.mustRun(command{accept: test.accept}).Losses)
+			report := c.mustRun(command{accept: test.accept})
+			expectLines(c.T, "losses", report.Losses)
+			expectLines(c.T, "warnings", report.Warnings, warning)
+			c.expectOutput(warning)
 			c.expectOrders(test.orders)
 			c.expectRecovered(outcome{rows: "a"})
 		})
@@ -252,7 +256,7 @@ func TestAnUnavailableShardPostponesTheLastSteps(t *testing.T) {
 		}
 		c.directory.serve()
 		c.mustRun(command{})
-		c.expectOrders("mark, import 1, imported 1, mark, finish")
+		c.expectOrders(importOrders)
 		c.expectRecovered(outcome{rows: "a"})
 	})
 	withCluster(t, "to another recovery that has begun", func(c *cluster) {
