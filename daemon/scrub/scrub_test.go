@@ -517,8 +517,8 @@ func TestRemoveDoesNotWaitForAHungDisk(t *testing.T) {
 		id := ashlar.DiskID{1}
 		s.Add(Disk{ID: id, Name: "h/d0", Log: r.logs[0]})
 		await(t, "a full pass", func() bool { st, ok := s.Status(id); return ok && !st.Last.IsZero() && st.Bytes > 0 })
+		faults := r.devs[0].Counts().Faults // before the rule: only one read can hang, and it may do so at once
 		r.devs[0].Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.Hang})
-		faults := r.devs[0].Counts().Faults
 		await(t, "a hung read", func() bool { return r.devs[0].Counts().Faults > faults })
 		var removed atomic.Bool
 		go func() {
