@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -111,6 +112,7 @@ func (r *rig) start(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.queue.Store(q)
+	synctest.Wait() // a first round that began with an older map would judge what the test queues next
 }
 
 func (r *rig) open(t *testing.T, i int) {
@@ -160,6 +162,7 @@ func (r *rig) write(t *testing.T, n int) {
 		}
 		r.objects[key] = object{data, ext}
 	}
+	synctest.Wait() // a write returns before its last piece is stored
 }
 
 func (r *rig) read(key string) error {

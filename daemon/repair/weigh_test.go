@@ -34,7 +34,6 @@ func TestOnlyStripesOfObjectsAreAtRisk(t *testing.T) {
 		r := newRig(t)
 		var committed atomic.Bool
 		var lookups atomic.Int32
-		// Before the queue restarts: a first round with the older map would drop the stripe as deleted.
 		r.edit(func(m *topology.Map) { m.Hosts[0].State, m.Hosts[1].State = topology.HostDown, topology.HostDown })
 		r.referTo(t, func(string) bool { lookups.Add(1); return committed.Load() })
 		r.queueMissing(0, 1)
