@@ -303,7 +303,8 @@ func TestKeysThatStoresChangeAreNotSent(t *testing.T) {
 			a.verify(9)
 			continue
 		}
-		a.await("failing 7 6")
+		// The estimate of a slot that still walks can add up to the same lag.
+		awaitTrue(t, "the walk ends", func() bool { return !a.await("failing 7 6")[0].Scanning })
 		a.has("/report", "x", "FAILED")
 		if list := b.call("GET", "/bucket?versions", "").body; strings.Count(list, "<Key>") != 2 {
 			t.Error(list)
@@ -395,6 +396,9 @@ func TestLockIsBypassedOnlyAfterTheClient(t *testing.T) {
 		a.work(a.server.replicator)
 		awaitTrue(t, "the changes are sent", func() bool {
 			return a.status("shortened") == "COMPLETED" && a.status("extended") == "COMPLETED" && a.status("tagged") == "COMPLETED"
+		})
+		awaitTrue(t, "the deletions are sent", func() bool {
+			return b.call("HEAD", "/bucket/bypassed", "").status == 404 && b.call("HEAD", "/bucket/released", "").status == 404
 		})
 		a.await("failing 1 0")
 		for key, want := range map[string]string{"unlocked": "2099", "bypassed": "", "released": "", "shortened": "2080", "extended": "2099", "tagged": "2099ON"} {
