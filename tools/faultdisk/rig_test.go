@@ -273,8 +273,13 @@ func TestFaults(t *testing.T) {
 		}
 	})
 	step("hang", faultdisk.Rule{Ops: faultdisk.Write, Fault: faultdisk.Hang, Count: 1}, func(t *testing.T) {
-		ended := make(chan error)
+		ended, before := make(chan error), d.Counts().Faults[faultdisk.Hang]
 		go func() { ended <- write(fresh) }()
+		for began := time.Now(); d.Counts().Faults[faultdisk.Hang] == before; time.Sleep(time.Millisecond) {
+			if time.Since(began) > time.Minute {
+				t.Fatal("the write did not reach the rule")
+			}
+		}
 		g := raw(t, other.Path())
 		if _, err := g.WriteAt(old, 0); err != nil {
 			t.Errorf("the other disk: %v", err)
