@@ -82,11 +82,11 @@ func rejectMerges(t *testing.T, older string) {
 	unsplit := len(c.partitions())
 	objects := c.fillUntil(client, nil, "split", unsplit+4, func(store.Partition) bool { return true })
 	deleted, kept := objects[:len(objects)-1], objects[len(objects)-1:]
+	most := len(c.partitions()) // before the deletes, during which partitions already merge
 	for _, o := range deleted {
 		_, err := client.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: new(clustertest.BucketName), Key: &o.Key})
 		must(t, err)
 	}
-	most := 0
 	devtest.Eventually(t, patience, func() error {
 		n := len(c.partitions())
 		if most = max(most, n); n == most {
