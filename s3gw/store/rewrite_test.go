@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 
 	"google.golang.org/protobuf/proto"
 
@@ -281,23 +282,25 @@ func TestRewriteKeepsTheOriginalOfABadCopy(t *testing.T) {
 }
 
 func TestRewriteKeepsTheCopyOfAnUnknownCommit(t *testing.T) {
-	r := newClassRig(t)
-	r.put(t, "b", "k", "content")
-	r.m.Settings.Large = wideCode
-	b, err := r.catalog.Lookup(r.ctx, "b")
-	want(t, err, nil)
-	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
-		return errors.Join(next(), errLost)
+	synctest.Test(t, func(t *testing.T) { // in real time, the deadline can pass before the commit
+		r := newClassRig(t)
+		r.put(t, "b", "k", "content")
+		r.m.Settings.Large = wideCode
+		b, err := r.catalog.Lookup(r.ctx, "b")
+		want(t, err, nil)
+		r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
+			return errors.Join(next(), errLost)
+		})
+		ctx, cancel := context.WithTimeout(r.ctx, 10*metadb.Backoff.Max)
+		defer cancel()
+		_, err = r.rewrites.RewriteVersion(ctx, b, "k", rewrites.Destination{}, admitAll)
+		want(t, err, errLost)
+		r.meta.onCommit(nil)
+		r.audit(t)
+		if r.emptyTrash(t); r.read(t, "b", "k") != "content" {
+			t.Error("other content")
+		}
 	})
-	ctx, cancel := context.WithTimeout(r.ctx, 10*metadb.Backoff.Max)
-	defer cancel()
-	_, err = r.rewrites.RewriteVersion(ctx, b, "k", rewrites.Destination{}, admitAll)
-	want(t, err, errLost)
-	r.meta.onCommit(nil)
-	r.audit(t)
-	if r.emptyTrash(t); r.read(t, "b", "k") != "content" {
-		t.Error("other content")
-	}
 }
 
 func TestLargeObjectsAreSwitchedInBatches(t *testing.T) {
