@@ -25,6 +25,7 @@ type fault struct {
 	corrupt bool          // reads say so
 	stale   bool          // every call says so
 	failPut func(index uint8) bool
+	gate    func() // every call runs it first
 }
 
 // memDisk holds pieces in memory and misbehaves on request.
@@ -56,6 +57,9 @@ func (h *memHost) enter(ctx context.Context, id ashlar.DiskID) (*memDisk, fault,
 	d.mu.Lock()
 	f := d.fault
 	d.mu.Unlock()
+	if f.gate != nil {
+		f.gate()
+	}
 	switch {
 	case f.hang:
 		<-ctx.Done()

@@ -216,28 +216,30 @@ func (k *cluster) write2(t testing.TB, key string, data []byte) ashlar.Extent {
 }
 
 func TestQuorumAcknowledgesAndTheRestIsReported(t *testing.T) {
-	k := newCluster(t, 12)
-	k.disks[2].set(fault{dead: true})
-	k.disks[11].set(fault{full: true})
-	data := randomBytes(9_000_000, 1)
-	ext := k.write(t, "k", data)
-	k.mustRead(t, "k", data, 0, len(data), ext)
-	k.close()
-	got := map[string]bool{}
-	for _, m := range k.missed {
-		got[fmt.Sprint(m.Stripe, m.Index)] = true
-		if m.Owner.Key != "k" || m.Code != ext.Large || m.StripeBytes == 0 {
-			t.Errorf("reported %+v", m)
+	synctest.Test(t, func(t *testing.T) { // in real time, a hedge can ask the full disk, and report its piece again
+		k := newCluster(t, 12)
+		k.disks[2].set(fault{dead: true})
+		k.disks[11].set(fault{full: true})
+		data := randomBytes(9_000_000, 1)
+		ext := k.write(t, "k", data)
+		k.mustRead(t, "k", data, 0, len(data), ext)
+		k.close()
+		got := map[string]bool{}
+		for _, m := range k.missed {
+			got[fmt.Sprint(m.Stripe, m.Index)] = true
+			if m.Owner.Key != "k" || m.Code != ext.Large || m.StripeBytes == 0 {
+				t.Errorf("reported %+v", m)
+			}
 		}
-	}
-	for s := range ext.Stripes(ashlar.BucketID{}, "k", 0, ext.Bytes) {
-		if !got[fmt.Sprint(s.ID, 2)] || !got[fmt.Sprint(s.ID, 11)] {
-			t.Errorf("stripe %v: missing pieces were not reported", s.ID)
+		for s := range ext.Stripes(ashlar.BucketID{}, "k", 0, ext.Bytes) {
+			if !got[fmt.Sprint(s.ID, 2)] || !got[fmt.Sprint(s.ID, 11)] {
+				t.Errorf("stripe %v: missing pieces were not reported", s.ID)
+			}
 		}
-	}
-	if len(got) != 6 || len(k.missed) != 6 {
-		t.Errorf("%d reports of %d pieces", len(k.missed), len(got))
-	}
+		if len(got) != 6 || len(k.missed) != 6 {
+			t.Errorf("%d reports of %d pieces", len(k.missed), len(got))
+		}
+	})
 }
 
 func TestHungDiskLosesItsPieceAfterTheGrace(t *testing.T) {

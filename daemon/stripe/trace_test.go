@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,6 +33,15 @@ func traced(t *testing.T, kind wire.StepKind, f func(context.Context)) map[ashla
 	return by
 }
 
+// gateUntil returns a gate that holds calls until open reports true, or the test has ended.
+func gateUntil(t *testing.T, open func() bool) func() {
+	return func() {
+		for !open() && t.Context().Err() == nil {
+			time.Sleep(time.Millisecond)
+		}
+	}
+}
+
 // TestStepsNameDisks: what a coordinator in another process did for a request comes
 // back with the answer, whatever that is.
 func TestStepsNameDisks(t *testing.T) {
@@ -45,9 +55,16 @@ func TestStepsNameDisks(t *testing.T) {
 	var err error
 
 	t.Run("late write", func(t *testing.T) {
-		k.disks[4].set(fault{hang: true})
+		var puts atomic.Int64
+		allBegun := gateUntil(t, func() bool { return puts.Load() >= 12 }) // or the quorum could come before a step
+		for i, d := range k.disks {
+			d.set(fault{hang: i == 4, gate: func() { puts.Add(1); allBegun() }})
+		}
 		steps := traced(t, wire.StepWrite, func(ctx context.Context) { ext, err = write(ctx) })
-		k.disks[4].set(fault{})
+		k.settled(t, 11)
+		for _, d := range k.disks {
+			d.set(fault{})
+		}
 		if err != nil || len(steps) != 12 || steps[5].Late != 1 || steps[5].Failed != 0 || steps[5].Longest == 0 {
 			t.Errorf("%v, %d disks, the one that hangs: %+v", err, len(steps), steps[5])
 		}
@@ -78,6 +95,9 @@ func TestStepsNameDisks(t *testing.T) {
 		return got, err
 	}
 	t.Run("late read", func(t *testing.T) {
+		for _, d := range k.disks { // a hedge must not end the read before the late disk is asked
+			d.set(fault{gate: gateUntil(t, func() bool { return k.disks[2].reads.Load() > 0 })})
+		}
 		k.disks[2].set(fault{delay: time.Hour})
 		var got []byte
 		steps := traced(t, wire.StepRead, func(ctx context.Context) { got, err = read(ctx, 0, ext.Bytes) })
