@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/clocktest"
 	"ashlar/placement/topology"
 )
 
@@ -34,8 +35,11 @@ func TestFollowersShowWhatASessionSaw(t *testing.T) {
 	}
 	t.Parallel()
 	c := newCluster(t, 3, 1, 3, false)
+	c.tick = defaultTick // with short ticks, a follower that hears nothing for a moment knows of no leader
 	c.startAll()
-	c.leaderOf(0)
+	for id := range c.hosts {
+		c.eventually("the first of the list leads", func() bool { return c.replicaOn(id, 0).lead.Load() == 1 })
+	}
 	store := c.store()
 	ctx := testCtx(t, 60*time.Second)
 	for id := range c.hosts { // until all have heard who leads
@@ -81,9 +85,14 @@ func TestFollowersShowWhatASessionSaw(t *testing.T) {
 // TestAgeIsNeverLessThanItIs cuts a follower off: it may give what it has, but
 // must not say that it is newer, and must not give it where more was seen.
 func TestAgeIsNeverLessThanItIs(t *testing.T) {
-	c := newCluster(t, 3, 1, 3, false)
+	clocktest.WithFakeClock(t, ageIsNeverLessThanItIs) // in real time, a late host causes an election
+}
+
+func ageIsNeverLessThanItIs(t *testing.T) {
+	c := newCluster(t, 3, 1, 3, true)
 	c.cutLinks = true
 	c.startAll()
+	c.eventually("the first of the list leads", func() bool { return c.replicaOn(1, 0).leading.Load() })
 	leader := c.leaderOf(0)
 	store := c.store()
 	lagging := leader%3 + 1
@@ -126,7 +135,7 @@ func TestAgeIsNeverLessThanItIs(t *testing.T) {
 	if row, _, err := store.(meta.Followers).GetAt(ctx, 0, []byte("k"), meta.At{Index: seen}); err != nil || string(row.Value) != "new" {
 		t.Fatalf("%q %v", row.Value, err)
 	}
-	for end := time.Now().Add(20 * time.Second); ; {
+	for end := time.Now().Add(20 * time.Second); ; time.Sleep(c.tick) {
 		row, _, err := h.GetAt(testCtx(t, 5*time.Second), 0, []byte("k"), meta.At{Index: seen, MaxAge: time.Second})
 		if err == nil && string(row.Value) == "new" {
 			break

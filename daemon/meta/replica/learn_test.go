@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ashlar"
+	"ashlar/internal/clocktest"
 	"ashlar/placement/topology"
 )
 
@@ -82,7 +83,7 @@ func (c *cluster) told(want ...uint64) bool {
 // on host 1, that it is over.
 func secretMove(t *testing.T) (*cluster, *secret, *topology.Map) {
 	c := newCluster(t, 4, 1, 3, true)
-	c.cutLinks = true
+	c.cutLinks, c.tick = true, defaultTick // with short ticks, a late host 1 loses the lead, and another knows
 	c.startAll()
 	mustCommit(t, c.store(), simplePut("k", "v"))
 	c.eventually("the first of the list leads", func() bool { return c.replicaOn(1, 0).leading.Load() })
@@ -134,6 +135,10 @@ func TestNobodyIsGivenUpBeforeAMajorityKnows(t *testing.T) {
 // tell. The next leader finds out that the change is over, and must not tell either
 // before others know.
 func TestANewLeaderLearnsAgainWhoKnows(t *testing.T) {
+	clocktest.WithFakeClock(t, aNewLeaderLearnsAgainWhoKnows)
+}
+
+func aNewLeaderLearnsAgainWhoKnows(t *testing.T) {
 	c, s, _ := secretMove(t)
 	c.kill(1)
 	leader := ashlar.HostID(0)

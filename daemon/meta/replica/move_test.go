@@ -108,12 +108,17 @@ func TestMove(t *testing.T) {
 	c.mu.Unlock()
 	c.kill(4) // of which that map does not know: 2 and 3 are the majority
 	c.eventually("host 2 takes part", func() bool { return c.replicaOn(2, 0).lead.Load() != 0 })
-	c.host(c.leaderOf(0)).events.put(0, event{kind: eventCall, call: func(k *core) {
-		for _, r := range k.replicas {
-			r.core.node.TransferLeader(101)
+	c.eventually("the one with the old map leads", func() bool {
+		leader := c.leaderOf(0)
+		if leader != 2 { // again and again: Raft gives a transfer up after an election timeout
+			onCore(c.host(leader), func(k *core) {
+				for _, r := range k.replicas {
+					r.core.node.TransferLeader(101)
+				}
+			})
 		}
-	}})
-	c.eventually("the one with the old map leads", func() bool { return c.replicaOn(2, 0).leading.Load() })
+		return leader == 2
+	})
 	mustCommit(t, store, simplePut("with the old map", "v"))
 	asked := make(chan bool, 1)
 	c.host(2).events.put(0, event{kind: eventCall, call: func(k *core) {

@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/internal/clocktest"
 	"ashlar/placement/topology"
 )
 
@@ -84,10 +85,10 @@ func TestReturnAfterTheOthersWereReplaced(t *testing.T) {
 
 // Followers hear only the leader, so an old copy gets through its start if the leader does not respond.
 func TestOldCopyStopsWhenItMeetsTheLeaderLater(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
-	t.Parallel()
+	clocktest.WithFakeClock(t, oldCopyStopsWhenItMeetsTheLeaderLater) // in real time, a late host causes an election
+}
+
+func oldCopyStopsWhenItMeetsTheLeaderLater(t *testing.T) {
 	c := newCluster(t, 3, 1, 3, true)
 	c.cutLinks = true
 	c.startAll()
