@@ -106,9 +106,7 @@ func (d *Disk) IO() (health.Counters, map[health.Op]health.Times) {
 }
 
 // Fence takes the disk out of writes, for a reason that the caller knows.
-func (d *Disk) Fence(why string) {
-	d.monitor.apply(func(h *health.Machine) { h.Fence(why, d.options.Now()) })
-}
+func (d *Disk) Fence(why string) { d.monitor.fence(why) }
 
 // SetHost notes in the label which host owns the disk. It writes only if that
 // is new.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -11,6 +12,7 @@ import (
 	"ashlar"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/health"
+	"ashlar/diskmgr/label"
 )
 
 // monitor is an IO that keeps the accounts of the IO below it and refuses what
@@ -21,26 +23,29 @@ type monitor struct {
 	now     func() time.Time
 	changed func(health.State, string)
 
+	mediaError func(MediaError)
+	labels     [label.Copies]int64 // the offsets of the label's copies
+	goodPlace  atomic.Int64        // see surfaceReadable
+
 	mu struct {
 		sync.Mutex
 		machine *health.Machine
+		bad     badBlocks
 	}
 }
 
-func newMonitor(under blockdev.IO, subject string, baseline health.Latency, o *OpenOptions) *monitor {
-	m := &monitor{IO: under, subject: subject, now: o.Now, changed: o.Changed}
+func newMonitor(under blockdev.IO, subject string, l label.Label, o *OpenOptions) *monitor {
+	m := &monitor{IO: under, subject: subject, now: o.Now, changed: o.Changed, mediaError: o.MediaError, labels: l.Places()}
+	b := l.Baseline
+	baseline := health.Latency{health.Read: b.ReadP99, health.Write: b.FlushP99, health.Flush: b.FlushP99}
 	m.mu.machine = health.New(o.Limits, baseline, o.Now())
 	return m
 }
 
-// ReadAt implements blockdev.IO.
-func (m *monitor) ReadAt(p []byte, off int64) (int, error) {
-	return m.run(health.Read, off, func() (int, error) { return m.IO.ReadAt(p, off) })
-}
-
 // WriteAt implements blockdev.IO.
 func (m *monitor) WriteAt(p []byte, off int64) (int, error) {
-	return m.run(health.Write, off, func() (int, error) { return m.IO.WriteAt(p, off) })
+	n, err := m.run(health.Write, off, len(p), func() (int, error) { return m.IO.WriteAt(p, off) })
+	return n, m.checkWrite(off, len(p), err)
 }
 
 // Writes implements blockdev.Starter. A series counts as one write, from its first
@@ -54,22 +59,21 @@ func (m *monitor) Writes() (start func(p []byte, off int64), wait func() error) 
 		return func([]byte, int64) {}, func() error { return err }
 	}
 	var ticket health.Ticket
-	var at int64
+	var from, to int64
 	var bytes int
 	start = func(p []byte, off int64) {
 		if bytes == 0 {
-			at = off
-			m.mu.Lock()
-			ticket = m.mu.machine.Begin(health.Write, m.now())
-			m.mu.Unlock()
+			from, ticket = off, m.begin(health.Write)
 		}
+		from, to = min(from, off), max(to, off+int64(len(p)))
 		bytes += len(p)
 		begin(p, off)
 	}
 	wait = func() error {
 		err := end()
 		if bytes > 0 {
-			err = m.end(health.Write, ticket, at, bytes, err)
+			err = m.end(health.Write, ticket, from, bytes, err)
+			err = m.checkWrite(from, int(to-from), err)
 		}
 		return err
 	}
@@ -78,7 +82,7 @@ func (m *monitor) Writes() (start func(p []byte, off int64), wait func() error) 
 
 // Flush implements blockdev.IO.
 func (m *monitor) Flush() error {
-	_, err := m.run(health.Flush, 0, func() (int, error) { return 0, m.IO.Flush() })
+	_, err := m.run(health.Flush, 0, 0, func() (int, error) { return 0, m.IO.Flush() })
 	return err
 }
 
@@ -91,20 +95,32 @@ func (m *monitor) Discard(off, length int64) error {
 	return m.IO.Discard(off, length)
 }
 
-func (m *monitor) run(op health.Op, off int64, call func() (int, error)) (int, error) {
+func (m *monitor) run(op health.Op, off int64, bytes int, call func() (int, error)) (int, error) {
 	if err := m.allowed(op); err != nil {
 		return 0, err
 	}
-	m.mu.Lock()
-	ticket := m.mu.machine.Begin(op, m.now())
-	m.mu.Unlock()
+	ticket := m.begin(op)
 	n, err := call()
-	return n, m.end(op, ticket, off, n, err)
+	return n, m.end(op, ticket, off, bytes, err)
+}
+
+func (m *monitor) begin(op health.Op) health.Ticket {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.mu.machine.Begin(op, m.now())
+}
+
+func (m *monitor) fence(why string) {
+	m.apply(func(h *health.Machine) { h.Fence(why, m.now()) })
 }
 
 // end accounts for an I/O that ended with err, and returns what its caller is told.
 func (m *monitor) end(op health.Op, ticket health.Ticket, off int64, n int, err error) error {
-	m.apply(func(h *health.Machine) { h.End(ticket, off, n, outcomeOf(op, err), m.now()) })
+	outcome := outcomeOf(op, err)
+	if outcome == health.Error {
+		outcome = health.Local // until other places fail too: see media.go
+	}
+	m.apply(func(h *health.Machine) { h.End(ticket, off, n, outcome, m.now()) })
 	if err == nil && op != health.Read {
 		return m.allowed(op) // fenced while it was under way: nobody may count on it
 	}

@@ -28,6 +28,8 @@ type OpenOptions struct {
 	// the goroutine whose I/O or Tick caused it. It must not block and not call
 	// the disk.
 	Changed func(health.State, string)
+	// MediaError, if set, is called for each one, by the goroutine that met it. It must not block.
+	MediaError func(MediaError)
 	// Accept, if set, is asked before Open writes the label. Its error is that of Open.
 	Accept func(label.Label) error
 	// Limits are those of health; zero means health.DefaultLimits.
@@ -42,6 +44,9 @@ func (o *OpenOptions) fill() {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.MediaError == nil {
+		o.MediaError = func(MediaError) {}
 	}
 	if o.Wrap == nil {
 		o.Wrap = func(under blockdev.IO) blockdev.IO { return under }
@@ -118,10 +123,8 @@ func assemble(device held, under blockdev.IO, l label.Label, o OpenOptions) (*Di
 	if device.space != nil {
 		device.space.segmentBytes = g.SegmentBytes
 	}
-	b := l.Baseline
-	baseline := health.Latency{health.Read: b.ReadP99, health.Write: b.FlushP99, health.Flush: b.FlushP99}
 	d := &Disk{path: device.Path(), options: o, device: device, unused: l.Sequence <= 1 && l.Host == 0}
-	d.monitor = newMonitor(under, fmt.Sprintf("disk=%v path=%s", l.Disk, device.Path()), baseline, &d.options)
+	d.monitor = newMonitor(under, fmt.Sprintf("disk=%v path=%s", l.Disk, device.Path()), l, &d.options)
 	data, err := blockdev.NewRange(d.monitor, g.DataOffset, g.Data, g.BlockBytes)
 	if err != nil {
 		return nil, err

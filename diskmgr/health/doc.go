@@ -25,6 +25,10 @@
 //	ReadErrorsMax failed reads within ErrorWindow      Suspect  (while they are that many)
 //	SlowWindowsMax slow windows in a row               Suspect  (until FastWindowsMin fast ones)
 //
+// A failed read or write with the outcome Local counts for none of these rules:
+// its caller tests known good places, and reports those that fail as Error. Only
+// 64 such writes in a row fence the disk.
+//
 // Two failures are at different places if the ranges that were read or written
 // do not overlap: one bad sector may fail any number of I/Os around it.
 //

@@ -45,6 +45,7 @@ const (
 	Gone             // the device is no longer there
 	ReadOnly         // the device refuses writes
 	Ignored          // the caller's mistake or a bound above the device: says nothing of it
+	Local            // like Error, but the caller tests the rest of the device itself
 )
 
 // Limits are the bounds of the rules in the package comment.
@@ -98,6 +99,7 @@ type Machine struct {
 
 	failing                []place // of the errors since the last success
 	readErrors, writeFails []time.Time
+	localWriteFails        int // since the last successful write
 	slow                   [ops]streak
 	windowFrom             time.Time
 	window, total          [ops]histogram.Histogram[histogram.Coarse]
@@ -159,6 +161,9 @@ func (m *Machine) End(t Ticket, off int64, bytes int, outcome Outcome, now time.
 		m.window[op].Add(now.Sub(began))
 		m.total[op].Add(now.Sub(began))
 		m.failing = m.failing[:0]
+		if op == Write {
+			m.localWriteFails = 0
+		}
 		return
 	}
 	m.counters.Errors[op]++
@@ -173,10 +178,18 @@ func (m *Machine) judgeError(op Op, at place, outcome Outcome, now time.Time) {
 		m.worsen(Fenced, "the device rejects writes: it is read-only", now)
 	case op == Flush:
 		m.worsen(Fenced, "a flush failed; what was written since the last good one may be lost", now)
-	default:
+	case outcome != Local:
 		m.countError(op, at, now)
+	case op == Write:
+		m.localWriteFails++
+		if m.localWriteFails >= localWriteFailsMax {
+			m.worsen(Fenced, fmt.Sprintf("%d writes in a row failed", m.localWriteFails), now)
+		}
 	}
 }
+
+// localWriteFailsMax is more failed writes in a row than a log meets on its way past a bad area.
+const localWriteFailsMax = 64
 
 // place is a range of the disk that holds something bad.
 type place struct{ from, to int64 }

@@ -26,6 +26,9 @@ func places(d int64) [Copies]int64 {
 	return [Copies]int64{0, AreaBytes / 2, d - AreaBytes, d - AreaBytes/2}
 }
 
+// Places returns the offsets of the label's copies on its device.
+func (l Label) Places() [Copies]int64 { return places(l.Geometry.Device) }
+
 // Read finds the newest label. Kinds: NotFound (no place holds a label),
 // Corrupt (labels, but none sound), Invalid (one is of a newer version, or the
 // device is too small to hold a label), and what the device's ReadAt returns if

@@ -1,0 +1,256 @@
+package diskmgr
+
+// How the monitor tells a media error from a dead device, and keeps readers away from bad blocks.
+//
+// The kernel reports both as a failed request, and does not say which block failed. So the monitor
+// tries other places, and then reads the range again in parts. It reads forward instead of bisecting,
+// because only failures are slow: finding a bad block takes two more of them, whatever the range.
+
+import (
+	"fmt"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"ashlar"
+	"ashlar/diskmgr/blockdev"
+	"ashlar/diskmgr/health"
+	"ashlar/diskmgr/label"
+	"ashlar/internal/diskstate"
+)
+
+const (
+	// searchBlocks is the length of the parts in which a failed range is read again.
+	searchBlocks = 16
+	// surfacePlaces is how many places, spread over the device, show whether it can be read.
+	surfacePlaces = 8
+)
+
+// ReadAt implements blockdev.IO. An error with the cause diskstate.ErrBadBlock concerns one block. The
+// count is then of good bytes before that block, and is zero for a block that was known to be bad.
+func (m *monitor) ReadAt(p []byte, off int64) (int, error) {
+	if err := m.allowed(health.Read); err != nil {
+		return 0, err
+	}
+	if err := m.checkBadBlocks(off, len(p)); err != nil {
+		return 0, err
+	}
+	n, err := m.run(health.Read, off, len(p), func() (int, error) { return m.IO.ReadAt(p, off) })
+	if outcomeOf(health.Read, err) != health.Error {
+		return n, err
+	}
+	if !m.responds() {
+		return 0, err
+	}
+	return m.readInParts(p, off)
+}
+
+// checkBadBlocks fails if a range has a bad block. It tries those again whose time has come.
+func (m *monitor) checkBadBlocks(off int64, bytes int) error {
+	for {
+		at, due, found := m.takeBadBlock(off, bytes)
+		if !found {
+			return nil
+		}
+		if !due || !m.healed(at) {
+			return m.badBlockError(health.Read, at, unix.EIO)
+		}
+	}
+}
+
+// takeBadBlock returns a bad block of a range. It is due only if all of them are, and only for one caller.
+func (m *monitor) takeBadBlock(off int64, bytes int) (at int64, due, found bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	bad := m.mu.bad.within(off, bytes)
+	if len(bad) == 0 {
+		return 0, false, false
+	}
+	now := m.now()
+	for _, b := range bad {
+		if now.Before(b.retry) {
+			return b.off, false, true
+		}
+	}
+	bad[0].postpone(now)
+	return bad[0].off, true, true
+}
+
+// healed reads a bad block, and forgets it if that succeeds.
+func (m *monitor) healed(off int64) bool {
+	if m.probeRead(blockdev.Aligned(m.BlockBytes()), off) != nil {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.bad.remove(off)
+	return true
+}
+
+// readInParts repeats a failed read up to its first bad block, and remembers that.
+func (m *monitor) readInParts(p []byte, off int64) (int, error) {
+	block := m.BlockBytes()
+	singlyUntil := 0 // the end of a part that has failed
+	if len(p) <= searchBlocks*block {
+		singlyUntil = len(p)
+	}
+	for done := 0; done < len(p); {
+		part, at := p[done:min(done+searchBlocks*block, len(p))], off+int64(done)
+		if done < singlyUntil {
+			part = part[:block]
+		}
+		err := m.checkBadBlocks(at, len(part)) // another reader may have found it meanwhile
+		if err == nil {
+			err = m.probeRead(part, at)
+		}
+		switch {
+		case err == nil:
+			done += len(part)
+		case len(part) > block:
+			singlyUntil = done + len(part)
+		case !m.responds():
+			return 0, err
+		default:
+			m.remember(at)
+			return done, m.badBlockError(health.Read, at, err)
+		}
+	}
+	m.mediaError(MediaError{Offset: off})
+	return len(p), nil
+}
+
+func (m *monitor) remember(off int64) {
+	b := badBlock{off: off}
+	b.postpone(m.now())
+	m.mu.Lock()
+	added := m.mu.bad.add(b)
+	m.mu.Unlock()
+	if added {
+		m.mediaError(MediaError{Offset: off, BadBlock: true})
+	}
+}
+
+// responds reports whether any block of the device can be read. If none can, the disk has failed.
+func (m *monitor) responds() bool {
+	if m.allowed(health.Read) != nil {
+		return false
+	}
+	if m.surfaceReadable() {
+		return true
+	}
+	buf := blockdev.Aligned(m.BlockBytes())
+	for _, off := range m.labels {
+		ticket := m.begin(health.Read)
+		_, err := m.IO.ReadAt(buf, off)
+		m.apply(func(h *health.Machine) { h.End(ticket, off, len(buf), outcomeOf(health.Read, err), m.now()) })
+		if err == nil {
+			m.fence("most of its surface cannot be read")
+			return m.allowed(health.Read) == nil
+		}
+	}
+	return false
+}
+
+// surfaceReadable reads places all over the device until one succeeds. It begins with the one that did last.
+func (m *monitor) surfaceReadable() bool {
+	block := int64(m.BlockBytes())
+	distance := m.Bytes() / (surfacePlaces + 1) / block * block
+	buf, first := blockdev.Aligned(int(block)), m.goodPlace.Load()
+	for i := range int64(surfacePlaces) {
+		place := (first + i) % surfacePlaces
+		if m.probeRead(buf, (place+1)*distance) == nil {
+			m.goodPlace.Store(place)
+			return true
+		}
+	}
+	return false
+}
+
+// acceptsWrites writes zeros to the unused space behind the copies of the label, until that succeeds.
+func (m *monitor) acceptsWrites() bool {
+	zeros := blockdev.Aligned(m.BlockBytes())
+	for _, off := range m.labels {
+		ticket := m.begin(health.Write)
+		_, err := m.IO.WriteAt(zeros, off+label.AreaBytes/4)
+		m.endProbe(ticket)
+		if err == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// checkWrite returns the error for the caller of a write that ended with err.
+func (m *monitor) checkWrite(off int64, bytes int, err error) error {
+	switch {
+	case err == nil:
+		return m.readBack(off, bytes)
+	case outcomeOf(health.Write, err) != health.Error || m.allowed(health.Write) != nil:
+		return err
+	case !m.acceptsWrites():
+		m.fence("writes fail everywhere")
+		return err
+	}
+	m.mediaError(MediaError{Offset: off})
+	return m.badBlockError(health.Write, off, err)
+}
+
+// readBack checks the bad blocks that a write has covered. A drive replaces such a sector only while it
+// has spare ones, and may accept the write either way.
+func (m *monitor) readBack(off int64, bytes int) error {
+	m.mu.Lock()
+	covered := slices.Clone(m.mu.bad.within(off, bytes))
+	m.mu.Unlock()
+	for _, b := range covered {
+		if !m.healed(b.off) {
+			return m.badBlockError(health.Write, b.off, unix.EIO)
+		}
+	}
+	return nil
+}
+
+// probeRead is a read for the monitor itself. It can make the disk hang, but is not counted.
+func (m *monitor) probeRead(p []byte, off int64) error {
+	ticket := m.begin(health.Read)
+	defer m.endProbe(ticket)
+	_, err := m.IO.ReadAt(p, off)
+	return err
+}
+
+func (m *monitor) endProbe(ticket health.Ticket) {
+	m.apply(func(h *health.Machine) { h.End(ticket, 0, 0, health.Ignored, m.now()) })
+}
+
+func (m *monitor) badBlockError(op health.Op, off int64, cause error) error {
+	return ashlar.E("diskmgr: "+op.String(), m.subject, ashlar.Unavailable, fmt.Errorf("%w at %#x: %w", diskstate.ErrBadBlock, off, cause))
+}
+
+// MediaError is a read or write that failed while the rest of the device worked.
+type MediaError struct {
+	// Offset is its place on the device.
+	Offset int64
+	// BadBlock is set if the block there is unreadable, and was not known to be.
+	BadBlock bool
+}
+
+// BadBlocks returns the offsets on the device of the blocks that are known to be unreadable.
+func (d *Disk) BadBlocks() (offsets []int64) {
+	d.monitor.mu.Lock()
+	defer d.monitor.mu.Unlock()
+	for _, b := range d.monitor.mu.bad {
+		offsets = append(offsets, b.off)
+	}
+	return offsets
+}
+
+// SetBadBlocks replaces the blocks that are known to be unreadable. The next read of each goes to the device.
+func (d *Disk) SetBadBlocks(offsets []int64) {
+	d.monitor.mu.Lock()
+	defer d.monitor.mu.Unlock()
+	d.monitor.mu.bad = nil
+	for _, off := range offsets {
+		if off%int64(d.monitor.BlockBytes()) == 0 {
+			d.monitor.mu.bad.add(badBlock{off: off})
+		}
+	}
+}
