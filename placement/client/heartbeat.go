@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/diskstate"
 	"ashlar/placement/health"
 	"ashlar/placement/wire"
 )
@@ -56,6 +57,8 @@ type Disk struct {
 	Drive health.Drive
 	// Displaced pieces lie on the disk and belong elsewhere.
 	Displaced health.Displaced
+	// Condition says what is wrong with the disk.
+	Condition diskstate.Condition
 }
 
 // Report is the state of a host at one moment.

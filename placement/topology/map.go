@@ -99,6 +99,11 @@ type Disk struct {
 	// Medium is what its host reports, unless MediumSet says that an operator has set it.
 	Medium    Medium
 	MediumSet bool
+	// LastResort: readers ask it only if the other disks do not suffice. A disk that is up has this
+	// while it is slow or failing, and any other while it still serves reads.
+	LastResort bool
+	// Cleared is when an operator last cleared its errors.
+	Cleared time.Time
 }
 
 // Group is a fixed set of disks; stripes of the group are laid on a prefix of it.
@@ -354,6 +359,16 @@ func (m *Map) Live(n DiskNum) bool {
 	d := &m.Disks[n]
 	h := m.Host(d.Host)
 	return d.State == DiskUp && h != nil && h.State == HostUp
+}
+
+// Readable reports whether a disk serves reads: it is live, or a last resort on a host that is up.
+func (m *Map) Readable(n DiskNum) bool {
+	if int(n) >= len(m.Disks) {
+		return false
+	}
+	d := &m.Disks[n]
+	h := m.Host(d.Host)
+	return (d.State == DiskUp || d.LastResort) && h != nil && h.State == HostUp
 }
 
 // Group returns the group that the stripe is laid on. The map must be formed.
