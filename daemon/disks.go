@@ -62,6 +62,7 @@ type disks struct {
 	status      func(string)             // tells the service manager; nil where there is none
 	missing     func(stripe.Missed) bool // takes pieces that a disk lost; false: not yet
 	opening     opening
+	machine     Machine // zero on a real one
 
 	// For tests: nothing is looked at on a schedule, and when the kernel is listened to.
 	eventsOnly bool
@@ -176,6 +177,9 @@ func (d *disks) openDevice(ctx context.Context, s *slot) (*diskmgr.Disk, error) 
 	if d.cfg.ModelHardDisks {
 		opt.Wrap = func(under blockdev.IO) blockdev.IO { return s.fault.Wrap(s.model.Wrap(under)) }
 	}
+	if d.machine.Device != nil {
+		opt.Wrap = func(under blockdev.IO) blockdev.IO { return d.machine.Device(path, under) }
+	}
 	disk, err := diskmgr.Open(s.path, opt)
 	if err == nil && s.id != (ashlar.DiskID{}) && disk.Label().Disk != s.id {
 		other := ashlar.E("daemon: open disk", s.path, ashlar.Stale, fmt.Errorf("disk %v is there, not %v", disk.Label().Disk, s.id))
@@ -209,6 +213,9 @@ func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segm
 		Unused: disk.Unused(), Progress: func(done, total int) { d.rebuilding(s, done, total) },
 	}
 	d.adaptToDirectory(disk, &opt)
+	if d.machine.LogOptions != nil {
+		d.machine.LogOptions(&opt)
+	}
 	wal, err := segment.Open(ctx, disk.Device(), opt)
 	d.rebuilding(s, 0, 0)
 	if err != nil {

@@ -10,13 +10,17 @@ import (
 	"ashlar/daemon/mover"
 	"ashlar/daemon/piece"
 	"ashlar/daemon/rollcall"
+	"ashlar/diskmgr/blockdev"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
+	"ashlar/segment"
 )
 
 // Machine replaces what a host takes from the operating system, so that a simulation can run
-// it in memory. Such a host opens no file, device or socket, and does not scrub. Its callers
-// reach it through the methods of Host.
+// it in memory. Such a host opens no socket: its callers reach it through the methods of Host.
+//
+// With OpenDisks and Disks, the machine supplies the logs. The host then opens no file or device, and
+// does not scrub. With Device instead, the host handles its disks as a real one does.
 type Machine struct {
 	// FS holds Config.Dir.
 	FS vfs.FS
@@ -29,6 +33,11 @@ type Machine struct {
 	OpenDisks func(DiskSet)
 	// Disks reports the state of every disk for a heartbeat.
 	Disks func() []placement.Disk
+	// Device returns what serves the I/O of a file that Config.Disks names. It is called whenever the
+	// file is opened. Config.Dir must then also be a real directory, for the small files about each disk.
+	Device func(path string, file blockdev.IO) blockdev.IO
+	// LogOptions may change the options of the log on each Device before it is opened.
+	LogOptions func(*segment.Options)
 	// Volume reports how full the volume of Config.Dir is. Nil: it never fills.
 	Volume func() health.Volume
 }

@@ -68,7 +68,7 @@ func (d *disks) watchNew(ctx context.Context, took func(*slot)) {
 func (d *disks) seekNew(ctx context.Context) (took []*slot) {
 	paths, _ := diskmgr.Places(d.cfg.Disks)
 	paths = slices.DeleteFunc(paths, d.taken)
-	located := diskmgr.Locate(ctx, paths, d.cluster)
+	located := d.locate(ctx, paths)
 	for _, id := range slices.SortedFunc(maps.Keys(located), func(a, b ashlar.DiskID) int { return slices.Compare(a[:], b[:]) }) {
 		if d.has(id) {
 			continue
@@ -93,7 +93,7 @@ func (d *disks) claimed(ctx context.Context, s *slot) {
 	s.mu.Lock()
 	s.path = path
 	s.mu.Unlock()
-	for id := range diskmgr.Locate(ctx, []string{s.path}, d.cluster) {
+	for id := range d.locate(ctx, []string{s.path}) {
 		if d.has(id) {
 			return
 		}

@@ -18,7 +18,7 @@ const seekEvery = 40
 // disks of this cluster.
 func (d *disks) places(ctx context.Context) []string {
 	paths, named := diskmgr.Places(d.cfg.Disks)
-	located := diskmgr.Locate(ctx, paths, d.cluster)
+	located := d.locate(ctx, paths)
 	wanted := map[string]bool{}
 	for _, path := range located {
 		wanted[path] = true
@@ -26,9 +26,17 @@ func (d *disks) places(ctx context.Context) []string {
 	return slices.DeleteFunc(paths, func(p string) bool { return !named[p] && !wanted[p] })
 }
 
+// locate returns where the disks of this cluster are among the paths.
+func (d *disks) locate(ctx context.Context, paths []string) map[ashlar.DiskID]string {
+	return diskmgr.LocateThrough(ctx, paths, d.cluster, d.machine.Device)
+}
+
 // watchPlugs counts the devices that come and go, until ctx ends. Without the
 // kernel's messages disks are found by the searches alone.
 func (d *disks) watchPlugs(ctx context.Context) {
+	if d.machine.Device != nil {
+		return
+	}
 	plugged := func(diskmgr.Plug) { atomic.AddUint64(&d.plugs, 1) }
 	if err := diskmgr.WatchPlugs(ctx, d.listening, plugged); err != nil {
 		d.log.Info("no messages about plugged devices; they are found later", "error", err)
@@ -56,7 +64,7 @@ func (d *disks) seek(ctx context.Context, s *slot, n int) {
 	if d.cfg.SpinDown {
 		paths = slices.DeleteFunc(paths, d.inService)
 	}
-	at, found := diskmgr.Locate(ctx, paths, d.cluster)[id]
+	at, found := d.locate(ctx, paths)[id]
 	if !found {
 		s.mu.Lock()
 		s.missed = true

@@ -65,8 +65,14 @@ func Places(patterns []string) (paths []string, named map[string]bool) {
 // left out, those that do not answer within lookTimeout too. Of a disk that is
 // reached at two paths one is returned.
 func Locate(ctx context.Context, paths []string, cluster ashlar.ClusterID) map[ashlar.DiskID]string {
+	return LocateThrough(ctx, paths, cluster, nil)
+}
+
+// LocateThrough is Locate for disks that are opened with OpenOptions.Wrap. It reads each device
+// through what wrap returns for it, unless wrap is nil.
+func LocateThrough(ctx context.Context, paths []string, cluster ashlar.ClusterID, wrap func(path string, under blockdev.IO) blockdev.IO) map[ashlar.DiskID]string {
 	disks := map[ashlar.DiskID]string{}
-	for _, f := range labels(ctx, paths, cluster) {
+	for _, f := range labels(ctx, paths, cluster, wrap) {
 		if before, twice := disks[f.label.Disk]; !twice || slices.Index(paths, f.path) < slices.Index(paths, before) {
 			disks[f.label.Disk] = f.path
 		}
@@ -76,7 +82,7 @@ func Locate(ctx context.Context, paths []string, cluster ashlar.ClusterID) map[a
 
 // Names returns the names on the labels of the cluster's disks among the paths.
 func Names(ctx context.Context, paths []string, cluster ashlar.ClusterID) (names []string) {
-	for _, f := range labels(ctx, paths, cluster) {
+	for _, f := range labels(ctx, paths, cluster, nil) {
 		names = append(names, f.label.Name)
 	}
 	return names
@@ -88,7 +94,7 @@ type labelled struct {
 	path  string
 }
 
-func labels(ctx context.Context, paths []string, cluster ashlar.ClusterID) (all []labelled) {
+func labels(ctx context.Context, paths []string, cluster ashlar.ClusterID, wrap func(string, blockdev.IO) blockdev.IO) (all []labelled) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	found := make(chan labelled, len(paths)) // room for all: a late answer blocks nobody
@@ -102,7 +108,7 @@ func labels(ctx context.Context, paths []string, cluster ashlar.ClusterID) (all 
 				return
 			}
 			defer func() { <-tokens }()
-			if l, ok := labelAt(path); ok && l.Cluster == cluster {
+			if l, ok := labelAt(path, wrap); ok && l.Cluster == cluster {
 				found <- labelled{l, path}
 			}
 		})
@@ -119,7 +125,7 @@ func labels(ctx context.Context, paths []string, cluster ashlar.ClusterID) (all 
 	return all
 }
 
-func labelAt(path string) (label.Label, bool) {
+func labelAt(path string, wrap func(string, blockdev.IO) blockdev.IO) (label.Label, bool) {
 	dev, err := blockdev.OpenReadOnly(path)
 	if err != nil {
 		return label.Label{}, false
@@ -128,6 +134,10 @@ func labelAt(path string) (label.Label, bool) {
 	if dev.Bytes() < DeviceBytesMin {
 		return label.Label{}, false
 	}
-	l, _, err := label.Read(dev)
+	var under blockdev.IO = dev
+	if wrap != nil {
+		under = wrap(path, dev)
+	}
+	l, _, err := label.Read(under)
 	return l, err == nil
 }
