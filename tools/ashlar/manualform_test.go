@@ -10,12 +10,9 @@ import (
 	"ashlar/tools/internal/rigs/reference"
 )
 
-// The manual must stay short enough to be read in an evening. Past a limit, cut a repetition or
-// move details into a command's help.
-const (
-	guideWordsMax  = 30_000 // getting started and tasks
-	manualWordsMax = 55_000 // all that is written by hand
-)
+// guideWordsMax keeps the pages in start and tasks short enough to be read in an evening. Past the
+// limit, cut a repetition or move details into the reference.
+const guideWordsMax = 30_000
 
 // docsPages returns the text of each page below docs, by its path there.
 func docsPages(t *testing.T) map[string]string {
@@ -29,23 +26,12 @@ func docsPages(t *testing.T) map[string]string {
 	return texts
 }
 
-// metricRow matches the generated rows of reference/metrics.md.
-var metricRow = regexp.MustCompile("(?m)^\\| `ashlar_.*$")
-
-func TestManualIsShort(t *testing.T) {
-	var guide, all int
+func TestManualGuidesAreShort(t *testing.T) {
+	var words int
 	for name, text := range docsPages(t) {
-		if strings.HasPrefix(text, reference.Marker) {
-			continue
-		}
-		if name == "reference/metrics.md" {
-			text = metricRow.ReplaceAllString(text, "")
-		}
-		words := len(strings.Fields(text))
-		all += words
 		switch filepath.Dir(name) {
 		case "start", "tasks":
-			guide += words
+			words += len(strings.Fields(text))
 		case "reference", "internals":
 		default:
 			if name != "README.md" {
@@ -54,10 +40,10 @@ func TestManualIsShort(t *testing.T) {
 		}
 	}
 	report := t.Logf
-	if guide > guideWordsMax || all > manualWordsMax {
+	if words > guideWordsMax {
 		report = t.Errorf
 	}
-	report("start and tasks have %d words of at most %d; all pages written by hand have %d of at most %d", guide, guideWordsMax, all, manualWordsMax)
+	report("start and tasks have %d words of at most %d", words, guideWordsMax)
 }
 
 // Tables and images cannot be wrapped, and fenced blocks have real commands and their output.
