@@ -19,10 +19,12 @@ const (
 	Level4 Level = 4
 	// Level5 recognizes parts that were restored from a snapshot.
 	Level5 Level = 5
+	// Level6 reports the state of each disk, and reads from failed disks that still respond.
+	Level6 Level = 6
 )
 
 // CurrentLevel returns the level of this build.
-func CurrentLevel() Level { return Level5 }
+func CurrentLevel() Level { return Level6 }
 
 // Supports reports whether all placement members, all hosts that are not marked out, and all
 // running gateways are known to have at least this level.
