@@ -24,11 +24,24 @@ import (
 	"ashlar/tools/operate"
 )
 
-func TestReleasesRejectCompression(t *testing.T) {
+// beforeVersion5 runs a test with each release that knows neither compression nor merges.
+func beforeVersion5(t *testing.T, test func(t *testing.T, older string)) {
+	cases := 0
 	for name := range strings.SplitSeq(*from, ",") {
-		t.Run(filepath.Base(name), func(t *testing.T) { rejectCompression(t, released.Program(t, name)) })
+		older := released.Program(t, name)
+		help, err := (&cluster{}).command(t.Context(), older, "--help").Output()
+		must(t, err)
+		if !bytes.Contains(help, []byte("\n  site ")) { // version 5 added that command
+			cases++
+			t.Run(filepath.Base(name), func(t *testing.T) { test(t, older) })
+		}
+	}
+	if cases == 0 {
+		t.Skipf("none of %s is older than version 5", *from)
 	}
 }
+
+func TestReleasesRejectCompression(t *testing.T) { beforeVersion5(t, rejectCompression) }
 
 func rejectCompression(t *testing.T, older string) {
 	c := newCluster(t, older)
@@ -64,11 +77,7 @@ func rejectCompression(t *testing.T, older string) {
 	c.expectRejection(older, client, objects)
 }
 
-func TestReleasesRejectMerges(t *testing.T) {
-	for name := range strings.SplitSeq(*from, ",") {
-		t.Run(filepath.Base(name), func(t *testing.T) { rejectMerges(t, released.Program(t, name)) })
-	}
-}
+func TestReleasesRejectMerges(t *testing.T) { beforeVersion5(t, rejectMerges) }
 
 func rejectMerges(t *testing.T, older string) {
 	c := newCluster(t, older)

@@ -28,7 +28,7 @@ import (
 	"ashlar/tools/operate"
 )
 
-var from = flag.String("upgrade.from", "02a6e66,00d1a08,6c558a74", "the releases to upgrade from: commits, or absolute paths of binaries")
+var from = flag.String("upgrade.from", "02a6e66,00d1a08,6c558a74,5b56bb01", "the releases to upgrade from: commits, or absolute paths of binaries")
 
 func TestMain(m *testing.M) { clustertest.Main(m) }
 
@@ -105,8 +105,16 @@ func rollBack(c *cluster, older string, w *writer) topology.Level {
 	if rejected := err != nil && strings.Contains(err.Error(), "version 3"); rejected != (st.FeatureLevel < topology.Level3) || !rejected && err != nil {
 		t.Errorf("a given access key at level %d: %v", st.FeatureLevel, err)
 	}
+	if st.FeatureLevel >= topology.Level5 {
+		// This raises the format of the cluster map, which must not lock that release out.
+		_, err = c.try("bucket", "compression", clustertest.BucketName, "on", "--placement", c.members)
+		must(t, err)
+	}
 	time.Sleep(35 * time.Second) // two searches, and the confirmation between them
 	w.awaitWrites(t)
+	c.await("the older server serves with all its disks", func(st health.Status) bool {
+		return healthy(st) && st.Hosts.Up == 3 && st.Disks.Up == 6 && st.Placement.Voting == 3
+	})
 	out, err := c.try("gc", "status", "--json", "--placement", c.members)
 	must(t, err)
 	var garbage operate.Garbage
