@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"ashlar"
+	"ashlar/internal/diskstate"
 	"ashlar/placement/health"
 	"ashlar/placement/state"
 	"ashlar/placement/topology"
@@ -319,6 +320,8 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 			Drive: health.Drive{Serial: d.GetDriveSerial(), Slot: d.GetDriveSlot(), Path: d.GetDrivePath(), Medium: topology.Medium(d.GetMedium()),
 				SharesStateVolume: d.GetSharesStateVolume()},
 			Displaced: health.Displaced{Known: d.DisplacedBytes != nil, Bytes: d.GetDisplacedBytes()},
+			Condition: diskstate.Condition{State: diskstate.State(min(d.GetState(), 255)), Why: d.GetStateWhy(), Failing: d.GetFailing(), Readable: d.GetReadable()},
+			Errors:    health.DiskErrors{Read: d.GetReadErrors(), Write: d.GetWriteErrors(), Checksum: d.GetCorruptRecords(), BadBlocks: d.GetBadBlocks(), Outages: d.GetOutages()},
 		})
 	}
 	for _, r := range req.GetShards() {

@@ -279,6 +279,8 @@ func report(d Disk) *wire.DiskReport {
 		Scrub: wire.FromScrub(d.Scrub), Smart: wire.FromSmart(d.Smart),
 		DriveSerial: d.Drive.Serial, DriveSlot: d.Drive.Slot, DrivePath: d.Drive.Path, Medium: uint32(d.Drive.Medium),
 		SharesStateVolume: d.Drive.SharesStateVolume,
+		State:             uint32(d.Condition.State), StateWhy: d.Condition.Why, Failing: d.Condition.Failing, Readable: d.Condition.Readable,
+		BadBlocks: d.Condition.BadBlocks, Outages: d.Condition.Outages,
 	}
 	if d.Displaced.Known {
 		w.DisplacedBytes = &d.Displaced.Bytes

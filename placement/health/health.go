@@ -35,6 +35,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/diskstate"
 	"ashlar/placement/topology"
 )
 
@@ -274,6 +275,9 @@ type DiskFacts struct {
 	Lost      uint64 // records that it had acknowledged and did not have when it was opened
 	Displaced Displaced
 	Absent    bool // its host does not see it any more
+	// Condition is what is wrong with the disk. Its counts are in Errors.
+	Condition diskstate.Condition
+	Errors    DiskErrors
 }
 
 // Member is one placement member.

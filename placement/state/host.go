@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/diskstate"
 	"ashlar/placement/topology"
 )
 
@@ -200,6 +201,7 @@ func (s *Machine) takeDisks(now time.Time, host ashlar.HostID, mem *heard, hb He
 	for i, d := range s.Map().Disks {
 		if d.Host == host && !mem.disks[d.ID] {
 			s.setDiskFailed(now, i)
+			s.setLastResort(i, false)
 			s.reports[d.ID] = Disk{ID: d.ID, Name: d.Name, Failed: true, Reason: notSeen}
 		}
 	}
@@ -216,6 +218,7 @@ func (s *Machine) failSuperseded(now time.Time, host ashlar.HostID, reports []Di
 		for i, d := range s.Map().Disks {
 			if d.Host == host && d.Name == r.Name && !slices.ContainsFunc(reports, func(o Disk) bool { return o.ID == d.ID }) {
 				s.setDiskFailed(now, i)
+				s.setLastResort(i, false)
 			}
 		}
 	}
@@ -251,6 +254,12 @@ func (s *Machine) takeDisk(now time.Time, host ashlar.HostID, r Disk) bool {
 	if r.Drive.Medium != topology.MediumAny && !s.Map().Disks[i].MediumSet {
 		set(s, func(m *topology.Map) *topology.Medium { return &m.Disks[i].Medium }, r.Drive.Medium)
 	}
+	if r.Drive.Serial != "" {
+		set(s, func(m *topology.Map) *string { return &m.Disks[i].Serial }, r.Drive.Serial)
+	}
+	if r.Drive.Slot != "" || !r.Failed {
+		set(s, func(m *topology.Map) *string { return &m.Disks[i].Bay }, r.Drive.Slot)
+	}
 	if s.compare(i, r); known {
 		s.checkUnheard(i, r, s.heard[host].restarted)
 	}
@@ -259,7 +268,28 @@ func (s *Machine) takeDisk(now time.Time, host ashlar.HostID, r Disk) bool {
 	} else {
 		s.setDiskState(now, i, topology.DiskUp)
 	}
+	s.setLastResort(i, r.lastResort())
 	return true
+}
+
+// lastResort reports whether the disk serves reads, but should be asked last.
+func (r Disk) lastResort() bool {
+	if r.Failed {
+		return r.Condition.Readable
+	}
+	return r.Condition.Failing || r.Condition.State == diskstate.Slow
+}
+
+func (s *Machine) setLastResort(i int, to bool) {
+	d := s.Map().Disks[i]
+	if d.LastResort == to {
+		return
+	}
+	s.edit().Disks[i].LastResort = to
+	if d.State != topology.DiskUp { // other stripes are readable than the last check found
+		s.stirred = s.nextEpoch()
+		s.needCheck()
+	}
 }
 
 // replaced takes the disk of a name out of the cluster, if it does not serve: a new one was

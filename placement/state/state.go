@@ -65,6 +65,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/diskstate"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
@@ -182,6 +183,9 @@ type Disk struct {
 	Displaced      health.Displaced
 	// Indexing: it is Failed only until its index is rebuilt.
 	Indexing bool
+	// Condition is what is wrong with the disk. Its counts are in Errors.
+	Condition diskstate.Condition
+	Errors    health.DiskErrors
 }
 
 // Answer is what a host is told, once the pending map is written.
@@ -495,7 +499,7 @@ func (s *Machine) Facts() health.Facts {
 				r.Displaced = health.Displaced{} // nothing was displaced before the drain
 			}
 			f.Disks[topology.DiskNum(i)] = health.DiskFacts{UsedBytes: r.Used, Room: r.Room, Reason: r.Reason, Scrub: r.Scrub, Smart: r.Smart, Drive: r.Drive, Lost: r.Lost,
-				Displaced: r.Displaced, Absent: r.Failed && r.Reason == notSeen}
+				Displaced: r.Displaced, Absent: r.Failed && r.Reason == notSeen, Condition: r.Condition, Errors: r.Errors}
 		}
 	}
 	s.repairFacts(&f)

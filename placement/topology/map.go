@@ -104,6 +104,14 @@ type Disk struct {
 	LastResort bool
 	// Cleared is when an operator last cleared its errors.
 	Cleared time.Time
+	// AutoDrain: the leader has set Drain, and ends it if the cluster needs the disk.
+	AutoDrain bool
+	// NoAutoDrain: an operator has cancelled a drain of this faulty disk, and has not cleared its errors since.
+	NoAutoDrain bool
+	// LeftGap: it was lost while it was being filled. That lasts until no position has a Fill.Gap.
+	LeftGap bool
+	// Serial and Bay are the last that its host reported. They identify a drive that is missing.
+	Serial, Bay string
 }
 
 // Group is a fixed set of disks; stripes of the group are laid on a prefix of it.

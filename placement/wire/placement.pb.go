@@ -2052,8 +2052,15 @@ type DiskReport struct {
 	Indexing bool `protobuf:"varint,26,opt,name=indexing,proto3" json:"indexing,omitempty"`
 	// It is a directory on the volume of its host's state directory.
 	SharesStateVolume bool `protobuf:"varint,27,opt,name=shares_state_volume,json=sharesStateVolume,proto3" json:"shares_state_volume,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// A diskstate.Condition. Versions 1 to 5 report none.
+	State         uint32 `protobuf:"varint,28,opt,name=state,proto3" json:"state,omitempty"`
+	StateWhy      string `protobuf:"bytes,29,opt,name=state_why,json=stateWhy,proto3" json:"state_why,omitempty"`
+	Failing       bool   `protobuf:"varint,30,opt,name=failing,proto3" json:"failing,omitempty"`
+	Readable      bool   `protobuf:"varint,31,opt,name=readable,proto3" json:"readable,omitempty"`
+	BadBlocks     uint64 `protobuf:"varint,32,opt,name=bad_blocks,json=badBlocks,proto3" json:"bad_blocks,omitempty"`
+	Outages       uint64 `protobuf:"varint,33,opt,name=outages,proto3" json:"outages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DiskReport) Reset() {
@@ -2245,6 +2252,48 @@ func (x *DiskReport) GetSharesStateVolume() bool {
 		return x.SharesStateVolume
 	}
 	return false
+}
+
+func (x *DiskReport) GetState() uint32 {
+	if x != nil {
+		return x.State
+	}
+	return 0
+}
+
+func (x *DiskReport) GetStateWhy() string {
+	if x != nil {
+		return x.StateWhy
+	}
+	return ""
+}
+
+func (x *DiskReport) GetFailing() bool {
+	if x != nil {
+		return x.Failing
+	}
+	return false
+}
+
+func (x *DiskReport) GetReadable() bool {
+	if x != nil {
+		return x.Readable
+	}
+	return false
+}
+
+func (x *DiskReport) GetBadBlocks() uint64 {
+	if x != nil {
+		return x.BadBlocks
+	}
+	return 0
+}
+
+func (x *DiskReport) GetOutages() uint64 {
+	if x != nil {
+		return x.Outages
+	}
+	return 0
 }
 
 type SmartReport struct {
@@ -6368,10 +6417,18 @@ type Disk struct {
 	// Its pieces are wanted on other disks.
 	Drain bool `protobuf:"varint,9,opt,name=drain,proto3" json:"drain,omitempty"`
 	// A topology.Medium, and whether an operator has set it.
-	Medium        uint32 `protobuf:"varint,10,opt,name=medium,proto3" json:"medium,omitempty"`
-	MediumSet     bool   `protobuf:"varint,11,opt,name=medium_set,json=mediumSet,proto3" json:"medium_set,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Medium    uint32 `protobuf:"varint,10,opt,name=medium,proto3" json:"medium,omitempty"`
+	MediumSet bool   `protobuf:"varint,11,opt,name=medium_set,json=mediumSet,proto3" json:"medium_set,omitempty"`
+	// See topology.Disk. A leader of version 5 or older drops these.
+	LastResort       bool   `protobuf:"varint,12,opt,name=last_resort,json=lastResort,proto3" json:"last_resort,omitempty"`
+	ClearedUnixNanos int64  `protobuf:"varint,13,opt,name=cleared_unix_nanos,json=clearedUnixNanos,proto3" json:"cleared_unix_nanos,omitempty"`
+	AutoDrain        bool   `protobuf:"varint,14,opt,name=auto_drain,json=autoDrain,proto3" json:"auto_drain,omitempty"`
+	NoAutoDrain      bool   `protobuf:"varint,15,opt,name=no_auto_drain,json=noAutoDrain,proto3" json:"no_auto_drain,omitempty"`
+	LeftGap          bool   `protobuf:"varint,16,opt,name=left_gap,json=leftGap,proto3" json:"left_gap,omitempty"`
+	Serial           string `protobuf:"bytes,17,opt,name=serial,proto3" json:"serial,omitempty"`
+	Bay              string `protobuf:"bytes,18,opt,name=bay,proto3" json:"bay,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Disk) Reset() {
@@ -6479,6 +6536,55 @@ func (x *Disk) GetMediumSet() bool {
 		return x.MediumSet
 	}
 	return false
+}
+
+func (x *Disk) GetLastResort() bool {
+	if x != nil {
+		return x.LastResort
+	}
+	return false
+}
+
+func (x *Disk) GetClearedUnixNanos() int64 {
+	if x != nil {
+		return x.ClearedUnixNanos
+	}
+	return 0
+}
+
+func (x *Disk) GetAutoDrain() bool {
+	if x != nil {
+		return x.AutoDrain
+	}
+	return false
+}
+
+func (x *Disk) GetNoAutoDrain() bool {
+	if x != nil {
+		return x.NoAutoDrain
+	}
+	return false
+}
+
+func (x *Disk) GetLeftGap() bool {
+	if x != nil {
+		return x.LeftGap
+	}
+	return false
+}
+
+func (x *Disk) GetSerial() string {
+	if x != nil {
+		return x.Serial
+	}
+	return ""
+}
+
+func (x *Disk) GetBay() string {
+	if x != nil {
+		return x.Bay
+	}
+	return ""
 }
 
 type Group struct {
@@ -6951,6 +7057,59 @@ func (x *CertificateReply) GetAuthorityKey() []byte {
 	return nil
 }
 
+type ClearDiskRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The disk by its number in the map.
+	Disk          uint32 `protobuf:"varint,1,opt,name=disk,proto3" json:"disk,omitempty"`
+	Forwarded     bool   `protobuf:"varint,2,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClearDiskRequest) Reset() {
+	*x = ClearDiskRequest{}
+	mi := &file_placement_proto_msgTypes[94]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClearDiskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClearDiskRequest) ProtoMessage() {}
+
+func (x *ClearDiskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[94]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClearDiskRequest.ProtoReflect.Descriptor instead.
+func (*ClearDiskRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{94}
+}
+
+func (x *ClearDiskRequest) GetDisk() uint32 {
+	if x != nil {
+		return x.Disk
+	}
+	return 0
+}
+
+func (x *ClearDiskRequest) GetForwarded() bool {
+	if x != nil {
+		return x.Forwarded
+	}
+	return false
+}
+
 var File_placement_proto protoreflect.FileDescriptor
 
 const file_placement_proto_rawDesc = "" +
@@ -7139,7 +7298,7 @@ const file_placement_proto_rawDesc = "" +
 	"\tlag_nanos\x18\x02 \x01(\x03R\blagNanos\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1b\n" +
 	"\tmap_epoch\x18\x04 \x01(\x04R\bmapEpoch\x12)\n" +
-	"\x10partitions_moved\x18\x05 \x01(\bR\x0fpartitionsMoved\"\xa8\x06\n" +
+	"\x10partitions_moved\x18\x05 \x01(\bR\x0fpartitionsMoved\"\xca\a\n" +
 	"\n" +
 	"DiskReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
@@ -7168,7 +7327,14 @@ const file_placement_proto_rawDesc = "" +
 	"drive_path\x18\x14 \x01(\tR\tdrivePath\x12\x16\n" +
 	"\x06medium\x18\x19 \x01(\rR\x06medium\x12\x1a\n" +
 	"\bindexing\x18\x1a \x01(\bR\bindexing\x12.\n" +
-	"\x13shares_state_volume\x18\x1b \x01(\bR\x11sharesStateVolumeB\x12\n" +
+	"\x13shares_state_volume\x18\x1b \x01(\bR\x11sharesStateVolume\x12\x14\n" +
+	"\x05state\x18\x1c \x01(\rR\x05state\x12\x1b\n" +
+	"\tstate_why\x18\x1d \x01(\tR\bstateWhy\x12\x18\n" +
+	"\afailing\x18\x1e \x01(\bR\afailing\x12\x1a\n" +
+	"\breadable\x18\x1f \x01(\bR\breadable\x12\x1d\n" +
+	"\n" +
+	"bad_blocks\x18  \x01(\x04R\tbadBlocks\x12\x18\n" +
+	"\aoutages\x18! \x01(\x04R\aoutagesB\x12\n" +
 	"\x10_displaced_bytes\"\x9b\x02\n" +
 	"\vSmartReport\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x18\n" +
@@ -7481,7 +7647,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x15down_since_unix_nanos\x18\r \x01(\x03R\x12downSinceUnixNanos\x124\n" +
 	"\x16maintenance_unix_nanos\x18\v \x01(\x03R\x14maintenanceUnixNanos\x12\x12\n" +
 	"\x04lost\x18\f \x01(\bR\x04lost\x12\x14\n" +
-	"\x05level\x18\x0e \x01(\rR\x05level\"\x93\x02\n" +
+	"\x05level\x18\x0e \x01(\rR\x05level\"\xea\x03\n" +
 	"\x04Disk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\x12\x12\n" +
@@ -7495,7 +7661,16 @@ const file_placement_proto_rawDesc = "" +
 	"\x06medium\x18\n" +
 	" \x01(\rR\x06medium\x12\x1d\n" +
 	"\n" +
-	"medium_set\x18\v \x01(\bR\tmediumSet\"d\n" +
+	"medium_set\x18\v \x01(\bR\tmediumSet\x12\x1f\n" +
+	"\vlast_resort\x18\f \x01(\bR\n" +
+	"lastResort\x12,\n" +
+	"\x12cleared_unix_nanos\x18\r \x01(\x03R\x10clearedUnixNanos\x12\x1d\n" +
+	"\n" +
+	"auto_drain\x18\x0e \x01(\bR\tautoDrain\x12\"\n" +
+	"\rno_auto_drain\x18\x0f \x01(\bR\vnoAutoDrain\x12\x19\n" +
+	"\bleft_gap\x18\x10 \x01(\bR\aleftGap\x12\x16\n" +
+	"\x06serial\x18\x11 \x01(\tR\x06serial\x12\x10\n" +
+	"\x03bay\x18\x12 \x01(\tR\x03bay\"d\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05disks\x18\x01 \x03(\rR\x05disks\x12\x14\n" +
 	"\x05moved\x18\x02 \x01(\x04R\x05moved\x12/\n" +
@@ -7529,7 +7704,10 @@ const file_placement_proto_rawDesc = "" +
 	"\x10CertificateReply\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\x12 \n" +
 	"\vauthorities\x18\x02 \x01(\fR\vauthorities\x12#\n" +
-	"\rauthority_key\x18\x03 \x01(\fR\fauthorityKey2\xf9\f\n" +
+	"\rauthority_key\x18\x03 \x01(\fR\fauthorityKey\"D\n" +
+	"\x10ClearDiskRequest\x12\x12\n" +
+	"\x04disk\x18\x01 \x01(\rR\x04disk\x12\x1c\n" +
+	"\tforwarded\x18\x02 \x01(\bR\tforwarded2\xf9\f\n" +
 	"\tPlacement\x12W\n" +
 	"\tHeartbeat\x12%.ashlar.placement.v1.HeartbeatRequest\x1a#.ashlar.placement.v1.HeartbeatReply\x12M\n" +
 	"\x05Watch\x12!.ashlar.placement.v1.WatchRequest\x1a\x1f.ashlar.placement.v1.WatchReply0\x01\x12N\n" +
@@ -7566,7 +7744,9 @@ const file_placement_proto_rawDesc = "" +
 	"\tSetMedium\x12%.ashlar.placement.v1.SetMediumRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12[\n" +
 	"\vSetSettings\x12'.ashlar.placement.v1.SetSettingsRequest\x1a#.ashlar.placement.v1.HostOrderReply2j\n" +
 	"\aFormats\x12_\n" +
-	"\rRecordFormats\x12).ashlar.placement.v1.RecordFormatsRequest\x1a#.ashlar.placement.v1.HostOrderReply2\xf3\x02\n" +
+	"\rRecordFormats\x12).ashlar.placement.v1.RecordFormatsRequest\x1a#.ashlar.placement.v1.HostOrderReply2`\n" +
+	"\x05Disks\x12W\n" +
+	"\tClearDisk\x12%.ashlar.placement.v1.ClearDiskRequest\x1a#.ashlar.placement.v1.HostOrderReply2\xf3\x02\n" +
 	"\n" +
 	"Membership\x12Q\n" +
 	"\aMembers\x12#.ashlar.placement.v1.MembersRequest\x1a!.ashlar.placement.v1.MembersReply\x12W\n" +
@@ -7587,7 +7767,7 @@ func file_placement_proto_rawDescGZIP() []byte {
 	return file_placement_proto_rawDescData
 }
 
-var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 96)
+var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 97)
 var file_placement_proto_goTypes = []any{
 	(*MembersRequest)(nil),             // 0: ashlar.placement.v1.MembersRequest
 	(*MembersReply)(nil),               // 1: ashlar.placement.v1.MembersReply
@@ -7683,13 +7863,14 @@ var file_placement_proto_goTypes = []any{
 	(*EnrollRequest)(nil),              // 91: ashlar.placement.v1.EnrollRequest
 	(*RenewRequest)(nil),               // 92: ashlar.placement.v1.RenewRequest
 	(*CertificateReply)(nil),           // 93: ashlar.placement.v1.CertificateReply
-	nil,                                // 94: ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	nil,                                // 95: ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	(*ClearDiskRequest)(nil),           // 94: ashlar.placement.v1.ClearDiskRequest
+	nil,                                // 95: ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	nil,                                // 96: ashlar.placement.v1.JoinServerReply.CertificatesEntry
 }
 var file_placement_proto_depIdxs = []int32{
 	2,  // 0: ashlar.placement.v1.MembersReply.members:type_name -> ashlar.placement.v1.MemberState
-	94, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	95, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	95, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	96, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
 	2,  // 3: ashlar.placement.v1.JoinServerReply.members:type_name -> ashlar.placement.v1.MemberState
 	23, // 4: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
 	18, // 5: ashlar.placement.v1.HeartbeatRequest.shards:type_name -> ashlar.placement.v1.ShardReport
@@ -7770,49 +7951,51 @@ var file_placement_proto_depIdxs = []int32{
 	67, // 80: ashlar.placement.v1.Maintenance.SetMedium:input_type -> ashlar.placement.v1.SetMediumRequest
 	68, // 81: ashlar.placement.v1.Maintenance.SetSettings:input_type -> ashlar.placement.v1.SetSettingsRequest
 	21, // 82: ashlar.placement.v1.Formats.RecordFormats:input_type -> ashlar.placement.v1.RecordFormatsRequest
-	0,  // 83: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
-	3,  // 84: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
-	4,  // 85: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
-	6,  // 86: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
-	26, // 87: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
-	28, // 88: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
-	32, // 89: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
-	76, // 90: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
-	34, // 91: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
-	36, // 92: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
-	38, // 93: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
-	40, // 94: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
-	42, // 95: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
-	44, // 96: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
-	47, // 97: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
-	49, // 98: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
-	51, // 99: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
-	53, // 100: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
-	55, // 101: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
-	57, // 102: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
-	72, // 103: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
-	74, // 104: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
-	93, // 105: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
-	93, // 106: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
-	59, // 107: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
-	70, // 108: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 109: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 110: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
-	64, // 111: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
-	70, // 112: ashlar.placement.v1.Maintenance.AddShards:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 113: ashlar.placement.v1.Maintenance.BeginPartitionMoves:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 114: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 115: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 116: ashlar.placement.v1.Maintenance.SetClass:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 117: ashlar.placement.v1.Maintenance.SetMedium:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 118: ashlar.placement.v1.Maintenance.SetSettings:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 119: ashlar.placement.v1.Formats.RecordFormats:output_type -> ashlar.placement.v1.HostOrderReply
-	1,  // 120: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
-	5,  // 121: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
-	5,  // 122: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
-	7,  // 123: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
-	87, // [87:124] is the sub-list for method output_type
-	50, // [50:87] is the sub-list for method input_type
+	94, // 83: ashlar.placement.v1.Disks.ClearDisk:input_type -> ashlar.placement.v1.ClearDiskRequest
+	0,  // 84: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
+	3,  // 85: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
+	4,  // 86: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
+	6,  // 87: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
+	26, // 88: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
+	28, // 89: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
+	32, // 90: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
+	76, // 91: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
+	34, // 92: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
+	36, // 93: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
+	38, // 94: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
+	40, // 95: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
+	42, // 96: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
+	44, // 97: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
+	47, // 98: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
+	49, // 99: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
+	51, // 100: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
+	53, // 101: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
+	55, // 102: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
+	57, // 103: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
+	72, // 104: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
+	74, // 105: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
+	93, // 106: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
+	93, // 107: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
+	59, // 108: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
+	70, // 109: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
+	70, // 110: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
+	70, // 111: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
+	64, // 112: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
+	70, // 113: ashlar.placement.v1.Maintenance.AddShards:output_type -> ashlar.placement.v1.HostOrderReply
+	70, // 114: ashlar.placement.v1.Maintenance.BeginPartitionMoves:output_type -> ashlar.placement.v1.HostOrderReply
+	70, // 115: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
+	70, // 116: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
+	70, // 117: ashlar.placement.v1.Maintenance.SetClass:output_type -> ashlar.placement.v1.HostOrderReply
+	70, // 118: ashlar.placement.v1.Maintenance.SetMedium:output_type -> ashlar.placement.v1.HostOrderReply
+	70, // 119: ashlar.placement.v1.Maintenance.SetSettings:output_type -> ashlar.placement.v1.HostOrderReply
+	70, // 120: ashlar.placement.v1.Formats.RecordFormats:output_type -> ashlar.placement.v1.HostOrderReply
+	70, // 121: ashlar.placement.v1.Disks.ClearDisk:output_type -> ashlar.placement.v1.HostOrderReply
+	1,  // 122: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
+	5,  // 123: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
+	5,  // 124: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
+	7,  // 125: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
+	88, // [88:126] is the sub-list for method output_type
+	50, // [50:88] is the sub-list for method input_type
 	50, // [50:50] is the sub-list for extension type_name
 	50, // [50:50] is the sub-list for extension extendee
 	0,  // [0:50] is the sub-list for field type_name
@@ -7832,9 +8015,9 @@ func file_placement_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_placement_proto_rawDesc), len(file_placement_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   96,
+			NumMessages:   97,
 			NumExtensions: 0,
-			NumServices:   4,
+			NumServices:   5,
 		},
 		GoTypes:           file_placement_proto_goTypes,
 		DependencyIndexes: file_placement_proto_depIdxs,

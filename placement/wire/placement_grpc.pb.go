@@ -1580,6 +1580,114 @@ var Formats_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	Disks_ClearDisk_FullMethodName = "/ashlar.placement.v1.Disks/ClearDisk"
+)
+
+// DisksClient is the client API for Disks service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Disks has the operator's commands for faulty disks.
+type DisksClient interface {
+	// ClearDisk clears the errors of a disk. Repeating it is safe. The leader does it.
+	ClearDisk(ctx context.Context, in *ClearDiskRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
+}
+
+type disksClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewDisksClient(cc grpc.ClientConnInterface) DisksClient {
+	return &disksClient{cc}
+}
+
+func (c *disksClient) ClearDisk(ctx context.Context, in *ClearDiskRequest, opts ...grpc.CallOption) (*HostOrderReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HostOrderReply)
+	err := c.cc.Invoke(ctx, Disks_ClearDisk_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// DisksServer is the server API for Disks service.
+// All implementations must embed UnimplementedDisksServer
+// for forward compatibility.
+//
+// Disks has the operator's commands for faulty disks.
+type DisksServer interface {
+	// ClearDisk clears the errors of a disk. Repeating it is safe. The leader does it.
+	ClearDisk(context.Context, *ClearDiskRequest) (*HostOrderReply, error)
+	mustEmbedUnimplementedDisksServer()
+}
+
+// UnimplementedDisksServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedDisksServer struct{}
+
+func (UnimplementedDisksServer) ClearDisk(context.Context, *ClearDiskRequest) (*HostOrderReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ClearDisk not implemented")
+}
+func (UnimplementedDisksServer) mustEmbedUnimplementedDisksServer() {}
+func (UnimplementedDisksServer) testEmbeddedByValue()               {}
+
+// UnsafeDisksServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to DisksServer will
+// result in compilation errors.
+type UnsafeDisksServer interface {
+	mustEmbedUnimplementedDisksServer()
+}
+
+func RegisterDisksServer(s grpc.ServiceRegistrar, srv DisksServer) {
+	// If the following call panics, it indicates UnimplementedDisksServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Disks_ServiceDesc, srv)
+}
+
+func _Disks_ClearDisk_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ClearDiskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DisksServer).ClearDisk(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Disks_ClearDisk_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DisksServer).ClearDisk(ctx, req.(*ClearDiskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Disks_ServiceDesc is the grpc.ServiceDesc for Disks service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Disks_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "ashlar.placement.v1.Disks",
+	HandlerType: (*DisksServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "ClearDisk",
+			Handler:    _Disks_ClearDisk_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "placement.proto",
+}
+
+const (
 	Membership_Members_FullMethodName      = "/ashlar.placement.v1.Membership/Members"
 	Membership_AddMember_FullMethodName    = "/ashlar.placement.v1.Membership/AddMember"
 	Membership_RemoveMember_FullMethodName = "/ashlar.placement.v1.Membership/RemoveMember"
