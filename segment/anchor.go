@@ -23,6 +23,7 @@ func (r *recovery) findAnchor() error {
 	if _, ok := format.Segments(bytes, format.SegmentBytesMin, l.block); !ok {
 		return l.fail("open", "", ashlar.Invalid, fmt.Errorf("device of %d bytes in blocks of %d", bytes, l.block))
 	}
+	l.readable.Store(format.AnchorOffsets(0, bytes, l.block)[1]) // far from the first read
 	damaged := 0
 	for slot := range 2 {
 		for _, off := range format.AnchorOffsets(slot, bytes, l.block) {
@@ -64,7 +65,7 @@ func (r *recovery) readAnchor(off int64) (format.Anchor, error) {
 		return format.Anchor{}, err
 	}
 	defer putBuffer(buf)
-	r.readable = off
+	l.readable.Store(off)
 	return format.DecodeAnchor(p[:min(len(p), format.BlockBytesMin)])
 }
 
@@ -126,7 +127,7 @@ func (r *recovery) probeHeader(off int64) (format.Header, error) {
 		if err != nil {
 			return format.Header{}, l.fail("open", fmt.Sprintf("off=%#x", off), ashlar.Unavailable, err)
 		}
-		r.readable = off
+		l.readable.Store(off)
 		h, err := format.DecodeHeader(p)
 		putBuffer(buf)
 		if err == nil {

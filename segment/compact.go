@@ -188,29 +188,6 @@ func (c *compactor) pick() (segment int, empty bool) {
 	return best, false
 }
 
-// entries lists the records of a sealed segment, from its footer or, if that
-// is damaged, by a scan.
-func (l *Log) entries(ctx context.Context, i int) ([]format.Entry, error) {
-	life := l.life(i)
-	if t, err := l.trailer(ctx, i); err == nil && t.Life == life {
-		if entries, err := l.footer(ctx, i, &t); err == nil {
-			return entries, nil
-		}
-	}
-	// What a scan misses is not copied, so it keeps its segment. An error would stop all compaction.
-	f := scan(l.window(ctx, i), life)
-	return f.entries, context.Cause(ctx)
-}
-
-func (l *Log) trailer(ctx context.Context, i int) (format.Trailer, error) {
-	buf, p, err := l.fetch(ctx, l.offset(i)+l.segBytes-int64(l.block), int64(l.block))
-	if err != nil {
-		return format.Trailer{}, err
-	}
-	defer putBuffer(buf)
-	return format.DecodeTrailer(p)
-}
-
 // free makes segment i free, on the device first. Every step may be repeated
 // after a cut: until the last one the segment is known as "freeing", and its
 // footer stays readable.

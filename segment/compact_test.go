@@ -279,6 +279,9 @@ func TestAnUnreadableSegmentIsFreedOnlyOnceItIsEmpty(t *testing.T) {
 	r := d.put(1, 1, 100)
 	d.reopen()
 	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: format.EndBytes, To: format.EndBytes + longSegment})
+	if err := d.log.Compact(t.Context()); !ashlar.Is(err, ashlar.Unavailable) {
+		t.Errorf("the first attempt to copy the record: %v", err)
+	}
 	for freed := range uint64(2) {
 		if err := d.log.Compact(t.Context()); err != nil || d.log.Stats().SegmentsFreed != freed || d.log.Has(r.Key) != (freed == 0) {
 			t.Errorf("%v: %+v", err, d.log.Stats())

@@ -120,6 +120,7 @@ type segment struct {
 	records    atomic.Int64  // number of current records, tombstones included
 	pins       atomic.Int64  // readers at work in it
 	stuck      atomic.Int64  // live bytes when compaction last failed on it; -1 never
+	marks      atomic.Uint32 // see damage.go
 }
 
 func (s *segment) is(state segState) bool { return segState(s.state.Load()) == state }
@@ -160,6 +161,8 @@ type Log struct {
 
 	unsettled unsettled
 	vanished  vanished
+	sampler   sampler
+	readable  atomic.Int64 // offset of a block that Open has read: see probe
 	// setBackFrom: see SetBackFrom; Open alone writes it.
 	setBackFrom uint64
 	// sequenceOffset is asideOffset or 0; Open alone writes it.
@@ -284,6 +287,7 @@ func (l *Log) take(c class) (int, error) {
 	s.live.Store(0)
 	s.records.Store(0)
 	s.stuck.Store(-1)
+	s.marks.Store(0)
 	s.state.Store(uint32(segOpen))
 	return i, nil
 }
@@ -428,7 +432,10 @@ func (l *Log) closeIndex() error {
 	return nil
 }
 
-var errClosed = errors.New("the log is closed")
+var (
+	errClosed   = errors.New("the log is closed")
+	errReadOnly = errors.New("the log was opened read-only")
+)
 
 func isClosed(c <-chan struct{}) bool {
 	select {

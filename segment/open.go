@@ -65,10 +65,10 @@ func Open(ctx context.Context, dev Device, opt Options) (*Log, error) {
 		}
 		return nil, err
 	}
-	if opt.Space != nil {
+	if opt.Space != nil && !opt.ReadOnly {
 		l.discardFreed()
-		l.measureSpace(true)
 	}
+	l.measureSpace(true)
 	l.start()
 	return l, nil
 }
@@ -127,7 +127,6 @@ type recovery struct {
 	damaged map[place]bool
 	stats   struct{ scanned, records, bad, torn, unreadable, salvaged int }
 
-	readable     int64 // offset of a block that was read
 	anchorUnread bool  // the read of an anchor has failed
 	aside        []int // the segments that this Open has set aside
 	wasAside     bool  // the index has a segment that an earlier Open set aside
@@ -167,8 +166,10 @@ func (r *recovery) run() error {
 	}
 	// What can be read from now on is on the medium: a run that was killed may
 	// have left writes in the device's cache.
-	if err := l.timed(r.ctx, l.dev.Flush); err != nil {
-		return l.fail("open", "flush", ashlar.Unavailable, err)
+	if !l.opt.ReadOnly {
+		if err := l.timed(r.ctx, l.dev.Flush); err != nil {
+			return l.fail("open", "flush", ashlar.Unavailable, err)
+		}
 	}
 	var err error
 	if l.index, err = openIndex(l.opt.IndexDir, l.opt.hooks.fs, l.opt.IndexCacheBytes, l.opt.Log); err != nil {
@@ -189,6 +190,10 @@ func (r *recovery) run() error {
 		return l.wrapIndex("open", "", err)
 	}
 	r.reportAsSetBack()
+	if l.opt.ReadOnly {
+		r.settleReadOnly()
+		return nil
+	}
 	r.noteInterruptedMove()
 	if err := r.writeAnchor(); err != nil {
 		return err
@@ -305,6 +310,25 @@ func (r *recovery) settle() error {
 	if err := b.Commit(pebble.Sync); err != nil {
 		return l.wrapIndex("open", "", err)
 	}
+	r.finish()
+	return nil
+}
+
+// settleReadOnly begins no run. To the next Open, the index looks as after a crash during recovery.
+func (r *recovery) settleReadOnly() {
+	l := r.log
+	for _, s := range r.seals {
+		l.table[s.segment].end.Store(uint32(s.found.end))
+		l.table[s.segment].state.Store(uint32(segOpen)) // it has no footer
+	}
+	l.mu.fence = l.fail("open", "fenced", ashlar.Unavailable, errReadOnly)
+	l.fenced.Store(true)
+	r.finish()
+}
+
+// finish lists the free segments and logs the outcome.
+func (r *recovery) finish() {
+	l := r.log
 	for i := len(l.table) - 1; i >= 0; i-- {
 		if l.table[i].is(segFree) {
 			l.mu.free = append(l.mu.free, i)
@@ -314,7 +338,6 @@ func (r *recovery) settle() error {
 	l.opt.Log.Info("segment: open", "disk", l.opt.Disk, "segments", len(l.table), "free", len(l.mu.free),
 		"pieces", l.pieces.Load(), "index_known", r.known, "scanned", s.scanned, "records", s.records, "torn", s.torn,
 		"bad", s.bad, "unreadable", s.unreadable, "salvaged", s.salvaged, "took", l.opt.hooks.now().Sub(r.began))
-	return nil
 }
 
 func (r *recovery) writeFooter(s seal) error {

@@ -16,7 +16,6 @@ import (
 	"ashlar"
 	"ashlar/segment/format"
 	"ashlar/segment/internal/cells"
-	"ashlar/segment/internal/sched"
 )
 
 // lookup returns the current record of the key.
@@ -75,9 +74,9 @@ func (l *Log) located(op string, key Key, fn func(r *row) error) error {
 // ReadAt fills dst with the bytes of the piece from off on. Every byte is
 // verified; on an error nothing in dst means anything. It costs one contiguous
 // device read of the cells that hold the range; a failed read or checksum is
-// tried once more. Kinds: NotFound, Invalid (the range is beyond the piece),
-// Corrupt (if a CorruptError is the cause, the rest of the piece may be sound),
-// Unavailable (deadline, or an I/O error, which is then the cause).
+// tried once more, a bad block is not. Kinds: NotFound, Invalid (the range is beyond the piece),
+// Corrupt (if a CorruptError or a bad block is the cause, the rest of the piece may be sound),
+// Unavailable (deadline, or another I/O error, which is then the cause).
 func (l *Log) ReadAt(ctx context.Context, key Key, dst []byte, off int64) error {
 	_, err := l.ReadSummed(ctx, key, dst, off)
 	return err
@@ -96,6 +95,9 @@ func (l *Log) ReadSummed(ctx context.Context, key Key, dst []byte, off int64) (s
 		l.stats.reads.Add(1)
 		l.stats.bytesRead.Add(uint64(len(dst)))
 		sum, err = l.readRange(ctx, r, dst, off)
+		if _, wrong := errors.AsType[*CorruptError](err); wrong {
+			l.damagedRecord(*r, false)
+		}
 		return err
 	})
 	return sum, l.explainAbsence(key, err)
@@ -120,8 +122,10 @@ func (l *Log) readRange(ctx context.Context, r *row, dst []byte, off int64) (uin
 			head = int64(r.HeadBytes)
 			l.headers.place(r).Store(nil) // what this read finds counts
 		}
-		if buf, coded, err = l.fetch(ctx, start-head, end-start+head); err != nil {
-			if ctx.Err() != nil {
+		if buf, coded, err = l.fetchOf(ctx, r, start-head, end-start+head); err != nil {
+			block := int64(l.block)
+			onlyCells := (start-head)/block == start/block // otherwise the bad block may be the header's
+			if ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) || isBadBlock(err) && onlyCells {
 				break
 			}
 			continue
@@ -141,7 +145,15 @@ func (l *Log) readRange(ctx context.Context, r *row, dst []byte, off int64) (uin
 		l.stats.corruptReads.Add(1)
 		return 0, l.fail("read", r.key(), ashlar.Corrupt, err)
 	}
-	return 0, l.fail("read", r.key(), ashlar.Unavailable, err)
+	return 0, l.fail("read", r.key(), kindOfRead(err), err)
+}
+
+// kindOfRead is the kind of a failed device read. A bad block calls for a repair, as a wrong checksum does.
+func kindOfRead(err error) ashlar.Kind {
+	if isBadBlock(err) {
+		return ashlar.Corrupt
+	}
+	return ashlar.Unavailable
 }
 
 // decode verifies the cells in coded, the first of which has that number and
@@ -175,48 +187,6 @@ func (l *Log) decode(r *row, coded []byte, number uint32, at int64, dst []byte, 
 		dst, coded, number, at, skip = dst[copied:], coded[n:], number+1, at+int64(n), 0
 	}
 	return sum, nil
-}
-
-// fetch reads the bytes [off, off+n) of the device with one aligned read. The
-// caller gives buf back with putBuffer. A read that the device does not answer
-// in time keeps its slot and its buffer until it does.
-func (l *Log) fetch(ctx context.Context, off, n int64) (*buffer, []byte, error) {
-	block := int64(l.block)
-	low := off &^ (block - 1)
-	length := format.AlignUp(off+n, block) - low
-	timer := time.NewTimer(l.opt.IOTimeout)
-	defer timer.Stop()
-	turn := &sched.Request{Class: ashlar.IOClassOf(ctx), Off: low, Bytes: length, Divisible: true}
-	if err := l.queue.Wait(ctx, turn, timer.C); err != nil {
-		return nil, nil, err
-	}
-	buf := getBuffer(int(length))
-	got := buf.bytes[off-low : off-low+n]
-	done := make(chan error, 1)
-	read := func() { done <- l.readInTurns(ctx, turn, buf.bytes[:length]) } // ends when the device answers
-	if l.opt.hooks.direct {
-		read()
-	} else {
-		go read()
-	}
-	var err error
-	select {
-	case err = <-done:
-		if err != nil {
-			putBuffer(buf)
-			return nil, nil, err
-		}
-		return buf, got, nil
-	case <-ctx.Done():
-		err = context.Cause(ctx)
-	case <-timer.C:
-		err = fmt.Errorf("no response to a read at %#x: %w", low, context.DeadlineExceeded)
-	}
-	go func() {
-		<-done
-		putBuffer(buf)
-	}()
-	return nil, nil, err
 }
 
 // Has reports whether the key is stored, and no failed delete can still remove it. It does not
@@ -281,24 +251,36 @@ func (r *row) info() Info {
 // how the owner of a piece is found. Kinds as of ReadAt.
 func (l *Log) Describe(ctx context.Context, key Key) (Record, error) {
 	var rec Record
-	err := l.located("describe", key, func(r *row) error {
+	err := l.located("describe", key, func(r *row) (err error) {
 		if isRepair(ctx) {
 			var kept bool
 			if rec, kept = l.headers.take(r); kept {
 				return nil
 			}
 		}
-		buf, p, err := l.fetch(ctx, l.offset(int(r.segment))+int64(r.Offset), int64(r.HeadBytes))
-		if err != nil {
-			return l.fail("describe", key, ashlar.Unavailable, err)
-		}
-		defer putBuffer(buf)
-		if rec, err = l.decodeHeader(r, p); err != nil {
-			return l.fail("describe", key, ashlar.Corrupt, err)
-		}
-		return nil
+		rec, err = l.readHeader(ctx, r)
+		return err
 	})
 	return rec, err
+}
+
+// readHeader reads the header of a pinned record.
+func (l *Log) readHeader(ctx context.Context, r *row) (Record, error) {
+	for try := 1; ; try++ {
+		buf, p, err := l.fetchOf(ctx, r, l.offset(int(r.segment))+int64(r.Offset), int64(r.HeadBytes))
+		if err != nil {
+			return Record{}, l.fail("describe", r.key(), kindOfRead(err), err)
+		}
+		rec, err := l.decodeHeader(r, p)
+		putBuffer(buf)
+		if err == nil {
+			return rec, nil
+		}
+		if try == readTries {
+			l.damagedRecord(*r, false)
+			return Record{}, l.fail("describe", r.key(), ashlar.Corrupt, err)
+		}
+	}
 }
 
 // decodeHeader returns the record of a row, without its data.

@@ -32,6 +32,9 @@ func (l *Log) segmentReader(ctx context.Context, i int) readSegment {
 				putBuffer(buf)
 				return nil
 			}
+			if isBadBlock(e) {
+				return e
+			}
 			if l.checkOutage != nil && ctx.Err() == nil {
 				l.checkOutage(ctx)
 			}
@@ -195,7 +198,7 @@ func (r *recovery) salvage(i, unreadable int) error {
 		return l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, context.Cause(r.ctx))
 	}
 	switch {
-	case err != nil || !ok && w.errs+unreadable > 0:
+	case err != nil || !ok && w.errs+w.badBlocks+unreadable > 0:
 		return r.setAside(i, segLost, format.Life{}, &found{})
 	case !ok && l.table[i].is(segLost): // an earlier run could not read it
 		return r.adopt(i, &contents{verdict: verdict{state: segFree}})

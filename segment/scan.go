@@ -24,8 +24,10 @@ type window struct {
 	// is read at once than is needed: a long read before every block of it would
 	// fail again, and look like a disk that fails everywhere.
 	careful int64
-	// errs counts blocks that could not be read.
-	errs int
+	// badBlocks counts the spans that met a bad block, errs those that failed otherwise.
+	badBlocks, errs int
+	// metBadBlock says that a long read has met one, which no span may have needed.
+	metBadBlock bool
 	// trust is a planted bug: data is believed without its checksums.
 	trust bool
 	ahead *ahead // nil if nothing is read ahead
@@ -59,11 +61,21 @@ func (w *window) span(off, n int64) ([]byte, error) {
 		low := off &^ (w.block - 1)
 		if err := w.load(low, format.AlignUp(end, w.block)-low); err != nil {
 			w.view = nil
-			w.errs++
+			if isBadBlock(err) {
+				w.badBlocks++
+			} else {
+				w.errs++
+			}
 			return nil, err
 		}
 	}
 	return w.view[off-w.start : end-w.start], nil
+}
+
+// forget makes the next spans read the device again, and around end only what they need.
+func (w *window) forget(end int64) {
+	w.view = nil
+	w.careful = max(w.careful, end+int64(len(w.buf))) // damaged neighbours must not cost a long read each
 }
 
 // load makes view begin at low, with n bytes at least.
@@ -73,10 +85,12 @@ func (w *window) load(low, n int64) error {
 	}
 	w.start, w.view = low, w.buf[:min(int64(len(w.buf)), w.limit-low)]
 	if low >= w.careful {
-		if w.read(w.view, low) == nil {
+		err := w.read(w.view, low)
+		if err == nil {
 			w.fetchAhead()
 			return nil
 		}
+		w.metBadBlock = w.metBadBlock || isBadBlock(err)
 		w.careful = low + int64(len(w.view))
 	}
 	w.view = w.buf[:n]
@@ -187,7 +201,7 @@ func scan(w *window, life format.Life) found {
 	for _, c := range list {
 		f.note(c, tail, w.block)
 	}
-	f.unreadable = w.errs
+	f.unreadable = w.errs + w.badBlocks
 	return f
 }
 

@@ -56,7 +56,8 @@ import (
 type Device interface {
 	// ReadAt and WriteAt transfer all of p or return an error. p starts at a
 	// multiple of BlockBytes in memory; its length and off are multiples of
-	// BlockBytes. The device does not keep p.
+	// BlockBytes. The device does not keep p. An error that wraps diskstate.ErrBadBlock
+	// says that the device works, but not at that place.
 	ReadAt(p []byte, off int64) (int, error)
 	WriteAt(p []byte, off int64) (int, error)
 	// Flush returns nil when every write that returned before it was called is
@@ -134,7 +135,7 @@ type Stats struct {
 	BytesAppended, BytesWritten, BytesCompacted uint64
 	Reads, BytesRead                            uint64
 	// ReadRetries counts device reads that were repeated; CorruptReads those
-	// that ended in an error of kind Corrupt.
+	// that ended with a wrong checksum.
 	ReadRetries, CorruptReads, WriteRetries uint64
 	SegmentsFreed                           uint64
 }
@@ -188,6 +189,12 @@ type Options struct {
 	// Progress, if set, is told now and then how far a rebuild of the index has
 	// come, in segments, and once when it is over. It must not block.
 	Progress func(done, total int)
+
+	// Damaged, if set, is called whenever a read, a write, Verify, compaction or Open meets damage, so
+	// possibly often for the same. A write that a crash has torn is no damage. It must not block.
+	Damaged func(Damage)
+	// ReadOnly opens the log fenced, without a write, flush or discard on the device. The index is written.
+	ReadOnly bool
 
 	// IndexFS holds IndexDir. Nil means the file system of the operating system.
 	IndexFS vfs.FS

@@ -61,8 +61,11 @@ func (c *compactor) undo(ctx context.Context) (bool, error) {
 // restore points the index back at the intact records of segment i that have a current copy in segment newest.
 func (c *compactor) restore(ctx context.Context, i, newest int) error {
 	l := c.log
-	entries, err := l.entries(ctx, i)
-	if err != nil {
+	_, entries, ok := l.readFooter(ctx, i)
+	if !ok { // the index lacks the originals of tombstones
+		entries = scan(l.window(ctx, i), l.life(i)).entries
+	}
+	if err := context.Cause(ctx); err != nil {
 		return l.fail("compact", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
 	}
 	s := &l.table[i]

@@ -43,10 +43,7 @@ func (r *recovery) watchForOutage() (stop func()) {
 	var cancel context.CancelCauseFunc
 	r.ctx, cancel = context.WithCancelCause(r.ctx)
 	l.checkOutage = func(ctx context.Context) {
-		buf, _, err := l.fetch(ctx, r.readable, int64(l.block))
-		if err == nil {
-			putBuffer(buf)
-		} else if ctx.Err() == nil {
+		if err := l.probe(ctx); err != nil && ctx.Err() == nil {
 			cancel(fmt.Errorf("the device has stopped serving reads: %w", err))
 		}
 	}

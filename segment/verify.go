@@ -3,7 +3,6 @@ package segment
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/minio/crc64nvme"
 
@@ -38,7 +37,7 @@ func (l *Log) Verify(ctx context.Context, i int) (Report, error) {
 // calls pace before each device read of the segment with the number of bytes,
 // about one window at a time. Each byte is read once, for the records and the
 // sum together, unless the sum does not match. A segment that compaction wants to free meanwhile is left, with an
-// empty report.
+// empty report. In a segment with a known bad block, only the stored pieces are read.
 func (l *Log) VerifyPaced(ctx context.Context, i int, pace func(bytes int)) (Report, error) {
 	if i < 0 || i >= len(l.table) {
 		return Report{}, l.fail("verify", fmt.Sprintf("seg=%d", i), ashlar.Invalid, nil)
@@ -46,64 +45,117 @@ func (l *Log) VerifyPaced(ctx context.Context, i int, pace func(bytes int)) (Rep
 	s := &l.table[i]
 	s.pins.Add(1)
 	defer s.pins.Add(-1)
-	rep := Report{Sealed: s.is(segSealed)}
-	if !rep.Sealed && !s.is(segOpen) {
+	v := verification{log: l, segment: i, report: Report{Sealed: s.is(segSealed)}}
+	if !v.inUse() {
 		return Report{}, nil
 	}
-	life := l.life(i)
-	var trailer format.Trailer // zero if there is none
-	if rep.Sealed {
-		if t, err := l.trailer(ctx, i); err == nil && t.Life == life {
-			trailer = t
+	v.life = l.life(i)
+	if err := v.run(ctx, pace); err != nil {
+		return v.report, l.fail("verify", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
+	}
+	if !v.inUse() {
+		return Report{}, nil
+	}
+	return v.report, nil
+}
+
+// verification is the work of Verify on one pinned segment.
+type verification struct {
+	log     *Log
+	segment int
+	life    format.Life
+	window  *window
+	sum     runningSum
+	report  Report
+}
+
+func (v *verification) inUse() bool {
+	s := &v.log.table[v.segment]
+	return s.is(segOpen) || s.is(segSealed)
+}
+
+func (v *verification) run(ctx context.Context, pace func(bytes int)) error {
+	l, s := v.log, &v.log.table[v.segment]
+	trailer, entries, ok := l.readFooter(ctx, v.segment)
+	if !ok {
+		var err error
+		if entries, err = l.indexed(ctx, v.segment); err != nil {
+			return err
 		}
 	}
-	entries, err := l.listed(ctx, i, &trailer)
-	if err != nil {
-		return rep, l.fail("verify", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
-	}
-	sum := runningSum{end: int64(trailer.End)}
-	w := l.verifyWindow(ctx, i, entries, &sum, pace)
-	if sum.end > 0 {
-		_, _ = w.span(0, 1) // the sum begins before the first record; an error comes again below
+	v.sum.end = int64(trailer.End)
+	v.window = l.verifyWindow(ctx, v.segment, entries, &v.sum, pace)
+	if v.sum.end > 0 && !s.marked(markBadBlock) {
+		_, _ = v.window.span(0, 1) // the sum begins before the first record; an error comes again below
 	}
 	for _, e := range entries {
-		if !s.is(segSealed) && !s.is(segOpen) {
-			return Report{}, nil
+		if !v.inUse() || ctx.Err() != nil {
+			break
 		}
-		if c, ok := recordAt(w, int64(e.Offset), life); ok && !c.bad && c.entry == e {
-			rep.Records++
-			rep.Bytes += e.TotalBytes()
-			continue
-		}
-		if ctx.Err() != nil {
-			return rep, l.fail("verify", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, context.Cause(ctx))
-		}
-		x := row{e, uint32(i), life.Generation}
-		if cur, err := l.lookup("verify", x.key()); err == nil && e.Type == format.Piece && cur.same(&x) {
-			rep.Bad = append(rep.Bad, x.key())
+		v.checkRecord(row{e, uint32(v.segment), v.life.Generation})
+	}
+	if len(entries) > 0 && v.inUse() && ctx.Err() == nil {
+		if err := v.checkHeaders(ctx, v.sum.matches(&trailer)); err != nil {
+			return err
 		}
 	}
-	if len(entries) > 0 && (s.is(segSealed) || s.is(segOpen)) {
-		if err := l.mendHeader(ctx, i, life); err != nil {
-			return rep, l.fail("verify", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
+	if v.window.metBadBlock && !s.marked(markBadBlock) { // between the records
+		l.damagedAt(v.segment, 0, true)
+	}
+	if v.sum.end > 0 && v.inUse() && !s.marked(markBadBlock) {
+		v.checkSum(&trailer)
+	}
+	return context.Cause(ctx)
+}
+
+// checkRecord reads a record up to its first damage.
+func (v *verification) checkRecord(x row) {
+	l, w, s := v.log, v.window, &v.log.table[v.segment]
+	if s.marked(markBadBlock) {
+		w.careful = w.limit
+		if !l.isStored(&x) {
+			return
 		}
 	}
-	if rep.Sealed && !s.is(segSealed) {
-		return Report{}, nil
+	intact := func() bool {
+		c, ok := recordAt(w, int64(x.Offset), v.life)
+		return ok && !c.bad && c.entry == x.Entry
 	}
-	if sum.end == 0 {
-		return rep, nil
+	badBlocks, errs := w.badBlocks, w.errs
+	if intact() {
+		v.report.Records++
+		v.report.Bytes += x.TotalBytes()
+		return
 	}
-	if rep.SumMatches = sum.at == sum.end && sum.sum == trailer.SegmentSum; !rep.SumMatches {
-		// Bytes were skipped behind a bad record, or changed on their way, or the header was mended.
-		w.view = nil
-		again, err := segmentSum(w, sum.end)
-		if ctx.Err() != nil {
-			return rep, l.fail("verify", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, context.Cause(ctx))
+	if l.isStored(&x) {
+		v.report.Bad = append(v.report.Bad, x.key())
+	}
+	if w.badBlocks == badBlocks && w.errs == errs { // the bytes may have changed on their way
+		w.forget(int64(x.Offset) + x.TotalBytes())
+		if intact() {
+			return
 		}
-		rep.SumMatches = err == nil && again == trailer.SegmentSum
 	}
-	return rep, nil
+	if w.errs == errs {
+		l.damagedRecord(x, w.badBlocks > badBlocks)
+	}
+}
+
+// checkSum finds wrong bytes between the records.
+func (v *verification) checkSum(t *format.Trailer) {
+	if v.sum.matches(t) {
+		v.report.SumMatches = true
+		return
+	}
+	// Bytes were skipped behind a bad record, or changed on their way.
+	v.window.view, v.window.careful = nil, 0
+	again, err := segmentSum(v.window, v.sum.end)
+	v.report.SumMatches = err == nil && again == t.SegmentSum
+	// Only the same sum twice shows what the medium holds. Recovery stores 0 if it could not read everything.
+	wrong := err == nil && !v.report.SumMatches && again == v.sum.sum && t.SegmentSum != 0
+	if isBadBlock(err) || wrong && !v.log.table[v.segment].marked(markDamaged) {
+		v.log.damagedAt(v.segment, 0, !wrong)
+	}
 }
 
 // verifyBytes is the length of one read of Verify: on a hard disk it takes longer than the seek.
@@ -143,53 +195,61 @@ func (s *runningSum) add(p []byte, off int64) {
 	}
 }
 
-// mendHeader writes the header of a segment with records anew if no copy of it is there.
+func (s *runningSum) matches(t *format.Trailer) bool {
+	return s.end > 0 && s.at == s.end && s.sum == t.SegmentSum
+}
+
+// checkHeaders rewrites the header of a segment with records if both copies are wrong.
 // Nobody misses it while the index lives; without the index and a footer the records
-// could not be found. The segment is pinned, so that its life cannot end meanwhile.
-func (l *Log) mendHeader(ctx context.Context, i int, life format.Life) error {
-	buf, p, err := l.fetch(ctx, l.offset(i), 2*int64(l.block))
+// could not be found. If the segment is unchanged since its seal, a crash has torn the header.
+func (v *verification) checkHeaders(ctx context.Context, unchanged bool) error {
+	l, i := v.log, v.segment
+	if l.table[i].marked(markBadHeader) {
+		return nil
+	}
+	found, err := v.hasHeader(ctx)
+	if err == nil && !found {
+		l.table[i].markDamaged(false)
+		if !unchanged {
+			l.damagedAt(i, 0, false)
+		}
+		err = v.rewriteHeader()
+	}
+	if isBadBlock(err) {
+		l.damagedHeader(i)
+		return nil
+	}
+	return err
+}
+
+func (v *verification) hasHeader(ctx context.Context) (bool, error) {
+	l := v.log
+	buf, p, err := l.fetch(ctx, l.offset(v.segment), 2*int64(l.block))
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer putBuffer(buf)
 	for _, copied := range [][]byte{p, p[l.block:]} {
-		if h, err := format.DecodeHeader(copied); err == nil && h.Life == life {
-			return nil
-		} else if err == nil && h.Disk == life.Disk && int(h.Segment) == i && h.Generation > life.Generation {
-			return nil // Open could not read it, and took an earlier life from the records
+		h, err := format.DecodeHeader(copied)
+		// A later one means that Open could not read it, and took an earlier life from the records.
+		later := h.Disk == v.life.Disk && int(h.Segment) == v.segment && h.Generation > v.life.Generation
+		if err == nil && (h.Life == v.life || later) {
+			return true, nil
 		}
 	}
-	l.opt.Log.Warn("segment: the header is lost and rewritten", "disk", l.opt.Disk, "segment", i)
+	return false, nil
+}
+
+func (v *verification) rewriteHeader() error {
+	l := v.log
+	if l.fenced.Load() {
+		return nil
+	}
+	l.opt.Log.Warn("segment: the header is lost and rewritten", "disk", l.opt.Disk, "segment", v.segment)
 	head := aligned(2*l.block, l.block)
-	l.encodeHeader(head, i, life, format.Open)
-	if _, err := l.dev.WriteAt(head, l.offset(i)); err != nil {
+	l.encodeHeader(head, v.segment, v.life, format.Open)
+	if _, err := l.dev.WriteAt(head, l.offset(v.segment)); err != nil {
 		return err
 	}
 	return l.flushing.flush(l, false)
-}
-
-// listed is the records that a segment should hold: those of its footer or, if
-// it is open or its footer damaged, those that the index knows of. A scan would
-// pass over the records whose headers are damaged as well.
-func (l *Log) listed(ctx context.Context, i int, t *format.Trailer) ([]format.Entry, error) {
-	life := l.life(i)
-	if t.Life == life {
-		if entries, err := l.footer(ctx, i, t); err == nil {
-			return entries, nil
-		}
-	}
-	l.use.RLock()
-	defer l.use.RUnlock()
-	if l.closed {
-		return nil, errClosed
-	}
-	var list []format.Entry
-	err := l.index.rows(func(r *row, _ bool) (bool, error) {
-		if r.segment == uint32(i) && r.generation == life.Generation {
-			list = append(list, r.Entry)
-		}
-		return true, ctx.Err()
-	})
-	slices.SortFunc(list, func(a, b format.Entry) int { return int(a.Offset) - int(b.Offset) })
-	return list, err
 }

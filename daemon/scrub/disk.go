@@ -11,10 +11,11 @@ import (
 	"ashlar"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
+	"ashlar/internal/diskstate"
 	"ashlar/segment"
 )
 
-// disk is the scrub of one disk. Its goroutine owns everything but status.
+// disk is the scrub of one disk. Its goroutine owns everything but status and hurry.
 type disk struct {
 	cfg    *Config
 	disk   Disk
@@ -26,6 +27,8 @@ type disk struct {
 	saved  time.Time
 	looked time.Time // at the waiting pieces
 	tries  int       // of the segment that is next
+	hurry  hurry
+	rested time.Time // when the next hurried pass may begin
 }
 
 // chunkBytes is how much of a piece is read at once to look at it again.
@@ -42,7 +45,9 @@ func newDisk(cfg *Config, d Disk) *disk {
 func (d *disk) run(ctx context.Context) {
 	ctx = ashlar.WithIOClass(ctx, ashlar.IOScrub)
 	for ctx.Err() == nil {
-		d.cfg.clock.wait(ctx, d.step(ctx))
+		pause, cancel := d.hurry.untilRequest(ctx)
+		d.cfg.clock.wait(pause, d.step(ctx))
+		cancel()
 	}
 	d.save()
 }
@@ -57,6 +62,7 @@ func (d *disk) well() bool { return d.disk.Well == nil || d.disk.Well() }
 // step does what is due now and returns when to come again.
 func (d *disk) step(ctx context.Context) time.Time {
 	now := d.cfg.clock.now()
+	d.hurryIfRequested(now)
 	if !d.well() {
 		return now.Add(d.rest())
 	}
@@ -103,7 +109,7 @@ func (d *disk) step(ctx context.Context) time.Time {
 }
 
 func (d *disk) nextDue() time.Time {
-	if d.cfg.AtOnce {
+	if d.cfg.AtOnce || d.pos.Hurried {
 		return d.pos.Pass
 	}
 	return d.pos.due(d.pos.Next, d.cfg.Period)
@@ -119,8 +125,11 @@ func earlier(a, b time.Time) time.Time {
 // endPass ends a pass and begins the next one, at the time it is due or now if
 // that is over.
 func (d *disk) endPass(now time.Time) {
-	found := d.pos.Now
+	found, began := d.pos.Now, d.pos.Pass
 	d.pos.endPass(now, d.cfg.Period)
+	if d.pos.Hurried {
+		d.endHurry(began, now)
+	}
 	d.log.Info("scrub: a full pass ended", "repaired", found.Repaired, "deleted", found.Gone, "flips", found.Flips,
 		"unread segments", found.Unread, "waiting", len(d.pos.Waiting))
 	d.publish()
@@ -210,7 +219,7 @@ const (
 )
 
 // look reads a piece, header and all, until it is right or was wrong each of
-// several times. The error says why it is damaged or unclear.
+// several times, or has a bad block. The error says why it is damaged or unclear.
 func (d *disk) look(ctx context.Context, key segment.Key) (verdict, error) {
 	var err error
 	for range triesMax {
@@ -222,6 +231,9 @@ func (d *disk) look(ctx context.Context, key segment.Key) (verdict, error) {
 		}
 		if ctx.Err() != nil {
 			return unclear, err
+		}
+		if errors.Is(err, diskstate.ErrBadBlock) {
+			return damaged, err
 		}
 	}
 	if ashlar.Is(err, ashlar.Corrupt) || errors.Is(err, syscall.EIO) {

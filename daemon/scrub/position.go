@@ -33,6 +33,8 @@ type position struct {
 	Pass  time.Time `json:"pass"`
 	Next  int       `json:"next"`
 	Last  time.Time `json:"last"`
+	// Hurried says that all segments of the pass under way are due at its beginning.
+	Hurried bool `json:"hurried,omitempty"`
 	// Read says when each part of the disk was last read to its end, zero for
 	// never. Hole: a segment of the part under way could not be read.
 	Read [parts]time.Time `json:"read"`
