@@ -149,6 +149,22 @@ func drainEvent(m *topology.Map, disks []topology.DiskNum, cancel bool) (subject
 	return "", fmt.Sprintf("%d disks are %s: %s", len(names), text, strings.Join(names, ", "))
 }
 
+// ClearDisk records in the map that an operator has cleared the errors of a disk.
+func (s *service) ClearDisk(ctx context.Context, req *wire.ClearDiskRequest) (*wire.HostOrderReply, error) {
+	const op = "placement: clear disk"
+	return atLeader(ctx, s, op, wire.Disks_ClearDisk_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+		v, err := sched.formed(op)
+		if err != nil {
+			return nil, err
+		}
+		n := topology.DiskNum(req.GetDisk())
+		if int(n) >= len(v.m.Disks) {
+			return nil, ashlar.E(op, fmt.Sprint("disk ", n), ashlar.Invalid, fmt.Errorf("there is no such disk"))
+		}
+		return hostCommandReply(sched.obeyOperator(ctx, v.m.Disks[n].Name, "the disk's errors are cleared", func(m *state.Machine) error { return m.ClearDisk(time.Now(), n) }))
+	})
+}
+
 // RemoveHost lets the machine check the command, because all that it needs to know is in the map.
 func (s *service) RemoveHost(ctx context.Context, req *wire.RemoveHostRequest) (*wire.RemoveHostReply, error) {
 	return atLeader(ctx, s, "placement: remove host", wire.Placement_RemoveHost_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.RemoveHostReply, error) {

@@ -241,6 +241,7 @@ func (m *Member) open() (err error) {
 	wire.RegisterMaintenanceServer(m.server, &service{m: m})
 	wire.RegisterMembershipServer(m.server, &service{m: m})
 	wire.RegisterFormatsServer(m.server, &service{m: m})
+	wire.RegisterDisksServer(m.server, &service{m: m})
 	if !m.cfg.noMarks {
 		marks.RegisterMarksServer(m.server, markService{m: m})
 	}

@@ -35,6 +35,9 @@ var (
 	shardsDesc     = metrics.Gauge("ashlar_metadata_shards", "Metadata shards by state: `whole`, `at_edge` (no further host failure is tolerated) or `unavailable`.", "state")
 	hostDesc       = metrics.Gauge("ashlar_host_up", "1 while the host sends heartbeats, else 0.", "host", "zone", "rack")
 	diskDesc       = metrics.Gauge("ashlar_disk_up", "1 while the disk is in service and its host is online, else 0.", "disk", "host", "zone")
+	conditionDesc  = metrics.Gauge("ashlar_disk_condition", "1 for the state that the disk is in. The other states have no series.", "disk", "host", "zone", "state")
+	failingDesc    = metrics.Gauge("ashlar_disk_failing", "1 while the disk should be emptied and replaced, else 0.", "disk", "host", "zone")
+	faultsDesc     = metrics.Gauge("ashlar_disk_faults", "Errors since `ashlar disk clear`, unless 0, by kind: `read`, `write`, `checksum`, `bad_blocks` or `outages`.", "disk", "host", "zone", "kind")
 	movesDesc      = metrics.Gauge("ashlar_moves_left_bytes", "Estimated bytes left to rebuild or move.")
 	movesRateDesc  = metrics.Gauge("ashlar_moves_rate_bytes", "Bytes rebuilt or moved per second over the last minutes.")
 	storedDesc     = metrics.Gauge("ashlar_stored_bytes", "User bytes stored, estimated from what the disks hold.")
@@ -60,7 +63,7 @@ type collector struct{ m *Member }
 // Describe implements prometheus.Collector.
 func (collector) Describe(ch chan<- *prometheus.Desc) {
 	metrics.Describe(ch, leadsDesc, hasLeaderDesc, epochDesc, storeDesc, storeMaxDesc, statusDesc, healthDesc, survivesDesc, intactDesc,
-		hostsDesc, zonesDesc, groupsDesc, unreadableDesc, repairDesc, shardsDesc, hostDesc, diskDesc, movesDesc, movesRateDesc,
+		hostsDesc, zonesDesc, groupsDesc, unreadableDesc, repairDesc, shardsDesc, hostDesc, diskDesc, conditionDesc, failingDesc, faultsDesc, movesDesc, movesRateDesc,
 		storedDesc, usableDesc, writableDesc, againDesc, scrubDesc, classStoredDesc, classUsableDesc, classWritableDesc, classSurvivesDesc)
 }
 
@@ -104,15 +107,13 @@ func collect(ch chan<- prometheus.Metric, m *topology.Map, f health.Facts, st *h
 	}
 	unreadableDesc.Send(ch, float64(st.UnreadableStripes))
 	repairDesc.Send(ch, float64(st.RepairPieces))
-	hosts := map[ashlar.HostID]topology.Host{}
-	for _, h := range m.Hosts {
-		hosts[h.ID] = h
-		hostDesc.SendIf(ch, h.State == topology.HostUp, h.Name, h.Zone, h.Rack)
+	live := map[ashlar.DiskID]bool{}
+	for i, d := range m.Disks {
+		live[d.ID] = m.Live(topology.DiskNum(i))
 	}
-	for i, there := range health.Counted(m, f) {
-		if d := &m.Disks[i]; there {
-			diskDesc.SendIf(ch, m.Live(topology.DiskNum(i)), d.Name, hosts[d.Host].Name, hosts[d.Host].Zone)
-		}
+	for _, h := range health.Hosts(m, f) {
+		hostDesc.SendIf(ch, h.State == topology.HostUp.String(), h.Name, h.Zone, h.Rack)
+		collectDisks(ch, h, live)
 	}
 	var left, rate uint64
 	if p := st.Moves; p != nil {
@@ -128,6 +129,25 @@ func collect(ch chan<- prometheus.Metric, m *topology.Map, f health.Facts, st *h
 	}
 	if s := st.Scrub; s != nil {
 		scrubDesc.Send(ch, float64(s.OldestSeconds))
+	}
+}
+
+// collectDisks exports the disks of a host. Of several with one name it takes the newest, because a repeated
+// series would fail the scrape.
+func collectDisks(ch chan<- prometheus.Metric, h health.Host, live map[ashlar.DiskID]bool) {
+	for i, d := range h.Disks {
+		if i+1 < len(h.Disks) && h.Disks[i+1].Name == d.Name {
+			continue
+		}
+		diskDesc.SendIf(ch, live[d.ID], d.Name, h.Name, h.Zone)
+		conditionDesc.Send(ch, 1, d.Name, h.Name, h.Zone, d.State)
+		failingDesc.SendIf(ch, d.Failing, d.Name, h.Name, h.Zone)
+		e := d.Errors
+		for kind, n := range map[string]uint64{"read": e.Read, "write": e.Write, "checksum": e.Checksum, "bad_blocks": e.BadBlocks, "outages": e.Outages} {
+			if n > 0 {
+				faultsDesc.Send(ch, float64(n), d.Name, h.Name, h.Zone, kind)
+			}
+		}
 	}
 }
 

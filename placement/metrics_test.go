@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"ashlar"
+	"ashlar/internal/diskstate"
 	"ashlar/placement/health"
 	"ashlar/placement/pki"
 	"ashlar/placement/topology"
@@ -68,6 +69,11 @@ func TestMetrics(t *testing.T) {
 	s := m.sched.Load()
 	table, facts := sixDisks()
 	facts.Now, facts.Check.Counted = time.Now(), time.Now()
+	slow := facts.Disks[0]
+	slow.Condition, slow.Errors.Checksum = diskstate.Condition{State: diskstate.Slow, Failing: true}, 54
+	facts.Disks[0] = slow
+	twice := topology.Disk{Host: table.Disks[0].Host, Name: "b1/d01" + topology.ReplacedMark}
+	table.Disks = append(table.Disks, twice, twice)
 	facts.Stored = []health.Stored{{Code: table.Settings.Large, Stripes: 1, Bytes: 77}}
 	s.verdict.Lock()
 	s.verdict.last.Store(&judged{view: view{table, facts}, status: health.Judge(table, facts)})
@@ -91,6 +97,8 @@ func TestMetrics(t *testing.T) {
 		`ashlar_survives_disks 1`, `ashlar_survives_disks_whole 2`, `ashlar_redundancy_groups{left="-1"} 0`, `ashlar_redundancy_groups{left="1"} 1`,
 		`ashlar_redundancy_groups{left="2"} 1`, `ashlar_disk_up{disk="b2/d02",host="b2",zone="b"} 0`, `ashlar_disk_up{disk="b2/d01",host="b2",zone="b"} 1`,
 		`ashlar_health{code="DISK_FAILED",severity="warning",subject="b2/d02"} 1`, `ashlar_health{code="DEVICE_REFUSED",severity="warning",subject="b3"} 1`,
+		`ashlar_disk_condition{disk="b1/d01",host="b1",state="slow",zone="a"} 1`, `ashlar_disk_condition{disk="b2/d02",host="b2",state="failed",zone="b"} 1`,
+		`ashlar_disk_failing{disk="b1/d01",host="b1",zone="a"} 1`, `ashlar_disk_faults{disk="b1/d01",host="b1",kind="checksum",zone="a"} 54`,
 		`ashlar_class_stored_bytes{class="STANDARD",code="2+2"} 77`, `ashlar_class_survives{class="STANDARD",domain="disk"} 1`,
 		`ashlar_metadata_shards{state="whole"} 1`, fmt.Sprintf(`ashlar_certificate_end_timestamp_seconds{certificate="authority"} %v`, float64(ca.Certificate().NotAfter.Unix())),
 		fmt.Sprintf(`ashlar_certificate_end_timestamp_seconds{certificate="service"} %v`, float64(m.cfg.identity.Certificate().NotAfter.Unix())),

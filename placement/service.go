@@ -37,6 +37,7 @@ type service struct {
 	wire.UnimplementedMaintenanceServer
 	wire.UnimplementedMembershipServer
 	wire.UnimplementedFormatsServer
+	wire.UnimplementedDisksServer
 	m *Member
 }
 

@@ -87,6 +87,12 @@ func (c *Client) CancelDrain(ctx context.Context, disks []topology.DiskNum) (ash
 	return ashlar.Epoch(reply.GetEpoch()), err
 }
 
+// ClearDisk resets the error counts and the state of a disk, and ends its automatic drain. A dead or missing
+// disk that nothing needs leaves the cluster. Asking again is safe.
+func (c *Client) ClearDisk(ctx context.Context, disk topology.DiskNum) (ashlar.Epoch, error) {
+	return hostCommand(ctx, c, "placement: clear disk", member.ClearDisk, &wire.ClearDiskRequest{Disk: uint32(disk)})
+}
+
 // RemoveHost takes a host that is permanently gone out of the map, so that its name may be used again.
 // One that is still needed is Denied, with what to do. Asking again is safe.
 func (c *Client) RemoveHost(ctx context.Context, name string) (ashlar.Epoch, error) {

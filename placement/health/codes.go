@@ -79,6 +79,12 @@ const (
 
 	SiteBehind    = "SITE_BEHIND"
 	SiteConflicts = "SITE_CONFLICTS"
+
+	DiskOverwritten = "DISK_OVERWRITTEN"
+	DiskFlapping    = "DISK_FLAPPING"
+	DiskSlow        = "DISK_SLOW"
+	DiskCorrupting  = "DISK_CORRUPTING"
+	DiskBadSectors  = "DISK_BAD_SECTORS"
 )
 
 // Names lists the codes, the gravest first.
@@ -103,6 +109,11 @@ func Names() []string {
 		DiskFailed,
 		DiskSetBack,
 		DiskLostData,
+		DiskOverwritten,
+		DiskFlapping,
+		DiskSlow,
+		DiskCorrupting,
+		DiskBadSectors,
 		DeviceRefused,
 		DiskSmartCode,
 		GroupsNoDisk,
@@ -168,6 +179,7 @@ func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared []machine) [
 	r.fullVolumes()
 	r.journal()
 	r.failed()
+	r.faults()
 	r.nearlyFullVolumes()
 	r.links()
 	r.slow()
@@ -217,7 +229,7 @@ func (r *raiser) note() { r.out[len(r.out)-1].Note = true }
 // wantsAction reports whether somebody should do something about a note, when convenient.
 func (c Code) wantsAction() bool {
 	return c.Code == HostOut || c.Code == DiskReplace || c.Code == DiskUnused || c.Code == MovesStalled || c.Code == VersionsMixed || c.Code == KeyringsDiffer ||
-		c.Code == JobFailing || c.Code == ReplicaKept
+		c.Code == JobFailing || c.Code == ReplicaKept || c.Code == ZoneDown
 }
 
 // service raises what stops the cluster from serving.
@@ -263,7 +275,7 @@ func (r *raiser) unreadableGroups() {
 	unproven := r.walked.groups().unproven
 	offline := r.st.Worst.Unreadable - unproven
 	if offline == 0 {
-		r.add(GroupsUnreadable, "", "wait until their pieces have been checked and rebuilt; bring back any host or disk that is offline",
+		r.add(GroupsUnreadable, "", r.unlessBlocked("wait until their pieces have been checked and rebuilt")+"; bring back any host or disk that is offline",
 			"Some data in %s may be unreadable: %s.", plural(unproven, "group"), why)
 		return
 	}
@@ -306,6 +318,7 @@ func (r *raiser) hosts() {
 				h.Zone, plural(r.hostsIn(h.Zone), "host"), r.lastOf(h.Zone))
 			if !slices.ContainsFunc(r.m.Hosts, func(o topology.Host) bool { return o.Zone == h.Zone && !r.seats.replaced(r.m, o) }) {
 				r.note()
+				r.out[len(r.out)-1].Next += "; if its hosts do not come back, see `ashlar host remove --help`"
 			}
 		}
 		if h.State == topology.HostUp || !up[h.Zone] {
@@ -373,10 +386,11 @@ func (r *raiser) replicasOn(id ashlar.HostID) string {
 
 // piecesOn says what becomes of the pieces of a host that is out.
 func (r *raiser) piecesOn(id ashlar.HostID) string {
-	has, from := 0, 0
+	has, from, gap := 0, 0, false
 	for i, d := range r.m.Disks {
 		if d.Host == id {
 			has, from = has+r.seats.has[i], from+r.seats.from[i]
+			gap = gap || r.seats.mayFillGap(r.m, i)
 		}
 	}
 	has, from = min(has, len(r.m.Groups)), min(from, len(r.m.Groups)) // a group may have had two of its disks
@@ -385,11 +399,11 @@ func (r *raiser) piecesOn(id ashlar.HostID) string {
 		return "its pieces of " + plural(has, "group") + " are missing until they are rebuilt on other disks"
 	case from > 0:
 		return "its pieces of " + plural(from, "group") + " are being rebuilt on other disks"
-	case r.seats.gaps > 0:
+	case gap:
 		return "what it may have received during a move is being rebuilt"
 	case r.f.Check.Pending:
 		return "keep its disks until the data check has ended"
-	case !r.safe():
+	case !r.safe() || r.seats.gaps > 0:
 		return "its pieces were rebuilt elsewhere, but keep its disks: there are stripes that lack pieces"
 	}
 	return "its pieces were rebuilt elsewhere"

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -89,7 +88,7 @@ func (r *raiser) unused() {
 func (r *raiser) failed() {
 	failed := 0
 	for i, d := range r.m.Disks {
-		if d.State == topology.DiskUp || r.seats.free(i) && r.seats.gaps == 0 && r.st.Formed {
+		if d.State == topology.DiskUp || !r.seats.needed(r.m, i) {
 			continue
 		}
 		if failed++; failed > perCodeMax {
@@ -104,10 +103,13 @@ func (r *raiser) failed() {
 		case r.seats.gaps > 0:
 			fate = " What it may have received during a move is being rebuilt."
 		}
+		if r.m.Readable(topology.DiskNum(i)) {
+			fate += " It still serves reads: do not pull it."
+		}
 		if r.f.Disks[topology.DiskNum(i)].Absent && r.m.Host(d.Host) != nil && !r.hasOlderCopy(i) {
 			fate += " If daemon.toml no longer names it, add it to disks there, and restart the daemon."
 		}
-		r.add(DiskFailed, d.Name, r.afterFailure(i), "%s: %s.%s", d.Name, r.whyFailed(i), fate)
+		r.addDisk(DiskFailed, i, r.afterFailure(i), r.whyFailed(i)+"."+fate)
 	}
 	r.more(DiskFailed, failed, "disk")
 }
@@ -116,16 +118,19 @@ func (r *raiser) failed() {
 func (r *raiser) afterFailure(i int) string {
 	d := &r.m.Disks[i]
 	switch h := r.m.Host(d.Host); {
-	case h == nil && r.seats.has[i] == 0: // it was replaced
-		return "wait until the rebuild is done"
+	case h == nil || d.Replaced():
+		return r.unlessBlocked("wait until the rebuild is done")
 	case r.hasOlderCopy(i): // replacing it would give up the pieces that the copy has
 		return useNewerCopy(h.Name)
-	case h != nil && r.seats.has[i] > 0 && r.seats.waiting > 0 && r.f.Moves.NoDisk != "": // DISK_REPLACE would never follow
+	case r.seats.has[i] > 0 && r.seats.waiting > 0 && r.f.Moves.NoDisk != "": // DISK_REPLACE would never follow
+		if d.LastResort {
+			return r.replaceBeside(i)
+		}
 		return "install a new drive, and keep the failed one until the rebuild is done; then on " + h.Name + ": ashlar disk replace " + d.Name
-	case h != nil && r.f.Disks[topology.DiskNum(i)].Absent:
+	case r.f.Disks[topology.DiskNum(i)].Absent:
 		return "check the drive with journalctl -u ashlar-daemon on " + h.Name + "; if daemon.toml is an older copy, add the disk to it on " + h.Name + ", and restart the daemon"
 	}
-	return "journalctl -u ashlar-daemon on " + r.hostName(d.Host)
+	return r.unlessBlocked("journalctl -u ashlar-daemon on " + r.hostName(d.Host))
 }
 
 func (d Device) isOlderCopy() bool { return strings.Contains(d.Why, OlderCopyOf) }
@@ -144,36 +149,28 @@ func useNewerCopy(host string) string {
 		" names; then restart the daemon"
 }
 
-func (r *raiser) whyFailed(i int) string {
-	if why := r.f.Disks[topology.DiskNum(i)].Reason; why != "" {
-		return why
-	}
-	return "its daemon fenced it"
-}
-
 // leaving raises the disks that may be pulled, now or once they are empty. Disks of an offline host
 // are left to the health code of that host.
 func (r *raiser) leaving() {
 	replace, draining := 0, 0
 	for i, d := range r.m.Disks {
-		facts := r.f.Disks[topology.DiskNum(i)]
 		h := r.m.Host(d.Host)
-		if !r.st.Formed || facts.Absent || h == nil || h.State != topology.HostUp {
+		if !r.st.Formed || !r.seats.counted(r.m, r.f, i) || h.State != topology.HostUp {
 			continue
 		}
 		switch dead := d.State != topology.DiskUp; {
-		case dead && r.seats.free(i) && r.seats.gaps == 0:
+		case dead && !r.seats.needed(r.m, i):
 			if replace++; replace <= perCodeMax {
 				r.replace(i, r.whyFailed(i)+". Its data was rebuilt elsewhere")
 			}
 		case dead || !d.Drain:
-		case r.seats.free(i) && facts.Displaced == Displaced{Known: true}:
+		case r.seats.emptied(r.m, r.f, i):
 			if replace++; replace <= perCodeMax {
-				r.replace(i, "it is emptied")
+				r.replace(i, r.whyEmptied(i))
 			}
 		default:
 			if draining++; draining <= perCodeMax {
-				r.add(DiskDraining, d.Name, "wait until it is empty", "%s is being emptied: %s.", d.Name, r.inTheWay(i))
+				r.add(DiskDraining, d.Name, r.unlessBlocked("wait until it is empty"), "%s is being emptied: %s.", d.Name, r.inTheWay(i))
 				r.note()
 			}
 		}
@@ -189,24 +186,37 @@ func (r *raiser) leaving() {
 // replace raises a disk that nobody needs any more. While stripes are at risk it stays:
 // somebody may still get their pieces off it.
 func (r *raiser) replace(i int, why string) {
-	d := &r.m.Disks[i]
-	id, facts := "host "+r.hostName(d.Host), r.f.Disks[topology.DiskNum(i)]
-	if s := facts.Drive.Slot; s != "" {
-		id += ", drive bay " + s
-	}
-	if s := cmp.Or(facts.Drive.Serial, facts.Smart.Serial); s != "" {
-		id = "serial " + s + ", " + id
-	}
-	if r.safe() {
-		r.add(DiskReplace, d.Name, "put a new drive in its place, then on "+r.hostName(d.Host)+": ashlar disk replace "+d.Name, "%s (%s): %s"+safeToPull, d.Name, id, why)
-	} else if r.f.mapOutdated(r.m) {
-		r.add(DiskReplace, d.Name, "ashlar recover", "%s (%s): %s. Do not pull it yet: the cluster map is outdated.", d.Name, id, why)
-	} else if r.f.Check.Pending && r.st.Verdict != Unavailable && r.st.Verdict != AtRisk {
-		r.add(DiskReplace, d.Name, "wait until the data check has ended", "%s (%s): %s. Do not pull it yet: the data check has not ended.", d.Name, id, why)
-	} else {
-		r.add(DiskReplace, d.Name, "wait until all pieces are repaired", "%s (%s): %s. Do not pull it yet: there are stripes that lack pieces.", d.Name, id, why)
+	const notYet = ". Do not pull it yet: "
+	switch {
+	case r.safe() && (r.seats.gaps == 0 || r.m.Live(topology.DiskNum(i))):
+		r.addDisk(DiskReplace, i, r.afterPull(i), why+safeToPull)
+	case r.f.mapOutdated(r.m):
+		r.addDisk(DiskReplace, i, "ashlar recover", why+notYet+"the cluster map is outdated.")
+	case r.f.Check.Pending && r.st.Verdict != Unavailable && r.st.Verdict != AtRisk:
+		next := "wait until the data check has ended"
+		if r.f.Check.Error != "" {
+			next = "ashlar repair report --now"
+		}
+		r.addDisk(DiskReplace, i, next, why+notYet+"the data check has not ended.")
+	default:
+		r.addDisk(DiskReplace, i, r.unlessBlocked("wait until all pieces are repaired"), why+notYet+"there are stripes that lack pieces.")
 	}
 	r.note()
+}
+
+// afterPull is the remedy for a disk that is safe to pull.
+func (r *raiser) afterPull(i int) string {
+	d := &r.m.Disks[i]
+	replace := "put a new drive in its place, then on " + r.hostName(d.Host) + ": ashlar disk replace " + d.Name
+	switch {
+	case d.Replaced() && d.Drain:
+		return "pull the old drive"
+	case d.Replaced():
+		return "pull the old drive, then: " + diskCommand("clear", d)
+	case r.f.Disks[topology.DiskNum(i)].Absent:
+		return replace + "; to continue without it: " + diskCommand("clear", d)
+	}
+	return replace
 }
 
 // safe reports whether the cluster can do without everything that is offline.

@@ -7,10 +7,10 @@
 // The first line is the verdict, the second what the cluster survives now:
 //
 //	HEALTHY               nothing is missing
-//	HEALTHY, repairing    every disk answers, but pieces wait to be repaired, or
+//	HEALTHY, repairing    pieces move with full redundancy, a few arrived late, or
 //	                      hosts still ask whether any are missing
 //	NEARFULL              nothing is missing, but soon PUTs will be refused
-//	DEGRADED              something is missing; further losses are survivable
+//	DEGRADED              something is missing or being rebuilt; further losses are survivable
 //	FULL                  PUTs are refused because disks are full; what is stored is
 //	                      as safe as otherwise
 //	AT RISK               after at least one loss, the worst group survives
@@ -183,6 +183,8 @@ type Code struct {
 	Subject string `json:"subject"`
 	Summary string `json:"summary"`
 	Next    string `json:"next"`
+	// DiskState is the state of the disk that a code about its faults names, as in Disk.State.
+	DiskState string `json:"disk_state,omitempty"`
 }
 
 // Facts is what is known beyond the map.
@@ -200,6 +202,8 @@ type Facts struct {
 	RepairSurvives    *Survival
 	Unreadable        uint64
 	UnreadableObjects []string
+	// RoutineRepairs: the pieces that wait are no more than a busy cluster has without any fault.
+	RoutineRepairs bool
 	// UnusedDevices stand in the configuration of a host and cannot be used.
 	UnusedDevices []Device
 	// Hosts that are up.
@@ -233,6 +237,8 @@ type Facts struct {
 	NoSeat   int
 	// Leaderless shards, ascending, have had no leader for longer than an election takes.
 	Leaderless []ashlar.ShardID
+	// NewVoter lists the shards, ascending, that got a voter seconds ago. Its leader may still report it as lagging.
+	NewVoter []ashlar.ShardID
 	// Held are the shards that are unavailable although they have a leader.
 	Held map[ashlar.ShardID]Journal
 	// NotVoting are the new replicas of changes under way. Replicas does not tell that of a lost one.
@@ -278,6 +284,8 @@ type DiskFacts struct {
 	// Condition is what is wrong with the disk. Its counts are in Errors.
 	Condition diskstate.Condition
 	Errors    DiskErrors
+	// NotDrained says why a failing disk cannot be emptied automatically.
+	NotDrained string
 }
 
 // Member is one placement member.

@@ -43,6 +43,11 @@ type Disk struct {
 	// Smart is nil if the disk was not asked lately, Scrubbed zero if no pass has ended.
 	Smart    *DiskSmart `json:"smart,omitempty"`
 	Scrubbed time.Time  `json:"scrubbed,omitzero"`
+	// State is "healthy" or the disk's gravest fault. It is "unknown" while its host does not report.
+	State string `json:"state"`
+	// Failing is set for a disk that should be emptied and replaced, even while it works.
+	Failing bool       `json:"failing,omitempty"`
+	Errors  DiskErrors `json:"errors"`
 }
 
 // Drive says which device a disk is, for whoever has to find it. Each may be empty.
@@ -78,7 +83,7 @@ func Hosts(m *topology.Map, f Facts) []Host {
 		}
 	}
 	for _, h := range all {
-		slices.SortFunc(h.Disks, func(a, b Disk) int { return cmp.Compare(a.Name, b.Name) })
+		slices.SortStableFunc(h.Disks, func(a, b Disk) int { return cmp.Compare(a.Name, b.Name) })
 	}
 	slices.SortFunc(all, func(a, b Host) int {
 		return cmp.Or(cmp.Compare(a.Zone, b.Zone), cmp.Compare(a.Rack, b.Rack), cmp.Compare(a.Name, b.Name))
@@ -89,16 +94,21 @@ func Hosts(m *topology.Map, f Facts) []Host {
 func (t *seats) disk(m *topology.Map, f Facts, i int) Disk {
 	d := &m.Disks[i]
 	facts, heard := f.Disks[topology.DiskNum(i)]
-	one := Disk{Name: d.Name, ID: d.ID, Code: t.code(m, f, i), Since: d.Since, Drive: facts.Drive, Medium: d.Medium, Bytes: d.Bytes, Heard: heard, UsedBytes: facts.UsedBytes,
-		Groups: t.has[i] + t.from[i], Scrubbed: facts.Scrub.Last}
+	one := Disk{Name: d.Name, ID: d.ID, Code: t.code(m, f, i), Since: d.Since, Drive: driveOf(d, facts), Medium: d.Medium, Bytes: d.Bytes, Heard: heard, UsedBytes: facts.UsedBytes,
+		Groups: t.has[i] + t.from[i], Scrubbed: facts.Scrub.Last, State: "unknown", Failing: facts.Condition.Failing, Errors: facts.Errors}
+	if heard && m.Host(d.Host).State == topology.HostUp || d.State != topology.DiskUp {
+		one.State = t.state(m, f, i).String()
+	}
 	if facts.Smart.Known {
 		one.Smart = &facts.Smart
 	}
 	switch one.Code {
 	case DiskFailed, DiskReplace:
-		one.Why = facts.Reason
+		one.Why = cmp.Or(facts.Reason, facts.Condition.Why)
 	case DiskSmartCode:
 		one.Why = facts.Smart.Concern
+	default:
+		one.Why = facts.Condition.Why
 	}
 	return one
 }
@@ -106,12 +116,13 @@ func (t *seats) disk(m *topology.Map, f Facts, i int) Disk {
 // code returns the most severe code of a disk.
 func (t *seats) code(m *topology.Map, f Facts, i int) string {
 	d, facts, free := &m.Disks[i], f.Disks[topology.DiskNum(i)], m.Laid() && t.free(i)
+	fault := faultOf(facts)
 	switch h := m.Host(d.Host); {
 	case h.State == topology.HostDown:
 		return HostDown
 	case h.State == topology.HostOut:
 		return HostOut
-	case d.State != topology.DiskUp && !free:
+	case d.State != topology.DiskUp && t.needed(m, i):
 		return DiskFailed
 	case d.State != topology.DiskUp:
 		return DiskReplace
@@ -119,16 +130,20 @@ func (t *seats) code(m *topology.Map, f Facts, i int) string {
 		return DiskSetBack
 	case facts.Lost > 0:
 		return DiskLostData
+	case fault.code != "" && !fault.minor && !t.emptied(m, f, i):
+		return fault.code
 	case facts.Smart.Concern != "":
 		return DiskSmartCode
 	case facts.Room.full(), facts.UsedBytes*100/max(1, d.Bytes) >= fullPercent:
 		return DiskFull
 	case facts.Scrub.overdue(f.Now):
 		return ScrubOverdue
-	case d.Drain && free && facts.Displaced == Displaced{Known: true}:
+	case free && t.emptied(m, f, i):
 		return DiskReplace
 	case d.Drain:
 		return DiskDraining
+	case fault.code != "":
+		return fault.code
 	case free:
 		return DiskUnused
 	}
@@ -142,6 +157,8 @@ func (d Disk) Severity() Severity {
 		return ""
 	case DiskReplace, DiskDraining, DiskUnused:
 		return Notice
+	case DiskBadSectors, DiskCorrupting:
+		return Code{Code: d.Code, Note: !d.Failing}.Severity()
 	}
 	return Code{Code: d.Code}.Severity()
 }

@@ -11,6 +11,7 @@ func Judge(m *topology.Map, f Facts) Status { return WalkMap(m).Judge(f) }
 
 // Judge computes the status of the map. It does not keep f.
 func (walked *WalkedMap) Judge(f Facts) Status {
+	walked = walked.withoutOverwritten(f)
 	m := walked.m
 	st := Status{
 		Cluster: m.Name, Epoch: m.Epoch, Formed: m.Formed(), Code: m.Settings.Large.String(),
@@ -37,6 +38,7 @@ func (walked *WalkedMap) Judge(f Facts) Status {
 		if f.RepairSurvives != nil {
 			c.reads = c.reads.Worst(*f.RepairSurvives)
 			c.atRisk = c.atRisk || f.RepairSurvives.Disks <= 0
+			c.unhealed = c.unhealed || !f.RoutineRepairs
 		}
 		st.PiecesSurviveDisks = c.reads.Disks
 		c.countStateVolumes(m, f)
@@ -60,14 +62,9 @@ func (walked *WalkedMap) Judge(f Facts) Status {
 	return st
 }
 
-// verdict judges by what is left. Whole: all that was lost is on other disks, or on its way.
+// verdict judges by what is left. Whole: all that was lost is on other disks.
 func verdict(st *Status, whole, atRisk, stateDirFull bool) Verdict {
-	worst := st.Worst
-	worst.Missing = 0
-	whole = whole && st.Placement.Voting == st.Placement.Members && worst == Worst{}
-	if p := st.Moves; p != nil && p.Stalled != "" && len(p.Rebuilding) > 0 {
-		whole = false
-	}
+	whole = whole && st.Placement.Voting == st.Placement.Members && st.Worst == Worst{}
 	switch {
 	case st.Worst.Unreadable > 0 || st.Worst.NoMajority > 0 || st.UnreadableStripes > 0:
 		return Unavailable

@@ -47,9 +47,10 @@ type seats struct {
 	has, from []int
 	// filling counts the positions that lack pieces, and waiting those on a disk that they should leave.
 	filling, waiting int
-	// gaps counts the positions that lack what a move's target had received when it was lost. The map
-	// does not name that disk.
+	// gaps counts the positions that lack what a move's target had received when it was lost.
 	gaps int
+	// gapsNamed: the map says which disks those were. A leader of version 5 does not record that.
+	gapsNamed bool
 }
 
 func newSeats(m *topology.Map) *seats {
@@ -66,7 +67,19 @@ func newSeats(m *topology.Map) *seats {
 			t.gaps += one(f.Gap)
 		}
 	}
+	t.gapsNamed = slices.ContainsFunc(m.Disks, func(d topology.Disk) bool { return d.LeftGap })
 	return t
+}
+
+// mayFillGap reports whether a disk that is offline may have the pieces that a position with a gap lacks.
+func (t *seats) mayFillGap(m *topology.Map, i int) bool {
+	d := &m.Disks[i]
+	return t.gaps > 0 && (d.LeftGap || !t.gapsNamed && m.Host(d.Host) != nil)
+}
+
+// needed reports whether a failed disk has data that was not rebuilt.
+func (t *seats) needed(m *topology.Map, i int) bool {
+	return !t.free(i) || t.mayFillGap(m, i) || !m.Formed() && m.Host(m.Disks[i].Host) != nil
 }
 
 // gone reports whether a disk or its host is marked out, or its host was removed.
@@ -210,11 +223,34 @@ func stalled(m *topology.Map, f Facts, p *Progress) (why, remedy string) {
 	return "no progress for " + span(int64(f.Moves.Idle/time.Second)), "journalctl -u ashlar-daemon on the hosts"
 }
 
+const addDisks = "add a disk or a host, or free space on the existing ones"
+
+// unlessBlocked returns advice that relies on the rebuilds and moves. If those cannot finish, it returns the
+// remedy for that instead.
+func (r *raiser) unlessBlocked(advice string) string {
+	switch p := r.st.Moves; {
+	case r.seats.waiting > 0 && r.f.Moves.NoDisk != "":
+		for i, d := range r.m.Disks {
+			if d.State != topology.DiskUp && r.seats.has[i] > 0 && r.m.Host(d.Host) != nil && !d.Replaced() {
+				return r.afterFailure(i)
+			}
+		}
+		return addDisks
+	case r.seats.waiting > 0 && r.f.Moves.Older != "":
+		return "upgrade " + r.f.Moves.Older
+	case p != nil && p.Stalled != "":
+		return p.remedy
+	case p != nil && p.FullTarget != "":
+		return "add disks, or " + makeRoom
+	}
+	return advice
+}
+
 // moves raises what keeps positions from being filled, or from finding a disk.
 func (r *raiser) moves() {
 	p, f := r.st.Moves, r.f.Moves
 	if r.seats.waiting > 0 && f.NoDisk != "" {
-		r.add(GroupsNoDisk, "", "add a disk or a host, or free space on the existing ones",
+		r.add(GroupsNoDisk, "", addDisks,
 			"Pieces of %s must move, but no disk is eligible: %s.", plural(r.seats.waiting, "group"), f.NoDisk)
 	}
 	switch {

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -107,7 +108,7 @@ func (st Status) Lines() (lines []Line) {
 
 // Next is what to do first, empty if there is nothing to do.
 func (st Status) Next() string {
-	noted := ""
+	waiting, noted := "", ""
 	for i, code := range st.Codes {
 		switch {
 		case code.Code == StripesUnreadable:
@@ -116,13 +117,15 @@ func (st Status) Next() string {
 				return st.Codes[i+1+n].Next
 			}
 			return code.Next
+		case code.Severity() == Warning && strings.HasPrefix(code.Next, "wait"): // it must not hide what a person can do
+			waiting = cmp.Or(waiting, code.Next)
 		case !code.Note && code.Next != "":
 			return code.Next
 		case code.Note && noted == "" && code.wantsAction():
 			noted = code.Next
 		}
 	}
-	return noted
+	return cmp.Or(waiting, noted)
 }
 
 // of prints "24 disks", or "23 of 24 disks" if some are away.
@@ -219,7 +222,11 @@ func (st Status) survivesNow() string {
 		return st.survives(st.Reads) + ", until the rebuild is done"
 	}
 	if st.RepairPieces > 0 && st.Reads.Disks > 0 {
-		return fmt.Sprintf("%s, once %s repaired", st.survives(st.Reads),
+		when := "once"
+		if st.Verdict == Degraded { // the figure counts the missing pieces
+			when = "until"
+		}
+		return fmt.Sprintf("%s, %s %s repaired", st.survives(st.Reads), when,
 			agreeing(int(st.RepairPieces), "piece", "is", "are"))
 	}
 	return st.survives(st.Reads)

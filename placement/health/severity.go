@@ -36,8 +36,8 @@ func (c Code) rejectsRequests() bool {
 	return c.Severity() == Critical && !slices.Contains([]string{StripesUnreadable, GroupsUnreadable, Full}, c.Code) && c.Next != ""
 }
 
-// Counted reports for each disk of the map whether the status counts it. It leaves out a disk that its
-// host no longer has and that nobody needs, and one whose host was removed.
+// Counted reports for each disk of the map whether the status counts it. It leaves out a disk that an
+// operator has drained and pulled, replaced or dismissed, and one whose host was removed.
 func Counted(m *topology.Map, f Facts) []bool {
 	t, all := newSeats(m), make([]bool, len(m.Disks))
 	for i := range m.Disks {
@@ -47,5 +47,12 @@ func Counted(m *topology.Map, f Facts) []bool {
 }
 
 func (t *seats) counted(m *topology.Map, f Facts, i int) bool {
-	return (!f.Disks[topology.DiskNum(i)].Absent || !m.Formed() || !t.free(i)) && m.Host(m.Disks[i].Host) != nil
+	d := &m.Disks[i]
+	pulled := f.Disks[topology.DiskNum(i)].Absent && d.Drain && !d.AutoDrain && !t.needed(m, i)
+	return !pulled && m.Host(d.Host) != nil
+}
+
+// NeedsOperator reports whether a health code is a problem, or a notice that lasts until somebody acts.
+func (st Status) NeedsOperator() bool {
+	return slices.ContainsFunc(st.Codes, func(c Code) bool { return !c.Note || c.wantsAction() })
 }

@@ -77,12 +77,15 @@ type standing struct {
 	current        []topology.Replica
 	lost, outdated int
 	leaderless     bool
+	// catchingUp voters lag just after one was added. They make a majority, but no failure tolerance.
+	catchingUp int
 	// held is the zero value unless the shard is unavailable although it has a leader.
 	held Journal
 }
 
 func standingOf(m *topology.Map, f Facts, i int) (s standing) {
 	_, s.leaderless = slices.BinarySearch(f.Leaderless, ashlar.ShardID(i))
+	_, newVoter := slices.BinarySearch(f.NewVoter, ashlar.ShardID(i))
 	s.held = f.Held[ashlar.ShardID(i)]
 	s.leaderless = s.leaderless || s.held.State.Held() || !m.Shards[i].Import.IsZero() || m.Shards[i].Survivor != 0
 	for _, r := range votersOf(f, &m.Shards[i]) {
@@ -90,7 +93,11 @@ func standingOf(m *topology.Map, f Facts, i int) (s standing) {
 		state := f.Replicas[r.ID]
 		s.lost += one(state == ReplicaLost)
 		s.outdated += one(state == ReplicaOutdated)
-		if h := m.Host(r.Host); h != nil && h.State == topology.HostUp && !slices.Contains([]ReplicaState{ReplicaLost, ReplicaLags, ReplicaOutdated}, state) {
+		if h := m.Host(r.Host); h == nil || h.State != topology.HostUp {
+			continue
+		}
+		s.catchingUp += one(newVoter && state == ReplicaLags)
+		if !slices.Contains([]ReplicaState{ReplicaLost, ReplicaLags, ReplicaOutdated}, state) {
 			s.current = append(s.current, r)
 		}
 	}
@@ -102,7 +109,8 @@ func (s standing) spare() int {
 	if s.leaderless {
 		return -1
 	}
-	return len(s.current) - (s.voters/2 + 1)
+	spare := len(s.current) - (s.voters/2 + 1)
+	return max(spare, min(spare+s.catchingUp, 0))
 }
 
 // beyondRepair reports whether too few replicas have their data to elect a leader.

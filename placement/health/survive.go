@@ -97,6 +97,15 @@ type spread struct {
 	disks cover[topology.DiskNum]
 	hosts cover[ashlar.HostID]
 	zones cover[string]
+	// lastResort counts the further pieces that only failed disks serve.
+	lastResort int
+}
+
+// left is how many more pieces a stripe can lose; it is negative if the stripe is unreadable. Failed disks
+// can keep it readable, but add no failure tolerance.
+func (s *spread) left(code ashlar.Code) int {
+	left := s.live - int(code.K)
+	return max(left, min(left+s.lastResort, 0))
 }
 
 // on notes that a piece needs a disk.
@@ -117,7 +126,7 @@ func (c *census) group(m *topology.Map, g *topology.Group, codes []ashlar.Code) 
 	for _, code := range codes {
 		pieces := g.Disks[:min(code.Pieces(), len(g.Disks))]
 		s := spreadOf(m, g, pieces, nil)
-		lost, left := len(pieces)-s.live, s.live-int(code.K)
+		lost, left := len(pieces)-s.live, s.left(code)
 		c.reads = c.reads.Worst(s.survives(left))
 		least = min(least, left)
 		missing = missing || lost > 0
@@ -133,11 +142,11 @@ func (c *census) group(m *topology.Map, g *topology.Group, codes []ashlar.Code) 
 	c.unproven += one(unreadable && !offline)
 }
 
-// responding counts the positions of a group whose disks are all live, whatever pieces they have.
+// responding counts the positions of a group whose disks all serve reads, whatever pieces they have.
 func responding(m *topology.Map, g *topology.Group, pieces []topology.DiskNum) (n int) {
 	for i, disk := range pieces {
 		f := g.Fill(i)
-		n += one(m.Live(disk) && (f == nil || m.Live(f.From)))
+		n += one(m.Readable(disk) && (f == nil || m.Readable(f.From)))
 	}
 	return n
 }
@@ -165,7 +174,7 @@ func (c *census) shard(m *topology.Map, sh standing) {
 }
 
 // holds reports whether a disk can be read and has what it should have.
-func holds(m *topology.Map, n topology.DiskNum) bool { return m.Live(n) && m.Disks[n].Doubt == 0 }
+func holds(m *topology.Map, n topology.DiskNum) bool { return m.Readable(n) && m.Disks[n].Doubt == 0 }
 
 // spreadOf counts the pieces of a group that can be read, but for those that are missing.
 // A seat that is being filled has its older pieces on the disk before and its newer ones on
@@ -174,6 +183,10 @@ func spreadOf(m *topology.Map, g *topology.Group, pieces []topology.DiskNum, mis
 	for i, n := range pieces {
 		f := g.Fill(i)
 		if missing != nil && missing[i] || !holds(m, n) || f != nil && (f.Gap || !holds(m, f.From)) {
+			continue
+		}
+		if !m.Live(n) || f != nil && !m.Live(f.From) {
+			s.lastResort++
 			continue
 		}
 		s.live++
@@ -197,7 +210,7 @@ func (s *spread) survives(left int) Survival {
 func Stripe(m *topology.Map, id ashlar.StripeID, code ashlar.Code, missing []bool) Survival {
 	_, g := m.Group(id)
 	s := spreadOf(m, g, g.Disks[:min(code.Pieces(), len(g.Disks))], missing)
-	return s.survives(s.live - int(code.K))
+	return s.survives(s.left(code))
 }
 
 // Worst returns the lesser of two, kind by kind.

@@ -3,6 +3,7 @@ package health
 import (
 	"sync"
 
+	"ashlar/internal/diskstate"
 	"ashlar/placement/layout"
 	"ashlar/placement/topology"
 )
@@ -22,6 +23,24 @@ func WalkMap(m *topology.Map) *WalkedMap {
 		groups:     sync.OnceValue(func() census { return countGroups(m) }),
 		violations: sync.OnceValue(func() []layout.Violation { return layout.Check(m) }),
 	}
+}
+
+// withoutOverwritten returns a map in which no overwritten disk is a last resort. Readers try such a disk, but
+// most of its pieces are gone.
+func (walked *WalkedMap) withoutOverwritten(f Facts) *WalkedMap {
+	var changed *topology.Map
+	for i, d := range walked.m.Disks {
+		if d.LastResort && d.State != topology.DiskUp && f.Disks[topology.DiskNum(i)].Condition.State == diskstate.Overwritten {
+			if changed == nil {
+				changed = walked.m.Clone()
+			}
+			changed.Disks[i].LastResort = false
+		}
+	}
+	if changed == nil {
+		return walked
+	}
+	return WalkMap(changed)
 }
 
 // Of reports whether this very map was walked. It is false for nil.

@@ -51,15 +51,16 @@ func Moving(m *topology.Map, f health.Facts) Moves {
 	}
 	for i := range m.Disks {
 		d := &m.Disks[i]
-		if !d.Drain {
+		if !d.Drain || d.AutoDrain && m.Host(d.Host) == nil {
 			continue
 		}
 		rest := Rest{Disk: d.Name, Num: topology.DiskNum(i), Seats: positions[i], Fills: fills[i]}
 		if there := f.Disks[rest.Num].Displaced; there.Known && m.Live(rest.Num) {
 			rest.DisplacedBytes = &there.Bytes
 		}
-		// Nobody reads from a disk that is marked out: its pieces are rebuilt on others.
-		empty := rest.DisplacedBytes != nil && *rest.DisplacedBytes == 0 || state.Gone(m, rest.Num) && f.Accounted()
+		// The pieces of a disk that is marked out are rebuilt on others. A stripe at risk may still be read from it.
+		needed := m.Readable(rest.Num) && f.RepairSurvives != nil && f.RepairSurvives.Disks <= 0
+		empty := rest.DisplacedBytes != nil && *rest.DisplacedBytes == 0 || state.Gone(m, rest.Num) && f.Accounted() && !needed
 		rest.Safe = rest.Seats == 0 && rest.Fills == 0 && empty && !awaitsRecovery(f)
 		r.Drained = append(r.Drained, rest)
 	}

@@ -39,6 +39,9 @@ func Stopping(m *topology.Map, f health.Facts, hosts, members []string) (Stop, e
 			up++
 		}
 	}
+	for i := range stopped.Disks {
+		stopped.Disks[i].LastResort = false // a planned stop must not rely on a failed disk
+	}
 	now, after := health.Judge(m, f), health.Judge(stopped, f)
 	s.Survives = Change{Now: now.Reads, After: after.Reads}
 	because := func(holds bool, format string, args ...any) {

@@ -139,13 +139,13 @@ func someUnreadable(m *topology.Map) bool {
 	return false
 }
 
-// unreadable reports whether a placement group has too few live disks for some erasure code.
+// unreadable reports whether a placement group has too few readable disks for some erasure code.
 func unreadable(m *topology.Map, g *topology.Group, codes []ashlar.Code) bool {
 	for _, code := range codes {
 		live := 0
 		for i, n := range g.Disks[:min(code.Pieces(), len(g.Disks))] {
 			f := g.Fill(i)
-			live += one(m.Live(n) && (f == nil || m.Live(f.From)))
+			live += one(m.Readable(n) && (f == nil || m.Readable(f.From)))
 		}
 		if live < int(code.K) {
 			return true
@@ -225,16 +225,26 @@ func (s *Machine) confirmed(key health.Filled, f *topology.Fill) bool {
 	return false
 }
 
+// routineRepairMax is how long a busy host may have pieces queued that arrived late, or are being deleted.
+const routineRepairMax = time.Minute
+
+// repairsAreRoutine reports whether a host's repair queue is young, and follows no fault.
+func (s *Machine) repairsAreRoutine(mem *heard) bool {
+	return mem.survives == nil || mem.at.Sub(mem.repairingSince) < routineRepairMax && mem.repairingSince.Sub(s.faulted) > routineRepairMax
+}
+
 // repairFacts adds what waits for repair and what cannot be read. Only hosts that are up
 // count, and a stripe that several of them report counts once.
 func (s *Machine) repairFacts(f *health.Facts) {
 	stripes := map[uint64]bool{}
+	f.RoutineRepairs = s.check.bound == nil
 	for _, h := range s.Map().Hosts {
 		mem := s.heard[h.ID]
 		if mem == nil || h.State != topology.HostUp {
 			continue
 		}
 		f.RepairPieces += mem.repairPieces
+		f.RoutineRepairs = f.RoutineRepairs && s.repairsAreRoutine(mem)
 		f.RepairSurvives = worst(f.RepairSurvives, mem.survives)
 		f.Unreadable = max(f.Unreadable, mem.unreadable)
 		f.UnreadableObjects = append(f.UnreadableObjects, mem.objects...)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/diskstate"
 	"ashlar/placement/layout"
 	"ashlar/placement/topology"
 )
@@ -35,9 +36,38 @@ func (s *Machine) Drain(disks []topology.DiskNum, on bool) error {
 			s.drained = s.nextEpoch()
 		}
 		set(s, func(m *topology.Map) *bool { return &m.Disks[n].Drain }, on)
+		set(s, func(m *topology.Map) *bool { return &m.Disks[n].AutoDrain }, false)
+		faulty := s.Map().Disks[n].LastResort || s.reports[s.Map().Disks[n].ID].Condition.State != diskstate.Healthy
+		set(s, func(m *topology.Map) *bool { return &m.Disks[n].NoAutoDrain }, !on && faulty)
 	}
 	s.stopDrain(stopped)
 	s.seats.tried = time.Time{}
+	return nil
+}
+
+// ClearDisk has a disk's daemon reset its error counts and its state, and ends an automatic drain. It dismisses
+// a dead or missing disk that nothing needs. Repeating it is no error.
+func (s *Machine) ClearDisk(now time.Time, n topology.DiskNum) error {
+	const op = "placement: clear disk"
+	switch {
+	case int(n) >= len(s.Map().Disks):
+		return ashlar.E(op, fmt.Sprint("disk ", n), ashlar.NotFound, nil)
+	case s.awaitsRecovery():
+		return ashlar.E(op, "", ashlar.Denied, errOutdated)
+	}
+	d := &s.edit().Disks[n]
+	d.Cleared = d.Cleared.Add(time.Nanosecond) // it must grow even if the clock was set back
+	if now.After(d.Cleared) {
+		d.Cleared = now.Round(0)
+	}
+	d.NoAutoDrain = false
+	delete(s.failing.disks, d.ID)
+	if d.AutoDrain && !d.Replaced() {
+		s.endAutoDrains([]topology.DiskNum{n})
+	}
+	if s.isDispensable(int(n)) && s.Facts().Accounted() {
+		s.dismiss(int(n))
+	}
 	return nil
 }
 
@@ -82,7 +112,7 @@ func (s *Machine) RemoveHost(name string) error {
 	m.Hosts = slices.DeleteFunc(m.Hosts, func(h topology.Host) bool { return h.ID == id })
 	for i := range m.Disks {
 		if d := &m.Disks[i]; d.Host == id {
-			d.Drain = false
+			d.Drain, d.AutoDrain = false, false
 			delete(s.reports, d.ID)
 		}
 	}

@@ -35,6 +35,7 @@ func (s *Machine) compare(i int, r Disk) {
 	}
 	at := &s.edit().Disks[i]
 	at.Sequence, at.Doubt = r.Sequence, s.nextEpoch()
+	s.faulted = s.ticked
 	s.checkRestore()
 }
 

@@ -140,10 +140,14 @@ func fillsOf(m *topology.Map, n topology.DiskNum) (fills int) {
 	return fills
 }
 
-func positionsOf(m *topology.Map, n topology.DiskNum) (positions int) {
+func positionsOf(m *topology.Map, n topology.DiskNum) int {
+	return countPositions(m, func(d topology.DiskNum) bool { return d == n })
+}
+
+func countPositions(m *topology.Map, on func(topology.DiskNum) bool) (positions int) {
 	for g := range m.Groups {
 		for _, d := range m.Groups[g].Disks {
-			positions += one(d == n)
+			positions += one(on(d))
 		}
 	}
 	return positions

@@ -65,6 +65,9 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	mem.reported, mem.seen = min(mem.seen, hb.Seen), hb.Seen // a host reads its epoch after its disks
 	mem.pauses = s.pauses
 	mem.at, mem.repairPieces, mem.checked = now, hb.RepairPieces, hb.Checked
+	if mem.survives == nil {
+		mem.repairingSince = now
+	}
 	mem.survives, mem.unreadable, mem.objects = hb.RepairSurvives, hb.Unreadable, hb.UnreadableObjects
 	mem.devices, mem.stateDir, mem.ahead = hb.UnusedDevices, hb.StateDir, hb.Ahead
 	mem.lagging, mem.moves, mem.service = hb.Lagging, hb.Moves, hb.Service
@@ -187,6 +190,7 @@ func (s *Machine) takeDisks(now time.Time, host ashlar.HostID, mem *heard, hb He
 		clear(mem.disks)
 		s.failSuperseded(now, host, hb.Disks)
 	}
+	known := len(s.Map().Disks)
 	for _, r := range hb.Disks {
 		if s.takeDisk(now, host, r) {
 			mem.disks[r.ID] = true
@@ -194,6 +198,9 @@ func (s *Machine) takeDisks(now time.Time, host ashlar.HostID, mem *heard, hb He
 		} else {
 			all = false
 		}
+	}
+	for i := known; i < len(s.Map().Disks); i++ {
+		s.replaceFaulty(i)
 	}
 	if !hb.Full {
 		return all
@@ -235,7 +242,8 @@ func (s *Machine) takeDisk(now time.Time, host ashlar.HostID, r Disk) bool {
 		s.numbers[r.ID] = i
 		m.Disks = append(m.Disks, topology.Disk{ID: r.ID, Host: host, Name: r.Name, Bytes: r.Bytes, Since: now.Round(0)})
 	}
-	if r.Failed && s.Map().Host(s.Map().Disks[i].Host) == nil {
+	dismissed := s.Map().Host(s.Map().Disks[i].Host) == nil
+	if dismissed && r.Failed && !r.Condition.Readable {
 		return true // it was replaced, and its host remembers it until the next start
 	}
 	if owner := s.Map().Disks[i].Host; owner != host && s.holds(owner, r.ID) {
@@ -269,6 +277,12 @@ func (s *Machine) takeDisk(now time.Time, host ashlar.HostID, r Disk) bool {
 		s.setDiskState(now, i, topology.DiskUp)
 	}
 	s.setLastResort(i, r.lastResort())
+	if dismissed && r.Condition.State != diskstate.Healthy && s.Map().Disks[i].Replaced() {
+		s.keepAsSource(i)
+	}
+	if last, ok := s.reports[r.ID]; ok && last.Errors != r.Errors || r.Lost > last.Lost || !r.Failed && r.lastResort() {
+		s.faulted = now
+	}
 	return true
 }
 
@@ -290,33 +304,6 @@ func (s *Machine) setLastResort(i int, to bool) {
 		s.stirred = s.nextEpoch()
 		s.needCheck()
 	}
-}
-
-// replaced takes the disk of a name out of the cluster, if it does not serve: a new one was
-// claimed in its place. It is left with a host that is not there, like those of a host that
-// was removed, and is taken in again if it is found anywhere.
-func (s *Machine) replaced(name string) {
-	for i := range s.Map().Disks {
-		if s.Map().Disks[i].Name == name && !s.Map().Live(topology.DiskNum(i)) {
-			m := s.edit()
-			m.Disks[i].Host, m.Disks[i].Name = m.NextHost, name+replacedMark
-			m.NextHost++
-			s.stirred = s.nextEpoch()
-		}
-	}
-}
-
-const replacedMark = " (replaced)"
-
-// nameOf is the name of a disk; one that was replaced and is back must not be taken for
-// its successor.
-func (s *Machine) nameOf(i int, name string) string {
-	for j := range s.Map().Disks {
-		if j != i && s.Map().Disks[j].Name == name && s.Map().Host(s.Map().Disks[j].Host) != nil {
-			return name + replacedMark
-		}
-	}
-	return name
 }
 
 // holds reports whether a host that is up says that it has the disk, or has
@@ -344,6 +331,7 @@ func (s *Machine) setDiskFailed(now time.Time, i int) {
 func (s *Machine) setDiskState(now time.Time, i int, to topology.DiskState) {
 	if d := s.Map().Disks[i]; d.State != to {
 		s.stirred = s.nextEpoch()
+		s.faulted = now
 		if d.State == topology.DiskUp {
 			s.needCheck()
 		}

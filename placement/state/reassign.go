@@ -61,6 +61,7 @@ func (s *Machine) tendSeats(now time.Time) {
 	}
 	s.markFailedDisksOut(now)
 	s.replaceNamesakes()
+	s.dismissPulled()
 	if s.olderService() != "" {
 		return
 	}
@@ -68,6 +69,7 @@ func (s *Machine) tendSeats(now time.Time) {
 	s.closeGaps()
 	s.returnPositions()
 	s.vacate(now)
+	s.drainFailing(now)
 	s.restoreZoneRule(now)
 }
 
@@ -195,6 +197,9 @@ func (s *Machine) vacate(now time.Time) {
 	}
 	s.seats.tried = now
 	changes, err := Vacate(m, s.Places(), s.pinned)
+	if s.reclaimForRebuild(changes) {
+		return // the next tick plans with those disks
+	}
 	s.reassign(changes)
 	s.seats.unplaced, s.seats.why = unplaced-len(changes), "no other disk is up, outside their group, and has the free space"
 	if err != nil {
@@ -231,8 +236,12 @@ const FullShare = 90
 
 // Places lists the disks that may hold positions. Those that are offline or nearly full are closed:
 // they keep what they have and get nothing. No disk gets more than fits.
-func (s *Machine) Places() []layout.Disk {
-	m := s.Map()
+func (s *Machine) Places() []layout.Disk { return s.placesUpTo(s.Map(), fullLimit) }
+
+func fullLimit(d *topology.Disk) uint64 { return d.Bytes / 100 * FullShare }
+
+// placesUpTo is Places for a map, and a limit of the bytes on each disk.
+func (s *Machine) placesUpTo(m *topology.Map, limitOf func(*topology.Disk) uint64) []layout.Disk {
 	used := func(n topology.DiskNum) uint64 { return s.reports[m.Disks[n].ID].Used }
 	all, u := Places(m, used), Project(m, used)
 	for i := range all {
@@ -241,7 +250,7 @@ func (s *Machine) Places() []layout.Disk {
 		if position == 0 || d.Closed {
 			continue
 		}
-		limit := m.Disks[d.Num].Bytes / 100 * FullShare
+		limit := limitOf(&m.Disks[d.Num])
 		d.Spare = int((limit - min(limit, u.Bytes[d.Num])) / position)
 		d.Closed = d.Spare == 0
 	}
@@ -282,6 +291,7 @@ func (s *Machine) reassign(changes []layout.Change) {
 		if f := g.Fill(c.Position); f != nil {
 			// The last target was lost before it was filled. The Fill keeps its source, which has more.
 			f.Since, f.Gap = epoch, true
+			m.Disks[c.From].LeftGap = true
 			continue
 		}
 		at, _ := slices.BinarySearchFunc(g.Fills, next.Position, func(f topology.Fill, p uint8) int { return int(f.Position) - int(p) })
@@ -332,22 +342,29 @@ func (s *Machine) filled(key health.Filled, f *topology.Fill, hosts []ashlar.Hos
 // closeGaps clears Fill.Gap once all hosts have compared the position. It then lacks only what its
 // previous disk has.
 func (s *Machine) closeGaps() {
+	open := false
 	for g := range s.Map().Groups {
 		for i, f := range s.Map().Groups[g].Fills {
 			key := health.Filled{Group: ashlar.GroupID(g), Position: f.Position, Since: f.Since}
 			if f.Gap && s.Map().Live(s.Map().Groups[g].Disks[f.Position]) && s.comparedByAll(key, func(topology.DiskNum) bool { return false }) {
 				s.edit().Groups[g].Fills[i].Gap = false
 			}
+			open = open || s.Map().Groups[g].Fills[i].Gap
+		}
+	}
+	for i, d := range s.Map().Disks {
+		if d.LeftGap && !open {
+			s.edit().Disks[i].LeftGap = false
 		}
 	}
 }
 
-// comparedByAll reports whether the hosts of a group's live disks have compared a position with
+// comparedByAll reports whether the hosts of a group's readable disks have compared a position with
 // their stripes. Older decides for a disk whose host runs a release that does not report that.
 func (s *Machine) comparedByAll(key health.Filled, older func(topology.DiskNum) bool) bool {
 	m := s.Map()
 	for _, n := range m.Groups[key.Group].Holders() {
-		if !m.Live(n) {
+		if !m.Readable(n) {
 			continue
 		}
 		switch mem := s.heard[m.Disks[n].Host]; {

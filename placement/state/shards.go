@@ -81,9 +81,10 @@ type ShardReport struct {
 // shardHeard is the newest report of a shard.
 type shardHeard struct {
 	ShardReport
-	host ashlar.HostID
-	boot ashlar.BootID
-	at   time.Time
+	promoted time.Time // when it last got a new voter
+	host     ashlar.HostID
+	boot     ashlar.BootID
+	at       time.Time
 }
 
 // hearShards takes in what a host says of metadata.
@@ -101,7 +102,10 @@ func (s *Machine) hearShards(now time.Time, host ashlar.HostID, mem *heard, hb H
 	}
 	for _, r := range hb.Shards {
 		if known := s.shards[r.Shard]; int(r.Shard) < len(s.Map().Shards) && r.Index >= known.Index && !s.superseded(r) {
-			s.shards[r.Shard] = shardHeard{ShardReport: r, host: host, boot: hb.Boot, at: now}
+			if len(known.Voters) > 0 && slices.ContainsFunc(r.Voters, func(id ashlar.ReplicaID) bool { return !slices.Contains(known.Voters, id) }) {
+				known.promoted = now
+			}
+			s.shards[r.Shard] = shardHeard{ShardReport: r, host: host, boot: hb.Boot, at: now, promoted: known.promoted}
 			if r.Started {
 				s.recordShard(int(r.Shard))
 			}
@@ -589,6 +593,9 @@ func (s *Machine) shardFacts(f *health.Facts) {
 		}
 		if j.State.Held() && (j.State != health.JournalComparing || j.Error != "") {
 			f.Held[ashlar.ShardID(i)] = j
+		}
+		if s.reported(s.ticked, i) && s.ticked.Sub(s.shards[ashlar.ShardID(i)].promoted) <= leaderlessAfter {
+			f.NewVoter = append(f.NewVoter, ashlar.ShardID(i))
 		}
 		if s.leaderless(s.ticked, i) {
 			f.Leaderless = append(f.Leaderless, ashlar.ShardID(i))

@@ -165,6 +165,20 @@ func TestLaggingReplicaIsShownAndNotCounted(t *testing.T) {
 	}
 }
 
+// A leader goes on reporting a replica as lagging for a moment after it has become a voter.
+func TestASecondVoterThatCatchesUpIsNoOutage(t *testing.T) {
+	r := newShardRig(t, 1)
+	r.settle()
+	r.join("h2")
+	r.run(time.Minute)
+	r.settle()
+	r.report.Lagging = []ashlar.ReplicaID{r.replicaOn(2)}
+	r.run(time.Second)
+	r.want(health.Degraded, "degraded", health.ReplicasLagging)
+	r.run(leaderlessAfter)
+	r.want(health.Unavailable, "unavailable", health.ShardsUnavailable, health.ReplicasLagging)
+}
+
 func TestReplicasRiseToThree(t *testing.T) {
 	r := newShardRig(t, 1)
 	r.settle()

@@ -232,6 +232,7 @@ type Machine struct {
 	drained  ashlar.Epoch
 	pace     pace
 	seats    seats
+	failing  failing
 	progress progress
 	check    check
 	levels   levels
@@ -243,6 +244,8 @@ type Machine struct {
 	expected       expected
 	// strandedAt is when a running host of another cluster last called this empty quorum.
 	strandedAt time.Time
+	// faulted is when a host or disk last changed its state, or a disk showed a fault.
+	faulted time.Time
 }
 
 // heard is what this machine heard of a host.
@@ -274,6 +277,8 @@ type heard struct {
 	replicasBelow  ashlar.ReplicaID
 	moves          *health.Moves
 	service        health.Service
+	// repairingSince is when its repair queue last began to fill.
+	repairingSince time.Time
 	// comparedSet indexes the comparisons of the report comparedOf.
 	comparedOf  *health.Moves
 	comparedSet map[health.Filled]bool
@@ -403,6 +408,7 @@ func (s *Machine) Tick(now time.Time) {
 	s.form(now)
 	s.tendCheck()
 	s.tendCodes()
+	s.reclaimForWrites()
 	if s.mayMoveData(now) {
 		s.tendSeats(now)
 		s.growGroups()
@@ -444,6 +450,7 @@ func (s *Machine) lastHeard(id ashlar.HostID) time.Time {
 
 func (s *Machine) setHostState(i int, to topology.HostState, now time.Time) {
 	s.stirred = s.nextEpoch()
+	s.faulted = now
 	h := &s.edit().Hosts[i]
 	s.seats.returned = s.seats.returned || h.State == topology.HostOut
 	if h.State == topology.HostUp {
@@ -499,7 +506,7 @@ func (s *Machine) Facts() health.Facts {
 				r.Displaced = health.Displaced{} // nothing was displaced before the drain
 			}
 			f.Disks[topology.DiskNum(i)] = health.DiskFacts{UsedBytes: r.Used, Room: r.Room, Reason: r.Reason, Scrub: r.Scrub, Smart: r.Smart, Drive: r.Drive, Lost: r.Lost,
-				Displaced: r.Displaced, Absent: r.Failed && r.Reason == notSeen, Condition: r.Condition, Errors: r.Errors}
+				Displaced: r.Displaced, Absent: r.Failed && r.Reason == notSeen, Condition: r.Condition, Errors: r.Errors, NotDrained: s.failing.disks[d.ID].why}
 		}
 	}
 	s.repairFacts(&f)

@@ -24,6 +24,7 @@ package topology
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"ashlar"
@@ -113,6 +114,12 @@ type Disk struct {
 	// Serial and Bay are the last that its host reported. They identify a drive that is missing.
 	Serial, Bay string
 }
+
+// ReplacedMark ends the name of a disk whose own name has gone to a new drive.
+const ReplacedMark = " (replaced)"
+
+// Replaced reports whether the disk's name has ReplacedMark.
+func (d *Disk) Replaced() bool { return strings.HasSuffix(d.Name, ReplacedMark) }
 
 // Group is a fixed set of disks; stripes of the group are laid on a prefix of it.
 type Group struct {
