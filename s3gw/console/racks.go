@@ -171,6 +171,9 @@ func (p diskPage) Commands() []command {
 			{"See why it failed", showLog, on}, look}
 	case health.HostDown, health.HostOut:
 		return []command{{"See why the host does not respond", showState, on}}
+	case health.DiskBadSectors, health.DiskCorrupting, health.DiskSlow, health.DiskFlapping, health.DiskOverwritten:
+		return []command{{"Install a new drive beside it, and move its data there", "ashlar disk replace " + p.Name, p.Host.Name},
+			{"Keep it, after you have removed the cause", "ashlar disk clear " + p.Name, ""}, {"See its errors", showLog, on}, look}
 	case health.DiskDraining:
 		return []command{{"See how far that is", "ashlar moves", ""}, {"Let it keep the data that it still has", "ashlar disk drain " + p.Name + " --cancel", ""}, look}
 	case health.DiskUnused:

@@ -174,6 +174,27 @@ groups:
             A drive can be replaced, predicts its failure, or lost acknowledged writes. `ashlar status` shows its serial
             number and whether it is safe to pull. See docs/tasks/disks.md#replace-a-failed-disk.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlardiskattention
+      - alert: AshlarDiskFaulty
+        expr: max without (instance, severity) (ashlar_health{code=~"DISK_FAILED|DISK_OVERWRITTEN|DISK_FLAPPING|DISK_SLOW|DISK_CORRUPTING|DISK_BAD_SECTORS",severity!=""}) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.subject }}: {{ $labels.code }}'
+          description: A disk has failed, is slow or has errors. Its data may still be needed, so do not pull it yet.
+          remedy: >-
+            `ashlar status` shows the fault and the next step. See docs/tasks/disks.md#replace-or-keep-a-faulty-disk.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlardiskfaulty
+      - alert: AshlarScrapeFailing
+        expr: up{job=~".*ashlar.*"} == 0 or (up == 0 and on (job, instance) last_over_time(ashlar_build_info[1d]))
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} cannot be scraped'
+          description: The metrics of a daemon, gateway or placement member are missing, so their alerts are silent.
+          remedy: >-
+            The targets page of Prometheus shows the error. Unless the job's name contains "ashlar", this alert ends a
+            day after the last successful scrape.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarscrapefailing
       - alert: AshlarHostAttention
         expr: max without (instance) (ashlar_health{code=~"HOST_DOWN|HOST_OUT|ZONE_DOWN|LINK_DOWN|HOST_SLOW|CLOCK_SKEW|PARTITION_SUSPECTED|HOSTS_SHARE_MACHINE",severity!=""}) > 0
         for: 30m

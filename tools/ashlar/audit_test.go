@@ -67,6 +67,7 @@ settings set down-after 1m | cluster:SetSettings OK
 host out-after 2h | cluster:SetOutAfter OK
 host maintenance a1 --for 1h | cluster:Maintain OK
 rack maintenance a/a1 --end | cluster:Maintain OK
+disk clear a1/d01 | cluster:ClearDisk OK
 disk medium a1/d01 --set hdd | cluster:SetMedium OK
 disk drain a1/d01 | cluster:Drain Rejected
 host drain a1 | cluster:Drain Rejected

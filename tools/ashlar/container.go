@@ -84,7 +84,7 @@ func containerHealthCommand() *cobra.Command {
 
 The exit code is 0 when the buckets are created, the gateway is ready, and the health status is
 neither UNAVAILABLE nor UNKNOWN. Otherwise it is 1. A store with a failed disk passes while it
-can serve, so monitor it with "ashlar status --check". If ASHLAR_PROVISION_FILE was not applied,
+can serve, so monitor it with "ashlar status --strict". If ASHLAR_PROVISION_FILE was not applied,
 a second line says why, and the check still passes.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -16,8 +16,8 @@ import (
 )
 
 func diskCommand() *cobra.Command {
-	return group("disk", "List, claim, locate, replace and drain disks",
-		diskListCommand(), diskClaimCommand(), diskGrowCommand(), diskLocateCommand(), diskReplaceCommand(), diskUdevCommand(), diskDrainCommand(), diskMediumCommand(), smartCommand())
+	return group("disk", "List, claim, locate, replace, clear and drain disks",
+		diskListCommand(), diskClaimCommand(), diskGrowCommand(), diskLocateCommand(), diskReplaceCommand(), diskClearCommand(), diskUdevCommand(), diskDrainCommand(), diskMediumCommand(), smartCommand())
 }
 
 func diskListCommand() *cobra.Command {

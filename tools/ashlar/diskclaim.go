@@ -108,12 +108,15 @@ func diskUdevCommand() *cobra.Command {
 func diskReplaceCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replace DISK [DEVICE]",
-		Short: "Replace a failed disk of this host with a new drive",
-		Long: `Replace a failed disk of this host with a new drive.
+		Short: "Replace a faulty disk of this host with a new drive",
+		Long: `Replace a faulty disk of this host with a new drive.
 
-The drive is claimed under the failed disk's name and receives its share of the data, without
+The drive is claimed under the old disk's name and receives its share of the data, without
 a restart. DEVICE defaults to the only blank device that matches "disks" in the daemon's
-configuration. A disk that is still in service is rejected: drain it first.
+configuration. A healthy disk is rejected: drain it first.
+
+Leave an old drive that still responds plugged in. It is renamed to "DISK (replaced)", and serves
+reads until "ashlar status" says that it is safe to pull.
 
 A directory must be named. If its file system is new, restart the daemon first.`,
 		Example: "  ashlar disk replace b1/d02",

@@ -20,8 +20,10 @@ service (/etc/ashlar/daemon.toml, gateway.toml or placement.toml), or else ./ash
 	}
 	addTargetFlags(addJSON(cmd))
 	check := cmd.Flags().Bool("check", false, "exit with 10 if the cluster is degraded, full or nearly full, and 11 if data is at risk or unavailable, or if that is unknown")
+	strict := cmd.Flags().Bool("strict", false, "like --check, but also exit with 10 for anything else that needs an operator, such as a disk to replace")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		status := targetOf(cmd).RecentStatus
+		*check = *check || *strict
 		if *check { // a script acts on it
 			status = targetOf(cmd).Status
 		}
@@ -32,7 +34,10 @@ service (/etc/ashlar/daemon.toml, gateway.toml or placement.toml), or else ./ash
 		if err != nil || !*check {
 			return err
 		}
-		return verdict(s.Verdict)
+		if err := verdict(s.Verdict); err != nil || !*strict || !s.NeedsOperator() {
+			return err
+		}
+		return exit.Silently(exit.Degraded)
 	}
 	return cmd
 }

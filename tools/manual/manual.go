@@ -145,7 +145,7 @@ var exits = []struct {
 	means string
 }{
 	{0, "success"}, {1, "failed"}, {2, "invalid usage or configuration"}, {3, "rejected for safety"},
-	{4, "the plan is outdated"}, {5, "timed out"}, {10, "the cluster is degraded (`status --check`)"},
+	{4, "the plan is outdated"}, {5, "timed out"}, {10, "the cluster is degraded (`status --check`) or needs an operator (`--strict`)"},
 	{11, "data is at risk (`status --check`)"}, {130, "interrupted"},
 }
 

@@ -10,7 +10,7 @@ var boards = []board{
 		{title: "Used", kind: "stat", width: 6, unit: "percentunit", queries: []string{
 			`max without (instance) (ashlar_stored_bytes) / max without (instance) (ashlar_usable_bytes)`, `used`}},
 		{title: "Active health codes", kind: "table", width: 12, queries: []string{`max without (instance) (ashlar_health{severity!=""})`, ``}},
-		{title: "Disks out of service", kind: "table", width: 12, queries: []string{`max without (instance) (ashlar_disk_up) == 0`, ``}},
+		{title: "Faulty and offline disks", kind: "table", width: 12, queries: []string{`max without (instance) (ashlar_disk_condition{state!="healthy"})`, ``}},
 		{title: "Placement groups by spare pieces", width: 12, queries: []string{`max without (instance) (ashlar_redundancy_groups)`, `{{left}} left`}},
 		{title: "Repair queue", width: 12, queries: []string{
 			`max without (instance) (ashlar_repair_pieces)`, `pieces`, `max without (instance) (ashlar_unreadable_stripes)`, `unreadable stripes`}},

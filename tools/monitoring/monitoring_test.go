@@ -105,7 +105,7 @@ func promtool(t *testing.T, args ...string) {
 // notAlerted are the health codes that no alert names, with what tells of them instead.
 var notAlerted = map[string]string{
 	health.StripesUnreadable: "AshlarUnreadable", health.GroupsUnreadable: "AshlarUnreadable", health.ShardsUnavailable: "AshlarUnreadable",
-	health.QuorumLost: "AshlarQuorumLost", health.DiskFailed: "what is left of the redundancy", health.Forming: "whoever installs it",
+	health.QuorumLost: "AshlarQuorumLost", health.Forming: "whoever installs it",
 	health.ShardsLost: "AshlarUnreadable", health.ShardsRolledBack: "AshlarUnreadable", health.ReplicasLagging: "AshlarMetadataAtEdge",
 	health.ReplicasLost: "AshlarMetadataAtEdge", health.ReplicasMoving: "nobody: it ends by itself",
 	health.ReplicaKept:     "nobody: it only holds space",

@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon"
 	"ashlar/diskmgr"
+	"ashlar/internal/diskstate"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/tools/internal/connect"
 	"ashlar/tools/internal/exit"
@@ -20,7 +23,7 @@ import (
 // joinTimeout is how long the daemon may take to find a disk that was claimed.
 const joinTimeout = time.Minute
 
-// Replace claims a drive under the name of a failed disk, and has it filled. Devices has the
+// Replace claims a drive under the name of a faulty disk, and has it filled. Devices has the
 // drive's path, or nothing for the only blank one.
 func (c *Claim) Replace(ctx context.Context, name string, devices []string) error {
 	q, err := connect.Target{Members: c.Config.Placement}.Dial(ctx)
@@ -32,11 +35,15 @@ func (c *Claim) Replace(ctx context.Context, name string, devices []string) erro
 	if err != nil {
 		return err
 	}
-	if err := replaceable(m, c.Config.Name, name); err != nil {
-		return exit.With(exit.Rejected, err)
-	}
 	// A caller who may not start the fill learns that before the drive is claimed.
 	if _, err := q.Plan(ctx); ashlar.Is(err, ashlar.Denied) {
+		return exit.With(exit.Rejected, err)
+	}
+	hosts, err := q.Client.Hosts(ctx)
+	if err != nil {
+		return err
+	}
+	if err := replaceable(m, hosts, c.Config.Name, name); err != nil {
 		return exit.With(exit.Rejected, err)
 	}
 	device, err := replacement(ctx, &c.Config, m, devices, c.Erase)
@@ -55,6 +62,11 @@ func (c *Claim) Replace(ctx context.Context, name string, devices []string) erro
 		return err
 	}
 	fmt.Fprintf(c.Out, "claimed  %s as %s\n", device, name)
+	for i, d := range m.Disks {
+		if d.Name == name && m.Readable(topology.DiskNum(i)) {
+			fmt.Fprintln(c.Out, "Leave the old drive plugged in until `ashlar status` says that it is safe to pull.")
+		}
+	}
 	if c.restart {
 		_, err := fmt.Fprintf(c.Out, "Next:  %s && ashlar plan\n", restartDaemon)
 		return err
@@ -78,8 +90,8 @@ func (c *Claim) Replace(ctx context.Context, name string, devices []string) erro
 	return err
 }
 
-// replaceable rejects a name that is no dead disk of the host.
-func replaceable(m *topology.Map, host, name string) error {
+// replaceable rejects a name that is no dead, faulty or drained disk of the host.
+func replaceable(m *topology.Map, hosts []health.Host, host, name string) error {
 	var dead []string
 	for i, d := range m.Disks {
 		switch h := m.Host(d.Host); {
@@ -87,7 +99,11 @@ func replaceable(m *topology.Map, host, name string) error {
 			if d.Name == name {
 				return fmt.Errorf("%s is a disk of another host: run this there", name)
 			}
-		case m.Live(topology.DiskNum(i)):
+		case d.Replaced():
+			if d.Name == name {
+				return fmt.Errorf("%s has a successor already; a further drive is claimed with `ashlar disk claim`", name)
+			}
+		case m.Live(topology.DiskNum(i)) && !replaceableInService(hosts, d):
 			if d.Name == name {
 				return fmt.Errorf("%s still serves: empty it first with `ashlar disk drain %s`, and pull it when that says so", name, name)
 			}
@@ -101,6 +117,19 @@ func replaceable(m *topology.Map, host, name string) error {
 		return fmt.Errorf("%s has no disk %s, and none that has failed; a new one is claimed with `ashlar disk claim`", host, name)
 	}
 	return fmt.Errorf("%s has no disk %s; the failed disks are %s", host, name, strings.Join(dead, ", "))
+}
+
+// replaceableInService reports whether the leader will drain a live disk when a new one takes its name. A leader
+// of version 5 does not, and reports no state.
+func replaceableInService(hosts []health.Host, disk topology.Disk) bool {
+	for _, h := range hosts {
+		for _, d := range h.Disks {
+			if d.ID == disk.ID && d.State != "" && d.Heard {
+				return disk.Drain || d.State != diskstate.Healthy.String() || slices.Contains([]string{health.DiskSmartCode, health.DiskLostData}, d.Code)
+			}
+		}
+	}
+	return false
 }
 
 // replacement chooses the device: the one that was named, or the only blank one.

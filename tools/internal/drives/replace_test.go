@@ -9,6 +9,7 @@ import (
 	"ashlar"
 	"ashlar/daemon"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -26,13 +27,29 @@ func TestReplaceableDisks(t *testing.T) {
 		"b2/d01": "run this there",
 		"b1/d07": "the failed disks are b1/d02",
 	} {
-		if err := replaceable(m, "b1", name); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := replaceable(m, nil, "b1", name); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", name, err, want)
 		}
 	}
 	m.Disks[1].State = topology.DiskUp
-	if err := replaceable(m, "b1", "b1/d07"); err == nil || !strings.Contains(err.Error(), "ashlar disk claim") {
+	if err := replaceable(m, nil, "b1", "b1/d07"); err == nil || !strings.Contains(err.Error(), "ashlar disk claim") {
 		t.Errorf("no disk is dead: %v", err)
+	}
+}
+
+func TestAFaultyDiskIsReplacedWhileItServes(t *testing.T) {
+	m := &topology.Map{Hosts: []topology.Host{{ID: 1, Name: "b1"}}, Disks: []topology.Disk{{Host: 1, Name: "b1/d01"}}}
+	for d, want := range map[health.Disk]bool{
+		{Heard: true, State: "healthy"}:                             false,
+		{Heard: true, State: "healthy", Code: health.DiskFull}:      false,
+		{Heard: true, State: "healthy", Code: health.DiskSmartCode}: true,
+		{Heard: true, State: "slow", Code: health.DiskSlow}:         true,
+		{Heard: true, Code: health.DiskSmartCode}:                   false, // from a leader of version 5
+		{State: "unknown"}: false,
+	} {
+		if err := replaceable(m, []health.Host{{Disks: []health.Disk{d}}}, "b1", "b1/d01"); (err == nil) != want {
+			t.Errorf("%+v: %v", d, err)
+		}
 	}
 }
 

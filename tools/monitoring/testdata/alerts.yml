@@ -386,6 +386,28 @@ tests:
         exp_samples:
           - labels: '{alertname="AshlarJournalBehind",severity="ticket"}'
             value: 1
+  - name: a faulty disk, and a service that cannot be scraped
+    interval: 1m
+    input_series:
+      - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="HEALTHY"}'
+        values: '1x30'
+      - series: 'ashlar_health{instance="p1",job="ashlar",code="DISK_SLOW",severity="warning",subject="b1/d02"}'
+        values: '1x30'
+      - series: 'up{instance="b1",job="ashlar"}'
+        values: '0x30'
+      - series: 'up{instance="b2",job="servers"}'
+        values: '1 0x30'
+      - series: 'ashlar_build_info{instance="b2",job="servers"}'
+        values: '1 stale'
+      - series: 'up{instance="printer",job="servers"}'
+        values: '0x30'
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="AshlarDiskFaulty"}', value: 1}
+          - {labels: '{alertname="AshlarScrapeFailing",instance="b1"}', value: 1}
+          - {labels: '{alertname="AshlarScrapeFailing",instance="b2"}', value: 1}
   - name: an alert names the disk
     interval: 1m
     input_series:
