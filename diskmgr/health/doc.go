@@ -32,8 +32,10 @@
 // Two failures are at different places if the ranges that were read or written
 // do not overlap: one bad sector may fail any number of I/Os around it.
 //
-// A window is WindowLength of I/O of one kind with at least WindowOpsMin ends. It
-// is slow when its 95th percentile exceeds each of SlowFloor, SlowBaseline times
-// the 99th percentile measured at claim, and SlowPeers times the median of the
-// 95th percentiles of the disk's peers; what is not known does not count.
+// A window is WindowLength of I/O of one kind, or as long as four take. It is slow
+// when its 95th percentile (its median, below WindowOpsMin ends) exceeds each of
+// SlowFloor, SlowBaseline times the 99th percentile measured at claim, and
+// SlowPeers times the median of the 95th percentiles of the disk's peers; what is
+// not known does not count. Nor does the time that an I/O's length, the I/O ahead
+// of it or a spin-up explains.
 package health

@@ -11,30 +11,31 @@ type flight struct {
 
 type slot struct {
 	op    Op
-	began time.Time // zero = free
+	began time.Time     // zero = free
+	work  time.Duration // slowness.work when it began
 }
 
 func (f *flight) len() int { return len(f.slots) - len(f.free) }
 
-func (f *flight) add(op Op, now time.Time) Ticket {
+func (f *flight) add(s slot) Ticket {
 	if n := len(f.free); n > 0 {
 		t := f.free[n-1]
 		f.free = f.free[:n-1]
-		f.slots[t] = slot{op, now}
+		f.slots[t] = s
 		return t
 	}
-	f.slots = append(f.slots, slot{op, now})
+	f.slots = append(f.slots, s)
 	return Ticket(len(f.slots) - 1)
 }
 
-func (f *flight) remove(t Ticket) (Op, time.Time) {
+func (f *flight) remove(t Ticket) slot {
 	s := f.slots[t]
 	if s.began.IsZero() {
 		panic("health: an I/O ended twice")
 	}
 	f.slots[t] = slot{}
 	f.free = append(f.free, t)
-	return s.op, s.began
+	return s
 }
 
 func (f *flight) oldest() (op Op, began time.Time, ok bool) {

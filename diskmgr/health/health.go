@@ -60,6 +60,10 @@ type Limits struct {
 	SlowWindowsMax, FastWindowsMin int
 	SlowFloor                      time.Duration
 	SlowBaseline, SlowPeers        int
+	// Seek is how long an I/O may wait for each one that ends before it, without being slow.
+	Seek time.Duration
+	// SpinUp is added to HangAfter for the first I/O after a rest. It is zero if the drive never spins down.
+	SpinUp time.Duration
 }
 
 // DefaultLimits are the limits that a daemon uses.
@@ -100,19 +104,13 @@ type Machine struct {
 	failing                []place // of the errors since the last success
 	readErrors, writeFails []time.Time
 	localWriteFails        int // since the last successful write
-	slow                   [ops]streak
+	slow                   slowness
 	windowFrom             time.Time
 	window, total          [ops]histogram.Histogram[histogram.Coarse]
 	counters               Counters
 	flight                 flight
 	head                   int64  // where the last read or write ended
 	hung                   string // what hangs; empty if nothing does
-}
-
-// streak counts windows in a row.
-type streak struct {
-	slow, fast int
-	suspect    bool
 }
 
 // New returns a machine in state Good. Baseline holds the 99th percentiles that
@@ -141,11 +139,19 @@ const nearBytes = 128 << 10
 type Ticket int
 
 // Begin says that an I/O starts.
-func (m *Machine) Begin(op Op, now time.Time) Ticket { return m.flight.add(op, now) }
+func (m *Machine) Begin(op Op, now time.Time) Ticket {
+	m.noteBegin(now)
+	return m.flight.add(slot{op, now, m.slow.work})
+}
 
 // End says how the I/O of the ticket ended. Off and bytes are its range.
 func (m *Machine) End(t Ticket, off int64, bytes int, outcome Outcome, now time.Time) {
-	op, began := m.flight.remove(t)
+	io := m.flight.remove(t)
+	op, began := io.op, io.began
+	m.slow.noteEnd(now)
+	if outcome != OK {
+		m.slow.work += now.Sub(began) // others wait while the drive retries a sector
+	}
 	if outcome == Ignored {
 		return
 	}
@@ -158,7 +164,7 @@ func (m *Machine) End(t Ticket, off int64, bytes int, outcome Outcome, now time.
 			}
 			m.head = off + int64(bytes)
 		}
-		m.window[op].Add(now.Sub(began))
+		m.measure(io, bytes, now)
 		m.total[op].Add(now.Sub(began))
 		m.failing = m.failing[:0]
 		if op == Write {
@@ -256,10 +262,12 @@ func (m *Machine) Tick(now time.Time, peers Latency) {
 	m.windowFrom = now
 	m.readErrors = recent(m.readErrors, now.Add(-m.limits.ErrorWindow))
 	for op := range ops {
-		m.judgeWindow(op, peers[op], now)
-		m.window[op] = histogram.Histogram[histogram.Coarse]{}
+		m.endWindow(op, peers[op], now)
 	}
-	if m.state == Suspect && len(m.readErrors) < m.limits.ReadErrorsMax && !m.anySlow() {
+	if m.slow.why != "" && now.After(m.slow.until) && m.slow.streaks[Read].fast >= m.limits.FastWindowsMin {
+		m.SetSlow("", now)
+	}
+	if m.state == Suspect && len(m.readErrors) < m.limits.ReadErrorsMax && m.slow.why == "" {
 		m.state, m.why, m.since = Good, "", now
 	}
 }
@@ -270,6 +278,7 @@ func (m *Machine) judgeHang(now time.Time) {
 	m.hung = ""
 	switch {
 	case !ok || now.Sub(began) <= m.limits.HangAfter:
+	case (m.slow.waking || began.Before(m.slow.awake)) && now.Sub(began) <= m.limits.HangAfter+m.limits.SpinUp:
 	case now.Sub(began) > m.limits.GiveUpAfter:
 		m.worsen(Failed, fmt.Sprintf("a %v has hung for %v", op, waited), now)
 	default:
@@ -280,37 +289,6 @@ func (m *Machine) judgeHang(now time.Time) {
 // Hung says what hangs on the disk, as of the last Tick; empty if nothing does. Such a
 // disk is to be left alone until then.
 func (m *Machine) Hung() string { return m.hung }
-
-func (m *Machine) anySlow() bool {
-	for _, s := range m.slow {
-		if s.suspect {
-			return true
-		}
-	}
-	return false
-}
-
-func (m *Machine) judgeWindow(op Op, peer time.Duration, now time.Time) {
-	w, s := &m.window[op], &m.slow[op]
-	if w.Count() < uint64(m.limits.WindowOpsMin) {
-		return
-	}
-	p95 := w.Percentile(95)
-	m.counters.P95[op] = p95
-	limit := max(m.limits.SlowFloor, m.baseline[op]*time.Duration(m.limits.SlowBaseline), peer*time.Duration(m.limits.SlowPeers))
-	if p95 <= limit {
-		s.slow = 0
-		s.fast++
-		s.suspect = s.suspect && s.fast < m.limits.FastWindowsMin
-		return
-	}
-	s.fast = 0
-	s.slow++
-	if s.slow >= m.limits.SlowWindowsMax {
-		s.suspect = true
-		m.worsen(Suspect, fmt.Sprintf("slow: 95 %% of %vs took up to %v, the limit is %v", op, p95, limit), now)
-	}
-}
 
 // worsen moves to a worse state; a better or an equal one changes nothing.
 func (m *Machine) worsen(to State, why string, now time.Time) {
