@@ -119,7 +119,7 @@ func claimHeld(ctx context.Context, facts probe.Device, device held, o *ClaimOpt
 	}
 	disk.relabel.Lock()
 	defer disk.relabel.Unlock()
-	if err := disk.writeLocked(l); err != nil {
+	if err := disk.writeLocked(l, label.Write); err != nil {
 		return nil, err
 	}
 	return disk, nil

@@ -22,6 +22,9 @@ type Disk struct {
 	monitor *monitor
 	data    *blockdev.Range
 	unused  bool
+	atOpen  LabelFaults
+	// attempted is the owner that Open failed to write. Some copies may have it.
+	attempted ashlar.BootID
 
 	// label is the one last written; reading it waits for no device.
 	label atomic.Pointer[label.Label]
@@ -47,6 +50,9 @@ type Facts struct {
 	Counters                      health.Counters
 	// Hung says what hangs; empty if nothing does.
 	Hung string
+	// Slow says how the disk is slow, as of SlowMeasured; empty if it is not.
+	Slow         string
+	SlowMeasured time.Time
 }
 
 // Label returns the label as it was last written.
@@ -91,6 +97,7 @@ func (d *Disk) Tick(peers health.Latency) Facts {
 	defer d.monitor.mu.Unlock()
 	f.State, f.Why, f.Since = d.monitor.mu.machine.State()
 	f.Counters, f.Hung = d.monitor.mu.machine.Counters(), d.monitor.mu.machine.Hung()
+	f.Slow, f.SlowMeasured = d.monitor.mu.machine.Slow()
 	return f
 }
 
@@ -108,39 +115,74 @@ func (d *Disk) IO() (health.Counters, map[health.Op]health.Times) {
 // Fence takes the disk out of writes, for a reason that the caller knows.
 func (d *Disk) Fence(why string) { d.monitor.fence(why) }
 
+// SetSlow replaces Facts.Slow until new measurements change it.
+func (d *Disk) SetSlow(why string) {
+	d.monitor.apply(func(h *health.Machine) { h.SetSlow(why, d.options.Now()) })
+}
+
 // SetHost notes in the label which host owns the disk. It writes only if that
 // is new.
 func (d *Disk) SetHost(host ashlar.HostID) error {
+	if d.Label().Host == host {
+		return nil
+	}
 	d.relabel.Lock()
 	defer d.relabel.Unlock()
 	next := d.Label()
-	if next.Host == host {
-		return nil
-	}
 	next.Host = host
-	return d.writeLocked(next)
+	return d.writeLocked(next, label.Update)
 }
+
+// RewriteLabel repairs the copies of the label.
+func (d *Disk) RewriteLabel() error {
+	d.relabel.Lock()
+	defer d.relabel.Unlock()
+	return d.writeLocked(d.Label(), label.Update)
+}
+
+// LabelFaults counts the copies of a label that have wrong bytes, and those whose read failed.
+type LabelFaults struct{ Lost, Unreadable int }
+
+func faultsOf(f label.Found) LabelFaults {
+	unreadable := min(f.Unreadable, label.Copies)
+	return LabelFaults{Lost: max(0, label.Copies-f.Sound-f.Older-unreadable), Unreadable: unreadable}
+}
+
+// LabelFaultsAtOpen returns what Open found before it wrote the label.
+func (d *Disk) LabelFaultsAtOpen() LabelFaults { return d.atOpen }
 
 // CheckOwner reads the label and fences the disk if another owner has taken it,
 // which is kind Stale; the error names the host. It is also the probe that finds
 // a dead disk which nobody uses: its reads count like any others. It takes as
 // long as the device does; Tick notices when that is too long.
 func (d *Disk) CheckOwner() error {
+	_, err := d.CheckLabel()
+	return err
+}
+
+// CheckLabel is CheckOwner, and also returns the label's faults, with or without an error.
+func (d *Disk) CheckLabel() (LabelFaults, error) {
 	const op = "diskmgr: check owner"
 	if s := d.Space(); s != nil && s.deleted() {
 		d.Fence("its file was deleted")
 	}
-	now, _, err := label.Read(countedReads{d.monitor, &d.labelReads})
+	now, found, err := label.Read(countedReads{d.monitor, &d.labelReads})
+	faults := faultsOf(found)
+	if ashlar.Is(err, ashlar.Invalid) && found.Unreadable == 0 {
+		d.Fence("a later release has claimed the disk")
+		return faults, ashlar.E(op, d.path, ashlar.Stale, err)
+	}
 	if err != nil {
-		return ashlar.E(op, d.path, ashlar.KindOf(err), err)
+		return faults, ashlar.E(op, d.path, ashlar.KindOf(err), err)
 	}
 	mine := d.label.Load()
-	if now.Disk == mine.Disk && now.OwnerEpoch == mine.OwnerEpoch && now.Owner == mine.Owner {
-		return nil
+	owned := now.OwnerEpoch == mine.OwnerEpoch && now.Owner == mine.Owner
+	if now.Disk == mine.Disk && (owned || now.Owner == d.attempted) {
+		return faults, nil
 	}
 	why := fmt.Sprintf("another owner claimed the disk: host %v, owner epoch %d", now.Host, now.OwnerEpoch)
 	d.Fence(why)
-	return ashlar.E(op, d.path, ashlar.Stale, errors.New(why))
+	return faults, ashlar.E(op, d.path, ashlar.Stale, errors.New(why))
 }
 
 // LabelReads is how many of the disk's reads were those of CheckOwner.
@@ -160,10 +202,10 @@ func (c countedReads) ReadAt(p []byte, off int64) (int, error) {
 }
 
 // writeLocked makes next the label. The caller holds relabel.
-func (d *Disk) writeLocked(next label.Label) error {
+func (d *Disk) writeLocked(next label.Label, write func(blockdev.IO, label.Label) error) error {
 	next.Sequence++
 	next.Written = wall(d.options.Now())
-	if err := label.Write(d.monitor, next); err != nil {
+	if err := write(d.monitor, next); err != nil {
 		return ashlar.E("diskmgr: write label", d.path, ashlar.KindOf(err), err)
 	}
 	d.label.Store(&next)

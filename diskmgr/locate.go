@@ -2,6 +2,7 @@ package diskmgr
 
 import (
 	"context"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -138,6 +139,6 @@ func labelAt(path string, wrap func(string, blockdev.IO) blockdev.IO) (label.Lab
 	if wrap != nil {
 		under = wrap(path, dev)
 	}
-	l, _, err := label.Read(under)
-	return l, err == nil
+	// If a bad sector outlasts this search, a later one begins at another copy.
+	return label.ReadAny(under, rand.IntN(label.Copies))
 }

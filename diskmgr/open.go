@@ -32,6 +32,9 @@ type OpenOptions struct {
 	MediaError func(MediaError)
 	// Accept, if set, is asked before Open writes the label. Its error is that of Open.
 	Accept func(label.Label) error
+	// ReadOnlyToo makes Open return a disk whose label cannot be written. It is
+	// fenced, and its owner stays.
+	ReadOnlyToo bool
 	// Limits are those of health; zero means health.DefaultLimits.
 	Limits health.Limits
 	// Now is the clock; nil means time.Now.
@@ -63,7 +66,7 @@ func (o *OpenOptions) fill() {
 func Open(path string, o OpenOptions) (*Disk, error) {
 	const op = "diskmgr: open"
 	o.fill()
-	device, err := openDevice(path, o.Engine)
+	device, err := openOrProtected(path, o)
 	if err != nil {
 		return nil, ashlar.E(op, path, ashlar.KindOf(err), err)
 	}
@@ -78,7 +81,7 @@ func Open(path string, o OpenOptions) (*Disk, error) {
 // adopt reads the label of a device that is held, checks it, and takes over.
 func adopt(device held, o OpenOptions) (*Disk, error) {
 	under := o.Wrap(device)
-	l, _, err := label.Read(under)
+	l, found, err := label.Read(under)
 	if err != nil {
 		return nil, err
 	}
@@ -99,6 +102,11 @@ func adopt(device held, o OpenOptions) (*Disk, error) {
 	if err != nil {
 		return nil, err
 	}
+	disk.atOpen = faultsOf(found)
+	if device.protected {
+		disk.Fence("the device rejects writes: it is read-only")
+		return disk, nil
+	}
 	next := l
 	next.OwnerEpoch++
 	next.Owner = ashlar.BootID(ashlar.NewID())
@@ -107,8 +115,12 @@ func adopt(device held, o OpenOptions) (*Disk, error) {
 	}
 	disk.relabel.Lock()
 	defer disk.relabel.Unlock()
-	if err := disk.writeLocked(next); err != nil {
-		return nil, err
+	if err := disk.writeLocked(next, label.Update); err != nil {
+		if !o.ReadOnlyToo {
+			return nil, err
+		}
+		disk.Fence(err.Error())
+		disk.attempted = next.Owner
 	}
 	return disk, nil
 }

@@ -66,7 +66,7 @@ func openDevice(path string, engine blockdev.Engine) (held, error) {
 	case err != nil:
 		return held{}, err
 	}
-	h := held{device, &Space{path: path}}
+	h := held{Device: device, space: &Space{path: path}}
 	if err := h.space.open(); err != nil {
 		h.Close()
 		return held{}, ashlar.E("diskmgr: reserve", "", ashlar.Unavailable, err)
@@ -99,7 +99,8 @@ func (s *Space) close() {
 // held is an open device whose writes may use the reserve.
 type held struct {
 	*blockdev.Device
-	space *Space
+	space     *Space
+	protected bool // see openOrProtected
 }
 
 func (h held) WriteAt(p []byte, off int64) (int, error) {

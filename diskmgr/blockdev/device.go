@@ -279,6 +279,10 @@ func (d *Device) Flush() error {
 	return failed
 }
 
+// Unfence accepts writes again after a failed flush, so that the caller can test the device. No later
+// flush says anything about what was written before.
+func (d *Device) Unfence() { d.fenced.Store(nil) }
+
 // Discard implements IO.
 func (d *Device) Discard(off, length int64) error {
 	const op = "blockdev: discard"

@@ -6,6 +6,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/internal/diskstate"
 )
 
 // Found is what Read found beside the label itself.
@@ -16,6 +17,8 @@ type Found struct {
 	// Damaged holds what is wrong with the other places that hold a label's
 	// magic, in the order of the places.
 	Damaged []error
+	// Older counts the places with an earlier label, and Unreadable those whose read failed.
+	Older, Unreadable int
 }
 
 // deviceBytes is D of the format.
@@ -64,6 +67,18 @@ func Read(dev blockdev.IO) (Label, Found, error) {
 	}
 }
 
+// ReadAny returns the first sound copy from number first on, which may be an earlier label of the
+// disk. It spares a search the seconds that each further bad sector would take.
+func ReadAny(dev blockdev.IO, first int) (Label, bool) {
+	s := scan{dev: dev, buf: blockdev.Aligned(dev.BlockBytes())}
+	at := places(deviceBytes(dev))
+	for n := 0; n < Copies && s.Sound == 0; n++ {
+		i := (first + n) % Copies
+		s.look(i, at[i])
+	}
+	return s.best, s.Sound > 0 && s.newer == nil
+}
+
 // scan gathers what the places hold.
 type scan struct {
 	Found
@@ -78,6 +93,7 @@ type scan struct {
 
 func (s *scan) look(i int, off int64) {
 	if _, err := s.dev.ReadAt(s.buf, off); err != nil {
+		s.Unreadable++
 		if s.unread == nil {
 			s.unread = err
 		}
@@ -91,9 +107,12 @@ func (s *scan) look(i int, off int64) {
 	case err != nil:
 		s.Damaged = append(s.Damaged, err)
 	case s.Sound == 0 || l.Sequence > s.best.Sequence:
+		s.Older += s.Sound
 		s.best, s.Sound = l, 1
 	case l == s.best:
 		s.Sound++
+	default:
+		s.Older++
 	}
 }
 
@@ -101,7 +120,13 @@ func (s *scan) look(i int, off int64) {
 // when all four copies are durable. The caller has set l.Sequence above that of
 // every label on the device. On an error the label on the device is the old or
 // the new one.
-func Write(dev blockdev.IO, l Label) error {
+func Write(dev blockdev.IO, l Label) error { return writeCopies(dev, l, 0) }
+
+// Update is Write for a disk that holds data: it leaves out the copies on bad
+// blocks, as long as one is written.
+func Update(dev blockdev.IO, l Label) error { return writeCopies(dev, l, Copies-1) }
+
+func writeCopies(dev blockdev.IO, l Label, badMax int) error {
 	const op = "label: write"
 	d := deviceBytes(dev)
 	if d < l.Geometry.Device {
@@ -113,7 +138,10 @@ func Write(dev blockdev.IO, l Label) error {
 	at := places(l.Geometry.Device)
 	for _, pair := range [][2]int{{0, 2}, {1, 3}} {
 		for _, i := range pair {
-			if err := put(dev, &l, i, at[i], buf); err != nil {
+			err := put(dev, &l, i, at[i], buf)
+			if errors.Is(err, diskstate.ErrBadBlock) && badMax > 0 {
+				badMax--
+			} else if err != nil {
 				return ashlar.E(op, fmt.Sprintf("copy=%d", i), ashlar.KindOf(err), err)
 			}
 		}

@@ -85,7 +85,8 @@
 // the medium, leaves at least two whole copies of the old or of the new label,
 // and reading gives one or the other. Until Write has returned, it may be
 // either. Because all four are written every time, a copy that was damaged or
-// old is repaired by the next change of the label; opening a disk is one.
+// old is repaired by the next change of the label; opening a disk is one. After
+// the claim, a copy on a bad block is left out.
 //
 // When the file of a directory has grown, the next opening writes the new D and
 // data length, with copies 2 and 3 at the new end.
