@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/internal/loop"
+	"ashlar/daemon/internal/diskfaults"
 	"ashlar/daemon/mover"
 	"ashlar/daemon/piece"
 	"ashlar/daemon/rollcall"
@@ -26,26 +26,15 @@ import (
 	diskhealth "ashlar/diskmgr/health"
 	"ashlar/diskmgr/label"
 	"ashlar/diskmgr/smart"
+	"ashlar/internal/diskstate"
 	"ashlar/placement/client"
 	placehealth "ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/segment"
 )
 
-const (
-	// watchEvery is how often a disk is looked at, probeEvery how many looks lie
-	// between two readings of its label, besides one after each device that was
-	// plugged or pulled: these find a second owner, and a dead disk that nobody reads.
-	watchEvery = 250 * time.Millisecond
-	probeEvery = 20
-)
-
 // disks is the set of this host's disks: each slot is a device of the
 // configuration, opened as a disk with its log, or failed with a reason.
-//
-// A failed disk stays out until the next start, or until it was pulled and put
-// back: after a lost flush only a fresh recovery of its log can say what it
-// holds, and only an operator whether to trust it.
 type disks struct {
 	cfg         *Config
 	cluster     ashlar.ClusterID
@@ -63,6 +52,8 @@ type disks struct {
 	missing     func(stripe.Missed) bool // takes pieces that a disk lost; false: not yet
 	opening     opening
 	machine     Machine // zero on a real one
+	maps        func() *topology.Map
+	delay       diskfaults.MachineDelay
 
 	// For tests: nothing is looked at on a schedule, and when the kernel is listened to.
 	eventsOnly bool
@@ -81,11 +72,27 @@ type slot struct {
 	// started is closed when the opening at the host's start has ended.
 	started chan struct{}
 
+	// These belong to the watcher too.
+	missed              bool // its label was seen to be away since it failed
+	retry               retryTimer
+	labels              diskmgr.LabelFaults // at the last reading
+	sampled, saveFailed time.Time
+	mapSeen             *topology.Map // see applyClear
+
+	// What the monitor and the log have met: see diskfaults.go.
+	faults                   diskfaults.History
+	newDamage, newCorruption atomic.Bool
+	damaged                  struct {
+		sync.Mutex
+		pieces []segment.Info
+	}
+
 	mu     sync.Mutex
-	id     ashlar.DiskID // zero until first opened
-	disk   *diskmgr.Disk // nil while failed
-	opened *diskmgr.Disk // the last one, closed or not: its accounts are kept
-	wal    *segment.Log  // nil while failed
+	id     ashlar.DiskID   // zero until first opened
+	disk   *diskmgr.Disk   // nil while closed
+	opened *diskmgr.Disk   // the last one, closed or not: its accounts are kept
+	wal    *segment.Log    // nil while closed
+	out    diskstate.State // why it is closed or serves only reads; Healthy in service
 	reason string
 	hung   string // what hangs on the disk: until it ends, the disk is left alone
 	shares string // another directory of the configuration on the same file system
@@ -94,12 +101,13 @@ type slot struct {
 	// rebuilt says how far the disk's index has been rebuilt, while it is.
 	rebuilt string
 	label   label.Label           // of the disk whose log is being opened, or was last
-	away    bool                  // taken out of the way of requests because it hangs
-	missed  bool                  // its label was seen to be away since it failed
 	lost    []segment.Info        // what its log lacked when it was opened, until repair has it
 	last    client.Disk           // the newest report of the disk while it served
 	smart   placehealth.DiskSmart // what the disk said of itself at the last look
 	drive   placehealth.Drive     // the device that it was last opened on
+
+	counters             diskhealth.Counters // of the monitor, at the last heartbeat
+	hungSince, labelRead time.Time           // see readableLocked
 
 	setBackFrom uint64 // see segment.Log.SetBackFrom; 0 once it is reported
 }
@@ -136,6 +144,7 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 	disk, err := d.openDevice(ctx, s)
 	var wal *segment.Log
 	if err == nil {
+		d.resumeFaults(s, disk)
 		wal, err = d.openLog(ctx, s, disk)
 	}
 	where, shared := diskmgr.SlotOf(s.path), sharesVolume(s.path, d.cfg.Dir)
@@ -154,7 +163,16 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 	if disk.Label().Rotating || d.cfg.ModelHardDisks {
 		s.drive.Medium = topology.MediumHDD
 	}
-	s.hung, s.away, s.setBackFrom = "", false, wal.SetBackFrom()
+	s.out, s.hung, s.hungSince = diskstate.Healthy, "", time.Time{}
+	s.counters, s.setBackFrom = diskhealth.Counters{}, wal.SetBackFrom()
+	if state, why, _ := disk.Health(); state >= diskhealth.Fenced {
+		d.log.Error("the disk serves only reads", "disk", s.name, "path", s.path, "why", why)
+		s.out, s.reason, s.lost = diskstate.ReadOnly, why, nil
+		s.retry.schedule()
+		d.routeLocked(s)
+		d.roll.Add(s.id, wal)
+		return nil
+	}
 	DiskSet{d}.Add(s.id, wal)
 	d.scrub.Add(scrub.Disk{ID: s.id, Name: s.name, Log: wal, First: wal.Recent(), Well: func() bool {
 		state, _, _ := disk.Health()
@@ -168,9 +186,8 @@ func (d *disks) openDevice(ctx context.Context, s *slot) (*diskmgr.Disk, error) 
 	opt := diskmgr.OpenOptions{Cluster: d.cluster, Engine: d.engine, Changed: func(st diskhealth.State, why string) {
 		d.log.Warn("disk changed its state", "disk", name, "path", path, "state", st, "why", why)
 	}}
-	if diskmgr.InDirectory(path) {
-		opt.Accept = d.rejectOlderCopy
-	}
+	opt.Limits, opt.MediaError, opt.ReadOnlyToo = d.limits(), s.noteMediaError, true
+	opt.Accept = func(l label.Label) error { return d.accept(s, l) }
 	if d.cfg.FaultDir != "" {
 		opt.Wrap = s.fault.Wrap
 	}
@@ -181,10 +198,6 @@ func (d *disks) openDevice(ctx context.Context, s *slot) (*diskmgr.Disk, error) 
 		opt.Wrap = func(under blockdev.IO) blockdev.IO { return d.machine.Device(path, under) }
 	}
 	disk, err := diskmgr.Open(s.path, opt)
-	if err == nil && s.id != (ashlar.DiskID{}) && disk.Label().Disk != s.id {
-		other := ashlar.E("daemon: open disk", s.path, ashlar.Stale, fmt.Errorf("disk %v is there, not %v", disk.Label().Disk, s.id))
-		return nil, errors.Join(other, disk.Close()) // Join keeps the kind
-	}
 	if !ashlar.Is(err, ashlar.NotFound) {
 		return disk, err
 	}
@@ -201,6 +214,18 @@ func (d *disks) openDevice(ctx context.Context, s *slot) (*diskmgr.Disk, error) 
 	return diskmgr.Claim(ctx, s.path, diskmgr.ClaimOptions{OpenOptions: opt, ClusterName: d.clusterName, Name: s.name})
 }
 
+// accept checks the label of a disk that is being opened, before anything is written to it.
+func (d *disks) accept(s *slot, l label.Label) error {
+	if s.id != (ashlar.DiskID{}) && l.Disk != s.id {
+		return ashlar.E("daemon: open disk", s.path, ashlar.Stale, fmt.Errorf("disk %v is there, not %v", l.Disk, s.id))
+	}
+	d.loadFaults(s, l.Disk)
+	if diskmgr.InDirectory(s.path) {
+		return d.rejectOlderCopy(l)
+	}
+	return nil
+}
+
 func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segment.Log, error) {
 	label := disk.Label()
 	s.mu.Lock()
@@ -212,6 +237,8 @@ func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segm
 		SegmentBytes: label.Geometry.SegmentBytes, Writers: d.writers(rotating), Rotating: rotating, Log: d.log.With("name", s.name),
 		Unused: disk.Unused(), Progress: func(done, total int) { d.rebuilding(s, done, total) },
 	}
+	state, _, _ := disk.Health()
+	opt.ReadOnly, opt.Damaged = state >= diskhealth.Fenced, s.noteDamage
 	d.adaptToDirectory(disk, &opt)
 	if d.machine.LogOptions != nil {
 		d.machine.LogOptions(&opt)
@@ -278,35 +305,6 @@ func writersPerDisk(cores, disks int) int {
 	return min((2*cores+disks-1)/disks, cores, segment.WritersMax)
 }
 
-// watch looks after one disk until ctx ends.
-func (d *disks) watch(ctx context.Context, s *slot) {
-	n := 0
-	for range loop.Ticks(ctx, watchEvery) {
-		n++
-		off := d.cfg.FaultDir != "" && d.switchedOff(s)
-		s.mu.Lock()
-		disk, wal := s.disk, s.wal
-		s.mu.Unlock()
-		switch {
-		case disk == nil && !off && s.fault.Dead():
-			s.fault.Revive()
-			if err := d.open(ctx, s); err != nil {
-				d.log.Error("disk not revived", "disk", s.name, "error", err)
-			}
-		case disk == nil:
-			d.seek(ctx, s, n)
-		default:
-			if off {
-				s.fault.Kill()
-			}
-			plugs := atomic.LoadUint64(&d.plugs)
-			due := n%probeEvery == 0 && !d.eventsOnly || plugs != s.probed
-			d.judge(s, disk, wal, off || due && !d.resting(s, disk))
-			s.probed = plugs
-		}
-	}
-}
-
 // switchedOff reports whether the test switch of the disk is on.
 func (d *disks) switchedOff(s *slot) bool {
 	if d.cfg.FaultDir == "" {
@@ -321,28 +319,14 @@ func FaultSwitch(dir, disk string) string {
 	return filepath.Join(dir, strings.ReplaceAll(disk, "/", "-"))
 }
 
-// judge retires the disk if it may not be used any more.
-func (d *disks) judge(s *slot, disk *diskmgr.Disk, wal *segment.Log, probe bool) {
-	if probe {
-		smart := d.smartOf(disk.Label().Serial)
-		s.mu.Lock()
-		if smart.Known || !d.cfg.SpinDown { // a disk that rests is not asked
-			s.smart = smart
-		}
-		s.mu.Unlock()
-		if err := disk.CheckOwner(); err != nil {
-			d.log.Warn("label not readable, or not ours any more", "disk", s.name, "path", s.path, "error", err)
-		}
+// readSmart notes what a disk has last said of itself.
+func (d *disks) readSmart(s *slot, disk *diskmgr.Disk) {
+	smart := d.smartOf(disk.Label().Serial)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if smart.Known || !d.cfg.SpinDown { // a disk that rests is not asked
+		s.smart = smart
 	}
-	state, why, _ := disk.Health()
-	if err := wal.Err(); err != nil && state < diskhealth.Fenced {
-		state, why = diskhealth.Fenced, err.Error()
-	}
-	if state < diskhealth.Fenced {
-		return
-	}
-	d.log.Error("disk failed", "disk", s.name, "path", s.path, "why", why)
-	d.retire(s, why)
 }
 
 // smartOf is what the disk with that serial said of itself when the one who may
@@ -355,58 +339,6 @@ func (d *disks) smartOf(serial string) placehealth.DiskSmart {
 	return placehealth.DiskSmart{
 		Known: true, Serial: serial, Failing: f.Failing, Concern: strings.Join(f.Concerns(), ", "), Reallocated: f.Reallocated,
 		Pending: f.Pending, Uncorrectable: f.Uncorrectable, LinkCRC: f.LinkCRC, Wear: f.Wear, Temperature: f.Temperature,
-	}
-}
-
-// retire takes a disk out of service.
-func (d *disks) retire(s *slot, why string) {
-	s.mu.Lock()
-	disk, wal := s.disk, s.wal
-	s.disk, s.wal, s.reason, s.lost = nil, nil, why, nil
-	s.mu.Unlock()
-	if disk == nil {
-		return
-	}
-	d.pieces.Remove(s.id)
-	d.scrub.Remove(s.id)
-	d.roll.Remove(s.id)
-	d.mover.Remove(s.id)
-	if err := errors.Join(wal.Close(), disk.Close()); err != nil {
-		d.log.Warn("close disk", "disk", s.name, "error", err)
-	}
-}
-
-// report says how every disk is, for the heartbeat. It waits for no I/O.
-func (d *disks) report() []client.Disk {
-	d.shareFileSystems()
-	var all []client.Disk
-	for _, s := range d.all() {
-		d.giveLost(s)
-		if r, known := s.report(); known {
-			r.Scrub = d.scrubbed(r.ID)
-			r.Displaced.Bytes, r.Displaced.Known = d.mover.Displaced(r.ID)
-			all = append(all, r)
-		}
-		d.leaveAlone(s)
-	}
-	return all
-}
-
-// leaveAlone takes a disk on which I/O hangs out of the way of requests, and gives it back
-// when that ended well: the kernel may abort, reset and repeat for minutes.
-func (d *disks) leaveAlone(s *slot) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch {
-	case s.disk == nil || (s.hung != "") == s.away:
-	case s.away:
-		d.log.Info("the disk responds again", "disk", s.name)
-		d.pieces.Add(s.id, s.wal)
-		s.away = false
-	default:
-		d.log.Warn("the disk does not respond", "disk", s.name, "why", s.hung)
-		d.pieces.Remove(s.id)
-		s.away = true
 	}
 }
 
@@ -433,38 +365,6 @@ func (d *disks) scrubbed(id ashlar.DiskID) placehealth.DiskScrub {
 	}
 }
 
-func (s *slot) report() (r client.Disk, known bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.disk == nil {
-		r = s.last
-		r.ID, r.Name, r.Failed, r.Reason, r.Drive = s.id, s.name, true, s.reason, s.drive
-		if r.Indexing = s.rebuilt != ""; r.Indexing && s.id == (ashlar.DiskID{}) {
-			r.ID, r.Name = s.label.Disk, cmp.Or(s.label.Name, s.name)
-		}
-		return r, r.ID != ashlar.DiskID{}
-	}
-	facts, usage := s.disk.Tick(diskhealth.Latency{}), s.wal.Usage()
-	if s.hung = facts.Hung; s.hung != "" && s.last.ID == s.id {
-		r = s.last
-		r.Failed, r.Reason = true, s.hung
-		return r, true
-	}
-	s.last = client.Disk{
-		ID: s.id, Name: s.name, CapacityBytes: steadyCapacity(s.last.CapacityBytes, usage), UsedBytes: uint64(usage.Used),
-		FreeSegments: uint32(usage.SegmentsFree),
-		Room:         placehealth.DiskRoom{Segments: uint32(usage.SegmentsWritable), SegmentBytes: uint64(usage.SegmentRoom)},
-		ReadErrors:   facts.Counters.Errors[diskhealth.Read], WriteErrors: facts.Counters.Errors[diskhealth.Write],
-		CorruptRecords: s.wal.Stats().CorruptReads, Smart: s.smart, Drive: s.drive,
-		Sequence: s.wal.Sequence(), LostRecords: uint64(len(s.wal.Lost())),
-	}
-	r = s.last
-	if s.setBackFrom != 0 { // the next report then goes back, which the quorum must see: see setBacks
-		r.Sequence, s.setBackFrom = max(s.setBackFrom, r.Sequence), 0
-	}
-	return r, true
-}
-
 // setHost notes in every label whose disk it is.
 func (d *disks) setHost(id ashlar.HostID) {
 	for _, s := range d.all() {
@@ -489,7 +389,10 @@ func (d *disks) close() {
 	d.opening.end()
 	var wg sync.WaitGroup
 	for _, s := range d.all() {
-		wg.Go(func() { d.retire(s, "the host has stopped") })
+		wg.Go(func() {
+			d.retire(s, "the host has stopped")
+			d.saveFaults(s)
+		})
 	}
 	wg.Wait()
 }

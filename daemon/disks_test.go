@@ -262,8 +262,8 @@ func TestADiskThatHangsIsLeftAloneUntilItAnswers(t *testing.T) {
 	}
 	s.mu.Lock()
 	s.hung = "a write hangs"
+	d.routeLocked(s)
 	s.mu.Unlock()
-	d.leaveAlone(s)
 	if err := get(); !ashlar.Is(err, ashlar.Unavailable) {
 		t.Errorf("reading a disk that hangs: %v", err)
 	}

@@ -250,7 +250,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	search := h.searchOrphans()
 	h.orphans, h.leftover = orphan.New(search), h.searchLeftovers(search)
 	for {
-		h.disks = &disks{cfg: &h.cfg, cluster: m.Cluster, clusterName: m.Name, pieces: pieces, scrub: h.scrub, roll: h.roll, mover: h.mover, missing: h.forgotten, log: h.log, status: opt.Status, machine: h.machine}
+		h.disks = &disks{cfg: &h.cfg, cluster: m.Cluster, clusterName: m.Name, pieces: pieces, scrub: h.scrub, roll: h.roll, mover: h.mover, missing: h.forgotten, log: h.log, status: opt.Status, machine: h.machine, maps: h.place.Map}
 		h.disks.opening.all = m.Restore.Importing
 		if h.machine.OpenDisks != nil {
 			h.machine.OpenDisks(DiskSet{h.disks})

@@ -1,14 +1,18 @@
 package daemon
 
 import (
+	"cmp"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"ashlar"
 	diskhealth "ashlar/diskmgr/health"
+	"ashlar/diskmgr/label"
+	"ashlar/internal/diskstate"
 	placement "ashlar/placement/client"
 	secure "ashlar/placement/wire"
 	"ashlar/systemd/metrics"
@@ -78,10 +82,13 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		return // the host has sent no heartbeat yet
 	}
 	now := time.Now()
+	newest := h.disks.newestOfEachName()
 	for i := range told.Disks {
-		collectDisk(ch, name, &told.Disks[i], now)
+		if newest[told.Disks[i].ID] != nil || h.machine.Disks != nil {
+			collectDisk(ch, name, &told.Disks[i], now)
+		}
 	}
-	for _, s := range h.disks.all() {
+	for _, s := range newest {
 		s.collect(ch, name)
 	}
 	ledDesc.Send(ch, float64(len(told.Shards)), name)
@@ -108,6 +115,22 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		readsDesc.Send(ch, float64(reads), name)
 		cachedDesc.Send(ch, float64(coord.ServedFromCache()), name)
 	}
+}
+
+// newestOfEachName returns the slots by disk id, without disks that were replaced. A replacement has
+// the name of the old disk, and two series with the same labels fail the whole scrape.
+func (d *disks) newestOfEachName() map[ashlar.DiskID]*slot {
+	labels, slots := map[string]label.Label{}, map[ashlar.DiskID]*slot{}
+	for _, s := range d.all() {
+		s.mu.Lock()
+		l, name, opened := s.label, cmp.Or(s.label.Name, s.name), s.opened != nil || s.rebuilt != ""
+		s.mu.Unlock()
+		if opened && !l.Claimed.Before(labels[name].Claimed) {
+			delete(slots, labels[name].Disk)
+			labels[name], slots[l.Disk] = l, s
+		}
+	}
+	return slots
 }
 
 // collectDisk sends the metrics that come from a disk's entry in the heartbeat.
@@ -145,23 +168,27 @@ func collectDisk(ch chan<- prometheus.Metric, host string, d *placement.Disk, no
 // collect sends the state and the I/O counters of the slot's disk.
 func (s *slot) collect(ch chan<- prometheus.Metric, host string) {
 	s.mu.Lock()
-	disk, opened, hung, name, path := s.disk, s.opened, s.hung, s.name, s.path
+	opened, name, path, readable := s.opened, s.name, s.path, s.readableLocked()
+	outage, _ := s.outageLocked()
 	s.mu.Unlock()
 	if opened == nil {
 		return // a device that is no disk of this host
 	}
-	state, _, _ := opened.Health()
-	word := state.String()
+	word, condition := diskhealth.Good.String(), s.faults.Condition()
 	switch {
-	case disk == nil:
-		word = diskhealth.Failed.String()
-	case hung != "":
+	case outage == diskstate.Hanging:
 		word = "hung"
+	case outage == diskstate.Failed || !readable:
+		word = diskhealth.Failed.String()
+	case outage != diskstate.Healthy:
+		word = diskhealth.Fenced.String()
+	case condition.Failing || condition.State == diskstate.Slow:
+		word = diskhealth.Suspect.String()
 	}
 	for _, w := range diskStates {
 		stateDesc.SendIf(ch, w == word, host, name, w)
 	}
-	infoDesc.Send(ch, 1, host, name, path, opened.Label().Serial)
+	infoDesc.Send(ch, 1, host, name, strings.ToValidUTF8(path, "?"), strings.ToValidUTF8(opened.Label().Serial, "?"))
 	all, times := opened.IO()
 	labelDesc.Send(ch, float64(opened.LabelReads()), host, name)
 	seeksDesc.Send(ch, float64(all.Seeks), host, name)
@@ -171,7 +198,7 @@ func (s *slot) collect(ch chan<- prometheus.Metric, host string) {
 			atMost[bound.Seconds()] = n
 		}
 		ioDesc.SendHistogram(ch, t.Count, t.Sum.Seconds(), atMost, host, name, op.String())
-		ioErrorsDesc.Send(ch, float64(all.Errors[op]), host, name, op.String())
+		ioErrorsDesc.Send(ch, float64(s.faults.Counts().Errors[op]), host, name, op.String())
 		if op != diskhealth.Flush {
 			ioBytesDesc.Send(ch, float64(all.Bytes[op]), host, name, op.String())
 		}

@@ -12,6 +12,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/internal/loop"
 	"ashlar/diskmgr"
+	"ashlar/internal/diskstate"
 )
 
 // How the host finds disks that appear while it runs: those that were claimed here, and those that were moved
@@ -44,7 +45,7 @@ func (d *disks) taken(path string) bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		named := s.path == path || filepath.Join(s.path, diskmgr.DiskFile) == path
-		return named && (s.disk != nil || s.id == ashlar.DiskID{})
+		return named && (s.disk != nil && s.out == diskstate.Healthy || s.id == ashlar.DiskID{})
 	})
 }
 

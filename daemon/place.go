@@ -44,18 +44,21 @@ func (d *disks) watchPlugs(ctx context.Context) {
 }
 
 // seek looks for a disk that is out of service and takes it in again, wherever
-// it is now, once its label has been away: it was pulled and put back, which is
-// what an operator does who trusts it. A disk that failed in its place stays out.
+// it is now. One that was pulled and put back is opened at once, one that has
+// failed in its place when its retry is due, and one with another owner is not.
 // N counts the looks of the slot's watcher, who alone calls seek.
 func (d *disks) seek(ctx context.Context, s *slot, n int) {
 	s.mu.Lock()
-	id, path, missed := s.id, s.path, s.missed
+	id, path := s.id, s.path
 	s.mu.Unlock()
-	plugs := atomic.LoadUint64(&d.plugs)
-	if (n%seekEvery != 0 || d.eventsOnly) && plugs == s.sought {
+	plugs, retry := atomic.LoadUint64(&d.plugs), s.retry.due()
+	if (n%seekEvery != 0 || d.eventsOnly) && plugs == s.sought && (!retry || d.eventsOnly) {
 		return
 	}
 	s.sought = plugs
+	if retry {
+		s.retry.schedule()
+	}
 	if id == (ashlar.DiskID{}) { // never opened: whatever disk of ours is there by now
 		d.claimed(ctx, s)
 		return
@@ -66,16 +69,17 @@ func (d *disks) seek(ctx context.Context, s *slot, n int) {
 	}
 	at, found := d.locate(ctx, paths)[id]
 	if !found {
-		s.mu.Lock()
 		s.missed = true
-		s.mu.Unlock()
-		return
+	} else if s.missed || at != path || retry {
+		d.reopen(ctx, s, at)
 	}
-	if !missed && at == path {
-		return
-	}
+}
+
+// reopen opens a closed disk at a path.
+func (d *disks) reopen(ctx context.Context, s *slot, at string) {
 	s.mu.Lock()
-	s.path, s.missed = at, false // one try for each time that it was put back
+	path := s.path
+	s.path, s.missed = at, false
 	s.mu.Unlock()
 	if err := d.open(ctx, s); err != nil {
 		d.log.Error("disk not returned to service", "disk", s.name, "path", at, "error", err)

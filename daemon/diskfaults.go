@@ -1,0 +1,140 @@
+package daemon
+
+// How the faults that a disk's monitor and log meet reach its history, the repair queue and the scrub.
+
+import (
+	"path/filepath"
+	"time"
+
+	"ashlar"
+	"ashlar/diskmgr"
+	diskhealth "ashlar/diskmgr/health"
+	"ashlar/internal/diskstate"
+	"ashlar/segment"
+)
+
+// damagedMax bounds the pieces that wait for the next heartbeat. The scrub reports the others.
+const damagedMax = 4096
+
+// limits are those of the monitor. They suit a hard disk, because one may claim not to rotate.
+func (d *disks) limits() diskhealth.Limits {
+	limits := diskhealth.DefaultLimits()
+	limits.SlowFloor, limits.Seek = 90*time.Millisecond, 15*time.Millisecond
+	if d.cfg.SpinDown {
+		limits.SpinUp = time.Minute
+	}
+	return limits
+}
+
+// loadFaults reads the history of a disk that is being opened.
+func (d *disks) loadFaults(s *slot, id ashlar.DiskID) {
+	if err := s.faults.Load(filepath.Join(d.cfg.Dir, "faults-"+id.String()+".json")); err != nil {
+		d.log.Warn("the disk's error counts begin again", "disk", s.name, "error", err)
+	}
+}
+
+// resumeFaults gives a new monitor what the history knows, and counts what its opening has met.
+func (d *disks) resumeFaults(s *slot, disk *diskmgr.Disk) {
+	d.loadFaults(s, disk.Label().Disk)
+	disk.SetBadBlocks(s.faults.Unreadable())
+	disk.SetSlow(s.faults.Slow())
+	s.labels, s.sampled = diskmgr.LabelFaults{}, time.Now()
+	met := disk.LabelFaultsAtOpen()
+	if met.Lost > 0 {
+		s.noteLostLabels(met.Lost)
+		s.newCorruption.Store(true)
+	}
+	if met.Unreadable > 0 && len(s.faults.Unreadable()) == 0 {
+		s.faults.AddOtherError()
+	}
+}
+
+// saveFaults writes the history if it has changed. After a failure, such as on a full volume, it pauses.
+func (d *disks) saveFaults(s *slot) {
+	if time.Since(s.saveFailed) < time.Minute {
+		return
+	}
+	if err := s.faults.Save(); err != nil {
+		s.saveFailed = time.Now()
+		d.log.Warn("the disk's error counts are not saved", "disk", s.name, "error", err)
+	}
+}
+
+// applyClear carries out "ashlar disk clear": it forgets the faults, and tries the disk and its bad blocks again.
+func (d *disks) applyClear(s *slot) {
+	if d.maps == nil {
+		return
+	}
+	m := d.maps()
+	if m == nil || m == s.mapSeen || s.id == (ashlar.DiskID{}) {
+		return
+	}
+	s.mapSeen = m
+	entry, _ := m.DiskByID(s.id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if entry == nil || !s.faults.Clear(entry.Cleared) {
+		return
+	}
+	s.retry = retryTimer{at: time.Now()}
+	if s.disk != nil {
+		s.disk.SetSlow("")
+		s.disk.SetBadBlocks(s.disk.BadBlocks())
+	}
+}
+
+// noteMediaError is called by the monitor.
+func (s *slot) noteMediaError(e diskmgr.MediaError) {
+	if !e.BadBlock {
+		s.faults.AddOtherError()
+		return
+	}
+	s.faults.AddBadBlock(e.Offset)
+	s.newDamage.Store(true)
+}
+
+// noteDamage is called by the log, which may hold its locks. So it must not take s.mu.
+func (s *slot) noteDamage(damage segment.Damage) {
+	live := damage.Piece != segment.Info{}
+	if !damage.Unreadable && s.faults.AddCorruption(damage.Offset, live) {
+		s.newCorruption.Store(true)
+		s.newDamage.Store(true)
+	}
+	s.damaged.Lock()
+	defer s.damaged.Unlock()
+	if live && len(s.damaged.pieces) < damagedMax {
+		s.damaged.pieces = append(s.damaged.pieces, damage.Piece)
+	}
+}
+
+// repairDamage queues the pieces that the log has found damaged, and starts a scrub, because damage
+// comes in bursts. The pieces of a disk that is out of service are all rebuilt anyway.
+func (d *disks) repairDamage(s *slot) {
+	s.mu.Lock()
+	id, inService := s.id, s.disk != nil && s.out == diskstate.Healthy
+	s.mu.Unlock()
+	if !inService {
+		return
+	}
+	if s.newDamage.Swap(false) {
+		d.scrub.Hurry(id)
+	}
+	s.damaged.Lock()
+	pieces := s.damaged.pieces
+	s.damaged.pieces = nil
+	s.damaged.Unlock()
+	for len(pieces) > 0 && (DiskSet{d}).Repair(pieces[0]) {
+		pieces = pieces[1:]
+	}
+	s.damaged.Lock()
+	defer s.damaged.Unlock()
+	s.damaged.pieces = append(s.damaged.pieces, pieces...)
+}
+
+// countErrorsLocked adds the monitor's new errors to the history.
+func (s *slot) countErrorsLocked(now diskhealth.Counters) {
+	for op, n := range now.Errors {
+		s.faults.AddErrors(op, n-s.counters.Errors[op])
+	}
+	s.counters = now
+}

@@ -1,0 +1,213 @@
+// Package diskfaults keeps the history of one disk's faults, and derives the disk's state from it.
+//
+// The daemon tells it of each fault that the monitor or the log has met. The history is a JSON file in the
+// state directory, because the disk itself may not accept writes. If that file is lost, the counts begin
+// again and no data is affected. The package does no I/O on the disk, and does not know whether the disk
+// is in service. docs/internals/disk-states.md has the table of the states.
+package diskfaults
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"ashlar"
+	"ashlar/internal/diskstate"
+)
+
+// A disk is failing when it reaches one of these limits.
+const (
+	badAreasMax       = 10
+	corruptRecordsMax = 10
+	otherErrorsMax    = 100 // one reset of a link can fail a whole queue of requests
+	outagesMax        = 3   // within outageWindow
+	slowMax           = time.Hour
+)
+
+const (
+	// areaBytes groups bad blocks, because one scratch spoils many that are adjacent.
+	areaBytes    = ashlar.MiB
+	outageWindow = 24 * time.Hour
+	// corruptKept bounds the places that are remembered so that each counts once.
+	corruptKept = 1024
+)
+
+// Counts are the totals since the history was last cleared.
+type Counts struct {
+	// Errors are the failed reads, writes and flushes, in the order of health.Op.
+	Errors         [3]uint64 `json:"errors"`
+	BadBlocks      uint64    `json:"bad_blocks"`
+	CorruptRecords uint64    `json:"corrupt_records"`
+	// OtherErrors failed on a working device, and left no bad block.
+	OtherErrors uint64 `json:"other_errors"`
+	Outages     uint64 `json:"outages"`
+}
+
+// record is the stored form. Fields are only ever added.
+type record struct {
+	Counts
+	Cleared       time.Time   `json:"cleared,omitzero"`
+	Unreadable    []int64     `json:"unreadable,omitempty"` // offsets of the blocks that are still bad
+	BadAreas      []int64     `json:"bad_areas,omitempty"`
+	CorruptAt     []int64     `json:"corrupt_at,omitempty"`
+	RecentOutages []time.Time `json:"recent_outages,omitempty"`
+	Flapping      bool        `json:"flapping,omitempty"`
+	Slow          string      `json:"slow,omitempty"`
+	SlowSince     time.Time   `json:"slow_since,omitzero"`
+	SlowForLong   bool        `json:"slow_for_long,omitempty"`
+	Overwritten   string      `json:"overwritten,omitempty"`
+}
+
+// History is that of one disk. The zero value is empty. It is safe for concurrent use, and only Load and
+// Save do I/O.
+type History struct {
+	mu      sync.Mutex
+	path    string
+	r       record
+	unsaved bool
+}
+
+func (h *History) change(edit func(r *record)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	edit(&h.r)
+	h.unsaved = true
+}
+
+// snapshot returns the record. Its slices are only appended to or replaced, so they may be read.
+func (h *History) snapshot() record {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.r
+}
+
+// Counts returns the totals.
+func (h *History) Counts() Counts { return h.snapshot().Counts }
+
+// AddErrors counts failed requests, whatever their cause.
+func (h *History) AddErrors(op int, n uint64) {
+	if n > 0 {
+		h.change(func(r *record) { r.Errors[op] += n })
+	}
+}
+
+// AddBadBlock counts a block that was found unreadable.
+func (h *History) AddBadBlock(off int64) {
+	h.change(func(r *record) {
+		r.BadBlocks++
+		if len(r.BadAreas) < badAreasMax && !slices.Contains(r.BadAreas, off/areaBytes) {
+			r.BadAreas = append(r.BadAreas, off/areaBytes)
+		}
+	})
+}
+
+// AddOtherError counts a request that failed on a working device and left no bad block.
+func (h *History) AddOtherError() { h.change(func(r *record) { r.OtherErrors++ }) }
+
+// AddCorruption counts wrong bytes once for each place, and reports whether it did. Damage that was known before
+// the history was cleared counts again only if it is in a live piece.
+func (h *History) AddCorruption(off int64, live bool) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if slices.Contains(h.r.CorruptAt, off) && (!live || h.r.CorruptRecords > 0) {
+		return false
+	}
+	kept := h.r.CorruptAt[max(0, len(h.r.CorruptAt)+1-corruptKept):]
+	h.r.CorruptAt = append(kept, off)
+	h.r.CorruptRecords++
+	h.unsaved = true
+	return true
+}
+
+// AddCorruptLabels counts copies of the label that had wrong bytes.
+func (h *History) AddCorruptLabels(n int) {
+	h.change(func(r *record) { r.CorruptRecords += uint64(n) })
+}
+
+// AddOutage counts that the disk has stopped working.
+func (h *History) AddOutage(now time.Time) {
+	h.change(func(r *record) {
+		r.Outages++
+		kept := r.RecentOutages[max(0, len(r.RecentOutages)+1-outagesMax):]
+		r.RecentOutages = append(kept, now)
+		if len(r.RecentOutages) == outagesMax && now.Sub(r.RecentOutages[0]).Abs() <= outageWindow {
+			r.Flapping = true
+		}
+	})
+}
+
+// SetSlow says how the disk is slow, and when that was last measured. Why is empty if it is not slow.
+func (h *History) SetSlow(why string, measured time.Time) {
+	switch r := h.snapshot(); {
+	case r.SlowForLong:
+	case why != r.Slow:
+		h.change(func(r *record) { r.Slow, r.SlowSince = why, measured })
+	case why != "" && measured.Sub(r.SlowSince) >= slowMax:
+		h.change(func(r *record) { r.SlowForLong = true })
+	}
+}
+
+// Slow returns the last reason that SetSlow has kept.
+func (h *History) Slow() string { return h.snapshot().Slow }
+
+// SetOverwritten says that something else has written to the disk.
+func (h *History) SetOverwritten(why string) { h.change(func(r *record) { r.Overwritten = why }) }
+
+// SetUnreadable keeps the offsets of the bad blocks for the next opening. It takes over the slice.
+func (h *History) SetUnreadable(offsets []int64) {
+	if !slices.Equal(offsets, h.Unreadable()) {
+		h.change(func(r *record) { r.Unreadable = offsets })
+	}
+}
+
+// Unreadable returns the slice that SetUnreadable got, for reading only.
+func (h *History) Unreadable() []int64 { return h.snapshot().Unreadable }
+
+// Clear forgets the faults for an operator's command of that time. It reports false if it has done so already.
+func (h *History) Clear(at time.Time) bool {
+	if !at.After(h.snapshot().Cleared) {
+		return false
+	}
+	h.change(func(r *record) { *r = record{Cleared: at, Unreadable: r.Unreadable, CorruptAt: r.CorruptAt} })
+	return true
+}
+
+// Condition returns that of the disk while it is in service.
+func (h *History) Condition() diskstate.Condition {
+	r := h.snapshot()
+	c := diskstate.Condition{BadBlocks: r.BadBlocks, Outages: r.Outages}
+	var reasons []string
+	add := func(state diskstate.State, failing bool, why string) {
+		c.State, c.Failing = max(c.State, state), c.Failing || failing
+		reasons = append(reasons, why)
+	}
+	if r.Overwritten != "" {
+		add(diskstate.Overwritten, true, r.Overwritten)
+	}
+	if r.Flapping {
+		add(diskstate.Flapping, true, fmt.Sprintf("it stopped working %d times within a day", outagesMax))
+	}
+	if r.Slow != "" {
+		add(diskstate.Slow, r.SlowForLong, r.Slow)
+	}
+	if r.CorruptRecords > 0 {
+		add(diskstate.Corrupting, r.CorruptRecords >= corruptRecordsMax, counted(r.CorruptRecords, "record")+" had wrong bytes")
+	}
+	if r.BadBlocks > 0 {
+		add(diskstate.BadSectors, len(r.BadAreas) >= badAreasMax, counted(r.BadBlocks, "block")+" could not be read")
+	}
+	if r.OtherErrors > 0 {
+		add(diskstate.BadSectors, r.OtherErrors >= otherErrorsMax, counted(r.OtherErrors, "request")+" failed and had to be repeated")
+	}
+	c.Why = strings.Join(reasons, "; ")
+	return c
+}
+
+func counted(n uint64, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}
