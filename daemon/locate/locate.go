@@ -11,7 +11,9 @@
 // A piece is NotFound only if every disk that may hold it has said so. If one of them is offline, the piece is
 // Unavailable, so that nobody concludes that it is gone.
 //
-// If that finds fewer pieces than a stripe needs, a Finder asks all live disks of the cluster. It combines
+// A failed disk may still serve reads. Nothing may count on it, so only Finder.Sources includes it.
+//
+// If there are fewer pieces than a stripe needs, a Finder asks all readable disks of the cluster. It combines
 // concurrent searches into one sweep at a time (search.go).
 package locate
 
@@ -29,16 +31,39 @@ type Places struct {
 	Live []topology.Seat
 	// Away says that another disk may hold the piece, but is offline.
 	Away bool
+	// LastResort names those of Live that are to be read only if other pieces do not suffice.
+	LastResort []ashlar.DiskID
 }
 
 var errOffline = errors.New("a disk that may hold it is not up")
 
 // Piece returns the places of piece i of a stripe. The map must be formed.
 func Piece(m *topology.Map, s ashlar.StripeID, i int) Places {
-	var p Places
-	p.add(m.Seat(s, i))
-	if before, ok := m.Before(s, i); ok {
-		p.add(before)
+	return places(m, s, i, nil, m.Live)
+}
+
+// places returns the usable ones among the disks that the map names for a piece and those that a search has found.
+func places(m *topology.Map, s ashlar.StripeID, i int, found []topology.DiskNum, usable func(topology.DiskNum) bool) Places {
+	_, g := m.Group(s)
+	p := Places{Away: i >= len(g.Disks)}
+	mapped := make([]topology.DiskNum, 0, 2)
+	if i < len(g.Disks) {
+		mapped = append(mapped, g.Disks[i])
+	}
+	if f := g.Fill(i); f != nil && int(f.From) < len(m.Disks) {
+		mapped = append(mapped, f.From)
+	}
+	for _, n := range mapped {
+		p.Away = p.Away || !m.Live(n)
+	}
+	for _, n := range append(mapped, found...) {
+		if !usable(n) || p.has(m.Disks[n].ID) {
+			continue
+		}
+		p.Live = append(p.Live, Disk(m, n))
+		if m.Disks[n].LastResort {
+			p.LastResort = append(p.LastResort, m.Disks[n].ID)
+		}
 	}
 	return p
 }
@@ -51,12 +76,11 @@ func Disk(m *topology.Map, n topology.DiskNum) topology.Seat {
 	return topology.Seat{Disk: m.Disks[n].ID, Host: m.Disks[n].Host, Live: m.Live(n)}
 }
 
-func (p *Places) add(at topology.Seat) {
-	if at.Live {
-		p.Live = append(p.Live, at)
-	} else {
-		p.Away = true
-	}
+// ReadOnly reports whether a disk has failed or is marked out, and is known to serve reads all the same.
+// Deletes do not reach it, so what it has may be garbage.
+func ReadOnly(m *topology.Map, id ashlar.DiskID) bool {
+	d, n := m.DiskByID(id)
+	return d != nil && !m.Live(n) && m.Readable(n)
 }
 
 // Ask calls ask with one place after another until it returns nil. If none does, Ask returns the first error

@@ -81,13 +81,12 @@ func (f *Finder) Close() {
 // Piece returns the places of piece i of a stripe, those included that a search has
 // found lately.
 func (f *Finder) Piece(m *topology.Map, s ashlar.StripeID, i int) Places {
-	p := Piece(m, s, i)
-	for _, n := range f.hits(s, i) {
-		if at := Disk(m, n); at.Live && !p.has(at.Disk) {
-			p.Live = append(p.Live, at)
-		}
-	}
-	return p
+	return places(m, s, i, f.hits(s, i), m.Live)
+}
+
+// Sources is Piece for reading. It includes the disks that are not live but serve reads.
+func (f *Finder) Sources(m *topology.Map, s ashlar.StripeID, i int) Places {
+	return places(m, s, i, f.hits(s, i), m.Readable)
 }
 
 func (p Places) has(disk ashlar.DiskID) bool {
@@ -114,8 +113,8 @@ func (s *search) over() bool {
 	}
 }
 
-// Search asks all live disks for the pieces of a stripe, and reports whether it found one in an unexpected
-// place. Piece then includes those places. A search within askedAgainAfter gets the same result.
+// Search asks all readable disks for the pieces of a stripe, and reports whether it found one in an unexpected
+// place. Sources then includes those places. A search within askedAgainAfter gets the same result.
 func (f *Finder) Search(ctx context.Context, id ashlar.StripeID, pieces int) bool {
 	s := f.begin(id, pieces)
 	if s == nil {
@@ -189,7 +188,7 @@ func (f *Finder) run() {
 	}
 }
 
-// sweep asks every live disk once for all the pieces.
+// sweep asks every readable disk once for all the pieces.
 func (f *Finder) sweep(batch []*search) {
 	m := f.maps()
 	if !m.Laid() {
@@ -209,7 +208,7 @@ func (f *Finder) sweep(batch []*search) {
 	var all errgroup.Group
 	all.SetLimit(callsMax)
 	for n := range m.Disks {
-		if !m.Live(topology.DiskNum(n)) {
+		if !m.Readable(topology.DiskNum(n)) {
 			continue
 		}
 		all.Go(func() error {
@@ -218,7 +217,7 @@ func (f *Finder) sweep(batch []*search) {
 			mu.Lock()
 			defer mu.Unlock()
 			for i, yes := range has {
-				if at := int(ids[i].Index); yes && !Piece(m, of[i].id, at).has(d.ID) {
+				if at := int(ids[i].Index); yes && !places(m, of[i].id, at, nil, m.Readable).has(d.ID) {
 					of[i].found[at] = append(of[i].found[at], topology.DiskNum(n))
 				}
 			}

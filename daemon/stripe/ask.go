@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -17,7 +18,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// errSlow says that a read has skipped a disk, because that is late too often.
+// errSlow says that a read has skipped a disk, because that is late too often or a last resort.
 var errSlow = errors.New("its disk is slow")
 
 // askOwn starts the reads of the data pieces that hold the unit.
@@ -32,7 +33,7 @@ func (f *fetch) askOwn() error {
 			piece = f.nearest()
 			f.copyOf = piece
 		}
-		at := f.c.find.Piece(f.m, f.u.stripe.ID, piece)
+		at := f.places(piece)
 		if len(at.Live) == 0 {
 			f.own[i] = failed
 			f.errs = append(f.errs, fmt.Errorf("piece %d: its disk is not up", piece))
@@ -40,6 +41,7 @@ func (f *fetch) askOwn() error {
 		}
 		if f.slow(at) {
 			f.own[i] = avoided
+			f.unread = true
 			continue
 		}
 		buf, err := f.lease.Get(r.Len())
@@ -52,10 +54,18 @@ func (f *fetch) askOwn() error {
 	return nil
 }
 
-// slow reports whether a piece is only on disks that are late too often.
+// places returns the disks from which a piece may be read.
+func (f *fetch) places(i int) locate.Places { return f.c.find.Sources(f.m, f.u.stripe.ID, i) }
+
+// avoids reports whether one of a piece's disks is asked only if the others do not suffice.
+func (f *fetch) avoids(at locate.Places, disk ashlar.DiskID) bool {
+	return slices.Contains(at.LastResort, disk) || f.c.slow.avoid(disk)
+}
+
+// slow reports whether a piece is only on such disks.
 func (f *fetch) slow(at locate.Places) bool {
 	for _, place := range at.Live {
-		if !f.c.slow.avoid(place.Disk) {
+		if !f.avoids(at, place.Disk) {
 			return false
 		}
 	}
@@ -67,7 +77,7 @@ func (f *fetch) slow(at locate.Places) bool {
 func (f *fetch) nearest() int {
 	first := -1
 	for i := range f.u.stripe.Code.Pieces() {
-		at := f.c.find.Piece(f.m, f.u.stripe.ID, i)
+		at := f.places(i)
 		switch {
 		case len(at.Live) == 0 || f.slow(at):
 		case at.Live[0].Host == f.c.cfg.Local, f.c.local != nil && f.c.local(at.Live[0].Host):
@@ -106,13 +116,19 @@ func (f *fetch) start(piece int, at locate.Places, r ec.Range, buf *buffer.Buf, 
 	f.c.calls.Go(func() { // ends with its calls, which have a deadline together
 		defer cancel()
 		a.err = at.Ask(ctx, func(place topology.Seat) error {
-			if !slowToo && f.c.slow.avoid(place.Disk) {
+			if !slowToo && f.avoids(at, place.Disk) {
+				a.unread = true
 				return errSlow
 			}
 			begin := time.Now()
 			err := f.readAt(ctx, under, place, piece, r, buf)
 			a.took = time.Since(begin)
-			a.hurt = a.hurt || ashlar.Is(err, ashlar.Corrupt)
+			switch {
+			case ashlar.Is(err, ashlar.Corrupt):
+				a.hurt, a.unread = true, true
+			case err != nil && !ashlar.Is(err, ashlar.NotFound):
+				a.silent = append(a.silent, place.Disk)
+			}
 			return err
 		})
 		a.hurt = a.hurt || ashlar.Is(a.err, ashlar.NotFound)
@@ -140,7 +156,7 @@ func (f *fetch) askExtra(i int, slowToo bool) (bool, error) {
 	if f.all[i] != idle && (f.all[i] != avoided || !slowToo) || f.tried(i) {
 		return false, nil
 	}
-	at := f.c.find.Piece(f.m, f.u.stripe.ID, i)
+	at := f.places(i)
 	if len(at.Live) == 0 {
 		f.all[i] = failed
 		f.errs = append(f.errs, fmt.Errorf("piece %d: its disk is not up", i))

@@ -25,8 +25,8 @@ type readPieceFunc = func(context.Context, ashlar.HostID, wire.PieceRead, []byte
 
 // Reader reads erasure-coded stripes in a process that has no disks. Like a coordinator it reads
 // each piece once, and reconstructs missing, late and corrupt ones. It does not search for
-// pieces that are not where the map says, and does not wait for read memory: its caller
-// repeats a failed request with a coordinator.
+// pieces that are not where the map says, combine damaged ones, or wait for read memory: its
+// caller repeats a failed request with a coordinator.
 type Reader struct {
 	c    *Coordinator
 	pool *buffer.Pool

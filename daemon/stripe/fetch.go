@@ -32,6 +32,9 @@ type answer struct {
 	err   error
 	hurt  bool // a live disk has lost or changed it
 	took  time.Duration
+	// These are added to those of the fetch.
+	unread bool
+	silent []ashlar.DiskID
 }
 
 // fetch reads one unit. It belongs to one goroutine; reads report to answers.
@@ -61,14 +64,17 @@ type fetch struct {
 	answers chan answer
 	flights int
 	errs    []error
-	hurt    []int // pieces that live disks have lost or changed
-	stale   bool  // a host knows a newer map
-	few     bool  // there are fewer than k good pieces where they were looked for
-	copyOf  int   // with k = 1: the copy that was asked first
+	hurt    [ashlar.PiecesMax]bool // pieces that live disks have lost or changed
+	stale   bool                   // a host knows a newer map
+	few     bool                   // there are fewer than k good pieces where they were looked for
+	copyOf  int                    // with k = 1: the copy that was asked first
+	// unread says that bytes may be left to read: on a disk that was skipped, or in a damaged piece.
+	unread bool
+	silent []ashlar.DiskID // disks that failed a read without saying that the piece is damaged or absent
 }
 
 // fetch reads and verifies one unit. It tries again under a newer map if the first was
-// stale, and once all disks were asked if there were too few pieces.
+// stale, and once all disks were asked if there were too few pieces. Last, it salvages.
 // The window's buffers are drawn from the lease, or are the cache's.
 func (c *Coordinator) fetch(ctx context.Context, lease *buffer.Lease, u unit) (*window, error) {
 	refetched, searched := false, false
@@ -91,6 +97,8 @@ func (c *Coordinator) fetch(ctx context.Context, lease *buffer.Lease, u unit) (*
 			searched = true
 			m, err = c.formed("stripe: read")
 			continue
+		case f.few && f.unread && c.direct == nil:
+			w, errRead = f.salvage(ctx)
 		}
 		f.report() // also of a read that failed: its stripe needs it most
 		return w, errRead
@@ -121,7 +129,10 @@ func (c *Coordinator) fetchOnce(ctx context.Context, m *topology.Map, lease *buf
 
 // report tells of the pieces that live disks have lost or changed.
 func (f *fetch) report() {
-	for _, i := range f.hurt {
+	for i, hurt := range f.hurt[:f.u.stripe.Code.Pieces()] {
+		if !hurt {
+			continue
+		}
 		f.c.cfg.Missed(Missed{
 			PieceID: wire.PieceID{Stripe: f.u.stripe.ID, Index: uint8(i)}, Code: f.u.stripe.Code,
 			StripeBytes: f.u.stripe.Bytes, Owner: f.u.owner,
@@ -221,9 +232,9 @@ func (f *fetch) take(a answer) {
 	} else {
 		f.c.late.seen(len(a.buf.B), a.took)
 	}
-	if a.hurt {
-		f.hurt = append(f.hurt, i)
-	}
+	f.hurt[i] = f.hurt[i] || a.hurt
+	f.unread = f.unread || a.unread
+	f.silent = append(f.silent, a.silent...)
 	if a.extra {
 		f.takeExtra(a)
 		return

@@ -64,7 +64,7 @@ func (f *flight) handOff() {
 
 // nextHandoffDisk returns a live disk that has no position of the stripe and has not been tried. It prefers the
 // host, and then the zone, with the fewest pieces of the stripe. Among equals the stripe's id decides, so that
-// all disks get their share. Disks of another medium come after those, and draining disks last.
+// all disks get their share. Disks of another medium come after those, and draining, slow or failing ones last.
 func (f *flight) nextHandoffDisk() (best topology.DiskNum, found bool) {
 	if f.asked == nil {
 		f.asked = map[topology.DiskNum]bool{}
@@ -89,7 +89,7 @@ func (f *flight) nextHandoffDisk() (best topology.DiskNum, found bool) {
 			continue
 		}
 		cost := [4]uint64{0, uint64(hosts[d.Host]), uint64(zones[f.m.Zone(n)]), order(f.stripe.ID, d.ID)}
-		if d.Drain {
+		if d.Drain || d.LastResort {
 			cost[0] = 2
 		} else if !medium.Accepts(d.Medium) {
 			cost[0] = 1

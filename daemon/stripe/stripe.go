@@ -22,8 +22,9 @@
 // pieces that hold it, once each; a piece that fails, or is later than most reads are,
 // is rebuilt from the same columns of k others. Every byte that leaves was
 // verified by the disk's room and, between hosts, by the wire. With fewer than k good
-// pieces where the map says, every disk of the cluster is asked for others; if that does
-// not help it is Unavailable, never NotFound, never wrong bytes. What is read often is
+// pieces where the map says, every disk of the cluster is asked for others, and then the readable
+// parts of damaged pieces are combined (salvage.go). If that does not help
+// it is Unavailable, never NotFound, never wrong bytes. What is read often is
 // served from memory for some seconds (cache.go).
 //
 // Memory. All buffers come from one pool, in three shares (Memory). The order

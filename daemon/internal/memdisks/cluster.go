@@ -89,6 +89,26 @@ func (c *Cluster) SetState(state topology.DiskState, disks ...int) {
 	})
 }
 
+// SetLastResort is SetState for disks that still serve reads, and are to be asked last.
+func (c *Cluster) SetLastResort(state topology.DiskState, disks ...int) {
+	c.Edit(func(m *topology.Map) {
+		for _, n := range disks {
+			m.Disks[n].State, m.Disks[n].Since, m.Disks[n].LastResort = state, time.Now(), true
+		}
+	})
+}
+
+// Readable returns the pieces of a stripe whose byte at off is intact on a disk that serves reads.
+func (c *Cluster) Readable(s Stripe, off int) (pieces []int) {
+	for i := range s.Code.Pieces() {
+		has := func(d *Disk) bool { return c.Map().Readable(topology.DiskNum(d.number)) && d.Intact(s.Key(i), off, 1) }
+		if slices.ContainsFunc(c.Disks, has) {
+			pieces = append(pieces, i)
+		}
+	}
+	return pieces
+}
+
 // Stripe describes what Store stores.
 type Stripe struct {
 	ID      ashlar.StripeID

@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/segment"
+	"ashlar/segment/format"
 )
 
 // Disk has the methods of segment.Log that the daemon's packages use. It does not look at contexts,
@@ -25,7 +26,8 @@ type Disk struct {
 
 type stored struct {
 	segment.Record
-	damage Op // the kind of call that finds the piece corrupt, if any
+	damage   Op // the kind of call that finds the piece corrupt, if any
+	badCells []int
 }
 
 // Put is Append without a call.
@@ -50,11 +52,29 @@ func (d *Disk) Damage(key segment.Key, op Op) {
 	d.pieces[key].damage = op
 }
 
+// DamageCell makes the reads of one cell of a stored piece find it corrupt, until the piece is written again.
+func (d *Disk) DamageCell(key segment.Key, cell int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.pieces[key].badCells = append(d.pieces[key].badCells, cell)
+}
+
+// Intact reports whether a piece is stored, and has no damaged cell within n bytes from off.
+func (d *Disk) Intact(key segment.Key, off, n int) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.pieces[key] != nil && d.pieces[key].intact(off, n)
+}
+
+func (p *stored) intact(off, n int) bool {
+	return !slices.ContainsFunc(p.badCells, func(cell int) bool { return off/format.CellBytes <= cell && cell*format.CellBytes < off+n })
+}
+
 // Record returns a copy of a piece that is stored and not damaged, and otherwise the zero value.
 func (d *Disk) Record(key segment.Key) (r segment.Record) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if p := d.pieces[key]; p != nil && p.damage == "" {
+	if p := d.pieces[key]; p != nil && p.damage == "" && p.badCells == nil {
 		r = p.Record
 		r.Data = bytes.Clone(r.Data)
 	}
@@ -88,7 +108,7 @@ func (d *Disk) Delete(ctx context.Context, key segment.Key) error {
 
 // ReadAt fills dst with bytes of a piece.
 func (d *Disk) ReadAt(ctx context.Context, key segment.Key, dst []byte, off int64) error {
-	r, err := d.find(ctx, Call{Op: Read, Disk: d.number, Key: key, Bytes: len(dst)})
+	r, err := d.find(ctx, Call{Op: Read, Disk: d.number, Key: key, Bytes: len(dst)}, int(off))
 	if err != nil {
 		return err
 	}
@@ -101,12 +121,12 @@ func (d *Disk) ReadAt(ctx context.Context, key segment.Key, dst []byte, off int6
 
 // Describe returns a record without its data.
 func (d *Disk) Describe(ctx context.Context, key segment.Key) (segment.Record, error) {
-	r, err := d.find(ctx, Call{Op: Describe, Disk: d.number, Key: key})
+	r, err := d.find(ctx, Call{Op: Describe, Disk: d.number, Key: key}, 0)
 	r.Data = nil
 	return r, err
 }
 
-func (d *Disk) find(ctx context.Context, call Call) (none segment.Record, _ error) {
+func (d *Disk) find(ctx context.Context, call Call, off int) (none segment.Record, _ error) {
 	if err := d.cluster.enter(ctx, call); err != nil {
 		return none, err
 	}
@@ -115,7 +135,7 @@ func (d *Disk) find(ctx context.Context, call Call) (none segment.Record, _ erro
 	switch p := d.pieces[call.Key]; {
 	case p == nil:
 		return none, ashlar.E("memdisks: "+string(call.Op), call.Key.String(), ashlar.NotFound, nil)
-	case p.damage == call.Op:
+	case p.damage == call.Op || !p.intact(off, call.Bytes):
 		return none, ashlar.E("memdisks: "+string(call.Op), call.Key.String(), ashlar.Corrupt, nil)
 	default:
 		return p.Record, nil
