@@ -24,6 +24,7 @@ import (
 	"ashlar/daemon/locate"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
+	"ashlar/ec"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
@@ -347,6 +348,9 @@ func (c *comparison) tail(ctx context.Context, from uint32) (end uint32, index u
 				return from + uint32(n) + 1, header.To
 			}
 		}
+		if header, ok := c.salvage(ctx, holders); ok {
+			return from + uint32(n) + 1, header.To
+		}
 	}
 	return from, 0
 }
@@ -357,7 +361,7 @@ func (c *comparison) read(ctx context.Context, h holder) (header journal.Header,
 	if err != nil || !c.responds[h.At.Disk] {
 		return header, false
 	}
-	ctx, cancel := context.WithTimeout(ctx, compareCall)
+	ctx, cancel := context.WithTimeout(ctx, c.readLimit())
 	defer cancel()
 	at := wire.PieceRange{PieceID: h.PieceID, Disk: h.At.Disk, Epoch: c.m.Epoch}
 	p, err := host.DescribePiece(ctx, at)
@@ -369,6 +373,42 @@ func (c *comparison) read(ctx context.Context, h holder) (header journal.Header,
 		header, _, err = journal.Open(p.Owner, b)
 	}
 	c.responds[h.At.Disk] = err == nil || ashlar.Is(err, ashlar.Corrupt) || ashlar.Is(err, ashlar.NotFound)
+	return header, err == nil
+}
+
+// readLimit bounds the read of a copy. A comparison that has not succeeded at once may need a slow disk.
+func (c *comparison) readLimit() time.Duration {
+	if c.acceptMinority {
+		return 2 * callMax
+	}
+	return compareCall
+}
+
+// salvage is read for a stripe whose copies are all damaged.
+func (c *comparison) salvage(ctx context.Context, copies []holder) (header journal.Header, ok bool) {
+	var record wire.Piece
+	var sources []ec.Source
+	for _, h := range copies {
+		if !c.responds[h.At.Disk] {
+			continue
+		}
+		at := wire.PieceRange{PieceID: h.PieceID, Disk: h.At.Disk, Epoch: c.m.Epoch}
+		if p, err := peer.Call(ctx, c.w.cfg.Dial, h.At.Host, callMax, wire.Pieces.DescribePiece, at); err == nil {
+			record = p
+		}
+		sources = append(sources, ec.Source{Read: func(off int, dst []byte) error {
+			at.Off = uint32(off)
+			return peer.Get(ctx, c.w.cfg.Dial, h.At.Host, callMax, at, dst)
+		}})
+	}
+	data := make([]byte, record.StripeBytes)
+	coder, err := ec.For(record.Code) // fails if no record was readable
+	if err == nil {
+		err = coder.Salvage(sources, []ec.Part{{Data: data}})
+	}
+	if err == nil {
+		header, _, err = journal.Open(record.Owner, data)
+	}
 	return header, err == nil
 }
 

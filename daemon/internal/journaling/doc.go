@@ -43,7 +43,8 @@
 //
 // The journal can always be written again from the shard, so a lost stripe is no lost data. A session
 // looks for its stripes when disks change, when a host starts, and every six hours (verify.go). It
-// queues missing pieces for repair, and writes a checkpoint if a stripe is lost.
+// queues missing pieces for repair, and writes a checkpoint if a stripe is lost. Repair asks for one
+// if a stripe is damaged beyond repair (damaged.go).
 //
 // # Who waits for the journal
 //
@@ -67,6 +68,11 @@
 //
 // The trash then frees the deletions that the journal has. If that makes no space within two minutes,
 // it frees the others too. A recovery would list those objects again, as unreadable.
+//
+// # Read-only disks
+//
+// If no disk accepts writes but some serve reads, a shard with fewer than three replicas rejects all writes.
+// Reads do not wait for the journal then, so they can show a write that was never acknowledged.
 //
 // # The comparison at a start
 //

@@ -141,8 +141,13 @@ func readHeadRow(ctx context.Context, get getter, m *topology.Map, shard ashlar.
 	if err != nil {
 		return nil, err
 	}
+	return parseHead(row, m, shard)
+}
+
+// parseHead is readHeadRow for a row that exists.
+func parseHead(row meta.Row, m *topology.Map, shard ashlar.ShardID) (*head, error) {
 	var h head
-	err = json.Unmarshal(row.Value, &h)
+	err := json.Unmarshal(row.Value, &h)
 	if h.Version > headVersion {
 		return nil, ashlar.E("journal: head", fmt.Sprintf("shard=%d", shard), ashlar.Invalid, fmt.Errorf("version %d needs a newer release", h.Version))
 	}

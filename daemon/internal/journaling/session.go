@@ -495,7 +495,9 @@ func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.
 			return errForked
 		}
 		s.failed(err)
-		if ashlar.Is(err, ashlar.Full) && s.l.Mode() != replica.JournalFull {
+		if allReadOnly(s.w.cfg.Maps()) {
+			s.l.SetMode(replica.JournalReadOnly)
+		} else if ashlar.Is(err, ashlar.Full) && s.l.Mode() != replica.JournalFull {
 			// In this mode deletes are acknowledged without the journal, so the witness must be gone first. If
 			// a slow disk kept its copy, repair would restore the others from it.
 			if !s.header.Witnessed || s.deleteWitness(ctx) {
@@ -506,6 +508,17 @@ func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.
 		}
 		s.w.awaitRetry(ctx, s.l, mapChanged, failures)
 	}
+}
+
+// allReadOnly reports whether no disk accepts writes, although some serve reads.
+func allReadOnly(m *topology.Map) (some bool) {
+	for n := range m.Disks {
+		if m.Live(topology.DiskNum(n)) {
+			return false
+		}
+		some = some || m.Readable(topology.DiskNum(n))
+	}
+	return some
 }
 
 // touch notes that the head has changed.

@@ -83,21 +83,7 @@ func (s *session) startVerify(ctx context.Context) {
 	changes, checkpoint, cluster := slices.Clone(s.head.Changes), s.head.Checkpoint, s.head.Map
 	s.start(ctx, &s.checkpoint, func() func() {
 		rows, maps := s.w.newCheck(), s.w.newCheck()
-		rows.look(ctx, func(yield func(ashlar.Stripe) bool) {
-			for st := range checkpoint.stripes() {
-				if !yield(st) {
-					return
-				}
-			}
-			for _, c := range changes {
-				key := journal.Stream{Shard: s.l.Shard(), Session: c.Session}.Key()
-				for n := c.From; n < c.End; n++ {
-					if !yield(c.extent(n).Stripe(ashlar.JournalBucket(), key, 0)) {
-						return
-					}
-				}
-			}
-		})
+		rows.look(ctx, rowStripes(s.l.Shard(), checkpoint, changes))
 		if cluster != nil {
 			maps.look(ctx, cluster.stripes())
 		}
@@ -150,6 +136,25 @@ func (v *verification) ended(began time.Time, open bool) {
 
 func (x *extent) stripes() iter.Seq[ashlar.Stripe] {
 	return x.Extent.Stripes(ashlar.JournalBucket(), x.Stream.Key(), 0, x.Extent.Bytes)
+}
+
+// rowStripes yields the stripes from which the rows of a shard are recovered.
+func rowStripes(shard ashlar.ShardID, checkpoint *extent, changes []span) iter.Seq[ashlar.Stripe] {
+	return func(yield func(ashlar.Stripe) bool) {
+		for st := range checkpoint.stripes() {
+			if !yield(st) {
+				return
+			}
+		}
+		for _, c := range changes {
+			key := journal.Stream{Shard: shard, Session: c.Session}.Key()
+			for n := c.From; n < c.End; n++ {
+				if !yield(c.extent(n).Stripe(ashlar.JournalBucket(), key, 0)) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // check looks for pieces where the map says, and hands those that are missing to repair.

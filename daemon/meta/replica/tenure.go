@@ -33,8 +33,9 @@ const (
 var (
 	journaledKey = []byte{journal.RowKind, 'i'}
 
-	errJournalFull  = errors.New("the disks have no space for the metadata journal: delete objects or add disks")
-	errNotJournaled = errors.New("the metadata journal on the data disks is behind: see ashlar status")
+	errJournalFull     = errors.New("the disks have no space for the metadata journal: delete objects or add disks")
+	errJournalReadOnly = errors.New("no disk accepts writes for the metadata journal: see ashlar status")
+	errNotJournaled    = errors.New("the metadata journal on the data disks is behind: see ashlar status")
 )
 
 // JournaledRow returns the row that tells all replicas from which index on a new leader needs the log.
@@ -103,6 +104,8 @@ const (
 	// JournalFull: reads and removals do not wait, for only they make space. Other transactions
 	// that would wait are rejected.
 	JournalFull
+	// JournalReadOnly: no disk accepts writes. Reads do not wait, and transactions that would are rejected.
+	JournalReadOnly
 )
 
 // Tenure is one leadership of a replica on this host. It is safe for concurrent use.
@@ -212,16 +215,14 @@ func (t *Tenure) Await(ctx context.Context, index uint64) error {
 
 // awaitRead is Await for a read with those options.
 func (t *Tenure) awaitRead(ctx context.Context, opts meta.Options, index uint64) error {
-	return t.await(ctx, opts, index, !opts.Journaled || opts.Removal)
+	return t.await(ctx, index, func(mode JournalMode) bool {
+		return mode != JournalOn && !opts.Journaled || mode == JournalFull && opts.Removal
+	})
 }
 
-// await waits until the journal has everything up to an index. With unlessFull, it does not wait for a
-// journal that has no space.
-func (t *Tenure) await(ctx context.Context, opts meta.Options, index uint64, unlessFull bool) error {
-	has := func() bool {
-		mode := t.Mode()
-		return t.durable.Load() >= index || mode == JournalFull && unlessFull || mode == JournalOff && !opts.Journaled
-	}
+// await waits until the journal has everything up to an index, or is in a mode that exempts the caller.
+func (t *Tenure) await(ctx context.Context, index uint64, exempt func(JournalMode) bool) error {
+	has := func() bool { return t.durable.Load() >= index || exempt(t.Mode()) }
 	for !has() {
 		t.mu.Lock()
 		if t.advanced == nil {
@@ -282,12 +283,19 @@ func removes(opts callOptions, txn *meta.Txn) bool {
 	return opts.Removal || len(txn.Deletes) > 0 && !slices.ContainsFunc(txn.Puts, adds) && !opts.Journaled
 }
 
-// admit rejects a transaction for which there is no space.
+// admit rejects a transaction for which there is no space, or no writable disk.
 func (h *Host) admit(opts callOptions, r *replica, txn *meta.Txn) error {
-	if removes(opts, txn) || len(txn.Puts) > 0 && txn.Puts[0].Key[0] == journal.RowKind {
+	if len(txn.Puts) > 0 && txn.Puts[0].Key[0] == journal.RowKind {
 		return nil
 	}
-	if t := r.tenure.Load(); t != nil && t.Mode() == JournalFull && h.synchronous(opts, r) && writesCovered(txn) {
+	t := r.tenure.Load()
+	if t != nil && t.Mode() == JournalReadOnly && h.synchronous(opts, r) && writesCovered(txn) {
+		return ashlar.E("meta: commit", r.String(), ashlar.Unavailable, errJournalReadOnly)
+	}
+	if removes(opts, txn) {
+		return nil
+	}
+	if t != nil && t.Mode() == JournalFull && h.synchronous(opts, r) && writesCovered(txn) {
 		return ashlar.E("meta: commit", r.String(), ashlar.Full, errJournalFull)
 	}
 	if h.cfg.Room != nil && len(txn.Deletes) == 0 {
@@ -323,7 +331,10 @@ func (h *Host) committed(ctx context.Context, opts callOptions, r *replica, t *T
 	if t == nil {
 		return r.notLeader()
 	}
-	if err := t.await(ctx, opts.Options, t.Changed(), removes(opts, txn)); err != nil {
+	exempt := func(mode JournalMode) bool {
+		return mode == JournalOff && !opts.Journaled || mode == JournalFull && removes(opts, txn)
+	}
+	if err := t.await(ctx, t.Changed(), exempt); err != nil {
 		return err
 	}
 	return outcome
