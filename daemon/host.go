@@ -421,7 +421,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.arrivals, h.relays = pool.Share(arrivalsBytes), memory.Write
 	repairs, err := repair.Open(repair.Config{
 		Dir: filepath.Join(h.cfg.Dir, "repair"), Maps: h.place.Map, Dial: h.registry.Pieces,
-		Memory: rebuild, Busy: h.busy, Refers: h.refers(), Owner: h.ownerOf(), MayFree: h.mayFree,
+		Memory: rebuild, Busy: h.busy, Refers: h.refers(), Owner: h.ownerOf(), MayFree: h.mayFree, ReplaceJournal: h.replaceJournal,
 		Log: h.log, FS: h.machine.FS, Pebble: h.machine.Pebble, Values: run,
 	})
 	if err != nil {

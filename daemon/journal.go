@@ -53,6 +53,11 @@ func (h *Host) compared(ctx context.Context, m *topology.Map) error {
 	return journaling.Compared(ctx, h.rows, m)
 }
 
+// replaceJournal has a stripe of the journal replaced that is damaged beyond repair.
+func (h *Host) replaceJournal(ctx context.Context, id ashlar.StripeID) error {
+	return journaling.Replace(ctx, h.rows, h.place.Map(), id)
+}
+
 // journalListed is false while a disk that has returned may have the only trace of a forgotten history.
 func (h *Host) journalListed(disk ashlar.DiskID) bool {
 	w := h.journal.Load()

@@ -20,7 +20,8 @@
 //  2. Divide (ranges.go). The coordinator cuts the stripe ids into ranges, and gives each host a few at a
 //     time. An id begins with its placement group, so few disks have much of one range.
 //  3. Merge (share.go, page.go, merge.go). A host reads its range from all sorted lists and from the
-//     disks' indexes, page by page, and joins them by stripe. A piece counts wherever it is.
+//     disks' indexes, page by page, and joins them by stripe. A piece counts wherever it is. Pieces on
+//     failed disks that still serve reads count only as far as the stripe needs them to be readable.
 //  4. Look again. Pieces move and objects are deleted during a check, so a stripe that lacks something is
 //     examined again a moment later. Pieces of one that is younger than Config.Settle may still be in flight.
 //  5. Act on the differences. Only these cost a lookup; see the table below.

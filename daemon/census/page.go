@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"ashlar"
+	"ashlar/daemon/locate"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -61,6 +62,7 @@ type placed struct {
 func join(m *topology.Map, lists []placed, end ashlar.StripeID) map[ashlar.StripeID]*found {
 	all := map[ashlar.StripeID]*found{}
 	for _, l := range lists {
+		readOnly := len(l.Pieces) > 0 && locate.ReadOnly(m, l.Disk)
 		for _, p := range l.Pieces {
 			if !before(p.Stripe, end) {
 				break
@@ -70,8 +72,16 @@ func join(m *topology.Map, lists []placed, end ashlar.StripeID) map[ashlar.Strip
 			}
 			f := all[p.Stripe]
 			if f == nil {
-				f = &found{m: m, ListedPiece: p, at: topology.Seat{Disk: l.Disk, Host: l.host, Live: true}}
+				f = &found{m: m}
 				all[p.Stripe] = f
+			}
+			if !f.at.Live {
+				f.ListedPiece = p
+				f.at = topology.Seat{Disk: l.Disk, Host: l.host, Live: !readOnly}
+			}
+			if readOnly {
+				f.readOnly |= 1 << p.Index
+				continue
 			}
 			f.pieces |= 1 << p.Index
 			if m.Seat(p.Stripe, int(p.Index)).Disk == l.Disk {

@@ -74,6 +74,7 @@ type found struct {
 	// pieces are on any disk. positioned ones are on the disk of their position, and mapped ones there or on
 	// the position's previous disk.
 	pieces, positioned, mapped uint64
+	readOnly                   uint64        // on failed disks that serve reads, which the other three leave out
 	m                          *topology.Map // under which it was listed
 	row                        *row          // nil if none refers to it, or no rows are merged
 	owner                      *ashlar.Owner // nil until it is asked for
@@ -223,6 +224,8 @@ func (s *share) walk(ctx context.Context, n uint64, bits uint8, first bool, fn f
 		all := join(m, p.lists, p.end)
 		joinRows(m, all, p.rows, p.end)
 		s.askOld(ctx, all)
+		// A read-only disk keeps the pieces of deleted stripes.
+		maps.DeleteFunc(all, func(_ ashlar.StripeID, f *found) bool { return f.pieces == 0 && !f.live() })
 		if first {
 			s.countStored(all)
 			s.orphans(ctx, all)
@@ -329,10 +332,15 @@ func note(c *wire.Count, h *topology.Host, err error) {
 
 func (f *found) intact() bool { return bits.OnesCount64(f.pieces) == f.Code.Pieces() }
 
+// usable counts the pieces. Those on read-only disks can make a stripe readable, but are no redundancy.
+func (f *found) usable() int {
+	return max(bits.OnesCount64(f.pieces), min(bits.OnesCount64(f.pieces|f.readOnly), int(f.Code.K)))
+}
+
 // count adds a stripe to the tally, and queues its missing pieces for repair. A lookup is expensive, so it
 // is made only for a stripe that is unreadable or has no piece to spare.
 func (s *share) count(ctx context.Context, f *found) {
-	has, n, k := bits.OnesCount64(f.pieces), f.Code.Pieces(), int(f.Code.K)
+	has, n, k := f.usable(), f.Code.Pieces(), int(f.Code.K)
 	if f.Stripe.IsJournal() { // it is repaired, but is no part of an object; its writer replaces what is lost
 		if has >= k && has < n && !s.underway(f) {
 			s.miss(ctx, f)
@@ -342,7 +350,7 @@ func (s *share) count(ctx context.Context, f *found) {
 	var object string
 	refers, known := true, false // known: a lookup has confirmed refers
 	switch {
-	case has == n:
+	case f.intact():
 	case f.row != nil && f.row.Trash:
 		refers = false
 	case has > k:
@@ -371,7 +379,7 @@ func (s *share) count(ctx context.Context, f *found) {
 		}
 		codeOf(c, f.Code.String(), n+1)[has]++
 		c.Stripes++
-		if has == n {
+		if f.intact() {
 			return
 		}
 		c.Lacking++
@@ -390,7 +398,7 @@ func (s *share) count(ctx context.Context, f *found) {
 		})
 	})
 	// A stripe that only seems to be an orphan is queued too: repair looks its row up before it acts.
-	if has > 0 && has < n && (refers || has > k && f.row == nil || has >= k && s.lastCopy(ctx, f)) {
+	if has > 0 && !f.intact() && (refers || has > k && f.row == nil || has >= k && s.lastCopy(ctx, f)) {
 		s.miss(ctx, f)
 	}
 }

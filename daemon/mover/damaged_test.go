@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/memdisks"
 	"ashlar/daemon/stripe"
 	"ashlar/segment"
 )
@@ -69,4 +70,39 @@ func TestMoveEndsWhenRepairDropsADamagedPiece(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestADamagedPieceIsReadOnceAndKeptUntilItIsRebuilt(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		x, queued := stripeOf(0, 1), false
+		s.v.cfg.Missing = func(stripe.Missed) bool { queued = true; return true }
+		s.v.cfg.Waits = func(ashlar.GroupID, int) bool { return queued }
+		s.Store(x, 0, 1, 2)
+		s.Disks[0].DamageCell(x.Key(0), 0)
+		s.Move(0, 0, 3)
+		for range 5 {
+			s.step()
+			sleep(time.Hour)
+		}
+		s.wantFilled("while repair has it", 0)
+		s.want("while repair has it", x, 0)
+		if reads := s.Calls(memdisks.Read); len(reads) != 1 {
+			t.Errorf("reads: %v", reads)
+		}
+		s.Store(x, 3)
+		queued = false
+		s.step()
+		s.wantFilled("after the repair", 1)
+	})
+}
+
+func TestAPieceWithoutAnOwnerIsMoved(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		s.v.cfg.Refers = func(context.Context, ashlar.StripeID, ashlar.Owner) (bool, error) { return false, nil }
+		x := stripeOf(1, 1)
+		x.Owner, x.Written = ashlar.Owner{}, time.Now().AddDate(-1, 0, 0)
+		s.Store(x, 0)
+		s.step()
+		s.want("afterwards", x, 3)
+	})
 }

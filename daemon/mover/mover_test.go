@@ -160,7 +160,7 @@ func (r *rig) put(n uint64, written time.Time) ashlar.StripeID {
 		group, _ := r.m.Group(id)
 		err := r.stores[at.Host-1].PutPiece(r.t.Context(), &wire.Piece{
 			PieceID: wire.PieceID{Stripe: id, Index: uint8(i)}, Disk: at.Disk, Epoch: r.m.Epoch, Group: group, Code: code,
-			StripeBytes: uint32(len(data)), Written: written, Data: data, Sum: ec.Sum(0, data),
+			StripeBytes: uint32(len(data)), Owner: ashlar.Owner{Key: "k"}, Written: written, Data: data, Sum: ec.Sum(0, data),
 		})
 		if err != nil {
 			r.t.Fatal(err)

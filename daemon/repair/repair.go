@@ -16,7 +16,8 @@
 // made again only if it cannot be read there. One that is on a handoff disk stays queued until
 // it is at its position, so that health does not count on it.
 //
-// Of a stripe with fewer than k good pieces every disk of the cluster is asked for others.
+// Slow, failing and read-only disks are the last sources. With fewer than k good pieces, the readable parts
+// of damaged ones are combined (salvage.go), and every disk of the cluster is asked for others.
 // If that does not help it was deleted or is lost: the metadata is asked which (judge.go).
 // What was deleted leaves the queue; what is lost stays, is counted as unreadable with
 // its object, and is tried again, for a disk may come back. (A delete that takes the
@@ -102,7 +103,9 @@ type Config struct {
 	// Owner finds out whose a stripe is that has no readable record. It does not block:
 	// looked is false until it knows. Nil: nobody knows.
 	Owner func(ashlar.StripeID) (owner ashlar.Owner, refers, looked bool)
-	Log   *slog.Logger
+	// ReplaceJournal is called for a stripe of the metadata journal that is damaged beyond repair. It may be nil.
+	ReplaceJournal func(context.Context, ashlar.StripeID) error
+	Log            *slog.Logger
 	// FS holds Dir; nil is the operating system's. Values, if set, gives the worker's context
 	// its values.
 	FS     vfs.FS
@@ -175,6 +178,8 @@ type job struct {
 	next     time.Time
 	failures int
 	weight   weight
+	impasse  impasse
+	tooFew   bool // the last attempt that read the stripe could not rebuild it
 }
 
 // Open opens or makes the queue in Dir and starts its worker.
@@ -280,6 +285,7 @@ func (q *Queue) noteLocked(m stripe.Missed) bool {
 	j.missing[m.Index] = true
 	q.mu.waiting.add(m.Stripe, m.Index, 1)
 	j.count++
+	j.impasse.epoch = 0
 	j.weight.epoch = 0
 	q.mu.pieces++
 	return true

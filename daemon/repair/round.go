@@ -55,6 +55,14 @@ func (j *job) target(m *topology.Map) (ashlar.DiskID, bool) {
 	return ashlar.DiskID{}, false
 }
 
+// attemptable returns the disk for which the stripe gets an attempt, if it gets one.
+func (j *job) attemptable(m *topology.Map) (ashlar.DiskID, bool) {
+	if disk, ok := j.target(m); ok {
+		return disk, true
+	}
+	return j.examinable(m)
+}
+
 // forgetRetired drops the pieces at positions that their group no longer has. A group narrows only
 // when no row names a stripe of the wider code.
 func (q *Queue) forgetRetired() {
@@ -83,7 +91,7 @@ func (q *Queue) snapshot(m *topology.Map) []task {
 	now := time.Now()
 	q.mu.Lock()
 	for _, j := range q.mu.stripes {
-		if target, ok := j.target(m); !ok {
+		if target, ok := j.attemptable(m); !ok {
 			delete(q.mu.unreadable, j.missed.Stripe) // no attempt would ever correct it
 		} else if !now.Before(j.next) {
 			tasks = append(tasks, task{*j, target, j.margin(m)})

@@ -24,8 +24,8 @@ func (w *work) spend(n int) error {
 	return nil
 }
 
-// places returns the disks that may hold a piece.
-func (w *work) places(i int) locate.Places { return w.q.find.Piece(w.m, w.job.missed.Stripe, i) }
+// places returns the disks from which a piece may be read.
+func (w *work) places(i int) locate.Places { return w.q.find.Sources(w.m, w.job.missed.Stripe, i) }
 
 // readAt fills dst with verified bytes of a piece from one disk.
 func (w *work) readAt(i int, at topology.Seat, off int, dst []byte) error {
@@ -94,6 +94,7 @@ func (w *work) sources(lo, hi int) ([][]byte, error) {
 		wg.Wait()
 		free, next = free[len(reads):], next[len(reads):]
 		for _, r := range reads {
+			w.corrupt[r.piece] = w.corrupt[r.piece] || r.changed
 			if r.changed || ashlar.Is(r.err, ashlar.NotFound) {
 				damaged = append(damaged, r.piece)
 			}
@@ -122,19 +123,40 @@ func (w *work) sources(lo, hi int) ([][]byte, error) {
 	return good, nil
 }
 
-// candidates lists the pieces that may serve as sources, those that nobody has
-// reported missing first. Each stripe begins at another position, so that all disks share the reads.
+// candidates lists the pieces that may serve as sources, the slow and failing disks after the others, and
+// those reported missing last. Each stripe begins at another position, so that all disks share the reads.
 func (w *work) candidates() (list []int) {
 	first, _ := locate.Rebuilder(w.m, w.job.missed.Stripe, w.job.missed.Code)
-	for _, missing := range [2]bool{false, true} {
-		for n := range w.job.missed.Code.Pieces() {
-			i := (first + n) % w.job.missed.Code.Pieces()
-			if w.job.missing[i] == missing && !w.bad[i] && !slices.Contains(w.todo, i) && len(w.places(i).Live) > 0 {
-				list = append(list, i)
-			}
+	var lastResort, missing []int
+	for n := range w.job.missed.Code.Pieces() {
+		i := (first + n) % w.job.missed.Code.Pieces()
+		switch places := w.places(i); {
+		case w.bad[i] || len(places.Live) == 0:
+		case slices.Contains(w.todo, i) && (w.corrupt[i] || !w.onReadOnly(i)): // look has tried the live disks
+		case w.job.missing[i]:
+			missing = append(missing, i)
+		case len(places.LastResort) > 0:
+			lastResort = append(lastResort, i)
+		default:
+			list = append(list, i)
 		}
 	}
-	return list
+	return slices.Concat(list, lastResort, missing)
+}
+
+// onReadOnly reports whether a piece may be read from a disk that is not live.
+func (w *work) onReadOnly(i int) bool {
+	return slices.ContainsFunc(w.places(i).Live, func(at topology.Seat) bool { return !at.Live })
+}
+
+// usedReadOnly reports whether that holds for one of the sources.
+func (w *work) usedReadOnly() bool {
+	for i, used := range w.used {
+		if used && w.onReadOnly(i) {
+			return true
+		}
+	}
+	return false
 }
 
 // owned returns the stripe's report with its owner. The report lacks one if the header that it came from is
@@ -155,6 +177,9 @@ func (w *work) owned() (miss stripe.Missed, failure error) {
 			failure = err
 		}
 	}
+	if miss.Owner == (ashlar.Owner{}) && failure == nil { // the headers of all sources are damaged
+		miss.Owner, _ = w.owner()
+	}
 	if miss.Owner != (ashlar.Owner{}) || backoff.Pause(w.job.failures-1) == pauseMax {
 		return miss, nil
 	}
@@ -169,7 +194,7 @@ func (w *work) stands() error {
 		if !used {
 			continue
 		}
-		err := w.q.find.Piece(m, w.job.missed.Stripe, i).Ask(w.ctx, func(at topology.Seat) error { return w.holds(i, at) })
+		err := w.q.find.Sources(m, w.job.missed.Stripe, i).Ask(w.ctx, func(at topology.Seat) error { return w.holds(i, at) })
 		switch {
 		case ashlar.Is(err, ashlar.NotFound):
 			return errGone

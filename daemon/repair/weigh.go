@@ -68,6 +68,12 @@ func (q *Queue) weighLocked() (worst *health.Survival) {
 			w.epoch, w.survives = m.Epoch, known[c]
 		}
 		s := w.survives
+		if s.Disks < 0 && !j.tooFew {
+			// Its missing pieces may be readable in part, or on a failed disk. Only an attempt can tell.
+			if _, ok := j.attemptable(m); ok {
+				s = health.Survival{}
+			}
+		}
 		if _, unreadable := q.mu.unreadable[id]; w.atRisk() && q.cfg.Refers != nil && !unreadable {
 			some = true
 			due = due || !now.Before(w.next)

@@ -39,9 +39,9 @@ type fill struct {
 // basis is the state of a placement group that a comparison depends on. Each mask has one
 // bit for a position's disk and one for its previous disk.
 type basis struct {
-	moved                        ashlar.Epoch
-	used, online, doubted, local uint64
-	boots                        uint64 // see bootsOf
+	moved                                  ashlar.Epoch
+	used, online, readable, doubted, local uint64
+	boots                                  uint64 // see bootsOf
 }
 
 func (r *Roll) basisLocked(m *topology.Map, g *topology.Group) basis {
@@ -50,6 +50,9 @@ func (r *Roll) basisLocked(m *topology.Map, g *topology.Group) basis {
 		b.used |= bit
 		if m.Live(n) {
 			b.online |= bit
+		}
+		if m.Readable(n) {
+			b.readable |= bit
 		}
 		if m.Disks[n].Doubt != 0 {
 			b.doubted |= bit
