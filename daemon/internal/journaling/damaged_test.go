@@ -70,7 +70,7 @@ func TestWithOnlyReadOnlyDisksAShardServesReadsAndAcknowledgesNothing(t *testing
 		r.heal()
 		setDisks(topology.DiskUp)
 		r.wantMode(replica.JournalOn)
-		r.put("second", "row")
+		r.put("later", "row")
 		r.wantRecovery()
 	})
 }
