@@ -215,7 +215,7 @@ func TestOnlyTheHelperMayAskDisks(t *testing.T) {
 		}
 	}
 	for key, want := range map[string]string{"Type": "oneshot", "PrivateNetwork": "yes", "RuntimeDirectory": "ashlar/smart",
-		"RuntimeDirectoryPreserve": "yes", "ExecStart": "/usr/bin/ashlar disk smart"} {
+		"StateDirectory": "ashlar/smart", "RuntimeDirectoryPreserve": "yes", "ExecStart": "/usr/bin/ashlar disk smart"} {
 		if got := line(smartService, key); got != want {
 			t.Errorf("%s: %s=%s, want %s", smartService, key, got, want)
 		}

@@ -12,4 +12,8 @@
 // A file is one JSON object, replaced as a whole: version 1, the fields of Facts.
 // Fields are only ever added; a reader passes over those that it does not know,
 // and over files of another version.
+//
+// A count of errors is a concern only while it grows. Track keeps each disk's last counts in
+// /var/lib/ashlar/smart/history/SERIAL.json, which outlasts a reboot. Losing that file only
+// repeats a warning.
 package smart

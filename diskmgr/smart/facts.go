@@ -20,11 +20,24 @@ type Facts struct {
 	// what words.
 	Failing bool   `json:"failing"`
 	Verdict string `json:"verdict,omitempty"`
+	// Warning is what the disk reports without predicting its failure, such as heat.
+	Warning string `json:"warning,omitempty"`
+	// SelfTestFailed says that a self-test has failed, and no extended one has passed since.
+	SelfTestFailed bool `json:"self_test_failed,omitempty"`
 	// Sectors that were replaced by spare ones, that wait to be, and that could
 	// not be read or written: the disk's own counts, or Unknown.
 	Reallocated   int64 `json:"reallocated"`
 	Pending       int64 `json:"pending"`
 	Uncorrectable int64 `json:"uncorrectable"`
+	// An ATA disk can have two overlapping counts of uncorrectable errors. Uncorrectable is
+	// the greater one, which would hide the growth of LesserUncorrectable.
+	LesserUncorrectable int64 `json:"lesser_uncorrectable,omitempty"`
+	// Stable says which counts have stopped growing, and so are no concern. Track sets it.
+	Stable struct {
+		Reallocated   bool `json:"reallocated"`
+		Pending       bool `json:"pending"`
+		Uncorrectable bool `json:"uncorrectable"`
+	} `json:"stable,omitzero"`
 	// LinkCRC counts transfers damaged between disk and host: a cable, not a disk.
 	LinkCRC int64 `json:"link_crc"`
 	// Wear is the percentage of the life for writes that is used up; it may
@@ -54,9 +67,11 @@ func (f *Facts) Concerns() []string {
 		verdict = "its self-assessment fails"
 	}
 	add(f.Failing, "it expects to fail: %s", verdict)
-	add(f.Pending > 0, "%d sectors cannot be read and wait to be replaced", f.Pending)
-	add(f.Uncorrectable > 0, "%d errors were beyond repair", f.Uncorrectable)
-	add(f.Reallocated > reallocatedMax, "%d sectors were replaced", f.Reallocated)
+	add(f.SelfTestFailed, "it has failed a self-test")
+	add(f.Warning != "", "it reports a warning: %s", f.Warning)
+	add(f.Pending > 0 && !f.Stable.Pending, "%d sectors cannot be read and wait to be replaced", f.Pending)
+	add(f.Uncorrectable > 0 && !f.Stable.Uncorrectable, "%d errors were beyond repair", f.Uncorrectable)
+	add(f.Reallocated > reallocatedMax && !f.Stable.Reallocated, "%d sectors were replaced", f.Reallocated)
 	add(f.Wear >= wearMax, "%d %% of its life for writes is used up", f.Wear)
 	add(f.Temperature >= temperatureMax, "it has %d °C", f.Temperature)
 	return all
@@ -66,6 +81,9 @@ func (f *Facts) Concerns() []string {
 // is left out.
 func (f *Facts) Summary() string {
 	var parts []string
+	if f.SelfTestFailed {
+		parts = append(parts, "self-test failed")
+	}
 	for _, n := range []struct {
 		value int64
 		unit  string

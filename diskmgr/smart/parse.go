@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"ashlar"
@@ -30,6 +31,7 @@ type output struct {
 		Passed *bool `json:"passed"`
 		Scsi   struct {
 			Words string `json:"ie_string"`
+			ASC   int    `json:"asc"`
 		} `json:"scsi"`
 	} `json:"smart_status"`
 	Temperature struct {
@@ -62,9 +64,31 @@ type attribute struct {
 	Name       string `json:"name"`
 	Value      number `json:"value"`
 	WhenFailed string `json:"when_failed"`
-	Raw        struct {
+	Flags      struct {
+		Prefailure *bool `json:"prefailure"`
+	} `json:"flags"`
+	Raw struct {
 		Value number `json:"value"`
+		Text  string `json:"string"`
 	} `json:"raw"`
+}
+
+// notErrors are the names in smartctl's drive database of attributes that have the id of an error
+// count, and another meaning.
+var notErrors = []string{"Host_Reads_GiB", "Read_Sectors_Tot_Ct", "Not_In_Use", "Unknown_JMF_Attribute"}
+
+// errorCount returns the raw value as a number of errors, or Unknown. Some disks pack further
+// numbers into it, which smartctl prints as "3 (2000 0)" or "3/91234".
+func (a *attribute) errorCount() int64 {
+	if slices.Contains(notErrors, a.Name) {
+		return Unknown
+	}
+	if end := strings.IndexAny(a.Raw.Text, "(/"); end > 0 {
+		if n, err := strconv.ParseUint(strings.TrimSpace(a.Raw.Text[:end]), 10, 32); err == nil {
+			return int64(n)
+		}
+	}
+	return int64(a.Raw.Value)
 }
 
 // number is a count, however it is written: NVMe counts in 128 bits, which
@@ -97,9 +121,12 @@ func or(values ...*number) int64 {
 }
 
 // notAsked are the bits of smartctl's exit status that mean that the disk was not
-// asked: bad arguments, and a device that could not be opened. The others speak of
-// the disk, and are said better in the output.
+// asked: bad arguments, and a device that could not be opened.
 const notAsked = 1<<0 | 1<<1
+
+// scsiWarning is the additional sense code of a warning, such as heat. smartctl fails the disk for
+// it, as it does for a predicted failure.
+const scsiWarning = 0x0b
 
 // Parse reads the output of smartctl --json --all, of ATA,
 // SCSI and NVMe disks. Kinds: Unavailable if smartctl could not ask the disk, in
@@ -120,7 +147,7 @@ func Parse(p []byte) (Facts, error) {
 	f := Facts{
 		Version: Version, Serial: o.Serial, Model: o.Model, Protocol: o.Device.Protocol,
 		Reallocated: Unknown, Pending: Unknown, Uncorrectable: Unknown, LinkCRC: Unknown, Wear: Unknown,
-		Temperature: or(o.Temperature.Current),
+		Temperature: or(o.Temperature.Current), SelfTestFailed: selfTestFailed(p, o.Smartctl.ExitStatus),
 	}
 	if f.Model == "" {
 		f.Model = o.ScsiModel
@@ -129,7 +156,11 @@ func Parse(p []byte) (Facts, error) {
 	// bits are judged below.
 	warned := o.Nvme != nil && o.Nvme.CriticalWarning != 0
 	if s := o.SmartStatus; s != nil && s.Passed != nil && !*s.Passed && !warned {
-		f.Failing, f.Verdict = true, s.Scsi.Words
+		if s.Scsi.ASC == scsiWarning {
+			f.Warning = s.Scsi.Words
+		} else {
+			f.Failing, f.Verdict = true, s.Scsi.Words
+		}
 	}
 	switch {
 	case o.Nvme != nil:
@@ -153,20 +184,25 @@ func Parse(p []byte) (Facts, error) {
 var lifeLeft = []int{231, 233, 202, 177}
 
 func (o *output) ata(f *Facts) {
-	var failed []string
+	var failed, usage []string
 	for _, a := range o.Attributes.Table {
-		raw := int64(a.Raw.Value)
+		raw := a.errorCount()
 		switch a.ID {
 		case 5:
 			f.Reallocated = raw
 		case 197:
 			f.Pending = raw
 		case 187, 198: // reported to the host, found by the disk itself
+			f.LesserUncorrectable = max(0, min(f.Uncorrectable, raw))
 			f.Uncorrectable = max(f.Uncorrectable, raw)
 		case 199:
 			f.LinkCRC = raw
 		}
-		if a.WhenFailed == "now" {
+		switch {
+		case a.WhenFailed != "now":
+		case a.Flags.Prefailure != nil && !*a.Flags.Prefailure:
+			usage = append(usage, a.Name)
+		default:
 			failed = append(failed, a.Name)
 		}
 	}
@@ -178,6 +214,9 @@ func (o *output) ata(f *Facts) {
 				break
 			}
 		}
+	}
+	if len(usage) > 0 {
+		f.Warning = "a usage attribute has reached its threshold: " + strings.Join(usage, ", ")
 	}
 	if len(failed) > 0 {
 		f.Failing, f.Verdict = true, "below its threshold: "+strings.Join(failed, ", ")
@@ -193,8 +232,14 @@ func (o *output) nvme(f *Facts) {
 	if f.Temperature == Unknown {
 		f.Temperature = or(o.Nvme.Temperature)
 	}
+	switch bits := o.Nvme.CriticalWarning; {
+	case bits>>len(warnings) != 0:
+		f.Warning = fmt.Sprintf("critical warning %#x", bits)
+	case bits&(1<<1) != 0:
+		f.Warning = "its temperature is outside its limits"
+	}
 	var words []string
-	for bit, text := range warnings { // bit 1 is heat, which is a number here
+	for bit, text := range warnings { // bit 1 is heat, which predicts no failure
 		if text != "" && o.Nvme.CriticalWarning>>bit&1 != 0 {
 			words = append(words, text)
 		}

@@ -182,6 +182,7 @@ func FuzzParse(f *testing.F) {
 		}
 		dir := t.TempDir()
 		facts.Serial, facts.Model, facts.Protocol, facts.Verdict = "s", "", "", "" // JSON mends broken text
+		facts.Warning = ""
 		facts.Taken = time.Unix(1_700_000_000, 0).UTC()
 		if err := smart.Write(dir, "s", facts); err != nil {
 			t.Fatal(err)

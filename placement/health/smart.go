@@ -34,7 +34,7 @@ func (r *raiser) smart() {
 			if lines++; lines > perCodeMax {
 				continue
 			}
-			next := "smartctl -x on " + r.hostName(d.Host) + "; replace it if the numbers grow"
+			next := "smartctl -x on " + r.hostName(d.Host) + "; replace it if the numbers grow or a long self-test fails"
 			if failing {
 				next = "replace it soon, while its pieces can still be read"
 			}

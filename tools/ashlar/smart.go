@@ -16,6 +16,9 @@ import (
 	"ashlar/tools/internal/drives"
 )
 
+// smartStateDir is the StateDirectory of ashlar-smart.service. Unlike smart.Dir, it outlasts a reboot.
+const smartStateDir = "/var/lib/ashlar/smart"
+
 func smartCommand() *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
@@ -56,6 +59,10 @@ func askAll(ctx context.Context, out io.Writer, tool, dir string, found []diskmg
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
+	stateDir := dir
+	if dir == smart.Dir {
+		stateDir = smartStateDir
+	}
 	var errs []error
 	for _, f := range found {
 		if f.State != diskmgr.Ours {
@@ -70,6 +77,9 @@ func askAll(ctx context.Context, out io.Writer, tool, dir string, found []diskmg
 			fmt.Fprintf(out, "%s  %s: %v\n", f.Device.Path, f.Label.Name, err)
 		default:
 			fmt.Fprintf(out, "%s  %s %s: %s\n", f.Device.Path, f.Label.Name, serial, facts.Summary())
+			if err := facts.Track(stateDir, serial); err != nil { // the results are still valid
+				fmt.Fprintf(out, "%s  %s: %v\n", f.Device.Path, f.Label.Name, err)
+			}
 			errs = append(errs, smart.Write(dir, serial, facts))
 		}
 	}

@@ -51,6 +51,9 @@ func TestSmartAsksOurDisksOnly(t *testing.T) {
 			t.Errorf("%s: facts %v", serial, ok)
 		}
 	}
+	if _, err := os.Stat(filepath.Join(dir, "history", "F1.json")); err != nil {
+		t.Errorf("the counts are not kept: %v", err)
+	}
 	var table bytes.Buffer
 	if err := printDisks(&table, []diskRow{newDiskRow(found[0], dir), newDiskRow(found[1], dir)}); err != nil {
 		t.Fatal(err)
