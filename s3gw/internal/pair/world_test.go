@@ -212,6 +212,8 @@ type rows struct {
 	full atomic.Bool
 	// hold sees each transaction on its way to a shard, and may delay it.
 	hold atomic.Pointer[func(ashlar.ShardID, *meta.Txn)]
+	// unreadable sees each Get and Scan of a gateway, and says whether it fails.
+	unreadable atomic.Pointer[func(call string, shard ashlar.ShardID, key []byte) bool]
 }
 
 type committed struct {
@@ -233,6 +235,22 @@ func (r *rows) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 type process struct {
 	*rows
 	alive context.Context
+}
+
+var errUnreadable = ashlar.E("test", "", ashlar.Unavailable, errors.New("the shard does not respond"))
+
+func (p *process) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	if fails := p.unreadable.Load(); fails != nil && (*fails)("Get", shard, key) {
+		return meta.Row{}, errUnreadable
+	}
+	return p.rows.Get(ctx, shard, key)
+}
+
+func (p *process) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	if fails := p.unreadable.Load(); fails != nil && (*fails)("Scan", shard, req.Start) {
+		return meta.ScanPage{}, errUnreadable
+	}
+	return p.rows.Scan(ctx, shard, req)
 }
 
 // slowKey makes the commits of a request take a duration to reach their shard.
