@@ -32,6 +32,7 @@ import (
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/transport"
 	"ashlar/daemon/wire"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/pki"
 	secure "ashlar/placement/wire"
 )
@@ -63,12 +64,18 @@ var (
 	}
 )
 
-// content is what all calls carry the beginning of.
+// content is what all calls carry a part of.
 var content = func() []byte {
 	b := make([]byte, 2<<20)
 	rand.NewChaCha8([32]byte{}).Read(b)
 	return b
 }()
+
+// offsetOf says where the payload of n bytes is in content. Calls of different lengths carry different
+// bytes, so that a mix-up shows.
+func offsetOf(n int) int { return n % 65521 }
+
+func payload(n int) []byte { return content[offsetOf(n):][:n] }
 
 const (
 	usual ashlar.Epoch = 7
@@ -99,7 +106,7 @@ func (h *host) begin(ctx context.Context, epoch ashlar.Epoch) error {
 }
 
 func (h *host) store(ctx context.Context, epoch ashlar.Epoch, name string, data []byte) error {
-	if name != key || !bytes.HasPrefix(content, data) {
+	if name != key || !bytes.Equal(data, payload(len(data))) {
 		h.t.Errorf("the host stores %d other bytes for %q", len(data), name)
 	}
 	return h.begin(ctx, epoch)
@@ -151,15 +158,15 @@ type operation struct {
 	do   func(ctx context.Context, to face, epoch ashlar.Epoch, n int) error
 }
 
-func compare(got []byte, err error) error {
-	if !bytes.HasPrefix(content, got) {
+func compare(got []byte, n int, err error) error {
+	if !bytes.HasPrefix(payload(n), got) {
 		return errWrong
 	}
 	return err
 }
 
 func upload(ctx context.Context, to face, epoch ashlar.Epoch, n int, announced int64) error {
-	ext, err := to.WriteStripes(ctx, wire.WriteRequest{Key: key, Epoch: epoch, Bytes: announced}, bytes.NewReader(content[:n]))
+	ext, err := to.WriteStripes(ctx, wire.WriteRequest{Key: key, Epoch: epoch, Bytes: announced}, bytes.NewReader(payload(n)))
 	if err == nil && ext != (ashlar.Extent{Write: 12345, Bytes: uint64(n)}) {
 		return errWrong
 	}
@@ -170,17 +177,17 @@ var callersMemory = buffer.NewPool().Share(64 << 20)
 
 var operations = []operation{
 	{"put a piece", func(c carrier) bool { return !c.unix }, func(ctx context.Context, to face, epoch ashlar.Epoch, n int) error {
-		return to.PutPiece(ctx, &wire.Piece{Owner: ashlar.Owner{Key: key}, Epoch: epoch, Data: content[:n], Sum: transport.Sum(content[:n])})
+		return to.PutPiece(ctx, &wire.Piece{Owner: ashlar.Owner{Key: key}, Epoch: epoch, Data: payload(n), Sum: transport.Sum(payload(n))})
 	}},
 	{"create a piece", func(c carrier) bool { return c.unix && !c.pipe && !c.window }, func(ctx context.Context, to face, epoch ashlar.Epoch, n int) error {
-		return to.CreatePiece(ctx, &wire.NewPiece{Grant: wire.Grant{Key: key}, Epoch: epoch, Data: content[:n], Sum: transport.Sum(content[:n])})
+		return to.CreatePiece(ctx, &wire.NewPiece{Grant: wire.Grant{Key: key}, Epoch: epoch, Data: payload(n), Sum: transport.Sum(payload(n))})
 	}},
 	{"read a piece", func(carrier) bool { return true }, func(ctx context.Context, to face, epoch ashlar.Epoch, n int) error {
 		dst := make([]byte, n)
-		if err := to.ReadPiece(ctx, wire.PieceRead{Key: key, Epoch: epoch}, dst); err != nil {
+		if err := to.ReadPiece(ctx, wire.PieceRead{Key: key, Epoch: epoch, Off: uint32(offsetOf(n))}, dst); err != nil {
 			return err
 		}
-		return compare(dst, nil)
+		return compare(dst, n, nil)
 	}},
 	{"borrow a piece", func(c carrier) bool { return c.window }, func(ctx context.Context, to face, epoch ashlar.Epoch, n int) error {
 		lease := callersMemory.TryLease(buffer.Size(n))
@@ -191,10 +198,10 @@ var operations = []operation{
 		}
 		defer buf.Release()
 		clear(buf.B)
-		if err := to.ReadPiece(ctx, wire.PieceRead{Key: key, Epoch: epoch, Into: buf}, buf.B); err != nil {
+		if err := to.ReadPiece(ctx, wire.PieceRead{Key: key, Epoch: epoch, Off: uint32(offsetOf(n)), Into: buf}, buf.B); err != nil {
 			return err
 		}
-		return compare(buf.B, nil)
+		return compare(buf.B, n, nil)
 	}},
 	{"upload", func(c carrier) bool { return !c.window }, func(ctx context.Context, to face, epoch ashlar.Epoch, n int) error {
 		return upload(ctx, to, epoch, n, int64(n))
@@ -203,7 +210,7 @@ var operations = []operation{
 		return upload(ctx, to, epoch, n, -1)
 	}},
 	{"download", func(c carrier) bool { return !c.window }, func(ctx context.Context, to face, epoch ashlar.Epoch, n int) error {
-		body, err := to.ReadStripes(ctx, wire.ReadRequest{Key: key, Epoch: epoch, Length: uint64(n)})
+		body, err := to.ReadStripes(ctx, wire.ReadRequest{Key: key, Epoch: epoch, Off: uint64(offsetOf(n)), Length: uint64(n)})
 		if err != nil {
 			return err
 		}
@@ -212,7 +219,7 @@ var operations = []operation{
 		if err == nil && len(got) != n {
 			return errWrong
 		}
-		return compare(got, err)
+		return compare(got, n, err)
 	}},
 }
 
@@ -358,6 +365,7 @@ func TestConformance(t *testing.T) {
 
 func (r *rig) conforms(t *testing.T, op operation) {
 	moved := r.carriesBytes(t, op)
+	r.keepsCallsApart(t, op)
 	r.endsHungCall(t, op)
 	if r.inProcess {
 		return // it has no connection
@@ -380,7 +388,7 @@ func (r *rig) conforms(t *testing.T, op operation) {
 	}
 }
 
-// carriesBytes does the operation with each length, and then with all at once. It returns the bytes that
+// carriesBytes does the operation with each length. It returns the bytes that
 // the first length moves in each direction.
 func (r *rig) carriesBytes(t *testing.T, op operation) (moved [2]int64) {
 	to, n, end := r.connect(t)
@@ -400,16 +408,30 @@ func (r *rig) carriesBytes(t *testing.T, op operation) (moved [2]int64) {
 			moved = [2]int64{toHost: up, fromHost: down}
 		}
 	}
+	return moved
+}
+
+// keepsCallsApart repeats calls of all lengths at once, each with its own bytes.
+func (r *rig) keepsCallsApart(t *testing.T, op operation) {
+	to, _, end := r.connect(t)
+	defer end()
+	calls := len(r.lengths)
+	if r.window {
+		calls = racetest.Scaled(300, 30) // no checksum covers shared memory
+	}
 	var callers sync.WaitGroup
-	for _, length := range r.lengths {
+	for caller := range 8 {
 		callers.Go(func() {
-			if err := op.do(t.Context(), to, usual, length); err != nil {
-				t.Errorf("%d bytes, beside other calls: %v", length, err)
+			for i := range calls {
+				length := max(r.lengths[(caller+i)%len(r.lengths)]-caller, 1)
+				if err := op.do(t.Context(), to, usual, length); err != nil {
+					t.Errorf("%d bytes, beside other calls: %v", length, err)
+					return
+				}
 			}
 		})
 	}
 	callers.Wait()
-	return moved
 }
 
 // endsHungCall cancels a call for which the host waits, as for a hung disk.
