@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"iter"
 	"os"
-	"path"
-	"slices"
 	"strings"
 )
 
@@ -22,46 +20,6 @@ func entries(list string) iter.Seq2[string, []string] {
 			}
 		}
 	}
-}
-
-// readTargets returns all mutations of the files in a list like targets.txt.
-func readTargets(tree fs.FS, list string) (all []mutation, err error) {
-	counts := map[string]int{} // by package
-	for dir, fields := range entries(list) {
-		tests := []string{"./" + dir}
-		var files []string
-		for _, field := range fields {
-			if strings.HasPrefix(field, "./") {
-				tests = append(tests, field)
-				continue
-			}
-			matches, err := fs.Glob(tree, path.Join(dir, field+".go"))
-			matches = slices.DeleteFunc(matches, func(name string) bool {
-				return strings.HasSuffix(name, "_test.go") || strings.HasSuffix(name, ".pb.go")
-			})
-			if err != nil || len(matches) == 0 {
-				return nil, fmt.Errorf("no file matches %s/%s.go: run the command at the top of the repository, or correct targets.txt", dir, field)
-			}
-			files = append(files, matches...)
-		}
-		slices.Sort(files)
-		for _, file := range slices.Compact(files) {
-			source, err := fs.ReadFile(tree, file)
-			if err != nil {
-				return nil, err
-			}
-			found, err := mutationsOf(file, source)
-			if err != nil {
-				return nil, err
-			}
-			for _, m := range found {
-				m.tests, m.number = tests, counts[dir]
-				counts[dir]++
-				all = append(all, m)
-			}
-		}
-	}
-	return all, nil
 }
 
 // readEquivalent returns the reasons, by key, of a list like equivalent.txt.

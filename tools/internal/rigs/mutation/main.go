@@ -1,6 +1,6 @@
 // Command mutation measures the tests with bugs that nobody has chosen.
 //
-// It draws a seeded sample of small changes to the code that targets.txt lists. All possible changes
+// It draws a seeded sample of small changes to the shipped code (targets.txt). All possible changes
 // are compiled at once, each behind a switch, with "go test -overlay": the work tree stays as it is,
 // and a mutation needs no build of its own. Each test first runs without a mutation and records the
 // switches that it reaches. A mutation then gets the package's tests that reach it, the quickest first,

@@ -79,13 +79,23 @@ func TestListsAndSeeds(t *testing.T) {
 	if _, err := readEquivalent("p.go:f:00:drop:1\n"); err == nil {
 		t.Error("a mutation is equivalent without a reason")
 	}
-	tree := os.DirFS("../../../..")
-	if _, err := readTargets(tree, "segment no-such-file"); err == nil {
-		t.Error("a pattern without a file is accepted")
+	const root = "../../../.."
+	for _, line := range []string{"exclude no-such-file it is gone", "exclude segment", "tests segment ./no-such-package", "segment *"} {
+		if _, err := parseTargets(root, line); err == nil {
+			t.Errorf("%q is accepted", line)
+		}
 	}
-	all, err := readTargets(tree, targets)
+	all, err := readTargets(t.Context(), root, targets)
 	if err != nil {
 		t.Fatal(err)
+	}
+	for name, want := range map[string]bool{
+		"errors.go": true, "s3gw/internal/pair": true, "tools/internal/importer": true,
+		"bench": false, "tools/internal/rigs": false, "placement/wire/placement.pb.go": false,
+	} {
+		if got := slices.ContainsFunc(all, func(m mutation) bool { return within(m.file, name) }); got != want {
+			t.Errorf("%s has mutations: %v", name, got)
+		}
 	}
 	keys := map[string]bool{}
 	for _, m := range all {
@@ -147,7 +157,7 @@ func newSample(t *testing.T) *sample {
 		t.Skip("runs go test")
 	}
 	t.Parallel()
-	s := &sample{targets: "p *", size: 10, results: filepath.Join(t.TempDir(), "results")}
+	s := &sample{targets: "program ./p", size: 10, results: filepath.Join(t.TempDir(), "results")}
 	s.tester = tester{root: t.TempDir(), simulation: [][]string{{"./sim"}}, timeout: time.Hour, grace: time.Hour}
 	for name, text := range module {
 		write(t, s.root, name, text)

@@ -52,14 +52,14 @@ func (s *sample) draw(all []mutation) ([]mutation, error) {
 		}
 	}
 	if len(drawn) == 0 {
-		return nil, fmt.Errorf("no mutation has a key that matches %q: a key begins with a file of targets.txt", s.only)
+		return nil, fmt.Errorf("no mutation has a key that matches %q: a key begins with the path of a shipped file", s.only)
 	}
 	slices.SortFunc(drawn, func(a, b mutation) int { return bytes.Compare(rank[a.key], rank[b.key]) })
 	return drawn, nil
 }
 
 func (s *sample) run(ctx context.Context) error {
-	all, err := readTargets(os.DirFS(s.root), s.targets)
+	all, err := readTargets(ctx, s.root, s.targets)
 	if err != nil {
 		return err
 	}
