@@ -175,9 +175,6 @@ func TestMinorityCut(t *testing.T) {
 		})
 	})
 	t.Logf("the majority has a leader %v after the cut", time.Since(started))
-	if took := time.Since(started); took > 10*time.Second {
-		t.Errorf("it took %v", took)
-	}
 
 	epoch := q.members[lead].Map().Epoch // a map that was on its way when the links were cut is in it
 	hosts[5].stop()

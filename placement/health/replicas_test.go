@@ -42,17 +42,19 @@ func TestEachUnavailableShardGetsTheRemedyOfItsCause(t *testing.T) {
 			f.Held[ashlar.ShardID(i)] = Journal{State: JournalStoreDamaged}
 		}},
 	}
+	const comparing, leaderless, rolledBack, lost, damagedStore = 3, 4, 5, 6, 7 // indexes of causes
 	m, f := withShard(t)
 	for subset := range 1 << len(causes) {
 		if n := bits.OnesCount(uint(subset)); n > 2 && n < len(causes) {
 			continue
 		}
 		m.Shards, f.Leaderless, f.Replicas, f.Held = nil, nil, replicaStates{}, map[ashlar.ShardID]Journal{}
+		has := func(cause int) bool { return subset>>cause&1 == 1 }
 		discards := false
 		for i, c := range causes {
 			id := ashlar.ReplicaID(10 * i)
 			m.Shards = append(m.Shards, topology.Shard{Replicas: []topology.Replica{{ID: id + 1, Host: 1}, {ID: id + 3, Host: 3}, {ID: id + 5, Host: 5}}, Moved: 1})
-			if subset>>i&1 == 1 {
+			if has(i) {
 				c.edit(m, &f, i)
 				discards = discards || c.discards
 			}
@@ -61,21 +63,24 @@ func TestEachUnavailableShardGetsTheRemedyOfItsCause(t *testing.T) {
 		for _, c := range st.Codes {
 			text += c.Summary + " " + c.Next + "\n"
 		}
-		for i, c := range causes {
-			if remedy := strings.ReplaceAll(c.remedy, "#", string(rune('0'+i))); strings.Contains(text, remedy) != (subset>>i&1 == 1) {
-				t.Fatalf("causes %08b and %q:\n%s", subset, remedy, text)
+		says := func(phrase string, want bool) {
+			t.Helper()
+			if strings.Contains(text, phrase) != want {
+				t.Fatalf("causes %08b: %q should appear: %v\n%s", subset, phrase, want, text)
 			}
 		}
-		if strings.Contains(text, "otherwise `ashlar recover shard 6`") != (subset>>6&1 == 1) || strings.Contains(text, "have no leader") != (subset>>4&1 == 1) {
-			t.Fatalf("causes %08b:\n%s", subset, text)
+		for i, c := range causes {
+			says(strings.ReplaceAll(c.remedy, "#", string(rune('0'+i))), has(i))
 		}
-		if strings.Contains(text, "wait until shard") != (subset>>3&1 == 1) {
-			t.Fatalf("causes %08b and the advice to wait:\n%s", subset, text)
-		}
-		unavailable := subset&^(1<<7) != 0 // a damaged store has only its own code
-		if st.raises(ShardsUnavailable) != unavailable || strings.Contains(text, "no metadata was discarded") != (unavailable && !discards) ||
-			strings.Contains(text, "see "+ShardsRolledBack) != (subset>>5&1 == 1) || strings.Contains(text, "see "+ShardsLost) != (subset>>6&1 == 1) {
-			t.Fatalf("causes %08b:\n%s", subset, text)
+		says("wait until shard", has(comparing))
+		says("have no leader", has(leaderless))
+		says("see "+ShardsRolledBack, has(rolledBack))
+		says("see "+ShardsLost, has(lost))
+		says("otherwise `ashlar recover shard 6`", has(lost))
+		unavailable := subset&^(1<<damagedStore) != 0 // a damaged store has only its own code
+		says("no metadata was discarded", unavailable && !discards)
+		if st.raises(ShardsUnavailable) != unavailable {
+			t.Fatalf("causes %08b: %s should be raised: %v\n%s", subset, ShardsUnavailable, unavailable, text)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,11 +32,12 @@ func TestALongImportShowsItsProgress(t *testing.T) {
 	})
 }
 
-func TestAHostThatTheMapLacksIsNotAsked(t *testing.T) {
+func TestAHostThatTheMapLacksIsNamedAsUnavailable(t *testing.T) {
 	r := &Run{Hosts: client.NewHosts(func() *topology.Map { return &topology.Map{} })}
-	_, want := r.Hosts.Shards(7)
-	if _, err := r.ask(t.Context(), 7, wire.BackupRequest{}); want == nil || err.Error() != want.Error() {
-		t.Errorf("the error is %v, want %v", err, want)
+	const host ashlar.HostID = 7
+	_, err := r.ask(t.Context(), host, wire.BackupRequest{})
+	if !ashlar.Is(err, ashlar.Unavailable) || !strings.Contains(err.Error(), "host="+host.String()) {
+		t.Errorf("the error is %v", err)
 	}
 }
 
