@@ -16,6 +16,7 @@ import (
 	"ashlar/daemon/piece"
 	"ashlar/daemon/wire"
 	"ashlar/internal/clocktest"
+	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"
 	"ashlar/segment"
 	"ashlar/segment/segmenttest"
@@ -93,7 +94,7 @@ func TestAcknowledgedSurvivesDeathAndPowerCuts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
-	seed := rand.Uint64()
+	seed := seedtest.Seed(t)
 	t.Logf("seed %d", seed)
 	clocktest.WithFakeClock(t, func(t *testing.T) {
 		r := newRig(t, 6)

@@ -14,10 +14,11 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/seedtest"
 	"ashlar/s3gw/store"
 )
 
-var modelSeed = flag.Uint64("search.seed", 0, "seed of TestResultsAreThoseOfListings; 0 chooses one")
+var modelSeed = flag.Uint64("search.seed", 0, "seed of TestResultsAreThoseOfListings; 0 means RAPID_SEED, or 1")
 
 type model struct {
 	*rig
@@ -127,7 +128,7 @@ func TestResultsAreThoseOfListings(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a second")
 	}
-	seed := cmp.Or(*modelSeed, rand.Uint64())
+	seed := cmp.Or(*modelSeed, seedtest.Seed(t))
 	t.Logf("-search.seed=%d", seed)
 	for run, slots := range []int{1, 1, 2, 3} {
 		m := model{newRig(t, slots), rand.New(rand.NewPCG(seed, uint64(run)))}

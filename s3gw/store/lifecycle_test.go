@@ -15,6 +15,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/internal/race/racetest"
+	"ashlar/internal/seedtest"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
@@ -342,7 +343,7 @@ func TestAgendaOfDeletedBuckets(t *testing.T) {
 // of the rows, and after each day nothing is left that the rules want gone, and
 // nothing gone that they do not.
 func TestAgendaAtRandom(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+	seed := seedtest.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("seed %d", seed)
 	for range racetest.Scaled(12, 1) {

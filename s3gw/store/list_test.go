@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ashlar/internal/race/racetest"
+	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/split"
 	"ashlar/s3gw/store/row"
@@ -17,7 +18,7 @@ type topologyMap = topology.Map
 
 // seeded returns a random source and prints its seed if the test fails.
 func seeded(t *testing.T) *rand.Rand {
-	seed := rand.Uint64()
+	seed := seedtest.Seed(t)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("seed %d", seed)

@@ -15,6 +15,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/seedtest"
 	"ashlar/s3gw/internal/events"
 	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/internal/keytxn"
@@ -448,7 +449,7 @@ func TestEventsOfManyOfOneKey(t *testing.T) {
 // in the order in which it happened, whoever sends, however often a target fails and
 // commits are answered late or not at all.
 func TestEventsAreNotLost(t *testing.T) {
-	seed := rand.Uint64()
+	seed := seedtest.Seed(t)
 	t.Logf("seed %d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	r := newRig(t)

@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/seedtest"
 	"ashlar/s3gw/internal/quotas"
 	"ashlar/s3gw/store/row"
 )
@@ -157,7 +158,7 @@ func TestQuotaOfPartsAndVersions(t *testing.T) {
 // objects come and go, and dealers die half-way. Whatever they do to each other,
 // the limits never add up to more than the quota.
 func TestDealersDoNotAddUp(t *testing.T) {
-	seed := rand.Uint64()
+	seed := seedtest.Seed(t)
 	t.Logf("seed %d", seed)
 	r := newRig(t)
 	const quota = 20_000

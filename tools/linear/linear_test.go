@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
@@ -13,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/internal/race/racetest"
+	"ashlar/internal/seedtest"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
 )
@@ -20,7 +20,7 @@ import (
 var (
 	operations = flag.Int("linear.operations", 0, "operations that TestLinear sends; 0 means as many as fit its duration")
 	duration   = flag.Duration("linear.duration", 25*time.Second, "how long TestLinear breaks things, unless operations are given")
-	seedFlag   = flag.Uint64("linear.seed", 0, "seed of TestLinear; 0 chooses one")
+	seedFlag   = flag.Uint64("linear.seed", 0, "seed of TestLinear; 0 means RAPID_SEED, or 1")
 	clients    = flag.Int("linear.clients", racetest.Scaled(32, 8), "clients of TestLinear")
 	keepDir    = flag.String("linear.dir", "", "directory that TestLinear leaves its cluster in")
 	memoryDir  = flag.String("linear.memory", "", "directory on a tmpfs for the cluster, for example /dev/shm")
@@ -104,18 +104,18 @@ func gateways(t *testing.T, p *dev.Processes, connections int) (all []*S3) {
 	return all
 }
 
-func chooseSeed() uint64 {
+func chooseSeed(t *testing.T) uint64 {
 	if *seedFlag != 0 {
 		return *seedFlag
 	}
-	return rand.Uint64()
+	return seedtest.Seed(t)
 }
 
 // TestLinear races clients for keys through two gateways while a nemesis kills,
 // pauses and cuts, and judges every key's history.
 func TestLinear(t *testing.T) {
 	t.Parallel()
-	seed := chooseSeed()
+	seed := chooseSeed(t)
 	replay := fmt.Sprintf("go test ./tools/linear -run '^TestLinear$' -v -timeout 30m -linear.operations=%d -linear.duration=%v -linear.clients=%d -linear.seed=%d",
 		*operations, *duration, *clients, seed)
 	t.Logf("seed %d: %s", seed, replay)

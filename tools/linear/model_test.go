@@ -9,6 +9,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"ashlar/internal/race/racetest"
+	"ashlar/internal/seedtest"
 )
 
 // anyOrder is the model without the shortcuts of modelOf.
@@ -21,7 +22,7 @@ var anyOrder = porcupine.Model{
 // of all operations, on small histories of all kinds.
 func TestPrune(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := seedtest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	var verdicts [3]int
 	pruned := 0

@@ -143,7 +143,7 @@ func TestFindsConditionOutsideTransaction(t *testing.T) {
 	t.Parallel()
 	p := start(t, false, forPlanted)
 	all := planted(t, p, noWrap, func(s meta.Store) meta.Store { return early{s} })
-	found := rounds(t, all, chooseSeed(), 4, func() {})
+	found := rounds(t, all, chooseSeed(t), 4, func() {})
 	if len(found) == 0 {
 		t.Fatal("a condition outside the transaction was not found")
 	}
@@ -260,7 +260,7 @@ func (s stubborn) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (me
 // off goes on answering reads.
 func TestFindsReadFromDeposedLeader(t *testing.T) {
 	t.Parallel()
-	seed := chooseSeed()
+	seed := chooseSeed(t)
 	p := start(t, true, forPlanted)
 	m := newMemory()
 	all := planted(t, p, m.host, func(s meta.Store) meta.Store { return stubborn{s, m} })

@@ -43,7 +43,7 @@ type twoSites struct {
 
 // startSites starts both. tell is what the first site's clients write through, or nil.
 func startSites(t *testing.T, tell func(*twoSites, meta.Store) meta.Store) *twoSites {
-	r := &twoSites{t: t, seed: chooseSeed(), promised: map[versionName]bool{}}
+	r := &twoSites{t: t, seed: chooseSeed(t), promised: map[versionName]bool{}}
 	t.Logf("seed %d (-linear.seed)", r.seed)
 	links := [2]*siteLink{newSiteLink(t), newSiteLink(t)}
 	for i := range r.sites {

@@ -13,6 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/seedtest"
 )
 
 // callTimeout bounds every call of the suite. It is generous: a Store under
@@ -205,7 +206,7 @@ func randomKey(r *rand.Rand) string {
 }
 
 func newRand(t *testing.T) *rand.Rand {
-	seed := uint64(time.Now().UnixNano())
+	seed := seedtest.Seed(t)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("seed %d", seed)

@@ -16,6 +16,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/seedtest"
 )
 
 var chaosTime = flag.Duration("chaos", 3*time.Second, "how long the chaos test makes trouble")
@@ -205,7 +206,7 @@ func TestLinearizableUnderKillsAndCuts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("keeps a cluster under load for seconds")
 	}
-	seed := rand.Uint64()
+	seed := seedtest.Seed(t)
 	const shards = 3
 	c := newCluster(t, 3, shards, 3, true)
 	c.cutLinks = true

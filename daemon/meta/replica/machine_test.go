@@ -13,6 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/seedtest"
 )
 
 var crashAll = vfs.CrashCloneCfg{}
@@ -112,7 +113,7 @@ func randomEntries(r *rand.Rand, n int) []*raftpb.Entry {
 // Applying the log again after crashes at random points, in other batches,
 // leads to the same bytes as applying it once.
 func TestApplyIsIdempotentAcrossCrashes(t *testing.T) {
-	seed := rand.Uint64()
+	seed := seedtest.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	crashes := 0
 	for range 10 {

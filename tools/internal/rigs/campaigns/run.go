@@ -27,7 +27,7 @@ const (
 )
 
 // goTest matches the start of a test command, with the variables that it sets.
-var goTest = regexp.MustCompile(`^(\w+=\w+ )*go test `)
+var goTest = regexp.MustCompile(`^(\w+=(\w+|\$\([^)]*\)) )*go test `)
 
 // run returns an error unless all chosen campaigns of the tree at root have passed.
 func run(ctx context.Context, out io.Writer, root, logs string, args []string) error {

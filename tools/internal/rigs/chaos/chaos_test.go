@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"ashlar/internal/race/racetest"
+	"ashlar/internal/seedtest"
 	placeclient "ashlar/placement/client"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
@@ -25,7 +26,7 @@ import (
 
 var (
 	chaosDuration = flag.Duration("chaos.duration", 30*time.Second, "how long TestChaos breaks things, at least")
-	chaosSeed     = flag.Uint64("chaos.seed", 0, "seed of TestChaos; 0 chooses one")
+	chaosSeed     = flag.Uint64("chaos.seed", 0, "seed of TestChaos; 0 means RAPID_SEED, or 1")
 	chaosKinds    = flag.String("chaos.kinds", strings.Join(nemesisKinds, ","), "what TestChaos kills")
 	chaosKeep     = flag.String("chaos.keep", "", "directory that TestChaos leaves its cluster in")
 )
@@ -53,7 +54,7 @@ func TestChaos(t *testing.T) {
 	t.Parallel()
 	seed := *chaosSeed
 	if seed == 0 {
-		seed = rand.Uint64()
+		seed = seedtest.Seed(t)
 	}
 	cfg := clustertest.Config(t)
 	cfg.Gateways, cfg.TrashGrace, cfg.OutAfter = 2, chaosGrace, chaosOutAfter

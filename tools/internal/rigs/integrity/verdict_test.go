@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"ashlar"
+	"ashlar/internal/seedtest"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/tools/dev"
@@ -27,7 +28,7 @@ import (
 
 var (
 	healthDuration = flag.Duration("verdict.duration", 15*time.Second, "how long TestVerdictIsTrue damages disks")
-	healthSeed     = flag.Uint64("verdict.seed", 0, "seed of TestVerdictIsTrue; 0 chooses one")
+	healthSeed     = flag.Uint64("verdict.seed", 0, "seed of TestVerdictIsTrue; 0 means RAPID_SEED, or 1")
 )
 
 const (
@@ -363,7 +364,7 @@ func TestVerdictIsTrue(t *testing.T) {
 	t.Parallel()
 	seed := *healthSeed
 	if seed == 0 {
-		seed = rand.Uint64()
+		seed = seedtest.Seed(t)
 	}
 	t.Logf("seed %d", seed)
 	v := newHealthRun(t, seed, healthScrub, healthMissing)
