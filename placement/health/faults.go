@@ -174,22 +174,26 @@ func driveOf(d *topology.Disk, facts DiskFacts) Drive {
 
 func (r *raiser) whyFaulty(i int) string {
 	facts := r.f.Disks[topology.DiskNum(i)]
-	why := cmp.Or(facts.Condition.Why, facts.Condition.State.String())
-	if counts := facts.Errors.String(); counts != "" {
-		why += " (" + counts + ")"
-	}
-	return why
+	return withCounts(cmp.Or(facts.Condition.Why, facts.Condition.State.String()), facts.Errors)
 }
 
-// whyFailed leaves out the error counts: those of a dead device only say how often it was asked.
+func withCounts(why string, errors DiskErrors) string {
+	if errors == (DiskErrors{}) {
+		return why
+	}
+	return fmt.Sprintf("%s (%v)", why, errors)
+}
+
+// whyFailed leaves out the error counts of a dead device, which only say how often it was asked.
 func (r *raiser) whyFailed(i int) string {
 	facts := r.f.Disks[topology.DiskNum(i)]
 	why := cmp.Or(facts.Reason, facts.Condition.Why, "its daemon fenced it")
 	switch state := facts.Condition.State; state {
 	case diskstate.Hanging, diskstate.ReadOnly, diskstate.Overwritten:
 		if !strings.Contains(why, state.String()) {
-			return fmt.Sprintf("it is %v: %s", state, why)
+			why = fmt.Sprintf("it is %v: %s", state, why)
 		}
+		return withCounts(why, facts.Errors)
 	}
 	return why
 }

@@ -131,5 +131,13 @@ func TestVerdictIsTheExitCodeOfCheck(t *testing.T) {
 		if got := exitCode(verdict(v)); got != want {
 			t.Errorf("%s: %d, want %d", v, got, want)
 		}
+		for code, least := range map[health.Code]int{
+			{Code: health.DiskBadSectors, Note: true}: 0, {Code: health.DiskDraining, Note: true}: 0,
+			{Code: health.DiskReplace, Note: true}: exit.Degraded, {Code: health.DiskSmartCode}: exit.Degraded,
+		} {
+			if got := exitCode(checkStrictly(health.Status{Verdict: v, Codes: []health.Code{code}})); got != max(want, least) {
+				t.Errorf("%s with %s and --strict: %d", v, code.Code, got)
+			}
+		}
 	}
 }

@@ -34,12 +34,21 @@ service (/etc/ashlar/daemon.toml, gateway.toml or placement.toml), or else ./ash
 		if err != nil || !*check {
 			return err
 		}
-		if err := verdict(s.Verdict); err != nil || !*strict || !s.NeedsOperator() {
-			return err
+		if *strict {
+			return checkStrictly(s)
 		}
-		return exit.Silently(exit.Degraded)
+		return verdict(s.Verdict)
 	}
 	return cmd
+}
+
+// checkStrictly is the exit code of `status --strict`.
+func checkStrictly(s health.Status) error {
+	err := verdict(s.Verdict)
+	if err == nil && s.NeedsOperator() {
+		return exit.Silently(exit.Degraded)
+	}
+	return err
 }
 
 // verdict is the exit code of `status --check`; it prints nothing more.

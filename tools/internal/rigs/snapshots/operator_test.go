@@ -221,7 +221,13 @@ func (r *run) follow(steps []step) {
 // their time. The command promises to give up nothing, so its output excuses no loss.
 func (r *run) endWait(command string) {
 	st, err := r.status()
-	allOnline := err == nil && st.Hosts.Up == st.Hosts.Total && st.Disks.Up == st.Disks.Total
+	rebuilt := 0 // missing disks that nothing needs
+	for _, c := range st.Codes {
+		if c.Code == health.DiskReplace && c.DiskState == "missing" {
+			rebuilt++
+		}
+	}
+	allOnline := err == nil && st.Hosts.Up == st.Hosts.Total && st.Disks.Up+rebuilt == st.Disks.Total
 	if !allOnline || time.Since(r.restoreTime) < repeatAfter || time.Since(r.remedyTime) < repeatAfter || !strings.Contains(st.Next(), command) {
 		return
 	}
