@@ -11,6 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/segment"
 )
@@ -62,6 +63,7 @@ func directories(t *testing.T, n int) (*disks, []diskmgr.Directory) {
 }
 
 func TestAnOlderCopyOfADirectoryIsNotServed(t *testing.T) {
+	integrationtest.Needs(t, "cp")
 	d, dirs := directories(t, 2)
 	id := d.slots[0].id
 	start := func(dirs ...diskmgr.Directory) error {

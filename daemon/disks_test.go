@@ -19,6 +19,7 @@ import (
 	"ashlar/daemon/scrub"
 	"ashlar/daemon/wire"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 )
 
@@ -93,6 +94,7 @@ func TestBlankDisksAreClaimedOnlyWhenAsked(t *testing.T) {
 
 // Fault 21, of the daemon.
 func TestForeignDiskIsLeftOutUntouched(t *testing.T) {
+	integrationtest.Needs(t, "mkfs.ext4")
 	mkfs, err := exec.LookPath("mkfs.ext4")
 	if err != nil {
 		mkfs = "/sbin/mkfs.ext4"

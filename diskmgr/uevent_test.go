@@ -11,6 +11,7 @@ import (
 
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/internal/integrationtest"
 )
 
 // eventWait bounds the wait for a message of the kernel, which comes at once.
@@ -21,6 +22,7 @@ const eventWait = 30 * time.Second
 // WatchPlugs hears all of them. Others on the machine may plug things too, so
 // what is counted is that each step is followed by a message that was not there.
 func TestTheKernelSaysWhatIsPlugged(t *testing.T) {
+	integrationtest.Needs(t, "root")
 	if os.Geteuid() != 0 {
 		t.Skip("not root: loop devices cannot be attached")
 	}

@@ -17,6 +17,7 @@ import (
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/internal/integrationtest"
 )
 
 // nobody is a user without any right.
@@ -99,6 +100,7 @@ func asNobody(t *testing.T, path string, env ...string) string {
 }
 
 func TestAnOwnerWithoutRootClaims(t *testing.T) {
+	integrationtest.Needs(t, "root")
 	if testing.Short() {
 		t.Skip("takes some seconds")
 	}
@@ -132,6 +134,7 @@ func TestAnOwnerWithoutRootClaims(t *testing.T) {
 
 // TestWithoutDirectIO claims a file on a file system that refuses O_DIRECT.
 func TestWithoutDirectIO(t *testing.T) {
+	integrationtest.Needs(t, "root")
 	if os.Geteuid() != 0 {
 		t.Skip("not root: no ramfs can be mounted, and no other file system here refuses O_DIRECT")
 	}

@@ -8,14 +8,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 // packages builds the deb and the rpm package.
 func packages(t *testing.T) (deb, rpm string) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("builds the whole binary and two packages")
-	}
+	integrationtest.Slow(t, "builds the whole binary and two packages")
 	dir := t.TempDir()
 	// The packages get a script that calls the binary, which takes long to compress and unpack.
 	// tools/servers installs the real package.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 var services = []string{"ashlar-daemon.service", "ashlar-placement.service", "ashlar-gateway.service"}
@@ -39,6 +41,7 @@ var stock = []string{"sysinit", "basic", "network", "network-online", "shutdown"
 
 func need(t *testing.T, tool string) string {
 	t.Helper()
+	integrationtest.Needs(t, "systemd's tools")
 	path, err := exec.LookPath(tool)
 	if err != nil {
 		t.Skipf("%s is not installed, so the files cannot be checked with systemd's own tools", tool)

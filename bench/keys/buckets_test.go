@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev/devtest"
 )
@@ -17,9 +18,7 @@ func TestCompareBuckets(t *testing.T) {
 	if err := CompareBuckets(t.Context(), "", dir, o, &out); err == nil || !strings.Contains(err.Error(), "--buckets 9") {
 		t.Errorf("too few buckets: %v", err)
 	}
-	if testing.Short() {
-		t.Skip("starts two clusters")
-	}
+	integrationtest.Slow(t, "starts two clusters")
 	o.Count = 20
 	if err := CompareBuckets(t.Context(), devtest.Program(t), dir, o, &out); err != nil || strings.Count(out.String(), "of CPU") != 9 {
 		t.Errorf("%v\n%s", err, &out)

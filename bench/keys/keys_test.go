@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev/devtest"
 )
@@ -57,9 +58,7 @@ func TestOptionsThatCannotWork(t *testing.T) {
 
 // A whole run at a small scale: the same code makes 10,000,000 keys.
 func TestEveryKeyIsThereAfterKill(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes thousands of objects")
-	}
+	integrationtest.Slow(t, "writes thousands of objects")
 	t.Parallel()
 	binary := devtest.Program(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
@@ -115,9 +114,7 @@ func TestEveryKeyIsThereAfterKill(t *testing.T) {
 }
 
 func TestBulkLoadIsBackedUpCheckedAndRecovered(t *testing.T) {
-	if testing.Short() {
-		t.Skip("recovers a cluster")
-	}
+	integrationtest.Slow(t, "recovers a cluster")
 	t.Parallel()
 	binary := devtest.Program(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -146,6 +143,7 @@ func TestBulkLoadIsBackedUpCheckedAndRecovered(t *testing.T) {
 
 // script is a program that a run takes for ashlar.
 func script(t *testing.T, text string) string {
+	integrationtest.Needs(t, "a shell")
 	path := filepath.Join(t.TempDir(), "script")
 	// A program that another test forks meanwhile would keep the file open for writing.
 	syscall.ForkLock.RLock()

@@ -13,6 +13,7 @@ import (
 	"ashlar/bench/internal/devices"
 	"ashlar/bench/internal/harddisks"
 	"ashlar/bench/report"
+	"ashlar/internal/integrationtest"
 )
 
 func TestMixReportsDeviceRequests(t *testing.T) {
@@ -43,6 +44,7 @@ func TestMixReportsDeviceRequests(t *testing.T) {
 }
 
 func TestModelledDiskBelowAFileSystem(t *testing.T) {
+	integrationtest.Needs(t, "root")
 	if os.Geteuid() != 0 || testing.Short() {
 		t.Skip("mounts file systems, which needs root")
 	}

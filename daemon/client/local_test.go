@@ -20,6 +20,7 @@ import (
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 	secure "ashlar/placement/wire"
 )
@@ -194,6 +195,7 @@ func TestStranger(t *testing.T) {
 }
 
 func TestAnotherUserIsRejected(t *testing.T) {
+	integrationtest.Needs(t, "root")
 	if os.Geteuid() != 0 {
 		t.Skip("only root can run a process as another user")
 	}

@@ -9,11 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 )
 
 // A volume that fills up rejects new rows while deletes still have space, and releases its ballast when it is
 // full.
 func TestAVolumeFillsUp(t *testing.T) {
+	integrationtest.Needs(t, "root")
 	if os.Geteuid() != 0 {
 		t.Skip("mounts a tmpfs: run it as root")
 	}

@@ -20,6 +20,7 @@ import (
 	"ashlar"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/internal/integrationtest"
 )
 
 const size = 8 * ashlar.MiB
@@ -502,6 +503,7 @@ func TestPoolNeverGivesOneBufferToTwo(t *testing.T) {
 // A child process forked between our close and our open holds the old
 // descriptor until it execs: that must not look like another owner.
 func TestReopenWhileOthersFork(t *testing.T) {
+	integrationtest.Needs(t, "the program true")
 	path := filepath.Join(t.TempDir(), "disk")
 	if err := blockdev.Create(path, 1*ashlar.MiB, true); err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"ashlar"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/internal/integrationtest"
 )
 
 // liar is the one file of a FUSE file system: bytes in memory, and an fsync that
@@ -88,6 +89,7 @@ func (f *liar) Fsync(context.Context, fs.FileHandle, uint32) syscall.Errno {
 // mountLiar returns the file and its path.
 func mountLiar(t *testing.T) (*liar, string) {
 	t.Helper()
+	integrationtest.Needs(t, "root")
 	if os.Geteuid() != 0 {
 		t.Skip("not root: no FUSE file system can be mounted, so no real flush can be made to fail")
 	}

@@ -13,6 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/internal/integrationtest"
 )
 
 // tree builds a fixture: path → content.
@@ -149,6 +150,7 @@ func TestParseBlkid(t *testing.T) {
 
 // TestBlkidKnowsWhatWeDoNot makes a file system that only blkid recognises.
 func TestBlkidKnowsWhatWeDoNot(t *testing.T) {
+	integrationtest.Needs(t, "blkid and mkfs")
 	if findBlkid() == "" {
 		t.Skip("blkid is not installed")
 	}
@@ -183,6 +185,7 @@ func TestBlkidKnowsWhatWeDoNot(t *testing.T) {
 // TestOwnCheckAgreesWithBlkid: what both know they name alike, so that a device
 // is not refused for two reasons that are one.
 func TestOwnCheckAgreesWithBlkid(t *testing.T) {
+	integrationtest.Needs(t, "blkid and mkfs")
 	if findBlkid() == "" {
 		t.Skip("blkid is not installed")
 	}

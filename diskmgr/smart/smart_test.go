@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr/smart"
+	"ashlar/internal/integrationtest"
 )
 
 const none = smart.Unknown
@@ -126,6 +127,7 @@ func TestFactsAreReadBackUntilTheyAreOld(t *testing.T) {
 // tool stands for smartctl: it prints a sample and exits as the real one would.
 func tool(t *testing.T, script string) string {
 	t.Helper()
+	integrationtest.Needs(t, "a shell")
 	path := filepath.Join(t.TempDir(), "smartctl")
 	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+script), 0o700); err != nil {
 		t.Fatal(err)

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 func TestTakenPortIsHeldAndCanBeUsedRepeatedly(t *testing.T) {
@@ -42,6 +44,7 @@ func TestPortOfAServerIsNotFree(t *testing.T) {
 }
 
 func TestTakenPortIsFreeWhileProgramsStart(t *testing.T) {
+	integrationtest.Needs(t, "the program true")
 	var starting sync.WaitGroup
 	t.Cleanup(starting.Wait)
 	for range 4 {

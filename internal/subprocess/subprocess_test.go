@@ -12,10 +12,13 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"ashlar/internal/integrationtest"
 )
 
 func start(t *testing.T, script string, opt Options) *Process {
 	t.Helper()
+	integrationtest.Needs(t, "a shell")
 	p, err := Start(exec.Command("sh", "-c", script), opt)
 	if err != nil {
 		t.Fatal(err)
@@ -84,6 +87,7 @@ func TestStartFails(t *testing.T) {
 
 // The test runs itself as a parent, which starts a child and prints its process id.
 func TestChildEndsWithItsParent(t *testing.T) {
+	integrationtest.Needs(t, "a shell")
 	const asParent = "ASHLAR_TEST_AS_PARENT"
 	if os.Getenv(asParent) != "" {
 		child := start(t, "exec sleep 60", Options{})

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
 	"ashlar/segment/segmenttest"
@@ -102,9 +103,7 @@ func TestEveryCommandIsAudited(t *testing.T) {
 			t.Errorf("%sis missing from auditedCommands", name)
 		}
 	}
-	if testing.Short() {
-		t.Skip("starts a cluster")
-	}
+	integrationtest.Slow(t, "starts a cluster")
 	tmp, cfg := segmenttest.MemoryDir(t), dev.Defaults()
 	cfg.Dir, cfg.S3, cfg.Admin, cfg.DiskBytes, cfg.TLSInside = filepath.Join(tmp, "dev"), "127.0.0.1:0", "127.0.0.1:0", ashlar.GiB, true
 	cfg.Hosts, cfg.Disks, cfg.Members, cfg.Profile = 1, 1, 1, ashlar.Code{K: 2, M: 1}

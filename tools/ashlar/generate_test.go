@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"ashlar/daemon"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement"
 	"ashlar/s3gw"
 	"ashlar/tools/settings"
@@ -17,6 +18,7 @@ import (
 // TestManPagesAndCompletions: each command has a page, each page that a unit names is there,
 // and the same sources give the same files.
 func TestManPagesAndCompletions(t *testing.T) {
+	integrationtest.Needs(t, "bash and diff")
 	dirs := []string{t.TempDir(), t.TempDir()}
 	for _, dir := range dirs {
 		if out, code := ashlarRun(t, "generate", "--docs", "../../docs", dir); code != 0 {

@@ -12,10 +12,12 @@ import (
 	"ashlar/diskmgr/label"
 	"ashlar/diskmgr/probe"
 	"ashlar/diskmgr/smart"
+	"ashlar/internal/integrationtest"
 )
 
 // TestSmartAsksOurDisksOnly, and leaves for each what `ashlar disk list` shows.
 func TestSmartAsksOurDisksOnly(t *testing.T) {
+	integrationtest.Needs(t, "a shell")
 	sample, err := filepath.Abs("../../diskmgr/smart/testdata/ata-failing.json")
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
@@ -51,9 +52,7 @@ func startDevCluster(t *testing.T) (check func(t *testing.T, client string)) {
 
 // TestDevCluster runs the clients that are installed; internal/python has those in Python.
 func TestDevCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a cluster")
-	}
+	integrationtest.Slow(t, "starts a cluster")
 	t.Parallel()
 	check := startDevCluster(t)
 	for _, client := range []struct {
@@ -81,6 +80,7 @@ func TestDevCluster(t *testing.T) {
 }
 
 func TestMountedBucket(t *testing.T) {
+	integrationtest.Needs(t, "root")
 	switch {
 	case testing.Short() || os.Geteuid() != 0:
 		t.Skip("mounts and unmounts a file system, which needs root")

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
@@ -25,9 +26,7 @@ var (
 // TestConsole uses the console of a development cluster in Chromium.
 func TestConsole(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts a browser")
-	}
+	integrationtest.Slow(t, "starts a browser")
 	if !inPath("npm", "chromium")() {
 		t.Skip("not installed: apt-get install npm chromium")
 	}

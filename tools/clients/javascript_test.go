@@ -4,14 +4,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 // TestJavaScriptTypes checks the programs in JavaScript against the types of the
 // packages that they use. .ci/typecheck checks the console's scripts.
 func TestJavaScriptTypes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs the TypeScript compiler")
-	}
+	integrationtest.Slow(t, "runs the TypeScript compiler")
 	t.Parallel()
 	if !inPath("npm")() {
 		t.Skip("not installed: apt-get install npm")

@@ -5,10 +5,13 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 // The thread that forks a child comes from the runtime's pool, so other goroutines may have forked on it.
 func TestCloseEndsOnlyTheSupervisorsChildren(t *testing.T) {
+	integrationtest.Needs(t, "sleep")
 	t.Parallel()
 	s := newSupervisor(slog.New(slog.DiscardHandler), "sleep")
 	other := exec.Command("sleep", "0.3")

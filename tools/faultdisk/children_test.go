@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/tools/faultdisk"
 )
 
@@ -26,6 +27,7 @@ func afterChildren(call func() error) error {
 
 // A child that has a file of a rig keeps it from being unmounted, and the guard of each rig is such a child.
 func TestAChildInheritsNoFileOfARigThatIsBeingMounted(t *testing.T) {
+	integrationtest.Needs(t, "root")
 	ctx, stop := context.WithCancel(t.Context())
 	var forking sync.WaitGroup
 	defer forking.Wait()

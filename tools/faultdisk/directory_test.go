@@ -18,6 +18,7 @@ import (
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/internal/integrationtest"
 	"ashlar/tools/faultdisk"
 )
 
@@ -33,9 +34,7 @@ type directory struct {
 }
 
 func onFileSystems(t *testing.T, test func(t *testing.T, kind string)) {
-	if testing.Short() {
-		t.Skip("mounts file systems")
-	}
+	integrationtest.Slow(t, "mounts file systems")
 	for kind := range strings.SplitSeq(*flagFileSystems, ",") {
 		t.Run(kind, func(t *testing.T) { test(t, kind) })
 	}

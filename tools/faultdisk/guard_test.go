@@ -11,6 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/internal/integrationtest"
 	"ashlar/tools/faultdisk"
 )
 
@@ -24,9 +25,7 @@ func TestKilledWhileHung(t *testing.T) {
 		hang(t)
 		return
 	}
-	if testing.Short() {
-		t.Skip("mounts a file system")
-	}
+	integrationtest.Slow(t, "mounts a file system")
 	if os.Geteuid() != 0 {
 		t.Skip("not root: the faulty block devices need mount(2) and loop devices")
 	}

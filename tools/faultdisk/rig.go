@@ -16,6 +16,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/internal/integrationtest"
 )
 
 // Options say what a rig is made of.
@@ -50,9 +51,7 @@ const (
 // New makes a rig. All of it is gone when the test ends, however it ends.
 func New(t testing.TB, o Options) *Rig {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("mounts file systems and breaks disks")
-	}
+	integrationtest.Slow(t, "mounts file systems and breaks disks")
 	if os.Geteuid() != 0 {
 		t.Skip("not root: the faulty block devices need mount(2) and loop devices")
 	}

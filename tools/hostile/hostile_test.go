@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
@@ -16,9 +17,7 @@ import (
 
 // TestHealthyClientIsUnharmed runs a small siege against a real cluster.
 func TestHealthyClientIsUnharmed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("opens thousands of connections")
-	}
+	integrationtest.Slow(t, "opens thousands of connections")
 	cfg := dev.Defaults()
 	cfg.Dir, cfg.S3, cfg.Admin, cfg.DiskBytes = filepath.Join(segmenttest.MemoryDir(t), "cluster"), "127.0.0.1:0", "127.0.0.1:0", ashlar.GiB
 	cfg.Hosts, cfg.Disks, cfg.Members = 1, 2, 1

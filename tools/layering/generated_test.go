@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 var (
@@ -21,9 +23,7 @@ var (
 // TestGeneratedCodeIsReproducible runs protoc on every .proto file and compares
 // with what is committed, file by file.
 func TestGeneratedCodeIsReproducible(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "runs protoc, and builds its plugins")
 	if _, err := exec.LookPath("protoc"); err != nil {
 		if os.Getenv("CI") != "" {
 			t.Fatal("protoc is not installed (package protobuf-compiler)")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
 	"ashlar/tools/dev"
@@ -46,9 +47,7 @@ func TestMain(m *testing.M) {
 // members and two gateways.
 func start(t *testing.T, isolate bool, changes ...func(*dev.Config)) *dev.Processes {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts a cluster")
-	}
+	integrationtest.Slow(t, "starts a cluster")
 	if isolate && os.Geteuid() != 0 {
 		t.Skip("the processes are put into network namespaces, which needs root")
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/tools/acceptance"
 )
 
@@ -17,6 +18,7 @@ const kept, free, broken = "test_0", "test_2", "test_3"
 // TestRun runs a script as mint writes them: what is kept is neither run nor there, what
 // fails does not end the rest, and each result is counted.
 func TestRun(t *testing.T) {
+	integrationtest.Needs(t, "bash")
 	if !acceptance.Keeps(kept) || acceptance.Keeps(free) || acceptance.Keeps(broken) {
 		t.Fatal("the names are on the wrong sides")
 	}
@@ -80,9 +82,7 @@ const keptGo, freeGo = "testHidden", "testFree"
 
 // TestRunGo runs tests as minio-go writes them: by function, with what is kept cut out.
 func TestRunGo(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds a program")
-	}
+	integrationtest.Slow(t, "builds a program")
 	if !acceptance.Keeps(keptGo) || acceptance.Keeps(freeGo) {
 		t.Fatal("the names are on the wrong sides")
 	}

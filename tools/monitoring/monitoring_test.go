@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/segment/segmenttest"
 )
@@ -93,6 +94,7 @@ func TestDashboards(t *testing.T) {
 
 func promtool(t *testing.T, args ...string) {
 	t.Helper()
+	integrationtest.Needs(t, "promtool")
 	tool, err := exec.LookPath("promtool")
 	if err != nil {
 		t.Skip("promtool is not installed (Debian: prometheus), so the expressions are not parsed")

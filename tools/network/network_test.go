@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ashlar/internal/integrationtest"
 )
 
 // silence is how long a cut link is listened to. Whatever the machine does, a
@@ -19,6 +21,7 @@ const patience = 20 * time.Second
 
 func newNetwork(t *testing.T, names ...string) *Network {
 	t.Helper()
+	integrationtest.Needs(t, "root")
 	if os.Geteuid() != 0 {
 		t.Skip("network namespaces need root")
 	}

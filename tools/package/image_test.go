@@ -20,6 +20,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/internal/integrationtest"
 	"ashlar/tools/internal/rigs/pages"
 )
 
@@ -66,6 +67,7 @@ type bundles struct{ plain, minio string }
 
 // unpackImages builds the image, and unpacks it with other programs than wrote it.
 func unpackImages(t *testing.T) bundles {
+	integrationtest.Needs(t, "root")
 	if testing.Short() || os.Geteuid() != 0 {
 		t.Skip("builds the binary, and needs root for namespaces and loop devices")
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ashlar/internal/integrationtest"
 )
 
 func TestVersionAgreesWithChangelog(t *testing.T) {
@@ -23,6 +25,7 @@ func TestVersionAgreesWithChangelog(t *testing.T) {
 }
 
 func TestVersionOfClone(t *testing.T) {
+	integrationtest.Needs(t, "git")
 	t.Chdir(t.TempDir())
 	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
 	check(t, os.MkdirAll("tools/ashlar", 0o755))
@@ -47,6 +50,7 @@ func TestVersionOfClone(t *testing.T) {
 }
 
 func TestReleaseHasOneVersion(t *testing.T) {
+	integrationtest.Needs(t, "tar and sha256sum")
 	self, err := os.Executable()
 	check(t, err)
 	t.Chdir("../..")

@@ -23,6 +23,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"ashlar/internal/integrationtest"
 )
 
 const (
@@ -39,6 +41,7 @@ const (
 // size in bytes: 512 or 4096.
 func Device(t testing.TB, bytes int64, logical uint32) (device, file string) {
 	t.Helper()
+	integrationtest.Needs(t, "a loop device")
 	if os.Geteuid() != 0 {
 		t.Skip("not root: loop devices cannot be attached, so the real block device is not tested")
 	}

@@ -65,9 +65,14 @@ func MainInParallel(m *testing.M, atOnce int) int {
 
 var build = sync.OnceValues(func() (string, error) {
 	// Unlike go build, go run caches the binary, so that all packages share one link.
-	out, err := exec.Command("go", "run", "-race="+strconv.FormatBool(race.Enabled), "-exec", "cp -t '"+dir+"'", "ashlar/tools/ashlar").CombinedOutput()
+	args := []string{"run", "-exec", "cp -t '" + dir + "'"}
+	if _, err := exec.LookPath("cp"); err != nil {
+		args = []string{"build", "-buildvcs=false", "-o", dir}
+	}
+	args = append(args, "-race="+strconv.FormatBool(race.Enabled), "ashlar/tools/ashlar")
+	out, err := exec.Command("go", args...).CombinedOutput()
 	if err != nil {
-		return "", fmt.Errorf("go run: %w\n%s", err, out)
+		return "", fmt.Errorf("go %s: %w\n%s", args[0], err, out)
 	}
 	return filepath.Join(dir, "ashlar"), nil
 })

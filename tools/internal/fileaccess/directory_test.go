@@ -8,10 +8,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 // The member removes used tokens while another command hands the directory to its user.
 func TestOwnToleratesFilesThatVanish(t *testing.T) {
+	integrationtest.Needs(t, "root")
 	if os.Geteuid() != 0 {
 		t.Skip("only root changes owners")
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 )
 
@@ -21,8 +22,6 @@ func TestMain(m *testing.M) {
 
 func startsServices(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts a cluster")
-	}
+	integrationtest.Slow(t, "starts a cluster")
 	t.Parallel()
 }

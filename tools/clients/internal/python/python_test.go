@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race"
 	"ashlar/internal/race/racetest"
 	"ashlar/segment/segmenttest"
@@ -21,9 +22,7 @@ func TestMain(m *testing.M) { os.Exit(devtest.MainInParallel(m, 3)) }
 
 // TestDevCluster starts a cluster of three hosts, and runs the clients that are installed.
 func TestDevCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a cluster")
-	}
+	integrationtest.Slow(t, "starts a cluster")
 	dir := t.TempDir()
 	clients := filepath.Join(dir, "clients")
 	// Unlike go build, go run caches the binary.

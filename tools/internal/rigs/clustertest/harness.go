@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
 )
@@ -61,9 +62,7 @@ func UseSmallServers() {
 
 // Config is a small cluster on free ports in the test's directory. It waits for the test's turn.
 func Config(t testing.TB) dev.Config {
-	if testing.Short() {
-		t.Skip("starts a cluster")
-	}
+	integrationtest.Slow(t, "starts a cluster")
 	devtest.Admit(t)
 	cfg := dev.Defaults()
 	cfg.Dir = filepath.Join(t.TempDir(), "cluster")

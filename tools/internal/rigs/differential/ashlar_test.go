@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 func betweenGateways(t *testing.T, seed uint64) *world {
@@ -11,6 +13,7 @@ func betweenGateways(t *testing.T, seed uint64) *world {
 }
 
 func TestFromAshlar(t *testing.T) {
+	integrationtest.Slow(t, "computes for seconds")
 	t.Parallel()
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint(seed+1), func(t *testing.T) {
@@ -25,6 +28,7 @@ func TestFromAshlar(t *testing.T) {
 }
 
 func TestConsolidation(t *testing.T) {
+	integrationtest.Slow(t, "computes for seconds")
 	t.Parallel()
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed+1), func(t *testing.T) {
@@ -37,9 +41,7 @@ func TestConsolidation(t *testing.T) {
 }
 
 func TestPlantedFaultsAreFound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("computes for seconds")
-	}
+	integrationtest.Slow(t, "computes for seconds")
 	t.Parallel()
 	w := betweenGateways(t, 4)
 	w.migrate()

@@ -17,13 +17,12 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/tools/internal/rigs/pages"
 )
 
 func needHelm(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs helm many times")
-	}
+	integrationtest.Slow(t, "runs helm many times")
 	if _, err := exec.LookPath("helm"); err != nil {
 		t.Skip(err)
 	}

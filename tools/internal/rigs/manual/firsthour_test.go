@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/tools/dev/devtest"
 )
 
@@ -19,6 +20,7 @@ var exportLine = regexp.MustCompile(`export (AWS_.*)\n`)
 
 // TestFirstHour follows the guided tour, on the cluster that its own command starts.
 func TestFirstHour(t *testing.T) {
+	integrationtest.Slow(t, "starts a cluster")
 	t.Parallel()
 	program := devtest.Program(t)
 	if _, err := exec.LookPath("aws"); err != nil {

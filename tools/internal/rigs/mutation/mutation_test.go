@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ashlar/internal/integrationtest"
 )
 
 const example = `package p
@@ -153,9 +155,7 @@ func write(t *testing.T, root, name, text string) {
 }
 
 func newSample(t *testing.T) *sample {
-	if testing.Short() {
-		t.Skip("runs go test")
-	}
+	integrationtest.Slow(t, "runs go test")
 	t.Parallel()
 	s := &sample{targets: "program ./p", size: 10, results: filepath.Join(t.TempDir(), "results")}
 	s.tester = tester{root: t.TempDir(), simulation: [][]string{{"./sim"}}, timeout: time.Hour, grace: time.Hour}

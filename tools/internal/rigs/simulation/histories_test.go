@@ -14,6 +14,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/s3gw/store"
 	"ashlar/segment"
@@ -30,9 +31,7 @@ type histories struct {
 }
 
 func runHistories(t *testing.T, shape Shape, do func(*histories)) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	dir := t.TempDir()
 	runJournal(t, shape, func(j *journalRun) {
 		j.change(func() { j.ruined, j.diskBytes = true, j.diskBytes+16*ashlar.MiB })

@@ -11,6 +11,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta/backup"
 	"ashlar/daemon/meta/trash"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/state"
 	"ashlar/placement/topology"
 	"ashlar/segment"
@@ -18,9 +19,7 @@ import (
 
 // runSetBack has three hosts with one disk each, and tolerates the loss of one.
 func runSetBack(t *testing.T, do func(*journalRun)) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	mirror := ashlar.Code{K: 1, M: 1}
 	runJournal(t, Shape{Hosts: 3, Zones: 3, Disks: 1, Large: mirror, Small: mirror}, func(j *journalRun) {
 		j.change(func() { j.diskBytes += 16 * ashlar.MiB })

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev/devtest"
@@ -46,9 +47,7 @@ const caseBytes = 600 * ashlar.MiB
 func TestMain(m *testing.M) { clustertest.MainOnSmallServers(m) }
 
 func TestRestores(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts clusters")
-	}
+	integrationtest.Slow(t, "starts clusters")
 	cases, err := selectCases(*caseList)
 	if err != nil {
 		t.Fatal(err)

@@ -7,9 +7,12 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 func TestChildrenEndWithTheCommand(t *testing.T) {
+	integrationtest.Needs(t, "a shell")
 	for name, test := range map[string]struct {
 		then     string
 		exitCode int

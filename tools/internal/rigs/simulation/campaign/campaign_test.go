@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/tools/internal/rigs/seeded"
 	"ashlar/tools/internal/rigs/simulation"
@@ -44,6 +45,8 @@ const (
 	// heapMax is far above the needs of a run. Garbage is collected only while virtual time passes.
 	heapMax    = 4 << 30
 	fixedSeeds = 100
+	// quickSeeds of them run without the integration tests.
+	quickSeeds = 8
 	// workerRuns is how many scenarios one process plays. It gets slower with each one.
 	workerRuns = 100
 )
@@ -69,11 +72,9 @@ func besideOthers(t *testing.T) {
 	}
 }
 
-// longTest skips a test under -short, and otherwise returns its worker.
+// longTest marks a slow test, and returns its worker.
 func longTest(t *testing.T) *worker {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	besideOthers(t)
 	w := &worker{t: t}
 	t.Cleanup(w.stop)
@@ -88,11 +89,14 @@ func TestCampaign(t *testing.T) {
 	}
 	if *seeds == "" {
 		besideOthers(t)
-		last := uint64(fixedSeeds)
-		if testing.Short() {
+		last, later := uint64(fixedSeeds), laterSeeds
+		switch {
+		case !integrationtest.Enabled():
+			last, later = quickSeeds, nil
+		case testing.Short():
 			last /= 5
 		}
-		totals := campaign(t, 1, last, laterSeeds...)
+		totals := campaign(t, 1, last, later...)
 		totals.PrintPaths(os.Stdout)
 		totals.PrintCoverage(os.Stdout)
 		all := *allPaths && last == fixedSeeds && *only == "" && !*restores && !*sites && !t.Failed()
