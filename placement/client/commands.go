@@ -55,10 +55,15 @@ const (
 )
 
 // Spread plans and applies the plan. While a repair or somebody else moves data, a plan can be
-// outdated when it is applied: Spread then plans again.
+// outdated when it is applied: Spread then plans again. With fewer disks than pieces there is no plan, and the
+// leader fills the new disks by itself.
 func (c *Client) Spread(ctx context.Context) (p plan.Plan, err error) {
 	for range spreadTries {
-		if p, err = c.Plan(ctx); err != nil || p.ID == "" {
+		p, err = c.Plan(ctx)
+		if ashlar.Is(err, ashlar.Invalid) {
+			return plan.Plan{}, nil
+		}
+		if err != nil || p.ID == "" {
 			return p, err
 		}
 		if _, err = c.Apply(ctx, p.ID); !ashlar.Is(err, ashlar.Stale) {

@@ -134,7 +134,7 @@ func (s *Machine) reclaimForRebuild(planned []layout.Change) bool {
 	for _, n := range disks {
 		with.Disks[n].Drain = false
 	}
-	changes, _ := Vacate(with, s.placesUpTo(with, fullLimit), s.pinned) // the positions that are left are counted below
+	changes, _ := vacateWhatFits(with, s.placesUpTo(with, fullLimit), s.pinned) // the positions that are left are counted below
 	with = withChanges(with, changes)
 	without := withChanges(m, planned)
 	if countPositions(with, gone) >= countPositions(without, gone) && !survivesLess(without, with) {

@@ -319,8 +319,27 @@ func (c *crew) checkRebuilt() {
 	for i := range c.m().Disks {
 		working += one(c.m().Live(topology.DiskNum(i)))
 	}
-	if working >= c.m().Settings.Large.Pieces() && c.judged().Worst.Missing > 0 {
-		c.t.Fatalf("%d disks work: %+v", working, c.judged().Codes)
+	for g, group := range c.m().Groups {
+		live := slices.DeleteFunc(slices.Clone(group.Disks), func(n topology.DiskNum) bool { return !c.m().Live(n) })
+		if len(live) < min(working, len(group.Disks)) {
+			c.t.Fatalf("%d disks work, and group %d has %v: %+v", working, g, live, c.judged().Codes)
+		}
+	}
+}
+
+func TestTheFirstOfTwoReplacementsIsFilled(t *testing.T) {
+	for _, state := range []diskstate.State{diskstate.Failed, diskstate.ReadOnly, diskstate.Slow} {
+		c := newServers(t, 1, 6)
+		c.beats[0].Disks[0].become(state)
+		c.beats[0].Disks[1].become(diskstate.Failed)
+		c.pass(time.Minute)
+		for d := range 2 {
+			c.plug(0, 6+d, fmt.Sprint("a", d))
+			c.finish(time.Minute)
+			c.want(state.String(), 0, 6+d, len(c.m().Groups), 0)
+			c.says("-WRITES_REFUSED")
+		}
+		c.says("HEALTHY ")
 	}
 }
 

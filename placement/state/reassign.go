@@ -196,7 +196,7 @@ func (s *Machine) vacate(now time.Time) {
 		return
 	}
 	s.seats.tried = now
-	changes, err := Vacate(m, s.Places(), s.pinned)
+	changes, err := vacateWhatFits(m, s.Places(), s.pinned)
 	if s.reclaimForRebuild(changes) {
 		return // the next tick plans with those disks
 	}
