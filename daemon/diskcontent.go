@@ -21,6 +21,8 @@ const (
 	sampleRecords = 64
 	// lostRecordsMin is more than chance would damage of a sample.
 	lostRecordsMin = 4
+	// refilledRatio of intact to lost records is so high that no later sample finds most of them lost by chance.
+	refilledRatio = 4
 	// labelsOfOneEnd are lost when a file system or a partition table is written.
 	labelsOfOneEnd = label.Copies / 2
 )
@@ -59,9 +61,13 @@ func (d *disks) checkContent(ctx context.Context, s *slot, disk *diskmgr.Disk, w
 	}
 	if lost > intact && (lost >= lostRecordsMin || newlyLost > 0) && s.out != diskstate.Overwritten {
 		why := fmt.Sprintf("it was erased or overwritten: %d of %d sampled records are gone", lost, lost+intact)
-		s.faults.SetOverwritten(why)
-		d.keepForReads(s, diskstate.Overwritten, why)
-		s.retry = retryTimer{}
+		if s.faults.SetErased(why) {
+			d.keepForReads(s, diskstate.Overwritten, why)
+			s.retry = retryTimer{}
+		}
+	}
+	if intact > refilledRatio*lost {
+		s.faults.EndRefill()
 	}
 	return true
 }
@@ -74,7 +80,7 @@ func (d *disks) sample(ctx context.Context, s *slot, wal *segment.Log, suspiciou
 	if !suspicious && !d.cfg.SpinDown && s.out == diskstate.Healthy && time.Since(s.sampled) >= sampleEvery {
 		s.sampled = time.Now()
 		_, lost, _ = wal.Sample(ctx, 1)
-		suspicious = lost > 0
+		suspicious = lost > 0 || s.faults.Refilling()
 	}
 	if !suspicious {
 		return 0, 0
@@ -99,5 +105,6 @@ func (d *disks) repairLabel(s *slot, disk *diskmgr.Disk) {
 		d.log.Warn("label not repaired", "disk", s.name, "error", err)
 		return
 	}
-	s.labels.Lost = 0
+	after, _ := disk.CheckLabel()                  // the next probe handles its error
+	s.labels.Lost = min(s.labels.Lost, after.Lost) // a copy that stays wrong is not counted again
 }

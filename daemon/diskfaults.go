@@ -39,6 +39,12 @@ func (d *disks) resumeFaults(s *slot, disk *diskmgr.Disk) {
 	disk.SetBadBlocks(s.faults.Unreadable())
 	disk.SetSlow(s.faults.Slow())
 	s.labels, s.sampled = diskmgr.LabelFaults{}, time.Now()
+	if why, erased := s.faults.Erased(); erased {
+		disk.Fence(why)
+	}
+	if s.faults.Refilling() {
+		s.newDamage.Store(true)
+	}
 	met := disk.LabelFaultsAtOpen()
 	if met.Lost > 0 {
 		s.noteLostLabels(met.Lost)

@@ -169,6 +169,9 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 		d.log.Error("the disk serves only reads", "disk", s.name, "path", s.path, "why", why)
 		s.out, s.reason, s.lost = diskstate.ReadOnly, why, nil
 		s.retry.schedule()
+		if why, erased := s.faults.Erased(); erased {
+			s.out, s.reason, s.retry = diskstate.Overwritten, why, retryTimer{}
+		}
 		d.routeLocked(s)
 		d.roll.Add(s.id, wal)
 		return nil
@@ -244,6 +247,11 @@ func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segm
 		d.machine.LogOptions(&opt)
 	}
 	wal, err := segment.Open(ctx, disk.Device(), opt)
+	if counters, _ := disk.IO(); err != nil && !opt.ReadOnly && counters.Errors[diskhealth.Write]+counters.Errors[diskhealth.Flush] > 0 {
+		disk.Fence(err.Error()) // it has accepted its label, but not the log's writes
+		opt.ReadOnly = true
+		wal, err = segment.Open(ctx, disk.Device(), opt)
+	}
 	d.rebuilding(s, 0, 0)
 	if err != nil {
 		return nil, errors.Join(err, disk.Close())

@@ -26,6 +26,8 @@ type driveFault struct {
 	readsBelow, writesBelow int64
 	flushes                 bool
 	cause                   error
+	sparesLabels            bool // from failed writes
+	dropsFirst              bool // writes to the first block succeed without an effect
 }
 
 type faultyDrive struct {
@@ -41,7 +43,12 @@ func (d faultyDrive) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (d faultyDrive) WriteAt(p []byte, off int64) (int, error) {
-	if f := d.fault.Load(); f != nil && off < f.writesBelow {
+	switch f := d.fault.Load(); {
+	case f == nil:
+	case f.dropsFirst && off == 0:
+		return len(p), nil
+	case f.sparesLabels && (off < label.AreaBytes || off >= testDiskBytes-label.AreaBytes):
+	case off < f.writesBelow:
 		return 0, f.cause
 	}
 	return d.IO.WriteAt(p, off)
@@ -88,9 +95,25 @@ func (w *watched) put(stripe byte) error {
 	return w.pieces.PutPiece(w.t.Context(), p)
 }
 
-// look takes a step of the watcher at which all its timers are due, and checks the heartbeat.
-func (w *watched) look(state diskstate.State, failed, readable bool) {
-	w.t.Helper()
+func (w *watched) clear() {
+	m := &topology.Map{Disks: []topology.Disk{{ID: w.slots[0].id, Cleared: time.Now()}}}
+	w.maps = func() *topology.Map { return m }
+	w.applyClear(w.slots[0])
+}
+
+func (w *watched) zero(from, to int64) {
+	file, err := os.OpenFile(w.cfg.Disks[0], os.O_WRONLY, 0)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	defer file.Close()
+	if err := unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, from, to-from); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// step is one of the watcher at which all its timers are due.
+func (w *watched) step() {
 	s := w.slots[0]
 	s.sampled = time.Time{}
 	if !s.retry.at.IsZero() {
@@ -101,6 +124,12 @@ func (w *watched) look(state diskstate.State, failed, readable bool) {
 	} else {
 		w.judge(w.t.Context(), s, s.disk, s.wal, true)
 	}
+}
+
+// look takes a step, and checks the heartbeat.
+func (w *watched) look(state diskstate.State, failed, readable bool) {
+	w.t.Helper()
+	w.step()
 	if r := w.report()[0]; r.Condition.State != state || r.Failed != failed || r.Condition.Readable != readable {
 		w.t.Fatalf("failed %v, %+v; want %v, failed %v, readable %v", r.Failed, r.Condition, state, failed, readable)
 	}
@@ -108,7 +137,7 @@ func (w *watched) look(state diskstate.State, failed, readable bool) {
 		w.t.Fatalf("a write: %v", err)
 	}
 	if !failed || state == diskstate.ReadOnly {
-		w.wantPiece(w.t, aPiece(s.id))
+		w.wantPiece(w.t, aPiece(w.slots[0].id))
 	}
 }
 
@@ -116,6 +145,7 @@ func TestADiskThatRejectsWritesServesReadsAndReturns(t *testing.T) {
 	for name, fault := range map[string]*driveFault{
 		"protected": {writesBelow: testDiskBytes, cause: unix.EPERM},
 		"writes":    {writesBelow: testDiskBytes, cause: unix.EIO},
+		"data area": {writesBelow: testDiskBytes, sparesLabels: true, cause: unix.EIO},
 		"flushes":   {flushes: true, cause: unix.EIO},
 	} {
 		for _, restart := range []bool{false, true} {
@@ -129,7 +159,11 @@ func TestADiskThatRejectsWritesServesReadsAndReturns(t *testing.T) {
 				}
 				w.look(diskstate.ReadOnly, true, true)
 				w.fault.Store(nil)
-				w.look(diskstate.Healthy, false, false)
+				after := diskstate.Healthy
+				if fault.sparesLabels {
+					after = diskstate.BadSectors
+				}
+				w.look(after, false, false)
 			})
 		}
 	}
@@ -138,7 +172,7 @@ func TestADiskThatRejectsWritesServesReadsAndReturns(t *testing.T) {
 func TestADiskThatKeepsFailingIsFlappingUntilItIsCleared(t *testing.T) {
 	w := newWatched(t)
 	for _, after := range []diskstate.State{diskstate.Healthy, diskstate.Healthy, diskstate.Flapping} {
-		w.fault.Store(&driveFault{testDiskBytes, testDiskBytes, true, unix.EIO})
+		w.fault.Store(&driveFault{readsBelow: testDiskBytes, writesBelow: testDiskBytes, flushes: true, cause: unix.EIO})
 		w.look(diskstate.Failed, true, false)
 		w.fault.Store(nil) // before any search has missed it
 		w.look(after, false, false)
@@ -147,9 +181,7 @@ func TestADiskThatKeepsFailingIsFlappingUntilItIsCleared(t *testing.T) {
 	if r := w.report()[0]; !r.Condition.Failing || r.ReadErrors < 3 {
 		t.Errorf("after a restart: %+v", r)
 	}
-	m := &topology.Map{Disks: []topology.Disk{{ID: w.slots[0].id, Cleared: time.Now()}}}
-	w.maps = func() *topology.Map { return m }
-	w.applyClear(w.slots[0])
+	w.clear()
 	w.look(diskstate.Healthy, false, false)
 }
 
@@ -178,22 +210,53 @@ func TestOverwritingADisk(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWatched(t)
-			file, err := os.OpenFile(w.cfg.Disks[0], os.O_WRONLY, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer file.Close()
 			for _, r := range c.zeroed {
-				if err := unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, r[0], r[1]-r[0]); err != nil {
-					t.Fatal(err)
-				}
+				w.zero(r[0], r[1])
 			}
 			w.look(c.state, c.failed, c.readable)
-			if !c.failed {
+			if !c.failed || c.readable {
 				w.restart()
+			}
+			if r := w.report()[0]; r.Failed != c.failed {
+				t.Errorf("the first report after a restart: %+v", r)
 			}
 			w.look(c.state, c.failed, c.readable)
 		})
+	}
+}
+
+func TestAnOverwrittenDiskIsRefilledOnceItIsCleared(t *testing.T) {
+	w := newWatched(t)
+	for range 2 { // the next erasure is noticed like the first
+		w.zero(label.AreaBytes, testDiskBytes*3/4) // the log's anchors stay, and so does its index
+		w.look(diskstate.Overwritten, true, true)
+		w.clear()
+		for range 3 {
+			w.step()
+			if r := w.report()[0]; r.Failed {
+				t.Fatalf("after it was cleared: %+v", r.Condition)
+			}
+		}
+		for i := range byte(20) {
+			if err := w.put(i); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.clear()
+		w.step()
+		w.wantPiece(t, aPiece(w.slots[0].id))
+	}
+}
+
+func TestALabelThatCannotBeRepairedCountsOnce(t *testing.T) {
+	w := newWatched(t)
+	w.zero(0, 4096)
+	w.fault.Store(&driveFault{dropsFirst: true})
+	for range 3 {
+		w.look(diskstate.Corrupting, false, false)
+	}
+	if n := w.report()[0].CorruptRecords; n != 1 {
+		t.Errorf("%d corrupt records, want 1", n)
 	}
 }
 

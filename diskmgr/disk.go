@@ -177,7 +177,9 @@ func (d *Disk) CheckLabel() (LabelFaults, error) {
 	}
 	mine := d.label.Load()
 	owned := now.OwnerEpoch == mine.OwnerEpoch && now.Owner == mine.Owner
-	if now.Disk == mine.Disk && (owned || now.Owner == d.attempted) {
+	// A copy that missed an update is the newest one left when the others are damaged.
+	outdated := now.OwnerEpoch < mine.OwnerEpoch && faults != LabelFaults{}
+	if now.Disk == mine.Disk && (owned || outdated || now.Owner == d.attempted) {
 		return faults, nil
 	}
 	why := fmt.Sprintf("another owner claimed the disk: host %v, owner epoch %d", now.Host, now.OwnerEpoch)

@@ -180,3 +180,22 @@ func TestTheExtentOfAFaultDecidesTheState(t *testing.T) {
 		})
 	}
 }
+
+func TestACopyThatMissedAnUpdateIsNoOtherOwner(t *testing.T) {
+	d, w := wornDisk(t)
+	places := d.Label().Places()
+	d.Close()
+	w.unwritable[places[0]] = true
+	d, err := diskmgr.Open(d.Path(), w.options().OpenOptions)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	for _, off := range places[1:] {
+		w.unreadable[off] = true
+	}
+	if err := d.CheckOwner(); err != nil {
+		t.Error(err)
+	}
+	wantState(t, d, health.Good)
+}

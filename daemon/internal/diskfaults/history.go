@@ -58,6 +58,8 @@ type record struct {
 	SlowSince     time.Time   `json:"slow_since,omitzero"`
 	SlowForLong   bool        `json:"slow_for_long,omitempty"`
 	Overwritten   string      `json:"overwritten,omitempty"`
+	Erased        bool        `json:"erased,omitempty"`
+	Refilling     bool        `json:"refilling,omitempty"`
 }
 
 // History is that of one disk. The zero value is empty. It is safe for concurrent use, and only Load and
@@ -155,6 +157,32 @@ func (h *History) Slow() string { return h.snapshot().Slow }
 // SetOverwritten says that something else has written to the disk.
 func (h *History) SetOverwritten(why string) { h.change(func(r *record) { r.Overwritten = why }) }
 
+// SetErased says that most of the disk's records are gone. It reports whether that takes the disk out of
+// service, which it does unless the disk is being refilled.
+func (h *History) SetErased(why string) (out bool) {
+	h.change(func(r *record) {
+		out = !r.Refilling
+		r.Overwritten, r.Erased = why, out
+	})
+	return out
+}
+
+// Erased returns the reason if SetErased has taken the disk out of service.
+func (h *History) Erased() (why string, erased bool) {
+	r := h.snapshot()
+	return r.Overwritten, r.Erased
+}
+
+// Refilling reports whether an operator has cleared the erased disk, so that its pieces are repaired in place.
+func (h *History) Refilling() bool { return h.snapshot().Refilling }
+
+// EndRefill says that most of the disk's records are intact.
+func (h *History) EndRefill() {
+	if h.Refilling() {
+		h.change(func(r *record) { r.Refilling = false })
+	}
+}
+
 // SetUnreadable keeps the offsets of the bad blocks for the next opening. It takes over the slice.
 func (h *History) SetUnreadable(offsets []int64) {
 	if !slices.Equal(offsets, h.Unreadable()) {
@@ -170,7 +198,9 @@ func (h *History) Clear(at time.Time) bool {
 	if !at.After(h.snapshot().Cleared) {
 		return false
 	}
-	h.change(func(r *record) { *r = record{Cleared: at, Unreadable: r.Unreadable, CorruptAt: r.CorruptAt} })
+	h.change(func(r *record) {
+		*r = record{Cleared: at, Unreadable: r.Unreadable, CorruptAt: r.CorruptAt, Refilling: r.Refilling || r.Erased}
+	})
 	return true
 }
 
