@@ -65,6 +65,9 @@ func (s DiskSet) Suspend(id ashlar.DiskID) { s.d.pieces.Remove(id) }
 // Resume accepts requests for a suspended disk again.
 func (s DiskSet) Resume(id ashlar.DiskID, log DiskLog) { s.d.pieces.Add(id, log) }
 
+// KeepForReads ends the moves from a failed disk that still serves reads, until Add.
+func (s DiskSet) KeepForReads(id ashlar.DiskID) { s.d.mover.Remove(id) }
+
 // Remove takes a failed disk out of service.
 func (s DiskSet) Remove(id ashlar.DiskID) {
 	s.d.pieces.Remove(id)

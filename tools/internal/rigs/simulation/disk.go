@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/diskstate"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/segment"
@@ -39,7 +40,12 @@ type disk struct {
 	sequence uint64
 	// appended has the last record of each key that a real log was given. Bad blocks can bring one back.
 	appended map[segment.Key]*segment.Record
+	// badCells has the cell of a piece that cannot be read until the piece is written again.
+	badCells map[segment.Key]int
+	// slowBy is added to each access, from the next opening on.
+	slowBy time.Duration
 
+	readOnly  int // the number of events that make it reject all writes
 	failed    int // the number of events that keep it out of service
 	crammed   int // the number of events that leave it no space, not even the journal's reserve
 	forgets   int // the number of events that make it acknowledge copies of pieces without storing them
@@ -89,6 +95,7 @@ func (d *disk) drop(key segment.Key) {
 	if old := d.pieces[key]; old != nil {
 		d.used -= space(old)
 		delete(d.pieces, key)
+		delete(d.badCells, key)
 	}
 	d.sorted = nil
 	d.sequence++
@@ -115,7 +122,9 @@ type diskLog struct {
 	d         *disk
 	real      *segment.Log // nil unless the disk has a device
 	opened    time.Time
+	slowBy    time.Duration
 	suspended bool
+	readOnly  bool // the daemon keeps it only for reads
 	// setBackFrom is reported once in the place of the sequence, as a daemon does.
 	setBackFrom uint64
 	lost        []segment.Info // not yet queued for repair
@@ -132,7 +141,7 @@ var (
 // access runs do under world.mu once the device responds.
 func (l *diskLog) access(ctx context.Context, do func() error) error {
 	w := l.w
-	if !w.delay(ctx, w.shape.DiskDelay) {
+	if !w.delay(ctx, w.shape.DiskDelay) || l.slowBy > 0 && ashlar.Sleep(ctx, l.slowBy) != nil {
 		return errHung
 	}
 	w.mu.Lock()
@@ -155,6 +164,8 @@ func (l *diskLog) Append(ctx context.Context, rec *segment.Record) error {
 	}
 	err := l.access(ctx, func() error {
 		switch journal := r.Stripe.IsJournal(); {
+		case l.d.readOnly > 0:
+			return errReadOnly
 		case !l.d.fits(&r, l.d.capacity(l.w.diskBytes)):
 			l.w.journalWasFull = l.w.journalWasFull || journal
 			return ashlar.E("disk", l.d.name, ashlar.Full, nil)
@@ -203,6 +214,9 @@ func (l *diskLog) read(ctx context.Context, key segment.Key, fromLog func() erro
 }
 
 func (l *diskLog) ReadAt(ctx context.Context, key segment.Key, dst []byte, off int64) error {
+	if l.meetsBadCell(key, int(off), len(dst)) {
+		return errBadCell
+	}
 	fromLog := func() error { return l.readReal(ctx, key, dst, off) }
 	return l.read(ctx, key, fromLog, func(r *segment.Record) error {
 		if off+int64(len(dst)) > int64(len(r.Data)) {
@@ -231,6 +245,9 @@ func (l *diskLog) Delete(ctx context.Context, key segment.Key) error {
 		l.w.delay(ctx, l.w.shape.MoveDelay)
 	}
 	return l.access(ctx, func() error {
+		if l.d.readOnly > 0 {
+			return errReadOnly
+		}
 		err := l.write(key, nil)
 		if err == nil && l.d.pieces[key] != nil {
 			l.w.checkDelete(l.d, key)
@@ -311,15 +328,15 @@ func compareKeys(a, b segment.Key) int {
 }
 
 // report is what the heartbeat says of the disk.
-func (d *disk) report(capacity int64) placement.Disk {
+func (d *disk) report(capacity, segmentSize int64) placement.Disk {
 	used := min(d.used, capacity)
 	if d.crammed > 0 {
 		used = capacity
 	}
-	free := uint32((capacity - used) / segmentBytes)
+	free := uint32((capacity - used) / segmentSize)
 	r := placement.Disk{
 		ID: d.id, Name: d.name, CapacityBytes: uint64(capacity), UsedBytes: uint64(used), Sequence: d.sequence,
-		FreeSegments: free, Room: health.DiskRoom{Segments: free, SegmentBytes: segmentBytes},
+		FreeSegments: free, Room: health.DiskRoom{Segments: free, SegmentBytes: uint64(segmentSize)},
 	}
 	if d.log != nil && d.log.real != nil {
 		r.Sequence, r.LostRecords = max(d.log.real.Sequence(), d.log.setBackFrom), uint64(len(d.log.real.Lost()))
@@ -329,6 +346,9 @@ func (d *disk) report(capacity int64) placement.Disk {
 	}
 	if d.log == nil || d.log.suspended {
 		r.Failed, r.Reason = true, "the device does not respond"
+	} else if d.readOnly > 0 {
+		r.Failed, r.Reason = true, "the device is read-only"
+		r.Condition = diskstate.Condition{State: diskstate.ReadOnly, Why: r.Reason, Readable: true}
 	}
 	return r
 }

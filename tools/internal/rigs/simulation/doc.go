@@ -31,7 +31,8 @@
 //   - Readers: of the change feed, of events, and from followers with a session token.
 //   - Disks: die, go offline, hang, fill up, lose capacity to other programs and regain it, drop copies that
 //     they acknowledge, fail the journal's writes for longer than trash-grace, flip a bit before a compaction,
-//     have unreadable blocks when their host restarts (only seeds above 100).
+//     have unreadable blocks when their host restarts (only seeds above 100). With -aged they also turn
+//     read-only, and more than m pieces of a stripe are damaged in different cells.
 //   - Hosts: die, lose power, hang, restart, lose their state directory; a zone goes offline.
 //   - State directories: fill up, rot.
 //   - Snapshots: in two fifths of the seeds; see Snapshots below.

@@ -78,6 +78,8 @@ var kinds = []struct {
 	{"blocks-unreadable", 0, (*world).blocksUnreadable}, // see addUnreadableBlocks
 	{"compression", 0, (*world).switchCompression},      // for these, see addCompression
 	{"compression-plan", 0, (*world).convert},
+	{"disk-read-only", 0, (*world).diskReadOnly}, // for these, see WithAgedDisks
+	{"pieces-damaged", 0, (*world).piecesDamaged},
 }
 
 // moveCauses are the kinds that start a move soon. Each scenario has one among its kinds.

@@ -80,6 +80,7 @@ func (w *world) addDisk(h *host, name string) *disk {
 	}
 	d := &disk{name: name, host: h, pieces: map[segment.Key]*segment.Record{}, lost: map[segment.Key]time.Time{}, sequence: 1}
 	d.id = ashlar.DiskID(ashlar.NewID())
+	d.badCells = map[segment.Key]int{}
 	d.appended = map[segment.Key]*segment.Record{}
 	w.change(func() {
 		if w.shape.RealLogs {
@@ -103,7 +104,7 @@ func (w *world) syncDisks(h *host) {
 			works := d.failed == 0 && !d.destroyed && !d.unlisted
 			switch {
 			case works && d.log == nil && d.opening == nil && d.hung.IsZero():
-				log, set := &diskLog{opened: time.Now(), w: w, d: d}, p.disks
+				log, set := &diskLog{opened: time.Now(), w: w, d: d, slowBy: d.slowBy}, p.disks
 				d.opening = log
 				calls = append(calls, func() {
 					if log.open() {
@@ -127,6 +128,7 @@ func (w *world) syncDisks(h *host) {
 	for _, call := range calls {
 		call()
 	}
+	w.syncReadOnly(h)
 }
 
 // start runs the daemon, unless it runs or the machine is off.
@@ -222,7 +224,7 @@ func (w *world) options(h *host, p *process, state vfs.FS) daemon.Options {
 				all := make([]placement.Disk, 0, len(h.disks))
 				for _, d := range h.disks {
 					if p.seen[d] {
-						all = append(all, d.report(d.capacity(w.diskBytes)))
+						all = append(all, d.report(d.capacity(w.diskBytes), w.shape.segmentSize()))
 					}
 				}
 				return all

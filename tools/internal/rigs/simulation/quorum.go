@@ -57,7 +57,7 @@ func (w *world) elect() {
 		Name: quorumName, Dir: "/placement", Cluster: "simulation", Log: w.log,
 		Peers: map[string]string{quorumName: "http://" + quorumAddr}, RPC: map[string]string{quorumName: quorumAddr},
 		New: placement.NewCluster{
-			Large: s.Large, Small: s.Small, SmallMax: smallMax, StripeSize: stripeBytes, Groups: s.Groups,
+			Large: s.Large, Small: s.Small, SmallMax: smallMax, StripeSize: uint32(s.stripeSize()), Groups: s.Groups,
 			Shards: s.Shards, BucketShards: s.Shards, ExpectHosts: s.Hosts, ExpectDisks: s.Hosts * s.Disks,
 		},
 	}

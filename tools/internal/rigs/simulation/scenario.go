@@ -39,6 +39,8 @@ type Shape struct {
 	Paused    bool
 	// RealLogs gives each disk the segment log and its index.
 	RealLogs bool
+	// LongStripes lets pieces have several cells.
+	LongStripes bool
 	// EmptyRanges gives the bucket partitions that can merge.
 	EmptyRanges bool
 	// NoJournal makes the hosts report the level of version 2, so no journal begins. A test may end that.
@@ -170,6 +172,9 @@ func (s Scenario) String() string {
 	}
 	if s.Shape.EmptyRanges {
 		b.WriteString("  the bucket begins with empty ranges\n")
+	}
+	if s.Shape.LongStripes {
+		b.WriteString("  stripes are long, and disks fail in part (-aged)\n")
 	}
 	if s.Undelete {
 		b.WriteString("  during each event: a restore to a time (-undelete)\n")

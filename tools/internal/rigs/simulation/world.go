@@ -151,7 +151,7 @@ func (w *world) follow(p *process, self health.Service) *placement.Client {
 func diskBytes(s Shape) int64 {
 	perObject := int64(s.Large.Pieces()) * (stripeBytes/int64(s.Large.K) + recordOverhead) * 5 / 4
 	n := int64(s.Objects) * perObject / int64(s.Hosts*s.Disks) * 100 / int64(s.Fill)
-	return (n/segmentBytes + 4) * segmentBytes // two are for the journal
+	return (n/s.segmentSize() + 4) * s.segmentSize() // two are for the journal
 }
 
 func (w *world) hostNamed(name string) *host {

@@ -35,6 +35,7 @@ var (
 	only     = flag.String("only", "", "skip the seeds whose schedule does not contain this text, such as snapshot")
 	restores = flag.Bool("undelete", false, "add versioning, and a restore to a time during each event")
 	sites    = flag.Bool("sites", false, "pair the cluster with a site in memory")
+	aged     = flag.Bool("aged", false, "add read-only disks and partly damaged pieces")
 	allPaths = flag.Bool("hard-paths", true, "require that the fixed seeds reach each hard path")
 	verbose  = flag.Bool("log", false, "print the log of all simulated processes (with -workers 0)")
 )
@@ -288,6 +289,9 @@ func campaign(t *testing.T, first, last uint64, others ...uint64) *simulation.To
 				s := simulation.Generate(seed)
 				if *restores {
 					s = s.WithUndelete()
+				}
+				if *aged {
+					s = s.WithAgedDisks()
 				}
 				if *sites {
 					s = s.WithSites()
