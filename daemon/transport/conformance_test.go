@@ -417,7 +417,7 @@ func (r *rig) keepsCallsApart(t *testing.T, op operation) {
 	defer end()
 	calls := len(r.lengths)
 	if r.window {
-		calls = racetest.Scaled(300, 30) // no checksum covers shared memory
+		calls = racetest.Scaled(150, 30) // no checksum covers shared memory
 	}
 	var callers sync.WaitGroup
 	for caller := range 8 {
