@@ -15,6 +15,7 @@ import (
 
 	"ashlar/daemon/meta/metatest"
 	"ashlar/internal/race/racetest"
+	"ashlar/internal/seedtest"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 )
@@ -68,7 +69,8 @@ func TestCredentialsFollowTheModel(t *testing.T) {
 		t.Skip("takes seconds")
 	}
 	counts, seeds := map[string]int{}, 0
-	for seed := 1; seed <= *credentialSeeds; seed++ {
+	first := int(seedtest.Seed(t))
+	for seed := first; seed < first+*credentialSeeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			seeds++
 			c := newCampaign(t, uint64(seed), counts)

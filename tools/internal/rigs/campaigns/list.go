@@ -1,47 +1,79 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/pelletier/go-toml/v2"
 )
 
-// campaign is a row of the table.
-type campaign struct{ name, command string }
+// campaign is an entry of the list, which explains the fields.
+type campaign struct{ Name, Command, Size, Full string }
 
-const (
-	tableHead = "| name | checks | command |\n|---|---|---|\n"
-	// scratch is the variable that names a new directory beside the campaign's log.
-	scratch = "SCRATCH"
-)
+// scratch is the variable that names a new directory beside the campaign's log.
+const scratch = "SCRATCH"
 
 var (
-	tableRow = regexp.MustCompile("^\\| `([a-z0-9-]+)` \\| .+ \\| `([^`]+)` \\|$")
-	variable = regexp.MustCompile(`\$[A-Z_]+`)
+	validName    = regexp.MustCompile(`^[a-z0-9-]+$`)
+	variable     = regexp.MustCompile(`\$[A-Z_]+`)
+	ownVariables = []string{scratch, "SIZE", "SEED", "SEEDS"}
+	// goTest matches the start of a test command, with the variables that it sets and its build tags.
+	goTest = regexp.MustCompile(`^((?:\w+=\w+ )*go test )(?:-tags (\S+) )?`)
 )
 
-// parseList rejects a row that it cannot read, so that no campaign is left out unnoticed.
-func parseList(page string) (list []campaign, err error) {
-	_, table, _ := strings.Cut(page, tableHead)
-	table, _, _ = strings.Cut(table, "\n\n")
-	for line := range strings.Lines(table) {
-		cells := tableRow.FindStringSubmatch(strings.TrimSpace(line))
-		if cells == nil || slices.ContainsFunc(list, func(c campaign) bool { return c.name == cells[1] }) {
-			return nil, fmt.Errorf("%s: give this row a unique `name`, what it checks and one `command`: %s", listFile, line)
+func parseList(text []byte) ([]campaign, error) {
+	var file struct{ Campaign []campaign }
+	if err := toml.NewDecoder(bytes.NewReader(text)).DisallowUnknownFields().Decode(&file); err != nil {
+		return nil, fmt.Errorf("%s: %w", listFile, err)
+	}
+	if len(file.Campaign) == 0 {
+		return nil, fmt.Errorf("%s has no campaign", listFile)
+	}
+	seen := map[string]bool{}
+	for _, c := range file.Campaign {
+		if !validName.MatchString(c.Name) || seen[c.Name] || c.Command == "" {
+			return nil, fmt.Errorf("%s: give %q a unique name and a command", listFile, c.Name)
 		}
-		list = append(list, campaign{cells[1], strings.ReplaceAll(cells[2], `\|`, "|")})
+		if !c.acceptsSize(c.Size) || !c.acceptsSize(c.Full) {
+			return nil, fmt.Errorf("%s: the sizes of %s do not fit its command", listFile, c.Name)
+		}
+		seen[c.Name] = true
 	}
-	if list == nil {
-		return nil, fmt.Errorf("%s has no table that begins with %q", listFile, tableHead)
+	return file.Campaign, nil
+}
+
+func (c campaign) acceptsSize(size string) bool {
+	if strings.Contains(c.Command, "$SEEDS") {
+		count, err := strconv.Atoi(size)
+		return err == nil && count > 0
 	}
-	return list, nil
+	return strings.Contains(c.Command, "$SIZE") == (size != "")
+}
+
+// resolved returns the campaign with its size, its seeds and the build tag in the command.
+func (c campaign) resolved(full bool, seed int) campaign {
+	size := c.Size
+	if full {
+		size = c.Full
+	}
+	count, _ := strconv.Atoi(size) // parseList has checked it, if it is used
+	seeds := fmt.Sprintf("%d-%d", seed, seed+count-1)
+	c.Command = strings.NewReplacer("$SIZE", size, "$SEEDS", seeds, "$SEED", strconv.Itoa(seed)).Replace(c.Command)
+	if start := goTest.FindStringSubmatch(c.Command); start != nil {
+		tags := strings.TrimSuffix("integration,"+start[2], ",")
+		c.Command = fmt.Sprintf("RAPID_SEED=%d %s-tags %s %s", seed, start[1], tags, c.Command[len(start[0]):])
+	}
+	return c
 }
 
 // variables returns those that the arguments must give.
 func (c campaign) variables() (names []string) {
-	for _, use := range variable.FindAllString(c.command, -1) {
-		if use != "$"+scratch {
+	for _, use := range variable.FindAllString(c.Command, -1) {
+		if !slices.Contains(ownVariables, use[1:]) {
 			names = append(names, use[1:])
 		}
 	}
@@ -60,7 +92,7 @@ func choose(list []campaign, args []string) (chosen []campaign, values map[strin
 			values[name] = value
 			continue
 		}
-		at := slices.IndexFunc(list, func(c campaign) bool { return c.name == arg })
+		at := slices.IndexFunc(list, func(c campaign) bool { return c.Name == arg })
 		if at < 0 {
 			return nil, nil, fmt.Errorf("no campaign is called %q: see %s", arg, listFile)
 		}

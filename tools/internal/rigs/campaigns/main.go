@@ -1,10 +1,11 @@
-// Command campaigns runs the long tests before a release, and prints one table of their results.
+// Command campaigns is the release check: it runs the long tests on one commit with a new seed, and
+// prints one table of their results.
 //
-// The table in docs/internals/testing.md is the only list of campaigns. Arguments name the ones to run, and
-// give the values of the variables in their commands. $SCRATCH needs none: it is a new directory beside
-// the campaign's log, and is kept. A campaign passes only if all of it ran: one that lacks a variable
-// or a program, or that skips a test, does not. Only the simulation may skip tests, and only under
-// the race detector. The exit code is 0 only if all have passed. Run the command at the top of the repository.
+// The file list.toml is the only list of campaigns. Arguments name the ones to run, and give the values
+// of the variables in their commands. A campaign passes only if all of it ran: one that lacks a variable
+// or a program does not, nor one that skips a test without -short. A second run with the same -logs
+// continues with those that have not passed. The exit code is 0 only if all have passed.
+// Run the command at the top of the repository.
 package main
 
 import (
@@ -16,17 +17,20 @@ import (
 	"syscall"
 )
 
-const listFile = "docs/internals/testing.md"
+const listFile = "tools/internal/rigs/campaigns/list.toml"
 
 func main() {
-	logs := flag.String("logs", "", "the directory for each campaign's output (default: a new temporary one)")
+	o := options{root: "."}
+	flag.StringVar(&o.logs, "logs", "", "the directory for each campaign's output, from which a check continues (default: a new temporary one)")
+	flag.BoolVar(&o.full, "full", false, "run the campaigns at their full sizes")
+	flag.IntVar(&o.seed, "seed", 0, "the seed of an earlier check (default: a new one)")
 	flag.Usage = func() {
-		fmt.Fprintf(os.Stderr, "usage: campaigns [-logs DIR] [VARIABLE=VALUE ...] [NAME ...]\n%s lists the names.\n", listFile)
+		fmt.Fprintf(os.Stderr, "usage: campaigns [-logs DIR] [-full] [-seed N] [VARIABLE=VALUE ...] [NAME ...]\n%s lists the names.\n", listFile)
 		flag.PrintDefaults()
 	}
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	err := run(ctx, os.Stdout, ".", *logs, flag.Args())
+	err := run(ctx, os.Stdout, o, flag.Args())
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "campaigns:", err)

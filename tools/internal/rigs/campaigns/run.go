@@ -2,11 +2,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
@@ -26,16 +26,20 @@ const (
 	shortUnderDetector = "ashlar/tools/internal/rigs/simulation"
 )
 
-// goTest matches the start of a test command, with the variables that it sets.
-var goTest = regexp.MustCompile(`^(\w+=(\w+|\$\([^)]*\)) )*go test `)
+// options are the tree to check, and the flags.
+type options struct {
+	root, logs string
+	full       bool
+	seed       int
+}
 
-// run returns an error unless all chosen campaigns of the tree at root have passed.
-func run(ctx context.Context, out io.Writer, root, logs string, args []string) error {
-	page, err := os.ReadFile(filepath.Join(root, listFile))
+// run returns an error unless all chosen campaigns have passed.
+func run(ctx context.Context, out io.Writer, o options, args []string) error {
+	text, err := os.ReadFile(filepath.Join(o.root, listFile))
 	if err != nil {
 		return fmt.Errorf("%w: run the command at the top of the repository", err)
 	}
-	list, err := parseList(string(page))
+	list, err := parseList(text)
 	if err != nil {
 		return err
 	}
@@ -43,38 +47,54 @@ func run(ctx context.Context, out io.Writer, root, logs string, args []string) e
 	if err != nil {
 		return err
 	}
-	if logs == "" {
-		logs, err = os.MkdirTemp("", "ashlar-campaigns-")
-	} else {
-		err = os.MkdirAll(logs, 0o755)
+	commit := commitOf(o.root)
+	if commit == uncommitted && len(chosen) == len(list) {
+		return errors.New("the release check needs a Git clone without changes: commit them, or name some campaigns")
 	}
-	if err == nil {
-		logs, err = filepath.Abs(logs) // tests run in their package's directory
+	o.logs, err = makeLogDir(o.logs)
+	if err != nil {
+		return err
 	}
+	p, err := loadProgress(o, commit)
 	if err != nil {
 		return err
 	}
 
-	table, counts := ui.NewTable(out), map[string]int{}
-	table.Line("\nCAMPAIGN\tRESULT\tTIME\tDETAIL")
+	fmt.Fprintf(out, "Checking %v, with -logs %s\n", p, o.logs)
 	for i, c := range chosen {
-		log, began := filepath.Join(logs, c.name+".log"), time.Now()
-		fmt.Fprintf(out, "%d of %d: %s, output in %s\n", i+1, len(chosen), c.name, log)
-		result, detail := c.run(ctx, root, log, values)
-		table.Line("%s\t%s\t%v\t%s", c.name, result, time.Since(began).Round(time.Second), detail)
-		counts[result]++
+		if ctx.Err() != nil || p.Outcomes[c.Name].Result == passed {
+			continue
+		}
+		c = c.resolved(p.Full, p.Seed)
+		fmt.Fprintf(out, "%d of %d: %s: %s\n", i+1, len(chosen), c.Name, c.Command)
+		began := time.Now()
+		result, detail := c.run(ctx, o.root, filepath.Join(o.logs, c.Name+".log"), values)
+		if commit != uncommitted && commitOf(o.root) != commit {
+			return errors.Join(fmt.Errorf("the source changed while %s ran: return to %s, and continue", c.Name, commit), p.report(out, chosen))
+		}
+		p.record(c.Name, result, detail, time.Since(began))
+		if err := p.save(o.logs); err != nil {
+			return err
+		}
 	}
-	if err := table.Flush(); err != nil || counts[passed] == len(chosen) {
-		return err
+	return p.report(out, chosen)
+}
+
+// makeLogDir returns an absolute path, because tests run in their package's directory.
+func makeLogDir(dir string) (_ string, err error) {
+	if dir == "" {
+		dir, err = os.MkdirTemp("", "ashlar-campaigns-")
+	} else {
+		err = os.MkdirAll(dir, 0o755)
 	}
-	return fmt.Errorf("%d passed, %d failed, %d incomplete, %d not run", counts[passed], counts[failed], counts[incomplete], counts[notRun])
+	if err != nil {
+		return "", err
+	}
+	return filepath.Abs(dir)
 }
 
 func (c campaign) run(ctx context.Context, root, logFile string, values map[string]string) (result, detail string) {
-	if ctx.Err() != nil {
-		return notRun, "interrupted"
-	}
-	log, err := os.Create(logFile)
+	log, err := os.OpenFile(logFile, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
 		return notRun, err.Error()
 	}
@@ -86,16 +106,19 @@ func (c campaign) run(ctx context.Context, root, logFile string, values map[stri
 		}
 		env = append(env, name+"="+values[name])
 	}
-	if strings.Contains(c.command, "$"+scratch) {
-		dir, err := os.MkdirTemp(filepath.Dir(logFile), c.name+"-") // a command would continue from earlier results
+	if strings.Contains(c.Command, "$"+scratch) {
+		dir, err := os.MkdirTemp(filepath.Dir(logFile), c.Name+"-") // a command would continue from earlier results
 		if err != nil {
 			return notRun, err.Error()
 		}
 		env = append(env, scratch+"="+dir)
 	}
-	script := goTest.ReplaceAllString(c.command, "${0}-json -count=1 ")
+	script := goTest.ReplaceAllString(c.Command, "${0}-json -count=1 ")
 	command := testrun.Command{Args: []string{"bash", "-c", script}, Dir: root, Env: env, Log: log}
-	if strings.Contains(c.command, " -race") {
+	switch {
+	case strings.Contains(c.Command, " -short "):
+		command.MaySkip = "ashlar"
+	case strings.Contains(c.Command, " -race"):
 		command.MaySkip = shortUnderDetector
 	}
 	r, err := command.Run(ctx)
@@ -112,7 +135,7 @@ func (c campaign) run(ctx context.Context, root, logFile string, values map[stri
 		return failed, "it does not compile"
 	case r.ExitCode != 0:
 		return failed, fmt.Sprint("exit code ", r.ExitCode)
-	case goTest.MatchString(c.command):
+	case goTest.MatchString(c.Command):
 		return c.completeness(r)
 	}
 	return passed, ""
@@ -124,14 +147,14 @@ func (c campaign) completeness(r testrun.Result) (result, detail string) {
 	if r.Passed == 0 {
 		result = notRun
 	}
-	wholeTree := strings.Contains(c.command, "/...") // not all of its packages have tests
+	wholeTree := strings.Contains(c.Command, "/...") // not all of its packages have tests
 	switch {
 	case len(r.Skipped) > 0:
 		return result, fmt.Sprintf("skipped %s: %s", ui.Some(r.Skipped), r.SkipReason)
 	case len(r.Untested) > 0 && !wholeTree || r.Passed == 0:
 		return result, "no test ran in " + ui.Some(r.Untested)
 	case r.AllowedSkips > 0:
-		return passed, fmt.Sprintf("%s; the simulation skipped %d", ui.Count(r.Passed, "test"), r.AllowedSkips)
+		return passed, fmt.Sprintf("%s; -short skipped %d", ui.Count(r.Passed, "test"), r.AllowedSkips)
 	}
 	return passed, ui.Count(r.Passed, "test")
 }

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"testing"
 
+	"ashlar/internal/seedtest"
 	"ashlar/tools/internal/rigs/simulation"
 )
 
@@ -12,7 +13,8 @@ var splitSeeds = flag.Uint64("split-seeds", 2, "the number of seeds that run wit
 func TestAutomaticSplits(t *testing.T) {
 	w := longTest(t)
 	automatic := 0
-	for seed := uint64(1); seed <= *splitSeeds; seed++ {
+	first := seedtest.Seed(t)
+	for seed := first; seed < first+*splitSeeds; seed++ {
 		s := simulation.Generate(seed).WithAutomaticSplits()
 		r := w.play(s)
 		if r.Failure != nil {
