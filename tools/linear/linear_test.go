@@ -19,8 +19,8 @@ import (
 )
 
 var (
-	operations = flag.Int("linear.operations", 0, "operations that TestLinear sends; 0 means as many as fit its duration")
-	duration   = flag.Duration("linear.duration", 25*time.Second, "how long TestLinear breaks things, unless operations are given")
+	operations = flag.Int("linear.operations", 0, "operations that TestLinear sends; 0 means as many as fit between its faults")
+	duration   = flag.Duration("linear.duration", 0, "how long TestLinear breaks things at least, unless operations are given")
 	seedFlag   = flag.Uint64("linear.seed", 0, "seed of TestLinear; 0 means RAPID_SEED, or 1")
 	clients    = flag.Int("linear.clients", racetest.Scaled(32, 8), "clients of TestLinear")
 	keepDir    = flag.String("linear.dir", "", "directory that TestLinear leaves its cluster in")
@@ -31,8 +31,8 @@ var (
 // with nothing to repair, on a busy machine.
 const healBound = 2 * time.Minute
 
-// faultsMin is how many faults a run of TestLinear must have.
-const faultsMin = 3
+// faultsMin is how many faults a run of TestLinear must have. Without a number of operations, it waits for faultsWanted.
+const faultsMin, faultsWanted = 3, 6
 
 // progressEvery is how often a long run says how far it is.
 const progressEvery = 30 * time.Second
@@ -136,9 +136,10 @@ func TestLinear(t *testing.T) {
 	}
 	timer := time.AfterFunc(bound, func() {
 		// On a busy machine faults take longer, and more of them are rejected.
-		for end := time.Now().Add(healBound); nemesis.made.Load() < faultsMin && time.Now().Before(end); {
+		for end := time.Now().Add(healBound); nemesis.made.Load() < faultsWanted && time.Now().Before(end); {
 			time.Sleep(100 * time.Millisecond)
 		}
+		time.Sleep(faultMin) // the clients meet the last one too
 		close(stopLoad)
 	})
 	breaking.Go(func() {

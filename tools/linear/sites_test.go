@@ -19,10 +19,12 @@ import (
 	"ashlar/tools/dev/devtest"
 )
 
-var sitesDuration = flag.Duration("sites.duration", 15*time.Second, "how long TestTwoSites writes and breaks things")
+var sitesDuration = flag.Duration("sites.duration", 0, "how long TestTwoSites writes and breaks things, at least")
 
 const (
 	siteKeys = 500
+	// TestTwoSites has at least so many faults, on a machine of any speed.
+	siteKills, siteCuts = 5, 2
 	// sitePause is the longest pause of a client: both clusters share this machine, and
 	// replication needs its part of it.
 	sitePause = 600 * time.Millisecond
@@ -36,6 +38,7 @@ type twoSites struct {
 	// leaderKilled is set at each death of a leader.
 	leaderKilled      atomic.Bool
 	succeeded, failed atomic.Int64
+	kills, cuts       atomic.Int64
 	mu                sync.Mutex
 	// promised has the versions whose writing (true) or deletion (false) was acknowledged last.
 	promised map[versionName]bool
@@ -113,25 +116,26 @@ func (r *twoSites) write(ctx context.Context, rng *rand.Rand) {
 }
 
 // disturb kills processes and cuts the sites apart, independently, beginning with a leader.
-func (r *twoSites) disturb(ctx context.Context, wg *sync.WaitGroup, kills, cuts *int) {
+func (r *twoSites) disturb(ctx context.Context, wg *sync.WaitGroup) {
+	pace := max(*sitesDuration/3, 5*time.Second)
 	wait := func(n *Nemesis, low, high time.Duration) bool { return n.sleep(ctx.Done(), n.between(low, high)) }
 	wg.Go(func() {
-		for n := r.sites[0].nemesis; wait(n, time.Second, min(*sitesDuration/3, 15*time.Second)); {
-			s := r.sites[*kills%2]
+		for n := r.sites[0].nemesis; wait(n, time.Second, min(pace, 15*time.Second)); {
+			s := r.sites[r.kills.Load()%2]
 			_, victim, _ := s.nemesis.leader()
-			leader := *kills%3 == 0
+			leader := r.kills.Load()%3 == 0
 			if !leader {
 				victim = n.pick(slices.Concat(s.GatewayNames(), s.GatewayNames(), s.HostNames(), s.MemberNames()))
 			}
 			if victim != "" && s.Kill(victim) {
-				*kills++
+				r.kills.Add(1)
 				r.leaderKilled.CompareAndSwap(false, leader)
 			}
 		}
 	})
 	wg.Go(func() {
-		n, longest := &Nemesis{rng: rand.New(rand.NewPCG(r.seed, 2))}, min(*sitesDuration/3, 40*time.Second)
-		for ; wait(n, time.Second, 2*longest); *cuts++ {
+		n, longest := &Nemesis{rng: rand.New(rand.NewPCG(r.seed, 2))}, min(pace, 40*time.Second)
+		for ; wait(n, time.Second, 2*longest); r.cuts.Add(1) {
 			first := n.rng.IntN(2)
 			r.sites[first].link.state.Store(1 + n.rng.Int32N(linkMute))
 			r.sites[1-first].link.state.Store(n.rng.Int32N(linkMute + 1))
@@ -163,11 +167,10 @@ func (r *twoSites) run(enough func() bool) (feeds, between int) {
 	stops := []func(){r.sites[0].follow(t), r.sites[1].follow(t)}
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
-	var kills, cuts int
 	for i := range *clients {
 		wg.Go(func() { r.write(ctx, rand.New(rand.NewPCG(r.seed, uint64(100+i)))) })
 	}
-	r.disturb(ctx, &wg, &kills, &cuts)
+	r.disturb(ctx, &wg)
 	for end := time.Now().Add(*sitesDuration + healBound); !enough() && time.Now().Before(end); {
 		time.Sleep(100 * time.Millisecond)
 	}
@@ -180,8 +183,8 @@ func (r *twoSites) run(enough func() bool) (feeds, between int) {
 	}
 	r.settle()
 	t.Logf("%d clients: %d requests answered, %d not; %d kills, %d cuts; healthy and up to date %.0f s later",
-		*clients, r.succeeded.Load(), r.failed.Load(), kills, cuts, time.Since(began).Seconds())
-	if !enough() || kills == 0 {
+		*clients, r.succeeded.Load(), r.failed.Load(), r.kills.Load(), r.cuts.Load(), time.Since(began).Seconds())
+	if !enough() || r.kills.Load() == 0 {
 		t.Error("too little has happened")
 	}
 	return r.check()
@@ -227,7 +230,10 @@ func TestTwoSites(t *testing.T) {
 	t.Parallel()
 	r := startSites(t, nil)
 	end := time.Now().Add(*sitesDuration)
-	feeds, between := r.run(func() bool { return time.Now().After(end) && r.succeeded.Load() > 300 && r.leaderKilled.Load() })
+	feeds, between := r.run(func() bool {
+		faults := r.kills.Load() >= siteKills && r.cuts.Load() >= siteCuts && r.leaderKilled.Load()
+		return faults && r.succeeded.Load() > 300 && time.Now().After(end)
+	})
 	if feeds+between > 0 {
 		t.Errorf("seed %d: %d faults in the feeds, %d between the sites", r.seed, feeds, between)
 	}

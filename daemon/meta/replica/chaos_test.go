@@ -19,7 +19,10 @@ import (
 	"ashlar/internal/seedtest"
 )
 
-var chaosTime = flag.Duration("chaos", 3*time.Second, "how long the chaos test makes trouble")
+var chaosTime = flag.Duration("chaos", 0, "how long the chaos test makes trouble, at least")
+
+// chaosFaults is how many faults the chaos test has at least, on a machine of any speed.
+const chaosFaults = 7
 
 // regOp is one operation on a register that is written conditionally or not.
 // Every written value is unique, so "the version that I read with value x" and
@@ -158,7 +161,7 @@ func (r *recorder) record(client int, op regOp, out regAnswer, call int64, ok bo
 	r.history = append(r.history, porcupine.Operation{ClientId: client, Input: op, Output: out, Call: call, Return: ret})
 }
 
-// trouble kills, restarts, cuts off and stops hosts until ctx ends, then
+// trouble kills, restarts, cuts off and stops hosts, and then
 // brings all back.
 func trouble(ctx context.Context, c *cluster, rng *rand.Rand) (faults int) {
 	pause := func(max time.Duration) {
@@ -168,7 +171,7 @@ func trouble(ctx context.Context, c *cluster, rng *rand.Rand) (faults int) {
 		}
 	}
 	ids := []ashlar.HostID{1, 2, 3}
-	for ; ctx.Err() == nil; faults++ {
+	for began := time.Now(); faults < chaosFaults || time.Since(began) < *chaosTime; faults++ {
 		pause(400 * time.Millisecond)
 		victim := ids[rng.IntN(len(ids))]
 		if rng.IntN(2) == 0 {
@@ -213,7 +216,8 @@ func TestLinearizableUnderKillsAndCuts(t *testing.T) {
 	c.startAll()
 	c.leaderOf(0)
 	r := &recorder{store: c.store(), keys: 7, shards: shards, start: time.Now()}
-	ctx := testCtx(t, *chaosTime)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
 	var wg sync.WaitGroup
 	const clients = 6
 	for i := range clients {
@@ -221,13 +225,14 @@ func TestLinearizableUnderKillsAndCuts(t *testing.T) {
 		wg.Go(func() { r.run(ctx, i, rng) })
 	}
 	faults := trouble(ctx, c, rand.New(rand.NewPCG(seed, 99)))
+	stop()
 	wg.Wait()
 	result := porcupine.CheckOperationsTimeout(register, r.history, 2*time.Minute)
 	t.Logf("seed %d: %d operations, %d unanswered, %d faults: %s", seed, len(r.history), r.unknown, faults, result)
 	if result != porcupine.Ok {
 		t.Fatal("the history is not linearizable, or the checker gave up")
 	}
-	if len(r.history) < 100 || faults == 0 {
+	if len(r.history) < 100 {
 		t.Fatal("too little happened")
 	}
 	checkReplicasAgree(t, c, r)

@@ -25,7 +25,7 @@ import (
 )
 
 var (
-	chaosDuration = flag.Duration("chaos.duration", 30*time.Second, "how long TestChaos breaks things, at least")
+	chaosDuration = flag.Duration("chaos.duration", 0, "how long TestChaos breaks things, at least")
 	chaosSeed     = flag.Uint64("chaos.seed", 0, "seed of TestChaos; 0 means RAPID_SEED, or 1")
 	chaosKinds    = flag.String("chaos.kinds", strings.Join(nemesisKinds, ","), "what TestChaos kills")
 	chaosKeep     = flag.String("chaos.keep", "", "directory that TestChaos leaves its cluster in")
@@ -33,6 +33,8 @@ var (
 
 const (
 	chaosClients = 6
+	// chaosFaults is how many faults a run has at least, on a machine of any speed.
+	chaosFaults = 15
 	// chaosKeysMax bounds the keys of each client. Every third PUT makes a new
 	// one, so that many objects are written once and must stay.
 	chaosKeysMax = 400

@@ -38,8 +38,6 @@ type nemesis struct {
 	kinds []string // but killAll
 	deck  []string
 	dead  map[string]time.Time // disks and hosts, and when they come back
-	alls  int
-	since time.Time
 }
 
 // Bounds of what is broken at the same time: the promise holds beyond them, but
@@ -49,26 +47,42 @@ const (
 	deadDisksMax = 2
 )
 
+// overtimeMax ends a run that cannot make its faults or requests.
+const overtimeMax = 3 * time.Minute
+
+// run makes chaosFaults faults, and continues until d has passed.
 func (n *nemesis) run(d time.Duration) {
-	n.dead, n.since, n.kinds = map[string]time.Time{}, time.Now(), strings.Split(*chaosKinds, ",")
+	n.dead, n.kinds = map[string]time.Time{}, strings.Split(*chaosKinds, ",")
 	wantAll := slices.Contains(n.kinds, killAll)
 	n.kinds = slices.DeleteFunc(n.kinds, func(kind string) bool { return kind == killAll })
-	for time.Since(n.since) < d || n.untried() && time.Since(n.since) < d+time.Minute {
+	want := chaosFaults
+	if len(n.kinds) == 0 {
+		want = 2 // of everything at once
+	}
+	began := time.Now()
+	for turn := 1; n.faults() < want || n.untried() || time.Since(began) < d; turn++ {
+		if time.Since(began) > d+overtimeMax {
+			n.t.Errorf("the run ends after %d faults, and has not tried all that it must", n.faults())
+			return
+		}
 		time.Sleep(time.Duration(50+n.rng.IntN(1700)) * time.Millisecond)
 		n.revive(func(back time.Time) bool { return time.Now().After(back) })
 		n.hurryClients()
-		// Everything at once at one and two thirds of the time, or every 30 s.
-		if wantAll && time.Since(n.since) > time.Duration(n.alls+1)*min(d/3, 30*time.Second) && n.alls < max(2, int(d/(30*time.Second))) {
-			n.alls++
+		// Everything at once at one and two thirds of the shortest run, and then more rarely.
+		due := turn == chaosFaults/3 || turn%chaosFaults == 2*chaosFaults/3
+		if wantAll && due {
 			n.killEverything()
 			continue
 		}
 		n.step()
 	}
-	for ; wantAll && n.alls < 2; n.alls++ {
-		n.hurryClients()
-		n.killEverything()
+}
+
+func (n *nemesis) faults() (sum int) {
+	for _, count := range n.kills {
+		sum += count
 	}
+	return sum
 }
 
 // hurryClients returns when the clients send without a pause, so that a fault meets requests in flight.

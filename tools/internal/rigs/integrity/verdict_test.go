@@ -27,7 +27,7 @@ import (
 )
 
 var (
-	healthDuration = flag.Duration("verdict.duration", 15*time.Second, "how long TestVerdictIsTrue damages disks")
+	healthDuration = flag.Duration("verdict.duration", 0, "how long TestVerdictIsTrue damages disks, at least")
 	healthSeed     = flag.Uint64("verdict.seed", 0, "seed of TestVerdictIsTrue; 0 means RAPID_SEED, or 1")
 )
 
@@ -368,14 +368,17 @@ func TestVerdictIsTrue(t *testing.T) {
 	}
 	t.Logf("seed %d", seed)
 	v := newHealthRun(t, seed, healthScrub, healthMissing)
-	wrong := 0
+	const faultsMin = 4
+	wrong, faults := 0, 0
 	for began := time.Now(); ; {
-		v.round(1 + v.rng.IntN(4))
+		atOnce := 1 + v.rng.IntN(4)
+		v.round(atOnce)
+		faults += atOnce
 		if lie := v.ask(healthLag); lie != "" {
 			wrong++
 			t.Errorf("a false verdict %v after the last fault: %s", healthLag, lie)
 		}
-		if time.Since(began) > *healthDuration || t.Failed() {
+		if faults >= faultsMin && time.Since(began) > *healthDuration || t.Failed() {
 			break
 		}
 	}

@@ -21,7 +21,7 @@ import (
 	"ashlar/tools/network"
 )
 
-var zoneCutDuration = flag.Duration("zonecut.duration", 20*time.Second, "how long TestZoneIsCutOff cuts a zone off")
+var zoneCutDuration = flag.Duration("zonecut.duration", 0, "how long TestZoneIsCutOff cuts a zone off, at least")
 
 // noticeBound is how long requests may fail after a zone was cut off: until its hosts are
 // seen to be down, and what was under way has ended.
@@ -30,8 +30,8 @@ const noticeBound = 15 * time.Second
 // zoneCutRounds bounds what is written during a cut of any length, so that two zones can hold it.
 const zoneCutRounds = 200
 
-// roundMin paces a short cut. Two rounds begin after noticeBound.
-const roundMin = noticeBound / 3
+// The shortest cut has shortCutRounds, which begin roundMin apart: two of them after noticeBound.
+const shortCutRounds, roundMin = 5, noticeBound / 3
 
 // TestZoneIsCutOff cuts one zone of three off while clients write and read objects of all
 // sizes. The zone's disks are never marked out, so stripes go to handoff disks for a while; when the
@@ -133,7 +133,7 @@ func writeDuring(t *testing.T, g *s3.Client, old []clustertest.Object, d time.Du
 			t.Errorf("%s %s %.0f s after the cut: %v", what, key, time.Since(began).Seconds(), err)
 		}
 	}
-	for n := 0; time.Since(began) < max(d, noticeBound+5*time.Second); n++ {
+	for n := 0; n < shortCutRounds || time.Since(began) < d; n++ {
 		time.Sleep(time.Until(began.Add(max(d/zoneCutRounds, roundMin) * time.Duration(n))))
 		var round []clustertest.Object
 		for _, o := range samplesDuring(n) {
