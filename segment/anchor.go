@@ -28,6 +28,12 @@ func (r *recovery) findAnchor() error {
 	for slot := range 2 {
 		for _, off := range format.AnchorOffsets(slot, bytes, l.block) {
 			a, err := r.readAnchor(off)
+			if errors.Is(err, format.ErrSum) { // the bytes may have changed on their way
+				a, err = r.readAnchor(off)
+			}
+			if errors.Is(err, format.ErrSum) {
+				l.report(Damage{Offset: off})
+			}
 			if errors.Is(err, format.ErrVersion) || errors.Is(err, format.ErrField) {
 				return l.fail("open", fmt.Sprintf("anchor at %#x", off), ashlar.Invalid, err)
 			}
@@ -60,6 +66,10 @@ func (r *recovery) findAnchor() error {
 func (r *recovery) readAnchor(off int64) (format.Anchor, error) {
 	l := r.log
 	buf, p, err := l.fetch(r.ctx, off, int64(l.block))
+	if isBadBlock(err) {
+		l.report(Damage{Offset: off, Unreadable: true})
+		return format.Anchor{}, err
+	}
 	if err != nil {
 		r.anchorUnread = true
 		return format.Anchor{}, err
@@ -124,6 +134,9 @@ func (r *recovery) probeHeader(off int64) (format.Header, error) {
 	l := r.log
 	for c := range int64(2) {
 		buf, p, err := l.fetch(r.ctx, off+c*int64(l.block), int64(l.block))
+		if isBadBlock(err) {
+			continue
+		}
 		if err != nil {
 			return format.Header{}, l.fail("open", fmt.Sprintf("off=%#x", off), ashlar.Unavailable, err)
 		}
@@ -148,29 +161,50 @@ func (r *recovery) writeAnchor() error {
 		}
 	}
 	a := r.anchor
-	a.Count++
 	a.Run = r.run_
 	a.SequenceMin, a.GenerationMin = r.top+1, l.generation.Load()+1
 	a.Opened = uint64(l.opt.hooks.now().UnixNano())
-	p := aligned(l.block, l.block)
-	a.Encode(p)
-	err := l.timed(r.ctx, func() error {
-		if r.grown { // the new end lacks the other slot too
-			previous := aligned(l.block, l.block)
-			r.anchor.Encode(previous)
-			if _, err := l.dev.WriteAt(previous, format.AnchorOffsets(int(r.anchor.Count%2), l.dev.Bytes(), l.block)[1]); err != nil {
-				return err
-			}
-		}
-		for _, off := range format.AnchorOffsets(int(a.Count%2), l.dev.Bytes(), l.block) {
-			if _, err := l.dev.WriteAt(p, off); err != nil {
-				return err
-			}
-		}
-		return l.dev.Flush()
-	})
-	if err != nil {
+	if err := r.storeAnchor(a); err != nil {
 		return l.fail("open", "anchor", ashlar.Unavailable, err)
 	}
 	return nil
+}
+
+// storeAnchor writes the anchor to the next slot or, if both copies of that have bad blocks, to the other.
+// If all four have, the next Open does not know this run and rebuilds the index.
+func (r *recovery) storeAnchor(a format.Anchor) error {
+	l := r.log
+	if r.grown { // the new end lacks the other slot too
+		if _, err := r.writeAnchorAt(&r.anchor, l.anchorOffsets(&r.anchor)[1]); err != nil {
+			return err
+		}
+	}
+	for stored := false; !stored && a.Count < r.anchor.Count+2; {
+		a.Count++
+		for _, off := range l.anchorOffsets(&a) {
+			ok, err := r.writeAnchorAt(&a, off)
+			if err != nil {
+				return err
+			}
+			stored = stored || ok
+		}
+	}
+	return l.timed(r.ctx, l.dev.Flush)
+}
+
+func (l *Log) anchorOffsets(a *format.Anchor) [2]int64 {
+	return format.AnchorOffsets(int(a.Count%2), l.dev.Bytes(), l.block)
+}
+
+// writeAnchorAt writes one copy. A bad block is no error.
+func (r *recovery) writeAnchorAt(a *format.Anchor, off int64) (stored bool, err error) {
+	l := r.log
+	p := aligned(l.block, l.block)
+	a.Encode(p)
+	err = r.write(p, off)
+	if isBadBlock(err) {
+		l.report(Damage{Offset: off, Unreadable: true})
+		return false, nil
+	}
+	return err == nil, err
 }

@@ -119,7 +119,12 @@ func (l *Log) store(ctx context.Context, op string, rec *Record, key Key, bytes 
 			}
 			defer l.space.writing.Add(-bytes)
 		}
-		return l.submit(ctx, op, newRequest(rec, key, nil, bytes), w)
+		for place := 1; ; place++ {
+			err := l.submit(ctx, op, newRequest(rec, key, nil, bytes), w)
+			if !errors.Is(err, errAbandoned) || place == placeTries || ctx.Err() != nil {
+				return err
+			}
+		}
 	}
 	err := try()
 	if !ashlar.Is(err, ashlar.Full) {

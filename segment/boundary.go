@@ -3,7 +3,6 @@ package segment
 import (
 	"bytes"
 	"context"
-	"sync"
 
 	"ashlar"
 	"ashlar/segment/format"
@@ -25,14 +24,19 @@ func (l *Log) boundaryBefore(ctx context.Context, i int) boundary {
 	block := int64(l.block)
 	before := format.AlignUp(min(footerBytes, l.segBytes/32), block)
 	off := l.offset(i) - before
-	return boundary{off, sync.OnceValue(func() []byte {
-		buf, p, err := l.fetch(ctx, off, before+2*block)
-		if err != nil {
-			return nil
+	var data []byte
+	first := make(chan bool, 1) // unlike sync.Once, it lets virtual time pass during the read
+	first <- true
+	return boundary{off, func() []byte {
+		if <-first {
+			defer close(first)
+			if buf, p, err := l.fetch(ctx, off, before+2*block); err == nil {
+				data = bytes.Clone(p)
+				putBuffer(buf)
+			}
 		}
-		defer putBuffer(buf)
-		return bytes.Clone(p)
-	})}
+		return data
+	}}
 }
 
 // readerBetween reads segment i from its boundaries, and from the device what they lack: a bad

@@ -37,6 +37,7 @@ type compactor struct {
 	work sync.Mutex // held by whoever compacts
 	// asideCopies is the target of an interrupted move, if Open has set it aside. Undo may free it.
 	asideCopies *segment
+	retests     []retest // of the quarantined segments
 }
 
 func (c *compactor) init(l *Log) { c.log, c.kick = l, make(chan struct{}, 1) }
@@ -115,13 +116,21 @@ func (c *compactor) stepLocked(ctx context.Context, paced bool) (bool, error) {
 	}
 	l.measureSpace(true)
 	i, empty := c.pick()
+	due := c.dueRetest()
+	damaged, owner := c.pickDamaged()
 	switch {
 	case empty:
 		return true, c.free(ctx, i)
+	case due >= 0:
+		return true, c.runRetest(ctx, due)
 	case l.freeSegments() == 0:
 		return c.undo(ctx)
 	case l.outOfSpace():
 		return c.shrink(ctx)
+	case owner != nil:
+		return true, c.seal(ctx, owner)
+	case damaged >= 0:
+		return true, c.move(ctx, damaged, paced)
 	case i < 0:
 		return c.sealDead(ctx)
 	}
@@ -149,11 +158,12 @@ func (c *compactor) pick() (segment int, empty bool) {
 	// A move that is split between two segments pads one more batch, so it must save more than that.
 	goneMin := max((1-utilizationMax)*float64(room), float64(l.block+format.BatchBytes))
 	newest := l.generation.Load()
+	scarce := l.freeSegments() <= compactReserve
 	var dead, sealed int64
 	best, bestScore, bestUtil := -1, 0.0, 0.0
 	for i := range l.table {
 		s := &l.table[i]
-		if !s.is(segSealed) && !s.is(segFreeing) {
+		if !s.is(segSealed) && !s.is(segFreeing) || s.marked(markQuarantined) {
 			continue
 		}
 		live := s.live.Load()
@@ -164,7 +174,10 @@ func (c *compactor) pick() (segment int, empty bool) {
 		dead += room - live
 		util := float64(live) / float64(room)
 		gain := l.gain(s)
-		if util > utilizationMax || s.stuck.Load() == live || gain <= 0 {
+		if !l.movable(s) || util > utilizationMax || gain <= 0 {
+			continue
+		}
+		if scarce && s.marked(markBadBlock) { // it may stay in quarantine, and deletes need the last segments
 			continue
 		}
 		// What is missing may be its unwritten end: for the records of a segment that is
@@ -207,13 +220,16 @@ func (c *compactor) free(ctx context.Context, i int) error {
 		return err
 	}
 	next := format.Life{Disk: l.opt.Disk, Generation: l.generation.Add(1), Salt: l.opt.hooks.random()}
-	if err := l.writeFree(ctx, i, next); err != nil {
+	if err := l.writeFree(ctx, i, next); isBadBlock(err) {
+		c.quarantine(i)
+		return nil
+	} else if err != nil {
 		return err
 	}
 	if err := c.forget(i, life, entries); err != nil {
 		return l.fence("index", err)
 	}
-	if err := l.noteSegment(i, segRow{state: segFree, generation: next.Generation, salt: next.Salt}); err != nil {
+	if err := l.noteFree(i, next); err != nil {
 		return err
 	}
 	s.generation.Store(next.Generation)
@@ -221,10 +237,21 @@ func (c *compactor) free(ctx context.Context, i int) error {
 	if err := l.erase(ctx, i); err != nil {
 		return err
 	}
+	if s.marked(markBadBlock) {
+		s.state.Store(uint32(segFree))
+		c.quarantine(i)
+	} else {
+		c.release(i)
+	}
+	return nil
+}
+
+// release gives a free segment to the writers, and wakes those who wait for one.
+func (c *compactor) release(i int) {
+	l := c.log
 	l.release(i)
 	l.stats.segsFreed.Add(1) // after the release: see reclaim
 	l.room.end(l.room.asked(), true)
-	return nil
 }
 
 // unpinned waits until the readers have left; no new ones can come.
@@ -253,13 +280,20 @@ func (l *Log) noteSegment(i int, s segRow) error {
 	return nil
 }
 
-// writeFree writes both headers of the segment's free life and flushes.
+// writeFree writes both headers of the segment's free life and flushes. One of them may have a bad block.
 func (l *Log) writeFree(ctx context.Context, i int, life format.Life) error {
 	p := aligned(2*l.block, l.block)
 	l.encodeHeader(p, i, life, format.Free)
 	// Without a deadline, as the writers: the kernel may abort and repeat a command for
 	// minutes, and then it succeeds.
 	err := l.writeAt(p, l.offset(i))
+	for at := 0; at < len(p) && isBadBlock(err); at += l.block {
+		l.damagedHeader(i)
+		err = l.writeAt(p[at:at+l.block], l.offset(i)+int64(at))
+	}
+	if isBadBlock(err) {
+		return err
+	}
 	if err == nil {
 		err = l.flushing.flush(l, false)
 	}
@@ -315,7 +349,9 @@ func (l *Log) erase(ctx context.Context, i int) error {
 	off, block := l.offset(i), int64(l.block)
 	zero := aligned(l.block, l.block)
 	l.discard(i)
-	if err := l.writeAt(zero, off+l.segBytes-block); err != nil {
+	if err := l.writeAt(zero, off+l.segBytes-block); isBadBlock(err) {
+		l.damagedFooter(i, true)
+	} else if err != nil {
 		return l.fence("erase", err)
 	}
 	return nil

@@ -210,7 +210,7 @@ func TestNoStepOfRecoveryConcludesAnythingOnceItIsCancelled(t *testing.T) {
 	sealed := verdict{state: segSealed, trailer: format.Trailer{Entries: 8, EntriesOffset: format.SegmentBytesMin - 1024}}
 	for name, step := range map[string]func(*recovery) error{
 		"examine":  func(r *recovery) error { _, err := r.examine(r.ctx, 0); return err },
-		"a search": func(r *recovery) error { return r.salvage(0, 0) },
+		"a search": func(r *recovery) error { return r.salvage(0, verdict{}) },
 		"a scan":   func(r *recovery) error { return r.replay(0, verdict{state: segOpen}) },
 		"a footer": func(r *recovery) error { return r.replay(0, sealed) },
 		"a sample": (*recovery).collectAll,
@@ -384,7 +384,7 @@ func TestASearchThatGivesUpDoesNotTrustTheLifeThatItHasFound(t *testing.T) {
 	dev.batch(0, 2)
 	dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: format.EndBytes + 2048})
 	r := dev.recovery(t.Context())
-	if err := r.salvage(0, 0); err != nil || !r.log.table[0].is(segLost) {
+	if err := r.salvage(0, verdict{}); err != nil || !r.log.table[0].is(segLost) {
 		t.Errorf("its state is %d: %v", r.log.table[0].state.Load(), err)
 	}
 }
@@ -400,7 +400,7 @@ func TestAScanThatIsCancelledAfterItsSearchEntersNothing(t *testing.T) {
 			cancel()
 		}
 	}}
-	if err := r.salvage(0, 0); !errors.Is(err, context.Canceled) {
+	if err := r.salvage(0, verdict{}); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 }

@@ -37,7 +37,7 @@ const (
 	WritersMax = 64
 
 	batchRecordsMax = 1024
-	writeTries      = 3 // in place, then the log is fenced
+	writeTries      = 3 // in place
 	readTries       = 2 // for I/O errors and bad checksums
 	lookupTries     = 8 // a record may move while it is looked up
 )
@@ -114,13 +114,14 @@ type segment struct {
 	state      atomic.Uint32
 	generation atomic.Uint64
 	salt       atomic.Uint64
-	end        atomic.Uint32 // of the last batch
-	top        atomic.Uint64 // greatest sequence number in it
-	live       atomic.Int64  // bytes of current records, tombstones included
-	records    atomic.Int64  // number of current records, tombstones included
-	pins       atomic.Int64  // readers at work in it
-	stuck      atomic.Int64  // live bytes when compaction last failed on it; -1 never
-	marks      atomic.Uint32 // see damage.go
+	end        atomic.Uint32       // of the last batch
+	top        atomic.Uint64       // greatest sequence number in it
+	live       atomic.Int64        // bytes of current records, tombstones included
+	records    atomic.Int64        // number of current records, tombstones included
+	pins       atomic.Int64        // readers at work in it
+	stuck      atomic.Int64        // live bytes when compaction last failed on it; -1 never
+	marks      atomic.Uint32       // see damage.go
+	broken     atomic.Pointer[row] // the stored piece in it that was last found damaged
 }
 
 func (s *segment) is(state segState) bool { return segState(s.state.Load()) == state }
@@ -288,6 +289,7 @@ func (l *Log) take(c class) (int, error) {
 	s.records.Store(0)
 	s.stuck.Store(-1)
 	s.marks.Store(0)
+	s.broken.Store(nil)
 	s.state.Store(uint32(segOpen))
 	return i, nil
 }
@@ -318,7 +320,10 @@ func (l *Log) Usage() Usage {
 		SegmentBytes: l.segBytes, SegmentRoom: l.segBytes - l.overhead(), RecordDataMax: l.dataMax(),
 	}
 	for i := range l.table {
-		if s := &l.table[i]; s.is(segSealed) || s.is(segFreeing) {
+		switch s := &l.table[i]; {
+		case s.marked(markQuarantined):
+			u.Capacity = max(u.Capacity-u.SegmentRoom, u.SegmentRoom)
+		case s.is(segSealed) && s.broken.Load() == nil || s.is(segFreeing):
 			u.Dead += l.segBytes - l.overhead() - s.live.Load()
 		}
 	}

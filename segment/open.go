@@ -1,13 +1,11 @@
 package segment
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"hash/maphash"
 	"math/bits"
-	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -57,6 +55,7 @@ func Open(ctx context.Context, dev Device, opt Options) (*Log, error) {
 	if opt.BatchBytes < 0 || opt.BatchBytes > RecordDataMax {
 		return nil, l.fail("open", "", ashlar.Invalid, fmt.Errorf("batches of %d bytes: want at most %d", opt.BatchBytes, RecordDataMax))
 	}
+	l.compact.init(l)
 	r := recovery{log: l, ctx: ctx, began: opt.hooks.now()}
 	r.sink = r.enter
 	if err := r.run(); err != nil {
@@ -90,7 +89,6 @@ func (l *Log) start() {
 		}
 		close(l.shared().closing)
 	}()
-	l.compact.init(l)
 	// The next Open rebuilds a damaged index; until then nothing may trust it to judge a write.
 	damaged := func(err error) { l.fence("index", err) }
 	l.index.damaged.Store(&damaged)
@@ -127,6 +125,7 @@ type recovery struct {
 	damaged map[place]bool
 	stats   struct{ scanned, records, bad, torn, unreadable, salvaged int }
 
+	lostWrites   bool  // a piece is lost, and damage may not be the cause
 	anchorUnread bool  // the read of an anchor has failed
 	aside        []int // the segments that this Open has set aside
 	wasAside     bool  // the index has a segment that an earlier Open set aside
@@ -249,6 +248,9 @@ func (r *recovery) collect() error {
 	if err != nil {
 		return err
 	}
+	if err := r.enterDoubtful(); err != nil {
+		return err
+	}
 	if err := r.sweep(); err != nil {
 		return err
 	}
@@ -330,7 +332,9 @@ func (r *recovery) settleReadOnly() {
 func (r *recovery) finish() {
 	l := r.log
 	for i := len(l.table) - 1; i >= 0; i-- {
-		if l.table[i].is(segFree) {
+		if s := &l.table[i]; s.is(segFree) && s.marked(markBadBlock) {
+			l.compact.quarantine(i)
+		} else if s.is(segFree) {
 			l.mu.free = append(l.mu.free, i)
 		}
 	}
@@ -349,64 +353,35 @@ func (r *recovery) writeFooter(s seal) error {
 	}
 	t := format.Trailer{
 		Life: s.life, Segment: uint32(s.segment), End: uint32(s.found.end), SequenceLow: s.found.low,
-		SequenceTop: s.found.top, SegmentSum: sum, Sealed: uint64(l.opt.hooks.now().UnixNano()),
+		SequenceTop: s.found.top, SegmentSum: sum,
 	}
-	footer := aligned(int(format.FooterBytes(len(s.found.entries), l.block)), l.block)
-	format.EncodeFooter(footer, &t, s.found.entries, l.segBytes, l.block)
-	err = l.timed(r.ctx, func() error {
-		_, err := l.dev.WriteAt(footer, l.offset(s.segment)+l.segBytes-int64(len(footer)))
-		return err
-	})
+	footer := l.footerOf(written{s.segment, t, s.found.entries})
+	err = r.write(footer.bytes, footer.at)
+	if isBadBlock(err) {
+		l.damagedFooter(s.segment, true)
+		return nil
+	}
 	if err != nil {
 		return l.fail("open", fmt.Sprintf("seg=%d footer", s.segment), ashlar.Unavailable, err)
 	}
 	return nil
 }
 
-// lost finds the pieces that the index knows in a segment and the scan of it did
-// not find: the device acknowledged and lost them. The footer that the segment gets
-// now lists them all the same, so that they are found bad, by a scrub or without
-// an index, and do not just cease to be. Lost returns them.
-type lost map[uint32]*lostIn
-
-type lostIn struct {
-	seal  *seal
-	found map[uint64]bool // by sequence number
-}
-
-func newLost(seals []seal) lost {
-	all := lost{}
-	for i := range seals {
-		s := &seals[i]
-		in := &lostIn{s, make(map[uint64]bool, len(s.found.entries))}
-		for _, e := range s.found.entries {
-			in.found[e.Sequence] = true
-		}
-		all[uint32(s.segment)] = in
+// write writes with a deadline, which allows for the time that a bad block takes. It may keep p.
+func (r *recovery) write(p []byte, off int64) error {
+	l := r.log
+	if r.ctx.Err() != nil { // p may rest on reads that were cancelled
+		return context.Cause(r.ctx)
 	}
-	return all
-}
-
-// has reports whether the scan has missed a record of the index.
-func (l lost) has(x *row) bool {
-	in := l[x.segment]
-	return in != nil && x.generation == in.seal.life.Generation && !in.found[x.Sequence]
-}
-
-func (l lost) note(x *row) bool {
-	if !l.has(x) {
-		return false
-	}
-	in := l[x.segment]
-	f := &in.seal.found
-	at, _ := slices.BinarySearchFunc(f.entries, x.Offset, func(e format.Entry, off uint32) int { return cmp.Compare(e.Offset, off) })
-	f.entries = slices.Insert(f.entries, at, x.Entry)
-	f.end = max(f.end, format.AlignUp(int64(x.Offset)+x.TotalBytes(), in.seal.block))
-	f.top = max(f.top, x.Sequence)
-	if f.low == 0 || x.Sequence < f.low {
-		f.low = x.Sequence
-	}
-	return true
+	timer := time.NewTimer(l.opt.IOTimeout)
+	defer timer.Stop()
+	done := make(chan error, 1)
+	go func() { // ends when the device responds
+		_, err := l.dev.WriteAt(p, off)
+		done <- err
+	}()
+	_, err := l.await(r.ctx, done, timer, true)
+	return err
 }
 
 // sweep walks the whole index once: it counts what is live, drops rows of
@@ -451,7 +426,7 @@ func (r *recovery) sweep() error {
 				r.holdings[x.segment].pieces = true
 				l.account(x, 1)
 				if lost.note(x) || r.damaged[place{x.segment, x.Sequence}] {
-					l.lost = append(l.lost, x.info())
+					r.reportLost(lost, x)
 				}
 			}
 			return true, r.ctx.Err()
@@ -460,12 +435,13 @@ func (r *recovery) sweep() error {
 			var key [oldRowBytes]byte
 			return true, b.Delete(x.oldRow(key[:]), nil)
 		}
+		lost.noteIfDamaged(x)
 		if current.Sequence == x.Sequence {
 			r.holdings[current.segment].copies = true
 		}
 		if tomb != nil && tomb.key() == x.key() {
-			// The piece may have moved to a disk that went back too. An unreadable tombstone is no sign of that.
-			if lost.has(tomb) && l.table[tomb.segment].is(segSealed) {
+			// The piece may have moved to a disk that went back too. A damaged tombstone is no sign of that.
+			if lost.has(tomb) && !lost.noteIfDamaged(tomb) && l.table[tomb.segment].is(segSealed) {
 				return false, errDeviceOlder
 			}
 			l.account(tomb, 1)

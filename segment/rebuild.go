@@ -33,8 +33,8 @@ func (r *recovery) collectAll() error {
 		return err
 	}
 	var silent []int
-	unreadable := map[int]int{} // of the silent ones
-	used := -1
+	unreadable := map[int]verdict{} // of the silent ones
+	used, failedReads := -1, 0
 	tell := r.teller(n)
 	err = r.inOrder(n, func(i int, c *contents) error {
 		defer tell(i + 1)
@@ -42,7 +42,8 @@ func (r *recovery) collectAll() error {
 		if c.verdict.state == segLost {
 			silent = append(silent, i)
 			if c.verdict.unreadable > 0 {
-				unreadable[i] = c.verdict.unreadable
+				unreadable[i] = c.verdict
+				failedReads += c.verdict.failedReads()
 			}
 			return nil
 		}
@@ -52,14 +53,14 @@ func (r *recovery) collectAll() error {
 	if err != nil {
 		return err
 	}
-	if l.opt.Unused && r.anchor.Count == 0 && used < 0 && len(unreadable) == 0 {
+	if l.opt.Unused && r.anchor.Count == 0 && used < 0 && failedReads == 0 {
 		return nil
 	}
 	for _, i := range silent {
-		if i > used+salvageBeyond && unreadable[i] == 0 {
+		if i > used+salvageBeyond && unreadable[i].unreadable == 0 {
 			continue
 		}
-		if unreadable[i] > 0 { // it may have been used
+		if unreadable[i].unreadable > 0 { // it may have been used
 			used = max(used, i)
 		}
 		if err := r.salvage(i, unreadable[i]); err != nil {

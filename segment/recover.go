@@ -17,9 +17,12 @@ type verdict struct {
 	state   segState // segFree, segOpen, segSealed; segLost if they say nothing
 	life    format.Life
 	trailer format.Trailer // if sealed
-	// unreadable counts those that could not be read.
-	unreadable int
+	// unreadable counts those that could not be read. Bad blocks are the cause for badHeaders and badTrailers of them.
+	unreadable, badHeaders, badTrailers int
 }
+
+// failedReads counts the fixed places that could not be read for another cause than a bad block.
+func (v *verdict) failedReads() int { return v.unreadable - v.badHeaders - v.badTrailers }
 
 // segmentReader reads one segment with a deadline on each read.
 func (l *Log) segmentReader(ctx context.Context, i int) readSegment {
@@ -66,6 +69,13 @@ func (r *recovery) examine(ctx context.Context, i int, near ...boundary) (verdic
 				return v, l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
 			}
 			v.unreadable++
+			if isBadBlock(err) && off < 2*block {
+				v.badHeaders++
+				l.damagedHeader(i)
+			} else if isBadBlock(err) {
+				v.badTrailers++
+				l.damagedFooter(i, true)
+			}
 			continue
 		}
 		var err error
@@ -125,6 +135,9 @@ func (r *recovery) collectOpen() error {
 		t.top.Store(s.top)
 		r.noteLife(s.generation, s.top)
 		r.wasAside = r.wasAside || t.wasSetAside()
+		if s.state == segFree && s.end == quarantinedEnd {
+			t.markDamaged(true)
+		}
 		if s.state == segOpen {
 			open = append(open, i)
 			known[i] = s
@@ -155,7 +168,7 @@ func (r *recovery) collectOpen() error {
 		s := known[i]
 		if v.life.Generation != s.generation || v.state == segLost || v.state == segFree {
 			// The header was never written or is damaged: the index knows the life.
-			v = verdict{state: segOpen, life: format.Life{Disk: l.opt.Disk, Generation: s.generation, Salt: s.salt}, unreadable: v.unreadable}
+			v.state, v.life = segOpen, format.Life{Disk: l.opt.Disk, Generation: s.generation, Salt: s.salt}
 		}
 		if err := r.replay(i, v); err != nil {
 			return err
@@ -189,16 +202,21 @@ func (r *recovery) adopt(i int, c *contents) error {
 	return r.sink(i, life, nil, &segRow{state: segFree, generation: life.Generation, salt: life.Salt})
 }
 
-// salvage searches a segment that ought to have been used for batches. Unreadable is that of its verdict.
-func (r *recovery) salvage(i, unreadable int) error {
+// salvage searches a segment that ought to have been used for batches.
+func (r *recovery) salvage(i int, v verdict) error {
 	l := r.log
 	w := l.window(r.ctx, i)
 	life, ok, err := salvage(w, l.opt.Disk)
 	if r.ctx.Err() != nil { // the search takes a cancelled read for an unreadable spot
 		return l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, context.Cause(r.ctx))
 	}
+	for _, e := range w.bad {
+		l.damagedAt(i, e.from, true)
+	}
+	// Either header or the first batch would show that the segment was used.
+	hidden := v.badHeaders == 2 && w.bad.overlap(0, 3*w.block)
 	switch {
-	case err != nil || !ok && w.errs+w.badBlocks+unreadable > 0:
+	case err != nil || !ok && (hidden || w.errs+v.failedReads() > 0):
 		return r.setAside(i, segLost, format.Life{}, &found{})
 	case !ok && l.table[i].is(segLost): // an earlier run could not read it
 		return r.adopt(i, &contents{verdict: verdict{state: segFree}})
@@ -206,7 +224,8 @@ func (r *recovery) salvage(i, unreadable int) error {
 		return nil
 	}
 	r.stats.salvaged++
-	c, err := r.load(r.ctx, i, verdict{state: segOpen, life: life, unreadable: unreadable}, nil)
+	v.state, v.life = segOpen, life
+	c, err := r.load(r.ctx, i, v, nil)
 	if err != nil {
 		return err
 	}
@@ -239,6 +258,9 @@ func (r *recovery) load(ctx context.Context, i int, v verdict, scanners chan str
 			return c, l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
 		}
 		l.opt.Log.Warn("segment: damaged footer, scanning", "disk", l.opt.Disk, "segment", i, "error", err)
+		if isBadBlock(err) { // wrong bytes may be a torn write
+			l.damagedFooter(i, true)
+		}
 		sealed = false // it gets a new one
 	}
 	if scanners != nil {
@@ -254,7 +276,7 @@ func (r *recovery) load(ctx context.Context, i int, v verdict, scanners chan str
 		return c, l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
 	}
 	c.scanned, c.found = true, f
-	if sealed && f.unreadable == 0 {
+	if sealed && f.unreadable+w.badBlocks == 0 {
 		c.entries = f.entries
 	} else {
 		c.verdict.state = segOpen
@@ -287,7 +309,8 @@ func (r *recovery) take(i int, c *contents) error {
 			r.damaged[place{uint32(i), sequence}] = true
 		}
 		r.stats.torn += f.torn
-		r.stats.unreadable += f.unreadable
+		r.stats.unreadable += f.unreadable + len(f.badBlocks) + len(f.badData)
+		l.reportScan(i, f)
 	}
 	if v.state == segSealed {
 		s.state.Store(uint32(segSealed))
@@ -298,11 +321,13 @@ func (r *recovery) take(i int, c *contents) error {
 	}
 	r.noteLife(v.life.Generation, f.top)
 	s.top.Store(f.top)
-	if f.unreadable+v.unreadable > 0 { // an unreadable header may be of a later life
+	if complete, err := r.knowsAllRecords(i, c); err != nil {
+		return err
+	} else if !complete {
 		r.seals = append(r.seals, seal{i, v.life, *f, int64(l.block)}) // so that the sweep reports what is missing
 		return r.setAside(i, segOpen, v.life, f)
 	}
-	claimed := len(f.entries) > 0
+	claimed := len(f.entries)+len(f.doubtful) > 0
 	if !claimed {
 		var err error
 		if claimed, err = r.claimed(i, v.life.Generation); err != nil {

@@ -178,11 +178,15 @@ func (c *compactor) force(ctx context.Context, bytes int64, isDelete bool) (bool
 	if !isDelete {
 		least, free = max(least, int64((1-utilizationMax)*float64(l.segBytes))), compactReserve
 	}
-	best := -1
+	best, enough := -1, least
 	var owner *writer
 	l.eachWritten(func(i int, w *writer) {
 		s := &l.table[i]
-		if gain := l.gain(s); gain >= least && s.stuck.Load() != s.live.Load() {
+		gain := l.gain(s)
+		if s.marked(markBadBlock) { // the last choice, because it may stay in quarantine
+			gain = min(gain, enough)
+		}
+		if gain >= least && l.movable(s) {
 			best, owner, least = i, w, gain+1
 		}
 	})
@@ -190,6 +194,7 @@ func (c *compactor) force(ctx context.Context, bytes int64, isDelete bool) (bool
 		if isDelete { // the next delete tries the segments again whose move has failed
 			for i := range l.table {
 				l.table[i].stuck.Store(-1)
+				l.table[i].broken.Store(nil)
 			}
 		}
 		return false, nil

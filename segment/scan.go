@@ -28,6 +28,7 @@ type window struct {
 	badBlocks, errs int
 	// metBadBlock says that a long read has met one, which no span may have needed.
 	metBadBlock bool
+	bad         extents // the bad blocks that a search for headers has skipped
 	// trust is a planted bug: data is believed without its checksums.
 	trust bool
 	ahead *ahead // nil if nothing is read ahead
@@ -39,8 +40,8 @@ const (
 	spanMax = windowBytes / 2
 )
 
-// unreadableMax is the number of unreadable spots in one segment beyond which
-// a search of it gives up.
+// unreadableMax is the number of failed reads in one segment beyond which a search of it gives up.
+// Bad blocks do not count.
 const unreadableMax = 256
 
 var errUnreadable = errors.New("too much of the segment cannot be read")
@@ -165,11 +166,16 @@ func (w *window) turn(low, n int64) bool {
 type found struct {
 	entries []format.Entry
 	// bad counts the entries whose data is damaged, torn the records that were
-	// dropped, unreadable the spots that could not be read.
+	// dropped, unreadable the reads that failed without a bad block.
 	bad, torn, unreadable int
 	damaged               []uint64 // sequence numbers of the bad ones
 	end                   int64    // of the last batch, on a block boundary
 	low, top              uint64
+	chain                 chain
+	// badBlocks are those outside the records that were found, badData the records whose data has one.
+	badBlocks, badData extents
+	// doubtful are those of the latter that are in the last batch. They may be torn, and are not in entries.
+	doubtful []format.Entry
 }
 
 type candidate struct {
@@ -182,26 +188,36 @@ type candidate struct {
 // of the bytes alone. After unreadableMax failed reads it returns the records
 // found until then.
 func scan(w *window, life format.Life) found {
-	pos, tail := 2*w.block, int64(-1)
+	pos := 2 * w.block
 	var list []candidate
-	f := found{end: 2 * w.block}
+	f := found{end: pos, chain: chain{block: w.block, tail: -1, batchEnd: pos, next: pos}}
 	for pos+format.BatchBytes <= w.limit && w.errs <= unreadableMax {
-		if pos%w.block == 0 && batchAt(w, pos, life) {
-			tail = pos
-			pos += format.BatchBytes
+		if b, ok := batchAt(w, pos, life); ok {
+			pos = f.chain.pass(pos, format.BatchBytes)
+			f.chain.tail, f.chain.batchEnd = int64(b.Offset), int64(b.Offset)+int64(b.Bytes)
 			continue
 		}
+		badBlocks := w.badBlocks
 		if c, ok := recordAt(w, pos, life); ok {
 			list = append(list, c)
-			pos += c.entry.TotalBytes()
+			if w.badBlocks > badBlocks {
+				f.badData = append(f.badData, extent{pos, pos + c.entry.TotalBytes()})
+			}
+			pos = f.chain.pass(pos, c.entry.TotalBytes())
 			continue
+		}
+		if w.badBlocks > badBlocks { // the search may begin in the next block
+			if _, err := w.span(pos, format.RecordAlign); err != nil {
+				pos = w.skipFailed(pos, err)
+				continue
+			}
 		}
 		pos = nextMagic(w, pos+format.RecordAlign)
 	}
+	f.unreadable, f.badBlocks = w.errs, w.bad
 	for _, c := range list {
-		f.note(c, tail, w.block)
+		f.note(c, f.chain.tail, w.block)
 	}
-	f.unreadable = w.errs + w.badBlocks
 	return f
 }
 
@@ -209,6 +225,9 @@ func scan(w *window, life format.Life) found {
 func (f *found) note(c candidate, tail, block int64) {
 	f.top = max(f.top, c.entry.Sequence)
 	if c.bad && int64(c.entry.Offset) >= tail {
+		if f.onBadBlock(&c.entry) {
+			f.doubtful = append(f.doubtful, c.entry)
+		}
 		f.torn++
 		return
 	}
@@ -223,13 +242,16 @@ func (f *found) note(c candidate, tail, block int64) {
 	f.end = max(f.end, format.AlignUp(int64(c.entry.Offset)+c.entry.TotalBytes(), block))
 }
 
-func batchAt(w *window, pos int64, life format.Life) bool {
+func batchAt(w *window, pos int64, life format.Life) (format.Batch, bool) {
+	if pos%w.block != 0 {
+		return format.Batch{}, false
+	}
 	p, err := w.span(pos, format.BatchBytes)
 	if err != nil {
-		return false
+		return format.Batch{}, false
 	}
 	b, err := format.DecodeBatch(p, life.Disk)
-	return err == nil && b.Generation == life.Generation && b.Salt == life.Salt && int64(b.Offset) == pos
+	return b, err == nil && b.Generation == life.Generation && b.Salt == life.Salt && int64(b.Offset) == pos
 }
 
 // headerAt decodes the record header at pos. It takes one more block at a time, because the
@@ -295,7 +317,7 @@ func nextMagic(w *window, pos int64) int64 {
 				return w.limit
 			}
 			if n <= w.block {
-				pos = format.AlignUp(pos+1, w.block)
+				pos = w.skipFailed(pos, err)
 			}
 			continue
 		}
@@ -321,6 +343,7 @@ func salvage(w *window, disk ashlar.DiskID) (life format.Life, ok bool, err erro
 		}
 		p, err := w.span(pos, format.BatchBytes)
 		if err != nil {
+			pos = w.skipFailed(pos, err) - w.block
 			continue
 		}
 		b, err := format.DecodeBatch(p, disk)

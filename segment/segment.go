@@ -18,7 +18,8 @@
 // Durable means flushed. A writer gathers what waits in its queue into one
 // batch: one aligned write, one Flush, then the index, then the callers are
 // answered. Records of one batch are packed; only the end of a batch is padded
-// to the device's block. After a failed write (tried again in place) or a
+// to the device's block. A write that meets a bad block goes to another segment.
+// After any other failed write (tried again in place) or a
 // failed flush (never tried again: the next one would lie) the log is fenced:
 // appends and deletes answer Unavailable until it is opened anew, reads go on.
 //
@@ -106,7 +107,7 @@ type Info struct {
 // Usage is how full a log is. All but the counts are in bytes.
 type Usage struct {
 	// Capacity is what records, with their headers and checksums, may occupy.
-	// It leaves out the segments kept in reserve for deletes and compaction.
+	// It leaves out the segments kept in reserve for deletes and compaction, and those with lasting bad blocks.
 	Capacity int64
 	// Used is the length of the live records on the device, headers included.
 	Used int64

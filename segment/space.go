@@ -130,7 +130,7 @@ func (c *compactor) shrink(ctx context.Context) (bool, error) {
 		end := int64(s.end.Load())
 		settled := w == nil || w.aloft.Load() == 0 // see sealDead
 		packed := l.packed(s)
-		if !settled || end-packed < max(l.segBytes/256, 2*int64(l.block)) || packed > l.space.compaction.Load() || s.stuck.Load() == s.live.Load() {
+		if !settled || end-packed < max(l.segBytes/256, 2*int64(l.block)) || packed > l.space.compaction.Load() || !l.movable(s) {
 			return
 		}
 		if share := float64(end-packed) / float64(end); share > bestShare {

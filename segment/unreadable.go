@@ -3,8 +3,8 @@ package segment
 // Reads that fail during Open.
 //
 // After each failed read, Open reads a block that it has read before. If that fails too, the device
-// has an outage, and Open fails before it concludes anything. Otherwise the damage is local, and may
-// still pass. So a segment that could not be searched completely is neither sealed nor freed, and
+// has an outage, and Open fails before it concludes anything. A bad block is never an outage. Local
+// damage may still pass. So a segment in which it may hide unknown records is neither sealed nor freed, and
 // every Open searches it again. Until one succeeds, the segment is
 //   - segOpen, without a writer, if its life is known. The records that were found can be read;
 //   - segLost otherwise.
@@ -20,6 +20,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ashlar"
 	"ashlar/segment/format"
 )
 
@@ -53,6 +54,47 @@ func (r *recovery) watchForOutage() (stop func()) {
 	}
 }
 
+// knowsAllRecords reports whether the scan of segment i and the index together have all of its records.
+func (r *recovery) knowsAllRecords(i int, c *contents) (bool, error) {
+	l, v, f := r.log, &c.verdict, &c.found
+	if f.unreadable+v.failedReads() > 0 {
+		return false, nil
+	}
+	if !r.known || l.table[i].wasSetAside() {
+		return v.badHeaders < 2 && !f.mayHideRecords(0), nil // unreadable headers may be of a later life
+	}
+	if !f.mayHideRecords(0) {
+		return true, nil
+	}
+	// A writer enters whole batches in order, so the index lacks nothing before its last record.
+	entries, err := l.indexed(r.ctx, i)
+	if r.ctx.Err() != nil {
+		return false, l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, context.Cause(r.ctx))
+	}
+	if err != nil || len(entries) == 0 {
+		return false, l.wrapIndex("open", "", err)
+	}
+	last := entries[len(entries)-1]
+	return !f.mayHideRecords(format.AlignUp(int64(last.Offset)+last.TotalBytes(), int64(l.block))), nil
+}
+
+// enterDoubtful enters the pieces of last batches that have a bad block, so that their other cells can be
+// read. Such a piece may never have been acknowledged, so it does not replace another one.
+func (r *recovery) enterDoubtful() error {
+	for _, s := range r.seals {
+		for _, e := range s.found.doubtful {
+			_, stored, err := r.log.findPiece("open", Key{e.Stripe, e.Piece})
+			if err == nil && !stored {
+				err = r.sink(s.segment, s.life, []format.Entry{e}, nil) // the sweep adds it to the footer
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // setAside keeps segment i from being written, as segOpen or segLost, and enters the records that were found.
 func (r *recovery) setAside(i int, state segState, life format.Life, f *found) error {
 	l := r.log
@@ -61,7 +103,11 @@ func (r *recovery) setAside(i int, state segState, life format.Life, f *found) e
 	r.aside = append(r.aside, i)
 	l.table[i].state.Store(uint32(state))
 	l.table[i].end.Store(uint32(f.end))
-	return r.sink(i, life, f.entries, &segRow{state, life.Generation, life.Salt, uint32(f.end), f.top})
+	// The row goes first, or after a crash the records might seem to be a writer's: see knowsAllRecords.
+	if err := r.sink(i, life, nil, &segRow{state, life.Generation, life.Salt, uint32(f.end), f.top}); err != nil || len(f.entries) == 0 {
+		return err
+	}
+	return r.sink(i, life, f.entries, nil)
 }
 
 // wasSetAside reports whether an earlier Open has set the segment aside. It needs the values of the
@@ -112,7 +158,7 @@ func (r *recovery) searchAgain(i int) error {
 	}
 	r.replayed[i] = true
 	r.stats.unreadable += v.unreadable
-	return r.salvage(i, v.unreadable)
+	return r.salvage(i, v)
 }
 
 // checkReappeared has the index rebuilt if segment i was set aside and holds a piece of an unknown
@@ -121,7 +167,7 @@ func (r *recovery) checkReappeared(i int, c *contents) error {
 	if !r.log.table[i].wasSetAside() {
 		return nil
 	}
-	for _, e := range slices.Concat(c.entries, c.found.entries) {
+	for _, e := range slices.Concat(c.entries, c.found.entries, c.found.doubtful) {
 		_, known, err := get(r.log.index.db, Key{e.Stripe, e.Piece})
 		if err != nil {
 			return err

@@ -123,6 +123,7 @@ func (v *verification) checkRecord(x row) {
 	}
 	badBlocks, errs := w.badBlocks, w.errs
 	if intact() {
+		s.foundIntact(&x)
 		v.report.Records++
 		v.report.Bytes += x.TotalBytes()
 		return

@@ -3,6 +3,7 @@ package segment
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,8 @@ type writer struct {
 	closing chan struct{}
 	// filling is the open segment plus one, or 0, for the compactor.
 	filling atomic.Int32
+	// abandoned is the generation of the last segment that drive has ended early: see abandon.go.
+	abandoned atomic.Uint64
 
 	out, landed, back chan *flight // with room for all flights; closed by run, drive, nobody
 	aloft             atomic.Int32 // flights that have not been answered
@@ -78,18 +81,21 @@ type flight struct {
 	bytes   []byte // what is written, in buf
 	// start begins to write a slice of a long batch, wait waits for all of them; nil for a
 	// short one. The first begun bytes are begun.
-	start func(p []byte, off int64)
-	wait  func() error
-	begun int
-	err   error
-	last  bool
+	start     func(p []byte, off int64)
+	wait      func() error
+	begun     int
+	err       error
+	last      bool
+	before    written // the segment without this batch
+	abandoned bool    // the batch has met a bad block, and has ended its segment
 }
 
 // footer is the end of a segment that is full.
 type footer struct {
-	segment int
-	at      int64 // on the device
-	bytes   []byte
+	segment    int
+	generation uint64
+	at         int64 // on the device
+	bytes      []byte
 }
 
 func newWriter(l *Log, id int) *writer {
@@ -199,6 +205,7 @@ func (w *writer) take(reqs []*request) []*request {
 // records of one batch in the open segment. The others were answered.
 func (w *writer) plan(reqs []*request) (int, []*request) {
 	w.number++
+	w.leaveAbandoned()
 	batch, bytes := w.batch[:0], int64(format.BatchBytes)
 	for i, r := range reqs {
 		if r.seal {
@@ -278,7 +285,7 @@ func (w *writer) roll(r *request) error {
 	w.open, w.class, w.life = i, class, life
 	w.filling.Store(int32(i) + 1)
 	w.batches, w.low, w.sum = 0, 0, 0
-	w.entries = w.entries[:0]
+	w.entries = make([]format.Entry, 0, len(w.entries)) // a flight may still need the old ones
 	// The header goes out with the first batch; until then it only takes space.
 	w.pos = 2 * int64(l.block)
 	return nil
@@ -290,19 +297,13 @@ func (w *writer) seal() error {
 	if w.open < 0 {
 		return nil
 	}
-	l, i := w.log, w.open
+	l, contents := w.log, w.written()
 	w.open = -1
 	w.filling.Store(0)
 	if w.batches == 0 {
-		return l.discardOpen(i)
+		return l.discardOpen(contents.segment)
 	}
-	t := format.Trailer{
-		Life: w.life, Segment: uint32(i), End: uint32(w.pos), SequenceLow: w.low, SequenceTop: l.table[i].top.Load(),
-		SegmentSum: w.sum, Sealed: uint64(l.opt.hooks.now().UnixNano()),
-	}
-	p := aligned(int(format.FooterBytes(len(w.entries), l.block)), l.block)
-	format.EncodeFooter(p, &t, w.entries, l.segBytes, l.block)
-	w.footers = append(w.footers, footer{i, l.offset(i) + l.segBytes - int64(len(p)), p})
+	w.footers = append(w.footers, l.footerOf(contents))
 	return nil
 }
 
@@ -352,6 +353,7 @@ func (w *writer) takeFlight(batch []*request) *flight {
 	f.footers, w.footers = append(f.footers[:0], w.footers...), w.footers[:0]
 	f.segment, f.bytes, f.err, f.last = w.open, nil, nil, false
 	f.start, f.wait, f.begun = nil, nil, 0
+	f.before, f.abandoned = written{}, false
 	for _, r := range batch {
 		f.keys = append(f.keys, r.key)
 	}
@@ -367,6 +369,7 @@ func (w *writer) commit(batch []*request) {
 		return
 	}
 	f := w.takeFlight(batch)
+	f.before = w.written()
 	clear(batch)
 	start := w.pos
 	if w.batches == 0 {
@@ -407,7 +410,9 @@ func (w *writer) settle() {
 	defer close(w.ended)
 	var changes []change
 	for f := range w.landed {
-		if f.err == nil {
+		if f.err == nil && f.abandoned {
+			f.err = w.log.publishAbandoned(f)
+		} else if f.err == nil {
 			changes, f.err = w.publish(f, changes[:0])
 		}
 		f.release()
@@ -450,26 +455,35 @@ func (f *flight) begin(upTo int) {
 // mayBegin reports whether the flight that is laid out may go to the device: once
 // the one before it is durable. That any part of a batch is on the medium proves
 // to recovery that those in front of it in the segment were flushed whole.
-func (w *writer) mayBegin() bool { return w.aloft.Load() == 0 && !w.log.fenced.Load() }
+func (w *writer) mayBegin() bool {
+	return w.aloft.Load() == 0 && !w.log.fenced.Load() && !w.hasAbandoned(w.life.Generation)
+}
 
 // store writes what is not written yet, and flushes.
 func (w *writer) store(f *flight) error {
 	l := w.log
 	err := l.Err()
+	if err == nil && w.hasAbandoned(f.before.trailer.Generation) {
+		err = l.abandonedError(f)
+	}
+	f.footers = slices.DeleteFunc(f.footers, func(t footer) bool { return w.hasAbandoned(t.generation) })
 	for _, t := range f.footers {
 		if err == nil {
-			err = w.write(t.bytes, t.at)
+			err = w.writeFooter(t)
 		}
 	}
-	written := w.writeSlices(f, err == nil)
-	if err == nil && !written {
+	complete := w.writeSlices(f, err == nil)
+	if err == nil && !complete {
 		err = w.write(f.bytes, f.at)
+	}
+	if isBadBlock(err) && !l.fenced.Load() {
+		err = w.abandonSegment(f, err)
 	}
 	w.busy.Store(0)
 	if err == nil {
 		err = w.flush()
 	}
-	if err != nil || len(f.batch) == 0 {
+	if err != nil || len(f.batch) == 0 || f.abandoned {
 		return err
 	}
 	l.table[f.segment].end.Store(f.end)
@@ -498,22 +512,28 @@ func (w *writer) writeSlices(f *flight, may bool) bool {
 	return true
 }
 
-// write tries a few times in place: the bytes are the same, so whatever a
-// failed try left is overwritten or completed. Then it fences.
 func (w *writer) write(p []byte, off int64) error {
-	var err error
-	for try := range writeTries {
-		if try > 0 {
-			w.log.stats.writeRetries.Add(1)
-		}
-		w.busy.Store(w.log.pulse.beats.Load())
-		err = w.log.writeAt(p, off)
-		if err == nil {
-			w.log.stats.bytesWritten.Add(uint64(len(p)))
+	return w.log.write(p, off, func() { w.busy.Store(w.log.pulse.beats.Load()) })
+}
+
+// write tries a few times in place: the bytes are the same, so whatever a failed try left is
+// overwritten or completed. Then it fences, unless the cause is a bad block. It calls begin before each try.
+func (l *Log) write(p []byte, off int64, begin func()) error {
+	began := time.Now()
+	for try := 1; ; try++ {
+		begin()
+		err := l.writeAt(p, off)
+		switch {
+		case err == nil:
+			l.stats.bytesWritten.Add(uint64(len(p)))
 			return nil
+		case isBadBlock(err) && (try == writeTries || time.Since(began) > l.opt.IOTimeout/pulseBeats):
+			return err // while the callers have time for another place
+		case try == writeTries:
+			return l.fence("write", fmt.Errorf("off=%#x length=%d: %w", off, len(p), err))
 		}
+		l.stats.writeRetries.Add(1)
 	}
-	return w.log.fence("write", fmt.Errorf("off=%#x length=%d: %w", off, len(p), err))
 }
 
 func (w *writer) flush() error {
