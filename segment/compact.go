@@ -343,13 +343,14 @@ func (c *compactor) forgetOne(x *row) error {
 }
 
 // erase tells the device that nothing behind the free header matters and
-// removes the trailer, so that no later damage to the header revives it. The
+// replaces the trailer with that header, so that no later damage to the front revives the records. The
 // flush of the segment's next life covers this.
 func (l *Log) erase(ctx context.Context, i int) error {
 	off, block := l.offset(i), int64(l.block)
-	zero := aligned(l.block, l.block)
+	headers := aligned(2*l.block, l.block)
+	l.encodeHeader(headers, i, l.life(i), format.Free)
 	l.discard(i)
-	if err := l.writeAt(zero, off+l.segBytes-block); isBadBlock(err) {
+	if err := l.writeAt(headers[:block], off+l.segBytes-block); isBadBlock(err) {
 		l.damagedFooter(i, true)
 	} else if err != nil {
 		return l.fence("erase", err)

@@ -263,7 +263,8 @@ func TestAFreedSegmentKeepsNothingOfItsLife(t *testing.T) {
 	if h, err := format.DecodeHeader(medium[segmentAt(0):][:512]); err != nil || h.State != format.Free || h.Life != after || after.Generation <= before.Generation {
 		t.Errorf("its header is %+v, %v; its life %+v", h, err, after)
 	}
-	if _, err := format.DecodeRecord(medium[at:][:1024], crashDisk); err == nil || slices.Max(medium[segmentAt(1)-512:segmentAt(1)]) != 0 {
+	last, _ := format.DecodeHeader(medium[segmentAt(1)-512:])
+	if _, err := format.DecodeRecord(medium[at:][:1024], crashDisk); err == nil || last.Life != after {
 		t.Error("its record or its trailer is still there")
 	}
 	d.kill()

@@ -33,7 +33,7 @@ func (r *recovery) collectAll() error {
 		return err
 	}
 	var silent []int
-	unreadable := map[int]verdict{} // of the silent ones
+	verdicts := map[int]verdict{} // of the silent ones, if they say anything
 	used, failedReads := -1, 0
 	tell := r.teller(n)
 	err = r.inOrder(n, func(i int, c *contents) error {
@@ -41,8 +41,8 @@ func (r *recovery) collectAll() error {
 		r.stats.unreadable += c.verdict.unreadable
 		if c.verdict.state == segLost {
 			silent = append(silent, i)
-			if c.verdict.unreadable > 0 {
-				unreadable[i] = c.verdict
+			if c.verdict.unreadable > 0 || c.verdict.freed > 0 {
+				verdicts[i] = c.verdict
 				failedReads += c.verdict.failedReads()
 			}
 			return nil
@@ -57,13 +57,13 @@ func (r *recovery) collectAll() error {
 		return nil
 	}
 	for _, i := range silent {
-		if i > used+salvageBeyond && unreadable[i].unreadable == 0 {
+		if i > used+salvageBeyond && verdicts[i].unreadable == 0 {
 			continue
 		}
-		if unreadable[i].unreadable > 0 { // it may have been used
+		if verdicts[i].unreadable > 0 { // it may have been used
 			used = max(used, i)
 		}
-		if err := r.salvage(i, unreadable[i]); err != nil {
+		if err := r.salvage(i, verdicts[i]); err != nil {
 			return err
 		}
 	}

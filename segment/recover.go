@@ -17,6 +17,7 @@ type verdict struct {
 	state   segState // segFree, segOpen, segSealed; segLost if they say nothing
 	life    format.Life
 	trailer format.Trailer // if sealed
+	freed   uint64         // the generation with which it was last freed, if its last block still says so
 	// unreadable counts those that could not be read. Bad blocks are the cause for badHeaders and badTrailers of them.
 	unreadable, badHeaders, badTrailers int
 }
@@ -107,6 +108,9 @@ func (v *verdict) header(p []byte, l *Log, i int) error {
 
 // footer comes after the headers: a trailer of the same life means sealed.
 func (v *verdict) footer(p []byte, l *Log, i int) error {
+	if h, err := format.DecodeHeader(p); err == nil && h.Disk == l.opt.Disk && int(h.Segment) == i && h.State == format.Free {
+		v.freed = h.Generation
+	}
 	t, err := format.DecodeTrailer(p)
 	if err != nil || t.Disk != l.opt.Disk || int(t.Segment) != i {
 		return err
@@ -213,6 +217,8 @@ func (r *recovery) salvage(i int, v verdict) error {
 	for _, e := range w.bad {
 		l.damagedAt(i, e.from, true)
 	}
+	ok = ok && life.Generation > v.freed
+	r.noteLife(v.freed, 0) // so that its next life counts
 	// Either header or the first batch would show that the segment was used.
 	hidden := v.badHeaders == 2 && w.bad.overlap(0, 3*w.block)
 	switch {

@@ -32,12 +32,13 @@ var errBadSector = fmt.Errorf("%w: %w", diskstate.ErrBadBlock, syscall.EIO)
 // worn is a device with flawed blocks, as the log sees it through the disk monitor.
 type worn struct {
 	*simdev.Device
-	mu     sync.Mutex
-	flaws  map[int64]flaw
-	known  map[int64]bool // a read of these has failed, and now fails at once
-	stall  time.Duration  // of any other read that fails
-	failed int            // reads
-	writes int            // calls that may change the medium
+	mu        sync.Mutex
+	flaws     map[int64]flaw
+	known     map[int64]bool // a read of these has failed, and now fails at once
+	stall     time.Duration  // of any other read that fails
+	writeTime time.Duration
+	failed    int // reads
+	writes    int // calls that may change the medium
 }
 
 func (d *worn) blocks(from, to int64) (all []int64) {
@@ -101,6 +102,7 @@ func (d *worn) read(p []byte, off int64) (stall time.Duration, err error) {
 
 // WriteAt writes every block that it can, so that a failed write leaves as many records as possible.
 func (d *worn) WriteAt(p []byte, off int64) (n int, failure error) {
+	time.Sleep(d.writeTime)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.writes++

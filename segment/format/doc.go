@@ -94,7 +94,9 @@
 //
 // A segment's state is that of the greatest generation among its two headers
 // and its trailer. Free is durable before a tombstone that hid a record of the
-// segment may disappear.
+// segment may disappear. A third copy of the free header may replace the trailer.
+// It stays there while the segment is open again, so it tells only that batches of
+// earlier generations are void. That matters if both headers are lost.
 //
 // # Batch
 //
@@ -206,8 +208,10 @@
 // record stays listed and reading it is an error. The rule depends on nothing
 // but the bytes, so a recovery that is cut short and starts again decides alike.
 // Then the segment is sealed with what was found; nothing is appended to it, so
-// what was dropped can not come back. If a block cannot be read, the segment is
-// neither sealed nor used until a later search can read all of it.
+// what was dropped can not come back. A record of the tail with an unreadable cell
+// stays listed, unless the log has another record of that piece. If an unreadable
+// block may hide a header, the segment is neither sealed nor used until a later
+// search can read it.
 //
 // # If the index is lost
 //
