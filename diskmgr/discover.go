@@ -282,7 +282,8 @@ func factsOf(root fs.FS, path string) (probe.Device, error) {
 		return d, fmt.Errorf("%s is a partition; Ashlar needs entire disks", path)
 	}
 	if d.Name = filepath.Base(target); probe.Stacked(d.Name) {
-		return d, fmt.Errorf("%s is made of other devices (%s); Ashlar needs entire disks", path, d.Name)
+		return d, fmt.Errorf("%s is %s (%s); Ashlar needs entire disks. To use it, create a file system on it and name a directory there",
+			path, probe.StackedKind(root, d.Name), d.Name)
 	}
 	if known, ok := probe.Lookup(root, d.Name); ok {
 		known.Path = path

@@ -91,6 +91,23 @@ func Stacked(name string) bool {
 	return slices.ContainsFunc(stacked, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
+// StackedKind describes a Stacked device for a message, such as "a multipath device".
+func StackedKind(root fs.FS, name string) string {
+	t := tree{root: root}
+	owner, _, _ := strings.Cut(t.text("sys/block/"+name+"/dm/uuid"), "-")
+	switch {
+	case owner == "mpath":
+		return "a multipath device"
+	case owner == "CRYPT":
+		return "a LUKS or dm-crypt volume"
+	case owner == "LVM":
+		return "an LVM volume"
+	case strings.HasPrefix(name, "md"):
+		return "a software RAID array"
+	}
+	return "a virtual, network or removable-media device"
+}
+
 func (t *tree) device(name string) (Device, bool) {
 	if Stacked(name) {
 		return Device{}, false

@@ -78,6 +78,8 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 		i := slices.IndexFunc(found, func(f diskmgr.Found) bool { return f.Device.Path == drives.Resolve(path) })
 		switch _, proposed := mounts[drives.Resolve(path)]; {
 		case !named[path], proposed:
+		case i < 0 && isBlockDevice(drives.Resolve(path)):
+			return 0, invalid("--disk %s cannot be used: %s", path, diskmgr.Examine(ctx, []string{path}, cluster)[0].Why)
 		case i < 0:
 			return 0, invalid("--disk %s: this server has no such disk. Name an entire disk, which `ashlar disk list --all` shows, or a directory that exists", path)
 		case found[i].State != diskmgr.Blank && found[i].State != diskmgr.Ours:
