@@ -23,6 +23,9 @@ func (c *Config) Check() error {
 	return errors.Join(c.check(), c.checkFiles())
 }
 
+// CheckValues is Check without the files that the configuration names.
+func (c *Config) CheckValues() error { return c.check() }
+
 // invalid is the error for the value of a key, or nil.
 func invalid(key string, err error) error {
 	if err == nil {

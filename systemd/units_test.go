@@ -180,6 +180,7 @@ func TestTheServicesAreAlikeWhereTheyMust(t *testing.T) {
 		}
 		for _, want := range []string{
 			"Type=notify", "WatchdogSec=30s", "PartOf=ashlar.target", "WantedBy=ashlar.target",
+			"StartLimitIntervalSec=0", "TimeoutStartSec=infinity", "Restart=on-failure", "RestartPreventExitStatus=78",
 			"CapabilityBoundingSet=" + capabilities[name], "AmbientCapabilities=" + capabilities[name], "NoNewPrivileges=yes", "ProtectSystem=strict", "DevicePolicy=closed", "UMask=0077",
 			"ExecStart=/usr/bin/ashlar " + verb + " --config /etc/ashlar/" + verb + ".toml",
 			"ConditionPathExists=/etc/ashlar/" + verb + ".toml",

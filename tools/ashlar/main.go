@@ -4,7 +4,7 @@
 // It is wiring. Each command has its file; the services are functions in their
 // rooms. Exit codes: 0 ok, 1 failed, 2 usage, 3 refused for safety, 4 stale plan,
 // 5 timed out waiting, 10 degraded and 11 data at risk (status --check,
-// inspect verify), 130 interrupted.
+// inspect verify), 78 wrong configuration of a service under systemd, 130 interrupted.
 package main
 
 import (

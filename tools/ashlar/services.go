@@ -3,9 +3,8 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"syscall"
+	"os"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
@@ -54,10 +53,19 @@ func placementCommand() *cobra.Command {
 func runPlacement(ctx context.Context, cfg placement.Config, log *slog.Logger) error {
 	cfg.Log, cfg.Version, cfg.InContainer = log, version, setup.InContainer()
 	err := placement.Main(ctx, cfg)
-	if ashlar.Is(err, ashlar.Denied) {
-		return exit.With(exit.Rejected, err) // the unit does not try again
+	if ashlar.Is(err, ashlar.Denied) && cfg.HasState() { // an empty directory may still be mounted
+		return permanent(exit.With(exit.Rejected, err))
 	}
-	return err
+	return exit.RejectedIf(err, ashlar.Denied)
+}
+
+// permanent marks an error that only a person can correct, so that systemd does not restart the
+// service. The usual codes cannot say that: Go also exits with 2 after a panic.
+func permanent(err error) error {
+	if os.Getenv("NOTIFY_SOCKET") == "" || setup.InContainer() {
+		return err
+	}
+	return exit.With(exit.Config, err)
 }
 
 // serviceCommand runs a service from its file until it is told to stop.
@@ -74,8 +82,10 @@ func serviceCommand[T any](name, short string, run func(context.Context, T, *slo
 			}
 			var cfg T
 			file, err := settings.Read(flags.config, &cfg)
-			if err != nil {
+			if _, unreadable := errors.AsType[*os.PathError](err); unreadable {
 				return exit.With(exit.Usage, err)
+			} else if err != nil {
+				return permanent(exit.With(exit.Usage, err))
 			}
 			for _, remark := range file.Remarks(&cfg) {
 				log.Info(remark, "file", file.Path)
@@ -84,8 +94,8 @@ func serviceCommand[T any](name, short string, run func(context.Context, T, *slo
 				log.Warn("the configuration has settings without effect", "error", err)
 			}
 			err = file.Explain(run(cmd.Context(), cfg, log))
-			if errors.Is(err, syscall.EADDRNOTAVAIL) {
-				err = fmt.Errorf("%w. If this server has a new address, `ashlar setup --address` changes it in the files of all services", err)
+			if err != nil && settings.HasWrongValue(&cfg) {
+				return permanent(err)
 			}
 			return err
 		},

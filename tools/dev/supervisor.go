@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	restartPause = time.Second      // as RestartSec= of our units
+	restartPause = time.Second      // like RestartSec= of a unit
 	stopTimeout  = 30 * time.Second // as TimeoutStopSec= of our units, but for gateways
 )
 

@@ -146,7 +146,7 @@ var exits = []struct {
 }{
 	{0, "success"}, {1, "failed"}, {2, "invalid usage or configuration"}, {3, "rejected for safety"},
 	{4, "the plan is outdated"}, {5, "timed out"}, {10, "the cluster is degraded (`status --check`) or needs an operator (`--strict`)"},
-	{11, "data is at risk (`status --check`)"}, {130, "interrupted"},
+	{11, "data is at risk (`status --check`)"}, {78, "a service under systemd has a wrong configuration"}, {130, "interrupted"},
 }
 
 func section(name string) string {

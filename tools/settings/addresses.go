@@ -34,6 +34,21 @@ func listenersOf(cfg any) []listener {
 	return nil
 }
 
+// HasWrongValue reports whether a service cannot start with the configuration that cfg points to,
+// whatever files, addresses and devices the machine has.
+func HasWrongValue(cfg any) bool {
+	var err error
+	switch c := cfg.(type) {
+	case *placement.Config:
+		err = c.Check()
+	case *daemon.Config:
+		err = c.Check()
+	case *s3gw.Config:
+		err = c.CheckValues()
+	}
+	return err != nil || checkListeners(listenersOf(cfg)) != nil
+}
+
 // checkListeners rejects what the kernel would: an address without a port, and two listeners on one port.
 func checkListeners(listeners []listener) error {
 	var wrong []error

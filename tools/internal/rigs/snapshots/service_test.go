@@ -29,7 +29,7 @@ const (
 	stopTimeout  = 30 * time.Second
 	// timerSlack lets the kernel combine the wake-ups of a service, on which an idle one spends most of its CPU time.
 	timerSlack = 10 * time.Millisecond
-	// exitRejected is RestartPreventExitStatus of ashlar-placement.service.
+	// exitRejected ends a command that is unsafe, and a member that the quorum rejects.
 	exitRejected = 3
 )
 
