@@ -55,7 +55,6 @@ import (
 	"ashlar/placement/topology"
 	secure "ashlar/placement/wire"
 	"ashlar/systemd/metrics"
-	"ashlar/systemd/notify"
 )
 
 const (
@@ -103,7 +102,7 @@ type Host struct {
 	place     *placement.Client
 	registry  *client.Hosts
 	own       bool    // registry is ours to close
-	machine   Machine // zero on a real one
+	machine   Machine // a real one has only what guardStores sets
 	id        ashlar.HostID
 	boot      ashlar.BootID
 	rows      meta.Store    // of all shards, wherever they are
@@ -138,44 +137,29 @@ type Host struct {
 	endMetrics func() // nil without metrics
 
 	stop context.CancelFunc
+	// closing ends the pauses of compactions, for which a store would wait when it is closed.
+	closing context.CancelFunc
 	// wg counts the goroutines that end with the host's context.
 	wg     sync.WaitGroup
 	failed chan error // what ended the host before it was told to, buffered
-}
-
-// errDiscarded ends a host that is to start again.
-var errDiscarded = errors.New("a recovery replaces the damaged metadata store")
-
-// Main runs a host until ctx ends.
-func Main(ctx context.Context, cfg Config, opt Options) error {
-	for {
-		if err := runOnce(ctx, cfg, opt); err != errDiscarded {
-			return err
-		}
-	}
-}
-
-func runOnce(ctx context.Context, cfg Config, opt Options) error {
-	log := opt.Log
-	opt.Status = notify.Status(log)
-	h, err := Start(ctx, cfg, opt)
-	if err != nil {
-		return err
-	}
-	status := fmt.Sprintf("host %s (%v): %d disks", cfg.Name, h.id, len(h.disks.all()))
-	defer notify.Service(log, status, h.beating)()
-	select {
-	case <-ctx.Done():
-	case err = <-h.failed:
-	}
-	h.Stop()
-	return err
 }
 
 // Start brings a host up: it waits for the quorum, opens the disks, gets its
 // id, and starts to serve. It returns when the host answers; the cluster need
 // not be formed by then. A failed start leaves nothing running.
 func Start(ctx context.Context, cfg Config, opt Options) (*Host, error) {
+	h, err := newHost(cfg, opt)
+	if err != nil {
+		return nil, err
+	}
+	if err := h.startOrKill(ctx, opt); err != nil {
+		return nil, err
+	}
+	return h, nil
+}
+
+// newHost checks the configuration and the state directory. It starts nothing.
+func newHost(cfg Config, opt Options) (*Host, error) {
 	if cfg.BufferBytes == 0 {
 		places, _ := diskmgr.Places(cfg.Disks)
 		cfg.BufferBytes = hostmem.Buffers(os.DirFS("/"), len(places), BufferBytesDefault)
@@ -187,16 +171,27 @@ func Start(ctx context.Context, cfg Config, opt Options) (*Host, error) {
 		opt.Log = slog.New(slog.DiscardHandler)
 	}
 	h := &Host{cfg: cfg, log: opt.Log.With("host", cfg.Name), registry: opt.Registry, noJournal: opt.NoJournal, noHedges: opt.NoHedges, failed: make(chan error, 4)}
-	run, stop := context.WithCancel(context.WithoutCancel(ctx))
-	h.stop = stop
 	if opt.Machine != nil {
 		h.machine = *opt.Machine
 	}
-	if err := h.start(ctx, run, opt); err != nil {
-		h.Kill()
-		return nil, err
+	if h.machine.FS != nil {
+		h.state = statedir.Reported(h.machine.Volume)
+		return h, nil
 	}
-	return h, nil
+	var err error
+	h.state, err = statedir.Open(h.cfg.Dir, h.log)
+	return h, err
+}
+
+func (h *Host) startOrKill(ctx context.Context, opt Options) error {
+	run, stop := context.WithCancel(context.WithoutCancel(ctx))
+	h.stop = stop
+	h.guardStores(run)
+	err := h.start(ctx, run, opt)
+	if err != nil {
+		h.Kill()
+	}
+	return err
 }
 
 func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
@@ -207,11 +202,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	if err := h.serveMetrics(opt.Version, identity); err != nil {
 		return err
 	}
-	if h.machine.FS != nil {
-		h.state = statedir.Reported(h.machine.Volume)
-	} else if h.state, err = statedir.Open(h.cfg.Dir, h.log); err != nil {
-		return err
-	} else {
+	if h.machine.FS == nil {
 		places, _ := diskmgr.Places(h.cfg.Disks)
 		diskmgr.FreeForStart(h.cfg.Dir, places)
 		h.wg.Go(func() { h.state.Run(run) })
@@ -220,6 +211,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	if h.place, err = placement.New(placement.Config{Members: h.cfg.Placement, Log: h.log, Identity: identity, Service: self, Dial: h.machine.Placement}); err != nil {
 		return err
 	}
+	h.place.ReportWaitsForSpace(h.waitsForSpace)
 	h.wg.Go(func() { h.place.Run(run) })
 	h.wg.Go(func() { identity.Keep(run, h.place.Renew) })
 	if h.registry == nil {
@@ -228,6 +220,9 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	h.rows = client.NewMeta(h.place.Map, h.registry.Shards).Over(h.registry)
 	h.place.ReportUnreachable(h.registry.Unreachable)
 	h.openReferences(opt)
+	if opt.Status != nil {
+		opt.Status("waiting for the placement quorum")
+	}
 	m, err := h.awaitMap(ctx, "the placement quorum", func(m *topology.Map) bool { return m != nil })
 	if err != nil {
 		return err
@@ -355,12 +350,16 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 			h.failed <- err
 		}
 	})
-	select {
-	case h.id = <-learned:
-	case err := <-h.failed:
-		return err
-	case <-ctx.Done():
-		return ashlar.E("daemon: join", h.cfg.Name, ashlar.Unavailable, context.Cause(ctx))
+	for h.id == 0 {
+		select {
+		case h.id = <-learned:
+		case err := <-h.failed:
+			return err
+		case <-time.After(waitLogEvery):
+			h.log.Warn("still waiting", "for", "a majority of the placement members", "members", h.cfg.Placement)
+		case <-ctx.Done():
+			return ashlar.E("daemon: join", h.cfg.Name, ashlar.Unavailable, context.Cause(ctx))
+		}
 	}
 	if h.machine.OpenDisks != nil {
 		return nil
@@ -582,6 +581,7 @@ func (h *Host) Stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	h.flushJournal(ctx)
+	h.closing()
 	if h.shards != nil {
 		h.shards.Close(ctx) // while the others still reach us
 	}

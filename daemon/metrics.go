@@ -3,7 +3,6 @@ package daemon
 import (
 	"cmp"
 	"fmt"
-	"net"
 	"strings"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	diskhealth "ashlar/diskmgr/health"
 	"ashlar/diskmgr/label"
 	"ashlar/internal/diskstate"
+	"ashlar/internal/lateaddr"
 	placement "ashlar/placement/client"
 	secure "ashlar/placement/wire"
 	"ashlar/systemd/metrics"
@@ -210,7 +210,7 @@ func (h *Host) serveMetrics(version string, identity *secure.Identity) error {
 	if h.cfg.Metrics == "" {
 		return nil
 	}
-	lis, err := net.Listen("tcp", h.cfg.Metrics)
+	lis, err := lateaddr.Listen(h.log, lateaddr.TCP, h.cfg.Metrics)
 	if err != nil {
 		return ashlar.E("daemon: config", "metrics", ashlar.Invalid, fmt.Errorf("metrics = %q: want a free host:port of this machine: %w", h.cfg.Metrics, err))
 	}

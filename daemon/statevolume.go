@@ -1,9 +1,14 @@
 package daemon
 
 import (
+	"context"
 	"path/filepath"
 
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"ashlar/diskmgr"
+	"ashlar/segment"
 )
 
 // sharesVolume reports whether the disk at path is a directory that is lost together with dir.
@@ -14,4 +19,24 @@ func sharesVolume(path, dir string) bool {
 	disk, diskErr := diskmgr.StatDirectory(filepath.Dir(path))
 	state, stateErr := diskmgr.StatDirectory(dir)
 	return diskErr == nil && stateErr == nil && disk.Mount.Domain == state.Mount.Domain
+}
+
+// guardStores makes the metadata, the repair queue and the indexes wait for space on a full volume.
+func (h *Host) guardStores(run context.Context) {
+	open, closing := context.WithCancel(run)
+	h.closing = closing
+	if h.machine.FS != nil {
+		return
+	}
+	if h.machine.Pebble == nil {
+		h.machine.Pebble = func(o *pebble.Options) { o.FS = h.state.Guard(open, o.FS) }
+	}
+	if h.machine.LogOptions == nil {
+		h.machine.LogOptions = func(o *segment.Options) { o.IndexFS = h.state.Guard(open, vfs.Default) }
+	}
+}
+
+func (h *Host) waitsForSpace() bool {
+	since, _ := h.state.Waiting()
+	return !since.IsZero()
 }

@@ -97,7 +97,11 @@ func startEngine(ctx context.Context, cfg *Config, joined []*wire.QuorumMember, 
 	}
 	defer end.begun(&err)
 	known := hasLog(cfg)
+	_ = os.Remove(fullMarker(cfg)) // usually there is none
 	engine, err = embed.StartEtcd(e)
+	if err != nil && saysFull(err.Error()) {
+		noteFull(cfg)
+	}
 	if err != nil && known && isDamage(err) {
 		return nil, damaged(cfg, err.Error())
 	}

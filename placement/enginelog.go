@@ -35,13 +35,16 @@ func (e *engineEnd) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field)
 			words += ": " + err.Error()
 		}
 	}
+	if saysFull(words) {
+		noteFull(e.cfg)
+	}
 	if inStart() {
 		panic(errEngineEnd{words})
 	}
 	// Raft has found that the log contradicts the leader's, before a comparison of marks did.
 	if strings.Contains(words, "raft log corrupted") || strings.Contains(words, "conflict with committed entry") {
 		e.log.Error("the placement member ends", "error", e.defective("the engine rejected it: "+words))
-	} else if entry.Level == zapcore.FatalLevel {
+	} else if entry.Level == zapcore.FatalLevel || saysFull(words) {
 		e.log.Error("the placement member ends", "error", damaged(e.cfg, words))
 	} else {
 		panic(words)
@@ -97,7 +100,7 @@ func isDamage(err error) bool {
 }
 
 func damaged(cfg *Config, words string) error {
-	if strings.Contains(words, syscall.ENOSPC.Error()) || strings.Contains(words, syscall.EDQUOT.Error()) {
+	if saysFull(words) {
 		return ashlar.E("placement: run", cfg.Name, ashlar.Full, fmt.Errorf("%s: free some space on the volume of %s", words, cfg.Dir))
 	}
 	return ashlar.E("placement: run", cfg.Name, ashlar.Corrupt, fmt.Errorf("%s: %s is damaged or an older copy of itself. If the other members run, rename it, run `ashlar member replace %s` and start the member again. %s", words, engineDir(cfg), cfg.Name, ifOnlyMember))

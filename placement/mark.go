@@ -61,20 +61,29 @@ func readDirectory(cfg *Config) (*marks.Directory, error) {
 	if err != nil {
 		return nil, err
 	}
+	stored, err := storedMap(d)
+	if stored != nil {
+		noteMap(d.Mark, stored)
+	}
+	d.Mark.Name = cfg.Name
+	return d, err
+}
+
+// storedMap returns the map in a directory, or nil.
+func storedMap(d *marks.Directory) (stored *topology.Map, err error) {
 	var whole, encoded []byte
 	for _, key := range []string{keyMap, keyChange} {
 		if kv := d.Keys[key]; kv != nil && err == nil {
 			encoded, err = newest(kv, &whole)
 		}
 	}
-	if err == nil && encoded != nil {
-		// A map that this release cannot decode is no damage. The running member reports it.
-		if stored, err := wire.Decode(encoded); err == nil {
-			noteMap(d.Mark, stored)
-		}
+	if err != nil || encoded == nil {
+		return nil, err
 	}
-	d.Mark.Name = cfg.Name
-	return d, err
+	if stored, err = wire.Decode(encoded); err != nil {
+		return nil, nil // a map that this release cannot decode is no damage, and the running member reports it
+	}
+	return stored, nil
 }
 
 func noteMap(mark *marks.Mark, held *topology.Map) {

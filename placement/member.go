@@ -80,8 +80,12 @@ const (
 	awayEvery = 250 * time.Millisecond // how often it looks
 )
 
-// Main runs one member until ctx ends. It returns nil after a clean stop.
+// Main runs one member until ctx ends. It waits for the member's addresses first, and returns nil after
+// a clean stop.
 func Main(ctx context.Context, cfg Config) error {
+	if err := awaitAddresses(ctx, cfg); err != nil {
+		return err
+	}
 	m, err := Start(ctx, cfg)
 	if err != nil {
 		return err
@@ -156,7 +160,8 @@ type Member struct {
 	stored       atomic.Pointer[marks.Mark] // of the directory before the engine started; nil without state
 	acknowledged acknowledged
 	contacts     contacts
-	advice       atomic.Pointer[string] // nil unless older members prevent a quorum
+	advice       atomic.Pointer[string]    // nil unless older members prevent a quorum
+	spaceWait    atomic.Pointer[spaceWait] // nil unless the start waits for space
 	// recovering: the engine was started to continue alone, and no term records that yet.
 	recovering atomic.Bool
 

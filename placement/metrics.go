@@ -1,12 +1,15 @@
 package placement
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"ashlar"
+	"ashlar/internal/lateaddr"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/systemd/metrics"
@@ -192,7 +195,8 @@ func (m *Member) serveMetrics() error {
 	if m.cfg.Metrics == "" {
 		return nil
 	}
-	lis, err := listen(m.cfg.Metrics, m.cfg.SharePorts)
+	open := func(_ context.Context, addr string) (net.Listener, error) { return listen(addr, m.cfg.SharePorts) }
+	lis, err := lateaddr.Listen(m.log, open, m.cfg.Metrics)
 	if err != nil {
 		return ashlar.E("placement: config", "metrics", ashlar.Invalid, fmt.Errorf("metrics = %q: want a free host:port of this machine: %w", m.cfg.Metrics, err))
 	}

@@ -1,8 +1,10 @@
 package placement
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"syscall"
@@ -10,6 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ashlar"
+	"ashlar/internal/lateaddr"
+	"ashlar/systemd/notify"
 )
 
 // HoldPort reserves a free loopback port without listening on it, so that
@@ -61,4 +65,14 @@ func listen(addr string, share bool) (net.Listener, error) {
 		}
 	}
 	return lc.Listen(context.Background(), "tcp", addr)
+}
+
+// awaitAddresses waits until the machine has the addresses of a member. It leaves a wrong configuration to Start.
+func awaitAddresses(ctx context.Context, cfg Config) error {
+	peer, err := peerURL(cfg.Peers[cfg.Name])
+	if err != nil || cfg.Check() != nil {
+		return nil
+	}
+	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	return lateaddr.Await(ctx, log, notify.Status(log), lateaddr.TCP, cmp.Or(cfg.ListenRPC, cfg.RPC[cfg.Name]), cmp.Or(cfg.ListenPeer, peer.Host))
 }

@@ -60,7 +60,7 @@ func (m *Member) openState() error {
 	default:
 		m.stored.Store(&marks.Mark{Name: m.cfg.Name, Unreadable: true, Defect: "it cannot be read: " + err.Error()})
 	}
-	if m.cfg.alone || m.cfg.noMarks || len(m.otherNames()) == 0 && m.stored.Load().Defect == "" && !m.cfg.again {
+	if m.cfg.alone || m.cfg.noMarks || len(m.otherNames()) == 0 && m.stored.Load().Defect == "" && !m.cfg.again && !lacksSpace(&m.cfg) {
 		return m.serveIfBegun(m.beginStored(d, m.cfg.alone))
 	}
 	m.inBackground(func() error { return m.resume(d) })
@@ -70,6 +70,7 @@ func (m *Member) openState() error {
 // resume returns when the engine runs. The directory is nil if it is unreadable.
 func (m *Member) resume(d *marks.Directory) error {
 	waits := sync.OnceFunc(func() { close(m.waiting) })
+	m.awaitSpace(d, waits)
 	var said time.Time
 	leaving := false // this member has asked for its own removal
 	for began := time.Now(); m.ctx.Err() == nil; ashlar.Sleep(m.ctx, askEvery) {

@@ -254,10 +254,13 @@ func (s *service) Hosts(ctx context.Context, req *wire.HostsRequest) (*wire.Host
 // lastStatus judges the last map, because there is no leader to ask.
 func (s *service) lastStatus(ctx context.Context, cause error) (*wire.StatusReply, error) {
 	m := s.m.Map()
+	facts := health.Facts{Members: make([]health.Member, 0, len(s.m.cfg.Peers))}
+	if wait := s.m.spaceWait.Load(); wait != nil {
+		m, facts.Services = wait.stored, []health.Service{s.m.self()}
+	}
 	if m == nil {
 		return nil, wire.Status(s.m.explainNoMap(cause))
 	}
-	facts := health.Facts{Members: make([]health.Member, 0, len(s.m.cfg.Peers))}
 	elected, level := s.m.electedLevel(ctx) // one that is too old for the map never begins to lead
 	for _, name := range s.m.names() {
 		member := health.Member{Name: name}

@@ -13,7 +13,7 @@ import (
 )
 
 // watchers are the services that follow the map through this member and send no heartbeats: gateways,
-// and services of an older release that do not report their role.
+// daemons that wait for space, and services of an older release that do not report their role.
 type watchers struct {
 	sync.Mutex
 	all []*wire.Service
@@ -23,7 +23,7 @@ type watchers struct {
 func (w *watchers) add(ctx context.Context, who *wire.Service) (gone func()) {
 	if who == nil {
 		who = &wire.Service{Name: hostOnly(wire.CallerAddr(ctx))}
-	} else if who.GetRole() != string(wire.RoleGateway) {
+	} else if who.GetRole() != string(wire.RoleGateway) && !who.GetWaitsForSpace() {
 		return func() {}
 	}
 	w.Lock()
@@ -77,6 +77,7 @@ func (m *Member) self() health.Service {
 	s := health.Service{Role: string(wire.RolePlacement), Name: m.cfg.Name, Version: metrics.Release(m.cfg.Version), MapFormat: topology.FormatClasses, Level: topology.CurrentLevel()}
 	s.Certificate, s.Authority = m.cfg.identity.Terms()
 	s.TLSOptional = m.cfg.identity.Optional()
+	s.WaitsForSpace = m.spaceWait.Load() != nil
 	return s
 }
 

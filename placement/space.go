@@ -28,7 +28,9 @@ const (
 
 // tend keeps the member's store small and its entry in the quorum up to date, until the member stops.
 func (m *Member) tend() {
+	var preallocated int64
 	for m.ctx.Err() == nil {
+		preallocated = m.preallocateStore(preallocated)
 		if err := m.readOwnRoster(m.ctx); err != nil && m.ctx.Err() == nil {
 			m.log.Warn("the list of members cannot be read", "error", err)
 		}

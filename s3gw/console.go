@@ -9,6 +9,7 @@ import (
 	"net/netip"
 
 	"ashlar"
+	"ashlar/internal/lateaddr"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/console"
 	"ashlar/s3gw/iam/directory"
@@ -102,7 +103,7 @@ func (c *Config) openConsole(log *slog.Logger) ([]Door, error) {
 	if c.Console == "" {
 		return nil, nil
 	}
-	ln, err := net.Listen("tcp", c.Console)
+	ln, err := lateaddr.Listen(log, lateaddr.TCP, c.Console)
 	if err != nil {
 		return nil, ashlar.E(op, "console", ashlar.Unavailable, fmt.Errorf("%w: choose another address", err))
 	}

@@ -1,6 +1,7 @@
 package s3gw
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"log/slog"
@@ -8,7 +9,9 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/lateaddr"
 	"ashlar/s3gw/internal/certfile"
+	"ashlar/systemd/notify"
 )
 
 // Door is a listener of a gateway, in the clear unless TLS is set.
@@ -25,6 +28,10 @@ func Secure(ln net.Listener, certFile, keyFile string, log *slog.Logger) (Door, 
 		return Door{}, err
 	}
 	return Door{ln, cert.TLSConfig()}, nil
+}
+
+func (c *Config) awaitAddresses(ctx context.Context, log *slog.Logger) error {
+	return lateaddr.Await(ctx, log, notify.Status(log), lateaddr.TCP, c.Listen, c.TLSListen)
 }
 
 // open opens the listeners; none stays open after an error.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"os/signal"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	hosts "ashlar/daemon/client"
+	"ashlar/internal/lateaddr"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -299,8 +299,8 @@ func (c *Config) watchSecrets(keyring *ring.Live, root iam.KeyConfig, accounts *
 	return w
 }
 
-// Main runs a gateway until ctx ends. It listens at once; until it reaches a cluster that
-// is formed it answers 503, and systemd is not told that it is ready.
+// Main runs a gateway until ctx ends. It listens once it has its addresses; until it reaches a cluster
+// that is formed it answers 503, and systemd is not told that it is ready.
 func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	if err := cfg.check(); err != nil {
 		return err
@@ -343,11 +343,14 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	go identity.Keep(serving, place.Renew) // ends with serving
 
 	if cfg.MetricsListen != "" {
-		ln, err := net.Listen("tcp", cfg.MetricsListen)
+		ln, err := lateaddr.Listen(log, lateaddr.TCP, cfg.MetricsListen)
 		if err != nil {
 			return invalid("metrics-listen", err)
 		}
 		defer metrics.Serve(ln, prometheus.DefaultGatherer, nil, log)()
+	}
+	if err := cfg.awaitAddresses(ctx, log); err != nil {
+		return err
 	}
 	doors, err := cfg.open(log)
 	if err != nil {

@@ -84,12 +84,13 @@ type Client struct {
 	meeting   sync.Mutex               // held while known grows; guards closed
 	closed    bool
 
-	unreachable atomic.Pointer[func() []ashlar.HostID]
-	site        atomic.Pointer[func() health.SiteReport]
-	gateway     atomic.Pointer[func() health.GatewayReport]
-	stalled     atomic.Pointer[func() string]
-	failing     atomic.Pointer[func() string]
-	missing     atomic.Pointer[func() health.BucketShard]
+	unreachable   atomic.Pointer[func() []ashlar.HostID]
+	site          atomic.Pointer[func() health.SiteReport]
+	gateway       atomic.Pointer[func() health.GatewayReport]
+	stalled       atomic.Pointer[func() string]
+	failing       atomic.Pointer[func() string]
+	waitsForSpace atomic.Pointer[func() bool]
+	missing       atomic.Pointer[func() health.BucketShard]
 
 	mu struct {
 		sync.Mutex
@@ -182,6 +183,9 @@ func (c *Client) self() health.Service {
 	s := c.service
 	s.Certificate, s.Authority = c.identity.Terms()
 	s.TLSOptional, s.MapFormat, s.Level = c.identity.Optional(), topology.FormatClasses, topology.CurrentLevel()
+	if waits := c.waitsForSpace.Load(); waits != nil {
+		s.WaitsForSpace = (*waits)()
+	}
 	if report := c.gateway.Load(); report != nil {
 		s.Gateway = (*report)()
 	}

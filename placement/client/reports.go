@@ -24,6 +24,9 @@ func (c *Client) ReportMissingShard(report func() health.BucketShard) { c.missin
 // ReportSite does the same for a pair of sites.
 func (c *Client) ReportSite(report func() health.SiteReport) { c.site.Store(&report) }
 
+// ReportWaitsForSpace does the same for a daemon whose state volume is full, and which may send no heartbeats.
+func (c *Client) ReportWaitsForSpace(report func() bool) { c.waitsForSpace.Store(&report) }
+
 // BackedUp records that a backup was completed now. BACKUP_OLD is raised if no other follows
 // within maxAge.
 func (c *Client) BackedUp(ctx context.Context, maxAge time.Duration) error {

@@ -169,6 +169,7 @@ const perCodeMax = 8
 func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared []machine) []Code {
 	r := &raiser{m: walked.m, walked: walked, f: f, st: st, seats: t, out: []Code{}}
 	r.tooOld() // the cause of what follows
+	r.waitingForSpace()
 	r.service()
 	r.keyrings()
 	if st.Verdict == IsFull {

@@ -45,6 +45,26 @@ func (r *raiser) more(code string, n int, noun string) bool {
 	return n > perCodeMax
 }
 
+// serversWaitingForSpace returns the sorted names of the daemons and members that wait for space.
+func (r *raiser) serversWaitingForSpace() (names []string) {
+	for _, s := range r.f.Services {
+		if s.WaitsForSpace {
+			names = append(names, s.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// waitingForSpace raises services that a full volume has halted. It has no subject, which would
+// mean a host that is online and rejects PUTs.
+func (r *raiser) waitingForSpace() {
+	if names := strings.Join(r.serversWaitingForSpace(), ", "); names != "" {
+		r.add(StateDirFull, "", "delete other files from the volume of /var/lib/ashlar on "+names+", or enlarge it",
+			"Services on %s wait for free space in their state directories. They continue automatically.", names)
+	}
+}
+
 // fullVolumes raises state directories that are full.
 func (r *raiser) fullVolumes() {
 	var full []HostFacts
@@ -54,9 +74,13 @@ func (r *raiser) fullVolumes() {
 		}
 	}
 	each(r, StateDirFull, full, func(h HostFacts) {
-		r.add(StateDirFull, h.Name, "delete objects, or enlarge the volume of /var/lib/ashlar on "+h.Name,
-			"%s rejects new metadata: the volume of its state directory has %s free of %s. PUTs get 503; deletes continue.",
-			h.Name, Size(h.StateDir.Free), Size(h.StateDir.Size))
+		remedy, deletes := "delete objects", "continue"
+		if slices.Contains(r.serversWaitingForSpace(), h.Name) {
+			remedy, deletes = "delete other files", "wait"
+		}
+		r.add(StateDirFull, h.Name, remedy+", or enlarge the volume of /var/lib/ashlar on "+h.Name,
+			"%s rejects new metadata: the volume of its state directory has %s free of %s. PUTs get 503; deletes %s.",
+			h.Name, Size(h.StateDir.Free), Size(h.StateDir.Size), deletes)
 	})
 }
 

@@ -29,6 +29,8 @@ type Service struct {
 	Level topology.Level
 	// Machine is the physical machine that a host runs on; empty if that is not configured.
 	Machine string
+	// WaitsForSpace is set while it cannot continue, because the volume of its state directory is full.
+	WaitsForSpace bool
 }
 
 // FeatureLevel returns the level that the service reports, or that of the older release which

@@ -879,7 +879,9 @@ type Service struct {
 	// Its feature level; 0 from versions 1 to 3.
 	Level uint32 `protobuf:"varint,16,opt,name=level,proto3" json:"level,omitempty"`
 	// The physical machine that a host runs on; empty if that is not configured.
-	Machine       string `protobuf:"bytes,17,opt,name=machine,proto3" json:"machine,omitempty"`
+	Machine string `protobuf:"bytes,17,opt,name=machine,proto3" json:"machine,omitempty"`
+	// It cannot continue until the volume of its state directory has free space.
+	WaitsForSpace bool `protobuf:"varint,18,opt,name=waits_for_space,json=waitsForSpace,proto3" json:"waits_for_space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -989,6 +991,13 @@ func (x *Service) GetMachine() string {
 		return x.Machine
 	}
 	return ""
+}
+
+func (x *Service) GetWaitsForSpace() bool {
+	if x != nil {
+		return x.WaitsForSpace
+	}
+	return false
 }
 
 // GatewayReport is a health.GatewayReport.
@@ -7194,7 +7203,7 @@ const file_placement_proto_rawDesc = "" +
 	"\vshards_held\x18F \x01(\rR\n" +
 	"shardsHeld\x12%\n" +
 	"\x0ereplicas_below\x18G \x01(\x04R\rreplicasBelow\x123\n" +
-	"\x16keep_before_unix_nanos\x18H \x01(\x03R\x13keepBeforeUnixNanos\"\x9e\x03\n" +
+	"\x16keep_before_unix_nanos\x18H \x01(\x03R\x13keepBeforeUnixNanos\"\xc6\x03\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -7207,7 +7216,8 @@ const file_placement_proto_rawDesc = "" +
 	"\n" +
 	"map_format\x18\x0f \x01(\rR\tmapFormat\x12\x14\n" +
 	"\x05level\x18\x10 \x01(\rR\x05level\x12\x18\n" +
-	"\amachine\x18\x11 \x01(\tR\amachine\"\x82\x04\n" +
+	"\amachine\x18\x11 \x01(\tR\amachine\x12&\n" +
+	"\x0fwaits_for_space\x18\x12 \x01(\bR\rwaitsForSpace\"\x82\x04\n" +
 	"\rGatewayReport\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\tR\akeyring\x12\x19\n" +
 	"\broot_key\x18\x02 \x01(\tR\arootKey\x12\x1b\n" +

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"ashlar"
@@ -158,6 +159,11 @@ func (c *container) issueCertificates(context.Context) (err error) {
 		files, err := c.ca.Issue(role, c.record.Name, time.Now(), pki.Life)
 		if err == nil {
 			err = files.Save(dir, true)
+		}
+		if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+			if _, unusable := wire.OpenIdentity(dir, "", role, nil); unusable == nil {
+				continue // the certificate of the last start is still valid
+			}
 		}
 		if err != nil {
 			return err

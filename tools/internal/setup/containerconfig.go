@@ -66,10 +66,8 @@ func (c *container) writeConfig(s service, fixed, defaults tomlKeys, written *[]
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !bytes.Equal(old, text) {
-		if err := ashlar.WriteFile(path, text, 0o600); err != nil {
-			return err
-		}
+	if err := writeIfChanged(path, text); err != nil {
+		return err
 	}
 	if sum := sha256.Sum256(text); !bytes.Equal(sum[:], *written) {
 		*written = sum[:]
@@ -162,5 +160,13 @@ func (c *container) writeMember(newCluster bool) error {
 	if err != nil {
 		return err
 	}
-	return ashlar.WriteFile(c.config("placement.toml"), append([]byte("# Written at every start of the container.\n"), text...), 0o600)
+	return writeIfChanged(c.config("placement.toml"), append([]byte("# Written at every start of the container.\n"), text...))
+}
+
+// writeIfChanged lets a container start on a full volume.
+func writeIfChanged(path string, text []byte) error {
+	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, text) {
+		return nil
+	}
+	return ashlar.WriteFile(path, text, 0o600)
 }

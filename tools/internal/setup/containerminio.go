@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"ashlar"
 	"ashlar/diskmgr"
 	"ashlar/s3gw/s3"
 	"ashlar/tools/internal/minioserver"
@@ -214,7 +213,7 @@ func (c *container) followMinIO() error {
 	c.addFolderBuckets()
 	var all []error
 	for path, secret := range m.Secrets {
-		all = append(all, ashlar.WriteFile(path, []byte(secret+"\n"), 0o600))
+		all = append(all, writeIfChanged(path, []byte(secret+"\n")))
 	}
 	return errors.Join(all...)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar"
+	"ashlar/internal/lateaddr"
 	"ashlar/placement/client"
 	"ashlar/placement/wire"
 	"ashlar/tools/internal/ui"
@@ -40,7 +42,7 @@ func (c *container) serveProbes(context.Context) error {
 	if c.env.probeListen == "" {
 		return nil
 	}
-	ln, err := net.Listen("tcp", c.env.probeListen)
+	ln, err := lateaddr.Listen(slog.New(slog.NewTextHandler(c.out, nil)), lateaddr.TCP, c.env.probeListen)
 	if err != nil {
 		return invalid("ASHLAR_PROBE_LISTEN: want a free address such as \":7300\": %w", err)
 	}

@@ -82,7 +82,7 @@ func (r *run) save() error {
 	if err != nil {
 		return err
 	}
-	return ashlar.WriteFile(r.config(recordFile), append(text, '\n'), 0o600)
+	return writeIfChanged(r.config(recordFile), append(text, '\n'))
 }
 
 // checkState rejects a configuration that was restored without the state directories.

@@ -1,0 +1,112 @@
+package daemon
+
+// A host as a service: what it waits for before it starts, what it tells systemd, and how it ends
+// while its stores wait for space.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"ashlar"
+	"ashlar/internal/lateaddr"
+	"ashlar/systemd/notify"
+)
+
+const (
+	// spaceEvery is how often the service checks whether its stores wait for space.
+	spaceEvery = time.Second
+	// handOverAfter is how long they may wait in a cluster of at least handOverHosts. The daemon then
+	// ends, because it would remain the leader of shards that it cannot write.
+	handOverAfter, handOverHosts = 3 * time.Second, 3
+)
+
+// errDiscarded ends a host that is to start again.
+var errDiscarded = errors.New("a recovery replaces the damaged metadata store")
+
+// Main runs a host until ctx ends. It waits for the host's addresses first. A store that waits for
+// space cannot be closed and is left as after a crash, so the process must end when Main returns.
+func Main(ctx context.Context, cfg Config, opt Options) error {
+	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
+	opt.Status = notify.Status(opt.Log)
+	for {
+		h, err := newHost(cfg, opt)
+		if err != nil {
+			return err
+		}
+		if err := lateaddr.Await(ctx, h.log, opt.Status, lateaddr.TCP, cfg.Listen, cfg.ListenRPC); err != nil {
+			return err
+		}
+		if err := h.supervise(ctx, opt); err != errDiscarded {
+			return err
+		}
+	}
+}
+
+// serve runs the host from its start to its stop, and closes started in between.
+func (h *Host) serve(ctx context.Context, opt Options, started chan<- struct{}) (err error) {
+	if err := h.startOrKill(ctx, opt); err != nil {
+		return err
+	}
+	close(started)
+	select {
+	case <-ctx.Done():
+	case err = <-h.failed:
+	}
+	h.Stop()
+	return err
+}
+
+// supervise runs serve, and keeps systemd informed. A host that waits for space counts as started
+// and alive: the gateway's unit is ordered after this one, and a restart would not help.
+func (h *Host) supervise(ctx context.Context, opt Options) error {
+	started, ended := make(chan struct{}), make(chan error, 1)
+	starting := started // nil afterwards
+	go func() { ended <- h.serve(ctx, opt, started) }()
+	alive := func() bool { return h.serving.Load() == nil || h.beating() || h.waitsForSpace() }
+	var running, shown string
+	for {
+		select {
+		case err := <-ended:
+			return err
+		case <-starting:
+			starting = nil
+			running = fmt.Sprintf("host %s (%v): %d disks", h.cfg.Name, h.id, len(h.disks.all()))
+		case <-time.After(ashlar.PollPause(ctx, spaceEvery)):
+		}
+		status := running
+		if h.waitsForSpace() {
+			if ctx.Err() != nil {
+				return nil
+			}
+			if err := h.mayKeepWaiting(starting == nil); err != nil {
+				return ashlar.E("daemon: state directory", h.cfg.Dir, ashlar.Full, err)
+			}
+			status = "waiting for free space on the volume of " + h.cfg.Dir
+		}
+		switch {
+		case status == "" || status == shown:
+			continue
+		case shown == "": // once
+			defer notify.Service(h.log, status, alive)()
+		default:
+			opt.Status(status)
+		}
+		shown = status
+	}
+}
+
+// mayKeepWaiting returns why a host whose stores wait for space must end, or nil.
+func (h *Host) mayKeepWaiting(started bool) error {
+	since, err := h.state.Waiting()
+	if err != nil || since.IsZero() {
+		return err
+	}
+	if started && time.Since(since) >= handOverAfter && len(h.place.Map().Hosts) >= handOverHosts {
+		return errors.New("the volume is full: the daemon ends, so that other hosts lead its metadata shards, and its next start waits for free space")
+	}
+	return nil
+}

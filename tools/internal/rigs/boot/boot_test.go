@@ -1,0 +1,123 @@
+package boot
+
+import (
+	"context"
+	"net/http"
+	"os"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"ashlar"
+)
+
+var services = []string{"gateway", "daemon", "placement"}
+
+func TestLateAddresses(t *testing.T) {
+	withServer(t, func(s *server) {
+		s.start(services...)
+		for _, name := range services {
+			s.await("the "+name+" to name its address", func() bool { return strings.Contains(s.log(name), "addr="+address) })
+		}
+		s.addAddress(address)
+		s.awaitS3(http.MethodPut, "")
+		s.addAddress(metricsAddress)
+		for _, port := range []string{"7103", "7203", "9100", "9002"} {
+			s.await("port "+port, func() bool {
+				resp, err := http.Get("http://" + metricsAddress + ":" + port + "/metrics")
+				return err == nil && resp.Body.Close() == nil
+			})
+		}
+	})
+}
+
+func (s *server) startWithObject() {
+	s.addAddress(address)
+	s.start(services...)
+	s.awaitS3(http.MethodPut, "")
+	s.awaitS3(http.MethodPut, "before")
+}
+
+// fill takes all free space of the state volume, and what becomes free, until free is called.
+func (s *server) fill() (free func()) {
+	file, err := os.Create(s.path("var/runaway.log"))
+	s.must(err)
+	block := make([]byte, ashlar.MiB)
+	take := func() {
+		for err := error(nil); err == nil; {
+			_, err = file.Write(block)
+		}
+	}
+	take()
+	ctx, cancel := context.WithCancel(s.Context())
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		for ashlar.Sleep(ctx, 20*time.Millisecond) == nil {
+			take()
+		}
+	})
+	return func() {
+		cancel()
+		writer.Wait()
+		s.must(file.Truncate(0))
+		s.must(file.Close())
+	}
+}
+
+func (s *server) awaitRecovery() {
+	s.awaitS3(http.MethodGet, "before")
+	s.awaitS3(http.MethodPut, "after")
+	s.awaitFull("", false)
+}
+
+func TestTheBallastKeepsReadsAndDeletesWorking(t *testing.T) {
+	withServer(t, func(s *server) {
+		s.startWithObject()
+		s.awaitS3(http.MethodPut, "spare")
+		free := s.fill()
+		s.awaitFull("deletes continue", true)
+		for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+			if err := s.end("daemon", sig); sig == syscall.SIGTERM {
+				s.must(err)
+			}
+			s.start("daemon")
+			s.awaitS3(http.MethodGet, "before")
+		}
+		s.awaitS3(http.MethodDelete, "spare")
+		free()
+		s.awaitRecovery()
+	})
+}
+
+func TestADaemonWithoutBallastWaits(t *testing.T) {
+	withServer(t, func(s *server) {
+		s.startWithObject()
+		s.must(s.end("daemon", syscall.SIGTERM))
+		s.must(os.Remove(s.path("var/daemon/ballast")))
+		free := s.fill()
+		s.start("daemon")
+		s.awaitFull("wait for free space", true)
+		s.must(s.end("daemon", syscall.SIGTERM))
+		s.awaitFull("wait for free space", false)
+		s.start("daemon")
+		s.awaitFull("wait for free space", true)
+		free()
+		s.awaitRecovery()
+	})
+}
+
+func TestAMemberThatRanOutOfSpaceWaits(t *testing.T) {
+	withServer(t, func(s *server) {
+		s.startWithObject()
+		s.must(s.end("placement", syscall.SIGTERM))
+		s.must(os.WriteFile(s.path("var/placement/volume-was-full"), nil, 0o600))
+		free := s.fill()
+		s.start("placement")
+		s.awaitFull("wait for free space", true)
+		s.awaitS3(http.MethodGet, "before")
+		free()
+		s.awaitRecovery()
+	})
+}
