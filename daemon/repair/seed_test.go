@@ -1,0 +1,5 @@
+package repair
+
+import "ashlar/internal/seedtest"
+
+func init() { seedtest.FixRapid() }

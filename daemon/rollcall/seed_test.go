@@ -1,0 +1,5 @@
+package rollcall
+
+import "ashlar/internal/seedtest"
+
+func init() { seedtest.FixRapid() }

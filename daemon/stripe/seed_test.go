@@ -1,0 +1,5 @@
+package stripe
+
+import "ashlar/internal/seedtest"
+
+func init() { seedtest.FixRapid() }

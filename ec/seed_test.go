@@ -1,0 +1,5 @@
+package ec
+
+import "ashlar/internal/seedtest"
+
+func init() { seedtest.FixRapid() }

@@ -1,0 +1,5 @@
+package health
+
+import "ashlar/internal/seedtest"
+
+func init() { seedtest.FixRapid() }

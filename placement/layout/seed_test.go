@@ -1,0 +1,5 @@
+package layout
+
+import "ashlar/internal/seedtest"
+
+func init() { seedtest.FixRapid() }

@@ -1,0 +1,5 @@
+package notify
+
+import "ashlar/internal/seedtest"
+
+func init() { seedtest.FixRapid() }

@@ -1,0 +1,5 @@
+package sigv4
+
+import "ashlar/internal/seedtest"
+
+func init() { seedtest.FixRapid() }

@@ -1,0 +1,5 @@
+package row
+
+import "ashlar/internal/seedtest"
+
+func init() { seedtest.FixRapid() }

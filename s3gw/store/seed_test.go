@@ -1,0 +1,5 @@
+package store
+
+import "ashlar/internal/seedtest"
+
+func init() { seedtest.FixRapid() }

@@ -1,0 +1,5 @@
+package segment
+
+import "ashlar/internal/seedtest"
+
+func init() { seedtest.FixRapid() }
