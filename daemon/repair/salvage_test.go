@@ -192,3 +192,19 @@ func TestASalvagedPieceIsWrittenAgainIfItReadsBackDamaged(t *testing.T) {
 		s.wantPiece(1)
 	})
 }
+
+func TestPiecesOnReadOnlyHandoffDisksAreNotGone(t *testing.T) {
+	for _, code := range []ashlar.Code{{K: 1}, {K: 1, M: 2}, {K: 4, M: 2}} {
+		play(t, fmt.Sprint(code), func(t *testing.T, s *scene) {
+			s.storeLong(code)
+			s.x.ID = ashlar.NewStripeID(s.x.Owner.Bucket, "handed off", 0, 0, 2)
+			s.Store(s.x, []int{6, 7, 8, 3, 4, 5}[:code.Pieces()]...)
+			s.SetLastResort(topology.DiskOut, 6, 7, 8)
+			s.try([]int{0, 1, 2}[:code.M+1]...)
+			sleep(time.Minute)
+			for i := range code.Pieces() {
+				s.wantPiece(i)
+			}
+		})
+	}
+}

@@ -105,6 +105,7 @@ func (w *work) sources(lo, hi int) ([][]byte, error) {
 				continue
 			}
 			good[r.piece], w.used[r.piece] = r.dst, true
+			w.gone[r.piece] = false // look does not ask read-only disks
 			have++
 		}
 	}
