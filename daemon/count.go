@@ -88,6 +88,9 @@ func (h *Host) newCensus() *census.Census {
 			if err != nil {
 				return "", false, err
 			}
+			if owner == (ashlar.Owner{}) {
+				return "", false, errors.New("the piece was salvaged without its owner")
+			}
 			return refers(ctx, id.Stripe, owner)
 		}
 		cfg.Kept = h.keepsPiece
