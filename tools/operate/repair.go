@@ -48,6 +48,10 @@ type Repairs struct {
 	Scrub *health.Scrub `json:"scrub,omitempty"`
 	// Away are the disks that are offline and not marked out.
 	Away []string `json:"disks_away"`
+	// UnreadableStripes and UnreadableObjects are those of the status, while pieces wait for repair. They
+	// include damaged stripes, which a count takes for intact because it reads only the indexes.
+	UnreadableStripes uint64   `json:"unreadable_stripes,omitempty"`
+	UnreadableObjects []string `json:"unreadable_objects,omitempty"`
 }
 
 // NewCount are the arguments of RepairReport that ask for a new count. The same id asks how
@@ -77,6 +81,9 @@ func (c *Cluster) repairs(ctx context.Context, args []string) (r *Repairs, err e
 		return nil, err
 	}
 	r.RepairPieces, r.HostsChecking, r.Scrub = s.RepairPieces, s.HostsChecking, s.Scrub
+	if s.RepairPieces > 0 { // otherwise the status has them only from a count, which may be an older one
+		r.UnreadableStripes, r.UnreadableObjects = s.UnreadableStripes, s.UnreadableObjects
+	}
 	for _, g := range m.Groups {
 		if r.SeatsFilling += len(g.Fills); len(g.Fills) > 0 {
 			r.GroupsFilling++
@@ -125,6 +132,8 @@ func (c *Cluster) countNow(ctx context.Context, m *topology.Map, id ashlar.ID) (
 
 func (r *Repairs) setStatus() {
 	switch c := r.Count; {
+	case r.UnreadableStripes > 0:
+		r.Verdict = StripesUnreadable
 	case c == nil:
 	case c.Lost+c.Unknown > 0:
 		r.Verdict = StripesUnreadable
@@ -147,6 +156,8 @@ func (r *Repairs) Render(out io.Writer) error {
 	} else {
 		w.Line("%s   nobody has counted the stripes yet", r.Verdict)
 	}
+	countLine(w, r.UnreadableStripes, "stripes could not be repaired: too many of their pieces are damaged or offline")
+	namesLine(w, r.UnreadableObjects, "their objects include")
 	countLine(w, r.RepairPieces, "pieces wait for repair")
 	countLine(w, r.HostsChecking, "hosts still ask which pieces are missing")
 	if r.SeatsFilling > 0 {
