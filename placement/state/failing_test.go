@@ -57,13 +57,13 @@ func (c *crew) finish(d time.Duration) {
 	}
 }
 
-func (c *crew) judged() health.Status { return health.Judge(c.m(), c.s.Facts()) }
+func (c *crew) evaluate() health.Status { return health.Judge(c.m(), c.s.Facts()) }
 
 // says checks the printed status. A part that begins with "-" must not be in it.
 func (c *crew) says(parts ...string) {
 	c.t.Helper()
 	var b strings.Builder
-	c.must(c.judged().Render(&b))
+	c.must(c.evaluate().Render(&b))
 	for _, part := range parts {
 		if text, absent := strings.CutPrefix(part, "-"); strings.Contains(b.String(), text) == absent {
 			c.t.Fatalf("want %q:\n%s", part, &b)
@@ -111,7 +111,7 @@ func TestEachFaultOfAWorkingDiskHasItsCode(t *testing.T) {
 		c.pass(time.Minute)
 		c.says("HEALTHY ", line+"  a0 (serial S0-0, drive bay 0): why (2 read errors).")
 		listed, warns := health.Hosts(c.m(), c.s.Facts())[0].Disks[0], line[0] == '!'
-		if listed.State != state.String() || listed.Errors != d.Errors || (listed.Severity() == health.Warning) != warns || c.judged().NeedsOperator() != warns {
+		if listed.State != state.String() || listed.Errors != d.Errors || (listed.Severity() == health.Warning) != warns || c.evaluate().NeedsOperator() != warns {
 			t.Errorf("%v: %+v", state, listed)
 		}
 	}
@@ -137,8 +137,8 @@ func TestAnOperatorOverrulesTheAutomaticDrain(t *testing.T) {
 	c.beats[0].Disks[0].become(diskstate.Healthy)
 	c.finish(time.Minute)
 	c.want("cleared", 0, 0, has, 0)
-	if d := c.m().Disks[0]; !d.Cleared.After(first) || c.judged().NeedsOperator() {
-		t.Errorf("%+v, %+v", d, c.judged().Codes)
+	if d := c.m().Disks[0]; !d.Cleared.After(first) || c.evaluate().NeedsOperator() {
+		t.Errorf("%+v, %+v", d, c.evaluate().Codes)
 	}
 	c.drain(0, 0, true)
 	c.must(c.s.ClearDisk(c.now, 0))
@@ -197,7 +197,7 @@ func TestReadOnlyDisksKeepDataReadable(t *testing.T) {
 		c.beats[0].Disks[d].become(diskstate.ReadOnly)
 		c.pass(time.Minute)
 		c.says("-UNAVAILABLE", "-cannot be read", "-Next:  wait")
-		if got := c.judged().Reads.Disks; got != want {
+		if got := c.evaluate().Reads.Disks; got != want {
 			t.Errorf("with %d read-only disks it survives %d", d+1, got)
 		}
 	}
@@ -274,7 +274,7 @@ func (c *crew) disturbDisk(rng *rand.Rand, nextDisk int) {
 // rebuild was reported as complete.
 func (c *crew) checkDisks(rebuilt map[ashlar.DiskID]bool) {
 	c.t.Helper()
-	m, st, counted := c.m(), c.judged(), health.Counted(c.m(), c.s.Facts())
+	m, st, counted := c.m(), c.evaluate(), health.Counted(c.m(), c.s.Facts())
 	working := 0
 	for i, d := range m.Disks {
 		r := Disk{Failed: true, Condition: diskstate.Condition{State: diskstate.Missing}}
@@ -322,7 +322,7 @@ func (c *crew) checkRebuilt() {
 	for g, group := range c.m().Groups {
 		live := slices.DeleteFunc(slices.Clone(group.Disks), func(n topology.DiskNum) bool { return !c.m().Live(n) })
 		if len(live) < min(working, len(group.Disks)) {
-			c.t.Fatalf("%d disks work, and group %d has %v: %+v", working, g, live, c.judged().Codes)
+			c.t.Fatalf("%d disks work, and group %d has %v: %+v", working, g, live, c.evaluate().Codes)
 		}
 	}
 }
@@ -346,13 +346,13 @@ func TestTheFirstOfTwoReplacementsIsFilled(t *testing.T) {
 func TestARebuildReclaimsAnEmptiedDisk(t *testing.T) {
 	for _, shape := range [][2]int{{1, 7}, {3, 3}} {
 		c := newServers(t, shape[0], shape[1])
-		before := c.judged().Reads
+		before := c.evaluate().Reads
 		c.beats[0].Disks[0].become(diskstate.Slow)
 		c.finish(time.Minute)
 		c.want("emptied", 0, 0, 0, 0)
 		c.beats[0].Disks[1].become(diskstate.Failed)
 		c.finish(time.Minute)
-		if after := c.judged().Reads; after != before {
+		if after := c.evaluate().Reads; after != before {
 			t.Errorf("%v: it survives %+v, and %+v before", shape, after, before)
 		}
 	}
