@@ -82,7 +82,7 @@ func (d *disks) applyClear(s *slot) {
 	if entry == nil || !s.faults.Clear(entry.Cleared) {
 		return
 	}
-	s.retry = retryTimer{at: time.Now()}
+	s.retry, s.lostRecords = retryTimer{at: time.Now()}, 0
 	if s.disk != nil {
 		s.disk.SetSlow("")
 		s.disk.SetBadBlocks(s.disk.BadBlocks())

@@ -109,7 +109,9 @@ type slot struct {
 	counters             diskhealth.Counters // of the monitor, at the last heartbeat
 	hungSince, labelRead time.Time           // see readableLocked
 
-	setBackFrom uint64 // see segment.Log.SetBackFrom; 0 once it is reported
+	file        os.FileInfo // what path led to at the last opening
+	lostRecords int         // how many its log lacked when it was opened, until the disk is cleared
+	setBackFrom uint64      // see segment.Log.SetBackFrom; 0 once it is reported
 }
 
 // openDisks opens every device of the configuration at the same time. One that fails, or
@@ -148,6 +150,7 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 		wal, err = d.openLog(ctx, s, disk)
 	}
 	where, shared := diskmgr.SlotOf(s.path), sharesVolume(s.path, d.cfg.Dir)
+	file, _ := os.Stat(s.path) // without it, searches read the label
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
@@ -164,6 +167,7 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 		s.drive.Medium = topology.MediumHDD
 	}
 	s.out, s.hung, s.hungSince = diskstate.Healthy, "", time.Time{}
+	s.file, s.lostRecords = file, len(s.lost)
 	s.counters, s.setBackFrom = diskhealth.Counters{}, wal.SetBackFrom()
 	if state, why, _ := disk.Health(); state >= diskhealth.Fenced {
 		d.log.Error("the disk serves only reads", "disk", s.name, "path", s.path, "why", why)

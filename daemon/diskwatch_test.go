@@ -260,6 +260,31 @@ func TestALabelThatCannotBeRepairedCountsOnce(t *testing.T) {
 	}
 }
 
+func TestSearchesDoNotReadOpenDisks(t *testing.T) {
+	w := newWatched(t)
+	w.machine.Device = func(_ string, file blockdev.IO) blockdev.IO {
+		t.Error("a search has read the disk")
+		return file
+	}
+	w.seek(t.Context(), &slot{id: ashlar.DiskID{1}}, seekEvery)
+	w.keepForReads(w.slots[0], diskstate.ReadOnly, "worn out")
+	w.seekNew(t.Context())
+}
+
+func TestClearingEndsTheReportOfLostRecords(t *testing.T) {
+	w := newWatched(t)
+	w.retire(w.slots[0], "stopped")
+	w.zero(label.AreaBytes, testDiskBytes*3/4)
+	w.restart()
+	if w.report()[0].LostRecords == 0 {
+		t.Fatal("no records were lost")
+	}
+	w.clear()
+	if n := w.report()[0].LostRecords; n != 0 {
+		t.Errorf("%d lost records after the disk was cleared", n)
+	}
+}
+
 func TestMetricsDescribeTheReplacement(t *testing.T) {
 	for _, pulled := range []bool{false, true} {
 		w := newWatched(t)

@@ -69,6 +69,7 @@ func (d *disks) watchNew(ctx context.Context, took func(*slot)) {
 func (d *disks) seekNew(ctx context.Context) (took []*slot) {
 	paths, _ := diskmgr.Places(d.cfg.Disks)
 	paths = slices.DeleteFunc(paths, d.taken)
+	paths = slices.DeleteFunc(paths, d.isOpen)
 	located := d.locate(ctx, paths)
 	for _, id := range slices.SortedFunc(maps.Keys(located), func(a, b ashlar.DiskID) int { return slices.Compare(a[:], b[:]) }) {
 		if d.has(id) {

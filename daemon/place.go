@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"os"
 	"slices"
 	"sync/atomic"
 
@@ -29,6 +30,17 @@ func (d *disks) places(ctx context.Context) []string {
 // locate returns where the disks of this cluster are among the paths.
 func (d *disks) locate(ctx context.Context, paths []string) map[ashlar.DiskID]string {
 	return diskmgr.LocateThrough(ctx, paths, d.cluster, d.machine.Device)
+}
+
+// isOpen reports whether a path leads to an open disk. A search leaves that alone, because its read would
+// bypass the list of bad blocks, and wake a drive that rests.
+func (d *disks) isOpen(path string) bool {
+	file, err := os.Stat(path)
+	return err == nil && slices.ContainsFunc(d.all(), func(s *slot) bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.disk != nil && os.SameFile(s.file, file)
+	})
 }
 
 // watchPlugs counts the devices that come and go, until ctx ends. Without the
@@ -64,9 +76,7 @@ func (d *disks) seek(ctx context.Context, s *slot, n int) {
 		return
 	}
 	paths, _ := diskmgr.Places(d.cfg.Disks)
-	if d.cfg.SpinDown {
-		paths = slices.DeleteFunc(paths, d.inService)
-	}
+	paths = slices.DeleteFunc(paths, d.isOpen)
 	at, found := d.locate(ctx, paths)[id]
 	if !found {
 		s.missed = true

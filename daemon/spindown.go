@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"os"
-	"slices"
 
 	"ashlar/diskmgr"
 	diskhealth "ashlar/diskmgr/health"
@@ -20,13 +19,4 @@ func (d *disks) resting(s *slot, disk *diskmgr.Disk) bool {
 	s.requests = counters.Ops[diskhealth.Read] + counters.Ops[diskhealth.Write] - disk.LabelReads()
 	_, err := os.Stat(disk.Path())
 	return s.requests == before && err == nil
-}
-
-// inService reports whether the disk at a path is open, so that a search need not read its label.
-func (d *disks) inService(path string) bool {
-	return slices.ContainsFunc(d.all(), func(s *slot) bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.path == path && s.disk != nil
-	})
 }

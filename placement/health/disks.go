@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"ashlar/internal/diskstate"
 	"ashlar/placement/topology"
 )
 
@@ -129,6 +130,12 @@ func (r *raiser) afterFailure(i int) string {
 		return "install a new drive, and keep the failed one until the rebuild is done; then on " + h.Name + ": ashlar disk replace " + d.Name
 	case r.f.Disks[topology.DiskNum(i)].Absent:
 		return "check the drive with journalctl -u ashlar-daemon on " + h.Name + "; if daemon.toml is an older copy, add the disk to it on " + h.Name + ", and restart the daemon"
+	case r.f.Disks[topology.DiskNum(i)].Condition.State == diskstate.Overwritten:
+		const check = "find out what else writes to the device, then"
+		if r.f.Disks[topology.DiskNum(i)].Condition.Readable { // it still has its label
+			return check + ": " + diskCommand("clear", d)
+		}
+		return check + " on " + h.Name + ": " + diskCommand("replace", d)
 	}
 	return r.unlessBlocked("journalctl -u ashlar-daemon on " + r.hostName(d.Host))
 }

@@ -117,6 +117,16 @@ func TestEachFaultOfAWorkingDiskHasItsCode(t *testing.T) {
 	}
 }
 
+func TestAnErasedDiskHasARemedy(t *testing.T) {
+	for readable, command := range map[bool]string{true: "ashlar disk clear a0", false: "ashlar disk replace a0"} {
+		c := newServers(t, 1, 7)
+		c.beats[0].Disks[0].become(diskstate.Overwritten)
+		c.beats[0].Disks[0].Condition.Readable = readable
+		c.pass(time.Second)
+		c.says("what else writes to the device", command)
+	}
+}
+
 func TestAnOperatorOverrulesTheAutomaticDrain(t *testing.T) {
 	c := newServers(t, 1, 7)
 	has, _ := c.positions(0, 0)

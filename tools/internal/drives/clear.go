@@ -49,7 +49,7 @@ func (c *Cleared) Render(out io.Writer) error {
 	case c.Dismissed:
 		format = "%s is dismissed: the cluster continues without it.\n"
 	case !c.InService:
-		format = "The errors of %s are cleared, but it is out of service. It stays in the status while its data may be needed.\nNext:  ashlar status\n"
+		format = "The errors of %s are cleared. It is out of service, and returns if its daemon finds that it works.\nNext:  ashlar status\n"
 	case c.DrainEnded:
 		format = "The errors of %s are cleared, and its drain has ended.\nNext:  ashlar plan\n"
 	}
