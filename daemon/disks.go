@@ -173,6 +173,9 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 		d.log.Error("the disk serves only reads", "disk", s.name, "path", s.path, "why", why)
 		s.out, s.reason, s.lost = diskstate.ReadOnly, why, nil
 		s.retry.schedule()
+		if why == dataUnwritable { // it passes WorksAgain, and serves nothing while each opening rebuilds its index
+			s.retry.at = time.Now().Add(24 * time.Hour)
+		}
 		if why, erased := s.faults.Erased(); erased {
 			s.out, s.reason, s.retry = diskstate.Overwritten, why, retryTimer{}
 		}
@@ -250,12 +253,7 @@ func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segm
 	if d.machine.LogOptions != nil {
 		d.machine.LogOptions(&opt)
 	}
-	wal, err := segment.Open(ctx, disk.Device(), opt)
-	if counters, _ := disk.IO(); err != nil && !opt.ReadOnly && counters.Errors[diskhealth.Write]+counters.Errors[diskhealth.Flush] > 0 {
-		disk.Fence(err.Error()) // it has accepted its label, but not the log's writes
-		opt.ReadOnly = true
-		wal, err = segment.Open(ctx, disk.Device(), opt)
-	}
+	wal, err := openAtLeastForReads(ctx, disk, opt)
 	d.rebuilding(s, 0, 0)
 	if err != nil {
 		return nil, errors.Join(err, disk.Close())
@@ -265,6 +263,25 @@ func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segm
 		d.noteSibling(s, disk)
 	}
 	return wal, nil
+}
+
+// dataUnwritable is why a disk is fenced that accepts only its label.
+const dataUnwritable = "it accepts its label, but no other writes"
+
+// openAtLeastForReads opens a log, and fences the disk if the log cannot write to it.
+func openAtLeastForReads(ctx context.Context, disk *diskmgr.Disk, opt segment.Options) (*segment.Log, error) {
+	before, _ := disk.IO()
+	wal, err := segment.Open(ctx, disk.Device(), opt)
+	after, _ := disk.IO()
+	const write = diskhealth.Write
+	if after.Errors[write] > before.Errors[write] && after.Bytes[write] == before.Bytes[write] {
+		disk.Fence(dataUnwritable)
+	}
+	if state, _, _ := disk.Health(); err != nil && state == diskhealth.Fenced && !opt.ReadOnly {
+		opt.ReadOnly = true
+		return segment.Open(ctx, disk.Device(), opt)
+	}
+	return wal, err
 }
 
 // rebuilding notes how far the index of a disk has been rebuilt, for the service

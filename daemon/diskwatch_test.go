@@ -159,11 +159,14 @@ func TestADiskThatRejectsWritesServesReadsAndReturns(t *testing.T) {
 				}
 				w.look(diskstate.ReadOnly, true, true)
 				w.fault.Store(nil)
-				after := diskstate.Healthy
-				if fault.sparesLabels {
-					after = diskstate.BadSectors
+				if fault.sparesLabels { // its failed writes count as faults of the medium
+					w.step()
+					if err := w.put(51); err != nil {
+						t.Error(err)
+					}
+					return
 				}
-				w.look(after, false, false)
+				w.look(diskstate.Healthy, false, false)
 			})
 		}
 	}
