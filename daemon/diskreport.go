@@ -96,6 +96,9 @@ func (s *slot) report() (r client.Disk, known bool) {
 		r.Failed, r.Reason = true, why
 		r.Condition.State, r.Condition.Why = state, why
 		r.Condition.Readable = state != diskstate.Failed && s.readableLocked()
+		if r.Condition.Readable && s.disk.MostlyUnreadable() { // readers may try it, but nobody may count on it
+			r.Condition.State = diskstate.Failed
+		}
 	}
 	r.Indexing = s.rebuilt != ""
 	if r.Indexing && s.id == (ashlar.DiskID{}) {

@@ -135,7 +135,7 @@ func (m *monitor) responds() bool {
 	if m.allowed(health.Read) != nil {
 		return false
 	}
-	if m.surfaceReadable() {
+	if !m.surfaceLost.Load() && m.surfaceReadable() {
 		return true
 	}
 	buf := blockdev.Aligned(m.BlockBytes())
@@ -144,6 +144,7 @@ func (m *monitor) responds() bool {
 		_, err := m.IO.ReadAt(buf, off)
 		m.apply(func(h *health.Machine) { h.End(ticket, off, len(buf), outcomeOf(health.Read, err), m.now()) })
 		if err == nil {
+			m.surfaceLost.Store(true)
 			m.fence("most of its surface cannot be read")
 			return m.allowed(health.Read) == nil
 		}
@@ -160,6 +161,7 @@ func (m *monitor) surfaceReadable() bool {
 		place := (first + i) % surfacePlaces
 		if m.probeRead(buf, (place+1)*distance) == nil {
 			m.goodPlace.Store(place)
+			m.surfaceLost.Store(false)
 			return true
 		}
 	}
@@ -232,6 +234,9 @@ type MediaError struct {
 	// BadBlock is set if the block there is unreadable, and was not known to be.
 	BadBlock bool
 }
+
+// MostlyUnreadable reports whether the label could be read, but none of the places that were tried across the device.
+func (d *Disk) MostlyUnreadable() bool { return d.monitor.surfaceLost.Load() }
 
 // BadBlocks returns the offsets on the device of the blocks that are known to be unreadable.
 func (d *Disk) BadBlocks() (offsets []int64) {

@@ -177,6 +177,9 @@ func TestTheExtentOfAFaultDecidesTheState(t *testing.T) {
 				call(blockdev.Aligned(sector), i*sector)
 			}
 			wantState(t, d, c.want)
+			if got := d.MostlyUnreadable(); got != (!c.writes && c.want == health.Fenced) {
+				t.Errorf("mostly unreadable: %v", got)
+			}
 		})
 	}
 }

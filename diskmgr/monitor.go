@@ -23,9 +23,10 @@ type monitor struct {
 	now     func() time.Time
 	changed func(health.State, string)
 
-	mediaError func(MediaError)
-	labels     [label.Copies]int64 // the offsets of the label's copies
-	goodPlace  atomic.Int64        // see surfaceReadable
+	mediaError  func(MediaError)
+	labels      [label.Copies]int64 // the offsets of the label's copies
+	goodPlace   atomic.Int64        // see surfaceReadable
+	surfaceLost atomic.Bool         // see Disk.MostlyUnreadable
 
 	mu struct {
 		sync.Mutex

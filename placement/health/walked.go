@@ -25,12 +25,15 @@ func WalkMap(m *topology.Map) *WalkedMap {
 	}
 }
 
-// withoutOverwritten returns a map in which no overwritten disk is a last resort. Readers try such a disk, but
-// most of its pieces are gone.
-func (walked *WalkedMap) withoutOverwritten(f Facts) *WalkedMap {
+// withoutRuinedDisks returns a map in which no overwritten or mostly unreadable disk is a last resort. Readers
+// try such a disk, but most of its pieces are gone.
+func (walked *WalkedMap) withoutRuinedDisks(f Facts) *WalkedMap {
 	var changed *topology.Map
 	for i, d := range walked.m.Disks {
-		if d.LastResort && d.State != topology.DiskUp && f.Disks[topology.DiskNum(i)].Condition.State == diskstate.Overwritten {
+		if !d.LastResort || d.State == topology.DiskUp {
+			continue
+		}
+		if state := f.Disks[topology.DiskNum(i)].Condition.State; state == diskstate.Overwritten || state == diskstate.Failed {
 			if changed == nil {
 				changed = walked.m.Clone()
 			}

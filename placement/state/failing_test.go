@@ -211,11 +211,13 @@ func TestReadOnlyDisksKeepDataReadable(t *testing.T) {
 			t.Errorf("with %d read-only disks it survives %d", d+1, got)
 		}
 	}
-	for d := range 3 {
-		c.beats[0].Disks[d].become(diskstate.Overwritten)
+	for _, ruined := range []diskstate.State{diskstate.Overwritten, diskstate.Failed} {
+		for d := range 3 {
+			c.beats[0].Disks[d].Condition.State = ruined
+		}
+		c.pass(tick)
+		c.says("UNAVAILABLE")
 	}
-	c.pass(tick)
-	c.says("UNAVAILABLE")
 }
 
 func TestOnlyRoutineRepairsAreHealthy(t *testing.T) {
