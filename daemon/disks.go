@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"ashlar"
@@ -154,7 +155,9 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
-		s.reason = err.Error()
+		if s.opened == nil || !errors.Is(err, syscall.EIO) { // a device that is still dead keeps the cause of its failure
+			s.reason = err.Error()
+		}
 		return ashlar.E("daemon: open disk", s.name, ashlar.KindOf(err), err)
 	}
 	if label := disk.Label(); s.id == (ashlar.DiskID{}) {
