@@ -99,8 +99,8 @@ func startEngine(ctx context.Context, cfg *Config, joined []*wire.QuorumMember, 
 	known := hasLog(cfg)
 	_ = os.Remove(fullMarker(cfg)) // usually there is none
 	engine, err = embed.StartEtcd(e)
-	if err != nil && saysFull(err.Error()) {
-		noteFull(cfg)
+	if err != nil {
+		noteIfFull(cfg, err.Error())
 	}
 	if err != nil && known && isDamage(err) {
 		return nil, damaged(cfg, err.Error())

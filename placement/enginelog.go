@@ -35,9 +35,7 @@ func (e *engineEnd) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field)
 			words += ": " + err.Error()
 		}
 	}
-	if saysFull(words) {
-		noteFull(e.cfg)
-	}
+	noteIfFull(e.cfg, words)
 	if inStart() {
 		panic(errEngineEnd{words})
 	}

@@ -55,7 +55,13 @@ func saysFull(message string) bool {
 	return strings.Contains(message, syscall.ENOSPC.Error()) || strings.Contains(message, syscall.EDQUOT.Error())
 }
 
-func noteFull(cfg *Config) {
+// noteIfFull makes the next start wait if the engine has failed for lack of space.
+func noteIfFull(cfg *Config, message string) {
+	// Reading the log frees its unused end and allocates it again. If another program took the space in
+	// between, the file stays shorter, and the next start needs less.
+	if !saysFull(message) || strings.Contains(message, "failed to read WAL") {
+		return
+	}
 	_ = os.WriteFile(fullMarker(cfg), nil, 0o600) // if no file can be created, lacksSpace sees that too
 }
 
