@@ -51,6 +51,11 @@ func (v *verifier) checksums(ctx context.Context, number int) error {
 			d.forget(n)
 		}
 	}
+	if problem := d.log.medium.problem(); problem != "" {
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		v.result.Problems = note(v.result.Problems, d.name+": "+problem)
+	}
 	return nil
 }
 
@@ -61,7 +66,7 @@ func (v *verifier) segment(d *disk, n int) (s Segment, bad []Record, bytes uint6
 		return s, nil, 0, err
 	}
 	if list == nil {
-		if s.State != "open" && s.State != "sealed" {
+		if !d.mayHaveRecords(&s) {
 			return s, nil, 0, nil
 		}
 		if s, err = v.whole(d, n); err != nil {
@@ -116,17 +121,7 @@ func (d *disk) check(s *Segment, run []Record, from, end int64, buf *[]byte) (ba
 	}
 	p := (*buf)[:end-from]
 	if _, err := d.log.dev.ReadAt(p, d.log.where(s.Number)+from); err != nil {
-		if len(run) == 1 {
-			return append(bad, run[0])
-		}
-		for i := range run { // one bad place does not condemn the rest
-			to := end
-			if i+1 < len(run) {
-				to = int64(run[i+1].Offset)
-			}
-			bad = append(bad, d.check(s, run[i:i+1], int64(run[i].Offset), to, buf)...)
-		}
-		return bad
+		return run
 	}
 	for _, want := range run {
 		r, ok := d.log.record(s, p[int64(want.Offset)-from:], int64(want.Offset))

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -49,8 +48,8 @@ type segmentLine struct {
 }
 
 func labelCommand() *cobra.Command {
-	return subcommand("label DEVICE", "Show the four copies of the label", cobra.ExactArgs(1), func(f *os.File, bytes int64, _ []string) (*report, error) {
-		copies, holds, err := Label(f, bytes)
+	return subcommand("label DEVICE", "Show the four copies of the label", cobra.ExactArgs(1), func(m *medium, _ []string) (*report, error) {
+		copies, holds, err := Label(m, m.bytes)
 		if err != nil {
 			return nil, err
 		}
@@ -70,8 +69,8 @@ func labelCommand() *cobra.Command {
 }
 
 func segmentCommand() *cobra.Command {
-	cmd := subcommand("segment DEVICE [NUMBER]", "List the segments, or the records in one", cobra.RangeArgs(1, 2), func(f *os.File, bytes int64, args []string) (*report, error) {
-		l, r, from, err := openLog(f, bytes)
+	cmd := subcommand("segment DEVICE [NUMBER]", "List the segments, or the records in one", cobra.RangeArgs(1, 2), func(m *medium, args []string) (*report, error) {
+		l, r, from, err := openLog(m)
 		if err != nil {
 			return nil, err
 		}
@@ -113,8 +112,8 @@ func (l *Log) list(r *report, from int64) error {
 }
 
 func recordCommand() *cobra.Command {
-	return subcommand("record DEVICE SEGMENT:OFFSET|STRIPE[/PIECE]", "Show one record, or find all of a stripe", cobra.ExactArgs(2), func(f *os.File, bytes int64, args []string) (*report, error) {
-		l, r, from, err := openLog(f, bytes)
+	return subcommand("record DEVICE SEGMENT:OFFSET|STRIPE[/PIECE]", "Show one record, or find all of a stripe", cobra.ExactArgs(2), func(m *medium, args []string) (*report, error) {
+		l, r, from, err := openLog(m)
 		if err != nil {
 			return nil, err
 		}
@@ -176,12 +175,8 @@ func (d *Detail) report(from int64, note string) *report {
 }
 
 // openLog finds the log on a device; its anchors are in the report.
-func openLog(f *os.File, bytes int64) (*Log, *report, int64, error) {
-	area, from, err := DataArea(f, bytes)
-	if err != nil {
-		return nil, nil, 0, err
-	}
-	l, err := OpenLog(area, area.Size())
+func openLog(m *medium) (*Log, *report, int64, error) {
+	l, area, err := m.openLog()
 	if err != nil {
 		return nil, nil, 0, err
 	}
@@ -190,13 +185,13 @@ func openLog(f *os.File, bytes int64) (*Log, *report, int64, error) {
 		return nil, nil, 0, err
 	}
 	for i := range anchors {
-		anchors[i].At += from
+		anchors[i].At += l.from
 	}
-	return l, &report{Tables: anchors}, from, nil
+	return l, &report{Tables: anchors}, l.from, nil
 }
 
 // subcommand opens the device read-only, runs fn and prints its report.
-func subcommand(use, short string, args cobra.PositionalArgs, fn func(f *os.File, bytes int64, args []string) (*report, error)) *cobra.Command {
+func subcommand(use, short string, args cobra.PositionalArgs, fn func(m *medium, args []string) (*report, error)) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Args: args}
 	asJSON := cmd.Flags().Bool("json", false, "print one line of JSON")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -209,9 +204,13 @@ func subcommand(use, short string, args cobra.PositionalArgs, fn func(f *os.File
 		if err != nil {
 			return fmt.Errorf("inspect: %s: size: %w", args[0], err)
 		}
-		r, err := fn(f, bytes, args[1:])
+		m := newMedium(f, bytes)
+		r, err := fn(m, args[1:])
 		if err != nil {
 			return err
+		}
+		if problem := m.problem(); problem != "" {
+			r.Problems = append([]string{problem}, r.Problems...)
 		}
 		if err := r.print(cmd.OutOrStdout(), *asJSON); err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -19,7 +20,6 @@ type disk struct {
 	path, name string
 	cluster    [16]byte // zero if no label is left
 	file       *os.File
-	from       int64 // where the log begins on the device
 	log        *Log
 }
 
@@ -37,25 +37,25 @@ func openDisk(path string) (*disk, error) {
 		return nil, fmt.Errorf("inspect: %w", err)
 	}
 	d := &disk{path: path, name: path, file: f}
-	if err := d.open(); err != nil {
+	size, err := f.Seek(0, io.SeekEnd)
+	if err == nil {
+		err = d.open(newMedium(f, size))
+	}
+	if err != nil {
 		f.Close()
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return d, nil
 }
 
-func (d *disk) open() error {
-	size, err := d.file.Seek(0, io.SeekEnd)
-	if err != nil {
-		return err
-	}
-	copies, holds, err := Label(d.file, size)
+func (d *disk) open(m *medium) error {
+	copies, holds, err := Label(m, m.bytes)
 	if err != nil {
 		return err
 	}
 	if holds >= 0 {
 		p := make([]byte, 4096)
-		if _, err := d.file.ReadAt(p, copies[holds].At); err != nil {
+		if _, err := m.ReadAt(p, copies[holds].At); err != nil {
 			return err
 		}
 		copy(d.cluster[:], p[32:48])
@@ -63,12 +63,7 @@ func (d *disk) open() error {
 			d.name = name
 		}
 	}
-	area, from, err := DataArea(d.file, size)
-	if err != nil {
-		return err
-	}
-	d.from = from
-	d.log, err = OpenLog(area, area.Size())
+	d.log, _, err = m.openLog()
 	return err
 }
 
@@ -128,15 +123,18 @@ func (d *disk) places(n int) (s Segment, list []byte, err error) {
 
 // each calls fn for every record that the log holds, dead ones too. A record from a footer has only
 // the fields that footers store. whole reads a segment that has no footer, and skip is called for each
-// segment that cannot be read.
+// segment that cannot be read, or in which bad sectors may hide records.
 func (d *disk) each(ctx context.Context, whole func(*disk, int) (Segment, error), skip func(int, error), fn func(*Record)) error {
 	for n := range d.log.Segments {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		s, list, err := d.places(n)
-		if err == nil && list == nil && (s.State == "open" || s.State == "sealed") {
+		if err == nil && list == nil && d.mayHaveRecords(&s) {
 			s, err = whole(d, n)
+			if err == nil && d.log.hasBadSector(n, 0, d.log.SegmentBytes) {
+				skip(n, errors.New("bad sectors may hide some of its records"))
+			}
 		}
 		if err != nil {
 			skip(n, err)
@@ -151,6 +149,10 @@ func (d *disk) each(ctx context.Context, whole func(*disk, int) (Segment, error)
 		}
 	}
 	return nil
+}
+
+func (d *disk) mayHaveRecords(s *Segment) bool {
+	return s.State == "open" || s.State == "sealed" || d.log.headersUnreadable(s)
 }
 
 // changed reports whether a segment was reused since s was read.
@@ -176,5 +178,5 @@ func (d *disk) owner(r *Record) (Stripe, bool) {
 // forget tells the kernel that a segment need not stay in the page cache, which the
 // programs of the host need more.
 func (d *disk) forget(n int) {
-	_ = unix.Fadvise(int(d.file.Fd()), d.from+d.log.where(n), d.log.SegmentBytes, unix.FADV_DONTNEED) // a hint
+	_ = unix.Fadvise(int(d.file.Fd()), d.log.from+d.log.where(n), d.log.SegmentBytes, unix.FADV_DONTNEED) // a hint
 }

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"context"
 	"errors"
 	"hash/crc32"
 	"io"
@@ -78,15 +79,45 @@ func (h hole) ReadAt(p []byte, off int64) (int, error) {
 	return h.ReaderAt.ReadAt(p, off)
 }
 
-// Condemned returns the records of a disk that do not pass, when so many bytes cannot be
-// read at a place of the device.
-func Condemned(path string, at, bytes int64) (bad []Record, err error) {
+// openWithHole opens a disk of which so many bytes cannot be read at a place.
+func openWithHole(path string, at, bytes int64) (*disk, error) {
 	d, err := openDisk(path)
 	if err != nil {
 		return nil, err
 	}
+	m := d.log.medium
+	m.cached, m.direct = hole{m.cached, at, at + bytes}, hole{m.direct, at, at + bytes}
+	if err := d.open(m); err != nil {
+		d.file.Close()
+		return nil, err
+	}
+	return d, nil
+}
+
+// SelectWithHole selects all pieces of such a disk.
+func SelectWithHole(ctx context.Context, path string, at, bytes int64) (*Selection, error) {
+	d, err := openWithHole(path, at, bytes)
+	if err != nil {
+		return nil, err
+	}
+	return d.selectPieces(ctx, func([16]byte) bool { return true })
+}
+
+// Place returns where a record's segment, its header and its data begin on the device, and where the segment ends.
+func (s *Selection) Place(r *Record) (segment, header, data, end int64) {
+	segment = s.d.log.from + s.d.log.where(r.Segment)
+	header = segment + int64(r.Offset)
+	return segment, header, header + int64(r.headBytes), segment + s.d.log.SegmentBytes
+}
+
+// Condemned returns the records of a disk that do not pass, when so many bytes cannot be
+// read at a place of the device.
+func Condemned(path string, at, bytes int64) (bad []Record, err error) {
+	d, err := openWithHole(path, at, bytes)
+	if err != nil {
+		return nil, err
+	}
 	defer d.file.Close()
-	d.log.dev = hole{d.log.dev, at - d.from, at - d.from + bytes}
 	v := &verifier{disks: []*disk{d}, wholes: make(chan struct{}, wholeMax)}
 	for n := range d.log.Segments {
 		_, some, _, err := v.segment(d, n)

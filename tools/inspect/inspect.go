@@ -50,6 +50,8 @@ type Record struct {
 	ObjectOffset uint64
 	// Sound reports that header and every cell match their checksums.
 	Sound bool
+
+	headBytes uint16
 }
 
 // Segment is what the fixed places of a segment say.
@@ -68,8 +70,10 @@ type Log struct {
 	Segments     int
 	Count, Run   uint64
 
-	dev  io.ReaderAt
-	seed uint32 // checksum of the disk id: the start of the checksums of batches and records
+	dev    io.ReaderAt
+	seed   uint32  // checksum of the disk id: the start of the checksums of batches and records
+	medium *medium // below dev, if that passes over bad sectors
+	from   int64   // where dev begins on it
 }
 
 // valid checks magic, version, length and checksum of a structure.
@@ -120,6 +124,9 @@ func (l *Log) Segment(n int) (Segment, error) {
 	}
 	t := p[l.SegmentBytes-l.BlockBytes:]
 	s := l.state(n, p, t)
+	if l.headersUnreadable(&s) {
+		l.findLife(&s, p)
+	}
 	if s.State == "sealed" {
 		if from, bytes, ok := l.entries(t); ok && listSound(t, p[from:from+bytes]) {
 			l.listed(&s, p, p[from:from+bytes])
@@ -130,6 +137,29 @@ func (l *Log) Segment(n int) (Segment, error) {
 		l.scan(&s, p)
 	}
 	return s, nil
+}
+
+func (l *Log) headersUnreadable(s *Segment) bool {
+	return s.State == "silent" && l.hasBadSector(s.Number, 0, 1) && l.hasBadSector(s.Number, l.BlockBytes, 1)
+}
+
+// findLife takes the life of a segment from its newest batch header, unless it was freed since.
+func (l *Log) findLife(s *Segment, p []byte) {
+	newest := uint64(0)
+	if free := p[l.SegmentBytes-l.BlockBytes:]; valid(free, "ASHS", 0) && bytes.Equal(free[16:32], l.Disk[:]) {
+		newest = u64(free[32:])
+	}
+	for at := 2 * l.BlockBytes; at < l.SegmentBytes; at += l.BlockBytes {
+		if b := p[at : at+64]; valid(b, "ASHB", l.seed) && int64(u32(b[40:])) == at && u64(b[16:]) > newest {
+			newest = u64(b[16:])
+			s.State, s.Generation, s.Salt = "open", newest, u64(b[24:])
+		}
+	}
+}
+
+// onBadSector reports whether a read of the record has met one.
+func (l *Log) onBadSector(r *Record) bool {
+	return l.hasBadSector(r.Segment, int64(r.Offset), length(int64(r.headBytes), int64(r.DataBytes)))
 }
 
 // state tells what a segment is by its first two blocks and its last.
@@ -173,7 +203,7 @@ func (l *Log) listed(s *Segment, p, list []byte) {
 func entry(s *Segment, b []byte) Record {
 	r := Record{Segment: s.Number, Generation: s.Generation, Offset: u32(b[32:]), Sequence: u64(b[16:]),
 		Piece: b[50], K: b[52], M: b[53], Tombstone: b[51] == 2, DataBytes: u32(b[36:]),
-		Group: u32(b[40:]), StripeBytes: u32(b[44:]), Written: int64(u64(b[24:]))}
+		Group: u32(b[40:]), StripeBytes: u32(b[44:]), Written: int64(u64(b[24:])), headBytes: u16(b[48:])}
 	copy(r.Stripe[:], b)
 	return r
 }
@@ -201,7 +231,7 @@ func (l *Log) scan(s *Segment, p []byte) {
 		at += 8 + int64(next+7)&^7
 	}
 	for _, r := range found {
-		if r.Sound || int64(r.Offset) < tail {
+		if r.Sound || int64(r.Offset) < tail || l.onBadSector(&r) {
 			s.Records = append(s.Records, r)
 		}
 	}
@@ -223,7 +253,7 @@ func (l *Log) record(s *Segment, p []byte, at int64) (Record, bool) {
 	}
 	r := Record{Segment: s.Number, Generation: s.Generation, Offset: uint32(at), Sequence: u64(h[32:]),
 		Tombstone: h[44] == 2, Piece: h[45], K: h[46], M: h[47], DataBytes: u32(h[12:]), Group: u32(h[64:]),
-		StripeBytes: u32(h[68:]), Part: u32(h[72:]), ObjectOffset: u64(h[80:]), Written: int64(u64(h[88:]))}
+		StripeBytes: u32(h[68:]), Part: u32(h[72:]), ObjectOffset: u64(h[80:]), Written: int64(u64(h[88:])), headBytes: u16(h[6:])}
 	copy(r.Stripe[:], h[48:64])
 	copy(r.Bucket[:], h[96:112])
 	r.Key = string(h[112 : 112+int(u16(h[76:]))])
@@ -231,7 +261,7 @@ func (l *Log) record(s *Segment, p []byte, at int64) (Record, bool) {
 	if length(head, int64(r.DataBytes)) > int64(len(p)) {
 		return Record{}, false
 	}
-	r.Sound = l.cells(&r, h, p[head:])
+	r.Sound = l.cells(&r, h, p[head:]) && !l.onBadSector(&r)
 	return r, true
 }
 

@@ -2,7 +2,9 @@ package inspect
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"time"
 )
 
@@ -12,6 +14,8 @@ type Selection struct {
 	Name          string
 	// Records has the newest record of each piece that is not deleted, with its owner.
 	Records []Record
+	// Headless has those whose header is damaged, so that their owner is unknown. Only ReadAt reads them.
+	Headless []Record
 	// Unread counts the segments and record headers that cannot be read.
 	Unread int
 	// LastOther is when the newest of the other pieces was written, deleted or not.
@@ -31,26 +35,43 @@ func Select(ctx context.Context, path string, want func(stripe [16]byte) bool) (
 	if err != nil {
 		return nil, err
 	}
+	return d.selectPieces(ctx, want)
+}
+
+func (d *disk) selectPieces(ctx context.Context, want func(stripe [16]byte) bool) (*Selection, error) {
 	s := &Selection{Disk: d.log.Disk, Cluster: d.cluster, Name: d.name, d: d, salts: map[int]uint64{}}
 	type key struct {
 		stripe [16]byte
 		piece  uint8
 	}
 	newest := map[key]Record{}
+	unsound := map[place]bool{} // of the segments without a footer
+	var doubtful []Record
 	whole := func(d *disk, n int) (Segment, error) {
 		wholeSegments <- struct{}{}
 		defer func() { <-wholeSegments }()
 		defer d.forget(n)
-		return d.log.Segment(n)
+		segment, err := d.log.Segment(n)
+		s.salts[n] = segment.Salt
+		for _, r := range segment.Records {
+			if !r.Sound && !r.Tombstone {
+				unsound[place{segment: n, offset: r.Offset}] = true
+			}
+		}
+		return segment, err
 	}
 	dev := d.log.dev
 	d.log.dev = &footerReader{dev: dev, log: d.log}
 	defer func() { d.log.dev = dev }()
-	err = d.each(ctx, whole, func(int, error) { s.Unread++ }, func(r *Record) {
+	err := d.each(ctx, whole, func(int, error) { s.Unread++ }, func(r *Record) {
 		if !want(r.Stripe) {
 			if at := time.Unix(0, r.Written); !r.Tombstone && at.After(s.LastOther) {
 				s.LastOther = at
 			}
+			return
+		}
+		if unsound[place{segment: r.Segment, offset: r.Offset}] {
+			doubtful = append(doubtful, *r)
 			return
 		}
 		k := key{r.Stripe, r.Piece}
@@ -62,12 +83,19 @@ func Select(ctx context.Context, path string, want func(stripe [16]byte) bool) (
 		s.Close()
 		return nil, err
 	}
+	for _, r := range doubtful { // the remains of a failed write must not replace an intact copy
+		k := key{r.Stripe, r.Piece}
+		if cur, ok := newest[k]; !ok || cur.Tombstone && r.Sequence > cur.Sequence {
+			newest[k] = r
+		}
+	}
 	for _, r := range newest {
 		if r.Tombstone {
 			continue
 		}
 		if !s.describe(&r) {
 			s.Unread++
+			s.Headless = append(s.Headless, r)
 			continue
 		}
 		s.Records = append(s.Records, r)
@@ -94,21 +122,48 @@ func (s *Selection) describe(r *Record) bool {
 
 // Read returns the verified data of one of the Records. It is safe for concurrent use.
 func (s *Selection) Read(r *Record) ([]byte, error) {
-	l := s.d.log
-	p := make([]byte, min(length(112+1024, int64(r.DataBytes)), l.SegmentBytes-int64(r.Offset)))
-	if _, err := l.dev.ReadAt(p, l.where(r.Segment)+int64(r.Offset)); err != nil {
-		return nil, fmt.Errorf("%s: %w", s.Name, err)
-	}
-	got, ok := l.record(&Segment{Number: r.Segment, Generation: r.Generation, Salt: s.salts[r.Segment]}, p, int64(r.Offset))
-	if !ok || !got.Sound || got.Stripe != r.Stripe || got.Piece != r.Piece {
-		return nil, fmt.Errorf("%s: the record at offset %d of segment %d does not match its checksums", s.Name, r.Offset, r.Segment)
-	}
-	data := make([]byte, 0, got.DataBytes)
-	for coded := p[u16(p[6:]):]; len(data) < cap(data); {
-		n := min(cap(data)-len(data), 32768)
-		data, coded = append(data, coded[:n]...), coded[n+4:]
+	data := make([]byte, r.DataBytes)
+	if err := s.ReadAt(r, data, 0); err != nil {
+		return nil, err
 	}
 	return data, nil
+}
+
+// ReadAt fills dst with verified data of a record from off on. It needs only the cells of that range, and
+// not the header. It is safe for concurrent use.
+func (s *Selection) ReadAt(r *Record, dst []byte, off int64) error {
+	const cell, coded = 32768, 32768 + 4
+	l, size := s.d.log, int64(r.DataBytes)
+	if off < 0 || off > size-int64(len(dst)) {
+		return fmt.Errorf("%s: a piece of %d bytes has no %d bytes at %d", s.Name, size, len(dst), off)
+	}
+	first, end := off/cell, (off+int64(len(dst))+cell-1)/cell
+	p := make([]byte, min(end*coded, size+4*end)-first*coded)
+	if _, err := l.dev.ReadAt(p, l.where(r.Segment)+int64(r.Offset)+int64(r.headBytes)+first*coded); err != nil {
+		return fmt.Errorf("%s: %w", s.Name, err)
+	}
+	h := s.header(r)
+	for i := first; i < end; i++ {
+		n := min(cell, len(p)-4)
+		if crc32.Update(l.cellStart(h, uint32(i)), crc, p[:n]) != u32(p[n:]) {
+			return fmt.Errorf("%s: the record at offset %d of segment %d does not match its checksums", s.Name, r.Offset, r.Segment)
+		}
+		copied := copy(dst, p[max(off-i*cell, 0):n])
+		dst, p = dst[copied:], p[n+4:]
+	}
+	return nil
+}
+
+// header restores those fields of a record's header on which the checksums of its cells depend.
+func (s *Selection) header(r *Record) []byte {
+	h := make([]byte, 64)
+	binary.LittleEndian.PutUint64(h[16:], r.Generation)
+	binary.LittleEndian.PutUint64(h[24:], s.salts[r.Segment])
+	binary.LittleEndian.PutUint64(h[32:], r.Sequence)
+	binary.LittleEndian.PutUint32(h[40:], r.Offset)
+	h[45] = r.Piece
+	copy(h[48:], r.Stripe[:])
+	return h
 }
 
 // Close releases the device.

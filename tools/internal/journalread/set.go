@@ -29,6 +29,8 @@ type Piece struct {
 	Owner       ashlar.Owner
 	// Read returns all its bytes, verified. Many pieces are read at once.
 	Read func(context.Context) ([]byte, error)
+	// ReadPart, if set, is used when too few pieces of the stripe can be read completely.
+	ReadPart ReadPart
 }
 
 // Set is the journal's pieces on the disks of one cluster. The zero value is empty. After the
@@ -41,21 +43,32 @@ type Set struct {
 	streams map[journal.Stream]stream
 	// witnesses has the stripes that belong to no stream, by their owner's key.
 	witnesses map[string]Witness
+	headless  map[ashlar.StripeID][]piece
+}
+
+func (s *Set) prepare() {
+	if s.streams == nil {
+		s.streams, s.witnesses = map[journal.Stream]stream{}, map[string]Witness{}
+		s.headless = map[ashlar.StripeID][]piece{}
+	}
 }
 
 // stream holds stripes by their number if they are changes, and otherwise by their offset.
 type stream map[uint64]*stripe
 
 type stripe struct {
-	owner  ashlar.Owner
-	code   ashlar.Code
-	bytes  uint32
-	pieces []piece
+	owner    ashlar.Owner
+	code     ashlar.Code
+	bytes    uint32
+	pieces   []piece
+	id       ashlar.StripeID
+	headless map[ashlar.StripeID][]piece // of the Set
 }
 
 type piece struct {
-	index uint8
-	read  func(context.Context) ([]byte, error)
+	index    uint8
+	read     func(context.Context) ([]byte, error)
+	readPart ReadPart
 }
 
 // Add adds a piece, unless it does not belong to the journal. A piece may be on several disks.
@@ -63,9 +76,7 @@ func (s *Set) Add(p Piece) {
 	if !p.Stripe.IsJournal() || p.Owner.Bucket != ashlar.JournalBucket() || int(p.Index) >= p.Code.Pieces() {
 		return
 	}
-	if s.streams == nil {
-		s.streams, s.witnesses = map[journal.Stream]stream{}, map[string]Witness{}
-	}
+	s.prepare()
 	name, ok := journal.ParseKey(p.Owner.Key)
 	if !ok {
 		s.witnesses[p.Owner.Key] = Witness{p.Stripe, append(s.witnesses[p.Owner.Key].Copies, p.Index)}
@@ -80,12 +91,12 @@ func (s *Set) Add(p Piece) {
 	}
 	st := s.streams[name][at]
 	if st == nil {
-		st = &stripe{owner: p.Owner, code: p.Code, bytes: p.StripeBytes}
+		st = &stripe{owner: p.Owner, code: p.Code, bytes: p.StripeBytes, id: p.Stripe, headless: s.headless}
 		s.streams[name][at] = st
 	}
 	// Data pieces come first: they need no decoding.
 	i, _ := slices.BinarySearchFunc(st.pieces, p.Index, func(p piece, index uint8) int { return cmp.Compare(p.index, index) })
-	st.pieces = slices.Insert(st.pieces, i, piece{p.Index, p.Read})
+	st.pieces = slices.Insert(st.pieces, i, piece{p.Index, p.Read, p.ReadPart})
 }
 
 // names returns the streams that keep selects, newest first.
@@ -144,7 +155,7 @@ func damaged(key, format string, args ...any) error {
 	return ashlar.E("journal: read", key, ashlar.Corrupt, fmt.Errorf(format, args...))
 }
 
-// read decodes the stripe from the first pieces that can be read.
+// read decodes the stripe from the first pieces that can be read, or else from the good parts of all.
 func (st *stripe) read(ctx context.Context) (journal.Header, []byte, error) {
 	coder, err := ec.For(st.code)
 	if err != nil {
@@ -199,6 +210,12 @@ func (st *stripe) read(ctx context.Context) (journal.Header, []byte, error) {
 		have++
 	}
 	if have < k {
+		good = st.salvage(ctx, coder, good)
+	}
+	if good == nil && ctx.Err() != nil {
+		return journal.Header{}, nil, ashlar.E("journal: read", st.owner.Key, ashlar.Unavailable, context.Cause(ctx))
+	}
+	if good == nil {
 		return journal.Header{}, nil, damaged(st.owner.Key, "stripe %d at offset %d has %d readable pieces and needs %d: %w",
 			st.owner.Part, st.owner.Offset, have, k, cmp.Or(failure, errors.New("the others are on none of these disks")))
 	}

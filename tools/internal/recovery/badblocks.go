@@ -1,15 +1,18 @@
 package recovery
 
-// A daemon reports a block that it cannot read as it reports its own failure. Neither may pass for a lost piece.
+// A daemon of version 5 reports a block that it cannot read as it reports its own failure, and so does a newer
+// one while the drive still tries. Neither may pass for a lost piece.
 // But one bad block must not stop every recovery, so such a failure counts only if the stripe needs the piece.
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 
 	"ashlar"
+	"ashlar/daemon/wire"
 )
 
 // undescribedMax pieces of a disk may fail before the listing gives up: its host or the whole disk has failed then.
@@ -82,6 +85,18 @@ func (r *Run) tolerateBadBlocks(ctx context.Context, disks []Disk) (all []Disk) 
 			if !others().suffice(ctx, p.stripe) {
 				noting.undescribed = append(noting.undescribed, p)
 			}
+		}
+		for _, id := range d.Headless {
+			if len(others()[id.Stripe]) == 0 { // otherwise the journal's reader knows of the stripe
+				noting.undescribed = append(noting.undescribed, undescribed{id.Stripe, errors.New("the record header is damaged")})
+			}
+		}
+		noting.readPart = func(ctx context.Context, id wire.PieceID, off int, dst []byte) error {
+			err := d.readPart(ctx, id, off, dst)
+			if err != nil && !absent(err) {
+				err = r.failed.note(err)
+			}
+			return err
 		}
 		noting.read = func(ctx context.Context, number int) ([]byte, error) {
 			b, err := d.read(ctx, number)

@@ -15,6 +15,7 @@ import (
 	"ashlar/diskmgr"
 	"ashlar/placement/topology"
 	"ashlar/tools/inspect"
+	"ashlar/tools/internal/journalread"
 )
 
 // Disk is a data disk with the journal's pieces on it.
@@ -26,6 +27,8 @@ type Disk struct {
 	// Problem says why all or part of it cannot be read. ID is zero if nothing can.
 	Problem string
 	Pieces  []Piece
+	// Headless are the pieces whose headers are damaged. Their data may be readable.
+	Headless []wire.PieceID
 	// LastWrite is the time of its newest piece of an object; zero if that is not known.
 	LastWrite time.Time
 
@@ -34,6 +37,8 @@ type Disk struct {
 	// undescribed are missing from Pieces. Only a disk that is read through its daemon has any.
 	undescribed []undescribed
 	read        func(ctx context.Context, piece int) ([]byte, error)
+	// readPart fills dst with a range of any of its pieces. Corrupt means that other ranges may be readable.
+	readPart func(ctx context.Context, id wire.PieceID, off int, dst []byte) error
 }
 
 // Piece describes a piece of the journal.
@@ -84,7 +89,32 @@ func scan(ctx context.Context, path string) Disk {
 		})
 	}
 	d.read = func(_ context.Context, i int) ([]byte, error) { return s.Read(&s.Records[i]) }
+	for _, r := range s.Headless {
+		d.Headless = append(d.Headless, wire.PieceID{Stripe: r.Stripe, Index: r.Piece})
+	}
+	records := sync.OnceValue(func() map[wire.PieceID]inspect.Record { // they are rarely needed
+		byID := map[wire.PieceID]inspect.Record{}
+		for _, r := range slices.Concat(s.Records, s.Headless) {
+			byID[wire.PieceID{Stripe: r.Stripe, Index: r.Piece}] = r
+		}
+		return byID
+	})
+	d.readPart = func(_ context.Context, id wire.PieceID, off int, dst []byte) error {
+		r := records()[id]
+		if err := s.ReadAt(&r, dst, int64(off)); err != nil {
+			return ashlar.E("recovery: read", path, ashlar.Corrupt, err)
+		}
+		return nil
+	}
 	return d
+}
+
+// partsOf returns what reads ranges of a piece, or nil if the disk offers only complete pieces.
+func (d *Disk) partsOf(id wire.PieceID) journalread.ReadPart {
+	if d.readPart == nil {
+		return nil
+	}
+	return func(ctx context.Context, off int, dst []byte) error { return d.readPart(ctx, id, off, dst) }
 }
 
 // unreachable remembers that a host has failed during a read. The journal's reader cannot tell that from a

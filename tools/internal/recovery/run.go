@@ -295,7 +295,10 @@ func add(set *journalread.Set, disks []Disk) {
 		}
 		for i, p := range d.Pieces {
 			set.Add(journalread.Piece{Stripe: p.Stripe, Index: p.Index, Code: p.Code, StripeBytes: p.StripeBytes, Owner: p.Owner,
-				Read: func(ctx context.Context) ([]byte, error) { return read(ctx, i) }})
+				Read: func(ctx context.Context) ([]byte, error) { return read(ctx, i) }, ReadPart: d.partsOf(p.PieceID)})
+		}
+		for _, id := range d.Headless {
+			set.AddHeadless(id.Stripe, id.Index, d.partsOf(id))
 		}
 	}
 }

@@ -76,6 +76,7 @@ func (r *Run) disksOf(ctx context.Context, h topology.Host) ([]Disk, error) {
 				}
 				if ashlar.Is(err, ashlar.Corrupt) {
 					d.Problem = "record headers cannot be read"
+					d.Headless = append(d.Headless, p)
 				}
 				if absent(err) {
 					continue
@@ -102,6 +103,11 @@ func (r *Run) disksOf(ctx context.Context, h topology.Host) ([]Disk, error) {
 				return nil, err
 			}
 			return b, nil
+		}
+		d.readPart = func(ctx context.Context, p wire.PieceID, off int, dst []byte) error {
+			part := at(p)
+			part.Off = uint32(off)
+			return host.GetPiece(ctx, part, dst)
 		}
 	}
 	return disks, describing.Wait()
