@@ -86,13 +86,13 @@ func TestARepeatedRunReportsTheGreaterDoubt(t *testing.T) {
 	}
 }
 
-func TestCorruptHeadersAtRunningDaemonsRaiseTheDoubt(t *testing.T) {
+func TestCorruptHeadersAtRunningDaemonsAreALoss(t *testing.T) {
 	withCluster(t, "", func(c *cluster) {
 		c.m.Shards[1].Replicas = c.m.Shards[1].Replicas[:1]
 		c.objects.keepWitness().put("a").put("b")
 		c.m.Settings.Large.M, c.m.Settings.Small.M = 0, 0 // the fake has one copy of each change
 		c.stripes[len(c.stripes)-1].headerCorrupt = true
-		if report, _ := c.run(command{dryRun: true}); report == nil || report.shard(1).Doubt != FewCopiesDoubt {
+		if report, _ := c.run(command{dryRun: true, accept: true}); report == nil || len(report.Losses) != 1 || !report.shard(1).Damaged || !report.shard(1).DisksUnread {
 			c.Errorf("the report is\n%s", c.out)
 		}
 	})

@@ -1,0 +1,96 @@
+package recovery
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"net"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta/journal"
+	"ashlar/diskmgr"
+	"ashlar/diskmgr/blockdev"
+	"ashlar/ec"
+	"ashlar/segment"
+	"ashlar/tools/internal/journalread"
+)
+
+// checkpointPieces encodes a checkpoint of one row in one stripe.
+func checkpointPieces(t *testing.T, code ashlar.Code, value []byte) (all []*segment.Record) {
+	owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.Stream{Kind: journal.Checkpoint, Session: 1}.Key()}
+	data := journal.AppendRow(make([]byte, journal.HeaderBytes), []byte("k"), value)
+	journal.Header{First: true, Last: true, Cluster: ashlar.ClusterID{9}, Time: time.Unix(1, 0)}.Seal(owner, data)
+	id := ashlar.NewStripeID(owner.Bucket, owner.Key, 0, 0, ashlar.JournalWrite)
+	layout, pieces := ec.NewLayout(code, len(data)), make([][]byte, code.Pieces())
+	for i := range pieces {
+		pieces[i] = make([]byte, layout.PieceBytes())
+		all = append(all, &segment.Record{Key: segment.Key{Stripe: id, Piece: uint8(i)}, Code: code, StripeBytes: uint32(len(data)), Owner: owner, Data: pieces[i]})
+	}
+	for span := range layout.Spans(0, len(data)) {
+		copy(pieces[span.Piece][span.Off:span.Off+span.Bytes], data[span.At:])
+	}
+	coder, err := ec.For(code)
+	must(t, err)
+	must(t, coder.Encode(pieces, 0, layout.PieceBytes()))
+	return all
+}
+
+// diskWithDamage stores a piece on a new disk, and zeroes the block at that distance from its header.
+func diskWithDamage(t *testing.T, piece *segment.Record, distance int64) (path string) {
+	path = filepath.Join(t.TempDir(), "disk")
+	must(t, blockdev.Create(path, 36*ashlar.MiB, true))
+	disk, err := diskmgr.Claim(t.Context(), path, diskmgr.ClaimOptions{
+		OpenOptions: diskmgr.OpenOptions{Cluster: ashlar.ClusterID{9}}, ClusterName: "prod", Name: "h/d01",
+	})
+	must(t, err)
+	defer disk.Close()
+	log, err := segment.Open(t.Context(), disk.Device(), segment.Options{Disk: disk.Label().Disk, IndexDir: t.TempDir(), Unused: true})
+	must(t, err)
+	must(t, log.Append(t.Context(), piece))
+	block := disk.Device().BlockBytes()
+	at := (log.Position(piece.Key) + distance) &^ int64(block-1)
+	must(t, log.Close())
+	_, err = disk.Device().WriteAt(blockdev.Aligned(block), at)
+	must(t, err)
+	return path
+}
+
+func TestAStripeWhosePiecesAreDamagedInDifferentPlacesIsRead(t *testing.T) {
+	value := make([]byte, 250_000)
+	rand.NewChaCha8([32]byte{}).Read(value)
+	for _, c := range []struct {
+		code      ashlar.Code
+		distances []int64
+		readable  bool
+	}{
+		{ashlar.Code{K: 1, M: 1}, []int64{0, 50_000}, true},
+		{ashlar.Code{K: 2, M: 1}, []int64{80_000, 0, 50_000}, true},
+		{ashlar.Code{K: 2, M: 1}, []int64{50_000, 0, 50_000}, false},
+	} {
+		var paths []string
+		for i, piece := range checkpointPieces(t, c.code, value) {
+			paths = append(paths, diskWithDamage(t, piece, c.distances[i]))
+		}
+		local, err := Local(t.Context(), paths, func(int, int) {})
+		must(t, err)
+		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		must(t, err)
+		var serving sync.WaitGroup
+		t.Cleanup(serving.Wait)
+		serving.Go(func() { Serve(t.Context(), ln, nil, local) })
+		r := &Run{}
+		offered, err := r.remote(t.Context(), ln.Addr().String())
+		must(t, err)
+		for name, disks := range map[string][]Disk{"local": local, "offered": offered, "as if running": r.tolerateBadBlocks(t.Context(), local)} {
+			read := false
+			set := &journalread.Set{See: func(_, got []byte) { read = bytes.Equal(got, value) }}
+			add(set, disks)
+			if _, err := set.Shard(t.Context(), 0); read != c.readable || (err == nil) != c.readable {
+				t.Errorf("%+v, %s: the row was read: %t; %v", c, name, read, err)
+			}
+		}
+	}
+}
