@@ -37,7 +37,8 @@ type compactor struct {
 	work sync.Mutex // held by whoever compacts
 	// asideCopies is the target of an interrupted move, if Open has set it aside. Undo may free it.
 	asideCopies *segment
-	retests     []retest // of the quarantined segments
+	emptyFrom   time.Time // until then, damage alone is no reason to move a segment
+	retests     []retest  // of the quarantined segments
 }
 
 func (c *compactor) init(l *Log) { c.log, c.kick = l, make(chan struct{}, 1) }

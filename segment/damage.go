@@ -7,6 +7,7 @@ package segment
 
 import (
 	"errors"
+	"time"
 
 	"ashlar/internal/diskstate"
 	"ashlar/segment/format"
@@ -45,6 +46,7 @@ func (s *segment) markDamaged(unreadable bool) {
 func isBadBlock(err error) bool { return errors.Is(err, diskstate.ErrBadBlock) }
 
 func (l *Log) report(d Damage) {
+	l.faulty.Store(true)
 	if l.opt.Damaged != nil {
 		l.opt.Damaged(d)
 	}
@@ -102,7 +104,7 @@ func (l *Log) movable(s *segment) bool { return !l.awaitsRepair(s) && s.stuck.Lo
 func (c *compactor) pickDamaged() (picked int, owner *writer) {
 	l := c.log
 	picked = -1
-	if l.freeSegments() <= l.reserve() {
+	if l.freeSegments() <= l.reserve() || time.Now().Before(c.emptyFrom) {
 		return picked, nil
 	}
 	l.eachWritten(func(i int, w *writer) {

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 )
@@ -89,7 +90,7 @@ func TestDamageCostsWhatItTouches(t *testing.T) {
 	for _, place := range slices.Sorted(maps.Keys(damagePlaces)) {
 		for _, flaw := range []flaw{wrongBytes, pending, lasting, ruined, unwritable} {
 			for _, meeter := range slices.Sorted(maps.Keys(damageMeeters)) {
-				if n++; (n+*flagSeed)%uint64(*flagDamageEvery) != 0 {
+				if n++; (n+*flagSeed)%uint64(integrationtest.Scaled(*flagDamageEvery, 61)) != 0 {
 					continue
 				}
 				t.Run(fmt.Sprintf("%s,%s,%s", place, flaw, meeter), func(t *testing.T) {

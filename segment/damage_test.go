@@ -88,7 +88,7 @@ func TestOnlyABadBlockThatMayHideARecordSetsASegmentAside(t *testing.T) {
 					d.fs = vfs.NewMem()
 				}
 				d.openWith(d.fs)
-				if want := hides && (!indexed || block == 16); d.hasSetAside() != want || len(d.reports) == 0 {
+				if want := hides && (!indexed || block == 16); d.hasSetAside() != want || len(d.reports) == 0 || len(d.log.Lost()) > 0 {
 					d.Errorf("block %d, with the index: %t; set aside: %t; reported: %+v", block, indexed, d.hasSetAside(), d.reports)
 				}
 				if err := d.log.ReadAt(d.Context(), last.Key, make([]byte, format.CellBytes), 0); (err != nil) != (block == 6) {
@@ -234,5 +234,50 @@ func TestASampleIsSpreadOverTheDevice(t *testing.T) {
 			d.Errorf("three samples have met %d damaged pieces", len(met))
 		}
 		want(100, 6, 3)
+	})
+}
+
+func TestEmptyingASegmentDoesNotDamageItsPieces(t *testing.T) {
+	for _, f := range []flaw{lasting, garbling} {
+		withWornDisk(t, 12, damageSegment, func(d *wornDisk) {
+			damaged, others := d.put(1, 1, 100), []*Record{d.put(2, 1, 40_000), d.put(3, 1, 40_000)}
+			d.worn.spoil(pending, d.place(damaged), d.place(damaged)+1)
+			d.scrub()
+			d.drop(damaged)
+			for i := 1; i <= 2; i++ {
+				d.worn.spoil(f, d.log.offset(i)+20_000, d.log.offset(i)+20_001)
+			}
+			if d.compact(); d.log.life(0).Generation == 1 {
+				d.Errorf("%s: the segment was not emptied", f)
+			}
+			for range 2 {
+				(&scarred{live: others, deleted: []*Record{damaged}}).check(d.disk)
+				d.openWith(vfs.NewMem())
+			}
+		})
+	}
+}
+
+func TestANewFooterDoesNotListAFailedWrite(t *testing.T) {
+	withWornDisk(t, 8, damageSegment, func(d *wornDisk) {
+		d.put(1, 1, 100)
+		d.worn.spoil(unwritable, d.log.offset(0)+3*4096, d.log.offset(1))
+		d.put(1, 2, 100)
+		clear(d.worn.flaws)
+		d.openWith(d.fs)
+		if _, entries, _ := d.log.readFooter(d.Context(), 0); len(entries) != 1 || d.log.SetBackFrom() != 0 {
+			d.Errorf("the footer lists %+v; set back from %d", entries, d.log.SetBackFrom())
+		}
+	})
+}
+
+func TestADamagedCopyDoesNotSupersedeItsOriginal(t *testing.T) {
+	withWornDisk(t, 8, damageSegment, func(d *wornDisk) {
+		r := d.put(1, 1, 40_000)
+		d.openWith(d.fs)
+		d.copyRecords(r)
+		d.worn.spoil(garbling, d.place(r)+10_000, d.place(r)+10_001)
+		d.openWith(vfs.NewMem())
+		d.want(r)
 	})
 }

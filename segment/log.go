@@ -188,6 +188,8 @@ type Log struct {
 		fence error // why nothing is written any more
 	}
 	fenced atomic.Bool
+	// faulty says that damage was reported since Open.
+	faulty atomic.Bool
 }
 
 type counters struct {
@@ -210,7 +212,7 @@ func (l *Log) Stats() Stats {
 }
 
 // Lost returns the pieces that Open found to be stored and not to be right on the device,
-// which had acknowledged them as flushed. They are to be made again.
+// which had acknowledged them as flushed. They are to be made again. Those on bad blocks go only to Options.Damaged.
 func (l *Log) Lost() []Info { return l.lost }
 
 // cacheMax is more than the volatile cache of any disk that we know.

@@ -45,11 +45,17 @@ func (l lost) noteIfDamaged(x *row) bool {
 // reportLost notes a stored piece that a scan did not find intact.
 func (r *recovery) reportLost(all lost, x *row) {
 	l := r.log
+	f := &found{chain: chain{tail: l.segBytes}} // of a segment that keeps its footer
+	if in := all[x.segment]; in != nil {
+		f = &in.seal.found
+	}
+	if f.onBadBlock(&x.Entry) { // no sign that the device drops writes
+		l.damagedRecord(*x, true)
+		return
+	}
 	l.lost = append(l.lost, x.info())
-	if in := all[x.segment]; in == nil {
+	if f.unreadable == 0 && f.isDamage(&x.Entry) {
 		l.damagedRecord(*x, false)
-	} else if f := &in.seal.found; f.unreadable == 0 && f.isDamage(&x.Entry) {
-		l.damagedRecord(*x, f.onBadBlock(&x.Entry))
 	} else {
 		r.lostWrites = true
 	}

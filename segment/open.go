@@ -121,6 +121,7 @@ type recovery struct {
 	indexed  uint64
 	replayed map[int]bool
 	holdings []holdings
+	twins    []twins // whose copies this recovery has entered
 	// damaged are the records whose heads were found and whose data is not right.
 	damaged map[place]bool
 	stats   struct{ scanned, records, bad, torn, unreadable, salvaged int }
@@ -259,6 +260,9 @@ func (r *recovery) collect() error {
 			return err
 		}
 	}
+	if err := r.preferIntactOriginals(); err != nil {
+		return err
+	}
 	l.published.Store(r.top)
 	if len(r.aside) > 0 {
 		r.top += sequenceGap
@@ -276,7 +280,7 @@ func (r *recovery) reset() {
 		l.table[i].stuck.Store(-1)
 	}
 	r.seals, r.top, r.damaged = nil, r.anchor.SequenceMin, map[place]bool{}
-	r.aside = nil
+	r.aside, r.twins = nil, nil
 	r.replayed, r.holdings = map[int]bool{}, make([]holdings, len(l.table))
 	l.generation.Store(r.anchor.GenerationMin)
 }
@@ -438,6 +442,9 @@ func (r *recovery) sweep() error {
 		lost.noteIfDamaged(x)
 		if current.Sequence == x.Sequence {
 			r.holdings[current.segment].copies = true
+			if !r.known || r.replayed[int(current.segment)] {
+				r.twins = append(r.twins, twins{current, *x})
+			}
 		}
 		if tomb != nil && tomb.key() == x.key() {
 			// The piece may have moved to a disk that went back too. A damaged tombstone is no sign of that.

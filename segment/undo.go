@@ -115,6 +115,10 @@ func (c *compactor) reinstate(original *row, i int) error {
 	p := &l.partitions[l.partitionOf(original.key())]
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return l.reinstateLocked(original, i)
+}
+
+func (l *Log) reinstateLocked(original *row, i int) error {
 	cur, ok, err := l.copyOf(original, i)
 	if !ok {
 		return err

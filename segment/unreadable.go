@@ -101,6 +101,7 @@ func (r *recovery) setAside(i int, state segState, life format.Life, f *found) e
 	l.opt.Log.Error("segment: a segment cannot be read completely and is left alone until the next start",
 		"disk", l.opt.Disk, "segment", i, "records", len(f.entries))
 	r.aside = append(r.aside, i)
+	l.table[i].marks.Or(markUnlisted) // so that undo does not take the missing footer for damage
 	l.table[i].state.Store(uint32(state))
 	l.table[i].end.Store(uint32(f.end))
 	// The row goes first, or after a crash the records might seem to be a writer's: see knowsAllRecords.

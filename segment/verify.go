@@ -3,6 +3,7 @@ package segment
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/minio/crc64nvme"
 
@@ -82,6 +83,9 @@ func (v *verification) run(ctx context.Context, pace func(bytes int)) error {
 		if entries, err = l.indexed(ctx, v.segment); err != nil {
 			return err
 		}
+	}
+	if v.report.Sealed { // the index also has the records of a failed write
+		entries = slices.DeleteFunc(entries, func(e format.Entry) bool { return e.Offset >= s.end.Load() })
 	}
 	v.sum.end = int64(trailer.End)
 	v.window = l.verifyWindow(ctx, v.segment, entries, &v.sum, pace)

@@ -19,6 +19,7 @@ type flaw string
 
 const (
 	wrongBytes flaw = "wrong bytes"
+	garbling   flaw = "wrong bytes although written"
 	pending    flaw = "unreadable until written"
 	lasting    flaw = "unreadable although written"
 	ruined     flaw = "unreadable and unwritable"
@@ -91,7 +92,7 @@ func (d *worn) read(p []byte, off int64) (stall time.Duration, err error) {
 			d.failed++
 			d.known[at] = true
 			return stall, errBadSector
-		case f == wrongBytes:
+		case f == wrongBytes || f == garbling:
 			for i := range int64(d.BlockBytes()) {
 				p[at-off+i] ^= 0x5a
 			}
@@ -112,7 +113,7 @@ func (d *worn) WriteAt(p []byte, off int64) (n int, failure error) {
 			failure = errBadSector
 			continue
 		}
-		if f != lasting {
+		if f != lasting && f != garbling {
 			delete(d.flaws, at)
 			delete(d.known, at)
 		}

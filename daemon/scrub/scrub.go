@@ -26,7 +26,7 @@
 // A segment that nobody can list, or that could not be read, is counted and
 // logged, and its part of the disk stays as old as it was: in the end
 // SCRUB_OVERDUE says so. A segment whose sum is wrong though all its pieces are
-// right is damaged where nothing lives: it is logged and that is all.
+// right is damaged where nothing lives: it is logged, and compaction empties it.
 //
 // # Position
 //

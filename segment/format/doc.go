@@ -220,7 +220,7 @@
 // is damaged: find the end as above. Put all entries on one heap: for each
 // (stripe, piece) the greatest sequence number wins; if that is a tombstone the
 // piece is deleted; among equals (a copy by compaction) the greatest generation
-// wins. Nothing else is needed.
+// wins, unless that record is damaged and another is not. Nothing else is needed.
 //
 // If all four anchors are lost, segment headers found at 64 KiB + i × 2^s for
 // s from 16 to 31 tell the geometry; segments are first used in ascending order.

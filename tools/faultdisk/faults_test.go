@@ -111,7 +111,7 @@ func TestFault09LatentSectorError(t *testing.T) {
 				}
 			}
 		}()
-		if err := s.wantKind(ashlar.Unavailable, bad); !errors.Is(err, syscall.EIO) {
+		if err := s.wantKind(ashlar.Corrupt, bad); !errors.Is(err, syscall.EIO) {
 			t.Errorf("the cause is hidden: %v", err)
 		}
 		s.want(good1, good2)
@@ -162,7 +162,7 @@ func TestFault09LatentSectorErrorInTheTail(t *testing.T) {
 		if state, why, _ := s.disk.Health(); state != health.Good {
 			t.Errorf("index lost %v: one bad sector made the disk %v: %s", lost, state, why)
 		}
-		if _, err := s.read(bad); !ashlar.Is(err, ashlar.Unavailable) && !(lost && ashlar.Is(err, ashlar.NotFound)) {
+		if _, err := s.read(bad); !ashlar.Is(err, ashlar.Corrupt) && !(lost && ashlar.Is(err, ashlar.NotFound)) {
 			t.Errorf("index lost %v: %v", lost, err)
 		}
 		s.put(100, 1, 3000)

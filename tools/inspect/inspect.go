@@ -306,7 +306,8 @@ func (l *Log) Pieces() ([]Record, error) {
 		for _, r := range s.Records {
 			k := key{r.Stripe, r.Piece}
 			cur, ok := newest[k]
-			if !ok || r.Sequence > cur.Sequence || r.Sequence == cur.Sequence && r.Generation > cur.Generation {
+			betterCopy := r.Sound && !cur.Sound || r.Sound == cur.Sound && r.Generation > cur.Generation
+			if !ok || r.Sequence > cur.Sequence || r.Sequence == cur.Sequence && betterCopy {
 				newest[k] = r
 			}
 		}

@@ -1,0 +1,84 @@
+package segment
+
+// Once a device has shown damage, compaction reads its copies back. Otherwise it might free the only
+// intact record of a piece after writing it to a bad block that nobody has met.
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+)
+
+// emptyingPause follows a copy with wrong bytes. On a device that corrupts writes, emptying one damaged
+// segment would damage the next, without end.
+const emptyingPause = 24 * time.Hour
+
+// readBack checks the copies of records. It makes the originals of those that it cannot verify current
+// again, and returns them.
+func (c *compactor) readBack(ctx context.Context, originals []row) (failed []row, err error) {
+	l := c.log
+	copies := map[uint32][]row{} // by segment
+	unverified := map[Key]row{}
+	for _, original := range originals {
+		x, stored, err := l.findPiece("compact", original.key())
+		if err != nil {
+			return nil, err
+		}
+		if stored && x.Sequence == original.Sequence && x.segment != original.segment {
+			copies[x.segment] = append(copies[x.segment], x)
+			unverified[x.key()] = x
+		}
+	}
+	for _, group := range copies {
+		slices.SortFunc(group, func(a, b row) int { return cmp.Compare(a.Offset, b.Offset) })
+		intact, readErr := c.read(ctx, group)
+		err = cmp.Or(err, readErr)
+		for _, r := range intact {
+			delete(unverified, r.key)
+		}
+	}
+	for _, original := range originals {
+		x, ok := unverified[original.key()]
+		if !ok {
+			continue
+		}
+		if err == nil && !l.table[x.segment].marked(markBadBlock) {
+			c.emptyFrom = time.Now().Add(emptyingPause)
+		}
+		err = cmp.Or(err, c.reinstate(&original, int(x.segment)))
+		failed = append(failed, original)
+	}
+	if len(failed) > 0 { // only a later generation makes the next copy supersede this one
+		err = cmp.Or(err, c.seal(context.WithoutCancel(ctx), l.shared()))
+	}
+	return failed, err
+}
+
+// twins are a current piece and an earlier record of which it is a copy.
+type twins struct{ copy, original row }
+
+// preferIntactOriginals makes an original current again if recovery has chosen a damaged copy of it.
+func (r *recovery) preferIntactOriginals() error {
+	l := r.log
+	slices.SortFunc(r.twins, func(a, b twins) int {
+		return cmp.Or(cmp.Compare(a.copy.segment, b.copy.segment), cmp.Compare(a.copy.Offset, b.copy.Offset))
+	})
+	intact := func(w *window, x *row) bool {
+		c, ok := recordAt(w, int64(x.Offset), l.life(int(x.segment)))
+		return ok && !c.bad
+	}
+	var copies *window
+	for n, t := range r.twins {
+		if n == 0 || t.copy.segment != r.twins[n-1].copy.segment {
+			copies = l.window(r.ctx, int(t.copy.segment))
+		}
+		usable := l.table[t.original.segment].is(segSealed)
+		if usable && !intact(copies, &t.copy) && intact(l.window(r.ctx, int(t.original.segment)), &t.original) {
+			if err := l.reinstateLocked(&t.original, int(t.copy.segment)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
