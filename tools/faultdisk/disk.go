@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -34,10 +35,11 @@ func (c *cached) newest() []byte { return c.versions[len(c.versions)-1] }
 
 // Disk is one disk of a rig. All methods may be called concurrently.
 type Disk struct {
-	number int
-	file   string
-	path   string
-	model  blockdev.HardDisk
+	number  int
+	file    string
+	path    string
+	model   blockdev.HardDisk
+	backing atomic.Pointer[backing] // see BackWith
 
 	mu struct {
 		sync.Mutex

@@ -66,7 +66,7 @@ func (f *filesystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.
 	off := int64(in.Offset)
 	buf = buf[:max(0, min(int64(len(buf)), int64(in.Size), d.Bytes()-off))]
 	defer d.model.Read(off, int64(len(buf)))()
-	if errno := d.read(buf, off); errno != 0 {
+	if errno := d.target().read(buf, off); errno != 0 {
 		return nil, fuse.Status(errno) // beside a result, go-fuse drops the status
 	}
 	return fuse.ReadResultData(buf), fuse.OK
@@ -78,13 +78,13 @@ func (f *filesystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (ui
 		return 0, fuse.Status(syscall.EFBIG)
 	}
 	defer d.model.Write(int64(in.Offset), int64(len(data)))()
-	return uint32(len(data)), fuse.Status(d.write(data, int64(in.Offset)))
+	return uint32(len(data)), fuse.Status(d.target().write(data, int64(in.Offset)))
 }
 
 func (f *filesystem) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	d := f.disk(in.NodeId)
 	d.model.Flush()() // first: until then a power cut may lose what is cached
-	return fuse.Status(d.flush())
+	return fuse.Status(d.target().flush())
 }
 
 // Flush is what close sends: it says nothing about durability.
@@ -96,5 +96,5 @@ func (f *filesystem) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Sta
 	if off < 0 || length < 0 || off+length > d.Bytes() || in.Mode&(unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_ZERO_RANGE) == 0 {
 		return fuse.Status(syscall.EOPNOTSUPP)
 	}
-	return fuse.Status(d.discard(off, length, in.Mode&unix.FALLOC_FL_ZERO_RANGE != 0))
+	return fuse.Status(d.target().discard(off, length, in.Mode&unix.FALLOC_FL_ZERO_RANGE != 0))
 }

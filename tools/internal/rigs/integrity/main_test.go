@@ -10,6 +10,7 @@ import (
 func TestMain(m *testing.M) {
 	devtest.AloneUnderDetector("TestVerdictIsTrue")
 	clustertest.MainOnSmallServers(m,
+		"TestAgeing",
 		"TestReportAndDisksAgree",
 		"TestAnObjectWithNoPieceLeftIsNamed",
 		"TestVerdictIsTrue",

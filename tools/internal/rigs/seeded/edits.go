@@ -18,6 +18,7 @@ import _ "unsafe"
 //go:linkname seeded
 var seeded = struct {
 	linked, on bool
+	mutexes    bool
 	state      uint64
 }{linked: true}
 
@@ -69,6 +70,9 @@ func seededNext[_ int]() uint64 {
 	{"runtime/proc.go", "if t-h < uint32(len(pp.runq)) {", "if seeded.on && (t-h == uint32(len(pp.runq)) || !sched.runq.empty()) { lock(&sched.lock); globrunqput(gp); unlock(&sched.lock); return }; if t-h < uint32(len(pp.runq)) {"},
 	{"runtime/proc.go", "if pp.schedtick%61 == 0 &&", "if !seeded.on && pp.schedtick%61 == 0 &&"},
 	{"runtime/sema.go", "func internal_sync_nanotime() int64 {", "func internal_sync_nanotime() int64 { if seeded.on { return 1 }"},
+
+	// See SleepWithMutexes.
+	{"runtime/synctest.go", "func synctestRun(f func()) {", "func synctestRun(f func()) { for w := waitReasonSyncMutexLock; w <= waitReasonSyncRWMutexLock; w++ { isIdleInSynctest[w] = seeded.mutexes }"},
 
 	// The race detector does not shuffle the queues, so a seed repeats with it too.
 	{"runtime/proc.go", "if randomizeScheduler && next &&", "if randomizeScheduler && !seeded.on && next &&"},

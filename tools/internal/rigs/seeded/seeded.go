@@ -19,11 +19,19 @@ import (
 //go:linkname shared runtime.seeded
 var shared struct {
 	linked, on bool
+	mutexes    bool
 	state      uint64
 }
 
 // Linked reports whether this binary has the edited runtime.
 func Linked() bool { return shared.linked }
+
+// SleepWithMutexes lets virtual time pass while goroutines wait for a mutex, until undo is called. Code
+// needs that if it holds one during slow I/O. Both calls must come while no bubble exists.
+func SleepWithMutexes() (undo func()) {
+	shared.mutexes = true
+	return func() { shared.mutexes = false }
+}
 
 // Run calls f on one processor, and takes the random choices of its synctest bubble from the
 // seed. A collection would reorder the goroutines, so there is none unless f asks for it.

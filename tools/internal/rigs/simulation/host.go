@@ -35,6 +35,8 @@ type host struct {
 	outdated bool
 	// unheard are the disks of any host that had no say when that doubt ended.
 	unheard []*disk
+	// adapt, if set, changes what each daemon is started with.
+	adapt func(*process, *daemon.Config, *daemon.Machine)
 
 	down      int  // the number of events that keep it switched off
 	full      int  // the number of events that keep its state directory full
@@ -58,18 +60,24 @@ type process struct {
 
 // addHost installs and starts a machine.
 func (w *world) addHost(zone string, disks int) *host {
+	h := w.newHost(zone)
+	for range disks {
+		w.addDisk(h, "")
+	}
+	w.start(h)
+	return h
+}
+
+// newHost adds a machine that has no disks and does not run yet.
+func (w *world) newHost(zone string) *host {
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	h := &host{
 		node: node{name: fmt.Sprintf("%s%d", zone, len(w.hosts)+1)}, zone: zone,
 		state: vfs.NewCrashableMem(), pacer: &pacer{slowed: slowedOnHost}, ended: make(chan struct{}),
 	}
 	close(h.ended)
 	w.hosts = append(w.hosts, h)
-	w.mu.Unlock()
-	for range disks {
-		w.addDisk(h, "")
-	}
-	w.start(h)
 	return h
 }
 
@@ -146,7 +154,11 @@ func (w *world) start(h *host) {
 		defer close(ended)
 		<-before
 		for ctx.Err() == nil {
-			d, err := daemon.Start(ctx, h.config(), w.options(h, p, state))
+			cfg, opt := h.config(), w.options(h, p, state)
+			if h.adapt != nil {
+				h.adapt(p, &cfg, opt.Machine)
+			}
+			d, err := daemon.Start(ctx, cfg, opt)
 			if err == nil {
 				w.serve(ctx, h, p, d)
 				return

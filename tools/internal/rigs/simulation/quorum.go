@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"path"
@@ -57,7 +58,7 @@ func (w *world) elect() {
 		Name: quorumName, Dir: "/placement", Cluster: "simulation", Log: w.log,
 		Peers: map[string]string{quorumName: "http://" + quorumAddr}, RPC: map[string]string{quorumName: quorumAddr},
 		New: placement.NewCluster{
-			Large: s.Large, Small: s.Small, SmallMax: smallMax, StripeSize: uint32(s.stripeSize()), Groups: s.Groups,
+			Large: s.Large, Small: s.Small, SmallMax: cmp.Or(s.SmallMax, smallMax), StripeSize: cmp.Or(s.StripeBytes, uint32(s.stripeSize())), Groups: s.Groups,
 			Shards: s.Shards, BucketShards: s.Shards, ExpectHosts: s.Hosts, ExpectDisks: s.Hosts * s.Disks,
 		},
 	}
@@ -92,7 +93,7 @@ type quorumConn struct {
 	from *process
 }
 
-var methods = slices.Concat(wire.Placement_ServiceDesc.Methods, wire.Maintenance_ServiceDesc.Methods, wire.Formats_ServiceDesc.Methods)
+var methods = slices.Concat(wire.Placement_ServiceDesc.Methods, wire.Maintenance_ServiceDesc.Methods, wire.Formats_ServiceDesc.Methods, wire.Disks_ServiceDesc.Methods)
 
 // assign copies a message. Its parts are shared: neither side changes them.
 func assign(to, from any) { reflect.ValueOf(to).Elem().Set(reflect.ValueOf(from).Elem()) }

@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/tools/internal/rigs/ageing"
 )
 
 // Scenario is everything that a seed decides.
@@ -20,6 +21,8 @@ type Scenario struct {
 	Tail time.Duration
 	// Each is set by a method such as WithUndelete.
 	Undelete, Sites, AutomaticSplits bool
+	// Ageing, if set, is played instead of the events.
+	Ageing *ageing.Schedule
 }
 
 // Shape is the cluster at the start.
@@ -27,6 +30,8 @@ type Shape struct {
 	Hosts, Zones, Disks int // Disks is per host
 	Large, Small        ashlar.Code
 	Groups, Shards      int
+	// StripeBytes and SmallMax replace the small defaults of the simulation.
+	StripeBytes, SmallMax uint32
 	// Objects are written before the first event. They fill the disks to about Fill percent.
 	Objects, Fill int
 	Ack           wire.Ack
@@ -165,6 +170,9 @@ func (s Shape) String() string {
 }
 
 func (s Scenario) String() string {
+	if s.Ageing != nil {
+		return s.Ageing.String()
+	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %v, clients %+v, limits %+v\n", s.Seed, s.Shape, s.Shape.Clients, s.Shape.Limits)
 	if c := s.Shape.Compression; c.Switched {

@@ -93,8 +93,10 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 	w.log = slog.New(watcher{w, cmp.Or(log, slog.New(slog.DiscardHandler)).Handler()})
 	w.quorum.name, w.quorum.pacer = quorumName, &pacer{slowed: slowedOnLeader}
 	w.elect()
-	for i := range s.Shape.Hosts {
-		w.addHost(string(rune('a'+i%s.Shape.Zones)), s.Shape.Disks)
+	if s.Ageing == nil { // which installs its own
+		for i := range s.Shape.Hosts {
+			w.addHost(string(rune('a'+i%s.Shape.Zones)), s.Shape.Disks)
+		}
 	}
 	w.startOperator()
 	kill, free := w.startGateways()

@@ -106,6 +106,12 @@ func TestCampaign(t *testing.T) {
 		}
 		return
 	}
+	first, last := seedRange(t)
+	campaign(t, first, last).Print(os.Stdout)
+}
+
+// seedRange reads -seeds.
+func seedRange(t *testing.T) (first, last uint64) {
 	from, to, isRange := strings.Cut(*seeds, "-")
 	if !isRange {
 		to = from
@@ -115,7 +121,7 @@ func TestCampaign(t *testing.T) {
 	if err1 != nil || err2 != nil || first > last {
 		t.Fatalf("-seeds %s: want a number, or a range such as 1-10000", *seeds)
 	}
-	campaign(t, first, last).Print(os.Stdout)
+	return first, last
 }
 
 // A seed gives the same run in another process and after other seeds. One may differ, because the

@@ -1,0 +1,151 @@
+package ageing
+
+import (
+	"bytes"
+	"cmp"
+	"io"
+	"slices"
+
+	"ashlar"
+	"ashlar/diskmgr"
+	"ashlar/diskmgr/blockdev"
+	"ashlar/diskmgr/label"
+	"ashlar/segment/format"
+)
+
+// Where things are on a drive.
+const (
+	segmentBytes = diskmgr.SegmentBytesMin
+	firstSegment = label.AreaBytes + format.EndBytes
+	dataEnd      = DriveBytes - label.AreaBytes
+)
+
+var (
+	wholeDrive = span{0, DriveBytes}
+	labels     = []span{blockAt(0), blockAt(label.AreaBytes / 2), blockAt(dataEnd), blockAt(dataEnd + label.AreaBytes/2)}
+	anchors    = []span{
+		blockAt(label.AreaBytes), blockAt(label.AreaBytes + format.SlotBytes),
+		blockAt(dataEnd - format.EndBytes), blockAt(dataEnd - format.SlotBytes),
+	}
+)
+
+func segmentAround(off int64) span {
+	from := off - (off-firstSegment)%segmentBytes
+	return span{from, from + segmentBytes}
+}
+
+type pieceID struct {
+	stripe ashlar.StripeID
+	index  uint8
+}
+
+// record is a piece or a tombstone on a drive. It never changes.
+type record struct {
+	format.Record
+	flush int // the one that made it durable
+	head  span
+	cells []span // with their checksums
+	// void has the cells that were written with a wrong checksum, as a copy of a damaged piece is.
+	void []int
+}
+
+func (r *record) id() pieceID { return pieceID{r.Stripe, r.Piece} }
+
+// contents follows the log on a drive by decoding what is flushed to it.
+type contents struct {
+	disk      ashlar.DiskID
+	newest    map[pieceID][]*record // with the copies that compaction has made
+	unflushed []span
+	flushes   int
+}
+
+func (c *contents) has(r *record) bool { return slices.Contains(c.newest[r.id()], r) }
+
+// mayLookTorn reports whether no live piece was flushed to the record's segment after it. After a crash, the
+// format cannot tell wrong bytes in the last batch from a write that never ended.
+func (c *contents) mayLookTorn(r *record) bool {
+	return !slices.ContainsFunc(c.pieces(), func(other *record) bool { return other.Generation == r.Generation && other.flush > r.flush })
+}
+
+// pieces returns the live ones, by offset.
+func (c *contents) pieces() (all []*record) {
+	for _, copies := range c.newest {
+		if len(copies) > 0 && copies[0].Type == format.Piece {
+			all = append(all, copies...)
+		}
+	}
+	slices.SortFunc(all, func(a, b *record) int { return cmp.Compare(a.head.from, b.head.from) })
+	return all
+}
+
+func (c *contents) written(s span) { c.unflushed = append(c.unflushed, s) }
+
+// flushed decodes what was written since the last call. A record may span adjacent writes.
+func (c *contents) flushed(medium io.ReaderAt) error {
+	writes := c.unflushed
+	c.unflushed = nil
+	c.flushes++
+	slices.SortFunc(writes, func(a, b span) int { return cmp.Compare(a.from, b.from) })
+	for len(writes) > 0 {
+		s := writes[0]
+		for len(writes) > 0 && writes[0].from <= s.to {
+			s.to = max(s.to, writes[0].to)
+			writes = writes[1:]
+		}
+		p := blockdev.Aligned(int(s.to - s.from))
+		if _, err := medium.ReadAt(p, s.from); err != nil {
+			return err
+		}
+		c.decode(p, s.from)
+	}
+	return nil
+}
+
+func (c *contents) decode(p []byte, off int64) {
+	for at := 0; ; at++ {
+		next := bytes.Index(p[at:], []byte("ASH")) // how every structure begins
+		if next < 0 {
+			return
+		}
+		at += next
+		if h, err := format.DecodeHeader(p[at:]); err == nil {
+			c.beginSegment(h, segmentAround(off+int64(at)))
+		} else if r, err := format.DecodeRecord(p[at:], c.disk); err == nil {
+			c.add(r, p[at:], off+int64(at))
+		}
+	}
+}
+
+// beginSegment forgets the pieces of the segment's earlier generations.
+func (c *contents) beginSegment(h format.Header, segment span) {
+	c.disk = h.Disk
+	for id, copies := range c.newest {
+		c.newest[id] = slices.DeleteFunc(copies, func(r *record) bool {
+			return r.Type == format.Piece && segment.contains(r.head) && r.Generation < h.Generation
+		})
+	}
+}
+
+// add enters the record that begins p, which is at off on the drive.
+func (c *contents) add(head format.Record, p []byte, off int64) {
+	r := &record{Record: head, flush: c.flushes, head: span{off, off + int64(head.HeadBytes())}}
+	life := format.Life{Disk: c.disk, Generation: r.Generation, Salt: r.Salt}
+	sums := format.Cells(life, r.Stripe, r.Piece, r.Sequence, r.Offset)
+	from := r.head.to
+	for left := int64(r.DataBytes); left > 0; left -= format.CellBytes {
+		to := from + min(left, format.CellBytes) + format.SumBytes
+		if to-off <= int64(len(p)) {
+			if _, want, got := sums.CheckCell(uint32(len(r.cells)), p[from-off:to-off]); want != got {
+				r.void = append(r.void, len(r.cells))
+			}
+		}
+		r.cells = append(r.cells, span{from, to})
+		from = to
+	}
+	switch copies := c.newest[r.id()]; {
+	case len(copies) == 0 || copies[0].Sequence < r.Sequence:
+		c.newest[r.id()] = []*record{r}
+	case copies[0].Sequence == r.Sequence:
+		c.newest[r.id()] = append(copies, r)
+	}
+}

@@ -1,0 +1,22 @@
+// Package ageing takes a cluster through years of disk faults, and checks it after each one.
+//
+// A seed decides a Schedule: one server with six drives or three servers, and what happens to their
+// drives. Play applies it to a Cluster. Package simulation has one in virtual time, and the tests of
+// package integrity have one of processes on loop devices. In both, every I/O ends at a Drive.
+//
+// After each step:
+//
+//   - Every object with enough readable bytes is read correctly, and no object is read wrongly.
+//   - Writes succeed if at most one drive is impaired as a whole.
+//   - The status names every faulty disk whose fault was met, and no good one.
+//   - The metrics of every server can be scraped.
+//   - No bad block has been read again and again.
+//
+// Before time passes, and at the end, an operator does what the status advises. The cluster must
+// then become HEALTHY, and at the end every piece must be intact.
+//
+// The oracle does not ask the cluster where data is. Each drive decodes the records that are flushed
+// to it, and knows which of their cells its faults touch. A fault that would destroy an object is left
+// out, unless that is the purpose of the step. So an object that the drives have lost is the
+// cluster's fault.
+package ageing

@@ -1,0 +1,109 @@
+package ageing
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+// attend follows the status until the cluster is HEALTHY and no disk is named.
+func (r *run) attend() {
+	r.eventually(repairLag, r.followStatus)
+	r.checkMetrics()
+}
+
+// followStatus runs the commands that the status advises. It returns nil if nothing is left to do.
+func (r *run) followStatus() error {
+	st, err := r.status()
+	if err != nil {
+		return err
+	}
+	left := r.deleteUnwanted()
+	for _, d := range slices.Clone(r.drives) {
+		codes := codesOf(st, d.Name)
+		if d.cleared && len(codes) == 0 {
+			d.cleared = false
+			d.forgetMet()
+		}
+		for _, c := range codes {
+			left = fmt.Errorf("the status still says %+v", c)
+			if err := r.follow(d, c, st.Verdict); err != nil {
+				return fmt.Errorf("the advice of %+v fails: %w", c, err)
+			}
+		}
+	}
+	if st.Verdict != health.Healthy || st.Moves != nil || st.RepairPieces > 0 {
+		return fmt.Errorf("the cluster is %s, with %d pieces to repair and the moves %+v: %+v", st.Verdict, st.RepairPieces, st.Moves, st.Codes)
+	}
+	if left != nil {
+		return left
+	}
+	if slices.ContainsFunc(st.Codes, func(c health.Code) bool { return c.Next == "ashlar plan" }) {
+		r.Logf("  ashlar plan and apply")
+		return errors.Join(errors.New("the status still advises a plan"), r.Spread())
+	}
+	for _, d := range slices.Clone(r.drives) {
+		if d.replaced {
+			r.pull(d)
+		} else if d.fault() != "" {
+			return fmt.Errorf("the status does not name %s, although %s", d.Name, d.fault())
+		}
+	}
+	if i := slices.IndexFunc(st.Codes, func(c health.Code) bool { return strings.HasPrefix(c.Code, "DISK_") }); i >= 0 {
+		return fmt.Errorf("the status still says %+v", st.Codes[i])
+	}
+	return nil
+}
+
+// follow does what a code advises for a drive.
+func (r *run) follow(d *Drive, c health.Code, verdict health.Verdict) error {
+	advises := func(command string) bool { return strings.Contains(c.Next, "ashlar disk "+command+" "+d.Name) }
+	switch {
+	case d.replaced && strings.HasPrefix(c.Next, "pull the old drive"):
+		r.pull(d)
+	case d.replaced || !d.suspect:
+	case !d.impaired() && (c.Code == health.DiskFailed || strings.Contains(c.Summary, "rebuilt elsewhere")):
+		// The drive works, so the daemon must take it back by itself.
+	case advises("clear") && !d.impaired() && !(advises("replace") && strings.Contains(c.Summary, "is failing")):
+		if verdict != health.Healthy {
+			return nil
+		}
+		defer r.Pause(true) // for the daemon to learn of it
+		r.Logf("  ashlar disk clear %s", d.Name)
+		d.cleared = true
+		r.paths.reach(pathCleared)
+		return r.Clear(d.Name)
+	case advises("replace"):
+		r.replace(d)
+	}
+	return nil
+}
+
+// replace puts a new drive into a free bay. The old one stays until the rebuild is done.
+func (r *run) replace(old *Drive) {
+	r.Logf("  ashlar disk replace %s", old.Name)
+	d := r.addDrive(old.Server)
+	d.Name = old.Name
+	old.Name += topology.ReplacedMark
+	old.replaced = true
+	r.must(r.Plug(d))
+	r.must(r.Replace(d))
+	d.claimed = time.Now()
+	if old.impaired() {
+		r.paths.reach(pathReplaced)
+	} else {
+		r.paths.reach(pathEmptied)
+	}
+}
+
+func (r *run) pull(d *Drive) {
+	r.Logf("  %s is pulled", d.Name)
+	d.setMode(dead)
+	r.must(r.Unplug(d))
+	r.drives = slices.DeleteFunc(r.drives, func(other *Drive) bool { return other == d })
+}

@@ -1,0 +1,75 @@
+package campaign
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+
+	"ashlar/internal/integrationtest"
+	"ashlar/tools/internal/rigs/ageing"
+	"ashlar/tools/internal/rigs/seeded"
+	"ashlar/tools/internal/rigs/simulation"
+)
+
+// ageingSample is the number of seeds that run without -seeds. They must reach every hard path.
+const ageingSample = 12
+
+// TestAgeing plays the schedules of package ageing in virtual time.
+func TestAgeing(t *testing.T) {
+	integrationtest.Slow(t, "plays years")
+	if !seeded.Linked() {
+		t.Skip("the runtime is not seeded")
+	}
+	besideOthers(t)
+	first, last := uint64(1), uint64(ageingSample)
+	if *seeds != "" {
+		first, last = seedRange(t)
+	}
+	var (
+		failed  int
+		years   float64
+		reached = map[string]int{}
+	)
+	for r := range playAgeing(t, first, last) {
+		years += r.Counts.Simulated.Hours() / 24 / 365
+		for path := range r.Counts.Requests {
+			reached[path]++
+		}
+		if r.Failure != nil {
+			failed++
+			t.Fail()
+			fmt.Print(report(nil, simulation.GenerateAgeing(r.Seed), r, false))
+		}
+	}
+	fmt.Printf("%d seeds, %d failed, %.0f years. Seeds by hard path:\n", last-first+1, failed, years)
+	for _, path := range ageing.HardPaths() {
+		fmt.Printf("%6d  %s\n", reached[path], path)
+		if reached[path] == 0 && *seeds == "" && *allPaths {
+			t.Errorf("no seed has reached the hard path %q", path)
+		}
+	}
+}
+
+// playAgeing shares the seeds among the workers, and closes the channel after the last result.
+func playAgeing(t *testing.T, first, last uint64) <-chan simulation.Result {
+	queue, results := make(chan uint64), make(chan simulation.Result)
+	var wg sync.WaitGroup
+	for range max(1, *workers) {
+		wg.Go(func() {
+			w := &worker{t: t}
+			defer w.stop()
+			for seed := range queue {
+				results <- w.play(simulation.GenerateAgeing(seed))
+			}
+		})
+	}
+	go func() {
+		for seed := first; seed <= last; seed++ {
+			queue <- seed
+		}
+		close(queue)
+		wg.Wait()
+		close(results)
+	}()
+	return results
+}
