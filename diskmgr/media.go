@@ -32,6 +32,7 @@ func (m *monitor) ReadAt(p []byte, off int64) (int, error) {
 	if err := m.allowed(health.Read); err != nil {
 		return 0, err
 	}
+	m.searches.await(off, len(p))
 	if err := m.checkBadBlocks(off, len(p)); err != nil {
 		return 0, err
 	}
@@ -42,6 +43,7 @@ func (m *monitor) ReadAt(p []byte, off int64) (int, error) {
 	if !m.responds() {
 		return 0, err
 	}
+	defer m.searches.begin(off, len(p))()
 	return m.readInParts(p, off)
 }
 

@@ -26,7 +26,8 @@ type monitor struct {
 	mediaError  func(MediaError)
 	labels      [label.Copies]int64 // the offsets of the label's copies
 	goodPlace   atomic.Int64        // see surfaceReadable
-	surfaceLost atomic.Bool         // see Disk.MostlyUnreadable
+	searches    searches
+	surfaceLost atomic.Bool // see Disk.MostlyUnreadable
 
 	mu struct {
 		sync.Mutex
