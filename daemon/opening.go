@@ -1,7 +1,8 @@
 package daemon
 
 // A disk that has lost its index reads the footers of all its segments, which takes a hard disk
-// up to half an hour. The host does not wait for that if it has another disk to serve.
+// up to half an hour. A slow drive, or one with bad sectors, may need minutes to open. The host does not wait
+// for either if it has another disk to serve.
 
 import (
 	"context"
@@ -11,8 +12,11 @@ import (
 	"ashlar"
 )
 
-// indexWait is how long a start waits for indexes that are being rebuilt.
-const indexWait = 5 * time.Second
+// A start waits indexWait for indexes that are being rebuilt, and openWait for any other disk.
+const (
+	indexWait = 5 * time.Second
+	openWait  = 45 * time.Second
+)
 
 // opening is the first opening of the slots that a host starts with.
 type opening struct {
@@ -24,7 +28,7 @@ type opening struct {
 }
 
 // openAll opens all slots at once, and returns the errors and the number that have opened. Those
-// whose index is still being rebuilt continue until they are open or the disks are closed.
+// that take too long continue until they are open or the disks are closed.
 func (d *disks) openAll(ctx context.Context) (errs []error, opened int) {
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, cancel)()
@@ -41,7 +45,7 @@ func (d *disks) openAll(ctx context.Context) (errs []error, opened int) {
 			results <- err
 		})
 	}
-	look := time.After(indexWait)
+	began, look := time.Now(), time.After(indexWait)
 	for left := len(d.slots); left > 0; {
 		select {
 		case err := <-results:
@@ -56,10 +60,26 @@ func (d *disks) openAll(ctx context.Context) (errs []error, opened int) {
 				d.log.Warn("the host starts without the disks whose index is being rebuilt; they join when that is done", "disks", left)
 				return errs, opened
 			}
+			if opened > 0 && !d.opening.all && time.Since(began) >= openWait {
+				d.noteLate()
+				return errs, opened
+			}
 			look = time.After(watchEvery)
 		}
 	}
 	return errs, opened
+}
+
+// noteLate lets the status say why the disks that are still being opened are missing.
+func (d *disks) noteLate() {
+	for _, s := range d.all() {
+		s.mu.Lock()
+		if s.disk == nil && s.reason == "" {
+			s.reason = "it is still being opened; the drive may be slow or have bad sectors"
+			d.log.Warn("the host starts without a disk that is slow to open; it joins later", "path", s.path)
+		}
+		s.mu.Unlock()
+	}
 }
 
 // indexing returns the progress of each disk whose index is being rebuilt.

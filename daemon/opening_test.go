@@ -6,6 +6,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
+
+	"ashlar/diskmgr/blockdev"
+	"ashlar/internal/clocktest"
 )
 
 func TestALongIndexRebuildDoesNotHoldUpTheHost(t *testing.T) {
@@ -41,4 +45,27 @@ func TestALongIndexRebuildDoesNotHoldUpTheHost(t *testing.T) {
 	if all = d.report(); len(all) != 2 || all[1].Failed {
 		t.Errorf("after the rebuild: %+v", all)
 	}
+}
+
+func TestADiskThatIsSlowToOpenDoesNotHoldUpTheHost(t *testing.T) {
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		d := testDisks(t, 2)
+		d.cfg.Engine = string(blockdev.EnginePread)
+		d.machine.Device = func(path string, file blockdev.IO) blockdev.IO {
+			if path == d.cfg.Disks[1] {
+				time.Sleep(time.Hour)
+			}
+			return file
+		}
+		if err := openDisks(t.Context(), d); err != nil {
+			t.Fatal(err)
+		}
+		if unused := d.unused(); len(unused) != 1 || !strings.Contains(unused[0], "still being opened") {
+			t.Errorf("the unused devices at the start: %q", unused)
+		}
+		<-d.slots[1].started
+		if all := d.report(); len(all) != 2 || all[1].Failed {
+			t.Errorf("after the opening: %+v", all)
+		}
+	})
 }
