@@ -16,6 +16,15 @@ import (
 // damagedMax bounds the pieces that wait for the next heartbeat. The scrub reports the others.
 const damagedMax = 4096
 
+// requeueAfter is how long the same damage is not queued again. Repair reads a piece before it drops one that
+// nothing refers to, and that read would put it back at once.
+const requeueAfter = 10 * time.Minute
+
+type damagedPiece struct {
+	key    segment.Key
+	offset int64
+}
+
 // limits are those of the monitor. They suit a hard disk, because one may claim not to rotate.
 func (d *disks) limits() diskhealth.Limits {
 	limits := diskhealth.DefaultLimits()
@@ -108,7 +117,11 @@ func (s *slot) noteDamage(damage segment.Damage) {
 	}
 	s.damaged.Lock()
 	defer s.damaged.Unlock()
-	if live && len(s.damaged.pieces) < damagedMax {
+	if time.Since(s.damaged.since) >= requeueAfter || len(s.damaged.noted) >= damagedMax {
+		s.damaged.noted, s.damaged.since = map[damagedPiece]bool{}, time.Now()
+	}
+	if at := (damagedPiece{damage.Piece.Key, damage.Offset}); live && !s.damaged.noted[at] && len(s.damaged.pieces) < damagedMax {
+		s.damaged.noted[at] = true
 		s.damaged.pieces = append(s.damaged.pieces, damage.Piece)
 	}
 }

@@ -86,6 +86,8 @@ type slot struct {
 	damaged                  struct {
 		sync.Mutex
 		pieces []segment.Info
+		noted  map[damagedPiece]bool // see requeueAfter
+		since  time.Time
 	}
 
 	mu     sync.Mutex
@@ -247,7 +249,7 @@ func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segm
 	rotating := label.Rotating || d.cfg.ModelHardDisks
 	opt := segment.Options{
 		Disk: label.Disk, IndexDir: filepath.Join(d.cfg.Dir, "index", label.Disk.String()),
-		SegmentBytes: label.Geometry.SegmentBytes, Writers: d.writers(rotating), Rotating: rotating, Log: d.log.With("name", s.name),
+		SegmentBytes: label.Geometry.SegmentBytes, Writers: d.writers(rotating), Rotating: rotating, Log: d.log.With("name", cmp.Or(label.Name, s.name)),
 		Unused: disk.Unused(), Progress: func(done, total int) { d.rebuilding(s, done, total) },
 	}
 	state, _, _ := disk.Health()

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -19,6 +20,7 @@ import (
 	"ashlar/internal/diskstate"
 	placement "ashlar/placement/client"
 	"ashlar/placement/topology"
+	"ashlar/segment"
 )
 
 // driveFault fails the requests that begin below an offset.
@@ -320,4 +322,22 @@ func TestMetricsDescribeTheReplacement(t *testing.T) {
 			t.Errorf("pulled %v: a capacity of %d, want %d: %v", pulled, capacity, told[1].CapacityBytes, err)
 		}
 	}
+}
+
+func TestTheSameDamageIsNotQueuedAgainAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s slot
+		meet := func(offset int64, want int) {
+			t.Helper()
+			s.noteDamage(segment.Damage{Piece: segment.Info{Bytes: 1}, Offset: offset, Unreadable: true})
+			if got := len(s.damaged.pieces); got != want {
+				t.Errorf("%d pieces are queued, want %d", got, want)
+			}
+		}
+		meet(0, 1)
+		meet(0, 1)
+		meet(4096, 2) // the repaired piece is damaged too
+		time.Sleep(requeueAfter)
+		meet(0, 3)
+	})
 }
