@@ -369,3 +369,11 @@ func TestARebuildReclaimsAnEmptiedDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestADiskThatReturnsDuringItsReplacementIsReplaced(t *testing.T) {
+	c := newServers(t, 1, 6)
+	c.beats[0].Disks[0].Condition.Outages = 1
+	c.plug(0, 6, "a0")
+	c.finish(time.Minute)
+	c.says("a0 (replaced)", "safe to pull")
+}

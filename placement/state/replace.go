@@ -29,7 +29,8 @@ func (s *Machine) replaced(name string) {
 }
 
 // replaceFaulty handles the faulty or drained disks that still work, and whose name a new disk has. A
-// healthy namesake stays: the new disk may be an older one that a restored quorum has forgotten.
+// healthy namesake stays: the new disk may be an older one that a restored quorum has forgotten. One that has had
+// an outage counts as faulty, because it may have returned while its successor was being claimed.
 func (s *Machine) replaceFaulty(added int) {
 	successor := s.Map().Disks[added]
 	if successor.State != topology.DiskUp || successor.LastResort {
@@ -37,7 +38,7 @@ func (s *Machine) replaceFaulty(added int) {
 	}
 	for i, d := range s.Map().Disks[:added] {
 		r := s.reports[d.ID]
-		faulty := r.Condition.State != diskstate.Healthy || r.Smart.Concern != "" || r.Lost > 0
+		faulty := r.Condition.State != diskstate.Healthy || r.Condition.Outages > 0 || r.Smart.Concern != "" || r.Lost > 0
 		if d.Name == successor.Name && d.Host == successor.Host && (faulty || d.Drain) {
 			s.keepAsSource(i)
 		}
