@@ -79,7 +79,8 @@ func (d *disks) sample(ctx context.Context, s *slot, wal *segment.Log, suspiciou
 	}
 	if !suspicious && !d.cfg.SpinDown && s.out == diskstate.Healthy && time.Since(s.sampled) >= sampleEvery {
 		s.sampled = time.Now()
-		_, lost, _ = wal.Sample(ctx, 1)
+		intact, lost, _ = wal.Sample(ctx, 1)
+		s.sampleReads.Add(uint64(intact))
 		suspicious = lost > 0 || s.faults.Refilling()
 	}
 	if !suspicious {

@@ -48,6 +48,7 @@ func (d *disks) resumeFaults(s *slot, disk *diskmgr.Disk) {
 	disk.SetBadBlocks(s.faults.Unreadable())
 	disk.SetSlow(s.faults.Slow())
 	s.labels, s.sampled = diskmgr.LabelFaults{}, time.Now()
+	s.sampleReads.Store(0)
 	if why, erased := s.faults.Erased(); erased {
 		disk.Fence(why)
 	}

@@ -83,6 +83,7 @@ type slot struct {
 	// What the monitor and the log have met: see diskfaults.go.
 	faults                   diskfaults.History
 	newDamage, newCorruption atomic.Bool
+	sampleReads              atomic.Uint64 // periodic ones, since the opening
 	damaged                  struct {
 		sync.Mutex
 		pieces []segment.Info

@@ -29,7 +29,7 @@ var (
 	ioDesc        = metrics.Histogram("ashlar_disk_io_seconds", "Latency of successful reads, writes and flushes.", "host", "disk", "op")
 	ioBytesDesc   = metrics.Counter("ashlar_disk_io_bytes_total", "Bytes read from and written to the disk.", "host", "disk", "op")
 	seeksDesc     = metrics.Counter("ashlar_disk_seeks_total", "Reads and writes that did not begin within 128 KiB after the end of the one before.", "host", "disk")
-	labelDesc     = metrics.Counter("ashlar_disk_label_reads_total", "Reads that were periodic checks of the label, not for data.", "host", "disk")
+	labelDesc     = metrics.Counter("ashlar_disk_label_reads_total", "Reads that were periodic checks of the label or of a record, not for data.", "host", "disk")
 	ioErrorsDesc  = metrics.Counter("ashlar_disk_io_errors_total", "Reads, writes and flushes of the disk that failed.", "host", "disk", "op")
 	corruptDesc   = metrics.Counter("ashlar_disk_corrupt_records_total", "Records that failed their checksum.", "host", "disk")
 	lostDesc      = metrics.Gauge("ashlar_disk_lost_records", "Records that the disk had acknowledged as flushed and did not have when it was opened.", "host", "disk")
@@ -190,7 +190,7 @@ func (s *slot) collect(ch chan<- prometheus.Metric, host string) {
 	}
 	infoDesc.Send(ch, 1, host, name, strings.ToValidUTF8(path, "?"), strings.ToValidUTF8(opened.Label().Serial, "?"))
 	all, times := opened.IO()
-	labelDesc.Send(ch, float64(opened.LabelReads()), host, name)
+	labelDesc.Send(ch, float64(opened.LabelReads()+s.sampleReads.Load()), host, name)
 	seeksDesc.Send(ch, float64(all.Seeks), host, name)
 	for op, t := range times {
 		atMost := map[float64]uint64{}
