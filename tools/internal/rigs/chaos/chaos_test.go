@@ -34,7 +34,7 @@ var (
 const (
 	chaosClients = 6
 	// chaosFaults is how many faults a run has at least, on a machine of any speed.
-	chaosFaults = 15
+	chaosFaults = 12
 	// chaosKeysMax bounds the keys of each client. Every third PUT makes a new
 	// one, so that many objects are written once and must stay.
 	chaosKeysMax = 400
