@@ -10,12 +10,11 @@ import (
 
 	"ashlar/diskmgr/blockdev"
 	"ashlar/internal/clocktest"
+	"ashlar/internal/integrationtest"
 )
 
 func TestALongIndexRebuildDoesNotHoldUpTheHost(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	d := testDisks(t, 2)
 	if err := openDisks(t.Context(), d); err != nil {

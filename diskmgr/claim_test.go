@@ -16,6 +16,7 @@ import (
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/blockdev/looptest"
 	"ashlar/diskmgr/health"
+	"ashlar/internal/integrationtest"
 )
 
 // A disk just large enough: eight segments and half of one that does not count.
@@ -120,9 +121,7 @@ func TestClaimedDiskIsOpenedAgainWithItsBytes(t *testing.T) {
 }
 
 func TestAHeldDiskIsBusy(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	onAll(t, func(t *testing.T, path, _ string) {
 		t.Parallel() // each rejection waits for the holder

@@ -20,6 +20,7 @@ import (
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/blockdev/looptest"
 	"ashlar/diskmgr/label"
+	"ashlar/internal/integrationtest"
 )
 
 // foreign puts something on the file and says what a refusal must name.
@@ -130,9 +131,7 @@ var foreigners = []foreign{
 // with the consent that the refusal asked for, it is claimed, and afterwards
 // nothing foreign is left.
 func TestForeignDevicesAreRefusedUntouched(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	for _, f := range foreigners {
 		t.Run(f.name, func(t *testing.T) {
 			path := blankFile(t)

@@ -101,9 +101,7 @@ func asNobody(t *testing.T, path string, env ...string) string {
 
 func TestAnOwnerWithoutRootClaims(t *testing.T) {
 	integrationtest.Needs(t, "root")
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("not root: this test would give a device to another user; the other tests of this run are those of an owner without root")

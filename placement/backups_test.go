@@ -5,15 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/client"
 	"ashlar/placement/health"
 )
 
 // TestBackupIsRecorded through a follower, and kept in the quorum's history for the next leader.
 func TestBackupIsRecorded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	q := prepareQuorum(t, 3, newCluster())
 	for i := range q.configs {

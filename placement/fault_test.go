@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement"
 	"ashlar/placement/client"
 	"ashlar/placement/health"
@@ -141,9 +142,7 @@ func TestLeaderDies(t *testing.T) {
 // majority goes on; the minority keeps the old map, says so, and adopts the new
 // one when the cut is mended.
 func TestMinorityCut(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	q := startQuorum(t, 5, newCluster())
 	hosts := sixHosts(q)
@@ -197,9 +196,7 @@ func TestMinorityCut(t *testing.T) {
 // TestQuorumAway kills two of three: the map stays in force, a new client still
 // gets it, and what happened is noticed when the quorum returns.
 func TestQuorumAway(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	hosts := sixHosts(q)

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
@@ -103,9 +104,7 @@ func TestFullStoreOpens(t *testing.T) {
 // TestUpgradedMemberIsProtected: members of the first release published no record that they took part
 // in the quorum. They do once they are upgraded.
 func TestUpgradedMemberIsProtected(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	cfgs := make([]Config, 3)
 	peers, rpc := map[string]string{}, map[string]string{}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 )
 
@@ -63,9 +64,7 @@ func (l *lines) Write(p []byte) (int, error) {
 
 // TestTheLeaderTellsWhatIsRaised: a cluster that is not formed, of a member that leads.
 func TestTheLeaderTellsWhatIsRaised(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	cfg, log := alone(t), &lines{}
 	cfg.Log = slog.New(slog.NewTextHandler(log, nil))

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/placement"
 )
 
@@ -27,9 +28,7 @@ func check(t *testing.T, err error) {
 
 // slowTest runs a test with real members beside others.
 func slowTest(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 }
 

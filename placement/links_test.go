@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/placement/wire"
@@ -16,9 +17,7 @@ import (
 
 // The gateway watches through a member that does not lead.
 func TestStatusNamesALinkThatIsDown(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	q := prepareQuorum(t, 3, newCluster())
 	for i := range q.configs {

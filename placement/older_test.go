@@ -3,15 +3,14 @@ package placement_test
 import (
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 )
 
 // TestOlderMemberGetsFullMaps: members of this version write what changed; when one of the first
 // release is back, which may lead next, the store has a full map within a moment.
 func TestOlderMemberGetsFullMaps(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	hosts := sixHosts(q)

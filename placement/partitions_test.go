@@ -9,15 +9,14 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
 
 func TestPartitionMovesExcludeOlderReleases(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	q := prepareQuorum(t, 3, newCluster())
 	for i := range q.configs {

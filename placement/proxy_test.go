@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/memorytest"
 	"ashlar/placement/client"
 )
@@ -18,9 +19,7 @@ import (
 // of the environment. Go decides that once in a process, so the child has one.
 // The names that it asks for are of a kind that is never looked up.
 func TestNoProxy(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	if os.Getenv("ASHLAR_TEST_PROXY") != "" {
 		behindProxy(t)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement"
 	"ashlar/placement/client"
 	"ashlar/placement/health"
@@ -52,9 +53,7 @@ func (q *quorum) wantRejected(i int, words ...string) {
 
 // The others still follow it, and would wait for it before they respond.
 func TestLeaderWithoutItsDirectoryIsRejectedAtOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	join(q, 1)
@@ -100,9 +99,7 @@ func join(q *quorum, n int) ashlar.HostID {
 // lets it start again empty, here at another address. After that the quorum works without one of the
 // two members that have the earlier history.
 func TestLostDirectory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	c := q.client()
@@ -151,9 +148,7 @@ func TestLostDirectory(t *testing.T) {
 // TestLostDirectoryAndOneBehind: the member that lost its directory and one that
 // missed the newest maps are a majority, and must not become one.
 func TestLostDirectoryAndOneBehind(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	join(q, 1)
@@ -182,9 +177,7 @@ func TestLostDirectoryAndOneBehind(t *testing.T) {
 // TestLateMember: a member that is installed when the quorum runs already joins by
 // itself, and votes.
 func TestLateMember(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	q := prepareQuorum(t, 3, newCluster())
 	q.start(0)
@@ -207,9 +200,7 @@ func TestLateMember(t *testing.T) {
 }
 
 func TestServicesLeaveAMemberThatWaitsToJoin(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	q := prepareQuorum(t, 3, newCluster())
 	q.start(0)
@@ -230,9 +221,7 @@ func TestServicesLeaveAMemberThatWaitsToJoin(t *testing.T) {
 
 // TestMajorityWaitsForSilentMember: that one may continue alone, and still be starting.
 func TestMajorityWaitsForSilentMember(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	q := prepareQuorum(t, 5, newCluster())
 	began := time.Now()
@@ -248,9 +237,7 @@ func TestMajorityWaitsForSilentMember(t *testing.T) {
 // TestReplacedMemberComesBack: the directory of a member that was replaced turns
 // up again.
 func TestReplacedMemberComesBack(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	c := q.client()
@@ -273,9 +260,7 @@ func TestReplacedMemberComesBack(t *testing.T) {
 
 // TestDamagedLog: a member that lost a part of its log is rebuilt from the others.
 func TestDamagedLog(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	damaged := (q.leader() + 1) % 3

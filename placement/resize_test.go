@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement"
 	"ashlar/placement/client"
 )
@@ -22,9 +23,7 @@ func (q *quorum) firstAlone() {
 }
 
 func TestQuorumGrowsAndShrinks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	q, ctx := prepareQuorum(t, 3, newCluster()), t.Context()
 	q.firstAlone()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/client"
 	"ashlar/placement/pki"
 	"ashlar/placement/wire"
@@ -97,9 +98,7 @@ func wantUnencryptedRejected(t *testing.T, addr string) {
 // TestMoveOver: a quorum without TLS gets certificates, one member after the other, and in the end
 // requires them. It has a majority all the time.
 func TestMoveOver(t *testing.T) {
-	if testing.Short() {
-		t.Skip("restarts all members of a quorum twice")
-	}
+	integrationtest.Slow(t, "restarts all members of a quorum twice")
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	issue := certify(t, q)
@@ -129,9 +128,7 @@ func TestMoveOver(t *testing.T) {
 // TestAllAtOnce: members that ran without TLS and restart with TLS required find one another, and then
 // accept no unencrypted connection.
 func TestAllAtOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	q.stop()

@@ -8,15 +8,14 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
 
 func TestStoredFormatsExcludeVersion3(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	q := startQuorum(t, 1, newCluster())
 	sixHosts(q)

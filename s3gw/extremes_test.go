@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/search"
@@ -506,9 +507,7 @@ func numericParameters(t *testing.T) (names []string) {
 
 // Every date, duration, size and count is kept exactly, or rejected by name.
 func TestExtremeValues(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	table := extremes()
 	for op, in := range servedOps(t) {

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/internal/collectors"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/store"
@@ -249,9 +250,7 @@ func TestTargetsAreDeclaredWell(t *testing.T) {
 // TestStopBesideBadTargets: targets that take events and never answer, or cut the
 // connection, keep neither another one from its events nor the gateway from stopping.
 func TestStopBesideBadTargets(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/s3"
 )
 
@@ -220,9 +221,7 @@ func TestRefusedNames(t *testing.T) {
 }
 
 func TestRefusedDocuments(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	computes(t)
 	w := newWorld(t)
 	w.unchanged(t, func() { w.refuse(t, w.documentRefusals(), allForms, w.call) })

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/store/row"
 )
@@ -71,9 +72,7 @@ func TestRecreatedOriginLacksItsOwnVersions(t *testing.T) {
 }
 
 func TestReplicaArrivesFromAThirdSite(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits until the replica cannot be in flight")
-	}
+	integrationtest.Slow(t, "waits until the replica cannot be in flight")
 	t.Parallel()
 	b := newReplicaSite(t).start(nil).withLock()
 	a := newReplicaSite(t)

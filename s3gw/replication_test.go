@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/internal/pair"
 	"ashlar/s3gw/replication"
@@ -120,9 +121,7 @@ func TestRejectedVersionIsSentLater(t *testing.T) {
 }
 
 func TestDestinationIsOffline(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	b, c := newReplicaSite(t).start(nil).withLock(), newReplicaSite(t).start(nil).withLock()
 	a := newReplicaSite(t).start(declare(t, false, b, c)).withLock()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/replication/replicator"
@@ -233,9 +234,7 @@ func TestNewRulesCheckEarlierCopies(t *testing.T) {
 }
 
 func TestEndpointLeadsToAnotherStore(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	sites := []*replicaSite{newReplicaSite(t), newReplicaSite(t).anonymous(), newReplicaSite(t).anonymous()}
 	for _, s := range sites {
@@ -260,9 +259,7 @@ func TestEndpointLeadsToAnotherStore(t *testing.T) {
 }
 
 func TestBucketIsNotItsOwnDestination(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	b := newReplicaSite(t).start(nil).withLock()
 	a := newReplicaSite(t).start(declare(t, false, b)).withLock()
@@ -313,9 +310,7 @@ func TestKeysThatStoresChangeAreNotSent(t *testing.T) {
 }
 
 func TestLifecycleMarkersStayAtTheSource(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	for _, asked := range []bool{false, true} {
 		b := newReplicaSite(t).start(nil).withLock()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 )
 
@@ -90,9 +91,7 @@ func waitFor(t *testing.T, ok func() bool) {
 // TestReaderThatStops proves that a client that takes no bytes loses its
 // request, and that the next request of others is not hurt.
 func TestReaderThatStops(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	g := start(t, func(o *Options) { o.Limits.WriteStall = racetest.Scaled(time.Second, 4*time.Second) }).withBucket(t, "bucket")
 	if _, err := g.PutObject(ctx, putRequest("bucket", "k"), bodyOf(strings.Repeat("x", 32<<20))); err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/simdev"
@@ -18,7 +19,7 @@ import (
 func TestPowerCutsKeepTheIndex(t *testing.T) {
 	t.Parallel()
 	seeds := racetest.Scaled[uint64](8, 3)
-	if testing.Short() {
+	if testing.Short() || !integrationtest.Enabled() {
 		seeds = 2
 	}
 	for seed := range seeds {

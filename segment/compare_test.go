@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/simdev"
@@ -103,7 +104,7 @@ func openMixed(t *testing.T, opt Options, device, index image, indexIsNewer bool
 func TestADeviceAndAnIndexOfAnyTwoMoments(t *testing.T) {
 	t.Parallel()
 	seeds := racetest.Scaled[uint64](6, 2)
-	if testing.Short() {
+	if testing.Short() || !integrationtest.Enabled() {
 		seeds = 1
 	}
 	for seed := range seeds {

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/internal/sched"
@@ -366,15 +367,13 @@ func TestCrashStates(t *testing.T) {
 		t.Skip("takes some seconds")
 	}
 	t.Parallel()
-	crashStates(t, &shortRecords, *flagStates, 40)
+	crashStates(t, &shortRecords, integrationtest.Scaled(*flagStates, *flagStates/6), 40)
 }
 
 // TestCrashStatesOfLongRecords cuts the power between the slices of long records, too.
 // There are a twentieth as many states, for each is looked at in a larger device.
 func TestCrashStatesOfLongRecords(t *testing.T) {
-	if testing.Short() {
-		t.Skip("computes for seconds")
-	}
+	integrationtest.Slow(t, "computes for seconds")
 	t.Parallel()
 	crashStates(t, &longRecords, *flagStates/20, 8)
 }

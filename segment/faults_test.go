@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/simdev"
@@ -447,9 +448,7 @@ func TestHundredPowerCuts(t *testing.T) {
 // TestIndexDamagedWhereNothingLooks: a table that no row is read from, since newer ones hide all of
 // its own, is met by a compaction only. That may not end the writing later.
 func TestIndexDamagedWhereNothingLooks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	dev := simdev.New(crashBytes, 512, 1)
 	opt := crashOptions(vfs.Default, plant{})

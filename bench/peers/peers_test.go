@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ashlar/bench/s3"
+	"ashlar/internal/integrationtest"
 )
 
 func quick(servers ...Server) Options {
@@ -83,9 +84,7 @@ func printed(t *testing.T, c *Comparison) string {
 func readsObject(r *http.Request) bool { return r.Method == "GET" && r.URL.RawQuery == "" }
 
 func TestOthersContinueWithoutADeadServer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a server that does not return")
-	}
+	integrationtest.Slow(t, "waits for a server that does not return")
 	t.Parallel()
 	alive, dies, lies, gone := newTestServer(t), newTestServer(t), newTestServer(t), newTestServer(t)
 	gone.Close()

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/zeebo/xxh3"
+
+	"ashlar/internal/integrationtest"
 )
 
 func TestPutRunCountsChecksAndCleans(t *testing.T) {
@@ -162,9 +164,7 @@ func TestForeignObjectsStay(t *testing.T) {
 
 func TestServerThatIsAwayEndsTheRun(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	s := newTestServer(t)
 	o := s.options(Put)
 	s.Close()

@@ -9,15 +9,14 @@ import (
 	"ashlar"
 	"ashlar/bench/segment"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/internal/integrationtest"
 )
 
 // TestALostIndexIsRebuiltWithTheSamePieces, from the footers and from the records
 // alone, on a file and on a device, which is blank afterwards: otherwise the
 // second run were refused.
 func TestALostIndexIsRebuiltWithTheSamePieces(t *testing.T) {
-	if testing.Short() {
-		t.Skip("measures for seconds")
-	}
+	integrationtest.Slow(t, "measures for seconds")
 	t.Parallel()
 	device, _ := looptest.Device(t, 128*ashlar.MiB, 4096)
 	for _, path := range []string{filepath.Join(t.TempDir(), "disk"), device, device} {

@@ -13,6 +13,7 @@ import (
 	"ashlar/bench/segment"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/internal/integrationtest"
 )
 
 func options(path string) segment.Options {
@@ -44,9 +45,7 @@ func check(t *testing.T, cases []segment.Case) {
 }
 
 func TestAScratchFileIsMeasuredAndRemoved(t *testing.T) {
-	if testing.Short() {
-		t.Skip("measures for seconds")
-	}
+	integrationtest.Slow(t, "measures for seconds")
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "disk")
 	// A run fills a quarter of the file, with one flush for each record of a single caller.
@@ -71,9 +70,7 @@ func TestAScratchFileIsMeasuredAndRemoved(t *testing.T) {
 }
 
 func TestADeviceIsBlankAfterwards(t *testing.T) {
-	if testing.Short() {
-		t.Skip("measures for seconds")
-	}
+	integrationtest.Slow(t, "measures for seconds")
 	t.Parallel()
 	path, _ := looptest.Device(t, 128*ashlar.MiB, 4096)
 	o := options(path)
@@ -87,9 +84,7 @@ func TestADeviceIsBlankAfterwards(t *testing.T) {
 
 // TestRecordsThatAreTooLong for the device, or for its segments: the error says what would do, and nothing is left behind.
 func TestRecordsThatAreTooLong(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	for size, bytes := range map[int64]int64{16 * ashlar.MiB: 48 * ashlar.MiB, 8 * ashlar.MiB: 64 * ashlar.MiB} {
 		path := filepath.Join(t.TempDir(), "disk")

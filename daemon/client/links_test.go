@@ -16,6 +16,7 @@ import (
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 )
 
@@ -75,9 +76,7 @@ func (sink) DeleteStripes(context.Context, ashlar.BucketID, string, []ashlar.Ext
 
 // The gateway alone is cut from the host that leads the shard and is the first of the group.
 func TestCallsGoAroundALinkThatIsDown(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for real connections to time out")
-	}
+	integrationtest.Slow(t, "waits for real connections to time out")
 	t.Parallel()
 	shards, inside := newMetaHosts(), metaMap()
 	shards.leader, shards.hint = 1, 1

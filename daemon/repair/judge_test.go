@@ -12,6 +12,7 @@ import (
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
 	"ashlar/internal/clocktest"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/segment"
 )
@@ -32,9 +33,7 @@ func (r *rig) referTo(t *testing.T, ok func(key string) bool) {
 // two: reads fail, and the objects are counted and named until a disk is back with its
 // pieces.
 func TestLostStripesAreToldFromDeletedOnes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	clocktest.WithFakeClock(t, func(t *testing.T) {
 		r := newRig(t)
 		r.write(t, 6)
@@ -105,9 +104,7 @@ func TestLeftoversOfDeletedObjectsLeaveTheQueue(t *testing.T) {
 // TestStripeWithoutAReadableRecord: two copies of a small object are gone, and the last one
 // is damaged, header and all. Only the rows can tell a leftover from a loss.
 func TestStripeWithoutAReadableRecord(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	for _, refers := range []bool{false, true} {
 		clocktest.WithFakeClock(t, func(t *testing.T) {
 			r := newRig(t)

@@ -11,6 +11,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/ec"
 	"ashlar/internal/clocktest"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 )
 
@@ -83,9 +84,7 @@ func TestWrongReportsMakeNoWrongPieces(t *testing.T) {
 }
 
 func TestAWrongReportWaitsForAHeader(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	clocktest.WithFakeClock(t, func(t *testing.T) {
 		r := newRig(t)
 		r.referTo(t, func(string) bool { return true })

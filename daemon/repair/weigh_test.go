@@ -11,6 +11,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/ec"
 	"ashlar/internal/clocktest"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 	"ashlar/segment"
 )
@@ -27,9 +28,7 @@ func (r *rig) queueMissing(pieces ...int) {
 }
 
 func TestOnlyStripesOfObjectsAreAtRisk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	clocktest.WithFakeClock(t, func(t *testing.T) {
 		r := newRig(t)
 		var committed atomic.Bool
@@ -90,9 +89,7 @@ func (r *rig) shift(t *testing.T, s ashlar.Stripe, i, from, to int) {
 }
 
 func TestPiecesOnHandoffDisksStayQueued(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	clocktest.WithFakeClock(t, func(t *testing.T) {
 		r := newRig(t)
 		s := r.settled(t)
@@ -204,9 +201,7 @@ func (r *rig) muted(t *testing.T, n int32) *Queue {
 }
 
 func TestRebuiltPieceNamesItsOwner(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	clocktest.WithFakeClock(t, func(t *testing.T) {
 		r := newRig(t)
 		s := r.settled(t)

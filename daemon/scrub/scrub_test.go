@@ -19,6 +19,7 @@ import (
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
 	"ashlar/internal/clocktest"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 	"ashlar/segment"
 	"ashlar/segment/segmenttest"
@@ -356,9 +357,7 @@ func TestFault11FlipOnTheWayIsNotRewritten(t *testing.T) {
 
 // TestFault09LatentSectorErrorIsRepaired: a sector that cannot be read stays so.
 func TestFault09LatentSectorErrorIsRepaired(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	clocktest.WithFakeClock(t, func(t *testing.T) {
 		r := newRig(t)
 		r.write(t, 6)

@@ -8,14 +8,13 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 )
 
 // A stream to a host that fell silent ends soon after the map has it down, not after the
 // minute that a slow client may take.
 func TestStreamsToAHostThatIsDownEnd(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for real connections to time out")
-	}
+	integrationtest.Slow(t, "waits for real connections to time out")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -167,9 +167,7 @@ func TestUnalignedAndOutsideIsInvalid(t *testing.T) {
 }
 
 func TestSecondOpenIsBusyAndNamesTheHolder(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	onDevices(t, func(t *testing.T, path string) {
 		t.Parallel() // each rejection waits for the holder
@@ -206,9 +204,7 @@ func TestHelperHold(t *testing.T) {
 }
 
 func TestKilledHolderLetsGo(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	onDevices(t, func(t *testing.T, path string) {
 		t.Parallel() // each rejection waits for the holder
@@ -250,9 +246,7 @@ func TestKilledHolderLetsGo(t *testing.T) {
 }
 
 func TestMountedDeviceIsBusyAndNamesTheMount(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	path, _ := looptest.Device(t, 16*ashlar.MiB, 512)
 	if out, err := exec.Command("mkfs.ext4", "-q", path).CombinedOutput(); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/internal/integrationtest"
 )
 
 // patience bounds what must happen; it is no part of what is tested.
@@ -34,9 +35,7 @@ func TestChooseKnowsItsEngines(t *testing.T) {
 
 // TestManyAtOnce writes and reads from more callers than a ring has room for.
 func TestManyAtOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	onAll(t, func(t *testing.T, path string) {
 		d := open(t, path)
@@ -183,9 +182,7 @@ func TestCloseDuringIO(t *testing.T) {
 
 // TestAHungDeviceHurtsNobodyElse: I/O of every kind hangs; another device serves, and closing the hung one does not wait for it.
 func TestAHungDeviceHurtsNobodyElse(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	onEngines(t, func(t *testing.T) {
 		liar, path := mountLiar(t)
 		hung, sound := open(t, path), open(t, file(t, false))

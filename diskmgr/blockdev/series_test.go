@@ -13,6 +13,7 @@ import (
 	"ashlar"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/internal/integrationtest"
 )
 
 const slice = 64 * ashlar.KiB
@@ -31,9 +32,7 @@ func writes(t *testing.T, dev blockdev.IO) (start func(p []byte, off int64), wai
 // there when their wait has returned; and so are those of the next series, each
 // longer than one request.
 func TestSeriesOfWrites(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	onAll(t, func(t *testing.T, path string) {
 		d := open(t, path)

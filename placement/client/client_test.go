@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
@@ -127,9 +128,7 @@ func TestNeverBackwards(t *testing.T) {
 
 // TestMuteMemberIsLeft: a member that accepts and never answers holds nobody up.
 func TestMuteMemberIsLeft(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	mute, good := &fake{mute: true}, &fake{epoch: 4}
 	c := newClient(t, mute.serve(t), good.serve(t))

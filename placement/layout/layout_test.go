@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 )
 
@@ -145,9 +146,7 @@ func TestBalance(t *testing.T) {
 // TestLargeBalance is the size of design.md §11: 7,500 disks with too few slots
 // each for 2 %; the whole number above the mean is the limit.
 func TestLargeBalance(t *testing.T) {
-	if testing.Short() {
-		t.Skip("computes for seconds")
-	}
+	integrationtest.Slow(t, "computes for seconds")
 	m := uniform(3, 5, 5, 100).build(ashlar.Code{K: 8, M: 4}, 13, equal)
 	form(t, m)
 	per := make([]int, len(m.Disks))

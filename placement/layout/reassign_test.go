@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 )
 
@@ -310,9 +311,7 @@ func TestTooFewDisksToReseat(t *testing.T) {
 
 // TestPlannedSize is a cluster of 7,500 disks of two sizes.
 func TestPlannedSize(t *testing.T) {
-	if testing.Short() {
-		t.Skip("some seconds")
-	}
+	integrationtest.Slow(t, "some seconds")
 	m := uniform(3, 5, 5, 100).build(ashlar.Code{K: 8, M: 4}, 14, func(i int) uint64 { return uint64(16+4*(i%2)) << 40 })
 	form(t, m)
 	m.Disks[17].State = topology.DiskOut

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/wire"
 )
 
@@ -215,9 +216,7 @@ func TestKeepRenewsInTime(t *testing.T) {
 
 // TestKeep: a certificate is renewed, used without a restart, and fits its key.
 func TestKeep(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a certificate to expire")
-	}
+	integrationtest.Slow(t, "waits for a certificate to expire")
 	t.Parallel()
 	a := newTestCA(t, "c")
 	id := identity(t, files(t, a, wire.RoleStorage, time.Now(), 6*time.Second), "")

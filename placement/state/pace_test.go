@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 )
 
@@ -77,9 +78,7 @@ func (c *crowdOfHosts) flap(length time.Duration) {
 // number of maps; a new host still gets its id at once, and when the network is healthy again the map
 // says so.
 func TestFlappingHostsShareMaps(t *testing.T) {
-	if testing.Short() {
-		t.Skip("computes for seconds")
-	}
+	integrationtest.Slow(t, "computes for seconds")
 	t.Parallel()
 	c := newCrowd(t, 400, 19)
 	for i := range c.beats {

@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/internal/feeds"
 )
 
@@ -86,9 +87,7 @@ func TestIdleFeedsHaveABoundedCost(t *testing.T) {
 		})
 		return n
 	}
-	if testing.Short() {
-		t.Skip("creates thousands of buckets")
-	}
+	integrationtest.Slow(t, "creates thousands of buckets")
 	// Buckets land on random shards, and one just above job.WatchedMax trims almost nothing in its second turn.
 	few, many := idleReads(920), idleReads(2000)
 	t.Logf("%d reads with 920 feeds in a shard, %d with 2,000", few, many)

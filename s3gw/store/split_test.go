@@ -19,6 +19,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/content"
@@ -174,9 +175,7 @@ type moverKey struct{}
 // TestSplitIsInterruptedAnywhere stops the mover before or after any of its transactions,
 // again and again, and lets clients with old views write in between.
 func TestSplitIsInterruptedAnywhere(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	for seed := range racetest.Scaled[uint64](6, 2) {
 		synctest.Test(t, func(t *testing.T) {

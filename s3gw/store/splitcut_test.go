@@ -11,6 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/split"
@@ -74,9 +75,7 @@ func TestRangeIsCutBetweenKeysInTheMiddle(t *testing.T) {
 
 // TestPageCostByRanges counts the scans for pages that begin all over the bucket.
 func TestPageCostByRanges(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	r := bareRig(t.Context())
 	defer r.Close()

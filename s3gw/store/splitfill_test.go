@@ -13,6 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/internal/split"
 	"ashlar/s3gw/store/row"
 )
@@ -27,9 +28,7 @@ func isCopyStep(txn *meta.Txn, j *split.Operation) bool {
 // feed, which has the attributes too, it can follow half as many. These clients do not wait for
 // responses, so no delay slows them.
 func TestSplitWaitsUntilItHasCaughtUp(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	t.Run("redo log", func(t *testing.T) { splitUnderWrites(t, false, 30, 16) })
 	t.Run("feed", func(t *testing.T) { splitUnderWrites(t, true, 18, 6) })

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 )
 
 func small() Cluster {
@@ -68,9 +69,7 @@ func TestRejected(t *testing.T) {
 
 // TestOneDiskAmongMany: the share of a new disk is less than a position of each other one.
 func TestOneDiskAmongMany(t *testing.T) {
-	if testing.Short() {
-		t.Skip("computes for seconds")
-	}
+	integrationtest.Slow(t, "computes for seconds")
 	c := Cluster{Zones: 3, Racks: 9, Hosts: 90, Disks: 1800, Sizes: []int64{16e12}, Groups: 8192, Large: ashlar.Code{K: 8, M: 4}}
 	r, err := Placement(c, 0.5, Rates{Disk: 50e6, Host: 1e9})
 	if err != nil {

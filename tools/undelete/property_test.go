@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 	"ashlar/tools/signed"
@@ -185,7 +186,7 @@ func (h *changer) restoreInterrupted(o RestoreOptions) outcome {
 }
 
 func TestRestoreEqualsModel(t *testing.T) {
-	for seed := range *histories {
+	for seed := range integrationtest.Scaled(*histories, 10) {
 		if testing.Short() && seed >= 10 {
 			break
 		}

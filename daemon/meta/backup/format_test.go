@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 )
 
@@ -84,9 +85,7 @@ func TestGolden(t *testing.T) {
 
 // TestEveryChangeIsSeen changes each bit of the image and cuts it everywhere.
 func TestEveryChangeIsSeen(t *testing.T) {
-	if testing.Short() {
-		t.Skip("computes for seconds")
-	}
+	integrationtest.Slow(t, "computes for seconds")
 	whole, _, _ := image(t)
 	for i := range whole {
 		if _, err := Read(bytes.NewReader(whole[:i]), Visitor{}); err == nil {

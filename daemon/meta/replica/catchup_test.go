@@ -16,6 +16,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/internal/integrationtest"
 	"ashlar/segment/segmenttest"
 )
 
@@ -56,9 +57,7 @@ func (c *cluster) term() (term uint64) {
 //
 //	go test ./daemon/meta/replica -run TestCatchUpUnderWrites -v -timeout 1h -catchup.keys 2000000
 func TestCatchUpUnderWrites(t *testing.T) {
-	if testing.Short() {
-		t.Skip("keeps a cluster under load for seconds")
-	}
+	integrationtest.Slow(t, "keeps a cluster under load for seconds")
 	t.Parallel()
 	memory := segmenttest.MemoryDir(t) // first, so that it outlives the hosts
 	c := newCluster(t, 3, 1, 3, false)

@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 )
 
 // A flipped bit in a file of one host's store costs the replicas there and nothing else:
@@ -81,9 +82,7 @@ func TestDamageOfARunningStore(t *testing.T) {
 // Rows that no other host has never count as absent: a store with the only replica continues with what can be
 // read, and replicas that were all lost do not start again empty.
 func TestDamageNeverMakesRowsAbsent(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	for _, hosts := range []int{1, 3} {
 		t.Run(fmt.Sprint(hosts, " hosts"), func(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 )
 
@@ -125,9 +126,7 @@ func TestMinorityIsUnavailableWithinTheDeadline(t *testing.T) {
 }
 
 func TestLaggingFollowerCatchesUpBySnapshot(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	c := newCluster(t, 3, 1, 3, false)
 	c.logKeep = 50

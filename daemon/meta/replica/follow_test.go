@@ -13,6 +13,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/internal/clocktest"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 )
 
@@ -30,9 +31,7 @@ func putAs(t *testing.T, store meta.Store, key, value string) uint64 {
 }
 
 func TestFollowersShowWhatASessionSaw(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	c := newCluster(t, 3, 1, 3, false)
 	c.tick = defaultTick // with short ticks, a follower that hears nothing for a moment knows of no leader

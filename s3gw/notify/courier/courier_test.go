@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ashlar/internal/freeport"
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/notify"
 )
 
@@ -64,9 +65,7 @@ func bounded(t *testing.T) context.Context {
 // slow marks a test that takes some seconds.
 func slow(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 }
 

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 func TestOnlyAnS3DocumentProvesThatASettingIsGone(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	from, to := pairOfGateways(t)
 	from.do("PUT", "data", "", "X-Amz-Bucket-Object-Lock-Enabled", "true")
 	from.do("PUT", "data|object-lock", nineDays)

@@ -6,12 +6,12 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 func TestAFinalRunOfADirectoryWalksForTheCopyOnlyIfMuchDiffers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	for added, want := range map[int]int64{1: 2, differingMax: 3} {
 		dir, to := someFiles(t, "changed", "gone", "stays"), gateway(t, "aws")

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/bulk"
 )
 
@@ -128,9 +129,7 @@ func TestWhatCannotBeReadIsNotAbsent(t *testing.T) {
 }
 
 func TestALargeFileChangesWhileItIsRead(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about a second")
-	}
+	integrationtest.Slow(t, "takes about a second")
 	t.Parallel()
 	f, to := someFiles(t, "large"), gateway(t, "aws")
 	must(t, os.Truncate(f.path("large"), partBytes+1))

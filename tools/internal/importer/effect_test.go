@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 func keepNewer(versions, days int) string {
@@ -58,9 +60,7 @@ var ruleCases = []ruleCase{
 }
 
 func TestRulesThatDeleteMoreThanAtMinIOAreHeldBack(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	from, cases := gateway(t, "minio"), slices.Concat(ruleCases, racingRuleCases)
 	for _, c := range cases {

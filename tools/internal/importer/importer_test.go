@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/minioapi"
 	"ashlar/s3gw/s3client"
 	"ashlar/tools/identity"
@@ -173,9 +174,7 @@ func TestClientsWritesStay(t *testing.T) {
 
 // A removal that cannot happen would raise its guard and its question in every later run.
 func TestThePlanNamesNoRemovalThatAConflictPrevents(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes up to a second")
-	}
+	integrationtest.Slow(t, "takes up to a second")
 	t.Parallel()
 	from, to := gateway(t, "minio"), gateway(t, "aws")
 	from.do("PUT", "versions", "")

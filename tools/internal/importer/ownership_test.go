@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/s3"
 )
 
@@ -58,9 +59,7 @@ func (s site) wantAll(marker, when string) {
 
 // TestSettingsAgainstAModel lets the source and the administrator set and delete equal and different values, with a run after each step.
 func TestSettingsAgainstAModel(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	from, to := gateway(t, "minio"), gateway(t, "minio")
 	from.do("PUT", "data", "")
@@ -105,9 +104,7 @@ func asMinIO(s site) site {
 }
 
 func TestAnInterruptedChangeIsFinished(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	for stopAt := 1; stopAt <= 3; stopAt++ { // the record, the setting, the record
 		from, to := gateway(t, "aws"), gateway(t, "aws")
@@ -181,9 +178,7 @@ func TestVersioningAndRetentionOfTheAdministratorStay(t *testing.T) {
 const nineDays = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>9</Days></DefaultRetention></Rule></ObjectLockConfiguration>"
 
 func TestThePublicAccessBlockOfTheAdministratorStays(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	block := string(s3.BlockAllPublicAccess())
 	for _, answers := range []string{"aws", "minio"} {
@@ -223,9 +218,7 @@ func TestThePublicAccessBlockOfTheAdministratorStays(t *testing.T) {
 }
 
 func TestTheDefaultBlockSurvivesEachFailedWrite(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	for n := 2; n <= 10; n++ {
 		from, to := gateway(t, "aws"), gateway(t, "aws")

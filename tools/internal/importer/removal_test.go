@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 func TestARemovalIsProvedOnce(t *testing.T) {
@@ -43,9 +45,7 @@ func TestARemovalIsProvedOnce(t *testing.T) {
 }
 
 func TestAPlannedRemovalStillNeedsItsProof(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	for _, versioned := range []bool{false, true} {
 		for _, status := range []int{200, 404, 403} {

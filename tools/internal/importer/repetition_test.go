@@ -6,13 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 )
 
 func TestOneUndoCoversAnInterruptedRunAndItsRepetition(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	for n := int64(1); ; n += racetest.Scaled[int64](3, 11) {
 		from, to := storeWith(t, "old", false, "removed", "replaced", "stays"), gateway(t, "aws")

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/s3client"
 )
 
@@ -48,9 +49,7 @@ const (
 )
 
 func TestSettingsFollowTheSource(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	from, to := gateway(t, "aws"), gateway(t, "aws")
 	versionedBucket(from, "a")

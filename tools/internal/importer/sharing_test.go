@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 // wantNotice imports, and expects a notice for each prefix, beside any others.
@@ -79,9 +81,7 @@ func TestNothingIsCopiedUnderThePermissionsOfAnotherSource(t *testing.T) {
 }
 
 func TestAnUndoBringsBackSettings(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	for _, marker := range []string{"", "m2"} {
 		from, to := storeWith(t, "x", false, "a"), gateway(t, "aws")
@@ -107,9 +107,7 @@ func TestAnUndoBringsBackSettings(t *testing.T) {
 }
 
 func TestAnUndoBringsBackAWithdrawnPolicy(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	from, to := storeWith(t, "first", false, "a"), gateway(t, "minio")
 	wantRun(t, from, to, Options{})
@@ -142,9 +140,7 @@ func TestAnUndoBringsBackAWithdrawnPolicy(t *testing.T) {
 
 // A later final run without copies must not hide those that came after an earlier one.
 func TestAnUndoOfTwoRunsOpensNothingImportedBetweenThem(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes up to a second")
-	}
+	integrationtest.Slow(t, "takes up to a second")
 	t.Parallel()
 	from, to := storeWith(t, "first", false, "pub/a"), gateway(t, "minio")
 	from.publish(forAll("Allow", "s3:GetObject", "pub/"))
@@ -164,9 +160,7 @@ func TestAnUndoOfTwoRunsOpensNothingImportedBetweenThem(t *testing.T) {
 }
 
 func TestAnUndoOpensNothingNew(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	public := func(s site) { s.publish(forAll("Allow", "s3:GetObject", "")) }
 	private := func(s site) { s.do("DELETE", "data|policy", "") }

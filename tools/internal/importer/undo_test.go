@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/tools/identity"
@@ -83,9 +84,7 @@ func (s site) deleteBucket(bucket string) {
 }
 
 func TestAnUndoBringsBackWholeBuckets(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	from, to := gateway(t, "minio"), gateway(t, "minio", withKeys)
 	from.fill()
@@ -220,9 +219,7 @@ func interrupted(t *testing.T, to site, n int64) (context.Context, site) {
 }
 
 func TestAnInterruptedRemovalOrUndoLosesNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	for n, finished := int64(1), false; !finished; n += racetest.Scaled[int64](1, 4) {
 		from, to := storeWith(t, "old", false, "stays"), gateway(t, "aws")

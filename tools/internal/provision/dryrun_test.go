@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/dryrun"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/replication/replicator"
@@ -263,9 +264,7 @@ func seededFile(random *rand.Rand) string {
 }
 
 func TestDryRunPredictsSeededFiles(t *testing.T) {
-	if testing.Short() {
-		t.Skip("applies hundreds of files")
-	}
+	integrationtest.Slow(t, "applies hundreds of files")
 	applied, rejected := 0, 0
 	for seed := range uint64(8) {
 		s, random := newSite(t), rand.New(rand.NewPCG(seed, 0))

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/keyring"
 )
@@ -18,7 +19,7 @@ import (
 // and restores. The model knows only the operator's files and the objects, not the roster.
 func TestKeyringsAndMetadataOfAnyAge(t *testing.T) {
 	seeds := racetest.Scaled[uint64](40, 4)
-	if testing.Short() {
+	if testing.Short() || !integrationtest.Enabled() {
 		seeds = 2
 	}
 	for seed := range seeds {

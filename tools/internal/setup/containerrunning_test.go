@@ -18,6 +18,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta/backup"
 	"ashlar/diskmgr"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 )
@@ -29,7 +30,7 @@ const never = -1
 // forSeeds gives each seed a cluster of three or four containers.
 func forSeeds(t *testing.T, f func(*testing.T, *model, *rand.Rand)) {
 	seeds := *instructionSeeds
-	if testing.Short() {
+	if testing.Short() || !integrationtest.Enabled() {
 		seeds = min(seeds, 3)
 	}
 	for seed := range seeds {

@@ -17,6 +17,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement"
 	"ashlar/placement/client"
 	"ashlar/placement/health"
@@ -95,6 +96,7 @@ type server struct {
 
 // withServer repeats the test in new namespaces, and calls f there.
 func withServer(t *testing.T, f func(*server)) {
+	integrationtest.Needs(t, "root")
 	if os.Geteuid() != 0 {
 		t.Skip("creates namespaces: run it as root")
 	}

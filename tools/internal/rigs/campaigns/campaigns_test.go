@@ -85,9 +85,7 @@ func commitAll(t *testing.T, root string) {
 }
 
 func TestOnlyWhatRanHasPassed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs go test")
-	}
+	integrationtest.Slow(t, "runs go test")
 	var out bytes.Buffer
 	logs := t.TempDir()
 	err := run(t.Context(), &out, options{root: fakeTree(t), logs: logs}, []string{"GIVEN=a b"})

@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"ashlar/daemon/meta/backup"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
@@ -21,9 +22,7 @@ import (
 
 // TestRestoreReportsFreedObjects restores the row of an object whose pieces were freed after the backup.
 func TestRestoreReportsFreedObjects(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for the trash and for a data check")
-	}
+	integrationtest.Slow(t, "waits for the trash and for a data check")
 	t.Parallel()
 	cfg := clustertest.Config(t)
 	cfg.MissingAfter = clustertest.MissingSoon

@@ -9,14 +9,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/segment"
 )
 
 // No event and no call tells a host of these faults: only a walk over all pieces can find them.
 func TestSilentFaultsAreFoundWithAndWithoutMetadata(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	for name, readable := range map[string]bool{"by the data check": true, "between the hosts": false} {
 		t.Run(name, func(t *testing.T) {
 			shape := threeHosts

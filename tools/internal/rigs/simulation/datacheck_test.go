@@ -8,15 +8,14 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/census"
+	"ashlar/internal/integrationtest"
 )
 
 var restartHosts = flag.Int("restart-hosts", 6, "the number of hosts that restart during a data check")
 
 // Listing is slow, so that some host restarts during every check, as in a large cluster.
 func TestADataCheckCompletesDuringARollingRestart(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	n := *restartHosts
 	shape := Shape{
 		Hosts: n, Zones: 3, Disks: 2, Large: ashlar.Code{K: 2, M: 2}, Small: ashlar.Code{K: 1, M: 2},

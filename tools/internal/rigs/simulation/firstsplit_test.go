@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta/journal"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/segment"
 )
@@ -24,9 +25,7 @@ func (h *histories) changesOf(shard ashlar.ShardID, known []*segment.Record) []*
 // The quorum goes back to before the first move or split, and all replicas and saved maps are lost. So is the end
 // of one journal, with all that the move has written there. Only the other journal shows that anything has moved.
 func TestObjectsOutlastTheMapsOfTheirSplit(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	for name, begin := range map[string]func(h *histories) error{
 		"move":  func(h *histories) error { return h.s3.MovePartition(h.ctx, bucket, 0, 1) },
 		"split": func(h *histories) error { return h.s3.SplitPartition(h.ctx, bucket, 0) },

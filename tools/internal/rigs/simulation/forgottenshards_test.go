@@ -7,14 +7,13 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 )
 
 // The quorum and the journal go back to before shards were added, and so do some of the hosts.
 func TestRecoveryAddsShardsThatOnlyHostsHave(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	for _, c := range []struct{ shards, oldHosts int }{{2, 0}, {2, 2}, {4, 1}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			runHistories(t, threeHosts, func(h *histories) {

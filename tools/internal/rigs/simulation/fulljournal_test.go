@@ -11,6 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/segment"
 	"ashlar/tools/internal/recovery"
@@ -119,9 +120,7 @@ func TestFailingCheckpointRestsWhileSuspended(t *testing.T) {
 
 // Each attempt begins with a stripe of changes, which full disks take from their reserve.
 func TestFailingCheckpointSparesTheReserve(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	runJournal(t, oneDisk, func(j *journalRun) {
 		attempts, capacity := map[string]bool{}, j.diskBytes
 		count := func() (n int) {

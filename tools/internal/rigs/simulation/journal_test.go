@@ -18,6 +18,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/meta/trash"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/segment"
 	"ashlar/tools/internal/journalread"
@@ -168,9 +169,7 @@ func TestJournalHasWhatFewReplicasShowed(t *testing.T) {
 }
 
 func TestJournalFollowsLeadersAndStaysSmall(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	runJournal(t, threeHosts, func(j *journalRun) {
 		j.change(func() { j.diskBytes += 16 * ashlar.MiB })
 		time.Sleep(health.JournalLagMax)

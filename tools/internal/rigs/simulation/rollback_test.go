@@ -11,6 +11,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/placement/state"
 )
@@ -72,9 +73,7 @@ func (j *journalRun) serves() bool {
 }
 
 func TestRollbackOfAllStateIsNoticed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	threeDisks := Shape{Hosts: 1, Zones: 1, Disks: 3, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
 	offline := func(j *journalRun, by int, disks ...*disk) {
 		for _, d := range disks {
@@ -167,9 +166,7 @@ func TestRolledBackQuorumTakesTheLayoutFromTheDisks(t *testing.T) {
 
 // The image is taken after a new history has claimed its session, and before it has written anything.
 func TestRollbackToTheStartOfAHistoryIsNoticed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	for name, since := range map[string]func(*journalRun){
 		"one change": (*journalRun).commitOnce,
 		"later checkpoints": func(j *journalRun) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/segment"
 	"ashlar/tools/internal/recovery"
@@ -99,9 +100,7 @@ func TestAnyWitnessEndsTheExcuseForRepeatedPositions(t *testing.T) {
 
 // The restore of a whole system disk after the data has moved, as seeds choose it.
 func TestSnapshotFromBeforeNewDisks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	mirror := ashlar.Code{K: 1, M: 1}
 	for pick := range uint64(3) {
 		s := Scenario{Seed: pick, Tail: time.Minute, Shape: Shape{
@@ -120,9 +119,7 @@ func TestSnapshotFromBeforeNewDisks(t *testing.T) {
 
 // A cluster that went back as a whole is HEALTHY until a host returns that joined it later.
 func TestHostFromAfterSnapshotReturnsLate(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	mirror := ashlar.Code{K: 1, M: 1}
 	shape := Shape{Hosts: 1, Zones: 1, Disks: 2, Large: mirror, Small: mirror, Groups: 2, Shards: 1, Objects: 3, Fill: 2, DiskDelay: time.Millisecond}
 	r := run(t, Scenario{Shape: shape}, nil, func(w *world) {
