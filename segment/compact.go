@@ -39,6 +39,7 @@ type compactor struct {
 	asideCopies *segment
 	emptyFrom   time.Time // until then, damage alone is no reason to move a segment
 	retests     []retest  // of the quarantined segments
+	late        []row     // originals whose copies may be written although their move has failed
 }
 
 func (c *compactor) init(l *Log) { c.log, c.kick = l, make(chan struct{}, 1) }
@@ -114,6 +115,9 @@ func (c *compactor) stepLocked(ctx context.Context, paced bool) (bool, error) {
 	}
 	if ctx.Err() != nil {
 		return false, l.fail("compact", "", ashlar.Unavailable, context.Cause(ctx))
+	}
+	if err := c.readBackLate(ctx); err != nil {
+		return false, err
 	}
 	l.measureSpace(true)
 	i, empty := c.pick()

@@ -188,7 +188,7 @@ type Log struct {
 		fence error // why nothing is written any more
 	}
 	fenced atomic.Bool
-	// faulty says that damage was reported since Open.
+	// faulty says that damage was met since Open began.
 	faulty atomic.Bool
 }
 

@@ -121,7 +121,7 @@ type recovery struct {
 	indexed  uint64
 	replayed map[int]bool
 	holdings []holdings
-	twins    []twins // whose copies this recovery has entered
+	twins    []twins // that no recovery has compared
 	// damaged are the records whose heads were found and whose data is not right.
 	damaged map[place]bool
 	stats   struct{ scanned, records, bad, torn, unreadable, salvaged int }
@@ -442,9 +442,7 @@ func (r *recovery) sweep() error {
 		lost.noteIfDamaged(x)
 		if current.Sequence == x.Sequence {
 			r.holdings[current.segment].copies = true
-			if !r.known || r.replayed[int(current.segment)] {
-				r.twins = append(r.twins, twins{current, *x})
-			}
+			r.noteTwins(twins{current, *x})
 		}
 		if tomb != nil && tomb.key() == x.key() {
 			// The piece may have moved to a disk that went back too. A damaged tombstone is no sign of that.

@@ -55,8 +55,32 @@ func (c *compactor) readBack(ctx context.Context, originals []row) (failed []row
 	return failed, err
 }
 
+// readBackLate waits for the copies that a failed move has left with the writer, and checks them.
+func (c *compactor) readBackLate(ctx context.Context) error {
+	if len(c.late) == 0 {
+		return nil
+	}
+	if err := c.seal(ctx, c.log.shared()); err != nil {
+		return err
+	}
+	_, err := c.readBack(ctx, c.late)
+	c.late = nil
+	return err
+}
+
 // twins are a current piece and an earlier record of which it is a copy.
 type twins struct{ copy, original row }
+
+// noteTwins remembers twins, unless an earlier recovery has compared them.
+func (r *recovery) noteTwins(t twins) {
+	originalIsNew := !r.known || r.replayed[int(t.original.segment)]
+	if !originalIsNew && t.original.Offset >= r.log.table[t.original.segment].end.Load() {
+		return // a failed write, which no footer lists and no scrub reads
+	}
+	if originalIsNew || r.replayed[int(t.copy.segment)] || t.copy.generation >= r.anchor.GenerationMin {
+		r.twins = append(r.twins, t)
+	}
+}
 
 // preferIntactOriginals makes an original current again if recovery has chosen a damaged copy of it.
 func (r *recovery) preferIntactOriginals() error {
@@ -73,11 +97,20 @@ func (r *recovery) preferIntactOriginals() error {
 		if n == 0 || t.copy.segment != r.twins[n-1].copy.segment {
 			copies = l.window(r.ctx, int(t.copy.segment))
 		}
-		usable := l.table[t.original.segment].is(segSealed)
-		if usable && !intact(copies, &t.copy) && intact(l.window(r.ctx, int(t.original.segment)), &t.original) {
+		badBlocks, errs := copies.badBlocks, copies.errs
+		if !l.table[t.original.segment].is(segSealed) || intact(copies, &t.copy) {
+			continue
+		}
+		if copies.errs == errs {
+			l.faulty.Store(true) // the next copy may go to the same place
+		}
+		if intact(l.window(r.ctx, int(t.original.segment)), &t.original) {
 			if err := l.reinstateLocked(&t.original, int(t.copy.segment)); err != nil {
 				return err
 			}
+		}
+		if copies.badBlocks > badBlocks {
+			l.damagedRecord(t.copy, true)
 		}
 	}
 	return nil

@@ -1,0 +1,65 @@
+package segment
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+func TestACopyThatOutlastsItsMoveIsReadBack(t *testing.T) {
+	for name, then := range map[string]func(*wornDisk){
+		"at once":       func(*wornDisk) {},
+		"once it lands": func(d *wornDisk) { time.Sleep(time.Minute) },
+		"a restart":     func(d *wornDisk) { d.openWith(d.fs) },
+		"a lost index":  func(d *wornDisk) { d.openWith(vfs.NewMem()) },
+	} {
+		for _, f := range []flaw{lasting, garbling} {
+			t.Run(name+", "+string(f), func(t *testing.T) {
+				withWornDisk(t, 12, damageSegment, func(d *wornDisk) {
+					damaged, r := d.put(1, 1, 100), d.put(2, 1, 40_000)
+					at := d.place(damaged)
+					d.drop(damaged)
+					d.worn.writeTime = time.Second
+					d.openWith(d.fs)
+					d.worn.spoil(pending, at, at+1)
+					d.scrub()
+					d.worn.spoil(f, d.log.offset(1)+20_000, d.log.offset(1)+20_001)
+					ctx, cancel := context.WithTimeout(d.Context(), d.worn.writeTime/2)
+					defer cancel()
+					if d.log.Compact(ctx) == nil {
+						d.Fatal("the move was not interrupted")
+					}
+					then(d)
+					for range 2 {
+						d.compact()
+						time.Sleep(time.Minute)
+					}
+					d.want(r)
+					d.openWith(vfs.NewMem())
+					d.want(r)
+				})
+			})
+		}
+	}
+}
+
+func TestAFailedWriteDoesNotHideADamagedCopy(t *testing.T) {
+	withWornDisk(t, 12, damageSegment, func(d *wornDisk) {
+		r, other := d.put(1, 1, 10_000), d.put(2, 1, 40_000)
+		d.openWith(d.fs)
+		original := d.place(r)
+		d.worn.spoil(unwritable, d.log.offset(1)+40_000, d.log.offset(1)+40_001)
+		if _, err := d.log.compact.copy(d.Context(), []row{*d.rowOf(r), *d.rowOf(other)}); err != nil {
+			d.Fatal(err)
+		}
+		for _, at := range []int64{original, d.place(r)} {
+			d.worn.spoil(wrongBytes, at+5000, at+5001)
+		}
+		d.openWith(d.fs)
+		if bad := d.scrub(); len(bad) != 1 {
+			d.Errorf("bad pieces: %v", bad)
+		}
+	})
+}
