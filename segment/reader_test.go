@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"ashlar"
 	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/simdev"
@@ -169,11 +171,47 @@ func (d *damagedDisk) compare(what []string) {
 	}
 	for k := range uint8(readerKeys) {
 		x, err := d.log.lookup("compare", crashRecord(k, 0, 0).Key)
-		if err != nil || x.Type != format.Piece || sound[k] {
+		if err != nil || x.Type != format.Piece || sound[k] || d.supersededInSetAside(reader, &x) {
 			continue
 		}
 		s, err := reader.Segment(int(x.segment))
 		d.Fatalf("after %v: piece %d in segment %d, generation %d, is not found: the reader has the segment for %s, generation %d (%v)",
 			what, k, x.segment, x.generation, s.State, s.Generation, err)
 	}
+}
+
+// supersededInSetAside reports whether the reader finds x intact, but also a later record of its key in
+// a segment that Open has set aside. The log cannot know that one, and must count as set back instead.
+func (d *damagedDisk) supersededInSetAside(reader *inspect.Log, x *row) bool {
+	var intact, superseded bool
+	for i := range d.log.table {
+		s, err := reader.Segment(i)
+		if err != nil {
+			d.Fatal(err)
+		}
+		filling := slices.ContainsFunc(d.log.writers, func(w *writer) bool { return int(w.filling.Load()) == i+1 })
+		aside := d.log.table[i].wasSetAside() && !filling
+		for _, r := range s.Records {
+			if r.Piece == x.Piece {
+				intact = intact || r.Sequence == x.Sequence && r.Sound
+				superseded = superseded || r.Sequence > x.Sequence && aside
+			}
+		}
+	}
+	return intact && superseded && d.log.SetBackFrom() > d.log.Sequence()
+}
+
+func TestReaderFindsADeleteThatOpenCouldNotRead(t *testing.T) {
+	d := &damagedDisk{disk: newDisk(t)}
+	r := d.put(1, 1, 5000)
+	d.reopen()
+	d.drop(r)
+	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: segmentAt(1) + 1024, To: segmentAt(2)})
+	d.loseIndex()
+	d.dev.Clear()
+	d.repair()
+	d.want(r)
+	d.compare([]string{"failed reads"})
+	d.reopen()
+	d.wantKind(ashlar.NotFound, r)
 }

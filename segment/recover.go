@@ -195,10 +195,13 @@ const salvageBeyond = 4
 // adopt enters a segment as its fixed places describe it.
 func (r *recovery) adopt(i int, c *contents) error {
 	l, life := r.log, c.verdict.life
+	r.noteLife(life.Generation, 0)
+	if c.verdict.state == segFree && c.verdict.failedReads() > 0 { // the unread place may show a later life
+		return r.setAside(i, segLost, format.Life{}, &found{})
+	}
 	s := &l.table[i]
 	s.generation.Store(life.Generation)
 	s.salt.Store(life.Salt)
-	r.noteLife(life.Generation, 0)
 	if c.verdict.state != segFree {
 		return r.take(i, c)
 	}
@@ -266,6 +269,8 @@ func (r *recovery) load(ctx context.Context, i int, v verdict, scanners chan str
 		l.opt.Log.Warn("segment: damaged footer, scanning", "disk", l.opt.Disk, "segment", i, "error", err)
 		if isBadBlock(err) { // wrong bytes may be a torn write
 			l.damagedFooter(i, true)
+		} else if !errors.Is(err, format.ErrSum) && !errors.Is(err, format.ErrField) {
+			c.verdict.unreadable++ // it may be intact, and list more than a scan finds
 		}
 		sealed = false // it gets a new one
 	}

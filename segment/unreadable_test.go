@@ -351,3 +351,46 @@ func TestUndoLeavesTheNewestSegmentIfAFreeOneWasSetAsideToo(t *testing.T) {
 		d.want(r)
 	}
 }
+
+func TestAFailedReadDoesNotMakeAUsedSegmentFree(t *testing.T) {
+	for name, c := range map[string]struct{ lostBytes, unread int64 }{
+		"the second header": {512, segmentAt(0) + 512},
+		"the trailer":       {1024, segmentAt(1) - 512},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDisk(t)
+			d.drop(d.put(1, 1, 100))
+			if d.reopen(); d.log.Compact(t.Context()) != nil {
+				t.Fatal("compaction fails")
+			}
+			free := aligned(int(c.lostBytes), 512)
+			copy(free, d.dev.Medium()[segmentAt(0):])
+			r := d.put(2, 1, 5000)
+			if _, err := d.dev.WriteAt(free, segmentAt(0)); err != nil { // as a lost write leaves it
+				t.Fatal(err)
+			}
+			if c.lostBytes == 512 {
+				d.kill()
+			}
+			d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: c.unread, To: c.unread + 1})
+			d.loseIndex()
+			d.overwriteFree()
+			d.dev.Clear()
+			d.reopen()
+			d.want(r)
+		})
+	}
+}
+
+func TestAFailedReadDoesNotDiscardAFooter(t *testing.T) {
+	d := newDisk(t)
+	r := d.put(1, 1, 5000)
+	d.dev.Rot(segmentAt(0)+1024, 512, true)
+	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, Count: readTries, From: segmentAt(1) - 1024, To: segmentAt(1) - 512})
+	d.opt.hooks.direct = true
+	d.loseIndex()
+	d.overwriteFree()
+	d.dev.Clear()
+	d.reopen()
+	d.wantKind(ashlar.Corrupt, r)
+}
