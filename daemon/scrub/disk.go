@@ -26,6 +26,7 @@ type disk struct {
 	free   time.Time // when the budget allows the next read
 	saved  time.Time
 	looked time.Time // at the waiting pieces
+	found  time.Time // the newest of them, or when this scrub began
 	tries  int       // of the segment that is next
 	hurry  hurry
 	rested time.Time // when the next hurried pass may begin
@@ -36,7 +37,7 @@ const chunkBytes = ashlar.MiB
 
 func newDisk(cfg *Config, d Disk) *disk {
 	s := &disk{cfg: cfg, disk: d, log: cfg.Log.With("disk", d.Name)}
-	s.pos = s.load()
+	s.pos, s.found = s.load(), cfg.clock.now()
 	s.publish()
 	return s
 }
@@ -57,6 +58,12 @@ func (d *disk) rest() time.Duration {
 	return min(max(d.cfg.Period/64, restMin), restMax)
 }
 
+// lookPause is the time between two looks at the waiting pieces. It grows while no new one is found,
+// because some are never repaired, such as the leftovers of a deleted object.
+func (d *disk) lookPause() time.Duration {
+	return min(max(d.looked.Sub(d.found)/64, d.rest()), 60*d.rest())
+}
+
 func (d *disk) well() bool { return d.disk.Well == nil || d.disk.Well() }
 
 // step does what is due now and returns when to come again.
@@ -66,7 +73,7 @@ func (d *disk) step(ctx context.Context) time.Time {
 	if !d.well() {
 		return now.Add(d.rest())
 	}
-	if len(d.pos.Waiting) > 0 && now.Sub(d.looked) >= d.rest() {
+	if len(d.pos.Waiting) > 0 && now.Sub(d.looked) >= d.lookPause() {
 		d.lookAgain(ctx)
 		d.looked = d.cfg.clock.now()
 	}
@@ -86,7 +93,7 @@ func (d *disk) step(ctx context.Context) time.Time {
 	next := d.nextDue()
 	if now.Before(next) {
 		if len(p.Waiting) > 0 {
-			next = earlier(next, d.looked.Add(d.rest()))
+			next = earlier(next, d.looked.Add(d.lookPause()))
 		}
 		d.saveNowAndThen()
 		return next
@@ -270,6 +277,7 @@ func (d *disk) report(ctx context.Context, i int, offset int64, key segment.Key,
 		return // deleted or replaced in between
 	}
 	if d.pos.wait(key) {
+		d.found = d.cfg.clock.now()
 		d.log.Warn("scrub: a piece is not what was written", "segment", i, "offset", offset, "piece", key,
 			"owner known", owned, "error", cause)
 	}
