@@ -61,7 +61,7 @@ func (r *run) checkReads() {
 		unread = nil
 		for i, err := range r.read(asked) {
 			switch o := asked[i]; {
-			case err != nil && s.readable(o, responding):
+			case err != nil && s.readable(o, responding) && !r.admitsUncompared():
 				unread = append(unread, o)
 				failure = fmt.Errorf("GET %s fails although enough of it is readable: %w%s", o.key, err, s.describe(o))
 			case err != nil:
@@ -80,6 +80,15 @@ func (r *run) checkReads() {
 	if i := slices.IndexFunc(r.objects, func(o *object) bool { return o.doomed }); i >= 0 {
 		r.discard(r.objects[i])
 	}
+}
+
+// admitsUncompared reports whether the metadata may wait for its journal, and the status says that nothing is served.
+func (r *run) admitsUncompared() bool {
+	if !r.uncompared {
+		return false
+	}
+	st, err := r.status()
+	return err == nil && st.Verdict == health.Unavailable
 }
 
 // checkWrites relies on the write quorums, which are all pieces but one.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"io"
+	"maps"
 	"slices"
 
 	"ashlar"
@@ -51,27 +52,29 @@ type record struct {
 
 func (r *record) id() pieceID { return pieceID{r.Stripe, r.Piece} }
 
+func (r *record) extent() span { return span{r.head.from, r.cells[len(r.cells)-1].to} }
+
 // contents follows the log on a drive by decoding what is flushed to it.
 type contents struct {
 	disk      ashlar.DiskID
-	newest    map[pieceID][]*record // with the copies that compaction has made
+	newest    map[pieceID]*record
+	intact    func(span) bool
 	unflushed []span
+	lastFlush map[uint64]int // of a record, by the generation of its segment
 	flushes   int
 }
 
-func (c *contents) has(r *record) bool { return slices.Contains(c.newest[r.id()], r) }
+func (c *contents) has(r *record) bool { return c.newest[r.id()] == r }
 
-// mayLookTorn reports whether no live piece was flushed to the record's segment after it. After a crash, the
+// mayLookTorn reports whether nothing was flushed to the record's segment after it. After a crash, the
 // format cannot tell wrong bytes in the last batch from a write that never ended.
-func (c *contents) mayLookTorn(r *record) bool {
-	return !slices.ContainsFunc(c.pieces(), func(other *record) bool { return other.Generation == r.Generation && other.flush > r.flush })
-}
+func (c *contents) mayLookTorn(r *record) bool { return c.lastFlush[r.Generation] == r.flush }
 
 // pieces returns the live ones, by offset.
 func (c *contents) pieces() (all []*record) {
-	for _, copies := range c.newest {
-		if len(copies) > 0 && copies[0].Type == format.Piece {
-			all = append(all, copies...)
+	for _, r := range c.newest {
+		if r.Type == format.Piece {
+			all = append(all, r)
 		}
 	}
 	slices.SortFunc(all, func(a, b *record) int { return cmp.Compare(a.head.from, b.head.from) })
@@ -112,6 +115,8 @@ func (c *contents) decode(p []byte, off int64) {
 			c.beginSegment(h, segmentAround(off+int64(at)))
 		} else if r, err := format.DecodeRecord(p[at:], c.disk); err == nil {
 			c.add(r, p[at:], off+int64(at))
+		} else if footer, err := format.DecodeTrailer(p[at:]); err == nil {
+			delete(c.lastFlush, footer.Generation)
 		}
 	}
 }
@@ -119,16 +124,15 @@ func (c *contents) decode(p []byte, off int64) {
 // beginSegment forgets the pieces of the segment's earlier generations.
 func (c *contents) beginSegment(h format.Header, segment span) {
 	c.disk = h.Disk
-	for id, copies := range c.newest {
-		c.newest[id] = slices.DeleteFunc(copies, func(r *record) bool {
-			return r.Type == format.Piece && segment.contains(r.head) && r.Generation < h.Generation
-		})
-	}
+	maps.DeleteFunc(c.newest, func(_ pieceID, r *record) bool {
+		return r.Type == format.Piece && segment.contains(r.head) && r.Generation < h.Generation
+	})
 }
 
 // add enters the record that begins p, which is at off on the drive.
 func (c *contents) add(head format.Record, p []byte, off int64) {
 	r := &record{Record: head, flush: c.flushes, head: span{off, off + int64(head.HeadBytes())}}
+	c.lastFlush[r.Generation] = r.flush
 	life := format.Life{Disk: c.disk, Generation: r.Generation, Salt: r.Salt}
 	sums := format.Cells(life, r.Stripe, r.Piece, r.Sequence, r.Offset)
 	from := r.head.to
@@ -142,10 +146,9 @@ func (c *contents) add(head format.Record, p []byte, off int64) {
 		r.cells = append(r.cells, span{from, to})
 		from = to
 	}
-	switch copies := c.newest[r.id()]; {
-	case len(copies) == 0 || copies[0].Sequence < r.Sequence:
-		c.newest[r.id()] = []*record{r}
-	case copies[0].Sequence == r.Sequence:
-		c.newest[r.id()] = append(copies, r)
+	// A copy by compaction has the same number. It must not replace its original unless it can be read.
+	old := c.newest[r.id()]
+	if old == nil || old.Sequence < r.Sequence || old.Sequence == r.Sequence && c.intact(span{off, from}) {
+		c.newest[r.id()] = r
 	}
 }

@@ -12,11 +12,16 @@
 //   - The metrics of every server can be scraped.
 //   - No bad block has been read again and again.
 //
+// The first rule has one exception. A single server that starts without more than m of its drives may
+// lack every copy of the journal's end. It cannot rule out that its metadata has gone back in time, so
+// it may reject requests until they return, also for small objects of which it has a copy.
+//
 // Before time passes, and at the end, an operator does what the status advises. The cluster must
 // then become HEALTHY, and at the end every piece must be intact.
 //
 // The oracle does not ask the cluster where data is. Each drive decodes the records that are flushed
 // to it, and knows which of their cells its faults touch. A fault that would destroy an object is left
 // out, unless that is the purpose of the step. So an object that the drives have lost is the
-// cluster's fault.
+// cluster's fault. A piece counts as lost entirely if its header is damaged, or if it has wrong bytes in
+// the last batch of an open segment.
 package ageing

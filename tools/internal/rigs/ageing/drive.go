@@ -2,6 +2,7 @@ package ageing
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -103,11 +104,13 @@ type corruption struct {
 }
 
 func newDrive(number, server int, paths *pathCounts) *Drive {
-	return &Drive{
+	d := &Drive{
 		Number: number, Server: server, medium: simdev.New(DriveBytes, blockBytes, uint64(number)), paths: paths,
 		mode: working, changed: make(chan struct{}), defects: make([]defect, DriveBytes/blockBytes),
-		shown: map[int64]bool{}, aims: map[int64]string{}, failedReads: map[int64]int{}, contents: contents{newest: map[pieceID][]*record{}},
+		shown: map[int64]bool{}, aims: map[int64]string{}, failedReads: map[int64]int{},
 	}
+	d.contents = contents{newest: map[pieceID]*record{}, lastFlush: map[uint64]int{}, intact: d.intactLocked}
+	return d
 }
 
 // Bytes implements blockdev.IO.
@@ -278,9 +281,16 @@ func (d *Drive) spoil(s span, with defect, aim string) {
 	}
 }
 
+// hasWrongBytesLocked reports whether a span has a defect that fails no read.
+func (d *Drive) hasWrongBytesLocked(s span) bool {
+	first, end := s.blocks()
+	return !d.intactLocked(s) && slices.ContainsFunc(d.defects[first:end], func(f defect) bool { return f == flipped || f == zeroed })
+}
+
 func (d *Drive) intactLocked(s span) bool {
 	for b, end := s.blocks(); b < end; b++ {
-		if d.defects[b] != intact {
+		at := b*blockBytes + flippedByte
+		if d.defects[b] > flipped || d.defects[b] == flipped && s.contains(span{at, at + 1}) {
 			return false
 		}
 	}

@@ -90,6 +90,8 @@ type run struct {
 	recovering []*Drive  // their fault ends with the step
 	openedBy   time.Time // when slow and damaged drives must be open after a restart
 	later      func()    // more damage, for when the status has named the step's fault
+	// uncompared: the only server has started without more than m of its drives. See the package comment.
+	uncompared bool
 
 	objects  []*object
 	keysMade int
@@ -207,6 +209,8 @@ func (r *run) restart(server int, meanwhile func()) {
 	if slices.ContainsFunc(drives, func(d *Drive) bool { return d.mode == slow || len(d.bursts) > 0 }) {
 		r.openedBy = time.Now().Add(openLag)
 	}
+	absent := slices.DeleteFunc(slices.Clone(drives), func(d *Drive) bool { return !d.impaired() || d.mode == slow || d.mode == readOnly })
+	r.uncompared = r.schedule.Servers == 1 && len(absent) > parity
 	r.checkMetrics() // the daemon itself must not wait for them
 	if slices.ContainsFunc(drives, (*Drive).impaired) {
 		r.paths.reach(pathWhileOff)
@@ -227,7 +231,7 @@ func (r *run) endFaults() {
 	for _, d := range r.recovering {
 		r.setMode(d, working)
 	}
-	r.recovering = nil
+	r.recovering, r.uncompared = nil, false
 }
 
 const finalScrubsMax = 3

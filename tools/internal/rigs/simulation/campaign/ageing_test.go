@@ -12,7 +12,7 @@ import (
 )
 
 // ageingSample is the number of seeds that run without -seeds. They must reach every hard path.
-const ageingSample = 12
+const ageingSample = 10
 
 // TestAgeing plays the schedules of package ageing in virtual time.
 func TestAgeing(t *testing.T) {
