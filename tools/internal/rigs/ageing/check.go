@@ -32,7 +32,8 @@ func (r *run) eventually(lag time.Duration, try func() error) {
 			return
 		}
 		if late {
-			r.must(fmt.Errorf("after %v, %w", lag, err))
+			st, _ := r.Status() // it only adds to the report
+			r.must(fmt.Errorf("after %v, %w\nThe status is %s: %+v", lag, err, st.Verdict, st.Codes))
 		}
 		r.Pause(lag < repairLag || time.Since(began) > lag/2)
 	}

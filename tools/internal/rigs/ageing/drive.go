@@ -35,10 +35,10 @@ type defect uint8
 
 const (
 	intact defect = iota
-	// These read without an error, and a write mends them.
+	// These read without an error, and a write heals them.
 	flipped
 	zeroed
-	// These cannot be read. A write mends the first, fails on the second, and only seems to succeed on the third.
+	// These cannot be read. A write heals the first, fails on the second, and only seems to succeed on the third.
 	pending
 	unwritable
 	worn

@@ -32,7 +32,7 @@ func (r *run) followStatus() error {
 		}
 		for _, c := range codes {
 			left = fmt.Errorf("the status still says %+v", c)
-			if err := r.follow(d, c, st.Verdict); err != nil {
+			if err := r.follow(d, c, st.Verdict == health.Healthy); err != nil {
 				return fmt.Errorf("the advice of %+v fails: %w", c, err)
 			}
 		}
@@ -54,14 +54,25 @@ func (r *run) followStatus() error {
 			return fmt.Errorf("the status does not name %s, although %s", d.Name, d.fault())
 		}
 	}
-	if i := slices.IndexFunc(st.Codes, func(c health.Code) bool { return strings.HasPrefix(c.Code, "DISK_") }); i >= 0 {
-		return fmt.Errorf("the status still says %+v", st.Codes[i])
+	return r.clearPulled(st)
+}
+
+// clearPulled follows the advice about drives that have left the servers. It returns nil if there is none.
+func (r *run) clearPulled(st health.Status) (left error) {
+	for _, c := range st.Codes {
+		if strings.HasPrefix(c.Code, "DISK_") {
+			left = fmt.Errorf("the status still says %+v", c)
+		}
+		if strings.HasPrefix(c.Next, "pull the old drive, then: ashlar disk clear") {
+			r.Logf("  ashlar disk clear %s", c.Subject)
+			left = errors.Join(left, r.Clear(c.Subject))
+		}
 	}
-	return nil
+	return left
 }
 
 // follow does what a code advises for a drive.
-func (r *run) follow(d *Drive, c health.Code, verdict health.Verdict) error {
+func (r *run) follow(d *Drive, c health.Code, healthy bool) error {
 	advises := func(command string) bool { return strings.Contains(c.Next, "ashlar disk "+command+" "+d.Name) }
 	switch {
 	case d.replaced && strings.HasPrefix(c.Next, "pull the old drive"):
@@ -70,7 +81,7 @@ func (r *run) follow(d *Drive, c health.Code, verdict health.Verdict) error {
 	case !d.impaired() && (c.Code == health.DiskFailed || strings.Contains(c.Summary, "rebuilt elsewhere")):
 		// The drive works, so the daemon must take it back by itself.
 	case advises("clear") && !d.impaired() && !(advises("replace") && strings.Contains(c.Summary, "is failing")):
-		if verdict != health.Healthy {
+		if !healthy {
 			return nil
 		}
 		defer r.Pause(true) // for the daemon to learn of it

@@ -220,7 +220,8 @@ func (c ageingCluster) Spread() error {
 }
 
 func (c ageingCluster) Clear(disk string) error {
-	n := slices.IndexFunc(c.w.operator.Map().Disks, func(d topology.Disk) bool { return d.Name == disk })
+	m := c.w.operator.Map()
+	n := slices.IndexFunc(m.Disks, func(d topology.Disk) bool { return d.Name == disk && m.Host(d.Host) != nil })
 	_, err := c.w.operator.ClearDisk(c.w.ctx, topology.DiskNum(n))
 	return err
 }
