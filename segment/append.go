@@ -32,10 +32,11 @@ type request struct {
 	at       row        // where it lies; set by the writer
 	fresh    bool       // the index surely has no row of the key; set by the writer
 
-	urgent bool            // of rec, which the writer may read only once it has taken the request
-	seal   bool            // no record: the writer seals its open segment
-	before []*request      // are queued with this one, so that they share its batch
-	handed *sync.WaitGroup // of the key's own writer, if that passed it to the shared one
+	urgent     bool            // of rec, which the writer may read only once it has taken the request
+	checkpoint bool            // likewise: see beginsCheckpoint
+	seal       bool            // no record: the writer seals its open segment
+	before     []*request      // are queued with this one, so that they share its batch
+	handed     *sync.WaitGroup // of the key's own writer, if that passed it to the shared one
 }
 
 // requests recycles those that were answered.
@@ -44,6 +45,7 @@ var requests = sync.Pool{New: func() any { return &request{answered: make(chan e
 func newRequest(rec *Record, key Key, from *row, bytes int64) *request {
 	r := requests.Get().(*request)
 	r.rec, r.key, r.from, r.bytes, r.urgent = rec, key, from, bytes, urgent(rec)
+	r.checkpoint = beginsCheckpoint(rec)
 	r.state.Store(reqQueued)
 	return r
 }

@@ -1,6 +1,9 @@
 package segment
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/cockroachdb/pebble/v2"
 )
 
@@ -28,6 +31,9 @@ func (w *writer) publish(f *flight, changes []change) ([]change, error) {
 	if f.last {
 		sync = pebble.Sync // a loss here would cost the next Open one scan
 	}
+	if slices.ContainsFunc(f.batch, func(r *request) bool { return r.checkpoint }) {
+		sync = pebble.Sync
+	}
 	if err := b.Commit(sync); err != nil {
 		return changes, l.fence("index", err)
 	}
@@ -36,6 +42,13 @@ func (w *writer) publish(f *flight, changes []change) ([]change, error) {
 	l.count(f.batch)
 	l.advance(f.batch)
 	return changes, nil
+}
+
+// beginsCheckpoint reports whether rec is of the first stripe of a checkpoint of the metadata journal. The
+// index must know it after a crash, even if its header is damaged by then: a shard replaces a damaged
+// checkpoint, but takes an absent one for a sign of a snapshot, and waits for an operator.
+func beginsCheckpoint(rec *Record) bool {
+	return urgent(rec) && strings.Contains(rec.Owner.Key, "/checkpoint-")
 }
 
 // lockPartitions locks the writer's own keys, or all of them for the compactor.
