@@ -129,7 +129,7 @@ func (d *Drive) states() []diskstate.State {
 	states := map[mode][]diskstate.State{
 		working:  {diskstate.Overwritten},
 		slow:     {diskstate.Slow, diskstate.Flapping, diskstate.Overwritten}, // earlier ones that take precedence
-		hanging:  {diskstate.Hanging},
+		hanging:  {diskstate.Hanging, diskstate.ReadOnly},
 		readOnly: {diskstate.ReadOnly},
 	}
 	return append(states[d.mode], diskstate.Failed, diskstate.Missing, diskstate.AwaitingReplacement)
@@ -138,6 +138,9 @@ func (d *Drive) states() []diskstate.State {
 // namedIn reports whether the status names the drive, and not only for an earlier and lesser fault.
 func (d *Drive) namedIn(st health.Status) bool {
 	return slices.ContainsFunc(codesOf(st, d.Name), func(c health.Code) bool {
+		if d.erased && c.Code == health.DiskCorrupting && !c.Note { // repair has refilled it before a sample was taken
+			return true
+		}
 		return !d.impaired() || slices.ContainsFunc(d.states(), func(s diskstate.State) bool { return s.String() == c.DiskState })
 	})
 }
