@@ -201,7 +201,11 @@ func (r *run) checkStatus() {
 
 func (r *run) checkMetrics() {
 	for server := range r.schedule.Servers {
-		r.eventually(serveLag, func() error {
+		lag := r.requestLag() // a daemon waits for its first disk
+		if slices.ContainsFunc(r.drives, func(d *Drive) bool { return d.Server == server && !d.impaired() && len(d.bursts) == 0 }) {
+			lag = serveLag
+		}
+		r.eventually(lag, func() error {
 			if err := r.Scrape(server); err != nil {
 				return fmt.Errorf("the metrics of server %d cannot be scraped: %w", server+1, err)
 			}
