@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
@@ -48,9 +49,7 @@ func claimOf(t *testing.T, m *Member, term uint64) (*claim, *topology.Map) {
 // TestOnePositionWritesLittle changes one position after the other at the planned size, counts the
 // bytes that the store is given, and reads them back as every kind of member would.
 func TestOnePositionWritesLittle(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	m := lead(t, alone(t))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -67,9 +67,7 @@ func writeAsFirstRelease(ctx context.Context, cli *clientv3.Client, epoch ashlar
 // TestFullStoreOpens: the first release could fill its store so that no scheduler
 // could begin any more, nor after a restart.
 func TestFullStoreOpens(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	cfg := alone(t)
 	cfg.quota = 32 << 20

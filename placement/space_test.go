@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/memorytest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/client"
@@ -77,9 +78,7 @@ func TestStoreDoesNotFill(t *testing.T) {
 
 // TestLargeBackupComesBack restores a map as large as the configuration allows.
 func TestLargeBackupComesBack(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	m := lead(t, alone(t))
 	c, err := client.New(client.Config{Members: []string{m.Addr()}})

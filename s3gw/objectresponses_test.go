@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/internal/copybody"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -332,9 +333,7 @@ func TestCompletionRejections(t *testing.T) {
 
 // TestLongestCompletion: the list of as many parts as S3 allows fits, with every checksum.
 func TestLongestCompletion(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	for _, a := range s3.Algorithms {
 		value := base64.StdEncoding.EncodeToString(make([]byte, a.Bytes))

@@ -252,9 +252,7 @@ func TestUnlistedOrigin(t *testing.T) {
 // request was refused, whoever it comes from; no other page learns anything, not even
 // whether there is a bucket.
 func TestOriginOfRefusals(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	computes(t)
 	const origin = "https://a.example.test"
 	g := startReal(t, "bucket", withVersion2, func(o *Options) { o.Domains = []string{testDomain} })

@@ -457,9 +457,7 @@ func TestLagGrowsWithoutTheTarget(t *testing.T) {
 }
 
 func TestServerErrorsDoNotHoldBackOthers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	b := newReplicaSite(t).start(nil).withLock()
 	a := newReplicaSite(t).start(declare(t, false, b)).withLock()

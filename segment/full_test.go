@@ -13,6 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/segment"
 	"ashlar/segment/segmenttest"
@@ -146,9 +147,7 @@ func (f *full) deleteHalf() {
 // at work all the time. Full is a clean answer, and reads, deletes and
 // compaction go on; what comes back can be filled again. Fault 29.
 func TestFullDiskComesBackByCompactionAlone(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes hundreds of megabytes to a loop device")
-	}
+	integrationtest.Slow(t, "writes hundreds of megabytes to a loop device")
 	t.Parallel()
 	dev := segmenttest.Loop(t, fullBytes, looptest.Attach)
 	log, err := segment.Open(t.Context(), dev, segment.Options{
@@ -265,9 +264,7 @@ func TestCompactionOfWhatDoesNotPack(t *testing.T) {
 // TestAFullLogWaitsForItsCompaction: callers that write and delete faster than compaction
 // gives space back are slowed down to its speed, and never told that the log is full.
 func TestAFullLogWaitsForItsCompaction(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes hundreds of megabytes to a loop device")
-	}
+	integrationtest.Slow(t, "writes hundreds of megabytes to a loop device")
 	t.Parallel()
 	const callers, length, percent = 8, 100_000, 80
 	writes := racetest.Scaled[uint64](5_000, 2_600) // 2,500 fill the log

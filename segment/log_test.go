@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"ashlar/diskmgr/blockdev/looptest"
+	"ashlar/internal/integrationtest"
 	"ashlar/segment"
 	"ashlar/segment/segmenttest"
 	"ashlar/segment/simdev"
@@ -15,17 +16,13 @@ func TestConformanceSimulated(t *testing.T) {
 }
 
 func TestConformanceFile(t *testing.T) {
-	if testing.Short() {
-		t.Skip("TestConformanceSimulated runs the suite in memory")
-	}
+	integrationtest.Slow(t, "TestConformanceSimulated runs the suite in memory")
 	t.Parallel()
 	segmenttest.Run(t, func(t *testing.T) segment.Device { return segmenttest.TempFile(t, segmenttest.DeviceBytes) })
 }
 
 func TestConformanceLoopDevice(t *testing.T) {
-	if testing.Short() {
-		t.Skip("TestConformanceSimulated runs the suite in memory")
-	}
+	integrationtest.Slow(t, "TestConformanceSimulated runs the suite in memory")
 	t.Parallel()
 	segmenttest.Run(t, func(t *testing.T) segment.Device {
 		return segmenttest.Loop(t, segmenttest.DeviceBytes, looptest.Attach)

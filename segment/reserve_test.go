@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/simdev"
@@ -342,9 +343,7 @@ func TestDamagedSegmentsDoNotUseUpTheReserve(t *testing.T) {
 // A move that is split between two segments pads one more batch. Where a block is a large share of a segment,
 // that padding must not count as a reason for the next move.
 func TestCompactionEnds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	for seed := range uint64(racetest.Scaled(20, 4)) {
 		m := newTight(t, seed, 1, 12, 4096)

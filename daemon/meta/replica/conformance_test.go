@@ -8,6 +8,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/segment/segmenttest"
 )
@@ -57,8 +58,6 @@ func TestConformanceThreeHosts(t *testing.T) {
 	conform(t, 3, 3, false)
 }
 func TestConformanceOverGRPC(t *testing.T) {
-	if testing.Short() {
-		t.Skip("TestConformanceThreeHosts runs the suite without sockets")
-	}
+	integrationtest.Slow(t, "TestConformanceThreeHosts runs the suite without sockets")
 	conform(t, 3, 3, true)
 }

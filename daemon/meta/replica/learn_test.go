@@ -14,6 +14,7 @@ import (
 
 	"ashlar"
 	"ashlar/internal/clocktest"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 )
 
@@ -100,9 +101,7 @@ func secretMove(t *testing.T) (*cluster, *secret, *topology.Map) {
 // be erased. Then the leader is lost, and who knows has just been cut off from power:
 // those who are left must be able to agree without the old one.
 func TestNobodyIsGivenUpBeforeAMajorityKnows(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
 	c, s, moving := secretMove(t)
 	if c.told(100, 101, 200) {

@@ -10,6 +10,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/wire"
 	"ashlar/internal/clocktest"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 )
 
@@ -273,9 +274,7 @@ func TestShardsKeepTheirHeartbeatsForAnOlderHost(t *testing.T) {
 
 // Raft's own record of who is active ages by its clock, which a quiet shard stops and shifts.
 func TestADeadFollowerLagsInTimeAtEachPhase(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "takes over a second")
 	const never = -1
 	for _, level := range []topology.Level{topology.Level4, topology.Level5} {
 		// The shard gets one write, so many ticks after the first moment at which the follower can die.

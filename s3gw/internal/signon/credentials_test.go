@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ashlar/daemon/meta/metatest"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
 	"ashlar/s3gw/audit"
@@ -70,7 +71,7 @@ func TestCredentialsFollowTheModel(t *testing.T) {
 	}
 	counts, seeds := map[string]int{}, 0
 	first := int(seedtest.Seed(t))
-	for seed := first; seed < first+*credentialSeeds; seed++ {
+	for seed := first; seed < first+integrationtest.Scaled(*credentialSeeds, 1); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			seeds++
 			c := newCampaign(t, uint64(seed), counts)

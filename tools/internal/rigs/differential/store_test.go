@@ -21,6 +21,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta/metatest"
 	"ashlar/daemon/wire"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw"
 	"ashlar/s3gw/iam"
@@ -99,6 +100,7 @@ func gateway(t *testing.T, root, answers string) *site { return gatewayAt(t, roo
 
 // gatewayAt knows the feature level, unless that is 0. Then it spares the slow sealing of secrets.
 func gatewayAt(t *testing.T, root, answers string, level topology.Level, changes ...func(*s3gw.Options)) *site {
+	integrationtest.Slow(t, "runs imports between gateways")
 	m, meta := &topology.Map{Epoch: 1, Level: level, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2)}, metatest.NewModel()
 	maps := func() *topology.Map { return m }
 	var ahead atomic.Int64
