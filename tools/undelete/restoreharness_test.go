@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"ashlar/daemon/meta/metatest"
+	"ashlar/internal/clocktest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw"
 	"ashlar/s3gw/changes"
@@ -55,7 +55,7 @@ func olderCluster(s *site) http.Handler {
 }
 
 func onSite(t *testing.T, test func(*site)) {
-	synctest.Test(t, func(t *testing.T) { test(newSite(t)) })
+	clocktest.WithFakeClock(t, func(t *testing.T) { test(newSite(t)) })
 }
 
 // onSiteInRealTime is for large objects, whose hashes share channels that virtual time does not allow.
