@@ -51,11 +51,12 @@ func takeSurvey(drives []*Drive) survey {
 	return s
 }
 
-// pieces returns those of which anything is left.
+// pieces returns those of which anything is left. A drive without a label has none: it accepts writes until
+// its daemon notices, but cannot be opened again.
 func (d *Drive) pieces() (all []piece) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.mode == dead {
+	if d.mode == dead || !slices.ContainsFunc(labels, d.intactLocked) {
 		return nil
 	}
 	for _, r := range d.contents.pieces() {

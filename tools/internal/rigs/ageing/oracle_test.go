@@ -70,3 +70,13 @@ func TestOracleCountsPiecesAtEachPlace(t *testing.T) {
 		}
 	}
 }
+
+func TestOracleCountsADriveUntilItsLastLabelIsGone(t *testing.T) {
+	d := writeStripe(t, &object{key: "k", content: make([]byte, StripeBytes)})[0]
+	for i, want := range []int{1, 1, 1, 0} {
+		d.spoil(labels[i], zeroed, "")
+		if got := len(d.pieces()); got != want {
+			t.Errorf("%d pieces after the loss of %d labels, want %d", got, i+1, want)
+		}
+	}
+}
