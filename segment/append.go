@@ -123,6 +123,9 @@ func (l *Log) store(ctx context.Context, op string, rec *Record, key Key, bytes 
 		}
 		for place := 1; ; place++ {
 			err := l.submit(ctx, op, newRequest(rec, key, nil, bytes), w)
+			if err == nil {
+				return l.dropRemnants(key)
+			}
 			if !errors.Is(err, errAbandoned) || place == placeTries || ctx.Err() != nil {
 				return err
 			}

@@ -155,9 +155,20 @@ func (c *compactor) short() bool {
 	return l.outOfSpace() || l.freeSegments() <= l.reserve()+int(freeShareShort*float64(len(l.table)))+1
 }
 
-// pick chooses a segment: an empty one at once, else the one with the best
-// ratio of benefit to cost, (1-u)·age/(1+u), or the emptiest when space is short.
+// pick chooses the next segment. Remnants give way only in a full log, where they would prevent their own repair.
 func (c *compactor) pick() (segment int, empty bool) {
+	l := c.log
+	held := l.segmentsWithRemnants()
+	segment, empty = c.pickExcept(held)
+	if segment < 0 && len(held) > 0 && l.freeSegments() <= l.reserve() {
+		return c.pickExcept(nil)
+	}
+	return segment, empty
+}
+
+// pickExcept chooses a segment: an empty one at once, else the one with the best
+// ratio of benefit to cost, (1-u)·age/(1+u), or the emptiest when space is short.
+func (c *compactor) pickExcept(held map[int]bool) (segment int, empty bool) {
 	l := c.log
 	short, room := c.short(), l.segBytes-l.overhead()
 	// A move that is split between two segments pads one more batch, so it must save more than that.
@@ -168,7 +179,7 @@ func (c *compactor) pick() (segment int, empty bool) {
 	best, bestScore, bestUtil := -1, 0.0, 0.0
 	for i := range l.table {
 		s := &l.table[i]
-		if !s.is(segSealed) && !s.is(segFreeing) || s.marked(markQuarantined) {
+		if !s.is(segSealed) && !s.is(segFreeing) || s.marked(markQuarantined) || held[i] {
 			continue
 		}
 		live := s.live.Load()

@@ -107,9 +107,10 @@ func (c *compactor) pickDamaged() (picked int, owner *writer) {
 	if l.freeSegments() <= l.reserve() || time.Now().Before(c.emptyFrom) {
 		return picked, nil
 	}
+	held := l.segmentsWithRemnants()
 	l.eachWritten(func(i int, w *writer) {
 		s := &l.table[i]
-		if picked >= 0 || !s.marked(markDamaged) || !l.movable(s) {
+		if picked >= 0 || !s.marked(markDamaged) || !l.movable(s) || held[i] {
 			return
 		}
 		if l.opt.Space == nil || l.packed(s) <= l.space.pieces.Load() {

@@ -27,6 +27,7 @@ import (
 //	'r' stripe piece                 the current record of the key
 //	'r' stripe piece sequence gen    a piece that was replaced or deleted and
 //	                                 still lies on the device
+//	'a', 'f', 't' segment offset     see notes.go
 //
 // A tombstone has a row only while an older piece of its key lies on the
 // device: then it may not be forgotten.

@@ -162,6 +162,7 @@ type Log struct {
 
 	unsettled unsettled
 	vanished  vanished
+	remnants  sync.Map // []row by Key; only Open adds to it: see remnants.go
 	sampler   sampler
 	readable  atomic.Int64 // offset of a block that Open has read: see probe
 	// setBackFrom: see SetBackFrom; Open alone writes it.
@@ -212,7 +213,7 @@ func (l *Log) Stats() Stats {
 }
 
 // Lost returns the pieces that Open found to be stored and not to be right on the device,
-// which had acknowledged them as flushed. They are to be made again. Those on bad blocks go only to Options.Damaged.
+// which had acknowledged them as flushed. They are to be rebuilt. Those on bad blocks go only to Options.Damaged.
 func (l *Log) Lost() []Info { return l.lost }
 
 // cacheMax is more than the volatile cache of any disk that we know.

@@ -122,6 +122,7 @@ type recovery struct {
 	replayed map[int]bool
 	holdings []holdings
 	twins    []twins // that no recovery has compared
+	partial  []row   // the pieces that may become remnants
 	// damaged are the records whose heads were found and whose data is not right.
 	damaged map[place]bool
 	stats   struct{ scanned, records, bad, torn, unreadable, salvaged int }
@@ -252,6 +253,9 @@ func (r *recovery) collect() error {
 	if err := r.enterDoubtful(); err != nil {
 		return err
 	}
+	if err := r.collectRemnants(); err != nil {
+		return l.wrapIndex("open", "", err)
+	}
 	if err := r.sweep(); err != nil {
 		return err
 	}
@@ -280,7 +284,7 @@ func (r *recovery) reset() {
 		l.table[i].stuck.Store(-1)
 	}
 	r.seals, r.top, r.damaged = nil, r.anchor.SequenceMin, map[place]bool{}
-	r.aside, r.twins = nil, nil
+	r.aside, r.twins, r.partial = nil, nil, nil
 	r.replayed, r.holdings = map[int]bool{}, make([]holdings, len(l.table))
 	l.generation.Store(r.anchor.GenerationMin)
 }

@@ -77,6 +77,7 @@ func (l *Log) located(op string, key Key, fn func(r *row) error) error {
 // tried once more, a bad block is not. Kinds: NotFound, Invalid (the range is beyond the piece),
 // Corrupt (if a CorruptError or a bad block is the cause, the rest of the piece may be sound),
 // Unavailable (deadline, or another I/O error, which is then the cause).
+// A piece of which a crash has left a part is not stored, but Corrupt, and its intact cells can be read singly.
 func (l *Log) ReadAt(ctx context.Context, key Key, dst []byte, off int64) error {
 	_, err := l.ReadSummed(ctx, key, dst, off)
 	return err
@@ -100,6 +101,9 @@ func (l *Log) ReadSummed(ctx context.Context, key Key, dst []byte, off int64) (s
 		}
 		return err
 	})
+	if ashlar.Is(err, ashlar.NotFound) || ashlar.Is(err, ashlar.Corrupt) {
+		sum, err = l.readRemnants(ctx, key, dst, off, err)
+	}
 	return sum, l.explainAbsence(key, err)
 }
 

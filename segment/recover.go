@@ -261,6 +261,7 @@ func (r *recovery) load(ctx context.Context, i int, v verdict, scanners chan str
 		entries, err := l.footer(ctx, i, &v.trailer, near...)
 		if err == nil {
 			c.entries = entries
+			c.found.partial = l.omittedPieces(ctx, i, &v.trailer, entries)
 			return c, nil
 		}
 		if ctx.Err() != nil {
@@ -313,6 +314,9 @@ func (r *recovery) take(i int, c *contents) error {
 	s := &l.table[i]
 	s.generation.Store(v.life.Generation)
 	s.salt.Store(v.life.Salt)
+	for _, e := range f.partial {
+		r.partial = append(r.partial, row{e, uint32(i), v.life.Generation})
+	}
 	if c.scanned {
 		r.stats.scanned++
 		r.stats.bad += f.bad
@@ -338,7 +342,7 @@ func (r *recovery) take(i int, c *contents) error {
 		r.seals = append(r.seals, seal{i, v.life, *f, int64(l.block)}) // so that the sweep reports what is missing
 		return r.setAside(i, segOpen, v.life, f)
 	}
-	claimed := len(f.entries)+len(f.doubtful) > 0
+	claimed := len(f.entries)+len(f.doubtful)+len(f.partial) > 0
 	if !claimed {
 		var err error
 		if claimed, err = r.claimed(i, v.life.Generation); err != nil {

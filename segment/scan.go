@@ -176,6 +176,8 @@ type found struct {
 	badBlocks, badData extents
 	// doubtful are those of the latter that are in the last batch. They may be torn, and are not in entries.
 	doubtful []format.Entry
+	// partial are the dropped pieces that have several cells: see remnants.go.
+	partial []format.Entry
 }
 
 type candidate struct {
@@ -224,9 +226,14 @@ func scan(w *window, life format.Life) found {
 // note keeps or drops one record.
 func (f *found) note(c candidate, tail, block int64) {
 	f.top = max(f.top, c.entry.Sequence)
+	end := format.AlignUp(int64(c.entry.Offset)+c.entry.TotalBytes(), block)
 	if c.bad && int64(c.entry.Offset) >= tail {
 		if f.onBadBlock(&c.entry) {
 			f.doubtful = append(f.doubtful, c.entry)
+		}
+		if c.entry.DataBytes > format.CellBytes {
+			f.partial = append(f.partial, c.entry)
+			f.end = max(f.end, end) // so that the footer shows a gap
 		}
 		f.torn++
 		return
@@ -239,7 +246,7 @@ func (f *found) note(c candidate, tail, block int64) {
 		f.low = c.entry.Sequence
 	}
 	f.entries = append(f.entries, c.entry)
-	f.end = max(f.end, format.AlignUp(int64(c.entry.Offset)+c.entry.TotalBytes(), block))
+	f.end = max(f.end, end)
 }
 
 func batchAt(w *window, pos int64, life format.Life) (format.Batch, bool) {

@@ -30,7 +30,8 @@
 // newer than the device (compare.go).
 //
 // What an Append that did not return nil left behind is decided once, by the
-// next Open: the piece is then whole or absent, and stays so.
+// next Open: the piece is then whole or absent, and stays so. Single cells of an
+// absent one may be readable (remnants.go).
 //
 // A full log still deletes, after any number of restarts: see reserve.go for who may
 // use the last segments, and undo.go for a log that has none.

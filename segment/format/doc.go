@@ -203,8 +203,8 @@
 // Read forward from block 2. A batch or record header counts only if its
 // checksum, generation, salt and offset are right. Behind a spot where nothing
 // counts, look for the next header, at any multiple of 8. The last batch header
-// found is the tail: a record at or behind it with a bad cell is torn and was
-// never acknowledged, it is dropped; a bad cell in front of it is damage, the
+// found is the tail: a record at or behind it with a bad cell counts as torn
+// and is dropped; a bad cell in front of it is damage, the
 // record stays listed and reading it is an error. The rule depends on nothing
 // but the bytes, so a recovery that is cut short and starts again decides alike.
 // Then the segment is sealed with what was found; nothing is appended to it, so
@@ -212,6 +212,10 @@
 // stays listed, unless the log has another record of that piece. If an unreadable
 // block may hide a header, the segment is neither sealed nor used until a later
 // search can read it.
+//
+// A dropped piece may also have been acknowledged, and damaged later. If it has several
+// cells, the trailer's end of the last batch includes it. A reader that wants its intact
+// cells searches the segments whose entries leave a gap longer than a cell and a header.
 //
 // # If the index is lost
 //
