@@ -63,6 +63,11 @@ func join(m *topology.Map, lists []placed, end ashlar.StripeID) map[ashlar.Strip
 	all := map[ashlar.StripeID]*found{}
 	for _, l := range lists {
 		readOnly := len(l.Pieces) > 0 && locate.ReadOnly(m, l.Disk)
+		unreliable := false
+		if readOnly {
+			_, n := m.DiskByID(l.Disk)
+			unreliable = !m.Reliable(n)
+		}
 		for _, p := range l.Pieces {
 			if !before(p.Stripe, end) {
 				break
@@ -78,6 +83,10 @@ func join(m *topology.Map, lists []placed, end ashlar.StripeID) map[ashlar.Strip
 			if !f.at.Live {
 				f.ListedPiece = p
 				f.at = topology.Seat{Disk: l.Disk, Host: l.host, Live: !readOnly}
+			}
+			if unreliable {
+				f.unreliable |= 1 << p.Index
+				continue
 			}
 			if readOnly {
 				f.readOnly |= 1 << p.Index

@@ -2,10 +2,12 @@ package census
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"ashlar"
 	"ashlar/daemon/internal/memdisks"
 	"ashlar/daemon/wire"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -22,6 +24,26 @@ func TestPiecesOnReadOnlyDisksAreReadableButNoRedundancy(t *testing.T) {
 		f := join(c.Map(), lists, ashlar.StripeID{})[id]
 		if f.usable() != want || f.intact() != (readOnly == 0) || f.at.Live != (readOnly < 6) {
 			t.Errorf("with %d read-only disks, %d pieces count: %+v", readOnly, f.usable(), f)
+		}
+	}
+}
+
+// The stripe lacks its last piece, so it needs four of the other five.
+func TestPiecesOnMostlyLostDisksAreTriedButNotCounted(t *testing.T) {
+	for failed := range 6 {
+		for mostlyLost := range failed + 1 {
+			synctest.Test(t, func(t *testing.T) {
+				o := newObjects(t)
+				_, group := o.m.Group(o.add("key", 5))
+				for i, n := range group.Disks[:failed] {
+					d := &o.m.Disks[n]
+					d.State, d.LastResort, d.MostlyLost = topology.DiskFailed, true, i < mostlyLost
+				}
+				result := o.heartbeats(10, &health.CheckRequest{Epoch: 1})
+				if result.Epoch != 1 || (result.Unreadable == 1) != (mostlyLost > 1) || len(o.repairs()) == 0 {
+					t.Errorf("%d of %d failed disks are mostly lost: %d repairs, %+v", mostlyLost, failed, len(o.repairs()), result)
+				}
+			})
 		}
 	}
 }

@@ -75,6 +75,7 @@ type found struct {
 	// the position's previous disk.
 	pieces, positioned, mapped uint64
 	readOnly                   uint64        // on failed disks that serve reads, which the other three leave out
+	unreliable                 uint64        // on failed disks that have lost most of what they list, which readOnly leaves out
 	m                          *topology.Map // under which it was listed
 	row                        *row          // nil if none refers to it, or no rows are merged
 	owner                      *ashlar.Owner // nil until it is asked for
@@ -337,12 +338,15 @@ func (f *found) usable() int {
 	return max(bits.OnesCount64(f.pieces), min(bits.OnesCount64(f.pieces|f.readOnly), int(f.Code.K)))
 }
 
+// listed counts the pieces that a repair can try, which are also those on unreliable disks.
+func (f *found) listed() int { return bits.OnesCount64(f.pieces | f.readOnly | f.unreliable) }
+
 // count adds a stripe to the tally, and queues its missing pieces for repair. A lookup is expensive, so it
 // is made only for a stripe that is unreadable or has no piece to spare.
 func (s *share) count(ctx context.Context, f *found) {
 	has, n, k := f.usable(), f.Code.Pieces(), int(f.Code.K)
 	if f.Stripe.IsJournal() { // it is repaired, but is no part of an object; its writer replaces what is lost
-		if has >= k && has < n && !s.underway(f) {
+		if f.listed() >= k && has < n && !s.underway(f) {
 			s.miss(ctx, f)
 		}
 		return
@@ -398,7 +402,7 @@ func (s *share) count(ctx context.Context, f *found) {
 		})
 	})
 	// A stripe that only seems to be an orphan is queued too: repair looks its row up before it acts.
-	if has > 0 && !f.intact() && (refers || has > k && f.row == nil || has >= k && s.lastCopy(ctx, f)) {
+	if f.listed() > 0 && !f.intact() && (refers || has > k && f.row == nil || f.listed() >= k && s.lastCopy(ctx, f)) {
 		s.miss(ctx, f)
 	}
 }

@@ -104,7 +104,7 @@ func (r *raiser) failed() {
 		case r.seats.gaps > 0:
 			fate = " What it may have received during a move is being rebuilt."
 		}
-		if r.m.Readable(topology.DiskNum(i)) {
+		if r.m.Reliable(topology.DiskNum(i)) {
 			fate += " It still serves reads: do not pull it."
 		}
 		if r.f.Disks[topology.DiskNum(i)].Absent && r.m.Host(d.Host) != nil && !r.hasOlderCopy(i) {
@@ -124,7 +124,7 @@ func (r *raiser) afterFailure(i int) string {
 	case r.hasOlderCopy(i): // replacing it would give up the pieces that the copy has
 		return useNewerCopy(h.Name)
 	case r.seats.has[i] > 0 && r.seats.waiting > 0 && r.f.Moves.NoDisk != "": // DISK_REPLACE would never follow
-		if d.LastResort {
+		if d.LastResort && !d.MostlyLost {
 			return r.replaceBeside(i)
 		}
 		return "install a new drive, and keep the failed one until the rebuild is done; then on " + h.Name + ": ashlar disk replace " + d.Name

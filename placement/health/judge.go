@@ -11,7 +11,6 @@ func Judge(m *topology.Map, f Facts) Status { return WalkMap(m).Judge(f) }
 
 // Judge computes the status of the map. It does not keep f.
 func (walked *WalkedMap) Judge(f Facts) Status {
-	walked = walked.withoutRuinedDisks(f)
 	m := walked.m
 	st := Status{
 		Cluster: m.Name, Epoch: m.Epoch, Formed: m.Formed(), Code: m.Settings.Large.String(),

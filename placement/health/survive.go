@@ -146,7 +146,7 @@ func (c *census) group(m *topology.Map, g *topology.Group, codes []ashlar.Code) 
 func responding(m *topology.Map, g *topology.Group, pieces []topology.DiskNum) (n int) {
 	for i, disk := range pieces {
 		f := g.Fill(i)
-		n += one(m.Readable(disk) && (f == nil || m.Readable(f.From)))
+		n += one(m.Reliable(disk) && (f == nil || m.Reliable(f.From)))
 	}
 	return n
 }
@@ -174,7 +174,7 @@ func (c *census) shard(m *topology.Map, sh standing) {
 }
 
 // holds reports whether a disk can be read and has what it should have.
-func holds(m *topology.Map, n topology.DiskNum) bool { return m.Readable(n) && m.Disks[n].Doubt == 0 }
+func holds(m *topology.Map, n topology.DiskNum) bool { return m.Reliable(n) && m.Disks[n].Doubt == 0 }
 
 // spreadOf counts the pieces of a group that can be read, but for those that are missing.
 // A seat that is being filled has its older pieces on the disk before and its newer ones on

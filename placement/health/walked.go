@@ -3,7 +3,6 @@ package health
 import (
 	"sync"
 
-	"ashlar/internal/diskstate"
 	"ashlar/placement/layout"
 	"ashlar/placement/topology"
 )
@@ -23,27 +22,6 @@ func WalkMap(m *topology.Map) *WalkedMap {
 		groups:     sync.OnceValue(func() census { return countGroups(m) }),
 		violations: sync.OnceValue(func() []layout.Violation { return layout.Check(m) }),
 	}
-}
-
-// withoutRuinedDisks returns a map in which no overwritten or mostly unreadable disk is a last resort. Readers
-// try such a disk, but most of its pieces are gone.
-func (walked *WalkedMap) withoutRuinedDisks(f Facts) *WalkedMap {
-	var changed *topology.Map
-	for i, d := range walked.m.Disks {
-		if !d.LastResort || d.State == topology.DiskUp {
-			continue
-		}
-		if state := f.Disks[topology.DiskNum(i)].Condition.State; state == diskstate.Overwritten || state == diskstate.Failed {
-			if changed == nil {
-				changed = walked.m.Clone()
-			}
-			changed.Disks[i].LastResort = false
-		}
-	}
-	if changed == nil {
-		return walked
-	}
-	return WalkMap(changed)
 }
 
 // Of reports whether this very map was walked. It is false for nil.

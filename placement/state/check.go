@@ -145,7 +145,7 @@ func unreadable(m *topology.Map, g *topology.Group, codes []ashlar.Code) bool {
 		live := 0
 		for i, n := range g.Disks[:min(code.Pieces(), len(g.Disks))] {
 			f := g.Fill(i)
-			live += one(m.Readable(n) && (f == nil || m.Readable(f.From)))
+			live += one(m.Reliable(n) && (f == nil || m.Reliable(f.From)))
 		}
 		if live < int(code.K) {
 			return true

@@ -220,6 +220,20 @@ func TestReadOnlyDisksKeepDataReadable(t *testing.T) {
 	}
 }
 
+func TestADiskThatProvesMostlyLostCausesADataCheck(t *testing.T) {
+	c := newServers(t, 1, 6)
+	c.beats[0].Disks[0].become(diskstate.ReadOnly)
+	c.pass(time.Minute)
+	for _, state := range []diskstate.State{diskstate.Failed, diskstate.ReadOnly, diskstate.Overwritten} {
+		before := c.m().Epoch
+		c.beats[0].Disks[0].Condition.State = state
+		c.pass(time.Second)
+		if c.s.check.after <= before || !c.m().Readable(0) || c.m().Reliable(0) != (state == diskstate.ReadOnly) {
+			t.Errorf("%v after epoch %d: a check from epoch %d, %+v", state, before, c.s.check.after, c.m().Disks[0])
+		}
+	}
+}
+
 func TestOnlyRoutineRepairsAreHealthy(t *testing.T) {
 	c := newServers(t, 1, 6)
 	repair := func(d time.Duration, want string) {
@@ -304,7 +318,8 @@ func (c *crew) checkDisks(rebuilt map[ashlar.DiskID]bool) {
 		}
 		faulty := r.Condition.State != diskstate.Healthy
 		switch {
-		case m.Readable(topology.DiskNum(i)) != (!r.Failed || r.Condition.Readable):
+		case m.Readable(topology.DiskNum(i)) != (!r.Failed || r.Condition.Readable),
+			m.Reliable(topology.DiskNum(i)) != (!r.Failed || r.Condition.State == diskstate.ReadOnly):
 			c.t.Fatalf("%+v is %+v in the map", r, d)
 		case !d.Replaced() && (faulty != (code != "") || !counted[i] || faulty && !st.NeedsOperator()):
 			c.t.Fatalf("%s is %v: %+v", d.Name, r.Condition.State, st.Codes)

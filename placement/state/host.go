@@ -208,7 +208,7 @@ func (s *Machine) takeDisks(now time.Time, host ashlar.HostID, mem *heard, hb He
 	for i, d := range s.Map().Disks {
 		if d.Host == host && !mem.disks[d.ID] {
 			s.setDiskFailed(now, i)
-			s.setLastResort(i, false)
+			s.setLastResort(i, Disk{Failed: true})
 			s.reports[d.ID] = Disk{ID: d.ID, Name: d.Name, Failed: true, Reason: notSeen}
 		}
 	}
@@ -225,7 +225,7 @@ func (s *Machine) failSuperseded(now time.Time, host ashlar.HostID, reports []Di
 		for i, d := range s.Map().Disks {
 			if d.Host == host && d.Name == r.Name && !slices.ContainsFunc(reports, func(o Disk) bool { return o.ID == d.ID }) {
 				s.setDiskFailed(now, i)
-				s.setLastResort(i, false)
+				s.setLastResort(i, Disk{Failed: true})
 			}
 		}
 	}
@@ -276,7 +276,7 @@ func (s *Machine) takeDisk(now time.Time, host ashlar.HostID, r Disk) bool {
 	} else {
 		s.setDiskState(now, i, topology.DiskUp)
 	}
-	s.setLastResort(i, r.lastResort())
+	s.setLastResort(i, r)
 	if dismissed && r.Condition.State != diskstate.Healthy && s.Map().Disks[i].Replaced() {
 		s.keepAsSource(i)
 	}
@@ -294,12 +294,20 @@ func (r Disk) lastResort() bool {
 	return r.Condition.Failing || r.Condition.State == diskstate.Slow
 }
 
-func (s *Machine) setLastResort(i int, to bool) {
+// mostlyLost reports whether the disk serves reads, of which most will fail.
+func (r Disk) mostlyLost() bool {
+	state := r.Condition.State
+	return r.Failed && r.Condition.Readable && (state == diskstate.Overwritten || state == diskstate.Failed)
+}
+
+// setLastResort records in the map how a disk with that report serves reads.
+func (s *Machine) setLastResort(i int, r Disk) {
 	d := s.Map().Disks[i]
-	if d.LastResort == to {
+	if d.LastResort == r.lastResort() && d.MostlyLost == r.mostlyLost() {
 		return
 	}
-	s.edit().Disks[i].LastResort = to
+	s.edit().Disks[i].LastResort = r.lastResort()
+	s.edit().Disks[i].MostlyLost = r.mostlyLost()
 	if d.State != topology.DiskUp { // other stripes are readable than the last check found
 		s.stirred = s.nextEpoch()
 		s.needCheck()

@@ -50,7 +50,7 @@ func positionFor(m *topology.Map, to topology.DiskNum, row []topology.DiskNum, p
 		if pinned(at) || !Gone(m, n) && !m.Disks[n].Drain {
 			continue
 		}
-		rank := []int{one(!m.Readable(n)), one(!m.Live(n)), one(m.Disks[n].Name == m.Disks[to].Name+replacedMark), one(m.Zone(n) == m.Zone(to))}
+		rank := []int{one(!m.Readable(n)), one(!m.Reliable(n)), one(!m.Live(n)), one(m.Disks[n].Name == m.Disks[to].Name+replacedMark), one(m.Zone(n) == m.Zone(to))}
 		if slices.Compare(rank, bestRank) > 0 {
 			best, bestRank = at, rank
 		}

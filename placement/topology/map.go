@@ -103,6 +103,8 @@ type Disk struct {
 	// LastResort: readers ask it only if the other disks do not suffice. A disk that is up has this
 	// while it is slow or failing, and any other while it still serves reads.
 	LastResort bool
+	// MostlyLost: it is a last resort that is not up, and most of what its index lists is overwritten or unreadable.
+	MostlyLost bool
 	// Cleared is when an operator last cleared its errors.
 	Cleared time.Time
 	// AutoDrain: the leader has set Drain, and ends it if the cluster needs the disk.
@@ -385,6 +387,10 @@ func (m *Map) Readable(n DiskNum) bool {
 	h := m.Host(d.Host)
 	return (d.State == DiskUp || d.LastResort) && h != nil && h.State == HostUp
 }
+
+// Reliable reports whether a disk is readable, and can be expected to return the pieces that it lists. Readers
+// try every readable disk, but a report that data is readable counts only these.
+func (m *Map) Reliable(n DiskNum) bool { return m.Live(n) || m.Readable(n) && !m.Disks[n].MostlyLost }
 
 // Group returns the group that the stripe is laid on. The map must be formed.
 func (m *Map) Group(s ashlar.StripeID) (ashlar.GroupID, *Group) {

@@ -6436,6 +6436,7 @@ type Disk struct {
 	LeftGap          bool   `protobuf:"varint,16,opt,name=left_gap,json=leftGap,proto3" json:"left_gap,omitempty"`
 	Serial           string `protobuf:"bytes,17,opt,name=serial,proto3" json:"serial,omitempty"`
 	Bay              string `protobuf:"bytes,18,opt,name=bay,proto3" json:"bay,omitempty"`
+	MostlyLost       bool   `protobuf:"varint,19,opt,name=mostly_lost,json=mostlyLost,proto3" json:"mostly_lost,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -6594,6 +6595,13 @@ func (x *Disk) GetBay() string {
 		return x.Bay
 	}
 	return ""
+}
+
+func (x *Disk) GetMostlyLost() bool {
+	if x != nil {
+		return x.MostlyLost
+	}
+	return false
 }
 
 type Group struct {
@@ -7657,7 +7665,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x15down_since_unix_nanos\x18\r \x01(\x03R\x12downSinceUnixNanos\x124\n" +
 	"\x16maintenance_unix_nanos\x18\v \x01(\x03R\x14maintenanceUnixNanos\x12\x12\n" +
 	"\x04lost\x18\f \x01(\bR\x04lost\x12\x14\n" +
-	"\x05level\x18\x0e \x01(\rR\x05level\"\xea\x03\n" +
+	"\x05level\x18\x0e \x01(\rR\x05level\"\x8b\x04\n" +
 	"\x04Disk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\x12\x12\n" +
@@ -7680,7 +7688,9 @@ const file_placement_proto_rawDesc = "" +
 	"\rno_auto_drain\x18\x0f \x01(\bR\vnoAutoDrain\x12\x19\n" +
 	"\bleft_gap\x18\x10 \x01(\bR\aleftGap\x12\x16\n" +
 	"\x06serial\x18\x11 \x01(\tR\x06serial\x12\x10\n" +
-	"\x03bay\x18\x12 \x01(\tR\x03bay\"d\n" +
+	"\x03bay\x18\x12 \x01(\tR\x03bay\x12\x1f\n" +
+	"\vmostly_lost\x18\x13 \x01(\bR\n" +
+	"mostlyLost\"d\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05disks\x18\x01 \x03(\rR\x05disks\x12\x14\n" +
 	"\x05moved\x18\x02 \x01(\x04R\x05moved\x12/\n" +

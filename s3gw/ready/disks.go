@@ -58,7 +58,7 @@ func piecesOnline(m *topology.Map, g *topology.Group, positions int) (n int) {
 }
 
 // holds is false for a disk that was set back, until it is known what it lacks, as in the health status.
-func holds(m *topology.Map, n topology.DiskNum) bool { return m.Readable(n) && m.Disks[n].Doubt == 0 }
+func holds(m *topology.Map, n topology.DiskNum) bool { return m.Reliable(n) && m.Disks[n].Doubt == 0 }
 
 // writable counts all disks, because each can be a handoff disk, unless a drain has emptied it.
 func writable(m *topology.Map) bool {

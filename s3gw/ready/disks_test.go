@@ -8,6 +8,8 @@ import (
 )
 
 func TestDisksCountAsInTheHealthStatus(t *testing.T) {
+	readOnly := topology.Disk{State: topology.DiskFailed, LastResort: true}
+	mostlyLost := topology.Disk{State: topology.DiskFailed, LastResort: true, MostlyLost: true}
 	for name, c := range map[string]struct {
 		change        func([]topology.Disk)
 		reads, writes bool
@@ -15,6 +17,8 @@ func TestDisksCountAsInTheHealthStatus(t *testing.T) {
 		"a handoff disk is left": {func([]topology.Disk) {}, true, true},
 		"a drain has emptied it": {func(d []topology.Disk) { d[6].Drain = true }, true, false},
 		"a third was set back":   {func(d []topology.Disk) { d[2].Doubt = 1 }, false, false},
+		"a third is read-only":   {func(d []topology.Disk) { d[2] = readOnly }, true, false},
+		"a third is mostly lost": {func(d []topology.Disk) { d[2] = mostlyLost }, false, false},
 	} {
 		m := &topology.Map{Hosts: []topology.Host{{}}, Disks: make([]topology.Disk, 7), Shards: make([]topology.Shard, 1),
 			Groups:   []topology.Group{{Disks: []topology.DiskNum{0, 1, 2, 3, 4, 5}}},
