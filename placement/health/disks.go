@@ -64,6 +64,7 @@ func (r *raiser) unused() {
 		switch facts := r.f.Disks[topology.DiskNum(i)]; {
 		case facts.Displaced.Bytes > 0 || !facts.Displaced.Known && facts.UsedBytes > 0:
 			holding = append(holding, d.Name)
+		case d.LastResort: // a plan gives it nothing, and its fault has a health code
 		case len(r.m.Tables) == 0 || slices.ContainsFunc(r.m.Tables, func(t topology.Table) bool { return t.Medium.Accepts(d.Medium) }):
 			unused++
 		default:

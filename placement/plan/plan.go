@@ -81,14 +81,14 @@ type Share struct {
 	RawBytes uint64 `json:"raw_bytes"`
 }
 
-// Make plans an even spread over all disks that there are.
+// Make plans an even spread over all disks that there are. Slow and failing ones get no further positions.
 func Make(m *topology.Map, f health.Facts) (Plan, error) {
 	p := Plan{Epoch: m.Epoch}
 	for g := range m.Groups {
 		p.Filling += len(m.Groups[g].Fills)
 	}
 	var err error
-	if p.Changes, err = state.Rebalance(m, places(m, f), state.Pinned(m)); err != nil && len(p.Changes) == 0 {
+	if p.Changes, err = state.Rebalance(m, state.CloseFaulty(m, places(m, f)), state.Pinned(m)); err != nil && len(p.Changes) == 0 {
 		return p, err
 	}
 	p.ID = ID(p.Changes)

@@ -71,8 +71,8 @@ func (s *Machine) ClearDisk(now time.Time, n topology.DiskNum) error {
 	return nil
 }
 
-// Give reassigns positions as planned on the map of an epoch. If one of them has moved since, it is
-// Stale and changes nothing.
+// Give reassigns positions as planned on the map of an epoch. If one of them has moved since, or its
+// new disk has become faulty, it is Stale and changes nothing.
 func (s *Machine) Give(changes []layout.Change) error {
 	const op = "placement: apply"
 	if who := s.olderService(); who != "" {
@@ -84,7 +84,7 @@ func (s *Machine) Give(changes []layout.Change) error {
 	m := s.Map()
 	for _, c := range changes {
 		if int(c.Group) >= len(m.Groups) || c.Position >= len(m.Groups[c.Group].Disks) || int(c.To) >= len(m.Disks) ||
-			m.Groups[c.Group].Disks[c.Position] != c.From || s.pinned(c.Group, c.Position) || !m.Live(c.To) {
+			m.Groups[c.Group].Disks[c.Position] != c.From || s.pinned(c.Group, c.Position) || !m.Live(c.To) || m.Disks[c.To].LastResort {
 			return ashlar.E(op, fmt.Sprintf("group %d", c.Group), ashlar.Stale, fmt.Errorf("the cluster has changed since the plan was made: make a new one"))
 		}
 	}

@@ -85,9 +85,7 @@ func (s *Machine) planAutoDrain(n topology.DiskNum) (changes []layout.Change, wh
 	}
 	places := s.placesUpTo(m, s.autoDrainLimit)
 	places = slices.DeleteFunc(places, func(d layout.Disk) bool { return d.Num == n })
-	for i := range places {
-		places[i].Closed = places[i].Closed || m.Disks[places[i].Num].LastResort
-	}
+	places = CloseFaulty(m, places)
 	// A table with too few disks leaves positions behind, which the count shows.
 	changes, _ = Vacate(m, places, func(g ashlar.GroupID, position int) bool { return m.Groups[g].Disks[position] != n })
 	after := withChanges(m, changes)
@@ -100,6 +98,15 @@ func (s *Machine) planAutoDrain(n topology.DiskNum) (changes []layout.Change, wh
 		return nil, "the cluster would survive fewer failures"
 	}
 	return changes, ""
+}
+
+// CloseFaulty closes the slow and failing disks among places, and returns that slice. It is for moves that can
+// wait: a rebuild uses those disks too.
+func CloseFaulty(m *topology.Map, places []layout.Disk) []layout.Disk {
+	for i := range places {
+		places[i].Closed = places[i].Closed || m.Disks[places[i].Num].LastResort
+	}
+	return places
 }
 
 // autoDrainLimit is the number of bytes up to which an automatic drain may fill a disk. On a small disk,

@@ -11,6 +11,7 @@ import (
 	"ashlar"
 	"ashlar/internal/diskstate"
 	"ashlar/placement/health"
+	"ashlar/placement/layout"
 	"ashlar/placement/topology"
 )
 
@@ -391,4 +392,20 @@ func TestADiskThatReturnsDuringItsReplacementIsReplaced(t *testing.T) {
 	c.plug(0, 6, "a0")
 	c.finish(time.Minute)
 	c.says("a0 (replaced)", "safe to pull")
+}
+
+func TestAPlanForADiskThatHasBecomeFaultyIsStale(t *testing.T) {
+	c := newServers(t, 1, 6)
+	c.plug(0, 6, "a6")
+	changes := []layout.Change{{From: c.m().Groups[0].Disks[0], To: 6}}
+	c.beats[0].Disks[6].become(diskstate.Slow)
+	c.pass(time.Second)
+	c.says("DISK_SLOW", "-DISK_UNUSED")
+	if err := c.s.Give(changes); !ashlar.Is(err, ashlar.Stale) {
+		t.Errorf("the plan was applied: %v", err)
+	}
+	c.beats[0].Disks[6].become(diskstate.Healthy)
+	c.pass(time.Second)
+	c.says("DISK_UNUSED")
+	c.must(c.s.Give(changes))
 }
