@@ -35,9 +35,13 @@ func (d *disks) limits() diskhealth.Limits {
 	return limits
 }
 
+func (d *disks) faultsFile(id ashlar.DiskID) string {
+	return filepath.Join(d.cfg.Dir, "faults-"+id.String()+".json")
+}
+
 // loadFaults reads the history of a disk that is being opened.
 func (d *disks) loadFaults(s *slot, id ashlar.DiskID) {
-	if err := s.faults.Load(filepath.Join(d.cfg.Dir, "faults-"+id.String()+".json")); err != nil {
+	if err := s.faults.Load(d.faultsFile(id)); err != nil {
 		d.log.Warn("the disk's error counts begin again", "disk", s.name, "error", err)
 	}
 }
@@ -45,6 +49,7 @@ func (d *disks) loadFaults(s *slot, id ashlar.DiskID) {
 // resumeFaults gives a new monitor what the history knows, and counts what its opening has met.
 func (d *disks) resumeFaults(s *slot, disk *diskmgr.Disk) {
 	d.loadFaults(s, disk.Label().Disk)
+	s.faults.SetDrive(diskmgr.IdentityOf(s.path))
 	disk.SetBadBlocks(s.faults.Unreadable())
 	disk.SetSlow(s.faults.Slow())
 	s.labels, s.sampled = diskmgr.LabelFaults{}, time.Now()

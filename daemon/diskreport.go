@@ -34,7 +34,7 @@ func (d *disks) report() []client.Disk {
 			all = append(all, r)
 		}
 	}
-	return all
+	return d.erased.appendTo(all)
 }
 
 func (s *slot) peer() diskfaults.Peer {

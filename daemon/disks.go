@@ -52,6 +52,7 @@ type disks struct {
 	status      func(string)             // tells the service manager; nil where there is none
 	missing     func(stripe.Missed) bool // takes pieces that a disk lost; false: not yet
 	opening     opening
+	erased      erasedDisks
 	machine     Machine // zero on a real one
 	maps        func() *topology.Map
 	delay       diskfaults.MachineDelay
@@ -139,6 +140,7 @@ func openDisks(ctx context.Context, d *disks) error {
 		d.close()
 		return errors.Join(errs...)
 	}
+	d.findErased()
 	return ctx.Err()
 }
 
@@ -381,7 +383,7 @@ func (d *disks) smartOf(serial string) placehealth.DiskSmart {
 func (d *disks) unused() (all []string) {
 	for _, s := range d.all() {
 		s.mu.Lock()
-		if s.id == (ashlar.DiskID{}) && s.reason != "" && s.rebuilt == "" {
+		if s.id == (ashlar.DiskID{}) && s.reason != "" && s.rebuilt == "" && !d.erased.isAt(s.path) {
 			all = append(all, s.path+": "+s.reason)
 		} else if s.disk != nil && s.shares != "" {
 			all = append(all, fmt.Sprintf("%s as an independent disk: it shares a file system with %s, and both will fail together", s.path, s.shares))

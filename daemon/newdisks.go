@@ -86,6 +86,7 @@ func (d *disks) seekNew(ctx context.Context) (took []*slot) {
 		d.log.Info("new disk in service", "disk", s.name, "path", s.path)
 		took = append(took, s)
 	}
+	d.findErased()
 	return took
 }
 

@@ -29,7 +29,9 @@ func (d *disks) places(ctx context.Context) []string {
 
 // locate returns where the disks of this cluster are among the paths.
 func (d *disks) locate(ctx context.Context, paths []string) map[ashlar.DiskID]string {
-	return diskmgr.LocateThrough(ctx, paths, d.cluster, d.machine.Device)
+	located, unlabelled := diskmgr.LocateThrough(ctx, paths, d.cluster, d.machine.Device)
+	d.erased.noteSearch(paths, unlabelled)
+	return located
 }
 
 // isOpen reports whether a path leads to an open disk. A search leaves that alone, because its read would

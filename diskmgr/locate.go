@@ -2,6 +2,7 @@ package diskmgr
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -66,24 +67,28 @@ func Places(patterns []string) (paths []string, named map[string]bool) {
 // left out, those that do not answer within lookTimeout too. Of a disk that is
 // reached at two paths one is returned.
 func Locate(ctx context.Context, paths []string, cluster ashlar.ClusterID) map[ashlar.DiskID]string {
-	return LocateThrough(ctx, paths, cluster, nil)
+	disks, _ := LocateThrough(ctx, paths, cluster, nil)
+	return disks
 }
 
 // LocateThrough is Locate for disks that are opened with OpenOptions.Wrap. It reads each device
-// through what wrap returns for it, unless wrap is nil.
-func LocateThrough(ctx context.Context, paths []string, cluster ashlar.ClusterID, wrap func(path string, under blockdev.IO) blockdev.IO) map[ashlar.DiskID]string {
-	disks := map[ashlar.DiskID]string{}
-	for _, f := range labels(ctx, paths, cluster, wrap) {
+// through what wrap returns for it, unless wrap is nil. It also returns the paths at which every
+// copy of a label was read, and none is there.
+func LocateThrough(ctx context.Context, paths []string, cluster ashlar.ClusterID, wrap func(path string, under blockdev.IO) blockdev.IO) (disks map[ashlar.DiskID]string, unlabelled []string) {
+	disks = map[ashlar.DiskID]string{}
+	ours, unlabelled := labels(ctx, paths, cluster, wrap)
+	for _, f := range ours {
 		if before, twice := disks[f.label.Disk]; !twice || slices.Index(paths, f.path) < slices.Index(paths, before) {
 			disks[f.label.Disk] = f.path
 		}
 	}
-	return disks
+	return disks, unlabelled
 }
 
 // Names returns the names on the labels of the cluster's disks among the paths.
 func Names(ctx context.Context, paths []string, cluster ashlar.ClusterID) (names []string) {
-	for _, f := range labels(ctx, paths, cluster, nil) {
+	ours, _ := labels(ctx, paths, cluster, nil)
+	for _, f := range ours {
 		names = append(names, f.label.Name)
 	}
 	return names
@@ -95,10 +100,11 @@ type labelled struct {
 	path  string
 }
 
-func labels(ctx context.Context, paths []string, cluster ashlar.ClusterID, wrap func(string, blockdev.IO) blockdev.IO) (all []labelled) {
+func labels(ctx context.Context, paths []string, cluster ashlar.ClusterID, wrap func(string, blockdev.IO) blockdev.IO) (all []labelled, unlabelled []string) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	found := make(chan labelled, len(paths)) // room for all: a late answer blocks nobody
+	without := make(chan string, len(paths))
 	tokens := make(chan struct{}, lookersMax)
 	var lookers sync.WaitGroup
 	for _, path := range paths {
@@ -109,8 +115,11 @@ func labels(ctx context.Context, paths []string, cluster ashlar.ClusterID, wrap 
 				return
 			}
 			defer func() { <-tokens }()
-			if l, ok := labelAt(path, wrap); ok && l.Cluster == cluster {
+			switch l, err := labelAt(path, wrap); {
+			case err == nil && l.Cluster == cluster:
 				found <- labelled{l, path}
+			case ashlar.Is(err, ashlar.NotFound):
+				without <- path
 			}
 		})
 	}
@@ -123,17 +132,23 @@ func labels(ctx context.Context, paths []string, cluster ashlar.ClusterID, wrap 
 	for range len(found) {
 		all = append(all, <-found)
 	}
-	return all
+	for range len(without) {
+		unlabelled = append(unlabelled, <-without)
+	}
+	return all, unlabelled
 }
 
-func labelAt(path string, wrap func(string, blockdev.IO) blockdev.IO) (label.Label, bool) {
+var errNoDevice = errors.New("no usable device is there")
+
+// labelAt fails with the kind NotFound only for a device that it has read.
+func labelAt(path string, wrap func(string, blockdev.IO) blockdev.IO) (label.Label, error) {
 	dev, err := blockdev.OpenReadOnly(path)
 	if err != nil {
-		return label.Label{}, false
+		return label.Label{}, errNoDevice
 	}
 	defer dev.Close()
 	if dev.Bytes() < DeviceBytesMin {
-		return label.Label{}, false
+		return label.Label{}, errNoDevice
 	}
 	var under blockdev.IO = dev
 	if wrap != nil {

@@ -53,6 +53,11 @@ func Read(dev blockdev.IO) (Label, Found, error) {
 			}
 		}
 	}
+	return s.result()
+}
+
+func (s *scan) result() (Label, Found, error) {
+	const op = "label: read"
 	switch {
 	case s.newer != nil:
 		return Label{}, s.Found, ashlar.E(op, "", ashlar.Invalid, s.newer)
@@ -69,14 +74,16 @@ func Read(dev blockdev.IO) (Label, Found, error) {
 
 // ReadAny returns the first sound copy from number first on, which may be an earlier label of the
 // disk. It spares a search the seconds that each further bad sector would take.
-func ReadAny(dev blockdev.IO, first int) (Label, bool) {
+// The kinds are those of Read.
+func ReadAny(dev blockdev.IO, first int) (Label, error) {
 	s := scan{dev: dev, buf: blockdev.Aligned(dev.BlockBytes())}
 	at := places(deviceBytes(dev))
 	for n := 0; n < Copies && s.Sound == 0; n++ {
 		i := (first + n) % Copies
 		s.look(i, at[i])
 	}
-	return s.best, s.Sound > 0 && s.newer == nil
+	l, _, err := s.result()
+	return l, err
 }
 
 // scan gathers what the places hold.

@@ -60,6 +60,7 @@ type record struct {
 	Overwritten   string      `json:"overwritten,omitempty"`
 	Erased        bool        `json:"erased,omitempty"`
 	Refilling     bool        `json:"refilling,omitempty"`
+	Drive         string      `json:"drive,omitempty"`
 }
 
 // History is that of one disk. The zero value is empty. It is safe for concurrent use, and only Load and
@@ -193,13 +194,23 @@ func (h *History) SetUnreadable(offsets []int64) {
 // Unreadable returns the slice that SetUnreadable got, for reading only.
 func (h *History) Unreadable() []int64 { return h.snapshot().Unreadable }
 
+// SetDrive keeps the identity of the drive on which the disk was opened.
+func (h *History) SetDrive(identity string) {
+	if identity != h.Drive() {
+		h.change(func(r *record) { r.Drive = identity })
+	}
+}
+
+// Drive returns what SetDrive has kept.
+func (h *History) Drive() string { return h.snapshot().Drive }
+
 // Clear forgets the faults for an operator's command of that time. It reports false if it has done so already.
 func (h *History) Clear(at time.Time) bool {
 	if !at.After(h.snapshot().Cleared) {
 		return false
 	}
 	h.change(func(r *record) {
-		*r = record{Cleared: at, Unreadable: r.Unreadable, CorruptAt: r.CorruptAt, Refilling: r.Refilling || r.Erased}
+		*r = record{Cleared: at, Drive: r.Drive, Unreadable: r.Unreadable, CorruptAt: r.CorruptAt, Refilling: r.Refilling || r.Erased}
 	})
 	return true
 }
