@@ -141,7 +141,7 @@ func TestOnlyAnIdleDiskRests(t *testing.T) {
 		if d.resting(s, s.disk) != rests {
 			t.Errorf("%s: resting is not %v", when, rests)
 		}
-		d.judge(t.Context(), s, s.disk, s.wal, true)
+		d.updateMode(t.Context(), s, s.disk, s.wal, true)
 	}
 	d.cfg.SpinDown = true
 	want(false, "after the opening")

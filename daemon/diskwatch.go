@@ -54,15 +54,15 @@ func (d *disks) watch(ctx context.Context, s *slot) {
 			if due {
 				probedAt, s.probed = tick, plugs
 			}
-			d.judge(ctx, s, disk, wal, off || due && !d.resting(s, disk))
+			d.updateMode(ctx, s, disk, wal, off || due && !d.resting(s, disk))
 		}
 		d.saveFaults(s)
 		idleSince = time.Now()
 	}
 }
 
-// judge changes the mode of an open disk if its faults demand that. With probe, it reads the disk first.
-func (d *disks) judge(ctx context.Context, s *slot, disk *diskmgr.Disk, wal *segment.Log, probe bool) {
+// updateMode changes the mode of an open disk if its faults demand that. With probe, it reads the disk first.
+func (d *disks) updateMode(ctx context.Context, s *slot, disk *diskmgr.Disk, wal *segment.Log, probe bool) {
 	state, _, _ := disk.Health()
 	newlyFenced := (state >= diskhealth.Fenced || wal.Err() != nil) && s.out == diskstate.Healthy
 	retry := s.out != diskstate.Healthy && s.retry.due()

@@ -124,7 +124,7 @@ func (w *watched) step() {
 	if s.disk == nil {
 		w.seek(w.t.Context(), s, seekEvery)
 	} else {
-		w.judge(w.t.Context(), s, s.disk, s.wal, true)
+		w.updateMode(w.t.Context(), s, s.disk, s.wal, true)
 	}
 }
 

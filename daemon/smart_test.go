@@ -39,7 +39,7 @@ func TestWhatADiskSaysOfItselfIsReported(t *testing.T) {
 	look := func() {
 		t.Helper()
 		for _, s := range d.slots {
-			d.judge(t.Context(), s, s.disk, s.wal, true)
+			d.updateMode(t.Context(), s, s.disk, s.wal, true)
 		}
 		if r, known := d.slots[0].report(); !known || r.Smart.Known {
 			t.Errorf("the disk without a serial: %+v", r)

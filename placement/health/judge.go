@@ -61,7 +61,7 @@ func (walked *WalkedMap) Judge(f Facts) Status {
 	return st
 }
 
-// verdict judges by what is left. Whole: all that was lost is on other disks.
+// verdict derives the health status from what is left. Whole: all that was lost is on other disks.
 func verdict(st *Status, whole, atRisk, stateDirFull bool) Verdict {
 	whole = whole && st.Placement.Voting == st.Placement.Members && st.Worst == Worst{}
 	switch {
