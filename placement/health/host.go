@@ -61,7 +61,8 @@ func (r *raiser) serversWaitingForSpace() (names []string) {
 func (r *raiser) waitingForSpace() {
 	if names := strings.Join(r.serversWaitingForSpace(), ", "); names != "" {
 		r.add(StateDirFull, "", "delete other files from the volume of /var/lib/ashlar on "+names+", or enlarge it",
-			"Services on %s wait for free space in their state directories. They continue automatically.", names)
+			"Services on %s wait for free space in their state directories. They continue automatically. "+
+				"Until then, a server that has restarted serves no reads.", names)
 	}
 }
 

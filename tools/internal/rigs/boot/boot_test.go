@@ -121,3 +121,19 @@ func TestAMemberThatRanOutOfSpaceWaits(t *testing.T) {
 		s.awaitRecovery()
 	})
 }
+
+func TestAServerThatBootsWithoutSpaceSaysSoAndContinues(t *testing.T) {
+	withServer(t, func(s *server) {
+		s.startWithObject()
+		for _, name := range services {
+			_ = s.end(name, syscall.SIGKILL) // the error names the signal
+		}
+		s.must(os.Remove(s.path("var/daemon/ballast")))
+		s.must(os.WriteFile(s.path("var/placement/volume-was-full"), nil, 0o600))
+		free := s.fill()
+		s.start(services...)
+		s.awaitFull("serves no reads", true)
+		free()
+		s.awaitRecovery()
+	})
+}
