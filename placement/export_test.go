@@ -151,3 +151,11 @@ func (m *Member) WithOneStatus(do func()) bool {
 	do()
 	return m.sched.Load() == s
 }
+
+// RejectsWithoutQuorum reports whether the member rejects a join when it has no time to ask the others.
+func (m *Member) RejectsWithoutQuorum(name string) bool {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	_, err := (&service{m: m}).Join(ctx, &wire.JoinRequest{Name: name})
+	return isRejection(err)
+}

@@ -57,16 +57,23 @@ func TestLeaderWithoutItsDirectoryIsRejectedAtOnce(t *testing.T) {
 	t.Parallel()
 	q := startQuorum(t, 3, newCluster())
 	join(q, 1)
-	lost := q.leader()
+	var lost int
+	eventually(t, "a follower rejects its leader without asking it", func() bool {
+		lost = q.leader()
+		name, follower := q.configs[lost].Name, q.members[(lost+1)%3]
+		return follower.Leader() == name && follower.RejectsWithoutQuorum(name)
+	})
 	q.kill(lost)
 	q.lose(lost)
-	m, err := placement.Start(t.Context(), q.configs[lost])
-	if err == nil {
-		m.Kill()
-	}
-	if !ashlar.Is(err, ashlar.Denied) {
-		t.Errorf("the start returned %v", err)
-	}
+	q.wantRejected(lost)
+	// If the first responses are late, Start returns a waiting member, which the rejection then ends.
+	eventually(t, "the start itself returns the rejection", func() bool {
+		m, err := placement.Start(t.Context(), q.configs[lost])
+		if err == nil {
+			m.Kill()
+		}
+		return ashlar.Is(err, ashlar.Denied)
+	})
 }
 
 func replace(t *testing.T, c *client.Client, name string) {
