@@ -60,7 +60,7 @@ func Await(ctx context.Context, log *slog.Logger, status func(string), listen Li
 	return nil
 }
 
-// retry calls try until it succeeds or ctx ends.
+// retry calls try until it succeeds or ctx ends. It cannot use ashlar.Backoff: see tools/layering/policy.txt.
 func retry(ctx context.Context, log *slog.Logger, addr string, try func() error) error {
 	tick := time.NewTicker(tryEvery)
 	defer tick.Stop()
