@@ -107,6 +107,8 @@ func (r *raiser) failed() {
 		}
 		if r.m.Reliable(topology.DiskNum(i)) {
 			fate += " It still serves reads: do not pull it."
+		} else if r.m.Readable(topology.DiskNum(i)) {
+			fate += " Parts of it may still be readable: do not pull it."
 		}
 		if r.f.Disks[topology.DiskNum(i)].Absent && r.m.Host(d.Host) != nil && !r.hasOlderCopy(i) {
 			fate += " If daemon.toml no longer names it, add it to disks there, and restart the daemon."

@@ -217,7 +217,7 @@ func TestReadOnlyDisksKeepDataReadable(t *testing.T) {
 			c.beats[0].Disks[d].Condition.State = ruined
 		}
 		c.pass(tick)
-		c.says("UNAVAILABLE")
+		c.says("UNAVAILABLE", "may still be readable: do not pull it")
 	}
 }
 
