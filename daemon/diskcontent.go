@@ -46,8 +46,8 @@ func (d *disks) checkContent(ctx context.Context, s *slot, disk *diskmgr.Disk, w
 	newDamage := labels.Lost > s.labels.Lost || labels.Unreadable > s.labels.Unreadable
 	newlyLost := max(0, labels.Lost-s.labels.Lost)
 	s.labels = labels
-	intact, lost := d.sample(ctx, s, wal, newlyLost > 0)
-	if labels.Lost > 0 && labels.Lost+labels.Unreadable == label.Copies && newlyLost > 0 && intact == 0 {
+	intact, lost, complete := d.sample(ctx, s, wal, newlyLost > 0)
+	if labels.Lost > 0 && labels.Lost+labels.Unreadable == label.Copies && newlyLost > 0 && complete && intact == 0 {
 		d.log.Error("the disk was erased", "disk", s.name, "path", s.path)
 		d.retireAs(s, diskstate.Overwritten, "it was erased or overwritten: its label and its records are gone")
 		s.retry, s.missed = retryTimer{}, true
@@ -66,29 +66,31 @@ func (d *disks) checkContent(ctx context.Context, s *slot, disk *diskmgr.Disk, w
 			s.retry = retryTimer{}
 		}
 	}
-	if intact > refilledRatio*lost {
+	if complete && (lost == 0 || intact > refilledRatio*lost) {
 		s.faults.EndRefill()
 	}
 	return true
 }
 
-// sample counts intact and lost records if there is a reason for suspicion, and returns zeros otherwise.
-func (d *disks) sample(ctx context.Context, s *slot, wal *segment.Log, suspicious bool) (intact, lost int) {
+// sample counts intact and lost records if there is a reason for suspicion, and returns zeros otherwise. Only a
+// complete sample shows that there are no such records.
+func (d *disks) sample(ctx context.Context, s *slot, wal *segment.Log, suspicious bool) (intact, lost int, complete bool) {
 	if s.newCorruption.Swap(false) {
 		suspicious = true
 	}
-	if !suspicious && !d.cfg.SpinDown && s.out == diskstate.Healthy && time.Since(s.sampled) >= sampleEvery {
+	periodic := !d.cfg.SpinDown || s.faults.Refilling()
+	if !suspicious && periodic && s.out == diskstate.Healthy && time.Since(s.sampled) >= sampleEvery {
 		s.sampled = time.Now()
 		intact, lost, _ = wal.Sample(ctx, 1)
 		s.sampleReads.Add(uint64(intact))
 		suspicious = lost > 0 || s.faults.Refilling()
 	}
 	if !suspicious {
-		return 0, 0
+		return 0, 0, false
 	}
-	intact, lost, _ = wal.Sample(ctx, sampleRecords) // the monitor deals with a device that fails
-	s.newCorruption.Store(false)                     // what the sample has met is no reason for another
-	return intact, lost
+	intact, lost, err := wal.Sample(ctx, sampleRecords) // the monitor deals with a device that fails
+	s.newCorruption.Store(err != nil)                   // what a complete sample has met is no reason for another
+	return intact, lost, err == nil
 }
 
 // noteLostLabels counts copies of the label that had wrong bytes.
