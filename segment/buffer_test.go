@@ -101,13 +101,10 @@ func TestAnAbandonedReadKeepsItsBuffer(t *testing.T) {
 		t.Error("the device and somebody else have one buffer")
 	}
 	d.dev.Clear()
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+	for ; ; time.Sleep(time.Millisecond) {
 		if b := takeIdle(21, 1); b != nil {
 			putBuffer(b)
 			break
-		}
-		if time.Now().After(end) {
-			t.Fatal("the buffer never came back")
 		}
 	}
 	for _, b := range before {

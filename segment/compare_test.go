@@ -20,7 +20,7 @@ import (
 
 // image is a device and its index at one moment, with the version of each key.
 type image struct {
-	medium []byte
+	device *simdev.Device
 	index  *vfs.MemFS
 	keys   map[uint8]uint64
 }
@@ -41,7 +41,7 @@ func images(t *testing.T, rng *rand.Rand, opt Options, segments int64) []image {
 	var all []image
 	keys, version := map[uint8]uint64{}, uint64(0)
 	take := func() {
-		all = append(all, image{dev.Medium(), fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rng}), maps.Clone(keys)})
+		all = append(all, image{dev.Snapshot(0), fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rng}), maps.Clone(keys)})
 	}
 	for range 40 {
 		take()
@@ -78,7 +78,7 @@ func images(t *testing.T, rng *rand.Rand, opt Options, segments int64) []image {
 func openMixed(t *testing.T, opt Options, device, index image, indexIsNewer bool) (rebuilt bool, err error) {
 	opt.hooks.fs = index.index.CrashClone(vfs.CrashCloneCfg{})
 	opt.Progress = func(int, int) { rebuilt = true }
-	l, err := Open(t.Context(), simdev.FromMedium(device.medium, 512, 1), opt)
+	l, err := Open(t.Context(), device.device.Snapshot(0), opt)
 	if err != nil {
 		return false, err
 	}

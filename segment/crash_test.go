@@ -221,7 +221,7 @@ type explorer struct {
 	work   *workload
 	medium []byte
 	cache  map[int64][][]byte
-	torn   map[int64][]byte // what this cut left of the cache
+	before map[int64][simdev.Atom]byte // what the current cut has overwritten of the medium
 	keys   map[Key]*keyState
 	rng    *rand.Rand
 	states int
@@ -237,11 +237,6 @@ func (x *explorer) WriteAt([]byte, int64) (int, error) {
 
 func (x *explorer) ReadAt(p []byte, off int64) (int, error) {
 	copy(p, x.medium[off:])
-	for i := 0; i < len(p) && len(x.torn) > 0; i += simdev.Atom {
-		if v, ok := x.torn[off+int64(i)]; ok {
-			copy(p[i:i+simdev.Atom], v)
-		}
-	}
 	return len(p), nil
 }
 
@@ -274,13 +269,20 @@ func (x *explorer) apply(e event) {
 
 // cut chooses what survives: nothing, everything, a prefix of the order, or chance.
 func (x *explorer) cut(variant int) {
-	clear(x.torn)
 	keep := []int{0, 100, 50, 90, 10}[variant%5]
 	for at, v := range x.cache {
 		if x.rng.IntN(100) < keep {
-			x.torn[at] = v[x.rng.IntN(len(v))]
+			x.before[at] = [simdev.Atom]byte(x.medium[at:])
+			copy(x.medium[at:], v[x.rng.IntN(len(v))])
 		}
 	}
+}
+
+func (x *explorer) undoCut() {
+	for at, atom := range x.before {
+		copy(x.medium[at:], atom[:])
+	}
+	clear(x.before)
 }
 
 // recovered is the outcome of recovery without an index.
@@ -340,7 +342,7 @@ func (x *explorer) check(trust bool) error {
 // explore cuts the history after every event, variants times.
 func explore(w *workload, h *history, seed uint64, variants, limit int, trust bool) (states int, err error) {
 	x := &explorer{
-		work: w, medium: make([]byte, w.bytes()), cache: map[int64][][]byte{}, torn: map[int64][]byte{},
+		work: w, medium: make([]byte, w.bytes()), cache: map[int64][][]byte{}, before: map[int64][simdev.Atom]byte{},
 		keys: map[Key]*keyState{}, rng: rand.New(rand.NewPCG(seed, 11)),
 	}
 	for n, e := range h.events {
@@ -354,6 +356,7 @@ func explore(w *workload, h *history, seed uint64, variants, limit int, trust bo
 			if err := x.check(trust); err != nil {
 				return x.states, fmt.Errorf("seed %d, cut after event %d of %d (%s), variant %d: %w", seed, n, len(h.events), e.kind, variant, err)
 			}
+			x.undoCut()
 			if x.states >= limit {
 				return x.states, nil
 			}

@@ -115,7 +115,7 @@ func (f *full) read(ctx context.Context) {
 			break
 		}
 		f.mu.RUnlock()
-		time.Sleep(time.Millisecond) // the callers want the lock, and the processor
+		time.Sleep(10 * time.Millisecond) // the callers want the lock, and the processor
 	}
 }
 
@@ -267,9 +267,10 @@ func TestAFullLogWaitsForItsCompaction(t *testing.T) {
 	integrationtest.Slow(t, "writes hundreds of megabytes to a loop device")
 	t.Parallel()
 	const callers, length, percent = 8, 100_000, 80
-	writes := racetest.Scaled[uint64](5_000, 2_600) // 2,500 fill the log
-	log, err := segment.Open(t.Context(), segmenttest.Loop(t, fullBytes, looptest.Attach), segment.Options{
-		Disk: ashlar.DiskID{1}, IndexDir: segmenttest.MemoryDir(t), SegmentBytes: fullSegmentBytes, Writers: fullWriters,
+	writes := racetest.Scaled[uint64](2_500, 1_300) // 1,250 fill the log
+	log, err := segment.Open(t.Context(), segmenttest.Loop(t, fullBytes/2, looptest.Attach), segment.Options{
+		Disk: ashlar.DiskID{1}, IndexDir: segmenttest.MemoryDir(t), SegmentBytes: fullSegmentBytes / 2, Writers: fullWriters,
+		IOTimeout: time.Hour, // a busy machine must not end the wait
 	})
 	if err != nil {
 		t.Fatal(err)

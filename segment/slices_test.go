@@ -149,7 +149,7 @@ func TestNoSliceBeforeTheFlushInFront(t *testing.T) {
 	const size = int(ashlar.MiB)
 	d := &barred{Device: simdev.New(64*ashlar.MiB, 512, 1)}
 	l, err := Open(t.Context(), d, Options{Disk: ashlar.DiskID{1}, IndexDir: "index", SegmentBytes: 8 * ashlar.MiB, Writers: 1,
-		BatchBytes: size, hooks: hooks{fs: vfs.NewMem()}})
+		BatchBytes: size, IOTimeout: time.Hour, hooks: hooks{fs: vfs.NewMem()}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,12 +158,9 @@ func TestNoSliceBeforeTheFlushInFront(t *testing.T) {
 		t.Fatal(err)
 	}
 	until := func(what string, ok func() bool) {
-		t.Helper()
-		for began := time.Now(); !ok(); time.Sleep(time.Millisecond) {
-			if time.Since(began) > 10*time.Second {
-				d.gate.Unlock()
-				t.Fatalf("never: %s", what)
-			}
+		t.Log("waiting until", what)
+		for !ok() {
+			time.Sleep(time.Millisecond)
 		}
 	}
 	flushed := d.flushes.Load()

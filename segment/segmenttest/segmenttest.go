@@ -12,6 +12,8 @@ package segmenttest
 
 import (
 	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -91,7 +93,8 @@ func Piece(n uint64, bytes int) *segment.Record {
 	var seed [32]byte
 	binary.BigEndian.PutUint64(seed[:], n)
 	binary.BigEndian.PutUint64(seed[8:], uint64(bytes))
-	_, _ = rand.NewChaCha8(seed).Read(r.Data) // never fails
+	block, _ := aes.NewCipher(seed[:])                                      // the length of the key is valid
+	cipher.NewCTR(block, seed[:aes.BlockSize]).XORKeyStream(r.Data, r.Data) // quicker than math/rand
 	return r
 }
 
