@@ -327,6 +327,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 			h.lastBeat.Store(&now)
 			r := placement.Report{Disks: sequences.replay(h.reportDisks(), h.place.Heard()), UnusedDevices: h.disks.unused(), Checked: max(h.roll.Checked(), 1)}
 			h.signs.beat(h.place.Heard(), sequences.replaying())
+			h.disks.confirmSetBacks(sequences.takeHeard())
 			if q := h.repairs.Load(); q != nil {
 				backlog := h.roll.Backlog() // first: its pieces move to the queue
 				st := q.Stats()

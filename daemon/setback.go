@@ -15,6 +15,7 @@ type setBacks map[ashlar.DiskID]*setBack
 
 type setBack struct {
 	last   uint64
+	from   uint64    // the sequence before the last decrease, until takeHeard returns it
 	replay []uint64  // the sequences that the quorum has yet to hear, in order
 	heard  time.Time // the last response before replay[0] was reported
 }
@@ -37,7 +38,7 @@ func (s setBacks) replay(disks []placement.Disk, heard time.Time) []placement.Di
 			continue
 		}
 		if d.Sequence < b.last && len(b.replay) == 0 {
-			b.replay = []uint64{b.last, d.Sequence}
+			b.replay, b.from = []uint64{b.last, d.Sequence}, b.last
 		}
 		b.last = d.Sequence
 		if len(b.replay) > 0 {
@@ -55,4 +56,29 @@ func (s setBacks) replaying() bool {
 		}
 	}
 	return false
+}
+
+// takeHeard returns the set-backs that the quorum has heard since the last call, with the sequence before each.
+func (s setBacks) takeHeard() map[ashlar.DiskID]uint64 {
+	heard := map[ashlar.DiskID]uint64{}
+	for id, b := range s {
+		if b.from != 0 && len(b.replay) == 0 {
+			heard[id], b.from = b.from, 0
+		}
+	}
+	return heard
+}
+
+// confirmSetBacks tells the logs which of their set-backs the quorum has heard.
+func (d *disks) confirmSetBacks(heard map[ashlar.DiskID]uint64) {
+	if len(heard) == 0 {
+		return
+	}
+	for _, s := range d.all() {
+		s.mu.Lock()
+		if from, ok := heard[s.id]; ok && s.wal != nil {
+			s.wal.SetBackReported(from)
+		}
+		s.mu.Unlock()
+	}
 }

@@ -24,6 +24,9 @@ func TestASetBackIsReportedUntilItIsHeard(t *testing.T) {
 		if got[0].Sequence != step.want {
 			t.Fatalf("report %d says %d, want %d", i, got[0].Sequence, step.want)
 		}
+		if heard := s.takeHeard(); (heard[got[0].ID] == 50) != (step.heard == 3) {
+			t.Fatalf("after report %d, these count as heard: %v", i, heard)
+		}
 	}
 }
 
@@ -39,7 +42,7 @@ func TestAFailedDiskIsNotSetBackByItsLackOfASequence(t *testing.T) {
 	}
 }
 
-// A log with a segment that was set aside names a number far beyond its own, at every start.
+// A log with a segment that was set aside names a number far beyond its own.
 func TestASetBackFoundByOpenIsReportedOnceDespiteAppends(t *testing.T) {
 	d := testDisks(t, 1)
 	if err := openDisks(t.Context(), d); err != nil {

@@ -72,8 +72,7 @@ func (w *writer) abandonSegment(f *flight, cause error) error {
 func (w *writer) writeFooter(t footer) error {
 	err := w.write(t.bytes, t.at)
 	if isBadBlock(err) && !w.log.fenced.Load() {
-		w.log.damagedFooter(t.segment, true)
-		return nil
+		return w.log.unwritableFooter(t.segment)
 	}
 	return err
 }

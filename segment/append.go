@@ -34,6 +34,7 @@ type request struct {
 
 	urgent     bool            // of rec, which the writer may read only once it has taken the request
 	checkpoint bool            // likewise: see beginsCheckpoint
+	fromIndex  bool            // the copy of a tombstone that is damaged on the device
 	seal       bool            // no record: the writer seals its open segment
 	before     []*request      // are queued with this one, so that they share its batch
 	handed     *sync.WaitGroup // of the key's own writer, if that passed it to the shared one
@@ -53,6 +54,7 @@ func newRequest(rec *Record, key Key, from *row, bytes int64) *request {
 // done gives back a request that its writer has answered, or never got.
 func (r *request) done() {
 	r.rec, r.from, r.seal, r.before = nil, nil, false, nil
+	r.fromIndex = false
 	requests.Put(r)
 }
 
@@ -107,7 +109,11 @@ func (l *Log) recordMax() int64 {
 func (l *Log) Delete(ctx context.Context, key Key) error {
 	bytes := format.TotalBytes(format.RecordHeadBytes(0), 0)
 	l.vanished.keys.Delete(key)
-	return l.store(ctx, "delete", nil, key, bytes)
+	err := l.store(ctx, "delete", nil, key, bytes)
+	if ashlar.Is(err, ashlar.Full) && l.reserveLost.Load() && ctx.Err() == nil {
+		return l.deleteUnlogged(ctx, key)
+	}
+	return err
 }
 
 // store submits what a caller wants, and waits for room if that is to be had.

@@ -11,8 +11,11 @@ import (
 // footerBytes holds the footer of a segment with about a thousand records.
 const footerBytes = 64 * ashlar.KiB
 
-// boundary is the end of one segment and the headers of the next. They are adjacent, so a
-// rebuild needs one device request for each segment.
+// blankBoundary is shared by all that were never written.
+var blankBoundary [footerBytes + 3*format.BlockBytesMax]byte
+
+// boundary is the end of one segment and the first three blocks of the next. They are adjacent,
+// so a rebuild needs one device request for each segment.
 type boundary struct {
 	off  int64         // on the device
 	data func() []byte // nil if the read failed
@@ -30,8 +33,10 @@ func (l *Log) boundaryBefore(ctx context.Context, i int) boundary {
 	return boundary{off, func() []byte {
 		if <-first {
 			defer close(first)
-			if buf, p, err := l.fetch(ctx, off, before+2*block); err == nil {
-				data = bytes.Clone(p)
+			if buf, p, err := l.fetch(ctx, off, before+3*block); err == nil {
+				if data = blankBoundary[:len(p)]; !bytes.Equal(p, data) {
+					data = bytes.Clone(p)
+				}
 				putBuffer(buf)
 			}
 		}

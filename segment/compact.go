@@ -36,10 +36,12 @@ type compactor struct {
 	kick chan struct{}
 	work sync.Mutex // held by whoever compacts
 	// asideCopies is the target of an interrupted move, if Open has set it aside. Undo may free it.
-	asideCopies *segment
-	emptyFrom   time.Time // until then, damage alone is no reason to move a segment
-	retests     []retest  // of the quarantined segments
-	late        []row     // originals whose copies may be written although their move has failed
+	asideCopies   *segment
+	emptyFrom     time.Time      // until then, damage alone is no reason to move a segment
+	retests       []retest       // of the quarantined segments
+	late          []row          // originals whose copies may be written although their move has failed
+	searches      map[int]search // that the index has yet to note
+	damagedCopies int            // that readBack has found
 }
 
 func (c *compactor) init(l *Log) { c.log, c.kick = l, make(chan struct{}, 1) }
@@ -115,6 +117,9 @@ func (c *compactor) stepLocked(ctx context.Context, paced bool) (bool, error) {
 	}
 	if ctx.Err() != nil {
 		return false, l.fail("compact", "", ashlar.Unavailable, context.Cause(ctx))
+	}
+	if err := c.storeSearches(); err != nil {
+		return false, err
 	}
 	if err := c.readBackLate(ctx); err != nil {
 		return false, err
@@ -224,6 +229,7 @@ func (c *compactor) free(ctx context.Context, i int) error {
 	l := c.log
 	s := &l.table[i]
 	s.state.Store(uint32(segFreeing))
+	delete(c.searches, i)
 	if err := l.unpinned(ctx, i); err != nil {
 		return err
 	}

@@ -46,7 +46,6 @@ func (s *segment) markDamaged(unreadable bool) {
 func isBadBlock(err error) bool { return errors.Is(err, diskstate.ErrBadBlock) }
 
 func (l *Log) report(d Damage) {
-	l.faulty.Store(true)
 	if l.opt.Damaged != nil {
 		l.opt.Damaged(d)
 	}

@@ -19,8 +19,8 @@ package segment
 //   - A flush that takes over 1 ms first waits for imminent callers, for up to 1/8 of its duration.
 //   - A full log makes a caller wait for compaction, for half of IOTimeout, and returns Full as soon as
 //     compaction can free nothing. A delete fails only if no segment gains a few blocks by copying, or if
-//     the original of an interrupted copy was damaged meanwhile, or if bad blocks have taken the reserve.
-//     Such a disk has to be drained.
+//     the original of an interrupted copy was damaged meanwhile. Such a disk has to be drained. If bad
+//     blocks have taken the reserve, a delete changes only the index (unlogged.go).
 //   - A freed segment is discarded, in a sparse file by punching a hole. Fully allocated files are not
 //     punched, so that their space stays reserved.
 //
@@ -52,5 +52,5 @@ package segment
 //     new, costs more than writing its row.
 //   - First-level compaction starts at four memtables. Fewer cost more CPU, and more add files to each read.
 //   - It is not built on failed reads: an outage fails Open, and a segment whose unreadable blocks may
-//     hide records is searched again at every start (unreadable.go).
+//     hide records is tried again at every start (unreadable.go).
 //   - Comparing it with the device reads about 400 headers, whatever the disk holds (compare.go).

@@ -307,6 +307,7 @@ func TestARebuildScansSeveralSegmentsAtOnceUnlessTheDiskSeeks(t *testing.T) {
 			dev := newCrafted(t, segments, format.SegmentBytesMin)
 			for i := range segments {
 				dev.header(i, 0, lifeOf(1), format.Open)
+				dev.header(i, 1, lifeOf(1), format.Open)
 			}
 			r, began := dev.recovery(t.Context()), time.Now()
 			r.log.opt.Writers = writers

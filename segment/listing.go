@@ -51,6 +51,15 @@ func (l *Log) damagedFooter(i int, unreadable bool) {
 	l.damagedAt(i, l.segBytes-int64(l.block), unreadable)
 }
 
+// unwritableFooter reports a bad block and notes it, or a later run would take the missing footer for wrong bytes.
+func (l *Log) unwritableFooter(i int) error {
+	l.damagedFooter(i, true)
+	if err := l.setNote(noteNoFooter, i, 0, nil); err != nil {
+		return l.fence("index", err)
+	}
+	return nil
+}
+
 // trailer reads the trailer of the current life of segment i.
 func (l *Log) trailer(ctx context.Context, i int) (format.Trailer, error) {
 	buf, p, err := l.fetch(ctx, l.offset(i)+l.segBytes-int64(l.block), int64(l.block))

@@ -166,7 +166,8 @@ type Log struct {
 	sampler   sampler
 	readable  atomic.Int64 // offset of a block that Open has read: see probe
 	// setBackFrom: see SetBackFrom; Open alone writes it.
-	setBackFrom uint64
+	setBackFrom     uint64
+	setBackReported atomic.Bool
 	// sequenceOffset is asideOffset or 0; Open alone writes it.
 	sequenceOffset uint64
 	// checkOutage is called after a failed read. It is nil except during Open: see unreadable.go.
@@ -189,8 +190,8 @@ type Log struct {
 		fence error // why nothing is written any more
 	}
 	fenced atomic.Bool
-	// faulty says that damage was met since Open began.
-	faulty atomic.Bool
+	// reserveLost says that compaction has found no space for a tombstone, because of bad blocks: see unlogged.go.
+	reserveLost atomic.Bool
 }
 
 type counters struct {
@@ -302,6 +303,7 @@ func (l *Log) release(i int) {
 	defer l.mu.Unlock()
 	l.table[i].state.Store(uint32(segFree))
 	l.mu.free = append(l.mu.free, i)
+	l.reserveLost.Store(false)
 }
 
 func (l *Log) freeSegments() int {

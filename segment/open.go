@@ -127,10 +127,11 @@ type recovery struct {
 	damaged map[place]bool
 	stats   struct{ scanned, records, bad, torn, unreadable, salvaged int }
 
-	lostWrites   bool  // a piece is lost, and damage may not be the cause
-	anchorUnread bool  // the read of an anchor has failed
-	aside        []int // the segments that this Open has set aside
-	wasAside     bool  // the index has a segment that an earlier Open set aside
+	lostWrites   bool           // a piece is lost, and damage may not be the cause
+	anchorUnread bool           // the read of an anchor has failed
+	aside        []int          // the segments that are set aside
+	asideChanged bool           // this Open has searched a segment that is or was set aside
+	searches     map[int]search // by earlier Opens
 }
 
 // place names a record on the device.
@@ -192,8 +193,7 @@ func (r *recovery) run() error {
 	}
 	r.reportAsSetBack()
 	if l.opt.ReadOnly {
-		r.settleReadOnly()
-		return nil
+		return r.settleReadOnly()
 	}
 	r.noteInterruptedMove()
 	if err := r.writeAnchor(); err != nil {
@@ -222,6 +222,9 @@ func (r *recovery) rebuild(deviceIsOlder bool) error {
 func (r *recovery) renewIndex() error {
 	l := r.log
 	r.known = false
+	for i := range l.table {
+		r.asideChanged = r.asideChanged || l.table[i].wasSetAside()
+	}
 	l.index.close() // what it cannot write any more is not missed
 	l.index = nil
 	fs := l.opt.hooks.fs
@@ -268,7 +271,7 @@ func (r *recovery) collect() error {
 		return err
 	}
 	l.published.Store(r.top)
-	if len(r.aside) > 0 {
+	if len(r.aside) > 0 && r.asideChanged {
 		r.top += sequenceGap
 		l.generation.Add(generationGap)
 	}
@@ -285,6 +288,7 @@ func (r *recovery) reset() {
 	}
 	r.seals, r.top, r.damaged = nil, r.anchor.SequenceMin, map[place]bool{}
 	r.aside, r.twins, r.partial = nil, nil, nil
+	l.compact.searches = map[int]search{}
 	r.replayed, r.holdings = map[int]bool{}, make([]holdings, len(l.table))
 	l.generation.Store(r.anchor.GenerationMin)
 }
@@ -320,12 +324,11 @@ func (r *recovery) settle() error {
 	if err := b.Commit(pebble.Sync); err != nil {
 		return l.wrapIndex("open", "", err)
 	}
-	r.finish()
-	return nil
+	return r.finish()
 }
 
 // settleReadOnly begins no run. To the next Open, the index looks as after a crash during recovery.
-func (r *recovery) settleReadOnly() {
+func (r *recovery) settleReadOnly() error {
 	l := r.log
 	for _, s := range r.seals {
 		l.table[s.segment].end.Store(uint32(s.found.end))
@@ -333,12 +336,19 @@ func (r *recovery) settleReadOnly() {
 	}
 	l.mu.fence = l.fail("open", "fenced", ashlar.Unavailable, errReadOnly)
 	l.fenced.Store(true)
-	r.finish()
+	return r.finish()
 }
 
-// finish lists the free segments and logs the outcome.
-func (r *recovery) finish() {
+// finish marks the segments without a footer, lists the free ones and logs the outcome.
+func (r *recovery) finish() error {
 	l := r.log
+	err := l.eachNote(noteNoFooter, func(i int, _ []byte) error {
+		l.table[i].marks.Or(markUnlisted | markBadBlock | markDamaged)
+		return nil
+	})
+	if err != nil {
+		return l.wrapIndex("open", "", err)
+	}
 	for i := len(l.table) - 1; i >= 0; i-- {
 		if s := &l.table[i]; s.is(segFree) && s.marked(markBadBlock) {
 			l.compact.quarantine(i)
@@ -350,6 +360,7 @@ func (r *recovery) finish() {
 	l.opt.Log.Info("segment: open", "disk", l.opt.Disk, "segments", len(l.table), "free", len(l.mu.free),
 		"pieces", l.pieces.Load(), "index_known", r.known, "scanned", s.scanned, "records", s.records, "torn", s.torn,
 		"bad", s.bad, "unreadable", s.unreadable, "salvaged", s.salvaged, "took", l.opt.hooks.now().Sub(r.began))
+	return nil
 }
 
 func (r *recovery) writeFooter(s seal) error {
@@ -366,13 +377,12 @@ func (r *recovery) writeFooter(s seal) error {
 	footer := l.footerOf(written{s.segment, t, s.found.entries})
 	err = r.write(footer.bytes, footer.at)
 	if isBadBlock(err) {
-		l.damagedFooter(s.segment, true)
-		return nil
+		return l.unwritableFooter(s.segment)
 	}
 	if err != nil {
 		return l.fail("open", fmt.Sprintf("seg=%d footer", s.segment), ashlar.Unavailable, err)
 	}
-	return nil
+	return l.wrapIndex("open", "", l.deleteNote(noteNoFooter, s.segment, 0))
 }
 
 // write writes with a deadline, which allows for the time that a bad block takes. It may keep p.

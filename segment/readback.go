@@ -1,7 +1,7 @@
 package segment
 
-// Once a device has shown damage, compaction reads its copies back. Otherwise it might free the only
-// intact record of a piece after writing it to a bad block that nobody has met.
+// Compaction reads its copies back. Otherwise it might free the only intact record of a piece or a
+// tombstone after writing it to a bad block that nobody has met.
 
 import (
 	"cmp"
@@ -15,15 +15,15 @@ import (
 const emptyingPause = 24 * time.Hour
 
 // readBack checks the copies of records. It makes the originals of those that it cannot verify current
-// again, and returns them.
+// again, and returns them. If it is cancelled, the next step of compaction or the next Open checks them.
 func (c *compactor) readBack(ctx context.Context, originals []row) (failed []row, err error) {
 	l := c.log
 	copies := map[uint32][]row{} // by segment
 	unverified := map[Key]row{}
 	for _, original := range originals {
-		x, stored, err := l.findPiece("compact", original.key())
+		x, stored, err := get(l.index.db, original.key())
 		if err != nil {
-			return nil, err
+			return nil, l.fence("index", err) // nothing may free the originals
 		}
 		if stored && x.Sequence == original.Sequence && x.segment != original.segment {
 			copies[x.segment] = append(copies[x.segment], x)
@@ -35,8 +35,17 @@ func (c *compactor) readBack(ctx context.Context, originals []row) (failed []row
 		intact, readErr := c.read(ctx, group)
 		err = cmp.Or(err, readErr)
 		for _, r := range intact {
-			delete(unverified, r.key)
+			if !r.fromIndex {
+				delete(unverified, r.key)
+			}
 		}
+	}
+	if err != nil && ctx.Err() != nil {
+		c.late = originals
+		return nil, err
+	}
+	if err == nil {
+		c.damagedCopies += len(unverified)
 	}
 	for _, original := range originals {
 		x, ok := unverified[original.key()]
@@ -63,8 +72,9 @@ func (c *compactor) readBackLate(ctx context.Context) error {
 	if err := c.seal(ctx, c.log.shared()); err != nil {
 		return err
 	}
-	_, err := c.readBack(ctx, c.late)
+	originals := c.late
 	c.late = nil
+	_, err := c.readBack(ctx, originals)
 	return err
 }
 
@@ -97,12 +107,9 @@ func (r *recovery) preferIntactOriginals() error {
 		if n == 0 || t.copy.segment != r.twins[n-1].copy.segment {
 			copies = l.window(r.ctx, int(t.copy.segment))
 		}
-		badBlocks, errs := copies.badBlocks, copies.errs
+		badBlocks := copies.badBlocks
 		if !l.table[t.original.segment].is(segSealed) || intact(copies, &t.copy) {
 			continue
-		}
-		if copies.errs == errs {
-			l.faulty.Store(true) // the next copy may go to the same place
 		}
 		if intact(l.window(r.ctx, int(t.original.segment)), &t.original) {
 			if err := l.reinstateLocked(&t.original, int(t.copy.segment)); err != nil {

@@ -63,3 +63,29 @@ func TestAFailedWriteDoesNotHideADamagedCopy(t *testing.T) {
 		}
 	})
 }
+
+func TestCopiesAreReadBackBeforeAnyDamageIsKnown(t *testing.T) {
+	for _, f := range []flaw{lasting, garbling} {
+		for _, tombstone := range []bool{false, true} {
+			withWornDisk(t, 12, damageSegment, func(d *wornDisk) {
+				want := &scarred{live: []*Record{d.put(1, 1, 100_000), d.put(2, 1, 100)}}
+				d.openWith(d.fs)
+				if tombstone {
+					want.live, want.deleted = want.live[:1], want.live[1:]
+					d.drop(want.deleted...)
+				} else {
+					want.live = append(want.live, d.put(3, 1, 100))
+				}
+				d.openWith(d.fs)
+				firstBatch := d.log.offset(2) + 2*4096
+				d.worn.spoil(f, firstBatch, firstBatch+1)
+				if err := d.log.compact.move(d.Context(), 1, false); err != nil {
+					d.Fatal(err)
+				}
+				d.kill()
+				d.openWith(vfs.NewMem())
+				want.check(d.disk)
+			})
+		}
+	}
+}

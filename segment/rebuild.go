@@ -48,6 +48,9 @@ func (r *recovery) collectAll() error {
 			return nil
 		}
 		used = i
+		if c.stale {
+			return r.salvage(i, c.verdict)
+		}
 		return r.adopt(i, c)
 	})
 	if err != nil {
@@ -160,9 +163,10 @@ func (r *recovery) produce(ctx context.Context, n int, queue chan<- chan loaded)
 // that may read a whole one at the same time.
 func (r *recovery) loadAny(ctx context.Context, i int, scan chan struct{}, near ...boundary) (c loaded) {
 	v, err := r.examine(ctx, i, near...)
-	if err != nil || v.state == segLost || v.state == segFree {
-		return loaded{contents{verdict: v}, err}
+	c = loaded{contents{verdict: v}, err}
+	if err == nil && v.state != segLost && v.state != segFree {
+		c.contents, c.err = r.load(ctx, i, v, scan, near...)
 	}
-	c.contents, c.err = r.load(ctx, i, v, scan, near...)
+	c.stale = c.err == nil && r.log.mayHaveLaterLife(ctx, i, &c.contents, near...)
 	return c
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/minio/crc64nvme"
@@ -20,6 +21,8 @@ type verdict struct {
 	freed   uint64         // the generation with which it was last freed, if its last block still says so
 	// unreadable counts those that could not be read. Bad blocks are the cause for badHeaders and badTrailers of them.
 	unreadable, badHeaders, badTrailers int
+	headers                             int  // how many of the two are valid
+	garbledTrailer                      bool // the last block begins neither with a valid structure nor with zeros
 }
 
 // failedReads counts the fixed places that could not be read for another cause than a bad block.
@@ -55,6 +58,14 @@ func (l *Log) window(ctx context.Context, i int) *window {
 	w := newWindow(l.segmentReader(ctx, i), l.block, l.segBytes)
 	w.trust = l.opt.hooks.trust
 	return w
+}
+
+// borrowWindow is window with a pooled buffer, which release gives back.
+func (l *Log) borrowWindow(ctx context.Context, i int) (w *window, release func()) {
+	n := min(windowBytes, l.segBytes)
+	buf := getBuffer(int(n))
+	w = &window{read: l.segmentReader(ctx, i), block: int64(l.block), limit: l.segBytes, buf: buf.bytes[:n], trust: l.opt.hooks.trust}
+	return w, func() { putBuffer(buf) }
 }
 
 // examine reads the two headers and the trailer: the greatest generation holds.
@@ -97,6 +108,7 @@ func (v *verdict) header(p []byte, l *Log, i int) error {
 	if err != nil || h.Disk != l.opt.Disk || int(h.Segment) != i || h.SegmentBytes != uint64(l.segBytes) {
 		return err
 	}
+	v.headers++
 	if h.Generation >= v.life.Generation {
 		v.life, v.state = h.Life, segOpen
 		if h.State == format.Free {
@@ -110,8 +122,10 @@ func (v *verdict) header(p []byte, l *Log, i int) error {
 func (v *verdict) footer(p []byte, l *Log, i int) error {
 	if h, err := format.DecodeHeader(p); err == nil && h.Disk == l.opt.Disk && int(h.Segment) == i && h.State == format.Free {
 		v.freed = h.Generation
+		return nil
 	}
 	t, err := format.DecodeTrailer(p)
+	v.garbledTrailer = err != nil && slices.Max(p[:format.TrailerBytes]) != 0
 	if err != nil || t.Disk != l.opt.Disk || int(t.Segment) != i {
 		return err
 	}
@@ -138,7 +152,6 @@ func (r *recovery) collectOpen() error {
 		t.end.Store(s.end)
 		t.top.Store(s.top)
 		r.noteLife(s.generation, s.top)
-		r.wasAside = r.wasAside || t.wasSetAside()
 		if s.state == segFree && s.end == quarantinedEnd {
 			t.markDamaged(true)
 		}
@@ -150,6 +163,9 @@ func (r *recovery) collectOpen() error {
 			unread = append(unread, i)
 		}
 	})
+	if err == nil {
+		r.searches, err = l.loadSearches()
+	}
 	if err != nil {
 		return l.wrapIndex("open", "", err)
 	}
@@ -169,6 +185,11 @@ func (r *recovery) collectOpen() error {
 		}
 		r.replayed[i] = true
 		r.stats.unreadable += v.unreadable
+		if stays, err := r.staysAside(i, v); err != nil {
+			return err
+		} else if stays {
+			continue
+		}
 		s := known[i]
 		if v.life.Generation != s.generation || v.state == segLost || v.state == segFree {
 			// The header was never written or is damaged: the index knows the life.
@@ -209,10 +230,11 @@ func (r *recovery) adopt(i int, c *contents) error {
 	return r.sink(i, life, nil, &segRow{state: segFree, generation: life.Generation, salt: life.Salt})
 }
 
-// salvage searches a segment that ought to have been used for batches.
+// salvage searches a segment that may have been used for batches of a later life than its fixed places show.
 func (r *recovery) salvage(i int, v verdict) error {
 	l := r.log
-	w := l.window(r.ctx, i)
+	w, release := l.borrowWindow(r.ctx, i)
+	defer release()
 	life, ok, err := salvage(w, l.opt.Disk)
 	if r.ctx.Err() != nil { // the search takes a cancelled read for an unreadable spot
 		return l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, context.Cause(r.ctx))
@@ -220,13 +242,20 @@ func (r *recovery) salvage(i int, v verdict) error {
 	for _, e := range w.bad {
 		l.damagedAt(i, e.from, true)
 	}
-	ok = ok && life.Generation > v.freed
-	r.noteLife(v.freed, 0) // so that its next life counts
+	ok = ok && life.Generation > max(v.freed, v.life.Generation)
+	r.noteLife(max(v.freed, v.life.Generation), 0) // so that its next life counts
 	// Either header or the first batch would show that the segment was used.
 	hidden := v.badHeaders == 2 && w.bad.overlap(0, 3*w.block)
 	switch {
-	case err != nil || !ok && (hidden || w.errs+v.failedReads() > 0):
+	case err != nil || !ok && w.errs+v.failedReads() > 0:
 		return r.setAside(i, segLost, format.Life{}, &found{})
+	case !ok && hidden:
+		l.compact.searches[i] = search{v.badHeaders, v.badTrailers, w.bad}
+		return r.setAside(i, segLost, format.Life{}, &found{})
+	case !ok && v.state == segOpen:
+		return r.replay(i, v)
+	case !ok && v.life.Generation > 0:
+		return r.adopt(i, &contents{verdict: v})
 	case !ok && l.table[i].is(segLost): // an earlier run could not read it
 		return r.adopt(i, &contents{verdict: verdict{state: segFree}})
 	case !ok:
@@ -248,6 +277,7 @@ type contents struct {
 	entries []format.Entry
 	scanned bool
 	found   found
+	stale   bool // its headers may be: see stale.go
 }
 
 // load reads what a sealed or open segment holds. It changes nothing, so several
@@ -279,7 +309,8 @@ func (r *recovery) load(ctx context.Context, i int, v verdict, scanners chan str
 		scanners <- struct{}{}
 		defer func() { <-scanners }()
 	}
-	w := l.window(ctx, i)
+	w, release := l.borrowWindow(ctx, i)
+	defer release()
 	if !l.opt.hooks.direct {
 		defer w.readAhead()()
 	}
@@ -340,6 +371,9 @@ func (r *recovery) take(i int, c *contents) error {
 		return err
 	} else if !complete {
 		r.seals = append(r.seals, seal{i, v.life, *f, int64(l.block)}) // so that the sweep reports what is missing
+		if f.unreadable+v.failedReads() == 0 {
+			l.compact.searches[i] = search{v.badHeaders, v.badTrailers, f.badBlocks}
+		}
 		return r.setAside(i, segOpen, v.life, f)
 	}
 	claimed := len(f.entries)+len(f.doubtful)+len(f.partial) > 0

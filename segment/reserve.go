@@ -160,13 +160,25 @@ func (c *compactor) reclaim(freed uint64, bytes int64, isDelete bool) bool {
 	if l.stats.segsFreed.Load() != freed || isClosed(l.closing) {
 		return true
 	}
+	if l.reserveLost.Load() && l.freeSegments() == 0 && len(c.retests) > 0 { // undo would read every footer again
+		if _, empty := c.pick(); !empty {
+			return false
+		}
+	}
 	ctx := ashlar.WithIOClass(context.Background(), ashlar.IOClient)
+	damagedCopies := c.damagedCopies
 	worked, err := c.stepLocked(ctx, false)
 	if !worked && err == nil {
 		worked, err = c.force(ctx, bytes, isDelete)
 	}
 	if err != nil && l.Err() == nil && !isClosed(l.closing) {
 		l.opt.Log.Warn("segment: compaction", "disk", l.opt.Disk, "error", err)
+	}
+	unwritable := !worked && len(c.retests) > 0
+	corrupting := err != nil && c.damagedCopies > damagedCopies
+	if isDelete && (unwritable || corrupting) && l.freeSegments() < compactReserve {
+		l.reserveLost.Store(true)
+		return false
 	}
 	return worked && l.Err() == nil
 }

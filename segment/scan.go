@@ -353,6 +353,9 @@ func salvage(w *window, disk ashlar.DiskID) (life format.Life, ok bool, err erro
 			pos = w.skipFailed(pos, err) - w.block
 			continue
 		}
+		if !bytes.HasPrefix(p, magicStart) { // cheaper than decoding each block
+			continue
+		}
 		b, err := format.DecodeBatch(p, disk)
 		if err == nil && int64(b.Offset) == pos && b.Generation > life.Generation {
 			life, ok = format.Life{Disk: disk, Generation: b.Generation, Salt: b.Salt}, true

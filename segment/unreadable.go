@@ -5,7 +5,7 @@ package segment
 // After each failed read, Open reads a block that it has read before. If that fails too, the device
 // has an outage, and Open fails before it concludes anything. A bad block is never an outage. Local
 // damage may still pass. So a segment in which it may hide unknown records is neither sealed nor freed, and
-// every Open searches it again. Until one succeeds, the segment is
+// every Open tries it again (searched.go). Until one succeeds, the segment is
 //   - segOpen, without a writer, if its life is known. The records that were found can be read;
 //   - segLost otherwise.
 //
@@ -100,7 +100,7 @@ func (r *recovery) setAside(i int, state segState, life format.Life, f *found) e
 	l := r.log
 	l.opt.Log.Error("segment: a segment cannot be read completely and is left alone until the next start",
 		"disk", l.opt.Disk, "segment", i, "records", len(f.entries))
-	r.aside = append(r.aside, i)
+	r.aside, r.asideChanged = append(r.aside, i), true
 	l.table[i].marks.Or(markUnlisted) // so that undo does not take the missing footer for damage
 	l.table[i].state.Store(uint32(state))
 	l.table[i].end.Store(uint32(f.end))
@@ -117,15 +117,16 @@ func (s *segment) wasSetAside() bool {
 	return s.is(segLost) || s.is(segOpen) && s.end.Load() != 0
 }
 
-// reportAsSetBack makes the log count as set back if a segment is set aside, or was until now. The first
-// may hide pieces, and the second may have revealed deletes. Either way, sequenceGap hides a real set-back.
+// reportAsSetBack makes the log count as set back after the search of a segment that is set aside, or was
+// until now. The first may hide pieces, and the second may have revealed deletes. Either way, sequenceGap
+// hides a real set-back.
 // The number is beyond the reach of this run, so that no append can hide the decrease.
 func (r *recovery) reportAsSetBack() {
 	l := r.log
 	if len(r.aside) > 0 {
 		l.sequenceOffset = asideOffset
 	}
-	if len(r.aside) > 0 || r.wasAside {
+	if r.asideChanged {
 		l.setBackFrom = max(l.setBackFrom, r.top+sequenceGap+l.sequenceOffset)
 	}
 }
@@ -159,6 +160,9 @@ func (r *recovery) searchAgain(i int) error {
 	}
 	r.replayed[i] = true
 	r.stats.unreadable += v.unreadable
+	if stays, err := r.staysAside(i, v); err != nil || stays {
+		return err
+	}
 	return r.salvage(i, v)
 }
 

@@ -325,8 +325,13 @@ func TestAFullLogDeletesAfterAMoveIntoASegmentThatWasSetAside(t *testing.T) {
 			if restart(d); !d.hasSetAside() || d.log.freeSegments() > 0 {
 				t.Fatalf("no segment is set aside, or %d are free", d.log.freeSegments())
 			}
+			d.log.dev = observed{d.dev, func(op simdev.Op, p []byte, off int64) {
+				if op == simdev.Write && off <= at && at < off+int64(len(p)) { // the drive replaces the sector
+					d.dev.Clear()
+				}
+			}}
 			d.drop(all[0])
-			d.dev.Clear() // as the next move does, by writing the block
+			d.dev.Clear()
 			d.loseIndex()
 			(&scarred{live: all[1:], deleted: all[:1]}).check(d)
 		})

@@ -18,8 +18,8 @@ func (r *raiser) disks() {
 	for i, d := range r.m.Disks {
 		facts, live := r.f.Disks[topology.DiskNum(i)], r.m.Live(topology.DiskNum(i))
 		if d.Doubt != 0 && live { // nothing checks a disk that is offline, and it may never return
-			r.add(DiskSetBack, d.Name, "wait until the check is done; find out why the disk was set back",
-				"%s came back without its latest data. All its pieces are being checked.", d.Name)
+			r.add(DiskSetBack, d.Name, "wait until the check is done; unless the disk has bad sectors, find out why it was set back",
+				"%s may lack data: it was set back, or its start met unreadable blocks. All its pieces are being checked.", d.Name)
 		}
 		if facts.Lost > 0 && live {
 			r.add(DiskLostData, d.Name, "if it was restored from a snapshot, wait for the rebuild: this warning ends with the daemon's next start. "+
