@@ -162,7 +162,7 @@ type Log struct {
 
 	unsettled unsettled
 	vanished  vanished
-	remnants  sync.Map // []row by Key; only Open adds to it: see remnants.go
+	remnants  sync.Map // []remnant by Key; only Open adds to it: see remnants.go
 	sampler   sampler
 	readable  atomic.Int64 // offset of a block that Open has read: see probe
 	// setBackFrom: see SetBackFrom; Open alone writes it.

@@ -15,7 +15,7 @@ type noteKind byte
 const (
 	noteAside    noteKind = 'a' // the bad blocks of a segment that is set aside: see searched.go
 	noteNoFooter noteKind = 'f' // the footer could not be written
-	noteRemnant  noteKind = 't' // the key and the value of a record's row: see remnants.go
+	noteRemnant  noteKind = 't' // Unix seconds (8), then the key and the value of a record's row: see remnants.go
 )
 
 func (k noteKind) key(segment int, offset uint32) []byte {

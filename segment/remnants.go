@@ -4,18 +4,27 @@ package segment
 // damaged. If the index lacks it, nothing tells which. Such a piece is kept as a remnant: it is not stored,
 // replaces nothing and is not reported as damage, but its intact cells can be read one at a time.
 //
-// A remnant ends when its key is appended or deleted. Until then compaction leaves its segment alone,
-// unless the log is full and has nothing else to compact. No tombstone is kept for a remnant, so a rebuild
+// A remnant ends when its key is appended or deleted. Until then compaction leaves its segment alone for
+// remnantHold, unless the log is full. No tombstone is kept for a remnant, so a rebuild
 // of the index may find one again that had ended.
 
 import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"ashlar"
 	"ashlar/segment/format"
 )
+
+// remnantHold is bounded because nobody deletes the torn piece of an upload that has failed.
+const remnantHold = 30 * 24 * time.Hour
+
+type remnant struct {
+	row
+	found time.Time
+}
 
 var errRemnant = errors.New("only a part of the piece has survived a crash")
 
@@ -44,15 +53,20 @@ func (l *Log) omittedPieces(ctx context.Context, i int, t *format.Trailer, entri
 func (r *recovery) collectRemnants() error {
 	l := r.log
 	l.remnants.Clear()
-	all := slices.DeleteFunc(r.partial, func(x row) bool { return !r.mayHaveIntactCell(&x) })
+	var all []remnant
 	err := l.eachNote(noteRemnant, func(_ int, content []byte) error {
-		if len(content) != keyRowBytes+rowBytes {
+		if len(content) != 8+keyRowBytes+rowBytes {
 			return errInconsistent
 		}
-		x, err := decodeRow(content[:keyRowBytes], content[keyRowBytes:])
-		all = append(all, x)
+		x, err := decodeRow(content[8:8+keyRowBytes], content[8+keyRowBytes:])
+		all = append(all, remnant{x, time.Unix(int64(le.Uint64(content)), 0)})
 		return err
 	})
+	for _, x := range r.partial {
+		if r.mayHaveIntactCell(&x) {
+			all = append(all, remnant{x, r.began})
+		}
+	}
 	for n := 0; n < len(all) && err == nil; n++ {
 		err = l.keepRemnant(all[n])
 	}
@@ -71,7 +85,7 @@ func (r *recovery) mayHaveIntactCell(x *row) bool {
 
 // keepRemnant keeps x unless a later record supersedes it, or another version of the piece is stored.
 // A key has several remnants if a crash has also interrupted its repair.
-func (l *Log) keepRemnant(x row) error {
+func (l *Log) keepRemnant(x remnant) error {
 	current, ok, err := get(l.index.db, x.key())
 	if err != nil {
 		return err
@@ -81,16 +95,19 @@ func (l *Log) keepRemnant(x row) error {
 	if superseded || otherVersion {
 		return l.deleteNote(noteRemnant, int(x.segment), x.Offset)
 	}
-	if others := l.remnantsOf(x.key()); !slices.Contains(others, x) {
-		l.remnants.Store(x.key(), append(others, x))
+	others := l.remnantsOf(x.key())
+	if slices.ContainsFunc(others, func(other remnant) bool { return other.same(&x.row) }) {
+		return nil
 	}
-	return l.setNote(noteRemnant, int(x.segment), x.Offset, append(x.key().row(nil), x.encode(nil)...))
+	l.remnants.Store(x.key(), append(others, x))
+	found := le.AppendUint64(nil, uint64(x.found.Unix()))
+	return l.setNote(noteRemnant, int(x.segment), x.Offset, slices.Concat(found, x.key().row(nil), x.encode(nil)))
 }
 
 // remnantsOf includes those whose segments have been freed.
-func (l *Log) remnantsOf(key Key) []row {
+func (l *Log) remnantsOf(key Key) []remnant {
 	value, _ := l.remnants.Load(key)
-	all, _ := value.([]row)
+	all, _ := value.([]remnant)
 	return all
 }
 
@@ -98,8 +115,8 @@ func (l *Log) remnantsOf(key Key) []row {
 func (l *Log) segmentsWithRemnants() map[int]bool {
 	held := map[int]bool{}
 	for _, all := range l.remnants.Range {
-		for _, x := range all.([]row) {
-			if i := int(x.segment); l.table[i].is(segSealed) && l.life(i).Generation == x.generation {
+		for _, x := range all.([]remnant) {
+			if i := int(x.segment); l.table[i].is(segSealed) && l.life(i).Generation == x.generation && time.Since(x.found) < remnantHold {
 				held[i] = true
 			}
 		}
@@ -130,17 +147,17 @@ func (l *Log) readRemnants(ctx context.Context, key Key, dst []byte, off int64, 
 	end := off + int64(len(dst))
 	inOneCell := off >= 0 && end > off && off/format.CellBytes == (end-1)/format.CellBytes
 	for _, x := range l.remnantsOf(key) {
-		if !l.pin(&x) {
+		if !l.pin(&x.row) {
 			continue
 		}
-		defer l.unpin(&x)
+		defer l.unpin(&x.row)
 		if ashlar.Is(err, ashlar.NotFound) {
 			err = l.fail("read", key, ashlar.Corrupt, errRemnant)
 		}
 		if !inOneCell || end > int64(x.DataBytes) {
 			continue
 		}
-		sum, failure := l.readCell(ctx, &x, dst, off)
+		sum, failure := l.readCell(ctx, &x.row, dst, off)
 		if failure == nil {
 			return sum, nil
 		}

@@ -92,10 +92,15 @@ func TestADamagedLastWriteKeepsItsIntactCells(t *testing.T) {
 	}
 }
 
-func TestARemnantEndsWithItsKeyOrInAFullLog(t *testing.T) {
+func TestARemnantIsFreedInTheEnd(t *testing.T) {
 	for name, end := range map[string]func(*wornDisk, *Record){
 		"appended": func(d *wornDisk, _ *Record) { d.want(d.put(1, 1, threeCells)) },
 		"deleted":  func(d *wornDisk, r *Record) { d.drop(r); d.openWith(d.fs) },
+		"expired": func(d *wornDisk, _ *Record) {
+			d.log.Close()
+			time.Sleep(remnantHold)
+			d.openWith(d.fs)
+		},
 		"full": func(d *wornDisk, _ *Record) {
 			for key := uint8(2); d.log.Usage().SegmentsWritable > 0; key++ {
 				d.put(key, 1, 100_000)
