@@ -1,11 +1,19 @@
 package simdev
 
-import "slices"
+import (
+	"bytes"
+	"slices"
+)
 
 // chunkBytes is the unit in which a medium takes memory.
 const chunkBytes = 64 << 10
 
-// medium is what survives a power cut. Chunks that were never written are nil: most tests
+var zeros [chunkBytes]byte
+
+// isZero takes at most chunkBytes.
+func isZero(p []byte) bool { return bytes.Equal(p, zeros[:len(p)]) }
+
+// medium is what survives a power cut. Chunks that only ever had zeros are nil: most tests
 // use a small part of their devices.
 type medium struct {
 	bytes  int64
@@ -40,13 +48,19 @@ func (m medium) read(p []byte, off int64) {
 
 func (m medium) write(p []byte, off int64) {
 	for len(p) > 0 {
-		chunk, shared := &m.chunks[off/chunkBytes], &m.shared[off/chunkBytes]
-		if *chunk == nil {
-			*chunk = make([]byte, chunkBytes)
-		} else if *shared {
-			*chunk, *shared = slices.Clone(*chunk), false
+		i, n := off/chunkBytes, min(int64(len(p)), chunkBytes-off%chunkBytes)
+		if m.chunks[i] != nil || !isZero(p[:n]) {
+			copy(m.writable(i)[off%chunkBytes:], p)
 		}
-		n := copy((*chunk)[off%chunkBytes:], p)
-		p, off = p[n:], off+int64(n)
+		p, off = p[n:], off+n
 	}
+}
+
+func (m medium) writable(i int64) []byte {
+	if m.chunks[i] == nil {
+		m.chunks[i] = make([]byte, chunkBytes)
+	} else if m.shared[i] {
+		m.chunks[i], m.shared[i] = slices.Clone(m.chunks[i]), false
+	}
+	return m.chunks[i]
 }

@@ -87,7 +87,7 @@ type Device struct {
 	mu      sync.Mutex
 	rng     *rand.Rand
 	medium  medium
-	cache   map[int64][][]byte // atom number → versions
+	cache   cache
 	rules   []*Rule
 	dead    bool
 	left    int           // calls until the device dies; negative: it does not
@@ -109,7 +109,7 @@ func New(bytes int64, block int, seed uint64) *Device {
 	}
 	return &Device{
 		block: block, bytes: bytes, rng: rand.New(rand.NewPCG(seed, 0x5eed)), medium: newMedium(bytes),
-		cache: map[int64][][]byte{}, left: -1, cleared: make(chan struct{}),
+		left: -1, cleared: make(chan struct{}),
 	}
 }
 
@@ -193,7 +193,7 @@ func (d *Device) Snapshot(percent int) *Device {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	image := New(0, d.block, d.rng.Uint64())
-	image.bytes, image.medium, image.cache = d.bytes, d.medium.clone(), maps.Clone(d.cache)
+	image.bytes, image.medium, image.cache = d.bytes, d.medium.clone(), d.cache
 	image.cutLocked(percent)
 	return image
 }
@@ -229,16 +229,14 @@ func (d *Device) CutKeeping(percent int) {
 }
 
 func (d *Device) cutLocked(percent int) {
-	for a := int64(0); a < d.medium.bytes/Atom && len(d.cache) > 0; a++ { // ordered: the same seed, the same cut
-		versions, ok := d.cache[a]
-		if !ok {
-			continue
-		}
+	atoms := d.cache.versions()
+	for _, off := range slices.Sorted(maps.Keys(atoms)) { // the same seed, the same cut
 		if d.rng.IntN(100) < percent {
-			d.medium.write(versions[d.rng.IntN(len(versions))], a*Atom)
+			versions := atoms[off]
+			d.medium.write(versions[d.rng.IntN(len(versions))], off)
 		}
-		delete(d.cache, a)
 	}
+	d.cache = nil
 }
 
 // Rot flips one bit of the medium in [off, off+n), or with zero set writes zeros there.
@@ -323,13 +321,7 @@ func (d *Device) ReadAt(p []byte, off int64) (int, error) {
 	d.counts.Reads++
 	d.counts.BytesRead += int64(len(p))
 	d.medium.read(p, off)
-	if len(d.cache) > 0 {
-		for i := 0; i < len(p); i += Atom {
-			if v := d.cache[(off+int64(i))/Atom]; v != nil {
-				copy(p[i:i+Atom], v[len(v)-1])
-			}
-		}
-	}
+	d.cache.overlay(p, off)
 	if r.Fault == Flip {
 		p[d.rng.IntN(len(p))] ^= 1 << d.rng.IntN(8)
 	}
@@ -375,14 +367,17 @@ func (d *Device) isDead() bool {
 	return d.dead
 }
 
-func (d *Device) storeLocked(p []byte, off int64) { d.keepLocked(slices.Clone(p), off) }
+func (d *Device) storeLocked(p []byte, off int64) {
+	for len(p) >= chunkBytes && isZero(p[len(p)-chunkBytes:]) { // as when a log tests a segment
+		p = p[:len(p)-chunkBytes]
+		d.keepLocked(zeros[:], off+int64(len(p)))
+	}
+	d.keepLocked(slices.Clone(p), off)
+}
 
 // keepLocked puts bytes in the cache that nobody changes any more.
 func (d *Device) keepLocked(own []byte, off int64) {
-	for i := 0; i < len(own); i += Atom {
-		a := (off + int64(i)) / Atom
-		d.cache[a] = append(d.cache[a], own[i:i+Atom:i+Atom])
-	}
+	d.cache = append(d.cache, cachedWrite{off / Atom * Atom, own})
 }
 
 // Flush moves the cache to the medium. After an injected EIO the cache is
@@ -409,10 +404,10 @@ func (d *Device) Flush() error {
 }
 
 func (d *Device) flushLocked() {
-	for a, versions := range d.cache {
-		d.medium.write(versions[len(versions)-1], a*Atom)
+	for _, w := range d.cache {
+		d.medium.write(w.data, w.off)
 	}
-	clear(d.cache)
+	d.cache = nil
 }
 
 // Discard fills the range with noise, so that who relies on its content fails.
