@@ -231,6 +231,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	h.scrub = scrub.New(scrub.Config{
 		Dir: filepath.Join(h.cfg.Dir, "scrub"), Period: time.Duration(h.cfg.ScrubPeriod), BytesPerSecond: h.cfg.ScrubBytes,
 		AtOnce: h.cfg.SpinDown, Report: h.missed, Log: h.log,
+		PollPause: func(d time.Duration) time.Duration { return ashlar.PollPause(run, d) },
 	})
 	h.census = h.newCensus()
 	h.roll = rollcall.New(rollcall.Config{

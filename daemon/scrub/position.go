@@ -186,7 +186,11 @@ func (p *position) check(id ashlar.DiskID, segments int, now time.Time) error {
 }
 
 func (d *disk) saveNowAndThen() {
-	if now := d.cfg.clock.now(); now.Sub(d.saved) >= saveGap {
+	gap := saveGap
+	if d.cfg.PollPause != nil {
+		gap = max(gap, d.cfg.PollPause(gap))
+	}
+	if now := d.cfg.clock.now(); now.Sub(d.saved) >= gap {
 		d.save()
 	}
 }

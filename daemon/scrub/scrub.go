@@ -105,6 +105,8 @@ type Config struct {
 	// told of one again. It must not block. An Owner that nobody could read is zero.
 	Report func(stripe.Missed)
 	Log    *slog.Logger
+	// PollPause, if set, may lengthen the time between two saves of a position, as ashlar.PollPause does.
+	PollPause func(time.Duration) time.Duration
 
 	clock clock // nil: the real one
 }
