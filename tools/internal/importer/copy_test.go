@@ -1,13 +1,17 @@
 package importer
 
 import (
+	"bytes"
 	"encoding/xml"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"ashlar/s3gw/bulk"
+	"ashlar/s3gw/replication/replicator"
 )
 
 // putInOnePart stores an object with a multipart upload.
@@ -20,6 +24,29 @@ func (s site) putInOnePart(target, body string, headers ...string) {
 	part, _, err := s.try("PUT", target+"&partNumber=1", body)
 	must(s.t, err)
 	s.do("POST", target, "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+part.Get("Etag")+"</ETag></Part></CompleteMultipartUpload>")
+}
+
+// notingWays stores for each BUCKET/KEY the way in which it was last sent to a destination.
+func notingWays(s site, ways *sync.Map) site {
+	return intercepted(s, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		target, query := strings.Trim(r.URL.Path, "/"), r.URL.Query()
+		switch action := query.Get(replicator.Subresource); {
+		case query.Has(bulk.Subresource):
+			body, _ := io.ReadAll(r.Body) // the gateway rejects a body that is cut short
+			r.Body = io.NopCloser(bytes.NewReader(body))
+			objects, _ := bulk.Parse(body)
+			for _, o := range objects {
+				ways.Store(target+"/"+o.Key, "bulk")
+			}
+		case action == replicator.ActionPut:
+			ways.Store(target, "alone")
+		case action == replicator.ActionComplete && query.Has("etag"):
+			ways.Store(target, "parts")
+		case action == replicator.ActionComplete:
+			ways.Store(target, "ranges")
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 func TestEveryWayToCopyKeepsEveryAttribute(t *testing.T) {
@@ -48,12 +75,13 @@ func TestEveryWayToCopyKeepsEveryAttribute(t *testing.T) {
 		notices = append(notices, "changed all/ranges/"+name+": it has a new ETag")
 	}
 	slices.Sort(notices)
+	var ways sync.Map
 	wantRun(t, through(from, func(r *http.Response) error {
 		if u := r.Request.URL; strings.HasPrefix(u.Path, "/all/ranges/") && u.Query().Has("partNumber") {
 			r.StatusCode = http.StatusNotImplemented
 		}
 		return nil
-	}), to, Options{}, notices...)
+	}), notingWays(to, &ways), Options{}, notices...)
 
 	// read returns the tags as if they were a header.
 	read := func(s site, target string) (http.Header, string) {
@@ -66,6 +94,9 @@ func TestEveryWayToCopyKeepsEveryAttribute(t *testing.T) {
 	for _, way := range []string{"bulk", "alone", "parts", "ranges"} {
 		for name, headers := range attributes {
 			target := "all/" + way + "/" + name
+			if taken, _ := ways.Load(target); taken != way {
+				t.Errorf("the combination of %s and %s is not reached: %s took the way %v", way, name, target, taken)
+			}
 			want, wantBody := read(from, target)
 			got, gotBody := read(to, target)
 			if gotBody != wantBody {

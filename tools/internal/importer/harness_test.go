@@ -36,6 +36,20 @@ func TestMain(m *testing.M) { os.Exit(devtest.MainInParallel(m, 8)) }
 // plainClient stands in for http.DefaultClient, whose connections break whenever a test server closes.
 var plainClient = &http.Client{Transport: &http.Transport{}}
 
+// sourceTransport and proxyBuffers serve the proxies in front of sources.
+var (
+	sourceTransport = &http.Transport{DisableCompression: true, MaxIdleConnsPerHost: 16}
+	proxyBuffers    = &bufferPool{sync.Pool{New: func() any { return new(proxyBuffer) }}}
+)
+
+type proxyBuffer [32 << 10]byte
+
+// bufferPool is an httputil.BufferPool.
+type bufferPool struct{ pool sync.Pool }
+
+func (p *bufferPool) Get() []byte  { return p.pool.Get().(*proxyBuffer)[:] }
+func (p *bufferPool) Put(b []byte) { p.pool.Put((*proxyBuffer)(b)) }
+
 // stripes keeps data in memory.
 type stripes struct{ sync.Map }
 
@@ -48,12 +62,15 @@ func (s *stripes) WriteStripes(_ context.Context, req wire.WriteRequest, body io
 }
 
 func (s *stripes) ReadStripes(_ context.Context, req wire.ReadRequest) (io.ReadCloser, error) {
-	var all []byte
+	var parts []io.Reader
+	off := int64(req.Off)
 	for _, x := range req.Extents {
 		data, _ := s.Load(x.Write)
-		all = append(all, data.([]byte)...)
+		skipped := min(off, int64(x.Bytes))
+		parts = append(parts, bytes.NewReader(data.([]byte)[skipped:]))
+		off -= skipped
 	}
-	return io.NopCloser(bytes.NewReader(all[req.Off:][:req.Length])), nil
+	return io.NopCloser(io.LimitReader(io.MultiReader(parts...), int64(req.Length))), nil
 }
 
 func (*stripes) DeleteStripes(context.Context, ashlar.BucketID, string, []ashlar.Extent) error {
@@ -142,8 +159,14 @@ func (s site) try(method, target, body string, headers ...string) (http.Header, 
 		return nil, "", err
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	return resp.Header, string(text), err
+	var text strings.Builder
+	if method != http.MethodHead {
+		text.Grow(max(int(resp.ContentLength), 0))
+	}
+	buffer := proxyBuffers.Get()
+	defer proxyBuffers.Put(buffer)
+	_, err = io.CopyBuffer(&text, resp.Body, buffer)
+	return resp.Header, text.String(), err
 }
 
 func (s site) do(method, target, body string, headers ...string) string {
@@ -196,7 +219,7 @@ func (s site) fill() {
 	must(s.t, err)
 	var parts []minio.CompletePart
 	for i, size := range []int{5<<20 + 1, 5 << 20, 7} {
-		p, err := core.PutObjectPart(s.t.Context(), "photos", "parts", id, i+1, bytes.NewReader(bytes.Repeat([]byte{byte(i)}, size)), int64(size), minio.PutObjectPartOptions{})
+		p, err := core.PutObjectPart(s.t.Context(), "photos", "parts", id, i+1, bytes.NewReader(bytes.Repeat([]byte{byte(i)}, size)), int64(size), minio.PutObjectPartOptions{DisableContentSha256: true})
 		must(s.t, err)
 		parts = append(parts, minio.CompletePart{PartNumber: i + 1, ETag: p.ETag})
 	}

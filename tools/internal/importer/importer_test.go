@@ -70,7 +70,7 @@ func wantRun(t *testing.T, from, to site, opt Options, want ...string) *Import {
 func through(s site, fn func(*http.Response) error) site {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.address()})
 	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
-	proxy.Transport = &http.Transport{DisableCompression: true, DisableKeepAlives: true}
+	proxy.Transport, proxy.BufferPool = sourceTransport, proxyBuffers
 	proxy.ModifyResponse = func(r *http.Response) error {
 		if m := r.Request.Method; m != "GET" && m != "HEAD" {
 			s.t.Errorf("the source received %s %s", m, r.Request.URL)

@@ -48,7 +48,7 @@ func wantStopped(t *testing.T, from, to site, opt Options, want ...string) (c co
 func switchable(first site, asMinIO bool) (site, func(site)) {
 	var current atomic.Pointer[site]
 	current.Store(&first)
-	proxy := &httputil.ReverseProxy{Transport: &http.Transport{DisableCompression: true, DisableKeepAlives: true},
+	proxy := &httputil.ReverseProxy{Transport: sourceTransport, BufferPool: proxyBuffers,
 		Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", current.Load().address() },
 		ModifyResponse: func(r *http.Response) error {
 			if asMinIO && r.Request.URL.Path == "/" {
