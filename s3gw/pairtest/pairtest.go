@@ -5,7 +5,10 @@
 // has no logic, and the binary does not link it.
 package pairtest
 
-import "ashlar/s3gw/internal/pair"
+import (
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/pair"
+)
 
 // The types of package pair.
 type (
@@ -16,3 +19,6 @@ type (
 
 // New is pair.New.
 func New(c Config) *Service { return pair.New(c) }
+
+// ObjectLogPrefix returns the prefix of the rows in which a primary logs the changes of objects.
+func ObjectLogPrefix() []byte { return gate.Key(gate.SortLog, byte(gate.Objects)) }

@@ -1,6 +1,6 @@
 package simulation
 
-// A pair of sites: the cluster, and a site in memory that never fails. Both run the product's
+// A pair of sites: the cluster, and a site in memory that loses nothing. Both run the product's
 // service. The bucket of the other clients is marked as one of an audit log, which belongs to its
 // site alone. So they write to it in either role, and the mirrored buckets have clients of their own.
 
@@ -58,6 +58,7 @@ type site struct {
 // sitePair is the state of both sites.
 type sitePair struct {
 	cluster, memory *site
+	memoryRows      *memoryRows
 	rand            *rand.Rand // the director's
 	// arrivals counts the calls with versions or content.
 	arrivals atomic.Int64
@@ -90,7 +91,7 @@ func (w *world) startSites(seed uint64) {
 		config.WithKeys = g.ring.WhileMatching
 		w.join(p, p.cluster, config, g.rows, g.ring)
 	}
-	w.startMemorySite(p)
+	w.startMemorySite(p, seed)
 	primary, keepDeleted := oneOf(p.rand, p.memory, p.memory, p.cluster), oneOf(p.rand, 0, 0, 10*time.Second)
 	w.change(func() { w.sites = p })
 	w.insist(Mirrored, "ashlar site add", func() error {
@@ -106,6 +107,9 @@ func (w *world) startSites(seed uint64) {
 	w.changeMirrored(p.rand, 6)
 	w.passUntil(sitesAwake, func() bool { return w.caughtUp(w.configured) == nil })
 	w.checkStandby()
+	if primary == p.memory {
+		w.failEachSiteLog()
+	}
 }
 
 // join gives a site its service.
@@ -127,12 +131,13 @@ func newRing() store.Keys {
 	return ring
 }
 
-func (w *world) startMemorySite(p *sitePair) {
+func (w *world) startMemorySite(p *sitePair, seed uint64) {
 	m := &topology.Map{
 		Cluster: ashlar.ClusterID(ashlar.NewID()), Epoch: 1, Level: topology.Level5, Stored: topology.StoresSitePair,
-		Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1), Settings: topology.Settings{BucketShards: 1},
+		Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, memoryShards), Settings: topology.Settings{BucketShards: memoryShards},
 	}
-	rows, keys := metatest.NewModel(), newRing()
+	p.memoryRows = &memoryRows{Store: metatest.NewModel(), w: w, rand: rand.New(rand.NewPCG(seed, siteLogStream))}
+	rows, keys := p.memoryRows, newRing()
 	objects := store.New(rows, &memoryStripes{data: map[ashlar.WriteID][]byte{}}, func() *topology.Map { return m }, store.Options{Log: w.log, Keys: keys})
 	w.wg.Go(func() {
 		<-w.ctx.Done()
@@ -263,6 +268,7 @@ func (w *world) sitesBefore(e Event) {
 	if e.Kind == "split-partition" || p.rand.IntN(6) == 0 {
 		w.splitMirrored(choice{e, rand.New(rand.NewPCG(p.rand.Uint64(), 0))})
 	}
+	p.memoryRows.sometimesFailLog()
 	switches, repairs := p.rand.IntN(5) == 0, p.rand.IntN(4) == 0
 	w.clients.Go(func() {
 		w.restorePrimary()
