@@ -35,10 +35,10 @@ func SleepWithMutexes() (undo func()) {
 
 // Run calls f on one processor, and takes the random choices of its synctest bubble from the
 // seed. A collection would reorder the goroutines, so there is none unless f asks for it.
-// Runs must not overlap.
+// The collector stays off afterwards: the next run frees the garbage. Runs must not overlap.
 func Run(seed uint64, f func()) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	debug.SetGCPercent(-1)
 	// Libraries keep channels in pools, and a channel belongs to the bubble that made it. Two
 	// collections empty all pools.
 	runtime.GC()

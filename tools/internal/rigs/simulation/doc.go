@@ -66,8 +66,8 @@
 // themselves, a backup is killed and continued, the coordinator of a data check restarts while stripes are
 // unreadable, and clients change the retention of a version again and again.
 //
-// A campaign prints how many seeds reached each hard path. The fixed seeds fail if none reached one. To add a
-// path, count it where its effect shows, and give it a share that several of the fixed seeds reach.
+// A campaign prints how many seeds reached each hard path. The sample without -seeds fails if none reached one. To
+// add a path, count it where its effect shows, and name the event that leads to it in coverage.go.
 // Count a new excuse too. Add its seed to laterSeeds in package campaign if that needs it in any order of the
 // goroutines, as a binary from "go test -c" shows. Otherwise write a test that sets up the situation.
 //
@@ -197,7 +197,8 @@
 // delete one. Their partitions split, responses between the sites are lost, some content is staged, and the
 // operator switches over and runs "ashlar site verify --repair". That must bring back every lost version that the
 // other site has. If a primary has gone back in time, the operator promotes the other site. The other clients'
-// bucket is not mirrored, and there are no administrators.
+// bucket is not mirrored, and there are no administrators. At times the site in memory cannot read its log in one
+// of its two shards, which is a hard path of these seeds (sitelog.go).
 //
 // The checker accepts each of these, in the case that follows it:
 //

@@ -86,11 +86,15 @@ var kinds = []struct {
 var moveCauses = []Kind{"drain-disk", "drain-disk", "drain-cancel", "add-disk", "add-host", "disk-offline", "disk-offline", "disk-dies", "declare-lost"}
 
 func randomKind(r *rand.Rand) Kind {
-	var all []Kind
+	total := 0
 	for _, k := range kinds {
-		all = append(all, slices.Repeat([]Kind{k.kind}, k.weight)...)
+		total += k.weight
 	}
-	return oneOf(r, all...)
+	i := 0
+	for n := r.IntN(total); n >= kinds[i].weight; i++ {
+		n -= kinds[i].weight
+	}
+	return kinds[i].kind
 }
 
 // choice is an event with the source of its random decisions.

@@ -36,7 +36,7 @@ var (
 	restores = flag.Bool("undelete", false, "add versioning, and a restore to a time during each event")
 	sites    = flag.Bool("sites", false, "pair the cluster with a site in memory")
 	aged     = flag.Bool("aged", false, "add read-only disks and partly damaged pieces")
-	allPaths = flag.Bool("hard-paths", true, "require that the fixed seeds reach each hard path")
+	allPaths = flag.Bool("hard-paths", true, "require that the sample reaches each hard path")
 	verbose  = flag.Bool("log", false, "print the log of all simulated processes (with -workers 0)")
 )
 
@@ -44,19 +44,13 @@ const (
 	// workerEnv makes the test binary run the seeds that it reads, and print their results.
 	workerEnv = "ASHLAR_SIMULATION_WORKER"
 	// heapMax is far above the needs of a run. Garbage is collected only while virtual time passes.
-	heapMax    = 4 << 30
-	fixedSeeds = 100
-	// quickSeeds of them run without the integration tests.
-	quickSeeds = 8
+	heapMax = 4 << 30
 	// workerRuns is how many scenarios one process plays. It gets slower with each one.
 	workerRuns = 100
 )
 
 // spinningAfter is the CPU time after which a run counts as endless.
 var spinningAfter = racetest.Scaled(2*time.Minute, 20*time.Minute)
-
-// laterSeeds are fixed too. They have events that the first ones lack, or need an excuse that those do not.
-var laterSeeds = []uint64{125, 132, 133, 134, 144, 152, 174, 296, 441, 1361, 1489, 2438, 3792, 5722, 5943, 7068, 9432, 9542, 9945, 9959}
 
 func TestMain(m *testing.M) {
 	if os.Getenv(workerEnv) != "" { // its standard output has only results
@@ -82,7 +76,7 @@ func longTest(t *testing.T) *worker {
 	return w
 }
 
-// TestCampaign runs the fixed seeds, or those of -seeds.
+// TestCampaign runs the sample, or the seeds of -seeds.
 func TestCampaign(t *testing.T) {
 	if os.Getenv(workerEnv) != "" {
 		work(t)
@@ -90,20 +84,7 @@ func TestCampaign(t *testing.T) {
 	}
 	if *seeds == "" {
 		besideOthers(t)
-		last, later := uint64(fixedSeeds), laterSeeds
-		switch {
-		case !integrationtest.Enabled():
-			last, later = quickSeeds, nil
-		case testing.Short():
-			last /= 5
-		}
-		totals := campaign(t, 1, last, later...)
-		totals.PrintPaths(os.Stdout)
-		totals.PrintCoverage(os.Stdout)
-		all := *allPaths && last == fixedSeeds && *only == "" && !*restores && !*sites && !t.Failed()
-		if paths := totals.Unreached(); all && len(paths) > 0 {
-			t.Errorf("no seed has reached these hard paths: %q. Fix the workload, or raise their share in addRarePaths.", paths)
-		}
+		playSample(t)
 		return
 	}
 	first, last := seedRange(t)
