@@ -66,7 +66,7 @@ func (v *verifier) segment(d *disk, n int) (s Segment, bad []Record, bytes uint6
 		return s, nil, 0, err
 	}
 	if list == nil {
-		if !d.mayHaveRecords(&s) {
+		if !s.mayHaveRecords() {
 			return s, nil, 0, nil
 		}
 		if s, err = v.whole(d, n); err != nil {

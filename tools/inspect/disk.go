@@ -97,7 +97,7 @@ func openDisks(paths []string) (disks []*disk, failed []error, err error) {
 // sound one.
 func (d *disk) places(n int) (s Segment, list []byte, err error) {
 	l := d.log
-	head, t := make([]byte, 2*l.BlockBytes), make([]byte, l.BlockBytes)
+	head, t := make([]byte, frontBlocks*l.BlockBytes), make([]byte, l.BlockBytes)
 	if _, err := l.dev.ReadAt(head, l.where(n)); err != nil {
 		return s, nil, err
 	}
@@ -130,7 +130,7 @@ func (d *disk) each(ctx context.Context, whole func(*disk, int) (Segment, error)
 			return ctx.Err()
 		}
 		s, list, err := d.places(n)
-		if err == nil && list == nil && d.mayHaveRecords(&s) {
+		if err == nil && list == nil && s.mayHaveRecords() {
 			s, err = whole(d, n)
 			if err == nil && d.log.hasBadSector(n, 0, d.log.SegmentBytes) {
 				skip(n, errors.New("bad sectors may hide some of its records"))
@@ -151,14 +151,14 @@ func (d *disk) each(ctx context.Context, whole func(*disk, int) (Segment, error)
 	return nil
 }
 
-func (d *disk) mayHaveRecords(s *Segment) bool {
-	return s.State == "open" || s.State == "sealed" || d.log.headersUnreadable(s)
+func (s *Segment) mayHaveRecords() bool {
+	return s.State == "open" || s.State == "sealed" || s.headersLost
 }
 
 // changed reports whether a segment was reused since s was read.
 func (d *disk) changed(s *Segment) bool {
 	now, _, err := d.places(s.Number)
-	return err == nil && (now.Generation != s.Generation || now.Salt != s.Salt)
+	return err == nil && !now.headersLost && (now.Generation != s.Generation || now.Salt != s.Salt)
 }
 
 // owner reads from a record's header which object it belongs to.

@@ -19,7 +19,7 @@ func (r *footerReader) ReadAt(p []byte, at int64) (int, error) {
 	if int64(len(p)) == l.BlockBytes && (end-l.where(0))%l.SegmentBytes == 0 {
 		before := min(footerBytes, l.SegmentBytes)
 		if r.data == nil {
-			r.data = make([]byte, before+2*l.BlockBytes)
+			r.data = make([]byte, before+frontBlocks*l.BlockBytes)
 		}
 		r.at = end - before
 		n, _ := r.dev.ReadAt(r.data[:cap(r.data)], r.at) // a bad sector must fail only the read that needs it

@@ -60,6 +60,8 @@ type Segment struct {
 	State            string // free, open, sealed, silent
 	Generation, Salt uint64
 	Records          []Record
+
+	headersLost bool // it is silent, but may have been used
 }
 
 // Log is a device's log.
@@ -124,7 +126,7 @@ func (l *Log) Segment(n int) (Segment, error) {
 	}
 	t := p[l.SegmentBytes-l.BlockBytes:]
 	s := l.state(n, p, t)
-	if l.headersUnreadable(&s) {
+	if s.headersLost {
 		l.findLife(&s, p)
 	}
 	if s.State == "sealed" {
@@ -139,14 +141,21 @@ func (l *Log) Segment(n int) (Segment, error) {
 	return s, nil
 }
 
-func (l *Log) headersUnreadable(s *Segment) bool {
-	return s.State == "silent" && l.hasBadSector(s.Number, 0, 1) && l.hasBadSector(s.Number, l.BlockBytes, 1)
+// frontBlocks hold a segment's two headers and the header of its first batch.
+const frontBlocks = 3
+
+func (l *Log) isHeader(p []byte) bool { return valid(p, "ASHS", 0) && bytes.Equal(p[16:32], l.Disk[:]) }
+
+// mayBeUsed tells a segment with damaged headers from one that was never written.
+func (l *Log) mayBeUsed(n int, head, last []byte) bool {
+	unreadable := l.hasBadSector(n, 0, 1) && l.hasBadSector(n, l.BlockBytes, 1)
+	return unreadable || valid(head[2*l.BlockBytes:], "ASHB", l.seed) || l.isHeader(last)
 }
 
 // findLife takes the life of a segment from its newest batch header, unless it was freed since.
 func (l *Log) findLife(s *Segment, p []byte) {
 	newest := uint64(0)
-	if free := p[l.SegmentBytes-l.BlockBytes:]; valid(free, "ASHS", 0) && bytes.Equal(free[16:32], l.Disk[:]) {
+	if free := p[l.SegmentBytes-l.BlockBytes:]; l.isHeader(free) {
 		newest = u64(free[32:])
 	}
 	for at := 2 * l.BlockBytes; at < l.SegmentBytes; at += l.BlockBytes {
@@ -162,11 +171,11 @@ func (l *Log) onBadSector(r *Record) bool {
 	return l.hasBadSector(r.Segment, int64(r.Offset), length(int64(r.headBytes), int64(r.DataBytes)))
 }
 
-// state tells what a segment is by its first two blocks and its last.
+// state tells what a segment is by its first frontBlocks blocks and its last.
 func (l *Log) state(n int, head, t []byte) Segment {
 	s := Segment{Number: n, State: "silent"}
 	for _, h := range [][]byte{head[:128], head[l.BlockBytes : l.BlockBytes+128]} {
-		if valid(h, "ASHS", 0) && bytes.Equal(h[16:32], l.Disk[:]) && int(u32(h[48:])) == n && u64(h[32:]) >= s.Generation {
+		if l.isHeader(h) && int(u32(h[48:])) == n && u64(h[32:]) >= s.Generation {
 			s.Generation, s.Salt = u64(h[32:]), u64(h[40:])
 			s.State = map[byte]string{1: "open", 2: "free"}[h[52]]
 		}
@@ -175,6 +184,7 @@ func (l *Log) state(n int, head, t []byte) Segment {
 		(u64(t[32:]) > s.Generation || u64(t[32:]) == s.Generation && s.State == "open") {
 		s.State, s.Generation, s.Salt = "sealed", u64(t[32:]), u64(t[40:])
 	}
+	s.headersLost = s.State == "silent" && l.medium != nil && l.mayBeUsed(n, head, t)
 	return s
 }
 

@@ -2,6 +2,7 @@ package inspect_test
 
 import (
 	"bytes"
+	"cmp"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -65,6 +66,34 @@ func TestBadSectorsCostOnlyTheCellsThatTheyTouch(t *testing.T) {
 	}
 	if _, err := inspect.SelectWithHole(t.Context(), path, 0, ashlar.GiB); err == nil {
 		t.Error("a dead device can be read")
+	}
+}
+
+func TestAnOpenSegmentIsReadWithWrongBytesInItsHeaders(t *testing.T) {
+	const sector = 4096
+	path, _ := claimed(t)
+	intact, err := inspect.SelectWithHole(t.Context(), path, 0, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer intact.Close()
+	first := slices.MinFunc(intact.Records, func(a, b inspect.Record) int { return cmp.Compare(a.Sequence, b.Sequence) })
+	front, _, data, end := intact.Place(&first)
+	for _, at := range []int64{front, front + sector, end - sector, data + sector} {
+		zeroSector(t, path, at)
+	}
+	for _, hole := range [][2]int64{{0, 0}, {front, sector}, {front + sector, sector}} {
+		s, err := inspect.SelectWithHole(t.Context(), path, hole[0], hole[1])
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(s.Records) != len(intact.Records) {
+			t.Errorf("%v: %d of %d records are found", hole, len(s.Records), len(intact.Records))
+		}
+		s.Close()
+	}
+	if v, err := inspect.Verify(t.Context(), []string{path}, inspect.VerifyOptions{Part: true}); err != nil || v.Damaged != 1 {
+		t.Errorf("one record is damaged: %+v, %v", v, err)
 	}
 }
 

@@ -186,7 +186,7 @@ func (v *verifier) look(ctx context.Context, again [][16]byte, needed []bool) er
 			mu.Lock()
 			defer mu.Unlock()
 			if _, known := owners[r.Stripe]; needed[i] && !r.Tombstone && !known && len(owners) < ownersMax {
-				if o, ok := d.owner(r); ok {
+				if o, ok := d.owner(r); ok && o.Bucket != [16]byte{} { // a salvaged piece may lack its owner
 					owners[r.Stripe] = o
 				}
 			}

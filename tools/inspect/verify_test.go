@@ -211,3 +211,16 @@ func TestOneBadPlace(t *testing.T) {
 		}
 	}
 }
+
+func TestAStripeWithoutAnOwnerIsNoLeftover(t *testing.T) {
+	w := newWall(t)
+	r := w.record(0, 0)
+	r.Owner = ashlar.Owner{}
+	if err := w.logs[0].Append(t.Context(), r); err != nil {
+		t.Fatal(err)
+	}
+	noRow := func(_ context.Context, all []inspect.Stripe) ([]bool, error) { return make([]bool, len(all)), nil }
+	if v := w.verify(inspect.VerifyOptions{Refers: noRow}, w.paths...); v.Unknown != 1 || v.Leftover != 0 {
+		t.Errorf("%+v", v)
+	}
+}
