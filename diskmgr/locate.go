@@ -109,6 +109,11 @@ func labels(ctx context.Context, paths []string, cluster ashlar.ClusterID, wrap 
 	var lookers sync.WaitGroup
 	for _, path := range paths {
 		lookers.Go(func() { // ends when the device answers
+			end, ok := unfinishedLooks.begin(path)
+			if !ok {
+				return
+			}
+			defer end()
 			select {
 			case tokens <- struct{}{}:
 			case <-ctx.Done():

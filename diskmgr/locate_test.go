@@ -5,7 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"ashlar"
 	"ashlar/diskmgr"
@@ -81,4 +83,38 @@ func TestWatchingPlugsEndsWithItsContext(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Errorf("%v", err)
 	}
+}
+
+func TestSearchesLeaveAHangingDeviceAlone(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "sda")
+	if err := blockdev.Create(path, diskBytes, true); err != nil {
+		t.Fatal(err)
+	}
+	d := claim(t, path, options())
+	if err := d.Close(); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		var looks atomic.Int32
+		responds := make(chan struct{})
+		search := func() int {
+			found, _ := diskmgr.LocateThrough(t.Context(), []string{path}, d.Label().Cluster, func(_ string, under blockdev.IO) blockdev.IO {
+				looks.Add(1)
+				<-responds
+				return under
+			})
+			return len(found)
+		}
+		for range 5 {
+			search()
+		}
+		if n := looks.Load(); n != 1 {
+			t.Errorf("%d threads wait for the device", n)
+		}
+		close(responds)
+		synctest.Wait()
+		if search() != 1 {
+			t.Error("the disk is not found after it has responded")
+		}
+	})
 }
