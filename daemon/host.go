@@ -373,7 +373,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 	}
 	h.wg.Go(func() {
 		h.disks.watchNew(run, func(s *slot) {
-			h.disks.setHost(h.id)
+			h.disks.setHostOf(s, h.id)
 			h.wg.Go(func() { h.disks.watch(run, s) })
 		})
 	})

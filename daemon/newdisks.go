@@ -6,6 +6,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -49,8 +50,11 @@ func (d *disks) taken(path string) bool {
 	})
 }
 
-// watchNew puts new disks into service until ctx ends, and calls took with the slot of each.
+// watchNew puts new disks into service until ctx ends, and calls took with the slot of each. No disk waits
+// for another, because a damaged one, or one without an index, needs minutes to open.
 func (d *disks) watchNew(ctx context.Context, took func(*slot)) {
+	var openings sync.WaitGroup
+	defer openings.Wait()
 	last, plugs := time.Now(), atomic.LoadUint64(&d.plugs)
 	for now := range loop.Ticks(ctx, watchEvery) {
 		seen := atomic.LoadUint64(&d.plugs)
@@ -58,36 +62,61 @@ func (d *disks) watchNew(ctx context.Context, took func(*slot)) {
 			continue
 		}
 		last, plugs = now, seen
-		for _, s := range d.seekNew(ctx) {
-			took(s)
+		for _, a := range d.findNew(ctx) {
+			openings.Go(func() {
+				if d.admit(ctx, a) {
+					took(a.slot)
+				}
+			})
 		}
 	}
 }
 
-// seekNew opens the disks of this cluster that no slot knows. One that is still being
-// claimed is busy, and found again.
-func (d *disks) seekNew(ctx context.Context) (took []*slot) {
+// arrival is a new disk that is being opened.
+type arrival struct {
+	id   ashlar.DiskID
+	path string
+	slot *slot
+}
+
+// findNew returns the disks of this cluster that no slot knows. The caller must admit each.
+func (d *disks) findNew(ctx context.Context) (found []arrival) {
+	d.mu.Lock()
+	pending, count := slices.Clone(d.opening.arrivals), len(d.slots)
+	d.mu.Unlock()
 	paths, _ := diskmgr.Places(d.cfg.Disks)
-	paths = slices.DeleteFunc(paths, d.taken)
-	paths = slices.DeleteFunc(paths, d.isOpen)
+	paths = slices.DeleteFunc(paths, func(path string) bool {
+		return d.taken(path) || d.isOpen(path) || slices.ContainsFunc(pending, func(a arrival) bool { return a.path == path })
+	})
 	located := d.locate(ctx, paths)
 	for _, id := range slices.SortedFunc(maps.Keys(located), func(a, b ashlar.DiskID) int { return slices.Compare(a[:], b[:]) }) {
-		if d.has(id) {
+		if d.has(id) || slices.ContainsFunc(pending, func(a arrival) bool { return a.id == id }) {
 			continue
 		}
-		s := &slot{name: fmt.Sprintf("%s/d%02d", d.cfg.Name, len(d.all())+1), path: located[id]}
-		if err := d.open(ctx, s); err != nil {
-			d.log.Warn("new disk not in service yet", "path", s.path, "error", err)
-			continue
-		}
-		d.mu.Lock()
-		d.slots = append(d.slots, s)
-		d.mu.Unlock()
-		d.log.Info("new disk in service", "disk", s.name, "path", s.path)
-		took = append(took, s)
+		name := fmt.Sprintf("%s/d%02d", d.cfg.Name, count+len(pending)+len(found)+1)
+		found = append(found, arrival{id, located[id], &slot{name: name, path: located[id]}})
 	}
 	d.findErased()
-	return took
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.opening.arrivals = append(d.opening.arrivals, found...)
+	return found
+}
+
+// admit opens a new disk, and reports whether it is in service. One that is still being claimed is busy, and
+// is found again.
+func (d *disks) admit(ctx context.Context, a arrival) bool {
+	err := d.open(ctx, a.slot)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.opening.arrivals = slices.DeleteFunc(d.opening.arrivals, func(other arrival) bool { return other == a })
+	if err != nil {
+		d.log.Warn("new disk not in service yet", "path", a.path, "error", err)
+		return false
+	}
+	d.slots = append(d.slots, a.slot)
+	d.log.Info("new disk in service", "disk", a.slot.name, "path", a.path)
+	return true
 }
 
 // claimed opens the device of a slot that had no disk of ours, if it has one now.

@@ -1,13 +1,58 @@
 package daemon
 
 import (
+	"context"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"ashlar"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/internal/clocktest"
+	"ashlar/segment"
 )
+
+// seekNew is one round of watchNew that waits for its disks.
+func (d *disks) seekNew(ctx context.Context) (took []*slot) {
+	for _, a := range d.findNew(ctx) {
+		if d.admit(ctx, a) {
+			took = append(took, a.slot)
+		}
+	}
+	return took
+}
+
+func TestALateDiskThatIsSlowToOpenHoldsUpNoOther(t *testing.T) {
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		d := testDisks(t, 3)
+		d.cfg.Engine = string(blockdev.EnginePread)
+		if err := openDisks(t.Context(), d); err != nil {
+			t.Fatal(err)
+		}
+		d.close()
+		d.slots = nil
+		var openings, took atomic.Int32
+		d.machine.LogOptions = func(*segment.Options) {
+			if openings.Add(1) == 1 {
+				time.Sleep(4 * newEvery)
+			}
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		var watcher sync.WaitGroup
+		defer watcher.Wait()
+		defer cancel()
+		watcher.Go(func() { d.watchNew(ctx, func(*slot) { took.Add(1) }) })
+		for _, want := range []int32{2, 3} {
+			time.Sleep(3 * newEvery)
+			if took.Load() != want || openings.Load() != 3 {
+				t.Errorf("%d disks are in service after %d openings, want %d after 3", took.Load(), openings.Load(), want)
+			}
+		}
+	})
+}
 
 // TestDisksThatComeWhileTheHostRuns claims a disk under a glob, one whose path stands in the
 // configuration, and one in the place of a dead disk.

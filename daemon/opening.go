@@ -18,13 +18,15 @@ const (
 	openWait  = 45 * time.Second
 )
 
-// opening is the first opening of the slots that a host starts with.
+// opening is the first opening of a host's disks.
 type opening struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 	// all makes the start wait for every disk. After a recovery all indexes are lost, and disks that joined
 	// late would count as missing and be rebuilt elsewhere.
 	all bool
+	// arrivals have appeared since the start, and are not among the slots yet. disks.mu guards them.
+	arrivals []arrival
 }
 
 // openAll opens all slots at once, and returns the errors and the number that have opened. Those
