@@ -56,16 +56,20 @@ func (r *run) checkReads() {
 			r.must(fmt.Errorf("no fault has destroyed %s, but the drives have lost it:%s", o.key, s.describe(o)))
 		}
 	}
-	unread := r.objects
+	unread, lost := r.objects, ""
 	r.eventually(r.requestLag(), func() (failure error) {
-		asked := unread
+		asked, began := unread, time.Now()
 		unread = nil
 		for i, err := range r.read(asked) {
 			switch o := asked[i]; {
 			case err != nil && s.readable(o, responding) && !r.admitsUncompared():
 				unread = append(unread, o)
 				failure = fmt.Errorf("GET %s fails although enough of it is readable: %w%s", o.key, err, s.describe(o))
+				if !r.mayBeDelayed(s, o, began) {
+					r.must(fmt.Errorf("without a busy drive to wait for, %w", failure))
+				}
 			case err != nil:
+				lost = o.key
 				r.paths.reach(pathUnreadable)
 			case !s.readable(o, inWholePieces):
 				r.paths.reach(pathAssembled)
@@ -78,9 +82,23 @@ func (r *run) checkReads() {
 		}
 		return failure
 	})
+	if lost != "" {
+		r.checkNotHealthy(lost)
+	}
 	if i := slices.IndexFunc(r.objects, func(o *object) bool { return o.doomed }); i >= 0 {
 		r.discard(r.objects[i])
 	}
+}
+
+// checkNotHealthy follows a GET that has failed for lack of readable bytes.
+func (r *run) checkNotHealthy(key string) {
+	r.eventually(statusLag, func() error {
+		st, err := r.status()
+		if err == nil && st.Verdict == health.Healthy {
+			return fmt.Errorf("the cluster is HEALTHY although %s cannot be read", key)
+		}
+		return err
+	})
 }
 
 // admitsUncompared reports whether the metadata may wait for its journal, and the status says that nothing is served.
@@ -138,7 +156,7 @@ func (d *Drive) states() []diskstate.State {
 // namedIn reports whether the status names the drive, and not only for an earlier and lesser fault.
 func (d *Drive) namedIn(st health.Status) bool {
 	return slices.ContainsFunc(codesOf(st, d.Name), func(c health.Code) bool {
-		if d.erased && c.Code == health.DiskCorrupting && !c.Note { // repair has refilled it before a sample was taken
+		if d.masked && c.Code == health.DiskCorrupting && !c.Note { // repair has refilled it before a sample was taken
 			return true
 		}
 		return !d.impaired() || slices.ContainsFunc(d.states(), func(s diskstate.State) bool { return s.String() == c.DiskState })

@@ -62,6 +62,7 @@ type contents struct {
 	unflushed []span
 	lastFlush map[uint64]int // of a record, by the generation of its segment
 	flushes   int
+	buffer    []byte // of flushed
 }
 
 func (c *contents) has(r *record) bool { return c.newest[r.id()] == r }
@@ -95,7 +96,10 @@ func (c *contents) flushed(medium io.ReaderAt) error {
 			s.to = max(s.to, writes[0].to)
 			writes = writes[1:]
 		}
-		p := blockdev.Aligned(int(s.to - s.from))
+		if n := int(s.to - s.from); n > len(c.buffer) {
+			c.buffer = blockdev.Aligned(2 * n)
+		}
+		p := c.buffer[:s.to-s.from]
 		if _, err := medium.ReadAt(p, s.from); err != nil {
 			return err
 		}

@@ -9,8 +9,13 @@
 //   - Every object with enough readable bytes is read correctly, and no object is read wrongly.
 //   - Writes succeed if at most one drive is impaired as a whole.
 //   - The status names every faulty disk whose fault was met, and no good one.
+//   - The cluster is not HEALTHY once a read has failed for lack of readable bytes.
 //   - The metrics of every server can be scraped.
 //   - No bad block has been read again and again.
+//
+// A read must succeed at its first attempt, unless a server has just restarted, or the object needs a drive
+// that is slow, is retrying a bad sector, or has just returned. Then it may be repeated for 90 seconds, or for
+// 10 minutes after a restart with slow or damaged drives.
 //
 // The first rule has one exception. A single server that starts without more than m of its drives may
 // lack every copy of the journal's end. It cannot rule out that its metadata has gone back in time, so

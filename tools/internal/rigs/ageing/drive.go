@@ -87,10 +87,12 @@ type Drive struct {
 	corrupted           []corruption
 	met                 string // how a fault has shown itself to the server; empty if none has
 	contents            contents
+	busyUntil           time.Time // see delays.go
 
 	// The rest belongs to the goroutine of Play.
 	suspect  bool      // it has had a fault, so the status may name it
 	erased   bool      // in part or entirely
+	masked   bool      // a label was damaged before that, so the labels may not show it
 	replaced bool      // another drive has its name
 	cleared  bool      // the operator has cleared it, and the status may not show that yet
 	claimed  time.Time // as a replacement
@@ -136,7 +138,7 @@ func (d *Drive) ReadAt(p []byte, off int64) (int, error) {
 			d.failedReads[b]++
 			d.meetLocked(b, "a read has failed")
 			d.paths.reach(d.aims[b])
-			d.sleepLocked(d.retryTime)
+			d.retryLocked()
 			return 0, syscall.EIO
 		}
 	}
@@ -177,7 +179,7 @@ func (d *Drive) WriteAt(p []byte, off int64) (int, error) {
 		if d.defects[b] == unwritable {
 			d.meetLocked(b, "a write has failed")
 			d.paths.reach(pathWriteFails)
-			d.sleepLocked(d.retryTime)
+			d.retryLocked()
 			return 0, syscall.EIO
 		}
 	}
@@ -236,6 +238,12 @@ func (d *Drive) respondLocked() error {
 	return nil
 }
 
+// retryLocked takes the time of a request that fails.
+func (d *Drive) retryLocked() {
+	d.busyForLocked(d.retryTime + retryLag)
+	d.sleepLocked(d.retryTime)
+}
+
 func (d *Drive) sleepLocked(t time.Duration) {
 	d.mu.Unlock()
 	defer d.mu.Lock()
@@ -252,6 +260,7 @@ func (d *Drive) setMode(m mode) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mode = m
+	d.busyForLocked(serveLag)
 	close(d.changed)
 	d.changed = make(chan struct{})
 }
@@ -259,6 +268,8 @@ func (d *Drive) setMode(m mode) {
 // impaired reports whether the drive has a fault as a whole. Only Play's goroutine changes the mode,
 // so it needs no lock to read it.
 func (d *Drive) impaired() bool { return d.mode != working || d.erased }
+
+func (d *Drive) responds() bool { return d.mode != hanging && d.mode != dropped && d.mode != dead }
 
 // cutPower loses what was not flushed.
 func (d *Drive) cutPower() {

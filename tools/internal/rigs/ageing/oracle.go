@@ -79,9 +79,7 @@ type filter func(s stripe, p piece, cell int) bool
 
 func anywhere(stripe, piece, int) bool { return true }
 
-func responding(_ stripe, p piece, _ int) bool {
-	return p.drive.mode != hanging && p.drive.mode != dropped
-}
+func responding(_ stripe, p piece, _ int) bool { return p.drive.responds() }
 
 func inWholePieces(_ stripe, p piece, _ int) bool    { return p.whole() }
 func onWritableDrives(_ stripe, p piece, _ int) bool { return p.drive.mode != readOnly }

@@ -88,6 +88,7 @@ type run struct {
 	drives     []*Drive // those in the servers
 	drivesMade int
 	recovering []*Drive  // their fault ends with the step
+	started    time.Time // when a server last restarted, or got the drives that it needs to start
 	openedBy   time.Time // when slow and damaged drives must be open after a restart
 	later      func()    // more damage, for when the status has named the step's fault
 	// uncompared: the only server has started without more than m of its drives. See the package comment.
@@ -206,8 +207,9 @@ func (r *run) restart(server int, meanwhile func()) {
 	}
 	meanwhile()
 	r.must(r.Start(server))
+	r.started = time.Now()
 	if slices.ContainsFunc(drives, func(d *Drive) bool { return d.mode == slow || len(d.bursts) > 0 }) {
-		r.openedBy = time.Now().Add(openLag)
+		r.openedBy = r.started.Add(openLag)
 	}
 	absent := slices.DeleteFunc(slices.Clone(drives), func(d *Drive) bool { return !d.impaired() || d.mode == slow || d.mode == readOnly })
 	r.uncompared = r.schedule.Servers == 1 && len(absent) > parity
@@ -230,6 +232,9 @@ func (r *run) endFaults() {
 	}
 	for _, d := range r.recovering {
 		r.setMode(d, working)
+	}
+	if r.uncompared {
+		r.started = time.Now()
 	}
 	r.recovering, r.uncompared = nil, false
 }
