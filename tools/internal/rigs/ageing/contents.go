@@ -56,20 +56,27 @@ func (r *record) extent() span { return span{r.head.from, r.cells[len(r.cells)-1
 
 // contents follows the log on a drive by decoding what is flushed to it.
 type contents struct {
-	disk      ashlar.DiskID
-	newest    map[pieceID]*record
-	intact    func(span) bool
-	unflushed []span
-	lastFlush map[uint64]int // of a record, by the generation of its segment
-	flushes   int
-	buffer    []byte // of flushed
+	disk        ashlar.DiskID
+	newest      map[pieceID]*record
+	intact      func(span) bool
+	unflushed   []span
+	lastFlush   map[uint64]int   // of a record, by the generation of its segment
+	lastWritten map[*record]bool // see interrupt
+	flushes     int
+	buffer      []byte // of flushed
 }
 
 func (c *contents) has(r *record) bool { return c.newest[r.id()] == r }
 
-// mayLookTorn reports whether nothing was flushed to the record's segment after it. After a crash, the
-// format cannot tell wrong bytes in the last batch from a write that never ended.
-func (c *contents) mayLookTorn(r *record) bool { return c.lastFlush[r.Generation] == r.flush }
+// interrupt notes the last batch of each open segment when the log may have to recover. Nothing tells wrong bytes
+// in such a record from a write that never ended, so the status need not blame the drive for them.
+func (c *contents) interrupt() {
+	for _, r := range c.newest {
+		if c.lastFlush[r.Generation] == r.flush {
+			c.lastWritten[r] = true
+		}
+	}
+}
 
 // pieces returns the live ones, by offset.
 func (c *contents) pieces() (all []*record) {

@@ -27,6 +27,6 @@
 // The oracle does not ask the cluster where data is. Each drive decodes the records that are flushed
 // to it, and knows which of their cells its faults touch. A fault that would destroy an object is left
 // out, unless that is the purpose of the step. So an object that the drives have lost is the
-// cluster's fault. A piece counts as lost entirely if its header is damaged, if its drive has lost all
-// labels, or if it has wrong bytes in the last batch of an open segment.
+// cluster's fault. A piece counts as lost entirely if its header is damaged, or if its drive has lost all
+// labels. Wrong bytes in the last write before a crash or an outage do not count as a fault that was met.
 package ageing

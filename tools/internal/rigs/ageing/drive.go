@@ -2,7 +2,6 @@ package ageing
 
 import (
 	"fmt"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -111,7 +110,7 @@ func newDrive(number, server int, paths *pathCounts) *Drive {
 		mode: working, changed: make(chan struct{}), defects: make([]defect, DriveBytes/blockBytes),
 		shown: map[int64]bool{}, aims: map[int64]string{}, failedReads: map[int64]int{},
 	}
-	d.contents = contents{newest: map[pieceID]*record{}, lastFlush: map[uint64]int{}, intact: d.intactLocked}
+	d.contents = contents{newest: map[pieceID]*record{}, lastFlush: map[uint64]int{}, lastWritten: map[*record]bool{}, intact: d.intactLocked}
 	return d
 }
 
@@ -152,7 +151,7 @@ func (d *Drive) ReadAt(p []byte, off int64) (int, error) {
 		}
 	}
 	for _, c := range d.corrupted {
-		if request.contains(c.cell) && d.contents.has(c.record) && !d.contents.mayLookTorn(c.record) {
+		if request.contains(c.cell) && d.contents.has(c.record) && !d.contents.lastWritten[c.record] {
 			d.meetLocked(c.cell.middle().from/blockBytes, "it has returned wrong bytes of an object")
 			d.paths.reach(pathCorruptRead)
 		}
@@ -260,6 +259,7 @@ func (d *Drive) setMode(m mode) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mode = m
+	d.contents.interrupt()
 	d.busyForLocked(serveLag)
 	close(d.changed)
 	d.changed = make(chan struct{})
@@ -277,6 +277,7 @@ func (d *Drive) cutPower() {
 	defer d.mu.Unlock()
 	d.medium.CutKeeping(0)
 	d.contents.unflushed = nil
+	d.contents.interrupt()
 }
 
 // spoil gives blocks a defect, unless they have a worse one.
@@ -290,12 +291,6 @@ func (d *Drive) spoil(s span, with defect, aim string) {
 			d.aims[b] = aim
 		}
 	}
-}
-
-// hasWrongBytesLocked reports whether a span has a defect that fails no read.
-func (d *Drive) hasWrongBytesLocked(s span) bool {
-	first, end := s.blocks()
-	return !d.intactLocked(s) && slices.ContainsFunc(d.defects[first:end], func(f defect) bool { return f == flipped || f == zeroed })
 }
 
 func (d *Drive) intactLocked(s span) bool {

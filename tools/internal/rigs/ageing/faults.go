@@ -42,16 +42,10 @@ func (r *run) survivable(d *Drive, part span) bool {
 func (r *run) damage(d *Drive, part span, with defect, aim string) bool {
 	part = span{max(part.from, 0), min(part.to, DriveBytes)}
 	var labelled bool
-	atStake := part
 	d.locked(func() {
 		labelled = slices.ContainsFunc(labels, func(l span) bool { return !l.overlaps(part) && d.intactLocked(l) })
-		for _, p := range d.contents.pieces() {
-			if all := p.extent(); !with.unreadable() && part.overlaps(all) && d.contents.mayLookTorn(p) {
-				atStake = span{min(atStake.from, all.from), max(atStake.to, all.to)}
-			}
-		}
 	})
-	if !labelled || !r.survivable(d, atStake) {
+	if !labelled || !r.survivable(d, part) {
 		return false
 	}
 	r.Logf("  %s: %#x to %#x is %v", d.Name, part.from, part.to, with)

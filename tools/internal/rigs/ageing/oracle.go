@@ -60,9 +60,6 @@ func (d *Drive) pieces() (all []piece) {
 		return nil
 	}
 	for _, r := range d.contents.pieces() {
-		if d.hasWrongBytesLocked(r.extent()) && d.contents.mayLookTorn(r) {
-			continue
-		}
 		p := piece{record: r, drive: d}
 		for i, cell := range r.cells {
 			p.good = append(p.good, d.intactLocked(r.head) && d.intactLocked(cell) && !slices.Contains(r.void, i))
