@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"ashlar"
+	"ashlar/daemon/internal/extsort"
 )
 
 // blockBytes is the memory of one list while it is filled, and about the size of its blocks.
@@ -30,7 +31,7 @@ type span struct {
 
 // NewLists returns n empty lists. Dir and space are those of New.
 func NewLists(n int, dir string, space func() error) *Lists {
-	return &Lists{file: spool{dir: dir, space: space, memoryMax: 8 * blockBytes}, lists: make([]list, n)}
+	return &Lists{file: newSpool(extsort.Temp{Dir: dir, Space: space}, 8*blockBytes), lists: make([]list, n)}
 }
 
 // Add appends a copy of an entry to a list.

@@ -20,7 +20,7 @@ func TestListsReturnWhatWasAdded(t *testing.T) {
 			t.Fatal("an entry is rejected")
 		}
 	}
-	if l.file.file == nil {
+	if l.file.file.Size() == 0 {
 		t.Error("all entries are in memory")
 	}
 	for nth, want := range model {

@@ -11,9 +11,7 @@
 package expected
 
 import (
-	"bufio"
 	"bytes"
-	"container/heap"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -22,6 +20,7 @@ import (
 	"sort"
 
 	"ashlar"
+	"ashlar/daemon/internal/extsort"
 )
 
 // RecordBytes is the length of an encoded Stripe.
@@ -29,7 +28,6 @@ const RecordBytes = 32
 
 const (
 	runRecords     = 1 << 19
-	readBytes      = 32 * ashlar.KiB // of each run in a merge
 	ownerHeadBytes = 16 + 4 + 4 + 2
 	refMax         = 1 << 40
 )
@@ -84,19 +82,17 @@ func Decode(page []byte) ([]Stripe, error) {
 
 // Table is filled by one goroutine. After Seal, any number may read it.
 type Table struct {
-	runRecords int
-	buffer     []record
-	ends       []int64 // of the sorted runs in runs
-	runs       spool
-	sorted     spool
-	owners     spool
+	runs   *extsort.Sorter
+	sorted spool
+	owners spool
 }
 
 // New returns an empty table whose temporary files go to dir. Space is asked before they
 // grow, and stops that with an error; it may be nil.
 func New(dir string, space func() error) *Table {
-	s := spool{dir: dir, space: space, memoryMax: spoolBytes}
-	return &Table{runRecords: runRecords, runs: s, sorted: s, owners: s}
+	temp := extsort.Temp{Dir: dir, Space: space}
+	s := newSpool(temp, spoolBytes)
+	return &Table{runs: extsort.NewSorter(temp, RecordBytes, runRecords), sorted: s, owners: s}
 }
 
 // Add adds the stripes of an extent.
@@ -114,87 +110,36 @@ func (t *Table) Add(bucket ashlar.BucketID, key string, x ashlar.Extent, trash b
 	}
 	ordinal := uint32(0)
 	for s := range x.Stripes(bucket, key, 0, x.Bytes) {
-		t.buffer = append(t.buffer, Stripe{ID: s.ID, Trash: trash, Code: s.Code, Bytes: s.Bytes, Ref: uint64(ref), Ordinal: ordinal}.record())
-		ordinal++
-		if len(t.buffer) == t.runRecords {
-			if err := t.endRun(); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (t *Table) endRun() error {
-	slices.SortFunc(t.buffer, func(a, b record) int { return bytes.Compare(a[:], b[:]) })
-	for i := range t.buffer {
-		if err := t.runs.append(t.buffer[i][:]); err != nil {
+		r := Stripe{ID: s.ID, Trash: trash, Code: s.Code, Bytes: s.Bytes, Ref: uint64(ref), Ordinal: ordinal}.record()
+		if err := t.runs.Add(r[:]); err != nil {
 			return err
 		}
+		ordinal++
 	}
-	t.buffer, t.ends = t.buffer[:0], append(t.ends, t.runs.size())
 	return nil
-}
-
-// cursor is the next record of a run.
-type cursor struct {
-	next record
-	rest *bufio.Reader
-}
-
-type cursors []*cursor
-
-func (c cursors) Len() int           { return len(c) }
-func (c cursors) Less(i, j int) bool { return bytes.Compare(c[i].next[:], c[j].next[:]) < 0 }
-func (c cursors) Swap(i, j int)      { c[i], c[j] = c[j], c[i] }
-func (c *cursors) Push(x any)        { *c = append(*c, x.(*cursor)) }
-func (c *cursors) Pop() any {
-	last := (*c)[len(*c)-1]
-	*c = (*c)[:len(*c)-1]
-	return last
 }
 
 // Seal merges what was added into one list that has each stripe once.
 func (t *Table) Seal(ctx context.Context) error {
-	if err := t.endRun(); err != nil {
-		return err
-	}
-	t.buffer = nil
-	defer t.runs.close()
-	var open cursors
-	from := int64(0)
-	for _, end := range t.ends {
-		if end > from {
-			c := &cursor{rest: bufio.NewReaderSize(io.NewSectionReader(&t.runs, from, end-from), int(min(readBytes, end-from)))}
-			if _, err := io.ReadFull(c.rest, c.next[:]); err != nil {
-				return err
-			}
-			heap.Push(&open, c)
-		}
-		from = end
-	}
+	defer t.runs.Close()
 	var last ashlar.StripeID
-	for n := 0; len(open) > 0; n++ {
-		if n%4096 == 0 && ctx.Err() != nil {
+	var r record
+	for n := 0; ; n++ {
+		switch err := t.runs.Next(r[:]); {
+		case err == io.EOF:
+			return nil
+		case err != nil:
+			return err
+		case n%4096 == 0 && ctx.Err() != nil:
 			return context.Cause(ctx)
 		}
-		c := open[0]
-		if id := ashlar.StripeID(c.next[:16]); n == 0 || id != last {
+		if id := ashlar.StripeID(r[:16]); n == 0 || id != last {
 			last = id
-			if err := t.sorted.append(c.next[:]); err != nil {
+			if err := t.sorted.append(r[:]); err != nil {
 				return err
 			}
 		}
-		switch _, err := io.ReadFull(c.rest, c.next[:]); err {
-		case nil:
-			heap.Fix(&open, 0)
-		case io.EOF:
-			heap.Pop(&open)
-		default:
-			return err
-		}
 	}
-	return nil
 }
 
 // Len is the number of stripes of a sealed table.
@@ -241,8 +186,7 @@ func (t *Table) Owner(ref uint64, ordinal uint32) (ashlar.Owner, error) {
 
 // Close frees the memory and the files. Nobody may use the table meanwhile.
 func (t *Table) Close() {
-	t.buffer = nil
-	t.runs.close()
+	t.runs.Close()
 	t.sorted.close()
 	t.owners.close()
 }

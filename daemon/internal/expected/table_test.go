@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ashlar"
+	"ashlar/daemon/internal/extsort"
 )
 
 func extent(n int) ashlar.Extent {
@@ -20,8 +21,8 @@ func extent(n int) ashlar.Extent {
 // tiny returns a table that spills after a few stripes.
 func tiny(t *testing.T, dir string, space func() error) *Table {
 	table := New(dir, space)
-	table.runRecords = 100
-	table.runs.memoryMax, table.sorted.memoryMax, table.owners.memoryMax = 1000, 1000, 1000
+	table.runs = extsort.NewSorter(table.sorted.file.Temp, RecordBytes, 100)
+	table.sorted.memoryMax, table.owners.memoryMax = 1000, 1000
 	t.Cleanup(table.Close)
 	return table
 }
