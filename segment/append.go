@@ -94,6 +94,10 @@ func (l *Log) Append(ctx context.Context, rec *Record) error {
 	if bytes > l.recordMax() {
 		return l.fail("append", rec.Key, ashlar.Invalid, fmt.Errorf("%d bytes do not fit a segment of %d", bytes, l.segBytes))
 	}
+	if l.opt.Rotating && isRepair(ctx) {
+		return l.appendRepair(ctx, rec, bytes)
+	}
+	l.noteCaller(ctx, rec.Key)
 	return l.store(ctx, "append", rec, rec.Key, bytes)
 }
 

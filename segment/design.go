@@ -41,6 +41,7 @@ package segment
 //     client while space is short, and a batch has the class of the most important caller in or behind it.
 //   - A rotating disk gets four requests at once, with a deadline of 250 ms. A virtual disk that claims to
 //     rotate but responds within 1 ms keeps a deep queue. Other devices schedule only reads.
+//   - On a rotating disk, repairs read in runs (repairreads.go) and write in long batches (repairwrites.go).
 //   - max_sectors_kb is left alone. The kernel splits long reads there, so iostat counts more reads than the
 //     daemon issues, but the parts are adjacent and cost no seek.
 //

@@ -5,13 +5,14 @@ package segment
 
 import (
 	"context"
+	"encoding/binary"
 	"sync/atomic"
 
 	"ashlar"
 )
 
-// recentHeaders has one place for each value of a byte of the stripe id's hash.
-type recentHeaders [256]atomic.Pointer[recentHeader]
+// recentHeaders is indexed by bits of the stripe id's hash. It has many more places than reads are in flight.
+type recentHeaders [2048]atomic.Pointer[recentHeader]
 
 type recentHeader struct {
 	at     row
@@ -23,7 +24,9 @@ func isRepair(ctx context.Context) bool {
 	return class == ashlar.IORepair || class == ashlar.IOUrgentRepair
 }
 
-func (h *recentHeaders) place(r *row) *atomic.Pointer[recentHeader] { return &h[r.Stripe[7]] }
+func (h *recentHeaders) place(r *row) *atomic.Pointer[recentHeader] {
+	return &h[int(binary.BigEndian.Uint16(r.Stripe[6:]))%len(h)]
+}
 
 // keepHeader keeps the header that p begins with, if it is sound.
 func (l *Log) keepHeader(r *row, p []byte) {
@@ -34,7 +37,8 @@ func (l *Log) keepHeader(r *row, p []byte) {
 
 // take returns a kept header once.
 func (h *recentHeaders) take(r *row) (Record, bool) {
-	if kept := h.place(r).Swap(nil); kept != nil && kept.at == *r {
+	if kept := h.place(r).Load(); kept != nil && kept.at == *r {
+		h.place(r).CompareAndSwap(kept, nil)
 		return kept.record, true
 	}
 	return Record{}, false

@@ -134,7 +134,9 @@ type partition struct {
 
 // Log is an open log. All methods may be called concurrently.
 type Log struct {
-	headers recentHeaders
+	headers      recentHeaders
+	repairReads  repairReads
+	repairWrites repairWrites
 
 	dev        Device
 	opt        Options

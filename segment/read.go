@@ -85,6 +85,7 @@ func (l *Log) ReadAt(ctx context.Context, key Key, dst []byte, off int64) error 
 
 // ReadSummed is ReadAt, and also returns the CRC-32C of dst without another pass over it.
 func (l *Log) ReadSummed(ctx context.Context, key Key, dst []byte, off int64) (sum uint32, err error) {
+	l.noteCaller(ctx, key)
 	err = l.located("read", key, func(r *row) (err error) {
 		if off < 0 || off+int64(len(dst)) > int64(r.DataBytes) {
 			return l.fail("read", key, ashlar.Invalid,
@@ -126,7 +127,7 @@ func (l *Log) readRange(ctx context.Context, r *row, dst []byte, off int64) (uin
 			head = int64(r.HeadBytes)
 			l.headers.place(r).Store(nil) // what this read finds counts
 		}
-		if buf, coded, err = l.fetchOf(ctx, r, start-head, end-start+head); err != nil {
+		if buf, coded, err = l.fetchRecord(ctx, r, start-head, end-start+head); err != nil {
 			block := int64(l.block)
 			onlyCells := (start-head)/block == start/block // otherwise the bad block may be the header's
 			if ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) || isBadBlock(err) && onlyCells {
@@ -271,7 +272,7 @@ func (l *Log) Describe(ctx context.Context, key Key) (Record, error) {
 // readHeader reads the header of a pinned record.
 func (l *Log) readHeader(ctx context.Context, r *row) (Record, error) {
 	for try := 1; ; try++ {
-		buf, p, err := l.fetchOf(ctx, r, l.offset(int(r.segment))+int64(r.Offset), int64(r.HeadBytes))
+		buf, p, err := l.fetchRecord(ctx, r, l.offset(int(r.segment))+int64(r.Offset), int64(r.HeadBytes))
 		if err != nil {
 			return Record{}, l.fail("describe", r.key(), kindOfRead(err), err)
 		}

@@ -31,6 +31,14 @@ func (t *turns) leave(class ashlar.IOClass) {
 	t.callers[class]--
 }
 
+// onlyRepairs reports whether there are callers, and all of them repair or move.
+func (t *turns) onlyRepairs() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	repairs := t.callers[ashlar.IOUrgentRepair] + t.callers[ashlar.IORepair]
+	return repairs > 0 && t.callers[ashlar.IOClient] == 0 && t.callers[ashlar.IOScrub] == 0
+}
+
 // take waits until the batch may be written and flushed.
 func (t *turns) take(q *sched.Queue, f *flight) *sched.Request {
 	r := &sched.Request{Off: f.at, Bytes: int64(len(f.bytes))}

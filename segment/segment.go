@@ -167,6 +167,7 @@ type Options struct {
 	QueueLen int
 	// BatchBytes bounds one group commit; a single longer record still goes.
 	// Zero means 4 MiB; more than RecordDataMax is refused.
+	// Repairs on a rotating disk have longer batches.
 	BatchBytes int
 	// ReadsMax bounds the device reads in flight. Zero means 64.
 	ReadsMax int

@@ -60,6 +60,7 @@ type writer struct {
 	batch    []*request
 	handing  []*request // found no segment here and go to the shared writer
 	reuse    reuse
+	gathered int64 // the last result of gather
 }
 
 // flightsMax is the number of batches of one writer that are laid out, written
@@ -117,6 +118,7 @@ func (w *writer) run() {
 			runtime.Gosched() // settle has let those callers back that run where it does
 		}
 		w.await(1)
+		w.gathered = w.gather()
 		reqs = w.take(reqs[:0])
 		for rest := reqs; len(rest) > 0; {
 			w.await(1) // before plan: from then on a caller that gives up waits for encode
@@ -187,7 +189,7 @@ const longBytes = 512 * ashlar.KiB
 // take takes what is in the queue, up to the bounds of a batch.
 func (w *writer) take(reqs []*request) []*request {
 	bytes := int64(0)
-	for len(w.queue) > 0 && len(reqs) < batchRecordsMax && bytes < int64(w.log.opt.BatchBytes) {
+	for len(w.queue) > 0 && len(reqs) < batchRecordsMax && bytes < w.batchBytes() {
 		r := <-w.queue // of which nobody else takes
 		reqs = append(append(reqs, r.before...), r)
 		bytes += r.bytes
@@ -234,7 +236,7 @@ func (w *writer) plan(reqs []*request) (int, []*request) {
 				continue
 			}
 		}
-		if len(batch) > 0 && bytes >= int64(w.log.opt.BatchBytes) {
+		if len(batch) > 0 && bytes >= w.batchBytes() {
 			return i, batch
 		}
 		w.leaveReserve()
