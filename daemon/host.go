@@ -97,38 +97,39 @@ type Host struct {
 	wire.Stripes
 	wire.Shards
 
-	cfg       Config
-	log       *slog.Logger
-	place     *placement.Client
-	registry  *client.Hosts
-	own       bool    // registry is ours to close
-	machine   Machine // a real one has only what guardStores sets
-	id        ashlar.HostID
-	boot      ashlar.BootID
-	rows      meta.Store    // of all shards, wherever they are
-	referee   trash.Referee // nil: there is none
-	disks     *disks
-	scrub     *scrub.Scrubber
-	roll      *rollcall.Roll
-	orphans   *orphan.Search
-	mover     *mover.Mover
-	census    *census.Census
-	leftover  *orphan.Search // among what the mover finds
-	owners    *owners.Finder // nil: nobody knows the rows
-	coord     *stripe.Coordinator
-	serving   atomic.Pointer[stripe.Coordinator] // coord once assembled, for repair
-	repairs   atomic.Pointer[repair.Queue]       // nil until assembled; the heartbeat reads it
-	shards    *replica.Host
-	state     *statedir.Dir
-	metaDir   string                            // what the map called the directory of shards
-	metadata  atomic.Pointer[replica.Host]      // shards once assembled, for the heartbeat
-	journal   atomic.Pointer[journaling.Writer] // nil until assembled
-	noJournal bool
-	noHedges  bool
-	link      *replica.Link
-	arrivals  *buffer.Share // pieces between the network and the disks
-	relays    *buffer.Share // pieces that a gateway sends to another host through this one
-	servers   []io.Closer
+	cfg        Config
+	log        *slog.Logger
+	place      *placement.Client
+	registry   *client.Hosts
+	own        bool    // registry is ours to close
+	machine    Machine // a real one has only what guardStores sets
+	id         ashlar.HostID
+	boot       ashlar.BootID
+	rows       meta.Store    // of all shards, wherever they are
+	referee    trash.Referee // nil: there is none
+	disks      *disks
+	scrub      *scrub.Scrubber
+	roll       *rollcall.Roll
+	orphans    *orphan.Search
+	mover      *mover.Mover
+	census     *census.Census
+	leftover   *orphan.Search // among what the mover finds
+	owners     *owners.Finder // nil: nobody knows the rows
+	coord      *stripe.Coordinator
+	serving    atomic.Pointer[stripe.Coordinator] // coord once assembled, for repair
+	repairs    atomic.Pointer[repair.Queue]       // nil until assembled; the heartbeat reads it
+	shards     *replica.Host
+	state      *statedir.Dir
+	metaDir    string                            // what the map called the directory of shards
+	metadata   atomic.Pointer[replica.Host]      // shards once assembled, for the heartbeat
+	journal    atomic.Pointer[journaling.Writer] // nil until assembled
+	rebuilding map[ashlar.DiskID]bool            // see scrubRebuilt
+	noJournal  bool
+	noHedges   bool
+	link       *replica.Link
+	arrivals   *buffer.Share // pieces between the network and the disks
+	relays     *buffer.Share // pieces that a gateway sends to another host through this one
+	servers    []io.Closer
 
 	lastBeat atomic.Pointer[time.Time]        // on the monotonic clock, which nobody sets
 	told     atomic.Pointer[placement.Report] // what the last heartbeat said; nil before the first
@@ -237,6 +238,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	h.roll = rollcall.New(rollcall.Config{
 		Dir: filepath.Join(h.cfg.Dir, "rollcall"), Maps: h.place.Map, Heard: h.place.Heard, Dial: h.registry.Pieces, Missing: h.forgotten,
 		LastDataCheck: h.census.LastComplete, Ours: h.lookForOrphans, Seen: h.seen, Untried: h.untried, Shares: h.census.TakesPart,
+		Trashed: (&trashed{host: h}).has, TempDir: h.cfg.Dir, TempSpace: h.tempSpace,
 		Settle: time.Duration(h.cfg.MissingAfter), Period: time.Duration(h.cfg.MissingPeriod), Log: h.log, FS: h.machine.FS,
 	})
 	pool := buffer.NewPool()
@@ -421,7 +423,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	arrivalsBytes, cacheBytes := h.cfg.arrivalsAndCache()
 	h.arrivals, h.relays = pool.Share(arrivalsBytes), memory.Write
 	repairs, err := repair.Open(repair.Config{
-		Dir: filepath.Join(h.cfg.Dir, "repair"), Maps: h.place.Map, Dial: h.registry.Pieces,
+		Dir: filepath.Join(h.cfg.Dir, "repair"), Maps: h.place.Map, Dial: h.disksOf,
 		Memory: rebuild, Busy: h.busy, Refers: h.refers(), Owner: h.ownerOf(), MayFree: h.mayFree, ReplaceJournal: h.replaceJournal,
 		Log: h.log, FS: h.machine.FS, Pebble: h.machine.Pebble, Values: run,
 	})
@@ -516,7 +518,9 @@ func (h *Host) follow(m *topology.Map) error {
 	if dir == h.metaDir {
 		if q := h.repairs.Load(); q != nil {
 			q.SetRate(m.MoveBudget(h.id))
+			q.SetUnlimited(m.Settings.MoveBytes == 0)
 		}
+		h.scrubRebuilt(m)
 		h.shards.Update(m)
 		return nil
 	}

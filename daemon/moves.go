@@ -18,9 +18,10 @@ import (
 // newMover returns the mover of this host's disks.
 func (h *Host) newMover(memory *buffer.Share) *mover.Mover {
 	cfg := mover.Config{
-		Maps: h.place.Map, Dial: h.registry.Pieces, Memory: memory, Spend: h.spend, Missing: h.forgotten, Waits: h.repairsWait,
+		Maps: h.place.Map, Dial: h.disksOf, Memory: memory, Spend: h.spend, Missing: h.forgotten, Waits: h.repairsWait,
 		Leftover: func(ctx context.Context, all []rollcall.Held) { h.leftover.Look(ctx, all) },
 		Young:    time.Duration(h.cfg.OrphanGrace), JournalListed: h.journalListed, Log: h.log,
+		Yields: h.yields, TempDir: h.cfg.Dir, TempSpace: h.tempSpace,
 	}
 	if referee := h.withJournal(); referee != nil {
 		cfg.Refers = func(ctx context.Context, id ashlar.StripeID, o ashlar.Owner) (bool, error) {
@@ -70,6 +71,11 @@ func (h *Host) untried() map[ashlar.GroupID]int {
 func (h *Host) busy() bool {
 	c := h.serving.Load()
 	return c != nil && c.Active() && !h.disks.rotate()
+}
+
+func (h *Host) yields() bool {
+	q := h.repairs.Load()
+	return q != nil && q.Yields()
 }
 
 // rotate reports whether the host has disks in service, and all of them are hard disks.

@@ -55,7 +55,9 @@ const (
 	// leftoverPause is the time until pieces that no row refers to are visited again: their upload may still be
 	// completed.
 	leftoverPause = time.Hour
-	callMax       = 30 * time.Second
+	// sweepsMax sweeps of a disk run at once, so that releases and handed-off pieces need not wait for a long one.
+	sweepsMax = 3
+	callMax   = 30 * time.Second
 	// DefaultYoung is the age up to which a piece without a row may belong to an upload.
 	DefaultYoung = 24 * time.Hour
 )
@@ -82,6 +84,11 @@ type Config struct {
 	Memory *buffer.Share
 	// Spend waits until so many bytes may be moved. Nil: always.
 	Spend func(ctx context.Context, bytes int) error
+	// Yields, if set, reports whether moves should pause for clients now.
+	Yields func() bool
+	// TempDir gets the files in which a large sweep is sorted. TempSpace, if set, fails while they may not grow.
+	TempDir   string
+	TempSpace func() error
 	// Refers reports whether a row refers to a stripe. Nil: always.
 	Refers func(context.Context, ashlar.StripeID, ashlar.Owner) (bool, error)
 	// JournalListed reports whether pieces of the journal may leave a disk. Nil: always.
@@ -115,6 +122,7 @@ type Mover struct {
 		logs map[ashlar.DiskID]Log
 		// unscanned has the logs whose index has not been searched for displaced pieces yet.
 		unscanned map[ashlar.DiskID]Log
+		sweeps    map[ashlar.DiskID]int // in progress
 		todo      map[localGroup]*job
 		// copied has the positions to which all pieces of a local disk have been copied, and their disks.
 		copied map[localPosition]target
@@ -168,6 +176,7 @@ func New(cfg Config) *Mover {
 	v := &Mover{cfg: cfg, wake: make(chan struct{}, 1)}
 	v.mu.logs, v.mu.unscanned = map[ashlar.DiskID]Log{}, map[ashlar.DiskID]Log{}
 	v.mu.todo, v.mu.copied = map[localGroup]*job{}, map[localPosition]target{}
+	v.mu.sweeps = map[ashlar.DiskID]int{}
 	return v
 }
 
@@ -324,24 +333,33 @@ func (v *Mover) Run(ctx context.Context) {
 	ctx = ashlar.WithIOClass(ctx, ashlar.IORepair)
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	free := make(chan struct{}, topology.MoveWorkers)
 	for ctx.Err() == nil {
 		if m := v.cfg.Maps(); m.Formed() {
 			v.follow(ctx, m)
-			for _, p := range v.due(time.Now()) {
-				select {
-				case free <- struct{}{}:
-				case <-ctx.Done():
-					return
-				}
+			for disk, groups := range byDisk(v.due(time.Now())) {
+				v.countSweeps(disk, 1)
 				wg.Go(func() {
-					defer func() { <-free }()
-					v.visit(ctx, p)
+					defer v.countSweeps(disk, -1)
+					v.visit(ctx, groups...)
 				})
 			}
 		}
 		_ = ashlar.SleepUnless(ctx, ashlar.PollPause(ctx, pollMap), v.wake)
 	}
+}
+
+func (v *Mover) countSweeps(disk ashlar.DiskID, by int) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.mu.sweeps[disk] += by
+}
+
+func byDisk(groups []localGroup) map[ashlar.DiskID][]localGroup {
+	disks := map[ashlar.DiskID][]localGroup{}
+	for _, p := range groups {
+		disks[p.disk] = append(disks[p.disk], p)
+	}
+	return disks
 }
 
 // due returns the groups whose next visit is due, and marks them as busy.
@@ -350,7 +368,7 @@ func (v *Mover) due(now time.Time) []localGroup {
 	defer v.mu.Unlock()
 	var all []localGroup
 	for p, j := range v.mu.todo {
-		if !j.busy && !now.Before(j.next) {
+		if !j.busy && !now.Before(j.next) && v.mu.sweeps[p.disk] < sweepsMax {
 			if j.again {
 				j.repairing = nil
 			}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -39,6 +40,7 @@ type rig struct {
 	offline [hosts]bool
 	gone    map[ashlar.StripeID]bool // no row refers to it any more
 	puts    atomic.Int64
+	mu      sync.Mutex       // held while before is called
 	before  func(wire.Piece) // called before a host takes a piece
 	reject  error            // of every put
 	left    []rollcall.Held
@@ -89,9 +91,11 @@ func (s seen) PutPiece(ctx context.Context, p *wire.Piece) error {
 	if s.r.reject != nil {
 		return s.r.reject
 	}
+	s.r.mu.Lock()
 	if s.r.before != nil {
 		s.r.before(*p)
 	}
+	s.r.mu.Unlock()
 	return s.Pieces.PutPiece(ctx, p)
 }
 

@@ -7,7 +7,7 @@
 //
 //	reads it     whole and verified: it may have arrived late, and a bit that
 //	             flipped on the way is no reason to write
-//	reads k others, rebuilds it, puts it, reads it back and compares
+//	reads k others, rebuilds it, puts it, reads it back and compares (see work.readsBack)
 //	looks again  that the stripe still stands: a stripe deleted meanwhile must
 //	             not leave the piece behind, unless it may be an upload in progress
 //
@@ -24,7 +24,7 @@
 // piece's place before it is put and its sources after the last look leaves the piece
 // behind: an orphan, which the comparison of disks with their owners finds.) Rounds follow
 // each other with growing pauses until something new is queued or the map changes. Bytes
-// read and written are bounded per second.
+// read and written may have a budget (budget.go).
 //
 // Losing the queue loses no data and is tolerated: rows are written without
 // waiting for the disk (the last moments before a power cut are lost), and a
@@ -118,7 +118,7 @@ type Config struct {
 type Stats struct {
 	// Queued is the number of pieces that wait.
 	Queued uint64
-	// Repaired pieces were made again and read back; Present ones turned out
+	// Repaired pieces were rebuilt and are durable; Present ones turned out
 	// to be there; Gone ones belong to stripes that were deleted.
 	Repaired, Present, Gone uint64
 	// Failed counts attempts; the piece stays queued. Dropped pieces did not
@@ -152,6 +152,7 @@ type Queue struct {
 	wake   chan struct{} // of capacity 1: something was queued
 	doubt  chan struct{} // of capacity 1: a stripe at risk is to be looked up in the metadata
 
+	unlimited     atomic.Bool
 	noLookupUntil atomic.Int64 // Unix ns; see work.orphaned
 
 	mu struct { // guards the rows on disk as well

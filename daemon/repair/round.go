@@ -9,14 +9,19 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/inflight"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
 
 const (
-	// perTarget bounds the stripes that are repaired at once for one disk, so that a slow
-	// one does not occupy all workers.
+	// perTarget stripes are repaired at once for one disk. Only a quick one gets more, so that a slow one
+	// does not occupy all workers.
 	perTarget = 4
+	// stripesMax bounds the stripes that are repaired at once.
+	stripesMax = 2 * inflight.PerDisk
+	// sampleEvery is how often a rebuild reads a piece back from each disk.
+	sampleEvery = 2 * time.Second
 	// reorderAfter is how soon a round takes in new stripes and a new map.
 	reorderAfter = time.Second
 )
@@ -24,8 +29,10 @@ const (
 // task is a stripe that can be repaired under a map.
 type task struct {
 	job
-	target ashlar.DiskID
-	margin int // further pieces that the stripe can lose
+	target  ashlar.DiskID
+	margin  int  // further pieces that the stripe can lose
+	sample  bool // its pieces are read back in any case
+	outcome inflight.Outcome
 }
 
 // retry is 1 for a stripe that has failed before, otherwise 0.
@@ -94,7 +101,7 @@ func (q *Queue) snapshot(m *topology.Map) []task {
 		if target, ok := j.attemptable(m); !ok {
 			delete(q.mu.unreadable, j.missed.Stripe) // no attempt would ever correct it
 		} else if !now.Before(j.next) {
-			tasks = append(tasks, task{*j, target, j.margin(m)})
+			tasks = append(tasks, task{job: *j, target: target, margin: j.margin(m)})
 		}
 	}
 	q.mu.Unlock()
@@ -110,19 +117,36 @@ type schedule struct {
 	// stripes that keep failing neither starve nor hold up the others.
 	lanes   [2]map[ashlar.DiskID][]task
 	running [2]int
-	targets map[ashlar.DiskID]int
+	host    inflight.Window
+	targets map[ashlar.DiskID]*target
 	stripes map[ashlar.StripeID]bool
+}
+
+// target is the state of a disk that a round writes to.
+type target struct {
+	inflight.Window
+	sampled time.Time
 }
 
 // load replaces the tasks that wait.
 func (s *schedule) load(tasks []task) {
 	s.lanes = [2]map[ashlar.DiskID][]task{{}, {}}
 	for _, t := range tasks {
+		if s.targets[t.target] == nil {
+			s.targets[t.target] = &target{Window: inflight.Window{Min: perTarget, Max: inflight.PerDisk}}
+		}
 		if !s.stripes[t.missed.Stripe] {
 			lanes := s.lanes[t.retry()]
 			lanes[t.target] = append(lanes[t.target], t)
 		}
 	}
+}
+
+// before reports whether one task starts before another. Every disk gets a few, and beyond that the oldest
+// stripes go first, so that the sources read for all disks in one sweep.
+func (s *schedule) before(a, b *task) bool {
+	served := func(t *task) int { return min(s.targets[t.target].Running(), perTarget) }
+	return cmp.Or(cmp.Compare(a.margin, b.margin), cmp.Compare(served(a), served(b)), a.missed.Written.Compare(b.missed.Written)) < 0
 }
 
 // take returns the next task, false if none may start now.
@@ -133,9 +157,8 @@ func (s *schedule) take() (task, bool) {
 	}
 	for _, kind := range order {
 		var best *task
-		for target, lane := range s.lanes[kind] {
-			if t := &lane[0]; s.targets[target] < perTarget &&
-				(best == nil || cmp.Or(cmp.Compare(t.margin, best.margin), cmp.Compare(s.targets[target], s.targets[best.target])) < 0) {
+		for disk, lane := range s.lanes[kind] {
+			if t := &lane[0]; s.targets[disk].Open() && (best == nil || s.before(t, best)) {
 				best = t
 			}
 		}
@@ -148,7 +171,12 @@ func (s *schedule) take() (task, bool) {
 			delete(lanes, best.target)
 		}
 		s.running[kind]++
-		s.targets[best.target]++
+		s.host.Start()
+		to := s.targets[best.target]
+		to.Start()
+		if time.Since(to.sampled) >= sampleEvery {
+			best.sample, to.sampled = true, time.Now()
+		}
 		s.stripes[best.missed.Stripe] = true
 		return *best, true
 	}
@@ -157,7 +185,8 @@ func (s *schedule) take() (task, bool) {
 
 func (s *schedule) finish(t task) {
 	s.running[t.retry()]--
-	s.targets[t.target]--
+	s.host.Finish(t.outcome)
+	s.targets[t.target].Finish(t.outcome)
 	delete(s.stripes, t.missed.Stripe)
 }
 
@@ -165,11 +194,12 @@ func (s *schedule) finish(t task) {
 // the queue, and the pause before the next round, which grows with the time needed to sort the queue.
 func (q *Queue) round(ctx context.Context) (finished int, gap time.Duration) {
 	before := q.finished()
-	s := &schedule{targets: map[ashlar.DiskID]int{}, stripes: map[ashlar.StripeID]bool{}}
+	s := &schedule{targets: map[ashlar.DiskID]*target{}, stripes: map[ashlar.StripeID]bool{}}
 	var m *topology.Map
 	var reorder <-chan time.Time
 	load := func() {
 		began := time.Now()
+		s.host.Min, s.host.Max = topology.RebuildWorkers(uint64(q.limit.Burst())), stripesMax
 		m = q.cfg.Maps()
 		if m.Formed() {
 			q.forgetRetired()
@@ -183,13 +213,14 @@ func (q *Queue) round(ctx context.Context) (finished int, gap time.Duration) {
 	done := make(chan task)
 	load()
 	for {
-		for ctx.Err() == nil && len(s.stripes) < topology.RebuildWorkers(uint64(q.limit.Burst())) {
+		for ctx.Err() == nil && s.host.Open() {
 			t, ok := s.take()
 			if !ok {
 				break
 			}
 			go func(m *topology.Map) { // awaited below
-				q.attempt(ctx, m, t.job)
+				yields := func() bool { return t.margin > 0 && q.Yields() }
+				t.outcome = inflight.Do(ctx, yields, func() error { return q.attempt(ctx, m, t) })
 				done <- t
 			}(m)
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/internal/peer"
@@ -27,10 +28,19 @@ func (w *work) spend(n int) error {
 // places returns the disks from which a piece may be read.
 func (w *work) places(i int) locate.Places { return w.q.find.Sources(w.m, w.job.missed.Stripe, i) }
 
+// A read that fails after timeoutMin may only have waited for clients. So its stripe is not reported as
+// unreadable before timeoutsMax attempts have failed.
+const timeoutMin, timeoutsMax = 2 * time.Second, 4
+
 // readAt fills dst with verified bytes of a piece from one disk.
 func (w *work) readAt(i int, at topology.Seat, off int, dst []byte) error {
 	r := wire.PieceRange{PieceID: w.id(i), Disk: at.Disk, Epoch: w.m.Epoch, Off: uint32(off)}
-	return peer.Get(w.ctx, w.q.cfg.Dial, at.Host, callMax, r, dst)
+	began := time.Now()
+	err := peer.Get(w.ctx, w.q.cfg.Dial, at.Host, callMax, r, dst)
+	if ashlar.Is(err, ashlar.Busy) || ashlar.Is(err, ashlar.Unavailable) && time.Since(began) >= timeoutMin {
+		w.timedOut.Store(true)
+	}
+	return err
 }
 
 // describeAt reads the record of a piece from one disk.
@@ -174,7 +184,7 @@ func (w *work) owned() (miss stripe.Missed, failure error) {
 		}
 		if told, err := w.describe(i); err == nil {
 			miss.Owner, miss.Written = told.Owner, told.Written
-		} else if !ashlar.Is(err, ashlar.Corrupt) {
+		} else if !ashlar.Is(err, ashlar.Corrupt) && !w.isRemnant(i, err) {
 			failure = err
 		}
 	}
@@ -197,6 +207,7 @@ func (w *work) stands() error {
 		}
 		err := w.q.find.Sources(m, w.job.missed.Stripe, i).Ask(w.ctx, func(at topology.Seat) error { return w.holds(i, at) })
 		switch {
+		case w.isRemnant(i, err):
 		case ashlar.Is(err, ashlar.NotFound):
 			return errGone
 		case err != nil:
@@ -204,6 +215,11 @@ func (w *work) stands() error {
 		}
 	}
 	return nil
+}
+
+// isRemnant reports whether a disk denies a source because it only keeps readable parts of it.
+func (w *work) isRemnant(i int, response error) bool {
+	return w.corrupt[i] && ashlar.Is(response, ashlar.NotFound)
 }
 
 // goneCount returns the number of pieces that none of their possible disks has.

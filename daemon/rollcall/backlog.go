@@ -2,193 +2,158 @@ package rollcall
 
 // The backlog of a rebuild.
 //
-// A position whose previous disk is gone lacks every piece, more than a repair queue holds. So
-// the comparison only counts them, and a cursor follows it through the placement group:
+// A position whose previous disk is gone lacks every piece, more than a repair queue holds. So the
+// comparisons write the missing pieces of all placement groups to one list for each new disk:
 //
-//	read a page of missing pieces ──► sort it by disk offset ──► queue a few whenever repair runs low
+//	compare the groups ──► sort the list ──► queue its next stripes whenever repair runs low (feed.go)
 //
-// Until the cursor has reached the end the position is not reported as compared. Nothing is
-// stored: after a restart or a change of the group, the next comparison finds what is left.
+// Until all its pieces are queued, a position is not reported as compared. The lists are temporary: after
+// a restart or a change of the group, the next comparison finds what is left.
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"ashlar"
-	"ashlar/internal/parallel"
+	"ashlar/daemon/internal/extsort"
+	"ashlar/daemon/internal/loop"
+	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
-	"ashlar/segment"
 )
-
-const (
-	// pageLen stripes of a placement group are put in disk order together.
-	pageLen = 2 * batchLen
-	// backlogsMax placement groups are rebuilt at once. Of each, window stripes wait for repair at most.
-	backlogsMax = 64
-	window      = 128
-)
-
-// feedBackoff is the pause while repair has enough to do.
-var feedBackoff = ashlar.Backoff{Min: 50 * time.Millisecond, Max: retryPause}
 
 // backlog is what a host has yet to queue for the positions of one placement group.
 type backlog struct {
-	group    ashlar.GroupID
-	rebuilds int   // positions that have lost their source
-	scope    scope // of the comparison that counted it
-	// unqueued estimates the pieces that are left. It is 0 only once all are queued. Guarded by Roll.mu.
-	unqueued int
-
-	// The rest belongs to the feeder.
-	retryAt time.Time
-	cursor  cursor
-	page    []damaged // read, and not yet queued
-}
-
-// damaged is a local piece, and the positions that lack theirs of its stripe.
-type damaged struct {
-	Held
-	missing []int
-	offset  int64 // on the device
-}
-
-// positioner is a Log that knows where its pieces are on the device. Log itself is released,
-// and cannot gain the method.
-type positioner interface {
-	Position(key segment.Key) int64
+	unqueued int // pieces; guarded by Roll.mu
 }
 
 // openLocked reports whether pieces are left to queue.
 func (b *backlog) openLocked() bool { return b != nil && b.unqueued > 0 }
 
-// backlogsLocked returns the open backlogs, the most urgent first.
-func (r *Roll) backlogsLocked() (all []*backlog) {
+// backlogsLocked returns the open backlogs that still apply.
+func (r *Roll) backlogsLocked() map[*backlog]bool {
+	all := map[*backlog]bool{}
 	for _, f := range r.mu.fills {
 		if f.backlog.openLocked() {
-			all = append(all, f.backlog)
+			all[f.backlog] = true
 		}
 	}
-	slices.SortFunc(all, func(a, b *backlog) int {
-		return cmp.Or(cmp.Compare(b.rebuilds, a.rebuilds), cmp.Compare(a.group, b.group))
-	})
-	return slices.Compact(all)
+	return all
 }
 
 // Backlog returns the pieces that this host has to rebuild and has not queued yet.
 func (r *Roll) Backlog() (pieces uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, b := range r.backlogsLocked() {
+	for b := range r.backlogsLocked() {
 		pieces += uint64(b.unqueued)
 	}
 	return pieces
 }
 
-// feedRepair keeps the repair queue supplied until ctx ends.
-func (r *Roll) feedRepair(ctx context.Context) {
-	for idle := 0; ctx.Err() == nil; {
-		switch fed, open := r.feed(ctx, time.Now()); {
-		case fed:
-			idle = 0
-		case open:
-			pause := feedBackoff.Pause(idle)
-			idle++
-			if pause == feedBackoff.Max {
-				pause = ashlar.PollPause(ctx, pause)
-			}
-			_ = ashlar.SleepUnless(ctx, pause, r.newBacklog)
-		default:
-			idle = 0
-			select {
-			case <-r.newBacklog:
-			case <-ctx.Done():
-			}
-		}
-	}
+// damaged is a local piece, and the positions that lack theirs of its stripe. The first fields are the order
+// of a rebuild. Disks append, so the order of writing is the one that all sources share.
+type damaged struct {
+	Margin  uint8 // further pieces that the stripe can lose, or trashMargin
+	Written int64 // Unix ns
+
+	Piece   wire.PieceID
+	Disk    ashlar.DiskID
+	Code    ashlar.Code
+	Bytes   uint32
+	Missing uint32 // a bit for each position
 }
 
-// feed advances the backlogs for which repair runs low. It reports whether any made progress, and
-// whether there were any.
-func (r *Roll) feed(ctx context.Context, now time.Time) (fed, open bool) {
-	r.mu.Lock()
-	all := r.backlogsLocked()
-	r.mu.Unlock()
-	if len(all) == 0 {
-		return false, false
-	}
-	all = slices.DeleteFunc(all, func(b *backlog) bool { return now.Before(b.retryAt) })
-	var untried map[ashlar.GroupID]int
-	if r.cfg.Untried != nil {
-		untried = r.cfg.Untried()
-	}
-	var progress atomic.Bool
-	parallel.Each(callsMax, slices.All(all[:min(len(all), backlogsMax)]), func(_ int, b *backlog) {
-		switch {
-		case untried[b.group] > window/2:
-		case r.advance(ctx, b):
-			progress.Store(true)
-		default:
-			b.retryAt = now.Add(retryPause)
+// trashMargin puts deleted data behind all other. Most of it is freed before its turn.
+const trashMargin = 255
+
+func (s *candidate) damaged() damaged {
+	d := damaged{Written: s.Written.UnixNano(), Piece: s.PieceID, Disk: s.Disk, Code: s.Code, Bytes: s.Bytes}
+	margin := int(s.Code.M)
+	for i, at := range s.current {
+		if slices.Contains(s.missing, i) {
+			d.Missing |= 1 << i
+			margin--
+		} else if !at.Live {
+			margin--
 		}
-	})
-	return progress.Load(), true
+	}
+	d.Margin = uint8(max(margin, 0))
+	return d
 }
 
-// advance queues the next few stripes of a backlog. It is false if that has to be tried again.
-func (r *Roll) advance(ctx context.Context, b *backlog) bool {
-	c := r.newComparison(b.scope)
-	if len(b.page) == 0 && !b.readPage(ctx, c) {
+func (d *damaged) held() Held {
+	return Held{PieceID: d.Piece, Disk: d.Disk, Code: d.Code, Bytes: d.Bytes, Written: time.Unix(0, d.Written)}
+}
+
+func (d *damaged) positions() (missing []int) {
+	for i := range d.Code.Pieces() {
+		if d.Missing&(1<<i) != 0 {
+			missing = append(missing, i)
+		}
+	}
+	return missing
+}
+
+// worklist has the stripes of some backlogs with the same new disk. Once published, it belongs to the feeder.
+type worklist struct {
+	m        *topology.Map // of the comparisons
+	target   ashlar.DiskID
+	backlogs map[ashlar.GroupID]*backlog
+	stripes  *extsort.List[damaged]
+	head     *damaged // read, and not yet queued
+	full     bool     // its file cannot grow
+}
+
+// drafts are the lists that comparisons are filling, by their new disks.
+type drafts map[ashlar.DiskID]*worklist
+
+// draft returns the list for a placement group.
+func (r *Roll) draft(lists drafts, m *topology.Map, g dueGroup) *worklist {
+	target := m.Disks[m.Groups[g.id].Disks[g.positions[0].Position]].ID
+	if lists[target] == nil {
+		stripes := extsort.NewList[damaged](extsort.Temp{Dir: r.cfg.TempDir, Space: r.cfg.TempSpace})
+		lists[target] = &worklist{m: m, target: target, backlogs: map[ashlar.GroupID]*backlog{}, stripes: stripes}
+	}
+	return lists[target]
+}
+
+// list adds a stripe, and reports whether there was space for it.
+func (r *Roll) list(ctx context.Context, to *worklist, s *candidate) bool {
+	if to.full {
 		return false
 	}
-	queued := 0
-	for n := 0; n < window/2 && len(b.page) > 0 && ctx.Err() == nil; n++ {
-		d := b.page[0]
-		// The owner would cost a seek here. Repair reads it with the data, or before the piece is deleted.
-		c.report(ctx, d.Held, d.missing, false)
-		if c.failed {
-			break
-		}
-		b.page, queued = b.page[1:], queued+len(d.missing)
+	d := s.damaged()
+	if r.cfg.Trashed != nil && r.cfg.Trashed(ctx, s.Stripe.Write()) {
+		d.Margin = trashMargin
 	}
+	if err := to.stripes.Add(d); err != nil {
+		r.cfg.Log.Warn("rollcall: the pieces of a rebuild cannot be sorted in a file, which makes it slower", "error", err)
+		to.full = true
+	}
+	return !to.full
+}
+
+// awaitsFullList reports whether a disk has a list that could not grow. More lists would only take memory.
+func (r *Roll) awaitsFullList(target ashlar.DiskID) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	b.unqueued = max(b.unqueued-queued, 1)
-	if len(b.page) == 0 && b.cursor.ended {
-		b.unqueued, b.page = 0, nil
-	}
-	return !c.failed
+	return slices.ContainsFunc(r.mu.worklists, func(l *worklist) bool { return l.full && l.target == target })
 }
 
-// readPage reads the next page of a backlog. It is false, and changes nothing, if a disk did not respond.
-func (b *backlog) readPage(ctx context.Context, c *comparison) bool {
-	var page []damaged
-	c.postpone = func(s *candidate) bool {
-		page = append(page, damaged{Held: s.Held, missing: s.missing})
-		return true
-	}
-	at := b.cursor
-	for !at.ended && len(page) < pageLen && !c.failed && ctx.Err() == nil {
-		c.compareNext(ctx, b.group, &at)
-	}
-	for position := range c.filling {
-		c.failed = c.failed || c.silentAt(b.group, position)
-	}
-	if c.failed || ctx.Err() != nil {
-		return false
-	}
-	for i, d := range page {
-		if log, ok := c.r.log(d.Disk).(positioner); ok {
-			page[i].offset = log.Position(d.key())
+// publish hands the drafts to the feeder.
+func (r *Roll) publish(lists drafts) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, l := range lists {
+		if len(l.backlogs) == 0 {
+			l.stripes.Close()
+			continue
 		}
+		r.mu.worklists = append(r.mu.worklists, l)
+		loop.Wake(r.newBacklog)
 	}
-	slices.SortFunc(page, func(a, b damaged) int {
-		return cmp.Or(slices.Compare(a.Disk[:], b.Disk[:]), cmp.Compare(a.offset, b.offset))
-	})
-	b.cursor, b.page = at, page
-	return true
+	clear(lists)
 }
 
 // previousOffline reports whether a position is being filled while its previous disk is offline.

@@ -14,7 +14,7 @@ import (
 // lose stores stripes on disks 0 and 1, whose third copy was on a disk that is gone.
 func (r *fillRig) lose(stripes int) (ids []ashlar.StripeID) {
 	for n := range stripes {
-		ids = append(ids, r.store(uint64(n), time.Hour, 0, 1, -1))
+		ids = append(ids, r.store(uint64(n), time.Hour-time.Duration(n), 0, 1, -1))
 	}
 	r.move(2, 3)
 	r.edit(func(m *topology.Map) { m.Disks[2].State, m.Disks[2].Since = topology.DiskOut, r.now })
@@ -23,7 +23,7 @@ func (r *fillRig) lose(stripes int) (ids []ashlar.StripeID) {
 
 func TestBacklogIsCountedAndQueuedInDiskOrder(t *testing.T) {
 	r := newFillRig(t)
-	want := r.lose(3 * window)
+	want := r.lose(window + 100)
 	roll, untried := r.rolls[0], 0
 	var queued []ashlar.StripeID
 	roll.cfg.Untried = func() map[ashlar.GroupID]int { return map[ashlar.GroupID]int{0: untried} }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/internal/loop"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
@@ -94,13 +93,21 @@ func (r *Roll) compareFills(ctx context.Context, m *topology.Map, now time.Time)
 	slices.SortStableFunc(due, func(a, b dueGroup) int {
 		return cmp.Or(cmp.Compare(b.rebuilds, a.rebuilds), a.retryAt.Compare(b.retryAt))
 	})
-	began := time.Now()
+	lists := drafts{}
+	defer r.publish(lists)
+	began, publishAfter := time.Now(), time.Second
 	for _, g := range due {
 		// The next call has the newer map, and a large rebalance must not delay other checks.
 		if ctx.Err() != nil || r.cfg.Maps().Epoch != m.Epoch || g.rebuilds == 0 && time.Since(began) > retryPause {
 			return
 		}
-		r.compareGroup(ctx, m, g, now)
+		if list := r.draft(lists, m, g); !list.full && !r.awaitsFullList(list.target) {
+			r.compareGroup(ctx, m, g, now, list)
+		}
+		if time.Since(began) > publishAfter { // repair begins early, and the lists are still few
+			r.publish(lists)
+			publishAfter = 2 * time.Since(began)
+		}
 	}
 }
 
@@ -142,8 +149,8 @@ func (r *Roll) updateFills(m *topology.Map, now time.Time) (due []dueGroup) {
 	return due
 }
 
-// compareGroup reports the pieces that some positions lack. Those of a rebuild are only counted.
-func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, now time.Time) {
+// compareGroup reports the pieces that some positions lack. Those of a rebuild go to a list.
+func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, now time.Time, list *worklist) {
 	c := r.newComparison(scope{m: m, settled: now.Add(-r.cfg.Settle), filling: map[int]bool{}, rebuilds: true})
 	r.mu.Lock()
 	for _, key := range g.positions {
@@ -151,12 +158,16 @@ func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, no
 		c.required = latest(r.mu.fills[key].required, c.required)
 	}
 	r.mu.Unlock()
-	b := &backlog{group: g.id, rebuilds: g.rebuilds, scope: c.scope}
+	b := &backlog{}
 	c.postpone = func(s *candidate) bool {
 		if slices.ContainsFunc(s.missing, func(i int) bool { return !s.previousOffline(i) }) {
 			return false
 		}
-		b.unqueued += len(s.missing)
+		if r.list(ctx, list, s) {
+			b.unqueued += len(s.missing)
+		} else {
+			c.failed = true
+		}
 		return true
 	}
 	for at := (cursor{}); !at.ended && ctx.Err() == nil; {
@@ -176,7 +187,7 @@ func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, no
 		}
 	}
 	if b.unqueued > 0 {
-		loop.Wake(r.newBacklog)
+		list.backlogs[g.id] = b
 	}
 }
 

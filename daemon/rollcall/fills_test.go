@@ -68,7 +68,7 @@ func (r *fillRig) compare(hosts []int, missing ...wire.PieceID) {
 // drain lets a host queue its backlog.
 func (r *fillRig) drain(host int) {
 	for fed := true; fed; {
-		fed, _ = r.rolls[host].feed(r.t.Context(), r.now)
+		fed, _ = r.rolls[host].feed(r.t.Context())
 	}
 }
 

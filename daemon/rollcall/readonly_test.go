@@ -16,7 +16,7 @@ func TestOnlyARebuildStartsFromAReadOnlyDisk(t *testing.T) {
 		s.Move(0, 0, 3)
 		s.compareFills()
 		s.wantCompared("before its piece is queued", 0)
-		s.r.feed(t.Context(), time.Now())
+		s.r.feed(t.Context())
 		s.want("in the rebuild", [3]byte{0, 1, 0})
 	})
 }

@@ -85,6 +85,12 @@ type Config struct {
 	// Untried counts the stripes of each placement group that repair has not tried yet. A
 	// rebuild gives it more only when few are left. Nil: as many as Missing accepts.
 	Untried func() map[ashlar.GroupID]int
+	// Trashed, if set, reports whether a write is known to be in the trash. A rebuild takes those last.
+	// One goroutine calls it.
+	Trashed func(context.Context, ashlar.WriteID) bool
+	// TempDir gets the files in which a large rebuild is sorted. TempSpace, if set, fails while they may not grow.
+	TempDir   string
+	TempSpace func() error
 	// Shares reports whether a host is known to take its share of a rebuild. Nil: none does,
 	// nor does this one.
 	Shares func(context.Context, ashlar.HostID) bool
@@ -134,15 +140,17 @@ type Stats struct {
 type Roll struct {
 	cfg        Config
 	newBacklog chan struct{} // of capacity 1
+	untried    int           // the stripes that waited when the feeder last looked
 
 	mu struct {
 		sync.Mutex
-		logs   map[ashlar.DiskID]Log
-		recent recent
-		late   []Held
-		state  state
-		seen   *topology.Map // the newest map whose events are in state
-		fills  map[fillKey]*fill
+		logs      map[ashlar.DiskID]Log
+		recent    recent
+		late      []Held
+		state     state
+		seen      *topology.Map // the newest map whose events are in state
+		fills     map[fillKey]*fill
+		worklists []*worklist
 	}
 	checked        atomic.Uint64 // epoch
 	asked, missing atomic.Uint64
@@ -203,6 +211,7 @@ func (r *Roll) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { r.runFallback(ctx) })
 	wg.Go(func() { r.feedRepair(ctx) })
+	defer r.closeWorklists()
 	defer wg.Wait()
 	defer r.save()
 	var saved, nextPending, nextLate time.Time

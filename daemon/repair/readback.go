@@ -1,0 +1,39 @@
+package repair
+
+import (
+	"bytes"
+	"fmt"
+
+	"ashlar"
+)
+
+// readsBack reports whether a piece is read back before it counts as repaired.
+//
+// That halves the speed of its disk. So the ordinary pieces of a rebuild, which replace nothing, count once they
+// are flushed, as those of clients do. Samples find a disk that loses its writes, and its host scrubs it when
+// the rebuild ends.
+func (w *work) readsBack(i int) bool {
+	id := w.job.missed.Stripe
+	previous, filling := w.m.Before(id, i)
+	disk, _ := w.m.DiskByID(w.seat(i).Disk)
+	ordinary := filling && !previous.Live && !id.IsJournal() && w.job.failures == 0 && !disk.LastResort
+	fromDamage := w.corrupt[i] || w.salvaged || w.usedReadOnly()
+	return w.sample || !ordinary || fromDamage
+}
+
+// readBack compares a piece on its disk with what was written.
+func (w *work) readBack(i int, data []byte) error {
+	return w.columns(func(lo, hi int) error {
+		back := w.scratch[0][:hi-lo]
+		if err := w.spend(len(back)); err != nil {
+			return err
+		}
+		if err := w.readAt(i, w.seat(i), lo, back); err != nil {
+			return err
+		}
+		if !bytes.Equal(back, data[lo:hi]) {
+			return ashlar.E("repair: read back", w.job.missed.Stripe.String(), ashlar.Corrupt, fmt.Errorf("piece %d is not what was written", i))
+		}
+		return nil
+	})
+}
