@@ -325,6 +325,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 	}
 	h.wg.Go(func() {
 		sequences := setBacks{}
+		var ending rebuildEnd
 		err := h.place.Heartbeat(run, self, heartbeatEvery, func() placement.Report {
 			now := time.Now()
 			h.lastBeat.Store(&now)
@@ -346,6 +347,9 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 			}
 			if w := h.journal.Load(); w != nil {
 				r.KeepBefore = w.KeepBefore()
+			}
+			if ending.near(h.place.Map(), r.RepairPieces) {
+				time.AfterFunc(quickBeat, h.place.BeatNow)
 			}
 			h.told.Store(&r)
 			return r

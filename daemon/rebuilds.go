@@ -4,6 +4,7 @@ package daemon
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"ashlar"
@@ -49,6 +50,33 @@ func (t *trashed) refresh(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// The end of a rebuild takes several heartbeats: the report, the request for a data check, and its result.
+// So quickBeats of them follow each other after quickBeat.
+const quickBeat, quickBeats = 100 * time.Millisecond, 15
+
+// rebuildEnd belongs to the goroutine of the heartbeats.
+type rebuildEnd struct {
+	seen       *topology.Map
+	rebuilding bool // according to seen
+	beats      int  // since the rebuild began, or this host had work
+}
+
+// near reports whether this host has just done its part of a rebuild.
+func (e *rebuildEnd) near(m *topology.Map, piecesLeft uint64) bool {
+	if m != e.seen {
+		e.seen = m
+		e.rebuilding = slices.ContainsFunc(m.Groups, func(g topology.Group) bool {
+			return slices.ContainsFunc(g.Fills, func(f topology.Fill) bool { return !m.Live(f.From) })
+		})
+	}
+	if !e.rebuilding || piecesLeft > 0 {
+		e.beats = 0
+		return false
+	}
+	e.beats++
+	return e.beats <= quickBeats
 }
 
 // scrubRebuilt starts a scrub of each local disk whose rebuild has ended with this map, because repair has read

@@ -160,7 +160,7 @@ func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, no
 	r.mu.Unlock()
 	b := &backlog{}
 	c.postpone = func(s *candidate) bool {
-		if slices.ContainsFunc(s.missing, func(i int) bool { return !s.previousOffline(i) }) {
+		if !s.lacksOnlyLost() {
 			return false
 		}
 		if r.list(ctx, list, s) {

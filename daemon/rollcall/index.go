@@ -80,7 +80,7 @@ func (c *comparison) compareIndexes(ctx context.Context, from time.Time, pace fu
 				}
 				entries++
 				c.r.cfg.Seen(id, i)
-				if !i.Written.Before(from) && c.isSettled(i.Written) {
+				if !i.Written.Before(from) && c.includes(i.Written) {
 					batch = append(batch, heldOn(id, i))
 				}
 				return true
@@ -127,7 +127,7 @@ func (c *comparison) compareNext(ctx context.Context, g ashlar.GroupID, at *curs
 				at.next = i.Stripe
 				return false
 			}
-			if !i.Written.After(c.settled) || !i.Written.After(c.required) {
+			if c.includes(i.Written) {
 				batch = append(batch, heldOn(id, i))
 			}
 			return true

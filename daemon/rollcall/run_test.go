@@ -33,7 +33,7 @@ func TestRunWaitsForAMapAndThenForItsCalls(t *testing.T) {
 		if sleep(2 * time.Minute); len(s.Calls()) > 0 || s.r.Stats() != (Stats{}) {
 			t.Errorf("without a map: %v, %+v", s.Calls(), s.r.Stats())
 		}
-		s.store(0, 1, 0, 0, 1, 2) // the check has to wait for it
+		s.store(0, 1, 0, 0, 1, -1) // the check has to wait for its last piece
 		m.Store(s.Map())
 		if sleep(pollEvery); s.r.Stats().Owed != len(s.Disks) {
 			t.Errorf("with the first map: %+v", s.r.Stats())
@@ -69,12 +69,13 @@ func TestRunStoresItsStateAfterEventsAndNowAndThen(t *testing.T) {
 	play(t, "", func(t *testing.T, s *scene) {
 		stored := func() state { return New(s.r.cfg).mu.state }
 		ctx, stop := context.WithCancel(t.Context())
-		s.store(0, 1, 0, 0, 1, 2) // the check has to wait for it
+		s.store(0, 1, 0, 0, 1, -1) // the check has to wait for its last piece
 		go s.r.Run(ctx)
 		if sleep(pollEvery); len(stored().pending) != len(s.Disks) {
 			t.Errorf("after the start: %+v", stored())
 		}
-		sleep(DefaultSettle)
+		s.store(0, 1, 0, -1, -1, 2)
+		sleep(retryPause + pollEvery)
 		saved := time.Now()
 		if len(stored().pending) != 0 {
 			t.Errorf("after its check: %+v", stored())
