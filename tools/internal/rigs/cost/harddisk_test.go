@@ -126,9 +126,6 @@ func (h *hardDisks) background() {
 	h.start(dev.Options{})
 
 	h.rebuild("b1/d02", true)
-	if _, err := h.cluster.Placement().SetMoveBytes(h.Context(), 2*ashlar.GiB); err != nil { // so that the disks are the limit
-		h.Fatal(err)
-	}
 	h.rebuild("c1/d02", false)
 }
 
@@ -187,24 +184,9 @@ func (h *hardDisks) latency(when string, during func()) int {
 func (h *hardDisks) latencyUntil(when string, during func() time.Time) int {
 	ctx, stop := context.WithCancel(h.Context())
 	var wg sync.WaitGroup
-	var mu sync.Mutex
-	all := map[time.Time]time.Duration{}
-	inFlight := make(chan struct{}, 32) // reached only on a machine that cannot keep up
+	var all map[time.Time]time.Duration
 	wg.Go(func() {
-		for next := time.Now(); ctx.Err() == nil; time.Sleep(time.Until(next)) {
-			next = next.Add(time.Duration(rand.ExpFloat64() * float64(5*time.Millisecond)))
-			inFlight <- struct{}{}
-			wg.Go(func() {
-				defer func() { <-inFlight }()
-				began := time.Now()
-				if err := h.get("small", rand.IntN(smallObjects), ""); err != nil {
-					h.Error(err)
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				all[began] = time.Since(began)
-			})
-		}
+		all = h.timeRequests(ctx, 200, func() error { return h.get("small", rand.IntN(smallObjects), "") })
 	})
 	end := during()
 	stop()
@@ -219,6 +201,30 @@ func (h *hardDisks) latencyUntil(when string, during func() time.Time) int {
 		h.Logf("%d GETs of 0.5 MB %s: p50 %v, p99 %v", len(took), when, took[len(took)/2], took[len(took)*99/100])
 	}
 	return len(took)
+}
+
+// timeRequests starts requests at random times until ctx ends, and returns how long each took, by its start.
+func (h *hardDisks) timeRequests(ctx context.Context, perSecond float64, request func() error) map[time.Time]time.Duration {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	var mu sync.Mutex
+	all := map[time.Time]time.Duration{}
+	inFlight := make(chan struct{}, 32) // reached only on a machine that cannot keep up
+	for next := time.Now(); ctx.Err() == nil; time.Sleep(time.Until(next)) {
+		next = next.Add(time.Duration(rand.ExpFloat64() / perSecond * float64(time.Second)))
+		inFlight <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-inFlight }()
+			began := time.Now()
+			if err := request(); err != nil {
+				h.Error(err)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			all[began] = time.Since(began)
+		})
+	}
+	return all
 }
 
 // start waits for all disks, because a cluster serves without those that are slow to open.

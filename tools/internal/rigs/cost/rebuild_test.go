@@ -1,0 +1,160 @@
+//go:build scale
+
+package cost
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/tools/dev"
+	"ashlar/tools/dev/devtest"
+	"ashlar/tools/internal/rigs/clustertest"
+)
+
+var (
+	rebuildLarge = flag.Int("rebuild.large", 128, "objects of 32 MB in TestRebuildSpeed")
+	rebuildSmall = flag.Int("rebuild.small", 12_000, "objects of 64 KiB in TestRebuildSpeed")
+)
+
+const rebuiltDisk = "a1/d02"
+
+// TestRebuildSpeed replaces a disk of one server with default settings, six modelled hard disks and 4+2. It
+// needs an idle machine, and files that are faster than the model.
+func TestRebuildSpeed(t *testing.T) {
+	t.Run("empty", func(t *testing.T) {
+		if r := newServer(t).replace(nil); r.healthy > 10*time.Second {
+			t.Error("want HEALTHY within 10 s")
+		}
+	})
+	t.Run("large", func(t *testing.T) {
+		h, body := newServer(t), clustertest.Content(1, "large", 1, 32*megabyte)
+		h.count("PUT", *rebuildLarge, 4, func(i int) error { return h.put("large", i, body) })
+		h.wantIdle(120)
+		h.wantBesideClients(133, func() error { // a sixth of them takes four reads
+			at := rand.IntN(len(body) - 4096)
+			return h.get("large", rand.IntN(*rebuildLarge), fmt.Sprintf("bytes=%d-%d", at, at+4095))
+		})
+	})
+	t.Run("small", func(t *testing.T) {
+		h, body := newServer(t), clustertest.Content(1, "small", 1, 64*ashlar.KiB)
+		h.count("PUT", *rebuildSmall, 64, func(i int) error { return h.put("small", i, body) })
+		r := h.wantIdle(25)
+		flushes := 1000 * r.work.flushes / (r.work.used / float64(len(body)))
+		t.Logf("%.1f flushes for 1,000 pieces", flushes)
+		if flushes > 30 {
+			t.Error("want 30 or fewer")
+		}
+		h.wantBesideClients(200, func() error { return h.get("small", rand.IntN(*rebuildSmall), "") })
+	})
+}
+
+func newServer(t *testing.T) *hardDisks {
+	h := &hardDisks{T: t, cfg: clustertest.Config(t)}
+	c := &h.cfg
+	c.Zones, c.Hosts, c.Disks, c.Members, c.DiskBytes, c.Profile = 1, 1, 6, 1, 64*ashlar.GiB, ashlar.Code{K: 4, M: 2}
+	c.HardDisks, c.SetupDefaults, c.MissingAfter, c.OutAfter = true, true, 0, 0
+	h.cluster = clustertest.StartOne(t, h.cfg)
+	h.client = clustertest.S3Client(t, h.cluster.S3(), h.cfg)
+	clustertest.MakeBucket(t, h.client)
+	devtest.AwaitHealthy(t, time.Minute, h.cluster.Status)
+	return h
+}
+
+// rebuilt is what was seen at the new disk.
+type rebuilt struct {
+	work        diskCounts // between first and last
+	first, last time.Time  // when it first and last grew
+	healthy     time.Duration
+	// estimate is the time left by the status after a tenth of the work, and left the true one.
+	estimate, left time.Duration
+}
+
+func (r rebuilt) rate() float64 { return r.work.used / megabyte / r.last.Sub(r.first).Seconds() }
+
+// replace fails the disk, calls whileFailed if that is set, and follows the rebuild on a blank one.
+func (h *hardDisks) replace(whileFailed func()) (r rebuilt) {
+	lost := h.countsOf(rebuiltDisk).used
+	clustertest.Apply(h, h.cluster, dev.KillDisk, rebuiltDisk)
+	if whileFailed != nil {
+		whileFailed()
+	}
+	began := time.Now()
+	clustertest.Apply(h, h.cluster, dev.ReplaceDisk, rebuiltDisk)
+	var atFirst diskCounts
+	var tenth time.Time
+	for ; time.Since(began) < 5*time.Minute; time.Sleep(100 * time.Millisecond) {
+		now, at := h.countsOf(rebuiltDisk), time.Now()
+		st, err := h.cluster.Status(h.Context())
+		if err != nil {
+			h.Fatal(err)
+		}
+		if r.first.IsZero() && now.used > 0 {
+			r.first, atFirst = at, now
+		}
+		if work := now.minus(atFirst); work.used > r.work.used+megabyte {
+			r.work, r.last = work, at
+		}
+		if tenth.IsZero() && now.used >= lost/10 && st.Moves != nil {
+			tenth, r.estimate = at, time.Duration(st.Moves.SecondsLeft)*time.Second
+		}
+		if st.Verdict == health.Healthy && st.Moves == nil {
+			r.healthy, r.left = time.Since(began), time.Since(tenth)
+			h.Logf("%.0f MB: HEALTHY after %.1f s", lost/megabyte, r.healthy.Seconds())
+			return r
+		}
+	}
+	h.Fatal("the rebuild has not ended")
+	return r
+}
+
+func (h *hardDisks) wantIdle(rateMin float64) rebuilt {
+	r := h.replace(func() { time.Sleep(3 * time.Second) }) // the last PUTs end
+	h.Logf("idle: %.0f MB/s; after a tenth, %v were estimated for %.1f s", r.rate(), r.estimate, r.left.Seconds())
+	if r.rate() < rateMin || r.estimate > 2*r.left || r.estimate < r.left/2 {
+		h.Errorf("want %v MB/s or more, and an estimate within a factor of 2", rateMin)
+	}
+	return r
+}
+
+// wantBesideClients compares the clients' latency during a rebuild with that just before it.
+func (h *hardDisks) wantBesideClients(perSecond float64, get func() error) {
+	const pause = 10 * time.Second
+	ctx, stop := context.WithCancel(h.Context())
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	defer stop()
+	var took map[time.Time]time.Duration
+	var paused time.Time
+	r := h.replace(func() {
+		before := h.counts()
+		paused = time.Now()
+		clients.Go(func() { took = h.timeRequests(ctx, perSecond, get) })
+		time.Sleep(pause)
+		h.Logf("clients use %.0f %% of five disks", 100*h.counts().minus(before).seconds()/5/pause.Seconds())
+	})
+	stop()
+	clients.Wait()
+	p99 := func(from, to time.Time) float64 {
+		var some []time.Duration
+		for began, d := range took {
+			if began.After(from) && began.Before(to) {
+				some = append(some, d)
+			}
+		}
+		slices.Sort(some)
+		return some[len(some)*99/100].Seconds() * 1000
+	}
+	without, with := p99(paused, paused.Add(pause)), p99(r.first, r.last)
+	h.Logf("beside clients: %.0f MB/s; their 99th percentile is %.1f ms instead of %.1f", r.rate(), with, without)
+	if r.rate() < 30 || with > 2*without {
+		h.Error("want 30 MB/s or more, and at most twice the time")
+	}
+}
