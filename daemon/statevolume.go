@@ -7,6 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"ashlar"
+	"ashlar/daemon/internal/prealloc"
 	"ashlar/diskmgr"
 	"ashlar/segment"
 )
@@ -32,7 +34,8 @@ func (h *Host) guardStores(run context.Context) {
 		h.machine.Pebble = func(o *pebble.Options) { o.FS = h.state.Guard(open, o.FS) }
 	}
 	if h.machine.LogOptions == nil {
-		h.machine.LogOptions = func(o *segment.Options) { o.IndexFS = h.state.Guard(open, vfs.Default) }
+		indexes := prealloc.Gradually(vfs.Default, 256*ashlar.KiB)
+		h.machine.LogOptions = func(o *segment.Options) { o.IndexFS = h.state.Guard(open, indexes) }
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/daemon/internal/prealloc"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
@@ -207,7 +208,7 @@ func (h *Host) openPebble() error {
 		Logger:             pebbleLog{h.log},
 	}
 	if opts.FS == nil {
-		opts.FS = gradualFS{vfs.Default}
+		opts.FS = prealloc.Gradually(vfs.Default, 2*ashlar.MiB)
 	}
 	for i := range opts.Levels {
 		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
