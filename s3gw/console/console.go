@@ -240,7 +240,7 @@ func (v *visit) show(path string) {
 func (c *Console) render(w http.ResponseWriter, status int, name string, f frame) {
 	f.Now = c.Clock().UTC()
 	var b bytes.Buffer
-	if err := templates.ExecuteTemplate(&b, name, f); err != nil {
+	if err := templates().ExecuteTemplate(&b, name, f); err != nil {
 		c.Log.Error("a page of the console cannot be made", "code", "s3gw-console", "page", name, "error", err)
 		http.Error(w, "This page cannot be made; the gateway's log says why.", http.StatusInternalServerError)
 		return

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"path"
 	"strings"
+	"sync"
 	"time"
 
 	"ashlar/placement/health"
@@ -17,11 +18,13 @@ import (
 	"ashlar/s3gw/policy"
 )
 
-var (
-	//go:embed pages
-	files     embed.FS
-	templates = template.Must(template.New("").Funcs(words).ParseFS(files, "pages/*.html"))
-)
+//go:embed pages
+var files embed.FS
+
+// templates are parsed at their first use, so that commands start sooner.
+var templates = sync.OnceValue(func() *template.Template {
+	return template.Must(template.New("").Funcs(words).ParseFS(files, "pages/*.html"))
+})
 
 // words are what templates may call.
 var words = template.FuncMap{

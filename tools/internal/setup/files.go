@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"text/template"
 
 	"ashlar"
@@ -27,7 +28,9 @@ const (
 //go:embed templates
 var templateFiles embed.FS
 
-var templates = template.Must(template.New("").Funcs(template.FuncMap{"q": strconv.Quote, "list": quoteAll}).ParseFS(templateFiles, "templates/*"))
+var templates = sync.OnceValue(func() *template.Template {
+	return template.Must(template.New("").Funcs(template.FuncMap{"q": strconv.Quote, "list": quoteAll}).ParseFS(templateFiles, "templates/*"))
+})
 
 func quoteAll(texts []string) string {
 	var quoted []string
@@ -113,7 +116,7 @@ func (r *run) memberAddresses() (all []string) {
 
 func (r *run) render(s service) ([]byte, error) {
 	var text bytes.Buffer
-	err := templates.ExecuteTemplate(&text, s.name+".toml", map[string]any{
+	err := templates().ExecuteTemplate(&text, s.name+".toml", map[string]any{
 		"Server": r.record, "Plan": r.record.Plan, "Dir": r.state(s.name), "TLSDir": r.tlsDir(s), "Placement": r.memberAddresses(),
 		"Data": r.at(r.Ports.Data), "Daemon": r.at(r.Ports.Daemon), "Disks": r.configuredDisks(linkDir),
 		"ExpectDisks": r.record.Plan.Servers * r.record.Plan.DisksNeeded,
