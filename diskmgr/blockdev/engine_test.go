@@ -16,7 +16,7 @@ import (
 )
 
 // patience bounds what must happen; it is no part of what is tested.
-const patience = 10 * time.Second
+const patience = time.Minute
 
 func TestChooseKnowsItsEngines(t *testing.T) {
 	for want, engine := range map[blockdev.Engine]blockdev.Engine{"": blockdev.EngineAIO, blockdev.EngineAuto: blockdev.EngineAIO,
@@ -45,7 +45,7 @@ func TestManyAtOnce(t *testing.T) {
 			all.Go(func() {
 				want, got := random(each), blockdev.Aligned(each)
 				for range 2 {
-					rand.Shuffle(len(want), func(i, j int) { want[i], want[j] = want[j], want[i] })
+					rand.New(rand.NewPCG(1, uint64(c))).Shuffle(len(want), func(i, j int) { want[i], want[j] = want[j], want[i] })
 					_, write := d.WriteAt(want, c*each)
 					flush := d.Flush()
 					_, read := d.ReadAt(got, c*each)

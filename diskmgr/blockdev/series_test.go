@@ -39,7 +39,7 @@ func TestSeriesOfWrites(t *testing.T) {
 		for _, length := range []int64{slice, slice, size / 4, size} {
 			want := random(size)
 			start, wait := writes(t, d)
-			for _, i := range rand.Perm(int(size / length)) {
+			for _, i := range rand.New(rand.NewPCG(1, 0)).Perm(int(size / length)) {
 				off := int64(i) * length
 				start(want[off:off+length], off)
 			}

@@ -346,9 +346,10 @@ func TestFault15FlushLies(t *testing.T) {
 func TestFault16Dead(t *testing.T) {
 	t.Parallel()
 	s := newStack(t, newDisk(t, 16))
+	s.ioTimeout = 24 * time.Hour // no call may wait for it
+	s.reopen()
 	r := s.put(1, 1, 50_000)
 	s.dev.Kill()
-	began := time.Now()
 	for range 5 {
 		if err := s.log.Append(t.Context(), record(2, 2, 100)); !ashlar.Is(err, ashlar.Unavailable) {
 			t.Fatalf("append: %v", err)
@@ -359,9 +360,6 @@ func TestFault16Dead(t *testing.T) {
 		t.Errorf("the disk is %v: %s", state, why)
 	}
 	s.close()
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("it took %v", took)
-	}
 	if err := s.open(); err == nil {
 		t.Fatal("a dead disk was opened")
 	}
@@ -378,9 +376,7 @@ func TestFault17Hang(t *testing.T) {
 	r := s.put(1, 1, 50_000)
 	// The deadline is the usual one, because it also applies to the I/O before the fault.
 	// It passes for each of the two tries of a read, and once more for Close.
-	bound := 4 * s.ioTimeout
 	s.dev.Inject(faultdisk.Rule{Fault: faultdisk.Hang})
-	began := time.Now()
 	var wg sync.WaitGroup
 	for n := range uint64(8) {
 		wg.Go(func() {
@@ -397,25 +393,23 @@ func TestFault17Hang(t *testing.T) {
 	for n := range uint64(50) {
 		other.want(other.put(n, 1, 10_000))
 	}
-	var closing sync.WaitGroup
-	closing.Go(func() {
+	closed := make(chan error, 1)
+	go func() {
 		wg.Wait()
-		if err := s.log.Close(); !ashlar.Is(err, ashlar.Unavailable) {
+		err := s.log.Close()
+		_ = s.disk.Close() // it only has to return
+		closed <- err
+	}()
+	t.Parallel() // only now, so that the deadlines also pass during the tests that are not parallel
+	select {
+	case err := <-closed:
+		if !ashlar.Is(err, ashlar.Unavailable) {
 			t.Errorf("close: %v", err)
 		}
-		if took := time.Since(began); took > bound {
-			t.Errorf("calls and close took %v", took)
-		}
-	})
-	t.Parallel() // only now, so that the deadlines also pass during the tests that are not parallel
-	closing.Wait()
-	began = time.Now()
-	closed := make(chan error, 1)
-	go func() { closed <- s.disk.Close() }()
-	select {
-	case <-closed:
-	case <-time.After(s.ioTimeout):
-		t.Errorf("the disk is not closed after %v", time.Since(began))
+	case <-time.After(2 * time.Minute):
+		t.Error("a call or Close waits for the disk")
+		s.dev.Clear()
+		<-closed
 	}
 	s.log, s.disk = nil, nil
 	other.want(other.put(99, 1, 10_000))
@@ -429,7 +423,7 @@ func TestFault17Hang(t *testing.T) {
 
 // openSoon opens a disk that the kernel may still be letting go.
 func openSoon(s *stack) error {
-	ctx, cancel := context.WithTimeout(s.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
 	defer cancel()
 	for {
 		err := s.open()

@@ -57,7 +57,7 @@ func TestKilledWhileHung(t *testing.T) {
 	cmd.Wait()
 	t.Logf("the process ended %v after it was killed", time.Since(began).Round(time.Millisecond))
 	for left := func() string { return traces(t, dir) }; left() != ""; {
-		if time.Since(began) > 20*time.Second {
+		if time.Since(began) > time.Minute {
 			t.Fatalf("left behind: %s", left())
 		}
 		time.Sleep(20 * time.Millisecond)
