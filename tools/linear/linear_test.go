@@ -31,7 +31,7 @@ var (
 // with nothing to repair, on a busy machine.
 const healBound = 2 * time.Minute
 
-// faultsMin is how many faults a run of TestLinear must have. Without a number of operations, it waits for faultsWanted.
+// faultsMin is how many faults a run of TestLinear must have. Without a number of operations, it must have faultsWanted.
 const faultsMin, faultsWanted = 3, 6
 
 // progressEvery is how often a long run says how far it is.
@@ -40,7 +40,7 @@ const progressEvery = 30 * time.Second
 func TestMain(m *testing.M) {
 	longest := []string{"TestLinear", "TestTwoSites", "TestPositionOutlivesItsReplicas", "TestTwoSitesFindALostChange"}
 	devtest.AloneUnderDetector(append(longest, "TestFindsReadFromDeposedLeader")...)
-	os.Exit(devtest.MainOfClusters(m, 3, longest...))
+	os.Exit(devtest.MainOfClusters(m, 2, longest...))
 }
 
 // start brings up a cluster of processes: six hosts in three zones, three
@@ -127,6 +127,10 @@ func TestLinear(t *testing.T) {
 		t.Logf("%9.3f s  %s", time.Since(began).Seconds(), fmt.Sprintf(format, args...))
 	}
 	nemesis := NewNemesis(p, seed, logf)
+	if *operations == 0 && *duration == 0 {
+		b := new(bursts)
+		load.pace, nemesis.announce = b.pace, b.hurry
+	}
 	stopLoad, stopFaults := make(chan struct{}), make(chan struct{})
 	var breaking sync.WaitGroup
 	breaking.Go(func() { nemesis.Run(stopFaults) })
@@ -199,7 +203,7 @@ func enough(t *testing.T, load *Load, nemesis *Nemesis) {
 	for _, n := range nemesis.Counts() {
 		sum += n
 	}
-	if sum < faultsMin {
+	if sum < faultsMin || *operations == 0 && sum < faultsWanted {
 		t.Errorf("%d faults: nothing was tested", sum)
 	}
 }

@@ -35,6 +35,7 @@ type Load struct {
 	// LargeMax is the size of the largest object; one in LargeEvery is above 128 KiB.
 	LargeMax, LargeEvery int
 
+	pace func() // if set, each client calls it before an operation
 	ring *keyring
 	left atomic.Int64
 
@@ -55,12 +56,20 @@ const strangeMax = 20
 // is closed.
 func (l *Load) Run(operations int, stop <-chan struct{}) {
 	l.ring = newKeyring(l.Live)
+	l.resume(operations, stop)
+}
+
+// resume is Run that continues the histories. It needs a new Seed, so that no value is written twice.
+func (l *Load) resume(operations int, stop <-chan struct{}) {
 	l.left.Store(int64(operations))
 	var wg sync.WaitGroup
 	for i := range l.Clients {
 		c := &racer{Load: l, number: i, rng: rand.New(rand.NewPCG(l.Seed, uint64(1000+i)))}
 		wg.Go(func() {
 			for l.left.Add(-1) >= 0 {
+				if l.pace != nil {
+					l.pace()
+				}
 				select {
 				case <-stop:
 					return

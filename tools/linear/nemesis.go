@@ -71,6 +71,8 @@ type Nemesis struct {
 	deck    []Fault
 	counts  map[Fault]int
 	made    atomic.Int64 // the sum of counts, for other goroutines
+	// announce is called before a fault begins, and before it ends.
+	announce func()
 	// key lies on a shard of every slot that it is asked of
 	key []byte
 }
@@ -80,7 +82,7 @@ type Nemesis struct {
 func NewNemesis(cluster *dev.Processes, seed uint64, logf func(string, ...any)) *Nemesis {
 	return &Nemesis{
 		cluster: cluster, hosts: client.NewHosts(cluster.Map), rng: rand.New(rand.NewPCG(seed, 1)),
-		logf: logf, counts: map[Fault]int{}, key: []byte("nemesis"),
+		logf: logf, counts: map[Fault]int{}, key: []byte("nemesis"), announce: func() {},
 	}
 }
 
@@ -95,6 +97,7 @@ func (n *Nemesis) Run(stop <-chan struct{}) {
 			mend = func() { first(); second() }
 		}
 		n.sleep(stop, n.between(faultMin, faultMax))
+		n.announce()
 		mend()
 	}
 }
@@ -122,6 +125,7 @@ func (n *Nemesis) step() (mend func()) {
 	}
 	f := n.deck[0]
 	n.deck = n.deck[1:]
+	n.announce()
 	what, mend, err := n.apply(f)
 	if err != nil {
 		n.logf("nemesis: %s: %v", f, err)

@@ -25,8 +25,8 @@ import (
 // This file plants two bugs, each between real gateways, which run in this
 // process, and the real daemons, and demands that the checker finds them.
 
-// plantedBound is how long the checker may need to find a planted bug.
-const plantedBound = time.Minute
+// plantedRounds is how many rounds the checker may need to find a planted bug.
+const plantedRounds = 10
 
 // planted runs two gateways of this process over the cluster. Their metadata
 // calls go through wrap. They make the bucket: they have no keys, and gateways with
@@ -77,7 +77,7 @@ func planted(t *testing.T, p *dev.Processes, wrap func(ashlar.HostID, wire.Shard
 			hosts.Close()
 			place.Close()
 		})
-		devtest.Eventually(t, plantedBound, func() error { return g.MakeBucket(t.Context(), Bucket) })
+		devtest.Eventually(t, time.Minute, func() error { return g.MakeBucket(t.Context(), Bucket) })
 		all = append(all, g)
 	}
 	return all
@@ -93,17 +93,20 @@ func noTell(s meta.Store) meta.Store                    { return s }
 // and calls between after each. It returns what was found first.
 func rounds(t *testing.T, all []*S3, seed uint64, live int, between func()) []Finding {
 	t.Helper()
-	for begin := time.Now(); time.Since(begin) < plantedBound; seed++ {
-		load := &Load{Seed: seed, Clients: racetest.Scaled(16, 8), Live: live, Gateways: all}
+	// All rounds share the histories: to new ones, the objects of an earlier round would look like a violation.
+	load := &Load{Clients: racetest.Scaled(16, 8), Live: live, Gateways: all, ring: newKeyring(live), pace: awaitBurst}
+	for round := range uint64(plantedRounds) {
+		load.Seed = seed + round
 		stop := make(chan struct{})
 		var wg sync.WaitGroup
-		wg.Go(func() { load.Run(math.MaxInt, stop) })
+		wg.Go(func() { load.resume(math.MaxInt, stop) })
 		time.Sleep(time.Second)
 		between()
 		time.Sleep(time.Second)
 		close(stop)
 		wg.Wait()
 		if found := load.Judge(); len(found) > 0 {
+			t.Logf("round %d, after %d operations", round+1, load.Operations())
 			return found
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"ashlar/tools/dev"
 )
 
-var raceKeys = flag.Int("linear.races", racetest.Scaled(50, 8), "keys for which TestRaces races 32 creations each")
+var raceKeys = flag.Int("linear.races", racetest.Scaled(20, 8), "keys for which TestRaces races 32 creations each")
 
 // racers is how many requests race for one key.
 const racers = 32

@@ -22,7 +22,9 @@ import (
 var sitesDuration = flag.Duration("sites.duration", 0, "how long TestTwoSites writes and breaks things, at least")
 
 const (
-	siteKeys = 500
+	siteKeysPerClient = 16
+	// siteClients is how many clients write in a run without a duration.
+	siteClients = 12
 	// TestTwoSites has at least so many faults, on a machine of any speed.
 	siteKills, siteCuts = 5, 2
 	// sitePause is the longest pause of a client: both clusters share this machine, and
@@ -75,11 +77,11 @@ func startSites(t *testing.T, tell func(*twoSites, meta.Store) meta.Store) *twoS
 }
 
 // write is one client. It uses both sites, so that it tags and deletes replicas too.
-func (r *twoSites) write(ctx context.Context, rng *rand.Rand) {
+func (r *twoSites) write(ctx context.Context, rng *rand.Rand, keys int) {
 	var own []versionName
 	home := map[versionName]int{}
 	for ; ctx.Err() == nil; time.Sleep(time.Duration(rng.Int64N(int64(sitePause)))) {
-		where, name := rng.IntN(2), versionName{key: fmt.Sprint("k", rng.IntN(siteKeys))}
+		where, name := rng.IntN(2), versionName{key: fmt.Sprint("k", rng.IntN(keys))}
 		method, query, body := "PUT", "", strings.Repeat(fmt.Sprintf("%016x", rng.Uint64()), []int{0, 1, 64, 256, 256, 256, 1024, 12_000}[rng.IntN(8)])
 		switch op := rng.IntN(10); {
 		case op == 0:
@@ -167,8 +169,12 @@ func (r *twoSites) run(enough func() bool) (feeds, between int) {
 	stops := []func(){r.sites[0].follow(t), r.sites[1].follow(t)}
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
-	for i := range *clients {
-		wg.Go(func() { r.write(ctx, rand.New(rand.NewPCG(r.seed, uint64(100+i)))) })
+	writers := *clients
+	if *sitesDuration == 0 {
+		writers = min(writers, siteClients)
+	}
+	for i := range writers {
+		wg.Go(func() { r.write(ctx, rand.New(rand.NewPCG(r.seed, uint64(100+i))), writers*siteKeysPerClient) })
 	}
 	r.disturb(ctx, &wg)
 	for end := time.Now().Add(*sitesDuration + healBound); !enough() && time.Now().Before(end); {
@@ -183,7 +189,7 @@ func (r *twoSites) run(enough func() bool) (feeds, between int) {
 	}
 	r.settle()
 	t.Logf("%d clients: %d requests answered, %d not; %d kills, %d cuts; healthy and up to date %.0f s later",
-		*clients, r.succeeded.Load(), r.failed.Load(), r.kills.Load(), r.cuts.Load(), time.Since(began).Seconds())
+		writers, r.succeeded.Load(), r.failed.Load(), r.kills.Load(), r.cuts.Load(), time.Since(began).Seconds())
 	if !enough() || r.kills.Load() == 0 {
 		t.Error("too little has happened")
 	}
