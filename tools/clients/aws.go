@@ -100,7 +100,7 @@ func (s *suite) awsCopy(url string, f file) error {
 
 // awsEmpty removes everything in the bucket, which must be that many objects.
 func (s *suite) awsEmpty(url string, objects int) error {
-	out, err := s.s3("rm", "--recursive", url)
+	out, err := s.s3("rm", "--recursive", s.awsPageSize(), url)
 	if err != nil {
 		return err
 	}
@@ -249,6 +249,9 @@ func fetch(ctx context.Context, address string, want []byte) error {
 	return err
 }
 
+// awsPageSize returns the flag with which even a small tree is listed in several pages.
+func (s *suite) awsPageSize() string { return fmt.Sprint("--page-size=", min(1000, s.treeFiles/2+1)) }
+
 // awsSync synchronises the tree both ways; a second time nothing moves.
 func (s *suite) awsSync(url string) {
 	back := filepath.Join(s.dir, "aws-back")
@@ -263,7 +266,7 @@ func (s *suite) awsSync(url string) {
 		{"s3 sync down again moves nothing", url + "/tree", back, "", 0},
 		{"s3 sync inside the bucket", url + "/tree/room-1", url + "/copy", "copy:", s.countBelow("room-1")},
 	} {
-		out, err := s.s3("sync", "--no-progress", step.from, step.to)
+		out, err := s.s3("sync", "--no-progress", s.awsPageSize(), step.from, step.to)
 		if err == nil {
 			err = expectCount("moved", countPrefix(out, step.word), step.count)
 		}

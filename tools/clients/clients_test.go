@@ -41,7 +41,7 @@ func startDevCluster(t *testing.T) (check func(t *testing.T, client string)) {
 		}
 		switch client {
 		case "minio-js", "aws-sdk-go-v2": // parts of 64 MiB, and a single PUT
-			o.fileMiB = racetest.Scaled(100, 70)
+			o.fileMiB = 70
 		}
 		failed, err := run(t.Context(), o, testLog{t})
 		if err != nil || failed > 0 {

@@ -11,7 +11,6 @@ import (
 	"ashlar"
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/race"
-	"ashlar/internal/race/racetest"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
@@ -45,7 +44,7 @@ func TestDevCluster(t *testing.T) {
 			if !installed(client) {
 				t.Skipf("not installed: apt-get install %s", debian)
 			}
-			args := []string{"-endpoint", cluster.S3(), "-access-key", cfg.AccessKey, "-secret-key", cfg.SecretKey, "-only", client, "-tree-files", racetest.Scaled("1010", "110"), "-file-mib", "40"}
+			args := []string{"-endpoint", cluster.S3(), "-access-key", cfg.AccessKey, "-secret-key", cfg.SecretKey, "-only", client, "-tree-files", "110", "-file-mib", "40"}
 			if client == "aws" {
 				args = append(args, "-aws", forkingAWS(t))
 			}
