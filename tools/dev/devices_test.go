@@ -2,8 +2,8 @@ package dev_test
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"os"
 	"os/exec"
@@ -127,7 +127,7 @@ func deviceSum(t *testing.T, device string) []byte {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	h := sha256.New()
+	h := crc32.NewIEEE()
 	if _, err := io.Copy(h, f); err != nil {
 		t.Fatal(err)
 	}

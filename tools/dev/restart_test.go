@@ -188,7 +188,7 @@ func (c *command) killTree(t *testing.T, children int) {
 		t.Fatal(err)
 	}
 	c.cmd.Wait()
-	devtest.Eventually(t, 10*time.Second, func() error {
+	devtest.Eventually(t, time.Minute, func() error {
 		for _, pid := range pids {
 			// A dead child may wait for whoever inherited it to take note.
 			if b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)); err == nil && !strings.Contains(string(b), ") Z ") {

@@ -64,6 +64,9 @@ func MainInParallel(m *testing.M, atOnce int) int {
 }
 
 var build = sync.OnceValues(func() (string, error) {
+	if path := os.Getenv("ASHLAR_TEST_PROGRAM"); path != "" && !race.Enabled {
+		return path, nil
+	}
 	// Unlike go build, go run caches the binary, so that all packages share one link.
 	args := []string{"run", "-exec", "cp -t '" + dir + "'"}
 	if _, err := exec.LookPath("cp"); err != nil {
@@ -78,6 +81,7 @@ var build = sync.OnceValues(func() (string, error) {
 })
 
 // Program returns the path of the ashlar binary of this tree. It has the race detector if the test has.
+// Otherwise ASHLAR_TEST_PROGRAM may hold the absolute path of one that is already built, and named ashlar.
 func Program(t testing.TB) string {
 	t.Helper()
 	if testing.Short() {

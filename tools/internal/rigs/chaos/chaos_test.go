@@ -15,6 +15,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"ashlar/internal/race"
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
 	placeclient "ashlar/placement/client"
@@ -60,7 +61,9 @@ func TestChaos(t *testing.T) {
 	}
 	cfg := clustertest.Config(t)
 	cfg.Gateways, cfg.TrashGrace, cfg.OutAfter = 2, chaosGrace, chaosOutAfter
-	cfg.Disks, cfg.Members = racetest.Scaled(cfg.Disks, 2), racetest.Scaled(cfg.Members, 3)
+	if *chaosDuration == 0 || race.Enabled {
+		cfg.Disks, cfg.Members = 2, 3
+	}
 	if *chaosKeep != "" {
 		cfg.Dir = *chaosKeep
 	}

@@ -89,17 +89,20 @@ func (n *nemesis) faults() (sum int) {
 func (n *nemesis) hurryClients() {
 	n.calm.Store(false)
 	time.Sleep(calmPause + 100*time.Millisecond)
-	if !devtest.IsCampaign() && !n.untried() {
+	if !devtest.IsCampaign() && !n.untriedRequest() {
 		time.AfterFunc(40*time.Millisecond, func() { n.calm.Store(true) }) // before the next call
 	}
 }
 
 // untried reports whether a kind of fault or request has not happened yet, as on a busy machine.
 func (n *nemesis) untried() bool {
+	return n.untriedRequest() || slices.ContainsFunc(n.kinds, func(kind string) bool { return n.kills[kind] == 0 })
+}
+
+func (n *nemesis) untriedRequest() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.ContainsFunc(n.kinds, func(kind string) bool { return n.kills[kind] == 0 }) ||
-		slices.ContainsFunc(requestKinds, func(kind string) bool { return n.counts[kind] == 0 })
+	return slices.ContainsFunc(requestKinds, func(kind string) bool { return n.counts[kind] == 0 })
 }
 
 // step deals from a shuffled deck, so that every kind comes up.

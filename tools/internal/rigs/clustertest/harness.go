@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -27,12 +28,12 @@ const MissingAfter = 6 * time.Second
 // after a fault then covers all stripes; a second would follow up to ten seconds later.
 const MissingSoon = 3 * time.Second
 
-// These leave room for a second package, which go test runs at the same time on two cores.
-// With more, the test's own process starves, and its clusters and disks seem to hang.
+// These leave room for other packages that run at the same time on two cores. With more, the test's own
+// process starves, and its clusters and disks seem to hang. A cluster also uses CPU for as long as it waits.
 const (
-	testsAtOnce = 4
+	testsAtOnce = 3
 	// A test on small servers mostly waits for their timers, and uses about a sixth of a core.
-	smallTestsAtOnce = 6
+	smallTestsAtOnce = 4
 )
 
 // Main is the TestMain of a package whose tests start clusters. If it names its longest tests, those
@@ -128,6 +129,17 @@ func StartMany(t testing.TB, cfg dev.Config) *dev.Processes {
 		}
 	})
 	return p
+}
+
+// Kill kills a process, which its supervisor starts again. It waits for one that does not run yet.
+func Kill(t testing.TB, p *dev.Processes, name string) {
+	t.Helper()
+	devtest.Eventually(t, HealBound, func() error {
+		if !p.Kill(name) {
+			return fmt.Errorf("%s does not run", name)
+		}
+		return nil
+	})
 }
 
 // Faulter is a cluster of either form.

@@ -16,9 +16,11 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/smithy-go/middleware"
 
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
@@ -141,16 +143,31 @@ func samples(seed uint64, prefix string, stripeBytes int) []Object {
 	return all
 }
 
-func Put(ctx context.Context, c *s3.Client, o Object) error {
-	_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: aws.String(BucketName), Key: &o.Key, Body: bytes.NewReader(o.Body)})
+func Put(ctx context.Context, c *s3.Client, o Object, options ...func(*s3.Options)) error {
+	_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: aws.String(BucketName), Key: &o.Key, Body: bytes.NewReader(o.Body)}, options...)
 	return err
 }
 
+// unsignedBody leaves the body out of the signature. It still has its checksum.
+func unsignedBody(o *s3.Options) {
+	skipHash := func(ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler) (middleware.InitializeOutput, middleware.Metadata, error) {
+		return next.HandleInitialize(v4.SetPayloadHash(ctx, "UNSIGNED-PAYLOAD"), in)
+	}
+	o.APIOptions = append(o.APIOptions, func(stack *middleware.Stack) error {
+		return stack.Initialize.Add(middleware.InitializeMiddlewareFunc("unsignedBody", skipHash), middleware.Before)
+	})
+}
+
+// PutAll stores a test's objects. Unlike Put it does not sign large bodies, which both sides would hash.
 func PutAll(t testing.TB, c *s3.Client, objects []Object) {
 	t.Helper()
 	for _, o := range objects {
+		var options []func(*s3.Options)
+		if len(o.Body) > ShortStripeBytes {
+			options = append(options, unsignedBody)
+		}
 		ctx, done := Bounded(t, RequestBound, "PUT "+o.Key)
-		err := Put(ctx, c, o)
+		err := Put(ctx, c, o, options...)
 		done()
 		if err != nil {
 			t.Fatalf("PUT %s of %d bytes: %v", o.Key, len(o.Body), err)

@@ -164,10 +164,7 @@ func (v *healthRun) harm(rng *rand.Rand) string {
 			}
 		}},
 		{"one-way link", func() {
-			other := v.HostNames()[rng.IntN(healthHosts)]
-			if other == host {
-				return
-			}
+			other := v.HostNames()[(i/healthDisks+1+rng.IntN(healthHosts-1))%healthHosts]
 			if err := v.Cut(host, other); err != nil {
 				v.Errorf("cut %s to %s: %v", host, other, err)
 			}

@@ -57,7 +57,7 @@ func busy(t *testing.T, c *dev.Cluster, g *s3.Client, old []clustertest.Object, 
 					done()
 					continue // or it would look like a lost object later
 				}
-				for _, o := range []clustertest.Object{o, old[n%len(old)]} {
+				for _, o := range []clustertest.Object{o, old[(n*writers+w)%len(old)]} {
 					if b, err := clustertest.Get(ctx, g, o.Key, ""); err != nil || !bytes.Equal(b, o.Body) {
 						t.Errorf("GET %s: %d bytes, %v", o.Key, len(b), err)
 					}
@@ -94,10 +94,7 @@ func TestClusterGrowsAndShrinks(t *testing.T) {
 	c := clustertest.StartOne(t, cfg)
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)
-	var objects []clustertest.Object
-	for i := range racetest.Scaled(4, 1) {
-		objects = append(objects, clustertest.Samples(uint64(i), fmt.Sprint("grow", i))...)
-	}
+	objects := clustertest.ManySamples(racetest.Scaled(4, 1), "grow")
 	clustertest.PutAll(t, g, objects)
 	in := clustertest.Inspect(c)
 	ctx := t.Context()

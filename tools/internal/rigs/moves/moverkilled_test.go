@@ -51,7 +51,7 @@ func TestMoverIsKilled(t *testing.T) {
 	for i := range 10 {
 		time.Sleep(time.Second)
 		victim := names[rng.IntN(len(names))]
-		p.Kill(victim)
+		clustertest.Kill(t, p, victim)
 		if i == 4 {
 			if left := filling(p); left == 0 {
 				t.Error("all was moved before half of the kills: the test proves little")

@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"ashlar/internal/seedtest"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/devparams"
@@ -52,6 +53,7 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // while the webhook comes and goes: every change that was acknowledged is told.
 func TestEventsSurviveKills(t *testing.T) {
 	t.Parallel()
+	const kills, changesPerKill = 8, 64
 	l := &listener{told: map[string]int{}}
 	hook := httptest.NewServer(l)
 	defer hook.Close()
@@ -75,7 +77,7 @@ func TestEventsSurviveKills(t *testing.T) {
 
 	var mu sync.Mutex
 	var acknowledged []string
-	var failed, kills int
+	var failed int
 	stop := make(chan struct{})
 	var clients sync.WaitGroup
 	var calm atomic.Bool // no kill is near
@@ -102,33 +104,41 @@ func TestEventsSurviveKills(t *testing.T) {
 				if err != nil {
 					failed++
 				}
-				rests := calm.Load() && len(acknowledged) >= changesWanted
 				mu.Unlock()
-				if rests {
-					time.Sleep(100 * time.Millisecond)
+				if calm.Load() {
+					time.Sleep(200 * time.Millisecond)
 				} else if err != nil { // the gateway is about to come back
 					time.Sleep(20 * time.Millisecond)
 				}
 			}
 		})
 	}
-	enough := func() bool {
+	stopClients := sync.OnceFunc(func() {
+		close(stop)
+		clients.Wait()
+	})
+	defer stopClients()
+	changes := func() int {
 		mu.Lock()
 		defer mu.Unlock()
-		return len(acknowledged) >= changesWanted && kills >= killsWanted
+		return len(acknowledged)
 	}
-	for end := time.Now().Add(clustertest.HealBound); !enough() && time.Now().Before(end); {
-		l.away.Store(rand.IntN(2) == 0)
-		if name := p.GatewayNames()[rand.IntN(2)]; p.Kill(name) {
-			kills++
-		}
-		calm.Store(true)
-		time.Sleep(800 * time.Millisecond)
+	rng := rand.New(rand.NewPCG(seedtest.Seed(t), 0))
+	for range kills {
+		l.away.Store(rng.IntN(2) == 0)
+		want, victim := changes()+changesPerKill, p.GatewayNames()[rng.IntN(2)]
 		calm.Store(false)
-		time.Sleep(200 * time.Millisecond)
+		devtest.Eventually(t, clustertest.HealBound, func() error {
+			if got := changes(); got < want {
+				return fmt.Errorf("%d of %d changes are acknowledged", got, want)
+			}
+			return nil
+		})
+		clustertest.Kill(t, p, victim)
+		calm.Store(true)
+		time.Sleep(time.Second) // the supervisor starts it again
 	}
-	close(stop)
-	clients.Wait()
+	stopClients()
 	l.away.Store(false)
 	quiet := time.Now()
 	devtest.Eventually(t, clustertest.HealBound, func() error {
@@ -165,13 +175,4 @@ func TestEventsSurviveKills(t *testing.T) {
 	}
 	t.Logf("told after %v, queues empty after %v", told.Round(time.Second), time.Since(quiet).Round(time.Second))
 	t.Logf("%d changes acknowledged, %d requests failed, %d gateways killed; %d events in %d messages", len(acknowledged), failed, kills, len(l.told), messages)
-	if !enough() {
-		t.Error("nothing was tested")
-	}
 }
-
-// What TestEventsSurviveKills does at least.
-const (
-	changesWanted = 500
-	killsWanted   = 8
-)

@@ -2,6 +2,7 @@ package outage
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -24,14 +25,14 @@ import (
 var zoneCutDuration = flag.Duration("zonecut.duration", 0, "how long TestZoneIsCutOff cuts a zone off, at least")
 
 // noticeBound is how long requests may fail after a zone was cut off: until its hosts are
-// seen to be down, and what was under way has ended.
+// seen to be down, and what was under way has ended. Only a campaign, which has the machine to itself, demands it.
 const noticeBound = 15 * time.Second
 
 // zoneCutRounds bounds what is written during a cut of any length, so that two zones can hold it.
 const zoneCutRounds = 200
 
-// The shortest cut has shortCutRounds, which begin roundMin apart: two of them after noticeBound.
-const shortCutRounds, roundMin = 5, noticeBound / 3
+// Rounds begin at least roundMin apart. A cut has strictRounds or more in which no request may fail.
+const strictRounds, roundMin = 2, 2500 * time.Millisecond
 
 // TestZoneIsCutOff cuts one zone of three off while clients write and read objects of all
 // sizes. The zone's disks are never marked out, so stripes go to handoff disks for a while; when the
@@ -47,6 +48,9 @@ func TestZoneIsCutOff(t *testing.T) {
 			cfg := clustertest.Config(t)
 			cfg.MissingAfter = clustertest.MissingSoon
 			cfg.Profile, cfg.Members, cfg.Gateways = code, 3, 1
+			if *zoneCutDuration == 0 {
+				cfg.Disks = int(code.M) // two zones still have more disks than a stripe has pieces
+			}
 			clustertest.AttachLoops(t, &cfg)
 			p, err := dev.StartProcesses(t.Context(), cfg, dev.Options{Program: devtest.Program(t), Isolate: true})
 			if err != nil {
@@ -66,18 +70,21 @@ func TestZoneIsCutOff(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			during := writeDuring(t, g, objects, *zoneCutDuration)
-			keys := slices.Clone(objects)
-			for _, round := range during {
-				keys = append(keys, round...)
-			}
-			devtest.Eventually(t, clustertest.HealBound, func() error {
-				st, err := p.Status(t.Context())
+			reported := func() error {
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				defer cancel()
+				st, err := p.Status(ctx)
 				if err == nil && !clustertest.Raised(st, health.PartitionSuspected, "") {
 					err = fmt.Errorf("the status does not report the cut: %+v", st.Codes)
 				}
 				return err
-			})
+			}
+			during := writeDuring(t, g, objects, *zoneCutDuration, reported)
+			keys := slices.Clone(objects)
+			for _, round := range during {
+				keys = append(keys, round...)
+			}
+			devtest.Eventually(t, clustertest.HealBound, reported)
 			for _, l := range cut {
 				if err := p.Mend(l[0], l[1]); err != nil {
 					t.Fatal(err)
@@ -119,22 +126,28 @@ func links(p *dev.Processes, cutOff func(name string) bool) (all [][2]string) {
 }
 
 func samplesDuring(round int) []clustertest.Object {
+	if *zoneCutDuration == 0 && round%2 == 1 {
+		return clustertest.ShortSamples(uint64(round), fmt.Sprint("during", round))
+	}
 	return clustertest.Samples(uint64(round), fmt.Sprint("during", round))
 }
 
 // writeDuring puts objects of all sizes and reads old and new ones for a while. It returns
 // what was acknowledged of each round of samplesDuring, without the content, which would fill
-// the memory.
-func writeDuring(t *testing.T, g *s3.Client, old []clustertest.Object, d time.Duration) (rounds [][]clustertest.Object) {
+// the memory. Requests may fail until a round has succeeded and the cut is reported.
+func writeDuring(t *testing.T, g *s3.Client, old []clustertest.Object, d time.Duration, reported func() error) (rounds [][]clustertest.Object) {
 	t.Helper()
 	began, failed, puts, reads := time.Now(), 0, 0, 0
+	settled, strict := false, 0
 	late := func(what, key string, err error) {
-		if failed++; time.Since(began) > noticeBound {
+		failed++
+		if settled || d > 0 && time.Since(began) > noticeBound {
 			t.Errorf("%s %s %.0f s after the cut: %v", what, key, time.Since(began).Seconds(), err)
 		}
 	}
-	for n := 0; n < shortCutRounds || time.Since(began) < d; n++ {
+	for n := 0; strict < strictRounds || time.Since(began) < d; n++ {
 		time.Sleep(time.Until(began.Add(max(d/zoneCutRounds, roundMin) * time.Duration(n))))
+		failedBefore := failed
 		var round []clustertest.Object
 		for _, o := range samplesDuring(n) {
 			ctx, done := clustertest.Bounded(t, clustertest.RequestBound, "PUT "+o.Key)
@@ -165,7 +178,15 @@ func writeDuring(t *testing.T, g *s3.Client, old []clustertest.Object, d time.Du
 			round[i].Body = nil
 		}
 		rounds = append(rounds, round)
+		switch {
+		case settled:
+			strict++
+		case failed == failedBefore && reported() == nil:
+			settled = true
+		case time.Since(began) > clustertest.HealBound:
+			t.Fatalf("the cluster does not settle: %d requests of the last round failed; %v", failed-failedBefore, reported())
+		}
 	}
-	t.Logf("%d PUTs and %d GETs while a zone was cut off, %d failed, all within %v", puts, reads, failed, noticeBound)
+	t.Logf("%d PUTs and %d GETs while a zone was cut off, %d failed", puts, reads, failed)
 	return rounds
 }

@@ -41,7 +41,8 @@ func config(t *testing.T, zones, hosts, disks int) dev.Config {
 type process struct {
 	cmd    *exec.Cmd
 	done   chan struct{}
-	stdout bytes.Buffer // complete once done is closed
+	wrote  chan struct{} // has an element after new output; never closed
+	stdout bytes.Buffer  // complete once done is closed
 
 	mu  sync.Mutex
 	all strings.Builder
@@ -50,6 +51,10 @@ type process struct {
 func (p *process) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	select {
+	case p.wrote <- struct{}{}:
+	default:
+	}
 	return p.all.Write(b)
 }
 
@@ -63,7 +68,7 @@ func start(t *testing.T, args ...string) *process { return startAs(t, "", args..
 
 // startAs uses the certificate in a directory.
 func startAs(t *testing.T, tlsDir string, args ...string) *process {
-	p := &process{cmd: exec.Command(devtest.Program(t), args...), done: make(chan struct{})}
+	p := &process{cmd: exec.Command(devtest.Program(t), args...), done: make(chan struct{}), wrote: make(chan struct{}, 1)}
 	p.cmd.Env = append(os.Environ(), "ASHLAR_TLS_DIR="+tlsDir)
 	if p.cmd.Stdout, p.cmd.Stderr = p, p; slices.Contains(args, "--json") {
 		p.cmd.Stdout = &p.stdout
@@ -87,13 +92,12 @@ func (p *process) stop(with os.Signal) {
 // prints waits for a text, and is false if the process ends without it.
 func (p *process) prints(t *testing.T, text string) bool {
 	t.Helper()
-	for end := time.Now().Add(patience); !strings.Contains(p.output(), text); {
+	for end := time.After(patience); !strings.Contains(p.output(), text); {
 		select {
 		case <-p.done:
 			return strings.Contains(p.output(), text)
-		case <-time.After(2 * time.Millisecond):
-		}
-		if time.Now().After(end) {
+		case <-p.wrote:
+		case <-end:
 			t.Fatalf("%v does not print %q:\n%s", p.cmd.Args[1:], text, p.output())
 		}
 	}

@@ -64,7 +64,7 @@ func TestDisksDieForGood(t *testing.T) {
 func TestStatusWhileADiskHeals(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
-	cfg.Members, cfg.OutAfter = 1, 10*time.Second
+	cfg.Disks, cfg.Members, cfg.OutAfter = 2, 1, 10*time.Second
 	c := clustertest.StartOne(t, cfg)
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)

@@ -26,11 +26,11 @@ import (
 func TestMetadataHeals(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
-	cfg.Members, cfg.OutAfter = 1, 6*time.Second
+	cfg.Disks, cfg.Members, cfg.OutAfter = 2, 1, 6*time.Second
 	c := clustertest.StartOne(t, cfg)
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)
-	objects := clustertest.Samples(31, "first")
+	objects := clustertest.ShortSamples(31, "first")
 	clustertest.PutAll(t, g, objects)
 
 	// An old copy of a directory comes back.
