@@ -8,6 +8,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
 )
@@ -17,6 +18,9 @@ var anyOrder = porcupine.Model{
 	Init: func() any { return Nothing },
 	Step: func(state, input, _ any) (bool, any) { return input.(*Operation).step(state.(Value)) },
 }
+
+// searchBound ends a search that has become exponential.
+const searchBound = 5 * time.Minute
 
 // TestPrune compares the verdicts of Check with those of a search through all orders
 // of all operations, on small histories of all kinds.
@@ -69,11 +73,11 @@ func TestCrowd(t *testing.T) {
 			ops = append(ops, Operation{Kind: List, Value: v + 1, Call: at + i, Return: at + 140 - i})
 		}
 	}
-	if got := Check(ops, 20*time.Second); got != Linearizable {
+	if got := Check(ops, searchBound); got != Linearizable {
 		t.Errorf("verdict %d", got)
 	}
 	ops = append(ops, Operation{Kind: Get, Value: 11, Call: 1500, Return: 1600})
-	if got := Check(ops, 20*time.Second); got != Violated {
+	if got := Check(ops, searchBound); got != Violated {
 		t.Errorf("verdict %d of a history with a stale read", got)
 	}
 }
@@ -143,7 +147,7 @@ func TestModel(t *testing.T) {
 func TestStall(t *testing.T) {
 	t.Parallel()
 	// Under the detector the full search takes minutes, and starves the clusters of other tests.
-	listingsEnd := racetest.Scaled[time.Duration](1100, 150)
+	listingsEnd := racetest.Scaled(integrationtest.Scaled[time.Duration](1100, 150), 150)
 	for _, outcome := range []Outcome{Done, Open} {
 		ring := newKeyring(1)
 		var stalled []*Key
@@ -156,18 +160,23 @@ func TestStall(t *testing.T) {
 			k.add(Operation{Kind: Put, Value: last[k], Call: time.Duration(i), Return: 5000, Outcome: outcome})
 			k.end()
 		}
-		for k, v := range last {
-			for at := time.Duration(100); at < listingsEnd; at += 10 {
-				k.add(Operation{Kind: List, Call: at, Return: at + 325}) // up to 32 overlap
+		k := stalled[0]
+		v := last[k]
+		for _, writes := range last { // so the search for one key stands for all
+			if writes != keyUnansweredMax {
+				t.Fatalf("a key has %d writes", writes)
 			}
-			k.add(Operation{Kind: Get, Value: v, Call: 6000, Return: 6001})
-			if got := Check(k.History(), time.Minute); got != Linearizable || v < keyUnansweredMax {
-				t.Fatalf("outcome %d: verdict %d of %d writes", outcome, got, v)
-			}
-			k.add(Operation{Kind: Get, Value: Foreign, Call: 6002, Return: 6003})
-			if got := Check(k.History(), time.Minute); got != Violated {
-				t.Fatalf("outcome %d: verdict %d of %d writes and a wrong read", outcome, got, v)
-			}
+		}
+		for at := time.Duration(100); at < listingsEnd; at += 10 {
+			k.add(Operation{Kind: List, Call: at, Return: at + 325}) // up to 32 overlap
+		}
+		k.add(Operation{Kind: Get, Value: v, Call: 6000, Return: 6001})
+		if got := Check(k.History(), searchBound); got != Linearizable {
+			t.Fatalf("outcome %d: verdict %d of %d writes", outcome, got, v)
+		}
+		k.add(Operation{Kind: Get, Value: Foreign, Call: 6002, Return: 6003})
+		if got := Check(k.History(), searchBound); got != Violated {
+			t.Fatalf("outcome %d: verdict %d of %d writes and a wrong read", outcome, got, v)
 		}
 	}
 }

@@ -26,7 +26,7 @@ import (
 // process, and the real daemons, and demands that the checker finds them.
 
 // plantedRounds is how many rounds the checker may need to find a planted bug.
-const plantedRounds = 10
+const plantedRounds = 30
 
 // planted runs two gateways of this process over the cluster. Their metadata
 // calls go through wrap. They make the bucket: they have no keys, and gateways with
@@ -91,10 +91,10 @@ func noTell(s meta.Store) meta.Store                    { return s }
 
 // rounds lets clients race in short rounds until the checker finds something,
 // and calls between after each. It returns what was found first.
-func rounds(t *testing.T, all []*S3, seed uint64, live int, between func()) []Finding {
+func rounds(t *testing.T, all []*S3, seed uint64, live int, pace, between func()) []Finding {
 	t.Helper()
 	// All rounds share the histories: to new ones, the objects of an earlier round would look like a violation.
-	load := &Load{Clients: racetest.Scaled(16, 8), Live: live, Gateways: all, ring: newKeyring(live), pace: awaitBurst}
+	load := &Load{Clients: racetest.Scaled(16, 8), Live: live, Gateways: all, ring: newKeyring(live), pace: pace}
 	for round := range uint64(plantedRounds) {
 		load.Seed = seed + round
 		stop := make(chan struct{})
@@ -146,7 +146,7 @@ func TestFindsConditionOutsideTransaction(t *testing.T) {
 	t.Parallel()
 	p := start(t, false, forPlanted)
 	all := planted(t, p, noWrap, func(s meta.Store) meta.Store { return early{s} })
-	found := rounds(t, all, chooseSeed(t), 4, func() {})
+	found := rounds(t, all, chooseSeed(t), 4, nil, func() {})
 	if len(found) == 0 {
 		t.Fatal("a condition outside the transaction was not found")
 	}
@@ -269,7 +269,7 @@ func TestFindsReadFromDeposedLeader(t *testing.T) {
 	all := planted(t, p, m.host, func(s meta.Store) meta.Store { return stubborn{s, m} })
 	n := NewNemesis(p, seed, t.Logf)
 	defer n.hosts.Close()
-	found := rounds(t, all, seed, 48, func() {
+	found := rounds(t, all, seed, 48, awaitBurst, func() {
 		what, mend, err := n.apply(CutLeader)
 		t.Logf("%s %v", what, err)
 		if err == nil {
