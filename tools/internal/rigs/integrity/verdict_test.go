@@ -1,3 +1,5 @@
+//go:build integration
+
 package integrity
 
 import (
@@ -356,7 +358,7 @@ func (v *healthRun) forget(keys []string) {
 // TestVerdictIsTrue damages real block devices at random under load. Two quiet minutes later
 // at most the status must say exactly what a reader of the devices finds.
 //
-//	go test ./tools/internal/rigs/integrity -run TestVerdictIsTrue -verdict.duration 30m -timeout 60m -v
+//	go test -tags integration ./tools/internal/rigs/integrity -run TestVerdictIsTrue -verdict.duration 30m -timeout 60m -v
 func TestVerdictIsTrue(t *testing.T) {
 	t.Parallel()
 	seed := *healthSeed
