@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -58,7 +59,7 @@ func (d *disks) watchNew(ctx context.Context, took func(*slot)) {
 	last, plugs := time.Now(), atomic.LoadUint64(&d.plugs)
 	for now := range loop.Ticks(ctx, watchEvery) {
 		seen := atomic.LoadUint64(&d.plugs)
-		if seen == plugs && (d.eventsOnly || now.Sub(last) < newEvery) {
+		if seen == plugs && (d.eventsOnly || now.Sub(last) < newEvery && !d.replacementWritten()) {
 			continue
 		}
 		last, plugs = now, seen
@@ -70,6 +71,34 @@ func (d *disks) watchNew(ctx context.Context, took func(*slot)) {
 			})
 		}
 	}
+}
+
+// claimedLately covers the time from the last write of a claim until it closes the device.
+const claimedLately = 2 * time.Second
+
+// replacementWritten reports whether a disk is out of service, and a device that is not in use has just been
+// written to, as by `disk replace`. Unlike a search, it reads no device.
+func (d *disks) replacementWritten() bool {
+	if d.maps == nil || d.maps() == nil {
+		return false
+	}
+	failed := slices.ContainsFunc(d.all(), func(s *slot) bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.out == diskstate.Healthy {
+			return false
+		}
+		inMap, _ := d.maps().DiskByID(s.id)
+		return inMap != nil && !inMap.Replaced()
+	})
+	if !failed {
+		return false
+	}
+	paths, _ := diskmgr.Places(d.cfg.Disks)
+	return slices.ContainsFunc(paths, func(path string) bool {
+		file, err := os.Stat(path)
+		return err == nil && time.Since(file.ModTime()).Abs() < claimedLately && !d.isOpen(path)
+	})
 }
 
 // arrival is a new disk that is being opened.
