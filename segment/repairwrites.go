@@ -22,7 +22,7 @@ const (
 	repairBatchBytes = 10 * ashlar.MiB
 	// admittedBytes holds two such batches. Beside clients the limit is admittedBytesBusy, or one record.
 	admittedBytes     = 26 * ashlar.MiB
-	admittedBytesBusy = 2 * ashlar.MiB
+	admittedBytesBusy = 4 * ashlar.MiB
 	// clientsExpected is how long after a client's request the next one is expected.
 	clientsExpected = 2 * time.Second
 
@@ -77,7 +77,7 @@ func (w *writer) gather() (batchBytes int64) {
 	}
 	batchBytes = repairBatchBytes
 	if l.repairWrites.besideClients() {
-		batchBytes = admittedBytesBusy
+		batchBytes = admittedBytesBusy * 3 / 4 // records seldom fill all that is admitted
 	}
 	ticks := time.NewTicker(gatherGap)
 	defer ticks.Stop()

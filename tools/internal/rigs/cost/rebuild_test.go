@@ -1,4 +1,4 @@
-//go:build scale
+//go:build integration && scale
 
 package cost
 
@@ -38,7 +38,7 @@ func TestRebuildSpeed(t *testing.T) {
 		h, body := newServer(t), clustertest.Content(1, "large", 1, 32*megabyte)
 		h.count("PUT", *rebuildLarge, 4, func(i int) error { return h.put("large", i, body) })
 		h.wantIdle(120)
-		h.wantBesideClients(133, func() error { // a sixth of them takes four reads
+		h.wantBesideClients(85, func() error { // some take four reads, or two pieces
 			at := rand.IntN(len(body) - 4096)
 			return h.get("large", rand.IntN(*rebuildLarge), fmt.Sprintf("bytes=%d-%d", at, at+4095))
 		})
