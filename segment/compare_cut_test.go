@@ -19,7 +19,7 @@ import (
 func TestPowerCutsKeepTheIndex(t *testing.T) {
 	t.Parallel()
 	seeds := racetest.Scaled[uint64](8, 3)
-	if testing.Short() || !integrationtest.Enabled() {
+	if testing.Short() || integrationtest.Reduced(t) {
 		seeds = 2
 	}
 	for seed := range seeds {

@@ -104,7 +104,7 @@ func openMixed(t *testing.T, opt Options, device, index image, indexIsNewer bool
 func TestADeviceAndAnIndexOfAnyTwoMoments(t *testing.T) {
 	t.Parallel()
 	seeds := racetest.Scaled[uint64](6, 2)
-	if testing.Short() || !integrationtest.Enabled() {
+	if testing.Short() || integrationtest.Reduced(t) {
 		seeds = 1
 	}
 	for seed := range seeds {

@@ -370,7 +370,7 @@ func TestCrashStates(t *testing.T) {
 		t.Skip("takes some seconds")
 	}
 	t.Parallel()
-	crashStates(t, &shortRecords, integrationtest.Scaled(*flagStates, *flagStates/6), 40)
+	crashStates(t, &shortRecords, integrationtest.Scaled(t, *flagStates, *flagStates/6), 40)
 }
 
 // TestCrashStatesOfLongRecords cuts the power between the slices of long records, too.

@@ -86,11 +86,12 @@ var damageMeeters = map[string]func(m *damageModel){
 }
 
 func TestDamageCostsWhatItTouches(t *testing.T) {
+	every := uint64(integrationtest.Scaled(t, *flagDamageEvery, 61))
 	n := uint64(0)
 	for _, place := range slices.Sorted(maps.Keys(damagePlaces)) {
 		for _, flaw := range []flaw{wrongBytes, pending, lasting, ruined, unwritable} {
 			for _, meeter := range slices.Sorted(maps.Keys(damageMeeters)) {
-				if n++; (n+*flagSeed)%uint64(integrationtest.Scaled(*flagDamageEvery, 61)) != 0 {
+				if n++; (n+*flagSeed)%every != 0 {
 					continue
 				}
 				t.Run(fmt.Sprintf("%s,%s,%s", place, flaw, meeter), func(t *testing.T) {

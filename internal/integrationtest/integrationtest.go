@@ -1,7 +1,7 @@
 // Package integrationtest keeps a test out of the plain "go test ./...", which must be quick and
 // needs only Go.
 //
-// Such a test runs with the build tag "integration", which .ci/run sets. It also runs when the
+// Such a test runs with the build tag "integration". It also runs when the
 // command asks for particular tests: with -run, or with a flag of the package's own, such as -update.
 // It is always compiled. Only tests and their harnesses call this package.
 package integrationtest
@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// Enabled reports whether integration tests run. The flags must have been parsed.
-func Enabled() bool { return tagged || asksForTests(flag.CommandLine) }
+// enabled reports whether integration tests run. The flags must have been parsed.
+func enabled() bool { return tagged || asksForTests(flag.CommandLine) }
 
 func asksForTests(flags *flag.FlagSet) (asks bool) {
 	flags.Visit(func(f *flag.Flag) {
@@ -28,7 +28,7 @@ func asksForTests(flags *flag.FlagSet) (asks bool) {
 // Needs marks an integration test that needs more than Go, such as "a loop device".
 func Needs(t testing.TB, what string) {
 	t.Helper()
-	if !Enabled() {
+	if !enabled() {
 		t.Skipf("needs %s: use -tags integration", what)
 	}
 }
@@ -40,15 +40,27 @@ func Slow(t testing.TB, why string) {
 	if testing.Short() {
 		t.Skip(why)
 	}
-	if !Enabled() {
+	if !enabled() {
 		t.Skipf("%s: use -tags integration", why)
 	}
 }
 
-// Scaled returns the size of a test: full among the integration tests, and otherwise quick.
-func Scaled[T any](full, quick T) T {
-	if Enabled() {
-		return full
+// Reduced reports whether a test should do less than among the integration tests. It then says so in the test's
+// log, by which .ci/keep finds the tests to repeat in full.
+func Reduced(t testing.TB) bool {
+	if enabled() {
+		return false
 	}
-	return quick
+	t.Helper()
+	t.Logf("%s is reduced: use -tags integration", t.Name())
+	return true
+}
+
+// Scaled returns the size of a test: full among the integration tests, and otherwise quick.
+func Scaled[T any](t testing.TB, full, quick T) T {
+	t.Helper()
+	if Reduced(t) {
+		return quick
+	}
+	return full
 }

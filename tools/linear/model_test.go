@@ -147,7 +147,7 @@ func TestModel(t *testing.T) {
 func TestStall(t *testing.T) {
 	t.Parallel()
 	// Under the detector the full search takes minutes, and starves the clusters of other tests.
-	listingsEnd := racetest.Scaled(integrationtest.Scaled[time.Duration](1100, 150), 150)
+	listingsEnd := racetest.Scaled(integrationtest.Scaled[time.Duration](t, 1100, 150), 150)
 	for _, outcome := range []Outcome{Done, Open} {
 		ring := newKeyring(1)
 		var stalled []*Key

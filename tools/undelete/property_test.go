@@ -186,7 +186,7 @@ func (h *changer) restoreInterrupted(o RestoreOptions) outcome {
 }
 
 func TestRestoreEqualsModel(t *testing.T) {
-	for seed := range integrationtest.Scaled(*histories, 10) {
+	for seed := range integrationtest.Scaled(t, *histories, 10) {
 		if testing.Short() && seed >= 10 {
 			break
 		}

@@ -71,7 +71,7 @@ func TestCredentialsFollowTheModel(t *testing.T) {
 	}
 	counts, seeds := map[string]int{}, 0
 	first := int(seedtest.Seed(t))
-	for seed := first; seed < first+integrationtest.Scaled(*credentialSeeds, 1); seed++ {
+	for seed := first; seed < first+integrationtest.Scaled(t, *credentialSeeds, 1); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			seeds++
 			c := newCampaign(t, uint64(seed), counts)

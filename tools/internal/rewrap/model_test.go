@@ -19,7 +19,7 @@ import (
 // and restores. The model knows only the operator's files and the objects, not the roster.
 func TestKeyringsAndMetadataOfAnyAge(t *testing.T) {
 	seeds := racetest.Scaled[uint64](40, 4)
-	if testing.Short() || !integrationtest.Enabled() {
+	if testing.Short() || integrationtest.Reduced(t) {
 		seeds = 2
 	}
 	for seed := range seeds {

@@ -30,7 +30,7 @@ const never = -1
 // forSeeds gives each seed a cluster of three or four containers.
 func forSeeds(t *testing.T, f func(*testing.T, *model, *rand.Rand)) {
 	seeds := *instructionSeeds
-	if testing.Short() || !integrationtest.Enabled() {
+	if testing.Short() || integrationtest.Reduced(t) {
 		seeds = min(seeds, 3)
 	}
 	for seed := range seeds {

@@ -25,7 +25,7 @@ var laterSeeds = []uint64{125, 132, 133, 134, 144, 152, 174, 296, 441, 499, 1361
 
 // playSample is the campaign without -seeds.
 func playSample(t *testing.T) {
-	if !integrationtest.Enabled() {
+	if integrationtest.Reduced(t) {
 		campaign(t, 1, quickSeeds)
 		return
 	}
