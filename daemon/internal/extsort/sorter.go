@@ -2,6 +2,7 @@
 //
 // What does not fit is written to a temporary file as sorted runs, which are merged while they are read. The
 // file is unlinked when it is created, so a crash leaves nothing behind. All records of a sorter have one length.
+// The data check sorts stripes with it, and rebuilds and moves sort their pieces.
 package extsort
 
 import (
