@@ -8,6 +8,7 @@ import (
 
 	"ashlar/internal/race"
 	"ashlar/internal/race/racetest"
+	"ashlar/s3gw/internal/kdf"
 )
 
 // TestMain raises the default of -parallel, because these tests mostly wait.
@@ -17,6 +18,7 @@ func TestMain(m *testing.M) {
 	}
 	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" {
 		debug.SetGCPercent(400) // less CPU time
+		kdf.WeakenForTests()
 	}
 	m.Run()
 }

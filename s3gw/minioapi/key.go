@@ -11,16 +11,15 @@ import (
 	"bytes"
 	"crypto/aes"
 	"crypto/cipher"
-	"crypto/pbkdf2"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"io"
 	"slices"
 
-	"golang.org/x/crypto/argon2"
 	"golang.org/x/crypto/chacha20poly1305"
+
+	"ashlar/s3gw/internal/kdf"
 )
 
 // An encrypted body has a salt, a byte that names the algorithms, and a nonce. Fragments follow,
@@ -67,9 +66,9 @@ func derive(secret string, salt []byte, algorithms byte) (_ *Key, err error) {
 	var raw []byte
 	switch algorithms {
 	case argon2AES, argon2ChaCha:
-		raw = argon2.IDKey([]byte(secret), salt, 1, 64<<10, 4, 32)
+		raw = kdf.Argon2id(secret, salt, 64<<10, 4)
 	case pbkdf2AES:
-		if raw, err = pbkdf2.Key(sha256.New, secret, salt, 8192, 32); err != nil {
+		if raw, err = kdf.PBKDF2(secret, salt, 8192); err != nil {
 			return nil, err
 		}
 	default:

@@ -8,9 +8,7 @@ package directory
 import (
 	"cmp"
 	"context"
-	"crypto/pbkdf2"
 	"crypto/rand"
-	"crypto/sha256"
 	"errors"
 	"log/slog"
 	"slices"
@@ -20,6 +18,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/kdf"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )
@@ -121,7 +120,7 @@ func (d *Directory) storeFallback(ctx context.Context, id string, key sse.Key, w
 
 func wrap(key sse.Key, id, root string) (*FallbackKey, error) {
 	salt := sse.NewSalt()
-	with, err := pbkdf2.Key(sha256.New, root, salt, wrapRounds, len(key))
+	with, err := kdf.PBKDF2(root, salt, wrapRounds)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +128,7 @@ func wrap(key sse.Key, id, root string) (*FallbackKey, error) {
 }
 
 func unwrap(wrapped *FallbackKey, id, root string) (sse.Key, error) {
-	with, err := pbkdf2.Key(sha256.New, root, wrapped.Salt, wrapRounds, len(sse.Key{}))
+	with, err := kdf.PBKDF2(root, wrapped.Salt, wrapRounds)
 	if err != nil {
 		return sse.Key{}, err
 	}

@@ -7,14 +7,13 @@ package directory
 
 import (
 	"context"
-	"crypto/pbkdf2"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 
 	"ashlar"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/internal/kdf"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
 )
@@ -115,7 +114,7 @@ func (d *Directory) hashOfRoot(id, secret string) (uint32, error) {
 	if hash, known := d.rootHashes.Load([2]string{salt, secret}); known {
 		return hash.(uint32), nil
 	}
-	sum, err := pbkdf2.Key(sha256.New, secret, []byte(salt), wrapRounds, sha256.Size)
+	sum, err := kdf.PBKDF2(secret, []byte(salt), wrapRounds)
 	if err != nil {
 		return 0, err
 	}
