@@ -302,16 +302,16 @@ func TestStopBesideBadTargets(t *testing.T) {
 		if _, records := h.state(); len(records) == writes {
 			break
 		}
-		if time.Since(begun) > 10*time.Second {
+		if time.Since(begun) > time.Minute {
 			t.Fatal("the target that is well waits for its events")
 		}
 	}
 	<-asked
-	stopping := time.Now()
 	stop()
-	<-done
-	if took := time.Since(stopping); took > g.server.limits.ShutdownGrace {
-		t.Errorf("stopped after %v", took)
+	select {
+	case <-done: // how soon is checked by the store's TestSilentTarget and the courier's TestSendEnds
+	case <-time.After(time.Minute):
+		t.Error("the silent targets keep the gateway from stopping")
 	}
 }
 

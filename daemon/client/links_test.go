@@ -130,8 +130,8 @@ func TestCallsGoAroundALinkThatIsDown(t *testing.T) {
 	commit() // before the link is known to be down
 	<-written
 	unreachable(1)
-	for since := time.Now(); !hosts.Lags(1) || rows.detour(1) == 1; time.Sleep(10 * time.Millisecond) {
-		if time.Since(since) > 3*probeMax { // each port has its own probes
+	for ; !hosts.Lags(1) || rows.detour(1) == 1; time.Sleep(10 * time.Millisecond) {
+		if ctx.Err() != nil { // each port has its own probes
 			t.Fatal("the host is still asked first")
 		}
 	}

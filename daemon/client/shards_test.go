@@ -224,6 +224,10 @@ func TestMetaPassesFinalAnswersOn(t *testing.T) {
 }
 
 func TestMetaWithoutLeaderIsUnavailable(t *testing.T) {
+	synctest.Test(t, metaWithoutLeaderIsUnavailable)
+}
+
+func metaWithoutLeaderIsUnavailable(t *testing.T) {
 	c := newMetaHosts()
 	c.leader = 0
 	begin := time.Now()
@@ -235,7 +239,7 @@ func TestMetaWithoutLeaderIsUnavailable(t *testing.T) {
 	if !ashlar.Is(err, ashlar.Unavailable) {
 		t.Errorf("without a map: %v", err)
 	}
-	if d := time.Since(begin); d > 5*time.Second {
+	if d := time.Since(begin); d > 400*time.Millisecond {
 		t.Errorf("it took %v", d)
 	}
 }

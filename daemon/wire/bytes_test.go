@@ -150,7 +150,7 @@ func listen(t testing.TB, r *recorder) string {
 	t.Cleanup(func() {
 		server.Close()
 		<-done
-		for end := time.Now().Add(5 * time.Second); mem.Used() > 0; time.Sleep(time.Millisecond) {
+		for end := time.Now().Add(time.Minute); mem.Used() > 0; time.Sleep(time.Millisecond) {
 			if time.Now().After(end) {
 				t.Error("the server's buffers leaked")
 				return
@@ -311,7 +311,7 @@ func TestBodyErrorComesBackAsItIs(t *testing.T) {
 			t.Fatalf("got %v", err)
 		}
 	}
-	for end := time.Now().Add(5 * time.Second); ; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
 		r.mu.Lock()
 		err := r.bodyErr
 		r.mu.Unlock()

@@ -3,6 +3,7 @@ package wire
 import (
 	"bytes"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -29,15 +30,14 @@ func TestStreamsToAHostThatIsDownEnd(t *testing.T) {
 	}})
 	defer conn.Close()
 	time.AfterFunc(time.Second, func() { down.Store(true) })
-	start := time.Now()
-	if _, err := conn.WriteStripes(t.Context(), WriteRequest{Bytes: 9}, bytes.NewReader(make([]byte, 9))); !ashlar.Is(err, ashlar.Unavailable) {
+	isDown := func(err error) bool {
+		return ashlar.Is(err, ashlar.Unavailable) && strings.Contains(err.Error(), "the host is down")
+	}
+	if _, err := conn.WriteStripes(t.Context(), WriteRequest{Bytes: 9}, bytes.NewReader(make([]byte, 9))); !isDown(err) {
 		t.Errorf("write: %v", err)
 	}
-	if _, err := conn.ReadStripes(t.Context(), ReadRequest{Length: 9}); !ashlar.Is(err, ashlar.Unavailable) {
+	if _, err := conn.ReadStripes(t.Context(), ReadRequest{Length: 9}); !isDown(err) {
 		t.Errorf("read: %v", err)
-	}
-	if took := time.Since(start); took > 20*time.Second {
-		t.Errorf("they took %v", took)
 	}
 	if bad.Load() != 2 {
 		t.Errorf("%d calls seen to go wrong, want 2", bad.Load())

@@ -123,18 +123,12 @@ func stopwatch() (stop func() time.Duration) {
 	return func() time.Duration { return <-result }
 }
 
-// send sends once, and says if that took longer than it may.
+// send sends once. How soon a Send ends is checked in virtual time, in target_test.go.
 func (p *place) send(t *testing.T, target Target, key string, n int, patience time.Duration) error {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	elapsed := stopwatch()
 	record := fmt.Sprintf("%s %d", key, n)
-	err := target.Send(ctx, &notify.Event{Name: notify.Put, Bucket: "b", Key: key, ID: record}, []byte(record))
-	if took := elapsed(); took > patience+2*lateMax {
-		t.Errorf("%s: a Send of %v took %v: %v", p.config.Kind, patience, took, err)
-	}
-	return err
+	return target.Send(ctx, &notify.Event{Name: notify.Put, Bucket: "b", Key: key, ID: record}, []byte(record))
 }
 
 // TestSendEnds: whatever a target does, a Send and the end of the target come in time, and the events

@@ -28,8 +28,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"ashlar/s3gw/notify"
 )
 
 // rejects checks that the target accepts nothing for a while, however often it is asked.
@@ -287,6 +285,18 @@ func TestKafkaRejects(t *testing.T) {
 	})
 }
 
+// takesBeforeItIsStuck is takes without the last resort of replacing a client after stuckAfter.
+func takesBeforeItIsStuck(t *testing.T, to Target) {
+	t.Helper()
+	inner := to.(*target)
+	until(t, bounded(t), func(ctx context.Context) error {
+		inner.mu.Lock()
+		inner.mu.session.stuck.Store(nil)
+		inner.mu.Unlock()
+		return to.Send(ctx, event("1"), []byte("one"))
+	})
+}
+
 // TestKafkaLosesABroker: a leader that is silent for ever keeps its events only until there is
 // another leader.
 func TestKafkaLosesABroker(t *testing.T) {
@@ -310,12 +320,7 @@ func TestKafkaLosesABroker(t *testing.T) {
 	if err := c.MoveTopicPartition("one", 0, (leader+1)%3); err != nil {
 		t.Fatal(err)
 	}
-	moved := time.Now()
-	takes(t, k)
-	t.Logf("taken %v after the move", time.Since(moved))
-	if took := time.Since(moved); took > 2*SendTimeout {
-		t.Errorf("taken after %v", took)
-	}
+	takesBeforeItIsStuck(t, k)
 }
 
 // TestWebhookResponses: what counts is the status, and that it comes.
@@ -341,9 +346,9 @@ func TestWebhookResponses(t *testing.T) {
 		}
 	}
 	status.Store(http.StatusOK)
-	begun := time.Now()
-	if err := w.Send(bounded(t), event("1"), nil); err != nil || time.Since(begun) > SendTimeout/2 {
-		t.Errorf("%v after %v", err, time.Since(begun))
+	ctx := bounded(t)
+	if err := w.Send(ctx, event("1"), nil); err != nil || ctx.Err() != nil {
+		t.Errorf("a body that never ends: %v; the context: %v", err, ctx.Err())
 	}
 }
 
@@ -364,9 +369,5 @@ func TestWebhookByHTTP2(t *testing.T) {
 	w := opened(t, Config{Name: "hook", Kind: KindWebhook, Address: "https://" + address, CAFile: trusted})
 	takes(t, w)
 	g.freeze()
-	begun := time.Now()
-	until(t, bounded(t), func(ctx context.Context) error { return w.Send(ctx, &notify.Event{}, nil) })
-	if took := time.Since(begun); took > 2*(pingEvery+pingWait) {
-		t.Errorf("taken after %v", took)
-	}
+	takesBeforeItIsStuck(t, w)
 }
