@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/console"
 	"ashlar/s3gw/iam"
@@ -104,7 +105,7 @@ func TestEveryRouteAgainstTheAuditBucket(t *testing.T) {
 			kinds[op] = kind
 		}
 	}
-	for _, who := range senders {
+	for _, who := range racetest.Sample(senders, 3) {
 		for i := range routes {
 			switch rt := &routes[i]; kinds[rt.op] {
 			case "":

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ashlar/internal/integrationtest"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/s3"
 )
 
@@ -310,7 +311,7 @@ func TestClimbingKeys(t *testing.T) {
 			t.Errorf("%s, %s, %s: %d %s", rt.op, f.name, c.target, a.Code, a.Body)
 		}
 	}
-	for _, key := range climbing {
+	for _, key := range racetest.Sample(climbing, 5) {
 		t.Run("row 22: "+key, func(t *testing.T) {
 			for i := range routes {
 				rt := &routes[i]

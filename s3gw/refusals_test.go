@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ashlar/internal/race/racetest"
 )
 
 // The tests of bad inputs walk a list: each row is an input that must be refused, with
@@ -107,12 +109,16 @@ func (g *gateway) refuse(t *testing.T, list []refusal, forms []form, call func(*
 	for i := range list {
 		bad := &list[i]
 		t.Run(fmt.Sprintf("row %d: %s", bad.row, bad.name), func(t *testing.T) {
-			sent, wrong := 0, 0
+			sent, wrong, fitting := 0, 0, 0
 			for j := range routes {
 				rt := &routes[j]
 				for k := range forms {
 					f := &forms[k]
 					if !f.fits(rt) || bad.routes != nil && !bad.routes(rt) || bad.forms != nil && !bad.forms(f) {
+						continue
+					}
+					fitting++
+					if sent > 0 && (i+fitting)%racetest.Scaled(1, 17) != 0 { // each input has its own sample
 						continue
 					}
 					c := call(rt)

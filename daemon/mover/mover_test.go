@@ -19,6 +19,8 @@ import (
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/wire"
 	"ashlar/ec"
+	"ashlar/internal/memorytest"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/segment"
@@ -52,7 +54,7 @@ func newRig(t testing.TB) *rig {
 		Epoch: 1, Shards: []topology.Shard{{}}, Settings: topology.Settings{Large: code, Small: code, GroupBits: 1},
 		Groups: []topology.Group{{Moved: 1, Disks: []topology.DiskNum{0, 1, 2}}, {Moved: 1, Disks: []topology.DiskNum{3, 4, 5}}},
 	}
-	dir := t.TempDir()
+	dir := memorytest.Dir(t)
 	for i := range hosts {
 		r.m.Hosts = append(r.m.Hosts, topology.Host{ID: ashlar.HostID(i + 1)})
 		r.m.Disks = append(r.m.Disks, topology.Disk{ID: ashlar.DiskID{byte(i + 1)}, Host: ashlar.HostID(i + 1), Name: fmt.Sprint("d", i)})
@@ -387,7 +389,7 @@ func TestSuccessorIsFull(t *testing.T) {
 // TestRandomWalk moves positions, deletes, stops and starts hosts in any order. No stripe is
 // ever without a piece where readers look, and in the end each piece is only at its position.
 func TestRandomWalk(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range racetest.Scaled[uint64](4, 1) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			w := &walk{rig: newRig(t), rand: rand.New(rand.NewPCG(seed, 0))}

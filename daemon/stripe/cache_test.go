@@ -156,8 +156,8 @@ func TestCacheUnderManyReaders(t *testing.T) {
 		wg.Go(func() {
 			for i := range 40 {
 				o := objects[(reader+i)%len(objects)]
-				if got, err := k.read("key", 0, len(o.data), o.ext); err != nil || !bytes.Equal(got, o.data) {
-					t.Errorf("%d bytes: wrong ones, or %v", len(o.data), err)
+				if err := k.compare("key", o.data, 0, len(o.data), o.ext); err != nil {
+					t.Errorf("%d bytes: %v", len(o.data), err)
 				}
 				k.passed.Add(int64(cacheLife / 40))
 			}

@@ -112,8 +112,8 @@ func (h *memHost) GetPiece(ctx context.Context, r wire.PieceRange, dst []byte) e
 	case !ok:
 		return ashlar.E("mem", r.Disk.String(), ashlar.NotFound, nil)
 	case f.corrupt:
-		for i := range dst { // the worst a bad disk can leave behind
-			dst[i] = 0xBA
+		for n := copy(dst, "\xba"); n < len(dst); n *= 2 { // the worst a bad disk can leave behind
+			copy(dst[n:], dst[:n])
 		}
 		return ashlar.E("mem", r.Disk.String(), ashlar.Corrupt, nil)
 	case int(r.Off)+len(dst) > len(b):

@@ -107,7 +107,7 @@ func TestALatePieceCostsAnotherReadOnlyWithHedges(t *testing.T) {
 }
 
 func TestSmallBuffersStillWriteAndReadDegraded(t *testing.T) {
-	for _, mib := range []int64{104, 128, 512} {
+	for _, mib := range racetest.Sample([]int64{104, 128, 512}, 3) {
 		synctest.Test(t, func(t *testing.T) {
 			k := installed(t, mib*ashlar.MiB)
 			data, ext := k.writeEncrypted(t, 20e6)
@@ -125,7 +125,7 @@ func TestSlowClientsDoNotKeepOthersWaiting(t *testing.T) {
 		data, ext := k.writeEncrypted(t, 16*ashlar.MiB)
 		var slow sync.WaitGroup
 		for range 16 {
-			slow.Go(func() { k.download(t, data, ext, 250*time.Millisecond) }) // a minute each
+			slow.Go(func() { k.download(t, racetest.Scaled(data, data[:2*ashlar.MiB]), ext, 250*time.Millisecond) }) // 4 s a MiB
 		}
 		synctest.Wait()
 		began := time.Now()
@@ -140,7 +140,7 @@ func TestSlowClientsDoNotKeepOthersWaiting(t *testing.T) {
 func TestLongDownloadsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := installed(t, 512*ashlar.MiB)
-		data, ext := k.writeEncrypted(t, 48*ashlar.MiB)
+		data, ext := k.writeEncrypted(t, racetest.Scaled[uint64](48, 20)*ashlar.MiB)
 		var long sync.WaitGroup
 		for range 4 {
 			long.Go(func() { k.download(t, data, ext, 10*time.Millisecond) }) // 2.6 s a stripe

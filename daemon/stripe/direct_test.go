@@ -1,7 +1,6 @@
 package stripe
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"sync/atomic"
@@ -81,8 +80,8 @@ func (g *directGateway) check(t *testing.T, ext ashlar.Extent, data []byte, off,
 	t.Helper()
 	r := g.open(t, ext, off, n)
 	defer r.Close()
-	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, data[off:off+n]) {
-		t.Fatalf("%d bytes from %d: wrong ones, or %v", n, off, err)
+	if err := compareStream(r, data[off:off+n]); err != nil {
+		t.Fatalf("%d bytes from %d: %v", n, off, err)
 	}
 }
 

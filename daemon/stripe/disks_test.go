@@ -3,7 +3,6 @@ package stripe
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -154,10 +153,7 @@ func verify(t *testing.T, c *Coordinator, acked []stored) (lost int) {
 	for _, o := range acked {
 		body, err := c.ReadStripes(context.Background(), wire.ReadRequest{Key: o.key, Extents: []ashlar.Extent{o.ext}, Length: o.ext.Bytes})
 		if err == nil {
-			var b bytes.Buffer
-			if _, err = b.ReadFrom(body); err == nil && !bytes.Equal(b.Bytes(), o.data) {
-				err = errors.New("wrong bytes")
-			}
+			err = compareStream(body, o.data)
 			body.Close()
 		}
 		if err != nil {
@@ -186,7 +182,9 @@ func TestRotIsReadAround(t *testing.T) {
 		defer cancel()
 		c.Close(ctx) // all pieces have landed
 		for _, i := range []int{0, 4} {
-			r.devs[i].Rot(0, r.devs[i].Bytes(), true)
+			for off := int64(0); off < r.devs[i].Bytes(); off += ashlar.MiB {
+				r.devs[i].Rot(off, ashlar.MiB, true)
+			}
 		}
 		c = New(r.cfg)
 		defer c.Close(ctx)

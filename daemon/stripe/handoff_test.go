@@ -46,10 +46,10 @@ func TestWritesContinueWithoutAZone(t *testing.T) {
 			}
 			all := func(when string) {
 				t.Helper()
-				if got, err := k.read("k", 0, len(data), ext); err != nil || !bytes.Equal(got, data) {
+				if err := k.compare("k", data, 0, len(data), ext); err != nil {
 					t.Errorf("%s: %v", when, err)
 				}
-				if got, err := k.read("small", 0, len(small), extSmall); err != nil || !bytes.Equal(got, small) {
+				if err := k.compare("small", small, 0, len(small), extSmall); err != nil {
 					t.Errorf("%s: %v", when, err)
 				}
 			}

@@ -3,6 +3,7 @@ package stripe
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ashlar"
@@ -49,20 +50,21 @@ func TestAllFirstReadsAreLate(t *testing.T) {
 	for _, code := range []ashlar.Code{{K: 4, M: 2}, {K: 8, M: 4}} {
 		for _, r := range [][2]int{{0, 300_000}, {150_000, 150_000}, {80_000, 140_000}, {1, 100}, {70_000, 200_000}} {
 			t.Run(fmt.Sprintf("%v, %d bytes from %d", code, r[1], r[0]), func(t *testing.T) {
-				t.Parallel()
-				k := newCluster(t, code.Pieces(), func(s *topology.Settings, _ *Config) { s.Large = code })
-				data := randomBytes(300_000, 3)
-				ext := k.write(t, "k", data)
-				k.settled(t, code.Pieces())
-				for _, d := range k.disks {
-					d.set(fault{delay: time.Second})
-				}
-				time.AfterFunc(hedgeStart/2, func() {
+				synctest.Test(t, func(t *testing.T) {
+					k := newCluster(t, code.Pieces(), func(s *topology.Settings, _ *Config) { s.Large = code })
+					data := randomBytes(300_000, 3)
+					ext := k.write(t, "k", data)
+					k.settled(t, code.Pieces())
 					for _, d := range k.disks {
-						d.set(fault{})
+						d.set(fault{delay: time.Second})
 					}
+					time.AfterFunc(hedgeStart/2, func() {
+						for _, d := range k.disks {
+							d.set(fault{})
+						}
+					})
+					k.mustRead(t, "k", data, r[0], r[1], ext)
 				})
-				k.mustRead(t, "k", data, r[0], r[1], ext)
 			})
 		}
 	}

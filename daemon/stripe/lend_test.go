@@ -10,13 +10,14 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/internal/race/racetest"
 )
 
 // Slow clients need many times the memory of the gateway and of the coordinators. A client that
 // stops holds none of the gateway's, and all get their bytes.
 func TestManySlowClientsShareBoundedMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const clients = 256
+		clients := racetest.Scaled(256, 96)
 		k, data := newCluster(t, 12), randomBytes(ashlar.MiB, 4)
 		ext := k.write(t, "k", data)
 		k.settled(t, 12)
@@ -48,7 +49,7 @@ func TestManySlowClientsShareBoundedMemory(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		if n := g.relayed.Load(); n < clients-24 || n == clients {
+		if n := int(g.relayed.Load()); n < clients-24 || n == clients {
 			t.Errorf("%d reads through a coordinator; the gateway has memory for 24", n)
 		}
 		time.Sleep(50 * time.Second)

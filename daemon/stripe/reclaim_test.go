@@ -1,7 +1,6 @@
 package stripe
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"sync"
@@ -75,18 +74,14 @@ func TestConsumersThatStayAwayLoseTheirMemory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := io.ReadAll(r)
+		err = compareStream(r, data)
 		r.Close()
-		if err != nil || !bytes.Equal(got, data) {
-			t.Fatalf("%d bytes, %v", len(got), err)
+		if err != nil {
+			t.Fatal(err)
 		}
 		busy := 0
 		for _, r := range left[1:] {
-			got, err := io.ReadAll(r)
-			if !bytes.Equal(got, data[:len(got)]) {
-				t.Error("wrong bytes")
-			}
-			if ashlar.Is(err, ashlar.Busy) {
+			if err := compareStream(r, data); ashlar.Is(err, ashlar.Busy) {
 				busy++
 			} else if err != nil {
 				t.Error(err)

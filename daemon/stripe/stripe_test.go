@@ -54,10 +54,44 @@ func (k *cluster) gateway() *client.Stripes {
 	return client.NewStripes(k.c.cfg.Maps, func(ashlar.HostID) (wire.Stripes, error) { return k.c, nil }, "")
 }
 
-func (k *cluster) read(key string, off, n int, extents ...ashlar.Extent) ([]byte, error) {
-	r, err := k.gateway().ReadStripes(context.Background(), wire.ReadRequest{
+func (k *cluster) openRange(key string, off, n int, extents []ashlar.Extent) (io.ReadCloser, error) {
+	return k.gateway().ReadStripes(context.Background(), wire.ReadRequest{
 		Key: key, Extents: extents, Off: uint64(off), Length: uint64(n),
 	})
+}
+
+var errWrongBytes = errors.New("wrong bytes")
+
+// compareStream reads r to its end without keeping it. It returns the error of r, or errWrongBytes.
+func compareStream(r io.Reader, want []byte) error {
+	buf := make([]byte, min(len(want)+1, 300_000))
+	for {
+		n, err := r.Read(buf)
+		if !bytes.HasPrefix(want, buf[:n]) || err == io.EOF && n < len(want) {
+			return errWrongBytes
+		}
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		want = want[n:]
+	}
+}
+
+// compare is compareStream for a range of an object with the content data.
+func (k *cluster) compare(key string, data []byte, off, n int, extents ...ashlar.Extent) error {
+	r, err := k.openRange(key, off, n, extents)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	return compareStream(r, data[off:off+n])
+}
+
+func (k *cluster) read(key string, off, n int, extents ...ashlar.Extent) ([]byte, error) {
+	r, err := k.openRange(key, off, n, extents)
 	if err != nil {
 		return nil, err
 	}
@@ -69,17 +103,13 @@ func (k *cluster) read(key string, off, n int, extents ...ashlar.Extent) ([]byte
 
 func (k *cluster) mustRead(t testing.TB, key string, data []byte, off, n int, extents ...ashlar.Extent) {
 	t.Helper()
-	got, err := k.read(key, off, n, extents...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(got, data[off:off+n]) {
-		t.Fatalf("%d bytes from %d: wrong bytes", n, off)
+	if err := k.compare(key, data, off, n, extents...); err != nil {
+		t.Fatalf("%d bytes from %d: %v", n, off, err)
 	}
 }
 
 func TestWhatIsWrittenIsReadInAnySizeAndRange(t *testing.T) {
-	for _, code := range []ashlar.Code{{K: 8, M: 4}, {K: 4, M: 2}, {K: 1, M: 2}, {K: 3, M: 0}} {
+	for _, code := range racetest.Sample([]ashlar.Code{{K: 8, M: 4}, {K: 4, M: 2}, {K: 1, M: 2}, {K: 3, M: 0}}, 4) {
 		k := newCluster(t, 12, codes(code, ashlar.Code{K: 1, M: 2}))
 		stripe, rnd := int(k.m.Load().Settings.StripeBytes), rand.New(rand.NewPCG(1, 2))
 		for _, n := range []int{0, 1, 4096, 128 * ashlar.KiB, 128*ashlar.KiB + 1, ashlar.MiB, stripe - 1, stripe, stripe + 1, 2*stripe + 777_777} {
@@ -140,9 +170,8 @@ func TestAnyToleratedLossReadsRight(t *testing.T) {
 			}
 			off := rapid.IntRange(0, len(data)-1).Draw(t, "off")
 			n := rapid.IntRange(1, len(data)-off).Draw(t, "n")
-			got, err := k.read("k", off, n, ext)
-			switch {
-			case err == nil && !bytes.Equal(got, data[off:off+n]):
+			switch err := k.compare("k", data, off, n, ext); {
+			case err == errWrongBytes:
 				t.Fatal("wrong bytes")
 			case err != nil && bad <= int(code.M):
 				t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/wire"
 	"ashlar/internal/clocktest"
+	"ashlar/internal/memorytest"
 	"ashlar/segment"
 )
 
@@ -35,7 +36,7 @@ func TestTrashOfLargeObjectsSharesFlushes(t *testing.T) {
 		r, code := newRig(t, 12), ashlar.Code{K: 8, M: 4}
 		for i, dev := range r.devs {
 			r.logs[i].Close()
-			log, err := segment.Open(t.Context(), hardDisk{dev}, segment.Options{Disk: r.m.Disks[i].ID, IndexDir: t.TempDir(), Writers: 1})
+			log, err := segment.Open(t.Context(), hardDisk{dev}, segment.Options{Disk: r.m.Disks[i].ID, IndexDir: memorytest.Dir(t), Writers: 1})
 			if err != nil {
 				t.Fatal(err)
 			}

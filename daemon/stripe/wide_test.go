@@ -9,6 +9,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/wire"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 )
 
@@ -19,7 +20,8 @@ func TestShortRangesTakeTwoReads(t *testing.T) {
 	const sealed = wire.TagInterval + 16
 	synctest.Test(t, func(t *testing.T) {
 		k := installed(t, 512*ashlar.MiB)
-		for _, content := range []uint64{ashlar.MiB + 1, 2*ashlar.MiB - 1, 2*ashlar.MiB + 1, 3e6, 16*ashlar.MiB + 1, 32e6} {
+		contents := []uint64{ashlar.MiB + 1, 2*ashlar.MiB - 1, 2*ashlar.MiB + 1, 3e6, 16*ashlar.MiB + 1, 32e6}
+		for _, content := range racetest.Sample(contents, 3) {
 			data, ext := k.writeEncrypted(t, content)
 			for off := 0; off < len(data); off += sealed {
 				k.mustRead(t, "k", data, off, min(2*sealed, len(data)-off), ext)
@@ -32,7 +34,7 @@ func TestShortRangesTakeTwoReads(t *testing.T) {
 }
 
 func TestWideCellsWithAnyMemoryAndLostDisks(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range racetest.Scaled[uint64](12, 3) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			code := []ashlar.Code{{K: 8, M: 4}, {K: 4, M: 2}, {K: 2, M: 1}}[seed%3]

@@ -68,12 +68,8 @@ func TestBodiesCrossTheWholeWire(t *testing.T) {
 			}
 			body, err := s.ReadStripes(t.Context(), wire.ReadRequest{Key: key, Extents: []ashlar.Extent{ext}, Length: ext.Bytes})
 			if err == nil {
-				var got []byte
-				got, err = io.ReadAll(body)
+				err = compareStream(body, data)
 				body.Close()
-				if err == nil && !bytes.Equal(got, data) {
-					err = errors.New("wrong bytes")
-				}
 			}
 			if err != nil && !(away == 4 && n > 0 && n <= 128*ashlar.KiB) { // three copies do not outlive four disks
 				t.Errorf("%d bytes, %d disks away: %v", n, away, err)

@@ -33,6 +33,7 @@ import (
 	"ashlar/daemon/transport"
 	"ashlar/daemon/wire"
 	"ashlar/internal/race/racetest"
+	"ashlar/internal/seedtest"
 	"ashlar/placement/pki"
 	secure "ashlar/placement/wire"
 )
@@ -370,7 +371,7 @@ func (r *rig) conforms(t *testing.T, op operation) {
 	if r.inProcess {
 		return // it has no connection
 	}
-	random := rand.New(rand.NewPCG(1, 2))
+	random, sampler := rand.New(rand.NewPCG(1, 2)), seedtest.Rand(t)
 	for _, kind := range []faultKind{cut, flip, pause, cancel} {
 		for _, d := range []direction{toHost, fromHost} {
 			at := []int64{0, moved[d] - 1}
@@ -381,7 +382,8 @@ func (r *rig) conforms(t *testing.T, op operation) {
 				}
 				at = append(at, random.Int64N(within))
 			}
-			for _, offset := range at {
+			one := sampler.IntN(len(at))
+			for _, offset := range racetest.Scaled(at, at[one:one+1]) {
 				r.survives(t, op, &fault{kind: kind, direction: d, offset: offset, reached: make(chan struct{}), resume: make(chan struct{})})
 			}
 		}
@@ -415,7 +417,7 @@ func (r *rig) carriesBytes(t *testing.T, op operation) (moved [2]int64) {
 func (r *rig) keepsCallsApart(t *testing.T, op operation) {
 	to, _, end := r.connect(t)
 	defer end()
-	calls := len(r.lengths)
+	calls := racetest.Scaled(len(r.lengths), 2)
 	if r.window {
 		calls = racetest.Scaled(150, 30) // no checksum covers shared memory
 	}

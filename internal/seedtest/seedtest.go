@@ -8,8 +8,11 @@ package seedtest
 import (
 	"cmp"
 	"flag"
+	"hash/crc32"
+	"math/rand/v2"
 	"os"
 	"strconv"
+	"sync"
 	"testing"
 )
 
@@ -23,6 +26,24 @@ func Seed(t testing.TB) uint64 {
 		t.Fatalf("RAPID_SEED: %v", err)
 	}
 	return seed
+}
+
+// Rand returns a generator that starts from Seed and the test's name. It is safe for concurrent use.
+func Rand(t testing.TB) *rand.Rand {
+	t.Helper()
+	name := crc32.ChecksumIEEE([]byte(t.Name()))
+	return rand.New(&lockedSource{source: rand.NewPCG(Seed(t), uint64(name))})
+}
+
+type lockedSource struct {
+	mu     sync.Mutex
+	source rand.Source
+}
+
+func (s *lockedSource) Uint64() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.source.Uint64()
 }
 
 // FixRapid gives package rapid the same seed in place of a random one. Call it from an init function

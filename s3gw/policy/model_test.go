@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ashlar/internal/seedtest"
 )
 
 // The model is the evaluator once more, from AWS's description of policies and not from
@@ -507,7 +509,7 @@ func agree(t *testing.T, seed uint64) Decision {
 // come often enough to mean something.
 func TestEvaluatorAgreesWithTheModel(t *testing.T) {
 	const cases = 5_000
-	start := rand.Uint64()
+	start := seedtest.Seed(t) * cases
 	t.Logf("seeds from %d", start)
 	seen := map[Decision]int{}
 	for i := range uint64(cases) {

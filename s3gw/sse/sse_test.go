@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"testing/iotest"
+
+	"ashlar/internal/seedtest"
 )
 
 func seal(t *testing.T, content []byte, k Key, salt, aad []byte) []byte {
@@ -33,20 +35,19 @@ func open(stream []byte, off, length uint64, k Key, salt, aad []byte) ([]byte, e
 
 func content(n int) []byte {
 	b := make([]byte, n)
-	for i := range b {
-		b[i] = byte(rand.IntN(256))
-	}
+	rand.NewChaCha8([32]byte{byte(n)}).Read(b)
 	return b
 }
 
 func TestRangesOfEveryShape(t *testing.T) {
+	random := seedtest.Rand(t)
 	k, salt, aad := NewKey(), NewSalt(), []byte("bucket/key")
 	for _, n := range []int{1, 15, PackageBytes - 1, PackageBytes, PackageBytes + 1, 3*PackageBytes + 7, 4 * PackageBytes} {
 		plain := content(n)
 		stream := seal(t, plain, k, salt, aad)
 		for range 200 {
-			off := rand.IntN(n)
-			length := 1 + rand.IntN(n-off)
+			off := random.IntN(n)
+			length := 1 + random.IntN(n-off)
 			got, err := open(stream, uint64(off), uint64(length), k, salt, aad)
 			if err != nil || !bytes.Equal(got, plain[off:off+length]) {
 				t.Fatalf("%d+%d of %d: %v", off, length, n, err)

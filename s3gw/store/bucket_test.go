@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/seedtest"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/storeerr"
@@ -303,7 +303,8 @@ func TestPutRacesDeleteBucket(t *testing.T) {
 	t.Cleanup(gateways[1].Close)
 	var acked, refused atomic.Int64
 	var wg sync.WaitGroup
-	jitter := func(d time.Duration) { time.Sleep(rand.N(d)) }
+	random := seedtest.Rand(t)
+	jitter := func(d time.Duration) { time.Sleep(time.Duration(random.Int64N(int64(d)))) }
 	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
 		jitter(200 * time.Microsecond)
 		return next()

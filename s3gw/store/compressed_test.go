@@ -15,6 +15,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/internal/compress"
 	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
@@ -306,8 +307,9 @@ func (w *twins) compareUsage(r *rig) {
 }
 
 func TestCompressedObjectsEqualPlainOnes(t *testing.T) {
-	seen := map[string]int{}
-	for seed := range 8 {
+	const allSeeds = 8
+	seen, seeds := map[string]int{}, racetest.Scaled(allSeeds, 1)
+	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := &twins{t: t, random: rand.New(rand.NewPCG(uint64(seed), 0)), model: map[place][]byte{}, seen: seen}
 			w.rigs = [2]*classRig{newClassRig(t), newClassRig(t)}
@@ -355,7 +357,7 @@ func TestCompressedObjectsEqualPlainOnes(t *testing.T) {
 	}
 	for _, form := range []string{"parts false, false", "parts false, true", "parts true, false", "parts true, true",
 		"conversion to compressed false", "conversion to compressed true", "transition, encrypted false", "transition, encrypted true"} {
-		if seen[form] == 0 {
+		if seen[form] == 0 && seeds == allSeeds {
 			t.Errorf("no seed has had %q: %v", form, seen)
 		}
 	}

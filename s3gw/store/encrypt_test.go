@@ -3,10 +3,11 @@ package store
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
+	"ashlar/internal/race/racetest"
+	"ashlar/internal/seedtest"
 	"ashlar/s3gw/sse"
 )
 
@@ -64,9 +65,10 @@ func TestEncryptedContent(t *testing.T) {
 			if size == 0 {
 				continue
 			}
-			for range 30 {
-				off := rand.IntN(size)
-				n := 1 + rand.IntN(size-off)
+			random := seedtest.Rand(t)
+			for range racetest.Scaled(30, 5) {
+				off := random.IntN(size)
+				n := 1 + random.IntN(size-off)
 				if got := r.readLocked(t, key, e.CustomerKey, uint64(off), uint64(n)); got != plain[off:off+n] {
 					t.Fatalf("%s: bytes %d+%d of %d differ", e.Mode, off, n, size)
 				}

@@ -14,6 +14,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -61,6 +62,13 @@ func (c faultCase) decodes(key []byte) bool {
 	}, key[0])
 }
 
+// mayIgnore reports whether a call may fail without a trace. That always holds for the validation of
+// the cache, which scheduling can add to an operation: after its failure the rows themselves are read.
+func (c faultCase) mayIgnore(at call) bool {
+	validates := at.verb != "commit" && bytes.HasPrefix(at.key, row.LeaseKey("changes "))
+	return validates || c.optional != nil && c.optional(at)
+}
+
 func sweepFaults(t *testing.T, cases map[string]faultCase) {
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -72,7 +80,7 @@ func sweepFaults(t *testing.T, cases map[string]faultCase) {
 				for _, damage := range []bool{false, true} {
 					n := int64(1)
 					for c.meetFault(c.start(s), n, damage, expected) {
-						n++
+						n += racetest.Scaled[int64](1, 3)
 					}
 					if n == 1 && !damage {
 						t.Error("the operation makes no call")
@@ -144,7 +152,7 @@ func (c faultCase) meetFault(s *scene, n int64, damage bool, expected string) bo
 		if err := c.run(s); !errors.Is(err, c.want) && (c.again == nil || !errors.Is(err, c.again)) {
 			s.t.Errorf("the repetition after fault %d, %v: %v", n, at, err)
 		}
-	case !errors.Is(err, c.want) || c.optional == nil || !c.optional(*at):
+	case !errors.Is(err, c.want) || !c.mayIgnore(*at):
 		s.t.Fatalf("fault %d, %v, is not reported: the result is %v", n, at, err)
 	}
 	if got := s.settled(); got != expected {

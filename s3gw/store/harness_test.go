@@ -78,18 +78,22 @@ func (m *memStripes) ReadStripes(ctx context.Context, req wire.ReadRequest) (io.
 			return nil, err
 		}
 	}
-	var all []byte
+	var parts [][]byte
+	skip, left := req.Off, req.Length
 	for _, e := range req.Extents {
 		x, ok := m.live[e.Write]
 		if !ok || x.bucket != req.Bucket || x.key != req.Key || x.extent != e {
 			return nil, ashlar.E("test: read", req.Key, ashlar.NotFound, nil)
 		}
-		all = append(all, x.data...)
+		from := min(skip, uint64(len(x.data)))
+		n := min(left, uint64(len(x.data))-from)
+		parts = append(parts, x.data[from:from+n])
+		skip, left = skip-from, left-n
 	}
-	if req.Off+req.Length > uint64(len(all)) {
+	if skip > 0 || left > 0 {
 		return nil, ashlar.E("test: read", req.Key, ashlar.Invalid, nil)
 	}
-	return io.NopCloser(bytes.NewReader(all[req.Off : req.Off+req.Length])), nil
+	return io.NopCloser(bytes.NewReader(bytes.Join(parts, nil))), nil
 }
 
 func (m *memStripes) DeleteStripes(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) error {
@@ -307,11 +311,11 @@ func (r *rig) content(t tester, o *Object, off, n uint64) string {
 		t.Fatalf("open %q: %v", o.Key, err)
 	}
 	defer rc.Close()
-	data, err := io.ReadAll(rc)
-	if err != nil {
+	data := bytes.NewBuffer(make([]byte, 0, n+bytes.MinRead))
+	if _, err := data.ReadFrom(rc); err != nil {
 		t.Fatalf("read %q: %v", o.Key, err)
 	}
-	return string(data)
+	return data.String()
 }
 
 func want(t tester, err, target error) {

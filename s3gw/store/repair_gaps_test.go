@@ -175,7 +175,7 @@ func TestABucketWorksAfterAnyGapInASplit(t *testing.T) {
 						t.Fatalf("%s: the keys %q become %q: %v", name, before, after, err)
 					}
 				}
-				for _, end := range []int{len(all) - 15, len(all) - 12, len(all) - 5, len(all)} { // in a copy, a switch and a purge, and after them
+				for _, end := range racetest.Sample([]int{len(all) - 15, len(all) - 12, len(all) - 5, len(all)}, 3) { // in a copy, a switch and a purge, and after them
 					s.eachGap(all[:end], check)
 				}
 			})

@@ -17,6 +17,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/store/row"
 )
 
@@ -436,7 +437,7 @@ func TestTenThousandParts(t *testing.T) {
 		}
 		return nil
 	})
-	for round := range 2 { // the second replaces the first
+	for round := range racetest.Scaled(2, 1) { // the second replaces the first
 		id := r.upload(t, key, Upload{ChecksumAlgorithm: CRC64NVME})
 		r.forgeParts(t, key, id)
 		list := make([]CompletePart, PartsMax)

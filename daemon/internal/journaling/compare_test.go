@@ -9,6 +9,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 )
 
@@ -113,7 +114,7 @@ func TestSilentDiskDoesNotChangeTheComparison(t *testing.T) {
 		for _, n := range test.checkpoints {
 			h.owners[checkpoint(n).first().ID] = ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: checkpoint(n).Stream.Key()}
 		}
-		for n := range 2 * 10 * 4 {
+		for n := 0; n < 2*10*4; n += racetest.Scaled(1, 11) {
 			i := n / 2
 			h.calls, h.silence, h.handoff = 0, [2]int{i / 4, i/4 + i%4}, ashlar.StripeID{}
 			if n%2 == 1 { // a delete does not reach this copy

@@ -14,6 +14,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/meta/replica"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
@@ -31,7 +32,7 @@ func TestTheDisksHaveEveryAcknowledgedRow(t *testing.T) {
 		"write changes", "write checkpoint", "write map", "write successor", "write witness", "commit head", "commit claim", "get claim",
 		"delete changes", "delete checkpoint", "has",
 	}
-	for seed := range uint64(2) {
+	for seed := range racetest.Scaled[uint64](2, 1) {
 		withJournal(t, ashlar.ShardID(seed), 1, func(r *rig) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			for step := range 40 {

@@ -17,7 +17,6 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	"ashlar/internal/integrationtest"
-	"ashlar/segment/segmenttest"
 )
 
 var (
@@ -59,14 +58,14 @@ func (c *cluster) term() (term uint64) {
 func TestCatchUpUnderWrites(t *testing.T) {
 	integrationtest.Slow(t, "keeps a cluster under load for seconds")
 	t.Parallel()
-	memory := segmenttest.MemoryDir(t) // first, so that it outlives the hosts
+	disk := t.TempDir() // first, so that it outlives the hosts
 	c := newCluster(t, 3, 1, 3, false)
 	c.overGRPC, c.tick = true, defaultTick
 	keys, keep, txnRows := *catchUpKeys, uint64(logKeepEntries), 100
 	if keys == 0 {
 		keys, keep = 12_000, 20
-		c.moveTo(memory) // only the measurement at full size depends on the machine's disk
 	} else {
+		c.moveTo(disk) // only the measurement at full size depends on the machine's disk
 		c.cacheBytes = defaultCacheBytes
 	}
 	c.logKeep = keep

@@ -21,6 +21,8 @@ import (
 	"ashlar/daemon/client"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/internal/memorytest"
+	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"
 )
 
@@ -47,6 +49,7 @@ type cluster struct {
 	// cacheBytes is small, for tests open many hosts.
 	cacheBytes int64
 	root       string
+	random     *rand.Rand
 
 	mu    sync.Mutex
 	tm    *topology.Map
@@ -74,7 +77,7 @@ type node struct {
 
 func newCluster(t testing.TB, hosts, shards, replicas int, inMemory bool) *cluster {
 	c := &cluster{
-		t: t, tick: testTick, cacheBytes: 8 * ashlar.MiB, inMemory: inMemory, root: t.TempDir(),
+		t: t, tick: testTick, cacheBytes: 8 * ashlar.MiB, inMemory: inMemory, root: memorytest.Dir(t), random: seedtest.Rand(t),
 		conns: map[string]wire.ShardsConn{},
 		hosts: map[ashlar.HostID]*node{}, cut: map[[2]ashlar.HostID]bool{},
 	}
@@ -351,7 +354,7 @@ func (c *cluster) kill(id ashlar.HostID) {
 		return
 	}
 	if n.fs != nil {
-		n.fs = n.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rand.IntN(101), RNG: rand.New(rand.NewPCG(rand.Uint64(), 0))})
+		n.fs = n.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: c.random.IntN(101), RNG: c.random})
 	}
 	if n.server != nil {
 		n.server.Stop()

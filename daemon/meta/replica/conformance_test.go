@@ -10,7 +10,6 @@ import (
 	"ashlar/daemon/meta/metatest"
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
-	"ashlar/segment/segmenttest"
 )
 
 // fresh gives each subtest two shards of one cluster that nobody used before.
@@ -33,12 +32,10 @@ func (f fresh) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 
 func conform(t *testing.T, hosts, replicas int, overGRPC bool) {
 	const shards = 50
-	root := segmenttest.MemoryDir(t) // first, so that it outlives the hosts
 	c := newCluster(t, hosts, shards, replicas, false)
 	c.overGRPC, c.cacheBytes = overGRPC, defaultCacheBytes
 	// Under the detector the largest transaction takes so long that short ticks cause one election after the other.
 	c.tick = racetest.Scaled(30*time.Millisecond, 500*time.Millisecond)
-	c.moveTo(root)
 	c.startAll()
 	store, next := c.store(), ashlar.ShardID(0)
 	metatest.Run(t, func(t *testing.T) meta.Store {

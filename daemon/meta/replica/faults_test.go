@@ -17,6 +17,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/internal/clocktest"
 	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 )
@@ -99,11 +100,11 @@ func TestLeaderCutOffAnswersNothingOld(t *testing.T) {
 }
 
 func TestMinorityIsUnavailableWithinTheDeadline(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
-	t.Parallel()
-	c := newCluster(t, 3, 1, 3, false)
+	clocktest.WithFakeClock(t, minorityIsUnavailableWithinTheDeadline)
+}
+
+func minorityIsUnavailableWithinTheDeadline(t *testing.T) {
+	c := newCluster(t, 3, 1, 3, true)
 	c.startAll()
 	store := c.store()
 	mustCommit(t, store, simplePut("k", "v"))
@@ -117,7 +118,7 @@ func TestMinorityIsUnavailableWithinTheDeadline(t *testing.T) {
 	if err := store.Commit(testCtx(t, 700*time.Millisecond), 0, simplePut("k", "w")); !ashlar.Is(err, ashlar.Unavailable) {
 		t.Errorf("commit: %v", err)
 	}
-	if d := time.Since(begin); d > 10*time.Second {
+	if d := time.Since(begin); d > 2*700*time.Millisecond {
 		t.Errorf("it took %v", d)
 	}
 	c.start(2)

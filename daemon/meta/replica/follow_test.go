@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -52,7 +51,7 @@ func TestFollowersShowWhatASessionSaw(t *testing.T) {
 	for n := range 200 {
 		value := fmt.Sprint(n)
 		seen := putAs(t, store, "k", value)
-		host := c.host(ashlar.HostID(rand.IntN(3) + 1))
+		host := c.host(ashlar.HostID(c.random.IntN(3) + 1))
 		row, at, err := host.GetAt(ctx, 0, []byte("k"), meta.At{Index: seen, MaxAge: time.Minute})
 		if err != nil || string(row.Value) != value || at.Index < seen || at.Age > time.Minute {
 			t.Fatalf("write %s at %d: host %d has %q, %+v, %v", value, seen, host.cfg.Host, row.Value, at, err)

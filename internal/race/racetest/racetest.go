@@ -21,6 +21,15 @@ func Scaled[T any](plain, underDetector T) T {
 	return plain
 }
 
+// Sample returns all cases for a plain run. Under the detector it returns every nth, from the first.
+func Sample[T any](cases []T, n int) []T {
+	var sample []T
+	for i := 0; i < len(cases); i += Scaled(1, n) {
+		sample = append(sample, cases[i])
+	}
+	return sample
+}
+
 // ScaleRapid lowers the default of -rapid.checks under the detector. The TestMain of a package with
 // property-based tests calls it before it parses the flags.
 func ScaleRapid() {

@@ -19,6 +19,9 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/internal/clocktest"
+	"ashlar/internal/race/racetest"
+	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/internal/events"
@@ -33,6 +36,8 @@ var errDown = ashlar.E("test", "", ashlar.Unavailable, nil)
 type world struct {
 	*testing.T
 	rows              meta.Store
+	random            *rand.Rand
+	pacer             clocktest.Pacer
 	flaky, bucketDown atomic.Bool
 	full              atomic.Bool
 	commits, scans    atomic.Int64
@@ -52,7 +57,7 @@ type lockedObject struct {
 }
 
 func inWorld(t *testing.T, test func(*world)) {
-	synctest.Test(t, func(t *testing.T) { test(&world{T: t, rows: metatest.NewModel()}) })
+	synctest.Test(t, func(t *testing.T) { test(&world{T: t, rows: metatest.NewModel(), random: seedtest.Rand(t)}) })
 }
 
 func (w *world) must(err error) {
@@ -62,8 +67,10 @@ func (w *world) must(err error) {
 	}
 }
 
+func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.random.Int64N(int64(d))) }
+
 func (w *world) fault() error {
-	if w.flaky.Load() && rand.IntN(4) == 0 {
+	if w.flaky.Load() && w.random.IntN(4) == 0 {
 		return errDown
 	}
 	return nil
@@ -122,7 +129,7 @@ type link struct {
 
 func (k *link) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
 	if k.w.flaky.Load() {
-		time.Sleep(rand.N(100 * time.Millisecond))
+		time.Sleep(k.w.upTo(100 * time.Millisecond))
 	}
 	if k.dead.Load() || shard != 0 && k.w.othersDown.Load() || k.w.fault() != nil {
 		return errDown
@@ -171,7 +178,7 @@ func (w *world) idleLog() (*Log, *link) {
 
 func (w *world) gateway() *gateway {
 	l, k := w.idleLog()
-	ctx, cancel := context.WithCancel(w.Context())
+	ctx, cancel := context.WithCancel(ashlar.WithPacer(w.Context(), &w.pacer))
 	var running sync.WaitGroup
 	running.Go(func() { l.Run(ctx) })
 	g := &gateway{l, k, sync.OnceFunc(func() { cancel(); running.Wait() })}
@@ -263,7 +270,7 @@ func TestEachChangeOnceDespiteFaults(t *testing.T) {
 			w.mu.Lock()
 			w.commands = append(w.commands, fmt.Sprint("command ", i))
 			w.mu.Unlock()
-			if time.Sleep(rand.N(600 * time.Millisecond)); i%10 == 0 {
+			if time.Sleep(w.upTo(600 * time.Millisecond)); i%10 == 0 {
 				g.kill()
 				all[i%3] = w.gateway()
 			}
@@ -362,8 +369,8 @@ func TestLossIsInTheLog(t *testing.T) {
 		g.gets(3, "k")
 		g.stop()
 		long := strings.Repeat("k", 1000)
-		const sent = batchesMax * batchBytes / 1000
-		reader.gets(sent, long)
+		sent := racetest.Scaled[int64](batchesMax, 2) * batchBytes / 1000
+		reader.gets(int(sent), long)
 		w.bucketDown.Store(false)
 		w.generation.Add(1)
 		time.Sleep(2 * markerLife)
@@ -449,12 +456,12 @@ func TestOldRecordsLeave(t *testing.T) {
 			w.Errorf("the log begins at %d, and reports %d dropped records", r.First, r.Dropped)
 		}
 		g.withBucket()
-		time.Sleep(23 * time.Hour)
+		w.pacer.Idle(23 * time.Hour)
 		g.changes(2)
 		if first, recent := g.intact().First, g.read(audit.Query{Since: time.Now().Add(-time.Hour)}); first != r.First || len(recent.lines) != 2 {
 			w.Errorf("while it is locked, the log begins at %d, and has %d recent records", first, len(recent.lines))
 		}
-		if time.Sleep(3 * time.Hour); g.intact().First != 2001 {
+		if w.pacer.Idle(3 * time.Hour); g.intact().First != 2001 {
 			w.Errorf("after the lock, the log begins at %d", g.intact().First)
 		}
 	})

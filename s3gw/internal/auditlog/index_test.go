@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/store/row"
 )
@@ -197,7 +198,7 @@ func TestTheIndexOfAnObjectIsBounded(t *testing.T) {
 // release has left out or a recovery has lost, names that a line cannot hold, and the faults of two gateways.
 func TestIndexedQueriesOmitNothing(t *testing.T) {
 	names := []string{"ann", "bob", "eve", "é\xff", strings.Repeat("x", 2000)}
-	for seed := range uint64(4) {
+	for _, seed := range racetest.Scaled([]uint64{0, 1, 2, 3}, []uint64{2}) {
 		inWorld(t, func(w *world) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			w.startAt(shardRecords - uint64(r.IntN(1000)))

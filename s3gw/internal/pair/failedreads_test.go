@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/internal/gate"
 )
 
@@ -35,7 +36,7 @@ func TestAFailedReadNeverCompletesTheStandby(t *testing.T) {
 			if len(reads) == 0 {
 				t.Fatal("no read was seen")
 			}
-			for _, read := range reads {
+			for _, read := range racetest.Sample(reads, 13) {
 				t.Run(read, func(t *testing.T) { copyWithFailingRead(t, paired, read) })
 			}
 		})

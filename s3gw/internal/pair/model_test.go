@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/replication"
@@ -21,7 +22,7 @@ import (
 )
 
 var (
-	seeds     = flag.Int("seeds", 20, "histories that TestAgainstModel runs")
+	seeds     = flag.Int("seeds", racetest.Scaled(20, 3), "histories that TestAgainstModel runs")
 	firstSeed = flag.Int("first-seed", 1, "the first of them")
 )
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/iam/directory"
@@ -60,7 +61,7 @@ func TestStandbyGetsEverything(t *testing.T) {
 			w.must(err)
 		}
 		east.put("plain", "empty", "")
-		for i := range listRows + 10 { // more than a page of one key, and of one bucket
+		for i := range racetest.Scaled(listRows, 0) + 10 { // more than a page of one key, and of one bucket
 			east.put("locked", "many", fmt.Sprint(i))
 		}
 		w.pair(0)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
@@ -50,7 +51,7 @@ func (s *site) repair() (types []string) {
 }
 
 func TestLostObjectsAreFoundAndSentAgain(t *testing.T) {
-	for finder := range 2 {
+	for finder := range racetest.Scaled(2, 1) {
 		inWorld(t, func(t *testing.T, w *world, east, west *site) {
 			ctx, g := t.Context(), east.any()
 			w.must(errors.Join(east.createBucket("plain", ""), east.createBucket("locked", store.VersioningEnabled), g.store.SetObjectLock(ctx, "locked", nil)))
@@ -124,8 +125,9 @@ func TestDamagedStandbyIsPromotedByForce(t *testing.T) {
 }
 
 func TestPromotionDestroysNothingUnasked(t *testing.T) {
-	for _, force := range []bool{false, true} {
-		for _, choice := range []string{"", replication.DeletionsKeep, replication.DeletionsApply} {
+	choices := []string{"", replication.DeletionsKeep, replication.DeletionsApply}
+	for i, force := range []bool{false, true} {
+		for _, choice := range racetest.Scaled(choices, choices[i+1:i+2]) {
 			t.Run(fmt.Sprint(force, choice), func(t *testing.T) {
 				inWorld(t, func(t *testing.T, w *world, east, west *site) {
 					ctx := t.Context()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"ashlar/internal/race/racetest"
 )
 
 // traffic is what an idle pair exchanges in a period, and how long a revocation takes.
@@ -64,7 +66,7 @@ func compareTraffic(t *testing.T, few, many traffic) {
 
 func TestIdleTraffic(t *testing.T) {
 	var results []traffic
-	for _, n := range []int{10, listRows + 100} {
+	for _, n := range []int{10, racetest.Scaled(listRows+100, 50)} {
 		inWorld(t, func(t *testing.T, w *world, _, _ *site) { results = append(results, measure(t, w, n, time.Minute)) })
 	}
 	compareTraffic(t, results[0], results[1])

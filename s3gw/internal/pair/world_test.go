@@ -21,6 +21,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
 	"ashlar/daemon/wire"
+	"ashlar/internal/seedtest"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
@@ -34,10 +35,11 @@ import (
 // world is two sites of two gateways each, with the product's store, directory and Service over
 // metadata and stripes in memory.
 type world struct {
-	t     *testing.T
-	sites [2]*site
-	root  *iam.Account
-	late  sync.WaitGroup // requests that arrive after their caller has timed out
+	t      *testing.T
+	sites  [2]*site
+	root   *iam.Account
+	random *rand.Rand     // chooses gateways, and the delays and faults of the network
+	late   sync.WaitGroup // requests that arrive after their caller has timed out
 
 	// cut separates the sites. lossy is the percentage of calls that fail in some way.
 	cut          atomic.Bool
@@ -68,7 +70,7 @@ type gateway struct {
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{t: t}
+	w := &world{t: t, random: seedtest.Rand(t)}
 	for i, name := range []string{"east", "west"} {
 		s := &site{w: w, name: name, keys: newKeys(t, name)}
 		s.wipe()
@@ -181,7 +183,7 @@ func (s *site) up() bool { return s.gateways.Load() != nil }
 // any returns one of the gateways, or nil.
 func (s *site) any() *gateway {
 	if all := s.gateways.Load(); all != nil {
-		return (*all)[rand.N(len(*all))]
+		return (*all)[s.w.random.IntN(len(*all))]
 	}
 	return nil
 }
@@ -272,6 +274,13 @@ func (p *process) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Tx
 	return p.rows.Commit(ctx, shard, txn)
 }
 
+// readSized is io.ReadAll with one allocation if the size is known.
+func readSized(r io.Reader, size int64) ([]byte, error) {
+	b := bytes.NewBuffer(make([]byte, 0, max(size, 0)+bytes.MinRead))
+	_, err := b.ReadFrom(r)
+	return b.Bytes(), err
+}
+
 // heap keeps stripes in memory.
 type heap struct {
 	mu   sync.Mutex
@@ -279,7 +288,7 @@ type heap struct {
 }
 
 func (h *heap) WriteStripes(_ context.Context, req wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
-	data, err := io.ReadAll(body)
+	data, err := readSized(body, req.Bytes)
 	x := ashlar.Extent{Write: ashlar.NewWriteID(), Part: req.Part, Bytes: uint64(len(data)),
 		StripeBytes: ashlar.MiB, SmallMax: 4096, Large: ashlar.Code{K: 4, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
 	h.mu.Lock()
@@ -293,15 +302,18 @@ func (h *heap) WriteStripes(_ context.Context, req wire.WriteRequest, body io.Re
 func (h *heap) ReadStripes(_ context.Context, req wire.ReadRequest) (io.ReadCloser, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	var all []byte
+	var parts []io.Reader
+	skip := req.Off
 	for _, x := range req.Extents {
 		data, ok := h.data[x.Write]
 		if !ok && x.Bytes > 0 {
 			return nil, ashlar.E("test", req.Key, ashlar.Corrupt, errors.New("the stripes are gone"))
 		}
-		all = append(all, data...)
+		from := min(skip, uint64(len(data)))
+		skip -= from
+		parts = append(parts, bytes.NewReader(data[from:]))
 	}
-	return io.NopCloser(bytes.NewReader(all[req.Off : req.Off+req.Length])), nil
+	return io.NopCloser(io.LimitReader(io.MultiReader(parts...), int64(req.Length))), nil
 }
 
 func (h *heap) DeleteStripes(_ context.Context, _ ashlar.BucketID, _ string, extents []ashlar.Extent) error {
@@ -313,19 +325,21 @@ func (h *heap) DeleteStripes(_ context.Context, _ ashlar.BucketID, _ string, ext
 	return nil
 }
 
+func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.random.Int64N(int64(d))) }
+
 // link is the network to a site.
 type link struct{ to *site }
 
 var errLink = errors.New("the connection has failed")
 
-func (l link) Call(ctx context.Context, operation string, head []byte, content io.Reader, _ int64) ([]byte, error) {
+func (l link) Call(ctx context.Context, operation string, head []byte, content io.Reader, size int64) ([]byte, error) {
 	w, body := l.to.w, head
 	if content != nil {
-		data, err := io.ReadAll(content)
+		data, err := readSized(io.MultiReader(bytes.NewReader(head), content), int64(len(head))+size)
 		if err != nil {
 			return nil, err
 		}
-		body = slices.Concat(head, data)
+		body = data
 	}
 	if tap := w.tap.Load(); tap != nil {
 		if err := (*tap)(operation, body); err != nil {
@@ -345,10 +359,10 @@ func (l link) Call(ctx context.Context, operation string, head []byte, content i
 		}
 		return text, err
 	}
-	fails, delay := rand.N[int64](100) < w.lossy.Load(), time.Millisecond+rand.N(20*time.Millisecond)
-	if fails && rand.N(2) == 0 {
+	fails, delay := w.random.Int64N(100) < w.lossy.Load(), time.Millisecond+w.upTo(20*time.Millisecond)
+	if fails && w.random.IntN(2) == 0 {
 		w.late.Go(func() {
-			time.Sleep(rand.N(8 * time.Second))
+			time.Sleep(w.upTo(8 * time.Second))
 			_, _ = deliver()
 		})
 		return nil, errLink
@@ -473,7 +487,7 @@ func (s *site) get(bucket, key, version string) (string, error) {
 		return "", err
 	}
 	defer r.Close()
-	content, err := io.ReadAll(r)
+	content, err := readSized(r, int64(o.Bytes))
 	return string(content), err
 }
 

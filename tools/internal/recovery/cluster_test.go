@@ -24,6 +24,7 @@ import (
 	"ashlar/daemon/client"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
+	"ashlar/internal/memorytest"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -95,7 +96,7 @@ func newCluster(t *testing.T) *cluster {
 		}
 	}
 	c := &cluster{
-		T: t, m: m, workDir: filepath.Join(t.TempDir(), "work"), now: time.Unix(1000, 0).UTC(), names: map[string]string{},
+		T: t, m: m, workDir: filepath.Join(memorytest.Dir(t), "work"), now: time.Unix(1000, 0).UTC(), names: map[string]string{},
 		shardStates: map[ashlar.ShardID]health.Shard{}, stores: map[ashlar.ShardID]meta.Store{}, lineages: map[ashlar.ShardID]journal.Lineage{},
 		damagedStore: map[ashlar.HostID]bool{}, olderRelease: map[ashlar.HostID]bool{}, pins: map[ashlar.RequestID][]meta.Row{},
 	}

@@ -60,7 +60,7 @@ func (h fakeHost) ListPieces(ctx context.Context, _ wire.ListRequest) ([]wire.Di
 }
 
 func (c *cluster) stripe(id wire.PieceID) *storedStripe {
-	return c.stripes[slices.IndexFunc(c.stripes, func(s *storedStripe) bool { return s.piece().PieceID == id })]
+	return c.stripes[slices.IndexFunc(c.stripes, func(s *storedStripe) bool { return s.id == id.Stripe && s.copy == id.Index })]
 }
 
 func (h fakeHost) DescribePiece(_ context.Context, r wire.PieceRange) (wire.Piece, error) {

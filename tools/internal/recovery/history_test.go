@@ -67,6 +67,7 @@ type history struct {
 
 // storedStripe is a stripe of the journal. Only its first copy is left, on h1.
 type storedStripe struct {
+	id      ashlar.StripeID
 	stream  journal.Stream
 	owner   ashlar.Owner
 	copy    uint8 // other copies exist only of a witness
@@ -75,6 +76,10 @@ type storedStripe struct {
 	damaged bool
 	// headerCorrupt makes a daemon fail to describe it.
 	headerCorrupt bool
+}
+
+func stripeIDOf(owner ashlar.Owner) ashlar.StripeID {
+	return ashlar.NewStripeID(owner.Bucket, owner.Key, owner.Part, 0, ashlar.JournalWrite)
 }
 
 // newHistory begins with an empty checkpoint, and log entry 1.
@@ -215,14 +220,16 @@ func (h *history) saveMap(m *topology.Map) *history {
 func (h *history) keepWitness() *history {
 	h.link.Witnessed = true
 	for i := range uint8(3) {
-		h.c.stripes = append(h.c.stripes, &storedStripe{owner: ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.WitnessKey(h.shard)}, copy: i})
+		owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.WitnessKey(h.shard)}
+		h.c.stripes = append(h.c.stripes, &storedStripe{id: stripeIDOf(owner), owner: owner, copy: i})
 	}
 	return h
 }
 
 func (h *history) write(name journal.Stream, part uint32, from uint64, record []byte) {
 	name.Session = h.session
-	s := &storedStripe{stream: name, to: h.index, owner: ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: name.Key(), Part: part},
+	owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: name.Key(), Part: part}
+	s := &storedStripe{id: stripeIDOf(owner), stream: name, to: h.index, owner: owner,
 		bytes: append(make([]byte, journal.HeaderBytes), record...)}
 	header := h.link
 	header.First, header.Last, header.From, header.To, header.Time = true, true, from, h.index, h.changed
@@ -231,8 +238,7 @@ func (h *history) write(name journal.Stream, part uint32, from uint64, record []
 }
 
 func (s *storedStripe) piece() Piece {
-	id := ashlar.NewStripeID(s.owner.Bucket, s.owner.Key, s.owner.Part, 0, ashlar.JournalWrite)
-	return Piece{PieceID: wire.PieceID{Stripe: id, Index: s.copy}, Code: ashlar.Code{K: 1, M: 2}, StripeBytes: uint32(len(s.bytes)), Owner: s.owner}
+	return Piece{PieceID: wire.PieceID{Stripe: s.id, Index: s.copy}, Code: ashlar.Code{K: 1, M: 2}, StripeBytes: uint32(len(s.bytes)), Owner: s.owner}
 }
 
 func (s *storedStripe) read() ([]byte, error) {

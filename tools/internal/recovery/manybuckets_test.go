@@ -18,6 +18,7 @@ import (
 	"ashlar/daemon/meta/backup"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
+	"ashlar/internal/integrationtest"
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw/store"
 	"ashlar/tools/internal/journalread"
@@ -98,6 +99,7 @@ func splitOne(t *testing.T, rows *manybuckets.Rows) {
 // Everything is lost, a journal is damaged, and one bucket has had a split. These are the steps of Run.Recover
 // without the daemons. Package manybuckets measures the data check that ends it.
 func TestARecoveryWithManyBuckets(t *testing.T) {
+	integrationtest.Slow(t, "measures the heap for seconds")
 	t.Run("from the disks to the import", func(t *testing.T) {
 		const shardBytes = 40 * ashlar.MiB // see shardsAtOnceMax
 		manybuckets.Compare(t, manybuckets.Shards*shardBytes, func(t *testing.T, rows *manybuckets.Rows) func() {

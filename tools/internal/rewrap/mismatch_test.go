@@ -416,7 +416,7 @@ func TestGatewayWithANewAddressReplacesItsEntry(t *testing.T) {
 			pass()
 			second := r.start("g", old, at(":2"))
 			if pass(); !moved { // two gateways share the name
-				time.Sleep(time.Hour)
+				r.pacer.Idle(time.Hour)
 			}
 			first.stop()
 			second.copy(old + line("sse-s3", "new"))

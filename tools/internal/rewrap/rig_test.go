@@ -14,6 +14,8 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/internal/clocktest"
+	"ashlar/internal/memorytest"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam/directory"
@@ -27,6 +29,7 @@ type rig struct {
 	*Cluster
 	t       *testing.T
 	dir     string
+	pacer   clocktest.Pacer
 	rows    atomic.Pointer[meta.Store]
 	cluster atomic.Pointer[topology.Map]
 	offline atomic.Bool // the metadata does not respond
@@ -38,7 +41,7 @@ type rig struct {
 }
 
 func newRig(t *testing.T) *rig {
-	r := &rig{t: t, dir: t.TempDir(), running: map[*rigGateway]bool{}}
+	r := &rig{t: t, dir: memorytest.Dir(t), running: map[*rigGateway]bool{}}
 	r.rows.Store(new(metatest.NewModel()))
 	r.cluster.Store(&topology.Map{Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1), Settings: topology.Settings{BucketShards: 1}})
 	r.Cluster = &Cluster{Meta: &rigMeta{rig: r}, Shards: 1, Say: func(string, ...any) {}, Status: func(context.Context) (st health.Status, _ error) {
@@ -167,7 +170,7 @@ func (r *rig) start(name, text string, change ...func(*keyring.Live)) *rigGatewa
 	}
 	follow := g.Join(keyring.Cluster{Meta: g.rows, Maps: r.cluster.Load, Status: r.Status, Secrets: directory.SampleSealedKeys})
 	g.store = store.New(g.rows, nil, r.cluster.Load, store.Options{Keys: g.Live})
-	ctx, cancel := context.WithCancel(r.t.Context())
+	ctx, cancel := context.WithCancel(ashlar.WithPacer(r.t.Context(), &r.pacer))
 	var done sync.WaitGroup
 	done.Go(func() { follow(ctx) })
 	g.stop = func() {

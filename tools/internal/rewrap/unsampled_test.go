@@ -252,7 +252,7 @@ func TestOnlyAKeyThatTheFileLacksIsSought(t *testing.T) {
 			}
 		}
 		sought := func() string { return fmt.Sprint(must(keyring.ReadRoster(t.Context(), r.Meta)).Sought) }
-		if time.Sleep(25 * time.Hour); sought() != "[sse-s3 absent]" {
+		if r.pacer.Idle(25 * time.Hour); sought() != "[sse-s3 absent]" {
 			t.Errorf("sought are %s", sought())
 		}
 		must(r.Survey(t.Context()))
