@@ -57,8 +57,11 @@ func TestLifecycleEffects(t *testing.T) {
 				here++
 			}
 		}
-		if there := count(c.name, "db/dump"); here < there != c.held {
-			t.Errorf("%s: MinIO keeps %d versions and Ashlar %d, held back: %v", c.name, there, here, c.held)
-		}
+		devtest.Eventually(t, 2*time.Minute, func() error { // a scan may skip a folder that it has seen before
+			if there := count(c.name, "db/dump"); here < there != c.held {
+				return fmt.Errorf("%s: MinIO keeps %d versions and Ashlar %d, held back: %v", c.name, there, here, c.held)
+			}
+			return nil
+		})
 	}
 }

@@ -41,7 +41,7 @@ var (
 	secret = regexp.MustCompile(`(SECRET_ACCESS_KEY='?|ashlar-server1\.)([^\s']{6})[^\s']*`)
 	// progress matches lines that a command prints only if a step takes long enough, and the
 	// lines of a status about background work.
-	progress = regexp.MustCompile(`^  (\d+ (of \d+ \w+ (read|verified|compared)|hosts have joined|rows (read|written))|rows written:|(listing|reading the history|planning): |measuring )|` +
+	progress = regexp.MustCompile(`^  (\d+ (of \d+ \w+ (read|verified|compared)|hosts have joined|buckets done in|rows (read|written))|rows written:|(listing|reading the history|planning): |measuring )|` +
 		`^  (Activity|Consistency|Data check|Trash)  `)
 )
 
