@@ -53,7 +53,7 @@ func newPeers(t *testing.T) *peers {
 	t.Chdir("../..")
 	p := &peers{t: t, domain: peerDomain, bundle: t.TempDir(), network: "ashlar-" + rand.Text()[:8], running: map[int]*container{}, address: map[int]int{}}
 	if *peerBinary == "" {
-		output(t, "go", "build", "-o", p.bundle, "./tools/ashlar")
+		output(t, "go", "run", "-exec", "cp -t '"+p.bundle+"'", "./tools/ashlar") // unlike go build, it caches the binary
 	} else {
 		check(t, os.Symlink(*peerBinary, p.bundle+"/ashlar"))
 	}

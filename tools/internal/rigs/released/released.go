@@ -19,8 +19,9 @@ func Program(t testing.TB, pathOrCommit string) string {
 		return pathOrCommit
 	}
 	dir := t.TempDir()
+	// Unlike go build, go run caches the binary for the next test.
 	build := exec.Command("bash", "-o", "pipefail", "-c",
-		`git -C "$(git rev-parse --show-toplevel)" archive "$0" | tar -x -C "$1" && cd "$1" && go build -o ashlar ./tools/ashlar`, pathOrCommit, dir)
+		`git -C "$(git rev-parse --show-toplevel)" archive "$0" | tar -x -C "$1" && cd "$1" && go run -exec "cp -t ." ./tools/ashlar`, pathOrCommit, dir)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%s is no file, and cannot be built from the git history: %v\n%s", pathOrCommit, err, out)
 	}
