@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"ashlar/internal/integrationtest"
 )
@@ -43,6 +45,7 @@ var fakes = [][3]string{
 	{"short", "go test -short ./p -run 'Passes|Skips'", `passed .* 1 test; -short skipped 1`},
 	{"broken", "go test ./broken", `FAILED .* does not compile`},
 	{"program", `test "$GIVEN" = "a b"`, `passed`},
+	{"as-shipped", "go env CGO_ENABLED GOFLAGS | xargs | grep '^0 .*-trimpath'", `passed`},
 	{"scratch", `mkdir "$SCRATCH/once"`, `passed`},
 	{"program-fails", "exit 3", `FAILED .* exit code 3`},
 	{"missing", "./no-such-program", `not run .* a program is missing`},
@@ -89,7 +92,7 @@ func TestOnlyWhatRanHasPassed(t *testing.T) {
 	var out bytes.Buffer
 	logs := t.TempDir()
 	err := run(t.Context(), &out, options{root: fakeTree(t), logs: logs}, []string{"GIVEN=a b"})
-	if want := "6 passed, 3 failed, 5 incomplete, 5 not run"; err == nil || err.Error() != want {
+	if want := "7 passed, 3 failed, 5 incomplete, 5 not run"; err == nil || err.Error() != want {
 		t.Errorf("the error is %v, want %s", err, want)
 	}
 	for _, f := range fakes {
@@ -138,7 +141,7 @@ func TestACheckContinuesOnItsCommit(t *testing.T) {
 	}
 	first := check(o, "1 passed, 1 failed", "scratch", "program", "GIVEN=wrong")
 	second := check(o, `scratch +passed.*\nprogram +passed .*after 1 failure.*\ntotal +2 of 2 .*\n<nil>`, "scratch", "program", "GIVEN=a b")
-	if strings.Contains(second, "1 of 2: scratch") {
+	if strings.Contains(second, ": scratch") {
 		t.Errorf("a campaign that had passed ran again:\n%s", second)
 	}
 	seed := regexp.MustCompile(`seed \d+`)
@@ -148,12 +151,73 @@ func TestACheckContinuesOnItsCommit(t *testing.T) {
 
 	check(options{root: o.root, logs: o.logs, full: true}, "cannot continue", "scratch")
 	check(options{root: o.root, logs: o.logs, seed: 1}, "cannot continue", "scratch")
+	check(o, "writes +passed", "writes", "FILE=fuzz-input")
+	o.logs = t.TempDir()
+	check(o, "the source changed while writes ran", "writes", "FILE=untracked.go")
+	if err := os.Remove(filepath.Join(o.root, "untracked.go")); err != nil {
+		t.Fatal(err)
+	}
+	check(o, "total +1 of 1 ", "scratch", "scratch")
 	check(o, "the source changed while writes ran", "writes", "FILE=go.mod")
 	check(o, "cannot continue", "scratch")
 	check(options{root: o.root, logs: t.TempDir()}, "needs a Git clone without changes")
 	check(options{root: o.root, logs: t.TempDir()}, "total +1 of 1 .*"+uncommitted, "scratch")
 	commitAll(t, o.root)
 	check(o, "cannot continue", "scratch")
+}
+
+func TestAnInterruptedCampaignCleansUpAndHasNotPassed(t *testing.T) {
+	integrationtest.Needs(t, "bash")
+	for name, onInterrupt := range map[string]string{
+		"exits with 0": "true",
+		"fails a test": `echo '{"Action": "fail", "Test": "TestA"}'; false`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			pipe := filepath.Join(dir, "started")
+			if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			go func() {
+				defer cancel()
+				if _, err := os.ReadFile(pipe); err != nil {
+					t.Error(err)
+				}
+			}()
+			script := "end() { rm started; " + onInterrupt + "; exit $?; }; trap end INT; : >started; while :; do sleep 0.1; done"
+			got := campaign{Name: "a", Command: script}.run(ctx, options{root: dir, logs: dir}, nil)
+			if got.Result != incomplete {
+				t.Errorf("the outcome is %+v", got)
+			}
+			if _, err := os.Stat(pipe); err == nil {
+				t.Error("the campaign has not cleaned up")
+			}
+		})
+	}
+}
+
+func TestMissingProgramsAreNamedFirst(t *testing.T) {
+	integrationtest.Needs(t, "bash")
+	var out bytes.Buffer
+	p := &progress{Commit: uncommitted, Outcomes: map[string]outcome{}}
+	chosen := []campaign{{Name: "a", Command: "true"}, {Name: "b", Command: "true", Needs: []string{"bash", "no-such-program"}}}
+	if err := runRemaining(t.Context(), &out, options{logs: t.TempDir()}, p, chosen, nil); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.HasPrefix(out.String(), "Cannot run b: install no-such-program\n1 of 1: a") || p.Outcomes["b"].Result != notRun {
+		t.Errorf("the outcomes are %+v after\n%s", p.Outcomes, &out)
+	}
+}
+
+func TestTheTableAddsTheTimes(t *testing.T) {
+	var out bytes.Buffer
+	each := outcome{Result: passed, Took: time.Minute, CPU: 7 * time.Second}
+	p := &progress{Outcomes: map[string]outcome{"a": each, "b": each, "not-chosen": each}}
+	err := p.report(&out, []campaign{{Name: "a"}, {Name: "b"}})
+	if err != nil || !regexp.MustCompile(`b +passed +1m0s +7s *\ntotal +2 of 2 +2m0s +14s`).Match(out.Bytes()) {
+		t.Errorf("%v after\n%s", err, &out)
+	}
 }
 
 func TestSizesSeedsAndTags(t *testing.T) {
@@ -173,16 +237,20 @@ func TestSizesSeedsAndTags(t *testing.T) {
 	}
 }
 
-func TestList(t *testing.T) {
+func realList(t *testing.T) []campaign {
 	text, err := os.ReadFile(filepath.Base(listFile))
 	if err != nil {
 		t.Fatal(err)
 	}
 	list, err := parseList(text)
 	if err != nil {
-		t.Error(err)
+		t.Fatal(err)
 	}
-	for _, c := range list {
+	return list
+}
+
+func TestList(t *testing.T) {
+	for _, c := range realList(t) {
 		for _, name := range c.variables() {
 			if name != "MINIO" && name != "MC" {
 				t.Errorf("%s needs %s, which the manual's command for the release check does not give", c.Name, name)

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strconv"
@@ -12,7 +13,10 @@ import (
 )
 
 // campaign is an entry of the list, which explains the fields.
-type campaign struct{ Name, Command, Size, Full string }
+type campaign struct {
+	Name, Command, Size, Full string
+	Needs                     []string
+}
 
 // scratch is the variable that names a new directory beside the campaign's log.
 const scratch = "SCRATCH"
@@ -80,6 +84,25 @@ func (c campaign) variables() (names []string) {
 	return names
 }
 
+// lacks returns what the user must do before the campaign can run, or "".
+func (c campaign) lacks(values map[string]string) string {
+	for _, name := range c.variables() {
+		if values[name] == "" {
+			return "give " + name + "=VALUE"
+		}
+	}
+	var missing []string
+	for _, program := range c.Needs {
+		if _, err := exec.LookPath(program); err != nil {
+			missing = append(missing, program)
+		}
+	}
+	if len(missing) > 0 {
+		return "install " + strings.Join(missing, ", ")
+	}
+	return ""
+}
+
 // choose returns the named campaigns, or all, and the values of variables. It takes none from the
 // environment, where a name such as MC may be meant for something else.
 func choose(list []campaign, args []string) (chosen []campaign, values map[string]string, err error) {
@@ -92,11 +115,14 @@ func choose(list []campaign, args []string) (chosen []campaign, values map[strin
 			values[name] = value
 			continue
 		}
-		at := slices.IndexFunc(list, func(c campaign) bool { return c.Name == arg })
+		named := func(c campaign) bool { return c.Name == arg }
+		at := slices.IndexFunc(list, named)
 		if at < 0 {
 			return nil, nil, fmt.Errorf("no campaign is called %q: see %s", arg, listFile)
 		}
-		chosen = append(chosen, list[at])
+		if !slices.ContainsFunc(chosen, named) {
+			chosen = append(chosen, list[at])
+		}
 	}
 	if chosen == nil {
 		chosen = list

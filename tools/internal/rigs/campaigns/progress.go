@@ -37,16 +37,20 @@ type progress struct {
 // outcome is the last run of a campaign.
 type outcome struct {
 	Result, Detail string
-	Took           time.Duration
+	Took, CPU      time.Duration
 	// Failures include earlier runs, so that a repetition does not hide a rare failure.
 	Failures int
 }
 
-// commitOf ignores untracked files, because a fuzz test that fails leaves one.
+// commitOf ignores untracked files unless they are Go source, because a fuzz test that fails leaves one.
 func commitOf(root string) string {
 	out, err := exec.Command("git", "-C", root, "describe", "--always", "--dirty", "--abbrev=12", "--exclude=*").Output()
 	commit := strings.TrimSpace(string(out))
 	if err != nil || strings.HasSuffix(commit, "-dirty") {
+		return uncommitted
+	}
+	untracked, err := exec.Command("git", "-C", root, "ls-files", "--others", "--exclude-standard", "*.go").Output()
+	if err != nil || len(untracked) > 0 {
 		return uncommitted
 	}
 	return commit
@@ -83,12 +87,12 @@ func (p *progress) save(logs string) error {
 	return ashlar.WriteFile(filepath.Join(logs, progressFile), text, 0o644)
 }
 
-func (p *progress) record(name, result, detail string, took time.Duration) {
-	failures := p.Outcomes[name].Failures
-	if result == failed {
-		failures++
+func (p *progress) record(name string, o outcome) {
+	o.Failures = p.Outcomes[name].Failures
+	if o.Result == failed {
+		o.Failures++
 	}
-	p.Outcomes[name] = outcome{Result: result, Detail: detail, Took: took.Round(time.Second), Failures: failures}
+	p.Outcomes[name] = o
 }
 
 func (p *progress) String() string {
@@ -101,18 +105,19 @@ func (p *progress) String() string {
 // report prints the table, and returns an error unless all of the campaigns have passed.
 func (p *progress) report(out io.Writer, chosen []campaign) error {
 	table, counts := ui.NewTable(out), map[string]int{}
-	var sum time.Duration
-	table.Line("\nCAMPAIGN\tRESULT\tTIME\tDETAIL")
+	var took, cpu time.Duration
+	table.Line("\nCAMPAIGN\tRESULT\tTIME\tCPU\tDETAIL")
 	for _, c := range chosen {
 		o := cmp.Or(p.Outcomes[c.Name], outcome{Result: notRun, Detail: "interrupted"})
 		if o.Result != failed && o.Failures > 0 {
 			o.Detail = strings.TrimSpace(fmt.Sprintf("%s (after %s)", o.Detail, ui.Count(o.Failures, "failure")))
 		}
-		table.Line("%s\t%s\t%v\t%s", c.Name, o.Result, o.Took, o.Detail)
+		table.Line("%s\t%s\t%v\t%v\t%s", c.Name, o.Result, o.Took, o.CPU, o.Detail)
 		counts[o.Result]++
-		sum += o.Took
+		took += o.Took
+		cpu += o.CPU
 	}
-	table.Line("total\t%d of %d\t%v\t%v", counts[passed], len(chosen), sum, p)
+	table.Line("total\t%d of %d\t%v\t%v\t%v", counts[passed], len(chosen), took, cpu, p)
 	if err := table.Flush(); err != nil || counts[passed] == len(chosen) {
 		return err
 	}

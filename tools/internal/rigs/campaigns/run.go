@@ -24,6 +24,10 @@ const (
 	commandNotFound = 127
 	// shortUnderDetector and the packages below it set -short under the race detector, and so always skip tests.
 	shortUnderDetector = "ashlar/tools/internal/rigs/simulation"
+	// buildAsShipped also shares the build cache with .ci/run, and between the builds of an older release.
+	buildAsShipped = `export CGO_ENABLED=0 GOFLAGS="$(go env GOFLAGS) -trimpath"; `
+	// cleanupTimeMax lets an interrupted campaign remove its containers and loop devices.
+	cleanupTimeMax = time.Minute
 )
 
 // options are the tree to check, and the flags.
@@ -61,23 +65,40 @@ func run(ctx context.Context, out io.Writer, o options, args []string) error {
 	}
 
 	fmt.Fprintf(out, "Checking %v, with -logs %s\n", p, o.logs)
-	for i, c := range chosen {
-		if ctx.Err() != nil || p.Outcomes[c.Name].Result == passed {
+	return errors.Join(runRemaining(ctx, out, o, p, chosen, values), p.report(out, chosen))
+}
+
+// runRemaining runs the campaigns that have not passed. It first names those that cannot run, so that
+// nobody learns of a missing program after an hour.
+func runRemaining(ctx context.Context, out io.Writer, o options, p *progress, chosen []campaign, values map[string]string) error {
+	var ready []campaign
+	for _, c := range chosen {
+		if p.Outcomes[c.Name].Result == passed {
 			continue
 		}
-		c = c.resolved(p.Full, p.Seed)
-		fmt.Fprintf(out, "%d of %d: %s: %s\n", i+1, len(chosen), c.Name, c.Command)
-		began := time.Now()
-		result, detail := c.run(ctx, o.root, filepath.Join(o.logs, c.Name+".log"), values)
-		if commit != uncommitted && commitOf(o.root) != commit {
-			return errors.Join(fmt.Errorf("the source changed while %s ran: return to %s, and continue", c.Name, commit), p.report(out, chosen))
+		if advice := c.lacks(values); advice != "" {
+			fmt.Fprintf(out, "Cannot run %s: %s\n", c.Name, advice)
+			p.record(c.Name, outcome{Result: notRun, Detail: advice})
+			continue
 		}
-		p.record(c.Name, result, detail, time.Since(began))
+		ready = append(ready, c.resolved(p.Full, p.Seed))
+	}
+	for i, c := range ready {
+		if ctx.Err() != nil {
+			break
+		}
+		fmt.Fprintf(out, "%d of %d: %s: %s\n", i+1, len(ready), c.Name, c.Command)
+		last := c.run(ctx, o, values)
+		if p.Commit != uncommitted && commitOf(o.root) != p.Commit {
+			return fmt.Errorf("the source changed while %s ran: return to %s, and continue", c.Name, p.Commit)
+		}
+		fmt.Fprintf(out, "  %s after %v\n", last.Result, last.Took)
+		p.record(c.Name, last)
 		if err := p.save(o.logs); err != nil {
 			return err
 		}
 	}
-	return p.report(out, chosen)
+	return nil
 }
 
 // makeLogDir returns an absolute path, because tests run in their package's directory.
@@ -93,41 +114,53 @@ func makeLogDir(dir string) (_ string, err error) {
 	return filepath.Abs(dir)
 }
 
-func (c campaign) run(ctx context.Context, root, logFile string, values map[string]string) (result, detail string) {
-	log, err := os.OpenFile(logFile, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+func (c campaign) run(ctx context.Context, o options, values map[string]string) outcome {
+	began := time.Now()
+	r, err := c.execute(ctx, o, values)
 	if err != nil {
-		return notRun, err.Error()
+		return outcome{Result: notRun, Detail: err.Error()}
+	}
+	result, detail := c.resultOf(r, ctx.Err() != nil)
+	return outcome{Result: result, Detail: detail, Took: time.Since(began).Round(time.Second), CPU: r.CPU.Round(time.Second)}
+}
+
+// execute appends the command and its output to the campaign's log.
+func (c campaign) execute(ctx context.Context, o options, values map[string]string) (testrun.Result, error) {
+	log, err := os.OpenFile(filepath.Join(o.logs, c.Name+".log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return testrun.Result{}, err
 	}
 	defer log.Close()
+	if _, err := fmt.Fprintln(log, "$", c.Command); err != nil {
+		return testrun.Result{}, err
+	}
 	var env []string
 	for _, name := range c.variables() {
-		if values[name] == "" {
-			return notRun, "give " + name + "=VALUE"
-		}
 		env = append(env, name+"="+values[name])
 	}
 	if strings.Contains(c.Command, "$"+scratch) {
-		dir, err := os.MkdirTemp(filepath.Dir(logFile), c.Name+"-") // a command would continue from earlier results
+		dir, err := os.MkdirTemp(o.logs, c.Name+"-") // a command would continue from earlier results
 		if err != nil {
-			return notRun, err.Error()
+			return testrun.Result{}, err
 		}
 		env = append(env, scratch+"="+dir)
 	}
-	script := goTest.ReplaceAllString(c.Command, "${0}-json -count=1 ")
-	command := testrun.Command{Args: []string{"bash", "-c", script}, Dir: root, Env: env, Log: log}
+	script := buildAsShipped + goTest.ReplaceAllString(c.Command, "${0}-json -count=1 -vet=off ")
+	command := testrun.Command{Args: []string{"bash", "-c", script}, Dir: o.root, Env: env, Log: log, Grace: cleanupTimeMax}
 	switch {
 	case strings.Contains(c.Command, " -short "):
 		command.MaySkip = "ashlar"
 	case strings.Contains(c.Command, " -race"):
 		command.MaySkip = shortUnderDetector
 	}
-	r, err := command.Run(ctx)
+	return command.Run(ctx)
+}
+
+func (c campaign) resultOf(r testrun.Result, interrupted bool) (result, detail string) {
 	switch {
-	case err != nil:
-		return notRun, err.Error()
 	case len(r.Failed) > 0:
 		return failed, ui.Some(r.Failed)
-	case r.ExitCode != 0 && ctx.Err() != nil:
+	case interrupted: // a command may end early with exit code 0
 		return incomplete, "interrupted"
 	case r.ExitCode == commandNotFound:
 		return notRun, "a program is missing"

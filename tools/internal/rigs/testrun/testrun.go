@@ -28,9 +28,12 @@ type Command struct {
 	Log io.Writer
 	// MaySkip is a package whose skipped tests are only counted, in AllowedSkips, as are those of the packages below it.
 	MaySkip string
+	// Grace is the time to clean up between SIGINT and SIGKILL, when the context ends. Without it, SIGKILL comes at once.
+	Grace time.Duration
 }
 
-// Result is what a command did. The lists of tests include subtests.
+// Result is what a command did. The lists of tests include subtests. Tests that fail after the
+// context has ended are left out, because the signal may be the cause.
 type Result struct {
 	// ExitCode is -1 after a signal, as when the context has ended.
 	ExitCode        int
@@ -42,30 +45,39 @@ type Result struct {
 	AllowedSkips int
 	// Untested are the packages in which no test ran.
 	Untested []string
+	// CPU is the user and system time of the command, and of the processes for which it has waited.
+	CPU time.Duration
 }
 
 // Run returns an error only if the command cannot be started, or its log cannot be written.
 func (c Command) Run(ctx context.Context) (Result, error) {
-	out := &events{log: c.Log, maySkip: c.MaySkip, tested: map[string]bool{}, messages: map[string]string{}}
+	out := &events{ctx: ctx, log: c.Log, maySkip: c.MaySkip, tested: map[string]bool{}, messages: map[string]string{}}
 	cmd := exec.CommandContext(ctx, c.Args[0], c.Args[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = c.Dir, out, out
 	cmd.Env = append(cmd.Environ(), c.Env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	kill := func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	cmd.Cancel = kill
 	cmd.WaitDelay = 10 * time.Second // for a process that keeps the output open
+	if c.Grace > 0 {
+		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
+		cmd.WaitDelay = c.Grace
+	}
 	if err := cmd.Start(); err != nil {
 		return Result{}, err
 	}
-	_ = cmd.Wait()   // the exit code says enough
-	_ = cmd.Cancel() // the group is usually empty
+	_ = cmd.Wait() // the exit code says enough
+	_ = kill()     // the group is usually empty
 	out.line(out.partial)
 	out.ExitCode = cmd.ProcessState.ExitCode()
+	out.CPU = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	return out.Result, out.err
 }
 
 // events reads the output of a command.
 type events struct {
 	Result
+	ctx      context.Context
 	maySkip  string
 	log      io.Writer
 	err      error // of the log
@@ -110,7 +122,9 @@ func (e *events) line(text []byte) {
 	case "pass":
 		e.Passed++
 	case "fail":
-		e.Failed = append(e.Failed, event.Test)
+		if e.ctx.Err() == nil {
+			e.Failed = append(e.Failed, event.Test)
+		}
 	case "skip":
 		if e.maySkip != "" && strings.HasPrefix(event.Package+"/", e.maySkip+"/") {
 			e.AllowedSkips++
