@@ -79,8 +79,8 @@ type Config struct {
 	MetadataCache int64 `toml:"metadata-cache-bytes"`
 	// TrashGrace is how long the pieces of a deleted object are kept. 0 means TrashGraceDefault.
 	TrashGrace duration `toml:"trash-grace"`
-	// MissingAfter is the age from which a stripe is asked about after somebody
-	// came or went, whether all its pieces are there. 0 means rollcall.DefaultSettle.
+	// MissingAfter is the age from which a stripe must have all its pieces: until then its
+	// write may be in flight. 0 means rollcall.DefaultSettle.
 	MissingAfter duration `toml:"missing-after"`
 	// MissingPeriod is the interval of the data check. 0 means rollcall.DefaultPeriod.
 	MissingPeriod duration `toml:"missing-period"`

@@ -82,9 +82,9 @@ func (s *slot) report() (r client.Disk, known bool) {
 		usage := s.wal.Usage()
 		s.last = client.Disk{
 			ID: s.id, CapacityBytes: steadyCapacity(s.last.CapacityBytes, usage), UsedBytes: uint64(usage.Used),
-			FreeSegments: uint32(usage.SegmentsFree),
-			Room:         placehealth.DiskRoom{Segments: uint32(usage.SegmentsWritable), SegmentBytes: uint64(usage.SegmentRoom)},
-			Smart:        s.smart, Sequence: s.wal.Sequence(), LostRecords: uint64(s.lostRecords),
+			FreeSegments: uint32(usage.SegmentsFree), Pieces: uint64(usage.Records),
+			Room:  placehealth.DiskRoom{Segments: uint32(usage.SegmentsWritable), SegmentBytes: uint64(usage.SegmentRoom)},
+			Smart: s.smart, Sequence: s.wal.Sequence(), LostRecords: uint64(s.lostRecords),
 		}
 	}
 	r = s.last

@@ -197,7 +197,7 @@ func movesEvent(req *wire.SetMovesRequest) string {
 	if n := req.GetBytes(); n > 0 {
 		said = append(said, "moves and rebuilds may use "+health.Size(n)+"/s on each host")
 	} else if req.Bytes != nil {
-		said = append(said, "moves and rebuilds may use the default budget on each host")
+		said = append(said, "moves and rebuilds take what clients leave")
 	}
 	return strings.Join(said, "; ")
 }

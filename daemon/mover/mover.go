@@ -108,9 +108,10 @@ type Config struct {
 
 // Mover works for the disks of one host. It is safe for concurrent use.
 type Mover struct {
-	cfg  Config
-	wake chan struct{} // of capacity 1
-	done atomic.Uint64 // bytes that were moved
+	cfg        Config
+	wake       chan struct{} // of capacity 1
+	done       atomic.Uint64 // bytes that were moved
+	piecesDone atomic.Uint64
 	// releasing holds the local copies that are being deleted.
 	releasing sync.Map // of localCopy
 	// moving holds the local copies that a visit works on. Visits overlap after the groups were
@@ -163,8 +164,9 @@ type job struct {
 	next  time.Time
 	// unfinished counts the visits in a row that left something to do.
 	unfinished int
-	left       uint64 // bytes that are not at their positions, as of the last visit
-	failure    string // the error of the last visit, or empty
+	left       health.Work // what is not at its position, as of the last visit
+	listed     bool        // a visit has set left
+	failure    string      // the error of the last visit, or empty
 	// repairing has the damaged pieces that repair has accepted since the last change.
 	repairing map[segment.Key]bool
 }
@@ -259,12 +261,12 @@ func (v *Mover) Moves() health.Moves {
 	m := v.cfg.Maps()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	r := health.Moves{Done: v.done.Load()}
+	r := health.Moves{Done: v.done.Load(), PiecesDone: v.piecesDone.Load()}
 	if !m.Formed() {
 		return r
 	}
 	for _, j := range v.mu.todo {
-		r.Left += j.left
+		r.Left += j.left.Bytes
 		r.Stalled = max(r.Stalled, j.failure)
 	}
 	if !v.sameGroupsLocked(m) {
@@ -280,6 +282,8 @@ func (v *Mover) Moves() health.Moves {
 			r.Filled = append(r.Filled, health.Filled{Group: s.group, Position: s.position, Since: f.Since})
 		}
 	}
+	r.Listed = v.listedLocked(m)
+	r.Listed.Positions += float64(len(r.Filled))
 	return r
 }
 
@@ -292,7 +296,7 @@ func (v *Mover) Displaced(id ashlar.DiskID) (bytes uint64, known bool) {
 	known = v.mu.logs[id] != nil && v.mu.unscanned[id] == nil && (!drained(m, id) || drained(v.mu.seen, id) && !recovered(v.mu.seen, m))
 	for p, j := range v.mu.todo {
 		if p.disk == id {
-			bytes += j.left
+			bytes += j.left.Bytes
 			known = known && !j.busy && j.unfinished > 0 && j.failure == ""
 		}
 	}

@@ -176,7 +176,7 @@ func (r *visit) count(ctx context.Context, p *displaced, err error) {
 	if err != nil {
 		r.incomplete[p.Piece], r.err = true, err
 	} else if !p.arrived {
-		r.setLeft(r.left - uint64(p.Bytes))
+		r.setLeft(r.left.Minus(p.work()))
 	}
 	r.pending--
 	if r.pending == 0 {

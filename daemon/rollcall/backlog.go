@@ -24,7 +24,8 @@ import (
 
 // backlog is what a host has yet to queue for the positions of one placement group.
 type backlog struct {
-	unqueued int // pieces; guarded by Roll.mu
+	unqueued int    // pieces; guarded by Roll.mu
+	bytes    uint64 // of those
 }
 
 // openLocked reports whether pieces are left to queue.

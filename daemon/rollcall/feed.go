@@ -146,7 +146,7 @@ func (r *Roll) compareAgain(l *worklist) {
 	defer r.mu.Unlock()
 	for key, f := range r.mu.fills {
 		if f.backlog.openLocked() && f.backlog == l.backlogs[key.Group] {
-			f.compared, f.backlog = false, nil
+			f.compared, f.backlog, f.listed = false, nil, 0
 		}
 	}
 }
@@ -161,7 +161,9 @@ func (r *Roll) queueHead(ctx context.Context, l *worklist) bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	l.backlogOf(l.head).unqueued -= len(missing)
+	b := l.backlogOf(l.head)
+	b.unqueued -= len(missing)
+	b.bytes -= l.head.held().pieceBytes(len(missing))
 	l.head = nil
 	return true
 }

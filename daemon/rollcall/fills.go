@@ -33,6 +33,7 @@ type fill struct {
 	compared bool
 	retryAt  time.Time
 	backlog  *backlog // of the last comparison, or nil
+	listed   float64  // the fraction of the position whose missing pieces are known
 }
 
 // basis is the state of a placement group that a comparison depends on. Each mask has one
@@ -165,6 +166,7 @@ func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, no
 		}
 		if r.list(ctx, list, s) {
 			b.unqueued += len(s.missing)
+			b.bytes += s.pieceBytes(len(s.missing))
 		} else {
 			c.failed = true
 		}
@@ -182,6 +184,9 @@ func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, no
 		f := r.mu.fills[key]
 		f.compared = !c.failed && !c.unsettled && !c.silentAt(g.id, int(key.Position))
 		f.retryAt = time.Now().Add(retryPause)
+		if !c.failed && !c.silentAt(g.id, int(key.Position)) {
+			f.listed = f.basis.share(key.Position)
+		}
 		if b.unqueued > 0 {
 			f.backlog = b
 		}

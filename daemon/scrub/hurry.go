@@ -8,7 +8,8 @@ import (
 	"ashlar"
 )
 
-// Hurry starts a pass over a disk now, which only the budget slows down: damage seldom comes alone.
+// Hurry starts a pass over a disk now, which only the budget slows down: after a rebuild, and after
+// damage, which seldom comes alone.
 // Calls during such a pass have no effect, because its own findings cause them. The next one waits
 // as long as the last one took. Hurry does not wait for the pass.
 func (s *Scrubber) Hurry(id ashlar.DiskID) {
@@ -63,7 +64,7 @@ func (d *disk) hurryIfRequested(now time.Time) {
 	}
 	p.Hurried, p.Pass = true, now.UTC().Round(0)
 	p.Next, p.Hole, d.tries = 0, false, 0
-	d.log.Info("scrub: damage was found, so the whole disk is checked early")
+	d.log.Info("scrub: the whole disk is checked early, after damage or a rebuild")
 	d.publish()
 	d.save()
 }

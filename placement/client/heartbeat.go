@@ -41,6 +41,7 @@ type Disk struct {
 	Reason string
 	// CapacityBytes for records, and those in use.
 	CapacityBytes, UsedBytes                uint64
+	Pieces                                  uint64
 	FreeSegments                            uint32
 	Room                                    health.DiskRoom
 	ReadErrors, WriteErrors, CorruptRecords uint64
@@ -273,7 +274,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 
 func report(d Disk) *wire.DiskReport {
 	w := &wire.DiskReport{
-		Id: d.ID[:], Name: d.Name, Failed: d.Failed, Reason: d.Reason, Capacity: d.CapacityBytes, Used: d.UsedBytes,
+		Id: d.ID[:], Name: d.Name, Failed: d.Failed, Reason: d.Reason, Capacity: d.CapacityBytes, Used: d.UsedBytes, Pieces: d.Pieces,
 		FreeSegments: d.FreeSegments, WritableSegments: d.Room.Segments, SegmentRoom: d.Room.SegmentBytes, ReadErrors: d.ReadErrors, WriteErrors: d.WriteErrors, CorruptRecords: d.CorruptRecords,
 		Sequence: d.Sequence, LostRecords: d.LostRecords, Indexing: d.Indexing,
 		Scrub: wire.FromScrub(d.Scrub), Smart: wire.FromSmart(d.Smart),

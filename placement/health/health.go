@@ -159,6 +159,8 @@ type Capacity struct {
 	UsableBytes uint64 `json:"usable_bytes"`
 	UsedBytes   uint64 `json:"used_bytes"`
 	RawBytes    uint64 `json:"raw_bytes"`
+	// Pieces occupy UsedBytes. Hosts of versions 1 to 5 report none.
+	Pieces uint64 `json:"pieces,omitempty"`
 }
 
 // Count says how many there are and how many of them answer.
@@ -274,6 +276,7 @@ type Device struct{ Host, Why string }
 type DiskFacts struct {
 	Drive     Drive
 	UsedBytes uint64
+	Pieces    uint64 // 0 from versions 1 to 5
 	Room      DiskRoom
 	Reason    string // why it failed
 	Scrub     DiskScrub

@@ -126,6 +126,7 @@ func capacity(m *topology.Map, f Facts, t *seats) (Capacity, *Room) {
 		}
 		c.RawBytes += d.Bytes
 		c.UsedBytes += f.Disks[topology.DiskNum(i)].UsedBytes
+		c.Pieces += f.Disks[topology.DiskNum(i)].Pieces
 	}
 	large := m.Settings.Large
 	if large.K == 0 {

@@ -9,8 +9,8 @@ import (
 	"ashlar/placement/topology"
 )
 
-// stalledAfter is how long moves may make no progress before they count as stalled. Hosts start to ask
-// for the pieces of a lost disk about 40 s after its loss.
+// stalledAfter is how long moves may make no progress before they count as stalled. A write that was
+// in flight can delay the end of a rebuild by 40 s.
 const stalledAfter = 2 * time.Minute
 
 // stalledByFullAfter is that time when a host reports failures and a target is full.
@@ -25,7 +25,7 @@ type Progress struct {
 	// Seats counts the positions that still lack pieces.
 	Seats int `json:"seats"`
 	// BytesDone were brought to their disks so far, as seen by the current leader. BytesLeft is
-	// estimated from what the other disks hold, SecondsLeft from the rate of the last minutes; both
+	// counted or estimated, and SecondsLeft follows from the bytes and pieces of the last minutes; both
 	// are 0 if they are not known.
 	BytesDone      uint64 `json:"bytes_done"`
 	BytesLeft      uint64 `json:"bytes_left"`
@@ -138,37 +138,14 @@ func (t *seats) progress(m *topology.Map, f Facts) *Progress {
 			*names = append(*names, name)
 		}
 	}
-	perPosition := t.positionBytes(m, f)
-	empty := uint64(max(0, t.filling-f.Moves.Returned))
-	all := (empty + uint64(f.Moves.Filled)) * perPosition
-	p.BytesLeft = min(all-min(p.BytesDone, all), empty*perPosition)
+	unlisted := t.unlisted(m, f)
+	p.BytesLeft = f.Moves.Listed.Left.Bytes + unlisted.Bytes
 	p.Stalled, p.remedy = stalled(m, f, p)
 	p.FullTarget = fullTarget(m, f)
 	if p.Stalled == "" && p.FullTarget == "" {
-		p.SecondsLeft = p.estimate()
+		p.SecondsLeft = p.estimate(f.Moves, unlisted)
 	}
 	return p
-}
-
-// estimate returns the seconds left, or 0. Moves start slowly, so it waits until 2 % are done or
-// the rate is that of a minute.
-func (p *Progress) estimate() int64 {
-	if p.BytesLeft == 0 || p.BytesPerSecond == 0 || p.BytesDone < p.BytesLeft/49 && p.BytesDone/p.BytesPerSecond < 60 {
-		return 0
-	}
-	return max(1, int64(p.BytesLeft/p.BytesPerSecond))
-}
-
-// positionBytes estimates what a disk holds for one position.
-func (t *seats) positionBytes(m *topology.Map, f Facts) uint64 {
-	var bytes, full uint64
-	for i := range m.Disks {
-		if m.Live(topology.DiskNum(i)) {
-			bytes += f.Disks[topology.DiskNum(i)].UsedBytes
-			full += uint64(t.has[i])
-		}
-	}
-	return bytes / max(1, full-min(full, uint64(t.filling)))
 }
 
 func fullTarget(m *topology.Map, f Facts) string {

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"time"
 
 	"ashlar/placement/health"
@@ -20,7 +21,12 @@ type Cost struct {
 	// BudgetBytes is the budget per second of the host that finishes last, and Seconds the time that it needs.
 	BudgetBytes uint64  `json:"budget_bytes"`
 	Seconds     float64 `json:"seconds"`
+	// Limit is what takes that long: a "disk", or a host's "network" or "budget". Versions 1 to 5 name none.
+	Limit string `json:"limit,omitempty"`
 }
+
+// startAndEnd is the time for the maps and heartbeats before the first piece and after the last.
+const startAndEnd = 2 * time.Second
 
 // Took is the time as people write it.
 func (c Cost) Took() time.Duration { return time.Duration(c.Seconds * float64(time.Second)) }
@@ -28,25 +34,11 @@ func (c Cost) Took() time.Duration { return time.Duration(c.Seconds * float64(ti
 // cost adds up what changes take.
 func cost(m *topology.Map, f health.Facts, changes []layout.Change) Cost {
 	c := Cost{Seats: len(changes), BudgetBytes: Budget(m)}
-	has, all := Positions(m), 0
-	var used uint64
-	for n, positions := range has {
-		if positions > 0 {
-			used += f.Disks[topology.DiskNum(n)].UsedBytes
-			all += positions
-		}
-	}
-	perPosition := used / uint64(max(all, 1))
-	size := func(n topology.DiskNum) uint64 { // of one position on the disk
-		if d, ok := f.Disks[n]; ok && d.UsedBytes > 0 && has[n] > 0 {
-			return d.UsedBytes / uint64(has[n])
-		}
-		return perPosition
-	}
+	sizes := positionSizes(m, f)
 	gets, zoneGets := map[topology.DiskNum]int{}, map[string]int{}
 	traffic := NewTraffic(m)
 	for _, ch := range changes {
-		bytes := size(ch.From)
+		bytes := sizes[ch.From].Bytes
 		c.Bytes += bytes
 		gets[ch.From]--
 		gets[ch.To]++
@@ -56,14 +48,36 @@ func cost(m *topology.Map, f health.Facts, changes []layout.Change) Cost {
 			zoneGets[from]--
 			zoneGets[to]++
 		}
-		traffic.Add(ch, bytes)
+		traffic.AddWork(ch, sizes[ch.From])
 	}
 	mean := c.Bytes / uint64(max(c.Seats, 1))
 	c.Least, c.LeastBetweenZones = positive(gets)*mean, positive(zoneGets)*mean
-	if last := traffic.Time(Rates{Budget: m.MoveBudget}); last.Took > 0 {
-		c.BudgetBytes, c.Seconds = m.MoveBudget(last.Host), seconds(last.Took)
+	if last := traffic.Time(IdleRates(m)); last.Took > 0 {
+		c.BudgetBytes, c.Seconds, c.Limit = m.MoveBudget(last.Host), seconds(last.Took+startAndEnd), last.What
 	}
 	return c
+}
+
+// positionSizes returns what each disk holds for one position. One that reports nothing counts as an average one.
+func positionSizes(m *topology.Map, f health.Facts) []health.Work {
+	divide := func(w health.Work, by int) health.Work {
+		n := uint64(max(by, 1))
+		return health.Work{Bytes: w.Bytes / n, Pieces: (w.Pieces + n/2) / n}
+	}
+	sizes := make([]health.Work, len(m.Disks))
+	var sum health.Work
+	all := 0
+	for n, positions := range Positions(m) {
+		if d := f.Disks[topology.DiskNum(n)]; d.UsedBytes > 0 && positions > 0 {
+			stored := health.Work{Bytes: d.UsedBytes, Pieces: d.Pieces}
+			sizes[n] = divide(stored, positions)
+			sum, all = sum.Plus(stored), all+positions
+		}
+	}
+	for n := range sizes {
+		sizes[n] = cmp.Or(sizes[n], divide(sum, all))
+	}
+	return sizes
 }
 
 func positive[K comparable](counts map[K]int) (sum uint64) {

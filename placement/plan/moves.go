@@ -13,7 +13,7 @@ type Moves struct {
 	// Filling counts the positions whose new disk still lacks pieces.
 	Filling int  `json:"seats_being_filled"`
 	Paused  bool `json:"paused"`
-	// BudgetBytes may be read and written by each host in a second.
+	// BudgetBytes may be read and written by each host in a second. The default limits only rewrites and transitions.
 	BudgetBytes     uint64 `json:"budget_bytes"`
 	BudgetIsDefault bool   `json:"budget_is_default"`
 	// Progress is that of the status; nil if nothing moves.

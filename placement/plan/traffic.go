@@ -1,37 +1,63 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"ashlar"
+	"ashlar/placement/health"
 	"ashlar/placement/layout"
 	"ashlar/placement/topology"
 )
 
 // Traffic adds up what moves and rebuilds cost each disk and host, as the daemons carry them out.
 //
-// A position whose disk is up is copied by that disk's host. Any other is rebuilt: the hosts of
+// A position whose disk is up is copied by that disk's host, and read back. Any other is rebuilt: the hosts of
 // the surviving positions each take an equal share of its stripes, and read k pieces for each,
-// evenly from the survivors. In both cases the new disk writes every piece and reads it back.
+// evenly from the survivors.
 type Traffic struct {
-	m     *topology.Map
-	disks map[topology.DiskNum]float64 // bytes read and written
-	hosts map[ashlar.HostID]*hostTraffic
+	m         *topology.Map
+	positions []int // of each disk
+	disks     map[topology.DiskNum]diskTraffic
+	hosts     map[ashlar.HostID]*hostTraffic
 }
 
+type diskTraffic struct {
+	received float64 // in the unit of health.Work.Effort
+	// As a source, it reads these bytes, which are so many pieces and positions.
+	read, pieces, positions float64
+}
+
+// seekBytes take a hard disk as long as a seek.
+const seekBytes = health.HardDiskRate * 0.008
+
+// Assumed rates, in bytes per second: a SATA SSD, and 10 Gbit/s.
+const ssdRate, networkRate = 400e6, 1e9
+
 type hostTraffic struct {
-	in, out         float64 // over the network
-	spent           float64 // of its budget
-	rebuilt, copied float64
+	in, out float64 // over the network
+	spent   float64 // of its budget
 }
 
 // Rates bound a Traffic, in bytes per second. Zero is no bound.
 type Rates struct {
-	// Disk is what one disk reads and writes, seeks included, Network what a host sends or receives.
+	// Disk is what one disk reads and writes in long runs, Network what a host sends or receives.
 	Disk, Network float64
+	// SSD, if set, replaces Disk for SSDs.
+	SSD float64
 	// Budget returns that of a host for moves and rebuilds.
 	Budget func(ashlar.HostID) uint64
+}
+
+// IdleRates returns the assumed rates of a cluster without clients.
+func IdleRates(m *topology.Map) Rates {
+	return Rates{Disk: health.HardDiskRate, SSD: ssdRate, Network: networkRate, Budget: func(id ashlar.HostID) uint64 {
+		if h := m.Host(id); h != nil && h.Level != 0 && h.Level < topology.Level6 { // it has a budget by default
+			return m.MoveBudget(id)
+		}
+		return m.Settings.MoveBytes
+	}}
 }
 
 // Limit names the bottleneck.
@@ -43,7 +69,7 @@ type Limit struct {
 
 // NewTraffic returns no traffic under a map, whose groups are as they were before the changes.
 func NewTraffic(m *topology.Map) *Traffic {
-	return &Traffic{m: m, disks: map[topology.DiskNum]float64{}, hosts: map[ashlar.HostID]*hostTraffic{}}
+	return &Traffic{m: m, positions: Positions(m), disks: map[topology.DiskNum]diskTraffic{}, hosts: map[ashlar.HostID]*hostTraffic{}}
 }
 
 func (t *Traffic) host(n topology.DiskNum) *hostTraffic {
@@ -62,35 +88,69 @@ func (t *Traffic) send(from, to topology.DiskNum, bytes float64) {
 	}
 }
 
-// Add counts a position of so many bytes that gets another disk.
-func (t *Traffic) Add(c layout.Change, bytes uint64) {
-	b := float64(bytes)
-	t.disks[c.To] += 2 * b
+// read counts that a disk reads a fraction of a position.
+func (t *Traffic) read(n topology.DiskNum, position health.Work, fraction float64) {
+	d := t.disks[n]
+	d.read += fraction * float64(position.Bytes)
+	d.pieces += fraction * float64(position.Pieces)
+	d.positions += fraction
+	t.disks[n] = d
+}
+
+func (t *Traffic) receive(n topology.DiskNum, effort uint64) {
+	d := t.disks[n]
+	d.received += float64(effort)
+	t.disks[n] = d
+}
+
+// Add is AddWork for a position whose pieces are so long that only its bytes count.
+func (t *Traffic) Add(c layout.Change, bytes uint64) { t.AddWork(c, health.Work{Bytes: bytes}) }
+
+// AddWork counts a position that gets another disk.
+func (t *Traffic) AddWork(c layout.Change, w health.Work) {
+	b := float64(w.Bytes)
+	t.receive(c.To, w.Effort())
 	if t.m.Live(c.From) {
-		t.disks[c.From] += b
+		t.read(c.From, w, 1)
 		t.send(c.From, c.To, b)
+		t.receive(c.To, w.Bytes) // the read back
 		t.send(c.To, c.From, b)
 		t.host(c.From).spent += 2 * b
-		t.host(c.From).copied += b
 		return
 	}
 	survivors := slices.DeleteFunc(slices.Clone(t.m.Groups[c.Group].Disks), func(n topology.DiskNum) bool { return !t.m.Live(n) })
-	k := int(t.m.Table(t.m.TableOf(c.Group)).Large.K)
+	k := sourcesOf(t.m.Table(t.m.TableOf(c.Group)), w)
 	for i, n := range survivors {
-		share := b / float64(len(survivors))
-		t.host(n).spent += float64(k+2) * share
-		t.host(n).rebuilt += share
-		t.send(n, c.To, share)
-		t.send(c.To, n, share)
+		share := 1 / float64(len(survivors))
+		t.host(n).spent += float64(k+1) * share * b
+		t.read(n, w, float64(k)*share)
+		t.send(n, c.To, share*b)
 		for j := range k {
-			source := survivors[(i+j)%len(survivors)]
-			t.disks[source] += share
-			t.send(source, n, share)
+			t.send(survivors[(i+j)%len(survivors)], n, share*b)
 		}
 	}
 }
 
-// Time returns the busiest disk, network, budget or set of workers, and how long it needs.
+// sourcesOf returns how many pieces are read for each rebuilt one. Pieces that are too short for the large code,
+// on average, count as those of small objects.
+func sourcesOf(table topology.Table, w health.Work) int {
+	if w.Bytes*uint64(table.Large.K) < w.Pieces*uint64(table.SmallMax) {
+		return int(table.Small.K)
+	}
+	return int(table.Large.K)
+}
+
+// gaps returns what a hard disk with so many positions spends between the pieces that it reads, in bytes. It seeks
+// to each piece, or passes over everything else if that is quicker.
+func (d diskTraffic) gaps(positions int) float64 {
+	if d.positions == 0 {
+		return 0
+	}
+	stored := d.read / d.positions * float64(positions)
+	return min(d.pieces*seekBytes, max(stored-d.read, 0))
+}
+
+// Time returns the busiest disk, network or budget, and how long it needs.
 func (t *Traffic) Time(r Rates) (longest Limit) {
 	bound := func(what string, host ashlar.HostID, bytes, rate float64) {
 		if rate <= 0 {
@@ -101,18 +161,17 @@ func (t *Traffic) Time(r Rates) (longest Limit) {
 			longest = Limit{what, host, took}
 		}
 	}
-	for n, bytes := range t.disks {
-		bound("disk", t.m.Disks[n].Host, bytes, r.Disk)
+	for n, d := range t.disks {
+		if disk := &t.m.Disks[n]; disk.Medium == topology.MediumSSD {
+			bound("disk", disk.Host, d.received+d.read, cmp.Or(r.SSD, r.Disk))
+		} else {
+			bound("disk", disk.Host, d.received+d.read+d.gaps(t.positions[n]), r.Disk)
+		}
 	}
-	// A worker waits for one read, one write and the read back of each piece.
-	worker := r.Disk / 3
 	for id, h := range t.hosts {
 		bound("network", id, max(h.in, h.out), r.Network)
-		bound("workers", id, h.copied, topology.MoveWorkers*worker)
 		if r.Budget != nil {
-			budget := r.Budget(id)
-			bound("budget", id, h.spent, float64(budget))
-			bound("workers", id, h.rebuilt, float64(topology.RebuildWorkers(budget))*worker)
+			bound("budget", id, h.spent, float64(r.Budget(id)))
 		}
 	}
 	return longest

@@ -10,25 +10,16 @@ import (
 
 // The speed of rebuilds and moves.
 //
-// Each host counts the bytes that it has brought to their positions since it started. The machine
-// adds up the increases of these counters, and samples the sum every few seconds, which gives the
-// rate of the last minutes. A host that restarts counts from zero, so all that it reports then is
-// new. What a host had counted before its first heartbeat to this machine is not: a new leader
-// counts from there. The remaining work is estimated from the map (placement/health), which every
-// leader has.
-
-const (
-	// rateWindow is the time over which the rate is taken.
-	rateWindow  = 5 * time.Minute
-	sampleEvery = 10 * time.Second
-)
+// Each host counts the bytes and pieces that it has brought to their positions since it started. The machine
+// adds up the increases of these counters, and keeps each host's rate (rate.go). A host that restarts counts from
+// zero, so all that it reports then is new. What a host had counted before its first heartbeat to this machine is
+// not: a new leader counts from there. placement/health estimates the remaining work.
 
 // progress is the machine's record of the moves.
 type progress struct {
-	hosts   map[ashlar.HostID]counter
-	bytes   uint64   // moved since the machine took over
-	samples []sample // of bytes, the oldest first
-	seen    *topology.Map
+	hosts map[ashlar.HostID]*counter
+	bytes uint64 // moved since the machine took over
+	seen  *topology.Map
 	// positions are being filled now. filled counts those that were completed since the first was
 	// reassigned, and began is the value of bytes at that time.
 	positions, filled int
@@ -43,17 +34,13 @@ type progress struct {
 }
 
 type counter struct {
-	boot ashlar.BootID
-	done uint64
-}
-
-type sample struct {
-	at    time.Time
-	bytes uint64
+	boot  ashlar.BootID
+	done  health.Work
+	meter rateMeter
 }
 
 func newProgress() progress {
-	return progress{hosts: map[ashlar.HostID]counter{}, returned: map[health.Filled]bool{}, jobs: map[topology.DiskNum]job{}}
+	return progress{hosts: map[ashlar.HostID]*counter{}, returned: map[health.Filled]bool{}, jobs: map[topology.DiskNum]job{}}
 }
 
 // hear records a host's counter.
@@ -61,16 +48,19 @@ func (p *progress) hear(now time.Time, id ashlar.HostID, boot ashlar.BootID, mov
 	if moves == nil {
 		return
 	}
-	was, known := p.hosts[id]
-	p.hosts[id] = counter{boot, moves.Done}
-	if !known {
+	c, done := p.hosts[id], health.Work{Bytes: moves.Done, Pieces: moves.PiecesDone}
+	if c == nil {
+		p.hosts[id] = &counter{boot, done, newRateMeter(now)}
 		return
 	}
-	if was.boot != boot || moves.Done < was.done {
-		was.done = 0
+	if c.boot != boot || done.Bytes < c.done.Bytes {
+		c.done = health.Work{}
 	}
-	if moves.Done > was.done {
-		p.bytes += moves.Done - was.done
+	added := done.Minus(c.done)
+	c.boot, c.done = boot, done
+	c.meter.add(now, added)
+	if added.Bytes > 0 {
+		p.bytes += added.Bytes
 		p.last, p.copied = now, now
 	}
 }
@@ -82,12 +72,6 @@ func (s *Machine) watch(now time.Time) {
 		p.follow(m, now)
 		s.tell(p.seen, m, now)
 		p.seen = m
-	}
-	if n := len(p.samples); n == 0 || now.Sub(p.samples[n-1].at) >= sampleEvery {
-		p.samples = append(p.samples, sample{now, p.bytes})
-	}
-	for len(p.samples) > 1 && now.Sub(p.samples[1].at) >= rateWindow {
-		p.samples = p.samples[1:]
 	}
 }
 
@@ -107,7 +91,9 @@ func (p *progress) follow(m *topology.Map, now time.Time) {
 	}
 	if p.positions == 0 && positions > 0 {
 		p.filled, p.began, p.last = 0, p.bytes, now
-		p.samples = []sample{{now, p.bytes}}
+		for _, c := range p.hosts {
+			c.meter = newRateMeter(now)
+		}
 	}
 	if p.seen != nil && len(p.seen.Groups) == len(m.Groups) {
 		for g := range p.seen.Groups {
@@ -131,18 +117,6 @@ func (p *progress) wasReturned(m *topology.Map, g int, f topology.Fill) bool {
 	return was != nil && was.Since != f.Since && was.From == m.Groups[g].Disks[f.Position]
 }
 
-// rate returns the bytes in a second over the window, 0 if it is too early to say.
-func (p *progress) rate(now time.Time) uint64 {
-	if len(p.samples) == 0 {
-		return 0
-	}
-	first := p.samples[0]
-	if d := now.Sub(first.at); d >= time.Second {
-		return uint64(float64(p.bytes-first.bytes) / d.Seconds())
-	}
-	return 0
-}
-
 // moveFacts returns the progress of the moves, for the status.
 func (s *Machine) moveFacts() health.MoveFacts {
 	p := &s.progress
@@ -154,9 +128,20 @@ func (s *Machine) moveFacts() health.MoveFacts {
 		return f
 	}
 	f.Bytes, f.Filled, f.Returned = p.bytes-p.began, p.filled, len(p.returned)
-	f.Rate, f.Idle = p.rate(s.ticked), s.ticked.Sub(p.last)
+	f.Idle = s.ticked.Sub(p.last)
 	for _, h := range s.Map().Hosts {
-		if mem := s.heard[h.ID]; h.State == topology.HostUp && mem != nil && mem.moves != nil && mem.moves.Stalled != "" {
+		mem := s.heard[h.ID]
+		if h.State != topology.HostUp || mem == nil || mem.moves == nil {
+			continue
+		}
+		bytes, effort := p.hosts[h.ID].meter.rates()
+		f.Rate += bytes
+		f.EffortRate += effort
+		if mem.moves.PiecesDone == 0 && mem.moves.Done > 0 {
+			f.OlderRate += bytes
+		}
+		f.Listed = f.Listed.Plus(mem.moves.Listed)
+		if mem.moves.Stalled != "" {
 			f.Stalled = append(f.Stalled, health.Stalled{Host: h.Name, Why: mem.moves.Stalled})
 		}
 	}

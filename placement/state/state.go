@@ -173,6 +173,7 @@ type Disk struct {
 	Reason string
 	Bytes  uint64 // capacity
 	Used   uint64 // bytes
+	Pieces uint64
 	// Sequence is how far its log is, 0 if that is not said. Lost records were acknowledged
 	// and not there when it was opened.
 	Sequence, Lost uint64
@@ -505,7 +506,7 @@ func (s *Machine) Facts() health.Facts {
 			if mem := s.heard[d.Host]; d.Drain && (mem == nil || mem.reported < s.drained) {
 				r.Displaced = health.Displaced{} // nothing was displaced before the drain
 			}
-			f.Disks[topology.DiskNum(i)] = health.DiskFacts{UsedBytes: r.Used, Room: r.Room, Reason: r.Reason, Scrub: r.Scrub, Smart: r.Smart, Drive: r.Drive, Lost: r.Lost,
+			f.Disks[topology.DiskNum(i)] = health.DiskFacts{UsedBytes: r.Used, Pieces: r.Pieces, Room: r.Room, Reason: r.Reason, Scrub: r.Scrub, Smart: r.Smart, Drive: r.Drive, Lost: r.Lost,
 				Displaced: r.Displaced, Absent: r.Failed && r.Reason == notSeen, Condition: r.Condition, Errors: r.Errors, NotDrained: s.failing.disks[d.ID].why}
 		}
 	}

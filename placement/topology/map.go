@@ -220,7 +220,7 @@ type Settings struct {
 	// a host that is down is out.
 	DownAfter, OutAfter time.Duration
 	// MoveBytes is what a host may read and write in a second to bring pieces to their
-	// disks. 0 means the host's default.
+	// disks. With 0, rebuilds and moves take what clients leave: see Map.MoveBudget.
 	MoveBytes uint64
 	// MovesPaused stops that, but for pieces that their stripe lacks.
 	MovesPaused bool

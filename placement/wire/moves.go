@@ -37,6 +37,7 @@ func FromMoves(m health.Moves) *Moves {
 	return &Moves{
 		BytesDone: m.Done, BytesLeft: m.Left, Stalled: m.Stalled, Filled: fromFilled(m.Filled),
 		Compares: m.Compares, Compared: fromFilled(m.Compared), ComparedAt: uint64(m.ComparedAt),
+		PiecesDone: m.PiecesDone, ListedPositions: m.Listed.Positions, ListedBytes: m.Listed.Left.Bytes, ListedPieces: m.Listed.Left.Pieces,
 	}
 }
 
@@ -55,6 +56,8 @@ func ToMoves(w *Moves) *health.Moves {
 	return &health.Moves{
 		Done: w.GetBytesDone(), Left: w.GetBytesLeft(), Stalled: w.GetStalled(), Filled: toFilled(w.GetFilled()),
 		Compares: w.GetCompares(), Compared: toFilled(w.GetCompared()), ComparedAt: ashlar.Epoch(w.GetComparedAt()),
+		PiecesDone: w.GetPiecesDone(),
+		Listed:     health.Listed{Positions: w.GetListedPositions(), Left: health.Work{Bytes: w.GetListedBytes(), Pieces: w.GetListedPieces()}},
 	}
 }
 

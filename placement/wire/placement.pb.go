@@ -1214,11 +1214,16 @@ type Moves struct {
 	Filled []*Filled `protobuf:"bytes,4,rep,name=filled,proto3" json:"filled,omitempty"`
 	// The host compares every position that is being filled with its own disks. It lists those
 	// that lack only what the previous disk still has, as of the map of an epoch.
-	Compares      bool      `protobuf:"varint,5,opt,name=compares,proto3" json:"compares,omitempty"`
-	Compared      []*Filled `protobuf:"bytes,6,rep,name=compared,proto3" json:"compared,omitempty"`
-	ComparedAt    uint64    `protobuf:"varint,7,opt,name=compared_at,json=comparedAt,proto3" json:"compared_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Compares   bool      `protobuf:"varint,5,opt,name=compares,proto3" json:"compares,omitempty"`
+	Compared   []*Filled `protobuf:"bytes,6,rep,name=compared,proto3" json:"compared,omitempty"`
+	ComparedAt uint64    `protobuf:"varint,7,opt,name=compared_at,json=comparedAt,proto3" json:"compared_at,omitempty"`
+	// The pieces of bytes_done, and a health.Listed. Versions 1 to 5 report neither.
+	PiecesDone      uint64  `protobuf:"varint,8,opt,name=pieces_done,json=piecesDone,proto3" json:"pieces_done,omitempty"`
+	ListedPositions float64 `protobuf:"fixed64,9,opt,name=listed_positions,json=listedPositions,proto3" json:"listed_positions,omitempty"`
+	ListedBytes     uint64  `protobuf:"varint,10,opt,name=listed_bytes,json=listedBytes,proto3" json:"listed_bytes,omitempty"`
+	ListedPieces    uint64  `protobuf:"varint,11,opt,name=listed_pieces,json=listedPieces,proto3" json:"listed_pieces,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Moves) Reset() {
@@ -1296,6 +1301,34 @@ func (x *Moves) GetCompared() []*Filled {
 func (x *Moves) GetComparedAt() uint64 {
 	if x != nil {
 		return x.ComparedAt
+	}
+	return 0
+}
+
+func (x *Moves) GetPiecesDone() uint64 {
+	if x != nil {
+		return x.PiecesDone
+	}
+	return 0
+}
+
+func (x *Moves) GetListedPositions() float64 {
+	if x != nil {
+		return x.ListedPositions
+	}
+	return 0
+}
+
+func (x *Moves) GetListedBytes() uint64 {
+	if x != nil {
+		return x.ListedBytes
+	}
+	return 0
+}
+
+func (x *Moves) GetListedPieces() uint64 {
+	if x != nil {
+		return x.ListedPieces
 	}
 	return 0
 }
@@ -2062,12 +2095,14 @@ type DiskReport struct {
 	// It is a directory on the volume of its host's state directory.
 	SharesStateVolume bool `protobuf:"varint,27,opt,name=shares_state_volume,json=sharesStateVolume,proto3" json:"shares_state_volume,omitempty"`
 	// A diskstate.Condition. Versions 1 to 5 report none.
-	State         uint32 `protobuf:"varint,28,opt,name=state,proto3" json:"state,omitempty"`
-	StateWhy      string `protobuf:"bytes,29,opt,name=state_why,json=stateWhy,proto3" json:"state_why,omitempty"`
-	Failing       bool   `protobuf:"varint,30,opt,name=failing,proto3" json:"failing,omitempty"`
-	Readable      bool   `protobuf:"varint,31,opt,name=readable,proto3" json:"readable,omitempty"`
-	BadBlocks     uint64 `protobuf:"varint,32,opt,name=bad_blocks,json=badBlocks,proto3" json:"bad_blocks,omitempty"`
-	Outages       uint64 `protobuf:"varint,33,opt,name=outages,proto3" json:"outages,omitempty"`
+	State     uint32 `protobuf:"varint,28,opt,name=state,proto3" json:"state,omitempty"`
+	StateWhy  string `protobuf:"bytes,29,opt,name=state_why,json=stateWhy,proto3" json:"state_why,omitempty"`
+	Failing   bool   `protobuf:"varint,30,opt,name=failing,proto3" json:"failing,omitempty"`
+	Readable  bool   `protobuf:"varint,31,opt,name=readable,proto3" json:"readable,omitempty"`
+	BadBlocks uint64 `protobuf:"varint,32,opt,name=bad_blocks,json=badBlocks,proto3" json:"bad_blocks,omitempty"`
+	Outages   uint64 `protobuf:"varint,33,opt,name=outages,proto3" json:"outages,omitempty"`
+	// The pieces on it. Versions 1 to 5 report none.
+	Pieces        uint64 `protobuf:"varint,34,opt,name=pieces,proto3" json:"pieces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2301,6 +2336,13 @@ func (x *DiskReport) GetBadBlocks() uint64 {
 func (x *DiskReport) GetOutages() uint64 {
 	if x != nil {
 		return x.Outages
+	}
+	return 0
+}
+
+func (x *DiskReport) GetPieces() uint64 {
+	if x != nil {
+		return x.Pieces
 	}
 	return 0
 }
@@ -7246,7 +7288,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x0esite_conflicts\x18\x0e \x01(\bR\rsiteConflicts\"X\n" +
 	"\x04Term\x12&\n" +
 	"\x0ffrom_unix_nanos\x18\x01 \x01(\x03R\rfromUnixNanos\x12(\n" +
-	"\x10until_unix_nanos\x18\x02 \x01(\x03R\x0euntilUnixNanos\"\x8a\x02\n" +
+	"\x10until_unix_nanos\x18\x02 \x01(\x03R\x0euntilUnixNanos\"\x9e\x03\n" +
 	"\x05Moves\x12\x1d\n" +
 	"\n" +
 	"bytes_done\x18\x01 \x01(\x04R\tbytesDone\x12\x1d\n" +
@@ -7257,7 +7299,13 @@ const file_placement_proto_rawDesc = "" +
 	"\bcompares\x18\x05 \x01(\bR\bcompares\x127\n" +
 	"\bcompared\x18\x06 \x03(\v2\x1b.ashlar.placement.v1.FilledR\bcompared\x12\x1f\n" +
 	"\vcompared_at\x18\a \x01(\x04R\n" +
-	"comparedAt\"\xd5\x02\n" +
+	"comparedAt\x12\x1f\n" +
+	"\vpieces_done\x18\b \x01(\x04R\n" +
+	"piecesDone\x12)\n" +
+	"\x10listed_positions\x18\t \x01(\x01R\x0flistedPositions\x12!\n" +
+	"\flisted_bytes\x18\n" +
+	" \x01(\x04R\vlistedBytes\x12#\n" +
+	"\rlisted_pieces\x18\v \x01(\x04R\flistedPieces\"\xd5\x02\n" +
 	"\x05Check\x12\x14\n" +
 	"\x05leads\x18\x01 \x01(\bR\x05leads\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x123\n" +
@@ -7316,7 +7364,7 @@ const file_placement_proto_rawDesc = "" +
 	"\tlag_nanos\x18\x02 \x01(\x03R\blagNanos\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1b\n" +
 	"\tmap_epoch\x18\x04 \x01(\x04R\bmapEpoch\x12)\n" +
-	"\x10partitions_moved\x18\x05 \x01(\bR\x0fpartitionsMoved\"\xca\a\n" +
+	"\x10partitions_moved\x18\x05 \x01(\bR\x0fpartitionsMoved\"\xe2\a\n" +
 	"\n" +
 	"DiskReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
@@ -7352,7 +7400,8 @@ const file_placement_proto_rawDesc = "" +
 	"\breadable\x18\x1f \x01(\bR\breadable\x12\x1d\n" +
 	"\n" +
 	"bad_blocks\x18  \x01(\x04R\tbadBlocks\x12\x18\n" +
-	"\aoutages\x18! \x01(\x04R\aoutagesB\x12\n" +
+	"\aoutages\x18! \x01(\x04R\aoutages\x12\x16\n" +
+	"\x06pieces\x18\" \x01(\x04R\x06piecesB\x12\n" +
 	"\x10_displaced_bytes\"\x9b\x02\n" +
 	"\vSmartReport\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x18\n" +

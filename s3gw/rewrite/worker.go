@@ -80,7 +80,7 @@ func (w *worker) runJob(ctx context.Context) {
 	}
 }
 
-// mayProceed returns why the job must pause. Rebuilds and rebalancing have the same budget.
+// mayProceed returns why the job must pause. Rebuilds and rebalancing need the same disks.
 func (j *job) mayProceed(m *topology.Map) error {
 	switch {
 	case m.Settings.MovesPaused:

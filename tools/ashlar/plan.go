@@ -46,7 +46,7 @@ func applyCommand() *cobra.Command {
 		Short: "Start a plan that rebalances or rewrites data",
 		Long: `Start a plan that ashlar plan has shown.
 
-New data goes to the new disks immediately, and existing data follows within the budget of
+New data goes to the new disks immediately, and existing data follows in the background: see
 ashlar moves. A rewrite follows the rebalancing, and is done by the gateways. Reads and writes
 continue. An outdated plan is rejected with exit code 4. It is safe to repeat the command.`,
 		Example: "  ashlar apply plan-3f9a12bc --wait",
@@ -69,10 +69,10 @@ func movesCommand() *cobra.Command {
 		Long: `Show, pause or throttle data movement.
 
 Data moves when a plan is applied, when disks are drained, and when disks or hosts are marked
-out. Rewrites and lifecycle transitions count as moves. Rebuilds share the budget, and continue
-while moves are paused.
+out. Rewrites and lifecycle transitions count as moves. Rebuilds continue while moves are paused.
 
-The budget is 32MiB a second for each disk of a host, unless you set another.`,
+By default, rebuilds, drains and rebalancing take the disk time that clients leave, and rewrites
+and transitions get 32MiB a second for each disk. A budget that you set limits all of them.`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(movesPauseCommand("pause", "Pause data movement; rebuilds continue", true),

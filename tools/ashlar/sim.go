@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar"
+	"ashlar/placement/health"
 	"ashlar/placement/layout"
-	"ashlar/placement/topology"
 	"ashlar/tools/internal/exit"
 	"ashlar/tools/internal/ui"
 	"ashlar/tools/sim"
@@ -20,8 +20,8 @@ func simCommand() *cobra.Command {
 }
 
 func simPlacementCommand() *cobra.Command {
-	c := sim.Cluster{Zones: 3, Racks: 30, Hosts: 400, Disks: 7500, Large: ashlar.Code{K: 8, M: 4}}
-	rates := sim.Rates{Disk: 50e6, Host: 1e9, Budget: topology.MoveBytesPerDisk}
+	c := sim.Cluster{Zones: 3, Racks: 30, Hosts: 400, Disks: 7500, Large: ashlar.Code{K: 8, M: 4}, PieceBytes: 2 * ashlar.MiB}
+	rates := sim.Rates{Disk: health.HardDiskRate, Host: 1e9}
 	sizes, used, share := []string{"16TB", "20TB"}, 70, 100
 	cmd := &cobra.Command{
 		Use:   "placement",
@@ -32,7 +32,7 @@ The placement quorum's own code lays out a new cluster. Then disks, hosts and ra
 or added, and as few positions as possible move to other disks. The time to full redundancy
 follows from the rates that you give, for the busiest disk, network or budget. The hosts of the
 surviving pieces share a rebuild, and read as many pieces as the erasure code has data pieces.
-The new disk writes each piece and reads it back.
+A move also reads each piece back. The defaults are those of idle hard disks with large objects.
 
 This is an estimate for planning. For a running cluster, use "ashlar plan".`,
 		Example: "  ashlar sim placement --hosts 12 --racks 6 --disks 144 --sizes 20TB --groups 4096",
@@ -72,7 +72,8 @@ This is an estimate for planning. For a running cluster, use "ashlar plan".`,
 	f.IntVar(&used, "used", used, "how full the disks are, in percent")
 	f.Var(sizeFlag{&rates.Disk}, "disk-rate", "bytes per second that a disk spends on moves")
 	f.Var(sizeFlag{&rates.Host}, "host-rate", "bytes per second of a host's network")
-	f.Var(sizeFlag{&rates.Budget}, "budget", "bytes per second that a host spends on moves, for each of its disks")
+	f.Var(sizeFlag{&rates.Budget}, "budget", "bytes per second that a host spends on moves, for each of its disks; 0 is no limit")
+	f.Var(sizeFlag{&c.PieceBytes}, "piece-size", "mean size of a piece; short ones take longer for each byte")
 	f.IntVar(&share, "share", share, "how much of both rates is for repair and moves, in percent")
 	return addJSON(cmd)
 }

@@ -35,10 +35,10 @@ const (
 	// more than the stated rate.
 	diskYearsMin = 100
 	failuresMin  = 3
-	// diskRateStated is what a hard disk reads and writes for a rebuild, in bytes per second.
-	diskRateStated = 50e6
 	// repairedMin bytes tell how fast repairs are; smaller ones mostly wait.
 	repairedMin = 10e9
+	// piecesMin pieces tell how long those of a full disk are; fewer may be mostly the journal's.
+	piecesMin = 100_000
 )
 
 // Assumed are inputs that replace the cluster's own values; zero replaces nothing.
@@ -220,7 +220,7 @@ func (d *Durable) repairTime(m *topology.Map, s health.Status, repaired []census
 	if a.Repair == 0 {
 		rate, how := measuredRate(s, repaired)
 		if rate == 0 || hasBothMedia(m) { // a rebuild of an SSD says nothing about a hard disk
-			if computed, from := computedRate(m); rate == 0 || computed < rate {
+			if computed, from := computedRate(m, meanPieceBytes(m, s.Capacity)); rate == 0 || computed < rate {
 				rate, how = computed, from
 			}
 		}
@@ -264,7 +264,11 @@ func hasBothMedia(m *topology.Map) bool {
 // measuredRate is how many bytes a second of a lost disk were rebuilt, 0 if that is not known.
 func measuredRate(s health.Status, repaired []census.Repaired) (rate uint64, how string) {
 	if s.Moves != nil && len(s.Moves.Rebuilding) > 0 && s.Moves.BytesPerSecond > 0 {
-		return s.Moves.BytesPerSecond, "measured in the running rebuild"
+		rate = s.Moves.BytesPerSecond
+		if s.Moves.BytesLeft >= repairedMin && s.Moves.SecondsLeft > 0 { // the remaining pieces may be shorter
+			rate = min(rate, s.Moves.BytesLeft/uint64(s.Moves.SecondsLeft))
+		}
+		return rate, "measured in the running rebuild"
 	}
 	sum, took := uint64(0), time.Duration(0)
 	for _, r := range repaired {
@@ -278,8 +282,16 @@ func measuredRate(s health.Status, repaired []census.Repaired) (rate uint64, how
 	return 0, ""
 }
 
+// meanPieceBytes returns the length of the stored pieces. While there are few, it assumes those of large objects.
+func meanPieceBytes(m *topology.Map, c health.Capacity) uint64 {
+	if c.Pieces < piecesMin {
+		return max(uint64(m.Settings.StripeBytes)/uint64(max(m.Settings.Large.K, 1)), 1)
+	}
+	return max(c.UsedBytes/c.Pieces, 1)
+}
+
 // computedRate plays the loss of the largest disk, the one with the most positions among equals.
-func computedRate(m *topology.Map) (rate uint64, how string) {
+func computedRate(m *topology.Map, pieceBytes uint64) (rate uint64, how string) {
 	positions := plan.Positions(m)
 	lost := -1
 	for n, d := range m.Disks {
@@ -288,7 +300,7 @@ func computedRate(m *topology.Map) (rate uint64, how string) {
 		}
 	}
 	if lost < 0 {
-		return diskRateStated / 2, "stated"
+		return health.HardDiskRate, "stated"
 	}
 	after := m.Clone()
 	after.Disks[lost].State = topology.DiskOut
@@ -302,15 +314,15 @@ func computedRate(m *topology.Map) (rate uint64, how string) {
 			}
 		}
 	}
-	const positionBytes = 1 << 30 // any size gives the same rate
+	const positionBytes = 1 << 36 // any size gives the same rate
 	traffic, targets := plan.NewTraffic(after), map[topology.DiskNum]bool{}
 	for _, c := range changes {
-		traffic.Add(c, positionBytes)
+		traffic.AddWork(c, health.Work{Bytes: positionBytes, Pieces: positionBytes / pieceBytes})
 		targets[c.To] = true
 	}
-	limit := traffic.Time(plan.Rates{Disk: diskRateStated, Budget: after.MoveBudget})
+	limit := traffic.Time(plan.IdleRates(after))
 	return uint64(float64(len(changes)) * positionBytes / limit.Took.Seconds()),
-		fmt.Sprintf("computed: %d positions go to %d disks, within the move budget and a stated %.0f MB/s for each disk", len(changes), len(targets), diskRateStated/1e6)
+		fmt.Sprintf("computed: %d positions go to %d idle disks in pieces of %s, limited by a %s", len(changes), len(targets), ashlar.FormatSize(pieceBytes), limit.What)
 }
 
 func (d *Durable) scrubAge(s health.Status, a *Assumed) {

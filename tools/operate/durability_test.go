@@ -75,15 +75,15 @@ func TestDurable(t *testing.T) {
 		}
 		return d.Used, d.Inputs[0].Source + "; " + d.Inputs[1].Source
 	}
-	// 16 TB in 11 positions, of which 8/11 are read from each survivor. The disks, of 50 MB/s, are the
-	// limit: each target writes one position and reads it back, and a source serves up to 11.
+	// 16 TB in 11 positions, of which 8/11 are read from each survivor. The disks, of 170 MB/s, are the
+	// limit: each target writes one position, and a source passes over up to 11.
 	used, why := sources(m, s)
-	if used.FailureRate != FailureRateStated || used.Repair.Hours() < 16.1 || used.Repair.Hours() > 81 || !strings.Contains(why, "11 positions go to") || !strings.Contains(why, "stated; seen: 0 failed") || !strings.Contains(why, "computed") {
+	if used.FailureRate != FailureRateStated || used.Repair.Hours() < 2.5 || used.Repair.Hours() > 29 || !strings.Contains(why, "11 positions go to") || !strings.Contains(why, "stated; seen: 0 failed") || !strings.Contains(why, "computed") {
 		t.Errorf("%+v, %s", used, why)
 	}
 	slow := m.Clone()
-	slow.Settings.MoveBytes = 1e6 // 18 hosts at most spend 10 bytes for each one rebuilt
-	if used, why = sources(slow, s); used.Repair.Seconds() < 16e12*10/18e6 {
+	slow.Settings.MoveBytes = 1e6 // 18 hosts at most spend 9 bytes for each one rebuilt
+	if used, why = sources(slow, s); used.Repair.Seconds() < 16e12*9/18e6 {
 		t.Errorf("%+v, %s", used, why)
 	}
 	s.Moves = &health.Progress{Rebuilding: []string{"a1/d01"}, BytesPerSecond: 1e9}
@@ -95,9 +95,10 @@ func TestDurable(t *testing.T) {
 	if used, why = sources(m, s); !near(used.Repair.Hours(), 11.13) || !strings.Contains(why, "measured: 4000.0 GB in 2h46m40s of repairs") {
 		t.Errorf("%+v, %s", used, why)
 	}
+	repaired[1].Bytes *= 100
 	mixed := m.Clone()
 	mixed.Disks[0].Medium, mixed.Disks[1].Medium = topology.MediumSSD, topology.MediumHDD
-	if used, why = sources(mixed, s); used.Repair.Hours() < 16.1 || !strings.Contains(why, "computed") {
+	if used, why = sources(mixed, s); used.Repair.Hours() < 2.5 || !strings.Contains(why, "computed") {
 		t.Errorf("with SSDs and hard disks: %+v, %s", used, why)
 	}
 	many := wall(t, 12, now.Add(-365*24*time.Hour))

@@ -18,6 +18,8 @@ type Cluster struct {
 	Sizes  []int64
 	Groups int
 	Large  ashlar.Code
+	// PieceBytes is the mean length of a piece. With 0, only bytes take time.
+	PieceBytes int64
 }
 
 // check names what cannot be built.
@@ -39,7 +41,7 @@ const groupsMax = 1 << 20
 // build makes the map as a quorum forms it.
 func (c *Cluster) build() (*topology.Map, error) {
 	m := &topology.Map{Epoch: 1, Settings: topology.Settings{
-		Large: c.Large, Small: ashlar.Code{K: 1, M: 2}, GroupBits: uint8(bits.Len(uint(c.Groups)) - 1),
+		Large: c.Large, Small: ashlar.Code{K: 1, M: 2}, SmallMax: ashlar.MiB, GroupBits: uint8(bits.Len(uint(c.Groups)) - 1),
 	}}
 	for i := range c.Hosts {
 		// Host i is in rack i of all, rack r in zone r of all, counted round.

@@ -1,6 +1,6 @@
 // Package sim asks the planning code of the placement quorum what it would do in a cluster of any
 // size: how evenly the groups are spread, and what moves when disks, hosts and racks come and go. Only
-// the time is an estimate: the bytes divided by the given rates.
+// the time is an estimate: it follows from the bytes, the pieces and the given rates.
 //
 //	Cluster ──► map and table ──► each event: positions that move ──► bytes, time
 package sim
@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ashlar"
+	"ashlar/placement/health"
 	"ashlar/placement/layout"
 	"ashlar/placement/plan"
 	"ashlar/placement/topology"
@@ -63,7 +64,7 @@ type Change struct {
 	// Bytes are written. Full redundancy, or the new balance, is reached after Took.
 	Bytes int64         `json:"bytes"`
 	Took  time.Duration `json:"took_ns"`
-	// Limit is what takes that long: a "disk", or a host's "network", "budget" or "workers".
+	// Limit is what takes that long: a "disk", or a host's "network" or "budget".
 	Limit string `json:"limit"`
 }
 
@@ -88,7 +89,10 @@ func Placement(c Cluster, used float64, rates Rates) (*Report, error) {
 	if r.SeatBytes, err = positionChangeBytes(m); err != nil {
 		return nil, err
 	}
-	perPosition := int64(used * float64(capacity(m)) / float64(len(m.Groups)*len(m.Groups[0].Disks)))
+	perPosition := health.Work{Bytes: uint64(used * float64(capacity(m)) / float64(len(m.Groups)*len(m.Groups[0].Disks)))}
+	if c.PieceBytes > 0 {
+		perPosition.Pieces = perPosition.Bytes / uint64(c.PieceBytes)
+	}
 	for _, e := range events {
 		after := m.Clone()
 		e.do(after, &c)
@@ -141,7 +145,7 @@ var events = []struct {
 }
 
 // play plans for the disks of a map, and reassigns the positions.
-func play(what string, before, m *topology.Map, perPosition int64, rates Rates) (*Change, error) {
+func play(what string, before, m *topology.Map, perPosition health.Work, rates Rates) (*Change, error) {
 	table := make([][]topology.DiskNum, len(m.Groups))
 	for g := range m.Groups {
 		table[g] = m.Groups[g].Disks
@@ -156,13 +160,13 @@ func play(what string, before, m *topology.Map, perPosition int64, rates Rates) 
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
 	planned := time.Since(began)
-	c := &Change{What: what, Moved: len(moves), Bytes: int64(len(moves)) * perPosition}
+	c := &Change{What: what, Moved: len(moves), Bytes: int64(len(moves)) * int64(perPosition.Bytes)}
 	t := plan.NewTraffic(m)
 	for _, move := range moves {
 		if lost(m, move.From) || int(move.To) >= len(before.Disks) {
 			c.Least++
 		}
-		t.Add(move, uint64(perPosition))
+		t.AddWork(move, perPosition)
 	}
 	for _, move := range moves {
 		m.Groups[move.Group].Disks[move.Position] = move.To

@@ -84,7 +84,7 @@ func TestOneDiskAmongMany(t *testing.T) {
 }
 
 // TestRebuildTime: a lost disk is rebuilt onto one disk for each of its positions, which writes
-// every byte and reads it back, unless the survivors' hosts run out of budget first.
+// every byte, unless the survivors' hosts run out of budget first.
 func TestRebuildTime(t *testing.T) {
 	c := Cluster{Zones: 3, Racks: 9, Hosts: 36, Disks: 360, Sizes: []int64{12e12}, Groups: 32, Large: ashlar.Code{K: 8, M: 4}}
 	lose := func(rates Rates) (Change, float64) {
@@ -95,11 +95,11 @@ func TestRebuildTime(t *testing.T) {
 		lost := r.Changes[0]
 		return lost, float64(lost.Bytes) / float64(lost.Moved) / lost.Took.Seconds()
 	}
-	if lost, rate := lose(Rates{Disk: 100e6, Host: 1e9}); lost.Limit != "disk" || math.Abs(rate-50e6) > 1e3 {
+	if lost, rate := lose(Rates{Disk: 100e6, Host: 1e9}); lost.Limit != "disk" || math.Abs(rate-100e6) > 1e3 {
 		t.Errorf("%.0f bytes a second for each position: %+v", rate, lost)
 	}
-	// Eleven hosts of ten disks spend ten bytes for each one rebuilt; one may have two shares.
-	if lost, rate := lose(Rates{Disk: 100e6, Host: 1e9, Budget: 1e6}); lost.Limit != "budget" || rate > 11.001e6 || rate < 5.499e6 {
+	// Eleven hosts of ten disks spend nine bytes for each one rebuilt; one may have two shares.
+	if lost, rate := lose(Rates{Disk: 100e6, Host: 1e9, Budget: 1e6}); lost.Limit != "budget" || rate > 12.223e6 || rate < 6.111e6 {
 		t.Errorf("%.0f bytes a second for each position: %+v", rate, lost)
 	}
 }

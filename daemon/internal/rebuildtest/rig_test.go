@@ -21,6 +21,7 @@ import (
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/wire"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/segment"
 	"ashlar/segment/simdev"
@@ -46,6 +47,7 @@ type rig struct {
 	memoryBytes int64 // of each host
 	tempSpace   func() error
 	stop        func()
+	listed      func() health.Listed // of the host that started last
 
 	mu       sync.Mutex
 	arrivals []arrival
@@ -224,6 +226,9 @@ func (r *rig) start() {
 				roll.Add(d.ID, r.logs[n])
 				moves.Add(d.ID, r.logs[n])
 			}
+		}
+		r.listed = func() health.Listed {
+			return moves.Moves().Listed.Plus(roll.Listed()).Plus(health.Listed{Left: q.Left()})
 		}
 		running.Go(func() { moves.Run(ctx) })
 		running.Go(func() {

@@ -41,6 +41,7 @@ func TestSmallPiecesShareSeeksAndFlushes(t *testing.T) {
 				t.Error("want 25 MB/s or more, and 30 flushes or fewer")
 			}
 			r.verify()
+			r.checkPredicted(r.await(pieces))
 		}
 	})
 }
@@ -55,6 +56,7 @@ func TestLargePiecesTakeWhatClientsLeave(t *testing.T) {
 		r.start()
 		idle := rate(r.await(pieces))
 		r.verify()
+		r.checkPredicted(r.await(pieces))
 
 		paused := r.readDuring(func() { time.Sleep(15 * time.Second) })
 		var beside []time.Duration

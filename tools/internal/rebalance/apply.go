@@ -119,11 +119,11 @@ func follow(ctx context.Context, q *connect.Quorum, from ashlar.Epoch, bar *ui.P
 	}
 }
 
-// showMoves leaves the time left to the bar, unless the moves cannot finish.
+// showMoves shows the leader's estimate, because the bar's own would count only bytes.
 func showMoves(bar *ui.Progress, p health.Progress) {
-	total := p.BytesDone + p.BytesLeft
+	total, left := p.BytesDone+p.BytesLeft, time.Duration(p.SecondsLeft)*time.Second
 	if p.SecondsLeft = 0; p.Stalled != "" || p.FullTarget != "" || p.BytesLeft == 0 {
 		total = 0
 	}
-	bar.Set(p.BytesDone, total, "%s", &p)
+	bar.SetLeft(p.BytesDone, total, left, p.String())
 }

@@ -57,7 +57,7 @@ func (m Moves) Render(w io.Writer) error {
 	}
 	budget := ashlar.FormatSize(m.BudgetBytes) + "/s on each host"
 	if m.BudgetIsDefault {
-		budget = ashlar.FormatSize(topology.MoveBytesPerDisk) + "/s on a host for each of its disks (default)"
+		budget = "what clients leave; for rewrites, " + ashlar.FormatSize(topology.MoveBytesPerDisk) + "/s for each disk (default)"
 	}
 	fmt.Fprintf(w, "%s\n  budget   %s\n", what, budget)
 	if m.Progress != nil {

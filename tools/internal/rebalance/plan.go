@@ -98,7 +98,14 @@ func renderRebalancing(out io.Writer, p plan.Plan) error {
 func RenderCost(out io.Writer, c plan.Cost) {
 	fmt.Fprintf(out, "  moves      %s (the least possible is %s), of that %s between zones (%s)\n",
 		ashlar.FormatSize(c.Bytes), ashlar.FormatSize(c.Least), ashlar.FormatSize(c.BetweenZones), ashlar.FormatSize(c.LeastBetweenZones))
-	fmt.Fprintf(out, "  time       about %s at %s/s on a host, longer while clients are busy\n", ui.Duration(c.Took()), ashlar.FormatSize(c.BudgetBytes))
+	speed := ashlar.FormatSize(c.BudgetBytes) + "/s on a host"
+	switch c.Limit {
+	case "disk":
+		speed = "the speed of typical disks"
+	case "network":
+		speed = "10 Gbit/s"
+	}
+	fmt.Fprintf(out, "  time       about %s at %s, longer while clients are busy\n", ui.Duration(c.Took()), speed)
 }
 
 func renderLimits(out io.Writer, zones []string) (err error) {

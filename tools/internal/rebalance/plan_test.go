@@ -65,7 +65,7 @@ func TestRenderMoves(t *testing.T) {
 		m    plan.Moves
 		want string
 	}{
-		{plan.Moves{BudgetBytes: 64 << 20, BudgetIsDefault: true}, "Nothing moves.\n  budget   32.0 MiB/s on a host for each of its disks (default)\n"},
+		{plan.Moves{BudgetBytes: 64 << 20, BudgetIsDefault: true}, "Nothing moves.\n  budget   what clients leave; for rewrites, 32.0 MiB/s for each disk (default)\n"},
 		{plan.Moves{BudgetBytes: 200 << 20, Filling: 7, Paused: true, Drained: []plan.Rest{{Disk: "b1/d02", Fills: 7}}}, `7 positions of groups are being filled. Moves are paused: only missing pieces are rebuilt.
   budget   200.0 MiB/s on each host
   drained  b1/d02: 7 positions are filled from it

@@ -82,6 +82,21 @@ func (p *Progress) Set(done, total uint64, format string, args ...any) {
 	if format != p.mu.phase || done < p.mu.first || done == 0 {
 		p.mu.phase, p.mu.began, p.mu.first = format, now, done
 	}
+	p.showLocked(done, total, p.leftLocked(done, total, now), format, args...)
+}
+
+// SetLeft is Set for a caller with its own estimate of the time left. An estimate of 0 is unknown.
+func (p *Progress) SetLeft(done, total uint64, estimate time.Duration, text string) {
+	if p == nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.showLocked(done, total, estimate, "%s", text)
+}
+
+func (p *Progress) showLocked(done, total uint64, estimate time.Duration, format string, args ...any) {
+	now := time.Now()
 	if now.Sub(p.mu.shown) < barEvery {
 		return
 	}
@@ -90,7 +105,10 @@ func (p *Progress) Set(done, total uint64, format string, args ...any) {
 		return
 	}
 	p.mu.shown = now
-	text, left := Escape(fmt.Sprintf(format, args...)), p.leftLocked(done, total, now)
+	text, left := Escape(fmt.Sprintf(format, args...)), ""
+	if estimate > 0 {
+		left = ", " + Duration(estimate) + " left"
+	}
 	if columns == 0 {
 		if text != p.mu.line {
 			fmt.Fprintf(p.w, "  %s%s\n", text, left)
@@ -106,12 +124,12 @@ func (p *Progress) Set(done, total uint64, format string, args ...any) {
 	fmt.Fprintf(p.w, "\r%.*s\x1b[K", columns-1, text) // a line that wraps could not be erased
 }
 
-func (p *Progress) leftLocked(done, total uint64, now time.Time) string {
+func (p *Progress) leftLocked(done, total uint64, now time.Time) time.Duration {
 	took, advanced := now.Sub(p.mu.began), float64(done-p.mu.first)
 	if done >= total || advanced == 0 || took < estimateAfter || took < estimateAnyway && advanced < estimateShare*float64(total) {
-		return ""
+		return 0
 	}
-	return ", " + Duration(time.Duration(min(float64(took)*float64(total-done)/advanced, 1<<62))) + " left"
+	return time.Duration(min(float64(took)*float64(total-done)/advanced, 1<<62))
 }
 
 // Write erases the bar, and writes text that stays.

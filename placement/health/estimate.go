@@ -1,0 +1,74 @@
+package health
+
+// The work and the time that rebuilds and moves have left.
+//
+// Most positions are complete only near the end, so their number says little. Hosts report the pieces that they
+// have listed and not yet stored, which holds through restarts and for a new leader. The rest is estimated from
+// what the disks hold.
+
+import (
+	"math"
+
+	"ashlar/placement/topology"
+)
+
+// endSeconds pass between the last piece and the map that says so.
+const endSeconds = 1
+
+// unlisted estimates the remaining work that no host has counted.
+func (t *seats) unlisted(m *topology.Map, f Facts) Work {
+	bytes := t.perPosition(m, func(n topology.DiskNum) uint64 { return f.Disks[n].UsedBytes })
+	pieces := t.perPosition(m, func(n topology.DiskNum) uint64 { return f.Disks[n].Pieces })
+	if bytes == 0 {
+		return Work{}
+	}
+	empty := float64(t.filling - f.Moves.Returned)
+	accounted := float64(f.Moves.Bytes+f.Moves.Listed.Left.Bytes) / bytes
+	positions := min(empty, float64(t.filling)-f.Moves.Listed.Positions, empty+float64(f.Moves.Filled)-accounted)
+	if positions > 0 {
+		return Work{uint64(positions * bytes), uint64(positions * pieces)}
+	}
+	return Work{}
+}
+
+// perPosition estimates how much of what the disks hold belongs to one position that is being filled. A previous
+// disk that is offline counts as an average one.
+func (t *seats) perPosition(m *topology.Map, holds func(topology.DiskNum) uint64) float64 {
+	var stored, moving float64
+	complete, rebuilding := -t.filling, t.filling
+	for i := range m.Disks {
+		n, positions := topology.DiskNum(i), t.has[i]+t.from[i]
+		if !m.Live(n) || positions == 0 {
+			continue
+		}
+		stored += float64(holds(n))
+		moving += float64(holds(n)) * float64(t.from[i]) / float64(positions)
+		complete += positions
+		rebuilding -= t.from[i]
+	}
+	return (moving + float64(rebuilding)*stored/float64(max(complete, 1))) / float64(t.filling)
+}
+
+// pastSlowStart reports whether so many seconds of work give a rate for the remaining ones.
+func pastSlowStart(done, left float64) bool {
+	share := done / (done + left)
+	return share >= 0.1 || share >= 0.02 && done >= 2 || done >= 60
+}
+
+// estimate returns the seconds left, or 0.
+func (p *Progress) estimate(f MoveFacts, unlisted Work) int64 {
+	if p.BytesLeft == 0 || p.BytesPerSecond == 0 {
+		return 0
+	}
+	seconds := float64(p.BytesLeft) / float64(p.BytesPerSecond)
+	switch {
+	case f.OlderRate > 0 && len(p.Moving) == 0: // older hosts are slower, and nobody takes over their share
+		seconds = max(seconds, float64(unlisted.Bytes)/float64(f.OlderRate))
+	case f.OlderRate == 0 && f.EffortRate > 0:
+		seconds = float64(f.Listed.Left.Plus(unlisted).Effort()) / float64(f.EffortRate)
+	}
+	if !pastSlowStart(float64(p.BytesDone)/float64(p.BytesPerSecond), seconds) {
+		return 0
+	}
+	return int64(math.Round(seconds)) + endSeconds
+}

@@ -1,0 +1,94 @@
+package state
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+)
+
+// modelRebuild has six hosts with equal shares. Each spends the first half of its time on pieces of one length,
+// and the second on those of another. No position is complete before the end.
+type modelRebuild struct {
+	took       time.Duration
+	pieceBytes [2]uint64
+	older      int // hosts of version 5; the others are then four times as fast
+	newLeader  bool
+}
+
+// done returns a host's work after some time. Its disks cost more for each piece than the estimate assumes.
+func (r modelRebuild) done(host int, after time.Duration) (w health.Work) {
+	if r.older > 0 && host >= r.older {
+		after *= 4
+	}
+	for _, bytes := range r.pieceBytes {
+		pieces := uint64(min(max(after, 0), r.took/2).Seconds() * 400e6 / float64(bytes+47*ashlar.KiB))
+		w = w.Plus(health.Work{Bytes: pieces * bytes, Pieces: pieces})
+		after -= r.took / 2
+	}
+	return w
+}
+
+// begin fills the disks, loses one, and returns the number of its positions.
+func (r modelRebuild) begin(c *crew) int {
+	lost, _ := c.positions(1, 1)
+	for h := range c.beats {
+		for d := range c.beats[h].Disks {
+			has, _ := c.positions(h, d)
+			c.beats[h].Disks[d].Used = r.done(h, r.took).Bytes * uint64(6*has) / uint64(lost)
+		}
+	}
+	c.fail(1, 1, true)
+	for !c.m().Filling() {
+		c.pass(time.Second)
+	}
+	return lost
+}
+
+func (r modelRebuild) check(t *testing.T) {
+	c := newCrew(t)
+	positions := r.begin(c)
+	const step, listing = 500 * time.Millisecond, 1300 * time.Millisecond
+	knownFrom := r.took / 10
+	for at := -listing; at < r.took; at += step {
+		for h := range c.beats {
+			done := r.done(h, at)
+			moves := &health.Moves{Done: done.Bytes}
+			if h >= r.older {
+				moves.PiecesDone = done.Pieces
+				moves.Listed = health.Listed{Positions: float64(positions) / 6, Left: r.done(h, r.took).Minus(done)}
+			}
+			c.beats[h].Moves = moves
+		}
+		if r.newLeader && at >= r.took/2 {
+			c.s, r.newLeader, knownFrom = New(c.cfg, c.m(), c.now), false, at+step+r.took/10
+		}
+		c.pass(step)
+		if at < knownFrom+step {
+			continue
+		}
+		p := health.Judge(c.m(), c.s.Facts()).Moves
+		got, want := float64(p.SecondsLeft), (r.took-at).Seconds()+1
+		if got > 1.2*want+0.5 || got < want/1.2-0.5 {
+			t.Fatalf("after %v, %.1f s are left: %v", at, want, p)
+		}
+	}
+}
+
+func TestEstimateIsTrueAfterATenth(t *testing.T) {
+	const large, small = 4 * ashlar.MiB, 16 * ashlar.KiB
+	for _, took := range []time.Duration{5 * time.Second, 10 * time.Second, 30 * time.Second} {
+		var all []modelRebuild
+		for _, sizes := range [][2]uint64{{large, large}, {small, small}, {large, small}, {small, large}} {
+			all = append(all, modelRebuild{took, sizes, 0, false}, modelRebuild{took, sizes, 0, true})
+		}
+		for _, older := range []int{1, 3, 6} {
+			all = append(all, modelRebuild{took, [2]uint64{small, small}, older, false})
+		}
+		for _, r := range all {
+			t.Run(fmt.Sprint(took, r.pieceBytes, r.older, r.newLeader), r.check)
+		}
+	}
+}
