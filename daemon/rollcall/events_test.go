@@ -88,7 +88,7 @@ func TestHostThatDiesDuringAComparisonDelaysTheNextByOneTimeout(t *testing.T) {
 		if !reported.Load() {
 			t.Error("the comparison still waits for a host that is down")
 		}
-		time.Sleep(confirmAfter + firstTryAfter)
+		time.Sleep(confirmAfter + retryPause)
 		if got := r.Checked(); got != down.Epoch {
 			t.Errorf("checked up to epoch %d, want %d: waiting was counted as work", got, down.Epoch)
 		}
