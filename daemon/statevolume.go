@@ -34,8 +34,9 @@ func (h *Host) guardStores(run context.Context) {
 		h.machine.Pebble = func(o *pebble.Options) { o.FS = h.state.Guard(open, o.FS) }
 	}
 	if h.machine.LogOptions == nil {
-		indexes := prealloc.Gradually(vfs.Default, 256*ashlar.KiB)
-		h.machine.LogOptions = func(o *segment.Options) { o.IndexFS = h.state.Guard(open, indexes) }
+		// Above the guard, so that the many indexes preallocate nothing on a full volume.
+		indexes := prealloc.Gradually(h.state.Guard(open, vfs.Default), 256*ashlar.KiB)
+		h.machine.LogOptions = func(o *segment.Options) { o.IndexFS = indexes }
 	}
 }
 

@@ -44,11 +44,13 @@ func (f *gradualFile) Preallocate(off, length int64) error {
 }
 
 func (f *gradualFile) Write(p []byte) (int, error) {
-	f.written += int64(len(p))
-	if f.allocated < min(f.written+f.stepBytes, f.wanted) {
-		to := f.written + 2*f.stepBytes
+	end := f.written + int64(len(p))
+	if f.allocated < min(end+f.stepBytes, f.wanted) {
+		to := end + 2*f.stepBytes
 		_ = f.File.Preallocate(f.allocated, to-f.allocated) // the write reports a full volume
 		f.allocated = to
 	}
-	return f.File.Write(p)
+	n, err := f.File.Write(p)
+	f.written += int64(n) // on a full volume the rest is retried
+	return n, err
 }

@@ -1,6 +1,7 @@
 package prealloc
 
 import (
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -10,9 +11,15 @@ import (
 type countingFile struct {
 	vfs.File
 	allocated int64
+	full      bool
 }
 
-func (f *countingFile) Write(p []byte) (int, error) { return len(p), nil }
+func (f *countingFile) Write(p []byte) (int, error) {
+	if f.full {
+		return 0, syscall.ENOSPC
+	}
+	return len(p), nil
+}
 
 func (f *countingFile) Preallocate(off, length int64) error {
 	if off == f.allocated {
@@ -43,6 +50,13 @@ func TestALogIsAllocatedOneToTwoStepsAhead(t *testing.T) {
 		t.Fatal(err)
 	}
 	for n := range int64(3 * step) {
+		under.full = true
+		for range n % 4 { // failed attempts must not count
+			if _, err := f.Write(make([]byte, n)); err == nil {
+				t.Fatal("a write to a full volume has succeeded")
+			}
+		}
+		under.full = false
 		write(n)
 		if ahead := under.allocated - written; ahead < step || ahead > 2*step {
 			t.Fatalf("%d bytes are allocated beyond the %d written", ahead, written)
