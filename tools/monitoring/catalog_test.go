@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/placement/state"
 	"ashlar/systemd/journal"
@@ -33,6 +34,7 @@ func TestCatalog(t *testing.T) {
 		}
 	}
 
+	integrationtest.Needs(t, "journalctl")
 	journalctl, err := exec.LookPath("journalctl")
 	if err != nil {
 		t.Skip("journalctl is not installed, so it cannot be asked for the catalog")
