@@ -344,6 +344,30 @@ func TestDisksThatTheMapCallsDeadAreNotAsked(t *testing.T) {
 	})
 }
 
+func TestRequestsBeyondTheToleranceWaitForNoDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, 12)
+		data := randomBytes(1_000_000, 1)
+		ext := k.write(t, "k", data)
+		k.settled(t, 12)
+		for i := range 5 {
+			k.disks[i].set(fault{hang: true})
+			k.edit(func(m *topology.Map) { m.Disks[i].State = topology.DiskFailed })
+		}
+		began := time.Now()
+		if _, err := k.read("k", 0, len(data), ext); !ashlar.Is(err, ashlar.Unavailable) {
+			t.Errorf("read: %v", err)
+		}
+		req := wire.WriteRequest{Key: "k", Bytes: int64(len(data))}
+		if _, err := k.c.WriteStripes(t.Context(), req, bytes.NewReader(data)); !ashlar.Is(err, ashlar.Unavailable) {
+			t.Errorf("write: %v", err)
+		}
+		if took := time.Since(began); took >= k.c.cfg.ReadTimeout {
+			t.Errorf("the rejections took %v", took)
+		}
+	})
+}
+
 type countingReader struct{ n int }
 
 func (r *countingReader) Read(p []byte) (int, error) { r.n++; return len(p), nil }

@@ -44,6 +44,32 @@ func AwaitHeard(t *testing.T, within time.Duration, p *dev.Processes) {
 	})
 }
 
+// AwaitJournaled waits until the status shows that the journals have all changes from before the call.
+// A campaign, which has the machine to itself, waits only for the time that the manual states.
+func AwaitJournaled(t *testing.T, status func(context.Context) (health.Status, error)) {
+	t.Helper()
+	if devtest.IsCampaign() {
+		time.Sleep(health.JournalLagMax)
+		return
+	}
+	const reportAgeMax = 5 * time.Second // a shard with an older report counts as unknown
+	time.Sleep(reportAgeMax)
+	began := time.Now()
+	devtest.Eventually(t, HealBound, func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		lagMax := time.Since(began)
+		st, err := status(ctx)
+		if err != nil {
+			return err
+		}
+		if j := st.Journal; j == nil || j.Unknown+j.Waiting+j.Starting > 0 || j.Lag > lagMax {
+			return fmt.Errorf("journals: %v", j)
+		}
+		return nil
+	})
+}
+
 // Raised reports whether a code is raised, for the subject if one is given.
 func Raised(s health.Status, code, subject string) bool {
 	for _, c := range s.Codes {

@@ -24,8 +24,14 @@ import (
 )
 
 // refuseBound is how long a request takes at most to be refused when the map
-// shows that it cannot be served.
-const refuseBound = 15 * time.Second
+// shows that it cannot be served. Only a campaign, which has the machine to itself, demands
+// that. Package stripe checks the cause in virtual time: such a request waits for no disk.
+func refuseBound() time.Duration {
+	if devtest.IsCampaign() {
+		return 15 * time.Second
+	}
+	return clustertest.RequestBound
+}
 
 // TestDegraded breaks clusters of several codes within and beyond what they
 // tolerate, and compares every answer with what the group table predicts.
@@ -206,7 +212,7 @@ func liveDisks(m *topology.Map, s ashlar.Stripe) (live int) {
 // it is neither absent nor read wrong, and its metadata is there.
 func (d *degraded) wantUnreadable(o clustertest.Object, when string) {
 	d.t.Helper()
-	ctx, done := clustertest.Bounded(d.t, refuseBound, when+": refused GET "+o.Key)
+	ctx, done := clustertest.Bounded(d.t, refuseBound(), when+": refused GET "+o.Key)
 	_, err := clustertest.Get(ctx, d.s3, o.Key, "")
 	done()
 	// If the first stripe can be read, the answer has begun and must break off.
@@ -225,7 +231,7 @@ func (d *degraded) wantUnreadable(o clustertest.Object, when string) {
 // and stores nothing.
 func (d *degraded) wantRefused(o clustertest.Object, when string) {
 	d.t.Helper()
-	ctx, done := clustertest.Bounded(d.t, refuseBound, when+": refused PUT "+o.Key)
+	ctx, done := clustertest.Bounded(d.t, refuseBound(), when+": refused PUT "+o.Key)
 	err := clustertest.Put(ctx, d.s3, o)
 	done()
 	if clustertest.HTTPStatus(err) != http.StatusServiceUnavailable {

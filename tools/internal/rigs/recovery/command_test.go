@@ -127,17 +127,15 @@ func (p *process) report(t *testing.T) (r recovery.Report) {
 	return r
 }
 
-// crash ends all services at one moment, which it returns.
-func crash(p *dev.Processes) time.Time {
+// crash ends all services at one moment.
+func crash(p *dev.Processes) {
 	all := slices.Concat(p.HostNames(), p.GatewayNames(), p.MemberNames())
-	at := time.Now()
 	for _, signal := range []func(string) bool{p.Pause, p.Kill} {
 		for _, name := range all {
 			signal(name)
 		}
 	}
 	p.Close()
-	return at
 }
 
 func erase(t *testing.T, dir string, patterns ...string) {

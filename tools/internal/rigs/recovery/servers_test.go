@@ -24,14 +24,12 @@ import (
 
 var loadFor = flag.Duration("recover.load", 2*time.Second, "how long the clients run before everything is killed")
 
-const statedLag = 5 * time.Second
-
-func TestOneServer(t *testing.T) { loseAllButTheDisks(t, config(t, 1, 1, 6), 0) }
+func TestOneServer(t *testing.T) { loseAllButTheDisks(t, config(t, 1, 1, 6)) }
 
 func TestSixServers(t *testing.T) {
 	cfg := config(t, 3, 2, 2)
 	cfg.TLSInside = true
-	loseAllButTheDisks(t, cfg, statedLag)
+	loseAllButTheDisks(t, cfg)
 }
 
 // newAuthority gives the services certificates of a CA that the cluster has never had.
@@ -49,7 +47,7 @@ func newAuthority(t *testing.T, cfg dev.Config, hosts []string) {
 	}
 }
 
-func loseAllButTheDisks(t *testing.T, cfg dev.Config, lag time.Duration) {
+func loseAllButTheDisks(t *testing.T, cfg dev.Config) {
 	// A drive bay is a link, so that another disk can be put into it.
 	var devices []string
 	bays := t.TempDir()
@@ -63,9 +61,17 @@ func loseAllButTheDisks(t *testing.T, cfg dev.Config, lag time.Duration) {
 	prepare(t, p, c)
 	h := fill(t, c)
 	stop := h.load(t, c)
-	time.Sleep(lag + *loadFor)
-	crashed := crash(p)
+	time.Sleep(*loadFor)
+	limit := time.Now()
+	oneServer := len(p.HostNames()) == 1
+	if !oneServer {
+		clustertest.AwaitJournaled(t, p.Status)
+	}
+	crash(p)
 	stop()
+	if oneServer { // its journal has no lag
+		limit = time.Now()
+	}
 
 	eraseState(t, cfg.Dir)
 	rand.New(rand.NewPCG(2, 3)).Shuffle(len(devices), func(i, j int) { devices[i], devices[j] = devices[j], devices[i] })
@@ -80,10 +86,6 @@ func loseAllButTheDisks(t *testing.T, cfg dev.Config, lag time.Duration) {
 		t.Errorf("missing disks %v, check %+v", report.DisksMissing, report.Check)
 	}
 
-	limit := crashed.Add(-lag)
-	if lag == 0 {
-		limit = time.Now()
-	}
 	lost := h.check(t, clustertest.S3Client(t, clustertest.StartMany(t, cfg).S3(), cfg), limit)
 	for _, at := range lost {
 		if !slices.ContainsFunc(report.Shards, func(s recovery.Shard) bool { return !s.Exact && s.Until.Before(at) }) {

@@ -72,7 +72,7 @@ func TestShardsFromOneReplicaAndFromTheJournal(t *testing.T) {
 		return nil
 	})
 	must(t, h.step(t.Context(), c, firstSteps))
-	time.Sleep(statedLag)
+	clustertest.AwaitJournaled(t, p.Status)
 	awaitSettledJournals(t, p)
 
 	lose("a1", "b1", "c1")

@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/health"
+	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/rigs/clustertest"
 	"ashlar/tools/operate"
 )
@@ -28,16 +29,27 @@ const (
 type streak struct {
 	value string
 	since time.Time
+	polls int
 }
 
 func (s *streak) observe(value string) (changed bool) {
 	if changed = value != s.value || s.since.IsZero(); changed {
-		s.value, s.since = value, time.Now()
+		*s = streak{value: value, since: time.Now()}
 	}
+	s.polls++
 	return changed
 }
 
 func (s *streak) age() time.Duration { return time.Since(s.since) }
+
+// outlastsStatusLag counts only the pauses between the polls, so a cluster that responds slowly gets more time.
+// A campaign, which has the machine to itself, counts the elapsed time.
+func (s *streak) outlastsStatusLag(pause time.Duration) bool {
+	if devtest.IsCampaign() {
+		return s.age() > statusLag
+	}
+	return time.Duration(s.polls-1)*pause > statusLag
+}
 
 // repair is the operator after the restore. It follows the status until that is HEALTHY and all
 // objects can be read.
@@ -61,13 +73,13 @@ func (r *run) repair() {
 
 		switch {
 		case isHealthy(st) && !hasRemedy(st):
-			overdue := state.age() > statusLag
+			overdue := state.outlastsStatusLag(pollEvery)
 			err := r.probe(r.model.all())
 			if err == nil && r.restoredServersReport() {
 				return
 			}
 			if err != nil && overdue && r.stillServing() {
-				r.failf("the status has been HEALTHY for %v, but %v", statusLag, err)
+				r.failf("the status has been HEALTHY for %v, but %v", state.age(), err)
 			}
 		case isServing(st) && !probed && (!hasRemedy(st) || advice.age() < patience):
 			probed = r.probe(slices.DeleteFunc(r.model.all(), func(o object) bool { return r.damage.objects[o.key] })) == nil

@@ -109,7 +109,7 @@ func (r *run) betweenImageAndRestore() {
 // restore ends the chosen servers in the way that their image was made, and starts them from it.
 func (r *run) restore() {
 	if r.restored == 3 && r.running && r.parts.has(metadata) {
-		time.Sleep(health.JournalLagMax) // by docs/tasks/recovery.md, the journal may lack the writes of this time
+		clustertest.AwaitJournaled(r.t, r.place.Status) // only the journal will have the last writes
 	}
 	if r.running {
 		killServices(servicesOf(r.chosen)...)
@@ -129,18 +129,16 @@ func (r *run) restore() {
 
 // awaitRedundancy waits for HEALTHY, and checks on the devices that it is true.
 func (r *run) awaitRedundancy() {
-	var since time.Time
+	var healthy streak
 	r.await("full redundancy", time.Second, func() error {
 		if st, err := r.status(); err != nil || !isHealthy(st) {
-			since = time.Time{}
+			healthy = streak{}
 			return fmt.Errorf("the status is %s, with the error %v", st.Verdict, err)
 		}
-		if since.IsZero() {
-			since = time.Now()
-		}
+		healthy.observe(string(health.Healthy))
 		err := r.missingPieces()
-		if err != nil && time.Since(since) > statusLag {
-			r.failf("the status has been HEALTHY for %v, but %v", statusLag, err)
+		if err != nil && healthy.outlastsStatusLag(time.Second) {
+			r.failf("the status has been HEALTHY for %v, but %v", healthy.age(), err)
 		}
 		return err
 	})
