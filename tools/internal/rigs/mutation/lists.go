@@ -39,7 +39,7 @@ type result struct {
 	Key     string  `json:"key"`
 	Change  string  `json:"change"`
 	Outcome outcome `json:"outcome"`
-	// Detail names the test that has found the mutation, or the reason why it is equivalent.
+	// Detail names the test that has found the mutation, the reason why it is equivalent, or what it has survived.
 	Detail  string `json:"detail,omitempty"`
 	Seconds int    `json:"seconds"`
 }

@@ -1,9 +1,9 @@
 // Command mutation measures the tests with bugs that nobody has chosen.
 //
-// It draws a seeded sample of small changes to the shipped code (targets.txt). All possible changes
+// It draws a seeded sample of small changes to the shipped code (targets.txt). The drawn changes
 // are compiled at once, each behind a switch, with "go test -overlay": the work tree stays as it is,
 // and a mutation needs no build of its own. Each test first runs without a mutation and records the
-// switches that it reaches. A mutation then gets the package's tests that reach it, the quickest first,
+// switches that it reaches. A mutation then gets the package's tests that reach it, the cheapest first,
 // and those of the simulation if it has survived. equivalent.txt lists the mutations that change
 // no behaviour. Run the command at the top of the repository; docs/internals/testing.md has its use.
 package main
@@ -46,6 +46,7 @@ func main() {
 	flag.BoolVar(&s.unreached, "unreached", false, "list the mutations that no package test reaches, and run none")
 	flag.DurationVar(&s.timeout, "timeout", 20*time.Minute, "for one test without a mutation")
 	flag.DurationVar(&s.grace, "grace", 20*time.Second, "a test with a mutation hangs after this time plus five times its usual time")
+	flag.DurationVar(&s.cpuMax, "cpu-max", 0, "give a mutation only the cheapest tests of each package, up to this CPU time (0: all tests)")
 	flag.BoolVar(&s.packagesOnly, "packages-only", false, "do not run the simulation for the survivors")
 	flag.Parse()
 	if err := run(&s); err != nil {

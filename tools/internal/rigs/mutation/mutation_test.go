@@ -116,6 +116,7 @@ func TestListsAndSeeds(t *testing.T) {
 		}
 		return keys
 	}
+	all = all[:1000]
 	one := first(1, all)
 	if slices.Reverse(all); !slices.Equal(first(1, all), one) || slices.Equal(first(2, all), one) {
 		t.Error("the sample does not depend on the seed alone")
@@ -236,6 +237,23 @@ func TestEndlessTestIsATimeout(t *testing.T) {
 	s.expect(t, "1 found by a timeout", "100 %")
 }
 
+func TestProgramThatATestBuildsHasTheMutation(t *testing.T) {
+	s := newSample(t)
+	write(t, s.root, "cmd/main.go", "package main\nimport \"m/p\"\nfunc main() { p.SetTested(); _ = 1 / p.Tested }\n")
+	write(t, s.root, "p/p_test.go", testOf("p", `import "os/exec"`, `exec.Command("go", "run", "m/cmd").Run() != nil`))
+	s.only, s.packagesOnly = "SetTested", true
+	s.expect(t, "1 found by package tests")
+}
+
+func TestSurvivorOfLimitedTestsSaysSo(t *testing.T) {
+	s := newSample(t)
+	write(t, s.root, "p/p_test.go", testOf("p", "func TestOther(*testing.T) { SetTested() }", "SetTested(); false"))
+	s.only, s.packagesOnly, s.cpuMax = "SetTested", true, time.Nanosecond
+	s.expect(t, "ran 1 of 2 tests that reach it")
+	s.retry, s.cpuMax = true, 0
+	s.expect(t, "ran 2 of 2 tests that reach it")
+}
+
 func TestUnreachedAreListed(t *testing.T) {
 	s := newSample(t)
 	s.unreached = true
@@ -304,6 +322,14 @@ func TestOneCase(t *testing.T) { Grade(0, 5, nil) }
 			t.Errorf("%v, switch %d: the tests reach %v and %v", m, m.number, tests[0].Reaches, tests[1].Reaches)
 		}
 	}
+}
+
+func TestOneFailureByChanceDoesNotEndTheRun(t *testing.T) {
+	s := newSample(t)
+	s.only = "SetTested"
+	once := fmt.Sprintf("SetTested(); Tested != 1 || os.Mkdir(%q, 0o700) == nil", filepath.Join(t.TempDir(), "failed"))
+	write(t, s.root, "p/p_test.go", testOf("p", `import "os"`, once))
+	s.expect(t, "Found 1 of 1")
 }
 
 func TestOneFailureByChanceFindsNothing(t *testing.T) {

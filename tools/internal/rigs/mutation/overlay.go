@@ -58,11 +58,13 @@ func withSwitches(mutations []mutation) []byte {
 }
 
 // writeOverlay writes the files for "go test -overlay" into dir, and returns the flag's value.
-func writeOverlay(dir string, all []mutation) (string, error) {
+// The root of the module is an absolute path, because tests run the go command in their own folders.
+func writeOverlay(dir, root string, all []mutation) (string, error) {
 	byFile, counts := map[string][]mutation{}, map[string]int{}
 	for _, m := range all {
 		byFile[m.file] = append(byFile[m.file], m)
-		counts[path.Dir(m.file)]++
+		pkg := path.Dir(m.file)
+		counts[pkg] = max(counts[pkg], m.number+1)
 	}
 	sources := map[string][]byte{}
 	for file, mutations := range byFile {
@@ -77,6 +79,7 @@ func writeOverlay(dir string, all []mutation) (string, error) {
 	}
 	replace := map[string]string{}
 	for file, source := range sources {
+		file = filepath.Join(root, file)
 		replace[file] = filepath.Join(dir, fmt.Sprint(len(replace), ".go"))
 		if err := os.WriteFile(replace[file], source, 0o600); err != nil {
 			return "", err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -76,30 +77,38 @@ func (s *sample) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = s.prepare(all, s.results+".tests")
+	if !s.unreached {
+		size := min(s.size, len(drawn))
+		fmt.Fprintf(s.out, "Seed %d draws %d of %d mutations.\n", s.seed, size, len(drawn))
+		drawn = drawn[:size]
+	}
+	switched := inSourceOrder(drawn)
+	err = s.prepare(switched, s.results+".tests")
 	defer os.RemoveAll(s.temporary)
 	if err != nil {
 		return err
 	}
 	if s.unreached {
-		return s.listUnreached(ctx, all, drawn, reasons)
+		return s.listUnreached(ctx, switched, reasons)
 	}
-	fmt.Fprintf(s.out, "Seed %d draws %d of %d mutations.\n", s.seed, min(s.size, len(drawn)), len(drawn))
-	results, err := s.tryAll(ctx, drawn[:min(s.size, len(drawn))], reasons)
+	results, err := s.tryAll(ctx, drawn, reasons)
 	if percent := summarize(s.out, results); err == nil && percent < s.percentMin {
 		return fmt.Errorf("the tests found %d %%, which is below %d %%: give each survivor a test", percent, s.percentMin)
 	}
 	return err
 }
 
-// listUnreached prints, in the order of the source, the mutations that no package test can find.
-func (s *sample) listUnreached(ctx context.Context, all, drawn []mutation, reasons map[string]string) error {
-	wanted, unreached := map[string]bool{}, 0
+func inSourceOrder(mutations []mutation) []mutation {
+	return slices.SortedFunc(slices.Values(mutations), func(a, b mutation) int {
+		return cmp.Or(cmp.Compare(a.file, b.file), cmp.Compare(a.number, b.number))
+	})
+}
+
+// listUnreached prints the mutations that no package test can find.
+func (s *sample) listUnreached(ctx context.Context, drawn []mutation, reasons map[string]string) error {
+	unreached := 0
 	for _, m := range drawn {
-		wanted[m.key] = reasons[m.key] == ""
-	}
-	for _, m := range all {
-		if !wanted[m.key] {
+		if reasons[m.key] != "" {
 			continue
 		}
 		if reached, err := s.isReached(ctx, m); err != nil {
@@ -150,7 +159,7 @@ func summarize(w io.Writer, results []result) (percent int) {
 	counts := map[outcome]int{}
 	for _, r := range results {
 		if counts[r.Outcome]++; r.Outcome == survived {
-			fmt.Fprintf(w, "\nSurvivor %s\n\t%s\n", r.Key, r.Change)
+			fmt.Fprintf(w, "\nSurvivor %s\n\t%s\n\t%s\n", r.Key, r.Change, r.Detail)
 		}
 	}
 	fmt.Fprintln(w)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -24,8 +25,8 @@ const testsAtOnce = 4
 // test is a command that passes without a mutation.
 type test struct {
 	Name string
-	// Takes is its time without a mutation.
-	Takes time.Duration
+	// Takes and CPU are its elapsed time and its CPU time without a mutation.
+	Takes, CPU time.Duration
 	// Reaches has the switches of the mutations that would change one of its steps.
 	Reaches []string
 
@@ -33,7 +34,10 @@ type test struct {
 	args []string
 }
 
-// suite returns the tests of a package, the quickest first. Each gets the flags.
+// cost orders the tests. Elapsed time counts little, because it depends on the load of the machine.
+func (t *test) cost() time.Duration { return t.CPU + t.Takes/20 }
+
+// suite returns the tests of a package, the cheapest first. Each gets the flags.
 func (t *tester) suite(ctx context.Context, pkg string, flags ...string) ([]*test, error) {
 	if tests, known := t.suites[pkg]; known {
 		return tests, nil
@@ -57,7 +61,8 @@ func (t *tester) suite(ctx context.Context, pkg string, flags ...string) ([]*tes
 func (t *tester) build(ctx context.Context, pkg string) (string, error) {
 	plain := filepath.Join(t.temporary, fmt.Sprint(len(t.suites), ".test"))
 	relinked := plain + ".seeded"
-	build := exec.CommandContext(ctx, "go", "test", "-vet=off", "-count=1", "-run", "^$", "-overlay", t.overlay, "-o", plain, pkg)
+	build := exec.CommandContext(ctx, "go", "test", "-tags=integration", "-vet=off", "-ldflags=-s -w",
+		"-count=1", "-run", "^$", "-overlay", t.overlay, "-o", plain, pkg)
 	build.Dir = t.root
 	build.Env = append(build.Environ(), seeded.BinaryEnv+"="+relinked)
 	if out, err := build.CombinedOutput(); err != nil {
@@ -82,7 +87,7 @@ func (t *tester) testsOf(ctx context.Context, binary, dir string, flags []string
 	if err != nil {
 		return nil, err
 	}
-	build := fmt.Sprintf("%x", sha256.Sum256(code))
+	build := fmt.Sprintf("%x", sha256.Sum256(append(code, t.switches...)))
 	var tests []*test
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(testsAtOnce)
@@ -94,7 +99,7 @@ func (t *tester) testsOf(ctx context.Context, binary, dir string, flags []string
 	if err := group.Wait(); err != nil {
 		return nil, err
 	}
-	slices.SortStableFunc(tests, func(a, b *test) int { return cmp.Compare(a.Takes, b.Takes) })
+	slices.SortStableFunc(tests, func(a, b *test) int { return cmp.Compare(a.cost(), b.cost()) })
 	return tests, nil
 }
 
@@ -104,7 +109,12 @@ func (t *tester) measureOnce(ctx context.Context, one *test, build string) error
 	if saved, err := os.ReadFile(file); err == nil && json.Unmarshal(saved, one) == nil {
 		return nil
 	}
-	if err := t.measure(ctx, one); err != nil {
+	err := t.measure(ctx, one)
+	if errors.Is(err, errFailsAnyway) { // one of thousands may do so by chance, which need not end the run
+		fmt.Fprintln(os.Stderr, "mutation: trying once more:", err)
+		err = t.measure(ctx, one)
+	}
+	if err != nil {
 		return err
 	}
 	saved, err := json.Marshal(one)
@@ -113,6 +123,8 @@ func (t *tester) measureOnce(ctx context.Context, one *test, build string) error
 	}
 	return os.WriteFile(file, saved, 0o644)
 }
+
+var errFailsAnyway = errors.New("fails also without a mutation: fix it, and continue the run")
 
 // measure runs a test without a mutation.
 func (t *tester) measure(ctx context.Context, one *test) error {
@@ -126,15 +138,16 @@ func (t *tester) measure(ctx context.Context, one *test) error {
 		return err
 	}
 	began := time.Now()
-	switch r, err := runTest(ctx, one, t.timeout, reachedEnv+"="+list.Name()); {
+	r, err := t.runTest(ctx, one, t.timeout, reachedEnv+"="+list.Name())
+	switch {
 	case err != nil:
 		return err
 	case r.timedOut:
 		return fmt.Errorf("%s takes over %v without a mutation: raise -timeout", one.Name, t.timeout)
 	case r.failed:
-		return fmt.Errorf("%s fails also without a mutation: fix it, and continue the run\n%s", one.Name, r.log)
+		return fmt.Errorf("%s %w\n%s", one.Name, errFailsAnyway, r.log)
 	}
 	reached, err := os.ReadFile(list.Name())
-	one.Takes, one.Reaches = time.Since(began), strings.Fields(string(reached))
+	one.Takes, one.CPU, one.Reaches = time.Since(began), r.cpu, strings.Fields(string(reached))
 	return err
 }
