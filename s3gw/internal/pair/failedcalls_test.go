@@ -1,0 +1,41 @@
+package pair
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestAddReportsAFailedCallAndCanBeRepeated(t *testing.T) {
+	for _, failing := range []string{opHello, opJoin} {
+		inWorld(t, func(t *testing.T, w *world, east, _ *site) {
+			w.tap.Store(new(func(operation string, _ []byte) error {
+				if operation == failing {
+					return errLink
+				}
+				return nil
+			}))
+			if err := east.any().Add(t.Context(), "west", 0); err == nil || !strings.Contains(err.Error(), errLink.Error()) {
+				t.Errorf("%s has failed, and the result is %v", failing, err)
+			}
+			w.tap.Store(nil)
+			w.pair(0)
+		})
+	}
+}
+
+func TestChangeThatIsSentAgainIsNoDifference(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, _ *site) {
+		w.must(east.createBucket("bucket", ""))
+		w.pair(0)
+		until := time.Now().Add(2 * time.Second)
+		w.tap.Store(new(func(operation string, _ []byte) error {
+			if operation == opPut && time.Now().Before(until) {
+				return errLink
+			}
+			return nil
+		}))
+		east.put("bucket", "key", "content")
+		w.agree()
+	})
+}
