@@ -219,6 +219,7 @@ func TestLeftCountsWhatHasNotArrived(t *testing.T) {
 		failing := stripeOf(1, 2).Key(0)
 		var left []uint64
 		s.Intercept(func(_ context.Context, call memdisks.Call) error {
+			time.Sleep(time.Second) // so that one piece moves at a time
 			if call.Op != memdisks.Append {
 				return nil
 			}

@@ -117,6 +117,8 @@ type Mover struct {
 	// moving holds the local copies that a visit works on. Visits overlap after the groups were
 	// doubled, and one would mistake the other's release for a delete of the stripe.
 	moving sync.Map // of localCopy
+	// spending has an element for each piece that waits for the budget.
+	spending chan struct{}
 
 	mu struct {
 		sync.Mutex
@@ -175,7 +177,7 @@ type job struct {
 func New(cfg Config) *Mover {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.Young = cmp.Or(cfg.Young, DefaultYoung)
-	v := &Mover{cfg: cfg, wake: make(chan struct{}, 1)}
+	v := &Mover{cfg: cfg, wake: make(chan struct{}, 1), spending: make(chan struct{}, topology.MoveWorkers)}
 	v.mu.logs, v.mu.unscanned = map[ashlar.DiskID]Log{}, map[ashlar.DiskID]Log{}
 	v.mu.todo, v.mu.copied = map[localGroup]*job{}, map[localPosition]target{}
 	v.mu.sweeps = map[ashlar.DiskID]int{}

@@ -34,6 +34,7 @@ type sweep struct {
 
 	window  inflight.Window
 	results chan moveResult
+	silent  silentDisks
 }
 
 // sortedPiece is a displaced piece in the list of a sweep.
@@ -84,6 +85,7 @@ func (s *sweep) full() bool {
 
 // add lists the pieces of a visit, or ends it if it has none.
 func (s *sweep) add(ctx context.Context, r *visit) {
+	r.silent = &s.silent
 	all, err := r.prepare(ctx)
 	r.pending, r.complete, r.err = len(all), err == nil, err
 	if r.pending == 0 {

@@ -1,0 +1,60 @@
+package mover
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/internal/memdisks"
+	"ashlar/placement/topology"
+)
+
+func TestASilentDestinationDoesNotHoldUpASweep(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		for n := range byte(100) {
+			s.Store(stripeOf(0, n), 0)
+			s.Store(stripeOf(1, n), 0)
+		}
+		s.Move(0, 0, 4)
+		s.Intercept(func(ctx context.Context, call memdisks.Call) error {
+			if call.Op == memdisks.Append && call.Disk == 4 {
+				return ashlar.Sleep(ctx, time.Hour)
+			}
+			return nil
+		})
+		s.v.follow(t.Context(), s.Map())
+		began := time.Now()
+		s.v.visit(t.Context(), s.v.due(began)...)
+		if took := time.Since(began); took > timeoutsMax*callMax {
+			t.Errorf("the sweep took %v", took)
+		}
+		s.want("beside a silent disk", stripeOf(1, 99), 3)
+		s.wantFilled("while the disk is silent", 0)
+		s.Intercept(nil)
+		sleep(time.Hour)
+		s.step()
+		s.wantFilled("once it responds", 1)
+	})
+}
+
+func TestFewPiecesOfAHostWaitForTheBudget(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		var calls atomic.Int32
+		s.v.cfg.Spend = func(ctx context.Context, _ int) error {
+			calls.Add(1)
+			return ashlar.Sleep(ctx, time.Minute)
+		}
+		for n, d := range s.Disks {
+			s.Store(stripeOf(byte(1-n/3), byte(n)), n)
+			s.v.Add(d.ID, d)
+		}
+		s.run()
+		s.Edit(func(m *topology.Map) { m.Settings.MovesPaused = true })
+		sleep(3 * time.Minute)
+		if calls.Load() != topology.MoveWorkers {
+			t.Errorf("%d pieces have used the budget", calls.Load())
+		}
+	})
+}
