@@ -8,9 +8,13 @@ package rollcall
 // have missed it: other hosts may have delegated its stripe to this one since, or no piece of the stripe was at
 // its position then. So its stripe is compared once more. A piece that a rebuild brings is exempt, because a
 // data check follows every rebuild.
+//
+// A check does not wait for young stripes that it cannot see, so it can also overtake a piece in flight. That
+// piece counts as late once it has settled.
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"ashlar/daemon/wire"
@@ -27,18 +31,35 @@ func (r *Roll) Stored(p *wire.Piece) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.recent.add(arrival{now, h})
-	if !m.Formed() || now.Sub(h.Written) < r.cfg.Settle || len(r.mu.late) >= lateMax {
+	if !m.Formed() || len(r.mu.late)+len(r.mu.overtaken) >= lateMax {
 		return
 	}
-	if previous, filling := m.Before(h.Stripe, int(h.Index)); !filling || previous.Live {
-		r.mu.late = append(r.mu.late, h)
+	if previous, filling := m.Before(h.Stripe, int(h.Index)); filling && !previous.Live {
+		return
 	}
+	if now.Sub(h.Written) >= r.cfg.Settle {
+		r.mu.late = append(r.mu.late, h)
+	} else if !h.Written.After(r.mu.comparedUntil) {
+		r.mu.overtaken = append(r.mu.overtaken, h)
+	}
+}
+
+// settleOvertakenLocked moves the overtaken pieces that have settled to the late ones.
+func (r *Roll) settleOvertakenLocked(now time.Time) {
+	settled := func(h Held) bool { return now.Sub(h.Written) >= r.cfg.Settle }
+	for _, h := range r.mu.overtaken {
+		if settled(h) {
+			r.mu.late = append(r.mu.late, h)
+		}
+	}
+	r.mu.overtaken = slices.DeleteFunc(r.mu.overtaken, settled)
 }
 
 // compareLate compares a batch of late pieces, and reports whether there were any. They wait for
 // another try if a disk does not respond.
 func (r *Roll) compareLate(ctx context.Context, m *topology.Map, now time.Time) bool {
 	r.mu.Lock()
+	r.settleOvertakenLocked(now)
 	batch := r.mu.late[:min(len(r.mu.late), batchLen)]
 	r.mu.Unlock()
 	if len(batch) == 0 {

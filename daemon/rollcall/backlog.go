@@ -104,6 +104,8 @@ type worklist struct {
 	stripes  *extsort.List[damaged]
 	head     *damaged // read, and not yet queued
 	full     bool     // its file cannot grow
+
+	trashSince time.Time // when its trash began to wait
 }
 
 // drafts are the lists that comparisons are filling, by their new disks.

@@ -16,6 +16,9 @@ import (
 // slow one does not hold up the others.
 const window, windowMin = 4096, 64
 
+// trashWaitMax bounds the wait of trash for live stripes, some of which may fail for ever.
+const trashWaitMax = time.Hour
+
 // feedBackoff is the pause between two looks at the repair queue. It grows while that does not change.
 var feedBackoff = ashlar.Backoff{Min: 100 * time.Millisecond, Max: retryPause}
 
@@ -107,7 +110,7 @@ func (r *Roll) feedTarget(ctx context.Context, lists []*worklist, untried, share
 		})
 		if l.head.Margin != trashMargin {
 			liveWaits = true
-		} else if liveWaits {
+		} else if liveWaits && l.trashMayWait() {
 			break // repair does not know what is trash, and would take the older first
 		}
 		if !r.queueHead(ctx, l) {
@@ -115,6 +118,14 @@ func (r *Roll) feedTarget(ctx context.Context, lists []*worklist, untried, share
 		}
 	}
 	return taken
+}
+
+// trashMayWait is asked once only trash is left in a list.
+func (l *worklist) trashMayWait() bool {
+	if l.trashSince.IsZero() {
+		l.trashSince = time.Now()
+	}
+	return time.Since(l.trashSince) < trashWaitMax
 }
 
 // backlogOf returns nil if the stripe's backlog was dropped.
@@ -128,6 +139,7 @@ func (r *Roll) readHead(l *worklist) bool {
 	for l.head == nil || l.backlogOf(l.head) == nil {
 		d, err := l.stripes.Next()
 		if err == io.EOF {
+			r.compareAgain(l) // a backlog is still open only if the file was damaged
 			return false
 		}
 		if err != nil {

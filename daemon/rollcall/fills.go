@@ -42,12 +42,14 @@ type basis struct {
 	moved                                  ashlar.Epoch
 	used, online, readable, doubted, local uint64
 	boots                                  uint64 // see bootsOf
+	removals                               uint64 // of local disks, whose pieces were skipped meanwhile
 }
 
 func (r *Roll) basisLocked(m *topology.Map, g *topology.Group) basis {
 	b := basis{moved: g.Moved, boots: bootsOf(m, g)}
 	note := func(n topology.DiskNum, bit uint64) {
 		b.used |= bit
+		b.removals += r.mu.removals[m.Disks[n].ID]
 		if m.Live(n) {
 			b.online |= bit
 		}
@@ -158,6 +160,7 @@ func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, no
 		c.filling[int(key.Position)] = true
 		c.required = latest(r.mu.fills[key].required, c.required)
 	}
+	r.mu.comparedUntil = latest(r.mu.comparedUntil, c.required)
 	r.mu.Unlock()
 	b := &backlog{}
 	c.postpone = func(s *candidate) bool {

@@ -151,6 +151,10 @@ type Roll struct {
 		seen      *topology.Map // the newest map whose events are in state
 		fills     map[fillKey]*fill
 		worklists []*worklist
+		removals  map[ashlar.DiskID]uint64 // how often each local disk was removed
+		// overtaken has the young pieces that arrived after a comparison of the stripes until comparedUntil began.
+		overtaken     []Held
+		comparedUntil time.Time
 	}
 	checked        atomic.Uint64 // epoch
 	asked, missing atomic.Uint64
@@ -170,6 +174,7 @@ func New(cfg Config) *Roll {
 	}
 	r := &Roll{cfg: cfg, newBacklog: make(chan struct{}, 1)}
 	r.mu.logs = map[ashlar.DiskID]Log{}
+	r.mu.removals = map[ashlar.DiskID]uint64{}
 	r.mu.recent.since = cfg.now()
 	r.mu.state = r.load()
 	return r
@@ -187,6 +192,7 @@ func (r *Roll) Remove(id ashlar.DiskID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.mu.logs, id)
+	r.mu.removals[id]++
 }
 
 // Checked is the newest epoch at which no online disk had a pending check: repair knows of every
