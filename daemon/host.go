@@ -97,39 +97,38 @@ type Host struct {
 	wire.Stripes
 	wire.Shards
 
-	cfg        Config
-	log        *slog.Logger
-	place      *placement.Client
-	registry   *client.Hosts
-	own        bool    // registry is ours to close
-	machine    Machine // a real one has only what guardStores sets
-	id         ashlar.HostID
-	boot       ashlar.BootID
-	rows       meta.Store    // of all shards, wherever they are
-	referee    trash.Referee // nil: there is none
-	disks      *disks
-	scrub      *scrub.Scrubber
-	roll       *rollcall.Roll
-	orphans    *orphan.Search
-	mover      *mover.Mover
-	census     *census.Census
-	leftover   *orphan.Search // among what the mover finds
-	owners     *owners.Finder // nil: nobody knows the rows
-	coord      *stripe.Coordinator
-	serving    atomic.Pointer[stripe.Coordinator] // coord once assembled, for repair
-	repairs    atomic.Pointer[repair.Queue]       // nil until assembled; the heartbeat reads it
-	shards     *replica.Host
-	state      *statedir.Dir
-	metaDir    string                            // what the map called the directory of shards
-	metadata   atomic.Pointer[replica.Host]      // shards once assembled, for the heartbeat
-	journal    atomic.Pointer[journaling.Writer] // nil until assembled
-	rebuilding map[ashlar.DiskID]bool            // see scrubRebuilt
-	noJournal  bool
-	noHedges   bool
-	link       *replica.Link
-	arrivals   *buffer.Share // pieces between the network and the disks
-	relays     *buffer.Share // pieces that a gateway sends to another host through this one
-	servers    []io.Closer
+	cfg       Config
+	log       *slog.Logger
+	place     *placement.Client
+	registry  *client.Hosts
+	own       bool    // registry is ours to close
+	machine   Machine // a real one has only what guardStores sets
+	id        ashlar.HostID
+	boot      ashlar.BootID
+	rows      meta.Store    // of all shards, wherever they are
+	referee   trash.Referee // nil: there is none
+	disks     *disks
+	scrub     *scrub.Scrubber
+	roll      *rollcall.Roll
+	orphans   *orphan.Search
+	mover     *mover.Mover
+	census    *census.Census
+	leftover  *orphan.Search // among what the mover finds
+	owners    *owners.Finder // nil: nobody knows the rows
+	coord     *stripe.Coordinator
+	serving   atomic.Pointer[stripe.Coordinator] // coord once assembled, for repair
+	repairs   atomic.Pointer[repair.Queue]       // nil until assembled; the heartbeat reads it
+	shards    *replica.Host
+	state     *statedir.Dir
+	metaDir   string                            // what the map called the directory of shards
+	metadata  atomic.Pointer[replica.Host]      // shards once assembled, for the heartbeat
+	journal   atomic.Pointer[journaling.Writer] // nil until assembled
+	noJournal bool
+	noHedges  bool
+	link      *replica.Link
+	arrivals  *buffer.Share // pieces between the network and the disks
+	relays    *buffer.Share // pieces that a gateway sends to another host through this one
+	servers   []io.Closer
 
 	lastBeat atomic.Pointer[time.Time]        // on the monotonic clock, which nobody sets
 	told     atomic.Pointer[placement.Report] // what the last heartbeat said; nil before the first
@@ -524,7 +523,7 @@ func (h *Host) follow(m *topology.Map) error {
 			q.SetRate(m.MoveBudget(h.id))
 			q.SetUnlimited(m.Settings.MoveBytes == 0)
 		}
-		h.scrubRebuilt(m)
+		h.scrub.SetRebuilding(rebuildTargets(m))
 		h.shards.Update(m)
 		return nil
 	}

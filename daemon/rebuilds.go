@@ -4,7 +4,6 @@ package daemon
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"ashlar"
@@ -46,7 +45,8 @@ func (t *trashed) refresh(ctx context.Context) {
 		}
 	}
 	for shard := range t.host.place.Map().Shards {
-		if err := trash.Each(ctx, t.host.rows, ashlar.ShardID(shard), add); err != nil {
+		_ = trash.Each(ctx, t.host.rows, ashlar.ShardID(shard), add) // its trash then counts as live data
+		if ctx.Err() != nil {
 			return
 		}
 	}
@@ -55,6 +55,9 @@ func (t *trashed) refresh(ctx context.Context) {
 // The end of a rebuild takes several heartbeats: the report, the request for a data check, and its result.
 // So quickBeats of them follow each other after quickBeat.
 const quickBeat, quickBeats = 100 * time.Millisecond, 15
+
+// quickHostsMax protects the quorum of a larger cluster, whose hosts would all send them at once.
+const quickHostsMax = 32
 
 // rebuildEnd belongs to the goroutine of the heartbeats.
 type rebuildEnd struct {
@@ -67,11 +70,9 @@ type rebuildEnd struct {
 func (e *rebuildEnd) near(m *topology.Map, piecesLeft uint64) bool {
 	if m != e.seen {
 		e.seen = m
-		e.rebuilding = slices.ContainsFunc(m.Groups, func(g topology.Group) bool {
-			return slices.ContainsFunc(g.Fills, func(f topology.Fill) bool { return !m.Live(f.From) })
-		})
+		e.rebuilding = len(rebuildTargets(m)) > 0
 	}
-	if !e.rebuilding || piecesLeft > 0 {
+	if !e.rebuilding || piecesLeft > 0 || len(m.Hosts) > quickHostsMax {
 		e.beats = 0
 		return false
 	}
@@ -79,22 +80,16 @@ func (e *rebuildEnd) near(m *topology.Map, piecesLeft uint64) bool {
 	return e.beats <= quickBeats
 }
 
-// scrubRebuilt starts a scrub of each local disk whose rebuild has ended with this map, because repair has read
-// back only samples of its pieces. Only followMap calls it.
-func (h *Host) scrubRebuilt(m *topology.Map) {
-	rebuilding := map[ashlar.DiskID]bool{}
+// rebuildTargets returns the disks that receive the pieces of a rebuild.
+func rebuildTargets(m *topology.Map) map[ashlar.DiskID]bool {
+	targets := map[ashlar.DiskID]bool{}
 	for n := range m.Groups {
 		g := &m.Groups[n]
 		for _, f := range g.Fills {
-			if to := &m.Disks[g.Disks[f.Position]]; to.Host == h.id && !m.Live(f.From) {
-				rebuilding[to.ID] = true
+			if !m.Live(f.From) {
+				targets[m.Disks[g.Disks[f.Position]].ID] = true
 			}
 		}
 	}
-	for id := range h.rebuilding {
-		if !rebuilding[id] {
-			h.scrub.Hurry(id)
-		}
-	}
-	h.rebuilding = rebuilding
+	return targets
 }

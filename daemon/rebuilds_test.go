@@ -2,8 +2,14 @@ package daemon
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"ashlar"
 	"ashlar/daemon/internal/memdisks"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/metatest"
+	"ashlar/daemon/meta/trash"
 	"ashlar/placement/topology"
 )
 
@@ -27,4 +33,34 @@ func TestHeartbeatsAreQuickOnlyAtTheEndOfARebuild(t *testing.T) {
 	want("with nothing to rebuild", 0, quickBeats)
 	want("during the rebuild", 1, 0)
 	want("after it", 0, quickBeats)
+	c.Edit(func(m *topology.Map) {
+		for len(m.Hosts) <= quickHostsMax {
+			m.Hosts = append(m.Hosts, topology.Host{ID: ashlar.HostID(len(m.Hosts) + 1)})
+		}
+	})
+	ending = rebuildEnd{}
+	want("in a large cluster", 0, 0)
+}
+
+func TestARebuildFindsTheStripesOfTheTrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newLargeKey(t)
+		k.rows = metatest.NewModel()
+		lookup := &trashed{host: k.Host}
+		write := ashlar.NewStripeID(ashlar.BucketID{}, "k", 0, 0, k.extent.Write).Write()
+		if lookup.has(t.Context(), write) {
+			t.Error("live data counts as trash")
+		}
+		put, err := trash.Row(trash.Entry{Key: "k", Dropped: time.Now(), Extents: []ashlar.Extent{k.extent}})
+		if err == nil {
+			err = k.rows.Commit(t.Context(), 0, &meta.Txn{ID: ashlar.RequestID{1}, Puts: []meta.Put{put}})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(trashedAgeMax + time.Second)
+		if !lookup.has(t.Context(), write) || lookup.has(t.Context(), write+1) {
+			t.Errorf("the trash has %v, want only %v", lookup.writes, write)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/replica"
+	"ashlar/daemon/scrub"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -25,7 +26,7 @@ func TestAHostEndsWhenABackupIsRestoredUnderIt(t *testing.T) {
 		return nil, ashlar.E("dial", "", ashlar.Unavailable, nil)
 	}, log)
 	t.Cleanup(func() { link.Close() })
-	h := &Host{cfg: Config{Name: "h", Dir: t.TempDir()}, log: log, metaDir: metaDir(m)}
+	h := &Host{cfg: Config{Name: "h", Dir: t.TempDir()}, log: log, metaDir: metaDir(m), scrub: scrub.New(scrub.Config{})}
 	var err error
 	h.shards, err = replica.Open(replica.Config{Host: 1, Dir: filepath.Join(h.cfg.Dir, h.metaDir), Transport: link, Map: m})
 	if err != nil {

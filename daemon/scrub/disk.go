@@ -69,6 +69,7 @@ func (d *disk) well() bool { return d.disk.Well == nil || d.disk.Well() }
 // step does what is due now and returns when to come again.
 func (d *disk) step(ctx context.Context) time.Time {
 	now := d.cfg.clock.now()
+	d.followRebuild()
 	d.hurryIfRequested(now)
 	if !d.well() {
 		return now.Add(d.rest())

@@ -24,6 +24,7 @@ func (s *Scrubber) Hurry(id ashlar.DiskID) {
 type hurry struct {
 	mu        sync.Mutex
 	requested bool
+	rebuild   rebuildState
 	wake      context.CancelFunc // ends the pause after the current step
 }
 

@@ -35,6 +35,8 @@ type position struct {
 	Last  time.Time `json:"last"`
 	// Hurried says that all segments of the pass under way are due at its beginning.
 	Hurried bool `json:"hurried,omitempty"`
+	// Rebuilt says that a hurried pass is due when the disk's rebuild ends.
+	Rebuilt bool `json:"rebuilt,omitempty"`
 	// Read says when each part of the disk was last read to its end, zero for
 	// never. Hole: a segment of the part under way could not be read.
 	Read [parts]time.Time `json:"read"`

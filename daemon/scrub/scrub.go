@@ -136,6 +136,8 @@ type Scrubber struct {
 		sync.Mutex
 		disks  map[ashlar.DiskID]*runner
 		closed bool
+
+		rebuilding map[ashlar.DiskID]bool // nil until it is known
 	}
 }
 
@@ -177,6 +179,9 @@ func (s *Scrubber) Add(d Disk) {
 	ctx, stop := context.WithCancel(context.Background())
 	r := &runner{d: newDisk(&s.cfg, d), stop: stop, done: make(chan struct{})}
 	s.mu.disks[d.ID] = r
+	if s.mu.rebuilding != nil {
+		r.d.hurry.setRebuilding(s.mu.rebuilding[d.ID])
+	}
 	go func() { // ended and awaited by Remove or Close
 		defer close(r.done)
 		r.d.run(ctx)
