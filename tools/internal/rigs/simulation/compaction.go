@@ -58,7 +58,7 @@ func (w *world) deviceRots(c choice) string {
 	}
 	w.change(func() {
 		if d.log != nil && d.pieces[victim.Key] != nil {
-			_ = d.log.write(victim.Key, victim) // a failure ends the run
+			_ = d.log.write(w.ctx, victim.Key, victim) // a failure ends the run
 		}
 	})
 	return d.name

@@ -29,6 +29,9 @@ var pathCauses = map[string]Kind{
 	pathDecompressing:     "compression-plan",
 	pathIncompressible:    "compression-plan",
 	"restore of a backup": "backup",
+
+	pathBatchPowerCut:      "batch-interrupted",
+	pathBatchSecondFailure: "batch-interrupted",
 }
 
 // agedKinds occur only WithAgedDisks.

@@ -51,6 +51,7 @@ type device struct {
 // deviceWrite is an append, or a delete if it has no record.
 type deviceWrite struct {
 	record *segment.Record
+	class  ashlar.IOClass
 	done   chan struct{}
 }
 
@@ -81,6 +82,7 @@ func (w *world) detach(dev *device, unsyncedPercent int) {
 type slowDevice struct {
 	*simdev.Device
 	w    *world
+	disk *disk
 	slow atomic.Bool // not while the log opens, which the director waits for
 	bad  *badBlocks  // that of the device
 }
@@ -99,6 +101,7 @@ func (s *slowDevice) WriteAt(p []byte, off int64) (int, error) {
 	}
 	if err == nil && s.slow.Load() {
 		s.w.delay(s.w.ctx, s.w.shape.DiskDelay/2)
+		s.w.holdBatch(s.disk, p)
 	}
 	return n, err
 }
@@ -109,10 +112,11 @@ func (l *diskLog) open() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if d.opening == l && d.device != nil {
-		dev := &slowDevice{Device: d.device.medium, w: w, bad: d.device.bad}
+		dev := &slowDevice{Device: d.device.medium, w: w, disk: d, bad: d.device.bad}
 		opt := segment.Options{
 			Disk: d.id, IndexDir: indexDir, IndexFS: d.device.index, IndexCacheBytes: ashlar.MiB, SegmentBytes: format.SegmentBytesMin,
 			IOTimeout: logTimeout, CompactBytesPerSecond: 1 << 60, Unused: d.closed.IsZero(), Pacer: d.host.pacer, Log: w.log.With("name", d.name),
+			Rotating: w.shape.HardDisks,
 		}
 		w.mu.Unlock()
 		log, listed, err := openLog(dev, opt)
@@ -217,7 +221,7 @@ func (w *world) checkIndex(d *disk, listed map[segment.Key]bool) {
 // write has the real log, if there is one, append the record, or delete the key if that is nil. The
 // caller holds mu, and records the outcome before it unlocks. The log gets no deadline, because
 // the outcome must be known.
-func (l *diskLog) write(key segment.Key, r *segment.Record) (err error) {
+func (l *diskLog) write(ctx context.Context, key segment.Key, r *segment.Record) (err error) {
 	if l.real == nil {
 		return nil
 	}
@@ -231,16 +235,17 @@ func (l *diskLog) write(key segment.Key, r *segment.Record) (err error) {
 	if l.d.log != l {
 		return errClosed
 	}
-	this := &deviceWrite{r, make(chan struct{})}
+	this := &deviceWrite{r, ashlar.IOClassOf(ctx), make(chan struct{})}
 	defer close(this.done)
 	if dev.unsure[key] = this; r != nil {
 		l.d.appended[key] = r
 	}
 	w.mu.Unlock()
+	ctx = context.WithoutCancel(ctx)
 	if r != nil {
-		err = l.real.Append(context.Background(), r)
+		err = l.real.Append(ctx, r)
 	} else {
-		err = l.real.Delete(context.Background(), key)
+		err = l.real.Delete(ctx, key)
 	}
 	w.mu.Lock()
 	if l.d.log != l {

@@ -180,7 +180,7 @@ func (l *diskLog) Append(ctx context.Context, rec *segment.Record) error {
 			}
 		}
 		l.w.checkAppend(l.d, &r)
-		if err := l.write(r.Key, &r); err != nil {
+		if err := l.write(ctx, r.Key, &r); err != nil {
 			return err
 		}
 		l.d.put(&r)
@@ -248,7 +248,7 @@ func (l *diskLog) Delete(ctx context.Context, key segment.Key) error {
 		if l.d.readOnly > 0 {
 			return errReadOnly
 		}
-		err := l.write(key, nil)
+		err := l.write(ctx, key, nil)
 		if err == nil && l.d.pieces[key] != nil {
 			l.w.checkDelete(l.d, key)
 			l.d.drop(key)

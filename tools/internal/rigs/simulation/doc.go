@@ -57,6 +57,9 @@
 // In a fifth of the seeds above 100, the bucket begins with empty ranges (merges.go). A merge then begins just before
 // many events, which are often aimed at one of its steps. Clients write to the range during the merge, or after it.
 //
+// Every tenth seed above 100 has real logs on hard disks, and begins with a rebuild (batches.go). Between the write
+// of a batch and its flush, the power is cut, a second disk fails, or both.
+//
 // In three quarters of the seeds, jobs have rivals (rivals.go). A split, a quota measurement, the audit job,
 // the lifecycle job or a rewrite stalls just before a commit, and its lease runs out. Another process does that
 // step or the entire job, clients change the step's keys, and the late commit is then sent. If the rival has not

@@ -78,7 +78,8 @@ var kinds = []struct {
 	{"blocks-unreadable", 0, (*world).blocksUnreadable}, // see addUnreadableBlocks
 	{"compression", 0, (*world).switchCompression},      // for these, see addCompression
 	{"compression-plan", 0, (*world).convert},
-	{"disk-read-only", 0, (*world).diskReadOnly}, // for these, see WithAgedDisks
+	{"batch-interrupted", 0, (*world).batchInterrupted}, // see addHardDisks
+	{"disk-read-only", 0, (*world).diskReadOnly},        // for these, see WithAgedDisks
 	{"pieces-damaged", 0, (*world).piecesDamaged},
 }
 

@@ -42,6 +42,9 @@ const (
 	pathCompressing      = "rewrite that compresses"
 	pathDecompressing    = "rewrite that decompresses"
 	pathIncompressible   = "plan that ends despite incompressible data"
+
+	pathBatchPowerCut      = "power cut within a batch of a rebuild"
+	pathBatchSecondFailure = "second failure within a batch of a rebuild"
 )
 
 // These are excuses of the checker and steps of the operator that about one seed in a thousand needs.
@@ -62,6 +65,7 @@ var hardPaths = []string{
 	"direct write", "write in a race that is rejected", "splits that slowed their writers", "switch of a rewrite",
 	"restore of a backup", "recovery of shards", "loss of all metadata",
 	pathCompressedRead, pathCompressing, pathDecompressing, pathIncompressible,
+	pathBatchPowerCut, pathBatchSecondFailure,
 	pathOutrun, pathUnreadDisk,
 }
 

@@ -44,6 +44,8 @@ type Shape struct {
 	Paused    bool
 	// RealLogs gives each disk the segment log and its index.
 	RealLogs bool
+	// HardDisks makes those logs treat their devices as rotating, and lets a flush take time.
+	HardDisks bool
 	// LongStripes lets pieces have several cells.
 	LongStripes bool
 	// EmptyRanges gives the bucket partitions that can merge.
@@ -114,6 +116,7 @@ func Generate(seed uint64) Scenario {
 	addUnreadableBlocks(&s)
 	addCompression(&s)
 	addMerges(&s)
+	addHardDisks(&s)
 	return s
 }
 
@@ -180,6 +183,9 @@ func (s Scenario) String() string {
 	}
 	if s.Shape.EmptyRanges {
 		b.WriteString("  the bucket begins with empty ranges\n")
+	}
+	if s.Shape.HardDisks {
+		b.WriteString("  the disks rotate\n")
 	}
 	if s.Shape.LongStripes {
 		b.WriteString("  stripes are long, and disks fail in part (-aged)\n")

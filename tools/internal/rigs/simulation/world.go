@@ -71,6 +71,7 @@ type world struct {
 	journalWasFull bool
 	listDelay      time.Duration // the mean time that a host takes to list its pieces
 	trap           *trap
+	batchTrap      *batchTrap
 	holds          map[string]int // the steps that were held for a rival, by job
 	quotas         quotas
 	model          model
