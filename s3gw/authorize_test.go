@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
@@ -69,7 +70,7 @@ func TestEveryRouteIsAuthorised(t *testing.T) {
 			if who == "AKIDOTHER" && (rt.op == "ListBuckets" || rt.op == "CreateBucket" || rt.op == "DryRunBucketChange" || rt.op == "GetImportTarget" || rt.op == "GetAuditLog") {
 				continue // every account may list, make and import into its own
 			}
-			for _, f := range forms {
+			for _, f := range racetest.Sample(forms, 4) {
 				if !f.fits(rt) {
 					continue
 				}
@@ -247,7 +248,7 @@ func TestManyKeysAreJudgedTogether(t *testing.T) {
 	as(testKey, "PUT", "/bucket", "", map[string]string{"X-Amz-Acl": "public-read-write"}).want(t, 200, "")
 	as(testKey, "PUT", "/bucket?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:DeleteObject",`+
 		`"Resource":"arn:aws:s3:::bucket/*","Condition":{"StringEquals":{"s3:ExistingObjectTag/keep":"yes"}}}]}`, nil).want(t, 204, "")
-	const keys = 256
+	keys := racetest.Scaled(256, 64)
 	var doc strings.Builder
 	doc.WriteString("<Delete>")
 	for i := range keys {
