@@ -95,7 +95,7 @@ func TestOnlyARotatingDiskLearnsTheClassOfThoseWhoWait(t *testing.T) {
 	for rotating, want := range map[bool]int{false: 0, true: 1} {
 		withFakeClock(t, func(t *testing.T) {
 			l := newStalled(t)
-			l.opt.Rotating = rotating
+			l.opt.Rotating, l.repairWrites = rotating, newRepairWrites()
 			w, done := l.writers[0], make(chan error)
 			go func() { done <- l.Append(ashlar.WithIOClass(t.Context(), ashlar.IORepair), &Record{}) }()
 			synctest.Wait()

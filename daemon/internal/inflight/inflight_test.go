@@ -34,8 +34,9 @@ func TestTheWindowUsesAnyServerWithoutALongQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &Window{Min: 4, Max: PerDisk}
 		for _, each := range []time.Duration{2 * time.Millisecond, 200 * time.Millisecond, 20 * time.Millisecond} {
-			serve(t, w, each, 200*time.Millisecond, false) // it adapts
-			serve(t, w, each, 200*time.Millisecond, false)
+			for range 4 { // it adapts, by a factor of two for each window
+				serve(t, w, each, 200*time.Millisecond, false)
+			}
 			if used, longest := serve(t, w, each, 200*time.Millisecond, false); used < 0.9 || longest > 2*slowMin {
 				t.Errorf("at %v a piece: %.2f of the server is used, and a piece waits %v", each, used, longest)
 			}
