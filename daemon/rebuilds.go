@@ -11,7 +11,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// The trash only orders a rebuild, so a part of it is enough.
+// The trash only saves a rebuild time, so a part of it is enough.
 const (
 	trashedMax     = 1 << 18
 	trashedReadMax = time.Second
@@ -22,11 +22,14 @@ const (
 type trashed struct {
 	host   *Host
 	read   time.Time
-	writes map[ashlar.WriteID]bool
+	epoch  ashlar.Epoch                 // of the map at that time
+	writes map[ashlar.WriteID]time.Time // when each is due
 }
 
-func (t *trashed) has(ctx context.Context, id ashlar.WriteID) bool {
-	if time.Since(t.read) > trashedAgeMax {
+func (t *trashed) due(ctx context.Context, id ashlar.WriteID) time.Time {
+	age, epoch := time.Since(t.read), t.host.place.Map().Epoch
+	if age > trashedAgeMax || age > 3*trashedReadMax && epoch != t.epoch {
+		t.epoch = epoch
 		t.refresh(ctx)
 	}
 	return t.writes[id]
@@ -35,10 +38,10 @@ func (t *trashed) has(ctx context.Context, id ashlar.WriteID) bool {
 func (t *trashed) refresh(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, trashedReadMax)
 	defer cancel()
-	t.read, t.writes = time.Now(), map[ashlar.WriteID]bool{}
+	t.read, t.writes = time.Now(), map[ashlar.WriteID]time.Time{}
 	add := func(e trash.Entry) {
 		for _, x := range e.Extents {
-			t.writes[x.Write] = true
+			t.writes[x.Write] = e.Dropped.Add(time.Duration(t.host.cfg.TrashGrace))
 		}
 		if len(t.writes) >= trashedMax {
 			cancel()

@@ -48,7 +48,7 @@ func TestARebuildFindsTheStripesOfTheTrash(t *testing.T) {
 		k.rows = metatest.NewModel()
 		lookup := &trashed{host: k.Host}
 		write := ashlar.NewStripeID(ashlar.BucketID{}, "k", 0, 0, k.extent.Write).Write()
-		if lookup.has(t.Context(), write) {
+		if !lookup.due(t.Context(), write).IsZero() {
 			t.Error("live data counts as trash")
 		}
 		put, err := trash.Row(trash.Entry{Key: "k", Dropped: time.Now(), Extents: []ashlar.Extent{k.extent}})
@@ -59,7 +59,7 @@ func TestARebuildFindsTheStripesOfTheTrash(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(trashedAgeMax + time.Second)
-		if !lookup.has(t.Context(), write) || lookup.has(t.Context(), write+1) {
+		if lookup.due(t.Context(), write).IsZero() || !lookup.due(t.Context(), write+1).IsZero() {
 			t.Errorf("the trash has %v, want only %v", lookup.writes, write)
 		}
 	})

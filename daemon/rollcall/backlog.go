@@ -19,6 +19,7 @@ import (
 	"ashlar/daemon/internal/extsort"
 	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/wire"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -65,7 +66,7 @@ type damaged struct {
 	Missing uint32 // a bit for each position
 }
 
-// trashMargin puts deleted data behind all other. Most of it is freed before its turn.
+// trashMargin puts deleted data behind all other.
 const trashMargin = 255
 
 func (s *candidate) damaged() damaged {
@@ -121,14 +122,30 @@ func (r *Roll) draft(lists drafts, m *topology.Map, g dueGroup) *worklist {
 	return lists[target]
 }
 
+// Trash that is due to be freed within trashSoon is not rebuilt, unless it has no redundancy left or may be a last
+// copy. If a row refers to it after all, the data check has it rebuilt before it confirms the position.
+const trashSoon = 15 * time.Minute
+
+// rank returns the entry of a stripe, and whether it is worth rebuilding.
+func (c *comparison) rank(ctx context.Context, s *candidate) (d damaged, needed bool) {
+	d = s.damaged()
+	if c.r.cfg.TrashDue == nil {
+		return d, true
+	}
+	due := c.r.cfg.TrashDue(ctx, s.Stripe.Write())
+	if due.IsZero() {
+		return d, true
+	}
+	left := time.Until(due)
+	needed = left < 0 || left > trashSoon || d.Margin == 0 || health.KeepsReplaced(c.m) || !c.m.Supports(topology.Level3)
+	d.Margin = trashMargin
+	return d, needed
+}
+
 // list adds a stripe, and reports whether there was space for it.
-func (r *Roll) list(ctx context.Context, to *worklist, s *candidate) bool {
+func (r *Roll) list(to *worklist, d damaged) bool {
 	if to.full {
 		return false
-	}
-	d := s.damaged()
-	if r.cfg.Trashed != nil && r.cfg.Trashed(ctx, s.Stripe.Write()) {
-		d.Margin = trashMargin
 	}
 	if err := to.stripes.Add(d); err != nil {
 		r.cfg.Log.Warn("rollcall: the pieces of a rebuild cannot be sorted in a file, which makes it slower", "error", err)

@@ -44,7 +44,7 @@ func TestPiecesThatTheFeederMissesAreListedAgain(t *testing.T) {
 
 func TestTrashDoesNotWaitForEver(t *testing.T) {
 	play(t, "", func(t *testing.T, s *scene) {
-		s.r.cfg.Trashed = func(context.Context, ashlar.WriteID) bool { return true }
+		s.r.cfg.TrashDue = func(context.Context, ashlar.WriteID) time.Time { return time.Now().Add(24 * time.Hour) }
 		s.r.cfg.Untried = func() map[ashlar.GroupID]int { return map[ashlar.GroupID]int{0: 1} }
 		s.listLostPiece()
 		s.r.feed(t.Context())

@@ -167,7 +167,11 @@ func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, no
 		if !s.lacksOnlyLost() {
 			return false
 		}
-		if r.list(ctx, list, s) {
+		d, needed := c.rank(ctx, s)
+		if !needed {
+			return true
+		}
+		if r.list(list, d) {
 			b.unqueued += len(s.missing)
 			b.bytes += s.pieceBytes(len(s.missing))
 		} else {

@@ -85,9 +85,9 @@ type Config struct {
 	// Untried counts the stripes of each placement group that repair has not tried yet. A
 	// rebuild gives it more only when few are left. Nil: as many as Missing accepts.
 	Untried func() map[ashlar.GroupID]int
-	// Trashed, if set, reports whether a write is known to be in the trash. A rebuild takes those last.
+	// TrashDue, if set, returns when a write is to be freed, or zero if it is not known to be in the trash.
 	// One goroutine calls it.
-	Trashed func(context.Context, ashlar.WriteID) bool
+	TrashDue func(context.Context, ashlar.WriteID) time.Time
 	// TempDir gets the files in which a large rebuild is sorted. TempSpace, if set, fails while they may not grow.
 	TempDir   string
 	TempSpace func() error

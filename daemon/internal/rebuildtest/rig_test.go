@@ -42,7 +42,7 @@ type rig struct {
 	logs    []log
 	drives  []*drive // nil without real logs
 	stripes []stored
-	trash   map[ashlar.WriteID]bool
+	trash   map[ashlar.WriteID]time.Time
 
 	memoryBytes int64 // of each host
 	tempSpace   func() error
@@ -217,8 +217,8 @@ func (r *rig) start() {
 		q.SetUnlimited(true)
 		roll := rollcall.New(rollcall.Config{
 			Dir: "rollcall", FS: vfs.NewMem(), Maps: r.Map, Dial: dial, Missing: q.Take, Untried: q.Untried, TempSpace: r.tempSpace,
-			Shares:  func(context.Context, ashlar.HostID) bool { return true },
-			Trashed: func(_ context.Context, id ashlar.WriteID) bool { return r.trash[id] },
+			Shares:   func(context.Context, ashlar.HostID) bool { return true },
+			TrashDue: func(_ context.Context, id ashlar.WriteID) time.Time { return r.trash[id] },
 		})
 		moves := mover.New(mover.Config{Maps: r.Map, Dial: dial, Memory: memory, Missing: q.Take, Waits: q.Waits, TempSpace: r.tempSpace})
 		for n, d := range m.Disks {

@@ -83,9 +83,9 @@ func TestEndangeredDataComesFirstAndTrashLast(t *testing.T) {
 		r := newRig(t, 1, 7, 6, 7, 16)
 		r.fill(2*each, copies, 10, true)
 		r.fill(each, ashlar.Code{K: 1, M: 1}, 10, true)
-		r.trash = map[ashlar.WriteID]bool{}
+		r.trash = map[ashlar.WriteID]time.Time{}
 		for _, s := range r.stripes[:each] {
-			r.trash[s.ID.Write()] = true
+			r.trash[s.ID.Write()] = time.Now().Add(time.Hour)
 		}
 		r.Intercept(func(_ context.Context, call memdisks.Call) error {
 			if call.Op == memdisks.Append {
