@@ -14,16 +14,12 @@ import (
 // OccupiedRows is the length of a page in the search for slots with rows.
 const OccupiedRows = 64
 
-const (
-	// filterWordsMax gives a slotFilter at most 1 MiB.
-	filterWordsMax = 1 << 17
-	// filterPageWords are allocated at once. Most clusters have few slots.
-	filterPageWords = 1 << 8
-)
+// filterWordsMax gives a slotFilter 1 MiB.
+const filterWordsMax = 1 << 17
 
 // slotFilter is a set of slots with a memory limit: one bit for each hash. It has every slot that was added. It
 // has others too, the more the fuller it is.
-type slotFilter [filterWordsMax / filterPageWords]*[filterPageWords]uint64
+type slotFilter [filterWordsMax]uint64
 
 func filterBit(shard ashlar.ShardID, slot row.Slot) (word, bit uint64) {
 	hash := xxh3.HashSeed(slot.Bucket[:], uint64(shard)<<8|uint64(slot.Slot))
@@ -32,17 +28,12 @@ func filterBit(shard ashlar.ShardID, slot row.Slot) (word, bit uint64) {
 
 func (f *slotFilter) add(shard ashlar.ShardID, slot row.Slot) {
 	word, bit := filterBit(shard, slot)
-	page := word / filterPageWords
-	if f[page] == nil {
-		f[page] = new([filterPageWords]uint64)
-	}
-	f[page][word%filterPageWords] |= bit
+	f[word] |= bit
 }
 
 func (f *slotFilter) mayHave(shard ashlar.ShardID, slot row.Slot) bool {
 	word, bit := filterBit(shard, slot)
-	page := f[word/filterPageWords]
-	return page != nil && page[word%filterPageWords]&bit != 0
+	return f[word]&bit != 0
 }
 
 // addOccupied adds the slots of a shard that have parts, versions or guards. It reads them in that

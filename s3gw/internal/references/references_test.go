@@ -163,8 +163,8 @@ func TestTheFilterOfSlotsIsBoundedAndMissesNone(t *testing.T) {
 				others++
 			}
 		}
-		if words := len(f) * filterPageWords; words > filterWordsMax || others > slots/20 {
-			t.Errorf("%d slots take %d words, and %d others pass for them", slots, words, others)
+		if len(f) > filterWordsMax || others > slots/20 {
+			t.Errorf("%d slots take %d words, and %d others pass for them", slots, len(f), others)
 		}
 	}
 }
