@@ -93,6 +93,8 @@ var variable = []*regexp.Regexp{
 	regexp.MustCompile(`is (ready|DEGRADED): |^Now it survives the loss of .*`),
 	// Who leads, and which disk is the fullest.
 	regexp.MustCompile(`^p\d +(leader|voting)|fullest +\S+`),
+	// The disks that have been scrubbed since a rebuild.
+	regexp.MustCompile(`ago on \d+ of`),
 }
 
 // optional matches the ends of status lines that come and go.
