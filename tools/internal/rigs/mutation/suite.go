@@ -111,7 +111,7 @@ func (t *tester) measureOnce(ctx context.Context, one *test, build string) error
 	}
 	err := t.measure(ctx, one)
 	if errors.Is(err, errFailsAnyway) { // one of thousands may do so by chance, which need not end the run
-		fmt.Fprintln(os.Stderr, "mutation: trying once more:", err)
+		fmt.Fprintf(os.Stderr, "mutation: trying once more: %q\n", err) // quoted, or its lines would count as our results
 		err = t.measure(ctx, one)
 	}
 	if err != nil {
