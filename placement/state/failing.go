@@ -137,6 +137,9 @@ func (s *Machine) reclaimForRebuild(planned []layout.Change) bool {
 	if len(disks) == 0 || countPositions(m, gone) == 0 {
 		return false
 	}
+	// The operator has replaced such a disk, was told that it is safe to pull, and may be doing so.
+	emptied := m.Emptied()
+	disks = slices.DeleteFunc(disks, func(n topology.DiskNum) bool { return m.Disks[n].Replaced() && emptied[n] })
 	with := m.Clone()
 	for _, n := range disks {
 		with.Disks[n].Drain = false

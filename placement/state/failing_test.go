@@ -386,6 +386,20 @@ func TestARebuildReclaimsAnEmptiedDisk(t *testing.T) {
 	}
 }
 
+func TestARebuildLeavesAReplacedDiskThatIsSafeToPull(t *testing.T) {
+	c := newServers(t, 1, 6)
+	c.beats[0].Disks[0].become(diskstate.BadSectors)
+	c.pass(time.Minute)
+	c.plug(0, 6, "a0")
+	c.finish(time.Minute)
+	c.says("safe to pull")
+	c.beats[0].Disks[1].become(diskstate.Failed)
+	c.finish(5 * time.Minute)
+	if !c.m().Emptied()[0] {
+		t.Error("the replaced disk has positions again")
+	}
+}
+
 func TestADiskThatReturnsDuringItsReplacementIsReplaced(t *testing.T) {
 	c := newServers(t, 1, 6)
 	c.beats[0].Disks[0].Condition.Outages = 1
