@@ -63,6 +63,7 @@ type contents struct {
 	lastFlush   map[uint64]int   // of a record, by the generation of its segment
 	lastWritten map[*record]bool // see interrupt
 	flushes     int
+	lastBatch   int    // the last flush that had a record
 	buffer      []byte // of flushed
 }
 
@@ -143,7 +144,7 @@ func (c *contents) beginSegment(h format.Header, segment span) {
 // add enters the record that begins p, which is at off on the drive.
 func (c *contents) add(head format.Record, p []byte, off int64) {
 	r := &record{Record: head, flush: c.flushes, head: span{off, off + int64(head.HeadBytes())}}
-	c.lastFlush[r.Generation] = r.flush
+	c.lastFlush[r.Generation], c.lastBatch = r.flush, r.flush
 	life := format.Life{Disk: c.disk, Generation: r.Generation, Salt: r.Salt}
 	sums := format.Cells(life, r.Stripe, r.Piece, r.Sequence, r.Offset)
 	from := r.head.to

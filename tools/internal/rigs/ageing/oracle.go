@@ -15,6 +15,9 @@ type piece struct {
 	drive *Drive
 	// good says of each cell whether it and the header that identifies it are intact.
 	good []bool
+	// mayBeRejected: it is in the last batch of an erased drive. A daemon that notices the erasure rejects the write
+	// in progress, which reaches the drive all the same.
+	mayBeRejected bool
 }
 
 func (p piece) whole() bool { return !slices.Contains(p.good, false) }
@@ -60,7 +63,7 @@ func (d *Drive) pieces() (all []piece) {
 		return nil
 	}
 	for _, r := range d.contents.pieces() {
-		p := piece{record: r, drive: d}
+		p := piece{record: r, drive: d, mayBeRejected: d.erased && r.flush == d.contents.lastBatch}
 		for i, cell := range r.cells {
 			p.good = append(p.good, d.intactLocked(r.head) && d.intactLocked(cell) && !slices.Contains(r.void, i))
 		}
@@ -76,7 +79,7 @@ type filter func(s stripe, p piece, cell int) bool
 
 func anywhere(stripe, piece, int) bool { return true }
 
-func responding(_ stripe, p piece, _ int) bool { return p.drive.responds() }
+func responding(_ stripe, p piece, _ int) bool { return p.drive.responds() && !p.mayBeRejected }
 
 func inWholePieces(_ stripe, p piece, _ int) bool    { return p.whole() }
 func onWritableDrives(_ stripe, p piece, _ int) bool { return p.drive.mode != readOnly }
@@ -85,7 +88,7 @@ func onWritableDrives(_ stripe, p piece, _ int) bool { return p.drive.mode != re
 // the cluster may be about to delete them.
 func untouchedBy(d *Drive, damage span) filter {
 	return func(s stripe, p piece, cell int) bool {
-		return !slices.ContainsFunc(s, func(twin piece) bool {
+		return !p.mayBeRejected && !slices.ContainsFunc(s, func(twin piece) bool {
 			return twin.drive == d && twin.Piece == p.Piece && (damage.overlaps(twin.head) || damage.overlaps(twin.cells[cell]))
 		})
 	}
