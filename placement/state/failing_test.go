@@ -340,12 +340,14 @@ func (c *crew) checkDisks(rebuilt map[ashlar.DiskID]bool) {
 	}
 }
 
-// checkRebuilt requires all the redundancy that the working disks allow, be they failing or not.
+// checkRebuilt requires all the redundancy that the working disks allow, be they failing or not. A replaced
+// one that is safe to pull must stay so.
 func (c *crew) checkRebuilt() {
 	c.t.Helper()
-	working := 0
-	for i := range c.m().Disks {
-		working += one(c.m().Live(topology.DiskNum(i)))
+	working, emptied := 0, c.m().Emptied()
+	for i, d := range c.m().Disks {
+		n := topology.DiskNum(i)
+		working += one(c.m().Live(n) && !(d.Replaced() && emptied[n]))
 	}
 	for g, group := range c.m().Groups {
 		live := slices.DeleteFunc(slices.Clone(group.Disks), func(n topology.DiskNum) bool { return !c.m().Live(n) })
