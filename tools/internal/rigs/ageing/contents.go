@@ -30,6 +30,12 @@ var (
 	}
 )
 
+// isUnused reports whether a block lies between the labels. No daemon reads it, but any command of the machine
+// that searches its devices for file systems does.
+func isUnused(block span) bool {
+	return !(span{label.AreaBytes, dataEnd}).contains(block) && !slices.ContainsFunc(labels, block.overlaps)
+}
+
 func segmentAround(off int64) span {
 	from := off - (off-firstSegment)%segmentBytes
 	return span{from, from + segmentBytes}

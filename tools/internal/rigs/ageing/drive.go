@@ -135,7 +135,9 @@ func (d *Drive) ReadAt(p []byte, off int64) (int, error) {
 	for b := first; b < end; b++ {
 		if d.defects[b].unreadable() {
 			d.failedReads[b]++
-			d.meetLocked(b, "a read has failed")
+			if !isUnused(blockAt(b * blockBytes)) {
+				d.meetLocked(b, "a read has failed")
+			}
 			d.paths.reach(d.aims[b])
 			d.retryLocked()
 			return 0, syscall.EIO
