@@ -30,6 +30,7 @@ const (
 // checkContent reads the label and some records, and repairs the label. It reports whether the disk is still open.
 func (d *disks) checkContent(ctx context.Context, s *slot, disk *diskmgr.Disk, wal *segment.Log) bool {
 	labels, err := disk.CheckLabel()
+	d.applyClear(s) // a bad sector takes seconds: a command of that time must not clear what is counted below
 	s.faults.SetUnreadable(disk.BadBlocks())
 	if ashlar.Is(err, ashlar.Stale) {
 		d.log.Error("the disk has another owner", "disk", s.name, "path", s.path, "error", err)
