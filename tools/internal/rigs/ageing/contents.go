@@ -58,8 +58,6 @@ type record struct {
 
 func (r *record) id() pieceID { return pieceID{r.Stripe, r.Piece} }
 
-func (r *record) extent() span { return span{r.head.from, r.cells[len(r.cells)-1].to} }
-
 // contents follows the log on a drive by decoding what is flushed to it.
 type contents struct {
 	disk        ashlar.DiskID
