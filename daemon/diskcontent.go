@@ -48,6 +48,7 @@ func (d *disks) checkContent(ctx context.Context, s *slot, disk *diskmgr.Disk, w
 	newlyLost := max(0, labels.Lost-s.labels.Lost)
 	s.labels = labels
 	intact, lost, complete := d.sample(ctx, s, wal, newlyLost > 0)
+	d.applyClear(s) // the sample can be slow too
 	if labels.Lost > 0 && labels.Lost+labels.Unreadable == label.Copies && newlyLost > 0 && complete && intact == 0 {
 		d.log.Error("the disk was erased", "disk", s.name, "path", s.path)
 		d.retireAs(s, diskstate.Overwritten, "it was erased or overwritten: its label and its records are gone")
