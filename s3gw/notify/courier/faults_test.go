@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -105,25 +106,7 @@ func natsPlace(t *testing.T) *place {
 	return p
 }
 
-// stopwatch measures until its result is called. It counts ticks, which are dropped while the
-// process stalls, so that a busy machine is not taken for a slow target.
-func stopwatch() (stop func() time.Duration) {
-	const step = 10 * time.Millisecond
-	ticker, result := time.NewTicker(step), make(chan time.Duration)
-	go func() {
-		defer ticker.Stop()
-		for elapsed := time.Duration(0); ; elapsed += step {
-			select {
-			case <-ticker.C:
-			case result <- elapsed:
-				return
-			}
-		}
-	}()
-	return func() time.Duration { return <-result }
-}
-
-// send sends once. How soon a Send ends is checked in virtual time, in target_test.go.
+// send sends once. How soon Send and Close end is checked in virtual time, in target_test.go.
 func (p *place) send(t *testing.T, target Target, key string, n int, patience time.Duration) error {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -172,11 +155,7 @@ func TestSendEnds(t *testing.T) {
 					t.Logf("taken after %v", time.Since(healed))
 					set(p, true)
 					_ = p.send(t, target, "k", 2, 50*time.Millisecond)
-					closing := stopwatch()
-					target.Close()
-					if took := closing(); took > 2*time.Second {
-						t.Errorf("closed after %v", took)
-					}
+					target.Close() // it must return although the fault lasts
 				})
 			}
 		}
@@ -192,39 +171,40 @@ func TestOrderThroughFaults(t *testing.T) {
 			t.Parallel()
 			p := open(t)
 			target := opened(t, p.config)
-			const keys = 4
+			const keys, faults = 4, 3
 			var sent [keys]int
 			var senders sync.WaitGroup
-			end := time.Now().Add(3 * time.Second)
+			var stop atomic.Bool
+			accepted := make(chan struct{})
 			for k := range keys {
 				senders.Go(func() {
-					for ; time.Now().Before(end); sent[k]++ {
+					for ; !stop.Load(); sent[k]++ {
 						until(t, bounded(t), func(context.Context) error { return p.send(t, target, fmt.Sprint(k), sent[k], 300*time.Millisecond) })
+						select {
+						case accepted <- struct{}{}:
+						default:
+						}
 					}
 				})
 			}
-			done := make(chan struct{})
-			go func() { senders.Wait(); close(done) }()
-			for i := 0; ; i++ {
-				select {
-				case <-done:
-					checkOrder(t, p.has(t), sent[:])
-					return
-				case <-time.After(time.Duration(i%4) * 200 * time.Millisecond):
+			for range faults {
+				for range 10 * keys { // so that the fault meets a stream of events
+					select {
+					case <-accepted:
+					case <-bounded(t).Done():
+						stop.Store(true)
+						senders.Wait()
+						t.Fatal("the target accepts nothing")
+					}
 				}
-				if time.Now().After(end) { // on a busy machine no send may fit between two faults
-					p.shut(false)
-					<-done
-					continue
-				}
-				switch i % 4 {
-				case 1:
-					p.shut(true)
-				case 3:
-					p.shut(false)
-					p.cutAll(false)
-				}
+				p.shut(true)
+				time.Sleep(time.Second) // sends time out, and are repeated
+				p.shut(false)
+				p.cutAll(false)
 			}
+			stop.Store(true)
+			senders.Wait()
+			checkOrder(t, p.has(t), sent[:])
 		})
 	}
 }

@@ -68,3 +68,23 @@ func TestClientsAreReplaced(t *testing.T) {
 		}
 	})
 }
+
+func TestCloseDoesNotWaitForAConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		target, _ := doubles()
+		target.mu.connect = func(ctx context.Context) (client, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := target.Send(ctx, &notify.Event{}, nil); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("without a connection: %v", err)
+		}
+		begun := time.Now()
+		target.Close()
+		if took := time.Since(begun); took != 0 {
+			t.Errorf("closed after %v", took)
+		}
+	})
+}
