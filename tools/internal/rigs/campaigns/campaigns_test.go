@@ -251,6 +251,9 @@ func realList(t *testing.T) []campaign {
 
 func TestList(t *testing.T) {
 	for _, c := range realList(t) {
+		if strings.Contains(c.Command, "go test") && !goTest.MatchString(c.Command) {
+			t.Errorf("%s does not begin with go test, so a skip would count as passed", c.Name)
+		}
 		for _, name := range c.variables() {
 			if name != "MINIO" && name != "MC" {
 				t.Errorf("%s needs %s, which the manual's command for the release check does not give", c.Name, name)

@@ -26,7 +26,7 @@ var (
 	variable     = regexp.MustCompile(`\$[A-Z_]+`)
 	ownVariables = []string{scratch, "SIZE", "SEED", "SEEDS"}
 	// goTest matches the start of a test command, with the variables that it sets and its build tags.
-	goTest = regexp.MustCompile(`^((?:\w+=\w+ )*go test )(?:-tags (\S+) )?`)
+	goTest = regexp.MustCompile(`^((?:\w+=\S+ )*go test )(?:-tags (\S+) )?`)
 )
 
 func parseList(text []byte) ([]campaign, error) {
