@@ -75,6 +75,7 @@ func TestKeysFollowTheFunction(t *testing.T) {
 }
 
 func TestListsAndSeeds(t *testing.T) {
+	integrationtest.Slow(t, "parses the entire program")
 	if _, err := readEquivalent(equivalent); err != nil {
 		t.Error(err)
 	}

@@ -109,12 +109,7 @@ func (t *tester) measureOnce(ctx context.Context, one *test, build string) error
 	if saved, err := os.ReadFile(file); err == nil && json.Unmarshal(saved, one) == nil {
 		return nil
 	}
-	err := t.measure(ctx, one)
-	if errors.Is(err, errFailsAnyway) { // one of thousands may do so by chance, which need not end the run
-		fmt.Fprintf(os.Stderr, "mutation: trying once more: %q\n", err) // quoted, or its lines would count as our results
-		err = t.measure(ctx, one)
-	}
-	if err != nil {
+	if err := t.measureWithRetry(ctx, one); err != nil {
 		return err
 	}
 	saved, err := json.Marshal(one)
@@ -125,6 +120,15 @@ func (t *tester) measureOnce(ctx context.Context, one *test, build string) error
 }
 
 var errFailsAnyway = errors.New("fails also without a mutation: fix it, and continue the run")
+
+func (t *tester) measureWithRetry(ctx context.Context, one *test) error {
+	err := t.measure(ctx, one)
+	if errors.Is(err, errFailsAnyway) { // one of thousands may do so by chance, which need not end the run
+		fmt.Fprintf(os.Stderr, "mutation: trying once more: %q\n", err) // quoted, or its lines would count as our results
+		err = t.measure(ctx, one)
+	}
+	return err
+}
 
 // measure runs a test without a mutation.
 func (t *tester) measure(ctx context.Context, one *test) error {

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"ashlar/tools/internal/rigs/testrun"
@@ -29,6 +31,7 @@ type tester struct {
 	temporary    string // the directory of the overlay and the test binaries
 	measurements string // a directory that outlasts the run
 	overlay      string
+	goFlags      string             // the user's, from the environment or "go env -w"
 	switches     []byte             // identifies the overlay, which also changes the programs that a test builds
 	suites       map[string][]*test // by package
 }
@@ -45,6 +48,11 @@ func (t *tester) prepare(all []mutation, measurements string) (err error) {
 	if t.overlay, err = writeOverlay(t.temporary, t.root, all); err != nil {
 		return err
 	}
+	flags, err := exec.Command("go", "env", "GOFLAGS").Output()
+	if err != nil {
+		return fmt.Errorf("go env: %w", err)
+	}
+	t.goFlags = strings.TrimSpace(string(flags))
 	for _, m := range all {
 		t.switches = fmt.Appendln(t.switches, m.switchName(), m.key)
 	}
@@ -108,7 +116,7 @@ func (t *tester) stage(ctx context.Context, m mutation, found outcome, tests ...
 		}
 		r, err := mutated()
 		if err == nil && r.failed {
-			if err = t.measure(ctx, one); err == nil {
+			if err = t.measureWithRetry(ctx, one); err == nil {
 				r, err = mutated()
 			}
 		}
@@ -169,7 +177,7 @@ func (t *tester) runTest(ctx context.Context, one *test, timeout time.Duration, 
 		Env: []string{variable, "TMPDIR=" + dir, "RAPID_SEED=1", "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1s"},
 	}
 	// A test may build the program and run it.
-	c.Env = append(c.Env, fmt.Sprintf("GOFLAGS=%s '-overlay=%s'", os.Getenv("GOFLAGS"), t.overlay))
+	c.Env = append(c.Env, fmt.Sprintf("GOFLAGS=%s '-overlay=%s'", t.goFlags, t.overlay))
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	result, err := c.Run(limited)
