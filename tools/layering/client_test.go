@@ -14,6 +14,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 // clientHeader finds the headers by which a proxy says who its client is.
@@ -22,9 +24,7 @@ var clientHeader = regexp.MustCompile(`(?i)^(x-forwarded-\w+|x-real-ip|forwarded
 // TestOnePackageKnowsTheClient: only s3gw/peer reads from a request who sent it, and whether by TLS.
 // Behind a proxy, any other package would get the proxy's values.
 func TestOnePackageKnowsTheClient(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "compiles the gateway")
 	exports := exportData(t, "./s3gw/...")
 	for name := range exports {
 		folder, ours := strings.CutPrefix(name, "ashlar/")

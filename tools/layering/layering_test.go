@@ -8,12 +8,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"ashlar/internal/integrationtest"
 )
 
 // tree is the root of the module, seen from this package.
 const tree = "../.."
 
 func TestTreeKeepsToThePolicy(t *testing.T) {
+	integrationtest.Slow(t, "parses and formats the entire tree")
 	root, err := filepath.Abs(tree)
 	if err != nil {
 		t.Fatal(err)
@@ -30,9 +33,7 @@ func TestTreeKeepsToThePolicy(t *testing.T) {
 // TestNoForbiddenModuleIsLinked looks at everything that any package of the
 // module needs, however far away.
 func TestNoForbiddenModuleIsLinked(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "loads every package")
 	p, err := parsePolicy(policyText)
 	if err != nil {
 		t.Fatal(err)

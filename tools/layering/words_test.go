@@ -14,6 +14,8 @@ import (
 	"testing"
 	"testing/fstest"
 	"unicode"
+
+	"ashlar/internal/integrationtest"
 )
 
 // standardTerms lists the words that earlier code coined, and what to write instead. Words that
@@ -66,6 +68,7 @@ var (
 // TestNewerFilesUseStandardTerms checks the comments and unexported names of the Go files that
 // .ci/older-files does not list.
 func TestNewerFilesUseStandardTerms(t *testing.T) {
+	integrationtest.Slow(t, "parses the entire tree")
 	found, err := coinedWords(os.DirFS(tree))
 	if err != nil {
 		t.Fatal(err)

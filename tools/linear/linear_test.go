@@ -1,3 +1,5 @@
+//go:build integration
+
 package linear
 
 import (
@@ -115,7 +117,7 @@ func chooseSeed(t *testing.T) uint64 {
 func TestLinear(t *testing.T) {
 	t.Parallel()
 	seed := chooseSeed(t)
-	replay := fmt.Sprintf("go test ./tools/linear -run '^TestLinear$' -v -timeout 30m -linear.operations=%d -linear.duration=%v -linear.clients=%d -linear.seed=%d",
+	replay := fmt.Sprintf("go test -tags integration ./tools/linear -run '^TestLinear$' -v -timeout 30m -linear.operations=%d -linear.duration=%v -linear.clients=%d -linear.seed=%d",
 		*operations, *duration, *clients, seed)
 	t.Logf("seed %d: %s", seed, replay)
 	p := start(t, true)

@@ -1,4 +1,4 @@
-//go:build minio
+//go:build integration && minio
 
 package main
 

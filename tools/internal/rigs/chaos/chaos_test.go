@@ -1,3 +1,5 @@
+//go:build integration
+
 package chaos
 
 import (
@@ -67,7 +69,7 @@ func TestChaos(t *testing.T) {
 	if *chaosKeep != "" {
 		cfg.Dir = *chaosKeep
 	}
-	t.Logf("seed %d: go test ./tools/internal/rigs/chaos -run TestChaos -chaos.seed=%d -chaos.duration=%v", seed, seed, *chaosDuration)
+	t.Logf("seed %d: go test -tags integration ./tools/internal/rigs/chaos -run TestChaos -chaos.seed=%d -chaos.duration=%v", seed, seed, *chaosDuration)
 	p := clustertest.StartMany(t, cfg)
 	run := newChaos(t, p.Placement(), p.Gateways(), p.Config(), seed)
 	clustertest.MakeBucket(t, run.gateways[0])

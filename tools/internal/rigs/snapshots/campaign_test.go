@@ -1,3 +1,5 @@
+//go:build integration
+
 package snapshots
 
 import (
@@ -98,7 +100,7 @@ func (r *run) finish(total *totals) {
 	result := "ok"
 	if r.t.Failed() {
 		result = "FAILED"
-		r.t.Logf("to repeat it: go test ./tools/internal/rigs/snapshots -run TestRestores -v -snapshots.seed %d -snapshots.cases %s", *seed, r.restoreCase)
+		r.t.Logf("to repeat it: go test -tags integration ./tools/internal/rigs/snapshots -run TestRestores -v -snapshots.seed %d -snapshots.cases %s", *seed, r.restoreCase)
 	}
 	if r.t.Failed() || *logsDir != "" {
 		r.keepLogs()
