@@ -114,7 +114,8 @@ func TestHowALongBatchIsSliced(t *testing.T) {
 		{longBytes + half, false, []int{half, sliceBytes, sliceBytes}},
 	} {
 		d := newDiskOf(t, 5, ashlar.MiB, 4096)
-		d.log.opt.Rotating = c.rotating
+		d.opt.Rotating = c.rotating
+		d.reopen()
 		var writes []int
 		d.dev.Trace(func(op simdev.Op, _ int64, p []byte) {
 			if op == simdev.Write {

@@ -101,7 +101,10 @@ func TestAnAbandonedReadKeepsItsBuffer(t *testing.T) {
 		t.Error("the device and somebody else have one buffer")
 	}
 	d.dev.Clear()
-	for ; ; time.Sleep(time.Millisecond) {
+	for began := time.Now(); ; time.Sleep(time.Millisecond) {
+		if time.Since(began) > time.Minute {
+			t.Fatal("the buffer is not given back")
+		}
 		if b := takeIdle(21, 1); b != nil {
 			putBuffer(b)
 			break

@@ -158,9 +158,11 @@ func TestNoSliceBeforeTheFlushInFront(t *testing.T) {
 		t.Fatal(err)
 	}
 	until := func(what string, ok func() bool) {
-		t.Log("waiting until", what)
-		for !ok() {
-			time.Sleep(time.Millisecond)
+		for began := time.Now(); !ok(); time.Sleep(time.Millisecond) {
+			if time.Since(began) > time.Minute {
+				t.Error("waited in vain until", what) // the gate must still be opened
+				return
+			}
 		}
 	}
 	flushed := d.flushes.Load()
