@@ -40,6 +40,32 @@ func TestALastingBadBlockIsOneSetBack(t *testing.T) {
 	}
 }
 
+func TestAReadOnlyLogLeavesItsSetBackToAWritableOne(t *testing.T) {
+	for _, indexLost := range []bool{false, true} {
+		withWornDisk(t, 8, damageSegment, func(d *wornDisk) {
+			first := d.put(1, 1, 100)
+			index := d.fs.CrashClone(vfs.CrashCloneCfg{})
+			if indexLost {
+				index = vfs.NewMem()
+			}
+			at := d.place(d.put(2, 1, 100))
+			d.kill()
+			d.worn.spoil(lasting, at, at+1)
+			d.opt.ReadOnly = true
+			for range 2 {
+				d.openWith(index)
+				d.want(first)
+				if from := d.log.SetBackFrom(); from != 0 {
+					d.Errorf("index lost %t: set back from %d", indexLost, from)
+				}
+			}
+			d.opt.ReadOnly = false
+			d.openWith(index)
+			d.wantSetBack(1)
+		})
+	}
+}
+
 func TestAnUnwritableFooterIsNoCorruption(t *testing.T) {
 	for _, block := range []int64{30, 31} { // the entries, the trailer
 		for _, killed := range []bool{false, true} {

@@ -121,12 +121,13 @@ func (s *segment) wasSetAside() bool {
 // until now. The first may hide pieces, and the second may have revealed deletes. Either way, sequenceGap
 // hides a real set-back.
 // The number is beyond the reach of this run, so that no append can hide the decrease.
+// A read-only log leaves the report to the next writable one: it notes no search, so that one repeats it.
 func (r *recovery) reportAsSetBack() {
 	l := r.log
 	if len(r.aside) > 0 {
 		l.sequenceOffset = asideOffset
 	}
-	if r.asideChanged {
+	if r.asideChanged && !l.opt.ReadOnly {
 		l.setBackFrom = max(l.setBackFrom, r.top+sequenceGap+l.sequenceOffset)
 	}
 }

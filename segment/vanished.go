@@ -17,8 +17,8 @@ var errVanished = errors.New("the device acknowledged the piece, and has lost it
 // vanished has the keys that Open reported as lost, that the index lacks, and that nobody has deleted.
 type vanished struct{ keys sync.Map }
 
-// SetBackFrom returns how far the index had seen the log, if Open found the device to be older. If Open has
-// searched a segment that is or was set aside, it is a number that Sequence does not reach in this run.
+// SetBackFrom returns how far the index had seen the log, if Open found the device to be older. If a writable
+// Open has searched a segment that is or was set aside, it is a number that Sequence does not reach in this run.
 // Otherwise it is 0. See also SetBackReported.
 func (l *Log) SetBackFrom() uint64 { return l.setBackFrom }
 
