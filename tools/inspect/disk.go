@@ -116,14 +116,15 @@ func (d *disk) places(n int) (s Segment, list []byte, err error) {
 		return s, nil, err
 	}
 	if !listSound(t, list) {
-		list = nil
+		return s, nil, nil
 	}
+	s.hasGap = l.omitsRemnant(t, list)
 	return s, list, nil
 }
 
 // each calls fn for every record that the log holds, dead ones too. A record from a footer has only
-// the fields that footers store. whole reads a segment that has no footer, and skip is called for each
-// segment that cannot be read, or in which bad sectors may hide records.
+// the fields that footers store. whole reads a segment that has no footer or may have remnants, and skip
+// is called for each segment that cannot be read, or in which bad sectors may hide records.
 func (d *disk) each(ctx context.Context, whole func(*disk, int) (Segment, error), skip func(int, error), fn func(*Record)) error {
 	for n := range d.log.Segments {
 		if ctx.Err() != nil {
@@ -139,6 +140,11 @@ func (d *disk) each(ctx context.Context, whole func(*disk, int) (Segment, error)
 		if err != nil {
 			skip(n, err)
 			continue
+		}
+		if s.hasGap {
+			if _, err := whole(d, n); err != nil {
+				skip(n, err)
+			}
 		}
 		for ; len(list) > 0; list = list[64:] {
 			r := entry(&s, list)

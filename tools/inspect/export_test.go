@@ -53,6 +53,12 @@ func RecordImage(t *testing.T, p []byte, disk [16]byte) *Detail {
 	return d
 }
 
+// FirstSegment reads it from a log with segments of 64 KiB and blocks of 4 KiB.
+func FirstSegment(log []byte, disk [16]byte) (Segment, error) {
+	l := &Log{Disk: disk, BlockBytes: 4096, SegmentBytes: 65536, dev: image{0, log}, seed: crc32.Checksum(disk[:], crc), medium: &medium{}}
+	return l.Segment(0)
+}
+
 type image struct {
 	at int64
 	p  []byte

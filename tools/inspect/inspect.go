@@ -61,7 +61,9 @@ type Segment struct {
 	Generation, Salt uint64
 	Records          []Record
 
-	headersLost bool // it is silent, but may have been used
+	headersLost bool     // it may have a later life than they show
+	remnants    []Record // the damaged records of several cells that a scan has found
+	hasGap      bool     // its footer may omit one of those
 }
 
 // Log is a device's log.
@@ -131,6 +133,10 @@ func (l *Log) Segment(n int) (Segment, error) {
 	}
 	if s.State == "sealed" {
 		if from, bytes, ok := l.entries(t); ok && listSound(t, p[from:from+bytes]) {
+			if l.omitsRemnant(t, p[from:from+bytes]) {
+				l.scan(&s, p)
+				s.Records = nil
+			}
 			l.listed(&s, p, p[from:from+bytes])
 			return s, nil
 		}
@@ -152,14 +158,15 @@ func (l *Log) mayBeUsed(n int, head, last []byte) bool {
 	return unreadable || valid(head[2*l.BlockBytes:], "ASHB", l.seed) || l.isHeader(last)
 }
 
-// findLife takes the life of a segment from its newest batch header, unless it was freed since.
+// findLife takes the life of a segment from its newest batch or record, unless it was freed since.
 func (l *Log) findLife(s *Segment, p []byte) {
-	newest := uint64(0)
+	newest := s.Generation
 	if free := p[l.SegmentBytes-l.BlockBytes:]; l.isHeader(free) {
-		newest = u64(free[32:])
+		newest = max(newest, u64(free[32:]))
 	}
-	for at := 2 * l.BlockBytes; at < l.SegmentBytes; at += l.BlockBytes {
-		if b := p[at : at+64]; valid(b, "ASHB", l.seed) && int64(u32(b[40:])) == at && u64(b[16:]) > newest {
+	for at := 2 * l.BlockBytes; at+64 <= l.SegmentBytes; at += 8 {
+		b := p[at:]
+		if int64(u32(b[40:])) == at && u64(b[16:]) > newest && (valid(b, "ASHB", l.seed) || valid(b, "ASHR", l.seed)) {
 			newest = u64(b[16:])
 			s.State, s.Generation, s.Salt = "open", newest, u64(b[24:])
 		}
@@ -184,7 +191,11 @@ func (l *Log) state(n int, head, t []byte) Segment {
 		(u64(t[32:]) > s.Generation || u64(t[32:]) == s.Generation && s.State == "open") {
 		s.State, s.Generation, s.Salt = "sealed", u64(t[32:]), u64(t[40:])
 	}
-	s.headersLost = s.State == "silent" && l.medium != nil && l.mayBeUsed(n, head, t)
+	if l.medium != nil && s.State != "sealed" {
+		first := head[2*l.BlockBytes:]
+		stale := valid(first, "ASHB", l.seed) && u64(first[16:]) > s.Generation
+		s.headersLost = stale || s.State == "silent" && l.mayBeUsed(n, head, t)
+	}
 	return s
 }
 
@@ -244,7 +255,24 @@ func (l *Log) scan(s *Segment, p []byte) {
 		if r.Sound || int64(r.Offset) < tail || l.onBadSector(&r) {
 			s.Records = append(s.Records, r)
 		}
+		if !r.Sound && r.DataBytes > 32768 {
+			s.remnants = append(s.remnants, r)
+		}
 	}
+}
+
+// omitsRemnant reports whether the list of a trailer leaves a gap longer than a cell and a header.
+func (l *Log) omitsRemnant(t, list []byte) bool {
+	const least = 112 + 32768
+	end := 2 * l.BlockBytes
+	for ; len(list) > 0; list = list[64:] {
+		r := entry(&Segment{}, list)
+		if int64(r.Offset)-end > least {
+			return true
+		}
+		end = int64(r.Offset) + length(int64(r.headBytes), int64(r.DataBytes))
+	}
+	return int64(u32(t[60:]))-end > least
 }
 
 // length is what a record occupies: header, data, four bytes for each cell of

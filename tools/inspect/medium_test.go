@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/segment"
+	"ashlar/segment/format"
 	"ashlar/tools/inspect"
 )
 
@@ -94,6 +95,28 @@ func TestAnOpenSegmentIsReadWithWrongBytesInItsHeaders(t *testing.T) {
 	}
 	if v, err := inspect.Verify(t.Context(), []string{path}, inspect.VerifyOptions{Part: true}); err != nil || v.Damaged != 1 {
 		t.Errorf("one record is damaged: %+v, %v", v, err)
+	}
+}
+
+func TestAnOpenSegmentIsReadWithStaleHeadersOrWithoutBatchHeaders(t *testing.T) {
+	const sector = 4096
+	disk := ashlar.DiskID{1}
+	for _, stale := range []bool{false, true} {
+		const segmentBytes = format.SegmentBytesMin
+		p := make([]byte, format.SegmentOffset(1, segmentBytes))
+		image := p[format.SegmentOffset(0, segmentBytes):]
+		free := format.Header{Life: format.Life{Disk: disk, Generation: 4}, BlockBytes: sector, State: format.Free, SegmentBytes: segmentBytes}
+		free.Encode(image[segmentBytes-sector:])
+		if stale {
+			free.Encode(image)
+			batch := format.Batch{Generation: 5, Records: 1, Offset: 2 * sector, Bytes: 200}
+			batch.Encode(image[batch.Offset:], disk)
+		}
+		record := format.Record{Generation: 5, Sequence: 1, Offset: 2*sector + format.BatchBytes, Type: format.Tombstone}
+		record.Encode(image[record.Offset:], disk)
+		if s, err := inspect.FirstSegment(p, disk); err != nil || len(s.Records) != 1 {
+			t.Errorf("stale %t: %+v, %v", stale, s, err)
+		}
 	}
 }
 

@@ -16,6 +16,9 @@ type Selection struct {
 	Records []Record
 	// Headless has those whose header is damaged, so that their owner is unknown. Only ReadAt reads them.
 	Headless []Record
+	// Remnants are further records with some wrong cells. One in the last write to a segment is torn, or was
+	// acknowledged and is damaged. Only ReadAt reads them.
+	Remnants []Record
 	// Unread counts the segments and record headers that cannot be read.
 	Unread int
 	// LastOther is when the newest of the other pieces was written, deleted or not.
@@ -45,14 +48,15 @@ func (d *disk) selectPieces(ctx context.Context, want func(stripe [16]byte) bool
 		piece  uint8
 	}
 	newest := map[key]Record{}
-	unsound := map[place]bool{} // of the segments without a footer
-	var doubtful []Record
+	unsound := map[place]bool{} // of the segments that were read completely
+	var doubtful, remnants []Record
 	whole := func(d *disk, n int) (Segment, error) {
 		wholeSegments <- struct{}{}
 		defer func() { <-wholeSegments }()
 		defer d.forget(n)
 		segment, err := d.log.Segment(n)
 		s.salts[n] = segment.Salt
+		remnants = append(remnants, segment.remnants...)
 		for _, r := range segment.Records {
 			if !r.Sound && !r.Tombstone {
 				unsound[place{segment: n, offset: r.Offset}] = true
@@ -89,6 +93,11 @@ func (d *disk) selectPieces(ctx context.Context, want func(stripe [16]byte) bool
 			newest[k] = r
 		}
 	}
+	for _, r := range remnants {
+		if cur, ok := newest[key{r.Stripe, r.Piece}]; want(r.Stripe) && (!ok || r.addsTo(&cur)) {
+			s.Remnants = append(s.Remnants, r)
+		}
+	}
 	for _, r := range newest {
 		if r.Tombstone {
 			continue
@@ -101,6 +110,16 @@ func (d *disk) selectPieces(ctx context.Context, want func(stripe [16]byte) bool
 		s.Records = append(s.Records, r)
 	}
 	return s, nil
+}
+
+// addsTo reports whether a remnant is of use beside the current record of its piece: it follows the
+// delete, or is another copy of the same version.
+func (r *Record) addsTo(current *Record) bool {
+	if current.Tombstone {
+		return r.Sequence > current.Sequence
+	}
+	samePlace := r.Segment == current.Segment && r.Offset == current.Offset
+	return !samePlace && r.Written == current.Written && r.DataBytes == current.DataBytes
 }
 
 // describe adds what a footer does not say.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ashlar"
+	"ashlar/daemon/meta/journal"
 	"ashlar/ec"
 )
 
@@ -16,6 +17,29 @@ type ReadPart func(ctx context.Context, off int, dst []byte) error
 func (s *Set) AddHeadless(id ashlar.StripeID, index uint8, read ReadPart) {
 	s.prepare()
 	s.headless[id] = append(s.headless[id], piece{index: index, readPart: read})
+}
+
+// AddRemnant adds a piece that is torn or damaged, and needs no Read. It is used like a headless one.
+func (s *Set) AddRemnant(p Piece) {
+	if p.inJournal() {
+		s.AddHeadless(p.Stripe, p.Index, p.ReadPart)
+		s.remnants = append(s.remnants, p)
+	}
+}
+
+// AddSalvaged adds the stripes that only remnants describe, if they can be read. The others count as
+// torn writes, which are no loss.
+func (s *Set) AddSalvaged(ctx context.Context) {
+	for _, p := range s.remnants {
+		name, ok := journal.ParseKey(p.Owner.Key)
+		if !ok || s.streams[name][position(name, p.Owner)] != nil {
+			continue
+		}
+		st := s.newStripe(p)
+		if _, _, err := st.read(ctx); !ashlar.Is(err, ashlar.Corrupt) { // its reader meets any other error again
+			s.insert(name, st)
+		}
+	}
 }
 
 // salvage assembles the data pieces from the good parts of all pieces. Intact has those that were read

@@ -44,6 +44,7 @@ type Set struct {
 	// witnesses has the stripes that belong to no stream, by their owner's key.
 	witnesses map[string]Witness
 	headless  map[ashlar.StripeID][]piece
+	remnants  []Piece
 }
 
 func (s *Set) prepare() {
@@ -73,7 +74,7 @@ type piece struct {
 
 // Add adds a piece, unless it does not belong to the journal. A piece may be on several disks.
 func (s *Set) Add(p Piece) {
-	if !p.Stripe.IsJournal() || p.Owner.Bucket != ashlar.JournalBucket() || int(p.Index) >= p.Code.Pieces() {
+	if !p.inJournal() {
 		return
 	}
 	s.prepare()
@@ -82,21 +83,37 @@ func (s *Set) Add(p Piece) {
 		s.witnesses[p.Owner.Key] = Witness{p.Stripe, append(s.witnesses[p.Owner.Key].Copies, p.Index)}
 		return
 	}
-	if s.streams[name] == nil {
-		s.streams[name] = stream{}
-	}
-	at := p.Owner.Offset
-	if name.Kind == journal.Changes {
-		at = uint64(p.Owner.Part)
-	}
-	st := s.streams[name][at]
+	st := s.streams[name][position(name, p.Owner)]
 	if st == nil {
-		st = &stripe{owner: p.Owner, code: p.Code, bytes: p.StripeBytes, id: p.Stripe, headless: s.headless}
-		s.streams[name][at] = st
+		st = s.newStripe(p)
+		s.insert(name, st)
 	}
 	// Data pieces come first: they need no decoding.
 	i, _ := slices.BinarySearchFunc(st.pieces, p.Index, func(p piece, index uint8) int { return cmp.Compare(p.index, index) })
 	st.pieces = slices.Insert(st.pieces, i, piece{p.Index, p.Read, p.ReadPart})
+}
+
+func (p *Piece) inJournal() bool {
+	return p.Stripe.IsJournal() && p.Owner.Bucket == ashlar.JournalBucket() && int(p.Index) < p.Code.Pieces()
+}
+
+// position returns the key of a stripe in its stream.
+func position(name journal.Stream, owner ashlar.Owner) uint64 {
+	if name.Kind == journal.Changes {
+		return uint64(owner.Part)
+	}
+	return owner.Offset
+}
+
+func (s *Set) newStripe(p Piece) *stripe {
+	return &stripe{owner: p.Owner, code: p.Code, bytes: p.StripeBytes, id: p.Stripe, headless: s.headless}
+}
+
+func (s *Set) insert(name journal.Stream, st *stripe) {
+	if s.streams[name] == nil {
+		s.streams[name] = stream{}
+	}
+	s.streams[name][position(name, st.owner)] = st
 }
 
 // names returns the streams that keep selects, newest first.

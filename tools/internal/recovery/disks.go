@@ -29,6 +29,8 @@ type Disk struct {
 	Pieces  []Piece
 	// Headless are the pieces whose headers are damaged. Their data may be readable.
 	Headless []wire.PieceID
+	// Remnants are torn or damaged, and only parts of them can be read. A daemon does not list them.
+	Remnants []Piece
 	// LastWrite is the time of its newest piece of an object; zero if that is not known.
 	LastWrite time.Time
 
@@ -83,30 +85,39 @@ func scan(ctx context.Context, path string) Disk {
 		d.Problem = fmt.Sprintf("%d segments or record headers cannot be read", s.Unread)
 	}
 	for _, r := range s.Records {
-		d.Pieces = append(d.Pieces, Piece{
-			PieceID: wire.PieceID{Stripe: r.Stripe, Index: r.Piece}, Code: ashlar.Code{K: r.K, M: r.M}, StripeBytes: r.StripeBytes,
-			Owner: ashlar.Owner{Bucket: r.Bucket, Key: r.Key, Part: r.Part, Offset: r.ObjectOffset},
-		})
+		d.Pieces = append(d.Pieces, pieceOfRecord(r))
+	}
+	for _, r := range s.Remnants {
+		d.Remnants = append(d.Remnants, pieceOfRecord(r))
 	}
 	d.read = func(_ context.Context, i int) ([]byte, error) { return s.Read(&s.Records[i]) }
 	for _, r := range s.Headless {
 		d.Headless = append(d.Headless, wire.PieceID{Stripe: r.Stripe, Index: r.Piece})
 	}
-	records := sync.OnceValue(func() map[wire.PieceID]inspect.Record { // they are rarely needed
-		byID := map[wire.PieceID]inspect.Record{}
-		for _, r := range slices.Concat(s.Records, s.Headless) {
-			byID[wire.PieceID{Stripe: r.Stripe, Index: r.Piece}] = r
+	records := sync.OnceValue(func() map[wire.PieceID][]inspect.Record { // they are rarely needed
+		byID := map[wire.PieceID][]inspect.Record{}
+		for _, r := range slices.Concat(s.Records, s.Headless, s.Remnants) {
+			id := wire.PieceID{Stripe: r.Stripe, Index: r.Piece}
+			byID[id] = append(byID[id], r)
 		}
 		return byID
 	})
-	d.readPart = func(_ context.Context, id wire.PieceID, off int, dst []byte) error {
-		r := records()[id]
-		if err := s.ReadAt(&r, dst, int64(off)); err != nil {
-			return ashlar.E("recovery: read", path, ashlar.Corrupt, err)
+	d.readPart = func(_ context.Context, id wire.PieceID, off int, dst []byte) (err error) {
+		for _, r := range records()[id] {
+			if err = s.ReadAt(&r, dst, int64(off)); err == nil {
+				return nil
+			}
 		}
-		return nil
+		return ashlar.E("recovery: read", path, ashlar.Corrupt, err)
 	}
 	return d
+}
+
+func pieceOfRecord(r inspect.Record) Piece {
+	return Piece{
+		PieceID: wire.PieceID{Stripe: r.Stripe, Index: r.Piece}, Code: ashlar.Code{K: r.K, M: r.M}, StripeBytes: r.StripeBytes,
+		Owner: ashlar.Owner{Bucket: r.Bucket, Key: r.Key, Part: r.Part, Offset: r.ObjectOffset},
+	}
 }
 
 // partsOf returns what reads ranges of a piece, or nil if the disk offers only complete pieces.

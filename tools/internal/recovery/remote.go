@@ -68,6 +68,9 @@ func Serve(ctx context.Context, ln net.Listener, identity *secure.Identity, disk
 			places[pieceName(d.ID, &d.Pieces[k])] = place{i, k}
 			parts[partName(d.ID, d.Pieces[k].PieceID)] = d.partsOf(d.Pieces[k].PieceID)
 		}
+		for _, p := range d.Remnants {
+			parts[partName(d.ID, p.PieceID)] = d.partsOf(p.PieceID)
+		}
 		for _, id := range d.Headless {
 			parts[partName(d.ID, id)] = d.partsOf(id)
 		}

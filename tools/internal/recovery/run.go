@@ -223,6 +223,7 @@ func (r *Run) assemble(ctx context.Context, disks []Disk, warnings []string) (*F
 	}
 	set := &journalread.Set{}
 	add(set, ours)
+	set.AddSalvaged(ctx)
 	err = f.examineMap(ctx, set)
 	if err := errors.Join(err, r.failed.check()); err != nil {
 		r.list("Warning", f.Warnings)
@@ -232,6 +233,7 @@ func (r *Run) assemble(ctx context.Context, disks []Disk, warnings []string) (*F
 	for _, d := range unlabelled {
 		if known, _ := f.Map.DiskByID(d.ID); known != nil {
 			add(set, []Disk{d})
+			set.AddSalvaged(ctx)
 			ours = append(ours, d)
 		}
 		f.Warnings = append(f.Warnings, d.Where+" has lost its label: no daemon will use it")
@@ -296,6 +298,10 @@ func add(set *journalread.Set, disks []Disk) {
 		for i, p := range d.Pieces {
 			set.Add(journalread.Piece{Stripe: p.Stripe, Index: p.Index, Code: p.Code, StripeBytes: p.StripeBytes, Owner: p.Owner,
 				Read: func(ctx context.Context) ([]byte, error) { return read(ctx, i) }, ReadPart: d.partsOf(p.PieceID)})
+		}
+		for _, p := range d.Remnants {
+			set.AddRemnant(journalread.Piece{Stripe: p.Stripe, Index: p.Index, Code: p.Code, StripeBytes: p.StripeBytes, Owner: p.Owner,
+				ReadPart: d.partsOf(p.PieceID)})
 		}
 		for _, id := range d.Headless {
 			set.AddHeadless(id.Stripe, id.Index, d.partsOf(id))

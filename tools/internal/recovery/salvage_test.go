@@ -15,6 +15,7 @@ import (
 	"ashlar/diskmgr/blockdev"
 	"ashlar/ec"
 	"ashlar/segment"
+	"ashlar/segment/format"
 	"ashlar/tools/internal/journalread"
 )
 
@@ -38,8 +39,17 @@ func checkpointPieces(t *testing.T, code ashlar.Code, value []byte) (all []*segm
 	return all
 }
 
+// segmentEnd is what has become of the segment of a damaged piece.
+type segmentEnd int
+
+const (
+	closedCleanly segmentEnd = iota
+	leftOpen                 // by a crash
+	sealedLater              // by a start without the index, whose footer omits the piece
+)
+
 // diskWithDamage stores a piece on a new disk, and zeroes the block at that distance from its header.
-func diskWithDamage(t *testing.T, piece *segment.Record, distance int64) (path string) {
+func diskWithDamage(t *testing.T, piece *segment.Record, distance int64, end segmentEnd) (path string) {
 	path = filepath.Join(t.TempDir(), "disk")
 	must(t, blockdev.Create(path, 36*ashlar.MiB, true))
 	disk, err := diskmgr.Claim(t.Context(), path, diskmgr.ClaimOptions{
@@ -47,14 +57,28 @@ func diskWithDamage(t *testing.T, piece *segment.Record, distance int64) (path s
 	})
 	must(t, err)
 	defer disk.Close()
-	log, err := segment.Open(t.Context(), disk.Device(), segment.Options{Disk: disk.Label().Disk, IndexDir: t.TempDir(), Unused: true})
-	must(t, err)
+	const segmentBytes = 512 * ashlar.KiB
+	open := func() *segment.Log {
+		log, err := segment.Open(t.Context(), disk.Device(), segment.Options{
+			Disk: disk.Label().Disk, IndexDir: t.TempDir(), Unused: true, SegmentBytes: segmentBytes, Writers: 1,
+		})
+		must(t, err)
+		return log
+	}
+	log := open()
 	must(t, log.Append(t.Context(), piece))
 	block := disk.Device().BlockBytes()
 	at := (log.Position(piece.Key) + distance) &^ int64(block-1)
 	must(t, log.Close())
 	_, err = disk.Device().WriteAt(blockdev.Aligned(block), at)
 	must(t, err)
+	if end != closedCleanly {
+		_, err = disk.Device().WriteAt(blockdev.Aligned(block), format.SegmentOffset(1, segmentBytes)-int64(block))
+		must(t, err)
+	}
+	if end == sealedLater {
+		must(t, open().Close())
+	}
 	return path
 }
 
@@ -64,15 +88,19 @@ func TestAStripeWhosePiecesAreDamagedInDifferentPlacesIsRead(t *testing.T) {
 	for _, c := range []struct {
 		code      ashlar.Code
 		distances []int64
-		readable  bool
+		ends      [3]segmentEnd
+		failure   ashlar.Kind
 	}{
-		{ashlar.Code{K: 1, M: 1}, []int64{0, 50_000}, true},
-		{ashlar.Code{K: 2, M: 1}, []int64{80_000, 0, 50_000}, true},
-		{ashlar.Code{K: 2, M: 1}, []int64{50_000, 0, 50_000}, false},
+		{ashlar.Code{K: 1, M: 1}, []int64{0, 50_000}, [3]segmentEnd{}, 0},
+		{ashlar.Code{K: 2, M: 1}, []int64{80_000, 0, 50_000}, [3]segmentEnd{}, 0},
+		{ashlar.Code{K: 2, M: 1}, []int64{50_000, 0, 50_000}, [3]segmentEnd{}, ashlar.Corrupt},
+		{ashlar.Code{K: 2, M: 1}, []int64{80_000, 20_000, 50_000}, [3]segmentEnd{closedCleanly, leftOpen, sealedLater}, 0},
+		{ashlar.Code{K: 1, M: 1}, []int64{80_000, 50_000}, [3]segmentEnd{leftOpen, sealedLater}, 0},
+		{ashlar.Code{K: 1, M: 1}, []int64{50_000, 50_000}, [3]segmentEnd{leftOpen, sealedLater}, ashlar.NotFound}, // a torn write
 	} {
 		var paths []string
 		for i, piece := range checkpointPieces(t, c.code, value) {
-			paths = append(paths, diskWithDamage(t, piece, c.distances[i]))
+			paths = append(paths, diskWithDamage(t, piece, c.distances[i], c.ends[i]))
 		}
 		local, err := Local(t.Context(), paths, func(int, int) {})
 		must(t, err)
@@ -88,7 +116,9 @@ func TestAStripeWhosePiecesAreDamagedInDifferentPlacesIsRead(t *testing.T) {
 			read := false
 			set := &journalread.Set{See: func(_, got []byte) { read = bytes.Equal(got, value) }}
 			add(set, disks)
-			if _, err := set.Shard(t.Context(), 0); read != c.readable || (err == nil) != c.readable {
+			set.AddSalvaged(t.Context())
+			readable := c.failure == 0
+			if _, err := set.Shard(t.Context(), 0); read != readable || (err == nil) != readable || !readable && !ashlar.Is(err, c.failure) {
 				t.Errorf("%+v, %s: the row was read: %t; %v", c, name, read, err)
 			}
 		}
