@@ -316,7 +316,8 @@ func TestARebuildScansSeveralSegmentsAtOnceUnlessTheDiskSeeks(t *testing.T) {
 					time.Sleep(time.Second)
 				}
 			}}
-			if err := r.collectAll(); err != nil || time.Since(began) != time.Duration(segments/want)*time.Second {
+			const searches = 4 // of the free segments that were next in line
+			if err := r.collectAll(); err != nil || time.Since(began) != time.Duration(segments/want+searches)*time.Second {
 				t.Errorf("%d writers: %d scans of a second take %v: %v", writers, segments, time.Since(began), err)
 			}
 		})

@@ -32,7 +32,7 @@ func (r *recovery) collectAll() error {
 	if err != nil {
 		return err
 	}
-	var silent []int
+	var silent, empty []int
 	verdicts := map[int]verdict{} // of the silent ones, if they say anything
 	used, failedReads := -1, 0
 	tell := r.teller(n)
@@ -51,6 +51,9 @@ func (r *recovery) collectAll() error {
 		if c.stale {
 			return r.salvage(i, c.verdict)
 		}
+		if c.looksEmpty() {
+			empty = append(empty, i)
+		}
 		return r.adopt(i, c)
 	})
 	if err != nil {
@@ -60,13 +63,18 @@ func (r *recovery) collectAll() error {
 		return nil
 	}
 	for _, i := range silent {
-		if i > used+salvageBeyond && verdicts[i].unreadable == 0 {
+		if i > used+l.searchDepth() && verdicts[i].unreadable == 0 {
 			continue
 		}
 		if verdicts[i].unreadable > 0 { // it may have been used
 			used = max(used, i)
 		}
 		if err := r.salvage(i, verdicts[i]); err != nil {
+			return err
+		}
+	}
+	for _, i := range r.nextInLine(empty) {
+		if err := r.searchFree(i); err != nil {
 			return err
 		}
 	}

@@ -209,9 +209,9 @@ func (r *recovery) noteLife(generation, top uint64) {
 	}
 }
 
-// salvageBeyond is how many segments behind the last used one are searched
-// when their headers say nothing: the one that was opened last may be there.
-const salvageBeyond = 4
+// searchDepth is how many of the segments that were next in line are searched although they look unused: the
+// one that was opened last may be among them. Each writer may have taken one before it, and not written to it.
+func (l *Log) searchDepth() int { return max(4, l.opt.Writers+2) }
 
 // adopt enters a segment as its fixed places describe it.
 func (r *recovery) adopt(i int, c *contents) error {
@@ -230,7 +230,7 @@ func (r *recovery) adopt(i int, c *contents) error {
 	return r.sink(i, life, nil, &segRow{state: segFree, generation: life.Generation, salt: life.Salt})
 }
 
-// salvage searches a segment that may have been used for batches of a later life than its fixed places show.
+// salvage searches a segment that may have been used for records of a later life than its fixed places show.
 func (r *recovery) salvage(i int, v verdict) error {
 	l := r.log
 	w, release := l.borrowWindow(r.ctx, i)
@@ -261,6 +261,11 @@ func (r *recovery) salvage(i int, v verdict) error {
 	case !ok:
 		return nil
 	}
+	return r.adoptLife(i, v, life)
+}
+
+// adoptLife enters a life of segment i that only a search has found.
+func (r *recovery) adoptLife(i int, v verdict, life format.Life) error {
 	r.stats.salvaged++
 	v.state, v.life = segOpen, life
 	c, err := r.load(r.ctx, i, v, nil)

@@ -342,24 +342,30 @@ func nextMagic(w *window, pos int64) int64 {
 }
 
 // salvage looks for the newest life of a segment whose headers and trailer are
-// all lost, by its batch headers.
+// all lost, by the headers of its batches and records.
 func salvage(w *window, disk ashlar.DiskID) (life format.Life, ok bool, err error) {
-	for pos := 2 * w.block; pos+format.BatchBytes <= w.limit; pos += w.block {
-		if w.errs > unreadableMax {
-			return life, ok, errUnreadable
-		}
-		p, err := w.span(pos, format.BatchBytes)
-		if err != nil {
-			pos = w.skipFailed(pos, err) - w.block
-			continue
-		}
-		if !bytes.HasPrefix(p, magicStart) { // cheaper than decoding each block
-			continue
-		}
-		b, err := format.DecodeBatch(p, disk)
-		if err == nil && int64(b.Offset) == pos && b.Generation > life.Generation {
-			life, ok = format.Life{Disk: disk, Generation: b.Generation, Salt: b.Salt}, true
+	for pos := nextMagic(w, 2*w.block); pos < w.limit && w.errs <= unreadableMax; pos = nextMagic(w, pos+format.RecordAlign) {
+		if at := lifeAt(w, pos, disk); at.Generation > life.Generation {
+			life, ok = at, true
 		}
 	}
+	if w.errs > unreadableMax {
+		return life, ok, errUnreadable
+	}
 	return life, ok, nil
+}
+
+// lifeAt returns the life of the batch or record that begins at pos, or the zero value.
+func lifeAt(w *window, pos int64, disk ashlar.DiskID) format.Life {
+	p, err := w.span(pos, format.BatchBytes)
+	if err != nil {
+		return format.Life{}
+	}
+	if b, err := format.DecodeBatch(p, disk); err == nil && int64(b.Offset) == pos {
+		return format.Life{Disk: disk, Generation: b.Generation, Salt: b.Salt}
+	}
+	if h, err := headerAt(w, pos, disk); err == nil && int64(h.Offset) == pos {
+		return format.Life{Disk: disk, Generation: h.Generation, Salt: h.Salt}
+	}
+	return format.Life{}
 }

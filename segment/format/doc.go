@@ -227,7 +227,8 @@
 // wins, unless that record is damaged and another is not. Nothing else is needed.
 //
 // The write of a header may have been lost. So if a segment looks empty, but one of
-// those blocks is damaged or block 2 has a later batch, search it for batch headers.
+// those blocks is damaged or block 2 has a later batch, search it for the headers of
+// batches and records. Also search the few empty segments that were next in line for use.
 //
 // If all four anchors are lost, segment headers found at 64 KiB + i × 2^s for
 // s from 16 to 31 tell the geometry; segments are first used in ascending order.
