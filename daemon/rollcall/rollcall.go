@@ -142,6 +142,8 @@ type Roll struct {
 	newBacklog chan struct{} // of capacity 1
 	untried    int           // the stripes that waited when the feeder last looked
 
+	kept map[ashlar.StripeID]bool // belongs to comparePending
+
 	mu struct {
 		sync.Mutex
 		logs      map[ashlar.DiskID]Log
@@ -172,7 +174,7 @@ func New(cfg Config) *Roll {
 	if cfg.Seen == nil {
 		cfg.Seen = func(ashlar.DiskID, segment.Info) {}
 	}
-	r := &Roll{cfg: cfg, newBacklog: make(chan struct{}, 1)}
+	r := &Roll{cfg: cfg, newBacklog: make(chan struct{}, 1), kept: map[ashlar.StripeID]bool{}}
 	r.mu.logs = map[ashlar.DiskID]Log{}
 	r.mu.removals = map[ashlar.DiskID]uint64{}
 	r.mu.recent.since = cfg.now()

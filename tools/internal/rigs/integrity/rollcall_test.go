@@ -61,15 +61,15 @@ func TestForgottenPieces(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		missing := 0
+		var missing []string
 		for _, o := range objects {
-			missing += missingPieces(t, in, o.Key)
+			missing = append(missing, missingPieces(t, in, o.Key)...)
 		}
-		if st.Verdict == health.Healthy && missing > 0 {
-			t.Fatalf("%s, and %d pieces are missing", st.Verdict, missing)
+		if st.Verdict == health.Healthy && len(missing) > 0 {
+			t.Fatalf("%s, and pieces are missing: %q", st.Verdict, missing)
 		}
-		if missing > 0 || st.Verdict != health.Healthy {
-			return fmt.Errorf("%s, %d pieces of %d are missing", st.Verdict, missing, forgotten)
+		if len(missing) > 0 || st.Verdict != health.Healthy {
+			return fmt.Errorf("%s, %d pieces of %d are missing", st.Verdict, len(missing), forgotten)
 		}
 		return nil
 	})
@@ -91,19 +91,19 @@ func forget(t *testing.T, in *clustertest.Inspector, s clustertest.StripeAt, pie
 	}
 }
 
-// missingPieces counts the pieces of an object that are not there.
-func missingPieces(t *testing.T, in *clustertest.Inspector, key string) (n int) {
+// missingPieces describes the pieces of an object that are not there.
+func missingPieces(t *testing.T, in *clustertest.Inspector, key string) (missing []string) {
 	t.Helper()
 	stripes, err := in.Locate(t.Context(), key)
 	if err != nil && !ashlar.Is(err, ashlar.Unavailable) {
 		t.Fatal(err)
 	}
 	for _, s := range stripes {
-		for _, has := range s.Has {
+		for i, has := range s.Has {
 			if has != "yes" {
-				n++
+				missing = append(missing, fmt.Sprintf("piece %d of %v", i, s))
 			}
 		}
 	}
-	return n
+	return missing
 }
