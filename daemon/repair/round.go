@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/internal/inflight"
+	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -22,7 +23,7 @@ const (
 	stripesMax = 2 * inflight.PerDisk
 	// sampleEvery is how often a rebuild reads a piece back from each disk.
 	sampleEvery = 2 * time.Second
-	// reorderAfter is how soon a round takes in new stripes and a new map.
+	// reorderAfter is how soon a round takes in a new map, and new stripes while it has enough others.
 	reorderAfter = time.Second
 )
 
@@ -142,6 +143,17 @@ func (s *schedule) load(tasks []task) {
 	}
 }
 
+// runsLow reports whether the tasks that wait could all start at once.
+func (s *schedule) runsLow() bool {
+	waiting := 0
+	for _, lanes := range s.lanes {
+		for _, lane := range lanes {
+			waiting += len(lane)
+		}
+	}
+	return waiting <= stripesMax
+}
+
 // before reports whether one task starts before another. Every disk gets a few, and beyond that the oldest
 // stripes go first, so that the sources read for all disks in one sweep.
 func (s *schedule) before(a, b *task) bool {
@@ -197,6 +209,7 @@ func (q *Queue) round(ctx context.Context) (finished int, gap time.Duration) {
 	s := &schedule{targets: map[ashlar.DiskID]*target{}, stripes: map[ashlar.StripeID]bool{}}
 	var m *topology.Map
 	var reorder <-chan time.Time
+	var loaded time.Time
 	load := func() {
 		began := time.Now()
 		s.host.Min, s.host.Max = topology.RebuildWorkers(uint64(q.limit.Burst())), stripesMax
@@ -207,10 +220,12 @@ func (q *Queue) round(ctx context.Context) (finished int, gap time.Duration) {
 		} else {
 			s.load(nil)
 		}
-		gap = max(gapMin, gapFactor*time.Since(began))
+		loaded = time.Now()
+		gap = max(gapMin, gapFactor*loaded.Sub(began))
 		reorder = time.After(ashlar.PollPause(ctx, max(reorderAfter, gap)))
 	}
 	done := make(chan task)
+	woken := false
 	load()
 	for {
 		for ctx.Err() == nil && s.host.Open() {
@@ -225,9 +240,20 @@ func (q *Queue) round(ctx context.Context) (finished int, gap time.Duration) {
 			}(m)
 		}
 		if len(s.stripes) == 0 {
+			if woken {
+				loop.Wake(q.wake) // the round may not have taken in all that was queued
+			}
 			return int(q.finished() - before), gap
 		}
+		// A round that ran out of tasks would leave the disks idle, and the next would begin with small windows.
+		var queued <-chan struct{}
+		if s.runsLow() {
+			queued = q.wake
+		}
 		select {
+		case <-queued:
+			woken = true
+			reorder = time.After(gap - time.Since(loaded))
 		case t := <-done:
 			s.finish(t)
 		case <-reorder:

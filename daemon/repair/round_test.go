@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -11,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/buffer"
+	"ashlar/daemon/internal/memdisks"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
@@ -80,5 +82,32 @@ func TestFailedStripesHoldBackTheirGroupInAHalfFullQueue(t *testing.T) {
 		if q.mu.pieces = pieces; q.Untried()[0] != want {
 			t.Errorf("with %d pieces queued: %v", pieces, q.Untried())
 		}
+	}
+}
+
+// It is chance how much of a rebuild is queued when its round begins.
+func TestARoundTakesInWhatIsQueuedAfterItsStart(t *testing.T) {
+	const stripes, write = 252, 2 * gapMin // six windows, each twice the last
+	for _, first := range []byte{1, 30, 100, stripes - 1} {
+		play(t, fmt.Sprint(first), func(t *testing.T, s *scene) {
+			s.Intercept(func(_ context.Context, call memdisks.Call) error {
+				if call.Op == memdisks.Append {
+					time.Sleep(write)
+				}
+				return nil
+			})
+			s.cfg.Memory = s.pool.Share(256 * ashlar.MiB)
+			s.open()
+			for n := range byte(stripes) {
+				if n == first {
+					sleep(gapMin)
+				}
+				s.x.ID[1] = n
+				s.Store(s.x, 0, 1, 2, 3, 4)
+				s.q.Add(s.missed(5))
+			}
+			sleep(7 * write)
+			s.want("after one slow start", Stats{Repaired: stripes, Bytes: stripes * pieceBytes})
+		})
 	}
 }
