@@ -89,6 +89,9 @@ func (d *disk) step(ctx context.Context) time.Time {
 	p := d.pos
 	if p.Next >= p.Segments {
 		d.endPass(now)
+		if p.Rebuilt { // its pass may have waited for this one
+			return now
+		}
 		return p.due(0, d.cfg.Period)
 	}
 	next := d.nextDue()

@@ -49,9 +49,11 @@ func (d *disk) followRebuild() {
 		p.Rebuilt = true
 		d.save()
 	}
-	if state.idle && p.Rebuilt {
+	// A hurried pass in progress ends first. Otherwise frequent rebuilds would keep it from the end of the disk.
+	inProgress := p.Hurried && p.Next > 0
+	if state.idle && p.Rebuilt && !inProgress {
 		p.Rebuilt = false
-		p.Hurried = false // a pass in progress may be beyond the new pieces
+		p.Hurried = false // one that has not advanced begins again
 		d.hurry.request()
 	}
 }

@@ -38,7 +38,8 @@ func TestOneWholePassFollowsARebuild(t *testing.T) {
 				s.Remove(d.ID)
 			case "during a hurried pass":
 				s.Hurry(d.ID)
-				before = segmentsAfter(1500 * time.Millisecond)
+				time.Sleep(1500 * time.Millisecond)
+				before += scriptedSegments // that pass is completed first
 			}
 			s.SetRebuilding(map[ashlar.DiskID]bool{})
 			if ends == "while the disk is closed" {
