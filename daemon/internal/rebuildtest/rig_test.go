@@ -123,17 +123,22 @@ func newServer(t *testing.T, seed uint64, segmentBytes int64) *rig {
 	r := newRig(t, seed, 7, 6, 7, 256)
 	r.drives = make([]*drive, 7)
 	for n := range r.drives {
-		r.open(n, simdev.New(16*segmentBytes, 4096, seed), vfs.NewCrashableMem())
+		r.open(n, simdev.New(16*segmentBytes, 4096, seed), nil)
 	}
 	return r
 }
 
+// open takes a nil index for a blank device, which is then not searched for records.
 func (r *rig) open(n int, dev *simdev.Device, index *vfs.MemFS) {
+	blank := index == nil
+	if blank {
+		index = vfs.NewCrashableMem()
+	}
 	d := &drive{Device: dev, index: index}
 	d.model.SetUntimed(true)
 	var err error
 	d.log, err = segment.Open(r.t.Context(), d, segment.Options{
-		Disk: r.Disks[n].ID, IndexDir: "index", IndexFS: index, SegmentBytes: dev.Bytes() / 16, Rotating: true,
+		Disk: r.Disks[n].ID, IndexDir: "index", IndexFS: index, SegmentBytes: dev.Bytes() / 16, Rotating: true, Unused: blank,
 	})
 	if err != nil {
 		r.t.Fatal(err)

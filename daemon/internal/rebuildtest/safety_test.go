@@ -17,6 +17,7 @@ import (
 	"ashlar/daemon/internal/memdisks"
 	"ashlar/internal/clocktest"
 	"ashlar/internal/integrationtest"
+	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"
 	"ashlar/segment"
 	"ashlar/segment/simdev"
@@ -26,7 +27,7 @@ var seeds = flag.Uint64("seeds", 6, "seeds of TestFaultsWithinABatchLoseNothing"
 
 func (r *rig) replaceDrive(n int) {
 	r.drives[n].log.Close()
-	r.open(n, simdev.New(r.drives[n].Bytes(), 4096, 1), vfs.NewCrashableMem())
+	r.open(n, simdev.New(r.drives[n].Bytes(), 4096, 1), nil)
 }
 
 // cutPower keeps a random part of what the new disk and its index had not flushed.
@@ -41,8 +42,8 @@ func (r *rig) cutPower() {
 
 func TestFaultsWithinABatchLoseNothing(t *testing.T) {
 	clocktest.WithFakeClock(t, func(t *testing.T) {
-		for seed := range *seeds {
-			faultsWithinABatch(t, seed)
+		for n := range *seeds {
+			faultsWithinABatch(t, seedtest.Seed(t)+n)
 		}
 	})
 }

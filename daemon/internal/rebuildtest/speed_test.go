@@ -2,6 +2,7 @@ package rebuildtest
 
 import (
 	"context"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"testing"
@@ -48,6 +49,7 @@ func TestSmallPiecesShareSeeksAndFlushes(t *testing.T) {
 
 func TestLargePiecesTakeWhatClientsLeave(t *testing.T) {
 	integrationtest.Slow(t, "fills hard disks")
+	defer debug.SetGCPercent(debug.SetGCPercent(10)) // the disks fill a gigabyte, and garbage would double that
 	clocktest.WithFakeClock(t, func(t *testing.T) {
 		const pieces = 32
 		r := newServer(t, 1, 256*ashlar.MiB)
