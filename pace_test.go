@@ -22,14 +22,15 @@ func TestAlignedPollsShareInstantsAndAreNeverLate(t *testing.T) {
 		for quarters := range 40 {
 			period := time.Duration(quarters+1) * time.Second / 4
 			loops.Go(func() {
-				time.Sleep(rand.N(time.Second))
+				random := rand.New(rand.NewPCG(1, uint64(quarters)))
+				time.Sleep(time.Duration(random.Int64N(int64(time.Second))))
 				polls := 0
 				for last := time.Now(); Sleep(ctx, PollPause(ctx, period)) == nil; last = time.Now() {
 					at := time.Since(began)
 					if polls++; time.Since(last) > period || at%(time.Second/4) != 0 || period%time.Second == 0 && at%time.Second != 0 {
 						t.Errorf("period %v: a poll at %v, after a pause of %v", period, at, time.Since(last))
 					}
-					time.Sleep(rand.N(100 * time.Millisecond)) // the work
+					time.Sleep(time.Duration(random.Int64N(int64(100 * time.Millisecond)))) // the work
 				}
 				if most := int(length/period) + 1; polls > most {
 					t.Errorf("period %v: %d polls, want at most %d", period, polls, most)
