@@ -30,12 +30,12 @@ const (
 // checkContent reads the label and some records, and repairs the label. It reports whether the disk is still open.
 func (d *disks) checkContent(ctx context.Context, s *slot, disk *diskmgr.Disk, wal *segment.Log) bool {
 	labels, err := disk.CheckLabel()
-	d.applyClear(s) // a bad sector takes seconds: a command of that time must not clear what is counted below
 	s.faults.SetUnreadable(disk.BadBlocks())
 	if ashlar.Is(err, ashlar.Stale) {
 		d.log.Error("the disk has another owner", "disk", s.name, "path", s.path, "error", err)
 		_, why, _ := disk.Health()
 		d.retire(s, why)
+		s.faults.SetOtherOwner()
 		s.retry = retryTimer{}
 		return false
 	}
@@ -48,7 +48,6 @@ func (d *disks) checkContent(ctx context.Context, s *slot, disk *diskmgr.Disk, w
 	newlyLost := max(0, labels.Lost-s.labels.Lost)
 	s.labels = labels
 	intact, lost, complete := d.sample(ctx, s, wal, newlyLost > 0)
-	d.applyClear(s) // the sample can be slow too
 	if labels.Lost > 0 && labels.Lost+labels.Unreadable == label.Copies && newlyLost > 0 && complete && intact == 0 {
 		d.log.Error("the disk was erased", "disk", s.name, "path", s.path)
 		d.retireAs(s, diskstate.Overwritten, "it was erased or overwritten: its label and its records are gone")

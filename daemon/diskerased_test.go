@@ -31,7 +31,7 @@ func newErasedHost(t *testing.T, globbed bool) *erasedHost {
 	h := &erasedHost{disks: testDisks(t, 2), t: t}
 	h.must(openDisks(t.Context(), h.disks))
 	s := h.slots[0]
-	s.faults.Clear(time.Now()) // that must not forget the drive
+	s.faults.Clear(time.Now(), s.faults.Stamps()) // that must not forget the drive
 	h.path = s.path
 	h.m = &topology.Map{
 		Hosts: []topology.Host{{ID: 1, Name: "h"}, {ID: 2, Name: "other"}},

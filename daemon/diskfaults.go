@@ -81,7 +81,8 @@ func (d *disks) saveFaults(s *slot) {
 	}
 }
 
-// applyClear carries out "ashlar disk clear": it forgets the faults, and tries the disk and its bad blocks again.
+// applyClear carries out "ashlar disk clear": it forgets the faults that were reported before the command, and tries
+// the disk and its bad blocks again.
 func (d *disks) applyClear(s *slot) {
 	if d.maps == nil {
 		return
@@ -94,14 +95,20 @@ func (d *disks) applyClear(s *slot) {
 	entry, _ := m.DiskByID(s.id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if entry == nil || !s.faults.Clear(entry.Cleared) {
+	wasSlow := s.faults.Slow() != ""
+	if entry == nil || !s.faults.Clear(entry.Cleared, entry.ClearedStamps) {
 		return
 	}
-	s.retry, s.lostRecords = retryTimer{at: time.Now()}, 0
-	if s.disk != nil {
-		s.disk.SetSlow("")
-		s.disk.SetBadBlocks(s.disk.BadBlocks())
+	if !s.faults.HasOtherOwner() {
+		s.retry = retryTimer{at: time.Now()}
 	}
+	if s.disk == nil {
+		return
+	}
+	if wasSlow && s.faults.Slow() == "" { // otherwise the monitor may have a finding that no heartbeat has fetched
+		s.disk.SetSlow("")
+	}
+	s.disk.SetBadBlocks(s.disk.BadBlocks())
 }
 
 // noteMediaError is called by the monitor.

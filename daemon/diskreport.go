@@ -84,11 +84,13 @@ func (s *slot) report() (r client.Disk, known bool) {
 			ID: s.id, CapacityBytes: steadyCapacity(s.last.CapacityBytes, usage), UsedBytes: uint64(usage.Used),
 			FreeSegments: uint32(usage.SegmentsFree), Pieces: uint64(usage.Records),
 			Room:  placehealth.DiskRoom{Segments: uint32(usage.SegmentsWritable), SegmentBytes: uint64(usage.SegmentRoom)},
-			Smart: s.smart, Sequence: s.wal.Sequence(), LostRecords: uint64(s.lostRecords),
+			Smart: s.smart, Sequence: s.wal.Sequence(),
 		}
 	}
 	r = s.last
 	r.ID, r.Name, r.Drive = s.id, s.name, s.drive
+	r.FaultStamps = s.faults.Stamps()
+	r.LostRecords = s.faults.LostRecords()
 	counts := s.faults.Counts()
 	r.ReadErrors, r.WriteErrors, r.CorruptRecords = counts.Errors[diskhealth.Read], counts.Errors[diskhealth.Write], counts.CorruptRecords
 	r.Condition = s.faults.Condition()

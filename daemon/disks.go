@@ -115,7 +115,6 @@ type slot struct {
 	hungSince, labelRead time.Time           // see readableLocked
 
 	file        os.FileInfo // what path led to at the last opening
-	lostRecords int         // how many its log lacked when it was opened, until the disk is cleared
 	setBackFrom uint64      // see segment.Log.SetBackFrom; 0 once it is reported
 }
 
@@ -175,7 +174,8 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 		s.drive.Medium = topology.MediumHDD
 	}
 	s.out, s.hung, s.hungSince = diskstate.Healthy, "", time.Time{}
-	s.file, s.lostRecords = file, len(s.lost)
+	s.file = file
+	s.faults.Opened(len(s.lost))
 	s.counters, s.setBackFrom = diskhealth.Counters{}, wal.SetBackFrom()
 	if state, why, _ := disk.Health(); state >= diskhealth.Fenced {
 		d.log.Error("the disk serves only reads", "disk", s.name, "path", s.path, "why", why)

@@ -97,8 +97,11 @@ func (w *watched) put(stripe byte) error {
 	return w.pieces.PutPiece(w.t.Context(), p)
 }
 
-func (w *watched) clear() {
-	m := &topology.Map{Disks: []topology.Disk{{ID: w.slots[0].id, Cleared: time.Now()}}}
+func (w *watched) clear() { w.clearAfter(w.report()[0]) }
+
+// clearAfter delivers a command that was given when the leader had that report.
+func (w *watched) clearAfter(seen placement.Disk) {
+	m := &topology.Map{Disks: []topology.Disk{{ID: w.slots[0].id, Cleared: time.Now(), ClearedStamps: seen.FaultStamps}}}
 	w.maps = func() *topology.Map { return m }
 	w.applyClear(w.slots[0])
 }

@@ -60,6 +60,8 @@ type Disk struct {
 	Displaced health.Displaced
 	// Condition says what is wrong with the disk.
 	Condition diskstate.Condition
+	// FaultStamps identifies the faults in this report. Only the daemon interprets it.
+	FaultStamps string
 }
 
 // Report is the state of a host at one moment.
@@ -281,7 +283,7 @@ func report(d Disk) *wire.DiskReport {
 		DriveSerial: d.Drive.Serial, DriveSlot: d.Drive.Slot, DrivePath: d.Drive.Path, Medium: uint32(d.Drive.Medium),
 		SharesStateVolume: d.Drive.SharesStateVolume,
 		State:             uint32(d.Condition.State), StateWhy: d.Condition.Why, Failing: d.Condition.Failing, Readable: d.Condition.Readable,
-		BadBlocks: d.Condition.BadBlocks, Outages: d.Condition.Outages,
+		BadBlocks: d.Condition.BadBlocks, Outages: d.Condition.Outages, FaultStamps: d.FaultStamps,
 	}
 	if d.Displaced.Known {
 		w.DisplacedBytes = &d.Displaced.Bytes

@@ -45,7 +45,7 @@ func (s *Machine) Drain(disks []topology.DiskNum, on bool) error {
 	return nil
 }
 
-// ClearDisk has a disk's daemon reset its error counts and its state, and ends an automatic drain. It dismisses
+// ClearDisk has a disk's daemon forget the faults that it has reported, and ends an automatic drain. It dismisses
 // a dead or missing disk that nothing needs. Repeating it is no error.
 func (s *Machine) ClearDisk(now time.Time, n topology.DiskNum) error {
 	const op = "placement: clear disk"
@@ -55,7 +55,13 @@ func (s *Machine) ClearDisk(now time.Time, n topology.DiskNum) error {
 	case s.awaitsRecovery():
 		return ashlar.E(op, "", ashlar.Denied, errOutdated)
 	}
+	report, reported := s.reports[s.Map().Disks[n].ID]
+	dismiss := s.isDispensable(int(n)) && s.Facts().Accounted()
+	if h := s.Map().Host(s.Map().Disks[n].Host); h != nil && !reported && !dismiss {
+		return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("%s has not reported the disk's errors yet: retry when it is online", h.Name))
+	}
 	d := &s.edit().Disks[n]
+	d.ClearedStamps = report.FaultStamps
 	d.Cleared = d.Cleared.Add(time.Nanosecond) // it must grow even if the clock was set back
 	if now.After(d.Cleared) {
 		d.Cleared = now.Round(0)
@@ -65,7 +71,7 @@ func (s *Machine) ClearDisk(now time.Time, n topology.DiskNum) error {
 	if d.AutoDrain && !d.Replaced() {
 		s.endAutoDrains([]topology.DiskNum{n})
 	}
-	if s.isDispensable(int(n)) && s.Facts().Accounted() {
+	if dismiss {
 		s.dismiss(int(n))
 	}
 	return nil

@@ -156,6 +156,22 @@ func TestAnOperatorOverrulesTheAutomaticDrain(t *testing.T) {
 	c.want("the operator's own drain", 0, 0, 0, has)
 }
 
+func TestAClearNamesTheReportedFaults(t *testing.T) {
+	c := newServers(t, 1, 6)
+	c.beats[0].Disks[0].FaultStamps = "seen"
+	c.s = New(c.cfg, c.m(), c.now)
+	if err := c.s.ClearDisk(c.now, 0); !ashlar.Is(err, ashlar.Denied) {
+		t.Errorf("a leader without a report: %v", err)
+	}
+	c.pass(time.Second)
+	c.must(c.s.ClearDisk(c.now, 0))
+	c.beats[0].Disks[0].FaultStamps = "later"
+	c.pass(time.Second)
+	if got := c.m().Disks[0].ClearedStamps; got != "seen" {
+		t.Errorf("the map clears %q", got)
+	}
+}
+
 func TestAReplacedDiskStaysASource(t *testing.T) {
 	for state, status := range map[diskstate.State]string{diskstate.BadSectors: "HEALTHY, repairing", diskstate.ReadOnly: "DEGRADED"} {
 		c := newServers(t, 1, 6)

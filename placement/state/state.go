@@ -187,6 +187,8 @@ type Disk struct {
 	// Condition is what is wrong with the disk. Its counts are in Errors.
 	Condition diskstate.Condition
 	Errors    health.DiskErrors
+	// FaultStamps identifies the faults in this report. Only the daemon interprets it.
+	FaultStamps string
 }
 
 // Answer is what a host is told, once the pending map is written.

@@ -107,6 +107,8 @@ type Disk struct {
 	MostlyLost bool
 	// Cleared is when an operator last cleared its errors.
 	Cleared time.Time
+	// ClearedStamps identifies the faults that its host had reported by then. Later ones are not cleared.
+	ClearedStamps string
 	// AutoDrain: the leader has set Drain, and ends it if the cluster needs the disk.
 	AutoDrain bool
 	// NoAutoDrain: an operator has cancelled a drain of this faulty disk, and has not cleared its errors since.

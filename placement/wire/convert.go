@@ -33,6 +33,7 @@ func FromMap(m *topology.Map) *Map {
 			State: uint32(d.State), SinceUnixNanos: nanos(d.Since), Sequence: d.Sequence, Doubt: uint64(d.Doubt), Drain: d.Drain,
 			Medium: uint32(d.Medium), MediumSet: d.MediumSet, LastResort: d.LastResort, ClearedUnixNanos: nanos(d.Cleared),
 			AutoDrain: d.AutoDrain, NoAutoDrain: d.NoAutoDrain, LeftGap: d.LeftGap, Serial: d.Serial, Bay: d.Bay, MostlyLost: d.MostlyLost,
+			ClearedStamps: d.ClearedStamps,
 		}
 	}
 	for i, g := range m.Groups {
@@ -139,7 +140,7 @@ func toTree(m *topology.Map, w *Map) error {
 			Sequence: d.GetSequence(), Doubt: ashlar.Epoch(d.GetDoubt()), Drain: d.GetDrain(),
 			Medium: topology.Medium(d.GetMedium()), MediumSet: d.GetMediumSet(), LastResort: d.GetLastResort(), Cleared: Time(d.GetClearedUnixNanos()),
 			AutoDrain: d.GetAutoDrain(), NoAutoDrain: d.GetNoAutoDrain(), LeftGap: d.GetLeftGap(), Serial: d.GetSerial(), Bay: d.GetBay(),
-			MostlyLost: d.GetMostlyLost(),
+			MostlyLost: d.GetMostlyLost(), ClearedStamps: d.GetClearedStamps(),
 		}
 		if err := into16(m.Disks[i].ID[:], d.GetId()); err != nil {
 			return fmt.Errorf("disk %d: id: %w", i, err)

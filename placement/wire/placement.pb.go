@@ -2102,7 +2102,9 @@ type DiskReport struct {
 	BadBlocks uint64 `protobuf:"varint,32,opt,name=bad_blocks,json=badBlocks,proto3" json:"bad_blocks,omitempty"`
 	Outages   uint64 `protobuf:"varint,33,opt,name=outages,proto3" json:"outages,omitempty"`
 	// The pieces on it. Versions 1 to 5 report none.
-	Pieces        uint64 `protobuf:"varint,34,opt,name=pieces,proto3" json:"pieces,omitempty"`
+	Pieces uint64 `protobuf:"varint,34,opt,name=pieces,proto3" json:"pieces,omitempty"`
+	// Identifies the faults in this report, for Disk.cleared_stamps.
+	FaultStamps   string `protobuf:"bytes,35,opt,name=fault_stamps,json=faultStamps,proto3" json:"fault_stamps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2345,6 +2347,13 @@ func (x *DiskReport) GetPieces() uint64 {
 		return x.Pieces
 	}
 	return 0
+}
+
+func (x *DiskReport) GetFaultStamps() string {
+	if x != nil {
+		return x.FaultStamps
+	}
+	return ""
 }
 
 type SmartReport struct {
@@ -6479,6 +6488,7 @@ type Disk struct {
 	Serial           string `protobuf:"bytes,17,opt,name=serial,proto3" json:"serial,omitempty"`
 	Bay              string `protobuf:"bytes,18,opt,name=bay,proto3" json:"bay,omitempty"`
 	MostlyLost       bool   `protobuf:"varint,19,opt,name=mostly_lost,json=mostlyLost,proto3" json:"mostly_lost,omitempty"`
+	ClearedStamps    string `protobuf:"bytes,20,opt,name=cleared_stamps,json=clearedStamps,proto3" json:"cleared_stamps,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -6644,6 +6654,13 @@ func (x *Disk) GetMostlyLost() bool {
 		return x.MostlyLost
 	}
 	return false
+}
+
+func (x *Disk) GetClearedStamps() string {
+	if x != nil {
+		return x.ClearedStamps
+	}
+	return ""
 }
 
 type Group struct {
@@ -7364,7 +7381,7 @@ const file_placement_proto_rawDesc = "" +
 	"\tlag_nanos\x18\x02 \x01(\x03R\blagNanos\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1b\n" +
 	"\tmap_epoch\x18\x04 \x01(\x04R\bmapEpoch\x12)\n" +
-	"\x10partitions_moved\x18\x05 \x01(\bR\x0fpartitionsMoved\"\xe2\a\n" +
+	"\x10partitions_moved\x18\x05 \x01(\bR\x0fpartitionsMoved\"\x85\b\n" +
 	"\n" +
 	"DiskReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
@@ -7401,7 +7418,8 @@ const file_placement_proto_rawDesc = "" +
 	"\n" +
 	"bad_blocks\x18  \x01(\x04R\tbadBlocks\x12\x18\n" +
 	"\aoutages\x18! \x01(\x04R\aoutages\x12\x16\n" +
-	"\x06pieces\x18\" \x01(\x04R\x06piecesB\x12\n" +
+	"\x06pieces\x18\" \x01(\x04R\x06pieces\x12!\n" +
+	"\ffault_stamps\x18# \x01(\tR\vfaultStampsB\x12\n" +
 	"\x10_displaced_bytes\"\x9b\x02\n" +
 	"\vSmartReport\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x18\n" +
@@ -7714,7 +7732,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x15down_since_unix_nanos\x18\r \x01(\x03R\x12downSinceUnixNanos\x124\n" +
 	"\x16maintenance_unix_nanos\x18\v \x01(\x03R\x14maintenanceUnixNanos\x12\x12\n" +
 	"\x04lost\x18\f \x01(\bR\x04lost\x12\x14\n" +
-	"\x05level\x18\x0e \x01(\rR\x05level\"\x8b\x04\n" +
+	"\x05level\x18\x0e \x01(\rR\x05level\"\xb2\x04\n" +
 	"\x04Disk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\x12\x12\n" +
@@ -7739,7 +7757,8 @@ const file_placement_proto_rawDesc = "" +
 	"\x06serial\x18\x11 \x01(\tR\x06serial\x12\x10\n" +
 	"\x03bay\x18\x12 \x01(\tR\x03bay\x12\x1f\n" +
 	"\vmostly_lost\x18\x13 \x01(\bR\n" +
-	"mostlyLost\"d\n" +
+	"mostlyLost\x12%\n" +
+	"\x0ecleared_stamps\x18\x14 \x01(\tR\rclearedStamps\"d\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05disks\x18\x01 \x03(\rR\x05disks\x12\x14\n" +
 	"\x05moved\x18\x02 \x01(\x04R\x05moved\x12/\n" +

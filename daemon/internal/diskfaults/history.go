@@ -61,6 +61,12 @@ type record struct {
 	Erased        bool        `json:"erased,omitempty"`
 	Refilling     bool        `json:"refilling,omitempty"`
 	Drive         string      `json:"drive,omitempty"`
+
+	Stamps [kinds]string `json:"stamps,omitzero"` // see clear.go
+
+	// These end with the next opening, and are not stored.
+	lostRecords uint64
+	otherOwner  bool
 }
 
 // History is that of one disk. The zero value is empty. It is safe for concurrent use, and only Load and
@@ -79,6 +85,14 @@ func (h *History) change(edit func(r *record)) {
 	h.unsaved = true
 }
 
+// note is change for a new fault.
+func (h *History) note(k kind, edit func(r *record)) {
+	h.change(func(r *record) {
+		edit(r)
+		r.stamp(k)
+	})
+}
+
 // snapshot returns the record. Its slices are only appended to or replaced, so they may be read.
 func (h *History) snapshot() record {
 	h.mu.Lock()
@@ -92,13 +106,13 @@ func (h *History) Counts() Counts { return h.snapshot().Counts }
 // AddErrors counts failed requests, whatever their cause.
 func (h *History) AddErrors(op int, n uint64) {
 	if n > 0 {
-		h.change(func(r *record) { r.Errors[op] += n })
+		h.note(failedRequests, func(r *record) { r.Errors[op] += n })
 	}
 }
 
 // AddBadBlock counts a block that was found unreadable.
 func (h *History) AddBadBlock(off int64) {
-	h.change(func(r *record) {
+	h.note(badBlocks, func(r *record) {
 		r.BadBlocks++
 		if len(r.BadAreas) < badAreasMax && !slices.Contains(r.BadAreas, off/areaBytes) {
 			r.BadAreas = append(r.BadAreas, off/areaBytes)
@@ -107,7 +121,7 @@ func (h *History) AddBadBlock(off int64) {
 }
 
 // AddOtherError counts a request that failed on a working device and left no bad block.
-func (h *History) AddOtherError() { h.change(func(r *record) { r.OtherErrors++ }) }
+func (h *History) AddOtherError() { h.note(otherErrors, func(r *record) { r.OtherErrors++ }) }
 
 // AddCorruption counts wrong bytes once for each place, and reports whether it did. Damage that was known before
 // the history was cleared counts again only if it is in a live piece.
@@ -120,18 +134,19 @@ func (h *History) AddCorruption(off int64, live bool) bool {
 	kept := h.r.CorruptAt[max(0, len(h.r.CorruptAt)+1-corruptKept):]
 	h.r.CorruptAt = append(kept, off)
 	h.r.CorruptRecords++
+	h.r.stamp(corruption)
 	h.unsaved = true
 	return true
 }
 
 // AddCorruptLabels counts copies of the label that had wrong bytes.
 func (h *History) AddCorruptLabels(n int) {
-	h.change(func(r *record) { r.CorruptRecords += uint64(n) })
+	h.note(corruption, func(r *record) { r.CorruptRecords += uint64(n) })
 }
 
 // AddOutage counts that the disk has stopped working.
 func (h *History) AddOutage(now time.Time) {
-	h.change(func(r *record) {
+	h.note(outages, func(r *record) {
 		r.Outages++
 		kept := r.RecentOutages[max(0, len(r.RecentOutages)+1-outagesMax):]
 		r.RecentOutages = append(kept, now)
@@ -146,9 +161,9 @@ func (h *History) SetSlow(why string, measured time.Time) {
 	switch r := h.snapshot(); {
 	case r.SlowForLong:
 	case why != r.Slow:
-		h.change(func(r *record) { r.Slow, r.SlowSince = why, measured })
+		h.note(slowness, func(r *record) { r.Slow, r.SlowSince = why, measured })
 	case why != "" && measured.Sub(r.SlowSince) >= slowMax:
-		h.change(func(r *record) { r.SlowForLong = true })
+		h.note(slowness, func(r *record) { r.SlowForLong = true })
 	}
 }
 
@@ -156,12 +171,14 @@ func (h *History) SetSlow(why string, measured time.Time) {
 func (h *History) Slow() string { return h.snapshot().Slow }
 
 // SetOverwritten says that something else has written to the disk.
-func (h *History) SetOverwritten(why string) { h.change(func(r *record) { r.Overwritten = why }) }
+func (h *History) SetOverwritten(why string) {
+	h.note(overwriting, func(r *record) { r.Overwritten = why })
+}
 
 // SetErased says that most of the disk's records are gone. It reports whether that takes the disk out of
 // service, which it does unless the disk is being refilled.
 func (h *History) SetErased(why string) (out bool) {
-	h.change(func(r *record) {
+	h.note(overwriting, func(r *record) {
 		out = !r.Refilling
 		r.Overwritten, r.Erased = why, out
 	})
@@ -204,16 +221,24 @@ func (h *History) SetDrive(identity string) {
 // Drive returns what SetDrive has kept.
 func (h *History) Drive() string { return h.snapshot().Drive }
 
-// Clear forgets the faults for an operator's command of that time. It reports false if it has done so already.
-func (h *History) Clear(at time.Time) bool {
-	if !at.After(h.snapshot().Cleared) {
-		return false
-	}
+// Opened says that the disk was opened, and how many acknowledged records its log lacked.
+func (h *History) Opened(lostRecords int) {
 	h.change(func(r *record) {
-		*r = record{Cleared: at, Drive: r.Drive, Unreadable: r.Unreadable, CorruptAt: r.CorruptAt, Refilling: r.Refilling || r.Erased}
+		r.lostRecords, r.otherOwner = uint64(lostRecords), false
+		if lostRecords > 0 {
+			r.stamp(sinceOpening)
+		}
 	})
-	return true
 }
+
+// LostRecords returns the number that Opened got, until it is cleared.
+func (h *History) LostRecords() uint64 { return h.snapshot().lostRecords }
+
+// SetOtherOwner says that another host has opened the disk.
+func (h *History) SetOtherOwner() { h.note(sinceOpening, func(r *record) { r.otherOwner = true }) }
+
+// HasOtherOwner is true from SetOtherOwner until the disk is cleared or opened.
+func (h *History) HasOtherOwner() bool { return h.snapshot().otherOwner }
 
 // Condition returns that of the disk while it is in service.
 func (h *History) Condition() diskstate.Condition {

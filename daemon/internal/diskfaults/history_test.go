@@ -51,9 +51,9 @@ func TestLimitsHoldAcrossRestarts(t *testing.T) {
 			if got := h.Condition(); got.State != c.state {
 				t.Errorf("%+v", got)
 			}
-			h.Clear(start)
+			h.Clear(start, h.Stamps())
 			restart()
-			if got := h.Condition(); got != (diskstate.Condition{}) || h.Clear(start) || h.Clear(time.Time{}) {
+			if got := h.Condition(); got != (diskstate.Condition{}) || h.Clear(start, "") || h.Clear(time.Time{}, "") {
 				t.Errorf("it is not cleared exactly once: %+v", got)
 			}
 		})

@@ -1,0 +1,42 @@
+package daemon
+
+import (
+	"testing"
+
+	"ashlar/diskmgr/label"
+	"ashlar/internal/diskstate"
+)
+
+func TestALateClearKeepsNewerFaults(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		w := newWatched(t)
+		w.slots[0].faults.AddBadBlock(0)
+		seen := w.report()[0]
+		w.zero(0, label.AreaBytes)
+		w.look(diskstate.Overwritten, false, false) // this heartbeat is lost, or follows the command
+		if restart {
+			w.restart()
+		}
+		w.clearAfter(seen)
+		if r := w.report()[0]; r.Condition.State != diskstate.Overwritten || r.CorruptRecords != 2 || r.Condition.BadBlocks != 0 {
+			t.Errorf("restart %v: %d corrupt records, %+v", restart, r.CorruptRecords, r.Condition)
+		}
+		w.clear()
+		w.look(diskstate.Healthy, false, false)
+	}
+}
+
+func TestALateClearKeepsFindingsWithoutACount(t *testing.T) {
+	w := newWatched(t)
+	s, seen := w.slots[0], w.report()[0]
+	s.disk.SetSlow("late")
+	s.faults.SetOtherOwner()
+	w.clearAfter(seen)
+	if c := w.report()[0].Condition; c.State != diskstate.Slow || s.retry.due() {
+		t.Errorf("before they were reported: %+v, retry %+v", c, s.retry)
+	}
+	w.clear()
+	if c := w.report()[0].Condition; c.State != diskstate.Healthy || !s.retry.due() {
+		t.Errorf("after they were reported: %+v, retry %+v", c, s.retry)
+	}
+}
