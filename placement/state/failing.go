@@ -121,7 +121,7 @@ func (s *Machine) autoDrainLimit(d *topology.Disk) uint64 {
 
 // reclaimForWrites ends the automatic drains if PUTs lack disks. An emptied disk is no handoff disk.
 func (s *Machine) reclaimForWrites() {
-	disks := s.autoDrained()
+	disks := s.reclaimable()
 	if len(disks) == 0 || s.acceptsWrites(s.Map()) {
 		return
 	}
@@ -132,14 +132,11 @@ func (s *Machine) reclaimForWrites() {
 // reclaimForRebuild ends the automatic drains of the disks with which a rebuild restores more redundancy
 // than with the planned changes. It reports whether there are any.
 func (s *Machine) reclaimForRebuild(planned []layout.Change) bool {
-	m, disks := s.Map(), s.autoDrained()
+	m, disks := s.Map(), s.reclaimable()
 	gone := func(n topology.DiskNum) bool { return Gone(m, n) }
 	if len(disks) == 0 || countPositions(m, gone) == 0 {
 		return false
 	}
-	// The operator has replaced such a disk, was told that it is safe to pull, and may be doing so.
-	emptied := m.Emptied()
-	disks = slices.DeleteFunc(disks, func(n topology.DiskNum) bool { return m.Disks[n].Replaced() && emptied[n] })
 	with := m.Clone()
 	for _, n := range disks {
 		with.Disks[n].Drain = false
@@ -155,14 +152,19 @@ func (s *Machine) reclaimForRebuild(planned []layout.Change) bool {
 	return len(disks) > 0
 }
 
-// autoDrained lists the live disks whose drain the leader has started.
-func (s *Machine) autoDrained() (disks []topology.DiskNum) {
+// reclaimable lists the live disks whose drain the leader has started, and may end. That excludes a replaced disk
+// once it is emptied: the operator is told that it is safe to pull, and may be doing so.
+func (s *Machine) reclaimable() (disks []topology.DiskNum) {
 	for i, d := range s.Map().Disks {
 		if n := topology.DiskNum(i); d.AutoDrain && s.Map().Live(n) {
 			disks = append(disks, n)
 		}
 	}
-	return disks
+	if len(disks) == 0 {
+		return nil
+	}
+	emptied := s.Map().Emptied()
+	return slices.DeleteFunc(disks, func(n topology.DiskNum) bool { return s.Map().Disks[n].Replaced() && emptied[n] })
 }
 
 func (s *Machine) endAutoDrains(disks []topology.DiskNum) {

@@ -318,7 +318,7 @@ func (c *crew) disturbDisk(rng *rand.Rand, nextDisk int) {
 func (c *crew) checkDisks(rebuilt map[ashlar.DiskID]bool) {
 	c.t.Helper()
 	m, st, counted := c.m(), c.evaluate(), health.Counted(c.m(), c.s.Facts())
-	working := 0
+	working, emptied := 0, m.Emptied()
 	for i, d := range m.Disks {
 		r := Disk{Failed: true, Condition: diskstate.Condition{State: diskstate.Missing}}
 		for _, reported := range c.beats[d.ID[0]-1].Disks {
@@ -326,7 +326,7 @@ func (c *crew) checkDisks(rebuilt map[ashlar.DiskID]bool) {
 				r = reported
 			}
 		}
-		working += one(!r.Failed)
+		working += one(!r.Failed && !(d.Replaced() && emptied[topology.DiskNum(i)]))
 		code := ""
 		for _, raised := range st.Codes {
 			if strings.Contains(raised.Summary, "(serial "+d.Serial+",") {
@@ -416,6 +416,24 @@ func TestARebuildLeavesAReplacedDiskThatIsSafeToPull(t *testing.T) {
 	if !c.m().Emptied()[0] {
 		t.Error("the replaced disk has positions again")
 	}
+}
+
+func TestOnlyAnOperatorTakesBackAReplacedDiskForWrites(t *testing.T) {
+	c := newServers(t, 1, 6)
+	c.beats[0].Disks[0].become(diskstate.BadSectors)
+	c.plug(0, 6, "a0")
+	c.finish(time.Minute)
+	c.says("safe to pull")
+	c.beats[0].Disks[1].become(diskstate.Failed)
+	c.beats[0].Disks[2].become(diskstate.Failed)
+	c.finish(time.Minute)
+	if !c.m().Emptied()[0] {
+		t.Fatal("the replaced disk accepts pieces again")
+	}
+	c.says("WRITES_REFUSED")
+	c.drain(0, 0, false)
+	c.finish(time.Minute)
+	c.says("-WRITES_REFUSED")
 }
 
 func TestADiskThatReturnsDuringItsReplacementIsReplaced(t *testing.T) {
