@@ -56,15 +56,18 @@ func (r *raiser) disks() {
 // disks can hold most of the data.
 func (r *raiser) unused() {
 	unused, classless := 0, 0
-	var holding []string
+	var holding, namesakes []string
 	for i, d := range r.m.Disks {
 		if !r.st.Formed || !r.m.Live(topology.DiskNum(i)) || d.Drain || !r.seats.free(i) {
 			continue
 		}
+		old, hasPredecessor := r.m.Predecessor(topology.DiskNum(i))
 		switch facts := r.f.Disks[topology.DiskNum(i)]; {
 		case facts.Displaced.Bytes > 0 || !facts.Displaced.Known && facts.UsedBytes > 0:
 			holding = append(holding, d.Name)
 		case d.LastResort: // a plan gives it nothing, and its fault has a health code
+		case hasPredecessor && r.m.Live(old):
+			namesakes = append(namesakes, d.Name)
 		case len(r.m.Tables) == 0 || slices.ContainsFunc(r.m.Tables, func(t topology.Table) bool { return t.Medium.Accepts(d.Medium) }):
 			unused++
 		default:
@@ -75,6 +78,9 @@ func (r *raiser) unused() {
 		r.add(DiskUnused, "", "keep these disks until their pieces have moved; then ashlar plan",
 			"%s in no placement group, but may have the only copy of some pieces: %s.", agreeing(len(holding), "disk", "is", "are"), list(holding))
 		r.note()
+	} else if len(namesakes) > 0 {
+		r.add(DiskUnused, "", "to replace the old disk: ashlar disk drain "+namesakes[0]+"; to use both: ashlar plan",
+			"A new disk holds nothing, because the old disk of the same name is still in service: %s.", list(namesakes))
 	} else if unused > 0 {
 		r.add(DiskUnused, "", "ashlar plan", "%s nothing: new, or replaced by other disks. A plan gives %s a share.",
 			agreeing(unused, "disk", "holds", "hold"),

@@ -41,6 +41,7 @@ func (s *Machine) Drain(disks []topology.DiskNum, on bool) error {
 		set(s, func(m *topology.Map) *bool { return &m.Disks[n].NoAutoDrain }, !on && faulty)
 	}
 	s.stopDrain(stopped)
+	s.replaceDrained()
 	s.seats.tried = time.Time{}
 	return nil
 }

@@ -438,10 +438,33 @@ func TestOnlyAnOperatorTakesBackAReplacedDiskForWrites(t *testing.T) {
 
 func TestADiskThatReturnsDuringItsReplacementIsReplaced(t *testing.T) {
 	c := newServers(t, 1, 6)
-	c.beats[0].Disks[0].Condition.Outages = 1
+	c.beats[0].Disks[0].Errors.Outages = 1
 	c.plug(0, 6, "a0")
 	c.finish(time.Minute)
 	c.says("a0 (replaced)", "safe to pull")
+}
+
+func TestADiskThatReturnsAfterItsSuccessorJoinedIsReplaced(t *testing.T) {
+	for _, after := range []time.Duration{tick, time.Minute} {
+		c := newServers(t, 1, 6)
+		c.beats[0].Disks[0].become(diskstate.Failed)
+		c.plug(0, 6, "a0")
+		c.pass(after)
+		c.beats[0].Disks[0].become(diskstate.Healthy)
+		c.pass(time.Second)
+		c.finish(time.Minute)
+		c.says("a0 (replaced)", "safe to pull")
+	}
+}
+
+func TestADrainCompletesTheReplacementOfAHealthyDisk(t *testing.T) {
+	c := newServers(t, 1, 6)
+	c.plug(0, 6, "a0")
+	c.finish(time.Minute)
+	c.says("! DISK_UNUSED", "ashlar disk drain a0")
+	c.drain(0, 0, true)
+	c.finish(time.Minute)
+	c.says("a0 (replaced)", "safe to pull", "-DISK_UNUSED")
 }
 
 func TestAPlanForADiskThatHasBecomeFaultyIsStale(t *testing.T) {

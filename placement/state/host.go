@@ -277,8 +277,8 @@ func (s *Machine) takeDisk(now time.Time, host ashlar.HostID, r Disk) bool {
 		s.setDiskState(now, i, topology.DiskUp)
 	}
 	s.setLastResort(i, r)
-	if dismissed && r.Condition.State != diskstate.Healthy && s.Map().Disks[i].Replaced() {
-		s.keepAsSource(i)
+	if dismissed {
+		s.resumeReplacement(i, r)
 	}
 	if last, ok := s.reports[r.ID]; ok && last.Errors != r.Errors || r.Lost > last.Lost || !r.Failed && r.lastResort() {
 		s.faulted = now

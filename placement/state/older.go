@@ -276,9 +276,8 @@ func (s *Machine) replaceNamesakes() {
 			continue
 		}
 		succeeds := func(other topology.Disk) bool { return other.Name == d.Name && other.State == topology.DiskUp }
-		needs := func(g topology.Group) bool { return slices.Contains(g.Holders(), topology.DiskNum(i)) }
 		successor := slices.IndexFunc(m.Disks, succeeds)
-		if successor >= 0 && m.Live(topology.DiskNum(successor)) && !slices.ContainsFunc(m.Groups, needs) {
+		if successor >= 0 && m.Live(topology.DiskNum(successor)) && !s.isHolder(i) {
 			s.replaced(d.Name)
 		}
 	}

@@ -29,19 +29,42 @@ func (s *Machine) replaced(name string) {
 }
 
 // replaceFaulty handles the faulty or drained disks that still work, and whose name a new disk has. A
-// healthy namesake stays: the new disk may be an older one that a restored quorum has forgotten. One that has had
-// an outage counts as faulty, because it may have returned while its successor was being claimed.
+// healthy namesake stays: the new disk may be an older one that a restored quorum has forgotten. If it is to be
+// replaced, "ashlar disk replace" drains it: see replaceDrained.
 func (s *Machine) replaceFaulty(added int) {
 	successor := s.Map().Disks[added]
 	if successor.State != topology.DiskUp || successor.LastResort {
 		return
 	}
 	for i, d := range s.Map().Disks[:added] {
-		r := s.reports[d.ID]
-		faulty := r.Condition.State != diskstate.Healthy || r.Condition.Outages > 0 || r.Smart.Concern != "" || r.Lost > 0
-		if d.Name == successor.Name && d.Host == successor.Host && (faulty || d.Drain) {
+		if d.Name == successor.Name && d.Host == successor.Host && (s.reports[d.ID].hasFaults() || d.Drain) {
 			s.keepAsSource(i)
 		}
+	}
+}
+
+// hasFaults includes a past outage, because a disk may return while its successor is being claimed.
+func (r Disk) hasFaults() bool {
+	return r.Condition.State != diskstate.Healthy || r.Errors.Outages > 0 || r.Smart.Concern != "" || r.Lost > 0
+}
+
+// replaceDrained marks the drained disks as replaced whose name a newer disk in service has.
+func (s *Machine) replaceDrained() {
+	for i, d := range s.Map().Disks {
+		if d.Drain || d.State != topology.DiskUp {
+			continue
+		}
+		if old, found := s.Map().Predecessor(topology.DiskNum(i)); found && s.Map().Disks[old].Drain {
+			s.markReplaced(int(old))
+		}
+	}
+}
+
+// resumeReplacement handles a dismissed disk that is back. If it has a successor, it stays in service only if it
+// has no faults, and its replacement was complete.
+func (s *Machine) resumeReplacement(i int, r Disk) {
+	if s.Map().Disks[i].Replaced() && (r.hasFaults() || s.isHolder(i)) {
+		s.keepAsSource(i)
 	}
 }
 
@@ -82,8 +105,12 @@ func (s *Machine) dismissPulled() {
 func (s *Machine) isDispensable(i int) bool {
 	m := s.Map()
 	d := m.Disks[i]
-	needs := func(g topology.Group) bool { return slices.Contains(g.Holders(), topology.DiskNum(i)) }
-	return d.State != topology.DiskUp && !d.LastResort && !d.LeftGap && m.Host(d.Host) != nil && !slices.ContainsFunc(m.Groups, needs)
+	return d.State != topology.DiskUp && !d.LastResort && !d.LeftGap && m.Host(d.Host) != nil && !s.isHolder(i)
+}
+
+// isHolder reports whether a disk has a position in a placement group, or one is being filled from it.
+func (s *Machine) isHolder(i int) bool {
+	return slices.ContainsFunc(s.Map().Groups, func(g topology.Group) bool { return slices.Contains(g.Holders(), topology.DiskNum(i)) })
 }
 
 // nameOf is the name of a disk; one that was replaced and is back must not be taken for

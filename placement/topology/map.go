@@ -125,6 +125,17 @@ const ReplacedMark = " (replaced)"
 // Replaced reports whether the disk's name has ReplacedMark.
 func (d *Disk) Replaced() bool { return strings.HasSuffix(d.Name, ReplacedMark) }
 
+// Predecessor returns an earlier disk of the same host that still has the name of a disk.
+func (m *Map) Predecessor(n DiskNum) (_ DiskNum, found bool) {
+	d := &m.Disks[n]
+	for i := range n {
+		if old := &m.Disks[i]; old.Host == d.Host && old.Name == d.Name && !old.Replaced() {
+			return i, true
+		}
+	}
+	return 0, false
+}
+
 // Group is a fixed set of disks; stripes of the group are laid on a prefix of it.
 type Group struct {
 	Disks []DiskNum

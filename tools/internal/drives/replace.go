@@ -1,6 +1,7 @@
 package drives
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"ashlar/diskmgr"
 	"ashlar/internal/diskstate"
 	"ashlar/placement/health"
+	"ashlar/placement/plan"
 	"ashlar/placement/topology"
 	"ashlar/tools/internal/connect"
 	"ashlar/tools/internal/exit"
@@ -68,16 +70,20 @@ func (c *Claim) Replace(ctx context.Context, name string, devices []string) erro
 		}
 	}
 	if c.restart {
-		_, err := fmt.Fprintf(c.Out, "Next:  %s && ashlar plan\n", restartDaemon)
+		_, err := fmt.Fprintf(c.Out, "Next:  %s && ashlar status\n", restartDaemon)
 		return err
 	}
 	wait, stop := context.WithTimeout(ctx, joinTimeout)
 	defer stop()
-	if _, err := q.Wait(wait, func(m *topology.Map) bool {
+	m, err = q.Wait(wait, func(m *topology.Map) bool {
 		d, n := m.DiskByID(id)
 		return d != nil && m.Live(n)
-	}); err != nil {
+	})
+	if err != nil {
 		return fmt.Errorf("the daemon of this host has not started using %s after %v: journalctl -u ashlar-daemon", name, joinTimeout)
+	}
+	if err := DrainPredecessor(ctx, q.Client, m, id); err != nil {
+		return err
 	}
 	p, err := q.Spread(ctx)
 	if err != nil {
@@ -88,6 +94,29 @@ func (c *Claim) Replace(ctx context.Context, name string, devices []string) erro
 	}
 	_, err = fmt.Fprint(c.Out, "It is being filled.\nNext:  ashlar status\n")
 	return err
+}
+
+// A Drainer is a client of the placement quorum.
+type Drainer interface {
+	Drain(ctx context.Context, disks []topology.DiskNum, acceptLess bool) (plan.Drain, ashlar.Epoch, error)
+}
+
+// DrainPredecessor completes a replacement that the leader has not recognized, because the old disk looked healthy
+// when the new one joined. The map must have the new disk.
+func DrainPredecessor(ctx context.Context, q Drainer, m *topology.Map, successor ashlar.DiskID) error {
+	d, n := m.DiskByID(successor)
+	old, found := m.Predecessor(n)
+	if !found {
+		return nil
+	}
+	drain, epoch, err := q.Drain(ctx, []topology.DiskNum{old}, false)
+	if err == nil && epoch == 0 {
+		err = errors.New(cmp.Or(drain.Refused, "the cluster would survive fewer failures"))
+	}
+	if err != nil {
+		return fmt.Errorf("the new drive has joined, but the old one keeps its data until `ashlar disk drain %s` succeeds: %w", d.Name, err)
+	}
+	return nil
 }
 
 // replaceable rejects a name that is no dead, faulty or drained disk of the host.

@@ -1,8 +1,10 @@
 package drives
 
 import (
+	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -10,6 +12,7 @@ import (
 	"ashlar/daemon"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/placement/health"
+	"ashlar/placement/plan"
 	"ashlar/placement/topology"
 )
 
@@ -79,5 +82,32 @@ func TestReplacementIsTheBlankDevice(t *testing.T) {
 	}
 	if _, err := replacement(t.Context(), cfg, m, []string{"/dev/other"}, ""); err == nil || !strings.Contains(err.Error(), "add it there first") {
 		t.Errorf("a device of nobody: %v", err)
+	}
+}
+
+// recordedDrains rejects drains if its epoch is 0.
+type recordedDrains struct {
+	epoch ashlar.Epoch
+	disks []topology.DiskNum
+}
+
+func (r *recordedDrains) Drain(_ context.Context, disks []topology.DiskNum, _ bool) (plan.Drain, ashlar.Epoch, error) {
+	r.disks = append(r.disks, disks...)
+	return plan.Drain{}, r.epoch, nil
+}
+
+func TestAReplacementDrainsAnOldDiskThatLooksHealthy(t *testing.T) {
+	id := ashlar.DiskID{1}
+	m := &topology.Map{Disks: []topology.Disk{{Name: "b1/d01"}, {Name: "b1/d02"}, {Name: "b1/d02", ID: id}}}
+	accepting := &recordedDrains{epoch: 1}
+	if err := DrainPredecessor(t.Context(), accepting, m, id); err != nil || !slices.Equal(accepting.disks, []topology.DiskNum{1}) {
+		t.Errorf("drained %v: %v", accepting.disks, err)
+	}
+	if err := DrainPredecessor(t.Context(), &recordedDrains{}, m, id); err == nil || !strings.Contains(err.Error(), "ashlar disk drain b1/d02") {
+		t.Errorf("a rejected drain: %v", err)
+	}
+	m.Disks[1].Name += topology.ReplacedMark
+	if err := DrainPredecessor(t.Context(), &recordedDrains{}, m, id); err != nil {
+		t.Errorf("the leader has replaced it already: %v", err)
 	}
 }

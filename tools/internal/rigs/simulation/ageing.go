@@ -21,6 +21,7 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
 	"ashlar/segment"
+	"ashlar/tools/internal/drives"
 	"ashlar/tools/internal/rigs/ageing"
 )
 
@@ -210,6 +211,9 @@ func (c ageingCluster) Replace(d *ageing.Drive) error {
 	})
 	if err != nil {
 		return fmt.Errorf("the daemon does not use the new %s: %w", d.Name, err)
+	}
+	if err := drives.DrainPredecessor(c.w.ctx, c.w.operator, c.w.operator.Map(), id); err != nil {
+		return err
 	}
 	return c.Spread()
 }
