@@ -91,6 +91,7 @@ type Drive struct {
 	// The rest belongs to the goroutine of Play.
 	suspect  bool      // it has had a fault, so the status may name it
 	erased   bool      // in part or entirely
+	erasedAt int       // the number of flushes before that
 	masked   bool      // a label was damaged before that, so the labels may not show it
 	replaced bool      // another drive has its name
 	cleared  bool      // the operator has cleared it, and the status may not show that yet

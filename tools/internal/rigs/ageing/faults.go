@@ -238,6 +238,13 @@ func (r *run) erase(d *Drive) {
 	part := span{0, oneOf[int64](r.rand, DriveBytes, DriveBytes, DriveBytes/2)}
 	r.Logf("  %s is erased up to %#x", d.Name, part.to)
 	d.locked(func() { d.masked = slices.ContainsFunc(labels, func(l span) bool { return !d.intactLocked(l) }) })
+	d.erase(part)
+}
+
+func (d *Drive) erase(part span) {
+	if !d.erased {
+		d.locked(func() { d.erasedAt = d.contents.flushes })
+	}
 	d.spoil(part, zeroed, "")
 	d.erased = true
 }

@@ -15,8 +15,8 @@ type piece struct {
 	drive *Drive
 	// good says of each cell whether it and the header that identifies it are intact.
 	good []bool
-	// mayBeRejected: it is in the last batch of an erased drive. A daemon that notices the erasure rejects the write
-	// in progress, which reaches the drive all the same.
+	// mayBeRejected: it is in the last batch since its drive was erased. A daemon that notices the erasure rejects
+	// the write in progress, which reaches the drive all the same.
 	mayBeRejected bool
 }
 
@@ -63,7 +63,7 @@ func (d *Drive) pieces() (all []piece) {
 		return nil
 	}
 	for _, r := range d.contents.pieces() {
-		p := piece{record: r, drive: d, mayBeRejected: d.erased && r.flush == d.contents.lastBatch}
+		p := piece{record: r, drive: d, mayBeRejected: d.erased && r.flush > d.erasedAt && r.flush == d.contents.lastBatch}
 		for i, cell := range r.cells {
 			p.good = append(p.good, d.intactLocked(r.head) && d.intactLocked(cell) && !slices.Contains(r.void, i))
 		}

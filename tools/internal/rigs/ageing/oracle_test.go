@@ -80,3 +80,15 @@ func TestOracleCountsADriveUntilItsLastLabelIsGone(t *testing.T) {
 		}
 	}
 }
+
+func TestOracleDoubtsOnlyABatchAfterTheErasure(t *testing.T) {
+	d := writeStripe(t, &object{key: "k", content: make([]byte, StripeBytes)})[0]
+	d.erase(labels[0])
+	if d.pieces()[0].mayBeRejected {
+		t.Error("a batch from before the erasure is not relied on")
+	}
+	d.erasedAt = d.contents.lastBatch - 1
+	if !d.pieces()[0].mayBeRejected {
+		t.Error("the last batch after the erasure is relied on")
+	}
+}
