@@ -42,7 +42,7 @@ func (d *disks) faultsFile(id ashlar.DiskID) string {
 // loadFaults reads the history of a disk that is being opened.
 func (d *disks) loadFaults(s *slot, id ashlar.DiskID) {
 	if err := s.faults.Load(d.faultsFile(id)); err != nil {
-		d.log.Warn("the disk's error counts begin again", "disk", s.name, "error", err)
+		d.log.Warn("the disk's error counts begin again", "path", s.path, "error", err)
 	}
 }
 

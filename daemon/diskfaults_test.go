@@ -1,6 +1,8 @@
 package daemon
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 
 	"ashlar/diskmgr/label"
@@ -38,5 +40,21 @@ func TestALateClearKeepsFindingsWithoutACount(t *testing.T) {
 	w.clear()
 	if c := w.report()[0].Condition; c.State != diskstate.Healthy || !s.retry.due() {
 		t.Errorf("after they were reported: %+v, retry %+v", c, s.retry)
+	}
+}
+
+func TestTheLogNamesADiskByItsLabel(t *testing.T) {
+	w := newWatched(t)
+	w.close()
+	var log strings.Builder
+	w.log = slog.New(slog.NewTextHandler(&log, nil))
+	disk, err := w.openDevice(t.Context(), &slot{name: "h/d07", path: w.cfg.Disks[0]})
+	if err != nil {
+		t.Fatal(err)
+	}
+	disk.Fence("worn out")
+	disk.Close()
+	if !strings.Contains(log.String(), "disk=h/d01") {
+		t.Errorf("the log says: %s", &log)
 	}
 }

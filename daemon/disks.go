@@ -162,7 +162,11 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 		if s.opened == nil || !errors.Is(err, syscall.EIO) { // a device that is still dead keeps the cause of its failure
 			s.reason = err.Error()
 		}
-		return ashlar.E("daemon: open disk", s.name, ashlar.KindOf(err), err)
+		subject := s.name
+		if s.id == (ashlar.DiskID{}) { // its name is provisional
+			subject = s.path
+		}
+		return ashlar.E("daemon: open disk", subject, ashlar.KindOf(err), err)
 	}
 	if label := disk.Label(); s.id == (ashlar.DiskID{}) {
 		s.id = label.Disk
@@ -205,7 +209,10 @@ func (d *disks) openDevice(ctx context.Context, s *slot) (*diskmgr.Disk, error) 
 		d.log.Warn("disk changed its state", "disk", name, "path", path, "state", st, "why", why)
 	}}
 	opt.Limits, opt.MediaError, opt.ReadOnlyToo = d.limits(), s.noteMediaError, true
-	opt.Accept = func(l label.Label) error { return d.accept(s, l) }
+	opt.Accept = func(l label.Label) error {
+		name = cmp.Or(l.Name, name) // a slot has a provisional name until its first opening ends
+		return d.accept(s, l)
+	}
 	if d.cfg.FaultDir != "" {
 		opt.Wrap = s.fault.Wrap
 	}
@@ -299,7 +306,7 @@ func (d *disks) rebuilding(s *slot, done, total int) {
 	s.mu.Lock()
 	s.rebuilt = ""
 	if total > 0 {
-		s.rebuilt = fmt.Sprintf("%s %d %%", s.name, done*100/total)
+		s.rebuilt = fmt.Sprintf("%s %d %%", cmp.Or(s.label.Name, s.name), done*100/total)
 		s.reason = fmt.Sprintf("%s from the disk: segment %d of %d", placehealth.Indexing, done, total)
 	}
 	s.mu.Unlock()
