@@ -61,9 +61,9 @@ func (walked *WalkedMap) Judge(f Facts) Status {
 	return st
 }
 
-// verdict derives the health status from what is left. Whole: all that was lost is on other disks.
-func verdict(st *Status, whole, atRisk, stateDirFull bool) Verdict {
-	whole = whole && st.Placement.Voting == st.Placement.Members && st.Worst == Worst{}
+// verdict derives the health status from what is left. Rebuilt means that all lost data is on other disks.
+func verdict(st *Status, rebuilt, atRisk, stateDirFull bool) Verdict {
+	intact := rebuilt && st.Placement.Voting == st.Placement.Members && st.Worst == Worst{}
 	switch {
 	case st.Worst.Unreadable > 0 || st.Worst.NoMajority > 0 || st.UnreadableStripes > 0:
 		return Unavailable
@@ -71,7 +71,7 @@ func verdict(st *Status, whole, atRisk, stateDirFull bool) Verdict {
 		return AtRisk
 	case st.Room != nil && st.Room.GroupsFull > 0, st.Room.tooSmall(), stateDirFull:
 		return IsFull
-	case !whole:
+	case !intact:
 		return Degraded
 	case st.Room.near():
 		return IsNearFull

@@ -21,7 +21,7 @@ import (
 const (
 	badAreasMax       = 10
 	corruptRecordsMax = 10
-	otherErrorsMax    = 100 // one reset of a link can fail a whole queue of requests
+	otherErrorsMax    = 100 // one reset of a link can fail an entire queue of requests
 	outagesMax        = 3   // within outageWindow
 	slowMax           = time.Hour
 )
