@@ -29,17 +29,13 @@ func TestACheckDoesNotEndByDelegatingToALatePiece(t *testing.T) {
 					age = 0
 				}
 				x := s.store(0, 1, age, holders...)
-				check := func() {
-					s.r.noteEvents(s.Map(), time.Now())
-					s.r.comparePending(t.Context(), s.Map(), time.Now())
-				}
-				check()
+				s.checkEvents()
 
 				s.Store(x, 1)
 				s.Intercept(nil)
 				s.SetState(topology.DiskUp, 2)
 				sleep(DefaultSettle)
-				check()
+				s.checkEvents()
 				if !slices.ContainsFunc(s.reported, func(m stripe.Missed) bool { return disks[m.Index] == 2 }) {
 					t.Error("the second piece was not reported")
 				}

@@ -153,7 +153,8 @@ type Roll struct {
 		seen      *topology.Map // the newest map whose events are in state
 		fills     map[fillKey]*fill
 		worklists []*worklist
-		removals  map[ashlar.DiskID]uint64 // how often each local disk was removed
+		removals  map[ashlar.DiskID]uint64        // how often each local disk was removed
+		closed    map[ashlar.DiskID]ashlar.HostID // the removed disks that are not back, with their host at the time
 		// overtaken has the young pieces that arrived after a comparison of the stripes until comparedUntil began.
 		overtaken     []Held
 		comparedUntil time.Time
@@ -177,6 +178,7 @@ func New(cfg Config) *Roll {
 	r := &Roll{cfg: cfg, newBacklog: make(chan struct{}, 1), kept: map[ashlar.StripeID]bool{}}
 	r.mu.logs = map[ashlar.DiskID]Log{}
 	r.mu.removals = map[ashlar.DiskID]uint64{}
+	r.mu.closed = map[ashlar.DiskID]ashlar.HostID{}
 	r.mu.recent.since = cfg.now()
 	r.mu.state = r.load()
 	return r
@@ -187,12 +189,19 @@ func (r *Roll) Add(id ashlar.DiskID, log Log) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.logs[id] = log
+	delete(r.mu.closed, id)
 }
 
 // Remove excludes a disk. A comparison of its pieces may still be in progress.
 func (r *Roll) Remove(id ashlar.DiskID) {
+	m := r.cfg.Maps()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if m.Formed() && r.mu.logs[id] != nil {
+		if d, _ := m.DiskByID(id); d != nil {
+			r.mu.closed[id] = d.Host
+		}
+	}
 	delete(r.mu.logs, id)
 	r.mu.removals[id]++
 }
