@@ -15,7 +15,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// keptMax bounds the kept stripes. Further ones rely on the comparison of late pieces.
+// keptMax bounds the kept stripes. Further ones, and all after a restart, rely on the comparison of late pieces.
 const keptMax = 1 << 16
 
 // keepIncomplete keeps the stripes that could get an earlier holder, if the comparison is for pending checks.

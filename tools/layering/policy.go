@@ -8,7 +8,7 @@
 // by a tag, and names the file, the line and the rule of every violation. It
 // asks the go command once, for the modules that the binaries link.
 //
-// It is run by `go test ./tools/layering`; nothing else uses it.
+// It is run by `go test -tags integration ./tools/layering`; nothing else uses it.
 package layering
 
 import (
