@@ -419,7 +419,7 @@ func (r *raiser) tables() {
 				table = other
 			}
 		}
-		r.add(WritesRefused, "", "bring the hosts and disks above back",
+		r.add(WritesRefused, "", "bring the hosts and disks above back"+r.orUseReplaced(),
 			"PUTs to %d of %s get 503: %v needs %d durable pieces, %v needs %d.", n, plural(len(r.m.Groups), "group"),
 			table.Large, table.Large.Quorum(), table.Small, table.Small.Quorum())
 	}

@@ -207,3 +207,13 @@ func (r *raiser) whyEmptied(i int) string {
 	}
 	return "it is emptied"
 }
+
+// orUseReplaced advises a replaced disk that still works, for PUTs that lack disks. Only an operator takes it back.
+func (r *raiser) orUseReplaced() string {
+	for i, d := range r.m.Disks {
+		if d.Replaced() && d.Drain && r.m.Live(topology.DiskNum(i)) {
+			return ", or use a replaced disk again: " + diskCommand("drain --cancel", &d)
+		}
+	}
+	return ""
+}

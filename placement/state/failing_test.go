@@ -170,6 +170,13 @@ func TestAClearNamesTheReportedFaults(t *testing.T) {
 	if got := c.m().Disks[0].ClearedStamps; got != "seen" {
 		t.Errorf("the map clears %q", got)
 	}
+	c.beats[0].Disks = c.beats[0].Disks[1:]
+	c.pass(time.Second)
+	c.must(c.s.ClearDisk(c.now, 0))
+	c.pass(time.Second)
+	if d := c.m().Disks[0]; d.State == topology.DiskUp || d.ClearedStamps != "later" {
+		t.Errorf("a missing disk is %v, and the map clears %q", d.State, d.ClearedStamps)
+	}
 }
 
 func TestAReplacedDiskStaysASource(t *testing.T) {
@@ -430,7 +437,7 @@ func TestOnlyAnOperatorTakesBackAReplacedDiskForWrites(t *testing.T) {
 	if !c.m().Emptied()[0] {
 		t.Fatal("the replaced disk accepts pieces again")
 	}
-	c.says("WRITES_REFUSED")
+	c.says("WRITES_REFUSED", "--cancel")
 	c.drain(0, 0, false)
 	c.finish(time.Minute)
 	c.says("-WRITES_REFUSED")

@@ -209,7 +209,7 @@ func (s *Machine) takeDisks(now time.Time, host ashlar.HostID, mem *heard, hb He
 		if d.Host == host && !mem.disks[d.ID] {
 			s.setDiskFailed(now, i)
 			s.setLastResort(i, Disk{Failed: true})
-			s.reports[d.ID] = Disk{ID: d.ID, Name: d.Name, Failed: true, Reason: notSeen}
+			s.reports[d.ID] = Disk{ID: d.ID, Name: d.Name, Failed: true, Reason: notSeen, FaultStamps: s.reports[d.ID].FaultStamps}
 		}
 	}
 	return all

@@ -49,7 +49,8 @@ func (c *Cleared) Render(out io.Writer) error {
 	case c.Dismissed:
 		format = "%s is dismissed: the cluster continues without it.\n"
 	case !c.InService:
-		format = "The errors of %s are cleared. It is out of service, and returns if its daemon finds that it works.\nNext:  ashlar status\n"
+		format = "The errors of %s are cleared. It is out of service, and returns if its daemon finds that it works.\n" +
+			"Errors that it has not reported yet need another clear then.\nNext:  ashlar status\n"
 	case c.DrainEnded:
 		format = "The errors of %s are cleared, and its drain has ended.\nNext:  ashlar plan\n"
 	}

@@ -60,13 +60,19 @@ func (r Drain) Run(ctx context.Context, q *connect.Quorum, out io.Writer, bar *u
 	if fmt.Fprint(out, picture(d.Drain)); d.Epoch == 0 {
 		return d, exit.With(exit.Rejected, d.rejection())
 	}
-	if d.Safe, err = awaitEmpty(ctx, q.Client, d.Epoch, disks, r.Wait, bar); err == nil && d.Safe {
+	if d.Safe, err = awaitEmpty(ctx, q.Client, d.Epoch, disks, r.Wait, bar); err == nil && d.Safe && r.Hosts {
 		err = sameDisks(disks, func() ([]topology.DiskNum, error) {
 			if err := q.Refresh(ctx); err != nil {
 				return nil, err
 			}
 			return r.Find(q.Map(), r.Name)
 		})
+	}
+	if !r.Hosts {
+		if err := q.Refresh(ctx); err != nil && d.Safe { // or the successor could be called safe to pull
+			return nil, err
+		}
+		fmt.Fprint(out, d.followRename(q.Map().Disks[disks[0]].Name))
 	}
 	text := d.Name + " is empty: safe to pull.\n"
 	switch {
@@ -81,6 +87,16 @@ func (r Drain) Run(ctx context.Context, q *connect.Quorum, out io.Writer, bar *u
 	}
 	_, err = io.WriteString(out, text)
 	return d, err
+}
+
+// followRename takes the disk's present name, and describes a change: a drained disk gives its name to its successor.
+func (d *Drained) followRename(name string) string {
+	if name == d.Name {
+		return ""
+	}
+	text := fmt.Sprintf("%s was replaced: use the name '%s' for the old disk from now on.\n", d.Name, name)
+	d.Name = name
+	return text
 }
 
 // rejection says why the drain was not started, and the remedy.

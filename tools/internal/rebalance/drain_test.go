@@ -100,3 +100,14 @@ func TestSafeToPullNeedsEveryDiskListedAsSafe(t *testing.T) {
 		t.Errorf("the host got another disk meanwhile: %v", err)
 	}
 }
+
+func TestADrainedDiskIsNotCalledByItsSuccessorsName(t *testing.T) {
+	d := Drained{Name: "b1/d02"}
+	if text := d.followRename("b1/d02"); text != "" {
+		t.Errorf("without a successor: %q", text)
+	}
+	const renamed = "b1/d02" + topology.ReplacedMark
+	if text := d.followRename(renamed); d.Name != renamed || !strings.Contains(text, renamed) {
+		t.Errorf("it is called %q: %q", d.Name, text)
+	}
+}
