@@ -249,8 +249,7 @@ func fetch(ctx context.Context, address string, want []byte) error {
 	return err
 }
 
-// awsPageSize returns the flag with which even a small tree is listed in several pages.
-func (s *suite) awsPageSize() string { return fmt.Sprint("--page-size=", min(1000, s.treeFiles/2+1)) }
+func (s *suite) awsPageSize() string { return fmt.Sprint("--page-size=", s.pageSize()) }
 
 // awsSync synchronises the tree both ways; a second time nothing moves.
 func (s *suite) awsSync(url string) {

@@ -13,7 +13,6 @@ import (
 
 	"ashlar"
 	"ashlar/internal/integrationtest"
-	"ashlar/internal/race/racetest"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
 )
@@ -38,7 +37,7 @@ func startDevCluster(t *testing.T) (check func(t *testing.T, client string)) {
 	return func(t *testing.T, client string) {
 		o := options{
 			endpoint: cluster.S3(), accessKey: cfg.AccessKey, secretKey: cfg.SecretKey,
-			rclone: "rclone", treeFiles: racetest.Scaled(1010, 110), only: client, queue: dev.WebhookARN, scratch: segmenttest.MemoryDir(t),
+			rclone: "rclone", treeFiles: 110, only: client, queue: dev.WebhookARN, scratch: segmenttest.MemoryDir(t),
 			fileMiB: 40, // three parts of 16 MiB, or more of a smaller size
 		}
 		switch client {

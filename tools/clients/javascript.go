@@ -107,9 +107,17 @@ func (s *suite) checkSDK2() {
 }
 func (s *suite) checkMinioJS() { s.checkNode("minio.mjs") }
 
+// findChromium prefers the headless shell, which spends no CPU time on the windows of a browser.
+func findChromium() (string, error) {
+	if path, err := exec.LookPath("chromium-headless-shell"); err == nil {
+		return path, nil
+	}
+	return exec.LookPath("chromium")
+}
+
 // checkBrowser lets a page in Chromium use presigned URLs and forms.
 func (s *suite) checkBrowser() {
-	path, err := exec.LookPath("chromium")
+	path, err := findChromium()
 	if err != nil {
 		s.check("is installed", errors.New("chromium is not installed: apt-get install chromium"))
 		return

@@ -47,6 +47,8 @@ func (s *suite) rcloneRun(arguments ...string) (string, error) {
 		prefix + "TYPE=s3", prefix + "PROVIDER=Other", prefix + "ENDPOINT=" + s.endpoint, prefix + "REGION=us-east-1",
 		prefix + "ACCESS_KEY_ID=" + s.accessKey, prefix + "SECRET_ACCESS_KEY=" + s.secretKey,
 		prefix + "FORCE_PATH_STYLE=true", prefix + "UPLOAD_CUTOFF=16Mi", prefix + "CHUNK_SIZE=8Mi",
+		prefix + "LIST_CHUNK=" + fmt.Sprint(s.pageSize()),
+		"GOGC=400", // each of the many starts would collect garbage several times
 		"RCLONE_CONFIG=" + filepath.Join(s.dir, "no-rclone.conf"), "RCLONE_RETRIES=1", "RCLONE_TRANSFERS=8", "RCLONE_CHECKERS=8",
 	}
 	return s.command(environment, s.rclone, arguments...)

@@ -56,6 +56,9 @@ func makeTree(root string, files int) error {
 	return nil
 }
 
+// pageSize returns a number of keys with which even a small tree is listed in several pages.
+func (s *suite) pageSize() int { return min(1000, s.treeFiles/2+1) }
+
 // readTree returns the content of every file by its path below root.
 func readTree(root string) (map[string][]byte, error) {
 	all := map[string][]byte{}
