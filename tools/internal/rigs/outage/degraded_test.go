@@ -16,7 +16,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"ashlar"
-	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
@@ -37,12 +36,16 @@ func refuseBound() time.Duration {
 // tolerate, and compares every answer with what the group table predicts.
 func TestDegraded(t *testing.T) {
 	t.Parallel()
+	zonesInTurn := 1
+	if devtest.IsCampaign() {
+		zonesInTurn = 3
+	}
 	for _, c := range []struct {
 		code                           ashlar.Code
 		zones, hosts, disks, zonesDown int
 		shortStripes                   bool
 	}{
-		{ashlar.Code{K: 4, M: 2}, 3, 2, 4, racetest.Scaled(3, 1), true},
+		{ashlar.Code{K: 4, M: 2}, 3, 2, 4, zonesInTurn, true},
 		{ashlar.Code{K: 8, M: 4}, 3, 2, 2, 1, false},
 		{ashlar.Code{K: 1, M: 2}, 3, 2, 1, 1, true},
 	} {
