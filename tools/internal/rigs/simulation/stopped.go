@@ -20,6 +20,8 @@ const (
 	// Each change to the product draws their histories anew. If 1 % of all seeds stop, more than two of 104 do
 	// after one change in 11, and more than four after one in 230.
 	sampleMin = 200
+	// Of up to fewSeeds at most half may stop, and of more at most a third.
+	fewSeeds = 10
 )
 
 // stopChecking ends the run without a failure. A campaign counts such runs. The caller holds mu.
@@ -35,6 +37,13 @@ func (w *world) stopChecking(why StopReason) {
 func (t *Totals) CheckStopped() error {
 	if 100*t.Stopped() > stoppedPercentMax*max(t.Seeds, sampleMin) {
 		return fmt.Errorf("%d of %d seeds were not checked to the end, which is over %d %%: %v", t.Stopped(), t.Seeds, stoppedPercentMax, t.stopped)
+	}
+	most := t.Seeds / 3
+	if t.Seeds <= fewSeeds {
+		most = t.Seeds / 2
+	}
+	if t.Stopped() > most {
+		return fmt.Errorf("%d of only %d seeds were not checked to the end: %v", t.Stopped(), t.Seeds, t.stopped)
 	}
 	return nil
 }
