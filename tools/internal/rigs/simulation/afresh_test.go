@@ -1,3 +1,5 @@
+//go:build integration
+
 package simulation
 
 import (
@@ -7,7 +9,6 @@ import (
 	"time"
 
 	"ashlar/daemon/meta/journal"
-	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/store"
 )
 
@@ -73,7 +74,7 @@ func TestCheckerNoticesTheLossOfAnAdoptedObject(t *testing.T) {
 // The gaps lie at different places among the steps of a split, and among new versions of older objects.
 func TestABucketWorksAfterGapsInItsJournal(t *testing.T) {
 	for _, splits := range []bool{false, true} {
-		for lost := range integrationtest.Scaled[uint64](t, 3, 1) {
+		for lost := range uint64(3) {
 			r := run(t, Scenario{Shape: damagedShape()}, nil, func(w *world) {
 				w.populate()
 				if splits {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package simulation
 
 import (
@@ -122,7 +124,7 @@ func TestTheOnlyCopyOfRowsFromBeforeTheJournalIsKept(t *testing.T) {
 				h.requireUnlisted(replicas[2].Host, replicas[2].ID, "after the upgrade")
 				if upgradeFirst { // the quorum goes back to before the host's request
 					forget()
-					h.wait(10 * time.Minute)
+					h.idle(10 * time.Minute)
 				}
 				h.requireKeptUntilReleased("only here")
 				h.requireUnlisted(replicas[2].Host, replicas[2].ID, "after the release")

@@ -1,3 +1,5 @@
+//go:build integration
+
 package simulation
 
 import (
@@ -23,7 +25,7 @@ func TestSilentFaultsAreFoundWithAndWithoutMetadata(t *testing.T) {
 			var log strings.Builder
 			r := run(t, Scenario{Shape: shape}, slog.New(slog.NewTextHandler(&log, nil)), func(w *world) {
 				w.populate()
-				time.Sleep(12 * time.Minute) // for the first data check
+				w.idle(12 * time.Minute) // for the first data check
 				days := func(n int) {
 					for range 2 * n {
 						w.suspend(12 * time.Hour)
@@ -38,7 +40,7 @@ func TestSilentFaultsAreFoundWithAndWithoutMetadata(t *testing.T) {
 					}
 					w.start(w.hosts[0])
 					w.start(w.hosts[1])
-					time.Sleep(10 * time.Minute) // for the checks that these events cause
+					w.idle(10 * time.Minute) // for the checks that these events cause
 				}
 				var lost, stray *segment.Record
 				var strayOn *disk

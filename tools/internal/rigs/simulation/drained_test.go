@@ -1,3 +1,5 @@
+//go:build integration
+
 package simulation
 
 import (
@@ -34,7 +36,7 @@ func TestDrainedJournalHoldsTheShardBesideARestoredDevice(t *testing.T) {
 				if _, _, err := h.operator.Drain(h.ctx, h.numbers(old), true); err != nil {
 					t.Error(err)
 				}
-				h.wait(3 * time.Minute)
+				h.idle(3 * time.Minute)
 				h.write("later", 20)
 				restore()
 				restoreDevice()
@@ -87,7 +89,7 @@ func TestDrainedJournalHoldsTheShardUnderEveryLeader(t *testing.T) {
 		if _, _, err := h.operator.Drain(h.ctx, h.numbers(old), true); err != nil {
 			t.Error(err)
 		}
-		h.wait(3 * time.Minute)
+		h.idle(3 * time.Minute)
 		h.write("later", 20)
 		h.wait(2 * health.JournalLagMax)
 		restore()
@@ -96,7 +98,7 @@ func TestDrainedJournalHoldsTheShardUnderEveryLeader(t *testing.T) {
 			h.change(func() { one.disks = one.disks[:1] })
 			h.power(one, -1)
 		}
-		h.wait(3 * time.Minute)
+		h.idle(3 * time.Minute)
 		for _, one := range h.hosts {
 			h.power(one, 1)
 			if h.wait(30 * time.Second); h.serves() {
@@ -132,7 +134,7 @@ func TestDrainedJournalReleasesCurrentRows(t *testing.T) {
 		if _, _, err := h.operator.Drain(h.ctx, h.numbers(old), true); err != nil {
 			t.Error(err)
 		}
-		h.wait(3 * time.Minute)
+		h.idle(3 * time.Minute)
 		h.write("later", 20)
 		h.wait(2 * health.JournalLagMax)
 		for _, one := range h.hosts {

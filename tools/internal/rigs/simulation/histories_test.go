@@ -1,3 +1,5 @@
+//go:build integration
+
 package simulation
 
 import (
@@ -45,6 +47,24 @@ func runHistories(t *testing.T, shape Shape, do func(*histories)) {
 func (h *histories) wait(d time.Duration) {
 	h.setPace(fullPace, time.Time{})
 	time.Sleep(d)
+}
+
+// idle lets minutes pass. The pace is slow once the map has rested and nothing moves, except at the end.
+func (w *world) idle(d time.Duration) {
+	const margin = 2 * slowPoll
+	epoch, changed := w.operator.Map().Epoch, time.Now()
+	for end := time.Now().Add(d - margin); time.Now().Before(end); time.Sleep(step) {
+		if m := w.operator.Map(); m.Epoch != epoch || m.Filling() {
+			epoch, changed = m.Epoch, time.Now()
+		}
+		if time.Since(changed) < margin {
+			w.setPace(fullPace, time.Time{})
+		} else {
+			w.setPace(slowPace, time.Time{})
+		}
+	}
+	w.setPace(fullPace, time.Time{})
+	time.Sleep(margin)
 }
 
 func (h *histories) write(prefix string, n int) {
@@ -280,7 +300,8 @@ func TestReplacedReplicaReturns(t *testing.T) {
 				} else {
 					h.power(newer, 1)
 				}
-				for i := 0; i < 30 && slices.Contains(h.operator.Map().Shards[0].All(), replaced); i++ {
+				h.idle(m.Settings.OutAfter - time.Minute)
+				for i := 0; i < 20 && slices.Contains(h.operator.Map().Shards[0].All(), replaced); i++ {
 					h.wait(time.Minute)
 				}
 				if slices.Contains(h.operator.Map().Shards[0].All(), replaced) {
@@ -471,7 +492,7 @@ func TestCheckpointOnNoDiskHoldsTheShard(t *testing.T) {
 				if _, _, err := h.operator.Drain(h.ctx, h.numbers(old), true); err != nil {
 					t.Error(err)
 				}
-				h.wait(3 * time.Minute)
+				h.idle(3 * time.Minute)
 				h.write("lost", 20)
 				restore()
 				h.change(func() { server.disks = old })

@@ -1,3 +1,5 @@
+//go:build integration
+
 package simulation
 
 // About one seed in a thousand reaches each of these paths, and only in a certain order of its goroutines.

@@ -1,3 +1,5 @@
+//go:build integration
+
 package simulation
 
 import (
@@ -20,7 +22,7 @@ func TestASlowLeaderMarksOnlySilentHostsDown(t *testing.T) {
 			runHistories(t, shape, func(h *histories) {
 				before := h.operator.Map()
 				h.quorum.store.writeTime.Store(int64(writeTime))
-				h.changeSettingsFor(2 * time.Minute)
+				h.changeSettingsFor(min(120*writeTime, 2*time.Minute))
 				after := h.operator.Map()
 				if n := after.Epoch - before.Epoch; n < 50 {
 					t.Errorf("only %d maps were written", n)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package simulation
 
 // A recovery runs while the newest changes are offline, and no cluster map says so. They return later.
@@ -405,7 +407,7 @@ func TestDrainedJournalReturnsToAShardThatServes(t *testing.T) {
 				if _, _, err := h.operator.Drain(h.ctx, h.numbers(old), true); err != nil {
 					t.Error(err)
 				}
-				h.wait(3 * time.Minute)
+				h.idle(3 * time.Minute)
 				h.write("lost", 20)
 				for _, restore := range restores {
 					restore()

@@ -9,8 +9,8 @@ import (
 // The campaign with -aged runs more seeds.
 func TestAgedDisks(t *testing.T) {
 	w := longTest(t)
-	for seed := range uint64(3) {
-		s := simulation.Generate(seed + 1).WithAgedDisks()
+	for _, seed := range []uint64{2, 3, 4} {
+		s := simulation.Generate(seed).WithAgedDisks()
 		if r := w.play(s); r.Failure != nil {
 			t.Error(report(w, s, r, false))
 		}

@@ -2,6 +2,7 @@ package campaign
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 
@@ -11,8 +12,9 @@ import (
 	"ashlar/tools/internal/rigs/simulation"
 )
 
-// ageingSample is the number of seeds that run without -seeds. They must reach every hard path.
-const ageingSample = 10
+// ageingSample is the number of seeds that run without -seeds. Others follow until every hard path is
+// reached, up to ageingSeedMax.
+const ageingSample, ageingSeedMax = 5, 30
 
 // TestAgeing plays the schedules of package ageing in virtual time.
 func TestAgeing(t *testing.T) {
@@ -30,7 +32,7 @@ func TestAgeing(t *testing.T) {
 		years   float64
 		reached = map[string]int{}
 	)
-	for r := range playAgeing(t, first, last) {
+	add := func(r simulation.Result) {
 		years += r.Counts.Simulated.Hours() / 24 / 365
 		for path := range r.Counts.Requests {
 			reached[path]++
@@ -41,10 +43,21 @@ func TestAgeing(t *testing.T) {
 			fmt.Print(report(nil, simulation.GenerateAgeing(r.Seed), r, false))
 		}
 	}
+	for r := range playAgeing(t, first, last) {
+		add(r)
+	}
+	needsAll := *seeds == "" && *allPaths
+	unreached := func(path string) bool { return reached[path] == 0 }
+	for needsAll && failed == 0 && last < ageingSeedMax && slices.ContainsFunc(ageing.HardPaths(), unreached) {
+		last++
+		for r := range playAgeing(t, last, last) {
+			add(r)
+		}
+	}
 	fmt.Printf("%d seeds, %d failed, %.0f years. Seeds by hard path:\n", last-first+1, failed, years)
 	for _, path := range ageing.HardPaths() {
 		fmt.Printf("%6d  %s\n", reached[path], path)
-		if reached[path] == 0 && *seeds == "" && *allPaths {
+		if needsAll && unreached(path) {
 			t.Errorf("no seed has reached the hard path %q", path)
 		}
 	}

@@ -28,6 +28,7 @@ import (
 
 var (
 	seeds    = flag.String("seeds", "", "run a campaign over these seeds: N or FIRST-LAST")
+	long     = flag.Bool("long-seeds", false, "add to -seeds the fixed seeds that are too long for the sample")
 	workers  = flag.Int("workers", runtime.NumCPU(), "processes of a campaign; 0 runs it in this one")
 	shrink   = flag.Int("shrink", 3, "shrink the schedules of so many failures")
 	failures = flag.Int("failures", 10, "end a campaign after so many failures")
@@ -88,7 +89,11 @@ func TestCampaign(t *testing.T) {
 		return
 	}
 	first, last := seedRange(t)
-	campaign(t, first, last).Print(os.Stdout)
+	var others []uint64
+	if *long {
+		others = longSeeds
+	}
+	campaign(t, first, last, others...).Print(os.Stdout)
 }
 
 // seedRange reads -seeds.
@@ -114,8 +119,8 @@ func TestSeedsRepeat(t *testing.T) {
 		t.Skip("the runtime is not seeded")
 	}
 	var results []simulation.Result
-	for seed := range uint64(5) {
-		results = append(results, up.play(simulation.Generate(seed+1)))
+	for _, seed := range []uint64{2, 3, 4, 5, 6} {
+		results = append(results, up.play(simulation.Generate(seed)))
 	}
 	var differ []string
 	for _, r := range slices.Backward(results) {

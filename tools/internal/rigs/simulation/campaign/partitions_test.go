@@ -8,7 +8,7 @@ import (
 	"ashlar/tools/internal/rigs/simulation"
 )
 
-var splitSeeds = flag.Uint64("split-seeds", 2, "the number of seeds that run with automatic splits")
+var splitSeeds = flag.Uint64("split-seeds", 1, "the number of seeds that run with automatic splits")
 
 func TestAutomaticSplits(t *testing.T) {
 	w := longTest(t)

@@ -12,21 +12,24 @@ import (
 
 const (
 	fixedSeeds = 20
-	// quickSeeds of them run without the integration tests.
-	quickSeeds = 4
-	// A sample adds at most addedMax seeds, none above addedSeedMax.
+	// These short ones run without the integration tests.
+	quickFirst, quickLast = 2, 4
+	// A sample adds at most addedMax seeds, none above addedSeedMax, before it tries longSeeds.
 	addedMax     = 80
 	addedSeedMax = 1000
 )
 
 // laterSeeds are fixed too. They have events that the first ones lack, need an excuse that those do not, or
 // have found a defect.
-var laterSeeds = []uint64{125, 132, 133, 134, 144, 152, 174, 296, 441, 499, 1361, 1489, 2438, 3792, 5722, 5943, 7068, 9432, 9542, 9945, 9959}
+var laterSeeds = []uint64{125, 132, 134, 152, 174, 296, 441, 499, 1361, 1489, 2438, 5943, 9542, 9945}
+
+// longSeeds were chosen for the same reasons, but the sample plays them only for what it still lacks.
+var longSeeds = []uint64{133, 144, 3792, 5722, 7068, 9432, 9959}
 
 // playSample is the campaign without -seeds.
 func playSample(t *testing.T) {
 	if integrationtest.Reduced(t) {
-		campaign(t, 1, quickSeeds)
+		campaign(t, quickFirst, quickLast)
 		return
 	}
 	totals := campaign(t, 1, fixedSeeds, laterSeeds...)
@@ -45,10 +48,10 @@ func addSeeds(t *testing.T, totals *simulation.Totals) {
 	w := &worker{t: t}
 	defer w.stop()
 	var added []uint64
-	for seed := uint64(fixedSeeds + 1); seed <= addedSeedMax && len(added) < addedMax && !t.Failed(); seed++ {
+	try := func(seed uint64) {
 		s := simulation.Generate(seed)
-		if slices.Contains(laterSeeds, seed) || !totals.Needs(s) {
-			continue
+		if t.Failed() || slices.Contains(laterSeeds, seed) || slices.Contains(added, seed) || !totals.Needs(s) {
+			return
 		}
 		added = append(added, seed)
 		r := w.play(s)
@@ -57,6 +60,12 @@ func addSeeds(t *testing.T, totals *simulation.Totals) {
 			t.Fail()
 			fmt.Print(report(w, s, r, *shrink > 0))
 		}
+	}
+	for seed := uint64(fixedSeeds + 1); seed <= addedSeedMax && len(added) < addedMax; seed++ {
+		try(seed)
+	}
+	for _, seed := range longSeeds {
+		try(seed)
 	}
 	t.Logf("seeds that were added to the fixed ones: %v", added)
 	if err := totals.CheckStopped(); err != nil {

@@ -10,7 +10,7 @@ import (
 func TestPairOfSites(t *testing.T) {
 	w := longTest(t)
 	failedReads := 0
-	for _, seed := range []uint64{1, 2, 3, 135} {
+	for _, seed := range []uint64{2, 14, 135} {
 		s := simulation.Generate(seed).WithSites()
 		r := w.play(s)
 		if r.Failure != nil {

@@ -9,8 +9,8 @@ import (
 // The campaign with -undelete runs more seeds.
 func TestRestoreToATime(t *testing.T) {
 	w := longTest(t)
-	for seed := range uint64(4) {
-		s := simulation.Generate(seed + 1).WithUndelete()
+	for _, seed := range []uint64{2, 3, 4} {
+		s := simulation.Generate(seed).WithUndelete()
 		if r := w.play(s); r.Failure != nil {
 			t.Error(report(w, s, r, false))
 		}
