@@ -166,8 +166,9 @@ type job struct {
 	next  time.Time
 	// unfinished counts the visits in a row that left something to do.
 	unfinished int
-	left       health.Work // what is not at its position, as of the last visit
+	left       health.Work // what is to be copied or verified, as of the last visit
 	listed     bool        // a visit has set left
+	triedAll   bool        // the last visit was complete
 	failure    string      // the error of the last visit, or empty
 	// repairing has the damaged pieces that repair has accepted since the last change.
 	repairing map[segment.Key]bool
@@ -440,7 +441,9 @@ func (v *Mover) compareLocked(was, m *topology.Map) {
 			continue
 		}
 		for _, n := range slices.Concat(a.Holders(), b.Holders()) {
-			v.scheduleLocked(localGroup{m.Disks[n].ID, ashlar.GroupID(g)})
+			if p := (localGroup{m.Disks[n].ID, ashlar.GroupID(g)}); v.mu.todo[p] != nil || !unaffected(a, b, n) {
+				v.scheduleLocked(p)
+			}
 		}
 	}
 	for p, j := range v.mu.todo {

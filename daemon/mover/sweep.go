@@ -177,7 +177,7 @@ func (s *sweep) awaitMove(ctx context.Context) {
 func (r *visit) count(ctx context.Context, p *displaced, err error) {
 	if err != nil {
 		r.incomplete[p.Piece], r.err = true, err
-	} else if !p.arrived {
+	} else if r.isWork(p) {
 		r.setLeft(r.left.Minus(p.work()))
 	}
 	r.pending--

@@ -58,3 +58,41 @@ func TestFewPiecesOfAHostWaitForTheBudget(t *testing.T) {
 		}
 	})
 }
+
+func TestVerifyingUsesTheBudgetAndIsProgressOnce(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		var spent atomic.Int64
+		s.v.cfg.Spend = func(_ context.Context, bytes int) error {
+			if bytes == pieceBytes {
+				return context.DeadlineExceeded // every copy fails
+			}
+			spent.Add(int64(bytes))
+			return nil
+		}
+		s.Store(stripeOf(0, 1), 0)
+		s.Store(stripeOf(0, 1), 3)
+		s.Store(stripeOf(0, 2), 0)
+		s.Move(0, 0, 3)
+		for visits := int64(1); visits <= 3; visits++ {
+			s.step()
+			if got := s.v.Moves(); got.Done != pieceBytes || got.Left != pieceBytes || spent.Load() != visits*pieceBytes/2 {
+				t.Errorf("after %d visits: %+v, and %d bytes were spent", visits, got, spent.Load())
+			}
+			sleep(time.Hour)
+		}
+	})
+}
+
+func TestOnlyTheDisksOfAChangeAreVisited(t *testing.T) {
+	for position, want := range []int{1, 0} {
+		play(t, "", func(t *testing.T, s *scene) {
+			s.Store(stripeOf(0, 1), 0)
+			s.step()
+			s.Move(0, uint8(position), 3)
+			s.v.follow(t.Context(), s.Map())
+			if got := s.v.due(time.Now()); len(got) != want {
+				t.Errorf("after a move of position %d, disk 0 has the visits %v", position, got)
+			}
+		})
+	}
+}
