@@ -236,7 +236,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	h.census = h.newCensus()
 	h.roll = rollcall.New(rollcall.Config{
 		Dir: filepath.Join(h.cfg.Dir, "rollcall"), Maps: h.place.Map, Heard: h.place.Heard, Dial: h.registry.Pieces, Missing: h.forgotten,
-		LastDataCheck: h.census.LastComplete, Ours: h.lookForOrphans, Seen: h.seen, Untried: h.untried, Shares: h.census.TakesPart,
+		LastDataCheck: h.census.LastComplete, Ours: h.lookForOrphans, Seen: h.seen, Untried: h.untried, Busy: h.hasClients, Shares: h.census.TakesPart,
 		TrashDue: (&trashed{host: h}).due, TempDir: h.cfg.Dir, TempSpace: h.tempSpace,
 		Settle: time.Duration(h.cfg.MissingAfter), Period: time.Duration(h.cfg.MissingPeriod), Log: h.log, FS: h.machine.FS,
 	})
@@ -324,16 +324,18 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 	}
 	h.wg.Go(func() {
 		sequences := setBacks{}
-		var ending rebuildEnd
+		var beats rebuildBeats
 		err := h.place.Heartbeat(run, self, heartbeatEvery, func() placement.Report {
 			now := time.Now()
 			h.lastBeat.Store(&now)
 			r := placement.Report{Disks: sequences.replay(h.reportDisks(), h.place.Heard()), UnusedDevices: h.disks.unused(), Checked: max(h.roll.Checked(), 1)}
 			h.signs.beat(h.place.Heard(), sequences.replaying())
 			h.disks.confirmSetBacks(sequences.takeHeard())
+			var queued uint64
 			if q := h.repairs.Load(); q != nil {
 				backlog := h.roll.Backlog() // first: its pieces move to the queue
 				st := q.Stats()
+				queued = st.Queued
 				r.RepairPieces, r.RepairSurvives = backlog+st.Queued, st.Survives
 				r.UnreadableStripes, r.UnreadableObjects = st.Unreadable, st.Objects
 				r.UnreadableIDs = st.UnreadableIDs
@@ -347,7 +349,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 			if w := h.journal.Load(); w != nil {
 				r.KeepBefore = w.KeepBefore()
 			}
-			if ending.near(h.place.Map(), r.RepairPieces) {
+			if beats.quick(h.place.Map(), r.RepairPieces, queued) {
 				time.AfterFunc(quickBeat, h.place.BeatNow)
 			}
 			h.told.Store(&r)

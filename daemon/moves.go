@@ -68,9 +68,11 @@ func (h *Host) untried() map[ashlar.GroupID]int {
 
 // busy reports whether repair and moves should yield to clients that read or write through this
 // host. Hard disks need none of that: their scheduler lets clients go first.
-func (h *Host) busy() bool {
+func (h *Host) busy() bool { return h.hasClients() && !h.disks.rotate() }
+
+func (h *Host) hasClients() bool {
 	c := h.serving.Load()
-	return c != nil && c.Active() && !h.disks.rotate()
+	return c != nil && c.Active()
 }
 
 func (h *Host) yields() bool {

@@ -41,6 +41,9 @@ func (t *trashed) refresh(ctx context.Context) {
 	t.read, t.writes = time.Now(), map[ashlar.WriteID]time.Time{}
 	add := func(e trash.Entry) {
 		for _, x := range e.Extents {
+			if x.Write == ashlar.JournalWrite { // a guard row: all stripes of the journal share this id
+				continue
+			}
 			t.writes[x.Write] = e.Dropped.Add(time.Duration(t.host.cfg.TrashGrace))
 		}
 		if len(t.writes) >= trashedMax {
@@ -56,28 +59,33 @@ func (t *trashed) refresh(ctx context.Context) {
 }
 
 // The end of a rebuild takes several heartbeats: the report, the request for a data check, and its result.
-// So quickBeats of them follow each other after quickBeat.
+// So does its first estimate. At both times, quickBeats of them follow each other after quickBeat.
 const quickBeat, quickBeats = 100 * time.Millisecond, 15
 
 // quickHostsMax protects the quorum of a larger cluster, whose hosts would all send them at once.
 const quickHostsMax = 32
 
-// rebuildEnd belongs to the goroutine of the heartbeats.
-type rebuildEnd struct {
+// rebuildBeats belongs to the goroutine of the heartbeats.
+type rebuildBeats struct {
 	seen       *topology.Map
 	rebuilding bool // according to seen
-	beats      int  // since the rebuild began, or this host had work
+	working    bool // repair has begun here, and pieces are left
+	beats      int  // since either changed
 }
 
-// near reports whether this host has just done its part of a rebuild.
-func (e *rebuildEnd) near(m *topology.Map, piecesLeft uint64) bool {
+// quick reports whether this host has just begun or done its part of a rebuild.
+func (e *rebuildBeats) quick(m *topology.Map, piecesLeft, queued uint64) bool {
 	if m != e.seen {
 		e.seen = m
 		e.rebuilding = len(rebuildTargets(m)) > 0
 	}
-	if !e.rebuilding || piecesLeft > 0 || len(m.Hosts) > quickHostsMax {
+	listing := piecesLeft > 0 && queued == 0 && !e.working
+	if !e.rebuilding || listing || len(m.Hosts) > quickHostsMax {
 		e.beats = 0
 		return false
+	}
+	if working := piecesLeft > 0; working != e.working {
+		e.working, e.beats = working, 0
 	}
 	e.beats++
 	return e.beats <= quickBeats

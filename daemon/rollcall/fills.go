@@ -45,7 +45,20 @@ type basis struct {
 	removals                               uint64 // of local disks, whose pieces were skipped meanwhile
 }
 
+// basisLocked keeps its results for the last map, because every poll and heartbeat needs those of all groups.
 func (r *Roll) basisLocked(m *topology.Map, g *topology.Group) basis {
+	if r.mu.basesOf != m {
+		r.mu.basesOf, r.mu.bases = m, map[*topology.Group]basis{}
+	}
+	b, ok := r.mu.bases[g]
+	if !ok {
+		b = r.newBasisLocked(m, g)
+		r.mu.bases[g] = b
+	}
+	return b
+}
+
+func (r *Roll) newBasisLocked(m *topology.Map, g *topology.Group) basis {
 	b := basis{moved: g.Moved, boots: bootsOf(m, g)}
 	note := func(n topology.DiskNum, bit uint64) {
 		b.used |= bit
@@ -90,6 +103,10 @@ type dueGroup struct {
 	retryAt   time.Time
 }
 
+// firstListAfter is how long a rebuild compares before repair begins with a part of the groups. Their pieces lie
+// far apart, so that is worthwhile only if the others take long.
+const firstListAfter = 5 * time.Second
+
 // compareFills compares the positions that are being filled, as far as that is due.
 func (r *Roll) compareFills(ctx context.Context, m *topology.Map, now time.Time) {
 	due := r.updateFills(m, now)
@@ -98,7 +115,8 @@ func (r *Roll) compareFills(ctx context.Context, m *topology.Map, now time.Time)
 	})
 	lists := drafts{}
 	defer r.publish(lists)
-	began, publishAfter := time.Now(), time.Second
+	began, publishAfter := time.Now(), firstListAfter
+	r.pace = pace{resumed: began}
 	for _, g := range due {
 		// The next call has the newer map, and a large rebalance must not delay other checks.
 		if ctx.Err() != nil || r.cfg.Maps().Epoch != m.Epoch || g.rebuilds == 0 && time.Since(began) > retryPause {
@@ -107,9 +125,9 @@ func (r *Roll) compareFills(ctx context.Context, m *topology.Map, now time.Time)
 		if list := r.draft(lists, m, g); !list.full && !r.awaitsFullList(list.target) {
 			r.compareGroup(ctx, m, g, now, list)
 		}
-		if time.Since(began) > publishAfter { // repair begins early, and the lists are still few
+		if worked := time.Since(began) - r.pace.rested; worked > publishAfter {
 			r.publish(lists)
-			publishAfter = 2 * time.Since(began)
+			publishAfter = 2 * worked // so that the lists are few
 		}
 	}
 }
@@ -181,6 +199,9 @@ func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, no
 	}
 	for at := (cursor{}); !at.ended && ctx.Err() == nil; {
 		c.compareNext(ctx, g.id, &at)
+		if g.rebuilds <= 1 { // more are urgent
+			r.pace.yield(ctx, r.cfg.Busy)
+		}
 	}
 	if ctx.Err() != nil {
 		return

@@ -85,6 +85,8 @@ type Config struct {
 	// Untried counts the stripes of each placement group that repair has not tried yet. A
 	// rebuild gives it more only when few are left. Nil: as many as Missing accepts.
 	Untried func() map[ashlar.GroupID]int
+	// Busy, if set, reports whether clients use this host now.
+	Busy func() bool
 	// TrashDue, if set, returns when a write is to be freed, or zero if it is not known to be in the trash.
 	// One goroutine calls it.
 	TrashDue func(context.Context, ashlar.WriteID) time.Time
@@ -141,6 +143,7 @@ type Roll struct {
 	cfg        Config
 	newBacklog chan struct{} // of capacity 1
 	untried    int           // the stripes that waited when the feeder last looked
+	pace       pace          // of compareFills
 
 	kept map[ashlar.StripeID]bool // belongs to comparePending
 
@@ -158,6 +161,9 @@ type Roll struct {
 		// overtaken has the young pieces that arrived after a comparison of the stripes until comparedUntil began.
 		overtaken     []Held
 		comparedUntil time.Time
+
+		bases   map[*topology.Group]basis
+		basesOf *topology.Map // nil after a change of logs
 	}
 	checked        atomic.Uint64 // epoch
 	asked, missing atomic.Uint64
@@ -190,6 +196,7 @@ func (r *Roll) Add(id ashlar.DiskID, log Log) {
 	defer r.mu.Unlock()
 	r.mu.logs[id] = log
 	delete(r.mu.closed, id)
+	r.mu.basesOf = nil
 }
 
 // Remove excludes a disk. A comparison of its pieces may still be in progress.
@@ -204,6 +211,7 @@ func (r *Roll) Remove(id ashlar.DiskID) {
 	}
 	delete(r.mu.logs, id)
 	r.mu.removals[id]++
+	r.mu.basesOf = nil
 }
 
 // Checked is the newest epoch at which no online disk had a pending check: repair knows of every
