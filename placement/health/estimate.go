@@ -49,10 +49,11 @@ func (t *seats) perPosition(m *topology.Map, holds func(topology.DiskNum) uint64
 	return (moving + float64(rebuilding)*stored/float64(max(complete, 1))) / float64(t.filling)
 }
 
-// pastSlowStart reports whether so many seconds of work give a rate for the remaining ones.
+// pastSlowStart reports whether so many seconds of work give a rate for the remaining ones. The reports lag
+// behind the work, and there must be an estimate after a tenth of that.
 func pastSlowStart(done, left float64) bool {
 	share := done / (done + left)
-	return share >= 0.1 || share >= 0.02 && done >= 2 || done >= 60
+	return share >= 0.04 || share >= 0.02 && done >= 2 || done >= 60
 }
 
 // estimate returns the seconds left, or 0.

@@ -142,7 +142,8 @@ func (t *seats) progress(m *topology.Map, f Facts) *Progress {
 	p.BytesLeft = f.Moves.Listed.Left.Bytes + unlisted.Bytes
 	p.Stalled, p.remedy = stalled(m, f, p)
 	p.FullTarget = fullTarget(m, f)
-	if p.Stalled == "" && p.FullTarget == "" {
+	partlyPaused := m.Settings.MovesPaused && len(p.Moving) > 0 // BytesLeft includes what waits
+	if p.Stalled == "" && p.FullTarget == "" && !partlyPaused {
 		p.SecondsLeft = p.estimate(f.Moves, unlisted)
 	}
 	return p

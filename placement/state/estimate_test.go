@@ -2,11 +2,13 @@ package state
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"ashlar"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 )
 
 // modelRebuild has six hosts with equal shares. Each spends the first half of its time on pieces of one length,
@@ -90,5 +92,58 @@ func TestEstimateIsTrueAfterATenth(t *testing.T) {
 		for _, r := range all {
 			t.Run(fmt.Sprint(took, r.pieceBytes, r.older, r.newLeader), r.check)
 		}
+	}
+}
+
+func TestRateIsMeasuredAgainWhenConditionsChange(t *testing.T) {
+	for name, slowDown := range map[string]func(*topology.Map){
+		"a pause":           func(m *topology.Map) { m.Settings.MovesPaused = true },
+		"a budget":          func(m *topology.Map) { m.Settings.MoveBytes = 1 },
+		"an offline source": func(m *topology.Map) { m.Disks[0].State = topology.DiskOut },
+		"an offline target": func(m *topology.Map) { m.Disks[1].State = topology.DiskOut },
+	} {
+		newMap := func() *topology.Map {
+			return &topology.Map{
+				Hosts: []topology.Host{{ID: 1}}, Disks: []topology.Disk{{Host: 1}, {Host: 1}},
+				Groups: []topology.Group{{Disks: []topology.DiskNum{1}, Fills: []topology.Fill{{From: 0}}}},
+			}
+		}
+		p, now, moves := newProgress(), time.Unix(1, 0), &health.Moves{}
+		work := func(seconds int, rate uint64) {
+			for range seconds {
+				now = now.Add(time.Second)
+				moves.Done += rate
+				p.hear(now, 1, ashlar.BootID{}, moves)
+			}
+		}
+		slow := newMap()
+		slowDown(slow)
+		p.follow(slow, now)
+		work(10, 1)
+		work(300, 0)
+		p.follow(newMap(), now)
+		if p.last.Equal(now) != slow.Settings.MovesPaused {
+			t.Errorf("after %s, the moves count as idle for %v", name, now.Sub(p.last))
+		}
+		work(10, 1000)
+		if rate, _ := p.hosts[1].meter.rates(); rate != 1000 {
+			t.Errorf("after %s, the rate is %d", name, rate)
+		}
+	}
+}
+
+func TestNoTimeIsGivenForPausedMovesBesideARebuild(t *testing.T) {
+	c := newCrew(t)
+	modelRebuild{took: time.Minute, pieceBytes: [2]uint64{ashlar.MiB, ashlar.MiB}}.begin(c)
+	m, facts := c.m().Clone(), c.s.Facts()
+	facts.Moves.Bytes, facts.Moves.Rate = ashlar.GiB, ashlar.MiB
+	m.Settings.MovesPaused = true
+	if p := health.Judge(m, facts).Moves; p.SecondsLeft == 0 {
+		t.Errorf("the rebuild alone: %+v", *p)
+	}
+	g := slices.IndexFunc(m.Groups, func(g topology.Group) bool { return len(g.Fills) > 0 })
+	m.Groups[g].Fills[0].From = 0 // a disk that is online
+	if p := health.Judge(m, facts).Moves; p.SecondsLeft != 0 {
+		t.Errorf("with a move: %+v", *p)
 	}
 }

@@ -31,6 +31,14 @@ type progress struct {
 	rebuilt  int       // of the positions, those whose previous disk is offline
 	jobs     map[topology.DiskNum]job
 	events   []Event
+
+	measured rateConditions // under which the meters have run
+}
+
+// rateConditions are those whose change makes the rate so far a bad estimate.
+type rateConditions struct {
+	filling, rebuilding, paused, targetOffline bool
+	budget                                     uint64
 }
 
 type counter struct {
@@ -79,10 +87,14 @@ func (s *Machine) watch(now time.Time) {
 func (p *progress) follow(m *topology.Map, now time.Time) {
 	p.rebuilt = 0
 	positions, returned := 0, map[health.Filled]bool{}
+	conditions := rateConditions{paused: m.Settings.MovesPaused, budget: m.Settings.MoveBytes}
 	for g := range m.Groups {
 		for _, f := range m.Groups[g].Fills {
 			positions++
 			p.rebuilt += one(!m.Live(f.From))
+			if !m.Live(m.Groups[g].Disks[f.Position]) {
+				conditions.targetOffline = true
+			}
 			key := health.Filled{Group: ashlar.GroupID(g), Position: f.Position, Since: f.Since}
 			if p.returned[key] || p.wasReturned(m, g, f) {
 				returned[key] = true
@@ -91,6 +103,13 @@ func (p *progress) follow(m *topology.Map, now time.Time) {
 	}
 	if p.positions == 0 && positions > 0 {
 		p.filled, p.began, p.last = 0, p.bytes, now
+	}
+	if p.measured.paused && !conditions.paused {
+		p.last = now // a pause is no stall
+	}
+	conditions.filling, conditions.rebuilding = positions > 0, p.rebuilt > 0
+	if conditions != p.measured {
+		p.measured = conditions
 		for _, c := range p.hosts {
 			c.meter = newRateMeter(now)
 		}
