@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar"
+	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
@@ -44,13 +45,14 @@ type hardDisks struct {
 	cfg     dev.Config
 	cluster *dev.Cluster
 	client  *s3.Client
+	random  *rand.Rand
 }
 
 // newHardDisks returns a cluster whose reads do not depend on how busy the machine is: a late piece is not
 // hedged, and no GET finds a piece missing that is still being stored. Package stripe counts hedges, in
 // virtual time.
 func newHardDisks(t *testing.T, stripeBytes, smallMax int64, opt dev.Options) *hardDisks {
-	h := &hardDisks{T: t, cfg: clustertest.Config(t)}
+	h := &hardDisks{T: t, cfg: clustertest.Config(t), random: seedtest.Rand(t)}
 	c := &h.cfg
 	c.Hosts, c.Disks, c.Members, c.DiskBytes, c.Profile = 1, 5, 1, 4*ashlar.GiB, ashlar.Code{K: 8, M: 4}
 	c.HardDisks, c.StripeBytes, c.SmallMax = true, stripeBytes, smallMax
@@ -92,7 +94,7 @@ func TestHardDisks(t *testing.T) {
 		return
 	}
 	h.atMost(16, "GET of 32 MB, 32 clients", n, 32, func(i int) error { return h.get("large", i%n, "") })
-	h.atMost(2, "range of 64 KiB", 32, 1, func(i int) error { return short(i, rand.IntN(len(body)-64*ashlar.KiB)) })
+	h.atMost(2, "range of 64 KiB", 32, 1, func(i int) error { return short(i, h.random.IntN(len(body)-64*ashlar.KiB)) })
 	h.count("PUT of 32 MB in parts of 8 MiB", 2, 1, func(i int) error { return h.putParts(i, body) })
 	h.atMost(32, "GET of the same", 2, 1, func(i int) error { return h.get("parts", i, "") })
 	huge := bytes.Repeat(body[:25*megabyte], 8)
@@ -188,7 +190,7 @@ func (h *hardDisks) latencyUntil(when string, during func() time.Time) int {
 	var wg sync.WaitGroup
 	var all map[time.Time]time.Duration
 	wg.Go(func() {
-		all = h.timeRequests(ctx, 200, func() error { return h.get("small", rand.IntN(smallObjects), "") })
+		all = h.timeRequests(ctx, 200, func() error { return h.get("small", h.random.IntN(smallObjects), "") })
 	})
 	end := during()
 	stop()
@@ -213,7 +215,7 @@ func (h *hardDisks) timeRequests(ctx context.Context, perSecond float64, request
 	all := map[time.Time]time.Duration{}
 	inFlight := make(chan struct{}, 32) // reached only on a machine that cannot keep up
 	for next := time.Now(); ctx.Err() == nil; time.Sleep(time.Until(next)) {
-		next = next.Add(time.Duration(rand.ExpFloat64() / perSecond * float64(time.Second)))
+		next = next.Add(time.Duration(h.random.ExpFloat64() / perSecond * float64(time.Second)))
 		inFlight <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-inFlight }()
@@ -357,6 +359,7 @@ func (h *hardDisks) countsOf(disk string) (c diskCounts) {
 		h.Fatal(err)
 	}
 	req.Header.Set("Authorization", "Bearer "+h.cfg.SecretKey)
+	req.Header.Set("Accept-Encoding", "identity") // less CPU time
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		h.Fatal(err)

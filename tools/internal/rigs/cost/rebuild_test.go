@@ -6,13 +6,13 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"ashlar"
+	"ashlar/internal/seedtest"
 	"ashlar/placement/health"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
@@ -21,16 +21,19 @@ import (
 
 var (
 	rebuildLarge = flag.Int("rebuild.large", 128, "objects of 32 MB in TestRebuildSpeed")
-	rebuildSmall = flag.Int("rebuild.small", 12_000, "objects of 64 KiB in TestRebuildSpeed")
+	rebuildSmall = flag.Int("rebuild.small", 24_000, "objects of 64 KiB in TestRebuildSpeed")
 )
 
 const rebuiltDisk = "a1/d02"
+
+// The pauses between two scrapes, which compete with the clients for the CPU.
+const pollIdle, pollBusy = 100 * time.Millisecond, 500 * time.Millisecond
 
 // TestRebuildSpeed replaces a disk of one server with default settings, six modelled hard disks and 4+2. It
 // needs an idle machine, and files that are faster than the model.
 func TestRebuildSpeed(t *testing.T) {
 	t.Run("empty", func(t *testing.T) {
-		if r := newServer(t).replace(nil); r.healthy > 10*time.Second {
+		if r := newServer(t).replace(pollIdle, nil); r.healthy > 10*time.Second {
 			t.Error("want HEALTHY within 10 s")
 		}
 	})
@@ -39,8 +42,8 @@ func TestRebuildSpeed(t *testing.T) {
 		h.count("PUT", *rebuildLarge, 4, func(i int) error { return h.put("large", i, body) })
 		h.wantIdle(120)
 		h.wantBesideClients(85, func() error { // some take four reads, or two pieces
-			at := rand.IntN(len(body) - 4096)
-			return h.get("large", rand.IntN(*rebuildLarge), fmt.Sprintf("bytes=%d-%d", at, at+4095))
+			at := h.random.IntN(len(body) - 4096)
+			return h.get("large", h.random.IntN(*rebuildLarge), fmt.Sprintf("bytes=%d-%d", at, at+4095))
 		})
 	})
 	t.Run("small", func(t *testing.T) {
@@ -52,12 +55,12 @@ func TestRebuildSpeed(t *testing.T) {
 		if flushes > 30 {
 			t.Error("want 30 or fewer")
 		}
-		h.wantBesideClients(200, func() error { return h.get("small", rand.IntN(*rebuildSmall), "") })
+		h.wantBesideClients(200, func() error { return h.get("small", h.random.IntN(*rebuildSmall), "") })
 	})
 }
 
 func newServer(t *testing.T) *hardDisks {
-	h := &hardDisks{T: t, cfg: clustertest.Config(t)}
+	h := &hardDisks{T: t, cfg: clustertest.Config(t), random: seedtest.Rand(t)}
 	c := &h.cfg
 	c.Zones, c.Hosts, c.Disks, c.Members, c.DiskBytes, c.Profile = 1, 1, 6, 1, 64*ashlar.GiB, ashlar.Code{K: 4, M: 2}
 	c.HardDisks, c.SetupDefaults, c.MissingAfter, c.OutAfter = true, true, 0, 0
@@ -71,7 +74,7 @@ func newServer(t *testing.T) *hardDisks {
 // rebuilt is what was seen at the new disk.
 type rebuilt struct {
 	work        diskCounts // between first and last
-	first, last time.Time  // when it first and last grew
+	first, last time.Time  // before it first grew, and after it last did
 	healthy     time.Duration
 	// estimate is the time left by the status after a tenth of the work, and left the true one.
 	estimate, left time.Duration
@@ -80,7 +83,7 @@ type rebuilt struct {
 func (r rebuilt) rate() float64 { return r.work.used / megabyte / r.last.Sub(r.first).Seconds() }
 
 // replace fails the disk, calls whileFailed if that is set, and follows the rebuild on a blank one.
-func (h *hardDisks) replace(whileFailed func()) (r rebuilt) {
+func (h *hardDisks) replace(poll time.Duration, whileFailed func()) (r rebuilt) {
 	lost := h.countsOf(rebuiltDisk).used
 	clustertest.Apply(h, h.cluster, dev.KillDisk, rebuiltDisk)
 	if whileFailed != nil {
@@ -88,25 +91,34 @@ func (h *hardDisks) replace(whileFailed func()) (r rebuilt) {
 	}
 	began := time.Now()
 	clustertest.Apply(h, h.cluster, dev.ReplaceDisk, rebuiltDisk)
-	var atFirst diskCounts
+	blank := h.countsOf(rebuiltDisk)
 	var tenth time.Time
-	for ; time.Since(began) < 5*time.Minute; time.Sleep(100 * time.Millisecond) {
-		now, at := h.countsOf(rebuiltDisk), time.Now()
+	for previous := time.Now(); time.Since(began) < 5*time.Minute; time.Sleep(poll) {
+		// The written bytes are current, and the used ones are those of the last heartbeat.
+		now, at := h.countsOf(rebuiltDisk).minus(blank), time.Now()
+		grew := now.bytesWritten > r.work.bytesWritten+megabyte
+		if r.first.IsZero() && grew {
+			r.first = previous
+		}
+		if grew {
+			r.work, r.last = now, at
+		}
+		previous = at
+		atTenth := tenth.IsZero() && now.bytesWritten >= lost/10
+		mayBeDone := !grew && now.bytesWritten+megabyte > lost/2
+		if !atTenth && !mayBeDone {
+			continue // the status would take CPU time from the server
+		}
 		st, err := h.cluster.Status(h.Context())
 		if err != nil {
 			h.Fatal(err)
 		}
-		if r.first.IsZero() && now.used > 0 {
-			r.first, atFirst = at, now
-		}
-		if work := now.minus(atFirst); work.used > r.work.used+megabyte {
-			r.work, r.last = work, at
-		}
-		if tenth.IsZero() && now.used >= lost/10 && st.Moves != nil {
+		if atTenth && st.Moves != nil {
 			tenth, r.estimate = at, time.Duration(st.Moves.SecondsLeft)*time.Second
 		}
 		if st.Verdict == health.Healthy && st.Moves == nil {
 			r.healthy, r.left = time.Since(began), time.Since(tenth)
+			r.work.used = min(now.used, r.work.bytesWritten)
 			h.Logf("%.0f MB: HEALTHY after %.1f s", lost/megabyte, r.healthy.Seconds())
 			return r
 		}
@@ -116,7 +128,7 @@ func (h *hardDisks) replace(whileFailed func()) (r rebuilt) {
 }
 
 func (h *hardDisks) wantIdle(rateMin float64) rebuilt {
-	r := h.replace(func() { time.Sleep(3 * time.Second) }) // the last PUTs end
+	r := h.replace(pollIdle, func() { time.Sleep(3 * time.Second) }) // the last PUTs end
 	h.Logf("idle: %.0f MB/s; after a tenth, %v were estimated for %.1f s", r.rate(), r.estimate, r.left.Seconds())
 	if r.rate() < rateMin || r.estimate > 2*r.left || r.estimate < r.left/2 {
 		h.Errorf("want %v MB/s or more, and an estimate within a factor of 2", rateMin)
@@ -133,7 +145,7 @@ func (h *hardDisks) wantBesideClients(perSecond float64, get func() error) {
 	defer stop()
 	var took map[time.Time]time.Duration
 	var paused time.Time
-	r := h.replace(func() {
+	r := h.replace(pollBusy, func() {
 		before := h.counts()
 		paused = time.Now()
 		clients.Go(func() { took = h.timeRequests(ctx, perSecond, get) })
