@@ -3,7 +3,7 @@ package stripe
 // Active reports whether clients read or write through this coordinator now.
 func (c *Coordinator) Active() bool {
 	uploads, reads := c.UnderWay()
-	return uploads+reads > 0 || c.creating.Load() > 0
+	return uploads+reads > 0 || c.creating.Load() > 0 || c.fetching.Load() > 0
 }
 
 // UnderWay returns how many bodies are written and read through this coordinator now.

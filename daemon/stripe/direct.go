@@ -147,6 +147,8 @@ func (c *Coordinator) ReadPiece(ctx context.Context, r wire.PieceRead, dst []byt
 		return err
 	}
 	id := wire.PieceID{Stripe: s.ID, Index: r.Index}
+	c.fetching.Add(1)
+	defer c.fetching.Add(-1)
 	err = disks.GetPiece(ctx, wire.PieceRange{PieceID: id, Disk: r.Disk, Epoch: r.Epoch, Off: r.Off}, dst)
 	switch {
 	case err == nil:

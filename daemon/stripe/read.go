@@ -39,6 +39,8 @@ func (c *Coordinator) ReadStripes(ctx context.Context, req wire.ReadRequest) (io
 	if req.Length == 0 {
 		return r, nil
 	}
+	c.fetching.Add(1)
+	defer c.fetching.Add(-1)
 	if err := r.open(req); err != nil {
 		r.free()
 		return nil, err

@@ -176,6 +176,7 @@ type Coordinator struct {
 	batches batches
 	// creating counts the pieces of gateways that are being stored.
 	creating atomic.Int64
+	fetching atomic.Int64 // reads of single pieces, and of the first bytes of streams
 	// journalLate is when a piece of the journal last took too long.
 	journalLate atomic.Pointer[time.Time]
 
