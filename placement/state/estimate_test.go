@@ -147,3 +147,15 @@ func TestNoTimeIsGivenForPausedMovesBesideARebuild(t *testing.T) {
 		t.Errorf("with a move: %+v", *p)
 	}
 }
+
+func TestRateLeavesOutTheSlowStart(t *testing.T) {
+	now := time.Unix(1, 0)
+	meter := newRateMeter(now)
+	for beat := range 20 {
+		now = now.Add(100 * time.Millisecond)
+		meter.add(now, health.Work{Bytes: min(uint64(1)<<beat, 256)})
+	}
+	if rate, _ := meter.rates(); rate < 2550 || rate > 2570 {
+		t.Errorf("the rate is %d, want 2560", rate)
+	}
+}

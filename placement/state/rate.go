@@ -11,13 +11,16 @@ const (
 	rateWindow    = 5 * time.Minute
 	rateWindowMin = 500 * time.Millisecond
 	sampleEvery   = 10 * time.Second
+	// slowStartSteps is how often the beginning of a new window is dropped, once there is enough after it.
+	slowStartSteps = 3
 )
 
 // rateMeter measures how fast one host rebuilds and moves, from heartbeat to heartbeat. It leaves out the time
-// before the work began, which would distort the rate of a short rebuild.
+// before the work began and its slow start, which would distort the rate of a short rebuild.
 type rateMeter struct {
 	samples []sample // the oldest first; never empty
-	first   sample   // the first report of any work
+	first   sample   // the first report of any work since samples[0]
+	steps   int      // see slowStartSteps
 	last    sample
 }
 
@@ -38,8 +41,9 @@ func (r *rateMeter) add(now time.Time, added health.Work) {
 		r.samples[0] = r.last
 	case r.first.done.Bytes == 0:
 		r.first = r.last
-	case added.Bytes > 0 && len(r.samples) == 1 && now.Sub(r.first.at) >= rateWindowMin:
-		r.samples[0] = r.first // the work began at an unknown time before it
+	case added.Bytes > 0 && len(r.samples) == 1 && r.steps < slowStartSteps && now.Sub(r.first.at) >= rateWindowMin:
+		r.samples[0], r.first = r.first, r.last
+		r.steps++
 	}
 	if now.Sub(r.samples[len(r.samples)-1].at) >= sampleEvery {
 		r.samples = append(r.samples, r.last)
