@@ -236,7 +236,8 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	h.census = h.newCensus()
 	h.roll = rollcall.New(rollcall.Config{
 		Dir: filepath.Join(h.cfg.Dir, "rollcall"), Maps: h.place.Map, Heard: h.place.Heard, Dial: h.registry.Pieces, Missing: h.forgotten,
-		LastDataCheck: h.census.LastComplete, Ours: h.lookForOrphans, Seen: h.seen, Untried: h.untried, Busy: h.hasClients, Shares: h.census.TakesPart,
+		LastDataCheck: h.census.LastComplete, Ours: h.lookForOrphans, Seen: h.seen, Untried: h.untried, Shares: h.census.TakesPart,
+		Busy: h.hasClients, RebuildBegun: h.place.BeatNow,
 		TrashDue: (&trashed{host: h}).due, TempDir: h.cfg.Dir, TempSpace: h.tempSpace,
 		Settle: time.Duration(h.cfg.MissingAfter), Period: time.Duration(h.cfg.MissingPeriod), Log: h.log, FS: h.machine.FS,
 	})

@@ -24,8 +24,13 @@ var feedBackoff = ashlar.Backoff{Min: 100 * time.Millisecond, Max: retryPause}
 
 // feedRepair keeps the repair queue supplied until ctx ends.
 func (r *Roll) feedRepair(ctx context.Context) {
+	wasOpen := false
 	for idle := 0; ctx.Err() == nil; idle++ {
 		advanced, open := r.feed(ctx)
+		if open && !wasOpen && r.cfg.RebuildBegun != nil {
+			r.cfg.RebuildBegun()
+		}
+		wasOpen = open
 		if advanced {
 			idle = 0
 		}

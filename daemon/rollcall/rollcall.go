@@ -87,6 +87,8 @@ type Config struct {
 	Untried func() map[ashlar.GroupID]int
 	// Busy, if set, reports whether clients use this host now.
 	Busy func() bool
+	// RebuildBegun, if set, is called when the first stripes of a rebuild are queued. It must not block.
+	RebuildBegun func()
 	// TrashDue, if set, returns when a write is to be freed, or zero if it is not known to be in the trash.
 	// One goroutine calls it.
 	TrashDue func(context.Context, ashlar.WriteID) time.Time

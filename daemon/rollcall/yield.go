@@ -31,3 +31,11 @@ func (p *pace) yield(ctx context.Context, busy func() bool) {
 	p.resumed = time.Now()
 	p.rested += p.resumed.Sub(now)
 }
+
+// callsAtOnce is 1 on a single server, where calls wait for no network and several would occupy all cores.
+func (c *comparison) callsAtOnce() int {
+	if len(c.m.Hosts) == 1 {
+		return 1
+	}
+	return callsMax
+}
