@@ -3,6 +3,7 @@ package store
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"ashlar"
 	"ashlar/daemon/meta"
@@ -27,7 +28,15 @@ func (r *rig) keysWithExtents(t *testing.T) map[string]bool {
 }
 
 func TestEmptyPartitionsCostAWalkNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes thousands of rows")
+	}
+	synctest.Test(t, emptyPartitionsCostAWalkNothing)
+}
+
+func emptyPartitionsCostAWalkNothing(t *testing.T) {
 	r := bareRig(t.Context())
+	defer r.Close()
 	const used, keys = 8, 3 * references.OccupiedRows
 	for b := range used {
 		name := fmt.Sprint("used", b)
@@ -39,9 +48,11 @@ func TestEmptyPartitionsCostAWalkNothing(t *testing.T) {
 	for b := range 200 {
 		want(t, r.CreateBucketWith(r.ctx, "me", fmt.Sprint("empty", b), "", BucketOptions{}), nil)
 	}
+	synctest.Wait()
+	const byChance = 3 * 2 // ids are random, and each false positive of the filter costs a walk
 	scans := 0
 	r.meta.onScan(func(meta.ScanRequest) { scans++ })
-	if seen := r.keysWithExtents(t); len(seen) != used*keys || scans > directoryScans+3*testShards+3*used {
+	if seen := r.keysWithExtents(t); len(seen) != used*keys || scans > directoryScans+3*testShards+3*used+byChance {
 		t.Errorf("%d of %d keys in %d scans", len(seen), used*keys, scans)
 	}
 }
