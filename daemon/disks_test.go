@@ -20,6 +20,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/internal/integrationtest"
+	"ashlar/internal/memorytest"
 	"ashlar/placement/topology"
 )
 
@@ -28,7 +29,7 @@ const testDiskBytes = 64 * ashlar.MiB
 // testDisks returns the disks of a host with n files, not yet opened.
 func testDisks(t *testing.T, n int) *disks {
 	t.Helper()
-	dir := t.TempDir()
+	dir := memorytest.Dir(t)
 	cfg := &Config{Name: "h", Dir: filepath.Join(dir, "state"), ClaimBlank: true, FaultDir: filepath.Join(dir, "faults")}
 	if err := os.Mkdir(cfg.FaultDir, 0o700); err != nil {
 		t.Fatal(err)

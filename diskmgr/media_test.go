@@ -14,6 +14,8 @@ import (
 	"ashlar/diskmgr/health"
 	"ashlar/diskmgr/label"
 	"ashlar/internal/diskstate"
+	"ashlar/internal/integrationtest"
+	"ashlar/internal/race/racetest"
 )
 
 const sector = 4096
@@ -89,7 +91,7 @@ func wantState(t *testing.T, d *diskmgr.Disk, want health.State) {
 // Bursts of bad sectors, random reads and writes: exactly the reads that touch one fail.
 func TestBadSectorsCostOnlyTheirReads(t *testing.T) {
 	const sectors = 512
-	for seed := range uint64(6) {
+	for seed := range racetest.Scaled(integrationtest.Scaled[uint64](t, 6, 2), 2) {
 		random, source := rand.New(rand.NewPCG(seed, 0)), rand.NewChaCha8([32]byte{byte(seed)})
 		d, w := wornDisk(t)
 		w.heals = seed%2 == 0

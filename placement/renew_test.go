@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"ashlar"
+	"ashlar/internal/memorytest"
 	"ashlar/placement/client"
 	"ashlar/placement/pki"
 	"ashlar/placement/topology"
@@ -28,7 +29,7 @@ func oldCA(t *testing.T) (issue func(role wire.Role, name string, age time.Durat
 	}
 	return func(role wire.Role, name string, age time.Duration) string {
 		t.Helper()
-		dir := t.TempDir()
+		dir := memorytest.Dir(t)
 		files, err := ca.Issue(role, name, time.Now().Add(-age), pki.Life)
 		if err == nil {
 			err = files.Save(dir, false)
@@ -190,7 +191,7 @@ func TestRemovedHostLosesAccess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	token, next := pki.NewToken(ca.Certificate(), wire.RoleStorage), t.TempDir()
+	token, next := pki.NewToken(ca.Certificate(), wire.RoleStorage), memorytest.Dir(t)
 	if err := token.Offer(q.configs[0].TLSDir, time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/internal/integrationtest"
+	"ashlar/internal/memorytest"
 	"ashlar/placement/client"
 	"ashlar/placement/pki"
 	"ashlar/placement/wire"
@@ -25,7 +26,7 @@ func certify(t *testing.T, q *quorum) (issue func(role wire.Role, name string) s
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
+	dir := memorytest.Dir(t)
 	issue = func(role wire.Role, name string) string {
 		at := filepath.Join(dir, string(role)+"-"+name)
 		files, err := ca.Issue(role, name, time.Now(), pki.Life)
@@ -208,8 +209,8 @@ func TestJoinWithToken(t *testing.T) {
 	if err != nil || member.AuthorityKey == nil {
 		t.Errorf("a new member gets no authority's key: %v", err)
 	}
-	q.configs[1].TLSDir = filepath.Join(t.TempDir(), "p2")
-	own := filepath.Join(t.TempDir(), "b1")
+	q.configs[1].TLSDir = filepath.Join(memorytest.Dir(t), "p2")
+	own := filepath.Join(memorytest.Dir(t), "b1")
 	if err := errors.Join(member.Save(q.configs[1].TLSDir, false), files.Save(own, false)); err != nil {
 		t.Fatal(err)
 	}

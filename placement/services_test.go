@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"ashlar/internal/memorytest"
 	"ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/placement/pki"
@@ -44,7 +45,7 @@ func TestServices(t *testing.T) {
 		t.Fatal(err)
 	}
 	files, err := ca.Issue(wire.RoleGateway, "g1", time.Now().Add(-pki.Life*7/10), pki.Life)
-	dir := t.TempDir()
+	dir := memorytest.Dir(t)
 	if err == nil {
 		err = files.Save(dir, false)
 	}

@@ -105,7 +105,7 @@ func TestEveryRouteAgainstTheAuditBucket(t *testing.T) {
 			kinds[op] = kind
 		}
 	}
-	for _, who := range racetest.Sample(senders, 3) {
+	for _, who := range racetest.Sample(senders, 7) {
 		for i := range routes {
 			switch rt := &routes[i]; kinds[rt.op] {
 			case "":

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/internal/auditexport"
@@ -175,6 +176,7 @@ func TestNothingIsReplicatedToAnAuditBucket(t *testing.T) {
 }
 
 func TestADiscardedEventDoesNotCountAsSent(t *testing.T) {
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	w, _ := auditedTown(t)
 	w.createLocked(t, "bucket")

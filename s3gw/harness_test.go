@@ -326,7 +326,7 @@ func (g *gateway) send(t testing.TB, r *http.Request) answer {
 		XMLName                                    xml.Name
 		Code, Message, Resource, RequestId, HostId string
 	}
-	if xml.Unmarshal(body, &doc) == nil && doc.XMLName.Local == "Error" {
+	if bytes.Contains(body, []byte("Error")) && xml.Unmarshal(body, &doc) == nil && doc.XMLName.Local == "Error" {
 		a.code = doc.Code
 		if doc.Message == "" || doc.RequestId != resp.Header.Get("X-Amz-Request-Id") || doc.HostId != "gw1" {
 			t.Errorf("%s %s: error document %s", r.Method, r.URL, body)

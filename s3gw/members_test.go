@@ -151,6 +151,9 @@ func testNames(t *testing.T) map[string]bool {
 
 // TestEveryMemberHasAFate: somebody decided about every member, and nothing else.
 func TestEveryMemberHasAFate(t *testing.T) {
+	if testing.Short() {
+		t.Skip("tries every member of every operation")
+	}
 	t.Parallel()
 	ops, tests := servedOps(t), testNames(t)
 	for op, in := range ops {
@@ -264,6 +267,9 @@ func anyValue(t reflect.Type) any {
 
 // TestMembersMeetTheirFate: what should be rejected is rejected, and what is kept comes back.
 func TestMembersMeetTheirFate(t *testing.T) {
+	if testing.Short() {
+		t.Skip("tries every member of every operation")
+	}
 	t.Parallel()
 	for op, in := range servedOps(t) {
 		if isUndecided(op) {

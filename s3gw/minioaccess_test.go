@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/iam"
@@ -42,6 +43,9 @@ func TestDenialOfAdminActionsWinsWithAWSRules(t *testing.T) {
 		"NotAction":           {allowAll, `{"Effect":"Deny","NotAction":["iam:*","sts:*","s3:*","ashlar:*"],"Resource":"*"}`},
 		"excluded from Allow": {`{"Effect":"Allow","NotAction":"admin:*","Resource":"*"}`},
 	} {
+		if racetest.Scaled(false, name != "every resource") {
+			continue
+		}
 		w, _ := minioTown(t)
 		w.addVictims(t, rootOfHome)
 		doc, all := policyOfStatements(statements...), policyOfStatements(allowAll)

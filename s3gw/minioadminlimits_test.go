@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/account"
@@ -40,6 +41,9 @@ func TestAdminRequestDoesNotOutlastRevocation(t *testing.T) {
 		"detached":       {"PUT", "set-user-or-group-policy?userOrGroup=admin"},
 		"another secret": {"PUT", "add-user?accessKey=admin", sealed + `{"secretKey":"12345678"}`},
 	} {
+		if racetest.Scaled(false, name != "disabled") {
+			continue
+		}
 		for i := range minioadmin.Routes {
 			rt := &minioadmin.Routes[i]
 			if !rt.HasBody {

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/notify/courier"
 )
@@ -295,7 +297,8 @@ func TestGoodCalls(t *testing.T) {
 		"DeleteBucketAnalyticsConfiguration": "NoSuchConfiguration", "DeleteBucketInventoryConfiguration": "NoSuchConfiguration",
 		"DeleteBucketMetricsConfiguration": "NoSuchConfiguration", "DeleteBucketIntelligentTieringConfiguration": "NoSuchConfiguration",
 	}
-	for i := range allForms {
+	step := racetest.Scaled(integrationtest.Scaled(t, 1, 4), len(allForms))
+	for i := 0; i < len(allForms); i += step {
 		f := &allForms[i]
 		w := newWorld(t)
 		for _, ends := range []bool{false, true} {

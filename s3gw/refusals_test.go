@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 )
 
@@ -105,7 +106,7 @@ func refusedWith(r *http.Request, w *httptest.ResponseRecorder, status int, code
 // refuse sends every bad input to every route that it is for, in every form.
 // call makes the good call of a route.
 func (g *gateway) refuse(t *testing.T, list []refusal, forms []form, call func(*route) testCall) {
-	total := 0
+	total, every := 0, racetest.Scaled(integrationtest.Scaled(t, 1, 17), 67)
 	for i := range list {
 		bad := &list[i]
 		t.Run(fmt.Sprintf("row %d: %s", bad.row, bad.name), func(t *testing.T) {
@@ -118,7 +119,7 @@ func (g *gateway) refuse(t *testing.T, list []refusal, forms []form, call func(*
 						continue
 					}
 					fitting++
-					if sent > 0 && (i+fitting)%racetest.Scaled(1, 17) != 0 { // each input has its own sample
+					if sent > 0 && (i+fitting)%every != 0 { // each input has its own sample
 						continue
 					}
 					c := call(rt)

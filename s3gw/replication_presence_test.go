@@ -56,6 +56,7 @@ func TestDestinationLacksReplicas(t *testing.T) {
 }
 
 func TestRecreatedOriginLacksItsOwnVersions(t *testing.T) {
+	integrationtest.Slow(t, "waits for seconds")
 	t.Parallel()
 	b := newReplicaSite(t).start(nil).withLock()
 	a := newReplicaSite(t).start(declare(t, false, b)).withLock()

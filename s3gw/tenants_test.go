@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/iam"
@@ -66,7 +67,7 @@ var ofOwnAccount = []string{"ListBuckets", "DryRunBucketChange", "GetImportTarge
 func TestForeignAccountIsDeniedOnEveryRoute(t *testing.T) {
 	computes(t)
 	t.Run("admin", testForeignAccountOnEveryAdminRoute)
-	for _, victim := range []string{"the administrator", "a tenant"} {
+	for _, victim := range racetest.Sample([]string{"a tenant", "the administrator"}, 2) {
 		w, _ := auditedTown(t)
 		owner, ownerID, denied := rootOfHome, iam.RootID, 0
 		if victim == "a tenant" {

@@ -11,6 +11,9 @@ import (
 )
 
 func TestABlankDeviceIsOnlySampled(t *testing.T) {
+	if testing.Short() {
+		t.Skip("uses a large device")
+	}
 	const segments, wiped, pieces = 2048, 40, 64
 	dev := simdev.New(segments*format.SegmentBytesMin, 4096, 1)
 	open := func() *Log {

@@ -29,7 +29,7 @@ func TestPowerCutsKeepTheIndex(t *testing.T) {
 		opt := crashOptions(nil, plant{})
 		opt.Writers = 1 + int(seed%3)
 		opt.Log = slog.New(slog.NewTextHandler(&messages, &slog.HandlerOptions{Level: slog.LevelWarn}))
-		for cut := range racetest.Scaled(60, 6) {
+		for cut := range racetest.Scaled(integrationtest.Scaled(t, 60, 20), 6) {
 			rebuilt := false
 			opt.hooks.fs, opt.Progress = fs, func(int, int) { rebuilt = true }
 			messages.Reset()

@@ -112,7 +112,7 @@ func TestADeviceAndAnIndexOfAnyTwoMoments(t *testing.T) {
 		opt := crashOptions(nil, plant{})
 		opt.Writers = 1 + int(seed%3)
 		all := images(t, rng, opt, []int64{crashSegments, 30}[seed%2])
-		for i := 0; i < len(all); i += racetest.Scaled(1, 13) {
+		for i := 0; i < len(all); i += racetest.Scaled(1, 41) {
 			for _, j := range []int{i, min(i+1, len(all)-1), max(i-1, 0), rng.IntN(len(all)), rng.IntN(len(all))} {
 				if _, err := openMixed(t, opt, all[i], all[j], j > i); err != nil {
 					t.Fatalf("seed %d, the device of step %d with the index of step %d: %v", seed, i, j, err)
@@ -166,6 +166,9 @@ func TestAnOlderDeviceWithASegmentThatWasBeingFreed(t *testing.T) {
 }
 
 func TestTheComparisonDoesNotGrowWithTheDevice(t *testing.T) {
+	if testing.Short() {
+		t.Skip("uses a large device")
+	}
 	t.Parallel()
 	const segments = 2000
 	d := newDisk(t)
@@ -187,7 +190,7 @@ func TestTheComparisonDoesNotGrowWithTheDevice(t *testing.T) {
 
 // The snapshot is taken while the log is open, and the index does not go back with it.
 func TestAFileThatWasRolledBack(t *testing.T) {
-	for n := range 2 * 12 {
+	for n := 0; n < 2*12; n += racetest.Scaled(1, 11) {
 		later, killed := uint8(n/2), n%2 == 1
 		d, space := newDisk(t), &sparseFile{}
 		space.free.Store(ashlar.GiB)

@@ -22,7 +22,7 @@ import (
 // To run all combinations with another seed:
 //
 //	go test ./segment -run TestDamageCostsWhatItTouches -damage-every 1 -seed 2
-var flagDamageEvery = flag.Int("damage-every", racetest.Scaled(7, 61), "run every nth combination of damage")
+var flagDamageEvery = flag.Int("damage-every", racetest.Scaled(7, 251), "run every nth combination of damage")
 
 const (
 	damageKeys    = 24

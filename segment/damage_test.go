@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 )
 
@@ -77,7 +78,7 @@ func TestALongBurstCostsFewFailedReads(t *testing.T) {
 func TestOnlyABadBlockThatMayHideARecordSetsASegmentAside(t *testing.T) {
 	// Blocks 2 to 4 hold a record, 5 its tombstone, and 6 to 15 a record of two cells.
 	for block, hides := range map[int64]bool{0: false, 2: true, 3: false, 5: true, 6: true, 15: false, 16: true, 17: false, 31: false} {
-		for _, indexed := range []bool{false, true} {
+		for _, indexed := range racetest.Sample([]bool{false, true}, 2) {
 			withWornDisk(t, 8, damageSegment, func(d *wornDisk) {
 				d.drop(d.put(1, 1, 10_000))
 				last := d.put(2, 1, 40_000)
@@ -170,7 +171,7 @@ func TestASegmentStaysOutOfUseUntilItCanBeWritten(t *testing.T) {
 }
 
 func TestAFullLogWithPiecesBeyondRepairDeletesAndCompacts(t *testing.T) {
-	for _, f := range []flaw{wrongBytes, pending, ruined} {
+	for _, f := range racetest.Sample([]flaw{wrongBytes, pending, ruined}, 3) {
 		withWornDisk(t, 16, damageSegment, func(d *wornDisk) {
 			fill := func(version uint64, from uint8) (all []*Record) {
 				for key := from; ; key++ {

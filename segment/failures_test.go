@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/simdev"
 )
@@ -139,7 +140,7 @@ var recoveries = []struct {
 func TestOpenFailsIfAnyWriteOrFlushDoes(t *testing.T) {
 	s := newScarred(t)
 	for _, how := range recoveries {
-		for n, failed := int64(0), true; failed && !t.Failed(); n++ {
+		for n, failed := int64(0), true; failed && !t.Failed(); n += racetest.Scaled[int64](1, 5) {
 			t.Run(fmt.Sprint(how.name, " ", n), func(t *testing.T) {
 				d := s.copy(t, how.withIndex)
 				how.prepare(d)
@@ -161,7 +162,7 @@ func TestOpenFailsIfAnyWriteOrFlushDoes(t *testing.T) {
 func TestACancelledOpenChangesNothing(t *testing.T) {
 	s := newScarred(t)
 	for _, how := range recoveries[:3] {
-		for n, cancelled := int64(0), true; cancelled && !t.Failed(); n++ {
+		for n, cancelled := int64(0), true; cancelled && !t.Failed(); n += racetest.Scaled[int64](1, 7) {
 			t.Run(fmt.Sprint(how.name, " ", n), func(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
@@ -188,7 +189,7 @@ func TestACancelledOpenChangesNothing(t *testing.T) {
 func TestCompactionSurvivesTheFailureOfAnyCall(t *testing.T) {
 	s := newScarred(t)
 	for _, op := range []simdev.Op{simdev.Read, simdev.Write, simdev.Flush} {
-		for n, failed := int64(0), true; failed && !t.Failed(); n++ {
+		for n, failed := int64(0), true; failed && !t.Failed(); n += racetest.Scaled[int64](1, 7) {
 			t.Run(fmt.Sprint(op, " ", n), func(t *testing.T) {
 				d := s.copy(t, true)
 				dev := &failingOnce{Device: d.dev, ops: op}
@@ -219,7 +220,7 @@ func TestCompactionSurvivesTheFailureOfAnyCall(t *testing.T) {
 
 func TestACancelledCompactionLosesNothing(t *testing.T) {
 	s := newScarred(t)
-	for n, cancelled := int64(0), true; cancelled && !t.Failed(); n++ {
+	for n, cancelled := int64(0), true; cancelled && !t.Failed(); n += racetest.Scaled[int64](1, 3) {
 		ctx, cancel := context.WithCancel(t.Context())
 		d := s.copy(t, true)
 		dev := &cancelling{Device: d.dev, cancel: cancel}

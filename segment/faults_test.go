@@ -514,9 +514,7 @@ func TestIndexDamagedWhereNothingLooks(t *testing.T) {
 // TestIndexDamaged flips bits in every file of the index, or removes it: the
 // log opens with the same pieces.
 func TestIndexDamaged(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "waits for the flushes of many indexes")
 	t.Parallel()
 	dev := simdev.New(crashBytes, 512, 1)
 	dir := t.TempDir()

@@ -8,12 +8,13 @@ import (
 	"testing"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 )
 
 // A copy gets new checksums, so compaction must not copy a damaged record. It must not drop one either:
 // only a read that fails as Corrupt leads to a repair.
 func TestCompactionNeitherHidesNorSpreadsDamage(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range racetest.Scaled[uint64](4, 1) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			m := newTight(t, seed, 1, 12, 512)
 			m.add(ofObjects, 300)

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 )
 
@@ -52,7 +53,7 @@ func TestADamagedLastWriteKeepsItsIntactCells(t *testing.T) {
 		func(d *wornDisk) { d.openWith(vfs.NewMem()) },
 		func(d *wornDisk) { d.opt.Rebuild = RebuildFromRecords; d.openWith(d.fs) },
 	}
-	for n := range 3 * 2 * 2 {
+	for n := 0; n < 3*2*2; n += racetest.Scaled(1, 5) {
 		cell, followed, indexLost := n%3, n/3%2 == 0, n/6 == 0
 		t.Run(fmt.Sprintf("cell %d, followed %t, index lost %t", cell, followed, indexLost), func(t *testing.T) {
 			withWornDisk(t, 8, damageSegment, func(d *wornDisk) {

@@ -198,7 +198,8 @@ func TestFullLogAlwaysDeletes(t *testing.T) {
 		t.Skip("takes some seconds")
 	}
 	t.Parallel()
-	for seed := *flagSeed; seed < *flagSeed+uint64(*flagFullSeeds); seed++ {
+	seeds := uint64(integrationtest.Scaled(t, *flagFullSeeds, 1))
+	for seed := *flagSeed; seed < *flagSeed+seeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			m := newTight(t, seed, []int{1, 1, 2, 5}[seed%4], int(seed%7), []int{512, 512, 4096}[seed%3])
 			m.longest = []int{12_000, 40_000, 3_000}[m.rng.IntN(3)]
@@ -214,7 +215,7 @@ func TestFullLogAlwaysDeletes(t *testing.T) {
 				m.compact,
 			}
 			work[0]()
-			for range 30 {
+			for range integrationtest.Scaled(t, 30, 10) {
 				do := work[m.rng.IntN(len(work))]
 				switch m.rng.IntN(8) {
 				case 0, 1, 2:
@@ -236,6 +237,9 @@ func TestFullLogAlwaysDeletes(t *testing.T) {
 
 // The trash waits for the journal, so restarts must not use up the journal's space either.
 func TestRestartsLeaveSpaceForJournalAndDeletes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reopens the log many times")
+	}
 	for _, writers := range []int{1, 4} {
 		m := newTight(t, 1, writers, 4, 512)
 		m.longest = racetest.Scaled(1_000, 8_000) // fewer records fill the log
@@ -297,8 +301,8 @@ func TestDeleteOnALogWithoutAFreeSegment(t *testing.T) {
 		t.Skip("takes over a second")
 	}
 	t.Parallel()
-	for _, writers := range []int{1, 3} {
-		for free := range 3 {
+	for _, writers := range integrationtest.Scaled(t, []int{1, 3}, []int{3}) {
+		for free := range integrationtest.Scaled(t, 3, 1) {
 			t.Run(fmt.Sprintf("writers=%d,free=%d", writers, free), func(t *testing.T) {
 				m := exhausted(t, writers, free)
 				for calls := range 6 {
@@ -311,6 +315,9 @@ func TestDeleteOnALogWithoutAFreeSegment(t *testing.T) {
 }
 
 func TestUndoKeepsTheCopyOfADamagedOriginal(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reopens the log many times")
+	}
 	m := exhausted(t, 1, 0)
 	m.dev.Rot(m.log.offset(2)+int64(2*m.log.block)+format.BatchBytes, 8, false) // the last that was copied
 	if err := m.log.Compact(t.Context()); !ashlar.Is(err, ashlar.Full) {
@@ -320,6 +327,9 @@ func TestUndoKeepsTheCopyOfADamagedOriginal(t *testing.T) {
 }
 
 func TestDamagedSegmentsDoNotUseUpTheReserve(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reopens the log many times")
+	}
 	m := newTight(t, 1, 1, 6, 512)
 	m.add(ofObjects, unlimited)
 	m.restart()

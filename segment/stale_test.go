@@ -14,6 +14,9 @@ import (
 )
 
 func TestStaleHeadersDoNotMakeAUsedSegmentFree(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reopens the log many times")
+	}
 	for _, c := range []struct {
 		lostBlocks int
 		flawed     int64 // a block; 20 is unused

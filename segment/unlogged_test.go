@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"ashlar/internal/race/racetest"
 )
 
 func TestAFullLogWithAnUnwritableReserveDeletes(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := uint64(0); seed < 12; seed += racetest.Scaled[uint64](1, 7) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			withWornDisk(t, 10, damageSegment, func(d *wornDisk) {
 				rnd := rand.New(rand.NewPCG(seed, 4))

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/segment/format"
 	"ashlar/segment/simdev"
@@ -76,9 +77,10 @@ func (d *disk) hasSetAside() bool {
 func TestAnOutageDuringOpenLosesNothing(t *testing.T) {
 	t.Parallel()
 	s := newSpread(t)
+	step := racetest.Scaled(integrationtest.Scaled[int64](t, 1, 7), 29)
 	for _, how := range []struct{ withIndex, direct bool }{{true, true}, {false, true}, {false, false}} {
 		for _, length := range []int64{1, 5, 3 * unreadableMax, math.MaxInt32} {
-			for first, hit := int64(0), true; hit && !t.Failed(); first += racetest.Scaled[int64](1, 7) {
+			for first, hit := int64(0), true; hit && !t.Failed(); first += step {
 				t.Run(fmt.Sprintf("%+v, %d reads from %d", how, length, first), func(t *testing.T) {
 					d := s.copy(t, how.withIndex)
 					d.opt.hooks.direct = how.direct // one read at a time
@@ -117,7 +119,7 @@ func TestLocalDamageKeepsTheDiskOpenAndLosesNothing(t *testing.T) {
 		"six segments":                {segmentAt(sealed), segmentAt(open + 1), 1},
 		"an unused segment":           {segmentAt(crashSegments - 1), segmentAt(crashSegments), 9},
 	} {
-		for _, rebuild := range []Rebuild{RebuildIfLost, RebuildFromFooters, RebuildFromRecords} {
+		for _, rebuild := range racetest.Sample([]Rebuild{RebuildIfLost, RebuildFromFooters, RebuildFromRecords}, 3) {
 			t.Run(fmt.Sprint(name, ", from ", rebuild), func(t *testing.T) {
 				d := s.copy(t, true)
 				d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: c.from, To: c.to})

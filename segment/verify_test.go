@@ -15,6 +15,9 @@ import (
 // TestVerifyNeedsNoFooterAndNoSeal spoils a record, its header, and the footer
 // that lists both, in a sealed segment and in an open one.
 func TestVerifyNeedsNoFooterAndNoSeal(t *testing.T) {
+	if testing.Short() {
+		t.Skip("uses a large device")
+	}
 	dev := simdev.New(64*ashlar.MiB, 4096, 1)
 	dir := t.TempDir()
 	open := func() *Log {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -13,13 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"ashlar"
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/piece"
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/wire"
 	"ashlar/ec"
-	"ashlar/internal/memorytest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -54,12 +54,11 @@ func newRig(t testing.TB) *rig {
 		Epoch: 1, Shards: []topology.Shard{{}}, Settings: topology.Settings{Large: code, Small: code, GroupBits: 1},
 		Groups: []topology.Group{{Moved: 1, Disks: []topology.DiskNum{0, 1, 2}}, {Moved: 1, Disks: []topology.DiskNum{3, 4, 5}}},
 	}
-	dir := memorytest.Dir(t)
 	for i := range hosts {
 		r.m.Hosts = append(r.m.Hosts, topology.Host{ID: ashlar.HostID(i + 1)})
 		r.m.Disks = append(r.m.Disks, topology.Disk{ID: ashlar.DiskID{byte(i + 1)}, Host: ashlar.HostID(i + 1), Name: fmt.Sprint("d", i)})
 		log, err := segment.Open(t.Context(), simdev.New(64*ashlar.MiB, 4096, uint64(i)), segment.Options{
-			Disk: r.m.Disks[i].ID, IndexDir: filepath.Join(dir, fmt.Sprint(i)), SegmentBytes: 4 * ashlar.MiB, Unused: true,
+			Disk: r.m.Disks[i].ID, IndexDir: "index", IndexFS: vfs.NewMem(), SegmentBytes: 4 * ashlar.MiB, Unused: true,
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"pgregory.net/rapid"
 
 	"ashlar"
@@ -40,7 +42,6 @@ type rig struct {
 	logs   [disks]*segment.Log
 	stores [disks]*piece.Store
 	dir    string
-	lives  int
 	pool   *buffer.Pool
 	c      *stripe.Coordinator
 	queue  atomic.Pointer[Queue]
@@ -117,9 +118,8 @@ func (r *rig) start(t *testing.T) {
 
 func (r *rig) open(t *testing.T, i int) {
 	t.Helper()
-	r.lives++
 	log, err := segment.Open(context.Background(), r.devs[i], segment.Options{
-		Disk: ashlar.DiskID{byte(i + 1)}, IndexDir: filepath.Join(r.dir, fmt.Sprint(r.lives)), Unused: r.logs[i] == nil,
+		Disk: ashlar.DiskID{byte(i + 1)}, IndexDir: "index", IndexFS: vfs.NewMem(), Unused: r.logs[i] == nil,
 		SegmentBytes: 4 * ashlar.MiB, IOTimeout: patience,
 	})
 	if err != nil {

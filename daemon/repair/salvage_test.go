@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/internal/memdisks"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/segment/format"
@@ -55,7 +56,7 @@ func (s *scene) wear(r *rand.Rand, i int) (damaged bool) {
 
 func TestAStripeIsRepairedIfEveryColumnHasKGoodCells(t *testing.T) {
 	for _, code := range []ashlar.Code{{K: 1}, {K: 1, M: 2}, {K: 2, M: 1}, {K: 4, M: 2}} {
-		for seed := range racetest.Scaled[uint64](40, 6) {
+		for seed := range racetest.Scaled(integrationtest.Scaled[uint64](t, 40, 6), 2) {
 			play(t, fmt.Sprint(code, " seed ", seed), func(t *testing.T, s *scene) {
 				r := rand.New(rand.NewPCG(seed, 0))
 				s.storeLong(code)

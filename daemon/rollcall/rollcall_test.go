@@ -12,12 +12,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"pgregory.net/rapid"
 
 	"ashlar"
 	"ashlar/daemon/piece"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
+	"ashlar/internal/memorytest"
 	"ashlar/placement/topology"
 	"ashlar/segment"
 	"ashlar/segment/simdev"
@@ -46,7 +49,7 @@ type rig struct {
 }
 
 func newRig(t testing.TB) *rig {
-	r := &rig{dir: t.TempDir(), found: map[wire.PieceID]int{}}
+	r := &rig{dir: memorytest.Dir(t), found: map[wire.PieceID]int{}}
 	m := &topology.Map{
 		Epoch: 1, Groups: []topology.Group{{Moved: 1}}, Shards: []topology.Shard{{}},
 		Settings: topology.Settings{Large: code, Small: ashlar.Code{K: 1, M: 2}},
@@ -60,7 +63,7 @@ func newRig(t testing.TB) *rig {
 	r.set(time.Now())
 	for i := range seats {
 		log, err := segment.Open(t.Context(), simdev.New(64*ashlar.MiB, 4096, uint64(i)), segment.Options{
-			Disk: m.Disks[i].ID, IndexDir: filepath.Join(r.dir, "index", fmt.Sprint(i)), SegmentBytes: 4 * ashlar.MiB, Unused: true,
+			Disk: m.Disks[i].ID, IndexDir: "index", IndexFS: vfs.NewMem(), SegmentBytes: 4 * ashlar.MiB, Unused: true,
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"ashlar"
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/piece"
@@ -22,6 +24,7 @@ import (
 	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 	"ashlar/segment"
+	"ashlar/segment/format"
 	"ashlar/segment/segmenttest"
 	"ashlar/segment/simdev"
 )
@@ -53,7 +56,6 @@ type rig struct {
 
 	m      atomic.Pointer[topology.Map]
 	dir    string
-	lives  int
 	devs   [disks]*simdev.Device
 	logs   [disks]*segment.Log
 	stores [disks]*piece.Store
@@ -126,9 +128,8 @@ func newRig(t *testing.T) *rig {
 
 func (r *rig) open(t *testing.T, i int) {
 	t.Helper()
-	r.lives++
 	log, err := segment.Open(context.Background(), r.devs[i], segment.Options{
-		Disk: ashlar.DiskID{byte(i + 1)}, IndexDir: filepath.Join(r.dir, fmt.Sprint(r.lives)), Unused: r.logs[i] == nil,
+		Disk: ashlar.DiskID{byte(i + 1)}, IndexDir: "index", IndexFS: vfs.NewMem(), Unused: r.logs[i] == nil,
 		SegmentBytes: segmentBytes, IOTimeout: r.ioTimeout, CompactBytesPerSecond: -1,
 	})
 	if err != nil {
@@ -226,9 +227,15 @@ func (r *rig) place(t *testing.T, s ashlar.Stripe, p int) int64 {
 		t.Fatal(err)
 	}
 	// The last match. Searching forwards is many times faster than bytes.LastIndex.
-	medium, off := r.devs[p].Medium(), -1
-	for i := bytes.Index(medium, head); i >= 0; i = bytes.Index(medium[off+1:], head) {
-		off += 1 + i
+	buf, off := make([]byte, segmentBytes+4096), -1
+	buf = buf[segmenttest.Misalignment(buf, 4096):][:segmentBytes]
+	for from := format.EndBytes; from+len(buf) <= int(r.devs[p].Bytes()); from += len(buf) {
+		if _, err := r.devs[p].ReadAt(buf, int64(from)); err != nil {
+			t.Fatal(err)
+		}
+		for i := bytes.Index(buf, head); i >= 0; i = bytes.Index(buf[off-from+1:], head) {
+			off = max(off+1, from) + i
+		}
 	}
 	if off < 0 {
 		t.Fatal("the piece is not on the medium")
@@ -286,6 +293,9 @@ func TestFault10RotIsFoundAndRepaired(t *testing.T) {
 		"header": func(d *simdev.Device, off int64) { d.Rot(off-60, 40, true) },
 		"across": func(d *simdev.Device, off int64) { d.Rot(off-4096, ashlar.MiB, true) },
 	} {
+		if name != "across" && integrationtest.Reduced(t) {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			clocktest.WithFakeClock(t, func(t *testing.T) {
 				r := newRig(t)

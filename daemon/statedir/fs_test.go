@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/memorytest"
 )
 
 const fullFor = 2 * time.Minute
@@ -72,7 +73,7 @@ func must(t *testing.T, err error) {
 // The volume fills at each write in turn of a store that is created, written, compacted and reopened.
 func TestAStoreOutlastsAFullVolume(t *testing.T) {
 	d := Unwatched()
-	d.path, d.log = t.TempDir(), slog.New(slog.DiscardHandler)
+	d.path, d.log = memorytest.Dir(t), slog.New(slog.DiscardHandler)
 	failedCompactions := int64(0)
 	for at, reached := int64(1), true; reached && !t.Failed(); at++ {
 		synctest.Test(t, func(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"ashlar"
 	"ashlar/daemon/wire"
 	"ashlar/internal/clocktest"
@@ -30,7 +32,7 @@ func TestTombstonesShareFlushes(t *testing.T) {
 		r.m.Settings.StripeBytes = 32 * ashlar.KiB
 		for i, dev := range r.devs {
 			r.logs[i].Close()
-			log, err := segment.Open(t.Context(), hardDisk{dev}, segment.Options{Disk: r.m.Disks[i].ID, IndexDir: t.TempDir(), Writers: 1})
+			log, err := segment.Open(t.Context(), hardDisk{dev}, segment.Options{Disk: r.m.Disks[i].ID, IndexDir: "index", IndexFS: vfs.NewMem(), Writers: 1})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -11,6 +11,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/wire"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 )
@@ -64,9 +65,7 @@ func (k *cluster) download(t *testing.T, data []byte, ext ashlar.Extent, pause t
 }
 
 func TestEachPieceIsReadOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "reads a gigabyte")
 	synctest.Test(t, func(t *testing.T) {
 		k := installed(t, 512*ashlar.MiB)
 		for _, c := range []struct{ content, clients, reads int64 }{

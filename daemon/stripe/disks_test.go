@@ -5,10 +5,11 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
 	"ashlar/daemon/buffer"
@@ -18,23 +19,22 @@ import (
 	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"
 	"ashlar/segment"
-	"ashlar/segment/segmenttest"
 	"ashlar/segment/simdev"
 )
 
 // rig is a cluster of real logs on simulated devices, one for each host. It is for virtual time,
 // in which a loaded machine reaches none of its timeouts.
 type rig struct {
-	m      *topology.Map
-	devs   []*simdev.Device
-	logs   []*segment.Log
-	stores []*piece.Store
-	dir    string
-	cfg    Config
+	m       *topology.Map
+	devs    []*simdev.Device
+	logs    []*segment.Log
+	stores  []*piece.Store
+	indexes vfs.FS
+	cfg     Config
 }
 
 func newRig(t *testing.T, disks int) *rig {
-	r := &rig{dir: segmenttest.MemoryDir(t)}
+	r := &rig{indexes: vfs.NewMem()}
 	r.m = &topology.Map{
 		Epoch:  1,
 		Groups: []topology.Group{{Moved: 1}}, Shards: []topology.Shard{{}},
@@ -68,8 +68,8 @@ func newRig(t *testing.T, disks int) *rig {
 func (r *rig) open(t *testing.T, i, life int) {
 	t.Helper()
 	log, err := segment.Open(context.Background(), r.devs[i], segment.Options{
-		Disk: ashlar.DiskID{byte(i + 1)}, IndexDir: filepath.Join(r.dir, fmt.Sprint(i, "-", life)),
-		Writers: 2, IOTimeout: 5 * time.Second,
+		Disk: ashlar.DiskID{byte(i + 1)}, IndexDir: fmt.Sprint(i, "-", life),
+		IndexFS: r.indexes, Writers: 2, IOTimeout: 5 * time.Second,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -166,6 +166,9 @@ func verify(t *testing.T, c *Coordinator, acked []stored) (lost int) {
 
 // TestRotIsReadAround turns pages of two disks to zeros: every read is right.
 func TestRotIsReadAround(t *testing.T) {
+	if testing.Short() {
+		t.Skip("overwrites two devices")
+	}
 	clocktest.WithFakeClock(t, func(t *testing.T) {
 		r := newRig(t, 6)
 		c := New(r.cfg)

@@ -15,6 +15,7 @@ import (
 	"ashlar/daemon/internal/memdisks"
 	"ashlar/daemon/wire"
 	"ashlar/ec"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/segment/format"
@@ -117,7 +118,7 @@ func (a *aged) wear(r *rand.Rand, i int) {
 
 func TestARangeIsReadWheneverItsBytesAreRecoverable(t *testing.T) {
 	for _, code := range []ashlar.Code{{K: 1}, {K: 1, M: 2}, {K: 2, M: 1}, {K: 4, M: 2}} {
-		for seed := range racetest.Scaled[uint64](60, 6) {
+		for seed := range racetest.Scaled(integrationtest.Scaled[uint64](t, 60, 6), 2) {
 			withAged(t, code, seed%2 == 0, func(t *testing.T, a *aged) {
 				r := rand.New(rand.NewPCG(seed, 0))
 				for i := range code.Pieces() {

@@ -19,6 +19,7 @@ import (
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/client"
 	"ashlar/daemon/wire"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 )
@@ -109,7 +110,8 @@ func (k *cluster) mustRead(t testing.TB, key string, data []byte, off, n int, ex
 }
 
 func TestWhatIsWrittenIsReadInAnySizeAndRange(t *testing.T) {
-	for _, code := range racetest.Sample([]ashlar.Code{{K: 8, M: 4}, {K: 4, M: 2}, {K: 1, M: 2}, {K: 3, M: 0}}, 4) {
+	all := []ashlar.Code{{K: 8, M: 4}, {K: 4, M: 2}, {K: 1, M: 2}, {K: 3, M: 0}}
+	for _, code := range all[:racetest.Scaled(integrationtest.Scaled(t, len(all), 1), 1)] {
 		k := newCluster(t, 12, codes(code, ashlar.Code{K: 1, M: 2}))
 		stripe, rnd := int(k.m.Load().Settings.StripeBytes), rand.New(rand.NewPCG(1, 2))
 		for _, n := range []int{0, 1, 4096, 128 * ashlar.KiB, 128*ashlar.KiB + 1, ashlar.MiB, stripe - 1, stripe, stripe + 1, 2*stripe + 777_777} {

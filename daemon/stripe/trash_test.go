@@ -7,13 +7,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
 	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/wire"
 	"ashlar/internal/clocktest"
-	"ashlar/internal/memorytest"
+	"ashlar/internal/integrationtest"
 	"ashlar/segment"
 )
 
@@ -28,15 +30,13 @@ func (slowReferee) Refers(_ context.Context, _ ashlar.BucketID, _ string, extent
 // TestTrashOfLargeObjectsSharesFlushes lets the trash worker free 1,000 objects from four shards
 // and twelve hard disks. Each has the two 8+4 stripes of an object of 32 MB, but shorter ones.
 func TestTrashOfLargeObjectsSharesFlushes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "stores 24,000 pieces")
 	clocktest.WithFakeClock(t, func(t *testing.T) {
 		const objects, stripes = 1000, 2
 		r, code := newRig(t, 12), ashlar.Code{K: 8, M: 4}
 		for i, dev := range r.devs {
 			r.logs[i].Close()
-			log, err := segment.Open(t.Context(), hardDisk{dev}, segment.Options{Disk: r.m.Disks[i].ID, IndexDir: memorytest.Dir(t), Writers: 1})
+			log, err := segment.Open(t.Context(), hardDisk{dev}, segment.Options{Disk: r.m.Disks[i].ID, IndexDir: "index", IndexFS: vfs.NewMem(), Writers: 1})
 			if err != nil {
 				t.Fatal(err)
 			}

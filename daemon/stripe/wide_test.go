@@ -21,7 +21,7 @@ func TestShortRangesTakeTwoReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := installed(t, 512*ashlar.MiB)
 		contents := []uint64{ashlar.MiB + 1, 2*ashlar.MiB - 1, 2*ashlar.MiB + 1, 3e6, 16*ashlar.MiB + 1, 32e6}
-		for _, content := range racetest.Sample(contents, 3) {
+		for _, content := range racetest.Scaled(contents, contents[2:3]) {
 			data, ext := k.writeEncrypted(t, content)
 			for off := 0; off < len(data); off += sealed {
 				k.mustRead(t, "k", data, off, min(2*sealed, len(data)-off), ext)

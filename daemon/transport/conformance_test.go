@@ -32,6 +32,8 @@ import (
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/transport"
 	"ashlar/daemon/wire"
+	"ashlar/internal/integrationtest"
+	"ashlar/internal/memorytest"
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
 	"ashlar/placement/pki"
@@ -234,7 +236,7 @@ type rig struct {
 }
 
 func issue(t *testing.T, ca *pki.Authority, role secure.Role) *secure.Identity {
-	dir := filepath.Join(t.TempDir(), "tls")
+	dir := filepath.Join(memorytest.Dir(t), "tls")
 	files, err := ca.Issue(role, "a1", time.Now(), pki.Life)
 	if err == nil {
 		err = files.Save(dir, false)
@@ -371,6 +373,7 @@ func (r *rig) conforms(t *testing.T, op operation) {
 	if r.inProcess {
 		return // it has no connection
 	}
+	sampled := racetest.Scaled(integrationtest.Reduced(t), true)
 	random, sampler := rand.New(rand.NewPCG(1, 2)), seedtest.Rand(t)
 	for _, kind := range []faultKind{cut, flip, pause, cancel} {
 		for _, d := range []direction{toHost, fromHost} {
@@ -382,8 +385,10 @@ func (r *rig) conforms(t *testing.T, op operation) {
 				}
 				at = append(at, random.Int64N(within))
 			}
-			one := sampler.IntN(len(at))
-			for _, offset := range racetest.Scaled(at, at[one:one+1]) {
+			if sampled {
+				at = []int64{at[sampler.IntN(len(at))]}
+			}
+			for _, offset := range at {
 				r.survives(t, op, &fault{kind: kind, direction: d, offset: offset, reached: make(chan struct{}), resume: make(chan struct{})})
 			}
 		}
@@ -417,7 +422,7 @@ func (r *rig) carriesBytes(t *testing.T, op operation) (moved [2]int64) {
 func (r *rig) keepsCallsApart(t *testing.T, op operation) {
 	to, _, end := r.connect(t)
 	defer end()
-	calls := racetest.Scaled(len(r.lengths), 2)
+	calls := racetest.Scaled(integrationtest.Scaled(t, len(r.lengths), 2), 2)
 	if r.window {
 		calls = racetest.Scaled(150, 30) // no checksum covers shared memory
 	}

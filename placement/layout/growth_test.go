@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 )
 
@@ -50,7 +51,7 @@ func TestNewSmallTablePassesCheck(t *testing.T) {
 func TestOnePlanLeavesNoViolation(t *testing.T) {
 	plans := map[string]func([]Disk, [][]topology.DiskNum, Pinned) ([]Change, error){"rebalance": RebalanceExcept, "mend": MendExcept}
 	for name, plan := range plans {
-		for seed := range uint64(200) {
+		for seed := range integrationtest.Scaled[uint64](t, 200, 30) {
 			c := newSmallCluster(seed, 0)
 			form(t, c.Map)
 			for step := range 5 {

@@ -102,9 +102,7 @@ func fullness(m *topology.Map) (slots, first, early float64) {
 }
 
 func TestBalance(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "lays out clusters of up to 864 disks")
 	tests := []struct {
 		name  string
 		shape shape

@@ -147,6 +147,9 @@ func TestGatewayWithAnOldMapDoesNotFinishAConversion(t *testing.T) {
 }
 
 func TestDecompressionWaitsForFreeSpace(t *testing.T) {
+	if testing.Short() {
+		t.Skip("polls for minutes of virtual time")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.gateway()

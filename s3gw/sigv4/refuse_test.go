@@ -374,7 +374,11 @@ func TestKeysAreKeptWhenTheyAreGood(t *testing.T) {
 	}
 	for i := range cachedKeysMax + 10 {
 		name := keyName{testKey, "20260228", "region-" + strconv.Itoa(i), serviceS3}
-		v.keys.keep(name, v.keys.get(name, testSecret))
+		key := &signingKey{}
+		if i >= cachedKeysMax { // deriving all would take seconds
+			key = v.keys.get(name, testSecret)
+		}
+		v.keys.keep(name, key)
 		if v.keys.keys.Len() > cachedKeysMax {
 			t.Fatalf("%d keys are kept", v.keys.keys.Len())
 		}

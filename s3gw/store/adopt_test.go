@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
@@ -54,7 +55,7 @@ func (r *rig) adopt(t *testing.T, other *rig, random *rand.Rand) {
 // Both histories put and delete keys, and the target is away. Afterwards its reader must know each current
 // object of the other history, and no event of that may contradict what a key has.
 func TestAdoptedObjectsKeepTheirUnsentEvents(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range racetest.Scaled[uint64](20, 3) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		r := newRig(t)
 		if seed%2 == 0 {

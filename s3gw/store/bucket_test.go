@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/metadb"
@@ -168,7 +169,7 @@ func TestDeleteBucketIsTakenBack(t *testing.T) {
 func TestDeleteBucketCrashPoints(t *testing.T) {
 	commits := 0
 	for _, full := range []bool{false, true} {
-		for crash := 1; ; crash++ {
+		for crash := 1; ; crash += racetest.Scaled(1, 7) {
 			r, done := crashedDelete(t, full, crash)
 			if done {
 				commits = crash - 1

@@ -15,6 +15,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/internal/compress"
 	"ashlar/s3gw/internal/content"
@@ -308,7 +309,7 @@ func (w *twins) compareUsage(r *rig) {
 
 func TestCompressedObjectsEqualPlainOnes(t *testing.T) {
 	const allSeeds = 8
-	seen, seeds := map[string]int{}, racetest.Scaled(allSeeds, 1)
+	seen, seeds := map[string]int{}, racetest.Scaled(integrationtest.Scaled(t, allSeeds, 1), 1)
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := &twins{t: t, random: rand.New(rand.NewPCG(uint64(seed), 0)), model: map[place][]byte{}, seen: seen}
@@ -441,7 +442,7 @@ func TestFormatFollowsTheContent(t *testing.T) {
 
 func TestDownloadOutlastsAConversion(t *testing.T) {
 	data := logLines(rand.New(rand.NewPCG(1, 0)), 6*ashlar.MiB) // more than the decoder reads ahead
-	for n := range 4 {
+	for n := range racetest.Scaled(4, 1) {
 		r, compressed := newClassRig(t), n%2 == 0
 		want(t, r.SetCompression(r.ctx, "b", true), nil)
 		want(t, r.SetCompression(r.ctx, "b", compressed), nil)

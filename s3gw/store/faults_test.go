@@ -80,7 +80,7 @@ func sweepFaults(t *testing.T, cases map[string]faultCase) {
 				for _, damage := range []bool{false, true} {
 					n := int64(1)
 					for c.meetFault(c.start(s), n, damage, expected) {
-						n += racetest.Scaled[int64](1, 3)
+						n += racetest.Scaled[int64](1, 7)
 					}
 					if n == 1 && !damage {
 						t.Error("the operation makes no call")

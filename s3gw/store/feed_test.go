@@ -13,6 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/feeds"
 	"ashlar/s3gw/lifecycle"
@@ -170,6 +171,7 @@ func TestFeedHasEveryKindOfWrite(t *testing.T) {
 }
 
 func TestSnapshotWhileRowsChange(t *testing.T) {
+	integrationtest.Slow(t, "writes thousands of rows")
 	r, f, _ := oneSlot(t, testReader)
 	const n = 4 * feeds.SnapshotRows
 	var keys []string
@@ -335,9 +337,7 @@ func TestRulesThatWereRestoredApart(t *testing.T) {
 }
 
 func TestWorkersMoveToAnotherGateway(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "waits for a lease in real time")
 	t.Parallel()
 	r, _, _ := oneSlot(t, testReader)
 	started := make(chan string, 4)

@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/lifecycle"
@@ -153,7 +154,7 @@ func TestNoCommitReliesOnAVersionFromBeforeARecovery(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for reads, recovered := 1, true; recovered && !t.Failed(); reads++ {
+			for reads, recovered := 1, true; recovered && !t.Failed(); reads += racetest.Scaled(1, 7) {
 				synctest.Test(t, func(t *testing.T) {
 					r := newRig(t)
 					r.put(t, "b", "k", "old")

@@ -14,6 +14,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
 	"ashlar/s3gw/internal/rowconv"
@@ -346,7 +347,7 @@ func TestAgendaAtRandom(t *testing.T) {
 	seed := seedtest.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("seed %d", seed)
-	for range racetest.Scaled(12, 1) {
+	for range racetest.Scaled(integrationtest.Scaled(t, 12, 2), 1) {
 		m := &lifeMachine{rig: daily(t), rnd: rnd}
 		m.second = m.again()
 		m.second.txns.Days = m.txns.Days

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"
@@ -136,9 +137,9 @@ func listEqualsModel(t *testing.T, splits int) {
 		afters = append(afters, k, k[:rnd.IntN(len(k)+1)])
 	}
 	n := 0
-	for _, prefix := range racetest.Scaled(prefixes, prefixes[:1]) {
+	for _, prefix := range prefixes[:racetest.Scaled(integrationtest.Scaled(t, len(prefixes), 3), 1)] {
 		for _, delimiter := range []string{"", "/", "a", "//", "ä", "\x00", "\x01"} {
-			for _, after := range afters {
+			for _, after := range racetest.Sample(afters, 5) {
 				model := listing(keys, prefix, delimiter, after)
 				size := []int{1, 2, 3, 7, len(model), len(model) + 1, 1000}[rnd.IntN(7)]
 				got := r.listAll(t, ListRequest{Bucket: "b", Prefix: prefix, Delimiter: delimiter, After: after, Max: max(1, size)})

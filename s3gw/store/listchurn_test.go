@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/store/row"
 )
@@ -342,7 +343,7 @@ func TestListingsUnderChange(t *testing.T) {
 		t.Skip("takes over a second")
 	}
 	t.Parallel()
-	for seed := range racetest.Scaled[uint64](60, 6) {
+	for seed := range racetest.Scaled(integrationtest.Scaled[uint64](t, 60, 10), 6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			c := newChurn(t, seed)
 			for _, limit := range []int{1, 2, 3, 7, ListMax} {
@@ -380,6 +381,9 @@ func TestListingContinuesBehindDeletedVersion(t *testing.T) {
 }
 
 func TestCostBehindDeleteMarkers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes thousands of rows")
+	}
 	r := newRig(t)
 	want(t, r.SetVersioning(r.ctx, "b", VersioningEnabled), nil)
 	for i := range 3000 {

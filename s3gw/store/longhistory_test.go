@@ -11,6 +11,9 @@ import (
 // One transaction deletes 100 versions of a key, and one read takes 500. A longer history must lose
 // exactly the versions that are due, wherever these limits fall.
 func TestLongHistoriesExpireExactly(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes thousands of rows")
+	}
 	for _, c := range []struct{ old, recent, keep int }{
 		{old: 100, recent: 1}, {old: 102, recent: 1}, {old: 250, recent: 3, keep: 5}, {old: 510, recent: 1, keep: 2}, {old: 20, recent: 500},
 	} {

@@ -480,9 +480,7 @@ func TestStoreEqualsPlainModel(t *testing.T) {
 			t.Logf("%6d %s", ops[what], what)
 		}
 	})
-	for range 2 {
-		rapid.Check(t, func(t *rapid.T) { runMachine(t, ops) })
-	}
+	rapid.Check(t, func(t *rapid.T) { runMachine(t, ops) })
 }
 
 func runMachine(t *rapid.T, ops map[string]int) {

@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/store/row"
 )
@@ -102,7 +103,7 @@ func TestAWalkMissesNoBucketThatChangesMeanwhile(t *testing.T) {
 		"deleted":                     {change: remove, gone: true},
 		"moved and created again":     {change: then(moveAway, remove, addBuckets("b")), gone: true},
 	} {
-		for after := 1; after <= 3; after++ {
+		for after := 1; after <= racetest.Scaled(3, 1); after++ {
 			for kind, finds := range walksOfAllBuckets {
 				synctest.Test(t, func(t *testing.T) {
 					s := newScene(t, 1, withClock, putObject("x"), addBuckets("a", "c"), dropIndex)
@@ -200,7 +201,7 @@ func (r *rig) listsByShard(t *testing.T) map[ashlar.ShardID][][]byte {
 // Partitions split and move before they are listed, and between the walks of the lists.
 func TestTheListsOfAllShardsHaveEachKeyOnce(t *testing.T) {
 	const keys = 40
-	for seed := range uint64(12) {
+	for seed := range racetest.Scaled[uint64](12, 2) {
 		r, rng := newRig(t), rand.New(rand.NewPCG(seed, 0))
 		for i := range keys {
 			r.put(t, "b", numbered(i), "x")

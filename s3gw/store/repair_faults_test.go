@@ -90,6 +90,9 @@ func failEachCall[Finding any](s *scene, repair func(*scene) ([]Finding, error))
 }
 
 func TestFaultsOfTheRepairOfSplits(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes about a second")
+	}
 	t.Parallel()
 	moved := then(enableVersions, putManifest("old"), moveAway)
 	in := func(phase row.Relocation_Phase) step { return then(moved, moveTo(2), reachPhase(phase)) }

@@ -16,6 +16,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/internal/content"
 	"ashlar/s3gw/internal/keytxn"
@@ -89,12 +90,13 @@ func (s *scene) recoveredTo(m moment) *scene {
 
 // eachGap recovers from every gap in the changes of one of the first two shards.
 func (s *scene) eachGap(all []moment, fn func(name string, f *scene)) {
+	step := racetest.Scaled(integrationtest.Scaled(s.t, 1, 9), 99)
 	for shard := range 2 {
 		changes := func(i int) bool {
 			return !maps.EqualFunc(all[i][shard], all[i+1][shard], func(a, b meta.Row) bool { return a.Version == b.Version })
 		}
 		for to := 1; to < len(all); to++ {
-			for from := 0; from < to; from += racetest.Scaled(1, 9) {
+			for from := 0; from < to; from += step {
 				if changes(from) && changes(to-1) {
 					fn(fmt.Sprintf("shard %d lacks commits %d to %d of %d", shard, from+1, to, len(all)-1), s.recoveredTo(withGap(all, shard, from, to)))
 				}
@@ -175,7 +177,7 @@ func TestABucketWorksAfterAnyGapInASplit(t *testing.T) {
 						t.Fatalf("%s: the keys %q become %q: %v", name, before, after, err)
 					}
 				}
-				for _, end := range racetest.Sample([]int{len(all) - 15, len(all) - 12, len(all) - 5, len(all)}, 3) { // in a copy, a switch and a purge, and after them
+				for _, end := range racetest.Sample([]int{len(all) - 15, len(all) - 12, len(all) - 5, len(all)}, 4) { // in a copy, a switch and a purge, and after them
 					s.eachGap(all[:end], check)
 				}
 			})
@@ -552,6 +554,9 @@ func TestARepairThatCannotReportIsRepeated(t *testing.T) {
 
 // Gateways serve between the import of the shards and the repair.
 func TestNoSplitAdvancesBeforeItIsRepaired(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes about a second")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		s := newScene(t, 1, putKey("a"), moveTo(1), reachPhase(row.Relocation_COPYING))
 		all, written := s.record(putKey("b"), finishMove), 0

@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/internal/references"
 	"ashlar/s3gw/store/row"
 )
@@ -124,7 +125,7 @@ func TestPutRenewsItsSeal(t *testing.T) {
 
 // A split or move stands at each of its phases during one pass, and ends during or after the next.
 func TestResealDuringASplit(t *testing.T) {
-	for n := range 10 {
+	for n := 0; n < 10; n += racetest.Scaled(1, 5) {
 		r := sealedRig(t)
 		for i := range 40 {
 			r.put(t, "b", numbered(i), "x")

@@ -11,6 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
@@ -68,7 +69,7 @@ func (c rivalry) meet(s *scene, operation, rival step) (failure string) {
 		f = s.fork()
 		serial = append(serial, outcome(f, ashlar.E("test", "", ashlar.Busy, nil), rival(f.other())))
 	}
-	for n := int64(2); ; n++ {
+	for n := int64(2); ; n += racetest.Scaled[int64](1, 5) {
 		var count atomic.Int64
 		var hit call
 		f = s.fork()

@@ -614,7 +614,7 @@ func pageCostByPartitions(t *testing.T) {
 		if len(page.Objects) != ListMax || scans.Load() > int64(partitions+partitions/8) || rows.Load() > 3*ListMax {
 			t.Errorf("%d partitions: the page of %d keys costs too much", partitions, len(page.Objects))
 		}
-		if partitions == racetest.Scaled(128, 8) {
+		if partitions == racetest.Scaled(integrationtest.Scaled(t, 128, 8), 8) {
 			return
 		}
 		for number := range partitions {
@@ -625,6 +625,7 @@ func pageCostByPartitions(t *testing.T) {
 
 // TestPageCostByPartitionsWithPrefixes lists directories that have keys in most partitions.
 func TestPageCostByPartitionsWithPrefixes(t *testing.T) {
+	integrationtest.Slow(t, "writes thousands of rows")
 	synctest.Test(t, func(t *testing.T) {
 		r := bareRig(t.Context())
 		defer r.Close()

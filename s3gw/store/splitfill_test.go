@@ -99,6 +99,9 @@ func splitUnderWrites(t *testing.T, feed bool, tooFast, fast time.Duration) {
 }
 
 func TestLongKeysArePurgedInSeveralTransactions(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes thousands of rows")
+	}
 	r := bareRig(t.Context())
 	defer r.Close()
 	want(t, r.CreateBucketWith(r.ctx, "me", "b", "", BucketOptions{Slots: 1}), nil)
@@ -116,9 +119,7 @@ func TestLongKeysArePurgedInSeveralTransactions(t *testing.T) {
 }
 
 func TestCountingResumes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "writes thousands of rows")
 	synctest.Test(t, countingResumes)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/store/row"
 )
@@ -99,8 +100,8 @@ func inTurn(steps ...func(*rig) error) func(*rig) error {
 }
 
 func holdEachStep(t *testing.T, begin, meanwhile func(*rig) error) {
-	step := 0
-	for held := true; held; step += racetest.Scaled(1, 3) {
+	step, stride := 0, racetest.Scaled(integrationtest.Scaled(t, 1, 5), 9)
+	for held := true; held; step += stride {
 		held = false
 		t.Run(fmt.Sprint(step), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { held = holdSplit(t, begin, meanwhile, step) })

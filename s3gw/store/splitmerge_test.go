@@ -16,6 +16,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/gate"
@@ -95,6 +96,7 @@ func (r *rig) spreadAll(t tester, partitionBytes int64) {
 }
 
 func TestRollingBucketKeepsFewPartitions(t *testing.T) {
+	integrationtest.Slow(t, "writes thousands of rows")
 	t.Parallel()
 	const keys, kept, partitionBytes = 24, 2, 750
 	name := func(n int) string { return fmt.Sprintf("log/%06d", n) }
@@ -216,6 +218,7 @@ func TestJobsMergeUnlessPaused(t *testing.T) {
 // A gateway stops before or after any transaction, and another one writes before the merge continues.
 func TestMergeIsInterruptedAnywhere(t *testing.T) {
 	t.Parallel()
+	stride := racetest.Scaled(integrationtest.Scaled(t, 1, 5), 5)
 	synctest.Test(t, func(t *testing.T) {
 		s := newScene(t, 1, enableVersions, setRule(lifecycle.Rule{Days: 9}), setQuota(Quota{Objects: 5}), observe, emptyMiddle, trimFeed)
 		outcomes := map[int]bool{}
@@ -229,7 +232,7 @@ func TestMergeIsInterruptedAnywhere(t *testing.T) {
 			"a write and delete":   {then(putKey("k"), dropKey("k")), []string{"a", "z"}},
 			"a cancellation":       {tryToCancel, []string{"a", "z"}},
 		} {
-			for n, stopped := 0, true; stopped; n++ {
+			for n, stopped := 0, true; stopped; n += stride {
 				f := s.fork()
 				f.do(hasKeys("a", "z"), elsewhere(beginMerge))
 				commits := 0
@@ -282,6 +285,7 @@ func fillsQuota(free int) step {
 // A gateway can pause for any time before any call. The slots of its merge may have other partitions by then.
 func TestLateStepOfAMergeChangesNothing(t *testing.T) {
 	t.Parallel()
+	stride := racetest.Scaled(integrationtest.Scaled[int64](t, 1, 11), 11)
 	synctest.Test(t, func(t *testing.T) {
 		s := newScene(t, 1, emptyMiddle, beginMerge)
 		for name, c := range map[string]struct {
@@ -298,7 +302,7 @@ func TestLateStepOfAMergeChangesNothing(t *testing.T) {
 				return err
 			}, finishMove), []string{"a", "z"}},
 		} {
-			for n := int64(1); ; n += racetest.Scaled[int64](1, 3) {
+			for n := int64(1); ; n += stride {
 				var calls atomic.Int64
 				f := s.fork()
 				f.calls.before = func(call) error {
@@ -486,7 +490,7 @@ func TestABucketWorksAfterAnyGapInAMerge(t *testing.T) {
 		all := s.record(mergeOne, putKey("m"))
 		for shard := range testShards {
 			changes := func(i int) bool { return !equalRows(all[i][shard], all[i+1][shard]) }
-			for end := 1; end < len(all); end += racetest.Scaled(1, 3) {
+			for end := 1; end < len(all); end += racetest.Scaled(1, 7) {
 				for to := 1; to <= end; to++ {
 					for from := 0; from < to; from++ {
 						if !changes(from) || !changes(to-1) {

@@ -17,6 +17,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/store/row"
 )
@@ -425,6 +426,7 @@ func TestUploadRaces(t *testing.T) {
 // The largest upload, with the longest key, over the largest object: it must
 // fit the bounds of one transaction, and its listing must stay small.
 func TestTenThousandParts(t *testing.T) {
+	integrationtest.Slow(t, "writes thousands of rows")
 	r := newRig(t)
 	key := strings.Repeat("k", row.KeyBytesMax)
 	var items, size int

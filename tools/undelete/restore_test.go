@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/store"
 )
 
@@ -58,6 +59,7 @@ func (s *site) upload(target string, parts []string, header ...string) (complete
 }
 
 func TestRestoreKeepsAttributes(t *testing.T) {
+	integrationtest.Slow(t, "waits for seconds")
 	onSiteInRealTime(t, func(s *site) {
 		s.call("DELETE", "bucket?ownershipControls", "")
 		s.call("DELETE", "bucket?publicAccessBlock", "")

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"testing"
 
 	"ashlar"
 	"ashlar/daemon/meta"
@@ -258,6 +259,9 @@ func (s *suite) scanOrderAndPages() {
 }
 
 func (s *suite) scanLargeRows() {
+	if testing.Short() {
+		s.Skip("writes megabytes")
+	}
 	var want []string
 	for i := range 5 {
 		key := fmt.Sprintf("large%d", i)
@@ -379,6 +383,9 @@ func (s *suite) bounds() {
 
 // largestTxn commits as much as TxnBytesMax allows and reads it back.
 func (s *suite) largestTxn() {
+	if testing.Short() {
+		s.Skip("writes megabytes")
+	}
 	value := strings.Repeat("v", meta.ValueBytesMax-1)
 	s.mustCommit(meta.Txn{Puts: []meta.Put{put("a", value), put("b", value)}})
 	s.wantValue("a", value)

@@ -16,6 +16,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/seedtest"
 )
 
@@ -206,9 +207,7 @@ func trouble(ctx context.Context, c *cluster, rng *rand.Rand) (faults int) {
 }
 
 func TestLinearizableUnderKillsAndCuts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("keeps a cluster under load for seconds")
-	}
+	integrationtest.Slow(t, "keeps a cluster under load for seconds")
 	seed := seedtest.Seed(t)
 	const shards = 3
 	c := newCluster(t, 3, shards, 3, true)

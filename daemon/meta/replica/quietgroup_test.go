@@ -11,6 +11,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/internal/clocktest"
 	"ashlar/internal/integrationtest"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 )
 
@@ -130,7 +131,7 @@ func TestQuietShardsNoticeACutAsHeartbeatsDo(t *testing.T) {
 		"to leaders":   func(_, to ashlar.HostID) bool { return to == 1 },
 	}
 	for name, cut := range cuts {
-		for _, level := range []topology.Level{topology.Level4, topology.Level5} {
+		for _, level := range racetest.Sample([]topology.Level{topology.Level5, topology.Level4}, 2) {
 			t.Run(fmt.Sprint(name, ", level ", level), func(t *testing.T) {
 				quietCluster(t, 3, 3, level, func(t *testing.T, c *cluster) {
 					var downs, successors []time.Duration

@@ -164,6 +164,9 @@ func TestTheLeaderKeepsTheLogBehindASnapshot(t *testing.T) {
 }
 
 func TestOnlyACompleteTransferInOrderIsInstalled(t *testing.T) {
+	if testing.Short() {
+		t.Skip("sends megabytes, one step at a time")
+	}
 	c := newStepped(t, 3, 3)
 	leader, h := c.leftBehind(2)
 	all := c.chunks(leader)

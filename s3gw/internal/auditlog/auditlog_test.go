@@ -20,6 +20,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
 	"ashlar/internal/clocktest"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"
@@ -369,7 +370,7 @@ func TestLossIsInTheLog(t *testing.T) {
 		g.gets(3, "k")
 		g.stop()
 		long := strings.Repeat("k", 1000)
-		sent := racetest.Scaled[int64](batchesMax, 2) * batchBytes / 1000
+		sent := racetest.Scaled(integrationtest.Scaled[int64](t, batchesMax, 2), 2) * batchBytes / 1000
 		reader.gets(int(sent), long)
 		w.bucketDown.Store(false)
 		w.generation.Add(1)
@@ -468,6 +469,9 @@ func TestOldRecordsLeave(t *testing.T) {
 }
 
 func TestABurstLeavesWithoutPauses(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes thousands of records")
+	}
 	inWorld(t, func(w *world) {
 		g := w.gateway()
 		g.changes(5000)

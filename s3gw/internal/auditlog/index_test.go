@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/store/row"
@@ -68,7 +69,7 @@ func (g *gateway) cost(q audit.Query) [3]int64 {
 }
 
 func TestQueriesSkipOthersRows(t *testing.T) {
-	for _, blocks := range []int{2, 10} {
+	for _, blocks := range racetest.Sample([]int{2, 10}, 2) {
 		inWorld(t, func(w *world) {
 			l, k := w.idleLog()
 			g := &gateway{Log: l, link: k}
@@ -86,7 +87,7 @@ func TestQueriesSkipOthersRows(t *testing.T) {
 }
 
 func TestQueriesSkipOthersObjects(t *testing.T) {
-	for _, minutes := range []int{5, 30} {
+	for _, minutes := range racetest.Sample([]int{5, 30}, 2) {
 		inWorld(t, func(w *world) {
 			w.startAt(shardRecords - 20)
 			g := w.gateway().withBucket()
@@ -131,6 +132,9 @@ func TestQueriesSkipOthersObjects(t *testing.T) {
 }
 
 func TestVerifyFindsAWrongIndex(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes thousands of records")
+	}
 	empty := termSet{}.encode()
 	replace := func(w *world, sort byte, withSum bool) {
 		old := w.rowsOf(0, sort)[0]
@@ -198,7 +202,7 @@ func TestTheIndexOfAnObjectIsBounded(t *testing.T) {
 // release has left out or a recovery has lost, names that a line cannot hold, and the faults of two gateways.
 func TestIndexedQueriesOmitNothing(t *testing.T) {
 	names := []string{"ann", "bob", "eve", "é\xff", strings.Repeat("x", 2000)}
-	for _, seed := range racetest.Scaled([]uint64{0, 1, 2, 3}, []uint64{2}) {
+	for _, seed := range []uint64{2, 0, 1, 3}[:racetest.Scaled(integrationtest.Scaled(t, 4, 1), 1)] {
 		inWorld(t, func(w *world) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			w.startAt(shardRecords - uint64(r.IntN(1000)))

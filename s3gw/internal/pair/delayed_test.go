@@ -28,6 +28,9 @@ func (s *site) keeps(bucket, key string, want ...string) {
 }
 
 func TestDeletedNullVersionIsDelayed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("polls for minutes of virtual time")
+	}
 	for _, end := range []string{"due", replication.DeletionsApply, replication.DeletionsKeep} {
 		t.Run(end, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world, east, west *site) {

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/internal/gate"
 )
@@ -36,7 +38,10 @@ func TestAFailedReadNeverCompletesTheStandby(t *testing.T) {
 			if len(reads) == 0 {
 				t.Fatal("no read was seen")
 			}
-			for _, read := range racetest.Sample(reads, 13) {
+			if integrationtest.Reduced(t) { // to the scans by which the primary finds what to send
+				reads = slices.DeleteFunc(reads, func(read string) bool { return !strings.HasPrefix(read, "east Scan shard 0") })
+			}
+			for _, read := range racetest.Sample(reads, 31) {
 				t.Run(read, func(t *testing.T) { copyWithFailingRead(t, paired, read) })
 			}
 		})

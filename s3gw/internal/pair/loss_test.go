@@ -130,6 +130,9 @@ func TestKeptCopyIsReferredToAfterASplit(t *testing.T) {
 
 // A host may know a bucket only by the name of a kept copy that is long gone.
 func TestBucketThatReturnsAfterItsKeptCopyIsReferredTo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("polls for minutes of virtual time")
+	}
 	inWorld(t, func(t *testing.T, w *world, east, west *site) {
 		ctx := t.Context()
 		w.must(east.createBucket("bucket", ""))

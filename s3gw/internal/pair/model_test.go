@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam/directory"
@@ -41,7 +42,8 @@ var (
 //   - A standby that is found to have lost content is not complete until it is repaired.
 func TestAgainstModel(t *testing.T) {
 	counts := map[string]int{}
-	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+	end := *firstSeed + integrationtest.Scaled(t, *seeds, 3)
+	for seed := *firstSeed; seed < end; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world, _, _ *site) {
 				h := &history{world: w, rand: rand.New(rand.NewPCG(uint64(seed), 0)), counts: counts, began: time.Now(), reported: map[string]*replication.Conflict{}}

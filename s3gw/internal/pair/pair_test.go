@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/account"
@@ -61,7 +62,7 @@ func TestStandbyGetsEverything(t *testing.T) {
 			w.must(err)
 		}
 		east.put("plain", "empty", "")
-		for i := range racetest.Scaled(listRows, 0) + 10 { // more than a page of one key, and of one bucket
+		for i := range racetest.Scaled(integrationtest.Scaled(t, listRows, 0), 0) + 10 { // more than a page of one key, and of one bucket
 			east.put("locked", "many", fmt.Sprint(i))
 		}
 		w.pair(0)
@@ -280,6 +281,9 @@ func (k withoutKMS) Seal(ctx context.Context, mode store.EncryptionMode, name st
 
 // A change that cannot be sent holds back the time, and nothing else.
 func TestFailuresAreNamed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("polls for minutes of virtual time")
+	}
 	inWorld(t, func(t *testing.T, w *world, east, west *site) {
 		ctx, keys := t.Context(), west.keys
 		west.halt()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
@@ -127,7 +128,8 @@ func TestDamagedStandbyIsPromotedByForce(t *testing.T) {
 func TestPromotionDestroysNothingUnasked(t *testing.T) {
 	choices := []string{"", replication.DeletionsKeep, replication.DeletionsApply}
 	for i, force := range []bool{false, true} {
-		for _, choice := range racetest.Scaled(choices, choices[i+1:i+2]) {
+		one := choices[i+1 : i+2]
+		for _, choice := range racetest.Scaled(integrationtest.Scaled(t, choices, one), one) {
 			t.Run(fmt.Sprint(force, choice), func(t *testing.T) {
 				inWorld(t, func(t *testing.T, w *world, east, west *site) {
 					ctx := t.Context()

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/replication"
@@ -91,9 +92,7 @@ func TestDamageIsRememberedAfterFailback(t *testing.T) {
 
 // The restored site has the last copy, and it is too old for an ordinary merge.
 func TestRestoredPrimaryReturnsWhatADamagedStandbyLost(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes over a second")
-	}
+	integrationtest.Slow(t, "polls for half an hour of virtual time")
 	inWorld(t, func(t *testing.T, w *world, east, west *site) {
 		w.must(east.createBucket("bucket", ""))
 		east.put("bucket", "oldest", "content")
@@ -131,6 +130,9 @@ func TestKeepIsRejectedWhileAPromotionDeletes(t *testing.T) {
 // A returning site gives a contested null version its id. Then the primary forgets the merge: it is restored
 // between two attempts, or recovered while the attempt goes on.
 func TestPrimaryThatForgetsAMergeGetsItAgain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("polls for minutes of virtual time")
+	}
 	for n := range 8 {
 		versioning, eastFirst, goesOn := []store.Versioning{"", store.VersioningSuspended}[n&1], n&2 != 0, n&4 != 0
 		t.Run(fmt.Sprintf("versioning=%s,eastFirst=%t,goesOn=%t", versioning, eastFirst, goesOn), func(t *testing.T) {

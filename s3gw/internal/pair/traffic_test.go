@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 )
 
@@ -66,7 +67,7 @@ func compareTraffic(t *testing.T, few, many traffic) {
 
 func TestIdleTraffic(t *testing.T) {
 	var results []traffic
-	for _, n := range []int{10, racetest.Scaled(listRows+100, 50)} {
+	for _, n := range []int{10, racetest.Scaled(integrationtest.Scaled(t, listRows+100, 50), 50)} {
 		inWorld(t, func(t *testing.T, w *world, _, _ *site) { results = append(results, measure(t, w, n, time.Minute)) })
 	}
 	compareTraffic(t, results[0], results[1])

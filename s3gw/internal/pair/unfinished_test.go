@@ -43,6 +43,9 @@ func (s *site) beginRecovery(restore func()) (finish func()) {
 }
 
 func TestRowsThatARecoveryAddsLaterReachBothSites(t *testing.T) {
+	if testing.Short() {
+		t.Skip("polls for minutes of virtual time")
+	}
 	for name, c := range map[string]struct {
 		bucket  string
 		returns bool

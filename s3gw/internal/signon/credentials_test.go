@@ -75,7 +75,7 @@ func TestCredentialsFollowTheModel(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			seeds++
 			c := newCampaign(t, uint64(seed), counts)
-			for range modelSteps {
+			for range integrationtest.Scaled(t, modelSteps, 10) {
 				c.step()
 			}
 			c.checkRecords()

@@ -15,6 +15,8 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
+	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
@@ -279,7 +281,7 @@ func TestAFormerStandbyChecksTheUsersThatItReceived(t *testing.T) {
 // turns, removals, a gateway of version 4, recoveries, long pauses, and two gateways that lose
 // requests, responses and their lease.
 func TestNobodyWhoIsDueIsLeftOut(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range racetest.Scaled(integrationtest.Scaled[uint64](t, 4, 1), 1) {
 		s, r := newSite(t), rand.New(rand.NewPCG(seed, 0))
 		s.tree.entries = map[string]attributes{}
 		cfg := s.config()

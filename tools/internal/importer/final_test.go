@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/s3client"
 )
 
@@ -135,6 +136,7 @@ func TestAFinalRunKeepsWhatClientsWroteAndLocksProtect(t *testing.T) {
 }
 
 func TestAnImplausibleSourceStopsTheRemovals(t *testing.T) {
+	integrationtest.Slow(t, "runs many imports")
 	from, to := pairOfGateways(t)
 	from.do("PUT", "data", "")
 	from.do("PUT", "other", "")

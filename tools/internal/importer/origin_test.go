@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3client"
 )
@@ -384,6 +385,7 @@ func TestOnlyWhatWasNamedIsRemoved(t *testing.T) {
 }
 
 func TestOnlyADocumentProvesAbsence(t *testing.T) {
+	integrationtest.Slow(t, "runs many imports")
 	t.Parallel()
 	from, to := storeWith(t, "one", true, "hidden", "stays", "stays"), gateway(t, "aws")
 	wantRun(t, from, to, Options{})
@@ -445,6 +447,7 @@ func importAsOlder(t *testing.T, from, to site, record string) {
 }
 
 func TestWhatOlderReleasesImported(t *testing.T) {
+	integrationtest.Slow(t, "runs many imports")
 	t.Parallel()
 	const unknown = "an older release imported "
 	for _, c := range []struct {

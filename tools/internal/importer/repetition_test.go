@@ -66,6 +66,7 @@ func TestARunRepeatsOnlyItsUsersRunOfTheSameScope(t *testing.T) {
 }
 
 func TestAnUndoOfSeveralRunsOpensNoRestoredVersion(t *testing.T) {
+	integrationtest.Slow(t, "waits for seconds")
 	from, to := pairOfGateways(t)
 	from.do("PUT", "data", "")
 	for _, key := range []string{"secret", "second", "stays"} {

@@ -246,6 +246,7 @@ func TestAnInterruptedRemovalOrUndoLosesNothing(t *testing.T) {
 }
 
 func TestARemovedBucketTakesNothingOfOthers(t *testing.T) {
+	integrationtest.Slow(t, "runs many imports")
 	t.Parallel()
 	for why, change := range map[string]func(to site){
 		"it has unfinished multipart uploads": func(to site) { to.do("POST", "gone/upload|uploads", "") },

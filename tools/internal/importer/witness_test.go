@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/replication/replicator"
 )
 
@@ -34,6 +35,7 @@ func acceptRemovals(t *testing.T, from, to site) {
 }
 
 func TestABucketOfAnotherStoreAtTheURLIsNotRemoved(t *testing.T) {
+	integrationtest.Slow(t, "runs many imports")
 	t.Parallel()
 	one, two, to := storeWith(t, "one", false, "a"), gateway(t, "aws"), gateway(t, "aws")
 	two.do("PUT", "logs", "")

@@ -18,6 +18,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
@@ -242,7 +243,7 @@ func TestAGapInASplitLosesNoObject(t *testing.T) {
 		{"at the end of the journal", "+a +b >1", ">1", "a b"},
 		{"before another split", "+a +b +c +d >1 -b split -c #", ">1", "a d"},
 	} {
-		test.run(t, 1)
+		test.run(t, integrationtest.Scaled(t, 1, 6))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta/journal"
+	"ashlar/internal/integrationtest"
 )
 
 const (
@@ -464,7 +465,10 @@ func TestASavedForkDoesNotUndoWhatFollowedItsRecovery(t *testing.T) {
 	}
 }
 
-func TestJoiningAJournalCanBeRepeated(t *testing.T) { testInterruptions(t, forgottenJournal, "") }
+func TestJoiningAJournalCanBeRepeated(t *testing.T) {
+	integrationtest.Slow(t, "repeats a recovery many times")
+	testInterruptions(t, forgottenJournal, "")
+}
 
 func TestJoiningAReplicaCanBeRepeated(t *testing.T) {
 	testInterruptions(t, forgottenRival, "pin|export 1 h2|mark|adopt|horizon|continue")

@@ -13,6 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/internal/memorytest"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
@@ -33,7 +34,7 @@ func must[T any](v T, err error) T {
 // TestRotation takes two gateways, and for a while one of an older release, from one key to the next.
 func TestRotation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, dir := t.Context(), t.TempDir()
+		ctx, dir := t.Context(), memorytest.Dir(t)
 		var online atomic.Pointer[[]health.Gateway]
 		both := []health.Gateway{{Name: "g1", ReportsKeys: true}, {Name: "g2", ReportsKeys: true}}
 		online.Store(&both)
@@ -107,7 +108,7 @@ func TestRotation(t *testing.T) {
 
 func TestKMSKeyIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, path := t.Context(), filepath.Join(t.TempDir(), "keyring")
+		ctx, path := t.Context(), filepath.Join(memorytest.Dir(t), "keyring")
 		c := &Cluster{Meta: metatest.NewModel(), Shards: 1, Say: t.Logf, Status: func(context.Context) (health.Status, error) {
 			return health.Status{Gateways: []health.Gateway{{Name: "g1", ReportsKeys: true}}}, nil
 		}}
@@ -156,7 +157,7 @@ func TestKMSKeyIsReplaced(t *testing.T) {
 func TestRewrapRightAfterAdd(t *testing.T) {
 	for _, online := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			ctx, path := t.Context(), filepath.Join(t.TempDir(), "keyring")
+			ctx, path := t.Context(), filepath.Join(memorytest.Dir(t), "keyring")
 			running, stop := context.WithCancel(ctx)
 			defer stop()
 			c := &Cluster{Meta: metatest.NewModel(), Shards: 1, Say: t.Logf, Status: func(context.Context) (st health.Status, _ error) {

@@ -1,0 +1,12 @@
+package directory
+
+import (
+	"testing"
+
+	"ashlar/s3gw/internal/kdf"
+)
+
+func TestMain(m *testing.M) {
+	kdf.WeakenForTests()
+	m.Run()
+}
