@@ -2,8 +2,10 @@ package plan
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
+	"ashlar"
 	"ashlar/placement/health"
 	"ashlar/placement/layout"
 	"ashlar/placement/topology"
@@ -37,6 +39,7 @@ func cost(m *topology.Map, f health.Facts, changes []layout.Change) Cost {
 	sizes := positionSizes(m, f)
 	gets, zoneGets := map[topology.DiskNum]int{}, map[string]int{}
 	traffic := NewTraffic(m)
+	traffic.Stored = f.Stored
 	for _, ch := range changes {
 		bytes := sizes[ch.From].Bytes
 		c.Bytes += bytes
@@ -56,6 +59,20 @@ func cost(m *topology.Map, f health.Facts, changes []layout.Change) Cost {
 		c.BudgetBytes, c.Seconds, c.Limit = m.MoveBudget(last.Host), seconds(last.Took+startAndEnd), last.What
 	}
 	return c
+}
+
+// costWithFills adds the positions that are being filled, as if none of their pieces had arrived.
+func costWithFills(m *topology.Map, f health.Facts, changes []layout.Change) *Cost {
+	before, all := m.Clone(), slices.Clone(changes)
+	for g, group := range m.Groups {
+		for _, fill := range group.Fills {
+			all = append(all, layout.Change{Group: ashlar.GroupID(g), Position: int(fill.Position), From: fill.From, To: group.Disks[fill.Position]})
+			before.Groups[g].Disks[fill.Position] = fill.From
+		}
+		before.Groups[g].Fills = nil
+	}
+	c := cost(before, f, all)
+	return &c
 }
 
 // positionSizes returns what each disk holds for one position. One that reports nothing counts as an average one.

@@ -45,6 +45,8 @@ type Plan struct {
 	Nothing bool `json:"buys_nothing"`
 	// Filling counts the positions that stay where they are, because they are still being filled.
 	Filling int `json:"seats_being_filled"`
+	// WithFilling is the cost of those positions and of the plan together, if there are any.
+	WithFilling *Cost `json:"with_filling,omitempty"`
 	// Twins are the placement groups that share their disks with their other half, now and after it.
 	Twins      int `json:"twin_groups,omitempty"`
 	TwinsAfter int `json:"twin_groups_after,omitempty"`
@@ -95,6 +97,9 @@ func Make(m *topology.Map, f health.Facts) (Plan, error) {
 	after := with(m, p.Changes)
 	p.UsableBytes, p.Survives = compare(m, after, f)
 	p.Cost = cost(m, f, p.Changes)
+	if p.Filling > 0 {
+		p.WithFilling = costWithFills(m, f, p.Changes)
+	}
 	p.Zones = zones(m, after)
 	p.Limits = limits(after)
 	gains := func(u Usable, c Change) bool { return u.After > u.Now+u.Now/100 || c.After.Worst(c.Now) != c.After }

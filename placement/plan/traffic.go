@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -17,6 +18,9 @@ import (
 // the surviving positions each take an equal share of its stripes, and read k pieces for each,
 // evenly from the survivors.
 type Traffic struct {
+	// Stored, if set, is the result of a data check. It tells how many bytes have each erasure code.
+	Stored []health.Stored
+
 	m         *topology.Map
 	positions []int // of each disk
 	disks     map[topology.DiskNum]diskTraffic
@@ -119,7 +123,7 @@ func (t *Traffic) AddWork(c layout.Change, w health.Work) {
 		return
 	}
 	survivors := slices.DeleteFunc(slices.Clone(t.m.Groups[c.Group].Disks), func(n topology.DiskNum) bool { return !t.m.Live(n) })
-	k := sourcesOf(t.m.Table(t.m.TableOf(c.Group)), w)
+	k := t.sourcesOf(t.m.TableOf(c.Group), w)
 	for i, n := range survivors {
 		share := 1 / float64(len(survivors))
 		t.host(n).spent += float64(k+1) * share * b
@@ -131,9 +135,21 @@ func (t *Traffic) AddWork(c layout.Change, w health.Work) {
 	}
 }
 
-// sourcesOf returns how many pieces are read for each rebuilt one. Pieces that are too short for the large code,
-// on average, count as those of small objects.
-func sourcesOf(table topology.Table, w health.Work) int {
+// sourcesOf returns how many bytes are read for each rebuilt one. Until a data check has counted the codes,
+// pieces that are too short for the large code, on average, count as those of small objects.
+func (t *Traffic) sourcesOf(tableNumber int, w health.Work) int {
+	var rebuilt, read float64
+	for _, s := range t.Stored {
+		if int(s.Table) == tableNumber && s.Code.K > 0 {
+			raw := float64(s.Bytes) * float64(s.Code.Pieces()) / float64(s.Code.K)
+			rebuilt += raw
+			read += raw * float64(s.Code.K)
+		}
+	}
+	if rebuilt > 0 {
+		return int(math.Round(read / rebuilt))
+	}
+	table := t.m.Table(tableNumber)
 	if w.Bytes*uint64(table.Large.K) < w.Pieces*uint64(table.SmallMax) {
 		return int(table.Small.K)
 	}

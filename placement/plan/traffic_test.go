@@ -17,6 +17,7 @@ func TestTimeOfAReplacement(t *testing.T) {
 	for name, c := range map[string]struct {
 		pieceBytes, budget uint64
 		drained            bool
+		counted            []health.Stored
 		level              topology.Level
 		medium             topology.Medium
 		limit              string
@@ -28,14 +29,17 @@ func TestTimeOfAReplacement(t *testing.T) {
 		"SSDs":                   {pieceBytes: large, medium: topology.MediumSSD, limit: "disk", rate: ssdRate},
 		"a budget":               {pieceBytes: large, budget: 10e6, limit: "budget", rate: 2e6},
 		"a budget, small pieces": {pieceBytes: small, budget: 10e6, limit: "budget", rate: 5e6},
-		"version 5":              {pieceBytes: large, level: topology.Level5, limit: "budget", rate: 40e6},
+		"a budget, few large objects with most bytes": {pieceBytes: small, budget: 10e6, limit: "budget", rate: 2e6, counted: []health.Stored{
+			{Code: ashlar.Code{K: 4, M: 2}, Bytes: 95e9}, {Code: ashlar.Code{K: 1, M: 2}, Bytes: 5e9}, {Table: 1, Code: ashlar.Code{K: 1, M: 2}, Bytes: 1e12},
+		}},
+		"version 5": {pieceBytes: large, level: topology.Level5, limit: "budget", rate: 40e6},
 	} {
 		m := &topology.Map{
 			Settings: topology.Settings{Large: ashlar.Code{K: 4, M: 2}, Small: ashlar.Code{K: 1, M: 2}, SmallMax: ashlar.MiB, MoveBytes: c.budget},
 			Hosts:    []topology.Host{{ID: 1, Level: c.level}},
 			Groups:   []topology.Group{{Disks: []topology.DiskNum{0, 1, 2, 3, 4, 5}}},
 		}
-		f := health.Facts{Disks: map[topology.DiskNum]health.DiskFacts{}}
+		f := health.Facts{Disks: map[topology.DiskNum]health.DiskFacts{}, Stored: c.counted}
 		for n := range topology.DiskNum(7) {
 			m.Disks = append(m.Disks, topology.Disk{Host: 1, Medium: c.medium})
 			f.Disks[n] = health.DiskFacts{UsedBytes: stored, Pieces: stored / c.pieceBytes}
@@ -47,6 +51,10 @@ func TestTimeOfAReplacement(t *testing.T) {
 		got := cost(m, f, []layout.Change{{From: 0, To: 6}})
 		if rate := stored / got.Seconds; got.Bytes != stored || got.Limit != c.limit || math.Abs(rate/c.rate-1) > 0.1 {
 			t.Errorf("%s: %.0f MB/s, %+v", name, rate/1e6, got)
+		}
+		m.Groups[0].Disks[0], m.Groups[0].Fills = 6, []topology.Fill{{From: 0}}
+		if begun := costWithFills(m, f, nil); *begun != got {
+			t.Errorf("%s: once it has begun, the cost is %+v", name, begun)
 		}
 	}
 }

@@ -220,7 +220,7 @@ func (d *Durable) repairTime(m *topology.Map, s health.Status, repaired []census
 	if a.Repair == 0 {
 		rate, how := measuredRate(s, repaired)
 		if rate == 0 || hasBothMedia(m) { // a rebuild of an SSD says nothing about a hard disk
-			if computed, from := computedRate(m, meanPieceBytes(m, s.Capacity)); rate == 0 || computed < rate {
+			if computed, from := computedRate(m, meanPieceBytes(m, s.Capacity), storedCodes(s.Classes)); rate == 0 || computed < rate {
 				rate, how = computed, from
 			}
 		}
@@ -290,8 +290,22 @@ func meanPieceBytes(m *topology.Map, c health.Capacity) uint64 {
 	return max(c.UsedBytes/c.Pieces, 1)
 }
 
+// storedCodes returns the bytes that the last data check has counted for each erasure code.
+func storedCodes(classes []health.ClassStatus) (stored []health.Stored) {
+	for _, class := range classes {
+		for _, c := range class.Codes {
+			table := class.Table
+			if c.Code == class.Small {
+				table = class.SmallTable
+			}
+			stored = append(stored, health.Stored{Table: table, Code: c.Code, Bytes: c.Bytes})
+		}
+	}
+	return stored
+}
+
 // computedRate plays the loss of the largest disk, the one with the most positions among equals.
-func computedRate(m *topology.Map, pieceBytes uint64) (rate uint64, how string) {
+func computedRate(m *topology.Map, pieceBytes uint64, stored []health.Stored) (rate uint64, how string) {
 	positions := plan.Positions(m)
 	lost := -1
 	for n, d := range m.Disks {
@@ -316,6 +330,7 @@ func computedRate(m *topology.Map, pieceBytes uint64) (rate uint64, how string) 
 	}
 	const positionBytes = 1 << 36 // any size gives the same rate
 	traffic, targets := plan.NewTraffic(after), map[topology.DiskNum]bool{}
+	traffic.Stored = stored
 	for _, c := range changes {
 		traffic.AddWork(c, health.Work{Bytes: positionBytes, Pieces: positionBytes / pieceBytes})
 		targets[c.To] = true

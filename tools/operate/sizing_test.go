@@ -45,7 +45,7 @@ func TestSizingPageHasTheCalculatedRebuildTimes(t *testing.T) {
 		m := serversWithHardDisks(t, c.hosts, c.disks, c.code)
 		row := fmt.Sprintf("| %d | %d | %v |", c.hosts, c.disks, c.code)
 		for _, stored := range []health.Capacity{{}, {UsedBytes: piecesMin * 64 * ashlar.KiB, Pieces: piecesMin}} {
-			rate, _ := computedRate(m, meanPieceBytes(m, stored))
+			rate, _ := computedRate(m, meanPieceBytes(m, stored), nil)
 			row += fmt.Sprintf(" %.0f hours |", 20e12/float64(rate)/3600)
 		}
 		if !strings.Contains(string(page), row) {

@@ -89,11 +89,10 @@ func (c *Claim) Replace(ctx context.Context, name string, devices []string) erro
 	if err != nil {
 		return err
 	}
-	if p.ID != "" {
+	if p.WithFilling != nil { // the leader may have begun the rebuild first
+		rebalance.RenderCost(c.Out, *p.WithFilling)
+	} else if p.ID != "" {
 		rebalance.RenderCost(c.Out, p.Cost)
-	}
-	if p.Filling > 0 {
-		fmt.Fprintln(c.Out, "A rebuild or move was running already. The status estimates the time for all of the data.")
 	}
 	_, err = fmt.Fprint(c.Out, "It is being filled.\nNext:  ashlar status\n")
 	return err
