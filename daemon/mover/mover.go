@@ -441,7 +441,12 @@ func (v *Mover) compareLocked(was, m *topology.Map) {
 			continue
 		}
 		for _, n := range slices.Concat(a.Holders(), b.Holders()) {
-			if p := (localGroup{m.Disks[n].ID, ashlar.GroupID(g)}); v.mu.todo[p] != nil || !unaffected(a, b, n) {
+			p := localGroup{m.Disks[n].ID, ashlar.GroupID(g)}
+			j := v.mu.todo[p]
+			if j != nil && a.Moved != b.Moved {
+				j.triedAll = false // the next visit has other destinations
+			}
+			if j != nil || !unaffected(a, b, n) {
 				v.scheduleLocked(p)
 			}
 		}

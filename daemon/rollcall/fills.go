@@ -199,7 +199,7 @@ func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, no
 	}
 	for at := (cursor{}); !at.ended && ctx.Err() == nil; {
 		c.compareNext(ctx, g.id, &at)
-		if g.rebuilds <= 1 { // more are urgent
+		if !endangered(m, g.id) {
 			r.pace.yield(ctx, r.cfg.Busy)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/placement/topology"
 )
 
 // A shorter pause is not worth a timer, and a longer step has mostly waited for other hosts.
@@ -30,6 +31,28 @@ func (p *pace) yield(ctx context.Context, busy func() bool) {
 	}
 	p.resumed = time.Now()
 	p.rested += p.resumed.Sub(now)
+}
+
+// endangered reports whether a placement group may have stripes that can lose no further piece.
+// Their comparison does not pause.
+func endangered(m *topology.Map, id ashlar.GroupID) bool {
+	g, lost := &m.Groups[id], 0
+	for position, n := range g.Disks {
+		if f := g.Fill(position); !m.Live(n) || f != nil && sourceLost(m, f) {
+			lost++
+		}
+	}
+	table := m.Table(m.TableOf(id))
+	return lost > 0 && lost >= int(min(table.Large.M, table.Small.M))
+}
+
+func anyEndangered(m *topology.Map) bool {
+	for g := range m.Groups {
+		if len(m.Groups[g].Fills) > 0 && endangered(m, ashlar.GroupID(g)) {
+			return true
+		}
+	}
+	return false
 }
 
 // callsAtOnce is 1 on a single server, where calls wait for no network and several would occupy all cores.

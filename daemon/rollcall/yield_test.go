@@ -4,6 +4,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"ashlar"
+	"ashlar/placement/topology"
 )
 
 func TestComparisonsPauseOnlyForClients(t *testing.T) {
@@ -26,5 +29,24 @@ func TestComparisonsPauseOnlyForClients(t *testing.T) {
 				t.Errorf("%+v: the pauses took %v", c, p.rested)
 			}
 		})
+	}
+}
+
+func TestWhichRebuildsAreUrgent(t *testing.T) {
+	for _, parity := range []uint8{1, 2} {
+		for offline := range 2 {
+			m := &topology.Map{
+				Settings: topology.Settings{Large: ashlar.Code{K: 2, M: parity}, Small: ashlar.Code{K: 1, M: parity}},
+				Hosts:    []topology.Host{{ID: 1}},
+				Disks:    []topology.Disk{{Host: 1}, {Host: 1}, {Host: 1}, {Host: 1}, {Host: 1, State: topology.DiskOut}},
+				Groups:   []topology.Group{{Disks: []topology.DiskNum{0, 1, 2, 3}, Fills: []topology.Fill{{Position: 3, From: 4}}}},
+			}
+			for n := range offline {
+				m.Disks[n].State = topology.DiskFailed
+			}
+			if got, want := anyEndangered(m), 1+offline >= int(parity); got != want {
+				t.Errorf("with %d parity pieces and %d further disks offline, urgent is %t", parity, offline, got)
+			}
+		}
 	}
 }
