@@ -43,6 +43,8 @@ func startDevCluster(t *testing.T) (check func(t *testing.T, client string)) {
 		switch client {
 		case "minio-js", "aws-sdk-go-v2": // parts of 64 MiB, and a single PUT
 			o.fileMiB = 70
+		case "rclone": // more than the largest page
+			o.treeFiles = 1010
 		}
 		failed, err := run(t.Context(), o, testLog{t})
 		if err != nil || failed > 0 {
