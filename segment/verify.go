@@ -22,6 +22,8 @@ type Report struct {
 	// Bad lists the stored pieces that do not: reading them is Corrupt. They
 	// should be appended again from their stripe.
 	Bad []Key
+	// Damaged lists those of them that the log has reported as damage, because the medium is at fault.
+	Damaged []Key
 	// SumMatches says whether the checksum of the whole segment matches; if not
 	// and nothing is bad, the damage lies in dead records or padding. An open
 	// segment has none.
@@ -132,7 +134,8 @@ func (v *verification) checkRecord(x row) {
 		v.report.Bytes += x.TotalBytes()
 		return
 	}
-	if l.isStored(&x) {
+	stored := l.isStored(&x)
+	if stored {
 		v.report.Bad = append(v.report.Bad, x.key())
 	}
 	if w.badBlocks == badBlocks && w.errs == errs { // the bytes may have changed on their way
@@ -143,6 +146,9 @@ func (v *verification) checkRecord(x row) {
 	}
 	if w.errs == errs {
 		l.damagedRecord(x, w.badBlocks > badBlocks)
+		if stored {
+			v.report.Damaged = append(v.report.Damaged, x.key())
+		}
 	}
 }
 

@@ -163,8 +163,12 @@ func (d *disk) segment(ctx context.Context, i int) bool {
 	if err != nil {
 		return d.gaveUp(i, err)
 	}
+	reported := map[segment.Key]bool{}
+	for _, key := range rep.Damaged {
+		reported[key] = true
+	}
 	for _, key := range rep.Bad {
-		if err := d.judge(ctx, i, key); ctx.Err() != nil || !d.well() {
+		if err := d.judge(ctx, i, key, reported[key]); ctx.Err() != nil || !d.well() {
 			return false
 		} else if err != nil {
 			return d.gaveUp(i, err)
@@ -198,11 +202,16 @@ func (d *disk) pace(ctx context.Context, n int) {
 	d.free = d.free.Add(time.Duration(float64(n) / float64(d.cfg.BytesPerSecond) * float64(time.Second)))
 }
 
-// judge reads a piece again that Verify found bad, and reports it if it still is.
-func (d *disk) judge(ctx context.Context, i int, key segment.Key) error {
+// judge reads a piece again that Verify found bad, and reports it if it still is. One that the log has
+// reported may be repaired by now.
+func (d *disk) judge(ctx context.Context, i int, key segment.Key, reported bool) error {
 	v, err := d.look(ctx, key)
 	switch v {
 	case right:
+		if reported {
+			d.noteFound(i, -1, key) // lookAgain counts the repair
+			break
+		}
 		d.pos.Now.Flips++
 		d.log.Info("scrub: a piece was wrong on the way only", "segment", i, "piece", key)
 	case damaged:
@@ -280,13 +289,17 @@ func (d *disk) report(ctx context.Context, i int, offset int64, key segment.Key,
 	if err != nil {
 		return // deleted or replaced in between
 	}
-	if d.pos.wait(key) {
-		d.found = d.cfg.clock.now()
-		d.log.Warn("scrub: a piece is not what was written", "segment", i, "offset", offset, "piece", key,
-			"owner known", owned, "error", cause)
-	}
+	d.noteFound(i, offset, key, "owner known", owned, "error", cause)
 	if d.cfg.Report != nil {
 		d.cfg.Report(m)
+	}
+}
+
+// noteFound remembers a damaged piece, and logs it once.
+func (d *disk) noteFound(i int, offset int64, key segment.Key, details ...any) {
+	if d.pos.wait(key) {
+		d.found = d.cfg.clock.now()
+		d.log.With("segment", i, "offset", offset, "piece", key).Warn("scrub: a piece is not what was written", details...)
 	}
 }
 
