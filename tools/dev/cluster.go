@@ -482,7 +482,10 @@ func (c *base) faultDisk(ctx context.Context, verb, name string) error {
 		return nil
 	}
 	return c.awaitState(ctx, name, want, func(m *topology.Map) bool {
-		return slices.ContainsFunc(m.Disks, func(d topology.Disk) bool { return d.Name == name && d.State == want })
+		return slices.ContainsFunc(m.Disks, func(d topology.Disk) bool {
+			alreadyOut := verb == KillDisk && d.State == topology.DiskOut
+			return d.Name == name && (d.State == want || alreadyOut)
+		})
 	})
 }
 

@@ -82,19 +82,22 @@ func TestScrubFindsAndRepairsRot(t *testing.T) {
 	for _, s := range spoiled {
 		rot(t, c, s.StripeAt, s.piece, s.n)
 	}
+	for range 2 { // the first may include a read from before the rot
+		awaitPass(t, c)
+	}
 	// The repair of one piece may come upon the other one of its stripe before the
 	// scrub does: at least one of each stripe is the scrub's.
 	devtest.Eventually(t, time.Minute, func() error {
 		if found, right := log.found.Load(), log.right.Load(); found < int64(len(stripes)) || right != found {
 			return fmt.Errorf("%d pieces spoiled, %d found, %d right again", len(spoiled), found, right)
 		}
-		for _, s := range spoiled {
-			if err := readPiece(t.Context(), c, s.StripeAt, s.piece); err != nil {
-				return err
-			}
-		}
 		return nil
 	})
+	for _, s := range spoiled { // only once, because a failed read starts a repair
+		if err := readPiece(t.Context(), c, s.StripeAt, s.piece); err != nil {
+			t.Fatalf("after a pass that found %d pieces: %v", log.found.Load(), err)
+		}
+	}
 	awaitPass(t, c) // one that was under way may still report what it read before the repair
 	found := log.found.Load()
 	for range 2 { // what was repaired is not found again

@@ -422,7 +422,8 @@ func TestVerdictFindsALie(t *testing.T) {
 			}
 		}
 	}
-	if lie := v.ask(5 * time.Second); !strings.Contains(lie, "1 pieces are missing") {
+	// Only one look, because the daemon's sample of records may have the piece repaired.
+	if lie := v.ask(0); !strings.Contains(lie, "1 pieces are missing") {
 		t.Errorf("the missing piece is not found: %q", lie)
 	}
 }

@@ -28,7 +28,7 @@ import (
 func TestMetadataHeals(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
-	cfg.Disks, cfg.Members, cfg.OutAfter = 2, 1, 6*time.Second
+	cfg.Disks, cfg.Members = 2, 1
 	c := clustertest.StartOne(t, cfg)
 	g := clustertest.S3Client(t, c.S3(), cfg)
 	clustertest.MakeBucket(t, g)
@@ -70,6 +70,11 @@ func TestMetadataHeals(t *testing.T) {
 	clustertest.CheckAll(t, g, objects, "after two directories")
 
 	// A host is gone with its disks, and then another one dies.
+	clustertest.AwaitWhole(t, c, clustertest.Inspect(c), objects, "before c1 is lost")
+	// Only now, because a slow restart above must not mark a host out.
+	if _, err := c.Placement().SetOutAfter(t.Context(), 6*time.Second); err != nil {
+		t.Fatal(err)
+	}
 	before = replicasOf(t, c, "c1")
 	clustertest.Apply(t, c, dev.KillHost, "c1")
 	if err := os.RemoveAll(cfg.HostDir("c1")); err != nil {
