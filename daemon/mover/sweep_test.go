@@ -80,6 +80,12 @@ func TestVerifyingUsesTheBudgetAndIsProgressOnce(t *testing.T) {
 			}
 			sleep(time.Hour)
 		}
+		s.Store(stripeOf(0, 1), 4)
+		s.Edit(func(m *topology.Map) { m.Groups[0].Disks[0], m.Groups[0].Moved = 4, m.Epoch })
+		s.step()
+		if got := s.v.Moves(); got.Done != 2*pieceBytes {
+			t.Errorf("with another destination: %+v", got)
+		}
 	})
 }
 

@@ -38,7 +38,7 @@ func (p *pace) yield(ctx context.Context, busy func() bool) {
 func endangered(m *topology.Map, id ashlar.GroupID) bool {
 	g, lost := &m.Groups[id], 0
 	for position, n := range g.Disks {
-		if f := g.Fill(position); !m.Live(n) || f != nil && sourceLost(m, f) {
+		if f := g.Fill(position); !m.Live(n) || f != nil && (f.Gap || sourceLost(m, f)) {
 			lost++
 		}
 	}

@@ -47,6 +47,10 @@ func TestWhichRebuildsAreUrgent(t *testing.T) {
 			if got, want := anyEndangered(m), 1+offline >= int(parity); got != want {
 				t.Errorf("with %d parity pieces and %d further disks offline, urgent is %t", parity, offline, got)
 			}
+			m.Groups[0].Fills = append(m.Groups[0].Fills, topology.Fill{Position: 2, From: 1, Gap: true})
+			if !anyEndangered(m) {
+				t.Errorf("with %d parity pieces, a rebuild beside a gap is not urgent", parity)
+			}
 		}
 	}
 }
