@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -206,7 +208,12 @@ func TestEndlessContentionEndsARequest(t *testing.T) {
 				ctx, cancel := context.WithTimeout(s.ctx, time.Second)
 				defer cancel()
 				s.ctx = ctx
-				if err := c.run(s); !ashlar.Is(err, c.kind) || ctx.Err() == nil {
+				err, kind := c.run(s), c.kind
+				// The pauses are random, so the deadline may fall between two reads of the lifecycle rules.
+				if name == "begin" && errors.Is(err, storeerr.ErrContended) {
+					kind = ashlar.Busy
+				}
+				if !ashlar.Is(err, kind) || ctx.Err() == nil {
 					t.Errorf("the result is %v, and the context has ended with %v", err, ctx.Err())
 				}
 				s.background.Wait()
