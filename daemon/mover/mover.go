@@ -168,7 +168,7 @@ type job struct {
 	unfinished int
 	left       health.Work // what is to be copied or verified, as of the last visit
 	listed     bool        // a visit has set left
-	triedAll   bool        // the last visit was complete
+	triedAll   bool        // the last visit was complete, and the destinations are the same
 	failure    string      // the error of the last visit, or empty
 	// repairing has the damaged pieces that repair has accepted since the last change.
 	repairing map[segment.Key]bool
