@@ -79,6 +79,9 @@ const (
 
 	SiteBehind    = "SITE_BEHIND"
 	SiteConflicts = "SITE_CONFLICTS"
+	SiteNoPrimary = "SITE_NO_PRIMARY"
+	SiteNotJoined = "SITE_NOT_JOINED"
+	SiteNotReady  = "SITE_NOT_READY"
 
 	DiskOverwritten = "DISK_OVERWRITTEN"
 	DiskFlapping    = "DISK_FLAPPING"
@@ -102,6 +105,8 @@ func Names() []string {
 		QuorumLost,
 		ServiceTooOld,
 		KeyringMismatch,
+		SiteNoPrimary,
+		SiteNotJoined,
 		PartitionSuspected,
 		ZoneDown,
 		HostDown,
@@ -130,6 +135,7 @@ func Names() []string {
 		StateDirFull,
 		JournalBehind,
 		SiteBehind,
+		SiteNotReady,
 		SiteConflicts,
 		LinkDown,
 		HostSlow,
@@ -178,6 +184,7 @@ func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared []machine) [
 	r.hosts()
 	r.maintenance()
 	r.fullVolumes()
+	r.siteRoles()
 	r.journal()
 	r.failed()
 	r.faults()

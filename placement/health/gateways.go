@@ -33,16 +33,8 @@ type GatewayReport struct {
 	MissingShard BucketShard
 	// Provisioning says why the gateway's container has not applied its provision file.
 	Provisioning string
-	// Site is zero unless the cluster is one of two sites that need attention.
+	// Site is zero unless the cluster is a standby site, or one of two sites that need attention.
 	Site SiteReport
-}
-
-// SiteReport is what a gateway knows of its cluster's pair of sites.
-type SiteReport struct {
-	// Behind says up to when the standby is complete, and why, if that was too long ago.
-	Behind string
-	// Conflicts says that both sites have accepted changes that nobody has reviewed.
-	Conflicts bool
 }
 
 // BucketShard is a metadata shard, and a bucket that has a partition on it.
@@ -161,16 +153,6 @@ func (r *raiser) provisioning() {
 				"%s serves, but has not applied its provision file: %s.", s.Name, oneLine(why))
 			return
 		}
-	}
-}
-
-func (r *raiser) sites() {
-	all := gatewaysOf(r.f.Services)
-	if i := slices.IndexFunc(all, func(s Service) bool { return s.Gateway.Site.Behind != "" }); i >= 0 {
-		r.add(SiteBehind, "", "ashlar site status", "The standby site is behind: %s.", oneLine(all[i].Gateway.Site.Behind))
-	}
-	if slices.ContainsFunc(all, func(s Service) bool { return s.Gateway.Site.Conflicts }) {
-		r.add(SiteConflicts, "", "ashlar site conflicts", "Both sites have accepted changes that conflict.")
 	}
 }
 

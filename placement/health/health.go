@@ -121,6 +121,8 @@ type Status struct {
 	Unauthenticated *Unauthenticated `json:"unauthenticated,omitempty"`
 	// Gateways are those that are online, by name.
 	Gateways []Gateway `json:"gateways,omitempty"`
+	// Standby: the cluster is the standby of a pair of sites, and rejects the writes of clients.
+	Standby bool `json:"standby,omitempty"`
 	// LastBackup is when the newest metadata backup was reported.
 	LastBackup time.Time `json:"last_backup,omitzero"`
 	// AsOf is empty when the scheduler answered; otherwise it says whose and

@@ -21,6 +21,7 @@ func (walked *WalkedMap) Judge(f Facts) Status {
 	st.FeatureLevel, st.KeepsReplaced = m.FeatureLevel(), f.Check.KeepsReplaced
 	st.Unauthenticated = unauthenticated(f.Services)
 	st.Gateways, st.LastBackup = gateways(f.Services), f.Backups.Last
+	st.Standby = f.site().Standby
 	t := newSeats(m)
 	st.Capacity, st.Room = capacity(m, f, t)
 	for _, member := range f.Members {
@@ -86,7 +87,7 @@ func (st *Status) followCodes() {
 	switch {
 	case st.noGatewayHasKeys():
 		st.Verdict = Unavailable
-	case st.raises(ServiceTooOld, KeyringMismatch, SecretFileProblem, HostsShareMachine, RecoveryUnfinished) && slices.Contains([]Verdict{Healthy, Repairing, IsNearFull}, st.Verdict):
+	case st.raises(ServiceTooOld, KeyringMismatch, SecretFileProblem, HostsShareMachine, RecoveryUnfinished, SiteNoPrimary, SiteNotJoined) && slices.Contains([]Verdict{Healthy, Repairing, IsNearFull}, st.Verdict):
 		st.Verdict = Degraded
 	}
 }

@@ -195,6 +195,8 @@ func (st Status) rejected() string {
 		return ": the state volume is full on " + list(full)
 	case st.Room != nil && st.Room.GroupsFull == st.Groups && !st.Room.Handoff:
 		return st.Room.inClass() + ": the disks are full"
+	case st.Standby:
+		return ": this site is a standby"
 	case len(full) > 0:
 		return " for metadata shards whose leader has a full state volume: " + list(full)
 	case st.Room.tooSmall():

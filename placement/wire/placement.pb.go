@@ -1017,6 +1017,10 @@ type GatewayReport struct {
 	Provisioning       string                 `protobuf:"bytes,12,opt,name=provisioning,proto3" json:"provisioning,omitempty"`
 	SiteBehind         string                 `protobuf:"bytes,13,opt,name=site_behind,json=siteBehind,proto3" json:"site_behind,omitempty"`
 	SiteConflicts      bool                   `protobuf:"varint,14,opt,name=site_conflicts,json=siteConflicts,proto3" json:"site_conflicts,omitempty"`
+	SiteStandby        bool                   `protobuf:"varint,20,opt,name=site_standby,json=siteStandby,proto3" json:"site_standby,omitempty"`
+	SiteNoPrimary      string                 `protobuf:"bytes,21,opt,name=site_no_primary,json=siteNoPrimary,proto3" json:"site_no_primary,omitempty"`
+	SiteNotReady       string                 `protobuf:"bytes,22,opt,name=site_not_ready,json=siteNotReady,proto3" json:"site_not_ready,omitempty"`
+	SiteNotJoined      bool                   `protobuf:"varint,23,opt,name=site_not_joined,json=siteNotJoined,proto3" json:"site_not_joined,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1145,6 +1149,34 @@ func (x *GatewayReport) GetSiteBehind() string {
 func (x *GatewayReport) GetSiteConflicts() bool {
 	if x != nil {
 		return x.SiteConflicts
+	}
+	return false
+}
+
+func (x *GatewayReport) GetSiteStandby() bool {
+	if x != nil {
+		return x.SiteStandby
+	}
+	return false
+}
+
+func (x *GatewayReport) GetSiteNoPrimary() string {
+	if x != nil {
+		return x.SiteNoPrimary
+	}
+	return ""
+}
+
+func (x *GatewayReport) GetSiteNotReady() string {
+	if x != nil {
+		return x.SiteNotReady
+	}
+	return ""
+}
+
+func (x *GatewayReport) GetSiteNotJoined() bool {
+	if x != nil {
+		return x.SiteNotJoined
 	}
 	return false
 }
@@ -7284,7 +7316,7 @@ const file_placement_proto_rawDesc = "" +
 	"map_format\x18\x0f \x01(\rR\tmapFormat\x12\x14\n" +
 	"\x05level\x18\x10 \x01(\rR\x05level\x12\x18\n" +
 	"\amachine\x18\x11 \x01(\tR\amachine\x12&\n" +
-	"\x0fwaits_for_space\x18\x12 \x01(\bR\rwaitsForSpace\"\x82\x04\n" +
+	"\x0fwaits_for_space\x18\x12 \x01(\bR\rwaitsForSpace\"\x9b\x05\n" +
 	"\rGatewayReport\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\tR\akeyring\x12\x19\n" +
 	"\broot_key\x18\x02 \x01(\tR\arootKey\x12\x1b\n" +
@@ -7302,7 +7334,11 @@ const file_placement_proto_rawDesc = "" +
 	"\fprovisioning\x18\f \x01(\tR\fprovisioning\x12\x1f\n" +
 	"\vsite_behind\x18\r \x01(\tR\n" +
 	"siteBehind\x12%\n" +
-	"\x0esite_conflicts\x18\x0e \x01(\bR\rsiteConflicts\"X\n" +
+	"\x0esite_conflicts\x18\x0e \x01(\bR\rsiteConflicts\x12!\n" +
+	"\fsite_standby\x18\x14 \x01(\bR\vsiteStandby\x12&\n" +
+	"\x0fsite_no_primary\x18\x15 \x01(\tR\rsiteNoPrimary\x12$\n" +
+	"\x0esite_not_ready\x18\x16 \x01(\tR\fsiteNotReady\x12&\n" +
+	"\x0fsite_not_joined\x18\x17 \x01(\bR\rsiteNotJoined\"X\n" +
 	"\x04Term\x12&\n" +
 	"\x0ffrom_unix_nanos\x18\x01 \x01(\x03R\rfromUnixNanos\x12(\n" +
 	"\x10until_unix_nanos\x18\x02 \x01(\x03R\x0euntilUnixNanos\"\x9e\x03\n" +

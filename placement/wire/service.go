@@ -48,14 +48,16 @@ func fromGateway(g health.GatewayReport) *GatewayReport {
 	return &GatewayReport{Keyring: g.Keyring, RootKey: g.RootKey, KeyNames: valid(g.KeyNames), Problem: valid(g.Problem), Waiting: valid(g.Waiting), Https: fromTerm(g.HTTPS),
 		StalledPartition: valid(g.StalledPartition), FailingJob: valid(g.FailingJob), KeyringMismatch: valid(g.KeyringMismatch),
 		MissingShardBucket: valid(g.MissingShard.Bucket), MissingShard: uint32(g.MissingShard.Shard), Provisioning: valid(g.Provisioning),
-		SiteBehind: valid(g.Site.Behind), SiteConflicts: g.Site.Conflicts}
+		SiteBehind: valid(g.Site.Behind), SiteConflicts: g.Site.Conflicts, SiteStandby: g.Site.Standby,
+		SiteNoPrimary: valid(g.Site.NoPrimary), SiteNotReady: valid(g.Site.NotReady), SiteNotJoined: g.Site.NotJoined}
 }
 
 func toGateway(w *GatewayReport) health.GatewayReport {
 	return health.GatewayReport{Keyring: w.GetKeyring(), RootKey: w.GetRootKey(), KeyNames: w.GetKeyNames(), Problem: w.GetProblem(), Waiting: w.GetWaiting(), HTTPS: toTerm(w.GetHttps()),
 		StalledPartition: w.GetStalledPartition(), FailingJob: w.GetFailingJob(), KeyringMismatch: w.GetKeyringMismatch(), Provisioning: w.GetProvisioning(),
 		MissingShard: health.BucketShard{Bucket: w.GetMissingShardBucket(), Shard: ashlar.ShardID(w.GetMissingShard())},
-		Site:         health.SiteReport{Behind: w.GetSiteBehind(), Conflicts: w.GetSiteConflicts()}}
+		Site: health.SiteReport{Behind: w.GetSiteBehind(), Conflicts: w.GetSiteConflicts(), Standby: w.GetSiteStandby(),
+			NoPrimary: w.GetSiteNoPrimary(), NotReady: w.GetSiteNotReady(), NotJoined: w.GetSiteNotJoined()}}
 }
 
 func fromTerm(t health.Term) *Term {

@@ -229,13 +229,23 @@ groups:
             docs/reference/health-codes.md#split_stalled, docs/reference/health-codes.md#job_failing and
             docs/reference/health-codes.md#provision_failed.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlargatewayattention
+      - alert: AshlarSiteNotServing
+        expr: max without (instance) (ashlar_health{code=~"SITE_NO_PRIMARY|SITE_NOT_JOINED",severity!=""}) > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: '{{ $labels.code }}: the pair of sites may not serve its clients'
+          description: No site is known to accept writes, or a site that was installed again serves without the pair's data.
+          remedy: >-
+            Run `ashlar site status` at both sites. See docs/tasks/standby.md.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarsitenotserving
       - alert: AshlarSiteAttention
-        expr: max without (instance) (ashlar_health{code=~"SITE_BEHIND|SITE_CONFLICTS",severity!=""}) > 0
+        expr: max without (instance) (ashlar_health{code=~"SITE_BEHIND|SITE_NOT_READY|SITE_CONFLICTS",severity!=""}) > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.code }}: the pair of sites needs attention'
-          description: The standby site is behind, neither site accepts writes, or both have accepted changes that conflict.
+          description: The standby site is behind or not ready for a promotion, or both sites have accepted changes that conflict.
           remedy: >-
             `ashlar site status` shows up to when the standby is complete, and why. See docs/tasks/standby.md.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarsiteattention

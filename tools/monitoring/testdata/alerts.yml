@@ -358,6 +358,19 @@ tests:
             value: 1
           - labels: '{alertname="AshlarBackupOld",severity="ticket"}'
             value: 1
+  - name: no site is the primary
+    interval: 1m
+    input_series:
+      - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="DEGRADED"}'
+        values: '1x30'
+      - series: 'ashlar_health{instance="p1",job="ashlar",code="SITE_NO_PRIMARY",severity="critical",subject=""}'
+        values: '1x30'
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - labels: '{alertname="AshlarSiteNotServing",severity="page"}'
+            value: 1
   - name: the standby site is behind
     interval: 1m
     input_series:
