@@ -32,7 +32,7 @@ type Config struct {
 	AccessKey string `toml:"access-key"`
 	// SecretFile is read for each request.
 	SecretFile string `toml:"secret-file"`
-	// CAFile holds the certificates, in PEM, to trust instead of the system's.
+	// CAFile holds the certificates, in PEM, to trust instead of the system's. A change needs no restart.
 	CAFile string `toml:"ca-file,omitempty"`
 	// PlainHTTP allows an endpoint without TLS on another machine.
 	PlainHTTP bool `toml:"plain-http,omitempty"`
@@ -114,6 +114,7 @@ func open(c Config) (*Target, error) {
 	}
 	c.Region, c.Requests = cmp.Or(c.Region, "us-east-1"), cmp.Or(c.Requests, requestsDefault)
 	client := s3client.NewHTTP(roots, c.Requests, stallMax)
+	followCAFile(client, c.CAFile)
 	return &Target{Config: c, base: base, slots: make(chan struct{}, c.Requests), http: client}, nil
 }
 
