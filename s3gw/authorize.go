@@ -264,7 +264,7 @@ func (c *call) demand(r *right) error {
 	if a := c.known[r.bucket]; a != nil && a.Owner == c.who.Account.Canonical { // strangers do not learn what the bucket is
 		reason, _ = c.auditDenial(a, r) // without a reason it is still denied
 		if a.Setting(store.SettingKept) != nil {
-			reason = "This bucket is the copy of one that was deleted at the other site. Only its account's root key has access."
+			reason = "This bucket is the copy of one that was deleted at the other site. Only the root keys of its account and of the cluster have access."
 		}
 	}
 	return s3.E(s3.AccessDenied, reason)
@@ -323,6 +323,9 @@ func (c *call) judge(r *right) (bool, error) {
 	}
 	if r.action == setBucketQuota { // the bucket's owner has no say in its limit
 		return own == policy.Allow && (c.s.operator == "" || c.who.Account.Canonical == c.s.operator), nil
+	}
+	if c.hasRootKey() && a.Setting(store.SettingKept) != nil { // its account may be deleted, and it may fill a standby
+		return true, nil
 	}
 	if err := c.checkOwner(a); err != nil {
 		return false, err

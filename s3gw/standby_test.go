@@ -2,6 +2,7 @@ package s3gw
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -141,4 +142,24 @@ func TestConsoleOfAnOutdatedStandbyServesOnlyTheRootKey(t *testing.T) {
 			t.Errorf("%s: %v", key, err)
 		}
 	}
+}
+
+func TestRootKeyErasesTheKeptBucketOfADeletedAccount(t *testing.T) {
+	var backend *store.Store
+	w, _, become := futureStandby(t, func(o *Options) { backend = o.Backend.(*store.Store) })
+	administrator := w.administratorOf(t, rootOfHome)
+	owner, _ := w.tenant(t, "acme")
+	w.as(t, owner, "PUT", "/acme", "").want(t, 200, "")
+	w.as(t, owner, "PUT", "/acme/k", "x").want(t, 200, "")
+	w.as(t, rootOfHome, "GET", "/acme/k", "").want(t, 403, "AccessDenied")
+	kept := backend.PutSetting(t.Context(), "acme", store.SettingKept, []byte("original"))
+	_, err := w.directory.DeleteTenant(t.Context(), "acme", func(context.Context, string) error { return nil })
+	if err := errors.Join(kept, err); err != nil {
+		t.Fatal(err)
+	}
+	become()
+	w.as(t, administrator, "DELETE", "/acme/k", "").want(t, 403, "AccessDenied")
+	w.as(t, rootOfHome, "GET", "/acme?versions", "").has(t, 200, "<Key>k</Key>")
+	w.as(t, rootOfHome, "DELETE", "/acme/k", "").want(t, 204, "")
+	w.as(t, rootOfHome, "DELETE", "/acme", "").want(t, 204, "")
 }
