@@ -371,6 +371,10 @@ func (c *container) createBuckets(ctx context.Context) error {
 		for n := 0; !slices.Contains(state.Buckets, name); n++ {
 			attempt, cancel := context.WithTimeout(ctx, time.Minute)
 			err := c.createBucket(attempt, client, bucket)
+			if signed.HasCode(err, "ReadOnlySite") {
+				c.say("The bucket %s is not created, because this site is a standby and gets the primary's buckets.", name)
+				err = nil
+			}
 			if cancel(); err == nil {
 				state.Buckets, state.Creating = append(state.Buckets, name), ""
 				err = c.save()

@@ -2,15 +2,20 @@ package setup
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"ashlar"
+	"ashlar/s3gw/replication"
 	"ashlar/tools/internal/connect"
 	"ashlar/tools/internal/provision"
+	"ashlar/tools/signed"
 )
 
 // provisionWait is how long provisioning may delay the start: a store that cannot write must
@@ -91,6 +96,10 @@ func (c *container) provision(ctx context.Context) (finished bool) {
 			c.noteProvisionProblem("")
 			return true
 		case ctx.Err() != nil:
+		case c.isStandby(ctx):
+			c.say("ASHLAR_PROVISION_FILE is not applied, because this site is a standby and gets the primary's buckets and users.")
+			c.noteProvisionProblem("")
+			return true
 		case !provision.Transient(err):
 			c.noteProvisionProblem("Warning: ASHLAR_PROVISION_FILE was not applied completely: " + err.Error())
 			return true
@@ -100,4 +109,18 @@ func (c *container) provision(ctx context.Context) (finished bool) {
 		}
 	}
 	return false
+}
+
+// isStandby is false if the gateway does not say so.
+func (c *container) isStandby(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, provisionWait)
+	defer cancel()
+	client := c.rootClient()
+	resp, err := client.Send(ctx, signed.Call{Method: http.MethodGet, Query: url.Values{replication.SiteSubresource: {""}}})
+	if err != nil {
+		return false
+	}
+	defer resp.Body.Close()
+	var status replication.SiteStatus
+	return json.NewDecoder(resp.Body).Decode(&status) == nil && status.Role == replication.RoleStandby
 }
