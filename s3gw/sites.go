@@ -131,13 +131,18 @@ func manageSites(c *call, sites *pair.Service) (err error) {
 		if bad != nil {
 			return bad
 		}
+		if c.query.Value("overwrite-standby") == "true" {
+			if err := sites.Overwrite(c.ctx, c.query.Value("target")); err != nil {
+				return err
+			}
+		}
 		err = sites.Add(c.ctx, c.query.Value("target"), keep)
 	case replication.SitePromote:
 		wait, err := c.siteDuration("wait", 0)
 		if err != nil {
 			return err
 		}
-		status, err := sites.RunPromotion(c.ctx, pair.Promotion{Force: force, Deletions: c.query.Value("deletions"), Wait: wait})
+		status, err := sites.RunPromotion(c.ctx, pair.Promotion{Force: force, AcceptNotReady: c.query.Value("accept-not-ready") == "true", Deletions: c.query.Value("deletions"), Wait: wait})
 		if err != nil {
 			return err
 		}
@@ -210,6 +215,10 @@ func (o *Options) openSites(backend *store.Store, recordFormats func(context.Con
 	config := pair.Config{Store: backend, Directory: users, Peers: pair.PeersOf(o.Replication), RecordFormats: recordFormats, Health: o.status(), Gateway: o.HostID}
 	if o.Keyring != nil {
 		config.WithKeys = o.Keyring.WhileMatching
+	}
+	config.Offers = o.siteOffers
+	if vault, ok := o.Keys.(vaultKeys); ok {
+		config.CheckKeys = vault.Check
 	}
 	sites := pair.New(config)
 	if o.ReportSite != nil {

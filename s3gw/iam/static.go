@@ -128,7 +128,20 @@ func (s *Static) Lookup(_ context.Context, accessKey, token string) (sigv4.Crede
 	case token != "":
 		return sigv4.Credential{}, sigv4.ErrInvalidToken
 	}
-	return sigv4.Credential{Secret: *k.secret.Load(), Account: k.who.Account.Canonical, Holder: k.who}, nil
+	return k.credential(), nil
+}
+
+// ConfiguredKeys returns all access keys by their ids.
+func (s *Static) ConfiguredKeys() map[string]sigv4.Credential {
+	all := map[string]sigv4.Credential{}
+	for id, k := range s.keys {
+		all[id] = k.credential()
+	}
+	return all
+}
+
+func (k staticKey) credential() sigv4.Credential {
+	return sigv4.Credential{Secret: *k.secret.Load(), Account: k.who.Account.Canonical, Holder: k.who}
 }
 
 // Account returns the account of a canonical id, nil if there is none.

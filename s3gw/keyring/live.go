@@ -86,6 +86,16 @@ func (l *Live) Report() health.GatewayReport { return l.view.Load().report }
 // Seals reports whether there is a key for a mode that nobody names.
 func (l *Live) Seals(mode store.EncryptionMode) bool { return l.view.Load().ring.Seals(mode) }
 
+// KMSKeys returns the names that clients can choose with SSE-KMS.
+func (l *Live) KMSKeys() (names []string) {
+	for _, k := range l.view.Load().ring.keys {
+		if k.Kind == KindKMS {
+			names = append(names, k.Name)
+		}
+	}
+	return names
+}
+
 // Open implements store.Keys, with every key of the file.
 func (l *Live) Open(ctx context.Context, mode store.EncryptionMode, name string, sealed, aad []byte) (sse.Key, error) {
 	v := l.view.Load()

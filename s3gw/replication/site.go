@@ -20,8 +20,8 @@ const (
 
 // The actions of those routes, and their parameters.
 const (
-	SiteAdd       = "add"     // target, keep-deleted (optional)
-	SitePromote   = "promote" // force, deletions, wait (optional); repeat it until the role is primary
+	SiteAdd       = "add"     // target, keep-deleted, overwrite-standby (optional)
+	SitePromote   = "promote" // force, accept-not-ready, deletions, wait (optional); repeat it until the role is primary
 	SiteRemove    = "remove"
 	SiteChoose    = "choose"  // id
 	SiteDismiss   = "dismiss" // id
@@ -64,6 +64,10 @@ type SiteStatus struct {
 	// Activity is what the sites are doing beyond the ordinary, and Problem what stops them.
 	Activity string `json:"activity,omitempty"`
 	Problem  string `json:"problem,omitempty"`
+	// NotReady says why a promotion would fail, or requests after it. Problem is then not empty either.
+	// Warnings say what may lead to that.
+	NotReady []string `json:"not_ready,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
 	// Forced says that this primary may lack what the former one acknowledged from MissingSince on.
 	Forced       bool      `json:"forced,omitempty"`
 	MissingSince time.Time `json:"missing_since,omitzero"`

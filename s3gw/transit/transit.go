@@ -146,6 +146,9 @@ func (v *Vault) Seals(mode store.EncryptionMode) bool {
 	return err == nil
 }
 
+// KMSKeys returns the names that clients can choose with SSE-KMS.
+func (v *Vault) KMSKeys() []string { return slices.Clone(v.cfg.KMSKeys) }
+
 // Seal implements store.Keys.
 func (v *Vault) Seal(ctx context.Context, mode store.EncryptionMode, name string, data sse.Key, aad []byte) (string, []byte, error) {
 	used, err := v.nameFor(mode, name)

@@ -43,15 +43,20 @@ func siteAddCommand() *cobra.Command {
 		Long: `Make another cluster the standby of this one.
 
 TARGET is its name under [[replication]] in gateway.toml. Each site declares the other there, with
-the other's root key. The standby must have no users and no buckets. It receives all identities,
-buckets and objects, serves reads, and rejects writes.
+the other's root key. The standby must have no users and no objects; its empty buckets are removed.
+It receives all identities, buckets and objects, serves reads, and rejects writes.
+
+A site that was installed again rejoins automatically, unless it has objects or users of its own.
+--overwrite-standby then removes those users, and treats those objects as deleted at the primary.
 
 Run the command again to change --keep-deleted. Without that flag, the pair keeps its value.`,
 		Example: "  ashlar site add west",
 		Args:    exactArgs(1, "the name of a replication target"),
 	}
 	keep := cmd.Flags().Duration("keep-deleted", replication.KeepDeletedDefault, "how long the standby keeps a version that was deleted permanently")
+	overwrite := cmd.Flags().Bool("overwrite-standby", false, "make a site that was installed again the standby, although it loses what only it has")
 	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, args []string) error {
+		c.OverwriteStandby = *overwrite
 		if !cmd.Flags().Changed("keep-deleted") {
 			return c.Add(ctx, args[0], nil)
 		}
@@ -65,7 +70,7 @@ func siteStatusCommand() *cobra.Command {
 		Short:   "Show the role of this site, and up to when the standby is complete",
 		Example: "  ashlar site status",
 	}
-	check := cmd.Flags().Bool("check", false, "exit with 10 unless there is a standby that is complete and keeps up")
+	check := cmd.Flags().Bool("check", false, "exit with 10 unless there is a standby that is complete, is ready and keeps up")
 	return onSite(cmd, true, func(ctx context.Context, c *sites.Command, _ []string) error { return c.Status(ctx, *check) })
 }
 
@@ -96,7 +101,8 @@ func sitePromoteCommand() *cobra.Command {
 		Long: `Make this site the primary.
 
 Run it at the standby. The primary pauses writes, sends the rest, and becomes the standby. Nothing
-that it has acknowledged is lost, except multipart uploads that are still open.
+that it has acknowledged is lost, except multipart uploads that are still open. The command is
+rejected while this site lacks a storage class, key, setting or capacity that the primary has.
 
 With --force the primary is not asked. The command says from when writes may be missing. If the
 former primary returns, it gives them to this site, and becomes the standby. A standby that has
@@ -108,9 +114,11 @@ counts them and changes nothing, unless --deletions says what happens to them.`,
   ashlar site promote --force`,
 	}
 	force := cmd.Flags().Bool("force", false, "do it without the primary; its last writes may be missing")
+	notReady := cmd.Flags().Bool("accept-not-ready", false, "switch over although some requests will fail at this site")
 	timeout := cmd.Flags().Duration("timeout", 5*time.Minute, "maximum wait for the standby to catch up")
 	deletions := cmd.Flags().String("deletions", "", "apply the deletions that the standby delays, or keep those versions as conflicts (apply, keep)")
 	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, _ []string) error {
+		c.AcceptNotReady = *notReady
 		return c.Promote(ctx, *force, *deletions, *timeout)
 	})
 }

@@ -83,6 +83,7 @@ func (d *Directory) configuredSecret(ctx context.Context, root *RootKey) (secret
 
 // isReplaced reports whether an account no longer has a root key. It is false for nil, and for a key
 // that another cluster configured: a standby has its own, and must serve the applications of its primary.
+// A pair of sites ends those with Mirror.DeactivateRootAccounts.
 func (r identityReader) isReplaced(ctx context.Context, a *iam.Account, root *RootKey) (bool, error) {
 	if root == nil {
 		return false, nil

@@ -5,15 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/internal/parallel"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/replication"
@@ -90,16 +87,16 @@ func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Durat
 		next.Term = term{}.next(next.Site, s.now())
 		next.rebase(standing{}, s.now())
 	}
-	rep, err := s.ask(ctx, next, opHello, request{})
+	rep, err := s.ask(ctx, next, opHello, request{Profile: s.profile(next)})
 	switch {
 	case err != nil:
 	case rep.Cluster == s.rows.Map().Cluster:
 		return operatorError("The target %q leads to this cluster itself. Correct it in gateway.toml.", target)
 	case rep.From == nil || rep.From.Pair != next.Pair || rep.From.Role == none:
-		err = s.invite(ctx, next)
+		err = s.invite(ctx, next, false)
 	}
 	if err != nil {
-		return operatorError("%s cannot become the standby: %s.", target, strings.TrimPrefix(err.Error(), "the other site: "))
+		return cannotJoin(target, err)
 	}
 	if err := errors.Join(s.ruleOutOlder(ctx), s.identities.Prepare(ctx)); err != nil {
 		return err
@@ -117,126 +114,17 @@ func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Durat
 			*st = *next
 			st.version, st.Step, st.Shards, st.PeerCluster, st.action = version, step, shards, rep.Cluster, "Add"
 		}
+		st.compareProfiles(s.profile(st), rep.Profile)
 		return nil
 	})
 	return err
-}
-
-// invite asks an empty cluster to become the standby.
-func (s *Service) invite(ctx context.Context, st *state) error {
-	ctx, cancel := context.WithTimeout(ctx, 3*greetTimeout)
-	defer cancel()
-	_, err := s.call(ctx, st, opJoin, request{Accounts: s.identities.Accounts(), KeepDeleted: st.KeepDeleted})
-	return err
-}
-
-// join makes this cluster a standby, if it is empty.
-func (s *Service) join(ctx context.Context, req *request) error {
-	if own := s.identities.Accounts(); !slices.Equal(own, req.Accounts) {
-		return fmt.Errorf("its gateway.toml has the accounts %s, and the primary's has %s: declare the same at both sites", strings.Join(own, ", "), strings.Join(req.Accounts, ", "))
-	}
-	free := func(st *state) error {
-		// A primary whose `site add` was interrupted may ask again.
-		if st.Role == primary || st.Role == standby && st.PeerCluster != req.Cluster {
-			return errors.New("it belongs to another pair: run `ashlar site status` there")
-		}
-		return nil
-	}
-	st, err := s.current(ctx)
-	if err != nil {
-		return err
-	}
-	errPaired := free(st)
-	errNotEmpty := s.checkEmpty(ctx)
-	if err := cmp.Or(errPaired, errNotEmpty); err != nil {
-		return err
-	}
-	target, err := s.targetOf(ctx, req.Cluster)
-	if err != nil {
-		return err
-	}
-	if err := s.ruleOutOlder(ctx); err != nil {
-		return err
-	}
-	_, err = s.update(ctx, func(st *state) error {
-		if err := free(st); err != nil {
-			return err
-		}
-		*st = state{version: st.version, Step: st.Step, Shards: st.Shards, Peer: target, KeepDeleted: req.KeepDeleted, Since: s.now(),
-			Incarnation: incarnationOf(s.rows.Map()), Joining: true, Outdated: true, PeerRole: primary,
-			standing: standing{Pair: req.From.Pair, Site: newID(), Role: standby, Term: req.From.Term, Token: token{ID: newID()}, Partial: true, PeerCluster: req.Cluster}}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return s.finishJoin(ctx)
-}
-
-var errNotEmpty = errors.New("a standby must be empty, and nothing is ever erased for it")
-
-func (s *Service) checkEmpty(ctx context.Context) error {
-	what, err := s.identities.Any(ctx)
-	for after := []byte{byte(gate.Buckets)}; what == "" && err == nil && after != nil; {
-		var buckets []gate.Item
-		if buckets, after, err = s.list(ctx, after, nil); len(buckets) > 0 {
-			what = s.describe(buckets[0].Subject)
-		}
-	}
-	if what != "" {
-		return fmt.Errorf("it has %s; %w", what, errNotEmpty)
-	}
-	return err
-}
-
-// finishJoin checks again that the cluster is empty, now that no client can add anything.
-func (s *Service) finishJoin(ctx context.Context) error {
-	st, err := s.current(ctx)
-	if err == nil {
-		err = s.setGates(ctx, st)
-	}
-	if err != nil || !st.Joining {
-		return err
-	}
-	occupied := s.checkEmpty(ctx)
-	if occupied != nil && !errors.Is(occupied, errNotEmpty) {
-		return occupied
-	}
-	_, err = s.update(ctx, func(now *state) error {
-		if !now.Joining || now.Site != st.Site {
-			occupied = nil // another gateway has decided, and the primary may have sent something since
-		} else if now.Joining, now.action = false, "Join"; occupied != nil {
-			now.Role, now.action = none, ""
-		}
-		return nil
-	})
-	return cmp.Or(err, occupied)
-}
-
-// targetOf returns the name of the target that leads to a cluster.
-func (s *Service) targetOf(ctx context.Context, cluster ashlar.ClusterID) (string, error) {
-	names := slices.Sorted(maps.Keys(s.cfg.Peers))
-	causes := make([]error, len(names))
-	_ = parallel.Try(atOnce, len(names), func(i int) error {
-		rep, err := s.ask(ctx, &state{Peer: names[i]}, opHello, request{})
-		if causes[i] = err; err == nil && rep.Cluster != cluster {
-			causes[i] = errors.New("it is another cluster")
-		}
-		return nil
-	})
-	text := "it has no target that leads to the primary: declare one under [[replication]] in its gateway.toml, with the primary's root key"
-	for i, name := range names {
-		if causes[i] == nil {
-			return name, nil
-		}
-		text += fmt.Sprintf(" (%s: %v)", name, causes[i])
-	}
-	return "", errors.New(text)
 }
 
 // Promotion is a request of `ashlar site promote`.
 type Promotion struct {
 	Force bool
+	// AcceptNotReady allows a switch-over to a standby at which some requests will fail.
+	AcceptNotReady bool
 	// Deletions is the choice of DecideDeletions.
 	Deletions string
 	// Wait, if positive, shortens the wait of one call.
@@ -252,7 +140,7 @@ func (s *Service) RunPromotion(ctx context.Context, p Promotion) (*replication.S
 	if p.Wait <= 0 || p.Wait > promoteWait {
 		p.Wait = promoteWait
 	}
-	waiting, err := s.promote(ctx, p.Force, p.Wait)
+	waiting, err := s.promote(ctx, p)
 	if err != nil {
 		return nil, err
 	}
@@ -271,11 +159,11 @@ func (s *Service) RunPromotion(ctx context.Context, p Promotion) (*replication.S
 // Promote makes this site the primary. It returns what it is waiting for if that takes longer; the
 // caller then repeats it. Without force, nothing that was acknowledged is lost.
 func (s *Service) Promote(ctx context.Context, force bool) (waiting string, err error) {
-	return s.promote(ctx, force, promoteWait)
+	return s.promote(ctx, Promotion{Force: force, Wait: promoteWait})
 }
 
-// promote takes the steps that need no waiting even if wait is over.
-func (s *Service) promote(ctx context.Context, force bool, wait time.Duration) (waiting string, err error) {
+// promote takes the steps that need no waiting even if p.Wait is over.
+func (s *Service) promote(ctx context.Context, p Promotion) (waiting string, err error) {
 	for began, checked := s.now(), false; s.now().Sub(began) < promoteWait; {
 		st, err := s.paired(ctx)
 		switch {
@@ -286,10 +174,10 @@ func (s *Service) promote(ctx context.Context, force bool, wait time.Duration) (
 		case st.Joining || st.Ending == leaving:
 			return "", operatorError("This site is joining or leaving its pair. See `ashlar site status`.")
 		case st.Ending != "":
-			if waiting = "applying the deletions that the standby has delayed"; s.tryEndStandby(ctx, max(wait, time.Second)) {
+			if waiting = "applying the deletions that the standby has delayed"; s.tryEndStandby(ctx, max(p.Wait, time.Second)) {
 				continue
 			}
-		case force:
+		case p.Force:
 			if err := s.checkFilled(ctx, st); err != nil {
 				return "", err
 			}
@@ -304,11 +192,11 @@ func (s *Service) promote(ctx context.Context, force bool, wait time.Duration) (
 			checked = true
 			continue
 		default:
-			if waiting, err = s.askToYield(ctx); err != nil {
+			if waiting, err = s.askToYield(ctx, p.AcceptNotReady); err != nil {
 				return "", err
 			}
 		}
-		if s.now().Sub(began) >= wait {
+		if s.now().Sub(began) >= p.Wait {
 			break
 		}
 		if err := ashlar.Sleep(ctx, busyEvery); err != nil {
@@ -354,7 +242,7 @@ func (s *Service) beginAlone(ctx context.Context, mayLack bool) error {
 }
 
 // askToYield takes one step of a switch-over.
-func (s *Service) askToYield(ctx context.Context) (waiting string, err error) {
+func (s *Service) askToYield(ctx context.Context, acceptNotReady bool) (waiting string, err error) {
 	st, other, err := s.contact(ctx)
 	switch {
 	case err != nil:
@@ -366,6 +254,9 @@ func (s *Service) askToYield(ctx context.Context) (waiting string, err error) {
 		return "", nil
 	case other.Role == primary && st.loss() != "":
 		return "", operatorError("The primary keeps its role, because %s.", st.loss())
+	case other.Role == primary && st.Lacks != nil && !acceptNotReady:
+		return "", operatorError("The primary keeps its role, because this site is not ready: %s. With --accept-not-ready it switches over anyway, and those requests fail.",
+			strings.Join(st.Lacks, "; "))
 	case other.Role == primary:
 		rep, err := s.ask(ctx, st, opYield, request{})
 		if err != nil {
@@ -476,9 +367,13 @@ func (s *Service) Status(ctx context.Context) (*replication.SiteStatus, error) {
 			return nil, err
 		}
 	}
+	if s.notJoined(st) {
+		status.Problem = notJoinedProblem
+	}
 	if !st.paired() {
 		return status, nil
 	}
+	status.NotReady, status.Warnings = st.notReady(), st.warnings()
 	status.Role, status.Peer, status.PeerRole, status.Contact = st.Role, st.Peer, st.PeerRole, st.Contact
 	status.CompleteUpTo, status.Behind, status.KeepDeletedSeconds = st.readableUpTo(), st.behind(status.Now) != "", int64(st.KeepDeleted/time.Second)
 	status.Activity, status.Problem, status.Forced, status.MissingSince = st.activity(), st.problem(), st.Forced, st.MissingSince
@@ -497,7 +392,7 @@ func (st *state) problem() string {
 	if st.leaderless() && st.ContactProblem == "" {
 		return "neither site is the primary, because that went back in time: run `ashlar site promote` at the site that did not"
 	}
-	return cmp.Or(st.ContactProblem, st.loss(), st.SendProblem)
+	return cmp.Or(st.ContactProblem, st.loss(), st.SendProblem, cmp.Or(st.notReady()...))
 }
 
 func (st *state) activity() string {

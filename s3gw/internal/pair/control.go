@@ -1,6 +1,7 @@
 package pair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,10 @@ func (s *Service) job() job.Job {
 			if mine, err := t.Hold(ctx); !mine {
 				return job.Skip(err)
 			}
+			if s.seen.Load().Role == primary { // a new root key must take effect before the standby counts as complete
+				_ = s.noteHealth(ctx) // watchHealth tries again
+			}
+			var revoked revocation
 			var tidying sync.WaitGroup
 			defer tidying.Wait()
 			tidying.Go(func() { s.tidy(ctx) })
@@ -35,7 +40,7 @@ func (s *Service) job() job.Job {
 			var w work
 			defer w.stop()
 			for ticked := true; ticked; ticked = ashlar.Sleep(ctx, tickEvery) == nil {
-				s.noteProblem(ctx, s.tick(ctx, &w))
+				s.noteProblem(ctx, s.tick(ctx, &w, &revoked))
 			}
 			return nil
 		}}
@@ -77,7 +82,7 @@ func (w *work) stop() {
 
 // tick completes what a gateway may have left half done, greets the other site, and starts the work
 // that the roles call for.
-func (s *Service) tick(ctx context.Context, w *work) error {
+func (s *Service) tick(ctx context.Context, w *work, revoked *revocation) error {
 	st, err := s.update(ctx, func(st *state) error {
 		if !st.YieldUntil.IsZero() && s.now().After(st.YieldUntil) {
 			st.YieldUntil, st.action = time.Time{}, "Resume"
@@ -89,6 +94,7 @@ func (s *Service) tick(ctx context.Context, w *work) error {
 	}
 	// A shard that is unavailable must not keep a revocation from being sent.
 	gatesErr := s.setGates(ctx, st)
+	revokeErr := s.revoke(ctx, st, revoked)
 	switch {
 	case st.Joining:
 		return s.finishJoin(ctx)
@@ -110,7 +116,7 @@ func (s *Service) tick(ctx context.Context, w *work) error {
 	default:
 		w.stop()
 	}
-	return gatesErr
+	return cmp.Or(gatesErr, revokeErr)
 }
 
 // noteProblem stores what keeps the sites apart, for the status at every gateway.
@@ -123,6 +129,7 @@ func (s *Service) noteProblem(ctx context.Context, problem error) {
 				}
 				st.ContactProblem = text
 			}
+			st.noteApart(s.now())
 			return nil
 		})
 	}
@@ -147,14 +154,10 @@ func textOf(err error) string {
 }
 
 // hear reacts to the state that the other site has reported, whichever of the two has called.
-func (s *Service) hear(ctx context.Context, other standing) (*state, error) {
-	return s.update(ctx, func(st *state) error {
-		st.hear(other)
-		return nil
-	})
-}
-
-func (st *state) hear(other standing) {
+func (st *state) hear(other standing, now time.Time) {
+	if st.paired() && other.Pair == st.Pair && other.Role == primary && now.Sub(st.PrimarySeen).Abs() >= contactEvery {
+		st.PrimarySeen = now
+	}
 	if !st.paired() || other.Pair != st.Pair || other.Role == none || st.Ending == leaving || !other.Term.after(st.Term) {
 		return
 	}
@@ -172,7 +175,7 @@ func (s *Service) contact(ctx context.Context) (st *state, other standing, err e
 	if err != nil {
 		return nil, other, err
 	}
-	rep, err := s.ask(ctx, before, opHello, request{})
+	rep, err := s.ask(ctx, before, opHello, request{Profile: s.profile(before)})
 	if err != nil {
 		return nil, other, err
 	}
@@ -183,19 +186,24 @@ func (s *Service) contact(ctx context.Context) (st *state, other standing, err e
 	case rep.Cluster == s.rows.Map().Cluster && other.Site == before.Site:
 		return nil, other, fmt.Errorf("the target %q leads to this cluster itself: correct it in gateway.toml", before.Peer)
 	case other.Pair == before.Pair && other.Role != none:
-	case before.Role == primary && (other.Role == "" || other.Role == standby && other.PeerCluster == s.rows.Map().Cluster):
-		if err := s.invite(ctx, before); err != nil {
+	case before.Role == primary && (other.vacant() || other.Role == standby && other.PeerCluster == s.rows.Map().Cluster):
+		if err := s.invite(ctx, before, false); err != nil {
 			return nil, other, err
 		}
 		return nil, other, errors.New("the other site was empty, and has just become the standby")
-	case other.Role == "":
+	case other.vacant():
 		return nil, other, errors.New("the other site belongs to no pair, so it was rebuilt or restored: run `ashlar site promote --force` here, and it is filled again")
 	default:
 		return nil, other, errors.New("the other site has left the pair: run `ashlar site remove` here too")
 	}
 	st, err = s.update(ctx, func(st *state) error {
 		now := s.now()
-		st.hear(other)
+		st.hear(other, now)
+		st.compareProfiles(s.profile(st), rep.Profile)
+		st.PeerProblem = ""
+		if rep.Profile != nil {
+			st.PeerProblem = rep.Profile.Problem
+		}
 		// Only a token that did not change during the call can be compared.
 		if st.Role == primary && other.Role == standby && !other.Returning && other.Term == st.Term && st.Token == before.Token &&
 			other.Token.ID != st.Token.ID && other.Token.ID != st.Token.Previous {

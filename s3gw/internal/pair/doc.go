@@ -10,7 +10,7 @@
 //  4. Only a site that is not older than the other may tell it to remove something. The token decides that.
 //  5. A site gives all that only it has to the primary before it follows that.
 //  6. A standby delays deletions, never shortens a compliance retention, and keeps the copy of a
-//     deleted bucket. A cluster with users or buckets cannot become a standby.
+//     deleted bucket. A cluster with objects or users of its own becomes a standby only with consent.
 //
 // # Sending
 //
@@ -78,4 +78,6 @@
 //	admin.go    add, promote, remove, status                   conflicts.go, narrow.go
 //	watch.go    what every gateway knows of its role           health.go   a standby that cannot read
 //	verify.go   verify and repair                              delayed.go  deletions at a promotion
+//	join.go     becoming a standby                             roots.go    replaced root keys
+//	ready.go    whether a promotion would work                 condition.go
 package pair

@@ -1,8 +1,10 @@
 package pair
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"ashlar"
@@ -12,7 +14,7 @@ import (
 // The token and the scans see only rows. A standby that has lost pieces learns that from the health
 // status of its cluster, and does not count as complete while that is UNAVAILABLE.
 
-// healthEvery is how often a standby that can read its data asks whether that is still so.
+// healthEvery is how often a site that can read its data asks for its health status.
 const healthEvery = 10 * time.Second
 
 const (
@@ -27,32 +29,45 @@ func (s *Service) watchHealth(ctx context.Context) {
 	var asked time.Time
 	for ashlar.Sleep(ctx, tickEvery) == nil {
 		st := s.seen.Load()
-		if st.Unavailable || st.Role == standby && s.now().Sub(asked).Abs() >= healthEvery {
+		if st.Unavailable || st.paired() && s.now().Sub(asked).Abs() >= healthEvery {
 			asked = s.now()
 			_ = s.noteHealth(ctx) // the last result stands
 		}
 	}
 }
 
-// noteHealth stores whether this cluster is a standby that is UNAVAILABLE.
+// noteHealth stores this cluster's condition and root keys, and whether it is a standby that is UNAVAILABLE.
 func (s *Service) noteHealth(ctx context.Context) error {
-	if s.cfg.Health == nil {
+	keyServer := s.keyServerFaults(ctx)
+	status, unknown := s.readHealth(ctx)
+	c := conditionOf(status, s.now())
+	c.Faults = append(c.Faults, keyServer...)
+	// One gateway with a wrong root key must revoke nothing.
+	agreed := !slices.ContainsFunc(status.Codes, func(c health.Code) bool { return c.Code == health.RootKeysDiffer })
+	_, err := s.update(ctx, func(st *state) error {
+		if agreed {
+			s.noteRoots(st)
+		}
+		if unknown == nil {
+			st.Condition = c
+			st.Unavailable = st.Role == standby && status.Verdict == health.Unavailable
+		}
 		return nil
+	})
+	return cmp.Or(unknown, err)
+}
+
+func (s *Service) readHealth(ctx context.Context) (health.Status, error) {
+	if s.cfg.Health == nil {
+		return health.Status{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
 	defer cancel()
 	status, err := s.cfg.Health(ctx)
-	if err != nil {
-		return err
+	if err == nil && status.Verdict == health.Unknown {
+		err = errors.New("it is UNKNOWN")
 	}
-	if status.Verdict == health.Unknown {
-		return errors.New("it is UNKNOWN")
-	}
-	_, err = s.update(ctx, func(st *state) error {
-		st.Unavailable = st.Role == standby && status.Verdict == health.Unavailable
-		return nil
-	})
-	return err
+	return status, err
 }
 
 func (st *state) standbyUnavailable() bool {

@@ -188,7 +188,9 @@ func TestAddErasesNothing(t *testing.T) {
 		ctx := t.Context()
 		wantError(t, east.any().Add(ctx, "north", 0), "no target")
 		w.must(west.createBucket("theirs", ""))
-		wantError(t, east.any().Add(ctx, "west", 0), "it has bucket theirs; a standby must be empty")
+		west.put("theirs", "k", "x")
+		wantError(t, east.any().Add(ctx, "west", 0), "it has objects in bucket theirs; a standby must be empty")
+		west.remove("theirs", "k", "")
 		w.must(west.any().store.DeleteBucket(ctx, "theirs"))
 		_, err := west.any().users.Create(ctx, w.root, directory.User, &directory.Principal{Name: "bob", Path: "/"})
 		w.must(err)
@@ -476,7 +478,7 @@ func TestInterruptedSwitchOverResumes(t *testing.T) {
 		w.must(east.createBucket("bucket", ""))
 		w.pair(0)
 		east.put("bucket", "k", "one")
-		if waiting, err := west.any().askToYield(t.Context()); err != nil || waiting == "" {
+		if waiting, err := west.any().askToYield(t.Context(), false); err != nil || waiting == "" {
 			t.Fatalf("%q, %v", waiting, err)
 		}
 		if _, err := east.any().put(t.Context(), store.PutRequest{Bucket: "bucket", Key: "k"}, "two"); !errors.Is(err, store.ErrSitePaused) {

@@ -87,6 +87,11 @@ type request struct {
 	From    standing
 	Cluster ashlar.ClusterID
 
+	// Profile, in a greeting, asks for the other site's.
+	Profile *profile `json:",omitempty"`
+	// Overwrite is the operator's consent to join a cluster that is not empty.
+	Overwrite bool `json:",omitempty"`
+
 	// Of join and progress.
 	Accounts    []string      `json:",omitempty"`
 	KeepDeleted time.Duration `json:",omitempty"`
@@ -125,6 +130,7 @@ type reply struct {
 	From    *standing        `json:",omitempty"`
 	Cluster ashlar.ClusterID `json:",omitzero"`
 	Session uint64           `json:",omitempty"`
+	Profile *profile         `json:",omitempty"`
 	// Waiting says why a primary has not yielded yet.
 	Waiting  string    `json:",omitempty"`
 	Outcomes []outcome `json:",omitempty"`

@@ -83,10 +83,7 @@ func (s *Service) serve(ctx context.Context, operation string, req *request, con
 	var st *state
 	switch operation {
 	case opHello:
-		if st, err = s.hear(ctx, req.From); err == nil {
-			rep.From, rep.Cluster = &st.standing, s.rows.Map().Cluster
-		}
-		return err
+		return s.greet(ctx, req, rep)
 	case opJoin:
 		return s.join(ctx, req)
 	case opOpen:

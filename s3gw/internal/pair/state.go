@@ -37,6 +37,10 @@ type Config struct {
 	WithKeys func(context.Context, func(context.Context))
 	// Health, if set, returns the status of this cluster.
 	Health func(context.Context) (health.Status, error)
+	// Offers, if set, returns what this gateway's configuration has now. It must not block.
+	Offers func() Offers
+	// CheckKeys, if set, tries the keys of the key server.
+	CheckKeys func(context.Context) error
 	// Gateway names this gateway in audit records.
 	Gateway string
 }
@@ -50,6 +54,8 @@ type Service struct {
 	identities *directory.Mirror
 	gates      gate.Keeper
 
+	// expected is when a site last took this cluster, which is in no pair, for its other site.
+	expected atomic.Pointer[time.Time]
 	// seen is the state as this gateway last read it.
 	seen atomic.Pointer[state]
 	mu   struct {
@@ -170,6 +176,7 @@ type standing struct {
 type state struct {
 	Format int
 	standing
+	readiness
 	// Peer names the target that leads to the other site.
 	Peer        string
 	KeepDeleted time.Duration
@@ -184,6 +191,8 @@ type state struct {
 
 	// Joining says that a new standby has yet to be found empty with its gates closed.
 	Joining bool `json:",omitempty"`
+	// MayHave is what does not count for that.
+	MayHave string `json:",omitempty"`
 	// Outdated says that a standby's identities and settings may be far behind, so it serves no user.
 	Outdated bool `json:",omitempty"`
 	// ApplyDelayed is the operator's consent to the deletions that are not due when the standby is promoted.

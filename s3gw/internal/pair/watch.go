@@ -143,7 +143,9 @@ func (s *Service) Report() health.SiteReport {
 	if st == nil {
 		return health.SiteReport{}
 	}
-	return health.SiteReport{Behind: st.behind(s.now()), Conflicts: st.Conflicts}
+	now := s.now()
+	return health.SiteReport{Behind: st.behind(now), Conflicts: st.Conflicts, Standby: st.Role == standby,
+		NoPrimary: st.noPrimary(now), NotReady: st.unready(now), NotJoined: s.notJoined(st)}
 }
 
 // CompleteUpTo returns the time up to which the standby is complete. It is zero without a pair.

@@ -60,6 +60,8 @@ type site struct {
 	stop     func()
 	// unavailable is what the cluster's health status says.
 	unavailable atomic.Bool
+	setup       guardedSetup
+	rootKey     string
 }
 
 type gateway struct {
@@ -72,7 +74,7 @@ type gateway struct {
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, random: seedtest.Rand(t)}
 	for i, name := range []string{"east", "west"} {
-		s := &site{w: w, name: name, keys: newKeys(t, name)}
+		s := &site{w: w, name: name, rootKey: "root", keys: newKeys(t, name)}
 		s.wipe()
 		w.sites[i] = s
 	}
@@ -132,7 +134,7 @@ func (s *site) changeMap(fn func(*topology.Map)) {
 }
 
 func (s *site) start() {
-	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: "root", SecretKey: "secret of " + s.name}, nil)
+	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: s.rootKey, SecretKey: "secret of " + s.name}, nil)
 	if err != nil {
 		s.w.t.Fatal(err)
 	}
@@ -150,7 +152,8 @@ func (s *site) start() {
 		rows := &process{s.rows, ctx}
 		g := &gateway{ctx: ctx, store: store.New(rows, s.stripes, s.m.Load, store.Options{Keys: s.keys, RecordFormats: record})}
 		g.users = directory.New(rows, accounts, directory.Options{Keys: s.keys, Maps: s.m.Load, RecordFormats: record})
-		g.Service = New(Config{Store: g.store, Directory: g.users, Peers: map[string]Peer{s.other().name: link{s.other()}}, RecordFormats: record, Health: s.health, Gateway: fmt.Sprint(s.name, i)})
+		g.Service = New(Config{Store: g.store, Directory: g.users, Peers: map[string]Peer{s.other().name: link{s.other()}}, RecordFormats: record, Health: s.health, Gateway: fmt.Sprint(s.name, i),
+			Offers: s.setup.offered, CheckKeys: s.setup.checkKeys})
 		running.Go(func() { g.Run(ctx) })
 		gateways = append(gateways, g)
 	}
@@ -168,7 +171,9 @@ func (s *site) health(context.Context) (health.Status, error) {
 	if s.unavailable.Load() {
 		return health.Status{Verdict: health.Unavailable}, nil
 	}
-	return health.Status{Verdict: health.Healthy}, nil
+	u := s.setup.get()
+	u.status.Verdict = health.Healthy
+	return u.status, u.statusErr
 }
 
 // halt ends a site's gateways as a power cut does: nothing that they do afterwards is stored.
@@ -350,7 +355,7 @@ func (l link) Call(ctx context.Context, operation string, head []byte, content i
 	w.bytes.Add(int64(len(body)))
 	deliver := func() ([]byte, error) {
 		g := l.to.any()
-		if g == nil || w.cut.Load() {
+		if g == nil || w.cut.Load() || l.to.setup.get().rejectsPeer {
 			return nil, errLink
 		}
 		text, err := g.Handle(g.ctx, operation, bytes.NewReader(body))

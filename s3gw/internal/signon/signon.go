@@ -36,6 +36,17 @@ type Providers struct {
 	ldap *ldapClient
 }
 
+// Tables names the tables of gateway.toml that declare the providers. p may be nil.
+func (p *Providers) Tables() (tables []string) {
+	if p != nil && p.cfg.OIDC != nil {
+		tables = append(tables, "[oidc] with the issuer "+p.cfg.OIDC.Issuer)
+	}
+	if p != nil && p.cfg.LDAP != nil {
+		tables = append(tables, "[ldap]")
+	}
+	return tables
+}
+
 // Open contacts no provider: the gateway must start while they are down. cfg has passed Check.
 // The result is nil if it has no provider.
 func Open(cfg Config, now func() time.Time) (p *Providers, err error) {

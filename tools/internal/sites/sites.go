@@ -13,6 +13,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -31,6 +32,8 @@ type Command struct {
 	// Notes gets what the command is waiting for.
 	Notes io.Writer
 	JSON  bool
+	// OverwriteStandby and AcceptNotReady are the flags of Add and Promote.
+	OverwriteStandby, AcceptNotReady bool
 }
 
 // requestTimeout is more than a gateway waits within one request.
@@ -63,16 +66,26 @@ func (c *Command) say(format string, args ...any) error {
 	return err
 }
 
+func (c *Command) warn(texts []string) {
+	for _, text := range texts {
+		fmt.Fprintf(c.Notes, "Warning: %s.\n", ui.Escape(text))
+	}
+}
+
 // Add makes the cluster behind a target the standby. Without keepDeleted, a pair keeps its delay.
 func (c *Command) Add(ctx context.Context, target string, keepDeleted *time.Duration) error {
 	query := url.Values{"target": {target}}
 	if keepDeleted != nil {
 		query.Set("keep-deleted", keepDeleted.String())
 	}
+	if c.OverwriteStandby {
+		query.Set("overwrite-standby", "true")
+	}
 	status, err := c.change(ctx, replication.SiteAdd, query)
 	if err != nil {
 		return err
 	}
+	c.warn(status.NotReady)
 	return c.say("%s is the standby. `ashlar site status` shows up to when it is complete.", status.Peer)
 }
 
@@ -99,6 +112,12 @@ func (c *Command) Promote(ctx context.Context, force bool, deletions string, tim
 			}
 		}
 		return c.say("This site is the primary already.")
+	}
+	if c.AcceptNotReady {
+		query.Set("accept-not-ready", "true")
+	}
+	if force || c.AcceptNotReady {
+		c.warn(was.NotReady)
 	}
 	for began, told := time.Now(), ""; ; {
 		query.Set("wait", max(timeout-time.Since(began), time.Millisecond).Round(time.Millisecond).String())
@@ -170,6 +189,8 @@ func printStatus(w io.Writer, s *replication.SiteStatus) error {
 		}
 		if s.CompleteUpTo.IsZero() {
 			t.Line("Standby\tnot complete")
+		} else if s.NotReady != nil {
+			t.Line("Standby\tnot ready; it has the changes up to %s", ago(s.CompleteUpTo))
 		} else {
 			t.Line("Standby\tcomplete up to %s", ago(s.CompleteUpTo))
 		}
@@ -183,14 +204,20 @@ func printStatus(w io.Writer, s *replication.SiteStatus) error {
 	}{
 		{s.Forced, "Missing", missing(s)},
 		{s.Activity != "", "Activity", s.Activity},
-		{s.Problem != "", "Problem", s.Problem},
+		{s.Problem != "" && !slices.Contains(s.NotReady, s.Problem), "Problem", s.Problem},
 		{s.Conflicts, "Conflicts", "`ashlar site conflicts` lists them"},
 		{s.AuditBuckets != nil, "Not copied", ui.Some(s.AuditBuckets) + " (each site has its own audit log)"},
-		{s.KeptBuckets != nil, "Kept", ui.Some(s.KeptBuckets) + " (copies of deleted buckets)"},
+		{s.KeptBuckets != nil, "Kept", ui.Some(s.KeptBuckets) + " (copies of deleted buckets, which this site's root key can read and delete)"},
 	} {
 		if line.shown {
 			t.Line("%s\t%s", line.label, line.text)
 		}
+	}
+	for _, text := range s.NotReady {
+		t.Line("Problem\t%s", text)
+	}
+	for _, text := range s.Warnings {
+		t.Line("Warning\t%s", text)
 	}
 	return t.Flush()
 }

@@ -1,0 +1,77 @@
+package pair
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"ashlar/s3gw/audit"
+	"ashlar/s3gw/iam/directory"
+)
+
+// A root's service accounts stop when its key leaves the configuration, which only that site has. So the
+// primary deactivates them, whichever site it was. That is an ordinary revocation: it is copied and
+// merged, and it outlasts the site.
+
+// revokeEvery is how often the primary looks for such keys although no root key has changed. Somebody may
+// have activated one.
+const revokeEvery = 10 * time.Minute
+
+// roots are the access keys that a cluster's configuration has had since a time.
+type roots struct {
+	Cluster string
+	Since   time.Time
+	// Former are those that it has lost while the site was in the pair.
+	IDs, Former []string `json:",omitempty"`
+}
+
+// noteRoots stores this gateway's configured keys as the site's.
+func (s *Service) noteRoots(st *state) {
+	was, cluster := st.Roots, s.rows.Map().Cluster.String()
+	ids := slices.Sorted(maps.Keys(s.identities.ConfiguredKeys()))
+	switch {
+	case cluster != was.Cluster:
+		st.Roots = roots{Cluster: cluster, Since: s.now(), IDs: ids}
+	case !slices.Equal(ids, was.IDs):
+		st.Roots = roots{Cluster: cluster, Since: s.now(), IDs: ids, Former: without(slices.Concat(was.Former, was.IDs), ids)}
+	}
+}
+
+// revokes reports whether the site has replaced the root key of a service account.
+func (r roots) revokes(k *directory.AccessKey, other roots) bool {
+	switch {
+	case !time.Unix(0, k.CreatedNs).Before(r.Since) && !slices.Contains(r.Former, k.Root.Id): // the list may be outdated
+		return false
+	case k.Root.Cluster == r.Cluster:
+		return !slices.Contains(r.IDs, k.Root.Id)
+	}
+	// A site that was installed again has the same root key in another cluster.
+	return k.Root.Cluster != other.Cluster && slices.Contains(r.Former, k.Root.Id)
+}
+
+// revocation is the last complete search for such service accounts.
+type revocation struct {
+	basis string
+	at    time.Time
+}
+
+// revoke deactivates the service accounts of replaced root keys, if this is the primary.
+func (s *Service) revoke(ctx context.Context, st *state, last *revocation) error {
+	basis := fmt.Sprint(st.Term, st.Rebase, st.Roots, st.PeerRoots)
+	if st.Role != primary || !st.YieldUntil.IsZero() || basis == last.basis && s.now().Sub(last.at).Abs() < revokeEvery {
+		return nil
+	}
+	revoked := func(k *directory.AccessKey) bool {
+		return st.Roots.revokes(k, st.PeerRoots) || st.PeerRoots.revokes(k, st.Roots)
+	}
+	audited := func(id string) context.Context {
+		return s.auditMerge(ctx, audit.Record{Action: "site:DeactivateKey", Resource: id})
+	}
+	if err := s.identities.DeactivateRootAccounts(ctx, revoked, audited); err != nil {
+		return fmt.Errorf("the service accounts of replaced root keys cannot be checked: %w", err)
+	}
+	*last = revocation{basis, s.now()}
+	return nil
+}
