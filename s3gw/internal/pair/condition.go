@@ -35,7 +35,7 @@ func conditionOf(status health.Status, now time.Time) condition {
 		switch code.Code {
 		case health.Full, health.StateDirFull, health.WritesRefused:
 			c.Rejects = code.Code
-		case health.NearFull, health.StateDirNearFull, health.HTTPSCertificateEnds, health.CertificateEnds, health.AuthorityEnds:
+		case health.NearFull, health.HTTPSCertificateEnds, health.CertificateEnds, health.AuthorityEnds:
 			c.Warnings = append(c.Warnings, "the standby has "+code.Code+": "+strings.TrimSuffix(code.Summary, "."))
 		}
 	}

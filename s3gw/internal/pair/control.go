@@ -29,9 +29,6 @@ func (s *Service) job() job.Job {
 			if mine, err := t.Hold(ctx); !mine {
 				return job.Skip(err)
 			}
-			if s.seen.Load().Role == primary { // a new root key must take effect before the standby counts as complete
-				_ = s.noteHealth(ctx) // watchHealth tries again
-			}
 			var revoked revocation
 			var tidying sync.WaitGroup
 			defer tidying.Wait()

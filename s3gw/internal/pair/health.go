@@ -1,7 +1,6 @@
 package pair
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -39,22 +38,23 @@ func (s *Service) watchHealth(ctx context.Context) {
 // noteHealth stores this cluster's condition and root keys, and whether it is a standby that is UNAVAILABLE.
 func (s *Service) noteHealth(ctx context.Context) error {
 	keyServer := s.keyServerFaults(ctx)
-	status, unknown := s.readHealth(ctx)
+	status, err := s.readHealth(ctx)
+	if err != nil {
+		return err
+	}
 	c := conditionOf(status, s.now())
 	c.Faults = append(c.Faults, keyServer...)
 	// One gateway with a wrong root key must revoke nothing.
 	agreed := !slices.ContainsFunc(status.Codes, func(c health.Code) bool { return c.Code == health.RootKeysDiffer })
-	_, err := s.update(ctx, func(st *state) error {
+	_, err = s.update(ctx, func(st *state) error {
 		if agreed {
 			s.noteRoots(st)
 		}
-		if unknown == nil {
-			st.Condition = c
-			st.Unavailable = st.Role == standby && status.Verdict == health.Unavailable
-		}
+		st.Condition = c
+		st.Unavailable = st.Role == standby && status.Verdict == health.Unavailable
 		return nil
 	})
-	return cmp.Or(unknown, err)
+	return err
 }
 
 func (s *Service) readHealth(ctx context.Context) (health.Status, error) {

@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"ashlar/internal/race/racetest"
+	"ashlar/s3gw/internal/kdf"
 )
 
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(racetest.Scaled(400, 100)) // less CPU time
+	kdf.WeakenForTests()
 	m.Run()
 }

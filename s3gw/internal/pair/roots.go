@@ -2,6 +2,7 @@ package pair
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -30,13 +31,23 @@ type roots struct {
 // noteRoots stores this gateway's configured keys as the site's.
 func (s *Service) noteRoots(st *state) {
 	was, cluster := st.Roots, s.rows.Map().Cluster.String()
-	ids := slices.Sorted(maps.Keys(s.identities.ConfiguredKeys()))
+	ids := s.rootIDs()
 	switch {
 	case cluster != was.Cluster:
 		st.Roots = roots{Cluster: cluster, Since: s.now(), IDs: ids}
 	case !slices.Equal(ids, was.IDs):
 		st.Roots = roots{Cluster: cluster, Since: s.now(), IDs: ids, Former: without(slices.Concat(was.Former, was.IDs), ids)}
 	}
+}
+
+var errRootsUnconfirmed = errors.New("a gateway has a new root key, and the service accounts of the former one work at the other site " +
+	"until all gateways are known to have it: follow `ashlar status`")
+
+func (s *Service) rootIDs() []string { return slices.Sorted(maps.Keys(s.identities.ConfiguredKeys())) }
+
+// rootsChanged reports whether this gateway has other keys than those that are stored.
+func (s *Service) rootsChanged(st *state) bool {
+	return st.paired() && st.Roots.Cluster != "" && !slices.Equal(s.rootIDs(), st.Roots.IDs)
 }
 
 // revokes reports whether the site has replaced the root key of a service account.
@@ -59,6 +70,16 @@ type revocation struct {
 
 // revoke deactivates the service accounts of replaced root keys, if this is the primary.
 func (s *Service) revoke(ctx context.Context, st *state, last *revocation) error {
+	if s.rootsChanged(st) {
+		_ = s.noteHealth(ctx) // the state shows the result
+		var err error
+		if st, err = s.current(ctx); err != nil {
+			return err
+		}
+		if s.rootsChanged(st) {
+			return errRootsUnconfirmed
+		}
+	}
 	basis := fmt.Sprint(st.Term, st.Rebase, st.Roots, st.PeerRoots)
 	if st.Role != primary || !st.YieldUntil.IsZero() || basis == last.basis && s.now().Sub(last.at).Abs() < revokeEvery {
 		return nil

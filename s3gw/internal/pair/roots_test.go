@@ -73,17 +73,20 @@ func TestServiceAccountsEndWithTheirRootKeyAtBothSites(t *testing.T) {
 	})
 }
 
-func TestRootKeysThatDifferRevokeNothing(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world, east, west *site) {
-		key := east.createServiceAccount("service")
-		w.pair(0)
-		east.setup.change(func(u *setup) { u.status.Codes = []health.Code{{Code: health.RootKeysDiffer}} })
-		east.replaceRootKey("mistaken")
-		w.sync()
-		if !west.any().accepts(key) {
-			t.Error("the key was revoked")
-		}
-		east.setup.change(func(u *setup) { u.status.Codes = nil })
-		w.await("the key is revoked", func() bool { return !west.any().accepts(key) })
-	})
+func TestUnconfirmedRootKeyRevokesNothing(t *testing.T) {
+	for _, doubt := range []setup{{statusErr: errLink}, {status: health.Status{Codes: []health.Code{{Code: health.RootKeysDiffer}}}}} {
+		inWorld(t, func(t *testing.T, w *world, east, west *site) {
+			key := east.createServiceAccount("service")
+			w.pair(0)
+			time.Sleep(healthEvery)
+			east.setup.change(func(u *setup) { *u = doubt })
+			east.replaceRootKey("mistaken")
+			w.sync()
+			if problem := east.status().Problem; !west.any().accepts(key) || problem != errRootsUnconfirmed.Error() {
+				t.Errorf("the key was revoked, or the problem is %q", problem)
+			}
+			east.setup.change(func(u *setup) { *u = setup{} })
+			w.await("the key is revoked", func() bool { return !west.any().accepts(key) })
+		})
+	}
 }
