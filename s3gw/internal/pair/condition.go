@@ -1,6 +1,7 @@
 package pair
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -9,12 +10,16 @@ import (
 	"ashlar/placement/health"
 )
 
-// conditionFor is how long a condition counts.
-const conditionFor = time.Minute
+const (
+	// conditionFor is how long a condition counts.
+	conditionFor = time.Minute
+	// compactionWait is how long FULL is only a warning if compaction can free space.
+	compactionWait = time.Minute
+)
 
 // condition is the part of a profile that takes calls to find out. The job stores it for all gateways.
 type condition struct {
-	Checked time.Time `json:",omitzero"`
+	Checked, FullSince time.Time `json:",omitzero"`
 	// Rejects is the health code with which the cluster rejects writes.
 	Rejects string `json:",omitempty"`
 	// Faults would fail other requests, and Warnings will do so unless somebody acts.
@@ -23,7 +28,8 @@ type condition struct {
 	StoredBytes, UsableBytes uint64 `json:",omitempty"`
 }
 
-func conditionOf(status health.Status, now time.Time) condition {
+// nextCondition returns the condition that follows from a new health status.
+func nextCondition(was condition, status health.Status, now time.Time) condition {
 	c := condition{Checked: now}
 	for _, class := range status.Classes {
 		c.StoredBytes += class.StoredBytes()
@@ -33,7 +39,14 @@ func conditionOf(status health.Status, now time.Time) condition {
 	c.UsableBytes = max(c.UsableBytes, status.Capacity.UsableBytes)
 	for _, code := range status.Codes {
 		switch code.Code {
-		case health.Full, health.StateDirFull, health.WritesRefused:
+		case health.Full:
+			c.FullSince = cmp.Or(was.FullSince, now)
+			if status.Room != nil && status.Room.ReclaimableBytes > 0 && now.Sub(c.FullSince) < compactionWait {
+				c.Warnings = append(c.Warnings, "the standby is FULL until compaction frees space")
+			} else {
+				c.Rejects = code.Code
+			}
+		case health.StateDirFull, health.WritesRefused:
 			c.Rejects = code.Code
 		case health.NearFull, health.HTTPSCertificateEnds, health.CertificateEnds, health.AuthorityEnds:
 			c.Warnings = append(c.Warnings, "the standby has "+code.Code+": "+strings.TrimSuffix(code.Summary, "."))

@@ -42,15 +42,14 @@ func (s *Service) noteHealth(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c := conditionOf(status, s.now())
-	c.Faults = append(c.Faults, keyServer...)
 	// One gateway with a wrong root key must revoke nothing.
 	agreed := !slices.ContainsFunc(status.Codes, func(c health.Code) bool { return c.Code == health.RootKeysDiffer })
 	_, err = s.update(ctx, func(st *state) error {
 		if agreed {
 			s.noteRoots(st)
 		}
-		st.Condition = c
+		st.Condition = nextCondition(st.Condition, status, s.now())
+		st.Condition.Faults = append(st.Condition.Faults, keyServer...)
 		st.Unavailable = st.Role == standby && status.Verdict == health.Unavailable
 		return nil
 	})

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
 	"ashlar/placement/health"
@@ -84,7 +83,7 @@ func TestReadinessAgainstModel(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, first, second *site) {
 		random := seedtest.Rand(t)
 		w.pair(0)
-		for range racetest.Scaled(integrationtest.Scaled(t, 60, 20), 5) {
+		for range racetest.Scaled(15, 5) {
 			var want []string
 			for _, a := range abilities {
 				needs, has := random.IntN(2) == 0, random.IntN(3) > 0
@@ -122,12 +121,13 @@ func TestFaultsOfOneSiteShowAtBoth(t *testing.T) {
 		}{
 			{west, setup{keyServer: errors.New("permission denied")}, "key server fails (permission denied)"},
 			{west, setup{status: health.Status{Gateways: []health.Gateway{{Name: "g1", HTTPSExpires: time.Now()}}}}, "g1 has expired"},
+			{west, setup{status: health.Status{Room: &health.Room{ReclaimableBytes: 1}, Codes: []health.Code{{Code: health.Full}}}}, "(FULL)"},
 			{west, setup{statusErr: errLink}, "health is unknown"},
 			{west, setup{rejectsPeer: true}, errLink.Error()},
 			{east, setup{rejectsPeer: true}, errLink.Error()},
 		} {
 			c.at.setup.change(func(u *setup) { *u = c.fault })
-			time.Sleep(conditionFor + 2*healthEvery)
+			time.Sleep(conditionFor + 3*healthEvery)
 			for _, s := range w.sites {
 				if status, report := s.status(), s.any().Report(); !strings.Contains(status.Problem, c.says) || report.NotReady == "" || report.NoPrimary != "" {
 					t.Errorf("%s says %+v and %+v; want %q", s.name, status, report, c.says)

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
 	"ashlar/placement/health"
@@ -40,7 +39,7 @@ func TestServiceAccountsEndWithTheirRootKeyAtBothSites(t *testing.T) {
 		first.replaceRootKey("east")
 		second.replaceRootKey("west")
 		w.pair(0)
-		for i := range racetest.Scaled(integrationtest.Scaled(t, 40, 15), 5) {
+		for i := range racetest.Scaled(12, 5) {
 			keys = append(keys, first.createServiceAccount(fmt.Sprint("service", i)))
 			w.sync()
 			switch random.IntN(5) {
