@@ -104,7 +104,7 @@ func (ch *Change) DeleteVersionIf(ctx context.Context, version string, check fun
 // RemoveCurrent deletes the current version, which must be there; the newest of the
 // older ones takes its place.
 func (ch *Change) RemoveCurrent(ctx context.Context) error {
-	if err := ch.drop(ch.Current); err != nil {
+	if err := ch.drop(ch.Current, nil); err != nil {
 		return err
 	}
 	ch.Deletes = append(ch.Deletes, ch.Partition.Object(ch.Key))
@@ -144,20 +144,20 @@ func (ch *Change) promote(ctx context.Context) (found bool, err error) {
 func (ch *Change) DropOther(old Version, at []byte) error {
 	ch.Deletes = append(ch.Deletes, at)
 	ch.Tally(old.Row, false, -1)
-	return ch.drop(old)
+	return ch.drop(old, nil)
 }
 
 // drop puts the extents of a version on the trash list and deletes its
 // manifest. Whatever deletes or replaces a version passes here, so here it is
-// evaluated whether a lock forbids it.
-func (ch *Change) drop(c Version) error {
+// evaluated whether a lock forbids it. Replaced is nil, or the result of c.Describe.
+func (ch *Change) drop(c Version, replaced []byte) error {
 	if err := ch.CheckLock(rowconv.LockOf(c.Row.GetLock(), c.Row.GetModifiedNs())); err != nil {
 		return err
 	}
 	if c.Row != nil && len(c.Row.Manifest) > 0 {
 		ch.Deletes = append(ch.Deletes, ch.Partition.Manifest(c.Row.Manifest))
 	}
-	return metadb.Trash(&ch.Txn, ch.Partition, ch.Key, c.Extents, ch.At)
+	return metadb.TrashReplaced(&ch.Txn, ch.Partition, ch.Key, c.Extents, ch.At, replaced)
 }
 
 // CheckLock says whether a version with this lock may be deleted.

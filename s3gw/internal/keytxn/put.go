@@ -90,7 +90,7 @@ func (ch *Change) Displace(ctx context.Context, m *row.Object) error {
 	}
 	if cur.NullVersion && m.NullVersion {
 		ch.Tally(cur, true, -1)
-		return ch.drop(ch.Current)
+		return ch.drop(ch.Current, ch.Current.Describe())
 	}
 	nullAt, err := ch.cover()
 	if err != nil || !m.NullVersion {

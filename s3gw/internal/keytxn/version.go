@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/content"
@@ -29,6 +31,24 @@ func (c *Version) ETag() string {
 		return ""
 	}
 	return rowconv.ETag(c.Row.EtagMd5, c.Row.EtagParts)
+}
+
+// describedBytesMax leaves most of a transaction to the manifest of the new content.
+const describedBytesMax = meta.TxnBytesMax / 8
+
+// Describe returns the version's row with its manifest inlined, or nil if that is too long. The trash keeps it
+// with replaced content, which a recovery could not read without its lengths, salts and sealed key.
+func (c *Version) Describe() []byte {
+	m := c.Row
+	if len(m.Manifest) > 0 {
+		m = proto.CloneOf(m)
+		m.Extents, m.Manifest = c.Columns(), nil
+	}
+	value, err := row.Encode(m)
+	if err != nil || len(value) > describedBytesMax {
+		return nil
+	}
+	return value
 }
 
 // ReadCurrent reads the object under key with its extents.

@@ -318,5 +318,5 @@ func (s *Service) switchRow(ctx context.Context, ch *keytxn.Change, w *Swap) err
 		}
 	}
 	originals, _ := w.originals()
-	return errors.Join(metadb.Trash(&ch.Txn, ch.Partition, ch.Key, originals, ch.At), ch.ReplaceContent(at, m, next))
+	return errors.Join(metadb.TrashReplaced(&ch.Txn, ch.Partition, ch.Key, originals, ch.At, now.Describe()), ch.ReplaceContent(at, m, next))
 }

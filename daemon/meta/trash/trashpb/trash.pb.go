@@ -30,6 +30,7 @@ type Row struct {
 	Bucket        []byte                 `protobuf:"bytes,2,opt,name=bucket,proto3" json:"bucket,omitempty"` // 16 bytes
 	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
 	Extents       []*Extent              `protobuf:"bytes,4,rep,name=extents,proto3" json:"extents,omitempty"`
+	Replaced      []byte                 `protobuf:"bytes,5,opt,name=replaced,proto3" json:"replaced,omitempty"` // optional: see Entry.Replaced
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -88,6 +89,13 @@ func (x *Row) GetKey() []byte {
 func (x *Row) GetExtents() []*Extent {
 	if x != nil {
 		return x.Extents
+	}
+	return nil
+}
+
+func (x *Row) GetReplaced() []byte {
+	if x != nil {
+		return x.Replaced
 	}
 	return nil
 }
@@ -212,12 +220,13 @@ var File_daemon_meta_trash_trash_proto protoreflect.FileDescriptor
 
 const file_daemon_meta_trash_trash_proto_rawDesc = "" +
 	"\n" +
-	"\x1ddaemon/meta/trash/trash.proto\x12\fashlar.trash\"w\n" +
+	"\x1ddaemon/meta/trash/trash.proto\x12\fashlar.trash\"\x93\x01\n" +
 	"\x03Row\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
 	"\x06bucket\x18\x02 \x01(\fR\x06bucket\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\fR\x03key\x12.\n" +
-	"\aextents\x18\x04 \x03(\v2\x14.ashlar.trash.ExtentR\aextents\"\x82\x02\n" +
+	"\aextents\x18\x04 \x03(\v2\x14.ashlar.trash.ExtentR\aextents\x12\x1a\n" +
+	"\breplaced\x18\x05 \x01(\fR\breplaced\"\x82\x02\n" +
 	"\x06Extent\x12\x14\n" +
 	"\x05write\x18\x01 \x01(\x06R\x05write\x12\x12\n" +
 	"\x04part\x18\x02 \x01(\rR\x04part\x12\x14\n" +
