@@ -42,7 +42,19 @@ var ErrNotAdopted = salvage.ErrNotAdopted
 // MendBuckets, and then Add for all rows.
 func NewAdopter(m meta.Store) *Adopter { return newSalvage(m).NewAdopter() }
 
-func newSalvage(m meta.Store) *salvage.Service {
-	s := New(m, nil, nil, Options{})
+// Reverter returns keys whose content is lost to earlier content that is still on the disks.
+type Reverter = salvage.Reverter
+
+// Unreadable is a version that a Reverter has found unreadable.
+type Unreadable = salvage.Unreadable
+
+// NewReverter returns a Reverter that writes through s.
+func NewReverter(s *Store, evidence salvage.Evidence) *Reverter {
+	return salvageOf(s).NewReverter(s.data, evidence)
+}
+
+func newSalvage(m meta.Store) *salvage.Service { return salvageOf(New(m, nil, nil, Options{})) }
+
+func salvageOf(s *Store) *salvage.Service {
 	return &salvage.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns, Splits: s.splits}
 }

@@ -12,6 +12,8 @@
 //
 // An Adopter adds the buckets and versions of another history of the metadata. Buckets come first, then
 // RepairBuckets gives them their partitions, and then the versions follow.
+//
+// A Reverter returns keys whose content is lost to earlier content that is still on the disks.
 package salvage
 
 import (

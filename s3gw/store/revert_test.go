@@ -1,0 +1,243 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/trash"
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/metadb"
+)
+
+// revertRig has the key "k", and disks that can go back in time.
+type revertRig struct {
+	*classRig
+	t *testing.T
+	// image is what the disks had, and journal the rows of that time. Gone is what the restore took.
+	image, gone map[ashlar.WriteID]memExtent
+	journal     []meta.Row
+	// newest is the version that the restore made unreadable.
+	newest            Object
+	offline, lacksKey bool
+	kill              context.CancelFunc
+}
+
+func (r *revertRig) Examine(_ context.Context, _ ashlar.BucketID, _ string, extents []ashlar.Extent) (readable, lost bool) {
+	r.stripes.mu.Lock()
+	defer r.stripes.mu.Unlock()
+	for _, x := range extents {
+		if _, ok := r.stripes.live[x.Write]; !ok {
+			return false, !r.offline
+		}
+	}
+	return true, false
+}
+
+func (r *revertRig) Opens(context.Context, meta.Row) bool { return !r.lacksKey }
+
+func (r *revertRig) allRows() (all []meta.Row) {
+	for shard := range ashlar.ShardID(testShards) {
+		all = append(all, r.rows(r.t, shard)...)
+	}
+	return all
+}
+
+// lose restores the disks to the moment before some writes. If their trash was freed, only the journal has its rows.
+func (r *revertRig) lose(freed bool, write func()) {
+	r.image = maps.Clone(r.stripes.live)
+	before := r.allRows()
+	write()
+	if freed {
+		r.journal = before
+		r.emptyTrash(r.t)
+	}
+	r.gone, r.stripes.live, r.newest = r.stripes.live, r.image, r.head(r.t, "k", "")
+}
+
+// revert calls planned between the plan and its execution.
+func (r *revertRig) revert(planned func()) []*Unreadable {
+	ctx, kill := context.WithCancel(r.ctx)
+	defer kill()
+	r.kill = kill
+	reverter := NewReverter(r.Store, r)
+	want(r.t, reverter.Inspect(ctx, r.bucketID(r.t), "k"), nil)
+	want(r.t, reverter.Search(func(see func(meta.Row)) error {
+		for _, found := range r.journal {
+			see(found)
+		}
+		for _, found := range r.allRows() {
+			if found.Key[0] == trash.Kind {
+				see(found)
+			}
+		}
+		return nil
+	}), nil)
+	plan := reverter.Plan(ctx)
+	planned()
+	for _, u := range plan {
+		if u.Kept != nil {
+			reverter.Revert(ctx, u)
+		}
+	}
+	r.background.Wait()
+	return plan
+}
+
+// state returns the key's content, or says why it has none.
+func (r *revertRig) state() string {
+	o, err := r.HeadObject(r.ctx, "b", "k", "")
+	if err != nil {
+		want(r.t, err, ErrNoSuchKey)
+		return "deleted"
+	}
+	if readable, _ := r.Examine(r.ctx, o.Bucket, o.Key, o.Extents); !readable {
+		return "unreadable " + o.ETag
+	}
+	o = r.unlocked(r.t, "b", "k", "")
+	return r.content(r.t, &o, 0, o.Bytes)
+}
+
+func (r *revertRig) putEarlier(kind string) string {
+	r.put(r.t, "b", "k", "oldest")
+	if kind == "parts" {
+		return r.manyParts(r.t, "k")
+	}
+	text := strings.Repeat("earlier ", 1000)
+	e := &Encryption{Mode: SSEC, CustomerKey: customer}
+	if kind == "compressed" {
+		want(r.t, r.SetCompression(r.ctx, "b", true), nil)
+		e = &Encryption{Mode: SSES3}
+	}
+	r.putBytes(r.t, "k", e, []byte(text))
+	return text
+}
+
+// revertCase is one combination of a loss and an event that meets its revert.
+type revertCase struct {
+	versioning, kind, loss, rival string
+	freed, atCommit               bool
+}
+
+func TestRevertAgainstOtherEvents(t *testing.T) {
+	kinds, n := []string{"compressed", "customer key", "parts"}, 0
+	for _, versioning := range []string{"never", "suspended", "enabled", "locked"} {
+		for _, loss := range []string{"overwrite", "two overwrites", "rewrite"} {
+			for _, rival := range []string{"none", "overwrite", "delete", "collection", "hold", "split", "disks return", "kill", "kill after the commit", "second run"} {
+				for i := range 4 {
+					n++
+					c := revertCase{versioning, kinds[n%len(kinds)], loss, rival, i&1 != 0, i&2 != 0}
+					t.Run(fmt.Sprint(c), func(t *testing.T) { synctest.Test(t, c.run) })
+				}
+			}
+		}
+	}
+}
+
+func (c revertCase) run(t *testing.T) {
+	r := &revertRig{classRig: newClassRig(t), t: t}
+	if c.versioning != "never" {
+		want(t, r.SetVersioning(r.ctx, "b", VersioningEnabled), nil)
+		r.put(t, "b", "k", "a version with an id")
+	}
+	switch {
+	case c.versioning == "suspended":
+		want(t, r.SetVersioning(r.ctx, "b", VersioningSuspended), nil)
+	case c.versioning == "locked":
+		want(t, r.SetObjectLock(r.ctx, "b", &DefaultLock{Mode: Compliance, Days: 9}), nil)
+	case c.versioning == "enabled":
+		want(t, r.SetObjectLock(r.ctx, "b", nil), nil)
+	}
+	earlier := r.putEarlier(c.kind)
+	r.lose(c.freed, func() {
+		if c.loss == "rewrite" {
+			_, err := r.widen(t)
+			want(t, err, nil)
+			return
+		}
+		if c.loss == "two overwrites" {
+			r.put(t, "b", "k", "between")
+		}
+		r.put(t, "b", "k", "newest")
+	})
+	allowed, stays := map[string]bool{earlier: true}, c.versioning == "locked"
+	rival := func() {
+		switch c.rival {
+		case "overwrite":
+			r.put(t, "b", "k", "rival")
+			allowed = map[string]bool{"rival": true}
+		case "delete":
+			want(t, r.unput(r.ctx, "b", "k", Conditions{}), nil)
+			allowed = map[string]bool{"deleted": true}
+		case "collection": // by a daemon that had decided before the restore
+			r.emptyTrash(t)
+			allowed["unreadable "+r.newest.ETag], allowed["a version with an id"] = !c.atCommit, !c.atCommit
+		case "hold":
+			stays = r.SetLegalHold(r.ctx, "b", "k", r.newest.Version, true) == nil
+		case "split":
+			b, err := r.catalog.Lookup(r.ctx, "b")
+			want(t, err, nil)
+			r.split(t, slices.IndexFunc(b.Partitions(), func(pt metadb.Partition) bool { return pt.Place == b.PartitionOf("k").Place }))
+		case "disks return":
+			maps.Copy(r.stripes.live, r.gone)
+			allowed = map[string]bool{"newest": true, "between": c.atCommit, earlier: c.atCommit || c.loss == "rewrite"}
+		case "kill", "kill after the commit":
+			r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
+				if c.rival != "kill" {
+					_ = next()
+				}
+				r.kill()
+				return errLost
+			})
+		case "second run":
+			r.revert(func() {})
+		}
+	}
+	if c.atCommit {
+		r.revert(func() { r.once(rival) })
+	} else {
+		r.revert(rival)
+	}
+	r.meta.onCommit(nil)
+	if c.rival != "none" && c.rival != "split" {
+		r.revert(func() {})
+	}
+	r.emptyTrash(t)
+	if got := r.state(); !allowed[got] {
+		t.Fatalf("the key is %.40q", got)
+	}
+	if stays && r.head(t, "k", r.newest.Version).ETag != r.newest.ETag {
+		t.Error("a locked version has changed")
+	}
+	if c.rival == "none" && !c.freed && !stays {
+		r.audit(t)
+	}
+}
+
+func TestRevertSparesWhatMayExistElsewhere(t *testing.T) {
+	for reason, prepare := range map[string]func(*revertRig){
+		"does not respond":       func(r *revertRig) { r.offline = true },
+		"that the keyring lacks": func(r *revertRig) { r.lacksKey = true },
+		"no content was found":   func(r *revertRig) { r.emptyTrash(t) },
+		"the other site": func(r *revertRig) {
+			for shard := range ashlar.ShardID(testShards) {
+				want(t, r.db.Commit(r.ctx, shard, gate.Gate{}.Replace(gate.Open, 1)), nil)
+			}
+		},
+	} {
+		r := &revertRig{classRig: newClassRig(t), t: t}
+		r.putEarlier("compressed")
+		r.lose(false, func() { r.put(t, "b", "k", "newest") })
+		prepare(r)
+		plan := r.revert(func() {})
+		if len(plan) != 1 || plan[0].Kept != nil || !strings.Contains(plan[0].Reason, reason) {
+			t.Errorf("want the reason %q: %+v", reason, plan)
+		}
+	}
+}
