@@ -16,7 +16,6 @@ import (
 	"ashlar/placement/health"
 	"ashlar/tools/internal/connect"
 	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/recovery/local"
 	"ashlar/tools/internal/setup"
 	"ashlar/tools/internal/ui"
@@ -144,12 +143,13 @@ func containerRecoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Recover containers after lost volumes, or under other DNS names",
-		Long: `Recover containers after lost volumes, or under other DNS names.
+		Long: `Recover containers after lost volumes, or under other DNS names. In a container, "ashlar recover"
+does the same.
 
 In a cluster, start all containers as usual, and run this inside one of them. If two of the first
 three have lost their volumes, or the volumes come from another namespace, the placement quorum
-continues from the newest member that is left. Then it does the steps of "ashlar recover", if the
-metadata needs them. If two containers have lost their disks too, the last writes may be lost, and
+continues from the newest member that is left. Then it recovers the metadata and the objects, if
+they need that. If two containers have lost their disks too, the last writes may be lost, and
 it needs --accept-data-loss. It changes nothing in a store that works.
 
 For a single container, run this in place of the default command, with an empty volume, the
@@ -157,32 +157,7 @@ store's devices and a copy of its keyring. Then start the container as usual.
 
 If it is interrupted, run it again.`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			var report *recovery.Report
-			r.Out, r.InContainer = cmd.OutOrStdout(), true
-			rebuild := func(ctx context.Context) (err error) {
-				report, _, err = r.Metadata(ctx, nil)
-				return err
-			}
-			next := "ashlar status"
-			running, err := thisContainer(cmd).Running()
-			if running != nil {
-				err = running.Recover(cmd.Context(), r.AcceptDataLoss, rebuild)
-			} else if err == nil {
-				next = "start the container as usual"
-				err = thisContainer(cmd).Recover(cmd.Context(), r.KeyringFile, func(ctx context.Context, startDaemon func() error) error {
-					r.StartDaemon = startDaemon
-					return rebuild(ctx)
-				})
-			}
-			if err != nil {
-				return exit.ByKind(recoveryError(cmd, err))
-			}
-			if report == nil {
-				return say(cmd, "The placement quorum has a leader, and the metadata needs no recovery.\nNext:  %s\n", next)
-			}
-			return printRecovery(cmd, report, next)
-		},
+		RunE: func(cmd *cobra.Command, _ []string) error { return leadRecovery(cmd, &r, true) },
 	}
 	cmd.Flags().StringVar(&r.KeyringFile, "keyring", "", "`file` with the store's encryption keys (default: the volume's)")
 	cmd.Flags().BoolVar(&r.AcceptDataLoss, "accept-data-loss", false, "continue despite the losses that the findings list")

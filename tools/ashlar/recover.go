@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"ashlar"
 	"ashlar/daemon"
@@ -15,6 +16,7 @@ import (
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/recovery/local"
 	"ashlar/tools/internal/setup"
+	"ashlar/tools/internal/ui"
 )
 
 func addRecoverFlags(cmd *cobra.Command, r *local.Recovery) {
@@ -36,29 +38,37 @@ func recoverCommand() *cobra.Command {
 	var r local.Recovery
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Rebuild lost metadata and the cluster map from the data disks",
-		Long: `Rebuild lost metadata and the cluster map from the data disks.
+		Short: "Find out what was lost or restored, and recover it",
+		Long: `Find out what was lost or restored, and recover it: on a server, in a container or in a pod.
+
+It says what has happened and what would be lost. Then it runs the next step, or names it in
+its last line. It rebuilds lost metadata from the data disks, and compares all objects with the
+disks. If a key's newest content is lost and an earlier one is kept, it offers that. Every loss
+needs --accept-data-loss. If it is interrupted, run it again.
+
+Leave the services running. If a single container does not start, run this in place of its
+command. With --dir it starts the services of a stopped dev cluster.
 
 If everything but the disks is lost: start an empty placement quorum, run "ashlar recover serve"
 on the other servers with disks, and name their addresses or their network with --host-addresses.
 The cluster map on the disks supplies the rest. Start the daemons when the command says so.
-If the quorum has its state, it recovers the shards that are unavailable.
-With --dir it does all of this for a stopped dev cluster.
 
-It prints its findings and its plan before it changes anything. It stops with exit code 3 if
-the journal is damaged or the keyring does not fit. If it is interrupted, run it again. Exit
-code 11 means that the metadata is recovered and some objects cannot be read.
+Exit code 3 means that it needs your consent or another step, and 11 that objects cannot be read.
 
 --work-dir needs space for about twice the metadata. A repeated run reuses what is there, so leave
 "ashlar recover serve" running. A network in --host-addresses can have up to 4,096 addresses.`,
-		Example: "  ashlar recover --host-addresses 10.0.0.2:7201,10.0.0.3:7201 --keyring /root/keyring\n  ashlar recover --dir ashlar-dev",
+		Example: "  ashlar recover\n  ashlar recover --dry-run --json\n  ashlar recover --host-addresses 10.0.0.2:7201,10.0.0.3:7201 --keyring /root/keyring",
 		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return recoverMetadata(cmd, &r, nil) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			target := targetOf(cmd)
+			return leadRecovery(cmd, &r, setup.InContainer() && !target.IsDev() && len(target.Members) == 0)
+		},
 	}
 	addRecoverFlags(cmd, &r)
 	addDiskSources(cmd, &r.Run, "`addresses` that ashlar recover serve prints on the other servers, or networks such as 10.0.0.0/23:7201")
 	cmd.Flags().StringVar(&r.KeyringFile, "keyring", "", "`file` of encryption keys to check (default: keyring-file of gateway.toml)")
 	cmd.Flags().BoolVar(&r.AcceptMissingKeys, "accept-missing-keys", false, "continue although the keyring does not open everything")
+	cmd.Flags().StringArrayVar(&r.Backups, "backup", nil, "metadata backup `file` that may describe earlier content (default: the daily ones)")
 	cmd.AddCommand(recoverShardCommand(), recoverQuorumCommand(), recoverServeCommand())
 	return cmd
 }
@@ -87,37 +97,75 @@ host that has one needs --accept-data-loss. The other shards keep serving.`,
 			if len(shards) == 0 {
 				return exit.Errorf(exit.Usage, "name a shard, for example 3: see `ashlar shard list`")
 			}
-			return recoverMetadata(cmd, &r, shards)
+			prepareRecovery(cmd, &r)
+			report, err := r.Shards(cmd.Context(), shards)
+			if err != nil {
+				return recoveryError(cmd, err)
+			}
+			return cmp.Or(printRecovery(cmd, report), unreadable(report))
 		},
 	}
 	addRecoverFlags(cmd, &r)
 	return cmd
 }
 
-func recoverMetadata(cmd *cobra.Command, r *local.Recovery, shards []ashlar.ShardID) error {
-	if r.Out, r.Target, r.Version = cmd.OutOrStdout(), targetOf(cmd), version; wantsJSON(cmd) {
+func prepareRecovery(cmd *cobra.Command, r *local.Recovery) {
+	r.Out, r.Target, r.Version, r.InContainer = cmd.OutOrStdout(), targetOf(cmd), version, setup.InContainer()
+	if wantsJSON(cmd) {
 		r.Out = cmd.ErrOrStderr()
 	}
-	r.InContainer = setup.InContainer()
-	report, next, err := r.Metadata(cmd.Context(), shards)
-	if err != nil {
-		return recoveryError(cmd, err)
-	}
-	return printRecovery(cmd, report, next)
+	r.Command = "ashlar recover"
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Changed || f.Hidden || f.Name == "dry-run" || f.Name == "json" || f.Name == "accept-data-loss" {
+			return
+		}
+		values := []string{flagValue(cmd, f.Name)}
+		if f.Name == "backup" {
+			values = r.Backups
+		}
+		for _, value := range values {
+			r.Command += " --" + f.Name + "=" + ui.ShellWord(value)
+		}
+	})
 }
 
-func printRecovery(cmd *cobra.Command, report *recovery.Report, next string) error {
-	err := render(cmd, report)
-	if err == nil && !wantsJSON(cmd) {
-		err = say(cmd, "Next:  %s\n", next)
+// leadRecovery prints a report however the recovery ends.
+func leadRecovery(cmd *cobra.Command, r *local.Recovery, ofContainer bool) (err error) {
+	prepareRecovery(cmd, r)
+	var report *recovery.Report
+	if ofContainer {
+		report, err = r.OfContainer(cmd.Context(), thisContainer(cmd))
+		err = exit.ByKind(err)
+	} else {
+		report, err = r.OfServer(cmd.Context())
 	}
-	return cmp.Or(err, unreadable(report))
+	if err != nil && cmd.Context().Err() != nil {
+		return err
+	}
+	if err != nil {
+		report = r.Explain(err)
+		err = recoveryError(cmd, err)
+		if code := exitCode(err); code != 0 { // it prints the error, which belongs before the next step
+			err = exit.Silently(code)
+		}
+	} else if code := report.ExitCode(); code != 0 {
+		err = exit.Silently(code)
+	}
+	report.Next = forThisMachine(report.Next)
+	return cmp.Or(printRecovery(cmd, report), err)
+}
+
+func printRecovery(cmd *cobra.Command, report *recovery.Report) error {
+	if err := render(cmd, report); err != nil || wantsJSON(cmd) {
+		return err
+	}
+	return say(cmd, "Next:  %s\n", report.Next)
 }
 
 // unreadable is an error if a recovery, which may be nil, has left objects that cannot be read.
 func unreadable(report *recovery.Report) error {
 	if report != nil && report.Check.Lost+report.Check.Unknown > 0 {
-		return exit.Errorf(exit.AtRisk, "some objects cannot be read: `ashlar repair report` names them")
+		return exit.Errorf(exit.AtRisk, "some objects cannot be read: `ashlar recover` lists them, and offers their earlier content")
 	}
 	return nil
 }

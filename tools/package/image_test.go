@@ -236,9 +236,12 @@ func onDevices(t *testing.T, s store) {
 	// The volume and one device are lost, and the others have new names.
 	lost := s.volume
 	s.volume, s.devices = newVolume(t), s.devices[1:]
-	s.run(t).exits(3, `see "Recover"`)
+	s.run(t).exits(3, "run `ashlar recover`")
 	recovery := s
-	recovery.args = []string{"recover"}
+	recovery.command = strings.Fields("ashlar recover --dry-run --json --accept-missing-keys")
+	recovery.run(t).exits(0, `"outcome":"planned"`)
+	s.run(t).exits(3, "whose configuration is not on this volume")
+	recovery.command, recovery.args = nil, []string{"recover"}
 	recovery.run(t).exits(3, "keyring")
 	s.run(t).exits(3, "a recovery has not finished")
 	recovery.args, recovery.mounts = []string{"recover", "--keyring", "/tmp/keyring"}, map[string]string{"/tmp": lost + "/config"}
@@ -248,6 +251,9 @@ func onDevices(t *testing.T, s store) {
 	recovery.run(t).exits(0, "start the container as usual")
 	check(t, os.WriteFile(lost+"/config/keyring", []byte("sse-s3 first "+strings.Repeat("A", 43)+"=\n"), 0o600))
 	recovery.run(t).exits(3, "--keyring differs")
+	check(t, os.Truncate(s.volume+"/state/placement/etcd/member/snap/db", 5000))
+	recovery.command = strings.Fields("ashlar recover")
+	recovery.run(t).exits(0, "start the container as usual")
 	c = s.run(t).healthy()
 	get(t, c.s3("ADMIN", rootSecret))
 

@@ -141,9 +141,9 @@ func onMinIOsDrives(t *testing.T, bundle string) {
 
 	// The first drive is lost.
 	s.volumes["/mnt/d1"] = first + "/2"
-	s.run(t).exits(3, `see "Recover"`)
+	s.run(t).exits(3, "run `ashlar recover`")
 	recovery := s.with(append(rootKey("minioadmin", "minioadmin"), "MINIO_VOLUMES=/mnt/d{1...3}")...)
-	recovery.command = strings.Fields("ashlar container recover --keyring /mnt/d3/keyring.copy")
+	recovery.command = strings.Fields("ashlar recover --keyring /mnt/d3/keyring.copy")
 	recovery.run(t).exits(0, "start the container as usual")
 	copied := s.volumes["/mnt/d3"] + "/keyring.copy" // which cannot be written at this start
 	check(t, errors.Join(os.Remove(copied), os.Mkdir(copied, 0o700)))

@@ -309,7 +309,7 @@ func TestPeersMoveAndGrow(t *testing.T) {
 	}
 	p.start(0, 1, 2)
 	p.probes("this container can join when two of", 0, 1, 2)
-	p.fails(0, "container recover", 3, "no volume has the placement quorum")
+	p.fails(0, "recover", 3, "no volume has the placement quorum")
 }
 
 func TestPeersLoseVolumes(t *testing.T) {
@@ -337,9 +337,9 @@ func TestPeersLoseVolumes(t *testing.T) {
 	p.signal(syscall.SIGKILL, 0, 1, 2)
 	p.stores[1].volume, p.stores[2].volume = newVolume(t), newVolume(t)
 	p.start(0, 1, 2)
-	p.probes("run `ashlar container recover`", 1, 2)
-	p.fails(2, "container recover", 3, "last known to be online at")
-	p.once(2, "container recover --accept-data-loss", "RECOVERED")
+	p.probes("run `ashlar recover`", 1, 2)
+	p.fails(2, "recover", 3, "last known to be online at")
+	p.once(2, "recover --accept-data-loss", "RECOVERED")
 	p.ready(0, 1, 2)
 	p.prints(0, "status", "HEALTHY ")
 	p.verify(1)

@@ -148,7 +148,7 @@ func TestPeersMoveToOtherNames(t *testing.T) {
 	// Other names change nothing without the command.
 	p.rename("elsewhere.test")
 	p.start(0, 1)
-	p.probes("run `ashlar container recover`", 0, 1)
+	p.probes("run `ashlar recover`", 0, 1)
 	p.fails(0, "container recover", 3, "store-2.elsewhere.test does not respond")
 	p.signal(syscall.SIGTERM, 0, 1)
 	p.rename(peerDomain)
@@ -158,7 +158,7 @@ func TestPeersMoveToOtherNames(t *testing.T) {
 
 	p.rename("elsewhere.test")
 	p.start(0, 1, 2)
-	p.probes("run `ashlar container recover`", 0, 1, 2)
+	p.probes("run `ashlar recover`", 0, 1, 2)
 	if out := p.once(0, "container recover", "quorum continues from"); strings.Contains(out, "from store-0") {
 		t.Error("the quorum continues from the oldest member")
 	}
@@ -190,7 +190,7 @@ func TestPeersRecoverFromAStaleMember(t *testing.T) {
 	p.signal(syscall.SIGTERM, 0, 1)
 	p.stores[0].volume, p.stores[1].volume = newVolume(t), newVolume(t)
 	p.start(0, 1, 2)
-	p.probes("run `ashlar container recover`", 0, 1)
+	p.probes("run `ashlar recover`", 0, 1)
 	p.once(2, "container recover", "from the journal")
 	p.ready(0, 1, 2)
 	p.once(2, "bucket list", "later")

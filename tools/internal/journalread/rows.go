@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -109,6 +111,30 @@ func (sh *Shard) EachBaseRow(ctx context.Context, fn func(meta.Row) error) error
 	base := sh.set.extent(ctx, sh.base)
 	defer base.ahead.wait()
 	return eachRow(bufio.NewReader(base), fn)
+}
+
+// EachWritten calls fn for every row in any readable record, also in those that a checkpoint has replaced. The
+// rows of older sessions come first. Fn must not keep a row. It fails only when ctx ends.
+func (s *Set) EachWritten(ctx context.Context, fn func(meta.Row)) error {
+	see := func(key, value []byte) {
+		if value != nil {
+			fn(meta.Row{Key: key, Value: value})
+		}
+	}
+	for _, name := range slices.Backward(s.names(func(n journal.Stream) bool { return n.Kind != journal.Map })) {
+		if name.Kind == journal.Changes {
+			w := &walk{ctx: ctx, sh: &Shard{set: s}, see: see}
+			w.scan(name, 0, math.MaxUint64)
+			continue
+		}
+		checkpoint := s.extent(ctx, name)
+		_ = eachRow(bufio.NewReader(checkpoint), func(r meta.Row) error { // the rows before any damage are verified
+			see(r.Key, r.Value)
+			return nil
+		})
+		checkpoint.ahead.wait()
+	}
+	return context.Cause(ctx)
 }
 
 func eachRow(rows *bufio.Reader, fn func(meta.Row) error) error {

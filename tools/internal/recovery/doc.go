@@ -10,7 +10,11 @@
 //     while the shards are reconciled appear only in the report.
 //   - It saves in Run.WorkDir what it is about to replace and still needs, so that an interrupted run
 //     can be repeated. That includes the accepted findings, so the last run reports those of all (accepted.go).
-//   - It frees no piece. Those without a row are kept until `ashlar gc release`.
+//   - It frees no piece, except those of lost content that it replaces. Those without a row are kept until
+//     `ashlar gc release`.
+//
+// Run.Lead is the entire command (lead.go). It names the problems, calls Run.Recover for the metadata, returns
+// unreadable objects to kept content (objects.go), and ends with an Outcome and the next step (outcome.go).
 //
 // Run.Recover chooses the procedure by the state of the placement quorum: an empty quorum means that
 // everything is lost, and a formed one that some shards are. A quorum that is still importing rows means that

@@ -23,9 +23,9 @@ func (r *Run) countPieces(ctx context.Context, s ashlar.Stripe) (held, lacking i
 			continue
 		}
 		_, filling := m.Before(s.ID, i)
-		switch has, err := r.hasPiece(ctx, position, wire.PieceID{Stripe: s.ID, Index: uint8(i)}); {
+		switch has, err := r.hasPieces(ctx, position, wire.PieceID{Stripe: s.ID, Index: uint8(i)}); {
 		case err != nil:
-		case has:
+		case slices.Contains(has, true):
 			held++
 		case !filling:
 			lacking++
@@ -34,13 +34,12 @@ func (r *Run) countPieces(ctx context.Context, s ashlar.Stripe) (held, lacking i
 	return held, lacking
 }
 
-func (r *Run) hasPiece(ctx context.Context, position topology.Seat, id wire.PieceID) (bool, error) {
+func (r *Run) hasPieces(ctx context.Context, position topology.Seat, ids ...wire.PieceID) ([]bool, error) {
 	host, err := r.Hosts.Pieces(position.Host)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupMax)
 	defer cancel()
-	has, err := host.HasPieces(ctx, position.Disk, []wire.PieceID{id})
-	return slices.Contains(has, true), err
+	return host.HasPieces(ctx, position.Disk, ids)
 }

@@ -36,7 +36,13 @@ func (k *keyCheck) see(ctx context.Context, r meta.Row) {
 	if !ok {
 		sealed, ok = directory.SealedKeyOf(r)
 	}
-	if !ok || sealed.KeyID == "" || transit.Sealed(sealed.Sealed) {
+	if ok {
+		k.try(ctx, sealed)
+	}
+}
+
+func (k *keyCheck) try(ctx context.Context, sealed store.SealedKey) {
+	if sealed.KeyID == "" || transit.Sealed(sealed.Sealed) {
 		return
 	}
 	err := store.ErrNoSuchEncryptionKey

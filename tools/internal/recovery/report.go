@@ -31,6 +31,21 @@ type Report struct {
 	Unnamed []string `json:"unnamed"`
 	// Mended are the buckets of which a shard lacked the latest state.
 	Mended []string `json:"buckets_mended"`
+
+	// The remaining fields are set by Run.Lead and Run.Explain.
+	Outcome Outcome `json:"outcome,omitempty"`
+	// Problems say what has happened, and Plan what the run does about it.
+	Problems []string `json:"problems,omitempty"`
+	Plan     []string `json:"plan,omitempty"`
+	// Objects are all versions that were found unreadable.
+	Objects []*store.Unreadable `json:"objects,omitempty"`
+	// Next is the operator's next step.
+	Next string `json:"next,omitempty"`
+	// Changed says that the run has recovered metadata or objects.
+	Changed bool `json:"changed,omitempty"`
+
+	// checkOnly says that there is no recovery of metadata to report.
+	checkOnly bool
 }
 
 const (
@@ -60,18 +75,14 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 		return rep, r.postpone(ctx)
 	}
 	r.say("The metadata is back. Checking the buckets, and comparing the rows with the disks.")
-	c := &operate.Cluster{Maps: r.Place.Map, Meta: client.NewMeta(r.Place.Map, r.Hosts.Shards), Pieces: r.Hosts.Pieces, Status: r.Place.Status}
+	c := r.cluster()
 	r.warnOfLateRows(m, rep)
 	err = r.reconcile(ctx, c.Meta, rep)
 	if err := errors.Join(err, r.keepDone(m, rep)); err != nil { // no further run finds what this one has repaired
 		return nil, fmt.Errorf("the metadata is recovered, but the buckets were not checked: %w\nRun the command again to continue", err)
 	}
-	for try := 0; try < checkTries && (!rep.Check.RowsChecked || len(rep.Check.Silent) > 0); try++ {
-		count, err := r.check(ctx, c)
-		if err != nil {
-			return nil, fmt.Errorf("the metadata is recovered, but the data check failed: %w\nRun the command again for the report", err)
-		}
-		rep.Check = *count
+	if err := r.checkData(ctx, c, rep); err != nil {
+		return nil, fmt.Errorf("the metadata is recovered, but the data check failed: %w\nRun the command again for the report", err)
 	}
 	for _, id := range rep.Check.UnnamedStripes { // they tell which objects are lost
 		var held operate.Held
@@ -107,6 +118,27 @@ func adoptionLoss(a store.Adoption) string {
 		loss += fmt.Sprintf(". More objects may be missing, because a target was not added completely: %v", a.Failure)
 	}
 	return loss
+}
+
+func (r *Run) cluster() *operate.Cluster {
+	return &operate.Cluster{Maps: r.Place.Map, Meta: client.NewMeta(r.Place.Map, r.Hosts.Shards), Pieces: r.Hosts.Pieces, Status: r.Place.Status}
+}
+
+func isComplete(c *wire.Count) bool { return c.RowsChecked && len(c.Silent) == 0 }
+
+// checkData gives a report a new data check, and a complete one if it can.
+func (r *Run) checkData(ctx context.Context, c *operate.Cluster, rep *Report) error {
+	for range checkTries {
+		count, err := r.check(ctx, c)
+		if err != nil {
+			return err
+		}
+		rep.Check = *count
+		if isComplete(count) {
+			break
+		}
+	}
+	return nil
 }
 
 // check runs one data check, and polls for its result.
@@ -186,47 +218,58 @@ func (f *Findings) render(out io.Writer) {
 // Render prints the report for people.
 func (r *Report) Render(out io.Writer) error {
 	var b strings.Builder
+	if r.checkOnly {
+		r.renderOutcome(&b)
+	} else {
+		r.renderMetadata(&b)
+	}
+	renderObjects(&b, r.Objects)
+	_, err := io.WriteString(out, b.String())
+	return err
+}
+
+func (r *Report) renderMetadata(b *strings.Builder) {
 	c := r.Check
 	switch {
-	case c.Lost+c.Unknown > 0:
+	case c.Lost+c.Unknown > 0, r.Outcome == ObjectsUnreadable, r.Outcome == NeedsConsent:
 		b.WriteString("\nRECOVERED, with unreadable objects\n")
+	case r.Outcome == NeedsOperator:
+		b.WriteString("\nRECOVERED, but the problems above remain\n")
 	case len(r.Losses) > 0:
 		b.WriteString("\nRECOVERED, with accepted losses\n")
 	default:
 		b.WriteString("\nRECOVERED\n")
 	}
-	r.render(&b)
+	r.render(b)
 	if !r.MapWritten.IsZero() {
 		b.WriteString("The epoch has advanced by billions on purpose, so that no earlier cluster map can pass for a newer one.\n")
 	}
 	for _, loss := range r.Losses {
-		fmt.Fprintf(&b, "Loss: %s\n", loss)
+		fmt.Fprintf(b, "Loss: %s\n", loss)
 	}
 	if n := len(r.Mended); n > 0 {
-		fmt.Fprintf(&b, "A shard lacked the latest state of %d buckets, now corrected: %s. Set their lifecycle rules, quotas, change feeds and compression again.\n",
+		fmt.Fprintf(b, "A shard lacked the latest state of %d buckets, now corrected: %s. Set their lifecycle rules, quotas, change feeds and compression again.\n",
 			n, strings.Join(r.Mended[:min(n, namesMax)], ", "))
 	}
 	if !c.Ended.IsZero() {
-		fmt.Fprintf(&b, "\nObjects that lack pieces: %d of %d stripes lack some and can be rebuilt, %d cannot be read.\n",
+		fmt.Fprintf(b, "\nObjects that lack pieces: %d of %d stripes lack some and can be rebuilt, %d cannot be read.\n",
 			c.Lacking-c.Lost-c.Unknown, c.Stripes, c.Lost+c.Unknown)
 	}
 	for _, o := range c.Objects[:min(len(c.Objects), namesMax)] {
-		fmt.Fprintf(&b, "  %s: %d pieces of %s left (stripe %s)\n", o.Object, o.Pieces, o.Code, o.Stripe)
+		fmt.Fprintf(b, "  %s: %d pieces of %s left (stripe %s)\n", o.Object, o.Pieces, o.Code, o.Stripe)
 	}
 	if c.Lost > 0 && slices.ContainsFunc(r.Shards, func(sh Shard) bool { return sh.Source == fromJournal }) {
 		b.WriteString("  The end of a journal may be lost with them, without a trace: any change after a shard's COMPLETE UP TO may be missing.\n")
 	}
 	if len(c.Silent) > 0 {
-		fmt.Fprintf(&b, "  These hosts did not respond, and their pieces count as missing: %s\n", strings.Join(c.Silent, ", "))
+		fmt.Fprintf(b, "  These hosts did not respond, and their pieces count as missing: %s\n", strings.Join(c.Silent, ", "))
 	}
 	if c.RowsChecked {
-		fmt.Fprintf(&b, "Pieces that no row names: %d stripes, %d bytes. They are kept until `ashlar gc release`.\n", c.Unnamed, c.UnnamedBytes)
+		fmt.Fprintf(b, "Pieces that no row names: %d stripes, %d bytes. They are kept until `ashlar gc release`.\n", c.Unnamed, c.UnnamedBytes)
 	} else {
-		fmt.Fprintf(&b, "The data check is incomplete: %s\nPieces that no row names are kept until `ashlar gc release`.\n", c.RowsError)
+		fmt.Fprintf(b, "The data check is incomplete: %s\nPieces that no row names are kept until `ashlar gc release`.\n", c.RowsError)
 	}
 	for _, owner := range r.Unnamed {
-		fmt.Fprintf(&b, "  %s\n", owner)
+		fmt.Fprintf(b, "  %s\n", owner)
 	}
-	_, err := io.WriteString(out, b.String())
-	return err
 }

@@ -42,6 +42,10 @@ type Run struct {
 	CheckMap func(*topology.Map) error
 	// StartHosts is called when the daemons can start.
 	StartHosts func() error
+	// Backups are files in which Lead looks for the rows of earlier content.
+	Backups []string
+	// Command repeats this run, without --dry-run and --accept-data-loss.
+	Command string
 	// Out receives findings, plan and progress.
 	Out io.Writer
 
@@ -50,6 +54,13 @@ type Run struct {
 	// status asks the quorum. It is nil outside Recover.
 	status   func() (health.Status, error)
 	prepared *Findings
+	// These were printed: all problems, and the last findings with their plan.
+	problems, plan []string
+	findings       *Findings
+	// alternative is what the status advises, if that may avoid a loss.
+	alternative string
+	// repeated says that an earlier run has recovered the metadata.
+	repeated bool
 	caughtUp bool // the quorum has been given the map from the disks
 	// forksSaved are the shards with two histories, of which this run has saved one in WorkDir.
 	forksSaved map[ashlar.ShardID]bool
@@ -68,6 +79,12 @@ func reject(format string, args ...any) error { return Refusal(fmt.Sprintf(forma
 
 // ErrDryRun ends a Run with DryRun before its first change.
 var ErrDryRun = errors.New("dry run: nothing was changed")
+
+// ErrNoLeader says that the placement quorum does not respond, or has no leader.
+var ErrNoLeader = errors.New("the placement quorum has no leader: start its members, or run `ashlar recover` for the next step")
+
+const errShardsServe = Refusal("the placement quorum has the cluster map, and the shards have a majority of their replicas, so nothing needs recovery there. " +
+	"`ashlar recover` checks the objects too")
 
 const pollEvery = 100 * time.Millisecond
 
@@ -158,7 +175,7 @@ func (r *Run) currentMap(ctx context.Context) (*topology.Map, error) {
 			return m, nil
 		}
 		if time.Since(began) > leaderMax {
-			return nil, errors.Join(errors.New("the placement quorum has no leader: start its members, or see `ashlar recover quorum --help`"), err)
+			return nil, errors.Join(ErrNoLeader, err)
 		}
 		if ashlar.Sleep(ctx, pollEvery) != nil {
 			return nil, context.Cause(ctx)
@@ -333,6 +350,7 @@ func (f *Findings) countDisks(disks []Disk) {
 func (r *Run) consent(f *Findings, plan ...string) error {
 	f.check()
 	f.warnOfOlderGateways()
+	r.findings, r.plan = f, plan
 	r.say("")
 	f.render(r.out())
 	r.list("Warning", f.Warnings)

@@ -82,12 +82,13 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 		return r.report(ctx, last)
 	case len(down) == 0 && last != nil && !slices.ContainsFunc(wanted, func(id ashlar.ShardID) bool { return last.shard(id) == nil }):
 		r.say("The metadata has been recovered already.")
+		r.repeated = true
 		if r.DryRun { // the report reconciles the shards, which writes
 			return &Report{Findings: *last}, ErrDryRun
 		}
 		return r.report(ctx, last)
 	case len(down) == 0:
-		return nil, reject("nothing needs recovery: the placement quorum has the cluster map, and the shards have a majority of their replicas")
+		return nil, errShardsServe
 	}
 	f, plan, err := r.examineAffected(ctx, wanted, down)
 	if err == nil {

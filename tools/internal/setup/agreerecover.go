@@ -31,6 +31,27 @@ import (
 
 const recoverCommands = "`ashlar setup --recover --keyring FILE` brings back a single server, and `ashlar setup --recover --join-file -` one of a running cluster: see docs/tasks/recovery.md"
 
+// AdviseRecovery returns the command that this server needs before its services can start, or nil.
+func AdviseRecovery(configDir string) *recovery.Advice {
+	const next = "`ashlar setup --recover --keyring FILE` for a single server; add `--servers N` if all N servers of a cluster are lost; " +
+		"`ashlar setup --recover --join-file -` if the others run"
+	r := &run{Machine: &Machine{ConfigDir: configDir}}
+	var err error
+	r.record, err = r.readRecord()
+	configured := slices.ContainsFunc(services, func(s service) bool { return exists(r.config(s.name + ".toml")) })
+	switch {
+	case err != nil: // only root may read it
+	case r.record == nil && !configured:
+		return &recovery.Advice{Problem: "no service is configured in " + configDir + ", as after the loss of a system disk", Next: next}
+	case r.record == nil:
+	case r.record.Recovery != nil:
+		return &recovery.Advice{Problem: "the recovery of this server has not finished", Next: "ashlar setup --recover"}
+	case r.checkState("") != nil:
+		return &recovery.Advice{Problem: "this server has its configuration, but its state directories are missing", Next: "mount them if they exist; otherwise " + next}
+	}
+	return nil
+}
+
 // savedFiles are the services' files of a restored configuration directory. A missing one is zero.
 type savedFiles struct {
 	placement placement.Config

@@ -234,7 +234,7 @@ func (o *Container) Serve(ctx context.Context) error {
 	return err
 }
 
-const seeRecover = `see "Recover" in docs/start/container.md`
+const seeRecover = "run `ashlar recover` in place of the container's command: see docs/tasks/recovery.md"
 
 var errInCluster = denied("in a cluster, start all containers as usual, and run this command inside one of them, with `kubectl exec` or `docker exec`")
 
@@ -246,7 +246,7 @@ func (c *container) prepare(ctx context.Context) error {
 			return errRestoring
 		}
 		if c.record.Container.Recovering {
-			return denied("a recovery has not finished: run `ashlar container recover` again")
+			return denied("a recovery has not finished: run `ashlar recover` again")
 		}
 		if err := c.checkState(seeRecover); err != nil {
 			return err
@@ -266,7 +266,7 @@ func (c *container) prepare(ctx context.Context) error {
 	err := c.agree(ctx)
 	if c.out = out; err == nil {
 		code, disks := c.record.Plan.Large, len(c.record.Unclaimed)
-		survives := strings.Replace(shape{1, disks}.survives(code), "system disk needs `ashlar setup --", "volume needs `ashlar container ", 1)
+		survives := strings.Replace(shape{1, disks}.survives(code), "system disk needs `ashlar setup --", "volume needs `ashlar ", 1)
 		c.say("Creating a store on %s with the erasure code %v. It survives %s.", ui.Count(disks, "disk"), code, survives)
 	}
 	return err

@@ -34,7 +34,7 @@ import (
 // then the others still dial it, and a rejected connection costs them less than a timeout.
 const lingerAfterStop = 4 * time.Second
 
-const seeLostVolumes = `see "Lost volumes" in docs/start/container-cluster.md`
+const seeLostVolumes = `see "A cluster of containers" in docs/tasks/recovery.md`
 
 // checkForm rejects a volume that belongs elsewhere.
 func (c *container) checkForm() error {
@@ -236,7 +236,7 @@ func (c *container) enterCluster(ctx context.Context, q *client.Client) error {
 	m, err := ledMap(ctx, q)
 	switch {
 	case err != nil:
-		return fmt.Errorf("this container can join when two of %s, %s and %s run with their data. If two of those volumes are lost permanently, run `ashlar container recover` in one container (%v)",
+		return fmt.Errorf("this container can join when two of %s, %s and %s run with their data. If two of those volumes are lost permanently, run `ashlar recover` in one container (%v)",
 			rec.Members[0].Name, rec.Members[1].Name, rec.Members[2].Name, err)
 	case differs(rec.Plan.ID, m.Cluster):
 		return denied("this container's volume or devices belong to the cluster %v, and ASHLAR_PEERS to %v: mount the right ones, or empty ones", rec.Plan.ID, m.Cluster)

@@ -23,7 +23,7 @@ import (
 )
 
 // A pod cannot be run once with other arguments, and a variable that asks for a restore could stay
-// set. So `ashlar container restore` and `recover` run inside a container, and send instructions to
+// set. So `ashlar container restore` and `ashlar recover` run inside a container, and send instructions to
 // all:
 //
 //	pause     run no gateway while the command runs, so that a backup has every acknowledged write
@@ -317,7 +317,7 @@ func (c *container) awaitRelease(ctx context.Context) (err error) {
 	return c.waitFor(ctx, func() error {
 		c.endAbandonedPause()
 		return errors.New("a backup is being restored. If `ashlar container restore` was interrupted, run it again in a container. " +
-			"If it has finished or is not wanted, run `ashlar container recover`")
+			"If it has finished or is not wanted, run `ashlar recover`")
 	})
 }
 
@@ -363,7 +363,7 @@ func (c *container) awaitMove(ctx context.Context) error {
 		return c.waitFor(ctx, func() error {
 			m, err := ledMap(ctx, q)
 			if err != nil {
-				return fmt.Errorf("this volume is from a cluster at %s, and ASHLAR_PEERS has other names. To continue under these, run `ashlar container recover` in one container. "+
+				return fmt.Errorf("this volume is from a cluster at %s, and ASHLAR_PEERS has other names. To continue under these, run `ashlar recover` in one container. "+
 					"Otherwise set the previous names again", state.QuorumAt[0].RPC)
 			}
 			if differs(rec.Plan.ID, m.Cluster) {

@@ -109,6 +109,6 @@ func (c *container) checkDisksKnown(ctx context.Context, saved *topology.Map) er
 
 func rejectMovedData(changes []string) error {
 	return denied("nothing was changed, because objects could be unreadable after this restore. Since the backup, %s.\n"+
-		"Restore a later backup. For lost metadata use `ashlar container recover`, and for deleted objects `ashlar undelete`. "+
+		"Restore a later backup. For lost metadata use `ashlar recover`, and for deleted objects `ashlar undelete`. "+
 		"--accept-moved-data restores this one regardless", strings.Join(changes, ", and "))
 }

@@ -12,54 +12,118 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr"
+	"ashlar/placement"
 	"ashlar/placement/client"
 )
 
-// Recover gives a volume the configuration and the placement member that rebuild needs, which
-// is `ashlar recover`. The keyring at keyringPath becomes the store's.
-func (o *Container) Recover(ctx context.Context, keyringPath string, rebuild func(ctx context.Context, startDaemon func() error) error) error {
-	return o.with(ctx, func(ctx context.Context, c *container) (err error) {
-		if c.env.cluster != nil {
-			return errInCluster
-		}
-		var ring []byte
-		if keyringPath != "" {
-			_, ring, err = readKeyring(keyringPath)
-			if info, _ := os.Stat(keyringPath); errors.Is(err, fs.ErrPermission) || info != nil && info.Mode().Perm()&0o007 != 0 {
-				return invalid("--keyring: only the container's user may read %s. On the host, run `chown %d` and `chmod 600` on that file", keyringPath, os.Geteuid())
-			} else if err != nil {
-				return invalid("--keyring: %w", err)
-			}
-		}
-		if c.record == nil {
-			err = c.agreeToRecover(ctx)
-		} else if c.record.Container.Restoring != nil {
-			err = errRestoring
-		} else {
-			err = c.checkState("move " + c.ConfigDir + " away too, and name its keyring with --keyring")
-		}
-		if err == nil && ring != nil {
-			err = c.checkNoNewerCopy(ring)
-		}
-		if err != nil {
-			return err
-		}
+// RecoverSteps are the parts of a stopped container's recovery that its command supplies.
+type RecoverSteps struct {
+	// KeyringFile, if set, becomes the store's keyring.
+	KeyringFile string
+	// Problem is told what has happened.
+	Problem func(string)
+	// CheckFiles is called when the volume is held, and before any service starts.
+	CheckFiles func() error
+	// Preview is set for a dry run. If the volume has no placement member to start, it replaces Rebuild.
+	Preview func(ctx context.Context, disks []string) error
+	// Rebuild is `ashlar recover` on a server.
+	Rebuild func(ctx context.Context, startDaemon func() error) error
+}
+
+// Recover gives a volume the configuration and the placement member that steps.Rebuild needs.
+func (o *Container) Recover(ctx context.Context, steps RecoverSteps) error {
+	err := o.with(ctx, func(ctx context.Context, c *container) error { return c.recover(ctx, steps, false) })
+	if !errors.Is(err, serviceStopped(placementService.name)) || !ashlar.Is(err, ashlar.Corrupt) {
+		return err
+	}
+	// Only its start shows that a member is damaged.
+	return o.with(ctx, func(ctx context.Context, c *container) error { return c.recover(ctx, steps, true) })
+}
+
+func (c *container) recover(ctx context.Context, steps RecoverSteps, memberDamaged bool) error {
+	if err := steps.CheckFiles(); err != nil {
+		return err
+	}
+	if c.env.cluster != nil {
+		return errInCluster
+	}
+	ring, err := readKeyringFlag(steps.KeyringFile)
+	if err != nil {
+		return err
+	}
+	prepare, err := c.diagnose(steps.Problem, memberDamaged)
+	if err == nil && ring != nil {
+		err = c.checkNoNewerCopy(ring)
+	}
+	if err != nil {
+		return err
+	}
+	dryRun := steps.Preview != nil
+	if dryRun && (prepare != nil || !c.hasMember()) {
+		return steps.Preview(ctx, c.diskPatterns())
+	}
+	if !dryRun {
 		adopt := func(context.Context) error { return c.adoptKeyring(ring) }
-		if err := inTurn(ctx, c.writeFiles, adopt, c.configure, c.startMember); err != nil {
-			return err
-		}
-		if _, err := c.clusterMap(ctx); err != nil {
-			return err
-		}
-		if err := rebuild(ctx, func() error { return c.Start(ctx, daemonService.name) }); err != nil {
-			return err
-		}
-		if err := c.rememberCluster(ctx); err != nil {
-			return err
-		}
-		c.record.Container.Recovering, c.record.Done = false, true
-		return c.save()
-	})
+		prepare = append(prepare, c.writeFiles, adopt, c.configure)
+	}
+	if err := inTurn(ctx, append(prepare, c.startMember)...); err != nil {
+		return err
+	}
+	if _, err := c.clusterMap(ctx); err != nil {
+		return err
+	}
+	if err := steps.Rebuild(ctx, func() error { return c.Start(ctx, daemonService.name) }); err != nil || dryRun {
+		return err
+	}
+	if err := c.rememberCluster(ctx); err != nil {
+		return err
+	}
+	c.record.Container.Recovering, c.record.Done = false, true
+	return c.save()
+}
+
+// readKeyringFlag returns nil without a path.
+func readKeyringFlag(path string) ([]byte, error) {
+	if path == "" {
+		return nil, nil
+	}
+	_, ring, err := readKeyring(path)
+	if info, _ := os.Stat(path); errors.Is(err, fs.ErrPermission) || info != nil && info.Mode().Perm()&0o007 != 0 {
+		return nil, invalid("--keyring: only the container's user may read %s. On the host, run `chown %d` and `chmod 600` on that file", path, os.Geteuid())
+	}
+	if err != nil {
+		return nil, invalid("--keyring: %w", err)
+	}
+	return ring, nil
+}
+
+// diagnose returns the steps that the volume needs before a placement member can start on it.
+func (c *container) diagnose(problem func(string), memberDamaged bool) (steps []func(context.Context) error, err error) {
+	if c.record == nil {
+		problem("The volume has no configuration of a store.")
+		return append(steps, c.agreeToRecover), nil
+	}
+	if c.record.Container.Restoring != nil {
+		return nil, errRestoring
+	}
+	if err := c.checkState("move the folders config and state out of the volume, and run `ashlar recover --keyring FILE` with the keyring from config"); err != nil {
+		return nil, err
+	}
+	if memberDamaged || !c.hasMember() && c.record.Plan.ID != (ashlar.ClusterID{}) {
+		problem("The directory of the placement member is missing or damaged.")
+		return append(steps, c.setMemberAside), nil
+	}
+	return nil, nil
+}
+
+func (c *container) hasMember() bool {
+	return placement.Config{Dir: c.state(placementService.name)}.HasState()
+}
+
+// setMemberAside leaves an empty quorum, so that everything is recovered from the disks.
+func (c *container) setMemberAside(context.Context) error {
+	c.record.Container.Recovering, c.record.Done = true, false
+	return c.keepQuorumAs("etcd.before-" + timestamp())
 }
 
 // agreeToRecover claims nothing. The erasure codes come from the disks later.

@@ -82,11 +82,16 @@ func verifyBackup(ctx context.Context, path string) (backup.Info, error) {
 
 // emptyQuorum keeps the quorum of a restore that is continued.
 func (c *container) emptyQuorum(context.Context) error {
+	return c.keepQuorumAs(c.record.Container.Restoring.Kept)
+}
+
+// keepQuorumAs saves the record, and renames the member's directory unless it has done so before.
+func (c *container) keepQuorumAs(name string) error {
 	if err := c.save(); err != nil {
 		return err
 	}
 	dir := c.state(placementService.name)
-	if kept := filepath.Join(dir, c.record.Container.Restoring.Kept); !exists(kept) {
+	if kept := filepath.Join(dir, name); !exists(kept) {
 		err := ashlar.RenameFile(filepath.Join(dir, "etcd"), kept)
 		if errors.Is(err, fs.ErrNotExist) {
 			err = errors.Join(os.Mkdir(kept, 0o700), syncDir(dir))

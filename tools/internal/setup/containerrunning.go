@@ -17,6 +17,7 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 	"ashlar/tools/internal/minioserver"
+	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/ui"
 )
 
@@ -292,7 +293,7 @@ func (r *Running) restore(ctx context.Context, info backup.Info, steps RestoreSt
 func (r *Running) stop(ctx context.Context, all []standing, o instruction, obeyed func(standing) bool) error {
 	for _, some := range [][]standing{all[:len(r.members)], all[len(r.members):]} {
 		if err := r.send(ctx, some, o, obeyed); err != nil {
-			return fmt.Errorf("%w. `ashlar container recover` cancels the restore", err)
+			return fmt.Errorf("%w. `ashlar recover` cancels the restore", err)
 		}
 	}
 	return nil
@@ -321,7 +322,7 @@ func (r *Running) backUpPaused(ctx context.Context, all []standing, o instructio
 	// An earlier restore may have left a container without its quorum.
 	paused := slices.DeleteFunc(slices.Clone(all), func(c standing) bool { return !c.Hold.Paused })
 	if err := r.release(ctx, paused); err != nil {
-		return fmt.Errorf("the present state cannot be backed up, and %w. `ashlar container recover` cancels the restore", err)
+		return fmt.Errorf("the present state cannot be backed up, and %w. `ashlar recover` cancels the restore", err)
 	}
 	return denied("nothing was changed, because the present state cannot be backed up: %v. --accept-data-loss continues without that", err)
 }
@@ -361,16 +362,50 @@ func (r *Running) Recover(ctx context.Context, acceptLoss bool, rebuild func(con
 	})
 }
 
-func (r *Running) continueQuorum(ctx context.Context, all []standing, acceptLoss bool) error {
+// PlanRecovery returns what Recover would do before it can examine the metadata, and what that may lose.
+// It changes nothing.
+func (r *Running) PlanRecovery(ctx context.Context) (p recovery.Step, err error) {
+	found, err := r.survey(ctx)
+	switch {
+	case err != nil:
+		return p, err
+	case found.importing() || found.begun() && !found.status.Formed:
+		return p, errUnfinishedRestore
+	case len(found.held) > 0:
+		return recovery.Step{Problem: "A restore has stopped the services.", Action: "Cancel the restore, and start the services."}, nil
+	case found.led():
+		return p, nil
+	}
+	from, loss, err := r.findSurvivor(ctx, found.all)
+	if err != nil || from == nil {
+		return p, err
+	}
+	return recovery.Step{
+		Problem: "Most placement members have lost their volumes, or have other DNS names.",
+		Action:  "Continue the placement quorum from " + hostName(from.peer) + ", and rebuild the other two members.",
+		Loss:    loss,
+	}, nil
+}
+
+// findSurvivor returns nil if there are enough members for a quorum.
+func (r *Running) findSurvivor(ctx context.Context, all []standing) (from *standing, loss string, err error) {
 	members := r.askAll(ctx, r.members)
 	if _, err := checkResponding(members); err != nil || ctx.Err() != nil {
-		return errors.Join(ctx.Err(), err)
+		return nil, "", errors.Join(ctx.Err(), err)
 	}
-	from, err := survivor(members)
+	from, err = survivor(members)
+	if err != nil || from == nil {
+		return nil, "", err
+	}
+	return from, possibleLoss(*from, slices.Concat(members, all[len(members):])), nil
+}
+
+func (r *Running) continueQuorum(ctx context.Context, all []standing, acceptLoss bool) error {
+	from, loss, err := r.findSurvivor(ctx, all)
 	if err != nil || from == nil {
 		return err
 	}
-	if loss := possibleLoss(*from, slices.Concat(members, all[len(members):])); loss != "" {
+	if loss != "" {
 		if !acceptLoss {
 			return denied("nothing was changed, because data may be lost: %s.\nBring back one of those volumes, or continue with --accept-data-loss", loss)
 		}

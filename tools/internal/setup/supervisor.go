@@ -3,7 +3,6 @@ package setup
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"time"
@@ -16,6 +15,11 @@ type supervisor struct {
 	fail    context.CancelCauseFunc
 	running []supervised
 }
+
+// serviceStopped names a service that has ended by itself.
+type serviceStopped string
+
+func (s serviceStopped) Error() string { return "the " + string(s) + " service has stopped" }
 
 type supervised struct {
 	name string
@@ -34,7 +38,7 @@ func (s *supervisor) start(ctx context.Context, name string) error {
 		err := s.run(ctx, name)
 		switch {
 		case ctx.Err() == nil:
-			s.fail(errors.Join(fmt.Errorf("the %s service has stopped", name), err))
+			s.fail(errors.Join(serviceStopped(name), err))
 			err = nil
 		case errors.Is(err, context.Canceled):
 			err = nil

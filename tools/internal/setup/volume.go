@@ -148,7 +148,7 @@ func (c *container) chooseStorage(ctx context.Context) error {
 		path := f.Device.Path
 		switch err := unix.Stat(path, &st); {
 		case f.State == diskmgr.Ours || f.State == diskmgr.Foreign:
-			return denied("%s is a disk of a store whose configuration is not on this volume: mount that store's volume at %s. If it is lost, see \"Recover\" in docs/start/container.md", path, volumeDir)
+			return denied("%s is a disk of a store whose configuration is not on this volume: mount that store's volume at %s. If it is lost, %s", path, volumeDir, seeRecover)
 		case diskmgr.InDirectory(path) && (f.State == diskmgr.Blank || os.IsNotExist(err) || err == nil && st.Size == 0): // createInDirectories checks it
 		case f.State != diskmgr.Blank || err != nil || unix.Access(path, unix.W_OK) != nil:
 			return denied("%s. No device was changed", problem(f))

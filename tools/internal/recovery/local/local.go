@@ -1,4 +1,4 @@
-// Package local runs a recovery from the operator's server.
+// Package local runs a recovery from the operator's server or container.
 //
 // It takes the disks, the keyring and the placement member from the configuration files in /etc/ashlar, or from a
 // dev cluster, which it starts if that is stopped. Package recovery does the work, except that PlacementQuorum can
@@ -35,12 +35,15 @@ type Recovery struct {
 	Target connect.Target
 	// KeyringFile overrides that of gateway.toml.
 	KeyringFile string
-	// StartDaemon is nil where the operator starts the daemons.
-	StartDaemon func() error
 	// Version is that of the program, for the services of a dev cluster.
 	Version string
 	// InContainer words the next steps for a container.
 	InContainer bool
+
+	// startDaemon is nil where the operator starts the daemons.
+	startDaemon func() error
+	// returned says that this run has returned a directory to the state of an archive.
+	returned bool
 }
 
 // advise prints what the operator does next.
@@ -52,9 +55,9 @@ func (r *Recovery) advise(text string) error {
 	return err
 }
 
-// Metadata recovers some shards, or whatever is lost. Next says what the operator does afterwards.
-func (r *Recovery) Metadata(ctx context.Context, shards []ashlar.ShardID) (report *recovery.Report, next string, err error) {
-	do, next := r.inCluster, "ashlar status; ashlar plan if disks have changed hosts"
+// Shards recovers some shards, or without any whatever the cluster needs.
+func (r *Recovery) Shards(ctx context.Context, shards []ashlar.ShardID) (*recovery.Report, error) {
+	do, next := r.inCluster, "ashlar status"
 	if dir := r.Target.Dir; r.Target.IsDev() {
 		r.WorkDir = cmp.Or(r.WorkDir, filepath.Join(dir, "recover"))
 		if !r.devRuns(ctx) {
@@ -62,8 +65,18 @@ func (r *Recovery) Metadata(ctx context.Context, shards []ashlar.ShardID) (repor
 		}
 	}
 	r.WorkDir = cmp.Or(r.WorkDir, WorkDirDefault)
-	report, err = do(ctx, shards)
-	return report, next, err
+	report, err := do(ctx, shards)
+	if err == nil && report.Next == "" {
+		report.Next = next
+	}
+	return report, err
+}
+
+func (r *Recovery) run(ctx context.Context, shards []ashlar.ShardID) (*recovery.Report, error) {
+	if len(shards) == 0 {
+		return r.Lead(ctx)
+	}
+	return r.Recover(ctx, shards)
 }
 
 func (r *Recovery) devRuns(ctx context.Context) bool {
@@ -83,11 +96,14 @@ func (r *Recovery) inCluster(ctx context.Context, shards []ashlar.ShardID) (*rec
 	r.Place, r.Hosts, r.Identity = q.Client, q.Hosts, q.Identity
 	r.Discover = true
 	r.StartHosts = func() error {
-		if r.StartDaemon != nil {
-			return r.StartDaemon()
+		if r.startDaemon != nil {
+			return r.startDaemon()
 		}
 		if m := q.Map(); m.Formed() {
-			return connect.CheckListening(m)
+			if connect.CheckListening(m) != nil {
+				return &recovery.Advice{Problem: "the hosts of a dev cluster in one process have no listener", Next: "stop `ashlar dev`, and run the command again"}
+			}
+			return nil
 		}
 		return r.advise("Run `systemctl start ashlar-daemon` on every server with disks.")
 	}
@@ -105,7 +121,7 @@ func (r *Recovery) inCluster(ctx context.Context, shards []ashlar.ShardID) (*rec
 			return nil, err
 		}
 	}
-	return r.Recover(ctx, shards)
+	return r.run(ctx, shards)
 }
 
 // readKeyring reads the file of --keyring, or else the usual one if it is there.
@@ -158,5 +174,5 @@ func (r *Recovery) inStoppedDev(ctx context.Context, shards []ashlar.ShardID) (*
 		return nil, err
 	}
 	r.StartHosts = func() error { return c.StartHosts(ctx) }
-	return r.Recover(ctx, shards)
+	return r.run(ctx, shards)
 }

@@ -173,7 +173,7 @@ func (r *release) move(t *testing.T) {
 	useNamespace(t, "second")
 	apply(t, manifests)
 	run(t, "helm", "install", "--values", values, "ashlar", chart)
-	r.awaitProbes(t, "ashlar container recover", "ashlar-0", "ashlar-1", "ashlar-2")
+	r.awaitProbes(t, "ashlar recover", "ashlar-0", "ashlar-1", "ashlar-2")
 	r.follow(t, "Move to another namespace")
 	r.await(t, "ashlar", 3)
 	r.healthy(t, 3)
@@ -204,10 +204,10 @@ func (r *release) loseTwoVolumes(t *testing.T) {
 	run(t, "kubectl", "delete", "--wait=false", "pvc/data-ashlar-0", "pvc/data-ashlar-1")
 	run(t, "kubectl", "delete", "--force", "--grace-period=0", "pod/ashlar-0", "pod/ashlar-1")
 	r.awaitProbes(t, "If two of those volumes are lost", "ashlar-0", "ashlar-1")
-	if _, err := try("", "kubectl", "exec", "ashlar-0", "--", "ashlar", "container", "recover"); !strings.Contains(fmt.Sprint(err), "--accept-data-loss") {
+	if _, err := try("", "kubectl", "exec", "ashlar-0", "--", "ashlar", "recover"); !strings.Contains(fmt.Sprint(err), "--accept-data-loss") {
 		t.Errorf("a recovery without consent: %v", err)
 	}
-	t.Log(inPod(t, "container", "recover", "--accept-data-loss"))
+	t.Log(inPod(t, "recover", "--accept-data-loss"))
 	r.await(t, "ashlar", 3)
 	r.healthy(t, 3)
 }

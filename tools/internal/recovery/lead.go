@@ -1,0 +1,185 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/wire"
+	"ashlar/internal/parallel"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/store"
+)
+
+const (
+	// startMax bounds the wait for daemons that are starting, and statusLagMax that for a status that
+	// shows the result of a step.
+	startMax     = 30 * time.Second
+	statusLagMax = 15 * time.Second
+	statusEvery  = 5 * pollEvery
+)
+
+var (
+	// recoverable are the health codes that only a recovery of the metadata ends.
+	recoverable = []string{health.ShardsLost, health.ShardsRolledBack, health.ShardsMissing, health.QuorumOutdated, health.RecoveryUnfinished}
+	// blocking are those under which objects cannot be read, whatever a data check has found.
+	blocking = append([]string{health.ShardsUnavailable, health.QuorumLost, health.KeyringMismatch}, recoverable...)
+)
+
+// raised returns the first of some health codes that a status has, or nil.
+func raised(st health.Status, codes ...string) *health.Code {
+	if i := slices.IndexFunc(st.Codes, func(c health.Code) bool { return slices.Contains(codes, c.Code) }); i >= 0 {
+		return &st.Codes[i]
+	}
+	return nil
+}
+
+// Lead recovers whatever the cluster needs: the metadata, and then the objects. Explain makes a report of its error.
+func (r *Run) Lead(ctx context.Context) (*Report, error) {
+	defer r.out().Clear()
+	r.StartHosts = sync.OnceValue(r.StartHosts)
+	rep, err := r.recoverMetadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	st, err := r.awaitStatus(ctx, func(st health.Status) bool {
+		return raised(st, blocking...) == nil || raised(st, health.KeyringMismatch) != nil || !rep.Changed && raised(st, recoverable...) != nil
+	})
+	if err == nil && !rep.Changed && raised(st, recoverable...) != nil { // a disk has shown a newer journal meanwhile
+		rep, err = r.recoverMetadata(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if rep.Check.RowsChecked && rep.Check.Lost+rep.Check.Unknown+st.UnreadableStripes > 0 {
+		if err := r.recoverObjects(ctx, rep, st.UnreadableObjects); err != nil {
+			return nil, fmt.Errorf("the unreadable objects were not recovered: %w\nRun the command again to continue", err)
+		}
+	}
+	st, err = r.awaitStatus(ctx, func(st health.Status) bool { return st.UnreadableStripes == 0 || rep.hasUnreadable() })
+	if err != nil {
+		return nil, err
+	}
+	rep.Outcome, rep.Next = r.conclude(rep, st, r.keyringProblem(ctx, st))
+	rep.Problems, rep.Plan = r.problems, r.plan
+	return rep, nil
+}
+
+// recoverMetadata returns a report with a data check, also if the metadata needs no recovery.
+func (r *Run) recoverMetadata(ctx context.Context) (*Report, error) {
+	if err := r.diagnose(ctx); err != nil {
+		return nil, err
+	}
+	r.repeated = false
+	rep, err := r.Recover(ctx, nil)
+	if err == nil {
+		rep.Changed = !r.repeated
+		return rep, nil
+	}
+	if needless := errors.Is(err, errShardsServe) || r.repeated && errors.Is(err, ErrDryRun); !needless {
+		if st, unknown := r.Place.Status(ctx); unknown == nil && raised(st, recoverable...) == nil && raised(st, health.ShardsUnavailable) != nil {
+			r.alternative = raised(st, health.ShardsUnavailable).Next
+		}
+		return nil, err
+	}
+	r.say("The metadata needs no recovery. Comparing it with the disks.")
+	rep = &Report{Findings: Findings{Cluster: r.Place.Map().Name}, checkOnly: true}
+	return rep, r.checkData(ctx, r.cluster(), rep)
+}
+
+// diagnose says what has happened, once the status can tell.
+func (r *Run) diagnose(ctx context.Context) error {
+	m, err := r.currentMap(ctx)
+	if err != nil {
+		return err
+	}
+	if !m.Formed() {
+		r.Problem("The placement quorum has no complete cluster, as after the loss of its directories.")
+		return nil
+	}
+	if err := r.StartHosts(); err != nil {
+		return err
+	}
+	if err := r.awaitHosts(ctx); err != nil {
+		return err
+	}
+	st, err := r.awaitStatus(ctx, func(st health.Status) bool {
+		settled := st.ShardsUnconfirmed == 0 && raised(st, health.ShardsUnavailable) == nil
+		return settled || st.Hosts.Up < st.Hosts.Total || raised(st, recoverable...) != nil
+	})
+	r.noteCodes(st)
+	return err
+}
+
+// noteCodes names the first problem of each health code that concerns a recovery.
+func (r *Run) noteCodes(st health.Status) {
+	causes := []string{health.ZoneDown, health.HostDown, health.DiskFailed, health.DiskSetBack, health.DiskLostData, health.DeviceRefused}
+	seen := map[string]bool{health.ShardsUnavailable: raised(st, health.ShardsLost, health.ShardsRolledBack) != nil}
+	for _, c := range st.Codes {
+		if !seen[c.Code] && (c.Severity() == health.Critical || slices.Contains(causes, c.Code)) {
+			r.Problem(c.Code + ": " + c.Summary)
+		}
+		seen[c.Code] = true
+	}
+}
+
+// awaitHosts waits until the cluster map shows which daemons respond. After a start it has the hosts as they
+// were, and the disks of one that is merely late would count as lost.
+func (r *Run) awaitHosts(ctx context.Context) error {
+	for began := time.Now(); ; {
+		hosts := r.Place.Map().Hosts
+		responds := make([]bool, len(hosts))
+		parallel.Each(4*hostsAtOnce, slices.All(hosts), func(i int, h topology.Host) {
+			if h.State != topology.HostOut {
+				_, err := r.ask(ctx, h.ID, wire.BackupRequest{Step: wire.BackupMap})
+				responds[i] = err == nil || ashlar.Is(err, ashlar.Invalid) || ashlar.Is(err, ashlar.Denied)
+			}
+		})
+		agrees := slices.EqualFunc(hosts, responds, func(h topology.Host, responds bool) bool { return responds == (h.State == topology.HostUp) })
+		overdue := time.Since(began) > startMax
+		switch {
+		case slices.Contains(responds, true) && (agrees || overdue):
+			return nil
+		case overdue:
+			return &Advice{Problem: "no daemon responds", Next: "systemctl start ashlar-daemon on every server with disks; then `" + r.Command + "`"}
+		}
+		if ashlar.Sleep(ctx, statusEvery) != nil {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// awaitStatus returns the first status that is as wanted, or else the last one.
+func (r *Run) awaitStatus(ctx context.Context, wanted func(health.Status) bool) (health.Status, error) {
+	for began := time.Now(); ; {
+		st, err := r.Place.Status(ctx)
+		if err == nil && wanted(st) || time.Since(began) > statusLagMax {
+			return st, err
+		}
+		if ashlar.Sleep(ctx, statusEvery) != nil {
+			return st, context.Cause(ctx)
+		}
+	}
+}
+
+// keyringProblem tries the keyring on a sample of the objects, if no gateway runs that would report a wrong one.
+func (r *Run) keyringProblem(ctx context.Context, st health.Status) string {
+	if len(st.Gateways) > 0 || r.Keyring == nil || r.AcceptMissingKeys {
+		return ""
+	}
+	sample, _ := store.SampleSealedKeys(ctx, r.cluster().Meta, st.Shards) // the data check names a shard that fails
+	keys := newKeyCheck(r.Keyring)
+	for _, sealed := range sample {
+		keys.try(ctx, sealed)
+	}
+	if len(keys.failed) == 0 {
+		return ""
+	}
+	return "The keyring " + slices.Min(slices.Collect(maps.Keys(keys.failed))) + ", which objects need."
+}

@@ -1,0 +1,186 @@
+package recovery
+
+// How a recovery ends, and what the operator does next.
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/s3gw/store"
+	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/ui"
+)
+
+// Outcome says how a recovery has ended. Scripts depend on the values.
+type Outcome string
+
+// Only Intact and Recovered promise that a complete data check has found every object readable.
+const (
+	Intact            Outcome = "intact"
+	Recovered         Outcome = "recovered"
+	Planned           Outcome = "planned" // a dry run has stopped before its first change
+	NeedsConsent      Outcome = "needs-consent"
+	NeedsOperator     Outcome = "needs-operator"
+	ObjectsUnreadable Outcome = "unreadable"
+	Failed            Outcome = "failed"
+)
+
+const consentFlag = " --accept-data-loss"
+
+// Advice is a Refusal with a step that only the operator can take.
+type Advice struct{ Problem, Next string }
+
+func (a *Advice) Error() string { return a.Problem }
+func (a *Advice) Unwrap() error { return Refusal(a.Problem) }
+
+// Step is what has to be done before the metadata can be examined. Loss may be empty.
+type Step struct{ Problem, Action, Loss string }
+
+// Problem says what has happened, unless it was said before.
+func (r *Run) Problem(text string) {
+	if !slices.Contains(r.problems, text) {
+		r.problems = append(r.problems, text)
+		r.say("Problem: %s", text)
+	}
+}
+
+// Preview ends a dry run with a step.
+func (r *Run) Preview(s Step) error {
+	r.Problem(s.Problem)
+	r.findings, r.plan = &Findings{}, []string{s.Action, "Examine the metadata and the objects."}
+	r.say("Plan: %s", strings.Join(r.plan, " "))
+	if s.Loss == "" {
+		return ErrDryRun
+	}
+	r.findings.Losses = []string{s.Loss}
+	r.list("Loss", r.findings.Losses)
+	if !r.AcceptDataLoss {
+		return reject("data may be lost.\nBring back what is missing, or continue with%s", consentFlag)
+	}
+	return ErrDryRun
+}
+
+// again returns the command that does what a dry run has planned.
+func (r *Run) again() string {
+	if r.AcceptDataLoss {
+		return r.Command + consentFlag
+	}
+	return r.Command
+}
+
+// Explain returns the report of a recovery that has ended with an error.
+func (r *Run) Explain(err error) *Report {
+	rep := &Report{Findings: *cmp.Or(r.findings, &Findings{}), Problems: r.problems, Plan: r.plan, checkOnly: true}
+	if errors.Is(err, ErrDryRun) {
+		rep.Outcome, rep.Next = Planned, r.again()
+		return rep
+	}
+	text := err.Error()
+	rep.Problems = append(rep.Problems, text)
+	advice, isAdvice := errors.AsType[*Advice](err)
+	_, isRefusal := errors.AsType[Refusal](err)
+	switch {
+	case isAdvice:
+		rep.Outcome, rep.Next = NeedsOperator, advice.Next
+	case !isRefusal && !ashlar.Is(err, ashlar.Denied):
+		rep.Outcome, rep.Next = Failed, "correct that, and run `"+r.again()+"` again"
+	case strings.Contains(text, consentFlag) && r.alternative != "":
+		rep.Outcome, rep.Next = NeedsConsent, r.alternative+"; to accept the loss instead, run `"+r.Command+consentFlag+"`"
+	case strings.Contains(text, consentFlag):
+		rep.Outcome, rep.Next = NeedsConsent, r.Command+consentFlag
+	default: // the last line of a rejection has its remedy
+		rep.Outcome, rep.Next = NeedsOperator, text[strings.LastIndexByte(text, '\n')+1:]
+	}
+	return rep
+}
+
+func (r *Report) hasUnreadable() bool {
+	return r.Check.Lost+r.Check.Unknown > 0 || slices.ContainsFunc(r.Objects, func(u *store.Unreadable) bool { return !u.Reverted })
+}
+
+// conclude evaluates the last data check, and a status from after it. The next step is empty if there is none.
+func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ Outcome, next string) {
+	again := "; then `" + r.Command + "`"
+	blocked := raised(st, blocking...)
+	switch {
+	case count(rep.Objects, isEarlier) > 0 && !r.AcceptDataLoss:
+		return NeedsConsent, r.Command + consentFlag
+	case count(rep.Objects, isKept) > 0 && r.DryRun:
+		return Planned, r.again()
+	case rep.hasUnreadable():
+		return ObjectsUnreadable, r.adviseOnUnreadable(rep, st)
+	case blocked != nil:
+		r.Problem(blocked.Code + ": " + blocked.Summary)
+		return NeedsOperator, blocked.Next
+	case keyringProblem != "":
+		r.Problem(keyringProblem)
+		return NeedsOperator, "put the newest keyring back" + again
+	case !rep.Check.RowsChecked:
+		r.Problem("It is not known whether all objects are readable: " + cmp.Or(rep.Check.RowsError, "an older release has run the data check"))
+		return NeedsOperator, cmp.Or(st.Next(), "ashlar status") + again
+	case st.UnreadableStripes > 0:
+		r.Problem("The status still counts unreadable stripes, although the objects that were examined are readable.")
+		return NeedsOperator, "wait a minute for the repair" + again
+	case rep.Changed:
+		return Recovered, ""
+	}
+	return Intact, ""
+}
+
+func (r *Run) adviseOnUnreadable(rep *Report, st health.Status) string {
+	switch {
+	case slices.ContainsFunc(rep.Objects, func(u *store.Unreadable) bool { return u.Kept != nil && !u.Reverted }):
+		return "correct what the list names, and run `" + r.again() + "` again"
+	case st.Hosts.Up < st.Hosts.Total || st.Disks.Up < st.Disks.Total:
+		return "bring back the offline hosts and disks that `ashlar status` names; if daemon.toml lacks disks, add them and restart the daemon; " +
+			"if a host is destroyed, `ashlar host declare-lost HOST`; then `" + r.Command + "`" + adviseOnSites(rep)
+	}
+	return "bring back newer disks, or write these objects again from another copy, or delete their versions; " +
+		"--backup FILE looks for earlier content in a metadata backup" + adviseOnSites(rep)
+}
+
+func adviseOnSites(rep *Report) string {
+	if !slices.ContainsFunc(rep.Objects, func(u *store.Unreadable) bool { return u.Paired }) {
+		return ""
+	}
+	return "; to get them from the other site, make that the primary with `ashlar site promote` if it is the standby, and run `ashlar site verify --repair` there"
+}
+
+// ExitCode is that of the command whose Lead has returned the report.
+func (r *Report) ExitCode() int {
+	switch {
+	case r.Outcome == ObjectsUnreadable, r.Outcome == NeedsConsent && r.Changed:
+		return exit.AtRisk
+	case r.Outcome == NeedsConsent, r.Outcome == NeedsOperator:
+		return exit.Rejected
+	}
+	return 0
+}
+
+// renderOutcome is for a run that has recovered no metadata.
+func (r *Report) renderOutcome(out io.Writer) {
+	switch {
+	case r.Check.Ended.IsZero(): // an error has said everything
+		return
+	case r.Outcome == Intact:
+		fmt.Fprintln(out, "\nNothing needs recovery: the disks have enough pieces of every object.")
+	case r.Outcome == Recovered:
+		fmt.Fprintln(out, "\nRECOVERED: the disks have enough pieces of every object.")
+	case r.hasUnreadable():
+		fmt.Fprintln(out, "\nSome objects cannot be read.")
+	}
+	for _, loss := range r.Losses {
+		fmt.Fprintf(out, "Loss: %s\n", loss)
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(namedAsLost(&r.Check)))) {
+		if !slices.ContainsFunc(r.Objects, func(u *store.Unreadable) bool { return u.Bucket+"/"+u.Key == name }) {
+			fmt.Fprintf(out, "%s, or an unfinished upload of it, lacks too many pieces.\n", ui.Escape(name))
+		}
+	}
+}

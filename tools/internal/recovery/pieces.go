@@ -1,0 +1,166 @@
+package recovery
+
+// Whether content is readable, lost, or only offline.
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/locate"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/wire"
+	"ashlar/ec"
+	"ashlar/internal/parallel"
+	"ashlar/placement/topology"
+)
+
+const (
+	// stripesPerLookup are looked up together, on disksPerLookup disks at a time.
+	stripesPerLookup = 512
+	disksPerLookup   = 64
+	pieceReadMax     = time.Minute
+)
+
+// lookup is what the indexes of the disks say about some pieces.
+type lookup struct {
+	holders map[wire.PieceID][]topology.Seat
+	// doubted pieces may be on a disk that has not responded.
+	doubted map[wire.PieceID]bool
+}
+
+func piecesOf(s ashlar.Stripe) (ids []wire.PieceID) {
+	for i := range uint8(s.Code.Pieces()) {
+		ids = append(ids, wire.PieceID{Stripe: s.ID, Index: i})
+	}
+	return ids
+}
+
+// lookUp asks the disks that the cluster map names for the pieces of some stripes.
+func (r *Run) lookUp(ctx context.Context, stripes []ashlar.Stripe) lookup {
+	m := r.Place.Map()
+	l := lookup{map[wire.PieceID][]topology.Seat{}, map[wire.PieceID]bool{}}
+	questions := map[topology.Seat][]wire.PieceID{}
+	for _, s := range stripes {
+		for i, id := range piecesOf(s) {
+			places := locate.Piece(m, s.ID, i)
+			l.doubted[id] = places.Away
+			for _, disk := range places.Live {
+				questions[disk] = append(questions[disk], id)
+			}
+		}
+	}
+	r.askIndexes(ctx, l, questions)
+	return l
+}
+
+// lookEverywhere asks all disks for the pieces of a stripe, because any may be a handoff disk.
+func (r *Run) lookEverywhere(ctx context.Context, l lookup, s ashlar.Stripe) {
+	m, ids := r.Place.Map(), piecesOf(s)
+	questions := map[topology.Seat][]wire.PieceID{}
+	for n := range topology.DiskNum(len(m.Disks)) {
+		if m.Readable(n) {
+			questions[locate.Disk(m, n)] = ids
+		}
+	}
+	r.askIndexes(ctx, l, questions)
+}
+
+func (r *Run) askIndexes(ctx context.Context, l lookup, questions map[topology.Seat][]wire.PieceID) {
+	var mu sync.Mutex
+	parallel.Each(disksPerLookup, maps.All(questions), func(disk topology.Seat, ids []wire.PieceID) {
+		has, err := r.hasPieces(ctx, disk, ids...)
+		mu.Lock()
+		defer mu.Unlock()
+		for i, id := range ids {
+			if err != nil || len(has) != len(ids) {
+				l.doubted[id] = true
+			} else if has[i] && !slices.Contains(l.holders[id], disk) {
+				l.holders[id] = append(l.holders[id], disk)
+			}
+		}
+	})
+}
+
+// suffices reports whether the indexes list k pieces of a stripe.
+func (l lookup) suffices(s ashlar.Stripe) bool {
+	listed := slices.DeleteFunc(piecesOf(s), func(id wire.PieceID) bool { return len(l.holders[id]) == 0 })
+	return len(listed) >= int(s.Code.K)
+}
+
+// verify reads the pieces of a stripe until k are good: an index also lists those that are damaged.
+func (r *Run) verify(ctx context.Context, l lookup, s ashlar.Stripe) (readable, lost bool) {
+	good, doubted := 0, 0
+	buffer := make([]byte, ec.LayoutOf(s).PieceBytes())
+	for _, id := range piecesOf(s) {
+		isGood, isDoubted := false, l.doubted[id]
+		for _, disk := range l.holders[id] {
+			err := r.readPiece(ctx, disk, id, buffer)
+			isGood = isGood || err == nil
+			isDoubted = isDoubted || !absent(err)
+		}
+		if isGood {
+			good++
+		} else if isDoubted {
+			doubted++
+		}
+		if good == int(s.Code.K) {
+			return true, false
+		}
+	}
+	return false, good+doubted < int(s.Code.K)
+}
+
+func (r *Run) readPiece(ctx context.Context, disk topology.Seat, id wire.PieceID, into []byte) error {
+	host, err := r.Hosts.Pieces(disk.Host)
+	if err != nil {
+		return ashlar.E("recover", "", ashlar.Unavailable, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, pieceReadMax)
+	defer cancel()
+	return host.GetPiece(ctx, wire.PieceRange{PieceID: id, Disk: disk.Disk, Epoch: r.Place.Map().Epoch}, into)
+}
+
+// examiner gives a store.Reverter its evidence.
+type examiner struct{ *Run }
+
+// Examine calls nothing lost while a host is offline and not marked out: it may have any piece on a handoff disk.
+func (e examiner) Examine(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) (readable, lost bool) {
+	readable = true
+	for _, x := range extents {
+		for stripes := range slices.Chunk(slices.Collect(x.Stripes(bucket, key, 0, x.Bytes)), stripesPerLookup) {
+			l := e.lookUp(ctx, stripes)
+			for _, s := range stripes {
+				if good, _ := e.verify(ctx, l, s); good {
+					continue
+				}
+				e.lookEverywhere(ctx, l, s)
+				good, gone := e.verify(ctx, l, s)
+				if gone || ctx.Err() != nil {
+					return false, gone && len(hostsDown(e.Place.Map())) == 0
+				}
+				readable = readable && good
+			}
+		}
+	}
+	return readable, false
+}
+
+func (e examiner) Opens(ctx context.Context, row meta.Row) bool {
+	keys := newKeyCheck(e.Keyring)
+	keys.see(ctx, row)
+	return len(keys.failed) == 0
+}
+
+// hostsDown names the hosts that are offline, and not marked out.
+func hostsDown(m *topology.Map) (names []string) {
+	for _, h := range m.Hosts {
+		if h.State != topology.HostUp && h.State != topology.HostOut {
+			names = append(names, h.Name)
+		}
+	}
+	return names
+}
