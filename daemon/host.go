@@ -260,7 +260,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 		empty := len(m.Hosts) == 0
 		if m = h.otherCluster(ctx, m.Cluster); m == nil {
 			if empty && ashlar.Is(err, ashlar.Denied) {
-				err = fmt.Errorf("%w\nThe placement quorum is empty. If it has lost its state, see `ashlar recover --help`", err)
+				err = fmt.Errorf("%w\nThe placement quorum is empty. If it has lost its state, run `ashlar recover`", err)
 			}
 			return err
 		}

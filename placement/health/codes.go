@@ -258,7 +258,7 @@ func (r *raiser) service() {
 			"A recovery on %s has not reconciled the metadata shards yet, so they may disagree about a bucket. If a shard has a second history, its objects get 404, or an older version.", oneLine(u.Server))
 	}
 	if n := r.st.UnreadableStripes; n > 0 {
-		r.add(StripesUnreadable, "", "bring back every disk and host that held their pieces; if daemon.toml lacks disks, add them and restart the daemon; what stays lost must come from another copy",
+		r.add(StripesUnreadable, "", "bring back every disk and host that held their pieces; if daemon.toml lacks disks, add them and restart the daemon; then `ashlar recover` lists the objects, and offers their earlier content",
 			"%s cannot be read: too few of their pieces are left%s.", plural(int(n), "stripe"), objects(r.st.UnreadableObjects))
 	}
 	if w.Unreadable > 0 {
@@ -268,11 +268,11 @@ func (r *raiser) service() {
 		r.unavailableShards()
 	}
 	if !r.st.Formed && r.f.Heard {
-		r.add(Forming, "", "journalctl -u ashlar-daemon on the hosts that are missing; if a cluster has lost its state directories, `ashlar recover --help`",
+		r.add(Forming, "", "journalctl -u ashlar-daemon on the hosts that are missing; if a cluster has lost its state directories, `ashlar recover`",
 			"The cluster is not formed yet: %s.", r.f.Forming)
 	}
 	if !r.f.Heard {
-		r.add(QuorumLost, "", "systemctl start ashlar-placement on the offline members; if their directories are lost, `ashlar recover quorum` on one that is left",
+		r.add(QuorumLost, "", "systemctl start ashlar-placement on the offline members; if their directories are lost, `ashlar recover` on one that is left",
 			noLeader)
 	}
 }

@@ -8,7 +8,8 @@ var containerWords = []struct {
 	server    *regexp.Regexp
 	container string
 }{
-	{regexp.MustCompile("`ashlar recover quorum` on one that is left"), "`ashlar container recover` in one that is left"},
+	{regexp.MustCompile("`ashlar recover( quorum)?` on one that is left"), "`ashlar recover` in one that is left"},
+	{regexp.MustCompile("rename the directory, start the member and run `ashlar recover quorum`"), "run `ashlar recover` in place of the container's command"},
 	{regexp.MustCompile(", with `systemctl stop ashlar-\\w+`( on its machine)?| && systemctl start ashlar-\\w+"), ""},
 	{regexp.MustCompile("Run `systemctl start ashlar-\\w+`"), "Start the container"},
 	{regexp.MustCompile(`systemctl status ashlar-\w+`), "check the container and its log"},

@@ -46,7 +46,7 @@ func TestLostObjectsHideNoRemedy(t *testing.T) {
 	}
 	for _, p := range []problem{
 		waitingShard,
-		{"`ashlar recover shard 3`", holdShard(3, Journal{State: JournalNewer})},
+		{"`ashlar recover`", holdShard(3, Journal{State: JournalNewer})},
 		{"`ashlar recover` brings", holdShard(3, Journal{State: JournalStoreDamaged})},
 		{"ashlar recover", func(_ *topology.Map, f *Facts) { f.Outdated = true }},
 		{"delete objects, or enlarge", stateVolume("a1", 0)},

@@ -51,7 +51,7 @@ func (r *raiser) unavailableShards() {
 	}
 	var next []string
 	if len(offline) > 0 {
-		next = append(next, "bring the hosts below back, or if they are destroyed run `ashlar recover shard "+offline[0]+"`")
+		next = append(next, "bring the hosts below back, or if they are destroyed run `ashlar recover`")
 	}
 	if len(recovering) > 0 {
 		next = append(next, "shard "+list(recovering)+" is being recovered: if that was interrupted, run `ashlar recover` again")
@@ -75,12 +75,8 @@ func (r *raiser) unavailableShards() {
 	}
 	if len(rolledBack) > 0 {
 		next = append(next, "see "+ShardsRolledBack)
-		remedy := "ashlar recover"
-		if len(rolledBack) == 1 {
-			remedy += " shard " + rolledBack[0]
-		}
 		r.add(ShardsRolledBack, "", "if daemon.toml lacks disks, add them and restart the daemon; "+
-			"bring back the newest state directories; if they are gone, `"+remedy+"`, or without a journal `ashlar shard accept-rollback "+rolledBack[0]+"`",
+			"bring back the newest state directories; if they are gone, `ashlar recover`, or without a journal `ashlar shard accept-rollback "+rolledBack[0]+"`",
 			"%s (%s) lost acknowledged writes: the state directories are old copies. Requests for their keys get 503, and unreferenced data is not freed.",
 			plural(len(rolledBack), "metadata shard"), list(rolledBack))
 	}
@@ -91,11 +87,7 @@ func (r *raiser) unavailableShards() {
 		if survivors {
 			left = "The replicas that are left may lack the last writes; keep their state directories."
 		}
-		remedy := "ashlar recover"
-		if len(lost) == 1 {
-			remedy += " shard " + lost[0]
-		}
-		r.add(ShardsLost, "", "if the state directories still exist, mount them and restart the daemons; otherwise `"+remedy+"`",
+		r.add(ShardsLost, "", "if the state directories still exist, mount them and restart the daemons; otherwise `ashlar recover`",
 			"%s (%s) lost the data of too many replicas, on %s. %s Requests for their keys get 503, and unreferenced data is not freed.",
 			plural(len(lost), "metadata shard"), list(lost), list(slices.Compact(hosts)), left)
 	}

@@ -23,7 +23,7 @@ func TestEachUnavailableShardGetsTheRemedyOfItsCause(t *testing.T) {
 		discards bool
 		edit     func(m *topology.Map, f *Facts, i int)
 	}{
-		{"if they are destroyed run `ashlar recover shard #`", false, func(_ *topology.Map, f *Facts, i int) { set(f, i, ReplicaLags, ReplicaLags) }},
+		{"if they are destroyed run `ashlar recover`", false, func(_ *topology.Map, f *Facts, i int) { set(f, i, ReplicaLags, ReplicaLags) }},
 		{"shard # is being recovered", true, func(m *topology.Map, _ *Facts, i int) { m.Shards[i].Survivor = ashlar.ReplicaID(10*i + 1) }},
 		{"(no response): bring offline disks back", false, func(_ *topology.Map, f *Facts, i int) {
 			f.Held[ashlar.ShardID(i)] = Journal{State: JournalComparing, Error: "no response"}
@@ -32,7 +32,7 @@ func TestEachUnavailableShardGetsTheRemedyOfItsCause(t *testing.T) {
 			f.Held[ashlar.ShardID(i)] = Journal{State: JournalComparing, Error: Listing}
 		}},
 		{"hosts of shard #, which are up but have no leader", true, func(_ *topology.Map, f *Facts, i int) { f.Leaderless = append(f.Leaderless, ashlar.ShardID(i)) }},
-		{"`ashlar recover shard #`, or without a journal `ashlar shard accept-rollback #`", true, func(_ *topology.Map, f *Facts, i int) {
+		{"`ashlar recover`, or without a journal `ashlar shard accept-rollback #`", true, func(_ *topology.Map, f *Facts, i int) {
 			f.Held[ashlar.ShardID(i)] = Journal{State: JournalNewer}
 		}},
 		{"1 metadata shard (#) lost the data of too many replicas, on b1, b3. The replicas that are left may lack", true, func(_ *topology.Map, f *Facts, i int) {
@@ -76,7 +76,7 @@ func TestEachUnavailableShardGetsTheRemedyOfItsCause(t *testing.T) {
 		says("have no leader", has(leaderless))
 		says("see "+ShardsRolledBack, has(rolledBack))
 		says("see "+ShardsLost, has(lost))
-		says("otherwise `ashlar recover shard 6`", has(lost))
+		says("otherwise `ashlar recover`", has(lost))
 		unavailable := subset&^(1<<damagedStore) != 0 // a damaged store has only its own code
 		says("no metadata was discarded", unavailable && !discards)
 		if st.raises(ShardsUnavailable) != unavailable {

@@ -131,7 +131,7 @@ func (t Target) status(ctx context.Context, ask func(*placement.Client, context.
 	}
 	defer c.Close()
 	if s, err = ask(c, ctx); ashlar.Is(err, ashlar.Unavailable) {
-		err = fmt.Errorf("%w\nNo placement member responds. Start them; if their directories are lost, see `ashlar recover quorum --help`", err)
+		err = fmt.Errorf("%w\nNo placement member responds. Start them; if their directories are lost, run `ashlar recover`", err)
 	}
 	return s, err
 }

@@ -124,7 +124,7 @@ func TestWrongInputChangesNothing(t *testing.T) {
 		}
 	}
 	unchanged(3, `has a different key under the name "dev"`, "--keyring", etc(other, "keyring"))
-	unchanged(0, "Dry run", "--dry-run")
+	unchanged(0, `"outcome":"planned"`, "--dry-run", "--json")
 	damageCheckpoints(t, disks[2:3])
 	unchanged(0, "Dry run", "--dry-run")
 	damageCheckpoints(t, disks[2:3]) // intact again

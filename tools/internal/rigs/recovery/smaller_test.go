@@ -132,7 +132,7 @@ func TestQuorumFromOneMemberAndFromTheHosts(t *testing.T) {
 	erase(t, cfg.Dir, "placement/p[1245]")
 	statusSays(t, p.Members(), "ashlar recover quorum")
 	left := start(t, "placement", "--config", etc(cfg, "p3.toml"))
-	statusSays(t, p.Members(), "`ashlar recover quorum` on one that is left")
+	statusSays(t, p.Members(), "`ashlar recover` on one that is left")
 	start(t, "recover", "quorum", "--config", etc(cfg, "p3.toml")).ends(t, 3, "p3 has epoch")
 	left.stop(syscall.SIGKILL)
 	start(t, "recover", "quorum", "--config", etc(cfg, "p3.toml")).ends(t, 0, "Risk:", "p3 continues")
