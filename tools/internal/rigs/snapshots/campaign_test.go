@@ -36,7 +36,7 @@ var sample = []string{
 }
 
 var (
-	caseList = flag.String("snapshots.cases", strings.Join(racetest.Scaled(sample, sample[:4]), ","), "all, or a list of numbers, ranges such as 1-31, and names such as '2of3-running-*'")
+	caseList = flag.String("snapshots.cases", strings.Join(racetest.Scaled(sample, sample[:4]), ","), "all, any:40, or a list of numbers, ranges such as 1-31, and names such as '2of3-running-*'")
 	seed     = flag.Uint64("snapshots.seed", 1, "selects the servers, the devices, the changes and the objects")
 	atOnce   = flag.Int("snapshots.parallel", devtest.AtOnce(5), "cases that run at once")
 	program  = flag.String("snapshots.program", "", "absolute path of the ashlar binary (default: that of this tree)")

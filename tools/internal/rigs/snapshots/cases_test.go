@@ -97,11 +97,14 @@ func (c restoreCase) drawChanges(seed uint64, random *rand.Rand) changes {
 	return drawn
 }
 
-// selectCases takes a list of numbers, ranges, patterns of names, or "all".
+// selectCases takes a list of numbers, ranges, patterns of names, "all", or "any:N" for N cases that the seed draws.
 func selectCases(list string) ([]restoreCase, error) {
 	var selected []restoreCase
 	for term := range strings.SplitSeq(list, ",") {
 		matching := slices.DeleteFunc(allCases(), func(c restoreCase) bool { return !c.matches(term) })
+		if n, err := strconv.Atoi(strings.TrimPrefix(term, "any:")); err == nil && n > 0 && strings.HasPrefix(term, "any:") {
+			matching = drawCases(n)
+		}
 		if len(matching) == 0 {
 			return nil, fmt.Errorf("no case matches %q: want all, a number, a range such as 1-31, or a name such as '2of3-running-*'", term)
 		}
@@ -112,6 +115,12 @@ func selectCases(list string) ([]restoreCase, error) {
 		}
 	}
 	return selected, nil
+}
+
+func drawCases(n int) []restoreCase {
+	all := allCases()
+	rand.New(rand.NewPCG(*seed, 0)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return all[:min(n, len(all))]
 }
 
 func (c restoreCase) matches(term string) bool {
@@ -130,7 +139,7 @@ func (c restoreCase) matches(term string) bool {
 
 func TestSelectCases(t *testing.T) {
 	for list, want := range map[string]int{
-		"all": 248, "7": 1, "1-31,20-40": 40, "2of3-*": 62, "*-stopped-index": 4, "1of1-running-index+meta,3": 1, "249": 0, "1,nothing": 0,
+		"all": 248, "any:40": 40, "7": 1, "1-31,20-40": 40, "2of3-*": 62, "*-stopped-index": 4, "1of1-running-index+meta,3": 1, "249": 0, "1,nothing": 0,
 	} {
 		if got, err := selectCases(list); len(got) != want || (err != nil) != (want == 0) {
 			t.Errorf("%s selects %d cases, want %d; error: %v", list, len(got), want, err)

@@ -54,8 +54,6 @@ func (c *cluster) defaults(s *server, args []string) []string {
 		return []string{"--keyring", s.keyring()}
 	case is("keyring", "rewrap"):
 		return append(quorum, "--keyring", s.keyring())
-	case is("recover", "shard"):
-		return append(quorum, "--work-dir", s.path("recover"))
 	case is("recover", "quorum"):
 		return append(quorum, "--config", s.config(placementService), "--devices", c.configuredDevices(s))
 	case is("recover"):

@@ -3,8 +3,10 @@
 package snapshots
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -53,10 +55,11 @@ func (s *streak) outlastsStatusLag(pause time.Duration) bool {
 	return time.Duration(s.polls-1)*pause > statusLag
 }
 
-// repair is the operator after the restore. It follows the status until that is HEALTHY and all
-// objects can be read.
+// repair is the operator after the restore. It begins with ashlar recover, and follows the status until that
+// is HEALTHY and all objects can be read.
 func (r *run) repair() {
 	defer r.writeEagerly()()
+	r.runRemedy(r.chosen[0], []string{"recover"})
 	var state, advice streak
 	followed := map[string]time.Time{}
 	probed := false
@@ -87,12 +90,9 @@ func (r *run) repair() {
 			probed = r.probe(slices.DeleteFunc(r.model.all(), func(o object) bool { return r.damage.objects[o.key] })) == nil
 		case advice.age() < patience || time.Since(followed[advice.value]) < repeatAfter:
 		case onlyUnreadable(st):
-			before := len(r.remedies)
-			if r.follow(parseAdvice(st.Next())); len(r.remedies) == before {
-				r.replaceLostObjects()
-			} else {
-				probed, state.since = false, time.Now()
-			}
+			r.follow(parseAdvice(st.Next()))
+			r.replaceLostObjects()
+			probed, state.since = false, time.Now()
 			followed[advice.value] = time.Now()
 		case hasProblem(st):
 			before := len(r.remedies)
@@ -289,20 +289,57 @@ func (r *run) systemctl(s step, servers []*server, verb, kind string) {
 // run again, not replaced by the next. If the command asks for consent to a loss, it gets that only if
 // the loss is real. Otherwise the operator does what the rejection advises about an old daemon.toml.
 func (r *run) runRemedy(s *server, args []string) bool {
-	const consent, exitUnreadable = "--accept-data-loss", 11
+	const consent = "--accept-data-loss"
 	text := "ashlar " + strings.Join(args, " ")
 	r.did(step{action: text})
 	out := r.ashlar(s, args...)
 	if out.exitCode == exitRejected && strings.Contains(out.stderr, consent) && r.damage.journal && !slices.Contains(args, consent) {
 		return r.runRemedy(s, append(args, consent))
 	}
+	r.checkAllClear(out)
 	if out.exitCode == exitRejected && strings.Contains(out.stderr, "disks that an old daemon.toml lacks") {
 		r.follow([]step{{action: putBackDaemonFile}, {action: "systemctl restart ashlar-daemon"}})
 	}
-	if done := out.exitCode == 0 || out.exitCode == exitUnreadable; done && acceptsLoss.MatchString(text) {
+	if done := out.exitCode == 0 || strings.Contains(out.stdout, "\nRECOVERED"); done && acceptsLoss.MatchString(text) {
 		r.lossReport += out.stdout
 	} else if done {
 		r.report += out.stdout
 	}
-	return out.exitCode != exitRejected
+	if r.checkKeptContent(out) && !slices.Contains(args, consent) {
+		return r.runRemedy(s, append(args, consent))
+	}
+	return out.exitCode != exitRejected || strings.Contains(out.stdout, "\nRECOVERED")
+}
+
+// checkAllClear fails the case if a recovery says that nothing is needed, although the restore has destroyed an object.
+func (r *run) checkAllClear(out output) {
+	if strings.Contains(out.stdout, "Nothing needs recovery") && len(r.damage.objects) > 0 && !r.damage.journal {
+		r.failf("the objects %v are destroyed, but:\n%s", r.damage.objects, out)
+	}
+}
+
+var keptLine = regexp.MustCompile(`(?m)^` + clustertest.BucketName + ` +(\S+) .* (can return|has returned) to its content`)
+
+// checkKeptContent checks the keys that a recovery lists with earlier content, and reports whether it only offers that.
+func (r *run) checkKeptContent(out output) (offers bool) {
+	for _, line := range keptLine.FindAllStringSubmatch(out.stdout, -1) {
+		all := r.model.all()
+		o := all[slices.IndexFunc(all, func(o object) bool { return o.key == line[1] })]
+		if !r.damage.objects[o.key] && !r.lostWithJournal(o) {
+			r.failf("the devices have the newest content of %s, but:\n%s", o.key, out)
+		}
+		if line[2] == "can return" {
+			offers = true
+			continue
+		}
+		r.await("the earlier content of "+o.key, pollEvery, func() error {
+			got, err := clustertest.Get(r.t.Context(), r.chosen[0].s3, o.key, "")
+			if earlier := (object{key: o.key, size: len(got)}); err == nil && (earlier.size >= o.size || !bytes.Equal(got, earlier.content())) {
+				r.failf("%s has returned to %d bytes that it never had", o.key, len(got))
+			}
+			return err
+		})
+		r.writeAgain([]object{o})
+	}
+	return offers
 }
