@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ashlar"
+	repairqueue "ashlar/daemon/repair"
 	"ashlar/daemon/wire"
 	"ashlar/internal/parallel"
 	"ashlar/placement/health"
@@ -23,6 +24,8 @@ const (
 	startMax     = 30 * time.Second
 	statusLagMax = 15 * time.Second
 	statusEvery  = 5 * pollEvery
+	// ownStartMax leaves a daemon the time to rebuild its indexes.
+	ownStartMax = time.Hour
 )
 
 var (
@@ -49,6 +52,9 @@ func (r *Run) Lead(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	st, err := r.awaitStatus(ctx, func(st health.Status) bool {
+		if r.Copied && st.RepairPieces > 0 && st.UnreadableStripes == 0 { // the repair may yet find them unreadable
+			return false
+		}
 		return raised(st, blocking...) == nil || raised(st, health.KeyringMismatch) != nil || !rep.Changed && raised(st, recoverable...) != nil
 	})
 	if err == nil && !rep.Changed && raised(st, recoverable...) != nil { // a disk has shown a newer journal meanwhile
@@ -58,6 +64,9 @@ func (r *Run) Lead(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	if rep.Check.RowsChecked && rep.Check.Lost+rep.Check.Unknown+st.UnreadableStripes > 0 {
+		if len(st.UnreadableObjects) >= repairqueue.ObjectsMax && st.UnreadableStripes > rep.Check.Lost+rep.Check.Unknown {
+			r.Problem("The hosts name only some of the objects whose pieces are damaged. Once these are replaced, a further run may list more.")
+		}
 		if err := r.recoverObjects(ctx, rep, st.UnreadableObjects); err != nil {
 			return nil, fmt.Errorf("the unreadable objects were not recovered: %w\nRun the command again to continue", err)
 		}
@@ -109,6 +118,9 @@ func (r *Run) diagnose(ctx context.Context) error {
 	if err := r.awaitHosts(ctx); err != nil {
 		return err
 	}
+	if err := r.awaitIndexes(ctx); err != nil {
+		return err
+	}
 	st, err := r.awaitStatus(ctx, func(st health.Status) bool {
 		settled := st.ShardsUnconfirmed == 0 && raised(st, health.ShardsUnavailable) == nil
 		return settled || st.Hosts.Up < st.Hosts.Total || raised(st, recoverable...) != nil
@@ -146,6 +158,8 @@ func (r *Run) awaitHosts(ctx context.Context) error {
 		switch {
 		case slices.Contains(responds, true) && (agrees || overdue):
 			return nil
+		case overdue && r.OwnsHosts && time.Since(began) < ownStartMax:
+			r.out().Set(0, 0, "waiting for the daemon")
 		case overdue:
 			return &Advice{Problem: "no daemon responds", Next: "systemctl start ashlar-daemon on every server with disks; then `" + r.Command + "`"}
 		}

@@ -42,6 +42,10 @@ type Run struct {
 	CheckMap func(*topology.Map) error
 	// StartHosts is called when the daemons can start.
 	StartHosts func() error
+	// OwnsHosts says that they run in this process, so that Lead waits for as long as a start may take.
+	OwnsHosts bool
+	// Copied says that the disks were copied while they were in use, so that no journal is known to be complete.
+	Copied bool
 	// Backups are files in which Lead looks for the rows of earlier content.
 	Backups []string
 	// Command repeats this run, without --dry-run and --accept-data-loss.
@@ -348,6 +352,11 @@ func (f *Findings) countDisks(disks []Disk) {
 
 // consent prints the findings and the plan, and stops where the operator has to decide.
 func (r *Run) consent(f *Findings, plan ...string) error {
+	for i := range f.Shards {
+		if sh := &f.Shards[i]; r.Copied && sh.Exact {
+			sh.Exact, sh.Doubt = false, "changes from the time of the copy"
+		}
+	}
 	f.check()
 	f.warnOfOlderGateways()
 	r.findings, r.plan = f, plan
@@ -361,7 +370,8 @@ func (r *Run) consent(f *Findings, plan ...string) error {
 	}
 	r.say("")
 	if len(f.Losses) > 0 && !r.AcceptDataLoss {
-		return reject("nothing was changed, because data may be lost: %s\nBring back what is missing, also disks that an old daemon.toml lacks, or continue with --accept-data-loss", f.Losses[0])
+		return reject("nothing was changed, because data may be lost: %s\nBring back what is missing, also disks that an old daemon.toml lacks, or continue with --accept-data-loss. "+
+			"In `ashlar recover`, that also returns keys whose newest content is lost to their earlier content", f.Losses[0])
 	}
 	return r.checkGateways(cmp.Or(f.newerMap, f.Map), f.Shards)
 }

@@ -51,7 +51,7 @@ func (c *container) recover(ctx context.Context, steps RecoverSteps, memberDamag
 	if err != nil {
 		return err
 	}
-	prepare, err := c.diagnose(steps.Problem, memberDamaged)
+	prepare, err := c.diagnose(ctx, steps.Problem, memberDamaged)
 	if err == nil && ring != nil {
 		err = c.checkNoNewerCopy(ring)
 	}
@@ -98,7 +98,7 @@ func readKeyringFlag(path string) ([]byte, error) {
 }
 
 // diagnose returns the steps that the volume needs before a placement member can start on it.
-func (c *container) diagnose(problem func(string), memberDamaged bool) (steps []func(context.Context) error, err error) {
+func (c *container) diagnose(ctx context.Context, problem func(string), memberDamaged bool) (steps []func(context.Context) error, err error) {
 	if c.record == nil {
 		problem("The volume has no configuration of a store.")
 		return append(steps, c.agreeToRecover), nil
@@ -107,6 +107,13 @@ func (c *container) diagnose(problem func(string), memberDamaged bool) (steps []
 		return nil, errRestoring
 	}
 	if err := c.checkState("move the folders config and state out of the volume, and run `ashlar recover --keyring FILE` with the keyring from config"); err != nil {
+		return nil, err
+	}
+	found, err := c.Devices(ctx, c.record.Plan.ID)
+	if err == nil {
+		err = c.checkUsable(found)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if memberDamaged || !c.hasMember() && c.record.Plan.ID != (ashlar.ClusterID{}) {

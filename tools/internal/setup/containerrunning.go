@@ -77,6 +77,9 @@ func (o *Container) Running() (*Running, error) {
 	return r, nil
 }
 
+// HasPeers reports whether the container is one of a cluster.
+func (r *Running) HasPeers() bool { return len(r.peers) > 1 }
+
 // survey is what a command has found.
 type survey struct {
 	// all begins with the members.

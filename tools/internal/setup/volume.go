@@ -237,6 +237,14 @@ func (c *container) checkStorage(ctx context.Context) error {
 	if err != nil || !c.record.Done {
 		return err
 	}
+	if err := c.checkUsable(found); err != nil {
+		return err
+	}
+	return c.growVolume(found)
+}
+
+// checkUsable warns of each disk that the store cannot use, and fails if none is left.
+func (c *container) checkUsable(found []diskmgr.Found) error {
 	usable := 0
 	for _, f := range found {
 		if f.State == diskmgr.Ours && unix.Access(f.Device.Path, unix.W_OK) == nil {
@@ -248,7 +256,7 @@ func (c *container) checkStorage(ctx context.Context) error {
 	if usable == 0 {
 		return denied("none of this store's disks is usable in %s or %s: pass the same devices and volume as before", deviceDir, volumeDiskDir)
 	}
-	return c.growVolume(found)
+	return nil
 }
 
 // growVolume adds a disk file for a larger ASHLAR_CAPACITY. One that cannot apply does not stop the store.

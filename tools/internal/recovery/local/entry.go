@@ -38,7 +38,7 @@ func (r *Recovery) OfServer(ctx context.Context) (*recovery.Report, error) {
 	if r.returned {
 		return nil, &recovery.Advice{
 			Problem: "the files are those of the archive now, and the services have to start with them",
-			Next:    "systemctl restart --no-block ashlar.target; then `" + r.Command + "`",
+			Next:    "systemctl restart --no-block ashlar.target; then `" + r.Command + "` on every other restored server, and here again",
 		}
 	}
 	return r.ofCluster(ctx)
@@ -100,6 +100,7 @@ func (r *Recovery) returnToArchive() error {
 		return err
 	}
 	if host.Dir != "" && moments.Daemon.CopiedInUse(host.Dir) {
+		r.Copied = true
 		r.Problem("These files were copied while the store ran, so changes from the time of the copy may be missing.")
 	}
 	for _, m := range mixtures {
@@ -139,7 +140,7 @@ func (r *Recovery) OfContainer(ctx context.Context, c *setup.Container) (report 
 	}
 	steps := setup.RecoverSteps{KeyringFile: r.KeyringFile, Problem: r.Problem, CheckFiles: r.returnToArchive}
 	steps.Rebuild = func(ctx context.Context, startDaemon func() error) error {
-		r.startDaemon = startDaemon
+		r.startDaemon, r.OwnsHosts = startDaemon, true
 		return rebuild(ctx)
 	}
 	if r.DryRun {
@@ -160,6 +161,12 @@ func (r *Recovery) OfContainer(ctx context.Context, c *setup.Container) (report 
 func (r *Recovery) inRunning(ctx context.Context, running *setup.Running, rebuild func(context.Context) error) error {
 	if err := r.returnToArchive(); err != nil {
 		return err
+	}
+	if r.returned && running.HasPeers() {
+		return &recovery.Advice{
+			Problem: "this container starts with the files of the archive now, but the others may still wait",
+			Next:    "`" + r.Command + "` in every other restored container, and here again",
+		}
 	}
 	if !r.DryRun {
 		return running.Recover(ctx, r.AcceptDataLoss, rebuild)
