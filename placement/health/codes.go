@@ -258,7 +258,7 @@ func (r *raiser) service() {
 			"A recovery on %s has not reconciled the metadata shards yet, so they may disagree about a bucket. If a shard has a second history, its objects get 404, or an older version.", oneLine(u.Server))
 	}
 	if n := r.st.UnreadableStripes; n > 0 {
-		r.add(StripesUnreadable, "", "bring back every disk and host that held their pieces; if daemon.toml lacks disks, add them and restart the daemon; then `ashlar recover` lists the objects, and offers their earlier content",
+		r.add(StripesUnreadable, "", "bring back every disk and host that held their pieces; if daemon.toml lacks disks, add them and restart the daemon; then `ashlar recover` offers earlier content; what stays lost must come from another copy",
 			"%s cannot be read: too few of their pieces are left%s.", plural(int(n), "stripe"), objects(r.st.UnreadableObjects))
 	}
 	if w.Unreadable > 0 {
