@@ -142,6 +142,7 @@ func TestRevertAgainstOtherEvents(t *testing.T) {
 
 func (c revertCase) run(t *testing.T) {
 	r := &revertRig{classRig: newClassRig(t), t: t}
+	r.ctx = t.Context() // the retries of a commit outlast the rig's deadline
 	if c.versioning != "never" {
 		want(t, r.SetVersioning(r.ctx, "b", VersioningEnabled), nil)
 		r.put(t, "b", "k", "a version with an id")
