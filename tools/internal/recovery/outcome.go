@@ -33,6 +33,10 @@ const (
 
 const consentFlag = " --accept-data-loss"
 
+// promote is never run, because a primary that is only cut off still accepts writes.
+const promote = "if the primary site is lost or was restored, run `ashlar site promote --force` at its standby; " +
+	"`ashlar site status` shows how complete that is"
+
 // Advice is a Refusal with a step that only the operator can take.
 type Advice struct{ Problem, Next string }
 
@@ -107,7 +111,11 @@ func (r *Report) hasUnreadable() bool {
 // conclude evaluates the last data check, and a status from after it. The next step is empty if there is none.
 func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ Outcome, next string) {
 	again := "; then `" + r.Command + "`"
-	blocked := raised(st, blocking...)
+	blocked := raised(st, append([]string{health.SiteNotJoined}, blocking...)...)
+	noPrimary := raised(st, health.SiteNoPrimary)
+	if st.Standby {
+		next = promote
+	}
 	switch {
 	case count(rep.Objects, isEarlier) > 0 && !r.AcceptDataLoss:
 		return NeedsConsent, r.Command + consentFlag
@@ -127,16 +135,21 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 	case st.UnreadableStripes > 0:
 		r.Problem("The status still counts unreadable stripes, although the objects that were examined are readable.")
 		return NeedsOperator, "wait a minute for the repair" + again
+	case noPrimary != nil:
+		r.Problem(noPrimary.Code + ": " + noPrimary.Summary)
+		return NeedsOperator, promote
 	case rep.Changed:
-		return Recovered, ""
+		return Recovered, next
 	}
-	return Intact, ""
+	return Intact, next
 }
 
 func (r *Run) adviseOnUnreadable(rep *Report, st health.Status) string {
 	switch {
 	case slices.ContainsFunc(rep.Objects, func(u *store.Unreadable) bool { return u.Kept != nil && !u.Reverted }):
 		return "correct what the list names, and run `" + r.again() + "` again"
+	case raised(st, health.SiteNoPrimary) != nil:
+		return "bring back any host or disk that is offline; " + promote
 	case st.Hosts.Up < st.Hosts.Total || st.Disks.Up < st.Disks.Total:
 		return "bring back the offline hosts and disks that `ashlar status` names; if daemon.toml lacks disks, add them and restart the daemon; " +
 			"if a host is destroyed, `ashlar host declare-lost HOST`; then `" + r.Command + "`" + adviseOnSites(rep)

@@ -20,7 +20,7 @@ func TestOnlyACleanCheckAndStatusEndARecovery(t *testing.T) {
 		"a damaged object": func(r *Report, _ *health.Status) { r.Objects = []*store.Unreadable{{}} },
 		"a failed repair":  func(_ *Report, st *health.Status) { st.UnreadableStripes = 1 },
 	}
-	for _, code := range blocking {
+	for _, code := range append([]string{health.SiteNoPrimary, health.SiteNotJoined}, blocking...) {
 		doubts[code] = func(_ *Report, st *health.Status) { st.Codes = []health.Code{{Code: code, Next: "its remedy"}} }
 	}
 	for name, doubt := range doubts {
