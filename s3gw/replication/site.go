@@ -83,6 +83,7 @@ type SiteStatus struct {
 type SiteLine struct {
 	Conflict   *Conflict   `json:"conflict,omitempty"`
 	Difference *Difference `json:"difference,omitempty"`
+	Deletion   *Deletion   `json:"deletion,omitempty"`
 	// Compared counts the identities, buckets and versions so far.
 	Compared int64  `json:"compared,omitempty"`
 	End      bool   `json:"end,omitempty"`
