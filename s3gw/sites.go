@@ -57,15 +57,19 @@ func (c *call) admitWrite() error {
 	if c.s.sites == nil || !c.s.sites.Paired() || r.on == onService || r.method == http.MethodGet || r.method == http.MethodHead {
 		return nil
 	}
+	local := false // the bucket belongs to this site
 	switch b, err := c.access(c.bucket); {
 	case err != nil:
-	case b.Setting(store.SettingAuditLog) != nil: // it belongs to this site
-		return nil
+	case b.Setting(store.SettingAuditLog) != nil:
+		local = true
 	case b.Setting(store.SettingKept) == nil:
 	case r.op == "DeleteObject" || r.op == "DeleteObjects" || r.op == "DeleteBucket" || r.op == "AbortMultipartUpload":
-		return nil
+		local = true
 	default:
 		return s3.E(s3.InvalidBucketState, "This bucket is the copy of one that was deleted at the other site. It can only be read and deleted.")
+	}
+	if local && c.hasRootKey() { // a standby gets its other identities from the primary
+		return nil
 	}
 	return c.s.sites.Admit(c.ctx, pair.Access{Write: true})
 }
@@ -123,7 +127,21 @@ func (c *call) siteDuration(name string, absent time.Duration) (time.Duration, e
 	return d, nil
 }
 
-func manageSites(c *call, sites *pair.Service) (err error) {
+func (c *call) deletionFilter() (filter replication.DeletionFilter, err error) {
+	for _, p := range c.query {
+		if filter.Set(p.Name, p.Value) != nil {
+			return filter, invalidArgument(p.Name, p.Value, "Want a time such as 2026-03-02T09:14:05Z.")
+		}
+	}
+	return filter, nil
+}
+
+func manageSites(c *call, sites *pair.Service) error {
+	filter, err := c.deletionFilter()
+	if err != nil {
+		return err
+	}
+	var affected int64
 	force := c.query.Value("force") == "true"
 	switch action := c.query.Value(replication.SiteSubresource); action {
 	case replication.SiteAdd:
@@ -142,28 +160,47 @@ func manageSites(c *call, sites *pair.Service) (err error) {
 		if err != nil {
 			return err
 		}
-		status, err := sites.RunPromotion(c.ctx, pair.Promotion{Force: force, AcceptNotReady: c.query.Value("accept-not-ready") == "true", Deletions: c.query.Value("deletions"), Wait: wait})
+		status, err := sites.RunPromotion(c.ctx, pair.Promotion{Force: force, AcceptNotReady: c.query.Value("accept-not-ready") == "true", Deletions: c.query.Value("deletions"), Only: filter, Wait: wait})
 		if err != nil {
 			return err
 		}
 		return c.sendSiteStatus(status)
+	case replication.SiteSetDelay:
+		keep, bad := c.siteDuration("keep-deleted", pair.KeepDeletedAsIs)
+		if bad != nil {
+			return bad
+		}
+		err = sites.SetDelay(c.ctx, keep)
+	case replication.SiteApplyDeletions:
+		affected, err = sites.ApplyDeletions(c.ctx, filter, c.query.Value("unreadable") == "true")
+	case replication.SiteDismissDeletions:
+		affected, err = sites.DismissDeletions(c.ctx, filter.Buckets)
 	case replication.SiteRemove:
 		err = sites.Remove(c.ctx, force)
 	case replication.SiteChoose, replication.SiteDismiss:
 		err = sites.Resolve(c.ctx, c.query.Value("id"), action == replication.SiteChoose)
 	default:
-		return invalidArgument(replication.SiteSubresource, action, "Want add, promote, remove, choose or dismiss.")
+		return invalidArgument(replication.SiteSubresource, action, "Want add, promote, remove, choose, dismiss, set-delay, apply-deletions or dismiss-deletions.")
 	}
 	if err != nil {
 		return err
 	}
-	return getSiteStatus(c, sites)
+	status, err := sites.Status(c.ctx)
+	if err != nil {
+		return err
+	}
+	status.Affected = affected
+	return c.sendSiteStatus(status)
 }
 
 func reportSites(c *call, sites *pair.Service) error {
 	action := c.query.Value(replication.SiteReportSubresource)
-	if action != replication.SiteVerify && action != replication.SiteConflicts {
-		return invalidArgument(replication.SiteReportSubresource, action, "Want verify or conflicts.")
+	if action != replication.SiteVerify && action != replication.SiteConflicts && action != replication.SiteDeletions {
+		return invalidArgument(replication.SiteReportSubresource, action, "Want verify, conflicts or deletions.")
+	}
+	filter, err := c.deletionFilter()
+	if err != nil {
+		return err
 	}
 	return c.respondWithLines(func(l *lines) (err error) {
 		emit := func(line replication.SiteLine) error {
@@ -175,6 +212,8 @@ func reportSites(c *call, sites *pair.Service) error {
 		switch {
 		case action == replication.SiteConflicts:
 			err = sites.Conflicts(c.ctx, emit)
+		case action == replication.SiteDeletions:
+			err = sites.Deletions(c.ctx, filter, emit)
 		case c.query.Value("repair") == "true":
 			err = sites.Repair(c.ctx, emit)
 		default:

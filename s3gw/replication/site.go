@@ -74,6 +74,10 @@ type SiteStatus struct {
 	// KeepDeletedSeconds is how long the standby keeps a version that the primary has deleted.
 	KeepDeletedSeconds int64 `json:"keep_deleted_seconds"`
 	Conflicts          bool  `json:"conflicts,omitempty"`
+	// AskedKeepDeleted is a shorter delay that was set at the primary, such as "1h0m0s". It is not in force.
+	AskedKeepDeleted string `json:"asked_keep_deleted,omitempty"`
+	// Affected counts the versions or conflicts, in the response to SiteApplyDeletions or SiteDismissDeletions.
+	Affected int64 `json:"affected,omitempty"`
 	// AuditBuckets and KeptBuckets, the copies of deleted buckets, belong to this site alone.
 	AuditBuckets []string `json:"audit_buckets,omitempty"`
 	KeptBuckets  []string `json:"kept_buckets,omitempty"`

@@ -13,7 +13,7 @@ import (
 
 func siteCommand() *cobra.Command {
 	return group("site", "Keep a standby site, switch over to it, and review conflicts",
-		siteAddCommand(), siteStatusCommand(), siteVerifyCommand(), sitePromoteCommand(), siteConflictsCommand(), siteRemoveCommand())
+		siteAddCommand(), siteStatusCommand(), siteVerifyCommand(), sitePromoteCommand(), siteDeletionsCommand(), siteConflictsCommand(), siteRemoveCommand())
 }
 
 // onSite connects a command to a gateway. With withJSON, it has the flag --json.
@@ -49,11 +49,12 @@ It receives all identities, buckets and objects, serves reads, and rejects write
 A site that was installed again rejoins automatically, unless it has objects or users of its own.
 --overwrite-standby then removes those users, and treats those objects as deleted at the primary.
 
-Run the command again to change --keep-deleted. Without that flag, the pair keeps its value.`,
+Run the command again to change --keep-deleted. Without that flag, the pair keeps its value.
+A shorter delay takes effect only after "ashlar site deletions --keep-deleted" at the standby.`,
 		Example: "  ashlar site add west",
 		Args:    exactArgs(1, "the name of a replication target"),
 	}
-	keep := cmd.Flags().Duration("keep-deleted", replication.KeepDeletedDefault, "how long the standby keeps a version that was deleted permanently")
+	keep := cmd.Flags().Duration("keep-deleted", replication.KeepDeletedDefault, "how long the standby keeps a version that was overwritten or deleted permanently")
 	overwrite := cmd.Flags().Bool("overwrite-standby", false, "make a site that was installed again the standby, although it loses what only it has")
 	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, args []string) error {
 		c.OverwriteStandby = *overwrite
@@ -109,17 +110,28 @@ former primary returns, it gives them to this site, and becomes the standby. A s
 not been filled yet rejects --force while the primary responds.
 
 If the standby still keeps versions that the primary has deleted (--keep-deleted), the command
-counts them and changes nothing, unless --deletions says what happens to them.`,
+counts them and changes nothing, unless --deletions says what happens to them. With --bucket,
+--since or --before, "--deletions keep" keeps only those versions, and destroys the others.`,
 		Example: `  ashlar site promote
-  ashlar site promote --force`,
+  ashlar site promote --force
+  ashlar site promote --deletions keep --bucket photos --since 2h --accept-data-loss`,
 	}
 	force := cmd.Flags().Bool("force", false, "do it without the primary; its last writes may be missing")
 	notReady := cmd.Flags().Bool("accept-not-ready", false, "switch over although some requests will fail at this site")
 	timeout := cmd.Flags().Duration("timeout", 5*time.Minute, "maximum wait for the standby to catch up")
 	deletions := cmd.Flags().String("deletions", "", "apply the deletions that the standby delays, or keep those versions as conflicts (apply, keep)")
+	only := deletionFilterFlags(cmd)
+	acceptLoss := cmd.Flags().Bool("accept-data-loss", false, "destroy the deleted versions that --bucket, --since and --before do not keep")
 	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, _ []string) error {
 		c.AcceptNotReady = *notReady
-		return c.Promote(ctx, *force, *deletions, *timeout)
+		switch {
+		case only.All():
+		case *deletions != replication.DeletionsKeep:
+			return exit.Errorf(exit.Usage, "--bucket, --since and --before need --deletions keep")
+		case !*acceptLoss:
+			return exit.Errorf(exit.Rejected, "this keeps only the versions that were deleted %v, and destroys the others: see `ashlar site deletions`, and add --accept-data-loss", only)
+		}
+		return c.Promote(ctx, *force, *deletions, *only, *timeout)
 	})
 }
 
@@ -139,8 +151,16 @@ Conflicts of two-way bucket replication are listed at the site whose write has p
 	}
 	choose := cmd.Flags().StringSlice("choose", nil, "put the other side of these conflicts in force")
 	dismiss := cmd.Flags().StringSlice("dismiss", nil, "remove these conflicts from the list")
+	deletions := cmd.Flags().Bool("dismiss-deletions", false, "dismiss all conflicts of the kind \"deletion\"; their versions stay")
+	buckets := cmd.Flags().StringArray("bucket", nil, "with --dismiss-deletions, only in this bucket; can be repeated")
 	return onSite(cmd, true, func(ctx context.Context, c *sites.Command, _ []string) error {
 		switch {
+		case *deletions && (len(*choose)+len(*dismiss) > 0 || c.JSON):
+			return exit.Errorf(exit.Usage, "give --dismiss-deletions without --choose, --dismiss and --json")
+		case *deletions:
+			return c.DismissDeletions(ctx, *buckets)
+		case len(*buckets) > 0:
+			return exit.Errorf(exit.Usage, "--bucket needs --dismiss-deletions")
 		case len(*choose)+len(*dismiss) == 0 && !cmd.Flags().Changed("choose") && !cmd.Flags().Changed("dismiss"):
 			return c.Conflicts(ctx)
 		case len(*choose)+len(*dismiss) == 0 || c.JSON:

@@ -17,7 +17,7 @@
 //	'S' 'q' 'b' row    time                   shard 0: a bucket's row has changed
 //	'S' 'q' 'o' O      time, bucket name      a version has changed; zeros mean the null version
 //	'S' 't' O          time                   a tombstone: this site had the version, and dropped it
-//	'S' 'r' time O     time, bucket name      a standby is to remove the version
+//	'S' 'r' time O     time, bucket name      a standby is to remove the version; see Object.Removal
 //	'S' 'u' time O     time, bucket name      an upload holds content from the other site
 //	'S' 'c' id         JSON                   a replication.Conflict
 //	'S' 'm' bucket id  bucket name            shard 0: the bucket was renamed, to keep it

@@ -98,6 +98,12 @@ func (o Object) Task(sort byte, at time.Time) meta.Put {
 	return meta.Put{Key: o.appendTo(Until(sort, at)), Value: append(stamp(at), o.Bucket...)}
 }
 
+// Removal returns the task for a version that the primary has deleted. Its place in the order is
+// when the standby learned of that.
+func (o Object) Removal(deleted, arrived time.Time) meta.Put {
+	return meta.Put{Key: o.Task(SortRemoval, arrived).Key, Value: o.Task(SortRemoval, deleted).Value}
+}
+
 // Until returns the least key behind the tasks of a sort from before a time.
 func Until(sort byte, at time.Time) []byte { return Key(sort, stamp(at)...) }
 
@@ -114,6 +120,11 @@ type Entry struct {
 	At time.Time
 	// Stored is the row.
 	Stored meta.Row
+}
+
+// Queued returns a task's place in the order of its sort.
+func (e Entry) Queued() time.Time {
+	return time.Unix(0, int64(binary.BigEndian.Uint64(e.Stored.Key[2:]))).UTC()
 }
 
 // Parse reads an Entry. Errors: Corrupt.
@@ -163,4 +174,7 @@ type Merge struct {
 	// Known is the time up to which the primary has heard of every bucket and version. One from
 	// before that it lacks was deleted.
 	Known time.Time
+	// Keeps says that the operator has chosen to keep what the former primary destroyed in the bucket.
+	// Only the primary sets it.
+	Keeps bool `json:"-"`
 }

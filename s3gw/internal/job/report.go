@@ -76,6 +76,11 @@ func (t *Turn) note(task string, err error, rest time.Duration) error {
 	return err
 }
 
+// Note counts and logs the failure of a task that the turn repeats by itself. Nil ends the failure.
+func (t *Turn) Note(ctx context.Context, task string, err error) {
+	t.w.warn(ctx, t.note(task, err, 0))
+}
+
 // forgetTasks drops the failures of the shard's other tasks.
 func (t *Turn) forgetTasks(except map[string]Task) {
 	t.w.r.mu.Lock()

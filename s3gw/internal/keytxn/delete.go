@@ -8,6 +8,7 @@ import (
 
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/content"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/internal/storeerr"
@@ -109,7 +110,8 @@ func (ch *Change) RemoveCurrent(ctx context.Context) error {
 	}
 	ch.Deletes = append(ch.Deletes, ch.Partition.Object(ch.Key))
 	ch.Tally(ch.Current.Row, true, -1)
-	if ch.Versioning != row.Bucket_NEVER {
+	// A standby keeps overwritten versions in any bucket, and so does its copy of a deleted one.
+	if ch.Versioning != row.Bucket_NEVER || ch.Pass.Writer == gate.Primary || ch.Bucket.Local() {
 		if next, err := ch.promote(ctx); next || err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/notify"
@@ -44,7 +45,7 @@ func OriginOf(ctx context.Context, e *row.Event) *row.Event {
 // counted instead: who is told must not keep others from writing.
 func (ch *Change) Notify(ctx context.Context, name string, m *row.Object) error {
 	rule := ch.notification.Match(name, ch.Key)
-	if rule == nil {
+	if rule == nil || ch.Pass.Writer == gate.Primary { // the primary site has told of it
 		return nil
 	}
 	target := rule.Target()

@@ -6,8 +6,12 @@ import (
 	"slices"
 
 	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/store/row"
 )
 
 // commit commits the change.
@@ -30,6 +34,29 @@ func (ch *Change) commit(ctx context.Context) error {
 		return err
 	}
 	return ch.s.Catalog.Gates.Commit(ctx, ch.Partition.Shard, w, &ch.Txn, commit)
+}
+
+// LogAbsence logs at a primary site that a client has deleted a version which is not there. A former
+// primary may still bring it, and the entry makes that a conflict. An empty version is the null version.
+func (s *Service) LogAbsence(ctx context.Context, b *catalog.Bucket, key, version string) error {
+	pt, o := b.PartitionOf(key), gate.Object{Bucket: b.Name, BucketID: b.ID, Key: key}
+	if version != "" && version != rowconv.NullVersion {
+		id, ok := row.ParseVersionID(version)
+		if !ok {
+			return nil
+		}
+		o.Version = id
+	}
+	if m := s.DB.NewestMap(); m == nil || m.Stored&topology.StoresSitePair == 0 || b.Local() {
+		return nil
+	}
+	if g, err := s.Catalog.Gates.Read(ctx, pt.Shard); err != nil || g.Mode != gate.Open {
+		return err
+	}
+	txn := &meta.Txn{Puts: []meta.Put{gate.Subject{Object: o}.Changed(s.DB.Now())}}
+	return s.Catalog.Gates.Commit(ctx, pt.Shard, &gate.Write{}, txn, func(txn *meta.Txn) error {
+		return s.DB.With(metadb.Options{Removal: true}).Commit(ctx, pt.Shard, txn)
+	})
 }
 
 // gateWrite derives the log entries and tombstones from the writes themselves, as the feed does.

@@ -476,7 +476,7 @@ func (m *Mirror) MergeBucket(ctx context.Context, how gate.Merge, state *BucketS
 			keptName(&catalog.Bucket{ID: ashlar.BucketID(want.Id), Name: state.Name}))
 	case proto.Equal(portableBucket(b.Row), want), want.Versioning == row.Bucket_NEVER && differences(b.Row, want) == "versioning":
 		return nil
-	case how.Trusted && logged == nil:
+	case how.Trusted && logged == nil && (!how.Keeps || proto.Equal(b.Row.Lifecycle, want.Lifecycle)):
 		return m.configure(ctx, pass, b, want, state.Readers)
 	}
 	// The conflict comes first, because it is the only place that keeps what is withheld.

@@ -108,8 +108,11 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, wit
 			}
 			return storeerr.ErrIdle
 		}
+		if a.row.NullVersion && null.Row != nil && null.Row == ch.Current.Row && !witness.knew(null.Row) && a.repeatedBy(null.Row) {
+			return reportRepeated(ch, a, null.Row)
+		}
 		// A null delete marker is a permanent deletion of the version that it has replaced.
-		deleted := null.Row != nil && witness.dropped(null.Row) && a.row.DeleteMarker && !null.Row.DeleteMarker
+		deleted := null.Row != nil && witness.dropped(null.Row) && (a.row.DeleteMarker || how.Keeps) && !null.Row.DeleteMarker
 		if deleted || null.Row != nil && !witness.dropped(null.Row) { // both keep their content, under their ids
 			if err := m.allowNamed(ctx, ch); err != nil {
 				return err
@@ -140,11 +143,48 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, wit
 				return err
 			}
 		}
+		if !wasNull {
+			if err := m.s.reportDeletedEarly(ctx, ch, a); err != nil {
+				return err
+			}
+		}
 		result.Named = wasNull && !a.row.NullVersion
 		return m.s.insert(ctx, ch, a)
 	}
 	result.Lacks, err = m.arrive(ctx, pass, v, content, merge)
 	return result, err
+}
+
+// repeatedBy reports whether a version is the same write as the arrival, which a client has made again.
+func (a *arrival) repeatedBy(m *row.Object) bool {
+	if m.DeleteMarker || !a.sameAttributes(m) {
+		return false
+	}
+	if m.Encryption.GetMode() == row.Encryption_SSE_KMS && a.row.Encryption.GetMode() == row.Encryption_SSE_KMS { // each has an ETag of its own
+		return m.Bytes == a.row.Bytes && m.Checksum != nil && proto.Equal(m.Checksum, a.row.Checksum)
+	}
+	return a.sameContent(m)
+}
+
+// reportRepeated ends the merge of an arrival that the primary does not need. It is a conflict only
+// if both writes had conditions: two clients may then believe that they hold a lock.
+func reportRepeated(ch *keytxn.Change, a *arrival, own *row.Object) error {
+	if !a.row.Replication.GetConditional() || !own.Replication.GetConditional() {
+		return storeerr.ErrIdle
+	}
+	c := replicas.NewConflict(ch, replication.ConflictWrite, a.row.Version)
+	c.Conditional, c.Detail = true, "both sites wrote the same content"
+	return replicas.Report(&ch.Txn, c)
+}
+
+// reportDeletedEarly reports an arrival that a client has deleted here by its id, before it came.
+func (s *Site) reportDeletedEarly(ctx context.Context, ch *keytxn.Change, a *arrival) error {
+	if logged, err := s.hasRow(ctx, ch, gate.Subject{Object: a.Object}.LogKey()); !logged {
+		return err
+	}
+	c := replicas.NewConflict(ch, replication.ConflictDeletion, a.row.Version)
+	c.Current, c.Detail = replicas.ConflictVersion(a.row, true), "this version was deleted at the primary before it arrived there; it was kept"
+	return replicas.Report(&ch.Txn, c)
 }
 
 // allowNamed suspends versioning in a bucket that never had it, so that a key can have versions with ids.

@@ -33,10 +33,12 @@ import (
 type Mirror struct {
 	s      *Site
 	narrow map[string]Narrow
+	// sparing makes Put keep the content that it replaces.
+	sparing bool
 }
 
 // New returns the Mirror of a Store. narrow has the settings that give access, by name.
-func New(s *Site, narrow map[string]Narrow) *Mirror { return &Mirror{s, narrow} }
+func New(s *Site, narrow map[string]Narrow) *Mirror { return &Mirror{s: s, narrow: narrow} }
 
 // VersionState is all that a site has of a version, except the content.
 type VersionState struct {

@@ -21,11 +21,9 @@ import (
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
-	"ashlar/s3gw/internal/replicas"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/internal/stripeio"
-	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store/row"
 )
 
@@ -104,44 +102,31 @@ func (a *arrival) sameContent(m *row.Object) bool {
 func (m *Mirror) Put(ctx context.Context, session uint64, v *VersionState, content io.Reader) (lacks []int, err error) {
 	return m.arrive(ctx, gate.Pass{Writer: gate.Primary, Session: session}, v, content, func(ch *keytxn.Change, a *arrival) error {
 		found, err := versionOrNone(ctx, ch, a.id())
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
+		}
+		null, err := otherNull(ctx, ch, a, found)
+		if err != nil {
+			return err
+		}
+		needsContent := !a.sameContent(found.Row)
+		if err := m.spareNull(ctx, ch, a, null, needsContent); err != nil || ch.Prepares {
+			return err
+		}
+		switch {
 		case found.Row == nil:
-			if err := spareNull(ctx, ch, a); err != nil || ch.Prepares {
-				return err
-			}
 			return m.s.insert(ctx, ch, a)
-		case !a.sameContent(found.Row), a.row.NullVersion && !found.Row.NullVersion:
+		case needsContent && (!m.sparing || found.Row.DeleteMarker):
 			return evict(ctx, ch, found)
-		case a.stored != nil:
+		case null.Row != nil:
+			return evict(ctx, ch, null)
+		case needsContent:
+			return m.s.substitute(ctx, ch, a, found)
+		case a.stored != nil && !doomed(found.Row) && a.row.NullVersion == found.Row.NullVersion:
 			return storeerr.ErrIdle
 		}
 		return update(ch, found, a.row)
 	})
-}
-
-// spareNull keeps a null version that was deleted, and that the arrival would replace at a standby.
-// The version waits under its id for Purge, so later writes to the key leave it alone. If anything
-// changes, the caller decides again.
-func spareNull(ctx context.Context, ch *keytxn.Change, a *arrival) error {
-	if !a.row.NullVersion {
-		return nil
-	}
-	old, err := subject(ctx, ch, row.VersionID{})
-	if err != nil || old.Row == nil || old.Row.DeleteMarker {
-		return err
-	}
-	// A bucket without versioning has no place for a second version.
-	if waits := doomed(old.Row) && ch.Versioning != row.Bucket_NEVER; !waits && !a.row.DeleteMarker {
-		return nil
-	}
-	next := proto.CloneOf(old.Row)
-	if !doomed(next) {
-		doom(ch, next, ch.At)
-	}
-	next.NullVersion, ch.Prepares = false, true
-	return replace(ch, old, next)
 }
 
 // ReplaceContent gives a version the content that was staged for it, in place of one that is
@@ -406,10 +391,14 @@ func update(ch *keytxn.Change, found keytxn.Version, want *row.Object) error {
 	return replace(ch, found, m)
 }
 
-// replace writes the row of a version again. A null version may lose that name, and keep its id.
+// replace writes the row of a version again. It keeps its id, but may become or cease to be the
+// null version. The key must have no other one then.
 func replace(ch *keytxn.Change, found keytxn.Version, m *row.Object) error {
-	named := found.Row.NullVersion && !m.NullVersion
-	if named {
+	renamed, revived := found.Row.NullVersion != m.NullVersion, doomed(found.Row) && !doomed(m)
+	if revived {
+		ch.Deletes = append(ch.Deletes, ch.Bucket.ObjectOf(ch.Key, m).TombstoneKey())
+	}
+	if (renamed || revived) && !m.NullVersion && !doomed(m) {
 		if err := allowVersions(ch); err != nil {
 			return err
 		}
@@ -418,107 +407,13 @@ func replace(ch *keytxn.Change, found keytxn.Version, m *row.Object) error {
 	switch {
 	case found.Row == ch.Current.Row:
 		return ch.StoreCurrent(m)
-	case named:
+	case renamed:
 		top := proto.CloneOf(ch.Current.Row)
 		top.NullAt = nil
+		if m.NullVersion {
+			top.NullAt = m.Version
+		}
 		return errors.Join(ch.StoreCurrent(top), ch.Write(at, m))
 	}
 	return ch.ChangeOther(at, m)
-}
-
-// Doom notes at a standby that the primary deleted a version at a time. The version stays until
-// Purge. Errors: ErrNoSuchBucket.
-func (m *Mirror) Doom(ctx context.Context, session uint64, o gate.Object, at time.Time) error {
-	return m.change(ctx, gate.Pass{Writer: gate.Primary, Session: session}, o, func(ch *keytxn.Change) error {
-		found, err := subject(ctx, ch, o.Version)
-		if err != nil {
-			return err
-		}
-		if found.Row == nil { // a primary that is restored may have it again
-			ch.Puts = append(ch.Puts, o.Tombstone(ch.At))
-			return nil
-		}
-		if doomed(found.Row) {
-			return storeerr.ErrIdle
-		}
-		next := proto.CloneOf(found.Row)
-		doom(ch, next, at)
-		ch.Puts = append(ch.Puts, o.Tombstone(ch.At))
-		return replace(ch, found, next)
-	})
-}
-
-// doom marks a row as deleted at a time, and adds the task for Purge. The caller stores the row.
-func doom(ch *keytxn.Change, m *row.Object, at time.Time) {
-	if m.Replication == nil {
-		m.Replication = &row.Replication{}
-	}
-	m.Replication.DoomedNs = at.UnixNano()
-	named := ch.Bucket.ObjectOf(ch.Key, m)
-	ch.Puts = append(ch.Puts, named.Task(gate.SortRemoval, at), named.Tombstone(ch.At))
-}
-
-// Doomed reports whether Purge would find the version of a task. Errors: ErrNoSuchBucket.
-func (m *Mirror) Doomed(ctx context.Context, task gate.Entry) (doomed bool, err error) {
-	err = m.change(ctx, gate.Pass{}, task.Object, func(ch *keytxn.Change) error {
-		found, err := versionOrNone(ctx, ch, task.Object.Version)
-		if err != nil {
-			return err
-		}
-		doomed = found.Row.GetReplication().GetDoomedNs() == task.At.UnixNano()
-		return storeerr.ErrIdle
-	})
-	return doomed, err
-}
-
-// Purge ends a task of Doom. With remove, the version is deleted; only a compliance retention
-// prevents that, with ErrLocked. Without, it stays, and a conflict says so. The copy of a deleted
-// bucket loses nothing.
-func (m *Mirror) Purge(ctx context.Context, session uint64, task gate.Entry, remove bool) error {
-	o := task.Object
-	if name, err := catalog.Renamed(ctx, m.s.DB.Get, o.BucketID); err != nil {
-		return err
-	} else if name != "" {
-		o.Bucket = name
-	}
-	b, err := m.s.Catalog.LookupFresh(ctx, o.Bucket)
-	if err == storeerr.ErrNoSuchBucket || err == nil && b.ID != o.BucketID {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	err = m.s.Txns.Mutate(ctx, b, o.Key, func(ch *keytxn.Change) error {
-		ch.Pass = gate.Pass{Writer: gate.Primary, Session: session}
-		found, err := versionOrNone(ctx, ch, o.Version)
-		if err != nil {
-			return err
-		}
-		if found.Row.GetReplication().GetDoomedNs() != task.At.UnixNano() {
-			return storeerr.ErrIdle
-		}
-		if remove && !b.Local() {
-			ch.Bypass, ch.HoldLifted = true, true
-			_, err := ch.DeleteVersion(ctx, rowconv.VersionOf(found.Row))
-			return err
-		}
-		next := proto.CloneOf(found.Row)
-		next.Replication.DoomedNs = 0
-		ch.Deletes = append(ch.Deletes, o.TombstoneKey())
-		if !b.Local() {
-			if err := reportDeletion(ch, found.Row); err != nil {
-				return err
-			}
-		}
-		return replace(ch, found, next)
-	})
-	if err == storeerr.ErrIdle {
-		return nil
-	}
-	return err
-}
-
-func reportDeletion(ch *keytxn.Change, m *row.Object) error {
-	c := replicas.NewConflict(ch, replication.ConflictDeletion, m.Version)
-	c.Current, c.Detail = replicas.ConflictVersion(m, false), "the former primary deleted the key or this version; it was kept"
-	return replicas.Report(&ch.Txn, c)
 }

@@ -3,7 +3,8 @@
 //
 // The primary exports a state (mirror.go, bucket.go). The standby stages large content as the parts of an
 // upload, and then puts the version where its id belongs in one transaction (put.go). So no client sees a
-// version without its content. A deletion only marks the version at first, and Purge deletes it later.
+// version without its content. A deletion only marks the version at first, and Purge deletes it later
+// (doom.go). The same holds for the content that an overwrite replaces (spare.go).
 //
 // After a promotion, the new primary merges what only the former one has (merge.go). It keeps both sides of
 // a conflict, reports it, and gives only the access that both sites give (narrow.go).
@@ -61,5 +62,7 @@ func (m *Mirror) with(options metadb.Options) *Mirror {
 	s := *m.s
 	s.Txns, s.Feeds, s.Splits = s.Txns.With(options), s.Feeds.With(options), s.Splits.With(options)
 	s.DB, s.Catalog, s.Quotas = s.Txns.DB, s.Txns.Catalog, s.Txns.Quotas
-	return &Mirror{s: &s, narrow: m.narrow}
+	view := *m
+	view.s = &s
+	return &view
 }

@@ -94,6 +94,8 @@ func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Durat
 		return operatorError("The target %q leads to this cluster itself. Correct it in gateway.toml.", target)
 	case rep.From == nil || rep.From.Pair != next.Pair || rep.From.Role == none:
 		err = s.invite(ctx, next, false)
+	case keepDeleted < was.KeepDeleted && rep.Protection == nil:
+		return operatorError("%s would destroy the versions that it keeps, without its operator's consent. Upgrade it before you shorten the delay.", target)
 	}
 	if err != nil {
 		return cannotJoin(target, err)
@@ -107,7 +109,7 @@ func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Durat
 			return operatorError("The pair was changed meanwhile. See `ashlar site status`.")
 		case st.Role == primary:
 			if given {
-				st.KeepDeleted = keepDeleted
+				st.KeepDeleted, st.PeerProtection = keepDeleted, rep.Protection
 			}
 		default:
 			version, step, shards := st.version, st.Step, st.Shards
@@ -127,6 +129,8 @@ type Promotion struct {
 	AcceptNotReady bool
 	// Deletions is the choice of DecideDeletions.
 	Deletions string
+	// Only limits what DeletionsKeep keeps. The other deletions are applied.
+	Only replication.DeletionFilter
 	// Wait, if positive, shortens the wait of one call.
 	Wait time.Duration
 }
@@ -134,7 +138,7 @@ type Promotion struct {
 // RunPromotion is DecideDeletions and Promote. It returns a primary's status only if the deletions
 // were treated as asked. Otherwise the status has what the promotion is waiting for as its Activity.
 func (s *Service) RunPromotion(ctx context.Context, p Promotion) (*replication.SiteStatus, error) {
-	if err := s.DecideDeletions(ctx, p.Deletions); err != nil {
+	if err := s.decide(ctx, p); err != nil {
 		return nil, err
 	}
 	if p.Wait <= 0 || p.Wait > promoteWait {
@@ -153,7 +157,7 @@ func (s *Service) RunPromotion(ctx context.Context, p Promotion) (*replication.S
 	if err != nil {
 		return nil, err
 	}
-	return status, st.checkChoice(p.Deletions)
+	return status, st.checkChoice(p)
 }
 
 // Promote makes this site the primary. It returns what it is waiting for if that takes longer; the
@@ -375,8 +379,9 @@ func (s *Service) Status(ctx context.Context) (*replication.SiteStatus, error) {
 	}
 	status.NotReady, status.Warnings = st.notReady(), st.warnings()
 	status.Role, status.Peer, status.PeerRole, status.Contact = st.Role, st.Peer, st.PeerRole, st.Contact
-	status.CompleteUpTo, status.Behind, status.KeepDeletedSeconds = st.readableUpTo(), st.behind(status.Now) != "", int64(st.KeepDeleted/time.Second)
-	status.Activity, status.Problem, status.Forced, status.MissingSince = st.activity(), st.problem(), st.Forced, st.MissingSince
+	status.CompleteUpTo, status.Behind = st.readableUpTo(), st.behind(status.Now) != ""
+	st.showDelays(status)
+	status.Activity, status.Problem, status.Forced, status.MissingSince = st.activity(), st.problem(status.Now), st.Forced, st.MissingSince
 	if status.Conflicts, err = s.hasConflicts(ctx); err != nil { // a shard is unavailable
 		status.Conflicts = st.Conflicts
 	}
@@ -388,11 +393,11 @@ func (st *state) leaderless() bool {
 	return st.Role == standby && st.Ending == "" && st.PeerRole == standby && (st.Returning && st.Term.Primary == st.Site || st.PeerReturning)
 }
 
-func (st *state) problem() string {
+func (st *state) problem(now time.Time) string {
 	if st.leaderless() && st.ContactProblem == "" {
 		return "neither site is the primary, because that went back in time: run `ashlar site promote` at the site that did not"
 	}
-	return cmp.Or(st.ContactProblem, st.loss(), st.SendProblem, cmp.Or(st.notReady()...))
+	return cmp.Or(st.ContactProblem, st.loss(), st.protectionProblem(now), st.SendProblem, cmp.Or(st.notReady()...))
 }
 
 func (st *state) activity() string {
@@ -418,6 +423,9 @@ func (st *state) behind(now time.Time) string {
 	}
 	if st.loss() != "" {
 		return "it has lost data"
+	}
+	if st.protectionProblem(now) == fullProblem {
+		return "it is full"
 	}
 	if !st.paired() || !st.leaderless() && now.Sub(later(st.Complete, st.Since)) < behindAfter {
 		return ""

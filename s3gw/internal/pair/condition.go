@@ -89,5 +89,9 @@ func (c condition) faults(primary condition) []string {
 	if c.Rejects == "" || primary.Rejects != "" {
 		return c.Faults
 	}
-	return append([]string{"the standby's cluster rejects writes (" + c.Rejects + "): follow `ashlar status` there"}, c.Faults...)
+	advice := "follow `ashlar status` there"
+	if c.Rejects == health.Full {
+		advice = fullAdvice
+	}
+	return append([]string{"the standby's cluster rejects writes (" + c.Rejects + "): " + advice}, c.Faults...)
 }

@@ -5,6 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
 
 	"ashlar"
 	"ashlar/daemon/meta"
@@ -57,7 +60,7 @@ func (s *Service) conflictPage(ctx context.Context, req *request, rep *reply) er
 var errUnasked = errors.New("the other site could not be asked for its conflicts")
 
 // eachConflict calls fn for the conflicts of both sites, or for the one with an id.
-func (s *Service) eachConflict(ctx context.Context, id string, fn func(*replication.Conflict) error) error {
+func (s *Service) eachConflict(ctx context.Context, id string, fn func(c *replication.Conflict, there bool) error) error {
 	st, err := s.current(ctx)
 	if err != nil {
 		return err
@@ -79,7 +82,7 @@ func (s *Service) eachConflict(ctx context.Context, id string, fn func(*replicat
 						v.Remote = !v.Remote
 					}
 				}
-				if err := fn(&c); err != nil {
+				if err := fn(&c, there); err != nil {
 					return err
 				}
 			}
@@ -92,7 +95,7 @@ func (s *Service) eachConflict(ctx context.Context, id string, fn func(*replicat
 // Conflicts emits the conflicts of both sites. The last line has End, and Error if the other site
 // could not be asked.
 func (s *Service) Conflicts(ctx context.Context, emit func(replication.SiteLine) error) error {
-	err := s.eachConflict(ctx, "", func(c *replication.Conflict) error { return emit(replication.SiteLine{Conflict: c}) })
+	err := s.eachConflict(ctx, "", func(c *replication.Conflict, _ bool) error { return emit(replication.SiteLine{Conflict: c}) })
 	if err != nil && !errors.Is(err, errUnasked) {
 		return err
 	}
@@ -105,7 +108,7 @@ func (s *Service) Resolve(ctx context.Context, id string, choose bool) error {
 	var found *replication.Conflict
 	var err error
 	if len(id) == idBytes {
-		err = s.eachConflict(ctx, id, func(c *replication.Conflict) error {
+		err = s.eachConflict(ctx, id, func(c *replication.Conflict, _ bool) error {
 			found = c
 			return nil
 		})
@@ -143,6 +146,34 @@ func (s *Service) Resolve(ctx context.Context, id string, choose bool) error {
 		_, err = s.ask(ctx, st, opDismiss, request{ID: id})
 	}
 	return err
+}
+
+// DismissDeletions ends the conflicts about kept versions in some buckets, or in all, and counts them.
+func (s *Service) DismissDeletions(ctx context.Context, buckets []string) (count int64, err error) {
+	st, err := s.current(ctx)
+	if err != nil {
+		return 0, err
+	}
+	var dismissing errgroup.Group
+	dismissing.SetLimit(atOnce)
+	err = s.eachConflict(ctx, "", func(c *replication.Conflict, there bool) error {
+		if c.Kind != replication.ConflictDeletion || len(buckets) > 0 && !slices.Contains(buckets, c.Bucket) {
+			return nil
+		}
+		count++
+		dismissing.Go(func() error {
+			if !there {
+				return s.dismissHere(ctx, c.ID)
+			}
+			_, err := s.ask(ctx, st, opDismiss, request{ID: c.ID})
+			return err
+		})
+		return nil
+	})
+	if errors.Is(err, errUnasked) { // as after a forced promotion; the list says so
+		err = nil
+	}
+	return count, errors.Join(err, dismissing.Wait())
 }
 
 func (s *Service) dismissHere(ctx context.Context, id string) error {

@@ -32,7 +32,7 @@ func (s *Service) job() job.Job {
 			var revoked revocation
 			var tidying sync.WaitGroup
 			defer tidying.Wait()
-			tidying.Go(func() { s.tidy(ctx) })
+			tidying.Go(func() { s.tidy(ctx, t) })
 			tidying.Go(func() { s.watchHealth(ctx) })
 			var w work
 			defer w.stop()
@@ -212,6 +212,7 @@ func (s *Service) contact(ctx context.Context) (st *state, other standing, err e
 			}
 		}
 		st.PeerUnavailable = other.Role == standby && other.Unavailable
+		st.PeerProtection = rep.Protection
 		st.PeerDamaged = other.Role == standby && other.Damaged
 		if st.PeerRole != other.Role || st.PeerReturning != other.Returning || st.ContactProblem != "" || now.Sub(st.Contact).Abs() >= contactEvery {
 			st.Contact, st.PeerRole, st.PeerReturning, st.PeerCluster = now, other.Role, other.Returning, rep.Cluster

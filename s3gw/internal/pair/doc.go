@@ -9,7 +9,8 @@
 //  3. States are sent, never operations. Sending one again is harmless, and nothing is lost by an outage.
 //  4. Only a site that is not older than the other may tell it to remove something. The token decides that.
 //  5. A site gives all that only it has to the primary before it follows that.
-//  6. A standby delays deletions, never shortens a compliance retention, and keeps the copy of a
+//  6. A standby delays whatever destroys content, by its own clock. Only its own operator shortens
+//     that delay. It never shortens a compliance retention, and keeps the copy of a
 //     deleted bucket. A cluster with objects or users of its own becomes a standby only with consent.
 //
 // # Sending
@@ -80,4 +81,5 @@
 //	verify.go   verify and repair                              delayed.go  deletions at a promotion
 //	join.go     becoming a standby                             roots.go    replaced root keys
 //	ready.go    whether a promotion would work                 condition.go
+//	protection.go  the delay, and a full standby               deletions.go  listing and applying them
 package pair

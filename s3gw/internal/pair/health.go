@@ -19,7 +19,7 @@ const healthEvery = 10 * time.Second
 const (
 	repairAdvice       = "run `ashlar site verify --repair` at the primary"
 	unavailableProblem = "the standby's cluster is UNAVAILABLE: follow `ashlar status` there. If objects stay lost, " + repairAdvice +
-		". If it is a former primary that has lost what it never sent, it cannot return: copy what you still need from it, and install it again, empty"
+		". For those that the primary does not have, run " + unreadableAdvice + " at the standby, or delete them from the copy of a deleted bucket"
 	damagedProblem = "the standby has lost data that it had received: " + repairAdvice
 )
 

@@ -71,7 +71,7 @@ func cannotJoin(target string, cause error) error {
 func (s *Service) invite(ctx context.Context, st *state, overwrite bool) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*greetTimeout)
 	defer cancel()
-	_, err := s.call(ctx, st, opJoin, request{Accounts: s.identities.Accounts(), KeepDeleted: st.KeepDeleted, Overwrite: overwrite})
+	_, err := s.call(ctx, st, opJoin, request{Accounts: s.identities.Accounts(), KeepDeleted: st.delay(), Overwrite: overwrite})
 	if err != nil && st.established() && strings.HasSuffix(err.Error(), errOccupied.Error()) {
 		return fmt.Errorf("%w: copy what you need from it, and run `ashlar site add %s --overwrite-standby` at the primary", err, st.Peer)
 	}
@@ -119,6 +119,9 @@ func (s *Service) join(ctx context.Context, req *request) error {
 		}
 		if st.Site != was {
 			return errors.New("it has joined meanwhile")
+		}
+		if st.Role == standby { // leaving and adding it again must not shorten its delay
+			req.KeepDeleted = max(req.KeepDeleted, st.KeepDeleted)
 		}
 		*st = state{version: st.version, Step: st.Step, Shards: st.Shards, Peer: target, KeepDeleted: req.KeepDeleted, Since: s.now(),
 			Incarnation: incarnationOf(s.rows.Map()), Joining: true, MayHave: mayHave, Outdated: true, PeerRole: primary,

@@ -87,7 +87,7 @@ func (s *Service) merge(ctx context.Context, st *state, primary standing) error 
 		}
 		next := rep.From.Token
 		now.Token, now.Rebase, now.Scan = token{Number: next.Number, ID: next.ID}, next.Number, nil
-		now.Returning, now.Partial, now.action = false, true, "Return"
+		now.Returning, now.Abandons, now.Partial, now.action = false, false, true, "Return"
 		return nil
 	})
 	return err
@@ -225,6 +225,7 @@ func (m *merger) mergeObjects(ctx context.Context) error {
 				if e.err = m.version(ctx, e.Object); e.err != nil && !affectsOne(e.err) {
 					return e.err
 				}
+				e.err = m.abandon(ctx, e)
 				m.fail(e)
 			}
 			return nil

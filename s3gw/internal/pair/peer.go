@@ -120,6 +120,8 @@ type request struct {
 	After, Until []byte `json:",omitempty"`
 	Shard        int    `json:",omitempty"`
 	ID           string `json:",omitempty"`
+	// Filter selects deletions.
+	Filter replication.DeletionFilter `json:",omitzero"`
 	// Mark says that the listing is part of a scan.
 	Mark bool `json:",omitempty"`
 }
@@ -140,6 +142,9 @@ type reply struct {
 	Last      []byte                 `json:",omitempty"`
 	Shard     int                    `json:",omitempty"`
 	Digest    []byte                 `json:",omitempty"`
+
+	Protection *protectionReport       `json:",omitempty"`
+	Deletions  []*replication.Deletion `json:",omitempty"`
 }
 
 // outcome is what became of a request, or of one of its states.

@@ -97,6 +97,7 @@ func (s *Service) greet(ctx context.Context, req *request, rep *reply) error {
 		s.expected.Store(new(s.now()))
 	}
 	rep.From, rep.Cluster = &st.standing, s.rows.Map().Cluster
+	rep.Protection = st.reportProtection(s.now())
 	if req.Profile != nil {
 		rep.Profile = s.profile(st)
 	}

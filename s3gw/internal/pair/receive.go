@@ -22,6 +22,7 @@ const (
 	opList      = "list"
 	opChecksum  = "checksum"
 	opConflicts = "conflicts"
+	opDeletions = "deletions"
 	opDismiss   = "dismiss"
 	opRepair    = "repair"
 	opStage     = "stage" // with content
@@ -58,6 +59,7 @@ func (s *Service) Handle(ctx context.Context, operation string, body io.Reader) 
 		err = s.serve(ctx, operation, req, content, rep)
 	}
 	if err != nil {
+		s.noteFull(ctx, err)
 		rep = &reply{outcome: outcomeOf(err)}
 		_, _ = io.Copy(io.Discard, body) // or the caller sees only a broken connection
 	}
@@ -146,21 +148,23 @@ func (s *Service) serve(ctx context.Context, operation string, req *request, con
 		rep.Lacks, err = s.replaceContent(ctx, st, req.Version)
 	case opConflicts:
 		err = s.conflictPage(ctx, req, rep)
+	case opDeletions:
+		err = s.deletionPage(ctx, st, req, rep)
 	case opDismiss:
 		err = s.dismissHere(ctx, req.ID)
 	case opStage:
 		err = s.objects.Stage(ctx, req.Version, req.Part, content)
 	case opPut, opContent:
 		if err = st.expect(req.From, primary); err == nil && content != nil {
-			rep.Lacks, err = s.objects.Put(ctx, req.Session, req.Version, content)
+			rep.Lacks, err = s.receiver(st).Put(ctx, req.Session, req.Version, content)
 		} else if err == nil {
-			rep.Outcomes, err = s.put(ctx, req)
+			rep.Outcomes, err = s.put(ctx, st, req)
 		}
 	case opMerge, opMergeContent:
 		if err = st.expect(req.From, standby); err == nil && req.Version != nil {
-			rep.MergeResult, err = s.objects.Merge(ctx, req.Merge, req.Version, req.Witness, content)
+			rep.MergeResult, err = s.objects.Merge(ctx, st.mergeIn(req.Version.Bucket, req.Merge), req.Version, req.Witness, content)
 		} else if err == nil {
-			rep.Outcomes, err = s.mergeRows(ctx, req)
+			rep.Outcomes, err = s.mergeRows(ctx, st, req)
 		}
 	default:
 		err = fmt.Errorf("it does not know the operation %.40q: upgrade it", operation)
@@ -180,7 +184,8 @@ func (st *state) progress(req *request) error {
 	if st.Rebase != req.Rebase {
 		st.Rebase, st.Partial, st.Outdated = req.Rebase, true, true
 	}
-	st.Token, st.KeepDeleted, st.SendProblem = token{Number: next.Number, ID: next.ID}, req.KeepDeleted, req.Problem
+	st.Token, st.SendProblem = token{Number: next.Number, ID: next.ID}, req.Problem
+	st.hearDelay(req.KeepDeleted)
 	st.Outdated = st.Outdated && !req.Current
 	st.reach(req.Complete)
 	return nil
@@ -198,7 +203,7 @@ func decodeStates[T any](req *request) ([]*T, error) {
 }
 
 // put applies a batch at a standby.
-func (s *Service) put(ctx context.Context, req *request) ([]outcome, error) {
+func (s *Service) put(ctx context.Context, st *state, req *request) ([]outcome, error) {
 	outcomes := make([]outcome, len(req.States))
 	switch req.Lane {
 	case gate.Identities:
@@ -232,16 +237,17 @@ func (s *Service) put(ctx context.Context, req *request) ([]outcome, error) {
 		case c.Row == nil:
 			outcomes[i] = outcomeOf(s.objects.Doom(ctx, req.Session, c.Object, c.At))
 		default:
-			lacks, err := s.objects.Put(ctx, req.Session, c.VersionState, nil)
+			lacks, err := s.receiver(st).Put(ctx, req.Session, c.VersionState, nil)
 			outcomes[i] = outcomeOf(err)
 			outcomes[i].Lacks = lacks
+			s.noteFull(ctx, err)
 		}
 		return nil
 	})
 }
 
 // mergeRows merges a returning site's identities or buckets, in their order.
-func (s *Service) mergeRows(ctx context.Context, req *request) ([]outcome, error) {
+func (s *Service) mergeRows(ctx context.Context, st *state, req *request) ([]outcome, error) {
 	var outcomes []outcome
 	if req.Lane == gate.Identities {
 		states, err := decodeStates[directory.RowState](req)
@@ -254,7 +260,7 @@ func (s *Service) mergeRows(ctx context.Context, req *request) ([]outcome, error
 	states, err := decodeStates[mirror.BucketState](req)
 	for _, state := range states {
 		audited := s.auditMerge(ctx, audit.Record{Action: "site:MergeBucket", Bucket: state.Name})
-		outcomes = append(outcomes, outcomeOf(s.objects.MergeBucket(audited, req.Merge, state)))
+		outcomes = append(outcomes, outcomeOf(s.objects.MergeBucket(audited, st.mergeIn(state.Name, req.Merge), state)))
 	}
 	return outcomes, err
 }

@@ -180,6 +180,7 @@ type state struct {
 	// Peer names the target that leads to the other site.
 	Peer        string
 	KeepDeleted time.Duration
+	protection
 	Incarnation incarnation
 	// Merging is the returning site's last attempt to merge, unless this site has gone back in time since it began.
 	Merging string    `json:",omitempty"`
@@ -219,6 +220,8 @@ type state struct {
 	version uint64 // of the row; 0 if there is none
 	// action is the audit record that an update commits with the row.
 	action string
+	// detail is part of that record.
+	detail string
 }
 
 func (st *state) paired() bool { return st.Role == primary || st.Role == standby }
@@ -375,6 +378,9 @@ func (s *Service) store(ctx context.Context, st *state, generation uint64) error
 	if st.action != "" {
 		r := audit.Record{Time: s.now(), Actor: "site", Via: s.cfg.Gateway, Action: "site:" + st.action, Resource: st.Peer, Result: audit.OK}
 		r.Set("Role", st.Role)
+		if st.detail != "" {
+			r.Set("Detail", st.detail)
+		}
 		txn.Puts = append(txn.Puts, r.Txn().Puts...)
 	}
 	// A cluster that is full must still change its role, and send its revocations.
@@ -384,7 +390,7 @@ func (s *Service) store(ctx context.Context, st *state, generation uint64) error
 	if st.action != "" {
 		s.log.Info("the pair of sites has changed", "change", st.action, "role", st.Role, "peer", st.Peer)
 	}
-	st.action = ""
+	st.action, st.detail = "", ""
 	return nil
 }
 

@@ -1,8 +1,10 @@
 package pair
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -10,7 +12,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/store"
+	"ashlar/s3gw/internal/job"
 )
 
 const (
@@ -20,36 +22,84 @@ const (
 	stagedFor = 7 * 24 * time.Hour
 	// The log of a standby and the conflicts are looked at every lookEvery, all old rows every sweepEvery.
 	lookEvery, sweepEvery = 20 * time.Second, 10 * time.Minute
+	// tidyFailuresMin failures of a task in a row are a problem.
+	tidyFailuresMin = 3
 )
 
+// tidyTask is one of the things that tidy repeats.
+type tidyTask struct {
+	// name completes "the standby cannot".
+	name  string
+	every time.Duration
+	run   func(context.Context, *state) error
+
+	last     time.Time
+	failures int // in a row
+	problem  string
+}
+
 // tidy applies the deletions that are due, and removes the rows that have done their work, until ctx ends.
-func (s *Service) tidy(ctx context.Context) {
-	var looked, swept time.Time
+// A task that keeps failing is a problem in the status.
+func (s *Service) tidy(ctx context.Context, turn *job.Turn) {
+	tasks := []*tidyTask{
+		{name: "apply the deletions that are due", run: s.applyDue},
+		{name: "remove deleted versions that are unreadable", every: healthEvery, run: s.applyLost},
+		{name: "look for conflicts", every: lookEvery, run: func(ctx context.Context, _ *state) error { return s.lookForConflicts(ctx) }},
+		{name: "clear its log", every: lookEvery, run: s.clearLog},
+		{name: "remove old rows", every: sweepEvery, run: s.sweepOld},
+	}
 	for ashlar.Sleep(ctx, tickEvery) == nil {
 		st, err := s.current(ctx)
 		if err != nil {
-			continue
+			continue // the status fails too
 		}
-		following := st.Role == standby && !st.Returning && st.Ending == ""
-		if following && !st.Partial {
-			// A compliance retention may end later by this site's clock.
-			err = s.tasks(ctx, st, gate.SortRemoval, st.dueBefore(), func(e *entry) error {
-				return s.objects.Purge(ctx, st.Step, e.Entry, true)
+		problem := ""
+		for _, task := range tasks {
+			s.runTidyTask(ctx, turn, st, task)
+			problem = cmp.Or(problem, task.problem)
+		}
+		if problem != st.TidyProblem {
+			_, _ = s.update(ctx, func(st *state) error { // the next round tries again
+				st.TidyProblem = problem
+				return nil
 			})
 		}
-		if now := s.now(); now.Sub(looked).Abs() >= lookEvery {
-			looked, err = now, errors.Join(err, s.lookForConflicts(ctx))
-			if following { // the gate rejects that once the site has been promoted
-				err = errors.Join(err, s.sweep(ctx, st, gate.SortLog, gate.Pass{Writer: gate.Primary, Session: st.Step}, now.Add(stagedFor)))
-			}
-		}
-		if now := s.now(); now.Sub(swept).Abs() >= sweepEvery {
-			swept, err = now, errors.Join(err, s.sweepOld(ctx, st))
-		}
-		if err != nil && ctx.Err() == nil {
-			s.log.Debug("the rows of the pair of sites are tidied again", "error", err)
+	}
+}
+
+func (s *Service) runTidyTask(ctx context.Context, turn *job.Turn, st *state, task *tidyTask) {
+	pause := task.every
+	if task.failures > 0 {
+		pause = min(pause, lookEvery)
+	}
+	if s.now().Sub(task.last).Abs() < pause {
+		return
+	}
+	task.last = s.now()
+	switch err := task.run(ctx, st); {
+	case ctx.Err() != nil, errors.Is(err, gate.ErrSession): // the next round has the new session
+	case err == nil:
+		task.failures, task.problem = 0, ""
+		turn.Note(ctx, task.name, nil)
+	default:
+		turn.Note(ctx, task.name, fmt.Errorf("cannot %s: %w", task.name, err))
+		task.failures++
+		if task.failures == tidyFailuresMin {
+			task.problem = fmt.Sprintf("the %s cannot %s, see `ashlar status` there: %s", st.Role, task.name, textOf(err))
 		}
 	}
+}
+
+// following reports whether the site is a standby that only receives.
+func (st *state) following() bool { return st.Role == standby && !st.Returning && st.Ending == "" }
+
+// clearLog removes the entries that a standby has from its time as the primary. The gates reject that
+// once it has been promoted.
+func (s *Service) clearLog(ctx context.Context, st *state) error {
+	if !st.following() {
+		return nil
+	}
+	return s.sweep(ctx, st, gate.SortLog, gate.Pass{Writer: gate.Primary, Session: st.Step}, forever)
 }
 
 func (s *Service) sweepOld(ctx context.Context, st *state) error {
@@ -99,11 +149,18 @@ func (s *Service) sweep(ctx context.Context, st *state, sort byte, pass gate.Pas
 	})
 }
 
-// tasks runs the tasks of a sort from before a time, and removes each one that is done.
+// errLater leaves a row in its queue, and is no failure.
+var errLater = errors.New("the task is left for later")
+
+// tasks works through a queue, such as that of delayed deletions. It calls do for each row that was
+// queued before a time, and removes the row if that succeeds.
 func (s *Service) tasks(ctx context.Context, st *state, sort byte, before time.Time, do func(*entry) error) error {
 	return s.inPages(ctx, st, gate.Key(sort), gate.Until(sort, before), func(page []*entry) error {
 		failure := parallel.Try(atOnce, len(page), func(i int) error {
 			page[i].err = do(page[i])
+			if page[i].err == errLater {
+				return nil
+			}
 			return page[i].err
 		})
 		var done []*entry
@@ -116,7 +173,7 @@ func (s *Service) tasks(ctx context.Context, st *state, sort byte, before time.T
 	})
 }
 
-// endStandby applies the deletions that the standby has delayed, as far as applyBefore allows, and
+// endStandby applies the deletions that the standby has delayed, as far as the operator has chosen, and
 // then opens its gates. The other versions stay, as conflicts.
 func (s *Service) endStandby(ctx context.Context) error {
 	st, err := s.current(ctx)
@@ -141,20 +198,7 @@ func (s *Service) endStandby(ctx context.Context) error {
 		return err
 	})
 	err = s.tasks(ctx, st, gate.SortRemoval, forever, func(e *entry) error {
-		if e.At.Before(st.applyBefore()) {
-			if err := s.objects.Purge(ctx, st.Step, e.Entry, true); !errors.Is(err, store.ErrLocked) {
-				return err
-			}
-		}
-		switch stays, err := s.objects.Doomed(ctx, e.Entry); {
-		case err != nil && !errors.Is(err, store.ErrNoSuchBucket):
-			return err
-		case stays && st.Ending == handed: // otherwise the rebase after its return finds them
-			if err := rescan(); err != nil {
-				return err
-			}
-		}
-		return s.objects.Purge(ctx, st.Step, e.Entry, false)
+		return s.settleDeletion(ctx, st, e, rescan)
 	})
 	if err == nil {
 		err = s.objects.RedistributeQuotas(ctx)
@@ -185,6 +229,10 @@ func (s *Service) endStandby(ctx context.Context) error {
 			now.Role, now.action = none, "Remove"
 		}
 		now.Ending, now.Returning, now.Outdated, now.SendProblem = "", false, false, ""
+		if now.Keep != nil {
+			now.detail = "kept the versions that were deleted " + now.Keep.String()
+		}
+		now.protection = protection{Kept: now.Keep}
 		now.ApplyDelayed, now.KeepAsked = false, time.Time{} // Damaged stays, and counts again after a failback
 		return unchanged(now)
 	})

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -86,6 +87,9 @@ func (c *Command) Add(ctx context.Context, target string, keepDeleted *time.Dura
 		return err
 	}
 	c.warn(status.NotReady)
+	if status.AskedKeepDeleted != "" {
+		return c.say("%s still keeps deleted versions for %s. A delay of %s.", status.Peer, ui.ExactDuration(delayOf(status)), askedDelay(status))
+	}
 	return c.say("%s is the standby. `ashlar site status` shows up to when it is complete.", status.Peer)
 }
 
@@ -99,12 +103,13 @@ func (c *Command) Remove(ctx context.Context, force bool) error {
 }
 
 // Promote makes the site the primary, and waits for that.
-func (c *Command) Promote(ctx context.Context, force bool, deletions string, timeout time.Duration) error {
+func (c *Command) Promote(ctx context.Context, force bool, deletions string, only replication.DeletionFilter, timeout time.Duration) error {
 	was, err := c.status(ctx)
 	if err != nil {
 		return err
 	}
 	query := url.Values{"force": {strconv.FormatBool(force)}, "deletions": {deletions}}
+	maps.Copy(query, only.Values())
 	if was.Role == replication.RolePrimary {
 		if deletions == replication.DeletionsKeep { // the gateway rejects it if the versions were destroyed
 			if _, err := c.change(ctx, replication.SitePromote, query); err != nil {
@@ -195,13 +200,14 @@ func printStatus(w io.Writer, s *replication.SiteStatus) error {
 			t.Line("Standby\tcomplete up to %s", ago(s.CompleteUpTo))
 		}
 		if s.KeepDeletedSeconds > 0 {
-			t.Line("Deletions\ttake effect at the standby after %s", ui.ExactDuration(time.Duration(s.KeepDeletedSeconds)*time.Second))
+			t.Line("Deletions\ttake effect at the standby after %s", ui.ExactDuration(delayOf(s)))
 		}
 	}
 	for _, line := range []struct {
 		shown       bool
 		label, text string
 	}{
+		{s.AskedKeepDeleted != "", "Requested", "the primary's delay of " + askedDelay(s)},
 		{s.Forced, "Missing", missing(s)},
 		{s.Activity != "", "Activity", s.Activity},
 		{s.Problem != "" && !slices.Contains(s.NotReady, s.Problem), "Problem", s.Problem},
