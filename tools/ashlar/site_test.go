@@ -34,6 +34,10 @@ func TestSiteCommands(t *testing.T) {
 		{"add west", "[] is the standby", 0},
 		{"add west --keep-deleted 1h", "[1h0m0s] is the standby", 0},
 		{"verify --json --repair", `{"compared":2,"end":true}`, 0},
+		{"deletions", "keeps 0 deleted versions", 0},
+		{"deletions --apply", "--accept-data-loss", exit.Rejected},
+		{"deletions --apply --before 2d --accept-data-loss", "Destroyed 0 versions", 0},
+		{"promote --deletions keep --bucket photos", "destroys the others", exit.Rejected},
 		{"promote", "primary already", 0},
 		{"promote --deletions keep", "destroyed", exit.Rejected},
 	} {

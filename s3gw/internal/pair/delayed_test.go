@@ -184,8 +184,9 @@ func TestPromotionsWithDifferentChoices(t *testing.T) {
 func TestAddKeepsTheDelay(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, east, _ *site) {
 		const week = 7 * 24 * time.Hour
-		for _, step := range [][2]time.Duration{{KeepDeletedAsIs, time.Hour}, {week, week}, {KeepDeletedAsIs, week}, {0, 0}, {KeepDeletedAsIs, 0}} {
+		for _, step := range [][2]time.Duration{{KeepDeletedAsIs, time.Hour}, {week, week}, {KeepDeletedAsIs, week}, {0, week}, {KeepDeletedAsIs, week}} {
 			w.must(east.any().Add(t.Context(), "west", step[0]))
+			w.sync()
 			if got := time.Duration(east.status().KeepDeletedSeconds) * time.Second; got != step[1] {
 				t.Errorf("the delay is %v, want %v", got, step[1])
 			}

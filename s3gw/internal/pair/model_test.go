@@ -28,7 +28,8 @@ var (
 )
 
 // TestAgainstModel runs random histories of writes, revocations, partitions, crashes, restores,
-// losses of a site and promotions. A seed fixes what clients and the operator do. The order of the
+// losses of a site and promotions, with full standbys, failed reads, undeletes and commands of the
+// primary's root key in between. A seed fixes what clients and the operator do. The order of the
 // product's goroutines and the faults of the network vary.
 //
 // The model knows only what clients were told and could see. It demands:
@@ -40,6 +41,9 @@ var (
 //   - A revoked key stops at both sites, and a site that has rejected it never accepts it again.
 //   - Two writes to a key that did not see each other are listed as a conflict, and no others.
 //   - A standby that is found to have lost content is not complete until it is repaired.
+//   - A standby keeps what a client has destroyed for its delay, unless its own operator consents.
+//   - An operator who follows the status makes the pair complete. Each request that then works at the
+//     primary works after a promotion.
 func TestAgainstModel(t *testing.T) {
 	counts := map[string]int{}
 	end := *firstSeed + integrationtest.Scaled(t, *seeds, 3)
@@ -100,6 +104,7 @@ type history struct {
 	keys      []*credential
 	snapshots map[*site]func()
 	takenAt   map[*site]time.Time
+	held      map[*site]holding
 	// damaged is when a site last lost data. The other loses none until they have been complete again.
 	damaged time.Time
 	// separated says that both sites may have accepted writes at the same time.
@@ -135,12 +140,13 @@ func pick[T any](h *history, from ...T) T { return from[h.rand.IntN(len(from))] 
 
 func (h *history) run() {
 	h.snapshots, h.takenAt = map[*site]func(){}, map[*site]time.Time{}
+	h.held = map[*site]holding{}
 	east := h.sites[0]
 	h.must(errors.Join(east.createBucket("plain", ""), east.createBucket("versions", store.VersioningEnabled), east.createBucket("switched", store.VersioningSuspended)))
 	for range 4 {
 		h.client(east)
 	}
-	h.pair(pick(h, 0, 0, 10*time.Second, time.Hour))
+	h.pair(pick(h, 0, 10*time.Second, time.Hour, time.Hour))
 	for range 14 {
 		h.operator()
 		for range h.rand.IntN(8) {
@@ -151,21 +157,18 @@ func (h *history) run() {
 			}
 			time.Sleep(pick(h, 0, 0, 30*time.Millisecond, 400*time.Millisecond, 1500*time.Millisecond))
 		}
+		h.strain()
 		h.observe()
 	}
 	h.heal()
-	for _, s := range h.sites { // that applies the deletions which are delayed
-		if s.status().Role == standby {
-			st, err := s.any().read(h.t.Context())
-			h.must(err)
-			time.Sleep(time.Until(st.KeepAsked.Add(keepFor)))
-			s.promote(false)
-			break
-		}
-	}
+	h.observe()
+	h.finalSwitchOver()
 	h.sync()
 	time.Sleep(3 * time.Second) // for the caches
 	h.checkOutcome()
+	if h.rand.IntN(3) == 0 {
+		h.lastAttack()
+	}
 }
 
 // contents returns the versions of a key at a site: their ids by content.
@@ -175,7 +178,7 @@ func (h *history) contents(s *site, bucket, key string) map[string]string {
 		if o.DeleteMarker || key != "" && o.Key != key {
 			continue
 		}
-		content, err := s.get(bucket, o.Key, o.Version)
+		content, err := s.getIn(context.WithValue(h.t.Context(), freedKey{}, s), bucket, o.Key, o.Version)
 		if err != nil {
 			h.t.Fatalf("%s cannot read %s/%s, version %s: %v", s.name, bucket, o.Key, o.Version, err)
 		}
@@ -257,7 +260,7 @@ func (h *history) client(s *site) {
 		return // a cluster that was just rebuilt has no clients
 	}
 	g, key := s.any(), pick(h, "a", "b", "c")
-	bucket := pick(h, append(slices.DeleteFunc(s.buckets(), func(name string) bool { return strings.Contains(name, "-deleted-") }), "plain", "versions")...)
+	bucket := pick(h, append(slices.DeleteFunc(s.buckets(), isKeptCopy), "plain", "versions")...)
 	var err error
 	switch n := h.rand.IntN(100); {
 	case n < 40:
@@ -295,12 +298,7 @@ func (h *history) client(s *site) {
 		err = s.createBucket("later", "")
 	case n < 80:
 		h.note("%s deletes the bucket", s.name)
-		for _, o := range s.versions("later", "") {
-			_, _ = h.changeKey(s, "later", o.Key, func() error {
-				_, err := g.store.DeleteObject(g.ctx, "later", o.Key, o.Version, "", store.Conditions{})
-				return err
-			})
-		}
+		h.destroy(s, "later", func(store.Object) bool { return true })
 		err = g.store.DeleteBucket(g.ctx, "later")
 	case n < 90 || len(h.keys) == 0:
 		c := &credential{rejectedAt: map[*site]bool{}}
@@ -400,7 +398,14 @@ func (h *history) promote(s *site, force bool) (waiting string, err error) {
 	choice := pick(h, replication.DeletionsApply, replication.DeletionsKeep)
 	h.note("%s will %s its deletions", s.name, choice)
 	h.separated = h.separated || choice == replication.DeletionsKeep
-	if err := s.any().DecideDeletions(h.t.Context(), choice); err != nil {
+	p := Promotion{Deletions: choice}
+	if kept := s.deletions(); choice == replication.DeletionsKeep && kept != nil && h.rand.IntN(2) == 0 {
+		d := pick(h, kept...)
+		p.Only = replication.DeletionFilter{Buckets: []string{d.Bucket}, Since: d.Deleted}
+		h.count("keep only some", s)
+	}
+	h.release(s)
+	if err := s.any().decide(h.t.Context(), p); err != nil {
 		return "", err
 	}
 	return s.any().Promote(h.t.Context(), force)
@@ -424,8 +429,7 @@ func (h *history) loseContent() {
 	if s.differences(true) == nil || !s.status().CompleteUpTo.IsZero() {
 		h.t.Errorf("%s is still complete", s.name)
 	}
-	s.other().repair()
-	h.sync()
+	h.heal()
 }
 
 // damage restores a site to its snapshot, or replaces it with an empty cluster.
@@ -440,6 +444,7 @@ func (h *history) damage(s *site, restore bool) {
 		h.heal()
 	}
 	h.collectConflicts()
+	h.release(s)
 	s.halt()
 	told, from := s.other().status().CompleteUpTo, time.Time{}
 	time.Sleep(10 * time.Second) // no request in flight outlasts a restore
@@ -467,6 +472,9 @@ func (h *history) damage(s *site, restore bool) {
 	h.damaged, h.separated = time.Now(), true
 	h.cut.Store(h.cut.Load() || h.rand.IntN(2) == 0)
 	s.start()
+	if !restore && h.rand.IntN(2) == 0 { // as a container does at its first start
+		_ = s.createBucket("plain", "") // it may be the standby already
+	}
 }
 
 // heal ends all faults, and does what the status asks for until the standby is complete.
@@ -483,16 +491,9 @@ func (h *history) heal() {
 	now := time.Now()
 	h.await("the pair has healed", func() bool {
 		for _, s := range h.sites {
-			status, other := s.status(), s.other().status()
-			if status.Role != standby || other.Role == primary || status.Problem == "" {
-				continue
-			}
-			force := other.Role == none || h.rand.IntN(8) == 0
-			waiting, err := s.any().Promote(h.t.Context(), force)
-			h.note("promote %s, force %t: %q, %v", s.name, force, waiting, err)
-			h.separated = true
+			h.follow(s, time.Since(now))
 		}
-		return h.complete(now)
+		return h.complete(now) && h.healthy()
 	})
 	h.collectConflicts()
 }
@@ -532,6 +533,7 @@ func (h *history) observe() {
 			continue
 		}
 		status := s.status()
+		h.checkProtection(s, status)
 		if status.Role == standby {
 			h.checkComplete(s, status.CompleteUpTo)
 		}
@@ -564,7 +566,6 @@ func (h *history) checkOutcome() {
 		first, second = second, first
 	}
 	has, standbyHas := h.everything(first), h.everything(second)
-	kept := func(bucket string) bool { return strings.Contains(bucket, "-deleted-") }
 	about := func(w *write, kinds ...string) *replication.Conflict {
 		for _, kind := range kinds {
 			if c := h.reported[kind+" "+w.bucket+"/"+w.key]; c != nil {
@@ -578,7 +579,7 @@ func (h *history) checkOutcome() {
 		switch at := has[w.content]; {
 		case w.removals == nil && !w.lost && at != w.bucket:
 			// It is in the copy of a deleted bucket, which belongs to one site and goes with that.
-			if w.bucket != "later" || h.reported["bucket later/"] == nil || !kept(at) && !kept(standbyHas[w.content]) && !h.damaged.After(w.at) {
+			if w.bucket != "later" || h.reported["bucket later/"] == nil || !isKeptCopy(at) && !isKeptCopy(standbyHas[w.content]) && !h.damaged.After(w.at) {
 				h.t.Errorf("%s is lost", w.content)
 			}
 		case removed && at == w.bucket && about(w, replication.ConflictWrite, replication.ConflictDeletion) == nil && h.reported["bucket "+w.bucket+"/"] == nil:

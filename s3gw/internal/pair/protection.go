@@ -64,6 +64,15 @@ func (st *state) protectionProblem(now time.Time) string {
 	return st.TidyProblem
 }
 
+// standbyProblem names a loss before anything else. But its repair needs space.
+func (st *state) standbyProblem(now time.Time) string {
+	loss, other := st.loss(), st.protectionProblem(now)
+	if loss != "" && other == fullProblem {
+		return loss + ". Also, " + other
+	}
+	return cmp.Or(loss, other)
+}
+
 // delay is the one in force at the standby.
 func (st *state) delay() time.Duration {
 	if st.Role == primary && st.PeerProtection != nil {
@@ -157,7 +166,10 @@ func (s *Service) noteFull(ctx context.Context, cause error) {
 // wasFull reports whether a standby has not caught up since it was full.
 func (st *state) wasFull() bool { return st.Role == standby && st.FullAt.After(st.Complete) }
 
-func (st *state) full(now time.Time) bool { return st.wasFull() && now.Sub(st.FullAt).Abs() < fullFor }
+func (st *state) full(now time.Time) bool {
+	waits := st.wasFull() || st.Role == standby && st.loss() != "" // a repair does not hold back Complete
+	return waits && now.Sub(st.FullAt).Abs() < fullFor
+}
 
 // dueBefore is the time of arrival before which a deletion has waited long enough. The delay runs
 // only as far as the standby is complete, so nothing is destroyed while the primary is lost. The

@@ -60,8 +60,10 @@ type site struct {
 	stop     func()
 	// unavailable is what the cluster's health status says.
 	unavailable atomic.Bool
-	setup       guardedSetup
-	rootKey     string
+	// restored says that rows may refer to content that was freed.
+	restored atomic.Bool
+	setup    guardedSetup
+	rootKey  string
 }
 
 type gateway struct {
@@ -117,8 +119,8 @@ func (s *site) other() *site {
 // wipe makes a site that is down a new, empty cluster.
 func (s *site) wipe() {
 	s.unavailable.Store(false)
-	s.rows, s.stripes = &rows{Store: metatest.NewModel()}, &heap{data: map[ashlar.WriteID][]byte{}}
-	s.m.Store(&topology.Map{Cluster: ashlar.ClusterID(ashlar.NewID()), Epoch: 1, Level: topology.Level5, Groups: make([]topology.Group, 1),
+	s.rows, s.stripes = &rows{Store: metatest.NewModel()}, &heap{data: map[ashlar.WriteID][]byte{}, freed: map[ashlar.WriteID][]byte{}}
+	s.m.Store(&topology.Map{Cluster: ashlar.ClusterID(ashlar.NewID()), Epoch: 1, Level: topology.Level6, Groups: make([]topology.Group, 1),
 		Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 2}, PartitionsMove: true, PartitionsMoved: true})
 }
 
@@ -167,13 +169,18 @@ func (s *site) start() {
 	}
 }
 
-func (s *site) health(context.Context) (health.Status, error) {
+func (s *site) health(ctx context.Context) (health.Status, error) {
 	if s.unavailable.Load() {
 		return health.Status{Verdict: health.Unavailable}, nil
 	}
 	u := s.setup.get()
 	u.status.Verdict = health.Healthy
-	return u.status, u.statusErr
+	lost, err := s.unreadable(ctx)
+	for _, v := range lost {
+		u.status.Verdict = health.Unavailable
+		u.status.UnreadableObjects = append(u.status.UnreadableObjects, v.bucket+"/"+v.key)
+	}
+	return u.status, errors.Join(u.statusErr, err)
 }
 
 // halt ends a site's gateways as a power cut does: nothing that they do afterwards is stored.
@@ -206,6 +213,7 @@ func (s *site) snapshot() (restore func()) {
 			}
 		}
 		s.m.Store(m)
+		s.restored.Store(true)
 	}
 }
 
@@ -288,8 +296,10 @@ func readSized(r io.Reader, size int64) ([]byte, error) {
 
 // heap keeps stripes in memory.
 type heap struct {
-	mu   sync.Mutex
-	data map[ashlar.WriteID][]byte
+	mu          sync.Mutex
+	data, freed map[ashlar.WriteID][]byte
+	limited     bool
+	capacity    int
 }
 
 func (h *heap) WriteStripes(_ context.Context, req wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
@@ -298,19 +308,25 @@ func (h *heap) WriteStripes(_ context.Context, req wire.WriteRequest, body io.Re
 		StripeBytes: ashlar.MiB, SmallMax: 4096, Large: ashlar.Code{K: 4, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if err == nil && h.limited && h.usedLocked()+len(data) > h.capacity {
+		err = errFull
+	}
 	if err == nil {
 		h.data[x.Write] = data
 	}
 	return x, err
 }
 
-func (h *heap) ReadStripes(_ context.Context, req wire.ReadRequest) (io.ReadCloser, error) {
+func (h *heap) ReadStripes(ctx context.Context, req wire.ReadRequest) (io.ReadCloser, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var parts []io.Reader
 	skip := req.Off
 	for _, x := range req.Extents {
 		data, ok := h.data[x.Write]
+		if !ok && ctx.Value(freedKey{}) != nil {
+			data, ok = h.freed[x.Write]
+		}
 		if !ok && x.Bytes > 0 {
 			return nil, ashlar.E("test", req.Key, ashlar.Corrupt, errors.New("the stripes are gone"))
 		}
@@ -479,6 +495,10 @@ func (s *site) put(bucket, key, content string) store.Object {
 
 // get returns the content of a version, as a client with the customer's key reads it.
 func (s *site) get(bucket, key, version string) (string, error) {
+	return s.getIn(s.w.t.Context(), bucket, key, version)
+}
+
+func (s *site) getIn(ctx context.Context, bucket, key, version string) (string, error) {
 	g := s.any()
 	o, err := g.store.HeadObject(g.ctx, bucket, key, version)
 	if err == nil && o.EncryptedBy(store.SSEC) {
@@ -487,7 +507,7 @@ func (s *site) get(bucket, key, version string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	r, err := g.store.OpenObject(g.ctx, &o, 0, o.Bytes)
+	r, err := g.store.OpenObject(ctx, &o, 0, o.Bytes)
 	if err != nil {
 		return "", err
 	}

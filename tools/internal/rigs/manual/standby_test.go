@@ -149,6 +149,14 @@ func TestStandby(t *testing.T) {
 	east.rejected("ashlar site promote --deletions all", "apply or keep")
 	east.await("ashlar audit --action 'site:*'", "site:HandOver", "")
 
+	want(ann, signed.Call{Method: "DELETE", Bucket: "photos", Key: "k"}, "")
+	west.await("ashlar site deletions --bucket photos --since 1h --list", "photos/k", "")
+	west.await("ashlar site add other --keep-deleted 1m", "still keeps deleted versions", "")
+	east.rejected("ashlar site deletions --keep-deleted 1m", "--accept-data-loss")
+	east.rejected("ashlar site promote --deletions keep --bucket fotos --accept-data-loss", "Nothing was changed")
+	west.rejected("ashlar site deletions --apply --accept-data-loss", "at the standby")
+	east.await("ashlar site deletions --apply --accept-data-loss && ashlar site deletions", "keeps 0 deleted", "")
+
 	cut.Store(true)
 	east.rejected("ashlar site promote", "With --force")
 	east.showAtSite("The primary is lost")
