@@ -163,3 +163,18 @@ func TestRootKeyErasesTheKeptBucketOfADeletedAccount(t *testing.T) {
 	w.as(t, rootOfHome, "DELETE", "/acme/k", "").want(t, 204, "")
 	w.as(t, rootOfHome, "DELETE", "/acme", "").want(t, 204, "")
 }
+
+// The primary's root key can give any account a new root key.
+func TestAccountCannotEraseItsKeptBucketAtAStandby(t *testing.T) {
+	var backend *store.Store
+	w, _, become := futureStandby(t, func(o *Options) { backend = o.Backend.(*store.Store) })
+	owner, _ := w.tenant(t, "acme")
+	w.as(t, owner, "PUT", "/acme", "").want(t, 200, "")
+	w.as(t, owner, "PUT", "/acme/k", "x").want(t, 200, "")
+	if err := backend.PutSetting(t.Context(), "acme", store.SettingKept, []byte("original")); err != nil {
+		t.Fatal(err)
+	}
+	become()
+	w.as(t, owner, "DELETE", "/acme/k", "").want(t, 403, "ReadOnlySite")
+	w.as(t, owner, "GET", "/acme/k", "").has(t, 200, "x")
+}
