@@ -241,6 +241,8 @@ func (s *Site) reportRival(ctx context.Context, ch *keytxn.Change, how gate.Merg
 	case earlier != nil:
 	case !a.row.NullVersion || a.row.DeleteMarker || cur.GetNullVersion() || len(cur.GetNullAt()) > 0:
 		return nil
+	case how.Keeps && cur != nil && witness.dropped(cur): // the merge has just kept what the arrival replaces
+		return nil
 	default:
 		if deleted, err := s.deletedNull(ctx, ch, how); !deleted {
 			return err

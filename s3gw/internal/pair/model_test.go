@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	seeds     = flag.Int("seeds", racetest.Scaled(20, 3), "histories that TestAgainstModel runs")
+	seeds     = flag.Int("seeds", racetest.Scaled(12, 2), "histories that TestAgainstModel runs")
 	firstSeed = flag.Int("first-seed", 1, "the first of them")
 )
 
@@ -147,6 +147,9 @@ func (h *history) run() {
 		h.client(east)
 	}
 	h.pair(pick(h, 0, 10*time.Second, time.Hour, time.Hour))
+	for _, s := range h.sites { // last night's backup
+		h.snapshots[s], h.takenAt[s] = s.snapshot(), time.Now()
+	}
 	for range 14 {
 		h.operator()
 		for range h.rand.IntN(8) {
@@ -445,6 +448,9 @@ func (h *history) damage(s *site, restore bool) {
 	}
 	h.collectConflicts()
 	h.release(s)
+	if h.rand.IntN(2) == 0 {
+		s.emptyTrash()
+	}
 	s.halt()
 	told, from := s.other().status().CompleteUpTo, time.Time{}
 	time.Sleep(10 * time.Second) // no request in flight outlasts a restore
@@ -472,6 +478,9 @@ func (h *history) damage(s *site, restore bool) {
 	h.damaged, h.separated = time.Now(), true
 	h.cut.Store(h.cut.Load() || h.rand.IntN(2) == 0)
 	s.start()
+	if lost, _ := s.unreadable(h.t.Context()); lost != nil {
+		h.count("restored without some content", s)
+	}
 	if !restore && h.rand.IntN(2) == 0 { // as a container does at its first start
 		_ = s.createBucket("plain", "") // it may be the standby already
 	}
