@@ -388,6 +388,20 @@ func (m *Mirror) retire(ctx context.Context, pass gate.Pass, b *catalog.Bucket) 
 	return m.rename(ctx, pass, b, keptName(b), catalog.InitialSettings(b.Owner, settings))
 }
 
+// DropEmptyBucket deletes a standby's bucket, unless it has a version.
+func (m *Mirror) DropEmptyBucket(ctx context.Context, session uint64, name string) error {
+	m = m.with(m.s.DB.Fence())
+	b, err := m.active(ctx, name)
+	if err != nil || b == nil || b.Local() {
+		return err
+	}
+	err = m.s.Catalog.BeginDeletion(ctx, gate.Pass{Writer: gate.Primary, Session: session}, b, false)
+	if _, _, changed := metadb.ConditionAt(err); err != nil && !changed { // another gateway is deleting it
+		return err
+	}
+	return m.s.Catalog.Settle(ctx, name)
+}
+
 // keptName returns a valid name for the copy of a deleted bucket.
 func keptName(b *catalog.Bucket) string {
 	const nameMax = 63

@@ -218,6 +218,11 @@ func (s *Service) finishJoin(ctx context.Context) error {
 	if occupied != nil && !errors.Is(occupied, errNotEmpty) && !errors.Is(occupied, errOccupied) {
 		return occupied
 	}
+	if occupied == nil && st.MayHave != mayHaveAny {
+		if err := s.dropEmptyBuckets(ctx, st); err != nil && !errors.Is(err, gate.ErrSession) { // or another gateway has decided
+			return err
+		}
+	}
 	_, err = s.update(ctx, func(now *state) error {
 		if !now.Joining || now.Site != st.Site {
 			occupied = nil // another gateway has decided, and the primary may have sent something since
@@ -230,6 +235,23 @@ func (s *Service) finishJoin(ctx context.Context) error {
 		return nil
 	})
 	return cmp.Or(err, occupied)
+}
+
+// dropEmptyBuckets deletes the buckets of a site that is joining. If it were promoted before it is filled,
+// they would take the names of the pair's buckets.
+func (s *Service) dropEmptyBuckets(ctx context.Context, st *state) (err error) {
+	for after := []byte{byte(gate.Buckets)}; after != nil; {
+		var buckets []gate.Item
+		if buckets, after, err = s.list(ctx, after, nil); err != nil {
+			return err
+		}
+		for _, b := range buckets {
+			if err := s.objects.DropEmptyBucket(ctx, st.Step, string(b.Row[1:])); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // targetOf returns the name of the target that leads to a cluster.

@@ -98,6 +98,7 @@ func (st *state) showDelays(status *replication.SiteStatus) {
 
 // hearDelay notes the primary's delay at a standby, and records each change of it.
 func (st *state) hearDelay(asked time.Duration) {
+	asked = min(max(asked, 0), KeepDeletedMax)
 	if asked == st.primaryDelay() {
 		return
 	}
