@@ -193,7 +193,8 @@ func (st *state) destroys(e *entry, d *mirror.Doomed, now time.Time) bool {
 	case st.chosenToKeep(e):
 		return false
 	}
-	return st.Ending == handed || e.At.Before(st.Complete) || d.Overwritten || st.wasFull()
+	consented := st.ApplyDelayed || st.KeepDeleted > 0 // without a delay, the operator is not asked
+	return st.Ending == handed || e.At.Before(st.Complete) || d.Overwritten || st.wasFull() && consented
 }
 
 // settleDeletion applies a deletion when a standby's role ends, or keeps the version as a conflict.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"ashlar"
@@ -69,6 +71,10 @@ func (st *state) standbyProblem(now time.Time) string {
 	loss, other := st.loss(), st.protectionProblem(now)
 	if loss != "" && other == fullProblem {
 		return loss + ". Also, " + other
+	}
+	advises := func(gap string) bool { return strings.HasSuffix(gap, fullAdvice) }
+	if i := slices.IndexFunc(st.gaps(), advises); i >= 0 && other == fullProblem { // the status says it once
+		return st.gaps()[i]
 	}
 	return cmp.Or(loss, other)
 }
