@@ -397,7 +397,7 @@ func (st *state) problem(now time.Time) string {
 	if st.leaderless() && st.ContactProblem == "" {
 		return "neither site is the primary, because that went back in time: run `ashlar site promote` at the site that did not"
 	}
-	return cmp.Or(st.ContactProblem, st.standbyProblem(now), st.SendProblem, cmp.Or(st.notReady()...))
+	return cmp.Or(st.ContactProblem, st.standbyProblem(now), cmp.Or(st.notReady()...))
 }
 
 func (st *state) activity() string {

@@ -218,7 +218,7 @@ func (s *Service) finishJoin(ctx context.Context) error {
 	if occupied != nil && !errors.Is(occupied, errNotEmpty) && !errors.Is(occupied, errOccupied) {
 		return occupied
 	}
-	if occupied == nil && st.MayHave != mayHaveAny {
+	if occupied == nil {
 		if err := s.dropEmptyBuckets(ctx, st); err != nil && !errors.Is(err, gate.ErrSession) { // or another gateway has decided
 			return err
 		}
@@ -237,7 +237,7 @@ func (s *Service) finishJoin(ctx context.Context) error {
 	return cmp.Or(err, occupied)
 }
 
-// dropEmptyBuckets deletes the buckets of a site that is joining. If it were promoted before it is filled,
+// dropEmptyBuckets deletes the empty buckets of a site that is joining. If it were promoted before it is filled,
 // they would take the names of the pair's buckets.
 func (s *Service) dropEmptyBuckets(ctx context.Context, st *state) (err error) {
 	for after := []byte{byte(gate.Buckets)}; after != nil; {

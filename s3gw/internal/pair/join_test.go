@@ -78,7 +78,7 @@ func TestEmptyBucketOfANewStandbyAcceptsNoWrite(t *testing.T) {
 		w.must(west.createBucket("photos", ""))
 		w.must(east.any().Add(t.Context(), "west", 0))
 		w.cut.Store(true)
-		if _, err := west.any().put(t.Context(), store.PutRequest{Bucket: "photos", Key: "k"}, "x"); !errors.Is(err, store.ErrStandby) {
+		if _, err := west.any().put(t.Context(), store.PutRequest{Bucket: "photos", Key: "k"}, "x"); !errors.Is(err, store.ErrNoSuchBucket) {
 			t.Errorf("got %v", err)
 		}
 	})

@@ -66,10 +66,10 @@ func (st *state) protectionProblem(now time.Time) string {
 	return st.TidyProblem
 }
 
-// standbyProblem names a loss before anything else. But its repair needs space.
+// standbyProblem names a loss before anything else. But its repair may need space, or the end of a merge.
 func (st *state) standbyProblem(now time.Time) string {
-	loss, other := st.loss(), st.protectionProblem(now)
-	if loss != "" && other == fullProblem {
+	loss, other := st.loss(), cmp.Or(st.protectionProblem(now), st.SendProblem)
+	if loss != "" && other != "" {
 		return loss + ". Also, " + other
 	}
 	advises := func(gap string) bool { return strings.HasSuffix(gap, fullAdvice) }
