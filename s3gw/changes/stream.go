@@ -123,12 +123,13 @@ func (s *stream) begin(ctx context.Context, head store.Position) (err error) {
 	}
 	s.at = make(store.Position, len(head))
 	for slot := range s.at {
+		// In this order, no trim between the two goes unnoticed.
+		if s.at[slot], _, err = s.feed.Seek(ctx, slot, s.req.Since.Add(-clockSlack)); err != nil {
+			return err
+		}
 		_, complete, err := s.feed.Seek(ctx, slot, s.req.Since)
 		if err == nil && !complete {
 			err = s.tellGap()
-		}
-		if err == nil {
-			s.at[slot], _, err = s.feed.Seek(ctx, slot, s.req.Since.Add(-clockSlack))
 		}
 		if err != nil {
 			return err

@@ -154,6 +154,13 @@ func (f *Feed) Seek(ctx context.Context, partition int, since time.Time) (at Cur
 			high = middle
 		}
 	}
+	if !complete && at.Seq > 0 { // the change before the point is gone
+		trimmed, err := f.Service.readTrimmed(ctx, pt, f.Service.restored(head.Epoch))
+		if err != nil {
+			return at, false, storeerr.Wrap("feed", f.Bucket.Name, err)
+		}
+		complete = trimmed.Last >= at.Seq && rowconv.FromNS(trimmed.ChangedNs).Before(since)
+	}
 	return at, complete && !f.mergedSince(since), nil
 }
 

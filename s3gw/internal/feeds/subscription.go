@@ -80,7 +80,7 @@ func Unsubscribe(pt metadb.Partition, name string, m *row.LifecycleMark, txn *me
 	}
 	m.Feed.Readers = slices.DeleteFunc(m.Feed.Readers, func(r *row.Reader) bool { return r.Name == name })
 	if len(m.Feed.Readers) == 0 {
-		txn.Deletes = append(txn.Deletes, pt.Series(row.KindChange, m.Feed.Id))
+		txn.Deletes = append(txn.Deletes, pt.Series(row.KindChange, m.Feed.Id), pt.Mark(row.MarkTrimmed))
 		m.Feed = nil
 	}
 	return nil

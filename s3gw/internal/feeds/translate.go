@@ -3,7 +3,6 @@ package feeds
 // A position has a cursor for each partition. Splits add partitions, and merges remove them.
 
 import (
-	"slices"
 	"time"
 
 	"ashlar/s3gw/internal/rowconv"
@@ -45,9 +44,8 @@ func (s *Service) isAtEnd(c Cursor, ended row.EndedFeed) bool {
 	return c.Epoch == s.restored(ended.Feed) && c.Seq == ended.Last
 }
 
-// mergedSince reports whether a merge has ended a feed with changes since a time. They were no longer kept, and may be as recent.
+// mergedSince reports whether a merge has ended a feed that may have had changes since a time.
 func (f *Feed) mergedSince(since time.Time) bool {
-	return slices.ContainsFunc(f.Bucket.Row.Merges.GetRecent(), func(m *row.Merge) bool {
-		return m.Last > 0 && since.Before(rowconv.FromNS(m.AtNs))
-	})
+	changedNs := f.Bucket.Row.Merges.LastChangeNs()
+	return changedNs != 0 && !rowconv.FromNS(changedNs).Before(since)
 }

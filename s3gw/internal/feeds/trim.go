@@ -38,19 +38,21 @@ func (s *Service) trimSeries(ctx context.Context, shard ashlar.ShardID, series [
 	case err != nil:
 		return err
 	case series[0] == row.KindChange && rules.Feed.GetId() == id:
-		if err := s.trimFeed(ctx, pt, rules.Feed); err != storeerr.ErrPartitionMoved {
-			return err
+		err := s.trimFeed(ctx, pt, rules)
+		if _, _, rulesChanged := metadb.ConditionAt(err); rulesChanged || err == storeerr.ErrPartitionMoved {
+			return nil
 		}
-		return nil
+		return err
 	case series[0] == row.KindDerived && slices.ContainsFunc(rules.Feed.GetReaders(), func(r *row.Reader) bool { return r.Id == id }):
 		return nil
 	}
 	return s.DB.DeleteRange(ctx, shard, series, row.Successor(series))
 }
 
-func (s *Service) trimFeed(ctx context.Context, pt metadb.Partition, feed *row.Feed) error {
+func (s *Service) trimFeed(ctx context.Context, pt metadb.Partition, rules catalog.Rules) error {
+	feed := rules.Feed
 	last, err := s.lastChange(ctx, pt, feed.Id)
-	if err != nil {
+	if err != nil || last == 0 {
 		return err
 	}
 	needed, err := s.neededChanges(ctx, pt, feed, last)
@@ -65,26 +67,63 @@ func (s *Service) trimFeed(ctx context.Context, pt metadb.Partition, feed *row.F
 		if err != nil {
 			return err
 		}
-		txn := &meta.Txn{}
+		if len(page.Rows) == 0 && page.Next == nil { // if version 5 has trimmed them, nothing better is known
+			return s.dropChanges(ctx, pt, rules, nil, &row.Trimmed{Last: last, ChangedNs: s.DB.Now().UnixNano()})
+		}
+		var keys [][]byte
+		dropped := &row.Trimmed{}
 		req.Start = page.Next
 		for i, r := range page.Rows {
 			m, err := decodeChange(&page.Rows[i])
 			if err != nil {
 				return err
 			}
-			if needed(binary.BigEndian.Uint64(r.Key[row.SeriesBytes:]), rowconv.FromNS(m.AtNs)) {
+			seq := binary.BigEndian.Uint64(r.Key[row.SeriesBytes:])
+			if needed(seq, rowconv.FromNS(m.AtNs)) {
 				req.Start = nil
 				break
 			}
-			txn.Deletes = append(txn.Deletes, r.Key)
+			keys = append(keys, r.Key)
+			dropped.Last, dropped.ChangedNs = seq, max(dropped.ChangedNs, m.AtNs)
 		}
-		if len(txn.Deletes) > 0 {
-			if err := s.DB.CommitIn(ctx, pt, txn); err != nil {
+		if len(keys) > 0 {
+			if err := s.dropChanges(ctx, pt, rules, keys, dropped); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// dropChanges deletes changes, and records up to which number and time they are gone.
+func (s *Service) dropChanges(ctx context.Context, pt metadb.Partition, rules catalog.Rules, keys [][]byte, dropped *row.Trimmed) error {
+	trimmed, err := s.readTrimmed(ctx, pt, rules.Feed.Id)
+	if err != nil || len(keys) == 0 && trimmed.Last >= dropped.Last {
+		return err
+	}
+	trimmed.Last, trimmed.ChangedNs = max(trimmed.Last, dropped.Last), max(trimmed.ChangedNs, dropped.ChangedNs)
+	value, err := row.Encode(trimmed)
+	if err != nil {
+		return err
+	}
+	return s.With(metadb.Options{Removal: true}).DB.CommitIn(ctx, pt, &meta.Txn{
+		Conds:   []meta.Cond{rules.Cond(pt)}, // the mark must not outlast its feed
+		Deletes: keys,
+		Puts:    []meta.Put{{Key: pt.Mark(row.MarkTrimmed), Value: value}},
+	})
+}
+
+// readTrimmed returns the mark of a feed, or an empty one.
+func (s *Service) readTrimmed(ctx context.Context, pt metadb.Partition, feed uint64) (*row.Trimmed, error) {
+	trimmed := &row.Trimmed{}
+	r, err := s.DB.GetIn(ctx, pt, pt.Mark(row.MarkTrimmed))
+	if r != nil {
+		err = row.Decode(r.Key, r.Value, trimmed)
+	}
+	if trimmed.Feed != feed {
+		trimmed = &row.Trimmed{Format: row.Format, Feed: feed}
+	}
+	return trimmed, err
 }
 
 // neededChanges returns what tells whether any reader wants a change kept.

@@ -230,7 +230,7 @@ func (c *copier) copyKinds(ctx context.Context, b *batch, kinds ...byte) error {
 		})
 	}
 	err := reads.Wait()
-	for mark := range byte(row.MarkRules + 1) {
+	for mark := range byte(row.MarkTrimmed + 1) {
 		b.delete(c.to.Mark(mark))
 	}
 	for _, r := range slices.Concat(rows...) {

@@ -193,12 +193,15 @@ func (op *Operation) removeSource(ctx context.Context, b *catalog.Bucket) error 
 	if err != nil {
 		return err
 	}
-	var last int64
+	var last, changedNs int64
 	var keep time.Duration // for how long a reader may return with a position
 	if feed != nil {
 		head, err := op.s.DB.Get(ctx, source.Shard, source.Series(row.KindChange, feed.Id))
 		if head != nil {
 			last, err = metadb.Counter(head)
+		}
+		if err == nil {
+			changedNs, err = op.lastChangeNs(ctx, feed, uint64(last))
 		}
 		if err != nil {
 			return err
@@ -210,8 +213,24 @@ func (op *Operation) removeSource(ctx context.Context, b *catalog.Bucket) error 
 	successor := numberOf(b, op.Successor)
 	return op.enterPhaseWith(ctx, b, row.Relocation_CLEANING, func(rec *row.Bucket) {
 		rec.Partitions[successor] = op.joined()
-		rec.RemovePartition(&row.Merge{Source: op.Number, Feed: feed.GetId(), Last: uint64(last), AtNs: now.UnixNano()}, now.UnixNano()-int64(keep))
+		rec.RemovePartition(&row.Merge{Source: op.Number, Feed: feed.GetId(), Last: uint64(last), AtNs: now.UnixNano(), ChangedNs: changedNs}, now.UnixNano()-int64(keep))
 	})
+}
+
+// lastChangeNs returns a time that no change of the fenced source exceeds. All of them are trimmed.
+func (op *Operation) lastChangeNs(ctx context.Context, feed *row.Feed, last uint64) (int64, error) {
+	if last == 0 {
+		return feed.StartedNs - 1, nil
+	}
+	source, trimmed := op.LoggedSource(), &row.Trimmed{}
+	r, err := op.s.DB.Get(ctx, source.Shard, source.Mark(row.MarkTrimmed))
+	if r != nil {
+		err = row.Decode(r.Key, r.Value, trimmed)
+	}
+	if trimmed.Feed != feed.Id || trimmed.Last < last {
+		return op.s.DB.Now().UnixNano(), err
+	}
+	return trimmed.ChangedNs, err
 }
 
 // reopenMerge is Reopen for a merge on a damaged shard. It lets one end that has fenced an empty source, if the successor

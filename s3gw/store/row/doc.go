@@ -40,6 +40,7 @@
 //	'd'   H upload(16)                            Done
 //	'v'   H mark(1)                               Mark      versioning, lock and lifecycle marks
 //	'v'   H 4                                     LifecycleMark
+//	'v'   H 5                                     Trimmed
 //	'q'   'q' target 0x00 bucket(16) slot(1) key 0x00 id(16)  Event  the key's shard
 //	'k'   'k' target 0x00 which(1)                counter   every shard
 //	'f'   H feed(8)                               counter   of the changes
@@ -245,6 +246,9 @@
 // counter is made with the feed and deleted with it. Rows 'f' and 'y' whose id the mark
 // does not name are garbage. Nothing depends on either: a reader that finds them gone
 // starts again from the object rows.
+//
+// Mark 5 has the time of the last change that was trimmed, and a Merge that of its source. So a
+// reader knows that it has all changes since a later time, even if none from before is left.
 //
 // # Replicas
 //

@@ -55,6 +55,7 @@ const (
 	MarkLocked    = 2 // and stays so: the bucket has object lock
 	MarkLifecycle = 3 // a lifecycle was set once; its version is that of the rules
 	MarkRules     = 4 // holds the lifecycle's rules, written together with mark 3
+	MarkTrimmed   = 5 // says how old the changes are that the feed has dropped
 )
 
 // HeaderBytes is the length of kind, bucket id and slot.

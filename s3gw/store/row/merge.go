@@ -44,6 +44,9 @@ func (p *Partition) Joined(source *Partition, guard uint64) *Partition {
 // before a time. Without a feed no position is valid, so it then remembers none.
 func (b *Bucket) RemovePartition(m *Merge, keepFromNs int64) {
 	m.Partitions = uint32(len(b.Partitions))
+	if m.ChangedNs != 0 {
+		m.ChangedNs = max(m.ChangedNs, b.Merges.LastChangeNs())
+	}
 	for _, p := range b.Partitions[b.partitionsAfterMerge():] {
 		m.Parents = append(m.Parents, p.Parent)
 	}
@@ -60,6 +63,21 @@ func (b *Bucket) RemovePartition(m *Merge, keepFromNs int64) {
 		p.Parent = 0 // its numbers are outdated
 	}
 	b.Merges = &Merges{Count: b.Merges.GetCount() + 1, Partitions: uint32(len(b.Partitions)), Recent: recent}
+}
+
+// LastChangeNs returns a time that no change in the feed of a merged partition exceeds, or 0 if there was none.
+func (m *Merges) LastChangeNs() int64 {
+	recent := m.GetRecent()
+	for i, merge := range slices.Backward(recent) {
+		followsForgotten := i == 0 && m.Count > uint64(len(recent))
+		switch {
+		case merge.ChangedNs != 0:
+			return merge.ChangedNs
+		case merge.Last > 0, followsForgotten:
+			return merge.AtNs
+		}
+	}
+	return 0
 }
 
 // partitionsAfterMerge returns how many partitions the last merge has left, or the new bucket had.

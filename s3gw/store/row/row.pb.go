@@ -280,7 +280,7 @@ func (x LifecycleRule_Form) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LifecycleRule_Form.Descriptor instead.
 func (LifecycleRule_Form) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{16, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{17, 0}
 }
 
 type Encryption_Mode int32
@@ -332,7 +332,7 @@ func (x Encryption_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Encryption_Mode.Descriptor instead.
 func (Encryption_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{18, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{19, 0}
 }
 
 // Kind is how S3 calls the target.
@@ -382,7 +382,7 @@ func (x NotificationRule_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NotificationRule_Kind.Descriptor instead.
 func (NotificationRule_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{20, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{21, 0}
 }
 
 type Relocation_Phase int32
@@ -440,7 +440,7 @@ func (x Relocation_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Relocation_Phase.Descriptor instead.
 func (Relocation_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{40, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{41, 0}
 }
 
 type Copy_Stage int32
@@ -495,7 +495,7 @@ func (x Copy_Stage) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Copy_Stage.Descriptor instead.
 func (Copy_Stage) EnumDescriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{41, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{42, 0}
 }
 
 // Bucket is the value of a directory row.
@@ -1186,6 +1186,75 @@ func (x *Feed) GetReaders() []*Reader {
 	return nil
 }
 
+// Trimmed is mark 5. Versions 1 to 5 trim without it, so it may lag behind.
+type Trimmed struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Feed          uint64                 `protobuf:"fixed64,2,opt,name=feed,proto3" json:"feed,omitempty"`
+	Last          uint64                 `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`                            // no change up to this number
+	ChangedNs     int64                  `protobuf:"varint,4,opt,name=changed_ns,json=changedNs,proto3" json:"changed_ns,omitempty"` // is later than this
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Trimmed) Reset() {
+	*x = Trimmed{}
+	mi := &file_s3gw_store_row_row_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Trimmed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Trimmed) ProtoMessage() {}
+
+func (x *Trimmed) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_store_row_row_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Trimmed.ProtoReflect.Descriptor instead.
+func (*Trimmed) Descriptor() ([]byte, []int) {
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Trimmed) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *Trimmed) GetFeed() uint64 {
+	if x != nil {
+		return x.Feed
+	}
+	return 0
+}
+
+func (x *Trimmed) GetLast() uint64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *Trimmed) GetChangedNs() int64 {
+	if x != nil {
+		return x.ChangedNs
+	}
+	return 0
+}
+
 // Reader is one use of a feed.
 type Reader struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1199,7 +1268,7 @@ type Reader struct {
 
 func (x *Reader) Reset() {
 	*x = Reader{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[9]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1280,7 @@ func (x *Reader) String() string {
 func (*Reader) ProtoMessage() {}
 
 func (x *Reader) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[9]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1293,7 @@ func (x *Reader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reader.ProtoReflect.Descriptor instead.
 func (*Reader) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{9}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Reader) GetName() string {
@@ -1271,7 +1340,7 @@ type Subscription struct {
 
 func (x *Subscription) Reset() {
 	*x = Subscription{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[10]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1352,7 @@ func (x *Subscription) String() string {
 func (*Subscription) ProtoMessage() {}
 
 func (x *Subscription) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[10]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1365,7 @@ func (x *Subscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
 func (*Subscription) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{10}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Subscription) GetFormat() uint32 {
@@ -1366,7 +1435,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[11]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1378,7 +1447,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[11]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1391,7 +1460,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{11}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Change) GetFormat() uint32 {
@@ -1471,7 +1540,7 @@ type Edit struct {
 
 func (x *Edit) Reset() {
 	*x = Edit{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[12]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1483,7 +1552,7 @@ func (x *Edit) String() string {
 func (*Edit) ProtoMessage() {}
 
 func (x *Edit) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[12]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1496,7 +1565,7 @@ func (x *Edit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edit.ProtoReflect.Descriptor instead.
 func (*Edit) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{12}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Edit) GetBefore() *Object {
@@ -1545,7 +1614,7 @@ type Agenda struct {
 
 func (x *Agenda) Reset() {
 	*x = Agenda{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[13]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1626,7 @@ func (x *Agenda) String() string {
 func (*Agenda) ProtoMessage() {}
 
 func (x *Agenda) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[13]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1639,7 @@ func (x *Agenda) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agenda.ProtoReflect.Descriptor instead.
 func (*Agenda) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{13}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Agenda) GetFormat() uint32 {
@@ -1599,7 +1668,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[14]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1611,7 +1680,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[14]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1624,7 +1693,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{14}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Lease) GetFormat() uint32 {
@@ -1659,7 +1728,7 @@ type Lifecycle struct {
 
 func (x *Lifecycle) Reset() {
 	*x = Lifecycle{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[15]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1740,7 @@ func (x *Lifecycle) String() string {
 func (*Lifecycle) ProtoMessage() {}
 
 func (x *Lifecycle) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[15]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1753,7 @@ func (x *Lifecycle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lifecycle.ProtoReflect.Descriptor instead.
 func (*Lifecycle) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{15}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Lifecycle) GetRules() []*LifecycleRule {
@@ -1736,7 +1805,7 @@ type LifecycleRule struct {
 
 func (x *LifecycleRule) Reset() {
 	*x = LifecycleRule{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[16]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1748,7 +1817,7 @@ func (x *LifecycleRule) String() string {
 func (*LifecycleRule) ProtoMessage() {}
 
 func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[16]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1761,7 +1830,7 @@ func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleRule.ProtoReflect.Descriptor instead.
 func (*LifecycleRule) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{16}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LifecycleRule) GetId() string {
@@ -1939,7 +2008,7 @@ type Transition struct {
 
 func (x *Transition) Reset() {
 	*x = Transition{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1951,7 +2020,7 @@ func (x *Transition) String() string {
 func (*Transition) ProtoMessage() {}
 
 func (x *Transition) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[17]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1964,7 +2033,7 @@ func (x *Transition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transition.ProtoReflect.Descriptor instead.
 func (*Transition) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{17}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Transition) GetStorageClass() string {
@@ -2019,7 +2088,7 @@ type Encryption struct {
 
 func (x *Encryption) Reset() {
 	*x = Encryption{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2031,7 +2100,7 @@ func (x *Encryption) String() string {
 func (*Encryption) ProtoMessage() {}
 
 func (x *Encryption) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[18]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2044,7 +2113,7 @@ func (x *Encryption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Encryption.ProtoReflect.Descriptor instead.
 func (*Encryption) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{18}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Encryption) GetMode() Encryption_Mode {
@@ -2106,7 +2175,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2118,7 +2187,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[19]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2131,7 +2200,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{19}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Notification) GetRules() []*NotificationRule {
@@ -2156,7 +2225,7 @@ type NotificationRule struct {
 
 func (x *NotificationRule) Reset() {
 	*x = NotificationRule{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2168,7 +2237,7 @@ func (x *NotificationRule) String() string {
 func (*NotificationRule) ProtoMessage() {}
 
 func (x *NotificationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[20]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2181,7 +2250,7 @@ func (x *NotificationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationRule.ProtoReflect.Descriptor instead.
 func (*NotificationRule) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{20}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NotificationRule) GetId() string {
@@ -2252,7 +2321,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2264,7 +2333,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[21]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2277,7 +2346,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{21}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Event) GetFormat() uint32 {
@@ -2403,7 +2472,7 @@ type Marker struct {
 
 func (x *Marker) Reset() {
 	*x = Marker{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2415,7 +2484,7 @@ func (x *Marker) String() string {
 func (*Marker) ProtoMessage() {}
 
 func (x *Marker) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[22]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2428,7 +2497,7 @@ func (x *Marker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Marker.ProtoReflect.Descriptor instead.
 func (*Marker) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{22}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Marker) GetFormat() uint32 {
@@ -2474,7 +2543,7 @@ type Object struct {
 
 func (x *Object) Reset() {
 	*x = Object{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2486,7 +2555,7 @@ func (x *Object) String() string {
 func (*Object) ProtoMessage() {}
 
 func (x *Object) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[23]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2499,7 +2568,7 @@ func (x *Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Object.ProtoReflect.Descriptor instead.
 func (*Object) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{23}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Object) GetFormat() uint32 {
@@ -2662,7 +2731,7 @@ type Replication struct {
 
 func (x *Replication) Reset() {
 	*x = Replication{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2674,7 +2743,7 @@ func (x *Replication) String() string {
 func (*Replication) ProtoMessage() {}
 
 func (x *Replication) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[24]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2687,7 +2756,7 @@ func (x *Replication) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replication.ProtoReflect.Descriptor instead.
 func (*Replication) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{24}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Replication) GetReplica() bool {
@@ -2785,7 +2854,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2797,7 +2866,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[25]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2810,7 +2879,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{25}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Delivery) GetRemote() uint64 {
@@ -2887,7 +2956,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2899,7 +2968,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[26]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2912,7 +2981,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{26}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Manifest) GetFormat() uint32 {
@@ -2950,7 +3019,7 @@ type Upload struct {
 
 func (x *Upload) Reset() {
 	*x = Upload{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2962,7 +3031,7 @@ func (x *Upload) String() string {
 func (*Upload) ProtoMessage() {}
 
 func (x *Upload) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[27]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2975,7 +3044,7 @@ func (x *Upload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upload.ProtoReflect.Descriptor instead.
 func (*Upload) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{27}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Upload) GetFormat() uint32 {
@@ -3079,7 +3148,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3091,7 +3160,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[28]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3104,7 +3173,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{28}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Part) GetFormat() uint32 {
@@ -3177,7 +3246,7 @@ type Done struct {
 
 func (x *Done) Reset() {
 	*x = Done{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3189,7 +3258,7 @@ func (x *Done) String() string {
 func (*Done) ProtoMessage() {}
 
 func (x *Done) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[29]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3202,7 +3271,7 @@ func (x *Done) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Done.ProtoReflect.Descriptor instead.
 func (*Done) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{29}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Done) GetFormat() uint32 {
@@ -3251,7 +3320,7 @@ type Checksum struct {
 
 func (x *Checksum) Reset() {
 	*x = Checksum{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3263,7 +3332,7 @@ func (x *Checksum) String() string {
 func (*Checksum) ProtoMessage() {}
 
 func (x *Checksum) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[30]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3276,7 +3345,7 @@ func (x *Checksum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checksum.ProtoReflect.Descriptor instead.
 func (*Checksum) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{30}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Checksum) GetAlgorithm() string {
@@ -3319,7 +3388,7 @@ type Attributes struct {
 
 func (x *Attributes) Reset() {
 	*x = Attributes{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[31]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3400,7 @@ func (x *Attributes) String() string {
 func (*Attributes) ProtoMessage() {}
 
 func (x *Attributes) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[31]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3413,7 @@ func (x *Attributes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attributes.ProtoReflect.Descriptor instead.
 func (*Attributes) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{31}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Attributes) GetContentType() []byte {
@@ -3427,7 +3496,7 @@ type Tag struct {
 
 func (x *Tag) Reset() {
 	*x = Tag{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[32]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3439,7 +3508,7 @@ func (x *Tag) String() string {
 func (*Tag) ProtoMessage() {}
 
 func (x *Tag) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[32]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3452,7 +3521,7 @@ func (x *Tag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tag.ProtoReflect.Descriptor instead.
 func (*Tag) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{32}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Tag) GetKey() []byte {
@@ -3490,7 +3559,7 @@ type Extents struct {
 
 func (x *Extents) Reset() {
 	*x = Extents{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[33]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3502,7 +3571,7 @@ func (x *Extents) String() string {
 func (*Extents) ProtoMessage() {}
 
 func (x *Extents) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[33]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3515,7 +3584,7 @@ func (x *Extents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extents.ProtoReflect.Descriptor instead.
 func (*Extents) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{33}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Extents) GetLayouts() []*Layout {
@@ -3596,7 +3665,7 @@ type Layout struct {
 
 func (x *Layout) Reset() {
 	*x = Layout{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[34]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3608,7 +3677,7 @@ func (x *Layout) String() string {
 func (*Layout) ProtoMessage() {}
 
 func (x *Layout) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[34]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3621,7 +3690,7 @@ func (x *Layout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Layout.ProtoReflect.Descriptor instead.
 func (*Layout) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{34}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Layout) GetStripeBytes() uint32 {
@@ -3695,7 +3764,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[35]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3707,7 +3776,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[35]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3720,7 +3789,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{35}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Partition) GetShard() uint32 {
@@ -3826,7 +3895,7 @@ type Merges struct {
 
 func (x *Merges) Reset() {
 	*x = Merges{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[36]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3838,7 +3907,7 @@ func (x *Merges) String() string {
 func (*Merges) ProtoMessage() {}
 
 func (x *Merges) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[36]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3851,7 +3920,7 @@ func (x *Merges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Merges.ProtoReflect.Descriptor instead.
 func (*Merges) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{36}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Merges) GetCount() uint64 {
@@ -3884,13 +3953,14 @@ type Merge struct {
 	Feed          uint64                 `protobuf:"fixed64,4,opt,name=feed,proto3" json:"feed,omitempty"`             // the id of the source's feed,
 	Last          uint64                 `protobuf:"varint,5,opt,name=last,proto3" json:"last,omitempty"`              // and the number of its last change
 	AtNs          int64                  `protobuf:"varint,6,opt,name=at_ns,json=atNs,proto3" json:"at_ns,omitempty"`
+	ChangedNs     int64                  `protobuf:"varint,7,opt,name=changed_ns,json=changedNs,proto3" json:"changed_ns,omitempty"` // no change of this source, or of an earlier one, is later. Unset from version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Merge) Reset() {
 	*x = Merge{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[37]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3902,7 +3972,7 @@ func (x *Merge) String() string {
 func (*Merge) ProtoMessage() {}
 
 func (x *Merge) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[37]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3915,7 +3985,7 @@ func (x *Merge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Merge.ProtoReflect.Descriptor instead.
 func (*Merge) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{37}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Merge) GetSource() uint32 {
@@ -3960,6 +4030,13 @@ func (x *Merge) GetAtNs() int64 {
 	return 0
 }
 
+func (x *Merge) GetChangedNs() int64 {
+	if x != nil {
+		return x.ChangedNs
+	}
+	return 0
+}
+
 type Former struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -3970,7 +4047,7 @@ type Former struct {
 
 func (x *Former) Reset() {
 	*x = Former{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[38]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3982,7 +4059,7 @@ func (x *Former) String() string {
 func (*Former) ProtoMessage() {}
 
 func (x *Former) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[38]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3995,7 +4072,7 @@ func (x *Former) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Former.ProtoReflect.Descriptor instead.
 func (*Former) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{38}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Former) GetShard() uint32 {
@@ -4023,7 +4100,7 @@ type Guard struct {
 
 func (x *Guard) Reset() {
 	*x = Guard{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[39]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4035,7 +4112,7 @@ func (x *Guard) String() string {
 func (*Guard) ProtoMessage() {}
 
 func (x *Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[39]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4048,7 +4125,7 @@ func (x *Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guard.ProtoReflect.Descriptor instead.
 func (*Guard) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{39}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Guard) GetFormat() uint32 {
@@ -4087,7 +4164,7 @@ type Relocation struct {
 
 func (x *Relocation) Reset() {
 	*x = Relocation{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[40]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4099,7 +4176,7 @@ func (x *Relocation) String() string {
 func (*Relocation) ProtoMessage() {}
 
 func (x *Relocation) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[40]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4112,7 +4189,7 @@ func (x *Relocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relocation.ProtoReflect.Descriptor instead.
 func (*Relocation) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{40}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Relocation) GetFormat() uint32 {
@@ -4221,7 +4298,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[41]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4233,7 +4310,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[41]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4246,7 +4323,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{41}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Copy) GetFormat() uint32 {
@@ -4304,7 +4381,7 @@ type Pace struct {
 
 func (x *Pace) Reset() {
 	*x = Pace{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[42]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4316,7 +4393,7 @@ func (x *Pace) String() string {
 func (*Pace) ProtoMessage() {}
 
 func (x *Pace) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[42]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4329,7 +4406,7 @@ func (x *Pace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pace.ProtoReflect.Descriptor instead.
 func (*Pace) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{42}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Pace) GetFormat() uint32 {
@@ -4374,7 +4451,7 @@ type Redo struct {
 
 func (x *Redo) Reset() {
 	*x = Redo{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[43]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4386,7 +4463,7 @@ func (x *Redo) String() string {
 func (*Redo) ProtoMessage() {}
 
 func (x *Redo) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[43]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4399,7 +4476,7 @@ func (x *Redo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo.ProtoReflect.Descriptor instead.
 func (*Redo) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{43}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Redo) GetFormat() uint32 {
@@ -4447,7 +4524,7 @@ type Redo_Add struct {
 
 func (x *Redo_Add) Reset() {
 	*x = Redo_Add{}
-	mi := &file_s3gw_store_row_row_proto_msgTypes[44]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4459,7 +4536,7 @@ func (x *Redo_Add) String() string {
 func (*Redo_Add) ProtoMessage() {}
 
 func (x *Redo_Add) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_store_row_row_proto_msgTypes[44]
+	mi := &file_s3gw_store_row_row_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4472,7 +4549,7 @@ func (x *Redo_Add) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo_Add.ProtoReflect.Descriptor instead.
 func (*Redo_Add) Descriptor() ([]byte, []int) {
-	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{43, 0}
+	return file_s3gw_store_row_row_proto_rawDescGZIP(), []int{44, 0}
 }
 
 func (x *Redo_Add) GetCounter() uint32 {
@@ -4581,6 +4658,12 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\n" +
 	"started_ns\x18\x02 \x01(\x03R\tstartedNs\x12,\n" +
 	"\areaders\x18\x03 \x03(\v2\x12.ashlar.row.ReaderR\areaders\"h\n" +
+	"\aTrimmed\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12\x12\n" +
+	"\x04feed\x18\x02 \x01(\x06R\x04feed\x12\x12\n" +
+	"\x04last\x18\x03 \x01(\x04R\x04last\x12\x1d\n" +
+	"\n" +
+	"changed_ns\x18\x04 \x01(\x03R\tchangedNs\"h\n" +
 	"\x06Reader\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x06R\x02id\x12\x17\n" +
@@ -4874,7 +4957,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x02 \x01(\rR\n" +
 	"partitions\x12)\n" +
-	"\x06recent\x18\x03 \x03(\v2\x11.ashlar.row.MergeR\x06recent\"\x96\x01\n" +
+	"\x06recent\x18\x03 \x03(\v2\x11.ashlar.row.MergeR\x06recent\"\xb5\x01\n" +
 	"\x05Merge\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x1e\n" +
 	"\n" +
@@ -4883,7 +4966,9 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\aparents\x18\x03 \x03(\rR\aparents\x12\x12\n" +
 	"\x04feed\x18\x04 \x01(\x06R\x04feed\x12\x12\n" +
 	"\x04last\x18\x05 \x01(\x04R\x04last\x12\x13\n" +
-	"\x05at_ns\x18\x06 \x01(\x03R\x04atNs\"9\n" +
+	"\x05at_ns\x18\x06 \x01(\x03R\x04atNs\x12\x1d\n" +
+	"\n" +
+	"changed_ns\x18\a \x01(\x03R\tchangedNs\"9\n" +
 	"\x06Former\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x19\n" +
 	"\buntil_ns\x18\x02 \x01(\x03R\auntilNs\"7\n" +
@@ -4960,7 +5045,7 @@ func file_s3gw_store_row_row_proto_rawDescGZIP() []byte {
 }
 
 var file_s3gw_store_row_row_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_s3gw_store_row_row_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_s3gw_store_row_row_proto_goTypes = []any{
 	(Bucket_State)(0),          // 0: ashlar.row.Bucket.State
 	(Bucket_Versioning)(0),     // 1: ashlar.row.Bucket.Versioning
@@ -4980,100 +5065,101 @@ var file_s3gw_store_row_row_proto_goTypes = []any{
 	(*Mark)(nil),               // 15: ashlar.row.Mark
 	(*LifecycleMark)(nil),      // 16: ashlar.row.LifecycleMark
 	(*Feed)(nil),               // 17: ashlar.row.Feed
-	(*Reader)(nil),             // 18: ashlar.row.Reader
-	(*Subscription)(nil),       // 19: ashlar.row.Subscription
-	(*Change)(nil),             // 20: ashlar.row.Change
-	(*Edit)(nil),               // 21: ashlar.row.Edit
-	(*Agenda)(nil),             // 22: ashlar.row.Agenda
-	(*Lease)(nil),              // 23: ashlar.row.Lease
-	(*Lifecycle)(nil),          // 24: ashlar.row.Lifecycle
-	(*LifecycleRule)(nil),      // 25: ashlar.row.LifecycleRule
-	(*Transition)(nil),         // 26: ashlar.row.Transition
-	(*Encryption)(nil),         // 27: ashlar.row.Encryption
-	(*Notification)(nil),       // 28: ashlar.row.Notification
-	(*NotificationRule)(nil),   // 29: ashlar.row.NotificationRule
-	(*Event)(nil),              // 30: ashlar.row.Event
-	(*Marker)(nil),             // 31: ashlar.row.Marker
-	(*Object)(nil),             // 32: ashlar.row.Object
-	(*Replication)(nil),        // 33: ashlar.row.Replication
-	(*Delivery)(nil),           // 34: ashlar.row.Delivery
-	(*Manifest)(nil),           // 35: ashlar.row.Manifest
-	(*Upload)(nil),             // 36: ashlar.row.Upload
-	(*Part)(nil),               // 37: ashlar.row.Part
-	(*Done)(nil),               // 38: ashlar.row.Done
-	(*Checksum)(nil),           // 39: ashlar.row.Checksum
-	(*Attributes)(nil),         // 40: ashlar.row.Attributes
-	(*Tag)(nil),                // 41: ashlar.row.Tag
-	(*Extents)(nil),            // 42: ashlar.row.Extents
-	(*Layout)(nil),             // 43: ashlar.row.Layout
-	(*Partition)(nil),          // 44: ashlar.row.Partition
-	(*Merges)(nil),             // 45: ashlar.row.Merges
-	(*Merge)(nil),              // 46: ashlar.row.Merge
-	(*Former)(nil),             // 47: ashlar.row.Former
-	(*Guard)(nil),              // 48: ashlar.row.Guard
-	(*Relocation)(nil),         // 49: ashlar.row.Relocation
-	(*Copy)(nil),               // 50: ashlar.row.Copy
-	(*Pace)(nil),               // 51: ashlar.row.Pace
-	(*Redo)(nil),               // 52: ashlar.row.Redo
-	(*Redo_Add)(nil),           // 53: ashlar.row.Redo.Add
+	(*Trimmed)(nil),            // 18: ashlar.row.Trimmed
+	(*Reader)(nil),             // 19: ashlar.row.Reader
+	(*Subscription)(nil),       // 20: ashlar.row.Subscription
+	(*Change)(nil),             // 21: ashlar.row.Change
+	(*Edit)(nil),               // 22: ashlar.row.Edit
+	(*Agenda)(nil),             // 23: ashlar.row.Agenda
+	(*Lease)(nil),              // 24: ashlar.row.Lease
+	(*Lifecycle)(nil),          // 25: ashlar.row.Lifecycle
+	(*LifecycleRule)(nil),      // 26: ashlar.row.LifecycleRule
+	(*Transition)(nil),         // 27: ashlar.row.Transition
+	(*Encryption)(nil),         // 28: ashlar.row.Encryption
+	(*Notification)(nil),       // 29: ashlar.row.Notification
+	(*NotificationRule)(nil),   // 30: ashlar.row.NotificationRule
+	(*Event)(nil),              // 31: ashlar.row.Event
+	(*Marker)(nil),             // 32: ashlar.row.Marker
+	(*Object)(nil),             // 33: ashlar.row.Object
+	(*Replication)(nil),        // 34: ashlar.row.Replication
+	(*Delivery)(nil),           // 35: ashlar.row.Delivery
+	(*Manifest)(nil),           // 36: ashlar.row.Manifest
+	(*Upload)(nil),             // 37: ashlar.row.Upload
+	(*Part)(nil),               // 38: ashlar.row.Part
+	(*Done)(nil),               // 39: ashlar.row.Done
+	(*Checksum)(nil),           // 40: ashlar.row.Checksum
+	(*Attributes)(nil),         // 41: ashlar.row.Attributes
+	(*Tag)(nil),                // 42: ashlar.row.Tag
+	(*Extents)(nil),            // 43: ashlar.row.Extents
+	(*Layout)(nil),             // 44: ashlar.row.Layout
+	(*Partition)(nil),          // 45: ashlar.row.Partition
+	(*Merges)(nil),             // 46: ashlar.row.Merges
+	(*Merge)(nil),              // 47: ashlar.row.Merge
+	(*Former)(nil),             // 48: ashlar.row.Former
+	(*Guard)(nil),              // 49: ashlar.row.Guard
+	(*Relocation)(nil),         // 50: ashlar.row.Relocation
+	(*Copy)(nil),               // 51: ashlar.row.Copy
+	(*Pace)(nil),               // 52: ashlar.row.Pace
+	(*Redo)(nil),               // 53: ashlar.row.Redo
+	(*Redo_Add)(nil),           // 54: ashlar.row.Redo.Add
 }
 var file_s3gw_store_row_row_proto_depIdxs = []int32{
 	0,  // 0: ashlar.row.Bucket.state:type_name -> ashlar.row.Bucket.State
 	1,  // 1: ashlar.row.Bucket.versioning:type_name -> ashlar.row.Bucket.Versioning
 	14, // 2: ashlar.row.Bucket.settings:type_name -> ashlar.row.Setting
 	11, // 3: ashlar.row.Bucket.default_lock:type_name -> ashlar.row.DefaultLock
-	24, // 4: ashlar.row.Bucket.lifecycle:type_name -> ashlar.row.Lifecycle
-	27, // 5: ashlar.row.Bucket.default_encryption:type_name -> ashlar.row.Encryption
+	25, // 4: ashlar.row.Bucket.lifecycle:type_name -> ashlar.row.Lifecycle
+	28, // 5: ashlar.row.Bucket.default_encryption:type_name -> ashlar.row.Encryption
 	10, // 6: ashlar.row.Bucket.quota:type_name -> ashlar.row.Quota
-	28, // 7: ashlar.row.Bucket.notification:type_name -> ashlar.row.Notification
-	44, // 8: ashlar.row.Bucket.partitions:type_name -> ashlar.row.Partition
-	45, // 9: ashlar.row.Bucket.merges:type_name -> ashlar.row.Merges
+	29, // 7: ashlar.row.Bucket.notification:type_name -> ashlar.row.Notification
+	45, // 8: ashlar.row.Bucket.partitions:type_name -> ashlar.row.Partition
+	46, // 9: ashlar.row.Bucket.merges:type_name -> ashlar.row.Merges
 	2,  // 10: ashlar.row.DefaultLock.mode:type_name -> ashlar.row.Lock.Mode
 	2,  // 11: ashlar.row.Lock.mode:type_name -> ashlar.row.Lock.Mode
 	3,  // 12: ashlar.row.Lock.hold:type_name -> ashlar.row.Lock.Hold
 	13, // 13: ashlar.row.Lock.until:type_name -> ashlar.row.Instant
-	24, // 14: ashlar.row.LifecycleMark.lifecycle:type_name -> ashlar.row.Lifecycle
+	25, // 14: ashlar.row.LifecycleMark.lifecycle:type_name -> ashlar.row.Lifecycle
 	17, // 15: ashlar.row.LifecycleMark.feed:type_name -> ashlar.row.Feed
-	18, // 16: ashlar.row.Feed.readers:type_name -> ashlar.row.Reader
-	18, // 17: ashlar.row.Subscription.reader:type_name -> ashlar.row.Reader
-	21, // 18: ashlar.row.Change.edits:type_name -> ashlar.row.Edit
-	32, // 19: ashlar.row.Edit.before:type_name -> ashlar.row.Object
-	32, // 20: ashlar.row.Edit.after:type_name -> ashlar.row.Object
-	25, // 21: ashlar.row.Lifecycle.rules:type_name -> ashlar.row.LifecycleRule
-	41, // 22: ashlar.row.LifecycleRule.tags:type_name -> ashlar.row.Tag
+	19, // 16: ashlar.row.Feed.readers:type_name -> ashlar.row.Reader
+	19, // 17: ashlar.row.Subscription.reader:type_name -> ashlar.row.Reader
+	22, // 18: ashlar.row.Change.edits:type_name -> ashlar.row.Edit
+	33, // 19: ashlar.row.Edit.before:type_name -> ashlar.row.Object
+	33, // 20: ashlar.row.Edit.after:type_name -> ashlar.row.Object
+	26, // 21: ashlar.row.Lifecycle.rules:type_name -> ashlar.row.LifecycleRule
+	42, // 22: ashlar.row.LifecycleRule.tags:type_name -> ashlar.row.Tag
 	4,  // 23: ashlar.row.LifecycleRule.form:type_name -> ashlar.row.LifecycleRule.Form
 	13, // 24: ashlar.row.LifecycleRule.far_date:type_name -> ashlar.row.Instant
-	26, // 25: ashlar.row.LifecycleRule.transitions:type_name -> ashlar.row.Transition
+	27, // 25: ashlar.row.LifecycleRule.transitions:type_name -> ashlar.row.Transition
 	13, // 26: ashlar.row.Transition.date:type_name -> ashlar.row.Instant
 	5,  // 27: ashlar.row.Encryption.mode:type_name -> ashlar.row.Encryption.Mode
-	29, // 28: ashlar.row.Notification.rules:type_name -> ashlar.row.NotificationRule
+	30, // 28: ashlar.row.Notification.rules:type_name -> ashlar.row.NotificationRule
 	6,  // 29: ashlar.row.NotificationRule.kind:type_name -> ashlar.row.NotificationRule.Kind
-	39, // 30: ashlar.row.Object.checksum:type_name -> ashlar.row.Checksum
-	40, // 31: ashlar.row.Object.attributes:type_name -> ashlar.row.Attributes
-	42, // 32: ashlar.row.Object.extents:type_name -> ashlar.row.Extents
+	40, // 30: ashlar.row.Object.checksum:type_name -> ashlar.row.Checksum
+	41, // 31: ashlar.row.Object.attributes:type_name -> ashlar.row.Attributes
+	43, // 32: ashlar.row.Object.extents:type_name -> ashlar.row.Extents
 	12, // 33: ashlar.row.Object.lock:type_name -> ashlar.row.Lock
-	27, // 34: ashlar.row.Object.encryption:type_name -> ashlar.row.Encryption
-	33, // 35: ashlar.row.Object.replication:type_name -> ashlar.row.Replication
-	34, // 36: ashlar.row.Replication.deliveries:type_name -> ashlar.row.Delivery
-	42, // 37: ashlar.row.Manifest.extents:type_name -> ashlar.row.Extents
-	40, // 38: ashlar.row.Upload.attributes:type_name -> ashlar.row.Attributes
+	28, // 34: ashlar.row.Object.encryption:type_name -> ashlar.row.Encryption
+	34, // 35: ashlar.row.Object.replication:type_name -> ashlar.row.Replication
+	35, // 36: ashlar.row.Replication.deliveries:type_name -> ashlar.row.Delivery
+	43, // 37: ashlar.row.Manifest.extents:type_name -> ashlar.row.Extents
+	41, // 38: ashlar.row.Upload.attributes:type_name -> ashlar.row.Attributes
 	12, // 39: ashlar.row.Upload.lock:type_name -> ashlar.row.Lock
-	27, // 40: ashlar.row.Upload.encryption:type_name -> ashlar.row.Encryption
-	39, // 41: ashlar.row.Part.checksum:type_name -> ashlar.row.Checksum
-	42, // 42: ashlar.row.Part.extents:type_name -> ashlar.row.Extents
-	32, // 43: ashlar.row.Done.object:type_name -> ashlar.row.Object
-	41, // 44: ashlar.row.Attributes.user:type_name -> ashlar.row.Tag
-	41, // 45: ashlar.row.Attributes.tags:type_name -> ashlar.row.Tag
-	43, // 46: ashlar.row.Extents.layouts:type_name -> ashlar.row.Layout
-	47, // 47: ashlar.row.Partition.former:type_name -> ashlar.row.Former
-	46, // 48: ashlar.row.Merges.recent:type_name -> ashlar.row.Merge
-	44, // 49: ashlar.row.Relocation.source:type_name -> ashlar.row.Partition
-	44, // 50: ashlar.row.Relocation.targets:type_name -> ashlar.row.Partition
+	28, // 40: ashlar.row.Upload.encryption:type_name -> ashlar.row.Encryption
+	40, // 41: ashlar.row.Part.checksum:type_name -> ashlar.row.Checksum
+	43, // 42: ashlar.row.Part.extents:type_name -> ashlar.row.Extents
+	33, // 43: ashlar.row.Done.object:type_name -> ashlar.row.Object
+	42, // 44: ashlar.row.Attributes.user:type_name -> ashlar.row.Tag
+	42, // 45: ashlar.row.Attributes.tags:type_name -> ashlar.row.Tag
+	44, // 46: ashlar.row.Extents.layouts:type_name -> ashlar.row.Layout
+	48, // 47: ashlar.row.Partition.former:type_name -> ashlar.row.Former
+	47, // 48: ashlar.row.Merges.recent:type_name -> ashlar.row.Merge
+	45, // 49: ashlar.row.Relocation.source:type_name -> ashlar.row.Partition
+	45, // 50: ashlar.row.Relocation.targets:type_name -> ashlar.row.Partition
 	7,  // 51: ashlar.row.Relocation.phase:type_name -> ashlar.row.Relocation.Phase
-	44, // 52: ashlar.row.Relocation.successor:type_name -> ashlar.row.Partition
+	45, // 52: ashlar.row.Relocation.successor:type_name -> ashlar.row.Partition
 	8,  // 53: ashlar.row.Copy.stage:type_name -> ashlar.row.Copy.Stage
-	41, // 54: ashlar.row.Redo.puts:type_name -> ashlar.row.Tag
-	53, // 55: ashlar.row.Redo.adds:type_name -> ashlar.row.Redo.Add
+	42, // 54: ashlar.row.Redo.puts:type_name -> ashlar.row.Tag
+	54, // 55: ashlar.row.Redo.adds:type_name -> ashlar.row.Redo.Add
 	56, // [56:56] is the sub-list for method output_type
 	56, // [56:56] is the sub-list for method input_type
 	56, // [56:56] is the sub-list for extension type_name
@@ -5086,15 +5172,15 @@ func file_s3gw_store_row_row_proto_init() {
 	if File_s3gw_store_row_row_proto != nil {
 		return
 	}
-	file_s3gw_store_row_row_proto_msgTypes[23].OneofWrappers = []any{}
-	file_s3gw_store_row_row_proto_msgTypes[27].OneofWrappers = []any{}
+	file_s3gw_store_row_row_proto_msgTypes[24].OneofWrappers = []any{}
+	file_s3gw_store_row_row_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_s3gw_store_row_row_proto_rawDesc), len(file_s3gw_store_row_row_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   45,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
