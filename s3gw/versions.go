@@ -19,6 +19,9 @@ func getBucketVersioning(c *call) error {
 	if c.header(s3.IfVersioned) != "" && (c.s.maps == nil || c.s.maps().Supports(topology.Level5)) {
 		c.w.Header().Set(s3.IfVersioned, "true")
 	}
+	if c.s.sites != nil && c.s.sites.HasStandby() {
+		c.w.Header().Set(s3.HasStandby, "true")
+	}
 	return c.xml(http.StatusOK, func(w *s3.Writer) {
 		w.Begin("VersioningConfiguration")
 		if b.Versioning != "" {

@@ -312,3 +312,6 @@ func decimal(s string) (uint64, bool) {
 // IfVersioned is Ashlar's own condition of a write or deletion: see store.Conditions.Versioned.
 // GetBucketVersioning repeats it if all gateways of the cluster know it.
 const IfVersioned = "X-Ashlar-If-Versioned"
+
+// HasStandby is in the response to GetBucketVersioning at a primary site, whose standby may keep deleted versions.
+const HasStandby = "X-Ashlar-Has-Standby"

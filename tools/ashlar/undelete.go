@@ -17,10 +17,11 @@ import (
 type undeleteFlags struct {
 	undelete.Options
 	asJSON bool
-	// to, into and acceptRisks are those of a restore to a time.
-	to          time.Time
-	into        string
-	acceptRisks bool
+	// The others are those of a restore to a time.
+	to           time.Time
+	into         string
+	acceptRisks  bool
+	keepUnproven bool
 }
 
 func undeleteCommand() *cobra.Command {
@@ -44,7 +45,10 @@ changed again afterwards, and can be repeated.
 adds delete markers for objects that did not exist. It removes nothing, and prints the
 commands that continue and undo it. Without the history it cannot see which versions were
 permanently deleted, and reports the result as unproven. The exit code is then 10, as it is if
-objects were skipped. It is 1 if an object failed or cannot be restored.`,
+objects were skipped. It is 1 if an object failed or cannot be restored.
+
+Only the history proves that an object did not exist. Without it, a run that would hide objects
+is rejected: add --keep-unproven to leave them, or --accept-risks to hide them.`,
 		PreRunE: func(cmd *cobra.Command, args []string) error { return exit.With(exit.Usage, o.check(cmd, args[0])) },
 	}
 	f := cmd.Flags()
@@ -52,7 +56,8 @@ objects were skipped. It is 1 if an object failed or cannot be restored.`,
 	f.Var(momentFlag{&o.Changes.Since}, "since", "revert changes since this time or age")
 	f.Var(exactMomentFlag{momentFlag{&o.to}}, "to", "return the objects to their state at this time or age")
 	f.StringVar(&o.into, "into", "", "with --to, write to this versioned `bucket` instead")
-	f.BoolVar(&o.acceptRisks, "accept-risks", false, "with --to, continue in spite of lifecycle rules, older gateways, a lack of space or other objects in the destination")
+	f.BoolVar(&o.acceptRisks, "accept-risks", false, "with --to, continue in spite of unproven delete markers, lifecycle rules, older gateways, a lack of space or other objects in the destination")
+	f.BoolVar(&o.keepUnproven, "keep-unproven", false, "with --to, hide no object that may have existed at that time")
 	f.Var(momentFlag{&o.Changes.Until}, "until", "only changes before this time (default now)")
 	f.StringVar(&o.Changes.Actor, "actor", "", "only changes by this user or session, by `name` or ARN; root for an account's own key")
 	f.StringVar(&o.Changes.Gateway, "gateway", "", "only changes through the gateway of this `name`")
@@ -72,8 +77,8 @@ func (o *undeleteFlags) check(cmd *cobra.Command, bucket string) error {
 		c.Until = now // what is written during the run stays
 	}
 	switch {
-	case given("into"), given("accept-risks"):
-		return errors.New("--into and --accept-risks need --to: name the time to return to, such as --to 2h")
+	case given("into"), given("accept-risks"), given("keep-unproven"):
+		return errors.New("--into, --keep-unproven and --accept-risks need --to: name the time to return to, such as --to 2h")
 	case c.Since.IsZero():
 		return errors.New("--since is missing: say from when on changes are undone, such as --since 2h, or return to a time with --to")
 	case !c.Since.Before(c.Until):
@@ -98,16 +103,30 @@ func (o *undeleteFlags) run(cmd *cobra.Command, c *signed.Client, bucket string)
 		return o.printResult(cmd.OutOrStdout(), r)
 	})
 	if bar.Clear(); errors.Is(err, undelete.ErrRefused) {
-		return exit.With(exit.Rejected, err)
+		return o.rejected(cmd, c, o.Changes.Since, err)
 	}
 	if err == nil {
-		err = o.printSums(cmd.OutOrStdout(), sums)
+		err = o.printSums(cmd.OutOrStdout(), sums, undelete.AtStandby(cmd.Context(), c, bucket, o.Changes.Prefix, o.Changes.Since))
 	}
 	if n := sums[undelete.Failed]; err == nil && n > 0 {
 		err = fmt.Errorf("%d of the keys failed: remove the cause and run it again with --since %s --until %s",
 			n, o.Changes.Since.Format(time.RFC3339Nano), o.Changes.Until.Format(time.RFC3339Nano))
 	}
 	return err
+}
+
+// rejected adds what a standby site still has, which it keeps even for a bucket without versioning.
+func (o *undeleteFlags) rejected(cmd *cobra.Command, c *signed.Client, since time.Time, err error) error {
+	standby := undelete.AtStandby(cmd.Context(), c, o.Bucket, o.Changes.Prefix, since)
+	return exit.Errorf(exit.Rejected, "%w%s", err, standbyLine(standby))
+}
+
+// standbyLine is empty, or begins with a line break.
+func standbyLine(standby string) string {
+	if standby == "" {
+		return ""
+	}
+	return "\nNote: " + ui.Escape(standby)
 }
 
 func (o *undeleteFlags) printResult(out io.Writer, r undelete.Result) error {
@@ -125,15 +144,19 @@ func (o *undeleteFlags) printResult(out io.Writer, r undelete.Result) error {
 	return err
 }
 
-func (o *undeleteFlags) printSums(out io.Writer, sums map[string]int) error {
+func (o *undeleteFlags) printSums(out io.Writer, sums map[string]int, standby string) error {
 	if o.asJSON {
-		return ui.JSON(out, map[string]any{"type": "end", "keys": sums, "dry_run": o.DryRun, "since": o.Changes.Since, "until": o.Changes.Until})
+		end := map[string]any{"type": "end", "keys": sums, "dry_run": o.DryRun, "since": o.Changes.Since, "until": o.Changes.Until}
+		if standby != "" {
+			end["standby"] = standby
+		}
+		return ui.JSON(out, end)
 	}
 	note := ""
 	if o.DryRun {
 		note = " (dry run: nothing was changed)"
 	}
 	_, err := fmt.Fprintf(out, "%s to %s: %d undeleted, %d reverted, %d skipped, %d failed%s\n", o.Changes.Since.Format(time.RFC3339), o.Changes.Until.Format(time.RFC3339),
-		sums[undelete.Undeleted], sums[undelete.Reverted], sums[undelete.Skipped], sums[undelete.Failed], note)
+		sums[undelete.Undeleted], sums[undelete.Reverted], sums[undelete.Skipped], sums[undelete.Failed], note+standbyLine(standby))
 	return err
 }

@@ -43,7 +43,8 @@ func (o *undeleteFlags) restore(cmd *cobra.Command, c *signed.Client) error {
 	out, bar := cmd.OutOrStdout(), progress(cmd)
 	var again string // set once the run may have changed something
 	sum, err := undelete.Restore(cmd.Context(), c, undelete.RestoreOptions{
-		Bucket: o.Bucket, Into: o.into, Prefix: o.Changes.Prefix, To: o.to, Until: o.Changes.Until, DryRun: o.DryRun, AcceptRisks: o.acceptRisks, Progress: bar,
+		Bucket: o.Bucket, Into: o.into, Prefix: o.Changes.Prefix, To: o.to, Until: o.Changes.Until, DryRun: o.DryRun,
+		AcceptRisks: o.acceptRisks, KeepUnproven: o.keepUnproven, Progress: bar,
 		Planned: func(plan undelete.Summary) error {
 			bar.Clear()
 			report := o.report(cmd, "plan", plan)
@@ -59,7 +60,7 @@ func (o *undeleteFlags) restore(cmd *cobra.Command, c *signed.Client) error {
 	})
 	switch bar.Clear(); {
 	case errors.Is(err, undelete.ErrRefused):
-		return exit.With(exit.Rejected, err)
+		return o.rejected(cmd, c, o.to, err)
 	case err != nil && again != "":
 		return fmt.Errorf("%w; continue with: %s", err, again)
 	case err != nil:
@@ -114,7 +115,11 @@ func (o *undeleteFlags) commandLine(cmd *cobra.Command, bucket, into string, to,
 			words = append(words, "--"+f.Name, ui.ShellWord(f.Value.String()))
 		}
 	})
-	if o.acceptRisks && bucket == o.Bucket && to.Equal(o.to) { // an undo has its own risks
+	continues := bucket == o.Bucket && to.Equal(o.to) // an undo has its own risks
+	if o.keepUnproven && continues {
+		words = append(words, "--keep-unproven")
+	}
+	if o.acceptRisks && continues {
 		words = append(words, "--accept-risks")
 	}
 	if o.DryRun {
@@ -129,6 +134,9 @@ func (o *undeleteFlags) printPlan(out io.Writer, r restoreReport) error {
 	}
 	lines := []string{fmt.Sprintf("Plan for %s: copy %s (%v), add %s", o.to.Format(time.RFC3339),
 		ui.Count(r.Keys[undelete.Restored], "version"), ashlar.FormatSize(r.Bytes), ui.Count(r.Keys[undelete.Deleted], "delete marker"))}
+	if !r.Proven {
+		lines = append(lines, "Warning: the plan is unproven, because "+r.Unproven)
+	}
 	for _, warning := range r.Warnings {
 		lines = append(lines, "Warning: "+warning)
 	}
@@ -153,12 +161,15 @@ func (o *undeleteFlags) printEnd(out io.Writer, r restoreReport) error {
 	}
 	if !r.Ended.IsZero() {
 		lines = append(lines, "To undo this run, and keep later changes: "+r.Undo)
+		if !r.Proven {
+			lines = append(lines, "Unless a change feed covers this run, an undo that hides objects again needs --accept-risks.")
+		}
 	}
 	if r.Proven {
 		lines = append(lines, "Proven: the change feed covers the period, so every object that cannot be restored is named.")
 	} else {
 		lines = append(lines, "UNPROVEN: "+r.Unproven+". If versions were permanently deleted or expired since, objects are missing or outdated without being named.")
 	}
-	_, err := fmt.Fprintln(out, strings.Join(lines, "\n"))
+	_, err := fmt.Fprintln(out, strings.Join(lines, "\n")+standbyLine(r.Standby))
 	return err
 }

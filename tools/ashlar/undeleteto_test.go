@@ -70,6 +70,10 @@ func TestUndeleteTo(t *testing.T) {
 	run(command+" --to 1h --dry-run", exit.Degraded, "UNPROVEN: the change feed of bucket photos does not reach back")
 	run(command+to+" --dry-run", exit.Failed, `impossible "b": version `+purged+" was removed")
 	run(command+to+" --dry-run --prefix a/", 0, `would be restored "a/\x1b[2J"`)
+	send("PUT", "new", nil)
+	run(command+" --to 1h", exit.Rejected, "bucket photos was created only at")
+	run(command+" --to 1h --keep-unproven", exit.Degraded, `skipped "new"`)
+	run(command+" --to 1h --accept-risks --dry-run", exit.Degraded, "Warning: the plan hides 1 object")
 	if testing.Short() {
 		return
 	}

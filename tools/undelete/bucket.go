@@ -143,6 +143,20 @@ func (b *bucket) nextSecond(ctx context.Context) (time.Time, error) {
 	return now.Add(time.Second), nil
 }
 
+// created returns the zero time if the access key's list of buckets does not tell.
+func (b *bucket) created(ctx context.Context) time.Time {
+	var first struct {
+		Name    string    `xml:"Buckets>Bucket>Name"`
+		Created time.Time `xml:"Buckets>Bucket>CreationDate"`
+	}
+	service := bucket{client: b.client}
+	call := signed.Call{Method: http.MethodGet, Query: url.Values{"prefix": {b.name}, "max-buckets": {"1"}}}
+	if _, err := service.attempt(ctx, time.Minute, call, &first); err != nil || first.Name != b.name {
+		return time.Time{}
+	}
+	return first.Created
+}
+
 // list calls each with every version: by key, the newest first.
 func (b *bucket) list(ctx context.Context, prefix string, each func(*version) error) error {
 	q := url.Values{"versions": {""}, "prefix": {prefix}, "encoding-type": {"url"}, "max-keys": {strconv.Itoa(b.pageVersions)}}

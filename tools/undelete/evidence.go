@@ -19,7 +19,8 @@ import (
 // listing, so it includes every change that the listing shows.
 //
 // Otherwise it is the newest version that was written before that time. That is unproven, because
-// a newer one may have been removed without a trace.
+// a newer one may have been removed without a trace. For the same reason, only the history proves
+// that a key did not exist.
 
 // evidence is what is known of one key. A record of the sorter has some of the fields, and merge joins them.
 type evidence struct {
@@ -44,7 +45,11 @@ type evidence struct {
 type removal struct {
 	Version *version
 	At      time.Time
-	By      string
+	// By is empty if only the standby site knows of it.
+	By string
+	// KeptAs, unless empty, is the id under which the standby has the version.
+	KeptAs    string
+	KeptUntil time.Time
 }
 
 func (e *evidence) sortKey() string { return e.Key }
@@ -61,12 +66,26 @@ func (e *evidence) merge(next *evidence) {
 	if next.Changed && !e.Changed {
 		e.Changed, e.Was, e.Tags, e.TagsKnown = true, next.Was, next.Tags, next.TagsKnown
 	}
-	if e.Removals = append(e.Removals, next.Removals...); len(e.Removals) > 2 {
+	for _, r := range next.Removals {
+		e.addRemoval(r)
+	}
+	if len(e.Removals) > 2 {
 		newest := e.newestRemoval()
 		e.Removals = slices.DeleteFunc(e.Removals, func(r removal) bool {
 			return r.Version != newest.Version && (e.Was == nil || !r.removes(e.Was))
 		})
 	}
+}
+
+// addRemoval joins what the standby says of a version with what the history has said. A null version has another id there.
+func (e *evidence) addRemoval(r removal) {
+	for i := range e.Removals {
+		if known := &e.Removals[i]; r.KeptAs != "" && known.Version.ETag == r.Version.ETag && known.Version.LastModified.Equal(r.Version.LastModified) {
+			known.KeptAs, known.KeptUntil = r.KeptAs, r.KeptUntil
+			return
+		}
+	}
+	e.Removals = append(e.Removals, r)
 }
 
 func (e *evidence) newestRemoval() removal {
@@ -107,7 +126,7 @@ func (e *evidence) removalOf(v *version) *removal {
 	return nil
 }
 
-// gather reads the listings and the history.
+// gather reads the listings and the history, and asks the standby site.
 func (r *restore) gather(ctx context.Context, all *sorter[*evidence]) error {
 	if err := r.gatherListing(ctx, r.source, all); err != nil {
 		return err
@@ -117,7 +136,10 @@ func (r *restore) gather(ctx context.Context, all *sorter[*evidence]) error {
 			return err
 		}
 	}
-	return r.gatherHistory(ctx, all)
+	if err := r.gatherHistory(ctx, all); err != nil {
+		return err
+	}
+	return r.gatherStandby(ctx, all)
 }
 
 func (r *restore) gatherListing(ctx context.Context, b *bucket, all *sorter[*evidence]) error {
@@ -207,7 +229,7 @@ func evidenceOf(l *changes.Line, to time.Time) *evidence {
 			if l.Operation == store.OperationLifecycle {
 				by = "a lifecycle rule"
 			}
-			e.Removals = append(e.Removals, removal{versionOf(l.Key, before), l.Time, by})
+			e.Removals = append(e.Removals, removal{Version: versionOf(l.Key, before), At: l.Time, By: by})
 		}
 	}
 	return e

@@ -39,6 +39,8 @@ type guards struct {
 	into string
 	// objections stop a restore unless its risks are accepted. Both are sets of sentences.
 	objections, warnings map[string]bool
+	// expiring is a rule that deletes the noncurrent versions of a key that is hidden on a guess, or nil.
+	expiring *rule
 }
 
 // readSettings reads what the guards and the plan must know of the destination.
@@ -97,6 +99,9 @@ func (g *guards) check(s *step, versions int) {
 		if !strings.HasPrefix(s.Result.Key, r.Prefix+r.FilterPrefix+r.AndPrefix) { // it has one of them
 			continue
 		}
+		if s.Guess && r.NoncurrentDays > 0 && (g.expiring == nil || r.NoncurrentDays < g.expiring.NoncurrentDays) {
+			g.expiring = new(r)
+		}
 		switch {
 		case r.NoncurrentKeep > 0 && versions > r.NoncurrentKeep:
 			g.objections[fmt.Sprintf("lifecycle rule %q keeps %s, so added versions would make it delete older ones: disable it",
@@ -109,6 +114,22 @@ func (g *guards) check(s *step, versions int) {
 			g.objections[fmt.Sprintf("lifecycle rule %q has a date in the past, so it would expire the restored objects at once: disable it", r.ID)] = true
 		}
 	}
+}
+
+// checkGuesses objects to delete markers for objects that may have existed at the time.
+func (r *restore) checkGuesses(ctx context.Context) {
+	if r.summary.UnprovenDeletes == 0 {
+		return
+	}
+	why := r.summary.Unproven
+	if created := r.source.created(ctx); r.To.Before(created) {
+		why = fmt.Sprintf("bucket %s was created only at %s, so check the time", r.source.name, created.In(r.To.Location()).Format(time.RFC3339))
+	}
+	text := fmt.Sprintf("the plan hides %s that may have existed at that time: %s", ui.Count(r.summary.UnprovenDeletes, "object"), why)
+	if rule := r.guards.expiring; rule != nil {
+		text += fmt.Sprintf("; lifecycle rule %q may have deleted the versions of that time, and destroys hidden ones after %s", rule.ID, ui.Count(rule.NoncurrentDays, "day"))
+	}
+	r.guards.objections[text+"; --dry-run lists such objects, and --keep-unproven leaves them as they are"] = true
 }
 
 // checkSpace objects if the copies do not fit. If the gateway does not tell, a write that does not fit ends the run.

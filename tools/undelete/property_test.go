@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"ashlar/internal/integrationtest"
+	"ashlar/s3gw/changes"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 	"ashlar/tools/signed"
@@ -53,7 +54,7 @@ type changer struct {
 	*site
 	rand  *rand.Rand
 	model model
-	// destructive histories also delete by id, suspend versioning, tag versions and receive replicas.
+	// destructive histories also delete by id, suspend versioning, tag and expire versions, and receive replicas.
 	destructive, suspended bool
 	serial                 int
 }
@@ -106,6 +107,8 @@ func (h *changer) change() {
 		} else { // below others, where the model could not place it
 			h.call("DELETE", target+"?versionId="+id.String(), "")
 		}
+	case n == 17 && r.IntN(2) == 0:
+		h.expireNoncurrent()
 	case len(versions) == 0:
 	case n == 16:
 		if i := r.IntN(len(versions)); versions[i].object.content != "" {
@@ -119,6 +122,42 @@ func (h *changer) change() {
 		h.call("DELETE", target+"?versionId="+id, "")
 		h.remove(key, id)
 	}
+}
+
+// expireNoncurrent lets a lifecycle rule act, and leaves no trace of the rule.
+func (h *changer) expireNoncurrent() {
+	h.setRule("", "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>")
+	time.Sleep(72 * time.Hour)
+	for range 3 {
+		h.must(h.store.Expire(h.t.Context(), time.Minute))
+	}
+	h.call("DELETE", "bucket?lifecycle", "")
+	for key, versions := range h.model {
+		h.model[key] = versions[max(len(versions)-1, 0):]
+	}
+}
+
+// stayQuiet waits until the feed is empty.
+func (s *site) stayQuiet() {
+	time.Sleep(2 * changes.KeepDefault)
+	ctx, cancel := context.WithTimeout(s.t.Context(), 2*time.Minute)
+	defer cancel()
+	s.store.RunFeeds(ctx, nil)
+}
+
+// consent runs a restore without any if that would hide objects on a guess, and then chooses a way to continue.
+func (h *changer) consent(o RestoreOptions, proven bool) RestoreOptions {
+	preview := o
+	preview.DryRun = true
+	out := h.restore(h.t.Context(), preview)
+	if guesses := !proven && out.Keys[Deleted] > 0; !guesses {
+		h.must(out.err)
+		return o
+	}
+	h.wantRejected(o, "may have existed")
+	o.AcceptRisks = h.rand.IntN(2) == 0
+	o.KeepUnproven = !o.AcceptRisks
+	return o
 }
 
 func (h *changer) latestID(key string) string {
@@ -206,11 +245,17 @@ func playHistory(s *site, r *rand.Rand) {
 		}
 		time.Sleep(pick(r, 2*time.Nanosecond, time.Microsecond, 300*time.Millisecond, time.Second, time.Minute))
 		if step == toStep {
+			if r.IntN(3) == 0 {
+				s.stayQuiet()
+			}
 			to, then = time.Now(), maps.Clone(h.model)
 		}
 		h.change()
 	}
 	h.setSuspended(false)
+	if r.IntN(10) == 0 { // before the bucket was created
+		to, then, toStep = to.AddDate(-1, 0, 0), nil, -1
+	}
 	o := RestoreOptions{To: to, Prefix: pick(r, "", "", "a/", "b"), Into: pick(r, "", "", "other")}
 	destination := "bucket"
 	if o.Into != "" {
@@ -218,6 +263,8 @@ func playHistory(s *site, r *rand.Rand) {
 	}
 	before, listed := s.objects(destination), s.listing(destination)
 
+	proven := feedStep <= toStep
+	o = h.consent(o, proven)
 	o.DryRun = true
 	preview := s.restore(t.Context(), o)
 	if s.must(preview.err); s.listing(destination) != listed {
@@ -225,7 +272,6 @@ func playHistory(s *site, r *rand.Rand) {
 	}
 	o.DryRun = false
 	out := h.restoreInterrupted(o)
-	proven := feedStep <= toStep
 	if proven != (out.Unproven == "") {
 		t.Fatalf("the feed began at step %d and the time is step %d, but the result is %+v", feedStep, toStep, out.Summary)
 	}
@@ -237,8 +283,13 @@ func playHistory(s *site, r *rand.Rand) {
 		if changed := after[key] != before[key]; changed != (previewed == Restored || previewed == Deleted) {
 			t.Errorf("%q went from %v to %v, but the preview said %q", key, before[key], after[key], previewed)
 		}
+		if hidden := before[key].content != "" && after[key].content == ""; hidden && want.content != "" && !o.AcceptRisks {
+			t.Errorf("%q existed at that time, and was hidden without consent", key)
+		}
 		switch result := out.results[key]; {
 		case !strings.HasPrefix(key, o.Prefix):
+			want = before[key]
+		case o.KeepUnproven && want.content == "" && result.Type == Skipped:
 			want = before[key]
 		case !proven && h.destructive:
 			continue
@@ -262,7 +313,7 @@ func playHistory(s *site, r *rand.Rand) {
 	}
 
 	if began := out.plan.Began; !began.IsZero() {
-		h.restoreInterrupted(RestoreOptions{Bucket: destination, Prefix: o.Prefix, To: began, Until: out.Ended})
+		h.restoreInterrupted(RestoreOptions{Bucket: destination, Prefix: o.Prefix, To: began, Until: out.Ended, AcceptRisks: o.Into != "" || feedStep == steps})
 	}
 	if undone := s.objects(destination); !maps.Equal(undone, before) {
 		t.Errorf("after the undo the bucket holds %v, want %v", undone, before)

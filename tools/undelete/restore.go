@@ -40,6 +40,9 @@ type RestoreOptions struct {
 	Until time.Time
 	// AcceptRisks turns the objections of the guards into warnings.
 	DryRun, AcceptRisks bool
+	// KeepUnproven skips the objects that may have existed at the time, although they have no version from then.
+	// Otherwise their delete markers need AcceptRisks.
+	KeepUnproven bool
 
 	// Progress may be nil.
 	Progress *ui.Progress
@@ -56,6 +59,10 @@ type Summary struct {
 	// Unproven says why versions may be missing unnoticed. It is empty if the history rules that out.
 	Unproven string   `json:"unproven,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// UnprovenDeletes counts the planned delete markers for objects that may have existed at the time.
+	UnprovenDeletes int `json:"unproven_deletes,omitempty"`
+	// Standby says what a standby site has, or may have, of the versions that cannot be restored.
+	Standby string `json:"standby,omitempty"`
 	// Until is the value of RestoreOptions.Until that continues the run.
 	Until time.Time `json:"until"`
 	// Began precedes every change of the run, and Ended follows them: a restore to the first,
@@ -77,6 +84,7 @@ type restore struct {
 	mu          sync.Mutex
 	summary     Summary
 	guards      guards
+	kept        keptVersions
 	unavailable int // keys in a row
 }
 
@@ -118,6 +126,10 @@ func (r *restore) run(ctx context.Context) (Summary, error) {
 	}
 	all.close()
 	r.guards.checkSpace(ctx, r.destination, r.summary.Bytes)
+	r.checkGuesses(ctx)
+	if r.summary.Keys[Impossible] > 0 || r.summary.Unproven != "" {
+		r.summary.Standby = r.kept.describe(r.source.name)
+	}
 	rejection := r.evaluateGuards()
 	if rejection != nil && !r.DryRun {
 		return Summary{}, rejection

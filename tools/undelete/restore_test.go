@@ -78,7 +78,7 @@ func TestRestoreKeepsAttributes(t *testing.T) {
 		s.call("PUT", "bucket/single", "damaged")
 		s.call("DELETE", "bucket/parts", "")
 		unfinished()
-		s.restoreTo(RestoreOptions{To: to}, "single", Restored, "parts", Restored, "unfinished", Deleted)
+		s.restoreTo(RestoreOptions{To: to, AcceptRisks: true}, "single", Restored, "parts", Restored, "unfinished", Deleted)
 		for key, want := range map[string]string{"single": single, "parts": parts} {
 			if got := describe(key); got != want {
 				t.Errorf("%s is\n%s, want\n%s", key, got, want)
@@ -187,6 +187,21 @@ func TestRestoreGuards(t *testing.T) {
 	})
 }
 
+func TestGuessesNameTheirCause(t *testing.T) {
+	onSite(t, func(s *site) {
+		to := moment()
+		s.call("PUT", "bucket/k", "content")
+		s.wantRejected(RestoreOptions{To: to}, "hides 1 object that may have existed at that time: bucket bucket has no change feed")
+		s.wantRejected(RestoreOptions{To: to.AddDate(-1, 0, 0)}, "was created only at")
+		s.setRule("k", "<NoncurrentVersionExpiration><NoncurrentDays>3</NoncurrentDays></NoncurrentVersionExpiration>")
+		s.wantRejected(RestoreOptions{To: to}, "destroys hidden ones after 3 days")
+		s.restoreTo(RestoreOptions{To: to, KeepUnproven: true, AcceptRisks: true}, "k", Skipped)
+		if plan := s.restoreTo(RestoreOptions{To: to, AcceptRisks: true}, "k", Deleted).plan; !strings.Contains(fmt.Sprint(plan.Warnings), "may have existed") {
+			t.Errorf("the plan is %+v", plan)
+		}
+	})
+}
+
 func TestRestoreWithFewPermissions(t *testing.T) {
 	onSite(t, func(s *site) {
 		s.record("bucket")
@@ -212,7 +227,7 @@ func TestClientsWinAgainstRestore(t *testing.T) {
 		for _, key := range []string{"overwritten", "deleted", "quiet"} {
 			s.call("PUT", "bucket/"+key, "good")
 		}
-		o := RestoreOptions{To: moment()}
+		o := RestoreOptions{To: moment(), AcceptRisks: true}
 		for _, key := range []string{"overwritten", "created", "quiet"} {
 			s.call("PUT", "bucket/"+key, "evil")
 		}
@@ -243,7 +258,7 @@ func TestRestoreNeverReplacesNullVersion(t *testing.T) {
 					s.upload("bucket/k", then, "X-Amz-Checksum-Algorithm", "SHA256")()
 				}
 				suspend := func(Summary) error { return s.store.SetVersioning(s.t.Context(), "bucket", store.VersioningSuspended) }
-				o := RestoreOptions{To: moment(), Planned: suspend}
+				o := RestoreOptions{To: moment(), Planned: suspend, AcceptRisks: true}
 				s.must(suspend(Summary{}))
 				s.call("PUT", "bucket/k", "only copy")
 				s.must(s.store.SetVersioning(s.t.Context(), "bucket", store.VersioningEnabled))
@@ -268,7 +283,7 @@ func TestRestoreStopsWhenNothingSucceeds(t *testing.T) {
 			}
 			return s.gateway.RoundTrip(r)
 		}))
-		if out := s.restore(s.t.Context(), RestoreOptions{To: to}); out.err == nil || out.Keys[Deleted] != 0 || out.Keys[Failed] >= unavailableMax {
+		if out := s.restore(s.t.Context(), RestoreOptions{To: to, AcceptRisks: true}); out.err == nil || out.Keys[Deleted] != 0 || out.Keys[Failed] >= unavailableMax {
 			t.Errorf("got %v and %v", out.Keys, out.err)
 		}
 	})

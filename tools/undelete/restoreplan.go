@@ -24,6 +24,10 @@ type step struct {
 	Current, Wanted *version
 	Header          http.Header
 	InParts         bool
+	// Guess is set for a delete marker on an object that may have existed at the time.
+	Guess bool
+	// Removed is what is known of a version that is Impossible, or nil.
+	Removed *removal
 }
 
 func (s *step) sortKey() string { return s.Result.Key }
@@ -92,6 +96,12 @@ func (r *restore) plan(ctx context.Context, all *sorter[*evidence], steps *sorte
 		if s.Result.Type == Restored {
 			r.summary.Bytes += s.Wanted.Size
 		}
+		if s.Guess {
+			r.summary.UnprovenDeletes++
+		}
+		if s.Removed != nil && s.Removed.KeptAs != "" {
+			r.kept.add(s.Removed.KeptUntil)
+		}
 		if s.changes() {
 			r.guards.check(s, e.Versions)
 		}
@@ -114,31 +124,42 @@ func (r *restore) planKey(ctx context.Context, e *evidence, complete bool) (*ste
 			err = r.planCopy(ctx, s, tags)
 		}
 		if errors.Is(err, errGone) || errors.Is(err, errCustomerKey) {
-			return &step{Result: impossible(s, err, removed)}, nil
+			return &step{Result: impossible(s, err, removed), Removed: removed}, nil
 		}
 		if err != nil {
 			return nil, err
 		}
 	case s.Current.live():
 		s.Result.Type, s.Result.Reason = Deleted, "it did not exist at that time"
+		if s.Guess = !complete || e.contradictsHistory(r.To); s.Guess {
+			s.Result.Reason = "it has no version from that time, but may have existed"
+		}
 	default:
 		return nil, nil
 	}
 	if s.changes() && s.Current != nil && !s.Current.written().Before(r.summary.Until) {
 		return &step{Result: Result{Type: Skipped, Key: e.Key, Reason: "it was changed after " + r.summary.Until.Format(time.RFC3339)}}, nil
 	}
+	if s.Guess && r.KeepUnproven {
+		return &step{Result: Result{Type: Skipped, Key: e.Key, Reason: s.Result.Reason}}, nil
+	}
 	return s, nil
 }
 
 func impossible(s *step, cause error, removed *removal) Result {
 	reason := fmt.Sprintf("version %s %v", s.Wanted.ID, cause)
-	if removed != nil {
+	if removed != nil && removed.By != "" {
 		reason = fmt.Sprintf("version %s was removed at %s (%s)", s.Wanted.ID, removed.At.UTC().Format(time.RFC3339), removed.By)
 	}
 	if s.Current.live() && s.Current.ETag == s.Wanted.ETag {
 		reason += "; the current version has the same ETag"
 	}
-	return Result{Type: Impossible, Key: s.Result.Key, Reason: reason}
+	result := Result{Type: Impossible, Key: s.Result.Key, Reason: reason}
+	if removed != nil && removed.KeptAs != "" {
+		result.StandbyVersion = removed.KeptAs
+		result.Reason += fmt.Sprintf("; the standby site has it as version %s until %s", removed.KeptAs, removed.KeptUntil.UTC().Format(time.RFC3339))
+	}
+	return result
 }
 
 // planCopy makes the step a copy, unless the object is as it was. tags are those that it had, nil if unknown.

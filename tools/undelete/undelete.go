@@ -61,6 +61,8 @@ type Result struct {
 	// Version is the one whose content is current again.
 	Version string `json:"version,omitempty"`
 	Reason  string `json:"reason,omitempty"`
+	// StandbyVersion is the id under which a standby site has the version of an Impossible key.
+	StandbyVersion string `json:"standby_version,omitempty"`
 }
 
 // Run calls each, one call at a time, for the keys that have something to undo. A key that

@@ -105,6 +105,12 @@ func (s *Service) Paired() bool {
 	return st != nil && st.Role != ""
 }
 
+// HasStandby reports whether the cluster is the primary of a pair.
+func (s *Service) HasStandby() bool {
+	st := s.seen.Load()
+	return st != nil && st.Role == primary
+}
+
 // IsPeer reports whether a replication target leads to the other site.
 func (s *Service) IsPeer(target string) bool {
 	st := s.seen.Load()

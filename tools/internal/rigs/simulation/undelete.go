@@ -117,7 +117,7 @@ func (w *world) undeleteBefore() {
 		defer writing.Store(true)
 		w.changePast(r, 2)
 		killed := oneOf(r, 2*time.Second+time.Duration(r.Int64N(int64(20*w.shape.DiskDelay))), 10*time.Second, time.Minute)
-		_, _, err := w.undelete(oneOf(r, w.gateways...), w.past.at, killed, &writing)
+		_, _, err := w.undelete(oneOf(r, w.gateways...), undelete.RestoreOptions{To: w.past.at, KeepUnproven: true}, killed, &writing)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.count("restore to a time", err)
@@ -130,7 +130,7 @@ func (w *world) undeleteBefore() {
 }
 
 // undelete runs the command, and kills it after the limit. It sets writing at its first change. Its results are by key.
-func (w *world) undelete(g *gateway, to time.Time, limit time.Duration, writing *atomic.Bool) (undelete.Summary, map[string]undelete.Result, error) {
+func (w *world) undelete(g *gateway, o undelete.RestoreOptions, limit time.Duration, writing *atomic.Bool) (undelete.Summary, map[string]undelete.Result, error) {
 	ctx, cancel := context.WithTimeout(w.ctx, limit)
 	defer cancel()
 	handler := s3gw.New(s3gw.Options{Backend: modelledCopies{g.Store, w}, Credentials: ownerKey{}}).Handler()
@@ -144,14 +144,13 @@ func (w *world) undelete(g *gateway, to time.Time, limit time.Duration, writing 
 		})}},
 	}
 	results := map[string]undelete.Result{}
-	sum, err := undelete.Restore(ctx, client, undelete.RestoreOptions{
-		Bucket: bucket, Prefix: pastPrefix, To: to,
-		Planned: func(undelete.Summary) error { return nil },
-		Each: func(r undelete.Result) error {
-			results[r.Key] = r
-			return nil
-		},
-	})
+	o.Bucket, o.Prefix = bucket, pastPrefix
+	o.Planned = func(undelete.Summary) error { return nil }
+	o.Each = func(r undelete.Result) error {
+		results[r.Key] = r
+		return nil
+	}
+	sum, err := undelete.Restore(ctx, client, o)
 	return sum, results, err
 }
 
@@ -196,12 +195,12 @@ func (w *world) contentOf(key, version string) []byte {
 	return nil
 }
 
-// undeleteToEnd repeats the command until no key fails. Began is that of the first run with changes.
+// undeleteToEnd repeats the command, with consent, until no key fails. Began is that of the first run with changes.
 func (w *world) undeleteToEnd(to time.Time) (sum undelete.Summary, results map[string]undelete.Result) {
 	var began time.Time
 	w.insist(Returns, "ashlar undelete --to", func() (err error) {
 		w.hurry(eventPace)
-		if sum, results, err = w.undelete(w.gateways[0], to, time.Minute, new(atomic.Bool)); began.IsZero() {
+		if sum, results, err = w.undelete(w.gateways[0], undelete.RestoreOptions{To: to, AcceptRisks: true}, time.Minute, new(atomic.Bool)); began.IsZero() {
 			began = sum.Began
 		}
 		if err == nil && sum.Keys[undelete.Failed]+sum.Keys[undelete.Skipped] > 0 {
@@ -213,6 +212,22 @@ func (w *world) undeleteToEnd(to time.Time) (sum undelete.Summary, results map[s
 	return sum, results
 }
 
+// checkNoGuess requires that a restore without consent would hide no object that existed at the time.
+func (w *world) checkNoGuess() {
+	var results map[string]undelete.Result
+	w.insist(Returns, "ashlar undelete --to --keep-unproven --dry-run", func() (err error) {
+		w.hurry(eventPace)
+		_, results, err = w.undelete(w.gateways[0], undelete.RestoreOptions{To: w.past.at, KeepUnproven: true, DryRun: true}, time.Minute, new(atomic.Bool))
+		return err
+	})
+	for i := range pastKeys {
+		key := pastKey(i)
+		if was := w.past.objects[key]; results[key].Type == undelete.Deleted && was.content != nil {
+			w.fail(Returns, "%s had version %q, and would be hidden without consent", key, was.version)
+		}
+	}
+}
+
 // finishUndelete requires that a restore returns the keys to what they held, and that it can be undone.
 func (w *world) finishUndelete() {
 	if w.past == nil || w.over() {
@@ -220,6 +235,7 @@ func (w *world) finishUndelete() {
 	}
 	w.clients.Wait()
 	w.changePast(w.past.rand, 2)
+	w.checkNoGuess()
 	before := w.currentPast()
 	sum, results := w.undeleteToEnd(w.past.at)
 	w.note("ashlar undelete --to: %v, unproven: %q", sum.Keys, sum.Unproven)
