@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"reflect"
 	"regexp"
 	"strconv"
@@ -100,6 +101,9 @@ func (f momentFlag) String() string {
 
 func (f momentFlag) Set(text string) error {
 	at, _, err := ui.ParseTime(text, time.Now())
+	if err == nil {
+		err = ui.CheckZone(text, os.Getenv("TZ"), time.Now())
+	}
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package ui
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 )
@@ -45,6 +46,19 @@ func ParseTime(text string, now time.Time) (at time.Time, ambiguous bool, err er
 		}
 	}
 	return time.Time{}, false, fmt.Errorf("want how long ago, such as 90m or 7d, or a time such as %q", now.Format("2006-01-02 15:04"))
+}
+
+// CheckZone rejects a local time for ParseTime if tz, the value of TZ, names no known zone. Go then uses UTC silently.
+func CheckZone(text, tz string, now time.Time) error {
+	if now.Location().String() != "UTC" || slices.Contains([]string{"", "UTC", "UTC0", "/etc/localtime"}, strings.TrimPrefix(tz, ":")) {
+		return nil
+	}
+	here, _, _ := ParseTime(text, now)
+	elsewhere, _, _ := ParseTime(text, now.In(time.FixedZone("", 1)))
+	if here.Equal(elsewhere) {
+		return nil
+	}
+	return fmt.Errorf("TZ is %q, which is no known time zone: set one such as Europe/Berlin, or add UTC or an offset to the time", tz)
 }
 
 // showsOnce reports whether the clocks of at's zone show wall, which is given in UTC, at exactly one instant.

@@ -38,3 +38,15 @@ func TestParseTime(t *testing.T) {
 		}
 	}
 }
+
+func TestLocalTimeNeedsAKnownZone(t *testing.T) {
+	now := time.Date(2030, 1, 31, 12, 0, 0, 0, time.UTC)
+	for text, local := range map[string]bool{"yesterday 14:00": true, "2030-01-01": true, "2h": false, "14:00 UTC": false, "2030-01-01T14:00+01:00": false} {
+		if err := CheckZone(text, "Europe/Berln", now); (err != nil) != local {
+			t.Errorf("%s: %v", text, err)
+		}
+		if CheckZone(text, "", now) != nil || CheckZone(text, ":UTC", now) != nil || CheckZone(text, "CET", now.In(time.FixedZone("CET", 3600))) != nil {
+			t.Errorf("%s is rejected in a known zone", text)
+		}
+	}
+}
