@@ -55,6 +55,10 @@ func (d *disks) tick(s *slot, usual diskhealth.Latency) {
 	}
 	facts := s.disk.Tick(usual)
 	s.countErrorsLocked(facts.Counters)
+	if now := time.Now(); s.latency.isDue(now) {
+		_, totals := s.disk.IO()
+		s.latency.update(now, totals)
+	}
 	s.faults.SetSlow(facts.Slow, facts.SlowMeasured)
 	switch {
 	case facts.State == diskhealth.Failed: // until the watcher closes it
@@ -84,7 +88,7 @@ func (s *slot) report() (r client.Disk, known bool) {
 			ID: s.id, CapacityBytes: steadyCapacity(s.last.CapacityBytes, usage), UsedBytes: uint64(usage.Used),
 			FreeSegments: uint32(usage.SegmentsFree), Pieces: uint64(usage.Records),
 			Room:  placehealth.DiskRoom{Segments: uint32(usage.SegmentsWritable), SegmentBytes: uint64(usage.SegmentRoom)},
-			Smart: s.smart, Sequence: s.wal.Sequence(),
+			Smart: s.smart, Latency: s.latency.mean, Sequence: s.wal.Sequence(),
 		}
 	}
 	r = s.last

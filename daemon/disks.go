@@ -112,7 +112,8 @@ type slot struct {
 	drive   placehealth.Drive     // the device that it was last opened on
 
 	counters             diskhealth.Counters // of the monitor, at the last heartbeat
-	hungSince, labelRead time.Time           // see readableLocked
+	latency              recentLatency
+	hungSince, labelRead time.Time // see readableLocked
 
 	file        os.FileInfo // what path led to at the last opening
 	setBackFrom uint64      // see segment.Log.SetBackFrom; 0 once it is reported
@@ -181,6 +182,7 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 	s.file = file
 	s.faults.Opened(len(s.lost))
 	s.counters, s.setBackFrom = diskhealth.Counters{}, wal.SetBackFrom()
+	s.latency = recentLatency{}
 	if state, why, _ := disk.Health(); state >= diskhealth.Fenced {
 		d.log.Error("the disk serves only reads", "disk", s.name, "path", s.path, "why", why)
 		s.out, s.reason, s.lost = diskstate.ReadOnly, why, nil
@@ -405,7 +407,7 @@ func (d *disks) scrubbed(id ashlar.DiskID) placehealth.DiskScrub {
 	st, _ := d.scrub.Status(id)
 	return placehealth.DiskScrub{
 		Period: st.Period, Last: st.Last, Due: st.Due, Oldest: st.Oldest, Bytes: st.Bytes,
-		Waiting: st.Waiting, Repaired: st.Repaired, Unread: st.Unread,
+		Waiting: st.Waiting, Repaired: st.Repaired, Unread: st.Unread, Hurried: st.Hurried, Percent: st.Percent,
 	}
 }
 

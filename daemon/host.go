@@ -233,6 +233,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 		AtOnce: h.cfg.SpinDown, Report: h.missed, Log: h.log,
 		PollPause: func(d time.Duration) time.Duration { return ashlar.PollPause(run, d) },
 	})
+	h.scrub.SetCommands(scrubCommands(m))
 	h.census = h.newCensus()
 	h.roll = rollcall.New(rollcall.Config{
 		Dir: filepath.Join(h.cfg.Dir, "rollcall"), Maps: h.place.Map, Heard: h.place.Heard, Dial: h.registry.Pieces, Missing: h.forgotten,
@@ -526,6 +527,7 @@ func (h *Host) follow(m *topology.Map) error {
 			q.SetRate(m.MoveBudget(h.id))
 			q.SetUnlimited(m.Settings.MoveBytes == 0)
 		}
+		h.scrub.SetCommands(scrubCommands(m))
 		h.scrub.SetRebuilding(rebuildTargets(m))
 		h.shards.Update(m)
 		return nil

@@ -43,6 +43,7 @@ func allRules() wire.Rules {
 	all["BeginPartitionMoves"] = append(all["BeginPartitionMoves"], wire.RoleGateway)
 	all["RecordFormats"] = []wire.Role{wire.RoleGateway, wire.RoleOperator, wire.RolePlacement}
 	all["ClearDisk"] = []wire.Role{wire.RoleOperator, wire.RolePlacement}
+	all["SetScrub"] = []wire.Role{wire.RoleOperator, wire.RolePlacement}
 	all["Members"], all["JoinServer"] = wire.Roles, []wire.Role{wire.RoleJoiner}
 	all["AddMember"], all["RemoveMember"] = []wire.Role{wire.RoleOperator}, []wire.Role{wire.RoleOperator}
 	all["ReadMark"] = []wire.Role{wire.RolePlacement}

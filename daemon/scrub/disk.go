@@ -69,6 +69,8 @@ func (d *disk) well() bool { return d.disk.Well == nil || d.disk.Well() }
 // step does what is due now and returns when to come again.
 func (d *disk) step(ctx context.Context) time.Time {
 	now := d.cfg.clock.now()
+	command := d.hurry.lastCommand()
+	d.followStart(command)
 	d.followRebuild()
 	d.hurryIfRequested(now)
 	if !d.well() {
@@ -89,12 +91,15 @@ func (d *disk) step(ctx context.Context) time.Time {
 	p := d.pos
 	if p.Next >= p.Segments {
 		d.endPass(now)
-		if p.Rebuilt { // its pass may have waited for this one
+		if p.Rebuilt || p.owesPass(command) { // its pass may have waited for this one
 			return now
 		}
 		return p.due(0, d.cfg.Period)
 	}
 	next := d.nextDue()
+	if next.Before(command.PausedUntil) {
+		next = command.PausedUntil
+	}
 	if now.Before(next) {
 		if len(p.Waiting) > 0 {
 			next = earlier(next, d.looked.Add(d.lookPause()))
@@ -348,8 +353,12 @@ func (d *disk) lookAgain(ctx context.Context) {
 // publish shows how things stand.
 func (d *disk) publish() {
 	p := d.pos
-	d.status.Store(&Status{
+	st := &Status{
 		Period: d.cfg.Period, Last: p.Last, Due: p.Pass.Add(d.cfg.Period), Oldest: p.oldest(), Bytes: p.Bytes,
 		Waiting: uint64(len(p.Waiting)), Repaired: p.Now.Repaired + p.Before.Repaired, Unread: p.Now.Unread + p.Before.Unread,
-	})
+	}
+	if p.Hurried {
+		st.Hurried, st.Percent = true, uint32(100*p.Next/max(p.Segments, 1))
+	}
+	d.status.Store(st)
 }

@@ -25,6 +25,7 @@ type hurry struct {
 	mu        sync.Mutex
 	requested bool
 	rebuild   rebuildState
+	command   Command
 	wake      context.CancelFunc // ends the pause after the current step
 }
 
@@ -65,7 +66,7 @@ func (d *disk) hurryIfRequested(now time.Time) {
 	}
 	p.Hurried, p.Pass = true, now.UTC().Round(0)
 	p.Next, p.Hole, d.tries = 0, false, 0
-	d.log.Info("scrub: the whole disk is checked early, after damage or a rebuild")
+	d.log.Info("scrub: the whole disk is checked early, after damage, a rebuild or a command")
 	d.publish()
 	d.save()
 }

@@ -37,6 +37,8 @@ type position struct {
 	Hurried bool `json:"hurried,omitempty"`
 	// Rebuilt says that a hurried pass is due when the disk's rebuild ends.
 	Rebuilt bool `json:"rebuilt,omitempty"`
+	// Requested is that of the last Command whose pass has begun.
+	Requested time.Time `json:"requested,omitzero"`
 	// Read says when each part of the disk was last read to its end, zero for
 	// never. Hole: a segment of the part under way could not be read.
 	Read [parts]time.Time `json:"read"`

@@ -126,6 +126,9 @@ type Status struct {
 	Waiting, Repaired uint64
 	// Unread counts, over the same time, the segments that could not be read.
 	Unread uint64
+	// Hurried says that a pass runs at full speed. Percent is how far that has come.
+	Hurried bool
+	Percent uint32
 }
 
 // Scrubber looks after the disks of one host. It is safe for concurrent use.
@@ -138,6 +141,7 @@ type Scrubber struct {
 		closed bool
 
 		rebuilding map[ashlar.DiskID]bool // nil until it is known
+		commands   map[ashlar.DiskID]Command
 	}
 }
 
@@ -179,6 +183,7 @@ func (s *Scrubber) Add(d Disk) {
 	ctx, stop := context.WithCancel(context.Background())
 	r := &runner{d: newDisk(&s.cfg, d), stop: stop, done: make(chan struct{})}
 	s.mu.disks[d.ID] = r
+	r.d.hurry.setCommand(s.mu.commands[d.ID])
 	if s.mu.rebuilding != nil {
 		r.d.hurry.setRebuilding(s.mu.rebuilding[d.ID])
 	}

@@ -52,6 +52,8 @@ type Disk struct {
 	Indexing bool
 	// Scrub is zero for a disk that is not scrubbed.
 	Scrub health.DiskScrub
+	// Latency is how long its requests have lately taken.
+	Latency health.DiskLatency
 	// Smart is what the disk says of itself; zero if it was not asked lately.
 	Smart health.DiskSmart
 	// Drive is the device that the disk is on.
@@ -279,6 +281,7 @@ func report(d Disk) *wire.DiskReport {
 		Id: d.ID[:], Name: d.Name, Failed: d.Failed, Reason: d.Reason, Capacity: d.CapacityBytes, Used: d.UsedBytes, Pieces: d.Pieces,
 		FreeSegments: d.FreeSegments, WritableSegments: d.Room.Segments, SegmentRoom: d.Room.SegmentBytes, ReadErrors: d.ReadErrors, WriteErrors: d.WriteErrors, CorruptRecords: d.CorruptRecords,
 		Sequence: d.Sequence, LostRecords: d.LostRecords, Indexing: d.Indexing,
+		ReadLatencyNanos: int64(d.Latency.Read), WriteLatencyNanos: int64(d.Latency.Write), FlushLatencyNanos: int64(d.Latency.Flush),
 		Scrub: wire.FromScrub(d.Scrub), Smart: wire.FromSmart(d.Smart),
 		DriveSerial: d.Drive.Serial, DriveSlot: d.Drive.Slot, DrivePath: d.Drive.Path, Medium: uint32(d.Drive.Medium),
 		SharesStateVolume: d.Drive.SharesStateVolume,

@@ -47,6 +47,7 @@ const (
 	StateDirNearFull   = "STATE_DIR_NEARFULL"
 	DiskFull           = "DISK_FULL"
 	ScrubOverdue       = "SCRUB_OVERDUE"
+	ScrubPaused        = "SCRUB_PAUSED"
 	HostMaintenance    = "HOST_MAINTENANCE"
 	DiskReplace        = "DISK_REPLACE"
 	DiskDraining       = "DISK_DRAINING"
@@ -150,6 +151,7 @@ func Names() []string {
 		StateDirNearFull,
 		DiskFull,
 		ScrubOverdue,
+		ScrubPaused,
 		BackupOld,
 		HostMaintenance,
 		DiskReplace,
@@ -200,6 +202,7 @@ func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared []machine) [
 		r.room()
 	}
 	r.scrubs()
+	r.pausedScrubs()
 	r.replicas()
 	r.machines(shared)
 	r.tables()

@@ -283,6 +283,7 @@ type DiskFacts struct {
 	Reason    string // why it failed
 	Scrub     DiskScrub
 	Smart     DiskSmart
+	Latency   DiskLatency
 	Lost      uint64 // records that it had acknowledged and did not have when it was opened
 	Displaced Displaced
 	Absent    bool // its host does not see it any more

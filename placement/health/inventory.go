@@ -21,6 +21,8 @@ type Host struct {
 	Refused []string `json:"refused,omitempty"`
 	// ForgottenShard is the highest metadata shard that the host has and the cluster map lacks, or zero.
 	ForgottenShard ashlar.ShardID `json:"forgotten_shard,omitempty"`
+	// Level is 0 if it is not known, as from a leader of version 5.
+	Level topology.Level `json:"feature_level,omitempty"`
 }
 
 // Disk is one disk of a host. Fields are only ever added.
@@ -48,6 +50,21 @@ type Disk struct {
 	// Failing is set for a disk that should be emptied and replaced, even while it works.
 	Failing bool       `json:"failing,omitempty"`
 	Errors  DiskErrors `json:"errors"`
+	// Latency is zero from a host of version 5.
+	Latency DiskLatency `json:"latency,omitzero"`
+	// Scrubbing says that a pass runs at full speed, unless it is paused. ScrubPercent is how far that has come.
+	Scrubbing        bool      `json:"scrubbing,omitempty"`
+	ScrubPercent     uint32    `json:"scrub_percent,omitempty"`
+	ScrubPausedUntil time.Time `json:"scrub_paused_until,omitzero"`
+	// GroupsArriving counts the placement groups whose pieces are being rebuilt on it or moved to it.
+	GroupsArriving int `json:"groups_arriving,omitempty"`
+}
+
+// DiskLatency is the mean duration of a disk's recent requests, and 0 if it has had none of a kind.
+type DiskLatency struct {
+	Read  time.Duration `json:"read_ns"`
+	Write time.Duration `json:"write_ns"`
+	Flush time.Duration `json:"flush_ns"`
 }
 
 // Drive says which device a disk is, for whoever has to find it. Each may be empty.
@@ -66,7 +83,7 @@ func Hosts(m *topology.Map, f Facts) []Host {
 	t, all, at := newSeats(m), make([]Host, 0, len(m.Hosts)), map[ashlar.HostID]int{}
 	for i, h := range m.Hosts {
 		at[h.ID] = i
-		all = append(all, Host{Name: h.Name, Zone: h.Zone, Rack: h.Rack, State: h.State.String(), Since: h.Since, Disks: []Disk{}})
+		all = append(all, Host{Name: h.Name, Zone: h.Zone, Rack: h.Rack, State: h.State.String(), Since: h.Since, Disks: []Disk{}, Level: h.Level})
 		if held := f.ShardsHeld[h.ID]; held > len(m.Shards) {
 			all[i].ForgottenShard = ashlar.ShardID(held - 1)
 		}
@@ -95,7 +112,11 @@ func (t *seats) disk(m *topology.Map, f Facts, i int) Disk {
 	d := &m.Disks[i]
 	facts, heard := f.Disks[topology.DiskNum(i)]
 	one := Disk{Name: d.Name, ID: d.ID, Code: t.code(m, f, i), Since: d.Since, Drive: driveOf(d, facts), Medium: d.Medium, Bytes: d.Bytes, Heard: heard, UsedBytes: facts.UsedBytes,
-		Groups: t.has[i] + t.from[i], Scrubbed: facts.Scrub.Last, State: "unknown", Failing: facts.Condition.Failing, Errors: facts.Errors}
+		Groups: t.has[i] + t.from[i], Scrubbed: facts.Scrub.Last, State: "unknown", Failing: facts.Condition.Failing, Errors: facts.Errors,
+		Latency: facts.Latency, Scrubbing: facts.Scrub.Hurried, ScrubPercent: facts.Scrub.Percent, GroupsArriving: t.to[i]}
+	if scrubPaused(m, i, f.Now) {
+		one.ScrubPausedUntil = d.ScrubPausedUntil
+	}
 	if heard && m.Host(d.Host).State == topology.HostUp || d.State != topology.DiskUp {
 		one.State = t.state(m, f, i).String()
 	}

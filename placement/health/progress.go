@@ -45,6 +45,8 @@ type seats struct {
 	// For each disk, has counts its own positions, and from the positions of other disks that are
 	// being filled from it.
 	has, from []int
+	// to counts those of its own positions that are being filled.
+	to []int
 	// filling counts the positions that lack pieces, and waiting those on a disk that they should leave.
 	filling, waiting int
 	// gaps counts the positions that lack what a move's target had received when it was lost.
@@ -54,7 +56,7 @@ type seats struct {
 }
 
 func newSeats(m *topology.Map) *seats {
-	t := &seats{has: make([]int, len(m.Disks)), from: make([]int, len(m.Disks))}
+	t := &seats{has: make([]int, len(m.Disks)), from: make([]int, len(m.Disks)), to: make([]int, len(m.Disks))}
 	for g := range m.Groups {
 		group := &m.Groups[g]
 		for i, n := range group.Disks {
@@ -63,6 +65,7 @@ func newSeats(m *topology.Map) *seats {
 		}
 		for _, f := range group.Fills {
 			t.from[f.From]++
+			t.to[group.Disks[f.Position]]++
 			t.filling++
 			t.gaps += one(f.Gap)
 		}

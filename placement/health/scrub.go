@@ -23,6 +23,9 @@ type DiskScrub struct {
 	// Waiting pieces were found bad and are not right again. Repaired pieces are;
 	// they and the Unread segments count from the beginning of the last full pass.
 	Waiting, Repaired, Unread uint64
+	// Hurried says that a pass runs at full speed. Percent is how far that has come.
+	Hurried bool
+	Percent uint32
 }
 
 // Scrub is how the scrub of all disks that answer stands.
@@ -44,6 +47,9 @@ type Scrub struct {
 	Waiting  uint64 `json:"waiting"`
 	Repaired uint64 `json:"repaired"`
 	Unread   uint64 `json:"unread_segments"`
+	// Paused counts the disks whose scrub is paused, and Running those with a pass at full speed.
+	Paused  int `json:"paused,omitempty"`
+	Running int `json:"running,omitempty"`
 }
 
 // overdue reports whether the oldest byte is a quarter of the period older than
@@ -73,7 +79,10 @@ func scrub(m *topology.Map, f Facts) *Scrub {
 		default:
 			s.Never, s.DueSeconds = s.Never+1, max(s.DueSeconds, due)
 		}
+		paused := scrubPaused(m, i, f.Now)
 		s.Disks++
+		s.Paused += one(paused)
+		s.Running += one(d.Hurried && !paused)
 		s.Overdue += one(d.overdue(f.Now))
 		s.OldestSeconds = max(s.OldestSeconds, seconds(f.Now.Sub(d.Oldest)))
 		s.Bytes += d.Bytes
@@ -112,6 +121,9 @@ func (s *Scrub) String() string {
 	if s.Unread > 0 {
 		fmt.Fprintf(&b, "; %s could not be read", plural(int(s.Unread), "segment"))
 	}
+	if s.Running > 0 {
+		fmt.Fprintf(&b, "; running at full speed on %s", plural(s.Running, "disk"))
+	}
 	return b.String()
 }
 
@@ -140,11 +152,44 @@ func (r *raiser) scrubs() {
 			continue
 		}
 		if overdue++; overdue <= perCodeMax {
-			host := r.hostName(d.Host)
-			r.add(ScrubOverdue, d.Name, "journalctl -u ashlar-daemon on "+host+"; raise scrub-bytes-per-second there if it is too low",
+			next := "journalctl -u ashlar-daemon on " + r.hostName(d.Host) + "; raise scrub-bytes-per-second there if it is too low"
+			if scrubPaused(r.m, i, r.f.Now) {
+				next = resumeScrub
+			}
+			r.add(ScrubOverdue, d.Name, next,
 				"%s holds data that no scrub has verified for %s; a pass should take %s.", d.Name,
 				span(int64(r.f.Now.Sub(s.Oldest)/time.Second)), span(int64(s.Period/time.Second)))
 		}
 	}
 	r.more(ScrubOverdue, overdue, "disk")
+}
+
+const resumeScrub = "ashlar scrub resume"
+
+// scrubPaused reports whether a disk has a pause that its host obeys.
+func scrubPaused(m *topology.Map, i int, now time.Time) bool {
+	if now.IsZero() || !m.Disks[i].ScrubPausedUntil.After(now) {
+		return false
+	}
+	h := m.Host(m.Disks[i].Host)
+	return h != nil && h.Level >= topology.Level6
+}
+
+// pausedScrubs raises one notice for all pauses.
+func (r *raiser) pausedScrubs() {
+	var names []string
+	var last time.Time
+	for i := range r.m.Disks {
+		if d := &r.m.Disks[i]; scrubPaused(r.m, i, r.f.Now) {
+			names = append(names, d.Name)
+			if d.ScrubPausedUntil.After(last) {
+				last = d.ScrubPausedUntil
+			}
+		}
+	}
+	if len(names) > 0 {
+		r.add(ScrubPaused, "", resumeScrub, "The scrub of %s is paused, until %s UTC at the latest, or until `%s`.",
+			few(names), last.UTC().Format(time.DateTime), resumeScrub)
+		r.note()
+	}
 }

@@ -180,6 +180,7 @@ type Disk struct {
 	Room           health.DiskRoom
 	Scrub          health.DiskScrub
 	Smart          health.DiskSmart
+	Latency        health.DiskLatency
 	Drive          health.Drive
 	Displaced      health.Displaced
 	// Indexing: it is Failed only until its index is rebuilt.
@@ -508,7 +509,7 @@ func (s *Machine) Facts() health.Facts {
 			if mem := s.heard[d.Host]; d.Drain && (mem == nil || mem.reported < s.drained) {
 				r.Displaced = health.Displaced{} // nothing was displaced before the drain
 			}
-			f.Disks[topology.DiskNum(i)] = health.DiskFacts{UsedBytes: r.Used, Pieces: r.Pieces, Room: r.Room, Reason: r.Reason, Scrub: r.Scrub, Smart: r.Smart, Drive: r.Drive, Lost: r.Lost,
+			f.Disks[topology.DiskNum(i)] = health.DiskFacts{UsedBytes: r.Used, Pieces: r.Pieces, Room: r.Room, Reason: r.Reason, Scrub: r.Scrub, Smart: r.Smart, Latency: r.Latency, Drive: r.Drive, Lost: r.Lost,
 				Displaced: r.Displaced, Absent: r.Failed && r.Reason == notSeen, Condition: r.Condition, Errors: r.Errors, NotDrained: s.failing.disks[d.ID].why}
 		}
 	}

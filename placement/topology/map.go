@@ -109,6 +109,8 @@ type Disk struct {
 	Cleared time.Time
 	// ClearedStamps identifies the faults that its host had reported by then. Later ones are not cleared.
 	ClearedStamps string
+	// ScrubRequested is when an operator last started a scrub of it, and ScrubPausedUntil the end of a pause.
+	ScrubRequested, ScrubPausedUntil time.Time
 	// AutoDrain: the leader has set Drain, and ends it if the cluster needs the disk.
 	AutoDrain bool
 	// NoAutoDrain: an operator has cancelled a drain of this faulty disk, and has not cleared its errors since.

@@ -33,7 +33,7 @@ func FromMap(m *topology.Map) *Map {
 			State: uint32(d.State), SinceUnixNanos: nanos(d.Since), Sequence: d.Sequence, Doubt: uint64(d.Doubt), Drain: d.Drain,
 			Medium: uint32(d.Medium), MediumSet: d.MediumSet, LastResort: d.LastResort, ClearedUnixNanos: nanos(d.Cleared),
 			AutoDrain: d.AutoDrain, NoAutoDrain: d.NoAutoDrain, LeftGap: d.LeftGap, Serial: d.Serial, Bay: d.Bay, MostlyLost: d.MostlyLost,
-			ClearedStamps: d.ClearedStamps,
+			ClearedStamps: d.ClearedStamps, ScrubRequestedUnixNanos: nanos(d.ScrubRequested), ScrubPausedUntilUnixNanos: nanos(d.ScrubPausedUntil),
 		}
 	}
 	for i, g := range m.Groups {
@@ -141,6 +141,7 @@ func toTree(m *topology.Map, w *Map) error {
 			Medium: topology.Medium(d.GetMedium()), MediumSet: d.GetMediumSet(), LastResort: d.GetLastResort(), Cleared: Time(d.GetClearedUnixNanos()),
 			AutoDrain: d.GetAutoDrain(), NoAutoDrain: d.GetNoAutoDrain(), LeftGap: d.GetLeftGap(), Serial: d.GetSerial(), Bay: d.GetBay(),
 			MostlyLost: d.GetMostlyLost(), ClearedStamps: d.GetClearedStamps(),
+			ScrubRequested: Time(d.GetScrubRequestedUnixNanos()), ScrubPausedUntil: Time(d.GetScrubPausedUntilUnixNanos()),
 		}
 		if err := into16(m.Disks[i].ID[:], d.GetId()); err != nil {
 			return fmt.Errorf("disk %d: id: %w", i, err)
@@ -282,7 +283,7 @@ func FromScrub(s health.DiskScrub) *ScrubReport {
 	}
 	return &ScrubReport{
 		PeriodNanos: int64(s.Period), LastUnixNanos: nanos(s.Last), DueUnixNanos: nanos(s.Due), OldestUnixNanos: nanos(s.Oldest),
-		Bytes: s.Bytes, Waiting: s.Waiting, Repaired: s.Repaired, Unread: s.Unread,
+		Bytes: s.Bytes, Waiting: s.Waiting, Repaired: s.Repaired, Unread: s.Unread, Hurried: s.Hurried, Percent: s.Percent,
 	}
 }
 
@@ -291,7 +292,7 @@ func ToScrub(w *ScrubReport) health.DiskScrub {
 	return health.DiskScrub{
 		Period: time.Duration(w.GetPeriodNanos()), Last: Time(w.GetLastUnixNanos()), Due: Time(w.GetDueUnixNanos()),
 		Oldest: Time(w.GetOldestUnixNanos()), Bytes: w.GetBytes(), Waiting: w.GetWaiting(), Repaired: w.GetRepaired(),
-		Unread: w.GetUnread(),
+		Unread: w.GetUnread(), Hurried: w.GetHurried(), Percent: w.GetPercent(),
 	}
 }
 

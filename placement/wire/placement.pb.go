@@ -2136,9 +2136,13 @@ type DiskReport struct {
 	// The pieces on it. Versions 1 to 5 report none.
 	Pieces uint64 `protobuf:"varint,34,opt,name=pieces,proto3" json:"pieces,omitempty"`
 	// Identifies the faults in this report, for Disk.cleared_stamps.
-	FaultStamps   string `protobuf:"bytes,35,opt,name=fault_stamps,json=faultStamps,proto3" json:"fault_stamps,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FaultStamps string `protobuf:"bytes,35,opt,name=fault_stamps,json=faultStamps,proto3" json:"fault_stamps,omitempty"`
+	// A health.DiskLatency. Versions 1 to 5 report none.
+	ReadLatencyNanos  int64 `protobuf:"varint,45,opt,name=read_latency_nanos,json=readLatencyNanos,proto3" json:"read_latency_nanos,omitempty"`
+	WriteLatencyNanos int64 `protobuf:"varint,46,opt,name=write_latency_nanos,json=writeLatencyNanos,proto3" json:"write_latency_nanos,omitempty"`
+	FlushLatencyNanos int64 `protobuf:"varint,47,opt,name=flush_latency_nanos,json=flushLatencyNanos,proto3" json:"flush_latency_nanos,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *DiskReport) Reset() {
@@ -2388,6 +2392,27 @@ func (x *DiskReport) GetFaultStamps() string {
 	return ""
 }
 
+func (x *DiskReport) GetReadLatencyNanos() int64 {
+	if x != nil {
+		return x.ReadLatencyNanos
+	}
+	return 0
+}
+
+func (x *DiskReport) GetWriteLatencyNanos() int64 {
+	if x != nil {
+		return x.WriteLatencyNanos
+	}
+	return 0
+}
+
+func (x *DiskReport) GetFlushLatencyNanos() int64 {
+	if x != nil {
+		return x.FlushLatencyNanos
+	}
+	return 0
+}
+
 type SmartReport struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Serial string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`
@@ -2512,9 +2537,12 @@ type ScrubReport struct {
 	Bytes uint64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// Pieces that were found bad and are not right again; those that are right
 	// again, and segments that could not be read, since the last full pass began.
-	Waiting       uint64 `protobuf:"varint,6,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	Repaired      uint64 `protobuf:"varint,7,opt,name=repaired,proto3" json:"repaired,omitempty"`
-	Unread        uint64 `protobuf:"varint,8,opt,name=unread,proto3" json:"unread,omitempty"`
+	Waiting  uint64 `protobuf:"varint,6,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Repaired uint64 `protobuf:"varint,7,opt,name=repaired,proto3" json:"repaired,omitempty"`
+	Unread   uint64 `protobuf:"varint,8,opt,name=unread,proto3" json:"unread,omitempty"`
+	// A pass runs at full speed, and has come so far. Versions 1 to 5 report neither.
+	Hurried       bool   `protobuf:"varint,9,opt,name=hurried,proto3" json:"hurried,omitempty"`
+	Percent       uint32 `protobuf:"varint,10,opt,name=percent,proto3" json:"percent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2601,6 +2629,20 @@ func (x *ScrubReport) GetRepaired() uint64 {
 func (x *ScrubReport) GetUnread() uint64 {
 	if x != nil {
 		return x.Unread
+	}
+	return 0
+}
+
+func (x *ScrubReport) GetHurried() bool {
+	if x != nil {
+		return x.Hurried
+	}
+	return false
+}
+
+func (x *ScrubReport) GetPercent() uint32 {
+	if x != nil {
+		return x.Percent
 	}
 	return 0
 }
@@ -4930,6 +4972,77 @@ func (x *SetClassRequest) GetForwarded() bool {
 	return false
 }
 
+type SetScrubRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The disks by their numbers in the map.
+	Disks []uint32 `protobuf:"varint,1,rep,packed,name=disks,proto3" json:"disks,omitempty"`
+	// A pass at full speed is wanted.
+	Start bool `protobuf:"varint,2,opt,name=start,proto3" json:"start,omitempty"`
+	// From now, by the leader's clock; 0 ends a pause.
+	PauseNanos    int64 `protobuf:"varint,3,opt,name=pause_nanos,json=pauseNanos,proto3" json:"pause_nanos,omitempty"`
+	Forwarded     bool  `protobuf:"varint,4,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetScrubRequest) Reset() {
+	*x = SetScrubRequest{}
+	mi := &file_placement_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetScrubRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetScrubRequest) ProtoMessage() {}
+
+func (x *SetScrubRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetScrubRequest.ProtoReflect.Descriptor instead.
+func (*SetScrubRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *SetScrubRequest) GetDisks() []uint32 {
+	if x != nil {
+		return x.Disks
+	}
+	return nil
+}
+
+func (x *SetScrubRequest) GetStart() bool {
+	if x != nil {
+		return x.Start
+	}
+	return false
+}
+
+func (x *SetScrubRequest) GetPauseNanos() int64 {
+	if x != nil {
+		return x.PauseNanos
+	}
+	return 0
+}
+
+func (x *SetScrubRequest) GetForwarded() bool {
+	if x != nil {
+		return x.Forwarded
+	}
+	return false
+}
+
 type SetMediumRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The disks by their numbers in the map.
@@ -4944,7 +5057,7 @@ type SetMediumRequest struct {
 
 func (x *SetMediumRequest) Reset() {
 	*x = SetMediumRequest{}
-	mi := &file_placement_proto_msgTypes[67]
+	mi := &file_placement_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4956,7 +5069,7 @@ func (x *SetMediumRequest) String() string {
 func (*SetMediumRequest) ProtoMessage() {}
 
 func (x *SetMediumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[67]
+	mi := &file_placement_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4969,7 +5082,7 @@ func (x *SetMediumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMediumRequest.ProtoReflect.Descriptor instead.
 func (*SetMediumRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{67}
+	return file_placement_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SetMediumRequest) GetDisks() []uint32 {
@@ -5013,7 +5126,7 @@ type SetSettingsRequest struct {
 
 func (x *SetSettingsRequest) Reset() {
 	*x = SetSettingsRequest{}
-	mi := &file_placement_proto_msgTypes[68]
+	mi := &file_placement_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5025,7 +5138,7 @@ func (x *SetSettingsRequest) String() string {
 func (*SetSettingsRequest) ProtoMessage() {}
 
 func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[68]
+	mi := &file_placement_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5038,7 +5151,7 @@ func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{68}
+	return file_placement_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *SetSettingsRequest) GetBucketShards() uint32 {
@@ -5079,7 +5192,7 @@ type AdoptMapRequest struct {
 
 func (x *AdoptMapRequest) Reset() {
 	*x = AdoptMapRequest{}
-	mi := &file_placement_proto_msgTypes[69]
+	mi := &file_placement_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5091,7 +5204,7 @@ func (x *AdoptMapRequest) String() string {
 func (*AdoptMapRequest) ProtoMessage() {}
 
 func (x *AdoptMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[69]
+	mi := &file_placement_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5104,7 +5217,7 @@ func (x *AdoptMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptMapRequest.ProtoReflect.Descriptor instead.
 func (*AdoptMapRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{69}
+	return file_placement_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AdoptMapRequest) GetMap() *Map {
@@ -5133,7 +5246,7 @@ type HostOrderReply struct {
 
 func (x *HostOrderReply) Reset() {
 	*x = HostOrderReply{}
-	mi := &file_placement_proto_msgTypes[70]
+	mi := &file_placement_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5145,7 +5258,7 @@ func (x *HostOrderReply) String() string {
 func (*HostOrderReply) ProtoMessage() {}
 
 func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[70]
+	mi := &file_placement_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5158,7 +5271,7 @@ func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostOrderReply.ProtoReflect.Descriptor instead.
 func (*HostOrderReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{70}
+	return file_placement_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *HostOrderReply) GetEpoch() uint64 {
@@ -5184,7 +5297,7 @@ type MovesRequest struct {
 
 func (x *MovesRequest) Reset() {
 	*x = MovesRequest{}
-	mi := &file_placement_proto_msgTypes[71]
+	mi := &file_placement_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5196,7 +5309,7 @@ func (x *MovesRequest) String() string {
 func (*MovesRequest) ProtoMessage() {}
 
 func (x *MovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[71]
+	mi := &file_placement_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5209,7 +5322,7 @@ func (x *MovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesRequest.ProtoReflect.Descriptor instead.
 func (*MovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{71}
+	return file_placement_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *MovesRequest) GetForwarded() bool {
@@ -5229,7 +5342,7 @@ type MovesReply struct {
 
 func (x *MovesReply) Reset() {
 	*x = MovesReply{}
-	mi := &file_placement_proto_msgTypes[72]
+	mi := &file_placement_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5241,7 +5354,7 @@ func (x *MovesReply) String() string {
 func (*MovesReply) ProtoMessage() {}
 
 func (x *MovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[72]
+	mi := &file_placement_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5254,7 +5367,7 @@ func (x *MovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesReply.ProtoReflect.Descriptor instead.
 func (*MovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{72}
+	return file_placement_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *MovesReply) GetMoves() []byte {
@@ -5276,7 +5389,7 @@ type SetMovesRequest struct {
 
 func (x *SetMovesRequest) Reset() {
 	*x = SetMovesRequest{}
-	mi := &file_placement_proto_msgTypes[73]
+	mi := &file_placement_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5288,7 +5401,7 @@ func (x *SetMovesRequest) String() string {
 func (*SetMovesRequest) ProtoMessage() {}
 
 func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[73]
+	mi := &file_placement_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5301,7 +5414,7 @@ func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesRequest.ProtoReflect.Descriptor instead.
 func (*SetMovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{73}
+	return file_placement_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SetMovesRequest) GetBytes() uint64 {
@@ -5334,7 +5447,7 @@ type SetMovesReply struct {
 
 func (x *SetMovesReply) Reset() {
 	*x = SetMovesReply{}
-	mi := &file_placement_proto_msgTypes[74]
+	mi := &file_placement_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5346,7 +5459,7 @@ func (x *SetMovesReply) String() string {
 func (*SetMovesReply) ProtoMessage() {}
 
 func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[74]
+	mi := &file_placement_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5359,7 +5472,7 @@ func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesReply.ProtoReflect.Descriptor instead.
 func (*SetMovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{74}
+	return file_placement_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *SetMovesReply) GetEpoch() uint64 {
@@ -5377,7 +5490,7 @@ type PingRequest struct {
 
 func (x *PingRequest) Reset() {
 	*x = PingRequest{}
-	mi := &file_placement_proto_msgTypes[75]
+	mi := &file_placement_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5389,7 +5502,7 @@ func (x *PingRequest) String() string {
 func (*PingRequest) ProtoMessage() {}
 
 func (x *PingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[75]
+	mi := &file_placement_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5402,7 +5515,7 @@ func (x *PingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingRequest.ProtoReflect.Descriptor instead.
 func (*PingRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{75}
+	return file_placement_proto_rawDescGZIP(), []int{76}
 }
 
 type PingReply struct {
@@ -5437,7 +5550,7 @@ type PingReply struct {
 
 func (x *PingReply) Reset() {
 	*x = PingReply{}
-	mi := &file_placement_proto_msgTypes[76]
+	mi := &file_placement_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5449,7 +5562,7 @@ func (x *PingReply) String() string {
 func (*PingReply) ProtoMessage() {}
 
 func (x *PingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[76]
+	mi := &file_placement_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5462,7 +5575,7 @@ func (x *PingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingReply.ProtoReflect.Descriptor instead.
 func (*PingReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{76}
+	return file_placement_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *PingReply) GetName() string {
@@ -5585,7 +5698,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_placement_proto_msgTypes[77]
+	mi := &file_placement_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5597,7 +5710,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[77]
+	mi := &file_placement_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5610,7 +5723,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{77}
+	return file_placement_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Map) GetCluster() []byte {
@@ -5780,7 +5893,7 @@ type MapCounters struct {
 
 func (x *MapCounters) Reset() {
 	*x = MapCounters{}
-	mi := &file_placement_proto_msgTypes[78]
+	mi := &file_placement_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5792,7 +5905,7 @@ func (x *MapCounters) String() string {
 func (*MapCounters) ProtoMessage() {}
 
 func (x *MapCounters) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[78]
+	mi := &file_placement_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5805,7 +5918,7 @@ func (x *MapCounters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapCounters.ProtoReflect.Descriptor instead.
 func (*MapCounters) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{78}
+	return file_placement_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *MapCounters) GetGroups() uint32 {
@@ -5853,7 +5966,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_placement_proto_msgTypes[79]
+	mi := &file_placement_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5865,7 +5978,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[79]
+	mi := &file_placement_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5878,7 +5991,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{79}
+	return file_placement_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Table) GetClass() string {
@@ -5947,7 +6060,7 @@ type FormerCode struct {
 
 func (x *FormerCode) Reset() {
 	*x = FormerCode{}
-	mi := &file_placement_proto_msgTypes[80]
+	mi := &file_placement_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5959,7 +6072,7 @@ func (x *FormerCode) String() string {
 func (*FormerCode) ProtoMessage() {}
 
 func (x *FormerCode) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[80]
+	mi := &file_placement_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5972,7 +6085,7 @@ func (x *FormerCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerCode.ProtoReflect.Descriptor instead.
 func (*FormerCode) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{80}
+	return file_placement_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *FormerCode) GetCode() string {
@@ -6006,7 +6119,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_placement_proto_msgTypes[81]
+	mi := &file_placement_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6018,7 +6131,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[81]
+	mi := &file_placement_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6031,7 +6144,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{81}
+	return file_placement_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Restore) GetBackup() []byte {
@@ -6096,7 +6209,7 @@ type Unfinished struct {
 
 func (x *Unfinished) Reset() {
 	*x = Unfinished{}
-	mi := &file_placement_proto_msgTypes[82]
+	mi := &file_placement_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6108,7 +6221,7 @@ func (x *Unfinished) String() string {
 func (*Unfinished) ProtoMessage() {}
 
 func (x *Unfinished) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[82]
+	mi := &file_placement_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6121,7 +6234,7 @@ func (x *Unfinished) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unfinished.ProtoReflect.Descriptor instead.
 func (*Unfinished) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{82}
+	return file_placement_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Unfinished) GetId() []byte {
@@ -6172,7 +6285,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_placement_proto_msgTypes[83]
+	mi := &file_placement_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6184,7 +6297,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[83]
+	mi := &file_placement_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6197,7 +6310,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{83}
+	return file_placement_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Settings) GetLarge() string {
@@ -6291,7 +6404,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_placement_proto_msgTypes[84]
+	mi := &file_placement_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6303,7 +6416,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[84]
+	mi := &file_placement_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6316,7 +6429,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{84}
+	return file_placement_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Revocation) GetRole() string {
@@ -6367,7 +6480,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_placement_proto_msgTypes[85]
+	mi := &file_placement_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6379,7 +6492,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[85]
+	mi := &file_placement_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6392,7 +6505,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{85}
+	return file_placement_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Host) GetId() uint32 {
@@ -6512,22 +6625,24 @@ type Disk struct {
 	Medium    uint32 `protobuf:"varint,10,opt,name=medium,proto3" json:"medium,omitempty"`
 	MediumSet bool   `protobuf:"varint,11,opt,name=medium_set,json=mediumSet,proto3" json:"medium_set,omitempty"`
 	// See topology.Disk. A leader of version 5 or older drops these.
-	LastResort       bool   `protobuf:"varint,12,opt,name=last_resort,json=lastResort,proto3" json:"last_resort,omitempty"`
-	ClearedUnixNanos int64  `protobuf:"varint,13,opt,name=cleared_unix_nanos,json=clearedUnixNanos,proto3" json:"cleared_unix_nanos,omitempty"`
-	AutoDrain        bool   `protobuf:"varint,14,opt,name=auto_drain,json=autoDrain,proto3" json:"auto_drain,omitempty"`
-	NoAutoDrain      bool   `protobuf:"varint,15,opt,name=no_auto_drain,json=noAutoDrain,proto3" json:"no_auto_drain,omitempty"`
-	LeftGap          bool   `protobuf:"varint,16,opt,name=left_gap,json=leftGap,proto3" json:"left_gap,omitempty"`
-	Serial           string `protobuf:"bytes,17,opt,name=serial,proto3" json:"serial,omitempty"`
-	Bay              string `protobuf:"bytes,18,opt,name=bay,proto3" json:"bay,omitempty"`
-	MostlyLost       bool   `protobuf:"varint,19,opt,name=mostly_lost,json=mostlyLost,proto3" json:"mostly_lost,omitempty"`
-	ClearedStamps    string `protobuf:"bytes,20,opt,name=cleared_stamps,json=clearedStamps,proto3" json:"cleared_stamps,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	LastResort                bool   `protobuf:"varint,12,opt,name=last_resort,json=lastResort,proto3" json:"last_resort,omitempty"`
+	ClearedUnixNanos          int64  `protobuf:"varint,13,opt,name=cleared_unix_nanos,json=clearedUnixNanos,proto3" json:"cleared_unix_nanos,omitempty"`
+	AutoDrain                 bool   `protobuf:"varint,14,opt,name=auto_drain,json=autoDrain,proto3" json:"auto_drain,omitempty"`
+	NoAutoDrain               bool   `protobuf:"varint,15,opt,name=no_auto_drain,json=noAutoDrain,proto3" json:"no_auto_drain,omitempty"`
+	LeftGap                   bool   `protobuf:"varint,16,opt,name=left_gap,json=leftGap,proto3" json:"left_gap,omitempty"`
+	Serial                    string `protobuf:"bytes,17,opt,name=serial,proto3" json:"serial,omitempty"`
+	Bay                       string `protobuf:"bytes,18,opt,name=bay,proto3" json:"bay,omitempty"`
+	MostlyLost                bool   `protobuf:"varint,19,opt,name=mostly_lost,json=mostlyLost,proto3" json:"mostly_lost,omitempty"`
+	ClearedStamps             string `protobuf:"bytes,20,opt,name=cleared_stamps,json=clearedStamps,proto3" json:"cleared_stamps,omitempty"`
+	ScrubRequestedUnixNanos   int64  `protobuf:"varint,30,opt,name=scrub_requested_unix_nanos,json=scrubRequestedUnixNanos,proto3" json:"scrub_requested_unix_nanos,omitempty"`
+	ScrubPausedUntilUnixNanos int64  `protobuf:"varint,31,opt,name=scrub_paused_until_unix_nanos,json=scrubPausedUntilUnixNanos,proto3" json:"scrub_paused_until_unix_nanos,omitempty"`
+	unknownFields             protoimpl.UnknownFields
+	sizeCache                 protoimpl.SizeCache
 }
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_placement_proto_msgTypes[86]
+	mi := &file_placement_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6539,7 +6654,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[86]
+	mi := &file_placement_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6552,7 +6667,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{86}
+	return file_placement_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Disk) GetId() []byte {
@@ -6695,6 +6810,20 @@ func (x *Disk) GetClearedStamps() string {
 	return ""
 }
 
+func (x *Disk) GetScrubRequestedUnixNanos() int64 {
+	if x != nil {
+		return x.ScrubRequestedUnixNanos
+	}
+	return 0
+}
+
+func (x *Disk) GetScrubPausedUntilUnixNanos() int64 {
+	if x != nil {
+		return x.ScrubPausedUntilUnixNanos
+	}
+	return 0
+}
+
 type Group struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Disks []uint32               `protobuf:"varint,1,rep,packed,name=disks,proto3" json:"disks,omitempty"`
@@ -6707,7 +6836,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_placement_proto_msgTypes[87]
+	mi := &file_placement_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6719,7 +6848,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[87]
+	mi := &file_placement_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6732,7 +6861,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{87}
+	return file_placement_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Group) GetDisks() []uint32 {
@@ -6772,7 +6901,7 @@ type Fill struct {
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_placement_proto_msgTypes[88]
+	mi := &file_placement_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6784,7 +6913,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[88]
+	mi := &file_placement_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6797,7 +6926,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{88}
+	return file_placement_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Fill) GetPosition() uint32 {
@@ -6863,7 +6992,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_placement_proto_msgTypes[89]
+	mi := &file_placement_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6875,7 +7004,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[89]
+	mi := &file_placement_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6888,7 +7017,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{89}
+	return file_placement_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Shard) GetReplicas() []*Replica {
@@ -6971,7 +7100,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_placement_proto_msgTypes[90]
+	mi := &file_placement_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6983,7 +7112,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[90]
+	mi := &file_placement_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6996,7 +7125,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{90}
+	return file_placement_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -7025,7 +7154,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_placement_proto_msgTypes[91]
+	mi := &file_placement_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7037,7 +7166,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[91]
+	mi := &file_placement_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7050,7 +7179,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{91}
+	return file_placement_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *EnrollRequest) GetName() string {
@@ -7075,7 +7204,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_placement_proto_msgTypes[92]
+	mi := &file_placement_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7087,7 +7216,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[92]
+	mi := &file_placement_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7100,7 +7229,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{92}
+	return file_placement_proto_rawDescGZIP(), []int{93}
 }
 
 type CertificateReply struct {
@@ -7116,7 +7245,7 @@ type CertificateReply struct {
 
 func (x *CertificateReply) Reset() {
 	*x = CertificateReply{}
-	mi := &file_placement_proto_msgTypes[93]
+	mi := &file_placement_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7128,7 +7257,7 @@ func (x *CertificateReply) String() string {
 func (*CertificateReply) ProtoMessage() {}
 
 func (x *CertificateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[93]
+	mi := &file_placement_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7141,7 +7270,7 @@ func (x *CertificateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateReply.ProtoReflect.Descriptor instead.
 func (*CertificateReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{93}
+	return file_placement_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *CertificateReply) GetCertificate() []byte {
@@ -7176,7 +7305,7 @@ type ClearDiskRequest struct {
 
 func (x *ClearDiskRequest) Reset() {
 	*x = ClearDiskRequest{}
-	mi := &file_placement_proto_msgTypes[94]
+	mi := &file_placement_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7188,7 +7317,7 @@ func (x *ClearDiskRequest) String() string {
 func (*ClearDiskRequest) ProtoMessage() {}
 
 func (x *ClearDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[94]
+	mi := &file_placement_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7201,7 +7330,7 @@ func (x *ClearDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClearDiskRequest.ProtoReflect.Descriptor instead.
 func (*ClearDiskRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{94}
+	return file_placement_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ClearDiskRequest) GetDisk() uint32 {
@@ -7417,7 +7546,7 @@ const file_placement_proto_rawDesc = "" +
 	"\tlag_nanos\x18\x02 \x01(\x03R\blagNanos\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1b\n" +
 	"\tmap_epoch\x18\x04 \x01(\x04R\bmapEpoch\x12)\n" +
-	"\x10partitions_moved\x18\x05 \x01(\bR\x0fpartitionsMoved\"\x85\b\n" +
+	"\x10partitions_moved\x18\x05 \x01(\bR\x0fpartitionsMoved\"\x93\t\n" +
 	"\n" +
 	"DiskReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
@@ -7455,7 +7584,10 @@ const file_placement_proto_rawDesc = "" +
 	"bad_blocks\x18  \x01(\x04R\tbadBlocks\x12\x18\n" +
 	"\aoutages\x18! \x01(\x04R\aoutages\x12\x16\n" +
 	"\x06pieces\x18\" \x01(\x04R\x06pieces\x12!\n" +
-	"\ffault_stamps\x18# \x01(\tR\vfaultStampsB\x12\n" +
+	"\ffault_stamps\x18# \x01(\tR\vfaultStamps\x12,\n" +
+	"\x12read_latency_nanos\x18- \x01(\x03R\x10readLatencyNanos\x12.\n" +
+	"\x13write_latency_nanos\x18. \x01(\x03R\x11writeLatencyNanos\x12.\n" +
+	"\x13flush_latency_nanos\x18/ \x01(\x03R\x11flushLatencyNanosB\x12\n" +
 	"\x10_displaced_bytes\"\x9b\x02\n" +
 	"\vSmartReport\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x18\n" +
@@ -7466,7 +7598,7 @@ const file_placement_proto_rawDesc = "" +
 	"\runcorrectable\x18\x06 \x01(\x12R\runcorrectable\x12\x19\n" +
 	"\blink_crc\x18\a \x01(\x12R\alinkCrc\x12!\n" +
 	"\fwear_percent\x18\b \x01(\x12R\vwearPercent\x12 \n" +
-	"\vtemperature\x18\t \x01(\x12R\vtemperature\"\x8e\x02\n" +
+	"\vtemperature\x18\t \x01(\x12R\vtemperature\"\xc2\x02\n" +
 	"\vScrubReport\x12!\n" +
 	"\fperiod_nanos\x18\x01 \x01(\x03R\vperiodNanos\x12&\n" +
 	"\x0flast_unix_nanos\x18\x02 \x01(\x03R\rlastUnixNanos\x12$\n" +
@@ -7475,7 +7607,10 @@ const file_placement_proto_rawDesc = "" +
 	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\x18\n" +
 	"\awaiting\x18\x06 \x01(\x04R\awaiting\x12\x1a\n" +
 	"\brepaired\x18\a \x01(\x04R\brepaired\x12\x16\n" +
-	"\x06unread\x18\b \x01(\x04R\x06unread\"\xc2\x01\n" +
+	"\x06unread\x18\b \x01(\x04R\x06unread\x12\x18\n" +
+	"\ahurried\x18\t \x01(\bR\ahurried\x12\x18\n" +
+	"\apercent\x18\n" +
+	" \x01(\rR\apercent\"\xc2\x01\n" +
 	"\x0eHeartbeatReply\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\rR\x04host\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x18\n" +
@@ -7623,7 +7758,13 @@ const file_placement_proto_rawDesc = "" +
 	"\x05blind\x18\t \x01(\bR\x05blind\"G\n" +
 	"\x0fSetClassRequest\x12\x16\n" +
 	"\x06change\x18\x01 \x01(\fR\x06change\x12\x1c\n" +
-	"\tforwarded\x18\x02 \x01(\bR\tforwarded\"\x7f\n" +
+	"\tforwarded\x18\x02 \x01(\bR\tforwarded\"|\n" +
+	"\x0fSetScrubRequest\x12\x14\n" +
+	"\x05disks\x18\x01 \x03(\rR\x05disks\x12\x14\n" +
+	"\x05start\x18\x02 \x01(\bR\x05start\x12\x1f\n" +
+	"\vpause_nanos\x18\x03 \x01(\x03R\n" +
+	"pauseNanos\x12\x1c\n" +
+	"\tforwarded\x18\x04 \x01(\bR\tforwarded\"\x7f\n" +
 	"\x10SetMediumRequest\x12\x14\n" +
 	"\x05disks\x18\x01 \x03(\rR\x05disks\x12\x16\n" +
 	"\x06medium\x18\x02 \x01(\rR\x06medium\x12\x1c\n" +
@@ -7768,7 +7909,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x15down_since_unix_nanos\x18\r \x01(\x03R\x12downSinceUnixNanos\x124\n" +
 	"\x16maintenance_unix_nanos\x18\v \x01(\x03R\x14maintenanceUnixNanos\x12\x12\n" +
 	"\x04lost\x18\f \x01(\bR\x04lost\x12\x14\n" +
-	"\x05level\x18\x0e \x01(\rR\x05level\"\xb2\x04\n" +
+	"\x05level\x18\x0e \x01(\rR\x05level\"\xb1\x05\n" +
 	"\x04Disk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\x12\x12\n" +
@@ -7794,7 +7935,9 @@ const file_placement_proto_rawDesc = "" +
 	"\x03bay\x18\x12 \x01(\tR\x03bay\x12\x1f\n" +
 	"\vmostly_lost\x18\x13 \x01(\bR\n" +
 	"mostlyLost\x12%\n" +
-	"\x0ecleared_stamps\x18\x14 \x01(\tR\rclearedStamps\"d\n" +
+	"\x0ecleared_stamps\x18\x14 \x01(\tR\rclearedStamps\x12;\n" +
+	"\x1ascrub_requested_unix_nanos\x18\x1e \x01(\x03R\x17scrubRequestedUnixNanos\x12@\n" +
+	"\x1dscrub_paused_until_unix_nanos\x18\x1f \x01(\x03R\x19scrubPausedUntilUnixNanos\"d\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05disks\x18\x01 \x03(\rR\x05disks\x12\x14\n" +
 	"\x05moved\x18\x02 \x01(\x04R\x05moved\x12/\n" +
@@ -7868,9 +8011,10 @@ const file_placement_proto_rawDesc = "" +
 	"\tSetMedium\x12%.ashlar.placement.v1.SetMediumRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12[\n" +
 	"\vSetSettings\x12'.ashlar.placement.v1.SetSettingsRequest\x1a#.ashlar.placement.v1.HostOrderReply2j\n" +
 	"\aFormats\x12_\n" +
-	"\rRecordFormats\x12).ashlar.placement.v1.RecordFormatsRequest\x1a#.ashlar.placement.v1.HostOrderReply2`\n" +
+	"\rRecordFormats\x12).ashlar.placement.v1.RecordFormatsRequest\x1a#.ashlar.placement.v1.HostOrderReply2\xb7\x01\n" +
 	"\x05Disks\x12W\n" +
-	"\tClearDisk\x12%.ashlar.placement.v1.ClearDiskRequest\x1a#.ashlar.placement.v1.HostOrderReply2\xf3\x02\n" +
+	"\tClearDisk\x12%.ashlar.placement.v1.ClearDiskRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12U\n" +
+	"\bSetScrub\x12$.ashlar.placement.v1.SetScrubRequest\x1a#.ashlar.placement.v1.HostOrderReply2\xf3\x02\n" +
 	"\n" +
 	"Membership\x12Q\n" +
 	"\aMembers\x12#.ashlar.placement.v1.MembersRequest\x1a!.ashlar.placement.v1.MembersReply\x12W\n" +
@@ -7891,7 +8035,7 @@ func file_placement_proto_rawDescGZIP() []byte {
 	return file_placement_proto_rawDescData
 }
 
-var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 97)
+var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 98)
 var file_placement_proto_goTypes = []any{
 	(*MembersRequest)(nil),             // 0: ashlar.placement.v1.MembersRequest
 	(*MembersReply)(nil),               // 1: ashlar.placement.v1.MembersReply
@@ -7960,41 +8104,42 @@ var file_placement_proto_goTypes = []any{
 	(*BackedUpReply)(nil),              // 64: ashlar.placement.v1.BackedUpReply
 	(*RecoverShardRequest)(nil),        // 65: ashlar.placement.v1.RecoverShardRequest
 	(*SetClassRequest)(nil),            // 66: ashlar.placement.v1.SetClassRequest
-	(*SetMediumRequest)(nil),           // 67: ashlar.placement.v1.SetMediumRequest
-	(*SetSettingsRequest)(nil),         // 68: ashlar.placement.v1.SetSettingsRequest
-	(*AdoptMapRequest)(nil),            // 69: ashlar.placement.v1.AdoptMapRequest
-	(*HostOrderReply)(nil),             // 70: ashlar.placement.v1.HostOrderReply
-	(*MovesRequest)(nil),               // 71: ashlar.placement.v1.MovesRequest
-	(*MovesReply)(nil),                 // 72: ashlar.placement.v1.MovesReply
-	(*SetMovesRequest)(nil),            // 73: ashlar.placement.v1.SetMovesRequest
-	(*SetMovesReply)(nil),              // 74: ashlar.placement.v1.SetMovesReply
-	(*PingRequest)(nil),                // 75: ashlar.placement.v1.PingRequest
-	(*PingReply)(nil),                  // 76: ashlar.placement.v1.PingReply
-	(*Map)(nil),                        // 77: ashlar.placement.v1.Map
-	(*MapCounters)(nil),                // 78: ashlar.placement.v1.MapCounters
-	(*Table)(nil),                      // 79: ashlar.placement.v1.Table
-	(*FormerCode)(nil),                 // 80: ashlar.placement.v1.FormerCode
-	(*Restore)(nil),                    // 81: ashlar.placement.v1.Restore
-	(*Unfinished)(nil),                 // 82: ashlar.placement.v1.Unfinished
-	(*Settings)(nil),                   // 83: ashlar.placement.v1.Settings
-	(*Revocation)(nil),                 // 84: ashlar.placement.v1.Revocation
-	(*Host)(nil),                       // 85: ashlar.placement.v1.Host
-	(*Disk)(nil),                       // 86: ashlar.placement.v1.Disk
-	(*Group)(nil),                      // 87: ashlar.placement.v1.Group
-	(*Fill)(nil),                       // 88: ashlar.placement.v1.Fill
-	(*Shard)(nil),                      // 89: ashlar.placement.v1.Shard
-	(*Replica)(nil),                    // 90: ashlar.placement.v1.Replica
-	(*EnrollRequest)(nil),              // 91: ashlar.placement.v1.EnrollRequest
-	(*RenewRequest)(nil),               // 92: ashlar.placement.v1.RenewRequest
-	(*CertificateReply)(nil),           // 93: ashlar.placement.v1.CertificateReply
-	(*ClearDiskRequest)(nil),           // 94: ashlar.placement.v1.ClearDiskRequest
-	nil,                                // 95: ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	nil,                                // 96: ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	(*SetScrubRequest)(nil),            // 67: ashlar.placement.v1.SetScrubRequest
+	(*SetMediumRequest)(nil),           // 68: ashlar.placement.v1.SetMediumRequest
+	(*SetSettingsRequest)(nil),         // 69: ashlar.placement.v1.SetSettingsRequest
+	(*AdoptMapRequest)(nil),            // 70: ashlar.placement.v1.AdoptMapRequest
+	(*HostOrderReply)(nil),             // 71: ashlar.placement.v1.HostOrderReply
+	(*MovesRequest)(nil),               // 72: ashlar.placement.v1.MovesRequest
+	(*MovesReply)(nil),                 // 73: ashlar.placement.v1.MovesReply
+	(*SetMovesRequest)(nil),            // 74: ashlar.placement.v1.SetMovesRequest
+	(*SetMovesReply)(nil),              // 75: ashlar.placement.v1.SetMovesReply
+	(*PingRequest)(nil),                // 76: ashlar.placement.v1.PingRequest
+	(*PingReply)(nil),                  // 77: ashlar.placement.v1.PingReply
+	(*Map)(nil),                        // 78: ashlar.placement.v1.Map
+	(*MapCounters)(nil),                // 79: ashlar.placement.v1.MapCounters
+	(*Table)(nil),                      // 80: ashlar.placement.v1.Table
+	(*FormerCode)(nil),                 // 81: ashlar.placement.v1.FormerCode
+	(*Restore)(nil),                    // 82: ashlar.placement.v1.Restore
+	(*Unfinished)(nil),                 // 83: ashlar.placement.v1.Unfinished
+	(*Settings)(nil),                   // 84: ashlar.placement.v1.Settings
+	(*Revocation)(nil),                 // 85: ashlar.placement.v1.Revocation
+	(*Host)(nil),                       // 86: ashlar.placement.v1.Host
+	(*Disk)(nil),                       // 87: ashlar.placement.v1.Disk
+	(*Group)(nil),                      // 88: ashlar.placement.v1.Group
+	(*Fill)(nil),                       // 89: ashlar.placement.v1.Fill
+	(*Shard)(nil),                      // 90: ashlar.placement.v1.Shard
+	(*Replica)(nil),                    // 91: ashlar.placement.v1.Replica
+	(*EnrollRequest)(nil),              // 92: ashlar.placement.v1.EnrollRequest
+	(*RenewRequest)(nil),               // 93: ashlar.placement.v1.RenewRequest
+	(*CertificateReply)(nil),           // 94: ashlar.placement.v1.CertificateReply
+	(*ClearDiskRequest)(nil),           // 95: ashlar.placement.v1.ClearDiskRequest
+	nil,                                // 96: ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	nil,                                // 97: ashlar.placement.v1.JoinServerReply.CertificatesEntry
 }
 var file_placement_proto_depIdxs = []int32{
 	2,  // 0: ashlar.placement.v1.MembersReply.members:type_name -> ashlar.placement.v1.MemberState
-	95, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	96, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	96, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	97, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
 	2,  // 3: ashlar.placement.v1.JoinServerReply.members:type_name -> ashlar.placement.v1.MemberState
 	23, // 4: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
 	18, // 5: ashlar.placement.v1.HeartbeatRequest.shards:type_name -> ashlar.placement.v1.ShardReport
@@ -8016,36 +8161,36 @@ var file_placement_proto_depIdxs = []int32{
 	24, // 21: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
 	15, // 22: ashlar.placement.v1.HeartbeatReply.check:type_name -> ashlar.placement.v1.CheckRequest
 	9,  // 23: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
-	77, // 24: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
+	78, // 24: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
 	29, // 25: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
 	30, // 26: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
-	77, // 27: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
+	78, // 27: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
 	45, // 28: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
-	84, // 29: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
-	82, // 30: ashlar.placement.v1.RecoverShardRequest.unfinished:type_name -> ashlar.placement.v1.Unfinished
-	77, // 31: ashlar.placement.v1.AdoptMapRequest.map:type_name -> ashlar.placement.v1.Map
+	85, // 29: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
+	83, // 30: ashlar.placement.v1.RecoverShardRequest.unfinished:type_name -> ashlar.placement.v1.Unfinished
+	78, // 31: ashlar.placement.v1.AdoptMapRequest.map:type_name -> ashlar.placement.v1.Map
 	9,  // 32: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
 	9,  // 33: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
 	9,  // 34: ashlar.placement.v1.PingReply.rejected:type_name -> ashlar.placement.v1.Service
-	83, // 35: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
-	85, // 36: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
-	86, // 37: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
-	87, // 38: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
-	89, // 39: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
-	81, // 40: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
-	84, // 41: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
-	79, // 42: ashlar.placement.v1.Map.tables:type_name -> ashlar.placement.v1.Table
-	78, // 43: ashlar.placement.v1.Map.inherited:type_name -> ashlar.placement.v1.MapCounters
-	80, // 44: ashlar.placement.v1.Table.former:type_name -> ashlar.placement.v1.FormerCode
-	82, // 45: ashlar.placement.v1.Restore.unfinished:type_name -> ashlar.placement.v1.Unfinished
-	88, // 46: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
-	90, // 47: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
-	90, // 48: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
-	93, // 49: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
+	84, // 35: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
+	86, // 36: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
+	87, // 37: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
+	88, // 38: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
+	90, // 39: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
+	82, // 40: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
+	85, // 41: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
+	80, // 42: ashlar.placement.v1.Map.tables:type_name -> ashlar.placement.v1.Table
+	79, // 43: ashlar.placement.v1.Map.inherited:type_name -> ashlar.placement.v1.MapCounters
+	81, // 44: ashlar.placement.v1.Table.former:type_name -> ashlar.placement.v1.FormerCode
+	83, // 45: ashlar.placement.v1.Restore.unfinished:type_name -> ashlar.placement.v1.Unfinished
+	89, // 46: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
+	91, // 47: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
+	91, // 48: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
+	94, // 49: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
 	8,  // 50: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
 	27, // 51: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
 	31, // 52: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
-	75, // 53: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
+	76, // 53: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
 	33, // 54: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
 	35, // 55: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
 	37, // 56: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
@@ -8058,10 +8203,10 @@ var file_placement_proto_depIdxs = []int32{
 	52, // 63: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
 	54, // 64: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
 	56, // 65: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
-	71, // 66: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
-	73, // 67: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
-	91, // 68: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
-	92, // 69: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
+	72, // 66: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
+	74, // 67: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
+	92, // 68: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
+	93, // 69: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
 	58, // 70: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
 	60, // 71: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
 	61, // 72: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
@@ -8070,56 +8215,58 @@ var file_placement_proto_depIdxs = []int32{
 	19, // 75: ashlar.placement.v1.Maintenance.AddShards:input_type -> ashlar.placement.v1.AddShardsRequest
 	20, // 76: ashlar.placement.v1.Maintenance.BeginPartitionMoves:input_type -> ashlar.placement.v1.BeginPartitionMovesRequest
 	65, // 77: ashlar.placement.v1.Maintenance.RecoverShard:input_type -> ashlar.placement.v1.RecoverShardRequest
-	69, // 78: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
+	70, // 78: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
 	66, // 79: ashlar.placement.v1.Maintenance.SetClass:input_type -> ashlar.placement.v1.SetClassRequest
-	67, // 80: ashlar.placement.v1.Maintenance.SetMedium:input_type -> ashlar.placement.v1.SetMediumRequest
-	68, // 81: ashlar.placement.v1.Maintenance.SetSettings:input_type -> ashlar.placement.v1.SetSettingsRequest
+	68, // 80: ashlar.placement.v1.Maintenance.SetMedium:input_type -> ashlar.placement.v1.SetMediumRequest
+	69, // 81: ashlar.placement.v1.Maintenance.SetSettings:input_type -> ashlar.placement.v1.SetSettingsRequest
 	21, // 82: ashlar.placement.v1.Formats.RecordFormats:input_type -> ashlar.placement.v1.RecordFormatsRequest
-	94, // 83: ashlar.placement.v1.Disks.ClearDisk:input_type -> ashlar.placement.v1.ClearDiskRequest
-	0,  // 84: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
-	3,  // 85: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
-	4,  // 86: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
-	6,  // 87: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
-	26, // 88: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
-	28, // 89: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
-	32, // 90: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
-	76, // 91: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
-	34, // 92: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
-	36, // 93: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
-	38, // 94: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
-	40, // 95: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
-	42, // 96: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
-	44, // 97: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
-	47, // 98: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
-	49, // 99: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
-	51, // 100: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
-	53, // 101: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
-	55, // 102: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
-	57, // 103: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
-	72, // 104: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
-	74, // 105: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
-	93, // 106: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
-	93, // 107: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
-	59, // 108: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
-	70, // 109: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 110: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 111: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
-	64, // 112: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
-	70, // 113: ashlar.placement.v1.Maintenance.AddShards:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 114: ashlar.placement.v1.Maintenance.BeginPartitionMoves:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 115: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 116: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 117: ashlar.placement.v1.Maintenance.SetClass:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 118: ashlar.placement.v1.Maintenance.SetMedium:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 119: ashlar.placement.v1.Maintenance.SetSettings:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 120: ashlar.placement.v1.Formats.RecordFormats:output_type -> ashlar.placement.v1.HostOrderReply
-	70, // 121: ashlar.placement.v1.Disks.ClearDisk:output_type -> ashlar.placement.v1.HostOrderReply
-	1,  // 122: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
-	5,  // 123: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
-	5,  // 124: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
-	7,  // 125: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
-	88, // [88:126] is the sub-list for method output_type
-	50, // [50:88] is the sub-list for method input_type
+	95, // 83: ashlar.placement.v1.Disks.ClearDisk:input_type -> ashlar.placement.v1.ClearDiskRequest
+	67, // 84: ashlar.placement.v1.Disks.SetScrub:input_type -> ashlar.placement.v1.SetScrubRequest
+	0,  // 85: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
+	3,  // 86: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
+	4,  // 87: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
+	6,  // 88: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
+	26, // 89: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
+	28, // 90: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
+	32, // 91: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
+	77, // 92: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
+	34, // 93: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
+	36, // 94: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
+	38, // 95: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
+	40, // 96: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
+	42, // 97: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
+	44, // 98: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
+	47, // 99: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
+	49, // 100: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
+	51, // 101: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
+	53, // 102: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
+	55, // 103: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
+	57, // 104: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
+	73, // 105: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
+	75, // 106: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
+	94, // 107: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
+	94, // 108: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
+	59, // 109: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
+	71, // 110: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
+	71, // 111: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
+	71, // 112: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
+	64, // 113: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
+	71, // 114: ashlar.placement.v1.Maintenance.AddShards:output_type -> ashlar.placement.v1.HostOrderReply
+	71, // 115: ashlar.placement.v1.Maintenance.BeginPartitionMoves:output_type -> ashlar.placement.v1.HostOrderReply
+	71, // 116: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
+	71, // 117: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
+	71, // 118: ashlar.placement.v1.Maintenance.SetClass:output_type -> ashlar.placement.v1.HostOrderReply
+	71, // 119: ashlar.placement.v1.Maintenance.SetMedium:output_type -> ashlar.placement.v1.HostOrderReply
+	71, // 120: ashlar.placement.v1.Maintenance.SetSettings:output_type -> ashlar.placement.v1.HostOrderReply
+	71, // 121: ashlar.placement.v1.Formats.RecordFormats:output_type -> ashlar.placement.v1.HostOrderReply
+	71, // 122: ashlar.placement.v1.Disks.ClearDisk:output_type -> ashlar.placement.v1.HostOrderReply
+	71, // 123: ashlar.placement.v1.Disks.SetScrub:output_type -> ashlar.placement.v1.HostOrderReply
+	1,  // 124: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
+	5,  // 125: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
+	5,  // 126: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
+	7,  // 127: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
+	89, // [89:128] is the sub-list for method output_type
+	50, // [50:89] is the sub-list for method input_type
 	50, // [50:50] is the sub-list for extension type_name
 	50, // [50:50] is the sub-list for extension extendee
 	0,  // [0:50] is the sub-list for field type_name
@@ -8132,14 +8279,14 @@ func file_placement_proto_init() {
 	}
 	file_placement_proto_msgTypes[23].OneofWrappers = []any{}
 	file_placement_proto_msgTypes[41].OneofWrappers = []any{}
-	file_placement_proto_msgTypes[73].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[74].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_placement_proto_rawDesc), len(file_placement_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   97,
+			NumMessages:   98,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -1581,6 +1581,7 @@ var Formats_ServiceDesc = grpc.ServiceDesc{
 
 const (
 	Disks_ClearDisk_FullMethodName = "/ashlar.placement.v1.Disks/ClearDisk"
+	Disks_SetScrub_FullMethodName  = "/ashlar.placement.v1.Disks/SetScrub"
 )
 
 // DisksClient is the client API for Disks service.
@@ -1591,6 +1592,8 @@ const (
 type DisksClient interface {
 	// ClearDisk clears the errors of a disk. Repeating it is safe. The leader does it.
 	ClearDisk(ctx context.Context, in *ClearDiskRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
+	// SetScrub starts, pauses or resumes the scrub of disks. Repeating it is safe. The leader does it.
+	SetScrub(ctx context.Context, in *SetScrubRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
 }
 
 type disksClient struct {
@@ -1611,6 +1614,16 @@ func (c *disksClient) ClearDisk(ctx context.Context, in *ClearDiskRequest, opts 
 	return out, nil
 }
 
+func (c *disksClient) SetScrub(ctx context.Context, in *SetScrubRequest, opts ...grpc.CallOption) (*HostOrderReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HostOrderReply)
+	err := c.cc.Invoke(ctx, Disks_SetScrub_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // DisksServer is the server API for Disks service.
 // All implementations must embed UnimplementedDisksServer
 // for forward compatibility.
@@ -1619,6 +1632,8 @@ func (c *disksClient) ClearDisk(ctx context.Context, in *ClearDiskRequest, opts 
 type DisksServer interface {
 	// ClearDisk clears the errors of a disk. Repeating it is safe. The leader does it.
 	ClearDisk(context.Context, *ClearDiskRequest) (*HostOrderReply, error)
+	// SetScrub starts, pauses or resumes the scrub of disks. Repeating it is safe. The leader does it.
+	SetScrub(context.Context, *SetScrubRequest) (*HostOrderReply, error)
 	mustEmbedUnimplementedDisksServer()
 }
 
@@ -1631,6 +1646,9 @@ type UnimplementedDisksServer struct{}
 
 func (UnimplementedDisksServer) ClearDisk(context.Context, *ClearDiskRequest) (*HostOrderReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ClearDisk not implemented")
+}
+func (UnimplementedDisksServer) SetScrub(context.Context, *SetScrubRequest) (*HostOrderReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetScrub not implemented")
 }
 func (UnimplementedDisksServer) mustEmbedUnimplementedDisksServer() {}
 func (UnimplementedDisksServer) testEmbeddedByValue()               {}
@@ -1671,6 +1689,24 @@ func _Disks_ClearDisk_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Disks_SetScrub_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetScrubRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DisksServer).SetScrub(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Disks_SetScrub_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DisksServer).SetScrub(ctx, req.(*SetScrubRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Disks_ServiceDesc is the grpc.ServiceDesc for Disks service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1681,6 +1717,10 @@ var Disks_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ClearDisk",
 			Handler:    _Disks_ClearDisk_Handler,
+		},
+		{
+			MethodName: "SetScrub",
+			Handler:    _Disks_SetScrub_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -114,6 +114,7 @@ var notAlerted = map[string]string{
 	health.ReplicasLost: "AshlarMetadataAtEdge", health.ReplicasMoving: "nobody: it ends by itself",
 	health.ReplicaKept:     "nobody: it only holds space",
 	health.HostMaintenance: "whoever started it",
+	health.ScrubPaused:     "AshlarScrubOverdue",
 	health.DiskDraining:    "whoever wanted it", health.DiskUnused: "whoever added it", health.VersionsMixed: "AshlarVersionsMixed",
 }
 

@@ -98,7 +98,7 @@ var variable = []*regexp.Regexp{
 }
 
 // optional matches the ends of status lines that come and go.
-var optional = regexp.MustCompile(`; # more after compaction$|, (?:once|until) .* repaired$`)
+var optional = regexp.MustCompile(`; # more after compaction$|, (?:once|until) .* repaired$|; running at full speed on \d+ disks?$`)
 
 // mask returns a line without what differs between runs, and without the spaces that align columns.
 func mask(line string) string {
