@@ -135,7 +135,7 @@ func TestEveryRouteIsAudited(t *testing.T) {
 			t.Errorf("POST %s: %d %s", target, r.Code, r.all(`role="alert"[^>]*>([^<]*)`))
 		}
 	}
-	clusterPages := []string{"/", "/racks", "/disk", "/room", "/events"} // console.Cluster has no call that changes anything
+	clusterPages := []string{"/", "/racks", "/disks", "/disk", "/room", "/events"} // console.Cluster has no call that changes anything
 	for _, route := range console.Routes() {
 		switch method, path, _ := strings.Cut(route, " "); {
 		case method != "GET" && !walked[route]:

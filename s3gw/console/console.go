@@ -120,7 +120,8 @@ type page struct {
 var pages = []page{
 	{"/", "Overview", "", (*visit).overview},
 	{"/racks", "Racks", "", (*visit).racks},
-	{"/disk", "Disk", "/racks", (*visit).disk},
+	{"/disks", "Disks", "", (*visit).disks},
+	{"/disk", "Disk", "/disks", (*visit).disk},
 	{"/room", "Capacity", "", (*visit).capacityPage},
 	{"/events", "Events", "", (*visit).events},
 	{bucketsPath, "Buckets", "", (*visit).buckets},

@@ -29,7 +29,7 @@ func TestForeignAccountGetsNothingFromAnyRoute(t *testing.T) {
 		status int
 	}
 	requests := []request{
-		{"GET", "/", "", 303}, {"GET", "/racks", "", 403}, {"GET", "/disk", "", 403}, {"GET", "/room", "", 403}, {"GET", "/events", "", 403}, {"GET", "/traffic", "", 403},
+		{"GET", "/", "", 303}, {"GET", "/racks", "", 403}, {"GET", "/disks", "", 403}, {"GET", "/disk", "", 403}, {"GET", "/room", "", 403}, {"GET", "/events", "", 403}, {"GET", "/traffic", "", 403},
 		{"GET", "/buckets" + account, "", 403}, {"GET", "/users" + account, "", 403}, {"GET", "/iam" + account, "", 403}, {"GET", "/files" + account, "", 403},
 		{"GET", "/buckets", "", 200}, {"GET", "/users", "", 200}, {"GET", "/groups" + account, "", 200}, {"GET", "/policies" + account, "", 200},
 		{"GET", "/files?bucket=docs", "", 403}, {"GET", "/files?bucket=docs&versions", "", 403}, {"GET", "/object" + object("kept"), "", 403},

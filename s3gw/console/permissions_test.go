@@ -86,7 +86,7 @@ func TestUsersStayWithinTheirPermissions(t *testing.T) {
 			t.Errorf("the first page is %s", to)
 		}
 		for _, page := range []string{"/files?bucket=docs&prefix=bob/", "/download" + object("bob/private"), "/share" + object("bob/private"),
-			"/racks", "/disk", "/room", "/events", "/traffic", "/object" + object("bob/private"), "/bucket?bucket=docs", "/policy?bucket=docs", "/lifecycle?bucket=docs"} {
+			"/racks", "/disks", "/disk", "/room", "/events", "/traffic", "/object" + object("bob/private"), "/bucket?bucket=docs", "/policy?bucket=docs", "/lifecycle?bucket=docs"} {
 			b.get(page).want(403).without("private<", "of bob")
 		}
 	}

@@ -99,6 +99,7 @@ func TestNamesOfDisksAreText(t *testing.T) {
 	f := start(t)
 	f.hosts = []health.Host{{Name: wild, Zone: wild, Rack: "r", State: wild, Refused: []string{wild}, Disks: []health.Disk{{Name: wild, Code: health.DiskFailed, Why: wild, Drive: health.Drive{Serial: wild, Slot: wild, Path: wild}}}}}
 	wantText(t, f.page("/racks"), 7)
+	wantText(t, f.page("/disks?host="+url.QueryEscape(wild)), 7)
 	f.status.Codes = []health.Code{{Subject: wild, Summary: wild}}
 	wantText(t, f.page("/disk?follow=1&name="+url.QueryEscape(wild)), 9)
 }

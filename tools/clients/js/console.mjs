@@ -164,7 +164,7 @@ await check('edits the quota, lifecycle rules, bucket policy and versioning', as
 })
 
 await check('shows the cluster and its traffic', async () => {
-  for (const title of ['Buckets', 'Capacity', 'Events', 'Racks']) {
+  for (const title of ['Buckets', 'Capacity', 'Events', 'Disks', 'Racks']) {
     await go(title)
     await inspectVariant(title.toLowerCase())
   }
