@@ -64,6 +64,9 @@ keyring rewrap | cluster:RewrapKeys Started
 moves pause | cluster:SetMoves OK
 moves budget 10MB | cluster:SetMoves OK
 moves resume | cluster:SetMoves OK
+scrub pause | cluster:SetScrub OK
+scrub resume a1 | cluster:SetScrub OK
+scrub start a1/d01 | cluster:SetScrub OK
 settings set down-after 1m | cluster:SetSettings OK
 host out-after 2h | cluster:SetOutAfter OK
 host maintenance a1 --for 1h | cluster:Maintain OK

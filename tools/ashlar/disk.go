@@ -17,7 +17,7 @@ import (
 
 func diskCommand() *cobra.Command {
 	return group("disk", "List, claim, locate, replace, clear and drain disks",
-		diskListCommand(), diskClaimCommand(), diskGrowCommand(), diskLocateCommand(), diskReplaceCommand(), diskClearCommand(), diskUdevCommand(), diskDrainCommand(), diskMediumCommand(), smartCommand())
+		diskStatusCommand(), diskListCommand(), diskClaimCommand(), diskGrowCommand(), diskLocateCommand(), diskReplaceCommand(), diskClearCommand(), diskUdevCommand(), diskDrainCommand(), diskMediumCommand(), smartCommand())
 }
 
 func diskListCommand() *cobra.Command {

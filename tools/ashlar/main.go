@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	_ "time/tzdata" // the container image has no zone files
 
 	"github.com/spf13/cobra"
 
@@ -50,7 +51,7 @@ func root() *cobra.Command {
 	cmd.AddCommand(changesCommand(), replicationCommand(), siteCommand(), findCommand(), undeleteCommand(), importCommand(), provisionCommand())
 	cmd.AddCommand(keyringCommand(), auditCommand())
 	cmd.AddCommand(setupCommand(), containerCommand(), memberCommand())
-	cmd.AddCommand(classCommand(), settingsCommand(), placementGroupsCommand())
+	cmd.AddCommand(classCommand(), settingsCommand(), placementGroupsCommand(), scrubCommand())
 	cmd.AddCommand(accountCommand(), signOnCommand())
 	cmd.SetVersionTemplate("{{.Version}}\n")
 	keepOldNames(cmd)
