@@ -156,7 +156,7 @@ func TestKindsTravel(t *testing.T) {
 func TestScrubSurvives(t *testing.T) {
 	at := time.Unix(1_700_000_000, 42).UTC()
 	want := health.DiskScrub{
-		Period: time.Hour, Last: at, Due: at.Add(1), Oldest: at.Add(2), Bytes: 3, Waiting: 4, Repaired: 5, Unread: 6,
+		Period: time.Hour, Last: at, Due: at.Add(1), Oldest: at.Add(2), Bytes: 3, Waiting: 4, Repaired: 5, Unread: 6, Hurried: true, Percent: 40,
 	}
 	b, err := proto.Marshal(FromScrub(want))
 	if err != nil {

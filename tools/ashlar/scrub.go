@@ -36,7 +36,8 @@ func scrubPauseCommand() *cobra.Command {
 		Short: "Pause the scrub for a time",
 		Long: `Pause the scrub for a time, on the named hosts and disks or on all.
 
-The pause survives restarts, and the status shows SCRUB_PAUSED. Repairs continue. Afterwards the
+The pause survives restarts, and the status shows SCRUB_PAUSED. Repairs continue, but the passes
+that follow damage or a rebuild wait too. A disk that is added later is not paused. Afterwards the
 scrub runs at full speed until it has caught up.`,
 		Example: "  ashlar scrub pause --for 8h",
 		PreRunE: func(*cobra.Command, []string) error {

@@ -80,7 +80,9 @@ func (e *evidence) merge(next *evidence) {
 // addRemoval joins what the standby says of a version with what the history has said. A null version has another id there.
 func (e *evidence) addRemoval(r removal) {
 	for i := range e.Removals {
-		if known := &e.Removals[i]; r.KeptAs != "" && known.Version.ETag == r.Version.ETag && known.Version.LastModified.Equal(r.Version.LastModified) {
+		known := &e.Removals[i]
+		sameID := known.Version.ID == r.KeptAs || known.Version.ID == store.NullVersion
+		if r.KeptAs != "" && sameID && known.Version.ETag == r.Version.ETag && known.Version.LastModified.Equal(r.Version.LastModified) {
 			known.KeptAs, known.KeptUntil = r.KeptAs, r.KeptUntil
 			return
 		}
@@ -136,7 +138,7 @@ func (r *restore) gather(ctx context.Context, all *sorter[*evidence]) error {
 			return err
 		}
 	}
-	if err := r.gatherHistory(ctx, all); err != nil {
+	if err := r.gatherHistory(ctx, all); err != nil || !r.hasStandby {
 		return err
 	}
 	return r.gatherStandby(ctx, all)

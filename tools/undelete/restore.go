@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar"
+	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
 	"ashlar/tools/internal/ui"
@@ -77,6 +78,7 @@ type restore struct {
 	source, destination *bucket // the same, unless Into is set
 	sortBytes           int
 	withACLs            bool
+	hasStandby          bool
 	// listed counts the versions of the listings, and keys their keys.
 	listed, keys uint64
 
@@ -148,7 +150,8 @@ func (r *restore) run(ctx context.Context) (Summary, error) {
 }
 
 func (r *restore) prepare(ctx context.Context) error {
-	status, _, err := r.source.versioning(ctx)
+	status, header, err := r.source.versioning(ctx)
+	r.hasStandby = header.Get(s3.HasStandby) != ""
 	switch {
 	case err != nil:
 		return err

@@ -18,10 +18,13 @@ import (
 )
 
 // AtStandby describes the versions below a prefix that were permanently deleted since a time, and that a
-// standby site has or may have. It is empty if there are none.
+// standby site has or may have. It is empty if there are none, or the gateway names no standby.
 func AtStandby(ctx context.Context, c *signed.Client, name, prefix string, since time.Time) string {
 	var kept keptVersions
 	b := &bucket{client: c, name: name}
+	if _, header, err := b.versioning(ctx); err != nil || header.Get(s3.HasStandby) == "" {
+		return ""
+	}
 	kept.unknown = b.eachAtStandby(ctx, prefix, since, func(d *replication.Deletion) error {
 		kept.add(d.Until)
 		return nil
@@ -57,11 +60,8 @@ func (k *keptVersions) describe(bucket string) string {
 	return ""
 }
 
-// eachAtStandby lists the versions below a prefix that were deleted since a time, if there is a standby that keeps them.
+// eachAtStandby lists the versions below a prefix that were deleted since a time, and that the standby keeps.
 func (b *bucket) eachAtStandby(ctx context.Context, prefix string, since time.Time, each func(*replication.Deletion) error) error {
-	if _, header, err := b.versioning(ctx); err != nil || header.Get(s3.HasStandby) == "" {
-		return err
-	}
 	query := replication.DeletionFilter{Buckets: []string{b.name}, Since: since}.Values()
 	query.Set(replication.SiteReportSubresource, replication.SiteDeletions)
 	var line replication.SiteLine

@@ -47,6 +47,7 @@ func (s *Scrub) choose(m *topology.Map, names []string) (disks []topology.DiskNu
 	for i, d := range m.Disks {
 		switch n, h := topology.DiskNum(i), m.Host(d.Host); {
 		case h == nil, len(names) > 0 && !named[n]:
+		case d.Drain && d.State != topology.DiskUp && !named[n] && d.ScrubPausedUntil.IsZero(): // it was pulled
 		case h.Level < topology.Level6 && !resumes:
 			if !slices.Contains(s.OlderHosts, h.Name) {
 				s.OlderHosts = append(s.OlderHosts, h.Name)
@@ -60,7 +61,7 @@ func (s *Scrub) choose(m *topology.Map, names []string) (disks []topology.DiskNu
 		}
 	}
 	if len(disks) == 0 {
-		return nil, exit.Errorf(exit.Rejected, "an older release runs on %s, and would ignore this: upgrade it first", ui.Some(s.OlderHosts))
+		return nil, exit.Errorf(exit.Rejected, "an older release runs on %s or on the placement leader, and would ignore this: upgrade it first", ui.Some(s.OlderHosts))
 	}
 	return disks, nil
 }
