@@ -70,3 +70,15 @@ func TestCommandsAmongOtherEvents(t *testing.T) {
 		})
 	}
 }
+
+func TestProgressOfAStartedPass(t *testing.T) {
+	_, d := newScripted(t, 0)
+	finishPass(t, d)
+	d.hurry.setCommand(Command{Requested: noon})
+	for _, want := range []uint32{25, 50, 75, 99, 0} {
+		d.step(t.Context())
+		if st := d.status.Load(); st.Percent != want || st.Hurried != (want > 0) {
+			t.Fatalf("got %+v, want %d %%", st, want)
+		}
+	}
+}

@@ -353,12 +353,9 @@ func (d *disk) lookAgain(ctx context.Context) {
 // publish shows how things stand.
 func (d *disk) publish() {
 	p := d.pos
-	st := &Status{
+	d.status.Store(&Status{
 		Period: d.cfg.Period, Last: p.Last, Due: p.Pass.Add(d.cfg.Period), Oldest: p.oldest(), Bytes: p.Bytes,
 		Waiting: uint64(len(p.Waiting)), Repaired: p.Now.Repaired + p.Before.Repaired, Unread: p.Now.Unread + p.Before.Unread,
-	}
-	if p.Hurried {
-		st.Hurried, st.Percent = true, uint32(100*p.Next/max(p.Segments, 1))
-	}
-	d.status.Store(st)
+		Hurried: p.Hurried, Percent: d.percent(),
+	})
 }

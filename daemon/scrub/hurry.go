@@ -66,9 +66,20 @@ func (d *disk) hurryIfRequested(now time.Time) {
 	}
 	p.Hurried, p.Pass = true, now.UTC().Round(0)
 	p.Next, p.Hole, d.tries = 0, false, 0
+	p.HurriedFrom = p.Bytes
 	d.log.Info("scrub: the whole disk is checked early, after damage, a rebuild or a command")
 	d.publish()
 	d.save()
+}
+
+// percent estimates the progress of a hurried pass by bytes, because empty segments take no time.
+func (d *disk) percent() uint32 {
+	p := d.pos
+	if !p.Hurried || p.Bytes <= p.HurriedFrom {
+		return 0
+	}
+	used := uint64(max(d.disk.Log.Usage().Used, 1))
+	return uint32(min(100*(p.Bytes-p.HurriedFrom)/used, 99))
 }
 
 // endHurry follows the end of a hurried pass that began at that time.

@@ -35,6 +35,8 @@ type position struct {
 	Last  time.Time `json:"last"`
 	// Hurried says that all segments of the pass under way are due at its beginning.
 	Hurried bool `json:"hurried,omitempty"`
+	// HurriedFrom is what Bytes was at that beginning.
+	HurriedFrom uint64 `json:"hurried_from,omitempty"`
 	// Rebuilt says that a hurried pass is due when the disk's rebuild ends.
 	Rebuilt bool `json:"rebuilt,omitempty"`
 	// Requested is that of the last Command whose pass has begun.

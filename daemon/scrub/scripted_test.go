@@ -35,7 +35,9 @@ type scripted struct {
 	reports  []stripe.Missed
 }
 
-func (s *scripted) Usage() segment.Usage { return segment.Usage{SegmentsTotal: scriptedSegments} }
+func (s *scripted) Usage() segment.Usage {
+	return segment.Usage{SegmentsTotal: scriptedSegments, Used: scriptedSegments * scriptedBytes}
+}
 
 func (s *scripted) VerifyPaced(_ context.Context, i int, pace func(int)) (segment.Report, error) {
 	s.verified = append(s.verified, i)

@@ -169,7 +169,7 @@ func (t DiskTable) Caveat() string {
 // DiskCells are the figures of a row for people. What is not known now is empty.
 type DiskCells struct {
 	Used, Read, Write, Checksum string
-	// Latency is that of reads and of writes, in milliseconds.
+	// Latency is that of reads, writes and flushes, in milliseconds.
 	Latency, Smart, Scrub, Rebuild string
 }
 
@@ -190,7 +190,7 @@ func (r *DiskRow) Cells(moves *Progress, now time.Time) (c DiskCells) {
 	}
 	c.Used = fmt.Sprintf("%d%%", r.UsedBytes*100/max(r.Bytes, 1))
 	if r.Latency != (DiskLatency{}) {
-		c.Latency = milliseconds(r.Latency.Read) + "/" + milliseconds(r.Latency.Write)
+		c.Latency = milliseconds(r.Latency.Read) + "/" + milliseconds(r.Latency.Write) + "/" + milliseconds(r.Latency.Flush)
 	}
 	c.Scrub = "never"
 	if !r.Scrubbed.IsZero() {

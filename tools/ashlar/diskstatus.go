@@ -16,9 +16,9 @@ func diskStatusCommand() *cobra.Command {
 		Long: `Show the state of all disks of the cluster, faulty ones first.
 
 PLACE is the zone, the rack and the drive bay. READ, WRITE and CKSUM count the errors since
-"ashlar disk clear". R/W is the mean latency of reads and writes, in the last 30 seconds that had
-any. SCRUB is the end of the last full pass. REBUILD is the progress of all rebuilds and moves
-together. A dash stands for what is not known now.
+"ashlar disk clear". R/W/F is the mean latency of reads, writes and flushes, in the last 30
+seconds that had any. SCRUB is the end of the last full pass. REBUILD is the progress of all
+rebuilds and moves together. A dash stands for what is not known now.
 
 With more than 48 disks, it lists the first faulty ones and sums up the others by host. Name
 hosts or disks, or add --all, to see every row. --json always has every row.`,

@@ -87,7 +87,7 @@ func TestFaultyDisksComeFirst(t *testing.T) {
 		"12 disks: 1 failed, 1 smart-warning, 1 bad-sectors, 3 host-down, 6 healthy",
 		"h3/d02 failed z/r bay 2 S11 1.0 TiB – 1 2 3 – ok 31°C – rebuilding 40%", "h3/d01 smart-warning", "failing 31°C", "h3/d00 bad-sectors",
 		"h1/d00 host-down z/r bay 0 S3 1.0 TiB – – – – – – – – h1/d01",
-		"h0/d00 healthy z/r bay 0 S0 1.0 TiB 25% 0 0 0 8.0/0.12 ok 31°C 3 days ago receiving 40%", "3 days ago, paused", "running 7%",
+		"h0/d00 healthy z/r bay 0 S0 1.0 TiB 25% 0 0 0 8.0/0.12/– ok 31°C 3 days ago receiving 40%", "3 days ago, paused", "running 7%",
 		`h3/d02: dead\n\x1b[2J`, "h3/d01: worn", "An older release runs on h2.")
 	wantInOrder(t, c.print(t, c.hosts(), false, "h0", "h3/d02"), "4 disks: 1 failed, 3 healthy")
 	if _, err := newReport(c.status, c.hosts(), []string{"h0", "h0/d09"}, false); exit.Code(err) != exit.Usage {

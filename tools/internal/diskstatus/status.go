@@ -150,7 +150,7 @@ func (r *Report) details(shown health.DiskTable) (lines []string) {
 
 func (r *Report) printRows(w *ui.Table, rows health.DiskTable) {
 	if len(rows) > 0 {
-		w.Line("\nDISK\tSTATE\tPLACE\tSERIAL\tSIZE\tUSED\tREAD\tWRITE\tCKSUM\tR/W ms\tSMART\tSCRUB\tREBUILD")
+		w.Line("\nDISK\tSTATE\tPLACE\tSERIAL\tSIZE\tUSED\tREAD\tWRITE\tCKSUM\tR/W/F ms\tSMART\tSCRUB\tREBUILD")
 	}
 	for _, d := range rows {
 		c := d.Cells(r.Moves, r.Time)
