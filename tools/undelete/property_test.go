@@ -241,6 +241,7 @@ func playHistory(s *site, r *rand.Rand) {
 	var then model
 	for step := range steps {
 		if step == feedStep {
+			time.Sleep(time.Nanosecond) // the last change took no virtual time
 			s.record("bucket")
 		}
 		time.Sleep(pick(r, 2*time.Nanosecond, time.Microsecond, 300*time.Millisecond, time.Second, time.Minute))
