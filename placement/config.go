@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -61,6 +62,8 @@ type Config struct {
 	// SharePorts lets the member listen on ports that HoldPort holds. Any process
 	// of the same user could then listen on them too: not for servers.
 	SharePorts bool `toml:"-"`
+	// AlertTransport replaces the network for the webhooks of alerts, in a simulation.
+	AlertTransport http.RoundTripper `toml:"-"`
 
 	identity *wire.Identity // of TLSDir; nil: in the clear
 	// groupsFollow is up to how many groups follow the disks, 0 if their number is configured.

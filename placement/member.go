@@ -60,6 +60,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"ashlar"
+	"ashlar/placement/internal/alerter"
 	"ashlar/placement/internal/auditpb"
 	"ashlar/placement/internal/marks"
 	"ashlar/placement/topology"
@@ -178,6 +179,7 @@ type Member struct {
 	watchers watchers
 	rejected rejected
 	away     away
+	alerts   *alerter.Alerter
 	sched    atomic.Pointer[scheduler] // nil unless this member leads
 	ready    chan struct{}
 
@@ -208,6 +210,7 @@ func Start(ctx context.Context, cfg Config) (*Member, error) {
 	m.maps.changed = make(chan struct{})
 	m.away.lost = make(chan struct{})
 	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.alerts = m.newAlerter()
 	if err := m.open(); err != nil {
 		close(m.settled)
 		m.close(false)
@@ -247,6 +250,8 @@ func (m *Member) open() (err error) {
 	wire.RegisterMembershipServer(m.server, &service{m: m})
 	wire.RegisterFormatsServer(m.server, &service{m: m})
 	wire.RegisterDisksServer(m.server, &service{m: m})
+	wire.RegisterAlertsServer(m.server, &service{m: m})
+	m.tending.Go(func() { m.alerts.Run(m.ctx) })
 	if !m.cfg.noMarks {
 		marks.RegisterMarksServer(m.server, markService{m: m})
 	}

@@ -47,6 +47,10 @@ func allRules() wire.Rules {
 	all["Members"], all["JoinServer"] = wire.Roles, []wire.Role{wire.RoleJoiner}
 	all["AddMember"], all["RemoveMember"] = []wire.Role{wire.RoleOperator}, []wire.Role{wire.RoleOperator}
 	all["ReadMark"] = []wire.Role{wire.RolePlacement}
+	for _, call := range wire.Alerts_ServiceDesc.Methods {
+		all[call.MethodName] = []wire.Role{wire.RoleOperator, wire.RolePlacement}
+	}
+	all["ShareAlerts"] = []wire.Role{wire.RolePlacement}
 	all["CollectAudit"] = []wire.Role{wire.RoleGateway} // an operator could drop the records of its own commands
 	return all
 }

@@ -38,6 +38,7 @@ type service struct {
 	wire.UnimplementedMembershipServer
 	wire.UnimplementedFormatsServer
 	wire.UnimplementedDisksServer
+	wire.UnimplementedAlertsServer
 	m *Member
 }
 
@@ -254,7 +255,7 @@ func (s *service) Hosts(ctx context.Context, req *wire.HostsRequest) (*wire.Host
 // lastStatus judges the last map, because there is no leader to ask.
 func (s *service) lastStatus(ctx context.Context, cause error) (*wire.StatusReply, error) {
 	m := s.m.Map()
-	facts := health.Facts{Members: make([]health.Member, 0, len(s.m.cfg.Peers))}
+	facts := health.Facts{Members: make([]health.Member, 0, len(s.m.cfg.Peers)), Alerts: s.m.alerts.Facts()}
 	if wait := s.m.spaceWait.Load(); wait != nil {
 		m, facts.Services = wait.stored, []health.Service{s.m.self()}
 	}

@@ -89,6 +89,7 @@ func (s *scheduler) viewAt(now time.Time) view {
 	v.facts.Rejected = s.rejected()
 	v.facts.Links = s.links(v.facts.Links)
 	v.facts.Backups = s.past.backups()
+	v.facts.Alerts = s.m.alerts.Facts()
 	return v
 }
 

@@ -112,6 +112,7 @@ type member struct {
 	wire.MembershipClient
 	wire.FormatsClient
 	wire.DisksClient
+	wire.AlertsClient
 	auditpb.AuditClient
 }
 
@@ -166,7 +167,7 @@ func withCredentials(cfg Config, creds credentials.TransportCredentials) (*Clien
 
 func newMember(addr string, conn grpc.ClientConnInterface) member {
 	return member{addr: addr, PlacementClient: wire.NewPlacementClient(conn), MaintenanceClient: wire.NewMaintenanceClient(conn), MembershipClient: wire.NewMembershipClient(conn),
-		FormatsClient: wire.NewFormatsClient(conn), DisksClient: wire.NewDisksClient(conn), AuditClient: auditpb.NewAuditClient(conn)}
+		FormatsClient: wire.NewFormatsClient(conn), DisksClient: wire.NewDisksClient(conn), AlertsClient: wire.NewAlertsClient(conn), AuditClient: auditpb.NewAuditClient(conn)}
 }
 
 // Heard is when the quorum last answered a heartbeat of this host, zero if it

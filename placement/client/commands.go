@@ -19,7 +19,12 @@ import (
 // command sends an operator's command to the leader through any member, and allows the time that a
 // plan takes. A member's error message is meant for people, and is passed on unchanged.
 func command[Req, T any](ctx context.Context, c *Client, op string, call method[Req, T], req Req) (T, error) {
-	reply, _, err := hedgeWithin(ctx, c, op, 0, mapTimeout, mapHedgeAfter, call, req)
+	return commandAfter(ctx, c, op, mapHedgeAfter, call, req)
+}
+
+// commandAfter is command with another time until the next member is asked.
+func commandAfter[Req, T any](ctx context.Context, c *Client, op string, after time.Duration, call method[Req, T], req Req) (T, error) {
+	reply, _, err := hedgeWithin(ctx, c, op, 0, mapTimeout, after, call, req)
 	if e := (*ashlar.Error)(nil); errors.As(err, &e) && e.Err != nil {
 		said := status.Convert(e.Err)
 		if said.Code() == codes.Unimplemented {

@@ -84,6 +84,8 @@ const (
 	SiteNotJoined = "SITE_NOT_JOINED"
 	SiteNotReady  = "SITE_NOT_READY"
 
+	AlertFailed = "ALERT_FAILED"
+
 	DiskOverwritten = "DISK_OVERWRITTEN"
 	DiskFlapping    = "DISK_FLAPPING"
 	DiskSlow        = "DISK_SLOW"
@@ -153,6 +155,7 @@ func Names() []string {
 		ScrubOverdue,
 		ScrubPaused,
 		BackupOld,
+		AlertFailed,
 		HostMaintenance,
 		DiskReplace,
 		DiskDraining,
@@ -174,8 +177,8 @@ const fullPercent = 95
 const perCodeMax = 8
 
 // raise lists every code that holds, gravest first.
-func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared []machine) []Code {
-	r := &raiser{m: walked.m, walked: walked, f: f, st: st, seats: t, out: []Code{}}
+func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared []machine, linesMax int) []Code {
+	r := &raiser{m: walked.m, walked: walked, f: f, st: st, seats: t, out: []Code{}, linesMax: linesMax}
 	r.tooOld() // the cause of what follows
 	r.waitingForSpace()
 	r.service()
@@ -214,6 +217,7 @@ func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared []machine) [
 	r.backups()
 	r.versions()
 	r.adviseUpgrade()
+	r.alerts()
 	return r.out
 }
 
@@ -225,7 +229,8 @@ type raiser struct {
 	out   []Code
 	old   []Service // those that SERVICE_TOO_OLD names
 
-	walked *WalkedMap
+	walked   *WalkedMap
+	linesMax int // for one code
 }
 
 func (r *raiser) add(code, subject, next, summary string, args ...any) {
@@ -275,8 +280,7 @@ func (r *raiser) service() {
 			"The cluster is not formed yet: %s.", r.f.Forming)
 	}
 	if !r.f.Heard {
-		r.add(QuorumLost, "", "systemctl start ashlar-placement on the offline members; if their directories are lost, `ashlar recover` on one that is left",
-			noLeader)
+		r.add(QuorumLost, "", startMembers, noLeader)
 	}
 }
 
@@ -335,7 +339,7 @@ func (r *raiser) hosts() {
 		if h.State == topology.HostUp || !up[h.Zone] {
 			continue
 		}
-		if lines++; lines > perCodeMax {
+		if lines++; lines > r.linesMax {
 			continue
 		}
 		if h.State == topology.HostOut {

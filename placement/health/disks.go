@@ -31,7 +31,7 @@ func (r *raiser) disks() {
 		case !live || r.st.Room != nil && r.st.Room.GroupsFull > 0: // FULL names them
 		case taken >= fullPercent || facts.Room.full():
 			switch full++; {
-			case full > perCodeMax:
+			case full > r.linesMax:
 			case facts.Room.full():
 				r.add(DiskFull, d.Name, makeRoom, "%s is full: it accepts no more pieces (%d %% of its bytes are in use).", d.Name, taken)
 			default:
@@ -39,7 +39,7 @@ func (r *raiser) disks() {
 			}
 		}
 	}
-	for _, d := range r.f.UnusedDevices[:min(len(r.f.UnusedDevices), perCodeMax)] {
+	for _, d := range r.f.UnusedDevices[:min(len(r.f.UnusedDevices), r.linesMax)] {
 		next := "ashlar disk list on " + d.Host + "; remove it from disks in daemon.toml, or replace or claim it"
 		if d.isOlderCopy() {
 			next = useNewerCopy(d.Host)
@@ -99,7 +99,7 @@ func (r *raiser) failed() {
 		if d.State == topology.DiskUp || !r.seats.needed(r.m, i) {
 			continue
 		}
-		if failed++; failed > perCodeMax {
+		if failed++; failed > r.linesMax {
 			continue
 		}
 		fate := ""
@@ -176,16 +176,16 @@ func (r *raiser) leaving() {
 		}
 		switch dead := d.State != topology.DiskUp; {
 		case dead && !r.seats.needed(r.m, i):
-			if replace++; replace <= perCodeMax {
+			if replace++; replace <= r.linesMax {
 				r.replace(i, r.whyFailed(i)+". Its data was rebuilt elsewhere")
 			}
 		case dead || !d.Drain:
 		case r.seats.emptied(r.m, r.f, i):
-			if replace++; replace <= perCodeMax {
+			if replace++; replace <= r.linesMax {
 				r.replace(i, r.whyEmptied(i))
 			}
 		default:
-			if draining++; draining <= perCodeMax {
+			if draining++; draining <= r.linesMax {
 				r.add(DiskDraining, d.Name, r.unlessBlocked("wait until it is empty"), "%s is being emptied: %s.", d.Name, r.inTheWay(i))
 				r.note()
 			}

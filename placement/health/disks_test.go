@@ -43,6 +43,9 @@ func TestEightDisksAreNamedAndTheRestCounted(t *testing.T) {
 			if len(codes) != min(n, perCodeMax+1) {
 				t.Fatalf("%d %s: %+v", n, name, codes)
 			}
+			if all := raised(WalkMap(m).Unabridged(Judge(m, f), f), c.code); len(all) != n {
+				t.Fatalf("%d %s, unabridged: %+v", n, name, all)
+			}
 			for i, code := range codes {
 				if counts := strings.HasPrefix(code.Summary, fmt.Sprintf("… and %d ", n-perCodeMax)); counts != (i == perCodeMax) || code.Note != c.note {
 					t.Errorf("%d %s, line %d: %+v", n, name, i, code)

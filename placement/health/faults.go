@@ -94,7 +94,7 @@ func (r *raiser) faults() {
 		for _, f := range faults {
 			f.minor = minor
 			first := len(r.out)
-			for _, i := range disks[f][:min(len(disks[f]), perCodeMax)] {
+			for _, i := range disks[f][:min(len(disks[f]), r.linesMax)] {
 				fate, next := r.afterFault(i, f)
 				r.addDisk(f.code, i, next, r.whyFaulty(i)+"."+fate)
 			}

@@ -189,6 +189,8 @@ type Code struct {
 	Next    string `json:"next"`
 	// DiskState is the state of the disk that a code about its faults names, as in Disk.State.
 	DiskState string `json:"disk_state,omitempty"`
+	// Muted is set while `ashlar alert mute` silences it.
+	Muted bool `json:"muted,omitempty"`
 }
 
 // Facts is what is known beyond the map.
@@ -260,6 +262,7 @@ type Facts struct {
 	Links []Link
 	// Backups is what the history has.
 	Backups Backups
+	Alerts  Alerts
 }
 
 // HostFacts is what a host reported of itself. Ahead is how far its clock is before the

@@ -31,7 +31,7 @@ func (v Volume) near() bool {
 
 // each raises a code for the first hosts of a list, and one line for the rest.
 func each[T any](r *raiser, code string, all []T, raise func(T)) {
-	for _, one := range all[:min(len(all), perCodeMax)] {
+	for _, one := range all[:min(len(all), r.linesMax)] {
 		raise(one)
 	}
 	r.more(code, len(all), "service")
@@ -39,10 +39,10 @@ func each[T any](r *raiser, code string, all []T, raise func(T)) {
 
 // more counts those of n subjects that got no line of their own, and reports whether there are any.
 func (r *raiser) more(code string, n int, noun string) bool {
-	if n > perCodeMax {
-		r.add(code, "", "ashlar status --json", "… and %s more.", plural(n-perCodeMax, noun))
+	if n > r.linesMax {
+		r.add(code, "", "ashlar status --json", "… and %s more.", plural(n-r.linesMax, noun))
 	}
-	return n > perCodeMax
+	return n > r.linesMax
 }
 
 // serversWaitingForSpace returns the sorted names of the daemons and members that wait for space.

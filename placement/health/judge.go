@@ -10,7 +10,9 @@ import (
 func Judge(m *topology.Map, f Facts) Status { return WalkMap(m).Judge(f) }
 
 // Judge computes the status of the map. It does not keep f.
-func (walked *WalkedMap) Judge(f Facts) Status {
+func (walked *WalkedMap) Judge(f Facts) Status { return walked.status(f, perCodeMax) }
+
+func (walked *WalkedMap) status(f Facts, linesMax int) Status {
 	m := walked.m
 	st := Status{
 		Cluster: m.Name, Epoch: m.Epoch, Formed: m.Formed(), Code: m.Settings.Large.String(),
@@ -54,7 +56,7 @@ func (walked *WalkedMap) Judge(f Facts) Status {
 		st.Verdict = Unavailable
 		st.promiseNothing()
 	}
-	st.Codes = raise(walked, f, t, &st, shared)
+	st.Codes = raise(walked, f, t, &st, shared, linesMax)
 	st.followCodes()
 	if !f.Heard {
 		return st.WithoutQuorum()

@@ -26,6 +26,9 @@ func (st Status) Render(w io.Writer) error {
 		if code.Note {
 			mark = "·"
 		}
+		if code.Muted {
+			code.Code += " (muted)"
+		}
 		fmt.Fprintf(&b, "  %s %s  %s\n", mark, code.Code, code.Summary)
 	}
 	if next := st.Next(); next != "" {
@@ -111,6 +114,7 @@ func (st Status) Next() string {
 	waiting, noted := "", ""
 	for i, code := range st.Codes {
 		switch {
+		case code.Muted:
 		case code.Code == StripesUnreadable:
 			// This advice may never end, and lost objects cannot be replaced while requests are rejected.
 			if n := slices.IndexFunc(st.Codes[i+1:], Code.rejectsRequests); n >= 0 {

@@ -151,7 +151,7 @@ func (r *raiser) scrubs() {
 		if !s.overdue(r.f.Now) || !r.m.Live(topology.DiskNum(i)) {
 			continue
 		}
-		if overdue++; overdue <= perCodeMax {
+		if overdue++; overdue <= r.linesMax {
 			next := "journalctl -u ashlar-daemon on " + r.hostName(d.Host) + "; raise scrub-bytes-per-second there if it is too low"
 			if scrubPaused(r.m, i, r.f.Now) {
 				next = resumeScrub

@@ -54,6 +54,9 @@ func (t *seats) counted(m *topology.Map, f Facts, i int) bool {
 }
 
 // NeedsOperator reports whether a health code is a problem, or a notice that lasts until somebody acts.
+func (c Code) NeedsOperator() bool { return !c.Note || c.wantsAction() }
+
+// NeedsOperator reports whether any health code does that is not muted.
 func (st Status) NeedsOperator() bool {
-	return slices.ContainsFunc(st.Codes, func(c Code) bool { return !c.Note || c.wantsAction() })
+	return slices.ContainsFunc(st.Codes, func(c Code) bool { return c.NeedsOperator() && !c.Muted })
 }

@@ -87,7 +87,7 @@ func (c *census) countMachines(m *topology.Map, f Facts) []machine {
 
 // machines raises the machines that several hosts share.
 func (r *raiser) machines(shared []machine) {
-	for _, on := range shared[:min(len(shared), perCodeMax)] {
+	for _, on := range shared[:min(len(shared), r.linesMax)] {
 		var names []string
 		for _, h := range on.hosts {
 			names = append(names, h.Name)

@@ -31,7 +31,7 @@ func (r *raiser) smart() {
 			if s.Concern == "" || s.Failing != failing || !r.m.Live(topology.DiskNum(i)) {
 				continue
 			}
-			if lines++; lines > perCodeMax {
+			if lines++; lines > r.linesMax {
 				continue
 			}
 			next := "smartctl -x on " + r.hostName(d.Host) + "; replace it if the numbers grow or a long self-test fails"

@@ -43,7 +43,7 @@ func (r *raiser) tooOld() {
 		}
 	}
 	slices.SortFunc(r.old, func(a, b Service) int { return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.Name, b.Name)) })
-	for _, s := range r.old[:min(len(r.old), perCodeMax)] {
+	for _, s := range r.old[:min(len(r.old), r.linesMax)] {
 		effect, stored := "is rejected", ""
 		if s.Role == "placement" {
 			effect = "cannot lead the quorum"
@@ -56,7 +56,7 @@ func (r *raiser) tooOld() {
 		r.add(ServiceTooOld, s.Name, upgradeAdvice(s), "%s runs version %d and %s: the cluster map needs version %d or later.%s",
 			strings.ToUpper(s.noun()[:1])+s.noun()[1:]+" "+s.Name, s.FeatureLevel(), effect, s.levelMin(r.m), stored)
 	}
-	if more := len(r.old) - perCodeMax; more > 0 {
+	if more := len(r.old) - r.linesMax; more > 0 {
 		r.add(ServiceTooOld, "", "install the newer release on all servers, and restart their services", "… and %s more.", plural(more, "service"))
 	}
 }

@@ -10,6 +10,17 @@ import (
 // noLeader is the summary of QUORUM_LOST.
 const noLeader = "The placement quorum has no leader. Whether objects can be read and written is unknown, and failures are not repaired."
 
+// startMembers is its remedy.
+const startMembers = "systemctl start ashlar-placement on the offline members; if their directories are lost, `ashlar recover` on one that is left"
+
+// WithoutMap returns the status that a member has without a leader and without a map.
+func WithoutMap(cluster string, members int) Status {
+	st := Status{Verdict: Unknown, Cluster: cluster, Placement: Placement{Members: members},
+		Codes: []Code{{Code: QuorumLost, Summary: noLeader, Next: startMembers}}}
+	st.promiseNothing()
+	return st
+}
+
 // WithoutQuorum returns what is left of a status that was computed from the last map, without a
 // leader. Any host may have failed since that map, so it promises nothing.
 func (st Status) WithoutQuorum() Status {

@@ -26,7 +26,7 @@
 // from the kinds of package ashlar.
 package wire
 
-//go:generate sh -c "go build -o ./.bin/ google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc && PATH=./.bin:$PATH protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative placement.proto; rm -rf ./.bin"
+//go:generate sh -c "go build -o ./.bin/ google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc && PATH=./.bin:$PATH protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative placement.proto alerts.proto; rm -rf ./.bin"
 
 import (
 	"errors"

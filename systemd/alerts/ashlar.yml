@@ -260,6 +260,16 @@ groups:
             No backup has succeeded for two days. `journalctl -u ashlar-backup` on the placement members shows why. See
             docs/tasks/backup.md.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarbackupold
+      - alert: AshlarAlertFailed
+        expr: max without (instance) (ashlar_health{code="ALERT_FAILED",severity!=""}) > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: Ashlar cannot deliver its own alerts
+          description: A mail server, a webhook or the URL of the ping rejects requests, or does not respond.
+          remedy: >-
+            `ashlar alert status` shows the cause. See docs/tasks/alerts.md.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlaralertfailed
       - alert: AshlarJournalBehind
         expr: max without (instance) (ashlar_health{code="JOURNAL_BEHIND",severity!=""}) > 0
         for: 15m

@@ -371,6 +371,19 @@ tests:
         exp_samples:
           - labels: '{alertname="AshlarSiteNotServing",severity="page"}'
             value: 1
+  - name: an alert is not delivered
+    interval: 1m
+    input_series:
+      - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="HEALTHY"}'
+        values: '1x90'
+      - series: 'ashlar_health{instance="p1",job="ashlar",code="ALERT_FAILED",severity="warning",subject="ping of example.org"}'
+        values: '1x90'
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - labels: '{alertname="AshlarAlertFailed",severity="ticket"}'
+            value: 1
   - name: the standby site is behind
     interval: 1m
     input_series:

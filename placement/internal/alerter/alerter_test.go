@@ -1,0 +1,303 @@
+package alerter
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/internal/seedtest"
+	"ashlar/placement/alert"
+	"ashlar/placement/health"
+)
+
+const minute = time.Minute
+
+var (
+	failed  = code(health.DiskFailed, "h1/d")
+	rebuilt = health.Code{Code: health.DiskReplace, Subject: "h1/d", Note: true, Summary: "It is rebuilt; safe to pull."}
+	smart   = code(health.DiskSmartCode, "h1/d")
+)
+
+func TestLifeOfADisk(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		c.raise(code(health.DiskSlow, "h1/d"))
+		c.expect(minute)
+		c.expect(2*minute, "NEW DISK_SLOW h1/d", "server h1, drive bay 7, serial ZL2A", "Survives now: any 1 disk", "Next: ashlar remedy")
+		c.raise(failed)
+		c.expect(3*minute, "CHANGED DISK_FAILED h1/d")
+		c.raise(failed, code(health.GroupsNoDisk, ""), code(health.MovesStalled, ""))
+		c.expect(15 * minute)
+		c.raise(rebuilt)
+		for range 2 {
+			c.skip(23 * time.Hour)
+			c.expect(3 * minute)
+			c.skip(time.Hour)
+			c.expect(3*minute, "] Reminder: DISK_REPLACE h1/d")
+		}
+		c.raise(code(health.HostDown, "h1")) // a reboot hides the disk
+		c.expect(8 * minute)
+		c.raise(rebuilt)
+		c.expect(3 * minute)
+		c.raise()
+		c.expect(3*minute, "] Resolved: DISK_REPLACE h1/d")
+		c.skip(2 * day)
+		c.expect(minute)
+	})
+}
+
+func TestEveryCodeIsReportedAndResolved(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		c.set(alert.Settings{alert.Delay: "10s"})
+		for _, name := range health.Names() {
+			if name == health.DiskDraining || name == health.ZoneDown || slices.Contains(unfinishedWork, name) {
+				continue
+			}
+			c.raise(code(name, "x"))
+			c.expect(21*time.Second, "NEW "+name)
+			c.raise()
+			c.expect(11*time.Second, "RESOLVED "+name)
+		}
+	})
+}
+
+func TestDeadRackIsOneMessage(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		var down, out []health.Code
+		for i := range 12 {
+			down, out = append(down, code(health.HostDown, fmt.Sprint("h", i))), append(out, code(health.HostOut, fmt.Sprint("h", i)))
+			c.raise(down...)
+			c.expect(20 * time.Second)
+		}
+		c.expect(7*minute, "HOST_DOWN h0, HOST_DOWN h1 and 10 more", "4 more with HOST_DOWN: h8, h9, h10, h11")
+		c.raise(append(out, code(health.ReplicasNoHost, ""), code(health.QuorumDegraded, "h0,h1"))...)
+		c.expect(15 * minute)
+		for i := range out {
+			c.raise(out[i+1:]...)
+			c.expect(minute)
+		}
+		c.expect(15*minute, "] Resolved: ", "RESOLVED 4 more")
+	})
+}
+
+func TestPlannedWorkIsSilent(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		mixed, lagging := code(health.VersionsMixed, ""), code(health.ReplicasLagging, "")
+		for i := range 8 {
+			c.raise(mixed, lagging, code(health.HostDown, fmt.Sprint("h", i)))
+			c.expect(8 * minute)
+			c.raise(mixed, lagging)
+			c.expect(2 * minute)
+		}
+		c.lead(-1) // the cluster is switched off for a weekend
+		c.expect(2 * minute)
+		c.skip(3 * day)
+		c.expect(2 * minute)
+		c.lead(0)
+		c.locked(func() { c.maintenance = []string{"h3"} })
+		c.raise(code(health.HostDown, "h3"), code(health.QuorumDegraded, "h3"))
+		c.expect(30 * minute)
+		c.locked(func() { c.maintenance = nil })
+		c.expect(11*minute, "NEW HOST_DOWN h3")
+	})
+}
+
+func TestUnfinishedWorkIsReportedAfterADay(t *testing.T) {
+	v := View{Hosts: []health.Host{}, Status: health.Status{Codes: []health.Code{{Code: health.VersionsMixed, Note: true}}}}
+	s, l := newSurvey(v, policy{}, nil, nil), newLedger()
+	for hour := 1; hour <= 24; hour++ {
+		l.observe(s, time.Hour)
+		l = l.durable()
+		if due := l.newsFor(destination{}, s) != nil; due != (hour == 24) {
+			t.Errorf("due after %d hours: %t", hour, due)
+		}
+	}
+}
+
+func TestCrashLoopIsOneMessage(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		for range 40 {
+			c.raise(code(health.HostDown, "h1"))
+			time.Sleep(30 * time.Second)
+			c.raise()
+			time.Sleep(30 * time.Second)
+		}
+		c.expect(0, "NEW HOST_DOWN h1")
+	})
+}
+
+func TestGateways(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		c.locked(func() { c.gateways = []health.Gateway{{Name: "h0"}, {Name: "h1"}, {Name: "temporary"}} })
+		c.expect(minute)
+		c.locked(func() { c.gateways = c.gateways[:1] })
+		c.expect(11*minute, "] GATEWAY_DOWN h1\n")
+		c.locked(func() { c.gateways = nil })
+		c.expect(6*minute, "NEW GATEWAY_DOWN h0", "No gateway serves S3")
+	})
+}
+
+func TestWithoutQuorum(t *testing.T) {
+	play(t, 5, func(c *cluster) {
+		c.raise(failed)
+		c.expect(3*minute, "NEW DISK_FAILED")
+		c.lead(-1)
+		c.skip(minute) // they must do with their files
+		for _, m := range c.members[:3] {
+			m.stop()
+		}
+		c.expect(10*minute, "] QUORUM_LOST\n", "do not respond: p0, p1, p2.", "Sent by p3", "Survives now: unknown")
+		c.members[0].start()
+		c.lead(0)
+		c.expect(5*minute, "] Resolved: QUORUM_LOST (1 still open)")
+	})
+}
+
+func TestSettingsOutliveTheQuorum(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		c.locked(func() { c.stored = nil })
+		c.expect(minute)
+		c.members[0].loseFiles()
+		c.skip(0)
+		c.raise(failed)
+		c.expect(3*minute, "NEW DISK_FAILED")
+		c.must(c.first().Set(c.t.Context(), nil, true))
+		c.skip(day)
+		c.expect(3 * minute)
+	})
+}
+
+// TestEachChangeIsToldOnce varies faults, leaders, restarts, lost files and outages of the destination.
+func TestEachChangeIsToldOnce(t *testing.T) {
+	r := seedtest.Rand(t)
+	paragraph := regexp.MustCompile(`(?m)^(NEW|RESOLVED) DISK_FAILED (\S+)`)
+	play(t, 3, func(c *cluster) {
+		var raised []health.Code
+		for step := range 40 {
+			fault := code(health.DiskFailed, fmt.Sprintf("h%d/d", r.IntN(3)))
+			want := "NEW DISK_FAILED " + fault.Subject
+			if i := slices.Index(raised, fault); i >= 0 {
+				raised, want = slices.Delete(raised, i, i+1), "RESOLVED DISK_FAILED "+fault.Subject
+			} else {
+				raised = append(raised, fault)
+			}
+			c.raise(raised...)
+			for range 4 {
+				c.disturb(r)
+			}
+			c.locked(func() { c.broken = "" })
+			time.Sleep(4 * minute)
+			if got := paragraph.FindAllString(strings.Join(c.take("a"), "\n"), -1); !slices.Equal(got, []string{want}) {
+				c.t.Fatalf("step %d: got %q, want %q", step, got, want)
+			}
+		}
+	})
+}
+
+func (c *cluster) disturb(r *rand.Rand) {
+	m, pause := c.members[r.IntN(3)], time.Duration(11+r.IntN(50))*time.Second
+	switch r.IntN(6) {
+	case 0:
+		c.skip(pause)
+	case 1:
+		c.lead(-1)
+	case 2:
+		c.locked(func() { c.broken = "a" })
+	case 3:
+		c.lead(len(c.members)) // a leader without alerts
+	default:
+		c.lead((m.number + 1) % 3)
+		m.stop()
+		time.Sleep(pause)
+		if r.IntN(2) == 0 {
+			m.loseFiles()
+		}
+		m.start()
+		pause = 11 * time.Second
+	}
+	time.Sleep(pause)
+	c.lead(m.number)
+}
+
+func TestFailedDeliveryAndPing(t *testing.T) {
+	play(t, 3, func(c *cluster) {
+		pings := func(want int) {
+			c.t.Helper()
+			c.take("monitor")
+			c.expect(2 * minute)
+			if got := len(c.take("monitor")); got != want {
+				c.t.Fatalf("%d pings in two minutes, want %d", got, want)
+			}
+		}
+		c.set(alert.Settings{alert.Webhook: "http://b/secret", alert.Ping: "http://monitor/secret"})
+		c.locked(func() { c.broken = "b" })
+		c.raise(failed)
+		c.expect(3*minute, "NEW DISK_FAILED")
+		c.expect(11*minute, "NEW ALERT_FAILED webhook at b")
+		pings(2)
+		c.set(alert.Settings{alert.Ntfy: ""})
+		pings(0)
+		c.locked(func() { c.broken = "" })
+		c.expect(retryMax + minute)
+		if got := c.take("b"); len(got) != 1 || !strings.Contains(got[0], "NEW DISK_FAILED") || len(c.first().Facts().Failures) > 0 {
+			c.t.Fatalf("after the outage: %q, %+v", got, c.first().Facts())
+		}
+		pings(2)
+		c.lead(-1)
+		pings(0)
+	})
+}
+
+func TestMute(t *testing.T) {
+	asked := alert.Problem{Code: health.DiskSmartCode}
+	for name, test := range map[string]struct {
+		duration time.Duration
+		end      func(*cluster)
+		want     string
+	}{
+		"time":          {3 * day, func(c *cluster) { c.skip(day) }, "NEW DISK_SMART h1/d"},
+		"unmute":        {0, func(c *cluster) { c.must(c.first().Unmute(c.t.Context(), asked)) }, "NEW DISK_SMART h1/d"},
+		"failure":       {9 * day, func(c *cluster) { c.raise(failed) }, "NEW DISK_FAILED"},
+		"another fault": {0, func(c *cluster) { c.raise(smart, code(health.DiskSlow, "h1/d")) }, "] DISK_SLOW h1/d\n"},
+		"another disk":  {0, func(c *cluster) { c.raise(smart, code(smart.Code, "h2/d")) }, "] DISK_SMART h2/d\n"},
+		"more sectors":  {0, func(c *cluster) { c.locked(func() { c.smart = &health.DiskSmart{Pending: 8} }) }, "NEW DISK_SMART"},
+		"failing":       {0, func(c *cluster) { c.locked(func() { c.smart = &health.DiskSmart{Failing: true} }) }, "on h1: ashlar disk replace h1/d"},
+		"relapse": {0, func(c *cluster) {
+			c.raise()
+			c.expect(3 * minute)
+			c.raise(smart)
+		}, "NEW DISK_SMART"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 2, func(c *cluster) {
+				c.locked(func() { c.smart = &health.DiskSmart{Pending: 4} })
+				c.raise(smart)
+				c.expect(3*minute, "NEW DISK_SMART")
+				c.must(c.first().Mute(c.t.Context(), asked, test.duration))
+				c.lead(1)
+				c.skip(2 * day)
+				c.expect(3 * minute)
+				if muted := c.first().Facts().Muted; !slices.Contains(muted[smart.Code], "h1/d") {
+					c.t.Errorf("the status would show %v as muted", muted)
+				}
+				test.end(c)
+				c.expect(3*minute, test.want)
+			})
+		})
+	}
+}
+
+func TestMuteRejects(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		c.raise(failed, code(failed.Code, "h2/d"), code(health.Full, ""))
+		for name, kind := range map[string]ashlar.Kind{failed.Code: ashlar.Invalid, "TYPO": ashlar.Invalid, health.Full: ashlar.Denied} {
+			if _, err := c.first().Mute(c.t.Context(), alert.Problem{Code: name}, 0); !ashlar.Is(err, kind) {
+				c.t.Errorf("%s: %v", name, err)
+			}
+		}
+	})
+}

@@ -1,0 +1,206 @@
+package alerter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/alert"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+const hosts = 20
+
+// cluster is a quorum in virtual time, with a status that the test sets. Its hosts h0, h1 … have one disk each.
+type cluster struct {
+	t       *testing.T
+	members []*member
+
+	mu          sync.Mutex
+	leader      int // -1: none
+	stored      []byte
+	revision    int64
+	codes       []health.Code
+	gateways    []health.Gateway
+	maintenance []string
+	smart       *health.DiskSmart
+	broken      string              // the host of a destination that fails
+	received    map[string][]string // by host
+}
+
+type member struct {
+	*cluster
+	number  int
+	dir     string
+	alerter *Alerter // nil while it is stopped
+	stop    func()
+}
+
+// play starts the members, with an ntfy topic at the host "a".
+func play(t *testing.T, members int, test func(*cluster)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{t: t, received: map[string][]string{}}
+		for i := range members {
+			c.members = append(c.members, &member{cluster: c, number: i, dir: t.TempDir()})
+		}
+		for _, m := range c.members {
+			m.start()
+			defer func() { m.stop() }()
+		}
+		c.set(alert.Settings{alert.Ntfy: "http://a/topic"})
+		c.expect(time.Minute)
+		test(c)
+	})
+}
+
+func (c *cluster) locked(f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f()
+}
+
+func (c *cluster) first() *Alerter { return c.members[0].alerter }
+
+func (c *cluster) must(_ alert.Status, err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *cluster) set(changes alert.Settings) { c.must(c.first().Set(c.t.Context(), changes, false)) }
+func (c *cluster) raise(codes ...health.Code) { c.locked(func() { c.codes = slices.Clone(codes) }) }
+func (c *cluster) lead(member int)            { c.locked(func() { c.leader = member }) }
+
+func code(name, subject string) health.Code {
+	return health.Code{Code: name, Subject: subject, Summary: "It has happened.", Next: "ashlar remedy"}
+}
+
+func (c *cluster) take(host string) (messages []string) {
+	synctest.Wait()
+	c.locked(func() { messages, c.received[host] = c.received[host], nil })
+	return messages
+}
+
+// expect passes time. Without texts, no message may arrive. Otherwise exactly one must, with all of them.
+func (c *cluster) expect(d time.Duration, texts ...string) {
+	c.t.Helper()
+	time.Sleep(d)
+	got := c.take("a")
+	if len(got) != min(1, len(texts)) || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(got[0], text) }) {
+		c.t.Fatalf("want %q, got %d messages:\n%s", texts, len(got), strings.Join(got, "\n"))
+	}
+}
+
+func (c *cluster) RoundTrip(req *http.Request) (*http.Response, error) {
+	body, _ := io.ReadAll(req.Body)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if req.Host == c.broken {
+		return nil, errors.New("no route")
+	}
+	c.received[req.Host] = append(c.received[req.Host], req.Header.Get("X-Title")+"\n"+string(body))
+	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
+}
+
+func (m *member) name() string { return fmt.Sprint("p", m.number) }
+
+func (m *member) start() {
+	a := New(Config{Name: m.name(), Dir: m.dir, Log: slog.New(slog.DiscardHandler), Transport: m.cluster}, m)
+	m.locked(func() { m.alerter = a })
+	ctx, cancel := context.WithCancel(m.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { a.Run(ctx) })
+	m.stop = func() {
+		cancel()
+		running.Wait()
+		m.locked(func() { m.alerter = nil })
+	}
+	time.Sleep(time.Millisecond) // so that no two rounds coincide
+}
+
+func (m *member) loseFiles() {
+	if err := errors.Join(os.RemoveAll(m.dir), os.Mkdir(m.dir, 0o700)); err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func (m *member) Leads() (leads bool) {
+	m.locked(func() { leads = m.leader == m.number })
+	return leads
+}
+
+func (m *member) Load(context.Context) ([]byte, int64, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.leader < 0 {
+		return nil, 0, errors.New("the engine does not run")
+	}
+	return m.stored, m.revision, nil
+}
+
+func (m *member) Store(_ context.Context, value []byte, revision int64) error {
+	m.locked(func() { m.stored, m.revision = value, revision+1 })
+	return nil
+}
+
+func (m *member) Exchange(_ context.Context, share []byte) (replies [][]byte, silent []string) {
+	for _, other := range m.members {
+		var a *Alerter
+		m.locked(func() { a = other.alerter })
+		if a == nil {
+			silent = append(silent, other.name())
+		} else if other != m {
+			replies = append(replies, a.Share(share))
+		}
+	}
+	return replies, silent
+}
+
+func (m *member) View(context.Context, time.Duration) View {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.leader < 0 {
+		return View{Status: health.WithoutMap("main", len(m.members))}
+	}
+	v := View{Map: &topology.Map{}, Status: health.Status{Verdict: health.Degraded, Cluster: "main", Formed: true, Gateways: m.gateways,
+		Codes: slices.Clone(m.codes), Reads: health.Survival{Disks: 1}, Hosts: health.Count{Up: hosts, Total: hosts}}}
+	for _, f := range m.alerter.Facts().Failures {
+		v.Status.Codes = append(v.Status.Codes, code(health.AlertFailed, f.Destination))
+	}
+	for i := range hosts {
+		h := health.Host{Name: fmt.Sprint("h", i), State: "up"}
+		if slices.Contains(m.codes, code(health.HostDown, h.Name)) || slices.Contains(m.codes, code(health.HostOut, h.Name)) {
+			h.State = "down"
+		}
+		h.Disks = []health.Disk{{Name: h.Name + "/d", ID: ashlar.DiskID{byte(i)}, Heard: true, Smart: m.smart, Drive: health.Drive{Serial: "ZL2A", Slot: "7"}}}
+		v.Hosts, v.Map.Hosts = append(v.Hosts, h), append(v.Map.Hosts, topology.Host{Name: h.Name})
+		if slices.Contains(m.maintenance, h.Name) {
+			v.Map.Hosts[i].Maintenance = time.Now().Add(time.Hour)
+		}
+	}
+	return v
+}
+
+// skip passes time with all members stopped, which costs no rounds.
+func (c *cluster) skip(d time.Duration) {
+	for _, m := range c.members {
+		m.stop()
+	}
+	time.Sleep(d)
+	for _, m := range c.members {
+		m.start()
+	}
+}

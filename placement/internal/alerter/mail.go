@@ -1,0 +1,71 @@
+package alerter
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	netmail "net/mail"
+
+	"github.com/wneessen/go-mail"
+
+	"ashlar/placement/alert"
+)
+
+// sendMail closes its connection when ctx ends, which the caller must ensure.
+func (d destination) sendMail(ctx context.Context, m message) error {
+	msg := mail.NewMsg(mail.WithNoDefaultUserAgent())
+	if err := errors.Join(msg.From(d.sender()), msg.To(d.target)); err != nil {
+		return err
+	}
+	msg.Subject(m.title)
+	msg.SetGenHeader("Auto-Submitted", "auto-generated") // RFC 3834: no out-of-office replies
+	msg.SetBodyString(mail.TypeTextPlain, m.body())
+	client, err := d.mailClient(ctx)
+	if err != nil {
+		return err
+	}
+	if err := client.DialWithContext(ctx); err != nil {
+		return err
+	}
+	defer client.Close() // its error does not undo a delivery
+	return client.Send(msg)
+}
+
+// sender defaults to the account, because providers reject other addresses, or else to the recipient.
+func (d destination) sender() string {
+	fallback := d.target
+	if _, err := netmail.ParseAddress(d.settings[alert.MailUser]); err == nil {
+		fallback = d.settings[alert.MailUser]
+	}
+	return cmp.Or(d.settings[alert.MailFrom], fallback)
+}
+
+func (d destination) mailClient(ctx context.Context) (*mail.Client, error) {
+	host, port, security := d.settings.Server()
+	config := d.tlsConfig()
+	config.ServerName = host
+	// The library applies a context only to the dial, and leaves the connection open after a failed login.
+	dial := func(_ context.Context, network, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		context.AfterFunc(ctx, func() { conn.Close() })
+		if security == alert.ImplicitTLS {
+			return tls.Client(conn, config), nil
+		}
+		return conn, nil
+	}
+	options := []mail.Option{mail.WithPort(port), mail.WithTimeout(sendTimeout), mail.WithDialContextFunc(dial),
+		mail.WithTLSConfig(config), mail.WithoutNoop(), mail.WithoutRset()}
+	if security != alert.StartTLS {
+		options = append(options, mail.WithTLSPolicy(mail.NoTLS)) // the default requires STARTTLS
+	}
+	if user := d.settings[alert.MailUser]; user != "" {
+		options = append(options, mail.WithUsername(user), mail.WithPassword(d.settings[alert.MailPassword]),
+			mail.WithOpportunisticSMTPAuth(mail.SMTPAuthPlain, mail.SMTPAuthLogin))
+	}
+	return mail.NewClient(host, options...)
+}

@@ -1,0 +1,139 @@
+package alerter
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"sync"
+
+	"ashlar"
+	"ashlar/placement/alert"
+)
+
+const op = "placement: alerts"
+
+// policy is what operators have decided. A value is never changed in place.
+type policy struct {
+	Settings alert.Settings `json:"settings,omitempty"`
+	Mutes    []mute         `json:"mutes,omitempty"`
+}
+
+func (p policy) empty() bool { return len(p.Settings) == 0 && len(p.Mutes) == 0 }
+
+func invalid(format string, args ...any) error {
+	return ashlar.E(op, "", ashlar.Invalid, fmt.Errorf(format, args...))
+}
+
+// encode is for this package's types, which JSON always accepts.
+func encode(v any) []byte {
+	text, _ := json.Marshal(v)
+	return text
+}
+
+func (a *Alerter) policy() policy {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.mu.policy
+}
+
+// reload follows the quorum's policy. The member's copy stays in force if the quorum has none, as after its recovery.
+func (a *Alerter) reload(ctx context.Context) {
+	if err := a.change(ctx, func(*policy) error { return nil }); err != nil {
+		a.cfg.Log.Debug("alerts use the member's copy of their settings", "error", err)
+	}
+}
+
+// change writes to the quorum only if edit changes something, or if a leader finds no policy there.
+func (a *Alerter) change(ctx context.Context, edit func(*policy) error) error {
+	a.changing.Lock()
+	defer a.changing.Unlock()
+	stored, revision, err := a.quorum.Load(ctx)
+	if err != nil {
+		return err
+	}
+	var p policy
+	lost := json.Unmarshal(stored, &p) != nil
+	if lost {
+		p = a.policy()
+		p.Mutes = slices.Clone(p.Mutes)
+	}
+	before := encode(p)
+	if err := edit(&p); err != nil {
+		return err
+	}
+	if after := encode(p); !bytes.Equal(before, after) || lost && !p.empty() && a.quorum.Leads() {
+		if err := a.quorum.Store(ctx, after, revision); err != nil {
+			return err
+		}
+	}
+	a.adoptPolicy(p)
+	return nil
+}
+
+func (a *Alerter) adoptPolicy(p policy) {
+	a.mu.Lock()
+	if !bytes.Equal(encode(p.Settings), encode(a.mu.policy.Settings)) {
+		clear(a.mu.notBefore)
+	}
+	a.mu.policy = p
+	a.mu.Unlock()
+	a.policyFile.save(a.cfg.Log, func() []byte { return encode(p) })
+}
+
+// command changes the policy, and lets the health status show that at once.
+func (a *Alerter) command(ctx context.Context, edit func(*policy) error) (alert.Status, error) {
+	if err := a.change(ctx, edit); err != nil {
+		return alert.Status{}, err
+	}
+	return a.Status(ctx), nil
+}
+
+// Set changes settings. With replace, it removes all others.
+func (a *Alerter) Set(ctx context.Context, changes alert.Settings, replace bool) (alert.Status, error) {
+	return a.command(ctx, func(p *policy) (err error) {
+		if replace {
+			p.Settings = nil
+		}
+		if p.Settings, err = p.Settings.With(changes); err != nil {
+			return invalid("%w", err)
+		}
+		return nil
+	})
+}
+
+// file is JSON in the member's directory. Alerts continue without it, because they must report a full volume.
+type file struct {
+	mu      sync.Mutex
+	path    string
+	written []byte
+	failed  bool
+}
+
+// load leaves into as it is if the file is missing or damaged: the quorum and the other members have the same.
+func (f *file) load(path string, into any) {
+	if text, err := os.ReadFile(path); err == nil {
+		_ = json.Unmarshal(text, into)
+	}
+	f.path, f.written = path, encode(into)
+}
+
+// save calls content with the file locked, so that an older one cannot replace a newer one.
+func (f *file) save(log *slog.Logger, content func() []byte) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	text := content()
+	if bytes.Equal(text, f.written) {
+		return
+	}
+	err := ashlar.WriteFile(f.path, text, 0o600)
+	if err == nil {
+		f.written = text
+	} else if !f.failed {
+		log.Warn("the state of alerts cannot be saved, so a restart may repeat a message", "error", err)
+	}
+	f.failed = err != nil
+}
