@@ -40,6 +40,7 @@ the volume at /data. The environment configures it:
   ASHLAR_KEYRING_FILE                    the encryption keys (default: created at the first start)
   ASHLAR_PROBE_LISTEN                    address of /live and /ready
   ASHLAR_METRICS                         true serves /metrics on the ports 7103, 7203 and 9100
+  ASHLAR_ALERT_MAIL_TO and others        one for each flag of "ashlar alert set"
   ASHLAR_LOG_LEVEL                       debug, info, warn (default) or error
 
 Three or more containers form a cluster with:

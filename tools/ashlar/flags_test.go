@@ -27,6 +27,7 @@ var meanings = map[string]string{
 	"endpoint": "URL", "erase": "erase|destroyed", "for": "how long|after this duration", "gateway": "gateway (of this .name|that will not)",
 	"group": "group", "hosts": "^number of hosts|^hosts per", "json": "JSON", "keyring": "keyring|encryption keys", "kms": "a key for SSE-KMS",
 	"measure": "baseline benchmark", "name": "name (in the certificate|of this server)", "objects": "objects .*read from",
+	"ca-file": "^PEM .* CA", "webhook": "URL.* webhook",
 	"force": "may be missing|their reads fail", "minio": "as MinIO", "one-server": "cluster one host", "seaweedfs": "as SeaweedFS",
 	"partition-size": "partitions? ", "prefix": "begin with|prefix of", "read-cache": "cache frequently read data", "region": "sign for", "role": "storage, gateway or operator",
 	"save": "as JSON to this", "seed": "^seed of", "since": "since this time or age", "size": "size of|length of", "small-max": "largest",

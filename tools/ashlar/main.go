@@ -49,7 +49,7 @@ func root() *cobra.Command {
 	cmd.AddCommand(daemonCommand(), placementCommand(), gatewayCommand(), devCommand(), statusCommand(),
 		diskCommand(), bucketCommand(), userCommand(), keyCommand(), policyCommand(), shardCommand(), partitionCommand(), backupCommand(), restoreCommand(), recoverCommand(), gcCommand(), repairCommand(), durabilityCommand(), notifyCommand(), traceCommand(), inspectCommand(), withSizes(withStatusBench(bench.Command())), simCommand(), configCommand(), generateCommand(), versionCommand())
 	cmd.AddCommand(changesCommand(), replicationCommand(), siteCommand(), findCommand(), undeleteCommand(), importCommand(), provisionCommand())
-	cmd.AddCommand(keyringCommand(), auditCommand())
+	cmd.AddCommand(keyringCommand(), auditCommand(), alertCommand())
 	cmd.AddCommand(setupCommand(), containerCommand(), memberCommand())
 	cmd.AddCommand(classCommand(), settingsCommand(), placementGroupsCommand(), scrubCommand())
 	cmd.AddCommand(accountCommand(), signOnCommand())

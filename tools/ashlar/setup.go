@@ -36,7 +36,8 @@ the command for the other servers.
 
 A disk that is not blank is never claimed. Running setup again is safe: it continues after a
 failure, and prints the keys and a new token. In a later run, --address, --listen, --console and
-the flags of HTTPS change the configuration and restart the services that need it.
+the flags of HTTPS change the configuration and restart the services that need it. The flags
+of alerts work in any run, apply to the entire cluster, and send a test message.
 
 --recover brings back a server that has lost its system disk, from its data disks. A single
 server needs --keyring or a restored /etc/ashlar, and one of a running cluster needs a token.
@@ -46,6 +47,7 @@ If all servers of a cluster have lost theirs, begin on one with --keyring and --
 installation and erases its disks.`,
 		Example: `  ashlar setup
   ashlar setup --console
+  ashlar setup --alert-mail-to ops@example.org --alert-mail-server smtp.example.org:587
   ashlar setup --disk /srv/ashlar
   ashlar setup --servers 3
   ashlar setup --join-file -
@@ -66,6 +68,9 @@ installation and erases its disks.`,
 			}
 			if err := checkSetupFlags(cmd, o.Recover, startOver); err != nil {
 				return exit.With(exit.Usage, err)
+			}
+			if o.Alerts, err = alertSettings(cmd.Flags(), "alert-"); err != nil {
+				return err
 			}
 			in, progress := bufio.NewReader(cmd.InOrStdin()), cmd.OutOrStdout()
 			if asJSON {
@@ -124,6 +129,7 @@ installation and erases its disks.`,
 	f.StringVar(&o.TLSCertFile, "tls-cert-file", "", "PEM `FILE` with the certificate chain for HTTPS")
 	f.StringVar(&o.TLSKeyFile, "tls-key-file", "", "PEM `FILE` with its private key")
 	f.BoolVar(&o.Console, "console", false, "turn on the web console on port 9002, also in a later run; without HTTPS, on loopback only")
+	addAlertFlags(f, "alert-")
 	f.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	f.BoolVar(&asJSON, "json", false, "print the result as one line of JSON, and the progress to standard error")
 	return cmd

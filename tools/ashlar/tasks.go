@@ -13,7 +13,7 @@ var tasks = []struct {
 }{
 	{"Try and install", []string{"setup", "dev", "config", "cert"}},
 	{"Run a service", []string{"daemon", "gateway", "placement", "container"}},
-	{"Check the cluster", []string{"status", "capacity", "events", "repair", "durability", "inspect", "trace", "gc"}},
+	{"Check the cluster", []string{"status", "alert", "capacity", "events", "repair", "durability", "inspect", "trace", "gc"}},
 	{"Manage disks and hosts", []string{"disk", "scrub", "host", "rack", "plan", "apply", "moves", "shard", "partition", "member", "placement-groups", "class", "settings"}},
 	{"Manage buckets and objects", []string{"bucket", "provision", "changes", "find", "undelete", "import", "replication", "notify"}},
 	{"Manage access", []string{"account", "user", "key", "policy", "sign-on", "keyring", "audit"}},

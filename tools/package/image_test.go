@@ -23,6 +23,7 @@ import (
 	"ashlar"
 	"ashlar/diskmgr/blockdev/looptest"
 	"ashlar/internal/integrationtest"
+	"ashlar/s3gw"
 	"ashlar/tools/internal/rigs/pages"
 )
 
@@ -179,7 +180,8 @@ func onVolume(t *testing.T, s store) {
 	check(t, syscall.Kill(c.pid(), syscall.SIGKILL))
 	<-c.ended
 
-	c = s.with("ASHLAR_CAPACITY=1GiB").run(t).healthy()
+	c = s.with("ASHLAR_CAPACITY=1GiB", "ASHLAR_ALERT_PING=http://127.0.0.1:9000"+s3gw.ReadyPath).run(t).healthy()
+	c.passes("/usr/bin/ashlar", "alert", "test")
 	get(t, c.s3("ADMIN", rootSecret))
 	if !strings.Contains(c.log(), "cannot shrink") {
 		t.Error("no warning about the lower capacity")

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -120,6 +121,9 @@ type container struct {
 	home   string
 	drives []string
 
+	// background has the work that ends with the context of the run.
+	background sync.WaitGroup
+
 	servers []*http.Server
 	unready atomic.Pointer[error] // why the start is not complete
 
@@ -198,6 +202,8 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 			server.Close()
 		}
 	}()
+	defer c.background.Wait()
+	defer fail(nil)
 	c.opt = Options{Name: "container", Address: "127.0.0.1", Disks: c.diskPatterns(), Code: c.env.code, RootAccessKey: c.env.accessKey, rootSecret: c.env.secret}
 	if err = f(ctx, c); ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -219,10 +225,10 @@ func volumeInUse(path string) error {
 func (o *Container) Serve(ctx context.Context) error {
 	err := o.with(ctx, func(ctx context.Context, c *container) error {
 		if c.env.cluster != nil {
-			return inTurn(ctx, c.serveProbes, c.preparePeer, c.issueCertificates, c.configure, c.servePeers,
+			return inTurn(ctx, c.serveProbes, c.preparePeer, c.issueCertificates, c.configure, c.followAlerts, c.servePeers,
 				c.untilInstruction(c.awaitRelease, c.awaitMove, c.startPeer, c.awaitGateway, c.createBuckets, c.serve))
 		}
-		return inTurn(ctx, c.serveProbes, c.checkFirstProvision, c.prepare, c.configure, c.serveCommands,
+		return inTurn(ctx, c.serveProbes, c.checkFirstProvision, c.prepare, c.configure, c.followAlerts, c.serveCommands,
 			c.untilInstruction(c.awaitRelease, c.start, c.awaitGateway, c.createBuckets, c.serve))
 	})
 	if errors.Is(err, errRestart) && ctx.Err() == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"ashlar"
+	"ashlar/placement/alert"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/textfile"
 	"ashlar/tools/internal/minioserver"
@@ -36,6 +37,7 @@ type environment struct {
 	metrics           bool
 	probeListen       string
 	logLevel          string
+	alerts            alert.Settings
 }
 
 // validDomain matches the names of zones and racks, which may be those of Kubernetes nodes.
@@ -91,6 +93,9 @@ func readEnvironment(getenv func(string) string, minio *minioserver.Settings) (e
 	}
 	if path := getenv("ASHLAR_PROVISION_FILE"); path != "" {
 		e.provision, e.provisionErr = provision.Load(path, getenv)
+	}
+	if e.alerts, err = readAlerts(getenv); err != nil {
+		return e, err
 	}
 	err = e.readServices(getenv)
 	return e, err

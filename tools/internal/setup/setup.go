@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/placement/alert"
 	"ashlar/placement/health"
 	"ashlar/tools/internal/drives"
 	"ashlar/tools/internal/recovery"
@@ -46,6 +47,8 @@ type Options struct {
 	Listen, TLSListen, TLSCertFile, TLSKeyFile string
 	// Console turns the console on, also in a later run.
 	Console bool
+	// Alerts are changes to the settings of the cluster's alerts, also in a later run.
+	Alerts alert.Settings
 
 	// Recover is for a server that has lost its system disk. Keyring is a copy of the cluster's.
 	Recover                           bool
@@ -82,6 +85,8 @@ type Result struct {
 
 	status health.Status
 	tunnel string // the command that reaches a console on loopback
+
+	alertsOff bool
 }
 
 // run is one invocation.
@@ -111,12 +116,15 @@ func Run(ctx context.Context, m *Machine, opt Options, out io.Writer) (*Result, 
 	if r.record, err = m.readRecord(); err != nil {
 		return nil, err
 	}
+	if err := r.checkAlerts(); err != nil {
+		return nil, err
+	}
 	if err := r.decide(ctx); err != nil {
 		return nil, err
 	}
 	r.result.Changed, r.joined = !r.record.Done, !r.record.Done
 	err = inTurn(ctx, r.replaceSaved, r.grantAccess, r.writeFiles, r.moveAddress, r.startMember, r.recoverData, r.claimDisks,
-		r.changeListeners, r.enableConsole, r.startServices, r.summarize)
+		r.changeListeners, r.enableConsole, r.startServices, r.setAlerts, r.summarize)
 	if err != nil {
 		return nil, fmt.Errorf("%w\nCorrect this and run `%s` again: it continues where it stopped", err, r.commandLine())
 	}

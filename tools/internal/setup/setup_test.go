@@ -217,6 +217,8 @@ func TestThreeServers(t *testing.T) {
 		t.Error("the record keeps the root secret")
 	}
 
+	second.checkAlerts(t)
+
 	first.stopped = nil
 	for _, changed := range []bool{true, false} {
 		res, err := first.run(t, Options{Console: true})

@@ -12,6 +12,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/s3gw"
 	"ashlar/s3gw/textfile"
+	"ashlar/tools/internal/alerts"
 	"ashlar/tools/internal/ui"
 	"ashlar/tools/settings"
 )
@@ -108,6 +109,9 @@ func (res *Result) Render(w io.Writer) error {
 		fmt.Fprintf(&b, "The console is at %s. From another machine, first run: %s\n", res.Console, res.tunnel)
 	default:
 		fmt.Fprintf(&b, "The console is at %s\n", res.Console)
+	}
+	if res.alertsOff {
+		fmt.Fprintln(&b, alerts.Off)
 	}
 	if res.Keyring != "" {
 		fmt.Fprintf(&b, "Keep a copy of %s outside the cluster: objects cannot be read without it.\n", res.Keyring)

@@ -113,6 +113,18 @@ console:
     hosts: []
     tls: []
 
+# Messages when the cluster needs you, as in docs/tasks/alerts.md. Each value is a flag of `ashlar alert set`.
+alerts:
+  mailTo: []
+  mailFrom: ""
+  # Such as smtp.example.org:587.
+  mailServer: ""
+  mailTLS: ""
+  mailUser: ""
+  # A Secret with any of the keys mailPassword, webhook, ntfy, ping and ca.
+  existingSecret: ""
+  delay: ""
+
 metrics:
   # Serves /metrics without authentication. A ServiceMonitor implies it.
   enabled: false

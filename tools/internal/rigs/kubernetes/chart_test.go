@@ -123,6 +123,7 @@ func TestBadValuesAreRejected(t *testing.T) {
 	needHelm(t)
 	for set, want := range map[string]string{
 		"replicas=2":                                             "use 1, or 3 and more",
+		"alerts.mailTo={a@example.org}":                          "alerts.mailServer",
 		"replicas=101":                                           "replicas",
 		"persistance.size=1Gi":                                   "persistance",
 		"persistence.size=10GB":                                  "size",

@@ -73,6 +73,10 @@ func TestPages(t *testing.T) {
 			if page == compressionPage {
 				r.storeDump()
 			}
+			if page == alertsPage {
+				r.run("ashlar host out-after 20s && ashlar dev kill-disk b1/d02")
+				r.await("ashlar status", "safe to pull", passing)
+			}
 			r.showPage(page)
 		}
 		return
@@ -134,6 +138,8 @@ func TestPages(t *testing.T) {
 	r.run("ashlar host out-after 1h")
 	r.show("tasks/disks.md", "Replace a failed disk", 0)
 	r.show("tasks/disks.md", "Find a drive", 0)
+	r.showPage(alertsPage)
+	r.run("ashlar alert off")
 	r.await("ashlar events", "REPAIR_DONE", "")
 	r.show("tasks/status.md", "History", 0)
 	r.show("tasks/classes.md", "Change the erasure code", 0)
@@ -161,7 +167,10 @@ func TestPages(t *testing.T) {
 	r.checkAllShown()
 }
 
-const compressionPage = "tasks/compression.md"
+const (
+	alertsPage      = "tasks/alerts.md"
+	compressionPage = "tasks/compression.md"
+)
 
 // storeDump creates the bucket that compressionPage converts.
 func (r *reader) storeDump() {
@@ -193,7 +202,7 @@ func start(t *testing.T, webhookFails *atomic.Bool) (*reader, *dev.Processes) {
 	cfg.Webhook, cfg.ReplicateTo = webhook.URL, "http://"+cfg.S3
 	cluster := clustertest.StartMany(t, cfg)
 	return &reader{t: t, dir: dir, shown: map[string]int{}, env: []string{
-		"PATH=" + filepath.Dir(devtest.Program(t)) + ":" + os.Getenv("PATH"), "TZ=UTC", "AWS_EC2_METADATA_DISABLED=true",
+		"PATH=" + filepath.Dir(devtest.Program(t)) + ":" + os.Getenv("PATH"), "TZ=UTC", "WEBHOOK_URL=" + webhook.URL, "AWS_EC2_METADATA_DISABLED=true",
 		"AWS_ENDPOINT_URL=" + cluster.S3(), "AWS_DEFAULT_REGION=us-east-1",
 		"AWS_ACCESS_KEY_ID=" + cfg.AccessKey, "AWS_SECRET_ACCESS_KEY=" + cfg.SecretKey,
 	}}, cluster

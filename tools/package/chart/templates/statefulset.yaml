@@ -3,6 +3,13 @@
 {{- $component := empty $cluster | ternary "single" "cluster" }}
 {{- $ownClaim := and (include "ashlar.persistent" .) (not .Values.persistence.existingClaim) }}
 {{- $disks := untilStep 1 (add1 .Values.blockVolumes.count | int) 1 }}
+{{- $alerts := .Values.alerts | default dict }}
+{{- if ne (empty $alerts.mailTo) (empty $alerts.mailServer) }}
+{{- fail "alerts.mailTo and alerts.mailServer need each other" }}
+{{- end }}
+{{- if and $alerts.mailUser (not $alerts.existingSecret) }}
+{{- fail "alerts.mailUser needs alerts.existingSecret, with the key mailPassword" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -84,10 +91,22 @@ spec:
               "ASHLAR_CAPACITY" .Values.persistence.capacity
               "ASHLAR_CODE" .Values.erasureCode
               "ASHLAR_METRICS" (include "ashlar.metrics" .)
+              "ASHLAR_ALERT_MAIL_TO" (join "," $alerts.mailTo)
+              "ASHLAR_ALERT_MAIL_FROM" $alerts.mailFrom
+              "ASHLAR_ALERT_MAIL_SERVER" $alerts.mailServer
+              "ASHLAR_ALERT_MAIL_TLS" $alerts.mailTLS
+              "ASHLAR_ALERT_MAIL_USER" $alerts.mailUser
+              "ASHLAR_ALERT_DELAY" $alerts.delay
               "ASHLAR_GATEWAY_CONFIG" (include "ashlar.gatewayConfig" . | trim)
               "ASHLAR_DAEMON_CONFIG" .Values.daemonConfig }}
             {{- with $value }}
             - {name: {{ $variable }}, value: {{ replace "$" "$$" . | quote }}}
+            {{- end }}
+            {{- end }}
+            {{- if $alerts.existingSecret }}
+            {{- range $key := list "mailPassword" "webhook" "ntfy" "ping" "ca" }}
+            - name: ASHLAR_ALERT_{{ snakecase $key | upper }}
+              valueFrom: {secretKeyRef: {name: {{ quote $alerts.existingSecret }}, key: {{ $key }}, optional: true}}
             {{- end }}
             {{- end }}
             {{- if $cluster }}
@@ -135,6 +154,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: auth, mountPath: /auth, readOnly: true}
+            {{- if $alerts.existingSecret }}
+            - {name: alerts, mountPath: /alerts, readOnly: true}
+            {{- end }}
             {{- if .Values.provision }}
             - {name: provision, mountPath: /provision, readOnly: true}
             {{- end }}
@@ -174,6 +196,10 @@ spec:
                   name: {{ quote . }}
                   items: [{key: keyring, path: keyring}]
               {{- end }}
+        {{- with $alerts.existingSecret }}
+        # Each key is optional, but a misspelled Secret must not turn alerts off.
+        - {name: alerts, secret: {secretName: {{ quote . }}, defaultMode: 288}}
+        {{- end }}
         {{- if .Values.provision }}
         - {name: provision, configMap: {name: {{ $name }}-provision}}
         {{- end }}

@@ -8,6 +8,7 @@ erasureCode: 4+2
 provision:
   buckets:
     photos: {quota: {objects: 10000000}}
+alerts: {mailTo: [a@example.org, b@example.org], mailFrom: s3@example.org, mailServer: "smtp.example.org:465", mailTLS: tls, mailUser: s3, existingSecret: alerts, delay: 15m}
 mountSecrets: [a.b, c]
 gatewayConfig: |
   region = "eu"
