@@ -71,6 +71,19 @@ func (s *server) plug(d *disk) error {
 	return nil
 }
 
+// exchange pulls the disk in a bay, and plugs in a blank one.
+func (s *server) exchange(bay int, dir string) error {
+	if err := os.Remove(s.path(s.disks[bay].path)); err != nil {
+		return err
+	}
+	fresh, err := newDisk(dir)
+	if err != nil {
+		return err
+	}
+	s.disks[bay] = fresh
+	return s.plug(fresh)
+}
+
 var diskGroup = regexp.MustCompile(`(?m)^ashlar:[^:]*:(\d+):`)
 
 // settle does for a disk what the udev rule of the package does on a real server, as

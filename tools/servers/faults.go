@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -81,18 +80,10 @@ func (c *cluster) replace(ctx context.Context) error {
 	if err := c.read(c.endpoints()...); err != nil {
 		return err
 	}
-	if err := os.Remove(s.path(old.path)); err != nil {
+	if err := s.exchange(bay, c.dir); err != nil {
 		return err
 	}
-	fresh, err := newDisk(c.dir)
-	if err != nil {
-		return err
-	}
-	s.disks[bay] = fresh
-	if err := s.plug(fresh); err != nil {
-		return err
-	}
-	err = until(ctx, 2*time.Minute, func() error {
+	err := until(ctx, 2*time.Minute, func() error {
 		_, err := s.sh(line) // says that the disk still serves, until the quorum knows that it is dead
 		if err != nil && strings.Contains(err.Error(), "a certificate with the role operator") {
 			return nil

@@ -6,6 +6,7 @@
 //	go run ./tools/servers -upgrade     # from the first release, set up by hand, to the package and to TLS
 //	go run ./tools/servers -example     # follows docs/start/install-example.md
 //	go run ./tools/servers -setup       # ashlar setup on one server, and on three others
+//	go run ./tools/servers -alerts      # mail for a dead disk, its replacement and a lost quorum
 //
 // The servers boot systemd in containers of systemd-nspawn. Their disks are loop devices, and each
 // is placement member, host and gateway at once; HAProxy runs on the first. What is run on them
@@ -49,6 +50,7 @@ const (
 	upgrade = "upgrade"
 	example = "example"
 	setup   = "setup"
+	alerts  = "alerts"
 )
 
 func main() {
@@ -76,6 +78,8 @@ func command() error {
 	flag.BoolFunc("upgrade", "take over servers that were set up by hand with the first release", func(string) error { kind = upgrade; return nil })
 	flag.BoolFunc("example", "follow the example installation, create a user and replace a disk", func(string) error { kind = example; return nil })
 	flag.BoolFunc("setup", "use ashlar setup on one server and on three others, recover one of each, and stop one", func(string) error { kind = setup; return nil })
+	flag.BoolFunc("alerts", "get mail for a dead disk, its replacement and two stopped servers", func(string) error { kind = alerts; return nil })
+	built := flag.String("deb", "", "install this `package` instead of building one")
 	flag.Parse()
 	if os.Geteuid() != 0 {
 		return errors.New("only root can boot servers")
@@ -90,7 +94,11 @@ func command() error {
 	if *cache, err = filepath.Abs(*cache); err != nil {
 		return err
 	}
-	root, err := rootFS(ctx, *cache)
+	include := packages
+	if kind == alerts {
+		include += "," + mailPackage
+	}
+	root, err := rootFS(ctx, *cache, include)
 	if err != nil {
 		return err
 	}
@@ -100,7 +108,10 @@ func command() error {
 			return err
 		}
 	}
-	deb, err := buildPackage()
+	deb, err := filepath.Abs(*built)
+	if *built == "" {
+		deb, err = buildPackage()
+	}
 	if err != nil {
 		return err
 	}

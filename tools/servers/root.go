@@ -33,7 +33,7 @@ umount "$memory"
 rmdir "$memory"`
 
 // rootFS returns the root file system in the cache folder, and makes it if there is none.
-func rootFS(ctx context.Context, cache string) (string, error) {
+func rootFS(ctx context.Context, cache, packages string) (string, error) {
 	root := filepath.Join(cache, fmt.Sprintf("%s-%08x", suite, crc32.ChecksumIEEE([]byte(packages))))
 	return root, once(root, func(making string) error {
 		cmd := exec.CommandContext(ctx, "unshare", "--mount", "bash", "-ec", makeRoot, making, packages, suite)

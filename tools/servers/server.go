@@ -118,7 +118,15 @@ func (s *server) boot(ctx context.Context, n *network.Network, deb string) error
 
 // reboot lets the server go down and boots it again.
 func (s *server) reboot(ctx context.Context, n *network.Network, deb string) error {
-	if _, err := s.sh("systemctl reboot"); err != nil {
+	if err := s.shutDown("reboot"); err != nil {
+		return err
+	}
+	return s.boot(ctx, n, deb)
+}
+
+// shutDown runs a command of systemctl, and waits until the server is down.
+func (s *server) shutDown(command string) error {
+	if _, err := s.sh("systemctl " + command); err != nil {
 		return err
 	}
 	select {
@@ -126,7 +134,7 @@ func (s *server) reboot(ctx context.Context, n *network.Network, deb string) err
 	case <-time.After(bootTime):
 		return fmt.Errorf("%s does not go down", s.name)
 	}
-	return s.boot(ctx, n, deb)
+	return nil
 }
 
 // findInit finds the only child of nspawn that is process 1 in its namespace.

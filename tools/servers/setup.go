@@ -119,9 +119,17 @@ func (c *cluster) bucketAndKey(s *server) error {
 
 func (c *cluster) setupThree() error {
 	out, err := c.setup(c.servers[0], setupHeading, installPage, 0, "")
+	if err != nil {
+		return err
+	}
+	return c.joinTwo(out)
+}
+
+// joinTwo takes what setup has printed on the first server.
+func (c *cluster) joinTwo(out string) error {
 	token := joinToken.FindString(out)
-	if err != nil || token == "" {
-		return errors.Join(err, errors.New("no token for the next server was printed: "+out))
+	if token == "" {
+		return errors.New("no token for the next server was printed: " + out)
 	}
 	for _, s := range c.servers[1:3] {
 		if _, err := c.setupUnshown(s, setupHeading, installPage, 1, token); err != nil {

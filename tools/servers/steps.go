@@ -24,6 +24,8 @@ func (c *cluster) steps(kind string) []step {
 		return append([]step{boot}, c.upgradeSteps()...)
 	case setup:
 		return append([]step{boot}, c.setupSteps()...)
+	case alerts:
+		return append([]step{boot}, c.alertSteps()...)
 	case example:
 		return append([]step{boot}, c.exampleSteps()...)
 	}

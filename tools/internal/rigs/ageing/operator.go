@@ -11,9 +11,11 @@ import (
 	"ashlar/placement/topology"
 )
 
-// attend follows the status until the cluster is HEALTHY and no disk is named.
+// attend waits for the alerts, and follows the status until the cluster is HEALTHY and no disk is named.
 func (r *run) attend() {
+	r.awaitAlerts()
 	r.eventually(repairLag, r.followStatus)
+	r.awaitResolved()
 	r.checkMetrics()
 }
 

@@ -29,6 +29,8 @@ const (
 	pathReplaced    = "a failed drive is replaced"
 	pathEmptied     = "a drive is replaced that still works"
 	pathCleared     = "the errors of a disk are cleared"
+	pathAlerted     = "an alert names a disk that needs a person"
+	pathResolved    = "an alert says that a disk is resolved"
 )
 
 func pathNamed(m mode) string { return "a " + string(m) + " drive is named" }
@@ -40,6 +42,7 @@ func HardPaths() []string {
 		pathWriteHeals, pathWriteFails, pathWriteInVain, pathScrubbed, pathAssembled, pathLastResort, pathUnreadable,
 		pathNamed(slow), pathNamed(hanging), pathNamed(readOnly), pathNamed(dropped), pathNamed(dead), pathErased,
 		pathReturned, pathRemembered, pathWhileOff, pathReplaced, pathEmptied, pathCleared,
+		pathAlerted, pathResolved,
 	}
 }
 

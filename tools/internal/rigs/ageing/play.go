@@ -26,6 +26,7 @@ type Cluster interface {
 	Servers
 	Bays
 	Commands
+	Alerts
 	Clock
 	Logf(format string, args ...any)
 }
@@ -98,12 +99,15 @@ type run struct {
 	keysMade int
 	unwanted []string // keys that are yet to be deleted
 	summary  string   // of the last status
+
+	inbox   Inbox
+	alerted map[string]bool // the disks that a message has named, until another says that they are resolved
 }
 
 // Play installs the cluster and takes it through the schedule. It returns how often each hard path
 // was reached, and the first violation.
 func Play(s Schedule, c Cluster) (paths map[string]int, err error) {
-	r := &run{Cluster: c, schedule: s, rand: rand.New(rand.NewPCG(s.Seed, 1)), paths: pathCounts{counts: map[string]int{}}}
+	r := &run{Cluster: c, schedule: s, rand: rand.New(rand.NewPCG(s.Seed, 1)), paths: pathCounts{counts: map[string]int{}}, alerted: map[string]bool{}}
 	for i := range s.Servers * s.Drives {
 		r.addDrive(i / s.Drives)
 	}
@@ -111,6 +115,7 @@ func Play(s Schedule, c Cluster) (paths map[string]int, err error) {
 		return nil, err
 	}
 	defer r.endFaults() // a process cannot end while its drive hangs
+	r.must(c.Subscribe(&r.inbox))
 	r.populate()
 	for _, step := range s.Steps {
 		if step.After > 0 {
@@ -153,6 +158,10 @@ func (r *run) play(step Step) {
 		r.Idle(step.After)
 	}
 	r.Logf("%v", step)
+	if step.Fault == noFault {
+		r.plannedRestarts()
+		return
+	}
 	d := oneOf(r.rand, r.inUse()...)
 	f := faults[slices.IndexFunc(faults, func(f fault) bool { return f.name == step.Fault })]
 	if step.WhileOff {

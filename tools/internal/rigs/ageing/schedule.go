@@ -3,6 +3,7 @@ package ageing
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 )
@@ -57,6 +58,19 @@ func Generate(seed uint64) Schedule {
 		s.Steps = append(s.Steps, step)
 	}
 	return s
+}
+
+// noFault is the step of a healthy schedule.
+const noFault = "planned restarts"
+
+// Healthy returns a year on the same servers without any fault, in which all are restarted every quarter.
+func (s Schedule) Healthy() Schedule {
+	s.Steps = slices.Repeat([]Step{{Fault: noFault, After: 92 * day}}, 4)
+	return s
+}
+
+func (s Schedule) healthy() bool {
+	return !slices.ContainsFunc(s.Steps, func(step Step) bool { return step.Fault != noFault })
 }
 
 func (s Schedule) String() string {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -246,6 +247,12 @@ func (c *loopCluster) Clear(disk string) error {
 func (c *loopCluster) Spread() error {
 	_, err := c.cluster.Placement().Spread(c.t.Context())
 	return err
+}
+
+func (c *loopCluster) Subscribe(inbox *ageing.Inbox) error {
+	chat := httptest.NewServer(inbox)
+	c.t.Cleanup(chat.Close)
+	return inbox.Connect(c.t.Context(), c.cluster.Placement(), chat.URL, "10s")
 }
 
 func (c *loopCluster) command(args ...string) error {

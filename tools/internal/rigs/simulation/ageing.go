@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -228,6 +230,23 @@ func (c ageingCluster) Clear(disk string) error {
 	n := slices.IndexFunc(m.Disks, func(d topology.Disk) bool { return d.Name == disk && m.Host(d.Host) != nil })
 	_, err := c.w.operator.ClearDisk(c.w.ctx, topology.DiskNum(n))
 	return err
+}
+
+// inboxTransport hands requests to the inbox without a network.
+type inboxTransport struct{ *ageing.Inbox }
+
+func (t inboxTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	t.ServeHTTP(w, req)
+	return w.Result(), nil
+}
+
+func (c ageingCluster) Subscribe(inbox *ageing.Inbox) error {
+	w := c.w
+	w.depose()
+	w.change(func() { w.quorum.webhook, w.quorum.dir = inboxTransport{inbox}, c.dir })
+	w.elect()
+	return w.retry(func() error { return inbox.Connect(w.ctx, w.operator, "http://chat.invalid", "") })
 }
 
 func (c ageingCluster) Pause(urgent bool) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"net/http"
 	"path"
 	"reflect"
 	"slices"
@@ -40,6 +41,9 @@ type quorum struct {
 	ctx     context.Context // ends with the term
 	// commands are the audit records that no gateway has collected.
 	commands []audit.Record
+	// webhook is nil unless the leader sends alerts. It keeps their state in dir.
+	webhook http.RoundTripper
+	dir     string
 }
 
 // elect starts a term, unless one runs or the quorum is down.
@@ -55,7 +59,7 @@ func (w *world) elect() {
 	q.term++
 	q.ctx, q.serving, q.service = ctx, p, nil
 	cfg := placement.Config{
-		Name: quorumName, Dir: "/placement", Cluster: "simulation", Log: w.log,
+		Name: quorumName, Dir: cmp.Or(q.dir, "/placement"), Cluster: "simulation", Log: w.log, AlertTransport: q.webhook,
 		Peers: map[string]string{quorumName: "http://" + quorumAddr}, RPC: map[string]string{quorumName: quorumAddr},
 		New: placement.NewCluster{
 			Large: s.Large, Small: s.Small, SmallMax: cmp.Or(s.SmallMax, smallMax), StripeSize: cmp.Or(s.StripeBytes, uint32(s.stripeSize())), Groups: s.Groups,
@@ -93,7 +97,8 @@ type quorumConn struct {
 	from *process
 }
 
-var methods = slices.Concat(wire.Placement_ServiceDesc.Methods, wire.Maintenance_ServiceDesc.Methods, wire.Formats_ServiceDesc.Methods, wire.Disks_ServiceDesc.Methods)
+var methods = slices.Concat(wire.Placement_ServiceDesc.Methods, wire.Maintenance_ServiceDesc.Methods, wire.Formats_ServiceDesc.Methods, wire.Disks_ServiceDesc.Methods,
+	wire.Alerts_ServiceDesc.Methods)
 
 // assign copies a message. Its parts are shared: neither side changes them.
 func assign(to, from any) { reflect.ValueOf(to).Elem().Set(reflect.ValueOf(from).Elem()) }

@@ -63,6 +63,24 @@ func TestAgeing(t *testing.T) {
 	}
 }
 
+// TestAgeingWithoutFaults requires that a year with planned restarts causes no alert, on one server and on three.
+func TestAgeingWithoutFaults(t *testing.T) {
+	integrationtest.Slow(t, "plays years")
+	if !seeded.Linked() {
+		t.Skip("the runtime is not seeded")
+	}
+	besideOthers(t)
+	w := &worker{t: t}
+	defer w.stop()
+	for seed := uint64(1); seed <= 2; seed++ {
+		s := simulation.GenerateAgeing(seed)
+		*s.Ageing = s.Ageing.Healthy()
+		if r := w.play(s); r.Failure != nil {
+			t.Error(report(nil, s, r, false))
+		}
+	}
+}
+
 // playAgeing shares the seeds among the workers, and closes the channel after the last result.
 func playAgeing(t *testing.T, first, last uint64) <-chan simulation.Result {
 	queue, results := make(chan uint64), make(chan simulation.Result)
