@@ -92,6 +92,14 @@ func (q alertQuorum) Exchange(ctx context.Context, share []byte) (replies [][]by
 	return replies, silent
 }
 
+func (q alertQuorum) Relay(ctx context.Context, member string, request []byte) error {
+	conn, err := q.peerConn(member)
+	if err == nil {
+		_, err = wire.NewAlertsClient(conn).RelayAlert(ctx, &wire.AlertShare{Share: request})
+	}
+	return err
+}
+
 func (q alertQuorum) View(ctx context.Context, ageMax time.Duration) alerter.View {
 	if sched := q.sched.Load(); sched != nil {
 		if v, err := sched.alertView(ageMax); err == nil {
@@ -188,4 +196,9 @@ func (s *service) TestAlert(ctx context.Context, req *wire.TestAlertRequest) (*w
 // ShareAlerts responds to another member's Exchange.
 func (s *service) ShareAlerts(_ context.Context, req *wire.AlertShare) (*wire.AlertShare, error) {
 	return &wire.AlertShare{Share: s.m.alerts.Share(req.GetShare())}, nil
+}
+
+// RelayAlert responds to another member's Relay.
+func (s *service) RelayAlert(ctx context.Context, req *wire.AlertShare) (*wire.AlertShare, error) {
+	return &wire.AlertShare{}, wire.Status(s.m.alerts.Relay(ctx, req.GetShare()))
 }

@@ -35,7 +35,7 @@ const (
 )
 
 // unaudited are the calls that change nothing, or by which services report and renew. Any other is recorded.
-var unaudited = strings.Fields("Heartbeat Status Ping Shards Hosts History Join Plan Moves Renew OkToStop Members CollectAudit ReadMark AlertStatus TestAlert ShareAlerts")
+var unaudited = strings.Fields("Heartbeat Status Ping Shards Hosts History Join Plan Moves Renew OkToStop Members CollectAudit ReadMark AlertStatus TestAlert ShareAlerts RelayAlert")
 
 // command is the audit record of a call, in the format of s3gw/audit. Its methods accept nil.
 type command struct {

@@ -50,7 +50,7 @@ func allRules() wire.Rules {
 	for _, call := range wire.Alerts_ServiceDesc.Methods {
 		all[call.MethodName] = []wire.Role{wire.RoleOperator, wire.RolePlacement}
 	}
-	all["ShareAlerts"] = []wire.Role{wire.RolePlacement}
+	all["ShareAlerts"], all["RelayAlert"] = []wire.Role{wire.RolePlacement}, []wire.Role{wire.RolePlacement}
 	all["CollectAudit"] = []wire.Role{wire.RoleGateway} // an operator could drop the records of its own commands
 	return all
 }

@@ -371,13 +371,15 @@ const file_alerts_proto_rawDesc = "" +
 	"\x06status\x18\x01 \x01(\fR\x06status\"\"\n" +
 	"\n" +
 	"AlertShare\x12\x14\n" +
-	"\x05share\x18\x01 \x01(\fR\x05share2\xb5\x03\n" +
+	"\x05share\x18\x01 \x01(\fR\x05share2\x85\x04\n" +
 	"\x06Alerts\x12T\n" +
 	"\tSetAlerts\x12%.ashlar.placement.v1.SetAlertsRequest\x1a .ashlar.placement.v1.AlertsReply\x12T\n" +
 	"\tMuteAlert\x12%.ashlar.placement.v1.MuteAlertRequest\x1a .ashlar.placement.v1.AlertsReply\x12X\n" +
 	"\vAlertStatus\x12'.ashlar.placement.v1.AlertStatusRequest\x1a .ashlar.placement.v1.AlertsReply\x12T\n" +
 	"\tTestAlert\x12%.ashlar.placement.v1.TestAlertRequest\x1a .ashlar.placement.v1.AlertsReply\x12O\n" +
-	"\vShareAlerts\x12\x1f.ashlar.placement.v1.AlertShare\x1a\x1f.ashlar.placement.v1.AlertShareB\x17Z\x15ashlar/placement/wireb\x06proto3"
+	"\vShareAlerts\x12\x1f.ashlar.placement.v1.AlertShare\x1a\x1f.ashlar.placement.v1.AlertShare\x12N\n" +
+	"\n" +
+	"RelayAlert\x12\x1f.ashlar.placement.v1.AlertShare\x1a\x1f.ashlar.placement.v1.AlertShareB\x17Z\x15ashlar/placement/wireb\x06proto3"
 
 var (
 	file_alerts_proto_rawDescOnce sync.Once
@@ -406,13 +408,15 @@ var file_alerts_proto_depIdxs = []int32{
 	2, // 2: ashlar.placement.v1.Alerts.AlertStatus:input_type -> ashlar.placement.v1.AlertStatusRequest
 	3, // 3: ashlar.placement.v1.Alerts.TestAlert:input_type -> ashlar.placement.v1.TestAlertRequest
 	5, // 4: ashlar.placement.v1.Alerts.ShareAlerts:input_type -> ashlar.placement.v1.AlertShare
-	4, // 5: ashlar.placement.v1.Alerts.SetAlerts:output_type -> ashlar.placement.v1.AlertsReply
-	4, // 6: ashlar.placement.v1.Alerts.MuteAlert:output_type -> ashlar.placement.v1.AlertsReply
-	4, // 7: ashlar.placement.v1.Alerts.AlertStatus:output_type -> ashlar.placement.v1.AlertsReply
-	4, // 8: ashlar.placement.v1.Alerts.TestAlert:output_type -> ashlar.placement.v1.AlertsReply
-	5, // 9: ashlar.placement.v1.Alerts.ShareAlerts:output_type -> ashlar.placement.v1.AlertShare
-	5, // [5:10] is the sub-list for method output_type
-	0, // [0:5] is the sub-list for method input_type
+	5, // 5: ashlar.placement.v1.Alerts.RelayAlert:input_type -> ashlar.placement.v1.AlertShare
+	4, // 6: ashlar.placement.v1.Alerts.SetAlerts:output_type -> ashlar.placement.v1.AlertsReply
+	4, // 7: ashlar.placement.v1.Alerts.MuteAlert:output_type -> ashlar.placement.v1.AlertsReply
+	4, // 8: ashlar.placement.v1.Alerts.AlertStatus:output_type -> ashlar.placement.v1.AlertsReply
+	4, // 9: ashlar.placement.v1.Alerts.TestAlert:output_type -> ashlar.placement.v1.AlertsReply
+	5, // 10: ashlar.placement.v1.Alerts.ShareAlerts:output_type -> ashlar.placement.v1.AlertShare
+	5, // 11: ashlar.placement.v1.Alerts.RelayAlert:output_type -> ashlar.placement.v1.AlertShare
+	6, // [6:12] is the sub-list for method output_type
+	0, // [0:6] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name

@@ -24,6 +24,7 @@ const (
 	Alerts_AlertStatus_FullMethodName = "/ashlar.placement.v1.Alerts/AlertStatus"
 	Alerts_TestAlert_FullMethodName   = "/ashlar.placement.v1.Alerts/TestAlert"
 	Alerts_ShareAlerts_FullMethodName = "/ashlar.placement.v1.Alerts/ShareAlerts"
+	Alerts_RelayAlert_FullMethodName  = "/ashlar.placement.v1.Alerts/RelayAlert"
 )
 
 // AlertsClient is the client API for Alerts service.
@@ -42,6 +43,8 @@ type AlertsClient interface {
 	TestAlert(ctx context.Context, in *TestAlertRequest, opts ...grpc.CallOption) (*AlertsReply, error)
 	// ShareAlerts lets two members exchange what has been reported. It needs no quorum.
 	ShareAlerts(ctx context.Context, in *AlertShare, opts ...grpc.CallOption) (*AlertShare, error)
+	// RelayAlert delivers a message that another member could not. It needs no quorum.
+	RelayAlert(ctx context.Context, in *AlertShare, opts ...grpc.CallOption) (*AlertShare, error)
 }
 
 type alertsClient struct {
@@ -102,6 +105,16 @@ func (c *alertsClient) ShareAlerts(ctx context.Context, in *AlertShare, opts ...
 	return out, nil
 }
 
+func (c *alertsClient) RelayAlert(ctx context.Context, in *AlertShare, opts ...grpc.CallOption) (*AlertShare, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AlertShare)
+	err := c.cc.Invoke(ctx, Alerts_RelayAlert_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AlertsServer is the server API for Alerts service.
 // All implementations must embed UnimplementedAlertsServer
 // for forward compatibility.
@@ -118,6 +131,8 @@ type AlertsServer interface {
 	TestAlert(context.Context, *TestAlertRequest) (*AlertsReply, error)
 	// ShareAlerts lets two members exchange what has been reported. It needs no quorum.
 	ShareAlerts(context.Context, *AlertShare) (*AlertShare, error)
+	// RelayAlert delivers a message that another member could not. It needs no quorum.
+	RelayAlert(context.Context, *AlertShare) (*AlertShare, error)
 	mustEmbedUnimplementedAlertsServer()
 }
 
@@ -142,6 +157,9 @@ func (UnimplementedAlertsServer) TestAlert(context.Context, *TestAlertRequest) (
 }
 func (UnimplementedAlertsServer) ShareAlerts(context.Context, *AlertShare) (*AlertShare, error) {
 	return nil, status.Error(codes.Unimplemented, "method ShareAlerts not implemented")
+}
+func (UnimplementedAlertsServer) RelayAlert(context.Context, *AlertShare) (*AlertShare, error) {
+	return nil, status.Error(codes.Unimplemented, "method RelayAlert not implemented")
 }
 func (UnimplementedAlertsServer) mustEmbedUnimplementedAlertsServer() {}
 func (UnimplementedAlertsServer) testEmbeddedByValue()                {}
@@ -254,6 +272,24 @@ func _Alerts_ShareAlerts_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Alerts_RelayAlert_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AlertShare)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AlertsServer).RelayAlert(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Alerts_RelayAlert_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AlertsServer).RelayAlert(ctx, req.(*AlertShare))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Alerts_ServiceDesc is the grpc.ServiceDesc for Alerts service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -280,6 +316,10 @@ var Alerts_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ShareAlerts",
 			Handler:    _Alerts_ShareAlerts_Handler,
+		},
+		{
+			MethodName: "RelayAlert",
+			Handler:    _Alerts_RelayAlert_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -32,6 +32,13 @@ type Quorum interface {
 	// Load returns the member's replica of the stored value, or nil. Store replaces the value of that revision.
 	Load(ctx context.Context) (value []byte, revision int64, err error)
 	Store(ctx context.Context, value []byte, revision int64) error
+	Peers
+}
+
+// Peers are the other members.
+type Peers interface {
+	// Relay calls Alerter.Relay on one of them.
+	Relay(ctx context.Context, member string, request []byte) error
 	// Exchange calls Share on the other members, and names those that do not respond.
 	Exchange(ctx context.Context, share []byte) (replies [][]byte, silent []string)
 }
@@ -58,15 +65,22 @@ type Alerter struct {
 		ledger ledger
 		// sender is the result of the last election, and delivering is set while messages are in flight.
 		sender, delivering bool
-		// notBefore has the time of the next attempt, by the id of a destination.
-		notBefore map[string]time.Time
+		// others were ready at the last election.
+		others []string
+		// retries are by the id of their destination.
+		retries map[string]retry
 	}
+}
+
+type retry struct {
+	failures  int
+	notBefore time.Time
 }
 
 // New reads the member's files.
 func New(cfg Config, quorum Quorum) *Alerter {
 	a := &Alerter{cfg: cfg, quorum: quorum}
-	a.mu.ledger, a.mu.notBefore = newLedger(), map[string]time.Time{}
+	a.mu.ledger, a.mu.retries = newLedger(), map[string]retry{}
 	a.policyFile.load(filepath.Join(cfg.Dir, "alerts.json"), &a.mu.policy)
 	a.ledgerFile.load(filepath.Join(cfg.Dir, "alerts-sent.json"), &a.mu.ledger)
 	if !a.mu.ledger.valid() {
@@ -162,16 +176,21 @@ func (a *Alerter) adopt(text []byte) (other share) {
 func (a *Alerter) elect(ctx context.Context) (sender bool, silent []string) {
 	replies, silent := a.quorum.Exchange(ctx, a.ownShare())
 	leads, sender := a.quorum.Leads(), true
+	var others []string
 	for _, reply := range replies {
 		other := a.adopt(reply)
+		if !other.Ready {
+			continue
+		}
+		others = append(others, other.Member)
 		precedes := other.Leads && !leads || other.Leads == leads && other.Member < a.cfg.Name
-		if other.Ready && (precedes || other.Delivering) {
+		if precedes || other.Delivering {
 			sender = false
 		}
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.mu.sender = sender
+	a.mu.sender, a.mu.others = sender, others
 	return sender, silent
 }
 
@@ -214,7 +233,7 @@ func (a *Alerter) due(s *survey, ping bool) (due []delivery) {
 		} else {
 			working++
 		}
-		if n := a.mu.ledger.newsFor(d, s); n != nil && !s.now.Before(a.mu.notBefore[d.id]) {
+		if n := a.mu.ledger.newsFor(d, s); n != nil && !s.now.Before(a.mu.retries[d.id].notBefore) {
 			due = append(due, delivery{to: d, message: s.message(n, d, a.cfg.Name), news: n})
 		}
 	}
@@ -228,7 +247,11 @@ func (a *Alerter) deliver(ctx context.Context, all []delivery) {
 	for i := range all {
 		wg.Go(func() {
 			d := &all[i]
-			if d.err = d.to.send(ctx, a.cfg.Transport, d.message); d.err == nil || ctx.Err() == nil {
+			d.err = d.to.send(ctx, a.cfg.Transport, d.message)
+			if d.err != nil && d.news != nil && a.relay(ctx, *d) {
+				d.err = nil
+			}
+			if d.err == nil || ctx.Err() == nil {
 				a.record(*d)
 				a.saveLedger()
 			}
@@ -242,15 +265,15 @@ func (a *Alerter) record(d delivery) {
 	defer a.mu.Unlock()
 	failed := a.mu.ledger.Reports[d.to.id].fails()
 	a.mu.ledger.record(d.to, a.cfg.Name, d.news, d.err)
-	delete(a.mu.notBefore, d.to.id)
 	if d.err == nil {
+		delete(a.mu.retries, d.to.id)
 		if d.news != nil {
 			a.cfg.Log.Info("an alert was sent", "destination", d.to.name, "title", d.message.title)
 		}
 		return
 	}
 	age := time.Since(a.mu.ledger.Reports[d.to.id].Failure.Since).Abs()
-	a.mu.notBefore[d.to.id] = time.Now().Add(min(age, retryMax))
+	a.mu.retries[d.to.id] = retry{a.mu.retries[d.to.id].failures + 1, time.Now().Add(min(age, retryMax))}
 	if !failed {
 		a.cfg.Log.Warn("an alert was not delivered, and is tried again", "destination", d.to.name, "error", d.err)
 	}

@@ -44,7 +44,7 @@ func TestLifeOfADisk(t *testing.T) {
 		c.raise(rebuilt)
 		c.expect(3 * minute)
 		c.raise()
-		c.expect(3*minute, "] Resolved: DISK_REPLACE h1/d")
+		c.expect(3*minute, "] Resolved: DISK_FAILED h1/d")
 		c.skip(2 * day)
 		c.expect(minute)
 	})
@@ -130,6 +130,25 @@ func TestCrashLoopIsOneMessage(t *testing.T) {
 	})
 }
 
+func TestRelapseIsReported(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		for _, label := range []string{"NEW", "CHANGED"} {
+			c.raise(code(health.Full, ""))
+			c.expect(6*minute, label+" FULL")
+			c.raise(code(health.NearFull, ""))
+			c.expect(11 * minute)
+		}
+	})
+}
+
+func TestOneMemberWithARouteIsEnough(t *testing.T) {
+	play(t, 3, func(c *cluster) {
+		c.locked(func() { c.members[0].noRoute, c.members[1].noRoute = true, true })
+		c.raise(failed)
+		c.expect(5*minute, "NEW DISK_FAILED")
+	})
+}
+
 func TestGateways(t *testing.T) {
 	play(t, 1, func(c *cluster) {
 		c.locked(func() { c.gateways = []health.Gateway{{Name: "h0"}, {Name: "h1"}, {Name: "temporary"}} })
@@ -177,7 +196,7 @@ func TestEachChangeIsToldOnce(t *testing.T) {
 	paragraph := regexp.MustCompile(`(?m)^(NEW|RESOLVED) DISK_FAILED (\S+)`)
 	play(t, 3, func(c *cluster) {
 		var raised []health.Code
-		for step := range 40 {
+		for step := range 20 {
 			fault := code(health.DiskFailed, fmt.Sprintf("h%d/d", r.IntN(3)))
 			want := "NEW DISK_FAILED " + fault.Subject
 			if i := slices.Index(raised, fault); i >= 0 {

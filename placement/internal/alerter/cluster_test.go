@@ -43,6 +43,7 @@ type cluster struct {
 type member struct {
 	*cluster
 	number  int
+	noRoute bool
 	dir     string
 	alerter *Alerter // nil while it is stopped
 	stop    func()
@@ -104,11 +105,12 @@ func (c *cluster) expect(d time.Duration, texts ...string) {
 	}
 }
 
-func (c *cluster) RoundTrip(req *http.Request) (*http.Response, error) {
+func (m *member) RoundTrip(req *http.Request) (*http.Response, error) {
+	c := m.cluster
 	body, _ := io.ReadAll(req.Body)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if req.Host == c.broken {
+	if req.Host == c.broken || m.noRoute {
 		return nil, errors.New("no route")
 	}
 	c.received[req.Host] = append(c.received[req.Host], req.Header.Get("X-Title")+"\n"+string(body))
@@ -118,7 +120,7 @@ func (c *cluster) RoundTrip(req *http.Request) (*http.Response, error) {
 func (m *member) name() string { return fmt.Sprint("p", m.number) }
 
 func (m *member) start() {
-	a := New(Config{Name: m.name(), Dir: m.dir, Log: slog.New(slog.DiscardHandler), Transport: m.cluster}, m)
+	a := New(Config{Name: m.name(), Dir: m.dir, Log: slog.New(slog.DiscardHandler), Transport: m}, m)
 	m.locked(func() { m.alerter = a })
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var running sync.WaitGroup
@@ -167,6 +169,15 @@ func (m *member) Exchange(_ context.Context, share []byte) (replies [][]byte, si
 		}
 	}
 	return replies, silent
+}
+
+func (m *member) Relay(ctx context.Context, name string, request []byte) error {
+	var a *Alerter
+	m.locked(func() { a = m.members[name[1]-'0'].alerter })
+	if a == nil {
+		return errors.New("it has stopped")
+	}
+	return a.Relay(ctx, request)
 }
 
 func (m *member) View(context.Context, time.Duration) View {

@@ -32,7 +32,8 @@ type ranked struct {
 // watch follows a key. Its Rank has lasted for the delay.
 type watch struct {
 	ranked
-	// Worse is how long a higher rank was observed, and Absent how long none was.
+	// Worse is how long a higher rank was observed, Better a lower one than was reported, and Absent none.
+	Better time.Duration `json:"better_ns,omitempty"`
 	Worse  time.Duration `json:"worse_ns,omitempty"`
 	Absent time.Duration `json:"absent_ns,omitempty"`
 }
@@ -64,7 +65,12 @@ func (l *ledger) observe(s *survey, elapsed time.Duration) {
 	for key, p := range present {
 		w := l.Watched[key]
 		w.Problem, w.Absent = p.Problem, 0
-		if w.Worse += elapsed; p.rank <= w.Rank || w.Worse >= p.delay {
+		w.Worse += elapsed
+		w.Better += elapsed
+		if !l.improve(p, w.Better >= s.delay) {
+			w.Better = 0
+		}
+		if p.rank <= w.Rank || w.Worse >= p.delay {
 			w.Rank, w.Worse = p.rank, 0
 		}
 		l.Watched[key] = w
@@ -84,13 +90,31 @@ func (l *ledger) observe(s *survey, elapsed time.Duration) {
 			w.Absent += elapsed
 			w.Worse = max(0, w.Worse-elapsed/4) // what keeps returning still becomes due
 		}
-		if l.Watched[key] = w; w.Absent >= s.resolveDelay(w.Code) {
+		l.Watched[key] = w
+		if w.Absent >= s.resolveDelay(w.Code) {
 			delete(l.Watched, key)
 		}
 	}
 	if s.complete() {
 		l.Muted = s.mutedSubjects()
 	}
+}
+
+// improve reports whether a destination was told of a graver state than p. If p has lasted, it takes the place of
+// that, so that a relapse has a message. A disk that awaits its replacement has not improved.
+func (l *ledger) improve(p problem, lasted bool) (improved bool) {
+	if p.quiet || p.Code == health.DiskReplace {
+		return false
+	}
+	for _, r := range l.Reports {
+		if p.rank/rankWarning < r.Told[p.key].Rank/rankWarning { // without the steps, around which a count may hover
+			improved = true
+			if lasted {
+				r.Told[p.key] = ranked{p.Problem, p.rank}
+			}
+		}
+	}
+	return improved
 }
 
 // news is the difference between what a destination knows and the present.
@@ -128,8 +152,7 @@ func (l *ledger) newsFor(d destination, s *survey) *news {
 	}
 	for key, p := range present {
 		joins := n.worse && !p.planned && p.rank > r.Told[key].Rank
-		improved := n.reminder && p.rank > 0 && p.rank < r.Told[key].Rank // so that a relapse has a message
-		if due(key) || joins || improved {
+		if due(key) || joins {
 			n.after[key] = ranked{p.Problem, p.rank}
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"net"
 	netmail "net/mail"
+	"os"
+	"strings"
 
 	"github.com/wneessen/go-mail"
 
@@ -42,6 +44,17 @@ func (d destination) sender() string {
 	return cmp.Or(d.settings[alert.MailFrom], fallback)
 }
 
+// helloName completes a short host name with the sender's domain, because many servers reject one without a dot.
+func (d destination) helloName() string {
+	name, _ := os.Hostname() // there is a default
+	name = cmp.Or(name, "ashlar")
+	from, err := netmail.ParseAddress(d.sender())
+	if err != nil || strings.Contains(name, ".") {
+		return name
+	}
+	return name + "." + from.Address[strings.LastIndexByte(from.Address, '@')+1:]
+}
+
 func (d destination) mailClient(ctx context.Context) (*mail.Client, error) {
 	host, port, security := d.settings.Server()
 	config := d.tlsConfig()
@@ -59,7 +72,7 @@ func (d destination) mailClient(ctx context.Context) (*mail.Client, error) {
 		return conn, nil
 	}
 	options := []mail.Option{mail.WithPort(port), mail.WithTimeout(sendTimeout), mail.WithDialContextFunc(dial),
-		mail.WithTLSConfig(config), mail.WithoutNoop(), mail.WithoutRset()}
+		mail.WithTLSConfig(config), mail.WithHELO(d.helloName()), mail.WithoutNoop(), mail.WithoutRset()}
 	if security != alert.StartTLS {
 		options = append(options, mail.WithTLSPolicy(mail.NoTLS)) // the default requires STARTTLS
 	}

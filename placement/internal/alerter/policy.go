@@ -77,7 +77,7 @@ func (a *Alerter) change(ctx context.Context, edit func(*policy) error) error {
 func (a *Alerter) adoptPolicy(p policy) {
 	a.mu.Lock()
 	if !bytes.Equal(encode(p.Settings), encode(a.mu.policy.Settings)) {
-		clear(a.mu.notBefore)
+		clear(a.mu.retries)
 	}
 	a.mu.policy = p
 	a.mu.Unlock()

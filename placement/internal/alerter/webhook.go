@@ -13,17 +13,22 @@ import (
 )
 
 // chatBytesMax is below the sizes at which Slack splits a message, and ntfy turns it into an attachment.
-const chatBytesMax = 3800
+// Discord rejects more than 2,000 characters.
+const chatBytesMax, discordBytesMax = 3800, 1900
 
 // chatText keeps text from ending its code block, and from becoming a link or a mention.
 var chatText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "`", "'", "@", "@\u200b")
 
 // shortenLines drops entire lines, because a command that is cut short could name another disk.
-func shortenLines(text string) string {
-	if len(text) <= chatBytesMax {
+func (d destination) shortenLines(text string) string {
+	bytesMax := chatBytesMax
+	if strings.Contains(d.name, "discord") {
+		bytesMax = discordBytesMax
+	}
+	if len(text) <= bytesMax {
 		return text
 	}
-	return text[:strings.LastIndexByte(text[:chatBytesMax], '\n')+1] + "… ashlar status has the rest.\n"
+	return text[:strings.LastIndexByte(text[:bytesMax], '\n')+1] + "… ashlar status has the rest.\n"
 }
 
 func (d destination) request(ctx context.Context, m message) (*http.Request, error) {
@@ -32,14 +37,14 @@ func (d destination) request(ctx context.Context, m message) (*http.Request, err
 	case alert.Ping:
 		method = http.MethodGet
 	case alert.Ntfy:
-		body = shortenLines(m.body())
+		body = d.shortenLines(m.body())
 		header.Set("Content-Type", "text/plain; charset=utf-8")
 		header.Set("X-Title", mime.BEncoding.Encode("utf-8", m.title))
 		if m.urgent {
 			header.Set("X-Priority", "high")
 		}
 	default:
-		text := shortenLines(chatText.Replace(m.title + "\n" + m.body()))
+		text := d.shortenLines(chatText.Replace(m.title + "\n" + m.body()))
 		body = string(encode(map[string]string{"text": "```\n" + text + "```"}))
 		header.Set("Content-Type", "application/json")
 	}

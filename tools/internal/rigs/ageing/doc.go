@@ -22,8 +22,8 @@
 // it may reject requests until they return, also for small objects of which it has a copy.
 //
 // Before time passes, and at the end, an operator does what the status advises. The cluster must
-// then become HEALTHY, and at the end every piece must be intact. The operator comes only after an alert has
-// named every disk that needs a person, and another must say that it is resolved. A schedule without faults
+// then become HEALTHY, and at the end every piece must be intact. At all visits but one, an alert must first
+// name every disk that needs a person, and another must say that it is resolved. A schedule without faults
 // must cause no alert.
 //
 // The oracle does not ask the cluster where data is. Each drive decodes the records that are flushed

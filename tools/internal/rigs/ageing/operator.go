@@ -11,9 +11,15 @@ import (
 	"ashlar/placement/topology"
 )
 
+// At one visit the operator is there before any alert, so that commands also meet a rebuild that has just begun.
+const promptVisit = 3
+
 // attend waits for the alerts, and follows the status until the cluster is HEALTHY and no disk is named.
 func (r *run) attend() {
-	r.awaitAlerts()
+	r.visits++
+	if r.visits != promptVisit {
+		r.awaitAlerts()
+	}
 	r.eventually(repairLag, r.followStatus)
 	r.awaitResolved()
 	r.checkMetrics()

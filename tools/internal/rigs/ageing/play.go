@@ -100,6 +100,7 @@ type run struct {
 	unwanted []string // keys that are yet to be deleted
 	summary  string   // of the last status
 
+	visits  int // of the operator
 	inbox   Inbox
 	alerted map[string]bool // the disks that a message has named, until another says that they are resolved
 }

@@ -63,16 +63,18 @@ func TestAgeing(t *testing.T) {
 	}
 }
 
-// TestAgeingWithoutFaults requires that a year with planned restarts causes no alert, on one server and on three.
+// TestAgeingWithoutFaults requires that a year with planned restarts causes no alert. It has one server, and
+// with -seeds also three.
 func TestAgeingWithoutFaults(t *testing.T) {
 	integrationtest.Slow(t, "plays years")
 	if !seeded.Linked() {
 		t.Skip("the runtime is not seeded")
 	}
-	besideOthers(t)
-	w := &worker{t: t}
-	defer w.stop()
-	for seed := uint64(1); seed <= 2; seed++ {
+	w, last := longTest(t), uint64(1)
+	if *seeds != "" {
+		last = 2
+	}
+	for seed := uint64(1); seed <= last; seed++ {
 		s := simulation.GenerateAgeing(seed)
 		*s.Ageing = s.Ageing.Healthy()
 		if r := w.play(s); r.Failure != nil {
