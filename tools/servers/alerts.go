@@ -35,7 +35,8 @@ disable_ipv6
 daemon_smtp_ports = 587
 tls_certificate = /etc/exim4/cert.pem
 tls_privatekey = /etc/exim4/key.pem
-acl_smtp_rcpt = accept authenticated = * encrypted = *
+auth_advertise_hosts = ${if def:tls_in_cipher {*}}
+acl_smtp_rcpt = accept authenticated = *
 begin routers
 all:
   driver = accept

@@ -66,7 +66,7 @@ func (s *survey) begin(title string) message {
 	st := s.Status
 	title = strings.ReplaceAll("[Ashlar "+st.Cluster+"] "+title, "=?", "= ?") // a header would decode that
 	m := message{title: plain(title, titleBytesMax)}
-	if st.Hosts.Total == 0 {
+	if !s.complete() { // the counts are outdated
 		m.line("Status: %s", st.Verdict)
 	} else {
 		m.line("Status: %s (%s)", st.Verdict, st.Counts())

@@ -353,7 +353,7 @@ func (d disk) next(c health.Code) string {
 func (d disk) place() string {
 	place := "server " + d.host.Name
 	for _, part := range [][2]string{{"rack", d.host.Rack}, {"drive bay", d.Drive.Slot}, {"serial", d.Drive.Serial}, {"device", d.Drive.Path}} {
-		if part[1] != "" {
+		if part[1] != "" && part[1] != d.host.Name { // the default rack
 			place += ", " + part[0] + " " + part[1]
 		}
 	}
