@@ -190,7 +190,7 @@ func (s *service) TestAlert(ctx context.Context, req *wire.TestAlertRequest) (*w
 	if err != nil {
 		return nil, wire.Status(ashlar.E(alertsOp, from, ashlar.Unavailable, err))
 	}
-	return wire.NewAlertsClient(conn).TestAlert(ctx, &wire.TestAlertRequest{Forwarded: true})
+	return wire.NewAlertsClient(conn).TestAlert(commandOf(ctx).forward(ctx), &wire.TestAlertRequest{Forwarded: true})
 }
 
 // ShareAlerts responds to another member's Exchange.

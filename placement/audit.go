@@ -35,7 +35,7 @@ const (
 )
 
 // unaudited are the calls that change nothing, or by which services report and renew. Any other is recorded.
-var unaudited = strings.Fields("Heartbeat Status Ping Shards Hosts History Join Plan Moves Renew OkToStop Members CollectAudit ReadMark AlertStatus TestAlert ShareAlerts RelayAlert")
+var unaudited = strings.Fields("Heartbeat Status Ping Shards Hosts History Join Plan Moves Renew OkToStop Members CollectAudit ReadMark AlertStatus ShareAlerts RelayAlert")
 
 // command is the audit record of a call, in the format of s3gw/audit. Its methods accept nil.
 type command struct {
@@ -204,7 +204,7 @@ func rejection(reply any, err error) string {
 // that has written neither was a repetition.
 func changesElsewhere(req any) bool {
 	switch req := req.(type) {
-	case *wire.EnrollRequest, *wire.ReplaceRequest, *wire.BackedUpRequest:
+	case *wire.EnrollRequest, *wire.ReplaceRequest, *wire.BackedUpRequest, *wire.TestAlertRequest:
 		return true
 	case *wire.JoinServerRequest:
 		return len(req.GetRequests()) > 0

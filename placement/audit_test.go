@@ -69,7 +69,7 @@ func TestEveryCommandIsAudited(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	routine := strings.Fields("Heartbeat Join Renew Ping Status Shards Hosts History Plan Moves OkToStop Members AlertStatus TestAlert ShareAlerts RelayAlert")
+	routine := strings.Fields("Heartbeat Join Renew Ping Status Shards Hosts History Plan Moves OkToStop Members AlertStatus ShareAlerts RelayAlert")
 	for _, service := range []grpc.ServiceDesc{wire.Placement_ServiceDesc, wire.Maintenance_ServiceDesc, wire.Membership_ServiceDesc, wire.Disks_ServiceDesc, wire.Alerts_ServiceDesc} {
 		for _, m := range service.Methods {
 			err := conn.Invoke(t.Context(), "/"+service.ServiceName+"/"+m.MethodName, &wire.PingRequest{}, &wire.PingRequest{})

@@ -182,14 +182,6 @@ still shows it. Every mute ends when its warning gets worse. A critical problem 
 func alertUnmuteCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "unmute CODE [SUBJECT]", Short: "End the mute of a warning", Args: oneOrTwoArgs(wantsProblem)}
 	return onAlerts(cmd, func(ctx context.Context, q *connect.Quorum, args []string) (alert.Status, error) {
-		before, err := q.AlertStatus(ctx)
-		if err != nil {
-			return before, err
-		}
-		after, err := q.UnmuteAlert(ctx, problemOf(args))
-		if err == nil && len(after.Mutes) == len(before.Mutes) {
-			err = exit.Errorf(exit.Usage, "%q is not muted: `ashlar alert status` lists the mutes", problemOf(args))
-		}
-		return after, err
+		return q.UnmuteAlert(ctx, problemOf(args))
 	})
 }

@@ -58,6 +58,11 @@ partition cancel photos | ashlar:ChangePartitions OK
 partition move photos 99 --to-shard 0 | ashlar:ChangePartitions Rejected
 partition split audit-log 0 | ashlar:ChangePartitions OK
 bucket delete photos | s3:DeleteBucket OK
+alert set --delay 1h | cluster:SetAlerts OK
+alert test | cluster:TestAlert Rejected
+alert mute DISK_SMART | cluster:MuteAlert Rejected
+alert unmute DISK_SMART | cluster:MuteAlert Rejected
+alert off | cluster:SetAlerts OK
 gc empty | cluster:EmptyTrash Started
 keyring forget --gateway g9 | cluster:ForgetKeys Started
 keyring rewrap | cluster:RewrapKeys Started

@@ -105,6 +105,9 @@ func (a *Alerter) Unmute(ctx context.Context, asked alert.Problem) (alert.Status
 			slices.ContainsFunc(s.problems, func(p problem) bool { return matches(asked, p.Problem) && m.covers(p, s.now) })
 	}
 	return a.command(ctx, func(p *policy) error {
+		if !slices.ContainsFunc(p.Mutes, meant) {
+			return invalid("%q is not muted: `ashlar alert status` lists the mutes", asked)
+		}
 		p.Mutes = slices.DeleteFunc(p.Mutes, meant)
 		return nil
 	})
