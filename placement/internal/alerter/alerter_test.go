@@ -80,7 +80,7 @@ func TestDeadRackIsOneMessage(t *testing.T) {
 			c.raise(out[i+1:]...)
 			c.expect(minute)
 		}
-		c.expect(15*minute, "] Resolved: ", "RESOLVED 4 more")
+		c.expect(15*minute, "] Resolved: ", "RESOLVED HOST_DOWN h0", "RESOLVED HOST_DOWN h9")
 	})
 }
 

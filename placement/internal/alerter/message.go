@@ -19,6 +19,7 @@ const (
 	titleBytesMax, lineBytesMax = 150, 900
 	// paragraphsMax problems of one code are described. The others are only named.
 	paragraphsMax = 8
+	resolvedMax   = 24
 )
 
 // message is plain text. The most important lines come first, because chats get only the beginning.
@@ -127,21 +128,27 @@ func (s *survey) message(n *news, to destination, member string) message {
 		m.line("Deliveries to you have failed since %s UTC. ashlar events lists what has happened.", n.failure.Since.UTC().Format(time.DateTime))
 	}
 	s.addResolved(&m, n)
+	if fresh := n.names(listed, labelNew, labelChanged); len(fresh) > 2 { // the title and a chat have no space for all
+		m.line("")
+		m.line("NEW or CHANGED: %s", strings.Join(fresh, ", "))
+	}
 	m.addProblems(n, listed)
 	s.sign(&m, member)
 	return m
 }
 
-func (n *news) title(listed []problem) string {
-	var fresh, open, resolved []string
+func (n *news) names(listed []problem, labels ...string) (names []string) {
 	for _, p := range listed {
-		switch n.label(p) {
-		case labelNew, labelChanged:
-			fresh = append(fresh, p.String())
-		case labelOpen:
-			open = append(open, p.String())
+		if slices.Contains(labels, n.label(p)) {
+			names = append(names, p.String())
 		}
 	}
+	return names
+}
+
+func (n *news) title(listed []problem) string {
+	fresh, open := n.names(listed, labelNew, labelChanged), n.names(listed, labelOpen)
+	var resolved []string
 	for _, key := range n.resolved {
 		resolved = append(resolved, n.before[key].String())
 	}
@@ -169,14 +176,14 @@ func (s *survey) addResolved(m *message, n *news) {
 	if len(n.resolved) > 0 {
 		m.line("")
 	}
-	for _, key := range n.resolved[:min(len(n.resolved), paragraphsMax)] {
+	for _, key := range n.resolved[:min(len(n.resolved), resolvedMax)] {
 		if s.Map != nil && slices.ContainsFunc(s.Map.Disks, func(d topology.Disk) bool { return d.Replaced() && diskKey(d.ID) == key }) {
 			m.line("RESOLVED %s: the replacement is complete.", n.before[key].Problem)
 		} else {
 			m.line("RESOLVED %s", n.before[key].Problem)
 		}
 	}
-	if more := len(n.resolved) - paragraphsMax; more > 0 {
+	if more := len(n.resolved) - resolvedMax; more > 0 {
 		m.line("RESOLVED %d more", more)
 	}
 }

@@ -141,15 +141,14 @@ func (s *survey) addCode(c health.Code, silent []string) {
 	case !s.complete() && c.Code != health.StateDirFull && c.Code != health.ServiceTooOld: // the others come from an old map
 	case c.Code == health.QuorumDegraded:
 		for name := range strings.SplitSeq(c.Subject, ",") {
-			s.add(health.Code{Code: c.Code, Subject: name, Summary: "The placement member " + name + " does not vote.", Next: s.checkService("placement", name)})
+			s.add(health.Code{Code: c.Code, Subject: name, Summary: "The placement member " + name + " does not vote.", Next: s.worded("systemctl status ashlar-placement on " + name)})
 		}
 	case c.NeedsOperator() || c.Code == health.DiskDraining:
 		s.add(c)
 	}
 }
 
-func (s *survey) checkService(service, server string) string {
-	next := "systemctl status ashlar-" + service + " on " + server
+func (s *survey) worded(next string) string {
 	if s.Status.Containers {
 		return health.ForContainer(next)
 	}
@@ -162,7 +161,7 @@ func (s *survey) addHosts() {
 	for _, h := range s.Hosts {
 		c := health.Code{Code: health.HostDown, Subject: h.Name}
 		if _, found := listed[s.keyOf(c)]; s.offline[h.Name] && !found {
-			c.Summary, c.Next = fmt.Sprintf("%s (zone %s) is offline.", h.Name, h.Zone), s.checkService("daemon", h.Name)
+			c.Summary, c.Next = fmt.Sprintf("%s (zone %s) is offline.", h.Name, h.Zone), s.worded("systemctl status ashlar-daemon on "+h.Name)
 			s.add(c)
 		}
 	}
@@ -172,7 +171,7 @@ func (s *survey) addGateways(expected []string) {
 	for _, name := range expected {
 		if !slices.ContainsFunc(s.Status.Gateways, func(g health.Gateway) bool { return g.Name == name }) {
 			s.missing = append(s.missing, name)
-			c := health.Code{Code: gatewayDown, Subject: name, Summary: "The gateway " + name + " is offline.", Next: s.checkService("gateway", name)}
+			c := health.Code{Code: gatewayDown, Subject: name, Summary: "The gateway " + name + " is offline.", Next: s.worded("systemctl status ashlar-gateway on " + name)}
 			if len(s.Status.Gateways) == 0 {
 				c.Summary += " No gateway serves S3."
 			}

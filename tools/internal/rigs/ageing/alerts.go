@@ -65,7 +65,7 @@ func (in *Inbox) take() []string {
 	return taken
 }
 
-var diskParagraph = regexp.MustCompile(`(?m)^(NEW|CHANGED|RESOLVED) DISK_\w+ ([^\s:]+)`)
+var diskProblem = regexp.MustCompile(`DISK_\w+ (\w+/\w+)`)
 
 // readAlerts checks the new messages, and notes of which disks the operator knows.
 func (r *run) readAlerts() {
@@ -79,12 +79,16 @@ func (r *run) readAlerts() {
 		case !strings.Contains(text, "\nSurvives now: "):
 			r.must(fmt.Errorf("an alert does not say what the cluster survives:\n%s", text))
 		}
-		for _, found := range diskParagraph.FindAllStringSubmatch(text, -1) {
-			if label, disk := found[1], found[2]; label == "RESOLVED" {
-				delete(r.alerted, disk)
-				r.paths.reach(pathResolved)
-			} else {
-				r.alerted[disk] = true
+		for line := range strings.Lines(text) {
+			label, _, _ := strings.Cut(line, " ")
+			for _, found := range diskProblem.FindAllStringSubmatch(line, -1) {
+				switch disk := found[1]; label {
+				case "NEW", "CHANGED":
+					r.alerted[disk] = true
+				case "RESOLVED":
+					delete(r.alerted, disk)
+					r.paths.reach(pathResolved)
+				}
 			}
 		}
 	}
