@@ -435,8 +435,8 @@ func (p *pacer) Read(b []byte) (int, error) {
 	if p.armedTill.IsZero() {
 		p.begin(start) // 100 Continue goes out now, however long the store let us wait
 	}
-	if p.armedTill.Sub(start) < p.stall/2 {
-		p.armedTill = start.Add(p.stall)
+	if p.armedTill.Sub(start) < p.stall {
+		p.armedTill = start.Add(p.stall + p.stall/4)
 		p.control.SetReadDeadline(p.armedTill) // not supported by a recorder: nothing to bound there
 	}
 	n, err := p.src.Read(b)

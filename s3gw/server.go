@@ -122,7 +122,7 @@ type Limits struct {
 	// its rate is measured. 20 s.
 	BodyStall time.Duration
 	// BodyBytesPerSecondMin is the slowest body that is waited for, measured
-	// only while the gateway waits. 4 KiB.
+	// only while the gateway waits. 1 KiB.
 	BodyBytesPerSecondMin int
 	// WriteStall is how long a client may take no bytes of an answer. 60 s.
 	WriteStall time.Duration
@@ -140,7 +140,7 @@ func (l *Limits) setDefaults() {
 	setDefault(&l.HeaderTimeout, 10*time.Second)
 	setDefault(&l.IdleTimeout, 2*time.Minute)
 	setDefault(&l.BodyStall, 20*time.Second)
-	setDefault(&l.BodyBytesPerSecondMin, 4*ashlar.KiB)
+	setDefault(&l.BodyBytesPerSecondMin, ashlar.KiB)
 	setDefault(&l.WriteStall, time.Minute)
 	setDefault(&l.ShutdownGrace, 10*time.Second)
 }

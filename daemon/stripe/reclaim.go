@@ -105,6 +105,8 @@ const (
 	// A body that is being compressed arrives more slowly than its client sends, and in bursts. It gets
 	// so many times as long, which suits logs. An idle client still cannot keep the memory.
 	compressedPatience = 16
+	// So does a body whose memory others can do without (narrow.go).
+	narrowPatience = 16
 )
 
 // errCrawls is Busy: the client may send its body again, preferably faster.
@@ -116,7 +118,7 @@ type receiving struct {
 	since atomic.Int64 // Unix nanoseconds; 0 while nothing is received
 	bytes atomic.Int64
 
-	compressed bool
+	compressed, patient bool
 }
 
 func (r *receiving) begin(now time.Time) {
@@ -136,6 +138,9 @@ func (r *receiving) crawls(now time.Time) bool {
 	if r.compressed {
 		took /= compressedPatience
 	}
+	if r.patient {
+		took /= narrowPatience
+	}
 	return took > crawlAfter && float64(r.bytes.Load()) < took.Seconds()*crawlBytesPerSecond
 }
 
@@ -143,6 +148,8 @@ func (r *receiving) crawls(now time.Time) bool {
 type uploads struct {
 	mu  sync.Mutex
 	all map[*upload]bool
+	// trials counts the buffers of trials, and slow the uploads that have failed theirs.
+	trials, slow atomic.Int64
 }
 
 func (s *uploads) add(u *upload) {

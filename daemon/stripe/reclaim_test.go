@@ -98,18 +98,18 @@ type writeFunc func([]byte) (int, error)
 
 func (f writeFunc) Write(p []byte) (int, error) { return f(p) }
 
-// stuckBody gives some bytes and then none, until it is interrupted.
+// stuckBody gives enough bytes to count as fast and then none, until it is interrupted.
 type stuckBody struct {
-	given bool
+	given int
 	stuck chan struct{} // closed when the reader waits
 	over  chan struct{}
 	once  sync.Once
 }
 
 func (b *stuckBody) Read(p []byte) (int, error) {
-	if !b.given {
-		b.given = true
-		return min(len(p), 1000), nil
+	if n := min(len(p), trialBytes+1000-b.given); n > 0 {
+		b.given += n
+		return n, nil
 	}
 	close(b.stuck)
 	<-b.over

@@ -23,6 +23,9 @@ type source struct {
 
 	next   [1]byte // the byte that more has read
 	peeked bool
+
+	ahead   []byte // what is left of readAhead
+	release func() // of its buffer
 }
 
 // more reports whether the body has another byte. The error is the body's own, never io.EOF.
@@ -40,6 +43,14 @@ func (s *source) fill(dst []byte) (int, error) {
 	got, empty := 0, 0
 	if s.peeked && len(dst) > 0 {
 		dst[0], got, s.peeked = s.next[0], 1, false
+	}
+	if len(s.ahead) > 0 {
+		n := copy(dst[got:], s.ahead)
+		got, s.ahead = got+n, s.ahead[n:]
+		s.got.Add(int64(n))
+		if len(s.ahead) == 0 {
+			s.release()
+		}
 	}
 	for got < len(dst) && s.err == nil {
 		var n int

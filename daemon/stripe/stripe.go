@@ -32,8 +32,8 @@
 // the same host cannot deadlock (a source that lost its memory waits for it again
 // under a write lease, and then takes it from a source whose writer still waits):
 //
-//	write    held while a body is read, so while a reader feeds it; a body that hardly
-//	         moves loses it if others wait
+//	write    held while a body is read, so while a reader feeds it; a slow body gets short
+//	         stripes (narrow.go), and one that hardly moves loses it if others wait
 //	read     taken before the first byte; while others wait, a stream gives it up between
 //	         windows and queues again holding nothing (admit.go), and loses it if nobody takes
 //	         its bytes (reclaim.go)

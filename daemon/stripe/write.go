@@ -74,6 +74,7 @@ func (u *upload) run(ctx context.Context) (_ ashlar.Extent, err error) {
 	const op = "stripe: write"
 	ctx, cancel := context.WithTimeoutCause(ctx, UploadMax, errTooLong)
 	defer cancel()
+	defer u.fitSpeed()()
 	u.c.uploads.add(u)
 	if u.req.Bytes >= 0 {
 		err = u.known(ctx)
@@ -135,11 +136,17 @@ const pieceBytesMax = 32 * ashlar.MiB
 func (u *upload) fitMemory() {
 	e := &u.ext
 	for e.StripeBytes > wire.BriefBytesMax && u.stripeMemory() > u.c.cfg.Memory.Write.Budget() {
-		if half := e.StripeBytes / 2; half <= e.SmallMax && e.SmallMax < e.StripeBytes {
-			e.SmallMax = half / 2 // full stripes keep the code of large objects
-		}
-		e.StripeBytes /= 2
+		u.shorten(e.StripeBytes / 2)
 	}
+}
+
+// shorten lowers the extent's stripe size.
+func (u *upload) shorten(stripeBytes uint32) {
+	e := &u.ext
+	if stripeBytes <= e.SmallMax && e.SmallMax < e.StripeBytes {
+		e.SmallMax = stripeBytes / 2 // full stripes keep the code of large objects
+	}
+	e.StripeBytes = stripeBytes
 }
 
 // stripeMemory returns the most memory that a stripe of the upload leases.
