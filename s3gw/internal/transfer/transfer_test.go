@@ -1,0 +1,295 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar"
+	"ashlar/internal/parallel"
+	"ashlar/internal/seedtest"
+)
+
+const (
+	mbit      = 125_000 // bytes a second
+	roundTrip = 80 * time.Millisecond
+)
+
+var errCut, errFull, errQuota = errors.New("cut"), errors.New("full"), errors.New("quota")
+
+// line is a link whose connections take turns. A cut ends those that it meets.
+type line struct {
+	rate, connectionRate float64
+	cutEvery             time.Duration
+
+	mu      sync.Mutex
+	free    time.Time
+	carried int64
+	slowest float64 // of the requests with a chunk or more
+}
+
+type blanks struct{}
+
+func (blanks) Read(p []byte) (int, error) { return len(p), nil }
+
+var packet [256 * ashlar.KiB]byte // only its length matters
+
+func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
+
+func (l *line) carry(bytes int64, pace Pace) error {
+	began, body := time.Now(), pace(io.LimitReader(blanks{}, bytes))
+	for n, _ := body.Read(packet[:]); n > 0; n, _ = body.Read(packet[:]) {
+		l.mu.Lock()
+		wait := max(time.Until(l.free), 0) + seconds(float64(n)/l.rate)
+		l.free = time.Now().Add(wait)
+		l.carried += int64(n)
+		l.mu.Unlock()
+		if l.connectionRate > 0 {
+			wait = max(wait, seconds(float64(n)/l.connectionRate))
+		}
+		time.Sleep(wait)
+		if l.cutEvery > 0 && time.Now().Truncate(l.cutEvery).After(began) {
+			return errCut
+		}
+	}
+	time.Sleep(roundTrip)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if rate := float64(bytes) / time.Since(began).Seconds(); bytes >= chunkBytesMin && (l.slowest == 0 || rate < l.slowest) {
+		l.slowest = rate
+	}
+	return nil
+}
+
+// object is a Receiver behind a line, whose lock guards it.
+type object struct {
+	*line
+	older    bool
+	assembly error
+	missing  map[int]Part
+	chunks   map[int]map[Chunk]bool
+}
+
+func (l *line) object(parts int, bytes int64) *object {
+	o := &object{line: l, missing: map[int]Part{}, chunks: map[int]map[Chunk]bool{}}
+	for i := range parts {
+		o.missing[i], o.chunks[i] = Part{i, bytes}, map[Chunk]bool{}
+	}
+	return o
+}
+
+func (o *object) send(ctx context.Context, link *Link, m *Meter) error {
+	parts := slices.SortedFunc(maps.Values(o.missing), func(a, b Part) int { return a.Index - b.Index })
+	return link.Begin(m, "object").Send(ctx, parts, o)
+}
+
+func (o *object) locked(fn func()) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	fn()
+}
+
+func (o *object) Put(_ context.Context, part int, pace Pace) error {
+	var bytes int64
+	o.locked(func() { bytes = o.missing[part].Bytes })
+	err := o.carry(bytes, pace)
+	if err == nil {
+		o.locked(func() { delete(o.missing, part) })
+	}
+	return err
+}
+
+func (o *object) Chunks(_ context.Context, part int) (Chunks, error) {
+	if o.older {
+		return nil, nil
+	}
+	time.Sleep(roundTrip)
+	return chunksOf{o, part}, nil
+}
+
+func (*object) Classify(err error) Failure {
+	return map[error]Failure{errCut: Interrupted, errFull: Full}[err]
+}
+
+type chunksOf struct {
+	*object
+	part int
+}
+
+func (c chunksOf) Has(chunk Chunk) (has bool) {
+	c.locked(func() { has = c.chunks[c.part][chunk] })
+	return has
+}
+
+func (c chunksOf) Put(_ context.Context, chunk Chunk, pace Pace) error {
+	err := c.carry(chunk.Bytes, pace)
+	if err == nil {
+		c.locked(func() { c.chunks[c.part][chunk] = true })
+	}
+	return err
+}
+
+func (c chunksOf) Assemble(context.Context) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	end := int64(0)
+	for _, chunk := range slices.SortedFunc(maps.Keys(c.chunks[c.part]), func(a, b Chunk) int { return a.Number - b.Number }) {
+		if chunk.Offset == end {
+			end += chunk.Bytes
+		}
+	}
+	if end != c.missing[c.part].Bytes {
+		panic("the chunks do not cover their part")
+	}
+	if c.assembly == nil {
+		delete(c.missing, c.part)
+	}
+	return c.assembly
+}
+
+func (c chunksOf) Drop(context.Context) error {
+	c.locked(func() { clear(c.chunks[c.part]) })
+	return nil
+}
+
+func TestEachByteTravelsOnceAndFillsTheLink(t *testing.T) {
+	for _, rate := range []float64{2 * mbit, 10 * mbit, 100 * mbit} {
+		total := int64(rate * 200)
+		for _, shape := range []struct{ parts, bytes int64 }{{1, total}, {4, 5*ashlar.MiB + 1}, {1, 700_000}} {
+			for _, trouble := range []string{"none", "older", "cuts", "restarts", "limit", "slow connections"} {
+				t.Run(fmt.Sprint(rate/mbit, shape, trouble), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						crossLine(t, rate, int(total/shape.parts/shape.bytes), int(shape.parts), shape.bytes, trouble)
+					})
+				})
+			}
+		}
+	}
+}
+
+func crossLine(t *testing.T, rate float64, objects, parts int, bytes int64, trouble string) {
+	l, limit, life, trafficMax := &line{rate: rate}, 0.0, time.Hour, 1.0
+	switch trouble {
+	case "cuts":
+		l.cutEvery, trafficMax = 70*time.Second, 1.3
+	case "restarts":
+		life = 50 * time.Second
+	case "limit":
+		l.rate, limit = 1000*mbit, rate
+	case "slow connections":
+		l.connectionRate = 12 * mbit
+	}
+	var left []*object
+	for range objects {
+		o := l.object(parts, bytes)
+		o.older = trouble == "older"
+		left = append(left, o)
+	}
+	began, size := time.Now(), float64(objects*parts)*float64(bytes)
+	for len(left) > 0 && time.Since(began) < time.Hour {
+		ctx, cancel := context.WithTimeout(t.Context(), life)
+		link, meter := NewLink(RequestsDefault, limit), &Meter{}
+		err := parallel.Try(RequestsDefault, len(left), func(i int) error { return left[i].send(ctx, link, meter) })
+		cancel()
+		left = slices.DeleteFunc(left, func(o *object) bool { return len(o.missing) == 0 })
+		if (err == nil) != (len(left) == 0) || link.mu.requests != 0 || link.mu.weight != 0 || len(meter.mu.requests) != 0 {
+			t.Fatalf("%v with %d objects left; %d requests still count", err, len(left), link.mu.requests)
+		}
+	}
+	if trouble == "restarts" { // a part with some chunks may then travel in one request
+		trafficMax = 1.05
+	}
+	traffic, used := float64(l.carried)/size, float64(l.carried)/rate/time.Since(began).Seconds()
+	if len(left) > 0 || traffic > trafficMax || used < 0.85 || used > 1.01 || l.slowest != 0 && l.slowest < 64*ashlar.KiB {
+		t.Errorf("%d objects are left; traffic %.2f, use %.2f, slowest request %.0f B/s", len(left), traffic, used, l.slowest)
+	}
+}
+
+func TestChunksThatCannotBeAssembled(t *testing.T) {
+	const size = 4 * ashlar.MiB
+	for cause, want := range map[error]int64{errCut: size, errFull: size, errQuota: 2 * size} {
+		synctest.Test(t, func(t *testing.T) {
+			link, o := NewLink(RequestsDefault, 0), (&line{rate: 2 * mbit}).object(1, size)
+			o.assembly = cause
+			if err := o.send(t.Context(), link, &Meter{}); err != cause {
+				t.Errorf("%v, want %v", err, cause)
+			}
+			if cause != errQuota {
+				o.assembly = nil
+			}
+			if err := o.send(t.Context(), link, &Meter{}); err != nil || o.carried != want {
+				t.Errorf("after %v: %v, with %d bytes", cause, err, o.carried)
+			}
+		})
+	}
+}
+
+func TestOnlyARequestThatRunsCanStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		link, m := NewLink(1, 0), &Meter{}
+		var all sync.WaitGroup
+		for _, name := range []string{"first", "second"} {
+			all.Go(func() {
+				_ = link.Begin(m, name).Once(t.Context(), 10, func(pace Pace) error {
+					_, _ = pace(blanks{}).Read(packet[:5])
+					time.Sleep(time.Minute)
+					return errCut
+				})
+			})
+			synctest.Wait()
+		}
+		for _, want := range []string{"", "first", "", "second"} {
+			time.Sleep(25 * time.Second)
+			if r := m.Read(); r.Stalled != want || r.Done != 5 {
+				t.Errorf("%+v, want %q", r, want)
+			}
+		}
+		all.Wait()
+		if r := m.Read(); r != (Reading{}) {
+			t.Errorf("at the end: %+v", r)
+		}
+	})
+}
+
+func TestCompare(t *testing.T) {
+	random, position := seedtest.Rand(t), func(s *string) string { return *s }
+	for range 200 {
+		var sides [2][]string
+		want, got := map[string][2]int{}, map[string][2]int{}
+		for _, key := range []string{"a", "b", "c", "d"} {
+			counts := [2]int{random.IntN(3), random.IntN(3)}
+			for i, n := range counts {
+				sides[i] = append(sides[i], slices.Repeat([]string{key}, n)...)
+			}
+			want[key], got[key] = counts, [2]int{}
+		}
+		there, callsLeft, failed := ListingOf(sides[1]), random.IntN(16), false
+		failing := func() (*string, error) {
+			if callsLeft--; callsLeft < 0 {
+				return nil, errCut
+			}
+			return there()
+		}
+		for m, err := range Compare(ListingOf(sides[0]), failing, position) {
+			got[m.Position], failed = [2]int{len(m.Here), len(m.There)}, err != nil
+			if got[m.Position] != want[m.Position] {
+				t.Fatalf("%q: %+v", sides, m)
+			}
+		}
+		if failed != (callsLeft < 0) || !failed && !maps.Equal(got, want) {
+			t.Fatalf("%q: %v, failed %t", sides, got, failed)
+		}
+	}
+	for _, err := range Compare(ListingOf[string](nil), ListingOf([]string{"b", "a"}), position) {
+		if err != errOrder {
+			t.Errorf("out of order: %v", err)
+		}
+	}
+}
