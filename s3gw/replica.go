@@ -25,6 +25,8 @@ func putReplica(c *call) error {
 	switch action {
 	case replicator.ActionPut:
 		err = c.putReplicaContent(r)
+	case replicator.ActionAssemble:
+		return c.assembleReplica(r)
 	case replicator.ActionComplete:
 		err = c.completeReplica(r)
 	case replicator.ActionMarker:
@@ -38,17 +40,10 @@ func putReplica(c *call) error {
 		err = backend.RemoveImportedFrom(c.ctx, bucket, key, r.ID, r.Source)
 	}
 	if action == replicator.ActionUpdate || errors.Is(err, store.ErrReplicaExists) {
-		r.KeepLonger = c.header("X-Amz-Bypass-Governance-Retention") == ""
-		err = backend.MergeReplica(c.ctx, bucket, key, r, c.bypass(c.key))
+		err = c.mergeReplica(r)
 	}
-	if errors.Is(err, store.ErrBucketState) {
-		return s3.E(s3.InvalidBucketState, "A bucket accepts replicas only while its versioning is enabled.")
-	} else if errors.Is(err, store.ErrClientVersion) {
-		return s3.E(s3.PreconditionFailed, "A client has written this key at the destination, and an import does not replace that.")
-	} else if errors.Is(err, store.ErrOtherSource) {
-		return s3.E(s3.PreconditionFailed, "Another import has written this key at the destination, and this one does not replace that.")
-	} else if err != nil {
-		return c.withKey(err)
+	if err != nil {
+		return c.replicaError(err)
 	}
 	a, err := c.access(c.bucket)
 	if err != nil {
@@ -58,6 +53,23 @@ func putReplica(c *call) error {
 	return c.empty(http.StatusNoContent)
 }
 
+func (c *call) mergeReplica(r *store.Replica) error {
+	r.KeepLonger = c.header("X-Amz-Bypass-Governance-Retention") == ""
+	return c.s.replicas.MergeReplica(c.ctx, string(c.bucket), string(c.key), r, c.bypass(c.key))
+}
+
+// replicaError words an error of the store for the sender of a replica.
+func (c *call) replicaError(err error) error {
+	if errors.Is(err, store.ErrBucketState) {
+		return s3.E(s3.InvalidBucketState, "A bucket accepts replicas only while its versioning is enabled.")
+	} else if errors.Is(err, store.ErrClientVersion) {
+		return s3.E(s3.PreconditionFailed, "A client has written this key at the destination, and an import does not replace that.")
+	} else if errors.Is(err, store.ErrOtherSource) {
+		return s3.E(s3.PreconditionFailed, "Another import has written this key at the destination, and this one does not replace that.")
+	}
+	return c.withKey(err)
+}
+
 // identifyBucket tells a sender of replicas that this is Ashlar, and which bucket.
 func (c *call) identifyBucket(b *store.Bucket) {
 	c.set(replicator.NativeHeader, "1")
@@ -65,6 +77,7 @@ func (c *call) identifyBucket(b *store.Bucket) {
 	c.set(replicator.SourcesHeader, "1")
 	if backend := c.s.replicas; backend != nil {
 		c.set(replicator.IdentityHeader, backend.Identity(b))
+		c.set(replicator.AssemblesHeader, "1")
 	}
 }
 
@@ -85,9 +98,10 @@ func (c *call) demandReplicator() error {
 // ordinary requests are among them, so that what a policy denies cannot be done this way.
 var replicaActions = map[string][]string{
 	replicator.ActionPut: {"s3:PutObject"}, replicator.ActionComplete: {"s3:PutObject"}, replicator.ActionUpdate: {},
-	replicator.ActionMarker: {"s3:ReplicateDelete", "s3:DeleteObject"},
-	replicator.ActionDelete: {"s3:ReplicateDelete", "s3:DeleteObjectVersion"},
-	replicator.ActionRemove: {"s3:ReplicateDelete", "s3:DeleteObjectVersion"},
+	replicator.ActionAssemble: {"s3:PutObject"},
+	replicator.ActionMarker:   {"s3:ReplicateDelete", "s3:DeleteObject"},
+	replicator.ActionDelete:   {"s3:ReplicateDelete", "s3:DeleteObjectVersion"},
+	replicator.ActionRemove:   {"s3:ReplicateDelete", "s3:DeleteObjectVersion"},
 }
 
 // replica reads what the request says of the version, and demands the permissions for that.
@@ -95,7 +109,7 @@ func (c *call) replica(action string) (*store.Replica, error) {
 	needs, known := replicaActions[action]
 	switch {
 	case !known:
-		return nil, invalidArgument(replicator.Subresource, action, "Want put, complete, marker, update, delete or remove.")
+		return nil, invalidArgument(replicator.Subresource, action, "Want put, assemble, complete, marker, update, delete or remove.")
 	case action != replicator.ActionPut && action != replicator.ActionComplete && c.body.Bytes() != 0:
 		return nil, s3.E(s3.InvalidRequest, "The operation takes no body.")
 	}
@@ -140,21 +154,26 @@ func (c *call) replica(action string) (*store.Replica, error) {
 	return r, nil
 }
 
-func (c *call) putReplicaContent(r *store.Replica) (err error) {
+func (c *call) putReplicaContent(r *store.Replica) error {
+	w, err := c.replicaWrite(r)
+	if err == nil {
+		_, err = c.storeBody(w, c.body)
+	}
+	return err
+}
+
+// replicaWrite is newWrite for a replica.
+func (c *call) replicaWrite(r *store.Replica) (_ *store.PutRequest, err error) {
 	w := &store.PutRequest{Bucket: string(c.bucket), Key: string(c.key), Conditions: c.writeConditions(), Shared: c.bulk}
 	if w.Attributes, err = c.attributes(); err != nil {
-		return err
+		return nil, err
 	}
 	if w.Encryption, err = c.encryption(); err != nil {
-		return err
+		return nil, err
 	}
 	own, err := c.ownedBy()
-	if err != nil {
-		return err
-	}
 	w.Owner, w.ACL, w.Lock, w.Conditions.Replica = own.owner, own.acl, r.Lock, r
-	_, err = c.storeBody(w, c.body)
-	return err
+	return w, err
 }
 
 func (c *call) completeReplica(r *store.Replica) error {

@@ -1,6 +1,8 @@
 package s3gw
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -226,13 +228,23 @@ func reportSites(c *call, sites *pair.Service) error {
 	})
 }
 
-func callSite(c *call, sites *pair.Service) error {
-	doc, err := sites.Handle(c.ctx, c.query.Value(replication.SitePeerSubresource), c.body)
+func callSite(c *call, sites *pair.Service) (err error) {
+	var doc []byte
+	operation := c.query.Value(replication.SitePeerSubresource)
+	if operation == pair.OpAssemble {
+		request, bad := io.ReadAll(io.LimitReader(c.body, s3.CompleteBytesMax)) // before any of the response
+		if bad = cmp.Or(bad, c.finishSiteBody()); bad != nil {
+			return bad
+		}
+		c.keepOpen("application/json", func() { doc, err = sites.Handle(c.ctx, operation, bytes.NewReader(request)) })
+	} else {
+		doc, err = sites.Handle(c.ctx, operation, c.body)
+	}
 	if err == nil {
 		err = c.finishSiteBody()
 	}
 	if err == nil {
-		c.sendDocument(http.StatusOK, "application/json", doc)
+		c.endDocument("application/json", doc)
 	}
 	return err
 }

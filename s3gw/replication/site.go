@@ -68,6 +68,8 @@ type SiteStatus struct {
 	// Warnings say what may lead to that.
 	NotReady []string `json:"not_ready,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Backlog is nil while the standby keeps up, and if the primary has not counted it for a minute.
+	Backlog *Backlog `json:"backlog,omitempty"`
 	// Forced says that this primary may lack what the former one acknowledged from MissingSince on.
 	Forced       bool      `json:"forced,omitempty"`
 	MissingSince time.Time `json:"missing_since,omitzero"`

@@ -52,7 +52,7 @@ The command needs ashlar:GetReplicationStatus.`,
 		Example: "  ashlar replication status photos",
 	}
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
-	check := cmd.Flags().Bool("check", false, "exit with 10 if a destination is offline, lacks versions or cannot be checked, or versions have failed")
+	check := cmd.Flags().Bool("check", false, "exit with 10 if a destination is offline, lacks versions or cannot be checked, or versions have failed or stalled")
 	ignoreIncomplete := cmd.Flags().Bool("ignore-incomplete", false, "with --check, accept a destination that lacks versions which only a resync sends")
 	return onReplicated(cmd, func(c *signed.Client, bucket string) error {
 		return c.Lines(cmd.Context(), bucket, url.Values{replicator.SubresourceStatus: {""}}, func(line []byte) error {

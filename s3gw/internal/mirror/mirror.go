@@ -50,6 +50,8 @@ type VersionState struct {
 	Sums, Salts []byte       `json:",omitempty"`
 	// DataKey is that of SSE-S3 or SSE-KMS, unsealed.
 	DataKey []byte `json:",omitempty"`
+	// Upload is set in an Excerpt: the upload that stages the entire version.
+	Upload *row.VersionID `json:",omitempty"`
 
 	content content.Content // at the site that has exported it
 }
@@ -157,9 +159,7 @@ func (m *Mirror) Export(ctx context.Context, o gate.Object) (*VersionState, erro
 
 func (m *Mirror) describe(ctx context.Context, v *VersionState, found keytxn.Version) (err error) {
 	v.Sums, v.Salts, v.content = found.Sums, found.Salts, found.Content
-	for i, x := range found.Extents {
-		v.Parts = append(v.Parts, StoredPart{x.Part, x.Bytes, found.CompressionOf(i)})
-	}
+	v.Parts = partsOf(found)
 	out := portable(found.Row)
 	if e := out.Encryption; e != nil && e.Mode != row.Encryption_SSE_C {
 		data, err := m.s.OpenDataKey(ctx, v.BucketID, v.Key, e)
@@ -201,11 +201,15 @@ func digestOf(m proto.Message, id ashlar.BucketID) []byte {
 
 // OpenPart streams a part of a version that Export has returned, as it is stored.
 func (m *Mirror) OpenPart(ctx context.Context, v *VersionState, i int) (io.ReadCloser, error) {
-	x := v.content.Extents[i]
-	if x.Bytes == 0 {
+	return m.OpenRange(ctx, v, i, 0, v.content.Extents[i].Bytes)
+}
+
+// OpenRange is OpenPart for a range of the part.
+func (m *Mirror) OpenRange(ctx context.Context, v *VersionState, i int, off, length uint64) (io.ReadCloser, error) {
+	if length == 0 {
 		return io.NopCloser(strings.NewReader("")), nil
 	}
-	return m.s.Data.Read(ctx, v.BucketID, v.Key, []ashlar.Extent{x}, 0, x.Bytes)
+	return m.s.Data.Read(ctx, v.BucketID, v.Key, v.content.Extents[i:i+1], off, length)
 }
 
 // SumPart hashes the content of a part of a version that Export has returned, and its data key. So the sum

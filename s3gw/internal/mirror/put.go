@@ -29,7 +29,7 @@ import (
 
 // How a site stores the versions of the other one. Small content comes with its version. Other
 // content is staged first, as the parts of an upload: rows must refer to stripes within an hour,
-// and an interrupted transfer continues with the next part.
+// and an interrupted transfer continues with the next part or chunk (stage.go).
 
 // errLacking says that a version cannot be stored without its content.
 var errLacking = errors.New("the content is missing")
@@ -67,6 +67,9 @@ func (a *arrival) id() row.VersionID { return row.VersionID(a.row.Version) }
 // upload is the id of the upload that stages the content. Replicas of two keys can have one version id. A
 // version that is converted during its transfer gets another upload: what was staged no longer fits its state.
 func (a *arrival) upload() row.VersionID {
+	if a.Upload != nil {
+		return *a.Upload
+	}
 	text := slices.Concat([]byte(a.Key), a.row.Version, a.row.EtagMd5, a.Salts)
 	for _, p := range a.Parts {
 		for _, n := range []uint64{p.Bytes, p.Compression.Bytes, p.Compression.Plain} {
@@ -218,69 +221,6 @@ func (m *Mirror) receive(ctx context.Context, b *catalog.Bucket, a *arrival, p S
 		m.s.Data.Discard(ctx, b, a.Key, r.Extents)
 	}
 	return r, err
-}
-
-// Stage stores a part of a version, by its position. No client can read it. Errors: ErrNoSuchBucket.
-func (m *Mirror) Stage(ctx context.Context, v *VersionState, i int, content io.Reader) error {
-	a, err := newArrival(v)
-	if err != nil {
-		return err
-	}
-	if i < 0 || i >= len(v.Parts) {
-		return storeerr.Invalid("part %d of %d", i, len(v.Parts))
-	}
-	b, err := m.bucket(ctx, v.Object)
-	if err != nil {
-		return err
-	}
-	r, err := m.receive(ctx, b, a, StoredPart{stagedNumber(v.Parts[i]), v.Parts[i].Bytes, v.Parts[i].Compression}, content)
-	if err != nil {
-		return err
-	}
-	err = m.s.Data.CommitConfirmed(ctx, b, v.Key, r.Extents, r.Began, func(options metadb.Options) error {
-		m := m.with(options)
-		return m.s.Catalog.Located(ctx, b, func(b *catalog.Bucket) error { return m.commitStaged(ctx, b, a, &r) })
-	})
-	if err != nil {
-		m.s.Data.Release(ctx, b, v.Key, r.Extents, err)
-	}
-	return err
-}
-
-func (m *Mirror) commitStaged(ctx context.Context, b *catalog.Bucket, a *arrival, r *stripeio.Written) error {
-	pt, x, now := b.PartitionOf(a.Key), r.Extents[0], m.s.DB.Now()
-	uploadKey, partKey := pt.Upload(a.Key, a.upload()), pt.Part(a.upload(), uint16(x.Part))
-	ch := &keytxn.Change{Partition: pt}
-	ch.Conds = []meta.Cond{{Key: pt.Header(row.KindOpen), Kind: meta.CondExists}, {Key: partKey, Kind: meta.CondAbsent}, {Key: uploadKey, Kind: meta.CondExists}}
-	upload, err := m.s.DB.GetIn(ctx, pt, uploadKey)
-	if err != nil {
-		return err
-	}
-	if upload == nil {
-		ch.Conds[2].Kind = meta.CondAbsent
-		ch.Count(row.CountUploads, 1)
-		task := a.Object
-		task.Version = a.upload()
-		ch.Puts = append(ch.Puts, task.Task(gate.SortUpload, now))
-		if err := ch.Write(uploadKey, &row.Upload{Format: row.Format, StartedNs: now.UnixNano(), Owner: a.row.Owner}); err != nil {
-			return err
-		}
-	}
-	ch.Count(row.CountPartBytes, int64(x.Bytes))
-	part := &row.Part{Format: row.Format, Key: []byte(a.Key), Bytes: x.Bytes, ModifiedNs: now.UnixNano(), Md5: make([]byte, 16), Extents: row.FromExtents(r.Extents)}
-	if err := errors.Join(r.Fresh(), ch.Write(partKey, part)); err != nil {
-		return err
-	}
-	return m.s.Quotas.CommitCopied(ctx, b, pt, a.Key, &ch.Txn)
-}
-
-// Unstage drops what was staged under the upload of a task, if it is still there.
-func (m *Mirror) Unstage(ctx context.Context, task gate.Object) error {
-	err := m.s.AbortUpload(ctx, task.Bucket, task.Key, task.Version.String())
-	if errors.Is(err, storeerr.ErrNoSuchUpload) || errors.Is(err, storeerr.ErrNoSuchBucket) {
-		return nil
-	}
-	return err
 }
 
 // content returns the content of an arrival, and adds to the transaction that they are staged no more.

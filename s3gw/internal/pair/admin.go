@@ -382,6 +382,7 @@ func (s *Service) Status(ctx context.Context) (*replication.SiteStatus, error) {
 	status.CompleteUpTo, status.Behind = st.readableUpTo(), st.behind(status.Now) != ""
 	st.showDelays(status)
 	status.Activity, status.Problem, status.Forced, status.MissingSince = st.activity(), st.problem(status.Now), st.Forced, st.MissingSince
+	status.Backlog = st.backlog(status.Now)
 	if status.Conflicts, err = s.hasConflicts(ctx); err != nil { // a shard is unavailable
 		status.Conflicts = st.Conflicts
 	}

@@ -10,6 +10,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/transfer"
 	"ashlar/s3gw/store/row"
 )
 
@@ -68,20 +69,20 @@ func (s *Service) compare(ctx context.Context, st *state, after []byte) (page []
 	if rep.Last != nil && (next == nil || bytes.Compare(rep.Last, next) < 0) {
 		next = rep.Last
 	}
-	for there := rep.Items; len(here)+len(there) > 0; {
-		var p pairing
-		order := len(there) - len(here)
-		if len(here) > 0 && len(there) > 0 {
-			order = bytes.Compare(here[0].Position, there[0].Position)
+	position := func(item *gate.Item) string { return string(item.Position) }
+	for m, err := range transfer.Compare(transfer.ListingOf(here), transfer.ListingOf(rep.Items), position) {
+		if err != nil {
+			return nil, nil, err
 		}
-		if order <= 0 {
-			p.here, here = &here[0], here[1:]
-		}
-		if order >= 0 {
-			p.there, there = &there[0], there[1:]
-		}
-		if next != nil && bytes.Compare(p.item().Position, next) > 0 {
+		if next != nil && m.Position > string(next) {
 			break
+		}
+		var p pairing
+		if m.Here != nil {
+			p.here = &m.Here[0]
+		}
+		if m.There != nil {
+			p.there = &m.There[0]
 		}
 		page = append(page, p)
 	}

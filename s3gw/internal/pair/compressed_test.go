@@ -92,7 +92,7 @@ func TestSitesConvertTheirCopiesSeparately(t *testing.T) {
 		// One part is staged before the conversion, and the other cannot be.
 		var staged atomic.Int64
 		w.tap.Store(new(func(operation string, _ []byte) error {
-			if operation == opStage && staged.Add(1) > 1 {
+			if hasContent(operation) && staged.Add(1) > 1 {
 				return errLink
 			}
 			return nil

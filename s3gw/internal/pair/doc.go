@@ -78,6 +78,7 @@
 //	peer.go     their format and transport                     tidy.go     due deletions, old rows
 //	admin.go    add, promote, remove, status                   conflicts.go, narrow.go
 //	watch.go    what every gateway knows of its role           health.go   a standby that cannot read
+//	stage.go    content, through package transfer              backlog.go, abandoned.go
 //	verify.go   verify and repair                              delayed.go  deletions at a promotion
 //	join.go     becoming a standby                             roots.go    replaced root keys
 //	ready.go    whether a promotion would work                 condition.go

@@ -264,8 +264,8 @@ func (m *merger) version(ctx context.Context, o gate.Object) error {
 			return m.objects.Name(ctx, m.st.Step, v)
 		case rep.Lacks == nil:
 			return nil
-		case inline(v):
-			rep, err = m.sendPart(ctx, m.st, opMergeContent, req)
+		case m.inline(m.st, v):
+			rep, err = m.newShipment(m.st, v, rep.Lacks).sendInline(ctx, opMergeContent, req)
 			continue
 		default:
 			err = m.stage(ctx, m.st, v, rep.Lacks)

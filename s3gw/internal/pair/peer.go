@@ -17,6 +17,7 @@ import (
 	"ashlar"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/mirror"
+	"ashlar/s3gw/internal/transfer"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3client"
@@ -110,6 +111,12 @@ type request struct {
 	Merge   gate.Merge           `json:",omitzero"`
 	Witness *mirror.Witness      `json:",omitempty"`
 
+	// Chunk, unless it is zero, is the range of the part that the content is.
+	Chunk transfer.Chunk `json:",omitzero"`
+	// Families name staged content, of which the reply returns what is abandoned.
+	Families []gate.Object `json:",omitempty"`
+	Backlog  backlogReport `json:",omitzero"`
+
 	// Merging is the random id of one attempt to merge.
 	Merging string `json:",omitempty"`
 
@@ -137,6 +144,12 @@ type reply struct {
 	Waiting  string    `json:",omitempty"`
 	Outcomes []outcome `json:",omitempty"`
 
+	// Resumes says that the site knows the operations of stage.go. The fields below it are their results.
+	Resumes  bool          `json:",omitempty"`
+	Chunks   []int         `json:",omitempty"`
+	Families []gate.Object `json:",omitempty"`
+	Totals   mirror.Totals `json:",omitzero"`
+
 	Items     []gate.Item            `json:",omitempty"`
 	Conflicts []replication.Conflict `json:",omitempty"`
 	Last      []byte                 `json:",omitempty"`
@@ -154,6 +167,8 @@ type outcome struct {
 	// Unsure says that the session must end: it has, or the state may still be applied.
 	Unsure   bool `json:",omitempty"`
 	NoBucket bool `json:",omitempty"`
+	// Full and Busy are the error's kind.
+	Full, Busy bool `json:",omitempty"`
 }
 
 func outcomeOf(err error) outcome {
@@ -161,6 +176,7 @@ func outcomeOf(err error) outcome {
 		return outcome{}
 	}
 	return outcome{Error: err.Error(), NoBucket: errors.Is(err, store.ErrNoSuchBucket),
+		Full: ashlar.Is(err, ashlar.Full), Busy: ashlar.Is(err, ashlar.Busy),
 		Unsure: errors.Is(err, gate.ErrSession) || ashlar.Is(err, ashlar.Unavailable)}
 }
 
@@ -210,28 +226,19 @@ func (s *Service) callWith(ctx context.Context, st *state, operation string, req
 	if err := json.Unmarshal(text, rep); err != nil {
 		return nil, fmt.Errorf("the reply of %s is damaged: %w", st.Peer, err)
 	}
+	s.routeOf(st).resumes.Store(rep.Resumes)
 	if rep.Error == "" && len(rep.Outcomes) != len(req.States) {
 		return nil, fmt.Errorf("%s has replied to %d of %d states", st.Peer, len(rep.Outcomes), len(req.States))
 	}
 	return rep, rep.err()
 }
 
-// sendPart sends a request with the content of req.Version's part.
-func (s *Service) sendPart(ctx context.Context, st *state, operation string, req request) (*reply, error) {
-	part, err := s.objects.OpenPart(ctx, req.Version, req.Part)
-	if err != nil {
-		return nil, sourceError{err}
+// contentBytes returns the length of the content that belongs to a request.
+func (req *request) contentBytes() int64 {
+	if req.Chunk.Number != 0 {
+		return req.Chunk.Bytes
 	}
-	defer part.Close()
-	size := int64(req.Version.Parts[req.Part].Bytes)
-	content := &summing{from: part, left: size, sum: crc32.New(castagnoli), failed: make(chan error, 1)}
-	rep, err := s.callWith(ctx, st, operation, req, content, size+crc32.Size)
-	select {
-	case cause := <-content.failed:
-		return nil, sourceError{fmt.Errorf("the content cannot be read: %w", cause)}
-	default:
-		return rep, err
-	}
+	return int64(req.Version.Parts[req.Part].Bytes)
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -315,8 +322,8 @@ func decodeRequest(body io.Reader, withContent bool) (req *request, content io.R
 		return nil, nil, errors.New("the sites run releases that cannot be paired: upgrade the older one")
 	case !withContent:
 		return req, nil, nil
-	case req.Version == nil || req.Part < 0 || req.Part >= len(req.Version.Parts):
+	case req.Version == nil || req.Part < 0 || req.Part >= len(req.Version.Parts) || req.contentBytes() < 0:
 		return nil, nil, errors.New("the content belongs to no part")
 	}
-	return req, &checking{from: body, left: int64(req.Version.Parts[req.Part].Bytes), sum: crc32.New(castagnoli)}, nil
+	return req, &checking{from: body, left: req.contentBytes(), sum: crc32.New(castagnoli)}, nil
 }

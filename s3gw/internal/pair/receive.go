@@ -54,7 +54,7 @@ type versionChange struct {
 // was signed with this cluster's root key.
 func (s *Service) Handle(ctx context.Context, operation string, body io.Reader) ([]byte, error) {
 	rep := &reply{}
-	req, content, err := decodeRequest(body, operation == opStage || operation == opContent || operation == opMergeContent)
+	req, content, err := decodeRequest(body, hasContent(operation))
 	if err == nil {
 		err = s.serve(ctx, operation, req, content, rep)
 	}
@@ -63,6 +63,7 @@ func (s *Service) Handle(ctx context.Context, operation string, body io.Reader) 
 		rep = &reply{outcome: outcomeOf(err)}
 		_, _ = io.Copy(io.Discard, body) // or the caller sees only a broken connection
 	}
+	rep.Resumes = true
 	return json.Marshal(rep)
 }
 
@@ -152,8 +153,8 @@ func (s *Service) serve(ctx context.Context, operation string, req *request, con
 		err = s.deletionPage(ctx, st, req, rep)
 	case opDismiss:
 		err = s.dismissHere(ctx, req.ID)
-	case opStage:
-		err = s.objects.Stage(ctx, req.Version, req.Part, content)
+	case opStage, opPart, opChunk, opChunks, OpAssemble, opDropChunks, opAbandoned, opTotals:
+		err = s.serveTransfer(ctx, operation, req, content, rep)
 	case opPut, opContent:
 		if err = st.expect(req.From, primary); err == nil && content != nil {
 			rep.Lacks, err = s.receiver(st).Put(ctx, req.Session, req.Version, content)
@@ -188,6 +189,7 @@ func (st *state) progress(req *request) error {
 	st.hearDelay(req.KeepDeleted)
 	st.Outdated = st.Outdated && !req.Current
 	st.reach(req.Complete)
+	st.Backlog = req.Backlog
 	return nil
 }
 

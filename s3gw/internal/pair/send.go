@@ -11,11 +11,14 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/mirror"
+	"ashlar/s3gw/internal/transfer"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
@@ -25,7 +28,7 @@ const (
 	pollEvery, busyEvery = time.Second, 50 * time.Millisecond
 	// inlineBytesMax bounds content that its batch waits for. Up to stagersMax larger versions are
 	// sent beside the batches.
-	inlineBytesMax, stagersMax = 8 << 20, 4
+	inlineBytesMax, stagersMax = 8 << 20, 8
 	// pendingMax bounds what a lane remembers of entries that it could not deliver.
 	pendingMax = 100_000
 )
@@ -64,6 +67,8 @@ type lane struct {
 	passed, reached time.Time
 	// pending has the entries that such a pass has left behind, by shard and key.
 	pending map[string]*pending
+	// offered has, by the same names, the entries whose content the standby has asked for.
+	offered map[string]offered
 	problem error // of the last pass
 }
 
@@ -73,8 +78,9 @@ type pending struct {
 	retryAt  time.Time
 	failures int
 	cause    error
-	staging  bool
 	seen     bool // by the present pass
+	// stop ends the staging of its content. It is nil unless that is under way.
+	stop context.CancelFunc
 }
 
 // entry is an entry of the log that is being sent.
@@ -84,8 +90,9 @@ type entry struct {
 	// version is the state that was sent, in the lane of objects.
 	version *mirror.VersionState
 	// err keeps it in the log, and so does lacks.
-	err   error
-	lacks []int
+	err      error
+	lacks    []int
+	shipment *shipment // of what it lacks
 }
 
 func (e *entry) name() string { return fmt.Sprintf("%d %s", e.shard, e.Stored.Key) }
@@ -93,9 +100,12 @@ func (e *entry) name() string { return fmt.Sprintf("%d %s", e.shard, e.Stored.Ke
 func (s *sender) run(ctx context.Context) {
 	s.stagers, s.tokenMu, s.sessionMu = make(chan struct{}, stagersMax), make(turnstile, 1), make(turnstile, 1)
 	for _, name := range []gate.Lane{gate.Identities, gate.Buckets, gate.Objects} {
-		s.lanes = append(s.lanes, &lane{Lane: name, pending: map[string]*pending{}})
+		s.lanes = append(s.lanes, &lane{Lane: name, pending: map[string]*pending{}, offered: map[string]offered{}})
 	}
 	for _, l := range s.lanes {
+		if l.Lane == gate.Objects {
+			s.running.Go(func() { s.watchBacklog(ctx, l) })
+		}
 		s.running.Go(func() {
 			for pause := time.Duration(0); ashlar.Sleep(ctx, pause) == nil; {
 				delivered, err := s.pass(ctx, l)
@@ -163,6 +173,7 @@ func (s *sender) tellLocked(ctx context.Context, report *request) error {
 		req = *report
 	}
 	req.Rebase, req.KeepDeleted = st.Rebase, st.KeepDeleted
+	req.Backlog = st.Backlog
 	if _, err := s.ask(ctx, st, opProgress, req); err != nil {
 		return err
 	}
@@ -217,6 +228,12 @@ func (s *sender) open(ctx context.Context, st *state) (uint64, error) {
 		s.session = rep.Session
 	}
 	return s.session, nil
+}
+
+func (s *sender) isOpen(session uint64) bool {
+	s.sessionMu.Lock()
+	defer s.sessionMu.Unlock()
+	return s.session == session
 }
 
 func (s *sender) end(session uint64) {
@@ -277,17 +294,18 @@ func (s *sender) pass(ctx context.Context, l *lane) (delivered bool, err error) 
 		if len(batch) == 0 {
 			return nil
 		}
-		if err := s.deliver(ctx, st, l.Lane, batch); err != nil {
+		if err := s.deliver(ctx, st, l, batch); err != nil {
 			return err
 		}
 		for _, e := range batch {
 			delivered = delivered || e.err == nil && e.lacks == nil
-			remembered = s.settle(ctx, st, l, e) && remembered
+			remembered = s.settle(ctx, l, e) && remembered
 		}
 		batch = nil
 		return nil
 	}
 	err = s.logOf(ctx, st, l.Lane, func(e *entry) error {
+		s.stopIfReplaced(ctx, l, e)
 		if l.due(e, s.now()) {
 			batch = append(batch, e)
 		}
@@ -306,7 +324,7 @@ func (s *sender) pass(ctx context.Context, l *lane) (delivered bool, err error) 
 }
 
 // deliver sends a batch, and removes the entries that have arrived. The others get the reason.
-func (s *sender) deliver(ctx context.Context, st *state, l gate.Lane, batch []*entry) (err error) {
+func (s *sender) deliver(ctx context.Context, st *state, l *lane, batch []*entry) (err error) {
 	session, err := s.open(ctx, st)
 	if err != nil {
 		return err
@@ -324,21 +342,16 @@ func (s *sender) deliver(ctx context.Context, st *state, l gate.Lane, batch []*e
 	if err := s.advance(ctx); err != nil {
 		return err
 	}
-	if err := s.offer(ctx, st, opPut, request{Session: session, Lane: l}, batch, states); err != nil {
+	if err := s.offer(ctx, st, opPut, request{Session: session, Lane: l.Lane}, batch, states); err != nil {
 		return err
 	}
-	err = parallel.Try(atOnce, len(batch), func(i int) error {
-		e := batch[i]
-		if e.lacks == nil || !inline(e.version) {
-			return nil
+	for _, e := range batch {
+		if e.lacks != nil {
+			e.shipment = s.newShipment(st, e.version, e.lacks)
+			l.noteOffer(e)
 		}
-		_, e.err = s.sendPart(ctx, st, opContent, request{Session: session, Version: e.version})
-		if e.lacks = nil; e.err == nil || affectsOne(e.err) {
-			return nil
-		}
-		return e.err
-	})
-	if err != nil {
+	}
+	if err := s.sendSmall(ctx, st, session, batch); err != nil {
 		return err
 	}
 	if err := s.advance(ctx); err != nil {
@@ -347,8 +360,31 @@ func (s *sender) deliver(ctx context.Context, st *state, l gate.Lane, batch []*e
 	return s.remove(ctx, gate.Pass{Writer: gate.Recovery}, slices.DeleteFunc(slices.Clone(batch), func(e *entry) bool { return e.err != nil || e.lacks != nil }))
 }
 
-func inline(v *mirror.VersionState) bool {
-	return len(v.Parts) == 1 && v.Parts[0].Bytes <= inlineBytesMax
+// sendSmall sends the content that travels with its version. It starts no request after an error that
+// would make the standby reject the others too.
+func (s *sender) sendSmall(ctx context.Context, st *state, session uint64, batch []*entry) error {
+	group, open := errgroup.WithContext(ctx)
+	group.SetLimit(transfer.RequestsDefault)
+	for _, e := range batch {
+		if e.lacks == nil || !s.inline(st, e.version) {
+			continue
+		}
+		group.Go(func() error {
+			e.lacks = nil
+			e.err = e.shipment.Once(open, e.shipment.bytes, func(pace transfer.Pace) error {
+				if !s.isOpen(session) {
+					return gate.ErrSession
+				}
+				_, err := e.shipment.send(ctx, opContent, request{Session: session, Version: e.version}, 0, pace)
+				return err
+			})
+			if e.err == nil || affectsOne(e.err) {
+				return nil
+			}
+			return fmt.Errorf("%s: %w", s.describe(e.Subject), e.err)
+		})
+	}
+	return group.Wait()
 }
 
 // affectsOne reports whether the error of a call says nothing against other calls.
@@ -433,25 +469,19 @@ func (s *Service) removeIn(ctx context.Context, pass gate.Pass, shard ashlar.Sha
 	return err
 }
 
-// stage sends the parts of a version that the other site lacks.
-func (s *Service) stage(ctx context.Context, st *state, v *mirror.VersionState, lacks []int) error {
-	return parallel.Try(atOnce, len(lacks), func(i int) error {
-		_, err := s.sendPart(ctx, st, opStage, request{Version: v, Part: lacks[i]})
-		return err
-	})
-}
-
 // settle notes what has become of an entry, and starts to stage its content if that is needed. It
 // reports false if the lane cannot remember any more.
-func (s *sender) settle(ctx context.Context, st *state, l *lane, e *entry) bool {
+func (s *sender) settle(ctx context.Context, l *lane, e *entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := l.pending[e.name()]
 	switch {
 	case e.err == nil && e.lacks == nil:
 		delete(l.pending, e.name())
+		delete(l.offered, e.name())
 		return true
 	case p == nil && len(l.pending) >= pendingMax:
+		delete(l.offered, e.name())
 		return false
 	case p == nil:
 		p = &pending{since: l.reached, seen: true}
@@ -465,18 +495,50 @@ func (s *sender) settle(ctx context.Context, st *state, l *lane, e *entry) bool 
 		fail(e.err)
 		return true
 	}
-	p.staging = true
+	ctx, stop := context.WithCancel(ctx)
+	p.stop = stop
 	s.running.Go(func() {
-		s.stagers <- struct{}{}
-		err := s.stage(ctx, st, e.version, e.lacks)
-		<-s.stagers
+		defer stop()
+		var err error
+		select {
+		case s.stagers <- struct{}{}:
+			err = e.shipment.stage(ctx)
+			<-s.stagers
+		case <-ctx.Done():
+		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if p.staging, p.cause = false, nil; err != nil {
-			fail(err)
+		p.stop, p.cause = nil, nil
+		if err == nil || ctx.Err() != nil {
+			return
 		}
+		if e.shipment.Advanced() && !affectsOne(err) { // only the link has failed
+			p.failures = 0
+		}
+		fail(err)
 	})
 	return true
+}
+
+// stopIfReplaced ends the staging of a version that was overwritten or deleted meanwhile.
+func (s *sender) stopIfReplaced(ctx context.Context, l *lane, e *entry) {
+	l.mu.Lock()
+	var stop context.CancelFunc
+	if p := l.pending[e.name()]; p != nil {
+		stop = p.stop
+	}
+	last := l.offered[e.name()]
+	l.mu.Unlock()
+	if stop == nil || last.version == e.Stored.Version {
+		return
+	}
+	switch now, err := s.objects.Export(ctx, e.Object); {
+	case err == nil && now.SameVersion(last.shipment.version):
+		e.shipment = last.shipment
+		l.noteOffer(e)
+	case err == nil, errors.Is(err, store.ErrNoSuchBucket):
+		stop()
+	}
 }
 
 // due reports whether an entry is to be sent now.
@@ -488,7 +550,7 @@ func (l *lane) due(e *entry, now time.Time) bool {
 		return true
 	}
 	p.seen = true
-	return !p.staging && !now.Before(p.retryAt)
+	return p.stop == nil && !now.Before(p.retryAt)
 }
 
 // finish ends a pass that has seen every entry.
@@ -498,6 +560,7 @@ func (l *lane) finish(began time.Time, scanned bool) {
 	for name, p := range l.pending {
 		if !p.seen {
 			delete(l.pending, name)
+			delete(l.offered, name)
 		}
 		p.seen = false
 	}

@@ -53,6 +53,7 @@ type Service struct {
 	objects    *mirror.Mirror
 	identities *directory.Mirror
 	gates      gate.Keeper
+	routes     sync.Map // the name of a target to its *route
 
 	// expected is when a site last took this cluster, which is in no pair, for its other site.
 	expected atomic.Pointer[time.Time]
@@ -208,6 +209,8 @@ type state struct {
 	// a scan without that. Scan is the position of the primary's scan, and nil after it.
 	Rebase int64
 	Scan   []byte
+	// Backlog is what the primary has yet to send.
+	Backlog backlogReport `json:",omitzero"`
 
 	// The rest is for people.
 	Forced                       bool      `json:",omitempty"`

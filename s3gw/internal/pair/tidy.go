@@ -46,6 +46,7 @@ func (s *Service) tidy(ctx context.Context, turn *job.Turn) {
 		{name: "remove deleted versions that are unreadable", every: healthEvery, run: s.applyLost},
 		{name: "look for conflicts", every: lookEvery, run: func(ctx context.Context, _ *state) error { return s.lookForConflicts(ctx) }},
 		{name: "clear its log", every: lookEvery, run: s.clearLog},
+		{name: "remove abandoned transfers", every: abandonedEvery, run: s.dropAbandoned},
 		{name: "remove old rows", every: sweepEvery, run: s.sweepOld},
 	}
 	for ashlar.Sleep(ctx, tickEvery) == nil {
@@ -104,13 +105,12 @@ func (s *Service) clearLog(ctx context.Context, st *state) error {
 
 func (s *Service) sweepOld(ctx context.Context, st *state) error {
 	anyway := gate.Pass{Writer: gate.Recovery}
-	err := s.tasks(ctx, st, gate.SortUpload, s.now().Add(-stagedFor), func(e *entry) error { return s.objects.Unstage(ctx, e.Object) })
 	if st.paired() {
-		return errors.Join(err, s.sweep(ctx, st, gate.SortTombstone, anyway, st.Horizon.Add(-tombstonesFor)))
+		return s.sweep(ctx, st, gate.SortTombstone, anyway, st.Horizon.Add(-tombstonesFor))
 	}
 	// A new pair may begin meanwhile, and its rows are newer.
 	before := s.now().Add(-clockMargin)
-	return errors.Join(err, s.sweep(ctx, st, gate.SortTombstone, anyway, before), s.sweep(ctx, st, gate.SortLog, anyway, before))
+	return errors.Join(s.sweep(ctx, st, gate.SortTombstone, anyway, before), s.sweep(ctx, st, gate.SortLog, anyway, before))
 }
 
 // inPages calls fn with the rows of a range, a page at a time, in all shards. It continues after an error.
@@ -201,6 +201,7 @@ func (s *Service) endStandby(ctx context.Context) error {
 		return s.settleDeletion(ctx, st, e, rescan)
 	})
 	if err == nil {
+		s.dropStaged(ctx, st)
 		err = s.objects.RedistributeQuotas(ctx)
 	}
 	if err == nil {

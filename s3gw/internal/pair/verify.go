@@ -317,13 +317,11 @@ func (v *verification) sendAgain(ctx context.Context, own *mirror.VersionState) 
 		if rep.Lacks == nil {
 			break
 		}
-		for _, part := range rep.Lacks {
-			if part < 0 || part >= len(own.Parts) {
-				return errors.New("the other site asks for a part that does not exist")
-			}
-			if err := errors.Join(v.stage(ctx, v.st, own, []int{part}), v.say(replication.SiteLine{Compared: v.compared})); err != nil {
-				return err
-			}
+		if slices.ContainsFunc(rep.Lacks, func(part int) bool { return part < 0 || part >= len(own.Parts) }) {
+			return errors.New("the other site asks for a part that does not exist")
+		}
+		if err := v.stageAgain(ctx, own, rep.Lacks); err != nil {
+			return err
 		}
 	}
 	r, err := v.readAtBoth(ctx, own)
@@ -331,6 +329,24 @@ func (v *verification) sendAgain(ctx context.Context, own *mirror.VersionState) 
 		err = errors.New(r.String())
 	}
 	return err
+}
+
+// stageAgain is stage, with a line now and then: the reader waits only so long for one.
+func (v *verification) stageAgain(ctx context.Context, own *mirror.VersionState, lacks []int) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	staged := make(chan error, 1)
+	go func() { staged <- v.stage(ctx, v.st, own, lacks) }()
+	for tick := time.Tick(tickEvery); ; {
+		select {
+		case err := <-staged:
+			return errors.Join(err, v.say(replication.SiteLine{Compared: v.compared}))
+		case <-tick:
+			if v.say(replication.SiteLine{Compared: v.compared}) != nil {
+				cancel()
+			}
+		}
+	}
 }
 
 // replaceContent serves opRepair, in either role.

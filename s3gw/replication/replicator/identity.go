@@ -37,6 +37,9 @@ func (t *Target) isCluster(ctx context.Context, cluster string) bool {
 func (t *Target) probe(ctx context.Context, bucket string) (http.Header, error) {
 	var versioning struct{ Status string }
 	h, err := t.do(ctx, bucket, request{method: http.MethodGet, query: url.Values{"versioning": {""}}, document: &versioning})
+	if err == nil {
+		t.assembles.Store(h.Get(AssemblesHeader) != "")
+	}
 	if err == nil && versioning.Status != "Enabled" {
 		err = errUnversioned
 	}

@@ -40,6 +40,8 @@ type lane struct {
 	retries retries
 	checked time.Time // when the remote was last identified
 	backlog uint64    // the newest change at the lane's start
+	// doneBefore is what the meter had counted before the running batch, and nil between batches.
+	doneBefore atomic.Pointer[int64]
 }
 
 func (l *lane) work(ctx context.Context) error {
@@ -82,7 +84,7 @@ func (l *lane) await(ctx context.Context) error {
 func (l *lane) send(ctx context.Context) error {
 	for n := 0; ; {
 		idle := true
-		for _, step := range []func(context.Context) (bool, error){l.identify, l.follow, l.walk, l.retry, l.recheck} {
+		for _, step := range []func(context.Context) (bool, error){l.identify, l.follow, l.walk, l.retry, l.recheck, l.abandon} {
 			busy, err := step(ctx)
 			if err != nil {
 				return err
@@ -245,6 +247,7 @@ func (l *lane) finish(ctx context.Context, jobs []job, advance func(*progress)) 
 // runAll runs jobs, those of a key in order, and sets the Error of each. Errors: errOffline,
 // errReconfigured.
 func (l *lane) runAll(parent context.Context, jobs []job) error {
+	defer l.reportFlow(parent)()
 	byKey := map[string][]*job{}
 	for i := range jobs {
 		byKey[jobs[i].Key] = append(byKey[jobs[i].Key], &jobs[i])

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"ashlar/s3gw/internal/transfer"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -91,17 +92,15 @@ func (l *listing) peek(ctx context.Context) (string, error) {
 	return l.ahead[0].Key, nil
 }
 
-// take returns the versions of a key, if that is the next one.
-func (l *listing) take(ctx context.Context, key string) (versions []store.Object, err error) {
-	for {
-		next, err := l.peek(ctx)
-		if next != "" && next < key {
-			err = errors.New("the destination does not list keys in byte order")
+// versions returns the versions one by one.
+func (l *listing) versions(ctx context.Context) transfer.Listing[store.Object] {
+	return func() (*store.Object, error) {
+		if key, err := l.peek(ctx); key == "" {
+			return nil, err
 		}
-		if err != nil || next != key {
-			return versions, err
-		}
-		versions, l.ahead = append(versions, l.ahead[0]), l.ahead[1:]
+		next := &l.ahead[0]
+		l.ahead = l.ahead[1:]
+		return next, nil
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"ashlar/s3gw/internal/transfer"
 	"ashlar/s3gw/store"
 )
 
@@ -43,15 +44,11 @@ func TestListingSkipsNothingWhileVersionsAreDeleted(t *testing.T) {
 			return page, nil
 		}
 		listed := map[string]int{}
-		for {
-			own, _, err := nextKey(t.Context(), l, &listing{ended: true})
+		for m, err := range transfer.Compare(l.versions(t.Context()), transfer.ListingOf[store.Object](nil), keyOf) {
 			if err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
-			if len(own) == 0 {
-				break
-			}
-			for _, o := range own {
+			for _, o := range m.Here {
 				listed[o.Key+" "+o.Version]++
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"ashlar/s3gw/internal/transfer"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )
@@ -14,7 +15,11 @@ import (
 type native struct{ *remote }
 
 func (n native) post(ctx context.Context, key string, query url.Values, h http.Header, body content) error {
-	response, err := n.do(ctx, request{method: http.MethodPost, key: key, query: query, header: h, body: body})
+	return n.check(n.do(ctx, request{method: http.MethodPost, key: key, query: query, header: h, body: body}))
+}
+
+// check returns the error of a request, or one if the response is not from the expected bucket.
+func (n native) check(response http.Header, err error) error {
 	switch id := response.Get(IdentityHeader); {
 	case err != nil:
 	case response.Get(NativeHeader) == "":
@@ -30,14 +35,23 @@ func (n native) create(ctx context.Context, o *store.Object, rule *replication.R
 	if o.DeleteMarker {
 		return id, n.post(ctx, o.Key, replicaQuery(ActionMarker, o), http.Header{}, content{})
 	}
-	if o.Bytes > heldBytesMax { // worth asking whether it is there
+	brief := n.target.link.Brief(int64(o.Bytes))
+	if o.Bytes > heldBytesMax || !brief { // worth asking whether it is there
 		if err := n.update(ctx, o, store.Delivery{}); !absent(err) {
 			return id, err
 		}
 	}
 	h := withBypass(withState(creationHeaders(o, rule), o.Tags, o.Lock), n.bypassed(o))
+	if o.PartBytes == nil && (brief || !n.acceptsChunks()) {
+		q := request{method: http.MethodPost, key: o.Key, query: replicaQuery(ActionPut, o), header: withChecksum(h, o.Checksum)}
+		return id, n.check(n.putObject(ctx, o, q))
+	}
 	if o.PartBytes == nil {
-		return id, n.post(ctx, o.Key, replicaQuery(ActionPut, o), withChecksum(h, o.Checksum), n.content(ctx, o, 0, o.Bytes))
+		only := shippedPart{bytes: o.Bytes, header: withChecksum(h, o.Checksum)}
+		sh := &shipment{remote: n.remote, object: o, creation: creationHeaders(o, rule), parts: []shippedPart{only}}
+		err := n.begin(o).Send(ctx, []transfer.Part{{Bytes: int64(o.Bytes)}}, sh)
+		n.endUploads(ctx, o, err)
+		return id, err
 	}
 	return id, n.upload(ctx, o, creationHeaders(o, rule), o.PartSums, func(upload string, list content) error {
 		q := replicaQuery(ActionComplete, o)

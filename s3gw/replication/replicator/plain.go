@@ -69,7 +69,7 @@ func (p plain) send(ctx context.Context, o *store.Object, h http.Header, withSum
 		sum, partSums = nil, nil
 	}
 	if o.PartBytes == nil {
-		return p.do(ctx, request{method: http.MethodPut, key: o.Key, header: withChecksum(h, sum), body: p.content(ctx, o, 0, o.Bytes)})
+		return p.putObject(ctx, o, request{method: http.MethodPut, key: o.Key, header: withChecksum(h, sum)})
 	}
 	err = p.upload(ctx, o, h, partSums, func(upload string, list content) (err error) {
 		response, err = p.do(ctx, request{

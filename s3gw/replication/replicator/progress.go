@@ -68,6 +68,9 @@ type progress struct {
 	// Unrecorded says that the remote may lack more. Thorough says that the walk looks for those.
 	Unrecorded bool `json:",omitempty"`
 	Thorough   bool `json:",omitempty"`
+	// Every save renews these.
+	Flow    flow         `json:",omitzero"`
+	Uploads []openUpload `json:",omitempty"`
 }
 
 // countFailed adds a failed job, or with sign -1 subtracts it.
@@ -180,6 +183,7 @@ func (l *lane) save(ctx context.Context, jobs []job, change func(*progress)) err
 		p.countFailed(j, 1)
 	}
 	change(&p)
+	p.Flow, p.Uploads = l.flowOf(&p), l.uploads.list()
 	next := maps.Clone(*l.slot.state.Load())
 	next[l.String()] = p
 	return l.slot.saveLocked(ctx, next, puts, deletes)

@@ -20,6 +20,11 @@ const (
 	IdentityHeader = "X-Ashlar-Bucket-Identity"
 	// ParameterUpload names the multipart upload of ActionComplete.
 	ParameterUpload = "upload"
+	// ParameterChunks names the upload whose parts are the content of ActionAssemble, and ParameterBytes its
+	// length. With ParameterUpload, the content becomes the part ParameterPart of that.
+	ParameterChunks, ParameterBytes, ParameterPart = "chunks", "bytes", "part"
+	// AssemblesHeader comes with NativeHeader from gateways that know ActionAssemble.
+	AssemblesHeader = "X-Ashlar-Assembles"
 	// ParameterImport sets store.Replica.Imported.
 	ParameterImport = "import"
 	// ImportHeader comes with NativeHeader from gateways that know ParameterImport.
@@ -36,6 +41,7 @@ const (
 // The actions of the route; the package comment describes them.
 const (
 	ActionPut      = "put"
+	ActionAssemble = "assemble"
 	ActionComplete = "complete"
 	ActionMarker   = "marker"
 	ActionUpdate   = "update"

@@ -16,13 +16,14 @@
 // with id, times and ETag in the query and all else in the headers of PutObject:
 //
 //	put       the body is the content
+//	assemble  the content, or that of one part, was sent in chunks: the parts of a further upload
 //	complete  the body lists the parts of an ordinary multipart upload
 //	marker    a delete marker
 //	update    tags and lock of a version that is there, else NoSuchVersion
 //	delete    the version goes
 //	remove    the same for `ashlar import`: only a version that no client wrote
 //
-// The first three are an update where the version is there. `ashlar import` sends the same
+// The first four are an update where the version is there. `ashlar import` sends the same
 // requests with ParameterImport.
 package replicator
 
@@ -118,7 +119,10 @@ func (r *Replicator) Work(ctx context.Context, sub *store.Subscription) error {
 	defer r.slots.Delete(s)
 	group, ctx := errgroup.WithContext(ctx)
 	for _, l := range lanes {
-		group.Go(func() error { return l.work(ctx) })
+		group.Go(func() error {
+			defer l.leave(ctx)
+			return l.work(ctx)
+		})
 	}
 	group.Go(func() error { return r.watch(ctx, s, setting, lanes) })
 	if err := group.Wait(); !errors.Is(err, errReconfigured) {
@@ -145,6 +149,7 @@ func (r *Replicator) lanes(ctx context.Context, s *slot, c *replication.Config, 
 			continue
 		}
 		l := &lane{sender: r.sender(s.mu.sub.Feed, c, i), slot: s, backlog: head.Seq}
+		l.uploads.add(p.Uploads...)
 		if p, err = r.resume(ctx, s.mu.sub, p, &l.sender, hash); err != nil {
 			return nil, err
 		}
@@ -190,7 +195,7 @@ func (r *Replicator) resume(ctx context.Context, sub *store.Subscription, p prog
 	walk.add(amount{Since: p.lag().Since})
 	p = progress{
 		Config: hash, Done: p.Done, Counted: p.Done.Seq, Walk: walk, Generation: to.Generation(), Endpoint: p.Endpoint, Markers: markers,
-		Splits: sub.Splits(), Checks: true, Witness: p.Witness, Thorough: p.Thorough || p.Unrecorded,
+		Uploads: p.Uploads, Splits: sub.Splits(), Checks: true, Witness: p.Witness, Thorough: p.Thorough || p.Unrecorded,
 	}
 	err = p.recount(ctx, sub, to.ID())
 	return p, err

@@ -16,6 +16,7 @@ import (
 	"time"
 	"unicode"
 
+	"ashlar/s3gw/internal/transfer"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/textfile"
 )
@@ -44,6 +45,9 @@ func absent(err error) bool {
 
 // isPermanent reports whether the same request would be rejected again.
 func isPermanent(err error) bool {
+	if code := s3client.CodeOf(err); code == "RequestTimeout" || code == "IncompleteBody" { // a 400 that the link has caused
+		return false
+	}
 	status := s3client.StatusOf(err)
 	return errors.Is(err, errKey) || errors.Is(err, errFolder) || status == http.StatusNotImplemented ||
 		status/100 == 4 && status != http.StatusRequestTimeout && status != http.StatusConflict && status != http.StatusTooManyRequests
@@ -80,6 +84,7 @@ type request struct {
 	query       url.Values
 	header      http.Header
 	body        content
+	pace        transfer.Pace // nil unless the body is a version's content
 	// The response is copied to sink, or else decoded into document, unless that is nil.
 	sink     io.Writer
 	document any
@@ -116,6 +121,9 @@ func (t *Target) attempt(ctx context.Context, bucket string, q request, allBlank
 		if call.Stream, err = q.body.open(); err != nil {
 			return nil, fmt.Errorf("the source cannot be read: %w", err)
 		}
+		if q.pace != nil {
+			call.Stream = pacedStream{q.pace(call.Stream), call.Stream}
+		}
 	}
 	keys := s3client.Keys{AccessKey: t.AccessKey, SecretKey: secret, Region: t.Region}
 	resp, err := (&s3client.Client{Endpoint: t.Endpoint, Keys: keys, HTTP: t.http, AllBlanks: allBlanks}).Open(ctx, call)
@@ -124,6 +132,11 @@ func (t *Target) attempt(ctx context.Context, bucket string, q request, allBlank
 	}
 	defer resp.Body.Close()
 	return resp.Header, q.read(resp)
+}
+
+type pacedStream struct {
+	io.Reader
+	io.Closer
 }
 
 // call reads the body for its digests.

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/zeebo/xxh3"
 
+	"ashlar/s3gw/internal/transfer"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )
@@ -48,6 +49,8 @@ type Status struct {
 	Failures []Failure `json:"failures,omitempty"`
 	// Lacking is at least how many versions only a resync sends. They are not among the lag.
 	Lacking int64 `json:"lacking"`
+	// Backlog is the lag without what running transfers have sent, and their rate. It is nil without a lag.
+	Backlog *replication.Backlog `json:"backlog,omitempty"`
 }
 
 // Failure is a version that could not be sent.
@@ -90,6 +93,7 @@ func savedStatus(ctx context.Context, feed *store.Feed) ([]Status, [][]witness, 
 		}
 		s.State = StateCurrent
 		checked := true
+		var flow transfer.Reading
 		for slot := range feed.Slots() {
 			p, err := s.read(ctx, feed, slot, &c.Remotes[i], xxh3.Hash(setting))
 			if errors.Is(err, store.ErrNoFeed) {
@@ -100,7 +104,11 @@ func savedStatus(ctx context.Context, feed *store.Feed) ([]Status, [][]witness, 
 			if checked = checked && p.Checks; p.Witness != (witness{}) {
 				witnesses[i] = append(witnesses[i], p.Witness)
 			}
+			if time.Since(p.Flow.At) < flowFor {
+				flow.Add(p.Flow.Reading)
+			}
 		}
+		s.Backlog = flow.Backlog(s.LagObjects, s.LagBytes-flow.Done, s.Scanning)
 		switch {
 		case s.Error != "":
 			s.State = StateAway

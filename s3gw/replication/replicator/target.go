@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"net/url"
 	"sync"
 	"sync/atomic"
 
 	"ashlar"
+	"ashlar/s3gw/internal/transfer"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/textfile"
@@ -18,7 +20,7 @@ import (
 
 const (
 	// requestsDefault bounds what one gateway asks of a target at once.
-	requestsDefault = 32
+	requestsDefault = transfer.RequestsDefault
 	requestsMax     = 1024
 )
 
@@ -48,8 +50,10 @@ type Config struct {
 	VerbatimKeys bool `toml:"verbatim-keys,omitempty"`
 	// DeleteVersions also deletes at the target a version that a client deletes permanently.
 	DeleteVersions bool `toml:"delete-versions,omitempty"`
-	// Requests is how many requests each gateway sends at once.
+	// Requests is how many requests each gateway sends at once, at most.
 	Requests int `toml:"requests,omitempty"`
+	// BytesPerSecond limits the content that each gateway sends; 0 is no limit.
+	BytesPerSecond float64 `toml:"bytes-per-second,omitempty"`
 }
 
 // Target is an open target. It need not be reachable.
@@ -58,9 +62,11 @@ type Target struct {
 	base  *url.URL
 	http  *http.Client
 	slots chan struct{} // holds a token for each request under way
+	link  *transfer.Link
 
 	listed    atomic.Pointer[catalog]
 	allBlanks atomic.Bool // it folds all white space in signed headers
+	assembles atomic.Bool // its last probe had AssemblesHeader
 	noSums    sync.Map    // the kinds of checksum that it has rejected
 }
 
@@ -99,6 +105,8 @@ func open(c Config) (*Target, error) {
 		return nil, errors.New("set access-key and secret-file")
 	case c.Requests < 0 || c.Requests > requestsMax:
 		return nil, fmt.Errorf("requests is %d: want 1 to %d", c.Requests, requestsMax)
+	case c.BytesPerSecond != 0 && !(c.BytesPerSecond >= transfer.BytesPerSecondMin && c.BytesPerSecond <= math.MaxInt64):
+		return nil, fmt.Errorf(`bytes-per-second is %v: want at least %d, such as "1MB" for 8 Mbit/s, or 0 for no limit`, c.BytesPerSecond, transfer.BytesPerSecondMin)
 	}
 	for _, entry := range c.Destinations {
 		if err := checkDestination(entry); err != nil {
@@ -115,7 +123,7 @@ func open(c Config) (*Target, error) {
 	c.Region, c.Requests = cmp.Or(c.Region, "us-east-1"), cmp.Or(c.Requests, requestsDefault)
 	client := s3client.NewHTTP(roots, c.Requests, stallMax)
 	followCAFile(client, c.CAFile)
-	return &Target{Config: c, base: base, slots: make(chan struct{}, c.Requests), http: client}, nil
+	return &Target{Config: c, base: base, slots: make(chan struct{}, c.Requests), http: client, link: transfer.NewLink(c.Requests, c.BytesPerSecond)}, nil
 }
 
 // Client returns a client that signs with the target's access key, as its file has it now.
@@ -123,6 +131,9 @@ func (t *Target) Client() (*s3client.Client, error) {
 	secret, err := textfile.Secret(t.SecretFile)
 	return &s3client.Client{Endpoint: t.Endpoint, Keys: s3client.Keys{AccessKey: t.AccessKey, SecretKey: secret, Region: t.Region}, HTTP: t.http}, err
 }
+
+// Link returns what paces all content that this gateway sends to the target.
+func (t *Target) Link() *transfer.Link { return t.link }
 
 // Close closes the connections, once nothing is sent any more.
 func (ts Targets) Close() {

@@ -22,6 +22,7 @@ func TestOpenNamesWhatIsWrong(t *testing.T) {
 		"access-key":         func(c *Config) { c.AccessKey = "" },
 		"secret-file":        func(c *Config) { c.SecretFile += ".none" },
 		"ca-file":            func(c *Config) { c.CAFile = secret },
+		"bytes-per-second":   func(c *Config) { c.BytesPerSecond = 10 },
 		"requests":           func(c *Config) { c.Requests = -1 },
 		"SOURCE:DESTINATION": func(c *Config) { c.Destinations = []string{"1/a*:b", "photos"} },
 	} {

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ashlar/s3gw/internal/transfer"
 	"ashlar/s3gw/store"
 )
 
@@ -99,29 +100,16 @@ func (v *verifier) compare(ctx context.Context, req store.VersionsRequest) error
 	here, there := &listing{list: v.source.ListVersions, req: req}, &listing{list: v.listVersions, req: req}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(keysAtOnce)
-	for {
-		own, copies, err := nextKey(ctx, here, there)
-		if err != nil || len(own)+len(copies) == 0 {
-			compareErr := group.Wait()
-			return cmp.Or(compareErr, err)
+	for m, err := range transfer.Compare(here.versions(ctx), there.versions(ctx), keyOf) {
+		if err != nil {
+			return cmp.Or(group.Wait(), err)
 		}
-		group.Go(func() error { return v.compareKey(ctx, own, copies) })
+		group.Go(func() error { return v.compareKey(ctx, m.Here, m.There) })
 	}
+	return group.Wait()
 }
 
-// nextKey returns the versions of the least key of two listings.
-func nextKey(ctx context.Context, here, there *listing) (own, copies []store.Object, err error) {
-	a, errHere := here.peek(ctx)
-	b, errThere := there.peek(ctx)
-	key := min(cmp.Or(a, b), cmp.Or(b, a))
-	if err = cmp.Or(errHere, errThere); err != nil || key == "" {
-		return nil, nil, err
-	}
-	if own, err = here.take(ctx, key); err == nil {
-		copies, err = there.take(ctx, key)
-	}
-	return own, copies, err
-}
+func keyOf(o *store.Object) string { return o.Key }
 
 func (v *verifier) compareKey(ctx context.Context, own, copies []store.Object) error {
 	unmatched := map[string]*store.Object{}

@@ -24,7 +24,7 @@ import (
 var ErrIncomplete = errors.New(replicator.StateIncomplete)
 
 // Report prints the status of each destination. With check, one that is offline, failing,
-// incomplete or unknown is an error.
+// stalled, incomplete or unknown is an error.
 func Report(w io.Writer, bucket string, line []byte, asJSON, check bool) error {
 	var list []replicator.Status
 	err := json.Unmarshal(line, &list)
@@ -46,6 +46,9 @@ func Report(w io.Writer, bucket string, line []byte, asJSON, check bool) error {
 		case replicator.StateIncomplete:
 			incomplete = exit.Errorf(exit.Degraded, "replication to %s is %w", s.Destination, ErrIncomplete)
 		}
+		if Stalled(s.Backlog) != "" {
+			err = cmp.Or(err, exit.Errorf(exit.Degraded, "a transfer to %s is stalled", s.Destination))
+		}
 	}
 	return cmp.Or(err, incomplete)
 }
@@ -56,7 +59,17 @@ func printStatus(w io.Writer, bucket string, s *replicator.Status) {
 		fmt.Fprintf(w, "  why      %s\n", ui.Escape(s.Error))
 	}
 	if s.LagObjects > 0 {
-		fmt.Fprintf(w, "  waiting  %d, with %s, the oldest for %v\n", s.LagObjects, ashlar.FormatSize(s.LagBytes), time.Duration(s.LagSeconds)*time.Second)
+		left := s.LagBytes
+		if s.Backlog != nil {
+			left = s.Backlog.Bytes
+		}
+		fmt.Fprintf(w, "  waiting  %d, with %s, the oldest for %v\n", s.LagObjects, ashlar.FormatSize(left), time.Duration(s.LagSeconds)*time.Second)
+	}
+	if text := Rate(s.Backlog); text != "" {
+		fmt.Fprintf(w, "  rate     %s\n", text)
+	}
+	if text := Stalled(s.Backlog); text != "" {
+		fmt.Fprintf(w, "  stalled  %s\n", ui.Escape(text))
 	}
 	if s.Scanning {
 		fmt.Fprintln(w, "  scan     existing versions are being checked; what waits is an estimate")

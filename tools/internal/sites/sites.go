@@ -22,6 +22,7 @@ import (
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/s3client"
 	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/replicas"
 	"ashlar/tools/internal/ui"
 	"ashlar/tools/signed"
 )
@@ -171,7 +172,7 @@ func (c *Command) Status(ctx context.Context, check bool) error {
 	} else {
 		err = printStatus(c.Out, status)
 	}
-	if err == nil && check && (status.CompleteUpTo.IsZero() || status.Behind || status.Problem != "" || status.Activity != "") {
+	if err == nil && check && (status.CompleteUpTo.IsZero() || status.Behind || status.Problem != "" || status.Activity != "" || replicas.Stalled(status.Backlog) != "") {
 		return exit.Silently(exit.Degraded)
 	}
 	return err
@@ -208,6 +209,9 @@ func printStatus(w io.Writer, s *replication.SiteStatus) error {
 		label, text string
 	}{
 		{s.AskedKeepDeleted != "", "Requested", "the primary's delay of " + askedDelay(s)},
+		{s.Backlog != nil, "Backlog", replicas.Waiting(s.Backlog)},
+		{replicas.Rate(s.Backlog) != "", "Rate", replicas.Rate(s.Backlog)},
+		{replicas.Stalled(s.Backlog) != "", "Stalled", replicas.Stalled(s.Backlog)},
 		{s.Forced, "Missing", missing(s)},
 		{s.Activity != "", "Activity", s.Activity},
 		{s.Problem != "" && !slices.Contains(s.NotReady, s.Problem), "Problem", s.Problem},
