@@ -1,0 +1,331 @@
+//go:build integration
+
+package outage
+
+import (
+	"bytes"
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"ashlar"
+	"ashlar/internal/parallel"
+	"ashlar/internal/subprocess"
+	"ashlar/tools/dev"
+	"ashlar/tools/dev/devtest"
+	"ashlar/tools/internal/rigs/clustertest"
+	"ashlar/tools/internal/rigs/released"
+	"ashlar/tools/network"
+)
+
+var (
+	linkDuration = flag.Duration("link.duration", 0, "run TestSlowLink, with so much data that each rate takes this long")
+	linkEast     = flag.String("link.east", "", "an earlier release for the sender, as a path or a commit")
+	linkWest     = flag.String("link.west", "", "the same for the receiver")
+)
+
+const linkBucket = clustertest.BucketName
+
+// TestSlowLink sends objects between two servers, with TLS and encryption, over a line with a round trip
+// of 80 ms. It needs root, and runs nothing without -link.duration.
+func TestSlowLink(t *testing.T) {
+	if *linkDuration == 0 {
+		return
+	}
+	t.Run("sites", func(t *testing.T) {
+		p := newLinkedPair(t, "--setup-defaults")
+		p.east.insist(t, "site add other")
+		p.east.insist(t, "site status --check")
+		p.atAllRates(t, "site status")
+	})
+	t.Run("replication", func(t *testing.T) {
+		p := newLinkedPair(t, "--setup-defaults")
+		p.west.insist(t, "bucket create --versioning "+linkBucket)
+		rule := types.ReplicationRule{Status: types.ReplicationRuleStatusEnabled, Destination: &types.Destination{Bucket: new("arn:aws:s3:::" + linkBucket)}}
+		_, err := p.east.s3.PutBucketReplication(t.Context(), &s3.PutBucketReplicationInput{
+			Bucket: new(linkBucket), ReplicationConfiguration: &types.ReplicationConfiguration{Role: new(""), Rules: []types.ReplicationRule{rule}}})
+		noError(t, err)
+		p.atAllRates(t, "replication status "+linkBucket)
+	})
+	t.Run("clients", func(t *testing.T) {
+		p := newLinkedPair(t) // with the least memory for uploads: five stripes
+		for _, c := range []struct{ rate, size int }{{2, 300_000}, {10, 3_200_000}} {
+			p.line.rate.Store(int64(c.rate) * mbit)
+			t.Run(fmt.Sprint(c.rate, "Mbit"), func(t *testing.T) { p.uploadAndImport(t, c.size) })
+		}
+	})
+}
+
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// linkedServer is `ashlar dev` with one host, at one end of a line.
+type linkedServer struct {
+	name, program string
+	network       *network.Network
+	env           []string
+	s3            *s3.Client // does not use the line
+}
+
+type linkedPair struct {
+	east, west *linkedServer
+	line       *line
+}
+
+func newLinkedPair(t *testing.T, flags ...string) *linkedPair {
+	t.Parallel()
+	n, err := network.New("east", "west")
+	noError(t, err)
+	t.Cleanup(n.Close)
+	p, files, keys := &linkedPair{line: newLine(t, n)}, lineCertificate(t), dev.Config{AccessKey: "tester", SecretKey: rand.Text()}
+	start := func(name, other, release string) *linkedServer {
+		dir, address := t.TempDir(), n.IP(name)+":9000"
+		s := &linkedServer{name: name, program: devtest.Program(t), network: n, s3: clustertest.S3Client(t, "http://"+address, keys)}
+		if release != "" {
+			s.program = released.Program(t, release)
+		}
+		s.env = []string{"HOME=" + dir, "SSL_CERT_FILE=" + filepath.Join(dir, "etc/tls.crt"), "AWS_ENDPOINT_URL=http://" + address,
+			"AWS_ACCESS_KEY_ID=" + keys.AccessKey, "AWS_SECRET_ACCESS_KEY=" + keys.SecretKey,
+			"ASHLAR_ACCESS_KEY=" + keys.AccessKey, "ASHLAR_SECRET_KEY=" + keys.SecretKey,
+			"ASHLAR_SOURCE_ACCESS_KEY=" + keys.AccessKey, "ASHLAR_SOURCE_SECRET_KEY=" + keys.SecretKey}
+		noError(t, errors.Join(os.Mkdir(filepath.Join(dir, "etc"), 0o700), os.Mkdir(filepath.Join(dir, "log"), 0o700)))
+		for name, block := range files {
+			noError(t, os.WriteFile(filepath.Join(dir, "etc", name), pem.EncodeToMemory(block), 0o600))
+		}
+		args := fmt.Sprintf("dev --zones 1 --hosts 1 --disks 3 --members 1 --code 2+1 --disk-size 16GiB --log-level warn "+
+			"--s3 0.0.0.0:9000 --tls 0.0.0.0:9443 --replicate-to https://%s:9443 --dir", lineAddresses[other])
+		cmd := exec.Command(s.program, slices.Concat(strings.Fields(args), []string{dir}, flags)...)
+		cmd.Env = s.env
+		enter := func(fork func()) error { return n.Enter(name, fork) }
+		server, err := subprocess.Start(cmd, subprocess.Options{Log: filepath.Join(dir, "log", name+".log"), Enter: enter})
+		noError(t, err)
+		t.Cleanup(func() {
+			server.Stop(os.Kill)
+			if t.Failed() {
+				devtest.PrintLogs(t, dir)
+			}
+		})
+		return s
+	}
+	p.east, p.west = start("east", "west", *linkEast), start("west", "east", *linkWest)
+	p.east.insist(t, "bucket create --versioning "+linkBucket)
+	return p
+}
+
+// lineCertificate returns the files of a certificate for both ends, by name.
+func lineCertificate(t *testing.T) map[string]*pem.Block {
+	public, key, err := ed25519.GenerateKey(nil)
+	noError(t, err)
+	template := &x509.Certificate{NotAfter: time.Now().AddDate(1, 0, 0), IPAddresses: slices.Collect(maps.Values(lineAddresses))}
+	certificate, err := x509.CreateCertificate(rand.Reader, template, template, public, key)
+	noError(t, err)
+	encoded, err := x509.MarshalPKCS8PrivateKey(key)
+	noError(t, err)
+	return map[string]*pem.Block{"tls.crt": {Type: "CERTIFICATE", Bytes: certificate}, "tls.key": {Type: "PRIVATE KEY", Bytes: encoded}}
+}
+
+func (s *linkedServer) run(t *testing.T, args string) (string, error) {
+	cmd := exec.CommandContext(t.Context(), s.program, strings.Fields(args)...)
+	cmd.Env = s.env
+	var out []byte
+	var err error
+	entered := s.network.Enter(s.name, func() { out, err = cmd.CombinedOutput() })
+	if err := errors.Join(entered, err); err != nil {
+		return string(out), fmt.Errorf("%s: %w: %s", args, err, out)
+	}
+	return string(out), nil
+}
+
+// insist repeats a command until it succeeds.
+func (s *linkedServer) insist(t *testing.T, args string) {
+	t.Helper()
+	devtest.Eventually(t, 2*time.Minute, func() error {
+		time.Sleep(time.Second)
+		_, err := s.run(t, args)
+		return err
+	})
+}
+
+// put stores an object, in parts if its key says so.
+func (s *linkedServer) put(ctx context.Context, o clustertest.Object) error {
+	if !strings.HasSuffix(o.Key, "parts") {
+		return clustertest.Put(ctx, s.s3, o)
+	}
+	upload, err := s.s3.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: new(linkBucket), Key: &o.Key})
+	if err != nil {
+		return err
+	}
+	var list types.CompletedMultipartUpload
+	for data := range slices.Chunk(o.Body, 5*ashlar.MiB) {
+		number := new(int32(len(list.Parts) + 1))
+		part, err := s.s3.UploadPart(ctx, &s3.UploadPartInput{Bucket: upload.Bucket, Key: &o.Key, UploadId: upload.UploadId, PartNumber: number, Body: bytes.NewReader(data)})
+		if err != nil {
+			return err
+		}
+		list.Parts = append(list.Parts, types.CompletedPart{PartNumber: number, ETag: part.ETag})
+	}
+	_, err = s.s3.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: upload.Bucket, Key: &o.Key, UploadId: upload.UploadId, MultipartUpload: &list})
+	return err
+}
+
+func objectOf(t *testing.T, name any, size int) clustertest.Object {
+	key := fmt.Sprint(t.Name(), "/", name)
+	return clustertest.Object{Key: key, Body: clustertest.Content(1, key, 0, size)}
+}
+
+func (p *linkedPair) atAllRates(t *testing.T, status string) {
+	current := *linkEast == "" // an earlier sender need only deliver
+	for _, rate := range []int{2, 10, 100} {
+		p.line.rate.Store(int64(rate) * mbit)
+		size := rate * mbit * int(*linkDuration/time.Second)
+		t.Run(fmt.Sprint(rate, "Mbit"), func(t *testing.T) {
+			var objects []clustertest.Object
+			for i := range 20 {
+				objects = append(objects, objectOf(t, i, size/100))
+			}
+			objects = append(objects, objectOf(t, "parts", size*35/100), objectOf(t, "single", size*45/100))
+			traffic, used := p.send(t, objects, func() {
+				out, err := p.east.run(t, status)
+				t.Log("at two thirds:\n" + out)
+				if err != nil || current && !strings.Contains(out, "Mbit/s") {
+					t.Errorf("the status has no rate: %v", err)
+				}
+			})
+			if current && (traffic > 1.2 || used < 0.8) {
+				t.Error("want at most 1.2 times the size, and at least 80 %")
+			}
+		})
+		t.Run(fmt.Sprint(rate, "Mbit-cut"), func(t *testing.T) {
+			objects := []clustertest.Object{objectOf(t, "single", max(size/2, 4*ashlar.MiB))}
+			traffic, _ := p.send(t, objects, func() { p.cut(t, status, current && rate == 10) })
+			if current && *linkWest == "" && rate > 2 && traffic > 1.6 { // at 2 Mbit/s, most of it is in flight at once
+				t.Error("the object was sent again from its start")
+			}
+		})
+	}
+}
+
+// cut silences the line, and then ends all connections. A long cut lasts until the status names the object.
+func (p *linkedPair) cut(t *testing.T, status string, long bool) {
+	p.line.silent.Store(true)
+	time.Sleep(2 * time.Second)
+	for began := time.Now(); long; time.Sleep(3 * time.Second) {
+		if out, err := p.east.run(t, status+" --check"); err != nil && strings.Contains(out, t.Name()) {
+			t.Log("during the cut:\n" + out)
+			break
+		} else if time.Since(began) > time.Minute {
+			t.Error("the status does not name the transfer:\n" + out)
+			break
+		}
+	}
+	p.line.resetting.Store(true)
+	p.line.silent.Store(false)
+	time.Sleep(3 * time.Second)
+	p.line.resetting.Store(false)
+}
+
+// send stores objects in the east, and waits until the west has them. It calls meanwhile when two thirds
+// have travelled. It returns the traffic as a multiple of their size, and the share of the line that was used.
+func (p *linkedPair) send(t *testing.T, objects []clustertest.Object, meanwhile func()) (traffic, used float64) {
+	var size int64
+	for _, o := range objects {
+		size += int64(len(o.Body))
+	}
+	forth, back := p.line.forth.Load(), p.line.back.Load()
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() {
+		if err := parallel.Try(1, len(objects), func(i int) error { return p.east.put(t.Context(), objects[i]) }); err != nil {
+			t.Error(err)
+		}
+	})
+	began, interrupt := time.Now(), sync.OnceFunc(func() { background.Go(meanwhile) })
+	for ; ; time.Sleep(200 * time.Millisecond) {
+		if p.line.forth.Load()-forth > size*2/3 {
+			interrupt()
+		}
+		list, err := p.west.s3.ListObjectsV2(t.Context(), &s3.ListObjectsV2Input{Bucket: new(linkBucket), Prefix: new(t.Name() + "/")})
+		if err == nil && len(list.Contents) == len(objects) {
+			break
+		}
+		if time.Since(began) > 3*time.Minute+2**linkDuration {
+			t.Fatalf("the objects have not arrived after %d bytes: %v", p.line.forth.Load()-forth, err)
+		}
+	}
+	took := time.Since(began)
+	forth, back = p.line.forth.Load()-forth, p.line.back.Load()-back
+	traffic, used = float64(forth+back)/float64(size), float64(forth)/float64(p.line.rate.Load())/took.Seconds()
+	t.Logf("%s in %.1f s: the traffic is %.2f times that, and uses %.0f %% of the line", ashlar.FormatSize(size), took.Seconds(), traffic, 100*used)
+	p.west.has(t, objects)
+	return traffic, used
+}
+
+// has checks the content of objects, and that no upload is left.
+func (s *linkedServer) has(t *testing.T, objects []clustertest.Object) {
+	for _, o := range objects {
+		if got, err := clustertest.Get(t.Context(), s.s3, o.Key, ""); !bytes.Equal(got, o.Body) {
+			t.Errorf("%s differs: %v", o.Key, err)
+		}
+	}
+	devtest.Eventually(t, time.Minute, func() error {
+		list, err := s.s3.ListMultipartUploads(t.Context(), &s3.ListMultipartUploadsInput{Bucket: new(linkBucket)})
+		if err == nil && len(list.Uploads) > 0 {
+			return fmt.Errorf("%d uploads are left", len(list.Uploads))
+		}
+		return err
+	})
+}
+
+// uploadAndImport lets a client in the west upload to the east, all at once and without repeating a request.
+// The west then imports the objects.
+func (p *linkedPair) uploadAndImport(t *testing.T, size int) {
+	overLine := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (conn net.Conn, err error) {
+		entered := p.west.network.Enter("west", func() { conn, err = new(net.Dialer).DialContext(ctx, "tcp", lineAddresses["east"].String()+":9000") })
+		return conn, errors.Join(entered, err)
+	}}
+	defer overLine.CloseIdleConnections()
+	objects := make([]clustertest.Object, 24)
+	measure := func(what string, run func() error) {
+		began, before := time.Now(), p.line.forth.Load()+p.line.back.Load()
+		noError(t, run())
+		traffic := float64(p.line.forth.Load()+p.line.back.Load()-before) / float64(len(objects)*size)
+		t.Logf("%s of %d objects of %s in %.1f s: the traffic is %.2f times that", what, len(objects), ashlar.FormatSize(size), time.Since(began).Seconds(), traffic)
+		if traffic > 1.2 {
+			t.Error("want at most 1.2")
+		}
+	}
+	measure("upload", func() error {
+		return parallel.Try(len(objects), len(objects), func(i int) error {
+			objects[i] = objectOf(t, i, size)
+			return clustertest.Put(t.Context(), p.east.s3, objects[i], func(o *s3.Options) { o.HTTPClient = &http.Client{Transport: overLine} })
+		})
+	})
+	measure("import", func() error {
+		_, err := p.west.run(t, fmt.Sprintf("import https://%s:9443", lineAddresses["east"]))
+		return err
+	})
+	p.west.has(t, objects)
+}
