@@ -509,16 +509,21 @@ func (s *sender) settle(ctx context.Context, l *lane, e *entry) bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		p.stop, p.cause = nil, nil
-		if err == nil || ctx.Err() != nil {
-			return
-		}
-		if e.shipment.Advanced() && !affectsOne(err) { // only the link has failed
+		switch {
+		case ctx.Err() != nil:
+			fail(errReplaced)
+		case err == nil:
+		case e.shipment.Advanced() && !affectsOne(err): // only the link has failed
 			p.failures = 0
+			fail(err)
+		default:
+			fail(err)
 		}
-		fail(err)
 	})
 	return true
 }
+
+var errReplaced = errors.New("it is overwritten more often than the link can carry it: write it less often, or enable versioning")
 
 // stopIfReplaced ends the staging of a version that was overwritten or deleted meanwhile.
 func (s *sender) stopIfReplaced(ctx context.Context, l *lane, e *entry) {
