@@ -114,12 +114,13 @@ type Limits struct {
 	Connections int
 	// HeaderBytes bounds the header block of a request. 8 KiB.
 	HeaderBytes int
-	// HeaderTimeout bounds the arrival of the header block. 10 s.
+	// HeaderTimeout bounds the arrival of the header block. 30 s: on a congested line, TCP
+	// can need that long to repeat a packet.
 	HeaderTimeout time.Duration
 	// IdleTimeout closes connections that nobody uses. 2 min.
 	IdleTimeout time.Duration
 	// BodyStall is how long a body may stand still, and the window over which
-	// its rate is measured. 20 s.
+	// its rate is measured. 40 s.
 	BodyStall time.Duration
 	// BodyBytesPerSecondMin is the slowest body that is waited for, measured
 	// only while the gateway waits. 1 KiB.
@@ -137,9 +138,9 @@ func (l *Limits) setDefaults() {
 	setDefault(&l.Requests, 4096)
 	setDefault(&l.Connections, 16384)
 	setDefault(&l.HeaderBytes, 8*ashlar.KiB)
-	setDefault(&l.HeaderTimeout, 10*time.Second)
+	setDefault(&l.HeaderTimeout, 30*time.Second)
 	setDefault(&l.IdleTimeout, 2*time.Minute)
-	setDefault(&l.BodyStall, 20*time.Second)
+	setDefault(&l.BodyStall, 40*time.Second)
 	setDefault(&l.BodyBytesPerSecondMin, ashlar.KiB)
 	setDefault(&l.WriteStall, time.Minute)
 	setDefault(&l.ShutdownGrace, 10*time.Second)
