@@ -24,10 +24,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"ashlar"
+	"ashlar/internal/memorytest"
 	"ashlar/internal/parallel"
 	"ashlar/internal/subprocess"
 	"ashlar/tools/dev"
@@ -55,7 +58,7 @@ func TestSlowLink(t *testing.T) {
 		p := newLinkedPair(t, "--setup-defaults")
 		p.east.insist(t, "site add other")
 		p.east.insist(t, "site status --check")
-		p.atAllRates(t, "site status")
+		p.atAllRates(t, "site status", 100, 2, 10) // two lines at 100 Mbit/s at once would need more than two cores
 	})
 	t.Run("replication", func(t *testing.T) {
 		p := newLinkedPair(t, "--setup-defaults")
@@ -64,7 +67,14 @@ func TestSlowLink(t *testing.T) {
 		_, err := p.east.s3.PutBucketReplication(t.Context(), &s3.PutBucketReplicationInput{
 			Bucket: new(linkBucket), ReplicationConfiguration: &types.ReplicationConfiguration{Role: new(""), Rules: []types.ReplicationRule{rule}}})
 		noError(t, err)
-		p.atAllRates(t, "replication status "+linkBucket)
+		devtest.Eventually(t, time.Minute, func() error { // the workers take seconds to start
+			time.Sleep(time.Second)
+			if out, _ := p.east.run(t, "replication status "+linkBucket); !strings.Contains(out, "up to date") {
+				return errors.New(out)
+			}
+			return nil
+		})
+		p.atAllRates(t, "replication status "+linkBucket, 2, 10, 100)
 	})
 	t.Run("clients", func(t *testing.T) {
 		p := newLinkedPair(t) // with the least memory for uploads: five stripes
@@ -102,22 +112,20 @@ func newLinkedPair(t *testing.T, flags ...string) *linkedPair {
 	t.Cleanup(n.Close)
 	p, files, keys := &linkedPair{line: newLine(t, n)}, lineCertificate(t), dev.Config{AccessKey: "tester", SecretKey: rand.Text()}
 	start := func(name, other, release string) *linkedServer {
-		dir, address := t.TempDir(), n.IP(name)+":9000"
+		dir, address := memorytest.Dir(t), n.IP(name)+":9000"
 		s := &linkedServer{name: name, program: devtest.Program(t), network: n, s3: clustertest.S3Client(t, "http://"+address, keys)}
 		if release != "" {
 			s.program = released.Program(t, release)
 		}
-		s.env = []string{"HOME=" + dir, "SSL_CERT_FILE=" + filepath.Join(dir, "etc/tls.crt"), "AWS_ENDPOINT_URL=http://" + address,
+		s.env = []string{"HOME=" + dir, "SSL_CERT_FILE=" + filepath.Join(dir, "tls.crt"), "AWS_ENDPOINT_URL=http://" + address,
 			"AWS_ACCESS_KEY_ID=" + keys.AccessKey, "AWS_SECRET_ACCESS_KEY=" + keys.SecretKey,
 			"ASHLAR_ACCESS_KEY=" + keys.AccessKey, "ASHLAR_SECRET_KEY=" + keys.SecretKey,
 			"ASHLAR_SOURCE_ACCESS_KEY=" + keys.AccessKey, "ASHLAR_SOURCE_SECRET_KEY=" + keys.SecretKey}
-		noError(t, errors.Join(os.Mkdir(filepath.Join(dir, "etc"), 0o700), os.Mkdir(filepath.Join(dir, "log"), 0o700)))
-		for name, block := range files {
-			noError(t, os.WriteFile(filepath.Join(dir, "etc", name), pem.EncodeToMemory(block), 0o600))
-		}
+		noError(t, os.Mkdir(filepath.Join(dir, "log"), 0o700))
+		writePEM(t, dir, files)
 		args := fmt.Sprintf("dev --zones 1 --hosts 1 --disks 3 --members 1 --code 2+1 --disk-size 16GiB --log-level warn "+
 			"--s3 0.0.0.0:9000 --tls 0.0.0.0:9443 --replicate-to https://%s:9443 --dir", lineAddresses[other])
-		cmd := exec.Command(s.program, slices.Concat(strings.Fields(args), []string{dir}, flags)...)
+		cmd := exec.Command(s.program, slices.Concat(strings.Fields(args), []string{filepath.Join(dir, "cluster")}, flags)...)
 		cmd.Env = s.env
 		enter := func(fork func()) error { return n.Enter(name, fork) }
 		server, err := subprocess.Start(cmd, subprocess.Options{Log: filepath.Join(dir, "log", name+".log"), Enter: enter})
@@ -128,11 +136,20 @@ func newLinkedPair(t *testing.T, flags ...string) *linkedPair {
 				devtest.PrintLogs(t, dir)
 			}
 		})
+		s.insist(t, "bucket list")
+		writePEM(t, filepath.Join(dir, "cluster/etc"), files) // the gateway loads them within seconds
 		return s
 	}
 	p.east, p.west = start("east", "west", *linkEast), start("west", "east", *linkWest)
+	p.east.insist(t, fmt.Sprintf("bucket list --endpoint https://%s:9443", lineAddresses["west"]))
 	p.east.insist(t, "bucket create --versioning "+linkBucket)
 	return p
+}
+
+func writePEM(t *testing.T, dir string, files map[string]*pem.Block) {
+	for name, block := range files {
+		noError(t, os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(block), 0o600))
+	}
 }
 
 // lineCertificate returns the files of a certificate for both ends, by name.
@@ -162,7 +179,7 @@ func (s *linkedServer) run(t *testing.T, args string) (string, error) {
 // insist repeats a command until it succeeds.
 func (s *linkedServer) insist(t *testing.T, args string) {
 	t.Helper()
-	devtest.Eventually(t, 2*time.Minute, func() error {
+	devtest.Eventually(t, time.Minute, func() error {
 		time.Sleep(time.Second)
 		_, err := s.run(t, args)
 		return err
@@ -171,8 +188,9 @@ func (s *linkedServer) insist(t *testing.T, args string) {
 
 // put stores an object, in parts if its key says so.
 func (s *linkedServer) put(ctx context.Context, o clustertest.Object) error {
+	unsigned := s3.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware) // it must outrun the line
 	if !strings.HasSuffix(o.Key, "parts") {
-		return clustertest.Put(ctx, s.s3, o)
+		return clustertest.Put(ctx, s.s3, o, unsigned, withoutChecksum)
 	}
 	upload, err := s.s3.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: new(linkBucket), Key: &o.Key})
 	if err != nil {
@@ -181,7 +199,7 @@ func (s *linkedServer) put(ctx context.Context, o clustertest.Object) error {
 	var list types.CompletedMultipartUpload
 	for data := range slices.Chunk(o.Body, 5*ashlar.MiB) {
 		number := new(int32(len(list.Parts) + 1))
-		part, err := s.s3.UploadPart(ctx, &s3.UploadPartInput{Bucket: upload.Bucket, Key: &o.Key, UploadId: upload.UploadId, PartNumber: number, Body: bytes.NewReader(data)})
+		part, err := s.s3.UploadPart(ctx, &s3.UploadPartInput{Bucket: upload.Bucket, Key: &o.Key, UploadId: upload.UploadId, PartNumber: number, Body: bytes.NewReader(data)}, unsigned, withoutChecksum)
 		if err != nil {
 			return err
 		}
@@ -191,14 +209,18 @@ func (s *linkedServer) put(ctx context.Context, o clustertest.Object) error {
 	return err
 }
 
+func withoutChecksum(o *s3.Options) {
+	o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
+}
+
 func objectOf(t *testing.T, name any, size int) clustertest.Object {
 	key := fmt.Sprint(t.Name(), "/", name)
 	return clustertest.Object{Key: key, Body: clustertest.Content(1, key, 0, size)}
 }
 
-func (p *linkedPair) atAllRates(t *testing.T, status string) {
+func (p *linkedPair) atAllRates(t *testing.T, status string, rates ...int) {
 	current := *linkEast == "" // an earlier sender need only deliver
-	for _, rate := range []int{2, 10, 100} {
+	for _, rate := range rates {
 		p.line.rate.Store(int64(rate) * mbit)
 		size := rate * mbit * int(*linkDuration/time.Second)
 		t.Run(fmt.Sprint(rate, "Mbit"), func(t *testing.T) {
