@@ -62,7 +62,9 @@ func (t turnstile) Unlock() { <-t }
 // lane is the progress in one lane of the log.
 type lane struct {
 	gate.Lane
-	mu sync.Mutex
+	// staged wakes it when content is ready for its version. It is never closed.
+	staged chan struct{}
+	mu     sync.Mutex
 	// passed is the start of the last pass that saw every entry, and reached that of the last one after the scan.
 	passed, reached time.Time
 	// pending has the entries that such a pass has left behind, by shard and key.
@@ -100,14 +102,14 @@ func (e *entry) name() string { return fmt.Sprintf("%d %s", e.shard, e.Stored.Ke
 func (s *sender) run(ctx context.Context) {
 	s.stagers, s.tokenMu, s.sessionMu = make(chan struct{}, stagersMax), make(turnstile, 1), make(turnstile, 1)
 	for _, name := range []gate.Lane{gate.Identities, gate.Buckets, gate.Objects} {
-		s.lanes = append(s.lanes, &lane{Lane: name, pending: map[string]*pending{}, offered: map[string]offered{}})
+		s.lanes = append(s.lanes, &lane{Lane: name, staged: make(chan struct{}, 1), pending: map[string]*pending{}, offered: map[string]offered{}})
 	}
 	for _, l := range s.lanes {
 		if l.Lane == gate.Objects {
 			s.running.Go(func() { s.watchBacklog(ctx, l) })
 		}
 		s.running.Go(func() {
-			for pause := time.Duration(0); ashlar.Sleep(ctx, pause) == nil; {
+			for pause := time.Duration(0); ashlar.SleepUnless(ctx, pause, l.staged) == nil; {
 				delivered, err := s.pass(ctx, l)
 				l.fail(err)
 				if pause = pollEvery; delivered && err == nil {
@@ -513,6 +515,10 @@ func (s *sender) settle(ctx context.Context, l *lane, e *entry) bool {
 		case ctx.Err() != nil:
 			fail(errReplaced)
 		case err == nil:
+			select {
+			case l.staged <- struct{}{}:
+			default:
+			}
 		case e.shipment.Advanced() && !affectsOne(err): // only the link has failed
 			p.failures = 0
 			fail(err)
