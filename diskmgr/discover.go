@@ -239,6 +239,7 @@ func judge(ctx context.Context, d probe.Device, dev blockdev.IO, cluster ashlar.
 	case kind != ashlar.NotFound:
 		return Found{}, err
 	}
+	signatures = slices.DeleteFunc(signatures, func(s probe.Signature) bool { return label.IsSignature(s.Type, s.Name) })
 	if len(signatures) > 0 {
 		return Found{Device: d, State: NotOurs, Why: fmt.Sprintf("%v: wipe it yourself", signatures[0]), Consent: consent, kind: ashlar.Denied}, nil
 	}
@@ -281,13 +282,14 @@ func factsOf(root fs.FS, path string) (probe.Device, error) {
 	if _, err := fs.Stat(root, "sys/dev/block/"+number+"/partition"); err == nil {
 		return d, fmt.Errorf("%s is a partition; Ashlar needs entire disks", path)
 	}
-	if d.Name = filepath.Base(target); probe.Stacked(d.Name) {
-		return d, fmt.Errorf("%s is %s (%s); Ashlar needs entire disks. To use it, create a file system on it and name a directory there",
-			path, probe.StackedKind(root, d.Name), d.Name)
-	}
+	d.Name = filepath.Base(target)
 	if known, ok := probe.Lookup(root, d.Name); ok {
 		known.Path = path
 		return known, nil
+	}
+	if probe.Stacked(d.Name) {
+		return d, fmt.Errorf("%s is %s (%s); Ashlar needs entire disks. To use it, create a file system on it and name a directory there",
+			path, probe.StackedKind(root, d.Name), d.Name)
 	}
 	return d, nil
 }

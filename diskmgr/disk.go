@@ -11,6 +11,7 @@ import (
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/health"
 	"ashlar/diskmgr/label"
+	"ashlar/internal/diskstate"
 )
 
 // Disk is a claimed device that this process holds. Its methods may be called
@@ -22,6 +23,7 @@ type Disk struct {
 	monitor *monitor
 	data    *blockdev.Range
 	unused  bool
+	adopted bool // by Open: unlike a new disk, it may have bad blocks
 	atOpen  LabelFaults
 	// attempted is the owner that Open failed to write. Some copies may have it.
 	attempted ashlar.BootID
@@ -211,7 +213,14 @@ func (d *Disk) writeLocked(next label.Label, write func(blockdev.IO, label.Label
 		return ashlar.E("diskmgr: write label", d.path, ashlar.KindOf(err), err)
 	}
 	d.label.Store(&next)
-	return nil
+	if d.Space() != nil { // nobody formats the file of a directory
+		return nil
+	}
+	err := label.Sign(d.monitor, next)
+	if err == nil || d.adopted && errors.Is(err, diskstate.ErrBadBlock) {
+		return nil
+	}
+	return ashlar.E("diskmgr: write signature", d.path, ashlar.KindOf(err), err)
 }
 
 // wall is the time as a label holds it: UTC, and without the reading of a clock

@@ -13,6 +13,9 @@ import (
 // Light is the locate LED of a drive bay in an enclosure. It works after the drive was pulled.
 type Light struct{ file string }
 
+// ErrNoDrive is the error of LightOf for a drive that is not on the bus.
+var ErrNoDrive = errors.New("this machine sees no drive with that serial number")
+
 // LightOf finds the light of a drive in the sysfs below root. It goes by the serial number
 // in the label, since the path of a dead drive may be that of a healthy one by now.
 func LightOf(root, serial string) (Light, error) {
@@ -34,11 +37,15 @@ func LightOf(root, serial string) (Light, error) {
 		drive = &d
 	}
 	if drive == nil {
-		return Light{}, errors.New("this machine sees no drive with that serial number")
+		return Light{}, ErrNoDrive
 	}
-	links, err := filepath.Glob(filepath.Join(root, "sys/block", drive.Name, "device/enclosure_device*/locate"))
+	return lightOfDrive(root, drive.Name)
+}
+
+func lightOfDrive(root, name string) (Light, error) {
+	links, err := filepath.Glob(filepath.Join(root, "sys/block", name, "device/enclosure_device*/locate"))
 	if err != nil || len(links) == 0 {
-		return Light{}, fmt.Errorf("%s is in no enclosure that the kernel's ses driver knows", drive.Path)
+		return Light{}, fmt.Errorf("/dev/%s is in no enclosure that the kernel's ses driver knows", name)
 	}
 	file, err := filepath.EvalSymlinks(links[0])
 	return Light{file}, err

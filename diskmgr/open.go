@@ -94,6 +94,7 @@ func adopt(device held, o OpenOptions) (*Disk, error) {
 		}
 	}
 	if g := l.Geometry; device.space != nil && device.Bytes() > g.Device { // see Directory.Grow
+		_ = label.CopyToEnd(under, l) // the update below deals with a file that rejects writes
 		if l.Geometry, err = geometryOf(device.Bytes(), g.BlockBytes, g.SegmentBytes); err != nil {
 			return nil, err
 		}
@@ -102,7 +103,7 @@ func adopt(device held, o OpenOptions) (*Disk, error) {
 	if err != nil {
 		return nil, err
 	}
-	disk.atOpen = faultsOf(found)
+	disk.atOpen, disk.adopted = faultsOf(found), true
 	if device.protected {
 		disk.Fence("the device rejects writes: it is read-only")
 		return disk, nil

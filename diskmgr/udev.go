@@ -35,6 +35,8 @@ func UdevProperties(path string) ([]string, error) {
 			fmt.Sprintf("ID_FS_VERSION=%d", label.Version),
 			"ID_FS_UUID=" + l.Disk.String(),
 			"ID_FS_LABEL=" + plainText(l.Name),
+			"ID_FS_UUID_ENC=" + l.Disk.String(), // lsblk reads these two
+			"ID_FS_LABEL_ENC=" + strings.ReplaceAll(plainText(l.Name), "/", `\x2f`),
 			"ASHLAR_DISK=" + l.Disk.String(),
 			"ASHLAR_CLUSTER=" + l.Cluster.String(),
 		}, nil

@@ -106,6 +106,7 @@ func TestUdevGivesClaimedDisksToTheGroupAndNoOthers(t *testing.T) {
 	for what, out := range map[string]string{"held": held, "closed": udev(t, device)} {
 		for _, want := range []string{
 			"ID_FS_TYPE=ashlar_disk", "ID_FS_UUID=" + id, "ID_FS_LABEL=b1/d_02", "UDISKS_IGNORE=1", "ASHLAR_CLUSTER=aa01",
+			"ID_FS_UUID_ENC=" + id, `ID_FS_LABEL_ENC=b1\x2fd_02`,
 			fmt.Sprintf("node 660 %d %s", testGroup, id),
 		} {
 			if !strings.Contains(out, want) {
@@ -143,7 +144,7 @@ func TestBytesOfClientsDoNotSteerUdev(t *testing.T) {
 		}
 	}
 	write(2<<20, "\x5e\xf1\xab\x2f")
-	if out, err := exec.Command("blkid", "-p", device).CombinedOutput(); !strings.Contains(string(out), "VMFS") {
+	if out, err := exec.Command("blkid", "-p", "-n", "VMFS", device).CombinedOutput(); !strings.Contains(string(out), "VMFS") {
 		t.Errorf("blkid does not see VMFS: the test proves nothing: %s, %v", out, err)
 	}
 	if out := udev(t, device); !strings.Contains(out, fmt.Sprint("node 660 ", testGroup)) {

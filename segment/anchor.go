@@ -55,7 +55,7 @@ func (r *recovery) findAnchor() error {
 	if r.anchor.Count == 0 {
 		return r.withoutAnchor()
 	}
-	if n, _ := format.Segments(bytes, int64(r.anchor.SegmentBytes), l.block); l.opt.Space != nil && n > int(r.anchor.Segments) {
+	if n, _ := format.Segments(bytes, int64(r.anchor.SegmentBytes), l.block); (l.opt.Space != nil || l.opt.Grow) && n > int(r.anchor.Segments) {
 		r.anchor.Segments, r.grown = uint32(n), true
 	} else if damaged > 2 || damaged > 0 && r.anchor.Count > 1 {
 		l.opt.Log.Warn("segment: copies of the anchor cannot be read", "disk", l.opt.Disk, "damaged", damaged)

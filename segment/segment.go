@@ -184,6 +184,8 @@ type Options struct {
 
 	// Space is set if the device is a sparse file. The log then also grows with the device.
 	Space Space
+	// Grow makes the log grow with any device.
+	Grow bool
 	// Unused says that no log has stored a record on the device. If Open then finds neither an
 	// anchor nor a header, it does not search the first segments for records.
 	Unused bool

@@ -159,6 +159,18 @@ func writeCopies(dev blockdev.IO, l Label, badMax int) error {
 	return nil
 }
 
+// CopyToEnd adds copies of the present label l at the end of a device that has grown. It precedes the
+// change of the geometry, in which a power cut would otherwise look like an overwritten end.
+func CopyToEnd(dev blockdev.IO, l Label) error {
+	buf, at := blockdev.Aligned(dev.BlockBytes()), places(deviceBytes(dev))
+	for i := Copies / 2; i < Copies; i++ {
+		if err := put(dev, &l, i, at[i], buf); err != nil {
+			return err
+		}
+	}
+	return dev.Flush()
+}
+
 // put writes one copy. What is about to be written is decoded first: a label
 // that cannot be read back must never replace one that can.
 func put(dev blockdev.IO, l *Label, i int, off int64, buf []byte) error {

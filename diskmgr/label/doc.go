@@ -12,6 +12,7 @@
 //
 //	offset            size              what
 //	0                 4096              copy 0
+//	8192              1024              signature for other programs
 //	524288            4096              copy 1
 //	1048576           data length       data area: segments, format in segment/format
 //	D - 1048576       4096              copy 2
@@ -88,8 +89,24 @@
 // old is repaired by the next change of the label; opening a disk is one. After
 // the claim, a copy on a bad block is left out.
 //
-// When the file of a directory has grown, the next opening writes the new D and
-// data length, with copies 2 and 3 at the new end.
+// A disk grows in two steps. Copies 2 and 3 of the old label are written at the
+// new end and flushed. Then the label is written with the new D and data length.
+//
+// # The signature for other programs
+//
+// blkid, wipefs and mkfs recognize only the formats that libblkid lists, and copy
+// 0 occupies the place of a partition table. So a device also carries the fields
+// by which libblkid recognizes OCFS version 1. They have space for a name and an
+// id, and current kernels have no driver that would mount or assemble the device.
+//
+//	offset  size  meaning
+//	0       9     magic "OracleCFS"
+//	560     63    "ashlar:" and the name hint, cut to fit, padded with zeros
+//	624     2     length of that text
+//	626     16    disk id
+//
+// The other bytes are zero. The signature is written after each change of the
+// label. No release needs it to open a disk, and releases 1 to 5 ignore it.
 //
 // # Two owners
 //

@@ -86,8 +86,8 @@ type Label struct {
 	Baseline                  Baseline
 }
 
-// Geometry says where the data lies; after the claim only a disk in a directory
-// can grow. All numbers are bytes.
+// Geometry says where the data lies; after the claim a disk can only
+// grow. All numbers are bytes.
 type Geometry struct {
 	Device       int64 // size at claim, rounded down to whole MiB
 	DataOffset   int64

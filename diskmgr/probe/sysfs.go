@@ -19,6 +19,9 @@ type Device struct {
 	Bytes int64
 	// Serial, Model, WWN and Slot identify the device to people; each may be empty.
 	Serial, Model, WWN, Slot string
+	// Mapped is set for a LUKS or multipath device. Drive is then the node of the drive below it, if there is one.
+	Mapped bool
+	Drive  string
 	// BackingFile is the file under a loop device.
 	BackingFile string
 	Rotating    bool
@@ -59,14 +62,14 @@ func Devices(root fs.FS) ([]Device, error) {
 	t.readSwaps()
 	var list []Device
 	for _, e := range entries {
-		if d, ok := t.device(e.Name()); ok {
+		if d, ok := t.device(e.Name()); ok && !d.Mapped {
 			list = append(list, d)
 		}
 	}
 	return list, nil
 }
 
-// Lookup returns the device with the kernel name, as Devices would list it.
+// Lookup returns the device with the kernel name, as Devices would list it, or a Mapped one.
 func Lookup(root fs.FS, name string) (Device, bool) {
 	t := tree{root: root}
 	t.readMounts()
@@ -94,7 +97,7 @@ func Stacked(name string) bool {
 // StackedKind describes a Stacked device for a message, such as "a multipath device".
 func StackedKind(root fs.FS, name string) string {
 	t := tree{root: root}
-	owner, _, _ := strings.Cut(t.text("sys/block/"+name+"/dm/uuid"), "-")
+	owner := t.mapper(name)
 	switch {
 	case owner == "mpath":
 		return "a multipath device"
@@ -109,12 +112,12 @@ func StackedKind(root fs.FS, name string) string {
 }
 
 func (t *tree) device(name string) (Device, bool) {
-	if Stacked(name) {
+	if Stacked(name) && !t.isMapped(name) {
 		return Device{}, false
 	}
 	dir := "sys/block/" + name
 	d := Device{
-		Name: name, Path: "/dev/" + name,
+		Name: name, Path: "/dev/" + name, Mapped: Stacked(name),
 		Bytes:       t.number(dir+"/size") * sectorBytes,
 		BackingFile: t.text(dir + "/loop/backing_file"),
 		Rotating:    t.text(dir+"/queue/rotational") == "1",
@@ -126,7 +129,11 @@ func (t *tree) device(name string) (Device, bool) {
 	if d.Bytes <= 0 || t.text(dir+"/hidden") == "1" || (strings.HasPrefix(name, "loop") && d.BackingFile == "") {
 		return Device{}, false
 	}
-	t.identify(&d, dir)
+	if d.Mapped {
+		t.identifyMapped(&d)
+	} else {
+		t.identify(&d, dir)
+	}
 	t.uses(&d, dir, name)
 	t.partitions(&d, dir)
 	slices.Sort(d.Mounts)
