@@ -12,6 +12,9 @@ import (
 // OlderCopyOf is followed by a disk's name and a colon in the reason why a host rejects an older copy of that disk.
 const OlderCopyOf = "it is an older copy of "
 
+// Borrowed is the reason of a disk that its host has closed for a command.
+const Borrowed = "it is closed for `ashlar disk grow` or `release`"
+
 // disks raises the health codes of single disks that have not failed.
 func (r *raiser) disks() {
 	full := 0
@@ -133,12 +136,10 @@ func (r *raiser) afterFailure(i int) string {
 	case r.hasOlderCopy(i): // replacing it would give up the pieces that the copy has
 		return useNewerCopy(h.Name)
 	case r.seats.has[i] > 0 && r.seats.waiting > 0 && r.f.Moves.NoDisk != "": // DISK_REPLACE would never follow
-		if d.LastResort && !d.MostlyLost {
-			return r.replaceBeside(i)
-		}
-		return "install a new drive, and keep the failed one until the rebuild is done; then on " + h.Name + ": ashlar disk replace " + d.Name
+		return r.replaceFailed(i)
 	case r.f.Disks[topology.DiskNum(i)].Absent:
-		return "check the drive with journalctl -u ashlar-daemon on " + h.Name + "; if daemon.toml is an older copy, add the disk to it on " + h.Name + ", and restart the daemon"
+		return "check the drive with journalctl -u ashlar-daemon on " + h.Name + "; if daemon.toml is an older copy, add the disk to it on " + h.Name +
+			", and restart the daemon; if the drive is dead, exchange it, then on " + h.Name + ": " + diskCommand("replace", d)
 	case r.f.Disks[topology.DiskNum(i)].Condition.State == diskstate.Overwritten:
 		const check = "find out what else writes to the device, then"
 		if r.f.Disks[topology.DiskNum(i)].Condition.Readable { // it still has its label
@@ -146,7 +147,21 @@ func (r *raiser) afterFailure(i int) string {
 		}
 		return check + " on " + h.Name + ": " + diskCommand("replace", d)
 	}
-	return r.unlessBlocked("journalctl -u ashlar-daemon on " + r.hostName(d.Host))
+	facts := r.f.Disks[topology.DiskNum(i)]
+	hangs := facts.Condition.State == diskstate.Hanging && d.State != topology.DiskOut
+	if hangs || facts.Reason == Borrowed || strings.HasPrefix(facts.Reason, Indexing) { // these end by themselves
+		return r.unlessBlocked("journalctl -u ashlar-daemon on " + r.hostName(d.Host))
+	}
+	return r.unlessBlocked(r.replaceFailed(i))
+}
+
+// replaceFailed advises the replacement of a failed disk before its data is rebuilt.
+func (r *raiser) replaceFailed(i int) string {
+	d := &r.m.Disks[i]
+	if d.LastResort && !d.MostlyLost {
+		return r.replaceBeside(i)
+	}
+	return "install a new drive, and keep the failed one until the rebuild is done; then on " + r.hostName(d.Host) + ": " + diskCommand("replace", d)
 }
 
 func (d Device) isOlderCopy() bool { return strings.Contains(d.Why, OlderCopyOf) }

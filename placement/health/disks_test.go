@@ -101,7 +101,7 @@ func TestWhatIsSaidOfADisk(t *testing.T) {
 		"a lost target": {func(m *topology.Map, f *Facts) {
 			addDisk(m, f, topology.Disk{State: topology.DiskOut}, DiskFacts{})
 			m.Groups[0].Fills = []topology.Fill{{From: 0, Gap: true}}
-		}, DiskFailed, "b1/x24: its daemon fenced it. What it may have received during a move is being rebuilt.", "journalctl -u ashlar-daemon on b1", false},
+		}, DiskFailed, "b1/x24: its daemon fenced it. What it may have received during a move is being rebuilt.", "ashlar disk replace b1/x24", false},
 		"replaced": {func(m *topology.Map, f *Facts) {
 			addDisk(m, f, topology.Disk{State: topology.DiskOut}, DiskFacts{Absent: true})
 			m.Disks[24].Host, m.Groups[0].Fills = 0, []topology.Fill{{From: 24}}

@@ -32,7 +32,7 @@ var (
 	asksForDisks   = regexp.MustCompile(`bring.* disks?\b`)
 	stillWaits     = regexp.MustCompile("^if it still waits, because .* restored from a snapshot, run `([^`]+)`$")
 	// falseCondition matches remedies for what never happens in a case.
-	falseCondition = regexp.MustCompile(`destroyed|directories are lost|has lost its state`)
+	falseCondition = regexp.MustCompile(`destroyed|drive is dead|directories are lost|has lost its state`)
 	command        = regexp.MustCompile("`((?:ashlar|systemctl) [^`]+)`|(?:^|: |run |then )((?:ashlar|systemctl) .+?)(?: on | shows |, |$)")
 	onlyShows      = regexp.MustCompile(` (status|list|report|plan|--help)( |$)`)
 	putBack        = regexp.MustCompile(`\b(add|put|restore|copy)\b`)
