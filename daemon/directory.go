@@ -27,7 +27,7 @@ func (d *disks) adaptToDirectory(disk *diskmgr.Disk, opt *segment.Options) {
 // noteSibling lets the status warn of a directory that was moved to the file system of another. The
 // disk still serves: that may be how its data was rescued.
 func (d *disks) noteSibling(s *slot, disk *diskmgr.Disk) {
-	paths, _ := diskmgr.Places(d.cfg.Disks)
+	paths, _ := diskmgr.Places(d.patterns())
 	paths = slices.DeleteFunc(paths, func(path string) bool { _, err := os.Stat(path); return err != nil })
 	other, fileSystem := "", ""
 	if dir, err := diskmgr.StatDirectory(filepath.Dir(disk.Path())); err == nil {

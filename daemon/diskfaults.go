@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/diskfaults"
 	"ashlar/diskmgr"
 	diskhealth "ashlar/diskmgr/health"
 	"ashlar/internal/diskstate"
@@ -39,6 +40,13 @@ func (d *disks) faultsFile(id ashlar.DiskID) string {
 	return filepath.Join(d.cfg.Dir, "faults-"+id.String()+".json")
 }
 
+// LastBay returns the result of diskmgr.BayOf from when this host last opened a disk. It is empty if that is unknown.
+func (c *Config) LastBay(id ashlar.DiskID) (string, error) {
+	var history diskfaults.History
+	err := history.Load((&disks{cfg: c}).faultsFile(id))
+	return history.Bay(), err
+}
+
 // loadFaults reads the history of a disk that is being opened.
 func (d *disks) loadFaults(s *slot, id ashlar.DiskID) {
 	if err := s.faults.Load(d.faultsFile(id)); err != nil {
@@ -50,6 +58,7 @@ func (d *disks) loadFaults(s *slot, id ashlar.DiskID) {
 func (d *disks) resumeFaults(s *slot, disk *diskmgr.Disk) {
 	d.loadFaults(s, disk.Label().Disk)
 	s.faults.SetDrive(diskmgr.IdentityOf(s.path))
+	s.faults.SetBay(diskmgr.BayOf("/", s.path))
 	disk.SetBadBlocks(s.faults.Unreadable())
 	disk.SetSlow(s.faults.Slow())
 	s.labels, s.sampled = diskmgr.LabelFaults{}, time.Now()

@@ -106,7 +106,7 @@ func (s *slot) report() (r client.Disk, known bool) {
 			r.Condition.State = diskstate.Failed
 		}
 	}
-	r.Indexing = s.rebuilt != ""
+	r.Indexing = s.rebuilt != "" || s.lent.Load() // neither is a reason to rebuild its data
 	if r.Indexing && s.id == (ashlar.DiskID{}) {
 		r.ID, r.Name = s.label.Disk, cmp.Or(s.label.Name, s.name)
 	}

@@ -27,6 +27,7 @@ import (
 	diskhealth "ashlar/diskmgr/health"
 	"ashlar/diskmgr/label"
 	"ashlar/diskmgr/smart"
+	"ashlar/internal/diskloan"
 	"ashlar/internal/diskstate"
 	"ashlar/placement/client"
 	placehealth "ashlar/placement/health"
@@ -48,13 +49,14 @@ type disks struct {
 	engine      blockdev.Engine
 	plugs       uint64                   // atomic: counts devices that came or went
 	mu          sync.Mutex               // guards slots
-	slots       []*slot                  // grows while the host runs: read it by all
+	slots       []*slot                  // changes while the host runs: read it by all
 	status      func(string)             // tells the service manager; nil where there is none
 	missing     func(stripe.Missed) bool // takes pieces that a disk lost; false: not yet
 	opening     opening
 	erased      erasedDisks
 	machine     Machine // zero on a real one
 	maps        func() *topology.Map
+	configured  func() []string // see Options.Disks
 	delay       diskfaults.MachineDelay
 
 	// For tests: nothing is looked at on a schedule, and when the kernel is listened to.
@@ -74,7 +76,10 @@ type slot struct {
 	// started is closed when the opening at the host's start has ended.
 	started chan struct{}
 
+	lent atomic.Bool // see followLoan
+
 	// These belong to the watcher too.
+	named, dropped      bool // see claimed and drop
 	missed              bool // its label was seen to be away since it failed
 	retry               retryTimer
 	labels              diskmgr.LabelFaults // at the last reading
@@ -130,9 +135,10 @@ func openDisks(ctx context.Context, d *disks) error {
 	if d.engine = use; why != nil {
 		d.log.Warn("this kernel does not give the engine that is configured", "engine", d.cfg.Engine, "instead", use, "error", why)
 	}
-	paths := d.places(ctx)
+	d.forgetReleased()
+	paths, named := d.places(ctx)
 	for i, path := range paths {
-		s := &slot{name: fmt.Sprintf("%s/d%02d", d.cfg.Name, i+1), path: path}
+		s := &slot{name: fmt.Sprintf("%s/d%02d", d.cfg.Name, i+1), path: path, named: named[path]}
 		d.slots = append(d.slots, s)
 	}
 	errs, opened := d.openAll(ctx)
@@ -246,6 +252,9 @@ func (d *disks) accept(s *slot, l label.Label) error {
 	if s.id != (ashlar.DiskID{}) && l.Disk != s.id {
 		return ashlar.E("daemon: open disk", s.path, ashlar.Stale, fmt.Errorf("disk %v is there, not %v", l.Disk, s.id))
 	}
+	if d.loanOf(l.Disk) != diskloan.None {
+		return ashlar.E("daemon: open disk", s.path, ashlar.Busy, errors.New(placehealth.Borrowed))
+	}
 	d.loadFaults(s, l.Disk)
 	if diskmgr.InDirectory(s.path) {
 		return d.rejectOlderCopy(l)
@@ -260,7 +269,7 @@ func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segm
 	s.mu.Unlock()
 	rotating := label.Rotating || d.cfg.ModelHardDisks
 	opt := segment.Options{
-		Disk: label.Disk, IndexDir: filepath.Join(d.cfg.Dir, "index", label.Disk.String()),
+		Disk: label.Disk, IndexDir: d.indexDir(label.Disk), Grow: true, // to the size in the label
 		SegmentBytes: label.Geometry.SegmentBytes, Writers: d.writers(rotating), Rotating: rotating, Log: d.log.With("name", cmp.Or(label.Name, s.name)),
 		Unused: disk.Unused(), Progress: func(done, total int) { d.rebuilding(s, done, total) },
 	}

@@ -30,8 +30,15 @@ const (
 func (d *disks) watch(ctx context.Context, s *slot) {
 	n, probedAt, idleSince := 0, time.Now(), time.Now()
 	for tick := range loop.Ticks(ctx, watchEvery) {
+		if s.dropped {
+			return
+		}
 		n++
 		d.delay.Note(min(time.Since(tick), time.Since(idleSince)), tick)
+		if d.followLoan(ctx, s) {
+			idleSince = time.Now()
+			continue
+		}
 		d.applyClear(s)
 		off := d.switchedOff(s)
 		s.mu.Lock()

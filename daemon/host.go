@@ -81,6 +81,9 @@ type Options struct {
 	Referee func(meta.Store) trash.Referee
 	// Status, if set, is told in a line what a start is busy with.
 	Status func(string)
+	// Disks, if set, returns Config.Disks as it is now, so that a disk can be added without a restart. It is
+	// called concurrently, before each search.
+	Disks func() []string
 	// Version of the build, for metrics and the cluster's status.
 	Version string
 	// Machine, if set, replaces the operating system. It excludes Registry.
@@ -250,6 +253,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	h.orphans, h.leftover = orphan.New(search), h.searchLeftovers(search)
 	for {
 		h.disks = &disks{cfg: &h.cfg, cluster: m.Cluster, clusterName: m.Name, pieces: pieces, scrub: h.scrub, roll: h.roll, mover: h.mover, missing: h.forgotten, log: h.log, status: opt.Status, machine: h.machine, maps: h.place.Map}
+		h.disks.configured = opt.Disks
 		h.disks.opening.all = m.Restore.Importing
 		if h.machine.OpenDisks != nil {
 			h.machine.OpenDisks(DiskSet{h.disks})

@@ -94,7 +94,7 @@ func (d *disks) replacementWritten() bool {
 	if !failed {
 		return false
 	}
-	paths, _ := diskmgr.Places(d.cfg.Disks)
+	paths, _ := diskmgr.Places(d.patterns())
 	return slices.ContainsFunc(paths, func(path string) bool {
 		file, err := os.Stat(path)
 		return err == nil && time.Since(file.ModTime()).Abs() < claimedLately && !d.isOpen(path)
@@ -110,10 +110,11 @@ type arrival struct {
 
 // findNew returns the disks of this cluster that no slot knows. The caller must admit each.
 func (d *disks) findNew(ctx context.Context) (found []arrival) {
+	d.forgetReleased()
 	d.mu.Lock()
 	pending, count := slices.Clone(d.opening.arrivals), len(d.slots)
 	d.mu.Unlock()
-	paths, _ := diskmgr.Places(d.cfg.Disks)
+	paths, _ := diskmgr.Places(d.patterns())
 	paths = slices.DeleteFunc(paths, func(path string) bool {
 		return d.taken(path) || d.isOpen(path) || slices.ContainsFunc(pending, func(a arrival) bool { return a.path == path })
 	})
@@ -148,9 +149,14 @@ func (d *disks) admit(ctx context.Context, a arrival) bool {
 	return true
 }
 
-// claimed opens the device of a slot that had no disk of ours, if it has one now.
+// claimed opens the device of a slot that had no disk of ours, if it has one now. It drops the slot
+// of a path that the configuration has stopped naming.
 func (d *disks) claimed(ctx context.Context, s *slot) {
 	path := diskmgr.FileOf(s.path) // a directory may have been mounted since
+	if _, named := diskmgr.Places(d.patterns()); s.named && !named[path] {
+		d.drop(s)
+		return
+	}
 	s.mu.Lock()
 	s.path = path
 	s.mu.Unlock()

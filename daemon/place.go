@@ -14,17 +14,25 @@ import (
 // that is out, besides those that a plugged device causes.
 const seekEvery = 40
 
+// patterns returns "disks" of the configuration.
+func (d *disks) patterns() []string {
+	if d.configured != nil {
+		return d.configured()
+	}
+	return d.cfg.Disks
+}
+
 // places returns where the host's disks are looked for at start: every path that
 // the configuration names, and of what its globs match, or "auto" finds, the
 // disks of this cluster.
-func (d *disks) places(ctx context.Context) []string {
-	paths, named := diskmgr.Places(d.cfg.Disks)
+func (d *disks) places(ctx context.Context) (paths []string, named map[string]bool) {
+	paths, named = diskmgr.Places(d.patterns())
 	located := d.locate(ctx, paths)
 	wanted := map[string]bool{}
 	for _, path := range located {
 		wanted[path] = true
 	}
-	return slices.DeleteFunc(paths, func(p string) bool { return !named[p] && !wanted[p] })
+	return slices.DeleteFunc(paths, func(p string) bool { return !named[p] && !wanted[p] }), named
 }
 
 // locate returns where the disks of this cluster are among the paths.
@@ -77,7 +85,7 @@ func (d *disks) seek(ctx context.Context, s *slot, n int) {
 		d.claimed(ctx, s)
 		return
 	}
-	paths, _ := diskmgr.Places(d.cfg.Disks)
+	paths, _ := diskmgr.Places(d.patterns())
 	paths = slices.DeleteFunc(paths, d.isOpen)
 	at, found := d.locate(ctx, paths)[id]
 	if !found {

@@ -61,6 +61,7 @@ type record struct {
 	Erased        bool        `json:"erased,omitempty"`
 	Refilling     bool        `json:"refilling,omitempty"`
 	Drive         string      `json:"drive,omitempty"`
+	Bay           string      `json:"bay,omitempty"`
 
 	Stamps [kinds]string `json:"stamps,omitzero"` // see clear.go
 
@@ -220,6 +221,16 @@ func (h *History) SetDrive(identity string) {
 
 // Drive returns what SetDrive has kept.
 func (h *History) Drive() string { return h.snapshot().Drive }
+
+// SetBay keeps the drive bay in which the disk was last seen.
+func (h *History) SetBay(bay string) {
+	if bay != h.Bay() {
+		h.change(func(r *record) { r.Bay = bay })
+	}
+}
+
+// Bay returns what SetBay has kept.
+func (h *History) Bay() string { return h.snapshot().Bay }
 
 // Opened says that the disk was opened, and how many acknowledged records its log lacked.
 func (h *History) Opened(lostRecords int) {
