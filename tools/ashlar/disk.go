@@ -4,20 +4,23 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"ashlar"
 	"ashlar/daemon"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/smart"
+	"ashlar/placement/health"
 	"ashlar/tools/internal/drives"
 	"ashlar/tools/internal/ui"
 )
 
 func diskCommand() *cobra.Command {
 	return group("disk", "List, claim, locate, replace, clear and drain disks",
-		diskStatusCommand(), diskListCommand(), diskClaimCommand(), diskGrowCommand(), diskLocateCommand(), diskReplaceCommand(), diskClearCommand(), diskUdevCommand(), diskDrainCommand(), diskMediumCommand(), smartCommand())
+		diskStatusCommand(), diskListCommand(), diskClaimCommand(), diskTestCommand(), diskGrowCommand(), diskReleaseCommand(), diskLocateCommand(), diskReplaceCommand(), diskClearCommand(), diskUdevCommand(), diskDrainCommand(), diskMediumCommand(), smartCommand())
 }
 
 func diskListCommand() *cobra.Command {
@@ -29,7 +32,10 @@ func diskListCommand() *cobra.Command {
 		Long: `List this host's devices and whether Ashlar can use them.
 
 Without --all, only claimed and blank devices are listed. The directories and regular files in
-"disks" of the daemon's configuration count as devices, and so do those that you name.`,
+"disks" of the daemon's configuration count as devices, and so do those that you name.
+
+A disk of the cluster is always listed, with its health as its state. If the cluster does not
+respond, the state is "ours".`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := loadConfig[daemon.Config](config)
 			switch {
@@ -43,17 +49,24 @@ Without --all, only claimed and blank devices are listed. The directories and re
 			if err != nil {
 				return err
 			}
+			found = append(found, diskmgr.Examine(cmd.Context(), drives.Mapped(cfg.Disks, nil), ashlar.ClusterID{})...)
 			rows := []diskRow{}
 			for _, f := range found {
-				if all || f.State == diskmgr.Blank || f.State == diskmgr.Ours {
-					rows = append(rows, newDiskRow(f, smartDir))
-				}
+				rows = append(rows, newDiskRow(f, smartDir))
 			}
+			if len(cfg.Placement) > 0 {
+				reports, err := (&drives.Host{Config: cfg}).Reports(cmd.Context())
+				if err != nil {
+					fmt.Fprintf(cmd.ErrOrStderr(), "warning: the health of the disks is not known: %v\n", err)
+				}
+				rows = withHealth(rows, reports)
+			}
+			rows = slices.DeleteFunc(rows, func(r diskRow) bool { return !all && !r.usable && r.Health == "" })
 			return printWith(cmd, rows, printDisks)
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "also list unusable devices, with the reason")
-	cmd.Flags().StringVar(&config, "config", "/etc/ashlar/daemon.toml", "configuration of the daemon on this host")
+	cmd.Flags().StringVar(&config, "config", daemonConfig, "configuration of the daemon on this host")
 	cmd.Flags().StringVar(&smartDir, "smart-dir", smart.Dir, "`DIR` with the results of ashlar disk smart")
 	return addJSON(cmd)
 }
@@ -71,12 +84,33 @@ type diskRow struct {
 	Why  string `json:"why,omitempty"`
 	// Smart is what the disk said of itself lately, if it was asked.
 	Smart *smart.Facts `json:"smart,omitempty"`
+	// Health is the disk's state in the cluster, such as "healthy" or "failed".
+	Health string `json:"health,omitempty"`
+
+	id     ashlar.DiskID
+	usable bool
+}
+
+// withHealth adds what the cluster knows. A disk whose label was not found gets a row of its own, because
+// another drive may have its path by now.
+func withHealth(rows []diskRow, reports []health.Disk) []diskRow {
+	for _, d := range reports {
+		i := slices.IndexFunc(rows, func(r diskRow) bool { return r.id == d.ID })
+		if i < 0 {
+			i = len(rows)
+			rows = append(rows, diskRow{Slot: d.Drive.Slot, Serial: d.Drive.Serial, Bytes: int64(d.Bytes), State: "not found", Disk: d.Name})
+		}
+		rows[i].Health = cmp.Or(d.State, d.Code, "healthy") // a leader of version 5 reports no state
+		rows[i].Why = cmp.Or(d.Why, d.Code, rows[i].Why)
+	}
+	return rows
 }
 
 func newDiskRow(f diskmgr.Found, smartDir string) diskRow {
 	row := diskRow{
 		Slot: f.Device.Slot, Device: f.Device.Path, Serial: f.Device.Serial, Model: f.Device.Model,
 		Bytes: f.Device.Bytes, State: f.State.String(), Disk: f.Label.Name, Why: f.Advice(),
+		id: f.Label.Disk, usable: f.State == diskmgr.Blank || f.State == diskmgr.Ours,
 	}
 	if facts, ok := smart.Read(smartDir, cmp.Or(f.Label.Serial, f.Device.Serial), time.Now()); ok {
 		row.Smart = &facts
@@ -93,7 +127,7 @@ func printDisks(out io.Writer, rows []diskRow) error {
 			smart = r.Smart.Summary()
 		}
 		w.Line("%s\t%s\t%s\t%s\t%.1f GB\t%s\t%s\t%s\t%s",
-			dash(r.Slot), r.Device, dash(r.Serial), dash(r.Model), float64(r.Bytes)/1e9, r.State, dash(r.Disk), dash(smart), r.Why)
+			dash(r.Slot), dash(r.Device), dash(r.Serial), dash(r.Model), float64(r.Bytes)/1e9, cmp.Or(r.Health, r.State), dash(r.Disk), dash(smart), r.Why)
 	}
 	return w.Flush()
 }

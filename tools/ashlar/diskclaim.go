@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ashlar/daemon"
 	"ashlar/diskmgr"
 	"ashlar/tools/internal/drives"
 	"ashlar/tools/internal/exit"
@@ -19,9 +18,9 @@ func diskClaimCommand() *cobra.Command {
 		Short: "Add devices of this host to the cluster",
 		Long: `Add devices of this host to the cluster: label them, so that the daemon uses them.
 
-The devices must match "disks" in the daemon's configuration. Each gets the next free name on
-its host (HOST/dNN) and keeps it. A device that holds anything is rejected with the reason and
-left untouched, unless --erase names its serial number.
+Each gets the next free name on its host (HOST/dNN) and keeps it. One that does not match "disks"
+in the daemon's configuration is added there. A device that holds anything is rejected with the
+reason and left untouched, unless --erase names its serial number.
 
 A directory can take the place of a device. Its disk is a file that takes space as it fills.`,
 	}
@@ -43,18 +42,14 @@ A directory can take the place of a device. Its disk is a file that takes space 
 func claiming(cmd *cobra.Command, run func(*drives.Claim, []string) error) *cobra.Command {
 	var c drives.Claim
 	f := cmd.Flags()
-	config := f.String("config", "/etc/ashlar/daemon.toml", "configuration of the daemon on this host")
+	configFlag(cmd)
 	f.StringVar(&c.Erase, "erase", "", "`serial` (or name) of the device whose content may be destroyed")
 	directoryFlags(f, &c.Directory)
 	f.DurationVar(&c.Measure, "measure", 20*time.Second, "duration of the disk's baseline benchmark; 0 skips it")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if c.Config, err = loadConfig[daemon.Config](*config); err != nil {
+		if c.Host, err = thisHost(cmd); err != nil {
 			return err
 		}
-		if err := c.Config.Check(); err != nil {
-			return exit.With(exit.Usage, err)
-		}
-		c.Out, c.Progress = rewordingWriter{cmd.OutOrStdout()}, progress(cmd)
 		return run(&c, args)
 	}
 	return cmd
@@ -65,23 +60,6 @@ const capacityUsage = "size of the disk in a directory, such as 500GiB (default:
 func directoryFlags(f *pflag.FlagSet, o *drives.DirectoryOptions) {
 	f.Var(sizeFlag{&o.Capacity}, "capacity", capacityUsage)
 	f.BoolVar(&o.AcceptNoFlush, "accept-no-flush", false, "use a directory although a power cut can lose its objects")
-}
-
-func diskGrowCommand() *cobra.Command {
-	var capacity int64
-	cmd := &cobra.Command{
-		Use:   "grow DIRECTORY",
-		Short: "Enlarge the disk in a directory",
-		Long: `Enlarge the disk in a directory, for example after its file system has grown.
-
-The daemon uses the new space from its next start. A disk cannot shrink.`,
-		Args: exactArgs(1, "a directory"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return exit.ByKind(drives.Grow(rewordingWriter{cmd.OutOrStdout()}, args[0], capacity))
-		},
-	}
-	cmd.Flags().Var(sizeFlag{&capacity}, "capacity", capacityUsage)
-	return cmd
 }
 
 func diskUdevCommand() *cobra.Command {
@@ -108,19 +86,21 @@ func diskUdevCommand() *cobra.Command {
 func diskReplaceCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replace DISK [DEVICE]",
-		Short: "Replace a faulty disk of this host with a new drive",
-		Long: `Replace a faulty disk of this host with a new drive.
+		Short: "Replace a disk of this host with a new drive",
+		Long: `Replace a disk of this host with a new drive.
 
 The drive is claimed under the old disk's name and receives its share of the data, without
-a restart. DEVICE defaults to the only blank device that matches "disks" in the daemon's
-configuration. A healthy disk is rejected: drain it first.
+a restart. If necessary, "disks" in the daemon's configuration is updated. DEVICE can be a
+directory. It defaults to the only blank drive, or the blank one in the old disk's bay.
 
-Leave an old drive that still responds plugged in. It is renamed to "DISK (replaced)", and serves
-reads until "ashlar status" says that it is safe to pull.
+The command asks first if the old disk is healthy, if a smaller drive costs usable capacity, or
+if it has chosen a directory or a drive outside "disks". A drive that cannot hold its share of
+the data is rejected.
 
-A directory must be named. If its file system is new, restart the daemon first.`,
+Leave an old drive that still responds plugged in. It is renamed to "DISK (replaced)", and its data
+is copied. It serves reads until "ashlar status" says that it is safe to pull.`,
 		Example: "  ashlar disk replace b1/d02",
 		Args:    cobra.RangeArgs(1, 2),
 	}
-	return claiming(cmd, func(c *drives.Claim, args []string) error { return c.Replace(cmd.Context(), args[0], args[1:]) })
+	return claiming(addYes(cmd), func(c *drives.Claim, args []string) error { return c.Replace(cmd.Context(), args[0], args[1:]) })
 }

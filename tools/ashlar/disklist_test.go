@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr"
+	"ashlar/placement/health"
 )
 
 func TestDiskListHasTheConfiguredDirectories(t *testing.T) {
@@ -42,5 +43,14 @@ func TestDiskListHasTheConfiguredDirectories(t *testing.T) {
 	}
 	if _, err := list("--config", config+".missing"); err == nil {
 		t.Error("a configuration that is named and missing is ignored")
+	}
+}
+
+func TestDiskListShowsFailedDisksAsFailed(t *testing.T) {
+	rows := withHealth([]diskRow{{id: ashlar.DiskID{1}, State: "ours"}, {State: "blank"}},
+		[]health.Disk{{ID: ashlar.DiskID{1}, State: "failed"}, {ID: ashlar.DiskID{2}, State: "failed"}})
+	var out strings.Builder
+	if err := printDisks(&out, rows); err != nil || strings.Count(out.String(), "failed") != 2 || strings.Contains(out.String(), "ours") || len(rows) != 3 {
+		t.Errorf("%v\n%s", err, &out)
 	}
 }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ashlar"
+	"ashlar/daemon"
 	"ashlar/tools/internal/connect"
 	"ashlar/tools/internal/drives"
 	"ashlar/tools/internal/exit"
@@ -18,11 +20,20 @@ func diskLocateCommand() *cobra.Command {
 		Long: `Show where a disk is, and turn on its drive bay's LED.
 
 The LED needs root on the disk's host and an enclosure with SCSI Enclosure Services. It stays
-on while the command runs.`,
+on while the command runs. For a drive that has left the bus, it is that of the bay in which the
+daemon last opened it.`,
 		Example: "  ashlar disk locate b1/d02",
 		Args:    cobra.ExactArgs(1),
 	}
 	period := cmd.Flags().Duration("for", 30*time.Minute, "how long the LED stays on")
+	config := configFlag(cmd)
+	lastBay := func(id ashlar.DiskID) (string, error) {
+		cfg, err := loadConfig[daemon.Config](*config)
+		if err != nil {
+			return "", err
+		}
+		return cfg.LastBay(id)
+	}
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if *period <= 0 {
 			return exit.Errorf(exit.Usage, "--for %v: want a time above 0, such as 10m", *period)
@@ -34,6 +45,6 @@ on while the command runs.`,
 		if err != nil {
 			return err
 		}
-		return drives.Locate(ctx, cmd.OutOrStdout(), "/", hosts, args[0], *period)
+		return drives.Locate(ctx, cmd.OutOrStdout(), "/", lastBay, hosts, args[0], *period)
 	})
 }

@@ -16,19 +16,24 @@ import (
 	"ashlar/s3gw"
 	"ashlar/s3gw/store"
 	"ashlar/systemd/metrics"
+	"ashlar/tools/internal/drives"
 	"ashlar/tools/internal/exit"
 	"ashlar/tools/internal/setup"
 	"ashlar/tools/settings"
 )
 
 func daemonCommand() *cobra.Command {
-	return serviceCommand("daemon", "Run a host: its disks, its share of the bytes and of the metadata", runDaemon)
+	var cmd *cobra.Command
+	cmd = serviceCommand("daemon", "Run a host: its disks, its share of the bytes and of the metadata", func(ctx context.Context, cfg daemon.Config, log *slog.Logger) error {
+		return runDaemon(ctx, cfg, drives.FollowDisks(flagValue(cmd, "config"), cfg.Disks), log)
+	})
+	return cmd
 }
 
 // runDaemon tells the daemon, which knows no objects, who refers to stripes.
-func runDaemon(ctx context.Context, cfg daemon.Config, log *slog.Logger) error {
+func runDaemon(ctx context.Context, cfg daemon.Config, disks func() []string, log *slog.Logger) error {
 	return withHeapFloor(func() error {
-		return daemon.Main(ctx, cfg, daemon.Options{Log: log, Version: version, References: func(m meta.Store) daemon.References { return store.NewReferences(m) }})
+		return daemon.Main(ctx, cfg, daemon.Options{Log: log, Version: version, Disks: disks, References: func(m meta.Store) daemon.References { return store.NewReferences(m) }})
 	})
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,8 +38,12 @@ smartmontools) is missing or a disk has no SMART data.`,
 				_, err := fmt.Fprintln(cmd.OutOrStdout(), "nothing is asked:", err)
 				return err
 			}
-			if cfg, err := loadConfig[daemon.Config]("/etc/ashlar/daemon.toml"); err == nil && cfg.SpinDown {
+			cfg, _ := loadConfig[daemon.Config](daemonConfig) // without it, all drives are asked
+			if cfg.SpinDown {
 				return drives.WithActive(os.DirFS("/"), dir, func(paths []string) error {
+					if len(paths) > 0 {
+						paths = append(paths, drives.Mapped(cfg.Disks, paths)...)
+					}
 					return askAll(cmd.Context(), cmd.OutOrStdout(), tool, dir, diskmgr.Examine(cmd.Context(), paths, ashlar.ClusterID{}))
 				})
 			}
@@ -46,6 +51,7 @@ smartmontools) is missing or a disk has no SMART data.`,
 			if err != nil {
 				return err
 			}
+			found = append(found, diskmgr.Examine(cmd.Context(), drives.Mapped(cfg.Disks, nil), ashlar.ClusterID{})...)
 			return askAll(cmd.Context(), cmd.OutOrStdout(), tool, dir, found)
 		},
 	}
@@ -70,7 +76,7 @@ func askAll(ctx context.Context, out io.Writer, tool, dir string, found []diskmg
 		}
 		// The daemon looks for the serial that the label has.
 		serial := f.Label.Serial
-		switch facts, err := smart.Ask(ctx, tool, f.Device.Path); {
+		switch facts, err := smart.Ask(ctx, tool, cmp.Or(f.Device.Drive, f.Device.Path)); {
 		case serial == "":
 			fmt.Fprintf(out, "%s  %s: has no serial\n", f.Device.Path, f.Label.Name)
 		case err != nil:

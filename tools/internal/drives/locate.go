@@ -16,14 +16,15 @@ import (
 )
 
 // Locate says where a disk is, and lights its drive bay for a period. Root is "/" except in tests.
-func Locate(ctx context.Context, out io.Writer, root string, hosts []health.Host, name string, period time.Duration) error {
-	var serials []string
+// LastBay returns the bay that this host has recorded for a disk.
+func Locate(ctx context.Context, out io.Writer, root string, lastBay func(ashlar.DiskID) (string, error), hosts []health.Host, name string, period time.Duration) error {
+	var disks []health.Disk
 	for _, h := range hosts {
 		for _, d := range h.Disks {
 			if d.Name != name {
 				continue
 			}
-			serials = append(serials, d.Drive.Serial)
+			disks = append(disks, d)
 			fmt.Fprintf(out, "%s: zone %s, rack %s, host %s, drive bay %s, serial %s, device %s\n", name, h.Zone, h.Rack, h.Name, cmp.Or(d.Drive.Slot, "–"), cmp.Or(d.Drive.Serial, "–"), cmp.Or(d.Drive.Path, "–"))
 			if d.Code == "" {
 				fmt.Fprintf(out, "It is in use. Before you pull it: ashlar disk drain %s\n", name)
@@ -32,11 +33,11 @@ func Locate(ctx context.Context, out io.Writer, root string, hosts []health.Host
 			}
 		}
 	}
-	if len(serials) == 0 {
+	if len(disks) == 0 {
 		return exit.Errorf(exit.Usage, "the cluster has no disk %q: `ashlar status` names those to replace, `ashlar disk list` those of this host", name)
 	}
-	light, err := diskmgr.LightOf(root, serials[0])
-	if len(serials) > 1 {
+	light, err := lightOf(root, lastBay, disks[0])
+	if len(disks) > 1 {
 		err = errors.New("several drives have this name")
 	}
 	if err != nil {
@@ -44,6 +45,21 @@ func Locate(ctx context.Context, out io.Writer, root string, hosts []health.Host
 		return err
 	}
 	return keepLit(ctx, out, light, period)
+}
+
+func lightOf(root string, lastBay func(ashlar.DiskID) (string, error), d health.Disk) (diskmgr.Light, error) {
+	light, err := diskmgr.LightOf(root, d.Drive.Serial)
+	if !errors.Is(err, diskmgr.ErrNoDrive) {
+		return light, err
+	}
+	bay, err := lastBay(d.ID)
+	if err != nil {
+		return light, fmt.Errorf("%w, and its last bay is not known: %w", diskmgr.ErrNoDrive, err)
+	}
+	if bay == "" {
+		return light, diskmgr.ErrNoDrive
+	}
+	return diskmgr.LightOfBay(root, bay, d.Drive.Serial)
 }
 
 func keepLit(ctx context.Context, out io.Writer, light diskmgr.Light, period time.Duration) error {

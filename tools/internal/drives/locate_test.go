@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"ashlar"
+	"ashlar/diskmgr"
 	"ashlar/placement/health"
 )
 
@@ -59,7 +61,7 @@ func TestLocateLightsTheSlotOfTheSerialUntilItEnds(t *testing.T) {
 			}
 			interrupt()
 		}
-	}), root, hostWith("B"), "b1/d02", time.Minute)
+	}), root, recordedBay(""), hostWith("B"), "b1/d02", time.Minute)
 	if err != nil || during != "01" || lights() != "00" || !strings.Contains(said, "rack r2, host b1, drive bay 1, serial B") || !strings.Contains(said, "in use") {
 		t.Errorf("%v; lights %s, then %s\n%s", err, during, lights(), said)
 	}
@@ -76,9 +78,30 @@ func TestLocateSaysWhyThereIsNoLight(t *testing.T) {
 		"sees no drive": {"gone"}, "several drives": {"fine", "gone"}, "no disk": nil,
 	} {
 		var out strings.Builder
-		err := Locate(t.Context(), &out, root, hostWith(serials...), "b1/d02", time.Millisecond)
+		err := Locate(t.Context(), &out, root, recordedBay(""), hostWith(serials...), "b1/d02", time.Millisecond)
 		if said := fmt.Sprint(out.String(), err); !strings.Contains(said, says) || strings.Contains(said, "light is on") || strings.Contains(lights(), "1") {
 			t.Errorf("want %q, got %q and lights %s", says, said, lights())
 		}
+	}
+}
+
+func recordedBay(bay string) func(ashlar.DiskID) (string, error) {
+	return func(ashlar.DiskID) (string, error) { return bay, nil }
+}
+
+func TestLocateLightsTheBayOfADriveThatHasLeftTheBus(t *testing.T) {
+	root, lights := enclosure(t, "A", "B")
+	other := root + "/sys/class/enclosure/0:0:1:0" // it has a bay of the same name
+	must(t, errors.Join(os.MkdirAll(other+"/Slot 1", 0o755), os.WriteFile(other+"/Slot 1/locate", nil, 0o644),
+		os.WriteFile(other+"/id", []byte("0x51\n"), 0o644), os.WriteFile(root+"/sys/class/enclosure/0:0:9:0/id", []byte("0x59\n"), 0o644)))
+	bay := recordedBay(diskmgr.BayOf(root, root+"/sys/block/sd1"))
+	must(t, os.WriteFile(root+"/sys/block/sd1/device/serial", []byte("its successor"), 0o644))
+	for _, want := range []string{"00", "01"} {
+		var last string
+		must(t, Locate(t.Context(), onWrite(func(string) { last = lights() }), root, bay, hostWith("B"), "b1/d02", time.Millisecond))
+		if last != want {
+			t.Errorf("the lights are %s, want %s", last, want)
+		}
+		must(t, os.RemoveAll(root+"/sys/block/sd1"))
 	}
 }

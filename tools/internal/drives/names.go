@@ -43,3 +43,15 @@ func Resolve(path string) string {
 func among(places []string, path string) bool {
 	return slices.ContainsFunc(places, func(p string) bool { return Resolve(p) == Resolve(path) })
 }
+
+// LinkDir has the links to devices that survive a reboot.
+const LinkDir = "/dev/disk/by-id"
+
+// StableName returns a link in the directory links that leads to a device node, or else the path.
+func StableName(links, path string) string {
+	known, _ := filepath.Glob(links + "/*")
+	if i := slices.IndexFunc(known, func(link string) bool { return Resolve(link) == path }); i >= 0 {
+		return known[i]
+	}
+	return path
+}

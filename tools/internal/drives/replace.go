@@ -5,13 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"ashlar"
-	"ashlar/daemon"
 	"ashlar/diskmgr"
 	"ashlar/internal/diskstate"
 	"ashlar/placement/health"
@@ -25,10 +23,10 @@ import (
 // joinTimeout is how long the daemon may take to find a disk that was claimed.
 const joinTimeout = time.Minute
 
-// Replace claims a drive under the name of a faulty disk, and has it filled. Devices has the
-// drive's path, or nothing for the only blank one.
+// Replace claims a drive under the name of a disk, and has it filled. Devices has the
+// drive's path, or nothing for the only blank one. It continues a replacement that was interrupted.
 func (c *Claim) Replace(ctx context.Context, name string, devices []string) error {
-	q, err := connect.Target{Members: c.Config.Placement}.Dial(ctx)
+	q, err := c.dial(ctx)
 	if err != nil {
 		return err
 	}
@@ -45,42 +43,71 @@ func (c *Claim) Replace(ctx context.Context, name string, devices []string) erro
 	if err != nil {
 		return err
 	}
-	if err := replaceable(m, hosts, c.Config.Name, name); err != nil {
-		return exit.With(exit.Rejected, err)
-	}
-	device, err := replacement(ctx, &c.Config, m, devices, c.Erase)
+	old, err := replaceable(m, hosts, c.Config.Name, name)
 	if err != nil {
 		return exit.With(exit.Rejected, err)
 	}
-	disk, err := c.claim(ctx, m, device, name)
+	oldDrive := reportOf(hosts, m.Disks[old].ID).Drive
+	drive, err := c.chooseDrive(ctx, m, old, oldDrive.Slot, devices)
+	if err != nil {
+		return exit.With(exit.Rejected, err)
+	}
+	id, err := c.claimSuccessor(ctx, q, hosts, old, drive)
 	if _, rejected := errors.AsType[*diskmgr.Refusal](err); rejected || ashlar.Is(err, ashlar.Denied) {
 		return exit.With(exit.Rejected, err)
 	}
 	if err != nil {
 		return err
 	}
-	id := disk.Label().Disk
-	if err := disk.Close(); err != nil {
-		return err
-	}
-	fmt.Fprintf(c.Out, "claimed  %s as %s\n", device, name)
-	for i, d := range m.Disks {
-		if d.Name == name && m.Readable(topology.DiskNum(i)) {
-			fmt.Fprintln(c.Out, "Leave the old drive plugged in until `ashlar status` says that it is safe to pull.")
-		}
+	c.expectRemoval(ctx, oldDrive.Path, drive.Device.Path)
+	if m.Readable(old) && drive.Label.Disk != m.Disks[old].ID {
+		fmt.Fprintln(c.Out, "Leave the old drive plugged in until `ashlar status` says that it is safe to pull.")
 	}
 	if c.restart {
 		_, err := fmt.Fprintf(c.Out, "Next:  %s && ashlar status\n", restartDaemon)
 		return err
 	}
+	return c.fill(ctx, q, id, name)
+}
+
+// claimSuccessor claims a drive, unless an earlier run has. It asks first if the choice could be a mistake.
+func (c *Claim) claimSuccessor(ctx context.Context, q Cluster, hosts []health.Host, old topology.DiskNum, drive candidate) (ashlar.DiskID, error) {
+	m, path := q.Map(), shownPath(drive.Device.Path)
+	name := m.Disks[old].Name
+	if succeeds(m, old, drive.Found) && c.Erase == "" {
+		fmt.Fprintf(c.Out, "found    %s, which is claimed as %s already\n", path, name)
+		return drive.Label.Disk, errors.Join(giveDevice(path), c.configure(path))
+	}
+	if drive.State == diskmgr.Ours && c.Erase == "" {
+		return ashlar.DiskID{}, rejected("%s is %s. To use it again once it is drained, add --erase %s", path, drive.Why, diskmgr.ConsentName(drive.Device))
+	}
+	costsCapacity, err := c.checkSize(m, hosts, old, drive.Found)
+	if err != nil {
+		return ashlar.DiskID{}, err
+	}
+	healthy := worksWell(m, hosts, old)
+	if healthy {
+		fmt.Fprintf(c.Out, "%s is healthy. It stays in service until its data is copied.\n", name)
+	}
+	if costsCapacity || healthy || drive.guessed {
+		if err := c.Confirm(fmt.Sprintf("Replace %s with %s?", name, describe(drive.Device))); err != nil {
+			return ashlar.DiskID{}, err
+		}
+	}
+	return c.claim(ctx, q, path, name)
+}
+
+// fill waits for the daemon to use a new disk, and gives that its share of the data.
+func (c *Claim) fill(ctx context.Context, q *connect.Quorum, id ashlar.DiskID, name string) error {
 	wait, stop := context.WithTimeout(ctx, joinTimeout)
 	defer stop()
-	m, err = q.Wait(wait, func(m *topology.Map) bool {
+	m, err := q.Wait(wait, func(m *topology.Map) bool {
 		d, n := m.DiskByID(id)
 		return d != nil && m.Live(n)
 	})
 	if err != nil {
-		return fmt.Errorf("the daemon of this host has not started using %s after %v: journalctl -u ashlar-daemon", name, joinTimeout)
+		return fmt.Errorf("the daemon of this host has not started using %s after %v: see journalctl -u ashlar-daemon. "+
+			"If it has run since before an upgrade, restart it; then run `ashlar plan`", name, joinTimeout)
 	}
 	if err := DrainPredecessor(ctx, q.Client, m, id); err != nil {
 		return err
@@ -121,75 +148,46 @@ func DrainPredecessor(ctx context.Context, q Drainer, m *topology.Map, successor
 	return nil
 }
 
-// replaceable rejects a name that is no dead, faulty or drained disk of the host.
-func replaceable(m *topology.Map, hosts []health.Host, host, name string) error {
+// replaceable returns the disk of a host that has a name. Of two, it is the older one.
+func replaceable(m *topology.Map, hosts []health.Host, host, name string) (topology.DiskNum, error) {
 	var dead []string
 	for i, d := range m.Disks {
-		switch h := m.Host(d.Host); {
-		case h == nil || h.Name != host:
-			if d.Name == name {
-				return fmt.Errorf("%s is a disk of another host: run this there", name)
+		n, h := topology.DiskNum(i), m.Host(d.Host)
+		here := h != nil && h.Name == host
+		switch {
+		case d.Name != name:
+			if here && !d.Replaced() && !worksWell(m, hosts, n) {
+				dead = append(dead, d.Name)
 			}
+		case !here:
+			return 0, fmt.Errorf("%s is a disk of another host: run this there", name)
 		case d.Replaced():
-			if d.Name == name {
-				return fmt.Errorf("%s has a successor already; a further drive is claimed with `ashlar disk claim`", name)
-			}
-		case m.Live(topology.DiskNum(i)) && !replaceableInService(hosts, d):
-			if d.Name == name {
-				return fmt.Errorf("%s still serves: empty it first with `ashlar disk drain %s`, and pull it when that says so", name, name)
-			}
-		case d.Name == name:
-			return nil
+			return 0, fmt.Errorf("%s has a successor already; a further drive is claimed with `ashlar disk claim`", name)
+		case m.Live(n) && reportOf(hosts, d.ID).State == "": // a leader of version 5 would keep both disks under one name
+			return 0, fmt.Errorf("%s still serves: upgrade the placement members, or empty it with `ashlar disk drain %s` and pull it", name, name)
 		default:
-			dead = append(dead, d.Name)
+			return n, nil
 		}
 	}
 	if len(dead) == 0 {
-		return fmt.Errorf("%s has no disk %s, and none that has failed; a new one is claimed with `ashlar disk claim`", host, name)
+		return 0, fmt.Errorf("%s has no disk %s, and none that has failed; a new one is claimed with `ashlar disk claim`", host, name)
 	}
-	return fmt.Errorf("%s has no disk %s; the failed disks are %s", host, name, strings.Join(dead, ", "))
+	return 0, fmt.Errorf("%s has no disk %s; the failed disks are %s", host, name, strings.Join(dead, ", "))
 }
 
-// replaceableInService reports whether the leader will drain a live disk when a new one takes its name. A leader
-// of version 5 does not, and reports no state.
-func replaceableInService(hosts []health.Host, disk topology.Disk) bool {
+// worksWell reports whether nothing is known that speaks for replacing a disk.
+func worksWell(m *topology.Map, hosts []health.Host, n topology.DiskNum) bool {
+	r := reportOf(hosts, m.Disks[n].ID)
+	faulty := r.Heard && (r.State != diskstate.Healthy.String() || r.Code == health.DiskSmartCode || r.Code == health.DiskLostData)
+	return m.Live(n) && !m.Disks[n].Drain && !faulty
+}
+
+// reportOf returns the zero value for a disk that the status leaves out.
+func reportOf(hosts []health.Host, id ashlar.DiskID) health.Disk {
 	for _, h := range hosts {
-		for _, d := range h.Disks {
-			if d.ID == disk.ID && d.State != "" && d.Heard {
-				return disk.Drain || d.State != diskstate.Healthy.String() || slices.Contains([]string{health.DiskSmartCode, health.DiskLostData}, d.Code)
-			}
+		if i := slices.IndexFunc(h.Disks, func(d health.Disk) bool { return d.ID == id }); i >= 0 {
+			return h.Disks[i]
 		}
 	}
-	return false
-}
-
-// replacement chooses the device: the one that was named, or the only blank one.
-func replacement(ctx context.Context, cfg *daemon.Config, m *topology.Map, named []string, accept string) (string, error) {
-	places, _ := diskmgr.Places(cfg.Disks)
-	if len(named) == 1 {
-		if !among(places, named[0]) {
-			return "", fmt.Errorf("%s is not in \"disks\" of the configuration: add it there first", named[0])
-		}
-		return named[0], nil
-	}
-	if accept != "" {
-		return "", errors.New("--erase goes with a DEVICE that you name")
-	}
-	found, err := diskmgr.Discover(ctx, diskmgr.DiscoverOptions{Cluster: m.Cluster, Files: places})
-	if err != nil {
-		return "", err
-	}
-	var blank []string
-	for _, f := range found {
-		if f.State == diskmgr.Blank && among(places, f.Device.Path) && !among(blank, f.Device.Path) { // a glob and /dev name it twice
-			blank = append(blank, filepath.Clean(f.Device.Path))
-		}
-	}
-	switch len(blank) {
-	case 0:
-		return "", errors.New("there is no blank device among \"disks\" of the configuration: `ashlar disk list --all` shows all devices, and why they cannot be used")
-	case 1:
-		return blank[0], nil
-	}
-	return "", fmt.Errorf("%d devices are blank: name one of %s", len(blank), strings.Join(blank, ", "))
+	return health.Disk{}
 }

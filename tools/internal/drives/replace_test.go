@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon"
+	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/placement/health"
 	"ashlar/placement/plan"
@@ -30,17 +31,17 @@ func TestReplaceableDisks(t *testing.T) {
 		"b2/d01": "run this there",
 		"b1/d07": "the failed disks are b1/d02",
 	} {
-		if err := replaceable(m, nil, "b1", name); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if _, err := replaceable(m, nil, "b1", name); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", name, err, want)
 		}
 	}
 	m.Disks[1].State = topology.DiskUp
-	if err := replaceable(m, nil, "b1", "b1/d07"); err == nil || !strings.Contains(err.Error(), "ashlar disk claim") {
+	if _, err := replaceable(m, nil, "b1", "b1/d07"); err == nil || !strings.Contains(err.Error(), "ashlar disk claim") {
 		t.Errorf("no disk is dead: %v", err)
 	}
 }
 
-func TestAFaultyDiskIsReplacedWhileItServes(t *testing.T) {
+func TestAFaultyDiskIsReplacedWithoutAQuestion(t *testing.T) {
 	m := &topology.Map{Hosts: []topology.Host{{ID: 1, Name: "b1"}}, Disks: []topology.Disk{{Host: 1, Name: "b1/d01"}}}
 	for d, want := range map[health.Disk]bool{
 		{Heard: true, State: "healthy"}:                             false,
@@ -50,7 +51,8 @@ func TestAFaultyDiskIsReplacedWhileItServes(t *testing.T) {
 		{Heard: true, Code: health.DiskSmartCode}:                   false, // from a leader of version 5
 		{State: "unknown"}: false,
 	} {
-		if err := replaceable(m, []health.Host{{Disks: []health.Disk{d}}}, "b1", "b1/d01"); (err == nil) != want {
+		hosts := []health.Host{{Disks: []health.Disk{d}}}
+		if _, err := replaceable(m, hosts, "b1", "b1/d01"); (err == nil && !worksWell(m, hosts, 0)) != want {
 			t.Errorf("%+v: %v", d, err)
 		}
 	}
@@ -59,9 +61,9 @@ func TestAFaultyDiskIsReplacedWhileItServes(t *testing.T) {
 // TestReplacementIsTheBlankDevice finds it once, though two paths lead to it.
 func TestReplacementIsTheBlankDevice(t *testing.T) {
 	dir := t.TempDir()
-	cfg := &daemon.Config{Disks: []string{filepath.Join(dir, "*.disk")}}
-	m := &topology.Map{Cluster: ashlar.ClusterID{1}}
-	if _, err := replacement(t.Context(), cfg, m, nil, ""); err == nil || !strings.Contains(err.Error(), "no blank device") {
+	c := Claim{Host: Host{Config: daemon.Config{Disks: []string{filepath.Join(dir, "*.disk")}}}}
+	m := &topology.Map{Cluster: ashlar.ClusterID{1}, Disks: []topology.Disk{{Name: "b1/d01"}}}
+	if _, err := c.chooseDrive(t.Context(), m, 0, "", nil); err == nil || !strings.Contains(err.Error(), "no blank device") {
 		t.Errorf("without a device: %v", err)
 	}
 	one := filepath.Join(dir, "1.disk")
@@ -71,17 +73,27 @@ func TestReplacementIsTheBlankDevice(t *testing.T) {
 	if err := os.Symlink(one, filepath.Join(dir, "link.disk")); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := replacement(t.Context(), cfg, m, nil, ""); err != nil || got != one && got != filepath.Join(dir, "link.disk") {
-		t.Errorf("one device: %q, %v", got, err)
+	if got, err := c.chooseDrive(t.Context(), m, 0, "", nil); err != nil || got.Device.Path != one && got.Device.Path != filepath.Join(dir, "link.disk") {
+		t.Errorf("one device: %+v, %v", got, err)
 	}
 	if err := blockdev.Create(filepath.Join(dir, "2.disk"), 64*ashlar.MiB, true); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := replacement(t.Context(), cfg, m, nil, ""); err == nil || !strings.Contains(err.Error(), "name one of") {
+	if _, err := c.chooseDrive(t.Context(), m, 0, "", nil); err == nil || !strings.Contains(err.Error(), "name one of") {
 		t.Errorf("two devices: %v", err)
 	}
-	if _, err := replacement(t.Context(), cfg, m, []string{"/dev/other"}, ""); err == nil || !strings.Contains(err.Error(), "add it there first") {
-		t.Errorf("a device of nobody: %v", err)
+	disk, err := diskmgr.Claim(t.Context(), one, diskmgr.ClaimOptions{OpenOptions: diskmgr.OpenOptions{Cluster: m.Cluster}, Name: "b1/d01"})
+	must(t, err)
+	must(t, disk.Close())
+	if got, err := c.chooseDrive(t.Context(), m, 0, "", nil); err != nil || got.Device.Path != one {
+		t.Errorf("after an interrupted run: %+v, %v", got, err)
+	}
+	c.Config.Disks = []string{t.TempDir()}
+	if got, err := c.chooseDrive(t.Context(), m, 0, "", nil); err != nil || !got.guessed {
+		t.Errorf("a directory that may not be mounted: %+v, %v", got, err)
+	}
+	if err := c.checkConfigurable(one); err == nil {
+		t.Error("a container accepts a device that it would not find again")
 	}
 }
 

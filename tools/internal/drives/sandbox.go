@@ -93,7 +93,32 @@ func OpenSandbox(ctx context.Context, file string) (restart bool, err error) {
 	if out, err := exec.CommandContext(ctx, "systemctl", "daemon-reload").CombinedOutput(); err != nil {
 		return false, fmt.Errorf("systemctl daemon-reload: %w: %s", err, out)
 	}
-	return restart, nil
+	return restart && !bindIntoDaemon(ctx, dir), nil
+}
+
+// bindIntoDaemon mounts a directory in the sandbox of the running daemon, and reports whether that has worked.
+// It needs systemd 248.
+func bindIntoDaemon(ctx context.Context, dir diskmgr.Directory) bool {
+	err := exec.CommandContext(ctx, "systemctl", "bind", "ashlar-daemon.service", dir.Path).Run()
+	return err == nil && !hiddenFromDaemon(ctx, dir.File())
+}
+
+// giveDevice lets the daemon open a device at once. The udev rule does the same, but only for those that it watches.
+func giveDevice(path string) error {
+	account, installed := daemonAccount()
+	if !installed || !isDevice(path) {
+		return nil
+	}
+	gid, _ := strconv.Atoi(account.GID)
+	return errors.Join(os.Chown(path, -1, gid), os.Chmod(path, 0o660))
+}
+
+// withdrawDevice undoes giveDevice.
+func withdrawDevice(path string) error {
+	if _, installed := daemonAccount(); !installed || !isDevice(path) {
+		return nil
+	}
+	return os.Chown(path, -1, 0)
 }
 
 // hiddenFromDaemon reports whether the running daemon cannot reach a file. Its sandbox keeps the file

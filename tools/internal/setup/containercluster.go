@@ -287,7 +287,7 @@ func (c *container) claimPeerDisks(ctx context.Context, m *topology.Map) error {
 	}
 	for _, d := range rec.Unclaimed {
 		if at := d.index(found); at >= 0 && !isOurs(found[at]) && len(missing) > 0 {
-			if err := c.claim(ctx, m, found[at].Device.Path, missing[0]); err != nil {
+			if _, err := c.claim(ctx, m, found[at].Device.Path, missing[0]); err != nil {
 				return err
 			}
 			missing = missing[1:]

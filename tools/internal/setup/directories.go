@@ -11,13 +11,15 @@ import (
 	"ashlar/tools/internal/drives"
 )
 
-// devices adds the directories that the patterns name to the machine's devices.
+// devices adds the directories, LUKS and multipath devices that the patterns name to the machine's devices.
 func (r *run) devices(ctx context.Context, patterns []string, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
 	found, err := r.Devices(ctx, cluster)
 	paths, _ := diskmgr.Places(patterns)
+	mapped := drives.Mapped(patterns, nil)
 	for _, path := range paths {
+		unlisted := diskmgr.InDirectory(drives.Resolve(path)) || slices.Contains(mapped, path)
 		path = drives.Resolve(path)
-		if diskmgr.InDirectory(path) && !slices.ContainsFunc(found, func(f diskmgr.Found) bool { return f.Device.Path == path }) {
+		if unlisted && !slices.ContainsFunc(found, func(f diskmgr.Found) bool { return f.Device.Path == path }) {
 			found = append(found, diskmgr.Examine(ctx, []string{path}, cluster)...)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"ashlar"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/diskmgr/label"
 	"ashlar/placement/topology"
 	"ashlar/tools/internal/drives"
 	"ashlar/tools/internal/ui"
@@ -132,7 +133,7 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 	return 0, denied("this server has no blank disk: add one, or erase one whose data you do not need. Or name a directory with --disk")
 }
 
-const linkDir = "/dev/disk/by-id"
+const linkDir = drives.LinkDir
 
 // configuredDisks is the value of "disks" in daemon.toml. A device is named by a link that
 // survives a reboot, if it has one in the directory links.
@@ -140,13 +141,7 @@ func (r *run) configuredDisks(links string) []string {
 	if len(r.record.Patterns) == 0 {
 		return []string{diskmgr.Auto}
 	}
-	known, _ := filepath.Glob(links + "/*")
-	stable := func(path string) string {
-		if i := slices.IndexFunc(known, func(link string) bool { return drives.Resolve(link) == path }); i >= 0 {
-			return known[i]
-		}
-		return path
-	}
+	stable := func(path string) string { return drives.StableName(links, path) }
 	var all []string
 	for _, pattern := range r.record.Patterns {
 		if abs, err := filepath.Abs(pattern); err == nil && pattern != diskmgr.Auto {
@@ -194,6 +189,7 @@ func (r *run) claimDisks(ctx context.Context) error {
 		r.say("Claiming %s; the measurement takes %v.", ui.Count(len(r.record.Unclaimed), "disk"), r.opt.Measure)
 	}
 	errs := make([]error, len(r.record.Unclaimed))
+	labelled := make([]label.Label, len(r.record.Unclaimed))
 	var all sync.WaitGroup
 	for i, d := range r.record.Unclaimed {
 		at := d.index(found)
@@ -205,10 +201,15 @@ func (r *run) claimDisks(ctx context.Context) error {
 		default:
 			number++
 			name := fmt.Sprintf("%s/d%02d", r.record.Name, number)
-			all.Go(func() { errs[i] = r.claim(ctx, m, found[at].Device.Path, name) })
+			all.Go(func() { labelled[i], errs[i] = r.claim(ctx, m, found[at].Device.Path, name) })
 		}
 	}
 	all.Wait()
+	for _, l := range labelled {
+		if !l.Baseline.Measured.IsZero() {
+			r.say("  %s  %s", l.Name, drives.DescribeBaseline(l.Baseline))
+		}
+	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
@@ -217,11 +218,11 @@ func (r *run) claimDisks(ctx context.Context) error {
 }
 
 // claim gives no consent to destroy anything, so the device is checked again while it is held.
-func (r *run) claim(ctx context.Context, m *topology.Map, path, name string) error {
+func (r *run) claim(ctx context.Context, m *topology.Map, path, name string) (label.Label, error) {
 	d, err := diskmgr.Claim(ctx, path, diskmgr.ClaimOptions{OpenOptions: diskmgr.OpenOptions{Cluster: m.Cluster}, ClusterName: m.Name, Name: name, Measure: r.opt.Measure})
 	if err != nil {
-		return fmt.Errorf("%w\nTo continue without %s, delete its entry in %s", err, path, r.config(recordFile))
+		return label.Label{}, fmt.Errorf("%w\nTo continue without %s, delete its entry in %s", err, path, r.config(recordFile))
 	}
 	// The udev rule does the same, but the daemon must not start with only some of its disks.
-	return errors.Join(d.Close(), r.giveDisk(ctx, path))
+	return d.Label(), errors.Join(d.Close(), r.giveDisk(ctx, path))
 }

@@ -27,6 +27,7 @@ func (r *run) attend() {
 
 // followStatus runs the commands that the status advises. It returns nil if nothing is left to do.
 func (r *run) followStatus() error {
+	r.releaseEarly()
 	st, err := r.status()
 	if err != nil {
 		return err

@@ -1,0 +1,136 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"ashlar/daemon"
+	"ashlar/diskmgr"
+	"ashlar/tools/internal/drives"
+	"ashlar/tools/internal/exit"
+)
+
+const daemonConfig = "/etc/ashlar/daemon.toml"
+
+func configFlag(cmd *cobra.Command) *string {
+	return cmd.Flags().String("config", daemonConfig, "configuration of the daemon on this host")
+}
+
+func addYes(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().Bool("yes", false, "do not ask")
+	return cmd
+}
+
+// unconfiguredHost is thisHost for a command that needs no daemon.
+func unconfiguredHost(cmd *cobra.Command) drives.Host {
+	in, out := bufio.NewReader(cmd.InOrStdin()), cmd.OutOrStdout()
+	return drives.Host{Out: rewordingWriter{out}, Progress: progress(cmd), Confirm: func(question string) error {
+		if flagValue(cmd, "yes") == "true" {
+			_, err := fmt.Fprintln(out, question, "Yes.")
+			return err
+		}
+		return confirm(cmd.Context(), in, out, question, "nothing was changed")
+	}}
+}
+
+// thisHost reads the file that configFlag names.
+func thisHost(cmd *cobra.Command) (h drives.Host, err error) {
+	h, file := unconfiguredHost(cmd), flagValue(cmd, "config")
+	if !inContainer() { // a container writes the file at each start
+		h.ConfigFile = file
+	}
+	if h.Config, err = loadConfig[daemon.Config](file); err != nil {
+		return h, err
+	}
+	return h, exit.With(exit.Usage, h.Config.Check())
+}
+
+// thisHostIfConfigured also works on a machine that has no daemon.
+func thisHostIfConfigured(cmd *cobra.Command) (drives.Host, error) {
+	if !cmd.Flags().Changed("config") && drives.Missing(daemonConfig) {
+		return unconfiguredHost(cmd), nil
+	}
+	return thisHost(cmd)
+}
+
+func diskTestCommand() *cobra.Command {
+	return addYes(&cobra.Command{
+		Use:   "test DEVICE",
+		Short: "Write and verify all of a blank drive",
+		Long: `Write and verify all of a blank drive, before you trust it with data.
+
+The test writes random data, reads it back, and prints the rates and the SMART data before and
+after. It fails with exit code 1 if a block cannot be written or read, if one has wrong bytes, or
+if SMART reports a problem or new errors. The drive is blank again afterwards.
+
+A device that is in use or holds anything is rejected. The test needs no cluster.`,
+		Example: "  ashlar disk test /dev/sdg",
+		Args:    exactArgs(1, "a device"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			h := unconfiguredHost(cmd)
+			return h.BurnIn(cmd.Context(), args[0])
+		},
+	})
+}
+
+func diskGrowCommand() *cobra.Command {
+	var capacity int64
+	cmd := &cobra.Command{
+		Use:   "grow DISK|DEVICE|DIRECTORY",
+		Short: "Enlarge a disk whose device or file system has grown",
+		Long: `Enlarge a disk of this host whose device or file system has grown. A disk cannot shrink.
+
+For a device, the daemon closes the disk and opens it again with all its data. The command asks
+first unless the cluster is HEALTHY and survives the loss of a disk.
+
+For a directory, the daemon uses the new space from its next start.`,
+		Example: "  ashlar disk grow b1/d02",
+		Args:    exactArgs(1, "a disk, a device or a directory"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if diskmgr.FileOf(args[0]) != args[0] { // a directory needs no configuration
+				return exit.ByKind(drives.Grow(rewordingWriter{cmd.OutOrStdout()}, args[0], capacity))
+			}
+			h, err := thisHostIfConfigured(cmd)
+			if err != nil {
+				return err
+			}
+			return h.Grow(cmd.Context(), args[0], capacity)
+		},
+	}
+	configFlag(cmd)
+	cmd.Flags().Var(sizeFlag{&capacity}, "capacity", capacityUsage)
+	return addYes(cmd)
+}
+
+func diskReleaseCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "release DISK|DEVICE",
+		Short: "Take a drained disk out of the cluster, and make its drive blank",
+		Long: `Take a drained disk of this host out of the cluster, and make its drive blank.
+
+The command names the drive and asks. It rejects a disk that is not safe to pull. It removes the
+label, or the files of a directory. The objects' bytes stay on the drive.
+
+With --erase, the entire drive is then overwritten with zeros and read back. To repeat an
+interrupted erasure, name the blank device. Overwriting does not reach replaced sectors or the spare
+blocks of an SSD.`,
+		Example: "  ashlar disk release b1/d02\n  ashlar disk release /dev/sdc --erase",
+		Args:    exactArgs(1, "a disk or a device"),
+	}
+	configFlag(cmd)
+	erase := cmd.Flags().String("erase", "", "erase the entire drive; with a value, only if that is its `serial`")
+	cmd.Flag("erase").NoOptDefVal = drives.AnySerial
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if cmd.Flags().Changed("erase") && *erase == "" {
+			return exit.Errorf(exit.Usage, "--erase= is empty: give the serial number, or --erase alone")
+		}
+		h, err := thisHostIfConfigured(cmd)
+		if err != nil {
+			return err
+		}
+		return h.Release(cmd.Context(), args[0], *erase)
+	}
+	return addYes(cmd)
+}
