@@ -321,8 +321,8 @@ func TestTickReportsTheFactsOfTheHeartbeat(t *testing.T) {
 	}
 	f := d.Tick(health.Latency{})
 	c := f.Counters
-	// The label's four writes and two flushes are counted as well.
-	if c.Ops[health.Write] != 14 || c.Bytes[health.Write] != 10*8192+4*4096 || c.Ops[health.Flush] != 3 || c.InFlight != 0 {
+	// The five writes and three flushes of the label and its signature are counted as well.
+	if c.Ops[health.Write] != 15 || c.Bytes[health.Write] != 10*8192+5*4096 || c.Ops[health.Flush] != 4 || c.InFlight != 0 {
 		t.Errorf("%+v", c)
 	}
 	if f.State != health.Good || f.Disk != d.Label().Disk || f.Segments != diskSegments || f.Bytes != f.Segments*f.SegmentBytes || c.P99[health.Write] <= 0 {

@@ -36,7 +36,7 @@ func nextWith(t *testing.T, problems ...problem) string {
 var (
 	waitingShard = problem{"`ashlar shard accept-rollback 3`", holdShard(3, Journal{State: JournalComparing, Error: "its checkpoint is on no disk"})}
 	lostObjects  = problem{"another copy", func(_ *topology.Map, f *Facts) { f.Unreadable = 1 }}
-	failedDisk   = problem{"journalctl -u ashlar-daemon", func(m *topology.Map, _ *Facts) { killDisk(m, 0) }}
+	failedDisk   = problem{"ashlar disk replace", func(m *topology.Map, _ *Facts) { killDisk(m, 0) }}
 )
 
 // The advice for lost objects may never end, so it must not hide a remedy that lets requests succeed again.
