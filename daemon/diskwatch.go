@@ -24,6 +24,8 @@ const (
 	// device that was plugged or pulled. That finds a second owner, and a dead or erased disk that nobody reads.
 	watchEvery = 250 * time.Millisecond
 	probeEvery = 5 * time.Second
+	// lateBayTicks after its start, a watcher looks for the drive bay again. At a boot, the enclosure may appear last.
+	lateBayTicks = int(time.Minute / watchEvery)
 )
 
 // watch looks after one disk until ctx ends.
@@ -55,6 +57,9 @@ func (d *disks) watch(ctx context.Context, s *slot) {
 		default:
 			if off {
 				s.fault.Kill()
+			}
+			if n == lateBayTicks {
+				s.faults.SetBay(diskmgr.BayOf("/", s.path))
 			}
 			plugs := atomic.LoadUint64(&d.plugs)
 			due := time.Since(probedAt) >= probeEvery && !d.eventsOnly || plugs != s.probed

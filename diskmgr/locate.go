@@ -50,9 +50,7 @@ func Places(patterns []string) (paths []string, named map[string]bool) {
 		case p == Auto:
 			devices, _ := probe.Devices(os.DirFS("/")) // no sysfs, no devices
 			for _, d := range devices {
-				if len(d.Holders) == 0 { // a path of a multipath device shows the label too
-					add(d.Path, false)
-				}
+				add(d.Path, false)
 			}
 		case wide(p):
 			matches, _ := filepath.Glob(p) // sorted; a malformed pattern matches nothing

@@ -26,8 +26,9 @@ func addYes(cmd *cobra.Command) *cobra.Command {
 // unconfiguredHost is thisHost for a command that needs no daemon.
 func unconfiguredHost(cmd *cobra.Command) drives.Host {
 	in, out := bufio.NewReader(cmd.InOrStdin()), cmd.OutOrStdout()
-	return drives.Host{Out: rewordingWriter{out}, Progress: progress(cmd), Confirm: func(question string) error {
-		if flagValue(cmd, "yes") == "true" {
+	yes := flagValue(cmd, "yes") == "true"
+	return drives.Host{Unattended: yes, Out: rewordingWriter{out}, Progress: progress(cmd), Confirm: func(question string) error {
+		if yes {
 			_, err := fmt.Fprintln(out, question, "Yes.")
 			return err
 		}

@@ -222,9 +222,9 @@ func (h *History) SetDrive(identity string) {
 // Drive returns what SetDrive has kept.
 func (h *History) Drive() string { return h.snapshot().Drive }
 
-// SetBay keeps the drive bay in which the disk was last seen.
+// SetBay keeps the drive bay in which the disk was last seen. It ignores an unknown one.
 func (h *History) SetBay(bay string) {
-	if bay != h.Bay() {
+	if bay != "" && bay != h.Bay() {
 		h.change(func(r *record) { r.Bay = bay })
 	}
 }

@@ -86,30 +86,40 @@ func (h *Host) configure(path string) error {
 }
 
 // expectRemoval turns the entry that names an old drive into a pattern that matches only it. The daemon then
-// uses the drive while it is there, and does not miss it afterwards. If its path is unknown, that is done for
-// all entries that lead to nothing usable. The entry of the successor stays.
+// uses the drive while it is there, and does not miss it afterwards. The entry of the successor stays.
 func (h *Host) expectRemoval(ctx context.Context, old, successor string) {
-	for _, entry := range h.Config.Disks {
-		switch {
-		case h.ConfigFile == "", entry == "", entry == diskmgr.Auto, strings.ContainsAny(entry, patternChars), Resolve(entry) == Resolve(successor):
-			continue
-		case old != "" && Resolve(entry) != Resolve(old) && filepath.Join(entry, diskmgr.DiskFile) != old:
-			continue
-		case old == "" && examine(ctx, entry, ashlar.ClusterID{}).State != diskmgr.NotOurs:
-			continue
-		}
-		err := h.editDisks(func(disks []string) []string {
+	entries := slices.DeleteFunc(slices.Clone(h.Config.Disks), func(entry string) bool {
+		return h.ConfigFile == "" || Resolve(entry) == Resolve(successor) || !mayName(ctx, entry, old)
+	})
+	if len(entries) == 0 {
+		return
+	}
+	entry, err := entries[0], errors.New("several entries could be meant")
+	if len(entries) == 1 {
+		err = h.editDisks(func(disks []string) []string {
 			if i := slices.Index(disks, entry); i >= 0 {
 				disks[i] = optional(entry)
 			}
 			return disks
 		})
-		if err != nil {
-			fmt.Fprintf(h.Out, "Remove %s from \"disks\" in %s once its drive is gone: %v\n", entry, h.ConfigFile, err)
-		} else {
-			fmt.Fprintf(h.Out, "changed  %s to the pattern %s in %s, so that it may be absent\n", entry, optional(entry), h.ConfigFile)
-		}
 	}
+	if err != nil {
+		fmt.Fprintf(h.Out, "Remove the old drive from \"disks\" in %s yourself, once it is gone: %v\n", h.ConfigFile, err)
+		return
+	}
+	fmt.Fprintf(h.Out, "changed  %s to the pattern %s in %s, so that it may be absent\n", entry, optional(entry), h.ConfigFile)
+}
+
+// mayName reports whether an entry names exactly the drive at a path. If that is unknown, any entry may that
+// leads to nothing usable.
+func mayName(ctx context.Context, entry, path string) bool {
+	switch {
+	case entry == "", entry == diskmgr.Auto, strings.ContainsAny(entry, patternChars):
+		return false
+	case path == "":
+		return examine(ctx, entry, ashlar.ClusterID{}).State == diskmgr.NotOurs
+	}
+	return Resolve(entry) == Resolve(path) || filepath.Join(entry, diskmgr.DiskFile) == path
 }
 
 // optional puts the last character of a path into brackets.

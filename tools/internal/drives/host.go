@@ -31,6 +31,8 @@ type Host struct {
 	Progress   *ui.Progress
 	// Confirm returns an error unless the operator agrees.
 	Confirm func(question string) error
+	// Unattended says that Confirm agrees without showing the question to anybody first.
+	Unattended bool
 	// Wrap, if set, replaces the I/O of the devices that are grown, released or tested. It is for simulations.
 	Wrap func(blockdev.IO) blockdev.IO
 }

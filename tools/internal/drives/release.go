@@ -97,7 +97,7 @@ func (h *Host) confirmRelease(u unassigned, f diskmgr.Found, erase string) error
 	case diskmgr.InDirectory(path) && erase != "":
 		return exit.Errorf(exit.Usage, "--erase is for devices, because a file system may keep a file's old blocks: release the directory without it")
 	case erase == "":
-		return h.Confirm(fmt.Sprintf("Release %s, and make %s blank?", u.Name, describe(f.Device)))
+		return h.Confirm(fmt.Sprintf("Release %s on %s? Its bytes are not overwritten.", u.Name, describe(f.Device)))
 	}
 	return h.confirmErase(f, erase, "Release "+u.Name+", and overwrite")
 }
@@ -128,8 +128,11 @@ func (h *Host) GiveUp(ctx context.Context, q Cluster, id ashlar.DiskID, path str
 	if err != nil {
 		return nil, err
 	}
-	// No piece can arrive from now on, but somebody may have cancelled the drain meanwhile.
-	u, err := h.checkUnassigned(ctx, q, id)
+	// No piece can arrive from now on, but somebody may have cancelled the drain, or other disks may have failed.
+	u, err := h.checkSpare(ctx, q, id)
+	if errors.Is(err, errNotYet) { // closing the disk has caused that
+		err = nil
+	}
 	if err == nil && !u.staysEmpty() {
 		err = rejected("the drain of %s was cancelled", u.Name)
 	}

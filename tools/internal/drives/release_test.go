@@ -121,6 +121,9 @@ func TestOnlyASpareDiskIsReleased(t *testing.T) {
 		"unchecked":        {change: func(c cluster) { c.status.CheckPending = true }},
 		"outdated map":     {change: func(c cluster) { c.status.Codes = []health.Code{{Code: health.QuorumOutdated}} }},
 		"cancelled late":   {change: func(c cluster) { c.m.Disks[0].Drain, c.m.Disks[0].State = false, topology.DiskFailed }, late: true},
+		"at risk late":     {change: func(c cluster) { c.status.Verdict = health.AtRisk }, late: true},
+		"closed":           {change: func(c cluster) { c.status.CheckPending, c.safe = true, false }, late: true, released: true},
+		"old status":       {change: func(c cluster) { c.status.AsOf = "an old map" }},
 		"quorum lost late": {change: func(c cluster) { c.down = errors.New("no leader") }, late: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -48,6 +48,10 @@ func (c *Claim) Replace(ctx context.Context, name string, devices []string) erro
 		return exit.With(exit.Rejected, err)
 	}
 	oldDrive := reportOf(hosts, m.Disks[old].ID).Drive
+	if isSuccessor(m, old) && worksWell(m, hosts, old) && (len(devices) == 0 || among(devices, oldDrive.Path)) {
+		fmt.Fprintf(c.Out, "%s is the new drive already, on %s.\n", name, oldDrive.Path)
+		return c.fill(ctx, q, m.Disks[old].ID, name)
+	}
 	drive, err := c.chooseDrive(ctx, m, old, oldDrive.Slot, devices)
 	if err != nil {
 		return exit.With(exit.Rejected, err)
@@ -64,7 +68,7 @@ func (c *Claim) Replace(ctx context.Context, name string, devices []string) erro
 		fmt.Fprintln(c.Out, "Leave the old drive plugged in until `ashlar status` says that it is safe to pull.")
 	}
 	if c.restart {
-		_, err := fmt.Fprintf(c.Out, "Next:  %s && ashlar status\n", restartDaemon)
+		_, err := fmt.Fprintf(c.Out, "Next:  %s && ashlar disk replace %s\n", restartDaemon, name)
 		return err
 	}
 	return c.fill(ctx, q, id, name)
@@ -80,6 +84,9 @@ func (c *Claim) claimSuccessor(ctx context.Context, q Cluster, hosts []health.Ho
 	}
 	if drive.State == diskmgr.Ours && c.Erase == "" {
 		return ashlar.DiskID{}, rejected("%s is %s. To use it again once it is drained, add --erase %s", path, drive.Why, diskmgr.ConsentName(drive.Device))
+	}
+	if drive.guessed && c.Unattended {
+		return ashlar.DiskID{}, rejected("with --yes, name the DEVICE: %s may be meant", describe(drive.Device))
 	}
 	costsCapacity, err := c.checkSize(m, hosts, old, drive.Found)
 	if err != nil {
@@ -107,7 +114,7 @@ func (c *Claim) fill(ctx context.Context, q *connect.Quorum, id ashlar.DiskID, n
 	})
 	if err != nil {
 		return fmt.Errorf("the daemon of this host has not started using %s after %v: see journalctl -u ashlar-daemon. "+
-			"If it has run since before an upgrade, restart it; then run `ashlar plan`", name, joinTimeout)
+			"If it has run since before an upgrade, restart it; then repeat this command", name, joinTimeout)
 	}
 	if err := DrainPredecessor(ctx, q.Client, m, id); err != nil {
 		return err
@@ -173,6 +180,21 @@ func replaceable(m *topology.Map, hosts []health.Host, host, name string) (topol
 		return 0, fmt.Errorf("%s has no disk %s, and none that has failed; a new one is claimed with `ashlar disk claim`", host, name)
 	}
 	return 0, fmt.Errorf("%s has no disk %s; the failed disks are %s", host, name, strings.Join(dead, ", "))
+}
+
+// isSuccessor reports whether a disk has replaced another, and has yet to get its data.
+func isSuccessor(m *topology.Map, n topology.DiskNum) bool {
+	for old := range n {
+		if m.Disks[old].Name == m.Disks[n].Name+topology.ReplacedMark && (isHolder(m, old) || !isHolder(m, n)) {
+			return true
+		}
+	}
+	return false
+}
+
+// isHolder reports whether a disk has a position in a placement group, or one is being filled from it.
+func isHolder(m *topology.Map, n topology.DiskNum) bool {
+	return slices.ContainsFunc(m.Groups, func(g topology.Group) bool { return slices.Contains(g.Holders(), n) })
 }
 
 // worksWell reports whether nothing is known that speaks for replacing a disk.

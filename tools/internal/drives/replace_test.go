@@ -123,3 +123,17 @@ func TestAReplacementDrainsAnOldDiskThatLooksHealthy(t *testing.T) {
 		t.Errorf("the leader has replaced it already: %v", err)
 	}
 }
+
+func TestARepeatedReplacementMeansTheSameDrive(t *testing.T) {
+	m := &topology.Map{Disks: []topology.Disk{{Name: "b1/d01" + topology.ReplacedMark}, {Name: "b1/d01"}, {}}}
+	for i, g := range []topology.Group{
+		{Disks: []topology.DiskNum{1}}, // complete: the command means another replacement
+		{Disks: []topology.DiskNum{0}},
+		{Disks: []topology.DiskNum{2}},
+		{Disks: []topology.DiskNum{1}, Fills: []topology.Fill{{From: 0}}},
+	} {
+		if m.Groups = []topology.Group{g}; isSuccessor(m, 1) != (i > 0) {
+			t.Errorf("with the placement group %+v", g)
+		}
+	}
+}

@@ -57,13 +57,12 @@ func (h *Host) checkUnassigned(ctx context.Context, q Cluster, id ashlar.DiskID)
 		return u, rejected("the cluster does not know yet what this disk holds: let it join, and drain it")
 	}
 	host := m.Host(d.Host)
-	holds := d.LeftGap || slices.ContainsFunc(m.Groups, func(g topology.Group) bool { return slices.Contains(g.Holders(), n) })
 	switch {
 	case host != nil && host.Name != h.Config.Name:
 		return u, rejected("%s is a disk of %s: run this there", d.Name, host.Name)
 	case host != nil && d.State == topology.DiskUp && !d.Drain:
 		return u, rejected("%s is in use: empty it first with `ashlar disk drain %s --wait`", d.Name, ui.ShellWord(d.Name))
-	case holds:
+	case d.LeftGap || isHolder(m, n):
 		return u, rejected("%s is still needed: wait until `ashlar status` says that it is safe to pull", d.Name)
 	}
 	safe := slices.ContainsFunc(moves.Drained, func(r plan.Rest) bool { return r.Num == n && r.Safe })
@@ -83,9 +82,11 @@ func (h *Host) checkSpare(ctx context.Context, q Cluster, id ashlar.DiskID) (una
 	switch {
 	case err != nil:
 		return u, err
-	case st.Verdict == health.AtRisk || st.Verdict == health.Unavailable || st.UnreadableStripes > 0 || awaitsRecovery:
+	case st.AsOf != "":
+		return u, rejected("the placement leader does not respond, so it is not known whether %s is needed", u.Name)
+	case slices.Contains([]health.Verdict{health.AtRisk, health.Unavailable, health.Unknown}, st.Verdict) || st.UnreadableStripes > 0 || awaitsRecovery:
 		return u, rejected("%s may be needed while the cluster is %s: resolve what `ashlar status` shows first", u.Name, st.Verdict)
-	case st.CheckPending:
+	case st.CheckPending || st.CheckError != "":
 		return u, rejected("%s %w: the data check has not ended", u.Name, errNotYet)
 	case u.Drain && !u.safe && !u.dismissed:
 		return u, rejected("%s %w: its host has not confirmed that no piece is on it alone", u.Name, errNotYet)
