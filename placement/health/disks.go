@@ -147,12 +147,22 @@ func (r *raiser) afterFailure(i int) string {
 		}
 		return check + " on " + h.Name + ": " + diskCommand("replace", d)
 	}
-	facts := r.f.Disks[topology.DiskNum(i)]
-	hangs := facts.Condition.State == diskstate.Hanging && d.State != topology.DiskOut
-	if hangs || facts.Reason == Borrowed || strings.HasPrefix(facts.Reason, Indexing) { // these end by themselves
-		return r.unlessBlocked("journalctl -u ashlar-daemon on " + r.hostName(d.Host))
+	if r.blamesDrive(i) {
+		return r.unlessBlocked(r.replaceFailed(i))
 	}
-	return r.unlessBlocked(r.replaceFailed(i))
+	return r.unlessBlocked("journalctl -u ashlar-daemon on " + r.hostName(d.Host))
+}
+
+// otherCauses are parts of the reasons for a failure that is not the drive's.
+var otherCauses = []string{Borrowed, "index", "another owner", "a later release"}
+
+// blamesDrive reports whether a new drive is the remedy for a failed disk. It is not while data is unavailable:
+// only the old drives can end that.
+func (r *raiser) blamesDrive(i int) bool {
+	facts := r.f.Disks[topology.DiskNum(i)]
+	mayRespond := facts.Condition.State == diskstate.Hanging && r.m.Disks[i].State != topology.DiskOut
+	otherCause := slices.ContainsFunc(otherCauses, func(cause string) bool { return strings.Contains(facts.Reason, cause) })
+	return !mayRespond && !otherCause && r.st.Verdict != Unavailable
 }
 
 // replaceFailed advises the replacement of a failed disk before its data is rebuilt.

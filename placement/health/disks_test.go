@@ -94,6 +94,10 @@ func TestWhatIsSaidOfADisk(t *testing.T) {
 			m.Groups, m.Settings.GroupBits, f.Moves.NoDisk = m.Groups[:1], 0, "none is free"
 			m.Groups[0].Disks, m.Disks[0].State = []topology.DiskNum{0, 8, 16, 4, 12, 20}, topology.DiskFailed
 		}, DiskFailed, "b1/d01: its daemon fenced it. 1 group has one piece fewer until it is back or its data is rebuilt.", "ashlar disk replace b1/d01", false},
+		"another owner": {func(m *topology.Map, f *Facts) {
+			m.Groups, m.Settings.GroupBits, f.Disks[0] = m.Groups[:1], 0, DiskFacts{Reason: "another owner claimed the disk"}
+			m.Groups[0].Disks, m.Disks[0].State = []topology.DiskNum{0, 8, 16, 4, 12, 20}, topology.DiskFailed
+		}, DiskFailed, "b1/d01: another owner claimed the disk. 1 group has one piece fewer until it is back or its data is rebuilt.", "journalctl", false},
 		"absent": {func(m *topology.Map, f *Facts) {
 			addDisk(m, f, topology.Disk{State: topology.DiskFailed}, DiskFacts{Absent: true, Reason: "gone"})
 			m.Groups, m.Shards = nil, nil

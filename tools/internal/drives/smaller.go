@@ -61,7 +61,10 @@ func (c *Claim) checkSize(m *topology.Map, hosts []health.Host, old topology.Dis
 	fmt.Fprintf(c.Out, "%s is smaller than %s: it holds about %s instead of %s.\n  usable     about %s, then %s\n  its share  about %s of the stored pieces\n",
 		shownPath(f.Device.Path), d.Name, ashlar.FormatSize(after.bytes), ashlar.FormatSize(before.bytes),
 		ashlar.FormatSize(usableBefore), ashlar.FormatSize(usableAfter), ashlar.FormatSize(share))
-	if share > after.bytes || usableAfter == 0 && usableBefore > 0 {
+	if usableAfter == 0 && usableBefore > 0 {
+		return true, rejected("the drive's segments are too small for the pieces of large objects, and nothing was changed: use a larger one")
+	}
+	if share > after.bytes {
 		return true, rejected("the drive is too small for its share, and nothing was changed: use a larger one, or delete objects. `ashlar disk claim` adds it all the same")
 	}
 	return after.bytes < before.bytes/100*99 || usableAfter < usableBefore/100*99, nil
