@@ -28,6 +28,7 @@ const (
 	pathWhileOff    = "a server starts with an impaired drive"
 	pathReplaced    = "a failed drive is replaced"
 	pathEmptied     = "a drive is replaced that still works"
+	pathReleased    = "a replaced drive is released"
 	pathCleared     = "the errors of a disk are cleared"
 	pathAlerted     = "an alert names a disk that needs a person"
 	pathResolved    = "an alert says that a disk is resolved"
@@ -41,7 +42,7 @@ func HardPaths() []string {
 		pathBadData, pathBadJournal, pathBadLabel, pathBadAnchor, pathBadHeader, pathBadFooter, pathGrown, pathCorruptRead,
 		pathWriteHeals, pathWriteFails, pathWriteInVain, pathScrubbed, pathAssembled, pathLastResort, pathUnreadable,
 		pathNamed(slow), pathNamed(hanging), pathNamed(readOnly), pathNamed(dropped), pathNamed(dead), pathErased,
-		pathReturned, pathRemembered, pathWhileOff, pathReplaced, pathEmptied, pathCleared,
+		pathReturned, pathRemembered, pathWhileOff, pathReplaced, pathEmptied, pathReleased, pathCleared,
 		pathAlerted, pathResolved,
 	}
 }

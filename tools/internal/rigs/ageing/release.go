@@ -32,5 +32,3 @@ func (r *run) releaseEarly() {
 		r.pull(d)
 	}
 }
-
-const pathReleased = "a replaced drive is released"
