@@ -160,8 +160,8 @@ func TestStandby(t *testing.T) {
 	cut.Store(true)
 	east.rejected("ashlar site promote", "With --force")
 	east.showAtSite("The primary is lost")
-	for _, c := range []*signed.Client{clients[1], clients[0]} {
-		want(c, signed.Call{Method: "PUT", Bucket: "photos", Key: "lock", Body: []byte("mine"), Header: http.Header{"If-None-Match": {"*"}}}, "")
+	for i, c := range []*signed.Client{clients[1], clients[0]} {
+		want(c, signed.Call{Method: "PUT", Bucket: "photos", Key: "lock", Body: fmt.Append(nil, "own", i), Header: http.Header{"If-None-Match": {"*"}}}, "")
 	}
 	cut.Store(false)
 	east.await("ashlar site status", "Conflicts", "Activity|Missing")
