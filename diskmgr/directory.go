@@ -1,12 +1,12 @@
 package diskmgr
 
-// A directory is a disk through one sparse file in it, which has the format of a device. Only
-// Directory.Create makes that file, so a mount point without its file system is a missing disk.
+// A directory is a disk through one file in it, which holds a device. Only Directory.Create makes that
+// file, so a mount point without its file system is a missing disk. A new file is packed. A sparse one, which
+// is as long as its device, stays so until Directory.Convert, because version 5 reads no other.
 
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +15,8 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/diskmgr/internal/packed"
+	"ashlar/diskmgr/label"
 	"ashlar/diskmgr/probe"
 )
 
@@ -173,7 +175,7 @@ func tryDirect(path string) error {
 	return nil
 }
 
-// FileBytes returns the size of the disk file for a capacity. Zero means that of the file system. Kind Invalid.
+// FileBytes returns the size of the disk for a capacity. Zero means that of the file system. Kind Invalid.
 func (d Directory) FileBytes(capacity int64) (int64, error) {
 	limit := int64(directoryBytesMax)
 	if d.Mount.Type == "ext4" {
@@ -195,45 +197,72 @@ func (d Directory) Create(capacity int64) error {
 	if err != nil {
 		return err
 	}
-	err = blockdev.Create(d.File(), bytes, true)
-	if !ashlar.Is(err, ashlar.Exists) {
+	if info, err := os.Stat(d.File()); err == nil && info.Size() > 0 {
+		return nil
+	}
+	dir, err := os.Open(d.Path)
+	if err != nil {
+		return d.reject(ashlar.Denied, "%w", err)
+	}
+	defer dir.Close()
+	file, err := os.OpenFile(d.File(), os.O_WRONLY|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
+	if err != nil {
+		return d.reject(ashlar.Denied, "%w", err)
+	}
+	defer file.Close()
+	if err := unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		return d.reject(ashlar.Busy, "another command is creating its disk: %w", err)
+	}
+	if info, err := file.Stat(); err != nil || info.Size() > 0 {
 		return err
 	}
-	if info, err := os.Stat(d.File()); err != nil || info.Size() > 0 {
-		return err
+	if _, err := file.Write(packed.Empty(bytes)); err != nil {
+		return errors.Join(err, os.Remove(d.File()))
 	}
-	_, _, err = d.Grow(capacity) // a crash came before it had its size
-	return err
+	return errors.Join(file.Sync(), dir.Sync())
 }
 
-// Grow extends the disk file, also while it is in use, and returns its sizes. The next Open adds
-// the space to the disk. Kinds: NotFound, Invalid, Denied (the capacity is less than the size).
+// Grow enlarges the disk, also while it is in use, and returns its sizes. The next Open adds
+// the space. Kinds: NotFound, Invalid, Denied (the capacity is less than the size).
 func (d Directory) Grow(capacity int64) (before, after int64, err error) {
 	if after, err = d.FileBytes(capacity); err != nil {
 		return 0, 0, err
 	}
-	file, err := os.OpenFile(d.File(), os.O_WRONLY|unix.O_NOFOLLOW, 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, 0, missingFile(d.File())
-	} else if err != nil {
-		return 0, 0, err
-	}
-	defer file.Close()
-	info, err := file.Stat()
+	device, err := d.openComplete(blockdev.OpenReadOnly)
 	if err != nil {
 		return 0, 0, err
 	}
-	switch before = info.Size(); {
+	defer device.Close()
+	switch before = device.Bytes(); {
 	case capacity != 0 && after < before:
 		return before, before, d.reject(ashlar.Denied, "the disk has %s, and cannot shrink", ashlar.FormatSize(before))
 	case after == before || capacity == 0 && after < before+before/50: // the size of a ZFS dataset varies
 		return before, before, nil
 	}
-	// Unlike a truncation, this cannot undo a larger growth at the same time.
-	if err = unix.Fallocate(int(file.Fd()), 0, after-1, 1); err != nil {
-		err = file.Truncate(after)
+	return before, after, blockdev.Grow(d.File(), after)
+}
+
+// openComplete rejects a file that was cut off, which would look complete after a growth or a conversion.
+func (d Directory) openComplete(open func(string) (*blockdev.Device, error)) (*blockdev.Device, error) {
+	device, err := open(d.File())
+	if ashlar.Is(err, ashlar.NotFound) {
+		return nil, missingFile(d.File())
+	} else if err != nil {
+		return nil, err
 	}
-	return before, after, errors.Join(err, file.Sync())
+	if err := checkComplete(device); err != nil {
+		device.Close()
+		return nil, ashlar.E("diskmgr", d.File(), ashlar.Invalid, err)
+	}
+	return device, nil
+}
+
+// checkComplete compares a directory's device with its label. A packed file checks its length itself.
+func checkComplete(device blockdev.IO) error {
+	if l, err := label.ReadAny(device, 0); err == nil && device.Bytes() < l.Geometry.Device {
+		return packed.CutOff{Bytes: device.Bytes(), WantBytes: l.Geometry.Device}
+	}
+	return nil
 }
 
 func missingFile(path string) error {

@@ -214,6 +214,12 @@ func judge(ctx context.Context, d probe.Device, dev blockdev.IO, cluster ashlar.
 	if f, inUse := used(d); inUse {
 		return f, nil
 	}
+	if InDirectory(d.Path) {
+		d.Bytes = dev.Bytes() // not the length of its file
+		if err := checkComplete(dev); err != nil {
+			return notOurs(d, ashlar.Invalid, err.Error()), nil
+		}
+	}
 	if dev.Bytes() < DeviceBytesMin {
 		return notOurs(d, ashlar.Invalid, fmt.Sprintf("too small: %s, at least %s are needed", sizeText(dev.Bytes()), sizeText(DeviceBytesMin))), nil
 	}

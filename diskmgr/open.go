@@ -8,6 +8,7 @@ import (
 	"ashlar"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/health"
+	"ashlar/diskmgr/internal/packed"
 	"ashlar/diskmgr/label"
 )
 
@@ -129,6 +130,9 @@ func adopt(device held, o OpenOptions) (*Disk, error) {
 // assemble puts the layers of a disk together.
 func assemble(device held, under blockdev.IO, l label.Label, o OpenOptions) (*Disk, error) {
 	g := l.Geometry
+	if device.Bytes() < g.Device && device.space != nil {
+		return nil, ashlar.E("diskmgr: adopt", "", ashlar.Invalid, packed.CutOff{Bytes: device.Bytes(), WantBytes: g.Device})
+	}
 	if device.Bytes() < g.Device {
 		return nil, ashlar.E("diskmgr: adopt", "", ashlar.Invalid, fmt.Errorf(
 			"the device has %s, the label says %s: it was cut off (a controller or a host protected area?)", sizeText(device.Bytes()), sizeText(g.Device)))

@@ -50,6 +50,7 @@ type Space struct {
 	disk         *os.File // for its attributes
 	reserve      *os.File
 	reserved     int64
+	long         bool // the reserve had a length at the opening, which backups copy
 	segmentBytes int64
 	kept         int64 // the part of the reserve that is kept for the next opening; 0 during this one
 	failed       time.Time
@@ -71,6 +72,9 @@ func openDevice(path string, engine blockdev.Engine) (held, error) {
 		h.Close()
 		return held{}, ashlar.E("diskmgr: reserve", "", ashlar.Unavailable, err)
 	}
+	if file := device.Packed(); file != nil {
+		h.shrinker = startShrinker(file, h.space)
+	}
 	return h, nil
 }
 
@@ -81,13 +85,15 @@ func (s *Space) open() (err error) {
 	if s.reserve, err = os.OpenFile(filepath.Join(filepath.Dir(s.path), ReserveFile), os.O_WRONLY|os.O_CREATE|unix.O_NOFOLLOW, 0o600); err != nil {
 		return err
 	}
-	var st unix.Stat_t
-	if err := unix.Fstat(int(s.reserve.Fd()), &st); err != nil {
+	info, err := s.reserve.Stat()
+	if err != nil {
 		return err
 	}
-	if st.Blocks*512 >= st.Size/2 { // a copy may be sparse
-		s.reserved = st.Size
+	s.reserved = blockdev.Reserved(info)
+	if s.reserved > info.Size() {
+		s.reserved -= s.reserved % ashlar.MiB // without the file system's own records
 	}
+	s.long = info.Size() > 0
 	return nil
 }
 
@@ -100,7 +106,8 @@ func (s *Space) close() {
 type held struct {
 	*blockdev.Device
 	space     *Space
-	protected bool // see openOrProtected
+	shrinker  *shrinker // nil unless the file is packed
+	protected bool      // see openOrProtected
 }
 
 func (h held) WriteAt(p []byte, off int64) (int, error) {
@@ -112,7 +119,17 @@ func (h held) WriteAt(p []byte, off int64) (int, error) {
 	}
 }
 
+func (h held) Discard(off, length int64) error {
+	if h.shrinker != nil {
+		defer h.shrinker.wake()
+	}
+	return h.Device.Discard(off, length)
+}
+
 func (h held) Close() error {
+	if h.shrinker != nil {
+		h.shrinker.close()
+	}
 	if h.space != nil {
 		h.space.close()
 	}
@@ -153,6 +170,12 @@ func (s *Space) deleted() bool {
 	return u.deleted
 }
 
+// Stored returns how much space the disk file takes, or 0 if that is unknown.
+func (s *Space) Stored() int64 {
+	u, _ := s.usage()
+	return u.stored
+}
+
 // Free completes the reserve if it can. It returns how many bytes pieces may still take, and how
 // many compaction may use for a moment.
 func (s *Space) Free() (pieces, compaction int64) {
@@ -162,6 +185,9 @@ func (s *Space) Free() (pieces, compaction int64) {
 	u, err := s.usage()
 	if err != nil {
 		return directoryBytesMax, 0 // the next write reports a file system that has failed
+	}
+	if s.long && u.free > keptFree(u.bytes)+overshoot+s.reserved {
+		s.shortenLocked()
 	}
 	compaction = u.free + s.reserved - s.kept
 	missing := reserveMin + min(u.stored, s.segmentBytes+u.forRoot)&^(ashlar.MiB-1) - s.reserved
@@ -180,8 +206,8 @@ func (s *Space) Free() (pieces, compaction int64) {
 	if pieces < -overshoot {
 		return 0, compaction
 	}
-	if err := blockdev.Occupy(s.reserve, s.reserved, s.reserved+missing); err != nil {
-		_ = s.reserve.Truncate(s.reserved) // otherwise the next release does it
+	if err := blockdev.Reserve(s.reserve, s.reserved, s.reserved+missing); err != nil {
+		_ = blockdev.Release(s.reserve, s.reserved) // otherwise the next release does it
 		if !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) {
 			return pieces, compaction
 		}
@@ -190,6 +216,19 @@ func (s *Space) Free() (pieces, compaction int64) {
 	}
 	s.reserved += missing
 	return pieces, compaction
+}
+
+// shortenLocked empties a reserve that has a length, so that Free completes it without one. It first proves
+// that this will work: a quota may hide behind the free space, and not every file system can do it.
+func (s *Space) shortenLocked() {
+	s.long = false
+	err := blockdev.Reserve(s.reserve, s.reserved, s.reserved+reserveMin)
+	info, statErr := s.reserve.Stat()
+	if err == nil && statErr == nil && info.Size() != s.reserved+reserveMin && s.reserve.Truncate(0) == nil {
+		s.reserved = 0
+		return
+	}
+	_ = blockdev.Release(s.reserve, s.reserved) // otherwise the next release does it
 }
 
 // ShareWith says how many other disks are on the file system. Free then returns an equal share for pieces.
@@ -226,7 +265,7 @@ func (s *Space) release(bytes int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	keep := max(s.kept, s.reserved-bytes)
-	if keep -= keep % blockdev.BlockBytesMin; keep >= s.reserved || s.reserve.Truncate(keep) != nil {
+	if keep -= keep % blockdev.BlockBytesMin; keep >= s.reserved || blockdev.Release(s.reserve, keep) != nil {
 		return false
 	}
 	s.reserved = keep

@@ -35,8 +35,8 @@ func (d *Dir) ballast(u health.Volume) error {
 	info, err := os.Stat(path)
 	switch {
 	case err == nil && u.Free < want/4:
-		return d.halveLocked(info.Size())
-	case u.Free >= u.Reserve+2*want && (errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() < int64(want) && time.Since(d.sized) > sizeEvery):
+		return d.halveLocked(blockdev.Reserved(info))
+	case u.Free >= u.Reserve+2*want && (errors.Is(err, fs.ErrNotExist) || err == nil && blockdev.Reserved(info) < int64(want) && time.Since(d.sized) > sizeEvery):
 		d.sized = time.Now()
 		if err := os.RemoveAll(d.restPath()); err != nil {
 			return err
@@ -53,7 +53,7 @@ func (d *Dir) restPath() string { return filepath.Join(d.path, restName) }
 func (d *Dir) halveLocked(sizeBytes int64) error {
 	d.log.Error("the volume of the state directory is full: its ballast file is released, so that reads and deletes can continue", "dir", d.path, "bytes", sizeBytes)
 	path := filepath.Join(d.path, ballastName)
-	if os.Truncate(path, sizeBytes/2) == nil && ashlar.RenameFile(path, d.restPath()) == nil {
+	if shrink(path, sizeBytes/2) == nil && ashlar.RenameFile(path, d.restPath()) == nil {
 		return nil
 	}
 	return os.RemoveAll(path) // some file systems need space for everything else
@@ -64,7 +64,7 @@ func (d *Dir) release(bytes int64) bool {
 	d.ballastMu.Lock()
 	defer d.ballastMu.Unlock()
 	if info, err := os.Stat(filepath.Join(d.path, ballastName)); err == nil {
-		return d.halveLocked(info.Size()) == nil
+		return d.halveLocked(blockdev.Reserved(info)) == nil
 	}
 	rest, size, err := d.openRest()
 	if err != nil {
@@ -120,11 +120,19 @@ func reserve(path string, bytes int64) error {
 		return err
 	}
 	info, err := f.Stat()
-	if err == nil && info.Size() < bytes {
-		err = blockdev.Occupy(f, info.Size(), bytes)
+	if err == nil && blockdev.Reserved(info) < bytes {
+		err = blockdev.Reserve(f, blockdev.Reserved(info)&^(ashlar.MiB-1), bytes)
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
 	return nil
+}
+
+func shrink(path string, bytes int64) error {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(blockdev.Release(f, bytes), f.Close())
 }

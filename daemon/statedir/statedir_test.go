@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ashlar"
+	"ashlar/diskmgr/blockdev"
 	"ashlar/internal/integrationtest"
 )
 
@@ -46,7 +47,7 @@ func TestAVolumeFillsUp(t *testing.T) {
 	if err := d.Room(); err != nil {
 		t.Errorf("%v, with %+v", err, d.Usage())
 	}
-	if st, err := os.Stat(ballast); err != nil || st.Size() < ashlar.MiB/2 {
+	if st, err := os.Stat(ballast); err != nil || blockdev.Reserved(st) < ashlar.MiB/2 || st.Size() > 0 {
 		t.Errorf("the ballast: %+v, %v", st, err)
 	}
 	u := d.Usage()

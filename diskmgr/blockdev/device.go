@@ -35,6 +35,11 @@ type Device struct {
 	block  int
 	serve  mode
 	fenced atomic.Pointer[error]
+	// content has the device's offsets: it is the file itself, or the packed file in it.
+	content interface {
+		io.ReaderAt
+		io.WriterAt
+	}
 	// requestMax is how many bytes of a write that must not wait go into one request.
 	requestMax int
 
@@ -106,6 +111,10 @@ func openOnce(path string, readOnly bool, o Options) (*Device, error) {
 	}
 	d.serve.sparse = d.serve.sparse || regular && o.Sparse
 	d.io = newEngine(file, direct, o)
+	if err := d.openContent(); err != nil {
+		d.Close()
+		return nil, err
+	}
 	return d, nil
 }
 
@@ -231,7 +240,7 @@ func (d *Device) ReadAt(p []byte, off int64) (int, error) {
 	if err := d.check("blockdev: read", p, off); err != nil {
 		return 0, err
 	}
-	n, err := d.io.readAt(p, off)
+	n, err := d.content.ReadAt(p, off)
 	if err != nil {
 		return n, d.fail("blockdev: read", off, len(p), err)
 	}
@@ -247,7 +256,7 @@ func (d *Device) WriteAt(p []byte, off int64) (int, error) {
 	if err := d.check(op, p, off); err != nil {
 		return 0, err
 	}
-	n, err := d.io.writeAt(p, off)
+	n, err := d.content.WriteAt(p, off)
 	if err != nil {
 		return n, d.fail(op, off, len(p), err)
 	}
@@ -307,9 +316,16 @@ func (d *Device) discard(off, length int64) error {
 		span := [2]uint64{uint64(off), uint64(length)}
 		return d.ioctl(unix.BLKDISCARD, unsafe.Pointer(&span))
 	}
+	if file := d.Packed(); file != nil {
+		return file.Discard(off, length)
+	}
 	if !d.serve.sparse {
 		return nil
 	}
+	return d.punch(off, length)
+}
+
+func (d *Device) punch(off, length int64) error {
 	return control(d.file, func(fd int) error {
 		return unix.Fallocate(fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, off, length)
 	})

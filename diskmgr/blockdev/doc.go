@@ -62,6 +62,9 @@
 // later write could fail with ENOSPC on a disk that reported room. On a sparse
 // file, which promises nothing, it punches a hole.
 //
+// A regular file may be packed (diskmgr/internal/packed). The Device is then the
+// one in that file, whose size and offsets are not those of the file.
+//
 //	IO       what a device does; Device, Range, Fault wrappers and tests provide it
 //	Starter  an IO whose writes can be begun now and waited for later
 //	Device   an open block device or file

@@ -67,6 +67,8 @@
 // newer label (magic, sound checksum, higher version) from a damaged one, and
 // refuses the disk by version instead of taking it for blank.
 //
+// Version 2 is taken: it is the header of a packed file (diskmgr/internal/packed).
+//
 // Everything that changes lies in the first 512 bytes, so that even a disk that
 // tears writes between sectors writes a copy whole or not at all. Nothing
 // depends on it.

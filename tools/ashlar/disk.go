@@ -20,7 +20,7 @@ import (
 
 func diskCommand() *cobra.Command {
 	return group("disk", "List, claim, locate, replace, clear and drain disks",
-		diskStatusCommand(), diskListCommand(), diskClaimCommand(), diskTestCommand(), diskGrowCommand(), diskReleaseCommand(), diskLocateCommand(), diskReplaceCommand(), diskClearCommand(), diskUdevCommand(), diskDrainCommand(), diskMediumCommand(), smartCommand())
+		diskStatusCommand(), diskListCommand(), diskClaimCommand(), diskTestCommand(), diskGrowCommand(), diskConvertCommand(), diskReleaseCommand(), diskLocateCommand(), diskReplaceCommand(), diskClearCommand(), diskUdevCommand(), diskDrainCommand(), diskMediumCommand(), smartCommand())
 }
 
 func diskListCommand() *cobra.Command {

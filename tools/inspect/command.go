@@ -200,11 +200,10 @@ func subcommand(use, short string, args cobra.PositionalArgs, fn func(m *medium,
 			return fmt.Errorf("inspect: %w", err)
 		}
 		defer f.Close()
-		bytes, err := f.Seek(0, io.SeekEnd)
+		m, err := newMedium(f)
 		if err != nil {
-			return fmt.Errorf("inspect: %s: size: %w", args[0], err)
+			return fmt.Errorf("inspect: %s: %w", args[0], err)
 		}
-		m := newMedium(f, bytes)
 		r, err := fn(m, args[1:])
 		if err != nil {
 			return err

@@ -18,7 +18,16 @@ func TestDirectoryIsReadAsItsDisk(t *testing.T) {
 	if err := os.Rename(path, filepath.Join(dir, diskmgr.DiskFile)); err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range [][]string{{"label", dir}, {"segment", dir}, {"record", dir, records[1].Stripe.String()}} {
+	readsDirectory(t, dir, records[1].Stripe.String())
+	if converted, err := (diskmgr.Directory{Path: dir}).Convert(t.Context(), false); !converted {
+		t.Fatal(err)
+	}
+	readsDirectory(t, dir, records[1].Stripe.String())
+}
+
+func readsDirectory(t *testing.T, dir, stripe string) {
+	t.Helper()
+	for _, args := range [][]string{{"label", dir}, {"segment", dir}, {"record", dir, stripe}} {
 		if _, err := run(t, args...); err != nil {
 			t.Errorf("%s: %v", args[0], err)
 		}

@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -20,6 +19,7 @@ type disk struct {
 	path, name string
 	cluster    [16]byte // zero if no label is left
 	file       *os.File
+	packed     bool
 	log        *Log
 }
 
@@ -37,9 +37,9 @@ func openDisk(path string) (*disk, error) {
 		return nil, fmt.Errorf("inspect: %w", err)
 	}
 	d := &disk{path: path, name: path, file: f}
-	size, err := f.Seek(0, io.SeekEnd)
+	m, err := newMedium(f)
 	if err == nil {
-		err = d.open(newMedium(f, size))
+		err = d.open(m)
 	}
 	if err != nil {
 		f.Close()
@@ -49,6 +49,7 @@ func openDisk(path string) (*disk, error) {
 }
 
 func (d *disk) open(m *medium) error {
+	_, d.packed = m.cached.(unpacked)
 	copies, holds, err := Label(m, m.bytes)
 	if err != nil {
 		return err
@@ -184,5 +185,9 @@ func (d *disk) owner(r *Record) (Stripe, bool) {
 // forget tells the kernel that a segment need not stay in the page cache, which the
 // programs of the host need more.
 func (d *disk) forget(n int) {
-	_ = unix.Fadvise(int(d.file.Fd()), d.log.from+d.log.where(n), d.log.SegmentBytes, unix.FADV_DONTNEED) // a hint
+	from, length := d.log.from+d.log.where(n), d.log.SegmentBytes
+	if d.packed { // its chunks may be anywhere
+		from, length = 0, 0
+	}
+	_ = unix.Fadvise(int(d.file.Fd()), from, length, unix.FADV_DONTNEED) // a hint
 }

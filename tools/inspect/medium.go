@@ -34,8 +34,16 @@ type medium struct {
 	bad []int64 // offsets of sectors, ascending
 }
 
-func newMedium(f *os.File, bytes int64) *medium {
-	return &medium{cached: f, direct: uncached{f}, bytes: bytes}
+func newMedium(f *os.File) (*medium, error) {
+	bytes, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return nil, fmt.Errorf("size: %w", err)
+	}
+	m := &medium{cached: f, direct: uncached{f}, bytes: bytes}
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		return m, err
+	}
+	return m.unpack()
 }
 
 // ReadAt fails only if the device does not respond, or ends before p does.

@@ -1,0 +1,43 @@
+// Package packed stores a large device in a file that is about as long as what was written to it, so that
+// programs which know nothing of holes can copy it. It knows neither labels nor segments. Package blockdev
+// calls it, and tools/inspect reads the format with code of its own.
+//
+// # Format
+//
+// The device is divided into chunks of 1 MiB, and the file into slots of that size. A chunk without a slot
+// reads as zeros. A group is 64,512 slots. Its first slot holds two copies of its table, of 512 KiB each:
+//
+//	offset  size    meaning
+//	0       4096    header, in the first group only
+//	4096    4096    length, in the first group only: one entry, for slot 0, with the number of slots
+//	8192    516096  an entry for each slot of the group: its chunk's number plus 1, or zeros if it has none
+//
+// An entry is a value of 4 bytes and its CRC-32C, whose start value is the slot's number in the file. It lies
+// within a sector, so a torn write of the table harms no other entry. Integers are little-endian.
+//
+// The header begins like a disk label of a later version, so that earlier releases reject the file:
+//
+//	offset  size  meaning
+//	0       8     magic "ASHLARdk"
+//	8       4     version: 2
+//	12      4     length: 4096
+//	16      4     CRC-32C of bytes [0,16) followed by bytes [24,4096)
+//	20      4     reserved
+//	24      8     "packed01"
+//	32      8     size of the device in bytes
+//	40      4056  reserved
+//
+// # Reading
+//
+// Of two valid headers or lengths the greater one holds, and of two valid entries the first. A chunk with two
+// slots was being moved, and the lower one holds. A file that is shorter than its length says was cut off, and
+// is rejected. The table cannot be rebuilt: a chunk whose entry is lost in both copies reads as zeros.
+//
+// # Writing
+//
+//   - A free slot reads as zeros, durably, before it gets a chunk. So an entry needs no flush of its own: the
+//     caller's flush covers it together with the data.
+//   - The file grows, durably, before its length says so, and shrinks afterwards.
+//   - To shorten the file, the last chunks move to free slots. The copy, its entry, the removal of the old entry
+//     and the hole in the old slot become durable in that order. Writes wait meanwhile.
+package packed

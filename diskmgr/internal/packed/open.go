@@ -1,0 +1,120 @@
+package packed
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ncw/directio"
+)
+
+// ErrOtherFormat is the error of Open for a file without a valid header.
+var ErrOtherFormat = errors.New("not a packed file")
+
+// CutOff is the error for a disk file that has lost its end.
+type CutOff struct{ Bytes, WantBytes int64 }
+
+func (c CutOff) Error() string {
+	return fmt.Sprintf("the file is an incomplete copy, with %d of %d bytes: copy or restore it again. "+
+		"If there is no better copy, see \"An incomplete copy\" in docs/tasks/backup.md", c.Bytes, c.WantBytes)
+}
+
+// openTries lets a reader open a file whose owner is shortening it.
+const openTries = 3
+
+// Open reads the tables, and writes nothing. The first change repairs what a crash or a copy has left.
+func Open(b Backing) (f *File, err error) {
+	sizes := readHeaders(b)
+	size := max(sizes[0], sizes[1])
+	if size <= 0 {
+		return nil, ErrOtherFormat
+	}
+	for range openTries {
+		f = &File{backing: b, bytes: size, slots: map[int64]*[pageSlots]uint32{}, dirty: map[int]bool{}}
+		f.badHeader = sizes[0] != sizes[1]
+		f.unsettled.Store(true)
+		if err = f.load(); err == nil {
+			return f, nil
+		}
+	}
+	return nil, err
+}
+
+func (f *File) load() error {
+	length, err := f.backing.Length()
+	if err != nil {
+		return err
+	}
+	if length < ChunkBytes {
+		return CutOff{length, ChunkBytes}
+	}
+	both, err := f.readCopies(lengthAt, blockBytes)
+	if err != nil {
+		return err
+	}
+	count := int(max(entry(both[0], 0), entry(both[1], 0)))
+	count = cmp.Or(count, int((length+ChunkBytes-1)/ChunkBytes))
+	if length < offsetOf(count) {
+		return CutOff{length, offsetOf(count)}
+	}
+	f.chunks, f.resized = make([]uint32, count), true
+	for first := 0; first < count; first += groupSlots {
+		if err := f.loadGroup(first); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *File) loadGroup(first int) error {
+	pages := min(groupSlots, len(f.chunks)-first+pageSlots-1) / pageSlots
+	both, err := f.readCopies(entryOffset(first), pages*blockBytes)
+	if err != nil {
+		return err
+	}
+	for slot := first + 1; slot < min(first+groupSlots, len(f.chunks)); slot++ {
+		at := (slot - first) * entryBytes
+		value := cmp.Or(entry(both[0][at:], slot), entry(both[1][at:], slot))
+		if value == 0 || f.slotOf(int64(value-1)) != 0 {
+			f.released = append(f.released, slot)
+			continue
+		}
+		f.chunks[slot] = value
+		f.used++
+		f.publish(int64(value-1), slot)
+	}
+	for i := range pages {
+		page := first/pageSlots + i
+		want := f.encodePage(page)
+		if !bytes.HasPrefix(both[0][i*blockBytes:], want) || !bytes.HasPrefix(both[1][i*blockBytes:], want) {
+			f.dirty[page] = true
+		}
+	}
+	return nil
+}
+
+// readCopies returns zeros for an unreadable block, unless its copy is unreadable too.
+func (f *File) readCopies(off int64, length int) (both [2][]byte, err error) {
+	var unreadable []int
+	for i, at := range copies {
+		both[i] = directio.AlignedBlock(length)
+		if _, err := f.backing.ReadAt(both[i], off+at); err == nil {
+			continue
+		}
+		for from := 0; from < length; from += blockBytes {
+			block := both[i][from:][:blockBytes]
+			_, err := f.backing.ReadAt(block, off+at+int64(from))
+			if err == nil {
+				continue
+			}
+			if slices.Contains(unreadable, from) {
+				return both, err
+			}
+			unreadable = append(unreadable, from)
+			clear(block)
+		}
+	}
+	return both, nil
+}

@@ -1,0 +1,214 @@
+package packed
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/ncw/directio"
+)
+
+const (
+	// Each growth costs a flush, so the file grows by a share of its length, up to growthMax slots.
+	growthShare, growthMax = 16, 256
+	// A writer gets one chunk in advance for every aheadShare that precede it, up to aheadMax. That saves
+	// writes of the table, and keeps the chunks of concurrent writers in runs.
+	aheadShare, aheadMax = 8, 15
+)
+
+func (f *File) missing(first, end int64) (chunks []int64) {
+	for chunk := first; chunk < end; chunk++ {
+		if f.slotOf(chunk) == 0 {
+			chunks = append(chunks, chunk)
+		}
+	}
+	return chunks
+}
+
+// provide gives slots to the chunks from first to before end.
+func (f *File) provide(first, end int64) error {
+	if !f.unsettled.Load() && f.missing(first, end) == nil {
+		return nil
+	}
+	f.table.Lock()
+	defer f.table.Unlock()
+	complete := f.missing(first, end) == nil
+	if complete && f.failed != nil { // the owner tests whether the device works again
+		return nil
+	}
+	if err := f.settleLocked(); err != nil || complete {
+		return err
+	}
+	var run int64
+	for run < min(first, aheadShare*aheadMax) && f.slotOf(first-1-run) != 0 {
+		run++
+	}
+	chunks := f.missing(first, min(end+run/aheadShare, max(end, f.bytes/ChunkBytes)))
+	for f.freeLocked() < len(chunks) {
+		if err := f.growLocked(len(chunks) - f.freeLocked()); err != nil {
+			return err
+		}
+	}
+	slots := make([]int, len(chunks))
+	for i, chunk := range chunks {
+		slots[i] = f.takeLocked(chunk)
+	}
+	if err := f.writePagesLocked(); err != nil {
+		f.releaseLocked(slots...)
+		return err
+	}
+	for i, chunk := range chunks { // only now, so that the flush of any writer covers the entries
+		f.publish(chunk, slots[i])
+	}
+	return nil
+}
+
+func (f *File) freeLocked() int {
+	tables := (len(f.chunks) + groupSlots - 1) / groupSlots
+	return len(f.chunks) - tables - f.used
+}
+
+// firstFreeLocked returns the number of slots if none is free.
+func (f *File) firstFreeLocked() int {
+	for f.firstFree < len(f.chunks) && (isTable(f.firstFree) || f.chunks[f.firstFree] != 0) {
+		f.firstFree++
+	}
+	return f.firstFree
+}
+
+// takeLocked gives the first free slot to a chunk.
+func (f *File) takeLocked(chunk int64) (slot int) {
+	slot = f.firstFreeLocked()
+	f.chunks[slot] = uint32(chunk + 1)
+	f.dirty[slot/pageSlots] = true
+	f.used++
+	return slot
+}
+
+// releaseLocked frees slots that are not published.
+func (f *File) releaseLocked(slots ...int) {
+	for _, slot := range slots {
+		f.chunks[slot] = 0
+		f.dirty[slot/pageSlots] = true
+		f.firstFree = min(f.firstFree, slot)
+	}
+	f.used -= len(slots)
+	f.released = append(f.released, slots...)
+	f.releases.Add(1)
+	f.unsettled.Store(true)
+}
+
+// growLocked adds at least that many slots.
+func (f *File) growLocked(more int) error {
+	old := len(f.chunks)
+	count := old + max(more, min(old/growthShare, growthMax))
+	if err := f.backing.Truncate(offsetOf(count)); err != nil {
+		return err
+	}
+	// A crash may have kept entries of an earlier growth, but not its length.
+	for page := (old + pageSlots - 1) / pageSlots; page*pageSlots < count; page++ {
+		if err := f.writePageLocked(page); err != nil {
+			return err
+		}
+	}
+	if err := f.flushLocked(); err != nil {
+		return err
+	}
+	f.chunks = append(f.chunks, make([]uint32, count-old)...)
+	err := f.writeLengthLocked()
+	if err != nil {
+		f.resized = true
+		f.unsettled.Store(true)
+	}
+	return err
+}
+
+// settleLocked makes the file agree with the memory, durably. It may be repeated after an error.
+func (f *File) settleLocked() error {
+	if f.failed != nil || !f.unsettled.Load() {
+		return f.failed
+	}
+	for _, step := range []func() error{f.flushLocked, f.writeTablesLocked, f.flushLocked, f.freeSpaceLocked, f.flushLocked} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	f.released, f.resized, f.badHeader = nil, false, false
+	f.unsettled.Store(false)
+	return nil
+}
+
+func (f *File) flushLocked() error {
+	f.failed = f.backing.Flush()
+	return f.failed
+}
+
+func (f *File) writeTablesLocked() error {
+	if f.badHeader {
+		if err := Resize(f.backing, f.bytes); err != nil {
+			return err
+		}
+	}
+	if f.resized {
+		if err := f.writeLengthLocked(); err != nil {
+			return err
+		}
+	}
+	return f.writePagesLocked()
+}
+
+func (f *File) freeSpaceLocked() error {
+	slices.Sort(f.released)
+	for rest := f.released; len(rest) > 0; {
+		n := 1
+		for n < len(rest) && rest[n] == rest[0]+n {
+			n++
+		}
+		if err := f.backing.Punch(offsetOf(rest[0]), offsetOf(n)); err != nil {
+			return err
+		}
+		rest = rest[n:]
+	}
+	if !f.resized {
+		return nil
+	}
+	return f.backing.Truncate(offsetOf(len(f.chunks)))
+}
+
+func (f *File) writePagesLocked() error {
+	for _, page := range slices.Sorted(maps.Keys(f.dirty)) {
+		if err := f.writePageLocked(page); err != nil {
+			return err
+		}
+		delete(f.dirty, page)
+	}
+	return nil
+}
+
+func (f *File) writePageLocked(page int) error {
+	return f.writeCopies(f.encodePage(page), entryOffset(page*pageSlots))
+}
+
+func (f *File) encodePage(page int) []byte {
+	p := directio.AlignedBlock(blockBytes)
+	for slot := page * pageSlots; slot < min((page+1)*pageSlots, len(f.chunks)); slot++ {
+		if f.chunks[slot] != 0 {
+			putEntry(p[slot%pageSlots*entryBytes:], slot, f.chunks[slot])
+		}
+	}
+	return p
+}
+
+func (f *File) writeLengthLocked() error {
+	p := directio.AlignedBlock(blockBytes)
+	putEntry(p, 0, uint32(len(f.chunks)))
+	return f.writeCopies(p, lengthAt)
+}
+
+func (f *File) writeCopies(p []byte, off int64) error {
+	for _, at := range copies {
+		if _, err := f.backing.WriteAt(p, off+at); err != nil {
+			return err
+		}
+	}
+	return nil
+}
