@@ -380,9 +380,13 @@ func (l *Log) erase(ctx context.Context, i int) error {
 	return nil
 }
 
-func (l *Log) discard(i int) {
-	headers := 2 * int64(l.block)
-	if err := l.dev.Discard(l.offset(i)+headers, l.segBytes-headers); err != nil {
-		l.opt.Log.Debug("segment: discard", "disk", l.opt.Disk, "segment", i, "error", err)
+func (l *Log) discard(i int) { l.discardRange(l.offset(i)+2*int64(l.block), l.offset(i+1)) }
+
+func (l *Log) discardRange(from, to int64) {
+	if to <= from {
+		return
+	}
+	if err := l.dev.Discard(from, to-from); err != nil {
+		l.opt.Log.Debug("segment: discard", "disk", l.opt.Disk, "offset", from, "error", err)
 	}
 }

@@ -45,6 +45,9 @@ func DefaultSegmentBytes(deviceBytes int64) int64 {
 // to it.
 func Open(ctx context.Context, dev Device, opt Options) (*Log, error) {
 	opt = opt.withDefaults()
+	if opt.CopiedInUse {
+		opt.Rebuild = RebuildFromRecords
+	}
 	l := &Log{
 		dev: dev, opt: opt, block: dev.BlockBytes(), hash: maphash.MakeSeed(),
 		queue: sched.New(opt.Rotating, opt.ReadsMax), closing: make(chan struct{}),
@@ -67,6 +70,7 @@ func Open(ctx context.Context, dev Device, opt Options) (*Log, error) {
 	}
 	if opt.Space != nil && !opt.ReadOnly {
 		l.discardFreed()
+		r.restoreHoles()
 	}
 	l.measureSpace(true)
 	l.start()

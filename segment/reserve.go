@@ -238,12 +238,11 @@ func (c *compactor) sealAndMove(ctx context.Context, i int, owner *writer) error
 }
 
 // sealDead seals an open segment that is mostly dead, when space is short: its writer may
-// never get another one. It reports whether there was one.
+// never get another one. In a file it does so at any time, to give the space back.
+// It reports whether there was one.
 func (c *compactor) sealDead(ctx context.Context) (bool, error) {
 	l := c.log
-	if l.freeSegments() > l.reserve() {
-		return false, nil
-	}
+	short := l.freeSegments() <= l.reserve()
 	for _, w := range l.writers {
 		i := int(w.filling.Load()) - 1
 		if i < 0 {
@@ -252,7 +251,9 @@ func (c *compactor) sealDead(ctx context.Context) (bool, error) {
 		s := &l.table[i]
 		// In this order: a batch counts as live only when it is no longer in flight.
 		end, settled := int64(s.end.Load()), w.aloft.Load() == 0
-		if settled && end-l.packed(s) > l.segBytes/4 {
+		dead := end - l.packed(s)
+		wasteful := l.opt.Space != nil && dead > max(end/2, deadInFileMax)
+		if settled && (wasteful || short && dead > l.segBytes/4) {
 			return true, c.seal(ctx, w)
 		}
 	}

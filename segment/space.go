@@ -28,6 +28,8 @@ const (
 	spaceEvery = 100 * time.Millisecond
 	// forTombstones is kept from the journal, beside the space to copy half a segment.
 	forTombstones = ashlar.MiB
+	// deadInFileMax is the dead space that an open segment may keep, however little of it is live.
+	deadInFileMax = 8 * ashlar.MiB
 )
 
 var errNoSpace = errors.New("the file system is full")

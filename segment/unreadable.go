@@ -127,7 +127,7 @@ func (r *recovery) reportAsSetBack() {
 	if len(r.aside) > 0 {
 		l.sequenceOffset = asideOffset
 	}
-	if r.asideChanged && !l.opt.ReadOnly {
+	if (r.asideChanged || l.opt.CopiedInUse) && !l.opt.ReadOnly {
 		l.setBackFrom = max(l.setBackFrom, r.top+sequenceGap+l.sequenceOffset)
 	}
 }
