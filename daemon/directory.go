@@ -19,6 +19,8 @@ func (d *disks) adaptToDirectory(disk *diskmgr.Disk, opt *segment.Options) {
 		return
 	}
 	opt.Space = disk.Space()
+	_, err := os.Stat(d.copiedFile(opt.Disk))
+	opt.CopiedInUse = err == nil
 	if d.cfg.Writers == 0 { // each writer reserves two segments, which a small disk would miss
 		opt.Writers = min(opt.Writers, max(1, int(disk.Label().Geometry.Segments()/64)))
 	}
@@ -59,10 +61,12 @@ func (d *disks) shareFileSystems() {
 	}
 }
 
+const openedPrefix = "opened-"
+
 // openingFile returns the path of the file that records the owner epoch and the owner under which this host
 // last served a disk in a directory.
 func (d *disks) openingFile(id ashlar.DiskID) string {
-	return filepath.Join(d.cfg.Dir, "opened-"+id.String())
+	return filepath.Join(d.cfg.Dir, openedPrefix+id.String())
 }
 
 func openingOf(l label.Label) string { return fmt.Sprintf("%d %v\n", l.OwnerEpoch, l.Owner) }
@@ -70,6 +74,7 @@ func openingOf(l label.Label) string { return fmt.Sprintf("%d %v\n", l.OwnerEpoc
 // noteOpening writes the opening file. A failure is only logged, because deletes must work on a full state
 // volume.
 func (d *disks) noteOpening(l label.Label) {
+	_ = os.Remove(d.copiedFile(l.Disk)) // usually there is none
 	if err := ashlar.WriteFile(d.openingFile(l.Disk), []byte(openingOf(l)), 0o600); err != nil {
 		d.log.Warn("an older copy of this disk may not be recognized", "disk", l.Name, "error", err)
 	}

@@ -50,6 +50,7 @@ import (
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
 	"ashlar/diskmgr"
+	"ashlar/internal/moments"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -123,6 +124,7 @@ type Host struct {
 	repairs   atomic.Pointer[repair.Queue]       // nil until assembled; the heartbeat reads it
 	shards    *replica.Host
 	state     *statedir.Dir
+	moment    *moments.Run
 	metaDir   string                            // what the map called the directory of shards
 	metadata  atomic.Pointer[replica.Host]      // shards once assembled, for the heartbeat
 	journal   atomic.Pointer[journaling.Writer] // nil until assembled
@@ -181,6 +183,9 @@ func newHost(cfg Config, opt Options) (*Host, error) {
 		h.state = statedir.Reported(h.machine.Volume)
 		return h, nil
 	}
+	if err := moments.Daemon.Check(h.cfg.Dir); err != nil {
+		return nil, err
+	}
 	var err error
 	h.state, err = statedir.Open(h.cfg.Dir, h.log)
 	return h, err
@@ -208,6 +213,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	if h.machine.FS == nil {
 		places, _ := diskmgr.Places(h.cfg.Disks)
 		diskmgr.FreeForStart(h.cfg.Dir, places)
+		h.beginMoment()
 		h.wg.Go(func() { h.state.Run(run) })
 	}
 	self := health.Service{Role: string(secure.RoleStorage), Name: h.cfg.Name, Version: metrics.Release(opt.Version), Machine: h.cfg.Machine}
@@ -604,6 +610,9 @@ func (h *Host) Stop() {
 		h.shards.Close(ctx) // while the others still reach us
 	}
 	h.end(ctx)
+	if err := h.moment.Stopped(); err != nil {
+		h.log.Warn("a backup of the state directory will count as one of a running daemon", "error", err)
+	}
 }
 
 // Kill ends the host at once, as near to kill -9 as one process can come:
@@ -644,6 +653,7 @@ func (h *Host) end(ctx context.Context) {
 	if h.disks != nil {
 		h.disks.close()
 	}
+	h.moment.Close()
 	if h.own {
 		h.registry.Close()
 	}

@@ -60,6 +60,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"ashlar"
+	"ashlar/internal/moments"
 	"ashlar/placement/internal/alerter"
 	"ashlar/placement/internal/auditpb"
 	"ashlar/placement/internal/marks"
@@ -148,6 +149,7 @@ type Member struct {
 	server *grpc.Server
 	lis    net.Listener
 	peers  peers
+	moment *moments.Run
 
 	// blank: there was no state when the member started, and it joined no quorum.
 	blank   atomic.Bool
@@ -228,6 +230,9 @@ func (m *Member) open() (err error) {
 	if err := os.MkdirAll(m.cfg.Dir, 0o700); err != nil {
 		return err
 	}
+	if err := moments.Placement.Check(m.cfg.Dir); err != nil {
+		return err
+	}
 	if err := m.openIdentity(); err != nil {
 		return err
 	}
@@ -238,6 +243,9 @@ func (m *Member) open() (err error) {
 	}
 	if err := m.serveMetrics(); err != nil {
 		return err
+	}
+	if m.moment, err = moments.Placement.Begin(m.cfg.Dir); err != nil { // the volume may be full
+		m.log.Warn("a backup that is restored over the member's directory may not be recognized", "error", err)
 	}
 	audit := newAuditor(m)
 	m.server = grpc.NewServer(append(m.secure(), grpc.UnaryInterceptor(audit.intercept),
@@ -428,6 +436,12 @@ func (m *Member) close(hard bool) {
 	if m.etcd != nil {
 		m.etcd.Close()
 	}
+	if m.etcd != nil && !hard {
+		if err := m.moment.Stopped(); err != nil {
+			m.log.Warn("a backup of the member's directory will count as one of a running member", "error", err)
+		}
+	}
+	m.moment.Close()
 }
 
 // serve answers calls until the member stops.

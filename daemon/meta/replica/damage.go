@@ -110,11 +110,13 @@ func (h *Host) openStore() (*core, error) {
 		h.hasDamage.Store(h.marked(inUseMark))
 		core, err := h.openOnce()
 		// Without a journal, nothing could take the place of the only replicas.
-		if _, alone := h.ours(); alone && h.cfg.Journal == nil || h.failed.Load() == nil && !pebble.IsCorruptionError(err) {
+		if _, alone := h.ours(); alone && h.cfg.Journal == nil || h.failed.Load() == nil && !isDamage(err) {
 			return core, err
 		}
 		if err == nil {
 			h.closePebble()
+		} else {
+			h.log.Error("the metadata store cannot be opened", "code", "meta-store-damaged", "error", err)
 		}
 	}
 	aside := h.cfg.Dir + asideSuffix
@@ -166,6 +168,9 @@ func (h *Host) loadGone() error {
 
 func (h *Host) openOnce() (*core, error) {
 	h.ctx, h.cancel = context.WithCancel(context.WithoutCancel(cmp.Or(h.cfg.Values, context.Background()))) // first: opening the store may already find damage
+	if err := checkFiles(h.files(), h.cfg.Dir); err != nil {
+		return nil, err
+	}
 	if err := h.openPebble(); err != nil {
 		return nil, err
 	}

@@ -225,10 +225,10 @@ func volumeInUse(path string) error {
 func (o *Container) Serve(ctx context.Context) error {
 	err := o.with(ctx, func(ctx context.Context, c *container) error {
 		if c.env.cluster != nil {
-			return inTurn(ctx, c.serveProbes, c.preparePeer, c.issueCertificates, c.configure, c.followAlerts, c.servePeers,
+			return inTurn(ctx, c.serveProbes, c.checkMoments, c.preparePeer, c.issueCertificates, c.configure, c.followAlerts, c.servePeers,
 				c.untilInstruction(c.awaitRelease, c.awaitMove, c.startPeer, c.awaitGateway, c.createBuckets, c.serve))
 		}
-		return inTurn(ctx, c.serveProbes, c.checkFirstProvision, c.prepare, c.configure, c.followAlerts, c.serveCommands,
+		return inTurn(ctx, c.serveProbes, c.checkMoments, c.checkFirstProvision, c.prepare, c.configure, c.followAlerts, c.serveCommands,
 			c.untilInstruction(c.awaitRelease, c.start, c.awaitGateway, c.createBuckets, c.serve))
 	})
 	if errors.Is(err, errRestart) && ctx.Err() == nil {

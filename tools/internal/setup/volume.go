@@ -68,6 +68,9 @@ func (c *container) openVolume() error {
 			return err
 		}
 	}
+	if err := c.checkReadable(); err != nil {
+		return err
+	}
 	if err := placement.CheckDir(volumeStateDir); err != nil {
 		return err
 	}
