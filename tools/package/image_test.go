@@ -116,7 +116,7 @@ func TestImage(t *testing.T) {
 			test(t, images.minio)
 		})
 	}
-	for name, test := range map[string]func(*testing.T, store){"volume": onVolume, "devices": onDevices, "mistakes": mistakes} {
+	for name, test := range map[string]func(*testing.T, store){"volume": onVolume, "devices": onDevices, "mistakes": mistakes, "backups": backups} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, newStore(t, images.plain))
@@ -160,6 +160,9 @@ func onVolume(t *testing.T, s store) {
 	du, _ := exec.Command("du", "-s", "-B1", s.volume).Output() // it fails if a file vanishes
 	if _, err := fmt.Sscan(string(du), &used); err != nil || used > 100e6 {
 		t.Errorf("an empty store takes %d bytes, %v", used, err)
+	}
+	if n := tarBytes(t, s.volume); n > 100*ashlar.MiB {
+		t.Errorf("an archive of the empty store has %d bytes", n)
 	}
 	if status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.pid())); !strings.Contains(string(status), "Uid:\t65532") || !strings.Contains(c.log(), "It survives NO failure") {
 		t.Errorf("it runs as root, or does not say what it survives:\n%s", status)
