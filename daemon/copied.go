@@ -13,7 +13,7 @@ import (
 	"ashlar/internal/moments"
 )
 
-// copiedPrefix and a disk's id name the file that asks for that.
+// copiedPrefix and a disk's id name the file that asks for that. An operator creates copied-all.
 const copiedPrefix = "copied-"
 
 // beginMoment only logs a failure, because deletes must work on a full volume.
@@ -28,17 +28,18 @@ func (h *Host) beginMoment() {
 }
 
 func (h *Host) noteCopiedDisks() error {
-	if !moments.Daemon.CopiedInUse(h.cfg.Dir) {
+	request := filepath.Join(h.cfg.Dir, copiedPrefix+"all")
+	if _, err := os.Stat(request); err != nil && !moments.Daemon.CopiedInUse(h.cfg.Dir) {
 		return nil
 	}
-	h.log.Warn("the state directory is a copy of one that was in use: `ashlar recover` names the objects that it lacks", "dir", h.cfg.Dir)
+	h.log.Warn("the store is a copy that may be incomplete: `ashlar recover` names the objects that it lacks", "dir", h.cfg.Dir)
 	openings, _ := fs.Glob(os.DirFS(h.cfg.Dir), openedPrefix+"*") // the pattern is valid
 	for _, name := range openings {
 		if err := ashlar.WriteFile(filepath.Join(h.cfg.Dir, copiedPrefix+strings.TrimPrefix(name, openedPrefix)), nil, 0o600); err != nil {
 			return err
 		}
 	}
-	return nil
+	return os.RemoveAll(request)
 }
 
 func (d *disks) copiedFile(id ashlar.DiskID) string {

@@ -30,6 +30,9 @@ func (f *denseCopy) Discard(off, length int64) error {
 
 func TestACopyGetsItsHolesBack(t *testing.T) {
 	dev := &denseCopy{Device: simdev.New(4*ashlar.MiB, 512, 1)}
+	if err := dev.Discard(0, dev.Bytes()); err != nil { // a new device has noise
+		t.Fatal(err)
+	}
 	opt := Options{
 		Disk: ashlar.DiskID{1}, IndexDir: "index", SegmentBytes: 256 * ashlar.KiB, Space: dev,
 		CompactBytesPerSecond: -1, IOTimeout: time.Minute, hooks: hooks{fs: vfs.NewMem()},

@@ -10,7 +10,7 @@
 //	offset  size    meaning
 //	0       4096    header, in the first group only
 //	4096    4096    length, in the first group only: one entry, for slot 0, with the number of slots
-//	8192    516096  an entry for each slot of the group: its chunk's number plus 1, or zeros if it has none
+//	8192    516096  an entry for each slot of the group: its chunk's number plus 1, or 0 if it is free
 //
 // An entry is a value of 4 bytes and its CRC-32C, whose start value is the slot's number in the file. It lies
 // within a sector, so a torn write of the table harms no other entry. Integers are little-endian.
@@ -29,9 +29,12 @@
 //
 // # Reading
 //
-// Of two valid headers or lengths the greater one holds, and of two valid entries the first. A chunk with two
-// slots was being moved, and the lower one holds. A file that is shorter than its length says was cut off, and
-// is rejected. The table cannot be rebuilt: a chunk whose entry is lost in both copies reads as zeros.
+// Of two valid headers or lengths the greater one holds, and of two valid entries the first with a chunk.
+// A chunk with two slots was being moved, and the lower one holds. A file that is shorter than its length says
+// was cut off, and is rejected.
+//
+// The table cannot be rebuilt: a chunk whose entry is lost in both copies reads as zeros.
+// Its content is kept, under the value 2³²-1.
 //
 // # Writing
 //

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/crc32"
+	"math"
 
 	"github.com/ncw/directio"
 )
@@ -43,13 +44,28 @@ func putEntry(p []byte, slot int, value uint32) {
 	le.PutUint32(p[4:], crc32.Update(uint32(slot), castagnoli, p[:4]))
 }
 
-// entry returns 0 unless p begins with a valid one.
-func entry(p []byte, slot int) uint32 {
-	value := le.Uint32(p)
-	if value == 0 || le.Uint32(p[4:]) != crc32.Update(uint32(slot), castagnoli, p[:4]) {
-		return 0
+// unknown stands for an entry that is not valid. Its slot may hold data, and so is never freed.
+const unknown = math.MaxUint32
+
+// entry returns the value with which p begins, or 0 and false.
+func entry(p []byte, slot int) (value uint32, valid bool) {
+	if le.Uint32(p[4:]) != crc32.Update(uint32(slot), castagnoli, p[:4]) {
+		return 0, false
 	}
-	return value
+	return le.Uint32(p), true
+}
+
+// encodePage takes the values of all slots. Those beyond them are free.
+func encodePage(page int, values []uint32) []byte {
+	p := directio.AlignedBlock(blockBytes)
+	for i := range pageSlots {
+		slot, value := page*pageSlots+i, uint32(0)
+		if slot < len(values) {
+			value = values[slot]
+		}
+		putEntry(p[i*entryBytes:], slot, value)
+	}
+	return p
 }
 
 func header(deviceBytes int64) []byte {
@@ -81,6 +97,7 @@ func Empty(deviceBytes int64) []byte {
 	for _, at := range copies {
 		copy(p[at:], header(deviceBytes))
 		putEntry(p[at+lengthAt:], 0, 1)
+		copy(p[at+entriesAt:], encodePage(0, nil))
 	}
 	return p
 }

@@ -21,7 +21,7 @@ func (c CutOff) Error() string {
 		"If there is no better copy, see \"An incomplete copy\" in docs/tasks/backup.md", c.Bytes, c.WantBytes)
 }
 
-// openTries lets a reader open a file whose owner is shortening it.
+// openTries lets a reader open a file whose owner is shortening it, and outlasts a read that returns wrong bytes.
 const openTries = 3
 
 // Open reads the tables, and writes nothing. The first change repairs what a crash or a copy has left.
@@ -35,11 +35,14 @@ func Open(b Backing) (f *File, err error) {
 		f = &File{backing: b, bytes: size, slots: map[int64]*[pageSlots]uint32{}, dirty: map[int]bool{}}
 		f.badHeader = sizes[0] != sizes[1]
 		f.unsettled.Store(true)
-		if err = f.load(); err == nil {
-			return f, nil
+		if err = f.load(); err == nil && !slices.Contains(f.chunks, unknown) {
+			break
 		}
 	}
-	return nil, err
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
 }
 
 func (f *File) load() error {
@@ -54,8 +57,9 @@ func (f *File) load() error {
 	if err != nil {
 		return err
 	}
-	count := int(max(entry(both[0], 0), entry(both[1], 0)))
-	count = cmp.Or(count, int((length+ChunkBytes-1)/ChunkBytes))
+	one, _ := entry(both[0], 0)
+	other, _ := entry(both[1], 0)
+	count := cmp.Or(int(max(one, other)), int((length+ChunkBytes-1)/ChunkBytes))
 	if length < offsetOf(count) {
 		return CutOff{length, offsetOf(count)}
 	}
@@ -76,8 +80,13 @@ func (f *File) loadGroup(first int) error {
 	}
 	for slot := first + 1; slot < min(first+groupSlots, len(f.chunks)); slot++ {
 		at := (slot - first) * entryBytes
-		value := cmp.Or(entry(both[0][at:], slot), entry(both[1][at:], slot))
-		if value == 0 || f.slotOf(int64(value-1)) != 0 {
+		one, oneValid := entry(both[0][at:], slot)
+		other, otherValid := entry(both[1][at:], slot)
+		value := cmp.Or(one, other)
+		if !oneValid && !otherValid {
+			value = unknown
+		}
+		if value == 0 || value != unknown && f.slotOf(int64(value-1)) != 0 {
 			f.released = append(f.released, slot)
 			continue
 		}
@@ -87,7 +96,7 @@ func (f *File) loadGroup(first int) error {
 	}
 	for i := range pages {
 		page := first/pageSlots + i
-		want := f.encodePage(page)
+		want := encodePage(page, f.chunks)
 		if !bytes.HasPrefix(both[0][i*blockBytes:], want) || !bytes.HasPrefix(both[1][i*blockBytes:], want) {
 			f.dirty[page] = true
 		}

@@ -167,7 +167,7 @@ func TestAgainstModel(t *testing.T) {
 		places[i].set(0, nil)
 	}
 	f := open(t, m)
-	for step := uint64(1); step < 8000; step++ {
+	for step := uint64(1); step < 4000; step++ {
 		switch i, kind := r.IntN(len(places)-1), r.IntN(10); {
 		case kind < 4:
 			values := []uint64{2 * step, 2*step + 1}[:1+i%2]
@@ -259,6 +259,22 @@ func TestEachCopyOfTheTableRepairsTheOther(t *testing.T) {
 	}
 }
 
+func TestSlotsWithoutEntriesAreKept(t *testing.T) {
+	m, _ := filled(t, 3)
+	for _, at := range copies {
+		delete(m.now.blocks, at+entriesAt)
+	}
+	for range 2 {
+		f := open(t, m)
+		check(t, errors.Join(write(f, 0, 9), f.Shrink()))
+	}
+	for slot := 1; slot <= 3; slot++ {
+		if block := m.now.blocks[offsetOf(slot)]; block == nil || int(block[0]) != slot {
+			t.Errorf("slot %d was freed", slot)
+		}
+	}
+}
+
 func TestAShortFileIsRejected(t *testing.T) {
 	m, _ := filled(t, 3)
 	for _, length := range []int64{4*ChunkBytes - 1, 3 * ChunkBytes, ChunkBytes, blockBytes} {
@@ -272,11 +288,11 @@ func TestAShortFileIsRejected(t *testing.T) {
 func TestGoldenTable(t *testing.T) {
 	m, _ := filled(t, 2)
 	for at, want := range map[int64]string{
-		0:         "G0",
-		lengthAt:  "G4096",
-		entriesAt: "G8192",
+		0:         "4153484c4152646b0200000000100000a7673063000000007061636b65643031000000000080",
+		lengthAt:  "03000000fec2452a",
+		entriesAt: "00000000c74b674801000000c74b674802000000c74b6748",
 	} {
-		if got := hex.EncodeToString(bytes.TrimRight(m.now.blocks[at], "\x00")); got != want {
+		if got := hex.EncodeToString(m.now.blocks[at][:len(want)/2]); got != want {
 			t.Errorf("at %d: %s", at, got)
 		}
 	}

@@ -104,7 +104,7 @@ func (f *File) growLocked(more int) error {
 	if err := f.backing.Truncate(offsetOf(count)); err != nil {
 		return err
 	}
-	// A crash may have kept entries of an earlier growth, but not its length.
+	// The new slots get their entries before the length counts them.
 	for page := (old + pageSlots - 1) / pageSlots; page*pageSlots < count; page++ {
 		if err := f.writePageLocked(page); err != nil {
 			return err
@@ -185,17 +185,7 @@ func (f *File) writePagesLocked() error {
 }
 
 func (f *File) writePageLocked(page int) error {
-	return f.writeCopies(f.encodePage(page), entryOffset(page*pageSlots))
-}
-
-func (f *File) encodePage(page int) []byte {
-	p := directio.AlignedBlock(blockBytes)
-	for slot := page * pageSlots; slot < min((page+1)*pageSlots, len(f.chunks)); slot++ {
-		if f.chunks[slot] != 0 {
-			putEntry(p[slot%pageSlots*entryBytes:], slot, f.chunks[slot])
-		}
-	}
-	return p
+	return f.writeCopies(encodePage(page, f.chunks), entryOffset(page*pageSlots))
 }
 
 func (f *File) writeLengthLocked() error {

@@ -75,6 +75,10 @@ func (c *container) growDirectories(found []diskmgr.Found) error {
 		if err != nil {
 			return err
 		}
+		if info, err := os.Stat(dir.File()); err == nil && info.Size() == f.Device.Bytes {
+			c.say("%s is a sparse file, so backup programs may copy all its %s. `ashlar disk convert --help` says how to shorten it.",
+				dir.File(), ashlar.FormatSize(info.Size()))
+		}
 		switch before, after, err := dir.Grow(c.env.capacity); {
 		case ashlar.Is(err, ashlar.Denied), ashlar.Is(err, ashlar.Invalid):
 			c.say("Warning: ASHLAR_CAPACITY is ignored: %v. Correct or remove it.", err)
