@@ -19,8 +19,10 @@ func (d *disks) adaptToDirectory(disk *diskmgr.Disk, opt *segment.Options) {
 		return
 	}
 	opt.Space = disk.Space()
-	_, err := os.Stat(d.copiedFile(opt.Disk))
-	opt.CopiedInUse = err == nil
+	if _, err := os.Stat(d.copiedFile(opt.Disk)); err == nil {
+		opt.CopiedInUse = true
+		d.copied.Store(true)
+	}
 	if d.cfg.Writers == 0 { // each writer reserves two segments, which a small disk would miss
 		opt.Writers = min(opt.Writers, max(1, int(disk.Label().Geometry.Segments()/64)))
 	}

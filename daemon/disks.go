@@ -38,6 +38,8 @@ import (
 // disks is the set of this host's disks: each slot is a device of the
 // configuration, opened as a disk with its log, or failed with a reason.
 type disks struct {
+	copied atomic.Bool // one of them was; see copied.go
+
 	cfg         *Config
 	cluster     ashlar.ClusterID
 	clusterName string

@@ -34,6 +34,9 @@ var copiers = []copier{
 	{"cp", `cp -r . "$BACKUP"`, `cp -r "$BACKUP/." . && chown -R 65532:65532 .`},
 	{"rsync", `rsync -a ./ "$BACKUP"`, `rsync -a "$BACKUP/" .`},
 	{"restic", `restic init && restic backup .`, `restic restore latest --target .`},
+	// These get the parts from moments that are several checkpoints apart.
+	{"disks-first", `mkdir "$BACKUP"; cp -a disks "$BACKUP"; cat; cp -a config state "$BACKUP"`, `cp -a "$BACKUP/." .`},
+	{"state-first", `mkdir "$BACKUP"; cp -a config state "$BACKUP"; cat; cp -a disks "$BACKUP"`, `cp -a "$BACKUP/." .`},
 }
 
 // backups restores copies of volumes, and follows only `ashlar recover`.
@@ -130,9 +133,12 @@ func (b *backup) shell(line, dir string) *exec.Cmd {
 
 // saveUnderLoad changes half of the keys meanwhile. It pauses the program, as if the volume were large.
 func (b *backup) saveUnderLoad(t *testing.T, save *exec.Cmd, s3 *minio.Client, r *rand.Rand) {
+	proceed, err := save.StdinPipe()
+	check(t, err)
 	check(t, save.Start())
 	ctx, saved := context.WithCancel(t.Context())
 	var load sync.WaitGroup
+	var checkpoint sync.Once
 	load.Go(func() {
 		for slice := 2 * time.Millisecond; ashlar.Sleep(ctx, slice) == nil; slice += slice / 5 {
 			_ = syscall.Kill(-save.Process.Pid, syscall.SIGSTOP) // it may have ended
@@ -141,12 +147,27 @@ func (b *backup) saveUnderLoad(t *testing.T, save *exec.Cmd, s3 *minio.Client, r
 				b.versions[key] = append(b.versions[key], change(t, s3, r, key))
 				time.Sleep(200 * time.Millisecond)
 			}
+			if slice > 15*time.Millisecond {
+				checkpoint.Do(func() { causeCheckpoints(t, s3) })
+			}
+			if slice > 20*time.Millisecond {
+				proceed.Close()
+			}
 			_ = syscall.Kill(-save.Process.Pid, syscall.SIGCONT)
 		}
 	})
 	_ = save.Wait() // it complains of files that change or vanish
 	saved()
 	load.Wait()
+}
+
+// causeCheckpoints writes to one shard until that has replaced its journal.
+func causeCheckpoints(t *testing.T, s3 *minio.Client) {
+	for range 300 {
+		if _, err := s3.PutObject(t.Context(), "photos", "busy", strings.NewReader(""), 0, minio.PutObjectOptions{DisableContentSha256: true}); err != nil {
+			t.Error(err)
+		}
+	}
 }
 
 // runRecover runs the command on a stopped volume, and again with the flag that it asks for.
@@ -190,11 +211,15 @@ func (b *backup) restoreTo(t *testing.T, volume string) {
 	case !b.running && strings.Contains(said, "--accept-data-loss"), code != 0 && (!b.running || code != 11):
 		t.Fatalf("exit code %d", code)
 	}
-	b.compare(t, s.run(t).healthy().s3("ADMIN", rootSecret), said)
+	c := s.run(t)
+	if code == 0 {
+		c.healthy()
+	}
+	b.compare(t, c.passes("/usr/bin/ashlar", "bucket", "list").s3("ADMIN", rootSecret), said)
 }
 
 func (b *backup) compare(t *testing.T, s3 *minio.Client, said string) {
-	named := 0
+	named, missing := 0, 0
 	for key, versions := range b.versions {
 		if b.running && strings.Contains(said, backupKey(key)) {
 			named++
@@ -208,9 +233,11 @@ func (b *backup) compare(t *testing.T, s3 *minio.Client, said string) {
 		case err == nil, minio.ToErrorResponse(err).Code == "NoSuchKey" && slices.Contains(versions, 0):
 		case !b.running || !strings.Contains(said, backupKey(key)):
 			t.Errorf("%s is missing, and was not named: %v", backupKey(key), err)
+		default:
+			missing++
 		}
 	}
-	t.Logf("%d of %d keys are named", named, backupKeys)
+	t.Logf("%s: %d of %d keys are named, and %d of those missing", t.Name(), named, backupKeys, missing)
 }
 
 // tarBytes is the length of a plain archive.

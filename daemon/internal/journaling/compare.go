@@ -225,6 +225,9 @@ func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 		if missing == nil {
 			missing = c.drained(ctx)
 		}
+		if missing == errNoCheckpoint && c.w.cfg.Copied && len(c.m.Hosts) == 1 {
+			missing = nil // the disks were copied before it was written, unless the listing finds a newer one
+		}
 	}
 	if c.sawMarker {
 		limit = surveyAll

@@ -229,12 +229,22 @@ func (s *session) startCheckpoint(ctx context.Context, view *replica.View) {
 				s.log.Warn("journal: a checkpoint failed, will retry", "after", s.checkpoint.pause(), "error", err)
 				s.head.OldExtents = append(s.head.OldExtents, x) // to delete what it has written
 			} else {
-				s.head.replace(x, weight)
+				s.replaceCheckpoint(x, weight)
 				s.head.Holders, s.verified.latest = holders, s.verified.earliest
 			}
 			s.touch(true)
 		}
 	})
+}
+
+// replaceCheckpoint leaves the journal of a copy's older disks to the orphan search. It has the only rows of the
+// content on those disks, to which a recovery can return the keys whose newer content is missing.
+func (s *session) replaceCheckpoint(x extent, weight uint64) {
+	before := s.head
+	s.head.replace(x, weight)
+	if before.Broken && s.w.cfg.Copied {
+		s.head.OldChanges, s.head.OldExtents = before.OldChanges, before.OldExtents
+	}
 }
 
 // startMap writes a cluster map. The name of its stripes depends only on session and epoch. So each attempt

@@ -56,6 +56,9 @@ type Config struct {
 	Changed func()
 	// HasSpace reports whether the cluster is known to have no full placement group.
 	HasSpace func(context.Context) bool
+	// Copied says that the host has started from files that were copied while it ran, so that its disks may be
+	// older than its rows.
+	Copied bool
 	// Missing queues a piece for repair.
 	Missing func(stripe.Missed)
 	Pool    *buffer.Pool

@@ -30,7 +30,7 @@
 // # Reading
 //
 // Of two valid headers or lengths the greater one holds, and of two valid entries the first with a chunk.
-// A chunk with two slots was being moved, and the lower one holds. A file that is shorter than its length says
+// A chunk with two slots was being moved, and the lower one holds. A file that is shorter than its first length says
 // was cut off, and is rejected.
 //
 // The table cannot be rebuilt: a chunk whose entry is lost in both copies reads as zeros.

@@ -93,15 +93,21 @@ func (f *File) extents(off, length int64) iter.Seq[extent] {
 	}
 }
 
-// ReadAt fills p. It never waits for a change of the tables.
+// readTries is how often a read is repeated before it waits for the moves.
+const readTries = 2
+
+// ReadAt fills p.
 func (f *File) ReadAt(p []byte, off int64) (int, error) {
-	for {
+	for range readTries {
 		before := f.releases.Load()
 		n, err := f.readOnce(p, off)
 		if f.releases.Load() == before {
 			return n, err
 		}
 	}
+	f.writing.RLock()
+	defer f.writing.RUnlock()
+	return f.readOnce(p, off)
 }
 
 func (f *File) readOnce(p []byte, off int64) (int, error) {

@@ -60,6 +60,9 @@ func (f *File) load() error {
 	one, _ := entry(both[0], 0)
 	other, _ := entry(both[1], 0)
 	count := cmp.Or(int(max(one, other)), int((length+ChunkBytes-1)/ChunkBytes))
+	if length < offsetOf(count) { // a copy may have read the second length after a growth
+		count = cmp.Or(int(one), count)
+	}
 	if length < offsetOf(count) {
 		return CutOff{length, offsetOf(count)}
 	}
