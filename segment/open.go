@@ -70,7 +70,7 @@ func Open(ctx context.Context, dev Device, opt Options) (*Log, error) {
 	}
 	if opt.Space != nil && !opt.ReadOnly {
 		l.discardFreed()
-		r.restoreHoles()
+		r.restoreHoles(ctx)
 	}
 	l.measureSpace(true)
 	l.start()
