@@ -150,6 +150,7 @@ type Member struct {
 	lis    net.Listener
 	peers  peers
 	moment *moments.Run
+	copied bool // its directory was copied while it ran
 
 	// blank: there was no state when the member started, and it joined no quorum.
 	blank   atomic.Bool
@@ -244,6 +245,7 @@ func (m *Member) open() (err error) {
 	if err := m.serveMetrics(); err != nil {
 		return err
 	}
+	m.copied = moments.Placement.CopiedInUse(m.cfg.Dir)
 	if m.moment, err = moments.Placement.Begin(m.cfg.Dir); err != nil { // the volume may be full
 		m.log.Warn("a backup that is restored over the member's directory may not be recognized", "error", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -50,6 +51,11 @@ func (m *Member) openState() error {
 	d, err := readDirectory(&m.cfg)
 	switch {
 	case err == nil:
+		if m.copied && len(d.Mark.Members) == 1 {
+			// The file may have been copied after the log. No member could rebuild this one, and the
+			// daemons compare its cluster map with the one on their disks.
+			_ = os.Remove(acknowledgedFile(&m.cfg))
+		}
 		m.acknowledged.load(&m.cfg)
 		d.Mark.Defect, d.Mark.Witnesses, d.Mark.Acknowledged = known.Reason, known.Witnesses, m.acknowledged.with(nil)
 		m.stored.Store(d.Mark)
