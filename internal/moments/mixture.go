@@ -51,7 +51,8 @@ func (s Service) Check(dir string) error {
 	if m == nil {
 		return err
 	}
-	return ashlar.E(s.name, "", ashlar.Denied, fmt.Errorf("%v. Nothing was changed: run `ashlar recover` to return to that backup", m))
+	return ashlar.E(s.name, "", ashlar.Denied, fmt.Errorf(
+		"%v. Nothing was changed. To return to that backup, run `ashlar recover`, with --state-dir if the configuration is not in /etc/ashlar", m))
 }
 
 func (s Service) find(dir string) (*Mixture, error) {

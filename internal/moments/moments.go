@@ -72,7 +72,7 @@ func (s Service) readInventory(dir string) (inv inventory, err error) {
 
 func (s Service) stamps(dir string) (names []string, err error) {
 	entries, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
 		return nil, nil
 	}
 	for _, e := range entries {

@@ -69,6 +69,7 @@ Exit code 3 means that it needs your consent or another step, and 11 that object
 	cmd.Flags().StringVar(&r.KeyringFile, "keyring", "", "`file` of encryption keys to check (default: keyring-file of gateway.toml)")
 	cmd.Flags().BoolVar(&r.AcceptMissingKeys, "accept-missing-keys", false, "continue although the keyring does not open everything")
 	cmd.Flags().StringArrayVar(&r.Backups, "backup", nil, "metadata backup `file` that may describe earlier content (default: the daily ones)")
+	cmd.Flags().StringArrayVar(&r.StateDirs, "state-dir", nil, "`directory` of a service that a backup was restored over (default: those in /etc/ashlar)")
 	cmd.AddCommand(recoverShardCommand(), recoverQuorumCommand(), recoverServeCommand())
 	return cmd
 }
@@ -120,8 +121,8 @@ func prepareRecovery(cmd *cobra.Command, r *local.Recovery) {
 			return
 		}
 		values := []string{flagValue(cmd, f.Name)}
-		if f.Name == "backup" {
-			values = r.Backups
+		if f.Value.Type() == "stringArray" {
+			values = f.Value.(pflag.SliceValue).GetSlice()
 		}
 		for _, value := range values {
 			r.Command += " --" + f.Name + "=" + ui.ShellWord(value)

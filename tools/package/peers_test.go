@@ -252,6 +252,29 @@ func (p *peers) form() {
 	p.t.Log(p.running[0].log())
 }
 
+func TestPeersReturnToArchives(t *testing.T) {
+	p, archives := newPeers(t), t.TempDir()
+	restartAfterTar := func(mode string) {
+		p.signal(syscall.SIGTERM, 0, 1, 2)
+		for i, s := range p.stores {
+			output(t, "tar", "-C", s.volume, mode, fmt.Sprint(archives, "/", i), ".")
+		}
+		p.start(0, 1, 2)
+	}
+	p.form()
+	restartAfterTar("-cf")
+	p.ready(0, 1, 2)
+	check(t, p.running[0].s3("ADMIN", rootSecret).RemoveObject(t.Context(), "photos", "large", minio.RemoveObjectOptions{}))
+	restartAfterTar("-xf")
+	p.probes("files of two moments", 0, 1, 2)
+	for i := range p.stores {
+		p.fails(i, "recover", 3, "in every other restored container")
+	}
+	p.ready(0, 1, 2)
+	p.succeeds(0, "recover")
+	p.verify(0)
+}
+
 func TestPeersMoveAndGrow(t *testing.T) {
 	p := newPeers(t)
 	p.form()

@@ -4,30 +4,31 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
-	"ashlar"
 	"ashlar/internal/moments"
 )
 
 // checkMoments keeps all services from starting on a volume that a backup was unpacked over. A container of a
 // cluster or with probes waits for `ashlar recover`, because a pod that has ended cannot run a command.
 func (c *container) checkMoments(ctx context.Context) error {
-	check := func() error {
-		return cmp.Or(moments.Daemon.Check(c.state(daemonService.name)), moments.Placement.Check(c.state(placementService.name)))
-	}
-	err := check()
-	if !ashlar.Is(err, ashlar.Denied) {
-		return err
-	}
-	if c.env.cluster == nil && c.env.probeListen == "" {
-		return denied("%w. Run the image once with the same options and the command `recover`", errors.Unwrap(err))
-	}
-	return c.waitFor(ctx, func() error { return errors.Unwrap(check()) }) // without its kind, which would end the wait
+	return c.waitFor(ctx, func() error {
+		found, err := moments.Find(c.state(daemonService.name), c.state(placementService.name))
+		switch {
+		case err != nil:
+			return denied("%w", err)
+		case len(found) == 0:
+			return nil
+		case c.env.cluster == nil && c.env.probeListen == "":
+			return denied("%v. Nothing was changed. To return to that backup, %s", found[0], seeRecover)
+		}
+		return fmt.Errorf("%v. To return to that backup, run `ashlar recover` in this container", found[0])
+	})
 }
 
 // checkReadable finds the files that root has restored without their owner. They would pass for damaged ones.

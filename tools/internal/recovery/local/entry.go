@@ -26,6 +26,16 @@ const dailyBackups = "/var/lib/ashlar/backup/*.bak"
 
 // OfServer recovers this server's cluster, or the one that Target names.
 func (r *Recovery) OfServer(ctx context.Context) (*recovery.Report, error) {
+	if len(r.StateDirs) > 0 {
+		return nil, r.returnStateDirs()
+	}
+	if r.Target.IsDev() {
+		hosts, _ := filepath.Glob(filepath.Join(r.Target.Dir, "hosts/*/state")) // the services name any that is missed
+		members, _ := filepath.Glob(filepath.Join(r.Target.Dir, "placement/*"))
+		if err := r.returnDirs(append(hosts, members...)); err != nil {
+			return nil, err
+		}
+	}
 	if r.Target.IsDev() || len(r.Target.Members) > 0 {
 		return r.ofCluster(ctx)
 	}
@@ -95,11 +105,30 @@ func (r *Recovery) returnToArchive() error {
 	if err := errors.Join(readIfThere("daemon", &host), readIfThere("placement", &member)); err != nil {
 		return err
 	}
-	mixtures, err := moments.Find(slices.DeleteFunc([]string{host.Dir, member.Dir}, func(dir string) bool { return dir == "" })...)
+	return r.returnDirs(slices.DeleteFunc([]string{host.Dir, member.Dir}, func(dir string) bool { return dir == "" }))
+}
+
+// returnStateDirs does so for services whose configuration is elsewhere, and returns the next step.
+func (r *Recovery) returnStateDirs() error {
+	if err := r.returnDirs(r.StateDirs); err != nil {
+		return err
+	}
+	advice := &recovery.Advice{
+		Problem: "no --state-dir has files of two moments",
+		Next:    "start the services, and run the command without --state-dir",
+	}
+	if r.returned {
+		advice.Problem = "the files are those of the archive now"
+	}
+	return advice
+}
+
+func (r *Recovery) returnDirs(dirs []string) error {
+	mixtures, err := moments.Find(dirs...)
 	if err != nil {
 		return err
 	}
-	if host.Dir != "" && moments.Daemon.CopiedInUse(host.Dir) {
+	if slices.ContainsFunc(dirs, moments.Daemon.CopiedInUse) {
 		r.Copied = true
 		r.Problem("These files were copied while the store ran, so changes from the time of the copy may be missing.")
 	}

@@ -35,6 +35,8 @@ type Recovery struct {
 	Target connect.Target
 	// KeyringFile overrides that of gateway.toml.
 	KeyringFile string
+	// StateDirs are those of services whose configuration is not in /etc/ashlar.
+	StateDirs []string
 	// Version is that of the program, for the services of a dev cluster.
 	Version string
 	// InContainer words the next steps for a container.
