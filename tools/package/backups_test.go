@@ -220,6 +220,8 @@ func (b *backup) restoreTo(t *testing.T, volume string) {
 
 func (b *backup) compare(t *testing.T, s3 *minio.Client, said string) {
 	named, missing := 0, 0
+	// Without their rows, keys cannot be named. The command must then have rejected the copy until it had consent.
+	lostRows := strings.Contains(said, "Loss: shard") && strings.Contains(said, "--accept-data-loss")
 	for key, versions := range b.versions {
 		if b.running && strings.Contains(said, backupKey(key)) {
 			named++
@@ -231,13 +233,13 @@ func (b *backup) compare(t *testing.T, s3 *minio.Client, said string) {
 		case err == nil && !slices.ContainsFunc(versions, func(v int) bool { return bytes.Equal(data, contentOf(v)) }):
 			t.Errorf("%s has content that it did not have during the backup", backupKey(key))
 		case err == nil, minio.ToErrorResponse(err).Code == "NoSuchKey" && slices.Contains(versions, 0):
-		case !b.running || !strings.Contains(said, backupKey(key)):
+		case !b.running || !lostRows && !strings.Contains(said, backupKey(key)):
 			t.Errorf("%s is missing, and was not named: %v", backupKey(key), err)
 		default:
 			missing++
 		}
 	}
-	t.Logf("%s: %d of %d keys are named, and %d of those missing", t.Name(), named, backupKeys, missing)
+	t.Logf("%s: %d of %d keys are named, and %d missing", t.Name(), named, backupKeys, missing)
 }
 
 // tarBytes is the length of a plain archive.
