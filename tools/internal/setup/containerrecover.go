@@ -52,15 +52,15 @@ func (c *container) recover(ctx context.Context, steps RecoverSteps, memberDamag
 		return err
 	}
 	prepare, err := c.diagnose(ctx, steps.Problem, memberDamaged)
-	if err == nil && ring != nil {
-		err = c.checkNoNewerCopy(ring)
-	}
 	if err != nil {
 		return err
 	}
 	dryRun := steps.Preview != nil
 	if dryRun && (prepare != nil || !c.hasMember()) {
 		return steps.Preview(ctx, c.diskPatterns())
+	}
+	if ring != nil { // this needs the record
+		prepare = append(prepare, func(context.Context) error { return c.checkNoNewerCopy(ring) })
 	}
 	if !dryRun {
 		adopt := func(context.Context) error { return c.adoptKeyring(ring) }

@@ -48,7 +48,7 @@ func (r *Recovery) OfServer(ctx context.Context) (*recovery.Report, error) {
 	if r.returned {
 		return nil, &recovery.Advice{
 			Problem: "the files are those of the archive now, and the services have to start with them",
-			Next:    "systemctl restart --no-block ashlar.target; then `" + r.Command + "` on every other restored server, and here again",
+			Next:    "systemctl restart ashlar-placement ashlar-daemon ashlar-gateway --no-block; then `" + r.Command + "` on every other restored server, and here again",
 		}
 	}
 	return r.ofCluster(ctx)
