@@ -58,7 +58,7 @@ func TestSlowLink(t *testing.T) {
 		p := newLinkedPair(t, "--setup-defaults")
 		p.east.insist(t, "site add other")
 		p.east.insist(t, "site status --check")
-		p.atAllRates(t, "site status", 100, 2, 10) // two lines at 100 Mbit/s at once would need more than two cores
+		p.atAllRates(t, "site status")
 	})
 	t.Run("replication", func(t *testing.T) {
 		p := newLinkedPair(t, "--setup-defaults")
@@ -74,7 +74,7 @@ func TestSlowLink(t *testing.T) {
 			}
 			return nil
 		})
-		p.atAllRates(t, "replication status "+linkBucket, 2, 10, 100)
+		p.atAllRates(t, "replication status "+linkBucket)
 	})
 	t.Run("clients", func(t *testing.T) {
 		p := newLinkedPair(t) // with the least memory for uploads: five stripes
@@ -218,9 +218,16 @@ func objectOf(t *testing.T, name any, size int) clustertest.Object {
 	return clustertest.Object{Key: key, Body: clustertest.Content(1, key, 0, size)}
 }
 
-func (p *linkedPair) atAllRates(t *testing.T, status string, rates ...int) {
+// fastLine lets one line at a time run at 100 Mbit/s, which takes a core.
+var fastLine sync.Mutex
+
+func (p *linkedPair) atAllRates(t *testing.T, status string) {
 	current := *linkEast == "" // an earlier sender need only deliver
-	for _, rate := range rates {
+	for _, rate := range []int{2, 10, 100} {
+		if rate == 100 { // the last one
+			fastLine.Lock()
+			t.Cleanup(fastLine.Unlock)
+		}
 		p.line.rate.Store(int64(rate) * mbit)
 		size := rate * mbit * int(*linkDuration/time.Second)
 		t.Run(fmt.Sprint(rate, "Mbit"), func(t *testing.T) {
