@@ -115,16 +115,19 @@ func TestWrongInputChangesNothing(t *testing.T) {
 	foreign, err := dev.DisksOf(other.Dir)
 	must(t, err)
 	must(t, os.Rename(foreign[0], disks[1]))
-	unchanged := func(code int, text string, args ...string) {
+	unchanged := func(code int, text string, args ...string) *process {
 		t.Helper()
 		before := modified(t, disks)
-		start(t, append([]string{"recover", "--dir", cfg.Dir}, args...)...).ends(t, code, text, "of another cluster")
+		p := start(t, append([]string{"recover", "--dir", cfg.Dir}, args...)...).ends(t, code, text, "of another cluster")
 		if _, err := os.Stat(filepath.Join(cfg.Dir, "placement")); err == nil || !maps.Equal(before, modified(t, disks)) {
 			t.Errorf("%v has written to a disk or started the quorum", args)
 		}
+		return p
 	}
 	unchanged(3, `has a different key under the name "dev"`, "--keyring", etc(other, "keyring"))
-	unchanged(0, `"outcome":"planned"`, "--dry-run", "--json")
+	if plan := unchanged(0, "Dry run", "--dry-run", "--json").report(t); plan.Outcome != "planned" || len(plan.Shards) == 0 {
+		t.Errorf("the dry run reports %+v", plan)
+	}
 	damageCheckpoints(t, disks[2:3])
 	unchanged(0, "Dry run", "--dry-run")
 	damageCheckpoints(t, disks[2:3]) // intact again

@@ -130,7 +130,7 @@ func TestQuorumFromOneMemberAndFromTheHosts(t *testing.T) {
 	}
 
 	erase(t, cfg.Dir, "placement/p[1245]")
-	statusSays(t, p.Members(), "ashlar recover quorum")
+	statusSays(t, p.Members(), "are lost, run `ashlar recover`")
 	left := start(t, "placement", "--config", etc(cfg, "p3.toml"))
 	statusSays(t, p.Members(), "`ashlar recover` on one that is left")
 	start(t, "recover", "quorum", "--config", etc(cfg, "p3.toml")).ends(t, 3, "p3 has epoch")
