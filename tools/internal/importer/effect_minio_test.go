@@ -32,10 +32,10 @@ func TestLifecycleEffects(t *testing.T) {
 		s.do("PUT", c.name, "")
 		s.versioning(c.name, "Enabled")
 		fill(c.name, "db/dump")
-		s.do("PUT", c.name+"|lifecycle", rulesXML(append(c.rules, ruleXML("scanned", "<Prefix>scanned/</Prefix>", afterFiveDays))...))
+		s.do("PUT", c.name+"|lifecycle", rulesXML(append(c.rules, ruleXML("scanned", "<Prefix>db/scanned-</Prefix>", afterFiveDays))...))
 	}
 	for round := range 2 { // the second scan has begun after the first one's deletions
-		key := fmt.Sprint("scanned/", round)
+		key := fmt.Sprint("db/scanned-", round) // beside the object, because a scan may skip a folder
 		for _, c := range ruleCases {
 			fill(c.name, key)
 		}
