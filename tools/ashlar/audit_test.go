@@ -50,6 +50,7 @@ account delete lab | ashlar:ManageAccount OK
 site add other | ashlar:ManageSites InvalidRequest
 site promote | ashlar:ManageSites InvalidRequest
 site conflicts --dismiss 0000000000000000 | ashlar:ManageSites InvalidRequest
+site deletions --keep-deleted 1d | ashlar:ManageSites InvalidRequest
 site remove | ashlar:ManageSites InvalidRequest
 class create COLD --code 2+1 | cluster:SetClass OK
 class set COLD --stripe-size 2MiB | cluster:SetClass OK

@@ -121,7 +121,7 @@ counts them and changes nothing, unless --deletions says what happens to them. W
 	timeout := cmd.Flags().Duration("timeout", 5*time.Minute, "maximum wait for the standby to catch up")
 	deletions := cmd.Flags().String("deletions", "", "apply the deletions that the standby delays, or keep those versions as conflicts (apply, keep)")
 	only := deletionFilterFlags(cmd)
-	acceptLoss := cmd.Flags().Bool("accept-data-loss", false, "destroy the deleted versions that --bucket, --since and --before do not keep")
+	acceptLoss := cmd.Flags().Bool("accept-data-loss", false, "accept the loss of the deleted versions that --bucket, --since and --before do not keep")
 	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, _ []string) error {
 		c.AcceptNotReady = *notReady
 		switch {

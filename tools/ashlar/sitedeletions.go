@@ -14,7 +14,7 @@ import (
 func deletionFilterFlags(cmd *cobra.Command) *replication.DeletionFilter {
 	filter, f := &replication.DeletionFilter{}, cmd.Flags()
 	f.StringArrayVar(&filter.Buckets, "bucket", nil, "only the deletions in this bucket; can be repeated")
-	f.Var(exactMomentFlag{momentFlag{&filter.Since}}, "since", "only the deletions from this time on, such as 2h or \"yesterday 14:00\"")
+	f.Var(exactMomentFlag{momentFlag{&filter.Since}}, "since", "only the deletions since this time or age, such as 2h or \"yesterday 14:00\"")
 	f.Var(exactMomentFlag{momentFlag{&filter.Before}}, "before", "only the deletions before this time")
 	return filter
 }
@@ -42,7 +42,7 @@ is returning then also abandons the unsent versions that it cannot read.`,
 	apply := f.Bool("apply", false, "destroy the versions now")
 	unreadable := f.Bool("unreadable", false, "with --apply, only versions whose content cannot be read")
 	delay := f.Duration("keep-deleted", 0, "set the standby's delay, also for the versions that it keeps already")
-	acceptLoss := f.Bool("accept-data-loss", false, "continue although the standby may have the last copy")
+	acceptLoss := f.Bool("accept-data-loss", false, "continue although the standby may have the only copy")
 	return onSite(cmd, true, func(ctx context.Context, c *sites.Command, _ []string) error {
 		switch setsDelay := f.Changed("keep-deleted"); {
 		case setsDelay && (*apply || !filter.All()):

@@ -167,7 +167,7 @@ func (a *arrival) repeatedBy(m *row.Object) bool {
 }
 
 // reportRepeated ends the merge of an arrival that the primary does not need. It is a conflict only
-// if both writes had conditions: two clients may then believe that they hold a lock.
+// if both writes had conditions: two clients may then assume that they hold a lock.
 func reportRepeated(ch *keytxn.Change, a *arrival, own *row.Object) error {
 	if !a.row.Replication.GetConditional() || !own.Replication.GetConditional() {
 		return storeerr.ErrIdle

@@ -166,7 +166,7 @@ func (h *history) run() {
 	h.heal()
 	h.observe()
 	h.finalSwitchOver()
-	h.heal() // a former primary that was once found damaged asks for a repair
+	h.heal()                    // a former primary that was once found damaged asks for a repair
 	time.Sleep(3 * time.Second) // for the caches
 	h.checkOutcome()
 	if h.rand.IntN(3) == 0 {

@@ -88,11 +88,11 @@ func (r *Run) Explain(err error) *Report {
 	text := err.Error()
 	rep.Problems = append(rep.Problems, text)
 	advice, isAdvice := errors.AsType[*Advice](err)
-	_, isRefusal := errors.AsType[Refusal](err)
+	_, rejected := errors.AsType[Refusal](err)
 	switch {
 	case isAdvice:
 		rep.Outcome, rep.Next = NeedsOperator, advice.Next
-	case !isRefusal && !ashlar.Is(err, ashlar.Denied):
+	case !rejected && !ashlar.Is(err, ashlar.Denied):
 		rep.Outcome, rep.Next = Failed, "correct that, and run `"+r.again()+"` again"
 	case strings.Contains(text, consentFlag) && r.alternative != "":
 		rep.Outcome, rep.Next = NeedsConsent, r.alternative+"; to accept the loss instead, run `"+r.Command+consentFlag+"`"
