@@ -55,7 +55,7 @@
 //	               audit.go (a request's record), auditroutes.go, tracing.go
 //	change feed    changefeed.go, search.go, inventory.go
 //	replication    replication.go, replicationstatus.go, replica.go (the receiving side),
-//	               sites.go (a standby site)
+//	               assemble.go (replicas sent in chunks), sites.go and siteoffers.go (a standby site)
 //
 // What is neither the server nor a route is below internal: certfile (certificates), tlsgather, ratelimit,
 // collectors (metrics), accesslog, delivery (of logs and inventories), auditexport and notifytarget.
