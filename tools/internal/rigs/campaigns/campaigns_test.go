@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -178,9 +179,12 @@ func TestAnInterruptedCampaignCleansUpAndHasNotPassed(t *testing.T) {
 			if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			ctx, cancel := context.WithCancel(t.Context())
+			// As in main. A background job inherits an ignored SIGINT, and would otherwise pass that on.
+			ctx, cancel := signal.NotifyContext(t.Context(), os.Interrupt)
+			defer cancel()
+			ctx, interrupt := context.WithCancel(ctx)
 			go func() {
-				defer cancel()
+				defer interrupt()
 				if _, err := os.ReadFile(pipe); err != nil {
 					t.Error(err)
 				}

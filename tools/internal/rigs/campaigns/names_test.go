@@ -12,7 +12,7 @@ import (
 const repository = "../../../.."
 
 var (
-	goTestFlags = []string{"p", "race", "run", "short", "skip", "tags", "timeout", "v"}
+	goTestFlags = []string{"p", "parallel", "race", "run", "short", "skip", "tags", "timeout", "v"}
 	// harnesses define flags for the tests that import them.
 	harnesses = []string{"tools/internal/rigs/clustertest", "tools/internal/rigs/manybuckets"}
 
