@@ -82,8 +82,9 @@ func TestManualHasTheDefaults(t *testing.T) {
 		"notify-queue-max":   source(t, "s3gw/store/*.go", `queueMaxDefault += (.*)`),
 		"replication.region": "us-east-1", "replication.plain-http": false, "replication.delete-versions": false,
 		"replication.only-allowed-destinations": false, "replication.lifecycle-markers": false, "replication.verbatim-keys": false,
-		"replication.requests": source(t, "s3gw/replication/replicator/target.go", `requestsDefault = (.*)`),
-		"object-ownership":     s3.OwnerEnforced, "answers": s3gw.AnswersAWS, "console-mode": source(t, "s3gw/console/mode.go", `ModeStatus = (.*)`), "vault.mount": source(t, "s3gw/transit/transit.go", `cfg.Mount = (.*)`),
+		"replication.bytes-per-second": 0,
+		"replication.requests":         source(t, "s3gw/internal/transfer/link.go", `RequestsDefault = (.*)`),
+		"object-ownership":             s3.OwnerEnforced, "answers": s3gw.AnswersAWS, "console-mode": source(t, "s3gw/console/mode.go", `ModeStatus = (.*)`), "vault.mount": source(t, "s3gw/transit/transit.go", `cfg.Mount = (.*)`),
 	}}
 	for key, name := range map[string]string{"oidc.label": "label", "oidc.username-claim": "usernameClaim", "oidc.groups-claim": "groupsClaim", "ldap.username-attribute": "usernameAttribute",
 		"sign-on.check-every": "checkEvery", "sign-on.revoke-within": "revokeWithin", "sign-on.key-lifetime": "keyLifetime"} {

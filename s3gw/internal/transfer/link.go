@@ -30,7 +30,8 @@ import (
 const (
 	// RequestsDefault is the usual bound on the requests of a Link. At least requestsMin may run, so that
 	// the link is not idle while one waits for its response.
-	RequestsDefault, requestsMin = 32, 2
+	RequestsDefault = 32
+	requestsMin     = 2
 	// BytesPerSecondMin is the lowest bandwidth limit. It keeps each request above a gateway's minimum rate.
 	BytesPerSecondMin = 64_000
 
