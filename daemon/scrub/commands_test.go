@@ -32,7 +32,7 @@ func TestCommandsAmongOtherEvents(t *testing.T) {
 			readAfter := func(pause time.Duration) int {
 				time.Sleep(pause)
 				synctest.Wait()
-				return len(log.verified)
+				return len(log.verifiedSoFar())
 			}
 			restart()
 			started := 0
@@ -59,8 +59,8 @@ func TestCommandsAmongOtherEvents(t *testing.T) {
 			}
 			end := readAfter(max(time.Until(command.PausedUntil), 0) + 3*scriptedSegments*time.Second)
 			for i := range scriptedSegments {
-				if !slices.Contains(log.verified[started:end], i) {
-					t.Fatalf("seed %d: the segments since the start are %v", seed, log.verified[started:end])
+				if !slices.Contains(log.verifiedSoFar()[started:end], i) {
+					t.Fatalf("seed %d: the segments since the start are %v", seed, log.verifiedSoFar()[started:end])
 				}
 			}
 			end = readAfter(time.Hour)

@@ -131,6 +131,18 @@ func (p *position) oldest() time.Time {
 	return oldest
 }
 
+// growTo continues the pass on a disk that may have grown. Its parts shift then, so each counts as old as the oldest.
+func (p *position) growTo(segments int) {
+	if segments == p.Segments {
+		return
+	}
+	oldest := p.oldest()
+	for i := range p.Read {
+		p.Read[i] = oldest
+	}
+	p.Segments = segments
+}
+
 func (d *disk) path() string { return filepath.Join(d.cfg.Dir, d.disk.ID.String()+".json") }
 
 // load reads the position of the disk, or begins anew.
@@ -145,6 +157,7 @@ func (d *disk) load() *position {
 		if p.Pass.After(now.Add(d.cfg.Period)) {
 			p.Pass = now // the period was longer
 		}
+		p.growTo(segments)
 		return p
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -176,7 +189,7 @@ func (p *position) check(id ashlar.DiskID, segments int, now time.Time) error {
 		return fmt.Errorf("version %d, this is %d", p.Version, positionVersion)
 	case p.Disk != id:
 		return fmt.Errorf("it is that of disk %v", p.Disk)
-	case p.Segments != segments:
+	case p.Segments > segments || p.Segments < 1:
 		return fmt.Errorf("it is that of a disk with %d segments, this one has %d", p.Segments, segments)
 	case p.Next < 0 || p.Next > p.Segments || len(p.Waiting) > waitingMax:
 		return fmt.Errorf("segment %d of %d, %d pieces wait", p.Next, p.Segments, len(p.Waiting))

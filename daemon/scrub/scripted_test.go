@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -30,6 +31,7 @@ type scripted struct {
 	bad []segment.Key
 	// fail returns the error of a call: verify, stat, describe, read 0 or read 1.
 	fail     func(call string, key segment.Key) error
+	mu       sync.Mutex // guards verified while a Scrubber runs
 	verified []int
 	unwell   bool
 	reports  []stripe.Missed
@@ -40,11 +42,19 @@ func (s *scripted) Usage() segment.Usage {
 }
 
 func (s *scripted) VerifyPaced(_ context.Context, i int, pace func(int)) (segment.Report, error) {
+	s.mu.Lock()
 	s.verified = append(s.verified, i)
+	s.mu.Unlock()
 	if pace(scriptedBytes); i != 1 {
 		return segment.Report{Bytes: scriptedBytes}, nil
 	}
 	return segment.Report{Bytes: scriptedBytes, Bad: s.bad}, s.fail("verify", segment.Key{})
+}
+
+func (s *scripted) verifiedSoFar() []int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.verified)
 }
 
 func (s *scripted) Stat(key segment.Key) (segment.Info, error) {
@@ -317,5 +327,23 @@ func TestDamageIsLoggedOnceWithItsPlace(t *testing.T) {
 	finishPass(t, d)
 	if text := log.String(); strings.Count(text, "not what was written") != 1 || !strings.Contains(text, "segment=3 offset=4096") {
 		t.Error(text)
+	}
+}
+
+type grownLog struct{ *scripted }
+
+func (grownLog) Usage() segment.Usage { return segment.Usage{SegmentsTotal: scriptedSegments + 1} }
+
+func TestAGrownDiskKeepsItsHistory(t *testing.T) {
+	s, d := newScripted(t, 1)
+	s.failing("read 0", errRot)
+	before := finishPass(t, d)
+	d = newDisk(d.cfg, Disk{Log: grownLog{s}})
+	if after := *d.status.Load(); after != before {
+		t.Errorf("%+v has become %+v", before, after)
+	}
+	finishPass(t, d)
+	if !slices.Contains(s.verified, scriptedSegments) {
+		t.Errorf("the added segment is not among %v", s.verified)
 	}
 }

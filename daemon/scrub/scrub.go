@@ -33,7 +33,7 @@
 // DIR/<disk id>.json says how far the pass has come, when the last one ended,
 // when each 1/256 of the disk was last read to its end, and what waits. It is
 // replaced atomically, at most once a second while segments pass. Lost, damaged
-// or of another number of segments, it is begun anew.
+// or of a larger disk, it is begun anew.
 package scrub
 
 import (
