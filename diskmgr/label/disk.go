@@ -81,6 +81,10 @@ func ReadAny(dev blockdev.IO, first int) (Label, error) {
 	for n := 0; n < Copies && s.Sound == 0; n++ {
 		i := (first + n) % Copies
 		s.look(i, at[i])
+		if s.Sound > 0 && s.best.Places()[i] != at[i] { // the device has grown, perhaps over another disk
+			l, _, err := Read(dev)
+			return l, err
+		}
 	}
 	l, _, err := s.result()
 	return l, err
@@ -113,6 +117,7 @@ func (s *scan) look(i int, off int64) {
 		s.newer = err
 	case err != nil:
 		s.Damaged = append(s.Damaged, err)
+	case s.Sound > 0 && l.Disk != s.best.Disk && l.Places()[i] != off: // left by an earlier user of added space
 	case s.Sound == 0 || l.Sequence > s.best.Sequence:
 		s.Older += s.Sound
 		s.best, s.Sound = l, 1

@@ -252,6 +252,24 @@ func TestAGrownDeviceKeepsItsTrailingCopies(t *testing.T) {
 	}
 }
 
+// A logical volume is extended by the space of a deleted one.
+func TestADeviceThatGrowsOverAnotherDiskKeepsItsLabel(t *testing.T) {
+	dev, deleted := newSim(simBytes), newSim(simBytes)
+	own, other := minimal(), next(minimal())
+	other.Disk[0]++
+	written(t, dev, own)
+	written(t, deleted, other)
+	dev.medium = append(dev.medium[:own.Geometry.Device], deleted.medium...)
+	if got, found, err := Read(dev); err != nil || got != own || found.Sound != Copies {
+		t.Errorf("disk %v, %+v, %v", got.Disk, found, err)
+	}
+	for first := range Copies {
+		if got, err := ReadAny(dev, first); err != nil || got != own {
+			t.Errorf("from copy %d on: disk %v, %v", first, got.Disk, err)
+		}
+	}
+}
+
 func TestWipeLeavesZerosAtBothEnds(t *testing.T) {
 	dev := newSim(simBytes)
 	for i := range dev.medium {

@@ -80,6 +80,8 @@
 // is the label; of two with the same sequence, the lower place. Copies 2 and 3
 // are looked for at the end of the device as it is now and, if a leading copy
 // gives another D, at that D too, so that a device that has grown keeps them.
+// Added space may end with the copies of another disk, whose D is not that of the
+// device. They do not count beside a leading copy.
 //
 // # Writing
 //
