@@ -109,12 +109,12 @@ func (h *Host) moves() health.Moves {
 	r.Filled = append(r.Filled, h.roll.Filled(h.repairsWait)...)
 	r.Compares = true
 	r.Compared, r.ComparedAt = h.roll.Compared(h.repairsWait)
-	r.Listed = r.Listed.Plus(h.roll.Listed())
+	r.Listed.Add(h.roll.Listed())
 	if q := h.repairs.Load(); q != nil {
 		stats := q.Stats()
 		r.Done += stats.Bytes
 		r.PiecesDone += stats.Repaired
-		r.Listed.Left = r.Listed.Left.Plus(q.Left())
+		r.Listed.Add(q.Left())
 	}
 	return r
 }

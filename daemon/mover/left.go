@@ -14,7 +14,7 @@ func (v *Mover) listedLocked(m *topology.Map) (all health.Listed) {
 		for _, f := range m.Groups[p.group].Fills {
 			_, copied := v.mu.copied[localPosition{p, f.Position}]
 			if m.Disks[f.From].ID == p.disk && m.Live(f.From) && !copied {
-				all = all.Plus(health.Listed{Positions: 1, Left: j.left})
+				all.Count(m, p.group, f.Position, 1, j.left)
 			}
 		}
 	}

@@ -286,7 +286,9 @@ func (v *Mover) Moves() health.Moves {
 		}
 	}
 	r.Listed = v.listedLocked(m)
-	r.Listed.Positions += float64(len(r.Filled))
+	for _, f := range r.Filled {
+		r.Listed.Count(m, f.Group, f.Position, 1, health.Work{})
+	}
 	return r
 }
 

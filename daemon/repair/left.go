@@ -6,7 +6,7 @@ import (
 )
 
 // Left returns the queued pieces of positions that are being filled.
-func (q *Queue) Left() (left health.Work) {
+func (q *Queue) Left() (left health.Listed) {
 	m := q.cfg.Maps()
 	if !m.Formed() || !m.Filling() {
 		return left
@@ -14,11 +14,11 @@ func (q *Queue) Left() (left health.Work) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for id, j := range q.mu.stripes {
-		_, g := m.Group(id)
+		group, g := m.Group(id)
 		for _, f := range g.Fills {
 			if j.missing[f.Position] {
-				left.Pieces++
-				left.Bytes += uint64(ec.NewLayout(j.missed.Code, int(j.missed.StripeBytes)).PieceBytes())
+				bytes := ec.NewLayout(j.missed.Code, int(j.missed.StripeBytes)).PieceBytes()
+				left.Count(m, group, f.Position, 0, health.Work{Bytes: uint64(bytes), Pieces: 1})
 			}
 		}
 	}

@@ -10,13 +10,24 @@ import (
 
 // Listed returns this host's share of the rebuilds, as far as it is listed and not yet queued for repair.
 func (r *Roll) Listed() (all health.Listed) {
+	m := r.cfg.Maps()
+	if !m.Formed() {
+		return all
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, f := range r.mu.fills {
-		all.Positions += f.listed
+	sharing := map[*backlog][]fillKey{}
+	for key, f := range r.mu.fills {
+		all.Count(m, key.Group, key.Position, f.listed, health.Work{})
+		if f.backlog.openLocked() {
+			sharing[f.backlog] = append(sharing[f.backlog], key)
+		}
 	}
-	for b := range r.backlogsLocked() {
-		all.Left = all.Left.Plus(health.Work{Bytes: b.bytes, Pieces: uint64(b.unqueued)})
+	for b, keys := range sharing {
+		n := uint64(len(keys))
+		for _, key := range keys {
+			all.Count(m, key.Group, key.Position, 0, health.Work{Bytes: b.bytes / n, Pieces: uint64(b.unqueued) / n})
+		}
 	}
 	return all
 }

@@ -176,7 +176,7 @@ type DiskCells struct {
 // Cells formats the row. moves is what NewDiskTable was given.
 func (r *DiskRow) Cells(moves *Progress, now time.Time) (c DiskCells) {
 	if r.Movement != "" {
-		c.Rebuild = r.Movement + moves.share()
+		c.Rebuild = r.Movement + r.progress(moves)
 	}
 	if !r.Current {
 		return c
@@ -205,14 +205,15 @@ func (r *DiskRow) Cells(moves *Progress, now time.Time) (c DiskCells) {
 	return c
 }
 
-// share is the progress of all rebuilds and moves together, because hosts do not count it by disk.
-func (p *Progress) share() string {
+// progress is the text that follows Movement.
+func (r *DiskRow) progress(moves *Progress) string {
 	switch {
-	case p == nil:
-	case p.Stalled != "" || p.FullTarget != "":
+	case r.MovesPaused:
+		return ", paused"
+	case moves != nil && (moves.Stalled != "" || moves.FullTarget == r.Name):
 		return ", stalled"
-	case p.BytesLeft > 0:
-		return fmt.Sprintf(" %d%%", p.BytesDone*100/(p.BytesDone+p.BytesLeft))
+	case r.BytesLeft > 0:
+		return ", " + Size(r.BytesLeft) + " left"
 	}
 	return ""
 }

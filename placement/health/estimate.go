@@ -31,6 +31,39 @@ func (t *seats) unlisted(m *topology.Map, f Facts) Work {
 	return Work{}
 }
 
+// diskWork is one disk's part of the rebuilds and moves.
+type diskWork struct {
+	bytesLeft uint64
+	paused    bool
+}
+
+// workByDisk divides the work that no host has counted equally among the positions that it belongs to.
+func (t *seats) workByDisk(m *topology.Map, f Facts) []diskWork {
+	all := make([]diskWork, len(m.Disks))
+	if t.filling == 0 {
+		return all
+	}
+	var perUnlisted float64
+	if unlisted := float64(t.filling) - f.Moves.Listed.Positions; unlisted > 0 {
+		perUnlisted = float64(t.unlisted(m, f).Bytes) / unlisted
+	}
+	for i := range all {
+		positions, listed := float64(t.from[i]+t.to[i]), f.Moves.Listed.Disks[topology.DiskNum(i)]
+		if positions > 0 {
+			all[i] = diskWork{listed.Bytes + uint64(max(positions-listed.Positions, 0)*perUnlisted), m.Settings.MovesPaused}
+		}
+	}
+	for _, g := range m.Groups {
+		for _, fill := range g.Fills {
+			if !m.Live(fill.From) { // a pause stops no rebuild
+				all[fill.From].paused = false
+				all[g.Disks[fill.Position]].paused = false
+			}
+		}
+	}
+	return all
+}
+
 // perPosition estimates how much of what the disks hold belongs to one position that is being filled. A previous
 // disk that is offline counts as an average one.
 func (t *seats) perPosition(m *topology.Map, holds func(topology.DiskNum) uint64) float64 {

@@ -58,6 +58,10 @@ type Disk struct {
 	ScrubPausedUntil time.Time `json:"scrub_paused_until,omitzero"`
 	// GroupsArriving counts the placement groups whose pieces are being rebuilt on it or moved to it.
 	GroupsArriving int `json:"groups_arriving,omitempty"`
+	// BytesLeft have yet to be rebuilt or moved, from it or to it. It is 0 if that is not known.
+	BytesLeft uint64 `json:"bytes_left,omitempty"`
+	// MovesPaused says that all of that waits for `ashlar moves resume`.
+	MovesPaused bool `json:"moves_paused,omitempty"`
 }
 
 // DiskLatency is the mean duration of a disk's recent requests, and 0 if it has had none of a kind.
@@ -88,10 +92,12 @@ func Hosts(m *topology.Map, f Facts) []Host {
 			all[i].ForgottenShard = ashlar.ShardID(held - 1)
 		}
 	}
-	for i := range m.Disks {
+	for i, work := range t.workByDisk(m, f) {
 		if t.counted(m, f, i) {
 			h := &all[at[m.Disks[i].Host]]
-			h.Disks = append(h.Disks, t.disk(m, f, i))
+			d := t.disk(m, f, i)
+			d.BytesLeft, d.MovesPaused = work.bytesLeft, work.paused
+			h.Disks = append(h.Disks, d)
 		}
 	}
 	for _, d := range f.UnusedDevices {

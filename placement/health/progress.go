@@ -16,6 +16,9 @@ const stalledAfter = 2 * time.Minute
 // stalledByFullAfter is that time when a host reports failures and a target is full.
 const stalledByFullAfter = 10 * time.Second
 
+// movesPaused is Progress.Stalled after `ashlar moves pause`.
+const movesPaused = "moves are paused"
+
 // Progress describes the rebuilds and moves that are running. Fields are only ever added.
 type Progress struct {
 	// Rebuilding names the offline disks whose pieces are rebuilt on others, and Moving those whose
@@ -169,7 +172,7 @@ func stalled(m *topology.Map, f Facts, p *Progress) (why, remedy string) {
 	case f.Moves.Older != "":
 		return f.Moves.Older + " runs an older release", "upgrade " + f.Moves.Older
 	case m.Settings.MovesPaused && len(p.Rebuilding) == 0:
-		return "moves are paused", "ashlar moves resume"
+		return movesPaused, "ashlar moves resume"
 	}
 	long := f.Moves.Idle >= stalledAfter
 	switch {
@@ -270,6 +273,9 @@ func (p *Progress) String() string {
 		left = "about " + Size(p.BytesLeft) + " left"
 	}
 	switch {
+	case p.Stalled == movesPaused:
+		fmt.Fprintf(&b, "%s; %s", left, p.Stalled)
+		return b.String()
 	case p.Stalled != "":
 		fmt.Fprintf(&b, "stalled, %s: %s", left, p.Stalled)
 		return b.String()

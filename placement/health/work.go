@@ -1,6 +1,9 @@
 package health
 
-import "ashlar"
+import (
+	"ashlar"
+	"ashlar/placement/topology"
+)
 
 // These fit rebuilds and moves on the model of a hard disk with 8 ms and 200 MB/s. The tests in
 // daemon/internal/rebuildtest keep them true.
@@ -30,7 +33,42 @@ type Listed struct {
 	// Positions were counted. Hosts that share the rebuild of one each report their fraction.
 	Positions float64
 	Left      Work
+	// Disks has each position twice: for its previous disk, and for its new one.
+	Disks map[topology.DiskNum]DiskListed
 }
 
-// Plus returns the sum.
-func (l Listed) Plus(m Listed) Listed { return Listed{l.Positions + m.Positions, l.Left.Plus(m.Left)} }
+// DiskListed is the part of Listed that leaves a disk or arrives on it.
+type DiskListed struct {
+	Positions float64
+	Bytes     uint64
+}
+
+// Count adds a fraction of a position, and work that is left for it. The map may be newer than the count.
+func (l *Listed) Count(m *topology.Map, group ashlar.GroupID, position uint8, fraction float64, left Work) {
+	l.Add(Listed{Positions: fraction, Left: left})
+	part := DiskListed{fraction, left.Bytes}
+	if part == (DiskListed{}) || int(group) >= len(m.Groups) {
+		return
+	}
+	if f := m.Groups[group].Fill(int(position)); f != nil {
+		l.addDisk(f.From, part)
+		l.addDisk(m.Groups[group].Disks[position], part)
+	}
+}
+
+// Add adds another count.
+func (l *Listed) Add(other Listed) {
+	l.Positions += other.Positions
+	l.Left = l.Left.Plus(other.Left)
+	for n, part := range other.Disks {
+		l.addDisk(n, part)
+	}
+}
+
+func (l *Listed) addDisk(n topology.DiskNum, part DiskListed) {
+	if l.Disks == nil {
+		l.Disks = map[topology.DiskNum]DiskListed{}
+	}
+	sum := l.Disks[n]
+	l.Disks[n] = DiskListed{sum.Positions + part.Positions, sum.Bytes + part.Bytes}
+}

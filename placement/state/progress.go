@@ -159,7 +159,7 @@ func (s *Machine) moveFacts() health.MoveFacts {
 		if mem.moves.PiecesDone == 0 && mem.moves.Done > 0 {
 			f.OlderRate += bytes
 		}
-		f.Listed = f.Listed.Plus(mem.moves.Listed)
+		f.Listed.Add(mem.moves.Listed)
 		if mem.moves.Stalled != "" {
 			f.Stalled = append(f.Stalled, health.Stalled{Host: h.Name, Why: mem.moves.Stalled})
 		}

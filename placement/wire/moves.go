@@ -38,7 +38,27 @@ func FromMoves(m health.Moves) *Moves {
 		BytesDone: m.Done, BytesLeft: m.Left, Stalled: m.Stalled, Filled: fromFilled(m.Filled),
 		Compares: m.Compares, Compared: fromFilled(m.Compared), ComparedAt: uint64(m.ComparedAt),
 		PiecesDone: m.PiecesDone, ListedPositions: m.Listed.Positions, ListedBytes: m.Listed.Left.Bytes, ListedPieces: m.Listed.Left.Pieces,
+		ListedDisks: fromListedDisks(m.Listed.Disks),
 	}
+}
+
+func fromListedDisks(disks map[topology.DiskNum]health.DiskListed) map[uint32]*DiskListed {
+	w := make(map[uint32]*DiskListed, len(disks))
+	for n, d := range disks {
+		w[uint32(n)] = &DiskListed{Positions: d.Positions, Bytes: d.Bytes}
+	}
+	return w
+}
+
+func toListed(w *Moves) health.Listed {
+	l := health.Listed{Positions: w.GetListedPositions(), Left: health.Work{Bytes: w.GetListedBytes(), Pieces: w.GetListedPieces()}}
+	if len(w.GetListedDisks()) > 0 {
+		l.Disks = map[topology.DiskNum]health.DiskListed{}
+	}
+	for n, d := range w.GetListedDisks() {
+		l.Disks[topology.DiskNum(n)] = health.DiskListed{Positions: d.GetPositions(), Bytes: d.GetBytes()}
+	}
+	return l
 }
 
 func fromFilled(all []health.Filled) (w []*Filled) {
@@ -57,7 +77,7 @@ func ToMoves(w *Moves) *health.Moves {
 		Done: w.GetBytesDone(), Left: w.GetBytesLeft(), Stalled: w.GetStalled(), Filled: toFilled(w.GetFilled()),
 		Compares: w.GetCompares(), Compared: toFilled(w.GetCompared()), ComparedAt: ashlar.Epoch(w.GetComparedAt()),
 		PiecesDone: w.GetPiecesDone(),
-		Listed:     health.Listed{Positions: w.GetListedPositions(), Left: health.Work{Bytes: w.GetListedBytes(), Pieces: w.GetListedPieces()}},
+		Listed:     toListed(w),
 	}
 }
 

@@ -211,6 +211,7 @@ func TestSmartSurvives(t *testing.T) {
 // TestMovesSurvive sends what a host says of its moves, and tells an older host apart.
 func TestMovesSurvive(t *testing.T) {
 	want := health.Moves{Done: 1, Left: 2, Stalled: "full", Filled: []health.Filled{{Group: 3, Position: 4, Since: 5}}}
+	want.Listed.Disks = map[topology.DiskNum]health.DiskListed{6: {Positions: 0.5, Bytes: 7}}
 	if got := ToMoves(FromMoves(want)); !reflect.DeepEqual(*got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

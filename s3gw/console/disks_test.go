@@ -20,6 +20,7 @@ func TestDisksByServer(t *testing.T) {
 	}
 	failed := &f.hosts[1].Disks[7]
 	failed.State, failed.Code, failed.Why, failed.Errors = "failed", health.DiskFailed, "it is dead", health.DiskErrors{Read: 1, Write: 2, Checksum: 3}
+	failed.BytesLeft = 9
 	f.status.Moves, f.status.Scrub = &health.Progress{Rebuilding: []string{failed.Name}, BytesDone: 1, BytesLeft: 1}, &health.Scrub{Paused: 2}
 	check := func(path string, rows int, inOrder ...string) {
 		t.Helper()
@@ -34,7 +35,7 @@ func TestDisksByServer(t *testing.T) {
 			}
 		}
 	}
-	check("/disks", 1, "7500 disks: 1 failed, 7499 healthy", "paused on 2 disks", "show all", "1/2/3", "rebuilding 50%", "it is dead", "/disks?host=h374")
+	check("/disks", 1, "7500 disks: 1 failed, 7499 healthy", "paused on 2 disks", "show all", "1/2/3", "rebuilding, 9 B left", "it is dead", "/disks?host=h374")
 	check("/disks?host=h1", 20, ">h1/d07<", ">h1/d00<", "25%")
 	f.hosts = f.hosts[:2]
 	check("/disks", 40, ">h1/d07<", ">h1/d19<", ">h0/d00<")

@@ -17,8 +17,8 @@ func diskStatusCommand() *cobra.Command {
 
 PLACE is the zone, the rack and the drive bay. READ, WRITE and CKSUM count the errors since
 "ashlar disk clear". R/W/F is the mean latency of reads, writes and flushes, in the last 30
-seconds that had any. SCRUB is the end of the last full pass. REBUILD is the progress of all
-rebuilds and moves together. A dash stands for what is not known now.
+seconds that had any. SCRUB is the end of the last full pass. REBUILD is what has yet to be
+rebuilt or moved, from the disk or to it. A dash stands for what is not known now.
 
 With more than 48 disks, it lists the first faulty ones and sums up the others by host. Name
 hosts or disks, or add --all, to see every row. --json always has every row.`,

@@ -22,6 +22,16 @@ func workOf(all []arrival) (w health.Work) {
 	return w
 }
 
+// listsOneMove reports whether exactly that is left: in total, for one source, and for one target.
+func listsOneMove(l health.Listed, positions float64, left health.Work) bool {
+	for _, d := range l.Disks {
+		if d != (health.DiskListed{Positions: positions, Bytes: left.Bytes}) {
+			return false
+		}
+	}
+	return len(l.Disks) == 2 && l.Positions == positions && l.Left == left
+}
+
 func TestHostsCountWhatIsLeft(t *testing.T) {
 	for state, pieces := range map[topology.DiskState]int{topology.DiskUp: 500, topology.DiskOut: 5000} { // more than repair queues
 		synctest.Test(t, func(t *testing.T) {
@@ -42,11 +52,11 @@ func TestHostsCountWhatIsLeft(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			got, done := r.listed(), len(r.await(1))
 			close(resume)
-			if want := (health.Listed{Positions: groups, Left: workOf(r.await(pieces)[done:])}); got != want {
+			if want := workOf(r.await(pieces)[done:]); !listsOneMove(got, groups, want) {
 				t.Errorf("from a disk that is %v: %+v, want %+v", state, got, want)
 			}
 			time.Sleep(time.Second)
-			if got := r.listed(); got != (health.Listed{Positions: groups}) {
+			if got := r.listed(); !listsOneMove(got, groups, health.Work{}) {
 				t.Errorf("from a disk that is %v, in the end: %+v", state, got)
 			}
 		})

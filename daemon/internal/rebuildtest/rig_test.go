@@ -233,7 +233,10 @@ func (r *rig) start() {
 			}
 		}
 		r.listed = func() health.Listed {
-			return moves.Moves().Listed.Plus(roll.Listed()).Plus(health.Listed{Left: q.Left()})
+			all := moves.Moves().Listed
+			all.Add(roll.Listed())
+			all.Add(q.Left())
+			return all
 		}
 		running.Go(func() { moves.Run(ctx) })
 		running.Go(func() {

@@ -77,6 +77,7 @@ func TestFaultyDisksComeFirst(t *testing.T) {
 	c.m.Disks[11].State, c.m.Disks[1].ScrubPausedUntil = topology.DiskOut, time.Now().Add(time.Hour)
 	c.m.Groups[11] = topology.Group{Disks: []topology.DiskNum{0}, Fills: []topology.Fill{{From: 11}}}
 	c.status.Moves = &health.Progress{Rebuilding: []string{"h3/d02"}, BytesDone: 2, BytesLeft: 3}
+	c.facts.Moves.Listed.Count(c.m, 11, 0, 1, health.Work{Bytes: 3})
 	c.report(11, func(f *health.DiskFacts) {
 		f.Reason, f.Errors = "dead\n\x1b[2J", health.DiskErrors{Read: 1, Write: 2, Checksum: 3}
 	})
@@ -85,14 +86,32 @@ func TestFaultyDisksComeFirst(t *testing.T) {
 	c.report(2, func(f *health.DiskFacts) { f.Scrub.Hurried, f.Scrub.Percent = true, 7 })
 	wantInOrder(t, c.print(t, c.hosts(), false),
 		"12 disks: 1 failed, 1 smart-warning, 1 bad-sectors, 3 host-down, 6 healthy",
-		"h3/d02 failed z/r bay 2 S11 1.0 TiB – 1 2 3 – ok 31°C – rebuilding 40%", "h3/d01 smart-warning", "failing 31°C", "h3/d00 bad-sectors",
+		"h3/d02 failed z/r bay 2 S11 1.0 TiB – 1 2 3 – ok 31°C – rebuilding, 3 B left", "h3/d01 smart-warning", "failing 31°C", "h3/d00 bad-sectors",
 		"h1/d00 host-down z/r bay 0 S3 1.0 TiB – – – – – – – – h1/d01",
-		"h0/d00 healthy z/r bay 0 S0 1.0 TiB 25% 0 0 0 8.0/0.12/– ok 31°C 3 days ago receiving 40%", "3 days ago, paused", "running 7%",
+		"h0/d00 healthy z/r bay 0 S0 1.0 TiB 25% 0 0 0 8.0/0.12/– ok 31°C 3 days ago receiving, 3 B left", "3 days ago, paused", "running 7%",
 		`h3/d02: dead\n\x1b[2J`, "h3/d01: worn", "An older release runs on h2.")
 	wantInOrder(t, c.print(t, c.hosts(), false, "h0", "h3/d02"), "4 disks: 1 failed, 3 healthy")
 	if _, err := newReport(c.status, c.hosts(), []string{"h0", "h0/d09"}, false); exit.Code(err) != exit.Usage {
 		t.Errorf("an unknown disk gives %v", err)
 	}
+}
+
+func TestEachDiskHasItsOwnProgress(t *testing.T) {
+	c := newCluster(1, 4)
+	c.m.Disks[0].State = topology.DiskOut
+	c.m.Groups[0] = topology.Group{Disks: []topology.DiskNum{1}, Fills: []topology.Fill{{From: 0}}}
+	c.m.Groups[2] = topology.Group{Disks: []topology.DiskNum{3}, Fills: []topology.Fill{{From: 2}}}
+	c.status.Moves = &health.Progress{Rebuilding: []string{"h0/d00"}, Moving: []string{"h0/d02"}}
+	check := func(move string) {
+		t.Helper()
+		wantInOrder(t, c.print(t, c.hosts(), false), "rebuilding, 5 B left", "receiving, 5 B left", "moving, "+move, "receiving, "+move)
+	}
+	c.facts.Moves.Listed.Count(c.m, 0, 0, 1, health.Work{Bytes: 5})
+	check("256.0 GiB left") // an estimate, until its host has counted
+	c.facts.Moves.Listed.Count(c.m, 2, 0, 1, health.Work{Bytes: 7})
+	check("7 B left")
+	c.m.Settings.MovesPaused = true
+	check("paused")
 }
 
 func TestWhatIsNotReportedIsUnknown(t *testing.T) {
