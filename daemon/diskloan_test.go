@@ -1,12 +1,14 @@
 package daemon
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"ashlar"
+	"ashlar/daemon/wire"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/label"
@@ -91,6 +93,46 @@ func TestGrowthAgainstPowerCutsRestartsAndLostIndexes(t *testing.T) {
 		}
 		w.must(w.put(byte(100 + round)))
 	}
+}
+
+func (w *watched) growTo(size int64) {
+	w.must(os.Truncate(w.cfg.Disks[0], size))
+	loan, dev := w.borrow()
+	l, _, err := label.Read(dev)
+	w.must(err)
+	w.must(diskmgr.Grow(dev, l))
+	w.must(dev.Close())
+	loan.End()
+	w.followLoan(w.t.Context(), w.slots[0])
+}
+
+// The pieces overwrite the labels and anchors of the old end.
+func TestAddedSpaceIsReportedAndKeepsPieces(t *testing.T) {
+	w := newWatched(t)
+	w.growTo(300 * ashlar.MiB)
+	before := w.report()[0].CapacityBytes
+	w.growTo(304 * ashlar.MiB)
+	if w.report()[0].CapacityBytes <= before {
+		t.Error("a small growth is not reported")
+	}
+	const pieces = testDiskBytes / ashlar.MiB
+	p := aPiece(w.slots[0].id)
+	p.Data, p.StripeBytes = bytes.Repeat([]byte{7}, ashlar.MiB), ashlar.MiB
+	for i := range byte(pieces) {
+		p.Stripe[0] = 100 + i
+		w.must(w.pieces.PutPiece(t.Context(), p))
+	}
+	w.close()
+	w.must(os.RemoveAll(w.indexDir(p.Disk)))
+	w.restart()
+	got := make([]byte, len(p.Data))
+	for i := range byte(pieces) {
+		p.Stripe[0] = 100 + i
+		if err := w.pieces.GetPiece(t.Context(), wire.PieceRange{PieceID: p.PieceID, Disk: p.Disk}, got); err != nil || !bytes.Equal(got, p.Data) {
+			t.Fatalf("piece %d is wrong: %v", i, err)
+		}
+	}
+	w.look(diskstate.Healthy, false, false)
 }
 
 func TestAReleasedDiskLeavesNothingBehind(t *testing.T) {

@@ -181,6 +181,9 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 		s.id = label.Disk
 		s.name = cmp.Or(label.Name, s.name) // known by its label, in whatever order it is found
 	}
+	if s.opened != nil && s.opened.Label().Geometry != disk.Label().Geometry {
+		s.last.CapacityBytes = 0 // steadyCapacity would hide a small growth
+	}
 	s.disk, s.wal, s.reason, s.missed, s.lost = disk, wal, "", false, wal.Lost()
 	s.opened, s.drive = disk, placehealth.Drive{Serial: disk.Label().Serial, Slot: where, Path: s.path, Medium: topology.MediumSSD, SharesStateVolume: shared}
 	if disk.Label().Rotating || d.cfg.ModelHardDisks {

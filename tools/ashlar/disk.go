@@ -19,7 +19,7 @@ import (
 )
 
 func diskCommand() *cobra.Command {
-	return group("disk", "List, claim, locate, replace, clear and drain disks",
+	return group("disk", "Show, test, claim, replace, grow, drain and release disks",
 		diskStatusCommand(), diskListCommand(), diskClaimCommand(), diskTestCommand(), diskGrowCommand(), diskConvertCommand(), diskReleaseCommand(), diskLocateCommand(), diskReplaceCommand(), diskClearCommand(), diskUdevCommand(), diskDrainCommand(), diskMediumCommand(), smartCommand())
 }
 

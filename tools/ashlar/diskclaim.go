@@ -94,8 +94,8 @@ a restart. If necessary, "disks" in the daemon's configuration is updated. DEVIC
 directory. It defaults to the only blank drive, or the blank one in the old disk's bay.
 
 The command asks first if the old disk is healthy, if a smaller drive costs usable capacity, or
-if it has chosen a directory or a drive outside "disks". A drive that cannot hold its share of
-the data is rejected.
+if it has chosen a directory or a drive outside "disks". In the first and last case, --yes needs
+the DEVICE. A drive that cannot hold its share of the data is rejected.
 
 Leave an old drive that still responds plugged in. It is renamed to "DISK (replaced)", and its data
 is copied. It serves reads until "ashlar status" says that it is safe to pull.`,

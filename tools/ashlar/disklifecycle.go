@@ -83,17 +83,16 @@ func diskGrowCommand() *cobra.Command {
 		Short: "Enlarge a disk whose device or file system has grown",
 		Long: `Enlarge a disk of this host whose device or file system has grown. A disk cannot shrink.
 
-For a device, the daemon closes the disk and opens it again with all its data. The command asks
-first unless the cluster is HEALTHY and survives the loss of a disk.
-
-For a directory, the daemon uses the new space from its next start.`,
+The daemon closes the disk and opens it again with all its data. Requests may fail meanwhile,
+unless the cluster is HEALTHY and survives the loss of a disk. If they may, the command asks
+first for a device. A directory then grows at the daemon's next start, or at once with --yes.`,
 		Example: "  ashlar disk grow b1/d02",
 		Args:    exactArgs(1, "a disk, a device or a directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if diskmgr.FileOf(args[0]) != args[0] { // a directory needs no configuration
-				return exit.ByKind(drives.Grow(rewordingWriter{cmd.OutOrStdout()}, args[0], capacity))
-			}
 			h, err := thisHostIfConfigured(cmd)
+			if err != nil && diskmgr.FileOf(args[0]) != args[0] && !cmd.Flags().Changed("config") { // a directory needs none
+				h, err = unconfiguredHost(cmd), nil
+			}
 			if err != nil {
 				return err
 			}

@@ -18,12 +18,14 @@ type candidate struct {
 	diskmgr.Found
 	// guessed: it is outside "disks", or a directory whose file system may not be mounted.
 	guessed bool
+	// named: the operator has chosen it.
+	named bool
 }
 
 // chooseDrive returns the named device, or finds one. Bay is that of the old disk.
 func (c *Claim) chooseDrive(ctx context.Context, m *topology.Map, old topology.DiskNum, bay string, named []string) (candidate, error) {
 	if len(named) == 1 {
-		return candidate{Found: examine(ctx, named[0], m.Cluster)}, nil
+		return candidate{Found: examine(ctx, named[0], m.Cluster), named: true}, nil
 	}
 	if c.Erase != "" {
 		return candidate{}, errors.New("--erase goes with a DEVICE that you name")

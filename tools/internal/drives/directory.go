@@ -3,7 +3,6 @@ package drives
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -65,21 +64,4 @@ func (c *Claim) prepare(path string) (string, error) {
 	}
 	fmt.Fprintf(c.Out, "using    %s on the %s file system at %s\n", dir.Path, dir.Mount.Type, dir.Mount.Point)
 	return file, nil
-}
-
-// Grow enlarges the disk in a directory.
-func Grow(out io.Writer, path string, capacity int64) error {
-	dir, err := diskmgr.StatDirectory(path)
-	if err != nil {
-		return err
-	}
-	before, after, err := dir.Grow(capacity)
-	switch {
-	case err != nil:
-	case before == after:
-		_, err = fmt.Fprintf(out, "The disk in %s has %s already.\n", dir.Path, ashlar.FormatSize(after))
-	default:
-		_, err = fmt.Fprintf(out, "The disk in %s grows from %s to %s.\nNext:  %s\n", dir.Path, ashlar.FormatSize(before), ashlar.FormatSize(after), restartDaemon)
-	}
-	return err
 }

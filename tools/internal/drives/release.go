@@ -68,22 +68,37 @@ func (h *Host) Release(ctx context.Context, arg, erase string) error {
 // findDisk returns a disk and its device. The device is zero if none has the disk's label.
 func (h *Host) findDisk(ctx context.Context, m *topology.Map, arg string) (id ashlar.DiskID, f diskmgr.Found, err error) {
 	if isDiskName(arg) {
-		disks, err := rebalance.DiskNamed(m, arg)
-		if err != nil {
-			return id, f, exit.With(exit.Usage, err)
-		}
-		id = m.Disks[disks[0]].ID
-		places, _ := diskmgr.Places(h.Config.Disks)
-		if path := diskmgr.Locate(ctx, places, m.Cluster)[id]; path != "" {
-			f = examine(ctx, path, m.Cluster) // a bad sector may keep it from counting as ours
-		}
-		return id, f, nil
+		return h.findNamed(ctx, m, arg)
 	}
 	f = examine(ctx, arg, m.Cluster)
 	for id := range diskmgr.Locate(ctx, []string{f.Device.Path}, m.Cluster) {
 		return id, f, nil
 	}
 	return id, f, notADisk(f)
+}
+
+// findNamed is findDisk for a name. After replacements, several drives have had it.
+func (h *Host) findNamed(ctx context.Context, m *topology.Map, name string) (id ashlar.DiskID, f diskmgr.Found, err error) {
+	disks, err := rebalance.DiskNamed(m, name)
+	if err != nil {
+		return id, f, exit.With(exit.Usage, err)
+	}
+	named := m.Disks[disks[0]]
+	places, _ := diskmgr.Places(h.Config.Disks)
+	paths := diskmgr.Locate(ctx, places, m.Cluster)
+	for _, d := range m.Disks {
+		switch path := paths[d.ID]; {
+		case path == "":
+		case d.Name == name && d.Replaced() && paths[named.ID] == "":
+			named = d
+		case d.Name == name+topology.ReplacedMark && !named.Drain && named.State == topology.DiskUp:
+			return id, f, rejected("%s is the new drive, and is in use. For the old one, run `ashlar disk release %s`", name, ui.ShellWord(shownPath(path)))
+		}
+	}
+	if path := paths[named.ID]; path != "" {
+		f = examine(ctx, path, m.Cluster) // a bad sector may keep it from counting as ours
+	}
+	return named.ID, f, nil
 }
 
 func (h *Host) confirmRelease(u unassigned, f diskmgr.Found, erase string) error {
@@ -96,6 +111,8 @@ func (h *Host) confirmRelease(u unassigned, f diskmgr.Found, erase string) error
 		return h.Confirm(fmt.Sprintf("No device has the label of %s. Release it without changing a drive?", u.Name))
 	case diskmgr.InDirectory(path) && erase != "":
 		return exit.Errorf(exit.Usage, "--erase is for devices, because a file system may keep a file's old blocks: release the directory without it")
+	case diskmgr.InDirectory(path):
+		return h.Confirm(fmt.Sprintf("Release %s, and delete its files in %s?", u.Name, describe(f.Device)))
 	case erase == "":
 		return h.Confirm(fmt.Sprintf("Release %s on %s? Its bytes are not overwritten.", u.Name, describe(f.Device)))
 	}

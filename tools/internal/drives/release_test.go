@@ -173,3 +173,20 @@ func TestADriveThatKeepsItsLabelIsNotReleased(t *testing.T) {
 		t.Error("it is released")
 	}
 }
+
+func TestTheNameOfAReplacedDiskLeadsToItsDrive(t *testing.T) {
+	h := newTestHost(t, smallDriveBytes)
+	h.Config.Disks = []string{h.path}
+	m := &topology.Map{Cluster: ashlar.ClusterID{1}, Hosts: []topology.Host{{ID: 1}}}
+	disk, err := diskmgr.Claim(t.Context(), h.path, diskmgr.ClaimOptions{OpenOptions: diskmgr.OpenOptions{Cluster: m.Cluster}})
+	must(t, err)
+	must(t, disk.Close())
+	const name, replaced = "b1/d01", "b1/d01" + topology.ReplacedMark
+	m.Disks = []topology.Disk{{Host: 1, Name: replaced}, {Host: 1, Name: replaced, ID: disk.Label().Disk}, {Host: 1, Name: name}}
+	if id, f, err := h.findDisk(t.Context(), m, replaced); err != nil || id != disk.Label().Disk || f.Device.Path != h.path {
+		t.Errorf("after the second replacement: %v on %q, %v", id, f.Device.Path, err)
+	}
+	if _, _, err := h.findDisk(t.Context(), m, name); err == nil || !strings.Contains(err.Error(), h.path) {
+		t.Errorf("the successor's name gives %v", err)
+	}
+}

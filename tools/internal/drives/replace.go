@@ -82,17 +82,24 @@ func (c *Claim) claimSuccessor(ctx context.Context, q Cluster, hosts []health.Ho
 		fmt.Fprintf(c.Out, "found    %s, which is claimed as %s already\n", path, name)
 		return drive.Label.Disk, errors.Join(giveDevice(path), c.configure(path))
 	}
+	healthy := worksWell(m, hosts, old)
+	if drive.Label.Disk == m.Disks[old].ID && healthy {
+		return ashlar.DiskID{}, rejected("%s is %s already, and is healthy", path, name)
+	}
 	if drive.State == diskmgr.Ours && c.Erase == "" {
 		return ashlar.DiskID{}, rejected("%s is %s. To use it again once it is drained, add --erase %s", path, drive.Why, diskmgr.ConsentName(drive.Device))
 	}
-	if drive.guessed && c.Unattended {
+	if drive.State != diskmgr.Blank && c.Erase == "" && !diskmgr.InDirectory(drive.Device.Path) {
+		return ashlar.DiskID{}, rejected("%s is rejected, it is %v: %s", path, drive.State, drive.Advice())
+	}
+	// A script that runs twice must not replace the new disk with the next spare drive.
+	if (drive.guessed || healthy && !drive.named) && c.Unattended {
 		return ashlar.DiskID{}, rejected("with --yes, name the DEVICE: %s may be meant", describe(drive.Device))
 	}
 	costsCapacity, err := c.checkSize(m, hosts, old, drive.Found)
 	if err != nil {
 		return ashlar.DiskID{}, err
 	}
-	healthy := worksWell(m, hosts, old)
 	if healthy {
 		fmt.Fprintf(c.Out, "%s is healthy. It stays in service until its data is copied.\n", name)
 	}
@@ -185,11 +192,19 @@ func replaceable(m *topology.Map, hosts []health.Host, host, name string) (topol
 // isSuccessor reports whether a disk has replaced another, and has yet to get its data.
 func isSuccessor(m *topology.Map, n topology.DiskNum) bool {
 	for old := range n {
-		if m.Disks[old].Name == m.Disks[n].Name+topology.ReplacedMark && (isHolder(m, old) || !isHolder(m, n)) {
+		if m.Disks[old].Name == m.Disks[n].Name+topology.ReplacedMark && (isHolder(m, old) || !hasFilledPosition(m, n)) {
 			return true
 		}
 	}
 	return false
+}
+
+// hasFilledPosition reports whether a disk has all pieces of some position.
+func hasFilledPosition(m *topology.Map, n topology.DiskNum) bool {
+	return slices.ContainsFunc(m.Groups, func(g topology.Group) bool {
+		position := slices.Index(g.Disks, n)
+		return position >= 0 && g.Fill(position) == nil
+	})
 }
 
 // isHolder reports whether a disk has a position in a placement group, or one is being filled from it.

@@ -24,7 +24,7 @@ func TestRecoverFromADirectory(t *testing.T) {
 	s.awaitJournal(t)
 	keyring := filepath.Join(s.loseSystemDisk(t), keyringFile)
 
-	check(t, drives.Grow(t.Output(), dir, 2*ashlar.GiB))
+	check(t, (&drives.Host{Out: t.Output()}).Grow(t.Context(), dir, 2*ashlar.GiB))
 	s.rejects(t, Options{Disks: []string{dir}}, "is not blank")
 	s.rejects(t, Options{Disks: []string{sibling}, Recover: true, Keyring: keyring}, "has no disk of an Ashlar cluster")
 	s.s3(t, s.must(t, Options{Disks: []string{dir}, Recover: true, Keyring: keyring}), http.MethodGet, "photos/a")
