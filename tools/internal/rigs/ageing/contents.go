@@ -18,22 +18,27 @@ import (
 const (
 	segmentBytes = diskmgr.SegmentBytesMin
 	firstSegment = label.AreaBytes + format.EndBytes
-	dataEnd      = DriveBytes - label.AreaBytes
 )
 
-var (
-	wholeDrive = span{0, DriveBytes}
-	labels     = []span{blockAt(0), blockAt(label.AreaBytes / 2), blockAt(dataEnd), blockAt(dataEnd + label.AreaBytes/2)}
-	anchors    = []span{
+var wholeDrive = span{0, driveBytesMax}
+
+func (d *Drive) dataEnd() int64 { return d.Bytes() - label.AreaBytes }
+
+func (d *Drive) labels() []span {
+	return []span{blockAt(0), blockAt(label.AreaBytes / 2), blockAt(d.dataEnd()), blockAt(d.dataEnd() + label.AreaBytes/2)}
+}
+
+func (d *Drive) anchors() []span {
+	return []span{
 		blockAt(label.AreaBytes), blockAt(label.AreaBytes + format.SlotBytes),
-		blockAt(dataEnd - format.EndBytes), blockAt(dataEnd - format.SlotBytes),
+		blockAt(d.dataEnd() - format.EndBytes), blockAt(d.dataEnd() - format.SlotBytes),
 	}
-)
+}
 
 // isUnused reports whether a block lies between the labels. No daemon reads it, but any command of the machine
 // that searches its devices for file systems does.
-func isUnused(block span) bool {
-	return !(span{label.AreaBytes, dataEnd}).contains(block) && !slices.ContainsFunc(labels, block.overlaps)
+func (d *Drive) isUnused(block span) bool {
+	return !(span{label.AreaBytes, d.dataEnd()}).contains(block) && !slices.ContainsFunc(d.labels(), block.overlaps)
 }
 
 func segmentAround(off int64) span {

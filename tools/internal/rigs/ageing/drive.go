@@ -3,6 +3,7 @@ package ageing
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 )
 
 const (
-	// DriveBytes is the size of every drive.
+	// DriveBytes is the size of every new drive.
 	DriveBytes = 130 * ashlar.MiB
 	blockBytes = 4096
 	flushTime  = 2 * time.Millisecond
@@ -74,6 +75,8 @@ type Drive struct {
 	medium *simdev.Device // what was written, without the defects
 	paths  *pathCounts
 
+	addedBytes atomic.Int64 // see grow.go
+
 	mu      sync.Mutex
 	mode    mode
 	changed chan struct{} // closed when the mode changes
@@ -107,8 +110,8 @@ type corruption struct {
 
 func newDrive(number, server int, paths *pathCounts) *Drive {
 	d := &Drive{
-		Number: number, Server: server, medium: simdev.New(DriveBytes, blockBytes, uint64(number)), paths: paths,
-		mode: working, changed: make(chan struct{}), defects: make([]defect, DriveBytes/blockBytes),
+		Number: number, Server: server, medium: simdev.New(driveBytesMax, blockBytes, uint64(number)), paths: paths,
+		mode: working, changed: make(chan struct{}), defects: make([]defect, driveBytesMax/blockBytes),
 		shown: map[int64]bool{}, aims: map[int64]string{}, failedReads: map[int64]int{},
 	}
 	d.contents = contents{newest: map[pieceID]*record{}, lastFlush: map[uint64]int{}, lastWritten: map[*record]bool{}, intact: d.intactLocked}
@@ -116,7 +119,7 @@ func newDrive(number, server int, paths *pathCounts) *Drive {
 }
 
 // Bytes implements blockdev.IO.
-func (d *Drive) Bytes() int64 { return DriveBytes }
+func (d *Drive) Bytes() int64 { return DriveBytes + d.addedBytes.Load() }
 
 // BlockBytes implements blockdev.IO.
 func (d *Drive) BlockBytes() int { return blockBytes }
@@ -136,7 +139,7 @@ func (d *Drive) ReadAt(p []byte, off int64) (int, error) {
 	for b := first; b < end; b++ {
 		if d.defects[b].unreadable() {
 			d.failedReads[b]++
-			if !isUnused(blockAt(b * blockBytes)) {
+			if !d.isUnused(blockAt(b * blockBytes)) {
 				d.meetLocked(b, "a read has failed")
 			}
 			d.paths.reach(d.aims[b])

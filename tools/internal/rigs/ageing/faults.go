@@ -40,10 +40,10 @@ func (r *run) survivable(d *Drive, part span) bool {
 
 // damage spoils a part of a drive and reports true, unless that would destroy an object or the last label.
 func (r *run) damage(d *Drive, part span, with defect, aim string) bool {
-	part = span{max(part.from, 0), min(part.to, DriveBytes)}
+	part = span{max(part.from, 0), min(part.to, d.Bytes())}
 	var labelled bool
 	d.locked(func() {
-		labelled = slices.ContainsFunc(labels, func(l span) bool { return !l.overlaps(part) && d.intactLocked(l) })
+		labelled = slices.ContainsFunc(d.labels(), func(l span) bool { return !l.overlaps(part) && d.intactLocked(l) })
 	})
 	if !labelled || !r.survivable(d, part) {
 		return false
@@ -119,10 +119,10 @@ func (r *run) badJournal(*Drive) {
 }
 
 func (r *run) badLabels(d *Drive) {
-	for _, l := range shuffled(r.rand, labels)[:1+r.rand.IntN(3)] {
+	for _, l := range shuffled(r.rand, d.labels())[:1+r.rand.IntN(3)] {
 		r.damage(d, l, r.anyDefect(), pathBadLabel)
 	}
-	for _, a := range shuffled(r.rand, anchors)[:r.rand.IntN(3)] {
+	for _, a := range shuffled(r.rand, d.anchors())[:r.rand.IntN(3)] {
 		r.damage(d, a, r.anyDefect(), pathBadAnchor)
 	}
 }
@@ -235,9 +235,9 @@ func (r *run) erase(d *Drive) {
 	if !r.survivable(d, wholeDrive) {
 		return
 	}
-	part := span{0, oneOf[int64](r.rand, DriveBytes, DriveBytes, DriveBytes/2)}
+	part := span{0, oneOf[int64](r.rand, d.Bytes(), d.Bytes(), d.Bytes()/2)}
 	r.Logf("  %s is erased up to %#x", d.Name, part.to)
-	d.locked(func() { d.masked = slices.ContainsFunc(labels, func(l span) bool { return !d.intactLocked(l) }) })
+	d.locked(func() { d.masked = slices.ContainsFunc(d.labels(), func(l span) bool { return !d.intactLocked(l) }) })
 	d.erase(part)
 }
 

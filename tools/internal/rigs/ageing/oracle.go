@@ -59,7 +59,7 @@ func takeSurvey(drives []*Drive) survey {
 func (d *Drive) pieces() (all []piece) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.mode == dead || !slices.ContainsFunc(labels, d.intactLocked) {
+	if d.mode == dead || !slices.ContainsFunc(d.labels(), d.intactLocked) {
 		return nil
 	}
 	for _, r := range d.contents.pieces() {

@@ -15,7 +15,7 @@ import (
 func writeStripe(t *testing.T, o *object) (drives []*Drive) {
 	for i := range 6 {
 		d := newDrive(i, 0, nil)
-		area, err := blockdev.NewRange(d, label.AreaBytes, dataEnd-label.AreaBytes, blockBytes)
+		area, err := blockdev.NewRange(d, label.AreaBytes, d.dataEnd()-label.AreaBytes, blockBytes)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func TestOracleCountsPiecesAtEachPlace(t *testing.T) {
 func TestOracleCountsADriveUntilItsLastLabelIsGone(t *testing.T) {
 	d := writeStripe(t, &object{key: "k", content: make([]byte, StripeBytes)})[0]
 	for i, want := range []int{1, 1, 1, 0} {
-		d.spoil(labels[i], zeroed, "")
+		d.spoil(d.labels()[i], zeroed, "")
 		if got := len(d.pieces()); got != want {
 			t.Errorf("%d pieces after the loss of %d labels, want %d", got, i+1, want)
 		}
@@ -83,7 +83,7 @@ func TestOracleCountsADriveUntilItsLastLabelIsGone(t *testing.T) {
 
 func TestOracleDoubtsOnlyABatchAfterTheErasure(t *testing.T) {
 	d := writeStripe(t, &object{key: "k", content: make([]byte, StripeBytes)})[0]
-	d.erase(labels[0])
+	d.erase(d.labels()[0])
 	if d.pieces()[0].mayBeRejected {
 		t.Error("a batch from before the erasure is not relied on")
 	}

@@ -29,6 +29,7 @@ const (
 	pathReplaced    = "a failed drive is replaced"
 	pathEmptied     = "a drive is replaced that still works"
 	pathReleased    = "a replaced drive is released"
+	pathEnlarged    = "a disk grows"
 	pathCleared     = "the errors of a disk are cleared"
 	pathAlerted     = "an alert names a disk that needs a person"
 	pathResolved    = "an alert says that a disk is resolved"
@@ -42,7 +43,7 @@ func HardPaths() []string {
 		pathBadData, pathBadJournal, pathBadLabel, pathBadAnchor, pathBadHeader, pathBadFooter, pathGrown, pathCorruptRead,
 		pathWriteHeals, pathWriteFails, pathWriteInVain, pathScrubbed, pathAssembled, pathLastResort, pathUnreadable,
 		pathNamed(slow), pathNamed(hanging), pathNamed(readOnly), pathNamed(dropped), pathNamed(dead), pathErased,
-		pathReturned, pathRemembered, pathWhileOff, pathReplaced, pathEmptied, pathReleased, pathCleared,
+		pathReturned, pathRemembered, pathWhileOff, pathReplaced, pathEmptied, pathReleased, pathEnlarged, pathCleared,
 		pathAlerted, pathResolved,
 	}
 }

@@ -183,6 +183,9 @@ func (r *run) play(step Step) {
 		r.later = nil
 		r.check()
 	}
+	if step.Pick%growEvery == 0 {
+		r.grow(d.Server)
+	}
 	if step.Restart && d.mode != hanging {
 		remembered := d.fault() != ""
 		r.restart(d.Server, func() {})
