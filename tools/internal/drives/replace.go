@@ -135,6 +135,10 @@ func (c *Claim) fill(ctx context.Context, q *connect.Quorum, id ashlar.DiskID, n
 	} else if p.ID != "" {
 		rebalance.RenderCost(c.Out, p.Cost)
 	}
+	if m.Settings.MovesPaused {
+		_, err = fmt.Fprint(c.Out, "Moves are paused, so it receives only pieces that are rebuilt.\nNext:  ashlar moves resume\n")
+		return err
+	}
 	_, err = fmt.Fprint(c.Out, "It is being filled.\nNext:  ashlar status\n")
 	return err
 }
