@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/race/racetest"
 	"ashlar/segment"
 	"ashlar/segment/segmenttest"
 )
 
 // Among restarts, damage and rebuilds, no segment is begun in a pause, and all are read soon after a start, once.
 func TestCommandsAmongOtherEvents(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range uint64(racetest.Scaled(40, 6)) {
 		cfg := Config{Dir: segmenttest.MemoryDir(t), BytesPerSecond: scriptedBytes, AtOnce: seed%2 == 0} // a segment takes a second
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
