@@ -7,8 +7,10 @@ import (
 
 const (
 	// growEvery is the mean number of steps for each disk that grows.
-	growEvery     = 8
-	driveBytesMax = DriveBytes + 2*segmentBytes
+	growEvery = 8
+	// growBytes exceeds the segments that bad blocks take out of use meanwhile.
+	growBytes     = 6 * segmentBytes
+	driveBytesMax = DriveBytes + growBytes
 )
 
 // A Grower is a Cluster that has `ashlar disk grow`.
@@ -35,7 +37,7 @@ func (r *run) grow(server int) {
 	before := cluster.Capacity(d)
 	r.Logf("  ashlar disk grow %s", d.Name)
 	d.suspect = true // the status names a closed disk
-	d.addedBytes.Add(segmentBytes)
+	d.addedBytes.Add(growBytes)
 	r.must(cluster.Grow(d))
 	d.setMode(working) // the log recovers, as after an outage
 	if !hangs && r.rand.IntN(2) == 0 {
