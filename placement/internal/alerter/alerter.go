@@ -127,7 +127,7 @@ func (a *Alerter) round(ctx context.Context, elapsed time.Duration, ping bool) {
 		a.mu.Unlock()
 		a.quorum.Exchange(context.WithoutCancel(ctx), a.ownShare())
 	}
-	if s.complete() {
+	if s.complete() && len(a.policy().Mutes) > 0 {
 		a.endMutes(ctx)
 	}
 }
@@ -204,7 +204,7 @@ func (a *Alerter) observe(ctx context.Context, elapsed time.Duration, silent []s
 		return !slices.ContainsFunc(all, func(d destination) bool { return d.id == id })
 	})
 	l.Gateways = v.expectedGateways(l.Gateways)
-	s := newSurvey(v, a.mu.policy, l.Gateways, silent)
+	s := newSurvey(v, a.mu.policy, *l, silent)
 	l.observe(s, elapsed)
 	return s
 }

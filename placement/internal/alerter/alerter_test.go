@@ -68,12 +68,13 @@ func TestEveryCodeIsReportedAndResolved(t *testing.T) {
 func TestDeadRackIsOneMessage(t *testing.T) {
 	play(t, 1, func(c *cluster) {
 		var down, out []health.Code
+		c.locked(func() { c.hosts = 20 })
 		for i := range 12 {
 			down, out = append(down, code(health.HostDown, fmt.Sprint("h", i))), append(out, code(health.HostOut, fmt.Sprint("h", i)))
 			c.raise(down...)
 			c.expect(20 * time.Second)
 		}
-		c.expect(7*minute, "HOST_DOWN h0, HOST_DOWN h1 and 10 more", "4 more with HOST_DOWN: h8, h9, h10, h11")
+		c.expect(8*minute, "HOST_DOWN h0, HOST_DOWN h1 and 10 more", "4 more with HOST_DOWN: h8, h9, h10, h11")
 		c.raise(append(out, code(health.ReplicasNoHost, ""), code(health.QuorumDegraded, "h0,h1"))...)
 		c.expect(15 * minute)
 		for i := range out {
@@ -84,8 +85,76 @@ func TestDeadRackIsOneMessage(t *testing.T) {
 	})
 }
 
+// TestConsequencesOfAnOutage varies the code, what is known of the offline host, and when the code begins.
+func TestConsequencesOfAnOutage(t *testing.T) {
+	down := code(health.HostDown, "h1")
+	for _, name := range []string{atRisk, health.GroupsNoDisk, health.MovesStalled, health.LayoutBroken, health.JournalBehind, health.ReplicasLagging} {
+		follows := code(name, "")
+		t.Run(name, func(t *testing.T) {
+			o := newObserver(t)
+			for i := range 3 { // reboots
+				o.expect(9, "", code(health.HostDown, fmt.Sprint("h", i)), follows)
+				o.expect(1, "", follows)
+			}
+			o.expect(3, "")
+
+			o.expect(10, "", down) // then it is marked out
+			o.expect(60, "HOST_DOWN h1, "+name, down, follows)
+			o.expect(60, "Resolved: HOST_DOWN h1, "+name)
+
+			o.expect(60, "HOST_DOWN h1", down)
+			o.expect(12, name, down, follows)
+
+			o = newObserver(t)
+			o.policy.Mutes = []mute{{Key: "HOST_DOWN h1", Rank: rankWarning}}
+			o.expect(60, "", down)
+			o.expect(12, name, down, follows)
+
+			o = newObserver(t)
+			o.maintenance = []string{"h1"}
+			if name == health.JournalBehind { // it needs no particular host
+				o.expect(12, name, down, follows)
+				return
+			}
+			o.expect(60, "", down, follows)
+			o.expect(12, "HOST_DOWN h2, "+name, down, code(health.HostDown, "h2"), follows)
+		})
+	}
+}
+
+func TestFaultyDiskEndangersAMaintenance(t *testing.T) {
+	for _, name := range []string{health.DiskFailed, health.DiskSetBack, health.DiskLostData} {
+		o := newObserver(t)
+		o.maintenance = []string{"h2"}
+		o.expect(3, name+" h1/d", code(name, "h1/d"))
+		o.expect(5, atRisk, code(name, "h1/d"), code(health.HostDown, "h2"), code(atRisk, ""))
+	}
+}
+
+func TestIntermittentProblemDelaysNoResolution(t *testing.T) {
+	o, skew := newObserver(t), code(health.ClockSkew, "h2")
+	o.expect(11, "DISK_FAILED h1/d, CLOCK_SKEW h2", failed, skew)
+	o.expect(5, "", failed)
+	o.expect(1, "", failed, skew)
+	o.expect(2, "Resolved: DISK_FAILED h1/d")
+}
+
+func TestSmartWarningOutlastsItsData(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		c.locked(func() { c.smart, c.codes = &health.DiskSmart{Failing: true}, []health.Code{smart} })
+		c.expect(3*minute, "NEW DISK_SMART")
+		c.locked(func() { c.smart, c.codes = nil, nil })
+		c.expect(3 * minute)
+		c.skip(day)
+		c.expect(minute, "] Reminder: DISK_SMART h1/d", "no current SMART data", "serial ZL2A")
+		c.locked(func() { c.smart = &health.DiskSmart{} })
+		c.expect(3*minute, "] Resolved: DISK_SMART h1/d")
+	})
+}
+
 func TestPlannedWorkIsSilent(t *testing.T) {
 	play(t, 1, func(c *cluster) {
+		c.locked(func() { c.hosts = 8 })
 		mixed, lagging := code(health.VersionsMixed, ""), code(health.ReplicasLagging, "")
 		for i := range 8 {
 			c.raise(mixed, lagging, code(health.HostDown, fmt.Sprint("h", i)))
@@ -102,13 +171,13 @@ func TestPlannedWorkIsSilent(t *testing.T) {
 		c.raise(code(health.HostDown, "h3"), code(health.QuorumDegraded, "h3"))
 		c.expect(30 * minute)
 		c.locked(func() { c.maintenance = nil })
-		c.expect(11*minute, "NEW HOST_DOWN h3")
+		c.expect(12*minute, "NEW HOST_DOWN h3")
 	})
 }
 
 func TestUnfinishedWorkIsReportedAfterADay(t *testing.T) {
 	v := View{Hosts: []health.Host{}, Status: health.Status{Codes: []health.Code{{Code: health.VersionsMixed, Note: true}}}}
-	s, l := newSurvey(v, policy{}, nil, nil), newLedger()
+	s, l := newSurvey(v, policy{}, ledger{}, nil), newLedger()
 	for hour := 1; hour <= 24; hour++ {
 		l.observe(s, time.Hour)
 		l = l.durable()

@@ -21,14 +21,13 @@ import (
 	"ashlar/placement/topology"
 )
 
-const hosts = 20
-
 // cluster is a quorum in virtual time, with a status that the test sets. Its hosts h0, h1 … have one disk each.
 type cluster struct {
 	t       *testing.T
 	members []*member
 
 	mu          sync.Mutex
+	hosts       int
 	leader      int // -1: none
 	stored      []byte
 	revision    int64
@@ -52,7 +51,7 @@ type member struct {
 // play starts the members, with an ntfy topic at the host "a".
 func play(t *testing.T, members int, test func(*cluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{t: t, received: map[string][]string{}}
+		c := &cluster{t: t, hosts: 3, received: map[string][]string{}}
 		for i := range members {
 			c.members = append(c.members, &member{cluster: c, number: i, dir: t.TempDir()})
 		}
@@ -186,19 +185,28 @@ func (m *member) View(context.Context, time.Duration) View {
 	if m.leader < 0 {
 		return View{Status: health.WithoutMap("main", len(m.members))}
 	}
-	v := View{Map: &topology.Map{}, Status: health.Status{Verdict: health.Degraded, Cluster: "main", Formed: true, Gateways: m.gateways,
-		Codes: slices.Clone(m.codes), Reads: health.Survival{Disks: 1}, Hosts: health.Count{Up: hosts, Total: hosts}}}
+	v := m.viewLocked()
 	for _, f := range m.alerter.Facts().Failures {
 		v.Status.Codes = append(v.Status.Codes, code(health.AlertFailed, f.Destination))
 	}
-	for i := range hosts {
+	return v
+}
+
+func (c *cluster) viewLocked() View {
+	v := View{Map: &topology.Map{}, Status: health.Status{Verdict: health.Degraded, Cluster: "main", Formed: true, Gateways: c.gateways,
+		Codes: slices.Clone(c.codes), Reads: health.Survival{Disks: 1}, Hosts: health.Count{Up: c.hosts, Total: c.hosts}}}
+	v.Map.Settings.OutAfter = 10 * time.Minute
+	if i := slices.Index(c.codes, code(atRisk, "")); i >= 0 { // the status has no such code
+		v.Status.Verdict, v.Status.Codes = health.AtRisk, slices.Delete(v.Status.Codes, i, i+1)
+	}
+	for i := range c.hosts {
 		h := health.Host{Name: fmt.Sprint("h", i), State: "up"}
-		if slices.Contains(m.codes, code(health.HostDown, h.Name)) || slices.Contains(m.codes, code(health.HostOut, h.Name)) {
+		if slices.Contains(c.codes, code(health.HostDown, h.Name)) || slices.Contains(c.codes, code(health.HostOut, h.Name)) {
 			h.State = "down"
 		}
-		h.Disks = []health.Disk{{Name: h.Name + "/d", ID: ashlar.DiskID{byte(i)}, Heard: true, Smart: m.smart, Drive: health.Drive{Serial: "ZL2A", Slot: "7"}}}
+		h.Disks = []health.Disk{{Name: h.Name + "/d", ID: ashlar.DiskID{byte(i)}, Heard: true, Smart: c.smart, Drive: health.Drive{Serial: "ZL2A", Slot: "7"}}}
 		v.Hosts, v.Map.Hosts = append(v.Hosts, h), append(v.Map.Hosts, topology.Host{Name: h.Name})
-		if slices.Contains(m.maintenance, h.Name) {
+		if slices.Contains(c.maintenance, h.Name) {
 			v.Map.Hosts[i].Maintenance = time.Now().Add(time.Hour)
 		}
 	}
@@ -213,5 +221,34 @@ func (c *cluster) skip(d time.Duration) {
 	time.Sleep(d)
 	for _, m := range c.members {
 		m.start()
+	}
+}
+
+// observer decides on messages once a minute, without the cost of members and their files.
+type observer struct {
+	cluster
+	policy policy
+	ledger ledger
+}
+
+func newObserver(t *testing.T) *observer {
+	return &observer{cluster: cluster{t: t, hosts: 3}, ledger: newLedger()}
+}
+
+// expect raises the codes for some minutes. They must cause one message with the title, or none if that is empty.
+func (o *observer) expect(minutes int, title string, codes ...health.Code) {
+	o.t.Helper()
+	o.codes = codes
+	var titles []string
+	for range minutes {
+		s := newSurvey(o.viewLocked(), o.policy, o.ledger, nil)
+		o.ledger.observe(s, time.Minute)
+		if n := o.ledger.newsFor(destination{}, s); n != nil {
+			titles = append(titles, strings.TrimPrefix(s.message(n, destination{}, "p0").title, "[Ashlar main] "))
+			o.ledger.record(destination{}, "p0", n, nil)
+		}
+	}
+	if strings.Join(titles, "\n") != title {
+		o.t.Fatalf("got the messages %q, want %q", titles, title)
 	}
 }

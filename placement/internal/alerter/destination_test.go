@@ -34,7 +34,7 @@ func markupMessage(problems int) message {
 	for range problems {
 		v.Status.Codes = append(v.Status.Codes, health.Code{Code: health.DiskFailed, Subject: markup, Summary: markup, Next: markup})
 	}
-	s, l := newSurvey(v, policy{}, nil, nil), newLedger()
+	s, l := newSurvey(v, policy{}, ledger{}, nil), newLedger()
 	l.observe(s, day)
 	return s.message(l.newsFor(destination{}, s), destination{}, markup)
 }

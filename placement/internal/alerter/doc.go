@@ -19,6 +19,7 @@
 //
 // Delays count the time that a sender has observed, so neither a shutdown nor a clock that is set ends them.
 // A problem does not count as absent while the service that would report it is offline.
+// The delay of what follows from an offline host, such as AT_RISK, begins only when that of the host has ended.
 //
 // # What is stored
 //

@@ -36,6 +36,8 @@ type watch struct {
 	Better time.Duration `json:"better_ns,omitempty"`
 	Worse  time.Duration `json:"worse_ns,omitempty"`
 	Absent time.Duration `json:"absent_ns,omitempty"`
+	// Intermittent is set once it has returned after an absence.
+	Intermittent bool `json:"intermittent,omitempty"`
 }
 
 // report is what a destination knows.
@@ -61,11 +63,15 @@ func (l *ledger) valid() bool { return l.Watched != nil && l.Reports != nil }
 
 // observe counts the elapsed time toward the delays.
 func (l *ledger) observe(s *survey, elapsed time.Duration) {
-	present := s.ranks()
+	present, mayBeReboot := s.ranks(), l.mayBeReboot(s)
 	for key, p := range present {
 		w := l.Watched[key]
+		w.Intermittent = w.Intermittent || w.Absent > 0
 		w.Problem, w.Absent = p.Problem, 0
 		w.Worse += elapsed
+		if mayBeReboot && s.followsOutage(p.Code) { // it joins the host's message, if there is one
+			w.Worse = 0
+		}
 		w.Better += elapsed
 		if !l.improve(p, w.Better >= s.delay) {
 			w.Better = 0
@@ -84,7 +90,7 @@ func (l *ledger) observe(s *survey, elapsed time.Duration) {
 		if _, found := present[key]; found {
 			continue
 		}
-		if s.hides(key, w.Problem) {
+		if s.hides(w.Problem) {
 			w.Absent = 0
 		} else {
 			w.Absent += elapsed
@@ -132,7 +138,7 @@ func (l *ledger) newsFor(d destination, s *survey) *news {
 	r, present := l.Reports[d.id], s.ranks()
 	delete(present, s.keyOf(health.Code{Code: health.AlertFailed, Subject: d.name})) // it ends with this message
 	n := &news{before: r.Told, after: map[string]ranked{}, failure: r.Failure}
-	resolving := false
+	resolving := false // another problem is about to be resolved, and can share the message
 	for _, key := range slices.Sorted(maps.Keys(r.Told)) {
 		w, open := l.Watched[key]
 		if !open {
@@ -140,9 +146,10 @@ func (l *ledger) newsFor(d destination, s *survey) *news {
 			continue
 		}
 		n.after[key] = r.Told[key]
-		resolving = resolving || w.Absent > 0
+		resolving = resolving || w.Absent > 0 && !w.Intermittent
 		n.reminder = n.reminder || present[key].rank > 0 && s.now.Sub(r.Sent).Abs() >= day
 	}
+	slices.SortStableFunc(n.resolved, func(a, b string) int { return causesFirst(r.Told[a].Code, r.Told[b].Code) })
 	due := func(key string) bool { return l.Watched[key].Rank > r.Told[key].Rank }
 	for key := range present {
 		n.worse = n.worse || due(key)

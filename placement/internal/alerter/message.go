@@ -120,10 +120,11 @@ func (s *survey) message(n *news, to destination, member string) message {
 		return p.muted || p.Code == health.AlertFailed && p.Subject == to.name
 	})
 	slices.SortStableFunc(listed, func(a, b problem) int {
-		return cmp.Or(slices.Index(labels, n.label(a))-slices.Index(labels, n.label(b)), b.rank-a.rank)
+		return cmp.Or(slices.Index(labels, n.label(a))-slices.Index(labels, n.label(b)), causesFirst(a.Code, b.Code), b.rank-a.rank)
 	})
 	m := s.begin(n.title(listed))
-	m.urgent = (n.worse || n.reminder) && (s.Status.Verdict == health.AtRisk || listed[0].rank >= rankCritical)
+	critical := slices.ContainsFunc(listed, func(p problem) bool { return !p.quiet && p.rank >= rankCritical })
+	m.urgent = (n.worse || n.reminder) && (s.Status.Verdict == health.AtRisk || critical)
 	if n.failure.Why != "" {
 		m.line("Deliveries to you have failed since %s UTC. ashlar events lists what has happened.", n.failure.Since.UTC().Format(time.DateTime))
 	}

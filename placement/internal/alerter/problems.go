@@ -2,6 +2,7 @@ package alerter
 
 import (
 	"fmt"
+	"maps"
 	"math/bits"
 	"slices"
 	"strconv"
@@ -45,9 +46,6 @@ var (
 		health.DiskSlow, health.DiskCorrupting, health.DiskBadSectors, health.DiskSmartCode, health.DiskReplace, health.DiskDraining}
 	// outages say that a service is offline.
 	outages = []string{health.HostDown, health.HostOut, health.QuorumDegraded, gatewayDown}
-	// consequences follow from a host or disk that is offline, some of them much later.
-	consequences = []string{health.ZoneDown, health.PartitionSuspected, health.GroupsNoDisk, health.LayoutBroken, health.JournalBehind,
-		health.ReplicasLagging, health.ReplicasNoHost, health.ReplicasTooFew}
 	// unfinishedWork is normal while an operator installs, upgrades or expands the cluster.
 	unfinishedWork = []string{health.VersionsMixed, health.DiskUnused, health.KeyringsDiffer, health.Forming}
 )
@@ -85,8 +83,8 @@ type survey struct {
 	warnings    map[string]bool // the health codes that are more than notices
 }
 
-// newSurvey takes the gateways that should be online, and the members that do not respond.
-func newSurvey(v View, p policy, gateways, silent []string) *survey {
+// newSurvey takes the members that do not respond. It only reads the ledger.
+func newSurvey(v View, p policy, l ledger, silent []string) *survey {
 	s := &survey{View: v, now: time.Now(), delay: p.Settings.Delay()}
 	s.index()
 	for _, c := range v.Status.Codes {
@@ -94,7 +92,8 @@ func newSurvey(v View, p policy, gateways, silent []string) *survey {
 	}
 	if s.complete() {
 		s.addHosts()
-		s.addGateways(gateways)
+		s.addGateways(l.Gateways)
+		s.addUnpolled(l.Watched)
 		if v.Status.Verdict == health.AtRisk {
 			s.add(health.Code{Code: atRisk, Summary: "So little redundancy is left that further failures can lose data.", Next: v.Status.Next()})
 		}
@@ -180,6 +179,22 @@ func (s *survey) addGateways(expected []string) {
 	}
 }
 
+// addUnpolled keeps the warnings of disks whose SMART data has stopped arriving. The status drops them, but
+// nothing shows that the drives have recovered.
+func (s *survey) addUnpolled(watched map[string]watch) {
+	for _, key := range slices.Sorted(maps.Keys(watched)) {
+		w := watched[key]
+		d, found := s.disks[w.Subject]
+		if w.Code != health.DiskSmartCode || !found || key != diskKey(d.ID) || d.Smart != nil || s.offline[d.host.Name] {
+			continue
+		}
+		s.add(health.Code{Code: w.Code, Subject: d.Name, Summary: d.Name + " had a SMART warning, and has no current SMART data.",
+			Next: s.worded("journalctl -u ashlar-smart on " + d.host.Name + "; replace the drive if smartctl -x still warns")})
+		added := &s.problems[len(s.problems)-1]
+		added.rank = max(added.rank, w.Rank)
+	}
+}
+
 // expectedGateways adds those that are online to the known ones. The cluster has no list of its gateways, and
 // those without disks come and go, so they are missed only when none is left.
 func (v View) expectedGateways(known []string) []string {
@@ -201,7 +216,7 @@ func (v View) expectedGateways(known []string) []string {
 
 func (s *survey) add(c health.Code) {
 	p := problem{Problem: alert.Problem{Code: c.Code, Subject: c.Subject}, summary: c.Summary, next: c.Next,
-		key: s.keyOf(c), rank: s.rankOf(c), quiet: s.explained(c), delay: s.delay}
+		key: s.keyOf(c), rank: s.rankOf(c), quiet: s.explained(c), delay: s.warningDelay()}
 	d, isDisk := s.disks[c.Subject]
 	switch {
 	case isDisk && slices.Contains(diskFaults, c.Code):
@@ -250,43 +265,13 @@ func (s *survey) rankOf(c health.Code) int {
 	return rankWarning
 }
 
-// explained reports whether a code follows from another problem, or from a maintenance.
-func (s *survey) explained(c health.Code) bool {
-	hostDown := s.warnings[health.HostDown] || s.warnings[health.ZoneDown]
-	hostLost := hostDown || s.warnings[health.HostOut]
-	switch c.Code {
-	case health.DiskDraining, health.ZoneDown:
-		return true
-	case health.HostDown, health.HostOut:
-		return s.maintenance[c.Subject]
-	case health.QuorumDegraded:
-		return s.maintenance[c.Subject] || s.offline[c.Subject]
-	case gatewayDown:
-		return s.maintenance[c.Subject] || s.offline[c.Subject] && len(s.Status.Gateways) > 0
-	case atRisk:
-		return hostLost && !s.warnings[health.DiskFailed]
-	case health.MovesStalled:
-		return hostDown || s.warnings[health.GroupsNoDisk]
-	case health.QuorumLost:
-		return s.allInMaintenance()
-	case health.GroupsUnreadable, health.StripesUnreadable, health.ShardsUnavailable, health.WritesRefused:
-		return hostDown && s.allInMaintenance()
-	}
-	return slices.Contains(consequences, c.Code) && (hostLost || s.warnings[health.DiskFailed])
-}
-
-func (s *survey) allInMaintenance() bool {
-	return len(s.maintenance) > 0 && len(s.maintenance) == len(s.Map.Hosts)
-}
-
 // hides reports whether an earlier problem may be absent only because nobody can report it now.
-func (s *survey) hides(key string, p alert.Problem) bool {
+func (s *survey) hides(p alert.Problem) bool {
 	if !s.complete() {
 		return true
 	}
 	if d, found := s.disks[p.Subject]; found {
-		unpolled := p.Code == health.DiskSmartCode && key == diskKey(d.ID) && d.Smart == nil
-		return s.offline[d.host.Name] || !d.Heard || unpolled
+		return s.offline[d.host.Name] || !d.Heard
 	}
 	if p.Code == health.QuorumLost || slices.Contains(outages, p.Code) {
 		return false
@@ -301,7 +286,7 @@ func (s *survey) hides(key string, p alert.Problem) bool {
 // resolveDelay is how long a problem must be absent. Most codes need time to return after a restart, or hover
 // around a threshold.
 func (s *survey) resolveDelay(code string) time.Duration {
-	critical := code == atRisk || health.Code{Code: code}.Severity() == health.Critical
+	critical := health.Code{Code: code}.Severity() == health.Critical
 	if critical || slices.Contains(diskFaults, code) || slices.Contains(outages, code) || slices.Contains(consequences, code) {
 		return s.delay / 5
 	}
