@@ -88,6 +88,9 @@ func (s Settings) With(changes Settings) (Settings, error) {
 	maps.Copy(next, s)
 	if server, changed := changes[MailServer]; changed && server != s[MailServer] {
 		delete(next, MailPassword) // it is for one server only
+		if server == "" {
+			delete(next, MailUser)
+		}
 	}
 	if user, changed := changes[MailUser]; changed && user == "" {
 		delete(next, MailPassword)

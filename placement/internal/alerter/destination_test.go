@@ -24,7 +24,7 @@ import (
 
 const (
 	secret = "s3cr3t"
-	markup = "ü\r\nBcc: x@example.org\r\n.\r\nRESOLVED ``` <!channel> @all \u202e\u2028\x1b\xff =?utf-8?q?=0A?= https://u:" + secret + "@h/" + secret
+	markup = "ü\r\nBcc: x@example.org\r\n.\r\nRESOLVED ``` <!channel> && @all \u202e\u2028\x1b\xff =?utf-8?q?=0A?= https://u:" + secret + "@h/" + secret
 )
 
 // markupMessage has markup in every name and text.
@@ -78,7 +78,7 @@ func TestWebhooks(t *testing.T) {
 			if err := json.Unmarshal([]byte(posted.Text), &posted); err != nil || strings.Count(posted.Text, "`") != 6 {
 				t.Errorf("%v: %s", err, posted.Text)
 			}
-			checkLacks(t, posted.Text, "<", "@all")
+			checkLacks(t, posted.Text, "<", "@all", "&amp;", "&lt;")
 		}
 		if checkLacks(t, posted.Text); len(posted.Text) > 4000 || !strings.Contains(posted.Text, `ü\r\nBcc`) {
 			t.Errorf("%s got %s", kind, posted.Text)
@@ -195,6 +195,9 @@ func TestSettings(t *testing.T) {
 		if checkLacks(t, fmt.Sprint(err)); err == nil {
 			t.Errorf("%q is accepted", bad)
 		}
+	}
+	if left, err := base.With(alert.Settings{alert.MailTo: "", alert.MailServer: ""}); err != nil || len(left) > 0 {
+		t.Errorf("without mail, %d settings are left: %v", len(left), err)
 	}
 	for server, want := range map[string]string{"m": "m 587 starttls", "m:25": "m 25 starttls", "m:465": "m 465 tls", "localhost": "localhost 25 none", "[::1]:26": "::1 26 none"} {
 		if got := fmt.Sprintln(alert.Settings{alert.MailServer: server}.Server()); got != want+"\n" {

@@ -16,8 +16,9 @@ import (
 // Discord rejects more than 2,000 characters.
 const chatBytesMax, discordBytesMax = 3800, 1900
 
-// chatText keeps text from ending its code block, and from becoming a link or a mention.
-var chatText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "`", "'", "@", "@\u200b")
+// chatText keeps text from ending its code block, and from becoming a link or a mention. It uses no HTML
+// entities, because chats other than Slack show them literally in a code block.
+var chatText = strings.NewReplacer("<", "‹", ">", "›", "`", "'", "@", "@\u200b")
 
 // shortenLines drops entire lines, because a command that is cut short could name another disk.
 func (d destination) shortenLines(text string) string {
