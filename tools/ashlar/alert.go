@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -78,13 +79,13 @@ func readAlertFile(key, path string) (string, error) {
 }
 
 // onAlerts runs a call that returns the status of alerts, and prints that.
-func onAlerts(cmd *cobra.Command, call func(context.Context, *connect.Quorum, []string) (alert.Status, error)) *cobra.Command {
+func onAlerts(cmd *cobra.Command, show func(io.Writer, alert.Status) error, call func(context.Context, *connect.Quorum, []string) (alert.Status, error)) *cobra.Command {
 	return onQuorum(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, args []string) error {
 		st, err := call(ctx, q, args)
 		if err != nil {
 			return exit.ByKind(err)
 		}
-		return printWith(cmd, st, alerts.Print)
+		return printWith(cmd, st, show)
 	})
 }
 
@@ -109,21 +110,21 @@ and an empty value removes one. Files are read once. Run "ashlar alert test" aft
 		},
 	}
 	addAlertFlags(cmd.Flags(), "")
-	return onAlerts(cmd, func(ctx context.Context, q *connect.Quorum, _ []string) (alert.Status, error) {
+	return onAlerts(cmd, alerts.PrintSettings, func(ctx context.Context, q *connect.Quorum, _ []string) (alert.Status, error) {
 		return q.SetAlerts(ctx, changes, false)
 	})
 }
 
 func alertOffCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "off", Short: "Remove all destinations and settings of alerts", Args: cobra.NoArgs}
-	return onAlerts(cmd, func(ctx context.Context, q *connect.Quorum, _ []string) (alert.Status, error) {
+	return onAlerts(cmd, alerts.PrintSettings, func(ctx context.Context, q *connect.Quorum, _ []string) (alert.Status, error) {
 		return q.SetAlerts(ctx, nil, true)
 	})
 }
 
 func alertStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "status", Short: "Show the destinations, failed deliveries, problems and mutes", Args: cobra.NoArgs}
-	return onAlerts(cmd, func(ctx context.Context, q *connect.Quorum, _ []string) (alert.Status, error) {
+	return onAlerts(cmd, alerts.Print, func(ctx context.Context, q *connect.Quorum, _ []string) (alert.Status, error) {
 		return q.AlertStatus(ctx)
 	})
 }
@@ -174,14 +175,14 @@ still shows it. Every mute ends when its warning gets worse. A critical problem 
 		}
 		return nil
 	}
-	return onAlerts(cmd, func(ctx context.Context, q *connect.Quorum, args []string) (alert.Status, error) {
+	return onAlerts(cmd, alerts.Print, func(ctx context.Context, q *connect.Quorum, args []string) (alert.Status, error) {
 		return q.MuteAlert(ctx, problemOf(args), *duration)
 	})
 }
 
 func alertUnmuteCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "unmute CODE [SUBJECT]", Short: "End the mute of a warning", Args: oneOrTwoArgs(wantsProblem)}
-	return onAlerts(cmd, func(ctx context.Context, q *connect.Quorum, args []string) (alert.Status, error) {
+	return onAlerts(cmd, alerts.Print, func(ctx context.Context, q *connect.Quorum, args []string) (alert.Status, error) {
 		return q.UnmuteAlert(ctx, problemOf(args))
 	})
 }

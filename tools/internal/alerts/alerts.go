@@ -21,6 +21,12 @@ import (
 // Off is what to say of a cluster without a destination.
 const Off = "Nobody is told when a disk fails: `ashlar alert set` turns on alerts by mail or webhook."
 
+// PrintSettings leaves out the problems and mutes. After a change of settings, they would look like its result.
+func PrintSettings(w io.Writer, st alert.Status) error {
+	st.Problems, st.Mutes = nil, nil
+	return Print(w, st)
+}
+
 // Print writes the status for people.
 func Print(w io.Writer, st alert.Status) error {
 	t := ui.NewTable(w)
