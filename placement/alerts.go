@@ -179,9 +179,12 @@ func (s *service) AlertStatus(ctx context.Context, req *wire.AlertStatusRequest)
 // TestAlert sends a test message, or passes the call on to the member that is to send it.
 func (s *service) TestAlert(ctx context.Context, req *wire.TestAlertRequest) (*wire.AlertsReply, error) {
 	from := cmp.Or(req.GetMember(), s.m.Leader(), s.m.cfg.Name)
-	if req.GetForwarded() || from == s.m.cfg.Name {
+	own := func() (*wire.AlertsReply, error) {
 		reply, err := alertsReply(s.m.alerts.Test(ctx))
 		return reply, wire.Status(err)
+	}
+	if req.GetForwarded() || from == s.m.cfg.Name {
+		return own()
 	}
 	if !s.m.has(from) {
 		return nil, wire.Status(ashlar.E(alertsOp, "", ashlar.Invalid, fmt.Errorf("there is no member %q: see `ashlar member list`", from)))
@@ -190,7 +193,11 @@ func (s *service) TestAlert(ctx context.Context, req *wire.TestAlertRequest) (*w
 	if err != nil {
 		return nil, wire.Status(ashlar.E(alertsOp, from, ashlar.Unavailable, err))
 	}
-	return wire.NewAlertsClient(conn).TestAlert(commandOf(ctx).forward(ctx), &wire.TestAlertRequest{Forwarded: true})
+	reply, err := wire.NewAlertsClient(conn).TestAlert(commandOf(ctx).forward(ctx), &wire.TestAlertRequest{Forwarded: true})
+	if status.Code(err) == codes.Unimplemented && req.GetMember() == "" { // such a leader sends no real alerts either
+		return own()
+	}
+	return reply, err
 }
 
 // ShareAlerts responds to another member's Exchange.

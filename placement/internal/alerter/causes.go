@@ -13,9 +13,11 @@ import (
 var consequences = []string{atRisk, health.ZoneDown, health.PartitionSuspected, health.GroupsNoDisk, health.MovesStalled,
 	health.LayoutBroken, health.JournalBehind, health.ReplicasLagging, health.ReplicasNoHost, health.ReplicasTooFew}
 
-// causesFirst orders two codes, so that a title names the server or the disk.
+// causesFirst orders two codes, so that a title names the server or the disk. The remedy of WRITES_REFUSED also
+// refers to those "above".
 func causesFirst(a, b string) int {
-	return slices.Index(consequences, a) - slices.Index(consequences, b)
+	last := append([]string{health.WritesRefused}, consequences...)
+	return slices.Index(last, a) - slices.Index(last, b)
 }
 
 func (s *survey) warns(codes ...string) bool {
