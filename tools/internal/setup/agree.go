@@ -80,7 +80,7 @@ func (r *run) checkUnused() error {
 		if path := r.config(s.name + ".toml"); exists(path) {
 			return denied("%s exists, so this server was configured by hand: setup changes nothing. See \"Configure and start the services\" in docs/start/install.md. If it has lost its system disk, %s", path, recoverCommands)
 		}
-		if !isEmpty(r.state(s.name)) {
+		if hasState(r.state(s.name)) {
 			return denied("%s has the state of an earlier installation: restore its configuration, or move the directory away if its objects are not needed", r.state(s.name))
 		}
 	}
@@ -325,6 +325,14 @@ func exists(path string) bool {
 func isEmpty(dir string) bool {
 	entries, _ := os.ReadDir(dir)
 	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "lost+found" })
+}
+
+// hasState ignores the files that reserve space, because even a daemon that cannot start creates them.
+func hasState(dir string) bool {
+	entries, _ := os.ReadDir(dir)
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return !slices.Contains([]string{"lost+found", "ballast", "ballast-rest"}, e.Name())
+	})
 }
 
 func sameSecret(a, b string) bool {

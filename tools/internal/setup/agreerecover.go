@@ -68,7 +68,7 @@ func (r *run) readSaved() (saved savedFiles, err error) {
 		}
 	}
 	for _, dir := range []string{r.state("placement"), r.state("daemon"), r.state("gateway"), saved.placement.Dir, saved.daemon.Dir} {
-		if !isEmpty(dir) {
+		if hasState(dir) {
 			return saved, denied("%s has state, so this server has not lost its system disk. `ashlar recover` repairs damaged metadata. To recover everything from the data disks, stop ashlar.target and move the services' directories in %s away", dir, r.StateDir)
 		}
 	}

@@ -88,7 +88,7 @@ func (r *run) save() error {
 // checkState rejects a configuration that was restored without the state directories.
 func (r *run) checkState(remedy string) error {
 	var cfg daemon.Config
-	if _, err := settings.Read(r.config("daemon.toml"), &cfg); err != nil || r.record.Unwritten != nil || r.record.Recovery != nil || !isEmpty(cfg.Dir) {
+	if _, err := settings.Read(r.config("daemon.toml"), &cfg); err != nil || r.record.Unwritten != nil || r.record.Recovery != nil || hasState(cfg.Dir) {
 		return nil // a later step reports a file that cannot be read
 	}
 	return denied("this server was set up, but its metadata in %s is missing: mount or restore that directory. If it is lost, %s", cfg.Dir, remedy)
