@@ -218,6 +218,20 @@ func TestOneMemberWithARouteIsEnough(t *testing.T) {
 	})
 }
 
+func TestRelayNeedsTheSameSettings(t *testing.T) {
+	play(t, 2, func(c *cluster) {
+		c.expect(time.Second) // between two rounds
+		c.set(alert.Settings{alert.Delay: "20m"})
+		d := delivery{to: destinations(c.first().policy().Settings)[0]}
+		for _, same := range []bool{false, true} {
+			if delivered := c.first().relay(c.t.Context(), d); delivered != same {
+				c.t.Errorf("same settings: %t, delivered: %t", same, delivered)
+			}
+			time.Sleep(roundMax)
+		}
+	})
+}
+
 func TestGateways(t *testing.T) {
 	play(t, 1, func(c *cluster) {
 		c.locked(func() { c.gateways = []health.Gateway{{Name: "h0"}, {Name: "h1"}, {Name: "temporary"}} })

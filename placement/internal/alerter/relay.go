@@ -5,7 +5,9 @@ package alerter
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"time"
 )
 
@@ -15,6 +17,12 @@ type relayed struct {
 	Title       string   `json:"title"`
 	Lines       []string `json:"lines"`
 	Urgent      bool     `json:"urgent"`
+	// Settings is the sender's settingsHash. A member that still has the previous password must not hide a wrong one.
+	Settings string `json:"settings"`
+}
+
+func (d destination) settingsHash() string {
+	return fmt.Sprintf("%.4x", sha256.Sum256(encode(d.settings)))
 }
 
 // relay reports whether another member has delivered the message. They take turns.
@@ -28,7 +36,7 @@ func (a *Alerter) relay(ctx context.Context, d delivery) bool {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout+time.Second)
 	defer cancel()
 	member := others[turn%len(others)]
-	if a.quorum.Relay(ctx, member, encode(relayed{d.to.id, d.message.title, d.message.lines, d.message.urgent})) != nil {
+	if a.quorum.Relay(ctx, member, encode(relayed{d.to.id, d.message.title, d.message.lines, d.message.urgent, d.to.settingsHash()})) != nil {
 		return false // the status shows this member's error
 	}
 	a.cfg.Log.Warn("another member had to deliver an alert", "destination", d.to.name, "by", member, "error", d.err)
@@ -42,9 +50,9 @@ func (a *Alerter) Relay(ctx context.Context, request []byte) error {
 		return invalid("%w", err)
 	}
 	for _, d := range destinations(a.policy().Settings) {
-		if d.id == r.Destination {
+		if d.id == r.Destination && d.settingsHash() == r.Settings {
 			return d.send(ctx, a.cfg.Transport, message{r.Title, r.Lines, r.Urgent})
 		}
 	}
-	return invalid("this member does not have the destination yet")
+	return invalid("this member does not have the same settings yet")
 }
