@@ -130,7 +130,7 @@ func (s *scheduler) alertView(ageMax time.Duration) (alerter.View, error) {
 	s.verdict.Lock()
 	defer s.verdict.Unlock()
 	last := s.verdict.last.Load()
-	st := s.verdict.walked.Unabridged(last.status, last.facts)
+	st := s.verdict.walked.WithAllSubjects(last.status, last.facts)
 	return alerter.View{Status: s.m.worded(st), Hosts: health.Hosts(last.m, last.facts), Map: last.m}, nil
 }
 

@@ -30,8 +30,9 @@ func (r *raiser) alerts() {
 	}
 }
 
-// Unabridged returns st, which Judge has computed from f, with a line for every subject of each health code.
-func (walked *WalkedMap) Unabridged(st Status, f Facts) Status {
+// WithAllSubjects lists every affected disk and host, whereas Judge lists only the first few for each health code.
+// The status st must be the result of Judge for f.
+func (walked *WalkedMap) WithAllSubjects(st Status, f Facts) Status {
 	if len(st.Codes) <= perCodeMax {
 		return st
 	}

@@ -43,7 +43,7 @@ func TestEightDisksAreNamedAndTheRestCounted(t *testing.T) {
 			if len(codes) != min(n, perCodeMax+1) {
 				t.Fatalf("%d %s: %+v", n, name, codes)
 			}
-			if all := raised(WalkMap(m).Unabridged(Judge(m, f), f), c.code); len(all) != n {
+			if all := raised(WalkMap(m).WithAllSubjects(Judge(m, f), f), c.code); len(all) != n {
 				t.Fatalf("%d %s, unabridged: %+v", n, name, all)
 			}
 			for i, code := range codes {
