@@ -162,7 +162,7 @@ func manageSites(c *call, sites *pair.Service) error {
 		if err != nil {
 			return err
 		}
-		status, err := sites.RunPromotion(c.ctx, pair.Promotion{Force: force, AcceptNotReady: c.query.Value("accept-not-ready") == "true", Deletions: c.query.Value("deletions"), Only: filter, Wait: wait})
+		status, err := sites.RunPromotion(c.ctx, pair.Promotion{Force: force, Deletions: c.query.Value("deletions"), Only: filter, Wait: wait})
 		if err != nil {
 			return err
 		}

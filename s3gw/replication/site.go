@@ -21,7 +21,7 @@ const (
 // The actions of those routes, and their parameters.
 const (
 	SiteAdd       = "add"     // target, keep-deleted, overwrite-standby (optional)
-	SitePromote   = "promote" // force, accept-not-ready, deletions, wait (optional); repeat it until the role is primary
+	SitePromote   = "promote" // force, deletions, wait (optional); repeat it until the role is primary
 	SiteRemove    = "remove"
 	SiteChoose    = "choose"  // id
 	SiteDismiss   = "dismiss" // id

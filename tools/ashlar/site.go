@@ -102,8 +102,9 @@ func sitePromoteCommand() *cobra.Command {
 		Long: `Make this site the primary.
 
 Run it at the standby. The primary pauses writes, sends the rest, and becomes the standby. Nothing
-that it has acknowledged is lost, except multipart uploads that are still open. The command is
-rejected while this site lacks a storage class, key, setting or capacity that the primary has.
+that it has acknowledged is lost, except multipart uploads that are still open. The command warns
+if this site lacks a storage class, key, setting or capacity that the primary has. To stop in that
+case, run "ashlar site status --check" first.
 
 With --force the primary is not asked. The command says from when writes may be missing. If the
 former primary returns, it gives them to this site, and becomes the standby. A standby that has
@@ -117,13 +118,11 @@ counts them and changes nothing, unless --deletions says what happens to them. W
   ashlar site promote --deletions keep --bucket photos --since 2h --accept-data-loss`,
 	}
 	force := cmd.Flags().Bool("force", false, "do it without the primary; its last writes may be missing")
-	notReady := cmd.Flags().Bool("accept-not-ready", false, "switch over although some requests will fail at this site")
 	timeout := cmd.Flags().Duration("timeout", 5*time.Minute, "maximum wait for the standby to catch up")
 	deletions := cmd.Flags().String("deletions", "", "apply the deletions that the standby delays, or keep those versions as conflicts (apply, keep)")
 	only := deletionFilterFlags(cmd)
 	acceptLoss := cmd.Flags().Bool("accept-data-loss", false, "accept the loss of the deleted versions that --bucket, --since and --before do not keep")
 	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, _ []string) error {
-		c.AcceptNotReady = *notReady
 		switch {
 		case only.All():
 		case *deletions != replication.DeletionsKeep:

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"ashlar"
@@ -125,8 +124,6 @@ func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Durat
 // Promotion is a request of `ashlar site promote`.
 type Promotion struct {
 	Force bool
-	// AcceptNotReady allows a switch-over to a standby at which some requests will fail.
-	AcceptNotReady bool
 	// Deletions is the choice of DecideDeletions.
 	Deletions string
 	// Only limits what DeletionsKeep keeps. The other deletions are applied.
@@ -196,7 +193,7 @@ func (s *Service) promote(ctx context.Context, p Promotion) (waiting string, err
 			checked = true
 			continue
 		default:
-			if waiting, err = s.askToYield(ctx, p.AcceptNotReady); err != nil {
+			if waiting, err = s.askToYield(ctx); err != nil {
 				return "", err
 			}
 		}
@@ -246,7 +243,7 @@ func (s *Service) beginAlone(ctx context.Context, mayLack bool) error {
 }
 
 // askToYield takes one step of a switch-over.
-func (s *Service) askToYield(ctx context.Context, acceptNotReady bool) (waiting string, err error) {
+func (s *Service) askToYield(ctx context.Context) (waiting string, err error) {
 	st, other, err := s.contact(ctx)
 	switch {
 	case err != nil:
@@ -258,9 +255,6 @@ func (s *Service) askToYield(ctx context.Context, acceptNotReady bool) (waiting 
 		return "", nil
 	case other.Role == primary && st.loss() != "":
 		return "", operatorError("The primary keeps its role, because %s.", st.loss())
-	case other.Role == primary && st.Lacks != nil && !acceptNotReady:
-		return "", operatorError("The primary keeps its role, because this site is not ready: %s. With --accept-not-ready it switches over anyway, and those requests fail.",
-			strings.Join(st.Lacks, "; "))
 	case other.Role == primary:
 		rep, err := s.ask(ctx, st, opYield, request{})
 		if err != nil {

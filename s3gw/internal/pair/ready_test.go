@@ -98,11 +98,7 @@ func TestReadinessAgainstModel(t *testing.T) {
 					t.Fatalf("%s says %+v; want %q", s.name, status, want)
 				}
 			}
-			if want != nil {
-				_, err := second.any().Promote(t.Context(), false)
-				wantError(t, err, want[0])
-			}
-			status, err := second.any().RunPromotion(t.Context(), Promotion{AcceptNotReady: want != nil})
+			status, err := second.any().RunPromotion(t.Context(), Promotion{})
 			if err != nil || status.Role != primary {
 				t.Fatalf("the switch-over returns %+v, %v", status, err)
 			}

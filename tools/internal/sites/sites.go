@@ -34,8 +34,8 @@ type Command struct {
 	// Notes gets what the command is waiting for.
 	Notes io.Writer
 	JSON  bool
-	// OverwriteStandby and AcceptNotReady are the flags of Add and Promote.
-	OverwriteStandby, AcceptNotReady bool
+	// OverwriteStandby is the flag of Add.
+	OverwriteStandby bool
 }
 
 // requestTimeout is more than a gateway waits within one request.
@@ -119,12 +119,7 @@ func (c *Command) Promote(ctx context.Context, force bool, deletions string, onl
 		}
 		return c.say("This site is the primary already.")
 	}
-	if c.AcceptNotReady {
-		query.Set("accept-not-ready", "true")
-	}
-	if force || c.AcceptNotReady {
-		c.warn(was.NotReady)
-	}
+	c.warn(was.NotReady)
 	for began, told := time.Now(), ""; ; {
 		query.Set("wait", max(timeout-time.Since(began), time.Millisecond).Round(time.Millisecond).String())
 		status, err := c.change(ctx, replication.SitePromote, query)
