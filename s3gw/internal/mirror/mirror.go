@@ -35,6 +35,8 @@ type Mirror struct {
 	narrow map[string]Narrow
 	// sparing makes Put keep the content that it replaces.
 	sparing bool
+	// announce is the argument of Sparing.
+	announce func(context.Context) error
 }
 
 // New returns the Mirror of a Store. narrow has the settings that give access, by name.

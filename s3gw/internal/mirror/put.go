@@ -104,32 +104,41 @@ func (a *arrival) sameContent(m *row.Object) bool {
 // the positions of the missing parts. Errors: ErrNoSuchBucket.
 func (m *Mirror) Put(ctx context.Context, session uint64, v *VersionState, content io.Reader) (lacks []int, err error) {
 	return m.arrive(ctx, gate.Pass{Writer: gate.Primary, Session: session}, v, content, func(ch *keytxn.Change, a *arrival) error {
-		found, err := versionOrNone(ctx, ch, a.id())
-		if err != nil {
-			return err
+		overwrites := m.sparing && ch.Versioning == row.Bucket_NEVER && ch.Current.Row != nil
+		err := m.put(ctx, ch, a)
+		if err == nil && overwrites && (ch.Prepares || ch.Inserted) {
+			err = m.announce(ctx)
 		}
-		null, err := otherNull(ctx, ch, a, found)
-		if err != nil {
-			return err
-		}
-		needsContent := !a.sameContent(found.Row)
-		if err := m.spareNull(ctx, ch, a, null, needsContent); err != nil || ch.Prepares {
-			return err
-		}
-		switch {
-		case found.Row == nil:
-			return m.s.insert(ctx, ch, a)
-		case needsContent && (!m.sparing || found.Row.DeleteMarker):
-			return evict(ctx, ch, found)
-		case null.Row != nil:
-			return evict(ctx, ch, null)
-		case needsContent:
-			return m.s.substitute(ctx, ch, a, found)
-		case a.stored != nil && !doomed(found.Row) && a.row.NullVersion == found.Row.NullVersion:
-			return storeerr.ErrIdle
-		}
-		return update(ch, found, a.row)
+		return err
 	})
+}
+
+func (m *Mirror) put(ctx context.Context, ch *keytxn.Change, a *arrival) error {
+	found, err := versionOrNone(ctx, ch, a.id())
+	if err != nil {
+		return err
+	}
+	null, err := otherNull(ctx, ch, a, found)
+	if err != nil {
+		return err
+	}
+	needsContent := !a.sameContent(found.Row)
+	if err := m.spareNull(ctx, ch, a, null, needsContent); err != nil || ch.Prepares {
+		return err
+	}
+	switch {
+	case found.Row == nil:
+		return m.s.insert(ctx, ch, a)
+	case needsContent && (!m.sparing || found.Row.DeleteMarker):
+		return evict(ctx, ch, found)
+	case null.Row != nil:
+		return evict(ctx, ch, null)
+	case needsContent:
+		return m.s.substitute(ctx, ch, a, found)
+	case a.stored != nil && !doomed(found.Row) && a.row.NullVersion == found.Row.NullVersion:
+		return storeerr.ErrIdle
+	}
+	return update(ch, found, a.row)
 }
 
 // ReplaceContent gives a version the content that was staged for it, in place of one that is

@@ -11,7 +11,9 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/internal/storeerr"
 	"ashlar/s3gw/store/row"
@@ -21,11 +23,32 @@ import (
 // deleted version. In a bucket without versioning, only such versions have ids. They do not mark the
 // partition as versioned, so nothing is left of them after Purge.
 
-// Sparing returns a view whose Put destroys no content.
-func (m *Mirror) Sparing() *Mirror {
+// Sparing returns a view whose Put destroys no content. It calls announce before it commits an overwrite in a
+// bucket without versioning, and fails if that fails.
+func (m *Mirror) Sparing(announce func(context.Context) error) *Mirror {
 	view := *m
-	view.sparing = true
+	view.sparing, view.announce = true, announce
 	return &view
+}
+
+// KeepsOverwritten reports whether a bucket without versioning has a noncurrent version.
+func (m *Mirror) KeepsOverwritten(ctx context.Context) (bool, error) {
+	for r, err := range m.s.DB.On(metadb.DirectoryShard).Rows(ctx, metadb.Under([]byte{row.KindBucket}, catalog.DirectoryScan)) {
+		if err != nil {
+			return false, err
+		}
+		b, err := catalog.Decode(string(r.Key[1:]), &r)
+		if err != nil {
+			return false, err
+		}
+		if !b.Exists() || b.Row.Versioning != row.Bucket_NEVER {
+			continue
+		}
+		if u, err := m.s.Catalog.Usage(ctx, b); err != nil || u.Others > 0 {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 // spareNull gives the key's null version its id, if an arrival would replace it and it must stay.

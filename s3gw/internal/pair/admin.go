@@ -256,6 +256,9 @@ func (s *Service) askToYield(ctx context.Context) (waiting string, err error) {
 	case other.Role == primary && st.loss() != "":
 		return "", operatorError("The primary keeps its role, because %s.", st.loss())
 	case other.Role == primary:
+		if err := s.checkLateOverwrites(ctx, st); err != nil {
+			return "", err
+		}
 		rep, err := s.ask(ctx, st, opYield, request{})
 		if err != nil {
 			return textOf(err), nil
@@ -374,7 +377,7 @@ func (s *Service) Status(ctx context.Context) (*replication.SiteStatus, error) {
 	status.NotReady, status.Warnings = st.notReady(), st.warnings()
 	status.Role, status.Peer, status.PeerRole, status.Contact = st.Role, st.Peer, st.PeerRole, st.Contact
 	status.CompleteUpTo, status.Behind = st.readableUpTo(), st.behind(status.Now) != ""
-	st.showDelays(status)
+	st.showProtection(status)
 	status.Activity, status.Problem, status.Forced, status.MissingSince = st.activity(), st.problem(status.Now), st.Forced, st.MissingSince
 	status.Backlog = st.backlog(status.Now)
 	if status.Conflicts, err = s.hasConflicts(ctx); err != nil { // a shard is unavailable

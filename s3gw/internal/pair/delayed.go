@@ -59,6 +59,21 @@ func (s *Service) decide(ctx context.Context, p Promotion) error {
 	if err != nil || choice != "" || st.Role != standby || st.Ending != "" || st.KeepDeleted == 0 {
 		return err
 	}
+	return s.checkNoneKept(ctx, st)
+}
+
+// checkLateOverwrites stops a switch-over without a choice if an overwrite has arrived since its start. Keeping
+// that version would suspend its bucket's versioning permanently. The primary hands over only for the token in
+// st, so nothing arrives after the last check.
+func (s *Service) checkLateOverwrites(ctx context.Context, st *state) error {
+	if st.OverwriteStep == 0 || st.choice() != replication.DeletionsKeep || st.Keep != nil {
+		return nil
+	}
+	return s.checkNoneKept(ctx, st)
+}
+
+// checkNoneKept asks for a choice if the standby keeps versions whose deletion is not due.
+func (s *Service) checkNoneKept(ctx context.Context, st *state) error {
 	count, first, err := s.delayed(ctx, st, replication.DeletionFilter{}, previewMax)
 	if err != nil || count == 0 {
 		return err
@@ -216,7 +231,9 @@ func (s *Service) settleDeletion(ctx context.Context, st *state, e *entry, resca
 			return err
 		}
 	}
-	if err := s.objects.PrepareToKeep(ctx, st.Step, d, st.chosenToKeep(e)); err != nil {
+	// An expiry that arrives during a promotion without a choice must not disable its lifecycle rule.
+	stopRules := st.chosenToKeep(e) && (st.Keep != nil || st.Ending == leaving)
+	if err := s.objects.PrepareToKeep(ctx, st.Step, d, stopRules); err != nil {
 		return err
 	}
 	return s.objects.Purge(ctx, st.Step, e.Entry, false)

@@ -200,6 +200,9 @@ func (s *Service) ApplyDeletions(ctx context.Context, filter replication.Deletio
 	}
 	for term := st.Term; ; {
 		err := s.tasks(ctx, st, gate.SortRemoval, began, apply)
+		if err == nil {
+			err = s.allowDowngrade(ctx, st)
+		}
 		if !errors.Is(err, gate.ErrSession) {
 			return count.Load(), err
 		}

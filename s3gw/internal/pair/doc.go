@@ -83,4 +83,5 @@
 //	join.go     becoming a standby                             roots.go    replaced root keys
 //	ready.go    whether a promotion would work                 condition.go
 //	protection.go  the delay, and a full standby               deletions.go  listing and applying them
+//	downgrade.go   what rules out version 5                    configured.go  revoked keys of gateway.toml
 package pair

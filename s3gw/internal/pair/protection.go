@@ -31,6 +31,8 @@ const (
 type protection struct {
 	// AskedDelay is the primary's delay, at a standby that has a longer one.
 	AskedDelay *time.Duration `json:",omitempty"`
+	// OverwriteStep is the last Step in which a bucket without versioning may have kept an overwritten version.
+	OverwriteStep uint64 `json:",omitempty"`
 	// FullAt is when a standby last rejected something for lack of space.
 	FullAt time.Time `json:",omitzero"`
 	// Keep is what the operator has chosen to keep at the next promotion, and Kept at a primary's own.
@@ -95,10 +97,13 @@ func (st *state) primaryDelay() time.Duration {
 	return st.KeepDeleted
 }
 
-func (st *state) showDelays(status *replication.SiteStatus) {
+func (st *state) showProtection(status *replication.SiteStatus) {
 	status.KeepDeletedSeconds = int64(st.delay() / time.Second)
 	if asked := st.primaryDelay(); asked < st.delay() {
 		status.AskedKeepDeleted = asked.String()
+	}
+	if st.Format == formatOfVersion6 {
+		status.NeedsVersion = int(topology.Level6)
 	}
 }
 
@@ -150,9 +155,9 @@ func (st *state) checkStandby() error {
 
 // receiver returns what stores the primary's versions. Older gateways do not expect a second version
 // of a key in a bucket without versioning.
-func (s *Service) receiver(st *state) *mirror.Mirror {
+func (s *Service) receiver(st *state, session uint64) *mirror.Mirror {
 	if st.KeepDeleted > 0 && s.rows.Map().Supports(topology.Level6) {
-		return s.objects.Sparing()
+		return s.objects.Sparing(func(ctx context.Context) error { return s.noteOverwrite(ctx, st, session) })
 	}
 	return s.objects
 }

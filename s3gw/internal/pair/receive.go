@@ -157,7 +157,7 @@ func (s *Service) serve(ctx context.Context, operation string, req *request, con
 		err = s.serveTransfer(ctx, operation, req, content, rep)
 	case opPut, opContent:
 		if err = st.expect(req.From, primary); err == nil && content != nil {
-			rep.Lacks, err = s.receiver(st).Put(ctx, req.Session, req.Version, content)
+			rep.Lacks, err = s.receiver(st, req.Session).Put(ctx, req.Session, req.Version, content)
 		} else if err == nil {
 			rep.Outcomes, err = s.put(ctx, st, req)
 		}
@@ -239,7 +239,7 @@ func (s *Service) put(ctx context.Context, st *state, req *request) ([]outcome, 
 		case c.Row == nil:
 			outcomes[i] = outcomeOf(s.objects.Doom(ctx, req.Session, c.Object, c.At))
 		default:
-			lacks, err := s.receiver(st).Put(ctx, req.Session, c.VersionState, nil)
+			lacks, err := s.receiver(st, req.Session).Put(ctx, req.Session, c.VersionState, nil)
 			outcomes[i] = outcomeOf(err)
 			outcomes[i].Lacks = lacks
 			s.noteFull(ctx, err)

@@ -78,7 +78,6 @@ func New(cfg Config) *Service {
 const (
 	primary, standby, none = replication.RolePrimary, replication.RoleStandby, replication.RoleNone
 
-	stateFormat = 1
 	// atOnce bounds the rows, versions or requests that one loop works on at the same time.
 	atOnce = 16
 	// pageRows is the size of a batch, and of a page of a scan.
@@ -308,9 +307,10 @@ func (s *Service) read(ctx context.Context) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
-	st := &state{}
+	st := &state{Format: formatOfVersion5}
 	if r != nil {
-		if err := json.Unmarshal(r.Value, st); err != nil || st.Format != stateFormat {
+		st.Format = 0
+		if err := json.Unmarshal(r.Value, st); err != nil || st.Format < formatOfVersion5 || st.Format > formatOfVersion6 {
 			return nil, ashlar.E("site: state", "", ashlar.Invalid, errors.New("the row is damaged, or was written by a newer program"))
 		}
 		st.version = r.Version
@@ -351,6 +351,7 @@ func (s *Service) update(ctx context.Context, fn func(*state) error) (*state, er
 			st.step(s.now())
 			st.Shards = max(st.Shards, len(m.Shards))
 		}
+		st.Format = st.nextFormat(m)
 		if reflect.DeepEqual(st, was) {
 			return st, nil
 		}
@@ -369,7 +370,6 @@ func (s *Service) update(ctx context.Context, fn func(*state) error) (*state, er
 }
 
 func (s *Service) store(ctx context.Context, st *state, generation uint64) error {
-	st.Format = stateFormat
 	value, err := json.Marshal(st)
 	if err != nil {
 		return err
