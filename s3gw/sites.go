@@ -28,12 +28,19 @@ const (
 	manageSitesAction = "ashlar:ManageSites"
 )
 
-// admitAtSite rejects users at a standby whose identities are outdated.
+// admitAtSite rejects users at a standby whose identities are outdated, and keys that the other site has revoked.
 func (c *call) admitAtSite() error {
 	if c.s.sites == nil {
 		return nil
 	}
-	return c.s.sites.Admit(c.ctx, pair.Access{User: !c.hasRootKey()})
+	return c.s.sites.Admit(c.ctx, siteAccess(c.who, c.auth.AccessKey, c.s.operator))
+}
+
+func siteAccess(who *iam.Identity, accessKey, operator string) pair.Access {
+	if who.Origin != nil && who.Origin.Key != nil {
+		accessKey = who.Origin.Key.ID
+	}
+	return pair.Access{User: !isRootKey(who, operator), Key: accessKey}
 }
 
 // admittedUsers does the same for the console, whose pages read the directory without a request to the gateway.
@@ -45,7 +52,7 @@ type admittedUsers struct {
 func (u admittedUsers) Lookup(ctx context.Context, accessKey, token string) (sigv4.Credential, error) {
 	cred, err := u.Directory.Lookup(ctx, accessKey, token)
 	if who, known := cred.Holder.(*iam.Identity); err == nil && known && u.sites != nil {
-		if err := u.sites.Admit(ctx, pair.Access{User: !isRootKey(who, u.Operator().Canonical)}); err != nil {
+		if err := u.sites.Admit(ctx, siteAccess(who, accessKey, u.Operator().Canonical)); err != nil {
 			return sigv4.Credential{}, err
 		}
 	}

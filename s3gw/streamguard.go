@@ -53,6 +53,9 @@ func (g *guard) check() (*call, error) {
 		err = now.identifySender()
 	}
 	if err == nil {
+		err = now.admitAtSite()
+	}
+	if err == nil {
 		err = now.authorize()
 	}
 	if e := s3.Classify(err); e != nil && e.Code.Status() < http.StatusInternalServerError && g.ctx.Err() == nil {

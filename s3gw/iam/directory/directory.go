@@ -124,6 +124,8 @@ type Directory struct {
 	fallback fallback
 	// rootHashes has the results of hashOfRoot.
 	rootHashes sync.Map
+	// keyDigests has the results of Mirror.ConfiguredKey.
+	keyDigests sync.Map
 
 	recordFormats func(context.Context, topology.StoredFormats) error
 }

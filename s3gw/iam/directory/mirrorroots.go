@@ -4,15 +4,40 @@ package directory
 
 import (
 	"context"
+	"encoding/hex"
 
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/kdf"
 )
 
-// ConfiguredKeys returns a digest of the account and secret of each access key in the configuration.
+// A secret may be a password, and its digest is stored. So that is slow to compute, and too short to identify it.
+const keyDigestRounds, keyDigestBytes = 20_000, 4
+
+// ConfiguredKey returns a digest of the account and secret of an access key in the configuration. It is empty
+// for the root key, which the other site must not be able to guess, and for a key that is not configured.
+func (m *Mirror) ConfiguredKey(id string) string {
+	cred, err := m.d.Static.Lookup(context.Background(), id, "")
+	if err != nil || id == m.d.RootKey() {
+		return ""
+	}
+	name := [2]string{id, cred.Secret}
+	if digest, known := m.d.keyDigests.Load(name); known {
+		return digest.(string)
+	}
+	sum, err := kdf.PBKDF2(cred.Secret, []byte("ashlar configured key "+cred.Account+" "+id), keyDigestRounds)
+	if err != nil {
+		panic(err) // only for a salt or key that is shorter than these
+	}
+	digest := hex.EncodeToString(sum[:keyDigestBytes])
+	m.d.keyDigests.Store(name, digest)
+	return digest
+}
+
+// ConfiguredKeys returns ConfiguredKey for each access key in the configuration.
 func (m *Mirror) ConfiguredKeys() map[string]string {
 	digests := map[string]string{}
-	for id, cred := range m.d.Static.ConfiguredKeys() {
-		digests[id] = digestOf(cred.Account + cred.Secret)
+	for id := range m.d.Static.ConfiguredKeys() {
+		digests[id] = m.ConfiguredKey(id)
 	}
 	return digests
 }

@@ -112,10 +112,11 @@ func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Durat
 			}
 		default:
 			version, step, shards := st.version, st.Step, st.Shards
+			next.Roots, next.KeyChanges = st.Roots, st.KeyChanges
 			*st = *next
 			st.version, st.Step, st.Shards, st.PeerCluster, st.action = version, step, shards, rep.Cluster, "Add"
 		}
-		st.compareProfiles(s.profile(st), rep.Profile)
+		st.compareProfiles(s.profile(st), rep.Profile, s.now())
 		return nil
 	})
 	return err

@@ -196,7 +196,7 @@ func (s *Service) contact(ctx context.Context) (st *state, other standing, err e
 	st, err = s.update(ctx, func(st *state) error {
 		now := s.now()
 		st.hear(other, now)
-		st.compareProfiles(s.profile(st), rep.Profile)
+		st.compareProfiles(s.profile(st), rep.Profile, now)
 		st.PeerProblem = ""
 		if rep.Profile != nil {
 			st.PeerProblem = rep.Profile.Problem

@@ -41,10 +41,11 @@ type profile struct {
 	Offers
 	Classes, Accounts, Targets []string `json:",omitempty"`
 	// Keys has a digest for each access key of the configuration, and RootKey names the site's own.
-	Keys      map[string]string `json:",omitempty"`
-	RootKey   string
-	Condition condition
-	Roots     roots
+	Keys       map[string]string `json:",omitempty"`
+	RootKey    string
+	Condition  condition
+	Roots      roots
+	KeyChanges keyChanges `json:",omitempty"`
 	// Partial is that of the standing.
 	Partial bool `json:",omitempty"`
 	// Problem says why the site's own greetings fail.
@@ -62,14 +63,15 @@ type readiness struct {
 	Unchecked bool `json:",omitempty"`
 	// Apart is since when the greetings of either site have failed. PrimarySeen is when the other one
 	// was last known to be the primary.
-	Apart, PrimarySeen time.Time `json:",omitzero"`
-	Roots, PeerRoots   roots     `json:",omitzero"`
+	Apart, PrimarySeen time.Time  `json:",omitzero"`
+	Roots, PeerRoots   roots      `json:",omitzero"`
+	KeyChanges         keyChanges `json:",omitempty"`
 }
 
 // profile needs no call, so it delays no greeting.
 func (s *Service) profile(st *state) *profile {
 	p := &profile{Accounts: s.identities.Accounts(), Keys: s.identities.ConfiguredKeys(), RootKey: s.cfg.Directory.RootKey(),
-		Condition: st.Condition.at(s.now()), Roots: st.Roots, Partial: st.Partial, Problem: st.ContactProblem}
+		Condition: st.Condition.at(s.now()), Roots: st.Roots, KeyChanges: st.KeyChanges, Partial: st.Partial, Problem: st.ContactProblem}
 	delete(p.Keys, p.RootKey)
 	if s.cfg.Offers != nil {
 		p.Offers = s.cfg.Offers()
@@ -86,7 +88,7 @@ func (s *Service) greet(ctx context.Context, req *request, rep *reply) error {
 	st, err := s.update(ctx, func(st *state) error {
 		st.hear(req.From, s.now())
 		if req.Profile != nil && st.paired() && req.From.Pair == st.Pair && req.From.Site != st.Site {
-			st.compareProfiles(s.profile(st), req.Profile)
+			st.compareProfiles(s.profile(st), req.Profile, s.now())
 		}
 		return nil
 	})
@@ -105,7 +107,7 @@ func (s *Service) greet(ctx context.Context, req *request, rep *reply) error {
 }
 
 // compareProfiles stores what each site lacks. other is nil for version 5.
-func (st *state) compareProfiles(own, other *profile) {
+func (st *state) compareProfiles(own, other *profile, now time.Time) {
 	st.Unchecked = other == nil
 	if st.Unchecked {
 		st.Lacks, st.PeerLacks, st.PeerWarnings = own.Condition.faults(condition{}), nil, nil
@@ -113,6 +115,7 @@ func (st *state) compareProfiles(own, other *profile) {
 	}
 	st.Lacks, st.PeerLacks = own.lacks(other), other.lacks(own)
 	st.PeerWarnings, st.PeerRoots = other.Condition.Warnings, other.Roots
+	st.mergeKeyChanges(other.KeyChanges, now)
 }
 
 // lacks says what a standby with this profile lacks to replace a primary, each with its remedy.
@@ -139,7 +142,7 @@ func (p *profile) lacks(primary *profile) (gaps []string) {
 	}
 	if ids := p.differingKeys(primary); ids != nil {
 		gaps = append(gaps, "the sites differ in "+enumerate("the access key %q", ids)+
-			" under [[accounts]] in gateway.toml: give both the same, because a key works at each site that declares it")
+			" under [[accounts]] in gateway.toml: make the same change at both, and restart the gateways")
 	}
 	// What a filled standby has is known to fit. The sizes are estimates.
 	if stored, usable := primary.Condition.StoredBytes, p.Condition.UsableBytes; p.Partial && usable > 0 && stored > usable {
@@ -205,6 +208,9 @@ func (st *state) warnings() []string {
 	warnings := st.PeerWarnings
 	if st.Role == standby {
 		warnings = st.Condition.Warnings
+	}
+	if ids := st.revokedKeys(); len(ids) > 0 {
+		warnings = append(slices.Clip(warnings), "this site declares "+enumerate("the revoked access key %q", ids)+": remove it from gateway.toml, or give it a new secret")
 	}
 	if st.Unchecked {
 		return append(slices.Clip(warnings), "the other site runs version 5, so classes, keys and settings are not compared: upgrade it")

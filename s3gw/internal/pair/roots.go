@@ -24,42 +24,47 @@ const revokeEvery = 10 * time.Minute
 type roots struct {
 	Cluster string
 	Since   time.Time
-	// Former are those that it has lost while the site was in the pair.
-	IDs, Former []string `json:",omitempty"`
+	// Keys is the result of directory.Mirror.ConfiguredKeys.
+	Keys map[string]string `json:",omitempty"`
+	// Former are the ids that it has lost while the site was in the pair.
+	Former []string `json:",omitempty"`
 }
 
 // noteRoots stores this gateway's configured keys as the site's.
 func (s *Service) noteRoots(st *state) {
 	was, cluster := st.Roots, s.rows.Map().Cluster.String()
-	ids := s.rootIDs()
+	keys := s.identities.ConfiguredKeys()
 	switch {
 	case cluster != was.Cluster:
-		st.Roots = roots{Cluster: cluster, Since: s.now(), IDs: ids}
-	case !slices.Equal(ids, was.IDs):
-		st.Roots = roots{Cluster: cluster, Since: s.now(), IDs: ids, Former: without(slices.Concat(was.Former, was.IDs), ids)}
+		st.Roots = roots{Cluster: cluster, Since: s.now(), Keys: keys}
+	case !maps.Equal(keys, was.Keys):
+		known := slices.Concat(was.Former, slices.Sorted(maps.Keys(was.Keys)))
+		st.Roots = roots{Cluster: cluster, Since: s.now(), Keys: keys, Former: without(known, slices.Collect(maps.Keys(keys)))}
+		st.noteKeyChanges(was.Keys, keys, s.now())
 	}
 }
 
-var errRootsUnconfirmed = errors.New("a gateway has a new root key, and the service accounts of the former one work at the other site " +
-	"until all gateways are known to have it: follow `ashlar status`")
-
-func (s *Service) rootIDs() []string { return slices.Sorted(maps.Keys(s.identities.ConfiguredKeys())) }
+var errRootsUnconfirmed = errors.New("the keys in a gateway's configuration have changed, and the other site revokes the former ones and their service accounts " +
+	"only when all gateways are known to have the same root key: follow `ashlar status`")
 
 // rootsChanged reports whether this gateway has other keys than those that are stored.
 func (s *Service) rootsChanged(st *state) bool {
-	return st.paired() && st.Roots.Cluster != "" && !slices.Equal(s.rootIDs(), st.Roots.IDs)
+	return st.paired() && st.Roots.Cluster != "" && !maps.Equal(s.identities.ConfiguredKeys(), st.Roots.Keys)
 }
 
 // revokes reports whether the site has replaced the root key of a service account.
-func (r roots) revokes(k *directory.AccessKey, other roots) bool {
+func (r roots) revokes(k *directory.AccessKey, other roots, changes keyChanges) bool {
 	switch {
 	case !time.Unix(0, k.CreatedNs).Before(r.Since) && !slices.Contains(r.Former, k.Root.Id): // the list may be outdated
 		return false
 	case k.Root.Cluster == r.Cluster:
-		return !slices.Contains(r.IDs, k.Root.Id)
+		_, declared := r.Keys[k.Root.Id]
+		return !declared
+	case k.Root.Cluster == other.Cluster:
+		return slices.Contains(r.Former, k.Root.Id) && changes.revokes(k.Root.Id, other.Keys[k.Root.Id])
 	}
 	// A site that was installed again has the same root key in another cluster.
-	return k.Root.Cluster != other.Cluster && slices.Contains(r.Former, k.Root.Id)
+	return slices.Contains(r.Former, k.Root.Id)
 }
 
 // revocation is the last complete search for such service accounts.
@@ -85,7 +90,7 @@ func (s *Service) revoke(ctx context.Context, st *state, last *revocation) error
 		return nil
 	}
 	revoked := func(k *directory.AccessKey) bool {
-		return st.Roots.revokes(k, st.PeerRoots) || st.PeerRoots.revokes(k, st.Roots)
+		return st.Roots.revokes(k, st.PeerRoots, st.KeyChanges) || st.PeerRoots.revokes(k, st.Roots, st.KeyChanges)
 	}
 	audited := func(id string) context.Context {
 		return s.auditMerge(ctx, audit.Record{Action: "site:DeactivateKey", Resource: id})

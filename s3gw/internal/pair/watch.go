@@ -64,6 +64,8 @@ type Access struct {
 	Write bool
 	// User says that it depends on identities and policies, unlike the root key.
 	User bool
+	// Key is the access key that has signed the request, or with which its session began.
+	Key string
 }
 
 var errOutdated = &s3.Error{Code: s3.ServiceUnavailable, RetryAfterSeconds: 5,
@@ -72,21 +74,24 @@ var errOutdated = &s3.Error{Code: s3.ServiceUnavailable, RetryAfterSeconds: 5,
 // Admit rejects a request that the role of the site rules out.
 func (s *Service) Admit(ctx context.Context, a Access) error {
 	st := s.seen.Load()
-	if st != nil && st.admit(a, s.rows.Map()) == nil {
+	if st != nil && s.admit(st, a) == nil {
 		return nil
 	}
-	if m := s.rows.Map(); st == nil && (!a.User || m == nil || m.Stored&topology.StoresSitePair == 0) {
+	revocable := a.User || a.Key != "" && a.Key != s.cfg.Directory.RootKey()
+	if m := s.rows.Map(); st == nil && (!revocable || m == nil || m.Stored&topology.StoresSitePair == 0) {
 		return nil
 	}
 	st, err := s.read(ctx) // the site may just have been promoted
 	if err != nil {
 		return err
 	}
-	return st.admit(a, s.rows.Map())
+	return s.admit(st, a)
 }
 
-func (st *state) admit(a Access, m *topology.Map) error {
-	switch mode := st.mode(); {
+func (s *Service) admit(st *state, a Access) error {
+	switch mode, m := st.mode(), s.rows.Map(); {
+	case st.KeyChanges != nil && st.KeyChanges.revokes(a.Key, s.identities.ConfiguredKey(a.Key)):
+		return errKeyRevoked
 	case a.Write && (mode == gate.Paused || st.Ending != ""):
 		return gate.ErrPaused
 	case a.Write && mode == gate.Closed:

@@ -64,6 +64,7 @@ type site struct {
 	restored atomic.Bool
 	setup    guardedSetup
 	rootKey  string
+	accounts []iam.AccountConfig
 }
 
 type gateway struct {
@@ -136,7 +137,7 @@ func (s *site) changeMap(fn func(*topology.Map)) {
 }
 
 func (s *site) start() {
-	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: s.rootKey, SecretKey: "secret of " + s.name}, nil)
+	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: s.rootKey, SecretKey: "secret of " + s.name}, s.accounts)
 	if err != nil {
 		s.w.t.Fatal(err)
 	}
@@ -557,7 +558,7 @@ func (s *site) createUser(name string) (k accessKey, err error) {
 // accepts reports whether a gateway would serve a request with the key.
 func (g *gateway) accepts(k accessKey) bool {
 	cred, err := g.users.Lookup(g.ctx, k.id, "")
-	return err == nil && cred.Secret == k.secret && g.Admit(g.ctx, Access{User: true}) == nil
+	return err == nil && cred.Secret == k.secret && g.Admit(g.ctx, Access{User: true, Key: k.id}) == nil
 }
 
 func (s *site) conflicts() (all []*replication.Conflict) {
