@@ -55,7 +55,7 @@
 //	               audit.go (a request's record), auditroutes.go, tracing.go
 //	change feed    changefeed.go, search.go, inventory.go
 //	replication    replication.go, replicationstatus.go, replica.go (the receiving side),
-//	               assemble.go (replicas sent in chunks), sites.go and siteoffers.go (a standby site)
+//	               assemble.go (replicas sent in chunks), sites.go, siteoffers.go and sitesecret.go (a standby site)
 //
 // What is neither the server nor a route is below internal: certfile (certificates), tlsgather, ratelimit,
 // collectors (metrics), accesslog, delivery (of logs and inventories), auditexport and notifytarget.
@@ -329,6 +329,9 @@ type Server struct {
 	bulks    bulkLimits
 	idSeed   uint64
 	idNext   atomic.Uint64
+
+	// siteVerifier checks site secrets. It is nil without a directory.
+	siteVerifier *sigv4.Verifier
 }
 
 // New returns a gateway. It panics if Backend or Credentials is missing.
@@ -372,6 +375,7 @@ func New(o Options) *Server {
 		s.identities = api.New(users, o.Issuers, o.Clock)
 		s.identities.UseSignOn(o.signOn)
 		s.identities.Roleless = s.minio
+		s.siteVerifier = sigv4.New(sigv4.Options{Credentials: &siteSecrets{accounts: users.Static}, Region: o.Region, AnyRegion: o.AnyRegion, Now: o.Clock})
 		if s.minio {
 			s.admin = s.newAdminAPI(&o, users)
 		}
@@ -525,7 +529,7 @@ func (c *call) openSigned() (err error) {
 	if sigv4.Anonymous(c.r, c.query) {
 		c.auth, err = sigv4.AnonymousAuth(c.r)
 	} else {
-		c.auth, err = c.verify(func() (*sigv4.Auth, error) { return c.s.verifier.Verify(c.r, c.query) })
+		c.auth, err = c.verify(c.verifySignature)
 	}
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/minioadmin"
 	"ashlar/s3gw/internal/pair"
+	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )
 
@@ -177,4 +178,27 @@ func TestAccountCannotEraseItsKeptBucketAtAStandby(t *testing.T) {
 	become()
 	w.as(t, owner, "DELETE", "/acme/k", "").want(t, 403, "ReadOnlySite")
 	w.as(t, owner, "GET", "/acme/k", "").has(t, 200, "x")
+}
+
+func TestSiteSecretPermitsOnlyTheCallsOfASite(t *testing.T) {
+	w, _, _ := futureStandby(t)
+	secret, err := replication.SiteSecret(rootOfHome.key, rootOfHome.secret)
+	if err != nil {
+		t.Fatal(err)
+	}
+	site := credential{key: rootOfHome.key, secret: secret}
+	for i := range routes {
+		rt := &routes[i]
+		if rt.op == opSitePeer {
+			w.as(t, site, rt.method, rt.target(), "").want(t, 200, "")
+			continue
+		}
+		path, query, _ := strings.Cut(rt.target(), "?")
+		for _, target := range []string{rt.target(), path + "?" + strings.TrimPrefix(query+"&"+replication.SitePeerSubresource, "&")} {
+			if a := w.as(t, site, rt.method, target, ""); a.status != 403 {
+				t.Errorf("%s %s: %d %s", rt.method, target, a.status, a.body)
+			}
+		}
+	}
+	w.api(t, site, "GetSessionToken").wants(t, 403, "SignatureDoesNotMatch")
 }

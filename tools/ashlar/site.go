@@ -13,7 +13,7 @@ import (
 
 func siteCommand() *cobra.Command {
 	return group("site", "Keep a standby site, switch over to it, and review conflicts",
-		siteAddCommand(), siteStatusCommand(), siteVerifyCommand(), sitePromoteCommand(), siteDeletionsCommand(), siteConflictsCommand(), siteRemoveCommand())
+		siteSecretCommand(), siteAddCommand(), siteStatusCommand(), siteVerifyCommand(), sitePromoteCommand(), siteDeletionsCommand(), siteConflictsCommand(), siteRemoveCommand())
 }
 
 // onSite connects a command to a gateway. With withJSON, it has the flag --json.
@@ -36,6 +36,22 @@ func onSite(cmd *cobra.Command, withJSON bool, run func(context.Context, *sites.
 	return cmd
 }
 
+func siteSecretCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "secret",
+		Short: "Print the secret that the other site needs to call this one",
+		Long: `Print the secret that the other site needs to call this one.
+
+Run it with this site's root key, and store the result in the secret-file of the other site's
+[[replication]] table. The access-key there is this site's root access key. Unlike the root secret,
+this secret permits no command and no S3 request.
+
+The secret is derived from the root key, so it changes with that. No gateway needs to run.`,
+		Example: "  ashlar site secret",
+	}
+	return onSite(cmd, false, func(_ context.Context, c *sites.Command, _ []string) error { return c.Secret() })
+}
+
 func siteAddCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add TARGET",
@@ -43,8 +59,8 @@ func siteAddCommand() *cobra.Command {
 		Long: `Make another cluster the standby of this one.
 
 TARGET is its name under [[replication]] in gateway.toml. Each site declares the other there, with
-the other's root key. The standby must have no users and no objects; its empty buckets are removed.
-It receives all identities, buckets and objects, serves reads, and rejects writes.
+the other's "ashlar site secret". The standby must have no users and no objects; its empty buckets
+are removed. It receives all identities, buckets and objects, serves reads, and rejects writes.
 
 A site that was installed again rejoins automatically, unless it has objects or users of its own.
 --overwrite-standby then removes those users, and treats those objects as deleted at the primary.

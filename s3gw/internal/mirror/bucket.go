@@ -47,6 +47,9 @@ func (state *BucketState) record() (*row.Bucket, error) {
 	if len(rec.Id) != len(ashlar.BucketID{}) {
 		return nil, storeerr.Invalid("a bucket id of %d bytes", len(rec.Id))
 	}
+	if (&catalog.Bucket{Row: rec}).Local() { // changes to such a bucket pass no gate
+		return nil, storeerr.Invalid("a bucket that belongs to one site")
+	}
 	return rec, nil
 }
 
@@ -232,9 +235,14 @@ func (m *Mirror) create(ctx context.Context, pass gate.Pass, name string, want *
 			return m.rename(ctx, pass, kept, name, want.Settings)
 		}
 	}
-	// If the bucket has been here before, a host may still look for its rows in the former slots.
 	before, err := s.Catalog.Index.Hint(ctx, catalog.TermOfID(id))
 	if before != nil {
+		if other, err := m.active(ctx, string(before[1:])); err != nil {
+			return err
+		} else if other != nil && other.ID == id && other.Name != name {
+			return storeerr.Invalid("the id of the bucket %s", other.Name)
+		}
+		// The bucket has been here before, and a host may still look for its rows in the former slots.
 		err = ashlar.Sleep(ctx, catalog.CacheFor)
 	}
 	if err != nil {

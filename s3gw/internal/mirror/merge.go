@@ -108,8 +108,8 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, wit
 			}
 			return storeerr.ErrIdle
 		}
-		if a.row.NullVersion && null.Row != nil && null.Row == ch.Current.Row && !witness.knew(null.Row) && a.repeatedBy(null.Row) {
-			return reportRepeated(ch, a, null.Row)
+		if a.row.NullVersion && null.Row != nil && null.Row == ch.Current.Row && !witness.knew(null.Row) && a.isDuplicateOf(null.Row) {
+			return skipDuplicate(ch, a, null.Row)
 		}
 		// A null delete marker is a permanent deletion of the version that it has replaced.
 		deleted := null.Row != nil && witness.dropped(null.Row) && (a.row.DeleteMarker || how.Keeps) && !null.Row.DeleteMarker
@@ -155,8 +155,9 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, v *VersionState, wit
 	return result, err
 }
 
-// repeatedBy reports whether a version is the same write as the arrival, which a client has made again.
-func (a *arrival) repeatedBy(m *row.Object) bool {
+// isDuplicateOf reports whether the received version has the same content and metadata as m. That happens
+// when a client retries at the new primary a write that the former one had not sent.
+func (a *arrival) isDuplicateOf(m *row.Object) bool {
 	if m.DeleteMarker || !a.sameAttributes(m) {
 		return false
 	}
@@ -166,9 +167,9 @@ func (a *arrival) repeatedBy(m *row.Object) bool {
 	return a.sameContent(m)
 }
 
-// reportRepeated ends the merge of an arrival that the primary does not need. It is a conflict only
+// skipDuplicate ends the merge of a version that the primary has a duplicate of. It is a conflict only
 // if both writes had conditions: two clients may then assume that they hold a lock.
-func reportRepeated(ch *keytxn.Change, a *arrival, own *row.Object) error {
+func skipDuplicate(ch *keytxn.Change, a *arrival, own *row.Object) error {
 	if !a.row.Replication.GetConditional() || !own.Replication.GetConditional() {
 		return storeerr.ErrIdle
 	}

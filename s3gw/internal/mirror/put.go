@@ -49,6 +49,7 @@ func newArrival(v *VersionState) (*arrival, error) {
 	if err := row.Decode(nil, v.Row, a.row); err != nil {
 		return nil, err
 	}
+	a.row = portable(a.row) // the other site must not name this one's extents
 	numbers := map[uint32]bool{}
 	for _, p := range v.Parts {
 		if numbers[stagedNumber(p)] || p.Number > rowconv.PartsMax {
@@ -58,6 +59,9 @@ func newArrival(v *VersionState) (*arrival, error) {
 	}
 	if len(a.row.Version) != len(row.VersionID{}) {
 		return nil, storeerr.Invalid("a version id of %d bytes", len(a.row.Version))
+	}
+	if doomed(a.row) {
+		return nil, storeerr.Invalid("a version that is marked as deleted")
 	}
 	return a, nil
 }
@@ -142,8 +146,12 @@ func (m *Mirror) put(ctx context.Context, ch *keytxn.Change, a *arrival) error {
 }
 
 // ReplaceContent gives a version the content that was staged for it, in place of one that is
-// damaged. Nothing else of it changes, so no lock forbids that. The result is that of Put.
-func (m *Mirror) ReplaceContent(ctx context.Context, pass gate.Pass, v *VersionState) (lacks []int, err error) {
+// damaged. Nothing else of it changes, so no lock forbids that. The content stays if this site can read it,
+// whatever the other one says. The check begins with the part at the position suspect. The result is that of Put.
+func (m *Mirror) ReplaceContent(ctx context.Context, pass gate.Pass, v *VersionState, suspect int) (lacks []int, err error) {
+	if damaged, err := m.damaged(ctx, v, suspect); !damaged {
+		return nil, err
+	}
 	return m.arrive(ctx, pass, v, nil, func(ch *keytxn.Change, a *arrival) error {
 		found, at, err := ch.VersionAt(ctx, a.id())
 		if err == storeerr.ErrNothing || err == nil && !a.sameContent(found.Row) {
@@ -158,6 +166,27 @@ func (m *Mirror) ReplaceContent(ctx context.Context, pass gate.Pass, v *VersionS
 		ch.Unrecorded = true
 		return errors.Join(metadb.Trash(&ch.Txn, ch.Partition, ch.Key, found.Extents, ch.At), ch.ReplaceContent(at, proto.CloneOf(found.Row), c))
 	})
+}
+
+// damaged reports whether this site fails to read its copy of a version. Errors: ErrNoSuchVersion.
+func (m *Mirror) damaged(ctx context.Context, v *VersionState, suspect int) (bool, error) {
+	own, err := m.Export(ctx, v.Object)
+	if err != nil {
+		return false, err
+	}
+	if !own.SameVersion(v) {
+		return false, storeerr.ErrNoSuchVersion
+	}
+	for n := range uint(len(own.Parts)) {
+		i := int((uint(suspect) + n) % uint(len(own.Parts)))
+		if _, err := m.SumPart(ctx, own, i); err != nil {
+			if ctx.Err() != nil || ashlar.Is(err, ashlar.Busy) {
+				return false, err
+			}
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // arrive receives the content, if any, and commits what fn decides.

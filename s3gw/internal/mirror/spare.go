@@ -3,8 +3,10 @@ package mirror
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"io"
 	"math/bits"
 
 	"google.golang.org/protobuf/proto"
@@ -12,10 +14,13 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/content"
+	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/keytxn"
 	"ashlar/s3gw/internal/metadb"
 	"ashlar/s3gw/internal/rowconv"
 	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )
 
@@ -58,15 +63,19 @@ func (m *Mirror) spareNull(ctx context.Context, ch *keytxn.Change, a *arrival, o
 	case old.Row == nil, old.Row.DeleteMarker:
 		return nil
 	case a.row.DeleteMarker, doomed(old.Row) && ch.Versioning != row.Bucket_NEVER:
-	case !m.sparing, a.sameContent(old.Row) && a.sameAttributes(old.Row):
+	case !m.sparing:
 		return nil
 	}
 	if needsContent { // the old version stays in force until the new one can be stored
 		txn, conds := ch.Txn, ch.RowConds
-		if _, err := m.s.content(ctx, ch, a); err != nil {
+		c, err := m.s.content(ctx, ch, a)
+		if err != nil {
 			return err
 		}
 		ch.Txn, ch.RowConds = txn, conds
+		if m.s.isCopy(ctx, a, c, old) {
+			return nil
+		}
 	}
 	next := proto.CloneOf(old.Row)
 	if !doomed(next) {
@@ -74,6 +83,43 @@ func (m *Mirror) spareNull(ctx context.Context, ch *keytxn.Change, a *arrival, o
 	}
 	next.NullVersion, ch.Prepares = false, true
 	return replace(ch, old, next)
+}
+
+// comparedBytesMax bounds the content that is read while an arrival waits.
+const comparedBytesMax = 16 << 20
+
+// isCopy reports whether an arrival with the content c is known to equal a version, so that replacing that loses
+// nothing. The ETag is no proof, because the primary states it.
+func (s *Site) isCopy(ctx context.Context, a *arrival, c content.Content, old keytxn.Version) bool {
+	if !a.sameContent(old.Row) || !a.sameAttributes(old.Row) || old.Row.Bytes > comparedBytesMax {
+		return false
+	}
+	var oldKey, newKey *sse.Key
+	if e := old.Row.Encryption; e != nil {
+		if e.Mode == row.Encryption_SSE_C || len(a.DataKey) != len(sse.Key{}) {
+			return false
+		}
+		opened, err := s.OpenDataKey(ctx, a.BucketID, a.Key, e)
+		if err != nil {
+			return false
+		}
+		oldKey, newKey = opened, (*sse.Key)(a.DataKey)
+	}
+	oldSum, errOld := s.sum(ctx, a.Object, old.Content, oldKey)
+	newSum, errNew := s.sum(ctx, a.Object, c, newKey)
+	return errOld == nil && errNew == nil && bytes.Equal(oldSum, newSum)
+}
+
+// sum hashes content as a client reads it.
+func (s *Site) sum(ctx context.Context, o gate.Object, c content.Content, key *sse.Key) ([]byte, error) {
+	r, err := s.Data.Verify(ctx, o.BucketID, o.Key, c, key)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	h := sha256.New()
+	_, err = io.Copy(h, r)
+	return h.Sum(nil), err
 }
 
 // otherNull returns the null version whose place an arrival takes. It has no row if there is none.

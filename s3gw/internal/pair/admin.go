@@ -20,6 +20,8 @@ const (
 	// A primary pauses for a switch-over only if the standby is at most yieldLagMax behind, and
 	// only until yieldFor after the standby has asked last.
 	yieldLagMax, yieldFor = time.Minute, 15 * time.Second
+	// yieldAskedFor is how long a standby accepts a handover from a primary that has continued to send.
+	yieldAskedFor = time.Minute
 	// promoteWait is how long one call of Promote waits.
 	promoteWait = 20 * time.Second
 	// behindAfter is the lag at which the health status has SITE_BEHIND.
@@ -72,7 +74,7 @@ func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Durat
 	case keepDeleted < 0 || keepDeleted > KeepDeletedMax:
 		return operatorError("A standby keeps deleted versions for 0 to 30 days.")
 	case s.cfg.Peers[target] == nil:
-		return operatorError("There is no target %.70q under [[replication]] in gateway.toml. Declare the other site there, with its root key, on all gateways.", target)
+		return operatorError("There is no target %.70q under [[replication]] in gateway.toml. Declare the other site there, with its `ashlar site secret`, on all gateways.", target)
 	case was.Role == standby:
 		return operatorError("This site is a standby. Run the command at the primary.")
 	case was.Role == primary && was.Peer != target:
@@ -260,6 +262,9 @@ func (s *Service) askToYield(ctx context.Context) (waiting string, err error) {
 		if err := s.checkLateOverwrites(ctx, st); err != nil {
 			return "", err
 		}
+		if err := s.noteYieldAsked(ctx); err != nil {
+			return "", err
+		}
 		rep, err := s.ask(ctx, st, opYield, request{})
 		if err != nil {
 			return textOf(err), nil
@@ -272,6 +277,16 @@ func (s *Service) askToYield(ctx context.Context) (waiting string, err error) {
 			"With --force this site becomes the primary, and takes what it lacks from the other.")
 	}
 	return "", s.beginAlone(ctx, false)
+}
+
+func (s *Service) noteYieldAsked(ctx context.Context) error {
+	_, err := s.update(ctx, func(st *state) error {
+		if now := s.now(); st.Role == standby && now.Sub(st.YieldAsked).Abs() >= contactEvery {
+			st.YieldAsked = now
+		}
+		return nil
+	})
+	return err
 }
 
 func missing(since time.Time) string {

@@ -159,7 +159,8 @@ func (st *state) hear(other standing, now time.Time) {
 		return
 	}
 	st.Term = other.Term
-	if st.Term.Primary == st.Site && st.Role == standby && !st.Returning && !other.Returning && st.Token.ID == other.Token.ID {
+	asked := st.Role == standby && !st.YieldAsked.IsZero()
+	if asked && st.Term.Primary == st.Site && !st.Returning && !other.Returning && st.Token.ID == other.Token.ID {
 		st.Ending = handed
 	} else {
 		st.stepDown()

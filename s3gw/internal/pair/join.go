@@ -265,7 +265,7 @@ func (s *Service) targetOf(ctx context.Context, cluster ashlar.ClusterID) (strin
 		}
 		return nil
 	})
-	text := "it has no target that leads to the primary: declare one under [[replication]] in its gateway.toml, with the primary's root key"
+	text := "it has no target that leads to the primary: declare one under [[replication]] in its gateway.toml, with the primary's `ashlar site secret`"
 	for i, name := range names {
 		if causes[i] == nil {
 			return name, nil

@@ -24,7 +24,7 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// A request to the other site is POST /?x-ashlar-site-peer=OPERATION, signed with that site's root key:
+// A request to the other site is POST /?x-ashlar-site-peer=OPERATION, signed with its site secret or root secret:
 //
 //	length(4, big-endian)  a request as JSON  [content, as it is stored  its CRC-32C(4)]
 //
@@ -74,7 +74,7 @@ func (p httpPeer) Call(ctx context.Context, operation string, head []byte, conte
 	case resp.StatusCode == http.StatusOK && resp.Header.Get("Content-Type") == "application/json":
 		return io.ReadAll(io.LimitReader(resp.Body, headBytesMax))
 	case resp.StatusCode == http.StatusForbidden:
-		return nil, fmt.Errorf("%s rejects the access key (%w): the target needs that site's root key", client.Endpoint, s3client.ErrorOf(resp))
+		return nil, fmt.Errorf("%s rejects the access key (%w): the target needs that site's root access key, and the result of `ashlar site secret` there (for version 5, its root secret)", client.Endpoint, s3client.ErrorOf(resp))
 	case resp.StatusCode >= 500 && resp.StatusCode != http.StatusNotImplemented:
 		return nil, fmt.Errorf("%s is not ready: %w", client.Endpoint, s3client.ErrorOf(resp))
 	}

@@ -46,6 +46,8 @@ type profile struct {
 	Condition  condition
 	Roots      roots
 	KeyChanges keyChanges `json:",omitempty"`
+	// HoldsRootSecret says that the site has the other's root secret in a file.
+	HoldsRootSecret bool `json:",omitempty"`
 	// Partial is that of the standing.
 	Partial bool `json:",omitempty"`
 	// Problem says why the site's own greetings fail.
@@ -59,6 +61,8 @@ type readiness struct {
 	Lacks, PeerLacks []string `json:",omitempty"`
 	PeerWarnings     []string `json:",omitempty"`
 	PeerProblem      string   `json:",omitempty"`
+	// Exposed says that the primary has the standby's root secret.
+	Exposed bool `json:",omitempty"`
 	// Unchecked says that the other site has sent no profile.
 	Unchecked bool `json:",omitempty"`
 	// Apart is since when the greetings of either site have failed. PrimarySeen is when the other one
@@ -73,6 +77,7 @@ func (s *Service) profile(st *state) *profile {
 	p := &profile{Accounts: s.identities.Accounts(), Keys: s.identities.ConfiguredKeys(), RootKey: s.cfg.Directory.RootKey(),
 		Condition: st.Condition.at(s.now()), Roots: st.Roots, KeyChanges: st.KeyChanges, Partial: st.Partial, Problem: st.ContactProblem}
 	delete(p.Keys, p.RootKey)
+	p.HoldsRootSecret = s.holdsRootSecret(st)
 	if s.cfg.Offers != nil {
 		p.Offers = s.cfg.Offers()
 	}
@@ -109,6 +114,7 @@ func (s *Service) greet(ctx context.Context, req *request, rep *reply) error {
 // compareProfiles stores what each site lacks. other is nil for version 5.
 func (st *state) compareProfiles(own, other *profile, now time.Time) {
 	st.Unchecked = other == nil
+	st.Exposed = other != nil && (st.Role == primary && own.HoldsRootSecret || st.Role == standby && other.HoldsRootSecret)
 	if st.Unchecked {
 		st.Lacks, st.PeerLacks, st.PeerWarnings = own.Condition.faults(condition{}), nil, nil
 		return
@@ -208,6 +214,9 @@ func (st *state) warnings() []string {
 	warnings := st.PeerWarnings
 	if st.Role == standby {
 		warnings = st.Condition.Warnings
+	}
+	if st.Exposed && st.delay() > 0 {
+		warnings = append(slices.Clip(warnings), rootSecretWarning)
 	}
 	if ids := st.revokedKeys(); len(ids) > 0 {
 		warnings = append(slices.Clip(warnings), "this site declares "+enumerate("the revoked access key %q", ids)+": remove it from gateway.toml, or give it a new secret")

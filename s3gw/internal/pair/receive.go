@@ -51,7 +51,7 @@ type versionChange struct {
 }
 
 // Handle serves a request of the other site, and returns the reply. The caller has checked that it
-// was signed with this cluster's root key.
+// was signed with this cluster's site secret or root key.
 func (s *Service) Handle(ctx context.Context, operation string, body io.Reader) ([]byte, error) {
 	rep := &reply{}
 	req, content, err := decodeRequest(body, hasContent(operation))
@@ -99,7 +99,7 @@ func (s *Service) serve(ctx context.Context, operation string, req *request, con
 		}
 		return err
 	case opProgress:
-		_, err = s.update(ctx, func(st *state) error { return st.progress(req) })
+		_, err = s.update(ctx, func(st *state) error { return st.progress(req, s.now()) })
 		return err
 	case opYield:
 		rep.Waiting, err = s.yield(ctx, req.From)
@@ -146,7 +146,7 @@ func (s *Service) serve(ctx context.Context, operation string, req *request, con
 	case opVerified:
 		err = s.noteDamaged(ctx, req.Damaged)
 	case opRepair:
-		rep.Lacks, err = s.replaceContent(ctx, st, req.Version)
+		rep.Lacks, err = s.replaceContent(ctx, st, req.Version, req.Part)
 	case opConflicts:
 		err = s.conflictPage(ctx, req, rep)
 	case opDeletions:
@@ -174,7 +174,7 @@ func (s *Service) serve(ctx context.Context, operation string, req *request, con
 }
 
 // progress records a primary's token, and what it says of the standby.
-func (st *state) progress(req *request) error {
+func (st *state) progress(req *request, now time.Time) error {
 	if err := st.expect(req.From, primary); err != nil {
 		return err
 	}
@@ -187,6 +187,9 @@ func (st *state) progress(req *request) error {
 	}
 	st.Token, st.SendProblem = token{Number: next.Number, ID: next.ID}, req.Problem
 	st.hearDelay(req.KeepDeleted)
+	if now.Sub(st.YieldAsked) > yieldAskedFor {
+		st.YieldAsked = time.Time{}
+	}
 	st.Outdated = st.Outdated && !req.Current
 	st.reach(req.Complete)
 	st.Backlog = req.Backlog

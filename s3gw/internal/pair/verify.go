@@ -248,7 +248,7 @@ func (v *verification) compareContent(ctx context.Context, p pairing) error {
 		}
 	}
 	if v.repair && r.here == nil && !r.differs {
-		if err := v.sendAgain(ctx, own); err != nil {
+		if err := v.sendAgain(ctx, own, r.part); err != nil {
 			d.Detail += "; the repair has failed: " + err.Error()
 		} else {
 			d.Type, damaged = replication.Repaired, false
@@ -264,6 +264,8 @@ func (v *verification) compareContent(ctx context.Context, p pairing) error {
 type reading struct {
 	// here and there say why a site cannot read a part.
 	here, there error
+	// part is the position of one that the other site cannot read.
+	part int
 	// differs says that both can read a part, and it is not the same. Nothing tells which is right.
 	differs bool
 }
@@ -292,7 +294,7 @@ func (v *verification) readAtBoth(ctx context.Context, own *mirror.VersionState)
 		case ok && rejected.NoBucket, err == nil && rep.Digest == nil: // it was replaced or deleted there
 			return reading{}, nil
 		case ok:
-			r.there = err
+			r.there, r.part = err, part
 		case err != nil:
 			return r, err
 		case failed == nil && !bytes.Equal(here, rep.Digest):
@@ -308,9 +310,9 @@ func (v *verification) readAtBoth(ctx context.Context, own *mirror.VersionState)
 }
 
 // sendAgain replaces the other site's content of a version, and has it read back.
-func (v *verification) sendAgain(ctx context.Context, own *mirror.VersionState) error {
+func (v *verification) sendAgain(ctx context.Context, own *mirror.VersionState, damaged int) error {
 	for {
-		rep, err := v.call(ctx, v.st, opRepair, request{Version: own})
+		rep, err := v.call(ctx, v.st, opRepair, request{Version: own, Part: damaged})
 		if err != nil {
 			return err
 		}
@@ -350,7 +352,7 @@ func (v *verification) stageAgain(ctx context.Context, own *mirror.VersionState,
 }
 
 // replaceContent serves opRepair, in either role.
-func (s *Service) replaceContent(ctx context.Context, st *state, v *mirror.VersionState) (lacks []int, err error) {
+func (s *Service) replaceContent(ctx context.Context, st *state, v *mirror.VersionState, damaged int) (lacks []int, err error) {
 	if v == nil {
 		return nil, errors.New("no version is named")
 	}
@@ -358,7 +360,7 @@ func (s *Service) replaceContent(ctx context.Context, st *state, v *mirror.Versi
 	if st.Role == standby {
 		pass = gate.Pass{Writer: gate.Primary, Session: st.Step}
 	}
-	return s.objects.ReplaceContent(ctx, pass, v)
+	return s.objects.ReplaceContent(ctx, pass, v, damaged)
 }
 
 // checksum is SumPart for a version that the other site names. It is nil if this site does not have that.

@@ -74,6 +74,15 @@ func (c *Command) warn(texts []string) {
 	}
 }
 
+// Secret prints the site secret of the caller's key.
+func (c *Command) Secret() error {
+	secret, err := replication.SiteSecret(c.Client.AccessKey, c.Client.SecretKey)
+	if err != nil {
+		return err
+	}
+	return c.say("%s", secret)
+}
+
 // Add makes the cluster behind a target the standby. Without keepDeleted, a pair keeps its delay.
 func (c *Command) Add(ctx context.Context, target string, keepDeleted *time.Duration) error {
 	query := url.Values{"target": {target}}

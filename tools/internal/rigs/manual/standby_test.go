@@ -74,6 +74,7 @@ func TestStandby(t *testing.T) {
 		parsed, _ := url.Parse(endpoint)
 		endpoints[i].Store(parsed)
 		readers[i] = readerAt(t, cfg, endpoint)
+		readers[i].run("ashlar site secret >" + filepath.Join(cfg.Dir, "etc", "replication.secret")) // both have the same root key
 		clients[i] = &signed.Client{Endpoint: endpoint, Keys: signed.Keys{AccessKey: cfg.AccessKey, SecretKey: cfg.SecretKey, Region: "us-east-1"}}
 	}
 	east, west := readers[0], readers[1]

@@ -1,0 +1,60 @@
+package pair
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/mirror"
+	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
+)
+
+// The primary's gateways have the site secret, so a standby must not rely on what their requests state.
+func TestStandbyChecksWhatThePrimaryStates(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		ctx, from, to := t.Context(), east.any(), west.any()
+		w.must(east.createBucket("bucket", ""))
+		o := gate.Object{Bucket: "bucket", BucketID: east.put("bucket", "k", "good").Bucket, Key: "k"}
+		w.pair(time.Hour)
+		w.cut.Store(true)
+		st, err := to.current(ctx)
+		w.must(err)
+
+		// A repair of content that is intact.
+		v, err := from.objects.Export(ctx, o)
+		w.must(err)
+		w.must(to.objects.Stage(ctx, v, 0, strings.NewReader("junk")))
+		_, err = to.replaceContent(ctx, st, v, -1)
+		w.must(err)
+		west.keeps("bucket", "k", "good")
+
+		// An overwrite with the same ETag and other content.
+		east.put("bucket", "k", "good")
+		v, err = from.objects.Export(ctx, o)
+		w.must(err)
+		_, err = to.receiver(st, st.Step).Put(ctx, st.Step, v, strings.NewReader("junk"))
+		w.must(err)
+		west.keeps("bucket", "k", "good", "junk")
+
+		// A second name for the bucket, and a setting that would exempt it from the gates.
+		for name, settings := range map[string][]*row.Setting{"second": nil, "bucket": {{Name: store.SettingKept, Value: []byte("x")}}} {
+			record, err := proto.Marshal(&row.Bucket{Format: row.Format, Id: o.BucketID[:], Settings: settings})
+			w.must(err)
+			if to.objects.PutBucket(ctx, st.Step, &mirror.BucketState{Name: name, Record: record}) == nil {
+				t.Errorf("the record of %q was accepted", name)
+			}
+		}
+
+		// A handover that the standby's operator has not asked for.
+		other := standing{Pair: st.Pair, Role: standby, Term: st.Term.next(st.Site, time.Now()), Token: st.Token}
+		w.must(to.greet(ctx, &request{From: other}, &reply{}))
+		time.Sleep(3 * tickEvery)
+		if role := west.status().Role; role != standby {
+			t.Errorf("the standby has become %s", role)
+		}
+	})
+}
