@@ -19,7 +19,7 @@ const selectsCluster = "ashlar-selects-cluster"
 
 // readOnly are the names of commands that change no cluster. Any other counts as one that does.
 var readOnly = []string{"audit", "capacity", "changes", "durability", "events", "explain", "find", "groups", "list", "locate", "moves",
-	"ok-to-stop", "placement-groups", "plan", "report", "settings", "show", "status", "trace", "verify"}
+	"ok-to-stop", "placement-groups", "plan", "report", "secret", "settings", "show", "status", "trace", "verify"}
 
 func changesCluster(cmd *cobra.Command) bool {
 	return !slices.Contains(readOnly, cmd.Name()) && cmd.CommandPath() != "ashlar backup create"

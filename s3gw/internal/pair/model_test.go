@@ -42,6 +42,7 @@ var (
 //   - Two writes to a key that did not see each other are listed as a conflict, and no others.
 //   - A standby that is found to have lost content is not complete until it is repaired.
 //   - A standby keeps what a client has destroyed for its delay, unless its own operator consents.
+//   - A standby rejects version 5 while it keeps an overwritten version in a bucket without versioning.
 //   - An operator who follows the status makes the pair complete. Each request that then works at the
 //     primary works after a promotion.
 func TestAgainstModel(t *testing.T) {
@@ -164,6 +165,7 @@ func (h *history) run() {
 		h.observe()
 	}
 	h.heal()
+	h.healCapacity()
 	h.observe()
 	h.finalSwitchOver()
 	h.heal()                    // a former primary that was once found damaged asks for a repair

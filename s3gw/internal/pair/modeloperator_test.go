@@ -20,6 +20,9 @@ func (h *history) follow(s *site, stuck time.Duration) {
 	says := func(text string) bool { return strings.Contains(advice, text) }
 	if status.Role == primary {
 		h.replaceUnreadable(s, stuck)
+		if s.setup.get().reportsFull { // `ashlar status` advises it
+			s.stripes.leave(-1)
+		}
 	}
 	if status.Role != standby {
 		return
@@ -46,6 +49,10 @@ func (h *history) follow(s *site, stuck time.Duration) {
 		h.count("apply unreadable deletions", s)
 		_, _ = s.any().ApplyDeletions(ctx, replication.DeletionFilter{}, true) // the status advises it again
 		h.deleteUnreadable(s, func(bucket string) bool { return slices.Contains(status.KeptBuckets, bucket) })
+	}
+	if says("(FULL): add capacity") {
+		h.count("add capacity for readiness", s)
+		s.stripes.leave(-1)
 	}
 	if says(fullProblem) {
 		h.freeSpace(s, stuck)
@@ -110,12 +117,20 @@ func (s *site) ensureClass() {
 	}
 }
 
-func (s *site) addKMSKey() { s.setup.change(func(u *setup) { u.offers.KMSKeys = []string{"hr"} }) }
+func (s *site) addKMSKey() {
+	if s.setup.offered().KMSKeys != nil {
+		return
+	}
+	s.halt()
+	s.addKeys("kms hr")
+	s.setup.change(func(u *setup) { u.offers.KMSKeys = []string{"hr"} })
+	s.start()
+}
 
 // working returns the requests that succeed at a primary. It removes what it writes.
 func (h *history) working(s *site) (requests []string) {
 	g := s.any()
-	requests = append(when(s.hasClass(), "use the class FAST"), s.setup.offered().KMSKeys...)
+	requests = when(s.hasClass(), "use the class FAST") // the gateway checks a class against the map
 	for _, c := range h.keys {
 		requests = append(requests, when(g.accepts(c.accessKey), "sign as "+c.user)...)
 	}
@@ -129,15 +144,15 @@ func (h *history) working(s *site) (requests []string) {
 				requests = append(requests, when(err == nil, strings.Join([]string{"get", bucket, o.Key, version, content}, " "))...)
 			}
 		}
-		for _, e := range []*store.Encryption{{}, {Mode: store.SSES3}, {Mode: store.SSEKMS, KeyID: "shared"}} {
-			requests = append(requests, when(putAndDelete(g.ctx, g, bucket, e) == nil, "put and delete "+bucket+" "+string(e.Mode))...)
+		for _, e := range []*store.Encryption{{}, {Mode: store.SSES3}, {Mode: store.SSEKMS, KeyID: "shared"}, {Mode: store.SSEKMS, KeyID: "hr"}} {
+			requests = append(requests, when(putAndDelete(g.ctx, g, bucket, e) == nil, "put and delete "+bucket+" "+string(e.Mode)+" "+e.KeyID)...)
 		}
 	}
 	return requests
 }
 
 func putAndDelete(ctx context.Context, g *gateway, bucket string, e *store.Encryption) error {
-	o, err := g.put(ctx, store.PutRequest{Bucket: bucket, Key: "probe", Encryption: e}, "")
+	o, err := g.put(ctx, store.PutRequest{Bucket: bucket, Key: "probe", Encryption: e}, strings.Repeat("x", 100))
 	if err == nil {
 		if o.Version == "" {
 			o.Version = store.NullVersion
@@ -149,6 +164,19 @@ func putAndDelete(ctx context.Context, g *gateway, bucket string, e *store.Encry
 
 func isKeptCopy(bucket string) bool { return strings.Contains(bucket, "-deleted-") }
 
+// healCapacity is heal with a health status that names a lack of space before a write has failed.
+func (h *history) healCapacity() {
+	if !h.sites[0].stripes.isLimited() && !h.sites[1].stripes.isLimited() {
+		return
+	}
+	for _, s := range h.sites {
+		s.setup.change(func(u *setup) { u.reportsFull = true })
+	}
+	h.follow(h.inRole(primary), 0)
+	time.Sleep(2 * healthEvery)
+	h.heal()
+}
+
 // finalSwitchOver applies the delayed deletions, and demands that all requests still work.
 func (h *history) finalSwitchOver() {
 	s := h.inRole(standby)
@@ -156,9 +184,6 @@ func (h *history) finalSwitchOver() {
 	h.must(err)
 	time.Sleep(max(time.Until(st.KeepAsked.Add(keepFor)), 3*time.Second)) // also for the caches
 	h.checkMarkers(s)
-	for _, s := range h.sites { // a site has space for any new write only by chance
-		s.stripes.leave(-1)
-	}
 	before := h.working(s.other())
 	s.promote(false)
 	if failing := without(before, h.working(s)); failing != nil {

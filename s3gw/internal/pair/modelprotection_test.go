@@ -3,6 +3,7 @@ package pair
 import (
 	"context"
 	"slices"
+	"testing/synctest"
 	"time"
 
 	"ashlar"
@@ -44,6 +45,7 @@ func (h *history) checkProtection(s *site, status *replication.SiteStatus) {
 	if lost, _ := s.unreadable(h.t.Context()); st.checkStandby() != nil || lost != nil {
 		return
 	}
+	h.checkDowngrade(s)
 	now := holding{time.Duration(status.KeepDeletedSeconds) * time.Second, map[string]time.Time{}}
 	if now.delay < was.delay {
 		h.t.Errorf("the delay of %s has fallen from %v to %v", s.name, was.delay, now.delay)
@@ -112,6 +114,11 @@ func (h *history) strain() {
 // failReads makes some reads of a site's metadata fail for a while.
 func (h *history) failReads(s *site) {
 	h.count("failed reads", s)
+	if first := h.inRole(primary); first != nil { // the reads fail while there is something to send
+		for range 3 {
+			h.client(first)
+		}
+	}
 	h.slow.Wait()
 	percent, spared := pick(h, 5, 30, 100), pick[ashlar.ShardID](h, 0, 1, 2)
 	s.rows.unreadable.Store(new(func(_ string, shard ashlar.ShardID, _ []byte) bool {
@@ -160,7 +167,37 @@ func (h *history) useRootKey(s *site) {
 		_ = g.Overwrite(ctx, s.other().name)
 	}, func() {
 		h.note("    site verify --repair: %v", h.repairFrom(s))
+	}, func() {
+		h.resolveDeletion(s)
 	})()
+}
+
+// resolveDeletion chooses or dismisses a conflict about a version that was kept.
+func (h *history) resolveDeletion(s *site) {
+	all := slices.DeleteFunc(s.conflicts(), func(c *replication.Conflict) bool { return c.Kind != replication.ConflictDeletion })
+	if len(all) == 0 {
+		return
+	}
+	c, choose := pick(h, all...), h.rand.IntN(2) == 0
+	h.count("resolve a conflict", s)
+	h.reported[c.Kind+" "+c.Bucket+"/"+c.Key] = c
+	_, _ = h.changeKey(s, c.Bucket, c.Key, func() error {
+		h.note("    %s/%s, choose %t: %v", c.Bucket, c.Key, choose, s.any().Resolve(h.t.Context(), c.ID, choose))
+		return nil // it may have deleted the version before it failed
+	})
+}
+
+// checkDowngrade demands that a standby which version 5 accepts has no overwritten version in the bucket "plain".
+func (h *history) checkDowngrade(s *site) {
+	synctest.Wait()
+	if s.status().NeedsVersion != 0 || h.separated { // a merge gives versions ids too
+		return
+	}
+	for _, d := range s.deletions() {
+		if d.Bucket == "plain" && d.Version != store.NullVersion {
+			h.t.Errorf("%s admits version 5, and keeps %+v", s.name, d)
+		}
+	}
 }
 
 // expire applies a lifecycle rule that destroys at once, at both sites if that is possible.

@@ -478,7 +478,7 @@ func TestInterruptedSwitchOverResumes(t *testing.T) {
 		w.must(east.createBucket("bucket", ""))
 		w.pair(0)
 		east.put("bucket", "k", "one")
-		if waiting, err := west.any().askToYield(t.Context(), false); err != nil || waiting == "" {
+		if waiting, err := west.any().askToYield(t.Context()); err != nil || waiting == "" {
 			t.Fatalf("%q, %v", waiting, err)
 		}
 		if _, err := east.any().put(t.Context(), store.PutRequest{Bucket: "bucket", Key: "k"}, "two"); !errors.Is(err, store.ErrSitePaused) {

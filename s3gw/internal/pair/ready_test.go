@@ -24,6 +24,8 @@ type setup struct {
 	statusErr, keyServer error
 	// rejectsPeer stands for a root key or certificate that the other site does not know.
 	rejectsPeer bool
+	// reportsFull gives a site with a limited capacity the health code FULL.
+	reportsFull bool
 }
 
 type guardedSetup struct {

@@ -31,6 +31,12 @@ func (h *heap) leave(bytes int) {
 	h.limited, h.capacity = bytes >= 0, h.usedLocked()+bytes
 }
 
+func (h *heap) isLimited() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.limited
+}
+
 func (h *heap) free(x ashlar.Extent) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

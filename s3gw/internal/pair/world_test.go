@@ -53,6 +53,7 @@ type site struct {
 	w        *world
 	name     string
 	keys     store.Keys
+	keyring string // the text of keys
 	rows     *rows
 	stripes  *heap
 	m        atomic.Pointer[topology.Map]
@@ -77,7 +78,8 @@ type gateway struct {
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, random: seedtest.Rand(t)}
 	for i, name := range []string{"east", "west"} {
-		s := &site{w: w, name: name, rootKey: "root", keys: newKeys(t, name)}
+		s := &site{w: w, name: name, rootKey: "root"}
+		s.addKeys("sse-s3 "+name, "kms "+name+"-default", "kms shared")
 		s.wipe()
 		w.sites[i] = s
 	}
@@ -100,14 +102,14 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world, east, west *site)) 
 	})
 }
 
-// newKeys returns a keyring that shares no key with another.
-func newKeys(t *testing.T, name string) store.Keys {
-	key := func() string { return base64.StdEncoding.EncodeToString(new(sse.NewKey())[:]) }
-	ring, err := keyring.Parse(fmt.Appendf(nil, "sse-s3 %s %s\nkms %[1]s-default %[3]s\nkms shared %s\n", name, key(), key(), key()))
-	if err != nil {
-		t.Fatal(err)
+// addKeys adds random keys, each given by its kind and name, to the keyring of a site that is down.
+func (s *site) addKeys(names ...string) {
+	for _, name := range names {
+		s.keyring += name + " " + base64.StdEncoding.EncodeToString(new(sse.NewKey())[:]) + "\n"
 	}
-	return ring
+	ring, err := keyring.Parse([]byte(s.keyring))
+	s.w.must(err)
+	s.keys = ring
 }
 
 func (s *site) other() *site {
@@ -176,6 +178,9 @@ func (s *site) health(ctx context.Context) (health.Status, error) {
 	}
 	u := s.setup.get()
 	u.status.Verdict = health.Healthy
+	if u.reportsFull && s.stripes.isLimited() {
+		u.status.Codes = []health.Code{{Code: health.Full}}
+	}
 	lost, err := s.unreadable(ctx)
 	for _, v := range lost {
 		u.status.Verdict = health.Unavailable

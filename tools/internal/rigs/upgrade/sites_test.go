@@ -231,6 +231,13 @@ func pairReleases(t *testing.T, ofEast, ofWest string) {
 	if _, err := west.ask("site promote"); err == nil || !strings.Contains(err.Error(), "--deletions") {
 		t.Fatalf("the standby has kept no deleted version: %v", err)
 	}
+	t.Log("the primary alone does not shorten the delay")
+	if _, err := east.ask("site add other --keep-deleted 0"); (err == nil) != (ofWest == devtest.Program(t)) {
+		t.Fatalf("a shorter delay for the standby %s: %v", ofWest, err)
+	}
+	if status := west.awaitComplete(time.Now()); status.KeepDeletedSeconds != 3600 {
+		t.Fatalf("the standby says %+v", status)
+	}
 	west.run("site promote --deletions apply")
 	must(t, c.compare(west))
 	if err := clustertest.Put(t.Context(), east.s3, c.current[0]); err == nil || !strings.Contains(err.Error(), "ReadOnlySite") {
@@ -270,4 +277,50 @@ func pairReleases(t *testing.T, ofEast, ofWest string) {
 			}
 		}
 	}
+	if ofWest != west.current {
+		downgradeStandby(t, east, west, ofWest)
+	}
+}
+
+// downgradeStandby starts the older release too early, and then as the manual says.
+func downgradeStandby(t *testing.T, primary, standby *site, older string) {
+	primary.run("bucket create plain")
+	overwrite := func() replication.SiteStatus {
+		_, err := primary.s3.PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String("plain"), Key: aws.String("k"), Body: strings.NewReader(time.Now().String())})
+		must(t, err)
+		return standby.awaitComplete(time.Now())
+	}
+	standby.eventually(func() error { // the feature level takes seconds to rise
+		if status := overwrite(); status.NeedsVersion == 0 {
+			return fmt.Errorf("the standby says %+v", status)
+		}
+		return nil
+	})
+
+	t.Log("the older release leaves an overwritten version alone")
+	standby.start(older)
+	_, err := standby.ask("site promote --force --deletions apply")
+	if err == nil {
+		t.Fatal("the older release has promoted the standby")
+	}
+	t.Log(err)
+	primary.eventually(func() error {
+		if out, err := primary.ask("site status"); !bytes.Contains(out, []byte("written by a newer program")) {
+			return fmt.Errorf("the primary says %s, %v", out, err)
+		}
+		return nil
+	})
+	standby.start(primary.current)
+	if out, err := standby.ask("site deletions --list"); !bytes.Contains(out, []byte("plain/k")) {
+		t.Fatalf("the standby keeps %s, %v", out, err)
+	}
+
+	t.Log("without such versions, the standby can be downgraded")
+	primary.run("site add other --keep-deleted 0")
+	standby.awaitComplete(time.Now())
+	standby.run("site deletions --keep-deleted 0 --accept-data-loss")
+	standby.run("site deletions --apply --accept-data-loss")
+	standby.start(older)
+	overwrite()
+	standby.run("site verify --deep")
 }
