@@ -1,6 +1,7 @@
 package pair
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -57,6 +58,8 @@ type Service struct {
 
 	// expected is when a site last took this cluster, which is in no pair, for its other site.
 	expected atomic.Pointer[time.Time]
+	// decoded is the last state that this gateway has parsed or stored.
+	decoded atomic.Pointer[decodedState]
 	// seen is the state as this gateway last read it.
 	seen atomic.Pointer[state]
 	mu   struct {
@@ -309,14 +312,33 @@ func (s *Service) read(ctx context.Context) (*state, error) {
 	}
 	st := &state{Format: formatOfVersion5}
 	if r != nil {
-		st.Format = 0
-		if err := json.Unmarshal(r.Value, st); err != nil || st.Format < formatOfVersion5 || st.Format > formatOfVersion6 {
-			return nil, ashlar.E("site: state", "", ashlar.Invalid, errors.New("the row is damaged, or was written by a newer program"))
+		if *st, err = s.decode(r.Value); err != nil {
+			return nil, err
 		}
 		st.version = r.Version
 	}
 	s.see(st)
 	return st, nil
+}
+
+// decodedState is a value of the state row with its meaning.
+type decodedState struct {
+	value []byte
+	state state
+}
+
+// decode parses only a value that has changed, because every request of the other site reads the row.
+// So states share their slices and maps, and must replace them instead of modifying them.
+func (s *Service) decode(value []byte) (state, error) {
+	if last := s.decoded.Load(); last != nil && bytes.Equal(last.value, value) {
+		return last.state, nil
+	}
+	d := &decodedState{value: bytes.Clone(value)}
+	if err := json.Unmarshal(value, &d.state); err != nil || d.state.Format < formatOfVersion5 || d.state.Format > formatOfVersion6 {
+		return state{}, ashlar.E("site: state", "", ashlar.Invalid, errors.New("the row is damaged, or was written by a newer program"))
+	}
+	s.decoded.Store(d)
+	return d.state, nil
 }
 
 // current returns the state, after it has noted a restore or recovery of the metadata.
@@ -394,6 +416,7 @@ func (s *Service) store(ctx context.Context, st *state, generation uint64) error
 		s.log.Info("the pair of sites has changed", "change", st.action, "role", st.Role, "peer", st.Peer)
 	}
 	st.action, st.detail = "", ""
+	s.decoded.Store(&decodedState{value, *st})
 	return nil
 }
 
