@@ -228,5 +228,9 @@ func (m *merger) abandon(ctx context.Context, e *entry) error {
 		return fmt.Errorf("if its content is lost, run %s at the former primary: %w", unreadableAdvice, e.err)
 	}
 	m.log.Warn("a version that cannot be read is not given to the primary", "version", m.describe(e.Subject))
-	return nil
+	if e.Object.Version != (store.VersionID{}) {
+		return nil
+	}
+	// The primary may still have the null version that this one has overwritten. It reports that as a conflict.
+	return m.offerVersion(ctx, &mirror.VersionState{Object: e.Object})
 }

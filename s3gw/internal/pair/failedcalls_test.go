@@ -1,9 +1,13 @@
 package pair
 
 import (
+	"bytes"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"ashlar/s3gw/store"
 )
 
 func TestAddReportsAFailedCallAndCanBeRepeated(t *testing.T) {
@@ -37,5 +41,32 @@ func TestChangeThatIsSentAgainIsNoDifference(t *testing.T) {
 		}))
 		east.put("bucket", "key", "content")
 		w.agree()
+	})
+}
+
+func TestLateRequestOfAMergeChangesNothing(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		ctx := t.Context()
+		w.must(east.createBucket("bucket", ""))
+		w.pair(0)
+		w.cut.Store(true)
+		west.promote(true)
+		w.must(east.any().store.SetVersioning(ctx, "bucket", store.VersioningSuspended))
+		w.must(west.any().store.SetVersioning(ctx, "bucket", store.VersioningEnabled))
+		var late atomic.Pointer[[]byte]
+		w.tap.Store(new(func(operation string, body []byte) error {
+			if operation == opMerge {
+				late.Store(&body)
+			}
+			return nil
+		}))
+		w.cut.Store(false)
+		w.sync()
+		_, err := west.any().Handle(ctx, opMerge, bytes.NewReader(*late.Load()))
+		w.must(err)
+		w.agree()
+		if o := west.put("bucket", "k", "content"); o.Version == store.NullVersion {
+			t.Error("versioning was suspended")
+		}
 	})
 }

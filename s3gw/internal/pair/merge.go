@@ -30,6 +30,8 @@ type merger struct {
 	*Service
 	st  *state
 	how gate.Merge
+	// attempt is the id that the primary knows this merge by.
+	attempt string
 	// all says that the log may not name all that the primary lacks. absences says that what only
 	// the primary has may have been deleted here.
 	all, absences bool
@@ -56,7 +58,7 @@ func (s *Service) merge(ctx context.Context, st *state, primary standing) error 
 	}
 	unfinished := incarnationOf(s.rows.Map()).Unfinished // read first: rows may be added behind the merge
 	agree, older := st.Token.agrees(primary.Token), st.Token.older(primary.Token)
-	m := &merger{Service: s, st: st, gone: map[string]bool{}, all: !agree && !older || st.Scan != nil || primary.Partial}
+	m := &merger{Service: s, st: st, attempt: attempt.Merging, gone: map[string]bool{}, all: !agree && !older || st.Scan != nil || primary.Partial}
 	m.damaged = primary.Damaged || primary.OnlyDamaged
 	unfilled := primary.Partial && !primary.OnlyDamaged
 	m.how = gate.Merge{Term: st.Term.Number, Trusted: !st.Partial && (!older || unfilled), Known: primary.Horizon}
@@ -195,7 +197,7 @@ func (m *merger) mergeIdentities(ctx context.Context) error {
 }
 
 func (m *merger) offerRows(ctx context.Context, l gate.Lane, how gate.Merge, page []*entry, states []json.RawMessage) error {
-	err := m.offer(ctx, m.st, opMerge, request{Lane: l, Merge: how}, page, states)
+	err := m.offer(ctx, m.st, opMerge, request{Lane: l, Merge: how, Merging: m.attempt}, page, states)
 	for _, e := range page {
 		m.fail(e)
 	}
@@ -250,7 +252,11 @@ func (m *merger) version(ctx context.Context, o gate.Object) error {
 	} else if err != nil {
 		return sourceError{err}
 	}
-	req := request{Merge: m.how, Version: v}
+	return m.offerVersion(ctx, v)
+}
+
+func (m *merger) offerVersion(ctx context.Context, v *mirror.VersionState) error {
+	o, req := v.Object, request{Merge: m.how, Merging: m.attempt, Version: v}
 	rep, err := m.call(ctx, m.st, opMerge, req)
 	for err == nil {
 		switch {

@@ -228,6 +228,7 @@ func TestRestoredSiteDropsWhatWasFreed(t *testing.T) {
 func TestFormerPrimaryAbandonsWhatItCannotRead(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, east, west *site) {
 		w.must(east.createBucket("bucket", ""))
+		east.put("bucket", "lost", "overwritten")
 		w.pair(time.Hour)
 		w.cut.Store(true)
 		east.put("bucket", "lost", "unsent")
@@ -240,6 +241,10 @@ func TestFormerPrimaryAbandonsWhatItCannotRead(t *testing.T) {
 		w.must(err)
 		w.sync()
 		west.has("bucket", "intact", "unsent")
+		west.has("bucket", "lost", "overwritten")
+		if all := west.conflicts(); len(all) != 1 || all[0].Key != "lost" {
+			t.Errorf("the conflicts are %+v", all)
+		}
 	})
 }
 

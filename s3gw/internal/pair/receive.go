@@ -82,6 +82,18 @@ func (st *state) expect(from standing, role string) error {
 	return nil
 }
 
+// expectMerge rejects a request that arrives after its merge has ended. The primary's log may then have been sent,
+// so the request could undo changes. Version 5 does not name its attempt in these requests.
+func (st *state) expectMerge(req *request) error {
+	if err := st.expect(req.From, standby); err != nil {
+		return err
+	}
+	if st.Merging == "" || req.Merging != "" && req.Merging != st.Merging {
+		return errMergeForgotten
+	}
+	return nil
+}
+
 func (s *Service) serve(ctx context.Context, operation string, req *request, content io.Reader, rep *reply) (err error) {
 	var st *state
 	switch operation {
@@ -118,6 +130,7 @@ func (s *Service) serve(ctx context.Context, operation string, req *request, con
 			if st.Merging != req.Merging {
 				return errMergeForgotten
 			}
+			st.Merging = ""
 			st.rebase(req.From, s.now())
 			st.Partial, st.action = st.Partial && req.From.Partial, "Merge"
 			if !req.From.Partial && req.From.Token.Number != 0 {
@@ -162,7 +175,7 @@ func (s *Service) serve(ctx context.Context, operation string, req *request, con
 			rep.Outcomes, err = s.put(ctx, st, req)
 		}
 	case opMerge, opMergeContent:
-		if err = st.expect(req.From, standby); err == nil && req.Version != nil {
+		if err = st.expectMerge(req); err == nil && req.Version != nil {
 			rep.MergeResult, err = s.objects.Merge(ctx, st.mergeIn(req.Version.Bucket, req.Merge), req.Version, req.Witness, content)
 		} else if err == nil {
 			rep.Outcomes, err = s.mergeRows(ctx, st, req)

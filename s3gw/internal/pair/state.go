@@ -185,7 +185,7 @@ type state struct {
 	KeepDeleted time.Duration
 	protection
 	Incarnation incarnation
-	// Merging is the returning site's last attempt to merge, unless this site has gone back in time since it began.
+	// Merging is the returning site's last attempt to merge, until that ends or this site goes back in time.
 	Merging string    `json:",omitempty"`
 	Since   time.Time // when the standby was added
 
