@@ -23,6 +23,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
 )
@@ -130,6 +132,7 @@ func NewHTTP(trust *tls.Config, idle int, stall time.Duration) *http.Client {
 		if err != nil || stall == 0 {
 			return conn, err
 		}
+		limitUnsent(conn)
 		return watched{conn, stall}, nil
 	}
 	return &http.Client{
@@ -138,6 +141,17 @@ func NewHTTP(trust *tls.Config, idle int, stall time.Duration) *http.Client {
 			Proxy: http.ProxyFromEnvironment, DialContext: dial, TLSClientConfig: trust, TLSHandshakeTimeout: connectTimeout,
 			MaxIdleConnsPerHost: idle, IdleConnTimeout: 15 * time.Second, ExpectContinueTimeout: time.Second,
 		},
+	}
+}
+
+// limitUnsent makes writes wait for the link. Otherwise the kernel accepts megabytes at once, and a slow
+// connection looks stalled while it sends them.
+func limitUnsent(conn net.Conn) {
+	const unsentBytesMax = 128 << 10
+	if raw, err := conn.(*net.TCPConn).SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { // the connection also works without it
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, unsentBytesMax)
+		})
 	}
 }
 
