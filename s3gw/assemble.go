@@ -71,6 +71,17 @@ func (c *call) assemblyTarget(r *store.Replica) (func(store.Body) (etag string, 
 	}, err
 }
 
+// abortOrDiscard aborts an upload. If a sender of replicas says that it has chunks, they are freed at once.
+func (c *call) abortOrDiscard(upload string) error {
+	if c.header(replicator.ChunksHeader) != "" && c.s.replicas != nil {
+		allowed, err := c.judge(&right{action: "s3:ReplicateObject", bucket: c.bucket, key: c.key})
+		if allowed && err == nil {
+			return store.DiscardChunks(c.ctx, c.s.replicas, string(c.bucket), string(c.key), upload)
+		}
+	}
+	return c.s.backend.AbortUpload(c.ctx, string(c.bucket), string(c.key), upload)
+}
+
 // bodyOf returns stored content as a body that must match the request's checksum.
 func (c *call) bodyOf(content io.Reader, length int64) (*body, error) {
 	alg, sum, err := s3.ChecksumOf(c.r.Header)

@@ -115,7 +115,7 @@ func abortUpload(c *call) error {
 	if err := c.checkInitiated(id); err != nil {
 		return c.withKey(err)
 	}
-	if err := c.s.backend.AbortUpload(c.ctx, string(c.bucket), string(c.key), id); err != nil {
+	if err := c.abortOrDiscard(id); err != nil {
 		return c.withKey(err)
 	}
 	return c.empty(http.StatusNoContent)

@@ -4,10 +4,30 @@ import (
 	"context"
 	"io"
 
+	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/catalog"
 	"ashlar/s3gw/internal/content"
 )
+
+// DiscardChunks is AbortUpload for an upload whose parts never become an object. No client can be reading
+// them, so their space is freed at once. The trash still lists them, in case that fails.
+func DiscardChunks(ctx context.Context, s *Store, bucketName, key, uploadID string) error {
+	var bucket *catalog.Bucket
+	var extents []ashlar.Extent
+	unlisted := s.withUpload(ctx, bucketName, key, uploadID, func(b *catalog.Bucket, up *openUpload) error {
+		bucket, extents = b, nil
+		return s.eachPart(ctx, up.sl, up.id, 0, meta.ScanRowsMax, func(p storedPart) bool {
+			extents = append(extents, p.Content.Extents...)
+			return true
+		})
+	})
+	err := s.AbortUpload(ctx, bucketName, key, uploadID) // it fails if the upload was completed meanwhile
+	if err == nil && unlisted == nil {
+		s.data.Discard(ctx, bucket, key, extents)
+	}
+	return err
+}
 
 // OpenParts streams the content of all parts of an open upload, in their order. The caller closes the
 // reader. Errors: ErrNoSuchBucket, ErrNoSuchUpload, ErrCustomerKey, ErrInvalidPart (they do not have so many bytes).

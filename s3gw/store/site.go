@@ -25,7 +25,8 @@ func NewMirror(s *Store, narrow map[string]mirror.Narrow) *mirror.Mirror {
 	return mirror.New(&mirror.Site{
 		DB: s.db, Catalog: s.catalog, Quotas: s.quotas, Txns: s.txns, Data: s.data, Feeds: s.feeds, Splits: s.splits,
 		EachVersion: s.eachVersion, ReadUpload: s.readUpload, AbortUpload: s.AbortUpload,
-		OpenDataKey: s.openDataKey, SealDataKey: s.sealDataKey, CheckDefaultKey: s.checkDefaultKey,
+		DiscardChunks: func(ctx context.Context, bucket, key, id string) error { return DiscardChunks(ctx, s, bucket, key, id) },
+		OpenDataKey:   s.openDataKey, SealDataKey: s.sealDataKey, CheckDefaultKey: s.checkDefaultKey,
 	}, narrow)
 }
 

@@ -46,8 +46,8 @@ type Site struct {
 	// ReadUpload calls see for the parts of an open upload of the change's key. The result adds the end of
 	// that upload to the change. Errors: storeerr.ErrNoSuchUpload, with a nil result.
 	ReadUpload func(ctx context.Context, ch *keytxn.Change, id row.VersionID, see func(rowconv.PartRow)) (end func() error, err error)
-	// AbortUpload ends an upload, and frees its parts.
-	AbortUpload func(ctx context.Context, bucket, key, id string) error
+	// AbortUpload ends an upload, and frees its parts. DiscardChunks frees them at once.
+	AbortUpload, DiscardChunks func(ctx context.Context, bucket, key, id string) error
 
 	// OpenDataKey opens the SSE-S3 or SSE-KMS data key of a version.
 	OpenDataKey func(ctx context.Context, bucket ashlar.BucketID, key string, e *row.Encryption) (*sse.Key, error)

@@ -84,7 +84,7 @@ func (m *Mirror) Stage(ctx context.Context, v *VersionState, i int, content io.R
 	if err := m.stageIn(ctx, s, s.upload(), s.part, content); err != nil {
 		return err
 	}
-	_ = m.Unstage(ctx, s.task(s.chunks)) // otherwise they are dropped as abandoned
+	_ = m.endUpload(ctx, s.task(s.chunks), m.s.DiscardChunks) // otherwise they are dropped as abandoned
 	return nil
 }
 
@@ -155,7 +155,7 @@ func (m *Mirror) DropChunks(ctx context.Context, v *VersionState, i int) error {
 	if err != nil {
 		return err
 	}
-	return m.Unstage(ctx, s.task(s.chunks))
+	return m.endUpload(ctx, s.task(s.chunks), m.s.DiscardChunks)
 }
 
 // stagedIn returns the parts of a task's upload in their order, or none if it has ended.
@@ -227,12 +227,16 @@ func (m *Mirror) commitStaged(ctx context.Context, b *catalog.Bucket, s *staging
 
 // Unstage drops what was staged under the upload of a task, if it is still there.
 func (m *Mirror) Unstage(ctx context.Context, task gate.Object) error {
+	return m.endUpload(ctx, task, m.s.AbortUpload)
+}
+
+func (m *Mirror) endUpload(ctx context.Context, task gate.Object, abort func(ctx context.Context, bucket, key, id string) error) error {
 	if name, err := catalog.Renamed(ctx, m.s.DB.Get, task.BucketID); err != nil {
 		return err
 	} else if name != "" {
 		task.Bucket = name
 	}
-	err := m.s.AbortUpload(ctx, task.Bucket, task.Key, task.Version.String())
+	err := abort(ctx, task.Bucket, task.Key, task.Version.String())
 	if errors.Is(err, storeerr.ErrNoSuchUpload) || errors.Is(err, storeerr.ErrNoSuchBucket) {
 		return nil
 	}

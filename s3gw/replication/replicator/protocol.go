@@ -25,6 +25,8 @@ const (
 	ParameterChunks, ParameterBytes, ParameterPart = "chunks", "bytes", "part"
 	// AssemblesHeader comes with NativeHeader from gateways that know ActionAssemble.
 	AssemblesHeader = "X-Ashlar-Assembles"
+	// ChunksHeader says in AbortMultipartUpload that the parts are chunks, whose space is freed at once.
+	ChunksHeader = "X-Ashlar-Chunks"
 	// ParameterImport sets store.Replica.Imported.
 	ParameterImport = "import"
 	// ImportHeader comes with NativeHeader from gateways that know ParameterImport.

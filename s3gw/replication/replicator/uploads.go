@@ -129,7 +129,11 @@ func (r *remote) listParts(ctx context.Context, u openUpload) (map[int]storedPar
 
 // abort ends an upload. One that the remote does not let it abort is left to a lifecycle rule.
 func (r *remote) abort(ctx context.Context, u openUpload) error {
-	_, err := r.do(ctx, request{method: http.MethodDelete, key: u.Key, query: url.Values{"uploadId": {u.ID}}})
+	q := request{method: http.MethodDelete, key: u.Key, query: url.Values{"uploadId": {u.ID}}}
+	if u.ChunksOf != 0 {
+		q.header = http.Header{ChunksHeader: {"1"}}
+	}
+	_, err := r.do(ctx, q)
 	if err != nil && !isPermanent(err) {
 		return err
 	}
