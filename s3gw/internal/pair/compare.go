@@ -43,7 +43,10 @@ func (s *Service) list(ctx context.Context, after, until []byte) (items []gate.I
 }
 
 // pairing is a position at both sites. One of the items may be nil.
-type pairing struct{ here, there *gate.Item }
+type pairing struct {
+	here, there *gate.Item
+	result      transfer.Result
+}
 
 func (p pairing) item() *gate.Item {
 	if p.here != nil {
@@ -52,8 +55,11 @@ func (p pairing) item() *gate.Item {
 	return p.there
 }
 
-func (p pairing) differs() bool {
-	return p.here == nil || p.there == nil || !bytes.Equal(p.here.Digest, p.there.Digest)
+func (p pairing) differs() bool { return p.result != transfer.Equal }
+
+var byDigest = transfer.Comparison[gate.Item]{
+	Position: func(item *gate.Item) string { return string(item.Position) },
+	Agree:    func(here, there *gate.Item) bool { return bytes.Equal(here.Digest, there.Digest) },
 }
 
 // compare lists a page at both sites. next continues behind it, and is nil at the end.
@@ -69,20 +75,13 @@ func (s *Service) compare(ctx context.Context, st *state, after []byte) (page []
 	if rep.Last != nil && (next == nil || bytes.Compare(rep.Last, next) < 0) {
 		next = rep.Last
 	}
-	position := func(item *gate.Item) string { return string(item.Position) }
-	for m, err := range transfer.Compare(transfer.ListingOf(here), transfer.ListingOf(rep.Items), position) {
+	for found, err := range byDigest.Pairs(transfer.ListingOf(here), transfer.ListingOf(rep.Items)) {
 		if err != nil {
 			return nil, nil, err
 		}
-		if next != nil && m.Position > string(next) {
+		p := pairing{found.Here, found.There, found.Result}
+		if next != nil && bytes.Compare(p.item().Position, next) > 0 {
 			break
-		}
-		var p pairing
-		if m.Here != nil {
-			p.here = &m.Here[0]
-		}
-		if m.There != nil {
-			p.there = &m.There[0]
 		}
 		page = append(page, p)
 	}

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/mirror"
+	"ashlar/s3gw/internal/transfer"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )
@@ -70,7 +70,7 @@ func (v *verification) run(ctx context.Context) (err error) {
 			return err
 		}
 		if v.compared, after = v.compared+int64(len(page)), next; v.deep {
-			err = parallel.Try(atOnce, len(page), func(i int) error { return v.compareContent(ctx, page[i]) })
+			err = transfer.Inspect(ctx, transfer.ListingOf(page).All(), v.compareContent)
 		}
 		if err == nil && after == nil {
 			err = v.conclude(ctx)
@@ -96,12 +96,7 @@ func (v *verification) reportRows(ctx context.Context, page []pairing) error {
 		if !p.differs() {
 			continue
 		}
-		d := &replication.Difference{Type: "differs", Subject: v.describe(p.item().Subject)}
-		if p.there == nil {
-			d.Type = "only here"
-		} else if p.here == nil {
-			d.Type = "only there"
-		}
+		d := &replication.Difference{Type: string(p.result), Subject: v.describe(p.item().Subject)}
 		lacks := v.st.Role == primary && p.there == nil || v.st.Role == standby && p.here == nil
 		if lacks && v.patient {
 			if err := v.markDamaged(ctx); err != nil {
@@ -239,7 +234,7 @@ func (v *verification) compareContent(ctx context.Context, p pairing) error {
 	if now, failed := v.objects.Export(ctx, p.here.Object); failed == nil && own != nil && !now.SameVersion(own) {
 		return nil // it was replaced or deleted meanwhile
 	}
-	d := &replication.Difference{Type: "differs", Subject: v.describe(p.here.Subject), Detail: r.String()}
+	d := &replication.Difference{Type: string(transfer.Differs), Subject: v.describe(p.here.Subject), Detail: r.String()}
 	// What the primary has lost too is not the standby's damage.
 	damaged := r.differs || (r.here == nil) != (r.there == nil) && (r.here == nil) == (v.st.Role == primary)
 	if damaged {

@@ -4,7 +4,7 @@
 //	link.go     how many requests run at once, and how fast
 //	send.go     parts, their chunks, and repetitions
 //	meter.go    the rate, and requests that do not advance
-//	compare.go  pairs the items of two listings
+//	compare.go  pairs the items of two listings, and says how they differ
 //
 // A Link measures the rate at which the receiver acknowledges content, and keeps a few seconds of that
 // in flight. While more requests raise the rate, their number grows with it. Once the link is full it
@@ -32,6 +32,8 @@ const (
 	// the link is not idle while one waits for its response.
 	RequestsDefault = 32
 	requestsMin     = 2
+	// For cautiousFor after a failure one request is enough: it needs half the time between two cuts.
+	cautiousFor = time.Minute
 	// BytesPerSecondMin is the lowest bandwidth limit. It keeps each request above a gateway's minimum rate.
 	BytesPerSecondMin = 64_000
 
@@ -50,13 +52,14 @@ type Link struct {
 	requestsMax int
 	rateMax     float64
 	limiter     *rate.Limiter // nil without a limit
-	// unassembled has the partName of each part whose chunks the receiver could not assemble.
+	// unassembled has a failedAssembly by partName.
 	unassembled sync.Map
 
 	mu struct {
 		sync.Mutex
 		rate      float64 // in bytes a second
 		delivered int64
+		failed    time.Time // when a request failed last
 		// The requests in flight, and the sum of their weights.
 		requests int
 		weight   int64
@@ -74,6 +77,9 @@ func NewLink(requestsMax int, bytesPerSecond float64) *Link {
 	l.mu.rate = min(initialRate, l.rateMax)
 	return l
 }
+
+// RequestsMax returns the bound on its requests.
+func (l *Link) RequestsMax() int { return l.requestsMax }
 
 // Brief reports whether so many bytes cross the link quickly enough to travel in one request.
 func (l *Link) Brief(bytes int64) bool {
@@ -117,8 +123,12 @@ func (l *Link) acquire(ctx context.Context, bytes int64) (*permit, error) {
 }
 
 func (l *Link) grantLocked() {
+	atLeast := requestsMin
+	if time.Since(l.mu.failed) < cautiousFor {
+		atLeast = 1
+	}
 	for len(l.mu.waiting) > 0 && l.mu.requests < l.requestsMax {
-		if l.mu.requests >= requestsMin && float64(l.mu.weight) >= l.mu.rate*window.Seconds() {
+		if l.mu.requests >= atLeast && float64(l.mu.weight) >= l.mu.rate*window.Seconds() {
 			return
 		}
 		p := l.mu.waiting[0]
@@ -161,6 +171,7 @@ func (l *Link) deliver(p *permit, bytes int64) {
 func (l *Link) slowDown() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.mu.failed = time.Now()
 	if l.mu.rate > initialRate {
 		l.mu.rate = max(l.mu.rate/2, initialRate)
 	}

@@ -22,6 +22,8 @@ const (
 
 	// A request of Send is tried so often, with pauses that double.
 	attemptsMax, firstPause = 6, 500 * time.Millisecond
+	// freedAfter is how long a receiver gets to reclaim the space of dropped chunks.
+	freedAfter = 90 * time.Second
 )
 
 // Chunk is a range of a part. The numbers begin with 1.
@@ -160,10 +162,29 @@ type partName struct {
 	index    int
 }
 
+// failedAssembly says that the receiver could not assemble a part.
+type failedAssembly struct {
+	cause error
+	// dropped says that the chunks are gone, and the part is to travel in one request.
+	dropped bool
+	// until is how long the next step waits for free space.
+	until time.Time
+}
+
+func (l *Link) assemblyOf(name partName) failedAssembly {
+	known, _ := l.unassembled.Load(name)
+	failed, _ := known.(failedAssembly)
+	return failed
+}
+
 // part starts the requests of a part.
 func (s *sending) part(ctx context.Context, part Part) error {
 	name := partName{s.name, part.Index}
-	if _, failed := s.link.unassembled.Load(name); !failed && !s.link.Brief(part.Bytes) {
+	failed := s.link.assemblyOf(name)
+	if failed.dropped && time.Now().Before(failed.until) {
+		return failed.cause
+	}
+	if !failed.dropped && (failed.cause != nil || !s.link.Brief(part.Bytes)) {
 		var chunks Chunks
 		err := s.call(func() (err error) {
 			chunks, err = s.to.Chunks(ctx, part.Index)
@@ -176,9 +197,15 @@ func (s *sending) part(ctx context.Context, part Part) error {
 			return err
 		}
 	}
-	put := func(pace Pace) error { return s.to.Put(ctx, part.Index, pace) }
+	travelled := false
+	put := func(pace Pace) error {
+		return s.to.Put(ctx, part.Index, func(content io.Reader) io.Reader {
+			travelled = true
+			return pace(content)
+		})
+	}
 	return s.start(ctx, part.Bytes, put, func(err error) {
-		if err == nil || s.to.Classify(err) == Interrupted {
+		if err == nil || travelled && s.to.Classify(err) != Rejected { // chunks lose less if it fails again
 			s.link.unassembled.Delete(name)
 		}
 	})
@@ -213,16 +240,28 @@ func (s *sending) inChunks(ctx context.Context, part Part, chunks Chunks) error 
 	return nil
 }
 
-// assemble drops chunks that the receiver cannot use: it may have lost one, or have a quota that does not
-// hold the content twice. The next transfer then sends the part in one request.
+// assemble drops chunks that the receiver cannot use: it may have lost one, or lack the quota or the
+// space to hold the content twice. A later transfer then sends the part in one request.
 func (s *sending) assemble(ctx context.Context, part Part, chunks Chunks) error {
+	name := partName{s.name, part.Index}
 	err := s.call(func() error { return chunks.Assemble(ctx) })
-	if err == nil || s.open.Err() != nil {
+	if err == nil {
+		s.link.unassembled.Delete(name)
+		return nil
+	}
+	failed := failedAssembly{cause: err}
+	switch kind, earlier := s.to.Classify(err), s.link.assemblyOf(name); {
+	case kind == Full && time.Now().Before(earlier.until):
 		return err
+	case kind == Full: // at first it waits for the space of other parts' chunks
+		failed.until = time.Now().Add(freedAfter)
+		failed.dropped = earlier.cause != nil && chunks.Drop(ctx) == nil
+	case kind == Interrupted, s.open.Err() != nil:
+		return err
+	default:
+		failed.dropped = chunks.Drop(ctx) == nil
 	}
-	if kind := s.to.Classify(err); (kind == Rejected || kind == Busy) && chunks.Drop(ctx) == nil {
-		s.link.unassembled.Store(partName{s.name, part.Index}, nil)
-	}
+	s.link.unassembled.Store(name, failed)
 	return err
 }
 

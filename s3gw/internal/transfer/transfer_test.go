@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -212,6 +213,17 @@ func crossLine(t *testing.T, rate float64, objects, parts int, bytes int64, trou
 	}
 }
 
+func TestAnObjectArrivesBetweenFrequentCuts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		link, o := NewLink(RequestsDefault, 0), (&line{rate: 2 * mbit, cutEvery: 8 * time.Second}).object(1, 8*chunkBytesMin)
+		for began := time.Now(); len(o.missing) > 0; {
+			if err := o.send(t.Context(), link, &Meter{}); time.Since(began) > 3*time.Minute {
+				t.Fatalf("%d bytes have travelled: %v", o.carried, err)
+			}
+		}
+	})
+}
+
 func TestChunksThatCannotBeAssembled(t *testing.T) {
 	const size = 4 * ashlar.MiB
 	for cause, want := range map[error]int64{errCut: size, errFull: size, errQuota: 2 * size} {
@@ -259,16 +271,27 @@ func TestOnlyARequestThatRunsCanStall(t *testing.T) {
 }
 
 func TestCompare(t *testing.T) {
-	random, position := seedtest.Rand(t), func(s *string) string { return *s }
+	random := seedtest.Rand(t)
+	// An item is its position, its id and its state.
+	id := func(s *string) string { return (*s)[:2] }
+	c := Comparison[string]{
+		Position: func(s *string) string { return (*s)[:1] },
+		Agree:    func(here, there *string) bool { return *here == *there },
+		ID:       id,
+		CopyOf:   func(s *string, copies map[string]*string) *string { return copies[id(s)] },
+	}
 	for range 200 {
 		var sides [2][]string
-		want, got := map[string][2]int{}, map[string][2]int{}
-		for _, key := range []string{"a", "b", "c", "d"} {
-			counts := [2]int{random.IntN(3), random.IntN(3)}
-			for i, n := range counts {
-				sides[i] = append(sides[i], slices.Repeat([]string{key}, n)...)
+		want, got := map[string]Result{}, map[string]Result{}
+		for _, name := range []string{"a1", "b2", "b1", "b3", "c1", "d1", "d2"} {
+			result := []Result{Equal, Differs, OnlyHere, OnlyThere}[random.IntN(4)]
+			if result != OnlyThere {
+				sides[0] = append(sides[0], name+string(Equal))
 			}
-			want[key], got[key] = counts, [2]int{}
+			if result != OnlyHere {
+				sides[1] = append(sides[1], name+string(result))
+			}
+			want[name] = result
 		}
 		there, callsLeft, failed := ListingOf(sides[1]), random.IntN(16), false
 		failing := func() (*string, error) {
@@ -277,17 +300,21 @@ func TestCompare(t *testing.T) {
 			}
 			return there()
 		}
-		for m, err := range Compare(ListingOf(sides[0]), failing, position) {
-			got[m.Position], failed = [2]int{len(m.Here), len(m.There)}, err != nil
-			if got[m.Position] != want[m.Position] {
-				t.Fatalf("%q: %+v", sides, m)
+		for p, err := range c.Pairs(ListingOf(sides[0]), failing) {
+			if failed = err != nil; failed {
+				continue
 			}
+			name := id(cmp.Or(p.Here, p.There))
+			if got[name] != "" || p.Result != want[name] {
+				t.Fatalf("%q: %s is %s", sides, name, p.Result)
+			}
+			got[name] = p.Result
 		}
 		if failed != (callsLeft < 0) || !failed && !maps.Equal(got, want) {
 			t.Fatalf("%q: %v, failed %t", sides, got, failed)
 		}
 	}
-	for _, err := range Compare(ListingOf[string](nil), ListingOf([]string{"b", "a"}), position) {
+	for _, err := range c.Pairs(ListingOf[string](nil), ListingOf([]string{"b1", "a1"})) {
 		if err != errOrder {
 			t.Errorf("out of order: %v", err)
 		}

@@ -17,16 +17,22 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// difference describes how a copy differs from its version. It is empty if they agree.
-func (v *verifier) difference(ctx context.Context, o, theirs *store.Object) (detail string, err error) {
+// listedDifference describes how the listing of a copy differs from that of its version. It is empty if they agree.
+func listedDifference(o, theirs *store.Object) string {
 	switch {
 	case o.DeleteMarker != theirs.DeleteMarker:
-		return "only one is a delete marker", nil
+		return "only one is a delete marker"
 	case o.Bytes != theirs.Bytes:
-		return fmt.Sprintf("%d bytes here, %d there", o.Bytes, theirs.Bytes), nil
+		return fmt.Sprintf("%d bytes here, %d there", o.Bytes, theirs.Bytes)
 	case o.Latest && !theirs.Latest:
-		return "current here, but not there", nil
-	case o.DeleteMarker, !v.deep && (o.ETag == theirs.ETag || o.EncryptedBy(store.SSEKMS)):
+		return "current here, but not there"
+	}
+	return ""
+}
+
+// contentDifference does the same for what only reading both shows.
+func (v *verifier) contentDifference(ctx context.Context, o, theirs *store.Object) (detail string, err error) {
+	if o.DeleteMarker || !v.deep && (o.ETag == theirs.ETag || o.EncryptedBy(store.SSEKMS)) {
 		return "", nil
 	}
 	// Encryption at the destination can give the same content another ETag, so the bytes decide.

@@ -18,7 +18,7 @@ import (
 
 const (
 	// batchJobs is how many changes or retries are taken at once, keysAtOnce how many of their
-	// keys are sent side by side.
+	// keys are sent side by side, unless the target allows more requests.
 	batchJobs  = 256
 	keysAtOnce = 16
 	// An idle lane looks at the feed every idleMin, and less often down to idleMax. Then it waits
@@ -255,7 +255,7 @@ func (l *lane) runAll(parent context.Context, jobs []job) error {
 	// When one job finds the remote offline, those in flight still run to their end. A plain remote would
 	// otherwise get their versions twice.
 	group, open := errgroup.WithContext(parent)
-	group.SetLimit(keysAtOnce)
+	group.SetLimit(max(keysAtOnce, l.target.Requests))
 	var overloaded atomic.Bool
 	for _, list := range byKey {
 		group.Go(func() error {

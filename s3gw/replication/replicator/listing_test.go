@@ -7,7 +7,6 @@ import (
 	"slices"
 	"testing"
 
-	"ashlar/s3gw/internal/transfer"
 	"ashlar/s3gw/store"
 )
 
@@ -44,13 +43,13 @@ func TestListingSkipsNothingWhileVersionsAreDeleted(t *testing.T) {
 			return page, nil
 		}
 		listed := map[string]int{}
-		for m, err := range transfer.Compare(l.versions(t.Context()), transfer.ListingOf[store.Object](nil), keyOf) {
-			if err != nil {
-				t.Fatalf("seed %d: %v", seed, err)
+		var last string
+		for o, err := range l.versions(t.Context()).All() {
+			if err != nil || o.Key < last {
+				t.Fatalf("seed %d: %q follows %q: %v", seed, o.Key, last, err)
 			}
-			for _, o := range m.Here {
-				listed[o.Key+" "+o.Version]++
-			}
+			listed[o.Key+" "+o.Version]++
+			last = o.Key
 		}
 		for _, o := range all {
 			if n := listed[o.Key+" "+o.Version]; n != 1 && o.Key != "" && o.Version != "new" {

@@ -5,8 +5,6 @@ import (
 	"context"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"ashlar/s3gw/internal/transfer"
 	"ashlar/s3gw/store"
 )
@@ -98,64 +96,59 @@ func (v *verifier) report(o *store.Object, kind, detail string) {
 
 func (v *verifier) compare(ctx context.Context, req store.VersionsRequest) error {
 	here, there := &listing{list: v.source.ListVersions, req: req}, &listing{list: v.listVersions, req: req}
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(keysAtOnce)
-	for m, err := range transfer.Compare(here.versions(ctx), there.versions(ctx), keyOf) {
-		if err != nil {
-			return cmp.Or(group.Wait(), err)
-		}
-		group.Go(func() error { return v.compareKey(ctx, m.Here, m.There) })
+	versions := transfer.Comparison[store.Object]{
+		Position: func(o *store.Object) string { return o.Key },
+		Agree:    func(o, theirs *store.Object) bool { return listedDifference(o, theirs) == "" },
+		ID:       func(o *store.Object) string { return o.Version },
+		CopyOf:   v.copyOf,
 	}
-	return group.Wait()
+	return transfer.Inspect(ctx, versions.Pairs(here.versions(ctx), there.versions(ctx)), v.inspect)
 }
 
-func keyOf(o *store.Object) string { return o.Key }
-
-func (v *verifier) compareKey(ctx context.Context, own, copies []store.Object) error {
-	unmatched := map[string]*store.Object{}
-	for i := range copies {
-		unmatched[copies[i].Version] = &copies[i]
-	}
-	for i := range own {
-		o := &own[i]
-		theirs := v.copyOf(o, unmatched)
-		if theirs != nil {
-			delete(unmatched, theirs.Version)
+// inspect reports a pair that the rules cover.
+func (v *verifier) inspect(ctx context.Context, p transfer.Pair[store.Object]) error {
+	switch o := p.Here; {
+	case p.Result == transfer.OnlyThere:
+		if v.config.Covers(v.index, p.There.Key) {
+			v.report(p.There, Extra, "")
 		}
-		switch {
-		case o.ReplicationRule(v.config, v.index) == nil, v.withholds(o):
-		case theirs != nil:
-			detail, err := v.difference(ctx, o, theirs)
-			if err != nil {
-				return err
-			}
-			kind := ""
-			if detail != "" {
-				kind = Differs
-			}
-			v.report(o, kind, detail)
-		case o.EncryptedBy(store.SSEC):
-			v.report(o, Missing, "encrypted with a customer's key, which the gateways do not have")
-		case !v.Native && (plain{v.remote}).checkKey(ctx, o.Key) != nil:
-			v.report(o, Missing, "the destination may change its key")
-		case o.Replication.Delivery(v.ID()).Failed:
-			v.report(o, Missing, "rejected by the destination")
-		case !v.ours(o):
-			v.report(o, Missing, "a replica, which only a resync sends")
-		case v.due(o):
-			v.report(o, Pending, "")
-		case !versioned(o.Replication.Delivery(v.ID()).Version) && (o.DeleteMarker || !o.Latest):
-			v.report(o, "", "") // the destination keeps nothing for it
-		default:
-			v.report(o, Missing, "it was sent, and is gone")
+	case o.ReplicationRule(v.config, v.index) == nil, v.withholds(o):
+	case p.Result == transfer.OnlyHere:
+		v.reportAbsent(ctx, o)
+	case p.Result == transfer.Differs:
+		v.report(o, Differs, listedDifference(o, p.There))
+	default:
+		detail, err := v.contentDifference(ctx, o, p.There)
+		if err != nil {
+			return err
 		}
-	}
-	for i := range copies {
-		if o := &copies[i]; unmatched[o.Version] != nil && v.config.Covers(v.index, o.Key) {
-			v.report(o, Extra, "")
+		kind := ""
+		if detail != "" {
+			kind = Differs
 		}
+		v.report(o, kind, detail)
 	}
 	return nil
+}
+
+// reportAbsent says why a version has no copy.
+func (v *verifier) reportAbsent(ctx context.Context, o *store.Object) {
+	switch {
+	case o.EncryptedBy(store.SSEC):
+		v.report(o, Missing, "encrypted with a customer's key, which the gateways do not have")
+	case !v.Native && (plain{v.remote}).checkKey(ctx, o.Key) != nil:
+		v.report(o, Missing, "the destination may change its key")
+	case o.Replication.Delivery(v.ID()).Failed:
+		v.report(o, Missing, "rejected by the destination")
+	case !v.ours(o):
+		v.report(o, Missing, "a replica, which only a resync sends")
+	case v.due(o):
+		v.report(o, Pending, "")
+	case !versioned(o.Replication.Delivery(v.ID()).Version) && (o.DeleteMarker || !o.Latest):
+		v.report(o, "", "") // the destination keeps nothing for it
+	default:
+		v.report(o, Missing, "it was sent, and is gone")
+	}
 }
 
 // copyOf finds the copy of a version. The null version of one bucket may have an id in the other.
