@@ -24,6 +24,9 @@
 //	advances the token   a standby that later loses them is recognized
 //	removes the entries that have not changed meanwhile
 //
+// Content travels in the background, while the lane offers further batches (inline.go, stage.go). Its
+// entries are pending until it has arrived (lane.go).
+//
 // An idle pair reads an empty log, and exchanges only greetings and the time up to which the standby
 // is complete. That is the start of the last pass over each lane, or earlier while an entry is pending.
 //

@@ -220,6 +220,7 @@ func (s *Service) callWith(ctx context.Context, st *state, operation string, req
 	}
 	text, err := peer.Call(ctx, operation, append(binary.BigEndian.AppendUint32(nil, uint32(len(head))), head...), content, contentBytes)
 	if err != nil {
+		s.routeOf(st).failedCalls.Add(1)
 		return nil, err
 	}
 	rep := &reply{}

@@ -11,14 +11,11 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/mirror"
-	"ashlar/s3gw/internal/transfer"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
@@ -26,8 +23,8 @@ import (
 const (
 	// pollEvery is how often an idle lane is read, and busyEvery a busy one.
 	pollEvery, busyEvery = time.Second, 50 * time.Millisecond
-	// inlineBytesMax bounds content that its batch waits for. Up to stagersMax larger versions are
-	// sent beside the batches.
+	// inlineBytesMax bounds content that travels with its version. Up to stagersMax larger versions are
+	// staged at once.
 	inlineBytesMax, stagersMax = 8 << 20, 8
 	// pendingMax bounds what a lane remembers of entries that it could not deliver.
 	pendingMax = 100_000
@@ -42,15 +39,18 @@ type sender struct {
 	rebase int64
 
 	lanes   []*lane
-	stagers chan struct{}
 	running sync.WaitGroup
+	// These are semaphores: for staging, for the small versions that wait, and for those of them that
+	// compete with staged content for the link.
+	stagers, queued, turns chan struct{}
 
 	// tokenMu orders the changes of the token. confirmed is the id that the standby has.
 	tokenMu   turnstile
 	confirmed string
 
 	sessionMu turnstile
-	session   uint64 // 0: the next batch opens one
+	session   uint64 // the newest
+	usable    bool   // false: the next batch opens another
 }
 
 // turnstile is a mutex that is held across calls. Unlike sync.Mutex, it lets virtual time pass.
@@ -58,32 +58,6 @@ type turnstile chan struct{}
 
 func (t turnstile) Lock()   { t <- struct{}{} }
 func (t turnstile) Unlock() { <-t }
-
-// lane is the progress in one lane of the log.
-type lane struct {
-	gate.Lane
-	// staged wakes it when content is ready for its version. It is never closed.
-	staged chan struct{}
-	mu     sync.Mutex
-	// passed is the start of the last pass that saw every entry, and reached that of the last one after the scan.
-	passed, reached time.Time
-	// pending has the entries that such a pass has left behind, by shard and key.
-	pending map[string]*pending
-	// offered has, by the same names, the entries whose content the standby has asked for.
-	offered map[string]offered
-	problem error // of the last pass
-}
-
-type pending struct {
-	// since is a time before which the standby has every change of the subject.
-	since    time.Time
-	retryAt  time.Time
-	failures int
-	cause    error
-	seen     bool // by the present pass
-	// stop ends the staging of its content. It is nil unless that is under way.
-	stop context.CancelFunc
-}
 
 // entry is an entry of the log that is being sent.
 type entry struct {
@@ -99,17 +73,31 @@ type entry struct {
 
 func (e *entry) name() string { return fmt.Sprintf("%d %s", e.shard, e.Stored.Key) }
 
+func (e *entry) arrived() bool { return e.err == nil && e.lacks == nil }
+
+// unsure reports whether the standby may still apply the state that it has rejected.
+func (e *entry) unsure() bool {
+	r, ok := errors.AsType[*rejection](e.err)
+	return ok && r.Unsure
+}
+
+func arrivedOf(batch []*entry) []*entry {
+	return slices.DeleteFunc(slices.Clone(batch), func(e *entry) bool { return !e.arrived() })
+}
+
 func (s *sender) run(ctx context.Context) {
+	s.queued = make(chan struct{}, queuedMax)
+	s.turns = make(chan struct{}, s.routeOf(s.seen.Load()).RequestsMax())
 	s.stagers, s.tokenMu, s.sessionMu = make(chan struct{}, stagersMax), make(turnstile, 1), make(turnstile, 1)
 	for _, name := range []gate.Lane{gate.Identities, gate.Buckets, gate.Objects} {
-		s.lanes = append(s.lanes, &lane{Lane: name, staged: make(chan struct{}, 1), pending: map[string]*pending{}, offered: map[string]offered{}})
+		s.lanes = append(s.lanes, newLane(name))
 	}
 	for _, l := range s.lanes {
 		if l.Lane == gate.Objects {
 			s.running.Go(func() { s.watchBacklog(ctx, l) })
 		}
 		s.running.Go(func() {
-			for pause := time.Duration(0); ashlar.SleepUnless(ctx, pause, l.staged) == nil; {
+			for pause := time.Duration(0); ashlar.SleepUnless(ctx, pause, l.woken) == nil; {
 				delivered, err := s.pass(ctx, l)
 				l.fail(err)
 				if pause = pollEvery; delivered && err == nil {
@@ -222,27 +210,36 @@ func (s *sender) advance(ctx context.Context) error {
 func (s *sender) open(ctx context.Context, st *state) (uint64, error) {
 	s.sessionMu.Lock()
 	defer s.sessionMu.Unlock()
-	if s.session == 0 {
+	if !s.usable {
+		s.session = 0
 		rep, err := s.ask(ctx, st, opOpen, request{})
 		if err != nil {
 			return 0, err
 		}
-		s.session = rep.Session
+		s.session, s.usable = rep.Session, true
 	}
 	return s.session, nil
 }
 
-func (s *sender) isOpen(session uint64) bool {
+// isNewest reports whether the standby still accepts the requests of a session.
+func (s *sender) isNewest(session uint64) bool {
 	s.sessionMu.Lock()
 	defer s.sessionMu.Unlock()
 	return s.session == session
 }
 
+func (s *sender) hasEnded(session uint64) bool {
+	s.sessionMu.Lock()
+	defer s.sessionMu.Unlock()
+	return s.session != session || !s.usable
+}
+
+// end keeps further batches out of a session.
 func (s *sender) end(session uint64) {
 	s.sessionMu.Lock()
 	defer s.sessionMu.Unlock()
 	if s.session == session {
-		s.session = 0
+		s.usable = false
 	}
 }
 
@@ -296,12 +293,23 @@ func (s *sender) pass(ctx context.Context, l *lane) (delivered bool, err error) 
 		if len(batch) == 0 {
 			return nil
 		}
-		if err := s.deliver(ctx, st, l, batch); err != nil {
+		s.awaitInline(l, batch)
+		session, err := s.deliver(ctx, st, l, batch)
+		if err != nil {
 			return err
 		}
+		var small []*entry
 		for _, e := range batch {
-			delivered = delivered || e.err == nil && e.lacks == nil
-			remembered = s.settle(ctx, l, e) && remembered
+			delivered = delivered || e.err == nil
+			if e.lacks != nil && s.inline(st, e.version) {
+				small = append(small, e)
+				remembered = l.holdInline(e) && remembered
+			} else {
+				remembered = s.settle(ctx, l, e) && remembered
+			}
+		}
+		if small != nil {
+			s.startInline(ctx, st, l, &inlineBatch{entries: small, session: session, began: began})
 		}
 		batch = nil
 		return nil
@@ -322,30 +330,33 @@ func (s *sender) pass(ctx context.Context, l *lane) (delivered bool, err error) 
 	if err == nil && remembered {
 		l.finish(began, st.Scan == nil)
 	}
-	return delivered, err
+	return delivered && remembered, err
 }
 
-// deliver sends a batch, and removes the entries that have arrived. The others get the reason.
-func (s *sender) deliver(ctx context.Context, st *state, l *lane, batch []*entry) (err error) {
-	session, err := s.open(ctx, st)
-	if err != nil {
-		return err
+// deliver sends the states of a batch, and removes the entries that have arrived. The others get an
+// error, or the shipment of what the standby lacks.
+func (s *sender) deliver(ctx context.Context, st *state, l *lane, batch []*entry) (session uint64, err error) {
+	if session, err = s.open(ctx, st); err != nil {
+		return 0, err
 	}
-	defer func() {
-		unsure := func(e *entry) bool {
-			r, ok := errors.AsType[*rejection](e.err)
-			return ok && r.Unsure
-		}
-		if err != nil || slices.ContainsFunc(batch, unsure) {
-			s.end(session)
-		}
-	}()
 	states := s.export(ctx, batch)
 	if err := s.advance(ctx); err != nil {
-		return err
+		return 0, err
 	}
-	if err := s.offer(ctx, st, opPut, request{Session: session, Lane: l.Lane}, batch, states); err != nil {
-		return err
+	err = s.offer(ctx, st, opPut, request{Session: session, Lane: l.Lane}, batch, states)
+	if err != nil || slices.ContainsFunc(batch, (*entry).unsure) {
+		s.end(session)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if arrived := arrivedOf(batch); len(arrived) > 0 {
+		if err := s.advance(ctx); err != nil {
+			return 0, err
+		}
+		if err := s.remove(ctx, gate.Pass{Writer: gate.Recovery}, arrived); err != nil {
+			return 0, err
+		}
 	}
 	for _, e := range batch {
 		if e.lacks != nil {
@@ -353,40 +364,7 @@ func (s *sender) deliver(ctx context.Context, st *state, l *lane, batch []*entry
 			l.noteOffer(e)
 		}
 	}
-	if err := s.sendSmall(ctx, st, session, batch); err != nil {
-		return err
-	}
-	if err := s.advance(ctx); err != nil {
-		return err
-	}
-	return s.remove(ctx, gate.Pass{Writer: gate.Recovery}, slices.DeleteFunc(slices.Clone(batch), func(e *entry) bool { return e.err != nil || e.lacks != nil }))
-}
-
-// sendSmall sends the content that travels with its version. It starts no request after an error that
-// would make the standby reject the others too.
-func (s *sender) sendSmall(ctx context.Context, st *state, session uint64, batch []*entry) error {
-	group, open := errgroup.WithContext(ctx)
-	group.SetLimit(transfer.RequestsDefault)
-	for _, e := range batch {
-		if e.lacks == nil || !s.inline(st, e.version) {
-			continue
-		}
-		group.Go(func() error {
-			e.lacks = nil
-			e.err = e.shipment.Once(open, e.shipment.bytes, func(pace transfer.Pace) error {
-				if !s.isOpen(session) {
-					return gate.ErrSession
-				}
-				_, err := e.shipment.send(ctx, opContent, request{Session: session, Version: e.version}, 0, pace)
-				return err
-			})
-			if e.err == nil || affectsOne(e.err) {
-				return nil
-			}
-			return fmt.Errorf("%s: %w", s.describe(e.Subject), e.err)
-		})
-	}
-	return group.Wait()
+	return session, nil
 }
 
 // affectsOne reports whether the error of a call says nothing against other calls.
@@ -469,145 +447,6 @@ func (s *Service) removeIn(ctx context.Context, pass gate.Pass, shard ashlar.Sha
 		return errors.Join(s.removeIn(ctx, pass, shard, entries[:changed.Index]), s.removeIn(ctx, pass, shard, entries[changed.Index+1:]))
 	}
 	return err
-}
-
-// settle notes what has become of an entry, and starts to stage its content if that is needed. It
-// reports false if the lane cannot remember any more.
-func (s *sender) settle(ctx context.Context, l *lane, e *entry) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	p := l.pending[e.name()]
-	switch {
-	case e.err == nil && e.lacks == nil:
-		delete(l.pending, e.name())
-		delete(l.offered, e.name())
-		return true
-	case p == nil && len(l.pending) >= pendingMax:
-		delete(l.offered, e.name())
-		return false
-	case p == nil:
-		p = &pending{since: l.reached, seen: true}
-		l.pending[e.name()] = p
-	}
-	fail := func(err error) {
-		p.cause, p.retryAt = fmt.Errorf("%s: %w", s.describe(e.Subject), err), s.now().Add(retry.Pause(p.failures))
-		p.failures++
-	}
-	if e.err != nil {
-		fail(e.err)
-		return true
-	}
-	ctx, stop := context.WithCancel(ctx)
-	p.stop = stop
-	s.running.Go(func() {
-		defer stop()
-		var err error
-		select {
-		case s.stagers <- struct{}{}:
-			err = e.shipment.stage(ctx)
-			<-s.stagers
-		case <-ctx.Done():
-		}
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		p.stop, p.cause = nil, nil
-		switch {
-		case ctx.Err() != nil:
-			fail(errReplaced)
-		case err == nil:
-			select {
-			case l.staged <- struct{}{}:
-			default:
-			}
-		case e.shipment.Advanced() && !affectsOne(err): // only the link has failed
-			p.failures = 0
-			fail(err)
-		default:
-			fail(err)
-		}
-	})
-	return true
-}
-
-var errReplaced = errors.New("it is overwritten more often than the link can carry it: write it less often, or enable versioning")
-
-// stopIfReplaced ends the staging of a version that was overwritten or deleted meanwhile.
-func (s *sender) stopIfReplaced(ctx context.Context, l *lane, e *entry) {
-	l.mu.Lock()
-	var stop context.CancelFunc
-	if p := l.pending[e.name()]; p != nil {
-		stop = p.stop
-	}
-	last := l.offered[e.name()]
-	l.mu.Unlock()
-	if stop == nil || last.version == e.Stored.Version {
-		return
-	}
-	switch now, err := s.objects.Export(ctx, e.Object); {
-	case err == nil && now.SameVersion(last.shipment.version):
-		e.shipment = last.shipment
-		l.noteOffer(e)
-	case err == nil, errors.Is(err, store.ErrNoSuchBucket):
-		stop()
-	}
-}
-
-// due reports whether an entry is to be sent now.
-func (l *lane) due(e *entry, now time.Time) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	p := l.pending[e.name()]
-	if p == nil {
-		return true
-	}
-	p.seen = true
-	return p.stop == nil && !now.Before(p.retryAt)
-}
-
-// finish ends a pass that has seen every entry.
-func (l *lane) finish(began time.Time, scanned bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for name, p := range l.pending {
-		if !p.seen {
-			delete(l.pending, name)
-			delete(l.offered, name)
-		}
-		p.seen = false
-	}
-	if l.passed = began; scanned {
-		l.reached = began
-	}
-}
-
-func (l *lane) fail(err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.problem = err
-}
-
-// progress returns up to when the standby has all of the lane, whether a pass has ended since the
-// scan, and what fails. An object that only waits for its bucket fails once or twice.
-func (l *lane) progress() (complete time.Time, reached bool, problem error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	complete, problem = l.reached, l.problem
-	var first string
-	failing := 0
-	for name, p := range l.pending {
-		if p.since.Before(complete) {
-			complete = p.since
-		}
-		if p.cause != nil && p.failures > 2 {
-			if failing++; first == "" || name < first {
-				first = name
-			}
-		}
-	}
-	if problem == nil && failing > 0 {
-		problem = fmt.Errorf("%d changes cannot be sent, such as %w", failing, l.pending[first].cause)
-	}
-	return complete, !l.reached.IsZero(), problem
 }
 
 func (s *Service) describe(subject gate.Subject) string {

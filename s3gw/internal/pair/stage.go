@@ -43,6 +43,8 @@ type route struct {
 	meter transfer.Meter
 	// resumes is that of the last reply.
 	resumes atomic.Bool
+	// failedCalls counts those without a reply.
+	failedCalls atomic.Int64
 	// full has a *shortage for each storage class whose last content was rejected for lack of space.
 	full sync.Map
 }
@@ -202,9 +204,7 @@ func (c *stagedChunks) Put(ctx context.Context, chunk transfer.Chunk, pace trans
 	return err
 }
 
-func (c *stagedChunks) Assemble(ctx context.Context) error {
-	return c.of.route.unlessFull(c.excerpt, func() error { return c.call(ctx, OpAssemble) })
-}
+func (c *stagedChunks) Assemble(ctx context.Context) error { return c.call(ctx, OpAssemble) }
 
 func (c *stagedChunks) Drop(ctx context.Context) error { return c.call(ctx, opDropChunks) }
 
