@@ -300,7 +300,7 @@ func (b *bucket) sourceDigest(ctx context.Context, p *pair) (string, error) {
 }
 
 func digest(ctx context.Context, e *endpoint, get s3client.Call) (string, error) {
-	resp, err := e.open(ctx, get)
+	resp, err := e.download(ctx, get)
 	if err != nil {
 		return "", err
 	}

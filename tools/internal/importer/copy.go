@@ -79,7 +79,8 @@ func (b *bucket) copyVersion(ctx context.Context, p *pair) (err error) {
 	case p.Size > store.PutBytesMax:
 		err = b.copyRanges(ctx, p)
 	default:
-		err = retry(ctx, func() error { return b.copyObject(ctx, p) })
+		to := &uploader{bucket: b, version: p}
+		err = retry(ctx, func() error { return b.copyObject(ctx, p, to) })
 	}
 	if signed.HasCode(err, "BadDigest") {
 		return errors.New("the data does not match its ETag or checksum: the source's copy is damaged, or its ETags are not MD5 digests (--ignore-etags)")
@@ -158,7 +159,7 @@ func (b *bucket) transfer(ctx context.Context, p *pair, get s3client.Call, send 
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	resp, err := b.from.open(ctx, get)
+	resp, err := b.from.download(ctx, get)
 	if err != nil {
 		return err
 	}
@@ -189,7 +190,7 @@ func (c *counted) Read(p []byte) (int, error) {
 }
 
 // copyObject sends a version in one request, or in a bulk write if it is small.
-func (b *bucket) copyObject(ctx context.Context, p *pair) error {
+func (b *bucket) copyObject(ctx context.Context, p *pair, to *uploader) error {
 	get := b.read(http.MethodGet, p)
 	get.Header.Set("X-Amz-Checksum-Mode", "ENABLED")
 	var put s3client.Call
@@ -213,7 +214,7 @@ func (b *bucket) copyObject(ctx context.Context, p *pair) error {
 		}
 		put = b.write(replicator.ActionPut, p, h)
 		if source.ContentLength < 0 || !p.batcher.accepts(p) {
-			_, err = b.to.upload(ctx, put, source.Body, p.Size)
+			_, err = to.upload(ctx, put, source.Body, p.Size)
 			return err
 		}
 		data = make([]byte, p.Size)
@@ -275,8 +276,8 @@ func (b *bucket) copyParts(ctx context.Context, p *pair, count int, size int64) 
 	if verifiable {
 		complete.Query.Set("etag", p.ETag)
 	}
-	err = b.uploadParts(ctx, p, b.attributes(source), complete, count, func(ctx context.Context, put s3client.Call, number int, sent *part) error {
-		return b.copyPart(ctx, p, put, number, size, sent)
+	err = b.uploadParts(ctx, p, b.attributes(source), complete, count, func(ctx context.Context, to *uploader, put s3client.Call, number int, sent *part) error {
+		return b.copyPart(ctx, p, to, put, number, size, sent)
 	})
 	if err == nil && size == 0 && !verifiable && !b.opt.IgnoreETags {
 		b.newETag(p, notADigest)
@@ -285,22 +286,17 @@ func (b *bucket) copyParts(ctx context.Context, p *pair, count int, size int64) 
 }
 
 // partSender sends the data of a part with the call put.
-type partSender func(ctx context.Context, put s3client.Call, number int, sent *part) error
+type partSender func(ctx context.Context, to *uploader, put s3client.Call, number int, sent *part) error
 
 // uploadParts runs a multipart upload, and aborts it after an error.
 func (b *bucket) uploadParts(ctx context.Context, p *pair, attributes http.Header, complete s3client.Call, count int, send partSender) (err error) {
-	var upload struct {
-		ID string `xml:"UploadId"`
-	}
-	start := s3client.Call{Method: http.MethodPost, Bucket: b.name, Key: p.copyKey(), Query: url.Values{"uploads": {""}}, Header: attributes}
-	if _, err := b.to.decode(ctx, start, "InitiateMultipartUploadResult", &upload); err != nil {
+	id, err := b.createUpload(ctx, p, attributes)
+	if err != nil {
 		return err
 	}
 	defer func() {
 		if err != nil {
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
-			defer cancel()
-			_, _, _ = b.to.do(ctx, s3client.Call{Method: http.MethodDelete, Bucket: b.name, Key: p.copyKey(), Query: optional("uploadId", upload.ID)}) // the first error matters
+			b.abortUpload(ctx, p, id, nil)
 		}
 	}()
 	parts := make([]part, count)
@@ -308,20 +304,43 @@ func (b *bucket) uploadParts(ctx context.Context, p *pair, attributes http.Heade
 	group.SetLimit(partsAtOnce)
 	for i := 0; i < count && groupCtx.Err() == nil; i++ {
 		group.Go(func() error {
-			put := s3client.Call{Method: http.MethodPut, Bucket: b.name, Key: p.copyKey(), Query: optional("uploadId", upload.ID, "partNumber", strconv.Itoa(i+1))}
-			return retry(groupCtx, func() error { return send(groupCtx, put, i+1, &parts[i]) })
+			to := &uploader{bucket: b, version: p, created: attributes}
+			return retry(groupCtx, func() error { return send(groupCtx, to, b.partCall(p, id, i+1), i+1, &parts[i]) })
 		})
 	}
 	err = group.Wait()
 	if err := errors.Join(err, ctx.Err()); err != nil {
 		return err
 	}
-	complete.Query.Set(replicator.ParameterUpload, upload.ID)
+	complete.Query.Set(replicator.ParameterUpload, id)
 	if complete.Body, err = partList(parts, p.Size); err != nil {
 		return err
 	}
 	_, _, err = b.to.do(ctx, complete)
 	return err
+}
+
+func (b *bucket) createUpload(ctx context.Context, p *pair, attributes http.Header) (id string, err error) {
+	var upload struct {
+		ID string `xml:"UploadId"`
+	}
+	start := s3client.Call{Method: http.MethodPost, Bucket: b.name, Key: p.copyKey(), Query: url.Values{"uploads": {""}}, Header: attributes}
+	_, err = b.to.decode(ctx, start, "InitiateMultipartUploadResult", &upload)
+	return upload.ID, err
+}
+
+func (b *bucket) partCall(p *pair, upload string, number int) s3client.Call {
+	return s3client.Call{Method: http.MethodPut, Bucket: b.name, Key: p.copyKey(), Query: optional("uploadId", upload, "partNumber", strconv.Itoa(number))}
+}
+
+// abortUpload tries to end an upload. Once ctx has ended, it tries only briefly.
+func (b *bucket) abortUpload(ctx context.Context, p *pair, id string, h http.Header) {
+	abort := s3client.Call{Method: http.MethodDelete, Bucket: b.name, Key: p.copyKey(), Query: optional("uploadId", id), Header: h}
+	if _, _, err := b.to.do(ctx, abort); err != nil && ctx.Err() != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+		defer cancel()
+		_, _, _ = b.to.do(ctx, abort) // the caller's error matters
+	}
 }
 
 // partList returns the document that completes an upload, if the parts cover the object exactly.
@@ -341,7 +360,7 @@ func partList(parts []part, size int64) ([]byte, error) {
 }
 
 // copyPart sends one part, and notes in sent which bytes the source has returned for it.
-func (b *bucket) copyPart(ctx context.Context, p *pair, put s3client.Call, number int, size int64, sent *part) error {
+func (b *bucket) copyPart(ctx context.Context, p *pair, to *uploader, put s3client.Call, number int, size int64, sent *part) error {
 	get := b.read(http.MethodGet, p)
 	if first := int64(number-1) * size; size == 0 {
 		get.Query.Set("partNumber", strconv.Itoa(number))
@@ -355,8 +374,8 @@ func (b *bucket) copyPart(ctx context.Context, p *pair, put s3client.Call, numbe
 		if rangeErr != nil && number > 1 || sent.size < 0 || sent.size > store.PutBytesMax {
 			return errLayout
 		}
-		h, err := b.to.upload(ctx, put, source.Body, sent.size)
-		sent.etag = h.Get("Etag")
+		etag, err := to.upload(ctx, put, source.Body, sent.size)
+		sent.etag = etag
 		return err
 	})
 	if !opened && size == 0 && unknownParts(err) {

@@ -98,6 +98,7 @@
 //	              walk.go        listings side by side     keylist.go       keys that no listing shows
 //	a key         match.go       versions and copies       key.go           its import
 //	              copy.go        the data of a version     batch.go         bulk writes of small ones
+//	              resume.go      interrupted downloads     chunks.go        interrupted uploads
 //	              check.go       its check                 compare.go       tags, locks and data
 //	              predict.go     a copy in a dry run
 //	removals      removal.go     their plan and execution  tally.go         whether they are plausible

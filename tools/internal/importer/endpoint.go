@@ -41,10 +41,14 @@ type endpoint struct {
 	alias, actual string
 	// listings counts the pages that it has listed.
 	listings *atomic.Int64
+	contact  *contact
+	// repeating holds a token while a chunk is being sent again.
+	repeating chan struct{}
 }
 
 func newEndpoint(side string, c signed.Client, parallel int) *endpoint {
-	return &endpoint{side: side, listings: new(atomic.Int64), Client: s3client.Client{Endpoint: c.Endpoint, Keys: s3client.Keys(c.Keys), HTTP: s3client.NewHTTP(nil, 2*parallel, stallMax)}}
+	return &endpoint{side: side, listings: new(atomic.Int64), contact: &contact{}, repeating: make(chan struct{}, 1),
+		Client: s3client.Client{Endpoint: c.Endpoint, Keys: s3client.Keys(c.Keys), HTTP: s3client.NewHTTP(nil, 2*parallel, stallMax)}}
 }
 
 // rejection is a response that is no success.
@@ -96,11 +100,15 @@ func (e *endpoint) open(ctx context.Context, c s3client.Call) (*http.Response, e
 		r.Header = http.Header{}
 	}
 	resp, err := e.HTTP.Do(r)
+	if err != nil {
+		e.awaitResponse(ctx, c.Bucket)
+	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		return nil, s3client.ConnError{Err: fmt.Errorf("the %s %w: %w", e.side, errOffline, op)}
 	} else if err != nil {
 		return nil, s3client.ConnError{Err: fmt.Errorf("a request to the %s failed: %w", e.side, errors.Unwrap(err))}
 	}
+	e.contact.note(resp.Header)
 	if resp.StatusCode/100 == 2 {
 		return resp, nil
 	}

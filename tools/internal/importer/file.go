@@ -132,15 +132,16 @@ func (b *bucket) copyFile(ctx context.Context, p *pair) error {
 	case p.batcher.accepts(p):
 		err = b.batchFile(ctx, p, f)
 	case p.Size <= partBytes:
+		to := &uploader{bucket: b, version: p}
 		err = retry(ctx, func() error {
-			return b.sendRange(ctx, f, b.write(replicator.ActionPut, p, f.attributes()), &part{size: p.Size})
+			return b.sendRange(ctx, f, to, b.write(replicator.ActionPut, p, f.attributes()), &part{size: p.Size})
 		})
 	default:
 		count, size := rangesOf(p)
-		err = b.uploadParts(ctx, p, f.attributes(), b.write(replicator.ActionComplete, p, nil), count, func(ctx context.Context, put s3client.Call, number int, sent *part) error {
+		err = b.uploadParts(ctx, p, f.attributes(), b.write(replicator.ActionComplete, p, nil), count, func(ctx context.Context, to *uploader, put s3client.Call, number int, sent *part) error {
 			sent.first, put.Header = int64(number-1)*size, http.Header{}
 			sent.size = min(size, p.Size-sent.first)
-			return b.sendRange(ctx, f, put, sent)
+			return b.sendRange(ctx, f, to, put, sent)
 		})
 	}
 	if err == nil && !f.keepsTime() {
@@ -165,7 +166,7 @@ func (b *bucket) batchFile(ctx context.Context, p *pair, f *file) error {
 
 // sendRange sends a range of a file, and sets its ETag in r. The digest precedes the data, so it reads the
 // range twice, the second time usually from the page cache.
-func (b *bucket) sendRange(ctx context.Context, f *file, put s3client.Call, r *part) error {
+func (b *bucket) sendRange(ctx context.Context, f *file, to *uploader, put s3client.Call, r *part) error {
 	b.slots <- struct{}{}
 	defer func() { <-b.slots }()
 	sum, err := f.sum(ctx, md5.New(), r.first, r.size)
@@ -173,11 +174,10 @@ func (b *bucket) sendRange(ctx context.Context, f *file, put s3client.Call, r *p
 		return err
 	}
 	put.Header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum))
-	h, err := b.to.upload(ctx, put, io.NewSectionReader(f, r.first, r.size), r.size)
+	r.etag, err = to.upload(ctx, put, io.NewSectionReader(f, r.first, r.size), r.size)
 	if signed.HasCode(err, "BadDigest") {
 		return errChanged
 	}
-	r.etag = h.Get("Etag")
 	if err == nil {
 		b.Bytes.Add(r.size)
 	}
