@@ -58,7 +58,7 @@ func TestSlowLink(t *testing.T) {
 		p := newLinkedPair(t, "--setup-defaults")
 		p.east.insist(t, "site add other")
 		p.east.insist(t, "site status --check")
-		p.atAllRates(t, "site status")
+		p.atAllRates(t, "site status", 100, 10, 2)
 	})
 	t.Run("replication", func(t *testing.T) {
 		p := newLinkedPair(t, "--setup-defaults")
@@ -74,7 +74,7 @@ func TestSlowLink(t *testing.T) {
 			}
 			return nil
 		})
-		p.atAllRates(t, "replication status "+linkBucket)
+		p.atAllRates(t, "replication status "+linkBucket, 2, 100, 10)
 	})
 	t.Run("clients", func(t *testing.T) {
 		p := newLinkedPair(t) // with the least memory for uploads: five stripes
@@ -82,6 +82,7 @@ func TestSlowLink(t *testing.T) {
 			p.line.rate.Store(int64(c.rate) * mbit)
 			t.Run(fmt.Sprint(c.rate, "Mbit"), func(t *testing.T) { p.uploadAndImport(t, c.size) })
 		}
+		t.Run("cuts", p.importBetweenCuts)
 	})
 }
 
@@ -221,40 +222,54 @@ func objectOf(t *testing.T, name any, size int) clustertest.Object {
 // fastLine lets one line at a time run at 100 Mbit/s, which takes a core.
 var fastLine sync.Mutex
 
-func (p *linkedPair) atAllRates(t *testing.T, status string) {
-	current := *linkEast == "" // an earlier sender need only deliver
-	for _, rate := range []int{2, 10, 100} {
-		if rate == 100 { // the last one
-			fastLine.Lock()
-			t.Cleanup(fastLine.Unlock)
-		}
-		p.line.rate.Store(int64(rate) * mbit)
-		size := rate * mbit * int(*linkDuration/time.Second)
-		t.Run(fmt.Sprint(rate, "Mbit"), func(t *testing.T) {
-			var objects []clustertest.Object
-			for i := range 20 {
-				objects = append(objects, objectOf(t, i, size/100))
-			}
-			objects = append(objects, objectOf(t, "parts", size*35/100), objectOf(t, "single", size*45/100))
-			traffic, used := p.send(t, objects, func() {
-				out, err := p.east.run(t, status)
-				t.Log("at two thirds:\n" + out)
-				if err != nil || current && !strings.Contains(out, "Mbit/s") {
-					t.Errorf("the status has no rate: %v", err)
-				}
-			})
-			if current && (traffic > 1.2 || used < 0.8) {
-				t.Error("want at most 1.2 times the size, and at least 80 %")
-			}
-		})
-		t.Run(fmt.Sprint(rate, "Mbit-cut"), func(t *testing.T) {
-			objects := []clustertest.Object{objectOf(t, "single", max(size/2, 4*ashlar.MiB))}
-			traffic, _ := p.send(t, objects, func() { p.cut(t, status, current && rate == 10) })
-			if current && *linkWest == "" && rate > 2 && traffic > 1.6 { // at 2 Mbit/s, most of it is in flight at once
-				t.Error("the object was sent again from its start")
-			}
-		})
+// atAllRates changes the rate under open connections.
+func (p *linkedPair) atAllRates(t *testing.T, status string, rates ...int) {
+	for _, rate := range rates {
+		p.atRate(t, status, rate)
 	}
+}
+
+func (p *linkedPair) atRate(t *testing.T, status string, rate int) {
+	if rate == 100 {
+		fastLine.Lock()
+		defer fastLine.Unlock()
+	}
+	p.line.rate.Store(int64(rate) * mbit)
+	current := *linkEast == "" // an earlier sender need only deliver
+	size := rate * mbit * int(*linkDuration/time.Second)
+	measure := func(t *testing.T, objects []clustertest.Object) {
+		traffic, used := p.send(t, objects, func() {
+			out, err := p.east.run(t, status)
+			t.Log("at two thirds:\n" + out)
+			if err != nil || current && !strings.Contains(out, "Mbit/s") {
+				t.Errorf("the status has no rate: %v", err)
+			}
+		})
+		if current && (traffic > 1.2 || used < 0.8) {
+			t.Error("want at most 1.2 times the size, and at least 80 %")
+		}
+	}
+	t.Run(fmt.Sprint(rate, "Mbit"), func(t *testing.T) {
+		measure(t, append(objectsOf(t, 20, size/100), objectOf(t, "parts", size*35/100), objectOf(t, "single", size*45/100)))
+	})
+	t.Run(fmt.Sprint(rate, "Mbit-cut"), func(t *testing.T) {
+		objects := []clustertest.Object{objectOf(t, "single", max(size/2, 4*ashlar.MiB))}
+		traffic, _ := p.send(t, objects, func() { p.cut(t, status, current && rate == 10) })
+		if current && *linkWest == "" && rate > 2 && traffic > 1.6 { // at 2 Mbit/s, most of it is in flight at once
+			t.Error("the object was sent again from its start")
+		}
+	})
+	t.Run(fmt.Sprint(rate, "Mbit-small"), func(t *testing.T) {
+		count := min(size/64_000, 1000) // one page of a listing
+		measure(t, objectsOf(t, count, size/count))
+	})
+}
+
+func objectsOf(t *testing.T, count, size int) (objects []clustertest.Object) {
+	for i := range count {
+		objects = append(objects, objectOf(t, i, size))
+	}
+	return objects
 }
 
 // cut silences the line, and then ends all connections. A long cut lasts until the status names the object.
@@ -287,7 +302,7 @@ func (p *linkedPair) send(t *testing.T, objects []clustertest.Object, meanwhile 
 	var background sync.WaitGroup
 	defer background.Wait()
 	background.Go(func() {
-		if err := parallel.Try(1, len(objects), func(i int) error { return p.east.put(t.Context(), objects[i]) }); err != nil {
+		if err := parallel.Try(1+len(objects)/250, len(objects), func(i int) error { return p.east.put(t.Context(), objects[i]) }); err != nil {
 			t.Error(err)
 		}
 	})
@@ -295,6 +310,8 @@ func (p *linkedPair) send(t *testing.T, objects []clustertest.Object, meanwhile 
 	for ; ; time.Sleep(200 * time.Millisecond) {
 		if p.line.forth.Load()-forth > size*2/3 {
 			interrupt()
+		} else if time.Since(began) < *linkDuration { // a listing would only cost CPU time
+			continue
 		}
 		list, err := p.west.s3.ListObjectsV2(t.Context(), &s3.ListObjectsV2Input{Bucket: new(linkBucket), Prefix: new(t.Name() + "/")})
 		if err == nil && len(list.Contents) == len(objects) {
@@ -326,6 +343,32 @@ func (s *linkedServer) has(t *testing.T, objects []clustertest.Object) {
 		}
 		return err
 	})
+}
+
+// importBetweenCuts imports objects that take longer than any connection lasts: once with the source behind
+// the line, and once with the destination.
+func (p *linkedPair) importBetweenCuts(t *testing.T) {
+	p.line.rate.Store(10 * mbit)
+	var cutter sync.WaitGroup
+	t.Cleanup(cutter.Wait)
+	cutter.Go(func() {
+		for ashlar.Sleep(t.Context(), 5*time.Second) == nil {
+			p.line.resetting.Store(true)
+			time.Sleep(time.Second)
+			p.line.resetting.Store(false)
+		}
+	})
+	for _, at := range []*linkedServer{p.west, p.east} {
+		objects := []clustertest.Object{objectOf(t, at.name+"-single", 8*ashlar.MiB), objectOf(t, at.name+"-parts", 8*ashlar.MiB)}
+		for _, o := range objects {
+			noError(t, p.east.put(t.Context(), o))
+		}
+		began, before := time.Now(), p.line.forth.Load()
+		_, err := at.run(t, fmt.Sprintf("import https://%s:9443 --endpoint https://%s:9443", lineAddresses["east"], lineAddresses["west"]))
+		noError(t, err)
+		t.Logf("import in the %s: %s of traffic for 16 MiB, in %.1f s", at.name, ashlar.FormatSize(p.line.forth.Load()-before), time.Since(began).Seconds())
+		p.west.has(t, objects)
+	}
 }
 
 // uploadAndImport lets a client in the west upload to the east, all at once and without repeating a request.
