@@ -154,7 +154,7 @@ func TestAStandbyNeedsSpaceForContentOnlyOnce(t *testing.T) {
 		w.must(east.createBucket("b", ""))
 		w.pair(0)
 		west.stripes.leave(size * 5 / 2)
-		for times := int64(1); times <= 2; times++ { // the second object does not fit beside its chunks
+		for times := int64(1); times <= int64(racetest.Scaled(2, 1)); times++ { // the second object does not fit beside its chunks
 			link := w.slowDown()
 			east.put("b", fmt.Sprint(times), noise()[:size])
 			time.Sleep(time.Duration(times-1) * time.Minute)

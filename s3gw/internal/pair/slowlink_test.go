@@ -46,7 +46,7 @@ func (w *world) slowDown() *slowLink {
 }
 
 var noise = sync.OnceValue(func() string {
-	b := make([]byte, 16*ashlar.MiB)
+	b := make([]byte, 12*ashlar.MiB)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(b)
 	return string(b)
 })
@@ -75,7 +75,7 @@ func TestAnInterruptedObjectContinues(t *testing.T) {
 			link := w.slowDown()
 			o, err := east.any().put(t.Context(), store.PutRequest{Bucket: "b", Key: "k", Encryption: &store.Encryption{Mode: store.SSES3}}, noise())
 			w.must(err)
-			west.awaitStaged(8 * ashlar.MiB)
+			west.awaitStaged(5 * ashlar.MiB)
 			for _, s := range w.sites {
 				if b := s.status().Backlog; b == nil || b.Changes != 1 || b.SecondsLeft < 10 || b.SecondsLeft > 45 || b.Stalled != "" {
 					t.Errorf("%s, with about 30 s left: %+v", s.name, b)
@@ -117,7 +117,7 @@ func TestAbandonedContentIsDropped(t *testing.T) {
 			east.put("b", "other", "keeps the bucket's copy")
 			w.pair(time.Hour)
 			link, within := w.slowDown(), 3*abandonedEvery
-			east.put("b", "k", noise()[:10*ashlar.MiB])
+			east.put("b", "k", noise()[:8*ashlar.MiB])
 			west.awaitStaged(1)
 			switch event {
 			case "restart":

@@ -162,7 +162,7 @@ func (c chunksOf) Drop(context.Context) error {
 
 func TestEachByteTravelsOnceAndFillsTheLink(t *testing.T) {
 	for _, rate := range []float64{2 * mbit, 10 * mbit, 100 * mbit} {
-		total := int64(rate * 200)
+		total := int64(min(rate*200, 1e9)) // at least 80 s, so it meets a cut
 		for _, shape := range []struct{ parts, bytes int64 }{{1, total}, {4, 5*ashlar.MiB + 1}, {1, 700_000}} {
 			for _, trouble := range []string{"none", "older", "cuts", "restarts", "limit", "slow connections"} {
 				t.Run(fmt.Sprint(rate/mbit, shape, trouble), func(t *testing.T) {
