@@ -22,6 +22,7 @@ type undeleteFlags struct {
 	into         string
 	acceptRisks  bool
 	keepUnproven bool
+	hideUnproven bool
 }
 
 func undeleteCommand() *cobra.Command {
@@ -48,7 +49,8 @@ permanently deleted, and reports the result as unproven. The exit code is then 1
 objects were skipped. It is 1 if an object failed or cannot be restored.
 
 Only the history proves that an object did not exist. Without it, a run that would hide objects
-is rejected: add --keep-unproven to leave them, or --accept-risks to hide them.`,
+is rejected: add --keep-unproven to leave them, or --hide-unproven to hide them. If a lifecycle
+rule would then destroy them, or the bucket is younger than the time, hiding needs --accept-risks.`,
 		PreRunE: func(cmd *cobra.Command, args []string) error { return exit.With(exit.Usage, o.check(cmd, args[0])) },
 	}
 	f := cmd.Flags()
@@ -58,6 +60,7 @@ is rejected: add --keep-unproven to leave them, or --accept-risks to hide them.`
 	f.StringVar(&o.into, "into", "", "with --to, write to this versioned `bucket` instead")
 	f.BoolVar(&o.acceptRisks, "accept-risks", false, "with --to, continue in spite of unproven delete markers, lifecycle rules, older gateways, a lack of space or other objects in the destination")
 	f.BoolVar(&o.keepUnproven, "keep-unproven", false, "with --to, hide no object that may have existed at that time")
+	f.BoolVar(&o.hideUnproven, "hide-unproven", false, "with --to, hide objects without a version from that time, although they may have existed")
 	f.Var(momentFlag{&o.Changes.Until}, "until", "only changes before this time (default now)")
 	f.StringVar(&o.Changes.Actor, "actor", "", "only changes by this user or session, by `name` or ARN; root for an account's own key")
 	f.StringVar(&o.Changes.Gateway, "gateway", "", "only changes through the gateway of this `name`")
@@ -77,8 +80,8 @@ func (o *undeleteFlags) check(cmd *cobra.Command, bucket string) error {
 		c.Until = now // what is written during the run stays
 	}
 	switch {
-	case given("into"), given("accept-risks"), given("keep-unproven"):
-		return errors.New("--into, --keep-unproven and --accept-risks need --to: name the time to return to, such as --to 2h")
+	case given("into"), given("accept-risks"), given("keep-unproven"), given("hide-unproven"):
+		return errors.New("--into, --keep-unproven, --hide-unproven and --accept-risks need --to: name the time to return to, such as --to 2h")
 	case c.Since.IsZero():
 		return errors.New("--since is missing: say from when on changes are undone, such as --since 2h, or return to a time with --to")
 	case !c.Since.Before(c.Until):
@@ -103,7 +106,7 @@ func (o *undeleteFlags) run(cmd *cobra.Command, c *signed.Client, bucket string)
 		return o.printResult(cmd.OutOrStdout(), r)
 	})
 	if bar.Clear(); errors.Is(err, undelete.ErrRefused) {
-		return o.rejected(cmd, c, o.Changes.Since, err)
+		return undeleteRejected(err, undelete.AtStandby(cmd.Context(), c, bucket, o.Changes.Prefix, o.Changes.Since))
 	}
 	if err == nil {
 		err = o.printSums(cmd.OutOrStdout(), sums, undelete.AtStandby(cmd.Context(), c, bucket, o.Changes.Prefix, o.Changes.Since))
@@ -115,9 +118,8 @@ func (o *undeleteFlags) run(cmd *cobra.Command, c *signed.Client, bucket string)
 	return err
 }
 
-// rejected adds what a standby site still has, which it keeps even for a bucket without versioning.
-func (o *undeleteFlags) rejected(cmd *cobra.Command, c *signed.Client, since time.Time, err error) error {
-	standby := undelete.AtStandby(cmd.Context(), c, o.Bucket, o.Changes.Prefix, since)
+// undeleteRejected adds what a standby site still has, which it keeps even for a bucket without versioning.
+func undeleteRejected(err error, standby string) error {
 	return exit.Errorf(exit.Rejected, "%w%s", err, standbyLine(standby))
 }
 

@@ -33,6 +33,8 @@ func (o *undeleteFlags) checkRestore(given func(string) bool, bucket string) err
 		return fmt.Errorf("--into is %q: want the name of a bucket, without a path", o.into)
 	case given("into") && o.into == bucketNamed(bucket):
 		return errors.New("--into names the bucket itself: leave it out to restore in place")
+	case o.keepUnproven && o.hideUnproven:
+		return errors.New("--keep-unproven and --hide-unproven contradict each other: leave one out")
 	case given("until") && o.Changes.Until.Before(o.to):
 		return errors.New("--until is before --to: want a later time, from which on changes are kept")
 	}
@@ -44,7 +46,7 @@ func (o *undeleteFlags) restore(cmd *cobra.Command, c *signed.Client) error {
 	var again string // set once the run may have changed something
 	sum, err := undelete.Restore(cmd.Context(), c, undelete.RestoreOptions{
 		Bucket: o.Bucket, Into: o.into, Prefix: o.Changes.Prefix, To: o.to, Until: o.Changes.Until, DryRun: o.DryRun,
-		AcceptRisks: o.acceptRisks, KeepUnproven: o.keepUnproven, Progress: bar,
+		AcceptRisks: o.acceptRisks, KeepUnproven: o.keepUnproven, HideUnproven: o.hideUnproven, Progress: bar,
 		Planned: func(plan undelete.Summary) error {
 			bar.Clear()
 			report := o.report(cmd, "plan", plan)
@@ -60,7 +62,7 @@ func (o *undeleteFlags) restore(cmd *cobra.Command, c *signed.Client) error {
 	})
 	switch bar.Clear(); {
 	case errors.Is(err, undelete.ErrRefused):
-		return o.rejected(cmd, c, o.to, err)
+		return undeleteRejected(err, sum.Standby)
 	case err != nil && again != "":
 		return fmt.Errorf("%w; continue with: %s", err, again)
 	case err != nil:
@@ -96,6 +98,9 @@ func (o *undeleteFlags) report(cmd *cobra.Command, kind string, sum undelete.Sum
 	if !sum.Began.IsZero() {
 		r.Continue = o.commandLine(cmd, o.Bucket, o.into, o.to, sum.Until)
 		r.Undo = o.commandLine(cmd, cmp.Or(o.into, o.Bucket), "", sum.Began, sum.Ended)
+		if !r.Proven || o.into != "" { // no feed may show which objects this run has added
+			r.Undo += " --hide-unproven"
+		}
 	}
 	return r
 }
@@ -118,6 +123,9 @@ func (o *undeleteFlags) commandLine(cmd *cobra.Command, bucket, into string, to,
 	continues := bucket == o.Bucket && to.Equal(o.to) // an undo has its own risks
 	if o.keepUnproven && continues {
 		words = append(words, "--keep-unproven")
+	}
+	if o.hideUnproven && continues {
+		words = append(words, "--hide-unproven")
 	}
 	if o.acceptRisks && continues {
 		words = append(words, "--accept-risks")
@@ -161,9 +169,6 @@ func (o *undeleteFlags) printEnd(out io.Writer, r restoreReport) error {
 	}
 	if !r.Ended.IsZero() {
 		lines = append(lines, "To undo this run, and keep later changes: "+r.Undo)
-		if !r.Proven {
-			lines = append(lines, "Unless a change feed covers this run, an undo that hides objects again needs --accept-risks.")
-		}
 	}
 	if r.Proven {
 		lines = append(lines, "Proven: the change feed covers the period, so every object that cannot be restored is named.")

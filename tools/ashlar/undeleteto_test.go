@@ -18,6 +18,7 @@ import (
 	"ashlar/tools/feed"
 	"ashlar/tools/internal/exit"
 	"ashlar/tools/signed"
+	"ashlar/tools/undelete"
 )
 
 func TestUndeleteTo(t *testing.T) {
@@ -65,6 +66,7 @@ func TestUndeleteTo(t *testing.T) {
 	run(command+to+" --into s3://photos", exit.Usage, "the bucket itself")
 	run(command+to+" --into other/path", exit.Usage, "without a path")
 	run(command+" --since 1h --into other", exit.Usage, "need --to")
+	run(command+to+" --keep-unproven --hide-unproven", exit.Usage, "contradict")
 	run(command+" --to noon", exit.Usage, "want how long ago")
 	run(command+" --to 9999-01-01", exit.Rejected, "in the future")
 	run(command+" --to 1h --dry-run", exit.Degraded, "UNPROVEN: the change feed of bucket photos does not reach back")
@@ -86,6 +88,16 @@ func TestUndeleteTo(t *testing.T) {
 	}
 	run(strings.TrimPrefix(end.Continue, "ashlar "), 0, "0 restored, 0 deleted, 1 unchanged")
 	run(strings.TrimPrefix(end.Undo, "ashlar ")+" --dry-run", 0, "0 restored, 1 deleted")
+}
+
+func TestUndoNeedsNoFeed(t *testing.T) {
+	for into, unproven := range map[string]string{"": "there is no feed", "other": ""} {
+		o := undeleteFlags{into: into}
+		r := o.report(&cobra.Command{}, "end", undelete.Summary{Began: time.Now(), Unproven: unproven})
+		if !strings.Contains(r.Undo, "--hide-unproven") || strings.Contains(r.Continue, "--hide-unproven") {
+			t.Errorf("the commands are %q and %q", r.Undo, r.Continue)
+		}
+	}
 }
 
 func TestDryRunAdvisesADryRun(t *testing.T) {

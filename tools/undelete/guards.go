@@ -121,15 +121,25 @@ func (r *restore) checkGuesses(ctx context.Context) {
 	if r.summary.UnprovenDeletes == 0 {
 		return
 	}
-	why := r.summary.Unproven
-	if created := r.source.created(ctx); r.To.Before(created) {
+	why, created := r.summary.Unproven, r.source.created(ctx)
+	if r.To.Before(created) {
 		why = fmt.Sprintf("bucket %s was created only at %s, so check the time", r.source.name, created.In(r.To.Location()).Format(time.RFC3339))
 	}
 	text := fmt.Sprintf("the plan hides %s that may have existed at that time: %s", ui.Count(r.summary.UnprovenDeletes, "object"), why)
 	if rule := r.guards.expiring; rule != nil {
 		text += fmt.Sprintf("; lifecycle rule %q may have deleted the versions of that time, and destroys hidden ones after %s", rule.ID, ui.Count(rule.NoncurrentDays, "day"))
 	}
-	r.guards.objections[text+"; --dry-run lists such objects, and --keep-unproven leaves them as they are"] = true
+	const remedy = "; --dry-run lists such objects, and --keep-unproven leaves them as they are"
+	switch {
+	case r.AcceptRisks:
+		r.guards.warnings[text] = true
+	case r.To.Before(created), r.guards.expiring != nil:
+		r.guards.objections[text+remedy] = true
+	case r.HideUnproven:
+		r.guards.warnings[text] = true
+	default:
+		r.guards.objections[text+remedy+"; --hide-unproven hides them"] = true
+	}
 }
 
 // checkSpace objects if the copies do not fit. If the gateway does not tell, a write that does not fit ends the run.

@@ -314,7 +314,7 @@ func playHistory(s *site, r *rand.Rand) {
 	}
 
 	if began := out.plan.Began; !began.IsZero() {
-		h.restoreInterrupted(RestoreOptions{Bucket: destination, Prefix: o.Prefix, To: began, Until: out.Ended, AcceptRisks: o.Into != "" || feedStep == steps})
+		h.restoreInterrupted(RestoreOptions{Bucket: destination, Prefix: o.Prefix, To: began, Until: out.Ended, HideUnproven: o.Into != "" || feedStep == steps})
 	}
 	if undone := s.objects(destination); !maps.Equal(undone, before) {
 		t.Errorf("after the undo the bucket holds %v, want %v", undone, before)

@@ -42,8 +42,9 @@ type RestoreOptions struct {
 	// AcceptRisks turns the objections of the guards into warnings.
 	DryRun, AcceptRisks bool
 	// KeepUnproven skips the objects that may have existed at the time, although they have no version from then.
-	// Otherwise their delete markers need AcceptRisks.
-	KeepUnproven bool
+	// HideUnproven gives them delete markers, unless a lifecycle rule would then destroy them, or the bucket is
+	// younger than the time. Otherwise those markers need AcceptRisks.
+	KeepUnproven, HideUnproven bool
 
 	// Progress may be nil.
 	Progress *ui.Progress
@@ -92,6 +93,7 @@ type restore struct {
 
 // Restore gives the objects below a prefix the content that they had at a time. It plans for every
 // key before it changes one. A key that fails is a Result and does not end the run.
+// Summary.Standby is also set after a rejection.
 func Restore(ctx context.Context, c *signed.Client, o RestoreOptions) (Summary, error) {
 	own := *c
 	if own.HTTP == nil {
@@ -114,7 +116,9 @@ func newRestore(like bucket, o RestoreOptions, sortBytes int) *restore {
 }
 
 func (r *restore) run(ctx context.Context) (Summary, error) {
-	if err := r.prepare(ctx); err != nil {
+	if err := r.prepare(ctx); errors.Is(err, ErrRefused) { // a standby also keeps objects of a bucket without versioning
+		return Summary{Standby: AtStandby(ctx, r.source.client, r.Bucket, r.Prefix, r.To)}, err
+	} else if err != nil {
 		return Summary{}, err
 	}
 	all, steps := &sorter[*evidence]{bytesMax: r.sortBytes}, &sorter[*step]{bytesMax: r.sortBytes}
@@ -134,7 +138,7 @@ func (r *restore) run(ctx context.Context) (Summary, error) {
 	}
 	rejection := r.evaluateGuards()
 	if rejection != nil && !r.DryRun {
-		return Summary{}, rejection
+		return Summary{Standby: r.summary.Standby}, rejection
 	}
 	if err := r.announce(ctx); err != nil {
 		return Summary{}, err

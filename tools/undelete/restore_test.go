@@ -192,9 +192,10 @@ func TestGuessesNameTheirCause(t *testing.T) {
 		to := moment()
 		s.call("PUT", "bucket/k", "content")
 		s.wantRejected(RestoreOptions{To: to}, "hides 1 object that may have existed at that time: bucket bucket has no change feed")
-		s.wantRejected(RestoreOptions{To: to.AddDate(-1, 0, 0)}, "was created only at")
+		s.restoreTo(RestoreOptions{To: to, HideUnproven: true, DryRun: true}, "k", Deleted)
+		s.wantRejected(RestoreOptions{To: to.AddDate(-1, 0, 0), HideUnproven: true}, "was created only at")
 		s.setRule("k", "<NoncurrentVersionExpiration><NoncurrentDays>3</NoncurrentDays></NoncurrentVersionExpiration>")
-		s.wantRejected(RestoreOptions{To: to}, "destroys hidden ones after 3 days")
+		s.wantRejected(RestoreOptions{To: to, HideUnproven: true}, "destroys hidden ones after 3 days")
 		s.restoreTo(RestoreOptions{To: to, KeepUnproven: true, AcceptRisks: true}, "k", Skipped)
 		if plan := s.restoreTo(RestoreOptions{To: to, AcceptRisks: true}, "k", Deleted).plan; !strings.Contains(fmt.Sprint(plan.Warnings), "may have existed") {
 			t.Errorf("the plan is %+v", plan)

@@ -17,6 +17,11 @@ import (
 	"ashlar/tools/signed"
 )
 
+// standbyWaitMax bounds the wait for the first line of a standby's report, so that an unreachable one delays no restore for long.
+const standbyWaitMax = 5 * time.Second
+
+var errStandbySilent = fmt.Errorf("no response within %v", standbyWaitMax)
+
 // AtStandby describes the versions below a prefix that were permanently deleted since a time, and that a
 // standby site has or may have. It is empty if there are none, or the gateway names no standby.
 func AtStandby(ctx context.Context, c *signed.Client, name, prefix string, since time.Time) string {
@@ -64,14 +69,22 @@ func (k *keptVersions) describe(bucket string) string {
 func (b *bucket) eachAtStandby(ctx context.Context, prefix string, since time.Time, each func(*replication.Deletion) error) error {
 	query := replication.DeletionFilter{Buckets: []string{b.name}, Since: since}.Values()
 	query.Set(replication.SiteReportSubresource, replication.SiteDeletions)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(standbyWaitMax, func() { cancel(errStandbySilent) })
+	defer silence.Stop()
 	var line replication.SiteLine
 	err := b.client.Lines(ctx, "", query, func(text []byte) error {
+		silence.Stop()
 		line = replication.SiteLine{}
 		if err := json.Unmarshal(text, &line); err != nil || line.Deletion == nil || !strings.HasPrefix(line.Deletion.Key, prefix) {
 			return err
 		}
 		return each(line.Deletion)
 	})
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
 	if err == nil && (!line.End || line.Error != "") {
 		return errors.New(cmp.Or(line.Error, "the response has ended early"))
 	}

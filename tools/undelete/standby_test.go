@@ -13,7 +13,7 @@ import (
 	"ashlar/tools/signed/signedtest"
 )
 
-// withStandby makes the site a primary whose report of deletions has these lines.
+// withStandby makes the site a primary whose report of deletions has these lines. Without any, it never responds.
 func (s *site) withStandby(lines *[]replication.SiteLine) {
 	gateway := s.gateway.Handler
 	s.gateway = signedtest.Transport{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -21,6 +21,9 @@ func (s *site) withStandby(lines *[]replication.SiteLine) {
 			w.Header().Set(s3.HasStandby, "true")
 			gateway.ServeHTTP(w, r)
 			return
+		}
+		if len(*lines) == 0 {
+			<-r.Context().Done()
 		}
 		w.Header().Set("Content-Type", "application/x-ndjson")
 		for _, line := range *lines {
@@ -70,9 +73,13 @@ func TestWhatTheStandbyKeepsIsNamed(t *testing.T) {
 			if note := AtStandby(s.t.Context(), s.client, "bucket", "k", o.To); !strings.Contains(note, "still has 4 versions") {
 				t.Error(note)
 			}
-			for _, lines = range [][]replication.SiteLine{{{Error: "the link is down"}}, lines[:1]} {
+			for _, lines = range [][]replication.SiteLine{{{Error: "the link is down"}}, lines[:1], nil} {
+				began := time.Now()
 				if out := s.restore(s.t.Context(), o); out.err != nil || !strings.Contains(out.Standby, "may still have") {
 					t.Errorf("after %v: %+v", lines, out)
+				}
+				if took := time.Since(began); took > standbyWaitMax+undoMargin {
+					t.Errorf("after %v: the restore takes %v", lines, took)
 				}
 			}
 		})
