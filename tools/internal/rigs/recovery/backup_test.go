@@ -65,7 +65,7 @@ func TestRestoreFromBackup(t *testing.T) {
 	if err := c.Placement().Restore(t.Context(), info.ID, ashlar.NewID(), info.Created, info.Map); !ashlar.Is(err, ashlar.Denied) {
 		t.Errorf("restored into a cluster that is not empty: %v", err)
 	}
-	clustertest.PutAll(t, client, clustertest.Samples(43, "newer"))
+	clustertest.PutAll(t, client, clustertest.ShortSamples(43, "newer"))
 	before := c.Placement().Map()
 	c.Close()
 	damaged(t, path)

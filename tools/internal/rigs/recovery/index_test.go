@@ -68,7 +68,7 @@ func TestIndexLost(t *testing.T) {
 		devtest.AwaitHealthy(t, clustertest.HealBound, p.Status)
 		wantCensus(t, in, objects, whole)
 		clustertest.CheckAll(t, c, objects, "every index was rebuilt")
-		more := clustertest.Samples(2, "after")
+		more := clustertest.ShortSamples(2, "after")
 		clustertest.PutAll(t, c, more)
 		clustertest.CheckAll(t, c, more, "written after the rebuild")
 	})

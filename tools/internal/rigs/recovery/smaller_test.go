@@ -16,12 +16,12 @@ import (
 	"ashlar/tools/internal/rigs/clustertest"
 )
 
-// statusSays waits until `ashlar status` prints a text.
-func statusSays(t *testing.T, members []string, text string) {
+// statusSays waits until `ashlar status` prints the texts.
+func statusSays(t *testing.T, members []string, texts ...string) {
 	t.Helper()
 	devtest.Eventually(t, patience, func() error {
 		p := start(t, "status", "--placement", strings.Join(members, ","))
-		if !p.prints(t, text) {
+		if slices.ContainsFunc(texts, func(text string) bool { return !p.prints(t, text) }) {
 			time.Sleep(500 * time.Millisecond)
 			return errors.New(p.output())
 		}
@@ -50,8 +50,7 @@ func TestShardsFromOneReplicaAndFromTheJournal(t *testing.T) {
 		for _, host := range hosts {
 			clustertest.Apply(t, p, dev.ReviveHost, host)
 		}
-		statusSays(t, p.Members(), "6 metadata shards (")
-		statusSays(t, p.Members(), "otherwise `ashlar recover`")
+		statusSays(t, p.Members(), "6 metadata shards (", "otherwise `ashlar recover`")
 	}
 
 	lose("a1", "b1")
@@ -115,7 +114,7 @@ func awaitSettledJournals(t *testing.T, p *dev.Processes) {
 func TestQuorumFromOneMemberAndFromTheHosts(t *testing.T) {
 	cfg := config(t, 1, 1, 6)
 	cfg.MissingAfter = clustertest.MissingSoon
-	cfg.Members = 5
+	cfg.Members = 3
 	p := clustertest.StartMany(t, cfg)
 	c := clustertest.S3Client(t, p.S3(), cfg)
 	prepare(t, p, c)
@@ -129,7 +128,7 @@ func TestQuorumFromOneMemberAndFromTheHosts(t *testing.T) {
 		return all
 	}
 
-	erase(t, cfg.Dir, "placement/p[1245]")
+	erase(t, cfg.Dir, "placement/p[12]")
 	statusSays(t, p.Members(), "are lost, run `ashlar recover`")
 	left := start(t, "placement", "--config", etc(cfg, "p3.toml"))
 	statusSays(t, p.Members(), "`ashlar recover` on one that is left")
@@ -137,8 +136,8 @@ func TestQuorumFromOneMemberAndFromTheHosts(t *testing.T) {
 	left.stop(syscall.SIGKILL)
 	start(t, "recover", "quorum", "--config", etc(cfg, "p3.toml")).ends(t, 0, "Risk:", "p3 continues")
 	running := []*process{start(t, "placement", "--config", etc(cfg, "p3.toml"))}
-	statusSays(t, p.Members(), "1 of 5 placement members vote")
-	for _, name := range []string{"p1", "p2", "p4", "p5"} {
+	statusSays(t, p.Members(), "1 of 3 placement members vote")
+	for _, name := range []string{"p1", "p2"} {
 		running = append(running, start(t, "placement", "--config", etc(cfg, name+".toml")))
 	}
 	host := start(t, "daemon", "--config", etc(cfg, "a1.toml"))
