@@ -134,10 +134,13 @@ func prepareRecovery(cmd *cobra.Command, r *local.Recovery) {
 func leadRecovery(cmd *cobra.Command, r *local.Recovery, ofContainer bool) (err error) {
 	prepareRecovery(cmd, r)
 	var report *recovery.Report
-	if ofContainer {
+	err = r.CheckPaths()
+	switch {
+	case err != nil:
+	case ofContainer:
 		report, err = r.OfContainer(cmd.Context(), thisContainer(cmd))
 		err = exit.ByKind(err)
-	} else {
+	default:
 		report, err = r.OfServer(cmd.Context())
 	}
 	if err != nil && cmd.Context().Err() != nil {

@@ -270,9 +270,34 @@ func TestPeersReturnToArchives(t *testing.T) {
 	for i := range p.stores {
 		p.fails(i, "recover", 3, "in every other restored container")
 	}
+	p.once(0, "recover", "enough pieces of every object")
 	p.ready(0, 1, 2)
-	p.succeeds(0, "recover")
 	p.verify(0)
+}
+
+// A single pod keeps running on a mixture of files, so that the command can run in it.
+func TestPeersAloneReturnToArchive(t *testing.T) {
+	p, archive := newPeers(t), t.TempDir()+"/archive"
+	restartAfterTar := func(mode string) {
+		p.signal(syscall.SIGTERM, 0)
+		output(t, "tar", "-C", p.stores[0].volume, mode, archive, ".")
+		p.run(0, "ASHLAR_PEERS=")
+	}
+	p.run(0, "ASHLAR_PEERS=")
+	p.ready(0)
+	put(t, p.running[0].s3("ADMIN", rootSecret))
+	restartAfterTar("-cf")
+	p.ready(0)
+	check(t, p.running[0].s3("ADMIN", rootSecret).RemoveObject(t.Context(), "photos", "large", minio.RemoveObjectOptions{}))
+	restartAfterTar("-xf")
+	p.probes("files of two moments", 0)
+	p.once(0, "recover --dry-run --json", `"outcome":"planned"`)
+	p.once(0, "recover", "RECOVERED")
+	p.ready(0)
+	p.verify(0)
+
+	check(t, os.Remove(p.stores[0].volume+"/config/keyring"))
+	p.fails(0, "recover", 3, "keyring")
 }
 
 func TestPeersMoveAndGrow(t *testing.T) {
@@ -361,8 +386,9 @@ func TestPeersLoseVolumes(t *testing.T) {
 	p.stores[1].volume, p.stores[2].volume = newVolume(t), newVolume(t)
 	p.start(0, 1, 2)
 	p.probes("run `ashlar recover`", 1, 2)
+	p.fails(2, "recover --dry-run --json", 3, `"outcome":"needs-consent"`)
 	p.fails(2, "recover", 3, "last known to be online at")
-	p.once(2, "recover --accept-data-loss", "RECOVERED")
+	p.once(2, "recover --accept-data-loss", "RECOVERED, with accepted losses")
 	p.ready(0, 1, 2)
 	p.prints(0, "status", "HEALTHY ")
 	p.verify(1)

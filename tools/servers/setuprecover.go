@@ -31,6 +31,7 @@ func (c *cluster) recoverSingle(s *server) error {
 		return err
 	}
 	_, err := s.sh(`set -e; ashlar setup --yes 2>&1 | grep -e '--recover --keyring'
+(ashlar recover || test $? = 3) | grep '^Next: .*ashlar setup --recover --keyring FILE'
 (umask 077; echo "sse-s3 first $(openssl rand -base64 32)" > wrong)
 code=0; ashlar setup --yes --recover --keyring wrong || code=$?; test $code = 3; ` + nothingWritten)
 	if err != nil {
@@ -39,7 +40,8 @@ code=0; ashlar setup --yes --recover --keyring wrong || code=$?; test $code = 3;
 	if _, err := c.setup(s, recoveryHeading, recoveryPage, 0, ""); err != nil {
 		return err
 	}
-	return errors.Join(c.read(s.s3()), c.setupAgain(s))
+	_, err = s.sh("ashlar recover")
+	return errors.Join(err, c.read(s.s3()), c.setupAgain(s))
 }
 
 func (c *cluster) httpsLater(s *server) error {
@@ -54,7 +56,8 @@ func (c *cluster) recoverSaved(s *server) error {
 	if err := s.loseSystemDisk(); err != nil {
 		return err
 	}
-	if _, err := s.sh(`cp -a saved/. /etc/ashlar && systemctl start --no-block ashlar.target && sleep 5 && ashlar setup --recover --yes`); err != nil {
+	if _, err := s.sh(`cp -a saved/. /etc/ashlar && systemctl start --no-block ashlar.target && sleep 5 &&
+(ashlar recover || test $? = 3) | grep '^Next: .*ashlar setup --recover' && ashlar setup --recover --yes`); err != nil {
 		return err
 	}
 	return errors.Join(c.read("https://"+s.ip), c.setupAgain(s))

@@ -55,7 +55,8 @@ func (r *Run) Lead(ctx context.Context) (*Report, error) {
 		if r.Copied && st.RepairPieces > 0 && st.UnreadableStripes == 0 { // the repair may yet find them unreadable
 			return false
 		}
-		return raised(st, blocking...) == nil || raised(st, health.KeyringMismatch) != nil || !rep.Changed && raised(st, recoverable...) != nil
+		waitingIsUseless := raised(st, health.KeyringMismatch) != nil || !rep.Changed && raised(st, recoverable...) != nil
+		return raised(st, blocking...) == nil || waitingIsUseless
 	})
 	if err == nil && !rep.Changed && raised(st, recoverable...) != nil { // a disk has shown a newer journal meanwhile
 		rep, err = r.recoverMetadata(ctx)
@@ -76,7 +77,10 @@ func (r *Run) Lead(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	rep.Outcome, rep.Next = r.conclude(rep, st, r.keyringProblem(ctx, st))
-	rep.Problems, rep.Plan = r.problems, r.plan
+	if down := hostsDown(r.Place.Map()); rep.Next == "" && len(down) > 0 {
+		rep.Next = adviseOnHosts(down) + "; if one is destroyed, follow `ashlar status`"
+	}
+	r.summarize(rep)
 	return rep, nil
 }
 
@@ -92,14 +96,24 @@ func (r *Run) recoverMetadata(ctx context.Context) (*Report, error) {
 		return rep, nil
 	}
 	if needless := errors.Is(err, errShardsServe) || r.repeated && errors.Is(err, ErrDryRun); !needless {
-		if st, unknown := r.Place.Status(ctx); unknown == nil && raised(st, recoverable...) == nil && raised(st, health.ShardsUnavailable) != nil {
-			r.alternative = raised(st, health.ShardsUnavailable).Next
-		}
+		r.alternative = r.findAlternative(ctx)
 		return nil, err
 	}
 	r.say("The metadata needs no recovery. Comparing it with the disks.")
 	rep = &Report{Findings: Findings{Cluster: r.Place.Map().Name}, checkOnly: true}
 	return rep, r.checkData(ctx, r.cluster(), rep)
+}
+
+// findAlternative returns what the operator should try before accepting a loss, or "".
+func (r *Run) findAlternative(ctx context.Context) string {
+	if m := r.Place.Map(); m.Formed() && len(hostsDown(m)) > 0 {
+		return adviseOnHosts(hostsDown(m))
+	}
+	st, err := r.Place.Status(ctx)
+	if unavailable := raised(st, health.ShardsUnavailable); err == nil && unavailable != nil && raised(st, recoverable...) == nil {
+		return unavailable.Next
+	}
+	return ""
 }
 
 // diagnose says what has happened, once the status can tell.
@@ -182,9 +196,9 @@ func (r *Run) awaitStatus(ctx context.Context, wanted func(health.Status) bool) 
 	}
 }
 
-// keyringProblem tries the keyring on a sample of the objects, if no gateway runs that would report a wrong one.
+// keyringProblem tries the keyring on a sample of the objects. A gateway reports a wrong one too, but only once it runs.
 func (r *Run) keyringProblem(ctx context.Context, st health.Status) string {
-	if len(st.Gateways) > 0 || r.Keyring == nil || r.AcceptMissingKeys {
+	if r.Keyring == nil && !r.KeyringMissing || r.AcceptMissingKeys {
 		return ""
 	}
 	sample, _ := store.SampleSealedKeys(ctx, r.cluster().Meta, st.Shards) // the data check names a shard that fails
@@ -194,6 +208,9 @@ func (r *Run) keyringProblem(ctx context.Context, st health.Status) string {
 	}
 	if len(keys.failed) == 0 {
 		return ""
+	}
+	if r.KeyringMissing {
+		return "The keyring-file of gateway.toml does not exist, and objects need its keys."
 	}
 	return "The keyring " + slices.Min(slices.Collect(maps.Keys(keys.failed))) + ", which objects need."
 }

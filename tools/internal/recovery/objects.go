@@ -123,6 +123,10 @@ func (r *Run) inspect(ctx context.Context, rows *store.References, reverter *sto
 	if uint64(len(named)) >= check.Lost+check.Unknown {
 		return nil
 	}
+	if len(hostsDown(r.Place.Map())) > 0 { // the list could have every object, and no key can be changed
+		r.Problem(fmt.Sprintf("%d stripes cannot be read. While a host is offline, only some of their objects are listed.", check.Lost+check.Unknown))
+		return nil
+	}
 	return r.eachLacking(ctx, rows, inspect)
 }
 

@@ -54,20 +54,34 @@ func (r *Run) Problem(text string) {
 	}
 }
 
-// Preview ends a dry run with a step.
-func (r *Run) Preview(s Step) error {
+// Approve prints a step and keeps it for the report. It rejects one with a loss that the operator has not accepted.
+func (r *Run) Approve(s Step) error {
 	r.Problem(s.Problem)
-	r.findings, r.plan = &Findings{}, []string{s.Action, "Examine the metadata and the objects."}
-	r.say("Plan: %s", strings.Join(r.plan, " "))
+	r.say("Plan: %s", s.Action)
+	r.steps = append(r.steps, s)
 	if s.Loss == "" {
-		return ErrDryRun
+		return nil
 	}
-	r.findings.Losses = []string{s.Loss}
-	r.list("Loss", r.findings.Losses)
 	if !r.AcceptDataLoss {
-		return reject("data may be lost.\nBring back what is missing, or continue with%s", consentFlag)
+		return reject("nothing was changed, because data may be lost: %s.\nBring back what is missing, or continue with%s", s.Loss, consentFlag)
 	}
-	return ErrDryRun
+	r.say("Loss: %s.", s.Loss)
+	return nil
+}
+
+// Preview ends a dry run with a step.
+func (r *Run) Preview(s Step) error { return cmp.Or(r.Approve(s), ErrDryRun) }
+
+// summarize adds the problems, the plan and the losses of the steps to a report.
+func (r *Run) summarize(rep *Report) {
+	rep.Problems = r.problems
+	for _, s := range r.steps {
+		rep.Plan = append(rep.Plan, s.Action)
+		if s.Loss != "" {
+			rep.Losses = append(slices.Clip(rep.Losses), s.Loss)
+		}
+	}
+	rep.Plan = append(rep.Plan, r.plan...)
 }
 
 // again returns the command that does what a dry run has planned.
@@ -80,7 +94,8 @@ func (r *Run) again() string {
 
 // Explain returns the report of a recovery that has ended with an error.
 func (r *Run) Explain(err error) *Report {
-	rep := &Report{Findings: *cmp.Or(r.findings, &Findings{}), Problems: r.problems, Plan: r.plan, checkOnly: true}
+	rep := &Report{Findings: *cmp.Or(r.findings, &Findings{}), checkOnly: true}
+	r.summarize(rep)
 	if errors.Is(err, ErrDryRun) {
 		rep.Outcome, rep.Next = Planned, r.again()
 		return rep
@@ -111,7 +126,11 @@ func (r *Report) hasUnreadable() bool {
 // conclude evaluates the last data check, and a status from after it. The next step is empty if there is none.
 func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ Outcome, next string) {
 	again := "; then `" + r.Command + "`"
-	blocked := raised(st, append([]string{health.SiteNotJoined}, blocking...)...)
+	obstacles := append([]string{health.SiteNotJoined}, blocking...)
+	if r.AcceptMissingKeys && !rep.checkOnly {
+		obstacles = without(obstacles, []string{health.KeyringMismatch})
+	}
+	blocked := raised(st, obstacles...)
 	noPrimary := raised(st, health.SiteNoPrimary)
 	if st.Standby {
 		next = promote
@@ -128,7 +147,7 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 		return NeedsOperator, blocked.Next
 	case keyringProblem != "":
 		r.Problem(keyringProblem)
-		return NeedsOperator, "put the newest keyring back" + again
+		return NeedsOperator, "put the newest keyring back" + again + ", with --accept-missing-keys if those keys are lost"
 	case !rep.Check.RowsChecked:
 		r.Problem("It is not known whether all objects are readable: " + cmp.Or(rep.Check.RowsError, "an older release has run the data check"))
 		return NeedsOperator, cmp.Or(st.Next(), "ashlar status") + again
@@ -137,6 +156,9 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 		return NeedsOperator, "wait a minute for the repair" + again
 	case noPrimary != nil:
 		r.Problem(noPrimary.Code + ": " + noPrimary.Summary)
+		if rep.Changed { // a script promotes the site after exit code 0
+			return Recovered, promote
+		}
 		return NeedsOperator, promote
 	case rep.Changed:
 		return Recovered, next
@@ -156,6 +178,11 @@ func (r *Run) adviseOnUnreadable(rep *Report, st health.Status) string {
 	}
 	return "bring back newer disks, or write these objects again from another copy, or delete their versions; " +
 		"--backup FILE looks for earlier content in a metadata backup" + adviseOnSites(rep)
+}
+
+func adviseOnHosts(offline []string) string {
+	names := strings.Join(offline[:min(len(offline), namesMax)], ", ")
+	return "start the offline hosts (" + names + "), and run `ashlar recover` on any whose services do not start"
 }
 
 func adviseOnSites(rep *Report) string {

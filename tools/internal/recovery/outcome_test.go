@@ -29,9 +29,20 @@ func TestOnlyACleanCheckAndStatusEndARecovery(t *testing.T) {
 			rep, st := &Report{Check: wire.Count{RowsChecked: true}, Changed: flags&4 != 0}, health.Status{}
 			doubt(rep, &st)
 			rep.Outcome, rep.Next = r.conclude(rep, st, "")
-			if done := name == "none"; (rep.ExitCode() == 0) != done || (rep.Next == "") != done {
+			done := name == "none" || name == health.SiteNoPrimary && rep.Changed
+			if (rep.ExitCode() == 0) != done || (rep.Next == "") != (name == "none") {
 				t.Errorf("doubt: %s, flags %03b: %s, next %q", name, flags, rep.Outcome, rep.Next)
 			}
+		}
+	}
+}
+
+func TestAcceptedMissingKeysEndARecovery(t *testing.T) {
+	r := &Run{Out: io.Discard, AcceptMissingKeys: true}
+	st := health.Status{Codes: []health.Code{{Code: health.KeyringMismatch}}}
+	for changed, want := range map[bool]Outcome{true: Recovered, false: NeedsOperator} {
+		if got, _ := r.conclude(&Report{Check: wire.Count{RowsChecked: true}, Changed: changed, checkOnly: !changed}, st, ""); got != want {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }

@@ -41,7 +41,7 @@ type Report struct {
 	Objects []*store.Unreadable `json:"objects,omitempty"`
 	// Next is the operator's next step.
 	Next string `json:"next,omitempty"`
-	// Changed says that the run has recovered metadata or objects.
+	// Changed says that the run has recovered files, metadata or objects.
 	Changed bool `json:"changed,omitempty"`
 
 	// checkOnly says that there is no recovery of metadata to report.

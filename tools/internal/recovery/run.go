@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"ashlar"
@@ -36,6 +37,8 @@ type Run struct {
 	Cluster string
 	// Keyring is checked against the rows; nil if there is none.
 	Keyring *keyring.Ring
+	// KeyringMissing says that this server's gateway names a keyring file that does not exist.
+	KeyringMissing bool
 	// WorkDir holds a copy of the metadata until the recovery is complete, and its findings.
 	WorkDir string
 	// CheckMap, if set, can reject the cluster map that Prepare has found on the disks.
@@ -58,10 +61,11 @@ type Run struct {
 	// status asks the quorum. It is nil outside Recover.
 	status   func() (health.Status, error)
 	prepared *Findings
-	// These were printed: all problems, and the last findings with their plan.
+	// These were printed: all problems and steps, and the last findings with their plan.
+	steps          []Step
 	problems, plan []string
 	findings       *Findings
-	// alternative is what the status advises, if that may avoid a loss.
+	// alternative is a step that may avoid a loss.
 	alternative string
 	// repeated says that an earlier run has recovered the metadata.
 	repeated bool
@@ -168,11 +172,15 @@ func (r *Run) checkNoDaemons(ctx context.Context) error {
 	return err
 }
 
-// leaderMax bounds the wait for the quorum's leader.
-const leaderMax = 30 * time.Second
+// leaderMax bounds the wait for the quorum's leader, which is announced after silentMax.
+const (
+	leaderMax = 30 * time.Second
+	silentMax = 3 * time.Second
+)
 
 // currentMap returns a map that is no older than the leader's.
 func (r *Run) currentMap(ctx context.Context) (*topology.Map, error) {
+	announce := sync.OnceFunc(func() { r.say("Waiting up to %v for a leader of the placement quorum.", leaderMax) })
 	for began := time.Now(); ; {
 		st, err := r.Place.Status(ctx)
 		if m := r.Place.Map(); err == nil && st.Placement.Leader != "" && m != nil && m.Epoch >= ashlar.Epoch(st.Epoch) {
@@ -180,6 +188,9 @@ func (r *Run) currentMap(ctx context.Context) (*topology.Map, error) {
 		}
 		if time.Since(began) > leaderMax {
 			return nil, errors.Join(ErrNoLeader, err)
+		}
+		if time.Since(began) > silentMax {
+			announce()
 		}
 		if ashlar.Sleep(ctx, pollEvery) != nil {
 			return nil, context.Cause(ctx)

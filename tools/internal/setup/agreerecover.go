@@ -32,10 +32,10 @@ import (
 const recoverCommands = "`ashlar setup --recover --keyring FILE` brings back a single server, and `ashlar setup --recover --join-file -` one of a running cluster: see docs/tasks/recovery.md"
 
 // AdviseRecovery returns the command that this server needs before its services can start, or nil.
-func AdviseRecovery(configDir string) *recovery.Advice {
+func AdviseRecovery(configDir, stateDir string) *recovery.Advice {
 	const next = "`ashlar setup --recover --keyring FILE` for a single server; add `--servers N` if all N servers of a cluster are lost; " +
 		"`ashlar setup --recover --join-file -` if the others run"
-	r := &run{Machine: &Machine{ConfigDir: configDir}}
+	r := &run{Machine: &Machine{ConfigDir: configDir, StateDir: stateDir}}
 	var err error
 	r.record, err = r.readRecord()
 	configured := slices.ContainsFunc(services, func(s service) bool { return exists(r.config(s.name + ".toml")) })
@@ -47,6 +47,9 @@ func AdviseRecovery(configDir string) *recovery.Advice {
 	case r.record.Recovery != nil:
 		return &recovery.Advice{Problem: "the recovery of this server has not finished", Next: "ashlar setup --recover"}
 	case r.checkState("") != nil:
+		if _, err := r.readSaved(); err != nil { // setup rejects a server that has some of its state
+			return nil
+		}
 		return &recovery.Advice{Problem: "this server has its configuration, but its state directories are missing", Next: "mount them if they exist; otherwise " + next}
 	}
 	return nil

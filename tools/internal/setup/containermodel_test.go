@@ -30,6 +30,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/segment/segmenttest"
+	"ashlar/tools/internal/recovery"
 )
 
 const firstQuorum = "first"
@@ -63,7 +64,6 @@ type model struct {
 	commands uint64
 	crashes  bool // a container may be killed while it obeys
 	warned   bool // a question has said that the present state is not backed up
-	rebuilt  int
 	log      strings.Builder
 }
 
@@ -470,9 +470,8 @@ func (c *modelCommand) restore(info backup.Info, steps RestoreSteps) error {
 }
 
 func (c *modelCommand) recover(acceptLoss bool) error {
-	return c.ended("recover", c.Recover(c.ctx, acceptLoss, func(context.Context) error {
-		return c.step("", func() error { c.w.rebuilt++; return nil })
-	}))
+	run := &recovery.Run{Out: c.out, AcceptDataLoss: acceptLoss}
+	return c.ended("recover", c.Recover(c.ctx, run.Approve))
 }
 
 func (c *modelCommand) ended(name string, err error) error {

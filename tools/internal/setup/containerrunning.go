@@ -332,10 +332,11 @@ func (r *Running) backUpPaused(ctx context.Context, all []standing, o instructio
 
 var errUnfinishedRestore = denied("a restore has replaced the placement quorum, and has not finished: run `ashlar container restore` again, with that backup or another")
 
+var cancelRestore = recovery.Step{Problem: "A restore has stopped the services.", Action: "Cancel the restore, and start the services."}
+
 // Recover gives the containers a quorum under their present names, from the newest member that is
-// left. It calls rebuild, which is `ashlar recover`, if the metadata needs that. It changes nothing
-// in a store that works. With acceptLoss it continues although the last writes may be lost.
-func (r *Running) Recover(ctx context.Context, acceptLoss bool, rebuild func(context.Context) error) error {
+// left, and waits for their daemons. Approve can reject each step. It changes nothing in a store that works.
+func (r *Running) Recover(ctx context.Context, approve func(recovery.Step) error) error {
 	found, err := r.survey(ctx)
 	if err != nil {
 		return err
@@ -344,24 +345,20 @@ func (r *Running) Recover(ctx context.Context, acceptLoss bool, rebuild func(con
 		return errUnfinishedRestore
 	}
 	if len(found.held) > 0 {
-		r.say("Starting the services of %s that a restore has stopped.", ui.Count(len(found.held), "container"))
+		if err := approve(cancelRestore); err != nil {
+			return err
+		}
 		if err := r.release(ctx, found.held); err != nil {
 			return err
 		}
 	}
 	return r.onQuorum(func(q quorum) error {
 		if await(ctx, quorumPatience, "a leader", func() error { _, err := ledMap(ctx, q); return err }) != nil {
-			if err := r.continueQuorum(ctx, found.all, acceptLoss); err != nil {
+			if err := r.continueQuorum(ctx, found.all, approve); err != nil {
 				return err
 			}
 		}
-		if err := r.awaitContainers(ctx, q, found.all); err != nil {
-			return err
-		}
-		if needed, err := needsRecovery(ctx, q); err != nil || !needed {
-			return err
-		}
-		return rebuild(ctx)
+		return r.awaitContainers(ctx, q, found.all)
 	})
 }
 
@@ -375,46 +372,39 @@ func (r *Running) PlanRecovery(ctx context.Context) (p recovery.Step, err error)
 	case found.importing() || found.begun() && !found.status.Formed:
 		return p, errUnfinishedRestore
 	case len(found.held) > 0:
-		return recovery.Step{Problem: "A restore has stopped the services.", Action: "Cancel the restore, and start the services."}, nil
+		return cancelRestore, nil
 	case found.led():
 		return p, nil
 	}
-	from, loss, err := r.findSurvivor(ctx, found.all)
-	if err != nil || from == nil {
-		return p, err
-	}
-	return recovery.Step{
-		Problem: "Most placement members have lost their volumes, or have other DNS names.",
-		Action:  "Continue the placement quorum from " + hostName(from.peer) + ", and rebuild the other two members.",
-		Loss:    loss,
-	}, nil
+	_, p, err = r.planQuorum(ctx, found.all)
+	return p, err
 }
 
-// findSurvivor returns nil if there are enough members for a quorum.
-func (r *Running) findSurvivor(ctx context.Context, all []standing) (from *standing, loss string, err error) {
+// planQuorum returns the member from which the quorum continues, or nil if there are enough members for one.
+func (r *Running) planQuorum(ctx context.Context, all []standing) (from *standing, step recovery.Step, err error) {
 	members := r.askAll(ctx, r.members)
 	if _, err := checkResponding(members); err != nil || ctx.Err() != nil {
-		return nil, "", errors.Join(ctx.Err(), err)
+		return nil, step, errors.Join(ctx.Err(), err)
 	}
 	from, err = survivor(members)
 	if err != nil || from == nil {
-		return nil, "", err
+		return nil, step, err
 	}
-	return from, possibleLoss(*from, slices.Concat(members, all[len(members):])), nil
+	return from, recovery.Step{
+		Problem: "Most placement members have lost their volumes, or have other DNS names.",
+		Action:  "The placement quorum continues from " + hostName(from.peer) + ", and the other two members are rebuilt.",
+		Loss:    possibleLoss(*from, slices.Concat(members, all[len(members):])),
+	}, nil
 }
 
-func (r *Running) continueQuorum(ctx context.Context, all []standing, acceptLoss bool) error {
-	from, loss, err := r.findSurvivor(ctx, all)
+func (r *Running) continueQuorum(ctx context.Context, all []standing, approve func(recovery.Step) error) error {
+	from, step, err := r.planQuorum(ctx, all)
 	if err != nil || from == nil {
 		return err
 	}
-	if loss != "" {
-		if !acceptLoss {
-			return denied("nothing was changed, because data may be lost: %s.\nBring back one of those volumes, or continue with --accept-data-loss", loss)
-		}
-		r.say("Loss: %s.", loss)
+	if err := approve(step); err != nil {
+		return err
 	}
-	r.say("The placement quorum continues from %s, and the other two members are rebuilt.", hostName(from.peer))
 	return r.send(ctx, []standing{*from}, instruction{Do: instructionContinue}, func(c standing) bool { return c.Member })
 }
 

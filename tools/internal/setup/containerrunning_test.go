@@ -21,6 +21,7 @@ import (
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
+	"ashlar/tools/internal/recovery"
 )
 
 var instructionSeeds = flag.Uint64("order-seeds", racetest.Scaled[uint64](25, 4), "seeds for each kind of interruption of the containers' orders")
@@ -191,7 +192,7 @@ func TestInstructionsAfterLostVolumes(t *testing.T) {
 		if disksLost == 2 {
 			err := w.command(never).recover(false)
 			for _, want := range []string{"have lost their disks", "1999-12-31 23:00:00", "--accept-data-loss"} {
-				if !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), want) {
+				if !errors.As(err, new(recovery.Refusal)) || !strings.Contains(err.Error(), want) {
 					t.Errorf("without consent: %v; want %q", err, want)
 				}
 			}

@@ -48,6 +48,14 @@ func (s *server) rejects(t *testing.T, o Options, says string) {
 	}
 }
 
+// advises checks the step that `ashlar recover` names. With "", the command must continue by itself.
+func (s *server) advises(t *testing.T, next string) {
+	t.Helper()
+	if advice := AdviseRecovery(s.ConfigDir, s.StateDir); (advice == nil) != (next == "") || advice != nil && !strings.Contains(advice.Next, next) {
+		t.Errorf("got the advice %#v, want %q", advice, next)
+	}
+}
+
 // awaitJournal waits until the data disks have all metadata. The status must say so for three
 // heartbeats, because a report may be older than the last change.
 func (s *server) awaitJournal(t *testing.T) {
@@ -119,10 +127,18 @@ func TestRecoverOneServer(t *testing.T) {
 	daemonFile, placementFile := s.file(t, "daemon.toml"), s.file(t, "placement.toml")
 
 	s.awaitJournal(t)
+	s.advises(t, "")
+	s.kill()
+	check(t, os.RemoveAll(s.state("daemon")))
+	s.rejects(t, Options{Recover: true}, "`ashlar recover` repairs")
+	s.advises(t, "")
+	check(t, os.RemoveAll(s.StateDir))
+	s.advises(t, "mount them if they exist; otherwise `ashlar setup --recover")
 	saved := s.loseSystemDisk(t)
 	s.files = append(s.files, filepath.Join(filepath.Dir(s.files[0]), "blank.disk"))
 	check(t, blockdev.Create(s.files[2], 64*ashlar.MiB, true))
 	s.rejects(t, Options{}, "ashlar setup --recover --keyring FILE")
+	s.advises(t, "ashlar setup --recover --keyring FILE")
 	_, err := s.run(t, Options{Recover: true, Keyring: wrongKeyring(t)})
 	if rejection := recovery.Refusal(""); !errors.As(err, &rejection) || !isEmpty(s.ConfigDir) || !isEmpty(s.StateDir) {
 		t.Fatalf("a wrong keyring: %v", err)
@@ -130,6 +146,7 @@ func TestRecoverOneServer(t *testing.T) {
 	recovering := Options{Recover: true, Keyring: filepath.Join(saved, keyringFile)}
 	for _, s.broken = range []string{"placement", "daemon"} {
 		s.rejects(t, recovering, "run `ashlar setup --recover` again")
+		s.advises(t, "ashlar setup --recover")
 		if s.kill(); s.broken == "placement" && exists(s.tlsDir(daemonService)) {
 			t.Fatal("a reboot would let the daemon join the empty quorum")
 		}

@@ -22,12 +22,39 @@ import (
 	"ashlar/tools/internal/setup"
 )
 
-const dailyBackups = "/var/lib/ashlar/backup/*.bak"
+const (
+	stateDir     = "/var/lib/ashlar"
+	dailyBackups = stateDir + "/backup/*.bak"
+)
+
+const returnedToBackup = "the files are those of the backup now, and the services have to start with them"
+
+// CheckPaths rejects a mistyped flag before anything is changed.
+func (r *Recovery) CheckPaths() error {
+	for _, path := range r.Backups {
+		if _, err := os.Stat(path); err != nil {
+			return exit.Errorf(exit.Usage, "--backup: %w: name a file that `ashlar backup create` has written", err)
+		}
+	}
+	for _, dir := range r.StateDirs {
+		if _, err := os.ReadDir(dir); err != nil {
+			return exit.Errorf(exit.Usage, "--state-dir: %w: name the dir of a daemon.toml or placement.toml", err)
+		}
+	}
+	return nil
+}
+
+// Explain returns the report of a recovery that has ended with an error.
+func (r *Recovery) Explain(err error) *recovery.Report {
+	report := r.Run.Explain(err)
+	report.Changed = r.changed
+	return report
+}
 
 // OfServer recovers this server's cluster, or the one that Target names.
 func (r *Recovery) OfServer(ctx context.Context) (*recovery.Report, error) {
 	if len(r.StateDirs) > 0 {
-		return nil, r.returnStateDirs()
+		return r.ofStateDirs(ctx)
 	}
 	if r.Target.IsDev() {
 		hosts, _ := filepath.Glob(filepath.Join(r.Target.Dir, "hosts/*/state")) // the services name any that is missed
@@ -39,15 +66,15 @@ func (r *Recovery) OfServer(ctx context.Context) (*recovery.Report, error) {
 	if r.Target.IsDev() || len(r.Target.Members) > 0 {
 		return r.ofCluster(ctx)
 	}
-	if advice := setup.AdviseRecovery(connect.ConfigDir); advice != nil {
+	if advice := setup.AdviseRecovery(connect.ConfigDir, stateDir); advice != nil {
 		return nil, advice
 	}
 	if err := r.returnToArchive(); err != nil {
 		return nil, err
 	}
-	if r.returned {
+	if r.changed {
 		return nil, &recovery.Advice{
-			Problem: "the files are those of the archive now, and the services have to start with them",
+			Problem: returnedToBackup,
 			Next:    "systemctl restart ashlar-placement ashlar-daemon ashlar-gateway --no-block; then `" + r.Command + "` on every other restored server, and here again",
 		}
 	}
@@ -55,20 +82,15 @@ func (r *Recovery) OfServer(ctx context.Context) (*recovery.Report, error) {
 }
 
 func (r *Recovery) ofCluster(ctx context.Context) (*recovery.Report, error) {
-	for _, path := range r.Backups {
-		if _, err := os.Stat(path); err != nil {
-			return nil, exit.Errorf(exit.Usage, "--backup: %w", err)
-		}
-	}
 	if len(r.Backups) == 0 && !r.Target.IsDev() {
 		r.Backups, _ = filepath.Glob(dailyBackups) // the pattern is valid
 	}
 	report, err := r.Shards(ctx, nil)
 	if errors.Is(err, recovery.ErrNoLeader) {
 		st, err := r.Target.Status(ctx)
-		return nil, adviseOnQuorum(st, err, r.Command)
+		return nil, r.adviseOnQuorum(st, err)
 	}
-	if err == nil && r.returned {
+	if err == nil && r.changed {
 		report.Changed = true
 		if report.Outcome == recovery.Intact {
 			report.Outcome = recovery.Recovered
@@ -78,11 +100,11 @@ func (r *Recovery) ofCluster(ctx context.Context) (*recovery.Report, error) {
 }
 
 // adviseOnQuorum takes the status of a quorum without a leader, or the error of asking for it.
-func adviseOnQuorum(st health.Status, silent error, command string) *recovery.Advice {
+func (r *Recovery) adviseOnQuorum(st health.Status, silent error) *recovery.Advice {
 	const orPromote = "; if this site is lost and has a standby, `ashlar site promote --force` there"
 	advice := &recovery.Advice{
 		Problem: "the placement quorum has no leader",
-		Next: "systemctl start ashlar-placement on the offline members, then `" + command + "`" +
+		Next: "systemctl start ashlar-placement on the offline members, then `" + r.Command + "`" +
 			"; if most of their directories are lost, stop ashlar-placement on all, and run `ashlar recover quorum` on one that has its directory" +
 			"; if all directories are lost or damaged, rename etcd in them, and remove join-only from placement.toml before the start",
 	}
@@ -93,6 +115,9 @@ func adviseOnQuorum(st health.Status, silent error, command string) *recovery.Ad
 	// Members that have compared their directories know which one must continue.
 	if i := slices.IndexFunc(st.Codes, func(c health.Code) bool { return strings.Contains(c.Next, "`ashlar recover quorum`") }); i >= 0 {
 		advice.Next = st.Codes[i].Next
+	}
+	if r.InContainer && len(r.Target.Members) == 0 {
+		advice.Next = "start all containers, and read their logs; then `" + r.Command + "`"
 	}
 	advice.Next += orPromote
 	return advice
@@ -108,19 +133,24 @@ func (r *Recovery) returnToArchive() error {
 	return r.returnDirs(slices.DeleteFunc([]string{host.Dir, member.Dir}, func(dir string) bool { return dir == "" }))
 }
 
-// returnStateDirs does so for services whose configuration is elsewhere, and returns the next step.
-func (r *Recovery) returnStateDirs() error {
+// ofStateDirs is OfServer for services whose configuration is not in /etc/ashlar.
+func (r *Recovery) ofStateDirs(ctx context.Context) (*recovery.Report, error) {
 	if err := r.returnDirs(r.StateDirs); err != nil {
-		return err
+		return nil, err
 	}
-	advice := &recovery.Advice{
-		Problem: "no --state-dir has files of two moments",
-		Next:    "start the services, and run the command without --state-dir",
+	command := r.Command
+	namesCluster := len(r.Target.Members) > 0 || r.Target.IsDev()
+	if !namesCluster {
+		command += " --placement ADDRESSES"
 	}
-	if r.returned {
-		advice.Problem = "the files are those of the archive now"
+	next := "start the services; then `" + command + "`"
+	switch {
+	case r.changed:
+		return nil, &recovery.Advice{Problem: returnedToBackup, Next: next}
+	case !namesCluster:
+		return nil, &recovery.Advice{Problem: "no backup was restored over a --state-dir, and the objects were not checked", Next: next}
 	}
-	return advice
+	return r.ofCluster(ctx)
 }
 
 func (r *Recovery) returnDirs(dirs []string) error {
@@ -137,14 +167,14 @@ func (r *Recovery) returnDirs(dirs []string) error {
 	}
 	for _, m := range mixtures {
 		if r.DryRun {
-			return r.Preview(recovery.Step{Problem: m.String(), Action: "Set the files aside that do not belong to the archive."})
+			return r.Preview(recovery.Step{Problem: m.String(), Action: "Set the files aside that do not belong to the backup."})
 		}
 		kept, err := m.Return()
 		if err != nil {
 			return err
 		}
-		r.returned = true
-		fmt.Fprintf(r.Out, "The files that do not belong to the archive are kept in %s.\n", kept)
+		r.changed = true
+		fmt.Fprintf(r.Out, "The files that do not belong to the backup are kept in %s.\n", kept)
 	}
 	return nil
 }
@@ -152,25 +182,18 @@ func (r *Recovery) returnDirs(dirs []string) error {
 // OfContainer recovers the store of a container, whether that runs or not.
 func (r *Recovery) OfContainer(ctx context.Context, c *setup.Container) (report *recovery.Report, err error) {
 	c.Out = r.Out
-	rebuild := func(ctx context.Context) (err error) {
-		report, err = r.ofCluster(ctx)
-		return err
-	}
 	running, err := c.Running()
 	if err != nil {
 		return nil, err
 	}
 	if running != nil {
-		err = r.inRunning(ctx, running, rebuild)
-		if err == nil && report == nil { // the metadata serves, but the objects may not
-			err = rebuild(ctx)
-		}
-		return report, err
+		return r.inRunning(ctx, running)
 	}
 	steps := setup.RecoverSteps{KeyringFile: r.KeyringFile, Problem: r.Problem, CheckFiles: r.returnToArchive}
-	steps.Rebuild = func(ctx context.Context, startDaemon func() error) error {
+	steps.Rebuild = func(ctx context.Context, startDaemon func() error) (err error) {
 		r.startDaemon, r.OwnsHosts = startDaemon, true
-		return rebuild(ctx)
+		report, err = r.ofCluster(ctx)
+		return err
 	}
 	if r.DryRun {
 		steps.Preview = r.previewFromDisks
@@ -187,24 +210,36 @@ func (r *Recovery) OfContainer(ctx context.Context, c *setup.Container) (report 
 	return report, nil
 }
 
-func (r *Recovery) inRunning(ctx context.Context, running *setup.Running, rebuild func(context.Context) error) error {
+// inRunning gives the running containers a placement quorum, and then recovers their cluster.
+func (r *Recovery) inRunning(ctx context.Context, running *setup.Running) (*recovery.Report, error) {
 	if err := r.returnToArchive(); err != nil {
-		return err
+		return nil, err
 	}
-	if r.returned && running.HasPeers() {
-		return &recovery.Advice{
-			Problem: "this container starts with the files of the archive now, but the others may still wait",
+	if r.changed && running.HasPeers() {
+		return nil, &recovery.Advice{
+			Problem: "this container starts with the files of the backup now, but the others may still wait",
 			Next:    "`" + r.Command + "` in every other restored container, and here again",
 		}
 	}
-	if !r.DryRun {
-		return running.Recover(ctx, r.AcceptDataLoss, rebuild)
+	if r.DryRun {
+		step, err := running.PlanRecovery(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if step.Action != "" {
+			return nil, r.Preview(step)
+		}
+		return r.ofCluster(ctx)
 	}
-	step, err := running.PlanRecovery(ctx)
-	if err != nil || step.Action == "" {
+	err := running.Recover(ctx, func(step recovery.Step) error {
+		err := r.Approve(step)
+		r.changed = r.changed || err == nil
 		return err
+	})
+	if err != nil {
+		return nil, err
 	}
-	return r.Preview(step)
+	return r.ofCluster(ctx)
 }
 
 // previewFromDisks is the dry run of a volume without a quorum.

@@ -44,8 +44,8 @@ type Recovery struct {
 
 	// startDaemon is nil where the operator starts the daemons.
 	startDaemon func() error
-	// returned says that this run has returned a directory to the state of an archive.
-	returned bool
+	// changed says that this run has changed files or the placement quorum before it has examined the metadata.
+	changed bool
 }
 
 // advise prints what the operator does next.
@@ -119,9 +119,14 @@ func (r *Recovery) inCluster(ctx context.Context, shards []ashlar.ShardID) (*rec
 				return nil, err
 			}
 		}
+		if r.Target.IsDev() { // the server's keyring belongs to another cluster
+			gateway.KeyringFile = ""
+		}
 		if err := r.readKeyring(gateway.KeyringFile); err != nil {
 			return nil, err
 		}
+		_, err := os.Stat(gateway.KeyringFile)
+		r.KeyringMissing = filepath.IsAbs(gateway.KeyringFile) && errors.Is(err, fs.ErrNotExist) // a credential of systemd is no path
 	}
 	return r.run(ctx, shards)
 }

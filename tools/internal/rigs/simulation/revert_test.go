@@ -78,6 +78,30 @@ func TestKeysReturnToKeptContent(t *testing.T) {
 	}
 }
 
+// Two hosts of three are offline, so no shard has a leader. Each of the two advised steps must end that.
+func TestAdviceEndsShardsWithoutALeader(t *testing.T) {
+	copies := ashlar.Code{K: 1, M: 2}
+	runHistories(t, Shape{Hosts: 3, Zones: 3, Disks: 1, Large: copies, Small: copies}, func(h *histories) {
+		power := func(change int) {
+			h.power(h.hosts[0], change)
+			h.power(h.hosts[1], change)
+			h.wait(20 * time.Second)
+		}
+		expect := func(run *recovery.Run, outcome recovery.Outcome, next string) {
+			if report := h.lead(h.ctx, run, func() {}); report.Outcome != outcome || !strings.HasPrefix(report.Next, next) {
+				h.t.Errorf("%s and %q, want %s and %q: %q", report.Outcome, report.Next, outcome, next, report.Problems)
+			}
+		}
+		h.write("key", 2)
+		power(1)
+		expect(&recovery.Run{}, recovery.NeedsConsent, "start the offline hosts")
+		power(-1)
+		expect(&recovery.Run{}, recovery.Intact, "")
+		power(1)
+		expect(&recovery.Run{AcceptDataLoss: true}, recovery.Recovered, "start the offline hosts")
+	})
+}
+
 func (h *histories) loseOverwrites(keys int, freed bool) {
 	h.write("key", keys)
 	h.wait(reportLag)
