@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -140,7 +141,28 @@ func (r *Run) diagnose(ctx context.Context) error {
 		return settled || st.Hosts.Up < st.Hosts.Total || raised(st, recoverable...) != nil
 	})
 	r.noteCodes(st)
-	return err
+	if err != nil {
+		return err
+	}
+	shards, err := r.Place.Shards(ctx)
+	return cmp.Or(err, r.checkNetwork(st, shards))
+}
+
+// checkNetwork rejects the recovery of a shard whose hosts only cannot reach one another. It would drop
+// intact replicas, and the fault would remain.
+func (r *Run) checkNetwork(st health.Status, shards []health.Shard) error {
+	link := raised(st, health.LinkDown)
+	cutOff := slices.ContainsFunc(shards, func(sh health.Shard) bool {
+		return sh.State == "unavailable" && sh.Comparing == "" && hasMajority(sh)
+	})
+	if link == nil || !cutOff || r.AcceptDataLoss || raised(st, recoverable...) != nil {
+		return nil
+	}
+	r.Problem(link.Code + ": " + link.Summary)
+	return &Advice{
+		Problem: "nothing was changed, because metadata shards have enough replicas, but their hosts cannot reach one another",
+		Next:    "repair the network or the firewall between the hosts that `ashlar status` names; then `" + r.Command + "`",
+	}
 }
 
 // noteCodes names the first problem of each health code that concerns a recovery.

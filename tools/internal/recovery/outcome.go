@@ -172,9 +172,9 @@ func (r *Run) adviseOnUnreadable(rep *Report, st health.Status) string {
 		return "correct what the list names, and run `" + r.again() + "` again"
 	case raised(st, health.SiteNoPrimary) != nil:
 		return "bring back any host or disk that is offline; " + promote
-	case st.Hosts.Up < st.Hosts.Total || st.Disks.Up < st.Disks.Total:
+	case (st.Hosts.Up < st.Hosts.Total || st.Disks.Up < st.Disks.Total) && anyDiskMayReturn(r.Place.Map()):
 		return "bring back the offline hosts and disks that `ashlar status` names; if daemon.toml lacks disks, add them and restart the daemon; " +
-			"if a host is destroyed, `ashlar host declare-lost HOST`; then `" + r.Command + "`" + adviseOnSites(rep)
+			"only if they are destroyed, `ashlar disk replace DISK` or `ashlar host declare-lost HOST --accept-data-loss`; then `" + r.Command + "`" + adviseOnSites(rep)
 	}
 	return "bring back newer disks, or write these objects again from another copy, or delete their versions; " +
 		"--backup FILE looks for earlier content in a metadata backup" + adviseOnSites(rep)

@@ -6,8 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"ashlar"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
 )
 
@@ -43,6 +45,49 @@ func TestAcceptedMissingKeysEndARecovery(t *testing.T) {
 	for changed, want := range map[bool]Outcome{true: Recovered, false: NeedsOperator} {
 		if got, _ := r.conclude(&Report{Check: wire.Count{RowsChecked: true}, Changed: changed, checkOnly: !changed}, st, ""); got != want {
 			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestANetworkFaultDropsNoReplica(t *testing.T) {
+	intact := health.Shard{State: "unavailable", Replicas: make([]health.Replica, 3)}
+	offline := health.Shard{State: "unavailable", Replicas: []health.Replica{{}, {State: health.ReplicaDown}, {State: health.ReplicaDown}}}
+	link := []health.Code{{Code: health.LinkDown}}
+	for name, c := range map[string]struct {
+		shard             health.Shard
+		codes             []health.Code
+		consent, rejected bool
+	}{
+		"cut off":       {shard: intact, codes: link, rejected: true},
+		"with consent":  {shard: intact, codes: link, consent: true},
+		"another cause": {shard: intact},
+		"rolled back":   {shard: intact, codes: append(link, health.Code{Code: health.ShardsRolledBack})},
+		"hosts offline": {shard: offline, codes: link},
+		"serving":       {shard: health.Shard{State: "ok", Replicas: intact.Replicas}, codes: link},
+	} {
+		r := &Run{Out: io.Discard, AcceptDataLoss: c.consent}
+		if err := r.checkNetwork(health.Status{Codes: c.codes}, []health.Shard{c.shard}); (err != nil) != c.rejected {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestOnlyAnOperatorEndsTheWaitForADisk(t *testing.T) {
+	hosts := []topology.Host{{ID: 1, State: topology.HostUp}, {ID: 2, State: topology.HostOut}, {ID: 3, State: topology.HostOut, Lost: true}}
+	for disk, want := range map[topology.Disk]bool{
+		{Name: "online", Host: 1}:                                               false,
+		{Name: "missing", Host: 1, State: topology.DiskFailed}:                  true,
+		{Name: "marked out", Host: 1, State: topology.DiskOut}:                  true,
+		{Name: "read-only", Host: 1, State: topology.DiskOut, LastResort: true}: false,
+		{Name: "host marked out", Host: 2}:                                      true,
+		{Name: "host declared lost", Host: 3}:                                   false,
+		{Name: "replaced", Host: 4}:                                             false,
+	} {
+		for _, group := range []topology.Group{{Disks: []topology.DiskNum{0}}, {Disks: []topology.DiskNum{1}, Fills: []topology.Fill{{From: 0}}}} {
+			m := &topology.Map{Hosts: hosts, Disks: []topology.Disk{disk, {Host: 1}}, Groups: []topology.Group{group}}
+			if got := mayBeOffline(m, ashlar.StripeID{}, 0); got != want {
+				t.Errorf("%s, in %+v: got %t", disk.Name, group, got)
+			}
 		}
 	}
 }

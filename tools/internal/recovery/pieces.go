@@ -46,15 +46,43 @@ func (r *Run) lookUp(ctx context.Context, stripes []ashlar.Stripe) lookup {
 	questions := map[topology.Seat][]wire.PieceID{}
 	for _, s := range stripes {
 		for i, id := range piecesOf(s) {
-			places := locate.Piece(m, s.ID, i)
-			l.doubted[id] = places.Away
-			for _, disk := range places.Live {
+			l.doubted[id] = mayBeOffline(m, s.ID, i)
+			for _, disk := range locate.Piece(m, s.ID, i).Live {
 				questions[disk] = append(questions[disk], id)
 			}
 		}
 	}
 	r.askIndexes(ctx, l, questions)
 	return l
+}
+
+// mayBeOffline reports whether the cluster map has piece i of a stripe on a disk that may return.
+func mayBeOffline(m *topology.Map, s ashlar.StripeID, i int) bool {
+	_, group := m.Group(s)
+	if i >= len(group.Disks) || mayReturn(m, group.Disks[i]) {
+		return true
+	}
+	fill := group.Fill(i)
+	return fill != nil && mayReturn(m, fill.From)
+}
+
+// mayReturn reports whether a disk serves no reads, and no operator has replaced it or declared its host lost.
+// It is not enough that it was marked out, which happens by itself.
+func mayReturn(m *topology.Map, n topology.DiskNum) bool {
+	if int(n) >= len(m.Disks) || m.Readable(n) {
+		return false
+	}
+	host := m.Host(m.Disks[n].Host)
+	return host != nil && !host.Lost
+}
+
+func anyDiskMayReturn(m *topology.Map) bool {
+	for n := range topology.DiskNum(len(m.Disks)) {
+		if mayReturn(m, n) {
+			return true
+		}
+	}
+	return false
 }
 
 // lookEverywhere asks all disks for the pieces of a stripe, because any may be a handoff disk.

@@ -41,11 +41,8 @@ func (r *Run) unavailable(ctx context.Context, wanted []ashlar.ShardID) (down []
 				certain = certain && sh.Leader != ""
 			default:
 				down = append(down, sh)
-				able := slices.DeleteFunc(slices.Clone(sh.Replicas), func(v health.Replica) bool {
-					return v.State == health.ReplicaLost || v.State == health.ReplicaDown || v.State == health.ReplicaOutdated
-				})
 				importing := !r.Place.Map().Shards[sh.Shard].Import.IsZero()
-				certain = certain && (importing || sh.Leader == "" && 2*len(able) <= len(sh.Replicas))
+				certain = certain && (importing || sh.Leader == "" && !hasMajority(sh))
 			}
 		}
 		if certain || time.Since(began) > electionMax {
@@ -55,6 +52,14 @@ func (r *Run) unavailable(ctx context.Context, wanted []ashlar.ShardID) (down []
 			return nil, context.Cause(ctx)
 		}
 	}
+}
+
+// hasMajority reports whether enough replicas of a shard are online and intact to elect a leader.
+func hasMajority(sh health.Shard) bool {
+	able := slices.DeleteFunc(slices.Clone(sh.Replicas), func(v health.Replica) bool {
+		return v.State == health.ReplicaLost || v.State == health.ReplicaDown || v.State == health.ReplicaOutdated
+	})
+	return 2*len(able) > len(sh.Replicas)
 }
 
 // recoverShards recovers shards of a formed cluster. Last is an earlier recovery of it, or nil.

@@ -119,6 +119,9 @@ func (r *Recovery) adviseOnQuorum(st health.Status, silent error) *recovery.Advi
 	if r.InContainer && len(r.Target.Members) == 0 {
 		advice.Next = "start all containers, and read their logs; then `" + r.Command + "`"
 	}
+	if silent != nil && len(r.Target.Members) > 0 && len(r.StateDirs) == 0 {
+		advice.Next = "if a backup was restored over the services' directories, name each with --state-dir; otherwise " + advice.Next
+	}
 	advice.Next += orPromote
 	return advice
 }
