@@ -91,7 +91,7 @@ func (r *Run) quorumOutdated(ctx context.Context) (bool, error) {
 }
 
 // errNoNewerMap ends the recovery of an outdated quorum that the disks cannot help.
-const errNoNewerMap = Refusal("the placement quorum is outdated, but these disks have no readable cluster map that is newer. Bring back the missing disks. " +
+const errNoNewerMap = Refusal("the placement quorum is outdated, but these disks have no readable cluster map that is newer.\nBring back the missing disks. " +
 	"If they are lost, `ashlar shard accept-rollback 0` continues with the quorum's map. If hosts have replicas that it lacks, " +
 	"recover everything from the data disks: see docs/tasks/recovery.md")
 

@@ -358,7 +358,13 @@ func (r *Running) Recover(ctx context.Context, approve func(recovery.Step) error
 				return err
 			}
 		}
-		return r.awaitContainers(ctx, q, found.all)
+		if err := r.awaitContainers(ctx, q, found.all); err != nil {
+			return err
+		}
+		// Only the wait matters: a continued quorum first has the hosts as they were, and those that are
+		// still starting would count as lost.
+		_, err := needsRecovery(ctx, q)
+		return err
 	})
 }
 
