@@ -66,8 +66,9 @@ func (r *Reverter) checkUnpaired(ctx context.Context, ch *keytxn.Change) error {
 	return err
 }
 
-// checkStillLost is the last check before the key's current version is given up.
-func (r *Reverter) checkStillLost(ctx context.Context, ch *keytxn.Change, u *Unreadable) error {
+// checkReplaceable fails unless the key's current version is the one that Plan examined, the disks still lack
+// its content, and the bucket has no other site.
+func (r *Reverter) checkReplaceable(ctx context.Context, ch *keytxn.Change, u *Unreadable) error {
 	if !isSameCopy(ch.Current, u.lost) {
 		return errChanged
 	}
@@ -89,7 +90,7 @@ func (r *Reverter) uncover(ctx context.Context, ch *keytxn.Change, u *Unreadable
 	if readable, _ := r.evidence.Examine(ctx, u.bucket, u.key, source.Extents); !readable || !isRemovable(ch, ch.Current.Row) {
 		return errChanged
 	}
-	if err := r.checkStillLost(ctx, ch, u); err != nil {
+	if err := r.checkReplaceable(ctx, ch, u); err != nil {
 		return err
 	}
 	_, err = ch.DeleteVersion(ctx, u.Version)
@@ -168,7 +169,7 @@ func replaceOwn(ctx context.Context, ch *keytxn.Change, u *Unreadable, c content
 
 // putEarlier writes the source as a new version, so that caches, feeds and lifecycle rules see a write of now.
 func (r *Reverter) putEarlier(ctx context.Context, ch *keytxn.Change, u *Unreadable, c content.Content) error {
-	if err := r.checkStillLost(ctx, ch, u); err != nil {
+	if err := r.checkReplaceable(ctx, ch, u); err != nil {
 		return err
 	}
 	current := ch.Current.Row
