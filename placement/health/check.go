@@ -78,7 +78,7 @@ func (st Status) trashLine() string {
 	case !st.KeepsReplaced:
 		return ""
 	case st.UnreadableStripes > 0:
-		return "replaced data is not freed for the keys of the unreadable objects, because it may be their last copy; bring them back or delete them"
+		return "replaced data is not freed for the keys of the unreadable objects, because it may be their last copy; run `ashlar recover` before you delete them"
 	}
 	return "replaced data is not freed for keys with an unreadable version, if there are any; the data checks have not ended"
 }
