@@ -169,6 +169,9 @@ func (o *undeleteFlags) printEnd(out io.Writer, r restoreReport) error {
 	}
 	if !r.Ended.IsZero() {
 		lines = append(lines, "To undo this run, and keep later changes: "+r.Undo)
+		if !r.Proven || o.into != "" {
+			lines = append(lines, "Under a lifecycle rule for noncurrent versions, an undo that hides objects needs a change feed or --accept-risks.")
+		}
 	}
 	if r.Proven {
 		lines = append(lines, "Proven: the change feed covers the period, so every object that cannot be restored is named.")

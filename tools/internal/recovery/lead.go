@@ -77,8 +77,9 @@ func (r *Run) Lead(ctx context.Context) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	rep.Changed = rep.Changed || r.Changed
 	rep.Outcome, rep.Next = r.conclude(rep, st, r.keyringProblem(ctx, st))
-	if down := hostsDown(r.Place.Map()); rep.Next == "" && len(down) > 0 {
+	if down := hostsThatMayReturn(r.Place.Map()); rep.Next == "" && len(down) > 0 {
 		rep.Next = adviseOnHosts(down) + "; if one is destroyed, follow `ashlar status`"
 	}
 	r.summarize(rep)
@@ -107,8 +108,8 @@ func (r *Run) recoverMetadata(ctx context.Context) (*Report, error) {
 
 // findAlternative returns what the operator should try before accepting a loss, or "".
 func (r *Run) findAlternative(ctx context.Context) string {
-	if m := r.Place.Map(); m.Formed() && len(hostsDown(m)) > 0 {
-		return adviseOnHosts(hostsDown(m))
+	if m := r.Place.Map(); m.Formed() && len(hostsThatMayReturn(m)) > 0 {
+		return adviseOnHosts(hostsThatMayReturn(m))
 	}
 	st, err := r.Place.Status(ctx)
 	if unavailable := raised(st, health.ShardsUnavailable); err == nil && unavailable != nil && raised(st, recoverable...) == nil {
@@ -155,13 +156,14 @@ func (r *Run) checkNetwork(st health.Status, shards []health.Shard) error {
 	cutOff := slices.ContainsFunc(shards, func(sh health.Shard) bool {
 		return sh.State == "unavailable" && sh.Comparing == "" && hasMajority(sh)
 	})
-	if link == nil || !cutOff || r.AcceptDataLoss || raised(st, recoverable...) != nil {
+	if link == nil || !cutOff || raised(st, recoverable...) != nil {
 		return nil
 	}
 	r.Problem(link.Code + ": " + link.Summary)
 	return &Advice{
-		Problem: "nothing was changed, because metadata shards have enough replicas, but their hosts cannot reach one another",
-		Next:    "repair the network or the firewall between the hosts that `ashlar status` names; then `" + r.Command + "`",
+		Problem: "metadata shards have enough replicas, but their hosts cannot reach one another",
+		Next: "repair the network or the firewall between the hosts that `ashlar status` names; then `" + r.Command + "`" +
+			"; only if that is impossible, `ashlar recover shard SHARD` continues from one replica",
 	}
 }
 
@@ -220,7 +222,7 @@ func (r *Run) awaitStatus(ctx context.Context, wanted func(health.Status) bool) 
 
 // keyringProblem tries the keyring on a sample of the objects. A gateway reports a wrong one too, but only once it runs.
 func (r *Run) keyringProblem(ctx context.Context, st health.Status) string {
-	if r.Keyring == nil && !r.KeyringMissing || r.AcceptMissingKeys {
+	if r.Keyring == nil && !r.KeyringMissing {
 		return ""
 	}
 	sample, _ := store.SampleSealedKeys(ctx, r.cluster().Meta, st.Shards) // the data check names a shard that fails

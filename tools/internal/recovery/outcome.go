@@ -63,7 +63,7 @@ func (r *Run) Approve(s Step) error {
 		return nil
 	}
 	if !r.AcceptDataLoss {
-		return reject("nothing was changed, because data may be lost: %s.\nBring back what is missing, or continue with%s", s.Loss, consentFlag)
+		return reject("this step was not taken, because data may be lost: %s.\nBring back what is missing, or continue with%s", s.Loss, consentFlag)
 	}
 	r.say("Loss: %s.", s.Loss)
 	return nil
@@ -94,7 +94,7 @@ func (r *Run) again() string {
 
 // Explain returns the report of a recovery that has ended with an error.
 func (r *Run) Explain(err error) *Report {
-	rep := &Report{Findings: *cmp.Or(r.findings, &Findings{}), checkOnly: true}
+	rep := &Report{Findings: *cmp.Or(r.findings, &Findings{}), Changed: r.Changed, checkOnly: true}
 	r.summarize(rep)
 	if errors.Is(err, ErrDryRun) {
 		rep.Outcome, rep.Next = Planned, r.again()
@@ -127,7 +127,11 @@ func (r *Report) hasUnreadable() bool {
 func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ Outcome, next string) {
 	again := "; then `" + r.Command + "`"
 	obstacles := append([]string{health.SiteNotJoined}, blocking...)
-	if r.AcceptMissingKeys && !rep.checkOnly {
+	if keyringProblem != "" {
+		r.Problem(keyringProblem)
+	}
+	withoutKeys := r.AcceptMissingKeys && !rep.checkOnly
+	if withoutKeys {
 		obstacles = without(obstacles, []string{health.KeyringMismatch})
 	}
 	blocked := raised(st, obstacles...)
@@ -145,9 +149,8 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 	case blocked != nil:
 		r.Problem(blocked.Code + ": " + blocked.Summary)
 		return NeedsOperator, blocked.Next
-	case keyringProblem != "":
-		r.Problem(keyringProblem)
-		return NeedsOperator, "put the newest keyring back" + again + ", with --accept-missing-keys if those keys are lost"
+	case keyringProblem != "" && !withoutKeys:
+		return NeedsOperator, "put this cluster's newest keyring back, or name it with --keyring; if the keys are lost, delete the objects that need them" + again
 	case !rep.Check.RowsChecked:
 		r.Problem("It is not known whether all objects are readable: " + cmp.Or(rep.Check.RowsError, "an older release has run the data check"))
 		return NeedsOperator, cmp.Or(st.Next(), "ashlar status") + again
@@ -156,11 +159,11 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 		return NeedsOperator, "wait a minute for the repair" + again
 	case noPrimary != nil:
 		r.Problem(noPrimary.Code + ": " + noPrimary.Summary)
-		if rep.Changed { // a script promotes the site after exit code 0
+		if rep.Changed || r.repeated && !r.DryRun { // a script promotes the site after exit code 0
 			return Recovered, promote
 		}
 		return NeedsOperator, promote
-	case rep.Changed:
+	case rep.Changed, keyringProblem != "":
 		return Recovered, next
 	}
 	return Intact, next

@@ -43,7 +43,7 @@ func TestAcceptedMissingKeysEndARecovery(t *testing.T) {
 	r := &Run{Out: io.Discard, AcceptMissingKeys: true}
 	st := health.Status{Codes: []health.Code{{Code: health.KeyringMismatch}}}
 	for changed, want := range map[bool]Outcome{true: Recovered, false: NeedsOperator} {
-		if got, _ := r.conclude(&Report{Check: wire.Count{RowsChecked: true}, Changed: changed, checkOnly: !changed}, st, ""); got != want {
+		if got, _ := r.conclude(&Report{Check: wire.Count{RowsChecked: true}, Changed: changed, checkOnly: !changed}, st, "a key is missing"); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -59,7 +59,7 @@ func TestANetworkFaultDropsNoReplica(t *testing.T) {
 		consent, rejected bool
 	}{
 		"cut off":       {shard: intact, codes: link, rejected: true},
-		"with consent":  {shard: intact, codes: link, consent: true},
+		"with consent":  {shard: intact, codes: link, consent: true, rejected: true},
 		"another cause": {shard: intact},
 		"rolled back":   {shard: intact, codes: append(link, health.Code{Code: health.ShardsRolledBack})},
 		"hosts offline": {shard: offline, codes: link},

@@ -183,6 +183,16 @@ func (e examiner) Opens(ctx context.Context, row meta.Row) bool {
 	return len(keys.failed) == 0
 }
 
+// hostsThatMayReturn names the hosts that are offline, and that no operator has declared lost.
+func hostsThatMayReturn(m *topology.Map) (names []string) {
+	for _, h := range m.Hosts {
+		if h.State != topology.HostUp && !h.Lost {
+			names = append(names, h.Name)
+		}
+	}
+	return names
+}
+
 // hostsDown names the hosts that are offline, and not marked out.
 func hostsDown(m *topology.Map) (names []string) {
 	for _, h := range m.Hosts {

@@ -51,6 +51,8 @@ type Run struct {
 	Copied bool
 	// Backups are files in which Lead looks for the rows of earlier content.
 	Backups []string
+	// Changed says that the caller has changed files or the placement quorum before Lead.
+	Changed bool
 	// Command repeats this run, without --dry-run and --accept-data-loss.
 	Command string
 	// Out receives findings, plan and progress.

@@ -44,13 +44,6 @@ func (r *Recovery) CheckPaths() error {
 	return nil
 }
 
-// Explain returns the report of a recovery that has ended with an error.
-func (r *Recovery) Explain(err error) *recovery.Report {
-	report := r.Run.Explain(err)
-	report.Changed = r.changed
-	return report
-}
-
 // OfServer recovers this server's cluster, or the one that Target names.
 func (r *Recovery) OfServer(ctx context.Context) (*recovery.Report, error) {
 	if len(r.StateDirs) > 0 {
@@ -72,7 +65,7 @@ func (r *Recovery) OfServer(ctx context.Context) (*recovery.Report, error) {
 	if err := r.returnToArchive(); err != nil {
 		return nil, err
 	}
-	if r.changed {
+	if r.Changed {
 		return nil, &recovery.Advice{
 			Problem: returnedToBackup,
 			Next:    "systemctl restart ashlar-placement ashlar-daemon ashlar-gateway --no-block; then `" + r.Command + "` on every other restored server, and here again",
@@ -89,12 +82,6 @@ func (r *Recovery) ofCluster(ctx context.Context) (*recovery.Report, error) {
 	if errors.Is(err, recovery.ErrNoLeader) {
 		st, err := r.Target.Status(ctx)
 		return nil, r.adviseOnQuorum(st, err)
-	}
-	if err == nil && r.changed {
-		report.Changed = true
-		if report.Outcome == recovery.Intact {
-			report.Outcome = recovery.Recovered
-		}
 	}
 	return report, err
 }
@@ -148,7 +135,7 @@ func (r *Recovery) ofStateDirs(ctx context.Context) (*recovery.Report, error) {
 	}
 	next := "start the services; then `" + command + "`"
 	switch {
-	case r.changed:
+	case r.Changed:
 		return nil, &recovery.Advice{Problem: returnedToBackup, Next: next}
 	case !namesCluster:
 		return nil, &recovery.Advice{Problem: "no backup was restored over a --state-dir, and the objects were not checked", Next: next}
@@ -176,7 +163,7 @@ func (r *Recovery) returnDirs(dirs []string) error {
 		if err != nil {
 			return err
 		}
-		r.changed = true
+		r.Changed = true
 		fmt.Fprintf(r.Out, "The files that do not belong to the backup are kept in %s.\n", kept)
 	}
 	return nil
@@ -218,7 +205,7 @@ func (r *Recovery) inRunning(ctx context.Context, running *setup.Running) (*reco
 	if err := r.returnToArchive(); err != nil {
 		return nil, err
 	}
-	if r.changed && running.HasPeers() {
+	if r.Changed && running.HasPeers() {
 		return nil, &recovery.Advice{
 			Problem: "this container starts with the files of the backup now, but the others may still wait",
 			Next:    "`" + r.Command + "` in every other restored container, and here again",
@@ -236,7 +223,7 @@ func (r *Recovery) inRunning(ctx context.Context, running *setup.Running) (*reco
 	}
 	err := running.Recover(ctx, func(step recovery.Step) error {
 		err := r.Approve(step)
-		r.changed = r.changed || err == nil
+		r.Changed = r.Changed || err == nil
 		return err
 	})
 	if err != nil {

@@ -44,8 +44,6 @@ type Recovery struct {
 
 	// startDaemon is nil where the operator starts the daemons.
 	startDaemon func() error
-	// changed says that this run has changed files or the placement quorum before it has examined the metadata.
-	changed bool
 }
 
 // advise prints what the operator does next.

@@ -114,7 +114,7 @@ func awaitSettledJournals(t *testing.T, p *dev.Processes) {
 func TestQuorumFromOneMemberAndFromTheHosts(t *testing.T) {
 	cfg := config(t, 1, 1, 6)
 	cfg.MissingAfter = clustertest.MissingSoon
-	cfg.Members = 3
+	cfg.Members = 5
 	p := clustertest.StartMany(t, cfg)
 	c := clustertest.S3Client(t, p.S3(), cfg)
 	prepare(t, p, c)
@@ -128,7 +128,7 @@ func TestQuorumFromOneMemberAndFromTheHosts(t *testing.T) {
 		return all
 	}
 
-	erase(t, cfg.Dir, "placement/p[12]")
+	erase(t, cfg.Dir, "placement/p[1245]")
 	statusSays(t, p.Members(), "are lost, run `ashlar recover`")
 	left := start(t, "placement", "--config", etc(cfg, "p3.toml"))
 	statusSays(t, p.Members(), "`ashlar recover` on one that is left")
@@ -136,8 +136,8 @@ func TestQuorumFromOneMemberAndFromTheHosts(t *testing.T) {
 	left.stop(syscall.SIGKILL)
 	start(t, "recover", "quorum", "--config", etc(cfg, "p3.toml")).ends(t, 0, "Risk:", "p3 continues")
 	running := []*process{start(t, "placement", "--config", etc(cfg, "p3.toml"))}
-	statusSays(t, p.Members(), "1 of 3 placement members vote")
-	for _, name := range []string{"p1", "p2"} {
+	statusSays(t, p.Members(), "1 of 5 placement members vote")
+	for _, name := range []string{"p1", "p2", "p4", "p5"} {
 		running = append(running, start(t, "placement", "--config", etc(cfg, name+".toml")))
 	}
 	host := start(t, "daemon", "--config", etc(cfg, "a1.toml"))
