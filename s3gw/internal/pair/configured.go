@@ -12,8 +12,9 @@ import (
 // configuration, the greetings carry these records, and both sites reject those keys. A site that merely lacks a
 // key, for example after a reinstallation, revokes nothing. A site's own root key always works there.
 
-// keyChangesFor is how long a record is kept if neither site declares its key.
-const keyChangesFor = 365 * 24 * time.Hour
+// Of the records whose key this site does not declare, up to keyChangesMax are kept, for keyChangesFor
+// or while the other site declares it.
+const keyChangesFor, keyChangesMax = 365 * 24 * time.Hour, 1000
 
 var errKeyRevoked = s3.E(s3.InvalidAccessKeyID, "This access key was removed from gateway.toml at one of the two sites, or was given another secret there.")
 
@@ -79,11 +80,12 @@ func (st *state) noteKeyChanges(before, after map[string]string, now time.Time) 
 
 // mergeKeyChanges adds the other site's records, and drops those that are no longer needed.
 func (st *state) mergeKeyChanges(other keyChanges, now time.Time) {
-	merged := st.KeyChanges.with(other...)
+	future := func(c keyChange) bool { return c.At.After(now.Add(clockMargin)) }
+	merged := st.KeyChanges.with(slices.DeleteFunc(slices.Clone(other), future)...)
 	st.KeyChanges = nil
 	for _, c := range merged {
-		declared := st.Roots.Keys[c.ID] != "" || st.PeerRoots.Keys[c.ID] != ""
-		if declared || now.Sub(c.At) < keyChangesFor {
+		needed := st.PeerRoots.Keys[c.ID] != "" || now.Sub(c.At) < keyChangesFor
+		if st.Roots.Keys[c.ID] != "" || needed && len(st.KeyChanges) < keyChangesMax {
 			st.KeyChanges = append(st.KeyChanges, c)
 		}
 	}

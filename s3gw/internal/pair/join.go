@@ -125,6 +125,7 @@ func (s *Service) join(ctx context.Context, req *request) error {
 		}
 		*st = state{version: st.version, Step: st.Step, Shards: st.Shards, Peer: target, KeepDeleted: req.KeepDeleted, Since: s.now(),
 			Incarnation: incarnationOf(s.rows.Map()), Joining: true, MayHave: mayHave, Outdated: true, PeerRole: primary,
+			readiness: readiness{Roots: st.Roots, KeyChanges: st.KeyChanges}, protection: protection{OverwriteStep: st.OverwriteStep},
 			standing: standing{Pair: req.From.Pair, Site: newID(), Role: standby, Term: req.From.Term, Token: token{ID: newID()}, Partial: true, PeerCluster: req.Cluster}}
 		return nil
 	})
@@ -227,7 +228,7 @@ func (s *Service) finishJoin(ctx context.Context) error {
 		if !now.Joining || now.Site != st.Site {
 			occupied = nil // another gateway has decided, and the primary may have sent something since
 		} else if now.Joining, now.action = false, "Join"; occupied != nil {
-			now.Role, now.action = none, ""
+			now.Role, now.action, now.OverwriteStep = none, "", 0
 			if now.MayHave == mayHaveSame { // it has not left the pair, and is asked again
 				now.Pair = ""
 			}

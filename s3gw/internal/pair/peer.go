@@ -74,7 +74,7 @@ func (p httpPeer) Call(ctx context.Context, operation string, head []byte, conte
 	case resp.StatusCode == http.StatusOK && resp.Header.Get("Content-Type") == "application/json":
 		return io.ReadAll(io.LimitReader(resp.Body, headBytesMax))
 	case resp.StatusCode == http.StatusForbidden:
-		return nil, fmt.Errorf("%s rejects the access key (%w): the target needs that site's root access key, and the result of `ashlar site secret` there (for version 5, its root secret)", client.Endpoint, s3client.ErrorOf(resp))
+		return nil, fmt.Errorf("%s rejects the access key (%w): the target needs that site's root access key, and the result of `ashlar site secret` with that key (for version 5, its root secret)", client.Endpoint, s3client.ErrorOf(resp))
 	case resp.StatusCode >= 500 && resp.StatusCode != http.StatusNotImplemented:
 		return nil, fmt.Errorf("%s is not ready: %w", client.Endpoint, s3client.ErrorOf(resp))
 	}

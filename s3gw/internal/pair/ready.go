@@ -91,7 +91,7 @@ func (s *Service) profile(st *state) *profile {
 // greet responds to the other site's greeting. It compares too, because this site's own greetings may fail.
 func (s *Service) greet(ctx context.Context, req *request, rep *reply) error {
 	st, err := s.update(ctx, func(st *state) error {
-		st.hear(req.From, s.now())
+		st.hear(req.From, s.rows.Map(), s.now())
 		if req.Profile != nil && st.paired() && req.From.Pair == st.Pair && req.From.Site != st.Site {
 			st.compareProfiles(s.profile(st), req.Profile, s.now())
 		}
@@ -219,7 +219,8 @@ func (st *state) warnings() []string {
 		warnings = append(slices.Clip(warnings), rootSecretWarning)
 	}
 	if ids := st.revokedKeys(); len(ids) > 0 {
-		warnings = append(slices.Clip(warnings), "this site declares "+enumerate("the revoked access key %q", ids)+": remove it from gateway.toml, or give it a new secret")
+		warnings = append(slices.Clip(warnings), "this site declares "+enumerate("the revoked access key %q", ids)+
+			": remove it from gateway.toml, or give it a new secret. If the other site has removed or changed it by mistake, restore it there")
 	}
 	if st.Unchecked {
 		return append(slices.Clip(warnings), "the other site runs version 5, so classes, keys and settings are not compared: upgrade it")

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/mirror"
 	"ashlar/s3gw/store"
@@ -31,6 +32,12 @@ func TestStandbyChecksWhatThePrimaryStates(t *testing.T) {
 		_, err = to.replaceContent(ctx, st, v, -1)
 		w.must(err)
 		west.keeps("bucket", "k", "good")
+
+		// A repair while a failed read is no proof of a loss.
+		west.changeMap(func(m *topology.Map) { m.Hosts = []topology.Host{{State: topology.HostDown}} })
+		_, err = to.replaceContent(ctx, st, v, 0)
+		wantError(t, err, "is offline")
+		west.changeMap(func(m *topology.Map) { m.Hosts = nil })
 
 		// An overwrite with the same ETag and other content.
 		east.put("bucket", "k", "good")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/gate"
 	"ashlar/s3gw/internal/mirror"
 	"ashlar/s3gw/internal/transfer"
@@ -350,6 +351,11 @@ func (v *verification) stageAgain(ctx context.Context, own *mirror.VersionState,
 func (s *Service) replaceContent(ctx context.Context, st *state, v *mirror.VersionState, damaged int) (lacks []int, err error) {
 	if v == nil {
 		return nil, errors.New("no version is named")
+	}
+	// Only the primary vouches for the new content, so it must not replace what a host's return makes readable.
+	offline := func(h topology.Host) bool { return h.State == topology.HostDown }
+	if st.Role == standby && st.KeepDeleted > 0 && slices.ContainsFunc(s.rows.Map().Hosts, offline) {
+		return nil, errors.New("a host of the standby is offline, and may have the content: start it or mark it out, and repeat the command")
 	}
 	pass := gate.Pass{Writer: gate.Returning}
 	if st.Role == standby {
