@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
 )
 
 // The layout of a packed file, from the comment of package diskmgr/internal/packed.
@@ -56,10 +57,10 @@ func packedBytes(file io.ReaderAt) (bytes int64) {
 	return bytes
 }
 
-// tableEntry returns the first valid copy's value, or 0.
+// tableEntry returns the first valid copy's value, or 0. All ones are no value.
 func tableEntry(table []byte, at, slot int64) uint32 {
 	for _, p := range [][]byte{table[at:], table[tableCopyBytes+at:]} {
-		if value := binary.LittleEndian.Uint32(p); value != 0 && binary.LittleEndian.Uint32(p[4:]) == packedSum(uint32(slot), p[:4]) {
+		if value := binary.LittleEndian.Uint32(p); value != 0 && value != math.MaxUint32 && binary.LittleEndian.Uint32(p[4:]) == packedSum(uint32(slot), p[:4]) {
 			return value
 		}
 	}

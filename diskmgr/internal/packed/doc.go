@@ -32,15 +32,17 @@
 // Of two valid headers or lengths the greater one holds, and of two valid entries the first with a chunk.
 // A chunk with two slots was being moved, and the lower one holds. A file that is shorter than its first length says
 // was cut off, and is rejected.
+// Without a valid length, that of the file holds.
 //
 // The table cannot be rebuilt: a chunk whose entry is lost in both copies reads as zeros.
 // Its content is kept, under the value 2³²-1.
 //
 // # Writing
 //
-//   - A free slot reads as zeros, durably, before it gets a chunk. So an entry needs no flush of its own: the
-//     caller's flush covers it together with the data.
+//   - A free slot reads as zeros, durably, before it gets a chunk. So an entry may become durable before its data.
+//   - A power cut may destroy a block that is being written. So a block of entries or a header is overwritten
+//     only while its other copy is durable. The caller's flush covers the second copy of an entry.
 //   - The file grows, durably, before its length says so, and shrinks afterwards.
-//   - To shorten the file, the last chunks move to free slots. The copy, its entry, the removal of the old entry
-//     and the hole in the old slot become durable in that order. Writes wait meanwhile.
+//   - To shorten the file, the last chunks move to free slots. The verified copy, its entry, the removal of the old
+//     entry and the hole in the old slot become durable in that order. Writes wait meanwhile.
 package packed

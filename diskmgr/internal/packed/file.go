@@ -33,6 +33,7 @@ type File struct {
 	used      int          // slots with a chunk
 	firstFree int          // no slot before it is free
 	dirty     map[int]bool // pages that may differ in the file
+	spare     map[int]int  // the copy of each page that may be overwritten, because the other is complete and durable
 	released  []int        // free slots that may not read as zeros
 	resized   bool         // the file may have another length
 	badHeader bool

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"math"
+	"slices"
 
 	"github.com/ncw/directio"
 )
@@ -53,6 +54,15 @@ func entry(p []byte, slot int) (value uint32, valid bool) {
 		return 0, false
 	}
 	return le.Uint32(p), true
+}
+
+// slotCount returns the value of a length, or 0 if it is not valid.
+func slotCount(p []byte) int {
+	count, _ := entry(p, 0)
+	if count == unknown { // erased flash reads as all ones, which is their own CRC
+		return 0
+	}
+	return int(count)
 }
 
 // encodePage takes the values of all slots. Those beyond them are free.
@@ -104,7 +114,11 @@ func Empty(deviceBytes int64) []byte {
 
 // Resize sets the size that the device has from its next Open. Another process may be using the file.
 func Resize(b Backing, deviceBytes int64) error {
-	for _, at := range copies {
+	order := copies
+	if sizes := readHeaders(b); sizes[1] < sizes[0] { // the better copy is overwritten last
+		slices.Reverse(order[:])
+	}
+	for _, at := range order {
 		if _, err := b.WriteAt(header(deviceBytes), at); err != nil {
 			return err
 		}

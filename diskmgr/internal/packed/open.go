@@ -32,7 +32,7 @@ func Open(b Backing) (f *File, err error) {
 		return nil, ErrOtherFormat
 	}
 	for range openTries {
-		f = &File{backing: b, bytes: size, slots: map[int64]*[pageSlots]uint32{}, dirty: map[int]bool{}}
+		f = &File{backing: b, bytes: size, slots: map[int64]*[pageSlots]uint32{}, dirty: map[int]bool{}, spare: map[int]int{}}
 		f.badHeader = sizes[0] != sizes[1]
 		f.unsettled.Store(true)
 		if err = f.load(); err == nil && !slices.Contains(f.chunks, unknown) {
@@ -57,11 +57,10 @@ func (f *File) load() error {
 	if err != nil {
 		return err
 	}
-	one, _ := entry(both[0], 0)
-	other, _ := entry(both[1], 0)
-	count := cmp.Or(int(max(one, other)), int((length+ChunkBytes-1)/ChunkBytes))
+	one, other := slotCount(both[0]), slotCount(both[1])
+	count := cmp.Or(max(one, other), int((length+ChunkBytes-1)/ChunkBytes))
 	if length < offsetOf(count) { // a copy may have read the second length after a growth
-		count = cmp.Or(int(one), count)
+		count = cmp.Or(one, count)
 	}
 	if length < offsetOf(count) {
 		return CutOff{length, offsetOf(count)}
@@ -88,6 +87,9 @@ func (f *File) loadGroup(first int) error {
 		value := cmp.Or(one, other)
 		if !oneValid && !otherValid {
 			value = unknown
+		}
+		if oneValid && (!otherValid || other != value) {
+			f.spare[slot/pageSlots] = 1
 		}
 		if value == 0 || value != unknown && f.slotOf(int64(value-1)) != 0 {
 			f.released = append(f.released, slot)

@@ -25,10 +25,13 @@ func (i *image) punch(from, to int64) {
 	maps.DeleteFunc(i.blocks, func(off int64, _ []byte) bool { return from <= off && off < to })
 }
 
-// memory is a file of which a power cut keeps any of the changes since the last flush.
+// memory is a file of which a power cut keeps any of the changes since the last flush. It may also destroy
+// the blocks of the table that they write.
 type memory struct {
 	now, durable image
 	pending      []func(*image)
+	overwritten  []int64                // the blocks of the table among them
+	exposed      bool                   // both copies of the first page have been among them
 	fault        func(flush bool) error // is asked before each change
 	beforeRead   func(off int64) error
 }
@@ -71,6 +74,12 @@ func (m *memory) WriteAt(p []byte, off int64) (int, error) {
 		if err := m.change(func(i *image) { i.blocks[off+int64(at)] = block }); err != nil {
 			return at, err
 		}
+		if off < ChunkBytes {
+			m.overwritten = append(m.overwritten, off+int64(at))
+		}
+		if off%copyBytes == entriesAt && slices.Contains(m.overwritten, off^copyBytes) {
+			m.exposed = true
+		}
 	}
 	return len(p), nil
 }
@@ -91,7 +100,7 @@ func (m *memory) Length() (int64, error) { return m.now.length, nil }
 func (m *memory) Flush() error {
 	err := m.fault(true)
 	if err == nil {
-		m.durable, m.pending = m.now.clone(), nil
+		m.durable, m.pending, m.overwritten = m.now.clone(), nil, nil
 	}
 	return err
 }
@@ -102,7 +111,12 @@ func (m *memory) cutPower(r *rand.Rand) {
 			f(&m.durable)
 		}
 	}
-	m.now, m.pending = m.durable.clone(), nil
+	for _, off := range m.overwritten {
+		if r.IntN(3) == 0 {
+			m.durable.blocks[off] = bytes.Repeat([]byte{0xff * byte(r.IntN(2))}, blockBytes)
+		}
+	}
+	m.now, m.pending, m.overwritten = m.durable.clone(), nil, nil
 }
 
 func check(t *testing.T, err error) {
@@ -148,9 +162,15 @@ func (p *place) set(value uint64, err error) {
 
 // Writes, discards and moves meet a full file system, kills and power cuts at any step.
 func TestAgainstModel(t *testing.T) {
+	t.Run("one page", func(t *testing.T) { againstModel(t, 0) })
+	t.Run("two pages", func(t *testing.T) { againstModel(t, pageSlots-6) })
+}
+
+func againstModel(t *testing.T, otherChunks int64) {
 	const chunks = 12
 	r := seedtest.Rand(t)
-	m := newMemory(t, chunks*ChunkBytes)
+	m := newMemory(t, (chunks+otherChunks)*ChunkBytes)
+	check(t, errors.Join(open(t, m).provide(chunks, chunks+otherChunks), m.Flush()))
 	var killed bool
 	m.fault = func(flush bool) error {
 		if killed = killed || r.IntN(30) == 0; killed {
@@ -167,7 +187,7 @@ func TestAgainstModel(t *testing.T) {
 		places[i].set(0, nil)
 	}
 	f := open(t, m)
-	for step := uint64(1); step < 4000; step++ {
+	for step := uint64(1); step < 1000; step++ {
 		switch i, kind := r.IntN(len(places)-1), r.IntN(10); {
 		case kind < 4:
 			values := []uint64{2 * step, 2*step + 1}[:1+i%2]
@@ -187,6 +207,9 @@ func TestAgainstModel(t *testing.T) {
 			for i := range places {
 				places[i].later = slices.Clone(places[i].now)
 			}
+		}
+		if m.exposed {
+			t.Fatalf("step %d: both copies of a page were written without a flush between them", step)
 		}
 		if killed && r.IntN(3) > 0 {
 			m.cutPower(r)
@@ -236,6 +259,36 @@ func TestAReadFollowsItsChunk(t *testing.T) {
 	}
 	if got := read(t, f, ChunkBytes); got != 2 {
 		t.Errorf("read %d", got)
+	}
+}
+
+func TestADamagedCopyDoesNotReplaceItsChunk(t *testing.T) {
+	m, f := filled(t, 2)
+	check(t, f.Discard(0, ChunkBytes))
+	m.fault = func(bool) error {
+		delete(m.now.blocks, offsetOf(1))
+		return nil
+	}
+	if err := f.Shrink(); err == nil || read(t, open(t, m), ChunkBytes) != 2 {
+		t.Errorf("the chunk has moved: %v", err)
+	}
+}
+
+func TestLongWritesNeedFewFlushes(t *testing.T) {
+	const chunks, batch = 256, 4
+	m, f := filled(t, 1)
+	flushes := 0
+	m.fault = func(flush bool) error {
+		if flush {
+			flushes++
+		}
+		return nil
+	}
+	for i := range chunks {
+		check(t, write(f, offsetOf(i^(batch-1)), 1)) // each batch backwards
+	}
+	if flushes > 16 || m.now.length > offsetOf(1+chunks+aheadMax) {
+		t.Errorf("%d flushes, and a file of %d bytes", flushes, m.now.length)
 	}
 }
 

@@ -2,6 +2,8 @@ package packed
 
 import (
 	"bytes"
+	"fmt"
+	"hash/maphash"
 	"io"
 
 	"github.com/ncw/directio"
@@ -72,7 +74,7 @@ func (f *File) moveLocked() error {
 	return f.settleLocked()
 }
 
-// copyLocked writes the targets' content, and then their entries.
+// copyLocked writes and verifies the targets' content, and then writes their entries.
 func (f *File) copyLocked(sources, targets []int) error {
 	p := directio.AlignedBlock(ChunkBytes)
 	for i, source := range sources {
@@ -86,7 +88,28 @@ func (f *File) copyLocked(sources, targets []int) error {
 	if err := f.flushLocked(); err != nil {
 		return err
 	}
+	for i, source := range sources {
+		if err := Compare(f.backing, offsetOf(source), f.backing, offsetOf(targets[i]), p); err != nil {
+			return err
+		}
+	}
 	return f.writePagesLocked()
+}
+
+// Compare reads an original again, because bytes can change on their way, and its copy. Both are as long as buf.
+func Compare(source io.ReaderAt, sourceAt int64, target io.ReaderAt, targetAt int64, buf []byte) error {
+	if _, err := source.ReadAt(buf, sourceAt); err != nil {
+		return err
+	}
+	seed := maphash.MakeSeed()
+	want := maphash.Bytes(seed, buf)
+	if _, err := target.ReadAt(buf, targetAt); err != nil {
+		return err
+	}
+	if maphash.Bytes(seed, buf) != want {
+		return fmt.Errorf("the copy of offset %#x differs from its original: check the drive and the memory", sourceAt)
+	}
+	return nil
 }
 
 var zeros [blockBytes]byte

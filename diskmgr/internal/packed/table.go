@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// Each growth costs a flush, so the file grows by a share of its length, up to growthMax slots.
-	growthShare, growthMax = 16, 256
-	// A writer gets one chunk in advance for every aheadShare that precede it, up to aheadMax. That saves
-	// writes of the table, and keeps the chunks of concurrent writers in runs.
-	aheadShare, aheadMax = 8, 15
+	// Each change of the table costs a flush. So a writer gets one chunk in advance for every aheadShare that
+	// precede it, up to aheadMax. That also keeps the chunks of concurrent writers in runs.
+	aheadShare, aheadMax = 2, 32
+	// gapMax is how many chunks a writer may skip, because the parts of a long write arrive in any order.
+	gapMax = 8
 )
 
 func (f *File) missing(first, end int64) (chunks []int64) {
@@ -38,13 +38,10 @@ func (f *File) provide(first, end int64) error {
 	if err := f.settleLocked(); err != nil || complete {
 		return err
 	}
-	var run int64
-	for run < min(first, aheadShare*aheadMax) && f.slotOf(first-1-run) != 0 {
-		run++
-	}
-	chunks := f.missing(first, min(end+run/aheadShare, max(end, f.bytes/ChunkBytes)))
+	chunks := f.missing(f.widen(first, end))
 	for f.freeLocked() < len(chunks) {
 		if err := f.growLocked(len(chunks) - f.freeLocked()); err != nil {
+			f.unsettled.Store(true)
 			return err
 		}
 	}
@@ -52,14 +49,34 @@ func (f *File) provide(first, end int64) error {
 	for i, chunk := range chunks {
 		slots[i] = f.takeLocked(chunk)
 	}
-	if err := f.writePagesLocked(); err != nil {
+	if err := f.writeTablesLocked(); err != nil {
 		f.releaseLocked(slots...)
 		return err
 	}
+	f.resized = false
 	for i, chunk := range chunks { // only now, so that the flush of any writer covers the entries
 		f.publish(chunk, slots[i])
 	}
 	return nil
+}
+
+// widen adds the chunks that a sequential writer is about to need.
+func (f *File) widen(first, end int64) (int64, int64) {
+	for before := first - 1; before >= max(0, first-1-gapMax); before-- {
+		if f.slotOf(before) != 0 {
+			first = before + 1
+			break
+		}
+	}
+	start := first
+	for start > max(0, end-aheadShare*aheadMax) && f.slotOf(start-1) != 0 {
+		start--
+	}
+	limit := min(end+min((end-start-1)/aheadShare, aheadMax), f.bytes/ChunkBytes)
+	for end < limit && f.slotOf(end) == 0 {
+		end++
+	}
+	return first, end
 }
 
 func (f *File) freeLocked() int {
@@ -97,29 +114,20 @@ func (f *File) releaseLocked(slots ...int) {
 	f.unsettled.Store(true)
 }
 
-// growLocked adds at least that many slots.
+// growLocked adds slots to the file, but not yet to its recorded length.
 func (f *File) growLocked(more int) error {
-	old := len(f.chunks)
-	count := old + max(more, min(old/growthShare, growthMax))
+	count := len(f.chunks) + more
+	f.resized = true
 	if err := f.backing.Truncate(offsetOf(count)); err != nil {
 		return err
 	}
-	// The new slots get their entries before the length counts them.
-	for page := (old + pageSlots - 1) / pageSlots; page*pageSlots < count; page++ {
-		if err := f.writePageLocked(page); err != nil {
+	for page := (len(f.chunks) + pageSlots - 1) / pageSlots; page*pageSlots < count; page++ {
+		if err := f.writeCopies(encodePage(page, nil), entryOffset(page*pageSlots)); err != nil {
 			return err
 		}
 	}
-	if err := f.flushLocked(); err != nil {
-		return err
-	}
-	f.chunks = append(f.chunks, make([]uint32, count-old)...)
-	err := f.writeLengthLocked()
-	if err != nil {
-		f.resized = true
-		f.unsettled.Store(true)
-	}
-	return err
+	f.chunks = append(f.chunks, make([]uint32, more)...)
+	return nil
 }
 
 // settleLocked makes the file agree with the memory, durably. It may be repeated after an error.
@@ -142,18 +150,17 @@ func (f *File) flushLocked() error {
 	return f.failed
 }
 
+// writeTablesLocked needs a dirty page or a flush since the last growth, which must be durable before the length.
 func (f *File) writeTablesLocked() error {
 	if f.badHeader {
 		if err := Resize(f.backing, f.bytes); err != nil {
 			return err
 		}
 	}
-	if f.resized {
-		if err := f.writeLengthLocked(); err != nil {
-			return err
-		}
+	if err := f.writePagesLocked(); err != nil || !f.resized {
+		return err
 	}
-	return f.writePagesLocked()
+	return f.writeLengthLocked()
 }
 
 func (f *File) freeSpaceLocked() error {
@@ -174,18 +181,34 @@ func (f *File) freeSpaceLocked() error {
 	return f.backing.Truncate(offsetOf(len(f.chunks)))
 }
 
+// writePagesLocked flushes between the two copies of the dirty pages, and leaves the second one to the next flush.
 func (f *File) writePagesLocked() error {
-	for _, page := range slices.Sorted(maps.Keys(f.dirty)) {
-		if err := f.writePageLocked(page); err != nil {
-			return err
-		}
-		delete(f.dirty, page)
+	if len(f.dirty) == 0 {
+		return nil
 	}
+	if err := f.writeSparesLocked(); err != nil {
+		return err
+	}
+	if err := f.flushLocked(); err != nil {
+		return err
+	}
+	for page := range f.dirty {
+		f.spare[page] = 1 - f.spare[page]
+	}
+	if err := f.writeSparesLocked(); err != nil {
+		return err
+	}
+	clear(f.dirty)
 	return nil
 }
 
-func (f *File) writePageLocked(page int) error {
-	return f.writeCopies(encodePage(page, f.chunks), entryOffset(page*pageSlots))
+func (f *File) writeSparesLocked() error {
+	for _, page := range slices.Sorted(maps.Keys(f.dirty)) {
+		if _, err := f.backing.WriteAt(encodePage(page, f.chunks), entryOffset(page*pageSlots)+copies[f.spare[page]]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (f *File) writeLengthLocked() error {
