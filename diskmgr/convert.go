@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
@@ -48,18 +47,18 @@ func (d Directory) Convert(ctx context.Context, sparse bool) (converted bool, er
 		if err != nil {
 			return err
 		}
-		return copyDevice(ctx, source, file.Name())
+		if err := eachChunk(ctx, source, file.Name(), copyChunk); err != nil {
+			return err
+		}
+		return eachChunk(ctx, source, file.Name(), compareChunk)
 	})
 	return err == nil, err
 }
 
 // makeSpaceForCopy removes the copy of a conversion that was killed, and checks the free space.
 func (d Directory) makeSpaceForCopy(bytes int64) error {
-	leftovers, _ := fs.Glob(os.DirFS(d.Path), ".new-"+DiskFile+"-*") // the pattern is valid
-	for _, name := range leftovers {
-		if err := os.Remove(filepath.Join(d.Path, name)); err != nil {
-			return err
-		}
+	if err := d.removeUnfinished(); err != nil {
+		return err
 	}
 	now, err := StatDirectory(d.Path)
 	if need := bytes + overshoot; err == nil && now.FreeBytes < need {
@@ -69,7 +68,19 @@ func (d Directory) makeSpaceForCopy(bytes int64) error {
 	return err
 }
 
-func copyDevice(ctx context.Context, source *blockdev.Device, path string) (err error) {
+func copyChunk(source, target *blockdev.Device, buf []byte, off int64) error {
+	if _, err := source.ReadAt(buf, off); err != nil {
+		return err
+	}
+	return packed.WriteSparse(target, buf, off)
+}
+
+func compareChunk(source, target *blockdev.Device, buf []byte, off int64) error {
+	return packed.Compare(source, off, target, off, buf)
+}
+
+// eachChunk opens the target at path, and calls fn for each part of the source that may hold data.
+func eachChunk(ctx context.Context, source *blockdev.Device, path string, fn func(source, target *blockdev.Device, buf []byte, off int64) error) (err error) {
 	target, err := blockdev.Open(path)
 	if err != nil {
 		return err
@@ -81,10 +92,7 @@ func copyDevice(ctx context.Context, source *blockdev.Device, path string) (err 
 			return context.Cause(ctx)
 		}
 		p := buf[:min(packed.ChunkBytes, source.Bytes()-off)]
-		if _, err := source.ReadAt(p, off); err != nil {
-			return err
-		}
-		if err := packed.WriteSparse(target, p, off); err != nil {
+		if err := fn(source, target, p, off); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ package diskmgr
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -200,11 +201,7 @@ func (d Directory) Create(capacity int64) error {
 	if info, err := os.Stat(d.File()); err == nil && info.Size() > 0 {
 		return nil
 	}
-	dir, err := os.Open(d.Path)
-	if err != nil {
-		return d.reject(ashlar.Denied, "%w", err)
-	}
-	defer dir.Close()
+	// An empty file carries the lock, and is replaced by the complete one.
 	file, err := os.OpenFile(d.File(), os.O_WRONLY|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return d.reject(ashlar.Denied, "%w", err)
@@ -213,13 +210,24 @@ func (d Directory) Create(capacity int64) error {
 	if err := unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return d.reject(ashlar.Busy, "another command is creating its disk: %w", err)
 	}
-	if info, err := file.Stat(); err != nil || info.Size() > 0 {
+	if info, err := os.Stat(d.File()); err != nil || info.Size() > 0 {
 		return err
 	}
-	if _, err := file.Write(packed.Empty(bytes)); err != nil {
-		return errors.Join(err, os.Remove(d.File()))
+	if err := d.removeUnfinished(); err != nil {
+		return err
 	}
-	return errors.Join(file.Sync(), dir.Sync())
+	return ashlar.WriteFile(d.File(), packed.Empty(bytes), 0o600)
+}
+
+// removeUnfinished removes the file of a creation or a conversion that was killed. The disk file must be locked.
+func (d Directory) removeUnfinished() error {
+	names, _ := fs.Glob(os.DirFS(d.Path), ".new-"+DiskFile+"-*") // the pattern is valid
+	for _, name := range names {
+		if err := os.Remove(filepath.Join(d.Path, name)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Grow enlarges the disk, also while it is in use, and returns its sizes. The next Open adds

@@ -63,8 +63,16 @@ func TestFailureDomainsOfDirectories(t *testing.T) {
 
 func TestADirectoryGrowsAndIsNotCreatedAgain(t *testing.T) {
 	dir := newDirectory(t)
+	for name, length := range map[string]int{diskmgr.DiskFile: 0, ".new-" + diskmgr.DiskFile + "-1": 5000} { // as after a crash
+		if err := os.WriteFile(filepath.Join(dir.Path, name), make([]byte, length), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
 	if err := dir.Create(ashlar.GiB); err != nil {
 		t.Fatal(err)
+	}
+	if left, _ := os.ReadDir(dir.Path); len(left) != 1 {
+		t.Errorf("the directory has %v", left)
 	}
 	d := claim(t, dir.File(), options())
 	before := d.Label()
