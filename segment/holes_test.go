@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/seedtest"
 	"ashlar/segment/simdev"
 )
 
@@ -59,5 +60,49 @@ func TestACopyGetsItsHolesBack(t *testing.T) {
 			t.Error(err)
 		}
 		l.Close()
+	}
+}
+
+func TestACopyListsOnlyThePiecesThatItHas(t *testing.T) {
+	r := seedtest.Rand(t)
+	for range 4 {
+		dev := simdev.New(2*ashlar.MiB, 512, 1)
+		opt := Options{
+			Disk: ashlar.DiskID{1}, IndexDir: "index", SegmentBytes: 256 * ashlar.KiB, Writers: 1,
+			CompactBytesPerSecond: -1, IOTimeout: time.Minute, hooks: hooks{fs: vfs.NewMem()},
+		}
+		eachKey := func(fn func(*Log, Key) error) {
+			l, err := Open(t.Context(), dev, opt)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer l.Close()
+			for n := range byte(12) {
+				if err := fn(l, Key{Stripe: ashlar.StripeID{n}}); err != nil {
+					t.Errorf("piece %d: %v", n, err)
+				}
+			}
+		}
+		data := bytes.Repeat([]byte{7}, 70_000)
+		eachKey(func(l *Log, key Key) error { return l.Append(t.Context(), &Record{Key: key, Data: data}) })
+		for range 4 {
+			if _, err := dev.WriteAt(aligned(4096, 512), 4096*r.Int64N(256)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for n := range 3 { // the copy's first opening, one with its index, and one from its footers
+			opt.CopiedInUse, opt.Rebuild = n == 0, Rebuild(n/2)
+			listed := 0
+			eachKey(func(l *Log, key Key) error {
+				if !l.Has(key) {
+					return nil
+				}
+				listed++
+				return l.ReadAt(t.Context(), key, make([]byte, len(data)), 0)
+			})
+			if listed < 4 { // each hole touches at most two
+				t.Errorf("opening %d lists %d pieces", n, listed)
+			}
+		}
 	}
 }

@@ -319,11 +319,16 @@ func (r *recovery) load(ctx context.Context, i int, v verdict, scanners chan str
 	if !l.opt.hooks.direct {
 		defer w.readAhead()()
 	}
+	w.copied = l.opt.CopiedInUse
 	f := scan(w, v.life)
 	if err := context.Cause(ctx); err != nil { // the scan takes a cancelled read for an unreadable spot
 		return c, l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
 	}
 	c.scanned, c.found = true, f
+	if sealed && w.copied { // a later rebuild must not find what the copy lacks
+		listed, err := l.footer(ctx, i, &v.trailer, near...)
+		sealed = err == nil && slices.Equal(listed, f.entries)
+	}
 	if sealed && f.unreadable+w.badBlocks == 0 {
 		c.entries = f.entries
 	} else {

@@ -31,7 +31,9 @@ type window struct {
 	bad         extents // the bad blocks that a search for headers has skipped
 	// trust is a planted bug: data is believed without its checksums.
 	trust bool
-	ahead *ahead // nil if nothing is read ahead
+	// copied says that any batch may be torn, because the device was copied while it was in use.
+	copied bool
+	ahead  *ahead // nil if nothing is read ahead
 }
 
 const (
@@ -218,7 +220,11 @@ func scan(w *window, life format.Life) found {
 	}
 	f.unreadable, f.badBlocks = w.errs, w.bad
 	for _, c := range list {
-		f.note(c, f.chain.tail, w.block)
+		tail := f.chain.tail
+		if w.copied && !f.onBadBlock(&c.entry) {
+			tail = 0
+		}
+		f.note(c, tail, w.block)
 	}
 	return f
 }

@@ -192,7 +192,8 @@ type Options struct {
 	// Rebuild says what Open believes. Zero believes an index that fits the device.
 	Rebuild Rebuild
 	// CopiedInUse says that the device was copied while it was written, and so may lack any record. It implies
-	// RebuildFromRecords, and the log reports that it was set back.
+	// RebuildFromRecords. Incomplete records count as absent, so that a data check finds them, and the log
+	// reports that it was set back.
 	CopiedInUse bool
 	// Progress, if set, is told now and then how far a rebuild of the index has
 	// come, in segments, and once when it is over. It must not block.
