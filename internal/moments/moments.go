@@ -20,7 +20,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -50,6 +49,8 @@ type inventory struct {
 	Identity [2]int64  `json:"identity"`
 	Time     time.Time `json:"time"`
 	Stopped  bool      `json:"stopped"`
+	// Unchecked says that a run has begun on a copy that was in use, and that no recovery has ended since.
+	Unchecked bool `json:"unchecked,omitempty"`
 	// Files has the length of each.
 	Files map[string]int64 `json:"files,omitempty"`
 }
@@ -107,28 +108,6 @@ func (s Service) files(dir string) (map[string]int64, error) {
 	return files, nil
 }
 
-// identity returns when a file was created and modified. A snapshot keeps both, and a copy cannot. Inode
-// numbers would not do: some file systems assign them at each mount.
-func identity(path string) (id [2]int64) {
-	var st unix.Statx_t
-	if unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME|unix.STATX_MTIME, &st) != nil {
-		return id
-	}
-	if st.Mask&unix.STATX_BTIME != 0 {
-		id[0] = time.Unix(st.Btime.Sec, int64(st.Btime.Nsec)).UnixNano()
-	}
-	id[1] = time.Unix(st.Mtime.Sec, int64(st.Mtime.Nsec)).UnixNano()
-	return id
-}
-
-// CopiedInUse reports whether dir was copied file by file while the service ran, or after it had crashed.
-// The next Begin ends that.
-func (s Service) CopiedInUse(dir string) bool {
-	inv, _ := s.readInventory(dir) // the stores report a directory that cannot be read
-	stamps, _ := s.stamps(dir)
-	return !inv.Stopped && slices.Contains(stamps, inv.Stamp) && identity(filepath.Join(dir, inv.Stamp)) != inv.Identity
-}
-
 // Run is one use of a directory by its service. The methods of a nil Run do nothing.
 type Run struct {
 	service Service
@@ -143,7 +122,7 @@ func (s Service) Begin(dir string) (*Run, error) {
 		return nil, err
 	}
 	_ = unix.Flock(int(held.Fd()), unix.LOCK_SH|unix.LOCK_NB) // not all file systems lock directories
-	return &Run{s, held}, s.advance(dir, inventory{})
+	return &Run{s, held}, s.advance(dir, inventory{Unchecked: s.onDisks && s.UncheckedCopy(dir)})
 }
 
 // Stopped records the files, once all stores are closed.
@@ -155,7 +134,11 @@ func (r *Run) Stopped() error {
 	if err != nil {
 		return err
 	}
-	return r.service.advance(r.dir.Name(), inventory{Stopped: true, Files: files})
+	begun, err := r.service.readInventory(r.dir.Name())
+	if err != nil {
+		return err
+	}
+	return r.service.advance(r.dir.Name(), inventory{Stopped: true, Unchecked: begun.Unchecked, Files: files})
 }
 
 // Close ends the run. It may be called again.
@@ -185,6 +168,10 @@ func (s Service) advance(dir string, inv inventory) error {
 		return err
 	}
 	inv.Identity, inv.Time = identity(path), time.Now().UTC()
+	return s.writeInventory(dir, inv)
+}
+
+func (s Service) writeInventory(dir string, inv inventory) error {
 	text, err := json.Marshal(inv)
 	if err != nil {
 		return err

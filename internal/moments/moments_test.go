@@ -19,12 +19,18 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func unpack(t *testing.T, dir string, archive map[string]string) {
-	for name, content := range archive {
+func write(t *testing.T, dir string, files map[string]string) {
+	for name, content := range files {
 		path := filepath.Join(dir, name)
 		check(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		check(t, os.WriteFile(path, []byte(content), 0o600))
-		check(t, os.Chtimes(path, time.Time{}, time.Unix(1, 0))) // the clock of files may not have moved
+	}
+}
+
+func unpack(t *testing.T, dir string, archive map[string]string) {
+	write(t, dir, archive)
+	for name := range archive {
+		check(t, os.Chtimes(filepath.Join(dir, name), time.Time{}, time.Unix(1, 0)))
 	}
 }
 
@@ -48,7 +54,7 @@ func use(t *testing.T, dir, name string, stops bool) {
 	check(t, err)
 	defer run.Close()
 	check(t, os.RemoveAll(dir+"/meta"))
-	unpack(t, dir, map[string]string{"meta/" + name: name, "meta/fixed": name, "tls/" + name: name})
+	write(t, dir, map[string]string{"meta/" + name: name, "meta/fixed": name, "tls/" + name: name})
 	if stops {
 		check(t, run.Stopped())
 	}
@@ -88,6 +94,12 @@ func TestAnArchiveOverAUsedDirectory(t *testing.T) {
 				t.Errorf("CopiedInUse is %v", stopped)
 			}
 			use(t, dir, "next", true)
+			if Daemon.UncheckedCopy(dir) == stopped {
+				t.Errorf("after a run, UncheckedCopy is %v", stopped)
+			}
+			if check(t, Daemon.CopyChecked(dir)); Daemon.UncheckedCopy(dir) {
+				t.Error("the copy stays unchecked")
+			}
 		})
 	}
 }
@@ -107,5 +119,30 @@ func TestAnArchiveOverARunningService(t *testing.T) {
 	}
 	if run.Stopped() == nil || Daemon.Check(dir) == nil {
 		t.Error("the stop has hidden the mixture")
+	}
+}
+
+func TestACopyDuringAStop(t *testing.T) {
+	source, target := t.TempDir(), t.TempDir()
+	use(t, source, "early", false)
+	archive := pack(t, source)
+	use(t, source, "late", true)
+	archive["daemon.inventory"] = pack(t, source)["daemon.inventory"]
+	unpack(t, target, archive)
+	if !Daemon.CopiedInUse(target) {
+		t.Error("it counts as the copy of a stopped daemon")
+	}
+}
+
+func TestARestoreThatLeavesTheStamp(t *testing.T) {
+	dir := t.TempDir()
+	use(t, dir, "early", false)
+	inv, err := Daemon.readInventory(dir)
+	check(t, err)
+	inv.Time = inv.Time.Add(-time.Hour)
+	check(t, Daemon.writeInventory(dir, inv))
+	unpack(t, dir, map[string]string{"meta/restored": ""})
+	if hasBirthTimes := inv.Identity[0] != 0; Daemon.CopiedInUse(dir) != hasBirthTimes {
+		t.Errorf("CopiedInUse is %v", !hasBirthTimes)
 	}
 }

@@ -68,6 +68,7 @@ Exit code 3 means that it needs your consent or another step, and 11 that object
 	addDiskSources(cmd, &r.Run, "`addresses` that ashlar recover serve prints on the other servers, or networks such as 10.0.0.0/23:7201")
 	cmd.Flags().StringVar(&r.KeyringFile, "keyring", "", "`file` of encryption keys to check (default: keyring-file of gateway.toml)")
 	cmd.Flags().BoolVar(&r.AcceptMissingKeys, "accept-missing-keys", false, "continue although the keyring does not open everything")
+	cmd.Flags().BoolVar(&r.AcceptIncompleteCopy, "accept-incomplete-copy", false, "use a copy of a running store whose missing objects cannot be named")
 	cmd.Flags().StringArrayVar(&r.Backups, "backup", nil, "metadata backup `file` that may describe earlier content (default: the daily ones)")
 	cmd.Flags().StringArrayVar(&r.StateDirs, "state-dir", nil, "`directory` of a service that a backup was restored over (default: those in /etc/ashlar)")
 	cmd.AddCommand(recoverShardCommand(), recoverQuorumCommand(), recoverServeCommand())

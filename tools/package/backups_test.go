@@ -29,6 +29,8 @@ var allBackups = flag.Bool("backups", false, "back volumes up with every program
 // copier has the shell commands of a backup program. Those that keep no owners need the manual's chown.
 type copier struct{ name, save, restore string }
 
+const tableFirst = "table-first"
+
 var copiers = []copier{
 	{"tar", `tar -cf "$BACKUP" .`, `tar -xf "$BACKUP"`},
 	{"cp", `cp -r . "$BACKUP"`, `cp -r "$BACKUP/." . && chown -R 65532:65532 .`},
@@ -37,6 +39,8 @@ var copiers = []copier{
 	// These get the parts from moments that are several checkpoints apart.
 	{"disks-first", `mkdir "$BACKUP"; cp -a disks "$BACKUP"; cat; cp -a config state "$BACKUP"`, `cp -a "$BACKUP/." .`},
 	{"state-first", `mkdir "$BACKUP"; cp -a config state "$BACKUP"; cat; cp -a disks "$BACKUP"`, `cp -a "$BACKUP/." .`},
+	// This one also gets the disk's table and its data from such moments, with a compaction between them.
+	{tableFirst, `f=disks/ashlar.disk; cp -a . "$BACKUP"; echo; cat; dd if=$f of="$BACKUP/$f" bs=1M skip=1 seek=1 conv=notrunc status=none`, `cp -a "$BACKUP/." .`},
 }
 
 // backups restores copies of volumes, and follows only `ashlar recover`.
@@ -135,7 +139,11 @@ func (b *backup) shell(line, dir string) *exec.Cmd {
 func (b *backup) saveUnderLoad(t *testing.T, save *exec.Cmd, s3 *minio.Client, r *rand.Rand) {
 	proceed, err := save.StdinPipe()
 	check(t, err)
-	check(t, save.Start())
+	if b.program.name == tableFirst {
+		startAndCompact(t, save, s3)
+	} else {
+		check(t, save.Start())
+	}
 	ctx, saved := context.WithCancel(t.Context())
 	var load sync.WaitGroup
 	var checkpoint sync.Once
@@ -170,11 +178,27 @@ func causeCheckpoints(t *testing.T, s3 *minio.Client) {
 	}
 }
 
+// startAndCompact leaves the open segments mostly dead, once the program has printed a line.
+func startAndCompact(t *testing.T, save *exec.Cmd, s3 *minio.Client) {
+	printed, err := save.StdoutPipe()
+	check(t, err)
+	check(t, save.Start())
+	_, err = printed.Read(make([]byte, 1))
+	check(t, err)
+	data := content(2 * ashlar.MiB)
+	for range 40 {
+		if _, err := s3.PutObject(t.Context(), "photos", "busy", bytes.NewReader(data), int64(len(data)), minio.PutObjectOptions{DisableContentSha256: true}); err != nil {
+			t.Error(err)
+		}
+	}
+	time.Sleep(20 * time.Second) // for the trash and the compactor
+}
+
 // runRecover runs the command on a stopped volume, and again with the flag that it asks for.
-func runRecover(t *testing.T, s store) (said string, code int) {
+func runRecover(t *testing.T, s store, more ...string) (said string, code int) {
 	const consent = "--accept-data-loss"
 	for _, flags := range [][]string{nil, {consent}, {consent}} {
-		s.command = append([]string{"/usr/bin/ashlar", "recover"}, flags...)
+		s.command = slices.Concat([]string{"/usr/bin/ashlar", "recover"}, more, flags)
 		c := s.run(t)
 		select {
 		case <-c.ended:
@@ -204,9 +228,18 @@ func (b *backup) restoreTo(t *testing.T, volume string) {
 		}
 	}
 	said, code := runRecover(t, s)
+	// A rejected copy must stay so. If the operator insists, it may lack any object, but must have no wrong one.
+	rejected := b.running && code == 3 && strings.Contains(said, "this copy is rejected")
+	if rejected {
+		if again, code := runRecover(t, s, "--accept-data-loss"); code != 3 || !strings.Contains(again, "this copy is rejected") {
+			t.Fatalf("the second run has the exit code %d", code)
+		}
+		t.Logf("%s: rejected without a metadata store", t.Name())
+		said, code = runRecover(t, s, "--accept-incomplete-copy")
+	}
 	switch {
 	case b.running && code != 0 && strings.Contains(said, "the file is an incomplete copy"):
-		t.Log("rejected as incomplete")
+		t.Logf("%s: rejected as cut off", t.Name())
 		return
 	case !b.running && strings.Contains(said, "--accept-data-loss"), code != 0 && (!b.running || code != 11):
 		t.Fatalf("exit code %d", code)
@@ -215,17 +248,19 @@ func (b *backup) restoreTo(t *testing.T, volume string) {
 	if code == 0 {
 		c.healthy()
 	}
-	b.compare(t, c.passes("/usr/bin/ashlar", "bucket", "list").s3("ADMIN", rootSecret), said)
+	missing := b.missing(t, c.passes("/usr/bin/ashlar", "bucket", "list").s3("ADMIN", rootSecret))
+	t.Logf("%s: %d of %d keys are missing", t.Name(), len(missing), backupKeys)
+	for key, err := range missing {
+		if named := b.running && strings.Contains(said, key); !named && !rejected {
+			t.Errorf("%s is missing, and was not named: %v", key, err)
+		}
+	}
 }
 
-func (b *backup) compare(t *testing.T, s3 *minio.Client, said string) {
-	named, missing := 0, 0
-	// Without their rows, keys cannot be named. The command must then have rejected the copy until it had consent.
-	lostRows := strings.Contains(said, "Loss: shard") && strings.Contains(said, "--accept-data-loss")
+// missing returns the keys that cannot be read, and fails for wrong content.
+func (b *backup) missing(t *testing.T, s3 *minio.Client) map[string]error {
+	missing := map[string]error{}
 	for key, versions := range b.versions {
-		if b.running && strings.Contains(said, backupKey(key)) {
-			named++
-		}
 		object, err := s3.GetObject(t.Context(), "photos", backupKey(key), minio.GetObjectOptions{})
 		check(t, err)
 		data, err := io.ReadAll(object)
@@ -233,13 +268,11 @@ func (b *backup) compare(t *testing.T, s3 *minio.Client, said string) {
 		case err == nil && !slices.ContainsFunc(versions, func(v int) bool { return bytes.Equal(data, contentOf(v)) }):
 			t.Errorf("%s has content that it did not have during the backup", backupKey(key))
 		case err == nil, minio.ToErrorResponse(err).Code == "NoSuchKey" && slices.Contains(versions, 0):
-		case !b.running || !lostRows && !strings.Contains(said, backupKey(key)):
-			t.Errorf("%s is missing, and was not named: %v", backupKey(key), err)
 		default:
-			missing++
+			missing[backupKey(key)] = err
 		}
 	}
-	t.Logf("%s: %d of %d keys are named, and %d missing", t.Name(), named, backupKeys, missing)
+	return missing
 }
 
 // tarBytes is the length of a plain archive.

@@ -95,6 +95,8 @@ type Shard struct {
 	survivor ashlar.ReplicaID
 	fork     *fork // nil unless it has two histories
 	base     *base // nil unless the journal needs the rows of a replica
+	// hasReplica says that a metadata store has rows of the shard.
+	hasReplica bool
 	// losses are those of the findings that its examination has found.
 	losses []string
 	// seen is what the recovery has seen of the shard (horizon.go). A shard that is imported begins with lineage.

@@ -49,6 +49,8 @@ type Run struct {
 	OwnsHosts bool
 	// Copied says that the disks were copied while they were in use, so that no journal is known to be complete.
 	Copied bool
+	// AcceptIncompleteCopy recovers such a copy although its missing objects cannot be named.
+	AcceptIncompleteCopy bool
 	// Backups are files in which Lead looks for the rows of earlier content.
 	Backups []string
 	// Changed says that the caller has changed files or the placement quorum before Lead.
@@ -365,10 +367,8 @@ func (f *Findings) countDisks(disks []Disk) {
 
 // consent prints the findings and the plan, and stops where the operator has to decide.
 func (r *Run) consent(f *Findings, plan ...string) error {
-	for i := range f.Shards {
-		if sh := &f.Shards[i]; r.Copied && sh.Exact {
-			sh.Exact, sh.Doubt = false, "changes from the time of the copy"
-		}
+	if err := r.doubtCopy(f); err != nil {
+		return err
 	}
 	f.check()
 	f.warnOfOlderGateways()

@@ -271,6 +271,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 			losses = append(losses, fmt.Sprintf("shard %d has a replica on %s, which is offline. It may have newer writes. %s", id, host, outlook))
 		}
 		sh.losses = losses
+		sh.hasReplica = len(replicas)+len(retired) > 0
 		f.Shards = append(f.Shards, sh)
 		f.Warnings = append(f.Warnings, warnings...)
 		f.Losses = append(f.Losses, losses...)

@@ -83,6 +83,9 @@ func (r *Recovery) ofCluster(ctx context.Context) (*recovery.Report, error) {
 		st, err := r.Target.Status(ctx)
 		return nil, r.adviseOnQuorum(st, err)
 	}
+	if err == nil {
+		r.markCopiesChecked(report.Outcome)
+	}
 	return report, err
 }
 
@@ -120,6 +123,7 @@ func (r *Recovery) returnToArchive() error {
 	if err := errors.Join(readIfThere("daemon", &host), readIfThere("placement", &member)); err != nil {
 		return err
 	}
+	r.onDevices = onlyDevices(host.Disks)
 	return r.returnDirs(slices.DeleteFunc([]string{host.Dir, member.Dir}, func(dir string) bool { return dir == "" }))
 }
 
@@ -148,9 +152,8 @@ func (r *Recovery) returnDirs(dirs []string) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(dirs, moments.Daemon.CopiedInUse) {
-		r.Copied = true
-		r.Problem("These files were copied while the store ran, so changes from the time of the copy may be missing.")
+	if err := r.findCopies(dirs, mixtures); err != nil {
+		return err
 	}
 	for _, m := range mixtures {
 		r.Problem(m.String())

@@ -44,6 +44,9 @@ type Recovery struct {
 
 	// startDaemon is nil where the operator starts the daemons.
 	startDaemon func() error
+	// copies are the state directories that were copied while in use. onDevices says that their disks were not.
+	copies    []string
+	onDevices bool
 }
 
 // advise prints what the operator does next.
