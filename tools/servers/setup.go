@@ -42,6 +42,9 @@ func (c *cluster) setupSteps() []step {
 		{"one server: the system disk is lost, and /etc/ashlar is restored", func(context.Context) error { return c.recoverSaved(all[0]) }},
 		{"one server: the address changes", func(context.Context) error { return c.moveAndBack(all[0]) }},
 		{"one server: setup starts over", func(context.Context) error { return c.startOver(all[0]) }},
+		{"one server: setup with a directory", func(context.Context) error { return c.setupInDirectory(all[0]) }},
+		{"one server: an archive is unpacked over it", func(ctx context.Context) error { return c.restoreArchive(ctx, all[0]) }},
+		{"one server: the archive is unpacked on a new machine", func(context.Context) error { return c.restoreElsewhere(all[0]) }},
 		{"three servers: setup, two joins, and the first objects", func(context.Context) error {
 			_, err := all[0].sh("systemctl stop --no-block ashlar.target")
 			c.servers = all[1:]
