@@ -256,6 +256,12 @@ func (c *container) checkUsable(found []diskmgr.Found) error {
 			c.say("Warning: %s.", problem(f))
 		}
 	}
+	badFile := slices.IndexFunc(found, func(f diskmgr.Found) bool {
+		return f.State == diskmgr.NotOurs && diskmgr.InDirectory(f.Device.Path) && exists(f.Device.Path)
+	})
+	if usable == 0 && badFile >= 0 {
+		return denied("none of this store's disks is usable.\n%s", problem(found[badFile]))
+	}
 	if usable == 0 {
 		return denied("none of this store's disks is usable in %s or %s: pass the same devices and volume as before", deviceDir, volumeDiskDir)
 	}
