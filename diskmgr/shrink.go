@@ -19,7 +19,7 @@ const (
 	shrinkAtClose = time.Second
 )
 
-// shrinker shortens a packed file after discards.
+// shrinker shortens a packed file after discards, and when it is closed.
 type shrinker struct {
 	file      *packed.File
 	space     *Space
@@ -52,6 +52,9 @@ func (s *shrinker) run(ctx context.Context) {
 			s.shrink(ctx)
 		}
 	}
+	if s.file.Trim() {
+		s.shrink(ctx)
+	}
 }
 
 // shrink leaves a failure to the next discard. The disk's own I/O reports a device that has failed.
@@ -75,5 +78,5 @@ func (s *shrinker) shrink(ctx context.Context) {
 // close does not wait for a device that hangs. Closing that ends the goroutine.
 func (s *shrinker) close() {
 	s.stop()
-	_ = ashlar.SleepUnless(context.Background(), 2*shrinkAtClose, s.ended)
+	_ = ashlar.SleepUnless(context.Background(), 3*shrinkAtClose, s.ended)
 }

@@ -42,6 +42,9 @@ type File struct {
 	lookup sync.RWMutex
 	slots  map[int64]*[pageSlots]uint32 // by chunk; 0 if it has none
 
+	// unwritten has the chunks that have got a slot since Open, and no write.
+	unwritten sync.Map
+
 	// unsettled says that settleLocked has work to do, which must precede any write.
 	unsettled atomic.Bool
 	// releases counts the slots that have lost their chunk. A read that overlaps one is repeated.
@@ -129,8 +132,12 @@ func (f *File) WriteAt(p []byte, off int64) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	if err := f.provide(off/ChunkBytes, (off+int64(len(p))-1)/ChunkBytes+1); err != nil {
+	first, end := off/ChunkBytes, (off+int64(len(p))-1)/ChunkBytes+1
+	if err := f.provide(first, end); err != nil {
 		return 0, err
+	}
+	for chunk := first; chunk < end; chunk++ {
+		f.unwritten.Delete(chunk)
 	}
 	for e := range f.extents(off, int64(len(p))) {
 		if n, err := f.backing.WriteAt(p[e.from:e.to], e.at); err != nil {
@@ -150,12 +157,31 @@ func (f *File) Discard(off, length int64) error {
 	f.table.Lock()
 	defer f.table.Unlock()
 	for chunk := (off + ChunkBytes - 1) / ChunkBytes; chunk < (off+length)/ChunkBytes; chunk++ {
-		if slot := f.slotOf(chunk); slot != 0 {
-			f.publish(chunk, 0)
-			f.releaseLocked(slot)
-		}
+		f.dropLocked(chunk)
 	}
 	return f.settleLocked()
+}
+
+// Trim frees the slots that writers have got in advance, and reports whether there were any. The next change of the
+// file stores that.
+func (f *File) Trim() bool {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	f.table.Lock()
+	defer f.table.Unlock()
+	before := f.used
+	for chunk := range f.unwritten.Range {
+		f.dropLocked(chunk.(int64))
+	}
+	return f.used < before
+}
+
+func (f *File) dropLocked(chunk int64) {
+	if slot := f.slotOf(chunk); slot != 0 {
+		f.publish(chunk, 0)
+		f.releaseLocked(slot)
+		f.unwritten.Delete(chunk)
+	}
 }
 
 func (f *File) punch(off, length int64) error {

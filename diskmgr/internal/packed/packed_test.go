@@ -188,7 +188,7 @@ func againstModel(t *testing.T, otherChunks int64) {
 	}
 	f := open(t, m)
 	for step := uint64(1); step < 1000; step++ {
-		switch i, kind := r.IntN(len(places)-1), r.IntN(10); {
+		switch i, kind := r.IntN(len(places)-1), r.IntN(11); {
 		case kind < 4:
 			values := []uint64{2 * step, 2*step + 1}[:1+i%2]
 			err := write(f, offset(i), values...)
@@ -203,6 +203,8 @@ func againstModel(t *testing.T, otherChunks int64) {
 			}
 		case kind < 8:
 			_ = f.Shrink() // it changes no content, whether it fails or not
+		case kind < 9:
+			f.Trim()
 		case m.Flush() == nil:
 			for i := range places {
 				places[i].later = slices.Clone(places[i].now)

@@ -55,6 +55,7 @@ func (f *File) provide(first, end int64) error {
 	}
 	f.resized = false
 	for i, chunk := range chunks { // only now, so that the flush of any writer covers the entries
+		f.unwritten.Store(chunk, nil)
 		f.publish(chunk, slots[i])
 	}
 	return nil
