@@ -458,6 +458,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.wg.Go(func() { h.roll.Run(run) })
 	h.wg.Go(func() { h.mover.Run(run) })
 	h.wg.Go(func() { h.census.Run(run) })
+	h.wg.Go(func() { h.awaitCopyCheck(run) })
 	h.wg.Go(func() { h.leftover.Run(run) })
 	h.link = replica.NewLink(h.registry.Shards, h.log)
 	m := h.place.Map()

@@ -3,6 +3,7 @@ package moments
 // A directory that was copied file by file while its service ran.
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -24,9 +25,15 @@ func identity(path string) (id [2]int64) {
 	return id
 }
 
+// Declaration is a file by which the operator declares a daemon's disks incomplete. The daemon removes it after Begin.
+const Declaration = "copied-all"
+
 // CopiedInUse reports whether dir was copied file by file while the service ran, or after it had crashed.
 // The next Begin ends that.
 func (s Service) CopiedInUse(dir string) bool {
+	if _, err := os.Stat(filepath.Join(dir, Declaration)); err == nil && s.onDisks {
+		return true
+	}
 	inv, _ := s.readInventory(dir) // the stores report a directory that cannot be read
 	stamps, _ := s.stamps(dir)
 	stamp := inv.Stamp
@@ -44,17 +51,18 @@ func (s Service) CopiedInUse(dir string) bool {
 func (s Service) restoredSince(dir string, began time.Time) bool {
 	files, _ := s.files(dir) // they come and go while the service runs
 	for path := range files {
-		id := identity(filepath.Join(dir, path))
-		created, modified := time.Unix(0, id[0]), time.Unix(0, id[1])
-		if created.After(began) && created.Sub(modified) > clockStepMax {
+		var st unix.Statx_t
+		const times = unix.STATX_BTIME | unix.STATX_MTIME | unix.STATX_CTIME
+		if unix.Statx(unix.AT_FDCWD, filepath.Join(dir, path), 0, times, &st) != nil || st.Mask&times != times {
+			continue
+		}
+		// A clock that is set back takes the time of the last change with it.
+		if st.Btime.Sec > began.Unix() && min(st.Btime.Sec, st.Ctime.Sec) > st.Mtime.Sec+1 {
 			return true
 		}
 	}
 	return false
 }
-
-// clockStepMax allows for a clock that was corrected.
-const clockStepMax = time.Second
 
 // UncheckedCopy is like CopiedInUse, but stays true through starts and stops until CopyChecked.
 func (s Service) UncheckedCopy(dir string) bool {
@@ -62,7 +70,7 @@ func (s Service) UncheckedCopy(dir string) bool {
 	return inv.Unchecked || s.CopiedInUse(dir)
 }
 
-// CopyChecked records that a recovery has reported what the copy lacks.
+// CopyChecked records that a data check has found what the copy lacks.
 func (s Service) CopyChecked(dir string) error {
 	inv, err := s.readInventory(dir)
 	if err != nil || !inv.Unchecked {

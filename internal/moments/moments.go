@@ -49,7 +49,7 @@ type inventory struct {
 	Identity [2]int64  `json:"identity"`
 	Time     time.Time `json:"time"`
 	Stopped  bool      `json:"stopped"`
-	// Unchecked says that a run has begun on a copy that was in use, and that no recovery has ended since.
+	// Unchecked says that a run has begun on a copy that was in use, and that no data check has ended since.
 	Unchecked bool `json:"unchecked,omitempty"`
 	// Files has the length of each.
 	Files map[string]int64 `json:"files,omitempty"`

@@ -140,7 +140,7 @@ func (b *backup) saveUnderLoad(t *testing.T, save *exec.Cmd, s3 *minio.Client, r
 	proceed, err := save.StdinPipe()
 	check(t, err)
 	if b.program.name == tableFirst {
-		startAndCompact(t, save, s3)
+		b.startAndCompact(t, save, s3)
 	} else {
 		check(t, save.Start())
 	}
@@ -179,7 +179,7 @@ func causeCheckpoints(t *testing.T, s3 *minio.Client) {
 }
 
 // startAndCompact leaves the open segments mostly dead, once the program has printed a line.
-func startAndCompact(t *testing.T, save *exec.Cmd, s3 *minio.Client) {
+func (b *backup) startAndCompact(t *testing.T, save *exec.Cmd, s3 *minio.Client) {
 	printed, err := save.StdoutPipe()
 	check(t, err)
 	check(t, save.Start())
@@ -191,7 +191,14 @@ func startAndCompact(t *testing.T, save *exec.Cmd, s3 *minio.Client) {
 			t.Error(err)
 		}
 	}
-	time.Sleep(20 * time.Second) // for the trash and the compactor
+	for began := time.Now(); time.Since(began) < waitMax; time.Sleep(time.Second) {
+		var file syscall.Stat_t
+		check(t, syscall.Stat(b.source.volume+"/disks/ashlar.disk", &file))
+		if file.Blocks*512 < 60*ashlar.MiB {
+			return
+		}
+	}
+	t.Error("nothing was compacted")
 }
 
 // runRecover runs the command on a stopped volume, and again with the flag that it asks for.
@@ -230,6 +237,9 @@ func (b *backup) restoreTo(t *testing.T, volume string) {
 	said, code := runRecover(t, s)
 	// A rejected copy must stay so. If the operator insists, it may lack any object, but must have no wrong one.
 	rejected := b.running && code == 3 && strings.Contains(said, "this copy is rejected")
+	if b.program.name == tableFirst && len(before) == 0 && code == 3 {
+		t.Fatal("the copy was rejected, although it has its metadata store")
+	}
 	if rejected {
 		if again, code := runRecover(t, s, "--accept-data-loss"); code != 3 || !strings.Contains(again, "this copy is rejected") {
 			t.Fatalf("the second run has the exit code %d", code)

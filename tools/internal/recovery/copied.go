@@ -38,5 +38,9 @@ func (r *Run) doubtCopy(f *Findings) error {
 	if !slices.ContainsFunc(f.Shards, func(sh Shard) bool { return !sh.hasReplica }) {
 		return nil
 	}
-	return r.RejectCopy("its metadata store cannot be used", "restore another backup to an empty volume or directory")
+	cause := "its metadata store cannot be used"
+	if f.listAgain == nil {
+		cause += " without the placement member's directory, which is missing or damaged"
+	}
+	return r.RejectCopy(cause, "restore another backup to an empty volume or directory")
 }
