@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"ashlar"
 	"ashlar/placement/topology"
@@ -51,28 +52,30 @@ func TestPiecesAreFoundOnAnyDisk(t *testing.T) {
 
 // TestBrokenObjectIsSearchedForOnce however often and by how many it is read.
 func TestBrokenObjectIsSearchedForOnce(t *testing.T) {
-	k := newCluster(t, 14)
-	ext := k.write(t, "k", randomBytes(1_000_000, 1))
-	k.settled(t, 12)
-	for _, d := range k.disks[:5] {
-		d.mu.Lock()
-		clear(d.pieces)
-		d.mu.Unlock()
-	}
-	var all sync.WaitGroup
-	for range 8 {
-		all.Go(func() {
-			for range 10 {
-				if _, err := k.read("k", 0, 1_000_000, ext); !ashlar.Is(err, ashlar.Unavailable) {
-					t.Errorf("got %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, 14)
+		ext := k.write(t, "k", randomBytes(1_000_000, 1))
+		k.settled(t, 12)
+		for _, d := range k.disks[:5] {
+			d.mu.Lock()
+			clear(d.pieces)
+			d.mu.Unlock()
+		}
+		var all sync.WaitGroup
+		for range 8 {
+			all.Go(func() {
+				for range 10 {
+					if _, err := k.read("k", 0, 1_000_000, ext); !ashlar.Is(err, ashlar.Unavailable) {
+						t.Errorf("got %v", err)
+					}
 				}
-			}
-		})
-	}
-	all.Wait()
-	if n := k.disks[13].looks.Load(); n > 2 { // two if it took longer than a result stands
-		t.Errorf("80 reads asked %d times", n)
-	}
+			})
+		}
+		all.Wait()
+		if n := k.disks[13].looks.Load(); n > 2 { // two if it took longer than a result stands
+			t.Errorf("80 reads asked %d times", n)
+		}
+	})
 }
 
 // TestSearchEndsWithItsCaller: disks that hang hold nobody up for long.
