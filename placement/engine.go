@@ -22,6 +22,7 @@ import (
 	"go.uber.org/zap"
 
 	"ashlar"
+	"ashlar/internal/webproxy"
 	"ashlar/placement/internal/etcdprivate"
 	"ashlar/placement/internal/marks"
 	"ashlar/placement/wire"
@@ -90,8 +91,8 @@ func startEngine(ctx context.Context, cfg *Config, joined []*wire.QuorumMember, 
 	defer starting.Unlock()
 	if !cfg.SharePorts {
 		// The engine would send the traffic between members through a web proxy of the
-		// environment. There is no other setting; nothing here needs a proxy.
-		if err := os.Setenv("NO_PROXY", "*"); err != nil {
+		// environment. There is no other setting.
+		if err := webproxy.DisableForLibraries(); err != nil {
 			return nil, err
 		}
 	}

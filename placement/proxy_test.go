@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/memorytest"
+	"ashlar/internal/webproxy"
 	"ashlar/placement/client"
 )
 
@@ -79,5 +81,12 @@ func behindProxy(t *testing.T) {
 	}
 	defer engine.Close()
 	defer engine.Server.HardStop()
+	if proxy, err := webproxy.For(httptest.NewRequest("POST", "http://hook.onion/", nil)); proxy == nil || os.Getenv("NO_PROXY") != "" {
+		t.Errorf("beside a member, webhooks get the proxy %v (%v), and child processes NO_PROXY=%s", proxy, err, os.Getenv("NO_PROXY"))
+	}
+	webproxy.Exempt("http://own.onion:9000")
+	if proxy, _ := webproxy.For(httptest.NewRequest("PUT", "http://own.onion:9000/bucket", nil)); proxy != nil {
+		t.Error("the process reaches its own gateway through the proxy")
+	}
 	<-ctx.Done() // it looks for p2 meanwhile
 }

@@ -31,6 +31,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/webproxy"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/textfile"
@@ -99,6 +100,7 @@ func New(cfg Config) (*Vault, error) {
 		return nil, ashlar.E(op, "ca-file", ashlar.Invalid, err)
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.Proxy = webproxy.For
 	transport.TLSClientConfig, transport.MaxIdleConnsPerHost = roots, 16
 	return &Vault{
 		cfg: cfg, base: strings.TrimSuffix(u.String(), "/") + "/v1/" + strings.Trim(cfg.Mount, "/") + "/",

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strings"
 
+	"ashlar/internal/webproxy"
 	"ashlar/placement/alert"
 )
 
@@ -63,7 +64,7 @@ func (d destination) sendRequest(ctx context.Context, transport http.RoundTrippe
 		return err
 	}
 	if transport == nil {
-		transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: d.tlsConfig(), DisableKeepAlives: true}
+		transport = &http.Transport{Proxy: webproxy.For, TLSClientConfig: d.tlsConfig(), DisableKeepAlives: true}
 	}
 	// A redirect would turn the POST into a GET, which succeeds without a message.
 	client := http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}

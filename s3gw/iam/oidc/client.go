@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/oauth2"
 
+	"ashlar/internal/webproxy"
 	"ashlar/s3gw/trust"
 )
 
@@ -53,7 +54,7 @@ type Client struct {
 func NewClient(cfg ClientConfig, now func() time.Time) *Client {
 	c := &Client{cfg: cfg, verifier: New([]string{cfg.Issuer}, now)}
 	c.verifier.client.Timeout = 0 // each call has a deadline
-	c.verifier.client.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg.TLS, IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 8}
+	c.verifier.client.Transport = &http.Transport{Proxy: webproxy.For, TLSClientConfig: cfg.TLS, IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 8}
 	return c
 }
 

@@ -37,6 +37,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"ashlar/internal/webproxy"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/trust"
 )
@@ -90,7 +91,10 @@ func CheckURL(text string) error {
 
 // New returns a Verifier of the tokens of these providers, whose URLs CheckURL accepts.
 func New(urls []string, now func() time.Time) *Verifier {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.Proxy = webproxy.For
 	v := &Verifier{now: now, issuers: map[string]*issuer{}, client: &http.Client{
+		Transport:     transport,
 		Timeout:       fetchMax,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return errors.New("the provider responds with a redirect") },
 	}}

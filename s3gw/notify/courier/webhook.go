@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"ashlar/internal/webproxy"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/trust"
 )
@@ -53,7 +54,7 @@ func webhookClient(c *Config) (connect, error) {
 		Transport: &http.Transport{
 			DialContext: dial, TLSClientConfig: roots, TLSHandshakeTimeout: SendTimeout,
 			MaxConnsPerHost: webhookConns, MaxIdleConnsPerHost: webhookConns, IdleConnTimeout: time.Minute,
-			Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true,
+			Proxy: webproxy.For, ForceAttemptHTTP2: true,
 			HTTP2: &http.HTTP2Config{SendPingTimeout: pingEvery, PingTimeout: pingWait},
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

@@ -22,6 +22,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr"
+	"ashlar/internal/webproxy"
 	"ashlar/placement"
 	"ashlar/placement/client"
 	"ashlar/placement/pki"
@@ -330,7 +331,8 @@ func GatewayReady(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	resp, err := http.DefaultClient.Do(req)
+	direct := http.Client{Transport: &http.Transport{DisableKeepAlives: true}} // without a proxy
+	resp, err := direct.Do(req)
 	if err != nil {
 		return err
 	}
@@ -365,6 +367,7 @@ func (c *container) awaitGateway(ctx context.Context) error {
 }
 
 func (c *container) rootClient() signed.Client {
+	webproxy.Exempt(c.endpoint())
 	return signed.Client{Endpoint: c.endpoint(), Keys: signed.Keys{AccessKey: c.env.accessKey, SecretKey: c.env.secret, Region: cmp.Or(c.gateway.Region, "us-east-1")}}
 }
 
