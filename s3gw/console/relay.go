@@ -76,6 +76,7 @@ func (v *visit) send(q request, w http.ResponseWriter) {
 	r.Method, r.Host, r.URL = q.method, relayHost, &u
 	maps.Copy(r.Header, q.header)
 	r.Header.Set("User-Agent", v.r.UserAgent())
+	r.Header.Set(s3.VerbatimKeys, "true")
 	r.Body, r.ContentLength = v.r.Body, v.r.ContentLength
 	if q.bodySHA256 == nil {
 		sum := sha256.Sum256(q.doc)

@@ -61,6 +61,10 @@ func ParseBucket(name string) (Bucket, error) {
 	return Bucket(name), nil
 }
 
+// VerbatimKeys is a request header. If it is true and signed, a gateway with MinIO's answers keeps the
+// leading slashes of the request's object keys.
+const VerbatimKeys = "X-Ashlar-Verbatim-Keys"
+
 // ParseKey judges an object key.
 func ParseKey(key string) (Key, error) {
 	switch {

@@ -172,6 +172,10 @@ func ParseVersioning(doc []byte) (store.Versioning, error) {
 	for _, c := range root.children {
 		v, err := c.value()
 		switch {
+		case c.name == "ExcludeFolders" && v == "false":
+		case c.name == "ExcludeFolders", c.name == "ExcludedPrefixes", c.name == "PurgeOnDelete":
+			return "", E(NotImplemented, "MinIO's "+c.name+" is not supported: versioning applies to the entire bucket. "+
+				"Use a lifecycle rule with NoncurrentVersionExpiration for those objects.")
 		case err != nil:
 			return "", err
 		case c.name == "Status" && state == "":

@@ -25,6 +25,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ashlar/internal/webproxy"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
 )
@@ -83,6 +84,10 @@ func (c *Client) Request(ctx context.Context, call Call) (*http.Request, error) 
 			r.Header.Add(name, value)
 		}
 	}
+	mayHaveSlash := strings.HasPrefix(call.Key, "/") || call.Query.Has("delete") || r.Header.Get("X-Amz-Copy-Source") != ""
+	if mayHaveSlash && r.Header.Get(s3.VerbatimKeys) == "" { // callers take their keys from listings
+		r.Header.Set(s3.VerbatimKeys, "true")
+	}
 	if c.Token != "" {
 		r.Header.Set("X-Amz-Security-Token", c.Token)
 	}
@@ -138,7 +143,7 @@ func NewHTTP(trust *tls.Config, idle int, stall time.Duration) *http.Client {
 	return &http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			Proxy: http.ProxyFromEnvironment, DialContext: dial, TLSClientConfig: trust, TLSHandshakeTimeout: connectTimeout,
+			Proxy: webproxy.For, DialContext: dial, TLSClientConfig: trust, TLSHandshakeTimeout: connectTimeout,
 			MaxIdleConnsPerHost: idle, IdleConnTimeout: 15 * time.Second, ExpectContinueTimeout: time.Second,
 		},
 	}

@@ -21,7 +21,7 @@ func appendCanonical(b []byte, r *http.Request, q s3.Query, c *claim, path strin
 	}
 	b = append(b, path...)
 	b = append(b, '\n')
-	b = appendQuery(b, q, c.presigned)
+	b = appendQuery(b, q, c)
 	b = append(b, '\n')
 	for rest := c.signedHeaders; rest != ""; {
 		var name string
@@ -60,7 +60,7 @@ func (c *claim) headerInQuery(r *http.Request, q s3.Query, name string) (string,
 
 // appendQuery appends the parameters escaped and sorted by escaped name and
 // value; a presigned request leaves its signature out.
-func appendQuery(b []byte, q s3.Query, presigned bool) []byte {
+func appendQuery(b []byte, q s3.Query, c *claim) []byte {
 	switch len(q) {
 	case 0:
 		return b
@@ -70,14 +70,18 @@ func appendQuery(b []byte, q s3.Query, presigned bool) []byte {
 	pairs := make([][]byte, 0, len(q))
 	flat := make([]byte, 0, 512)
 	for _, p := range q {
-		if presigned && p.Name == "X-Amz-Signature" {
+		if c.presigned && p.Name == "X-Amz-Signature" {
 			continue
 		}
 		start := len(flat)
 		flat = appendParam(flat, p)
 		pairs = append(pairs, flat[start:len(flat):len(flat)])
 	}
-	slices.SortFunc(pairs, compareParams)
+	if c.valuesAsSent {
+		slices.SortStableFunc(pairs, compareNames)
+	} else {
+		slices.SortFunc(pairs, compareParams)
+	}
 	for i, p := range pairs {
 		if i > 0 {
 			b = append(b, '&')
@@ -96,11 +100,14 @@ func appendParam(b []byte, p s3.Param) []byte {
 // compareParams orders by name, then by value: "a=…" before "a-b=…" although
 // '=' sorts behind '-'.
 func compareParams(x, y []byte) int {
-	i, j := bytes.IndexByte(x, '='), bytes.IndexByte(y, '=')
-	if c := bytes.Compare(x[:i], y[:j]); c != 0 {
+	if c := compareNames(x, y); c != 0 {
 		return c
 	}
-	return bytes.Compare(x[i:], y[j:])
+	return bytes.Compare(x, y)
+}
+
+func compareNames(x, y []byte) int {
+	return bytes.Compare(x[:bytes.IndexByte(x, '=')], y[:bytes.IndexByte(y, '=')])
 }
 
 // appendHeader appends the value of a signed header: trimmed, runs of spaces

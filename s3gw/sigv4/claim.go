@@ -23,6 +23,7 @@ type claim struct {
 	until                   time.Time       // the end of its life, if presigned
 	payload                 string          // the x-amz-content-sha256 that was signed
 	blank                   func(rune) bool // one of otherBlanks, nil for the specification's
+	valuesAsSent            bool            // the values of a repeated parameter are not sorted, as by MinIO's SDKs
 
 	// Of Signature Version 2, which has no region, no service and no list of headers.
 	version2 bool

@@ -22,10 +22,11 @@ type Signer struct {
 	Token string
 }
 
-// Sign gives r the query q and signs its host and x-amz-* headers for a service, "s3" or "iam".
-// bodySHA256 is the digest of the body.
+// Sign gives r the query q and signs its host, its x-amz-* headers and s3.VerbatimKeys for a service,
+// "s3" or "iam". bodySHA256 is the digest of the body.
 func (s Signer) Sign(r *http.Request, q s3.Query, service string, bodySHA256 []byte, now time.Time) {
-	s.sign(r, q, service, &claim{payload: hex.EncodeToString(bodySHA256)}, isAmz, now)
+	signs := func(name string) bool { return isAmz(name) || name == s3.VerbatimKeys }
+	s.sign(r, q, service, &claim{payload: hex.EncodeToString(bodySHA256)}, signs, now)
 }
 
 // SignAll is Sign for any store: it signs every header but User-Agent, which proxies change. payload is
@@ -54,7 +55,7 @@ func (s Signer) sign(r *http.Request, q s3.Query, service string, c *claim, sign
 	}
 	slices.Sort(names)
 	c.signedHeaders = strings.Join(names, ";")
-	r.URL.RawQuery = string(appendQuery(nil, q, false))
+	r.URL.RawQuery = string(appendQuery(nil, q, c))
 	r.Header.Set("Authorization", fmt.Sprintf("%s Credential=%s/%s, SignedHeaders=%s, Signature=%s",
 		algorithm, s.AccessKey, scope, c.signedHeaders, s.signature(r, q, c, stamp, scope)))
 }
@@ -72,7 +73,7 @@ func (s Signer) Presign(u url.URL, q s3.Query, now time.Time, valid time.Duratio
 	}
 	c := &claim{presigned: true, signedHeaders: "host", payload: "UNSIGNED-PAYLOAD"}
 	signature := s.signature(&http.Request{Method: http.MethodGet, Host: u.Host, URL: &u}, q, c, stamp, scope)
-	u.RawQuery = string(appendQuery(nil, q, true)) + "&X-Amz-Signature=" + signature
+	u.RawQuery = string(appendQuery(nil, q, c)) + "&X-Amz-Signature=" + signature
 	return u.String()
 }
 

@@ -123,6 +123,8 @@ type Auth struct {
 	// Version2 says that the request is signed with Signature Version 2, or the policy of
 	// a form with the HMAC-SHA1 of its days.
 	Version2 bool
+	// SignedHeaders are the names that Signature Version 4 covers, separated by semicolons.
+	SignedHeaders string
 	// Time is when the request was signed, zero if that is not known: of what is presigned
 	// with version 2, and of forms that are signed with it.
 	Time time.Time
@@ -281,7 +283,7 @@ func (v *Verifier) judge(r *http.Request, q s3.Query, c *claim, payload Payload,
 		}
 	}
 	a := &Auth{AccessKey: c.accessKey, Account: found.Account, Holder: found.Holder, Service: c.service, Region: c.region, Presigned: c.presigned,
-		Version2: c.version2, Time: c.time, Payload: payload, token: token, found: found, until: c.until}
+		SignedHeaders: c.signedHeaders, Version2: c.version2, Time: c.time, Payload: payload, token: token, found: found, until: c.until}
 	if a.Payload.Signed() {
 		a.Payload.key, a.Payload.stamp, a.Payload.scope, a.Payload.seed = key, c.stamp, c.scope(), c.signature
 	}
@@ -309,6 +311,11 @@ func (v *Verifier) signedWith(secret string, r *http.Request, q s3.Query, c *cla
 		good = v.matches(r, signed)
 	}
 	c.blank = nil
+	if !good && len(q) > 1 {
+		c.valuesAsSent = true
+		good = v.matches(r, signed)
+		c.valuesAsSent = false
+	}
 	if good {
 		v.keys.keep(name, key)
 	}
