@@ -22,6 +22,7 @@ const evaluatedActions = `
 	s3:PutInventoryConfiguration s3:PutLifecycleConfiguration s3:PutMetricsConfiguration s3:PutObject s3:PutObjectAcl
 	s3:PutObjectLegalHold s3:PutObjectRetention s3:PutObjectTagging s3:PutObjectVersionAcl s3:PutObjectVersionTagging
 	s3:PutReplicationConfiguration s3:ReplicateDelete s3:ReplicateObject s3:TagResource s3:UntagResource
+	s3:ForceDeleteBucket s3:ListenBucketNotification
 	ashlar:GetAuditLog ashlar:ManageAuditLog
 	ashlar:GetBucketChanges ashlar:SetBucketChanges
 	ashlar:SearchBucket ashlar:SetBucketSearch

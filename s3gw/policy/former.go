@@ -1,9 +1,6 @@
 package policy
 
-import (
-	"slices"
-	"strings"
-)
+import "slices"
 
 // A denial that names a user still applies after an identity provider has renamed the user. A
 // permission does not, and neither does an exception from a denial.
@@ -28,7 +25,7 @@ func (r *Request) formerly(key string, holds func(*Request) bool) bool {
 			case key == "aws:principalarn":
 				return []string{arn}
 			case slices.Contains(nameKeys, key):
-				return []string{arn[strings.LastIndexByte(arn, '/')+1:]}
+				return []string{lastSegment(arn)}
 			}
 			return r.values(key)
 		}

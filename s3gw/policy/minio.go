@@ -79,7 +79,7 @@ func (b *builder) minioStatement(o object) (s minioStatement, err error) {
 		case "Effect":
 			effect, _ = m.value.(string)
 		case "Principal":
-			if s.principals, err = b.principals(m.value); err == nil && (!s.principals.everybody || len(s.principals.arns)+len(s.principals.accounts) > 0) {
+			if s.principals, err = b.principals(m.value); err == nil && (!s.principals.everybody || len(s.principals.arns)+len(s.principals.accounts)+len(s.principals.userNames) > 0) {
 				err = errors.New("with the version MinIO, a bucket policy applies only to anonymous requests: the principal must be *")
 			}
 		case "Action", "NotAction":
@@ -121,7 +121,7 @@ func (b *builder) minioStatement(o object) (s minioStatement, err error) {
 	return s, nil
 }
 
-// minioActions are the actions that MinIO shares with AWS, and those that it asks for in place of AWS's.
+// minioActions are the actions that both MinIO and the gateway ask for, and those that MinIO asks for in place of AWS's.
 var minioActions = func() map[string]string {
 	m := map[string]string{}
 	for name := range words(`AbortMultipartUpload BypassGovernanceRetention CreateBucket DeleteBucket DeleteBucketPolicy DeleteObject
@@ -130,7 +130,8 @@ var minioActions = func() map[string]string {
 		GetObjectLegalHold GetObjectRetention GetObjectTagging GetObjectVersionAttributes GetReplicationConfiguration ListAllMyBuckets
 		ListBucket ListBucketMultipartUploads ListBucketVersions ListMultipartUploadParts PutBucketCors PutBucketNotification
 		PutBucketObjectLockConfiguration PutBucketTagging PutBucketVersioning PutEncryptionConfiguration PutLifecycleConfiguration
-		PutObject PutObjectLegalHold PutObjectRetention PutObjectTagging PutReplicationConfiguration ReplicateDelete ReplicateObject`) {
+		PutObject PutObjectLegalHold PutObjectRetention PutObjectTagging PutReplicationConfiguration ReplicateDelete ReplicateObject
+		ForceDeleteBucket ListenBucketNotification`) {
 		m["s3:"+name] = "s3:" + name
 	}
 	// MinIO lacks it, but it limits s3:PutBucketPolicy, and so must not follow from that.
@@ -281,8 +282,8 @@ func (s *statement) withholdsAdmin(r *Request) bool {
 }
 
 // minioOnly are the actions that MinIO accepts in a policy besides those of minioActions.
-var minioOnly = words(`s3:DeleteBucketCors s3:DeleteObjectVersion s3:DeleteObjectVersionTagging s3:ForceDeleteBucket s3:GetBucketPolicy
-	s3:GetObjectVersion s3:GetObjectVersionForReplication s3:GetObjectVersionTagging s3:HeadBucket s3:ListenBucketNotification
+var minioOnly = words(`s3:DeleteBucketCors s3:DeleteObjectVersion s3:DeleteObjectVersionTagging s3:GetBucketPolicy
+	s3:GetObjectVersion s3:GetObjectVersionForReplication s3:GetObjectVersionTagging s3:HeadBucket
 	s3:ListenNotification s3:PutBucketPolicy s3:PutObjectFanOut s3:PutObjectVersionTagging s3:ReplicateTags
 	s3:ResetBucketReplicationState s3:RestoreObject`)
 

@@ -62,7 +62,7 @@ func Parse(doc []byte, kind Kind, bucket string) (*Policy, error) {
 
 // ParseMinIO is Parse for documents that may have MinIO's forms too: the element ID, and
 // statements without a resource about MinIO's own services, which allow nothing
-// here. Stored documents are read with it, whichever gateway accepted them.
+// here, and those of minioforms.go. Stored documents are read with it, whichever gateway accepted them.
 func ParseMinIO(doc []byte, kind Kind, bucket string) (*Policy, error) {
 	return builder{kind: kind, bucket: bucket, minio: true}.parse(doc)
 }
@@ -165,6 +165,8 @@ type builder struct {
 	kind   Kind
 	bucket string
 	minio  bool
+	// minioForms is set by acceptMinIOForm.
+	minioForms bool
 	// variables is nil in a document without them.
 	variables func(name string) bool
 }
@@ -205,7 +207,7 @@ func (b *builder) policy(members object) (*Policy, error) {
 	if o, one := statements.(object); one {
 		list, ok = []any{o}, true
 	}
-	if ok && len(list) == 0 {
+	if ok && len(list) == 0 && !b.acceptMinIOForm() {
 		return nil, errors.New("Could not parse the policy: Statement is empty!")
 	}
 	if !ok {
@@ -221,12 +223,13 @@ func (b *builder) policy(members object) (*Policy, error) {
 		if err != nil {
 			return nil, err
 		}
-		if sid != "" && sids[sid] {
+		if sid != "" && sids[sid] && !b.acceptMinIOForm() {
 			return nil, fmt.Errorf("statement ids (Sid) must be unique: %q", sid)
 		}
 		sids[sid] = true
 		p.statements = append(p.statements, *s)
 	}
+	p.minioForms = b.minioForms
 	return p, nil
 }
 
@@ -332,7 +335,9 @@ func (b *builder) principals(v any) (*principals, error) {
 			return nil, errInvalidPrincipal
 		}
 		for _, name := range names {
-			if !p.add(m.name, name, b.kind) {
+			if m.name == "AWS" && strings.HasPrefix(name, userWithoutAccount) && !strings.ContainsAny(name, "*?") && b.acceptMinIOForm() {
+				p.userNames = append(p.userNames, lastSegment(name))
+			} else if !p.add(m.name, name, b.kind) {
 				return nil, errInvalidPrincipal
 			}
 		}
@@ -412,7 +417,9 @@ func (b *builder) actions(v any) (out []pattern, unknown string, err error) {
 	for i, name := range names {
 		service, action, ok := strings.Cut(lower(name), ":")
 		valid := name == "*" || name == "*:*" && b.kind == Identity || ok && action != "" && isService(service)
-		if service == "s3" && !knownAction(name) {
+		if b.kind == Bucket && isMinIOAction(name) {
+			valid = valid && b.acceptMinIOForm()
+		} else if service == "s3" && !knownAction(name) {
 			valid, unknown = valid && b.kind == Identity, name
 		}
 		switch b.kind {

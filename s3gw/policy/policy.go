@@ -20,6 +20,7 @@
 //	explain.go    which statements apply to a request    folders.go    the folders that a policy names
 //	public.go     whether a bucket policy makes a bucket public    intersect.go    what two documents both allow
 //	minio.go      documents that keep MinIO's rules    minioconditions.go    their conditions
+//	minioforms.go what MinIO accepts in a bucket policy, and AWS does not
 package policy
 
 import (
@@ -92,6 +93,7 @@ type Policy struct {
 	statements []statement
 	minio      *minioPolicy // in place of statements
 	observer   func(Match)  // nil, except in the result of Observed
+	minioForms bool
 }
 
 type statement struct {
@@ -134,7 +136,7 @@ func (s *statement) judge(r *Request) Decision {
 	if s.principals != nil {
 		if d = s.principals.match(&r.Principal); s.notPrincipals {
 			d = map[bool]Decision{true: Allow, false: None}[d == None]
-		} else if s.deny && s.principals.namesFormerly(&r.Principal) {
+		} else if s.deny && (s.principals.namesFormerly(&r.Principal) || s.principals.namesWithoutAccount(&r.Principal)) {
 			d = Allow
 		}
 	}
@@ -203,6 +205,7 @@ type principals struct {
 	everybody bool
 	accounts  map[string]bool // ids of accounts, canonical or not
 	arns      map[string]bool
+	userNames []string // from ARNs without an account
 }
 
 // match says how a principal is named: not at all, through its account, or itself.
