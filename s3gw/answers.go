@@ -25,7 +25,6 @@ import (
 //	a checksum that is none          BadDigest instead of InvalidRequest
 //	a part number beyond the last    400 InvalidPart instead of 416 InvalidPartNumber
 //	X-Amz-Expires out of bounds      403 AccessDenied instead of 400
-//	x-amz-copy-source                has a plus for a plus, not for a blank
 //	a wrong key of SSE-C             400 InvalidRequest instead of 403 AccessDenied
 //	CompleteMultipartUpload of nothing MalformedXML instead of InvalidRequest
 //	CompleteMultipartUpload of SSE-C needs the customer's key if parts have checksums
@@ -40,12 +39,16 @@ import (
 //	policies                         may have ID, and statements for admin: and kms: without a resource
 //	/minio/health/…                  live, ready, cluster and cluster/read are health checks
 //	/minio/admin/…                   is the API of mc admin: see package minioadmin
+//	CreateBucket of one's own        BucketAlreadyOwnedByYou in every region
+//	keys with a leading slash        lose it: see miniokeys.go
+//	its own headers and parameters   see minioextensions.go
 //	AssumeRole                       needs no role
 //	response-* parameters            need no credentials
 //
 // Both:
 //
 //	user metadata                    is stored and answered as it was sent, without RFC 2047
+//	x-amz-copy-source                has a plus for a plus, not for a blank
 //	listings                         take an empty encoding-type
 //	CompleteMultipartUpload          has a composite checksum also where those of the parts are not listed
 const (

@@ -263,6 +263,9 @@ func (c *call) demand(r *right) error {
 	reason := c.auditLogDenial(r.action)
 	if a := c.known[r.bucket]; a != nil && a.Owner == c.who.Account.Canonical { // strangers do not learn what the bucket is
 		reason, _ = c.auditDenial(a, r) // without a reason it is still denied
+		if reason == "" {
+			reason = c.explainBucketDenial(a, r)
+		}
 		if a.Setting(store.SettingKept) != nil {
 			reason = "This bucket is the copy of one that was deleted at the other site. Only the root keys of its account and of the cluster have access."
 		}

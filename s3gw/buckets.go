@@ -140,9 +140,14 @@ func createBucket(c *call) error {
 		return err
 	}
 	err = c.s.backend.CreateBucketWith(c.ctx, c.auth.Account, string(c.bucket), region, opt)
-	// AWS's oldest region answers 200 when you make your own bucket again, the others do not.
+	// AWS's oldest region answers 200 when you make your own bucket again, the others and MinIO do not.
 	// But it does not put tags on a bucket that is there.
-	if errors.Is(err, store.ErrBucketOwned) && c.s.region == usEast1 && len(tags) == 0 && (location == "" || location == usEast1) {
+	repeatable := !c.s.minio && c.s.region == usEast1 && (location == "" || location == usEast1)
+	if c.isTrue(forceCreateHeader) {
+		existing := c.known[c.bucket]
+		repeatable = !opt.Locked || existing != nil && existing.ObjectLock
+	}
+	if errors.Is(err, store.ErrBucketOwned) && repeatable && len(tags) == 0 {
 		err = c.sameOnRGW(opt.Settings)
 	}
 	if err != nil {
@@ -212,6 +217,11 @@ func headBucket(c *call) error {
 }
 
 func deleteBucket(c *call) error {
+	if c.isTrue(forceDeleteHeader) {
+		if err := c.purgeBucket(); err != nil {
+			return err
+		}
+	}
 	remove := c.s.backend.DeleteBucket
 	if c.header(replicator.SpareUploadsHeader) != "" && c.s.replicas != nil {
 		remove = c.s.replicas.DeleteUnusedBucket

@@ -49,6 +49,10 @@ var (
 	}
 )
 
+func isPerObject(header string) bool {
+	return slices.ContainsFunc(perObjectHeaders, func(prefix string) bool { return strings.HasPrefix(header, prefix) })
+}
+
 func bulkWrite(c *call) error {
 	results, err := c.writeAll()
 	if err != nil {
@@ -86,10 +90,8 @@ func (c *call) writeAll() ([]bulk.Result, error) {
 	if err != nil {
 		return nil, s3.E(s3.InvalidRequest, "The bulk write is invalid: "+err.Error()+".")
 	}
-	auth := *c.auth
-	auth.Payload = sigv4.Payload{} // it is verified
 	shared, results := store.NewSharedCommits(), make([]bulk.Result, len(objects))
-	each(len(objects), bulkWritesAtOnce, func(i int) { results[i] = c.writeOne(shared, &auth, &objects[i]) })
+	each(len(objects), bulkWritesAtOnce, func(i int) { results[i] = c.writeOne(shared, &objects[i]).bulkResult() })
 	return results, nil
 }
 
@@ -98,18 +100,20 @@ func (c *call) checkEnvelope() error {
 		return s3.E(s3.AccessDenied, "A bulk write needs an Authorization header that signs its body, because the keys and headers are in it.")
 	}
 	for name := range c.r.Header {
-		if slices.ContainsFunc(perObjectHeaders, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
+		if isPerObject(name) {
 			return s3.E(s3.InvalidRequest, "In a bulk write, give the header "+strings.ToLower(name)+" to each object.")
 		}
 	}
 	return nil
 }
 
-func (c *call) writeOne(shared *store.SharedCommits, auth *sigv4.Auth, o *bulk.Object) bulk.Result {
-	w := headersOnly{}
+// writeOne returns the finished call of an object.
+func (c *call) writeOne(shared *store.SharedCommits, o *bulk.Object) *call {
+	auth := *c.auth
+	auth.Payload = sigv4.Payload{} // it is verified
 	one := &call{
-		s: c.s, w: w, r: c.requestFor(o), ctx: c.ctx, id: c.s.newRequestID(), started: time.Now(), client: c.client,
-		auth: auth, who: c.who, bucket: c.bucket, session: c.session, bulk: shared,
+		s: c.s, w: headersOnly{}, r: c.requestFor(o), ctx: c.ctx, id: c.s.newRequestID(), started: time.Now(), client: c.client,
+		auth: &auth, who: c.who, bucket: c.bucket, session: c.session, bulk: shared,
 	}
 	one.watch()
 	defer one.finish()
@@ -117,16 +121,24 @@ func (c *call) writeOne(shared *store.SharedCommits, auth *sigv4.Auth, o *bulk.O
 	c.received.bytes.Add(-one.received.bytes.Load()) // they count once
 	if err != nil {
 		one.fail(err)
-		return bulk.Result{Status: one.failed.Code.Status(), Code: one.failed.Code.String(), Message: one.failed.Text()}
 	}
-	return bulk.Result{Status: one.status, ETag: strings.Trim(strings.Join(w["ETag"], ""), `"`), Version: w.Header().Get("X-Amz-Version-Id")}
+	return one
+}
+
+func (c *call) bulkResult() bulk.Result {
+	if c.failed != nil {
+		return bulk.Result{Status: c.failed.Code.Status(), Code: c.failed.Code.String(), Message: c.failed.Text()}
+	}
+	w := headersOnly(c.w.Header())
+	return bulk.Result{Status: c.status, ETag: strings.Trim(strings.Join(w["ETag"], ""), `"`), Version: w.Header().Get("X-Amz-Version-Id")}
 }
 
 // requestFor returns the request that would have written the object alone.
 func (c *call) requestFor(o *bulk.Object) *http.Request {
+	bucketPath := strings.TrimSuffix(c.r.URL.Path, string(c.key)) // an archive has a key
 	r := &http.Request{
 		Method: http.MethodPut, Proto: c.r.Proto, Host: c.r.Host, Header: o.Header,
-		URL:  &url.URL{Path: strings.TrimSuffix(c.r.URL.Path, "/") + "/" + o.Key, RawQuery: o.Query},
+		URL:  &url.URL{Path: strings.TrimSuffix(bucketPath, "/") + "/" + o.Key, RawQuery: o.Query},
 		Body: io.NopCloser(bytes.NewReader(o.Data)), ContentLength: int64(len(o.Data)),
 	}
 	if r.RequestURI = r.URL.RequestURI(); o.Query != "" {

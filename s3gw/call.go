@@ -37,6 +37,8 @@ type call struct {
 	bucket s3.Bucket // empty for the service
 	key    s3.Key    // empty for the service and buckets
 	route  *route
+	// sourceKey, if set, replaces the key in x-amz-copy-source; see resolveKeys.
+	sourceKey s3.Key
 	// session is what the client has seen; nil until the request is routed.
 	session *store.Session
 	body    *body        // nil where the route takes none

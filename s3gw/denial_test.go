@@ -73,7 +73,7 @@ var coveredBy = map[string]string{
 		PutReplica CreateMultipartUpload UploadPart ListParts CompleteMultipartUpload AbortMultipartUpload`,
 }
 
-const routesWithKeys = `GetBucketChanges SetBucketChanges SearchBucket SetBucketSearch GetBucketReads PutBucketReads
+const routesWithKeys = `ListenBucketNotification GetBucketChanges SetBucketChanges SearchBucket SetBucketSearch GetBucketReads PutBucketReads
 	GetReplicationStatus VerifyReplication PutBucketReplication PutBucketInventoryConfiguration PutBucketLogging PutBucketNotificationConfiguration`
 
 // exporting are documents that send something out of the bucket.

@@ -59,7 +59,7 @@ func (c *call) disclosures() []disclosure {
 	case "TraceRequests", "GetAuditLog", "GetAuditSettings", "SetAuditSettings", "ListAccounts", "ManageAccount", "GetUsage",
 		"GetSiteStatus", "ManageSites", "ReportSites", opSitePeer:
 		return []disclosure{{right: right{action: "s3:ListAllMyBuckets"}}}
-	case "GetBucketChanges", "SearchBucket", "VerifyReplication":
+	case "GetBucketChanges", "SearchBucket", "VerifyReplication", opWatch:
 		return keysUnder(c.bucket, c.query.Value("prefix"))
 	case "GetReplicationStatus": // names the destinations, and the keys that failed
 		return append(keysUnder(c.bucket, ""), disclosure{right: right{action: "s3:GetReplicationConfiguration", bucket: c.bucket}})

@@ -165,6 +165,9 @@ func (c *call) readForm() (*postForm, error) {
 			src.file, f.file = true, p
 			return f, f.expand()
 		}
+		if name == fanOutField {
+			return nil, unsupportedExtension("form field "+name, "Upload the object once, and copy it.")
+		}
 		if name == "" {
 			return nil, s3.E(s3.MalformedPOSTRequest, "A field of the form has no name.")
 		}

@@ -458,7 +458,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	if opt.Keyring != nil {
 		withKeys = opt.Keyring.WhileMatching
 	}
-	watcher := watch(&opt, maps, rows)
+	watcher := newReadyWatcher(&opt, maps, rows)
 	opt.Backend, opt.Maps, opt.Ready = backend, maps, watcher.Ready
 	if accounts, ok := opt.Credentials.(*iam.Static); ok {
 		if root := accounts.Operator(); root != nil && opt.Operator == "" {

@@ -342,8 +342,10 @@ func (c *call) parseBucketPolicy(doc []byte) (*policy.Policy, error) {
 		return nil, s3.E(s3.MalformedPolicy, err.Error())
 	case p.AllowsAllBut():
 		return nil, s3.E(s3.MalformedPolicy, "NotPrincipal must stand with the effect Deny.")
-	case p.IsMinIO() && c.s.maps != nil && !c.s.maps().Supports(topology.Level4):
+	case p.IsMinIO() && !c.s.supports(topology.Level4):
 		return nil, s3.E(s3.InvalidRequest, "Policies with MinIO's rules need feature level 4: complete the upgrade.")
+	case p.HasMinIOForms() && !c.s.supports(topology.Level6):
+		return nil, s3.E(s3.InvalidRequest, "This policy has a form that only MinIO accepts, which needs feature level 6: complete the upgrade.")
 	}
 	if err := p.Check(); err != nil {
 		return nil, s3.E(s3.MalformedPolicy, err.Error())

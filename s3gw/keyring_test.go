@@ -35,7 +35,7 @@ func TestGatewayWithoutTheClustersKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		live, started := cfg.keyringOf(keys), make(chan struct{})
-		watcher := watch(&Options{Keyring: live, Started: func() { close(started) }}, maps, rows)
+		watcher := newReadyWatcher(&Options{Keyring: live, Started: func() { close(started) }}, maps, rows)
 		var work sync.WaitGroup
 		t.Cleanup(work.Wait)
 		for _, run := range []func(context.Context){live.Join(ring.Cluster{Meta: rows, Maps: maps}), watcher.Run} {

@@ -64,6 +64,24 @@ func (c *call) allowedAtMinIO(r right) bool {
 	return c.ownBuckets
 }
 
+// explainBucketDenial returns a message if the bucket's policy denies a signed request, which it would not at MinIO.
+func (c *call) explainBucketDenial(a *access, r *right) string {
+	if !c.s.minio {
+		return ""
+	}
+	var unknown error
+	q := policy.Request{Principal: c.who.Principal(), Action: r.action, Resource: r.resource(), Values: c.conditions(r, &unknown)}
+	if a.policy.Evaluate(&q) != policy.Deny || unknown != nil {
+		return ""
+	}
+	reason := "The bucket policy denies " + r.action + ". Unlike at MinIO, its Deny statements also apply to users and to the root key."
+	q.Principal = policy.Principal{Anonymous: true}
+	if a.policy.Evaluate(&q) == policy.Deny {
+		reason += ` To apply the policy to anonymous requests only, set its "Version" to "` + policy.MinIOVersion + `".`
+	}
+	return reason
+}
+
 // showsBucket reports whether a bucket belongs into the sender's list.
 func (c *call) showsBucket(b *store.Bucket) bool {
 	return !c.ownBuckets || slices.ContainsFunc([]string{"s3:ListBucket", "s3:GetBucketLocation"}, func(action string) bool {

@@ -168,8 +168,8 @@ func (s *Server) shutdown(srv *http.Server) error {
 // probeKey is a row that no shard has.
 var probeKey = []byte("ready?")
 
-// watch returns the watcher that knows whether the gateway of opt can serve.
-func watch(opt *Options, maps func() *topology.Map, rows meta.Store) *ready.Watcher {
+// newReadyWatcher returns the watcher that knows whether the gateway of opt can serve.
+func newReadyWatcher(opt *Options, maps func() *topology.Map, rows meta.Store) *ready.Watcher {
 	c := ready.Config{Maps: maps, Quorum: opt.Quorum, Placement: opt.Placement, First: opt.Started, Log: opt.Log,
 		Shard: func(ctx context.Context, shard ashlar.ShardID) error {
 			if _, err := rows.Get(ctx, shard, probeKey); err != nil && !ashlar.Is(err, ashlar.NotFound) {

@@ -12,7 +12,7 @@
 //	          signature of a POST form is in its fields (form.go): they are read,
 //	          verified and judged here, and take the place of headers
 //	target    bucket and key are parsed once into types, from the host and the
-//	          escaped path; a key is opaque bytes and is never cleaned
+//	          escaped path; a key is opaque bytes and is never cleaned (but see miniokeys.go)
 //	route     (target, method, subresource) is looked up in the table of
 //	          routes.go; what is not in the table is refused, never guessed
 //	authorize every action that the request is, on every resource, is judged by
@@ -43,6 +43,8 @@
 //	               streamguard.go (running streams), auditbucket.go, minioaccess.go (MinIO's rules),
 //	               inquiry.go (the console's questions)
 //	other APIs     query.go (IAM and STS), minioadmin.go (mc admin), s3control.go
+//	MinIO's API    miniokeys.go (leading slashes), minioextensions.go (its headers and parameters),
+//	               miniobatch.go (tar archives), miniopurge.go (forced deletion), miniowatch.go (mc watch)
 //	accounts       accounts.go (the administrator's requests), tenants.go (limits and usage)
 //	objects        read.go (GET and HEAD), write.go (PUT, copy and DELETE), attributes.go, multipart.go,
 //	               completeupload.go, tagging.go, objectlock.go, encryption.go, classes.go, sosapi.go,
@@ -411,6 +413,11 @@ func New(o Options) *Server {
 // that somebody else runs; Serve sets the limits of connections besides.
 func (s *Server) Handler() http.Handler { return http.HandlerFunc(s.serveHTTP) }
 
+// supports reports whether all services have a feature level.
+func (s *Server) supports(level topology.Level) bool {
+	return s.maps == nil || s.maps().Supports(level)
+}
+
 // newRequestID returns 16 digits that no other request of this process has.
 func (s *Server) newRequestID() string {
 	var raw [8]byte
@@ -488,6 +495,9 @@ func (c *call) dispatch() (err error) {
 	if err = c.admitUser(); err != nil {
 		return err
 	}
+	if err = c.checkExtensions(); err != nil {
+		return err
+	}
 	if c.route, err = c.s.routes.find(c); err != nil {
 		return err
 	}
@@ -498,6 +508,9 @@ func (c *call) dispatch() (err error) {
 		return err
 	}
 	if err = c.openSession(); err != nil {
+		return err
+	}
+	if err = c.resolveKeys(); err != nil {
 		return err
 	}
 	c.originate()

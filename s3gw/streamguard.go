@@ -12,7 +12,7 @@ import (
 // policies are cached, so a check usually reads no metadata.
 const guardEvery = 100 * time.Millisecond
 
-// guard ends a streamed response when its reader loses the permission to it.
+// guard ends a streamed response, or a long deletion, when its sender loses the permission to it.
 type guard struct {
 	c     *call
 	outer context.Context // of the call, before and after
@@ -47,7 +47,8 @@ func (g *guard) check() (*call, error) {
 		return nil, err
 	}
 	c := g.c
-	now := &call{s: c.s, r: c.r, ctx: g.ctx, client: c.client, query: c.query, bucket: c.bucket, route: c.route, running: time.Since(c.started)}
+	now := &call{s: c.s, r: c.r, ctx: g.ctx, client: c.client, query: c.query, bucket: c.bucket, key: c.key, route: c.route,
+		id: c.id, started: c.started, running: time.Since(c.started)}
 	var err error
 	if now.auth, err = c.s.verifier.Refresh(g.ctx, c.auth); err == nil {
 		err = now.identifySender()

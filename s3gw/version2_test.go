@@ -79,7 +79,7 @@ func signVersion2(r *http.Request, f form, c testCall) {
 var beyondVersion2 = []string{"TraceRequests", "GetBucketOwnershipControls", "PutBucketOwnershipControls", "DeleteBucketOwnershipControls", "GetBucketPolicyStatus",
 	"GetPublicAccessBlock", "PutPublicAccessBlock", "DeletePublicAccessBlock", "GetBucketReads", "PutBucketReads", "GetObjectAttributes",
 	"GetBucketChanges", "SetBucketChanges", "GetReplicationStatus", "VerifyReplication", "ResyncReplication", "PutReplica",
-	"SearchBucket", "SetBucketSearch", "DryRunBucketChange", "GetImportTarget", "GetImportRecord", "PutImportRecord", opBulkWrite,
+	"SearchBucket", "SetBucketSearch", "DryRunBucketChange", "GetImportTarget", "GetImportRecord", "PutImportRecord", opBulkWrite, opWatch,
 	"GetAuditLog", "GetAuditSettings", "SetAuditSettings",
 	"ListAccounts", "ManageAccount", "GetUsage", "GetSiteStatus", "ManageSites", "ReportSites", opSitePeer,
 	"GetBucketAbac", "PutBucketAbac", "ListBucketIntelligentTieringConfigurations", "DeleteBucketIntelligentTieringConfiguration"}

@@ -16,7 +16,7 @@ func getBucketVersioning(c *call) error {
 		return withBucket(err, c.bucket)
 	}
 	c.identifyBucket(&b)
-	if c.header(s3.IfVersioned) != "" && (c.s.maps == nil || c.s.maps().Supports(topology.Level5)) {
+	if c.header(s3.IfVersioned) != "" && c.s.supports(topology.Level5) {
 		c.w.Header().Set(s3.IfVersioned, "true")
 	}
 	if c.s.sites != nil && c.s.sites.HasStandby() {

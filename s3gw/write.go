@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"ashlar/s3gw/internal/snowball"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -95,6 +96,9 @@ func (c *call) storeBody(w *store.PutRequest, body store.Body) (store.Object, er
 }
 
 func putObject(c *call) error {
+	if c.isTrue(snowball.Header) {
+		return putArchive(c)
+	}
 	w, err := c.newWrite()
 	if err != nil {
 		return err
@@ -109,6 +113,9 @@ func putObject(c *call) error {
 }
 
 func deleteObject(c *call) error {
+	if c.purgesFolder() {
+		return purgeFolder(c)
+	}
 	version, err := c.version()
 	if err != nil {
 		return err
@@ -185,10 +192,15 @@ func deleteObjects(c *call) error {
 		return withBucket(err, c.bucket)
 	}
 	results := make([]deleteResult, len(keys))
+	resolved, failures := c.resolveDeleteKeys(keys)
 	each(len(keys), deletesAtOnce, func(i int) {
-		d, err := c.deleteOne(&keys[i])
+		var d store.Deleted
+		k, err := &resolved[i], failures[i]
+		if err == nil {
+			d, err = c.deleteOne(k)
+		}
 		results[i] = deleteResult{d, s3.Classify(err)}
-		c.auditObject(c.recorded(c.bucket), "s3:DeleteObject", keys[i].Key, cmp.Or(keys[i].VersionID, d.Version), results[i].failure)
+		c.auditObject(c.recorded(c.bucket), "s3:DeleteObject", k.Key, cmp.Or(k.VersionID, d.Version), results[i].failure)
 	})
 	return c.xml(http.StatusOK, func(w *s3.Writer) {
 		w.Begin("DeleteResult")
@@ -275,13 +287,14 @@ func each(n, atOnce int, do func(i int)) {
 	wg.Wait()
 }
 
-// copySource reads x-amz-copy-source. For RGW a plus in it is no blank.
+// copySource reads x-amz-copy-source. For RGW and MinIO a plus in it is no blank.
 func (c *call) copySource() (bucket s3.Bucket, key s3.Key, version string, err error) {
 	source := c.s.withoutOrigin(c.header("X-Amz-Copy-Source"))
-	if c.s.rgw {
+	if c.s.rgw || c.s.minio {
 		source = strings.ReplaceAll(source, "+", "%2B")
 	}
-	return s3.ParseCopySource(source)
+	bucket, key, version, err = s3.ParseCopySource(source)
+	return bucket, cmp.Or(c.sourceKey, key), version, err
 }
 
 // copyOrigin is the scheme and the host of a copy source that is a URL. SDKs escape it.

@@ -1,0 +1,82 @@
+package s3gw
+
+import (
+	"crypto/md5"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+
+	"ashlar/s3gw/bulk"
+	"ashlar/s3gw/internal/snowball"
+	"ashlar/s3gw/s3"
+	"ashlar/s3gw/store"
+)
+
+// putArchive stores the entries of a batch upload of MinIO's SDKs, and not the archive. It writes nothing
+// until the entire body is verified, and succeeds only if every entry was stored.
+func putArchive(c *call) error {
+	if err := c.admitExtension(snowball.Header); err != nil {
+		return err
+	}
+	limits, reserved := c.s.bulks, int64(0)
+	defer func() { limits.bytes.Release(reserved) }()
+	objects, err := snowball.Read(c.body, c.r.Header, func(bytes int64) error {
+		if !limits.bytes.TryAcquire(bytes) {
+			return &s3.Error{Code: s3.SlowDown, RetryAfterSeconds: 1}
+		}
+		reserved += bytes
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if _, err := io.Copy(io.Discard, c.body); err != nil { // its end verifies it
+		return err
+	}
+	if err := limits.running.Acquire(c.ctx, 1); err != nil {
+		return err
+	}
+	defer limits.running.Release(1)
+	if err := c.writeEntries(objects); err != nil {
+		return err
+	}
+	sum, _ := c.body.Sums()
+	c.set("ETag", fmt.Sprintf(`"%x"`, sum))
+	return c.empty(http.StatusOK)
+}
+
+// writeEntries tries all objects, and reports the first failure.
+func (c *call) writeEntries(objects []bulk.Object) error {
+	// Each entry takes its bytes out of the request's count. Unpacked, they can exceed it.
+	defer func() { c.received.bytes.Store(max(0, c.received.bytes.Load())) }()
+	shared, failures := store.NewSharedCommits(), make([]*s3.Error, len(objects))
+	each(len(objects), bulkWritesAtOnce, func(i int) {
+		o := objects[i]
+		o.Header = c.entryHeaders(&o)
+		failures[i] = c.writeOne(shared, &o).failed
+	})
+	first := slices.IndexFunc(failures, func(e *s3.Error) bool { return e != nil })
+	if first < 0 {
+		return nil
+	}
+	e := *failures[first]
+	failures = slices.DeleteFunc(failures, func(e *s3.Error) bool { return e == nil })
+	e.Message = fmt.Sprintf("%d of the archive's %d entries failed, and the others were stored. The first is %.200q: %s",
+		len(failures), len(objects), objects[first].Key, e.Text())
+	return &e
+}
+
+// entryHeaders adds the request's encryption, lock, class, tags and so on to an entry's own headers.
+func (c *call) entryHeaders(o *bulk.Object) http.Header {
+	h := o.Header.Clone()
+	for name, values := range c.r.Header {
+		if isPerObject(name) && !snowball.IsOption(name) && h[name] == nil {
+			h[name] = values
+		}
+	}
+	sum := md5.Sum(o.Data) // a write with a lock needs a digest
+	h.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum[:]))
+	return h
+}

@@ -1,0 +1,59 @@
+package s3gw
+
+import (
+	"ashlar/s3gw/internal/pair"
+	"ashlar/s3gw/internal/watch"
+	"ashlar/s3gw/s3"
+	"ashlar/s3gw/store"
+)
+
+const opWatch = "ListenBucketNotification"
+
+// watchBucket serves `mc watch`.
+func watchBucket(c *call) error {
+	filter, err := watch.ParseFilter(c.query)
+	switch {
+	case err != nil:
+		return err
+	case !c.s.minio:
+		return needsMinIO("parameter " + watch.Parameter)
+	case c.s.feeds == nil:
+		return s3.E(s3.NotImplemented, "The backend of this gateway has no change feed.")
+	}
+	if c.s.sites != nil && c.s.sites.Paired() { // a standby cannot start the feed
+		if err := c.s.sites.Admit(c.ctx, pair.Access{Write: true}); err != nil {
+			return err
+		}
+	}
+	return c.respondWithLines(func(out *lines) error {
+		return watch.Follow(c.ctx, c.s.feeds, string(c.bucket), filter, watchLines{out})
+	})
+}
+
+// watchLines implements watch.Output.
+type watchLines struct{ *lines }
+
+// Event includes the metadata if the watcher may read the object.
+func (w watchLines) Event(e *watch.Event) error {
+	c, err := w.reader()
+	if err != nil {
+		return err
+	}
+	allowed, err := c.judge(&right{action: "s3:GetObject", bucket: c.bucket, key: s3.Key(e.Change.Key)})
+	if err != nil {
+		return err
+	}
+	denied, err := c.deniesOn(&store.Object{Key: e.Change.Key, Version: e.Version.ID, Attributes: store.Attributes{Tags: e.Version.Tags}}, readContent...)
+	if err != nil {
+		return err
+	}
+	return w.Line(e.Message(string(c.bucket), c.s.region, allowed && !denied))
+}
+
+// KeepAlive sends an empty message only to clients that ask for one. The others pass it to the application.
+func (w watchLines) KeepAlive() error {
+	if w.c.query.Has("ping") {
+		return w.Line(map[string]any{"Records": nil})
+	}
+	return w.buf.WriteByte(' ')
+}
