@@ -108,3 +108,15 @@ func TestWhatNoCopyGetsIsNamed(t *testing.T) {
 			"changed data/replication: not imported: set it up again. MinIO also serves objects that only", "changed data/storage class WARM-TIER")
 	}
 }
+
+func TestTheSettingForMinIOsKeysIsAdvised(t *testing.T) {
+	for _, c := range []struct{ fromMinIO, hasSetting, want bool }{{true, false, true}, {true, true, false}, {false, false, false}} {
+		advised := false
+		im := New(Options{}, func(n Notice) { advised = advised || n.Reason == needsMinIOAnswers })
+		im.source.minio, im.Target.MinIO = c.fromMinIO, c.hasSetting
+		im.advise(nil)
+		if advised != c.want {
+			t.Errorf("%+v: advised is %v", c, advised)
+		}
+	}
+}

@@ -214,6 +214,10 @@ func (im *Import) importBuckets(ctx context.Context, buckets []*bucket) error {
 	return nil
 }
 
+// needsMinIOAnswers cannot name the objects: MinIO does not record how a key was spelled.
+const needsMinIOAnswers = `MinIO stores the key /a/b as a/b, and it is imported under that name. Applications whose keys begin with a slash ` +
+	`find their objects only with answers = "minio" in gateway.toml. Batch uploads, mc watch and mc rm --purge need that setting too`
+
 // advise reports what the comparison of the buckets cannot show.
 func (im *Import) advise(planned []*bucket) {
 	for _, name := range im.extraBuckets {
@@ -224,6 +228,9 @@ func (im *Import) advise(planned []*bucket) {
 		if im.selectsAll() && !listed && !slices.ContainsFunc(planned, func(b *bucket) bool { return b.sourceName == name }) {
 			im.notice(Notice{Type: Failed, Bucket: name, Reason: "the list of keys names it, but the source has no such bucket"})
 		}
+	}
+	if im.source.minio && !im.Target.MinIO {
+		im.notice(Notice{Type: Note, Reason: needsMinIOAnswers})
 	}
 	if im.source.minio && im.opt.Final {
 		im.notice(Notice{Type: Note, Reason: unlikeMinIO})
