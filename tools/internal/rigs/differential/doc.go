@@ -12,6 +12,7 @@
 // another MinIO with older times (X-Minio-Source-Mtime) and waits for that server's scanner.
 //
 // With the build tag minio, another scenario sends the same mc commands to MinIO and to a gateway.
+// A third sends them the same object requests, with odd keys and MinIO's extensions, and compares the effects.
 //
 // The tests know nothing of how the import works: they run the command and read its output. A source
 // is a gateway of Ashlar, or with the build tag minio a real MinIO. The package has only tests.
