@@ -39,6 +39,8 @@ type call struct {
 	route  *route
 	// sourceKey, if set, replaces the key in x-amz-copy-source; see resolveKeys.
 	sourceKey s3.Key
+	// sentPrefix is set if resolveKeys has replaced the prefix in query.
+	sentPrefix string
 	// session is what the client has seen; nil until the request is routed.
 	session *store.Session
 	body    *body        // nil where the route takes none

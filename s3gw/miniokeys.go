@@ -47,6 +47,8 @@ func (c *call) resolveKeys() (err error) {
 		c.form.key, err = c.resolveKey(c.bucket, c.form.key, c.hasVersions)
 	case c.route.sub == "uploadId" && !c.wantsVerbatimKeys():
 		c.key, err = c.resolveUploadKey()
+	case c.route.op == "ListMultipartUploads":
+		err = c.resolveUploadPrefix()
 	case c.route.op == "DeleteObject" && c.purgesFolder():
 		c.key, err = c.resolveKey(c.bucket, c.key, c.hasObjectOrFolder)
 	default:
@@ -88,6 +90,24 @@ func (c *call) resolveUploadKey() (s3.Key, error) {
 		}
 	}
 	return c.resolveKey(c.bucket, c.key, c.hasVersions) // a completion may be repeated
+}
+
+// resolveUploadPrefix treats the prefix of a listing of uploads as a key, as MinIO does. Its SDKs find
+// an object's incomplete upload that way.
+func (c *call) resolveUploadPrefix() error {
+	sent, malformed := s3.ParseKey(c.query.Value("prefix"))
+	if malformed != nil {
+		return nil
+	}
+	key, err := c.resolveKey(c.bucket, sent, func(bucket s3.Bucket, prefix s3.Key) (bool, error) {
+		uploads, _, _, err := c.s.backend.ListUploads(c.ctx, string(bucket), string(prefix), "", "", "", 1)
+		return len(uploads) > 0, err
+	})
+	if key != sent {
+		at := slices.IndexFunc(c.query, func(p s3.Param) bool { return p.Name == "prefix" })
+		c.query[at].Value, c.sentPrefix = string(key), string(sent)
+	}
+	return err
 }
 
 // resolveDeleteKeys precedes the first deletion of a batch, which would change the meaning of a repeated key.

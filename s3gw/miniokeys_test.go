@@ -101,6 +101,7 @@ func TestLeadingSlashesAgainstAModel(t *testing.T) {
 			case 2:
 				id := w.with(t, rootOfHome, "POST", target+"?uploads", "", header...).field("UploadId")
 				level.Store(uint32(5 + random.IntN(2)))
+				w.with(t, rootOfHome, "GET", "/bucket?uploads&prefix="+sent, "", header...).has(t, 200, "<Key>"+sent+"<")
 				w.finishUpload(t, target, id, body, header...)
 				sizes[key] = len(body)
 			case 3:

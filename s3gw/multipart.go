@@ -305,7 +305,7 @@ func listUploads(c *call) error {
 		w.Name("NextKeyMarker", nextKey)
 		w.Text("NextUploadIdMarker", nextID)
 		if prefix != "" {
-			w.Name("Prefix", prefix)
+			w.Name("Prefix", cmp.Or(c.sentPrefix, prefix))
 		}
 		if delimiter != "" {
 			w.Name("Delimiter", delimiter)
@@ -316,6 +316,9 @@ func listUploads(c *call) error {
 		w.Int("MaxUploads", int64(limit))
 		w.Bool("IsTruncated", truncated)
 		for i := range uploads {
+			if uploads[i].Key == prefix { // the client compares it with its own spelling
+				uploads[i].Key = cmp.Or(c.sentPrefix, prefix)
+			}
 			writeUpload(w, &uploads[i], !c.s.minio)
 		}
 		writePrefixes(w, prefixes)

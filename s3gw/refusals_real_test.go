@@ -288,6 +288,7 @@ func TestGoodCalls(t *testing.T) {
 	excuses := map[string]string{
 		"ListAccounts": "NotImplemented", "ManageAccount": "InvalidArgument", "GetUsage": "NotImplemented", // there is no directory
 		"GetSiteStatus": "NotImplemented", "ManageSites": "NotImplemented", "ReportSites": "NotImplemented", opSitePeer: "NotImplemented",
+		opWatch:        "InvalidArgument", // with the name of an event it would not end: see TestWatch
 		"DeleteBucket": "BucketNotEmpty", "GetBucketOwnershipControls": "OwnershipControlsNotFoundError", "PostObject": "MalformedPOSTRequest", "PutBucketEncryption": "KMS.NotFoundException",
 		"GetBucketPolicy": "NoSuchBucketPolicy", "GetBucketPolicyStatus": "NoSuchBucketPolicy", "GetBucketTagging": "NoSuchTagSet",
 		"GetBucketLifecycleConfiguration": "NoSuchLifecycleConfiguration", "GetBucketEncryption": "ServerSideEncryptionConfigurationNotFoundError",

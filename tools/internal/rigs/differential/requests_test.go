@@ -143,6 +143,17 @@ var objectRequests = map[string]func(a application, key, other, body string) str
 		source := url.URL{Path: a.bucket + "/" + other} // leaves a plus as it is
 		return a.object(a.root, "PUT", key, "", "X-Amz-Copy-Source", source.EscapedPath(), "X-Amz-Metadata-Directive", "REPLACE")
 	},
+	"abort": func(a application, key, _, _ string) string {
+		id, err := a.sdk.NewMultipartUpload(a.ctx, a.bucket, key, minio.PutObjectOptions{})
+		must(a.t, err)
+		if strings.Contains(key, "//") { // MinIO rejects it as a prefix
+			must(a.t, a.sdk.AbortMultipartUpload(a.ctx, a.bucket, key, id))
+		} else {
+			must(a.t, a.sdk.RemoveIncompleteUpload(a.ctx, a.bucket, key))
+		}
+		_, err = a.sdk.ListObjectParts(a.ctx, a.bucket, key, id, 0, 1)
+		return codeOfSDK(err)
+	},
 	"tags": func(a application, key, other, body string) string {
 		set := a.object(a.root, "PUT", key+"|tagging", fmt.Sprintf("<Tagging><TagSet><Tag><Key>k</Key><Value>%d</Value></Tag></TagSet></Tagging>", len(body)))
 		return fmt.Sprint(set, values(a.object(a.root, "GET", other+"|tagging", ""), "Value"))
