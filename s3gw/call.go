@@ -275,6 +275,7 @@ func (c *call) fail(err error) {
 	if c.api == nil && !c.admin && c.site == nil && e.Code != s3.NoSuchBucket && e.Code != s3.NoSuchResource { // SDKs take the header as proof that the bucket exists
 		c.set("X-Amz-Bucket-Region", c.bucketRegion())
 	}
+	c.explainInHeaders(e)
 	for _, h := range e.Headers {
 		c.set(h.Name, h.Value)
 	}

@@ -64,6 +64,8 @@ func (c *call) allowedAtMinIO(r right) bool {
 	return c.ownBuckets
 }
 
+const onlyAnonymous = `"Condition": {"StringEquals": {"aws:PrincipalType": "Anonymous"}}`
+
 // explainBucketDenial returns a message if the bucket's policy denies a signed request, which it would not at MinIO.
 func (c *call) explainBucketDenial(a *access, r *right) string {
 	if !c.s.minio {
@@ -77,7 +79,7 @@ func (c *call) explainBucketDenial(a *access, r *right) string {
 	reason := "The bucket policy denies " + r.action + ". Unlike at MinIO, its Deny statements also apply to users and to the root key."
 	q.Principal = policy.Principal{Anonymous: true}
 	if a.policy.Evaluate(&q) == policy.Deny {
-		reason += ` To apply the policy to anonymous requests only, set its "Version" to "` + policy.MinIOVersion + `".`
+		reason += " To limit a statement to anonymous requests, give it " + onlyAnonymous + "."
 	}
 	return reason
 }

@@ -2,6 +2,7 @@ package s3gw
 
 import (
 	"cmp"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,6 +68,15 @@ func (c *call) checkExtensions() error {
 		}
 	}
 	return nil
+}
+
+// explainInHeaders gives MinIO's clients the reason for a rejected HEAD, whose response has no body.
+// Most commands of mc begin with one.
+func (c *call) explainInHeaders(e *s3.Error) {
+	if c.r.Method == http.MethodHead && e.Message != "" && (e.Code == s3.NotImplemented || c.s.minio && e.Code == s3.AccessDenied) {
+		c.set("X-Minio-Error-Code", e.Code.String())
+		c.set("X-Minio-Error-Desc", e.Message)
+	}
 }
 
 func needsMinIO(what string) error {

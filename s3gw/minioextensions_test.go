@@ -216,10 +216,14 @@ func TestMinIOsFormsOfBucketPolicies(t *testing.T) {
 	w.as(t, ann, "GET", "/bucket", "").want(t, 403, "AccessDenied")
 	w.as(t, rootOfHome, "GET", "/bucket", "").want(t, 200, "")
 
-	doc := policyOfStatements(read, statement("Deny", "*", "s3:PutObject"))
-	w.setBucketPolicy(t, doc)
-	w.as(t, rootOfHome, "PUT", "/bucket/k", "").has(t, 403, "Unlike at MinIO", "Version")
-	w.setBucketPolicy(t, strings.Replace(doc, "2012-10-17", "MinIO", 1)) // as the error advises
+	doc := policyOfStatements(read, statement("Deny", "*", "s3:*Object"))
 	w.as(t, rootOfHome, "PUT", "/bucket/k", "").want(t, 200, "")
-	w.anonymous(t, "/bucket/k").want(t, 200, "")
+	w.setBucketPolicy(t, doc)
+	w.as(t, rootOfHome, "PUT", "/bucket/k", "").has(t, 403, "Unlike at MinIO", onlyAnonymous)
+	if h := w.as(t, rootOfHome, "HEAD", "/bucket/k", "").header; !strings.Contains(h.Get("X-Minio-Error-Desc"), "Unlike at MinIO") {
+		t.Errorf("HEAD does not explain the denial: %v", h)
+	}
+	w.setBucketPolicy(t, strings.Replace(doc, `"Deny",`, `"Deny",`+onlyAnonymous+",", 1)) // as the error advises
+	w.as(t, rootOfHome, "PUT", "/bucket/k", "").want(t, 200, "")
+	w.anonymous(t, "/bucket/k").want(t, 403, "AccessDenied")
 }
