@@ -14,6 +14,9 @@ import (
 	"ashlar/s3gw/store"
 )
 
+// wantsExtraction is false for the copy of an archive that was stored with that header as metadata.
+func (c *call) wantsExtraction() bool { return c.isTrue(snowball.Header) && !c.wantsVerbatimKeys() }
+
 // putArchive stores the entries of a batch upload of MinIO's SDKs, and not the archive. It writes nothing
 // until the entire body is verified, and succeeds only if every entry was stored.
 func putArchive(c *call) error {

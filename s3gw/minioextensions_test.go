@@ -139,6 +139,7 @@ func TestLimitsOfForcedDeletion(t *testing.T) {
 		w.with(t, rootOfHome, "PUT", "/bucket/"+key, "", s3.VerbatimKeys, "true").want(t, 200, "")
 	}
 	force(rootOfHome, "/bucket//a/").want(t, 204, "")
+	force(rootOfHome, "/bucket//a/").has(t, 400, "just been deleted")
 	force(rootOfHome, "/bucket/a?versionId=null").want(t, 204, "")
 	force(rootOfHome, "/bucket/a", "If-Match", "*").want(t, 400, "InvalidRequest")
 	force(w.user(t, "bob", allowAsMinIO(`"s3:Delete*"`, "arn:aws:s3:::*")), "/bucket").has(t, 403, "s3:ForceDeleteBucket")
@@ -192,7 +193,9 @@ func TestBatchUpload(t *testing.T) {
 	}
 	bob := w.user(t, "bob", allow(`"s3:PutObject"`, "arn:aws:s3:::bucket/b*"))
 	put(bob, archiveOf(t, file, tar.Header{Name: "b"})).has(t, 403, "1 of the", "d/a")
-	w.wantKeys(t, "b", "p/d/", "p/d/a")
+	w.with(t, rootOfHome, "POST", "/bucket/batch.tar?uploads", "", snowball.Header, "true").has(t, 501, "one PUT")
+	put(rootOfHome, archiveOf(t, file), s3.VerbatimKeys, "true").want(t, 200, "")
+	w.wantKeys(t, "b", "batch.tar", "p/d/", "p/d/a")
 }
 
 func TestMinIOsFormsOfBucketPolicies(t *testing.T) {

@@ -50,7 +50,9 @@ func (c *call) resolveKeys() (err error) {
 	case c.route.op == "ListMultipartUploads":
 		err = c.resolveUploadPrefix()
 	case c.route.op == "DeleteObject" && c.purgesFolder():
-		c.key, err = c.resolveKey(c.bucket, c.key, c.hasObjectOrFolder)
+		c.key, err = c.resolveDeletedKey(c.key, c.hasObjectOrFolder)
+	case c.route.op == "DeleteObject":
+		c.key, err = c.resolveDeletedKey(c.key, c.hasVersions)
 	default:
 		c.key, err = c.resolveKey(c.bucket, c.key, c.hasVersions)
 	}
@@ -65,6 +67,10 @@ func (c *call) resolveKey(bucket s3.Bucket, sent s3.Key, inUse func(s3.Bucket, s
 	}
 	if c.wantsVerbatimKeys() {
 		return sent, c.checkShadowing(sent)
+	}
+	// A policy that was written for such keys must keep protecting new objects.
+	if a, err := c.access(bucket); err != nil || a.policy.NamesLeadingSlash(string(bucket), string(sent)) {
+		return sent, withBucketOrNil(err, bucket)
 	}
 	if used, err := inUse(bucket, sent); used || err != nil {
 		return sent, withBucketOrNil(err, bucket)
@@ -119,7 +125,7 @@ func (c *call) resolveDeleteKeys(sent []s3.DeleteKey) (resolved []s3.DeleteKey, 
 	resolved = slices.Clone(sent)
 	each(len(sent), deletesAtOnce, func(i int) {
 		if key, malformed := s3.ParseKey(sent[i].Key); malformed == nil { // the deletion reports that
-			key, failures[i] = c.resolveKey(c.bucket, key, c.hasVersions)
+			key, failures[i] = c.resolveDeletedKey(key, c.hasVersions)
 			resolved[i].Key = string(key)
 		}
 	})

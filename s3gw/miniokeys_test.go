@@ -10,6 +10,7 @@ import (
 
 	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/bounded"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
@@ -79,6 +80,9 @@ func TestLeadingSlashesAgainstAModel(t *testing.T) {
 		sizes := map[string]int{} // 0 is a delete marker
 		for step := range 150 {
 			level.Store(uint32(min(6, 5+random.IntN(8))))
+			w.server.slashDeletions.mu.Lock()
+			w.server.slashDeletions.byKey = bounded.Map[string, *slashDeletion]{} // no step is a retry of an earlier one
+			w.server.slashDeletions.mu.Unlock()
 			operation, verbatim := random.IntN(7), random.IntN(8) == 0
 			pick := func() (sent, used string) {
 				sent = spellings[random.IntN(len(spellings))]
@@ -115,7 +119,9 @@ func TestLeadingSlashesAgainstAModel(t *testing.T) {
 					t.Fatalf("step %d: GET %s: %d with %d bytes, want those of %s in %v", step, sent, a.status, len(a.body), key, sizes)
 				}
 			case 5:
-				w.with(t, rootOfHome, "DELETE", target, "", header...).want(t, 204, "")
+				for range 2 { // the first response is lost
+					w.with(t, rootOfHome, "DELETE", target, "", header...).want(t, 204, "")
+				}
 				sizes[key] = 0
 			case 6:
 				w.with(t, rootOfHome, "POST", "/bucket?delete", deletionOf(sent, sent), header...).has(t, 200, "<Deleted><Key>"+sent+"<")
@@ -153,7 +159,26 @@ func TestPoliciesSeeTheKeyThatIsUsed(t *testing.T) {
 	w.send(t, w.request(t, forms[2], testCall{method: "PUT", target: "/bucket//bob/new", body: "x", key: bob.key, secret: bob.secret})).want(t, 200, "")
 	w.with(t, rootOfHome, "PUT", "/bucket//bob/old", "x", s3.VerbatimKeys, "true").want(t, 200, "")
 	w.as(t, bob, "GET", "/bucket//bob/old", "").want(t, 403, "AccessDenied")
-	w.wantKeys(t, "/bob/old", "bob/new", "hr/pay")
+
+	w.setBucketPolicy(t, denyTo("s3:GetObject", `"Resource":"arn:aws:s3:::bucket//private/*"`))
+	w.as(t, rootOfHome, "PUT", "/bucket//private/new", "x").want(t, 200, "")
+	w.as(t, rootOfHome, "PUT", "/bucket//public", "x").want(t, 200, "")
+	w.as(t, ann, "GET", "/bucket//private/new", "").want(t, 403, "AccessDenied")
+	w.wantKeys(t, "/bob/old", "/private/new", "bob/new", "hr/pay", "public")
+}
+
+func TestARepeatedDeletionSparesTheOtherSpelling(t *testing.T) {
+	w := minioBucket(t)
+	for _, key := range []string{"a", "/a"} {
+		w.with(t, rootOfHome, "PUT", "/bucket/"+key, "", s3.VerbatimKeys, "true").want(t, 200, "")
+	}
+	for range 2 {
+		w.with(t, rootOfHome, "POST", "/bucket?delete", deletionOf("/a")).has(t, 200, "<Deleted>")
+		w.wantKeys(t, "a")
+	}
+	w.as(t, rootOfHome, "PUT", "/bucket//a", "new").want(t, 200, "")
+	w.as(t, rootOfHome, "DELETE", "/bucket//a", "").want(t, 204, "")
+	w.wantKeys(t)
 }
 
 func TestOwnClientsKeepLeadingSlashes(t *testing.T) {

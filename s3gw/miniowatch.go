@@ -47,6 +47,9 @@ func (w watchLines) Event(e *watch.Event) error {
 	if err != nil {
 		return err
 	}
+	if c.known[c.bucket].Owner != c.who.Account.Canonical { // strangers do not learn who writes, and from where
+		e.Change.Actor, e.Change.Source = "", ""
+	}
 	return w.Line(e.Message(string(c.bucket), c.s.region, allowed && !denied))
 }
 

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"ashlar/s3gw/internal/snowball"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -56,6 +55,9 @@ func (c *call) writeConditions() store.Conditions {
 // the call, or of an upload that will be one. Forms have no conditions: nobody signs
 // the headers that say them.
 func (c *call) newWrite() (*store.PutRequest, error) {
+	if !c.route.copy && c.wantsExtraction() {
+		return nil, unsupportedExtension("x-amz-meta-snowball-auto-extract in a multipart upload or a form", "Send the archive in one PUT.")
+	}
 	w := &store.PutRequest{Bucket: string(c.bucket), Key: string(c.key), Shared: c.bulk}
 	if c.form == nil {
 		w.Conditions = c.writeConditions()
@@ -96,7 +98,7 @@ func (c *call) storeBody(w *store.PutRequest, body store.Body) (store.Object, er
 }
 
 func putObject(c *call) error {
-	if c.isTrue(snowball.Header) {
+	if c.wantsExtraction() {
 		return putArchive(c)
 	}
 	w, err := c.newWrite()

@@ -45,4 +45,15 @@ func (s *principals) namesWithoutAccount(p *Principal) bool {
 	})
 }
 
+// NamesLeadingSlash reports whether a policy with AWS's rules has a resource that spells out the leading
+// slash of a key, such as BUCKET//private/*.
+func (p *Policy) NamesLeadingSlash(bucket, key string) bool {
+	return p != nil && slices.ContainsFunc(p.statements, func(s statement) bool {
+		return slices.ContainsFunc(s.resources, func(resource pattern) bool {
+			_, named, _ := strings.Cut(resource.example(&Request{}), "/")
+			return strings.HasPrefix(named, "/") && resource.match(s3ARN+bucket+"/"+key, &Request{})
+		})
+	})
+}
+
 func lastSegment(arn string) string { return arn[strings.LastIndexByte(arn, '/')+1:] }

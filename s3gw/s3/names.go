@@ -62,7 +62,7 @@ func ParseBucket(name string) (Bucket, error) {
 }
 
 // VerbatimKeys is a request header. If it is true and signed, a gateway with MinIO's answers keeps the
-// leading slashes of the request's object keys.
+// leading slashes of the request's object keys, and unpacks no archive.
 const VerbatimKeys = "X-Ashlar-Verbatim-Keys"
 
 // ParseKey judges an object key.

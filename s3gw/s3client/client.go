@@ -85,7 +85,8 @@ func (c *Client) Request(ctx context.Context, call Call) (*http.Request, error) 
 		}
 	}
 	mayHaveSlash := strings.HasPrefix(call.Key, "/") || call.Query.Has("delete") || r.Header.Get("X-Amz-Copy-Source") != ""
-	if mayHaveSlash && r.Header.Get(s3.VerbatimKeys) == "" { // callers take their keys from listings
+	copiesArchive := r.Header.Get("X-Amz-Meta-Snowball-Auto-Extract") != ""
+	if (mayHaveSlash || copiesArchive) && r.Header.Get(s3.VerbatimKeys) == "" { // callers take their keys from listings
 		r.Header.Set(s3.VerbatimKeys, "true")
 	}
 	if c.Token != "" {
