@@ -16,7 +16,8 @@ import (
 )
 
 var (
-	configured = httpproxy.FromEnvironment().ProxyFunc()
+	variables  = httpproxy.FromEnvironment()
+	configured = variables.ProxyFunc()
 	exempt     sync.Map // the keys are SCHEME://HOST:PORT
 )
 
@@ -31,6 +32,9 @@ func For(r *http.Request) (*url.URL, error) {
 	}
 	return proxy, nil
 }
+
+// IsSet reports whether the variables name a proxy.
+func IsSet() bool { return variables.HTTPProxy != "" || variables.HTTPSProxy != "" }
 
 // Exempt makes For choose no proxy for SCHEME://HOST:PORT, which is a listener of this process.
 func Exempt(endpoint string) { exempt.Store(endpoint, true) }

@@ -453,6 +453,9 @@ func (c *container) serve(ctx context.Context) error {
 		return err
 	}
 	c.say("S3 is served at %s. Keep a copy of %s elsewhere: objects cannot be read without it.", c.listeners(), c.keySource())
+	if webproxy.IsSet() {
+		c.say("Webhooks, Vault, identity providers and other stores are reached through HTTP_PROXY or HTTPS_PROXY, unless NO_PROXY names them.")
+	}
 	all, ctx := errgroup.WithContext(ctx)
 	if !provisioned {
 		all.Go(func() error { c.provision(ctx); return nil })
