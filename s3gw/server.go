@@ -123,7 +123,7 @@ type Limits struct {
 	// IdleTimeout closes connections that nobody uses. 2 min.
 	IdleTimeout time.Duration
 	// BodyStall is how long a body may stand still, and the window over which
-	// its rate is measured. 40 s.
+	// its rate is measured. 2 min, the longest that TCP waits to repeat a packet.
 	BodyStall time.Duration
 	// BodyBytesPerSecondMin is the slowest body that is waited for, measured
 	// only while the gateway waits. 1 KiB.
@@ -143,7 +143,7 @@ func (l *Limits) setDefaults() {
 	setDefault(&l.HeaderBytes, 8*ashlar.KiB)
 	setDefault(&l.HeaderTimeout, 30*time.Second)
 	setDefault(&l.IdleTimeout, 2*time.Minute)
-	setDefault(&l.BodyStall, 40*time.Second)
+	setDefault(&l.BodyStall, 2*time.Minute)
 	setDefault(&l.BodyBytesPerSecondMin, ashlar.KiB)
 	setDefault(&l.WriteStall, time.Minute)
 	setDefault(&l.ShutdownGrace, 10*time.Second)

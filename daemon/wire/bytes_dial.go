@@ -124,7 +124,7 @@ func (b *bytesConn) WriteStripes(ctx context.Context, req WriteRequest, body io.
 		call.Header = http.Header{}
 	}
 	setWriteOptions(call.Header, req)
-	call.Sparse = req.Bytes < 0 && req.Expected > 0 // it is being compressed
+	call.Sparse = req.Bytes < 0 || req.Bytes > BriefBytesMax // the gateway decides how slow a client may be
 	result, err := b.link.Upload(ctx, call, body, req.Bytes)
 	if err != nil {
 		return ext, err
