@@ -13,7 +13,7 @@ import (
 )
 
 // Small content travels in the request that stores its version. Those requests run in the background, so
-// the link stays busy while the lane offers the next batch, and a slow request delays only its own batch.
+// the link stays busy while the lane offers the next batch, or while one request is slow.
 
 // queuedMax bounds the small versions that wait for the link, or are crossing it.
 const queuedMax = 2 * pageRows
@@ -81,7 +81,7 @@ func (s *sender) startInline(ctx context.Context, st *state, l *lane, b *inlineB
 		requests.Go(func() {
 			e.err = s.putInline(ctx, open, b.session, e.shipment)
 			if e.err != nil && e.err != errPostponed && !affectsOne(e.err) {
-				s.end(b.session)
+				s.abandon(b.session)
 				stop() // the others would fail too
 			}
 			<-s.queued
@@ -110,7 +110,7 @@ func (s *sender) putInline(ctx, open context.Context, session uint64, sh *shipme
 	s.turns <- struct{}{}
 	defer func() { <-s.turns }()
 	result := errPostponed
-	if !s.inline(sh.st, sh.version) { // the link has become slower
+	if !s.isNewest(session) || !s.inline(sh.st, sh.version) { // the link may have become slower
 		return result
 	}
 	_ = sh.Once(open, sh.bytes, func(pace transfer.Pace) error { // any other error is that of open

@@ -221,7 +221,7 @@ func (s *sender) open(ctx context.Context, st *state) (uint64, error) {
 	return s.session, nil
 }
 
-// isNewest reports whether the standby still accepts the requests of a session.
+// isNewest reports whether content may still be sent in a session.
 func (s *sender) isNewest(session uint64) bool {
 	s.sessionMu.Lock()
 	defer s.sessionMu.Unlock()
@@ -232,6 +232,15 @@ func (s *sender) hasEnded(session uint64) bool {
 	s.sessionMu.Lock()
 	defer s.sessionMu.Unlock()
 	return s.session != session || !s.usable
+}
+
+// abandon ends a session, and postpones the content that still waits to be sent in it.
+func (s *sender) abandon(session uint64) {
+	s.sessionMu.Lock()
+	defer s.sessionMu.Unlock()
+	if s.session == session {
+		s.session, s.usable = 0, false
+	}
 }
 
 // end keeps further batches out of a session.

@@ -53,7 +53,7 @@ type site struct {
 	w        *world
 	name     string
 	keys     store.Keys
-	keyring string // the text of keys
+	keyring  string // the text of keys
 	rows     *rows
 	stripes  *heap
 	m        atomic.Pointer[topology.Map]

@@ -88,6 +88,13 @@ func (l *Link) Brief(bytes int64) bool {
 	return l.briefLocked(bytes)
 }
 
+// timeFor returns about how long so many bytes need. A rate below any limit says little about the link.
+func (l *Link) timeFor(bytes int64) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Duration(float64(bytes)/max(l.mu.rate, BytesPerSecondMin)) * time.Second
+}
+
 func (l *Link) briefLocked(bytes int64) bool {
 	return bytes <= 2*chunkBytesMin || float64(bytes) <= l.mu.rate*briefFor.Seconds()
 }

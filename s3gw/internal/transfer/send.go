@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,8 @@ const (
 	attemptsMax, firstPause = 6, 500 * time.Millisecond
 	// freedAfter is how long a receiver gets to reclaim the space of dropped chunks.
 	freedAfter = 90 * time.Second
+	// busyMax is how long an assembly may fail otherwise before its chunks count as unreadable.
+	busyMax = 10 * time.Minute
 )
 
 // Chunk is a range of a part. The numbers begin with 1.
@@ -167,7 +170,7 @@ type failedAssembly struct {
 	cause error
 	// dropped says that the chunks are gone, and the part is to travel in one request.
 	dropped bool
-	// until is how long the next step waits for free space.
+	// until is how long the next step waits for the receiver.
 	until time.Time
 }
 
@@ -249,15 +252,22 @@ func (s *sending) assemble(ctx context.Context, part Part, chunks Chunks) error 
 		s.link.unassembled.Delete(name)
 		return nil
 	}
+	kind, earlier := s.to.Classify(err), s.link.assemblyOf(name)
+	patience := max(freedAfter, s.link.timeFor(part.Bytes)) // waiting longer would cost more than sending again
+	if kind == Full {
+		err = fmt.Errorf("its chunks have arrived, and assembling them needs %s of free space: %w", ashlar.FormatSize(part.Bytes), err)
+	} else {
+		patience = min(patience, busyMax)
+	}
 	failed := failedAssembly{cause: err}
-	switch kind, earlier := s.to.Classify(err), s.link.assemblyOf(name); {
-	case kind == Full && time.Now().Before(earlier.until):
+	switch {
+	case kind == Interrupted, kind != Full && s.open.Err() != nil, kind != Rejected && time.Now().Before(earlier.until):
 		return err
-	case kind == Full: // at first it waits for the space of other parts' chunks
+	case kind != Rejected && earlier.cause == nil:
+		failed.until = time.Now().Add(patience)
+	case kind == Full:
 		failed.until = time.Now().Add(freedAfter)
-		failed.dropped = earlier.cause != nil && chunks.Drop(ctx) == nil
-	case kind == Interrupted, s.open.Err() != nil:
-		return err
+		fallthrough
 	default:
 		failed.dropped = chunks.Drop(ctx) == nil
 	}

@@ -23,7 +23,7 @@ const (
 	roundTrip = 80 * time.Millisecond
 )
 
-var errCut, errFull, errQuota = errors.New("cut"), errors.New("full"), errors.New("quota")
+var errCut, errFull, errQuota, errBusy = errors.New("cut"), errors.New("full"), errors.New("quota"), errors.New("busy")
 
 // line is a link whose connections take turns. A cut ends those that it meets.
 type line struct {
@@ -116,7 +116,7 @@ func (o *object) Chunks(_ context.Context, part int) (Chunks, error) {
 }
 
 func (*object) Classify(err error) Failure {
-	return map[error]Failure{errCut: Interrupted, errFull: Full}[err]
+	return map[error]Failure{errCut: Interrupted, errFull: Full, errBusy: Busy}[err]
 }
 
 type chunksOf struct {
@@ -225,19 +225,24 @@ func TestAnObjectArrivesBetweenFrequentCuts(t *testing.T) {
 }
 
 func TestChunksThatCannotBeAssembled(t *testing.T) {
-	const size = 4 * ashlar.MiB
-	for cause, want := range map[error]int64{errCut: size, errFull: size, errQuota: 2 * size} {
+	const size = 64 * ashlar.MiB // over four minutes
+	for _, c := range []struct {
+		cause error
+		lasts time.Duration
+		times int64
+	}{{errCut, time.Hour, 1}, {errFull, 150 * time.Second, 1}, {errBusy, 150 * time.Second, 1}, {errFull, time.Hour, 2}, {errBusy, time.Hour, 2}, {errQuota, 0, 2}} {
 		synctest.Test(t, func(t *testing.T) {
 			link, o := NewLink(RequestsDefault, 0), (&line{rate: 2 * mbit}).object(1, size)
-			o.assembly = cause
-			if err := o.send(t.Context(), link, &Meter{}); err != cause {
-				t.Errorf("%v, want %v", err, cause)
+			o.assembly = c.cause
+			err := o.send(t.Context(), link, &Meter{})
+			for began := time.Now(); errors.Is(err, c.cause) && time.Since(began) < 2*time.Hour; time.Sleep(30 * time.Second) {
+				if time.Since(began) > c.lasts {
+					o.assembly = nil
+				}
+				err = o.send(t.Context(), link, &Meter{})
 			}
-			if cause != errQuota {
-				o.assembly = nil
-			}
-			if err := o.send(t.Context(), link, &Meter{}); err != nil || o.carried != want {
-				t.Errorf("after %v: %v, with %d bytes", cause, err, o.carried)
+			if err != nil || o.carried != c.times*size {
+				t.Errorf("after %v for %v: %v, with %d bytes", c.cause, c.lasts, err, o.carried)
 			}
 		})
 	}
