@@ -336,10 +336,14 @@ func (b *bucket) partCall(p *pair, upload string, number int) s3client.Call {
 // abortUpload tries to end an upload. Once ctx has ended, it tries only briefly.
 func (b *bucket) abortUpload(ctx context.Context, p *pair, id string, h http.Header) {
 	abort := s3client.Call{Method: http.MethodDelete, Bucket: b.name, Key: p.copyKey(), Query: optional("uploadId", id), Header: h}
-	if _, _, err := b.to.do(ctx, abort); err != nil && ctx.Err() != nil {
+	_, _, err := b.to.do(ctx, abort)
+	if err != nil && ctx.Err() != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
-		_, _, _ = b.to.do(ctx, abort) // the caller's error matters
+		_, _, err = b.to.do(ctx, abort)
+	}
+	if err != nil && s3client.StatusOf(err) != http.StatusNotFound {
+		b.notice(Notice{Type: Note, Bucket: b.name, Key: p.copyKey(), Reason: "its multipart upload " + id + " is left at the destination: abort it"})
 	}
 }
 

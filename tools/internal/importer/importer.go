@@ -125,8 +125,10 @@ type Import struct {
 
 // New returns an import that calls report for each notice, one at a time.
 func New(opt Options, report func(Notice)) *Import {
-	return &Import{opt: opt, report: report, differences: newDifferences(opt.Acknowledge), slots: make(chan struct{}, opt.Parallel),
+	im := &Import{opt: opt, report: report, differences: newDifferences(opt.Acknowledge), slots: make(chan struct{}, opt.Parallel),
 		from: newEndpoint("source", opt.Source, opt.Parallel), to: newEndpoint("destination", opt.Destination, opt.Parallel)}
+	im.from.contact.announce, im.to.contact.announce = im.notice, im.notice
+	return im
 }
 
 func (im *Import) notice(n Notice) {

@@ -25,7 +25,12 @@ const (
 )
 
 // contact is what the responses of an endpoint have shown.
-type contact struct{ responds, assembles atomic.Bool }
+type contact struct {
+	responds, assembles atomic.Bool
+	// announce, unless it is nil, is called once for each outage.
+	announce  func(Notice)
+	announced atomic.Bool
+}
 
 func (c *contact) note(response http.Header) {
 	c.responds.Store(true)
@@ -42,7 +47,11 @@ func (e *endpoint) awaitResponse(ctx context.Context, bucket string) {
 		cancel()
 		if err == nil {
 			resp.Body.Close()
+			e.contact.announced.Store(false)
 			return
+		}
+		if ctx.Err() == nil && e.contact.announce != nil && !e.contact.announced.Swap(true) {
+			e.contact.announce(Notice{Type: Note, Reason: fmt.Sprintf("the %s does not respond, and the import waits up to %.0f minutes for it: %v", e.side, outageMax.Minutes(), err)})
 		}
 		if time.Since(began) > outageMax {
 			e.contact.responds.Store(false)
