@@ -88,11 +88,11 @@ func (l *Link) Brief(bytes int64) bool {
 	return l.briefLocked(bytes)
 }
 
-// timeFor returns about how long so many bytes need. A rate below any limit says little about the link.
+// timeFor returns about how long so many bytes need. It assumes half the measured rate, which is a peak.
 func (l *Link) timeFor(bytes int64) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Duration(float64(bytes)/max(l.mu.rate, BytesPerSecondMin)) * time.Second
+	return time.Duration(float64(bytes)/max(l.mu.rate/2, BytesPerSecondMin)) * time.Second
 }
 
 func (l *Link) briefLocked(bytes int64) bool {
