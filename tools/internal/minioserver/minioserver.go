@@ -51,6 +51,15 @@ func NamesRootKey(getenv func(string) string) bool {
 		func(name string) bool { return getenv(name)+getenv(name+"_FILE") != "" })
 }
 
+// RootKey returns the root key that an environment names, or nothing if it names no valid one.
+func RootKey(environ []string) (user, password string) {
+	v, err := readVariables(environ)
+	if t := (translation{variables: v}); err == nil && t.readRootKey() == nil {
+		return t.User, t.Password
+	}
+	return "", ""
+}
+
 // Read translates the arguments of `minio`, which may be none, and its environment. The paths of
 // Secrets are in secretDir. Errors have kind Invalid.
 func Read(args, environ []string, secretDir string) (*Settings, error) {
@@ -110,7 +119,7 @@ func (t *translation) readPaths() (err error) {
 }
 
 // validUser excludes the separators of an Authorization header.
-var validUser = regexp.MustCompile(`^[^\x00-\x20\x7f,=/:]{3,128}$`)
+var validUser = regexp.MustCompile(`^[^\x00-\x20\x7f,=]{3,128}$`)
 
 func (t *translation) readRootKey() error {
 	var values [4]string
@@ -131,7 +140,7 @@ func (t *translation) readRootKey() error {
 	case t.User == "" || t.Password == "":
 		return fmt.Errorf("set both %s and %s", names[pair], names[pair+1])
 	case !validUser.MatchString(t.User):
-		return fmt.Errorf("%s: want 3 to 128 characters, without spaces, commas, equals signs, slashes and colons", names[pair])
+		return fmt.Errorf("%s: want 3 to 128 characters, without spaces, commas and equals signs", names[pair])
 	case len(t.Password) < 8 || strings.ContainsAny(t.Password, "\r\n") || t.Password != strings.TrimSpace(t.Password):
 		return fmt.Errorf("%s: want one line of at least 8 characters, without spaces at its ends", names[pair+1])
 	}
@@ -174,9 +183,10 @@ func (t *translation) readListeners() error {
 	}
 	if serverURL != "" {
 		if err := console.CheckS3URL(serverURL); err != nil {
-			return fmt.Errorf("MINIO_SERVER_URL: %w", err)
+			t.note("Warning: MINIO_SERVER_URL has no effect. For the console's links, name a URL without a path, such as https://s3.example.org.")
+		} else {
+			t.Gateway["console-s3-url"] = serverURL
 		}
-		t.Gateway["console-s3-url"] = serverURL
 	}
 	return nil
 }
@@ -227,7 +237,7 @@ func (t *translation) readNames() error {
 	if region := cmp.Or(v.take("MINIO_SITE_REGION"), v.take("MINIO_REGION"), v.take("MINIO_REGION_NAME")); region != "" {
 		t.Gateway["region"] = region
 	}
-	if domains := splitList(v.take("MINIO_DOMAIN")); len(domains) > 0 {
+	if domains := t.readDomains(); len(domains) > 0 {
 		t.Gateway["domains"] = domains
 	}
 	origins := splitList(v.take("MINIO_API_CORS_ALLOW_ORIGIN"))
@@ -237,6 +247,18 @@ func (t *translation) readNames() error {
 	}
 	t.Gateway["cors-origins"] = origins
 	return nil
+}
+
+// readDomains leaves out the values that MinIO accepts, but that never match a host name.
+func (t *translation) readDomains() (domains []string) {
+	for _, name := range splitList(t.variables.take("MINIO_DOMAIN")) {
+		if strings.Trim(name, ".") == "" || strings.ContainsAny(name, "*/:") || net.ParseIP(name) != nil {
+			t.note("Warning: %q in MINIO_DOMAIN has no effect. For virtual-hosted buckets, name a domain without scheme and port, such as s3.example.org.", name)
+		} else {
+			domains = append(domains, name)
+		}
+	}
+	return domains
 }
 
 func splitList(text string) []string {

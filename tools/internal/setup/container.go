@@ -121,6 +121,8 @@ type container struct {
 	// for the paths of MinIO's command. Each drive is a directory that is a disk.
 	home   string
 	drives []string
+	// folders are those in MinIO's first path that have become buckets.
+	folders []string
 
 	// background has the work that ends with the context of the run.
 	background sync.WaitGroup
@@ -456,12 +458,16 @@ func (c *container) serve(ctx context.Context) error {
 	if webproxy.IsSet() {
 		c.say("Webhooks, Vault, identity providers and other stores are reached through HTTP_PROXY or HTTPS_PROXY, unless NO_PROXY names them.")
 	}
+	c.announceAsMinIO()
 	all, ctx := errgroup.WithContext(ctx)
 	if !provisioned {
 		all.Go(func() error { c.provision(ctx); return nil })
 	}
 	if c.env.cluster == nil {
 		c.unready.Store(nil)
+		if c.env.minio != nil {
+			all.Go(func() error { return c.followFolders(ctx) })
+		}
 		all.Go(func() error { return c.backUp(ctx) })
 		return all.Wait()
 	}

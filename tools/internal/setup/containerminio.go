@@ -5,13 +5,14 @@ package setup
 
 import (
 	"errors"
+	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"ashlar/diskmgr"
-	"ashlar/s3gw/s3"
 	"ashlar/tools/internal/minioserver"
 )
 
@@ -179,23 +180,23 @@ func nearestExisting(path string) string {
 	return path
 }
 
-// addFolderBuckets makes a bucket of each folder in the first path, as MinIO does.
-func (c *container) addFolderBuckets() {
-	first := c.env.minio.Paths[0]
-	entries, _ := os.ReadDir(first) // without a volume it may not exist
-	for _, e := range entries {
-		name, path := e.Name(), filepath.Join(first, e.Name())
-		if _, err := s3.ParseBucket(name); err != nil || !e.IsDir() || slices.Contains(volumeFolders, filepath.Join(volumeDir, name)) {
-			continue
-		}
-		c.env.buckets = append(c.env.buckets, minioserver.Bucket{Name: name})
-		if isMountPoint(path) {
-			c.say("Warning: %s is a volume of its own, but the objects of the bucket %s are stored in %s.", path, name, c.home)
-		}
-		if !isEmpty(path) {
-			c.say("Warning: the files in %s are not served. To load them, run `ashlar import %[1]s --bucket %s` in the container.", path, name)
-		}
+// ContainerHasStore reports whether a server has begun to use the container's volume.
+func ContainerHasStore() bool {
+	_, err := os.Lstat(volumeConfigDir)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// announceAsMinIO prints what test libraries wait for. Some read only one of the two streams.
+func (c *container) announceAsMinIO() {
+	if c.env.minio == nil {
+		return
 	}
+	url := c.endpoint()
+	if c.gateway.TLSListen != "" {
+		url = endpoint("https", c.gateway.TLSListen, "127.0.0.1")
+	}
+	c.say("S3-API: %s", url)
+	fmt.Fprintln(os.Stderr, "API:", url)
 }
 
 // followMinIO logs the translation, and writes the files that its settings name.
