@@ -1,0 +1,111 @@
+package miniomc
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"os"
+	"path"
+	"strings"
+
+	"ashlar/s3gw/s3client"
+)
+
+// delete removes a file, an object, or a version unless that is "".
+func (p place) delete(version string) error {
+	if p.server == nil {
+		return os.Remove(p.file)
+	}
+	call := p.objectCall(http.MethodDelete)
+	if version != "" {
+		call.Query.Set("versionId", version)
+	}
+	return p.do(call, nil)
+}
+
+func (s *session) removeOne(p place, version string) error {
+	if err := p.delete(version); err != nil {
+		return err
+	}
+	return s.report(fields{"key": p.name, "versionID": version}, "Removed `%s`.", p.name)
+}
+
+func remove(s *session, p place) error {
+	hasAge, err := s.ageFilter()
+	switch err := cmp.Or(err, p.needServer()); {
+	case err != nil:
+		return err
+	case (s.Has("recursive") || s.Has("versions")) && !s.Has("force"):
+		return errors.New("this cannot be undone: add --force")
+	case p.bucket == "" && !s.Has("dangerous"):
+		return errors.New("this would remove the objects of all buckets: name one, or add --dangerous")
+	case strings.Contains(p.name, "//"):
+		return errors.New("the path has an empty part, as from a variable that is not set")
+	}
+	scope := allLevels
+	if s.Has("versions") {
+		scope = allVersions
+	}
+	removeIfOfAge := func(object place, e entry) error {
+		if !hasAge(e) {
+			return nil
+		}
+		return s.removeOne(object, e.VersionID)
+	}
+	if !s.Has("recursive") && !s.Has("versions") {
+		e, _, err := p.head()
+		if err == errNotFound && s.Has("force") && p.key != "" {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		return removeIfOfAge(p, e)
+	}
+	if p.key != asFolder(p.key) { // the object with exactly this key
+		err = p.walkPrefix(p.key, scope, func(e entry) error {
+			if e.Key != path.Base(p.key) {
+				return nil
+			}
+			return removeIfOfAge(p, e)
+		})
+	}
+	if err != nil || !s.Has("recursive") {
+		return err
+	}
+	return p.forAll(scope, removeIfOfAge)
+}
+
+// forAll lists before it acts, because a listing cannot continue after a version that was deleted.
+func (p place) forAll(scope scope, act func(place, entry) error) error {
+	entries, err := p.collect(scope)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if err := act(p.below(e.Key), e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func removeBucket(s *session, p place) error {
+	if err := p.needBucket(); err != nil {
+		return err
+	}
+	if p.key != "" {
+		return errors.New("it is not a bucket: use `mc rm --recursive --force`")
+	}
+	if s.Has("force") {
+		err := p.forAll(allVersions, func(object place, e entry) error { return object.delete(e.VersionID) })
+		if s3client.CodeOf(err) == "NoSuchBucket" {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+	if err := p.do(p.bucketCall(http.MethodDelete), nil); err != nil {
+		return err
+	}
+	return s.report(fields{"bucket": p.name}, "Removed `%s` successfully.", p.name)
+}
