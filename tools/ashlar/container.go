@@ -88,6 +88,9 @@ can serve, so monitor it with "ashlar status --strict". If ASHLAR_PROVISION_FILE
 a second line says why, and the check still passes.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if isClientContainer() {
+				return say(cmd, "This container has no store, and only runs mc.\n")
+			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), healthTimeout)
 			defer cancel()
 			status, err := containerHealth(ctx)

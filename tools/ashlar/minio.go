@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"ashlar/tools/internal/connect"
 	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/miniomc"
 	"ashlar/tools/internal/minioserver"
 	"ashlar/tools/internal/minioshell"
+	"ashlar/tools/internal/setup"
 )
 
 // asMinIO returns the command line if it is meant for a program of MinIO's image, and nil otherwise.
@@ -21,13 +24,30 @@ func asMinIO(args []string) []string {
 		return args
 	case minioserver.IsCommand(args[1:]):
 		return append([]string{"minio"}, args[1:]...)
+	case len(args) == 1 || !inImageForMinIO():
+	case miniomc.IsCommand(minioshell.Call{Args: args, Environ: os.Environ()}): // the entry point of mc's image is mc
+		return append([]string{"mc"}, args[1:]...)
+	case minioshell.Has(args[1]) || filepath.IsAbs(args[1]): // that of Bitnami's images runs any program
+		return append([]string{"env"}, args[1:]...)
 	}
 	return nil
 }
 
+func inImageForMinIO() bool {
+	target, _ := os.Readlink("/usr/bin/mc")
+	return target == "ashlar"
+}
+
+// isClientContainer reports whether the container only runs mc against another one. It has the
+// image's health check too, for which `docker compose up --wait` waits.
+func isClientContainer() bool {
+	return inImageForMinIO() && !setup.ContainerHasStore() && miniomc.HasRemoteAlias(minioshell.Call{Environ: os.Environ(), Dir: "/"})
+}
+
 func runAsMinIO(ctx context.Context, args []string) error {
 	programs := minioshell.Programs{
-		Version: versionLine(),
+		Version:  versionLine(),
+		HasStore: setup.ContainerHasStore,
 		Serve: func(ctx context.Context, args, environ []string) error {
 			limitHeap()
 			c := thisContainer(&cobra.Command{})

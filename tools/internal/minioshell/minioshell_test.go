@@ -3,6 +3,7 @@ package minioshell
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -14,6 +15,8 @@ import (
 
 func passes(context.Context) error { return nil }
 
+func hasStore() bool { return true }
+
 func TestChecksOfTheClusterNeedDisksForWrites(t *testing.T) {
 	for command, want := range map[string]bool{
 		"mc ready local": false, "mc ready --cluster-read local": true, "curl -f http://localhost:9000/minio/health/cluster": false,
@@ -22,8 +25,8 @@ func TestChecksOfTheClusterNeedDisksForWrites(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			p := Programs{Health: passes, Writable: func(context.Context) error { return exit.Errorf(exit.Failed, "too few disks") }}
-			if err := p.Run(ctx, Call{Args: strings.Fields(command), Out: new(strings.Builder)}); (err == nil) != want {
+			p := Programs{HasStore: hasStore, Health: passes, Writable: func(context.Context) error { return exit.Errorf(exit.Failed, "too few disks") }}
+			if err := p.Run(ctx, Call{Args: strings.Fields(command), Environ: []string{"HOME=" + t.TempDir()}, Out: io.Discard, Err: io.Discard}); (err == nil) != want {
 				t.Errorf("%s: %v", command, err)
 			}
 		})
@@ -41,14 +44,16 @@ func TestScripts(t *testing.T) {
 		{`mkdir -p old/.minio.sys; mkdir -p old/bucket new; echo old/* n*`, "old/* n*", 0},
 		{`curl -f http://localhost:9000/minio/health/live || exit 1`, "", 0},
 		{`mc ready local`, "ready", 0},
-		{`curl https://example.test/file`, "ashlar container health", 2},
-		{`mc mb local/x`, "minio/mc", 2},
-		{`chown 1 x && minio server /data`, "chown: this image has no such program", 127},
+		{`curl --upload-file x localhost`, "does not support the option --upload-file", 2},
+		{`mc admin trace local`, "ashlar trace", 1},
+		{`mkdir -p old/.minio.sys; rm -rf old/.minio.sys || chmod -R 777 old || mv old new`, "holds data of MinIO", 3},
+		{`mkdir -m 700 config; touch config/gateway.toml a; chmod -R 777 .; ls -l`, "drwx------|-rwxrwxrwx", 0},
+		{`useradd x && minio server /data`, "useradd: this image has no such program", 127},
 		{`minio server bad`, "ashlar: rejected", 3},
 		{`if`, "", 2},
 	} {
 		var out strings.Builder
-		p := Programs{Health: passes, Writable: passes, Serve: func(_ context.Context, args, environ []string) error {
+		p := Programs{HasStore: hasStore, Health: passes, Writable: passes, Serve: func(_ context.Context, args, environ []string) error {
 			if args[len(args)-1] == "bad" {
 				return exit.Errorf(exit.Rejected, "rejected")
 			}
@@ -56,7 +61,7 @@ func TestScripts(t *testing.T) {
 			return err
 		}}
 		script := strings.ReplaceAll(c.script, "/usr/bin/", os.DevNull+"/") // never a program of this machine
-		err := p.Run(t.Context(), Call{Args: []string{"/bin/sh", "-ec", script}, Environ: []string{"B=photos", "PATH=/none"}, Dir: t.TempDir(), Out: &out, Err: &out})
+		err := p.Run(t.Context(), Call{Args: []string{"/bin/sh", "-ec", script}, Environ: []string{"B=photos", "MC_CONFIG_DIR=mc", "PATH=/none"}, Dir: t.TempDir(), Out: &out, Err: &out})
 		for want := range strings.SplitSeq(c.want, "|") {
 			if exit.Code(err) != c.code || !strings.Contains(out.String(), want) {
 				t.Errorf("%s: %v, and no %s in %s", c.script, err, want, &out)
@@ -80,6 +85,42 @@ func TestServerStopsBeforeTheShellEnds(t *testing.T) {
 			err := p.Run(ctx, Call{Args: []string{"sh", "-c", script}, Environ: []string{"PATH=/none"}, Dir: "/"})
 			if err != nil || !stopped {
 				t.Errorf("%s: %v, stopped: %v", script, err, stopped)
+			}
+		})
+	}
+}
+
+func TestStopping(t *testing.T) {
+	for script, want := range map[string]string{
+		`minio server & sleep 1; kill $!; echo killed; exec minio server`:                     "start stop killed start stop 0",
+		`trap 'echo trap; kill -TERM $!; wait $!; exit 7' TERM; minio server & wait; echo no`: "start trap stop 7",
+		`trap 'echo left' EXIT; (trap 'echo no' TERM); minio server`:                          "start stop left 0",
+		`set -m; minio server & sleep 1; fg %1`:                                               "start stop 0",
+		`minio server & (sleep 1; exit 3) & wait -n`:                                          "start stop 3",
+		`(sleep 1; echo prepared) & exec minio server`:                                        "start prepared stop 0",
+		`timeout 5 minio server`:                                                              "start stop 124",
+		`sleep 1 & kill $!; wait $!`:                                                          "143",
+		`until false; do sleep 7; done`:                                                       "143",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			out, err := os.Create(t.TempDir() + "/out") // jobs write to it concurrently
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer out.Close()
+			p := Programs{Serve: func(ctx context.Context, _, _ []string) error {
+				fmt.Fprintln(out, "start")
+				<-ctx.Done()
+				time.Sleep(time.Second)
+				fmt.Fprintln(out, "stop")
+				return nil
+			}}
+			ctx, cancel := context.WithCancel(t.Context())
+			defer time.AfterFunc(time.Minute, cancel).Stop()
+			err = p.Run(ctx, Call{Args: []string{"sh", "-c", script}, Environ: []string{"PATH=/none"}, Dir: "/", Out: out, Err: out})
+			text, _ := os.ReadFile(out.Name())
+			if got := strings.ReplaceAll(string(text), "\n", " ") + fmt.Sprint(exit.Code(err)); got != want {
+				t.Errorf("%s: %q, want %q", script, got, want)
 			}
 		})
 	}

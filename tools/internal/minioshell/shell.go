@@ -1,14 +1,17 @@
 package minioshell
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"mvdan.cc/sh/v3/expand"
@@ -17,138 +20,240 @@ import (
 
 	"ashlar/tools/internal/exit"
 	"ashlar/tools/internal/minioserver"
+	"ashlar/tools/internal/ui"
 )
 
-// killAfter is how long a mounted program may take to end after an interrupt.
-const killAfter = 2 * time.Second
+// stopWait is how long a job or a mounted program may take to stop. Either may run the server.
+const stopWait = 30 * time.Second
 
-// notFound is a shell's exit code for an unknown program.
-const notFound = 127
+// The exit codes that scripts expect.
+const (
+	timedOut   = 124
+	notFound   = 127
+	brokenPipe = 128 + int(syscall.SIGPIPE)
+	terminated = 128 + int(syscall.SIGTERM)
+)
 
-// jobs are the programs of a script. A server in the background must stop in order before the process ends.
-type jobs struct {
-	all   sync.WaitGroup
-	mu    sync.Mutex
-	ended bool
-}
+// private begins the names of the variables and commands that this package adds to a script. State
+// that a subshell inherits, but cannot change for its parent, is kept in such variables.
+const private = "__ashlar_"
 
-// add is false once the script has ended.
-func (j *jobs) add() bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if !j.ended {
-		j.all.Add(1)
+// script is one run of the shell.
+type script struct {
+	programs *Programs
+	// life outlasts the container's stop signal, so that a trap still finds its jobs.
+	life context.Context
+	// running counts the commands. A server in the background must stop in order before the process ends.
+	running sync.WaitGroup
+	mu      struct {
+		sync.Mutex
+		ended bool
+		jobs  []*job
+		// files are the open descriptors from 3.
+		files map[string]*os.File
 	}
-	return !j.ended
 }
 
-func (j *jobs) wait() {
-	j.mu.Lock()
-	j.ended = true
-	j.mu.Unlock()
-	j.all.Wait()
-}
-
-// shell runs the script of -c, or that in a file.
+// shell runs the script of -c, of a file or of standard input.
 func (p *Programs) shell(ctx context.Context, c Call) error {
-	script, name, params, err := readScript(c)
+	options, operands, source := splitOptions(c.Args[1:])
+	text, name, params, err := readScript(ctx, c, source, operands)
 	if err != nil {
 		return err
 	}
-	file, err := syntax.NewParser().Parse(strings.NewReader(script), name)
+	file, err := parse(text, name)
+	if err != nil {
+		return err
+	}
+	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	foreground, interrupt := context.WithCancel(ctx)
+	s := &script{programs: p, life: life}
+	s.mu.files = map[string]*os.File{}
+	defer s.close()
+	defer end()
+	defer interrupt()
+	runner, err := interp.New(interp.Env(expand.ListEnviron(append(slices.Clip(c.Environ), "BASH_SOURCE="+name)...)), interp.Dir(c.Dir),
+		interp.StdIO(c.In, c.Out, c.Err), interp.Params(slices.Concat(withoutIgnoredOptions(options), []string{"--"}, params)...),
+		interp.CallHandler(redirectBuiltin), interp.OpenHandler(s.open),
+		interp.ExecHandlers(func(interp.ExecHandlerFunc) interp.ExecHandlerFunc { return s.exec }))
 	if err != nil {
 		return exit.With(exit.Usage, err)
 	}
-	var running jobs
-	parent := ctx
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	runner, err := interp.New(interp.Env(expand.ListEnviron(c.Environ...)), interp.Dir(c.Dir), interp.StdIO(c.In, c.Out, c.Err), interp.Params(params...),
-		interp.ExecHandlers(func(interp.ExecHandlerFunc) interp.ExecHandlerFunc {
-			return func(ctx context.Context, args []string) error {
-				if !running.add() {
-					return context.Canceled
-				}
-				defer running.all.Done()
-				return p.exec(ctx, args)
-			}
-		}))
-	if err != nil {
-		return exit.With(exit.Usage, err)
+	if source == fromInput && ui.IsTerminal(c.In) {
+		err = prompt(foreground, c, runner)
+	} else {
+		err = runner.Run(foreground, file)
 	}
-	err = runner.Run(ctx, file)
-	cancel()
-	running.wait()
+	if ctx.Err() != nil {
+		err = s.afterSignal(runner, err)
+	}
 	if status, ok := errors.AsType[interp.ExitStatus](err); ok {
 		return exit.Silently(int(status))
-	}
-	if parent.Err() != nil && errors.Is(err, parent.Err()) { // the container was told to stop
-		return nil
 	}
 	return err
 }
 
-// readScript returns the options and arguments in the form of the command set.
-func readScript(c Call) (script, name string, params []string, err error) {
-	args, inline := c.Args[1:], false
+// afterSignal runs the traps of a script that was told to stop, and has ended with result.
+func (s *script) afterSignal(runner *interp.Runner, result error) error {
+	traps, err := parse(fmt.Sprintf(`eval "${%sTERM:-${%[1]sINT:-}}"`, private), "trap")
+	if err != nil {
+		return err
+	}
+	err = runner.Run(s.life, traps) // also that for EXIT
+	switch _, failed := errors.AsType[interp.ExitStatus](result); {
+	case runner.Exited():
+		return err
+	case failed:
+		return result
+	case s.programs.served.Load():
+		return nil
+	}
+	return exit.Silently(terminated) // an unfinished job has not succeeded
+}
+
+func (s *script) close() {
+	s.mu.Lock()
+	s.mu.ended = true
+	for _, f := range s.mu.files {
+		f.Close()
+	}
+	s.mu.Unlock()
+	s.running.Wait()
+}
+
+// prompt runs the commands that a person types.
+func prompt(ctx context.Context, c Call, runner *interp.Runner) (result error) {
+	in, err := c.Open(ctx, "-")
+	if err != nil {
+		return err
+	}
+	parser := syntax.NewParser()
+	fmt.Fprint(c.Err, "$ ")
+	for statements, err := range parser.InteractiveSeq(in) {
+		if err != nil {
+			return err
+		}
+		if parser.Incomplete() {
+			fmt.Fprint(c.Err, "> ")
+			continue
+		}
+		for _, statement := range statements {
+			rewrite(statement)
+			if result = runner.Run(ctx, statement); runner.Exited() {
+				return result
+			}
+		}
+		fmt.Fprint(c.Err, "$ ")
+	}
+	return result
+}
+
+type scriptSource int
+
+const (
+	fromFile scriptSource = iota
+	fromArgument
+	fromInput
+)
+
+// splitOptions returns the shell's options in the form of the command set.
+func splitOptions(args []string) (options, operands []string, source scriptSource) {
 	for len(args) > 0 && strings.HasPrefix(args[0], "-") {
 		option := args[0]
 		args = args[1:]
+		if strings.HasPrefix(option, "--") { // such as --login and --norc: there is no profile to read
+			continue
+		}
 		for _, letter := range option[1:] {
 			switch {
 			case letter == 'c':
-				inline = true
-			case letter == 'l' || letter == '-': // there is no profile to read
+				source = fromArgument
+			case letter == 's':
+				source = fromInput
+			case letter == 'l' || letter == 'i':
 			case letter == 'o' && len(args) > 0:
-				params, args = append(params, "-o", args[0]), args[1:]
+				options, args = append(options, "-o", args[0]), args[1:]
 			default:
-				params = append(params, "-"+string(letter))
+				options = append(options, "-"+string(letter))
 			}
 		}
 	}
-	if len(args) == 0 {
-		return "", "", nil, exit.Errorf(exit.Usage, "this image has no interactive shell: run a command directly, such as `ashlar status`")
+	if source == fromFile && len(args) == 0 {
+		source = fromInput
 	}
-	if inline {
-		script, name, args = args[0], filepath.Base(c.Args[0]), args[min(2, len(args)):]
-	} else {
-		if name = args[0]; !filepath.IsAbs(name) {
-			name = filepath.Join(c.Dir, name)
-		}
-		text, err := os.ReadFile(name)
-		if err != nil {
-			return "", "", nil, exit.With(notFound, err)
-		}
-		script, args = string(text), args[1:]
+	return options, args, source
+}
+
+func readScript(ctx context.Context, c Call, source scriptSource, operands []string) (text, name string, params []string, err error) {
+	name = filepath.Base(c.Args[0])
+	switch {
+	case source == fromFile:
+		content, err := c.ReadFile(ctx, operands[0])
+		return string(content), operands[0], operands[1:], exit.With(notFound, err)
+	case source == fromInput && ui.IsTerminal(c.In):
+		return "", name, operands, nil
+	case source == fromInput:
+		content, err := c.ReadFile(ctx, "-")
+		return string(content), name, operands, err
+	case len(operands) == 0:
+		return "", "", nil, exit.Errorf(exit.Usage, "%s -c needs a command", name)
+	case len(operands) == 1:
+		return operands[0], name, nil, nil
 	}
-	return script, name, slices.Concat(params, []string{"--"}, args), nil
+	return operands[0], cmp.Or(operands[1], name), operands[2:], nil
+}
+
+// begin counts a command. It is false once the script has ended.
+func (s *script) begin() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.mu.ended {
+		s.running.Add(1)
+	}
+	return !s.mu.ended
 }
 
 // exec runs a program for a script. One that the user has mounted overrides a built-in one.
-func (p *Programs) exec(ctx context.Context, args []string) error {
+func (s *script) exec(ctx context.Context, args []string) error {
 	in := interp.HandlerCtx(ctx)
+	if name, ok := strings.CutPrefix(args[0], private); ok {
+		return s.builtin(ctx, name, args[1:])
+	}
+	if !s.begin() {
+		return context.Canceled
+	}
+	defer s.running.Done()
 	path, missing := interp.LookPathDir(in.Dir, in.Env, args[0])
-	if missing == nil && !(Has(args[0]) && isThisProgram(path)) {
-		return interp.DefaultExecHandler(killAfter)(ctx, args)
+	switch {
+	case missing == nil && !(Has(args[0]) && isThisProgram(path)):
+		return interp.DefaultExecHandler(stopWait)(ctx, args)
+	case !Has(args[0]):
+		return status(ctx, exit.Errorf(notFound, "%s: this image has no such program. Run it in another container: see %s", args[0], minioserver.Page))
 	}
-	err := exit.Errorf(notFound, "%s: this image has no such program. Run it in another container: see %s", args[0], minioserver.Page)
-	if Has(args[0]) {
-		call := Call{Args: args, Dir: in.Dir, In: in.Stdin, Out: in.Stdout, Err: in.Stderr}
-		in.Env.Each(func(name string, v expand.Variable) bool {
-			if v.Exported || !v.IsSet() { // an inner scope comes later, and an empty value counts as none
-				call.Environ = append(call.Environ, name+"="+v.String())
-			}
-			return true
-		})
-		err = p.Run(ctx, call)
-	}
-	if err == nil || errors.Is(err, context.Canceled) {
+	return status(ctx, s.programs.Run(ctx, Call{Args: args, Environ: exported(in.Env), Dir: in.Dir, In: in.Stdin, Out: in.Stdout, Err: in.Stderr}))
+}
+
+// status prints a command's error, and returns its exit code for the interpreter.
+func status(ctx context.Context, err error) error {
+	switch {
+	case err == nil, ctx.Err() != nil && errors.Is(err, ctx.Err()):
 		return err
-	}
-	if err.Error() != "" {
-		fmt.Fprintln(in.Stderr, "ashlar:", err)
+	case errors.Is(err, syscall.EPIPE) && errors.As(err, new(*os.PathError)):
+		return interp.ExitStatus(brokenPipe)
+	case err.Error() != "":
+		fmt.Fprintln(interp.HandlerCtx(ctx).Stderr, "ashlar:", err)
 	}
 	return interp.ExitStatus(exit.Code(err))
+}
+
+func exported(env expand.Environ) (environ []string) {
+	for name, v := range maps.Collect(env.Each) { // an inner scope comes later
+		if v.Exported && v.IsSet() && !strings.HasPrefix(name, private) {
+			environ = append(environ, name+"="+v.String())
+		}
+	}
+	slices.Sort(environ)
+	return environ
 }
 
 func isThisProgram(path string) bool {
