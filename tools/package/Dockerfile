@@ -3,6 +3,9 @@
 #
 #   docker build -f tools/package/Dockerfile -t localhost/ashlar .
 #   docker build -f tools/package/Dockerfile -t localhost/ashlar:minio --target minio .
+#   docker build -f tools/package/Dockerfile --target binary --output . .
+#
+# The repository's Git URL can replace the last dot.
 FROM --platform=$BUILDPLATFORM docker.io/library/golang:1.26 AS build
 ARG TARGETARCH
 ARG VERSION
@@ -11,6 +14,9 @@ WORKDIR /src
 COPY . .
 RUN go run ./tools/package -formats rootfs -arch "$TARGETARCH" -version "$VERSION" -out /out && mkdir /rootfs && tar -xpf /out/*.tar -C /rootfs
 RUN mkdir /minio && tar -xpf /out/*.minio-layer -C /minio
+
+FROM scratch AS binary
+COPY --from=build /rootfs/usr/bin/ashlar /
 
 FROM scratch AS plain
 COPY --from=build /rootfs /
@@ -25,6 +31,7 @@ CMD ["container"]
 FROM plain AS minio
 COPY --from=build /minio /
 USER 0:0
+ENV PATH=/usr/local/bin:/usr/bin
 CMD ["server"]
 
 # The last stage is the default.

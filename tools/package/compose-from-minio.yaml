@@ -19,7 +19,7 @@ services:
   # If this fails, the volume or the path is wrong. MinIO would format it, and the import would
   # succeed without your objects. The path is the first in the command of "old".
   find-drive:
-    image: ${MC_IMAGE:-quay.io/minio/mc}
+    image: ${MC_IMAGE:-localhost/ashlar:minio}
     entrypoint: [mc, stat, /data/.minio.sys/format.json]
     volumes: *drives
   new:
@@ -29,7 +29,7 @@ services:
     volumes: ["new:/data"]
   # Writes MinIO's users, policies and access keys to a temporary volume.
   export:
-    image: ${MC_IMAGE:-quay.io/minio/mc}
+    image: ${MC_IMAGE:-localhost/ashlar:minio}
     depends_on: [old]
     entrypoint: [sh, -c]
     command:

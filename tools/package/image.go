@@ -49,6 +49,7 @@ const minioTag = "minio"
 func minioConfig() v1.Config {
 	config := imageConfig
 	config.User, config.Cmd = "0:0", []string{"server"}
+	config.Env = []string{"PATH=/usr/local/bin:/usr/bin"}
 	return config
 }
 
@@ -65,6 +66,13 @@ func minioLayer(path string, date time.Time) error {
 		link("bin", "usr/bin"), dir("bitnami/", 0o755), dir("bitnami/minio/", 0o755), dir("bitnami/minio/data/", 0o777), dir("data/", 0o777),
 		file("etc/passwd", 0o644, passwd("/root")), dir("opt/", 0o755), link("opt/bin", "../usr/bin"), dir("root/", 0o755), dir("usr/", 0o755), dir("usr/bin/", 0o755),
 	}
+	script := func(name, command string) entry {
+		return file("opt/bitnami/scripts/minio/"+name, 0o755, []byte("#!/bin/sh\n"+command+"\n"))
+	}
+	entries = append(entries, dir("usr/local/", 0o755), dir("usr/local/bin/", 0o755), dir("opt/bitnami/", 0o755),
+		link("opt/bitnami/minio", "../../usr"), link("opt/bitnami/minio-client", "../../usr"),
+		dir("opt/bitnami/scripts/", 0o755), dir("opt/bitnami/scripts/minio/", 0o755),
+		script("entrypoint.sh", `exec "$@"`), script("run.sh", `exec minio server "$@"`))
 	for _, name := range minioshell.Names {
 		entries = append(entries, link("usr/bin/"+name, "ashlar"))
 	}

@@ -52,7 +52,7 @@ func TestDockerfileAndComposeAgreeWithTheImage(t *testing.T) {
 	for name, lines := range map[string][]string{
 		"compose.yaml": {"test: " + list(h.Test)},
 		"Dockerfile": {"USER " + c.User, "ENV " + c.Env[0], "ENTRYPOINT " + list(c.Entrypoint), "CMD " + list(c.Cmd),
-			"USER " + minioConfig().User, "CMD " + list(minioConfig().Cmd),
+			"USER " + minioConfig().User, "ENV " + minioConfig().Env[0], "CMD " + list(minioConfig().Cmd),
 			fmt.Sprintf("HEALTHCHECK --interval=%v --timeout=%v --start-period=%.0fm --retries=%d CMD %s", h.Interval, h.Timeout, h.StartPeriod.Minutes(), h.Retries, list(h.Test[1:]))},
 	} {
 		text, err := os.ReadFile(name)
@@ -83,7 +83,11 @@ func unpackImages(t *testing.T) bundles {
 	archive, bundle := filepath.Join(dir, "ashlar-image_1+2_"+runtime.GOARCH+".tar"), dir+"/bundle"
 	if !t.Run("build", func(t *testing.T) {
 		t.Chdir("../..")
-		output(t, "go", "run", "-exec", "cp -t '"+dir+"'", "./tools/ashlar") // unlike go build, it caches the binary
+		if program := os.Getenv("ASHLAR_TEST_PROGRAM"); program != "" {
+			output(t, "cp", program, dir+"/ashlar")
+		} else {
+			output(t, "go", "run", "-exec", "cp -t '"+dir+"'", "./tools/ashlar") // unlike go build, it caches the binary
+		}
 		if strings.Contains(output(t, "go", "version", "-m", dir+"/ashlar"), "go-containerregistry") {
 			t.Error("the binary has the library that builds the image")
 		}

@@ -29,7 +29,19 @@ import (
 
 // asMinIO returns the image's variant for MinIO, on a directory of root as Docker creates it.
 func asMinIO(t *testing.T, bundle string, command string, env ...string) store {
-	return store{bundle: bundle, volume: t.TempDir(), env: env, command: append([]string{"/usr/bin/ashlar"}, strings.Fields(command)...)}
+	hosts := t.TempDir() + "/hosts"
+	check(t, os.WriteFile(hosts, []byte("127.0.0.1 localhost minio\n"), 0o644))
+	return store{bundle: bundle, volume: t.TempDir(), env: env, mounts: map[string]string{"/etc/hosts": hosts},
+		command: append([]string{"/usr/bin/ashlar"}, strings.Fields(command)...)}
+}
+
+func inShell(script string) []string { return []string{"/bin/sh", "-c", script} }
+
+// job runs the image in place of that of mc, in the network of c.
+func (c *container) job(bundle string, env []string, command ...string) *container {
+	s := asMinIO(c.t, bundle, "", env...)
+	s.command, s.network, s.volumes = command, c.network(), map[string]string{"/tmp": c.t.TempDir()}
+	return s.run(c.t)
 }
 
 func rootKey(user, password string) []string {
@@ -69,11 +81,11 @@ func putSmall(t *testing.T, s3 *minio.Client, bucket string) {
 
 func inMinIOsPlace(t *testing.T, bundle string) {
 	const page = "../../docs/tasks/replace-minio.md"
-	s := asMinIO(t, bundle, "server /data --console-address :9001", rootKey("admin+1", rootSecret)...).
+	s := asMinIO(t, bundle, "server /data --console-address :9001", rootKey("admin+/1", rootSecret)...).
 		with("MINIO_DEFAULT_BUCKETS=photos:download,logs", "MINIO_PROMETHEUS_AUTH_TYPE=public", "MINIO_REGION=eu", "MINIO_DOMAIN=s3.test",
 			"MINIO_NOTIFY_WEBHOOK_ENABLE_APP=on", "MINIO_NOTIFY_WEBHOOK_ENDPOINT_APP=http://127.0.0.1:3000/", "MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN_APP=token")
 	c := s.run(t).healthy()
-	putSmall(t, c.s3("admin+1", rootSecret), "photos")
+	putSmall(t, c.s3("admin+/1", rootSecret), "photos")
 	shown, err := pages.Below(page, "Change the image", "console")
 	check(t, err)
 	check(t, shown[0].Commands()[0].Check(c.log(), *update))
@@ -87,6 +99,9 @@ func inMinIOsPlace(t *testing.T, bundle string) {
 			t.Errorf("%s: %s%v", health, out, err)
 		}
 	}
+	c.job(bundle, []string{"MC_HOST_s=http://admin+/1:" + rootSecret + "@minio:9000"}, "ashlar", "cat", "s/photos/note").exits(0, "the text")
+	check(t, os.Mkdir(s.volume+"/later", 0o755))
+	c.passes("mc", "ls", "local/later")
 	c.stop()
 
 	s.env = nil

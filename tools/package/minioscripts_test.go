@@ -117,6 +117,11 @@ func abilities(t *testing.T, s3 *minio.Client) string {
 func TestMinIOSetups(t *testing.T) {
 	bundle := unpackImages(t).minio
 	t.Run("from an existing volume", func(t *testing.T) { fromExistingVolume(t, bundle) })
+	for group, all := range map[string][]project{"project": projects, "entry point": entryPoints} {
+		for _, p := range all {
+			t.Run(group+" "+p.source, func(t *testing.T) { p.run(t, bundle) })
+		}
+	}
 	for _, setup := range setups {
 		t.Run(setup.source, func(t *testing.T) {
 			if setup.command == "" {
@@ -132,20 +137,22 @@ func TestMinIOSetups(t *testing.T) {
 			} else {
 				c.passes("ashlar", "version") // the script waits for the server
 			}
-			for range 2 { // each `docker compose up` runs it
-				c.script(s.env, setup.script)
+			// Each `docker compose up` runs the script: here with the image's mc, and then with MinIO's.
+			inImage := func() { c.job(bundle, s.env, "sh", "-ec", "cd /tmp\n"+setup.script).exits(0, "") }
+			for _, up := range []func(){inImage, inImage, func() { c.script(s.env, setup.script) }} {
+				up()
 				putSmall(t, c.s3("minioadmin", "minioadmin"), "files")
-			}
-			if anonymous, user := abilities(t, c.s3("", "")), abilities(t, c.s3("app-user", "app-secret")); anonymous != setup.anonymous || user != setup.user {
-				t.Errorf("everybody may %q, and the user %q", anonymous, user)
+				if anonymous, user := abilities(t, c.s3("", "")), abilities(t, c.s3("app-user", "app-secret")); anonymous != setup.anonymous || user != setup.user {
+					t.Errorf("everybody may %q, and the user %q", anonymous, user)
+				}
 			}
 			c.stop()
 		})
 	}
 }
 
-// fromExistingVolume runs the services of compose-from-minio.yaml in one network. MinIO and mc are
-// programs of this machine, so the test replaces their mount points.
+// fromExistingVolume runs the services of compose-from-minio.yaml in one network. MinIO is a
+// program of this machine, so the test replaces its mount point.
 func fromExistingVolume(t *testing.T, bundle string) {
 	text, err := os.ReadFile("compose-from-minio.yaml")
 	check(t, err)
@@ -186,21 +193,19 @@ func fromExistingVolume(t *testing.T, bundle string) {
 		t.Cleanup(stop)
 		return stop
 	}
-	findsDrive := func() bool {
-		args, env := service("find-drive", "/data", volume)
-		return c.beside(env, args...).Run() == nil
+	runJob := func(name, data string) *container {
+		s := asMinIO(t, bundle, "")
+		s.command, s.env = service(name)
+		s.volume, s.volumes, s.network = data, map[string]string{"/work": work}, c.network()
+		return s.run(t)
 	}
-	if findsDrive() {
-		t.Error("an empty volume passes as MinIO's")
-	}
+	runJob("find-drive", volume).exits(1, "does not exist")
 	stop := startOld()
 	c.script(env, strings.ReplaceAll(awaitAlias, "9000", "9010")+"mc ready s; mc mb s/files; mc version enable s/files; printf 'the text' | mc pipe s/files/note\n"+
 		policy(`"s3:ListBucket"`, `"s3:GetObject"`))
 	stop()
 
-	if !findsDrive() {
-		t.Error("MinIO's volume does not pass")
-	}
+	runJob("find-drive", volume).exits(0, "format.json")
 
 	naive := asMinIO(t, bundle, usualCommand, env...)
 	naive.volume = volume
@@ -211,10 +216,7 @@ func fromExistingVolume(t *testing.T, bundle string) {
 	}
 
 	startOld()
-	args, env = service("export", "/work", work)
-	if out, err := c.beside(env, args...).CombinedOutput(); err != nil {
-		t.Fatalf("export: %v\n%s", err, out)
-	}
+	runJob("export", t.TempDir()).exits(0, "old-iam-info.zip")
 	args, env = service("import")
 	importer := asMinIO(t, bundle, strings.Join(args, " "), env...)
 	importer.volumes, importer.network = map[string]string{"/work": work, "/tmp": t.TempDir()}, c.network()

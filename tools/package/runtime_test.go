@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -127,6 +128,7 @@ type container struct {
 	cmd     *exec.Cmd
 	ended   chan struct{}
 	tls     *tls.Config // for requests with HTTPS
+	port    int         // of S3, unless it is 9000
 }
 
 func (c *container) runc(args ...string) *exec.Cmd {
@@ -243,7 +245,7 @@ func (c *container) transport() *http.Transport {
 }
 
 func (c *container) s3(access, secret string) *minio.Client {
-	client, err := minio.New("127.0.0.1:9000", &minio.Options{Creds: credentials.NewStaticV4(access, secret, ""), Region: "us-east-1", Transport: c.transport()})
+	client, err := minio.New(fmt.Sprint("127.0.0.1:", cmp.Or(c.port, 9000)), &minio.Options{Creds: credentials.NewStaticV4(access, secret, ""), Region: "us-east-1", Transport: c.transport()})
 	check(c.t, err)
 	return client
 }
