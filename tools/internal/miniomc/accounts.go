@@ -85,9 +85,9 @@ func listAccounts(s *session, v *server) error {
 	if err := v.admin(http.MethodGet, "list-service-accounts", query("user", s.operand(1)), nil, &all); err != nil {
 		return err
 	}
-	heading := "   Access Key        | Expiry\n"
+	heading := fmt.Sprintf("%-20s | %-29s\n", "   Access Key", "Expiry")
 	for _, a := range all.Accounts {
-		if err := s.report(fields{"accessKey": a.AccessKey}, "%s%-20s | %s", heading, a.AccessKey, expiryText(a.Expiration)); err != nil {
+		if err := s.report(fields{"accessKey": a.AccessKey}, "%s%-20s | %-29s", heading, a.AccessKey, expiryText(a.Expiration)); err != nil {
 			return err
 		}
 		heading = ""

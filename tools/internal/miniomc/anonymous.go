@@ -9,9 +9,11 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"reflect"
 	"slices"
 
 	"github.com/minio/minio-go/v7/pkg/policy"
+	"github.com/minio/minio-go/v7/pkg/set"
 
 	"ashlar/s3gw/s3client"
 )
@@ -70,6 +72,39 @@ func getAnonymous(s *session, p place) error {
 	return s.reportPermission(p, "Access permission for `%s` is `%s`")
 }
 
+// withPermission is policy.SetPolicy, but allows the listing of exactly the prefix, as mc does. The
+// library would allow all below it, with a condition that it never removes again.
+func (p place) withPermission(current []policy.Statement, permission policy.BucketPolicy) []policy.Statement {
+	var plain, conditional []policy.Statement
+	for _, statement := range policy.SetPolicy(current, policy.BucketPolicyNone, p.bucket, p.key) {
+		if statement.Conditions == nil {
+			plain = append(plain, statement)
+		} else {
+			conditional = append(conditional, statement)
+		}
+	}
+	all := policy.SetPolicy(plain, permission, p.bucket, p.key)
+	at := slices.IndexFunc(all, func(s policy.Statement) bool { return s.Conditions != nil })
+	if at < 0 {
+		return append(all, conditional...)
+	}
+	listingOf := func(prefixes set.StringSet) policy.Statement {
+		listing := all[at]
+		listing.Conditions = policy.ConditionMap{"StringEquals": {"s3:prefix": prefixes}}
+		return listing
+	}
+	prefixes := set.CreateStringSet(p.key)
+	for _, statement := range conditional {
+		if others := statement.Conditions["StringEquals"]["s3:prefix"]; reflect.DeepEqual(statement, listingOf(others)) {
+			prefixes = prefixes.Union(others)
+		} else {
+			all = append(all, statement)
+		}
+	}
+	all[at] = listingOf(prefixes)
+	return all
+}
+
 func setAnonymous(s *session, p place) error {
 	name := s.Operands[0]
 	if name == "none" {
@@ -86,7 +121,7 @@ func setAnonymous(s *session, p place) error {
 	if !current.complete {
 		return errors.New("the bucket's policy has elements that this command would lose: change it with `mc anonymous set-json`")
 	}
-	if statements := policy.SetPolicy(current.statements, permission, p.bucket, p.key); len(statements) > 0 {
+	if statements := p.withPermission(current.statements, permission); len(statements) > 0 {
 		text, _ := json.Marshal(policy.BucketAccessPolicy{Version: "2012-10-17", Statements: statements}) // only strings
 		err = p.configureText("policy", text)
 	} else {

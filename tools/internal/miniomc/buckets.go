@@ -54,7 +54,7 @@ func makeBucket(s *session, p place) error {
 		err = nil
 	}
 	if err == nil && p.key != "" {
-		err = p.do(p.below("").objectCall(http.MethodPut), nil)
+		_, err = s.write(p.below(""), http.NoBody, 0, metadataByName(""))
 	}
 	if err == nil && s.Has("with-versioning") {
 		err = p.configure("versioning", versioning{Status: "Enabled"})

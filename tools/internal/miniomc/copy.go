@@ -3,6 +3,7 @@ package miniomc
 // cp, mv and mirror.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -33,7 +34,7 @@ func mayOverlap(a, b place) bool {
 func copyAll(s *session) error {
 	last := len(s.Operands) - 1
 	target := s.place(s.Operands[last])
-	intoFolder := last > 1 || strings.HasSuffix(target.name, "/") || target.isFolder()
+	intoFolder := last > 1 || s.Has("recursive") || strings.HasSuffix(target.name, "/") || target.isFolder()
 	var all []error
 	for _, name := range s.Operands[:last] {
 		source := s.place(name)
@@ -59,8 +60,8 @@ func (s *session) copyOperand(source, target place, intoFolder bool) error {
 	case !s.Has("recursive"):
 		return errors.New("it is a folder: add --recursive")
 	}
-	if _, name := path.Split(source.name); strings.Trim(name, ".") != "" {
-		target = target.below(name)
+	if !strings.HasSuffix(source.name, "/") && source.file != "/" {
+		target = target.below(path.Base(cmp.Or(source.file, source.name)))
 	}
 	if s.verb == "mv" && mayOverlap(source, target) {
 		return errMoveOntoItself

@@ -44,6 +44,10 @@ func (r queueRule) overlaps(other queueRule) bool {
 		slices.ContainsFunc(r.Event, func(event string) bool { return slices.Contains(other.Event, event) })
 }
 
+func (r queueRule) equals(other queueRule) bool {
+	return r.overlaps(other) && slices.Equal(slices.Sorted(slices.Values(r.Event)), slices.Sorted(slices.Values(other.Event)))
+}
+
 var eventNames = map[string]string{"put": "s3:ObjectCreated:*", "delete": "s3:ObjectRemoved:*", "get": "s3:ObjectAccessed:*"}
 
 // readEvents returns the bucket's rules, and the one that the arguments describe.
@@ -105,10 +109,10 @@ func removeEvents(s *session, p place) error {
 		return errors.New("name an ARN, or add --force to remove all rules")
 	case given.Queue == "":
 		stored = notifications{}
-	case s.Has("event") || len(given.Filters) > 0:
-		stored.Queues = slices.DeleteFunc(stored.Queues, given.overlaps)
+	case !slices.ContainsFunc(stored.Queues, given.equals):
+		return errors.New("no rule matches: repeat the --event, --prefix and --suffix that `mc event ls` shows")
 	default:
-		stored.Queues = slices.DeleteFunc(stored.Queues, func(r queueRule) bool { return r.Queue == given.Queue })
+		stored.Queues = slices.DeleteFunc(stored.Queues, given.equals)
 	}
 	if err := p.configure("notification", stored); err != nil {
 		return err

@@ -40,7 +40,7 @@ func (p place) walkOrHead(scope scope, visit func(place, entry) error) error {
 }
 
 func list(s *session, p place) (err error) {
-	// A health check without a shell may have a pipeline as its arguments.
+	// A health check without a shell may have a pipeline as its arguments, and MinIO's mc passes it.
 	if at := slices.Index(s.Operands, "|"); at >= 0 && !slices.Contains(s.Operands[:at], p.name) {
 		return nil
 	}

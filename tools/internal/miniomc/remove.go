@@ -3,6 +3,7 @@ package miniomc
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"path"
@@ -42,45 +43,50 @@ func remove(s *session, p place) error {
 	case strings.Contains(p.name, "//"):
 		return errors.New("the path has an empty part, as from a variable that is not set")
 	}
+	if !s.Has("recursive") && !s.Has("versions") {
+		return s.removeSingle(p, hasAge)
+	}
 	scope := allLevels
 	if s.Has("versions") {
 		scope = allVersions
 	}
-	removeIfOfAge := func(object place, e entry) error {
-		if !hasAge(e) {
+	return p.forPrefix(scope, func(object place, e entry) error {
+		if !hasAge(e) || !s.Has("recursive") && object.key != p.key {
 			return nil
 		}
 		return s.removeOne(object, e.VersionID)
-	}
-	if !s.Has("recursive") && !s.Has("versions") {
-		e, _, err := p.head()
-		if err == errNotFound && s.Has("force") && p.key != "" {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		return removeIfOfAge(p, e)
-	}
-	if p.key != asFolder(p.key) { // the object with exactly this key
-		err = p.walkPrefix(p.key, scope, func(e entry) error {
-			if e.Key != path.Base(p.key) {
-				return nil
-			}
-			return removeIfOfAge(p, e)
-		})
-	}
-	if err != nil || !s.Has("recursive") {
-		return err
-	}
-	return p.forAll(scope, removeIfOfAge)
+	})
 }
 
-// forAll lists before it acts, because a listing cannot continue after a version that was deleted.
-func (p place) forAll(scope scope, act func(place, entry) error) error {
-	entries, err := p.collect(scope)
+func (s *session) removeSingle(p place, hasAge func(entry) bool) error {
+	e, _, err := p.head()
+	if err == errNotFound && p.key != "" && p.isFolder() { // MinIO's succeeds too, and keeps the objects
+		_, err := fmt.Fprintf(s.Err, "mc: `%s` is a folder, and is kept: add --recursive --force\n", p.name)
+		return err
+	}
+	if err != nil || !hasAge(e) {
+		return err
+	}
+	return s.removeOne(p, "")
+}
+
+// forPrefix passes each object whose key begins with that of p. It lists them all first, because a
+// listing may not continue after a version that was deleted.
+func (p place) forPrefix(scope scope, act func(place, entry) error) (err error) {
+	var entries []entry
+	if p.bucket == "" {
+		entries, err = p.collect(scope)
+	} else {
+		err = p.walkPrefix(p.key, scope, func(e entry) error {
+			entries = append(entries, e)
+			return nil
+		})
+	}
 	if err != nil {
 		return err
 	}
+	folder, rest := path.Split(p.key)
+	p.name, p.key = strings.TrimSuffix(p.name, rest), folder
 	for _, e := range entries {
 		if err := act(p.below(e.Key), e); err != nil {
 			return err
@@ -97,7 +103,7 @@ func removeBucket(s *session, p place) error {
 		return errors.New("it is not a bucket: use `mc rm --recursive --force`")
 	}
 	if s.Has("force") {
-		err := p.forAll(allVersions, func(object place, e entry) error { return object.delete(e.VersionID) })
+		err := p.forPrefix(allVersions, func(object place, e entry) error { return object.delete(e.VersionID) })
 		if s3client.CodeOf(err) == "NoSuchBucket" {
 			return nil
 		} else if err != nil {

@@ -159,6 +159,7 @@ func (v *server) admin(method, path string, q url.Values, body, result any) (err
 			return err
 		}
 		call.Body = key.Seal(call.Body)
+		call.Header = http.Header{"Content-Type": {"application/octet-stream"}}
 	}
 	text, err := v.read(call)
 	if err != nil || result == nil {

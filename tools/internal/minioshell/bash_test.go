@@ -15,6 +15,9 @@ import (
 
 // likeBash has a script in each line. $PORT serves HTTP, and nothing can listen at port 0.
 const likeBash = `set -Eeuo pipefail; set -m +o errtrace -- -v; echo "$1"; false | true; echo no
+set -e; for i in 1 2; do if :; then [ $i = 1 ] && echo $i; fi; done; echo on; if :; then : && false; fi; echo no
+for i in 1 2; do (exit 3) && break; done; echo $?; set -e; f() { if :; then false && :; fi; }; f || echo failed
+set -e; i=0; until (false) || [ $i = 2 ]; do i=$((i+1)); done; if ! x=$(false | grep x); then echo $i; fi
 (exit 3) & wait $!; echo $?; f() { echo "$1" & wait; }; f x
 sleep 99 & p=$!; kill -0 $p && kill -9 $p; wait $p || echo ended; kill -0 $p
 while :; do sleep 1; done >/dev/null 2>&1 & kill -s KILL $(jobs -p); wait; echo reached

@@ -56,6 +56,11 @@ func (s *script) builtin(ctx context.Context, name string, args []string) error 
 		return s.fork(ctx)
 	case "job":
 		return s.runJob(ctx)
+	case "excuse":
+		if in.LastExitStatus == 0 || strings.Contains(strings.Join(args, ""), "e") {
+			return nil
+		}
+		return interp.ExitStatus(in.LastExitStatus)
 	case "open":
 		return status(ctx, s.setDescriptor(ctx, args[0], args[1], strings.Join(args[2:], " ")))
 	case "exec":

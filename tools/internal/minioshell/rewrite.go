@@ -29,10 +29,23 @@ func parse(text, name string) (*syntax.File, error) {
 
 func rewrite(top syntax.Node) {
 	var statements []*syntax.Stmt
+	var lists [][]*syntax.Stmt
 	syntax.Walk(top, func(node syntax.Node) bool {
 		switch node := node.(type) {
 		case *syntax.Stmt:
 			statements = append(statements, node)
+		case *syntax.File:
+			lists = append(lists, node.Stmts)
+		case *syntax.Block:
+			lists = append(lists, node.Stmts)
+		case *syntax.Subshell:
+			lists = append(lists, node.Stmts)
+		case *syntax.IfClause:
+			lists = append(lists, node.Then)
+		case *syntax.ForClause:
+			lists = append(lists, node.Do)
+		case *syntax.WhileClause:
+			lists = append(lists, node.Do)
 		case *syntax.ParamExp:
 			if node.Param != nil && node.Param.Value == "!" {
 				node.Param.Value = lastJob
@@ -50,6 +63,46 @@ func rewrite(top syntax.Node) {
 			*statement = *block(privateCall("fork"), job)
 		}
 	}
+	for _, list := range lists {
+		for i := range len(list) - 1 { // the result of the last one may count
+			excuseBranches(list[i].Cmd)
+		}
+	}
+}
+
+// excuseBranches keeps `set -e` from ending the script after a loop or a branch that ends with
+// `false && COMMAND`. Bash continues there, but the interpreter takes it for a failure of the whole.
+func excuseBranches(command syntax.Command) {
+	switch command := command.(type) {
+	case *syntax.ForClause:
+		excuseLast(command.Do)
+	case *syntax.WhileClause:
+		excuseLast(command.Do)
+	case *syntax.IfClause:
+		for ; command != nil; command = command.Else {
+			excuseLast(command.Then)
+		}
+	case *syntax.CaseClause:
+		for _, item := range command.Items {
+			excuseLast(item.Stmts)
+		}
+	}
+}
+
+// excuseLast turns A && B into: if A; then B; else excuse $-; fi
+func excuseLast(list []*syntax.Stmt) {
+	if len(list) == 0 {
+		return
+	}
+	last := list[len(list)-1]
+	and, ok := last.Cmd.(*syntax.BinaryCmd)
+	if !ok || and.Op != syntax.AndStmt {
+		excuseBranches(last.Cmd)
+		return
+	}
+	options := &syntax.Word{Parts: []syntax.WordPart{&syntax.ParamExp{Short: true, Param: &syntax.Lit{Value: "-"}}}}
+	otherwise := &syntax.IfClause{Then: []*syntax.Stmt{privateCall("excuse", options)}}
+	last.Cmd = &syntax.IfClause{Cond: []*syntax.Stmt{and.X}, Then: []*syntax.Stmt{and.Y}, Else: otherwise}
 }
 
 func rewriteDescriptors(statement *syntax.Stmt) {

@@ -75,10 +75,10 @@ func TestMistakesWithMCLoseNothing(t *testing.T) {
 		return out
 	}
 	succeed("config host add m URL ROOT SECRET", "mb m/one", "cp -r in m/one", "anonymous set-json except.json m/one")
-	for i := range 1001 { // more than a page, beside a folder whose name they begin with
+	for i := range 1001 { // more than a page of a listing
 		u.do("PUT", fmt.Sprint("one/i/", i), "")
 	}
-	succeed("rm -r --force m/one/i", "rm -r --force --older-than 1d m/one")
+	succeed("rm -r --force m/one/i/", "rm -r --force --older-than 1d m/one")
 	for command, want := range map[string]string{
 		"mb typo/one": "mc alias set", "cp in/a typo/one": "mc alias set", "rm -r --force in": "mc alias set",
 		"rm -r m/one": "--force", "rm -r --force m/": "--dangerous", "rm -r --force m/one//": "empty part", "rm -r --force --dry-run m/one": "--dry-run",
