@@ -156,6 +156,8 @@ type Config struct {
 	CopyKeyring func() error `toml:"-"`
 	// KeyringCopyProblem, if set, names a copy of KeyringFile that is out of date, for the cluster's status.
 	KeyringCopyProblem func() string `toml:"-"`
+	// AwaitBuckets is Options.AwaitBuckets.
+	AwaitBuckets func(context.Context) `toml:"-"`
 	// NewReader, if set, makes Options.Reader.
 	NewReader func(func() *topology.Map, *hosts.Hosts) hosts.Reader `toml:"-"`
 	// NewWriter, if set, makes Options.Writer.
@@ -418,6 +420,7 @@ func (c *Config) options() Options {
 		LifecycleDay: time.Duration(c.LifecycleDay), CompressNewBuckets: c.CompressNewBuckets, PlainKeys: c.PlainCustomerKeys, TrustedProxies: c.TrustedProxies, Answers: c.Answers,
 		CORSOrigins: c.CORSOrigins, DefaultEncryption: c.DefaultEncryption, ConsoleMode: c.ConsoleMode, ConsoleS3URL: c.ConsoleS3URL, consoleBehindProxy: c.consoleBehindProxy(),
 		Targets: c.Notify, QueueMax: c.NotifyQueueMax, PartitionBytes: c.PartitionBytes, Issuers: c.OIDCIssuers, Rates: c.Rates, Limits: c.limits(),
+		AwaitBuckets: c.AwaitBuckets,
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"strings"
 	"time"
 
 	"golang.org/x/net/netutil"
@@ -84,6 +85,14 @@ func (s *Server) sayIfReady(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
 	_, _ = io.WriteString(w, text) // a client that left is seen by the server
+}
+
+// delayUntilStarted delays the requests with which scripts wait for MinIO: its health paths, and the
+// list of buckets. When MinIO responds to them, the buckets of its start exist.
+func (s *Server) delayUntilStarted(r *http.Request) {
+	if s.minio && s.awaitBuckets != nil && (r.URL.Path == "/" || strings.HasPrefix(r.URL.Path, "/minio/health/")) {
+		s.awaitBuckets(r.Context())
+	}
 }
 
 // lacksDisks reports whether too few data disks are online for what a health path asks about.

@@ -216,6 +216,8 @@ type Options struct {
 	Capacity func(context.Context) (used, total uint64, err error)
 	// Ready reports whether requests can be served; see ReadyPath. Run sets it; nil is always.
 	Ready func() bool
+	// AwaitBuckets, if set, waits a bounded time until a container has created the buckets of its start.
+	AwaitBuckets func(context.Context)
 	// Quorum asks the placement quorum, at the addresses in Placement, for a gateway that
 	// waits for its first map; Started, if set, is called when Run can serve.
 	Quorum    func(context.Context) error
@@ -337,6 +339,8 @@ type Server struct {
 
 	// siteVerifier checks site secrets. It is nil without a directory.
 	siteVerifier *sigv4.Verifier
+
+	awaitBuckets func(context.Context)
 }
 
 // New returns a gateway. It panics if Backend or Credentials is missing.
@@ -373,7 +377,7 @@ func New(o Options) *Server {
 		backend: o.Backend, now: o.Clock, region: o.Region, anyRegion: o.AnyRegion,
 		defaultCORS: allowOrigins(o.CORSOrigins), hostID: o.HostID, plainKeys: o.PlainKeys, proxies: o.TrustedProxies, log: o.Log, limits: o.Limits, refused: refusedBounds, routes: newRouteTable(routes), idSeed: rand.Uint64(),
 		accounts: accounts, ownership: o.ObjectOwnership, rgw: o.Answers == AnswersRGW, minio: o.Answers == AnswersMinIO,
-		targets: o.Targets, operator: o.Operator, maps: o.Maps, ready: o.Ready, keys: o.Keys, keyring: o.Keyring, plainBuckets: o.DefaultEncryption == EncryptNothing,
+		targets: o.Targets, operator: o.Operator, maps: o.Maps, ready: o.Ready, awaitBuckets: o.AwaitBuckets, keys: o.Keys, keyring: o.Keyring, plainBuckets: o.DefaultEncryption == EncryptNothing,
 	}
 	users, ok := o.Credentials.(*directory.Directory)
 	if ok {
@@ -438,6 +442,7 @@ func (s *Server) newRequestID() string {
 
 // serveHTTP runs one request through the stations of the package comment.
 func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
+	s.delayUntilStarted(r)
 	if s.asksIfReady(r) {
 		s.sayIfReady(w, r)
 		return

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"sync/atomic"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -44,11 +47,29 @@ func isClientContainer() bool {
 	return inImageForMinIO() && !setup.ContainerHasStore() && miniomc.HasRemoteAlias(minioshell.Call{Environ: os.Environ(), Dir: "/"})
 }
 
+// serveInChild runs a server that a script starts again, because the services can start only once in a process.
+func serveInChild(ctx context.Context, args, environ []string) error {
+	server := exec.CommandContext(ctx, "/proc/self/exe", args...)
+	server.Args[0], server.Env, server.Stdout, server.Stderr = "minio", environ, os.Stdout, os.Stderr
+	server.Cancel = func() error { return server.Process.Signal(syscall.SIGTERM) }
+	switch err := server.Run(); {
+	case server.ProcessState == nil || !server.ProcessState.Exited():
+		return err
+	case server.ProcessState.Success():
+		return nil
+	}
+	return exit.Silently(server.ProcessState.ExitCode())
+}
+
 func runAsMinIO(ctx context.Context, args []string) error {
+	var served atomic.Bool
 	programs := minioshell.Programs{
 		Version:  versionLine(),
 		HasStore: setup.ContainerHasStore,
 		Serve: func(ctx context.Context, args, environ []string) error {
+			if served.Swap(true) {
+				return serveInChild(ctx, args, environ)
+			}
 			limitHeap()
 			c := thisContainer(&cobra.Command{})
 			c.MinIOArgs, c.Environ = args, environ

@@ -44,6 +44,7 @@ func gatewayCommand() *cobra.Command {
 		if setup.InContainer() {
 			cfg.ProvisionProblem, cfg.CopyKeyring = setup.ContainerProvisionStatus, setup.CopyContainerKeyring
 			cfg.KeyringCopyProblem = setup.ContainerKeyringProblem
+			cfg.AwaitBuckets = setup.ContainerBucketsWait()
 		}
 		raiseHeapFloor(ctx, daemon.GatewayGarbageBytes(), nil)
 		return withHeapFloor(func() error { return s3gw.Main(ctx, cfg, log) })

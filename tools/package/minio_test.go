@@ -88,7 +88,9 @@ func inMinIOsPlace(t *testing.T, bundle string) {
 	putSmall(t, c.s3("admin+/1", rootSecret), "photos")
 	shown, err := pages.Below(page, "Change the image", "console")
 	check(t, err)
-	check(t, shown[0].Commands()[0].Check(c.log(), *update))
+	const onStandardError = "\nAPI: http://127.0.0.1:9000" // its place among the other lines varies
+	contains(t, c.log(), onStandardError)
+	check(t, shown[0].Commands()[0].Check(strings.TrimSpace(strings.Replace(c.log(), onStandardError, "", 1))+onStandardError+"\n", *update))
 	contains(t, c.request("GET", "http://127.0.0.1:9000/photos/note"), "200 ", "the text")
 	contains(t, c.request("GET", "http://127.0.0.1:9000/logs"), "403 ")
 	contains(t, c.request("GET", "http://127.0.0.1:9000/minio/health/cluster"), "200 ")

@@ -79,6 +79,7 @@ var entryPoints = []project{
 			mc ls local | grep -q files || mc mb local/files
 			kill -TERM $pid; chmod -R 777 /data; touch /dev/shm/prepared
 			trap 'kill $pid; wait $pid' TERM; minio server /data & pid=$!; wait`},
+	{source: "an upload right after the wait", entryPoint: "mkdir /data/bucket{1..20} /data/files && minio server /data"},
 	{source: "Bitnami's scripts", health: strings.Fields("nc -vz -w 1 localhost 9000"),
 		command: "/opt/bitnami/scripts/minio/entrypoint.sh /opt/bitnami/scripts/minio/run.sh", exec: "/opt/bitnami/minio-client/bin/mc mb local/files"},
 }

@@ -34,6 +34,7 @@ type Programs struct {
 	Writable func(context.Context) error
 	Version  string
 
+	// served makes a stop signal the regular end of a script.
 	served atomic.Bool
 }
 
@@ -81,7 +82,7 @@ func (p *Programs) minio(ctx context.Context, c Call) error {
 	return p.Serve(ctx, args, c.Environ)
 }
 
-// ownCheck is stricter than the gateway's health paths: it also waits for the buckets of the start.
+// ownCheck is stricter than the gateway's health paths, and needs neither its port nor its certificate.
 func (p *Programs) ownCheck(ctx context.Context, host, path string) (checked bool, err error) {
 	if !miniomc.IsLocal(host) || !p.HasStore() {
 		return false, nil

@@ -226,7 +226,11 @@ func (s *script) exec(ctx context.Context, args []string) error {
 	path, missing := interp.LookPathDir(in.Dir, in.Env, args[0])
 	switch {
 	case missing == nil && !(Has(args[0]) && isThisProgram(path)):
-		return interp.DefaultExecHandler(stopWait)(ctx, args)
+		err := interp.DefaultExecHandler(stopWait)(ctx, args)
+		if errors.Is(err, context.Canceled) && s.programs.HasStore() { // it may have run the server, and reports no failure
+			s.programs.served.Store(true)
+		}
+		return err
 	case !Has(args[0]):
 		return status(ctx, exit.Errorf(notFound, "%s: this image has no such program. Run it in another container: see %s", args[0], minioserver.Page))
 	}

@@ -441,6 +441,7 @@ func (c *container) createBucket(ctx context.Context, client signed.Client, buck
 
 // serve provisions the store, and then locks the state directory for ContainerStarted.
 func (c *container) serve(ctx context.Context) error {
+	announceBuckets()
 	first, cancel := context.WithTimeout(ctx, provisionWait)
 	provisioned := c.provision(first)
 	if cancel(); ctx.Err() != nil {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -18,6 +19,24 @@ import (
 
 // folderPoll finds the folders that inotify does not report, as on a volume that another machine shares.
 const folderPoll = 5 * time.Second
+
+// bucketsWaitMax is short, because a store that cannot create its buckets must still pass a liveness probe.
+const bucketsWaitMax = 15 * time.Second
+
+// announceBuckets closes bucketsCreated. A process runs one container, with its gateway.
+var (
+	bucketsCreated  = make(chan struct{})
+	announceBuckets = sync.OnceFunc(func() { close(bucketsCreated) })
+)
+
+// ContainerBucketsWait returns a function that waits until the buckets of the start exist, but at
+// most until 15 seconds after this call.
+func ContainerBucketsWait() func(context.Context) {
+	limit := time.Now().Add(bucketsWaitMax)
+	return func(ctx context.Context) {
+		_ = ashlar.SleepUnless(ctx, time.Until(limit), bucketsCreated) // the caller sees the end of ctx itself
+	}
+}
 
 // addFolderBuckets notes a bucket for each folder in the first path that it has not seen yet.
 func (c *container) addFolderBuckets() {
