@@ -94,8 +94,28 @@ func rm(v *invocation) error {
 		case info.IsDir() && !v.Has("r"):
 			return fmt.Errorf("%s is a directory: add -r", path)
 		}
+		if err := checkNotInUse(path); err != nil {
+			return err
+		}
 		return os.RemoveAll(path)
 	})
+}
+
+// checkNotInUse protects the folders of a server that runs, and so has locked its state directory.
+// At MinIO, `rm -rf /data/*` removes only the buckets.
+func checkNotInUse(path string) error {
+	if isStoreFolder(path) {
+		path = filepath.Dir(path)
+	}
+	state, err := os.Open(filepath.Join(path, "state"))
+	if err != nil {
+		return nil
+	}
+	defer state.Close()
+	if syscall.Flock(int(state.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) == syscall.EWOULDBLOCK {
+		return exit.Errorf(exit.Rejected, "the server uses the store in %s: to remove a bucket, run `mc rb --force`", path)
+	}
+	return nil
 }
 
 // eachPair passes each source of cp or mv with its target.
@@ -155,8 +175,14 @@ func (v *invocation) copyPath(source, target string) error {
 func mv(v *invocation) error {
 	return v.eachPair(func(source, target string) error {
 		return v.changeEach([]string{source}, func(string) error {
+			if err := checkNotInUse(source); err != nil {
+				return err
+			}
 			if err := ashlar.RenameFile(source, target); !errors.Is(err, syscall.EXDEV) {
 				return err
+			}
+			if isDir(source) {
+				return fmt.Errorf("%s is on another file system: use cp -r, and then rm -r", source)
 			}
 			if err := v.copyPath(source, target); err != nil {
 				return err

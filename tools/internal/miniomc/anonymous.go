@@ -4,6 +4,7 @@ package miniomc
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,7 +25,9 @@ var permissions = map[string]policy.BucketPolicy{
 
 // bucketPolicy has no text if the bucket has none.
 type bucketPolicy struct {
-	text       json.RawMessage
+	text json.RawMessage
+	// version decides by which rules a gateway evaluates an imported policy.
+	version    string
 	statements []policy.Statement
 	// complete is false if the statements lack a part of the text, such as NotResource.
 	complete bool
@@ -40,7 +43,7 @@ func (p place) readPolicy() (bucketPolicy, error) {
 		Statement   []policy.Statement
 	}
 	complete := decodeStrictly(text, &doc) == nil
-	return bucketPolicy{text, doc.Statement, complete}, err
+	return bucketPolicy{text, doc.Version, doc.Statement, complete}, err
 }
 
 func (s *session) reportPermission(p place, format string) error {
@@ -115,14 +118,14 @@ func setAnonymous(s *session, p place) error {
 		return fmt.Errorf("the permission %q: want none, private, download, upload or public", name)
 	}
 	current, err := p.readPolicy()
-	if err != nil {
+	if err := cmp.Or(err, p.needAllParts()); err != nil {
 		return err
 	}
 	if !current.complete {
 		return errors.New("the bucket's policy has elements that this command would lose: change it with `mc anonymous set-json`")
 	}
 	if statements := p.withPermission(current.statements, permission); len(statements) > 0 {
-		text, _ := json.Marshal(policy.BucketAccessPolicy{Version: "2012-10-17", Statements: statements}) // only strings
+		text, _ := json.Marshal(policy.BucketAccessPolicy{Version: cmp.Or(current.version, "2012-10-17"), Statements: statements}) // only strings
 		err = p.configureText("policy", text)
 	} else {
 		err = p.do(p.bucketCall(http.MethodDelete, "policy", ""), nil)

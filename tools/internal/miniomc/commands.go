@@ -20,7 +20,7 @@ type command struct {
 
 const (
 	globalOptions  = "json insecure config-dir|C= quiet|q no-color debug disable-pager|dp"
-	uploadOptions  = "attr= tags= storage-class|sc= md5"
+	uploadOptions  = "attr= tags= storage-class|sc= md5 preserve|a disable-multipart"
 	ageOptions     = "older-than= newer-than="
 	copyOptions    = "recursive|r " + uploadOptions + " " + ageOptions
 	accountOptions = "secret-key= policy= name= description|comment= expiry= expiry-duration="

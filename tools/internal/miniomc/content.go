@@ -37,7 +37,7 @@ func isMetadata(name string) bool {
 func metadataOf(header http.Header) http.Header {
 	metadata := http.Header{}
 	for name, values := range header {
-		if isMetadata(name) {
+		if isMetadata(name) && name != userMetadata+"Snowball-Auto-Extract" { // the target would unpack the copy
 			metadata[name] = values
 		}
 	}

@@ -14,11 +14,15 @@ import (
 	"strings"
 )
 
-// checkPair rejects a copy between local files. It mostly means that an alias was not set.
-func checkPair(source, target place) error {
+// checkPair also rejects a copy between local files. It mostly means that an alias was not set.
+func (s *session) checkPair(source, target place) error {
 	switch {
 	case source.name == "" || target.name == "":
 		return errors.New("an argument is empty")
+	case s.verb == "mv" && source.needAllParts() != nil:
+		return source.needAllParts()
+	case s.Has("remove") && target.needAllParts() != nil:
+		return target.needAllParts()
 	case source.server == nil:
 		return target.needServer()
 	}
@@ -45,7 +49,7 @@ func copyAll(s *session) error {
 
 func (s *session) copyOperand(source, target place, intoFolder bool) error {
 	hasAge, err := s.ageFilter()
-	if err := errors.Join(err, checkPair(source, target)); err != nil {
+	if err := errors.Join(err, s.checkPair(source, target)); err != nil {
 		return err
 	}
 	switch e, _, err := source.head(); {
@@ -134,7 +138,7 @@ func (s *session) mirrored(p place) (map[string]entry, error) {
 
 func mirror(s *session) error {
 	source, target := s.place(s.Operands[0]), s.place(s.Operands[1])
-	switch err := checkPair(source, target); {
+	switch err := s.checkPair(source, target); {
 	case err != nil:
 		return err
 	case target.server != nil && target.bucket == "":

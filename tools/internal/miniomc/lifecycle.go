@@ -73,7 +73,7 @@ func addRule(s *session, p place) error {
 	noncurrentDays, errNoncurrent := s.Number("noncurrent-expire-days", 0)
 	kept, errKept := s.Number("noncurrent-expire-newer", 0)
 	tags, errTags := parseTags(s.Value("tags"))
-	if err := cmp.Or(errDays, errNoncurrent, errKept, errTags); err != nil {
+	if err := cmp.Or(errDays, errNoncurrent, errKept, errTags, p.needAllParts()); err != nil {
 		return err
 	}
 	rule := lifecycle.Rule{

@@ -78,6 +78,11 @@ func (s *session) run(version string) (err error) {
 		return err
 	}
 	defer s.http.CloseIdleConnections()
+	for _, option := range []string{"preserve", "disable-multipart"} { // the objects matter more than these
+		if s.Has(option) {
+			fmt.Fprintf(s.Err, "mc: --%s has no effect in this image\n", option)
+		}
+	}
 	return cmd.run(s)
 }
 

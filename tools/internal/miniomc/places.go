@@ -79,6 +79,14 @@ func (p place) needBucket() error {
 	return p.needServer()
 }
 
+// needAllParts keeps BUCKET/$UNSET/ from meaning the entire bucket, in a command that deletes or grants.
+func (p place) needAllParts() error {
+	if strings.Contains(p.name, "//") {
+		return errors.New("the path has an empty part: set the script's variable, or remove the second slash")
+	}
+	return nil
+}
+
 // objectCall is a request for the object, or without a key for the bucket.
 func (p place) objectCall(method string, parameters ...string) s3client.Call {
 	return s3client.Call{Method: method, Bucket: p.bucket, Key: p.key, Query: query(parameters...)}
@@ -132,6 +140,7 @@ type entry struct {
 	Key, ETag, StorageClass string
 	VersionID               string `xml:"VersionId"`
 	Size                    int64
+	IsLatest                bool
 	LastModified            time.Time
 }
 

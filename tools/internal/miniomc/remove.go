@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"ashlar/s3gw/s3client"
@@ -33,15 +34,13 @@ func (s *session) removeOne(p place, version string) error {
 
 func remove(s *session, p place) error {
 	hasAge, err := s.ageFilter()
-	switch err := cmp.Or(err, p.needServer()); {
+	switch err := cmp.Or(err, p.needServer(), p.needAllParts()); {
 	case err != nil:
 		return err
 	case (s.Has("recursive") || s.Has("versions")) && !s.Has("force"):
 		return errors.New("this cannot be undone: add --force")
 	case p.bucket == "" && !s.Has("dangerous"):
 		return errors.New("this would remove the objects of all buckets: name one, or add --dangerous")
-	case strings.Contains(p.name, "//"):
-		return errors.New("the path has an empty part, as from a variable that is not set")
 	}
 	if !s.Has("recursive") && !s.Has("versions") {
 		return s.removeSingle(p, hasAge)
@@ -87,7 +86,10 @@ func (p place) forPrefix(scope scope, act func(place, entry) error) (err error) 
 	}
 	folder, rest := path.Split(p.key)
 	p.name, p.key = strings.TrimSuffix(p.name, rest), folder
-	for _, e := range entries {
+	// Current versions come last, so that an interruption never makes an older one current.
+	older := slices.DeleteFunc(slices.Clone(entries), func(e entry) bool { return e.IsLatest })
+	current := slices.DeleteFunc(entries, func(e entry) bool { return !e.IsLatest })
+	for _, e := range append(older, current...) {
 		if err := act(p.below(e.Key), e); err != nil {
 			return err
 		}
@@ -96,7 +98,7 @@ func (p place) forPrefix(scope scope, act func(place, entry) error) (err error) 
 }
 
 func removeBucket(s *session, p place) error {
-	if err := p.needBucket(); err != nil {
+	if err := cmp.Or(p.needBucket(), p.needAllParts()); err != nil {
 		return err
 	}
 	if p.key != "" {

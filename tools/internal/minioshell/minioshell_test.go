@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -88,6 +89,26 @@ func TestServerStopsBeforeTheShellEnds(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestARunningStoreIsNotRemoved(t *testing.T) {
+	dir := t.TempDir()
+	run := func(script string) {
+		if err := new(Programs).Run(t.Context(), Call{Args: []string{"sh", "-c", script}, Environ: []string{"PATH=/none"}, Dir: dir}); err != nil {
+			t.Fatalf("%s: exit code %d", script, exit.Code(err))
+		}
+	}
+	run("mkdir -p data/{config,state,disks,photos} && touch data/config/gateway.toml")
+	state, err := os.Open(dir + "/data/state")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Flock(int(state.Fd()), syscall.LOCK_EX); err != nil {
+		t.Fatal(err)
+	}
+	run(`! rm -rf data/* && ! rm -rf data && ! mv data/disks . && cd data && test "$(echo *)" = "config disks state"`)
+	state.Close()
+	run("rm -r data/*")
 }
 
 func TestStopping(t *testing.T) {

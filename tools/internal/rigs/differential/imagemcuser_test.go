@@ -85,12 +85,16 @@ func TestMistakesWithMCLoseNothing(t *testing.T) {
 		"rm -r --force=false m/one": "--force", "rm -r --force --older-than= m/one": "--older-than", "rb m/one": "BucketNotEmpty", "rb --force m/one/in": "not a bucket",
 		"mv m/one/in/a env/one/in/": "same objects", "mv -r m/one/in/ m/one/in/sub": "same objects", "mv m/one/in/a m/missing/a": "NoSuchBucket",
 		"mirror --remove missing m/one": "no such folder", "mirror --remove m/missing in": "NoSuchBucket", "mirror --remove m/one/in m/one": "delete the source",
+		"mirror --remove in m/one//": "empty part", "mv -r m/one// out": "empty part", "rb --force m/one//": "empty part",
+		"anonymous set public m/one//": "empty part", "ilm add --expire-days 1 m/one//": "empty part",
 		"ilm import m/one <typo.json": "Prefx", "anonymous set download m/one": "set-json", "admin trace m": "ashlar trace", "mb": "Usage: mc mb",
 	} {
 		if result := u.run(command); result.code != 1 || !strings.Contains(result.errors, want) {
 			t.Errorf("%s: %v; want %q", command, result, want)
 		}
 	}
+	u.write(map[string]string{"imported.json": `{"Version":"MinIO","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::two/*"}]}`})
+	succeed("mb --with-versioning m/two", "anonymous set-json imported.json m/two", "anonymous set download m/two", "cp -a in/a m/two", "cp in/a m/two", "rb --force m/two")
 	if left := succeed("find m") + succeed("cat m/one/in/a in/sub/b"); left != "m/one/in/a\nm/one/in/sub/b\nab" {
 		t.Errorf("left: %q", left)
 	}
