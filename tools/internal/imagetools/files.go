@@ -86,6 +86,9 @@ func rm(v *invocation) error {
 		}
 	}
 	return v.changeEach(v.Operands, func(path string) error {
+		if parent := filepath.Dir(path); isStoreFolder(parent+"/state") && !isStoreFolder(path) || filepath.Base(path) == "*" && isStoreFolder(filepath.Dir(parent)+"/state") {
+			fmt.Fprintf(v.Err, "rm: %s holds no objects. To remove a bucket, run `mc rb --force`\n", path)
+		}
 		switch info, err := os.Lstat(path); {
 		case errors.Is(err, fs.ErrNotExist) && v.Has("f"):
 			return nil
@@ -126,7 +129,7 @@ func (v *invocation) eachPair(use func(source, target string) error) error {
 			source, target := v.Path(name), given
 			if isDir(given) {
 				target = filepath.Join(given, filepath.Base(name))
-			} else if last > 1 {
+			} else if last > 1 || strings.HasSuffix(v.Operands[last], "/") && !isDir(source) {
 				return fmt.Errorf("%s is not a directory", given)
 			}
 			if strings.HasPrefix(target+"/", source+"/") {

@@ -139,7 +139,7 @@ func curl(v *invocation) error {
 		return err
 	}
 	status, err := v.fetch(d)
-	for ; retries > 0 && (status == 0 || status >= http.StatusInternalServerError); retries-- {
+	for ; retries > 0 && (err != nil && v.Has("retry-all-errors") || status == 0 || status >= http.StatusInternalServerError); retries-- {
 		if err := ashlar.Sleep(v.ctx, time.Duration(max(delay, 1))*time.Second); err != nil {
 			return err
 		}

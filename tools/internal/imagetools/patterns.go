@@ -19,7 +19,7 @@ var basicToken = regexp.MustCompile(`\[\^?\]?(\[:\w+:\]|[^\]])*\]|\\.|[(){}|+?]`
 // extended converts a basic regular expression, whose operators need a backslash, unless -E is set.
 func (v *invocation) extended(pattern string) string {
 	if v.Has("E") {
-		return pattern
+		return strings.NewReplacer(`\\`, `\\`, `\<`, `\b`, `\>`, `\b`).Replace(pattern)
 	}
 	return basicToken.ReplaceAllStringFunc(pattern, func(token string) string {
 		switch {
@@ -51,7 +51,7 @@ func (v *invocation) grepPattern(expressions []string) (*regexp.Regexp, error) {
 		convert = regexp.QuoteMeta
 	}
 	var choices []string
-	for _, expression := range expressions {
+	for expression := range strings.SplitSeq(strings.Join(expressions, "\n"), "\n") {
 		choices = append(choices, convert(expression))
 	}
 	pattern := "(" + strings.Join(choices, "|") + ")"
@@ -75,6 +75,10 @@ func grep(v *invocation) error {
 	if err != nil {
 		return exit.With(exit.Usage, err)
 	}
+	if len(files) > 1 && !v.Has("q") {
+		return unsupported("several files without -q")
+	}
+	pattern.Longest()
 	count := 0
 	err = v.eachLine(files, func(line, _ string) error {
 		if pattern.MatchString(line) == v.Has("v") {
@@ -114,6 +118,8 @@ type substitution struct {
 
 var templateToken = regexp.MustCompile(`\\.|[&$]`)
 
+var caseConversion = regexp.MustCompile(`\\[LUlu]`)
+
 // goTemplate converts a token of sed's replacement for package regexp.
 func goTemplate(token string) string {
 	switch last := token[len(token)-1]; {
@@ -142,6 +148,10 @@ func (v *invocation) substitutions(script string) (all []substitution, err error
 		if err != nil {
 			return nil, err
 		}
+		if caseConversion.MatchString(match[2]) {
+			return nil, unsupported("the conversion of case")
+		}
+		pattern.Longest()
 		all = append(all, substitution{pattern, templateToken.ReplaceAllStringFunc(match[2], goTemplate), match[3]})
 		script = script[len(match[0]):]
 	}

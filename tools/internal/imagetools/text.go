@@ -25,16 +25,18 @@ func (v *invocation) eachInput(files []string, use func(io.Reader) error) error 
 	if len(files) == 0 {
 		files = []string{"-"}
 	}
+	var missing error
 	for _, name := range files {
 		in, err := v.Open(v.ctx, name)
 		if err != nil {
-			return err
+			missing = err
+			continue
 		}
 		if err := cmp.Or(use(in), in.Close()); err != nil {
 			return err
 		}
 	}
-	return nil
+	return missing
 }
 
 // eachLine passes each line, and the newline if it has one. use returns io.EOF to end a file early.

@@ -111,7 +111,7 @@ var synonyms = map[string]string{
 
 // alternatives has the advice for other commands, by their first words.
 var alternatives = map[string]string{
-	"admin config":     "Set variables on the server's container, such as MINIO_NOTIFY_WEBHOOK_ENDPOINT_ID",
+	"admin config":     "Set variables on the server's container, such as MINIO_NOTIFY_WEBHOOK_ENDPOINT_ID or MINIO_API_CORS_ALLOW_ORIGIN",
 	"admin service":    "Restart or stop the server's container",
 	"admin heal":       "Repairs are automatic: see `ashlar repair report`",
 	"admin trace":      "Use `ashlar trace`",

@@ -24,9 +24,10 @@ import (
 
 const (
 	// partBytesMin is what an upload holds in memory, unless the object needs larger parts.
-	partBytesMin = 16 * ashlar.MiB
-	partsMax     = 10_000
-	userMetadata = "X-Amz-Meta-"
+	partBytesMin  = 16 * ashlar.MiB
+	partsMax      = 10_000
+	userMetadata  = "X-Amz-Meta-"
+	unpackArchive = userMetadata + "Snowball-Auto-Extract"
 )
 
 func isMetadata(name string) bool {
@@ -37,7 +38,7 @@ func isMetadata(name string) bool {
 func metadataOf(header http.Header) http.Header {
 	metadata := http.Header{}
 	for name, values := range header {
-		if isMetadata(name) && name != userMetadata+"Snowball-Auto-Extract" { // the target would unpack the copy
+		if isMetadata(name) && name != unpackArchive { // the target would unpack the copy
 			metadata[name] = values
 		}
 	}
@@ -61,6 +62,9 @@ func (s *session) addOptions(header http.Header) error {
 			name = userMetadata + name
 		}
 		header.Set(name, value)
+		if name == unpackArchive { // s3client would have it stored as it is
+			header.Set("X-Ashlar-Verbatim-Keys", "false")
+		}
 	}
 	for option, name := range map[string]string{"tags": "X-Amz-Tagging", "storage-class": "X-Amz-Storage-Class"} {
 		if s.Has(option) {

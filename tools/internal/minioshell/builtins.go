@@ -25,6 +25,13 @@ func redirectBuiltin(_ context.Context, args []string) ([]string, error) {
 		return append([]string{private + args[0]}, args[1:]...), nil
 	case "disown": // jobs get no SIGHUP anyway
 		return []string{":"}, nil
+	case "printf":
+		if len(args) > 1 && args[1] == "--" {
+			return append([]string{"printf"}, args[2:]...), nil
+		}
+		if len(args) > 1 && args[1] == "-v" {
+			return nil, exit.Errorf(exit.Usage, "this image's printf lacks -v: write NAME=$(printf ...)")
+		}
 	case "set":
 		return append([]string{"set"}, withoutIgnoredOptions(args[1:])...), nil
 	}

@@ -38,6 +38,10 @@ func rewrite(top syntax.Node) {
 			lists = append(lists, node.Stmts)
 		case *syntax.Block:
 			lists = append(lists, node.Stmts)
+		case *syntax.CaseItem:
+			lists = append(lists, node.Stmts)
+		case *syntax.CmdSubst:
+			lists = append(lists, node.Stmts)
 		case *syntax.Subshell:
 			lists = append(lists, node.Stmts)
 		case *syntax.IfClause:
@@ -53,6 +57,9 @@ func rewrite(top syntax.Node) {
 		}
 		return true
 	})
+	for _, statement := range slices.Backward(statements) {
+		correctFlow(statement.Cmd)
+	}
 	for _, statement := range statements {
 		rewriteDescriptors(statement)
 		if statement.Background {
@@ -68,41 +75,6 @@ func rewrite(top syntax.Node) {
 			excuseBranches(list[i].Cmd)
 		}
 	}
-}
-
-// excuseBranches keeps `set -e` from ending the script after a loop or a branch that ends with
-// `false && COMMAND`. Bash continues there, but the interpreter takes it for a failure of the whole.
-func excuseBranches(command syntax.Command) {
-	switch command := command.(type) {
-	case *syntax.ForClause:
-		excuseLast(command.Do)
-	case *syntax.WhileClause:
-		excuseLast(command.Do)
-	case *syntax.IfClause:
-		for ; command != nil; command = command.Else {
-			excuseLast(command.Then)
-		}
-	case *syntax.CaseClause:
-		for _, item := range command.Items {
-			excuseLast(item.Stmts)
-		}
-	}
-}
-
-// excuseLast turns A && B into: if A; then B; else excuse $-; fi
-func excuseLast(list []*syntax.Stmt) {
-	if len(list) == 0 {
-		return
-	}
-	last := list[len(list)-1]
-	and, ok := last.Cmd.(*syntax.BinaryCmd)
-	if !ok || and.Op != syntax.AndStmt {
-		excuseBranches(last.Cmd)
-		return
-	}
-	options := &syntax.Word{Parts: []syntax.WordPart{&syntax.ParamExp{Short: true, Param: &syntax.Lit{Value: "-"}}}}
-	otherwise := &syntax.IfClause{Then: []*syntax.Stmt{privateCall("excuse", options)}}
-	last.Cmd = &syntax.IfClause{Cond: []*syntax.Stmt{and.X}, Then: []*syntax.Stmt{and.Y}, Else: otherwise}
 }
 
 func rewriteDescriptors(statement *syntax.Stmt) {

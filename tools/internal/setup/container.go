@@ -121,8 +121,8 @@ type container struct {
 	// for the paths of MinIO's command. Each drive is a directory that is a disk.
 	home   string
 	drives []string
-	// folders are those in MinIO's first path that have become buckets.
-	folders []string
+	// folders are those in MinIO's first path that have become buckets. The log has named filledFolders for their files.
+	folders, filledFolders []string
 
 	// background has the work that ends with the context of the run.
 	background sync.WaitGroup

@@ -47,6 +47,10 @@ func (c *container) addFolderBuckets() {
 		if _, err := s3.ParseBucket(name); err != nil || !e.IsDir() || slices.Contains(volumeFolders, filepath.Join(volumeDir, name)) {
 			continue
 		}
+		if !slices.Contains(c.filledFolders, name) && !isEmpty(path) {
+			c.filledFolders = append(c.filledFolders, name)
+			c.say("Warning: the files in %s are not served. To load them, run `ashlar import %[1]s --bucket %s` in the container.", path, name)
+		}
 		if slices.Contains(c.folders, name) {
 			continue
 		}
@@ -54,9 +58,6 @@ func (c *container) addFolderBuckets() {
 		c.env.buckets = append(c.env.buckets, minioserver.Bucket{Name: name})
 		if isMountPoint(path) {
 			c.say("Warning: %s is a volume of its own, but the objects of the bucket %s are stored in %s.", path, name, c.home)
-		}
-		if !isEmpty(path) {
-			c.say("Warning: the files in %s are not served. To load them, run `ashlar import %[1]s --bucket %s` in the container.", path, name)
 		}
 	}
 }
