@@ -13,8 +13,8 @@ import (
 var consequences = []string{atRisk, health.ZoneDown, health.PartitionSuspected, health.GroupsNoDisk, health.MovesStalled,
 	health.LayoutBroken, health.JournalBehind, health.ReplicasLagging, health.ReplicasNoHost, health.ReplicasTooFew}
 
-// causesFirst orders two codes, so that a title names the server or the disk. The remedy of WRITES_REFUSED also
-// refers to those "above".
+// causesFirst orders two codes, so that a title names the server or the disk. The remedy of "WRITES_REFUSED"
+// also refers to those "above".
 func causesFirst(a, b string) int {
 	last := append([]string{health.WritesRefused}, consequences...)
 	return slices.Index(last, a) - slices.Index(last, b)
