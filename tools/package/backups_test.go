@@ -29,8 +29,6 @@ var allBackups = flag.Bool("backups", false, "back volumes up with every program
 // copier has the shell commands of a backup program. Those that keep no owners need the manual's chown.
 type copier struct{ name, save, restore string }
 
-const tableFirst = "table-first"
-
 var copiers = []copier{
 	{"tar", `tar -cf "$BACKUP" .`, `tar -xf "$BACKUP"`},
 	{"cp", `cp -r . "$BACKUP"`, `cp -r "$BACKUP/." . && chown -R 65532:65532 .`},
@@ -40,7 +38,7 @@ var copiers = []copier{
 	{"disks-first", `mkdir "$BACKUP"; cp -a disks "$BACKUP"; cat; cp -a config state "$BACKUP"`, `cp -a "$BACKUP/." .`},
 	{"state-first", `mkdir "$BACKUP"; cp -a config state "$BACKUP"; cat; cp -a disks "$BACKUP"`, `cp -a "$BACKUP/." .`},
 	// This one also gets the disk's table and its data from such moments, with a compaction between them.
-	{tableFirst, `f=disks/ashlar.disk; cp -a . "$BACKUP"; echo; cat; dd if=$f of="$BACKUP/$f" bs=1M skip=1 seek=1 conv=notrunc status=none`, `cp -a "$BACKUP/." .`},
+	{"table-first", `f=disks/ashlar.disk; cp -a . "$BACKUP"; echo; cat; dd if=$f of="$BACKUP/$f" bs=1M skip=1 seek=1 conv=notrunc status=none`, `cp -a "$BACKUP/." .`},
 }
 
 // backups restores copies of volumes, and follows only `ashlar recover`.
@@ -139,7 +137,7 @@ func (b *backup) shell(line, dir string) *exec.Cmd {
 func (b *backup) saveUnderLoad(t *testing.T, save *exec.Cmd, s3 *minio.Client, r *rand.Rand) {
 	proceed, err := save.StdinPipe()
 	check(t, err)
-	if b.program.name == tableFirst {
+	if b.program.name == "table-first" {
 		b.startAndCompact(t, save, s3)
 	} else {
 		check(t, save.Start())
@@ -237,7 +235,7 @@ func (b *backup) restoreTo(t *testing.T, volume string) {
 	said, code := runRecover(t, s)
 	// A rejected copy must stay so. If the operator insists, it may lack any object, but must have no wrong one.
 	rejected := b.running && code == 3 && strings.Contains(said, "this copy is rejected")
-	if b.program.name == tableFirst && len(before) == 0 && code == 3 {
+	if b.program.name == "table-first" && len(before) == 0 && code == 3 {
 		t.Fatal("the copy was rejected, although it has its metadata store")
 	}
 	if rejected {

@@ -20,7 +20,7 @@ var (
 	flagArgument    = regexp.MustCompile(` -([a-z][\w.-]*)`)
 	runArgument     = regexp.MustCompile(` -(?:run|skip) ['"]?([^ '"]+)`)
 	testFunction    = regexp.MustCompile(`func (Test\w+)\(t `)
-	subtestName     = regexp.MustCompile(`\w+`)
+	subtestName     = regexp.MustCompile(`[\w-]+`)
 )
 
 // Campaigns run rarely, and "go test -run 'A|B'" even passes after B has been renamed.

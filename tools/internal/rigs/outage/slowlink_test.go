@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && slowlink
 
 package outage
 
@@ -41,7 +41,7 @@ import (
 )
 
 var (
-	linkDuration = flag.Duration("link.duration", 0, "run TestSlowLink, with so much data that each rate takes this long")
+	linkDuration = flag.Duration("link.duration", 30*time.Second, "send so much data that each rate takes this long")
 	linkEast     = flag.String("link.east", "", "an earlier release for the sender, as a path or a commit")
 	linkWest     = flag.String("link.west", "", "the same for the receiver")
 )
@@ -49,11 +49,8 @@ var (
 const linkBucket = clustertest.BucketName
 
 // TestSlowLink sends objects between two servers, with TLS and encryption, over a line with a round trip
-// of 80 ms. It needs root, and runs nothing without -link.duration.
+// of 80 ms. It needs root.
 func TestSlowLink(t *testing.T) {
-	if *linkDuration == 0 {
-		return
-	}
 	t.Run("sites", func(t *testing.T) {
 		p := newLinkedPair(t, "--setup-defaults")
 		p.east.insist(t, "site add other")

@@ -27,7 +27,7 @@ import (
 	"ashlar/tools/internal/rigs/released"
 )
 
-var otherSite = flag.String("upgrade.site", "", "the release of the other site of a pair: a commit, or the absolute path of a binary")
+var otherSite = flag.String("upgrade.site", "5b56bb01", "the release of the other site of a pair: a commit, or the absolute path of a binary")
 
 // site is a small cluster in one process. Its commands are those of its own release.
 type site struct {
@@ -187,11 +187,7 @@ func (c *contents) compare(s *site) error {
 	return nil
 }
 
-// TestSitesOfTwoReleases runs nothing without -upgrade.site.
 func TestSitesOfTwoReleases(t *testing.T) {
-	if *otherSite == "" {
-		return
-	}
 	older, current := released.Program(t, *otherSite), devtest.Program(t)
 	t.Run("older primary", func(t *testing.T) { pairReleases(t, older, current) })
 	t.Run("older standby", func(t *testing.T) { pairReleases(t, current, older) })
