@@ -35,7 +35,7 @@ const stallMax = 5 * time.Minute
 
 // download is a request of curl or wget.
 type download struct {
-	method, url, timeout string
+	method, url, timeout, connectTimeout string
 	// output is a file, or "-".
 	output  string
 	headers []string
@@ -54,6 +54,13 @@ func (v *invocation) fetch(d download) (status int, err error) {
 	if d.follow {
 		client.CheckRedirect = nil
 	}
+	connectTimeout, err := Seconds(cmp.Or(d.connectTimeout, "0"))
+	if err != nil {
+		return 0, err
+	}
+	if connectTimeout > 0 {
+		limitConnecting(client.Transport.(*http.Transport), connectTimeout)
+	}
 	resp, err := v.send(client, d)
 	if err != nil {
 		return 0, err
@@ -69,6 +76,17 @@ func (v *invocation) fetch(d download) (status int, err error) {
 		headers.WriteString("\r\n")
 	}
 	return resp.StatusCode, v.save(d.output, io.MultiReader(strings.NewReader(headers.String()), resp.Body))
+}
+
+// limitConnecting gives the connection and the TLS handshake that much time each.
+func limitConnecting(transport *http.Transport, limit time.Duration) {
+	dial := transport.DialContext
+	transport.TLSHandshakeTimeout = limit
+	transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return dial(ctx, network, address)
+	}
 }
 
 func (v *invocation) send(client *http.Client, d download) (*http.Response, error) {
@@ -107,7 +125,8 @@ func (v *invocation) save(name string, content io.Reader) error {
 }
 
 func (v *invocation) curlDownload() (download, error) {
-	d := download{method: v.Value("X"), url: v.Operands[0], timeout: v.Value("m"), output: cmp.Or(v.Value("o"), "-"), headers: v.Values("H"),
+	d := download{method: v.Value("X"), url: v.Operands[0], timeout: v.Value("m"), connectTimeout: v.Value("connect-timeout"),
+		output: cmp.Or(v.Value("o"), "-"), headers: v.Values("H"),
 		trust: &tls.Config{InsecureSkipVerify: v.Has("k")}, failOnStatus: v.Has("f"), follow: v.Has("L"), showHeaders: v.Has("I") || v.Has("i")}
 	if v.Has("I") {
 		d.method = http.MethodHead
@@ -150,7 +169,7 @@ func curl(v *invocation) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, context.DeadlineExceeded), os.IsTimeout(err):
 		code = curlTimedOut
 	case status == 0:
 		code = curlNoConnection
