@@ -22,6 +22,9 @@ set -e; for b in keep x; do if :; then [ $b = keep ] && continue; echo $b; fi; e
 for a in 1 2 3; do for b in x y; do case $a in 1) { :&& continue 2; echo no; }; echo no;; 2) break; echo no;; esac; echo $a$b; done; echo $a; done
 set -e; (false; echo tested) || :; { false && :; }; echo a | while read l; do exit 0; done; printf -- '%s\n' on
 echo readwrite b | grep -oE 'read|readwrite|\<b\>'; echo b | grep -F $'a\nb'; echo f >f; mv f none/ || cat none f
+read -r -d '' x <<<$' {\n "$(a)\\n" é\'\n}'; echo "$? [$x]"; IFS= read -rd '' x <<<' a '; echo "[$x]"; set -e; read -d '' x </dev/null; echo no
+printf 'a b\0c\0' | while read -rd '' x; do echo "[$x]"; done; { read -d , x; echo "$? $x"; cat; } <<<$'a\\,b\\\nc,d'
+f() { local x; printf -v x -- '%s=%03d\n' '$(a)' 1 b 2; echo "$x"; }; printf -v x '%s.'; f; echo "$x"; printf -v 'a;b' c
 (exit 3) & wait $!; echo $?; f() { echo "$1" & wait; }; f x
 sleep 99 & p=$!; kill -0 $p && kill -9 $p; wait $p || echo ended; kill -0 $p
 while :; do sleep 1; done >/dev/null 2>&1 & kill -s KILL $(jobs -p); wait; echo reached
@@ -36,7 +39,7 @@ exec 4>f; echo a >&4; echo b >&4; cat f; x=$(echo c >/dev/stdout); echo "[$x]"; 
 timeout 0.01 sleep 99; echo $?; timeout -k 1 99s bash -c 'exit 5'; echo $?; timeout 0.01 tail -f /dev/null
 env A=1 sh -c 'echo $0 $1 $A' x y; export B=2; unset B; printenv B || echo 'echo piped' | sh
 curl -fsS 127.0.0.1:$PORT/ok; curl -sf 127.0.0.1:$PORT/no; echo $?; curl -so /dev/null -w '%{http_code}\n' 127.0.0.1:$PORT/no
-curl -sI --max-time 99 http://127.0.0.1:$PORT/ok | head -n1; curl -s 127.0.0.1:0
+curl -sI --connect-timeout 99 --max-time 99 http://127.0.0.1:$PORT/ok | head -n1; curl -s 127.0.0.1:0
 printf 'a+b\nAB c\nab\n' >f; grep a+b f; grep -E 'a+b' f; grep -ic 'ab\|x' f; grep -vx ab f; grep -ow c f; grep -qF . f
 echo 'a/b a' | sed -e 's|a/\(b\)|<\1&$>|; s/a/\//g'; echo x >f; sed -i 's/x$/y/' f; sed -nE 's/(y)/\1\1/p' f
 echo ' a  b c' | awk '{print $NF}'; echo 'k: v' | awk -F': ' '/k/ { print $2 }'; echo a:b:c | cut -d: -f2-; echo abc | cut -c1,3

@@ -30,7 +30,11 @@ func redirectBuiltin(_ context.Context, args []string) ([]string, error) {
 			return append([]string{"printf"}, args[2:]...), nil
 		}
 		if len(args) > 1 && args[1] == "-v" {
-			return nil, exit.Errorf(exit.Usage, "this image's printf lacks -v: write NAME=$(printf ...)")
+			return append([]string{private + "printf"}, args[2:]...), nil
+		}
+	case "read":
+		if _, ok := delimitedOptions(args[1:]); ok {
+			return append([]string{private + "read"}, args[1:]...), nil
 		}
 	case "set":
 		return append([]string{"set"}, withoutIgnoredOptions(args[1:])...), nil
@@ -89,6 +93,12 @@ func (s *script) builtin(ctx context.Context, name string, args []string) error 
 			fmt.Fprintln(in.Stdout, j.id)
 		}
 		return nil
+	case "printf":
+		return status(ctx, printToVariable(ctx, args))
+	case "read":
+		if o, ok := delimitedOptions(args); ok {
+			return status(ctx, readDelimited(ctx, o))
+		}
 	case "kill":
 		return status(ctx, s.kill(ctx, args))
 	case "trap":
