@@ -137,6 +137,7 @@ func inMinIOsPlace(t *testing.T, bundle string) {
 // onMinIOsDrives has three paths on two file systems, HTTPS, and the default root key.
 func onMinIOsDrives(t *testing.T, bundle string) {
 	s := asMinIO(t, bundle, "minio server /mnt/d{1...3} --address :9443 --certs-dir /certs", "ASHLAR_ACCEPT_NO_FLUSH=true", "MINIO_DEFAULT_BUCKETS=photos:public")
+	kmsKey := func(letter string) string { return "MINIO_KMS_SECRET_KEY=my-key:" + strings.Repeat(letter, 43) + "=" }
 	inMemory := func() string {
 		dir := t.TempDir()
 		check(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size=2g"))
@@ -147,13 +148,15 @@ func onMinIOsDrives(t *testing.T, bundle string) {
 	check(t, errors.Join(os.Mkdir(first+"/1", 0o755), os.Mkdir(first+"/2", 0o755)))
 	s.volumes = map[string]string{"/mnt/d1": first + "/1", "/mnt/d2": first + "/2", "/mnt/d3": inMemory(), "/certs": t.TempDir()}
 	trusted := writeCertificate(t, s.volumes["/certs"])
-	c := s.run(t).healthy()
+	c := s.with(kmsKey("A")).run(t).healthy()
 	c.tls = &tls.Config{RootCAs: trusted, ServerName: "minio"}
-	contains(t, c.log(), "on 2 disks", "add no redundancy: /mnt/d2.", "default password")
+	contains(t, c.log(), "on 2 disks", "add no redundancy: /mnt/d2.", "default password", "whoever has the volume")
 	// A new key reaches the other drive without a restart.
 	c.passes("ashlar", "keyring", "add", "second")
 	c.passes("bash", "-c", "[[ $(</mnt/d3/keyring.copy) == *second* ]]")
-	contains(t, c.request("PUT", "https://127.0.0.1:9443/photos/empty"), "200 ")
+	contains(t, c.request("PUT", "https://127.0.0.1:9443/photos/empty"), "200 ", "AES256")
+	c.passes("sh", "-ec", `export MC_HOST_s=http://minioadmin:minioadmin@127.0.0.1:7290
+		mc encrypt set sse-kms my-key s/photos; echo the text | mc pipe s/photos/sealed`)
 	c.stop()
 
 	// The first drive is lost.
@@ -164,9 +167,12 @@ func onMinIOsDrives(t *testing.T, bundle string) {
 	recovery.run(t).exits(0, "start the container as usual")
 	copied := s.volumes["/mnt/d3"] + "/keyring.copy" // which cannot be written at this start
 	check(t, errors.Join(os.Remove(copied), os.Mkdir(copied, 0o700)))
-	c = s.run(t).healthy()
+	c = s.with(kmsKey("E")).run(t).healthy()
 	c.tls = &tls.Config{RootCAs: trusted, ServerName: "minio"}
 	contains(t, c.request("GET", "https://127.0.0.1:9443/photos/empty"), "200 ")
+	contains(t, c.log(), "already has another key named my-key")
+	contains(t, c.request("PUT", "https://127.0.0.1:9443/photos/later"), "200 ", "aws:kms", "my-key")
+	c.passes("bash", "-c", "[[ $(MC_HOST_s=http://minioadmin:minioadmin@127.0.0.1:7290 mc cat s/photos/sealed) == 'the text' ]]")
 	c.passes("bash", "-c", "[[ $(ashlar status) == *SECRET_FILE_PROBLEM*keyring.copy* ]]")
 }
 
@@ -216,5 +222,5 @@ func onMinIOsVolume(t *testing.T, bundle string) {
 	}
 	asMinIO(t, bundle, "server http://minio{1...4}/data").run(t).exits(2, "container-cluster.md")
 	asMinIO(t, bundle, "server /data", "ASHLAR_PEERS=a,b,c", "ASHLAR_NAME=a", "ASHLAR_CLUSTER_SECRET="+strings.Repeat("s", 32)).run(t).exits(2, "no default root key")
-	asMinIO(t, bundle, "server /data", "MINIO_KMS_SECRET_KEY=k:x").run(t).exits(2, "remove MINIO_KMS_SECRET_KEY")
+	asMinIO(t, bundle, "server /data", "MINIO_KMS_MASTER_KEY=k:x").run(t).exits(2, "remove MINIO_KMS_MASTER_KEY")
 }

@@ -37,6 +37,8 @@ type Settings struct {
 	// User and Password are the root key, or both empty.
 	User, Password string
 	Buckets        []Bucket
+	// KMSKey has no name if none is asked for.
+	KMSKey KMSKey
 	// Gateway has keys of gateway.toml.
 	Gateway map[string]any
 	// Secrets are the contents of the files that Gateway names, by their paths.
@@ -88,7 +90,7 @@ func (t *translation) run(args, environ []string) (err error) {
 	}
 	t.bitnami = len(t.command.paths) == 0
 	t.Gateway = map[string]any{"answers": "minio", "any-region": true, "signature-v2": true}
-	for _, step := range []func() error{t.variables.rejectSecurity, t.readPaths, t.readRootKey, t.readListeners, t.readNames, t.readBuckets, t.readTargets} {
+	for _, step := range []func() error{t.readKMSKey, t.variables.rejectSecurity, t.readPaths, t.readRootKey, t.readListeners, t.readNames, t.readBuckets, t.readTargets} {
 		if err := step(); err != nil {
 			return err
 		}

@@ -11,9 +11,10 @@ import (
 )
 
 func TestRead(t *testing.T) {
+	key := "HIDDEN" + strings.Repeat("A", 37) + "="
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"user": "from-file\r\n", "empty": "", "public.crt": "c", "private.key": "k",
+		"user": "from-file\r\n", "empty": "", "kms": "filed:" + key + "\n", "public.crt": "c", "private.key": "k",
 		"config.env": "# a comment\r\nexport MINIO_ROOT_USER=\"in-env\"\r\nMINIO_ROOT_PASSWORD='a = password'\n", "kms.env": "MINIO_KMS_SECRET_KEY=k:HIDDEN",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
@@ -46,8 +47,12 @@ func TestRead(t *testing.T) {
 		{"server /data", "MINIO_NOTIFY_KAFKA_ENABLE=on MINIO_NOTIFY_KAFKA_BROKERS=k:9092 MINIO_NOTIFY_KAFKA_TOPIC=t MINIO_NOTIFY_NATS_ENABLE=on MINIO_NOTIFY_REDIS_ENABLE=on",
 			"Name:- Kind:kafka Address:k:9092 Topic:t|no effect: MINIO_NOTIFY_NATS_ENABLE, MINIO_NOTIFY_REDIS_ENABLE"},
 		{"server /data", "MINIO_KMS_AUTO_ENCRYPTION=off MINIO_IDENTITY_LDAP_ENABLE=off MINIO_IDENTITY_LDAP_SERVER_ADDR=h MINIO_IDENTITY_OPENID_CLIENT_ID=", "Notes:[]"},
+		{"server /data", "MINIO_KMS_SECRET_KEY=my-key:" + key, "KMSKey:{Name:my-key |Notes:[]"},
+		{"server /data", "MINIO_KMS_SECRET_KEY_FILE=DIR/kms MINIO_KMS_AUTO_ENCRYPTION=on", "KMSKey:{Name:filed |SSE-S3 by default"},
 
-		{"server /data", "MINIO_KMS_SECRET_KEY=k:HIDDEN MINIO_IDENTITY_OPENID_CLIENT_SECRET=HIDDEN", "error|remove MINIO_KMS_SECRET_KEY,|remove MINIO_IDENTITY_OPENID_CLIENT_SECRET,"},
+		{"server /data", "MINIO_KMS_SECRET_KEY=" + key, "error|want NAME:KEY"},
+		{"server /data", "MINIO_KMS_SECRET_KEY=aws/s3/first:" + key, "error|want NAME:KEY"},
+		{"server /data", "MINIO_KMS_MASTER_KEY=k:HIDDEN MINIO_IDENTITY_OPENID_CLIENT_SECRET=HIDDEN", "error|remove MINIO_KMS_MASTER_KEY,|remove MINIO_IDENTITY_OPENID_CLIENT_SECRET,"},
 		{"server /data", "MINIO_IDENTITY_OPENID_ENABLE=off MINIO_IDENTITY_OPENID_ENABLE_A=on MINIO_IDENTITY_OPENID_CLIENT_ID_A=x", "error|CLIENT_ID_A"},
 		{"server /data", "MINIO_CONFIG_ENV_FILE=DIR/kms.env", "error|MINIO_KMS_SECRET_KEY"},
 		{"server /data", "MINIO_ENABLE=false MINIO_POLICY_PLUGIN_URL=http://opa/", "error|MINIO_POLICY_PLUGIN_URL"},

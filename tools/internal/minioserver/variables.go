@@ -115,8 +115,8 @@ func (v variables) sorted() []string { return slices.Sorted(maps.Keys(v)) }
 
 // security lists the variables that stop the start, by their prefix, with what replaces them.
 var security = []struct{ prefix, remedy string }{
-	{"MINIO_KMS_", "Ashlar encrypts all objects with a keyring of its own, or with Vault (keys.md)"},
-	{"MINIO_SSE_", "Ashlar encrypts all objects with a keyring of its own, or with Vault (keys.md)"},
+	{"MINIO_KMS_", "Ashlar encrypts all objects with a keyring of its own (keys.md), or with Vault (configuration.md)"},
+	{"MINIO_SSE_", "Ashlar encrypts all objects with a keyring of its own (keys.md), or with Vault (configuration.md)"},
 	{"MINIO_CERT_PASSWD", "store the private key without a password"},
 	{"MINIO_IDENTITY_", "put [ldap] or [oidc] into ASHLAR_GATEWAY_CONFIG (sign-on.md)"},
 	{"MINIO_IAM_", "Ashlar keeps users and policies itself (identity.md)"},

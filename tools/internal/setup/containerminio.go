@@ -211,6 +211,9 @@ func (c *container) followMinIO() error {
 	if c.env.secret == minioserver.DefaultKey {
 		c.say("Warning: the root key has MinIO's default password, which everybody knows. Set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD.")
 	}
+	if err := c.followKMSKey(); err != nil {
+		return err
+	}
 	c.addFolderBuckets()
 	var all []error
 	for path, secret := range m.Secrets {
