@@ -85,6 +85,13 @@ func Transient(err error) bool {
 		e.Code == "RequestTimeout" || errors.As(err, &ConnError{})
 }
 
+// IsFull reports whether the endpoint lacks free space. Ashlar responds with SlowDown, and only the
+// message tells that from overload.
+func IsFull(err error) bool {
+	e := errorIn(err)
+	return e.Status == http.StatusInsufficientStorage || e.Code == "SlowDown" && strings.Contains(e.Message, "no free space")
+}
+
 // Retry calls fn up to attempts times, for as long as it fails with an error that again accepts.
 // The pauses double from pause to a minute. If ctx ends during one, Retry returns ctx's error.
 func Retry(ctx context.Context, attempts int, pause time.Duration, again func(error) bool, fn func() error) error {

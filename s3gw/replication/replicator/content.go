@@ -137,7 +137,7 @@ func (*shipment) Classify(err error) transfer.Failure {
 	switch status := s3client.StatusOf(err); {
 	case isPermanent(err):
 		return transfer.Rejected
-	case status == http.StatusInsufficientStorage:
+	case s3client.IsFull(err):
 		return transfer.Full
 	case errors.As(err, &s3client.ConnError{}), status == http.StatusBadGateway, status == http.StatusGatewayTimeout:
 		return transfer.Interrupted

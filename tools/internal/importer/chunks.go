@@ -38,7 +38,7 @@ func (u *uploader) upload(ctx context.Context, put s3client.Call, body io.Reader
 	}
 	if u.interrupted && u.to.contact.assembles.Load() {
 		etag, err = u.putChunks(ctx, put, body, length)
-		if status := s3client.StatusOf(err); status == 0 || s3client.Transient(err) && status != http.StatusInsufficientStorage {
+		if s3client.StatusOf(err) == 0 || s3client.Transient(err) && !s3client.IsFull(err) {
 			return etag, err
 		}
 		// The destination may lack the space or the quota to hold the content twice. This error leads to
