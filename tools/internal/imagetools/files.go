@@ -107,8 +107,11 @@ func rm(v *invocation) error {
 // checkNotInUse protects the folders of a server that runs, and so has locked its state directory.
 // At MinIO, `rm -rf /data/*` removes only the buckets.
 func checkNotInUse(path string) error {
-	if isStoreFolder(path) {
-		path = filepath.Dir(path)
+	for folder := path; folder != filepath.Dir(folder); folder = filepath.Dir(folder) {
+		if isStoreFolder(folder) {
+			path = filepath.Dir(folder)
+			break
+		}
 	}
 	state, err := os.Open(filepath.Join(path, "state"))
 	if err != nil {
@@ -178,7 +181,7 @@ func (v *invocation) copyPath(source, target string) error {
 func mv(v *invocation) error {
 	return v.eachPair(func(source, target string) error {
 		return v.changeEach([]string{source}, func(string) error {
-			if err := checkNotInUse(source); err != nil {
+			if err := cmp.Or(checkNotInUse(source), checkNotInUse(target)); err != nil {
 				return err
 			}
 			if err := ashlar.RenameFile(source, target); !errors.Is(err, syscall.EXDEV) {

@@ -107,6 +107,8 @@ func TestARunningStoreIsNotRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	run(`! rm -rf data/* && ! rm -rf data && ! mv data/disks . && cd data && test "$(echo *)" = "config disks state"`)
+	run(`mkdir data/disks/a && touch f data/disks/a/f && ! rm -rf data/*/* && ! mv data/disks/a/f g && ! mv f data/disks/a`)
+	run(`ls data/disks/a/f data/config/gateway.toml && mv f data && rm data/f`)
 	state.Close()
 	run("rm -r data/*")
 }
