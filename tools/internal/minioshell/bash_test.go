@@ -19,6 +19,9 @@ set -e; for i in 1 2; do if :; then [ $i = 1 ] && echo $i; fi; done; echo on; if
 for i in 1 2; do (exit 3) && break; done; echo $?; set -e; f() { if :; then false && :; fi; }; f || echo failed
 set -e; i=0; until (false) || [ $i = 2 ]; do i=$((i+1)); done; if ! x=$(false | grep x); then echo $i; fi
 set -e; for b in keep x; do if :; then [ $b = keep ] && continue; echo $b; fi; echo end; done
+for b in keep x; do [ $b != keep ] || continue && echo $b; done
+set -e; for a in 1 2; do for b in k x y z; do [ $b != k ] || { continue; echo no; } && echo $b && [ $b = y ] && break; done; echo $a; done
+for a in 1 2 3; do if :; then [ $a != 2 ] || break && false || echo $a; echo end; fi; done; echo $?
 for a in 1 2 3; do for b in x y; do case $a in 1) { :&& continue 2; echo no; }; echo no;; 2) break; echo no;; esac; echo $a$b; done; echo $a; done
 set -e; (false; echo tested) || :; { false && :; }; echo a | while read l; do exit 0; done; printf -- '%s\n' on
 echo readwrite b | grep -oE 'read|readwrite|\<b\>'; echo b | grep -F $'a\nb'; echo f >f; mv f none/ || cat none f

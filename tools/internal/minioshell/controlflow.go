@@ -60,12 +60,38 @@ func leavable(list []*syntax.Stmt) []*syntax.Stmt {
 	if len(list) == 0 || len(jumps(list[:len(list)-1])) == 0 {
 		return list
 	}
-	for _, jump := range jumps(list) {
+	addLevel(jumps(list))
+	return []*syntax.Stmt{oneRound(list...)}
+}
+
+// skipAfterJumps keeps B of `A || continue && B` from running after the jump. B becomes the second
+// command in a loop of one round, which a pending jump leaves after the first.
+// It follows correctFlow, because jumps miscounts the levels afterwards.
+func skipAfterJumps(statements []*syntax.Stmt) {
+	leaving := map[*syntax.BinaryCmd][]*syntax.CallExpr{}
+	for _, statement := range statements {
+		if and, ok := statement.Cmd.(*syntax.BinaryCmd); ok && and.Op == syntax.AndStmt && len(jumps([]*syntax.Stmt{and.X})) > 0 {
+			leaving[and] = jumps([]*syntax.Stmt{statement})
+		}
+	}
+	for and, calls := range leaving {
+		addLevel(calls)
+		nothing := &syntax.Stmt{Cmd: &syntax.CallExpr{Args: []*syntax.Word{word(":")}}}
+		and.Y = oneRound(nothing, and.Y)
+	}
+}
+
+// addLevel makes each break or continue leave one more loop.
+func addLevel(calls []*syntax.CallExpr) {
+	for _, jump := range calls {
 		levels := &syntax.Lit{Value: strconv.Itoa(levelsOf(jump) + 1)}
 		jump.Args = append(jump.Args[:1:1], &syntax.Word{Parts: []syntax.WordPart{levels}})
 	}
+}
+
+func oneRound(list ...*syntax.Stmt) *syntax.Stmt {
 	once := &syntax.WordIter{Name: &syntax.Lit{Value: private + "once"}, InPos: syntax.NewPos(0, 1, 1), Items: []*syntax.Word{word("1")}}
-	return []*syntax.Stmt{{Cmd: &syntax.ForClause{Loop: once, Do: list}}}
+	return &syntax.Stmt{Cmd: &syntax.ForClause{Loop: once, Do: list}}
 }
 
 // levelsOf returns how many loops a break or continue leaves, and 0 for another command.

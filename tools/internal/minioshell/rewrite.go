@@ -60,6 +60,7 @@ func rewrite(top syntax.Node) {
 	for _, statement := range slices.Backward(statements) {
 		correctFlow(statement.Cmd)
 	}
+	skipAfterJumps(statements)
 	for _, statement := range statements {
 		rewriteDescriptors(statement)
 		if statement.Background {
