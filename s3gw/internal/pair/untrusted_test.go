@@ -34,10 +34,17 @@ func TestStandbyChecksWhatThePrimaryStates(t *testing.T) {
 		west.keeps("bucket", "k", "good")
 
 		// A repair while a failed read is no proof of a loss.
-		west.changeMap(func(m *topology.Map) { m.Hosts = []topology.Host{{State: topology.HostDown}} })
-		_, err = to.replaceContent(ctx, st, v, 0)
-		wantError(t, err, "is offline")
-		west.changeMap(func(m *topology.Map) { m.Hosts = nil })
+		hosts := []topology.Host{{ID: 1}, {ID: 2, State: topology.HostDown}, {ID: 3, State: topology.HostOut}, {ID: 4, State: topology.HostOut, Lost: true}}
+		repairWith := func(disks ...topology.Disk) error {
+			west.changeMap(func(m *topology.Map) { m.Hosts, m.Disks = hosts, disks })
+			_, err := to.replaceContent(ctx, st, v, 0)
+			return err
+		}
+		for _, disk := range []topology.Disk{{Host: 1, State: topology.DiskFailed}, {Host: 1, State: topology.DiskOut}, {Host: 2}, {Host: 3}} {
+			wantError(t, repairWith(disk), "is offline")
+		}
+		w.must(repairWith(topology.Disk{Host: 1}, topology.Disk{Host: 4}, topology.Disk{Name: "replaced"}))
+		west.changeMap(func(m *topology.Map) { m.Hosts, m.Disks = nil, nil })
 
 		// An overwrite with the same ETag and other content.
 		east.put("bucket", "k", "good")

@@ -352,16 +352,27 @@ func (s *Service) replaceContent(ctx context.Context, st *state, v *mirror.Versi
 	if v == nil {
 		return nil, errors.New("no version is named")
 	}
-	// Only the primary vouches for the new content, so it must not replace what a host's return makes readable.
-	offline := func(h topology.Host) bool { return h.State == topology.HostDown }
-	if st.Role == standby && st.KeepDeleted > 0 && slices.ContainsFunc(s.rows.Map().Hosts, offline) {
-		return nil, errors.New("a host of the standby is offline, and may have the content: start it or mark it out, and repeat the command")
+	// Only the primary vouches for the new content, so it must not replace what a disk's return makes readable.
+	if st.Role == standby && st.KeepDeleted > 0 && anyDiskMayReturn(s.rows.Map()) {
+		return nil, errors.New("a host or disk of the standby is offline, and may have the content: bring back what `ashlar status` names there; " +
+			"only if it is destroyed, run `ashlar disk replace DISK` or `ashlar host declare-lost HOST --accept-data-loss`; then repeat the command")
 	}
 	pass := gate.Pass{Writer: gate.Returning}
 	if st.Role == standby {
 		pass = gate.Pass{Writer: gate.Primary, Session: st.Step}
 	}
 	return s.objects.ReplaceContent(ctx, pass, v, damaged)
+}
+
+// anyDiskMayReturn reports whether a disk serves no reads, and no operator has replaced it or declared its host lost.
+// It is not enough that it was marked out, which happens by itself.
+func anyDiskMayReturn(m *topology.Map) bool {
+	for n, disk := range m.Disks {
+		if host := m.Host(disk.Host); host != nil && !host.Lost && !m.Readable(topology.DiskNum(n)) {
+			return true
+		}
+	}
+	return false
 }
 
 // checksum is SumPart for a version that the other site names. It is nil if this site does not have that.
