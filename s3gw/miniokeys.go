@@ -68,14 +68,15 @@ func (c *call) resolveKey(bucket s3.Bucket, sent s3.Key, inUse func(s3.Bucket, s
 	if c.wantsVerbatimKeys() {
 		return sent, c.checkShadowing(sent)
 	}
-	// A policy that was written for such keys must keep protecting new objects.
-	if a, err := c.access(bucket); err != nil || a.policy.NamesLeadingSlash(string(bucket), string(sent)) {
+	a, err := c.access(bucket)
+	if err != nil {
 		return sent, withBucketOrNil(err, bucket)
 	}
 	if used, err := inUse(bucket, sent); used || err != nil {
 		return sent, withBucketOrNil(err, bucket)
 	}
-	if !c.s.supports(topology.Level6) { // older gateways look for a new object under the sent key
+	// A new object keeps the sent key if older gateways look for it there, or a policy protects it there.
+	if !c.s.supports(topology.Level6) || a.policy.NamesLeadingSlash(string(bucket), string(sent)) {
 		if used, err := inUse(bucket, key); !used {
 			return sent, withBucketOrNil(err, bucket)
 		}

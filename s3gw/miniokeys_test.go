@@ -167,6 +167,15 @@ func TestPoliciesSeeTheKeyThatIsUsed(t *testing.T) {
 	w.wantKeys(t, "/bob/old", "/private/new", "bob/new", "hr/pay", "public")
 }
 
+func TestANewPolicyHidesNoObject(t *testing.T) {
+	w := minioBucket(t)
+	w.as(t, rootOfHome, "PUT", "/bucket//uploads/x", "x").want(t, 200, "")
+	w.setBucketPolicy(t, denyTo("s3:PutObjectTagging", `"Resource":"arn:aws:s3:::bucket//uploads/*"`))
+	w.as(t, rootOfHome, "GET", "/bucket//uploads/x", "").want(t, 200, "")
+	w.as(t, rootOfHome, "DELETE", "/bucket//uploads/x", "").want(t, 204, "")
+	w.wantKeys(t)
+}
+
 func TestARepeatedDeletionSparesTheOtherSpelling(t *testing.T) {
 	w := minioBucket(t)
 	for _, key := range []string{"a", "/a"} {
