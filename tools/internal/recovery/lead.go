@@ -222,7 +222,7 @@ func (r *Run) awaitStatus(ctx context.Context, wanted func(health.Status) bool) 
 
 // keyringProblem tries the keyring on a sample of the objects. A gateway reports a wrong one too, but only once it runs.
 func (r *Run) keyringProblem(ctx context.Context, st health.Status) string {
-	if r.Keyring == nil && !r.KeyringMissing {
+	if r.KeyringGuessed || r.Keyring == nil && !r.KeyringMissing {
 		return ""
 	}
 	sample, _ := store.SampleSealedKeys(ctx, r.cluster().Meta, st.Shards) // the data check names a shard that fails

@@ -130,8 +130,7 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 	if keyringProblem != "" {
 		r.Problem(keyringProblem)
 	}
-	withoutKeys := r.AcceptMissingKeys && !rep.checkOnly
-	if withoutKeys {
+	if r.AcceptMissingKeys {
 		obstacles = without(obstacles, []string{health.KeyringMismatch})
 	}
 	blocked := raised(st, obstacles...)
@@ -149,7 +148,7 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 	case blocked != nil:
 		r.Problem(blocked.Code + ": " + blocked.Summary)
 		return NeedsOperator, blocked.Next
-	case keyringProblem != "" && !withoutKeys:
+	case keyringProblem != "" && !r.AcceptMissingKeys:
 		return NeedsOperator, "put this cluster's newest keyring back, or name it with --keyring; if the keys are lost, delete the objects that need them" + again
 	case !rep.Check.RowsChecked:
 		r.Problem("It is not known whether all objects are readable: " + cmp.Or(rep.Check.RowsError, "an older release has run the data check"))

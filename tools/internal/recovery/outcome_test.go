@@ -42,10 +42,17 @@ func TestOnlyACleanCheckAndStatusEndARecovery(t *testing.T) {
 func TestAcceptedMissingKeysEndARecovery(t *testing.T) {
 	r := &Run{Out: io.Discard, AcceptMissingKeys: true}
 	st := health.Status{Codes: []health.Code{{Code: health.KeyringMismatch}}}
-	for changed, want := range map[bool]Outcome{true: Recovered, false: NeedsOperator} {
-		if got, _ := r.conclude(&Report{Check: wire.Count{RowsChecked: true}, Changed: changed, checkOnly: !changed}, st, "a key is missing"); got != want {
-			t.Errorf("got %s, want %s", got, want)
+	for _, changed := range []bool{true, false} {
+		if got, _ := r.conclude(&Report{Check: wire.Count{RowsChecked: true}, Changed: changed, checkOnly: !changed}, st, "a key is missing"); got != Recovered {
+			t.Errorf("changed %t: got %s", changed, got)
 		}
+	}
+}
+
+func TestAGuessedKeyringIsNotSampled(t *testing.T) {
+	r := &Run{KeyringMissing: true, KeyringGuessed: true}
+	if problem := r.keyringProblem(t.Context(), health.Status{}); problem != "" {
+		t.Error(problem)
 	}
 }
 

@@ -39,6 +39,8 @@ type Run struct {
 	Keyring *keyring.Ring
 	// KeyringMissing says that this server's gateway names a keyring file that does not exist.
 	KeyringMissing bool
+	// KeyringGuessed says that the keyring is this server's, and the cluster may be another.
+	KeyringGuessed bool
 	// WorkDir holds a copy of the metadata until the recovery is complete, and its findings.
 	WorkDir string
 	// CheckMap, if set, can reject the cluster map that Prepare has found on the disks.

@@ -126,6 +126,7 @@ func (r *Recovery) inCluster(ctx context.Context, shards []ashlar.ShardID) (*rec
 		if err := r.readKeyring(gateway.KeyringFile); err != nil {
 			return nil, err
 		}
+		r.KeyringGuessed = len(r.Target.Members) > 0 && r.KeyringFile == ""
 		_, err := os.Stat(gateway.KeyringFile)
 		r.KeyringMissing = filepath.IsAbs(gateway.KeyringFile) && errors.Is(err, fs.ErrNotExist) // a credential of systemd is no path
 	}
