@@ -488,6 +488,7 @@ func (w *world) repairMirrored() {
 	}
 	w.wakeSites()
 	w.restorePrimary()
+	w.declareDestroyedLost()
 	repaired := w.repairFrom(p.memory) == nil
 	_ = w.eachMirroredUpload(func(ctx context.Context, name string, up store.Upload) error {
 		if !slices.Contains(lost, name+"/"+up.Key) {

@@ -401,6 +401,7 @@ func (w *world) awaitSites(holds func() error) {
 		w.wakeSites()
 		w.restorePrimary()
 		if s, status := w.inRole(replication.RolePrimary); s != nil && strings.Contains(status.Problem, "--repair") {
+			w.declareDestroyedLost()
 			_ = w.repairFrom(s) // the next round tries again
 		}
 		err := w.watch(holds())
@@ -489,4 +490,14 @@ func (w *world) eachMirroredUpload(do func(context.Context, string, store.Upload
 		}
 	}
 	return err
+}
+
+// declareDestroyedLost follows the advice of a standby, which rejects repairs while a host may return.
+func (w *world) declareDestroyedLost() {
+	for _, known := range w.operator.Map().Hosts {
+		if w.hostNamed(known.Name).destroyed && !known.Lost && w.role(w.sites.cluster, replication.RoleStandby) != nil {
+			_, err := w.operator.DeclareLost(w.ctx, []string{known.Name}, true) // the next round tries again
+			w.note("ashlar host declare-lost %s: %v", known.Name, cmp.Or[any](err, "done"))
+		}
+	}
 }
