@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"ashlar"
-	"ashlar/s3gw/internal/bounded"
+	"ashlar/s3gw/internal/limits/boundedmap"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -95,7 +95,7 @@ func newAccess(a store.Access) *access {
 type accessCache struct {
 	mu struct {
 		sync.Mutex
-		entries bounded.Map[string, *access]
+		entries boundedmap.Map[string, *access]
 	}
 }
 
@@ -116,7 +116,7 @@ func (k *accessCache) of(a store.Access) *access {
 	e = newAccess(a)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.mu.entries.Put(a.Name, e, accessBytes+4*a.SettingsBytes()-3*len(a.Setting(settingPublicBlock)), bounded.Within(accessCacheBytesMax, 16))
+	k.mu.entries.Put(a.Name, e, accessBytes+4*a.SettingsBytes()-3*len(a.Setting(settingPublicBlock)), boundedmap.Within(accessCacheBytesMax, 16))
 	return e
 }
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/accesslog"
+	"ashlar/s3gw/internal/reports/accesslog"
 )
 
 // logAccess adds a request that is over to the access log, if its bucket has one.

@@ -15,7 +15,7 @@ import (
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/usage"
+	"ashlar/s3gw/internal/limits/usage"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/s3"
 )

@@ -9,7 +9,7 @@ import (
 
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/auditlog"
+	"ashlar/s3gw/internal/audit/auditlog"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
 	"ashlar/s3gw/store"

@@ -7,8 +7,8 @@ import (
 
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/auditexport"
-	"ashlar/s3gw/internal/auditlog"
+	"ashlar/s3gw/internal/audit/auditexport"
+	"ashlar/s3gw/internal/audit/auditlog"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/store"
 )

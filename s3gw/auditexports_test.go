@@ -15,9 +15,9 @@ import (
 	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/auditexport"
-	"ashlar/s3gw/internal/delivery"
-	"ashlar/s3gw/internal/events"
+	"ashlar/s3gw/internal/audit/auditexport"
+	"ashlar/s3gw/internal/events/notifyqueue"
+	"ashlar/s3gw/internal/reports/delivery"
 	"ashlar/s3gw/inventory"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/replication/replicator"
@@ -58,7 +58,7 @@ func TestExportsOfAnAuditBucketWaitForAnAuditor(t *testing.T) {
 	told := func(bucket, target string) error {
 		result := auditexport.ErrPaused
 		targets := w.server.exports.WithoutPausedEvents(map[string]store.Deliver{target: func(context.Context, *notify.Event) error { result = nil; return nil }})
-		if err := targets[target](t.Context(), &notify.Event{Name: notify.Put, Bucket: bucket, Owner: iam.RootCanonical(), Key: key}); (result == nil) != (err == nil) || err != nil && !errors.Is(err, events.ErrDiscarded) {
+		if err := targets[target](t.Context(), &notify.Event{Name: notify.Put, Bucket: bucket, Owner: iam.RootCanonical(), Key: key}); (result == nil) != (err == nil) || err != nil && !errors.Is(err, notifyqueue.ErrDiscarded) {
 			t.Fatalf("the queue is told %v of an event whose fate is %v", err, result)
 		}
 		return result

@@ -14,9 +14,9 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
-	"ashlar/s3gw/internal/auditlog"
-	"ashlar/s3gw/internal/copybody"
-	"ashlar/s3gw/internal/events"
+	"ashlar/s3gw/internal/audit/auditlog"
+	"ashlar/s3gw/internal/events/notifyqueue"
+	"ashlar/s3gw/internal/objectdata/copybody"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -36,7 +36,7 @@ func (o *Options) openAudit(backend *store.Store, rows meta.Store, targets map[s
 		Objects: bucket, Marks: bucket,
 	})
 	for name, send := range maps.Clone(targets) {
-		targets[events.AuditQueue(name)] = o.Audit.Deliver(send)
+		targets[notifyqueue.AuditQueue(name)] = o.Audit.Deliver(send)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/oidc"
-	"ashlar/s3gw/internal/certfile"
+	"ashlar/s3gw/internal/https/certfile"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 )

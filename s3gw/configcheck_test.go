@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"ashlar/s3gw/internal/certfile"
-	"ashlar/s3gw/internal/certfile/certfiletest"
+	"ashlar/s3gw/internal/https/certfile"
+	"ashlar/s3gw/internal/https/certfile/certfiletest"
 )
 
 // TestRootSecretAsEditorsSaveIt: clients sign with the text, not with how it was saved.

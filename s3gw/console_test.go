@@ -16,7 +16,7 @@ import (
 	"ashlar/daemon/meta/metatest"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/certfile/certfiletest"
+	"ashlar/s3gw/internal/https/certfile/certfiletest"
 	"ashlar/s3gw/peer"
 )
 

@@ -17,7 +17,7 @@ import (
 	"ashlar/s3gw/iam/session"
 )
 
-// TestCredentialsFollowTheModel in internal/signon has the other cases.
+// TestCredentialsFollowTheModel in internal/auth/signon has the other cases.
 
 func TestRejectedCredentialNeedsItsSecretToBeTheActor(t *testing.T) {
 	w, _ := auditedTown(t)

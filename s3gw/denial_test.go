@@ -13,7 +13,7 @@ import (
 
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/ratelimit"
+	"ashlar/s3gw/internal/limits/ratelimit"
 	"ashlar/s3gw/search"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/trace"

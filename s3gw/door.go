@@ -10,7 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/internal/lateaddr"
-	"ashlar/s3gw/internal/certfile"
+	"ashlar/s3gw/internal/https/certfile"
 	"ashlar/systemd/notify"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"ashlar/s3gw/internal/certfile/certfiletest"
+	"ashlar/s3gw/internal/https/certfile/certfiletest"
 )
 
 // TestDoors serves in the clear and by TLS, HTTP/1.1 only, and never with an old TLS.

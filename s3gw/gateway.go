@@ -24,11 +24,11 @@ import (
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/collectors"
+	"ashlar/s3gw/internal/auth/rootsecret"
+	"ashlar/s3gw/internal/auth/signon"
 	"ashlar/s3gw/internal/job"
-	"ashlar/s3gw/internal/secrets"
-	"ashlar/s3gw/internal/signon"
-	"ashlar/s3gw/internal/survey"
+	"ashlar/s3gw/internal/metadata/mapcheck"
+	"ashlar/s3gw/internal/reports/gatewaymetrics"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
@@ -286,8 +286,8 @@ func (c *Config) keyringOf(keys store.Keys) *ring.Live {
 	return live
 }
 
-func (c *Config) watchSecrets(keyring *ring.Live, root iam.KeyConfig, accounts *iam.Static, https *tls.Config, log *slog.Logger) *secrets.Watcher {
-	w := secrets.New(secrets.Config{Keyring: keyring, Accounts: accounts, Root: root, HTTPS: https, Log: log,
+func (c *Config) watchSecrets(keyring *ring.Live, root iam.KeyConfig, accounts *iam.Static, https *tls.Config, log *slog.Logger) *rootsecret.Watcher {
+	w := rootsecret.New(rootsecret.Config{Keyring: keyring, Accounts: accounts, Root: root, HTTPS: https, Log: log,
 		ReadRoot: func() (iam.KeyConfig, error) {
 			root, err := c.rootKey()
 			if err == nil {
@@ -380,7 +380,7 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	go files.Run(serving, reload) // the same
 	registry := hosts.NewHosts(place.Map).Secure(identity).Local(cfg.LocalHost, log)
 	defer registry.Close()
-	prometheus.MustRegister(collectors.LocalHosts(registry.LocalHosts))
+	prometheus.MustRegister(gatewaymetrics.LocalHosts(registry.LocalHosts))
 	place.ReportUnreachable(registry.Unreachable)
 	if cfg.NewReader != nil {
 		opt.Reader = cfg.NewReader(place.Map, registry)
@@ -435,7 +435,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	if opt.Splits != nil {
 		storeOpt.BeginPartitionMoves = opt.Splits.BeginPartitionMoves
 	}
-	surveyed, _ := opt.Splits.(survey.Quorum)
+	surveyed, _ := opt.Splits.(mapcheck.Quorum)
 	if surveyed != nil {
 		storeOpt.RecordFormats = surveyed.RecordFormats
 	}
@@ -472,12 +472,12 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	}
 	opt.openAudit(backend, rows, targets)
 	if opt.Metrics != nil {
-		opt.Metrics.MustRegister(collectors.Store(backend)...)
+		opt.Metrics.MustRegister(gatewaymetrics.Store(backend)...)
 		if opt.Health != nil {
-			opt.Metrics.MustRegister(collectors.Cluster{Status: opt.Health})
+			opt.Metrics.MustRegister(gatewaymetrics.Cluster{Status: opt.Health})
 		}
 		for name := range targets {
-			opt.Metrics.MustRegister(collectors.Queue(backend, name)...)
+			opt.Metrics.MustRegister(gatewaymetrics.Queue(backend, name)...)
 		}
 	}
 	if users, ok := opt.Credentials.(*directory.Directory); ok && opt.providers != nil {
@@ -503,7 +503,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 		work.Go(func() { rewrites.Run(ctx, lifecycleEvery(opt.LifecycleDay)) })
 	}
 	if surveyed != nil {
-		surveyor := &survey.Surveyor{Quorum: surveyed, Maps: maps, Buckets: backend.Survey, Log: opt.Log}
+		surveyor := &mapcheck.Surveyor{Quorum: surveyed, Maps: maps, Buckets: backend.Survey, Log: opt.Log}
 		if users, ok := opt.Credentials.(*directory.Directory); ok {
 			surveyor.Identities = users.Survey
 		}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"ashlar/s3gw/internal/accesslog"
+	"ashlar/s3gw/internal/reports/accesslog"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
 )

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ashlar/s3gw/internal/certfile/certfiletest"
-	"ashlar/s3gw/internal/tlsgather"
+	"ashlar/s3gw/internal/https/certfile/certfiletest"
+	"ashlar/s3gw/internal/https/tlsgather"
 )
 
 // writeCounter counts the writes to the connections that it accepts.

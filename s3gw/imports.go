@@ -11,7 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/watch"
+	"ashlar/s3gw/internal/minio/mcwatch"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sse"
@@ -80,7 +80,7 @@ func (c *call) configuredByOthers(a *store.Access) (names []string) {
 	for _, name := range a.SettingNames() {
 		switch value := a.Setting(name); {
 		case name == settingImport, name == settingTags, name == settingCORS, name == settingWebsite, name == settingPolicy:
-		case name == watch.Reader.Name: // it expires by itself
+		case name == mcwatch.Reader.Name: // it expires by itself
 		case name == settingPublicBlock && c.s.blocksNewBuckets() && bytes.Equal(value, s3.BlockAllPublicAccess()):
 		case name == settingOwnership && (string(value) == c.s.ownership || string(value) == noOwnership):
 		default:

@@ -10,21 +10,21 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/api"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/inquiry"
+	"ashlar/s3gw/internal/auth/accesscheck"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
 )
 
 // Authorizer lets a console evaluate requests without sending them.
-func (s *Server) Authorizer() inquiry.Authorizer { return inquiries{s} }
+func (s *Server) Authorizer() accesscheck.Authorizer { return inquiries{s} }
 
 type inquiries struct{ s *Server }
 
 // exampleNamesMax bounds the names that are tried for a question with AnyName.
 const exampleNamesMax = 32
 
-func (i inquiries) Allows(r *http.Request, who *iam.Identity, q inquiry.Question) (bool, error) {
+func (i inquiries) Allows(r *http.Request, who *iam.Identity, q accesscheck.Question) (bool, error) {
 	c := i.call(r, who, q)
 	if !q.AnyName {
 		return c.wouldAllow(q)
@@ -52,13 +52,13 @@ func (i inquiries) Allows(r *http.Request, who *iam.Identity, q inquiry.Question
 	return false, nil
 }
 
-func (i inquiries) Explain(r *http.Request, account *iam.Account, user string, q inquiry.Question) (e inquiry.Explanation, err error) {
+func (i inquiries) Explain(r *http.Request, account *iam.Account, user string, q accesscheck.Question) (e accesscheck.Explanation, err error) {
 	if err := checkResource(q); err != nil {
 		return e, err
 	}
-	report := func(s inquiry.Statement) {
+	report := func(s accesscheck.Statement) {
 		// A denial of another action can cover this one, but a permission for it grants nothing.
-		if (s.Action == q.Action || s.Decision == policy.Deny) && !slices.ContainsFunc(e.Statements, func(known inquiry.Statement) bool {
+		if (s.Action == q.Action || s.Decision == policy.Deny) && !slices.ContainsFunc(e.Statements, func(known accesscheck.Statement) bool {
 			return known.Statement == s.Statement && known.Source == s.Source
 		}) {
 			e.Statements = append(e.Statements, s)
@@ -80,8 +80,8 @@ func (i inquiries) Explain(r *http.Request, account *iam.Account, user string, q
 		if err != nil {
 			return e, err
 		}
-		a, source := *cached, inquiry.Source{Bucket: q.Bucket, Document: string(cached.Setting(settingPolicy))}
-		a.policy = a.policy.Observed(func(m policy.Match) { report(inquiry.Statement{Source: source, Match: m}) })
+		a, source := *cached, accesscheck.Source{Bucket: q.Bucket, Document: string(cached.Setting(settingPolicy))}
+		a.policy = a.policy.Observed(func(m policy.Match) { report(accesscheck.Statement{Source: source, Match: m}) })
 		c.known[c.bucket] = &a
 	}
 	e.Allowed, err = c.wouldAllow(q)
@@ -89,7 +89,7 @@ func (i inquiries) Explain(r *http.Request, account *iam.Account, user string, q
 }
 
 // checkResource rejects a question that no request would raise, since its result would mislead.
-func checkResource(q inquiry.Question) error {
+func checkResource(q accesscheck.Question) error {
 	on := onObject
 	if q.Bucket == "" {
 		on = onService
@@ -116,7 +116,7 @@ func routeFor(action string) *route {
 }
 
 // call returns a call that can be authorized but not served.
-func (i inquiries) call(browser *http.Request, who *iam.Identity, q inquiry.Question) *call {
+func (i inquiries) call(browser *http.Request, who *iam.Identity, q accesscheck.Question) *call {
 	c := &call{s: i.s, r: &http.Request{Header: http.Header{"User-Agent": {browser.UserAgent()}}}, ctx: browser.Context(), client: q.Client, who: who,
 		auth: &sigv4.Auth{Account: who.Account.Canonical, Time: i.s.now()}, bucket: s3.Bucket(q.Bucket), key: s3.Key(q.Key), query: q.Query,
 		route: routeFor(q.Action), doc: &document{}, inquiry: true}
@@ -128,7 +128,7 @@ func (i inquiries) call(browser *http.Request, who *iam.Identity, q inquiry.Ques
 }
 
 // wouldAllow is authorize for one action.
-func (c *call) wouldAllow(q inquiry.Question) (bool, error) {
+func (c *call) wouldAllow(q accesscheck.Question) (bool, error) {
 	var err error
 	if action, ok := strings.CutPrefix(q.Action, "iam:"); ok {
 		if c.s.identities == nil || c.who.Kind == iam.Anonymous {

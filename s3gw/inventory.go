@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"ashlar/s3gw/internal/auditexport"
+	"ashlar/s3gw/internal/audit/auditexport"
 	"ashlar/s3gw/inventory"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"net/http"
 
-	"ashlar/s3gw/internal/ratelimit"
+	"ashlar/s3gw/internal/limits/ratelimit"
 	"ashlar/s3gw/s3"
 )
 

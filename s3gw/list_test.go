@@ -13,7 +13,7 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"ashlar/s3gw/internal/copybody"
+	"ashlar/s3gw/internal/objectdata/copybody"
 	"ashlar/s3gw/store"
 )
 

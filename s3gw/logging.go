@@ -3,7 +3,7 @@ package s3gw
 import (
 	"net/http"
 
-	"ashlar/s3gw/internal/auditexport"
+	"ashlar/s3gw/internal/audit/auditexport"
 	"ashlar/s3gw/s3"
 )
 

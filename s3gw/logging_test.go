@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/s3gw/internal/accesslog"
+	"ashlar/s3gw/internal/reports/accesslog"
 	"ashlar/s3gw/store"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"ashlar/internal/race"
 	"ashlar/internal/race/racetest"
-	"ashlar/s3gw/internal/kdf"
+	"ashlar/s3gw/internal/auth/kdf"
 )
 
 // TestMain raises the default of -parallel, because these tests mostly wait.

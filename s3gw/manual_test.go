@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"ashlar/placement/health"
-	"ashlar/s3gw/internal/collectors"
+	"ashlar/s3gw/internal/reports/gatewaymetrics"
 	"ashlar/s3gw/inventory"
 	"ashlar/s3gw/store"
 	"ashlar/systemd/metrics/metricstest"
@@ -29,11 +29,11 @@ func TestManualNamesEveryMetric(t *testing.T) {
 	}
 	reg := prometheus.NewRegistry()
 	inventory.NewMetrics(reg)
-	collectors.NewRequests(reg).Observe("GetObject", "OK", time.Second)
-	reg.MustRegister(collectors.Store(s)...)
-	reg.MustRegister(collectors.LocalHosts(func() int { return 1 }), collectors.Site(time.Now))
-	reg.MustRegister(collectors.Queue(s, "lake")...)
-	reg.MustRegister(collectors.Cluster{Status: func(context.Context) (health.Status, error) {
+	gatewaymetrics.NewRequests(reg).Observe("GetObject", "OK", time.Second)
+	reg.MustRegister(gatewaymetrics.Store(s)...)
+	reg.MustRegister(gatewaymetrics.LocalHosts(func() int { return 1 }), gatewaymetrics.Site(time.Now))
+	reg.MustRegister(gatewaymetrics.Queue(s, "lake")...)
+	reg.MustRegister(gatewaymetrics.Cluster{Status: func(context.Context) (health.Status, error) {
 		return health.Status{Scrub: &health.Scrub{}, Room: &health.Room{}}, nil
 	}})
 	site := newReplicaSite(t).start(someTarget(t)).withLock()

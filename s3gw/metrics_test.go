@@ -11,13 +11,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"ashlar/s3gw/internal/collectors"
+	"ashlar/s3gw/internal/reports/gatewaymetrics"
 	"ashlar/systemd/metrics"
 )
 
 func TestServeMetrics(t *testing.T) {
 	reg := prometheus.NewRegistry()
-	collectors.NewRequests(reg).Observe("GetObject", "NoSuchKey", time.Second)
+	gatewaymetrics.NewRequests(reg).Observe("GetObject", "NoSuchKey", time.Second)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

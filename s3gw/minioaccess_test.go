@@ -17,7 +17,7 @@ import (
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/minioadmin"
+	"ashlar/s3gw/internal/minio/minioadmin"
 )
 
 // role creates one that trusts the account, and returns its ARN.

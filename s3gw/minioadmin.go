@@ -8,7 +8,7 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/api"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/minioadmin"
+	"ashlar/s3gw/internal/minio/minioadmin"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
 )

@@ -16,7 +16,7 @@ import (
 
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/minioadmin"
+	"ashlar/s3gw/internal/minio/minioadmin"
 	"ashlar/s3gw/minioapi"
 )
 

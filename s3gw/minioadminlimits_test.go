@@ -19,7 +19,7 @@ import (
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/console"
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/minioadmin"
+	"ashlar/s3gw/internal/minio/minioadmin"
 )
 
 // lateBody calls first before it gives its first byte.

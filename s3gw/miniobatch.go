@@ -9,23 +9,23 @@ import (
 	"slices"
 
 	"ashlar/s3gw/bulk"
-	"ashlar/s3gw/internal/snowball"
+	"ashlar/s3gw/internal/minio/batchupload"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
 
 // wantsExtraction is false for the copy of an archive that was stored with that header as metadata.
-func (c *call) wantsExtraction() bool { return c.isTrue(snowball.Header) && !c.wantsVerbatimKeys() }
+func (c *call) wantsExtraction() bool { return c.isTrue(batchupload.Header) && !c.wantsVerbatimKeys() }
 
 // putArchive stores the entries of a batch upload of MinIO's SDKs, and not the archive. It writes nothing
 // until the entire body is verified, and succeeds only if every entry was stored.
 func putArchive(c *call) error {
-	if err := c.admitExtension(snowball.Header); err != nil {
+	if err := c.admitExtension(batchupload.Header); err != nil {
 		return err
 	}
 	limits, reserved := c.s.bulks, int64(0)
 	defer func() { limits.bytes.Release(reserved) }()
-	objects, err := snowball.Read(c.body, c.r.Header, func(bytes int64) error {
+	objects, err := batchupload.Read(c.body, c.r.Header, func(bytes int64) error {
 		if !limits.bytes.TryAcquire(bytes) {
 			return &s3.Error{Code: s3.SlowDown, RetryAfterSeconds: 1}
 		}
@@ -75,7 +75,7 @@ func (c *call) writeEntries(objects []bulk.Object) error {
 func (c *call) entryHeaders(o *bulk.Object) http.Header {
 	h := o.Header.Clone()
 	for name, values := range c.r.Header {
-		if isPerObject(name) && !snowball.IsOption(name) && h[name] == nil {
+		if isPerObject(name) && !batchupload.IsOption(name) && h[name] == nil {
 			h[name] = values
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/snowball"
+	"ashlar/s3gw/internal/minio/batchupload"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -48,7 +48,7 @@ func TestExtensionsAreRejectedByName(t *testing.T) {
 		w.with(t, rootOfHome, "DELETE", "/bucket/k", "", forceDeleteHeader, "yes").want(t, 400, "InvalidArgument")
 		if answers == AnswersAWS {
 			named("x-minio-force-delete", w.with(t, rootOfHome, "DELETE", "/bucket/k", "", forceDeleteHeader, "true"))
-			named("x-amz-meta-snowball-auto-extract", w.with(t, rootOfHome, "PUT", "/bucket/k", "", snowball.Header, "true"))
+			named("x-amz-meta-snowball-auto-extract", w.with(t, rootOfHome, "PUT", "/bucket/k", "", batchupload.Header, "true"))
 			named("events", w.as(t, rootOfHome, "GET", "/bucket?events=s3:ObjectCreated:Put", ""))
 		}
 		w.wantKeys(t)
@@ -171,7 +171,7 @@ func archiveOf(t *testing.T, entries ...tar.Header) string {
 func TestBatchUpload(t *testing.T) {
 	w := minioBucket(t)
 	put := func(who credential, body string, more ...string) answer {
-		return w.with(t, who, "PUT", "/bucket/batch.tar", body, append(more, snowball.Header, "true")...)
+		return w.with(t, who, "PUT", "/bucket/batch.tar", body, append(more, batchupload.Header, "true")...)
 	}
 	file := tar.Header{Name: "./d/a", Size: 1, PAXRecords: map[string]string{"minio.metadata.X-Amz-Meta-Own": "1"}}
 	for message, entry := range map[string]tar.Header{
@@ -188,12 +188,12 @@ func TestBatchUpload(t *testing.T) {
 
 	put(rootOfHome, archiveOf(t, tar.Header{Name: "./d/"}, file, file), "X-Amz-Meta-Minio-Snowball-Prefix", "p", "X-Amz-Tagging", "a=b").want(t, 200, "")
 	a := w.as(t, rootOfHome, "GET", "/bucket/p/d/a", "").has(t, 200, "2")
-	if a.header.Get("X-Amz-Meta-Own") != "1" || a.header.Get("X-Amz-Tagging-Count") != "1" || a.header.Get(snowball.Header) != "" {
+	if a.header.Get("X-Amz-Meta-Own") != "1" || a.header.Get("X-Amz-Tagging-Count") != "1" || a.header.Get(batchupload.Header) != "" {
 		t.Errorf("the entry has %v", a.header)
 	}
 	bob := w.user(t, "bob", allow(`"s3:PutObject"`, "arn:aws:s3:::bucket/b*"))
 	put(bob, archiveOf(t, file, tar.Header{Name: "b"})).has(t, 403, "1 of the", "d/a")
-	w.with(t, rootOfHome, "POST", "/bucket/batch.tar?uploads", "", snowball.Header, "true").has(t, 501, "one PUT")
+	w.with(t, rootOfHome, "POST", "/bucket/batch.tar?uploads", "", batchupload.Header, "true").has(t, 501, "one PUT")
 	put(rootOfHome, archiveOf(t, file), s3.VerbatimKeys, "true").want(t, 200, "")
 	w.wantKeys(t, "b", "batch.tar", "p/d/", "p/d/a")
 }

@@ -10,7 +10,7 @@ import (
 
 	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/bounded"
+	"ashlar/s3gw/internal/limits/boundedmap"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
@@ -81,7 +81,7 @@ func TestLeadingSlashesAgainstAModel(t *testing.T) {
 		for step := range 150 {
 			level.Store(uint32(min(6, 5+random.IntN(8))))
 			w.server.slashDeletions.mu.Lock()
-			w.server.slashDeletions.byKey = bounded.Map[string, *slashDeletion]{} // no step is a retry of an earlier one
+			w.server.slashDeletions.byKey = boundedmap.Map[string, *slashDeletion]{} // no step is a retry of an earlier one
 			w.server.slashDeletions.mu.Unlock()
 			operation, verbatim := random.IntN(7), random.IntN(8) == 0
 			pick := func() (sent, used string) {

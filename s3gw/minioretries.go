@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"ashlar/s3gw/internal/bounded"
+	"ashlar/s3gw/internal/limits/boundedmap"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -21,7 +21,7 @@ const (
 // slashDeletions are this gateway's recent deletions of such keys.
 type slashDeletions struct {
 	mu    sync.Mutex
-	byKey bounded.Map[string, *slashDeletion]
+	byKey boundedmap.Map[string, *slashDeletion]
 }
 
 type slashDeletion struct {

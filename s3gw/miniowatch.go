@@ -1,8 +1,8 @@
 package s3gw
 
 import (
-	"ashlar/s3gw/internal/pair"
-	"ashlar/s3gw/internal/watch"
+	"ashlar/s3gw/internal/minio/mcwatch"
+	"ashlar/s3gw/internal/standby/sitesync"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -11,30 +11,30 @@ const opWatch = "ListenBucketNotification"
 
 // watchBucket serves `mc watch`.
 func watchBucket(c *call) error {
-	filter, err := watch.ParseFilter(c.query)
+	filter, err := mcwatch.ParseFilter(c.query)
 	switch {
 	case err != nil:
 		return err
 	case !c.s.minio:
-		return needsMinIO("parameter " + watch.Parameter)
+		return needsMinIO("parameter " + mcwatch.Parameter)
 	case c.s.feeds == nil:
 		return s3.E(s3.NotImplemented, "The backend of this gateway has no change feed.")
 	}
 	if c.s.sites != nil && c.s.sites.Paired() { // a standby cannot start the feed
-		if err := c.s.sites.Admit(c.ctx, pair.Access{Write: true}); err != nil {
+		if err := c.s.sites.Admit(c.ctx, sitesync.Access{Write: true}); err != nil {
 			return err
 		}
 	}
 	return c.respondWithLines(func(out *lines) error {
-		return watch.Follow(c.ctx, c.s.feeds, string(c.bucket), filter, watchLines{out})
+		return mcwatch.Follow(c.ctx, c.s.feeds, string(c.bucket), filter, watchLines{out})
 	})
 }
 
-// watchLines implements watch.Output.
+// watchLines implements mcwatch.Output.
 type watchLines struct{ *lines }
 
 // Event includes the metadata if the watcher may read the object.
-func (w watchLines) Event(e *watch.Event) error {
+func (w watchLines) Event(e *mcwatch.Event) error {
 	c, err := w.reader()
 	if err != nil {
 		return err

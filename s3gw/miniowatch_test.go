@@ -14,7 +14,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta/metatest"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/watch"
+	"ashlar/s3gw/internal/minio/mcwatch"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -62,9 +62,9 @@ func TestWatch(t *testing.T) {
 // slowWatcher takes a minute for each flush, which spares the polling in between.
 type slowWatcher chan string
 
-func (w slowWatcher) Event(e *watch.Event) error { w <- e.Change.Key; return nil }
-func (slowWatcher) KeepAlive() error             { return nil }
-func (slowWatcher) Flush() error                 { time.Sleep(time.Minute); return nil }
+func (w slowWatcher) Event(e *mcwatch.Event) error { w <- e.Change.Key; return nil }
+func (slowWatcher) KeepAlive() error               { return nil }
+func (slowWatcher) Flush() error                   { time.Sleep(time.Minute); return nil }
 
 // unsteadyFeeds fails every fifth call.
 type unsteadyFeeds struct {
@@ -95,13 +95,13 @@ func TestAWatchKeepsTheFeedOnlyWhileItRuns(t *testing.T) {
 		check(s.SetVersioning(ctx, "bucket", store.VersioningEnabled))
 		feed, err := s.OpenFeed(ctx, "bucket")
 		check(err)
-		filter, err := watch.ParseFilter(s3.Query{{Name: "events", Value: "s3:ObjectRemoved:*"}})
+		filter, err := mcwatch.ParseFilter(s3.Query{{Name: "events", Value: "s3:ObjectRemoved:*"}})
 		check(err)
 		keys, ended := make(slowWatcher, 100), make(chan error, 1)
 		follow := func(ctx context.Context) {
-			ended <- watch.Follow(ctx, &unsteadyFeeds{Store: s}, "bucket", filter, keys)
+			ended <- mcwatch.Follow(ctx, &unsteadyFeeds{Store: s}, "bucket", filter, keys)
 		}
-		expire := func() { check(watch.Expire(s)(ctx, &store.Subscription{Feed: feed})) } // takes five minutes
+		expire := func() { check(mcwatch.Expire(s)(ctx, &store.Subscription{Feed: feed})) } // takes five minutes
 		watching, stop := context.WithCancel(ctx)
 		defer stop()
 		go follow(watching)
@@ -129,7 +129,7 @@ func TestAWatchKeepsTheFeedOnlyWhileItRuns(t *testing.T) {
 		go follow(ctx)
 		time.Sleep(time.Minute / 2)
 		for _, lease := range [][]byte{nil, []byte("2000-02-01T00:00:00Z")} {
-			check(s.Subscribe(ctx, "bucket", watch.Reader, func(store.Access) ([]byte, error) { return lease, nil }))
+			check(s.Subscribe(ctx, "bucket", mcwatch.Reader, func(store.Access) ([]byte, error) { return lease, nil }))
 		}
 		if err := <-ended; err == nil || !strings.Contains(err.Error(), "lacks events") {
 			t.Errorf("after a gap: %v", err)

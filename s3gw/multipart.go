@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"ashlar/s3gw/internal/copybody"
+	"ashlar/s3gw/internal/objectdata/copybody"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )

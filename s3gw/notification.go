@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/auditexport"
-	"ashlar/s3gw/internal/notifytarget"
+	"ashlar/s3gw/internal/audit/auditexport"
+	"ashlar/s3gw/internal/events/notifytarget"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/s3"

@@ -23,7 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ashlar/internal/integrationtest"
-	"ashlar/s3gw/internal/collectors"
+	"ashlar/s3gw/internal/reports/gatewaymetrics"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/store"
 )
@@ -325,7 +325,7 @@ func TestLostEventsAreCounted(t *testing.T) {
 	var s *store.Store
 	startReal(t, "bucket", func(o *Options) { s = o.Backend.(*store.Store) })
 	registry := prometheus.NewPedanticRegistry()
-	registry.MustRegister(collectors.Queue(s, "lake")...)
+	registry.MustRegister(gatewaymetrics.Queue(s, "lake")...)
 	names := func() (found []string) {
 		all, err := registry.Gather()
 		if err != nil {

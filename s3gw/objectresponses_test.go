@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ashlar/internal/integrationtest"
-	"ashlar/s3gw/internal/copybody"
+	"ashlar/s3gw/internal/objectdata/copybody"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )

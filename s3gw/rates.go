@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/ratelimit"
+	"ashlar/s3gw/internal/limits/ratelimit"
 	"ashlar/s3gw/s3"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"ashlar/s3gw/internal/auditexport"
+	"ashlar/s3gw/internal/audit/auditexport"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/replication/replicator"

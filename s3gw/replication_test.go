@@ -10,7 +10,7 @@ import (
 
 	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/pair"
+	"ashlar/s3gw/internal/standby/sitesync"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/store"
@@ -329,7 +329,7 @@ func TestTwoWayReplicationReportsConflicts(t *testing.T) {
 
 	var found []*replication.Conflict
 	for _, s := range []*replicaSite{east, west} {
-		sites := pair.New(pair.Config{Store: s.server.replicas})
+		sites := sitesync.New(sitesync.Config{Store: s.server.replicas})
 		err := sites.Conflicts(t.Context(), func(line replication.SiteLine) error {
 			if c := line.Conflict; c != nil {
 				found = append(found, c)

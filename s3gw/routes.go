@@ -9,7 +9,7 @@ import (
 	"ashlar/s3gw/bulk"
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/dryrun"
-	"ashlar/s3gw/internal/watch"
+	"ashlar/s3gw/internal/minio/mcwatch"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
@@ -146,7 +146,7 @@ var routes = []route{
 	{op: "PutBucketReads", need: "ashlar:PutBucketReads", method: "PUT", on: onBucket, sub: subReads, serve: putBucketReads},
 	{op: "SetBucketChanges", need: "ashlar:SetBucketChanges", method: "POST", on: onBucket, sub: changes.Subresource, serve: setChanges},
 	{op: "GetBucketChanges", need: "ashlar:GetBucketChanges", method: "GET", on: onBucket, sub: changes.Subresource, serve: getChanges},
-	{op: opWatch, need: "s3:ListenBucketNotification", method: "GET", on: onBucket, sub: watch.Parameter, serve: watchBucket},
+	{op: opWatch, need: "s3:ListenBucketNotification", method: "GET", on: onBucket, sub: mcwatch.Parameter, serve: watchBucket},
 	{op: "SetBucketSearch", need: "ashlar:SetBucketSearch", method: "POST", on: onBucket, sub: search.Subresource, serve: setSearch},
 	{op: "SearchBucket", need: "ashlar:SearchBucket", method: "GET", on: onBucket, sub: search.Subresource, serve: searchBucket},
 	{op: opBulkWrite, need: "s3:PutObject", method: "POST", on: onBucket, sub: bulk.Subresource, body: bulkBody, serve: bulkWrite},
@@ -205,7 +205,7 @@ var misspelled = func() map[string]string {
 // it picks the operation, or asks for more than the operation has. The two forms of a
 // listing need the same right and show the same keys, so list-type does not.
 func steers(name string) bool {
-	return subresources[name] && name != "list-type" || name == "metadata" || name == watch.Parameter
+	return subresources[name] && name != "list-type" || name == "metadata" || name == mcwatch.Parameter
 }
 
 func nameSet(names string) map[string]bool {
@@ -235,7 +235,7 @@ func newRouteTable(list []route) routeTable {
 		if r.need == "" {
 			panic("s3gw: route " + r.op + " says no action: nobody could be authorised")
 		}
-		if t.byKey[key] != nil || r.sub != "" && !subresources[r.sub] && r.sub != watch.Parameter {
+		if t.byKey[key] != nil || r.sub != "" && !subresources[r.sub] && r.sub != mcwatch.Parameter {
 			panic("s3gw: route " + r.op + " is ambiguous or its subresource unknown")
 		}
 		t.byKey[key] = r
@@ -262,11 +262,11 @@ func (t *routeTable) find(c *call) (*route, error) {
 	if err := refuseStrayParameters(method, key.sub, c.query); err != nil {
 		return nil, err
 	}
-	if key.sub == "" && key.on != onObject && c.query.Has(watch.Parameter) { // in an object's URL it is the application's own
+	if key.sub == "" && key.on != onObject && c.query.Has(mcwatch.Parameter) { // in an object's URL it is the application's own
 		if key.on == onService {
 			return nil, unsupportedExtension("parameter events for all buckets", "Watch each bucket by its name.")
 		}
-		key.sub = watch.Parameter
+		key.sub = mcwatch.Parameter
 	}
 	_, copying := c.r.Header["X-Amz-Copy-Source"]
 	key.copy = copying && method == "PUT" && key.on == onObject

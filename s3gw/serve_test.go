@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"ashlar/s3gw/internal/accesslog"
+	"ashlar/s3gw/internal/reports/accesslog"
 )
 
 // TestBalancersAreToldWhetherTheGatewayIsReady: in every way in which they ask, and what

@@ -87,15 +87,15 @@ import (
 	"ashlar/s3gw/console"
 	"ashlar/s3gw/iam/api"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/accesslog"
-	"ashlar/s3gw/internal/auditexport"
-	"ashlar/s3gw/internal/auditlog"
-	"ashlar/s3gw/internal/collectors"
-	"ashlar/s3gw/internal/delivery"
-	"ashlar/s3gw/internal/pair"
-	"ashlar/s3gw/internal/ratelimit"
-	"ashlar/s3gw/internal/signon"
-	"ashlar/s3gw/internal/tlsgather"
+	"ashlar/s3gw/internal/audit/auditexport"
+	"ashlar/s3gw/internal/audit/auditlog"
+	"ashlar/s3gw/internal/auth/signon"
+	"ashlar/s3gw/internal/https/tlsgather"
+	"ashlar/s3gw/internal/limits/ratelimit"
+	"ashlar/s3gw/internal/reports/accesslog"
+	"ashlar/s3gw/internal/reports/delivery"
+	"ashlar/s3gw/internal/reports/gatewaymetrics"
+	"ashlar/s3gw/internal/standby/sitesync"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
@@ -257,7 +257,7 @@ type Options struct {
 	ReportJobs func(func() string)
 	// ReportSite does the same for a pair of sites.
 	ReportSite func(func() health.SiteReport)
-	sites      *pair.Service // set by Run
+	sites      *sitesync.Service // set by Run
 
 	recordFormats func(context.Context, topology.StoredFormats) error // set by Run
 	// Disturbances is that of store.Options, for the Backend of Run.
@@ -301,7 +301,7 @@ type Server struct {
 	// userRates and bucketRates are nil without bounds.
 	userRates, bucketRates *ratelimit.Limiter
 	routes                 routeTable
-	metrics                *collectors.Requests
+	metrics                *gatewaymetrics.Requests
 
 	accounts   Accounts    // nil: every key is the root of its account
 	identities *api.Server // answers IAM and STS; nil: there are no users
@@ -315,7 +315,7 @@ type Server struct {
 	targets    []courier.Config
 	remotes    replicator.Targets
 	replicator *replicator.Replicator // nil unless the backend is a store
-	sites      *pair.Service          // nil unless Run made the gateway
+	sites      *sitesync.Service      // nil unless Run made the gateway
 	exports    *auditexport.Guard
 	deliveries *delivery.Service
 	accessLog  *accesslog.Log
@@ -410,7 +410,7 @@ func New(o Options) *Server {
 		Credentials: o.Credentials, Region: o.Region, AnyRegion: o.AnyRegion, Now: o.Clock,
 		Version2: &sigv4.Version2{Bucket: s.bucketOfHost, Steers: steers, LinksOnly: !o.SignatureV2},
 	})
-	s.metrics = collectors.NewRequests(o.Metrics)
+	s.metrics = gatewaymetrics.NewRequests(o.Metrics)
 	s.audit, s.sites = o.Audit, o.sites
 	s.openDeliveries()
 	return s

@@ -3,7 +3,7 @@ package s3gw
 import (
 	"net/http"
 
-	"ashlar/s3gw/internal/accesslog"
+	"ashlar/s3gw/internal/reports/accesslog"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"ashlar/s3gw/internal/signon"
+	"ashlar/s3gw/internal/auth/signon"
 )
 
 // SignOnConfig is [sign-on] of gateway.toml, which applies to [oidc] and [ldap].

@@ -3,12 +3,12 @@ package s3gw
 import (
 	"fmt"
 
-	"ashlar/s3gw/internal/pair"
+	"ashlar/s3gw/internal/standby/sitesync"
 	"ashlar/s3gw/store"
 )
 
 // siteOffers returns what the other site of a pair must have too, to serve this gateway's clients.
-func (o *Options) siteOffers() (offers pair.Offers) {
+func (o *Options) siteOffers() (offers sitesync.Offers) {
 	if keys, ok := o.Keys.(interface{ KMSKeys() []string }); ok {
 		offers.KMSKeys = keys.KMSKeys()
 	}

@@ -13,15 +13,15 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/collectors"
-	"ashlar/s3gw/internal/pair"
+	"ashlar/s3gw/internal/reports/gatewaymetrics"
+	"ashlar/s3gw/internal/standby/sitesync"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
 	"ashlar/s3gw/store"
 )
 
-// The routes of a pair of sites, and what the role of a site rules out. Package pair does the work.
+// The routes of a pair of sites, and what the role of a site rules out. Package sitesync does the work.
 
 const (
 	opSitePeer        = "CallSite"
@@ -36,17 +36,17 @@ func (c *call) admitAtSite() error {
 	return c.s.sites.Admit(c.ctx, siteAccess(c.who, c.auth.AccessKey, c.s.operator))
 }
 
-func siteAccess(who *iam.Identity, accessKey, operator string) pair.Access {
+func siteAccess(who *iam.Identity, accessKey, operator string) sitesync.Access {
 	if who.Origin != nil && who.Origin.Key != nil {
 		accessKey = who.Origin.Key.ID
 	}
-	return pair.Access{User: !isRootKey(who, operator), Key: accessKey}
+	return sitesync.Access{User: !isRootKey(who, operator), Key: accessKey}
 }
 
 // admittedUsers does the same for the console, whose pages read the directory without a request to the gateway.
 type admittedUsers struct {
 	*directory.Directory
-	sites *pair.Service // nil if the gateway cannot be part of a pair
+	sites *sitesync.Service // nil if the gateway cannot be part of a pair
 }
 
 func (u admittedUsers) Lookup(ctx context.Context, accessKey, token string) (sigv4.Credential, error) {
@@ -80,7 +80,7 @@ func (c *call) admitWrite() error {
 	if local && c.hasRootKey() { // a standby gets its other identities from the primary
 		return nil
 	}
-	return c.s.sites.Admit(c.ctx, pair.Access{Write: true})
+	return c.s.sites.Admit(c.ctx, sitesync.Access{Write: true})
 }
 
 // hasRootKey reports whether the request was signed with a configured key of the operator's account.
@@ -92,7 +92,7 @@ func isRootKey(who *iam.Identity, operator string) bool {
 
 // onSites checks what all routes of sites need. All but the status can read or change the data and
 // the secrets of every account, so no policy grants them.
-func onSites(serve func(*call, *pair.Service) error) func(*call) error {
+func onSites(serve func(*call, *sitesync.Service) error) func(*call) error {
 	return func(c *call) error {
 		if c.s.sites == nil {
 			if err := c.finishSiteBody(); err != nil {
@@ -107,7 +107,7 @@ func onSites(serve func(*call, *pair.Service) error) func(*call) error {
 	}
 }
 
-func getSiteStatus(c *call, sites *pair.Service) error {
+func getSiteStatus(c *call, sites *sitesync.Service) error {
 	status, err := sites.Status(c.ctx)
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (c *call) deletionFilter() (filter replication.DeletionFilter, err error) {
 	return filter, nil
 }
 
-func manageSites(c *call, sites *pair.Service) error {
+func manageSites(c *call, sites *sitesync.Service) error {
 	filter, err := c.deletionFilter()
 	if err != nil {
 		return err
@@ -154,7 +154,7 @@ func manageSites(c *call, sites *pair.Service) error {
 	force := c.query.Value("force") == "true"
 	switch action := c.query.Value(replication.SiteSubresource); action {
 	case replication.SiteAdd:
-		keep, bad := c.siteDuration("keep-deleted", pair.KeepDeletedAsIs)
+		keep, bad := c.siteDuration("keep-deleted", sitesync.KeepDeletedAsIs)
 		if bad != nil {
 			return bad
 		}
@@ -169,13 +169,13 @@ func manageSites(c *call, sites *pair.Service) error {
 		if err != nil {
 			return err
 		}
-		status, err := sites.RunPromotion(c.ctx, pair.Promotion{Force: force, Deletions: c.query.Value("deletions"), Only: filter, Wait: wait})
+		status, err := sites.RunPromotion(c.ctx, sitesync.Promotion{Force: force, Deletions: c.query.Value("deletions"), Only: filter, Wait: wait})
 		if err != nil {
 			return err
 		}
 		return c.sendSiteStatus(status)
 	case replication.SiteSetDelay:
-		keep, bad := c.siteDuration("keep-deleted", pair.KeepDeletedAsIs)
+		keep, bad := c.siteDuration("keep-deleted", sitesync.KeepDeletedAsIs)
 		if bad != nil {
 			return bad
 		}
@@ -202,7 +202,7 @@ func manageSites(c *call, sites *pair.Service) error {
 	return c.sendSiteStatus(status)
 }
 
-func reportSites(c *call, sites *pair.Service) error {
+func reportSites(c *call, sites *sitesync.Service) error {
 	action := c.query.Value(replication.SiteReportSubresource)
 	if action != replication.SiteVerify && action != replication.SiteConflicts && action != replication.SiteDeletions {
 		return invalidArgument(replication.SiteReportSubresource, action, "Want verify, conflicts or deletions.")
@@ -235,10 +235,10 @@ func reportSites(c *call, sites *pair.Service) error {
 	})
 }
 
-func callSite(c *call, sites *pair.Service) (err error) {
+func callSite(c *call, sites *sitesync.Service) (err error) {
 	var doc []byte
 	operation := c.query.Value(replication.SitePeerSubresource)
-	if operation == pair.OpAssemble {
+	if operation == sitesync.OpAssemble {
 		request, bad := io.ReadAll(io.LimitReader(c.body, s3.CompleteBytesMax)) // before any of the response
 		if bad = cmp.Or(bad, c.finishSiteBody()); bad != nil {
 			return bad
@@ -265,12 +265,12 @@ func (c *call) finishSiteBody() (err error) {
 }
 
 // openSites returns the gateway's part in a pair of sites, or nil if it cannot have one.
-func (o *Options) openSites(backend *store.Store, recordFormats func(context.Context, topology.StoredFormats) error) *pair.Service {
+func (o *Options) openSites(backend *store.Store, recordFormats func(context.Context, topology.StoredFormats) error) *sitesync.Service {
 	users, ok := o.Credentials.(*directory.Directory)
 	if !ok || recordFormats == nil {
 		return nil
 	}
-	config := pair.Config{Store: backend, Directory: users, Peers: pair.PeersOf(o.Replication), RecordFormats: recordFormats, Health: o.status(), Gateway: o.HostID}
+	config := sitesync.Config{Store: backend, Directory: users, Peers: sitesync.PeersOf(o.Replication), RecordFormats: recordFormats, Health: o.status(), Gateway: o.HostID}
 	if o.Keyring != nil {
 		config.WithKeys = o.Keyring.WhileMatching
 	}
@@ -278,12 +278,12 @@ func (o *Options) openSites(backend *store.Store, recordFormats func(context.Con
 	if vault, ok := o.Keys.(vaultKeys); ok {
 		config.CheckKeys = vault.Check
 	}
-	sites := pair.New(config)
+	sites := sitesync.New(config)
 	if o.ReportSite != nil {
 		o.ReportSite(sites.Report)
 	}
 	if o.Metrics != nil {
-		o.Metrics.MustRegister(collectors.Site(sites.CompleteUpTo))
+		o.Metrics.MustRegister(gatewaymetrics.Site(sites.CompleteUpTo))
 	}
 	return sites
 }

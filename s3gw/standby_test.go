@@ -13,9 +13,9 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/internal/minioadmin"
-	"ashlar/s3gw/internal/pair"
+	"ashlar/s3gw/internal/minio/minioadmin"
+	"ashlar/s3gw/internal/standby/sitesync"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )
@@ -23,17 +23,17 @@ import (
 // futureStandby returns a town, and what gives it the rows of a standby that has caught up.
 func futureStandby(t *testing.T, options ...func(*Options)) (w *town, rows *watchedRows, become func()) {
 	var backend *store.Store
-	var sites *pair.Service
+	var sites *sitesync.Service
 	w, rows = auditedTown(t, append(options, func(o *Options) {
 		backend = o.Backend.(*store.Store)
-		sites = pair.New(pair.Config{Store: backend, Directory: o.Credentials.(*directory.Directory)})
+		sites = sitesync.New(sitesync.Config{Store: backend, Directory: o.Credentials.(*directory.Directory)})
 		o.sites = sites
 	})...)
 	return w, rows, func() {
 		ctx := t.Context()
-		state := meta.Put{Key: gate.Key(gate.SortState), Value: []byte(`{"Format":1,"Role":"standby","Step":1,"Shards":2}`)}
+		state := meta.Put{Key: writegate.Key(writegate.SortState), Value: []byte(`{"Format":1,"Role":"standby","Step":1,"Shards":2}`)}
 		err := errors.Join(directory.NewMirror(w.directory).Prepare(ctx), store.NewMirror(backend, nil).Pair(ctx, "bucket"),
-			backend.Jobs().Commit(ctx, 0, gate.Gate{}.Replace(gate.Closed, 1)), backend.Jobs().Commit(ctx, 1, gate.Gate{}.Replace(gate.Closed, 1)),
+			backend.Jobs().Commit(ctx, 0, writegate.Gate{}.Replace(writegate.Closed, 1)), backend.Jobs().Commit(ctx, 1, writegate.Gate{}.Replace(writegate.Closed, 1)),
 			backend.Jobs().Commit(ctx, 0, &meta.Txn{Puts: []meta.Put{state}}))
 		if _, unread := sites.Status(ctx); errors.Join(err, unread) != nil {
 			t.Fatal(err, unread)
@@ -133,7 +133,7 @@ func TestConsoleOfAnOutdatedStandbyServesOnlyTheRootKey(t *testing.T) {
 	w, rows, become := futureStandby(t)
 	user := w.administratorOf(t, rootOfHome)
 	become()
-	state := meta.Put{Key: gate.Key(gate.SortState), Value: []byte(`{"Format":1,"Role":"standby","Step":1,"Shards":2,"Outdated":true}`)}
+	state := meta.Put{Key: writegate.Key(writegate.SortState), Value: []byte(`{"Format":1,"Role":"standby","Step":1,"Shards":2,"Outdated":true}`)}
 	err := rows.Commit(t.Context(), 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{state}})
 	if _, unread := w.server.sites.Status(t.Context()); errors.Join(err, unread) != nil {
 		t.Fatal(err, unread)

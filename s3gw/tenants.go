@@ -11,8 +11,8 @@ import (
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/ratelimit"
-	"ashlar/s3gw/internal/usage"
+	"ashlar/s3gw/internal/limits/ratelimit"
+	"ashlar/s3gw/internal/limits/usage"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )

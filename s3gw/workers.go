@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"ashlar/s3gw/console"
-	"ashlar/s3gw/internal/accesslog"
-	"ashlar/s3gw/internal/auditexport"
-	"ashlar/s3gw/internal/delivery"
-	"ashlar/s3gw/internal/split"
-	"ashlar/s3gw/internal/watch"
+	"ashlar/s3gw/internal/audit/auditexport"
+	"ashlar/s3gw/internal/buckets/split"
+	"ashlar/s3gw/internal/minio/mcwatch"
+	"ashlar/s3gw/internal/reports/accesslog"
+	"ashlar/s3gw/internal/reports/delivery"
 	"ashlar/s3gw/inventory"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
@@ -79,7 +79,7 @@ func (s *Server) feedWorkers(backend *store.Store, opt *Options) map[string]stor
 		inventory.Reader.Name:  s.unlessStandby(s.inventoryReporter(opt).Work),
 		replicator.Reader.Name: s.unlessStandby(s.replicator.Work),
 		search.Reader.Name:     search.Keep,
-		watch.Reader.Name:      s.unlessStandby(watch.Expire(backend)),
+		mcwatch.Reader.Name:    s.unlessStandby(mcwatch.Expire(backend)),
 	}
 }
 

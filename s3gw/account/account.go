@@ -11,7 +11,7 @@
 //
 // With account=…, the usage is that of one account. Only the operator's account gets another's than its own.
 //
-// Package iam/directory stores tenants, and internal/usage counts.
+// Package iam/directory stores tenants, and internal/limits/usage counts.
 package account
 
 import (

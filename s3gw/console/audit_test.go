@@ -19,7 +19,7 @@ import (
 	"ashlar/s3gw/console"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/auditlog"
+	"ashlar/s3gw/internal/audit/auditlog"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"ashlar/s3gw/console/internal/locate"
-	"ashlar/s3gw/internal/inquiry"
+	"ashlar/s3gw/internal/auth/accesscheck"
 	"ashlar/s3gw/peer"
 	"ashlar/s3gw/policy"
 )
@@ -38,7 +38,7 @@ type checkPage struct {
 
 // decidingStatement has no Text if the visitor may not read its policy.
 type decidingStatement struct {
-	inquiry.Source
+	accesscheck.Source
 	Number, Line int
 	Text         string
 }
@@ -72,7 +72,7 @@ func (v *visit) checkAccess() error {
 }
 
 // asked returns the question of the form.
-func (v *visit) asked(p *checkPage) (q inquiry.Question, err error) {
+func (v *visit) asked(p *checkPage) (q accesscheck.Question, err error) {
 	at := slices.IndexFunc(checkable, func(action string) bool { return strings.EqualFold(action, p.Action) })
 	if at < 0 {
 		return q, badRequest("Choose one of the suggested actions, such as s3:GetObject.")
@@ -120,7 +120,7 @@ func (v *visit) explain(p *checkPage) error {
 	if err != nil {
 		return err
 	}
-	var denials, grants []inquiry.Statement
+	var denials, grants []accesscheck.Statement
 	for _, s := range e.Statements {
 		if s.Decision == policy.Deny {
 			denials = append(denials, s)

@@ -37,7 +37,7 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/signon"
+	"ashlar/s3gw/internal/auth/signon"
 	"ashlar/s3gw/peer"
 	"ashlar/s3gw/sigv4"
 	"ashlar/s3gw/store"

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"ashlar/s3gw/internal/inquiry"
+	"ashlar/s3gw/internal/auth/accesscheck"
 )
 
 // The modes of a console.
@@ -57,5 +57,5 @@ type Gateway struct {
 	Quotas  Quotas
 	Traffic *Traffic
 	// Authorizer may be nil: then pages offer every action, and there is no access check.
-	Authorizer inquiry.Authorizer
+	Authorizer accesscheck.Authorizer
 }

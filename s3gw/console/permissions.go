@@ -4,15 +4,15 @@ import (
 	"net/http"
 	"strings"
 
-	"ashlar/s3gw/internal/inquiry"
+	"ashlar/s3gw/internal/auth/accesscheck"
 )
 
 // question describes a request as the console would send it. on is the bucket, key and version of
 // an S3 action, or the name and policy ARN of an IAM action; the last ones may be left out.
-func (v *visit) question(action string, on ...string) inquiry.Question {
+func (v *visit) question(action string, on ...string) accesscheck.Question {
 	var names [3]string
 	copy(names[:], on)
-	q := inquiry.Question{Action: action, Client: v.Proxies.Of(v.r), Header: http.Header{"X-Amz-Content-Sha256": {strings.Repeat("0", 64)}}}
+	q := accesscheck.Question{Action: action, Client: v.Proxies.Of(v.r), Header: http.Header{"X-Amz-Content-Sha256": {strings.Repeat("0", 64)}}}
 	if strings.HasPrefix(action, "iam:") {
 		q.Name, q.PolicyARN = names[0], names[1]
 	} else {
@@ -22,7 +22,7 @@ func (v *visit) question(action string, on ...string) inquiry.Question {
 }
 
 // offers reports whether a page offers a request. The gateway decides again when it is sent.
-func (v *visit) offers(q inquiry.Question) bool {
+func (v *visit) offers(q accesscheck.Question) bool {
 	if v.Gateway == nil || v.Gateway.Authorizer == nil {
 		return v.Gateway != nil
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"ashlar/s3gw/internal/signon"
+	"ashlar/s3gw/internal/auth/signon"
 )
 
 const (

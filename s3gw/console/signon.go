@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/signon"
+	"ashlar/s3gw/internal/auth/signon"
 	"ashlar/s3gw/peer"
 	"ashlar/s3gw/s3"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/store"
 )
 
@@ -14,7 +14,7 @@ func TestConsoleOfAStandby(t *testing.T) {
 	s.user("ann", allowAll)
 	ctx, rows := t.Context(), s.store.Jobs()
 	err := errors.Join(store.NewMirror(s.store, nil).Pair(ctx, "docs"),
-		rows.Commit(ctx, 0, gate.Gate{}.Replace(gate.Closed, 1)), rows.Commit(ctx, 1, gate.Gate{}.Replace(gate.Closed, 1)))
+		rows.Commit(ctx, 0, writegate.Gate{}.Replace(writegate.Closed, 1)), rows.Commit(ctx, 1, writegate.Gate{}.Replace(writegate.Closed, 1)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/account"
-	"ashlar/s3gw/internal/usage"
+	"ashlar/s3gw/internal/limits/usage"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )

@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/crypto/chacha20poly1305"
 
-	"ashlar/s3gw/internal/kdf"
+	"ashlar/s3gw/internal/auth/kdf"
 )
 
 // An encrypted body has a salt, a byte that names the algorithms, and a nonce. Fragments follow,

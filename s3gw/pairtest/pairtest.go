@@ -6,19 +6,19 @@
 package pairtest
 
 import (
-	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/internal/pair"
+	"ashlar/s3gw/internal/standby/sitesync"
+	"ashlar/s3gw/internal/standby/writegate"
 )
 
-// The types of package pair.
+// The types of package sitesync.
 type (
-	Config  = pair.Config
-	Peer    = pair.Peer
-	Service = pair.Service
+	Config  = sitesync.Config
+	Peer    = sitesync.Peer
+	Service = sitesync.Service
 )
 
-// New is pair.New.
-func New(c Config) *Service { return pair.New(c) }
+// New is sitesync.New.
+func New(c Config) *Service { return sitesync.New(c) }
 
 // ObjectLogPrefix returns the prefix of the rows in which a primary logs the changes of objects.
-func ObjectLogPrefix() []byte { return gate.Key(gate.SortLog, byte(gate.Objects)) }
+func ObjectLogPrefix() []byte { return writegate.Key(writegate.SortLog, byte(writegate.Objects)) }

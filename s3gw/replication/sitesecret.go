@@ -3,7 +3,7 @@ package replication
 import (
 	"encoding/hex"
 
-	"ashlar/s3gw/internal/kdf"
+	"ashlar/s3gw/internal/auth/kdf"
 )
 
 // SiteSecretPrefix begins every result of SiteSecret.

@@ -13,7 +13,7 @@ import (
 
 	"ashlar"
 	jobs "ashlar/s3gw/internal/job"
-	"ashlar/s3gw/internal/references"
+	"ashlar/s3gw/internal/objectdata/striperefs"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
@@ -68,7 +68,7 @@ func (w *worker) searchArrivals(ctx context.Context, j *job, all []progress) (bo
 			began[shard] = p.Start.Version
 		}
 	}
-	err := references.New(w.Meta).EachArrival(ctx, began, func(ctx context.Context, shard ashlar.ShardID, slot row.Slot) error {
+	err := striperefs.New(w.Meta).EachArrival(ctx, began, func(ctx context.Context, shard ashlar.ShardID, slot row.Slot) error {
 		objects := slot.Header(row.KindObject)
 		for from := objects; bytes.HasPrefix(from, objects); {
 			page, err := w.due(ctx, j, shard, from)

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"ashlar/s3gw/internal/bounded"
+	"ashlar/s3gw/internal/limits/boundedmap"
 )
 
 const (
@@ -41,7 +41,7 @@ func (n keyName) clone() keyName {
 
 type keyCache struct {
 	mu   sync.RWMutex
-	keys bounded.Map[keyName, *signingKey]
+	keys boundedmap.Map[keyName, *signingKey]
 }
 
 // get returns the signing key, deriving it if the secret is new or was rotated. What is

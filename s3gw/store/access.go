@@ -3,8 +3,8 @@ package store
 import (
 	"context"
 
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/keytxn"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )

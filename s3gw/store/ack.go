@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"ashlar/daemon/wire"
-	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/buckets/catalog"
 )
 
 // BucketAck returns how many pieces are durable when a write to the bucket is

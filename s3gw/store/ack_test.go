@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"ashlar/daemon/wire"
-	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/buckets/catalog"
 )
 
 // TestBucketSaysWhenWritesAreAcknowledged, from the next write through any gateway on.

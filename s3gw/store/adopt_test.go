@@ -11,7 +11,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/internal/race/racetest"
-	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )
@@ -156,8 +156,8 @@ func TestAStandbyAdoptsVersionsAlthoughItRejectsClients(t *testing.T) {
 			s.m.Shards = s.m.Shards[:1]
 			return s.CreateBucketWith(s.ctx, "me", "b", "", BucketOptions{Slots: 1})
 		}
-		s := newScene(t, 1, deleteBucket, setGate(gate.Open), createAgain, diverge(putKey("saved")), setGate(gate.Closed))
-		want(t, putKey("new")(s), gate.ErrStandby)
+		s := newScene(t, 1, deleteBucket, setGate(writegate.Open), createAgain, diverge(putKey("saved")), setGate(writegate.Closed))
+		want(t, putKey("new")(s), writegate.ErrStandby)
 		if s.do(adoptForeign); !slices.Equal(s.listedKeys(), []string{"saved"}) {
 			t.Errorf("the bucket has %q", s.listedKeys())
 		}

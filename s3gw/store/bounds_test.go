@@ -14,9 +14,9 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
-	"ashlar/s3gw/internal/content"
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/storeerr"
+	"ashlar/s3gw/internal/objectdata/content"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )

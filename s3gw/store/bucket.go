@@ -8,12 +8,12 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/account"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/internal/metadb"
-	"ashlar/s3gw/internal/quotas"
-	"ashlar/s3gw/internal/rowconv"
-	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/limits/quotas"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/metadata/rowconv"
+	"ashlar/s3gw/internal/metadata/storeerr"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/store/row"
 )
 
@@ -136,7 +136,7 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 		state = row.Bucket_LOCKED
 	}
 	fenced := s.catalog.With(s.db.Fence())
-	g, err := s.catalog.Gates.Admit(ctx, metadb.DirectoryShard, &gate.Write{})
+	g, err := s.catalog.Gates.Admit(ctx, metadb.DirectoryShard, &writegate.Write{})
 	if err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 	s.catalog.Index.Update(txn, key, nil, catalog.TermsOf(b.Row))
 	catalog.RequireOwner(txn, owner)
 	txn.Conds = append(txn.Conds, g.Cond()) // the marks were chosen by it
-	err = fenced.Commit(ctx, gate.Pass{}, b, txn)
+	err = fenced.Commit(ctx, writegate.Pass{}, b, txn)
 	if at, _, taken := metadb.ConditionAt(err); taken {
 		if at == len(txn.Conds)-1 {
 			_, _ = s.catalog.Gates.Read(ctx, metadb.DirectoryShard) // otherwise the next attempt ends here too

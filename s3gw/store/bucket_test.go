@@ -14,9 +14,9 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
-	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/internal/metadb"
-	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/metadata/storeerr"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/store/row"
 )
 
@@ -374,7 +374,7 @@ func TestDeletionThatSparesUploads(t *testing.T) {
 	want(t, r.DeleteUnusedBucket(r.ctx, "b"), ErrBucketNotEmpty)
 	b, err := r.catalog.Read(r.ctx, "b")
 	want(t, err, nil)
-	want(t, r.catalog.BeginDeletion(r.ctx, gate.Pass{}, b, true), nil)
+	want(t, r.catalog.BeginDeletion(r.ctx, writegate.Pass{}, b, true), nil)
 	want(t, other.catalog.Settle(r.ctx, "b"), nil)
 	want(t, r.AbortUpload(r.ctx, "b", "k", id), nil)
 	want(t, r.DeleteUnusedBucket(r.ctx, "b"), nil)

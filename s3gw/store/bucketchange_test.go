@@ -8,13 +8,13 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/audit"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/storeerr"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/store/row"
 )
 
-func setGate(mode gate.Mode) step {
+func setGate(mode writegate.Mode) step {
 	return func(s *scene) error {
 		g, err := s.catalog.Gates.Read(s.ctx, 0)
 		want(s.t, err, nil)
@@ -26,19 +26,19 @@ func TestChangesOfABucketInAPairOfSites(t *testing.T) {
 	keep := func(s *scene) error { return s.PutSetting(s.ctx, "b", catalog.SettingKept, []byte("yes")) }
 	for name, c := range map[string]struct {
 		given  step
-		writer gate.Writer
+		writer writegate.Writer
 		want   error
 		logged bool
 	}{
-		"at the primary":                 {setGate(gate.Open), gate.Client, nil, true},
-		"returned from the other site":   {setGate(gate.Open), gate.Returning, nil, false},
-		"at the standby":                 {setGate(gate.Closed), gate.Client, gate.ErrStandby, false},
-		"of one that only a standby has": {then(keep, setGate(gate.Closed)), gate.Client, nil, true},
+		"at the primary":                 {setGate(writegate.Open), writegate.Client, nil, true},
+		"returned from the other site":   {setGate(writegate.Open), writegate.Returning, nil, false},
+		"at the standby":                 {setGate(writegate.Closed), writegate.Client, writegate.ErrStandby, false},
+		"of one that only a standby has": {then(keep, setGate(writegate.Closed)), writegate.Client, nil, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newScene(t, 1, c.given)
-			want(t, s.catalog.ChangeAs(s.ctx, gate.Pass{Writer: c.writer}, "b", func(*catalog.Bucket, *row.Bucket, *meta.Txn) error { return nil }), c.want)
-			if entry, err := s.db.Get(s.ctx, 0, gate.Subject{Row: row.BucketKey("b")}.LogKey()); err != nil || (entry != nil) != c.logged {
+			want(t, s.catalog.ChangeAs(s.ctx, writegate.Pass{Writer: c.writer}, "b", func(*catalog.Bucket, *row.Bucket, *meta.Txn) error { return nil }), c.want)
+			if entry, err := s.db.Get(s.ctx, 0, writegate.Subject{Row: row.BucketKey("b")}.LogKey()); err != nil || (entry != nil) != c.logged {
 				t.Errorf("%s: the log has %v: %v", name, entry, err)
 			}
 		})
@@ -133,7 +133,7 @@ func TestIndexFollowsAChangeOfTheRecord(t *testing.T) {
 
 // That another gateway has closed a partition first does not make it a full one.
 func TestDeletionContinuesBehindAnotherGateway(t *testing.T) {
-	begin := func(s *scene) error { return s.catalog.BeginDeletion(s.ctx, gate.Pass{}, s.bucket(), false) }
+	begin := func(s *scene) error { return s.catalog.BeginDeletion(s.ctx, writegate.Pass{}, s.bucket(), false) }
 	synctest.Test(t, func(t *testing.T) {
 		s := newScene(t, 1, begin)
 		s.calls.before = func(c call) error {

@@ -3,7 +3,7 @@ package store
 import (
 	"context"
 
-	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/internal/job"
 )
 

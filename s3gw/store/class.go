@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/metadata/rowconv"
 )
 
 // settingClass is where a bucket keeps its default storage class. It is part of the format.

@@ -11,10 +11,10 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/content"
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/objectdata/content"
 	"ashlar/s3gw/store/row"
 )
 

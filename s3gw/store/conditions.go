@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/rowconv"
 	"ashlar/s3gw/store/row"
 )
 

@@ -13,8 +13,8 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/rewrites"
-	"ashlar/s3gw/internal/stripeio"
+	"ashlar/s3gw/internal/objectdata/rewrites"
+	"ashlar/s3gw/internal/objectdata/stripeio"
 )
 
 // eventfulStripes calls stored after each write.

@@ -2,8 +2,8 @@ package store
 
 import (
 	"ashlar"
-	"ashlar/s3gw/internal/content"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/metadata/rowconv"
+	"ashlar/s3gw/internal/objectdata/content"
 	"ashlar/s3gw/store/row"
 )
 

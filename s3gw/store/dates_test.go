@@ -11,8 +11,8 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/rowconv"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )

@@ -10,7 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/events"
+	"ashlar/s3gw/internal/events/notifyqueue"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )
@@ -19,7 +19,7 @@ import (
 // ones wait, also those that were not read yet.
 func TestKeyWithMoreEventsThanAreRead(t *testing.T) {
 	r := newRig(t)
-	const total = events.KeyRows + events.PageRows
+	const total = notifyqueue.KeyRows + notifyqueue.PageRows
 	txn := &meta.Txn{Adds: []meta.Add{{Key: row.Queued("ear", row.CountEvents), Delta: total}}}
 	var at row.Slot
 	id := row.NewVersionID(r.clock.Now())
@@ -65,10 +65,10 @@ func rejectedKeysWaitAlone(t *testing.T) {
 	defer r.Close()
 	want(t, r.CreateBucket(r.ctx, "me", "b", ""), nil)
 	r.tells(t, "b")
-	for range events.PageRows + 1 { // more than is read at once
+	for range notifyqueue.PageRows + 1 { // more than is read at once
 		r.put(t, "b", "bad", "x")
 	}
-	for i := range 3 * events.SendsAtOnce {
+	for i := range 3 * notifyqueue.SendsAtOnce {
 		r.put(t, "b", "bad"+numbered(i), "x")
 		r.put(t, "b", "good"+numbered(i), "x")
 	}
@@ -81,16 +81,16 @@ func rejectedKeysWaitAlone(t *testing.T) {
 	q := r.sender("ear", e.deliver)
 	for range 16 { // each time the target takes nothing for a while and gets a rest
 		q.once(r.ctx)
-		time.Sleep(events.RestMax)
+		time.Sleep(notifyqueue.RestMax)
 	}
-	if n := len(e.said()); n != 3*events.SendsAtOnce {
-		t.Errorf("%d of %d keys were told", n, 3*events.SendsAtOnce)
+	if n := len(e.said()); n != 3*notifyqueue.SendsAtOnce {
+		t.Errorf("%d of %d keys were told", n, 3*notifyqueue.SendsAtOnce)
 	}
-	if st := r.QueueStats("ear"); st.Failed > 4*events.SendsAtOnce {
-		t.Errorf("%d attempts failed for %d keys", st.Failed, 3*events.SendsAtOnce+1)
+	if st := r.QueueStats("ear"); st.Failed > 4*notifyqueue.SendsAtOnce {
+		t.Errorf("%d attempts failed for %d keys", st.Failed, 3*notifyqueue.SendsAtOnce+1)
 	}
 	e.deaf = nil
-	r.clock.advance(events.RestMax)
+	r.clock.advance(notifyqueue.RestMax)
 	_, _, err := q.once(r.ctx)
 	want(t, err, nil)
 	if n := r.census(t)[row.KindEvent]; n != 0 {
@@ -141,7 +141,7 @@ func silentTarget(t *testing.T) {
 	stopping := time.Now()
 	close(respond)
 	<-done
-	if took := time.Since(stopping); took > 2*events.FinishTimeout {
+	if took := time.Since(stopping); took > 2*notifyqueue.FinishTimeout {
 		t.Errorf("stopped after %v", took)
 	}
 	if n := r.census(t)[row.KindEvent]; n != writes {

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"ashlar"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/content"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/rowconv"
+	"ashlar/s3gw/internal/objectdata/content"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )

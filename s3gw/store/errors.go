@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/metadata/storeerr"
 )
 
 // Errors that are answers of S3 beside those of store.go.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/metadata/rowconv"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/feeds"
-	"ashlar/s3gw/internal/rowconv"
-	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/events/changefeed"
+	"ashlar/s3gw/internal/metadata/rowconv"
+	"ashlar/s3gw/internal/metadata/storeerr"
 	"ashlar/s3gw/store/row"
 )
 
@@ -46,7 +46,7 @@ type Feed struct {
 	b *catalog.Bucket
 }
 
-func (f *Feed) internal() *feeds.Feed { return &feeds.Feed{Service: f.s.feeds, Bucket: f.b} }
+func (f *Feed) internal() *changefeed.Feed { return &changefeed.Feed{Service: f.s.feeds, Bucket: f.b} }
 
 // OpenFeed returns the feed of a bucket, be it recorded or not. Errors: ErrNoSuchBucket.
 func (s *Store) OpenFeed(ctx context.Context, name string) (*Feed, error) {
@@ -77,9 +77,9 @@ func (f *Feed) Reopen(ctx context.Context) (*Feed, error) {
 // of the slot that they were. If the position lacks changes of a slot that has merged, Read returns
 // ErrCursorGone for all cursors of the result.
 func (f *Feed) Extend(p Position) (now Position) {
-	cursors := make([]feeds.Cursor, len(p))
+	cursors := make([]changefeed.Cursor, len(p))
 	for i, c := range p {
-		cursors[i] = feeds.Cursor(c)
+		cursors[i] = changefeed.Cursor(c)
 	}
 	for _, c := range f.internal().Translate(cursors) {
 		now = append(now, Cursor(c))
@@ -108,7 +108,7 @@ func (f *Feed) Position(ctx context.Context) (p Position, err error) {
 // Read returns up to limit changes of a slot that follow a cursor, none only if there are
 // none. Errors: ErrCursorGone.
 func (f *Feed) Read(ctx context.Context, slot int, after Cursor, limit int) ([]Change, error) {
-	rows, _, err := f.internal().Read(ctx, f.b.Partition(slot), feeds.Cursor(after), limit)
+	rows, _, err := f.internal().Read(ctx, f.b.Partition(slot), changefeed.Cursor(after), limit)
 	changes := make([]Change, len(rows))
 	after.Merges = f.b.Row.Merges.GetCount()
 	for i, m := range rows {
@@ -148,12 +148,12 @@ func (f *Feed) Wake(ctx context.Context) { f.s.feeds.WakeReaders(ctx, f.b) }
 
 // Snapshot lists the versions of one slot exactly as they were at a cursor: by key, under
 // a key the newest first. It holds nothing open in the metadata.
-type Snapshot struct{ snapshot *feeds.Snapshot[Object] }
+type Snapshot struct{ snapshot *changefeed.Snapshot[Object] }
 
 // Snapshot begins one of the keys that have the prefix and are greater than after.
 func (f *Feed) Snapshot(slot int, at Cursor, prefix, after string) *Snapshot {
-	format := feeds.Format[Object]{Describe: listed, Key: func(o *Object) string { return o.Key }}
-	return &Snapshot{feeds.NewSnapshot(f.internal(), format, slot, feeds.Cursor(at), prefix, after)}
+	format := changefeed.Format[Object]{Describe: listed, Key: func(o *Object) string { return o.Key }}
+	return &Snapshot{changefeed.NewSnapshot(f.internal(), format, slot, changefeed.Cursor(at), prefix, after)}
 }
 
 // Next returns the next versions, at least one, or io.EOF. Those of one key may come in

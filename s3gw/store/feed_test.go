@@ -15,7 +15,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/feeds"
+	"ashlar/s3gw/internal/events/changefeed"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -173,7 +173,7 @@ func TestFeedHasEveryKindOfWrite(t *testing.T) {
 func TestSnapshotWhileRowsChange(t *testing.T) {
 	integrationtest.Slow(t, "writes thousands of rows")
 	r, f, _ := oneSlot(t, testReader)
-	const n = 4 * feeds.SnapshotRows
+	const n = 4 * changefeed.SnapshotRows
 	var keys []string
 	for i := range n {
 		keys = append(keys, r.put(t, "one", numbered(i), "").Key)
@@ -197,7 +197,7 @@ func TestSnapshotWhileRowsChange(t *testing.T) {
 	if got := keysOf(r.drain(t, f.Snapshot(0, at, "010", "0106"))); !slices.Equal(got, keys[107:110]) {
 		t.Errorf("a range: %v", got)
 	}
-	r.feeds.UndoBytes.Add(feeds.UndoBytesAll)
+	r.feeds.UndoBytes.Add(changefeed.UndoBytesAll)
 	_, err = f.Snapshot(0, at, "", "").Next(r.ctx)
 	want(t, err, ErrCursorGone)
 }
@@ -286,7 +286,7 @@ func TestSubscription(t *testing.T) {
 	}
 	want(t, second.Save(r.ctx, at, nil, nil, [][]byte{[]byte("k")}), ErrSubscriptionChanged)
 	r.feed(t, "one", testReader)
-	r.clock.advance(2 * feeds.TrimGrace)
+	r.clock.advance(2 * changefeed.TrimGrace)
 	r.trim(t)
 	sub := open()
 	page, err := sub.Scan(r.ctx, nil, nil, 0)

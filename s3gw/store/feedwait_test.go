@@ -11,7 +11,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/internal/integrationtest"
-	"ashlar/s3gw/internal/feeds"
+	"ashlar/s3gw/internal/events/changefeed"
 )
 
 type countedReads struct {
@@ -62,9 +62,9 @@ func TestIdleReadersShareOneScan(t *testing.T) {
 			t.Errorf("%d reads in a minute", n)
 		}
 		r.put(t, "b3", "k", "x")
-		after(feeds.IdleLook, "a write", 1)
+		after(changefeed.IdleLook, "a write", 1)
 		want(t, r.Subscribe(r.ctx, "b4", testReader, func(Access) ([]byte, error) { return []byte("new"), nil }), nil)
-		after(feeds.IdleLook, "a new setting", 4)
+		after(changefeed.IdleLook, "a new setting", 4)
 	})
 }
 

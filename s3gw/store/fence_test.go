@@ -12,7 +12,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -125,7 +125,7 @@ func TestNoCommitReliesOnAVersionFromBeforeARecovery(t *testing.T) {
 		"continue a deletion": func(t *testing.T, r *rig) func(*Store) error {
 			b, err := r.catalog.LookupFresh(r.ctx, "b")
 			want(t, err, nil)
-			want(t, r.catalog.BeginDeletion(r.ctx, gate.Pass{}, b, false), nil)
+			want(t, r.catalog.BeginDeletion(r.ctx, writegate.Pass{}, b, false), nil)
 			return func(s *Store) error { return s.catalog.Settle(r.ctx, "b") }
 		},
 		"split": func(t *testing.T, r *rig) func(*Store) error {

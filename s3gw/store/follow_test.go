@@ -7,7 +7,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/metadata/metadb"
 )
 
 // slowLeader is a meta.Store whose leader answers later than anybody waits who has

@@ -20,9 +20,9 @@ import (
 	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/events"
-	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/events/notifyqueue"
+	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/store/row"
 )
 
@@ -384,7 +384,7 @@ func (r *rig) audit(t tester) {
 				if !ok {
 					t.Fatalf("key of an event %x", rw.Key)
 				}
-				_, err = events.Decode(&rw)
+				_, err = notifyqueue.Decode(&rw)
 				queued[string(row.Queued(at.Target, row.CountEvents))+numbered(int(shard))]++
 			case row.KindQueued:
 				n, bad := metadb.Counter(&rw)

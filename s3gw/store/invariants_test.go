@@ -8,8 +8,8 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/metadb"
-	"ashlar/s3gw/internal/split"
+	"ashlar/s3gw/internal/buckets/split"
+	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/store/row"
 )
 

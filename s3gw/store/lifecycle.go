@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/rowconv"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )

@@ -17,7 +17,7 @@ import (
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/metadata/rowconv"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )

@@ -11,7 +11,7 @@ import (
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/split"
+	"ashlar/s3gw/internal/buckets/split"
 	"ashlar/s3gw/store/row"
 )
 

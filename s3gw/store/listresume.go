@@ -6,9 +6,9 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/metadb"
-	"ashlar/s3gw/internal/rowconv"
-	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/metadata/rowconv"
+	"ashlar/s3gw/internal/metadata/storeerr"
 	"ashlar/s3gw/store/row"
 )
 

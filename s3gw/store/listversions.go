@@ -4,9 +4,9 @@ import (
 	"context"
 	"strings"
 
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/content"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/rowconv"
+	"ashlar/s3gw/internal/objectdata/content"
 	"ashlar/s3gw/store/row"
 )
 

@@ -12,8 +12,8 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/references"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/objectdata/striperefs"
 )
 
 // readTally counts the rows that are read.
@@ -68,7 +68,7 @@ func TestReadsDoNotGrowWithBuckets(t *testing.T) {
 		expect("list", 11, err)
 
 		named := func(want string) error {
-			time.Sleep(references.GoneFor)
+			time.Sleep(striperefs.GoneFor)
 			name, err := refs.Name(ctx, a.ID)
 			if name != want {
 				t.Errorf("name %q, want %q", name, want)

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/metadb"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/metadata/rowconv"
 	"ashlar/s3gw/store/row"
 )
 

@@ -15,8 +15,8 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
-	"ashlar/s3gw/internal/storeerr"
-	"ashlar/s3gw/internal/stripeio"
+	"ashlar/s3gw/internal/metadata/storeerr"
+	"ashlar/s3gw/internal/objectdata/stripeio"
 )
 
 func TestPutHeadReadDelete(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/references"
+	"ashlar/s3gw/internal/objectdata/striperefs"
 	"ashlar/s3gw/store/row"
 )
 
@@ -37,7 +37,7 @@ func TestEmptyPartitionsCostAWalkNothing(t *testing.T) {
 func emptyPartitionsCostAWalkNothing(t *testing.T) {
 	r := bareRig(t.Context())
 	defer r.Close()
-	const used, keys = 8, 3 * references.OccupiedRows
+	const used, keys = 8, 3 * striperefs.OccupiedRows
 	for b := range used {
 		name := fmt.Sprint("used", b)
 		want(t, r.CreateBucketWith(r.ctx, "me", name, "", BucketOptions{Slots: 1}), nil)

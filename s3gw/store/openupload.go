@@ -6,8 +6,8 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/content"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/objectdata/content"
 )
 
 // DiscardChunks is AbortUpload for an upload whose parts never become an object. No client can be reading

@@ -5,8 +5,8 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/references"
-	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/metadata/storeerr"
+	"ashlar/s3gw/internal/objectdata/striperefs"
 )
 
 // What operators see of partitions, and ask of them. Package split does the work.
@@ -98,7 +98,7 @@ func (s *Store) CancelRelocation(ctx context.Context, name string) error {
 // LayoutDigest changes whenever a partition begins or ends to move. A scan of all shards has seen
 // every row if the digest is the same before and after, and settled is true.
 func LayoutDigest(ctx context.Context, m meta.Store, shards int) (digest uint64, settled bool, err error) {
-	return references.LayoutDigest(ctx, m, shards)
+	return striperefs.LayoutDigest(ctx, m, shards)
 }
 
 // ErrRelocated says that a partition was split or moved since the bucket was looked up.

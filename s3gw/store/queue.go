@@ -7,17 +7,17 @@ import (
 	"time"
 
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/internal/job"
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/metadb"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/metadata/rowconv"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )
 
 // The notifications of a bucket: how they are kept, and how what happens to an
-// object is queued for those who are to be told. Package events sends them.
+// object is queued for those who are to be told. Package notifyqueue sends them.
 
 const (
 	// queueMaxDefault is how many events of a target a shard keeps if Options say

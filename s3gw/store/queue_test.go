@@ -16,9 +16,9 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/internal/seedtest"
-	"ashlar/s3gw/internal/events"
+	"ashlar/s3gw/internal/events/notifyqueue"
 	"ashlar/s3gw/internal/job"
-	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/metadata/keytxn"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
@@ -217,7 +217,7 @@ func TestTargetsAreTested(t *testing.T) {
 		}
 	}
 	for range 4 { // more than a queue holds
-		r.clock.advance(events.LookEvery)
+		r.clock.advance(notifyqueue.LookEvery)
 		want(t, r.SetNotification(ctx, "told", config, true), nil)
 	}
 	r.audit(t)
@@ -334,7 +334,7 @@ func TestEventsWaitForTheirTarget(t *testing.T) {
 	// One that nobody ever takes is given up in the end, and counted.
 	r.put(t, "b", "bad", "x")
 	e.deaf = func(*notify.Event) error { return errDeaf }
-	r.clock.advance(events.Keep + time.Hour)
+	r.clock.advance(notifyqueue.Keep + time.Hour)
 	_, _, err = pour(r.ctx, r.Store, &e)
 	want(t, err, nil)
 	_, _, err = pour(r.ctx, r.Store, &e)
@@ -354,7 +354,7 @@ func TestEventsBeyondTheBound(t *testing.T) {
 	const writes = 60
 	for i := range writes {
 		r.put(t, "b", numbered(i), "x")
-		r.clock.advance(events.LookEvery)
+		r.clock.advance(notifyqueue.LookEvery)
 	}
 	r.audit(t)
 	var e ear
@@ -369,7 +369,7 @@ func TestEventsBeyondTheBound(t *testing.T) {
 	if st := r.QueueStats("ear"); kept != 4*testShards || st.Lost != int64(writes-kept) || st.Pending != 0 {
 		t.Errorf("%d kept, %+v", kept, st)
 	}
-	r.clock.advance(events.LookEvery)
+	r.clock.advance(notifyqueue.LookEvery)
 	r.put(t, "b", "again", "x")
 	list, err := r.Queues(r.ctx)
 	if age := r.clock.Now().Sub(list[0].Oldest); err != nil || list[0].Pending != 1 || age < 0 || age > time.Second {
@@ -401,11 +401,11 @@ func TestEventsOfDeletedBuckets(t *testing.T) {
 		t.Errorf("%d events, want that of the target that is gone", n)
 	}
 	r.audit(t)
-	r.clock.advance(events.Keep + time.Hour)
+	r.clock.advance(notifyqueue.Keep + time.Hour)
 	want(t, r.CreateBucket(r.ctx, "me", "b", ""), nil)
 	r.tells(t, "b")
 	r.put(t, "b", "k", "x")
-	r.clock.advance(events.Keep + time.Hour)
+	r.clock.advance(notifyqueue.Keep + time.Hour)
 	sweep()
 	if n := r.census(t)[row.KindEvent]; n != 1 { // that of the target that has a sender
 		t.Errorf("%d events after the sweep", n)
@@ -420,7 +420,7 @@ func TestEventsOfManyOfOneKey(t *testing.T) {
 	ahead := New(r.meta, r.stripes, testMap, Options{Clock: func() time.Time { return r.clock.Now().Add(10 * time.Second) }})
 	defer ahead.Close()
 	r.tells(t, "b")
-	const rounds = 2 * events.PageRows
+	const rounds = 2 * notifyqueue.PageRows
 	for i := range rounds {
 		s := []*Store{r.Store, ahead}[i%2]
 		_, err := s.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "k", Owner: "me"}, body([]byte("x")))

@@ -4,7 +4,7 @@ import (
 	"context"
 	"math"
 
-	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/store/row"
 )
 

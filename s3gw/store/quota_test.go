@@ -13,7 +13,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/internal/seedtest"
-	"ashlar/s3gw/internal/quotas"
+	"ashlar/s3gw/internal/limits/quotas"
 	"ashlar/s3gw/store/row"
 )
 

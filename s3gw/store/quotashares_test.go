@@ -9,7 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/quotas"
+	"ashlar/s3gw/internal/limits/quotas"
 	"ashlar/s3gw/store/row"
 )
 

@@ -9,11 +9,11 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/content"
-	"ashlar/s3gw/internal/rowconv"
-	"ashlar/s3gw/internal/storeerr"
-	"ashlar/s3gw/internal/stripeio"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/rowconv"
+	"ashlar/s3gw/internal/metadata/storeerr"
+	"ashlar/s3gw/internal/objectdata/content"
+	"ashlar/s3gw/internal/objectdata/stripeio"
 	"ashlar/s3gw/sse"
 )
 

@@ -11,10 +11,10 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -191,15 +191,15 @@ func TestCachedRulesEndAtARecovery(t *testing.T) {
 func TestCachedGateEndsAtARecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecoverable(t)
-		set := func(mode gate.Mode) {
+		set := func(mode writegate.Mode) {
 			g, err := r.other.catalog.Gates.Read(r.ctx, 0)
 			want(t, err, nil)
 			want(t, r.other.db.Commit(r.ctx, 0, g.Replace(mode, g.Step+1)), nil)
 			r.recoverRows(t)
 		}
-		set(gate.Open)
+		set(writegate.Open)
 		want(t, r.PutSetting(r.ctx, "b", "tagging", []byte("at the primary")), nil)
-		set(gate.Closed)
-		want(t, r.PutSetting(r.ctx, "b", "tagging", []byte("at the standby")), gate.ErrStandby)
+		set(writegate.Closed)
+		want(t, r.PutSetting(r.ctx, "b", "tagging", []byte("at the standby")), writegate.ErrStandby)
 	})
 }

@@ -6,17 +6,17 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/references"
+	"ashlar/s3gw/internal/objectdata/striperefs"
 )
 
 // References tells what refers to the stripes of an upload. It is how the
 // daemons, which know no objects, ask before they free anything: the trash
-// worker, and the search for orphans. Package references explains why it misses nothing.
-type References struct{ finder *references.Finder }
+// worker, and the search for orphans. Package striperefs explains why it misses nothing.
+type References struct{ finder *striperefs.Finder }
 
 // NewReferences returns References over the metadata.
 func NewReferences(m meta.Store) *References {
-	return &References{references.New(m)}
+	return &References{striperefs.New(m)}
 }
 
 // Reference is one row that refers to writes.
@@ -45,7 +45,7 @@ func (r *References) VersionExtents(ctx context.Context, id ashlar.BucketID, key
 // those parts that are asked for, or all if parts is nil, and then the versions.
 // In a bucket that is gone there are none.
 func (r *References) Each(ctx context.Context, id ashlar.BucketID, key string, parts map[uint32]bool, fn func(Reference)) error {
-	return r.finder.Each(ctx, id, key, parts, func(ref references.Reference) { fn(Reference(ref)) })
+	return r.finder.Each(ctx, id, key, parts, func(ref striperefs.Reference) { fn(Reference(ref)) })
 }
 
 // Owners walks through the rows of all buckets and returns the owners of those writes

@@ -7,7 +7,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/metadata/keytxn"
 	"ashlar/s3gw/store/row"
 )
 

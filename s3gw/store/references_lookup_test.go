@@ -10,8 +10,8 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/references"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/objectdata/striperefs"
 	"ashlar/s3gw/store/row"
 )
 
@@ -66,7 +66,7 @@ func sleepFor(d time.Duration) step {
 
 func TestReferencesFollowTheirBucket(t *testing.T) {
 	reuseName := func(s *scene) error { return s.CreateBucket(s.ctx, "me", "b", "") }
-	forget := sleepFor(references.GoneFor)
+	forget := sleepFor(striperefs.GoneFor)
 	for name, c := range map[string]struct {
 		change step
 		refers bool
@@ -123,7 +123,7 @@ func TestReferencesReadTheDirectoryRarely(t *testing.T) {
 			for i, next := range []struct {
 				after time.Duration
 				reads string
-			}{{0, c.first}, {references.GoneFor - 1, ""}, {1, c.later}, {references.GoneFor - 1, ""}} {
+			}{{0, c.first}, {striperefs.GoneFor - 1, ""}, {1, c.later}, {striperefs.GoneFor - 1, ""}} {
 				time.Sleep(next.after)
 				reads = ""
 				if found, err := s.refs.Name(s.ctx, id); err != nil || (found == "b") != c.known || reads != next.reads {

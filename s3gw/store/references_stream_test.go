@@ -13,7 +13,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/internal/race/racetest"
-	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/store/row"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/references"
+	"ashlar/s3gw/internal/objectdata/striperefs"
 	"ashlar/s3gw/store/row"
 )
 
@@ -29,7 +29,7 @@ func TestBucketThatComesBack(t *testing.T) {
 		}
 		return says[0]
 	}
-	refs.finder.Gone = map[ashlar.BucketID]time.Time{o.Bucket: time.Now().Add(-references.GoneFor)}
+	refs.finder.Gone = map[ashlar.BucketID]time.Time{o.Bucket: time.Now().Add(-striperefs.GoneFor)}
 	if !refers() {
 		t.Error("the bucket is taken for gone for ever")
 	}

@@ -7,10 +7,10 @@ import (
 	"testing/synctest"
 
 	"ashlar"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/content"
-	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/internal/keytxn"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/objectdata/content"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/store/row"
 )
 
@@ -43,7 +43,7 @@ func TestARowThatCannotBeEncodedIsNotStored(t *testing.T) {
 					return nil
 				})
 			},
-			"a deletion": func(s *scene) error { return s.catalog.BeginDeletion(s.ctx, gate.Pass{}, unknownFormat(s), false) },
+			"a deletion": func(s *scene) error { return s.catalog.BeginDeletion(s.ctx, writegate.Pass{}, unknownFormat(s), false) },
 			"a state":    func(s *scene) error { return s.catalog.SetState(s.ctx, unknownFormat(s), row.Bucket_DELETING, 1) },
 		} {
 			s.fork().rejects(name, run, hasKind(ashlar.Internal))
@@ -161,7 +161,7 @@ func TestFaultsAfterAMoveAreReported(t *testing.T) {
 			for n := 3; ; n++ {
 				s, calls := given.fork(), 0
 				s.calls.before = func(c call) error {
-					if calls == 0 && bytes.Equal(c.key, gate.Key(gate.SortRenamed)) { // a walk reads these before the record
+					if calls == 0 && bytes.Equal(c.key, writegate.Key(writegate.SortRenamed)) { // a walk reads these before the record
 						return nil
 					}
 					switch calls++; calls {

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"ashlar/daemon/wire"
-	"ashlar/s3gw/internal/content"
+	"ashlar/s3gw/internal/objectdata/content"
 )
 
 // A download may outlast the trash's grace period. That ends it if its version was deleted, but

@@ -13,7 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/store/row"
 )
 

@@ -18,9 +18,9 @@ import (
 	"ashlar/daemon/meta/metatest"
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
-	"ashlar/s3gw/internal/content"
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/objectdata/content"
 	"ashlar/s3gw/store/row"
 )
 

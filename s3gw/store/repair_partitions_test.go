@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )

@@ -7,9 +7,9 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/metadb"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/metadata/rowconv"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )

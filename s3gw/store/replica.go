@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"ashlar/s3gw/internal/content"
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/replicas"
-	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/storeerr"
+	"ashlar/s3gw/internal/objectdata/content"
+	"ashlar/s3gw/internal/replication/replicastore"
 	"ashlar/s3gw/store/row"
 )
 
@@ -15,10 +15,10 @@ import (
 var ErrReplicaExists = storeerr.ErrReplicaExists
 
 // ErrClientVersion says that an imported version would cover or replace one that a client wrote.
-var ErrClientVersion = replicas.ErrClientVersion
+var ErrClientVersion = replicastore.ErrClientVersion
 
 // ErrOtherSource says that an import would change or cover a version that another source brought.
-var ErrOtherSource = replicas.ErrOtherSource
+var ErrOtherSource = replicastore.ErrOtherSource
 
 // Replica says which version of another bucket a write is.
 type Replica struct {
@@ -76,9 +76,9 @@ func (s *Store) putVersion(ctx context.Context, ch *keytxn.Change, r *Replica, m
 	return ch.Put(ctx, m, c)
 }
 
-func (r *Replica) internal() *replicas.Replica {
-	return &replicas.Replica{
-		ID: r.ID, Modified: r.Modified, Null: r.Null, ETag: r.ETag, Tags: r.Tags, Lock: r.Lock.internal(), Stamps: replicas.Stamps(r.Stamps),
+func (r *Replica) internal() *replicastore.Replica {
+	return &replicastore.Replica{
+		ID: r.ID, Modified: r.Modified, Null: r.Null, ETag: r.ETag, Tags: r.Tags, Lock: r.Lock.internal(), Stamps: replicastore.Stamps(r.Stamps),
 		KeepLonger: r.KeepLonger, Imported: r.Imported, Source: r.Source, Replaces: r.Replaces, Conditional: r.Conditional,
 	}
 }

@@ -7,14 +7,14 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/replicas"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/rowconv"
+	"ashlar/s3gw/internal/replication/replicastore"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store/row"
 )
 
-// What each version knows of its copies. Package replicas has the transactions.
+// What each version knows of its copies. Package replicastore has the transactions.
 
 // VersionID is the id of a version. The null version has one too, which clients never see.
 type VersionID = row.VersionID
@@ -109,7 +109,7 @@ func describeReplication(b *catalog.Bucket, o *Object, m *row.Object) {
 	r := m.Replication
 	o.Replication = Replication{ID: VersionID(m.Version), Replica: r.GetReplica(), Stamps: Stamps{r.GetTagsNs(), r.GetRetentionNs(), r.GetHoldNs()}}
 	o.Replication.ByLifecycle, o.Replication.Bypassed = r.GetByLifecycle(), r.GetBypassedNs()
-	o.Replication.Author, o.Replication.Source = Author(replicas.AuthorOf(m)), r.GetImportSource()
+	o.Replication.Author, o.Replication.Source = Author(replicastore.AuthorOf(m)), r.GetImportSource()
 	o.Replication.Conditional = r.GetConditional()
 	for _, d := range r.GetDeliveries() {
 		o.Replication.Deliveries = append(o.Replication.Deliveries, Delivery{

@@ -11,9 +11,9 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/metadb"
-	"ashlar/s3gw/internal/reseal"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/objectdata/reseal"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )

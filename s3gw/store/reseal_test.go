@@ -11,7 +11,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/internal/race/racetest"
-	"ashlar/s3gw/internal/references"
+	"ashlar/s3gw/internal/objectdata/striperefs"
 	"ashlar/s3gw/store/row"
 )
 
@@ -199,7 +199,7 @@ func TestASplitReplaysAReseal(t *testing.T) {
 	want(t, err, nil)
 	originals := newResealing(r.meta, func(k *SealedKey) (bool, error) { k.KeyID = "other"; return true, nil })
 	for number := range b.Partitions() {
-		want(t, originals.job.Partition(r.ctx, references.New(r.meta), b, number), nil)
+		want(t, originals.job.Partition(r.ctx, striperefs.New(r.meta), b, number), nil)
 	}
 	want(t, s.Relocate(r.ctx, id), nil)
 	if left := r.resealAll(t, false); left > 0 {

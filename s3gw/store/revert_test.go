@@ -12,8 +12,8 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
-	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/standby/writegate"
 )
 
 // revertRig has the key "k", and disks that can go back in time.
@@ -228,7 +228,7 @@ func TestRevertSparesWhatMayExistElsewhere(t *testing.T) {
 		"no content was found":   func(r *revertRig) { r.emptyTrash(t) },
 		"the other site": func(r *revertRig) {
 			for shard := range ashlar.ShardID(testShards) {
-				want(t, r.db.Commit(r.ctx, shard, gate.Gate{}.Replace(gate.Open, 1)), nil)
+				want(t, r.db.Commit(r.ctx, shard, writegate.Gate{}.Replace(writegate.Open, 1)), nil)
 			}
 		},
 	} {

@@ -10,7 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
-	"ashlar/s3gw/internal/rewrites"
+	"ashlar/s3gw/internal/objectdata/rewrites"
 )
 
 func TestGoodCopiesDoNotHideABadOne(t *testing.T) {

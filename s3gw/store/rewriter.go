@@ -6,7 +6,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/rewrites"
+	"ashlar/s3gw/internal/objectdata/rewrites"
 )
 
 // Rewriter finds the versions whose data is not stored as their class or their bucket's compression demands,

@@ -13,8 +13,8 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/internal/race/racetest"
-	"ashlar/s3gw/internal/metadb"
-	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/metadata/storeerr"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )

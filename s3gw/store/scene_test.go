@@ -19,8 +19,8 @@ import (
 	"ashlar/daemon/meta/metatest"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/rowconv"
 	"ashlar/s3gw/store/row"
 )
 

@@ -11,18 +11,18 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/events"
-	"ashlar/s3gw/internal/expiry"
-	"ashlar/s3gw/internal/feeds"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/buckets/expiry"
+	"ashlar/s3gw/internal/buckets/split"
+	"ashlar/s3gw/internal/events/changefeed"
+	"ashlar/s3gw/internal/events/notifyqueue"
 	"ashlar/s3gw/internal/job"
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/metadb"
-	"ashlar/s3gw/internal/quotas"
-	"ashlar/s3gw/internal/replicas"
-	"ashlar/s3gw/internal/rewrites"
-	"ashlar/s3gw/internal/split"
-	"ashlar/s3gw/internal/stripeio"
+	"ashlar/s3gw/internal/limits/quotas"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/objectdata/rewrites"
+	"ashlar/s3gw/internal/objectdata/stripeio"
+	"ashlar/s3gw/internal/replication/replicastore"
 	"ashlar/s3gw/lifecycle"
 )
 
@@ -75,14 +75,14 @@ type Store struct {
 	quotas  *quotas.Service
 	txns    *keytxn.Service
 	data    *stripeio.Service
-	queues  *events.Queues
+	queues  *notifyqueue.Queues
 
 	// The mechanisms that the exported methods forward to.
 	splits   *split.Splitter
-	feeds    *feeds.Service
+	feeds    *changefeed.Service
 	expiry   *expiry.Service
 	rewrites *rewrites.Service
-	replicas *replicas.Service
+	replicas *replicastore.Service
 
 	stats struct{ listScans atomic.Int64 }
 
@@ -128,13 +128,13 @@ func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Opti
 	s.catalog = catalog.New(s.db)
 	s.quotas = quotas.New(s.catalog)
 	s.data = stripeio.New(stripes, s.db, &s.background)
-	s.queues = &events.Queues{Runner: s.db.Jobs, Max: int64(cmp.Or(opt.QueueMax, queueMaxDefault))}
+	s.queues = &notifyqueue.Queues{Runner: s.db.Jobs, Max: int64(cmp.Or(opt.QueueMax, queueMaxDefault))}
 	s.splits = split.New(s.quotas, &s.background, split.Config{BeginPartitionMoves: opt.BeginPartitionMoves, CopyRowsMax: max(opt.CopyRowsMax, 0)})
 	s.txns = keytxn.New(s.quotas, keytxn.Config{Queues: s.queues, Days: lifecycle.Clock{Day: opt.Day}, AwaitTurn: s.splits.AwaitTurn})
-	s.feeds = feeds.New(s.catalog)
+	s.feeds = changefeed.New(s.catalog)
 	s.expiry = &expiry.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns, AbortUpload: s.abortUpload, AwaitsReplication: awaitsReplication}
 	s.rewrites = &rewrites.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns, Data: s.data, OpenDataKey: s.openDataKey}
-	s.replicas = &replicas.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns}
+	s.replicas = &replicastore.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns}
 
 	s.data.Disturbances = opt.Disturbances
 	s.catalog.Cache.Unchanged.BytesMax, s.catalog.Cache.Unchanged.ExpiryInterval = opt.CacheBytes, opt.CacheExpiry
@@ -146,7 +146,7 @@ func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Opti
 func (s *Store) Jobs() *job.Runner { return s.db.Jobs }
 
 // Events returns the event queues, likewise.
-func (s *Store) Events() *events.Queues { return s.queues }
+func (s *Store) Events() *notifyqueue.Queues { return s.queues }
 
 // SetSubject tells a split which object key a row of a feed reader is about. Call it before any
 // other method.
@@ -168,7 +168,7 @@ func (s *Store) Stats() Stats {
 		Expired:    s.expiry.Expired.Load(),
 		Aborted:    s.expiry.Aborted.Load(),
 		Visits:     s.expiry.Visits.Load(),
-		FeedErrors: s.db.Jobs.Failures(feeds.ReadJob) + s.db.Jobs.Failures(feeds.TrimJob),
+		FeedErrors: s.db.Jobs.Failures(changefeed.ReadJob) + s.db.Jobs.Failures(changefeed.TrimJob),
 		Behind:     time.Duration(s.expiry.Behind.Load()),
 
 		Transitioned: s.rewrites.Transitioned.Load(), RewrittenBytes: s.rewrites.RewrittenBytes.Load(), RewriteErrors: s.rewrites.Errors.Load(),

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/metadb"
 )
 
 // Reads is what a bucket allows beside linearizable reads.

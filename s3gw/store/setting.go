@@ -5,10 +5,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/rowconv"
-	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/rowconv"
+	"ashlar/s3gw/internal/metadata/storeerr"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )

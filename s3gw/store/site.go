@@ -9,20 +9,20 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/mirror"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/rowconv"
+	"ashlar/s3gw/internal/standby/sitestore"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )
 
-// The store's part in a pair of sites: package mirror, and what that needs of listings, uploads and the keyring.
+// The store's part in a pair of sites: package sitestore, and what that needs of listings, uploads and the keyring.
 
 // NewMirror returns the Mirror of a Store. narrow has the settings that give access, by name.
-func NewMirror(s *Store, narrow map[string]mirror.Narrow) *mirror.Mirror {
-	return mirror.New(&mirror.Site{
+func NewMirror(s *Store, narrow map[string]sitestore.Narrow) *sitestore.Mirror {
+	return sitestore.New(&sitestore.Site{
 		DB: s.db, Catalog: s.catalog, Quotas: s.quotas, Txns: s.txns, Data: s.data, Feeds: s.feeds, Splits: s.splits,
 		EachVersion: s.eachVersion, ReadUpload: s.readUpload, AbortUpload: s.AbortUpload,
 		DiscardChunks: func(ctx context.Context, bucket, key, id string) error { return DiscardChunks(ctx, s, bucket, key, id) },
@@ -30,8 +30,8 @@ func NewMirror(s *Store, narrow map[string]mirror.Narrow) *mirror.Mirror {
 	}, narrow)
 }
 
-// eachVersion is mirror.Site.EachVersion.
-func (s *Store) eachVersion(ctx context.Context, b *catalog.Bucket, behind *gate.Object, limit int, emit func(key string, r *meta.Row) bool) error {
+// eachVersion is sitestore.Site.EachVersion.
+func (s *Store) eachVersion(ctx context.Context, b *catalog.Bucket, behind *writegate.Object, limit int, emit func(key string, r *meta.Row) bool) error {
 	w := newWalk(row.KindObject, "", "", limit)
 	if behind != nil {
 		w.from, w.behind = []byte(behind.Key), &versionPosition{slot: b.PartitionOf(behind.Key).Number, key: behind.Key, id: behind.Version}
@@ -39,7 +39,7 @@ func (s *Store) eachVersion(ctx context.Context, b *catalog.Bucket, behind *gate
 	return s.list(ctx, b, w, func(e entry) bool { return emit(e.name, e.row) })
 }
 
-// readUpload is mirror.Site.ReadUpload.
+// readUpload is sitestore.Site.ReadUpload.
 func (s *Store) readUpload(ctx context.Context, ch *keytxn.Change, id VersionID, see func(rowconv.PartRow)) (end func() error, err error) {
 	up, err := s.findUpload(ctx, ch.Bucket, ch.Key, id.String())
 	if err != nil {
@@ -102,8 +102,8 @@ func (s *Store) checkDefaultKey(ctx context.Context, b *catalog.Bucket, byDefaul
 
 // The rejections of a paired cluster. Nothing was applied.
 var (
-	ErrStandby    = gate.ErrStandby
-	ErrSitePaused = gate.ErrPaused
+	ErrStandby    = writegate.ErrStandby
+	ErrSitePaused = writegate.ErrPaused
 )
 
 // SettingKept marks the copy of a bucket that the primary site has deleted.

@@ -22,9 +22,9 @@ import (
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/content"
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/references"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/objectdata/content"
+	"ashlar/s3gw/internal/objectdata/striperefs"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -482,7 +482,7 @@ func TestReferencesForgetAnOldLayout(t *testing.T) {
 		before := partitions()
 		want(t, r.SplitPartition(r.ctx, "b", 0), nil)
 		want(t, r.Relocate(r.ctx, id), nil)
-		if time.Sleep(references.GoneFor); partitions() != before+1 {
+		if time.Sleep(striperefs.GoneFor); partitions() != before+1 {
 			t.Error("the layout is that from before the split")
 		}
 	})

@@ -13,7 +13,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/split"
+	"ashlar/s3gw/internal/buckets/split"
 	"ashlar/s3gw/store/row"
 )
 

@@ -6,10 +6,10 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/content"
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/metadb"
-	"ashlar/s3gw/internal/split"
+	"ashlar/s3gw/internal/buckets/split"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/objectdata/content"
 	"ashlar/s3gw/store/row"
 )
 

@@ -14,7 +14,7 @@ import (
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/split"
+	"ashlar/s3gw/internal/buckets/split"
 	"ashlar/s3gw/store/row"
 )
 

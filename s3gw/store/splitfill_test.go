@@ -14,7 +14,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/internal/integrationtest"
-	"ashlar/s3gw/internal/split"
+	"ashlar/s3gw/internal/buckets/split"
 	"ashlar/s3gw/store/row"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"ashlar"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/quotas"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/limits/quotas"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )

@@ -19,7 +19,7 @@ import (
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -527,7 +527,7 @@ func TestWritesOutlastAGapThatHasTheirMerge(t *testing.T) {
 		"by a client": {then(), func(*row.Object) {}},
 		"a replica":   {then(), func(m *row.Object) { m.ModifiedNs, m.Replication = 1, &row.Replication{Replica: true} }},
 		"an import":   {then(), func(m *row.Object) { m.ModifiedNs, m.Replication = 1, &row.Replication{Imported: true} }},
-		"by a site":   {setGate(gate.Free), func(m *row.Object) { m.ModifiedNs = 1 }},
+		"by a site":   {setGate(writegate.Free), func(m *row.Object) { m.ModifiedNs = 1 }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/quotas"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/limits/quotas"
 	"ashlar/s3gw/store/row"
 )
 

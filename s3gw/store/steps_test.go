@@ -14,11 +14,11 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/content"
-	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/internal/keytxn"
-	"ashlar/s3gw/internal/metadb"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/objectdata/content"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store/row"
 )
@@ -179,7 +179,7 @@ func observe(s *scene) error {
 // stallDeletion begins to delete the bucket, and stops when it has closed the partition of "k".
 func stallDeletion(s *scene) error {
 	b := s.bucket()
-	want(s.t, s.catalog.BeginDeletion(s.ctx, gate.Pass{}, b, false), nil)
+	want(s.t, s.catalog.BeginDeletion(s.ctx, writegate.Pass{}, b, false), nil)
 	_, err := s.catalog.ClosePartition(s.ctx, b.PartitionOf("k"), b.Row.Generation, false)
 	return err
 }

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/s3gw/internal/content"
-	"ashlar/s3gw/internal/rowconv"
-	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/metadata/rowconv"
+	"ashlar/s3gw/internal/metadata/storeerr"
+	"ashlar/s3gw/internal/objectdata/content"
 )
 
 // The ways a request can fail that S3 has a word for. They are matched with

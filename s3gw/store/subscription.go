@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/feeds"
-	"ashlar/s3gw/internal/storeerr"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/events/changefeed"
+	"ashlar/s3gw/internal/metadata/storeerr"
 	"ashlar/s3gw/store/row"
 )
 
@@ -28,7 +28,7 @@ type Reader struct {
 // not nil. When it returns, every later write is recorded, whatever gateway it goes through.
 // A reader that was subscribed keeps what it saved.
 func (s *Store) Subscribe(ctx context.Context, name string, r Reader, fn func(Access) ([]byte, error)) error {
-	return s.feeds.ChangeReader(ctx, name, feeds.Reader(r), func(b *catalog.Bucket) ([]byte, error) { return fn(accessOf(b)) })
+	return s.feeds.ChangeReader(ctx, name, changefeed.Reader(r), func(b *catalog.Bucket) ([]byte, error) { return fn(accessOf(b)) })
 }
 
 // Subscription is what one reader has saved in one slot. It has rows of its own, too, which
@@ -44,13 +44,13 @@ type Subscription struct {
 	version uint64
 }
 
-func subscriptionOf(f *Feed, sub *feeds.Subscription) *Subscription {
+func subscriptionOf(f *Feed, sub *changefeed.Subscription) *Subscription {
 	return &Subscription{Feed: f, Slot: sub.Partition, Done: Cursor(sub.Done), State: sub.State, reader: sub.Reader, version: sub.Version}
 }
 
 // internal leaves out what Save changes, because Await and IdleInterval may run beside that.
-func (u *Subscription) internal() *feeds.Subscription {
-	return &feeds.Subscription{Feed: u.Feed.internal(), Partition: u.Slot, Reader: u.reader}
+func (u *Subscription) internal() *changefeed.Subscription {
+	return &changefeed.Subscription{Feed: u.Feed.internal(), Partition: u.Slot, Reader: u.reader}
 }
 
 // Splits is how often the slot's keys were divided. After a split both halves have the same State.
@@ -74,7 +74,7 @@ func (f *Feed) Subscription(ctx context.Context, reader string, slot int) (*Subs
 func (u *Subscription) Save(ctx context.Context, done Cursor, state []byte, puts []meta.Put, deletes [][]byte) error {
 	sub := u.internal()
 	sub.Version = u.version
-	if err := sub.Save(ctx, feeds.Cursor(done), state, puts, deletes); err != nil {
+	if err := sub.Save(ctx, changefeed.Cursor(done), state, puts, deletes); err != nil {
 		return err
 	}
 	u.Done, u.State, u.version = done, state, sub.Version
@@ -96,7 +96,7 @@ func (u *Subscription) IdleInterval(normal time.Duration) time.Duration {
 // has changed, or the limit has passed. It may return early. Waiting costs no request for each
 // slot. Unlike the other methods it may run beside Save.
 func (u *Subscription) Await(ctx context.Context, after Cursor, limit time.Duration) {
-	u.internal().Await(ctx, feeds.Cursor(after), limit)
+	u.internal().Await(ctx, changefeed.Cursor(after), limit)
 }
 
 // Worker does a reader's work in one slot until ctx ends. One that returns is started again
@@ -107,12 +107,12 @@ type Worker func(ctx context.Context, sub *Subscription) error
 // RunFeeds runs the workers, by name of reader, for the subscriptions of the shards whose
 // lease this Store gets, and trims feeds, until ctx ends.
 func (s *Store) RunFeeds(ctx context.Context, workers map[string]Worker) {
-	s.feeds.Run(ctx, func(reader string) feeds.Worker {
+	s.feeds.Run(ctx, func(reader string) changefeed.Worker {
 		worker := workers[reader]
 		if worker == nil {
 			return nil
 		}
-		return func(ctx context.Context, sub *feeds.Subscription) error {
+		return func(ctx context.Context, sub *changefeed.Subscription) error {
 			return worker(ctx, subscriptionOf(&Feed{s, sub.Feed.Bucket}, sub))
 		}
 	})

@@ -3,7 +3,7 @@ package store
 import (
 	"context"
 
-	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/buckets/catalog"
 )
 
 // AuditSetting is present while the object requests of a bucket are recorded.

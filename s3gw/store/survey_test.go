@@ -9,7 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/buckets/catalog"
 )
 
 // Each format is in the map before it is written, and a survey finds it if nobody recorded it.

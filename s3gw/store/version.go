@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"ashlar/s3gw/internal/catalog"
-	"ashlar/s3gw/internal/rowconv"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/rowconv"
 	"ashlar/s3gw/store/row"
 )
 

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"ashlar/daemon/meta/trash"
-	"ashlar/s3gw/internal/catalog"
+	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/store/row"
 )
 

@@ -5,7 +5,7 @@
 // has no logic, and the binary does not link it.
 package usagetest
 
-import "ashlar/s3gw/internal/usage"
+import "ashlar/s3gw/internal/limits/usage"
 
 // The types of package usage.
 type (

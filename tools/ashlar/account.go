@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/s3gw/account"
-	"ashlar/tools/internal/accounts"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/gateway/accounts"
 	"ashlar/tools/signed"
 )
 

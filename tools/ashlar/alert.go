@@ -10,9 +10,9 @@ import (
 
 	"ashlar/placement/alert"
 	"ashlar/s3gw/textfile"
-	"ashlar/tools/internal/alerts"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cluster/alerts"
 )
 
 func alertCommand() *cobra.Command {

@@ -12,7 +12,7 @@ import (
 	"ashlar/daemon"
 	"ashlar/placement/health"
 	"ashlar/s3gw"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 )
 
 // ashlarRun runs the command line as main does and returns what it printed and

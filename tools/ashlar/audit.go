@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/s3gw/audit"
-	"ashlar/tools/internal/auditing"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/gateway/auditing"
 )
 
 func auditCommand() *cobra.Command {

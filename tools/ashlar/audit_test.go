@@ -16,7 +16,7 @@ import (
 	"ashlar/s3gw/audit"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 )
 
 // auditedCommands are run in this order. Each must leave one record with this action and result.

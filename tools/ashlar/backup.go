@@ -14,10 +14,10 @@ import (
 	"ashlar/daemon/meta/backup"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/backupfile"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/recovery/backupfile"
 )
 
 func backupCommand() *cobra.Command {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ashlar/tools/internal/statusbench"
+	"ashlar/tools/internal/cluster/statusbench"
 )
 
 // withStatusBench adds `bench status`, which package bench cannot hold: it runs a placement member.

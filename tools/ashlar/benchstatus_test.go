@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"ashlar/tools/internal/statusbench"
+	"ashlar/tools/internal/cluster/statusbench"
 )
 
 func TestStatusBench(t *testing.T) {

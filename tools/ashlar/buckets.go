@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/s3gw/s3client"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/signed"
 )
 

@@ -14,7 +14,7 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/store"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/signed"
 )
 

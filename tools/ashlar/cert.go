@@ -7,9 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/placement/wire"
-	"ashlar/tools/internal/certs"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/encryption/certs"
 )
 
 func certCommand() *cobra.Command {

@@ -11,8 +11,8 @@ import (
 
 	"ashlar/s3gw/changes"
 	"ashlar/tools/feed"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/signed"
 )
 

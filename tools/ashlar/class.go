@@ -9,10 +9,10 @@ import (
 
 	placement "ashlar/placement/client"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/classes"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/cluster/classes"
 )
 
 func classCommand() *cobra.Command {

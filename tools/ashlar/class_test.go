@@ -16,7 +16,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 )
 
 // heldPort returns a loopback port that belongs to the test.

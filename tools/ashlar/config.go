@@ -5,7 +5,7 @@ import (
 	"os"
 
 	"ashlar/systemd/journal"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/settings"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/settings"
 )
 

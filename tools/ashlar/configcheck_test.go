@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 )
 
 func TestConfigCheck(t *testing.T) {

@@ -14,11 +14,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/placement/health"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/recovery/local"
 	"ashlar/tools/internal/setup"
-	"ashlar/tools/internal/ui"
 )
 
 func containerCommand() *cobra.Command {

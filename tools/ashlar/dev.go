@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/tools/dev"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // running is a dev cluster of either form.

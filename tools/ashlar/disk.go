@@ -14,8 +14,8 @@ import (
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/smart"
 	"ashlar/placement/health"
-	"ashlar/tools/internal/drives"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/disks/drives"
 )
 
 func diskCommand() *cobra.Command {

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"ashlar/diskmgr"
-	"ashlar/tools/internal/drives"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/disks/drives"
 )
 
 func diskClaimCommand() *cobra.Command {

@@ -3,8 +3,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"ashlar/tools/internal/drives"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/disks/drives"
 )
 
 func diskConvertCommand() *cobra.Command {

@@ -8,8 +8,8 @@ import (
 
 	"ashlar/daemon"
 	"ashlar/diskmgr"
-	"ashlar/tools/internal/drives"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/disks/drives"
 )
 
 const daemonConfig = "/etc/ashlar/daemon.toml"

@@ -8,9 +8,9 @@ import (
 
 	"ashlar"
 	"ashlar/daemon"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/drives"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/disks/drives"
 )
 
 func diskLocateCommand() *cobra.Command {

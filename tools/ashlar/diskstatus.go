@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/diskstatus"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/disks/diskstatus"
 )
 
 func diskStatusCommand() *cobra.Command {

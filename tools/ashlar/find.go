@@ -12,7 +12,7 @@ import (
 
 	"ashlar/s3gw/search"
 	"ashlar/tools/find"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/signed"
 )
 

@@ -17,8 +17,8 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/store"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // textFlag makes a flag of a pointer to anything that reads and prints text.

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/s3gw/s3"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/signed"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/placement/health"
-	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/cli/connect"
 )
 
 func roomCommand() *cobra.Command {

@@ -7,11 +7,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/maintenance"
-	"ashlar/tools/internal/rebalance"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/cluster/maintenance"
+	"ashlar/tools/internal/cluster/rebalance"
 )
 
 func hostCommand() *cobra.Command {

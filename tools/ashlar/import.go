@@ -19,10 +19,10 @@ import (
 	"ashlar"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/textfile"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/importer"
-	"ashlar/tools/internal/minioiam"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/importer/minioiam"
 )
 
 type importFlags struct {

@@ -11,16 +11,16 @@ import (
 
 	"ashlar"
 	"ashlar/tools/internal/importer"
-	"ashlar/tools/internal/importplan"
-	"ashlar/tools/internal/minioiam"
-	"ashlar/tools/internal/reconcile"
+	"ashlar/tools/internal/importer/importplan"
+	"ashlar/tools/internal/importer/minioiam"
+	"ashlar/tools/internal/provision/iamsync"
 )
 
 // identities returns the part of a run that imports an export, and its totals, which are nil without an export.
 func (o *importFlags) identities(ctx context.Context, export *minioiam.Export) (importplan.Part, *minioiam.Totals) {
 	source := o.Source
 	providers := sync.OnceValues(func() (*minioiam.Providers, error) { return minioiam.AskProviders(ctx, source) })
-	part := minioiam.New(export, reconcile.NewClient(o.Destination), minioiam.Options{
+	part := minioiam.New(export, iamsync.NewClient(o.Destination), minioiam.Options{
 		Rename: o.Rename, Prefix: o.Prefix, MovedFrom: o.MovedFrom,
 		Keep:      time.Duration(cmp.Or(o.KeepDays, importer.DefaultKeepDays)) * 24 * time.Hour,
 		Providers: func(context.Context) (*minioiam.Providers, error) { return providers() },

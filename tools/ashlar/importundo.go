@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"ashlar/s3gw/s3"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/importer"
-	"ashlar/tools/internal/ui"
 )
 
 const keepDaysMax = 3650

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 )
 
 func TestImportRejectsBadNamesCodesAndUndos(t *testing.T) {

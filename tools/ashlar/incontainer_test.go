@@ -20,7 +20,7 @@ import (
 func TestAdviceHasAWordingForContainers(t *testing.T) {
 	systemd := regexp.MustCompile(`(systemctl|journalctl) |(?i:start|stop) ashlar-(placement|daemon|gateway)`)
 	elsewhere := []string{ // they run only on servers, or choose their words themselves
-		"tools/internal/setup/machine.go", "tools/internal/setup/summary.go", "tools/internal/drives/sandbox.go", "s3gw/console/racks.go",
+		"tools/internal/setup/machine.go", "tools/internal/setup/summary.go", "tools/internal/disks/drives/sandbox.go", "s3gw/console/racks.go",
 	}
 	found := 0
 	for _, dir := range []string{"daemon", "diskmgr", "placement", "s3gw", "tools/ashlar", "tools/internal", "tools/operate"} {

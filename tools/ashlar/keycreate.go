@@ -12,7 +12,7 @@ import (
 
 	"ashlar/s3gw/textfile"
 	"ashlar/tools/identity"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/signed"
 )
 

@@ -17,9 +17,9 @@ import (
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/textfile"
 	"ashlar/s3gw/transit"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/keyfile"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/encryption/keyfile"
 	"ashlar/tools/operate"
 )
 

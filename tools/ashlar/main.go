@@ -19,7 +19,7 @@ import (
 
 	"ashlar"
 	"ashlar/bench"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 )
 
 func main() {

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	placement "ashlar/placement/client"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 )
 
 func memberCommand() *cobra.Command {

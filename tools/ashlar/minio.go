@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/miniomc"
-	"ashlar/tools/internal/minioserver"
-	"ashlar/tools/internal/minioshell"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/minioimage/miniomc"
+	"ashlar/tools/internal/minioimage/minioserver"
+	"ashlar/tools/internal/minioimage/minioshell"
 	"ashlar/tools/internal/setup"
 )
 

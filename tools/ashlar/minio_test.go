@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ashlar/tools/internal/miniomc"
-	"ashlar/tools/internal/minioshell"
+	"ashlar/tools/internal/minioimage/miniomc"
+	"ashlar/tools/internal/minioimage/minioshell"
 )
 
 // The image for MinIO has one entry point for ashlar, mc and its other programs.

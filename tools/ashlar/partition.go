@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/rebalance"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cluster/rebalance"
 	"ashlar/tools/operate"
 )
 

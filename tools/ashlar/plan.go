@@ -11,9 +11,9 @@ import (
 	"ashlar"
 	placement "ashlar/placement/client"
 	"ashlar/placement/layout"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/rebalance"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cluster/rebalance"
 )
 
 func planCommand() *cobra.Command {

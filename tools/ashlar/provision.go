@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/provision"
 )
 

@@ -11,12 +11,12 @@ import (
 
 	"ashlar"
 	"ashlar/daemon"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/recovery/local"
 	"ashlar/tools/internal/setup"
-	"ashlar/tools/internal/ui"
 )
 
 func addRecoverFlags(cmd *cobra.Command, r *local.Recovery) {

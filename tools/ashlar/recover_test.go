@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"ashlar/internal/moments"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 )
 
 func TestRecoverStateDir(t *testing.T) {

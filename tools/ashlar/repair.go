@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/operate"
 )
 

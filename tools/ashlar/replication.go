@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/s3gw/replication/replicator"
-	"ashlar/tools/internal/replicas"
+	"ashlar/tools/internal/gateway/replicationstatus"
 	"ashlar/tools/signed"
 )
 
@@ -56,8 +56,8 @@ The command needs ashlar:GetReplicationStatus.`,
 	ignoreIncomplete := cmd.Flags().Bool("ignore-incomplete", false, "with --check, accept a destination that lacks versions which only a resync sends")
 	return onReplicated(cmd, func(c *signed.Client, bucket string) error {
 		return c.Lines(cmd.Context(), bucket, url.Values{replicator.SubresourceStatus: {""}}, func(line []byte) error {
-			err := replicas.Report(cmd.OutOrStdout(), bucket, line, *asJSON, *check)
-			if *ignoreIncomplete && errors.Is(err, replicas.ErrIncomplete) {
+			err := replicationstatus.Report(cmd.OutOrStdout(), bucket, line, *asJSON, *check)
+			if *ignoreIncomplete && errors.Is(err, replicationstatus.ErrIncomplete) {
 				return nil
 			}
 			return err
@@ -104,7 +104,7 @@ The command needs ashlar:VerifyReplication.`,
 	prefix, deep := f.String("prefix", "", "only keys that begin with this"), f.Bool("deep", false, "read every version on both sides")
 	asJSON := f.Bool("json", false, "print JSON lines")
 	return onReplicated(cmd, func(c *signed.Client, bucket string) error {
-		v := &replicas.Comparison{Out: cmd.OutOrStdout(), Bucket: bucket, JSON: *asJSON}
+		v := &replicationstatus.Comparison{Out: cmd.OutOrStdout(), Bucket: bucket, JSON: *asJSON}
 		query := url.Values{replicator.SubresourceVerify: {""}, "prefix": {*prefix}, "deep": {strconv.FormatBool(*deep)}}
 		if err := c.Lines(cmd.Context(), bucket, query, v.Line); err != nil {
 			return err

@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/diskstatus"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/disks/diskstatus"
 )
 
 func scrubCommand() *cobra.Command {

@@ -16,8 +16,8 @@ import (
 	"ashlar/s3gw"
 	"ashlar/s3gw/store"
 	"ashlar/systemd/metrics"
-	"ashlar/tools/internal/drives"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/disks/drives"
 	"ashlar/tools/internal/setup"
 	"ashlar/tools/settings"
 )

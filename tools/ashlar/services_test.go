@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 )
 
 func TestOnlyAWrongConfigurationEndsTheRestarts(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/textfile"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/setup"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"ashlar"
 	"ashlar/placement/health"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/rebalance"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cluster/rebalance"
 )
 
 func shardCommand() *cobra.Command {

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/s3gw"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 )
 
 func signOnCommand() *cobra.Command {

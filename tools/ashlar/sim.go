@@ -10,8 +10,8 @@ import (
 	"ashlar"
 	"ashlar/placement/health"
 	"ashlar/placement/layout"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/sim"
 )
 

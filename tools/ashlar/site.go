@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/s3gw/replication"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/sites"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/gateway/sites"
 )
 
 func siteCommand() *cobra.Command {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"ashlar/s3gw/replication"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 )
 
 func TestSiteCommands(t *testing.T) {

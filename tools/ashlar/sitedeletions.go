@@ -6,8 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/s3gw/replication"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/sites"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/gateway/sites"
 )
 
 // deletionFilterFlags adds the flags that select deletions.

@@ -14,7 +14,7 @@ import (
 	"ashlar/daemon"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/smart"
-	"ashlar/tools/internal/drives"
+	"ashlar/tools/internal/disks/drives"
 )
 
 // smartStateDir is the StateDirectory of ashlar-smart.service. Unlike smart.Dir, it outlasts a reboot.

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/placement/health"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 )
 
 func statusCommand() *cobra.Command {

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"ashlar/tools/dev"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
 )
 
 // selectsCluster annotates the --dir flags that name a dev cluster.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/cli/connect"
 )
 
 func TestEveryCommandRejectsAWrongDir(t *testing.T) {

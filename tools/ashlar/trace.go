@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/s3gw/trace"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/tracing"
 )
 

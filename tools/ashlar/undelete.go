@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/signed"
 	"ashlar/tools/undelete"
 )

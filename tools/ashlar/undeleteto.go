@@ -14,8 +14,8 @@ import (
 	"ashlar"
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/s3"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/signed"
 	"ashlar/tools/undelete"
 )

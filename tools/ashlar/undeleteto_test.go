@@ -16,7 +16,7 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/store"
 	"ashlar/tools/feed"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/signed"
 	"ashlar/tools/undelete"
 )

@@ -9,8 +9,8 @@ import (
 	"ashlar"
 	"ashlar/tools/dev"
 	"ashlar/tools/inspect"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/operate"
 )
 

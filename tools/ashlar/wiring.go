@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // rendered is a result that can be printed for people.

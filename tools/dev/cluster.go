@@ -33,7 +33,7 @@ import (
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/store"
 	"ashlar/systemd/metrics"
-	"ashlar/tools/internal/devparams"
+	"ashlar/tools/internal/config/devparams"
 	"ashlar/tools/operate"
 )
 

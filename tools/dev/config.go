@@ -41,7 +41,7 @@ import (
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/peer"
 	"ashlar/tools/dev/internal/devspec"
-	"ashlar/tools/internal/devparams"
+	"ashlar/tools/internal/config/devparams"
 	"ashlar/tools/network"
 )
 

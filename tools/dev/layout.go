@@ -16,7 +16,7 @@ import (
 	placeclient "ashlar/placement/client"
 	"ashlar/placement/wire"
 	"ashlar/s3gw"
-	"ashlar/tools/internal/devparams"
+	"ashlar/tools/internal/config/devparams"
 )
 
 // Sizes of a dev cluster's tables: enough to spread, small enough to read.

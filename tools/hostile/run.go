@@ -16,7 +16,7 @@ import (
 
 	"ashlar"
 	"ashlar/bench/measure"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 type options struct {

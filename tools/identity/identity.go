@@ -15,7 +15,7 @@ import (
 	"net/url"
 	"time"
 
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/signed"
 )
 

@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"strings"
 
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // Policy is a managed policy; Document is set where one is shown.

@@ -28,15 +28,15 @@ var permittedContextKeys = map[contextKey]string{
 	{".", "pacerKey"}:              "lets the simulation slow down polling loops; it changes no result",
 
 	// Who calls. net/http and gRPC hand this to a handler only through its context.
-	{"bench/internal/floor", "sessionKey"}:   "the connection of a request",
-	{"daemon/transport", "connKey"}:          "the connection of a request",
-	{"daemon/transport", "stateKey"}:         "the caller's certificate",
-	{"placement", "commandKey"}:              "the caller's audit record, from the interceptor to the handler; writes take it as an argument",
-	{"s3gw/internal/tlsgather", "gatherKey"}: "the connection of a request",
-	{"s3gw/peer", "introductionKey"}:         "the client's address, as a proxy reports it",
-	{"s3gw/audit", "changeKey"}:              "the caller's audit record, through the released methods that serve a request",
-	{"s3gw/internal/metadb", "sessionKey"}:   "what the client has seen, through the released methods that serve a request",
-	{"s3gw/internal/keytxn", "originKey"}:    "who caused an event, through the released methods that serve a request",
+	{"bench/internal/floor", "sessionKey"}:          "the connection of a request",
+	{"daemon/transport", "connKey"}:                 "the connection of a request",
+	{"daemon/transport", "stateKey"}:                "the caller's certificate",
+	{"placement", "commandKey"}:                     "the caller's audit record, from the interceptor to the handler; writes take it as an argument",
+	{"s3gw/internal/https/tlsgather", "gatherKey"}:  "the connection of a request",
+	{"s3gw/peer", "introductionKey"}:                "the client's address, as a proxy reports it",
+	{"s3gw/audit", "changeKey"}:                     "the caller's audit record, through the released methods that serve a request",
+	{"s3gw/internal/metadata/metadb", "sessionKey"}: "what the client has seen, through the released methods that serve a request",
+	{"s3gw/internal/metadata/keytxn", "originKey"}:  "who caused an event, through the released methods that serve a request",
 
 	// Released interfaces that have no parameter for an option.
 	{"daemon/meta", "optionsKey"}:     "takes meta.Options across meta.Store for one call; callers use meta.Bind",

@@ -20,7 +20,7 @@ import (
 	"ashlar/placement/state"
 	"ashlar/placement/topology"
 	"ashlar/tools/durability"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // Stated inputs, where nothing better is known.

@@ -8,7 +8,7 @@ import (
 	"ashlar"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/transit"
-	"ashlar/tools/internal/rewrap"
+	"ashlar/tools/internal/encryption/rewrap"
 )
 
 // Keyring is the question whose argument is a KeyringRequest as JSON.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ashlar/s3gw/store"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // Notifications is the answer to NotifyStatus: what waits for the targets of events.

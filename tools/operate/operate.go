@@ -23,7 +23,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	secure "ashlar/placement/wire"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // Cluster is how a running cluster is reached.

@@ -9,7 +9,7 @@ import (
 	"ashlar"
 	"ashlar/placement/state"
 	"ashlar/s3gw/store"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // BucketPartitions lists the partitions of BUCKET. Further arguments first begin a change:

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"ashlar/s3gw/store"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // Filled is the answer to BucketQuota: what a bucket may hold and what it does.

@@ -14,7 +14,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // The results of a Repairs, from best to worst.

@@ -22,7 +22,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 
-	"ashlar/tools/internal/minioshell"
+	"ashlar/tools/internal/minioimage/minioshell"
 )
 
 // imageUser is the usual id of an unprivileged user in images without a distribution.

@@ -5,7 +5,7 @@ import (
 	"os"
 
 	"ashlar/s3gw"
-	"ashlar/tools/internal/fileaccess"
+	"ashlar/tools/internal/config/fileaccess"
 )
 
 // accounts are the users that the units run the services as.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
-	"ashlar/tools/internal/typo"
+	"ashlar/tools/internal/config/configerror"
 )
 
 // badValue says what is wrong on a line that the decoder stopped at. The decoder's own
@@ -22,7 +22,7 @@ func (f *File) badValue(config reflect.Type, e *toml.DecodeError, line, column i
 			return wrongType(path, t, text[min(column-1, len(text)):], message)
 		}
 	}
-	return typo.InTOML(text, f.keyOn(line), message)
+	return configerror.InTOML(text, f.keyOn(line), message)
 }
 
 // wrongType is the error for a value that its key cannot have. text begins with it.

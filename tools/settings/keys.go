@@ -13,7 +13,7 @@ import (
 	"ashlar/daemon"
 	"ashlar/placement"
 	"ashlar/s3gw"
-	"ashlar/tools/internal/typo"
+	"ashlar/tools/internal/config/configerror"
 )
 
 // services are the files that there are, by the name of their service.
@@ -94,7 +94,7 @@ func unknownKey(config reflect.Type, path []string) error {
 	last := path[len(path)-1]
 	table := path[:len(path)-1]
 	if known := find(config, table); known != nil {
-		if near := typo.Nearest(last, fields(known)); near != "" {
+		if near := configerror.Nearest(last, fields(known)); near != "" {
 			return fmt.Errorf("unknown key %s: did you mean %s?", shown, near)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"ashlar/daemon"
 	"ashlar/placement"
 	"ashlar/s3gw"
-	"ashlar/tools/internal/fileaccess"
+	"ashlar/tools/internal/config/fileaccess"
 )
 
 const host = "name = 'a1'\nzone = 'a'\ndir = '/d'\nlisten = '10.0.0.1:1'\nlisten-rpc = '10.0.0.1:2'\nplacement = ['p:1']\ndisks = ['auto']\n"

@@ -8,7 +8,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/trace"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"ashlar"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/signed"
 )
 

@@ -17,7 +17,7 @@ import (
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/signed"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/s3"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/signed"
 )
 

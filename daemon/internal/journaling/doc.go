@@ -1,7 +1,7 @@
 // Package journaling keeps a copy of each metadata shard on the data disks, so that a cluster can be
 // recovered from those disks alone, and can notice that its metadata has gone back in time.
 //
-// Package daemon/meta/journal defines the format. Package tools/internal/journalread reads it.
+// Package daemon/meta/journal defines the format. Package tools/internal/recovery/journalread reads it.
 //
 // # Terms
 //

@@ -21,7 +21,7 @@
 // have written, as it was at To.
 //
 // Package daemon/internal/journaling writes the journal, and explains the order of the steps. Package
-// tools/internal/journalread reads it.
+// tools/internal/recovery/journalread reads it.
 //
 // # Lineage
 //

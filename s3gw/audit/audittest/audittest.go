@@ -5,7 +5,7 @@
 // forwards: it has no logic, and the binary does not link it.
 package audittest
 
-import "ashlar/s3gw/internal/auditlog"
+import "ashlar/s3gw/internal/audit/auditlog"
 
 // The types of package auditlog.
 type (

@@ -25,7 +25,7 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/iam/oidc"
-	"ashlar/s3gw/internal/signon"
+	"ashlar/s3gw/internal/auth/signon"
 	"ashlar/s3gw/peer"
 	"ashlar/s3gw/s3"
 )

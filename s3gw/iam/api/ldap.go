@@ -5,7 +5,7 @@ import (
 
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/signon"
+	"ashlar/s3gw/internal/auth/signon"
 	"ashlar/s3gw/s3"
 )
 

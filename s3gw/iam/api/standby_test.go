@@ -9,7 +9,7 @@ import (
 	"ashlar/daemon/meta/metatest"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/standby/writegate"
 )
 
 // Each action is sent to two equal directories, one of which is a standby's. What succeeds at the
@@ -32,7 +32,7 @@ func TestEveryActionAtAStandby(t *testing.T) {
 			h.must(t, root, "CreateRole", "RoleName", "xx", "AssumeRolePolicyDocument", trust)
 			h.must(t, root, "CreatePolicy", "PolicyName", "x", "PolicyDocument", allows)
 		}
-		if closed := (gate.Gate{}).Replace(gate.Closed, 1); standby {
+		if closed := (writegate.Gate{}).Replace(writegate.Closed, 1); standby {
 			closed.ID = ashlar.RequestID(ashlar.NewID())
 			if err := rows.Commit(t.Context(), 0, closed); err != nil {
 				t.Fatal(err)

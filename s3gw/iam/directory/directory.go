@@ -72,9 +72,9 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/dircache"
-	"ashlar/s3gw/internal/dirindex"
-	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/metadata/dircache"
+	"ashlar/s3gw/internal/metadata/dirindex"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
 	"ashlar/s3gw/store"
@@ -118,7 +118,7 @@ type Directory struct {
 	// unchanged has the permanent keys beyond keepFor.
 	unchanged dircache.Cache[sigv4.Credential]
 	members   *dirindex.Index
-	gates     gate.Keeper
+	gates     writegate.Keeper
 
 	maps     func() *topology.Map
 	fallback fallback
@@ -197,7 +197,7 @@ type change struct {
 
 	options commitOptions
 	// pass says who writes, in a paired cluster. A local change means nothing to the other site.
-	pass  gate.Pass
+	pass  writegate.Pass
 	local bool
 	// externals are the external users that were read, by key.
 	externals map[string]*Principal

@@ -4,14 +4,14 @@ import (
 	"context"
 
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/inquiry"
+	"ashlar/s3gw/internal/auth/accesscheck"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 )
 
 // Observe returns the identity of a user, with policies that report the statements
 // that apply whenever they are evaluated.
-func (d *Directory) Observe(ctx context.Context, a *iam.Account, user string, report func(inquiry.Statement)) (*iam.Identity, error) {
+func (d *Directory) Observe(ctx context.Context, a *iam.Account, user string, report func(accesscheck.Statement)) (*iam.Identity, error) {
 	u, err := d.Get(ctx, a, User, user)
 	if err != nil {
 		return nil, err
@@ -19,19 +19,19 @@ func (d *Directory) Observe(ctx context.Context, a *iam.Account, user string, re
 	if u.External != nil && !u.External.valid(d.clock()) {
 		return nil, s3.E(s3.AccessDenied, "Every request of this user is denied, because the identity provider no longer confirms the user.")
 	}
-	sources, err := d.documentsOf(ctx, a, u, inquiry.Source{User: u.Name})
+	sources, err := d.documentsOf(ctx, a, u, accesscheck.Source{User: u.Name})
 	if err != nil {
 		return nil, err
 	}
 	if u.External != nil {
-		sources = append(sources, inquiry.Source{User: u.Name, SignOn: true, Document: ownKeys})
+		sources = append(sources, accesscheck.Source{User: u.Name, SignOn: true, Document: ownKeys})
 	}
 	for _, name := range u.Groups {
 		g, err := d.Get(ctx, a, Group, name)
 		if err != nil {
 			return nil, err
 		}
-		more, err := d.documentsOf(ctx, a, g, inquiry.Source{Group: g.Name})
+		more, err := d.documentsOf(ctx, a, g, accesscheck.Source{Group: g.Name})
 		if err != nil {
 			return nil, err
 		}
@@ -43,7 +43,7 @@ func (d *Directory) Observe(ctx context.Context, a *iam.Account, user string, re
 	}
 	who.Policies, who.Boundary = nil, nil
 	for _, s := range sources {
-		p := d.texts.parse(s.Document).Observed(func(m policy.Match) { report(inquiry.Statement{Source: s, Match: m}) })
+		p := d.texts.parse(s.Document).Observed(func(m policy.Match) { report(accesscheck.Statement{Source: s, Match: m}) })
 		if s.Boundary {
 			who.Boundary = p
 		} else {
@@ -54,7 +54,7 @@ func (d *Directory) Observe(ctx context.Context, a *iam.Account, user string, re
 }
 
 // documentsOf returns the inline policies, the attached ones and the boundary of a principal.
-func (d *Directory) documentsOf(ctx context.Context, a *iam.Account, p *Principal, s inquiry.Source) (list []inquiry.Source, err error) {
+func (d *Directory) documentsOf(ctx context.Context, a *iam.Account, p *Principal, s accesscheck.Source) (list []accesscheck.Source, err error) {
 	for _, doc := range p.Inline {
 		s.Name, s.Document = doc.Name, doc.Text
 		list = append(list, s)

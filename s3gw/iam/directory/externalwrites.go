@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/gate"
-	"ashlar/s3gw/internal/signonindex"
+	"ashlar/s3gw/internal/auth/signonindex"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/store/row"
 )
 
@@ -47,7 +47,7 @@ func (ch *change) noteExternalWrites() {
 		}
 		known := signonindex.KnownAs(p.Name, p.External)
 		ch.removeKnown(put.Key, known)
-		if account := accountOfUser(put.Key); ch.pass.Writer == gate.Client {
+		if account := accountOfUser(put.Key); ch.pass.Writer == writegate.Client {
 			signonindex.Add(&ch.txn, account, append(known, signonindex.EntriesOf(p.Name, p.External, now)...))
 		} else { // no job retires entries at a standby, and a merge of two sites can duplicate a person
 			signonindex.Invalidate(&ch.txn, account)

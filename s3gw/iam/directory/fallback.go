@@ -18,7 +18,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/kdf"
+	"ashlar/s3gw/internal/auth/kdf"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )

@@ -3,7 +3,7 @@ package directory
 import (
 	"testing"
 
-	"ashlar/s3gw/internal/kdf"
+	"ashlar/s3gw/internal/auth/kdf"
 )
 
 func TestMain(m *testing.M) {

@@ -8,8 +8,8 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/dirindex"
 	"ashlar/s3gw/internal/job"
+	"ashlar/s3gw/internal/metadata/dirindex"
 	"ashlar/s3gw/store/row"
 )
 

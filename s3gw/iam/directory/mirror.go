@@ -1,7 +1,7 @@
 package directory
 
 // The directory's side of a pair of sites. Rows travel as they are, but each site seals secrets
-// with its own keys. Package pair decides what is sent when.
+// with its own keys. Package sitesync decides what is sent when.
 
 import (
 	"bytes"
@@ -16,7 +16,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/account"
-	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
 )
@@ -45,13 +45,13 @@ func (ch *change) commit() error {
 	for _, a := range ch.txn.Adds {
 		keys = append(keys, a.Key)
 	}
-	w, now := &gate.Write{Pass: ch.pass}, ch.d.clock()
+	w, now := &writegate.Write{Pass: ch.pass}, ch.d.clock()
 	for _, key := range keys {
-		if mirrored(key) && ch.pass.Writer == gate.Client { // the other site has the rest already
-			w.Log = append(w.Log, gate.Subject{Row: key}.Changed(now))
+		if mirrored(key) && ch.pass.Writer == writegate.Client { // the other site has the rest already
+			w.Log = append(w.Log, writegate.Subject{Row: key}.Changed(now))
 		}
 	}
-	if ch.local || w.Log == nil && ch.pass == (gate.Pass{}) {
+	if ch.local || w.Log == nil && ch.pass == (writegate.Pass{}) {
 		return ch.d.commit(ch.ctx, ch.options, &ch.txn)
 	}
 	options := ch.options
@@ -203,7 +203,7 @@ func (m *Mirror) sealed(ctx context.Context, state *RowState) ([]byte, error) {
 
 // List returns the rows behind a key that begin with the same byte. It stops after limit rows, at
 // last. At the end, last is nil.
-func (m *Mirror) List(ctx context.Context, after []byte, limit int) (items []gate.Item, last []byte, err error) {
+func (m *Mirror) List(ctx context.Context, after []byte, limit int) (items []writegate.Item, last []byte, err error) {
 	prefix := []byte{row.KindIdentity}
 	if after[0] == row.KindAudit {
 		prefix = deletedKeyRow("")
@@ -222,7 +222,7 @@ func (m *Mirror) List(ctx context.Context, after []byte, limit int) (items []gat
 		if state, err := m.stateOf(ctx, &r); err == nil {
 			sum = sha256.Sum256(slices.Concat(state.Value, state.Secret))
 		}
-		items = append(items, gate.Item{Subject: gate.Subject{Row: r.Key}, Position: r.Key, Digest: sum[:16]})
+		items = append(items, writegate.Item{Subject: writegate.Subject{Row: r.Key}, Position: r.Key, Digest: sum[:16]})
 	}
 	return items, last, err
 }
@@ -248,7 +248,7 @@ func (m *Mirror) Put(ctx context.Context, session uint64, states []*RowState) (f
 	for done := 0; done < len(states) && err == nil; {
 		from := done
 		err = m.d.changeWith(ctx, options, func(ch *change) error {
-			ch.pass = gate.Pass{Writer: gate.Primary, Session: session}
+			ch.pass = writegate.Pass{Writer: writegate.Primary, Session: session}
 			size := 0
 			for done = from; done < len(states) && len(ch.txn.Puts) < putRowsMax && size < putBytesMax; done++ {
 				key, value := states[done].Key, values[done]

@@ -18,7 +18,7 @@ import (
 
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/gate"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store/row"
 )
@@ -49,20 +49,20 @@ type merging struct {
 	ours   *meta.Row // nil if there is none
 	// take says that the former primary's state is the later one.
 	take bool
-	how  gate.Merge
+	how  writegate.Merge
 	// withheld becomes that of the conflict.
 	withheld []string
 }
 
 // Merge merges a row of a former primary.
-func (m *Mirror) Merge(ctx context.Context, how gate.Merge, state *RowState) error {
+func (m *Mirror) Merge(ctx context.Context, how writegate.Merge, state *RowState) error {
 	if key := state.Key; !mirrored(key) || isSort(key, sortCounter) || isSort(key, sortSession) {
 		return nil // the counters follow the rows that they count
 	}
 	return m.d.change(withRemoval(ctx), func(ch *change) (err error) { // as in Put
-		ch.pass = gate.Pass{Writer: gate.Returning}
+		ch.pass = writegate.Pass{Writer: writegate.Returning}
 		g := &merging{change: ch, m: m, theirs: state, how: how}
-		logged, err := ch.readRow(gate.Subject{Row: state.Key}.LogKey())
+		logged, err := ch.readRow(writegate.Subject{Row: state.Key}.LogKey())
 		if err != nil {
 			return err
 		}
@@ -76,7 +76,7 @@ func (m *Mirror) Merge(ctx context.Context, how gate.Merge, state *RowState) err
 		}
 		c := replication.Conflict{ID: replication.ConflictID(how.Term, state.Key), Kind: replication.ConflictIdentity,
 			Found: m.d.clock().UTC(), Name: m.Describe(state.Key), Detail: detail, Withheld: g.withheld}
-		key := gate.Key(gate.SortConflict, []byte(c.ID)...)
+		key := writegate.Key(writegate.SortConflict, []byte(c.ID)...)
 		if earlier, err := ch.readRow(key); err != nil {
 			return err
 		} else if earlier != nil {
@@ -351,7 +351,7 @@ func (g *merging) takeKey(id string, ours, theirs *AccessKey) (conflict string, 
 	// Whoever has a key that the primary has revoked could create another at the former primary,
 	// or rename the user whom the primary has restricted.
 	if k.Active && k.User != "" && (ours == nil || !bytes.Equal(holderRow(ours), holderRow(k))) {
-		changed, err := g.readRow(gate.Subject{Row: holderRow(cmp.Or(ours, k))}.LogKey())
+		changed, err := g.readRow(writegate.Subject{Row: holderRow(cmp.Or(ours, k))}.LogKey())
 		if err != nil {
 			return "", err
 		}

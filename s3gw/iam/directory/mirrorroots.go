@@ -7,7 +7,7 @@ import (
 	"encoding/hex"
 
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/internal/kdf"
+	"ashlar/s3gw/internal/auth/kdf"
 )
 
 // A secret may be a password, and its digest is stored. So that is slow to compute, and too short to identify it.

@@ -10,7 +10,7 @@ import (
 	"ashlar/s3gw/iam/session"
 )
 
-// The cases that the model in s3gw/internal/signon cannot produce.
+// The cases that the model in s3gw/internal/auth/signon cannot produce.
 
 func (w *world) mintFor(t *testing.T, c session.Claims) session.Credentials {
 	t.Helper()

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/signonindex"
+	"ashlar/s3gw/internal/auth/signonindex"
 	"ashlar/s3gw/s3"
 )
 

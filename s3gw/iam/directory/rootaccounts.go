@@ -13,7 +13,7 @@ import (
 	"ashlar"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/kdf"
+	"ashlar/s3gw/internal/auth/kdf"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
 )

@@ -8,7 +8,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/dircache"
+	"ashlar/s3gw/internal/metadata/dircache"
 	"ashlar/s3gw/sigv4"
 	"ashlar/s3gw/store/row"
 )

@@ -9,7 +9,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"ashlar/s3gw/internal/transfer"
+	"ashlar/s3gw/internal/replication/transfer"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"

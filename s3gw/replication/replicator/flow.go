@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/s3gw/internal/transfer"
+	"ashlar/s3gw/internal/replication/transfer"
 )
 
 const (

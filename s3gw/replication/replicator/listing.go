@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"ashlar/s3gw/internal/transfer"
+	"ashlar/s3gw/internal/replication/transfer"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )

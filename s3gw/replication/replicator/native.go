@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"ashlar/s3gw/internal/transfer"
+	"ashlar/s3gw/internal/replication/transfer"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"ashlar/s3gw/internal/transfer"
+	"ashlar/s3gw/internal/replication/transfer"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"

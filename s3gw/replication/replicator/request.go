@@ -16,7 +16,7 @@ import (
 	"time"
 	"unicode"
 
-	"ashlar/s3gw/internal/transfer"
+	"ashlar/s3gw/internal/replication/transfer"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/textfile"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/zeebo/xxh3"
 
-	"ashlar/s3gw/internal/transfer"
+	"ashlar/s3gw/internal/replication/transfer"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )

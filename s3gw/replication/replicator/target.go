@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 
 	"ashlar"
-	"ashlar/s3gw/internal/transfer"
+	"ashlar/s3gw/internal/replication/transfer"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/textfile"

@@ -5,7 +5,7 @@ import (
 	"context"
 	"sync"
 
-	"ashlar/s3gw/internal/transfer"
+	"ashlar/s3gw/internal/replication/transfer"
 	"ashlar/s3gw/store"
 )
 

@@ -1,6 +1,6 @@
 package row
 
-// KindUsage is the first byte of the rows of package s3gw/internal/usage.
+// KindUsage is the first byte of the rows of package s3gw/internal/limits/usage.
 const KindUsage = 'U'
 
 // CreationsKey is the key of a counter on shard 0 that exists until a tenant is deleted. Each new

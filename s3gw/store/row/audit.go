@@ -1,6 +1,6 @@
 package row
 
-// KindAudit is the first byte of the rows of the audit log, which s3gw/internal/auditlog describes.
+// KindAudit is the first byte of the rows of the audit log, which s3gw/internal/audit/auditlog describes.
 const KindAudit = 'A'
 
 // AuditPending is the second byte of a record that is committed and not chained yet.

@@ -51,8 +51,8 @@
 //	'a'   'a' due(8) what(1) bucket(16) slot(1) subject  Agenda  every shard
 //	'e'   'e' name                                Lease     every shard
 //	'e'   'e' 0x00: see daemon/meta/trash         its own   every shard
-//	'e'   see s3gw/internal/dircache              counter   shard 0
-//	'e'   see s3gw/internal/dirindex              its own   shard 0
+//	'e'   see s3gw/internal/metadata/dircache              counter   shard 0
+//	'e'   see s3gw/internal/metadata/dirindex              its own   shard 0
 //	'w'   'w' 't' bucket(16) key                  Mark      every shard
 //	'w'   others: see s3gw/rewrite                its own   every shard
 //	'h'   H guard(8)                              Guard     see Partitions
@@ -62,9 +62,9 @@
 //	'l'   H guard(8) number(8)                    Redo
 //	'M'   'M' bucket(16) [partition(4)]           Relocation shard 0
 //	'i'   see s3gw/iam/directory                  its own   shard 0
-//	'A'   see s3gw/internal/auditlog              its own   shard 0
-//	'U'   see s3gw/internal/usage                 its own   shard 0
-//	'S'   see s3gw/internal/gate                  its own   every shard
+//	'A'   see s3gw/internal/audit/auditlog              its own   shard 0
+//	'U'   see s3gw/internal/limits/usage                 its own   shard 0
+//	'S'   see s3gw/internal/standby/writegate                  its own   every shard
 //	't'   see daemon/meta/trash                   its own   every shard
 //	'g'   see daemon/orphan (reports of hosts)    its own   shard 0
 //	'j'   see daemon/meta/journal                 its own   every shard
@@ -211,7 +211,7 @@
 // nothing. Due times saturate, which only makes a visit early.
 //
 // Versions 1 and 2 stored such dates modulo 2^64. That shifts the fraction of a second,
-// so readers recover the date from the rows as they are (s3gw/internal/rowconv/dates.go); one that has
+// so readers recover the date from the rows as they are (s3gw/internal/metadata/rowconv/dates.go); one that has
 // overflowed and cannot be recovered counts as the end of 9999. Agenda rows with a
 // negative time sort last and are due at once.
 //
@@ -338,7 +338,7 @@
 // # Compression
 //
 // An extent that was written with compression has its content's length in content_bytes. If plain_bytes is
-// less, it holds a stream of ashlar/s3gw/internal/compress, which is then sealed like any content. Otherwise
+// less, it holds a stream of ashlar/s3gw/internal/objectdata/compress, which is then sealed like any content. Otherwise
 // nothing has shrunk: it is stored as without compression, its row keeps its format, and the two numbers only
 // spare it a second attempt. The extents of one object may differ in this. The index of a stream's blocks is
 // at its end, so a row grows by two numbers a part.

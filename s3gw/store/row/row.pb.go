@@ -1041,7 +1041,7 @@ type LifecycleMark struct {
 	Owner         string                 `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`         // of the bucket, and of delete markers that expiry makes
 	Feed          *Feed                  `protobuf:"bytes,5,opt,name=feed,proto3" json:"feed,omitempty"`           // unset: changes are not recorded. With it the format is 2
 	Guarded       bool                   `protobuf:"varint,10,opt,name=guarded,proto3" json:"guarded,omitempty"`   // writes must name a guard other than 0. With it the format is 3
-	Paired        bool                   `protobuf:"varint,11,opt,name=paired,proto3" json:"paired,omitempty"`     // writes must pass the gate of their shard; see s3gw/internal/gate. With it the format is 4
+	Paired        bool                   `protobuf:"varint,11,opt,name=paired,proto3" json:"paired,omitempty"`     // writes must pass the gate of their shard; see s3gw/internal/standby/writegate. With it the format is 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

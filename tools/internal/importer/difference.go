@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"slices"
 
-	"ashlar/tools/internal/importplan"
+	"ashlar/tools/internal/importer/importplan"
 )
 
 // Each difference has an id, a digest of all that its line says and of the state that it is about.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ashlar/tools/internal/importplan"
+	"ashlar/tools/internal/importer/importplan"
 )
 
 // unmappable is a part of an import that fails one identity.

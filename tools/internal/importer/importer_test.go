@@ -22,8 +22,8 @@ import (
 	"ashlar/s3gw/minioapi"
 	"ashlar/s3gw/s3client"
 	"ashlar/tools/identity"
-	"ashlar/tools/internal/importplan"
-	"ashlar/tools/internal/minioiam"
+	"ashlar/tools/internal/importer/importplan"
+	"ashlar/tools/internal/importer/minioiam"
 )
 
 // runStrictly imports, and returns the notices in short, and the guards that have stopped it.

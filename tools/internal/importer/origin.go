@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"ashlar/tools/internal/importplan"
+	"ashlar/tools/internal/importer/importplan"
 )
 
 // A run continues a record only if nothing about the source has changed, or if the operator accepts

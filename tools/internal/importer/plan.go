@@ -15,7 +15,7 @@ import (
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
-	"ashlar/tools/internal/importplan"
+	"ashlar/tools/internal/importer/importplan"
 	"ashlar/tools/signed"
 )
 

@@ -13,7 +13,7 @@ import (
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
-	"ashlar/tools/internal/minioiam"
+	"ashlar/tools/internal/importer/minioiam"
 	"ashlar/tools/signed"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"ashlar/tools/internal/minioiam"
+	"ashlar/tools/internal/importer/minioiam"
 )
 
 const arnPrefix = "arn:aws:s3:::"

@@ -14,7 +14,7 @@ import (
 	"sync"
 
 	"ashlar/s3gw/replication/replicator"
-	"ashlar/tools/internal/importplan"
+	"ashlar/tools/internal/importer/importplan"
 	"ashlar/tools/signed"
 )
 

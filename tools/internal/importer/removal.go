@@ -15,7 +15,7 @@ import (
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
-	"ashlar/tools/internal/importplan"
+	"ashlar/tools/internal/importer/importplan"
 )
 
 // manyRemovals is the number from which the loss of half a bucket's versions is implausible.

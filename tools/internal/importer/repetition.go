@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"ashlar/s3gw/replication/replicator"
-	"ashlar/tools/internal/importplan"
+	"ashlar/tools/internal/importer/importplan"
 )
 
 // An interrupted final run and its repetition are one cut-over to the operator. Each keeps its own undo

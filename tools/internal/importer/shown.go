@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"ashlar/tools/internal/importplan"
+	"ashlar/tools/internal/importer/importplan"
 )
 
 // --allow-removals gives a number, and names no versions. By itself it would also cover other removals than

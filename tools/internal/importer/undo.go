@@ -19,7 +19,7 @@ import (
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
-	"ashlar/tools/internal/importplan"
+	"ashlar/tools/internal/importer/importplan"
 	"ashlar/tools/signed"
 )
 

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"ashlar/tools/internal/importplan"
+	"ashlar/tools/internal/importer/importplan"
 )
 
 // Two stores can have had one URL, and then each lacks the other's buckets. Without a deployment id,

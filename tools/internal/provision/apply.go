@@ -12,9 +12,9 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/s3client"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/reconcile"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/provision/iamsync"
 	"ashlar/tools/operate"
 	"ashlar/tools/signed"
 )
@@ -57,9 +57,9 @@ func Operator(target connect.Target) (ask Ask, end func()) {
 
 // The values of Change.Action.
 const (
-	create = reconcile.Create
-	update = reconcile.Update
-	remove = reconcile.Remove
+	create = iamsync.Create
+	update = iamsync.Update
+	remove = iamsync.Remove
 )
 
 var actionSigns = map[string]string{create: "+ ", update: "~ ", remove: "- "}
@@ -107,7 +107,7 @@ func (r *Result) Render(w io.Writer) error {
 }
 
 type step struct {
-	when   reconcile.Phase
+	when   iamsync.Phase
 	where  *position
 	change Change
 	do     func() error
@@ -124,7 +124,7 @@ type plan struct {
 	steps  []step
 }
 
-func (p *plan) add(when reconcile.Phase, where *position, change Change, do func() error) {
+func (p *plan) add(when iamsync.Phase, where *position, change Change, do func() error) {
 	p.steps = append(p.steps, step{when, where, change, do})
 }
 
@@ -156,7 +156,7 @@ func (f *File) Apply(ctx context.Context, c Cluster) (*Result, error) {
 		}
 		var unusable error
 		for _, s := range steps {
-			if err := s.do(); err != nil && s.when == reconcile.Replicating {
+			if err := s.do(); err != nil && s.when == iamsync.Replicating {
 				unusable = cmp.Or(unusable, s.fail(err)) // the other buckets' rules need not wait
 			} else if err != nil {
 				return s.fail(err)
@@ -168,7 +168,7 @@ func (f *File) Apply(ctx context.Context, c Cluster) (*Result, error) {
 		if unusable != nil {
 			return fmt.Errorf("%w (all but replication is applied: run it again when the destination is ready)", unusable)
 		}
-		return steps[0].fail(reconcile.ErrUnsettled) // unless the next round finds no difference
+		return steps[0].fail(iamsync.ErrUnsettled) // unless the next round finds no difference
 	})
 	return result, f.explain(err)
 }
@@ -181,11 +181,11 @@ func (s step) fail(err error) error {
 func Transient(err error) bool {
 	codes := []string{"NoSuchEntity", "NoSuchBucket", "OperationAborted", "Throttling", "ServiceUnavailable", "InternalError"}
 	return s3client.Transient(err) || slices.Contains(codes, codeOf(err)) || ashlar.Is(err, ashlar.Unavailable) || ashlar.Is(err, ashlar.Busy) ||
-		errors.Is(err, reconcile.ErrUnsettled) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, io.ErrUnexpectedEOF)
+		errors.Is(err, iamsync.ErrUnsettled) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 func codeOf(err error) string {
-	return cmp.Or(reconcile.CodeOf(err), s3client.CodeOf(err))
+	return cmp.Or(iamsync.CodeOf(err), s3client.CodeOf(err))
 }
 
 // unless drops the error that says that another run was faster.

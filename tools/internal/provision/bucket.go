@@ -15,7 +15,7 @@ import (
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
-	"ashlar/tools/internal/reconcile"
+	"ashlar/tools/internal/provision/iamsync"
 	"ashlar/tools/signed"
 )
 
@@ -175,7 +175,7 @@ func (p *bucketPlan) create(ctx context.Context) error {
 	if _, err := p.dryRun(ctx, call, dryrun.NewBucket, url.Values{}); err != nil {
 		return err
 	}
-	p.add(reconcile.Creating, &p.want.position, Change{Action: create, Item: "bucket " + p.name}, func() error {
+	p.add(iamsync.Creating, &p.want.position, Change{Action: create, Item: "bucket " + p.name}, func() error {
 		_, err := p.send(ctx, call)
 		return unless(err, "BucketAlreadyOwnedByYou")
 	})
@@ -213,16 +213,16 @@ func (p *bucketPlan) setting(ctx context.Context, s *setting) error {
 	if err := p.checkStep(ctx, s, &want); err != nil {
 		return err
 	}
-	when := reconcile.Configuring
+	when := iamsync.Configuring
 	switch {
 	case s.key == "policy":
 		p.replacesPolicy = has.show(s) != s.unset()
 	case s.hasTarget && change.To == none:
-		when = reconcile.Revoking
+		when = iamsync.Revoking
 	case s.key == "replication":
-		when = reconcile.Replicating
+		when = iamsync.Replicating
 	case s.hasTarget:
-		when = reconcile.Connecting
+		when = iamsync.Connecting
 	}
 	p.add(when, &want.position, change, func() error { return p.write(ctx, name, s, &want) })
 	return nil

@@ -13,7 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"ashlar"
-	"ashlar/tools/internal/typo"
+	"ashlar/tools/internal/config/configerror"
 )
 
 // Bounds of what YAML's aliases may expand to.
@@ -244,7 +244,7 @@ func (d *decoder) decodeStruct(name string, n *yaml.Node, v reflect.Value) error
 func suggest(key string, fields map[string]reflect.StructField) string {
 	_, isBucket := fields["versioning"]
 	_, isKey := fields["secret-file"]
-	switch near := typo.Nearest(key[:min(len(key), 64)], fields); {
+	switch near := configerror.Nearest(key[:min(len(key), 64)], fields); {
 	case isBucket && key == "remove":
 		return "a file never deletes a bucket; use `ashlar bucket delete`"
 	case isKey && key == "secret":

@@ -12,7 +12,7 @@ import (
 	"ashlar/s3gw/dryrun"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/replication/replicator"
-	"ashlar/tools/internal/reconcile"
+	"ashlar/tools/internal/provision/iamsync"
 	"ashlar/tools/signed"
 )
 
@@ -60,7 +60,7 @@ users:
 func TestEveryKindOfStopIsFoundFirst(t *testing.T) {
 	s := newSite(t)
 	s.apply(load(t, base))
-	client := reconcile.NewClient(s.Gateway)
+	client := iamsync.NewClient(s.Gateway)
 	must(t, client.Do(t.Context(), "CreateUser", nil, "UserName", "imported", "Path", "/minio/", "Origin", "import.0123"))
 	bucket := func(name, settings string) string {
 		return "buckets: {aaa: {}, " + name + ": {" + strings.ReplaceAll(settings, "NAME", name) + "}}"
@@ -218,7 +218,7 @@ users:
 	_, err = own.dryRun(t.Context(), signed.Call{Method: http.MethodPut, Bucket: "new", Body: rules}, "replication", url.Values{dryrun.Probe: {"true"}})
 	wantError(t, err, "AccessDenied")
 	for parameter, value := range map[string]string{"PlannedPath": "/team/", "PlannedBoundary": "arn:aws:iam::aws:policy/limit"} {
-		wantError(t, reconcile.NewClient(own.Gateway).Do(t.Context(), "GetDryRun", nil, "Operation", "ImportAccessKey", "UserName", "ann",
+		wantError(t, iamsync.NewClient(own.Gateway).Do(t.Context(), "GetDryRun", nil, "Operation", "ImportAccessKey", "UserName", "ann",
 			"AccessKeyId", "ann", "SecretAccessKey", strings.Repeat("x", 40), parameter, value), "AccessDenied")
 	}
 }

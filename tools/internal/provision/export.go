@@ -14,7 +14,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 	"go.yaml.in/yaml/v3"
 
-	"ashlar/tools/internal/reconcile"
+	"ashlar/tools/internal/provision/iamsync"
 )
 
 // Export returns the account's state in the format that the name of a file asks for, or else as YAML.
@@ -65,7 +65,7 @@ func (f *File) exportBuckets(ctx context.Context, c Cluster) error {
 	return err
 }
 
-func exportDeclaration(e *reconcile.Entity) declaration {
+func exportDeclaration(e *iamsync.Entity) declaration {
 	if e.Path == "/" {
 		return declaration{}
 	}
@@ -73,7 +73,7 @@ func exportDeclaration(e *reconcile.Entity) declaration {
 }
 
 func (f *File) exportIdentities(ctx context.Context, c Cluster) error {
-	a, err := reconcile.Read(ctx, reconcile.NewClient(c.Gateway))
+	a, err := iamsync.Read(ctx, iamsync.NewClient(c.Gateway))
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (f *File) exportIdentities(ctx context.Context, c Cluster) error {
 	return nil
 }
 
-func (ids identities) exportPrincipal(ctx context.Context, e *reconcile.Entity) (principal, error) {
+func (ids identities) exportPrincipal(ctx context.Context, e *iamsync.Entity) (principal, error) {
 	if err := ids.account.Load(ctx, e); err != nil {
 		return principal{}, err
 	}
@@ -116,7 +116,7 @@ func (ids identities) exportPrincipal(ctx context.Context, e *reconcile.Entity) 
 	return p, nil
 }
 
-func (ids identities) exportUser(ctx context.Context, e *reconcile.Entity) (u *user, err error) {
+func (ids identities) exportUser(ctx context.Context, e *iamsync.Entity) (u *user, err error) {
 	u = &user{}
 	if u.principal, err = ids.exportPrincipal(ctx, e); err != nil {
 		return nil, err

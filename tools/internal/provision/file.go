@@ -1,7 +1,7 @@
 // Package provision makes an account's buckets and identities match a TOML or YAML file.
 //
 // A run reads what the file names, computes the steps, has the gateway check them all, performs them,
-// and repeats this until nothing differs. Package reconcile plans the steps for identities.
+// and repeats this until nothing differs. Package iamsync plans the steps for identities.
 // Every step can be repeated, so runs need no lock and store no state.
 // What a file omits is nil in its structs and is left alone; an empty value removes a setting.
 // The package uses the S3 and IAM APIs with the caller's key, and package operate for the
@@ -24,7 +24,7 @@ import (
 	"ashlar"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/textfile"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 const fileBytesMax = 4 * ashlar.MiB

@@ -12,15 +12,15 @@ import (
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 	"ashlar/tools/identity"
-	"ashlar/tools/internal/reconcile"
+	"ashlar/tools/internal/provision/iamsync"
 )
 
-type kind = reconcile.Kind
+type kind = iamsync.Kind
 
 const (
-	kindUser   = reconcile.KindUser
-	kindGroup  = reconcile.KindGroup
-	kindPolicy = reconcile.KindPolicy
+	kindUser   = iamsync.KindUser
+	kindGroup  = iamsync.KindGroup
+	kindPolicy = iamsync.KindPolicy
 )
 
 // declaration is what users, groups and policies have in common.

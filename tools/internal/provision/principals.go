@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"ashlar/tools/internal/reconcile"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/provision/iamsync"
 )
 
 // origin marks the identities and access keys that a file has created.
@@ -18,14 +18,14 @@ const origin = "provision"
 // identities turns a file's users, groups and policies into steps.
 type identities struct {
 	*File
-	account *reconcile.Account
+	account *iamsync.Account
 }
 
 func (p *plan) identities(ctx context.Context) error {
 	if len(p.file.Policies)+len(p.file.Groups)+len(p.file.Users) == 0 {
 		return nil
 	}
-	account, err := reconcile.Read(ctx, reconcile.NewClient(p.Gateway))
+	account, err := iamsync.Read(ctx, iamsync.NewClient(p.Gateway))
 	if err != nil {
 		return err
 	}
@@ -46,20 +46,20 @@ func (p *plan) identities(ctx context.Context) error {
 	}
 	for _, s := range planned.Steps {
 		if err := ids.checkOwner(s.Change); err != nil {
-			return ids.explainProblem(reconcile.Problem{Subject: s.Subject, Err: err})
+			return ids.explainProblem(iamsync.Problem{Subject: s.Subject, Err: err})
 		}
 		p.add(s.Phase, ids.positionOf(s.Subject), ids.describe(s.Change), func() error { return planned.Do(ctx, s) })
 	}
 	return nil
 }
 
-func (ids identities) state(ctx context.Context) (reconcile.State, error) {
-	state := reconcile.State{Concurrent: true}
+func (ids identities) state(ctx context.Context) (iamsync.State, error) {
+	state := iamsync.State{Concurrent: true}
 	if len(ids.Buckets) > 0 {
 		state.Actions = []string{"s3:ListAllMyBuckets"}
 	}
 	for name, p := range sorted(ids.Policies) {
-		state.Policies = append(state.Policies, reconcile.Policy{Declaration: p.wanted(name), Document: string(p.Document)})
+		state.Policies = append(state.Policies, iamsync.Policy{Declaration: p.wanted(name), Document: string(p.Document)})
 	}
 	for name, g := range sorted(ids.Groups) {
 		want, err := ids.principal(ctx, kindGroup, name, &user{principal: *g})
@@ -78,11 +78,11 @@ func (ids identities) state(ctx context.Context) (reconcile.State, error) {
 	return state, nil
 }
 
-func (d *declaration) wanted(name string) reconcile.Declaration {
-	return reconcile.Declaration{Name: name, Path: d.Path, Remove: d.Remove, Mark: reconcile.Mark{Origin: origin}, Remark: d.TakeOver}
+func (d *declaration) wanted(name string) iamsync.Declaration {
+	return iamsync.Declaration{Name: name, Path: d.Path, Remove: d.Remove, Mark: iamsync.Mark{Origin: origin}, Remark: d.TakeOver}
 }
 
-func (ids identities) principal(ctx context.Context, k kind, name string, u *user) (want reconcile.Principal, err error) {
+func (ids identities) principal(ctx context.Context, k kind, name string, u *user) (want iamsync.Principal, err error) {
 	want.Declaration = u.wanted(name)
 	if u.Remove {
 		return want, nil
@@ -100,7 +100,7 @@ func (ids identities) principal(ctx context.Context, k kind, name string, u *use
 		}
 		want.Boundary = &names[0]
 	}
-	has := &reconcile.Entity{}
+	has := &iamsync.Entity{}
 	if e := ids.account.Find(k, name); e != nil {
 		if err := ids.account.Load(ctx, e); err != nil {
 			return want, err
@@ -120,17 +120,17 @@ func (ids identities) principal(ctx context.Context, k kind, name string, u *use
 	return want, nil
 }
 
-// references checks that policies or groups exist after the run, and returns them as package reconcile names them.
+// references checks that policies or groups exist after the run, and returns them as package iamsync names them.
 func (ids identities) references(k kind, names []string) ([]string, error) {
 	names = slices.Clone(names)
 	for i, name := range names {
-		declared := ids.declarationOf(reconcile.Ref{Kind: k, Name: name})
-		switch builtin := strings.TrimPrefix(name, reconcile.BuiltinARN); {
+		declared := ids.declarationOf(iamsync.Ref{Kind: k, Name: name})
+		switch builtin := strings.TrimPrefix(name, iamsync.BuiltinARN); {
 		case declared.Remove:
 			return nil, fmt.Errorf("line %d removes the %s: take it out here", declared.line, k.Item(name))
 		case declared.line != 0, ids.account.Find(k, name) != nil:
 		case k == kindPolicy && ids.account.IsBuiltin(builtin):
-			names[i] = reconcile.BuiltinARN + builtin
+			names[i] = iamsync.BuiltinARN + builtin
 		default:
 			return nil, fmt.Errorf("neither the file nor the cluster has the %s", k.Item(name))
 		}
@@ -145,7 +145,7 @@ const (
 	fieldBuckets = "buckets"
 )
 
-func (p *principal) inlineSets(has map[string]string) (sets []reconcile.InlineSet) {
+func (p *principal) inlineSets(has map[string]string) (sets []iamsync.InlineSet) {
 	if p.Inline != nil {
 		documents := map[string]string{}
 		for name := range has {
@@ -156,16 +156,16 @@ func (p *principal) inlineSets(has map[string]string) (sets []reconcile.InlineSe
 		for name, doc := range p.Inline {
 			documents[name] = string(doc)
 		}
-		sets = append(sets, reconcile.InlineSet{Field: fieldInline, Documents: documents})
+		sets = append(sets, iamsync.InlineSet{Field: fieldInline, Documents: documents})
 	}
 	if p.Buckets != nil {
-		sets = append(sets, reconcile.InlineSet{Field: fieldBuckets, Documents: map[string]string{grantsPolicy: string(p.Buckets.document())}})
+		sets = append(sets, iamsync.InlineSet{Field: fieldBuckets, Documents: map[string]string{grantsPolicy: string(p.Buckets.document())}})
 	}
 	return sets
 }
 
-func (k *accessKey) wanted(takeOver bool) reconcile.Key {
-	want := reconcile.Key{ID: k.ID, Secret: k.secret, Remove: k.Remove, Inactive: k.Disabled, Policy: (*string)(k.Policy), Origin: origin}
+func (k *accessKey) wanted(takeOver bool) iamsync.Key {
+	want := iamsync.Key{ID: k.ID, Secret: k.secret, Remove: k.Remove, Inactive: k.Disabled, Policy: (*string)(k.Policy), Origin: origin}
 	// A generated key shows no origin, and so would seem to need one in every run.
 	want.Remark = takeOver && k.secret != ""
 	if k.Expires != nil {
@@ -175,23 +175,23 @@ func (k *accessKey) wanted(takeOver bool) reconcile.Key {
 }
 
 // expiredKey stands for a key with a date in the past, which IAM does not accept: it is deactivated instead.
-func (ids identities) expiredKey(ctx context.Context, u *reconcile.Entity, id string) (reconcile.Key, error) {
+func (ids identities) expiredKey(ctx context.Context, u *iamsync.Entity, id string) (iamsync.Key, error) {
 	if err := ids.account.LoadKeys(ctx, u); err != nil {
-		return reconcile.Key{}, err
+		return iamsync.Key{}, err
 	}
 	if _, found := u.Key(id); !found {
-		return reconcile.Key{ID: id, Remove: true}, nil
+		return iamsync.Key{ID: id, Remove: true}, nil
 	}
 	has, err := ids.account.ReadKey(ctx, u.Name, id, "")
 	if err != nil || timestampOf(has.Expires).past() {
-		return reconcile.Key{ID: id}, err
+		return iamsync.Key{ID: id}, err
 	}
-	return reconcile.Key{ID: id, Inactive: new(true)}, nil
+	return iamsync.Key{ID: id, Inactive: new(true)}, nil
 }
 
 // checkOwner rejects a change of what another program has marked. What has no mark may be from a
 // release that set none, so the file may change it by naming it.
-func (ids identities) checkOwner(c reconcile.Change) error {
+func (ids identities) checkOwner(c iamsync.Change) error {
 	e := ids.account.Find(c.Kind, c.Name)
 	if e == nil || e.Origin == "" || e.Origin == origin || ids.declarationOf(c.Ref).TakeOver {
 		return nil
@@ -205,7 +205,7 @@ func (ids identities) checkOwner(c reconcile.Change) error {
 }
 
 // declarationOf returns an empty one for what the file does not name.
-func (ids identities) declarationOf(ref reconcile.Ref) declaration {
+func (ids identities) declarationOf(ref iamsync.Ref) declaration {
 	switch ref.Kind {
 	case kindPolicy:
 		return value(ids.Policies[ref.Name]).declaration
@@ -215,7 +215,7 @@ func (ids identities) declarationOf(ref reconcile.Ref) declaration {
 	return value(ids.Users[ref.Name]).declaration
 }
 
-func (ids identities) positionOf(s reconcile.Subject) *position {
+func (ids identities) positionOf(s iamsync.Subject) *position {
 	if s.KeyID != "" {
 		for _, k := range ids.Users[s.Name].Keys {
 			if k.ID == s.KeyID {
@@ -226,20 +226,20 @@ func (ids identities) positionOf(s reconcile.Subject) *position {
 	return new(ids.declarationOf(s.Ref).position)
 }
 
-func itemOf(s reconcile.Subject) string {
+func itemOf(s iamsync.Subject) string {
 	if s.KeyID != "" {
 		return "access key " + s.KeyID + " of " + s.Name
 	}
 	return s.Kind.Item(s.Name)
 }
 
-func (ids identities) explainProblem(p reconcile.Problem) error {
+func (ids identities) explainProblem(p iamsync.Problem) error {
 	err := p.Err
-	if members, ok := errors.AsType[*reconcile.MembersError](err); ok {
+	if members, ok := errors.AsType[*iamsync.MembersError](err); ok {
 		err = fmt.Errorf("%w: declare the groups of %s without it", err, ui.Some(members.Members))
-	} else if errors.Is(err, reconcile.ErrNoSecret) {
+	} else if errors.Is(err, iamsync.ErrNoSecret) {
 		err = errors.New("creating or changing it needs secret-file or secret-env")
-	} else if reconcile.CodeOf(err) == "MalformedPolicyDocument" {
+	} else if iamsync.CodeOf(err) == "MalformedPolicyDocument" {
 		err = fmt.Errorf("%w (%s)", err, minioFormsAdvice)
 	}
 	err = fmt.Errorf("%s: %w", Change{Item: itemOf(p.Subject), Key: p.Field}.subject(), err)
@@ -254,7 +254,7 @@ func (ids identities) explainProblem(p reconcile.Problem) error {
 const minioFormsAdvice = `MinIO's element ID, and its admin: statements without a resource, need answers = "minio" in gateway.toml; or leave them out`
 
 // describe returns a change in the terms of the file.
-func (ids identities) describe(c reconcile.Change) Change {
+func (ids identities) describe(c iamsync.Change) Change {
 	change := Change{Action: c.Action, Item: itemOf(c.Subject), Key: c.Field}
 	if c.From != nil {
 		change.From = ids.show(c.Field, c.From)
@@ -268,11 +268,11 @@ func (ids identities) describe(c reconcile.Change) Change {
 func (ids identities) show(field string, v any) string {
 	switch v := v.(type) {
 	case []string:
-		if field == reconcile.FieldPolicies {
+		if field == iamsync.FieldPolicies {
 			return show(ids.policyNames(v))
 		}
 	case string:
-		if field == reconcile.FieldBoundary && v != "" {
+		if field == iamsync.FieldBoundary && v != "" {
 			return show(ids.policyNames([]string{v}))
 		}
 	case map[string]string:
@@ -298,7 +298,7 @@ func documentsOf(texts map[string]string) map[string]document {
 // policyNames returns how a file refers to policies: by name, unless one of the account hides a builtin one.
 func (ids identities) policyNames(policies []string) (names []string) {
 	for _, policy := range policies {
-		name := strings.TrimPrefix(policy, reconcile.BuiltinARN)
+		name := strings.TrimPrefix(policy, iamsync.BuiltinARN)
 		if ids.Policies[name] != nil || ids.account.Find(kindPolicy, name) != nil {
 			name = policy
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/pelletier/go-toml/v2/unstable"
 	"go.yaml.in/yaml/v3"
 
-	"ashlar/tools/internal/typo"
+	"ashlar/tools/internal/config/configerror"
 )
 
 var tomlStart = regexp.MustCompile(`\A(\s*#.*\n)*\s*(\[|[\w.-]+\s*=)`)
@@ -62,7 +62,7 @@ func yamlError(path string, lines []string, err error) error {
 	_, noLine := fmt.Sscanf(message, "line %d:", &line)
 	for n := max(line-1, 1); n <= min(line+1, len(lines)); n++ { // the parser's line is approximate
 		text := strings.TrimSuffix(lines[n-1], "\n")
-		switch strange := typo.StrangeCharacter(text); {
+		switch strange := configerror.StrangeCharacter(text); {
 		case tabIndent.MatchString(text):
 			return errorAt(n, "YAML does not allow a tab here: indent with spaces")
 		case strings.HasPrefix(text, "```"), strings.HasPrefix(strings.TrimSpace(text), "//"):
@@ -109,7 +109,7 @@ func parseTOML(text []byte, lines []string) (*yaml.Node, error) {
 	}
 	if bad, ok := errors.AsType[*unstable.ParserError](parser.Error()); ok {
 		line := t.line(uint32(cap(text) - cap(bad.Highlight)))
-		return nil, &lineError{line, typo.InTOML(strings.TrimSuffix(lines[line-1], "\n"), "the value", bad.Message)}
+		return nil, &lineError{line, configerror.InTOML(strings.TrimSuffix(lines[line-1], "\n"), "the value", bad.Message)}
 	}
 	return root, parser.Error()
 }

@@ -11,7 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/policy"
-	"ashlar/tools/internal/reconcile"
+	"ashlar/tools/internal/provision/iamsync"
 )
 
 // size is a number of bytes.
@@ -94,7 +94,7 @@ func (d document) tree() (tree any) {
 }
 
 // canonical is equal for documents that differ only in spacing and in the order of keys.
-func (d document) canonical() document { return document(reconcile.Canonical(string(d))) }
+func (d document) canonical() document { return document(iamsync.Canonical(string(d))) }
 
 // check makes the document canonical. It accepts MinIO's forms, which only some gateways do:
 // the plan asks the gateway.

@@ -13,7 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/store/row"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // noteLostArrivals calls such shards damaged, so that the objects are taken from the source of the split.

@@ -20,7 +20,7 @@ import (
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // base is the replica whose rows take the place of the checkpoint.

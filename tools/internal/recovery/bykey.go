@@ -11,7 +11,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/store/row"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // rowChange is a change in a journal, or a row of its checkpoint. A nil Value deletes the row.

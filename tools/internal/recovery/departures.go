@@ -11,7 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/store/row"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // slotEnd is a slot at the end of its journal.

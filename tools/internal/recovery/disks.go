@@ -15,7 +15,7 @@ import (
 	"ashlar/diskmgr"
 	"ashlar/placement/topology"
 	"ashlar/tools/inspect"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // Disk is a data disk with the journal's pieces on it.

@@ -14,7 +14,7 @@ import (
 
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/store/row"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // afterGap is what the changes between a gap and the next one do to the current row of a key.

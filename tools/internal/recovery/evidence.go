@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta/journal"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // Options say where the journal's changes are sorted. A nil FS is the operating system's.

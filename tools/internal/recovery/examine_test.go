@@ -14,7 +14,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta/journal"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 const identitiesHint = "Users, access keys and policies may be missing"

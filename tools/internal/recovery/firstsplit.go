@@ -16,7 +16,7 @@ import (
 	"ashlar"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store/row"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // showsSplit reports whether a row of any shard can only follow the beginning of a split, move or merge.

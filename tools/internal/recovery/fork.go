@@ -24,7 +24,7 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // fork is the point at which two histories of a shard have diverged. It is saved in WorkDir, because the

@@ -11,7 +11,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store/row"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 func TestDifferenceOfTwoHistories(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"ashlar/placement/topology"
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw/store/row"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // Tests call rows by short names. "n/" is a bucket, "n/x" an object in it, and "x" one in firstBucket.

@@ -15,7 +15,7 @@ import (
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // horizonOf returns how far each replica of a shard is, and each session on the disks.

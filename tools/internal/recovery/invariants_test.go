@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 func TestFindingsThatViolateAnInvariantNeedConsent(t *testing.T) {

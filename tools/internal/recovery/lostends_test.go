@@ -13,7 +13,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
 	"ashlar/s3gw/store/row"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // splitSlot is the one in which a move has put the only partition of the bucket "m", on shard 1.

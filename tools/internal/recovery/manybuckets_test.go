@@ -21,7 +21,7 @@ import (
 	"ashlar/internal/integrationtest"
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw/store"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 	"ashlar/tools/internal/rigs/manybuckets"
 )
 

@@ -21,7 +21,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/store/row"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // place is a slot on a shard.

@@ -22,7 +22,7 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // recordedCommit is what a transaction has changed in a shard. Step is the word of the script that caused it.

@@ -20,8 +20,8 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/store"
-	"ashlar/tools/internal/journalread"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // auditMax bounds the commit of an audit record.

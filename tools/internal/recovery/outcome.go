@@ -13,8 +13,8 @@ import (
 	"ashlar"
 	"ashlar/placement/health"
 	"ashlar/s3gw/store"
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // Outcome says how a recovery has ended. Scripts depend on the values.

@@ -27,7 +27,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 	secure "ashlar/placement/wire"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 const testShards = 4

@@ -16,7 +16,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/wire"
 	secure "ashlar/placement/wire"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // A server whose daemon cannot start yet offers the journal's pieces on its disks over HTTP.

@@ -18,7 +18,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/operate"
 )
 

@@ -11,7 +11,7 @@ import (
 	"ashlar"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // replicaIDGap is skipped before an added shard gets replicas: the ids that it had are not known.

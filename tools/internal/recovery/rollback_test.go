@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // The journals of all shards end in the first second of 1970.

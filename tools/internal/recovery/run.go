@@ -18,8 +18,8 @@ import (
 	"ashlar/placement/topology"
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw/keyring"
-	"ashlar/tools/internal/journalread"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // Run is one recovery.

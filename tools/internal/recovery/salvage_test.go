@@ -16,7 +16,7 @@ import (
 	"ashlar/ec"
 	"ashlar/segment"
 	"ashlar/segment/format"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // checkpointPieces encodes a checkpoint of one row in one stripe.

@@ -21,7 +21,7 @@ import (
 	"ashlar/daemon/meta/journal"
 	"ashlar/internal/parallel"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // electionMax is how long a shard that may still elect a leader is waited for.

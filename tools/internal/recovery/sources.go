@@ -14,7 +14,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // replica is a metadata replica that has state, and how far that is.

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"ashlar"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // withUnlisted sorts the replicas that the map does not name into sources, which it adds to the listed

@@ -5,7 +5,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 func TestOnlyItsOwnMissingDiskExcusesACopyOfTheWitness(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"ashlar/diskmgr"
-	"ashlar/tools/internal/drives"
+	"ashlar/tools/internal/disks/drives"
 )
 
 // diskDirectories returns the directories that this run gives to the daemon.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"ashlar/diskmgr"
-	"ashlar/tools/internal/drives"
+	"ashlar/tools/internal/disks/drives"
 )
 
 func TestPermissionsChangeOnlyAfterAsking(t *testing.T) {

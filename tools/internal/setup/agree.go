@@ -23,7 +23,7 @@ import (
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/textfile"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 const (

@@ -23,9 +23,9 @@ import (
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/textfile"
-	"ashlar/tools/internal/drives"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/disks/drives"
 	"ashlar/tools/internal/recovery"
-	"ashlar/tools/internal/ui"
 	"ashlar/tools/settings"
 )
 

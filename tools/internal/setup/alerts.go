@@ -9,8 +9,8 @@ import (
 	"ashlar"
 	"ashlar/placement/alert"
 	"ashlar/placement/client"
-	"ashlar/tools/internal/alerts"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/cluster/alerts"
 )
 
 // checkAlerts rejects incomplete settings for a new cluster before anything is changed.

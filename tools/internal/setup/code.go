@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"ashlar"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // shape is a cluster of servers that have the same number of disks.

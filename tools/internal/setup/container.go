@@ -29,9 +29,9 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 	"ashlar/s3gw"
-	"ashlar/tools/internal/fileaccess"
-	"ashlar/tools/internal/minioserver"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/config/fileaccess"
+	"ashlar/tools/internal/minioimage/minioserver"
 	"ashlar/tools/signed"
 )
 

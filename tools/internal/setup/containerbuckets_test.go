@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ashlar/tools/internal/minioserver"
+	"ashlar/tools/internal/minioimage/minioserver"
 	"ashlar/tools/signed"
 )
 

@@ -18,7 +18,7 @@ import (
 	"ashlar/placement/pki"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // A container in a cluster issues its own certificates, from the CA of the shared secret. With an

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // disksInUse is a digest of the disks that have a position in a placement group, or "" if none has.

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"ashlar/diskmgr"
-	"ashlar/tools/internal/minioserver"
+	"ashlar/tools/internal/minioimage/minioserver"
 )
 
 const bitnamiDir = "/bitnami/minio/data"

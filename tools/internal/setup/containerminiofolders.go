@@ -14,7 +14,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/s3"
-	"ashlar/tools/internal/minioserver"
+	"ashlar/tools/internal/minioimage/minioserver"
 )
 
 // folderPoll finds the folders that inotify does not report, as on a volume that another machine shares.

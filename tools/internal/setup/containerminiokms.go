@@ -8,7 +8,7 @@ import (
 
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/textfile"
-	"ashlar/tools/internal/keyfile"
+	"ashlar/tools/internal/encryption/keyfile"
 )
 
 // followKMSKey adds the key of MINIO_KMS_SECRET_KEY to the keyring. It never changes or removes a

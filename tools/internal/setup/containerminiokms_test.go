@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"ashlar/s3gw/keyring"
-	"ashlar/tools/internal/minioserver"
+	"ashlar/tools/internal/minioimage/minioserver"
 )
 
 func TestKMSVariableOnlyAddsKeys(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"ashlar/internal/lateaddr"
 	"ashlar/placement/client"
 	"ashlar/placement/wire"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/replication"
-	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/provision"
 	"ashlar/tools/signed"
 )

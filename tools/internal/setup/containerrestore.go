@@ -9,7 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta/backup"
-	"ashlar/tools/internal/backupfile"
+	"ashlar/tools/internal/recovery/backupfile"
 )
 
 // restoreState is the part of a container's record that an unfinished restore has.

@@ -16,9 +16,9 @@ import (
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
-	"ashlar/tools/internal/minioserver"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/minioimage/minioserver"
 	"ashlar/tools/internal/recovery"
-	"ashlar/tools/internal/ui"
 )
 
 const (

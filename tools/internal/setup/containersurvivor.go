@@ -15,7 +15,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/client"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr"
-	"ashlar/tools/internal/drives"
+	"ashlar/tools/internal/disks/drives"
 )
 
 // devices adds the directories, LUKS and multipath devices that the patterns name to the machine's devices.

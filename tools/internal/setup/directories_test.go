@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"ashlar"
-	"ashlar/tools/internal/drives"
+	"ashlar/tools/internal/disks/drives"
 )
 
 func TestRecoverFromADirectory(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/label"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/drives"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/disks/drives"
 )
 
 // disk is one that the operator agreed to. Paths may change with a reboot; the rest does not.

@@ -15,7 +15,7 @@ import (
 	"ashlar/placement/alert"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/textfile"
-	"ashlar/tools/internal/minioserver"
+	"ashlar/tools/internal/minioimage/minioserver"
 	"ashlar/tools/internal/provision"
 )
 

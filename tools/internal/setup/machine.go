@@ -16,7 +16,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr"
-	"ashlar/tools/internal/fileaccess"
+	"ashlar/tools/internal/config/fileaccess"
 )
 
 // Machine is what setup needs of a server.

@@ -18,8 +18,8 @@ import (
 	"ashlar/placement/wire"
 	"ashlar/s3gw"
 	"ashlar/s3gw/keyring"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/recovery"
-	"ashlar/tools/internal/ui"
 	"ashlar/tools/settings"
 )
 

@@ -23,7 +23,7 @@ import (
 	"ashlar"
 	"ashlar/placement/alert"
 	"ashlar/placement/health"
-	"ashlar/tools/internal/drives"
+	"ashlar/tools/internal/disks/drives"
 	"ashlar/tools/internal/recovery"
 )
 

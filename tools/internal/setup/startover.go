@@ -16,7 +16,7 @@ import (
 	"ashlar/diskmgr/label"
 	"ashlar/placement/client"
 	"ashlar/placement/health"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/settings"
 )
 

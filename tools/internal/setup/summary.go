@@ -12,8 +12,8 @@ import (
 	"ashlar/placement/health"
 	"ashlar/s3gw"
 	"ashlar/s3gw/textfile"
-	"ashlar/tools/internal/alerts"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/cluster/alerts"
 	"ashlar/tools/settings"
 )
 

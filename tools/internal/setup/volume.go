@@ -15,7 +15,7 @@ import (
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/placement"
-	"ashlar/tools/internal/drives"
+	"ashlar/tools/internal/disks/drives"
 )
 
 // Places in a container. The image links /etc/ashlar and /var/lib/ashlar to the volume, so that

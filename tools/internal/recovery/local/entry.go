@@ -16,8 +16,8 @@ import (
 	"ashlar/internal/moments"
 	"ashlar/placement"
 	"ashlar/placement/health"
-	"ashlar/tools/internal/connect"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/connect"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/setup"
 )

@@ -21,7 +21,7 @@ import (
 	"ashlar/s3gw"
 	"ashlar/s3gw/keyring"
 	"ashlar/tools/dev"
-	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/settings"
 )

@@ -12,7 +12,7 @@ import (
 	"ashlar/placement"
 	placeclient "ashlar/placement/client"
 	"ashlar/placement/wire"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/settings"
 )

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/tools/internal/ui"
+	"ashlar/tools/internal/cli/ui"
 )
 
 const (

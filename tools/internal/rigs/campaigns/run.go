@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/rigs/testrun"
-	"ashlar/tools/internal/ui"
 )
 
 const (

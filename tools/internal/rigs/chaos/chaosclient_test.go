@@ -18,7 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"ashlar/tools/internal/devparams"
+	"ashlar/tools/internal/config/devparams"
 	"ashlar/tools/internal/rigs/clustertest"
 )
 

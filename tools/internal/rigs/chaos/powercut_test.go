@@ -18,7 +18,7 @@ import (
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/faultdisk"
-	"ashlar/tools/internal/devparams"
+	"ashlar/tools/internal/config/devparams"
 	"ashlar/tools/internal/rigs/clustertest"
 )
 

@@ -24,7 +24,7 @@ import (
 
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/internal/devparams"
+	"ashlar/tools/internal/config/devparams"
 )
 
 // BucketName is the one bucket of most tests.

@@ -22,7 +22,7 @@ import (
 	"ashlar"
 	"ashlar/s3gw/audit"
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/internal/auditing"
+	"ashlar/tools/internal/gateway/auditing"
 	"ashlar/tools/internal/rigs/clustertest"
 )
 

@@ -21,7 +21,7 @@ import (
 	"ashlar"
 	"ashlar/internal/race"
 	"ashlar/internal/race/racetest"
-	"ashlar/tools/internal/devparams"
+	"ashlar/tools/internal/config/devparams"
 	"ashlar/tools/internal/rigs/clustertest"
 )
 

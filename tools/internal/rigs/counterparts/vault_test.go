@@ -23,7 +23,7 @@ import (
 	"ashlar/s3gw/transit"
 	"ashlar/s3gw/trust"
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/internal/connect"
+	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/operate"
 )
 

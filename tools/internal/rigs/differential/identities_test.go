@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"ashlar/segment/segmenttest"
-	"ashlar/tools/internal/importplan"
-	"ashlar/tools/internal/minioiam"
+	"ashlar/tools/internal/importer/importplan"
+	"ashlar/tools/internal/importer/minioiam"
 )
 
 type object = map[string]any

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"ashlar/tools/identity"
-	"ashlar/tools/internal/importplan"
-	"ashlar/tools/internal/minioiam"
+	"ashlar/tools/internal/importer/importplan"
+	"ashlar/tools/internal/importer/minioiam"
 )
 
 // stopOf returns the guard that stops a run.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"ashlar/tools/internal/exit"
-	"ashlar/tools/internal/imagetools"
-	"ashlar/tools/internal/miniomc"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/minioimage/miniomc"
+	"ashlar/tools/internal/minioimage/unixtools"
 )
 
 // mcUser has a home directory, and the alias env for a site.
@@ -21,7 +21,7 @@ type mcUser struct {
 	dir string
 }
 
-type mcCall = imagetools.Call
+type mcCall = unixtools.Call
 
 type mcResult struct {
 	code        int

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ashlar/tools/internal/minioiam"
+	"ashlar/tools/internal/importer/minioiam"
 )
 
 // rulesSite fills a store, and returns identities for it. Each user has the policy of its name.

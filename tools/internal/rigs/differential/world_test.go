@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"ashlar/tools/internal/importer"
-	"ashlar/tools/internal/minioiam"
+	"ashlar/tools/internal/importer/minioiam"
 )
 
 // world is one seed's source and destination.

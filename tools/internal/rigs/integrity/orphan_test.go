@@ -25,7 +25,7 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/internal/devparams"
+	"ashlar/tools/internal/config/devparams"
 	"ashlar/tools/internal/rigs/clustertest"
 	"ashlar/tools/operate"
 )

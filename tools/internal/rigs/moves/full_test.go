@@ -16,7 +16,7 @@ import (
 
 	"ashlar/placement/health"
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/internal/devparams"
+	"ashlar/tools/internal/config/devparams"
 	"ashlar/tools/internal/rigs/clustertest"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/devparams"
+	"ashlar/tools/internal/config/devparams"
 	"ashlar/tools/internal/rigs/clustertest"
 )
 

@@ -93,7 +93,7 @@ func TestListsAndSeeds(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]bool{
-		"errors.go": true, "s3gw/internal/pair": true, "tools/internal/importer": true,
+		"errors.go": true, "s3gw/internal/standby/sitesync": true, "tools/internal/importer": true,
 		"bench": false, "tools/internal/rigs": false, "placement/wire/placement.pb.go": false,
 	} {
 		if got := slices.ContainsFunc(all, func(m mutation) bool { return within(m.file, name) }); got != want {

@@ -18,7 +18,7 @@ import (
 
 	"ashlar/s3gw/audit"
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/internal/auditing"
+	"ashlar/tools/internal/gateway/auditing"
 	"ashlar/tools/internal/rigs/clustertest"
 	"ashlar/tools/signed"
 )

@@ -11,7 +11,7 @@ import (
 	"ashlar/daemon/client"
 	"ashlar/daemon/wire"
 	"ashlar/tools/dev"
-	"ashlar/tools/internal/devparams"
+	"ashlar/tools/internal/config/devparams"
 	"ashlar/tools/internal/rigs/clustertest"
 )
 

@@ -21,7 +21,7 @@ import (
 	"ashlar/internal/seedtest"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
-	"ashlar/tools/internal/devparams"
+	"ashlar/tools/internal/config/devparams"
 	"ashlar/tools/internal/rigs/clustertest"
 	"ashlar/tools/operate"
 )

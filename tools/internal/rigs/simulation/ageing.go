@@ -23,7 +23,7 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
 	"ashlar/segment"
-	"ashlar/tools/internal/drives"
+	"ashlar/tools/internal/disks/drives"
 	"ashlar/tools/internal/rigs/ageing"
 )
 

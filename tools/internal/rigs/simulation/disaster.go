@@ -15,8 +15,8 @@ import (
 
 	"ashlar/daemon/client"
 	"ashlar/daemon/meta/backup"
-	"ashlar/tools/internal/backupfile"
 	"ashlar/tools/internal/recovery"
+	"ashlar/tools/internal/recovery/backupfile"
 )
 
 // Backups, restores and `ashlar recover`, while clients send requests. The model forgets only what

@@ -195,7 +195,7 @@
 //
 // # A pair of sites
 //
-// Both sites run the real service of s3gw/internal/pair, for 20 seconds after each event. The cluster begins
+// Both sites run the real service of s3gw/internal/standby/sitesync, for 20 seconds after each event. The cluster begins
 // as the standby in two thirds of the seeds. Clients write to mirrored buckets at the primary, and create and
 // delete one. Their partitions split, responses between the sites are lost, some content is staged, and the
 // operator switches over and runs "ashlar site verify --repair". That must bring back every lost version that the

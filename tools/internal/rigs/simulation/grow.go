@@ -8,7 +8,7 @@ import (
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/label"
 	"ashlar/placement/topology"
-	"ashlar/tools/internal/drives"
+	"ashlar/tools/internal/disks/drives"
 	"ashlar/tools/internal/rigs/ageing"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
-	"ashlar/tools/internal/journalread"
 	"ashlar/tools/internal/recovery"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 // journal returns what a recovery would find on the disks that exist, but for some.

@@ -23,7 +23,7 @@ import (
 	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/segment"
-	"ashlar/tools/internal/journalread"
+	"ashlar/tools/internal/recovery/journalread"
 )
 
 var (

@@ -18,7 +18,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/store"
-	"ashlar/tools/internal/rewrap"
+	"ashlar/tools/internal/encryption/rewrap"
 )
 
 // Encryption with the real keyring, and its rotation as docs/tasks/keys.md describes it.

@@ -8,10 +8,10 @@ import (
 	"ashlar/daemon"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/placement/health"
-	"ashlar/tools/internal/drives"
-	"ashlar/tools/internal/exit"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/disks/drives"
 	"ashlar/tools/internal/rigs/ageing"
-	"ashlar/tools/internal/ui"
 )
 
 // Release implements ageing.Releaser.

@@ -1,0 +1,66 @@
+package catalog
+
+import (
+	"sync"
+	"time"
+
+	"ashlar/s3gw/internal/metadata/dircache"
+	"ashlar/s3gw/store/row"
+)
+
+// BucketCache remembers records of buckets by name.
+type BucketCache struct {
+	mu      sync.Mutex
+	entries map[string]cached // guarded by mu
+	drops   uint64            // guarded by mu
+	// Unchanged has the records beyond CacheFor.
+	Unchanged dircache.Cache[*Bucket]
+}
+
+type cached struct {
+	b     *Bucket
+	until time.Time
+}
+
+func (c *BucketCache) get(name string, now time.Time) *Bucket {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e, ok := c.entries[name]; ok && now.Before(e.until) {
+		return e.b
+	}
+	return nil
+}
+
+// since is to be asked before a record is read, for put.
+func (c *BucketCache) since() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.drops
+}
+
+// put remembers a record that was read after since, unless one was dropped
+// meanwhile: it may be the one that was read.
+func (c *BucketCache) put(name string, b *Bucket, now time.Time, since uint64, from dircache.Sources) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.drops != since {
+		return
+	}
+	if c.entries == nil || len(c.entries) >= CacheMax {
+		c.entries = map[string]cached{}
+	}
+	c.entries[name] = cached{b: b, until: now.Add(CacheFor)}
+	from.Add(row.BucketKey(name), b.rowBytes)
+	c.Unchanged.Put(name, b, from)
+}
+
+func (c *BucketCache) drop(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.entries, name)
+	c.Unchanged.Delete(name)
+	c.drops++
+}
+
+// Forget drops a record from the cache, so that the next lookup reads it.
+func (c *Catalog) Forget(name string) { c.Cache.drop(name) }

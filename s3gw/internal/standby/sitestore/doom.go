@@ -1,0 +1,237 @@
+package sitestore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/metadata/keytxn"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/metadata/rowconv"
+	"ashlar/s3gw/internal/metadata/storeerr"
+	"ashlar/s3gw/internal/replication/replicastore"
+	"ashlar/s3gw/internal/standby/writegate"
+	"ashlar/s3gw/replication"
+	"ashlar/s3gw/store/row"
+)
+
+// Doom notes at a standby that the primary deleted a version at a time. The version stays until
+// Purge. A delete marker has no content, and goes at once. Errors: ErrNoSuchBucket.
+func (m *Mirror) Doom(ctx context.Context, session uint64, o writegate.Object, at time.Time) error {
+	m = m.with(metadb.Options{Removal: true}) // nothing else frees a full standby
+	return m.change(ctx, writegate.Pass{Writer: writegate.Primary, Session: session}, o, func(ch *keytxn.Change) error {
+		found, err := subject(ctx, ch, o.Version)
+		if err != nil {
+			return err
+		}
+		ch.Puts = append(ch.Puts, o.Tombstone(ch.At)) // a primary that is restored may have it again
+		switch {
+		case found.Row == nil:
+			return nil
+		case found.Row.DeleteMarker:
+			_, err := ch.DeleteVersion(ctx, rowconv.VersionOf(found.Row))
+			return err
+		case doomed(found.Row):
+			return storeerr.ErrIdle
+		}
+		next := proto.CloneOf(found.Row)
+		doom(ch, next, at)
+		return replace(ch, found, next)
+	})
+}
+
+// doom marks a row as deleted at a time, and adds the task for Purge. The caller stores the row.
+func doom(ch *keytxn.Change, m *row.Object, at time.Time) {
+	if m.Replication == nil {
+		m.Replication = &row.Replication{}
+	}
+	m.Replication.DoomedNs = at.UnixNano()
+	named := ch.Bucket.ObjectOf(ch.Key, m)
+	ch.Puts = append(ch.Puts, named.Removal(at, ch.At), named.Tombstone(ch.At))
+}
+
+// Doomed is a version with content that waits for Purge.
+type Doomed struct {
+	// Deletion lacks Until.
+	replication.Deletion
+	// Overwritten says that its bucket has no versioning, and that a later write to the key has arrived.
+	Overwritten bool
+
+	object writegate.Object
+	// second says that it cannot stay in a bucket without versioning.
+	second bool
+}
+
+// Doomed returns the version of a task, or nil if Purge would destroy no content. Errors: ErrNoSuchBucket.
+func (m *Mirror) Doomed(ctx context.Context, task writegate.Entry) (d *Doomed, err error) {
+	err = m.change(ctx, writegate.Pass{}, task.Object, func(ch *keytxn.Change) error {
+		found, err := versionOrNone(ctx, ch, task.Object.Version)
+		if err != nil {
+			return err
+		}
+		v := found.Row
+		if v.GetReplication().GetDoomedNs() != task.At.UnixNano() || v.DeleteMarker {
+			return storeerr.ErrIdle
+		}
+		d = &Doomed{object: task.Object, second: !v.NullVersion && !canBeOnly(ch, v)}
+		d.Deletion = replication.Deletion{Bucket: ch.BucketName, Key: ch.Key, Version: rowconv.VersionOf(v),
+			Modified: rowconv.FromNS(v.ModifiedNs), ETag: found.ETag(), Bytes: v.Bytes, Deleted: task.At}
+		d.Overwritten = ch.Versioning == row.Bucket_NEVER && v != ch.Current.Row && ch.Current.Row.NullVersion
+		return storeerr.ErrIdle
+	})
+	return d, err
+}
+
+// canBeOnly reports whether a version with an id can be its key's object in a bucket without versioning.
+func canBeOnly(ch *keytxn.Change, m *row.Object) bool {
+	return m == ch.Current.Row && len(m.NullAt) == 0
+}
+
+// Unreadable reads a version's content as it is stored, and reports whether the disks fail to deliver it.
+// Errors: ErrNoSuchBucket.
+func (m *Mirror) Unreadable(ctx context.Context, o writegate.Object) (bool, error) {
+	var found keytxn.Version
+	err := m.change(ctx, writegate.Pass{}, o, func(ch *keytxn.Change) (err error) {
+		if found, err = subject(ctx, ch, o.Version); err != nil {
+			return err
+		}
+		return storeerr.ErrIdle
+	})
+	if err != nil {
+		return false, err
+	}
+	var size uint64
+	for _, x := range found.Extents {
+		size += x.Bytes
+	}
+	if size == 0 {
+		return false, nil
+	}
+	r, err := m.s.Data.Read(ctx, o.BucketID, o.Key, found.Extents, 0, size)
+	if err == nil {
+		defer r.Close()
+		_, err = io.Copy(io.Discard, r)
+	}
+	if ctx.Err() == nil && (ashlar.Is(err, ashlar.Unavailable) || ashlar.Is(err, ashlar.Corrupt) || errors.Is(err, io.ErrUnexpectedEOF)) {
+		return true, nil
+	}
+	return false, err
+}
+
+// PrepareToKeep changes the bucket of a version that Purge will not remove. One without versioning
+// becomes Suspended, if the key has another version. With stopRules, the lifecycle rules that could
+// expire the version are disabled, and a conflict says so: they may be what has deleted it.
+func (m *Mirror) PrepareToKeep(ctx context.Context, session uint64, d *Doomed, stopRules bool) error {
+	threatens := func(r *row.LifecycleRule) bool {
+		return stopRules && r.Enabled && expires(r) && strings.HasPrefix(d.Key, r.Prefix)
+	}
+	pass := writegate.Pass{Writer: writegate.Primary, Session: session}
+	err := m.s.Catalog.ChangeAs(ctx, pass, d.Bucket, func(b *catalog.Bucket, rec *row.Bucket, txn *meta.Txn) error {
+		suspends, stops := d.second && rec.Versioning == row.Bucket_NEVER, slices.ContainsFunc(rec.Lifecycle.GetRules(), threatens)
+		if b.ID != d.object.BucketID || !suspends && !stops {
+			return storeerr.ErrIdle
+		}
+		// With this entry, a former primary gets the change instead of undoing it.
+		txn.Puts = append(txn.Puts, writegate.Subject{Row: row.BucketKey(b.Name)}.Changed(m.s.DB.Now()))
+		if suspends {
+			rec.Versioning = row.Bucket_SUSPENDED
+			if err := m.s.Catalog.MarkVersioning(ctx, b, rec.Versioning); err != nil {
+				return err
+			}
+		}
+		if stops {
+			return m.disableRules(ctx, b, rec, txn, threatens)
+		}
+		return nil
+	})
+	if err == storeerr.ErrIdle || err == storeerr.ErrNoSuchBucket {
+		return nil
+	}
+	return err
+}
+
+func expires(r *row.LifecycleRule) bool {
+	current := r.Days != 0 || r.FarDays != 0 || r.DateNs != 0 || r.FarDate != nil
+	return current || r.NoncurrentDays != 0 || r.FarNoncurrentDays != 0 || r.NoncurrentKeep != 0
+}
+
+func (m *Mirror) disableRules(ctx context.Context, b *catalog.Bucket, rec *row.Bucket, txn *meta.Txn, chosen func(*row.LifecycleRule) bool) error {
+	var ids []string
+	for _, r := range rec.Lifecycle.Rules {
+		if chosen(r) {
+			r.Enabled, ids = false, append(ids, r.Id)
+		}
+	}
+	for _, pt := range b.Partitions() {
+		if err := m.s.Catalog.MarkLifecycle(ctx, b, pt, rec); err != nil {
+			return err
+		}
+	}
+	return replicastore.Report(txn, &replication.Conflict{
+		ID: replication.ConflictID(b.ID, ids), Kind: replication.ConflictBucket, Found: m.s.DB.Now(), Bucket: b.Name,
+		Detail: fmt.Sprintf("the lifecycle rules %q were disabled, because they could expire versions that were kept; enable them again if you want that", ids),
+	})
+}
+
+// Purge ends a task of Doom. With remove, the version is deleted; only a compliance retention
+// prevents that, with ErrLocked. Without, it stays, and a conflict says so. The copy of a deleted
+// bucket loses nothing.
+func (m *Mirror) Purge(ctx context.Context, session uint64, task writegate.Entry, remove bool) error {
+	o := task.Object
+	if name, err := catalog.Renamed(ctx, m.s.DB.Get, o.BucketID); err != nil {
+		return err
+	} else if name != "" {
+		o.Bucket = name
+	}
+	b, err := m.s.Catalog.LookupFresh(ctx, o.Bucket)
+	if err == storeerr.ErrNoSuchBucket || err == nil && b.ID != o.BucketID {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	err = m.s.Txns.Mutate(ctx, b, o.Key, func(ch *keytxn.Change) error {
+		ch.Pass = writegate.Pass{Writer: writegate.Primary, Session: session}
+		found, err := versionOrNone(ctx, ch, o.Version)
+		if err != nil {
+			return err
+		}
+		if found.Row.GetReplication().GetDoomedNs() != task.At.UnixNano() {
+			return storeerr.ErrIdle
+		}
+		if remove && !b.Local() || found.Row.DeleteMarker { // version 5 delays markers too
+			ch.Bypass, ch.HoldLifted = true, true
+			_, err := ch.DeleteVersion(ctx, rowconv.VersionOf(found.Row))
+			return err
+		}
+		next := proto.CloneOf(found.Row)
+		next.Replication.DoomedNs = 0
+		if ch.Versioning == row.Bucket_NEVER && canBeOnly(ch, found.Row) {
+			next.NullVersion = true
+		}
+		if !b.Local() {
+			if err := reportDeletion(ch, next); err != nil {
+				return err
+			}
+		}
+		return replace(ch, found, next)
+	})
+	if err == storeerr.ErrIdle {
+		return nil
+	}
+	return err
+}
+
+func reportDeletion(ch *keytxn.Change, m *row.Object) error {
+	c := replicastore.NewConflict(ch, replication.ConflictDeletion, m.Version)
+	c.Current, c.Detail = replicastore.ConflictVersion(m, false), "the former primary deleted or overwrote this version; it was kept"
+	return replicastore.Report(&ch.Txn, c)
+}

@@ -1,0 +1,74 @@
+package sitesync
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/standby/sitestore"
+	"ashlar/s3gw/internal/standby/writegate"
+	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
+)
+
+// The primary's gateways have the site secret, so a standby must not rely on what their requests state.
+func TestStandbyChecksWhatThePrimaryStates(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		ctx, from, to := t.Context(), east.any(), west.any()
+		w.must(east.createBucket("bucket", ""))
+		o := writegate.Object{Bucket: "bucket", BucketID: east.put("bucket", "k", "good").Bucket, Key: "k"}
+		w.pair(time.Hour)
+		w.cut.Store(true)
+		st, err := to.current(ctx)
+		w.must(err)
+
+		// A repair of content that is intact.
+		v, err := from.objects.Export(ctx, o)
+		w.must(err)
+		w.must(to.objects.Stage(ctx, v, 0, strings.NewReader("junk")))
+		_, err = to.replaceContent(ctx, st, v, -1)
+		w.must(err)
+		west.keeps("bucket", "k", "good")
+
+		// A repair while a failed read is no proof of a loss.
+		hosts := []topology.Host{{ID: 1}, {ID: 2, State: topology.HostDown}, {ID: 3, State: topology.HostOut}, {ID: 4, State: topology.HostOut, Lost: true}}
+		repairWith := func(disks ...topology.Disk) error {
+			west.changeMap(func(m *topology.Map) { m.Hosts, m.Disks = hosts, disks })
+			_, err := to.replaceContent(ctx, st, v, 0)
+			return err
+		}
+		for _, disk := range []topology.Disk{{Host: 1, State: topology.DiskFailed}, {Host: 1, State: topology.DiskOut}, {Host: 2}, {Host: 3}} {
+			wantError(t, repairWith(disk), "is offline")
+		}
+		w.must(repairWith(topology.Disk{Host: 1}, topology.Disk{Host: 4}, topology.Disk{Name: "replaced"}))
+		west.changeMap(func(m *topology.Map) { m.Hosts, m.Disks = nil, nil })
+
+		// An overwrite with the same ETag and other content.
+		east.put("bucket", "k", "good")
+		v, err = from.objects.Export(ctx, o)
+		w.must(err)
+		_, err = to.receiver(st, st.Step).Put(ctx, st.Step, v, strings.NewReader("junk"))
+		w.must(err)
+		west.keeps("bucket", "k", "good", "junk")
+
+		// A second name for the bucket, and a setting that would exempt it from the gates.
+		for name, settings := range map[string][]*row.Setting{"second": nil, "bucket": {{Name: store.SettingKept, Value: []byte("x")}}} {
+			record, err := proto.Marshal(&row.Bucket{Format: row.Format, Id: o.BucketID[:], Settings: settings})
+			w.must(err)
+			if to.objects.PutBucket(ctx, st.Step, &sitestore.BucketState{Name: name, Record: record}) == nil {
+				t.Errorf("the record of %q was accepted", name)
+			}
+		}
+
+		// A handover that the standby's operator has not asked for.
+		other := standing{Pair: st.Pair, Role: standby, Term: st.Term.next(st.Site, time.Now()), Token: st.Token}
+		w.must(to.greet(ctx, &request{From: other}, &reply{}))
+		time.Sleep(3 * tickEvery)
+		if role := west.status().Role; role != standby {
+			t.Errorf("the standby has become %s", role)
+		}
+	})
+}

@@ -1,0 +1,180 @@
+package writegate
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store/row"
+)
+
+// Kind is the first byte of all keys of a pair of sites.
+const Kind = 'S'
+
+// The second byte of those keys.
+const (
+	SortLog       = 'q'
+	SortTombstone = 't'
+	SortRemoval   = 'r'
+	SortUpload    = 'u'
+	SortConflict  = 'c'
+	SortRenamed   = 'm'
+	SortLocal     = 'l'
+	SortState     = 's'
+)
+
+// Lane is a part of the log. The lanes are sent side by side, so that a revocation waits for no object.
+type Lane byte
+
+// The lanes.
+const (
+	Identities Lane = 'i'
+	Buckets    Lane = 'b'
+	Objects    Lane = 'o'
+)
+
+// Key returns a key of a sort, or the prefix of several.
+func Key(sort byte, rest ...byte) []byte { return append([]byte{Kind, sort}, rest...) }
+
+// Object names a version of an object.
+type Object struct {
+	Bucket   string
+	BucketID ashlar.BucketID
+	Key      string
+	// Version is zero where it stands for whichever version is the null version.
+	Version row.VersionID
+}
+
+func (o Object) String() string { return fmt.Sprintf("bucket %s, key %q", o.Bucket, o.Key) }
+
+func (o Object) appendTo(key []byte) []byte {
+	return slices.Concat(key, o.BucketID[:], []byte(o.Key), []byte{0}, o.Version[:])
+}
+
+// Subject is what has one state at each site: a row of shard 0, or a version.
+type Subject struct {
+	Row    []byte `json:",omitempty"`
+	Object Object `json:",omitzero"`
+}
+
+// Lane returns the subject's lane.
+func (s Subject) Lane() Lane {
+	switch {
+	case len(s.Row) == 0:
+		return Objects
+	case s.Row[0] == row.KindBucket:
+		return Buckets
+	}
+	return Identities
+}
+
+// LogKey is the key of the subject's entry in the log. However often it changes, it has one in a shard.
+func (s Subject) LogKey() []byte {
+	key := Key(SortLog, byte(s.Lane()))
+	if s.Lane() == Objects {
+		return s.Object.appendTo(key)
+	}
+	return append(key, s.Row...)
+}
+
+// Changed returns the entry which says that the subject has changed.
+func (s Subject) Changed(at time.Time) meta.Put {
+	return meta.Put{Key: s.LogKey(), Value: append(stamp(at), s.Object.Bucket...)}
+}
+
+// TombstoneKey is the key of a version's tombstone.
+func (o Object) TombstoneKey() []byte { return o.appendTo(Key(SortTombstone)) }
+
+// Tombstone returns the row which says that the version was dropped.
+func (o Object) Tombstone(at time.Time) meta.Put {
+	return meta.Put{Key: o.TombstoneKey(), Value: stamp(at)}
+}
+
+// Task returns a row of SortRemoval or SortUpload. They are in the order of their times.
+func (o Object) Task(sort byte, at time.Time) meta.Put {
+	return meta.Put{Key: o.appendTo(Until(sort, at)), Value: append(stamp(at), o.Bucket...)}
+}
+
+// Removal returns the task for a version that the primary has deleted. Its place in the order is
+// when the standby learned of that.
+func (o Object) Removal(deleted, arrived time.Time) meta.Put {
+	return meta.Put{Key: o.Task(SortRemoval, arrived).Key, Value: o.Task(SortRemoval, deleted).Value}
+}
+
+// Until returns the least key behind the tasks of a sort from before a time.
+func Until(sort byte, at time.Time) []byte { return Key(sort, stamp(at)...) }
+
+func stamp(at time.Time) []byte {
+	if at.Unix() < 0 {
+		at = time.Unix(0, 0)
+	}
+	return binary.BigEndian.AppendUint64(nil, uint64(at.UnixNano()))
+}
+
+// Entry is a row of the log, a tombstone or a task.
+type Entry struct {
+	Subject
+	At time.Time
+	// Stored is the row.
+	Stored meta.Row
+}
+
+// Queued returns a task's place in the order of its sort.
+func (e Entry) Queued() time.Time {
+	return time.Unix(0, int64(binary.BigEndian.Uint64(e.Stored.Key[2:]))).UTC()
+}
+
+// Parse reads an Entry. Errors: Corrupt.
+func Parse(r meta.Row) (Entry, error) {
+	const timeBytes, idBytes = 8, len(row.VersionID{})
+	corrupt := func() (Entry, error) {
+		return Entry{}, ashlar.E("site: row", fmt.Sprintf("key=%q", r.Key), ashlar.Corrupt, nil)
+	}
+	if len(r.Key) < 4 || len(r.Value) < timeBytes {
+		return corrupt()
+	}
+	e, rest := Entry{At: time.Unix(0, int64(binary.BigEndian.Uint64(r.Value))).UTC(), Stored: r}, r.Key[2:]
+	switch sort := r.Key[1]; {
+	case sort == SortLog && Lane(rest[0]) != Objects:
+		e.Row = rest[1:]
+		return e, nil
+	case sort == SortLog:
+		rest = rest[1:]
+	case sort != SortTombstone:
+		rest = rest[min(timeBytes, len(rest)):]
+	}
+	if len(rest) < 2*idBytes+1 {
+		return corrupt()
+	}
+	e.Object = Object{Bucket: string(r.Value[timeBytes:]), BucketID: ashlar.BucketID(rest[:idBytes]),
+		Key: string(rest[idBytes : len(rest)-idBytes-1]), Version: row.VersionID(rest[len(rest)-idBytes:])}
+	return e, nil
+}
+
+// Item is a subject in a comparison of two sites. Items are in the order of their positions.
+type Item struct {
+	Subject
+	Position []byte
+	// Digest is equal at both sites if they agree.
+	Digest []byte
+	// Modified is when a version was written.
+	Modified time.Time `json:",omitzero"`
+}
+
+// Merge says how a primary treats what a former one has of a row or version.
+type Merge struct {
+	// Term tells the conflicts of one separation from those of another.
+	Term int64
+	// Trusted says that the former primary has not gone back in time. Its state then counts where
+	// the primary has changed nothing since they last agreed.
+	Trusted bool
+	// Known is the time up to which the primary has heard of every bucket and version. One from
+	// before that it lacks was deleted.
+	Known time.Time
+	// Keeps says that the operator has chosen to keep what the former primary destroyed in the bucket.
+	// Only the primary sets it.
+	Keeps bool `json:"-"`
+}

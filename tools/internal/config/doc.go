@@ -1,0 +1,8 @@
+// Package config groups the packages that help to configure services.
+//
+//   - configerror explains a misspelt key or a syntax error.
+//   - fileaccess finds out why a service cannot read a file, and corrects it.
+//   - devparams has the fixed sizes and names of a dev cluster.
+//
+// Package tools/settings reads and checks the configuration files.
+package config

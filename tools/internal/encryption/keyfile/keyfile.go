@@ -1,0 +1,106 @@
+// Package keyfile changes the keyring file of this server.
+//
+// A change replaces the file atomically under a lock, and keeps its owner and mode. A key is removed
+// only if the cluster reports that this very key is unused. Package keyring defines the file's format,
+// and package rewrap finds what needs a key. The keyring commands call this package.
+package keyfile
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"ashlar"
+	"ashlar/s3gw/keyring"
+	"ashlar/s3gw/textfile"
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/config/fileaccess"
+	"ashlar/tools/internal/encryption/rewrap"
+	"ashlar/tools/operate"
+)
+
+// Edit replaces the file atomically, with the same owner and mode.
+func Edit(name string, change func([]byte) ([]byte, error)) error {
+	path, err := filepath.EvalSymlinks(name)
+	if err != nil {
+		return err
+	}
+	dir, err := fileaccess.Lock(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	defer fileaccess.Unlock(dir)
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	text, err := textfile.Read(path)
+	if err == nil {
+		text, err = change(text)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	left, _ := filepath.Glob(filepath.Join(dir.Name(), ".new-"+filepath.Base(path)+"-*"))
+	for _, name := range left { // of a crash, with keys that may have been removed since
+		os.Remove(name)
+	}
+	return ashlar.ReplaceFile(path, info.Mode().Perm(), func(f *os.File) error {
+		owner := info.Sys().(*syscall.Stat_t)
+		_, err := f.Write(text)
+		return errors.Join(err, f.Chown(int(owner.Uid), int(owner.Gid)))
+	})
+}
+
+// Remove removes a key from the file if survey finds it unused, and returns since when it is.
+// The file stays locked meanwhile.
+func Remove(path string, key keyring.Key, survey func() (*operate.KeyringReport, error)) (since time.Time, err error) {
+	err = Edit(path, func(text []byte) ([]byte, error) {
+		rest, err := withoutKey(text, key)
+		if err != nil {
+			return nil, exit.With(exit.Usage, err)
+		}
+		report, err := survey()
+		if err == nil {
+			since, err = unusedSince(report, text, key)
+		}
+		return rest, err
+	})
+	return since, err
+}
+
+func withoutKey(text []byte, key keyring.Key) ([]byte, error) {
+	var rest []byte
+	for line := range bytes.Lines(text) {
+		if f := strings.Fields(string(line)); len(f) != 3 || f[0] != key.Kind || f[1] != key.Name {
+			rest = append(rest, line...)
+		}
+	}
+	if len(rest) == len(text) {
+		return nil, fmt.Errorf("there is no %s key %q: `ashlar keyring status` lists the keys, and --kms selects those for SSE-KMS", key.Kind, key.Name)
+	}
+	_, err := keyring.Parse(rest)
+	return rest, err
+}
+
+// unusedSince makes sure that the report is about the key in the keyring's text, not one of the same name.
+func unusedSince(report *operate.KeyringReport, text []byte, key keyring.Key) (time.Time, error) {
+	i := slices.IndexFunc(report.Keys, func(u *rewrap.Usage) bool { return u.Kind == key.Kind && u.Name == key.Name })
+	if i >= 0 && !report.Keys[i].UnusedSince.IsZero() {
+		ring, err := keyring.Parse(text)
+		if key.Digest = report.Keys[i].Digest; err == nil && !slices.Contains(ring.Keys(), key) {
+			err = exit.With(exit.Rejected, fmt.Errorf("%s stays, because the cluster has another key of that name: "+
+				"check --keyring, --dir, --placement, --admin and ASHLAR_ADMIN", key))
+		}
+		return report.Keys[i].UnusedSince, err
+	}
+	why := cmp.Or(report.Rejected, report.Unsure, "`ashlar keyring status` shows what needs it, and `ashlar keyring rewrap` replaces an old key")
+	return time.Time{}, exit.Errorf(exit.Rejected, "%s is not known to be unused, so it stays: %s", key, why)
+}

@@ -1,0 +1,58 @@
+package keyfile
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"ashlar/s3gw/keyring"
+	"ashlar/tools/internal/encryption/rewrap"
+	"ashlar/tools/operate"
+)
+
+func TestKeyringRemove(t *testing.T) {
+	secret := " " + strings.Repeat("A", 43) + "=\n"
+	rest := "# sse-s3 old\nkms old" + secret + "default old\nsse-s3 older" + secret
+	text, old := []byte("sse-s3 old"+secret+rest), keyring.Key{Kind: keyring.KindS3, Name: "old"}
+	if got, err := withoutKey(text, old); err != nil || string(got) != rest {
+		t.Errorf("%q, %v", got, err)
+	}
+	for _, k := range []keyring.Key{{Kind: keyring.KindKMS, Name: "old"}, {Kind: keyring.KindKMS, Name: "older"}} {
+		if _, err := withoutKey(text, k); err == nil {
+			t.Errorf("%v is the default or missing, and was removed", k)
+		}
+	}
+	ring, err := keyring.Parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		usage  rewrap.Usage
+		unused bool
+	}{
+		{rewrap.Usage{Kind: old.Kind, Name: "old", UnusedSince: time.Now(), Digest: ring.Keys()[0].Digest}, true},
+		{rewrap.Usage{Kind: old.Kind, Name: "old", UnusedSince: time.Now(), Digest: "of another cluster"}, false},
+		{rewrap.Usage{Kind: keyring.KindKMS, Name: "old", UnusedSince: time.Now()}, false},
+		{rewrap.Usage{Kind: old.Kind, Name: "old", Versions: 1}, false},
+		{rewrap.Usage{Kind: old.Kind, Name: "old"}, false},
+	} {
+		if _, err := unusedSince(&operate.KeyringReport{Report: rewrap.Report{Keys: []*rewrap.Usage{&c.usage}}}, text, old); (err == nil) != c.unused {
+			t.Errorf("%+v: %v", c.usage, err)
+		}
+	}
+}
+
+func TestEditRemovesTheCopyThatACrashLeft(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"keyring", ".new-keyring-123", ".new-other-123"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte("keys"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	err := Edit(filepath.Join(dir, "keyring"), func([]byte) ([]byte, error) { return nil, nil })
+	if left, _ := filepath.Glob(filepath.Join(dir, ".new-*")); err != nil || len(left) != 1 || filepath.Base(left[0]) != ".new-other-123" {
+		t.Errorf("%v; left: %v", err, left)
+	}
+}

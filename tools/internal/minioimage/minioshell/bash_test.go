@@ -1,0 +1,75 @@
+package minioshell
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"ashlar/internal/integrationtest"
+	"ashlar/tools/internal/cli/exit"
+)
+
+// likeBash has a script in each line. $PORT serves HTTP, and nothing can listen at port 0.
+const likeBash = `set -Eeuo pipefail; set -m +o errtrace -- -v; echo "$1"; false | true; echo no
+set -e; for i in 1 2; do if :; then [ $i = 1 ] && echo $i; fi; done; echo on; if :; then : && false; fi; echo no
+for i in 1 2; do (exit 3) && break; done; echo $?; set -e; f() { if :; then false && :; fi; }; f || echo failed
+set -e; i=0; until (false) || [ $i = 2 ]; do i=$((i+1)); done; if ! x=$(false | grep x); then echo $i; fi
+set -e; for b in keep x; do if :; then [ $b = keep ] && continue; echo $b; fi; echo end; done
+for b in keep x; do [ $b != keep ] || continue && echo $b; done
+set -e; for a in 1 2; do for b in k x y z; do [ $b != k ] || { continue; echo no; } && echo $b && [ $b = y ] && break; done; echo $a; done
+for a in 1 2 3; do if :; then [ $a != 2 ] || break && false || echo $a; echo end; fi; done; echo $?
+for a in 1 2 3; do for b in x y; do case $a in 1) { :&& continue 2; echo no; }; echo no;; 2) break; echo no;; esac; echo $a$b; done; echo $a; done
+set -e; (false; echo tested) || :; { false && :; }; echo a | while read l; do exit 0; done; printf -- '%s\n' on
+echo readwrite b | grep -oE 'read|readwrite|\<b\>'; echo b | grep -F $'a\nb'; echo f >f; mv f none/ || cat none f
+read -r -d '' x <<<$' {\n "$(a)\\n" é\'\n}'; echo "$? [$x]"; IFS= read -rd '' x <<<' a '; echo "[$x]"; set -e; read -d '' x </dev/null; echo no
+printf 'a b\0c\0' | while read -rd '' x; do echo "[$x]"; done; { read -d , x; echo "$? $x"; cat; } <<<$'a\\,b\\\nc,d'
+f() { local x; printf -v x -- '%s=%03d\n' '$(a)' 1 b 2; echo "$x"; }; printf -v x '%s.'; f; echo "$x"; printf -v 'a;b' c
+(exit 3) & wait $!; echo $?; f() { echo "$1" & wait; }; f x
+sleep 99 & p=$!; kill -0 $p && kill -9 $p; wait $p || echo ended; kill -0 $p
+while :; do sleep 1; done >/dev/null 2>&1 & kill -s KILL $(jobs -p); wait; echo reached
+{ echo a & wait; echo b; } >f & wait; cat f
+set -e; trap 'echo left' 0 SIGTERM int HUP; exit 4
+trap 'echo no' EXIT; exec echo replaced
+umask $(umask) && umask; ulimit -Sc 0; ulimit -c
+</dev/tcp/127.0.0.1/$PORT && :>/dev/tcp/127.0.0.1/$PORT && (echo >/dev/tcp/127.0.0.1/0 || echo closed)
+exec 3<>/dev/tcp/127.0.0.1/$PORT && printf 'GET /ok HTTP/1.0\r\n\r\n' >&3 && head -1 <&3; exec 3>&-; echo >&3
+set -e; exec 3<>/dev/tcp/127.0.0.1/0; echo no
+exec 4>f; echo a >&4; echo b >&4; cat f; x=$(echo c >/dev/stdout); echo "[$x]"; echo d >&/dev/null
+timeout 0.01 sleep 99; echo $?; timeout -k 1 99s bash -c 'exit 5'; echo $?; timeout 0.01 tail -f /dev/null
+env A=1 sh -c 'echo $0 $1 $A' x y; export B=2; unset B; printenv B || echo 'echo piped' | sh
+curl -fsS 127.0.0.1:$PORT/ok; curl -sf 127.0.0.1:$PORT/no; echo $?; curl -so /dev/null -w '%{http_code}\n' 127.0.0.1:$PORT/no
+curl -sI --connect-timeout 99 --max-time 99 http://127.0.0.1:$PORT/ok | head -n1; curl -s 127.0.0.1:0
+printf 'a+b\nAB c\nab\n' >f; grep a+b f; grep -E 'a+b' f; grep -ic 'ab\|x' f; grep -vx ab f; grep -ow c f; grep -qF . f
+echo 'a/b a' | sed -e 's|a/\(b\)|<\1&$>|; s/a/\//g'; echo x >f; sed -i 's/x$/y/' f; sed -nE 's/(y)/\1\1/p' f
+echo ' a  b c' | awk '{print $NF}'; echo 'k: v' | awk -F': ' '/k/ { print $2 }'; echo a:b:c | cut -d: -f2-; echo abc | cut -c1,3
+echo 'a,b  c' | tr , '\n' | tr -s ' ' | tr '[:lower:]' A-Z; echo 'a-1 ' | tr -dc a-z0-9; echo ' a ' | tr -d '[:space:]'
+seq 2 2 8 | tail -n +2 | sort -r | tee f | wc -l; tail -1 f; head -c 1 f; echo ab | base64 | base64 -d; cat /dev/stdin <<<in
+mkdir -p a/b; touch a/b/c; cp -r a d; cp -r a/. d; mv d/b/c d/e; rm -rf a "" none; ls; ls d; rm -rf . || rm d || cp d/e d/e
+touch f; chmod 640 f; chmod u+x,g=w f; ls -l f | cut -c1-10; chown $(id -u):$(id -g) f; test -d $(mktemp -d tXXXX)
+basename /a/b.json .json; dirname /a/b/; date -u +%Z%%`
+
+func TestScriptsRunAsInBash(t *testing.T) {
+	integrationtest.Needs(t, "bash and curl")
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/ok" {
+			w.WriteHeader(http.StatusForbidden)
+		}
+		fmt.Fprintln(w, "body")
+	}))
+	defer server.Close()
+	port := "PORT=" + server.URL[strings.LastIndex(server.URL, ":")+1:]
+	for script := range strings.Lines(likeBash) {
+		bash := exec.Command("bash", "-c", script)
+		bash.Dir, bash.Env = t.TempDir(), []string{port, "PATH=" + os.Getenv("PATH")}
+		want, _ := bash.Output() // ProcessState has the exit code
+		var out strings.Builder
+		err := new(Programs).Run(t.Context(), Call{Args: []string{"bash", "-c", script}, Environ: []string{port, "PATH=/none"}, Dir: t.TempDir(), Out: &out})
+		if code := bash.ProcessState.ExitCode(); out.String() != string(want) || exit.Code(err) != code {
+			t.Errorf("%sprints %q with exit code %d; want %q and %d", script, &out, exit.Code(err), want, code)
+		}
+	}
+}

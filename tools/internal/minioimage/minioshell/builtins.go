@@ -1,0 +1,218 @@
+package minioshell
+
+// The built-in commands that the interpreter lacks, or has only in part.
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+	"mvdan.cc/sh/v3/interp"
+	"mvdan.cc/sh/v3/syntax"
+
+	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/minioimage/unixtools"
+)
+
+// redirectBuiltin renames those commands, so that the interpreter passes them to script.exec.
+func redirectBuiltin(_ context.Context, args []string) ([]string, error) {
+	switch args[0] {
+	case "exec", "fg", "jobs", "kill", "trap", "ulimit", "umask", "wait":
+		return append([]string{private + args[0]}, args[1:]...), nil
+	case "disown": // jobs get no SIGHUP anyway
+		return []string{":"}, nil
+	case "printf":
+		if len(args) > 1 && args[1] == "--" {
+			return append([]string{"printf"}, args[2:]...), nil
+		}
+		if len(args) > 1 && args[1] == "-v" {
+			return append([]string{private + "printf"}, args[2:]...), nil
+		}
+	case "read":
+		if _, ok := delimitedOptions(args[1:]); ok {
+			return append([]string{private + "read"}, args[1:]...), nil
+		}
+	case "set":
+		return append([]string{"set"}, withoutIgnoredOptions(args[1:])...), nil
+	}
+	return args, nil
+}
+
+// withoutIgnoredOptions removes -E and -m, which always apply, and -v, which only prints.
+func withoutIgnoredOptions(args []string) (kept []string) {
+	for len(args) > 0 && len(args[0]) > 1 && args[0] != "--" && strings.ContainsAny(args[0][:1], "-+") {
+		letters, hasName := strings.CutSuffix(strings.NewReplacer("E", "", "m", "", "v", "").Replace(args[0]), "o")
+		args = args[1:]
+		if len(letters) > 1 {
+			kept = append(kept, letters)
+		}
+		if hasName && len(args) > 0 {
+			if !slices.Contains([]string{"errtrace", "monitor", "verbose"}, args[0]) {
+				kept = append(kept, letters[:1]+"o", args[0])
+			}
+			args = args[1:]
+		}
+	}
+	return append(kept, args...)
+}
+
+func (s *script) builtin(ctx context.Context, name string, args []string) error {
+	in := interp.HandlerCtx(ctx)
+	switch name {
+	case "fork":
+		return s.fork(ctx)
+	case "job":
+		return s.runJob(ctx)
+	case "excuse":
+		if in.LastExitStatus == 0 || strings.Contains(strings.Join(args, ""), "e") {
+			return nil
+		}
+		return interp.ExitStatus(in.LastExitStatus)
+	case "open":
+		return status(ctx, s.setDescriptor(ctx, args[0], args[1], strings.Join(args[2:], " ")))
+	case "exec":
+		if len(args) > 0 { // the program replaces the shell and its traps
+			if err := trap(ctx, []string{"-", "EXIT", "TERM", "INT"}); err != nil {
+				return err
+			}
+		}
+		return in.Builtin(ctx, append([]string{"exec"}, args...))
+	case "fg":
+		if len(args) == 0 {
+			args = []string{variable(ctx, lastJob)}
+		}
+		return s.wait(ctx, args)
+	case "wait":
+		return s.wait(ctx, args)
+	case "jobs":
+		for _, j := range s.children(ctx) {
+			fmt.Fprintln(in.Stdout, j.id)
+		}
+		return nil
+	case "printf":
+		return status(ctx, printToVariable(ctx, args))
+	case "read":
+		if o, ok := delimitedOptions(args); ok {
+			return status(ctx, readDelimited(ctx, o))
+		}
+	case "kill":
+		return status(ctx, s.kill(ctx, args))
+	case "trap":
+		return status(ctx, trap(ctx, args))
+	case "ulimit":
+		return status(ctx, ulimit(in, args))
+	case "umask":
+		return status(ctx, umask(in, args))
+	}
+	return interp.ExitStatus(notFound)
+}
+
+func variable(ctx context.Context, name string) string {
+	return interp.HandlerCtx(ctx).Env.Get(name).String()
+}
+
+func setVariable(ctx context.Context, name, value string) error {
+	quoted, err := syntax.Quote(value, syntax.LangBash)
+	if err != nil {
+		return err
+	}
+	return interp.HandlerCtx(ctx).Builtin(context.WithoutCancel(ctx), []string{"eval", name + "=" + quoted})
+}
+
+// trap keeps the action for a signal in a variable, which script.afterSignal reads.
+func trap(ctx context.Context, args []string) error {
+	if len(args) > 0 && args[0] == "--" {
+		args = args[1:]
+	}
+	action := ""
+	if len(args) > 1 {
+		action, args = strings.TrimPrefix(args[0], "-"), args[1:]
+	}
+	action = strings.NewReplacer("$!", "${"+lastJob+"}", "${!}", "${"+lastJob+"}").Replace(action)
+	for _, name := range args {
+		if name = strings.ToUpper(name); name == "0" {
+			name = "EXIT"
+		}
+		signal, err := parseSignal(name)
+		if name == "EXIT" || name == "ERR" {
+			err = interp.HandlerCtx(ctx).Builtin(ctx, []string{"trap", "--", action, name})
+		} else if err == nil {
+			err = setVariable(ctx, private+strings.TrimPrefix(unix.SignalName(signal), "SIG"), action)
+		}
+		if err != nil {
+			return fmt.Errorf("trap: %w", err)
+		}
+	}
+	return nil
+}
+
+func umask(in interp.HandlerContext, args []string) error {
+	if len(args) == 0 {
+		mask := syscall.Umask(0o077) // reading sets it, and the server may create a file meanwhile
+		syscall.Umask(mask)
+		_, err := fmt.Fprintf(in.Stdout, "%04o\n", mask)
+		return err
+	}
+	mask, err := strconv.ParseUint(args[0], 8, 9)
+	if err != nil {
+		return fmt.Errorf("umask %s: want an octal number such as 027", args[0])
+	}
+	syscall.Umask(int(mask))
+	return nil
+}
+
+var limits = []struct {
+	option   string
+	resource int
+	unit     uint64
+}{{"n", unix.RLIMIT_NOFILE, 1}, {"u", unix.RLIMIT_NPROC, 1}, {"c", unix.RLIMIT_CORE, 1024}, {"l", unix.RLIMIT_MEMLOCK, 1024}, {"s", unix.RLIMIT_STACK, 1024}}
+
+func ulimit(in interp.HandlerContext, args []string) error {
+	usage := exit.Errorf(exit.Usage, "ulimit: want one of -n, -u, -c, -l and -s, with a number or unlimited. Set other limits on the container")
+	o, err := unixtools.Parse("S H n u c l s", args)
+	if err != nil || len(o.Operands) > 1 {
+		return usage
+	}
+	for _, l := range limits {
+		if !o.Has(l.option) {
+			continue
+		}
+		var limit syscall.Rlimit
+		if err := syscall.Getrlimit(l.resource, &limit); err != nil {
+			return err
+		}
+		if len(o.Operands) == 0 {
+			if o.Has("H") {
+				limit.Cur = limit.Max
+			}
+			text := "unlimited"
+			if limit.Cur != unix.RLIM_INFINITY {
+				text = fmt.Sprint(limit.Cur / l.unit)
+			}
+			_, err := fmt.Fprintln(in.Stdout, text)
+			return err
+		}
+		value, err := strconv.ParseUint(o.Operands[0], 10, 53)
+		value *= l.unit
+		if o.Operands[0] == "unlimited" {
+			value = unix.RLIM_INFINITY
+		} else if err != nil {
+			return usage
+		}
+		if o.Has("S") || !o.Has("H") {
+			limit.Cur = value
+		}
+		if o.Has("H") || !o.Has("S") {
+			limit.Max = value
+		}
+		if err := syscall.Setrlimit(l.resource, &limit); err != nil {
+			return fmt.Errorf("ulimit: %w", err)
+		}
+		return nil
+	}
+	return usage
+}

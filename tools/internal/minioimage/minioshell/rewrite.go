@@ -1,0 +1,123 @@
+package minioshell
+
+// The interpreter cannot stop a job, and has only the descriptors 0 to 2. So a script is rewritten
+// to call commands of this package, whose names begin with the prefix private:
+//
+//	COMMAND &       { fork; { body() { COMMAND; }; job; } & }
+//	$!              $last
+//	exec 3<>PATH    open 3 '<>' PATH && exec
+//	COMMAND >&3     COMMAND >/dev/fd/3
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+
+	"ashlar/tools/internal/cli/exit"
+)
+
+func parse(text, name string) (*syntax.File, error) {
+	file, err := syntax.NewParser().Parse(strings.NewReader(text), name)
+	if err != nil {
+		return nil, exit.With(exit.Usage, err)
+	}
+	rewrite(file)
+	return file, nil
+}
+
+func rewrite(top syntax.Node) {
+	var statements []*syntax.Stmt
+	var lists [][]*syntax.Stmt
+	syntax.Walk(top, func(node syntax.Node) bool {
+		switch node := node.(type) {
+		case *syntax.Stmt:
+			statements = append(statements, node)
+		case *syntax.File:
+			lists = append(lists, node.Stmts)
+		case *syntax.Block:
+			lists = append(lists, node.Stmts)
+		case *syntax.CaseItem:
+			lists = append(lists, node.Stmts)
+		case *syntax.CmdSubst:
+			lists = append(lists, node.Stmts)
+		case *syntax.Subshell:
+			lists = append(lists, node.Stmts)
+		case *syntax.IfClause:
+			lists = append(lists, node.Then)
+		case *syntax.ForClause:
+			lists = append(lists, node.Do)
+		case *syntax.WhileClause:
+			lists = append(lists, node.Do)
+		case *syntax.ParamExp:
+			if node.Param != nil && node.Param.Value == "!" {
+				node.Param.Value = lastJob
+			}
+		}
+		return true
+	})
+	for _, statement := range slices.Backward(statements) {
+		correctFlow(statement.Cmd)
+	}
+	skipAfterJumps(statements)
+	for _, statement := range statements {
+		rewriteDescriptors(statement)
+		if statement.Background {
+			body := *statement
+			body.Background = false
+			job := block(&syntax.Stmt{Cmd: &syntax.FuncDecl{Name: &syntax.Lit{Value: jobBody}, Body: &body}}, privateCall("job"))
+			job.Background = true
+			*statement = *block(privateCall("fork"), job)
+		}
+	}
+	for _, list := range lists {
+		for i := range len(list) - 1 { // the result of the last one may count
+			excuseBranches(list[i].Cmd)
+		}
+	}
+}
+
+func rewriteDescriptors(statement *syntax.Stmt) {
+	call, _ := statement.Cmd.(*syntax.CallExpr)
+	isExec := call != nil && len(call.Args) == 1 && call.Args[0].Lit() == "exec"
+	var opens []*syntax.Stmt
+	var kept []*syntax.Redirect
+	for _, r := range statement.Redirs {
+		switch {
+		case isExec && r.N != nil && isExtraDescriptor(r.N.Value):
+			opens = append(opens, privateCall("open", word(r.N.Value), word(r.Op.String()), r.Word))
+			continue
+		case r.Op == syntax.DplOut && isExtraDescriptor(r.Word.Lit()):
+			r.Op, r.Word = syntax.RdrOut, word(descriptorDir+r.Word.Lit())
+		case r.Op == syntax.DplIn && isExtraDescriptor(r.Word.Lit()):
+			r.Op, r.Word = syntax.RdrIn, word(descriptorDir+r.Word.Lit())
+		case r.Op == syntax.DplOut && strings.HasPrefix(r.Word.Lit(), "/"):
+			r.Op = syntax.RdrAll
+		}
+		kept = append(kept, r)
+	}
+	statement.Redirs = kept
+	for _, open := range slices.Backward(opens) {
+		rest := &syntax.Stmt{Cmd: statement.Cmd, Redirs: statement.Redirs}
+		// The block lets `set -e` see a failure.
+		statement.Cmd, statement.Redirs = block(&syntax.Stmt{Cmd: &syntax.BinaryCmd{Op: syntax.AndStmt, X: open, Y: rest}}).Cmd, nil
+	}
+}
+
+func isExtraDescriptor(text string) bool {
+	n, err := strconv.Atoi(text)
+	return err == nil && n > 2
+}
+
+func word(text string) *syntax.Word {
+	return &syntax.Word{Parts: []syntax.WordPart{&syntax.SglQuoted{Value: text}}}
+}
+
+func block(statements ...*syntax.Stmt) *syntax.Stmt {
+	return &syntax.Stmt{Cmd: &syntax.Block{Stmts: statements}}
+}
+
+func privateCall(name string, args ...*syntax.Word) *syntax.Stmt {
+	return &syntax.Stmt{Cmd: &syntax.CallExpr{Args: append([]*syntax.Word{word(private + name)}, args...)}}
+}
