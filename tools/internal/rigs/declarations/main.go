@@ -5,6 +5,11 @@
 // rely on the history: CI may have a shallow clone.
 //
 //	declarations MODULE-DIRECTORY OUTPUT-DIRECTORY
+//
+// With -check it compares a module with such a copy instead. It fails unless .ci/new-exports lists
+// exactly the exported names that the module adds outside its internal folders.
+//
+//	declarations -check COPY-DIRECTORY MODULE-DIRECTORY
 package main
 
 import (
@@ -25,11 +30,18 @@ import (
 )
 
 func main() {
-	if len(os.Args) != 3 {
+	var err error
+	switch args := os.Args[1:]; {
+	case len(args) == 3 && args[0] == "-check":
+		err = checkExports(os.DirFS(args[1]), os.DirFS(args[2]))
+	case len(args) == 2 && args[0] != "-check":
+		err = run(args[0], args[1])
+	default:
 		fmt.Fprintln(os.Stderr, "usage: declarations MODULE-DIRECTORY OUTPUT-DIRECTORY")
+		fmt.Fprintln(os.Stderr, "       declarations -check COPY-DIRECTORY MODULE-DIRECTORY")
 		os.Exit(2)
 	}
-	if err := run(os.Args[1], os.Args[2]); err != nil {
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "declarations:", err)
 		os.Exit(1)
 	}
