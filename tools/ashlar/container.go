@@ -17,8 +17,8 @@ import (
 	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/container"
 	"ashlar/tools/internal/recovery/local"
-	"ashlar/tools/internal/setup"
 )
 
 func containerCommand() *cobra.Command {
@@ -63,8 +63,8 @@ The image also accepts the command and the variables of MinIO: see replace-minio
 	return cmd
 }
 
-func thisContainer(cmd *cobra.Command) *setup.Container {
-	return &setup.Container{Environ: os.Environ(), Out: cmd.OutOrStdout(), Command: func(ctx context.Context, args ...string) error {
+func thisContainer(cmd *cobra.Command) *container.Container {
+	return &container.Container{Environ: os.Environ(), Out: cmd.OutOrStdout(), Command: func(ctx context.Context, args ...string) error {
 		inner := root()
 		inner.SetArgs(args)
 		inner.SetOut(io.Discard)
@@ -97,7 +97,7 @@ a second line says why, and the check still passes.`,
 			if err != nil {
 				return exit.With(exit.Failed, err) // Docker reserves the other exit codes
 			}
-			if problem := setup.ContainerProvisionProblem(); problem != "" {
+			if problem := container.ProvisionProblem(); problem != "" {
 				return say(cmd, "%s\n%s\n", status, problem)
 			}
 			return say(cmd, "%s\n", status)
@@ -106,14 +106,14 @@ a second line says why, and the check still passes.`,
 }
 
 func containerHealth(ctx context.Context) (health.Verdict, error) {
-	if !setup.ContainerStarted() {
+	if !container.Started() {
 		return "", errors.New("the store has not started: see the container's log")
 	}
 	gateway, err := connect.FindGateway("", connect.GatewayFile)
 	if err != nil {
 		return "", err
 	}
-	if err := setup.GatewayReady(ctx, gateway.URLs[0]); err != nil {
+	if err := container.GatewayReady(ctx, gateway.URLs[0]); err != nil {
 		return "", err
 	}
 	st, err := connect.Target{}.Status(ctx)
@@ -137,7 +137,7 @@ without a placement quorum, or in which all others wait too, so that an entire c
 	}
 	wait := cmd.Flags().Duration("timeout", 0, "maximum wait until the cluster can spare it")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return exit.ByKind(setup.AwaitSpare(cmd.Context(), *wait, cmd.OutOrStdout()))
+		return exit.ByKind(container.AwaitSpare(cmd.Context(), *wait, cmd.OutOrStdout()))
 	}
 	return cmd
 }
@@ -184,7 +184,7 @@ A single container that does not start can run this in place of its default comm
 If it is interrupted, run it again.` + backupURLHelp,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 { // the image has no ls
-				return exit.Errorf(exit.Usage, "name a backup. This container has:\n  %s", cmp.Or(strings.Join(setup.ContainerBackups(), "\n  "), "none"))
+				return exit.Errorf(exit.Usage, "name a backup. This container has:\n  %s", cmp.Or(strings.Join(container.Backups(), "\n  "), "none"))
 			}
 			return exactArgs(1, "a backup")(cmd, args)
 		},
@@ -202,7 +202,7 @@ If it is interrupted, run it again.` + backupURLHelp,
 			defer copied.Close()
 			path = fmt.Sprint("/proc/self/fd/", copied.Fd())
 		}
-		steps := setup.RestoreSteps{WithoutUndo: *withoutUndo, AcceptMovedData: *moved}
+		steps := container.RestoreSteps{WithoutUndo: *withoutUndo, AcceptMovedData: *moved}
 		steps.Restore = func(ctx context.Context, startDaemons func() error) error {
 			q, err := connect.Target{}.Dial(ctx)
 			if err != nil {

@@ -11,11 +11,11 @@ import (
 
 	"ashlar/daemon"
 	"ashlar/placement/health"
-	"ashlar/tools/internal/setup"
+	"ashlar/tools/internal/container"
 )
 
 // inContainer is a variable for tests.
-var inContainer = setup.InContainer
+var inContainer = container.Inside
 
 // forThisMachine rewords advice about systemd in the container image.
 func forThisMachine(text string) string {
@@ -47,7 +47,7 @@ func rewordHelp(cmd *cobra.Command) {
 // temporary files and checkpoints. A volume at /tmp would keep Kubernetes from draining the node.
 func useVolumeForScratch() {
 	const stateDir = "/var/lib/ashlar"
-	if !setup.InContainer() || unix.Access(stateDir, unix.W_OK) != nil {
+	if !container.Inside() || unix.Access(stateDir, unix.W_OK) != nil {
 		return
 	}
 	if os.Getenv("TMPDIR") == "" && unix.Access("/tmp", unix.W_OK) != nil {
@@ -62,7 +62,7 @@ func useVolumeForScratch() {
 // the kernel would kill it. An operator's GOMEMLIMIT takes precedence.
 func limitHeap() {
 	const floors = 2 * heapFloorBytes // of the daemon and the gateway: they count, but take no memory
-	if bytes, limited := daemon.SharedHeapBytes(setup.ContainerDisks()); limited && os.Getenv("GOMEMLIMIT") == "" {
+	if bytes, limited := daemon.SharedHeapBytes(container.CountDisks()); limited && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(bytes + floors)
 	}
 }

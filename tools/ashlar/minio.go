@@ -13,10 +13,10 @@ import (
 
 	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/container"
 	"ashlar/tools/internal/minioimage/miniomc"
 	"ashlar/tools/internal/minioimage/minioserver"
 	"ashlar/tools/internal/minioimage/minioshell"
-	"ashlar/tools/internal/setup"
 )
 
 // asMinIO returns the command line if it is meant for a program of MinIO's image, and nil otherwise.
@@ -44,7 +44,7 @@ func inImageForMinIO() bool {
 // isClientContainer reports whether the container only runs mc against another one. It has the
 // image's health check too, for which `docker compose up --wait` waits.
 func isClientContainer() bool {
-	return inImageForMinIO() && !setup.ContainerHasStore() && miniomc.HasRemoteAlias(minioshell.Call{Environ: os.Environ(), Dir: "/"})
+	return inImageForMinIO() && !container.HasStore() && miniomc.HasRemoteAlias(minioshell.Call{Environ: os.Environ(), Dir: "/"})
 }
 
 // serveInChild runs a server that a script starts again, because the services can start only once in a process.
@@ -65,7 +65,7 @@ func runAsMinIO(ctx context.Context, args []string) error {
 	var served atomic.Bool
 	programs := minioshell.Programs{
 		Version:  versionLine(),
-		HasStore: setup.ContainerHasStore,
+		HasStore: container.HasStore,
 		Serve: func(ctx context.Context, args, environ []string) error {
 			if served.Swap(true) {
 				return serveInChild(ctx, args, environ)

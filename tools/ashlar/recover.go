@@ -14,9 +14,9 @@ import (
 	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/cli/ui"
+	"ashlar/tools/internal/container"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/recovery/local"
-	"ashlar/tools/internal/setup"
 )
 
 func addRecoverFlags(cmd *cobra.Command, r *local.Recovery) {
@@ -61,7 +61,7 @@ Exit code 3 means that it needs your consent or another step, and 11 that object
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			target := targetOf(cmd)
-			return leadRecovery(cmd, &r, setup.InContainer() && !target.IsDev() && len(target.Members) == 0)
+			return leadRecovery(cmd, &r, container.Inside() && !target.IsDev() && len(target.Members) == 0)
 		},
 	}
 	addRecoverFlags(cmd, &r)
@@ -112,7 +112,7 @@ host that has one needs --accept-data-loss. The other shards keep serving.`,
 }
 
 func prepareRecovery(cmd *cobra.Command, r *local.Recovery) {
-	r.Out, r.Target, r.Version, r.InContainer = cmd.OutOrStdout(), targetOf(cmd), version, setup.InContainer()
+	r.Out, r.Target, r.Version, r.InContainer = cmd.OutOrStdout(), targetOf(cmd), version, container.Inside()
 	if wantsJSON(cmd) {
 		r.Out = cmd.ErrOrStderr()
 	}
@@ -214,7 +214,7 @@ until "ashlar recover" has given the quorum the newest map from the data disks.`
 		if !cmd.Flags().Changed("config") {
 			config = nil
 		}
-		r.Out, r.Target, r.InContainer = cmd.OutOrStdout(), targetOf(cmd), setup.InContainer()
+		r.Out, r.Target, r.InContainer = cmd.OutOrStdout(), targetOf(cmd), container.Inside()
 		return recoveryError(cmd, r.PlacementQuorum(cmd.Context(), config, *fromDisks))
 	}
 	return cmd

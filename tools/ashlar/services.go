@@ -17,8 +17,8 @@ import (
 	"ashlar/s3gw/store"
 	"ashlar/systemd/metrics"
 	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/container"
 	"ashlar/tools/internal/disks/drives"
-	"ashlar/tools/internal/setup"
 	"ashlar/tools/settings"
 )
 
@@ -41,10 +41,10 @@ func gatewayCommand() *cobra.Command {
 	return serviceCommand("gateway", "Run an S3 gateway", func(ctx context.Context, cfg s3gw.Config, log *slog.Logger) error {
 		prometheus.MustRegister(metrics.Build("gateway", version), metrics.SIMDInUse().Collector())
 		cfg.Version, cfg.NewReader, cfg.NewWriter = version, daemon.NewReader, daemon.NewWriter
-		if setup.InContainer() {
-			cfg.ProvisionProblem, cfg.CopyKeyring = setup.ContainerProvisionStatus, setup.CopyContainerKeyring
-			cfg.KeyringCopyProblem = setup.ContainerKeyringProblem
-			cfg.AwaitBuckets = setup.ContainerBucketsWait()
+		if container.Inside() {
+			cfg.ProvisionProblem, cfg.CopyKeyring = container.ProvisionStatus, container.CopyKeyring
+			cfg.KeyringCopyProblem = container.KeyringProblem
+			cfg.AwaitBuckets = container.BucketsWait()
 		}
 		raiseHeapFloor(ctx, daemon.GatewayGarbageBytes(), nil)
 		return withHeapFloor(func() error { return s3gw.Main(ctx, cfg, log) })
@@ -57,7 +57,7 @@ func placementCommand() *cobra.Command {
 
 // runPlacement gives the member its log the way its Config takes it.
 func runPlacement(ctx context.Context, cfg placement.Config, log *slog.Logger) error {
-	cfg.Log, cfg.Version, cfg.InContainer = log, version, setup.InContainer()
+	cfg.Log, cfg.Version, cfg.InContainer = log, version, container.Inside()
 	err := placement.Main(ctx, cfg)
 	if ashlar.Is(err, ashlar.Denied) && cfg.HasState() { // an empty directory may still be mounted
 		return permanent(exit.With(exit.Rejected, err))
@@ -68,7 +68,7 @@ func runPlacement(ctx context.Context, cfg placement.Config, log *slog.Logger) e
 // permanent marks an error that only a person can correct, so that systemd does not restart the
 // service. The usual codes cannot say that: Go also exits with 2 after a panic.
 func permanent(err error) error {
-	if os.Getenv("NOTIFY_SOCKET") == "" || setup.InContainer() {
+	if os.Getenv("NOTIFY_SOCKET") == "" || container.Inside() {
 		return err
 	}
 	return exit.With(exit.Config, err)

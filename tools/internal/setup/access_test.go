@@ -19,9 +19,9 @@ func TestPermissionsChangeOnlyAfterAsking(t *testing.T) {
 	}{"in the proposal": {true, nil, 0, 1}, "a continued run": {false, nil, 1, 1}, "declined": {false, errors.New("no"), 1, 0}} {
 		var out strings.Builder
 		asked, opened := 0, 0
-		r := &run{
-			out: &out, opt: Options{Confirm: func() error { asked++; return c.confirmErr }},
-			record: &record{Patterns: []string{dir, t.TempDir()}, Unclaimed: []disk{{Path: diskmgr.FileOf(dir)}}, TLSKeyFile: "/key"},
+		r := &Installer{
+			Out: &out, Options: Options{Confirm: func() error { asked++; return c.confirmErr }},
+			Record: &Record{Patterns: []string{dir, t.TempDir()}, Unclaimed: []Disk{{Path: diskmgr.FileOf(dir)}}, TLSKeyFile: "/key"},
 			Machine: &Machine{
 				AccessCommands: func(user, path string) []string { return []string{"open " + path + " to " + user} },
 				LetDaemonPass:  func(string) error { opened++; return nil },

@@ -28,24 +28,24 @@ import (
 
 const (
 	serversMax    = 1000
-	defaultListen = ":9000"
+	DefaultListen = ":9000"
 	joinTimeout   = 30 * time.Second
 )
 
 var (
 	validName      = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,47}$`)
-	validAccessKey = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{2,127}$`)
+	ValidAccessKey = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{2,127}$`)
 )
 
-// agree proposes what to do, asks, obtains the keys, and records all of it.
-func (r *run) agree(ctx context.Context) error {
-	if err := r.checkUnused(); err != nil {
+// Agree proposes what to do, asks, obtains the keys, and records all of it.
+func (r *Installer) Agree(ctx context.Context) error {
+	if err := r.CheckUnused(); err != nil {
 		return err
 	}
 	err := r.newRecord()
 	switch {
 	case err != nil:
-	case r.opt.Join != "":
+	case r.Options.Join != "":
 		err = r.agreeToJoin(ctx, func() error { return r.chooseJoiningDisks(ctx) })
 	default:
 		err = r.agreeFirst(ctx)
@@ -53,11 +53,11 @@ func (r *run) agree(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.save()
+	return r.SaveRecord()
 }
 
-func (r *run) newRecord() error {
-	o := r.opt
+func (r *Installer) newRecord() error {
+	o := r.Options
 	if o.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {
@@ -70,82 +70,82 @@ func (r *run) newRecord() error {
 			return invalid("--%s %q: want up to 48 letters, digits, dots, dashes and underscores", flag, name)
 		}
 	}
-	r.record = &record{Name: o.Name, Patterns: o.Disks, Listen: cmp.Or(o.Listen, defaultListen), Console: o.Console}
+	r.Record = &Record{Name: o.Name, Patterns: o.Disks, Listen: cmp.Or(o.Listen, DefaultListen), Console: o.Console}
 	return r.chooseHTTPS()
 }
 
-// checkUnused rejects a server that was configured by hand or has the state of a cluster.
-func (r *run) checkUnused() error {
-	for _, s := range services {
-		if path := r.config(s.name + ".toml"); exists(path) {
+// CheckUnused rejects a server that was configured by hand or has the state of a cluster.
+func (r *Installer) CheckUnused() error {
+	for _, s := range Services {
+		if path := r.ConfigPath(s.Name + ".toml"); Exists(path) {
 			return denied("%s exists, so this server was configured by hand: setup changes nothing. See \"Configure and start the services\" in docs/start/install.md. If it has lost its system disk, %s", path, recoverCommands)
 		}
-		if hasState(r.state(s.name)) {
-			return denied("%s has the state of an earlier installation: restore its configuration, or move the directory away if its objects are not needed", r.state(s.name))
+		if hasState(r.StatePath(s.Name)) {
+			return denied("%s has the state of an earlier installation: restore its configuration, or move the directory away if its objects are not needed", r.StatePath(s.Name))
 		}
 	}
-	if exists(r.config(operatorDir)) {
-		return denied("%s has the certificate of an earlier installation: move it away. If the system disk was lost, %s", r.config(operatorDir), recoverCommands)
+	if Exists(r.ConfigPath(OperatorDir)) {
+		return denied("%s has the certificate of an earlier installation: move it away. If the system disk was lost, %s", r.ConfigPath(OperatorDir), recoverCommands)
 	}
 	return nil
 }
 
-func (r *run) agreeFirst(ctx context.Context) (err error) {
-	o, rec := r.opt, r.record
+func (r *Installer) agreeFirst(ctx context.Context) (err error) {
+	o, rec := r.Options, r.Record
 	servers := cmp.Or(o.Servers, 1)
 	if err := r.chooseFirstAddress(servers); err != nil {
 		return err
 	}
-	keys, err := r.firstSecrets()
+	keys, err := r.FirstSecrets()
 	if err != nil {
 		return err
 	}
-	if _, err := r.chooseDisks(ctx, ashlar.ClusterID(ashlar.NewID())); err != nil {
+	if _, err := r.ChooseDisks(ctx, ashlar.ClusterID(ashlar.NewID())); err != nil {
 		return err
 	}
-	s := shape{servers, len(rec.Unclaimed)}
-	code := cmp.Or(o.Code, s.propose())
-	if code.Pieces() > s.servers*s.disks {
-		return invalid("--code %v needs %d disks, and there are %d: setup proposes %v", code, code.Pieces(), s.servers*s.disks, s.propose())
+	s := Shape{servers, len(rec.Unclaimed)}
+	code := cmp.Or(o.Code, s.Propose())
+	if code.Pieces() > s.Servers*s.Disks {
+		return invalid("--code %v needs %d disks, and there are %d: setup proposes %v", code, code.Pieces(), s.Servers*s.Disks, s.Propose())
 	}
-	rec.First, rec.Member, rec.Zone, rec.Members = true, true, cmp.Or(o.Zone, "main"), []client.Member{r.self()}
-	rec.Plan = plan{
+	rec.First, rec.Member, rec.Zone, rec.Members = true, true, cmp.Or(o.Zone, "main"), []client.Member{r.Self()}
+	rec.Plan = Plan{
 		Cluster: cmp.Or(o.Cluster, "main"), Zone: rec.Zone, Servers: servers, Members: s.members(),
-		Large: code, Small: s.small(), DisksNeeded: s.disksNeeded(code),
+		Large: code, Small: s.Small(), DisksNeeded: s.DisksNeeded(code),
 	}
-	r.say("Cluster       %s, with %s (--servers)", rec.Plan.Cluster, ui.Count(servers, "server"))
-	r.say("Erasure code  %v (--code): %d %% of the raw capacity is usable. `ashlar class set` changes it later.", code, usablePercent(code))
-	r.say("Survives      %s", s.survives(code))
+	r.Say("Cluster       %s, with %s (--servers)", rec.Plan.Cluster, ui.Count(servers, "server"))
+	r.Say("Erasure code  %v (--code): %d %% of the raw capacity is usable. `ashlar class set` changes it later.", code, usablePercent(code))
+	r.Say("Survives      %s", s.Survives(code))
 	if o.Code == (ashlar.Code{}) {
 		for _, offer := range s.offers() {
-			r.say("Also fits     %s", offer)
+			r.Say("Also fits     %s", offer)
 		}
 	}
 	if servers > 1 {
-		r.say("Other servers need at least %s each.", ui.Count(rec.Plan.DisksNeeded, "blank disk"))
+		r.Say("Other servers need at least %s each.", ui.Count(rec.Plan.DisksNeeded, "blank disk"))
 	}
 	if err := r.confirm(); err != nil {
 		return err
 	}
-	return r.createCA(keys)
+	return r.CreateCA(keys)
 }
 
-func (r *run) chooseFirstAddress(servers int) error {
+func (r *Installer) chooseFirstAddress(servers int) error {
 	if servers < 1 || servers > serversMax {
 		return invalid("--servers %d: want 1 to %d", servers, serversMax)
 	}
 	if err := r.chooseAddress(defaultAddress()); err != nil {
 		return err
 	}
-	if servers > 1 && r.opt.Address == "" && net.ParseIP(r.record.Address).IsLoopback() {
+	if servers > 1 && r.Options.Address == "" && net.ParseIP(r.Record.Address).IsLoopback() {
 		return invalid("this server has no address that others can reach: name it with --address")
 	}
 	return nil
 }
 
-// createCA records the CA, the certificates and the keys that writeFiles will write.
-func (r *run) createCA(keys secrets) error {
-	rec, now := r.record, time.Now()
+// CreateCA records the CA, the certificates and the keys that writeFiles will write.
+func (r *Installer) CreateCA(keys secrets) error {
+	rec, now := r.Record, time.Now()
 	ca, err := pki.NewAuthority(rec.Plan.Cluster, now)
 	if err != nil {
 		return err
@@ -161,27 +161,27 @@ func (r *run) createCA(keys secrets) error {
 	return nil
 }
 
-// firstSecrets keeps a keyring and a root secret that the operator has put in place.
-func (r *run) firstSecrets() (s secrets, err error) {
-	s.RootAccessKey = cmp.Or(r.opt.RootAccessKey, "ADMIN")
-	if r.opt.rootSecret == "" && !validAccessKey.MatchString(s.RootAccessKey) { // a container has checked its own
+// FirstSecrets keeps a keyring and a root secret that the operator has put in place.
+func (r *Installer) FirstSecrets() (s secrets, err error) {
+	s.RootAccessKey = cmp.Or(r.Options.RootAccessKey, "ADMIN")
+	if r.Options.RootSecret == "" && !ValidAccessKey.MatchString(s.RootAccessKey) { // a container has checked its own
 		return s, invalid("--root-access-key: want 3 to 128 letters, digits, dots, dashes and underscores")
 	}
-	s.RootSecret, err = textfile.Secret(cmp.Or(r.opt.RootSecretFile, r.config(secretFile)))
+	s.RootSecret, err = textfile.Secret(cmp.Or(r.Options.RootSecretFile, r.ConfigPath(SecretFile)))
 	switch {
-	case r.opt.rootSecret != "":
-		s.RootSecret = r.opt.rootSecret
-	case r.opt.RootSecretFile == "" && errors.Is(err, fs.ErrNotExist):
+	case r.Options.RootSecret != "":
+		s.RootSecret = r.Options.RootSecret
+	case r.Options.RootSecretFile == "" && errors.Is(err, fs.ErrNotExist):
 		s.RootSecret = fmt.Sprintf("%x", random(20))
 	case err != nil:
 		return s, invalid("root secret: %w", err)
 	case len(s.RootSecret) < 8 || strings.ContainsAny(s.RootSecret, "\r\n"):
 		return s, invalid("the root secret must be one line of at least 8 characters")
-	case exists(r.config(secretFile)) && !sameSecret(cmp.Or(r.opt.RootSecretFile, r.config(secretFile)), r.config(secretFile)):
-		return s, denied("%s exists and differs from --root-secret-file: move it away", r.config(secretFile))
+	case Exists(r.ConfigPath(SecretFile)) && !sameSecret(cmp.Or(r.Options.RootSecretFile, r.ConfigPath(SecretFile)), r.ConfigPath(SecretFile)):
+		return s, denied("%s exists and differs from --root-secret-file: move it away", r.ConfigPath(SecretFile))
 	}
-	path := r.config(keyringFile)
-	if !exists(path) {
+	path := r.ConfigPath(KeyringFile)
+	if !Exists(path) {
 		s.Keyring = fmt.Appendf(nil, "sse-s3 first %s\n", base64.StdEncoding.EncodeToString(random(32)))
 		return s, nil
 	}
@@ -199,8 +199,8 @@ func random(n int) []byte {
 }
 
 // agreeToJoin calls checkDisks when it knows the cluster's plan.
-func (r *run) agreeToJoin(ctx context.Context, checkDisks func() error) error {
-	o, rec := r.opt, r.record
+func (r *Installer) agreeToJoin(ctx context.Context, checkDisks func() error) error {
+	o, rec := r.Options, r.Record
 	if o.Cluster != "" || o.Servers != 0 || o.Code != (ashlar.Code{}) || o.RootAccessKey != "" || o.RootSecretFile != "" {
 		return invalid("--cluster, --servers, --code and the root key have no effect with --join: the first server has decided them")
 	}
@@ -208,9 +208,9 @@ func (r *run) agreeToJoin(ctx context.Context, checkDisks func() error) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range []string{keyringFile, secretFile} {
-		if exists(r.config(name)) && !o.Recover {
-			return denied("%s exists, and would be replaced by the cluster's: move it away", r.config(name))
+	for _, name := range []string{KeyringFile, SecretFile} {
+		if Exists(r.ConfigPath(name)) && !o.Recover {
+			return denied("%s exists, and would be replaced by the cluster's: move it away", r.ConfigPath(name))
 		}
 	}
 	if err := r.chooseAddress(addressTowards(t.member)); err != nil {
@@ -219,7 +219,7 @@ func (r *run) agreeToJoin(ctx context.Context, checkDisks func() error) error {
 	ask := func(call func(context.Context, string, pki.Token, client.Member) (client.Admission, error)) (client.Admission, error) {
 		ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 		defer cancel()
-		a, err := call(ctx, t.member, t.Token, r.self())
+		a, err := call(ctx, t.member, t.Token, r.Self())
 		if ashlar.Is(err, ashlar.Unavailable) {
 			return a, fmt.Errorf("%w\nCheck that ashlar-placement runs on that server and that no firewall blocks the port. Nothing was changed here", err)
 		}
@@ -240,9 +240,9 @@ func (r *run) agreeToJoin(ctx context.Context, checkDisks func() error) error {
 		return err
 	}
 	if rec.Plan.Recovering {
-		r.say("Cluster       %s, which is recovered at %s", rec.Plan.Cluster, t.member)
+		r.Say("Cluster       %s, which is recovered at %s", rec.Plan.Cluster, t.member)
 	} else {
-		r.say("Cluster       %s at %s, erasure code %v", rec.Plan.Cluster, t.member, rec.Plan.Large)
+		r.Say("Cluster       %s at %s, erasure code %v", rec.Plan.Cluster, t.member, rec.Plan.Large)
 	}
 	if err := r.confirm(); err != nil {
 		return err
@@ -262,17 +262,17 @@ func (r *run) agreeToJoin(ctx context.Context, checkDisks func() error) error {
 	return nil
 }
 
-func (r *run) chooseJoiningDisks(ctx context.Context) error {
-	rec := r.record
+func (r *Installer) chooseJoiningDisks(ctx context.Context) error {
+	rec := r.Record
 	if rec.Plan.Recovering {
 		return denied("the cluster is being recovered: add --recover. The token was not used")
 	}
-	owned, err := r.chooseDisks(ctx, rec.Plan.ID)
+	owned, err := r.ChooseDisks(ctx, rec.Plan.ID)
 	if err != nil {
 		return err
 	}
 	if owned > 0 {
-		r.say("This server has disks of the cluster. `ashlar setup --recover` with this token takes them back under the previous name and zone, and claims no others.")
+		r.Say("This server has disks of the cluster. `ashlar setup --recover` with this token takes them back under the previous name and zone, and claims no others.")
 	}
 	if n := owned + len(rec.Unclaimed); n < rec.Plan.DisksNeeded {
 		return denied("this server has %s, and the erasure code %v needs %d on each: add disks. The token was not used", ui.Count(n, "blank disk"), rec.Plan.Large, rec.Plan.DisksNeeded)
@@ -281,8 +281,8 @@ func (r *run) chooseJoiningDisks(ctx context.Context) error {
 }
 
 // confirm completes the proposal and asks.
-func (r *run) confirm() error {
-	rec := r.record
+func (r *Installer) confirm() error {
+	rec := r.Record
 	if rec.MovedFrom == rec.Address {
 		rec.MovedFrom = ""
 	}
@@ -298,31 +298,32 @@ func (r *run) confirm() error {
 	if rec.Recovery != nil && !rec.Recovery.ZoneGiven {
 		zone = "its previous zone"
 	}
-	r.say("This server   %s (--name) at %s (--address) in %s: %s", rec.Name, rec.Address, zone, runs)
-	if r.opt.Zone != "" && rec.Recovery == nil && rec.Plan.Servers > 1 {
-		r.say("Zones         Use three of similar size, or one. With two, the cluster may not survive the loss of a server.")
+	r.Say("This server   %s (--name) at %s (--address) in %s: %s", rec.Name, rec.Address, zone, runs)
+	if r.Options.Zone != "" && rec.Recovery == nil && rec.Plan.Servers > 1 {
+		r.Say("Zones         Use three of similar size, or one. With two, the cluster may not survive the loss of a server.")
 	}
 	if rec.TLSKeyFile != "" {
-		r.say("HTTPS         at %s; the gateway gets read access to %s", rec.TLSListen, rec.TLSKeyFile)
+		r.Say("HTTPS         at %s; the gateway gets read access to %s", rec.TLSListen, rec.TLSKeyFile)
 	}
 	r.proposeAccess()
 	if rec.Recovery != nil {
-		r.say("The disks keep their data, and no blank disk is claimed.")
+		r.Say("The disks keep their data, and no blank disk is claimed.")
 	} else if len(rec.Unclaimed) == 0 {
-		r.say("The claimed disks are kept, and there is no blank disk to add.")
+		r.Say("The claimed disks are kept, and there is no blank disk to add.")
 	} else {
-		r.say("Ashlar will use and overwrite %s.", ui.Count(len(rec.Unclaimed), "blank disk"))
+		r.Say("Ashlar will use and overwrite %s.", ui.Count(len(rec.Unclaimed), "blank disk"))
 	}
-	return r.opt.Confirm()
+	return r.Options.Confirm()
 }
 
-func exists(path string) bool {
+// Exists is also true if the path cannot be examined.
+func Exists(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// isEmpty is also true for a directory that is missing.
-func isEmpty(dir string) bool {
+// IsEmpty is also true for a directory that is missing.
+func IsEmpty(dir string) bool {
 	entries, _ := os.ReadDir(dir)
 	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "lost+found" })
 }

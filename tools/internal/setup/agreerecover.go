@@ -35,18 +35,18 @@ const recoverCommands = "`ashlar setup --recover --keyring FILE` brings back a s
 func AdviseRecovery(configDir, stateDir string) *recovery.Advice {
 	const next = "`ashlar setup --recover --keyring FILE` for a single server; add `--servers N` if all N servers of a cluster are lost; " +
 		"`ashlar setup --recover --join-file -` if the others run"
-	r := &run{Machine: &Machine{ConfigDir: configDir, StateDir: stateDir}}
+	r := &Installer{Machine: &Machine{ConfigDir: configDir, StateDir: stateDir}}
 	var err error
-	r.record, err = r.readRecord()
-	configured := slices.ContainsFunc(services, func(s service) bool { return exists(r.config(s.name + ".toml")) })
+	r.Record, err = r.ReadRecord()
+	configured := slices.ContainsFunc(Services, func(s Service) bool { return Exists(r.ConfigPath(s.Name + ".toml")) })
 	switch {
 	case err != nil: // only root may read it
-	case r.record == nil && !configured:
+	case r.Record == nil && !configured:
 		return &recovery.Advice{Problem: "no service is configured in " + configDir + ", as after the loss of a system disk", Next: next}
-	case r.record == nil:
-	case r.record.Recovery != nil:
+	case r.Record == nil:
+	case r.Record.Recovery != nil:
 		return &recovery.Advice{Problem: "the recovery of this server has not finished", Next: "ashlar setup --recover"}
-	case r.checkState("") != nil:
+	case r.CheckState("") != nil:
 		if _, err := r.readSaved(); err != nil { // setup rejects a server that has some of its state
 			return nil
 		}
@@ -62,15 +62,15 @@ type savedFiles struct {
 	gateway   s3gw.Config
 }
 
-func (r *run) readSaved() (saved savedFiles, err error) {
+func (r *Installer) readSaved() (saved savedFiles, err error) {
 	for name, into := range map[string]any{"placement.toml": &saved.placement, "daemon.toml": &saved.daemon, "gateway.toml": &saved.gateway} {
-		if exists(r.config(name)) {
-			if _, err := settings.Read(r.config(name), into); err != nil {
+		if Exists(r.ConfigPath(name)) {
+			if _, err := settings.Read(r.ConfigPath(name), into); err != nil {
 				return saved, invalid("%w: correct the file, or move it away", err)
 			}
 		}
 	}
-	for _, dir := range []string{r.state("placement"), r.state("daemon"), r.state("gateway"), saved.placement.Dir, saved.daemon.Dir} {
+	for _, dir := range []string{r.StatePath("placement"), r.StatePath("daemon"), r.StatePath("gateway"), saved.placement.Dir, saved.daemon.Dir} {
 		if hasState(dir) {
 			return saved, denied("%s has state, so this server has not lost its system disk. `ashlar recover` repairs damaged metadata. To recover everything from the data disks, stop ashlar.target and move the services' directories in %s away", dir, r.StateDir)
 		}
@@ -80,7 +80,7 @@ func (r *run) readSaved() (saved savedFiles, err error) {
 
 // labelledDisks returns the Ashlar disks among those that the patterns name, or among all. A zero
 // cluster stands for any, but they must belong to one.
-func (r *run) labelledDisks(ctx context.Context, patterns []string, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
+func (r *Installer) labelledDisks(ctx context.Context, patterns []string, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
 	found, err := r.devices(ctx, patterns, cluster)
 	if err != nil {
 		return nil, err
@@ -114,8 +114,8 @@ func previousName(disks []diskmgr.Found) (name string) {
 }
 
 // agreeToRecover is agree for a server whose disks have data. It claims none.
-func (r *run) agreeToRecover(ctx context.Context) error {
-	o := &r.opt
+func (r *Installer) agreeToRecover(ctx context.Context) error {
+	o := &r.Options
 	if o.Cluster != "" || o.Code != (ashlar.Code{}) {
 		return invalid("--cluster and --code have no effect with --recover: the disks have them")
 	}
@@ -134,13 +134,13 @@ func (r *run) agreeToRecover(ctx context.Context) error {
 		return denied("this server has no disk of an Ashlar cluster: connect its disks, or name them or their directories with --disk. `ashlar disk list --all` shows the devices")
 	}
 	for _, f := range disks {
-		r.say("Found %s: %s.", f.Device.Path, f.Why)
+		r.Say("Found %s: %s.", f.Device.Path, f.Why)
 	}
 	o.Name, o.Zone = cmp.Or(o.Name, saved.daemon.Name, previousName(disks)), cmp.Or(o.Zone, saved.daemon.Zone)
 	if err := r.newRecord(); err != nil {
 		return err
 	}
-	rec := r.record
+	rec := r.Record
 	rec.Recovery = &recoveryState{ZoneGiven: o.Zone != "", Metrics: saved.placement.Metrics}
 	if err := r.keepSaved(&saved.gateway); err != nil {
 		return err
@@ -152,14 +152,14 @@ func (r *run) agreeToRecover(ctx context.Context) error {
 		err = r.agreeToRebuild(ctx, disks, &saved.gateway)
 	}
 	if err != nil {
-		return errors.Join(err, os.RemoveAll(r.state(workDir)))
+		return errors.Join(err, os.RemoveAll(r.StatePath(workDir)))
 	}
-	return r.save()
+	return r.SaveRecord()
 }
 
 // keepSaved takes the address and the listeners from restored files.
-func (r *run) keepSaved(gateway *s3gw.Config) error {
-	o, rec := &r.opt, r.record
+func (r *Installer) keepSaved(gateway *s3gw.Config) error {
+	o, rec := &r.Options, r.Record
 	if rec.MovedFrom = r.configuredAddress(""); o.Address == "" && rec.MovedFrom != "" && isOwnAddress(rec.MovedFrom) {
 		o.Address = rec.MovedFrom
 	}
@@ -169,12 +169,13 @@ func (r *run) keepSaved(gateway *s3gw.Config) error {
 	}
 	rec.TLSListen, rec.TLSCertFile, rec.TLSKeyFile = gateway.TLSListen, gateway.TLSCertFile, gateway.TLSKeyFile
 	if _, err := readCertificate(rec.TLSCertFile, rec.TLSKeyFile); err != nil {
-		return invalid("the certificate for HTTPS: %w: restore it, name another with --tls-cert-file and --tls-key-file, or remove these keys and tls-listen from %s", err, r.config("gateway.toml"))
+		return invalid("the certificate for HTTPS: %w: restore it, name another with --tls-cert-file and --tls-key-file, or remove these keys and tls-listen from %s", err, r.ConfigPath("gateway.toml"))
 	}
 	return nil
 }
 
-func readKeyring(path string) (*keyring.Ring, []byte, error) {
+// ReadKeyring returns the keyring in a file, and its text.
+func ReadKeyring(path string) (*keyring.Ring, []byte, error) {
 	ring, err := keyring.Read(path)
 	if err != nil {
 		return nil, nil, err
@@ -184,40 +185,40 @@ func readKeyring(path string) (*keyring.Ring, []byte, error) {
 }
 
 // checkRejoin accepts an older copy of the keyring, because the token delivers the present one.
-func (r *run) checkRejoin(disks []diskmgr.Found) error {
-	p := r.record.Plan
+func (r *Installer) checkRejoin(disks []diskmgr.Found) error {
+	p := r.Record.Plan
 	if disks[0].Label.Cluster != p.ID {
 		return denied("%s is %s, and the token belongs to another cluster, %q (%v). The token was not used", disks[0].Device.Path, disks[0].Why, p.Cluster, p.ID)
 	}
-	if r.opt.Keyring == "" {
+	if r.Options.Keyring == "" {
 		return nil
 	}
-	ring, _, err := readKeyring(r.opt.Keyring)
+	ring, _, err := ReadKeyring(r.Options.Keyring)
 	if err != nil {
 		return invalid("--keyring: %w", err)
 	}
 	if len(p.Keys) > 0 && !slices.ContainsFunc(ring.Keys(), func(k keyring.Key) bool { return slices.Contains(p.Keys, k) }) {
-		return denied("nothing was changed, because %s has none of the cluster's keys. Omit --keyring: the token delivers the cluster's keyring", r.opt.Keyring)
+		return denied("nothing was changed, because %s has none of the cluster's keys. Omit --keyring: the token delivers the cluster's keyring", r.Options.Keyring)
 	}
 	if len(p.Keys) > 0 && keyring.IsOlder(p.Keys, ring.Keys()) {
-		return denied("nothing was changed, because %s is newer than the keyring in the token. Copy it to the server that printed the token, and create a new token there", r.opt.Keyring)
+		return denied("nothing was changed, because %s is newer than the keyring in the token. Copy it to the server that printed the token, and create a new token there", r.Options.Keyring)
 	}
 	return nil
 }
 
 // agreeToRebuild prepares a new quorum. A single server first reads its journal, so that a wrong
 // keyring or missing disks change nothing.
-func (r *run) agreeToRebuild(ctx context.Context, disks []diskmgr.Found, gateway *s3gw.Config) error {
-	o, rec := &r.opt, r.record
-	s := shape{cmp.Or(o.Servers, 1), len(disks)}
-	if err := r.chooseFirstAddress(s.servers); err != nil {
+func (r *Installer) agreeToRebuild(ctx context.Context, disks []diskmgr.Found, gateway *s3gw.Config) error {
+	o, rec := &r.Options, r.Record
+	s := Shape{cmp.Or(o.Servers, 1), len(disks)}
+	if err := r.chooseFirstAddress(s.Servers); err != nil {
 		return err
 	}
-	path := cmp.Or(o.Keyring, gateway.KeyringFile, r.config(keyringFile))
-	if o.Keyring == "" && !exists(path) {
+	path := cmp.Or(o.Keyring, gateway.KeyringFile, r.ConfigPath(KeyringFile))
+	if o.Keyring == "" && !Exists(path) {
 		return invalid("the keyring is missing: %s", recoverCommands)
 	}
-	ring, text, err := readKeyring(path)
+	ring, text, err := ReadKeyring(path)
 	if err != nil {
 		return invalid("--keyring: %w", err)
 	}
@@ -225,41 +226,41 @@ func (r *run) agreeToRebuild(ctx context.Context, disks []diskmgr.Found, gateway
 		return invalid("%s has no sse-s3 key: name the cluster's keyring with --keyring, or run `ashlar keyring add --keyring %[1]s`", path)
 	}
 	o.RootAccessKey = cmp.Or(o.RootAccessKey, gateway.RootAccessKey)
-	if o.RootSecretFile == "" && exists(gateway.RootSecretFile) {
+	if o.RootSecretFile == "" && Exists(gateway.RootSecretFile) {
 		o.RootSecretFile = gateway.RootSecretFile
 	}
-	keys, err := r.firstSecrets()
+	keys, err := r.FirstSecrets()
 	if err != nil {
 		return err
 	}
 	keys.Keyring = text
-	rec.First, rec.Member, rec.Zone, rec.Members = true, true, cmp.Or(o.Zone, "main"), []client.Member{r.self()}
-	rec.Plan = plan{
-		Cluster: cmp.Or(disks[0].Label.ClusterName, "main"), ID: disks[0].Label.Cluster, Zone: rec.Zone, Servers: s.servers, Members: s.members(),
-		Large: s.propose(), Small: s.small(), Recovering: true,
+	rec.First, rec.Member, rec.Zone, rec.Members = true, true, cmp.Or(o.Zone, "main"), []client.Member{r.Self()}
+	rec.Plan = Plan{
+		Cluster: cmp.Or(disks[0].Label.ClusterName, "main"), ID: disks[0].Label.Cluster, Zone: rec.Zone, Servers: s.Servers, Members: s.members(),
+		Large: s.Propose(), Small: s.Small(), Recovering: true,
 	}
-	if s.servers == 1 {
+	if s.Servers == 1 {
 		if err := r.readJournal(ctx, ring); err != nil {
 			return err
 		}
 	}
-	rec.Plan.DisksNeeded = s.disksNeeded(rec.Plan.Large)
-	r.say("Cluster       %s, recovered from the disks of %s (--servers)", rec.Plan.Cluster, ui.Count(s.servers, "server"))
-	if o.RootSecretFile == "" && !exists(r.config(secretFile)) {
-		r.say("Root key      %s gets a new secret (--root-secret-file). Other access keys stay.", keys.RootAccessKey)
+	rec.Plan.DisksNeeded = s.DisksNeeded(rec.Plan.Large)
+	r.Say("Cluster       %s, recovered from the disks of %s (--servers)", rec.Plan.Cluster, ui.Count(s.Servers, "server"))
+	if o.RootSecretFile == "" && !Exists(r.ConfigPath(SecretFile)) {
+		r.Say("Root key      %s gets a new secret (--root-secret-file). Other access keys stay.", keys.RootAccessKey)
 	}
 	if err := r.confirm(); err != nil {
 		return err
 	}
-	return r.createCA(keys)
+	return r.CreateCA(keys)
 }
 
-func (r *run) readJournal(ctx context.Context, ring *keyring.Ring) error {
+func (r *Installer) readJournal(ctx context.Context, ring *keyring.Ring) error {
 	r.rebuild = r.newRebuild(ring, r.configuredDisks(linkDir))
 	var found *topology.Map
 	r.rebuild.CheckMap = func(m *topology.Map) error {
 		found = m
-		if len(m.Hosts) > 1 && r.opt.Servers == 0 {
+		if len(m.Hosts) > 1 && r.Options.Servers == 0 {
 			return denied("nothing was changed, because the cluster had %s. %s", ui.Count(len(m.Hosts), "server"), severalServers)
 		}
 		return checkStopped(m)
@@ -270,7 +271,7 @@ func (r *run) readJournal(ctx context.Context, ring *keyring.Ring) error {
 	} else if err != nil {
 		return err
 	}
-	r.record.Plan.Large, r.record.Plan.Small = found.Settings.Large, found.Settings.Small
+	r.Record.Plan.Large, r.Record.Plan.Small = found.Settings.Large, found.Settings.Small
 	return nil
 }
 
@@ -299,27 +300,34 @@ func checkStopped(m *topology.Map) error {
 }
 
 // checkRepeatedRecovery is for --recover on a server that has its state.
-func (r *run) checkRepeatedRecovery() error {
-	rec := r.record
+func (r *Installer) checkRepeatedRecovery() error {
+	rec := r.Record
 	if rec.Recovery == nil && !rec.Recovered {
 		return denied("this server is set up and has its state in %s, so --recover does not apply. `ashlar recover` repairs damaged metadata, and `ashlar setup --start-over` removes the installation", r.StateDir)
 	}
-	if r.opt.Keyring == "" || !rec.First {
+	if r.Options.Keyring == "" || !rec.First {
 		return nil
 	}
-	_, given, err := readKeyring(r.opt.Keyring)
+	_, given, err := ReadKeyring(r.Options.Keyring)
 	if err != nil {
 		return invalid("--keyring: %w", err)
 	}
-	used, _ := textfile.Read(r.config(keyringFile)) // it differs then
+	used, _ := textfile.Read(r.ConfigPath(KeyringFile)) // it differs then
 	if rec.Unwritten != nil {
 		used = rec.Unwritten.Secrets.Keyring
 	}
 	switch {
-	case bytes.Equal(given, used), isOlderKeyring(given, used): // the newer one was kept
+	case bytes.Equal(given, used), IsOlderKeyring(given, used): // the newer one was kept
 		return nil
 	case rec.Recovery != nil:
 		return denied("the recovery began with another keyring. To use this one, first run `ashlar setup --start-over` on every server; it changes no disk")
 	}
-	return denied("--keyring differs from %s, which this server uses: omit it", r.config(keyringFile))
+	return denied("--keyring differs from %s, which this server uses: omit it", r.ConfigPath(KeyringFile))
+}
+
+// IsOlderKeyring is false if one of the texts is no keyring.
+func IsOlderKeyring(text, than []byte) bool {
+	a, errA := keyring.Parse(text)
+	b, errB := keyring.Parse(than)
+	return errA == nil && errB == nil && keyring.IsOlder(a.Keys(), b.Keys())
 }

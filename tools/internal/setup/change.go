@@ -18,9 +18,9 @@ import (
 )
 
 // configuredAddress follows an edit of daemon.toml.
-func (r *run) configuredAddress(otherwise string) string {
+func (r *Installer) configuredAddress(otherwise string) string {
 	var cfg daemon.Config
-	_, _ = settings.Read(r.config("daemon.toml"), &cfg) // a later step reports the error
+	_, _ = settings.Read(r.ConfigPath("daemon.toml"), &cfg) // a later step reports the error
 	if at, err := netip.ParseAddrPort(cfg.ListenRPC); err == nil && !at.Addr().IsUnspecified() {
 		host, _, _ := net.SplitHostPort(cfg.ListenRPC)
 		return host
@@ -38,18 +38,18 @@ func isOwnAddress(address string) bool {
 }
 
 // agreeToMove records a new --address of a server that is set up.
-func (r *run) agreeToMove() error {
-	rec := r.record
+func (r *Installer) agreeToMove() error {
+	rec := r.Record
 	if rec.MovedFrom == "" && rec.Done {
 		rec.Address = r.configuredAddress(rec.Address)
 	}
 	old := rec.Address
 	switch {
-	case !differs(r.opt.Address, old) && isOwnAddress(old):
+	case !Differs(r.Options.Address, old) && isOwnAddress(old):
 		return nil
 	case !rec.Done || rec.MovedFrom != "":
 		return denied("setup was interrupted while this server had the address %s: give it that address again and finish, or run `ashlar setup --start-over`", old)
-	case !differs(r.opt.Address, old):
+	case !Differs(r.Options.Address, old):
 		return invalid("this server no longer has the address %s: `ashlar setup --address %s` changes it in all files", old, defaultAddress())
 	}
 	if err := r.chooseAddress(""); err != nil {
@@ -58,18 +58,18 @@ func (r *run) agreeToMove() error {
 	if !isOwnAddress(rec.Address) {
 		return invalid("--address %s: no interface of this server has that address", rec.Address)
 	}
-	r.say("The address of %s changes from %s to %s, and its services restart.", rec.Name, old, rec.Address)
-	if err := r.opt.Confirm(); err != nil {
+	r.Say("The address of %s changes from %s to %s, and its services restart.", rec.Name, old, rec.Address)
+	if err := r.Options.Confirm(); err != nil {
 		return err
 	}
 	rec.MovedFrom = old
-	return r.save()
+	return r.SaveRecord()
 }
 
 // moved replaces the previous address in a text. What was on localhost for safety, such as the
 // console, stays there.
-func (r *run) moved(text string) string {
-	old, ports := r.record.MovedFrom, `\d+`
+func (r *Installer) moved(text string) string {
+	old, ports := r.Record.MovedFrom, `\d+`
 	if old == "" {
 		return text
 	}
@@ -77,13 +77,13 @@ func (r *run) moved(text string) string {
 		ports = strings.Join([]string{strconv.Itoa(p.Peer), strconv.Itoa(p.Placement), strconv.Itoa(p.Data), strconv.Itoa(p.Daemon)}, "|")
 	}
 	at := regexp.MustCompile(`(^|["'/])` + regexp.QuoteMeta(net.JoinHostPort(old, "")) + `(` + ports + `)\b`)
-	return at.ReplaceAllString(text, "${1}"+net.JoinHostPort(r.record.Address, "${2}"))
+	return at.ReplaceAllString(text, "${1}"+net.JoinHostPort(r.Record.Address, "${2}"))
 }
 
 // moveAddress needs no new certificates, because they name no address. The other servers learn
 // it from the quorum.
-func (r *run) moveAddress(ctx context.Context) error {
-	rec := r.record
+func (r *Installer) moveAddress(ctx context.Context) error {
+	rec := r.Record
 	if rec.MovedFrom == "" {
 		return nil
 	}
@@ -91,7 +91,7 @@ func (r *run) moveAddress(ctx context.Context) error {
 		return err
 	}
 	for _, s := range r.ownServices() {
-		if err := r.edit(s, func(text []byte) []byte { return []byte(r.moved(string(text))) }); err != nil {
+		if err := r.EditConfig(s, func(text []byte) []byte { return []byte(r.moved(string(text))) }); err != nil {
 			return err
 		}
 	}
@@ -100,12 +100,12 @@ func (r *run) moveAddress(ctx context.Context) error {
 	}
 	rec.Listen, rec.TLSListen = r.moved(rec.Listen), r.moved(rec.TLSListen)
 	rec.MovedFrom, r.result.Changed = "", true
-	return r.save()
+	return r.SaveRecord()
 }
 
-func (r *run) stopServices(ctx context.Context) error {
-	for _, s := range slices.Backward(services) {
-		if err := r.Stop(ctx, s.name); err != nil {
+func (r *Installer) stopServices(ctx context.Context) error {
+	for _, s := range slices.Backward(Services) {
+		if err := r.Stop(ctx, s.Name); err != nil {
 			return err
 		}
 	}
@@ -113,19 +113,19 @@ func (r *run) stopServices(ctx context.Context) error {
 }
 
 // changeListeners applies --listen and the flags of HTTPS in a later run.
-func (r *run) changeListeners(ctx context.Context) error {
-	o, rec := r.opt, r.record
-	if !differs(o.Listen, rec.Listen) && !differs(o.TLSListen, rec.TLSListen) && !differs(o.TLSCertFile, rec.TLSCertFile) && !differs(o.TLSKeyFile, rec.TLSKeyFile) {
+func (r *Installer) changeListeners(ctx context.Context) error {
+	o, rec := r.Options, r.Record
+	if !Differs(o.Listen, rec.Listen) && !Differs(o.TLSListen, rec.TLSListen) && !Differs(o.TLSCertFile, rec.TLSCertFile) && !Differs(o.TLSKeyFile, rec.TLSKeyFile) {
 		return nil
 	}
-	path := r.config("gateway.toml")
+	path := r.ConfigPath("gateway.toml")
 	var cfg s3gw.Config
 	if _, err := settings.Read(path, &cfg); err != nil {
 		return invalid("%w", err)
 	}
 	keys := map[string]string{"listen": o.Listen}
 	if o.TLSListen+o.TLSCertFile+o.TLSKeyFile != "" {
-		r.opt.TLSListen, r.opt.TLSCertFile, r.opt.TLSKeyFile = cmp.Or(o.TLSListen, cfg.TLSListen), cmp.Or(o.TLSCertFile, cfg.TLSCertFile), cmp.Or(o.TLSKeyFile, cfg.TLSKeyFile)
+		r.Options.TLSListen, r.Options.TLSCertFile, r.Options.TLSKeyFile = cmp.Or(o.TLSListen, cfg.TLSListen), cmp.Or(o.TLSCertFile, cfg.TLSCertFile), cmp.Or(o.TLSKeyFile, cfg.TLSKeyFile)
 		if err := r.chooseHTTPS(); err != nil {
 			return err
 		}
@@ -136,7 +136,7 @@ func (r *run) changeListeners(ctx context.Context) error {
 		return err
 	}
 	if keys["tls-listen"] != "" {
-		if err := r.askForAccess(r.accessCommands(gatewayService, rec.TLSCertFile, rec.TLSKeyFile)); err != nil {
+		if err := r.askForAccess(r.accessCommands(GatewayService, rec.TLSCertFile, rec.TLSKeyFile)); err != nil {
 			return err
 		}
 		if err := errors.Join(r.LetGatewayRead(rec.TLSCertFile), r.LetGatewayRead(rec.TLSKeyFile)); err != nil {
@@ -146,7 +146,7 @@ func (r *run) changeListeners(ctx context.Context) error {
 	if err := r.editGateway(ctx, func(text []byte) []byte { return setKeys(text, keys) }); err != nil {
 		return err
 	}
-	return r.save()
+	return r.SaveRecord()
 }
 
 // checkListeners tries the gateway's new addresses, given after the present ones. Of a port that
@@ -170,18 +170,18 @@ func checkListeners(byFlag map[string][2]string) error {
 }
 
 // editGateway changes gateway.toml, and restarts a gateway that was running.
-func (r *run) editGateway(ctx context.Context, change func([]byte) []byte) error {
-	if r.record.Done { // the restart must not find an unfinished edit
-		if _, _, err := settings.Check(r.config("gateway.toml")); err != nil {
+func (r *Installer) editGateway(ctx context.Context, change func([]byte) []byte) error {
+	if r.Record.Done { // the restart must not find an unfinished edit
+		if _, _, err := settings.Check(r.ConfigPath("gateway.toml")); err != nil {
 			return invalid("%w", err)
 		}
 	}
-	if err := r.edit(gatewayService, change); err != nil {
+	if err := r.EditConfig(GatewayService, change); err != nil {
 		return err
 	}
 	r.result.Changed = true
-	if err := r.Stop(ctx, gatewayService.name); err != nil || !r.record.Done {
+	if err := r.Stop(ctx, GatewayService.Name); err != nil || !r.Record.Done {
 		return err
 	}
-	return r.Start(ctx, gatewayService.name)
+	return r.Start(ctx, GatewayService.Name)
 }

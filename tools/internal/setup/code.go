@@ -7,16 +7,16 @@ import (
 	"ashlar/tools/internal/cli/ui"
 )
 
-// shape is a cluster of servers that have the same number of disks.
-type shape struct{ servers, disks int }
+// Shape is a cluster of servers that have the same number of disks.
+type Shape struct{ Servers, Disks int }
 
-// propose returns the most economical of the usual erasure codes with which reads and writes
+// Propose returns the most economical of the usual erasure codes with which reads and writes
 // continue after the loss of a server or, with fewer than three servers, of a disk.
-func (s shape) propose() ashlar.Code {
-	all := s.servers * s.disks
+func (s Shape) Propose() ashlar.Code {
+	all := s.Servers * s.Disks
 	for _, code := range []ashlar.Code{{K: 8, M: 4}, {K: 4, M: 2}, {K: 2, M: 2}} {
 		var fits bool
-		switch s.servers {
+		switch s.Servers {
 		case 1: // 8+4 only with a disk to rebuild on
 			fits = all > code.Pieces() || all == code.Pieces() && code.M == 2
 		case 2: // each server holds enough to read everything
@@ -28,23 +28,23 @@ func (s shape) propose() ashlar.Code {
 			return code
 		}
 	}
-	if s.servers >= 3 {
-		return s.small()
+	if s.Servers >= 3 {
+		return s.Small()
 	}
 	return ashlar.Code{K: 1, M: uint8(min(all-1, 1))}
 }
 
-func (s shape) fitsWithoutAServer(code ashlar.Code) bool {
-	return (s.servers-1)*s.disks >= code.Pieces() && s.survivesServer(code)
+func (s Shape) fitsWithoutAServer(code ashlar.Code) bool {
+	return (s.Servers-1)*s.Disks >= code.Pieces() && s.SurvivesServer(code)
 }
 
 // offers describes the erasure codes that need less space than the proposed one and fit too. They
 // are not proposed, because they need more zones, and every read and rebuild takes more seeks.
-func (s shape) offers() (lines []string) {
+func (s Shape) offers() (lines []string) {
 	for _, code := range []ashlar.Code{{K: 12, M: 4}, {K: 16, M: 4}} {
 		if s.fitsWithoutAServer(code) {
 			lines = append(lines, fmt.Sprintf("--code %v: %d %% is usable. It survives %s, but of a zone only if there are %d. A rebuild reads %d disks.",
-				code, usablePercent(code), s.survives(code), divideUp(code.Pieces(), int(code.M)), code.K))
+				code, usablePercent(code), s.Survives(code), divideUp(code.Pieces(), int(code.M)), code.K))
 		}
 	}
 	return lines
@@ -52,44 +52,45 @@ func (s shape) offers() (lines []string) {
 
 func usablePercent(code ashlar.Code) int { return 100 * int(code.K) / code.Pieces() }
 
-// small is the erasure code of small objects: up to three copies.
-func (s shape) small() ashlar.Code { return ashlar.Code{K: 1, M: uint8(min(s.servers*s.disks-1, 2))} }
+// Small is the erasure code of small objects: up to three copies.
+func (s Shape) Small() ashlar.Code { return ashlar.Code{K: 1, M: uint8(min(s.Servers*s.Disks-1, 2))} }
 
-func (s shape) survivesServer(code ashlar.Code) bool {
-	return s.servers >= 3 && divideUp(code.Pieces(), s.servers) <= int(code.M)
+// SurvivesServer reports whether the erasure code survives the loss of one server.
+func (s Shape) SurvivesServer(code ashlar.Code) bool {
+	return s.Servers >= 3 && divideUp(code.Pieces(), s.Servers) <= int(code.M)
 }
 
-// disksNeeded is the number of disks that every server must have for what survives promises.
-func (s shape) disksNeeded(code ashlar.Code) int {
-	width := max(code.Pieces(), s.small().Pieces())
-	if s.servers >= 3 {
-		return min(s.disks, divideUp(width, s.servers-1))
+// DisksNeeded is the number of disks that every server must have for what survives promises.
+func (s Shape) DisksNeeded(code ashlar.Code) int {
+	width := max(code.Pieces(), s.Small().Pieces())
+	if s.Servers >= 3 {
+		return min(s.Disks, divideUp(width, s.Servers-1))
 	}
-	return divideUp(width, s.servers)
+	return divideUp(width, s.Servers)
 }
 
 // members is the size of the placement quorum that the servers reach as they join.
-func (s shape) members() int {
-	if s.servers >= 5 {
+func (s Shape) members() int {
+	if s.Servers >= 5 {
 		return 5
 	}
 	return 3
 }
 
-// survives says which losses leave all objects readable, and whether writes continue.
-func (s shape) survives(code ashlar.Code) string {
-	all, disks := s.servers*s.disks, int(min(code.M, s.small().M))
+// Survives says which losses leave all objects readable, and whether writes continue.
+func (s Shape) Survives(code ashlar.Code) string {
+	all, disks := s.Servers*s.Disks, int(min(code.M, s.Small().M))
 	if disks == 0 {
 		return "NO failure: when a disk fails, objects are lost"
 	}
 	text := "the loss of any " + ui.Count(disks, "disk")
-	quorum := max(code.Quorum(), s.small().Quorum())
+	quorum := max(code.Quorum(), s.Small().Quorum())
 	switch {
-	case s.survivesServer(code) && all-s.disks >= quorum:
+	case s.SurvivesServer(code) && all-s.Disks >= quorum:
 		text += " or of any 1 server"
-	case s.survivesServer(code):
+	case s.SurvivesServer(code):
 		text += " or of any 1 server; writes stop while a server is down"
-	case s.servers == 1:
+	case s.Servers == 1:
 		text += "; a lost system disk needs `ashlar setup --recover` and the keyring"
 	default:
 		text += ", but not of a server: all must be running"

@@ -12,7 +12,7 @@ import (
 )
 
 // consoleAddress is open to other machines only with a certificate, because secrets are typed there.
-func (r *run) consoleAddress(certFile string) string {
+func (r *Installer) consoleAddress(certFile string) string {
 	host := "127.0.0.1"
 	if certFile != "" {
 		host = ""
@@ -21,11 +21,11 @@ func (r *run) consoleAddress(certFile string) string {
 }
 
 // enableConsole leaves a console that is configured with its address and mode.
-func (r *run) enableConsole(ctx context.Context) error {
-	if !r.opt.Console && (!r.record.Console || r.record.Done) {
+func (r *Installer) enableConsole(ctx context.Context) error {
+	if !r.Options.Console && (!r.Record.Console || r.Record.Done) {
 		return nil
 	}
-	path := r.config("gateway.toml")
+	path := r.ConfigPath("gateway.toml")
 	var cfg s3gw.Config
 	if _, err := settings.Read(path, &cfg); err != nil || cfg.Console != "" {
 		return err
@@ -45,13 +45,13 @@ func (r *run) enableConsole(ctx context.Context) error {
 }
 
 // consoleURL returns where browsers find the console, and the tunnel that a loopback address needs.
-func (r *run) consoleURL(cfg *s3gw.Config, certifiedName string) (url, tunnel string) {
+func (r *Installer) consoleURL(cfg *s3gw.Config, certifiedName string) (url, tunnel string) {
 	host, port, err := net.SplitHostPort(cfg.Console)
 	switch {
 	case err != nil:
 		return "", ""
 	case host == "localhost" || net.ParseIP(host).IsLoopback():
-		return "http://" + cfg.Console, fmt.Sprintf("ssh -L %s:%s %s", port, cfg.Console, r.record.Address)
+		return "http://" + cfg.Console, fmt.Sprintf("ssh -L %s:%s %s", port, cfg.Console, r.Record.Address)
 	}
-	return endpoint("https", cfg.Console, certifiedName), ""
+	return Endpoint("https", cfg.Console, certifiedName), ""
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // devices adds the directories, LUKS and multipath devices that the patterns name to the machine's devices.
-func (r *run) devices(ctx context.Context, patterns []string, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
+func (r *Installer) devices(ctx context.Context, patterns []string, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
 	found, err := r.Devices(ctx, cluster)
 	paths, _ := diskmgr.Places(patterns)
 	mapped := drives.Mapped(patterns, nil)
@@ -27,8 +27,8 @@ func (r *run) devices(ctx context.Context, patterns []string, cluster ashlar.Clu
 }
 
 // proposeDirectories makes the directories without a disk look blank, one for each file system, and
-// returns their mount points by file. It creates nothing. A container has prepared its own.
-func (r *run) proposeDirectories(found []diskmgr.Found) (mounts map[string]string, err error) {
+// returns their mount points by file. It creates nothing.
+func (r *Installer) proposeDirectories(found []diskmgr.Found) (mounts map[string]string, err error) {
 	mounts = map[string]string{}
 	var used []string
 	for _, f := range found {
@@ -38,7 +38,7 @@ func (r *run) proposeDirectories(found []diskmgr.Found) (mounts map[string]strin
 	}
 	for i := range found {
 		f := &found[i]
-		if !diskmgr.InDirectory(f.Device.Path) || exists(f.Device.Path) && f.State != diskmgr.Blank || r.ConfigDir == volumeConfigDir {
+		if !diskmgr.InDirectory(f.Device.Path) || Exists(f.Device.Path) && f.State != diskmgr.Blank || r.PreparedDirectories {
 			continue
 		}
 		dir, err := diskmgr.StatDirectory(filepath.Dir(f.Device.Path))
@@ -50,7 +50,7 @@ func (r *run) proposeDirectories(found []diskmgr.Found) (mounts map[string]strin
 			f.State, f.Why, mounts[dir.File()] = diskmgr.NotOurs, "one file system is one disk, and this is that of "+other, ""
 			continue
 		}
-		bytes, err := r.opt.Directory.Check(dir)
+		bytes, err := r.Options.Directory.Check(dir)
 		if err == nil {
 			err = drives.CheckSandbox(dir)
 		}
@@ -62,15 +62,15 @@ func (r *run) proposeDirectories(found []diskmgr.Found) (mounts map[string]strin
 		}
 		used, mounts[dir.File()] = append(used, dir.File()), dir.Mount.Point
 	}
-	if len(mounts) == 0 && r.opt.Directory != (drives.DirectoryOptions{}) {
+	if len(mounts) == 0 && r.Options.Directory != (drives.DirectoryOptions{}) {
 		return nil, invalid("--capacity and --accept-no-flush need a --disk that is a directory without a disk")
 	}
 	return mounts, nil
 }
 
 // createDiskFiles may run after a reboot, when a file system is not mounted. It returns the files.
-func (r *run) createDiskFiles() (files []string, err error) {
-	for _, d := range r.record.Unclaimed {
+func (r *Installer) createDiskFiles() (files []string, err error) {
+	for _, d := range r.Record.Unclaimed {
 		if d.Mount == "" {
 			continue
 		}
@@ -87,9 +87,9 @@ func (r *run) createDiskFiles() (files []string, err error) {
 }
 
 // giveDisk lets the daemon use a device or a directory's file.
-func (r *run) giveDisk(ctx context.Context, path string) error {
+func (r *Installer) giveDisk(ctx context.Context, path string) error {
 	if !diskmgr.InDirectory(path) {
-		return r.Give(path, "", daemonService.user, 0o660)
+		return r.Give(path, "", DaemonService.user, 0o660)
 	}
 	_, err := drives.OpenSandbox(ctx, path)
 	return err

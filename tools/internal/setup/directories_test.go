@@ -16,13 +16,13 @@ func TestRecoverFromADirectory(t *testing.T) {
 	s.withGateway = true
 	s.rejects(t, Options{Disks: []string{dir}, Directory: drives.DirectoryOptions{Capacity: ashlar.MiB, AcceptNoFlush: true}}, "from 1GiB")
 	res := s.must(t, Options{Disks: []string{dir, sibling}, Directory: drives.DirectoryOptions{Capacity: ashlar.GiB, AcceptNoFlush: true}})
-	if config := s.file(t, "daemon.toml"); !isEmpty(sibling) || strings.Contains(config, sibling) || !strings.Contains(config, dir) {
+	if config := s.file(t, "daemon.toml"); !IsEmpty(sibling) || strings.Contains(config, sibling) || !strings.Contains(config, dir) {
 		t.Errorf("one file system is not one disk:\n%s", config)
 	}
 	s.s3(t, res, http.MethodPut, "photos")
 	s.s3(t, res, http.MethodPut, "photos/a")
 	s.awaitJournal(t)
-	keyring := filepath.Join(s.loseSystemDisk(t), keyringFile)
+	keyring := filepath.Join(s.loseSystemDisk(t), KeyringFile)
 
 	check(t, (&drives.Host{Out: t.Output()}).Grow(t.Context(), dir, 2*ashlar.GiB))
 	s.rejects(t, Options{Disks: []string{dir}}, "is not blank")
@@ -32,8 +32,8 @@ func TestRecoverFromADirectory(t *testing.T) {
 
 func TestADirectoryThatWasUnmountedDuringSetup(t *testing.T) {
 	dir := t.TempDir()
-	r := &run{record: &record{Unclaimed: []disk{{Path: drives.Resolve(dir), Bytes: ashlar.GiB, Mount: dir}}}}
-	if _, err := r.createDiskFiles(); !ashlar.Is(err, ashlar.Denied) || !isEmpty(dir) {
+	r := &Installer{Record: &Record{Unclaimed: []Disk{{Path: drives.Resolve(dir), Bytes: ashlar.GiB, Mount: dir}}}}
+	if _, err := r.createDiskFiles(); !ashlar.Is(err, ashlar.Denied) || !IsEmpty(dir) {
 		t.Error(err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -17,8 +18,8 @@ import (
 	"ashlar/tools/internal/disks/drives"
 )
 
-// disk is one that the operator agreed to. Paths may change with a reboot; the rest does not.
-type disk struct {
+// Disk is one that the operator agreed to. Paths may change with a reboot; the rest does not.
+type Disk struct {
 	Path   string `json:"path"`
 	Serial string `json:"serial,omitempty"`
 	Bytes  int64  `json:"bytes"`
@@ -26,8 +27,8 @@ type disk struct {
 	Mount string `json:"mount,omitempty"`
 }
 
-// index finds the disk at its path, or at another if its serial number is unique. It is -1 otherwise.
-func (d disk) index(found []diskmgr.Found) int {
+// Index finds the disk at its path, or at another if its serial number is unique. It is -1 otherwise.
+func (d Disk) Index(found []diskmgr.Found) int {
 	var alike []int
 	for i, f := range found {
 		if f.Device.Serial != d.Serial || f.Device.Bytes != d.Bytes {
@@ -44,9 +45,9 @@ func (d disk) index(found []diskmgr.Found) int {
 	return alike[0]
 }
 
-// leftovers looks at the start of a disk that has no known signature. Encrypted volumes without
+// Leftovers looks at the start of a disk that has no known signature. Encrypted volumes without
 // a header look random; a file system after wipefs does not.
-func leftovers(path string) (some, random bool) {
+func Leftovers(path string) (some, random bool) {
 	dev, err := blockdev.OpenReadOnly(path)
 	if err != nil {
 		return false, false // the claim will fail too
@@ -63,10 +64,10 @@ func leftovers(path string) (some, random bool) {
 	return slices.Max(start) > 0, slices.Max(counts[:]) < 64 // 16 of each value are expected
 }
 
-// chooseDisks lists the devices and records the blank ones. It returns how many others belong
+// ChooseDisks lists the devices and records the blank ones. It returns how many others belong
 // to the cluster already.
-func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned int, err error) {
-	found, err := r.devices(ctx, r.opt.Disks, cluster)
+func (r *Installer) ChooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned int, err error) {
+	found, err := r.devices(ctx, r.Options.Disks, cluster)
 	if err != nil {
 		return 0, err
 	}
@@ -74,12 +75,12 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 	if err != nil {
 		return 0, err
 	}
-	paths, named := diskmgr.Places(r.opt.Disks)
+	paths, named := diskmgr.Places(r.Options.Disks)
 	for _, path := range paths {
 		i := slices.IndexFunc(found, func(f diskmgr.Found) bool { return f.Device.Path == drives.Resolve(path) })
 		switch _, proposed := mounts[drives.Resolve(path)]; {
 		case !named[path], proposed:
-		case i < 0 && isBlockDevice(drives.Resolve(path)):
+		case i < 0 && IsBlockDevice(drives.Resolve(path)):
 			return 0, invalid("--disk %s cannot be used: %s", path, diskmgr.Examine(ctx, []string{path}, cluster)[0].Why)
 		case i < 0:
 			return 0, invalid("--disk %s: this server has no such disk. Name an entire disk, which `ashlar disk list --all` shows, or a directory that exists", path)
@@ -87,11 +88,11 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 			return 0, denied("--disk %s is not blank, and setup claims blank disks only: %s", path, found[i].Why)
 		}
 	}
-	table, labelled := ui.NewTable(r.out), false
+	table, labelled := ui.NewTable(r.Out), false
 	table.Line("DEVICE\tSIZE\tMODEL\tSERIAL\tSTATE")
 	for _, f := range found {
 		d, state := f.Device, "blank"
-		if len(r.opt.Disks) > 0 && !slices.ContainsFunc(paths, func(p string) bool { return drives.Resolve(p) == d.Path }) {
+		if len(r.Options.Disks) > 0 && !slices.ContainsFunc(paths, func(p string) bool { return drives.Resolve(p) == d.Path }) {
 			continue
 		}
 		switch {
@@ -99,22 +100,22 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 			owned, state = owned+1, "kept: "+f.Why
 		case f.State != diskmgr.Blank:
 			labelled, state = labelled || f.State == diskmgr.Foreign, "not used: "+f.Why
-		case d.Removable && len(r.opt.Disks) == 0:
+		case d.Removable && len(r.Options.Disks) == 0:
 			state = "not used: removable; name it with --disk"
 		case d.WWN != "" && slices.ContainsFunc(found, func(o diskmgr.Found) bool {
 			return o.Device.WWN == d.WWN && o.Device.Serial == d.Serial && o.Device.Path < d.Path
 		}):
 			state = "not used: a second path to the same disk"
 		default:
-			some, random := leftovers(d.Path)
-			if random && len(r.opt.Disks) == 0 {
+			some, random := Leftovers(d.Path)
+			if random && len(r.Options.Disks) == 0 {
 				state = "not used: looks encrypted or shredded; name it with --disk"
 				break
 			}
 			if some {
 				state = "blank, but not empty: it has data in no known format"
 			}
-			r.record.Unclaimed = append(r.record.Unclaimed, disk{d.Path, d.Serial, d.Bytes, mounts[d.Path]})
+			r.Record.Unclaimed = append(r.Record.Unclaimed, Disk{d.Path, d.Serial, d.Bytes, mounts[d.Path]})
 		}
 		table.Line("%s\t%.1f GB\t%s\t%s\t%s", d.Path, float64(d.Bytes)/1e9, d.Model, d.Serial, state)
 	}
@@ -122,9 +123,9 @@ func (r *run) chooseDisks(ctx context.Context, cluster ashlar.ClusterID) (owned 
 	if err := table.Flush(); err != nil {
 		return 0, err
 	}
-	usable := owned+len(r.record.Unclaimed) > 0
+	usable := owned+len(r.Record.Unclaimed) > 0
 	// After a reinstallation, an empty cluster on a spare disk would take the place of the real one.
-	if labelled && (!usable || r.opt.Join == "") {
+	if labelled && (!usable || r.Options.Join == "") {
 		return 0, denied("this server has disks of an Ashlar cluster: %s. To set up another cluster beside them, name blank disks with --disk", recoverCommands)
 	}
 	if usable {
@@ -137,22 +138,22 @@ const linkDir = drives.LinkDir
 
 // configuredDisks is the value of "disks" in daemon.toml. A device is named by a link that
 // survives a reboot, if it has one in the directory links.
-func (r *run) configuredDisks(links string) []string {
-	if len(r.record.Patterns) == 0 {
+func (r *Installer) configuredDisks(links string) []string {
+	if len(r.Record.Patterns) == 0 {
 		return []string{diskmgr.Auto}
 	}
 	stable := func(path string) string { return drives.StableName(links, path) }
 	var all []string
-	for _, pattern := range r.record.Patterns {
+	for _, pattern := range r.Record.Patterns {
 		if abs, err := filepath.Abs(pattern); err == nil && pattern != diskmgr.Auto {
 			pattern = abs
 		}
-		if file := drives.Resolve(pattern); diskmgr.InDirectory(file) && !exists(file) && r.record.Recovery == nil &&
-			!slices.ContainsFunc(r.record.Unclaimed, func(d disk) bool { return d.Path == file }) {
+		if file := drives.Resolve(pattern); diskmgr.InDirectory(file) && !Exists(file) && r.Record.Recovery == nil &&
+			!slices.ContainsFunc(r.Record.Unclaimed, func(d Disk) bool { return d.Path == file }) {
 			continue // it shares the file system of another
 		}
 		all = append(all, stable(pattern))
-		for _, d := range r.record.Unclaimed { // after a reboot, /dev/sd[b-e] may miss some
+		for _, d := range r.Record.Unclaimed { // after a reboot, /dev/sd[b-e] may miss some
 			if matches, _ := filepath.Match(pattern, d.Path); matches && stable(d.Path) != d.Path && !slices.Contains(all, stable(d.Path)) {
 				all = append(all, stable(d.Path))
 			}
@@ -161,12 +162,12 @@ func (r *run) configuredDisks(links string) []string {
 	return all
 }
 
-// claimDisks measures and labels the agreed disks, all at once.
-func (r *run) claimDisks(ctx context.Context) error {
-	if len(r.record.Unclaimed) == 0 {
+// ClaimDisks measures and labels the agreed disks, all at once.
+func (r *Installer) ClaimDisks(ctx context.Context) error {
+	if len(r.Record.Unclaimed) == 0 {
 		return nil
 	}
-	m, err := r.clusterMap(ctx)
+	m, err := r.ClusterMap(ctx)
 	if err != nil {
 		return err
 	}
@@ -174,7 +175,7 @@ func (r *run) claimDisks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	found, err := r.devices(ctx, append(files, r.record.Patterns...), m.Cluster)
+	found, err := r.devices(ctx, append(files, r.Record.Patterns...), m.Cluster)
 	if err != nil {
 		return err
 	}
@@ -184,45 +185,51 @@ func (r *run) claimDisks(ctx context.Context) error {
 			labels = append(labels, f.Label.Name)
 		}
 	}
-	number := drives.LastNumber(r.record.Name, m, labels)
-	if r.opt.Measure > 0 && len(files) < len(r.record.Unclaimed) {
-		r.say("Claiming %s; the measurement takes %v.", ui.Count(len(r.record.Unclaimed), "disk"), r.opt.Measure)
+	number := drives.LastNumber(r.Record.Name, m, labels)
+	if r.Options.Measure > 0 && len(files) < len(r.Record.Unclaimed) {
+		r.Say("Claiming %s; the measurement takes %v.", ui.Count(len(r.Record.Unclaimed), "disk"), r.Options.Measure)
 	}
-	errs := make([]error, len(r.record.Unclaimed))
-	labelled := make([]label.Label, len(r.record.Unclaimed))
+	errs := make([]error, len(r.Record.Unclaimed))
+	labelled := make([]label.Label, len(r.Record.Unclaimed))
 	var all sync.WaitGroup
-	for i, d := range r.record.Unclaimed {
-		at := d.index(found)
+	for i, d := range r.Record.Unclaimed {
+		at := d.Index(found)
 		switch {
 		case at < 0:
-			errs[i] = denied("%s is no longer the disk that was agreed: put it back, or delete its entry in %s", d.Path, r.config(recordFile))
+			errs[i] = denied("%s is no longer the disk that was agreed: put it back, or delete its entry in %s", d.Path, r.ConfigPath(RecordFile))
 		case found[at].State == diskmgr.Ours:
 			errs[i] = r.giveDisk(ctx, found[at].Device.Path)
 		default:
 			number++
-			name := fmt.Sprintf("%s/d%02d", r.record.Name, number)
-			all.Go(func() { labelled[i], errs[i] = r.claim(ctx, m, found[at].Device.Path, name) })
+			name := fmt.Sprintf("%s/d%02d", r.Record.Name, number)
+			all.Go(func() { labelled[i], errs[i] = r.Claim(ctx, m, found[at].Device.Path, name) })
 		}
 	}
 	all.Wait()
 	for _, l := range labelled {
 		if !l.Baseline.Measured.IsZero() {
-			r.say("  %s  %s", l.Name, drives.DescribeBaseline(l.Baseline))
+			r.Say("  %s  %s", l.Name, drives.DescribeBaseline(l.Baseline))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	r.record.Unclaimed, r.record.Plan.ID = nil, m.Cluster
-	return r.save()
+	r.Record.Unclaimed, r.Record.Plan.ID = nil, m.Cluster
+	return r.SaveRecord()
 }
 
-// claim gives no consent to destroy anything, so the device is checked again while it is held.
-func (r *run) claim(ctx context.Context, m *topology.Map, path, name string) (label.Label, error) {
-	d, err := diskmgr.Claim(ctx, path, diskmgr.ClaimOptions{OpenOptions: diskmgr.OpenOptions{Cluster: m.Cluster}, ClusterName: m.Name, Name: name, Measure: r.opt.Measure})
+// Claim gives no consent to destroy anything, so the device is checked again while it is held.
+func (r *Installer) Claim(ctx context.Context, m *topology.Map, path, name string) (label.Label, error) {
+	d, err := diskmgr.Claim(ctx, path, diskmgr.ClaimOptions{OpenOptions: diskmgr.OpenOptions{Cluster: m.Cluster}, ClusterName: m.Name, Name: name, Measure: r.Options.Measure})
 	if err != nil {
-		return label.Label{}, fmt.Errorf("%w\nTo continue without %s, delete its entry in %s", err, path, r.config(recordFile))
+		return label.Label{}, fmt.Errorf("%w\nTo continue without %s, delete its entry in %s", err, path, r.ConfigPath(RecordFile))
 	}
 	// The udev rule does the same, but the daemon must not start with only some of its disks.
 	return d.Label(), errors.Join(d.Close(), r.giveDisk(ctx, path))
+}
+
+// IsBlockDevice does not follow links.
+func IsBlockDevice(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode().Type() == os.ModeDevice
 }

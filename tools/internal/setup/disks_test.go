@@ -36,9 +36,9 @@ func TestEncryptedDiskIsClaimedOnlyByName(t *testing.T) {
 	overwrite(t, s.files[1], []byte("what wipefs leaves"))
 	for want, named := range map[int][]string{2: nil, 3: s.files} {
 		var table strings.Builder
-		r := &run{Machine: &s.Machine, opt: Options{Disks: named}, out: &table, record: &record{}}
-		if _, err := r.chooseDisks(t.Context(), ashlar.ClusterID(ashlar.NewID())); err != nil || len(r.record.Unclaimed) != want {
-			t.Errorf("with --disk %v: %v, %v", named, r.record.Unclaimed, err)
+		r := &Installer{Machine: &s.Machine, Options: Options{Disks: named}, Out: &table, Record: &Record{}}
+		if _, err := r.ChooseDisks(t.Context(), ashlar.ClusterID(ashlar.NewID())); err != nil || len(r.Record.Unclaimed) != want {
+			t.Errorf("with --disk %v: %v, %v", named, r.Record.Unclaimed, err)
 		}
 		if !strings.Contains(table.String(), "not empty") {
 			t.Errorf("old data is not mentioned:\n%s", &table)
@@ -55,8 +55,8 @@ func TestReinstalledServerFormsNoClusterOnASpare(t *testing.T) {
 	d.Close()
 	for _, named := range [][]string{nil, s.files[1:]} {
 		want := named != nil
-		r := &run{Machine: &s.Machine, opt: Options{Disks: named}, out: io.Discard, record: &record{}}
-		if _, err := r.chooseDisks(t.Context(), ashlar.ClusterID(ashlar.NewID())); (err == nil) != want || !want && !strings.Contains(err.Error(), "recovery.md") {
+		r := &Installer{Machine: &s.Machine, Options: Options{Disks: named}, Out: io.Discard, Record: &Record{}}
+		if _, err := r.ChooseDisks(t.Context(), ashlar.ClusterID(ashlar.NewID())); (err == nil) != want || !want && !strings.Contains(err.Error(), "recovery.md") {
 			t.Errorf("with --disk %v: %v", named, err)
 		}
 	}
@@ -67,10 +67,10 @@ func TestAgreedDiskIsFoundAfterAReboot(t *testing.T) {
 	for _, d := range [][2]string{{"/dev/sda", "B"}, {"/dev/sdb", "A"}, {"/dev/sdc", "same"}, {"/dev/sdd", "same"}, {"/dev/vda", ""}} {
 		found = append(found, diskmgr.Found{Device: probe.Device{Path: d[0], Serial: d[1], Bytes: 1}})
 	}
-	for d, want := range map[disk]int{
+	for d, want := range map[Disk]int{
 		{"/dev/sda", "A", 1, ""}: 1, {"/dev/sda", "A", 2, ""}: -1, {"/dev/sdd", "same", 1, ""}: 3, {"/dev/sde", "same", 1, ""}: -1, {"/dev/vda", "", 1, ""}: 4, {"/dev/vdb", "", 1, ""}: -1,
 	} {
-		if got := d.index(found); got != want {
+		if got := d.Index(found); got != want {
 			t.Errorf("%+v: %d, want %d", d, got, want)
 		}
 	}
@@ -84,7 +84,7 @@ func TestPatternsOfKernelNamesGetStableLinks(t *testing.T) {
 	}
 	pattern := filepath.Join(filepath.Dir(s.files[0]), "[01].disk")
 	for given, want := range map[string][]string{pattern: {pattern, link}, s.files[1]: {link}, links + "/ata-*": {links + "/ata-*"}} {
-		r := &run{record: &record{Patterns: []string{given}, Unclaimed: []disk{{Path: s.files[1]}}}}
+		r := &Installer{Record: &Record{Patterns: []string{given}, Unclaimed: []Disk{{Path: s.files[1]}}}}
 		if got := r.configuredDisks(links); !slices.Equal(got, want) {
 			t.Errorf("%s: %v, want %v", given, got, want)
 		}

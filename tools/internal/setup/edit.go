@@ -12,9 +12,9 @@ import (
 	"ashlar/s3gw/textfile"
 )
 
-// edit changes a service's file, and keeps its mode.
-func (r *run) edit(s service, change func(text []byte) []byte) error {
-	path := r.config(s.name + ".toml")
+// EditConfig changes a service's file, and keeps its mode.
+func (r *Installer) EditConfig(s Service, change func(text []byte) []byte) error {
+	path := r.ConfigPath(s.Name + ".toml")
 	info, err := os.Stat(path)
 	if err != nil {
 		return err
@@ -34,7 +34,7 @@ var firstTable = regexp.MustCompile(`(?m)^[ \t]*\[`)
 // tomlValue matches a list, which may have several lines, or else the rest of the line.
 const tomlValue = `(?:\[(?:"[^"\n]*"|'[^'\n]*'|#.*|[^\]"'#])*\]|.*)`
 
-func setKey(text []byte, key, value string) []byte { return setValue(text, key, strconv.Quote(value)) }
+func setKey(text []byte, key, value string) []byte { return SetValue(text, key, strconv.Quote(value)) }
 
 // setKeys sets the keys whose value is not empty.
 func setKeys(text []byte, values map[string]string) []byte {
@@ -46,8 +46,8 @@ func setKeys(text []byte, values map[string]string) []byte {
 	return text
 }
 
-// setValue sets a top-level key, in place of its line or its commented line if there is one.
-func setValue(text []byte, key, value string) []byte {
+// SetValue sets a top-level key, in place of its line or its commented line if there is one.
+func SetValue(text []byte, key, value string) []byte {
 	line, top := key+" = "+value, text
 	if at := firstTable.FindIndex(text); at != nil {
 		top = text[:at[0]]
@@ -60,14 +60,15 @@ func setValue(text []byte, key, value string) []byte {
 	return fmt.Appendf(nil, "%s\n%s", line, text)
 }
 
-// setAside renames a file, unless it is missing or has the wanted text.
-func (r *run) setAside(path string, wanted []byte) error {
-	if old, err := os.ReadFile(path); !exists(path) || err == nil && bytes.Equal(old, wanted) {
+// SetAside renames a file, unless it is missing or has the wanted text.
+func (r *Installer) SetAside(path string, wanted []byte) error {
+	if old, err := os.ReadFile(path); !Exists(path) || err == nil && bytes.Equal(old, wanted) {
 		return nil
 	}
-	kept := path + ".before-" + timestamp()
-	r.say("Kept the previous %s as %s.", path, kept)
+	kept := path + ".before-" + Timestamp()
+	r.Say("Kept the previous %s as %s.", path, kept)
 	return ashlar.RenameFile(path, kept)
 }
 
-func timestamp() string { return time.Now().UTC().Format("20060102T150405.000") }
+// Timestamp returns the time for the name of a file that is set aside.
+func Timestamp() string { return time.Now().UTC().Format("20060102T150405.000") }

@@ -6,6 +6,7 @@ import (
 	"embed"
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -13,16 +14,15 @@ import (
 	"text/template"
 
 	"ashlar"
-
 	"ashlar/placement/health"
 	"ashlar/placement/wire"
 )
 
 // Names in the configuration directory.
 const (
-	keyringFile = "keyring"
-	secretFile  = "root.secret"
-	operatorDir = "operator"
+	KeyringFile = "keyring"
+	SecretFile  = "root.secret"
+	OperatorDir = "operator"
 )
 
 //go:embed templates
@@ -40,18 +40,18 @@ func quoteAll(texts []string) string {
 	return "[" + strings.Join(quoted, ", ") + "]"
 }
 
-// writeFiles runs until it has succeeded once. Afterwards the files are the operator's.
-func (r *run) writeFiles(context.Context) error {
-	rec := r.record
+// WriteFiles runs until it has succeeded once. Afterwards the files are the operator's.
+func (r *Installer) WriteFiles(context.Context) error {
+	rec := r.Record
 	if rec.Unwritten == nil {
 		return nil
 	}
-	if err := rec.Unwritten.Certificates[wire.RoleOperator].Save(r.config(operatorDir), true); err != nil {
+	if err := rec.Unwritten.Certificates[wire.RoleOperator].Save(r.ConfigPath(OperatorDir), true); err != nil {
 		return err
 	}
 	keys := rec.Unwritten.Secrets
-	for name, text := range map[string][]byte{keyringFile: keys.Keyring, secretFile: []byte(keys.RootSecret + "\n")} {
-		if err := errors.Join(create(r.config(name), text, 0o600), r.Give(r.config(name), "", gatewayService.user, 0o640)); err != nil {
+	for name, text := range map[string][]byte{KeyringFile: keys.Keyring, SecretFile: []byte(keys.RootSecret + "\n")} {
+		if err := errors.Join(create(r.ConfigPath(name), text, 0o600), r.Give(r.ConfigPath(name), "", GatewayService.user, 0o640)); err != nil {
 			return err
 		}
 	}
@@ -63,39 +63,39 @@ func (r *run) writeFiles(context.Context) error {
 		}
 	}
 	for _, s := range r.ownServices() {
-		dir := r.tlsDir(s)
-		if s == daemonService && rec.Recovery != nil {
+		dir := r.TLSDir(s)
+		if s == DaemonService && rec.Recovery != nil {
 			dir = r.heldDir()
 		}
-		if err := rec.Unwritten.Certificates[s.role].Save(dir, true); err != nil {
+		if err := rec.Unwritten.Certificates[s.Role].Save(dir, true); err != nil {
 			return err
 		}
-		if err := r.giveTree(r.state(s.name), s.user); err != nil {
+		if err := r.giveTree(r.StatePath(s.Name), s.user); err != nil {
 			return err
 		}
-		text, err := r.render(s)
+		text, err := r.RenderConfig(s)
 		if err != nil {
 			return err
 		}
-		if err := create(r.config(s.name+".toml"), text, 0o644); err != nil {
+		if err := create(r.ConfigPath(s.Name+".toml"), text, 0o644); err != nil {
 			return err
 		}
 	}
 	if rec.Container == nil {
-		r.say("Wrote the configuration and the keys to %s.", r.ConfigDir)
+		r.Say("Wrote the configuration and the keys to %s.", r.ConfigDir)
 	}
 	rec.Unwritten = nil
-	return r.save()
+	return r.SaveRecord()
 }
 
 func create(path string, text []byte, mode fs.FileMode) error {
-	if exists(path) {
+	if Exists(path) {
 		return nil
 	}
 	return ashlar.WriteFile(path, text, mode)
 }
 
-func (r *run) giveTree(dir, user string) error {
+func (r *Installer) giveTree(dir, user string) error {
 	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		if err == nil {
 			err = r.Give(path, user, user, 0)
@@ -107,29 +107,48 @@ func (r *run) giveTree(dir, user string) error {
 	})
 }
 
-func (r *run) memberAddresses() (all []string) {
-	for _, m := range r.record.Members {
+// MemberAddresses returns the RPC addresses of the placement members.
+func (r *Installer) MemberAddresses() (all []string) {
+	for _, m := range r.Record.Members {
 		all = append(all, m.RPC)
 	}
 	return all
 }
 
-func (r *run) render(s service) ([]byte, error) {
+// RenderConfig returns a service's configuration file as the record defines it.
+func (r *Installer) RenderConfig(s Service) ([]byte, error) {
 	var text bytes.Buffer
-	err := templates().ExecuteTemplate(&text, s.name+".toml", map[string]any{
-		"Server": r.record, "Plan": r.record.Plan, "Dir": r.state(s.name), "TLSDir": r.tlsDir(s), "Placement": r.memberAddresses(),
+	err := templates().ExecuteTemplate(&text, s.Name+".toml", map[string]any{
+		"Server": r.Record, "Plan": r.Record.Plan, "Dir": r.StatePath(s.Name), "TLSDir": r.TLSDir(s), "Placement": r.MemberAddresses(),
 		"Data": r.at(r.Ports.Data), "Daemon": r.at(r.Ports.Daemon), "Disks": r.configuredDisks(linkDir),
-		"ExpectDisks": r.record.Plan.Servers * r.record.Plan.DisksNeeded,
-		"SecretFile":  r.config(secretFile), "KeyringFile": r.config(keyringFile),
+		"ExpectDisks": r.Record.Plan.Servers * r.Record.Plan.DisksNeeded,
+		"SecretFile":  r.ConfigPath(SecretFile), "KeyringFile": r.ConfigPath(KeyringFile),
 	})
-	if r.record.Container != nil {
+	if r.Record.Container != nil {
 		return []byte(health.ForContainer(text.String())), err
 	}
 	return text.Bytes(), err
 }
 
-// forbidNewQuorum is for the first member once it has state. Its file lists only itself, so
+// ForbidNewQuorum is for the first member once it has state. Its file lists only itself, so
 // without its directory it would form a second cluster.
-func (r *run) forbidNewQuorum() error {
-	return r.edit(placementService, func(text []byte) []byte { return setValue(text, "join-only", "true") })
+func (r *Installer) ForbidNewQuorum() error {
+	return r.EditConfig(PlacementService, func(text []byte) []byte { return SetValue(text, "join-only", "true") })
+}
+
+// WriteIfChanged lets a container start on a full volume.
+func WriteIfChanged(path string, text []byte) error {
+	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, text) {
+		return nil
+	}
+	return ashlar.WriteFile(path, text, 0o600)
+}
+
+// SyncDir makes the entries of a directory durable.
+func SyncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
 }

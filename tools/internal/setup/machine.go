@@ -23,6 +23,8 @@ import (
 type Machine struct {
 	ConfigDir, StateDir string
 	Ports               Ports
+	// PreparedDirectories is set in a container, which checks the directories that are disks by itself.
+	PreparedDirectories bool
 	// Devices lists the disks, and which of them belong to the cluster.
 	Devices func(context.Context, ashlar.ClusterID) ([]diskmgr.Found, error)
 	// Give sets the owner, group and mode of a file. An empty owner and a zero mode stay.
@@ -40,11 +42,17 @@ type Machine struct {
 	Stop func(ctx context.Context, service string) error
 }
 
-func (m *Machine) config(name string) string { return filepath.Join(m.ConfigDir, name) }
-func (m *Machine) state(name string) string  { return filepath.Join(m.StateDir, name) }
-func (m *Machine) tlsDir(s service) string   { return filepath.Join(m.state(s.name), "tls") }
+// ConfigPath returns the path of a name in the configuration directory.
+func (m *Machine) ConfigPath(name string) string { return filepath.Join(m.ConfigDir, name) }
 
-func lock(path string) (unlock func(), err error) {
+// StatePath returns the path of a name in the state directory.
+func (m *Machine) StatePath(name string) string { return filepath.Join(m.StateDir, name) }
+
+// TLSDir returns the directory of a service's certificate.
+func (m *Machine) TLSDir(s Service) string { return filepath.Join(m.StatePath(s.Name), "tls") }
+
+// LockDir fails with kind Denied if another process has locked the directory.
+func LockDir(path string) (unlock func(), err error) {
 	dir, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -61,21 +69,21 @@ func Local() (*Machine, error) {
 	if os.Geteuid() != 0 {
 		return nil, invalid("only root can set a server up: run it with sudo")
 	}
-	if !exists("/run/systemd/system") {
+	if !Exists("/run/systemd/system") {
 		return nil, invalid("systemd is not running here: `ashlar dev` runs a trial cluster without it")
 	}
-	for _, s := range services {
+	for _, s := range Services {
 		if _, err := user.Lookup(s.user); err != nil {
 			return nil, invalid("the user %s is missing: install the package first, as docs/start/install.md describes", s.user)
 		}
 	}
-	gateway, errGateway := fileaccess.Lookup(gatewayService.user)
-	daemon, errDaemon := fileaccess.Lookup(daemonService.user)
+	gateway, errGateway := fileaccess.Lookup(GatewayService.user)
+	daemon, errDaemon := fileaccess.Lookup(DaemonService.user)
 	if err := errors.Join(errGateway, errDaemon); err != nil {
 		return nil, err
 	}
 	return &Machine{
-		ConfigDir: "/etc/ashlar", StateDir: "/var/lib/ashlar", Ports: usualPorts,
+		ConfigDir: "/etc/ashlar", StateDir: "/var/lib/ashlar", Ports: UsualPorts,
 		Devices: func(ctx context.Context, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
 			return diskmgr.Discover(ctx, diskmgr.DiscoverOptions{Cluster: cluster})
 		},
@@ -125,7 +133,7 @@ func systemctl(ctx context.Context, args ...string) (string, error) {
 // startUnit starts the target with the last service, and so its timers.
 func startUnit(ctx context.Context, service string) error {
 	units := []string{"ashlar-" + service}
-	if service == gatewayService.name {
+	if service == GatewayService.Name {
 		units = append(units, "ashlar.target")
 	}
 	if _, err := systemctl(ctx, append([]string{"enable", "--quiet"}, units...)...); err != nil {

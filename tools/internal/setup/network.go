@@ -18,21 +18,24 @@ import (
 // Ports are those that no flag sets.
 type Ports struct{ Peer, Placement, Data, Daemon, Console int }
 
-var usualPorts = Ports{Peer: 7101, Placement: 7102, Data: 7201, Daemon: 7202, Console: 9002}
+// UsualPorts are the ports of every installation. Only tests choose others.
+var UsualPorts = Ports{Peer: 7101, Placement: 7102, Data: 7201, Daemon: 7202, Console: 9002}
 
-func (r *run) at(port int) string { return net.JoinHostPort(r.record.Address, strconv.Itoa(port)) }
-
-// self is this server as a placement member.
-func (r *run) self() client.Member {
-	return client.Member{Name: r.record.Name, Peer: "http://" + r.at(r.Ports.Peer), RPC: r.at(r.Ports.Placement)}
+func (r *Installer) at(port int) string {
+	return net.JoinHostPort(r.Record.Address, strconv.Itoa(port))
 }
 
-func (r *run) chooseAddress(otherwise string) error {
-	text := cmp.Or(r.opt.Address, otherwise)
+// Self is this server as a placement member.
+func (r *Installer) Self() client.Member {
+	return client.Member{Name: r.Record.Name, Peer: "http://" + r.at(r.Ports.Peer), RPC: r.at(r.Ports.Placement)}
+}
+
+func (r *Installer) chooseAddress(otherwise string) error {
+	text := cmp.Or(r.Options.Address, otherwise)
 	if addr, err := netip.ParseAddr(text); err != nil || addr.IsUnspecified() || addr.Zone() != "" {
 		return invalid("--address %q: want the IP address at which the other servers reach this one", text)
 	}
-	r.record.Address = text
+	r.Record.Address = text
 	return nil
 }
 
@@ -81,8 +84,8 @@ func addressTowards(member string) string {
 }
 
 // checkPorts listens where the services will, all at once, so that equal ports show too.
-func (r *run) checkPorts() error {
-	rec := r.record
+func (r *Installer) checkPorts() error {
+	rec := r.Record
 	all := [][2]string{{r.at(r.Ports.Data), "--address"}, {r.at(r.Ports.Daemon), "--address"}, {rec.Listen, "--listen"}}
 	if rec.Member {
 		all = append(all, [2]string{r.at(r.Ports.Peer), "--address"}, [2]string{r.at(r.Ports.Placement), "--address"})
@@ -103,8 +106,8 @@ func (r *run) checkPorts() error {
 	return nil
 }
 
-func (r *run) chooseHTTPS() (err error) {
-	o, rec := r.opt, r.record
+func (r *Installer) chooseHTTPS() (err error) {
+	o, rec := r.Options, r.Record
 	if o.TLSListen == "" && o.TLSCertFile == "" && o.TLSKeyFile == "" {
 		return nil
 	}
@@ -136,8 +139,8 @@ func readCertificate(certFile, keyFile string) (*x509.Certificate, error) {
 	return pair.Leaf, err
 }
 
-// endpoint is the URL of a listener, with host in place of an unspecified address.
-func endpoint(scheme, listen, host string) string {
+// Endpoint is the URL of a listener, with host in place of an unspecified address.
+func Endpoint(scheme, listen, host string) string {
 	bound, port, _ := net.SplitHostPort(listen)
 	if bound != "" && !net.ParseIP(bound).IsUnspecified() && scheme == "http" {
 		host = bound

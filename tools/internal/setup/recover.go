@@ -43,46 +43,46 @@ type recoveryState struct {
 
 // heldDir keeps the daemon's certificate until the quorum has the recovered map. Without it, a
 // reboot cannot make the daemon join an empty cluster.
-func (r *run) heldDir() string { return r.tlsDir(daemonService) + ".held" }
+func (r *Installer) heldDir() string { return r.TLSDir(DaemonService) + ".held" }
 
 // replaceSaved sets the restored files aside that writeFiles has to write again.
-func (r *run) replaceSaved(ctx context.Context) error {
-	rec := r.record
+func (r *Installer) replaceSaved(ctx context.Context) error {
+	rec := r.Record
 	if rec.Recovery == nil || rec.Unwritten == nil {
 		return nil
 	}
 	if err := r.stopServices(ctx); err != nil { // after a reboot, they try to start
 		return err
 	}
-	member, err := r.render(placementService)
+	member, err := r.RenderConfig(PlacementService)
 	if err != nil {
 		return err
 	}
 	keys := rec.Unwritten.Secrets
-	files := map[string][]byte{keyringFile: keys.Keyring, secretFile: []byte(keys.RootSecret + "\n"), "placement.toml": member}
-	if own, err := os.ReadFile(r.config(keyringFile)); err == nil && isOlderKeyring(keys.Keyring, own) {
-		r.say("%s stays, because it has a later key than the keyring that this recovery was given. Copy it to the other gateways.", r.config(keyringFile))
-		delete(files, keyringFile)
+	files := map[string][]byte{KeyringFile: keys.Keyring, SecretFile: []byte(keys.RootSecret + "\n"), "placement.toml": member}
+	if own, err := os.ReadFile(r.ConfigPath(KeyringFile)); err == nil && IsOlderKeyring(keys.Keyring, own) {
+		r.Say("%s stays, because it has a later key than the keyring that this recovery was given. Copy it to the other gateways.", r.ConfigPath(KeyringFile))
+		delete(files, KeyringFile)
 	}
 	for name, text := range files {
-		if err := r.setAside(r.config(name), text); err != nil {
+		if err := r.SetAside(r.ConfigPath(name), text); err != nil {
 			return err
 		}
 	}
-	for s, own := range map[service]map[string]string{
-		daemonService:  {"zone": rec.Zone, "listen": r.at(r.Ports.Data), "listen-rpc": r.at(r.Ports.Daemon)},
-		gatewayService: {"listen": rec.Listen, "tls-listen": rec.TLSListen, "tls-cert-file": rec.TLSCertFile, "tls-key-file": rec.TLSKeyFile, "root-access-key": rec.RootAccessKey, "root-secret-file": r.config(secretFile), "keyring-file": r.config(keyringFile)},
+	for s, own := range map[Service]map[string]string{
+		DaemonService:  {"zone": rec.Zone, "listen": r.at(r.Ports.Data), "listen-rpc": r.at(r.Ports.Daemon)},
+		GatewayService: {"listen": rec.Listen, "tls-listen": rec.TLSListen, "tls-cert-file": rec.TLSCertFile, "tls-key-file": rec.TLSKeyFile, "root-access-key": rec.RootAccessKey, "root-secret-file": r.ConfigPath(SecretFile), "keyring-file": r.ConfigPath(KeyringFile)},
 	} {
-		if !exists(r.config(s.name + ".toml")) {
+		if !Exists(r.ConfigPath(s.Name + ".toml")) {
 			continue
 		}
-		err := r.edit(s, func(text []byte) []byte {
-			own["tls-dir"] = r.tlsDir(s)
+		err := r.EditConfig(s, func(text []byte) []byte {
+			own["tls-dir"] = r.TLSDir(s)
 			text = setKeys(text, own)
-			if s == daemonService {
-				text = setValue(setKey(text, "name", rec.Name), "disks", quoteAll(r.configuredDisks(linkDir)))
+			if s == DaemonService {
+				text = SetValue(setKey(text, "name", rec.Name), "disks", quoteAll(r.configuredDisks(linkDir)))
 			}
-			return setValue(text, "placement", quoteAll(r.memberAddresses()))
+			return SetValue(text, "placement", quoteAll(r.MemberAddresses()))
 		})
 		if err != nil {
 			return err
@@ -91,21 +91,21 @@ func (r *run) replaceSaved(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) newRebuild(ring *keyring.Ring, devices []string) *recovery.Run {
+func (r *Installer) newRebuild(ring *keyring.Ring, devices []string) *recovery.Run {
 	return &recovery.Run{
-		Devices: devices, Cluster: r.record.Plan.ID.String(), Keyring: ring, WorkDir: r.state(workDir), Out: r.out,
-		AcceptDataLoss: r.opt.AcceptDataLoss, AcceptMissingKeys: r.opt.AcceptMissingKeys, CheckMap: checkStopped,
+		Devices: devices, Cluster: r.Record.Plan.ID.String(), Keyring: ring, WorkDir: r.StatePath(workDir), Out: r.Out,
+		AcceptDataLoss: r.Options.AcceptDataLoss, AcceptMissingKeys: r.Options.AcceptMissingKeys, CheckMap: checkStopped,
 	}
 }
 
 // recoverData returns when the daemon serves its previous disks.
-func (r *run) recoverData(ctx context.Context) error {
-	rec := r.record
+func (r *Installer) recoverData(ctx context.Context) error {
+	rec := r.Record
 	if rec.Recovery == nil {
 		return nil
 	}
 	var cfg daemon.Config
-	if _, err := settings.Read(r.config("daemon.toml"), &cfg); err != nil {
+	if _, err := settings.Read(r.ConfigPath("daemon.toml"), &cfg); err != nil {
 		return err
 	}
 	step := r.takeDisksBack
@@ -117,26 +117,26 @@ func (r *run) recoverData(ctx context.Context) error {
 	if err := step(ctx, &cfg); err != nil {
 		return err
 	}
-	if err := inTurn(ctx, r.awaitDaemon, r.rememberCluster); err != nil {
+	if err := InTurn(ctx, r.awaitDaemon, r.RememberCluster); err != nil {
 		return err
 	}
 	rec.Recovery, rec.Plan.Recovering, rec.Recovered = nil, false, true
-	if err := r.save(); err != nil {
+	if err := r.SaveRecord(); err != nil {
 		return err
 	}
-	return os.RemoveAll(r.state(workDir))
+	return os.RemoveAll(r.StatePath(workDir))
 }
 
-func (r *run) awaitDaemon(ctx context.Context) error {
-	return await(ctx, recoveryTimeout, "ashlar-daemon", func() error { return r.Ready(ctx, daemonService.name) })
+func (r *Installer) awaitDaemon(ctx context.Context) error {
+	return Await(ctx, recoveryTimeout, "ashlar-daemon", func() error { return r.Ready(ctx, DaemonService.Name) })
 }
 
 // takeDisksBack starts the daemon in its previous zone and rack, once the quorum has its cluster.
-func (r *run) takeDisksBack(ctx context.Context, cfg *daemon.Config) error {
-	rec := r.record
+func (r *Installer) takeDisksBack(ctx context.Context, cfg *daemon.Config) error {
+	rec := r.Record
 	var m *topology.Map
-	err := await(ctx, startTimeout, "the cluster map", func() (err error) {
-		if m, err = r.clusterMap(ctx); err == nil && m.Cluster != rec.Plan.ID {
+	err := Await(ctx, StartTimeout, "the cluster map", func() (err error) {
+		if m, err = r.ClusterMap(ctx); err == nil && m.Cluster != rec.Plan.ID {
 			err = errors.New("the placement quorum has that of another cluster")
 		}
 		return err
@@ -149,7 +149,7 @@ func (r *run) takeDisksBack(ctx context.Context, cfg *daemon.Config) error {
 		if rec.Zone = h.Zone; rec.First {
 			rec.Plan.Zone = h.Zone
 		}
-		err := r.edit(daemonService, func(text []byte) []byte {
+		err := r.EditConfig(DaemonService, func(text []byte) []byte {
 			if h.Rack != "" && h.Rack != h.Name {
 				text = setKey(text, "rack", h.Rack)
 			}
@@ -168,21 +168,21 @@ func (r *run) takeDisksBack(ctx context.Context, cfg *daemon.Config) error {
 			return err
 		}
 	}
-	if exists(r.heldDir()) {
-		if err := ashlar.RenameFile(r.heldDir(), r.tlsDir(daemonService)); err != nil {
+	if Exists(r.heldDir()) {
+		if err := ashlar.RenameFile(r.heldDir(), r.TLSDir(DaemonService)); err != nil {
 			return err
 		}
 	}
-	if err := syncDir(r.state(daemonService.name)); err != nil {
+	if err := SyncDir(r.StatePath(DaemonService.Name)); err != nil {
 		return err
 	}
-	r.say("Starting the daemon. It indexes its disks, which can take half an hour.")
-	return r.Start(ctx, daemonService.name)
+	r.Say("Starting the daemon. It indexes its disks, which can take half an hour.")
+	return r.Start(ctx, DaemonService.Name)
 }
 
 // following calls f with a client that follows the quorum.
-func (r *run) following(ctx context.Context, f func(context.Context, *client.Client) error) error {
-	return r.withQuorum(func(c *client.Client) error {
+func (r *Installer) following(ctx context.Context, f func(context.Context, *client.Client) error) error {
+	return r.WithQuorum(func(c *client.Client) error {
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
 		go c.Run(ctx)
@@ -191,12 +191,12 @@ func (r *run) following(ctx context.Context, f func(context.Context, *client.Cli
 }
 
 // offerDisks is the part of a server that joins a recovery of all servers.
-func (r *run) offerDisks(ctx context.Context, cfg *daemon.Config) error {
-	if exists(r.heldDir()) {
+func (r *Installer) offerDisks(ctx context.Context, cfg *daemon.Config) error {
+	if Exists(r.heldDir()) {
 		held := *cfg
 		held.TLSDir = r.heldDir()
-		err := recovery.Offer(ctx, &held, r.out, func(disks int) {
-			r.say("The first server reads the %s when all servers have joined. Leave this command running.", ui.Count(disks, "disk"))
+		err := recovery.Offer(ctx, &held, r.Out, func(disks int) {
+			r.Say("The first server reads the %s when all servers have joined. Leave this command running.", ui.Count(disks, "disk"))
 		})
 		if err != nil {
 			return err
@@ -215,30 +215,30 @@ func (r *run) offerDisks(ctx context.Context, cfg *daemon.Config) error {
 }
 
 // rebuildMetadata is `ashlar recover` on the first server.
-func (r *run) rebuildMetadata(parent context.Context, cfg *daemon.Config) error {
+func (r *Installer) rebuildMetadata(parent context.Context, cfg *daemon.Config) error {
 	ctx, fail := context.WithCancelCause(parent)
 	defer fail(nil)
-	m, err := r.clusterMap(ctx)
+	m, err := r.ClusterMap(ctx)
 	if err != nil {
 		return err
 	}
-	if m.Cluster != r.record.Plan.ID {
+	if m.Cluster != r.Record.Plan.ID {
 		if err := r.awaitServers(ctx); err != nil {
 			return err
 		}
 	}
 	b := r.rebuild
 	if b == nil {
-		ring, err := keyring.Read(r.config(keyringFile))
+		ring, err := keyring.Read(r.ConfigPath(KeyringFile))
 		if err != nil {
 			return err
 		}
 		b = r.newRebuild(ring, cfg.Disks)
 	}
-	if b.Identity, err = wire.OpenRenewable(r.config(operatorDir), "", wire.RoleOperator, nil); err != nil {
+	if b.Identity, err = wire.OpenRenewable(r.ConfigPath(OperatorDir), "", wire.RoleOperator, nil); err != nil {
 		return err
 	}
-	b.Servers = r.record.Recovery.Hosts
+	b.Servers = r.Record.Recovery.Hosts
 	b.StartHosts = func() error {
 		if err := r.takeDisksBack(ctx, cfg); err != nil {
 			return err
@@ -264,28 +264,28 @@ func (r *run) rebuildMetadata(parent context.Context, cfg *daemon.Config) error 
 	} else if err != nil {
 		return err
 	}
-	return r.result.Recovery.Render(r.out)
+	return r.result.Recovery.Render(r.Out)
 }
 
 // awaitServers invites the other servers, and returns when all offer their disks.
-func (r *run) awaitServers(ctx context.Context) error {
-	rec, state := r.record, r.record.Recovery
+func (r *Installer) awaitServers(ctx context.Context) error {
+	rec, state := r.Record, r.Record.Recovery
 	others := rec.Plan.Servers - 1
 	if err := r.noteJoined(); err != nil {
 		return err
 	}
 	if missing := others - len(state.Hosts); missing > 0 {
 		var gateway s3gw.Config
-		_, err := settings.Read(r.config("gateway.toml"), &gateway)
+		_, err := settings.Read(r.ConfigPath("gateway.toml"), &gateway)
 		if err == nil { // an invitation that is used up would be removed with its list of servers
 			state.Token, err = r.invite(rec.Plan, gateway, missing+1)
 		}
-		if err := errors.Join(err, r.save()); err != nil {
+		if err := errors.Join(err, r.SaveRecord()); err != nil {
 			return err
 		}
-		r.say("\nWaiting for %s. On each, run `ashlar setup --recover --join-file -` within an hour, and paste this token:\n\n  %s\n", ui.Count(missing, "more server"), state.Token)
+		r.Say("\nWaiting for %s. On each, run `ashlar setup --recover --join-file -` within an hour, and paste this token:\n\n  %s\n", ui.Count(missing, "more server"), state.Token)
 	}
-	err := await(ctx, recoveryTimeout, "the other servers", func() error {
+	err := Await(ctx, recoveryTimeout, "the other servers", func() error {
 		if err := r.noteJoined(); err != nil {
 			return denied("%w", err)
 		}
@@ -309,12 +309,12 @@ func (r *run) awaitServers(ctx context.Context) error {
 		return err
 	}
 	state.Token = ""
-	return errors.Join(new(pki.Invitation).Save(r.tlsDir(placementService), key), r.save())
+	return errors.Join(new(pki.Invitation).Save(r.TLSDir(PlacementService), key), r.SaveRecord())
 }
 
 // noteJoined records the servers that have used the token, also if it has expired since.
-func (r *run) noteJoined() error {
-	state := r.record.Recovery
+func (r *Installer) noteJoined() error {
+	state := r.Record.Recovery
 	if state.Token == "" {
 		return nil
 	}
@@ -322,7 +322,7 @@ func (r *run) noteJoined() error {
 	if err != nil {
 		return err
 	}
-	invitation, err := pki.Invited(r.tlsDir(placementService), key, time.Time{})
+	invitation, err := pki.Invited(r.TLSDir(PlacementService), key, time.Time{})
 	if ashlar.Is(err, ashlar.Denied) {
 		return nil
 	} else if err != nil {
@@ -332,8 +332,8 @@ func (r *run) noteJoined() error {
 		host, _, _ := net.SplitHostPort(s.Address)
 		if address := net.JoinHostPort(host, strconv.Itoa(r.Ports.Data)); !slices.Contains(state.Hosts, address) {
 			state.Hosts = append(state.Hosts, address)
-			r.say("%s has joined.", s.Name)
-			if err := r.save(); err != nil {
+			r.Say("%s has joined.", s.Name)
+			if err := r.SaveRecord(); err != nil {
 				return err
 			}
 		}

@@ -22,6 +22,7 @@ import (
 	"ashlar/placement/pki"
 	"ashlar/placement/wire"
 	"ashlar/s3gw"
+	"ashlar/s3gw/keyring"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/settings"
 	"ashlar/tools/signed"
@@ -60,8 +61,8 @@ func (s *server) advises(t *testing.T, next string) {
 // heartbeats, because a report may be older than the last change.
 func (s *server) awaitJournal(t *testing.T) {
 	t.Helper()
-	r, incomplete := &run{Machine: &s.Machine}, time.Now()
-	check(t, await(t.Context(), time.Minute, "the journal", func() error {
+	r, incomplete := &Installer{Machine: &s.Machine}, time.Now()
+	check(t, Await(t.Context(), time.Minute, "the journal", func() error {
 		st, err := r.status(t.Context())
 		if j := st.Journal; err != nil || j == nil || j.Complete < st.Shards || j.Lag > 0 {
 			incomplete = time.Now()
@@ -89,7 +90,7 @@ func (s *server) s3(t *testing.T, res *Result, method, path string) {
 	if method == http.MethodPut && call.Key != "" {
 		call.Body = []byte(path)
 	}
-	check(t, await(t.Context(), time.Minute, path, func() error {
+	check(t, Await(t.Context(), time.Minute, path, func() error {
 		resp, err := c.Send(t.Context(), call)
 		if err != nil {
 			return err
@@ -104,7 +105,7 @@ func (s *server) s3(t *testing.T, res *Result, method, path string) {
 }
 
 func (s *server) file(t *testing.T, name string) string {
-	text, err := os.ReadFile(s.config(name))
+	text, err := os.ReadFile(s.ConfigPath(name))
 	check(t, err)
 	return string(text)
 }
@@ -129,7 +130,7 @@ func TestRecoverOneServer(t *testing.T) {
 	s.awaitJournal(t)
 	s.advises(t, "")
 	s.kill()
-	check(t, os.RemoveAll(s.state("daemon")))
+	check(t, os.RemoveAll(s.StatePath("daemon")))
 	s.rejects(t, Options{Recover: true}, "`ashlar recover` repairs")
 	s.advises(t, "")
 	check(t, os.RemoveAll(s.StateDir))
@@ -140,14 +141,14 @@ func TestRecoverOneServer(t *testing.T) {
 	s.rejects(t, Options{}, "ashlar setup --recover --keyring FILE")
 	s.advises(t, "ashlar setup --recover --keyring FILE")
 	_, err := s.run(t, Options{Recover: true, Keyring: wrongKeyring(t)})
-	if rejection := recovery.Refusal(""); !errors.As(err, &rejection) || !isEmpty(s.ConfigDir) || !isEmpty(s.StateDir) {
+	if rejection := recovery.Refusal(""); !errors.As(err, &rejection) || !IsEmpty(s.ConfigDir) || !IsEmpty(s.StateDir) {
 		t.Fatalf("a wrong keyring: %v", err)
 	}
-	recovering := Options{Recover: true, Keyring: filepath.Join(saved, keyringFile)}
+	recovering := Options{Recover: true, Keyring: filepath.Join(saved, KeyringFile)}
 	for _, s.broken = range []string{"placement", "daemon"} {
 		s.rejects(t, recovering, "run `ashlar setup --recover` again")
 		s.advises(t, "ashlar setup --recover")
-		if s.kill(); s.broken == "placement" && exists(s.tlsDir(daemonService)) {
+		if s.kill(); s.broken == "placement" && Exists(s.TLSDir(DaemonService)) {
 			t.Fatal("a reboot would let the daemon join the empty quorum")
 		}
 	}
@@ -170,10 +171,10 @@ func TestRecoverOneServer(t *testing.T) {
 	}
 
 	// A saved configuration keeps its edits and its root key, also at another address.
-	check(t, os.WriteFile(s.config("gateway.toml"), setKey([]byte(s.file(t, "gateway.toml")), "shutdown-grace", "1s"), 0o644))
+	check(t, os.WriteFile(s.ConfigPath("gateway.toml"), setKey([]byte(s.file(t, "gateway.toml")), "shutdown-grace", "1s"), 0o644))
 	s.awaitJournal(t)
 	check(t, os.CopyFS(s.ConfigDir, os.DirFS(s.loseSystemDisk(t))))
-	check(t, os.Chmod(s.config(keyringFile), 0o640))
+	check(t, os.Chmod(s.ConfigPath(KeyringFile), 0o640))
 	s.address = newAddress()
 	again := s.must(t, Options{Recover: true})
 	s.s3(t, again, http.MethodGet, "photos/a")
@@ -184,20 +185,20 @@ func TestRecoverOneServer(t *testing.T) {
 	// A saved keyring stays if that of --keyring is older.
 	s.awaitJournal(t)
 	check(t, os.CopyFS(s.ConfigDir, os.DirFS(s.loseSystemDisk(t))))
-	newer := s.file(t, keyringFile) + newKeyLine(t, "later")
-	check(t, errors.Join(os.WriteFile(s.config(keyringFile), []byte(newer), 0o640), os.Chmod(s.config(keyringFile), 0o640)))
-	if s.s3(t, s.must(t, recovering), http.MethodGet, "photos/a"); s.file(t, keyringFile) != newer {
+	newer := s.file(t, KeyringFile) + newKeyLine(t, "later")
+	check(t, errors.Join(os.WriteFile(s.ConfigPath(KeyringFile), []byte(newer), 0o640), os.Chmod(s.ConfigPath(KeyringFile), 0o640)))
+	if s.s3(t, s.must(t, recovering), http.MethodGet, "photos/a"); s.file(t, KeyringFile) != newer {
 		t.Error("an older keyring has replaced a newer one")
 	}
 }
 
 // testRejoin reinstalls the server that formed the quorum, and then changes its address.
 func testRejoin(t *testing.T, lost, other *server) {
-	keys := lost.file(t, keyringFile)
+	keys := lost.file(t, KeyringFile)
 	saved := lost.loseSystemDisk(t)
-	lost.rejects(t, Options{Recover: true, Keyring: filepath.Join(saved, keyringFile)}, "If the others run, add --join-file")
-	r := &run{Machine: &other.Machine}
-	check(t, await(t.Context(), time.Minute, "the host to be offline", func() error {
+	lost.rejects(t, Options{Recover: true, Keyring: filepath.Join(saved, KeyringFile)}, "If the others run, add --join-file")
+	r := &Installer{Machine: &other.Machine}
+	check(t, Await(t.Context(), time.Minute, "the host to be offline", func() error {
 		if st, err := r.status(t.Context()); err != nil || st.Hosts.Up != 2 {
 			return errors.Join(err, errors.New("it is up"))
 		}
@@ -208,11 +209,11 @@ func testRejoin(t *testing.T, lost, other *server) {
 	newer := filepath.Join(t.TempDir(), "newer")
 	check(t, os.WriteFile(newer, []byte(keys+newKeyLine(t, "later")), 0o600))
 	lost.rejects(t, Options{Recover: true, Join: token, Keyring: newer}, "is newer than the keyring in the token")
-	if !isEmpty(lost.ConfigDir) || !isEmpty(lost.StateDir) {
+	if !IsEmpty(lost.ConfigDir) || !IsEmpty(lost.StateDir) {
 		t.Fatal("a rejected recovery has left files")
 	}
 	res := lost.must(t, Options{Recover: true, Join: token})
-	if st := res.status; st.Hosts.Total != 3 || st.Disks.Total != 6 || lost.file(t, keyringFile) != keys || len(res.Notes) > 0 {
+	if st := res.status; st.Hosts.Total != 3 || st.Disks.Total != 6 || lost.file(t, KeyringFile) != keys || len(res.Notes) > 0 {
 		t.Errorf("%+v", res)
 	}
 	old := lost.address
@@ -220,13 +221,13 @@ func testRejoin(t *testing.T, lost, other *server) {
 	if res = lost.must(t, Options{}); !res.Changed || res.Token == "" {
 		t.Errorf("%+v", res)
 	}
-	for _, s := range services {
-		if text := lost.file(t, s.name+".toml"); strings.Contains(text, old+":") {
-			t.Errorf("%s.toml has the previous address:\n%s", s.name, text)
+	for _, s := range Services {
+		if text := lost.file(t, s.Name+".toml"); strings.Contains(text, old+":") {
+			t.Errorf("%s.toml has the previous address:\n%s", s.Name, text)
 		}
 	}
-	check(t, r.withQuorum(func(c *client.Client) error {
-		return await(t.Context(), time.Minute, "the member at its new address", func() error {
+	check(t, r.WithQuorum(func(c *client.Client) error {
+		return Await(t.Context(), time.Minute, "the member at its new address", func() error {
 			all, err := c.Members(t.Context())
 			if !slices.ContainsFunc(all, func(m client.Member) bool {
 				return strings.Contains(m.Peer, lost.address) && (m.State == client.MemberVoting || m.State == client.MemberLeader)
@@ -265,7 +266,7 @@ func TestRecoverAllServers(t *testing.T) {
 	go func() {
 		var err error
 		res, err = Run(ctx, &a.Machine, Options{
-			Recover: true, Keyring: filepath.Join(saved, keyringFile), Servers: 2, Address: a.address, Listen: a.address + ":27900",
+			Recover: true, Keyring: filepath.Join(saved, KeyringFile), Servers: 2, Address: a.address, Listen: a.address + ":27900",
 			Disks: a.files, Confirm: func() error { return nil },
 		}, printed)
 		ended <- err
@@ -279,7 +280,7 @@ func TestRecoverAllServers(t *testing.T) {
 	b.must(t, Options{Recover: true, Join: token})
 	check(t, <-ended)
 	a.s3(t, res, http.MethodGet, "photos/a")
-	if st := res.status; st.Hosts.Total != 2 || st.Placement.Members != 2 || a.file(t, keyringFile) != b.file(t, keyringFile) {
+	if st := res.status; st.Hosts.Total != 2 || st.Placement.Members != 2 || a.file(t, KeyringFile) != b.file(t, KeyringFile) {
 		t.Errorf("%+v", st)
 	}
 }
@@ -295,10 +296,10 @@ func TestStartOverAndHTTPSLater(t *testing.T) {
 	if !ashlar.Is(err, ashlar.Denied) || len(s.running) != 2 {
 		t.Fatalf("without consent: %v", err)
 	}
-	keys := s.file(t, keyringFile)
+	keys := s.file(t, KeyringFile)
 	_, name, _ := strings.Cut(err.Error(), "--erase ")
 	check(t, startOver(name))
-	if kept, _ := filepath.Glob(s.config("before-*/keyring")); len(kept) != 1 || s.file(t, strings.TrimPrefix(kept[0], s.ConfigDir)) != keys {
+	if kept, _ := filepath.Glob(s.ConfigPath("before-*/keyring")); len(kept) != 1 || s.file(t, strings.TrimPrefix(kept[0], s.ConfigDir)) != keys {
 		t.Errorf("the keyring was not kept: %v", kept)
 	}
 	s.must(t, Options{})
@@ -325,7 +326,7 @@ func TestStartOverAndHTTPSLater(t *testing.T) {
 		}
 	}
 	var gateway s3gw.Config
-	if _, err := settings.Read(s.config("gateway.toml"), &gateway); err != nil || gateway.TLSListen != o.TLSListen || len(readable) != 2 {
+	if _, err := settings.Read(s.ConfigPath("gateway.toml"), &gateway); err != nil || gateway.TLSListen != o.TLSListen || len(readable) != 2 {
 		t.Errorf("tls-listen %q, readable %v, %v", gateway.TLSListen, readable, err)
 	}
 }
@@ -333,10 +334,16 @@ func TestStartOverAndHTTPSLater(t *testing.T) {
 func TestMovedKeepsLocalhost(t *testing.T) {
 	const text = `a = "http://OLD:7101"` + "\n" + `b = ['OLD:7102', "1OLD:7102"]` + "\n" + `console = "OLD:9002"`
 	for old, console := range map[string]string{"127.0.0.1": "127.0.0.1", "10.0.0.1": "[fd00::2]"} {
-		r := &run{Machine: &Machine{Ports: usualPorts}, record: &record{MovedFrom: old, Address: "fd00::2"}}
+		r := &Installer{Machine: &Machine{Ports: UsualPorts}, Record: &Record{MovedFrom: old, Address: "fd00::2"}}
 		want := strings.NewReplacer("1OLD", "1"+old, "OLD:9", console+":9", "OLD", "[fd00::2]").Replace(text)
 		if got := r.moved(strings.ReplaceAll(text, "OLD", old)); got != want {
 			t.Errorf("%s:\n%s", old, got)
 		}
 	}
+}
+
+func newKeyLine(t *testing.T, name string) string {
+	line, err := keyring.Append(nil, keyring.KindS3, name)
+	check(t, err)
+	return string(line)
 }

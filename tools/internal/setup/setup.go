@@ -10,7 +10,7 @@
 // With Options.Recover the disks have data: none is claimed, and the metadata comes from their
 // journal or from the other servers. StartOver removes an installation.
 //
-// `ashlar container` runs the same steps on a volume: see Container.
+// Package container runs the steps of an Installer on a volume, and keeps its state in the same Record.
 package setup
 
 import (
@@ -58,7 +58,7 @@ type Options struct {
 	// Confirm is called after a proposal was written. An error ends the setup.
 	Confirm func() error
 
-	rootSecret string // from a container's environment
+	RootSecret string // from a container's environment
 }
 
 // Result is what the operator needs afterwards.
@@ -89,13 +89,13 @@ type Result struct {
 	alertsOff bool
 }
 
-// run is one invocation.
-type run struct {
+// Installer is one invocation. Its methods are the steps, which Run and package container put in order.
+type Installer struct {
 	*Machine
-	opt    Options
-	out    io.Writer
-	record *record
-	result Result
+	Options Options
+	Out     io.Writer
+	Record  *Record
+	result  Result
 	// joined: this run completes the setup.
 	joined bool
 	// proposedAccess are the changes of permissions that this run has shown.
@@ -107,13 +107,13 @@ type run struct {
 // Run sets the machine up and reports its progress to out. Errors of kind Invalid are the
 // caller's, those of kind Denied protect what exists.
 func Run(ctx context.Context, m *Machine, opt Options, out io.Writer) (*Result, error) {
-	r := &run{Machine: m, opt: opt, out: out}
-	unlock, err := lock(m.ConfigDir)
+	r := &Installer{Machine: m, Options: opt, Out: out}
+	unlock, err := LockDir(m.ConfigDir)
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	if r.record, err = m.readRecord(); err != nil {
+	if r.Record, err = m.ReadRecord(); err != nil {
 		return nil, err
 	}
 	if err := r.checkAlerts(); err != nil {
@@ -122,17 +122,17 @@ func Run(ctx context.Context, m *Machine, opt Options, out io.Writer) (*Result, 
 	if err := r.decide(ctx); err != nil {
 		return nil, err
 	}
-	r.result.Changed, r.joined = !r.record.Done, !r.record.Done
-	err = inTurn(ctx, r.replaceSaved, r.grantAccess, r.writeFiles, r.moveAddress, r.startMember, r.recoverData, r.claimDisks,
-		r.changeListeners, r.enableConsole, r.startServices, r.setAlerts, r.summarize)
+	r.result.Changed, r.joined = !r.Record.Done, !r.Record.Done
+	err = InTurn(ctx, r.replaceSaved, r.grantAccess, r.WriteFiles, r.moveAddress, r.StartMember, r.recoverData, r.ClaimDisks,
+		r.changeListeners, r.enableConsole, r.StartServices, r.setAlerts, r.summarize)
 	if err != nil {
 		return nil, fmt.Errorf("%w\nCorrect this and run `%s` again: it continues where it stopped", err, r.commandLine())
 	}
 	return &r.result, nil
 }
 
-// inTurn runs steps until one fails.
-func inTurn(ctx context.Context, steps ...func(context.Context) error) error {
+// InTurn runs steps until one fails.
+func InTurn(ctx context.Context, steps ...func(context.Context) error) error {
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
@@ -141,30 +141,30 @@ func inTurn(ctx context.Context, steps ...func(context.Context) error) error {
 	return nil
 }
 
-func (r *run) commandLine() string {
-	if r.record.Recovery != nil {
+func (r *Installer) commandLine() string {
+	if r.Record.Recovery != nil {
 		return "ashlar setup --recover"
 	}
 	return "ashlar setup"
 }
 
 // decide leaves a record of what is to be done.
-func (r *run) decide(ctx context.Context) error {
+func (r *Installer) decide(ctx context.Context) error {
 	var lost error
-	if r.record != nil {
-		if r.record.Erasing {
+	if r.Record != nil {
+		if r.Record.Erasing {
 			return denied("`ashlar setup --start-over` was interrupted: run it again")
 		}
-		lost = r.checkState(recoverCommands)
+		lost = r.CheckState(recoverCommands)
 	}
 	switch {
-	case r.opt.Recover && (r.record == nil || lost != nil):
+	case r.Options.Recover && (r.Record == nil || lost != nil):
 		return r.agreeToRecover(ctx)
-	case r.record == nil:
-		return r.agree(ctx)
+	case r.Record == nil:
+		return r.Agree(ctx)
 	case lost != nil:
 		return lost
-	case r.opt.Recover:
+	case r.Options.Recover:
 		if err := r.checkRepeatedRecovery(); err != nil {
 			return err
 		}
@@ -175,9 +175,10 @@ func (r *run) decide(ctx context.Context) error {
 	return r.agreeToMove()
 }
 
-func (r *run) say(format string, args ...any) { fmt.Fprintf(r.out, format+"\n", args...) }
+// Say prints one line of progress.
+func (r *Installer) Say(format string, args ...any) { fmt.Fprintf(r.Out, format+"\n", args...) }
 
-func (r *run) note(format string, args ...any) {
+func (r *Installer) note(format string, args ...any) {
 	r.result.Notes = append(r.result.Notes, fmt.Sprintf(format, args...))
 }
 
@@ -189,13 +190,13 @@ func denied(format string, args ...any) error {
 	return ashlar.E("setup", "", ashlar.Denied, fmt.Errorf(format, args...))
 }
 
-// pollPause adds about a tenth to a short wait.
-func pollPause(began time.Time) time.Duration {
+// PollPause adds about a tenth to a short wait.
+func PollPause(began time.Time) time.Duration {
 	return min(2*time.Millisecond+time.Since(began)/10, 200*time.Millisecond)
 }
 
-// await repeats a check until it passes, fails with kind Denied, or the limit is reached.
-func await(ctx context.Context, limit time.Duration, what string, check func() error) error {
+// Await repeats a check until it passes, fails with kind Denied, or the limit is reached.
+func Await(ctx context.Context, limit time.Duration, what string, check func() error) error {
 	for began := time.Now(); ; {
 		err := check()
 		if err == nil || ashlar.Is(err, ashlar.Denied) {
@@ -204,7 +205,7 @@ func await(ctx context.Context, limit time.Duration, what string, check func() e
 		if time.Since(began) > limit {
 			return fmt.Errorf("waited %v for %s: %w", limit, what, err)
 		}
-		if ashlar.Sleep(ctx, pollPause(began)) != nil {
+		if ashlar.Sleep(ctx, PollPause(began)) != nil {
 			return errors.Join(ctx.Err(), err)
 		}
 	}

@@ -28,33 +28,33 @@ import (
 )
 
 func TestProposals(t *testing.T) {
-	for s, want := range map[shape]string{
+	for s, want := range map[Shape]string{
 		{1, 1}: "1+0", {1, 2}: "1+1", {1, 3}: "1+1", {1, 4}: "2+2", {1, 6}: "4+2", {1, 12}: "4+2", {1, 13}: "8+4",
 		{2, 1}: "1+1", {2, 8}: "2+2", {3, 1}: "1+2", {3, 2}: "2+2", {3, 3}: "4+2", {3, 6}: "8+4", {4, 4}: "8+4", {6, 2}: "4+2",
 	} {
-		if got := s.propose(); got.String() != want {
+		if got := s.Propose(); got.String() != want {
 			t.Errorf("%+v: %v, want %s", s, got, want)
 		}
 	}
 	for servers := 3; servers < 20; servers++ {
 		for disks := 1; disks < 20; disks++ {
-			s := shape{servers, disks}
-			code := s.propose()
-			if left := (servers - 1) * s.disksNeeded(code); left < code.Quorum() || !strings.HasSuffix(s.survives(code), "any 1 server") {
-				t.Errorf("%+v with %v: %d disks are left, and it survives %s", s, code, left, s.survives(code))
+			s := Shape{servers, disks}
+			code := s.Propose()
+			if left := (servers - 1) * s.DisksNeeded(code); left < code.Quorum() || !strings.HasSuffix(s.Survives(code), "any 1 server") {
+				t.Errorf("%+v with %v: %d disks are left, and it survives %s", s, code, left, s.Survives(code))
 			}
 		}
 	}
 }
 
 func TestWiderCodesAreOfferedWhereTheySurviveAServer(t *testing.T) {
-	for s, want := range map[shape]int{{1, 60}: 0, {3, 20}: 0, {4, 5}: 0, {4, 6}: 1, {5, 4}: 1, {5, 5}: 2, {21, 1}: 2} {
+	for s, want := range map[Shape]int{{1, 60}: 0, {3, 20}: 0, {4, 5}: 0, {4, 6}: 1, {5, 4}: 1, {5, 5}: 2, {21, 1}: 2} {
 		if got := s.offers(); len(got) != want {
 			t.Errorf("%+v: %q", s, got)
 		}
 	}
 	const want = "--code 16+4: 80 % is usable. It survives the loss of any 2 disks or of any 1 server, but of a zone only if there are 5. A rebuild reads 16 disks."
-	if got := (shape{5, 5}).offers()[1]; got != want {
+	if got := (Shape{5, 5}).offers()[1]; got != want {
 		t.Error(got)
 	}
 }
@@ -107,7 +107,7 @@ func newServer(t *testing.T, name string, disks int) *server {
 		},
 		Start: func(ctx context.Context, service string) error {
 			ctx = context.WithoutCancel(ctx)
-			path := s.config(service + ".toml")
+			path := s.ConfigPath(service + ".toml")
 			if _, _, err := settings.Check(path); err != nil || running[service] != nil {
 				return err
 			}
@@ -182,7 +182,7 @@ func TestThreeServers(t *testing.T) {
 	if found, err := first.Devices(t.Context(), ashlar.ClusterID{}); err != nil || found[1].State != diskmgr.Ours || found[2].State != diskmgr.NotOurs {
 		t.Fatalf("disks: %+v, %v", found, err)
 	}
-	keyring, _ := os.ReadFile(first.config(keyringFile))
+	keyring, _ := os.ReadFile(first.ConfigPath(KeyringFile))
 	rejected := func(s *server, o Options, says string) {
 		t.Helper()
 		if _, err := s.run(t, o); err == nil || !strings.Contains(err.Error(), says) {
@@ -202,7 +202,7 @@ func TestThreeServers(t *testing.T) {
 		if last, err = s.run(t, join); err != nil {
 			t.Fatal(err)
 		}
-		if got, _ := os.ReadFile(s.config(keyringFile)); len(got) == 0 || !bytes.Equal(got, keyring) || last.SecretKey != res.SecretKey {
+		if got, _ := os.ReadFile(s.ConfigPath(KeyringFile)); len(got) == 0 || !bytes.Equal(got, keyring) || last.SecretKey != res.SecretKey {
 			t.Errorf("%s has other keys than the first server", name)
 		}
 	}
@@ -213,7 +213,7 @@ func TestThreeServers(t *testing.T) {
 	if again, err := first.run(t, Options{}); err != nil || again.Changed || again.SecretKey != res.SecretKey {
 		t.Errorf("again: %+v, %v", again, err)
 	}
-	if record, _ := os.ReadFile(first.config(recordFile)); bytes.Contains(record, []byte(res.SecretKey)) {
+	if record, _ := os.ReadFile(first.ConfigPath(RecordFile)); bytes.Contains(record, []byte(res.SecretKey)) {
 		t.Error("the record keeps the root secret")
 	}
 
@@ -227,7 +227,7 @@ func TestThreeServers(t *testing.T) {
 		}
 	}
 	var gateway s3gw.Config
-	if _, err := settings.Read(first.config("gateway.toml"), &gateway); err != nil || gateway.ConsoleMode != "read-write" {
+	if _, err := settings.Read(first.ConfigPath("gateway.toml"), &gateway); err != nil || gateway.ConsoleMode != "read-write" {
 		t.Errorf("console-mode %q, %v", gateway.ConsoleMode, err)
 	}
 	testRejoin(t, first, second)

@@ -16,35 +16,37 @@ import (
 	"ashlar/tools/settings"
 )
 
-// startTimeout bounds each wait for a service.
-const startTimeout = 3 * time.Minute
+// StartTimeout bounds each wait for a service.
+const StartTimeout = 3 * time.Minute
 
-type service struct {
-	name, user string
-	role       wire.Role
+// Service is one of the three services of a server.
+type Service struct {
+	Name, user string
+	Role       wire.Role
 }
 
+// The services, in the order of their start.
 var (
-	placementService = service{"placement", "ashlar-placement", wire.RolePlacement}
-	daemonService    = service{"daemon", "ashlar", wire.RoleStorage}
-	gatewayService   = service{"gateway", "ashlar-gateway", wire.RoleGateway}
-	services         = []service{placementService, daemonService, gatewayService}
+	PlacementService = Service{"placement", "ashlar-placement", wire.RolePlacement}
+	DaemonService    = Service{"daemon", "ashlar", wire.RoleStorage}
+	GatewayService   = Service{"gateway", "ashlar-gateway", wire.RoleGateway}
+	Services         = []Service{PlacementService, DaemonService, GatewayService}
 )
 
-func (r *run) ownServices() []service {
-	if r.record.Member && (r.record.Unwritten != nil || exists(r.config("placement.toml"))) {
-		return services
+func (r *Installer) ownServices() []Service {
+	if r.Record.Member && (r.Record.Unwritten != nil || Exists(r.ConfigPath("placement.toml"))) {
+		return Services
 	}
-	return services[1:]
+	return Services[1:]
 }
 
-// withQuorum calls f with a client that has the operator's certificate.
-func (r *run) withQuorum(f func(*client.Client) error) error {
+// WithQuorum calls f with a client that has the operator's certificate.
+func (r *Installer) WithQuorum(f func(*client.Client) error) error {
 	var cfg daemon.Config
-	if _, err := settings.Read(r.config("daemon.toml"), &cfg); err != nil {
+	if _, err := settings.Read(r.ConfigPath("daemon.toml"), &cfg); err != nil {
 		return err
 	}
-	id, err := wire.OpenRenewable(r.config(operatorDir), "", wire.RoleOperator, nil)
+	id, err := wire.OpenRenewable(r.ConfigPath(OperatorDir), "", wire.RoleOperator, nil)
 	if err != nil {
 		return err
 	}
@@ -57,13 +59,14 @@ func (r *run) withQuorum(f func(*client.Client) error) error {
 }
 
 // awaitQuorum is await for a check that asks the quorum.
-func (r *run) awaitQuorum(ctx context.Context, what string, check func(*client.Client) error) error {
-	return r.withQuorum(func(c *client.Client) error {
-		return await(ctx, startTimeout, what, func() error { return check(c) })
+func (r *Installer) awaitQuorum(ctx context.Context, what string, check func(*client.Client) error) error {
+	return r.WithQuorum(func(c *client.Client) error {
+		return Await(ctx, StartTimeout, what, func() error { return check(c) })
 	})
 }
 
-func (r *run) clusterMap(ctx context.Context) (m *topology.Map, err error) {
+// ClusterMap waits until the placement quorum has a map, and returns it.
+func (r *Installer) ClusterMap(ctx context.Context) (m *topology.Map, err error) {
 	err = r.awaitQuorum(ctx, "the placement quorum", func(c *client.Client) error {
 		err := c.Refresh(ctx)
 		if m = c.Map(); m == nil {
@@ -74,7 +77,7 @@ func (r *run) clusterMap(ctx context.Context) (m *topology.Map, err error) {
 	return m, err
 }
 
-func (r *run) status(ctx context.Context) (st health.Status, err error) {
+func (r *Installer) status(ctx context.Context) (st health.Status, err error) {
 	err = r.awaitQuorum(ctx, "the placement quorum", func(c *client.Client) (err error) {
 		st, err = c.Status(ctx)
 		return err
@@ -82,15 +85,15 @@ func (r *run) status(ctx context.Context) (st health.Status, err error) {
 	return st, err
 }
 
-func (r *run) awaitService(ctx context.Context, s service) error {
-	return await(ctx, startTimeout, "ashlar-"+s.name, func() error { return r.Ready(ctx, s.name) })
+func (r *Installer) awaitService(ctx context.Context, s Service) error {
+	return Await(ctx, StartTimeout, "ashlar-"+s.Name, func() error { return r.Ready(ctx, s.Name) })
 }
 
 // replaceMember lets a reinstalled server's member rejoin: the quorum rejects one that has
 // forgotten its votes.
-func (r *run) replaceMember(ctx context.Context) error {
-	rec := r.record
-	if rec.First || rec.Done || (placement.Config{Dir: r.state(placementService.name)}).HasState() {
+func (r *Installer) replaceMember(ctx context.Context) error {
+	rec := r.Record
+	if rec.First || rec.Done || (placement.Config{Dir: r.StatePath(PlacementService.Name)}).HasState() {
 		return nil
 	}
 	return r.awaitQuorum(ctx, "the placement quorum", func(c *client.Client) error {
@@ -102,55 +105,55 @@ func (r *run) replaceMember(ctx context.Context) error {
 	})
 }
 
-// startMember returns when this server's member votes, so that the next server finds a majority.
-func (r *run) startMember(ctx context.Context) error {
-	if !slices.Contains(r.ownServices(), placementService) {
+// StartMember returns when this server's member votes, so that the next server finds a majority.
+func (r *Installer) StartMember(ctx context.Context) error {
+	if !slices.Contains(r.ownServices(), PlacementService) {
 		return nil
 	}
 	if err := r.replaceMember(ctx); err != nil {
 		return err
 	}
-	if err := r.Start(ctx, placementService.name); err != nil {
+	if err := r.Start(ctx, PlacementService.Name); err != nil {
 		return err
 	}
 	err := r.awaitQuorum(ctx, "ashlar-placement", func(c *client.Client) error {
-		if err := r.Ready(ctx, placementService.name); err != nil || r.record.Done {
+		if err := r.Ready(ctx, PlacementService.Name); err != nil || r.Record.Done {
 			return err
 		}
 		all, err := c.Members(ctx)
 		if err != nil || slices.ContainsFunc(all, func(m client.Member) bool {
-			return m.Name == r.record.Name && (m.State == client.MemberVoting || m.State == client.MemberLeader)
+			return m.Name == r.Record.Name && (m.State == client.MemberVoting || m.State == client.MemberLeader)
 		}) {
 			return err
 		}
 		return fmt.Errorf("it does not vote. The servers must reach each other on the ports %d and %d", r.Ports.Peer, r.Ports.Placement)
 	})
-	if err != nil || !r.record.First || r.record.Done {
+	if err != nil || !r.Record.First || r.Record.Done {
 		return err
 	}
-	if _, err := r.clusterMap(ctx); err != nil {
+	if _, err := r.ClusterMap(ctx); err != nil {
 		return err
 	}
-	return r.forbidNewQuorum()
+	return r.ForbidNewQuorum()
 }
 
-// startServices waits for the gateway only if this server completes the cluster.
-func (r *run) startServices(ctx context.Context) error {
-	if err := r.Start(ctx, daemonService.name); err != nil {
+// StartServices waits for the gateway only if this server completes the cluster.
+func (r *Installer) StartServices(ctx context.Context) error {
+	if err := r.Start(ctx, DaemonService.Name); err != nil {
 		return err
 	}
-	if err := r.awaitService(ctx, daemonService); err != nil {
+	if err := r.awaitService(ctx, DaemonService); err != nil {
 		return err
 	}
-	if err := r.Start(ctx, gatewayService.name); err != nil {
+	if err := r.Start(ctx, GatewayService.Name); err != nil {
 		return err
 	}
 	var st health.Status
-	err := await(ctx, startTimeout, "the cluster to form", func() (err error) {
+	err := Await(ctx, StartTimeout, "the cluster to form", func() (err error) {
 		if st, err = r.status(ctx); err != nil {
 			return err
 		}
-		m, err := r.clusterMap(ctx)
+		m, err := r.ClusterMap(ctx)
 		switch {
 		case err != nil:
 			return err
@@ -165,26 +168,26 @@ func (r *run) startServices(ctx context.Context) error {
 		return err
 	}
 	if st.Formed {
-		err = r.awaitService(ctx, gatewayService)
+		err = r.awaitService(ctx, GatewayService)
 	}
-	if err != nil || r.record.Done {
+	if err != nil || r.Record.Done {
 		return err
 	}
-	if r.record.Container == nil {
-		r.say("The services are running, and start with every boot.")
+	if r.Record.Container == nil {
+		r.Say("The services are running, and start with every boot.")
 	}
-	r.record.Done = true
-	return r.save()
+	r.Record.Done = true
+	return r.SaveRecord()
 }
 
-// rememberCluster lets later starts tell their own disks from those of another cluster.
-func (r *run) rememberCluster(ctx context.Context) error {
-	m, err := r.clusterMap(ctx)
+// RememberCluster lets later starts tell their own disks from those of another cluster.
+func (r *Installer) RememberCluster(ctx context.Context) error {
+	m, err := r.ClusterMap(ctx)
 	if err == nil {
-		r.record.Plan.ID = m.Cluster
+		r.Record.Plan.ID = m.Cluster
 	}
 	if err == nil && m.Formed() {
-		r.record.Plan.Large, r.record.Plan.Small = m.Settings.Large, m.Settings.Small
+		r.Record.Plan.Large, r.Record.Plan.Small = m.Settings.Large, m.Settings.Small
 	}
 	return err
 }

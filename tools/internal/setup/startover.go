@@ -24,20 +24,20 @@ import (
 // installation, it only says what would be lost. An unfinished recovery keeps its disks, and needs
 // just confirm until it has started the daemon.
 func StartOver(ctx context.Context, m *Machine, erase string, confirm func() error, out io.Writer) error {
-	r := &run{Machine: m, out: out}
-	unlock, err := lock(m.ConfigDir)
+	r := &Installer{Machine: m, Out: out}
+	unlock, err := LockDir(m.ConfigDir)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	if r.record, err = m.readRecord(); err != nil {
+	if r.Record, err = m.ReadRecord(); err != nil {
 		return err
 	}
-	if r.record == nil {
+	if r.Record == nil {
 		return denied("`ashlar setup` has not set this server up, so there is nothing to remove")
 	}
 	var disks []diskmgr.Found
-	if r.record.Recovery != nil {
+	if r.Record.Recovery != nil {
 		err = r.agreeToAbandon(erase, confirm)
 	} else {
 		disks, err = r.agreeToErase(ctx, erase)
@@ -45,8 +45,8 @@ func StartOver(ctx context.Context, m *Machine, erase string, confirm func() err
 	if err != nil {
 		return err
 	}
-	r.record.Erasing = true
-	if err := r.save(); err != nil {
+	r.Record.Erasing = true
+	if err := r.SaveRecord(); err != nil {
 		return err
 	}
 	if err := r.remove(ctx, disks); err != nil {
@@ -56,29 +56,29 @@ func StartOver(ctx context.Context, m *Machine, erase string, confirm func() err
 }
 
 // agreeToAbandon has a name of its own, so that its command never erases disks later.
-func (r *run) agreeToAbandon(erase string, confirm func() error) error {
-	r.say("The unfinished recovery is removed from this server. No disk is changed.")
-	if r.record.Unwritten != nil || exists(r.heldDir()) {
+func (r *Installer) agreeToAbandon(erase string, confirm func() error) error {
+	r.Say("The unfinished recovery is removed from this server. No disk is changed.")
+	if r.Record.Unwritten != nil || Exists(r.heldDir()) {
 		return confirm()
 	}
-	r.say("Its daemon has started, so the cluster may be in use. This server's metadata and placement member are erased, and with them " +
+	r.Say("Its daemon has started, so the cluster may be in use. This server's metadata and placement member are erased, and with them " +
 		"OBJECTS that neither the journal nor another server has. `ashlar setup --recover` completes the recovery instead.")
 	return r.checkConsent(erase, "-metadata")
 }
 
 // checkConsent wants a name that differs between servers and between installations, so that a
 // command from the history does not fit.
-func (r *run) checkConsent(erase, suffix string) error {
-	if name := fmt.Sprintf("%s-%.4x%s", r.record.Name, r.record.Authority, suffix); erase != name {
+func (r *Installer) checkConsent(erase, suffix string) error {
+	if name := fmt.Sprintf("%s-%.4x%s", r.Record.Name, r.Record.Authority, suffix); erase != name {
 		return denied("nothing was changed. To erase all of this, run: ashlar setup --start-over --erase %s", name)
 	}
 	return nil
 }
 
 // agreedAmong returns the disks that setup was about to claim.
-func (r *run) agreedAmong(found []diskmgr.Found) (agreed []diskmgr.Found) {
-	for _, d := range r.record.Unclaimed {
-		if i := d.index(found); i >= 0 {
+func (r *Installer) agreedAmong(found []diskmgr.Found) (agreed []diskmgr.Found) {
+	for _, d := range r.Record.Unclaimed {
+		if i := d.Index(found); i >= 0 {
 			agreed = append(agreed, found[i])
 		}
 	}
@@ -86,10 +86,10 @@ func (r *run) agreedAmong(found []diskmgr.Found) (agreed []diskmgr.Found) {
 }
 
 // agreeToErase says what is lost, and returns the disks to erase.
-func (r *run) agreeToErase(ctx context.Context, erase string) ([]diskmgr.Found, error) {
-	rec := r.record
+func (r *Installer) agreeToErase(ctx context.Context, erase string) ([]diskmgr.Found, error) {
+	rec := r.Record
 	var st health.Status
-	asked := r.withQuorum(func(c *client.Client) (err error) {
+	asked := r.WithQuorum(func(c *client.Client) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		if st, err = c.Status(ctx); err == nil && c.Refresh(ctx) == nil && c.Map() != nil {
@@ -98,7 +98,7 @@ func (r *run) agreeToErase(ctx context.Context, erase string) ([]diskmgr.Found, 
 		return err
 	})
 	cfg := daemon.Config{Disks: rec.Patterns}
-	_, _ = settings.Read(r.config("daemon.toml"), &cfg) // an interrupted run has moved it
+	_, _ = settings.Read(r.ConfigPath("daemon.toml"), &cfg) // an interrupted run has moved it
 	disks, err := r.labelledDisks(ctx, cfg.Disks, rec.Plan.ID)
 	if err != nil {
 		return nil, err
@@ -106,27 +106,27 @@ func (r *run) agreeToErase(ctx context.Context, erase string) ([]diskmgr.Found, 
 	if rec.Plan.ID == (ashlar.ClusterID{}) && len(rec.Unclaimed) > 0 { // any other belongs to another cluster
 		disks = r.agreedAmong(disks)
 	}
-	r.say("Starting over erases the metadata of %s in the cluster %s, and its %s:", rec.Name, rec.Plan.Cluster, ui.Count(len(disks), "disk"))
+	r.Say("Starting over erases the metadata of %s in the cluster %s, and its %s:", rec.Name, rec.Plan.Cluster, ui.Count(len(disks), "disk"))
 	for _, f := range disks {
-		r.say("  %s  %s", f.Device.Path, f.Why)
+		r.Say("  %s  %s", f.Device.Path, f.Why)
 		rec.Plan.ID = f.Label.Cluster
 	}
 	switch {
 	case asked != nil:
-		r.say("The cluster does not respond. ALL OBJECTS on these disks are lost; if it has other servers, they lose these pieces.")
+		r.Say("The cluster does not respond. ALL OBJECTS on these disks are lost; if it has other servers, they lose these pieces.")
 	case !st.Formed:
-		r.say("The cluster is not formed, so it has no objects. Its other servers, if any, must start over too.")
+		r.Say("The cluster is not formed, so it has no objects. Its other servers, if any, must start over too.")
 	case st.Hosts.Total > 1:
-		r.say("The cluster has %s and stores %s. It loses the pieces on these disks, and OBJECTS that lack too many: first drain and remove this host and its placement member.",
+		r.Say("The cluster has %s and stores %s. It loses the pieces on these disks, and OBJECTS that lack too many: first drain and remove this host and its placement member.",
 			ui.Count(st.Hosts.Total, "server"), ashlar.FormatSize(st.Capacity.StoredBytes))
 	default:
-		r.say("ALL BUCKETS, OBJECTS AND ACCESS KEYS of the cluster are lost. It stores %s.", ashlar.FormatSize(st.Capacity.StoredBytes))
+		r.Say("ALL BUCKETS, OBJECTS AND ACCESS KEYS of the cluster are lost. It stores %s.", ashlar.FormatSize(st.Capacity.StoredBytes))
 	}
 	return disks, r.checkConsent(erase, "")
 }
 
 // remove keeps the configuration and the keyring in a directory. The record goes last.
-func (r *run) remove(ctx context.Context, disks []diskmgr.Found) error {
+func (r *Installer) remove(ctx context.Context, disks []diskmgr.Found) error {
 	if err := r.stopServices(ctx); err != nil {
 		return err
 	}
@@ -135,33 +135,33 @@ func (r *run) remove(ctx context.Context, disks []diskmgr.Found) error {
 			return err
 		}
 	}
-	kept := r.config("before-" + timestamp())
+	kept := r.ConfigPath("before-" + Timestamp())
 	if err := os.Mkdir(kept, 0o700); err != nil {
 		return err
 	}
 	keep := func(name string) error {
-		if !exists(r.config(name)) {
+		if !Exists(r.ConfigPath(name)) {
 			return nil
 		}
-		return ashlar.RenameFile(r.config(name), filepath.Join(kept, name))
+		return ashlar.RenameFile(r.ConfigPath(name), filepath.Join(kept, name))
 	}
-	for _, name := range []string{"placement.toml", "daemon.toml", "gateway.toml", keyringFile, secretFile, operatorDir} {
+	for _, name := range []string{"placement.toml", "daemon.toml", "gateway.toml", KeyringFile, SecretFile, OperatorDir} {
 		if err := keep(name); err != nil {
 			return err
 		}
 	}
-	for _, name := range []string{placementService.name, daemonService.name, gatewayService.name, workDir} {
-		entries, _ := os.ReadDir(r.state(name)) // the directory may be a mount point, or missing
+	for _, name := range []string{PlacementService.Name, DaemonService.Name, GatewayService.Name, workDir} {
+		entries, _ := os.ReadDir(r.StatePath(name)) // the directory may be a mount point, or missing
 		for _, e := range entries {
-			if err := os.RemoveAll(filepath.Join(r.state(name), e.Name())); err != nil {
+			if err := os.RemoveAll(filepath.Join(r.StatePath(name), e.Name())); err != nil {
 				return err
 			}
 		}
 	}
-	if err := keep(recordFile); err != nil {
+	if err := keep(RecordFile); err != nil {
 		return err
 	}
-	r.say("Erased %s. The previous configuration and keyring are in %s.\nNext:  ashlar setup", ui.Count(len(disks), "disk"), kept)
+	r.Say("Erased %s. The previous configuration and keyring are in %s.\nNext:  ashlar setup", ui.Count(len(disks), "disk"), kept)
 	return nil
 }
 

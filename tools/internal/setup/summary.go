@@ -18,34 +18,34 @@ import (
 )
 
 // expectedHosts follows an edit of placement.toml.
-func (r *run) expectedHosts() int {
+func (r *Installer) expectedHosts() int {
 	var cfg placement.Config
-	if _, err := settings.Read(r.config("placement.toml"), &cfg); err != nil {
-		return r.record.Plan.Servers
+	if _, err := settings.Read(r.ConfigPath("placement.toml"), &cfg); err != nil {
+		return r.Record.Plan.Servers
 	}
-	return cmp.Or(cfg.New.ExpectHosts, r.record.Plan.Servers)
+	return cmp.Or(cfg.New.ExpectHosts, r.Record.Plan.Servers)
 }
 
 // summarize reads the files as they are now.
-func (r *run) summarize(ctx context.Context) (err error) {
+func (r *Installer) summarize(ctx context.Context) (err error) {
 	var gateway s3gw.Config
-	if _, err := settings.Read(r.config("gateway.toml"), &gateway); err != nil {
+	if _, err := settings.Read(r.ConfigPath("gateway.toml"), &gateway); err != nil {
 		return err
 	}
-	res, p := &r.result, r.record.Plan
-	res.Endpoint, res.AccessKey, res.Keyring = endpoint("http", gateway.Listen, r.record.Address), gateway.RootAccessKey, gateway.KeyringFile
-	certified := r.record.Address
+	res, p := &r.result, r.Record.Plan
+	res.Endpoint, res.AccessKey, res.Keyring = Endpoint("http", gateway.Listen, r.Record.Address), gateway.RootAccessKey, gateway.KeyringFile
+	certified := r.Record.Address
 	if cert, err := readCertificate(gateway.TLSCertFile, gateway.TLSKeyFile); err == nil {
 		names := slices.DeleteFunc(slices.Clone(cert.DNSNames), func(name string) bool { return strings.HasPrefix(name, "*") })
 		certified = append(names, certified)[0]
-		res.Endpoint = endpoint("https", gateway.TLSListen, certified)
+		res.Endpoint = Endpoint("https", gateway.TLSListen, certified)
 	}
 	res.Console, res.tunnel = r.consoleURL(&gateway, certified)
 	res.SecretKey, _ = textfile.Secret(gateway.RootSecretFile) // it may be a credential of the service by now
 	if res.status, err = r.status(ctx); err != nil {
 		return err
 	}
-	m, err := r.clusterMap(ctx)
+	m, err := r.ClusterMap(ctx)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (r *run) summarize(ctx context.Context) (err error) {
 	if len(p.GatewayKeys) > 0 && r.joined {
 		r.note("Copy these settings from the other servers' gateway.toml, and restart ashlar-gateway: %s.", strings.Join(p.GatewayKeys, ", "))
 	}
-	if r.opt.Join != "" || !slices.Contains(r.ownServices(), placementService) {
+	if r.Options.Join != "" || !slices.Contains(r.ownServices(), PlacementService) {
 		return nil
 	}
 	p.ID, p.Large, p.Small, p.Formed, p.Servers, res.TokenServers = m.Cluster, m.Settings.Large, m.Settings.Small, res.Formed, r.expectedHosts(), max(1, missing)

@@ -59,8 +59,8 @@ func tokenKey(text string) ([sha256.Size]byte, error) {
 	return t.Key()
 }
 
-// plan is what the first server has decided for all.
-type plan struct {
+// Plan is what the first server has decided for all.
+type Plan struct {
 	Cluster string           `json:"cluster"`
 	ID      ashlar.ClusterID `json:"id,omitzero"`
 	Zone    string           `json:"zone"`
@@ -88,12 +88,12 @@ type secrets struct {
 }
 
 // invite creates a token with the gateway's present keys.
-func (r *run) invite(p plan, gateway s3gw.Config, servers int) (string, error) {
+func (r *Installer) invite(p Plan, gateway s3gw.Config, servers int) (string, error) {
 	keys := secrets{RootAccessKey: gateway.RootAccessKey}
 	var errs [2]error
 	keys.RootSecret, errs[0] = textfile.Secret(gateway.RootSecretFile)
 	keys.Keyring, errs[1] = textfile.Read(gateway.KeyringFile)
-	dir, now := r.tlsDir(placementService), time.Now()
+	dir, now := r.TLSDir(PlacementService), time.Now()
 	ca, err := pki.OpenAuthority(dir)
 	if err := errors.Join(err, errs[0], errs[1]); err != nil {
 		return "", err
@@ -103,7 +103,7 @@ func (r *run) invite(p plan, gateway s3gw.Config, servers int) (string, error) {
 		return "", err
 	}
 	p.GatewayKeys, p.Keys = r.addedGatewayKeys(), ring.Keys()
-	t := token{pki.NewToken(ca.Certificate(), ""), r.self().RPC}
+	t := token{pki.NewToken(ca.Certificate(), ""), r.Self().RPC}
 	invitation := pki.Invitation{Until: now.Add(tokenLife), Servers: servers, Members: p.Members}
 	plain, err := json.Marshal(keys)
 	invitation.Plan, errs[0] = json.Marshal(p)
@@ -112,12 +112,12 @@ func (r *run) invite(p plan, gateway s3gw.Config, servers int) (string, error) {
 	if err := errors.Join(err, errs[0], errs[1], errKey); err != nil {
 		return "", err
 	}
-	return t.String(), errors.Join(pki.ForgetInvitations(dir, now), invitation.Save(dir, key), r.giveTree(dir, placementService.user))
+	return t.String(), errors.Join(pki.ForgetInvitations(dir, now), invitation.Save(dir, key), r.giveTree(dir, PlacementService.user))
 }
 
-func (r *run) addedGatewayKeys() []string {
+func (r *Installer) addedGatewayKeys() []string {
 	var all map[string]any
-	if text, err := os.ReadFile(r.config("gateway.toml")); err != nil || toml.Unmarshal(text, &all) != nil {
+	if text, err := os.ReadFile(r.ConfigPath("gateway.toml")); err != nil || toml.Unmarshal(text, &all) != nil {
 		return nil
 	}
 	for _, key := range strings.Fields("name listen tls-listen tls-cert-file tls-key-file tls-dir placement root-access-key root-secret-file keyring-file console console-mode console-s3-url metrics-listen") {

@@ -18,6 +18,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/container"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/setup"
 )
@@ -173,7 +174,7 @@ func (r *Recovery) returnDirs(dirs []string) error {
 }
 
 // OfContainer recovers the store of a container, whether that runs or not.
-func (r *Recovery) OfContainer(ctx context.Context, c *setup.Container) (report *recovery.Report, err error) {
+func (r *Recovery) OfContainer(ctx context.Context, c *container.Container) (report *recovery.Report, err error) {
 	c.Out = r.Out
 	running, err := c.Running()
 	if err != nil {
@@ -182,7 +183,7 @@ func (r *Recovery) OfContainer(ctx context.Context, c *setup.Container) (report 
 	if running != nil {
 		return r.inRunning(ctx, running)
 	}
-	steps := setup.RecoverSteps{KeyringFile: r.KeyringFile, Problem: r.Problem, CheckFiles: r.returnToArchive}
+	steps := container.RecoverSteps{KeyringFile: r.KeyringFile, Problem: r.Problem, CheckFiles: r.returnToArchive}
 	steps.Rebuild = func(ctx context.Context, startDaemon func() error) (err error) {
 		r.startDaemon, r.OwnsHosts = startDaemon, true
 		report, err = r.ofCluster(ctx)
@@ -204,7 +205,7 @@ func (r *Recovery) OfContainer(ctx context.Context, c *setup.Container) (report 
 }
 
 // inRunning gives the running containers a placement quorum, and then recovers their cluster.
-func (r *Recovery) inRunning(ctx context.Context, running *setup.Running) (*recovery.Report, error) {
+func (r *Recovery) inRunning(ctx context.Context, running *container.Running) (*recovery.Report, error) {
 	if err := r.returnToArchive(); err != nil {
 		return nil, err
 	}

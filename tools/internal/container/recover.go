@@ -1,0 +1,190 @@
+package container
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/diskmgr"
+	"ashlar/placement"
+	"ashlar/placement/client"
+	"ashlar/tools/internal/setup"
+)
+
+// RecoverSteps are the parts of a stopped container's recovery that its command supplies.
+type RecoverSteps struct {
+	// KeyringFile, if set, becomes the store's keyring.
+	KeyringFile string
+	// Problem is told what has happened.
+	Problem func(string)
+	// CheckFiles is called when the volume is held, and before any service starts.
+	CheckFiles func() error
+	// Preview is set for a dry run. If the volume has no placement member to start, it replaces Rebuild.
+	Preview func(ctx context.Context, disks []string) error
+	// Rebuild is `ashlar recover` on a server.
+	Rebuild func(ctx context.Context, startDaemon func() error) error
+}
+
+// Recover gives a volume the configuration and the placement member that steps.Rebuild needs.
+func (o *Container) Recover(ctx context.Context, steps RecoverSteps) error {
+	err := o.with(ctx, func(ctx context.Context, c *container) error { return c.recover(ctx, steps, false) })
+	if !errors.Is(err, serviceStopped(setup.PlacementService.Name)) || !ashlar.Is(err, ashlar.Corrupt) {
+		return err
+	}
+	// Only its start shows that a member is damaged.
+	return o.with(ctx, func(ctx context.Context, c *container) error { return c.recover(ctx, steps, true) })
+}
+
+func (c *container) recover(ctx context.Context, steps RecoverSteps, memberDamaged bool) error {
+	if err := steps.CheckFiles(); err != nil {
+		return err
+	}
+	if c.env.cluster != nil {
+		return errInCluster
+	}
+	ring, err := readKeyringFlag(steps.KeyringFile)
+	if err != nil {
+		return err
+	}
+	prepare, err := c.diagnose(ctx, steps.Problem, memberDamaged)
+	if err != nil {
+		return err
+	}
+	dryRun := steps.Preview != nil
+	if dryRun && (prepare != nil || !c.hasMember()) {
+		return steps.Preview(ctx, c.diskPatterns())
+	}
+	if ring != nil { // this needs the record
+		prepare = append(prepare, func(context.Context) error { return c.checkNoNewerCopy(ring) })
+	}
+	if !dryRun {
+		adopt := func(context.Context) error { return c.adoptKeyring(ring) }
+		prepare = append(prepare, c.WriteFiles, adopt, c.configure)
+	}
+	if err := setup.InTurn(ctx, append(prepare, c.StartMember)...); err != nil {
+		return err
+	}
+	if _, err := c.ClusterMap(ctx); err != nil {
+		return err
+	}
+	if err := steps.Rebuild(ctx, func() error { return c.Start(ctx, setup.DaemonService.Name) }); err != nil || dryRun {
+		return err
+	}
+	if err := c.RememberCluster(ctx); err != nil {
+		return err
+	}
+	c.Record.Container.Recovering, c.Record.Done = false, true
+	return c.SaveRecord()
+}
+
+// readKeyringFlag returns nil without a path.
+func readKeyringFlag(path string) ([]byte, error) {
+	if path == "" {
+		return nil, nil
+	}
+	_, ring, err := setup.ReadKeyring(path)
+	if info, _ := os.Stat(path); errors.Is(err, fs.ErrPermission) || info != nil && info.Mode().Perm()&0o007 != 0 {
+		return nil, invalid("--keyring: only the container's user may read %s. On the host, run `chown %d` and `chmod 600` on that file", path, os.Geteuid())
+	}
+	if err != nil {
+		return nil, invalid("--keyring: %w", err)
+	}
+	return ring, nil
+}
+
+// diagnose returns the steps that the volume needs before a placement member can start on it.
+func (c *container) diagnose(ctx context.Context, problem func(string), memberDamaged bool) (steps []func(context.Context) error, err error) {
+	if c.Record == nil {
+		problem("The volume has no configuration of a store.")
+		return append(steps, c.agreeToRecover), nil
+	}
+	if c.Record.Container.Restoring != nil {
+		return nil, errRestoring
+	}
+	if err := c.CheckState("move the folders config and state out of the volume, and run `ashlar recover --keyring FILE` with the keyring from config"); err != nil {
+		return nil, err
+	}
+	found, err := c.Devices(ctx, c.Record.Plan.ID)
+	if err == nil {
+		err = c.checkUsable(found)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if memberDamaged || !c.hasMember() && c.Record.Plan.ID != (ashlar.ClusterID{}) {
+		problem("The directory of the placement member is missing or damaged.")
+		return append(steps, c.setMemberAside), nil
+	}
+	return nil, nil
+}
+
+func (c *container) hasMember() bool {
+	return placement.Config{Dir: c.StatePath(setup.PlacementService.Name)}.HasState()
+}
+
+// setMemberAside leaves an empty quorum, so that everything is recovered from the disks.
+func (c *container) setMemberAside(context.Context) error {
+	c.Record.Container.Recovering, c.Record.Done = true, false
+	return c.keepQuorumAs("etcd.before-" + setup.Timestamp())
+}
+
+// agreeToRecover claims nothing. The erasure codes come from the disks later.
+func (c *container) agreeToRecover(ctx context.Context) error {
+	if err := c.CheckUnused(); err != nil {
+		return denied("%s and %s must be empty: move their content away, and name the keyring with --keyring", c.ConfigDir, c.StateDir)
+	}
+	found, err := c.Devices(ctx, ashlar.ClusterID{})
+	if err != nil {
+		return err
+	}
+	state := &setup.ContainerState{Recovering: true}
+	countFiles(state, found)
+	for _, f := range found {
+		if f.State != diskmgr.Ours {
+			c.Say("Warning: %s.", problem(f))
+		}
+	}
+	if !slices.ContainsFunc(found, isOurs) {
+		return denied("there is no disk of a store in %s or %s", deviceDir, volumeDiskDir)
+	}
+	keys, err := c.FirstSecrets()
+	if err != nil {
+		return err
+	}
+	one := ashlar.Code{K: 1}
+	c.Record = &setup.Record{
+		Plan:  setup.Plan{Cluster: "main", Zone: "main", Servers: 1, Large: one, Small: one, DisksNeeded: 1},
+		First: true, Member: true, Name: c.Options.Name, Address: c.Options.Address, Zone: "main", Patterns: c.Options.Disks, Listen: setup.DefaultListen, Container: state,
+	}
+	c.Record.Members = []client.Member{c.Self()}
+	if err := c.CreateCA(keys); err != nil {
+		return err
+	}
+	return c.SaveRecord()
+}
+
+// adoptKeyring precedes the rebuild, so that one that is continued without --keyring does not end
+// with a random keyring. The previous file is kept.
+func (c *container) adoptKeyring(ring []byte) error {
+	path := c.ConfigPath(setup.KeyringFile)
+	old, err := os.ReadFile(path)
+	if err != nil || ring == nil || bytes.Equal(old, ring) {
+		return err
+	}
+	if setup.IsOlderKeyring(ring, old) {
+		return denied("--keyring is older than %s, which has a later key: omit it", path)
+	}
+	if !c.Record.Container.Recovering {
+		return denied("--keyring differs from %s, which this volume's store uses: omit it", path)
+	}
+	if err := ashlar.WriteFile(fmt.Sprintf("%s.before-%d", path, time.Now().UnixNano()), old, 0o600); err != nil {
+		return err
+	}
+	return ashlar.WriteFile(path, ring, 0o600)
+}

@@ -1,0 +1,46 @@
+package container
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	"ashlar"
+	"ashlar/diskmgr"
+	"ashlar/tools/internal/setup"
+)
+
+func TestCodeOfTheEnvironmentDoesNotStopALaterStart(t *testing.T) {
+	var out strings.Builder
+	c := &container{env: environment{code: ashlar.Code{K: 4, M: 2}}, Installer: setup.Installer{
+		Out: &out, Record: &setup.Record{Plan: setup.Plan{Large: ashlar.Code{K: 2, M: 2}}},
+		Machine: &setup.Machine{Devices: func(context.Context, ashlar.ClusterID) ([]diskmgr.Found, error) { return nil, nil }},
+	}}
+	if err := c.checkStorage(t.Context()); err != nil || !strings.Contains(out.String(), "first start only") {
+		t.Errorf("%q, %v", &out, err)
+	}
+}
+
+func TestVolumeOfMinIO(t *testing.T) {
+	for _, at := range []struct{ drive, path string }{{"", ""}, {"/disk1", ""}, {"/minio/data", ""}, {"", "/new/store"}} {
+		var out strings.Builder
+		volume := t.TempDir()
+		c := &container{home: volume + at.path, Installer: setup.Installer{Out: &out}}
+		if err := errors.Join(c.checkNotMinIO(c.home), os.MkdirAll(volume+at.drive+"/.minio.sys", 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.checkNotMinIO(c.home); err == nil || !strings.Contains(err.Error(), "`ashlar import`") {
+			t.Errorf("%v, a first start: %v", at, err)
+		}
+		err := errors.Join(os.MkdirAll(c.home+"/config", 0o700), os.WriteFile(c.home+"/config/"+setup.RecordFile, nil, 0o600), c.checkNotMinIO(c.home))
+		if err != nil || !strings.Contains(out.String(), "`ashlar import`") {
+			t.Errorf("%v, a store that exists: %q, %v", at, &out, err)
+		}
+		other := t.TempDir()
+		if err := os.Mkdir(other+"/.minio.sys", 0o700); err != nil || c.checkNotMinIO(other) == nil {
+			t.Errorf("%v: a store that exists accepts a further drive of MinIO: %v", at, err)
+		}
+	}
+}
