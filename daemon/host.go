@@ -662,3 +662,6 @@ func (h *Host) end(ctx context.Context) {
 		h.place.Close()
 	}
 }
+
+// Calls implements meta.Direct.
+func (h *Host) Calls() (meta.Store, meta.Calls) { return h, meta.CallsOf(h.Shards) }

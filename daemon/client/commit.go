@@ -13,27 +13,25 @@ import (
 
 var errRecovered = errors.New("metadata was recovered meanwhile")
 
-// Commit implements meta.Store. After an attempt that may have been applied, only the outcome that the shard
+// Commit implements meta.Calls. After an attempt that may have been applied, only the outcome that the shard
 // remembers under the request id is certain: success or a failed condition. Every other error is then
 // Unavailable. A recovery forgets the ids, so no attempt is repeated across one.
-func (m *Meta) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+func (m calls) Commit(ctx context.Context, opts meta.Options, shard ashlar.ShardID, txn *meta.Txn) error {
 	const op = "meta: commit"
 	if err := txn.Check(); err != nil {
 		return err
 	}
-	hasGeneration, imports := meta.OptionsOf(ctx).Generation != nil, !wire.ImportOf(ctx).IsZero()
 	var began *topology.Map // as of the first attempt that may have been applied
-	err := m.do(ctx, op, wire.Step{Kind: wire.StepCommit, Shard: shard}, func(ctx context.Context, s wire.Shards) error {
+	err := m.do(ctx, op, wire.Step{Kind: wire.StepCommit, Shard: shard}, func(ctx context.Context, s meta.Calls) error {
 		now := m.maps()
 		if began != nil && now.RecoveredSince(began, shard) {
 			return errRecovered
 		}
-		var fence meta.Options
-		if began != nil && !hasGeneration { // the host may have a newer map
-			fence.Generation = new(began.Generation)
+		if began != nil && opts.Generation == nil { // the host may have a newer map
+			opts.Generation = new(began.Generation)
 		}
-		err := meta.Bind(s, fence).Commit(ctx, shard, txn)
-		if began == nil && mayBeApplied(err) && !imports { // an import may be applied twice
+		err := s.Commit(ctx, opts, shard, txn)
+		if began == nil && mayBeApplied(err) && opts.Import.IsZero() { // an import may be applied twice
 			began = now
 		}
 		return err

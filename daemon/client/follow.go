@@ -17,27 +17,27 @@ const followAttemptMax = time.Second
 
 var _ meta.Followers = (*Meta)(nil)
 
-// GetAt implements meta.Followers: it asks the replicas of the shard, each once,
+// GetAt implements meta.Calls: it asks the replicas of the shard, each once,
 // in an order that spreads the load, those on hosts that are up first.
-func (m *Meta) GetAt(ctx context.Context, shard ashlar.ShardID, key []byte, at meta.At) (row meta.Row, seen meta.Seen, err error) {
+func (m calls) GetAt(ctx context.Context, opts meta.Options, shard ashlar.ShardID, key []byte, at meta.At) (row meta.Row, seen meta.Seen, err error) {
 	const op = "meta: get"
 	if err := meta.CheckKey(op, key); err != nil {
 		return row, seen, err
 	}
-	err = m.any(ctx, op, wire.Step{Kind: wire.StepGet, Shard: shard}, &seen, func(ctx context.Context, s wire.Shards) (err error) {
-		row, seen, err = s.GetAt(ctx, shard, key, at)
+	err = m.any(ctx, op, wire.Step{Kind: wire.StepGet, Shard: shard}, &seen, func(ctx context.Context, s meta.Calls) (err error) {
+		row, seen, err = s.GetAt(ctx, opts, shard, key, at)
 		return err
 	})
 	return row, seen, err
 }
 
-// ScanAt implements meta.Followers.
-func (m *Meta) ScanAt(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest, at meta.At) (page meta.ScanPage, seen meta.Seen, err error) {
+// ScanAt implements meta.Calls.
+func (m calls) ScanAt(ctx context.Context, opts meta.Options, shard ashlar.ShardID, req meta.ScanRequest, at meta.At) (page meta.ScanPage, seen meta.Seen, err error) {
 	if err := req.Check(); err != nil {
 		return page, seen, err
 	}
-	err = m.any(ctx, "meta: scan", wire.Step{Kind: wire.StepScan, Shard: shard}, &seen, func(ctx context.Context, s wire.Shards) (err error) {
-		page, seen, err = s.ScanAt(ctx, shard, req, at)
+	err = m.any(ctx, "meta: scan", wire.Step{Kind: wire.StepScan, Shard: shard}, &seen, func(ctx context.Context, s meta.Calls) (err error) {
+		page, seen, err = s.ScanAt(ctx, opts, shard, req, at)
 		return err
 	})
 	return page, seen, err
@@ -45,7 +45,7 @@ func (m *Meta) ScanAt(ctx context.Context, shard ashlar.ShardID, req meta.ScanRe
 
 // any calls the shard's replicas until one gives a final answer. What the
 // answer's way took is added to its age.
-func (m *Meta) any(ctx context.Context, op string, step wire.Step, seen *meta.Seen, call func(context.Context, wire.Shards) error) error {
+func (m *Meta) any(ctx context.Context, op string, step wire.Step, seen *meta.Seen, call func(context.Context, meta.Calls) error) error {
 	shard, tm := step.Shard, m.maps()
 	if err := checkMapped(op, tm, shard); err != nil {
 		return err

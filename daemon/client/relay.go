@@ -11,7 +11,7 @@ import (
 // Relay returns the Shards of the host self, which passes on the calls that are meant for
 // another host (wire.BindRelay). A call is passed on once at most.
 func (h *Hosts) Relay(self ashlar.HostID, local wire.Shards) wire.Shards {
-	return relay{Shards: local, self: self, hosts: h}
+	return &relay{Shards: local, self: self, hosts: h}
 }
 
 type relay struct {
@@ -20,35 +20,51 @@ type relay struct {
 	hosts *Hosts
 }
 
+type relayCalls struct{ *relay }
+
+func (r *relay) Calls() (meta.Store, meta.Calls) { return r, relayCalls{r} }
+
 // target returns who responds to a call. An import stays here: passed on, it would be taken
 // for an ordinary call.
-func (r relay) target(ctx context.Context) (wire.Shards, error) {
-	if to := wire.RelayOf(ctx); to != 0 && to != r.self && wire.ImportOf(ctx).IsZero() {
-		return r.hosts.Shards(to)
+func (r *relay) target(ctx context.Context, opts meta.Options) (meta.Calls, error) {
+	if to := wire.RelayOf(ctx); to != 0 && to != r.self && opts.Import.IsZero() {
+		other, err := r.hosts.Shards(to)
+		if err != nil {
+			return nil, err
+		}
+		return meta.CallsOf(other), nil
 	}
-	return r.Shards, nil
+	return meta.CallsOf(r.Shards), nil
 }
 
-func (r relay) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
-	s, err := r.target(ctx)
+func (r relayCalls) Get(ctx context.Context, opts meta.Options, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	s, err := r.target(ctx, opts)
 	if err != nil {
 		return meta.Row{}, err
 	}
-	return s.Get(ctx, shard, key)
+	return s.Get(ctx, opts, shard, key)
 }
 
-func (r relay) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
-	s, err := r.target(ctx)
+func (r relayCalls) Scan(ctx context.Context, opts meta.Options, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	s, err := r.target(ctx, opts)
 	if err != nil {
 		return meta.ScanPage{}, err
 	}
-	return s.Scan(ctx, shard, req)
+	return s.Scan(ctx, opts, shard, req)
 }
 
-func (r relay) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	s, err := r.target(ctx)
+func (r relayCalls) Commit(ctx context.Context, opts meta.Options, shard ashlar.ShardID, txn *meta.Txn) error {
+	s, err := r.target(ctx, opts)
 	if err != nil {
 		return err
 	}
-	return s.Commit(ctx, shard, txn)
+	return s.Commit(ctx, opts, shard, txn)
+}
+
+func (r relayCalls) GetAt(ctx context.Context, opts meta.Options, shard ashlar.ShardID, key []byte, at meta.At) (meta.Row, meta.Seen, error) {
+	return meta.CallsOf(r.Shards).GetAt(ctx, opts, shard, key, at)
+}
+
+func (r relayCalls) ScanAt(ctx context.Context, opts meta.Options, shard ashlar.ShardID, req meta.ScanRequest, at meta.At) (meta.ScanPage, meta.Seen, error) {
+	return meta.CallsOf(r.Shards).ScanAt(ctx, opts, shard, req, at)
 }

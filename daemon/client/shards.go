@@ -44,7 +44,13 @@ type Meta struct {
 	}
 }
 
-var _ meta.Store = (*Meta)(nil)
+var _ meta.Direct = (*Meta)(nil)
+
+// calls is a Meta whose methods take their options as an argument.
+type calls struct{ *Meta }
+
+// Calls implements meta.Direct.
+func (m *Meta) Calls() (meta.Store, meta.Calls) { return m, calls{m} }
 
 // NewMeta returns a Store over the shards of the newest map, which maps
 // returns (nil while there is none). Dial returns the Shards of a host: the
@@ -81,33 +87,33 @@ func (m *Meta) detour(to ashlar.HostID) ashlar.HostID {
 	return to
 }
 
-// Get implements meta.Store.
-func (m *Meta) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (row meta.Row, err error) {
+// Get implements meta.Calls.
+func (m calls) Get(ctx context.Context, opts meta.Options, shard ashlar.ShardID, key []byte) (row meta.Row, err error) {
 	const op = "meta: get"
 	if err := meta.CheckKey(op, key); err != nil {
 		return row, err
 	}
-	err = m.do(ctx, op, wire.Step{Kind: wire.StepGet, Shard: shard}, func(ctx context.Context, s wire.Shards) (err error) {
-		row, err = s.Get(ctx, shard, key)
+	err = m.do(ctx, op, wire.Step{Kind: wire.StepGet, Shard: shard}, func(ctx context.Context, s meta.Calls) (err error) {
+		row, err = s.Get(ctx, opts, shard, key)
 		return err
 	})
 	return row, err
 }
 
-// Scan implements meta.Store.
-func (m *Meta) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (page meta.ScanPage, err error) {
+// Scan implements meta.Calls.
+func (m calls) Scan(ctx context.Context, opts meta.Options, shard ashlar.ShardID, req meta.ScanRequest) (page meta.ScanPage, err error) {
 	if err := req.Check(); err != nil {
 		return page, err
 	}
-	err = m.do(ctx, "meta: scan", wire.Step{Kind: wire.StepScan, Shard: shard}, func(ctx context.Context, s wire.Shards) (err error) {
-		page, err = s.Scan(ctx, shard, req)
+	err = m.do(ctx, "meta: scan", wire.Step{Kind: wire.StepScan, Shard: shard}, func(ctx context.Context, s meta.Calls) (err error) {
+		page, err = s.Scan(ctx, opts, shard, req)
 		return err
 	})
 	return page, err
 }
 
 // do calls the leader of the shard that the step names until it gives a final answer.
-func (m *Meta) do(ctx context.Context, op string, step wire.Step, call func(context.Context, wire.Shards) error) error {
+func (m *Meta) do(ctx context.Context, op string, step wire.Step, call func(context.Context, meta.Calls) error) error {
 	if end, ok := ctx.Deadline(); !ok || time.Until(end) > metaCallMax {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, metaCallMax)
@@ -140,7 +146,7 @@ func (m *Meta) do(ctx context.Context, op string, step wire.Step, call func(cont
 
 // round asks each candidate once, and whom they hint at first. One that did not respond is
 // asked once more through the replica that hints at it. It reports whether the answer is final.
-func (m *Meta) round(ctx context.Context, step wire.Step, hosts []ashlar.HostID, patience time.Duration, call func(context.Context, wire.Shards) error) (final bool, last error) {
+func (m *Meta) round(ctx context.Context, step wire.Step, hosts []ashlar.HostID, patience time.Duration, call func(context.Context, meta.Calls) error) (final bool, last error) {
 	asked := map[ashlar.HostID]bool{}
 	var silent []ashlar.HostID
 	for len(hosts) > 0 && ctx.Err() == nil {
@@ -174,7 +180,7 @@ func (m *Meta) round(ctx context.Context, step wire.Step, hosts []ashlar.HostID,
 }
 
 // attempt calls host, through via if that is another one.
-func (m *Meta) attempt(ctx context.Context, step wire.Step, host, via ashlar.HostID, patience time.Duration, call func(context.Context, wire.Shards) error) error {
+func (m *Meta) attempt(ctx context.Context, step wire.Step, host, via ashlar.HostID, patience time.Duration, call func(context.Context, meta.Calls) error) error {
 	s, err := m.dial(via)
 	if err != nil {
 		return ashlar.E("meta: dial", "host="+via.String(), ashlar.Unavailable, err)
@@ -186,7 +192,7 @@ func (m *Meta) attempt(ctx context.Context, step wire.Step, host, via ashlar.Hos
 	defer cancel()
 	step.Host = host
 	tell := wire.RecorderOf(ctx).Begin(step)
-	err = call(ctx, s)
+	err = call(ctx, meta.CallsOf(s))
 	if m.hosts != nil && ashlar.Is(err, ashlar.Unavailable) && !errors.Is(ctx.Err(), context.Canceled) {
 		m.hosts.suspect(via)
 	}

@@ -1,15 +1,12 @@
 package meta
 
 import (
-	"context"
-
 	"ashlar"
 )
 
 // Options decide how a call is fenced and how durable its result is. The zero value asks for nothing.
 //
-// A caller gives them to a store with [Bind]. An implementation of [Store] reads them once, with
-// [OptionsOf], and passes them on as an argument.
+// A caller gives them to a store with [Bind]. From there to the replica they are an argument of [Calls].
 type Options struct {
 	// Guard makes gets and scans fail with a *ConditionError unless it holds in the state that they
 	// read. Transactions ignore it; they take Guard.Cond.
@@ -23,15 +20,20 @@ type Options struct {
 	// Generation, if set, makes calls fail as Unavailable on a host that knows of a later
 	// topology.Map.Generation. Versions, indexes and request ids mean nothing across generations.
 	Generation *uint64
+	// Import names the restore or recovery whose rows the calls bring. It is zero for ordinary calls.
+	Import ashlar.ID
+	// Unjournaled lets reads show committed rows that the journal lacks. It is for callers that neither
+	// show the rows to a client nor free what the rows do not name.
+	Unjournaled bool
 }
 
 // IsZero reports whether o asks for nothing.
 func (o Options) IsZero() bool {
-	return o.Guard.Key == nil && !o.Removal && !o.Journaled && o.Generation == nil
+	return o.Guard.Key == nil && !o.Removal && !o.Journaled && o.Generation == nil && o.Import.IsZero() && !o.Unjournaled
 }
 
-// With returns o with everything that more asks for. Where both have a guard or a generation, that of
-// more counts. It never turns an option off.
+// With returns o with everything that more asks for. Where both have a guard, a generation or an import,
+// that of more counts. It never turns an option off.
 func (o Options) With(more Options) Options {
 	if more.Guard.Key != nil {
 		o.Guard = more.Guard
@@ -39,6 +41,10 @@ func (o Options) With(more Options) Options {
 	if more.Generation != nil {
 		o.Generation = more.Generation
 	}
+	if !more.Import.IsZero() {
+		o.Import = more.Import
+	}
+	o.Unjournaled = o.Unjournaled || more.Unjournaled
 	o.Removal = o.Removal || more.Removal
 	o.Journaled = o.Journaled || more.Journaled
 	return o
@@ -74,11 +80,11 @@ func BindFollowers(followers Followers, options Options) Followers {
 	return &boundFollowers{followers, options}
 }
 
-// OptionsFor returns the options that a call of store under ctx has. It is for code between a caller and
-// the store that depends on them. It sees only the outermost view, so bind a store after wrapping it.
-func OptionsFor(ctx context.Context, store Store) Options {
+// BoundTo returns the options that Bind gave to store. It sees only the outermost view, so bind a store
+// after wrapping it.
+func BoundTo(store Store) Options {
 	_, bound := unbind(store)
-	return OptionsOf(ctx).With(bound)
+	return bound
 }
 
 // unbind takes a result of Bind apart. Any other store has no options.
@@ -103,27 +109,7 @@ type boundStore struct {
 	options Options
 }
 
-func (b *boundStore) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (Row, error) {
-	return b.store.Get(b.options.attach(ctx), shard, key)
-}
-
-func (b *boundStore) Scan(ctx context.Context, shard ashlar.ShardID, req ScanRequest) (ScanPage, error) {
-	return b.store.Scan(b.options.attach(ctx), shard, req)
-}
-
-func (b *boundStore) Commit(ctx context.Context, shard ashlar.ShardID, txn *Txn) error {
-	return b.store.Commit(b.options.attach(ctx), shard, txn)
-}
-
 type boundFollowers struct {
 	followers Followers
 	options   Options
-}
-
-func (b *boundFollowers) GetAt(ctx context.Context, shard ashlar.ShardID, key []byte, at At) (Row, Seen, error) {
-	return b.followers.GetAt(b.options.attach(ctx), shard, key, at)
-}
-
-func (b *boundFollowers) ScanAt(ctx context.Context, shard ashlar.ShardID, req ScanRequest, at At) (ScanPage, Seen, error) {
-	return b.followers.ScanAt(b.options.attach(ctx), shard, req, at)
 }

@@ -18,25 +18,34 @@ type relayKey struct{}
 // BindRelay returns a view of one host that asks it to pass each Get, Scan and Commit on to another
 // host, which the caller cannot reach. A host of an older release responds itself.
 func BindRelay(via Shards, to ashlar.HostID) Shards {
-	return relayedShards{via, markedStore{via, func(ctx context.Context) context.Context { return WithRelay(ctx, to) }}}
+	return &relayedShards{via, to}
 }
 
 // relayedShards leaves the other calls of Shards as they are: no host passes those on.
 type relayedShards struct {
 	Shards
-	relayed meta.Store
+	to ashlar.HostID
 }
 
-func (s relayedShards) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
-	return s.relayed.Get(ctx, shard, key)
+func (s *relayedShards) Calls() (meta.Store, meta.Calls) { return s, s.calls() }
+
+func (s *relayedShards) calls() relayedCalls { return relayedCalls{meta.CallsOf(s.Shards), s.to} }
+
+type relayedCalls struct {
+	meta.Calls
+	to ashlar.HostID
 }
 
-func (s relayedShards) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
-	return s.relayed.Scan(ctx, shard, req)
+func (c relayedCalls) Get(ctx context.Context, opts meta.Options, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	return c.Calls.Get(WithRelay(ctx, c.to), opts, shard, key)
 }
 
-func (s relayedShards) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	return s.relayed.Commit(ctx, shard, txn)
+func (c relayedCalls) Scan(ctx context.Context, opts meta.Options, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	return c.Calls.Scan(WithRelay(ctx, c.to), opts, shard, req)
+}
+
+func (c relayedCalls) Commit(ctx context.Context, opts meta.Options, shard ashlar.ShardID, txn *meta.Txn) error {
+	return c.Calls.Commit(WithRelay(ctx, c.to), opts, shard, txn)
 }
 
 // WithRelay is BindRelay for all calls under the returned context.

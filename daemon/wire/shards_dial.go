@@ -67,6 +67,11 @@ type shardsClient struct {
 	beats, bulk lane
 }
 
+// shardsCalls is a shardsClient whose methods take their options as an argument.
+type shardsCalls struct{ *shardsClient }
+
+func (c *shardsClient) Calls() (meta.Store, meta.Calls) { return c, shardsCalls{c} }
+
 // lane is one stream of batches.
 type lane struct {
 	mu struct {
@@ -81,17 +86,17 @@ func (c *shardsClient) transportError(op string, err error) error {
 	return ashlar.E(op, "host="+c.addr, ashlar.Unavailable, err)
 }
 
-func (c *shardsClient) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
-	row, _, err := c.get(ctx, shard, key, nil)
+func (c shardsCalls) Get(ctx context.Context, opts meta.Options, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	row, _, err := c.get(ctx, opts, shard, key, nil)
 	return row, err
 }
 
-func (c *shardsClient) GetAt(ctx context.Context, shard ashlar.ShardID, key []byte, at meta.At) (meta.Row, meta.Seen, error) {
-	return c.get(ctx, shard, key, atToPB(at))
+func (c shardsCalls) GetAt(ctx context.Context, opts meta.Options, shard ashlar.ShardID, key []byte, at meta.At) (meta.Row, meta.Seen, error) {
+	return c.get(ctx, opts, shard, key, atToPB(at))
 }
 
-func (c *shardsClient) get(ctx context.Context, shard ashlar.ShardID, key []byte, at *shardspb.At) (meta.Row, meta.Seen, error) {
-	reply, err := c.rpc.Get(ctx, &shardspb.GetRequest{Shard: uint32(shard), Key: key, At: at, Demands: optionsToPB(meta.OptionsOf(ctx))})
+func (c *shardsClient) get(ctx context.Context, opts meta.Options, shard ashlar.ShardID, key []byte, at *shardspb.At) (meta.Row, meta.Seen, error) {
+	reply, err := c.rpc.Get(withHeaders(ctx, opts), &shardspb.GetRequest{Shard: uint32(shard), Key: key, At: at, Demands: optionsToPB(opts)})
 	if err != nil {
 		return meta.Row{}, meta.Seen{}, c.transportError("meta: get", err)
 	}
@@ -101,23 +106,23 @@ func (c *shardsClient) get(ctx context.Context, shard ashlar.ShardID, key []byte
 	return rowFromPB(reply.Row, false), seenFromPB(reply.Seen), nil
 }
 
-func (c *shardsClient) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
-	page, _, err := c.scan(ctx, shard, req, nil)
+func (c shardsCalls) Scan(ctx context.Context, opts meta.Options, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	page, _, err := c.scan(ctx, opts, shard, req, nil)
 	return page, err
 }
 
-func (c *shardsClient) ScanAt(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest, at meta.At) (meta.ScanPage, meta.Seen, error) {
-	return c.scan(ctx, shard, req, atToPB(at))
+func (c shardsCalls) ScanAt(ctx context.Context, opts meta.Options, shard ashlar.ShardID, req meta.ScanRequest, at meta.At) (meta.ScanPage, meta.Seen, error) {
+	return c.scan(ctx, opts, shard, req, atToPB(at))
 }
 
-func (c *shardsClient) scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest, at *shardspb.At) (meta.ScanPage, meta.Seen, error) {
+func (c *shardsClient) scan(ctx context.Context, opts meta.Options, shard ashlar.ShardID, req meta.ScanRequest, at *shardspb.At) (meta.ScanPage, meta.Seen, error) {
 	// What the encoding would silently change is judged before it.
 	if err := req.Check(); err != nil {
 		return meta.ScanPage{}, meta.Seen{}, err
 	}
 	m := scanToPB(shard, req)
-	m.At, m.Demands = at, optionsToPB(meta.OptionsOf(ctx))
-	reply, err := c.rpc.Scan(ctx, m)
+	m.At, m.Demands = at, optionsToPB(opts)
+	reply, err := c.rpc.Scan(withHeaders(ctx, opts), m)
 	if err != nil {
 		return meta.ScanPage{}, meta.Seen{}, c.transportError("meta: scan", err)
 	}
@@ -134,13 +139,13 @@ func (c *shardsClient) scan(ctx context.Context, shard ashlar.ShardID, req meta.
 	return page, seenFromPB(reply.Seen), nil
 }
 
-func (c *shardsClient) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+func (c shardsCalls) Commit(ctx context.Context, opts meta.Options, shard ashlar.ShardID, txn *meta.Txn) error {
 	if err := txn.Check(); err != nil {
 		return err
 	}
 	m := txnToPB(shard, txn)
-	m.Demands = optionsToPB(meta.OptionsOf(ctx))
-	reply, err := c.rpc.Commit(ctx, m)
+	m.Demands = optionsToPB(opts)
+	reply, err := c.rpc.Commit(withHeaders(ctx, opts), m)
 	if err != nil {
 		return c.transportError("meta: commit", err)
 	}

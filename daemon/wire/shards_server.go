@@ -59,10 +59,10 @@ func (s *shardsServer) Get(ctx context.Context, m *shardspb.GetRequest) (*shards
 	var seen meta.Seen
 	var row meta.Row
 	var err error
-	if opts := optionsFromPB(m.Demands); m.At == nil {
-		row, err = meta.Bind(s.shards, opts).Get(ctx, ashlar.ShardID(m.Shard), m.Key)
+	if opts := receivedOptions(ctx, m.Demands); m.At == nil {
+		row, err = meta.CallsOf(s.shards).Get(ctx, opts, ashlar.ShardID(m.Shard), m.Key)
 	} else {
-		row, seen, err = meta.BindFollowers(s.shards, opts).GetAt(ctx, ashlar.ShardID(m.Shard), m.Key, atFromPB(m.At))
+		row, seen, err = meta.CallsOf(s.shards).GetAt(ctx, opts, ashlar.ShardID(m.Shard), m.Key, atFromPB(m.At))
 	}
 	if err != nil {
 		return &shardspb.GetReply{Failure: failureOf(err), DemandsMet: true, Seen: seenToPB(seen)}, nil
@@ -74,10 +74,10 @@ func (s *shardsServer) Scan(ctx context.Context, m *shardspb.ScanRequest) (*shar
 	var seen meta.Seen
 	var page meta.ScanPage
 	var err error
-	if opts := optionsFromPB(m.Demands); m.At == nil {
-		page, err = meta.Bind(s.shards, opts).Scan(ctx, ashlar.ShardID(m.Shard), scanFromPB(m))
+	if opts := receivedOptions(ctx, m.Demands); m.At == nil {
+		page, err = meta.CallsOf(s.shards).Scan(ctx, opts, ashlar.ShardID(m.Shard), scanFromPB(m))
 	} else {
-		page, seen, err = meta.BindFollowers(s.shards, opts).ScanAt(ctx, ashlar.ShardID(m.Shard), scanFromPB(m), atFromPB(m.At))
+		page, seen, err = meta.CallsOf(s.shards).ScanAt(ctx, opts, ashlar.ShardID(m.Shard), scanFromPB(m), atFromPB(m.At))
 	}
 	if err != nil {
 		return &shardspb.ScanReply{Failure: failureOf(err), DemandsMet: true, Seen: seenToPB(seen)}, nil
@@ -92,7 +92,7 @@ func (s *shardsServer) Scan(ctx context.Context, m *shardspb.ScanRequest) (*shar
 func (s *shardsServer) Commit(ctx context.Context, m *shardspb.CommitRequest) (*shardspb.CommitReply, error) {
 	txn, err := txnFromPB(m)
 	if err == nil {
-		err = meta.Bind(s.shards, optionsFromPB(m.Demands)).Commit(ctx, ashlar.ShardID(m.Shard), txn)
+		err = meta.CallsOf(s.shards).Commit(ctx, receivedOptions(ctx, m.Demands), ashlar.ShardID(m.Shard), txn)
 	}
 	reply := &shardspb.CommitReply{Failure: failureOf(err)}
 	if txn != nil {

@@ -7,10 +7,11 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 )
 
 // answered reports whether the shard is known to remember the outcome of a request id.
-func (h *Host) answered(ctx context.Context, opts callOptions, r *replica, id ashlar.RequestID) bool {
+func (h *Host) answered(ctx context.Context, opts meta.Options, r *replica, id ashlar.RequestID) bool {
 	const op = "meta: commit"
 	// A new leader may not have applied the first attempt yet.
 	if _, err := h.readable(ctx, opts, op, r.shard); err != nil || h.pin(op) != nil {

@@ -26,12 +26,11 @@ var (
 	errRolledBack  = errors.New("the shard lacks changes that its journal or another replica has: run ashlar recover")
 )
 
-// Get is Host.Get that also reads a shard that is not confirmed, for the comparison.
-func (t *Tenure) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+// getUnconfirmed is Host.Get that also reads a shard that is not confirmed, for the comparison.
+func (t *Tenure) getUnconfirmed(ctx context.Context, opts meta.Options, shard ashlar.ShardID, key []byte) (meta.Row, error) {
 	const op = "meta: get"
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	opts := optionsOf(ctx)
 	r, err := t.h.leading(ctx, opts, op, shard)
 	if err == nil && r.shard == t.r.shard && r != t.r { // the rows of another replica say nothing about this one
 		err = &wire.NoReplica{Shard: shard}
@@ -48,13 +47,13 @@ func (t *Tenure) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (met
 // NoteKey returns the key of the row that Note writes.
 func NoteKey() []byte { return []byte{journal.RowKind, 'n'} }
 
-// Note commits a finding of the comparison, for later leaders. It is the only write of a shard that is not
+// commitNote commits a finding of the comparison, for later leaders. It is the only write of a shard that is not
 // confirmed. It does not add to ReachMark, so it hides no newer journal.
-func (t *Tenure) Note(ctx context.Context, value []byte) error {
+func (t *Tenure) commitNote(ctx context.Context, opts meta.Options, value []byte) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: NoteKey(), Value: value}}}
-	return t.h.replicate(ctx, optionsOf(ctx), "meta: note", t.r, txn)
+	return t.h.replicate(ctx, opts, "meta: note", t.r, txn)
 }
 
 // isFinding reports whether a transaction only writes the note, or the row that stops the shard. Old copies

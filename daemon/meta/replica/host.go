@@ -149,6 +149,12 @@ type Host struct {
 
 var _ wire.Shards = (*Host)(nil)
 
+// calls is a Host whose methods take their options as an argument.
+type calls struct{ *Host }
+
+// Calls implements meta.Direct.
+func (h *Host) Calls() (meta.Store, meta.Calls) { return h, calls{h} }
+
 // Open opens or makes the store in cfg.Dir and starts its replicas: those that
 // the directory holds and those that the map newly gives to this host.
 func Open(cfg Config) (*Host, error) {
@@ -330,15 +336,14 @@ func (h *Host) Update(m *topology.Map) {
 	h.events.put(0, event{kind: eventMap, tm: m})
 }
 
-// Commit implements wire.Shards.
-func (h *Host) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+// Commit implements meta.Calls.
+func (h calls) Commit(ctx context.Context, opts meta.Options, shard ashlar.ShardID, txn *meta.Txn) error {
 	const op = "meta: commit"
 	if err := txn.Check(); err != nil {
 		return err
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	opts := optionsOf(ctx)
 	r, err := h.leader(ctx, opts, op, shard)
 	if other, ok := errors.AsType[*wire.NotLeader](err); ok {
 		other.Unproposed = true
@@ -358,7 +363,7 @@ func (h *Host) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 }
 
 // replicate appends a transaction to the log of a leader, and returns its outcome.
-func (h *Host) replicate(ctx context.Context, opts callOptions, op string, r *replica, txn *meta.Txn) error {
+func (h *Host) replicate(ctx context.Context, opts meta.Options, op string, r *replica, txn *meta.Txn) error {
 	data := encodeCommand(time.Now().UnixMilli(), txn)
 	defer h.proposing.Add(-int64(len(data)))
 	if h.proposing.Add(int64(len(data))) > proposingBytesMax {
@@ -388,16 +393,16 @@ func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 }
 
 // leader is leading for a shard that serves.
-func (h *Host) leader(ctx context.Context, opts callOptions, op string, shard ashlar.ShardID) (*replica, error) {
+func (h *Host) leader(ctx context.Context, opts meta.Options, op string, shard ashlar.ShardID) (*replica, error) {
 	r, err := h.leading(ctx, opts, op, shard)
-	if err == nil && h.unconfirmed(r) && !opts.imports() {
+	if err == nil && h.unconfirmed(r) && opts.Import.IsZero() {
 		return nil, r.heldBack(op)
 	}
 	return r, err
 }
 
 // leading returns the replica if it leads its shard here and now, as far as it knows.
-func (h *Host) leading(ctx context.Context, opts callOptions, op string, shard ashlar.ShardID) (*replica, error) {
+func (h *Host) leading(ctx context.Context, opts meta.Options, op string, shard ashlar.ShardID) (*replica, error) {
 	if err := h.usable(ctx, op); err != nil {
 		return nil, err
 	}
@@ -416,12 +421,12 @@ func (h *Host) leading(ctx context.Context, opts callOptions, op string, shard a
 
 // mayCall keeps ordinary calls off shards whose rows are not all back, and an
 // import that came too late off those that serve.
-func (h *Host) mayCall(opts callOptions, op string, r *replica) error {
+func (h *Host) mayCall(opts meta.Options, op string, r *replica) error {
 	unavailable := func(why string) error { return ashlar.E(op, r.String(), ashlar.Unavailable, errors.New(why)) }
 	if opts.Generation != nil && *opts.Generation < h.generation.Load() {
 		return unavailable("metadata was recovered since the request began")
 	}
-	run, now := opts.importRun, h.restore.Load()
+	run, now := opts.Import, h.restore.Load()
 	switch own := *r.importing.Load(); {
 	case !own.IsZero() && run == own:
 		return nil

@@ -22,7 +22,7 @@ const (
 
 // readable waits until a read here sees everything that was acknowledged
 // before it began.
-func (h *Host) readable(ctx context.Context, opts callOptions, op string, shard ashlar.ShardID) (*replica, error) {
+func (h *Host) readable(ctx context.Context, opts meta.Options, op string, shard ashlar.ShardID) (*replica, error) {
 	r, err := h.leader(ctx, opts, op, shard)
 	if err != nil {
 		return nil, err
@@ -38,15 +38,14 @@ func (h *Host) awaitRead(ctx context.Context, op string, r *replica) error {
 	return h.wait(ctx, op, r, ch)
 }
 
-// Get implements wire.Shards.
-func (h *Host) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+// Get implements meta.Calls.
+func (h calls) Get(ctx context.Context, opts meta.Options, shard ashlar.ShardID, key []byte) (meta.Row, error) {
 	const op = "meta: get"
 	if err := meta.CheckKey(op, key); err != nil {
 		return meta.Row{}, err
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	opts := optionsOf(ctx)
 	r, err := h.readable(ctx, opts, op, shard)
 	if err != nil {
 		return meta.Row{}, err
@@ -107,15 +106,14 @@ func decodeRow(r *replica, key, raw []byte) (meta.Row, error) {
 	}, nil
 }
 
-// Scan implements wire.Shards.
-func (h *Host) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+// Scan implements meta.Calls.
+func (h calls) Scan(ctx context.Context, opts meta.Options, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
 	const op = "meta: scan"
 	if err := req.Check(); err != nil {
 		return meta.ScanPage{}, err
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	opts := optionsOf(ctx)
 	r, err := h.readable(ctx, opts, op, shard)
 	if err != nil {
 		return meta.ScanPage{}, err

@@ -207,12 +207,6 @@ func (t *Tenure) announce() {
 	}
 }
 
-// Await returns nil when the journal has everything up to an index, or the mode is not JournalOn.
-// A call that asks for the journal also waits for one to begin, and for space unless it is a removal.
-func (t *Tenure) Await(ctx context.Context, index uint64) error {
-	return t.awaitRead(ctx, meta.OptionsOf(ctx), index)
-}
-
 // awaitRead is Await for a read with those options.
 func (t *Tenure) awaitRead(ctx context.Context, opts meta.Options, index uint64) error {
 	return t.await(ctx, index, func(mode JournalMode) bool {
@@ -256,14 +250,14 @@ func (t *Tenure) wake() { loop.Wake(t.changes) }
 
 // synchronous reports whether the replica's responses wait for the journal. The import of a backup
 // does not: its rows are elsewhere too.
-func (h *Host) synchronous(opts callOptions, r *replica) bool {
+func (h *Host) synchronous(opts meta.Options, r *replica) bool {
 	if h.cfg.Journal == nil {
 		return false
 	}
 	conf := r.conf.Load().conf
 	outgoing := len(conf.GetVotersOutgoing())
 	few := len(conf.GetVoters()) < topology.ShardReplicas || outgoing > 0 && outgoing < topology.ShardReplicas
-	return (few || opts.Journaled) && !opts.imports()
+	return (few || opts.Journaled) && opts.Import.IsZero()
 }
 
 // ContinuesJournal says that an earlier session has begun the journal since the last restore.
@@ -271,20 +265,20 @@ func (t *Tenure) ContinuesJournal() { t.restored.Store(false) }
 
 // beginsJournal reports whether writes wait because the data disks show nothing of a restore yet. The
 // metadata from before it could serve again without them, and nobody would notice. t may be nil.
-func (t *Tenure) beginsJournal(opts callOptions) bool {
-	return t != nil && t.restored.Load() && t.Durable() == 0 && !opts.imports()
+func (t *Tenure) beginsJournal(opts meta.Options) bool {
+	return t != nil && t.restored.Load() && t.Durable() == 0 && opts.Import.IsZero()
 }
 
 // removes reports whether a transaction only takes something away, so that it may proceed while the journal is
 // full. Updates of counters and new rows in the trash are part of that. A call that asks for the journal
 // depends on the order of its writes, so it is a removal only with Options.Removal.
-func removes(opts callOptions, txn *meta.Txn) bool {
+func removes(opts meta.Options, txn *meta.Txn) bool {
 	adds := func(p meta.Put) bool { return journal.Covers(p.Key) && p.Key[0] != trash.Kind }
 	return opts.Removal || len(txn.Deletes) > 0 && !slices.ContainsFunc(txn.Puts, adds) && !opts.Journaled
 }
 
 // admit rejects a transaction for which there is no space, or no writable disk.
-func (h *Host) admit(opts callOptions, r *replica, txn *meta.Txn) error {
+func (h *Host) admit(opts meta.Options, r *replica, txn *meta.Txn) error {
 	if len(txn.Puts) > 0 && txn.Puts[0].Key[0] == journal.RowKind {
 		return nil
 	}
@@ -306,12 +300,12 @@ func (h *Host) admit(opts callOptions, r *replica, txn *meta.Txn) error {
 
 // journaled waits until the journal has the state up to an index. A follower does not learn of
 // that in time, and refers to the leader while there is one.
-func (h *Host) journaled(ctx context.Context, opts callOptions, r *replica, index uint64) error {
-	if opts.unjournaled {
+func (h *Host) journaled(ctx context.Context, opts meta.Options, r *replica, index uint64) error {
+	if opts.Unjournaled {
 		return nil
 	}
 	if t := r.tenure.Load(); t != nil {
-		return t.awaitRead(ctx, opts.Options, index)
+		return t.awaitRead(ctx, opts, index)
 	}
 	if known := r.machine.journal.journaled.Load(); known != 0 && index > known && r.lead.Load() != 0 {
 		return r.notLeader()
@@ -321,7 +315,7 @@ func (h *Host) journaled(ctx context.Context, opts callOptions, r *replica, inde
 
 // committed returns the outcome of a transaction, after waiting for the journal if the call must. A failed
 // condition waits too, because it shows a row.
-func (h *Host) committed(ctx context.Context, opts callOptions, r *replica, t *Tenure, txn *meta.Txn, outcome error) error {
+func (h *Host) committed(ctx context.Context, opts meta.Options, r *replica, t *Tenure, txn *meta.Txn, outcome error) error {
 	if !h.synchronous(opts, r) && !t.beginsJournal(opts) || !writesCovered(txn) {
 		return outcome
 	}
@@ -342,7 +336,7 @@ func (h *Host) committed(ctx context.Context, opts callOptions, r *replica, t *T
 
 // shownRow reads a row under the call's guard. If the call must wait for the journal, it returns only when
 // that has the row, or its deletion.
-func (h *Host) shownRow(ctx context.Context, opts callOptions, op string, r *replica, key []byte) (meta.Row, error) {
+func (h *Host) shownRow(ctx context.Context, opts meta.Options, op string, r *replica, key []byte) (meta.Row, error) {
 	row, err := guarded(h, op, r, opts.Guard, func() (meta.Row, error) { return h.row(op, r, key) })
 	if !h.synchronous(opts, r) || !journal.Covers(key) || err != nil && !ashlar.Is(err, ashlar.NotFound) {
 		return row, err
@@ -358,7 +352,7 @@ func (h *Host) shownRow(ctx context.Context, opts callOptions, op string, r *rep
 }
 
 // shownRows is shownRow for a scan.
-func (h *Host) shownRows(ctx context.Context, opts callOptions, op string, r *replica, req *meta.ScanRequest) (meta.ScanPage, error) {
+func (h *Host) shownRows(ctx context.Context, opts meta.Options, op string, r *replica, req *meta.ScanRequest) (meta.ScanPage, error) {
 	page, err := guarded(h, op, r, opts.Guard, func() (meta.ScanPage, error) { return h.rows(ctx, op, r, req) })
 	uncovered := len(req.Start) > 0 && !journal.Covers(req.Start) && len(req.End) > 0 && bytes.Compare(req.End, []byte{req.Start[0] + 1}) <= 0
 	if err != nil || uncovered || !h.synchronous(opts, r) {

@@ -121,7 +121,7 @@ func TestAShardWaitsWhileOneOfItsListsHasFewVoters(t *testing.T) {
 	for voters, want := range map[[2]int]bool{{2, 0}: true, {3, 0}: false, {3, 1}: true, {3, 2}: true, {3, 3}: false, {2, 3}: true} {
 		r := &replica{}
 		r.conf.Store(&confSeen{conf: &raftpb.ConfState{Voters: make([]uint64, voters[0]), VotersOutgoing: make([]uint64, voters[1])}})
-		if got := h.synchronous(callOptions{}, r); got != want || h.synchronous(callOptions{importRun: ashlar.ID{1}}, r) {
+		if got := h.synchronous(meta.Options{}, r); got != want || h.synchronous(meta.Options{Import: ashlar.ID{1}}, r) {
 			t.Errorf("%d voters and %d outgoing ones: %t", voters[0], voters[1], got)
 		}
 	}
@@ -196,7 +196,7 @@ func TestTheJournalIsToldOfItsTerm(t *testing.T) {
 		t.Error("the terms do not follow the leadership")
 	}
 	// Nobody knows what the journal has of a write whose term is over.
-	if err := h.committed(t.Context(), callOptions{Options: meta.Options{Journaled: true}}, h.r(), nil, simplePut("k", "v"), nil); !isNotLeader(err) {
+	if err := h.committed(t.Context(), meta.Options{Journaled: true}, h.r(), nil, simplePut("k", "v"), nil); !isNotLeader(err) {
 		t.Errorf("a write without a term: %v", err)
 	}
 }
@@ -284,7 +284,7 @@ func TestAFullVolumeRejectsOnlyNewTransactionsThatAddRows(t *testing.T) {
 			t.Errorf("a new transaction: %v", err)
 		}
 	}
-	if h.answered(t.Context(), callOptions{importRun: ashlar.ID{1}}, h.r(), applied.ID) {
+	if h.answered(t.Context(), meta.Options{Import: ashlar.ID{1}}, h.r(), applied.ID) {
 		t.Error("a call that may not read learns of an answer")
 	}
 }
