@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"time"
 
@@ -63,7 +62,7 @@ func (h *Host) readOwner(ctx context.Context, at topology.Seat, id wire.PieceID)
 func (h *Host) keepsPiece(ctx context.Context, at topology.Seat, id wire.PieceID) (bool, error) {
 	owner, err := h.readOwner(ctx, at, id)
 	if err == nil {
-		err = h.mayFree(wire.WithUnjournaled(ctx), owner.Bucket, owner.Key)
+		err = h.mayFreeBy(ctx, h.checker, owner.Bucket, owner.Key)
 	}
 	if errors.Is(err, errKept) {
 		return true, nil
@@ -95,22 +94,10 @@ func (h *Host) newCensus() *census.Census {
 		}
 		cfg.Kept = h.keepsPiece
 	}
-	if rows, ok := h.referee.(lister); ok {
-		// Lost objects must be named although the journal has lost its disks too.
-		refers := h.refers()
-		cfg.Rows = func(ctx context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
-			return rows.Extents(wire.WithUnjournaled(ctx), shards, fn)
-		}
+	if rows, ok := h.checker.(lister); ok {
+		cfg.Rows, cfg.Refers = rows.Extents, lookupIn(h.checker)
 		if list, ok := rows.(partitionLister); ok {
-			cfg.Partitions = func(ctx context.Context, fn func(ashlar.ShardID, []byte) error) error {
-				return list.ListPartitions(wire.WithUnjournaled(ctx), fn)
-			}
-			cfg.PartitionRows = func(ctx context.Context, entries iter.Seq2[[]byte, error], fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
-				return list.ListedExtents(wire.WithUnjournaled(ctx), entries, fn)
-			}
-		}
-		cfg.Refers = func(ctx context.Context, id ashlar.StripeID, o ashlar.Owner) (string, bool, error) {
-			return refers(wire.WithUnjournaled(ctx), id, o)
+			cfg.Partitions, cfg.PartitionRows = list.ListPartitions, list.ListedExtents
 		}
 		cfg.Self = func() ashlar.HostID { return h.id }
 		cfg.TempDir, cfg.TempSpace = h.cfg.Dir, h.tempSpace

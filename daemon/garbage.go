@@ -59,7 +59,11 @@ var errKept = errors.New("replaced data is kept while a version of its key may b
 // It is asked for each stripe without a row, so it looks up only a sample of a large key. That is enough:
 // the orphans that a restore creates are found by a data check, long after the signs of the restore.
 func (h *Host) mayFree(ctx context.Context, bucket ashlar.BucketID, key string) error {
-	return h.keepUnless(ctx, bucket, key, func(extents []ashlar.Extent) bool {
+	return h.mayFreeBy(ctx, h.referee, bucket, key)
+}
+
+func (h *Host) mayFreeBy(ctx context.Context, referee trash.Referee, bucket ashlar.BucketID, key string) error {
+	return h.keepUnless(ctx, referee, bucket, key, func(extents []ashlar.Extent) bool {
 		d := h.depth(someIndexed)
 		return survives(ctx, h.place.Map(), h.registry.Pieces, bucket, key, extents, d)
 	})
@@ -69,7 +73,7 @@ func (h *Host) mayFree(ctx context.Context, bucket ashlar.BucketID, key string) 
 // first sign. So it looks up every stripe. For a large key that can outlast the deadline of ctx, and
 // the entry would never be freed. That lookup ends with run instead; each of its calls has a timeout.
 func (h *Host) mayFreeTrash(run, ctx context.Context, bucket ashlar.BucketID, key string) error {
-	return h.keepUnless(ctx, bucket, key, func(extents []ashlar.Extent) bool {
+	return h.keepUnless(ctx, h.referee, bucket, key, func(extents []ashlar.Extent) bool {
 		d := h.depth(allIndexed)
 		if totalStripes(extents) <= stripesPerLookup {
 			return survives(ctx, h.place.Map(), h.registry.Pieces, bucket, key, extents, d)
@@ -80,8 +84,8 @@ func (h *Host) mayFreeTrash(run, ctx context.Context, bucket ashlar.BucketID, ke
 }
 
 // keepUnless fails with Busy unless the extents of the key's versions survive.
-func (h *Host) keepUnless(ctx context.Context, bucket ashlar.BucketID, key string, survive func([]ashlar.Extent) bool) error {
-	rows, ok := h.referee.(versioner)
+func (h *Host) keepUnless(ctx context.Context, referee trash.Referee, bucket ashlar.BucketID, key string, survive func([]ashlar.Extent) bool) error {
+	rows, ok := referee.(versioner)
 	if !ok || bucket == ashlar.JournalBucket() {
 		return nil
 	}

@@ -111,6 +111,7 @@ type Host struct {
 	boot      ashlar.BootID
 	rows      meta.Store    // of all shards, wherever they are
 	referee   trash.Referee // nil: there is none
+	checker   trash.Referee // the referee of the data check, which does not wait for the journal
 	disks     *disks
 	scrub     *scrub.Scrubber
 	roll      *rollcall.Roll

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/owners"
 	"ashlar/daemon/wire"
@@ -46,10 +47,12 @@ type (
 )
 
 func (h *Host) openReferences(opt Options) {
+	// Lost objects must be named although the journal has lost its disks too.
+	unjournaled := meta.Bind(h.rows, meta.Options{Unjournaled: true})
 	if opt.References != nil {
-		h.referee = opt.References(h.rows)
+		h.referee, h.checker = opt.References(h.rows), opt.References(unjournaled)
 	} else if opt.Referee != nil {
-		h.referee = opt.Referee(h.rows)
+		h.referee, h.checker = opt.Referee(h.rows), opt.Referee(unjournaled)
 	}
 	if w, ok := h.referee.(walker); ok {
 		h.owners = owners.New(w.Owners, h.log)
@@ -94,19 +97,23 @@ func (h *Host) referred(id ashlar.StripeID, since time.Time) (refers, looked boo
 // refers returns the lookup that tells whether a stripe still belongs to an object, and to which. It is nil on
 // a host without a referee.
 func (h *Host) refers() func(context.Context, ashlar.StripeID, ashlar.Owner) (string, bool, error) {
-	if h.referee == nil {
+	return lookupIn(h.referee)
+}
+
+func lookupIn(referee trash.Referee) func(context.Context, ashlar.StripeID, ashlar.Owner) (string, bool, error) {
+	if referee == nil {
 		return nil
 	}
 	return func(ctx context.Context, id ashlar.StripeID, o ashlar.Owner) (string, bool, error) {
 		if id.IsJournal() { // what cannot be rebuilt of it is replaced by a checkpoint
 			return "", false, nil
 		}
-		refers, err := h.referee.Refers(ctx, o.Bucket, o.Key, []ashlar.Extent{{Write: id.Write(), Part: o.Part}})
+		refers, err := referee.Refers(ctx, o.Bucket, o.Key, []ashlar.Extent{{Write: id.Write(), Part: o.Part}})
 		if err != nil || !refers[0] {
 			return "", false, err
 		}
 		bucket := o.Bucket.String()
-		if n, ok := h.referee.(namer); ok {
+		if n, ok := referee.(namer); ok {
 			if name, err := n.Name(ctx, o.Bucket); err == nil && name != "" {
 				bucket = name
 			}

@@ -39,11 +39,9 @@ var permittedContextKeys = map[contextKey]string{
 	{"s3gw/internal/metadata/keytxn", "originKey"}:  "who caused an event, through the released methods that serve a request",
 
 	// Released interfaces that have no parameter for an option.
-	{"daemon/meta", "optionsKey"}:     "takes meta.Options across meta.Store for one call; callers use meta.Bind",
-	{"daemon/wire", "importKey"}:      "marks one call of wire.Shards; callers use wire.BindImport",
-	{"daemon/wire", "relayKey"}:       "routes one call of wire.Shards; callers use wire.BindRelay",
-	{"daemon/wire", "unjournaledKey"}: "lets the data check skip a wait behind daemon.References; a read without it is only slower",
-	{"daemon/wire", "knownSumKey"}:    "returns a checksum through wire.Pieces; without it the server computes one",
+	{"daemon/meta", "optionsKey"}:  "takes meta.Options across meta.Store for one call; callers use meta.Bind",
+	{"daemon/wire", "relayKey"}:    "routes one call of wire.Shards; callers use wire.BindRelay",
+	{"daemon/wire", "knownSumKey"}: "returns a checksum through wire.Pieces; without it the server computes one",
 
 	{"s3gw/iam/oidc", "oauth2.HTTPClient"}: "the only way to give x/oauth2 an HTTP client",
 }

@@ -36,12 +36,26 @@ func (c *Cluster) newHold(keys []keyring.Key) *hold {
 }
 
 func (h *hold) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	if err := h.renew(ctx); err != nil {
+	return h.calls().Commit(ctx, meta.Options{}, shard, txn)
+}
+
+// Calls implements meta.Direct.
+func (h *hold) Calls() (meta.Store, meta.Calls) { return h, h.calls() }
+
+func (h *hold) calls() heldCalls { return heldCalls{meta.CallsOf(h.Store), h} }
+
+type heldCalls struct {
+	meta.Calls
+	hold *hold
+}
+
+func (c heldCalls) Commit(ctx context.Context, opts meta.Options, shard ashlar.ShardID, txn *meta.Txn) error {
+	if err := c.hold.renew(ctx); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, commitMax)
 	defer cancel()
-	return h.Store.Commit(ctx, shard, txn)
+	return c.Calls.Commit(ctx, opts, shard, txn)
 }
 
 // renew is Denied if a key has been removed or abandoned. One that was called unused may just have
