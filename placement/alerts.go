@@ -29,11 +29,15 @@ const keyAlerts = "ashlar-alerts"
 const alertsOp = "placement: alerts"
 
 func (m *Member) newAlerter() *alerter.Alerter {
-	return alerter.New(alerter.Config{Name: m.cfg.Name, Dir: m.cfg.Dir, Log: m.log, Transport: m.cfg.AlertTransport}, alertQuorum{m})
+	return alerter.New(alerter.Config{Name: m.cfg.Name, Dir: m.cfg.Dir, Log: m.log, Transport: m.cfg.AlertTransport}, alertQuorum{Member: m})
 }
 
 // alertQuorum is the quorum as the alerter of a member sees it.
-type alertQuorum struct{ *Member }
+type alertQuorum struct {
+	*Member
+	// record, unless it is nil, is written in the transaction of Store.
+	record *command
+}
 
 func (q alertQuorum) Load(ctx context.Context) (value []byte, revision int64, err error) {
 	if q.engine() == nil && !q.Leads() { // LeadAlone has no engine
@@ -54,10 +58,9 @@ func (q alertQuorum) Load(ctx context.Context) (value []byte, revision int64, er
 func (q alertQuorum) Store(ctx context.Context, value []byte, revision int64) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	record := commandOf(ctx)
 	txn, err := q.cli.Txn(ctx).
 		If(clientv3.Compare(clientv3.ModRevision(keyAlerts), "=", revision)).
-		Then(record.with(clientv3.OpPut(keyAlerts, string(value)))...).
+		Then(q.record.with(clientv3.OpPut(keyAlerts, string(value)))...).
 		Commit()
 	if err == nil && !txn.Succeeded {
 		err = errors.New("another command has changed the alerts meanwhile: try again")
@@ -65,7 +68,7 @@ func (q alertQuorum) Store(ctx context.Context, value []byte, revision int64) er
 	if err != nil {
 		return ashlar.E(alertsOp, "", ashlar.Unavailable, err)
 	}
-	record.settle()
+	q.record.settle()
 	return nil
 }
 
@@ -149,10 +152,10 @@ func (s *service) SetAlerts(ctx context.Context, req *wire.SetAlertsRequest) (*w
 		if json.Unmarshal(req.GetChanges(), &changes) != nil {
 			return nil, ashlar.E(alertsOp, "", ashlar.Invalid, errors.New("the settings are not a JSON object of strings"))
 		}
-		if record := commandOf(ctx); record != nil {
-			record.Details["settings"] = shorten(strings.Join(slices.Sorted(maps.Keys(changes)), ","))
+		if s.record != nil {
+			s.record.Details["settings"] = shorten(strings.Join(slices.Sorted(maps.Keys(changes)), ","))
 		}
-		return alertsReply(s.m.alerts.Set(ctx, changes, req.GetReplace()))
+		return alertsReply(s.m.alerts.Set(ctx, alertQuorum{s.m, s.record}, changes, req.GetReplace()))
 	})
 }
 
@@ -161,9 +164,9 @@ func (s *service) MuteAlert(ctx context.Context, req *wire.MuteAlertRequest) (*w
 	return atLeader(ctx, s, alertsOp, wire.Alerts_MuteAlert_FullMethodName, req, &req.Forwarded, forwardMapTimeout, func(*scheduler) (*wire.AlertsReply, error) {
 		p := alert.Problem{Code: req.GetCode(), Subject: req.GetSubject()}
 		if req.GetEnd() {
-			return alertsReply(s.m.alerts.Unmute(ctx, p))
+			return alertsReply(s.m.alerts.Unmute(ctx, alertQuorum{s.m, s.record}, p))
 		}
-		return alertsReply(s.m.alerts.Mute(ctx, p, time.Duration(req.GetDurationNanos())))
+		return alertsReply(s.m.alerts.Mute(ctx, alertQuorum{s.m, s.record}, p, time.Duration(req.GetDurationNanos())))
 	})
 }
 
@@ -193,7 +196,7 @@ func (s *service) TestAlert(ctx context.Context, req *wire.TestAlertRequest) (*w
 	if err != nil {
 		return nil, wire.Status(ashlar.E(alertsOp, from, ashlar.Unavailable, err))
 	}
-	reply, err := wire.NewAlertsClient(conn).TestAlert(commandOf(ctx).forward(ctx), &wire.TestAlertRequest{Forwarded: true})
+	reply, err := wire.NewAlertsClient(conn).TestAlert(s.record.forward(ctx), &wire.TestAlertRequest{Forwarded: true})
 	if status.Code(err) == codes.Unimplemented && req.GetMember() == "" { // such a leader sends no real alerts either
 		return own()
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -54,16 +53,6 @@ type command struct {
 	settled bool
 }
 
-type commandKey struct{}
-
-// commandOf returns the record of the call that a handler serves, nil if that is not audited. It is the
-// call's identity, and gRPC gives an interceptor only the context to hand it over. Whatever writes to
-// the store takes it as an argument.
-func commandOf(ctx context.Context) *command {
-	c, _ := ctx.Value(commandKey{}).(*command)
-	return c
-}
-
 // with adds the record to the operations of a transaction.
 func (c *command) with(ops ...clientv3.Op) []clientv3.Op {
 	if c == nil || c.settled {
@@ -90,7 +79,7 @@ func (c *command) forward(ctx context.Context) context.Context {
 }
 
 // auditRecord completes the record that is stored with the map of an order. It returns nil if the order
-// is not audited, or has failed: intercept records a rejection.
+// is not audited, or has failed: finish records a rejection.
 func (o *order) auditRecord() *command {
 	if o.command == nil || o.err != nil {
 		return nil
@@ -118,14 +107,40 @@ func newAuditor(m *Member) *auditor {
 	return &auditor{m: m, rejections: rate.NewLimiter(rate.Every(time.Minute), rejectionsBurst)}
 }
 
-// intercept runs before the roles are checked, so that it sees denials too.
-func (a *auditor) intercept(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-	method := path.Base(info.FullMethod)
-	if slices.Contains(unaudited, method) {
-		return next(ctx, req)
+// RegisterService implements grpc.ServiceRegistrar for a *service. It adds that to the member's server,
+// and audits its commands.
+func (a *auditor) RegisterService(desc *grpc.ServiceDesc, impl any) {
+	audited := *desc
+	audited.Methods = slices.Clone(desc.Methods)
+	for i, method := range desc.Methods {
+		if !slices.Contains(unaudited, method.MethodName) {
+			audited.Methods[i].Handler = a.handlerOf(method)
+		}
 	}
-	c := a.begin(ctx, method, req)
-	reply, err := next(context.WithValue(ctx, commandKey{}, c), req)
+	a.m.server.RegisterService(&audited, impl)
+}
+
+// handlerOf serves each call with a service of its own, which has the call's record. The record begins
+// before the server's interceptor checks the roles, so that denials are recorded too.
+func (a *auditor) handlerOf(method grpc.MethodDesc) grpc.MethodHandler {
+	return func(_ any, ctx context.Context, decode func(any) error, checkRoles grpc.UnaryServerInterceptor) (any, error) {
+		s := &service{m: a.m}
+		intercept := func(ctx context.Context, req any, info *grpc.UnaryServerInfo, serve grpc.UnaryHandler) (reply any, err error) {
+			s.record = a.begin(ctx, method.MethodName, req)
+			if checkRoles == nil { // a cluster without certificates
+				reply, err = serve(ctx, req)
+			} else {
+				reply, err = checkRoles(ctx, req, info, serve)
+			}
+			a.finish(ctx, s.record, req, reply, err)
+			return reply, err
+		}
+		return method.Handler(s, ctx, decode, intercept)
+	}
+}
+
+// finish writes the record of a call, unless one of its transactions has.
+func (a *auditor) finish(ctx context.Context, c *command, req, reply any, err error) {
 	switch reason := rejection(reply, err); {
 	case c.settled, err != nil && wire.Kind(err) == ashlar.Unavailable: // the client asks another member
 	case reason == "":
@@ -138,7 +153,6 @@ func (a *auditor) intercept(ctx context.Context, req any, info *grpc.UnaryServer
 	default:
 		a.lost.Add(1)
 	}
-	return reply, err
 }
 
 func (a *auditor) begin(ctx context.Context, method string, req any) *command {

@@ -38,7 +38,7 @@ func (s *service) SetClass(ctx context.Context, req *wire.SetClassRequest) (*wir
 		if err := sched.requireRelease(op); err != nil {
 			return hostCommandReply(0, err)
 		}
-		return hostCommandReply(sched.obeyOperator(ctx, change.Name, "the storage class gets "+change.String(), func(m *state.Machine) error {
+		return hostCommandReply(sched.obeyOperator(ctx, s.record, change.Name, "the storage class gets "+change.String(), func(m *state.Machine) error {
 			return m.SetClass(change, func(next *topology.Map) error { return groupsFit(next, 1) })
 		}))
 	})
@@ -57,7 +57,7 @@ func (s *service) SetMedium(ctx context.Context, req *wire.SetMediumRequest) (*w
 		if medium == topology.MediumAny {
 			text = fmt.Sprintf("the medium of %d disks is what their hosts report", len(disks))
 		}
-		return hostCommandReply(sched.obeyOperator(ctx, "", text, func(m *state.Machine) error { return m.SetMedium(disks, medium, req.GetAcceptLess()) }))
+		return hostCommandReply(sched.obeyOperator(ctx, s.record, "", text, func(m *state.Machine) error { return m.SetMedium(disks, medium, req.GetAcceptLess()) }))
 	})
 }
 
@@ -67,6 +67,6 @@ func (s *service) SetSettings(ctx context.Context, req *wire.SetSettingsRequest)
 		c := state.SettingsChange{
 			BucketShards: int(req.GetBucketShards()), DownAfter: time.Duration(req.GetDownAfterNanos()), OutAfter: time.Duration(req.GetOutAfterNanos()),
 		}
-		return hostCommandReply(sched.obeyOperator(ctx, "", "settings are changed: "+c.String(), func(m *state.Machine) error { return m.SetSettings(c) }))
+		return hostCommandReply(sched.obeyOperator(ctx, s.record, "", "settings are changed: "+c.String(), func(m *state.Machine) error { return m.SetSettings(c) }))
 	})
 }

@@ -40,7 +40,7 @@ func atLeader[Reply any](ctx context.Context, s *service, op, method string, req
 	defer cancel()
 	*forwarded = true
 	reply := new(Reply)
-	if err := leader.Invoke(commandOf(ctx).forward(ctx), method, req, reply); err != nil {
+	if err := leader.Invoke(s.record.forward(ctx), method, req, reply); err != nil {
 		return nil, err
 	}
 	return reply, nil
@@ -94,7 +94,7 @@ func (s *service) Apply(ctx context.Context, req *wire.ApplyRequest) (*wire.Appl
 		if p.ID != req.GetId() {
 			return &wire.ApplyReply{Stale: "the cluster has changed since it was made, or it was carried out"}, nil
 		}
-		epoch, err := sched.obeyOperator(ctx, "", fmt.Sprintf("%s is applied: %d positions in placement groups move to other disks", p.ID, p.Seats), func(m *state.Machine) error { return m.Give(p.Changes) })
+		epoch, err := sched.obeyOperator(ctx, s.record, "", fmt.Sprintf("%s is applied: %d positions in placement groups move to other disks", p.ID, p.Seats), func(m *state.Machine) error { return m.Give(p.Changes) })
 		if ashlar.Is(err, ashlar.Stale) {
 			return &wire.ApplyReply{Stale: "the cluster has changed since it was made"}, nil
 		}
@@ -128,7 +128,7 @@ func (s *service) Drain(ctx context.Context, req *wire.DrainRequest) (*wire.Drai
 			}
 		}
 		subject, text := drainEvent(v.m, disks, req.GetCancel())
-		epoch, err := sched.obeyOperator(ctx, subject, text, func(m *state.Machine) error { return m.Drain(disks, !req.GetCancel()) })
+		epoch, err := sched.obeyOperator(ctx, s.record, subject, text, func(m *state.Machine) error { return m.Drain(disks, !req.GetCancel()) })
 		reply.Epoch = uint64(epoch)
 		return reply, err
 	})
@@ -161,7 +161,7 @@ func (s *service) ClearDisk(ctx context.Context, req *wire.ClearDiskRequest) (*w
 		if int(n) >= len(v.m.Disks) {
 			return nil, ashlar.E(op, fmt.Sprint("disk ", n), ashlar.Invalid, fmt.Errorf("there is no such disk"))
 		}
-		return hostCommandReply(sched.obeyOperator(ctx, v.m.Disks[n].Name, "the disk's errors are cleared", func(m *state.Machine) error { return m.ClearDisk(time.Now(), n) }))
+		return hostCommandReply(sched.obeyOperator(ctx, s.record, v.m.Disks[n].Name, "the disk's errors are cleared", func(m *state.Machine) error { return m.ClearDisk(time.Now(), n) }))
 	})
 }
 
@@ -169,9 +169,9 @@ func (s *service) ClearDisk(ctx context.Context, req *wire.ClearDiskRequest) (*w
 func (s *service) RemoveHost(ctx context.Context, req *wire.RemoveHostRequest) (*wire.RemoveHostReply, error) {
 	return atLeader(ctx, s, "placement: remove host", wire.Placement_RemoveHost_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.RemoveHostReply, error) {
 		if r := req.GetRevoke(); r != nil {
-			return sched.revoke(ctx, r)
+			return sched.revoke(ctx, s.record, r)
 		}
-		reply, err := hostCommandReply(sched.obeyOperator(ctx, req.GetName(), "the host is removed", func(m *state.Machine) error { return m.RemoveHost(req.GetName()) }))
+		reply, err := hostCommandReply(sched.obeyOperator(ctx, s.record, req.GetName(), "the host is removed", func(m *state.Machine) error { return m.RemoveHost(req.GetName()) }))
 		return &wire.RemoveHostReply{Epoch: reply.GetEpoch(), Refused: reply.GetRejected()}, err
 	})
 }
@@ -213,7 +213,7 @@ func (s *service) SetMoves(ctx context.Context, req *wire.SetMovesRequest) (*wir
 				return nil, err
 			}
 		}
-		epoch, err := sched.obeyOperator(ctx, "", movesEvent(req), func(m *state.Machine) error {
+		epoch, err := sched.obeyOperator(ctx, s.record, "", movesEvent(req), func(m *state.Machine) error {
 			now := m.Map().Settings
 			if req.Bytes != nil {
 				now.MoveBytes = req.GetBytes()

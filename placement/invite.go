@@ -41,7 +41,7 @@ func (s *service) JoinServer(ctx context.Context, req *wire.JoinServerRequest) (
 		return nil, wire.Status(err)
 	}
 	if reply.Member {
-		if err := m.add(ctx, name, at, commandOf(ctx)); wire.Kind(err) == ashlar.Unavailable {
+		if err := m.add(ctx, name, at, s.record); wire.Kind(err) == ashlar.Unavailable {
 			return nil, wire.Refuse(ashlar.Busy, "%s", message(err))
 		} else if err != nil {
 			return nil, err

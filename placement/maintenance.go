@@ -117,7 +117,7 @@ func (s *service) Maintain(ctx context.Context, req *wire.MaintainRequest) (*wir
 				return hostCommandReply(0, err)
 			}
 		}
-		return hostCommandReply(sched.obeyOperator(ctx, strings.Join(req.GetHosts(), ","), text, func(m *state.Machine) error {
+		return hostCommandReply(sched.obeyOperator(ctx, s.record, strings.Join(req.GetHosts(), ","), text, func(m *state.Machine) error {
 			return m.Maintain(time.Now(), req.GetHosts(), d)
 		}))
 	})
@@ -136,7 +136,7 @@ func (s *service) DeclareLost(ctx context.Context, req *wire.DeclareLostRequest)
 			return &wire.HostOrderReply{Rejected: "some data is unreadable now and cannot be rebuilt from the hosts that are up (see `ashlar status`): " +
 				"bring hosts back, or pass --accept-data-loss"}, nil
 		}
-		return hostCommandReply(sched.obeyOperator(ctx, strings.Join(req.GetHosts(), ","), "declared lost", func(m *state.Machine) error {
+		return hostCommandReply(sched.obeyOperator(ctx, s.record, strings.Join(req.GetHosts(), ","), "declared lost", func(m *state.Machine) error {
 			return m.DeclareLost(time.Now(), req.GetHosts())
 		}))
 	})
@@ -146,6 +146,6 @@ func (s *service) DeclareLost(ctx context.Context, req *wire.DeclareLostRequest)
 func (s *service) SetOutAfter(ctx context.Context, req *wire.SetOutAfterRequest) (*wire.HostOrderReply, error) {
 	return atLeader(ctx, s, "placement: set out-after", wire.Maintenance_SetOutAfter_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		d := time.Duration(req.GetDurationNanos())
-		return hostCommandReply(sched.obeyOperator(ctx, "", fmt.Sprintf("hosts are marked out after %v", d), func(m *state.Machine) error { return m.SetOutAfter(d) }))
+		return hostCommandReply(sched.obeyOperator(ctx, s.record, "", fmt.Sprintf("hosts are marked out after %v", d), func(m *state.Machine) error { return m.SetOutAfter(d) }))
 	})
 }

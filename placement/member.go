@@ -250,17 +250,17 @@ func (m *Member) open() (err error) {
 		m.log.Warn("a backup that is restored over the member's directory may not be recognized", "error", err)
 	}
 	audit := newAuditor(m)
-	m.server = grpc.NewServer(append(m.secure(), grpc.UnaryInterceptor(audit.intercept),
+	m.server = grpc.NewServer(append(m.secure(),
 		grpc.MaxRecvMsgSize(wire.MessageBytesMax), grpc.MaxConcurrentStreams(streamsMax),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingMin, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}))...)
 	auditpb.RegisterAuditServer(m.server, audit)
-	wire.RegisterPlacementServer(m.server, &service{m: m})
-	wire.RegisterMaintenanceServer(m.server, &service{m: m})
-	wire.RegisterMembershipServer(m.server, &service{m: m})
-	wire.RegisterFormatsServer(m.server, &service{m: m})
-	wire.RegisterDisksServer(m.server, &service{m: m})
-	wire.RegisterAlertsServer(m.server, &service{m: m})
+	wire.RegisterPlacementServer(audit, &service{m: m})
+	wire.RegisterMaintenanceServer(audit, &service{m: m})
+	wire.RegisterMembershipServer(audit, &service{m: m})
+	wire.RegisterFormatsServer(audit, &service{m: m})
+	wire.RegisterDisksServer(audit, &service{m: m})
+	wire.RegisterAlertsServer(audit, &service{m: m})
 	m.tending.Go(func() { m.alerts.Run(m.ctx) })
 	if !m.cfg.noMarks {
 		marks.RegisterMarksServer(m.server, markService{m: m})

@@ -17,6 +17,6 @@ func (s *service) BeginPartitionMoves(ctx context.Context, req *wire.BeginPartit
 		if err := sched.requireRelease(op); err != nil {
 			return hostCommandReply(0, err)
 		}
-		return hostCommandReply(sched.obeyOperator(ctx, "", "the first bucket partition splits or moves: versions 1 and 2 can no longer run", (*state.Machine).BeginPartitionMoves))
+		return hostCommandReply(sched.obeyOperator(ctx, s.record, "", "the first bucket partition splits or moves: versions 1 and 2 can no longer run", (*state.Machine).BeginPartitionMoves))
 	})
 }

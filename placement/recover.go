@@ -17,7 +17,7 @@ func (s *service) RecoverShard(ctx context.Context, req *wire.RecoverShardReques
 	const op = "placement: recover shard"
 	return atLeader(ctx, s, op, wire.Maintenance_RecoverShard_FullMethodName, req, &req.Forwarded, forwardMapTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		if req.GetUnfinished() != nil {
-			return hostCommandReply(sched.recordUnfinished(ctx, op, req))
+			return hostCommandReply(sched.recordUnfinished(ctx, s.record, op, req))
 		}
 		shard := ashlar.ShardID(req.GetShard())
 		run, err := wire.ID(req.GetRun())
@@ -36,7 +36,7 @@ func (s *service) RecoverShard(ctx context.Context, req *wire.RecoverShardReques
 		} else if req.GetImported() {
 			text, do = "is recovered", func(m *state.Machine) error { return m.Imported(shard, run) }
 		}
-		return hostCommandReply(sched.obeyOperator(ctx, "", fmt.Sprintf("metadata shard %d %s", shard, text), func(m *state.Machine) error {
+		return hostCommandReply(sched.obeyOperator(ctx, s.record, "", fmt.Sprintf("metadata shard %d %s", shard, text), func(m *state.Machine) error {
 			err := do(m)
 			if err == nil && req.GetBlind() {
 				m.AbandonNothing(shard)
@@ -46,18 +46,18 @@ func (s *service) RecoverShard(ctx context.Context, req *wire.RecoverShardReques
 	})
 }
 
-func (s *scheduler) recordUnfinished(ctx context.Context, op string, req *wire.RecoverShardRequest) (ashlar.Epoch, error) {
+func (s *scheduler) recordUnfinished(ctx context.Context, record *command, op string, req *wire.RecoverShardRequest) (ashlar.Epoch, error) {
 	u, err := wire.ToUnfinished(req.GetUnfinished())
 	if err != nil || u.ID.IsZero() {
 		return 0, ashlar.E(op, "", ashlar.Invalid, errors.New("the recovery has no id"))
 	}
 	if req.GetFinished() {
-		return s.obeyOperator(ctx, "", fmt.Sprintf("the recovery on %q has ended", u.Server), func(m *state.Machine) error {
+		return s.obeyOperator(ctx, record, "", fmt.Sprintf("the recovery on %q has ended", u.Server), func(m *state.Machine) error {
 			m.ClearUnfinished(u.ID)
 			return nil
 		})
 	}
-	return s.obeyOperator(ctx, "", fmt.Sprintf("a recovery on %q is unfinished", u.Server), func(m *state.Machine) error { return m.MarkUnfinished(u) })
+	return s.obeyOperator(ctx, record, "", fmt.Sprintf("a recovery on %q is unfinished", u.Server), func(m *state.Machine) error { return m.MarkUnfinished(u) })
 }
 
 // AdoptMap makes an empty quorum continue with a map.
@@ -68,6 +68,6 @@ func (s *service) AdoptMap(ctx context.Context, req *wire.AdoptMapRequest) (*wir
 			return nil, err
 		}
 		text := fmt.Sprintf("the quorum continues with the recovered cluster map of epoch %d", saved.Epoch)
-		return hostCommandReply(sched.obeyOperator(ctx, "", text, func(m *state.Machine) error { return m.Adopt(time.Now(), saved) }))
+		return hostCommandReply(sched.obeyOperator(ctx, s.record, "", text, func(m *state.Machine) error { return m.Adopt(time.Now(), saved) }))
 	})
 }

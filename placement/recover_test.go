@@ -105,7 +105,7 @@ func TestWhichCertificatesCanBeRevoked(t *testing.T) {
 		revoked    bool
 	}{{"gateway", "g1", true}, {"gateway", "", false}, {"placement", "p1", false}, {"other", "g1", false}} {
 		leader := newCommanded(t)
-		_, err := leader.sched.revoke(t.Context(), &wire.Revocation{Role: c.role, Name: c.name})
+		_, err := leader.sched.revoke(t.Context(), nil, &wire.Revocation{Role: c.role, Name: c.name})
 		if revoked := leader.sched.machine.Map().Revoked; (len(revoked) > 0) != c.revoked || ashlar.Is(err, ashlar.Invalid) == c.revoked {
 			t.Errorf("%+v: %v, %v", c, revoked, err)
 		}

@@ -59,7 +59,7 @@ func (s *service) AddMember(ctx context.Context, req *wire.AddMemberRequest) (*w
 	if s.m.engine() == nil || s.m.readRoster(ctx) != nil {
 		return nil, errNoMajority
 	}
-	return &wire.MembersChanged{}, s.m.add(ctx, req.GetName(), addresses{Peer: req.GetPeer(), RPC: req.GetRpc()}, commandOf(ctx))
+	return &wire.MembersChanged{}, s.m.add(ctx, req.GetName(), addresses{Peer: req.GetPeer(), RPC: req.GetRpc()}, s.record)
 }
 
 // add needs m.changes and a current roster.
@@ -144,7 +144,7 @@ func (s *service) RemoveMember(ctx context.Context, req *wire.RemoveMemberReques
 		}
 	}
 	// If the leader was removed, there is an election first.
-	for m.readRoster(ctx) != nil || m.writeRoster(ctx, m.currentRoster(), name, nil, commandOf(ctx)) != nil {
+	for m.readRoster(ctx) != nil || m.writeRoster(ctx, m.currentRoster(), name, nil, s.record) != nil {
 		if ashlar.Sleep(ctx, retryPause) != nil || m.ctx.Err() != nil {
 			return nil, wire.Refuse(ashlar.Unavailable, "%s no longer votes, but is still listed: repeat the command", name)
 		}

@@ -11,13 +11,13 @@ import (
 )
 
 // revoke carries out a RemoveHostRequest that names a certificate instead of a host.
-func (s *scheduler) revoke(ctx context.Context, r *wire.Revocation) (*wire.RemoveHostReply, error) {
+func (s *scheduler) revoke(ctx context.Context, record *command, r *wire.Revocation) (*wire.RemoveHostReply, error) {
 	role, err := wire.ParseRole(r.GetRole())
 	if err != nil || role == wire.RolePlacement || r.GetName() == "" {
 		return nil, ashlar.E("placement: revoke", r.GetName(), ashlar.Invalid,
 			fmt.Errorf("role %q: want a name and the role storage, gateway or operator; a placement member has the CA's key, so replace the CA", r.GetRole()))
 	}
-	epoch, err := s.obeyOperator(ctx, r.GetName(), fmt.Sprintf("the %s certificate is revoked", role), func(m *state.Machine) error {
+	epoch, err := s.obeyOperator(ctx, record, r.GetName(), fmt.Sprintf("the %s certificate is revoked", role), func(m *state.Machine) error {
 		m.Revoke(time.Now(), string(role), r.GetName())
 		return nil
 	})

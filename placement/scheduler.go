@@ -359,12 +359,13 @@ func (s *scheduler) offer(ctx context.Context, hb state.Heartbeat) (beatReply, e
 // obey lets the machine do something and returns when it is in the map of the
 // epoch, or why it is not.
 func (s *scheduler) obey(ctx context.Context, do func(*state.Machine) error) (ashlar.Epoch, error) {
-	return s.obeyOperator(ctx, "", "", do)
+	return s.obeyOperator(ctx, nil, "", "", do)
 }
 
-// obeyOperator is obey for an order that the history tells of, if it changes anything.
-func (s *scheduler) obeyOperator(ctx context.Context, subject, text string, do func(*state.Machine) error) (ashlar.Epoch, error) {
-	o := &order{do: do, command: commandOf(ctx), done: make(chan struct{}), event: health.Event{At: time.Now(), Code: health.OrderCode, Severity: health.Notice, Subject: subject, Text: text}}
+// obeyOperator is obey for an order that the history tells of, if it changes anything. The audit record,
+// which may be nil, is stored with the new map.
+func (s *scheduler) obeyOperator(ctx context.Context, record *command, subject, text string, do func(*state.Machine) error) (ashlar.Epoch, error) {
+	o := &order{do: do, command: record, done: make(chan struct{}), event: health.Event{At: time.Now(), Code: health.OrderCode, Severity: health.Notice, Subject: subject, Text: text}}
 	select {
 	case s.orders <- o:
 	case <-s.ended:

@@ -40,6 +40,8 @@ type service struct {
 	wire.UnimplementedDisksServer
 	wire.UnimplementedAlertsServer
 	m *Member
+	// record is the audit record of the one call that this value serves. It is nil if that is not audited.
+	record *command
 }
 
 // Heartbeat answers as the scheduler does, or passes the call on to the leader.
@@ -177,7 +179,7 @@ func (s *service) MoveReplica(ctx context.Context, req *wire.MoveReplicaRequest)
 	return atLeader(ctx, s, "placement: move replica", wire.Placement_MoveReplica_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.MoveReplicaReply, error) {
 		var moved state.Moved
 		text := fmt.Sprintf("a replica of metadata shard %d goes from %s to %s", req.GetShard(), req.GetFrom(), req.GetTo())
-		epoch, err := sched.obeyOperator(ctx, "", text, func(m *state.Machine) (err error) {
+		epoch, err := sched.obeyOperator(ctx, s.record, "", text, func(m *state.Machine) (err error) {
 			moved, err = m.Move(time.Now(), ashlar.ShardID(req.GetShard()), req.GetFrom(), req.GetTo())
 			return err
 		})
@@ -188,7 +190,7 @@ func (s *service) MoveReplica(ctx context.Context, req *wire.MoveReplicaRequest)
 // DoubleGroups lets the scheduler judge the order, or passes it on to the leader.
 func (s *service) DoubleGroups(ctx context.Context, req *wire.DoubleGroupsRequest) (*wire.DoubleGroupsReply, error) {
 	return atLeader(ctx, s, "placement: double groups", wire.Placement_DoubleGroups_FullMethodName, req, &req.Forwarded, forwardMapTimeout, func(sched *scheduler) (*wire.DoubleGroupsReply, error) {
-		epoch, err := sched.obeyOperator(ctx, "", fmt.Sprintf("the groups are doubled: there are %d", req.GetGroups()), func(m *state.Machine) error {
+		epoch, err := sched.obeyOperator(ctx, s.record, "", fmt.Sprintf("the groups are doubled: there are %d", req.GetGroups()), func(m *state.Machine) error {
 			if err := groupsFit(m.Map(), int(req.GetGroups())/max(len(m.Map().Groups), 1)); err != nil {
 				return err
 			}
@@ -229,7 +231,7 @@ func (s *service) Restore(ctx context.Context, req *wire.RestoreRequest) (*wire.
 			}
 			do = func(m *state.Machine) error { return m.Restore(time.Now(), created, backup, run, saved) }
 		}
-		epoch, err := sched.obeyOperator(ctx, "", text, do)
+		epoch, err := sched.obeyOperator(ctx, s.record, "", text, do)
 		return &wire.RestoreReply{Epoch: uint64(epoch)}, err
 	})
 }

@@ -31,7 +31,6 @@ var permittedContextKeys = map[contextKey]string{
 	{"bench/internal/floor", "sessionKey"}:          "the connection of a request",
 	{"daemon/transport", "connKey"}:                 "the connection of a request",
 	{"daemon/transport", "stateKey"}:                "the caller's certificate",
-	{"placement", "commandKey"}:                     "the caller's audit record, from the interceptor to the handler; writes take it as an argument",
 	{"s3gw/internal/https/tlsgather", "gatherKey"}:  "the connection of a request",
 	{"s3gw/peer", "introductionKey"}:                "the client's address, as a proxy reports it",
 	{"s3gw/audit", "changeKey"}:                     "the caller's audit record, through the released methods that serve a request",

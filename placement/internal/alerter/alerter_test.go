@@ -267,7 +267,7 @@ func TestSettingsOutliveTheQuorum(t *testing.T) {
 		c.skip(0)
 		c.raise(failed)
 		c.expect(3*minute, "NEW DISK_FAILED")
-		c.must(c.first().Set(c.t.Context(), nil, true))
+		c.must(c.first().Set(c.t.Context(), c.first().quorum, nil, true))
 		c.skip(day)
 		c.expect(3 * minute)
 	})
@@ -362,7 +362,7 @@ func TestMute(t *testing.T) {
 		want     string
 	}{
 		"time":          {3 * day, func(c *cluster) { c.skip(day) }, "NEW DISK_SMART h1/d"},
-		"unmute":        {0, func(c *cluster) { c.must(c.first().Unmute(c.t.Context(), asked)) }, "NEW DISK_SMART h1/d"},
+		"unmute":        {0, func(c *cluster) { c.must(c.first().Unmute(c.t.Context(), c.first().quorum, asked)) }, "NEW DISK_SMART h1/d"},
 		"failure":       {9 * day, func(c *cluster) { c.raise(failed) }, "NEW DISK_FAILED"},
 		"another fault": {0, func(c *cluster) { c.raise(smart, code(health.DiskSlow, "h1/d")) }, "] DISK_SLOW h1/d\n"},
 		"another disk":  {0, func(c *cluster) { c.raise(smart, code(smart.Code, "h2/d")) }, "] DISK_SMART h2/d\n"},
@@ -379,7 +379,7 @@ func TestMute(t *testing.T) {
 				c.locked(func() { c.smart = &health.DiskSmart{Pending: 4} })
 				c.raise(smart)
 				c.expect(3*minute, "NEW DISK_SMART")
-				c.must(c.first().Mute(c.t.Context(), asked, test.duration))
+				c.must(c.first().Mute(c.t.Context(), c.first().quorum, asked, test.duration))
 				c.lead(1)
 				c.skip(2 * day)
 				c.expect(3 * minute)
@@ -397,7 +397,7 @@ func TestMuteRejects(t *testing.T) {
 	play(t, 1, func(c *cluster) {
 		c.raise(failed, code(failed.Code, "h2/d"), code(health.Full, ""))
 		for name, kind := range map[string]ashlar.Kind{failed.Code: ashlar.Invalid, "TYPO": ashlar.Invalid, health.Full: ashlar.Denied} {
-			if _, err := c.first().Mute(c.t.Context(), alert.Problem{Code: name}, 0); !ashlar.Is(err, kind) {
+			if _, err := c.first().Mute(c.t.Context(), c.first().quorum, alert.Problem{Code: name}, 0); !ashlar.Is(err, kind) {
 				c.t.Errorf("%s: %v", name, err)
 			}
 		}

@@ -80,7 +80,9 @@ func (c *cluster) must(_ alert.Status, err error) {
 	}
 }
 
-func (c *cluster) set(changes alert.Settings) { c.must(c.first().Set(c.t.Context(), changes, false)) }
+func (c *cluster) set(changes alert.Settings) {
+	c.must(c.first().Set(c.t.Context(), c.first().quorum, changes, false))
+}
 func (c *cluster) raise(codes ...health.Code) { c.locked(func() { c.codes = slices.Clone(codes) }) }
 func (c *cluster) lead(member int)            { c.locked(func() { c.leader = member }) }
 

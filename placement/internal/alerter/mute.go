@@ -76,7 +76,7 @@ func (s *survey) newMute(asked alert.Problem) (m mute, err error) {
 }
 
 // Mute silences a problem for d or, if that is zero, until it is resolved.
-func (a *Alerter) Mute(ctx context.Context, asked alert.Problem, d time.Duration) (alert.Status, error) {
+func (a *Alerter) Mute(ctx context.Context, to Writer, asked alert.Problem, d time.Duration) (alert.Status, error) {
 	if d < 0 {
 		return alert.Status{}, invalid("the duration of a mute must not be negative")
 	}
@@ -87,7 +87,7 @@ func (a *Alerter) Mute(ctx context.Context, asked alert.Problem, d time.Duration
 	if d > 0 {
 		m.Until = time.Now().Add(d).UTC()
 	}
-	return a.command(ctx, func(p *policy) error {
+	return a.command(ctx, to, func(p *policy) error {
 		p.Mutes = slices.DeleteFunc(p.Mutes, func(other mute) bool { return other.Key == m.Key && other.Code == m.Code })
 		if len(p.Mutes) >= mutesMax {
 			return invalid("%d warnings are muted already: end some with `ashlar alert unmute`", mutesMax)
@@ -98,13 +98,13 @@ func (a *Alerter) Mute(ctx context.Context, asked alert.Problem, d time.Duration
 }
 
 // Unmute ends mutes, by the name that their problem had or has now.
-func (a *Alerter) Unmute(ctx context.Context, asked alert.Problem) (alert.Status, error) {
+func (a *Alerter) Unmute(ctx context.Context, to Writer, asked alert.Problem) (alert.Status, error) {
 	s := a.observe(ctx, 0, nil)
 	meant := func(m mute) bool {
 		return matches(asked, m.Problem) ||
 			slices.ContainsFunc(s.problems, func(p problem) bool { return matches(asked, p.Problem) && m.covers(p, s.now) })
 	}
-	return a.command(ctx, func(p *policy) error {
+	return a.command(ctx, to, func(p *policy) error {
 		if !slices.ContainsFunc(p.Mutes, meant) {
 			return invalid("%q is not muted: `ashlar alert status` lists the mutes", asked)
 		}
@@ -115,7 +115,7 @@ func (a *Alerter) Unmute(ctx context.Context, asked alert.Problem) (alert.Status
 
 // endMutes removes those that have ended, so that they cannot cover a later problem.
 func (a *Alerter) endMutes(ctx context.Context) {
-	err := a.change(ctx, func(p *policy) error {
+	err := a.change(ctx, a.quorum, func(p *policy) error {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		p.Mutes = slices.DeleteFunc(p.Mutes, func(m mute) bool { return m.ended(&a.mu.ledger, time.Now()) })

@@ -42,13 +42,18 @@ func (a *Alerter) policy() policy {
 
 // reload follows the quorum's policy. The member's copy stays in force if the quorum has none, as after its recovery.
 func (a *Alerter) reload(ctx context.Context) {
-	if err := a.change(ctx, func(*policy) error { return nil }); err != nil {
+	if err := a.change(ctx, a.quorum, func(*policy) error { return nil }); err != nil {
 		a.cfg.Log.Debug("alerts use the member's copy of their settings", "error", err)
 	}
 }
 
+// Writer is Quorum.Store for one command, which may add its audit record to the transaction.
+type Writer interface {
+	Store(ctx context.Context, value []byte, revision int64) error
+}
+
 // change writes to the quorum only if edit changes something, or if a leader finds no policy there.
-func (a *Alerter) change(ctx context.Context, edit func(*policy) error) error {
+func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) error) error {
 	a.changing.Lock()
 	defer a.changing.Unlock()
 	stored, revision, err := a.quorum.Load(ctx)
@@ -66,7 +71,7 @@ func (a *Alerter) change(ctx context.Context, edit func(*policy) error) error {
 		return err
 	}
 	if after := encode(p); !bytes.Equal(before, after) || lost && !p.empty() && a.quorum.Leads() {
-		if err := a.quorum.Store(ctx, after, revision); err != nil {
+		if err := to.Store(ctx, after, revision); err != nil {
 			return err
 		}
 	}
@@ -85,16 +90,16 @@ func (a *Alerter) adoptPolicy(p policy) {
 }
 
 // command changes the policy, and lets the health status show that at once.
-func (a *Alerter) command(ctx context.Context, edit func(*policy) error) (alert.Status, error) {
-	if err := a.change(ctx, edit); err != nil {
+func (a *Alerter) command(ctx context.Context, to Writer, edit func(*policy) error) (alert.Status, error) {
+	if err := a.change(ctx, to, edit); err != nil {
 		return alert.Status{}, err
 	}
 	return a.Status(ctx), nil
 }
 
 // Set changes settings. With replace, it removes all others.
-func (a *Alerter) Set(ctx context.Context, changes alert.Settings, replace bool) (alert.Status, error) {
-	return a.command(ctx, func(p *policy) (err error) {
+func (a *Alerter) Set(ctx context.Context, to Writer, changes alert.Settings, replace bool) (alert.Status, error) {
+	return a.command(ctx, to, func(p *policy) (err error) {
 		if replace {
 			p.Settings = nil
 		}
