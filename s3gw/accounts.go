@@ -145,7 +145,7 @@ func (c *call) sendAccount(info *account.Info) error {
 }
 
 func (c *call) changeAccount(action, name string) (t *directory.Tenant, secret string, err error) {
-	switch users := c.s.tenants.users; action {
+	switch users := c.s.tenants.users.Audited(c.change); action {
 	case account.Create:
 		t = &directory.Tenant{Name: name}
 		if err = c.setLimits(t); err == nil {

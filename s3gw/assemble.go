@@ -35,7 +35,7 @@ func (c *call) assembleReplica(r *store.Replica) error {
 	if err != nil {
 		return withBucket(err, c.bucket)
 	}
-	chunks, err := store.OpenParts(c.ctx, c.s.replicas, string(c.bucket), string(c.key), c.query.Value(replicator.ParameterChunks), uint64(length))
+	chunks, err := store.OpenParts(c.ctx, c.store(), string(c.bucket), string(c.key), c.query.Value(replicator.ParameterChunks), uint64(length))
 	if err != nil {
 		return c.withKey(err)
 	}
@@ -59,13 +59,13 @@ func (c *call) assemblyTarget(r *store.Replica) (func(store.Body) (etag string, 
 	if upload, given := c.query.Get(replicator.ParameterUpload); given {
 		number, err := partNumber(c.query.Value(replicator.ParameterPart))
 		return func(content store.Body) (string, error) {
-			p, err := c.s.backend.PutPart(c.ctx, string(c.bucket), string(c.key), upload, number, content)
+			p, err := c.backend().PutPart(c.ctx, string(c.bucket), string(c.key), upload, number, content)
 			return p.ETag, err
 		}, err
 	}
 	w, err := c.replicaWrite(r)
 	return func(content store.Body) (string, error) {
-		o, err := c.s.backend.PutObject(c.ctx, w, content)
+		o, err := c.backend().PutObject(c.ctx, w, content)
 		c.objectBytes = int64(o.Bytes)
 		return o.ETag, err
 	}, err
@@ -76,10 +76,10 @@ func (c *call) abortOrDiscard(upload string) error {
 	if c.header(replicator.ChunksHeader) != "" && c.s.replicas != nil {
 		allowed, err := c.judge(&right{action: "s3:ReplicateObject", bucket: c.bucket, key: c.key})
 		if allowed && err == nil {
-			return store.DiscardChunks(c.ctx, c.s.replicas, string(c.bucket), string(c.key), upload)
+			return store.DiscardChunks(c.ctx, c.store(), string(c.bucket), string(c.key), upload)
 		}
 	}
-	return c.s.backend.AbortUpload(c.ctx, string(c.bucket), string(c.key), upload)
+	return c.backend().AbortUpload(c.ctx, string(c.bucket), string(c.key), upload)
 }
 
 // bodyOf returns stored content as a body that must match the request's checksum.

@@ -2,7 +2,6 @@ package s3gw
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"net/http"
 	"strings"
@@ -94,7 +93,7 @@ func (c *call) beginAudit() {
 			r.Set(name, strings.Join(values, ","))
 		}
 	}
-	c.ctx, c.change = audit.Begin(c.ctx, r)
+	c.change = audit.NewChange(r)
 }
 
 // auditListBytesMax bounds the values of a repeated parameter: the keys of 50 tags fit.
@@ -104,9 +103,9 @@ var auditedHeaders = nameSet(`X-Amz-Acl X-Amz-Grant-Read X-Amz-Grant-Write X-Amz
 	X-Amz-Grant-Full-Control X-Amz-Object-Ownership X-Amz-Bucket-Object-Lock-Enabled`)
 
 // beginQueryAudit is beginAudit for IAM and STS.
-func (c *call) beginQueryAudit(action string, params map[string]string) context.Context {
+func (c *call) beginQueryAudit(action string, params map[string]string) *audit.Change {
 	if c.s.audit == nil {
-		return c.ctx
+		return nil
 	}
 	r := c.auditRecord(action)
 	for name, value := range params {
@@ -118,8 +117,8 @@ func (c *call) beginQueryAudit(action string, params map[string]string) context.
 	if arn := strings.Split(params["RoleArn"], ":"); len(arn) > 4 && arn[4] != r.Account {
 		r.Owner = arn[4]
 	}
-	c.ctx, c.change = audit.Begin(c.ctx, r)
-	return c.ctx
+	c.change = audit.NewChange(r)
+	return c.change
 }
 
 // auditBucket is told of each bucket that the request looks up.
@@ -159,8 +158,7 @@ func (c *call) endAudit() {
 		bucket, _, _ := c.target() // empty if it is malformed
 		r.Bucket = string(bucket)
 		c.nameRejected(&r, e)
-		_, change := audit.Begin(c.ctx, r)
-		c.s.audit.Finish(c.ctx, change, resultOf(e))
+		c.s.audit.Finish(c.ctx, audit.NewChange(r), resultOf(e))
 	}
 }
 

@@ -29,20 +29,39 @@ import (
 // watchedRows counts the transactions that change buckets or identities, and those of them with a record.
 type watchedRows struct {
 	meta.Store
+	t                 *testing.T
 	changes, recorded atomic.Int64
 	full              atomic.Bool
 	content           *heap // of the store that has these rows, if a test needs it
 }
 
+func (m *watchedRows) Calls() (meta.Store, meta.Calls) {
+	return m, watchedCalls{meta.CallsOf(m.Store), m}
+}
+
 func (m *watchedRows) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	if m.full.Load() && !meta.Removal(ctx) && len(txn.Puts) > 0 {
+	return meta.CallsOf(m).Commit(ctx, meta.Options{}, shard, txn)
+}
+
+type watchedCalls struct {
+	meta.Calls
+	rows *watchedRows
+}
+
+func (c watchedCalls) Commit(ctx context.Context, opts meta.Options, shard ashlar.ShardID, txn *meta.Txn) error {
+	m := c.rows
+	onlyRecord := len(txn.Puts) == 1 && txn.Puts[0].Key[0] == row.KindAudit // console.AuditLog.Finish gets the context of Begin
+	if !meta.OptionsOf(ctx).IsZero() || audit.ChangeOf(ctx) != nil && !onlyRecord {
+		m.t.Errorf("the context of a commit has options or an audit record: %+v", txn)
+	}
+	if m.full.Load() && !opts.Removal && len(txn.Puts) > 0 {
 		return ashlar.E("test", "", ashlar.Full, nil)
 	}
 	writes := func(kind byte) bool {
 		return slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return p.Key[0] == kind }) ||
 			slices.ContainsFunc(txn.Deletes, func(key []byte) bool { return key[0] == kind })
 	}
-	err := m.Store.Commit(ctx, shard, txn)
+	err := c.Calls.Commit(ctx, opts, shard, txn)
 	if err == nil && (writes(row.KindBucket) || writes(row.KindIdentity)) {
 		if m.changes.Add(1); writes(row.KindAudit) {
 			m.recorded.Add(1)
@@ -53,7 +72,7 @@ func (m *watchedRows) Commit(ctx context.Context, shard ashlar.ShardID, txn *met
 
 func auditedTown(t *testing.T, options ...func(*Options)) (*town, *watchedRows) {
 	m := &topology.Map{Epoch: 1, Level: topology.Level4, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 2}}
-	rows, maps := &watchedRows{Store: metatest.NewModel()}, func() *topology.Map { return m }
+	rows, maps := &watchedRows{Store: metatest.NewModel(), t: t}, func() *topology.Map { return m }
 	rows.content = &heap{data: map[ashlar.WriteID][]byte{}}
 	s := store.New(rows, rows.content, maps, store.Options{})
 	t.Cleanup(s.Close)
@@ -204,7 +223,7 @@ func TestAuditOfObjectRequests(t *testing.T) {
 	w.do(t, testCall{method: "DELETE", target: "/log/" + batch.field("Key") + "?versionId=" + batch.field("VersionId"),
 		headers: map[string]string{"X-Amz-Bypass-Governance-Retention": "true"}}).want(t, 403, "AccessDenied")
 	w.as(t, rootOfHome, "DELETE", "/log/"+batch.field("Key"), "").want(t, 403, "AccessDenied")
-	if _, err := w.server.backend.DeleteObject(t.Context(), "log", batch.field("Key"), "", iam.RootCanonical(), store.Conditions{}); err != nil { // as version 4 allowed
+	if _, err := w.server.backendFor(nil, nil).DeleteObject(t.Context(), "log", batch.field("Key"), "", iam.RootCanonical(), store.Conditions{}); err != nil { // as version 4 allowed
 		t.Fatal(err)
 	}
 	w.wantAudit(t, rootOfHome, "&requests=true&action=PutObject", "s3:PutObject theirs key OK")
@@ -224,7 +243,7 @@ func TestAuditOfSignInsHasNoSecrets(t *testing.T) {
 	w.send(t, w.request(t, forms[2], testCall{method: "PUT", target: "/denied", key: session.key, secret: session.secret, token: session.token})).wantsNot(t, 200)
 
 	pages := console.New(console.Options{Credentials: w.directory, Operator: iam.RootCanonical(), Audit: w.server.audit,
-		Gateway: &console.Gateway{Handler: w.server.Handler(), Region: testRegion, Writable: true, Quotas: w.server.quotas}})
+		Gateway: &console.Gateway{Handler: w.server.Handler(), Region: testRegion, Writable: true, Quotas: w.server.consoleQuotas()}})
 	cookie := ""
 	post := func(target string, form url.Values) {
 		r, response := httptest.NewRequest("POST", target, strings.NewReader(form.Encode())), httptest.NewRecorder()

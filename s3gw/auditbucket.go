@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/internal/audit/auditexport"
 	"ashlar/s3gw/internal/audit/auditlog"
@@ -138,5 +137,5 @@ func (c *call) confirmExport(e auditexport.Export) error {
 		return err
 	}
 	// The request's record was committed with the configuration.
-	return withBucketOrNil(c.s.backend.ChangeSetting(audit.Without(c.ctx), a.Name, auditexport.Setting, e.Confirm), c.bucket)
+	return withBucketOrNil(c.s.backendFor(nil, c.origin).ChangeSetting(c.ctx, a.Name, auditexport.Setting, e.Confirm), c.bucket)
 }

@@ -2,7 +2,6 @@ package s3gw
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,7 +15,6 @@ import (
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/internal/audit/auditlog"
 	"ashlar/s3gw/internal/events/notifyqueue"
-	"ashlar/s3gw/internal/objectdata/copybody"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -27,10 +25,7 @@ var errNoAudit = s3.E(s3.InvalidRequest, "This gateway has no audit log.")
 // openAudit gives the options an audit log, and each target a queue for its records.
 func (o *Options) openAudit(backend *store.Store, rows meta.Store, targets map[string]store.Deliver) {
 	quorum, _ := o.Cluster.(auditlog.Quorum)
-	write := func(ctx context.Context, req *store.PutRequest, content []byte) (store.Object, error) {
-		return backend.PutObject(ctx, req, copybody.Of(content))
-	}
-	bucket := auditlog.Bucket{Store: backend, Owner: o.Operator, Write: write}
+	bucket := auditlog.Bucket{Store: backend, Owner: o.Operator}
 	o.Audit = auditlog.New(auditlog.Config{
 		Queues: backend.Events(), Meta: rows, Quorum: quorum, Gateway: cmp.Or(o.HostID, "ashlar"),
 		Objects: bucket, Marks: bucket,
@@ -104,7 +99,7 @@ func setAuditSettings(c *call) (err error) {
 	case general == c.query.Has("requests"):
 		return s3.E(s3.InvalidArgument, "Give either bucket, days and notify, or requests and of.")
 	case general:
-		err = c.s.audit.Configure(c.ctx, c.editAuditSettings)
+		err = c.s.audit.ChangeSettings(c.ctx, c.change, c.editAuditSettings)
 	default:
 		err = c.recordRequests(c.query.Value("of"), c.query.Value("requests"))
 	}
@@ -152,8 +147,8 @@ func (c *call) makeAuditBucket(name string) error {
 	}
 	creation := c.auditRecord("s3:CreateBucket")
 	creation.Bucket = name
-	ctx, _ := audit.Begin(c.ctx, creation)
-	err = c.s.backend.CreateBucketWith(ctx, c.s.operator, name, "", store.BucketOptions{
+	backend := c.s.backendFor(audit.NewChange(creation), c.origin)
+	err = backend.CreateBucketWith(c.ctx, c.s.operator, name, "", store.BucketOptions{
 		Locked: true, Slots: 1, Encryption: c.s.newBucketEncryption(), Settings: map[string][]byte{auditlog.MarkSetting: []byte(auditlog.MarkValue)},
 	})
 	if !errors.Is(err, store.ErrBucketOwned) {
@@ -201,7 +196,7 @@ func (c *call) recordRequests(bucket, state string) error {
 	case !c.s.maps().Supports(topology.Level4):
 		return s3.E(s3.InvalidRequest, "An older gateway would not record requests: upgrade the services that `ashlar status` names, and try again.")
 	}
-	return c.s.backend.ChangeSetting(c.ctx, bucket, settingAudit, func(a store.Access) ([]byte, error) {
+	return c.backend().ChangeSetting(c.ctx, bucket, settingAudit, func(a store.Access) ([]byte, error) {
 		owner := c.foreignOwner(&access{Access: a})
 		c.change.Amend(func(r *audit.Record) { r.Bucket, r.Owner = bucket, owner })
 		return value, nil

@@ -139,7 +139,7 @@ func createBucket(c *call) error {
 	if err := c.addImportSettings(opt.Settings); err != nil {
 		return err
 	}
-	err = c.s.backend.CreateBucketWith(c.ctx, c.auth.Account, string(c.bucket), region, opt)
+	err = c.backend().CreateBucketWith(c.ctx, c.auth.Account, string(c.bucket), region, opt)
 	// AWS's oldest region answers 200 when you make your own bucket again, the others and MinIO do not.
 	// But it does not put tags on a bucket that is there.
 	repeatable := !c.s.minio && c.s.region == usEast1 && (location == "" || location == usEast1)
@@ -222,9 +222,9 @@ func deleteBucket(c *call) error {
 			return err
 		}
 	}
-	remove := c.s.backend.DeleteBucket
+	remove := c.backend().DeleteBucket
 	if c.header(replicator.SpareUploadsHeader) != "" && c.s.replicas != nil {
-		remove = c.s.replicas.DeleteUnusedBucket
+		remove = c.store().DeleteUnusedBucket
 	}
 	if err := remove(c.ctx, string(c.bucket)); err != nil {
 		if errors.Is(err, store.ErrBucketNotEmpty) {

@@ -14,6 +14,7 @@ import (
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/api"
+	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/internal/minio/minioadmin"
 	"ashlar/s3gw/peer"
 	"ashlar/s3gw/s3"
@@ -49,7 +50,8 @@ type call struct {
 	site    *site        // of a request under a website domain, nil otherwise
 	admin   bool         // it is a request to MinIO's admin API
 	who     *iam.Identity
-	change  *audit.Change // nil unless the request changes more than objects
+	change  *audit.Change  // nil unless the request changes more than objects
+	origin  *metadb.Origin // nil for GET and HEAD
 	// bulk is set for an object of a bulk write, which has that request's connection and session.
 	bulk *store.SharedCommits
 	// ownBuckets limits a ListBuckets to the buckets that the sender may use.

@@ -19,10 +19,10 @@ type Feeds interface {
 
 // subscribe changes the setting of a reader of the bucket's feed; see store.Subscribe.
 func (c *call) subscribe(r store.Reader, fn func(store.Access) ([]byte, error)) (err error) {
-	if c.s.feeds != nil {
-		err = c.s.feeds.Subscribe(c.ctx, string(c.bucket), r, fn)
+	if feeds, ok := c.backend().(Feeds); ok {
+		err = feeds.Subscribe(c.ctx, string(c.bucket), r, fn)
 	} else {
-		err = c.s.backend.ChangeSetting(c.ctx, string(c.bucket), r.Name, func(a store.Access) ([]byte, error) {
+		err = c.backend().ChangeSetting(c.ctx, string(c.bucket), r.Name, func(a store.Access) ([]byte, error) {
 			if value, err := fn(a); value == nil || err != nil {
 				return nil, err
 			}

@@ -34,7 +34,7 @@ func TestWritesNameTheOperatorsClass(t *testing.T) {
 	check(nil, "")
 	check(fields{"X-Amz-Storage-Class": "COLD"}, "COLD")
 	g.ask(t, "PUT", "/bucket/put", "x", fields{"X-Amz-Storage-Class": "WARM"}, 400, "InvalidStorageClass")
-	if err := g.server.backend.PutSetting(t.Context(), "bucket", "storage-class", []byte("COLD")); err != nil {
+	if err := g.server.backendFor(nil, nil).PutSetting(t.Context(), "bucket", "storage-class", []byte("COLD")); err != nil {
 		t.Fatal(err)
 	}
 	check(nil, "COLD")

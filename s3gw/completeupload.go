@@ -48,7 +48,7 @@ func completeUpload(c *call) error {
 		return err
 	}
 	cond.KeyOptional, cond.PartSums = !c.s.rgw, !c.s.rgw && !c.s.minio
-	o, err := c.s.backend.CompleteUpload(c.ctx, string(c.bucket), string(c.key), id, parts, sum, cond)
+	o, err := c.backend().CompleteUpload(c.ctx, string(c.bucket), string(c.key), id, parts, sum, cond)
 	var part *store.PartError
 	if errors.Is(err, store.ErrBadDigest) && !errors.As(err, &part) {
 		err = &s3.Error{Code: s3.BadDigest, Message: "The " + sum.Algorithm + " you specified did not match the calculated checksum.", Err: err}

@@ -73,17 +73,20 @@ func (s *Server) consoleQuotas() console.Quotas {
 // auditedQuotas names the bucket's owner in the audit record, so that the owner's account sees it.
 type auditedQuotas struct{ s *Server }
 
-func (q auditedQuotas) SetQuota(ctx context.Context, name string, quota store.Quota) error {
+func (q auditedQuotas) SetAuditedQuota(ctx context.Context, change *audit.Change, name string, quota store.Quota) error {
 	a, err := q.s.backend.Access(ctx, name)
 	if err != nil {
 		return err
 	}
 	owner := q.s.accountID(a.Owner)
-	audit.Amend(ctx, func(r *audit.Record) {
+	change.Amend(func(r *audit.Record) {
 		if owner != r.Account {
 			r.Owner = owner
 		}
 	})
+	if q.s.replicas != nil {
+		return q.s.replicas.With(store.CallOptions{Audit: change}).SetQuota(ctx, name, quota)
+	}
 	return q.s.quotas.SetQuota(ctx, name, quota)
 }
 

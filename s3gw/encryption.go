@@ -135,7 +135,7 @@ func putBucketEncryption(c *call) error {
 	if err := c.checkBucketEncryption(e); err != nil {
 		return err
 	}
-	if err := c.s.backend.SetEncryption(c.ctx, string(c.bucket), e); err != nil {
+	if err := c.backend().SetEncryption(c.ctx, string(c.bucket), e); err != nil {
 		return withBucket(err, c.bucket)
 	}
 	return c.empty(http.StatusOK)
@@ -143,7 +143,7 @@ func putBucketEncryption(c *call) error {
 
 // deleteBucketEncryption gives the bucket the default of new ones again.
 func deleteBucketEncryption(c *call) error {
-	if err := c.s.backend.SetEncryption(c.ctx, string(c.bucket), c.s.newBucketEncryption()); err != nil {
+	if err := c.backend().SetEncryption(c.ctx, string(c.bucket), c.s.newBucketEncryption()); err != nil {
 		return withBucket(err, c.bucket)
 	}
 	return c.empty(http.StatusNoContent)

@@ -64,7 +64,7 @@ func putBucketReads(c *call) error {
 	if err != nil {
 		return invalidArgument(subReads, text, "Want follower, stale, follower,stale or none.")
 	}
-	if err := c.s.backend.SetBucketReads(c.ctx, string(c.bucket), r); err != nil {
+	if err := c.backend().SetBucketReads(c.ctx, string(c.bucket), r); err != nil {
 		return withBucket(err, c.bucket)
 	}
 	return c.empty(http.StatusOK)

@@ -191,7 +191,7 @@ func putObjectACL(c *call) error {
 	if version == "" {
 		version = o.Version // the one whose owner was judged
 	}
-	if version, err = c.s.backend.SetACL(c.ctx, string(c.bucket), string(c.key), version, acl.Text(o.Owner)); err != nil {
+	if version, err = c.backend().SetACL(c.ctx, string(c.bucket), string(c.key), version, acl.Text(o.Owner)); err != nil {
 		return c.readError(err)
 	}
 	c.versionHeader(version)
@@ -238,7 +238,7 @@ func (a *access) checkOwnership(mode string) error {
 }
 
 func deleteOwnershipControls(c *call) error {
-	if err := c.s.backend.PutSetting(c.ctx, string(c.bucket), settingOwnership, []byte(noOwnership)); err != nil {
+	if err := c.backend().PutSetting(c.ctx, string(c.bucket), settingOwnership, []byte(noOwnership)); err != nil {
 		return withBucket(err, c.bucket)
 	}
 	return c.empty(http.StatusNoContent)

@@ -33,7 +33,7 @@ func putLifecycle(c *call) error {
 	if config.MinimumSize, err = s3.MinimumSizeOf(c.r.Header); err != nil {
 		return err
 	}
-	if err := c.s.backend.SetLifecycle(c.ctx, string(c.bucket), config); err != nil {
+	if err := c.backend().SetLifecycle(c.ctx, string(c.bucket), config); err != nil {
 		return withBucket(err, c.bucket)
 	}
 	c.set(s3.HeaderMinimumSize, cmp.Or(config.MinimumSize, s3.MinimumSizeDefault))
@@ -41,7 +41,7 @@ func putLifecycle(c *call) error {
 }
 
 func deleteLifecycle(c *call) error {
-	if err := c.s.backend.SetLifecycle(c.ctx, string(c.bucket), nil); err != nil {
+	if err := c.backend().SetLifecycle(c.ctx, string(c.bucket), nil); err != nil {
 		return withBucket(err, c.bucket)
 	}
 	return c.empty(http.StatusNoContent)

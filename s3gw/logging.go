@@ -48,7 +48,7 @@ func putLogging(c *call) error {
 		w.Logging(l)
 		kept = w.B
 	}
-	if err := c.s.backend.PutSetting(c.ctx, string(c.bucket), settingLogging, kept); err != nil {
+	if err := c.backend().PutSetting(c.ctx, string(c.bucket), settingLogging, kept); err != nil {
 		return withBucket(err, c.bucket)
 	}
 	if err := c.confirmExport(auditexport.AccessLog(kept)); err != nil {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"ashlar/s3gw/audit"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -105,7 +104,6 @@ func (p *purge) visitPrefix(prefix string, exact bool, do func(*call, *store.Obj
 		if c.known[c.bucket].ID != p.bucket.ID { // it was deleted and created again
 			return withBucket(store.ErrNoSuchBucket, c.bucket)
 		}
-		c.ctx = audit.Without(c.ctx) // the record of a DeleteBucket belongs to its last step
 		page, err := c.versionsPage(req)
 		if err != nil {
 			return err

@@ -34,7 +34,7 @@ func createUpload(c *call) error {
 	if alg != nil {
 		u.ChecksumAlgorithm = alg.Name
 	}
-	id, err := c.s.backend.CreateUpload(c.ctx, &u)
+	id, err := c.backend().CreateUpload(c.ctx, &u)
 	if err != nil {
 		return c.withKey(err)
 	}
@@ -114,7 +114,7 @@ func uploadPart(c *call) error {
 	if err := c.sumAsUpload(id); err != nil {
 		return err
 	}
-	p, err := c.s.backend.PutPartWith(c.ctx, string(c.bucket), string(c.key), id, number, key, c.body)
+	p, err := c.backend().PutPartWith(c.ctx, string(c.bucket), string(c.key), id, number, key, c.body)
 	if err != nil {
 		return c.withKey(err)
 	}
@@ -194,7 +194,7 @@ func uploadPartCopy(c *call) error {
 	}
 	defer from.Close()
 	body := copybody.New(from, rng.Length, s3.AlgorithmOf(u.ChecksumAlgorithm))
-	p, err := c.s.backend.PutPartWith(c.ctx, string(c.bucket), string(c.key), id, number, customer, body)
+	p, err := c.backend().PutPartWith(c.ctx, string(c.bucket), string(c.key), id, number, customer, body)
 	if err != nil {
 		return c.withKey(err)
 	}

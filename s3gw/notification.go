@@ -9,6 +9,7 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/internal/audit/auditexport"
 	"ashlar/s3gw/internal/events/notifytarget"
+	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/notify/courier"
 	"ashlar/s3gw/s3"
@@ -38,7 +39,7 @@ func putNotification(c *call) error {
 		}
 	}
 	test := !strings.EqualFold(c.header("X-Amz-Skip-Destination-Validation"), "true")
-	if err := c.s.backend.SetNotification(c.ctx, string(c.bucket), config, test); err != nil {
+	if err := c.backend().SetNotification(c.ctx, string(c.bucket), config, test); err != nil {
 		return withBucket(err, c.bucket)
 	}
 	if err := c.confirmExport(auditexport.Notification(config)); err != nil {
@@ -73,11 +74,12 @@ func (c *call) originate() {
 	if c.r.Method == http.MethodGet || c.r.Method == http.MethodHead {
 		return
 	}
-	o := &store.Origin{Principal: c.who.ID, Request: c.id, Host: c.s.hostID, Source: c.client.IP(), Operation: c.route.op, Actor: c.who.ARN}
+	o := &metadb.Origin{Principal: c.who.ID, Request: c.id, Host: c.s.hostID, Source: c.client.IP(), Operation: c.route.op, Actor: c.who.ARN}
 	if c.who.Kind == iam.Anonymous {
 		o.Principal, o.Actor = string(iam.Anonymous), string(iam.Anonymous)
 	}
-	c.ctx = store.WithOrigin(c.ctx, o)
+	c.origin = o
+	c.ctx = c.s.contextForBackend(c.ctx, o)
 }
 
 // openTargets opens what is declared. The caller calls end when nobody sends any more.

@@ -39,7 +39,7 @@ func putObjectLock(c *call) error {
 	if err != nil {
 		return err
 	}
-	if err := c.s.backend.SetObjectLock(c.ctx, string(c.bucket), d); err != nil {
+	if err := c.backend().SetObjectLock(c.ctx, string(c.bucket), d); err != nil {
 		if errors.Is(err, store.ErrBucketState) {
 			err = &s3.Error{Code: s3.InvalidBucketState, Err: err,
 				Message: "Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration"}
@@ -92,7 +92,7 @@ func putRetention(c *call) error {
 	if err != nil {
 		return err
 	}
-	err = c.s.backend.SetRetention(c.ctx, string(c.bucket), string(c.key), version, mode, until, c.bypass(c.key))
+	err = c.backend().SetRetention(c.ctx, string(c.bucket), string(c.key), version, mode, until, c.bypass(c.key))
 	if err != nil {
 		return c.readError(err)
 	}
@@ -121,7 +121,7 @@ func putLegalHold(c *call) error {
 	if err != nil {
 		return err
 	}
-	if err := c.s.backend.SetLegalHold(c.ctx, string(c.bucket), string(c.key), version, on); err != nil {
+	if err := c.backend().SetLegalHold(c.ctx, string(c.bucket), string(c.key), version, on); err != nil {
 		return c.readError(err)
 	}
 	return c.empty(http.StatusOK)

@@ -131,7 +131,7 @@ func TestStorageClasses(t *testing.T) {
 		g.ask(t, "GET", "/bucket", "", nil, 200, "<StorageClass>"+class+"<")
 	}
 	old := &store.PutRequest{Bucket: "bucket", Key: "old", Attributes: store.Attributes{StorageClass: "DEEP_ARCHIVE"}}
-	if _, err := g.server.backend.PutObject(t.Context(), old, copybody.New(strings.NewReader("x"), 1, nil)); err != nil {
+	if _, err := g.server.backendFor(nil, nil).PutObject(t.Context(), old, copybody.New(strings.NewReader("x"), 1, nil)); err != nil {
 		t.Fatal(err)
 	}
 	if got := g.ask(t, "GET", "/bucket/old", "", nil, 200); got.header.Get("X-Amz-Storage-Class") != "GLACIER_IR" || got.body != "x" {

@@ -69,7 +69,7 @@ func (g *gateway) follow(t *testing.T, l presignedURL) answer {
 // of uploads. It says nothing; what the client sends in a header does.
 func TestChecksumOfNoBody(t *testing.T) {
 	g := startReal(t, "bucket")
-	id, err := g.server.backend.CreateUpload(t.Context(), &store.Upload{Bucket: "bucket", Key: "part"})
+	id, err := g.server.backendFor(nil, nil).CreateUpload(t.Context(), &store.Upload{Bucket: "bucket", Key: "part"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,7 +53,7 @@ func (c *call) runQuery() error {
 	}
 	q := c.api
 	q.Form, q.Sender, q.AccessKey, q.Service = form, c.who, c.auth.AccessKey, c.auth.Service
-	q.Address, q.Value, q.Admitted, q.Audit = c.client.IP(), c.requestKey, c.admit, c.beginQueryAudit
+	q.Address, q.Value, q.Admitted, q.BeginChange = c.client.IP(), c.requestKey, c.admit, c.beginQueryAudit
 	q.Confidential = c.client.Confidential()
 	doc, err := c.s.identities.Answer(c.ctx, q)
 	if name := q.Action(); name != "" {

@@ -13,7 +13,7 @@ import (
 // putReplica stores a version, or a change to one, from another cluster; package replicator describes the
 // requests.
 func putReplica(c *call) error {
-	backend := c.s.replicas
+	backend := c.store()
 	if backend == nil {
 		return s3.E(s3.NotImplemented, "The backend of this gateway does not accept replicas.")
 	}
@@ -55,7 +55,7 @@ func putReplica(c *call) error {
 
 func (c *call) mergeReplica(r *store.Replica) error {
 	r.KeepLonger = c.header("X-Amz-Bypass-Governance-Retention") == ""
-	return c.s.replicas.MergeReplica(c.ctx, string(c.bucket), string(c.key), r, c.bypass(c.key))
+	return c.store().MergeReplica(c.ctx, string(c.bucket), string(c.key), r, c.bypass(c.key))
 }
 
 // replicaError words an error of the store for the sender of a replica.
@@ -190,9 +190,9 @@ func (c *call) completeReplica(r *store.Replica) error {
 	}
 	upload, cond := c.query.Value(replicator.ParameterUpload), c.writeConditions()
 	cond.Replica = r
-	_, err = c.s.backend.CompleteUpload(c.ctx, string(c.bucket), string(c.key), upload, parts, nil, cond)
+	_, err = c.backend().CompleteUpload(c.ctx, string(c.bucket), string(c.key), upload, parts, nil, cond)
 	if errors.Is(err, store.ErrReplicaExists) {
-		if err := c.s.backend.AbortUpload(c.ctx, string(c.bucket), string(c.key), upload); err != nil {
+		if err := c.backend().AbortUpload(c.ctx, string(c.bucket), string(c.key), upload); err != nil {
 			return err
 		}
 	}

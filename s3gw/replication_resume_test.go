@@ -83,7 +83,7 @@ func TestInterruptedReplica(t *testing.T) {
 }
 
 func (s *replicaSite) uploadParts(key string, parts ...string) {
-	id, err := s.server.backend.CreateUpload(s.t.Context(), &store.Upload{Bucket: "bucket", Key: key, ChecksumAlgorithm: store.CRC64NVME})
+	id, err := s.server.backendFor(nil, nil).CreateUpload(s.t.Context(), &store.Upload{Bucket: "bucket", Key: key, ChecksumAlgorithm: store.CRC64NVME})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func (s *replicaSite) until(what string, holds func() bool) {
 func TestAssemblyChecksItsChunks(t *testing.T) {
 	s := newReplicaSite(t).start(nil)
 	s.version(t, "Enabled")
-	id, err := s.server.backend.CreateUpload(t.Context(), &store.Upload{Bucket: "bucket", Key: "k"})
+	id, err := s.server.backendFor(nil, nil).CreateUpload(t.Context(), &store.Upload{Bucket: "bucket", Key: "k"})
 	if err != nil {
 		t.Fatal(err)
 	}

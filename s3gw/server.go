@@ -38,7 +38,8 @@
 //	               workers.go (connects the background work)
 //	request path   server.go, call.go, routes.go, body.go, unreadbody.go (of a rejected request), form.go,
 //	               presigned.go, rates.go, answers.go (other stores' responses),
-//	               jsonlines.go (streamed responses)
+//	               jsonlines.go (streamed responses), views.go (the store as one request changes it),
+//	               released.go (the same for a Backend of another module)
 //	authorization  authorize.go, access.go, conditions.go, grants.go, disclosure.go (what a denial covers),
 //	               streamguard.go (running streams), auditbucket.go, minioaccess.go (MinIO's rules),
 //	               inquiry.go (the console's questions)
@@ -274,7 +275,8 @@ type Options struct {
 
 // Server is one gateway.
 type Server struct {
-	backend Backend
+	// backend only reads. Changes go through call.backend, which knows in whose name they are recorded.
+	backend backendReader
 	extras
 	verifier *sigv4.Verifier
 	now      func() time.Time

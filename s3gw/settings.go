@@ -53,7 +53,7 @@ func putSetting(name string, check func(doc []byte) ([]byte, error)) func(*call)
 		if doc, err = check(doc); err != nil {
 			return err
 		}
-		if err := c.s.backend.PutSetting(c.ctx, string(c.bucket), name, doc); err != nil {
+		if err := c.backend().PutSetting(c.ctx, string(c.bucket), name, doc); err != nil {
 			return withBucket(err, c.bucket)
 		}
 		return c.empty(http.StatusOK)
@@ -63,14 +63,14 @@ func putSetting(name string, check func(doc []byte) ([]byte, error)) func(*call)
 // changeSetting stores what decide makes of what the bucket says at that moment,
 // not two seconds ago.
 func (c *call) changeSetting(name string, decide func(*access) ([]byte, error)) error {
-	err := c.s.backend.ChangeSetting(c.ctx, string(c.bucket), name, func(rec store.Access) ([]byte, error) { return decide(newAccess(rec)) })
+	err := c.backend().ChangeSetting(c.ctx, string(c.bucket), name, func(rec store.Access) ([]byte, error) { return decide(newAccess(rec)) })
 	return withBucketOrNil(err, c.bucket)
 }
 
 // deleteSetting removes a configuration; it need not be there.
 func deleteSetting(name string) func(*call) error {
 	return func(c *call) error {
-		if err := c.s.backend.PutSetting(c.ctx, string(c.bucket), name, nil); err != nil {
+		if err := c.backend().PutSetting(c.ctx, string(c.bucket), name, nil); err != nil {
 			return withBucket(err, c.bucket)
 		}
 		return c.empty(http.StatusNoContent)

@@ -103,7 +103,7 @@ func onSites(serve func(*call, *sitesync.Service) error) func(*call) error {
 		if c.route.need == manageSitesAction && !c.hasRootKey() {
 			return s3.E(s3.AccessDenied, "Only the cluster's root key can do this.")
 		}
-		return serve(c, c.s.sites)
+		return serve(c, c.s.sites.ForRequest(c.change, c.origin))
 	}
 }
 

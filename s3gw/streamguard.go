@@ -41,14 +41,15 @@ func (c *call) guard() *guard {
 }
 
 // check authorizes the request as if it had just arrived. It returns a call that knows the
-// present policies, for decisions about single lines. A rejection is final.
+// present policies, for decisions about single lines. A rejection is final. That call has no audit record:
+// the record of a forced DeleteBucket belongs to its last step.
 func (g *guard) check() (*call, error) {
 	if err := context.Cause(g.ctx); err != nil {
 		return nil, err
 	}
 	c := g.c
 	now := &call{s: c.s, r: c.r, ctx: g.ctx, client: c.client, query: c.query, bucket: c.bucket, key: c.key, route: c.route,
-		id: c.id, started: c.started, running: time.Since(c.started)}
+		id: c.id, origin: c.origin, started: c.started, running: time.Since(c.started)}
 	var err error
 	if now.auth, err = c.s.verifier.Refresh(g.ctx, c.auth); err == nil {
 		err = now.identifySender()

@@ -25,7 +25,7 @@ func (c *call) setTags(tags map[string]string, status int) error {
 	if err != nil {
 		return err
 	}
-	version, err = c.s.backend.SetTags(c.ctx, string(c.bucket), string(c.key), version, tags)
+	version, err = c.backend().SetTags(c.ctx, string(c.bucket), string(c.key), version, tags)
 	if err != nil {
 		return c.readError(err)
 	}
@@ -42,7 +42,7 @@ func putBucketTagging(c *call) error {
 	if err != nil {
 		return err
 	}
-	if err := c.s.backend.PutSetting(c.ctx, string(c.bucket), settingTags, tagsDocument(tags)); err != nil {
+	if err := c.backend().PutSetting(c.ctx, string(c.bucket), settingTags, tagsDocument(tags)); err != nil {
 		return withBucket(err, c.bucket)
 	}
 	return c.empty(http.StatusNoContent)

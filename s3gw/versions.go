@@ -40,7 +40,7 @@ func putBucketVersioning(c *call) error {
 	if err != nil {
 		return err
 	}
-	if err := c.s.backend.SetVersioning(c.ctx, string(c.bucket), v); err != nil {
+	if err := c.backend().SetVersioning(c.ctx, string(c.bucket), v); err != nil {
 		if errors.Is(err, store.ErrBucketState) {
 			err = &s3.Error{Code: s3.InvalidBucketState, Err: err,
 				Message: "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed."}

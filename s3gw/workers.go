@@ -40,7 +40,7 @@ func (s *Server) openDeliveries() {
 		s.replicator.MaySend = s.exports.MayReplicate
 	}
 	s.deliveries = &delivery.Service{
-		Store: s.backend, Feeds: s.feeds, Exports: s.exports,
+		Store: s.backend, Put: s.putFor, Feeds: s.feeds, Exports: s.exports,
 		Parse: s.parseForDelivery, IsAuditBucket: s.isAuditBucket, AccountID: s.accountID, Tenant: s.tenants.tenant,
 		Region: s.region, HostID: s.hostID, Now: s.now,
 	}

@@ -86,7 +86,7 @@ func (c *call) writtenHeaders(o *store.Object) {
 
 // storeBody makes an object of a body.
 func (c *call) storeBody(w *store.PutRequest, body store.Body) (store.Object, error) {
-	o, err := c.s.backend.PutObject(c.ctx, w, body)
+	o, err := c.backend().PutObject(c.ctx, w, body)
 	if err != nil {
 		return o, c.withKey(err)
 	}
@@ -144,7 +144,7 @@ func (c *call) remove(key s3.Key, version string, cond store.Conditions) (store.
 	if err != nil {
 		return store.Deleted{}, err
 	}
-	return c.s.backend.DeleteObject(c.ctx, string(c.bucket), string(key), version, c.writer(a), cond)
+	return c.backend().DeleteObject(c.ctx, string(c.bucket), string(key), version, c.writer(a), cond)
 }
 
 // deleteConditions reads the conditions of a DELETE. Size and time, which AWS
@@ -384,7 +384,7 @@ func copyObject(c *call) error {
 		return err
 	}
 	req.Found = c.judged(srcBucket, srcKey, version)
-	o, err := c.s.backend.CopyObject(c.ctx, &req)
+	o, err := c.backend().CopyObject(c.ctx, &req)
 	if errors.Is(err, store.ErrEntityTooLarge) {
 		return s3.E(s3.InvalidRequest, copyTooLarge)
 	}

@@ -16,17 +16,16 @@ import (
 // A change is committed together with its record, so that the log misses no change and reports none
 // that did not happen. The steps:
 //
-//  1. Begin creates the Change from what is known of the request.
+//  1. NewChange creates the Change from what is known of the request.
 //  2. Whoever learns more, such as the id of a new access key, amends the record.
 //  3. Change.Commit adds the record to the first transaction that makes the change take effect.
 //  4. End returns the record if no transaction took it, and the caller writes it before responding.
 //
-// The released methods of the store and the directory have no parameter for a Change, so the context
-// carries it to them. They read it with ChangeOf. If a context loses its Change, step 4 still writes
-// the record, but not atomically.
+// The handler of a request gives the Change to a view of the store or the directory. If it writes without
+// that view, step 4 still writes the record, but not atomically. Tests over all routes check that none does.
 
-// Change is a request or command whose record is still to be written. Amend and Commit accept a nil
-// Change, which stands for work that is not audited.
+// Change is a request or command whose record is still to be written. Amend, Note and Commit accept
+// a nil Change, which stands for work that is not audited.
 type Change struct {
 	mu     sync.Mutex
 	record Record
@@ -35,27 +34,11 @@ type Change struct {
 	ended              bool
 }
 
-type changeKey struct{}
+// NewChange returns a change whose Commit writes the record, once.
+func NewChange(r Record) *Change { return &Change{record: r} }
 
-// Begin returns a context under which Commit writes the record, once.
-func Begin(ctx context.Context, r Record) (context.Context, *Change) {
-	c := &Change{record: r}
-	return context.WithValue(ctx, changeKey{}, c), c
-}
-
-// Without returns a context for transactions that are not part of the caller's change.
-func Without(ctx context.Context) context.Context {
-	return context.WithValue(ctx, changeKey{}, (*Change)(nil))
-}
-
-// ChangeOf returns the change that ctx carries, or nil.
-func ChangeOf(ctx context.Context) *Change {
-	c, _ := ctx.Value(changeKey{}).(*Change)
-	return c
-}
-
-// Amend edits the record of ctx's change, if there is one.
-func Amend(ctx context.Context, edit func(*Record)) { ChangeOf(ctx).Amend(edit) }
+// Note adds a detail to the record.
+func (c *Change) Note(name, value string) { c.Amend(func(r *Record) { r.Set(name, value) }) }
 
 // Amend edits the record.
 func (c *Change) Amend(edit func(*Record)) {
@@ -65,16 +48,6 @@ func (c *Change) Amend(edit func(*Record)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	edit(&c.record)
-}
-
-// Note adds a detail to the record of ctx's change, if there is one.
-func Note(ctx context.Context, name, value string) {
-	Amend(ctx, func(r *Record) { r.Set(name, value) })
-}
-
-// Identify names the actor of a change that began without one.
-func Identify(ctx context.Context, actor, account string) {
-	Amend(ctx, func(r *Record) { r.Actor, r.Account = actor, account })
 }
 
 func (c *Change) recordLocked(result string) *Record {
@@ -104,11 +77,6 @@ func (r *Record) Txn() *meta.Txn {
 	return &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: row.AuditKey(row.AuditPending, id[:]), Value: r.Append(nil)}}}
 }
 
-// Commit is Change.Commit for the change of ctx.
-func Commit(ctx context.Context, store meta.Store, shard ashlar.ShardID, txn *meta.Txn) error {
-	return ChangeOf(ctx).Commit(ctx, store, shard, txn)
-}
-
 // Commit is store.Commit, but the record becomes part of the first transaction that writes a bucket's
 // or an identity's row. It does not modify txn, except for Seen.
 func (c *Change) Commit(ctx context.Context, store meta.Store, shard ashlar.ShardID, txn *meta.Txn) error {
@@ -121,7 +89,7 @@ func (c *Change) Commit(ctx context.Context, store meta.Store, shard ashlar.Shar
 	switch {
 	case over:
 	case shard == 0 && (puts(txn, decisive) || slices.ContainsFunc(txn.Deletes, decisive)):
-		if r.revokes() || len(txn.Puts) == 0 && !meta.OptionsFor(ctx, store).Journaled {
+		if r.revokes() || len(txn.Puts) == 0 && !waitsForJournal(ctx, store) {
 			store = meta.Bind(store, meta.Options{Removal: true})
 		}
 		with := *txn

@@ -19,16 +19,16 @@ type AuditLog interface {
 	Finish(ctx context.Context, c *audit.Change, result string)
 }
 
-// audited runs change with a context that commits the record. id may be nil.
-func (c *Console) audited(r *http.Request, id *iam.Identity, record audit.Record, change func(context.Context) error) error {
+// audited runs change with the pending record, and with the context that AuditLog.Begin returned. id may be nil.
+func (c *Console) audited(r *http.Request, id *iam.Identity, record audit.Record, change func(context.Context, *audit.Change) error) error {
 	if c.Audit == nil {
-		return change(r.Context())
+		return change(r.Context(), nil)
 	}
 	if record.Actor, record.Source = "anonymous", c.Proxies.Of(r).IP(); id != nil {
 		record.Actor, record.Account = id.ARN, id.Account.ID
 	}
 	ctx, pending := c.Audit.Begin(r.Context(), record)
-	err, result := change(ctx), audit.OK
+	err, result := change(ctx, pending), audit.OK
 	if f, ok := errors.AsType[*failure](err); ok {
 		if result = s3.InvalidRequest.String(); f.status == http.StatusForbidden {
 			result = s3.AccessDenied.String()
@@ -53,7 +53,7 @@ func (c *Console) finishSignIn(r *http.Request, record audit.Record, id *iam.Ide
 	if err != nil {
 		record.Details["Reason"], err = err.Error(), s3.E(s3.AccessDenied, "")
 	}
-	_ = c.audited(r, id, record, func(context.Context) error { return err })
+	_ = c.audited(r, id, record, func(context.Context, *audit.Change) error { return err })
 }
 
 // recordKeySignIn leaves out an unknown access key: it may be a secret in the wrong field.
@@ -84,5 +84,5 @@ func (c *Console) recordRejectedSession(r *http.Request, one session, known iam.
 	}
 	reason := cmp.Or(known.Reason, "the access key was deactivated or replaced after the sign-in")
 	record := audit.Record{Action: audit.Authenticate, AccessKey: one.accessKey, Details: map[string]string{"Method": "console", "Reason": reason}}
-	_ = c.audited(r, known.Holder, record, func(context.Context) error { return s3.E(s3.AccessDenied, "") })
+	_ = c.audited(r, known.Holder, record, func(context.Context, *audit.Change) error { return s3.E(s3.AccessDenied, "") })
 }

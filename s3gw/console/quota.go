@@ -19,6 +19,11 @@ type Quotas interface {
 	SetQuota(ctx context.Context, name string, q store.Quota) error
 }
 
+// auditedQuotas are the gateway's Quotas, which take the audit record as an argument.
+type auditedQuotas interface {
+	SetAuditedQuota(ctx context.Context, change *audit.Change, name string, q store.Quota) error
+}
+
 // setBucketQuota is the permission to change a quota. S3 has no such request, and a bucket's owner
 // must not raise its own limit, so only the policies of the root account's users count.
 const setBucketQuota = "ashlar:SetBucketQuota"
@@ -66,7 +71,7 @@ func (v *visit) setQuota() error {
 	return v.audited(v.r, v.id, audit.Record{Action: setBucketQuota, Bucket: v.query.Get("bucket"), AccessKey: v.signer.AccessKey}, v.changeQuota)
 }
 
-func (v *visit) changeQuota(ctx context.Context) error {
+func (v *visit) changeQuota(ctx context.Context, change *audit.Change) error {
 	b, err := bucketNamed(v.query.Get("bucket"))
 	if err != nil {
 		return err
@@ -90,12 +95,21 @@ func (v *visit) changeQuota(ctx context.Context) error {
 	if overflow != 0 || size > store.QuotaMax {
 		return badRequest("A quota must be below 8 EiB.")
 	}
-	audit.Note(ctx, "Bytes", strconv.FormatUint(size, 10))
-	audit.Note(ctx, "Objects", strconv.FormatUint(objects, 10))
-	if err := v.Gateway.Quotas.SetQuota(ctx, b.bucket, store.Quota{Bytes: size, Objects: objects}); err != nil {
+	change.Note("Bytes", strconv.FormatUint(size, 10))
+	change.Note("Objects", strconv.FormatUint(objects, 10))
+	if err := v.storeQuota(ctx, change, b.bucket, store.Quota{Bytes: size, Objects: objects}); err != nil {
 		return err
 	}
 	v.Log.Info("a quota was set in the console", "bucket", b.bucket, "bytes", size, "objects", objects,
 		"access_key", v.signer.AccessKey, "address", v.Proxies.Of(v.r).IP())
 	return v.finish(v.back, "saved")
+}
+
+// storeQuota commits a quota with its record. Quotas other than the gateway's find the record in begun,
+// the context that AuditLog.Begin returned.
+func (v *visit) storeQuota(begun context.Context, change *audit.Change, bucket string, q store.Quota) error {
+	if quotas, ok := v.Gateway.Quotas.(auditedQuotas); ok {
+		return quotas.SetAuditedQuota(v.r.Context(), change, bucket, q)
+	}
+	return v.Gateway.Quotas.SetQuota(begun, bucket, q)
 }

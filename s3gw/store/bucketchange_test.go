@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -154,8 +155,8 @@ func TestAContinuedDeletionIsNotTheChangeOfItsHelper(t *testing.T) {
 		s := newScene(t, 1, stallDeletion)
 		ctx, _ := audit.Begin(s.ctx, audit.Record{})
 		s.calls.before = func(c call) error {
-			if c.txn != nil && audit.ChangeOf(c.ctx) != nil {
-				t.Errorf("%v would write the record", c)
+			if c.txn != nil && slices.ContainsFunc(c.txn.Puts, func(p meta.Put) bool { return p.Key[0] == row.KindAudit }) {
+				t.Errorf("%v writes the record", c)
 			}
 			return nil
 		}

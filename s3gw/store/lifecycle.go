@@ -29,6 +29,7 @@ func (s *Store) Lifecycle(ctx context.Context, name string) (*lifecycle.Config, 
 // through, and what was there before is being entered in the background.
 // Errors: ErrNoSuchBucket.
 func (s *Store) SetLifecycle(ctx context.Context, name string, c *lifecycle.Config) error {
+	s = s.forContext(ctx)
 	return fail("set lifecycle", name, s.catalog.Change(ctx, name, func(b *catalog.Bucket, rec *row.Bucket) error {
 		rec.Lifecycle = rowconv.RowLifecycle(c)
 		for _, sl := range b.Partitions() {

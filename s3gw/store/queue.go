@@ -34,11 +34,6 @@ type Origin struct {
 	Operation, Actor string
 }
 
-// WithOrigin says in which request what is done with ctx is done.
-func WithOrigin(ctx context.Context, o *Origin) context.Context {
-	return keytxn.WithOrigin(ctx, (*keytxn.Origin)(o))
-}
-
 // Notification returns the notification configuration of a bucket, nil if it has
 // none. Errors: ErrNoSuchBucket.
 func (s *Store) Notification(ctx context.Context, name string) (*notify.Config, error) {
@@ -53,6 +48,7 @@ func (s *Store) Notification(ctx context.Context, name string) (*notify.Config, 
 // it. With test each target is told so, as S3 does it. Other Stores follow within
 // catalog.CacheFor. Errors: ErrNoSuchBucket.
 func (s *Store) SetNotification(ctx context.Context, name string, c *notify.Config, test bool) error {
+	s = s.forContext(ctx)
 	var told []string
 	err := s.catalog.ChangeAnd(ctx, name, func(_ *catalog.Bucket, rec *row.Bucket, txn *meta.Txn) (err error) {
 		rec.Notification, told = rowconv.RowNotification(c), nil
@@ -70,7 +66,7 @@ func (s *Store) SetNotification(ctx context.Context, name string, c *notify.Conf
 // tellTest queues a test for each target, in the transaction that sets the configuration.
 func (s *Store) tellTest(ctx context.Context, name string, c *notify.Config, rec *row.Bucket, txn *meta.Txn) (told []string, err error) {
 	now := s.db.Clock()
-	value, err := row.Encode(keytxn.OriginOf(ctx, &row.Event{
+	value, err := row.Encode(s.db.Options().Origin.Describe(&row.Event{
 		Format: row.Format, Name: notify.Test, AtNs: now.UnixNano(), Bucket: name, Owner: rec.Owner, Principal: keytxn.ByS3, Source: keytxn.ByS3,
 	}))
 	if err != nil {

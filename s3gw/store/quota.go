@@ -34,6 +34,7 @@ const QuotaMax = math.MaxInt64
 // what is above the quota lets nothing be added until enough was deleted. Errors:
 // ErrNoSuchBucket; kinds besides: Invalid, Unavailable (the quota may be in force or not).
 func (s *Store) SetQuota(ctx context.Context, name string, q Quota) error {
+	s = s.forContext(ctx)
 	if q.Bytes > QuotaMax || q.Objects > QuotaMax {
 		return fail("set quota", name, invalid("a quota is at most %d", int64(QuotaMax)))
 	}

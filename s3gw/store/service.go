@@ -84,6 +84,11 @@ type Store struct {
 	rewrites *rewrites.Service
 	replicas *replicastore.Service
 
+	*shared
+}
+
+// shared is what all views of a Store have in common.
+type shared struct {
 	stats struct{ listScans atomic.Int64 }
 
 	// background counts the goroutines that discard stripes or complete a split.
@@ -125,6 +130,7 @@ type Stats struct {
 // Store when no call is running any more.
 func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Options) *Store {
 	s := &Store{region: opt.Region, keys: opt.Keys, compressNew: opt.CompressNewBuckets, db: metadb.New(m, maps, opt.Clock, opt.Log)}
+	s.shared = &shared{}
 	s.catalog = catalog.New(s.db)
 	s.quotas = quotas.New(s.catalog)
 	s.data = stripeio.New(stripes, s.db, &s.background)

@@ -28,6 +28,7 @@ type Reader struct {
 // not nil. When it returns, every later write is recorded, whatever gateway it goes through.
 // A reader that was subscribed keeps what it saved.
 func (s *Store) Subscribe(ctx context.Context, name string, r Reader, fn func(Access) ([]byte, error)) error {
+	s = s.forContext(ctx)
 	return s.feeds.ChangeReader(ctx, name, changefeed.Reader(r), func(b *catalog.Bucket) ([]byte, error) { return fn(accessOf(b)) })
 }
 

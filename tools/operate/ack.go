@@ -21,7 +21,7 @@ type Acknowledged struct {
 
 // ack changes the bucket's setting if args say so, and returns the current one.
 func (c *Cluster) ack(ctx context.Context, args []string) (*Acknowledged, error) {
-	s := store.New(c.Meta, nil, c.Maps, store.Options{})
+	s := c.openStore(store.Options{})
 	defer s.Close()
 	if len(args) == 2 {
 		a, err := wire.ParseAck(args[1])

@@ -11,6 +11,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/audit"
+	"ashlar/s3gw/store"
 )
 
 const recordTimeout = 15 * time.Second
@@ -48,26 +49,33 @@ func (req *KeyringRequest) record() (r audit.Record) {
 
 // audited runs a command that writes metadata directly. A change of a bucket commits with its
 // record. The others take many transactions, and do not begin before their start is recorded.
-func audited[T any](ctx context.Context, c *Cluster, r audit.Record, run func(context.Context) (T, error)) (response T, err error) {
+func audited[T any](ctx context.Context, c *Cluster, r audit.Record, run func(*Cluster) (T, error)) (response T, err error) {
 	if r.Action == "" {
-		return run(ctx)
+		return run(c)
 	}
 	r.Request, r.Actor = ashlar.NewID().String(), cmp.Or(c.actor, "unauthenticated")
 	r.Source, _ = os.Hostname() // empty if there is none
-	changing, change := audit.Begin(ctx, r)
-	if r.Bucket == "" {
-		r.Time, r.Result, changing = time.Now(), audit.Started, ctx
+	change, changing := audit.NewChange(r), *c
+	if r.Bucket != "" {
+		changing.change = change
+	} else {
+		r.Time, r.Result = time.Now(), audit.Started
 		if err := c.record(ctx, &r); err != nil {
 			return response, fmt.Errorf("nothing was changed, because the audit log cannot be written: %w", err)
 		}
 	}
-	response, err = run(changing)
+	response, err = run(&changing)
 	if last, _ := change.End(resultOf(response, err)); last != nil {
 		if unwritten := c.record(context.WithoutCancel(ctx), last); err == nil && unwritten != nil {
 			err = fmt.Errorf("the command has ended, but its result is missing from the audit log: %w", unwritten)
 		}
 	}
 	return response, err
+}
+
+// openStore returns a store without data, which commits the record of the command. The caller closes it.
+func (c *Cluster) openStore(options store.Options) *store.Store {
+	return store.New(c.Meta, nil, c.Maps, options).With(store.CallOptions{Audit: c.change})
 }
 
 func resultOf(response any, err error) string {

@@ -38,7 +38,7 @@ func onOrOff(on bool) string {
 
 // compression changes the bucket's setting if args say so, and returns it with what it has saved.
 func (c *Cluster) compression(ctx context.Context, args []string) (*Compression, error) {
-	s := store.New(c.Meta, nil, c.Maps, store.Options{RecordFormats: c.RecordFormats})
+	s := c.openStore(store.Options{RecordFormats: c.RecordFormats})
 	defer s.Close()
 	a, err := s.Access(ctx, args[0])
 	if err != nil {

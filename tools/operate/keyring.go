@@ -41,7 +41,7 @@ func (c *Cluster) keyring(ctx context.Context, arg string) (*KeyringReport, erro
 
 // Keyring carries out a request without the time limit of Do. Say is told what it waits for.
 func (c *Cluster) Keyring(ctx context.Context, req KeyringRequest, say func(format string, args ...any)) (*KeyringReport, error) {
-	return audited(ctx, c, req.record(), func(ctx context.Context) (*KeyringReport, error) { return c.runKeyring(ctx, req, say) })
+	return audited(ctx, c, req.record(), func(c *Cluster) (*KeyringReport, error) { return c.runKeyring(ctx, req, say) })
 }
 
 func (c *Cluster) runKeyring(ctx context.Context, req KeyringRequest, say func(format string, args ...any)) (*KeyringReport, error) {

@@ -25,7 +25,7 @@ type Waiting struct {
 }
 
 func (c *Cluster) notifications(ctx context.Context) (*Notifications, error) {
-	s := store.New(c.Meta, nil, c.Maps, store.Options{})
+	s := c.openStore(store.Options{})
 	defer s.Close()
 	queues, err := s.Queues(ctx)
 	if err != nil {

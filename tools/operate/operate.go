@@ -23,6 +23,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	secure "ashlar/placement/wire"
+	"ashlar/s3gw/audit"
 	"ashlar/tools/internal/cli/ui"
 )
 
@@ -42,7 +43,8 @@ type Cluster struct {
 	// Progress shows how far Keyring is. It may be nil.
 	Progress *ui.Progress
 
-	actor string // the subject of the caller's certificate
+	actor  string        // the subject of the caller's certificate
+	change *audit.Change // set by audited, in its copy for one command
 }
 
 // The questions that Do knows.
@@ -69,7 +71,7 @@ const (
 func Do(ctx context.Context, c *Cluster, question string, args []string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallMax)
 	defer cancel()
-	answer, err := audited(ctx, c, recordOf(question, args), func(ctx context.Context) (any, error) { return c.answer(ctx, question, args) })
+	answer, err := audited(ctx, c, recordOf(question, args), func(c *Cluster) (any, error) { return c.answer(ctx, question, args) })
 	if err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ type Partitions struct {
 }
 
 func (c *Cluster) partitions(ctx context.Context, bucket string, change []string) (*Partitions, error) {
-	s := store.New(c.Meta, nil, c.Maps, store.Options{BeginPartitionMoves: c.BeginPartitionMoves, RecordFormats: c.RecordFormats})
+	s := c.openStore(store.Options{BeginPartitionMoves: c.BeginPartitionMoves, RecordFormats: c.RecordFormats})
 	defer s.Close()
 	var numbers []int
 	for _, arg := range change[min(1, len(change)):] {

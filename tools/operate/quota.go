@@ -30,7 +30,7 @@ func QuotaArgs(bucket string, bytes, objects uint64) []string {
 
 // quota sets the quota if args say one, and tells how far it is used.
 func (c *Cluster) quota(ctx context.Context, args []string) (*Filled, error) {
-	s := store.New(c.Meta, nil, c.Maps, store.Options{})
+	s := c.openStore(store.Options{})
 	defer s.Close()
 	name := args[0]
 	if len(args) == 3 {

@@ -20,7 +20,7 @@ const (
 )
 
 func (c *Cluster) rewrite(ctx context.Context, question string, args []string) (any, error) {
-	s := store.New(c.Meta, nil, c.Maps, store.Options{})
+	s := c.openStore(store.Options{})
 	defer s.Close()
 	job := &rewrite.Cluster{Store: s, Meta: c.Meta, Maps: c.Maps}
 	switch question {
@@ -42,7 +42,7 @@ type DefaultClass struct {
 
 // class changes the bucket's storage class if args say so, and returns the current one.
 func (c *Cluster) class(ctx context.Context, args []string) (*DefaultClass, error) {
-	s := store.New(c.Meta, nil, c.Maps, store.Options{})
+	s := c.openStore(store.Options{})
 	defer s.Close()
 	if len(args) == 2 {
 		if err := s.SetDefaultClass(ctx, args[0], args[1]); err != nil {

@@ -22,6 +22,7 @@ import (
 	"context"
 	"time"
 
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/iam/oidc"
@@ -70,8 +71,10 @@ type Request struct {
 	Value func(key string) []string
 	// Admitted is called when the action was allowed and is about to run.
 	Admitted func()
-	// Audit, if set, is called before an action that changes something or issues credentials is
-	// authorized. The action runs in the context that it returns.
+	// BeginChange, if set, is called before an action that changes something or issues credentials is
+	// authorized. The action commits the record of the result, unless that is nil.
+	BeginChange func(action string, params map[string]string) *audit.Change
+	// Audit is used if BeginChange is nil. The action runs in the context that it returns.
 	Audit func(action string, params map[string]string) context.Context
 
 	action *action // nil until the form was read
@@ -100,17 +103,29 @@ type query struct {
 	account *iam.Account
 	// atMinIO is the action that policies with MinIO's rules evaluate in place of IAM's.
 	atMinIO string
+	// change is nil unless the action is audited. directory is the view that commits its record.
+	change    *audit.Change
+	directory *directory.Directory
+}
+
+func (q *query) beginChange() {
+	if q.BeginChange != nil {
+		q.change = q.BeginChange(q.action.need(), q.values)
+	} else {
+		q.change = q.changeInContext()
+	}
+	q.directory = q.directory.Audited(q.change)
 }
 
 // Answer does what a form asks for, if its sender may, and returns the document that
 // says so. Errors are *s3.Error or of a kind; Refusal writes them.
 func (s *Server) Answer(ctx context.Context, r *Request) ([]byte, error) {
-	q := &query{Server: s, Request: r, ctx: ctx, account: r.Sender.Account}
+	q := &query{Server: s, directory: s.directory, Request: r, ctx: ctx, account: r.Sender.Account}
 	if err := q.parse(); err != nil {
 		return nil, err
 	}
-	if r.Audit != nil && r.action.audited() && r.dryRun == nil {
-		q.ctx = r.Audit(r.action.need(), q.values)
+	if r.action.audited() && r.dryRun == nil {
+		q.beginChange()
 	}
 	if err := q.authorize(); err != nil {
 		return nil, err

@@ -12,7 +12,7 @@ func (s *Server) Authorize(ctx context.Context, r *Request, action, name, policy
 	if r.action = actions[action]; r.action == nil || r.action.sts {
 		return s3.E(s3.ValidationError, "IAM has no such action.")
 	}
-	q := &query{Server: s, Request: r, ctx: ctx, account: r.Sender.Account, values: map[string]string{"PolicyArn": policyARN}}
+	q := &query{Server: s, directory: s.directory, Request: r, ctx: ctx, account: r.Sender.Account, values: map[string]string{"PolicyArn": policyARN}}
 	if name != "" {
 		for _, param := range []string{"UserName", "GroupName", "RoleName", "PolicyName", "Url", "OpenIDConnectProviderArn"} {
 			q.values[param] = name

@@ -23,7 +23,7 @@ const (
 func (s *Server) UseSignOn(service *signon.Service) { s.signOn = service }
 
 func assumeWithLDAP(q *query, w *s3.Writer) error {
-	audit.Amend(q.ctx, func(r *audit.Record) { delete(r.Details, "LDAPUsername") }) // it may be a misplaced password
+	q.change.Amend(func(r *audit.Record) { delete(r.Details, "LDAPUsername") }) // it may be a misplaced password
 	if !q.Confidential {
 		return s3.E(s3.AccessDenied, LDAPAction+" needs HTTPS, because the request contains a password. Use the https:// address. "+
 			"A proxy that terminates TLS must be in trusted-proxies, and send X-Forwarded-Proto.")
@@ -36,8 +36,8 @@ func assumeWithLDAP(q *query, w *s3.Writer) error {
 		return err
 	}
 	terms := signon.Terms{Lifetime: time.Duration(seconds) * time.Second, Policy: q.get("Policy")}
-	got, err := q.signOn.Password(q.ctx, q.get("LDAPUsername"), q.get("LDAPPassword"), terms)
-	audit.Amend(q.ctx, func(r *audit.Record) { r.Resource = got.User })
+	got, err := q.signOn.Audited(q.change).Password(q.ctx, q.get("LDAPUsername"), q.get("LDAPPassword"), terms)
+	q.change.Amend(func(r *audit.Record) { r.Resource = got.User })
 	if err != nil {
 		if s3.Classify(err).Code == s3.AccessDenied {
 			q.passwords.Failed(q.Address, q.now())

@@ -20,7 +20,7 @@ func (s *Server) AuthorizeMinIO(ctx context.Context, r Request, adminAction, act
 	if path := params["PlannedPath"]; path != "" {
 		r.dryRun = &dryRun{path: path}
 	}
-	q := &query{Server: s, Request: &r, ctx: ctx, account: r.Sender.Account, values: params, atMinIO: adminAction}
+	q := &query{Server: s, directory: s.directory, Request: &r, ctx: ctx, account: r.Sender.Account, values: params, atMinIO: adminAction}
 	return q.authorize()
 }
 

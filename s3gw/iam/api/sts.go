@@ -4,7 +4,6 @@ import (
 	"regexp"
 	"time"
 
-	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/iam/session"
@@ -69,7 +68,7 @@ func (q *query) mint(w *s3.Writer, claims session.Claims, seconds int) error {
 	if err != nil {
 		return err
 	}
-	audit.Note(q.ctx, "AccessKeyId", cred.AccessKey)
+	q.change.Note("AccessKeyId", cred.AccessKey)
 	writeCredentials(w, cred, claims.Expires)
 	return nil
 }

@@ -53,7 +53,7 @@ func (q *query) verifyToken(w *s3.Writer) error {
 		return err
 	}
 	actor := strings.TrimSuffix(issuer, "/") + "/" + token.Subject
-	audit.Identify(q.ctx, actor, a.account.ID)
+	q.change.Amend(func(r *audit.Record) { r.Actor, r.Account = actor, a.account.ID })
 	if a.origin.Holder = actor; len(actor) > keptBytesMax {
 		a.origin.Holder = issuer
 	}

@@ -107,6 +107,14 @@ type Options struct {
 // the metadata have of them. Its methods may be called from many goroutines.
 type Directory struct {
 	*iam.Static
+	*shared
+	// audit and removal are set in the results of Audited and ForRemoval.
+	audit   *audit.Change
+	removal bool
+}
+
+// shared is what all views of a Directory have in common.
+type shared struct {
 	meta  meta.Store
 	clock func() time.Time
 	sleep func(time.Duration)
@@ -132,7 +140,8 @@ type Directory struct {
 
 // New returns the directory of the accounts in the metadata.
 func New(m meta.Store, accounts *iam.Static, opt Options) *Directory {
-	d := &Directory{Static: accounts, meta: m, clock: opt.Clock, sleep: opt.Sleep, keys: opt.Keys, minio: opt.MinIO, maps: opt.Maps, recordFormats: opt.RecordFormats}
+	d := &Directory{Static: accounts}
+	d.shared = &shared{meta: m, clock: opt.Clock, sleep: opt.Sleep, keys: opt.Keys, minio: opt.MinIO, maps: opt.Maps, recordFormats: opt.RecordFormats}
 	d.fallback.tried = map[string]attempt{}
 	if d.clock == nil {
 		d.clock = time.Now
@@ -146,6 +155,22 @@ func New(m meta.Store, accounts *iam.Static, opt Options) *Directory {
 	d.members = d.newMemberIndex()
 	d.gates.Get, d.gates.Map = d.members.Get, d.newestMap
 	return d
+}
+
+// Audited returns a view of d that commits the record of a change with the transaction that makes it
+// take effect. The change may be nil.
+func (d *Directory) Audited(change *audit.Change) *Directory {
+	view := *d
+	view.audit = change
+	return &view
+}
+
+// ForRemoval returns a view of d for changes that take access away, which a full store accepts. That
+// includes the fallback key that such a change may store first, in a transaction of its own.
+func (d *Directory) ForRemoval() *Directory {
+	view := *d
+	view.removal = true
+	return &view
 }
 
 const (
@@ -250,9 +275,6 @@ type commitOptions struct {
 	renewals []string
 }
 
-// forRequest returns the options for a change that a caller of an exported method asks for.
-func forRequest(ctx context.Context) commitOptions { return commitOptions{audit: audit.ChangeOf(ctx)} }
-
 // unaudited are the options for a transaction that is not part of the caller's change.
 var unaudited commitOptions
 
@@ -264,7 +286,7 @@ func (o commitOptions) asRemoval() commitOptions {
 
 // change is changeWith for the change that the caller asks for.
 func (d *Directory) change(ctx context.Context, fn func(*change) error) error {
-	return d.changeWith(ctx, forRequest(ctx), fn)
+	return d.changeWith(ctx, d.forRequest(ctx), fn)
 }
 
 // changeWith decides by fn and commits, until nothing came in between. It forgets what
@@ -314,6 +336,9 @@ func (d *Directory) commit(ctx context.Context, options commitOptions, txn *meta
 	defer d.unchanged.Invalidate(d.unchanged.Announce(&announced))
 	txn.Adds = announced.Adds
 	txn.ID = ashlar.RequestID(ashlar.NewID())
+	if d.removal {
+		options = options.asRemoval()
+	}
 	began := cmp.Or(options.began, d.newestMap())
 	if began != nil {
 		options.meta.Generation = &began.Generation

@@ -255,7 +255,7 @@ func (d *Directory) alterExternal(ctx context.Context, a *iam.Account, was *Prin
 // Reconfirm stores the result of a periodic check of an external user.
 func (d *Directory) Reconfirm(ctx context.Context, a *iam.Account, was *Principal, c Confirmation) error {
 	if len(c.Policies) == 0 && was.External.ValidUntilS != 0 {
-		ctx = withRemoval(ctx)
+		d = d.ForRemoval()
 	}
 	c.Provider, c.Subject = was.External.Provider, was.External.Subject
 	names := c.userNames()

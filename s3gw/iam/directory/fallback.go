@@ -68,10 +68,6 @@ func (d *Directory) sealWithoutKeyring(ctx context.Context, secret sse.Key, of s
 	return &Sealed{By: byFallback + id, Value: sse.SealKey(key.(sse.Key), secret, boundTo(of))}, nil
 }
 
-// withRemoval is commitOptions.asRemoval for a change that seals or opens a secret. That can store a
-// fallback key first, in a transaction of its own, which a full store must accept too.
-func withRemoval(ctx context.Context) context.Context { return meta.WithRemoval(ctx) }
-
 // awaitLevel waits only if no host is older: the level of a new cluster takes seconds to rise.
 func (d *Directory) awaitLevel(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, levelWait)

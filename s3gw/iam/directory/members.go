@@ -30,7 +30,7 @@ func (d *Directory) newMemberIndex() *dirindex.Index {
 		Commit: func(ctx context.Context, _ ashlar.ShardID, txn *meta.Txn) error {
 			ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 			defer cancel()
-			return d.commit(ctx, forRequest(ctx), txn)
+			return d.commit(ctx, unaudited, txn)
 		},
 	}
 	return &dirindex.Index{Runner: rows, Name: "member", Prefix: []byte{row.KindIdentity, byte(User)}, Terms: func(r *meta.Row) ([]string, error) {

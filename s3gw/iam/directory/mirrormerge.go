@@ -59,7 +59,8 @@ func (m *Mirror) Merge(ctx context.Context, how writegate.Merge, state *RowState
 	if key := state.Key; !mirrored(key) || isSort(key, sortCounter) || isSort(key, sortSession) {
 		return nil // the counters follow the rows that they count
 	}
-	return m.d.change(withRemoval(ctx), func(ch *change) (err error) { // as in Put
+	m = NewMirror(m.d.ForRemoval()) // as in Put
+	return m.d.change(ctx, func(ch *change) (err error) {
 		ch.pass = writegate.Pass{Writer: writegate.Returning}
 		g := &merging{change: ch, m: m, theirs: state, how: how}
 		logged, err := ch.readRow(writegate.Subject{Row: state.Key}.LogKey())

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/internal/auth/kdf"
 )
 
@@ -43,16 +44,16 @@ func (m *Mirror) ConfiguredKeys() map[string]string {
 }
 
 // DeactivateRootAccounts deactivates the service accounts of configured root keys that revoked selects.
-// Each is changed in the context that audited returns for its id.
-func (m *Mirror) DeactivateRootAccounts(ctx context.Context, revoked func(*AccessKey) bool, audited func(id string) context.Context) error {
+// Each is changed with the record that audited returns for its id.
+func (m *Mirror) DeactivateRootAccounts(ctx context.Context, revoked func(*AccessKey) bool, audited func(id string) *audit.Change) error {
 	selected := func(k *AccessKey) bool { return k.Active && k.Root.isConfigured() && revoked(k) }
 	prefix := accessKeyRow("")
 	return m.d.pages(ctx, prefix, nil, func(r *meta.Row) (bool, error) {
 		if k := new(AccessKey); decode(r, k) != nil || !selected(k) { // a damaged key works nowhere
 			return true, nil
 		}
-		ctx := audited(string(r.Key[len(prefix):]))
-		return true, m.d.changeWith(ctx, forRequest(ctx).asRemoval(), func(ch *change) error {
+		options := commitOptions{audit: audited(string(r.Key[len(prefix):]))}
+		return true, m.d.changeWith(ctx, options.asRemoval(), func(ch *change) error {
 			k := &AccessKey{}
 			if there, err := ch.read(r.Key, k); !there || !selected(k) {
 				return err

@@ -39,7 +39,7 @@ func (d *Directory) ClaimRefreshToken(ctx context.Context, a *iam.Account, was *
 // SetRefreshToken replaces only the refresh token of an external user. An empty one deletes it.
 func (d *Directory) SetRefreshToken(ctx context.Context, a *iam.Account, was *Principal, token string) error {
 	// A store that has filled up since the claim must not lose the token.
-	_, err := d.alterExternal(withRemoval(ctx), a, was, func(ch *change, p *Principal) (*Principal, error) {
+	_, err := d.ForRemoval().alterExternal(ctx, a, was, func(ch *change, p *Principal) (*Principal, error) {
 		return p, ch.setRefreshToken(p, token)
 	})
 	return err

@@ -64,7 +64,7 @@ func (d *Directory) CreateTenant(ctx context.Context, t *Tenant) (secret string,
 		if secret, err = ch.addRootKey(t); err != nil {
 			return err
 		}
-		t.audit(ctx)
+		t.audit(ch.options.audit)
 		ch.count(row.CreationsKey(t.Id), 1)
 		return errors.Join(ch.put(tenantRow(t.Id), t), ch.put(tenantNameRow(t.Name), &Tenant{Format: format, Id: t.Id}))
 	})
@@ -72,8 +72,8 @@ func (d *Directory) CreateTenant(ctx context.Context, t *Tenant) (secret string,
 }
 
 // audit adds the id to the change's record, because a name can be used again.
-func (t *Tenant) audit(ctx context.Context) {
-	audit.Amend(ctx, func(r *audit.Record) {
+func (t *Tenant) audit(change *audit.Change) {
+	change.Amend(func(r *audit.Record) {
 		r.Resource = t.Name
 		r.Set("AccountId", t.Id)
 	})
@@ -92,7 +92,7 @@ func (ch *change) addRootKey(t *Tenant) (secret string, err error) {
 	if k.Secret, err = ch.d.seal(ch.ctx, raw, id); err != nil {
 		return "", err
 	}
-	audit.Note(ch.ctx, "AccessKeyId", id)
+	ch.options.audit.Note("AccessKeyId", id)
 	t.RootKeys = append(t.RootKeys, id)
 	return secretText(raw), ch.put(accessKeyRow(id), k)
 }
@@ -131,7 +131,8 @@ func (d *Directory) alterTenant(ctx context.Context, options commitOptions, name
 		if t, err = ch.tenant(name); err != nil {
 			return err
 		}
-		if t.audit(ctx); t.State > latest {
+		t.audit(ch.options.audit)
+		if t.State > latest {
 			return s3.E(s3.NoSuchEntity, "The account "+name+" was deleted.")
 		}
 		if err := fn(ch, t); err != nil {
@@ -144,13 +145,13 @@ func (d *Directory) alterTenant(ctx context.Context, options commitOptions, name
 
 // LimitTenant lets set change the limits of a tenant. It may run again.
 func (d *Directory) LimitTenant(ctx context.Context, name string, set func(*Tenant) error) (*Tenant, error) {
-	return d.alterTenant(ctx, forRequest(ctx), name, Tenant_SUSPENDED, func(_ *change, t *Tenant) error { return set(t) })
+	return d.alterTenant(ctx, d.forRequest(ctx), name, Tenant_SUSPENDED, func(_ *change, t *Tenant) error { return set(t) })
 }
 
 // SuspendTenant suspends or resumes a tenant. Both work in a full cluster, where it may have to
 // stop writing or to delete.
 func (d *Directory) SuspendTenant(ctx context.Context, name string, suspend bool) (*Tenant, error) {
-	return d.alterTenant(ctx, forRequest(ctx).asRemoval(), name, Tenant_SUSPENDED, func(_ *change, t *Tenant) error {
+	return d.alterTenant(ctx, d.forRequest(ctx).asRemoval(), name, Tenant_SUSPENDED, func(_ *change, t *Tenant) error {
 		if t.State = Tenant_ACTIVE; suspend {
 			t.State = Tenant_SUSPENDED
 		}
@@ -164,7 +165,7 @@ func (d *Directory) RotateRootKey(ctx context.Context, name string, overlap time
 	if overlap < 0 || overlap > overlapMax {
 		return nil, "", invalid("The overlap must be between 0 and 90 days.")
 	}
-	t, err = d.alterTenant(ctx, forRequest(ctx), name, Tenant_SUSPENDED, func(ch *change, t *Tenant) (err error) {
+	t, err = d.alterTenant(ctx, d.forRequest(ctx), name, Tenant_SUSPENDED, func(ch *change, t *Tenant) (err error) {
 		now, earlier := d.clock(), t.RootKeys
 		end := now.Add(overlap).Unix()
 		t.RootKeys = nil
@@ -192,7 +193,7 @@ func (d *Directory) RotateRootKey(ctx context.Context, name string, overlap time
 // DeleteTenant deletes a tenant and its identities, unless checkEmpty returns an error for its
 // canonical id. A call that was interrupted can be repeated.
 func (d *Directory) DeleteTenant(ctx context.Context, name string, checkEmpty func(ctx context.Context, owner string) error) (*Tenant, error) {
-	options := forRequest(ctx).asRemoval()
+	options := d.forRequest(ctx).asRemoval()
 	t, err := d.alterTenant(ctx, options, name, Tenant_DELETING, func(ch *change, t *Tenant) error {
 		key := row.CreationsKey(t.Id)
 		creations, err := d.row(ch.ctx, key)

@@ -24,6 +24,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/audit"
 )
 
 // Job is one kind of work.
@@ -74,6 +75,9 @@ type Runner struct {
 	Get    func(context.Context, ashlar.ShardID, []byte) (*meta.Row, error)
 	Scan   func(context.Context, ashlar.ShardID, meta.ScanRequest) (meta.ScanPage, error)
 	Commit func(context.Context, ashlar.ShardID, *meta.Txn) error
+	// View returns a Runner whose Get, Scan and Commit have these options too, and commit the record of
+	// the change unless that is nil. The result runs no jobs. Only callers with options need View.
+	View func(meta.Options, *audit.Change) *Runner
 	// Map returns nil before there is a cluster map.
 	Map func() *topology.Map
 	Now func() time.Time

@@ -8,7 +8,12 @@ import (
 )
 
 // Bind returns Get, Scan and Commit as a store whose calls all have the options.
-func (r *Runner) Bind(options meta.Options) meta.Store { return meta.Bind(runnerStore{r}, options) }
+func (r *Runner) Bind(options meta.Options) meta.Store {
+	if options.IsZero() {
+		return runnerStore{r}
+	}
+	return runnerStore{r.View(options, nil)}
+}
 
 // runnerStore implements meta.Store with the functions of a Runner.
 type runnerStore struct{ r *Runner }

@@ -7,25 +7,30 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/audit"
 )
 
 func TestBoundCallsHaveTheirOptions(t *testing.T) {
 	var removals []bool
-	note := func(ctx context.Context) { removals = append(removals, meta.OptionsOf(ctx).Removal) }
-	r := &Runner{
-		Get: func(ctx context.Context, _ ashlar.ShardID, _ []byte) (*meta.Row, error) {
-			note(ctx)
-			return nil, nil
-		},
-		Scan: func(ctx context.Context, _ ashlar.ShardID, _ meta.ScanRequest) (meta.ScanPage, error) {
-			note(ctx)
-			return meta.ScanPage{}, nil
-		},
-		Commit: func(ctx context.Context, _ ashlar.ShardID, _ *meta.Txn) error {
-			note(ctx)
-			return nil
-		},
+	view := func(options meta.Options, _ *audit.Change) *Runner {
+		note := func() { removals = append(removals, options.Removal) }
+		return &Runner{
+			Get: func(_ context.Context, _ ashlar.ShardID, _ []byte) (*meta.Row, error) {
+				note()
+				return nil, nil
+			},
+			Scan: func(_ context.Context, _ ashlar.ShardID, _ meta.ScanRequest) (meta.ScanPage, error) {
+				note()
+				return meta.ScanPage{}, nil
+			},
+			Commit: func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn) error {
+				note()
+				return nil
+			},
+		}
 	}
+	r := view(meta.Options{}, nil)
+	r.View = view
 	bound := r.Bind(meta.Options{Removal: true})
 	if _, err := bound.Get(t.Context(), 0, []byte("missing")); !ashlar.Is(err, ashlar.NotFound) {
 		t.Errorf("a missing row gives %v, want NotFound", err)

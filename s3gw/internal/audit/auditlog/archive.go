@@ -18,6 +18,7 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/internal/job"
+	"ashlar/s3gw/store"
 )
 
 const (
@@ -50,7 +51,7 @@ func (l *Log) archive(ctx context.Context, t *job.Turn, st *state) error {
 	default:
 		return nil
 	}
-	if mine, err := t.HoldWith(ctx, meta.Options{Removal: true}); !mine {
+	if mine, err := t.HoldWith(ctx, l.fence.With(meta.Options{Removal: true})); !mine {
 		return job.Skip(err)
 	}
 	txn, err := step(ctx, st)
@@ -161,9 +162,10 @@ func (l *Log) store(ctx context.Context, s audit.Settings, b *audit.Batch, lines
 	b.LockedUntil = l.Now().UTC().AddDate(0, 0, s.Days).Truncate(time.Second)
 	// The object's row is on another shard than the reference to it. The write waits for the journal, so
 	// that a recovery cannot keep the reference and lose the object.
-	ctx, cancel := context.WithTimeout(meta.WithJournaled(ctx, l.Map().Supports(topology.Level3)), objectTimeout)
+	journaled := withOptions(l.Objects, store.CallOptions{Journaled: l.Map().Supports(topology.Level3)})
+	ctx, cancel := context.WithTimeout(ctx, objectTimeout)
 	defer cancel()
-	if err := l.Objects.Put(ctx, b, content.Bytes()); err != nil {
+	if err := journaled.Put(ctx, b, content.Bytes()); err != nil {
 		return fmt.Errorf("cannot write to the audit bucket %q: %w", s.Bucket, err)
 	}
 	return nil

@@ -41,6 +41,7 @@ import (
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/internal/events/notifyqueue"
 	"ashlar/s3gw/internal/job"
+	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
 
@@ -103,7 +104,15 @@ type Log struct {
 	Config
 	// KeepBytes bounds the records in the metadata while there is no audit bucket.
 	KeepBytes int64
+	// Runner is that of the Queues, with the fence.
+	*job.Runner
+	// fence is zero, except in the result of fenced.
+	fence meta.Options
+	*shared
+}
 
+// shared is what all views of a Log have in common.
+type shared struct {
 	worker    *job.Worker
 	collected time.Time // when the job last asked the quorum
 	dropping  rate.Sometimes
@@ -117,12 +126,24 @@ type Log struct {
 
 // New returns a Log, which needs Run.
 func New(c Config) *Log {
-	l := &Log{Config: c, KeepBytes: 128 << 20, dropping: rate.Sometimes{Interval: time.Hour}}
+	l := &Log{Config: c, KeepBytes: 128 << 20, Runner: c.Runner, shared: &shared{dropping: rate.Sometimes{Interval: time.Hour}}}
 	l.worker = c.Worker(job.Job{Name: "audit", Turn: l.turn, Shards: 1, Every: pollEvery, Lease: 3 * pollEvery, Yield: true})
 	l.backlog.init()
 	l.requests.init()
 	l.unmarked.found = make(chan struct{})
 	return l
+}
+
+// fenced returns a view of l whose calls fail after a recovery that ends the generation. That includes
+// the calls to the audit bucket.
+func (l *Log) fenced(generation uint64) *Log {
+	view := *l
+	view.fence = meta.Options{Generation: &generation}
+	view.Runner = l.View(view.fence, nil)
+	view.Meta = meta.Bind(l.Meta, view.fence)
+	view.Objects = withOptions(l.Objects, store.CallOptions{Generation: &generation})
+	view.Marks = withOptions(l.Marks, store.CallOptions{Generation: &generation})
+	return &view
 }
 
 // Run works until ctx ends, and then writes what is still in memory.
@@ -149,8 +170,7 @@ func (l *Log) turn(ctx context.Context, t *job.Turn) error {
 	if l.Shards() == 0 || !catchingUp && ashlar.Sleep(ctx, chainEvery) != nil {
 		return job.ErrSkipped
 	}
-	// The context fences the whole turn, because that includes released methods of the store.
-	ctx = meta.WithGeneration(ctx, l.Map().Generation)
+	l = l.fenced(l.Map().Generation)
 	collect := time.Since(l.collected) >= pollEvery/2
 	if collect {
 		l.collected = time.Now()
@@ -267,10 +287,11 @@ func (l *Log) Settings(ctx context.Context) (audit.Settings, error) {
 	return st.settings.Value, err
 }
 
-// Configure stores what edit makes of the settings. edit may run again.
-func (l *Log) Configure(ctx context.Context, edit func(*audit.Settings) error) error {
+// ChangeSettings stores what edit makes of the settings, with the record of change, which may be nil. edit
+// may run again.
+func (l *Log) ChangeSettings(ctx context.Context, change *audit.Change, edit func(*audit.Settings) error) error {
 	for {
-		st, err := l.chainAll(audit.Without(ctx), false) // earlier records go to the targets that were configured when they happened
+		st, err := l.chainAll(ctx, false) // earlier records go to the targets that were configured when they happened
 		if err == nil {
 			err = edit(&st.settings.Value)
 		}
@@ -278,7 +299,7 @@ func (l *Log) Configure(ctx context.Context, edit func(*audit.Settings) error) e
 			err = l.markAndList(ctx, st.settings.Value.Bucket)
 		}
 		if err == nil {
-			err = l.Commit(ctx, 0, st.settings.replace(&meta.Txn{}, sortSettings))
+			err = l.View(meta.Options{}, change).Commit(ctx, 0, st.settings.replace(&meta.Txn{}, sortSettings))
 		}
 		if !conflict(err) {
 			return err

@@ -200,7 +200,7 @@ func (g *gateway) withBucket(targets ...string) *gateway {
 
 func (g *gateway) change(name string) error {
 	ctx, c := g.Begin(g.w.Context(), audit.Record{Action: "s3:CreateBucket", Resource: name})
-	err := g.Log.Commit(ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: row.BucketKey(name), Value: []byte{1}}}})
+	err := g.View(meta.Options{}, c).Commit(ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: row.BucketKey(name), Value: []byte{1}}}})
 	if err == nil {
 		g.Finish(ctx, c, audit.OK)
 	}

@@ -57,12 +57,6 @@ func signal(wake chan struct{}) {
 	}
 }
 
-// Begin is audit.Begin for a change that has no S3 request.
-func (l *Log) Begin(ctx context.Context, r audit.Record) (context.Context, *audit.Change) {
-	r.Request, r.Via = ashlar.NewID().String(), l.Gateway
-	return audit.Begin(ctx, r)
-}
-
 // Finish ends a change, and writes its record unless its transaction did. Call it before responding.
 // It does not fail: users must be able to sign in to a store that is full or unavailable.
 func (l *Log) Finish(ctx context.Context, c *audit.Change, result string) {

@@ -14,6 +14,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/audit"
+	"ashlar/s3gw/internal/objectdata/copybody"
 	"ashlar/s3gw/store"
 )
 
@@ -22,8 +23,17 @@ type Bucket struct {
 	Store *store.Store
 	// Owner is the canonical id of the operator's account.
 	Owner string
-	// Write stores an object with its checksums.
-	Write func(context.Context, *store.PutRequest, []byte) (store.Object, error)
+}
+
+// withOptions returns a view of a Bucket. The Objects and Marks of tests have no metadata, and are returned
+// as they are.
+func withOptions[T any](bucket T, options store.CallOptions) T {
+	k, ok := any(bucket).(Bucket)
+	if !ok {
+		return bucket
+	}
+	k.Store = k.Store.With(options)
+	return any(k).(T)
 }
 
 // Put implements Objects.
@@ -41,10 +51,10 @@ func (k Bucket) Put(ctx context.Context, b *audit.Batch, content []byte) error {
 	if err := k.Mark(ctx, b.Bucket); err != nil { // it may have been deleted and created again
 		return err
 	}
-	o, err := k.Write(ctx, &store.PutRequest{
+	o, err := k.Store.PutObject(ctx, &store.PutRequest{
 		Bucket: b.Bucket, Key: b.Key, Owner: k.Owner, Lock: store.Lock{Mode: store.Compliance, Until: b.LockedUntil},
 		Attributes: store.Attributes{ContentType: "application/gzip", StorageClass: a.DefaultClass()},
-	}, content)
+	}, copybody.Of(content))
 	b.Version = o.Version
 	return err
 }
@@ -53,7 +63,7 @@ func (k Bucket) Put(ctx context.Context, b *audit.Batch, content []byte) error {
 func (k Bucket) Mark(ctx context.Context, bucket string) error {
 	a, err := k.Store.Access(ctx, bucket)
 	if err == nil && a.Owner == k.Owner && a.ObjectLock && !Marked(&a) {
-		err = k.Store.ChangeSetting(audit.Without(ctx), bucket, MarkSetting, func(now store.Access) ([]byte, error) {
+		err = k.Store.ChangeSetting(ctx, bucket, MarkSetting, func(now store.Access) ([]byte, error) {
 			if now.ID != a.ID {
 				return nil, store.ErrNoSuchBucket
 			}

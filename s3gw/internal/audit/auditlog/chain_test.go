@@ -15,6 +15,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/internal/events/notifyqueue"
+	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/notify"
 	"ashlar/s3gw/store/row"
 )
@@ -49,21 +50,29 @@ func sweep(t *testing.T, test func(w *world, f *fuse) (failed bool)) {
 }
 
 // intercept calls before ahead of each call of the metadata, which fails with its result. Reads have no txn.
-func intercept(l *Log, before func(txn *meta.Txn) error) {
-	get, scan, commit := l.Get, l.Scan, l.Commit
-	l.Get = func(ctx context.Context, shard ashlar.ShardID, key []byte) (*meta.Row, error) {
+func intercept(l *Log, before func(txn *meta.Txn) error) { interceptViews(l.Runner, before) }
+
+func interceptViews(r *job.Runner, before func(txn *meta.Txn) error) {
+	view := r.View
+	r.View = func(options meta.Options, change *audit.Change) *job.Runner {
+		v := view(options, change)
+		interceptViews(v, before)
+		return v
+	}
+	get, scan, commit := r.Get, r.Scan, r.Commit
+	r.Get = func(ctx context.Context, shard ashlar.ShardID, key []byte) (*meta.Row, error) {
 		if err := before(nil); err != nil {
 			return nil, err
 		}
 		return get(ctx, shard, key)
 	}
-	l.Scan = func(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	r.Scan = func(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
 		if err := before(nil); err != nil {
 			return meta.ScanPage{}, err
 		}
 		return scan(ctx, shard, req)
 	}
-	l.Commit = func(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	r.Commit = func(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
 		if err := before(txn); err != nil {
 			return err
 		}

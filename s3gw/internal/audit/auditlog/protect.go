@@ -69,7 +69,7 @@ func (l *Log) changeBuckets(ctx context.Context, edit func(*bucketList) (changed
 	for {
 		list, err := l.readBuckets(ctx)
 		if err == nil && edit(&list.Value) {
-			err = l.Commit(audit.Without(ctx), 0, list.replace(&meta.Txn{}, sortBuckets))
+			err = l.Commit(ctx, 0, list.replace(&meta.Txn{}, sortBuckets))
 		}
 		if !conflict(err) {
 			return err

@@ -46,7 +46,7 @@ func (l *Log) Read(ctx context.Context, q audit.Query, out Lines) error {
 		return ashlar.E("audit: read", "", ashlar.Unavailable, nil)
 	}
 	generation := l.Map().Generation
-	ctx = meta.WithGeneration(ctx, generation) // as in turn
+	l = l.fenced(generation)
 	r := &reader{Log: l, Query: q, out: out, flushed: time.Now(), wanted: wantedBy(&q)}
 	r.catchUp(ctx)
 	if q.Verify { // before the head is read, so that none lies beyond it

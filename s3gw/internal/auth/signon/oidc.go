@@ -15,7 +15,6 @@ import (
 	"strings"
 	"time"
 
-	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/iam/oidc"
 	"ashlar/s3gw/s3"
@@ -143,7 +142,7 @@ func (s *Service) Finish(ctx context.Context, secret string, query url.Values, t
 		result, err = s.admit(ctx, u, c, t)
 	}
 	if a, _ := s.account(); err != nil && a != nil && c.RefreshToken != "" {
-		if err := s.users.KeepRefreshToken(audit.Without(context.WithoutCancel(ctx)), a, c); err != nil {
+		if err := s.users.KeepRefreshToken(context.WithoutCancel(ctx), a, c); err != nil {
 			s.log.Warn("the refresh token of a failed sign-in cannot be stored", "subject", c.Subject, "error", err)
 		}
 	}

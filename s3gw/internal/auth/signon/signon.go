@@ -69,11 +69,23 @@ type Service struct {
 	users                *directory.Directory
 	log                  *slog.Logger
 	oidcSlots, ldapSlots slots
+	// change is the request that signs in with a password, if it is audited.
+	change *audit.Change
 }
 
 // New returns a Service that keeps its users in a directory.
 func New(p *Providers, users *directory.Directory, log *slog.Logger) *Service {
-	return &Service{p, users, log, make(slots, signInsMax), make(slots, signInsMax)}
+	return &Service{Providers: p, users: users, log: log, oidcSlots: make(slots, signInsMax), ldapSlots: make(slots, signInsMax)}
+}
+
+// Audited returns a view of s whose Password names the user and the session in the record of a change.
+func (s *Service) Audited(change *audit.Change) *Service {
+	if s == nil {
+		return nil
+	}
+	view := *s
+	view.users, view.change = s.users.Audited(change), change
+	return &view
 }
 
 // Terms are what the caller asks of a session.
@@ -120,8 +132,9 @@ func (s *Service) begin(ctx context.Context, c directory.Confirmation, t Terms) 
 		result.User = cmp.Or(user, c.Name)
 	}
 	if err == nil {
-		audit.Identify(ctx, iam.ARN(a, "user", directory.ExternalPath, result.User), a.ID)
-		audit.Note(ctx, "AccessKeyId", result.AccessKey)
+		actor := iam.ARN(a, "user", directory.ExternalPath, result.User)
+		s.change.Amend(func(r *audit.Record) { r.Actor, r.Account = actor, a.ID })
+		s.change.Note("AccessKeyId", result.AccessKey)
 	} else if c.Unclear != "" && s3.Classify(err).Code == s3.AccessDenied {
 		err = s3.E(s3.AccessDenied, unclearMessage(c))
 	} else if s3.Classify(err).Code == s3.ReadOnlySite {

@@ -7,7 +7,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/audit"
 	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/internal/metadata/storeerr"
 	"ashlar/s3gw/internal/standby/writegate"
@@ -104,7 +103,7 @@ func swapBucketRow(b *Bucket, rec *row.Bucket) (*meta.Txn, error) {
 // Settle carries a deletion that is under way to one of its ends: the bucket
 // is active again, or it is gone.
 func (c *Catalog) Settle(ctx context.Context, name string) error {
-	ctx = audit.Without(ctx) // the deletion was recorded when it began
+	c = &Catalog{DB: c.DB.Unaudited(), shared: c.shared} // the deletion was recorded when it began
 	c = c.With(c.DB.Fence())
 	for n := range metadb.AttemptsMax {
 		b, err := c.Read(ctx, name)

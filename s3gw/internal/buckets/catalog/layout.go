@@ -85,7 +85,7 @@ func (c *Catalog) AwaitLayout(ctx context.Context, b *Bucket, read func(context.
 			return fresh, err
 		}
 		if c.HelpSwitch != nil && time.Since(began) > helpAfter {
-			c.HelpSwitch(ctx, c.DB.Options(), b.ID)
+			c.HelpSwitch(ctx, c.DB.Unaudited().Options(), b.ID)
 		}
 		if metadb.Backoff.Sleep(waiting, n) != nil {
 			return nil, errMisplaced(b)

@@ -16,30 +16,6 @@ const (
 	ByS3 = "s3.amazonaws.com"
 )
 
-// Origin is the request in which something happens, for those who are told of it.
-type Origin struct {
-	// Principal is who sent it, Source the address that it came from, Request its id
-	// and Host that of the gateway.
-	Principal, Source, Request, Host string
-	// Operation is S3's name of the request and Actor the ARN of its sender, for the feed.
-	Operation, Actor string
-}
-
-type originKey struct{}
-
-// WithOrigin says in which request what is done with ctx is done.
-func WithOrigin(ctx context.Context, o *Origin) context.Context {
-	return context.WithValue(ctx, originKey{}, o)
-}
-
-// OriginOf says in the event in whose request it happens.
-func OriginOf(ctx context.Context, e *row.Event) *row.Event {
-	if o, _ := ctx.Value(originKey{}).(*Origin); o != nil {
-		e.Principal, e.Source, e.Request, e.Host = o.Principal, o.Source, o.Request, o.Host
-	}
-	return e
-}
-
 // Notify queues, in the transaction, that something happens to a version of the key,
 // if the bucket's notifications want that told. An event that finds its queue full is
 // counted instead: who is told must not keep others from writing.
@@ -62,7 +38,7 @@ func (ch *Change) Notify(ctx context.Context, name string, m *row.Object) error 
 		Version: rowconv.WrittenVersion(m), Moves: ch.Partition.Moves, Principal: ByS3, Source: ByS3, Minio: rule.MinIOARN() != "",
 	}
 	if !ch.ByRule {
-		OriginOf(ctx, e)
+		ch.Options().Origin.Describe(e)
 	}
 	if name != notify.Delete && name != notify.Expired && !m.DeleteMarker {
 		e.Etag, e.Bytes = rowconv.ETag(m.EtagMd5, m.EtagParts), m.Bytes

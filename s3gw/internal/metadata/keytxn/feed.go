@@ -2,7 +2,6 @@ package keytxn
 
 import (
 	"bytes"
-	"context"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -27,7 +26,7 @@ type objectRow struct {
 
 // record appends what the transaction does to object rows to the partition's feed, if it has one.
 // It looks at the writes themselves, so that no operation can be left out.
-func (ch *Change) record(ctx context.Context) error {
+func (ch *Change) record() error {
 	if ch.Rules.Feed == nil || ch.Unrecorded {
 		return nil
 	}
@@ -36,7 +35,7 @@ func (ch *Change) record(ctx context.Context) error {
 		return err
 	}
 	c := &row.Change{Format: row.Format, Key: ch.Key, AtNs: ch.At.UnixNano(), Edits: edits}
-	if o, _ := ctx.Value(originKey{}).(*Origin); o != nil {
+	if o := ch.Options().Origin; o != nil {
 		c.Operation, c.Actor, c.Source, c.Request, c.Host = o.Operation, o.Actor, o.Source, o.Request, o.Host
 	}
 	if ch.ByRule {

@@ -125,7 +125,7 @@ func (s *Service) mutateFrom(ctx context.Context, b *catalog.Bucket, key string,
 		ch.Conds = append([]meta.Cond{{Key: pt.Header(row.KindOpen), Kind: meta.CondExists}, cond}, marks...)
 		err, quota := fn(ch), -1
 		if err == nil {
-			err = ch.record(ctx)
+			err = ch.record()
 		}
 		if err == nil {
 			ch.addCounts()

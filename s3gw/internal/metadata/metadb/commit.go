@@ -9,7 +9,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/s3gw/audit"
 	"ashlar/s3gw/store/row"
 )
 
@@ -60,7 +59,7 @@ func (db *DB) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) e
 	}
 	txn.ID = ashlar.RequestID(ashlar.NewID())
 	began, unknown := db.NewestMap(), false
-	if fence := meta.OptionsFor(ctx, db.bound(meta.Guard{})).Generation; fence != nil && *fence < GenerationOf(began) {
+	if fence := meta.BoundTo(db.bound(meta.Guard{})).Generation; fence != nil && *fence < GenerationOf(began) {
 		return ashlar.E("store: commit", "", ashlar.Unavailable, errRecovered)
 	}
 	for n := 0; ; n++ {
@@ -123,7 +122,7 @@ func (db *DB) mayHaveWritten(ctx context.Context, shard ashlar.ShardID, txn *met
 func (db *DB) tryCommit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
 	ctx, cancel := context.WithTimeout(ctx, commitAttemptTimeout)
 	defer cancel()
-	return audit.Commit(ctx, db.bound(meta.Guard{}), shard, txn)
+	return db.options.Audit.Commit(ctx, db.bound(meta.Guard{}), shard, txn)
 }
 
 // ConditionAt returns the index of the condition that did not hold and the row

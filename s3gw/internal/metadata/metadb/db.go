@@ -37,6 +37,8 @@ var Backoff = ashlar.Backoff{Min: 500 * time.Microsecond, Max: 50 * time.Millise
 type DB struct {
 	*shared
 	options Options
+	// ofJob are the options that a job has given to job.Runner.View.
+	ofJob meta.Options
 }
 
 // shared is what all views of a DB have in common.
@@ -65,7 +67,7 @@ func New(m meta.Store, maps func() *topology.Map, clock func() time.Time, log *s
 		log = slog.New(slog.DiscardHandler)
 	}
 	db := &DB{shared: &shared{Meta: m, Maps: maps, Clock: clock, Log: log}}
-	db.Jobs = &job.Runner{Get: db.Get, Scan: db.Scan, Commit: db.Commit, Map: db.NewestMap, Now: clock, Log: log, Holder: ashlar.NewID()}
+	db.Jobs = db.runner(ashlar.NewID())
 	return db
 }
 

@@ -61,7 +61,7 @@ func (db *DB) commitShared(ctx context.Context, commits *SharedCommits, shard as
 	if commits == nil {
 		return db.Commit(ctx, shard, txn)
 	}
-	options := meta.OptionsFor(ctx, db.bound(meta.Guard{})) // the other members must not inherit them
+	options := meta.BoundTo(db.bound(meta.Guard{})) // the other members must not inherit them
 	if ctx.Err() != nil || options.Removal || options.Journaled || slices.ContainsFunc(txn.Puts, appends) {
 		return db.Commit(ctx, shard, txn)
 	}

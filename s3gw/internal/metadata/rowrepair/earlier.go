@@ -67,7 +67,10 @@ type examined struct {
 
 // NewReverter returns a Reverter that copies content through data.
 func (s *Service) NewReverter(data *stripeio.Service, evidence Evidence) *Reverter {
-	return &Reverter{adopter: s.NewAdopter(), data: data, evidence: evidence, byName: map[keyName]*damagedKey{}}
+	origin := &metadb.Origin{Operation: "Recover", Principal: keytxn.ByS3, Actor: keytxn.ByS3}
+	recovering := *s
+	recovering.Txns = s.Txns.With(metadb.Options{Origin: origin})
+	return &Reverter{adopter: recovering.NewAdopter(), data: data, evidence: evidence, byName: map[keyName]*damagedKey{}}
 }
 
 // Inspect examines all versions of a key. Errors: ErrNotAdopted if the bucket is gone.

@@ -44,7 +44,6 @@ const (
 
 // Revert gives a key the content that Plan has offered, and records the result in u.
 func (r *Reverter) Revert(ctx context.Context, u *Unreadable) {
-	ctx = keytxn.WithOrigin(ctx, &keytxn.Origin{Operation: "Recover", Principal: keytxn.ByS3, Actor: keytxn.ByS3})
 	var err error
 	if u.uncovers {
 		err = r.adopter.mutate(ctx, u.bucket, u.key, func(ch *keytxn.Change) error { return r.uncover(ctx, ch, u) })

@@ -155,7 +155,7 @@ func (c *call) bucketOfQuota() (store.Bucket, error) {
 	if err != nil {
 		return store.Bucket{}, err
 	}
-	audit.Amend(c.ctx, func(r *audit.Record) { r.Bucket = string(name) })
+	c.Change.Amend(func(r *audit.Record) { r.Bucket = string(name) })
 	if err := c.AuthorizeQuota(name, c.adminAction, c.Route.Changes()); err != nil {
 		return store.Bucket{}, err
 	}
@@ -188,5 +188,5 @@ func setQuota(c *call) (any, error) {
 	}
 	b.Quota.Bytes = cmp.Or(q.Size, q.Quota)
 	c.record("", "Bytes", strconv.FormatUint(b.Quota.Bytes, 10))
-	return nil, c.Quotas.SetQuota(c.ctx, b.Name, b.Quota)
+	return nil, c.Quotas.SetAuditedQuota(c.ctx, c.Change, b.Name, b.Quota)
 }

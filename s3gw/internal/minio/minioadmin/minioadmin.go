@@ -32,6 +32,7 @@ import (
 
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/api"
 	"ashlar/s3gw/iam/directory"
@@ -53,7 +54,7 @@ type Config struct {
 		ListBuckets(ctx context.Context, owner, prefix, after string, limit int) (buckets []store.Bucket, more bool, err error)
 	}
 	Quotas interface {
-		SetQuota(ctx context.Context, name string, q store.Quota) error
+		SetAuditedQuota(ctx context.Context, change *audit.Change, name string, q store.Quota) error
 	}
 	// Cluster may be nil. The summary then has no hosts.
 	Cluster interface {
@@ -86,6 +87,8 @@ type Request struct {
 	Route *Route
 	Query s3.Query
 	Body  []byte
+	// Change is nil unless the request is audited.
+	Change *audit.Change
 	// Verify checks the signature again, and returns the sender as it is now.
 	Verify func() (*iam.Identity, error)
 	// AuthorizeQuota returns an error unless the sender may read or change a bucket's quota.
@@ -102,6 +105,9 @@ type Response struct {
 type call struct {
 	*Server
 	*Request
+	// Directory is the view for this request. It hides that of the Server.
+	Directory *directory.Directory
+
 	ctx     context.Context
 	account *iam.Account
 	// adminAction is the route's, unless the handler has chosen another by the request's parameters.
@@ -116,6 +122,7 @@ const attemptsMax = 5
 // Answer does what a request asks for, if its sender may. Refusal writes its errors.
 func (s *Server) Answer(ctx context.Context, r *Request) (Response, error) {
 	c := &call{Server: s, Request: r, ctx: ctx, account: r.Sender.Account, adminAction: "admin:" + r.Route.action}
+	c.Directory = s.Directory.Audited(r.Change)
 	if err := c.openBody(); err != nil {
 		return Response{}, err
 	}

@@ -3,7 +3,6 @@ package minioadmin
 import (
 	"maps"
 
-	"ashlar/daemon/meta"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/policy"
@@ -117,7 +116,7 @@ func (c *call) lacksUserAdministration(p *principal) (bool, error) {
 
 // record names what the request is about in its audit record. Details are pairs of a name and a value.
 func (c *call) record(resource string, details ...string) {
-	audit.Amend(c.ctx, func(r *audit.Record) {
+	c.Change.Amend(func(r *audit.Record) {
 		r.Resource = resource
 		for i := 0; i < len(details); i += 2 {
 			if details[i+1] != "" {
@@ -127,6 +126,5 @@ func (c *call) record(resource string, details ...string) {
 	})
 }
 
-// revoking lets the request's changes through when the store is full. The option is in the context,
-// because they are made by released methods of the directory and of the IAM API.
-func (c *call) revoking() { c.ctx = meta.WithRemoval(c.ctx) }
+// revoking lets the request's changes through when the store is full.
+func (c *call) revoking() { c.Directory = c.Directory.ForRemoval() }

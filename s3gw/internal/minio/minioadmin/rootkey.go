@@ -32,7 +32,7 @@ func (s *Server) WarnOfEarlierAccounts(ctx context.Context, log *slog.Logger) {
 }
 
 func (s *Server) earlierAccounts(ctx context.Context) (earlier []string, err error) {
-	c := &call{Server: s, ctx: ctx, account: s.Directory.Operator()}
+	c := &call{Server: s, Directory: s.Directory, ctx: ctx, account: s.Directory.Operator()}
 	p, err := c.find(directory.User, s.Directory.RootKey())
 	if err != nil || p.row == nil {
 		return nil, err

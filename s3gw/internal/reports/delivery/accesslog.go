@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar/s3gw/internal/audit/auditexport"
+	"ashlar/s3gw/internal/objectdata/copybody"
 	"ashlar/s3gw/internal/reports/accesslog"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
@@ -46,7 +47,7 @@ func (s *Service) DeliverLog(ctx context.Context, bucket s3.Bucket, day string, 
 	if ofAudit || target.Owner != source.Owner || !s.AcceptsLog(source, target, key) {
 		return s3.E(s3.AccessDenied, "the target bucket is another account's, or does not let logs be delivered")
 	}
-	return s.put(ctx, putRequest(target, key, "text/plain"), lines)
+	return s.Put(ctx, nil, putRequest(target, key, "text/plain"), copybody.Of(lines))
 }
 
 // AcceptsLog reports whether a log of source may be put under a key of target.

@@ -16,7 +16,7 @@ import (
 
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/audit/auditexport"
-	"ashlar/s3gw/internal/objectdata/copybody"
+	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
@@ -27,7 +27,6 @@ import (
 type Store interface {
 	Access(ctx context.Context, name string) (store.Access, error)
 	Lifecycle(ctx context.Context, bucket string) (*lifecycle.Config, error)
-	PutObject(ctx context.Context, req *store.PutRequest, body store.Body) (store.Object, error)
 }
 
 // Feeds opens the change feed of a bucket.
@@ -49,6 +48,8 @@ type Bucket struct {
 // Service makes the deliveries of one gateway. It implements inventory.Gateway.
 type Service struct {
 	Store Store
+	// Put stores an object in the name of an origin, which may be nil.
+	Put func(context.Context, *metadb.Origin, *store.PutRequest, store.Body) error
 	// Feeds is needed only by Source.
 	Feeds   Feeds
 	Exports *auditexport.Guard
@@ -95,9 +96,4 @@ func (s *Service) policyRequest(service string, source *store.Bucket, target *Bu
 func putRequest(target *Bucket, key, contentType string) *store.PutRequest {
 	return &store.PutRequest{Bucket: target.Name, Key: key, Owner: target.Owner,
 		Attributes: store.Attributes{ContentType: contentType, StorageClass: target.DefaultClass()}}
-}
-
-func (s *Service) put(ctx context.Context, req *store.PutRequest, content []byte) error {
-	_, err := s.Store.PutObject(ctx, req, copybody.Of(content))
-	return err
 }

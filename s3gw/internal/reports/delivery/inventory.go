@@ -7,6 +7,8 @@ import (
 
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/audit/auditexport"
+	"ashlar/s3gw/internal/metadata/metadb"
+	"ashlar/s3gw/internal/objectdata/copybody"
 	"ashlar/s3gw/inventory"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
@@ -77,6 +79,6 @@ func (s *Service) Deliver(ctx context.Context, source *inventory.Source, v *s3.I
 	if v.Encryption != "" {
 		req.Encryption = &store.Encryption{Mode: v.Encryption, KeyID: v.KeyID}
 	}
-	origin := &store.Origin{Operation: "PutObject", Principal: InventoryPrincipal, Actor: InventoryPrincipal, Host: s.HostID}
-	return s.put(store.WithOrigin(ctx, origin), req, f.Content)
+	origin := &metadb.Origin{Operation: "PutObject", Principal: InventoryPrincipal, Actor: InventoryPrincipal, Host: s.HostID}
+	return s.Put(ctx, origin, req, copybody.Of(f.Content))
 }

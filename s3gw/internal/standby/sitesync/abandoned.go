@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"ashlar/daemon/meta"
 	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/standby/sitestore"
 	"ashlar/s3gw/internal/standby/writegate"
@@ -110,7 +109,7 @@ func (s *Service) withoutVersion(ctx context.Context, families []writegate.Objec
 
 // unstage aborts the uploads of tasks, and removes those.
 func (s *Service) unstage(ctx context.Context, tasks []*entry) error {
-	ctx = meta.WithRemoval(ctx)
+	s = s.forRemoval()
 	return parallel.Try(atOnce, len(tasks), func(i int) error {
 		if err := s.objects.Unstage(ctx, tasks[i].Object); err != nil {
 			return err

@@ -270,23 +270,25 @@ func (s *Service) mergeRows(ctx context.Context, st *state, req *request) ([]out
 	if req.Lane == writegate.Identities {
 		states, err := decodeStates[directory.RowState](req)
 		for _, state := range states {
-			audited := s.auditMerge(ctx, audit.Record{Action: "site:MergeIdentity", Resource: s.identities.Describe(state.Key)})
-			outcomes = append(outcomes, outcomeOf(s.identities.Merge(audited, req.Merge, state)))
+			audited := s.auditMerge(audit.Record{Action: "site:MergeIdentity", Resource: s.identities.Describe(state.Key)})
+			outcomes = append(outcomes, outcomeOf(audited.identities.Merge(ctx, req.Merge, state)))
 		}
 		return outcomes, err
 	}
 	states, err := decodeStates[sitestore.BucketState](req)
 	for _, state := range states {
-		audited := s.auditMerge(ctx, audit.Record{Action: "site:MergeBucket", Bucket: state.Name})
-		outcomes = append(outcomes, outcomeOf(s.objects.MergeBucket(audited, st.mergeIn(state.Name, req.Merge), state)))
+		audited := s.auditMerge(audit.Record{Action: "site:MergeBucket", Bucket: state.Name})
+		outcomes = append(outcomes, outcomeOf(audited.objects.MergeBucket(ctx, st.mergeIn(state.Name, req.Merge), state)))
 	}
 	return outcomes, err
 }
 
-// auditMerge returns a context in which the first change of an identity or bucket is committed with
+// auditMerge returns a view of s in which the first change of an identity or bucket is committed with
 // a record. Who made the change is only in the former primary's audit log.
-func (s *Service) auditMerge(ctx context.Context, r audit.Record) context.Context {
+func (s *Service) auditMerge(r audit.Record) *Service { return s.ForRequest(s.newChange(r), nil) }
+
+// newChange returns a change that the site makes by itself.
+func (s *Service) newChange(r audit.Record) *audit.Change {
 	r.Actor, r.Via = "site", s.cfg.Gateway
-	ctx, _ = audit.Begin(ctx, r)
-	return ctx
+	return audit.NewChange(r)
 }

@@ -92,8 +92,8 @@ func (s *Service) revoke(ctx context.Context, st *state, last *revocation) error
 	revoked := func(k *directory.AccessKey) bool {
 		return st.Roots.revokes(k, st.PeerRoots, st.KeyChanges) || st.PeerRoots.revokes(k, st.Roots, st.KeyChanges)
 	}
-	audited := func(id string) context.Context {
-		return s.auditMerge(ctx, audit.Record{Action: "site:DeactivateKey", Resource: id})
+	audited := func(id string) *audit.Change {
+		return s.newChange(audit.Record{Action: "site:DeactivateKey", Resource: id})
 	}
 	if err := s.identities.DeactivateRootAccounts(ctx, revoked, audited); err != nil {
 		return fmt.Errorf("the service accounts of replaced root keys cannot be checked: %w", err)

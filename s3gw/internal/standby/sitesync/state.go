@@ -20,6 +20,7 @@ import (
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/job"
+	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/internal/standby/sitestore"
 	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/replication"
@@ -50,11 +51,16 @@ type Config struct {
 type Service struct {
 	cfg        Config
 	rows       *job.Runner
-	log        *slog.Logger
 	objects    *sitestore.Mirror
 	identities *directory.Mirror
-	gates      writegate.Keeper
-	routes     sync.Map // the name of a target to its *route
+	*shared
+}
+
+// shared is what all views of a Service have in common.
+type shared struct {
+	log    *slog.Logger
+	gates  writegate.Keeper
+	routes sync.Map // the name of a target to its *route
 
 	// expected is when a site last took this cluster, which is in no pair, for its other site.
 	expected atomic.Pointer[time.Time]
@@ -73,9 +79,31 @@ type Service struct {
 // New returns a Service, which needs Run.
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg, rows: cfg.Store.Jobs(), objects: store.NewMirror(cfg.Store, accessSettings), identities: directory.NewMirror(cfg.Directory)}
+	s.shared = &shared{}
 	s.log, s.gates.Get, s.gates.Map = s.rows.Log, s.rows.Get, s.rows.Map
 	s.mu.role, s.mu.endRole = context.WithCancel(context.Background())
 	return s
+}
+
+// ForRequest returns a view of s whose changes of objects name the origin, and whose first change of a
+// bucket or identity is committed with the record of change. Either may be nil.
+func (s *Service) ForRequest(change *audit.Change, origin *metadb.Origin) *Service {
+	return s.over(s.cfg.Store.With(store.CallOptions{Audit: change, Origin: origin}), s.cfg.Directory.Audited(change))
+}
+
+// forRemoval returns a view of s whose transactions a full cluster accepts.
+func (s *Service) forRemoval() *Service {
+	view := s.over(s.cfg.Store.With(store.CallOptions{Removal: true}), s.cfg.Directory.ForRemoval())
+	view.rows = s.rows.View(meta.Options{Removal: true}, nil)
+	return view
+}
+
+// over returns a view of s that uses these views of its store and its directory.
+func (s *Service) over(objects *store.Store, identities *directory.Directory) *Service {
+	view := *s
+	view.cfg.Store, view.objects = objects, store.NewMirror(objects, accessSettings)
+	view.cfg.Directory, view.identities = identities, directory.NewMirror(identities)
+	return &view
 }
 
 const (
@@ -409,7 +437,7 @@ func (s *Service) store(ctx context.Context, st *state, generation uint64) error
 		txn.Puts = append(txn.Puts, r.Txn().Puts...)
 	}
 	// A cluster that is full must still change its role, and send its revocations.
-	if err := s.rows.Bind(meta.Options{Removal: true, Generation: &generation}).Commit(audit.Without(ctx), 0, txn); err != nil {
+	if err := s.rows.Bind(meta.Options{Removal: true, Generation: &generation}).Commit(ctx, 0, txn); err != nil {
 		return err
 	}
 	if st.action != "" {

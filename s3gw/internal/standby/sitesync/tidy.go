@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/meta"
 	"ashlar/internal/parallel"
 	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/internal/standby/writegate"
@@ -184,7 +183,7 @@ func (s *Service) endStandby(ctx context.Context) error {
 	if err := s.setGates(ctx, st); err != nil { // ends the former primary's session
 		return err
 	}
-	ctx = meta.WithRemoval(ctx) // a cluster that is full must still change its role
+	s = s.forRemoval() // a cluster that is full must still change its role
 	unchanged := func(now *state) error {
 		if now.Step != st.Step {
 			return errOtherTerm
