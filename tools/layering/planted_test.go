@@ -78,7 +78,7 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 		{"global logger", "daemon/a.go", source("daemon", `import "log/slog"`, "", `func x() { slog.Info("x") }`), "log/slog.Info must not be used"},
 		{"SDK in a command", "tools/signed/a.go", imports("signed", "github.com/aws/aws-sdk-go-v2/aws"), "is for tests only"},
 		{"rename", "daemon/a.go", source("daemon", `import "os"`, "", "var x = os.Rename"), "daemon/a.go:10: os.Rename is only for ."},
-		{"option in a context", "s3gw/search/a.go", source("search", `import "ashlar/daemon/meta"`, "", "var x = meta.WithGuard"), "meta.WithGuard is only for daemon/meta"},
+		{"route in a context", "s3gw/search/a.go", source("search", `import "ashlar/daemon/wire"`, "", "var x = wire.WithRelay"), "wire.WithRelay is only for daemon/wire"},
 		{"table", "tools/ashlar/a.go", imports("main", "text/tabwriter"), "text/tabwriter is only for tools/internal/cli/ui"},
 		{"sleep", "s3gw/a.go", source("s3gw", "func sleep() { <-time.After(1) }"), "s3gw/a.go:8: sleep waits in its own way"},
 		{"pause", "tools/dev/a.go", source("dev", "func (x) pauseFor() { time.NewTimer(1) }"), "pauseFor waits in its own way"},
