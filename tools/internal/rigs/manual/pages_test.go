@@ -73,6 +73,9 @@ func TestPages(t *testing.T) {
 			if page == compressionPage {
 				r.storeDump()
 			}
+			if page == expiryPage {
+				r.follow(expiryPage, "Set the rules")
+			}
 			if page == alertsPage {
 				r.run("ashlar host out-after 20s && ashlar dev kill-disk b1/d02")
 				r.await("ashlar status", "safe to pull", passing)
@@ -159,6 +162,11 @@ func TestPages(t *testing.T) {
 		r.show("tasks/audit.md", heading, 0)
 	}
 
+	r.showPage("tasks/versioning.md")
+	r.showPage("tasks/object-lock.md")
+	r.follow(expiryPage, "Set the rules")
+	r.showPage(expiryPage)
+
 	r.show("tasks/security.md", "Revocation", 0)
 
 	cluster.Close()
@@ -170,6 +178,7 @@ func TestPages(t *testing.T) {
 const (
 	alertsPage      = "tasks/alerts.md"
 	compressionPage = "tasks/compression.md"
+	expiryPage      = "tasks/expiry.md"
 )
 
 // storeDump creates the bucket that compressionPage converts.

@@ -79,6 +79,7 @@ func printed(output string) (shown []string) {
 var variable = []*regexp.Regexp{
 	// Times.
 	regexp.MustCompile(`\d{4}-\d\d-\d\d[T -]\d\d[:-]\d\d(:\d\d(\.\d+)?)?|\b\d{8}-\d{6}\b`),
+	regexp.MustCompile(`\b[A-Z][a-z]{2}, \d\d [A-Z][a-z]{2} \d{4}\b`),
 	// Ids, keys and feed positions.
 	regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\b[0-9a-f]{8,}\b|\b[A-Z0-9]{16,}\b|\bp1[\w-]{16,}`),
 	regexp.MustCompile(`(SECRET_ACCESS_KEY=|ashlar-server1\.)\S+|\([0-9a-f]{4}…\)`),
