@@ -71,12 +71,12 @@ func compareCommand() *cobra.Command {
 				return err
 			}
 			if err := report.Compare(c.OutOrStdout(), before, after, anyway); err != nil {
-				return fmt.Errorf("compare: %w (--anyway compares them all the same)", err)
+				return fmt.Errorf("compare: %w (--accept-different-setups compares them all the same)", err)
 			}
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&anyway, "anyway", false, "compare reports of different setups")
+	c.Flags().BoolVar(&anyway, "accept-different-setups", false, "compare reports of different setups")
 	return c
 }
 

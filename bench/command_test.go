@@ -87,7 +87,7 @@ func TestCompareSavedReports(t *testing.T) {
 	if _, err := command("compare", filepath.Join(dir, "a"), other); err == nil || !strings.Contains(err.Error(), "Operation put → get") {
 		t.Errorf("%v", err)
 	}
-	if _, err := command("compare", "--anyway", filepath.Join(dir, "a"), other); err != nil {
+	if _, err := command("compare", "--accept-different-setups", filepath.Join(dir, "a"), other); err != nil {
 		t.Error(err)
 	}
 }

@@ -149,7 +149,7 @@ func consent(found Found, accepted string) error {
 	name := ConsentName(found.Device)
 	switch {
 	case accepted != "" && accepted != name && accepted != strings.TrimPrefix(found.Device.WWN, "0x"): // udev's serial of a SAS disk
-		return refuse(ashlar.Denied, fmt.Sprintf("--erase names %q, but this device is %q", accepted, name))
+		return refuse(ashlar.Denied, fmt.Sprintf("--accept-erasure names %q, but this device is %q", accepted, name))
 	case found.State == Blank:
 		return nil
 	case found.final || accepted == "":

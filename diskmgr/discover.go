@@ -227,7 +227,7 @@ func judge(ctx context.Context, d probe.Device, dev blockdev.IO, cluster ashlar.
 	if err != nil {
 		return Found{}, err
 	}
-	consent := "claim with --erase " + ConsentName(d)
+	consent := "claim with --accept-erasure " + ConsentName(d)
 	l, _, err := label.Read(dev)
 	switch kind := ashlar.KindOf(err); {
 	case err == nil && (cluster == ashlar.ClusterID{} || l.Cluster == cluster):
@@ -265,7 +265,7 @@ func clusterText(l label.Label) string {
 	return fmt.Sprintf("%q (%s)", l.ClusterName, id)
 }
 
-// ConsentName is what --erase must name to mean this device: its
+// ConsentName is what --accept-erasure must name to mean this device: its
 // serial number or, where it has none (loop devices, files), its name.
 func ConsentName(d probe.Device) string { return cmp.Or(d.Serial, d.Name) }
 

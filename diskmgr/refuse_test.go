@@ -121,7 +121,7 @@ var foreigners = []foreign{
 	{"NTFS", "ntfs", at(3, "NTFS    ")},
 	{"FAT", "vfat", at(82, "FAT32   ")},
 	{"Ceph", "Ceph OSD", at(0, "bluestore block device\n")},
-	{"another cluster", `belongs to another ashlar cluster, "lab" (5f0c…): join or recover that one, or claim with --erase`, otherCluster},
+	{"another cluster", `belongs to another ashlar cluster, "lab" (5f0c…): join or recover that one, or claim with --accept-erasure`, otherCluster},
 	{"a damaged label", "a damaged ashlar label", damagedLabel},
 	{"a newer label", "label version 2", newerLabel},
 }
@@ -203,7 +203,7 @@ func refuseThenConsent(t *testing.T, path, file, why string) {
 		if !errors.As(err, &refusal) {
 			t.Fatalf("not a refusal: %v", err)
 		}
-		if accept == "" && (!strings.Contains(refusal.Why, why) || !strings.HasSuffix(refusal.Why, "--erase "+name)) {
+		if accept == "" && (!strings.Contains(refusal.Why, why) || !strings.HasSuffix(refusal.Why, "--accept-erasure "+name)) {
 			t.Errorf("the refusal says %q; it should name %q and the remedy", refusal.Why, why)
 		}
 		if digest(t, file) != before {
@@ -323,8 +323,8 @@ func TestDiscoverListsAsTheStoryboardDoes(t *testing.T) {
 	}
 	want := `sda S5GNNG0R not ours: mounted at /, /boot
 sdb ZL2A7K10 blank: 
-sdc ZL2A7K3B not ours: ext4 "backup" on sdc1: wipe it yourself, or claim with --erase ZL2A7K3B
-sdd ZL2A7KQ4 foreign: belongs to another ashlar cluster, "lab" (5f0c…): join or recover that one, or claim with --erase ZL2A7KQ4
+sdc ZL2A7K3B not ours: ext4 "backup" on sdc1: wipe it yourself, or claim with --accept-erasure ZL2A7K3B
+sdd ZL2A7KQ4 foreign: belongs to another ashlar cluster, "lab" (5f0c…): join or recover that one, or claim with --accept-erasure ZL2A7KQ4
 sde ZL2A7KEE ours: b1/d02 of cluster "prod" (aa01…)
 sdf GONE not ours: cannot be read: stat /dev/sdf: no such file or directory
 `

@@ -21,7 +21,7 @@ const addKeys = "add the cluster's keys to keyring-file in their order, and keep
 
 // Remedy tells an operator what to do about ErrMismatch.
 const Remedy = addKeys + "; `ashlar keyring status` shows what needs each key; " +
-	"if a key is lost permanently, run `ashlar keyring forget --abandon-key NAME`"
+	"if a key is lost permanently, run `ashlar keyring forget --accept-lost-key NAME`"
 
 // ErrMismatch is in the errors of a gateway that lacks a key that the cluster uses.
 var ErrMismatch = errors.New("the encryption keys of this gateway are not the cluster's")

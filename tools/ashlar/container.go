@@ -189,7 +189,7 @@ If it is interrupted, run it again.` + backupURLHelp,
 			return exactArgs(1, "a backup")(cmd, args)
 		},
 	}
-	yes := cmd.Flags().Bool("yes", false, "do not ask")
+	addYes(cmd)
 	withoutUndo := cmd.Flags().Bool("accept-data-loss", false, "accept the loss of the present state, and do not back it up first")
 	moved := cmd.Flags().Bool("accept-moved-data", false, "restore a backup from before a change of hosts or disks, although objects may be unreadable")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -212,7 +212,7 @@ If it is interrupted, run it again.` + backupURLHelp,
 			return restore(ctx, cmd, q, path, startDaemons)
 		}
 		steps.Confirm = func(question string) error {
-			if err := say(cmd, "%s\n", question); err != nil || *yes {
+			if err := say(cmd, "%s\n", question); err != nil || saidYes(cmd) {
 				return err
 			}
 			if !ui.IsTerminal(cmd.InOrStdin()) {

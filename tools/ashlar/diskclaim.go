@@ -20,7 +20,7 @@ func diskClaimCommand() *cobra.Command {
 
 Each gets the next free name on its host (HOST/dNN) and keeps it. One that does not match "disks"
 in the daemon's configuration is added there. A device that holds anything is rejected with the
-reason and left untouched, unless --erase names its serial number.
+reason and left untouched, unless --accept-erasure names its serial number.
 
 A directory can take the place of a device. Its disk is a file that takes space as it fills.`,
 	}
@@ -32,7 +32,7 @@ A directory can take the place of a device. Its disk is a file that takes space 
 		case *allBlank || len(args) == 0:
 			return exit.Errorf(exit.Usage, "name devices, or give --all-blank")
 		case c.Erase != "" && len(args) != 1:
-			return exit.Errorf(exit.Usage, "--erase goes with one device")
+			return exit.Errorf(exit.Usage, "--accept-erasure goes with one device")
 		}
 		return c.All(cmd.Context(), args, *allBlank)
 	})
@@ -43,7 +43,7 @@ func claiming(cmd *cobra.Command, run func(*drives.Claim, []string) error) *cobr
 	var c drives.Claim
 	f := cmd.Flags()
 	configFlag(cmd)
-	f.StringVar(&c.Erase, "erase", "", "`serial` (or name) of the device whose content may be destroyed")
+	f.StringVar(&c.Erase, "accept-erasure", "", "erase what the device holds, if it has this `serial` number (or name)")
 	directoryFlags(f, &c.Directory)
 	f.DurationVar(&c.Measure, "measure", 20*time.Second, "duration of the disk's baseline benchmark; 0 skips it")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {

@@ -18,15 +18,10 @@ func configFlag(cmd *cobra.Command) *string {
 	return cmd.Flags().String("config", daemonConfig, "configuration of the daemon on this host")
 }
 
-func addYes(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().Bool("yes", false, "do not ask")
-	return cmd
-}
-
 // unconfiguredHost is thisHost for a command that needs no daemon.
 func unconfiguredHost(cmd *cobra.Command) drives.Host {
 	in, out := bufio.NewReader(cmd.InOrStdin()), cmd.OutOrStdout()
-	yes := flagValue(cmd, "yes") == "true"
+	yes := saidYes(cmd)
 	return drives.Host{Unattended: yes, Out: rewordingWriter{out}, Progress: progress(cmd), Confirm: func(question string) error {
 		if yes {
 			_, err := fmt.Fprintln(out, question, "Yes.")

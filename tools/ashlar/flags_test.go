@@ -24,15 +24,15 @@ var meanings = map[string]string{
 	"config": "configuration", "processes": "a process of its own", "host-addresses": "addresses", "count": "after this many operations", "cpu-profile": "CPU profile",
 	"concurrent": "in flight", "devices": "devices", "dir": "directory .* cluster", "disk-size": "size of .* disk",
 	"disks": "^number of disks|^disks per", "dry-run": "change nothing", "duration": "length of|how long each",
-	"endpoint": "URL", "erase": "erase|destroyed", "for": "how long|after this duration", "gateway": "gateway (of this .name|that will not)",
+	"endpoint": "URL", "accept-erasure": "erase", "for": "how long|after this duration", "gateway": "gateway (of this .name|that will not)",
 	"group": "group", "hosts": "^number of hosts|^hosts per", "json": "JSON", "keyring": "keyring|encryption keys", "kms": "a key for SSE-KMS",
 	"measure": "baseline benchmark", "name": "name (in the certificate|of this server)", "objects": "objects .*read from",
 	"ca-file": "^PEM .* CA", "webhook": "URL.* webhook",
-	"force": "may be missing|their reads fail", "minio": "as MinIO", "one-server": "cluster one host", "seaweedfs": "as SeaweedFS",
+	"accept-missing-writes": "may be missing", "minio": "as MinIO", "one-server": "cluster one host", "seaweedfs": "as SeaweedFS",
 	"partition-size": "partitions? ", "prefix": "begin with|prefix of", "read-cache": "cache frequently read data", "region": "sign for", "role": "storage, gateway or operator",
 	"save": "as JSON to this", "seed": "^seed of", "since": "since this time or age", "size": "size of|length of", "small-max": "largest",
 	"smart-dir": "the results", "start": "^start recording|^create the index", "stop": "drop", "stripe-size": "stripe", "timeout": "^maximum wait", "until": "before this time",
-	"verify": "check every byte|compare", "wait": "^return when", "warmup": "not measured", "yes": "do not ask", "zone": "a zone|failure domain",
+	"verify": "check every byte|compare", "wait": "^return when", "warmup": "not measured", "zone": "a zone|failure domain",
 	"all": "^also list", "keep-deleted": "standby.* keeps",
 }
 

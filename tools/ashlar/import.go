@@ -27,13 +27,13 @@ import (
 
 type importFlags struct {
 	importer.Options
-	where                endpointFlags
-	iamFile, keysFile    string
-	signOnFile           string
-	sourceKeyFile        string
-	undo                 string
-	renames              []string
-	iamOnly, asJSON, yes bool
+	where             endpointFlags
+	iamFile, keysFile string
+	signOnFile        string
+	sourceKeyFile     string
+	undo              string
+	renames           []string
+	iamOnly, asJSON   bool
 }
 
 func importCommand() *cobra.Command {
@@ -65,7 +65,7 @@ could not import, and then exits with code 1. Such a run deletes no object.
 --final is the cut-over, once the applications no longer write to the source. It lists and then
 removes what earlier runs brought and the source no longer has, and activates the lifecycle rules.
 If it exits with code 0, each key has the same current version on both sides. --undo brings back
-what it removed or replaced.`,
+what it removed or replaced. On a terminal, a run asks before it removes anything.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("undo") {
 				return nil // checkUndo has the better message
@@ -89,19 +89,19 @@ what it removed or replaced.`,
 	f.IntVar(&o.Parallel, "parallel", 16, "transfers at once")
 	f.BoolVar(&o.DryRun, "dry-run", false, "print what the run would print, and change nothing")
 	f.BoolVar(&o.Final, "final", false, "the cut-over: also remove what the source no longer has, and activate lifecycle rules")
-	f.Int64Var(&o.AllowRemovals, "allow-removals", 0, "with --final, make up to this `number` of removals although the source looks implausibly empty; after a stop, only those that it showed")
-	f.StringSliceVar(&o.Acknowledge, "acknowledge", nil, "accept the difference with this `id`, in this run and in later ones; the id ends its line")
-	f.StringSliceVar(&o.Accept, "accept", nil, "continue although a line that begins with stop has this `code`")
+	f.Int64Var(&o.AllowRemovals, "accept-removals", 0, "with --final, make up to this `number` of removals although the source looks implausibly empty; after a stop, only those that it showed")
+	f.StringSliceVar(&o.Acknowledge, "accept-difference", nil, "accept the difference with this `id`, in this run and in later ones; the id ends its line")
+	f.StringSliceVar(&o.Accept, "accept-source-change", nil, "continue although a line that begins with stop has this `code`")
 	f.StringSliceVar(&o.renames, "rename", nil, "give a bucket another name at the destination, as `OLD=NEW`")
 	f.StringVar(&o.Prefix, "bucket-prefix", "", "begin the names of the other buckets with this `prefix` at the destination")
 	f.StringVar(&o.MovedFrom, "moved-from", "", "offer to continue the runs that read this source at another `URL` or path")
 	f.IntVar(&o.KeepDays, "keep-days", importer.DefaultKeepDays, "keep what the run removes or replaces for this `number` of days; 0 allows no undo")
 	f.StringVar(&o.undo, "undo", "", "bring back what this `run` has removed or replaced, or several separated by commas; last is your latest")
-	f.BoolVar(&o.yes, "yes", false, "on a terminal, do not ask before the removals")
+	addYes(cmd)
 	f.StringVar(&o.keysFile, "key-list", "", "also import the objects in this `file`, one BUCKET/KEY a line, which the source does not list")
 	f.BoolVar(&o.Quick, "quick", false, "do not check imported versions for changed tags and locks")
 	f.BoolVar(&o.Verify, "verify", false, "afterwards read all data from both sides and compare it")
-	f.BoolVar(&o.IgnoreETags, "ignore-etags", false, "accept data that does not match its ETag, for sources whose ETags are not MD5 digests")
+	f.BoolVar(&o.IgnoreETags, "accept-etag-mismatch", false, "accept data that does not match its ETag, for sources whose ETags are not MD5 digests")
 	f.BoolVar(&o.asJSON, "json", false, "print a JSON line for each difference, and one with the totals")
 	o.where.add(cmd)
 	return cmd
@@ -116,7 +116,7 @@ func (o *importFlags) checkDirectory(source string) error {
 	case len(o.Buckets) != 1:
 		return errors.New("a directory is loaded into one bucket: name it with --bucket NAME")
 	case o.iamFile != "" || o.iamOnly || o.keysFile != "" || o.IgnoreETags:
-		return errors.New("--iam, --iam-only, --key-list and --ignore-etags are for S3 sources: leave them out for a directory")
+		return errors.New("--iam, --iam-only, --key-list and --accept-etag-mismatch are for S3 sources: leave them out for a directory")
 	}
 	o.Directory = source
 	return nil
@@ -180,14 +180,14 @@ func (o *importFlags) check(source string) error {
 	case o.Final && o.Quick:
 		return errors.New("--final compares all tags and locks: leave out --quick")
 	case o.AllowRemovals < 0 || o.AllowRemovals > 0 && !o.Final:
-		return errors.New("--allow-removals needs --final and a positive number")
+		return errors.New("--accept-removals needs --final and a positive number")
 	}
 	if err := o.checkOrigin(); err != nil {
 		return err
 	}
 	for _, id := range o.Acknowledge {
 		if !importer.IsDifferenceID(id) {
-			return fmt.Errorf("--acknowledge %q is no id: give the 12 digits in brackets at the end of the difference's line", id)
+			return fmt.Errorf("--accept-difference %q is no id: give the 12 digits in brackets at the end of the difference's line", id)
 		}
 	}
 	if err := o.checkSignOnFile(); err != nil {
@@ -241,7 +241,8 @@ func (o *importFlags) run(cmd *cobra.Command, source string) (err error) {
 	o.Confirm = func(removals int64) error {
 		screen.Lock()
 		defer screen.Unlock()
-		if bar.Clear(); lost != nil || o.yes || !ui.IsTerminal(cmd.InOrStdin()) {
+		bar.Clear()
+		if lost != nil || saidYes(cmd) || !ui.IsTerminal(cmd.InOrStdin()) {
 			return lost
 		}
 		to := out
@@ -272,7 +273,7 @@ func (o *importFlags) run(cmd *cobra.Command, source string) (err error) {
 		err = o.printTotals(out, im, users, counts, began)
 	}
 	if n := counts[importer.Failed]; err == nil && n > 0 {
-		err = fmt.Errorf("%d of the items failed: remove the causes listed above and run the import again, or accept a difference with --acknowledge ID", n)
+		err = fmt.Errorf("%d of the items failed: remove the causes listed above and run the import again, or accept a difference with --accept-difference ID", n)
 	}
 	return err
 }

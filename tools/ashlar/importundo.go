@@ -44,7 +44,7 @@ func (o *importFlags) checkOrigin() error {
 	}
 	for _, code := range o.Accept {
 		if !acceptCode.MatchString(code) {
-			return fmt.Errorf("--accept %q is no code: give the 12 digits that a line beginning with stop names", code)
+			return fmt.Errorf("--accept-source-change %q is no code: give the 12 digits that a line beginning with stop names", code)
 		}
 	}
 	if err := o.checkMovedFrom(); err != nil {
@@ -92,11 +92,12 @@ func (o *importFlags) question(removals, replacements int64) string {
 }
 
 // importOnly are the flags that mean nothing to an undo.
-var importOnly = strings.Fields(`accept acknowledge allow-removals bucket bucket-prefix final iam iam-only ignore-etags key-list moved-from quick rename verify`)
+var importOnly = strings.Fields(`accept-difference accept-etag-mismatch accept-removals accept-source-change
+	bucket bucket-prefix final iam iam-only key-list moved-from quick rename verify`)
 
 func (o *importFlags) checkUndo(cmd *cobra.Command, args []string) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if slices.Contains(importOnly, f.Name) {
+		if slices.Contains(importOnly, currentName(f)) {
 			err = fmt.Errorf("--undo brings back a whole run: leave out --%s", f.Name)
 		}
 	})

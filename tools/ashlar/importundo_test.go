@@ -16,7 +16,7 @@ func TestImportRejectsBadNamesCodesAndUndos(t *testing.T) {
 		"URL --rename photos=A_B":                   "want two bucket names",
 		"URL --rename abc=one,abc=two":              "two names",
 		"URL --bucket-prefix West_":                 "cannot begin a bucket name",
-		"URL --accept yes":                          "is no code",
+		"URL --accept-source-change yes":            "is no code",
 		"URL --moved-from relative":                 "an absolute path",
 		"URL --keep-days 9999":                      "want 0 to",
 		"DIR --bucket photos --bucket-prefix west-": "for S3 sources",

@@ -136,7 +136,7 @@ the rewrap seals with, the rewrap stops with exit code 3.`,
 	})
 	cmd.Flags().String("keyring", "", keyringFileUsage)
 	cmd.Flags().StringSliceVar(&moves, "move-kms", nil, "also move the objects of an SSE-KMS key to another, as OLD=NEW")
-	cmd.Flags().BoolVar(&req.Force, "force", false, "trust that gateways of older versions have this keyring; if not, their reads fail")
+	cmd.Flags().BoolVar(&req.Force, "accept-unconfirmed-keyring", false, "trust that gateways of older versions have this keyring; if not, their reads fail")
 	return cmd
 }
 
@@ -148,12 +148,12 @@ func keyringForgetCommand() *cobra.Command {
 		Long: `Stop waiting for a gateway that is gone, or give up a key.
 
 A gateway that lacks a key of the cluster is not ready and rejects writes. If the key is lost
-permanently, --abandon-key lets the gateways serve without it. The objects and access keys that it
-has sealed stay unreadable; "ashlar keyring status" counts them. Nothing is deleted, so they can be
-read again if the key is found. Give no new key its name.`,
+permanently, --accept-lost-key lets the gateways serve without it. The objects and access keys that
+it has sealed stay unreadable; "ashlar keyring status" counts them. Nothing is deleted, so they can
+be read again if the key is found. Give no new key its name.`,
 	}, func(cmd *cobra.Command) error {
 		if len(req.ForgetGateways)+len(req.ForgetKeys) == 0 {
-			return exit.Errorf(exit.Usage, "pass --gateway or --abandon-key")
+			return exit.Errorf(exit.Usage, "pass --gateway or --accept-lost-key")
 		}
 		if _, err := askKeyring(cmd, req); err != nil || len(req.ForgetKeys) == 0 {
 			return err
@@ -163,7 +163,7 @@ read again if the key is found. Give no new key its name.`,
 		return err
 	})
 	cmd.Flags().StringSliceVar(&req.ForgetGateways, "gateway", nil, "a gateway that will not return without the current keyring")
-	cmd.Flags().StringSliceVar(&req.ForgetKeys, "abandon-key", nil, "a key that gateways may drop although data needs it; that data becomes unreadable")
+	cmd.Flags().StringSliceVar(&req.ForgetKeys, "accept-lost-key", nil, "a key that gateways may drop although data needs it; that data becomes unreadable")
 	return cmd
 }
 

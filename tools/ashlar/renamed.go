@@ -9,9 +9,18 @@ import (
 
 // renamedFlags has each flag that an earlier release named differently.
 var renamedFlags = []struct{ commands, old, name string }{
-	{"disk claim, disk replace", "accept-data-loss", "erase"},
+	{"disk claim, disk replace", "accept-data-loss", "accept-erasure"},
+	{"disk claim, disk replace, setup", "erase", "accept-erasure"},
 	{"disk smart, smart", "dir", "smart-dir"},
-	{"keyring forget", "accept-data-loss", "abandon-key"},
+	{"keyring forget", "accept-data-loss", "accept-lost-key"},
+	{"keyring forget", "abandon-key", "accept-lost-key"},
+	{"keyring rewrap", "force", "accept-unconfirmed-keyring"},
+	{"site promote, site remove", "force", "accept-missing-writes"},
+	{"import", "accept", "accept-source-change"},
+	{"import", "acknowledge", "accept-difference"},
+	{"import", "allow-removals", "accept-removals"},
+	{"import", "ignore-etags", "accept-etag-mismatch"},
+	{"bench compare", "anyway", "accept-different-setups"},
 	{"keyring add, keyring remove, keyring rewrap", "file", "keyring"},
 	{"keyring rewrap", "kms", "move-kms"},
 	{"trace", "gateway", "endpoint"},
@@ -36,6 +45,9 @@ var renamedFlags = []struct{ commands, old, name string }{
 	{"bench disks", "count", "disks"},
 }
 
+// acceptAllRisks is the former flag of `ashlar undelete` that stands for all of restoreRisks.
+const acceptAllRisks = "accept-risks"
+
 // keepOldNames adds the commands and flags of earlier releases, hidden from the help.
 func keepOldNames(root *cobra.Command) {
 	find := func(path string) *cobra.Command {
@@ -48,6 +60,8 @@ func keepOldNames(root *cobra.Command) {
 	}
 	root.AddCommand(hidden("cluster", certCommand()), hidden("smart", smartCommand()))
 	find("placement").AddCommand(hidden("replace NAME", memberReplaceCommand()), hidden("groups", placementGroupsCommand()))
+	find("undelete").Flags().Bool(acceptAllRisks, false, "")
+	find("undelete").Flag(acceptAllRisks).Hidden = true
 	for _, r := range renamedFlags {
 		for path := range strings.SplitSeq(r.commands, ", ") {
 			flags := find(path).Flags()
@@ -55,6 +69,14 @@ func keepOldNames(root *cobra.Command) {
 			flags.AddFlag(&pflag.Flag{Name: r.old, Value: aliasFlag{f.Value, f}, NoOptDefVal: f.NoOptDefVal, Hidden: true})
 		}
 	}
+}
+
+// currentName returns the name that the help has for a flag, which may have been given by a former one.
+func currentName(f *pflag.Flag) string {
+	if alias, ok := f.Value.(aliasFlag); ok {
+		return alias.of.Name
+	}
+	return f.Name
 }
 
 // aliasFlag sets another flag.

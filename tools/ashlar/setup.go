@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,7 +21,7 @@ func setupCommand() *cobra.Command {
 	var (
 		o                      setup.Options
 		code, tokenFile, erase string
-		yes, asJSON, startOver bool
+		asJSON, startOver      bool
 	)
 	cmd := &cobra.Command{
 		Use:   "setup",
@@ -43,7 +42,7 @@ of alerts work in any run, apply to the entire cluster, and send a test message.
 server needs --keyring or a restored /etc/ashlar, and one of a running cluster needs a token.
 If all servers of a cluster have lost theirs, begin on one with --keyring and --servers.
 
---start-over says what would be lost, and prints the --erase with which it removes the
+--start-over says what would be lost, and prints the --accept-erasure with which it removes the
 installation and erases its disks.`,
 		Example: `  ashlar setup
   ashlar setup --console
@@ -77,7 +76,7 @@ installation and erases its disks.`,
 				progress = cmd.ErrOrStderr()
 			}
 			o.Confirm = func() error {
-				if yes {
+				if saidYes(cmd) {
 					return nil
 				}
 				return confirm(cmd.Context(), in, progress, "Continue?", "nothing was changed")
@@ -112,7 +111,7 @@ installation and erases its disks.`,
 	f.BoolVar(&o.AcceptDataLoss, "accept-data-loss", false, "with --recover: continue despite the losses that the findings list")
 	f.BoolVar(&o.AcceptMissingKeys, "accept-missing-keys", false, "with --recover: continue although the keyring does not open everything")
 	f.BoolVar(&startOver, "start-over", false, "remove this installation, after saying what is lost")
-	f.StringVar(&erase, "erase", "", "with --start-over: erase the installation with this `NAME`, and its objects")
+	f.StringVar(&erase, "accept-erasure", "", "with --start-over: erase the installation with this `NAME`, and its objects")
 	f.IntVar(&o.Servers, "servers", 0, "number of servers that form the cluster (default 1)")
 	f.StringVar(&code, "code", "", "erasure code, such as 4+2 (default: proposed for the disks and servers)")
 	f.StringVar(&o.Cluster, "cluster", "", "name of the cluster (default main)")
@@ -130,7 +129,7 @@ installation and erases its disks.`,
 	f.StringVar(&o.TLSKeyFile, "tls-key-file", "", "PEM `FILE` with its private key")
 	f.BoolVar(&o.Console, "console", false, "turn on the web console on port 9002, also in a later run; without HTTPS, on loopback only")
 	addAlertFlags(f, "alert-")
-	f.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	addYes(cmd)
 	f.BoolVar(&asJSON, "json", false, "print the result as one line of JSON, and the progress to standard error")
 	return cmd
 }
@@ -138,11 +137,11 @@ installation and erases its disks.`,
 // checkSetupFlags rejects flags that would be ignored.
 func checkSetupFlags(cmd *cobra.Command, recovering, startOver bool) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		switch name := f.Name; {
-		case startOver && name != "start-over" && name != "erase" && name != "yes":
+		switch name := currentName(f); {
+		case startOver && name != "start-over" && name != "accept-erasure" && name != "yes":
 			err = fmt.Errorf("--%s has no effect with --start-over: run `ashlar setup` with it afterwards", name)
-		case name == "erase" && !startOver:
-			err = errors.New("--erase needs --start-over")
+		case name == "accept-erasure" && !startOver:
+			err = errors.New("--accept-erasure needs --start-over")
 		case recovering && (name == "capacity" || name == "accept-no-flush"):
 			err = fmt.Errorf("--%s has no effect with --recover", name)
 		case !recovering && (name == "keyring" || name == "accept-data-loss" || name == "accept-missing-keys"):
@@ -166,28 +165,4 @@ func readToken(ctx context.Context, path string, in *bufio.Reader, out io.Writer
 	}
 	fmt.Fprintln(out)
 	return token, err
-}
-
-// prompt returns one line, which is empty at the end of the input.
-func prompt(ctx context.Context, in *bufio.Reader, out io.Writer, question string) (string, error) {
-	fmt.Fprint(out, question)
-	typed := make(chan string, 1)
-	go func() { // ends with the process, if nothing is typed
-		line, _ := in.ReadString('\n')
-		typed <- strings.TrimSpace(line)
-	}()
-	select {
-	case <-ctx.Done():
-		return "", ctx.Err()
-	case line := <-typed:
-		return line, nil
-	}
-}
-
-func confirm(ctx context.Context, in *bufio.Reader, out io.Writer, question, otherwise string) error {
-	word, err := prompt(ctx, in, out, question+" [y/N] ")
-	if word = strings.ToLower(word); err != nil || word == "y" || word == "yes" {
-		return err
-	}
-	return exit.Errorf(exit.Rejected, "%s. Scripts confirm with --yes", otherwise)
 }

@@ -63,7 +63,7 @@ the other's "ashlar site secret". The standby must have no users and no objects;
 are removed. It receives all identities, buckets and objects, serves reads, and rejects writes.
 
 A site that was installed again rejoins automatically, unless it has objects or users of its own.
---overwrite-standby then removes those users, and treats those objects as deleted at the primary.
+--accept-data-loss then removes those users, and treats those objects as deleted at the primary.
 
 Run the command again to change --keep-deleted. Without that flag, the pair keeps its value.
 A shorter delay takes effect only after "ashlar site deletions --keep-deleted" at the standby.`,
@@ -71,7 +71,7 @@ A shorter delay takes effect only after "ashlar site deletions --keep-deleted" a
 		Args:    exactArgs(1, "the name of a replication target"),
 	}
 	keep := cmd.Flags().Duration("keep-deleted", replication.KeepDeletedDefault, "how long the standby keeps a version that was overwritten or deleted permanently")
-	overwrite := cmd.Flags().Bool("overwrite-standby", false, "make a site that was installed again the standby, although it loses what only it has")
+	overwrite := cmd.Flags().Bool("accept-data-loss", false, "make a site that was installed again the standby, despite the loss of what only it has")
 	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, args []string) error {
 		c.OverwriteStandby = *overwrite
 		if !cmd.Flags().Changed("keep-deleted") {
@@ -122,18 +122,19 @@ that it has acknowledged is lost, except multipart uploads that are still open. 
 if this site lacks a storage class, key, setting or capacity that the primary has. To stop in that
 case, run "ashlar site status --check" first.
 
-With --force the primary is not asked. The command says from when writes may be missing. If the
-former primary returns, it gives them to this site, and becomes the standby. A standby that has
-not been filled yet rejects --force while the primary responds.
+If the primary is lost, add --accept-missing-writes. The primary is then not asked, even if it runs,
+and the command says from when writes may be missing. If the former primary returns, it gives them
+to this site, and becomes the standby. A standby that has not been filled yet rejects that flag
+while the primary responds.
 
 If the standby still keeps versions that the primary has deleted (--keep-deleted), the command
 counts them and changes nothing, unless --deletions says what happens to them. With --bucket,
 --since or --before, "--deletions keep" keeps only those versions, and destroys the others.`,
 		Example: `  ashlar site promote
-  ashlar site promote --force
+  ashlar site promote --accept-missing-writes
   ashlar site promote --deletions keep --bucket photos --since 2h --accept-data-loss`,
 	}
-	force := cmd.Flags().Bool("force", false, "do it without the primary; its last writes may be missing")
+	force := cmd.Flags().Bool("accept-missing-writes", false, "promote this site without the primary; its last writes may be missing")
 	timeout := cmd.Flags().Duration("timeout", 5*time.Minute, "maximum wait for the standby to catch up")
 	deletions := cmd.Flags().String("deletions", "", "apply the deletions that the standby delays, or keep those versions as conflicts (apply, keep)")
 	only := deletionFilterFlags(cmd)
@@ -200,6 +201,6 @@ their data and users.
 This cannot be undone: "ashlar site add" accepts only an empty standby.`,
 		Example: "  ashlar site remove",
 	}
-	force := cmd.Flags().Bool("force", false, "at a standby, leave although the primary has not; its last writes may be missing")
+	force := cmd.Flags().Bool("accept-missing-writes", false, "at a standby, leave although the primary has not; its last writes may be missing")
 	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, _ []string) error { return c.Remove(ctx, *force) })
 }

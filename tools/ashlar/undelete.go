@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/risk"
 	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/signed"
 	"ashlar/tools/undelete"
@@ -20,9 +21,9 @@ type undeleteFlags struct {
 	// The others are those of a restore to a time.
 	to           time.Time
 	into         string
-	acceptRisks  bool
+	accepted     []risk.Risk
+	acceptAll    bool
 	keepUnproven bool
-	hideUnproven bool
 }
 
 func undeleteCommand() *cobra.Command {
@@ -49,8 +50,8 @@ permanently deleted, and reports the result as unproven. The exit code is then 1
 objects were skipped. It is 1 if an object failed or cannot be restored.
 
 Only the history proves that an object did not exist. Without it, a run that would hide objects
-is rejected: add --keep-unproven to leave them, or --hide-unproven to hide them. If a lifecycle
-rule would then destroy them, or the bucket is younger than the time, hiding needs --accept-risks.`,
+is rejected: add --keep-unproven to leave them, or --accept-unproven-deletes to hide them.
+A rejection names the flag for each risk of the plan.`,
 		PreRunE: func(cmd *cobra.Command, args []string) error { return exit.With(exit.Usage, o.check(cmd, args[0])) },
 	}
 	f := cmd.Flags()
@@ -58,9 +59,10 @@ rule would then destroy them, or the bucket is younger than the time, hiding nee
 	f.Var(momentFlag{&o.Changes.Since}, "since", "revert changes since this time or age")
 	f.Var(exactMomentFlag{momentFlag{&o.to}}, "to", "return the objects to their state at this time or age")
 	f.StringVar(&o.into, "into", "", "with --to, write to this versioned `bucket` instead")
-	f.BoolVar(&o.acceptRisks, "accept-risks", false, "with --to, continue in spite of unproven delete markers, lifecycle rules, older gateways, a lack of space or other objects in the destination")
+	for _, r := range restoreRisks {
+		f.Bool(string(r.risk), false, "with --to, "+r.help)
+	}
 	f.BoolVar(&o.keepUnproven, "keep-unproven", false, "with --to, hide no object that may have existed at that time")
-	f.BoolVar(&o.hideUnproven, "hide-unproven", false, "with --to, hide objects without a version from that time, although they may have existed")
 	f.Var(momentFlag{&o.Changes.Until}, "until", "only changes before this time (default now)")
 	f.StringVar(&o.Changes.Actor, "actor", "", "only changes by this user or session, by `name` or ARN; root for an account's own key")
 	f.StringVar(&o.Changes.Gateway, "gateway", "", "only changes through the gateway of this `name`")
@@ -73,6 +75,7 @@ rule would then destroy them, or the bucket is younger than the time, hiding nee
 // check also ends an open period.
 func (o *undeleteFlags) check(cmd *cobra.Command, bucket string) error {
 	c, given := &o.Changes, cmd.Flags().Changed
+	o.readConsent(cmd)
 	if given("to") {
 		return o.checkRestore(given, bucket)
 	}
@@ -80,8 +83,8 @@ func (o *undeleteFlags) check(cmd *cobra.Command, bucket string) error {
 		c.Until = now // what is written during the run stays
 	}
 	switch {
-	case given("into"), given("accept-risks"), given("keep-unproven"), given("hide-unproven"):
-		return errors.New("--into, --keep-unproven, --hide-unproven and --accept-risks need --to: name the time to return to, such as --to 2h")
+	case given("into"), given("keep-unproven"), given(acceptAllRisks), len(o.accepted) > 0:
+		return errors.New("--into, --keep-unproven and the flags that accept a risk need --to: name the time to return to, such as --to 2h")
 	case c.Since.IsZero():
 		return errors.New("--since is missing: say from when on changes are undone, such as --since 2h, or return to a time with --to")
 	case !c.Since.Before(c.Until):

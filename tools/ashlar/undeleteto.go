@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,10 +16,33 @@ import (
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/s3"
 	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/risk"
 	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/signed"
 	"ashlar/tools/undelete"
 )
+
+// restoreRisks has the help of the flag for each risk.
+var restoreRisks = []struct {
+	risk risk.Risk
+	help string
+}{
+	{risk.UnprovenDeletes, "hide objects without a version from that time, although they may have existed"},
+	{risk.YoungerBucket, "continue although the bucket was created after that time"},
+	{risk.Expiry, "continue although a lifecycle rule may then delete versions permanently"},
+	{risk.OlderGateways, "continue although an older gateway would destroy null versions if versioning were suspended meanwhile"},
+	{risk.LackOfSpace, "start although the copies exceed the quota or the free space"},
+	{risk.NonemptyDestination, "overwrite or hide the objects that the bucket of --into already has"},
+}
+
+func (o *undeleteFlags) readConsent(cmd *cobra.Command) {
+	o.acceptAll = flagValue(cmd, acceptAllRisks) == "true"
+	for _, r := range restoreRisks {
+		if flagValue(cmd, string(r.risk)) == "true" {
+			o.accepted = append(o.accepted, r.risk)
+		}
+	}
+}
 
 // checkRestore checks the flags of `ashlar undelete --to`. The gateway's clock decides what is in the future.
 func (o *undeleteFlags) checkRestore(given func(string) bool, bucket string) error {
@@ -33,8 +57,8 @@ func (o *undeleteFlags) checkRestore(given func(string) bool, bucket string) err
 		return fmt.Errorf("--into is %q: want the name of a bucket, without a path", o.into)
 	case given("into") && o.into == bucketNamed(bucket):
 		return errors.New("--into names the bucket itself: leave it out to restore in place")
-	case o.keepUnproven && o.hideUnproven:
-		return errors.New("--keep-unproven and --hide-unproven contradict each other: leave one out")
+	case o.keepUnproven && slices.Contains(o.accepted, risk.UnprovenDeletes):
+		return errors.New("--keep-unproven and --accept-unproven-deletes contradict each other: leave one out")
 	case given("until") && o.Changes.Until.Before(o.to):
 		return errors.New("--until is before --to: want a later time, from which on changes are kept")
 	}
@@ -46,7 +70,7 @@ func (o *undeleteFlags) restore(cmd *cobra.Command, c *signed.Client) error {
 	var again string // set once the run may have changed something
 	sum, err := undelete.Restore(cmd.Context(), c, undelete.RestoreOptions{
 		Bucket: o.Bucket, Into: o.into, Prefix: o.Changes.Prefix, To: o.to, Until: o.Changes.Until, DryRun: o.DryRun,
-		AcceptRisks: o.acceptRisks, KeepUnproven: o.keepUnproven, HideUnproven: o.hideUnproven, Progress: bar,
+		AcceptRisks: o.acceptAll, Accept: o.accepted, KeepUnproven: o.keepUnproven, Progress: bar,
 		Planned: func(plan undelete.Summary) error {
 			bar.Clear()
 			report := o.report(cmd, "plan", plan)
@@ -99,7 +123,7 @@ func (o *undeleteFlags) report(cmd *cobra.Command, kind string, sum undelete.Sum
 		r.Continue = o.commandLine(cmd, o.Bucket, o.into, o.to, sum.Until)
 		r.Undo = o.commandLine(cmd, cmp.Or(o.into, o.Bucket), "", sum.Began, sum.Ended)
 		if !r.Proven || o.into != "" { // no feed may show which objects this run has added
-			r.Undo += " --hide-unproven"
+			r.Undo += " --accept-unproven-deletes"
 		}
 	}
 	return r
@@ -124,11 +148,13 @@ func (o *undeleteFlags) commandLine(cmd *cobra.Command, bucket, into string, to,
 	if o.keepUnproven && continues {
 		words = append(words, "--keep-unproven")
 	}
-	if o.hideUnproven && continues {
-		words = append(words, "--hide-unproven")
+	if continues {
+		for _, r := range o.accepted {
+			words = append(words, r.Flag())
+		}
 	}
-	if o.acceptRisks && continues {
-		words = append(words, "--accept-risks")
+	if o.acceptAll && continues {
+		words = append(words, "--"+acceptAllRisks)
 	}
 	if o.DryRun {
 		words = append(words, "--dry-run")
@@ -170,7 +196,7 @@ func (o *undeleteFlags) printEnd(out io.Writer, r restoreReport) error {
 	if !r.Ended.IsZero() {
 		lines = append(lines, "To undo this run, and keep later changes: "+r.Undo)
 		if !r.Proven || o.into != "" {
-			lines = append(lines, "Under a lifecycle rule for noncurrent versions, an undo that hides objects needs a change feed or --accept-risks.")
+			lines = append(lines, "Under a lifecycle rule for noncurrent versions, an undo that hides objects needs a change feed or --accept-expiry.")
 		}
 	}
 	if r.Proven {

@@ -66,7 +66,7 @@ func TestUndeleteTo(t *testing.T) {
 	run(command+to+" --into s3://photos", exit.Usage, "the bucket itself")
 	run(command+to+" --into other/path", exit.Usage, "without a path")
 	run(command+" --since 1h --into other", exit.Usage, "need --to")
-	run(command+to+" --keep-unproven --hide-unproven", exit.Usage, "contradict")
+	run(command+to+" --keep-unproven --accept-unproven-deletes", exit.Usage, "contradict")
 	run(command+" --to noon", exit.Usage, "want how long ago")
 	run(command+" --to 9999-01-01", exit.Rejected, "in the future")
 	run(command+" --to 1h --dry-run", exit.Degraded, "UNPROVEN: the change feed of bucket photos does not reach back")
@@ -76,6 +76,9 @@ func TestUndeleteTo(t *testing.T) {
 	run(command+" --to 1h", exit.Rejected, "bucket photos was created only at")
 	run(command+" --to 1h --keep-unproven", exit.Degraded, `skipped "new"`)
 	run(command+" --to 1h --accept-risks --dry-run", exit.Degraded, "Warning: the plan hides 1 object")
+	run(command+" --to 1h --accept-risks --keep-unproven", exit.Degraded, `skipped "new"`)
+	run(command+" --to 1h --accept-unproven-deletes", exit.Rejected, "continue with --accept-younger-bucket")
+	run(command+" --to 1h --accept-unproven-deletes --accept-younger-bucket --dry-run", exit.Degraded, "Warning: the plan hides 1 object")
 	if testing.Short() {
 		return
 	}
@@ -94,7 +97,7 @@ func TestUndoNeedsNoFeed(t *testing.T) {
 	for into, unproven := range map[string]string{"": "there is no feed", "other": ""} {
 		o := undeleteFlags{into: into}
 		r := o.report(&cobra.Command{}, "end", undelete.Summary{Began: time.Now(), Unproven: unproven})
-		if !strings.Contains(r.Undo, "--hide-unproven") || strings.Contains(r.Continue, "--hide-unproven") {
+		if !strings.Contains(r.Undo, "--accept-unproven-deletes") || strings.Contains(r.Continue, "--accept-unproven-deletes") {
 			t.Errorf("the commands are %q and %q", r.Undo, r.Continue)
 		}
 	}

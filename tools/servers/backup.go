@@ -14,7 +14,7 @@ var nextSystemctl = regexp.MustCompile(`(?m)^Next: +(systemctl [^;]+);`)
 
 // setupInDirectory erases the server's store, and gives it one in /srv/ashlar with objects.
 func (c *cluster) setupInDirectory(s *server) error {
-	if _, err := s.sh(`eval "$(ashlar setup --start-over --yes 2>&1 | grep -o 'ashlar setup --start-over --erase [^ ]*')"`); err != nil {
+	if _, err := s.sh(`eval "$(ashlar setup --start-over --yes 2>&1 | grep -o 'ashlar setup --start-over --accept-erasure [^ ]*')"`); err != nil {
 		return err
 	}
 	device := s.disks[0].path

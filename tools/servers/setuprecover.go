@@ -73,7 +73,7 @@ func (c *cluster) moveAndBack(s *server) error {
 
 func (c *cluster) startOver(s *server) error {
 	out, err := s.sh(`ashlar setup --start-over --yes 2>&1; test $? = 3 && systemctl is-active --quiet ashlar-daemon`)
-	erase := regexp.MustCompile(`ashlar setup --start-over --erase \S+`).FindString(out)
+	erase := regexp.MustCompile(`ashlar setup --start-over --accept-erasure \S+`).FindString(out)
 	if err != nil || erase == "" || !strings.Contains(out, "OBJECTS") {
 		return errors.Join(err, errors.New("it does not say what is lost, and how to agree: "+out))
 	}

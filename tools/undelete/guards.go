@@ -13,6 +13,7 @@ import (
 	"ashlar"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
+	"ashlar/tools/internal/cli/risk"
 	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/signed"
 )
@@ -37,28 +38,31 @@ type guards struct {
 	now   time.Time
 	// into is the destination, if that is not the source.
 	into string
-	// objections stop a restore unless its risks are accepted. Both are sets of sentences.
-	objections, warnings map[string]bool
+	// objections are sentences. Each stops the restore, unless all of its risks are accepted.
+	objections map[string][]risk.Risk
+	warnings   map[string]bool
 	// expiring is a rule that deletes the noncurrent versions of a key that is hidden on a guess, or nil.
 	expiring *rule
 }
 
+func (g *guards) object(sentence string, risks ...risk.Risk) { g.objections[sentence] = risks }
+
 // readSettings reads what the guards and the plan must know of the destination.
 func (r *restore) readSettings(ctx context.Context, now time.Time) error {
 	b, g := r.destination, &r.guards
-	*g = guards{now: now, into: r.Into, objections: map[string]bool{}, warnings: map[string]bool{}}
+	*g = guards{now: now, into: r.Into, objections: map[string][]risk.Risk{}, warnings: map[string]bool{}}
 	h, err := b.do(ctx, signed.Call{Method: http.MethodGet, Query: url.Values{"versioning": {""}}, Header: http.Header{s3.IfVersioned: {"true"}}}, nil)
 	if err != nil {
 		return err
 	}
 	if h.Get(s3.IfVersioned) == "" {
-		g.objections["the cluster is below feature level 5, so an older gateway would destroy null versions if versioning were suspended during the run: complete the upgrade"] = true
+		g.object("the cluster is below feature level 5, so an older gateway would destroy null versions if versioning were suspended during the run: complete the upgrade", risk.OlderGateways)
 	}
 
 	var lifecycle struct{ Rule []rule }
 	switch _, err := b.setting(ctx, "lifecycle", &lifecycle); {
 	case denied(err):
-		g.objections["this access key may not read the lifecycle rules (s3:GetLifecycleConfiguration), which can delete older versions when one is added"] = true
+		g.object("this access key may not read the lifecycle rules (s3:GetLifecycleConfiguration), which can delete older versions when one is added", risk.Expiry)
 	case err != nil && !signed.HasCode(err, "NoSuchLifecycleConfiguration"):
 		return err
 	}
@@ -93,7 +97,7 @@ func denied(err error) bool { return s3client.StatusOf(err) == http.StatusForbid
 // check evaluates a step that adds to a key with so many versions.
 func (g *guards) check(s *step, versions int) {
 	if g.into != "" && s.Current.live() {
-		g.objections["bucket "+g.into+" has other objects, which would be overwritten or deleted: choose an empty bucket"] = true
+		g.object("bucket "+g.into+" has other objects, which would be overwritten or deleted: choose an empty bucket", risk.NonemptyDestination)
 	}
 	for _, r := range g.rules {
 		if !strings.HasPrefix(s.Result.Key, r.Prefix+r.FilterPrefix+r.AndPrefix) { // it has one of them
@@ -104,14 +108,14 @@ func (g *guards) check(s *step, versions int) {
 		}
 		switch {
 		case r.NoncurrentKeep > 0 && versions > r.NoncurrentKeep:
-			g.objections[fmt.Sprintf("lifecycle rule %q keeps %s, so added versions would make it delete older ones: disable it",
-				r.ID, ui.Count(r.NoncurrentKeep, "noncurrent version"))] = true
+			g.object(fmt.Sprintf("lifecycle rule %q keeps %s, so added versions would make it delete older ones: disable it",
+				r.ID, ui.Count(r.NoncurrentKeep, "noncurrent version")), risk.Expiry)
 		case r.NoncurrentKeep == 0 && r.NoncurrentDays > 0 && s.Current.live():
 			g.warnings[fmt.Sprintf("lifecycle rule %q deletes the replaced versions after %s, and the restore can be undone only until then",
 				r.ID, ui.Count(r.NoncurrentDays, "day"))] = true
 		}
 		if s.Result.Type == Restored && !r.Date.IsZero() && r.Date.Before(g.now) {
-			g.objections[fmt.Sprintf("lifecycle rule %q has a date in the past, so it would expire the restored objects at once: disable it", r.ID)] = true
+			g.object(fmt.Sprintf("lifecycle rule %q has a date in the past, so it would expire the restored objects at once: disable it", r.ID), risk.Expiry)
 		}
 	}
 }
@@ -121,25 +125,31 @@ func (r *restore) checkGuesses(ctx context.Context) {
 	if r.summary.UnprovenDeletes == 0 {
 		return
 	}
+	risks := []risk.Risk{risk.UnprovenDeletes}
 	why, created := r.summary.Unproven, r.source.created(ctx)
 	if r.To.Before(created) {
 		why = fmt.Sprintf("bucket %s was created only at %s, so check the time", r.source.name, created.In(r.To.Location()).Format(time.RFC3339))
+		risks = append(risks, risk.YoungerBucket)
 	}
 	text := fmt.Sprintf("the plan hides %s that may have existed at that time: %s", ui.Count(r.summary.UnprovenDeletes, "object"), why)
 	if rule := r.guards.expiring; rule != nil {
 		text += fmt.Sprintf("; lifecycle rule %q may have deleted the versions of that time, and destroys hidden ones after %s", rule.ID, ui.Count(rule.NoncurrentDays, "day"))
+		risks = append(risks, risk.Expiry)
 	}
-	const remedy = "; --dry-run lists such objects, and --keep-unproven leaves them as they are"
-	switch {
-	case r.AcceptRisks:
-		r.guards.warnings[text] = true
-	case r.To.Before(created), r.guards.expiring != nil:
-		r.guards.objections[text+remedy] = true
-	case r.HideUnproven:
-		r.guards.warnings[text] = true
-	default:
-		r.guards.objections[text+remedy+"; --hide-unproven hides them"] = true
+	if len(r.unaccepted(risks)) > 0 {
+		text += "; --dry-run lists such objects, and --keep-unproven leaves them as they are"
 	}
+	r.guards.object(text, risks...)
+}
+
+// unaccepted returns the flags of those risks that the operator has not accepted.
+func (o *RestoreOptions) unaccepted(risks []risk.Risk) (flags []string) {
+	for _, r := range risks {
+		if !o.AcceptRisks && !slices.Contains(o.Accept, r) {
+			flags = append(flags, r.Flag())
+		}
+	}
+	return flags
 }
 
 // checkSpace objects if the copies do not fit. If the gateway does not tell, a write that does not fit ends the run.
@@ -150,9 +160,9 @@ func (g *guards) checkSpace(ctx context.Context, b *bucket, bytes int64) {
 	var doc struct{ Capacity, Available int64 }
 	_, err := b.attempt(ctx, time.Minute, signed.Call{Method: http.MethodGet, Key: capacityKey}, &doc)
 	if err == nil && doc.Capacity > 0 && bytes > doc.Available {
-		g.objections[fmt.Sprintf("the copies need %v, but %v are available to bucket %s: raise the quota, add capacity or restore a prefix",
-			ashlar.FormatSize(bytes), ashlar.FormatSize(doc.Available), b.name)] = true
+		g.object(fmt.Sprintf("the copies need %v, but %v are available to bucket %s: raise the quota, add capacity or restore a prefix",
+			ashlar.FormatSize(bytes), ashlar.FormatSize(doc.Available), b.name), risk.LackOfSpace)
 	}
 }
 
-func sentences(set map[string]bool) []string { return slices.Sorted(maps.Keys(set)) }
+func sentences[V any](set map[string]V) []string { return slices.Sorted(maps.Keys(set)) }

@@ -19,6 +19,7 @@ import (
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
+	"ashlar/tools/internal/cli/risk"
 	"ashlar/tools/signed"
 )
 
@@ -314,7 +315,11 @@ func playHistory(s *site, r *rand.Rand) {
 	}
 
 	if began := out.plan.Began; !began.IsZero() {
-		h.restoreInterrupted(RestoreOptions{Bucket: destination, Prefix: o.Prefix, To: began, Until: out.Ended, HideUnproven: o.Into != "" || feedStep == steps})
+		undo := RestoreOptions{Bucket: destination, Prefix: o.Prefix, To: began, Until: out.Ended}
+		if o.Into != "" || feedStep == steps {
+			undo.Accept = []risk.Risk{risk.UnprovenDeletes}
+		}
+		h.restoreInterrupted(undo)
 	}
 	if undone := s.objects(destination); !maps.Equal(undone, before) {
 		t.Errorf("after the undo the bucket holds %v, want %v", undone, before)

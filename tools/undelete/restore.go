@@ -17,6 +17,7 @@ import (
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
+	"ashlar/tools/internal/cli/risk"
 	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/signed"
 )
@@ -41,10 +42,10 @@ type RestoreOptions struct {
 	Until time.Time
 	// AcceptRisks turns the objections of the guards into warnings.
 	DryRun, AcceptRisks bool
+	// Accept does that only for these risks.
+	Accept []risk.Risk
 	// KeepUnproven skips the objects that may have existed at the time, although they have no version from then.
-	// HideUnproven gives them delete markers, unless a lifecycle rule would then destroy them, or the bucket is
-	// younger than the time. Otherwise those markers need AcceptRisks.
-	KeepUnproven, HideUnproven bool
+	KeepUnproven bool
 
 	// Progress may be nil.
 	Progress *ui.Progress
@@ -194,14 +195,22 @@ func (r *restore) evaluateGuards() error {
 	if r.toChange() == 0 {
 		return nil
 	}
-	if r.AcceptRisks {
-		maps.Copy(r.guards.warnings, r.guards.objections)
-		clear(r.guards.objections)
+	var objections, flags []string
+	for _, sentence := range sentences(r.guards.objections) {
+		missing := r.unaccepted(r.guards.objections[sentence])
+		if len(missing) == 0 {
+			r.guards.warnings[sentence] = true
+			continue
+		}
+		objections = append(objections, sentence)
+		flags = append(flags, missing...)
 	}
-	if r.summary.Warnings = sentences(r.guards.warnings); len(r.guards.objections) == 0 {
+	r.summary.Warnings = sentences(r.guards.warnings)
+	if len(objections) == 0 {
 		return nil
 	}
-	return reject("%s; or continue with --accept-risks", strings.Join(sentences(r.guards.objections), "; "))
+	slices.Sort(flags)
+	return reject("%s; or continue with %s", strings.Join(objections, "; "), strings.Join(slices.Compact(flags), " "))
 }
 
 // announce tells the caller the plan, and the time that undoes it.

@@ -17,6 +17,7 @@ import (
 
 	"ashlar/internal/integrationtest"
 	"ashlar/s3gw/store"
+	"ashlar/tools/internal/cli/risk"
 )
 
 func contentMD5(body string) string {
@@ -39,6 +40,20 @@ func (s *site) wantRejected(o RestoreOptions, cause string) {
 	if s.listing("bucket")+s.listing("other") != before {
 		s.t.Error("a rejected restore has changed a bucket")
 	}
+}
+
+// wantRisks checks that a plan needs consent to each of these risks, and to no other.
+func (s *site) wantRisks(o RestoreOptions, risks ...risk.Risk) {
+	s.t.Helper()
+	for _, withheld := range risks {
+		all := []risk.Risk{risk.UnprovenDeletes, risk.YoungerBucket, risk.Expiry, risk.OlderGateways, risk.LackOfSpace, risk.NonemptyDestination}
+		o.Accept = slices.DeleteFunc(all, func(r risk.Risk) bool { return r == withheld })
+		s.wantRejected(o, "continue with "+withheld.Flag())
+	}
+	o.Accept, o.DryRun = risks, true
+	s.must(s.restore(s.t.Context(), o).err)
+	o.Accept, o.AcceptRisks = nil, true
+	s.must(s.restore(s.t.Context(), o).err)
 }
 
 // upload starts a multipart upload, and returns the function that completes it.
@@ -153,6 +168,7 @@ func TestRestoreGuards(t *testing.T) {
 		s.wantRejected(RestoreOptions{To: o.To, Bucket: "plain"}, "keeps no versions")
 		s.wantRejected(RestoreOptions{To: o.To, Into: "plain", AcceptRisks: true}, "is not enabled")
 		s.wantRejected(RestoreOptions{To: o.To, Into: "other"}, "has other objects")
+		s.wantRisks(RestoreOptions{To: o.To, Into: "other"}, risk.NonemptyDestination, risk.UnprovenDeletes)
 		s.wantRejected(RestoreOptions{To: o.To, Into: "other", DryRun: true}, "has other objects")
 		s.restoreTo(RestoreOptions{To: o.To, Into: "other", AcceptRisks: true}, "k", Restored, "foreign", Deleted)
 
@@ -164,17 +180,21 @@ func TestRestoreGuards(t *testing.T) {
 		current := s.gateway
 		s.gateway.Handler = olderCluster(s)
 		s.wantRejected(o, "below feature level 5")
+		s.wantRisks(o, risk.OlderGateways)
 		s.gateway = current
 
 		s.must(s.store.SetQuota(s.t.Context(), "bucket", store.Quota{Bytes: 10}))
 		s.wantRejected(o, "raise the quota")
+		s.wantRisks(o, risk.LackOfSpace)
 		s.must(s.store.SetQuota(s.t.Context(), "bucket", store.Quota{}))
 
 		s.setRule("", "<Expiration><Date>1999-01-01T00:00:00Z</Date></Expiration>")
 		s.wantRejected(o, "date in the past")
+		s.wantRisks(o, risk.Expiry)
 		const keep = "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays><NewerNoncurrentVersions>%d</NewerNoncurrentVersions></NoncurrentVersionExpiration>"
 		s.setRule("k", fmt.Sprintf(keep, 1))
 		s.wantRejected(o, "keeps 1 noncurrent version")
+		s.wantRisks(o, risk.Expiry)
 		o.DryRun = true
 		s.setRule("x", fmt.Sprintf(keep, 1))
 		s.restoreTo(o, "k", Restored)
@@ -192,10 +212,11 @@ func TestGuessesNameTheirCause(t *testing.T) {
 		to := moment()
 		s.call("PUT", "bucket/k", "content")
 		s.wantRejected(RestoreOptions{To: to}, "hides 1 object that may have existed at that time: bucket bucket has no change feed")
-		s.restoreTo(RestoreOptions{To: to, HideUnproven: true, DryRun: true}, "k", Deleted)
-		s.wantRejected(RestoreOptions{To: to.AddDate(-1, 0, 0), HideUnproven: true}, "was created only at")
+		s.restoreTo(RestoreOptions{To: to, Accept: []risk.Risk{risk.UnprovenDeletes}, DryRun: true}, "k", Deleted)
+		s.wantRejected(RestoreOptions{To: to.AddDate(-1, 0, 0), Accept: []risk.Risk{risk.UnprovenDeletes}}, "was created only at")
 		s.setRule("k", "<NoncurrentVersionExpiration><NoncurrentDays>3</NoncurrentDays></NoncurrentVersionExpiration>")
-		s.wantRejected(RestoreOptions{To: to, HideUnproven: true}, "destroys hidden ones after 3 days")
+		s.wantRejected(RestoreOptions{To: to, Accept: []risk.Risk{risk.UnprovenDeletes}}, "destroys hidden ones after 3 days")
+		s.wantRisks(RestoreOptions{To: to.AddDate(-1, 0, 0)}, risk.UnprovenDeletes, risk.YoungerBucket, risk.Expiry)
 		s.restoreTo(RestoreOptions{To: to, KeepUnproven: true, AcceptRisks: true}, "k", Skipped)
 		if plan := s.restoreTo(RestoreOptions{To: to, AcceptRisks: true}, "k", Deleted).plan; !strings.Contains(fmt.Sprint(plan.Warnings), "may have existed") {
 			t.Errorf("the plan is %+v", plan)
@@ -216,6 +237,7 @@ func TestRestoreWithFewPermissions(t *testing.T) {
 			{"Effect":"Deny","Principal":"*","Action":"s3:GetObjectVersion","Resource":"arn:aws:s3:::bucket/secret"}]}`
 		s.call("PUT", "bucket?policy", policy)
 		s.wantRejected(o, "s3:GetLifecycleConfiguration")
+		s.wantRisks(o, risk.Expiry)
 		o.AcceptRisks = true
 		if out := s.restoreTo(o, "k", Restored, "secret", Failed); !strings.Contains(out.Unproven, "ashlar:GetBucketChanges") || len(out.Warnings) != 2 {
 			t.Errorf("the result is %+v", out.Summary)

@@ -83,7 +83,7 @@ func (b *bucket) copyVersion(ctx context.Context, p *pair) (err error) {
 		err = retry(ctx, func() error { return b.copyObject(ctx, p, to) })
 	}
 	if signed.HasCode(err, "BadDigest") {
-		return errors.New("the data does not match its ETag or checksum: the source's copy is damaged, or its ETags are not MD5 digests (--ignore-etags)")
+		return errors.New("the data does not match its ETag or checksum: the source's copy is damaged, or its ETags are not MD5 digests (--accept-etag-mismatch)")
 	}
 	return err
 }

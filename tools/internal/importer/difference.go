@@ -113,13 +113,13 @@ func (im *Import) reportAcknowledgements() {
 	d, unsaved := &im.differences, 0
 	for _, id := range slices.Sorted(maps.Keys(d.given)) {
 		if !d.given[id] {
-			im.notice(Notice{Type: Note, Item: "--acknowledge", Reason: "no difference of this run has the id " + id + ": it is gone, or it has changed and has a new id"})
+			im.notice(Notice{Type: Note, Item: "--accept-difference", Reason: "no difference of this run has the id " + id + ": it is gone, or it has changed and has a new id"})
 		} else if !d.recorded[id] {
 			unsaved++
 		}
 	}
 	if unsaved > 0 {
-		im.notice(Notice{Type: Note, Item: "--acknowledge", Reason: fmt.Sprintf(
+		im.notice(Notice{Type: Note, Item: "--accept-difference", Reason: fmt.Sprintf(
 			"%d of the ids were not saved, so give them to later runs too: they are saved with each bucket that a run completes, up to %d for a bucket", unsaved, acknowledgedMax)})
 	}
 }

@@ -102,7 +102,7 @@
 //	              check.go       its check                 compare.go       tags, locks and data
 //	              predict.go     a copy in a dry run
 //	removals      removal.go     their plan and execution  tally.go         whether they are plausible
-//	              shown.go       what --allow-removals covers
+//	              shown.go       what --accept-removals covers
 //	undo          keep.go        the undo bucket           undo.go          restoring versions
 //	              repetition.go  interrupted runs          settingsundo.go  restoring settings
 //	settings      settings.go    copying them              settingsplan.go  their part of the plan

@@ -9,7 +9,7 @@ import (
 	"ashlar/tools/internal/importer/importplan"
 )
 
-// --allow-removals gives a number, and names no versions. By itself it would also cover other removals than
+// --accept-removals gives a number, and names no versions. By itself it would also cover other removals than
 // those that the operator has seen. So a run that stops at such guards notes their codes, and until a final
 // run has ended, the option accepts no others. The note is a file on this machine, because a stopped run
 // does not write to the destination.
@@ -42,7 +42,7 @@ func (im *Import) noteShown(stopped []importplan.Stopped) {
 		err = os.WriteFile(im.shownFile(), []byte(strings.Join(codes, "\n")+"\n"), 0o600)
 	}
 	if err != nil {
-		im.notice(Notice{Type: Note, Item: "--allow-removals", Reason: "it would also cover other removals than these, so use --accept: " + err.Error()})
+		im.notice(Notice{Type: Note, Item: "--accept-removals", Reason: "it would also cover other removals than these, so use --accept-source-change: " + err.Error()})
 	}
 }
 

@@ -34,7 +34,7 @@ const (
 const consentFlag = " --accept-data-loss"
 
 // promote is never run, because a primary that is only cut off still accepts writes.
-const promote = "if the primary site is lost or was restored, run `ashlar site promote --force` at its standby; " +
+const promote = "if the primary site is lost or was restored, run `ashlar site promote --accept-missing-writes` at its standby; " +
 	"`ashlar site status` shows how complete that is"
 
 // Advice is a Refusal with a step that only the operator can take.

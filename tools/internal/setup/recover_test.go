@@ -297,7 +297,7 @@ func TestStartOverAndHTTPSLater(t *testing.T) {
 		t.Fatalf("without consent: %v", err)
 	}
 	keys := s.file(t, KeyringFile)
-	_, name, _ := strings.Cut(err.Error(), "--erase ")
+	_, name, _ := strings.Cut(err.Error(), "--accept-erasure ")
 	check(t, startOver(name))
 	if kept, _ := filepath.Glob(s.ConfigPath("before-*/keyring")); len(kept) != 1 || s.file(t, strings.TrimPrefix(kept[0], s.ConfigDir)) != keys {
 		t.Errorf("the keyring was not kept: %v", kept)

@@ -70,7 +70,7 @@ func (r *Installer) agreeToAbandon(erase string, confirm func() error) error {
 // command from the history does not fit.
 func (r *Installer) checkConsent(erase, suffix string) error {
 	if name := fmt.Sprintf("%s-%.4x%s", r.Record.Name, r.Record.Authority, suffix); erase != name {
-		return denied("nothing was changed. To erase all of this, run: ashlar setup --start-over --erase %s", name)
+		return denied("nothing was changed. To erase all of this, run: ashlar setup --start-over --accept-erasure %s", name)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func TestStartOverAsksOnceARecoveryHasMetadata(t *testing.T) {
 	if !ashlar.Is(err, ashlar.Denied) || !Exists(r.TLSDir(DaemonService)) {
 		t.Fatalf("without consent: %v", err)
 	}
-	_, name, _ := strings.Cut(err.Error(), "--erase ")
+	_, name, _ := strings.Cut(err.Error(), "--accept-erasure ")
 	if r.checkConsent(name, "") == nil {
 		t.Errorf("%s would erase the disks after the recovery", name)
 	}

@@ -219,7 +219,7 @@ func (s *Service) checkFilled(ctx context.Context, st *state) error {
 		return ctx.Err()
 	}
 	return operatorError("This site has not been filled yet, so clients would miss buckets, objects and keys here, and %s responds as the primary. "+
-		"Wait until `ashlar site status --check` succeeds, and promote without --force. If %[1]s is beyond repair, stop its gateways first.", st.Peer)
+		"Wait until `ashlar site status --check` succeeds, and promote without --accept-missing-writes. If %[1]s is beyond repair, stop its gateways first.", st.Peer)
 }
 
 // tryEndStandby reports whether the role has ended. Otherwise the job continues, and shows what fails.
@@ -253,7 +253,7 @@ func (s *Service) askToYield(ctx context.Context) (waiting string, err error) {
 		if st, _ = s.read(ctx); st == nil {
 			return "", err
 		}
-		return "", operatorError("A switch-over needs the other site: %v. With --force this site becomes the primary alone, and %s.", err, missing(st.readableUpTo()))
+		return "", operatorError("A switch-over needs the other site: %v. With --accept-missing-writes this site becomes the primary alone, and %s.", err, missing(st.readableUpTo()))
 	case st.Role == primary || st.Ending != "":
 		return "", nil
 	case other.Role == primary && st.loss() != "":
@@ -274,7 +274,7 @@ func (s *Service) askToYield(ctx context.Context) (waiting string, err error) {
 		return "the other site is becoming the primary", nil
 	case st.Partial && !other.Partial, st.Partial == other.Partial && st.Token.older(other.Token):
 		return "", operatorError("Neither site is the primary, and the other one has the newer state. Run the command there. " +
-			"With --force this site becomes the primary, and takes what it lacks from the other.")
+			"With --accept-missing-writes this site becomes the primary, and takes what it lacks from the other.")
 	}
 	return "", s.beginAlone(ctx, false)
 }
@@ -354,7 +354,7 @@ func (s *Service) Remove(ctx context.Context, force bool) error {
 	}
 	if st.Role == standby && st.Ending == "" && !force {
 		if rep, err := s.ask(ctx, st, opHello, request{}); err != nil || rep.From == nil || rep.From.Pair == st.Pair && rep.From.Role != none {
-			return operatorError("Run `ashlar site remove` at the primary first. With --force this standby leaves anyway: both sites then accept writes, and %s.", missing(st.readableUpTo()))
+			return operatorError("Run `ashlar site remove` at the primary first. With --accept-missing-writes this standby leaves anyway: both sites then accept writes, and %s.", missing(st.readableUpTo()))
 		}
 	}
 	_, err = s.update(ctx, func(st *state) error {

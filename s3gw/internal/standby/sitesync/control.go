@@ -191,7 +191,7 @@ func (s *Service) contact(ctx context.Context) (st *state, other standing, err e
 		}
 		return nil, other, errors.New("the other site was empty, and has just become the standby")
 	case other.vacant():
-		return nil, other, errors.New("the other site belongs to no pair, so it was rebuilt or restored: run `ashlar site promote --force` here, and it is filled again")
+		return nil, other, errors.New("the other site belongs to no pair, so it was rebuilt or restored: run `ashlar site promote --accept-missing-writes` here, and it is filled again")
 	default:
 		return nil, other, errors.New("the other site has left the pair: run `ashlar site remove` here too")
 	}

@@ -51,7 +51,7 @@ func (s *Service) Overwrite(ctx context.Context, target string) error {
 		return err
 	}
 	if st.Role != primary || st.Peer != target {
-		return operatorError("--overwrite-standby is only for the primary of a pair whose other site, %.70q, was installed again. A new pair needs an empty standby.", target)
+		return operatorError("--accept-data-loss is only for the primary of a pair whose other site, %.70q, was installed again. A new pair needs an empty standby.", target)
 	}
 	rep, err := s.ask(ctx, st, opHello, request{})
 	if err == nil && rep.From != nil && rep.From.vacant() {
@@ -73,7 +73,7 @@ func (s *Service) invite(ctx context.Context, st *state, overwrite bool) error {
 	defer cancel()
 	_, err := s.call(ctx, st, opJoin, request{Accounts: s.identities.Accounts(), KeepDeleted: st.delay(), Overwrite: overwrite})
 	if err != nil && st.established() && strings.HasSuffix(err.Error(), errOccupied.Error()) {
-		return fmt.Errorf("%w: copy what you need from it, and run `ashlar site add %s --overwrite-standby` at the primary", err, st.Peer)
+		return fmt.Errorf("%w: copy what you need from it, and run `ashlar site add %s --accept-data-loss` at the primary", err, st.Peer)
 	}
 	return err
 }

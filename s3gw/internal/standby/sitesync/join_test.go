@@ -53,7 +53,7 @@ func TestReinstalledSiteRejoins(t *testing.T) {
 					if c.names != "" {
 						time.Sleep(expectedFor)
 						wantError(t, errors.New(survivor.status().Problem), c.names)
-						wantError(t, errors.New(survivor.status().Problem), "--overwrite-standby")
+						wantError(t, errors.New(survivor.status().Problem), "--accept-data-loss")
 						w.await("the site knows", func() bool { return lost.any().Report().NotJoined && lost.status().Problem == notJoinedProblem })
 						w.must(survivor.any().Overwrite(t.Context(), lost.name))
 					}

@@ -28,7 +28,7 @@ func (h *history) follow(s *site, stuck time.Duration) {
 		return
 	}
 	if says("`ashlar site promote") && s.other().status().Role != primary {
-		force := says("promote --force") || h.rand.IntN(8) == 0
+		force := says("promote --accept-missing-writes") || h.rand.IntN(8) == 0
 		h.release(s)
 		waiting, err := s.any().Promote(ctx, force)
 		h.note("promote %s, force %t: %q, %v", s.name, force, waiting, err)

@@ -422,7 +422,7 @@ func TestConflictsAndChoices(t *testing.T) {
 		w.pair(0)
 		w.cut.Store(true)
 		_, err = west.any().Promote(ctx, false)
-		wantError(t, err, "With --force this site becomes the primary alone, and writes from")
+		wantError(t, err, "With --accept-missing-writes this site becomes the primary alone, and writes from")
 		west.promote(true)
 		for _, s := range w.sites {
 			g := s.any()

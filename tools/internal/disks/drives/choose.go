@@ -28,7 +28,7 @@ func (c *Claim) chooseDrive(ctx context.Context, m *topology.Map, old topology.D
 		return candidate{Found: examine(ctx, named[0], m.Cluster), named: true}, nil
 	}
 	if c.Erase != "" {
-		return candidate{}, errors.New("--erase goes with a DEVICE that you name")
+		return candidate{}, errors.New("--accept-erasure goes with a DEVICE that you name")
 	}
 	places, _ := diskmgr.Places(c.Config.Disks)
 	all := candidates(m, old, diskmgr.Examine(ctx, places, m.Cluster))

@@ -77,7 +77,7 @@ func (c *Claim) writeLabel(ctx context.Context, m *topology.Map, path, name stri
 	return l, err
 }
 
-// takeFromDaemon releases the disk that --erase names, if the cluster can spare it. It returns busy for any
+// takeFromDaemon releases the disk that --accept-erasure names, if the cluster can spare it. It returns busy for any
 // other device.
 func (c *Claim) takeFromDaemon(ctx context.Context, q Cluster, path string, busy error) error {
 	f := examine(ctx, path, q.Map().Cluster)

@@ -73,7 +73,7 @@ func describe(d probe.Device) string {
 
 func checkConsent(f diskmgr.Found, serial string) error {
 	if name := diskmgr.ConsentName(f.Device); serial != name {
-		return rejected("--erase names %q, but %s is %q", serial, f.Device.Path, name)
+		return rejected("the drive to erase is named as %q, but %s is %q", serial, f.Device.Path, name)
 	}
 	return nil
 }

@@ -87,7 +87,7 @@ func (c *Claim) claimSuccessor(ctx context.Context, q Cluster, hosts []health.Ho
 		return ashlar.DiskID{}, rejected("%s is %s already, and is healthy", path, name)
 	}
 	if drive.State == diskmgr.Ours && c.Erase == "" {
-		return ashlar.DiskID{}, rejected("%s is %s. To use it again once it is drained, add --erase %s", path, drive.Why, diskmgr.ConsentName(drive.Device))
+		return ashlar.DiskID{}, rejected("%s is %s. To use it again once it is drained, add --accept-erasure %s", path, drive.Why, diskmgr.ConsentName(drive.Device))
 	}
 	if drive.State != diskmgr.Blank && c.Erase == "" && !diskmgr.InDirectory(drive.Device.Path) {
 		return ashlar.DiskID{}, rejected("%s is rejected, it is %v: %s", path, drive.State, drive.Advice())

@@ -163,7 +163,7 @@ func (c *Cluster) check(ctx context.Context, req Request) error {
 			return reject(ashlar.Denied, "no gateway has reported its keys: start or upgrade one")
 		}
 		if why := strangerIn(st)(r); why != "" && !req.Force {
-			return reject(ashlar.Denied, "%s: upgrade it, or pass --force if it has this keyring", why)
+			return reject(ashlar.Denied, "%s: upgrade it, or pass --accept-unconfirmed-keyring if it has this keyring", why)
 		}
 		for _, g := range r.Gateways {
 			if g.Keyring != "" && g.Vault != (req.Vault != nil) {

@@ -72,7 +72,7 @@ type Guard struct {
 	Reason string
 	// Subject is what an acceptance covers beyond Reason, such as the names of all that would go.
 	Subject string
-	// Removals, if positive, lets --allow-removals accept the guard too, with this number or a higher one.
+	// Removals, if positive, lets --accept-removals accept the guard too, with this number or a higher one.
 	Removals int64
 	// IfSame and IfSeparate replace the words with which Choose offers each choice.
 	IfSame, IfSeparate string
@@ -148,12 +148,12 @@ func (p *Plan) Stop(g Guard) (accepted bool) {
 	case slices.Contains(p.Accept, code):
 		return true
 	case allowed && (len(p.Shown) == 0 || slices.Contains(p.Shown, code)):
-		p.Report("note", g.Bucket, g.Item, "--allow-removals accepts that "+g.Reason)
+		p.Report("note", g.Bucket, g.Item, "--accept-removals accepts that "+g.Reason)
 		return true
 	case allowed:
-		g.Reason += ". --allow-removals does not cover it, because an earlier run has shown other removals"
+		g.Reason += ". --accept-removals does not cover it, because an earlier run has shown other removals"
 	}
-	g.Reason += ". If that is right, add --accept " + code
+	g.Reason += ". If that is right, add --accept-source-change " + code
 	p.add(Stopped{Guard: g, Accept: code})
 	return false
 }
@@ -167,7 +167,7 @@ func (p *Plan) Choose(g Guard) Choice {
 	case isSeparate && !isSame:
 		return Separate
 	}
-	g.Reason += fmt.Sprintf(". %s, add --accept %s. %s, add --accept %s instead",
+	g.Reason += fmt.Sprintf(". %s, add --accept-source-change %s. %s, add --accept-source-change %s instead",
 		cmp.Or(g.IfSeparate, "To keep what earlier runs brought and import this as a separate source"), separate,
 		cmp.Or(g.IfSame, "To continue those runs, so that this source replaces and removes what they brought"), same)
 	p.add(Stopped{Guard: g, Accept: same, AcceptNew: separate})

@@ -92,7 +92,7 @@ func (r *Recovery) ofCluster(ctx context.Context) (*recovery.Report, error) {
 
 // adviseOnQuorum takes the status of a quorum without a leader, or the error of asking for it.
 func (r *Recovery) adviseOnQuorum(st health.Status, silent error) *recovery.Advice {
-	const orPromote = "; if this site is lost and has a standby, `ashlar site promote --force` there"
+	const orPromote = "; if this site is lost and has a standby, `ashlar site promote --accept-missing-writes` there"
 	advice := &recovery.Advice{
 		Problem: "the placement quorum has no leader",
 		Next: "systemctl start ashlar-placement on the offline members, then `" + r.Command + "`" +

@@ -307,8 +307,8 @@ func (r *run) args() []string {
 	add(r.final, "--final")
 	add(r.dry, "--dry-run")
 	add(r.only, "--bucket", r.buckets[0])
-	add(r.accept != nil, "--accept", strings.Join(r.accept, ","))
-	add(r.acknowledge != nil, "--acknowledge", strings.Join(r.acknowledge, ","))
+	add(r.accept != nil, "--accept-source-change", strings.Join(r.accept, ","))
+	add(r.acknowledge != nil, "--accept-difference", strings.Join(r.acknowledge, ","))
 	add(!r.parallel, "--parallel", "1")
 	add(r.identities, "--iam", r.export)
 	return args

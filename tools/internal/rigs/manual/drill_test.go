@@ -98,8 +98,8 @@ func TestStandbyDrill(t *testing.T) {
 	if err := os.RemoveAll(east.cfg.Dir); err != nil {
 		t.Fatal(err)
 	}
-	west.rejected("ashlar site promote --force", "--deletions apply")
-	west.await("ashlar site promote --force --deletions apply", "may be missing", "")
+	west.rejected("ashlar site promote --accept-missing-writes", "--deletions apply")
+	west.await("ashlar site promote --accept-missing-writes --deletions apply", "may be missing", "")
 	check(west)
 	work(west)
 	east = start(0)

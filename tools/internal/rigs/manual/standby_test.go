@@ -156,7 +156,7 @@ func TestStandby(t *testing.T) {
 	east.await("ashlar site deletions --apply --accept-data-loss && ashlar site deletions", "keeps 0 deleted", "")
 
 	cut.Store(true)
-	east.rejected("ashlar site promote", "With --force")
+	east.rejected("ashlar site promote", "With --accept-missing-writes")
 	east.showAtSite("The primary is lost")
 	for i, c := range []*signed.Client{clients[1], clients[0]} {
 		want(c, signed.Call{Method: "PUT", Bucket: "photos", Key: "lock", Body: fmt.Append(nil, "own", i), Header: http.Header{"If-None-Match": {"*"}}}, "")

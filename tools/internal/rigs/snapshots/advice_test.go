@@ -39,7 +39,7 @@ var (
 	restartService = regexp.MustCompile(`\brestart (?:the |its )(daemon|gateway)`)
 	serverName     = regexp.MustCompile(`\bon (server\d)`)
 	acceptsLoss    = regexp.MustCompile(`accept-rollback|accept-data-loss`)
-	discards       = regexp.MustCompile(`accept-missing-keys|declare-lost|forget|gc release|remove|disk replace|--erase`)
+	discards       = regexp.MustCompile(`accept-missing-keys|declare-lost|forget|gc release|remove|disk replace|--erase|accept-erasure`)
 )
 
 // parseStatus returns the steps in the line "Next:" of a status. If that asks for disks, the lines
