@@ -83,10 +83,12 @@ func (b *bucket) copyVersion(ctx context.Context, p *pair) (err error) {
 		err = retry(ctx, func() error { return b.copyObject(ctx, p, to) })
 	}
 	if signed.HasCode(err, "BadDigest") {
-		return errors.New("the data does not match its ETag or checksum: the source's copy is damaged, or its ETags are not MD5 digests (--accept-etag-mismatch)")
+		return errBadDigest
 	}
 	return err
 }
+
+var errBadDigest = errors.New("the data does not match its ETag or checksum: the source's copy is damaged, or its ETags are not MD5 digests (--accept-etag-mismatch)")
 
 // partsOf returns the number of parts that the ETag of a version shows, 0 if it had none.
 func partsOf(p *pair) (count int) {

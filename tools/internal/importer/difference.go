@@ -6,6 +6,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"ashlar/tools/internal/importer/importplan"
 )
@@ -47,7 +48,9 @@ func (d *differences) identify(n Notice) Notice {
 	if n.Type != Failed && n.Type != Changed && n.Type != Extra || n.Type == Failed && n.Key == "" && n.Item == "" {
 		return n
 	}
-	n.ID = importplan.Digest(n.Type, n.Bucket, n.Key, n.Version, n.Item, n.Reason, n.Detail)[:12]
+	// Ids are saved, so they keep the name that this flag had in version 5.
+	reason := strings.ReplaceAll(n.Reason, "accept-etag-mismatch)", "ignore-etags)")
+	n.ID = importplan.Digest(n.Type, n.Bucket, n.Key, n.Version, n.Item, reason, n.Detail)[:12]
 	if n.Group != "" {
 		n.ID = importplan.Digest(n.Bucket, n.Group)[:12]
 	}

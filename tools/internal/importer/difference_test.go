@@ -76,3 +76,12 @@ func TestTheFailureOfAWholeBucketHasNoID(t *testing.T) {
 		}
 	}
 }
+
+func TestAcknowledgementOfVersion5StillMatches(t *testing.T) {
+	const reason = "the data does not match its ETag or checksum: the source's copy is damaged, or its ETags are not MD5 digests (--ignore-etags)"
+	d := newDifferences(nil)
+	d.recorded[d.identify(Notice{Type: Failed, Key: "k", Reason: reason}).ID] = true
+	if n := d.identify(Notice{Type: Failed, Key: "k", Reason: errBadDigest.Error()}); n.Type != Acknowledged {
+		t.Errorf("the notice is %+v", n)
+	}
+}
