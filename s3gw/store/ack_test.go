@@ -16,8 +16,8 @@ func TestBucketSaysWhenWritesAreAcknowledged(t *testing.T) {
 			t.Errorf("%v was set: %v, %v", a, got, err)
 		}
 		r.put(t, "b", "k", "content")
-		if r.stripes.ack != a {
-			t.Errorf("%v was set, a write asked for %v", a, r.stripes.ack)
+		if r.stripes.Ack != a {
+			t.Errorf("%v was set, a write asked for %v", a, r.stripes.Ack)
 		}
 	}
 	want(t, r.PutSetting(r.ctx, "b", catalog.SettingAck, []byte("of a later version")), nil)

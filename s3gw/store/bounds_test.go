@@ -1,4 +1,4 @@
-package store
+package store_test
 
 import (
 	"context"
@@ -17,21 +17,12 @@ import (
 	"ashlar/s3gw/internal/metadata/keytxn"
 	"ashlar/s3gw/internal/metadata/storeerr"
 	"ashlar/s3gw/internal/objectdata/content"
+	. "ashlar/s3gw/internal/storetest"
+	"ashlar/s3gw/internal/storetest/faketest"
 	"ashlar/s3gw/sse"
+	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
-
-// rejects requires that a step fails as expected, and leaves the rows and the stripes as they were.
-func (s *scene) rejects(name string, run step, expected func(error) bool) {
-	s.t.Helper()
-	before := s.fork().settled()
-	if err := run(s); !expected(err) {
-		s.t.Errorf("%s: %v", name, err)
-	}
-	if after := s.fork().settled(); after != before {
-		s.t.Errorf("%s leaves:\n%s\nwant:\n%s", name, after, before)
-	}
-}
 
 func isError(target error) func(error) bool {
 	return func(err error) bool { return errors.Is(err, target) }
@@ -41,13 +32,13 @@ func hasKind(kind ashlar.Kind) func(error) bool {
 	return func(err error) bool { return ashlar.Is(err, kind) }
 }
 
-func createUploadWith(up Upload) step {
-	return func(s *scene) error {
+func createUploadWith(up store.Upload) Step {
+	return func(s *Scene) error {
 		up := up
 		up.Bucket = "b"
-		id, err := s.CreateUpload(s.ctx, &up)
+		id, err := s.CreateUpload(s.Ctx, &up)
 		if err == nil {
-			s.uploadID = id
+			s.UploadID = id
 		}
 		return err
 	}
@@ -55,46 +46,46 @@ func createUploadWith(up Upload) step {
 
 // Such a request must not replace a null version.
 func TestRequestsThatNeedVersioningFailWithoutIt(t *testing.T) {
-	versioned := Conditions{Versioned: true}
-	for name, run := range map[string]step{
-		"put": putWith(PutRequest{Conditions: versioned}, "new"), "complete": completeWith(versioned),
-		"delete": func(s *scene) error { return s.unput(s.ctx, "b", "k", versioned) },
+	versioned := store.Conditions{Versioned: true}
+	for name, run := range map[string]Step{
+		"put": PutWith(store.PutRequest{Conditions: versioned}, "new"), "complete": CompleteWith(versioned),
+		"delete": func(s *Scene) error { return Unput(s.Ctx, s.Store, "b", "k", versioned) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newScene(t, 1, putObject("null"), uploadParts)
-			s.rejects(name, run, isError(ErrBucketState))
-			s.do(suspendVersions)
-			s.rejects(name, run, isError(ErrBucketState))
-			s.do(elsewhere(enableVersions), run, headVersion("null"))
+			s := NewScene(t, 1, PutObject("null"), UploadParts)
+			s.Rejects(name, run, isError(store.ErrBucketState))
+			s.Do(SuspendVersions)
+			s.Rejects(name, run, isError(store.ErrBucketState))
+			s.Do(Elsewhere(EnableVersions), run, HeadVersion("null"))
 		})
 	}
 }
 
 func TestBadRequestsChangeNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newScene(t, 1, createUploadWith(Upload{Key: "k", ChecksumAlgorithm: CRC32}), uploadPart(1, "part"))
-		s.rejects("a key with NUL", createUploadWith(Upload{Key: "\x00"}), isError(storeerr.ErrBadKey))
-		s.rejects("an unknown encryption key", createUploadWith(Upload{Key: "k", Encryption: &Encryption{Mode: SSEKMS, KeyID: "unknown"}}),
-			isError(ErrNoSuchEncryptionKey))
-		s.rejects("a part with another algorithm", func(s *scene) error {
-			listed := CompletePart{Number: 1, ETag: md5hex("part"), Checksum: &Checksum{Algorithm: CRC32C, Value: make([]byte, 4)}}
-			_, err := s.CompleteUpload(s.ctx, "b", "k", s.uploadID, []CompletePart{listed}, nil, Conditions{})
+		s := NewScene(t, 1, createUploadWith(store.Upload{Key: "k", ChecksumAlgorithm: store.CRC32}), UploadPart(1, "part"))
+		s.Rejects("a key with NUL", createUploadWith(store.Upload{Key: "\x00"}), isError(storeerr.ErrBadKey))
+		s.Rejects("an unknown encryption key", createUploadWith(store.Upload{Key: "k", Encryption: &store.Encryption{Mode: store.SSEKMS, KeyID: "unknown"}}),
+			isError(store.ErrNoSuchEncryptionKey))
+		s.Rejects("a part with another algorithm", func(s *Scene) error {
+			listed := store.CompletePart{Number: 1, ETag: MD5Hex("part"), Checksum: &store.Checksum{Algorithm: store.CRC32C, Value: make([]byte, 4)}}
+			_, err := s.CompleteUpload(s.Ctx, "b", "k", s.UploadID, []store.CompletePart{listed}, nil, store.Conditions{})
 			return err
-		}, isError(ErrBadDigest))
-		s.rejects("too many bytes", setQuota(Quota{Bytes: QuotaMax + 1}), hasKind(ashlar.Invalid))
-		s.rejects("too many objects", setQuota(Quota{Objects: QuotaMax + 1}), hasKind(ashlar.Invalid))
-		s.do(setQuota(Quota{Bytes: QuotaMax, Objects: QuotaMax}), putObject("fits"))
+		}, isError(store.ErrBadDigest))
+		s.Rejects("too many bytes", SetQuota(store.Quota{Bytes: store.QuotaMax + 1}), hasKind(ashlar.Invalid))
+		s.Rejects("too many objects", SetQuota(store.Quota{Objects: store.QuotaMax + 1}), hasKind(ashlar.Invalid))
+		s.Do(SetQuota(store.Quota{Bytes: store.QuotaMax, Objects: store.QuotaMax}), PutObject("fits"))
 	})
 }
 
 // stallingBody takes its time to report its end.
 type stallingBody struct {
-	*testBody
+	*MemBody
 	stall time.Duration
 }
 
 func (b stallingBody) Read(p []byte) (int, error) {
-	n, err := b.testBody.Read(p)
+	n, err := b.MemBody.Read(p)
 	if err == io.EOF {
 		time.Sleep(b.stall)
 	}
@@ -103,71 +94,71 @@ func (b stallingBody) Read(p []byte) (int, error) {
 
 // The search for orphans may free stripes that no row has referred to for an hour.
 func TestNoRowRefersToStripesThatWereWrittenLongAgo(t *testing.T) {
-	for name, write := range map[string]func(*scene, time.Duration) error{
-		"put": func(s *scene, stall time.Duration) error {
-			_, err := s.PutObject(s.ctx, &PutRequest{Bucket: "b", Key: "k"}, stallingBody{body([]byte("new")), stall})
+	for name, write := range map[string]func(*Scene, time.Duration) error{
+		"put": func(s *Scene, stall time.Duration) error {
+			_, err := s.PutObject(s.Ctx, &store.PutRequest{Bucket: "b", Key: "k"}, stallingBody{Body([]byte("new")), stall})
 			return err
 		},
-		"part": func(s *scene, stall time.Duration) error {
-			_, err := s.PutPart(s.ctx, "b", "k", s.uploadID, 1, stallingBody{body([]byte("new")), stall})
+		"part": func(s *Scene, stall time.Duration) error {
+			_, err := s.PutPart(s.Ctx, "b", "k", s.UploadID, 1, stallingBody{Body([]byte("new")), stall})
 			return err
 		},
-		"rewrite": func(s *scene, stall time.Duration) error {
-			s.written = func(*memExtent) {
-				s.stripes.beforeRead = func(wire.ReadRequest) error {
-					s.stripes.beforeRead = nil
+		"rewrite": func(s *Scene, stall time.Duration) error {
+			s.Written = func(*faketest.Extent) {
+				s.Stripes.BeforeRead = func(wire.ReadRequest) error {
+					s.Stripes.BeforeRead = nil
 					time.Sleep(stall)
 					return nil
 				}
 			}
-			return runTasks(false)(s)
+			return RunTasks(false)(s)
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newScene(t, 1, putObject("old"), beginUpload, widenCode)
-			s.rejects(name, func(s *scene) error { return write(s, time.Hour+1) }, hasKind(ashlar.Unavailable))
-			want(t, write(s, time.Hour), nil)
+			s := NewScene(t, 1, PutObject("old"), BeginUpload, WidenCode)
+			s.Rejects(name, func(s *Scene) error { return write(s, time.Hour+1) }, hasKind(ashlar.Unavailable))
+			Want(t, write(s, time.Hour), nil)
 		})
 	}
 }
 
 // retiringKeys seals once, and then selects a key that it cannot use.
 type retiringKeys struct {
-	testKeys
+	Keys
 	sealed bool
 }
 
-func (k *retiringKeys) Selects(EncryptionMode, string) string { return "next" }
+func (k *retiringKeys) Selects(store.EncryptionMode, string) string { return "next" }
 
-func (k *retiringKeys) Seal(ctx context.Context, mode EncryptionMode, name string, data sse.Key, aad []byte) (string, []byte, error) {
+func (k *retiringKeys) Seal(ctx context.Context, mode store.EncryptionMode, name string, data sse.Key, aad []byte) (string, []byte, error) {
 	if k.sealed {
-		return "", nil, errInjected
+		return "", nil, ErrInjected
 	}
 	k.sealed = true
-	return k.testKeys.Seal(ctx, mode, name, data, aad)
+	return k.Keys.Seal(ctx, mode, name, data, aad)
 }
 
 func TestNothingIsStoredUnderARetiredKey(t *testing.T) {
-	sealed := &Encryption{Mode: SSES3}
-	for name, run := range map[string]step{
-		"put": putWith(PutRequest{Encryption: sealed}, "new"), "upload": createUploadWith(Upload{Key: "k", Encryption: sealed}),
+	sealed := &store.Encryption{Mode: store.SSES3}
+	for name, run := range map[string]Step{
+		"put": PutWith(store.PutRequest{Encryption: sealed}, "new"), "upload": createUploadWith(store.Upload{Key: "k", Encryption: sealed}),
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newScene(t, 1)
-			s.keys = &retiringKeys{testKeys: s.keys.(testKeys)}
-			s.rejects(name, run, isError(errInjected))
+			s := NewScene(t, 1)
+			*s.Internals().Keys = &retiringKeys{Keys: (*s.Internals().Keys).(Keys)}
+			s.Rejects(name, run, isError(ErrInjected))
 		})
 	}
 }
 
 func TestAnUploadIsRememberedForExactlyADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newScene(t, 1, uploadParts, completeUpload)
-		ended := s.head(t, "k", "").Modified
-		for _, age := range []time.Duration{doneKeep - 1, doneKeep} {
-			s.db.Clock = func() time.Time { return ended.Add(age) }
-			want(t, s.forget(s.ctx, s.bucket().Partition(0)), nil)
-			if remembered := s.census(t)[row.KindDone] == 1; remembered != (age < doneKeep) {
+		s := NewScene(t, 1, UploadParts, CompleteUpload)
+		ended := s.Head(t, "k", "").Modified
+		for _, age := range []time.Duration{store.DoneKeep - 1, store.DoneKeep} {
+			s.Internals().DB.Clock = func() time.Time { return ended.Add(age) }
+			Want(t, s.ForgetUploads(s.Ctx, s.Bucket().Partition(0)), nil)
+			if remembered := s.Census(t)[row.KindDone] == 1; remembered != (age < store.DoneKeep) {
 				t.Errorf("after %v it is remembered: %t", age, remembered)
 			}
 		}
@@ -176,11 +167,11 @@ func TestAnUploadIsRememberedForExactlyADay(t *testing.T) {
 
 func TestOnlyLongListsOfExtentsGetAManifest(t *testing.T) {
 	for extents, manifests := range map[int]int{row.InlineExtentsMax: 0, row.InlineExtentsMax + 1: 1} {
-		r := newRig(t)
-		b, err := r.catalog.Lookup(r.ctx, "b")
-		want(t, err, nil)
-		if r.putMany(t, b, "k", extents); r.census(t)[row.KindManifest] != manifests {
-			t.Errorf("%d extents have %d manifests", extents, r.census(t)[row.KindManifest])
+		r := NewRig(t)
+		b, err := r.Internals().Catalog.Lookup(r.Ctx, "b")
+		Want(t, err, nil)
+		if r.PutMany(t, b, "k", extents); r.Census(t)[row.KindManifest] != manifests {
+			t.Errorf("%d extents have %d manifests", extents, r.Census(t)[row.KindManifest])
 		}
 	}
 }
@@ -188,16 +179,16 @@ func TestOnlyLongListsOfExtentsGetAManifest(t *testing.T) {
 // Replicas and imports bring their ids, and two keys may have the same.
 func TestVersionsWithTheSameForeignIDKeepTheirOwnManifests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, id := newScene(t, 1, enableVersions), row.NewVersionID(time.Now())
+		s, id := NewScene(t, 1, EnableVersions), row.NewVersionID(time.Now())
 		sizes := map[string]int{"a": row.InlineExtentsMax + 1, "b": row.InlineExtentsMax + 2}
 		for key, n := range sizes {
-			want(t, s.txns.Mutate(s.ctx, s.bucket(), key, func(ch *keytxn.Change) error {
+			Want(t, s.Internals().Txns.Mutate(s.Ctx, s.Bucket(), key, func(ch *keytxn.Change) error {
 				ch.ForeignID = true
-				return ch.PutOnTop(s.ctx, &row.Object{Format: row.Format, Version: id[:], EtagParts: uint32(n)}, content.Content{Extents: make([]ashlar.Extent, n)})
+				return ch.PutOnTop(s.Ctx, &row.Object{Format: row.Format, Version: id[:], EtagParts: uint32(n)}, content.Content{Extents: make([]ashlar.Extent, n)})
 			}), nil)
 		}
 		for key, n := range sizes {
-			if got := len(s.head(t, key, "").Extents); got != n {
+			if got := len(s.Head(t, key, "").Extents); got != n {
 				t.Errorf("%s has %d extents, want %d", key, got, n)
 			}
 		}
@@ -207,8 +198,8 @@ func TestVersionsWithTheSameForeignIDKeepTheirOwnManifests(t *testing.T) {
 // A row can be well-formed and still name extents that make no sense.
 func TestImpossibleExtentsAreNoProofOfAbsence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newScene(t, 1, putObject("old"), uploadParts)
-		s.calls.onRow = func(r *meta.Row) {
+		s := NewScene(t, 1, PutObject("old"), UploadParts)
+		s.Calls.OnRow = func(r *meta.Row) {
 			var object row.Object
 			var part row.Part
 			if r.Key[0] == row.KindObject && row.Decode(r.Key, r.Value, &object) == nil {
@@ -219,7 +210,7 @@ func TestImpossibleExtentsAreNoProofOfAbsence(t *testing.T) {
 				r.Value, _ = row.Encode(&part)
 			}
 		}
-		for name, read := range map[string]step{"head": headVersion(""), "object": askRefers("old"), "part": askRefers("part")} {
+		for name, read := range map[string]Step{"head": HeadVersion(""), "object": AskRefers("old"), "part": AskRefers("part")} {
 			if err := read(s); !ashlar.Is(err, ashlar.Corrupt) || !strings.Contains(err.Error(), "unknown layout") {
 				t.Errorf("%s: %v", name, err)
 			}
@@ -230,18 +221,18 @@ func TestImpossibleExtentsAreNoProofOfAbsence(t *testing.T) {
 // An upload without an algorithm can still be checked with the one that its parts came with.
 func TestCompletionChecksAChecksumOfItsParts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newScene(t, 1, beginUpload)
+		s := NewScene(t, 1, BeginUpload)
 		crc := func(data []byte) []byte { return binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(data)) }
 		whole := crc([]byte("part"))
-		s.part(t, "k", s.uploadID, 1, "part", &Checksum{Algorithm: CRC32, Value: whole})
+		s.Part(t, "k", s.UploadID, 1, "part", &store.Checksum{Algorithm: store.CRC32, Value: whole})
 		for i, c := range []struct {
-			sum  Checksum
+			sum  store.Checksum
 			want error
 		}{
-			{Checksum{CRC32, whole, 0}, nil}, {Checksum{CRC32, crc(whole), 1}, nil},
-			{Checksum{CRC32, whole, 1}, ErrBadDigest}, {Checksum{CRC32, crc(whole), 0}, ErrBadDigest}, {Checksum{CRC32C, whole, 0}, ErrBadDigest},
+			{store.Checksum{store.CRC32, whole, 0}, nil}, {store.Checksum{store.CRC32, crc(whole), 1}, nil},
+			{store.Checksum{store.CRC32, whole, 1}, store.ErrBadDigest}, {store.Checksum{store.CRC32, crc(whole), 0}, store.ErrBadDigest}, {store.Checksum{store.CRC32C, whole, 0}, store.ErrBadDigest},
 		} {
-			_, err := s.fork().CompleteUpload(s.ctx, "b", "k", s.uploadID, []CompletePart{{Number: 1, ETag: md5hex("part")}}, &c.sum, Conditions{})
+			_, err := s.Fork().CompleteUpload(s.Ctx, "b", "k", s.UploadID, []store.CompletePart{{Number: 1, ETag: MD5Hex("part")}}, &c.sum, store.Conditions{})
 			if !errors.Is(err, c.want) {
 				t.Errorf("checksum %d: %v", i, err)
 			}
@@ -251,17 +242,17 @@ func TestCompletionChecksAChecksumOfItsParts(t *testing.T) {
 
 func TestCompletionChecksTheCustomersKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newScene(t, 1, createUploadWith(Upload{Key: "k", ChecksumAlgorithm: CRC32, Encryption: &Encryption{Mode: SSEC, CustomerKey: customer}}))
-		part, err := s.PutPartWith(s.ctx, "b", "k", s.uploadID, 1, customer, body([]byte("part")))
-		want(t, err, nil)
+		s := NewScene(t, 1, createUploadWith(store.Upload{Key: "k", ChecksumAlgorithm: store.CRC32, Encryption: &store.Encryption{Mode: store.SSEC, CustomerKey: Customer}}))
+		part, err := s.PutPartWith(s.Ctx, "b", "k", s.UploadID, 1, Customer, Body([]byte("part")))
+		Want(t, err, nil)
 		for i, c := range []struct {
-			cond Conditions
+			cond store.Conditions
 			want error
 		}{
-			{Conditions{CustomerKey: customer}, nil}, {Conditions{KeyOptional: true}, nil},
-			{Conditions{}, ErrCustomerKey}, {Conditions{CustomerKey: make([]byte, len(customer)), KeyOptional: true}, ErrCustomerKey},
+			{store.Conditions{CustomerKey: Customer}, nil}, {store.Conditions{KeyOptional: true}, nil},
+			{store.Conditions{}, store.ErrCustomerKey}, {store.Conditions{CustomerKey: make([]byte, len(Customer)), KeyOptional: true}, store.ErrCustomerKey},
 		} {
-			if _, err := s.fork().CompleteUpload(s.ctx, "b", "k", s.uploadID, []CompletePart{{Number: 1, ETag: part.ETag}}, nil, c.cond); !errors.Is(err, c.want) {
+			if _, err := s.Fork().CompleteUpload(s.Ctx, "b", "k", s.UploadID, []store.CompletePart{{Number: 1, ETag: part.ETag}}, nil, c.cond); !errors.Is(err, c.want) {
 				t.Errorf("completion %d: %v", i, err)
 			}
 		}
@@ -272,18 +263,18 @@ func TestCompletionChecksTheCustomersKey(t *testing.T) {
 func TestDatesOfACopyHaveWholeSeconds(t *testing.T) {
 	told := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	modified := told.Add(time.Second - 1)
-	want(t, judgeSource(Conditions{IfUnmodifiedSince: &told}, "", modified), nil)
-	want(t, judgeSource(Conditions{IfModifiedSince: &told}, "", modified), ErrPreconditionFailed)
+	Want(t, store.JudgeSource(store.Conditions{IfUnmodifiedSince: &told}, "", modified), nil)
+	Want(t, store.JudgeSource(store.Conditions{IfModifiedSince: &told}, "", modified), store.ErrPreconditionFailed)
 }
 
 func TestNothingMovesWithoutAFormedCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newScene(t, 1, putObject("x"), widenCode)
-		page, err := s.Rewriter().Outdated(s.ctx, 0, nil, 0)
-		want(t, err, nil)
-		s.m.Groups = nil
-		_, err = page.List[0].Run(s.ctx, admitAll)
-		want(t, err, storeerr.ErrNotFormed)
-		want(t, moveTo(1)(s), storeerr.ErrNotFormed)
+		s := NewScene(t, 1, PutObject("x"), WidenCode)
+		page, err := s.Rewriter().Outdated(s.Ctx, 0, nil, 0)
+		Want(t, err, nil)
+		s.Map.Groups = nil
+		_, err = page.List[0].Run(s.Ctx, AdmitAll)
+		Want(t, err, storeerr.ErrNotFormed)
+		Want(t, MoveTo(1)(s), storeerr.ErrNotFormed)
 	})
 }

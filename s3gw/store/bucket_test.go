@@ -63,7 +63,7 @@ func TestUnformedCluster(t *testing.T) {
 
 func TestListBuckets(t *testing.T) {
 	r := newRig(t)
-	r.meta.rnd = seeded(t)
+	r.meta.Rand = seeded(t)
 	var mine []string
 	for i := range 60 {
 		owner := []string{"me", "you"}[i%2]
@@ -129,7 +129,7 @@ func TestDeleteBucketIsTakenBack(t *testing.T) {
 	want(t, r.unput(r.ctx, "b", "warm", Conditions{}), nil)
 	key := ""
 	armed := true
-	r.meta.onCommit(func(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn, next func() error) error {
+	r.meta.OnCommit(func(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn, next func() error) error {
 		// A PUT slips in between the look at the counters and the first step.
 		if armed && shard == metadb.DirectoryShard && len(txn.Puts) == 1 && txn.Puts[0].Key[0] == row.KindBucket {
 			armed = false
@@ -198,7 +198,7 @@ func crashedDelete(t *testing.T, full bool, crash int) (*rig, bool) {
 	second := New(r.meta.Store, r.stripes, testMap, Options{Clock: r.clock.Now}) // without faults
 	errCrash := ashlar.E("test: crash", "", ashlar.Denied, nil)                  // not worth a retry: the process is dead
 	n, dead, armed := 0, false, full
-	r.meta.onCommit(func(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn, next func() error) error {
+	r.meta.OnCommit(func(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn, next func() error) error {
 		if armed {
 			armed = false // the bucket is filled behind the deleter's back
 			if _, err := second.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "k"}, body([]byte("slipped in"))); err != nil {
@@ -217,7 +217,7 @@ func crashedDelete(t *testing.T, full bool, crash int) (*rig, bool) {
 		return err
 	})
 	err := r.DeleteBucket(r.ctx, "b")
-	r.meta.onCommit(nil)
+	r.meta.OnCommit(nil)
 	if !dead {
 		if full {
 			want(t, err, ErrBucketNotEmpty)
@@ -306,7 +306,7 @@ func TestPutRacesDeleteBucket(t *testing.T) {
 	var wg sync.WaitGroup
 	random := seedtest.Rand(t)
 	jitter := func(d time.Duration) { time.Sleep(time.Duration(random.Int64N(int64(d)))) }
-	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
+	r.meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
 		jitter(200 * time.Microsecond)
 		return next()
 	})
@@ -491,11 +491,11 @@ func TestAnotherGatewaysChangeIsSeenWithinTwoSeconds(t *testing.T) {
 	defer s.Close()
 	slow.then = func() {
 		want(t, r.PutSetting(r.ctx, "b", "x", []byte("new")), nil)
-		r.clock.advance(time.Second)
+		r.clock.Advance(time.Second)
 	}
 	_, err := s.Access(r.ctx, "b")
 	want(t, err, nil)
-	r.clock.advance(800 * time.Millisecond) // a stream needs the rest to notice
+	r.clock.Advance(800 * time.Millisecond) // a stream needs the rest to notice
 	a, err := s.Access(r.ctx, "b")
 	want(t, err, nil)
 	if got := a.Setting("x"); string(got) != "new" {

@@ -1,4 +1,4 @@
-package store
+package store_test
 
 import (
 	"math/rand/v2"
@@ -7,61 +7,63 @@ import (
 
 	"ashlar"
 	"ashlar/placement/topology"
+	. "ashlar/s3gw/internal/storetest"
+	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
 
 // The record has a format that version 4 rejects from the first time that compression is on.
 func TestCompressionSetting(t *testing.T) {
-	r := newRig(t)
-	upgrading := New(r.meta, r.stripes, func() *topology.Map {
-		m := testMap()
+	r := NewRig(t)
+	upgrading := store.New(r.Meta, r.Stripes, func() *topology.Map {
+		m := ClusterMap()
 		m.Level = topology.Level4
 		return m
-	}, Options{CompressNewBuckets: true})
+	}, store.Options{CompressNewBuckets: true})
 	defer upgrading.Close()
 	expect := func(bucket string, on bool, format uint32) {
 		t.Helper()
-		b, err := r.catalog.LookupFresh(r.ctx, bucket)
-		want(t, err, nil)
-		if a := accessOf(b); a.Compresses() != on || b.Row.Format != format {
+		b, err := r.Internals().Catalog.LookupFresh(r.Ctx, bucket)
+		Want(t, err, nil)
+		if a := store.AccessOf(b); a.Compresses() != on || b.Row.Format != format {
 			t.Fatalf("%s: compression is %v in a record of format %d, want %v and %d", bucket, a.Compresses(), b.Row.Format, on, format)
 		}
 	}
-	if err := upgrading.SetCompression(r.ctx, "b", true); !ashlar.Is(err, ashlar.Unavailable) || !strings.Contains(err.Error(), "complete the upgrade") {
+	if err := upgrading.SetCompression(r.Ctx, "b", true); !ashlar.Is(err, ashlar.Unavailable) || !strings.Contains(err.Error(), "complete the upgrade") {
 		t.Errorf("during an upgrade: %v", err)
 	}
-	want(t, upgrading.SetCompression(r.ctx, "b", false), nil)
+	Want(t, upgrading.SetCompression(r.Ctx, "b", false), nil)
 	expect("b", false, row.Format)
-	want(t, r.SetCompression(r.ctx, "b", true), nil)
+	Want(t, r.SetCompression(r.Ctx, "b", true), nil)
 	expect("b", true, row.FormatWithCompression)
-	want(t, upgrading.SetCompression(r.ctx, "b", false), nil)
+	Want(t, upgrading.SetCompression(r.Ctx, "b", false), nil)
 	expect("b", false, row.FormatWithCompression)
-	want(t, r.SetCompression(r.ctx, "other", true), ErrNoSuchBucket)
+	Want(t, r.SetCompression(r.Ctx, "other", true), store.ErrNoSuchBucket)
 
-	want(t, upgrading.CreateBucket(r.ctx, "me", "early", ""), nil)
+	Want(t, upgrading.CreateBucket(r.Ctx, "me", "early", ""), nil)
 	expect("early", false, row.Format)
-	upgraded := New(r.meta, r.stripes, testMap, Options{CompressNewBuckets: true})
+	upgraded := store.New(r.Meta, r.Stripes, ClusterMap, store.Options{CompressNewBuckets: true})
 	defer upgraded.Close()
-	want(t, upgraded.CreateBucket(r.ctx, "me", "late", ""), nil)
+	Want(t, upgraded.CreateBucket(r.Ctx, "me", "late", ""), nil)
 	expect("late", true, row.FormatWithCompression)
 }
 
 func TestARecordFromBeforeCompressionIsRepaired(t *testing.T) {
-	r := newRig(t)
-	want(t, r.CreateBucket(r.ctx, "me", "plain", ""), nil)
+	r := NewRig(t)
+	Want(t, r.CreateBucket(r.Ctx, "me", "plain", ""), nil)
 	text := strings.Repeat("a line of a log\n", 9999)
-	r.put(t, "plain", "k", text)
-	other := r.branch(t)
-	want(t, other.SetCompression(r.ctx, "b", true), nil)
-	other.put(t, "b", "k", text)
-	r.adopt(t, other, rand.New(rand.NewPCG(1, 0)))
+	r.Put(t, "plain", "k", text)
+	other := r.Branch(t)
+	Want(t, other.SetCompression(r.Ctx, "b", true), nil)
+	other.Put(t, "b", "k", text)
+	r.Adopt(t, other, rand.New(rand.NewPCG(1, 0)))
 	for _, wanted := range []string{"b", ""} {
-		if names, err := MendCompression(r.ctx, r.meta); err != nil || strings.Join(names, " ") != wanted {
+		if names, err := store.MendCompression(r.Ctx, r.Meta); err != nil || strings.Join(names, " ") != wanted {
 			t.Errorf("%v are repaired, want %q: %v", names, wanted, err)
 		}
 	}
-	b, err := r.catalog.Read(r.ctx, "b")
-	if want(t, err, nil); b.Compresses() || !b.MayHoldCompressed() || b.Row.Format != row.FormatWithCompression {
+	b, err := r.Internals().Catalog.Read(r.Ctx, "b")
+	if Want(t, err, nil); b.Compresses() || !b.MayHoldCompressed() || b.Row.Format != row.FormatWithCompression {
 		t.Errorf("the record is %v, want compression switched off", b.Row)
 	}
 }

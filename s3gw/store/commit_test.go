@@ -26,7 +26,7 @@ func TestLostAnswersAreRepeated(t *testing.T) {
 	for _, applied := range []bool{false, true} {
 		r := newRig(t)
 		ids := map[ashlar.RequestID]int{}
-		r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
+		r.meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
 			ids[txn.ID]++
 			if applied {
 				_ = next()
@@ -55,7 +55,7 @@ func TestUnknownOutcomeKeepsStripes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, applied := range []bool{false, true} {
 			r := newRig(t)
-			r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
+			r.meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
 				if applied {
 					_ = next()
 				}
@@ -68,9 +68,9 @@ func TestUnknownOutcomeKeepsStripes(t *testing.T) {
 			if !ashlar.Is(err, ashlar.Unavailable) || !errors.As(err, &unknown) {
 				t.Fatalf("applied %t: %v", applied, err)
 			}
-			r.meta.onCommit(nil)
+			r.meta.OnCommit(nil)
 			r.background.Wait()
-			if n := len(r.stripes.writes()); n != 1 {
+			if n := len(r.stripes.Writes()); n != 1 {
 				t.Fatalf("%d extents are stored, want the one that may be referred to", n)
 			}
 			if applied && r.read(t, "b", "k") != "maybe" {
@@ -105,7 +105,7 @@ func TestForgottenCommitKeepsStripes(t *testing.T) {
 				},
 			} {
 				applied := false
-				r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
+				r.meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
 					if applied {
 						return later
 					}
@@ -119,10 +119,10 @@ func TestForgottenCommitKeepsStripes(t *testing.T) {
 					t.Errorf("%s, then %v: %v", name, later, err)
 				}
 			}
-			r.meta.onCommit(nil)
+			r.meta.OnCommit(nil)
 			r.audit(t)
-			if r.read(t, "b", "k") != "x" || r.stripes.deletes != 0 {
-				t.Errorf("%v: %d deletes", later, r.stripes.deletes)
+			if r.read(t, "b", "k") != "x" || r.stripes.Deletes != 0 {
+				t.Errorf("%v: %d deletes", later, r.stripes.Deletes)
 			}
 		})
 	}
@@ -132,7 +132,7 @@ func TestForgottenCommitKeepsStripes(t *testing.T) {
 func TestCommitEndsAtARecovery(t *testing.T) {
 	r := newRig(t)
 	attempts := 0
-	r.meta.onCommit(func(context.Context, ashlar.ShardID, *meta.Txn, func() error) error {
+	r.meta.OnCommit(func(context.Context, ashlar.ShardID, *meta.Txn, func() error) error {
 		if attempts++; attempts == 1 {
 			return errLost
 		}
@@ -167,8 +167,8 @@ func TestFailedCommitDiscardsStripes(t *testing.T) {
 		for _, kind := range []ashlar.Kind{ashlar.Invalid, ashlar.Denied, ashlar.Full, ashlar.Busy} {
 			for _, deleteErr := range []error{nil, errLost} {
 				r := newRig(t)
-				r.stripes.deleteErr = deleteErr
-				r.meta.onCommit(refuse(kind))
+				r.stripes.DeleteErr = deleteErr
+				r.meta.OnCommit(refuse(kind))
 				ctx, cancel := context.WithTimeout(r.ctx, 30*time.Millisecond)
 				_, err := r.PutObject(ctx, &PutRequest{Bucket: "b", Key: "k"}, body([]byte("never")))
 				cancel()
@@ -177,8 +177,8 @@ func TestFailedCommitDiscardsStripes(t *testing.T) {
 				}
 				r.audit(t)
 				trashed := r.census(t)[trash.Kind]
-				if (deleteErr == nil) != (trashed == 0) || r.stripes.deletes != 1 || r.Stats().Discarded != 1 {
-					t.Fatalf("%v, delete error %v: %d trash rows, %d deletes, %+v", kind, deleteErr, trashed, r.stripes.deletes, r.Stats())
+				if (deleteErr == nil) != (trashed == 0) || r.stripes.Deletes != 1 || r.Stats().Discarded != 1 {
+					t.Fatalf("%v, delete error %v: %d trash rows, %d deletes, %+v", kind, deleteErr, trashed, r.stripes.Deletes, r.Stats())
 				}
 			}
 		}
@@ -189,7 +189,7 @@ func TestFailedCommitDiscardsStripes(t *testing.T) {
 func TestClientGoesAway(t *testing.T) {
 	r := newRig(t)
 	ctx, gone := context.WithCancel(r.ctx)
-	r.meta.onCommit(func(ctx context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
+	r.meta.OnCommit(func(ctx context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
 		gone()
 		if ctx.Err() != nil {
 			t.Error("the commit was cancelled with the client")
@@ -202,7 +202,7 @@ func TestClientGoesAway(t *testing.T) {
 	if err == nil {
 		t.Fatal("a PUT of a client that is gone succeeded")
 	}
-	r.meta.onCommit(nil)
+	r.meta.OnCommit(nil)
 	r.audit(t)
 }
 
@@ -214,7 +214,7 @@ func TestManifestIsReadAgain(t *testing.T) {
 	want(t, err, nil)
 	r.putMany(t, b, "k", row.InlineExtentsMax+1)
 	fired := false
-	r.meta.onGet(func(key []byte) {
+	r.meta.OnGet(func(key []byte) {
 		if key[0] == row.KindManifest && !fired {
 			fired = true
 			r.putMany(t, b, "k", row.InlineExtentsMax+2)

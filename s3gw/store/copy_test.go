@@ -67,7 +67,7 @@ func TestCopyOntoItself(t *testing.T) {
 	r := newRig(t)
 	src, err := r.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "k", Attributes: Attributes{ContentType: "a/b"}}, body([]byte("content")))
 	want(t, err, nil)
-	stored := r.stripes.writes()
+	stored := r.stripes.Writes()
 	_, err = r.CopyObject(r.ctx, copyReq("k", "k"))
 	want(t, err, ErrCopyUnchanged)
 	req := copyReq("k", "k")
@@ -79,7 +79,7 @@ func TestCopyOntoItself(t *testing.T) {
 	if o.ETag != src.ETag || head.ContentType != "c/d" || !head.Modified.After(src.Modified) || !head.Modified.Equal(o.Modified) {
 		t.Fatalf("copied %+v, head %+v", o, head)
 	}
-	if !slices.Equal(r.stripes.writes(), stored) || r.read(t, "b", "k") != "content" {
+	if !slices.Equal(r.stripes.Writes(), stored) || r.read(t, "b", "k") != "content" {
 		t.Fatal("the content was touched")
 	}
 	req.Put.Conditions.IfMatch = []string{"other"}
@@ -106,7 +106,7 @@ func TestCopyOntoItselfEncrypted(t *testing.T) {
 	r.part(t, "parts", id, 2, "end", nil)
 	_, err := r.complete(id, "parts", 1, 2)
 	want(t, err, nil)
-	stored := r.stripes.writes()
+	stored := r.stripes.Writes()
 	for key, content := range map[string]string{"k": "content", "parts": strings.Repeat("0123456789", 600_000) + "end"} {
 		_, err := r.CopyObject(r.ctx, copyReq(key, key))
 		want(t, err, ErrCopyUnchanged)
@@ -117,7 +117,7 @@ func TestCopyOntoItselfEncrypted(t *testing.T) {
 		if sum := md5.Sum([]byte(content)); o.ETag != hex.EncodeToString(sum[:]) || o.ContentType != "c/d" || o.PartBytes != nil {
 			t.Errorf("%s is %+v", key, o)
 		}
-		if !slices.Equal(r.stripes.writes(), stored) || r.read(t, "b", key) != content {
+		if !slices.Equal(r.stripes.Writes(), stored) || r.read(t, "b", key) != content {
 			t.Errorf("the content of %s was touched", key)
 		}
 	}
@@ -125,7 +125,7 @@ func TestCopyOntoItselfEncrypted(t *testing.T) {
 	req.Put.Encryption = &Encryption{Mode: SSES3}
 	_, err = r.CopyObject(r.ctx, req)
 	want(t, err, nil)
-	if slices.Equal(r.stripes.writes(), stored) || r.read(t, "b", "k") != "content" {
+	if slices.Equal(r.stripes.Writes(), stored) || r.read(t, "b", "k") != "content" {
 		t.Error("the content was not encrypted again")
 	}
 	r.audit(t)
@@ -180,8 +180,8 @@ func TestCopyOfMultipart(t *testing.T) {
 	if copied.ETag != hex.EncodeToString(sum[:]) || copied.PartBytes != nil {
 		t.Fatalf("copy %+v", copied)
 	}
-	x := r.stripes.live[copied.Extents[0].Write]
-	x.data[0] ^= 1
+	x := r.stripes.Live[copied.Extents[0].Write]
+	x.Data[0] ^= 1
 	_, err = r.CopyObject(r.ctx, copyReq("copy", "bad"))
 	if !ashlar.Is(err, ashlar.Corrupt) {
 		t.Fatalf("copy of changed bytes: %v", err)

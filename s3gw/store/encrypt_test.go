@@ -75,9 +75,9 @@ func TestEncryptedContent(t *testing.T) {
 			}
 		}
 	}
-	for _, x := range r.stripes.live {
-		if strings.Contains(string(x.data), "0123456789abcdef") {
-			t.Fatalf("the content of %q is stored in the clear", x.key)
+	for _, x := range r.stripes.Live {
+		if strings.Contains(string(x.Data), "0123456789abcdef") {
+			t.Fatalf("the content of %q is stored in the clear", x.Key)
 		}
 	}
 	r.audit(t)

@@ -1,4 +1,4 @@
-package store
+package store_test
 
 import (
 	"errors"
@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 
 	"ashlar/daemon/meta"
+	. "ashlar/s3gw/internal/storetest"
+	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
 
@@ -13,25 +15,26 @@ import (
 func TestFewUploadsThatEndLookForOldMemories(t *testing.T) {
 	for _, sweepFails := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			s, looks := newScene(t, 1), 0
-			s.calls.before = func(c call) error {
-				if c.key[0] == row.KindDone {
+			s, looks := NewScene(t, 1), 0
+			s.Calls.Before = func(c Call) error {
+				if c.Key[0] == row.KindDone {
 					looks++
 				} else if sweepFails {
-					return errInjected
+					return ErrInjected
 				}
 				return nil
 			}
-			for n := range byte(2 * tidyEvery) {
-				up := &openUpload{Upload: Upload{Key: "k"}}
-				up.id[len(up.id)-1] = n
-				s.log.Reset()
-				if s.afterUpload(s.ctx, s.bucket(), up); faultText.MatchString(s.log.String()) != sweepFails {
-					t.Errorf("upload %d, whose sweep fails %t, logs %q", n, sweepFails, s.log)
+			for n := range byte(2 * store.TidyEvery) {
+				var id store.VersionID
+				id[len(id)-1] = n
+				s.Log.Reset()
+				s.AfterUpload(s.Ctx, s.Bucket(), "k", id)
+				if FaultText.MatchString(s.Log.String()) != sweepFails {
+					t.Errorf("upload %d, whose sweep fails %t, logs %q", n, sweepFails, s.Log)
 				}
 			}
 			if !sweepFails && looks != 2 {
-				t.Errorf("%d of %d uploads look", looks, 2*tidyEvery)
+				t.Errorf("%d of %d uploads look", looks, 2*store.TidyEvery)
 			}
 		})
 	}
@@ -39,10 +42,10 @@ func TestFewUploadsThatEndLookForOldMemories(t *testing.T) {
 
 func TestACompletionIsRepeatedFromAMemoryWithoutAVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, id := newScene(t, 1), row.VersionID{1}
+		s, id := NewScene(t, 1), row.VersionID{1}
 		memory, err := row.Encode(&row.Done{Format: row.Format, Key: []byte("k"), Object: &row.Object{Bytes: 4}})
-		want(t, errors.Join(err, s.db.Commit(s.ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: s.bucket().Partition(0).Done(id), Value: memory}}})), nil)
-		if o, err := s.CompleteUpload(s.ctx, "b", "k", id.String(), []CompletePart{{Number: 1}}, nil, Conditions{}); err != nil || o.Bytes != 4 || o.Version != "" {
+		Want(t, errors.Join(err, s.Internals().DB.Commit(s.Ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: s.Bucket().Partition(0).Done(id), Value: memory}}})), nil)
+		if o, err := s.CompleteUpload(s.Ctx, "b", "k", id.String(), []store.CompletePart{{Number: 1}}, nil, store.Conditions{}); err != nil || o.Bytes != 4 || o.Version != "" {
 			t.Errorf("%d bytes in the version %q: %v", o.Bytes, o.Version, err)
 		}
 	})

@@ -1,13 +1,11 @@
-package store
+package store_test
 
 import (
 	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -15,28 +13,24 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/internal/race/racetest"
+	. "ashlar/s3gw/internal/storetest"
 	"ashlar/s3gw/lifecycle"
+	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
-
-// errInjected has a kind after which nothing was applied, and nothing is retried.
-var errInjected = ashlar.E("test", "", ashlar.Denied, errors.New("injected fault"))
-
-// faultText is how both kinds of fault appear in an error or in the log.
-var faultText = regexp.MustCompile(`injected fault|row: decode|store: counter`)
 
 // faultCase is an operation that meets each fault in turn: one call fails, or one row arrives damaged.
 // The operation must return the fault, or log it if only cleaning up is left. A repetition must then
 // leave the rows of an undisturbed run.
 type faultCase struct {
 	partitions int // 1 if zero
-	given, run step
+	given, run Step
 	// warm runs on the gateway of the operation, before it.
-	warm step
+	warm Step
 	// want is the result without a fault. A repetition may also end with again.
 	want, again error
 	// optional calls may fail without a trace.
-	optional func(call) bool
+	optional func(Call) bool
 	// The operation does not decode rows of the opaque kinds, but only copies them or needs their versions.
 	// Most need only the presence of markers.
 	opaque         []byte
@@ -57,15 +51,15 @@ func (c faultCase) decodes(key []byte) bool {
 	case kind == row.KindChange:
 		return len(key) == row.SeriesBytes
 	}
-	return isCopyRow(key) || slices.Contains([]byte{
+	return IsCopyRow(key) || slices.Contains([]byte{
 		row.KindBucket, row.KindObject, row.KindManifest, row.KindUpload, row.KindPart, row.KindDone, row.KindRelocation, row.KindRedo,
 	}, key[0])
 }
 
 // mayIgnore reports whether a call may fail without a trace. That always holds for the validation of
 // the cache, which scheduling can add to an operation: after its failure the rows themselves are read.
-func (c faultCase) mayIgnore(at call) bool {
-	validates := at.verb != "commit" && bytes.HasPrefix(at.key, row.LeaseKey("changes "))
+func (c faultCase) mayIgnore(at Call) bool {
+	validates := at.Verb != "commit" && bytes.HasPrefix(at.Key, row.LeaseKey("changes "))
 	return validates || c.optional != nil && c.optional(at)
 }
 
@@ -73,10 +67,10 @@ func sweepFaults(t *testing.T, cases map[string]faultCase) {
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newScene(t, cmp.Or(c.partitions, 1), c.given)
+				s := NewScene(t, cmp.Or(c.partitions, 1), c.given)
 				undisturbed := c.start(s)
-				want(t, undisturbed.withoutLeaks(c.run), c.want)
-				expected := undisturbed.settled()
+				Want(t, undisturbed.WithoutLeaks(c.run), c.want)
+				expected := undisturbed.Settled()
 				for _, damage := range []bool{false, true} {
 					n := int64(1)
 					for c.meetFault(c.start(s), n, damage, expected) {
@@ -91,264 +85,226 @@ func sweepFaults(t *testing.T, cases map[string]faultCase) {
 	}
 }
 
-// withoutLeaks also requires that the operation closes its streams, and releases the timers of its deadlines.
-func (s *scene) withoutLeaks(run step) error {
-	var calls sync.Map
-	s.calls.before = func(c call) error {
-		calls.Store(&c, nil)
-		return nil
-	}
-	err := run(s)
-	s.background.Wait()
-	s.calls.before = nil
-	if n := s.calls.streams.Load(); n != 0 {
-		s.t.Errorf("%d streams stay open", n)
-	}
-	for key := range calls.Range {
-		c := key.(*call)
-		if _, timed := c.ctx.Deadline(); timed && c.ctx.Err() == nil {
-			s.t.Errorf("the context of %v outlives the operation", c)
-		}
-	}
-	return err
-}
-
-func (c faultCase) start(s *scene) *scene {
-	f := s.fork()
+func (c faultCase) start(s *Scene) *Scene {
+	f := s.Fork()
 	if c.warm != nil {
-		f.do(c.warm)
+		f.Do(c.warm)
 	}
 	return f
 }
 
 // meetFault reports whether the operation has as many as n calls, or rows to decode.
-func (c faultCase) meetFault(s *scene, n int64, damage bool, expected string) bool {
+func (c faultCase) meetFault(s *Scene, n int64, damage bool, expected string) bool {
 	var count atomic.Int64
-	var hit atomic.Pointer[call]
+	var hit atomic.Pointer[Call]
 	if damage {
-		s.calls.onRow = func(r *meta.Row) {
+		s.Calls.OnRow = func(r *meta.Row) {
 			if c.decodes(r.Key) && count.Add(1) == n {
-				hit.Store(&call{verb: "damaged row", key: r.Key})
+				hit.Store(&Call{Verb: "damaged row", Key: r.Key})
 				r.Value = append(r.Value, 0xff)
 			}
 		}
 	} else {
-		s.calls.before = func(at call) error {
+		s.Calls.Before = func(at Call) error {
 			if count.Add(1) != n {
 				return nil
 			}
 			hit.Store(&at)
-			return errInjected
+			return ErrInjected
 		}
 	}
 	err := c.run(s)
-	s.background.Wait()
-	s.calls.before, s.calls.onRow = nil, nil
+	s.Internals().Background.Wait()
+	s.Calls.Before, s.Calls.OnRow = nil, nil
 	at := hit.Load()
 	switch {
 	case at == nil:
 		return false
-	case faultText.MatchString(fmt.Sprint(err)), errors.Is(err, c.want) && faultText.MatchString(s.log.String()):
+	case FaultText.MatchString(fmt.Sprint(err)), errors.Is(err, c.want) && FaultText.MatchString(s.Log.String()):
 		if err := c.run(s); !errors.Is(err, c.want) && (c.again == nil || !errors.Is(err, c.again)) {
-			s.t.Errorf("the repetition after fault %d, %v: %v", n, at, err)
+			s.T.Errorf("the repetition after fault %d, %v: %v", n, at, err)
 		}
 	case !errors.Is(err, c.want) || !c.mayIgnore(*at):
-		s.t.Fatalf("fault %d, %v, is not reported: the result is %v", n, at, err)
+		s.T.Fatalf("fault %d, %v, is not reported: the result is %v", n, at, err)
 	}
-	if got := s.settled(); got != expected {
-		s.t.Fatalf("after fault %d, %v:\n%s\nwant:\n%s", n, at, got, expected)
+	if got := s.Settled(); got != expected {
+		s.T.Fatalf("after fault %d, %v:\n%s\nwant:\n%s", n, at, got, expected)
 	}
 	return true
 }
 
-// threeVersions leaves the null version at the bottom, and a manifest above it.
-var threeVersions = then(observe, putObject("null"), enableVersions, putManifest("older"), putObject("current"))
-
 func TestFaultsOfObjectRequests(t *testing.T) {
 	objects := []byte{row.KindObject}
 	sweepFaults(t, map[string]faultCase{
-		"put":             {given: then(observe, setRule(lifecycle.Rule{Days: 1})), run: putObject("new")},
-		"put if absent":   {given: then(), run: putWith(PutRequest{Conditions: Conditions{IfNoneMatch: []string{"*"}}}, "new")},
-		"put if present":  {given: putManifest("old"), run: putWith(PutRequest{Conditions: Conditions{IfMatch: []string{"*"}}}, "new")},
-		"put a null":      {given: then(threeVersions, suspendVersions), run: putObject("new")},
-		"put with a hold": {given: then(enableVersions, lockBucket), run: putWith(PutRequest{Lock: Lock{Hold: HoldOn}}, "new")},
-		"put beyond a partition's share of the quota": {partitions: 2, given: then(putBeside, setQuota(Quota{Bytes: 10})), run: putObject("6bytes")},
+		"put":             {given: Then(Observe, SetRule(lifecycle.Rule{Days: 1})), run: PutObject("new")},
+		"put if absent":   {given: Then(), run: PutWith(store.PutRequest{Conditions: store.Conditions{IfNoneMatch: []string{"*"}}}, "new")},
+		"put if present":  {given: PutManifest("old"), run: PutWith(store.PutRequest{Conditions: store.Conditions{IfMatch: []string{"*"}}}, "new")},
+		"put a null":      {given: Then(ThreeVersions, SuspendVersions), run: PutObject("new")},
+		"put with a hold": {given: Then(EnableVersions, LockBucket), run: PutWith(store.PutRequest{Lock: store.Lock{Hold: store.HoldOn}}, "new")},
+		"put beyond a partition's share of the quota": {partitions: 2, given: Then(PutBeside, SetQuota(store.Quota{Bytes: 10})), run: PutObject("6bytes")},
 		"put during a deletion": {
-			partitions: 2, given: then(putBeside, stallDeletion), run: putObject("new"), decodesMarkers: true,
+			partitions: 2, given: Then(PutBeside, StallDeletion), run: PutObject("new"), decodesMarkers: true,
 		},
-		"put after a move":           {given: then(), warm: then(putObject("old"), elsewhere(moveAway)), run: putObject("new")},
-		"head an older version":      {given: threeVersions, run: headVersion("older")},
-		"head an unknown version":    {given: threeVersions, run: headVersion("unknown"), want: ErrNoSuchVersion, opaque: objects},
-		"delete":                     {given: then(observe, setRule(lifecycle.Rule{Days: 1}), putObject("old")), run: deleteVersion("")},
-		"delete nothing":             {given: then(), run: deleteVersion("")},
-		"delete with a marker":       {given: threeVersions, run: deleteVersion("")},
-		"delete the current version": {given: threeVersions, run: deleteVersion("current")},
-		"delete a locked version":    {given: then(observe, enableVersions, lockBucket, putObject("old")), run: deleteVersion("old"), want: ErrLocked},
-		"delete with a null marker":  {given: then(threeVersions, suspendVersions), run: deleteVersion("")},
-		"delete an older version":    {given: threeVersions, run: deleteVersion("older")},
-		"delete the null version":    {given: threeVersions, run: deleteVersion("null")},
-		"delete an unknown version":  {given: threeVersions, run: deleteVersion("unknown"), opaque: objects},
-		"hold an older version":      {given: then(threeVersions, lockBucket), run: holdVersion("older")},
+		"put after a move":           {given: Then(), warm: Then(PutObject("old"), Elsewhere(MoveAway)), run: PutObject("new")},
+		"head an older version":      {given: ThreeVersions, run: HeadVersion("older")},
+		"head an unknown version":    {given: ThreeVersions, run: HeadVersion("unknown"), want: store.ErrNoSuchVersion, opaque: objects},
+		"delete":                     {given: Then(Observe, SetRule(lifecycle.Rule{Days: 1}), PutObject("old")), run: DeleteVersion("")},
+		"delete nothing":             {given: Then(), run: DeleteVersion("")},
+		"delete with a marker":       {given: ThreeVersions, run: DeleteVersion("")},
+		"delete the current version": {given: ThreeVersions, run: DeleteVersion("current")},
+		"delete a locked version":    {given: Then(Observe, EnableVersions, LockBucket, PutObject("old")), run: DeleteVersion("old"), want: store.ErrLocked},
+		"delete with a null marker":  {given: Then(ThreeVersions, SuspendVersions), run: DeleteVersion("")},
+		"delete an older version":    {given: ThreeVersions, run: DeleteVersion("older")},
+		"delete the null version":    {given: ThreeVersions, run: DeleteVersion("null")},
+		"delete an unknown version":  {given: ThreeVersions, run: DeleteVersion("unknown"), opaque: objects},
+		"hold an older version":      {given: Then(ThreeVersions, LockBucket), run: HoldVersion("older")},
 	})
 }
 
 func TestFaultsOfUploads(t *testing.T) {
-	forget := func(s *scene) error { return s.forget(s.ctx, s.bucket().Partition(0)) }
-	listParts := func(s *scene) error {
-		_, _, _, err := s.ListParts(s.ctx, "b", "k", s.uploadID, 0, 9)
+	forget := func(s *Scene) error { return s.ForgetUploads(s.Ctx, s.Bucket().Partition(0)) }
+	listParts := func(s *Scene) error {
+		_, _, _, err := s.ListParts(s.Ctx, "b", "k", s.UploadID, 0, 9)
 		return err
 	}
-	listUploads := func(s *scene) error {
-		_, _, _, err := s.ListUploads(s.ctx, "b", "", "", "", "", 9)
+	listUploads := func(s *Scene) error {
+		_, _, _, err := s.ListUploads(s.Ctx, "b", "", "", "", "", 9)
 		return err
 	}
 	sweepFaults(t, map[string]faultCase{
-		"begin":                   {given: then(putObject("old"), setRule(lifecycle.Rule{AbortDays: 1})), run: beginUpload},
-		"begin under a new rule":  {given: then(), warm: then(putObject("old"), elsewhere(setRule(lifecycle.Rule{AbortDays: 1}))), run: beginUpload},
-		"begin during a deletion": {partitions: 2, given: then(putBeside, stallDeletion), run: beginUpload},
-		"replace a part":          {partitions: 2, given: then(uploadParts, setQuota(Quota{Bytes: 20})), run: uploadPart(1, "twelve bytes")},
-		"complete":                {given: then(threeVersions, lockBucket, uploadParts), run: completeUpload},
-		"complete again":          {given: then(uploadParts, completeUpload), run: completeUpload},
-		"abort":                   {given: uploadParts, run: abortUpload, again: ErrNoSuchUpload},
-		"forget":                  {given: then(uploadParts, abortWithoutSweep, waitDays(25)), run: forget},
-		"list the parts":          {given: uploadParts, run: listParts},
-		"list the uploads":        {given: uploadParts, run: listUploads},
-		"list no uploads":         {given: then(), run: listUploads},
+		"begin":                   {given: Then(PutObject("old"), SetRule(lifecycle.Rule{AbortDays: 1})), run: BeginUpload},
+		"begin under a new rule":  {given: Then(), warm: Then(PutObject("old"), Elsewhere(SetRule(lifecycle.Rule{AbortDays: 1}))), run: BeginUpload},
+		"begin during a deletion": {partitions: 2, given: Then(PutBeside, StallDeletion), run: BeginUpload},
+		"replace a part":          {partitions: 2, given: Then(UploadParts, SetQuota(store.Quota{Bytes: 20})), run: UploadPart(1, "twelve bytes")},
+		"complete":                {given: Then(ThreeVersions, LockBucket, UploadParts), run: CompleteUpload},
+		"complete again":          {given: Then(UploadParts, CompleteUpload), run: CompleteUpload},
+		"abort":                   {given: UploadParts, run: AbortUpload, again: store.ErrNoSuchUpload},
+		"forget":                  {given: Then(UploadParts, AbortWithoutSweep, WaitDays(25)), run: forget},
+		"list the parts":          {given: UploadParts, run: listParts},
+		"list the uploads":        {given: UploadParts, run: listUploads},
+		"list no uploads":         {given: Then(), run: listUploads},
 	})
 }
 
 func TestFaultsOfBucketChanges(t *testing.T) {
-	deleteUnused := func(s *scene) error { return s.DeleteUnusedBucket(s.ctx, "b") }
-	stalled, dropping := then(putBeside, stallDeletion), then(stallDeletion, enterState(row.Bucket_DROPPING))
-	halfReopened := then(stalled, enterState(row.Bucket_REOPENING), func(s *scene) error {
-		return s.catalog.ReopenPartition(s.ctx, s.bucket().PartitionOf("k"), s.bucket().Row.Generation)
+	deleteUnused := func(s *Scene) error { return s.DeleteUnusedBucket(s.Ctx, "b") }
+	stalled, dropping := Then(PutBeside, StallDeletion), Then(StallDeletion, EnterState(row.Bucket_DROPPING))
+	halfReopened := Then(stalled, EnterState(row.Bucket_REOPENING), func(s *Scene) error {
+		return s.Internals().Catalog.ReopenPartition(s.Ctx, s.Bucket().PartitionOf("k"), s.Bucket().Row.Generation)
 	})
 	sweepFaults(t, map[string]faultCase{
-		"enable versioning":             {partitions: 2, given: then(), run: enableVersions},
-		"suspend versioning":            {partitions: 2, given: enableVersions, run: suspendVersions},
-		"lock":                          {partitions: 2, given: enableVersions, run: lockBucket},
-		"set a quota":                   {partitions: 2, given: putObject("old"), run: setQuota(Quota{Objects: 9})},
-		"remove the quota":              {partitions: 2, given: setQuota(Quota{Objects: 9}), run: setQuota(Quota{})},
-		"change during a deletion":      {partitions: 2, given: stalled, run: setTagging, decodesMarkers: true},
-		"change while it is reopened":   {partitions: 2, given: halfReopened, run: setTagging, decodesMarkers: true},
-		"delete":                        {partitions: 2, given: uploadParts, run: deleteBucket, again: ErrNoSuchBucket, decodesMarkers: true},
-		"delete unless it has uploads":  {partitions: 2, given: uploadParts, run: deleteUnused, want: ErrBucketNotEmpty, decodesMarkers: true},
-		"continue a deletion":           {given: stallDeletion, run: deleteBucket, want: ErrNoSuchBucket, decodesMarkers: true},
-		"continue to drop the rows":     {given: dropping, run: deleteBucket, want: ErrNoSuchBucket},
-		"continue a deletion that ends": {partitions: 2, given: stalled, run: deleteBucket, want: ErrBucketNotEmpty, decodesMarkers: true},
+		"enable versioning":             {partitions: 2, given: Then(), run: EnableVersions},
+		"suspend versioning":            {partitions: 2, given: EnableVersions, run: SuspendVersions},
+		"lock":                          {partitions: 2, given: EnableVersions, run: LockBucket},
+		"set a quota":                   {partitions: 2, given: PutObject("old"), run: SetQuota(store.Quota{Objects: 9})},
+		"remove the quota":              {partitions: 2, given: SetQuota(store.Quota{Objects: 9}), run: SetQuota(store.Quota{})},
+		"change during a deletion":      {partitions: 2, given: stalled, run: SetTagging, decodesMarkers: true},
+		"change while it is reopened":   {partitions: 2, given: halfReopened, run: SetTagging, decodesMarkers: true},
+		"delete":                        {partitions: 2, given: UploadParts, run: DeleteBucket, again: store.ErrNoSuchBucket, decodesMarkers: true},
+		"delete unless it has uploads":  {partitions: 2, given: UploadParts, run: deleteUnused, want: store.ErrBucketNotEmpty, decodesMarkers: true},
+		"continue a deletion":           {given: StallDeletion, run: DeleteBucket, want: store.ErrNoSuchBucket, decodesMarkers: true},
+		"continue to drop the rows":     {given: dropping, run: DeleteBucket, want: store.ErrNoSuchBucket},
+		"continue a deletion that ends": {partitions: 2, given: stalled, run: DeleteBucket, want: store.ErrBucketNotEmpty, decodesMarkers: true},
 	})
 }
 
 func TestFaultsOfLifecycleAndRewrites(t *testing.T) {
-	due := func(r lifecycle.Rule, steps ...step) step {
-		return then(setRule(r), expireDue, then(steps...), waitDays(2))
+	due := func(r lifecycle.Rule, steps ...Step) Step {
+		return Then(SetRule(r), ExpireDue, Then(steps...), WaitDays(2))
 	}
 	unplanned := []byte{row.KindUpload, row.KindMark} // a build passes over what it cannot decode, and does not return to it
 	toWarm := lifecycle.Rule{Greater: new(uint64), Transitions: []lifecycle.Transition{{Class: "WARM", Days: 1}}}
 	sweepFaults(t, map[string]faultCase{
-		"an object expires":     {given: due(lifecycle.Rule{Days: 1}, observe, putManifest("old")), run: expireDue},
-		"older versions expire": {given: due(lifecycle.Rule{NoncurrentDays: 1}, threeVersions), run: expireDue},
-		"a lone marker expires": {given: due(lifecycle.Rule{LoneMarkers: true}, observe, enableVersions, deleteVersion("")), run: expireDue},
+		"an object expires":     {given: due(lifecycle.Rule{Days: 1}, Observe, PutManifest("old")), run: ExpireDue},
+		"older versions expire": {given: due(lifecycle.Rule{NoncurrentDays: 1}, ThreeVersions), run: ExpireDue},
+		"a lone marker expires": {given: due(lifecycle.Rule{LoneMarkers: true}, Observe, EnableVersions, DeleteVersion("")), run: ExpireDue},
 		"a marker follows its versions": {
-			given: due(lifecycle.Rule{NoncurrentDays: 1, LoneMarkers: true}, enableVersions, putObject("old"), deleteVersion("")), run: expireDue,
+			given: due(lifecycle.Rule{NoncurrentDays: 1, LoneMarkers: true}, EnableVersions, PutObject("old"), DeleteVersion("")), run: ExpireDue,
 		},
-		"an upload is aborted": {given: due(lifecycle.Rule{AbortDays: 1}, beginUpload), run: expireDue},
+		"an upload is aborted": {given: due(lifecycle.Rule{AbortDays: 1}, BeginUpload), run: ExpireDue},
 		"an upload is due later": {
-			given: then(setRule(lifecycle.Rule{AbortDays: 1}), beginUpload, setRule(lifecycle.Rule{AbortDays: 2})), run: expireDue, opaque: unplanned,
+			given: Then(SetRule(lifecycle.Rule{AbortDays: 1}), BeginUpload, SetRule(lifecycle.Rule{AbortDays: 2})), run: ExpireDue, opaque: unplanned,
 		},
-		"a transition": {given: then(due(toWarm, putObject("old")), expireDue), run: runTasks(true)},
-		"a rewrite":    {given: then(enableVersions, putManifest("older"), putObject("current"), widenCode), run: runTasks(false)},
+		"a transition": {given: Then(due(toWarm, PutObject("old")), ExpireDue), run: RunTasks(true)},
+		"a rewrite":    {given: Then(EnableVersions, PutManifest("older"), PutObject("current"), WidenCode), run: RunTasks(false)},
 		"an upload is planned": {
-			given: then(beginUpload, setRule(lifecycle.Rule{AbortDays: 1})), run: expireDue, opaque: unplanned,
+			given: Then(BeginUpload, SetRule(lifecycle.Rule{AbortDays: 1})), run: ExpireDue, opaque: unplanned,
 		},
 	})
 }
 
-// crowded has every kind of row that a split copies.
-var crowded = then(threeVersions, saveDerived, setRule(lifecycle.Rule{Days: 9, AbortDays: 9}), setQuota(Quota{Objects: 99}),
-	beginUpload, abortUpload, uploadParts, putKey("z"))
-
 // isPace reports whether a call is about the pace of writers, which is only advice.
-func isPace(c call) bool {
-	return len(c.key) > 0 && c.key[0] == row.KindRedo && bytes.HasSuffix(c.key, make([]byte, 8))
+func isPace(c Call) bool {
+	return len(c.Key) > 0 && c.Key[0] == row.KindRedo && bytes.HasSuffix(c.Key, make([]byte, 8))
 }
 
 func TestFaultsOfSplits(t *testing.T) {
 	copied := []byte{row.KindMark, row.KindManifest, row.KindUpload}
 	purged := []byte{row.KindObject, row.KindUpload}
-	writes := then(putManifest("late"), uploadPart(3, "late part"), saveDerived)
+	writes := Then(PutManifest("late"), UploadPart(3, "late part"), SaveDerived)
 	sweepFaults(t, map[string]faultCase{
-		"begin":   {given: crowded, run: moveTo(1)},
-		"prepare": {given: then(crowded, moveTo(1)), run: reachPhase(row.Relocation_COPYING)},
+		"begin":   {given: Crowded, run: MoveTo(1)},
+		"prepare": {given: Then(Crowded, MoveTo(1)), run: ReachPhase(row.Relocation_COPYING)},
 		"copy": {
-			given: then(crowded, moveTo(1), reachStage(row.Copy_ROWS), writes), run: reachPhase(row.Relocation_SWITCHING),
+			given: Then(Crowded, MoveTo(1), ReachStage(row.Copy_ROWS), writes), run: ReachPhase(row.Relocation_SWITCHING),
 			optional: isPace, opaque: copied,
 		},
 		"begin to copy": {
-			given: then(putObject("old"), moveTo(1), reachPhase(row.Relocation_COPYING), putKey("z")), run: reachPhase(row.Relocation_SWITCHING),
+			given: Then(PutObject("old"), MoveTo(1), ReachPhase(row.Relocation_COPYING), PutKey("z")), run: ReachPhase(row.Relocation_SWITCHING),
 			optional: isPace, opaque: copied,
 		},
 		"switch": {
-			given: then(crowded, moveTo(1), reachPhase(row.Relocation_SWITCHING), writes), run: reachPhase(row.Relocation_CLEANING), opaque: copied,
+			given: Then(Crowded, MoveTo(1), ReachPhase(row.Relocation_SWITCHING), writes), run: ReachPhase(row.Relocation_CLEANING), opaque: copied,
 		},
-		"clean":   {given: then(putObject("old"), moveTo(1), reachPhase(row.Relocation_CLEANING)), run: finishMove, opaque: purged},
-		"cancel":  {given: then(putObject("old"), moveTo(1), reachStage(row.Copy_REPLAYING), putKey("z"), cancelMove), run: finishMove, opaque: purged},
-		"abandon": {given: then(uploadParts, moveTo(1), reachStage(row.Copy_REPLAYING), deleteBucket), run: finishMove, opaque: purged},
-	})
-}
-
-// loseArrival takes the target of a move back to a stage of its copy, when it has the rows and no counters.
-func loseArrival(p *row.Copy) step {
-	return then(moveAway, loseRows(row.KindCounter, row.KindOpen), func(s *scene) error {
-		pt := s.bucket().PartitionOf("k")
-		s.setCopy(s.t, pt, p)
-		return s.db.Commit(s.ctx, pt.Shard, &meta.Txn{Deletes: [][]byte{pt.Guard(pt.GuardID)}})
+		"clean":   {given: Then(PutObject("old"), MoveTo(1), ReachPhase(row.Relocation_CLEANING)), run: FinishMove, opaque: purged},
+		"cancel":  {given: Then(PutObject("old"), MoveTo(1), ReachStage(row.Copy_REPLAYING), PutKey("z"), CancelMove), run: FinishMove, opaque: purged},
+		"abandon": {given: Then(UploadParts, MoveTo(1), ReachStage(row.Copy_REPLAYING), DeleteBucket), run: FinishMove, opaque: purged},
 	})
 }
 
 func TestFaultsOfRepairs(t *testing.T) {
 	records := []byte{row.KindBucket}
 	sweepFaults(t, map[string]faultCase{
-		"marks": {partitions: 2, given: then(enableVersions, loseRows(row.KindOpen, row.KindMark)), run: repairBuckets, opaque: records, decodesMarkers: true},
-		"rules": {given: then(setRule(lifecycle.Rule{Days: 1}), withdrawRules), run: repairBuckets, opaque: records},
-		"guard": {given: then(putObject("old"), uploadParts, loseArrival(&row.Copy{})), run: repairBuckets, opaque: []byte{row.KindBucket, row.KindUpload}},
+		"marks": {partitions: 2, given: Then(EnableVersions, LoseRows(row.KindOpen, row.KindMark)), run: RepairBuckets, opaque: records, decodesMarkers: true},
+		"rules": {given: Then(SetRule(lifecycle.Rule{Days: 1}), WithdrawRules), run: RepairBuckets, opaque: records},
+		"guard": {given: Then(PutObject("old"), UploadParts, LoseArrival(&row.Copy{})), run: RepairBuckets, opaque: []byte{row.KindBucket, row.KindUpload}},
 		"guard of a source": {
-			given: then(putObject("old"), moveTo(1), reachPhase(row.Relocation_COPYING), loseRows(row.KindGuard)), run: repairBuckets, opaque: records,
+			given: Then(PutObject("old"), MoveTo(1), ReachPhase(row.Relocation_COPYING), LoseRows(row.KindGuard)), run: RepairBuckets, opaque: records,
 		},
 		"adopt a null version": {
-			given: then(putObject("null"), enableVersions, diverge(suspendVersions, putObject("later null")), putObject("current")), run: adoptForeign,
+			given: Then(PutObject("null"), EnableVersions, Diverge(SuspendVersions, PutObject("later null")), PutObject("current")), run: AdoptForeign,
 			opaque: []byte{row.KindObject},
 		},
 	})
 }
 
 func TestFaultsOfReferences(t *testing.T) {
-	given, uploads := then(beginUpload, abortUpload, threeVersions, uploadParts), []byte{row.KindUpload}
-	moved := then(askRefers("part"), elsewhere(moveAway))
-	owners := func(s *scene) error {
-		_, err := s.refs.Owners(s.ctx, nil)
+	given, uploads := Then(BeginUpload, AbortUpload, ThreeVersions, UploadParts), []byte{row.KindUpload}
+	moved := Then(AskRefers("part"), Elsewhere(MoveAway))
+	owners := func(s *Scene) error {
+		_, err := s.Refs.Owners(s.Ctx, nil)
 		return err
 	}
-	byName := func(s *scene) error {
-		_, err := s.refs.ByName(s.ctx, "b")
+	byName := func(s *Scene) error {
+		_, err := s.Refs.ByName(s.Ctx, "b")
 		return err
 	}
-	name := func(id func(*scene) ashlar.BucketID) step {
-		return func(s *scene) error {
-			_, err := s.refs.Name(s.ctx, id(s))
+	name := func(id func(*Scene) ashlar.BucketID) Step {
+		return func(s *Scene) error {
+			_, err := s.Refs.Name(s.Ctx, id(s))
 			return err
 		}
 	}
 	sweepFaults(t, map[string]faultCase{
-		"refers":              {given: given, run: askRefers("part"), opaque: uploads},
-		"refers after a move": {given: given, warm: moved, run: askRefers("part"), opaque: uploads},
-		"refers when renamed": {given: then(uploadParts, renameBucket), run: askRefers("part"), opaque: uploads},
-		"refers when both":    {given: uploadParts, warm: then(moved, renameBucket), run: askRefers("part"), opaque: uploads},
-		"refers in no bucket": {given: then(uploadParts, deleteBucket), run: askRefers("part")},
+		"refers":              {given: given, run: AskRefers("part"), opaque: uploads},
+		"refers after a move": {given: given, warm: moved, run: AskRefers("part"), opaque: uploads},
+		"refers when renamed": {given: Then(UploadParts, RenameBucket), run: AskRefers("part"), opaque: uploads},
+		"refers when both":    {given: UploadParts, warm: Then(moved, RenameBucket), run: AskRefers("part"), opaque: uploads},
+		"refers in no bucket": {given: Then(UploadParts, DeleteBucket), run: AskRefers("part")},
 		"owners":              {given: given, run: owners},
-		"extents":             {given: given, run: walkExtents},
-		"by name":             {given: then(), run: byName},
-		"name":                {given: then(), run: name(func(s *scene) ashlar.BucketID { return s.bucket().ID })},
-		"name of no bucket":   {given: then(), run: name(func(*scene) ashlar.BucketID { return ashlar.BucketID{1} })},
+		"extents":             {given: given, run: WalkExtents},
+		"by name":             {given: Then(), run: byName},
+		"name":                {given: Then(), run: name(func(s *Scene) ashlar.BucketID { return s.Bucket().ID })},
+		"name of no bucket":   {given: Then(), run: name(func(*Scene) ashlar.BucketID { return ashlar.BucketID{1} })},
 	})
 }

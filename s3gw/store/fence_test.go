@@ -1,4 +1,4 @@
-package store
+package store_test
 
 import (
 	"context"
@@ -13,7 +13,9 @@ import (
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/standby/writegate"
+	. "ashlar/s3gw/internal/storetest"
 	"ashlar/s3gw/lifecycle"
+	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
 
@@ -61,7 +63,7 @@ func (l *readLog) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Tx
 	l.mu.Lock()
 	if generation, bound := meta.GenerationOf(ctx); bound && generation < l.generation.Load() {
 		l.mu.Unlock()
-		return errLost // as a host rejects it
+		return ErrLost // as a host rejects it
 	}
 	for _, c := range txn.Conds {
 		if generation, read := l.readIn[shardRow{shard, string(c.Key)}]; read && c.Kind == meta.CondVersion && generation < l.generation.Load() {
@@ -78,94 +80,94 @@ func (l *readLog) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Tx
 
 // A recovery follows each read of each operation in turn.
 func TestNoCommitReliesOnAVersionFromBeforeARecovery(t *testing.T) {
-	upload := func(t *testing.T, r *rig) (string, Part) {
-		id := r.upload(t, "k", Upload{})
-		return id, r.part(t, "k", id, 1, "first", nil)
+	upload := func(t *testing.T, r *Rig) (string, store.Part) {
+		id := r.Upload(t, "k", store.Upload{})
+		return id, r.Part(t, "k", id, 1, "first", nil)
 	}
 	// Each function prepares the store, and returns the operation.
-	for name, prepare := range map[string]func(*testing.T, *rig) func(*Store) error{
-		"overwrite": func(t *testing.T, r *rig) func(*Store) error {
-			r.rule(t, lifecycle.Rule{Days: 1})
-			return func(s *Store) error {
-				_, err := s.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "k"}, body([]byte("new")))
+	for name, prepare := range map[string]func(*testing.T, *Rig) func(*store.Store) error{
+		"overwrite": func(t *testing.T, r *Rig) func(*store.Store) error {
+			r.Rule(t, lifecycle.Rule{Days: 1})
+			return func(s *store.Store) error {
+				_, err := s.PutObject(r.Ctx, &store.PutRequest{Bucket: "b", Key: "k"}, Body([]byte("new")))
 				return err
 			}
 		},
-		"replace a part": func(t *testing.T, r *rig) func(*Store) error {
+		"replace a part": func(t *testing.T, r *Rig) func(*store.Store) error {
 			id, _ := upload(t, r)
-			return func(s *Store) error {
-				_, err := s.PutPart(r.ctx, "b", "k", id, 1, body([]byte("second")))
+			return func(s *store.Store) error {
+				_, err := s.PutPart(r.Ctx, "b", "k", id, 1, Body([]byte("second")))
 				return err
 			}
 		},
-		"complete": func(t *testing.T, r *rig) func(*Store) error {
+		"complete": func(t *testing.T, r *Rig) func(*store.Store) error {
 			id, part := upload(t, r)
-			return func(s *Store) error {
-				_, err := s.CompleteUpload(r.ctx, "b", "k", id, []CompletePart{{Number: 1, ETag: part.ETag}}, nil, Conditions{})
+			return func(s *store.Store) error {
+				_, err := s.CompleteUpload(r.Ctx, "b", "k", id, []store.CompletePart{{Number: 1, ETag: part.ETag}}, nil, store.Conditions{})
 				return err
 			}
 		},
-		"abort": func(t *testing.T, r *rig) func(*Store) error {
+		"abort": func(t *testing.T, r *Rig) func(*store.Store) error {
 			id, _ := upload(t, r)
-			return func(s *Store) error { return s.AbortUpload(r.ctx, "b", "k", id) }
+			return func(s *store.Store) error { return s.AbortUpload(r.Ctx, "b", "k", id) }
 		},
-		"set a quota": func(_ *testing.T, r *rig) func(*Store) error {
-			return func(s *Store) error { return s.SetQuota(r.ctx, "b", Quota{Objects: 100}) }
+		"set a quota": func(_ *testing.T, r *Rig) func(*store.Store) error {
+			return func(s *store.Store) error { return s.SetQuota(r.Ctx, "b", store.Quota{Objects: 100}) }
 		},
-		"set rules": func(_ *testing.T, r *rig) func(*Store) error {
-			return func(s *Store) error {
-				return s.SetLifecycle(r.ctx, "b", &lifecycle.Config{Rules: []lifecycle.Rule{{Days: 1, Enabled: true}}})
+		"set rules": func(_ *testing.T, r *Rig) func(*store.Store) error {
+			return func(s *store.Store) error {
+				return s.SetLifecycle(r.Ctx, "b", &lifecycle.Config{Rules: []lifecycle.Rule{{Days: 1, Enabled: true}}})
 			}
 		},
-		"delete the bucket": func(t *testing.T, r *rig) func(*Store) error {
+		"delete the bucket": func(t *testing.T, r *Rig) func(*store.Store) error {
 			upload(t, r)
-			want(t, r.unput(r.ctx, "b", "k", Conditions{}), nil)
-			return func(s *Store) error { return s.DeleteBucket(r.ctx, "b") }
+			Want(t, Unput(r.Ctx, r.Store, "b", "k", store.Conditions{}), nil)
+			return func(s *store.Store) error { return s.DeleteBucket(r.Ctx, "b") }
 		},
-		"continue a deletion": func(t *testing.T, r *rig) func(*Store) error {
-			b, err := r.catalog.LookupFresh(r.ctx, "b")
-			want(t, err, nil)
-			want(t, r.catalog.BeginDeletion(r.ctx, writegate.Pass{}, b, false), nil)
-			return func(s *Store) error { return s.catalog.Settle(r.ctx, "b") }
+		"continue a deletion": func(t *testing.T, r *Rig) func(*store.Store) error {
+			b, err := r.Internals().Catalog.LookupFresh(r.Ctx, "b")
+			Want(t, err, nil)
+			Want(t, r.Internals().Catalog.BeginDeletion(r.Ctx, writegate.Pass{}, b, false), nil)
+			return func(s *store.Store) error { return s.Internals().Catalog.Settle(r.Ctx, "b") }
 		},
-		"split": func(t *testing.T, r *rig) func(*Store) error {
-			id := r.bucketID(t)
-			return func(s *Store) error {
-				if err := s.SplitPartition(r.ctx, "b", 0); err != nil {
+		"split": func(t *testing.T, r *Rig) func(*store.Store) error {
+			id := r.BucketID(t)
+			return func(s *store.Store) error {
+				if err := s.SplitPartition(r.Ctx, "b", 0); err != nil {
 					return err
 				}
-				return s.Relocate(r.ctx, id)
+				return s.Relocate(r.Ctx, id)
 			}
 		},
-		"move": func(t *testing.T, r *rig) func(*Store) error {
-			b, err := r.catalog.LookupFresh(r.ctx, "b")
-			want(t, err, nil)
+		"move": func(t *testing.T, r *Rig) func(*store.Store) error {
+			b, err := r.Internals().Catalog.LookupFresh(r.Ctx, "b")
+			Want(t, err, nil)
 			pt := b.PartitionOf("k")
-			return func(s *Store) error {
-				if err := s.MovePartition(r.ctx, "b", pt.Number, (pt.Shard+1)%testShards); err != nil {
+			return func(s *store.Store) error {
+				if err := s.MovePartition(r.Ctx, "b", pt.Number, (pt.Shard+1)%Shards); err != nil {
 					return err
 				}
-				return s.Relocate(r.ctx, b.ID)
+				return s.Relocate(r.Ctx, b.ID)
 			}
 		},
-		"cancel a move": func(t *testing.T, r *rig) func(*Store) error {
-			r.advanceTo(t, "k", row.Relocation_COPYING)
-			return func(s *Store) error { return s.splits.Cancel(r.ctx, "b") }
+		"cancel a move": func(t *testing.T, r *Rig) func(*store.Store) error {
+			r.AdvanceTo(t, "k", row.Relocation_COPYING)
+			return func(s *store.Store) error { return s.Internals().Splits.Cancel(r.Ctx, "b") }
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for reads, recovered := 1, true; recovered && !t.Failed(); reads += racetest.Scaled(1, 7) {
 				synctest.Test(t, func(t *testing.T) {
-					r := newRig(t)
-					r.put(t, "b", "k", "old")
+					r := NewRig(t)
+					r.Put(t, "b", "k", "old")
 					operation := prepare(t, r)
 					synctest.Wait()
-					log := &readLog{Store: r.meta.Store, t: t, readsLeft: reads, readIn: map[shardRow]uint64{}}
-					s := New(log, r.stripes, func() *topology.Map {
-						m := testMap()
+					log := &readLog{Store: r.Meta.Store, t: t, readsLeft: reads, readIn: map[shardRow]uint64{}}
+					s := store.New(log, r.Stripes, func() *topology.Map {
+						m := ClusterMap()
 						m.Generation = log.generation.Load()
 						return m
-					}, Options{Clock: r.clock.Now})
+					}, store.Options{Clock: r.Clock.Now})
 					err := operation(s)
 					s.Close()
 					if recovered = log.generation.Load() > 0; err != nil && !(recovered && ashlar.Is(err, ashlar.Unavailable)) || !recovered && reads == 1 {

@@ -12,7 +12,7 @@ import (
 func TestFullIsReportedAtOnce(t *testing.T) {
 	r := newRig(t)
 	attempts := 0
-	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
+	r.meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
 		if attempts++; attempts > 1 {
 			return next()
 		}

@@ -1,69 +1,40 @@
-package store
+package store_test
 
 import (
 	"testing"
 	"testing/synctest"
 
-	"ashlar"
-	"ashlar/daemon/meta"
+	. "ashlar/s3gw/internal/storetest"
 	"ashlar/s3gw/store/row"
 )
 
 // A recovery gives rows new versions. So a commit that depends on the version of a row must have the
 // generation in which the row was read. The metadata is recovered after each call in turn.
 func TestNoRequestReliesOnARowFromBeforeARecovery(t *testing.T) {
-	settle := func(s *scene) error { return s.catalog.Settle(s.ctx, "b") }
-	sweep := func(s *scene) error {
-		pt := s.bucket().Partition(0)
-		return s.catalog.SweepParts(s.ctx, pt, pt.Header(row.KindPart))
+	settle := func(s *Scene) error { return s.Internals().Catalog.Settle(s.Ctx, "b") }
+	sweep := func(s *Scene) error {
+		pt := s.Bucket().Partition(0)
+		return s.Internals().Catalog.SweepParts(s.Ctx, pt, pt.Header(row.KindPart))
 	}
-	for name, c := range map[string]struct{ given, run step }{
-		"put":             {putObject("old"), putObject("new")},
-		"delete":          {threeVersions, deleteVersion("older")},
-		"tag":             {threeVersions, tagVersion("older")},
-		"part":            {uploadParts, uploadPart(1, "new")},
-		"complete":        {uploadParts, completeUpload},
-		"abort":           {uploadParts, abortUpload},
-		"sweep":           {then(uploadParts, abortWithoutSweep), sweep},
-		"change a bucket": {then(), enableVersions},
-		"delete a bucket": {uploadParts, deleteBucket},
-		"settle":          {stallDeletion, settle},
+	for name, c := range map[string]struct{ given, run Step }{
+		"put":             {PutObject("old"), PutObject("new")},
+		"delete":          {ThreeVersions, DeleteVersion("older")},
+		"tag":             {ThreeVersions, TagVersion("older")},
+		"part":            {UploadParts, UploadPart(1, "new")},
+		"complete":        {UploadParts, CompleteUpload},
+		"abort":           {UploadParts, AbortUpload},
+		"sweep":           {Then(UploadParts, AbortWithoutSweep), sweep},
+		"change a bucket": {Then(), EnableVersions},
+		"delete a bucket": {UploadParts, DeleteBucket},
+		"settle":          {StallDeletion, settle},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				given, n := newScene(t, 1, c.given), 1
-				for given.fork().recoverAfter(n, c.run) {
+				given, n := NewScene(t, 1, c.given), 1
+				for given.Fork().RecoverAfter(n, c.run) {
 					n++
 				}
 			})
 		})
 	}
-}
-
-// recoverAfter reports whether the request makes as many as n calls.
-func (s *scene) recoverAfter(n int, run step) bool {
-	calls, old := 0, map[string]bool{}
-	s.calls.onRow = func(r *meta.Row) { old[string(r.Key)] = calls <= n }
-	s.calls.before = func(at call) error {
-		if at.key == nil { // stripes may be discarded in the background
-			return nil
-		}
-		if calls++; calls == n {
-			s.m.Generation++
-		}
-		if generation, bound := meta.GenerationOf(at.ctx); at.txn == nil || calls <= n || bound && generation < s.m.Generation {
-			return nil
-		}
-		for _, cond := range at.txn.Conds {
-			if cond.Kind == meta.CondVersion && old[string(cond.Key)] {
-				s.t.Errorf("after call %d, %v would be accepted, and depends on the old row %q", n, at, cond.Key)
-			}
-		}
-		return nil
-	}
-	if err := run(s); err != nil && (calls < n || !ashlar.Is(err, ashlar.Unavailable)) {
-		s.t.Errorf("with a recovery after call %d of %d: %v", n, calls, err)
-	}
-	s.background.Wait()
-	return calls >= n
 }

@@ -22,7 +22,7 @@ func (r *rig) before(t *testing.T, kind byte, fn func(second *rig)) {
 			t.Error("nothing came between")
 		}
 	})
-	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
+	r.meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
 		for _, p := range txn.Puts {
 			if p.Key[0] == kind && !fired {
 				fired = true
@@ -87,7 +87,7 @@ func TestCompleteBeforeThePartsAreRead(t *testing.T) {
 	want(t, err, nil)
 	parts := []CompletePart{{1, list[0].ETag, nil}}
 	fired := false
-	r.meta.onScan(func(req meta.ScanRequest) {
+	r.meta.OnScan(func(req meta.ScanRequest) {
 		if fired || len(req.Start) == 0 || req.Start[0] != row.KindPart {
 			return
 		}
@@ -264,7 +264,7 @@ func TestBucketGoesDuringPut(t *testing.T) {
 	_, err := r.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "k"}, body([]byte("late")))
 	want(t, err, ErrNoSuchBucket)
 	r.audit(t)
-	if n := len(r.stripes.writes()); n != 0 {
+	if n := len(r.stripes.Writes()); n != 0 {
 		t.Fatalf("%d extents left", n)
 	}
 }

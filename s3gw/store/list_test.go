@@ -101,7 +101,7 @@ func TestListEqualsModel(t *testing.T) {
 func listEqualsModel(t *testing.T, splits int) {
 	r := newRig(t)
 	rnd := seeded(t)
-	r.meta.rnd = rnd
+	r.meta.Rand = rnd
 	alphabet := []string{"a", "b", "/", "//", "a/", "ä", "\x01", "\x7f", "𝄞", " "}
 	set := map[string]bool{"a": true, "a/b": true, "a/": true, "/": true, "//": true, "a0": true}
 	for len(set) < 70 {

@@ -1,4 +1,4 @@
-package store
+package store_test
 
 import (
 	"fmt"
@@ -14,21 +14,23 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
+	. "ashlar/s3gw/internal/storetest"
+	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
 
 // churn changes a bucket at random while it is listed, and keeps a model of it.
 type churn struct {
 	t       *testing.T
-	r       *rig
-	writer  *Store // its calls pass no hooks
+	r       *Rig
+	writer  *store.Store // its calls pass no hooks
 	rnd     *rand.Rand
 	enabled bool
 	serial  int
 
 	versions map[string][]churnVersion // by key, the newest first
-	uploads  []Upload
-	parted   Upload // never ends
+	uploads  []store.Upload
+	parted   store.Upload // never ends
 	parts    map[int]bool
 
 	mu     sync.Mutex
@@ -47,11 +49,11 @@ type churnVersion struct {
 var churnKeys = []string{"a", "a/1", "a/2", "a0", "b/c/1", "b/d", "k", "z"}
 
 func newChurn(t *testing.T, seed uint64) *churn {
-	r := newRig(t)
+	r := NewRig(t)
 	c := &churn{t: t, r: r, rnd: rand.New(rand.NewPCG(seed, 0)), versions: map[string][]churnVersion{}, parts: map[int]bool{}}
-	c.writer = New(r.meta.Store, r.stripes, testMap, Options{Clock: r.clock.Now})
+	c.writer = store.New(r.Meta.Store, r.Stripes, ClusterMap, store.Options{Clock: r.Clock.Now})
 	t.Cleanup(c.writer.Close)
-	r.meta.rnd = rand.New(rand.NewPCG(seed, 1))
+	r.Meta.Rand = rand.New(rand.NewPCG(seed, 1))
 	for _, key := range churnKeys[:4] { // null versions from before versioning
 		c.write(key, false)
 	}
@@ -65,20 +67,20 @@ func newChurn(t *testing.T, seed uint64) *churn {
 
 func (c *churn) toggleVersioning() {
 	c.enabled = !c.enabled
-	want(c.t, c.writer.SetVersioning(c.r.ctx, "b", map[bool]Versioning{true: VersioningEnabled, false: VersioningSuspended}[c.enabled]), nil)
+	Want(c.t, c.writer.SetVersioning(c.r.Ctx, "b", map[bool]store.Versioning{true: store.VersioningEnabled, false: store.VersioningSuspended}[c.enabled]), nil)
 }
 
 func (c *churn) write(key string, marker bool) {
 	c.serial++
-	v := churnVersion{name: key + " " + numbered(c.serial), id: NullVersion, marker: marker}
+	v := churnVersion{name: key + " " + Numbered(c.serial), id: store.NullVersion, marker: marker}
 	var id string
 	if marker {
-		d, err := c.writer.DeleteObject(c.r.ctx, "b", key, "", v.name, Conditions{})
-		want(c.t, err, nil)
+		d, err := c.writer.DeleteObject(c.r.Ctx, "b", key, "", v.name, store.Conditions{})
+		Want(c.t, err, nil)
 		id = d.Version
 	} else {
-		o, err := c.writer.PutObject(c.r.ctx, &PutRequest{Bucket: "b", Key: key, Owner: v.name}, body(nil))
-		want(c.t, err, nil)
+		o, err := c.writer.PutObject(c.r.Ctx, &store.PutRequest{Bucket: "b", Key: key, Owner: v.name}, Body(nil))
+		Want(c.t, err, nil)
 		id = o.Version
 	}
 	if c.enabled {
@@ -95,16 +97,16 @@ func (c *churn) forget(key, id string) {
 func (c *churn) deleteVersion(key string, i int) {
 	if i >= 0 && i < len(c.versions[key]) {
 		id := c.versions[key][i].id
-		_, err := c.writer.DeleteObject(c.r.ctx, "b", key, id, "me", Conditions{})
-		want(c.t, err, nil)
+		_, err := c.writer.DeleteObject(c.r.Ctx, "b", key, id, "me", store.Conditions{})
+		Want(c.t, err, nil)
 		c.forget(key, id)
 	}
 }
 
-func (c *churn) createUpload(key string) Upload {
-	up := Upload{Bucket: "b", Key: key}
-	id, err := c.writer.CreateUpload(c.r.ctx, &up)
-	want(c.t, err, nil)
+func (c *churn) createUpload(key string) store.Upload {
+	up := store.Upload{Bucket: "b", Key: key}
+	id, err := c.writer.CreateUpload(c.r.Ctx, &up)
+	Want(c.t, err, nil)
 	up.ID = id
 	c.uploads = append(c.uploads, up)
 	return up
@@ -112,7 +114,7 @@ func (c *churn) createUpload(key string) Upload {
 
 func (c *churn) abortUpload(i int) {
 	if i >= 0 && c.uploads[i].ID != c.parted.ID {
-		want(c.t, c.writer.AbortUpload(c.r.ctx, "b", c.uploads[i].Key, c.uploads[i].ID), nil)
+		Want(c.t, c.writer.AbortUpload(c.r.Ctx, "b", c.uploads[i].Key, c.uploads[i].ID), nil)
 		c.uploads = slices.Delete(c.uploads, i, i+1)
 	}
 }
@@ -140,8 +142,8 @@ func (c *churn) change() {
 		c.abortUpload(c.rnd.IntN(len(c.uploads)))
 	default:
 		number := 1 + c.rnd.IntN(12)
-		_, err := c.writer.PutPart(c.r.ctx, "b", c.parted.Key, c.parted.ID, number, body(nil))
-		want(c.t, err, nil)
+		_, err := c.writer.PutPart(c.r.Ctx, "b", c.parted.Key, c.parted.ID, number, Body(nil))
+		Want(c.t, err, nil)
 		c.parts[number] = true
 	}
 	c.observe()
@@ -163,7 +165,7 @@ func (c *churn) deleteListed(n int) {
 	for _, name := range slices.Backward(c.listed[max(len(c.listed)-n, 0):]) {
 		key, id, _ := strings.Cut(name, " ")
 		c.deleteVersion(key, slices.IndexFunc(c.versions[key], func(v churnVersion) bool { return v.name == name }))
-		c.abortUpload(slices.IndexFunc(c.uploads, func(u Upload) bool { return u.ID == id }))
+		c.abortUpload(slices.IndexFunc(c.uploads, func(u store.Upload) bool { return u.ID == id }))
 		c.observe()
 	}
 }
@@ -179,8 +181,8 @@ func (c *churn) run(what string, view func() []string, page func() (names []stri
 			c.change()
 		}
 	}
-	c.r.meta.onScan(func(meta.ScanRequest) { disturb() })
-	c.r.meta.onGet(func([]byte) { disturb() })
+	c.r.Meta.OnScan(func(meta.ScanRequest) { disturb() })
+	c.r.Meta.OnGet(func([]byte) { disturb() })
 	for more := true; more; {
 		var names []string
 		names, more = page()
@@ -190,8 +192,8 @@ func (c *churn) run(what string, view func() []string, page func() (names []stri
 			c.change()
 		}
 	}
-	c.r.meta.onScan(nil)
-	c.r.meta.onGet(nil)
+	c.r.Meta.OnScan(nil)
+	c.r.Meta.OnGet(nil)
 	for _, name := range c.listed {
 		if !c.ever[name] {
 			c.t.Fatalf("%s: %q is listed and never existed", what, name)
@@ -233,7 +235,7 @@ func (c *churn) allVersions() (names []string) {
 	return names
 }
 
-func ownersOf(list []Object) (names []string) {
+func ownersOf(list []store.Object) (names []string) {
 	for _, o := range list {
 		names = append(names, o.Owner)
 	}
@@ -241,17 +243,17 @@ func ownersOf(list []Object) (names []string) {
 }
 
 func (c *churn) listVersions(prefix, delimiter string, limit int) {
-	req := VersionsRequest{Bucket: "b", Prefix: prefix, Delimiter: delimiter, Max: limit}
+	req := store.VersionsRequest{Bucket: "b", Prefix: prefix, Delimiter: delimiter, Max: limit}
 	c.run(fmt.Sprintf("%+v", req), func() []string { return grouped(c.allVersions(), prefix, delimiter) }, func() ([]string, bool) {
-		p, err := c.r.ListVersions(c.r.ctx, req)
-		want(c.t, err, nil)
+		p, err := c.r.ListVersions(c.r.Ctx, req)
+		Want(c.t, err, nil)
 		req.KeyAfter, req.VersionAfter = p.LastKey, p.LastVersion
 		return merged(ownersOf(p.Objects), p.Prefixes), p.Truncated
 	})
 }
 
 func (c *churn) listObjects(prefix, delimiter string, limit int) {
-	req := ListRequest{Bucket: "b", Prefix: prefix, Delimiter: delimiter, Max: limit}
+	req := store.ListRequest{Bucket: "b", Prefix: prefix, Delimiter: delimiter, Max: limit}
 	view := func() (keys []string) {
 		for _, key := range churnKeys {
 			if list := c.versions[key]; len(list) > 0 && !list[0].marker {
@@ -268,15 +270,15 @@ func (c *churn) listObjects(prefix, delimiter string, limit int) {
 		c.steady = grouped(steady, prefix, delimiter)
 		return grouped(now, prefix, delimiter)
 	}, func() ([]string, bool) {
-		p, err := c.r.ListObjects(c.r.ctx, req)
-		want(c.t, err, nil)
+		p, err := c.r.ListObjects(c.r.Ctx, req)
+		Want(c.t, err, nil)
 		req.After = p.Last
-		return merged(keysOf(p.Objects), p.Prefixes), p.Truncated
+		return merged(KeysOf(p.Objects), p.Prefixes), p.Truncated
 	})
 }
 
 func (c *churn) listUploads(prefix, delimiter string, limit int) {
-	names := func(ups []Upload) (list []string) {
+	names := func(ups []store.Upload) (list []string) {
 		for _, u := range ups {
 			list = append(list, u.Key+" "+u.ID)
 		}
@@ -284,8 +286,8 @@ func (c *churn) listUploads(prefix, delimiter string, limit int) {
 	}
 	key, id := "", ""
 	c.run("uploads", func() []string { return grouped(slices.Sorted(slices.Values(names(c.uploads))), prefix, delimiter) }, func() ([]string, bool) {
-		ups, prefixes, more, err := c.r.ListUploads(c.r.ctx, "b", prefix, delimiter, key, id, limit)
-		want(c.t, err, nil)
+		ups, prefixes, more, err := c.r.ListUploads(c.r.Ctx, "b", prefix, delimiter, key, id, limit)
+		Want(c.t, err, nil)
 		page := merged(names(ups), prefixes)
 		if more {
 			key, id, _ = strings.Cut(page[len(page)-1], " ")
@@ -298,14 +300,14 @@ func (c *churn) listParts(limit int) {
 	after := 0
 	c.run("parts", func() (names []string) {
 		for _, n := range slices.Sorted(maps.Keys(c.parts)) {
-			names = append(names, numbered(n))
+			names = append(names, Numbered(n))
 		}
 		return names
 	}, func() (names []string, more bool) {
-		_, parts, more, err := c.r.ListParts(c.r.ctx, "b", c.parted.Key, c.parted.ID, after, limit)
-		want(c.t, err, nil)
+		_, parts, more, err := c.r.ListParts(c.r.Ctx, "b", c.parted.Key, c.parted.ID, after, limit)
+		Want(c.t, err, nil)
 		for _, p := range parts {
-			names, after = append(names, numbered(p.Number)), p.Number
+			names, after = append(names, Numbered(p.Number)), p.Number
 		}
 		return names, more
 	})
@@ -313,22 +315,22 @@ func (c *churn) listParts(limit int) {
 
 // listSnapshots reads what inventory, replication and search read: exactly the versions at a position.
 func (c *churn) listSnapshots() {
-	f := c.r.feed(c.t, "b", testReader)
-	at, err := f.Position(c.r.ctx)
-	want(c.t, err, nil)
+	f := c.r.Feed(c.t, "b", FeedReader)
+	at, err := f.Position(c.r.Ctx)
+	Want(c.t, err, nil)
 	then, got := c.allVersions(), []string(nil)
-	c.r.meta.onScan(func(req meta.ScanRequest) {
+	c.r.Meta.OnScan(func(req meta.ScanRequest) {
 		for n := c.rnd.IntN(4); n > 0 && req.Start[0] == row.KindObject; n-- {
 			c.change()
 		}
 	})
 	for slot, cursor := range at {
 		for s := f.Snapshot(slot, cursor, "", ""); ; {
-			list, err := s.Next(c.r.ctx)
+			list, err := s.Next(c.r.Ctx)
 			if err == io.EOF {
 				break
 			}
-			want(c.t, err, nil)
+			Want(c.t, err, nil)
 			got = append(got, ownersOf(list)...)
 		}
 	}
@@ -346,7 +348,7 @@ func TestListingsUnderChange(t *testing.T) {
 	for seed := range racetest.Scaled(integrationtest.Scaled[uint64](t, 60, 10), 6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			c := newChurn(t, seed)
-			for _, limit := range []int{1, 2, 3, 7, ListMax} {
+			for _, limit := range []int{1, 2, 3, 7, store.ListMax} {
 				prefix, delimiter := []string{"", "", "a", "b/"}[c.rnd.IntN(4)], []string{"", "", "/"}[c.rnd.IntN(3)]
 				c.listVersions(prefix, delimiter, limit)
 				c.listObjects(prefix, delimiter, limit)
@@ -361,22 +363,22 @@ func TestListingsUnderChange(t *testing.T) {
 // Some programs take the id of the last version for the marker, also where it is "null".
 func TestListingContinuesBehindDeletedVersion(t *testing.T) {
 	for null := range 4 {
-		r := newRig(t)
+		r := NewRig(t)
 		for i := range 4 {
-			want(t, r.SetVersioning(r.ctx, "b", map[bool]Versioning{true: VersioningSuspended, false: VersioningEnabled}[i == null]), nil)
-			r.put(t, "b", "k", "")
+			Want(t, r.SetVersioning(r.Ctx, "b", map[bool]store.Versioning{true: store.VersioningSuspended, false: store.VersioningEnabled}[i == null]), nil)
+			r.Put(t, "b", "k", "")
 		}
-		for req, more := (VersionsRequest{Bucket: "b", Max: 1}), true; more; {
-			p, err := r.ListVersions(r.ctx, req)
-			want(t, err, nil)
+		for req, more := (store.VersionsRequest{Bucket: "b", Max: 1}), true; more; {
+			p, err := r.ListVersions(r.Ctx, req)
+			Want(t, err, nil)
 			for _, o := range p.Objects {
-				_, err = r.DeleteObject(r.ctx, "b", o.Key, o.Version, "me", Conditions{})
-				want(t, err, nil)
+				_, err = r.DeleteObject(r.Ctx, "b", o.Key, o.Version, "me", store.Conditions{})
+				Want(t, err, nil)
 				req.KeyAfter, req.VersionAfter = o.Key, o.Version
 			}
 			more = p.Truncated
 		}
-		r.holds(t, "")
+		r.Holds(t, "")
 	}
 }
 
@@ -384,32 +386,32 @@ func TestCostBehindDeleteMarkers(t *testing.T) {
 	if testing.Short() {
 		t.Skip("writes thousands of rows")
 	}
-	r := newRig(t)
-	want(t, r.SetVersioning(r.ctx, "b", VersioningEnabled), nil)
+	r := NewRig(t)
+	Want(t, r.SetVersioning(r.Ctx, "b", store.VersioningEnabled), nil)
 	for i := range 3000 {
-		want(t, r.unput(r.ctx, "b", "dir/gone/"+numbered(i), Conditions{}), nil)
+		Want(t, Unput(r.Ctx, r.Store, "b", "dir/gone/"+Numbered(i), store.Conditions{}), nil)
 	}
 	for _, key := range []string{"a", "b", "dir/kept"} {
-		r.put(t, "b", key, "")
+		r.Put(t, "b", key, "")
 	}
 	const slots = 4
-	cost := func(req ListRequest, first string) int64 {
+	cost := func(req store.ListRequest, first string) int64 {
 		var scans atomic.Int64
-		r.meta.onScan(func(meta.ScanRequest) { scans.Add(1) })
+		r.Meta.OnScan(func(meta.ScanRequest) { scans.Add(1) })
 		req.Bucket = "b"
-		if p, err := r.ListObjects(r.ctx, req); err != nil || p.Objects[0].Key != first {
+		if p, err := r.ListObjects(r.Ctx, req); err != nil || p.Objects[0].Key != first {
 			t.Fatalf("%+v: %+v, %v", req, p, err)
 		}
 		return scans.Load()
 	}
 	for _, delimiter := range []string{"", "/"} {
-		req := ListRequest{Prefix: "dir/", Delimiter: delimiter, Max: ListMax}
+		req := store.ListRequest{Prefix: "dir/", Delimiter: delimiter, Max: store.ListMax}
 		thousand := cost(req, "dir/kept")
 		req.Max = 1
 		if one := cost(req, "dir/kept"); one > thousand+slots { // the first page of a slot has two rows
 			t.Errorf("delimiter %q: %d scans for one key, %d for a thousand", delimiter, one, thousand)
 		}
-		if scans := cost(ListRequest{Delimiter: delimiter, Max: 1}, "a"); scans > slots {
+		if scans := cost(store.ListRequest{Delimiter: delimiter, Max: 1}, "a"); scans > slots {
 			t.Errorf("delimiter %q: %d scans for a key before the markers", delimiter, scans)
 		}
 	}

@@ -60,7 +60,7 @@ func TestLockedVersionsStay(t *testing.T) {
 					if !current {
 						r.putLocked(t, key, Lock{}) // an overwrite makes a version and is allowed
 					}
-					r.clock.advance(step.wait)
+					r.clock.Advance(step.wait)
 					want(t, r.del(r.again(), o, step.bypass), step.want)
 					_, err := r.HeadObject(r.ctx, "locked", key, o.Version)
 					if gone := errors.Is(err, ErrNoSuchVersion) || errors.Is(err, ErrNoSuchKey); gone != (step.want == nil) {
@@ -110,7 +110,7 @@ func TestRetentionIsNotShortened(t *testing.T) {
 		}
 	}
 	o := r.putLocked(t, "ended", Lock{Mode: Compliance, Until: hour(1)})
-	r.clock.advance(2 * time.Hour)
+	r.clock.Advance(2 * time.Hour)
 	want(t, r.SetRetention(r.ctx, "locked", o.Key, "", "", time.Time{}, false), nil)
 	want(t, r.SetLegalHold(r.ctx, "locked", o.Key, "", true), nil)
 	want(t, r.del(r.Store, o, true), ErrLocked)
@@ -200,10 +200,10 @@ func TestUploadsAndRacesAreLocked(t *testing.T) {
 
 	o = r.putLocked(t, "race", Lock{})
 	raced := false
-	r.meta.onCommit(func(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn, next func() error) error {
+	r.meta.OnCommit(func(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn, next func() error) error {
 		if !raced { // the deletion was decided, and before it is applied the hold comes
 			raced = true
-			r.meta.onCommit(nil)
+			r.meta.OnCommit(nil)
 			want(t, r.SetLegalHold(r.ctx, "locked", "race", o.Version, true), nil)
 		}
 		return next()

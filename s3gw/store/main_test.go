@@ -1,17 +1,9 @@
-package store
+package store_test
 
 import (
-	"flag"
-	"runtime/debug"
 	"testing"
 
-	"ashlar/internal/race/racetest"
+	"ashlar/s3gw/internal/storetest"
 )
 
-func TestMain(m *testing.M) {
-	racetest.ScaleRapid()
-	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" {
-		debug.SetGCPercent(racetest.Scaled(400, 100)) // less CPU time
-	}
-	m.Run()
-}
+func TestMain(m *testing.M) { storetest.Main(m) }

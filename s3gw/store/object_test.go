@@ -133,7 +133,7 @@ func TestFailedBodyStoresNothing(t *testing.T) {
 		want(t, err, ErrNoSuchKey)
 	}
 	r.background.Wait()
-	if n := len(r.stripes.writes()); n != 0 {
+	if n := len(r.stripes.Writes()); n != 0 {
 		t.Fatalf("%d extents left", n)
 	}
 }
@@ -218,7 +218,7 @@ func race(n int) (wait func()) {
 // them were decided on the same row.
 func (r *rig) meetAtCommit(n int) {
 	wait := race(n)
-	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
+	r.meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
 		wait()
 		return next()
 	})
@@ -290,7 +290,7 @@ func TestReadFollowsTheMap(t *testing.T) {
 	r := newRig(t)
 	o := r.put(t, "b", "k", "content")
 	stale := 2
-	r.stripes.beforeRead = func(wire.ReadRequest) error {
+	r.stripes.BeforeRead = func(wire.ReadRequest) error {
 		if stale--; stale >= 0 {
 			return ashlar.E("test", "", ashlar.Stale, nil)
 		}

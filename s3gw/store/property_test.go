@@ -493,7 +493,7 @@ func runMachine(t *rapid.T, ops map[string]int) {
 	m.second = m.again()
 	defer m.second.Close()
 	seed := rapid.Uint64().Draw(t, "seed")
-	m.meta.rnd = rand.New(rand.NewPCG(seed, 2))
+	m.meta.Rand = rand.New(rand.NewPCG(seed, 2))
 	m.loseAnswers(rand.New(rand.NewPCG(seed, 3)))
 	m.want(t, m.CreateBucket(ctx, "me", "one", ""))
 	m.m.buckets["one"], m.m.owners["one"] = map[string]plainObject{}, "me"
@@ -520,10 +520,10 @@ func runMachine(t *rapid.T, ops map[string]int) {
 // loseAnswers makes every tenth commit lose its answer, before or after it was
 // applied.
 func (m *machine) loseAnswers(rnd *rand.Rand) {
-	m.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
-		m.meta.mu.Lock()
+	m.meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
+		m.meta.Mu.Lock()
 		fate := rnd.IntN(20)
-		m.meta.mu.Unlock()
+		m.meta.Mu.Unlock()
 		switch fate {
 		case 0:
 			return errLost

@@ -1,4 +1,4 @@
-package store
+package store_test
 
 import (
 	"context"
@@ -15,17 +15,19 @@ import (
 	"ashlar/s3gw/internal/metadata/keytxn"
 	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/internal/standby/writegate"
+	. "ashlar/s3gw/internal/storetest"
 	"ashlar/s3gw/lifecycle"
+	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
 
 // recoverable is a rig whose metadata can be recovered. Its own Store is the gateway under test.
 type recoverable struct {
-	*rig
-	other      *Store // a second gateway
-	generation uint64 // as the hosts know it
-	mapLags    bool   // the gateway under test does not learn of recoveries
-	known      uint64 // as that gateway knows it
+	*Rig
+	other      *store.Store // a second gateway
+	generation uint64       // as the hosts know it
+	mapLags    bool         // the gateway under test does not learn of recoveries
+	known      uint64       // as that gateway knows it
 }
 
 // fencedRows rejects the commits of an earlier generation, as a host does.
@@ -36,23 +38,23 @@ type fencedRows struct {
 
 func (f fencedRows) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
 	if generation, bound := meta.GenerationOf(ctx); bound && generation < f.generation {
-		return errLost
+		return ErrLost
 	}
 	return f.Store.Commit(ctx, shard, txn)
 }
 
 func newRecoverable(t *testing.T) *recoverable {
-	r := &recoverable{rig: newRig(t)}
-	r.other = r.again()
+	r := &recoverable{Rig: NewRig(t)}
+	r.other = r.Again()
 	t.Cleanup(r.other.Close)
 	mapsOf := func(generation *uint64) func() *topology.Map {
 		return func() *topology.Map {
-			m := testMap()
+			m := ClusterMap()
 			m.Generation = *generation
 			return m
 		}
 	}
-	r.db.Maps, r.other.db.Maps = mapsOf(&r.known), mapsOf(&r.generation)
+	r.Internals().DB.Maps, r.other.Internals().DB.Maps = mapsOf(&r.known), mapsOf(&r.generation)
 	return r
 }
 
@@ -60,17 +62,17 @@ func newRecoverable(t *testing.T) *recoverable {
 func (r *recoverable) recoverRows(t *testing.T) {
 	synctest.Wait()
 	imported := metatest.NewModel()
-	for shard := range ashlar.ShardID(testShards) {
+	for shard := range ashlar.ShardID(Shards) {
 		txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID())}
-		for _, one := range r.rows(t, shard) {
+		for _, one := range r.Rows(t, shard) {
 			txn.Puts = append(txn.Puts, meta.Put{Key: one.Key, Value: one.Value})
 		}
-		want(t, imported.Commit(r.ctx, shard, txn), nil)
+		Want(t, imported.Commit(r.Ctx, shard, txn), nil)
 	}
 	if r.generation++; !r.mapLags {
 		r.known = r.generation
 	}
-	r.meta.Store = fencedRows{imported, r.generation}
+	r.Meta.Store = fencedRows{imported, r.generation}
 }
 
 // A gateway stalls between its read and its commit. Meanwhile another one changes the row, and a recovery
@@ -78,20 +80,20 @@ func (r *recoverable) recoverRows(t *testing.T) {
 func TestStalledWriteUndoesNothingAfterARecovery(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *recoverable){
 		"an object": func(t *testing.T, r *recoverable) {
-			b, err := r.catalog.Lookup(r.ctx, "b")
-			want(t, err, nil)
-			for _, mutate := range []func(context.Context, *catalog.Bucket, string, func(*keytxn.Change) error) error{r.txns.Mutate, r.txns.MutateNew} {
+			b, err := r.Internals().Catalog.Lookup(r.Ctx, "b")
+			Want(t, err, nil)
+			for _, mutate := range []func(context.Context, *catalog.Bucket, string, func(*keytxn.Change) error) error{r.Internals().Txns.Mutate, r.Internals().Txns.MutateNew} {
 				lags := r.mapLags
 				r.mapLags = false
-				r.put(t, "b", "k", "old")
+				r.Put(t, "b", "k", "old")
 				r.recoverRows(t)
 				r.mapLags = lags
 				stall := sync.OnceFunc(func() {
-					_, err := r.other.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "k"}, body([]byte("acknowledged")))
-					want(t, err, nil)
+					_, err := r.other.PutObject(r.Ctx, &store.PutRequest{Bucket: "b", Key: "k"}, Body([]byte("acknowledged")))
+					Want(t, err, nil)
 					r.recoverRows(t)
 				})
-				ctx, cancel := context.WithTimeout(r.ctx, time.Second)
+				ctx, cancel := context.WithTimeout(r.Ctx, time.Second)
 				err = mutate(ctx, b, "k", func(ch *keytxn.Change) error {
 					if ch.Current.Row == nil { // a wrong guess, which the shard rejects
 						return ch.Write(ch.Partition.Object("k"), &row.Object{Format: row.Format})
@@ -101,17 +103,17 @@ func TestStalledWriteUndoesNothingAfterARecovery(t *testing.T) {
 				})
 				cancel()
 				r.known = r.generation
-				if got := r.read(t, "b", "k"); got != "acknowledged" || !ashlar.Is(err, ashlar.Unavailable) {
+				if got := r.Read(t, "b", "k"); got != "acknowledged" || !ashlar.Is(err, ashlar.Unavailable) {
 					t.Errorf("the object is %q after: %v", got, err)
 				}
 			}
 		},
 		"a bucket policy": func(t *testing.T, r *recoverable) {
-			want(t, r.PutSetting(r.ctx, "b", "policy", []byte("public")), nil)
+			Want(t, r.PutSetting(r.Ctx, "b", "policy", []byte("public")), nil)
 			r.recoverRows(t)
 			r.known = r.generation
-			err := r.ChangeSetting(r.ctx, "b", "tagging", func(Access) ([]byte, error) {
-				want(t, r.other.PutSetting(r.ctx, "b", "policy", nil), nil)
+			err := r.ChangeSetting(r.Ctx, "b", "tagging", func(store.Access) ([]byte, error) {
+				Want(t, r.other.PutSetting(r.Ctx, "b", "policy", nil), nil)
 				r.recoverRows(t)
 				return []byte("tags"), nil
 			})
@@ -136,10 +138,10 @@ func TestStalledWriteUndoesNothingAfterARecovery(t *testing.T) {
 func TestCommitKeepsAnEarlierFence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecoverable(t)
-		stale, key := r.db.With(r.db.Fence()), row.LeaseKey("test")
+		stale, key := r.Internals().DB.With(r.Internals().DB.Fence()), row.LeaseKey("test")
 		r.recoverRows(t)
-		err := stale.With(stale.Fence()).Commit(r.ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: key, Value: []byte{1}}}})
-		if found, failure := r.db.Get(r.ctx, 0, key); found != nil || failure != nil || !ashlar.Is(err, ashlar.Unavailable) {
+		err := stale.With(stale.Fence()).Commit(r.Ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: key, Value: []byte{1}}}})
+		if found, failure := r.Internals().DB.Get(r.Ctx, 0, key); found != nil || failure != nil || !ashlar.Is(err, ashlar.Unavailable) {
 			t.Errorf("the row is %v (%v) after: %v", found, failure, err)
 		}
 	})
@@ -148,37 +150,37 @@ func TestCommitKeepsAnEarlierFence(t *testing.T) {
 func TestSharedCommitHasOneGeneration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecoverable(t)
-		stale, shared := r.db.With(r.db.Fence()), NewSharedCommits()
+		stale, shared := r.Internals().DB.With(r.Internals().DB.Fence()), store.NewSharedCommits()
 		r.recoverRows(t)
-		b, err := r.catalog.Lookup(r.ctx, "b")
-		want(t, err, nil)
+		b, err := r.Internals().Catalog.Lookup(r.Ctx, "b")
+		Want(t, err, nil)
 		pt := b.PartitionOf("k")
 		pt.Shared = (*metadb.SharedCommits)(shared)
 		write := func(db *metadb.DB, key string) error {
-			return db.CommitIn(r.ctx, pt, &meta.Txn{Puts: []meta.Put{{Key: row.LeaseKey(key), Value: []byte{1}}}})
+			return db.CommitIn(r.Ctx, pt, &meta.Txn{Puts: []meta.Put{{Key: row.LeaseKey(key), Value: []byte{1}}}})
 		}
 		first := make(chan error)
-		go func() { first <- write(r.db.With(r.db.Fence()), "current") }()
+		go func() { first <- write(r.Internals().DB.With(r.Internals().DB.Fence()), "current") }()
 		synctest.Wait()
 		if err := write(stale, "stale"); !ashlar.Is(err, ashlar.Unavailable) {
 			t.Errorf("a write from before the recovery: %v", err)
 		}
-		want(t, <-first, nil)
+		Want(t, <-first, nil)
 	})
 }
 
 func TestCachedRulesEndAtARecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecoverable(t)
-		r.rule(t, lifecycle.Rule{Days: 1})
+		r.Rule(t, lifecycle.Rule{Days: 1})
 		r.recoverRows(t)
-		r.put(t, "b", "k", "x") // caches the rule
-		want(t, r.other.SetLifecycle(r.ctx, "b", nil), nil)
+		r.Put(t, "b", "k", "x") // caches the rule
+		Want(t, r.other.SetLifecycle(r.Ctx, "b", nil), nil)
 		r.recoverRows(t)
-		b, err := r.catalog.Lookup(r.ctx, "b")
-		want(t, err, nil)
+		b, err := r.Internals().Catalog.Lookup(r.Ctx, "b")
+		Want(t, err, nil)
 		expires := false
-		want(t, r.txns.Mutate(r.ctx, b, "k", func(ch *keytxn.Change) error {
+		Want(t, r.Internals().Txns.Mutate(r.Ctx, b, "k", func(ch *keytxn.Change) error {
 			expires = ch.Rules.Touches("k")
 			return ch.StoreCurrent(ch.Current.Row)
 		}), nil)
@@ -192,14 +194,14 @@ func TestCachedGateEndsAtARecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecoverable(t)
 		set := func(mode writegate.Mode) {
-			g, err := r.other.catalog.Gates.Read(r.ctx, 0)
-			want(t, err, nil)
-			want(t, r.other.db.Commit(r.ctx, 0, g.Replace(mode, g.Step+1)), nil)
+			g, err := r.other.Internals().Catalog.Gates.Read(r.Ctx, 0)
+			Want(t, err, nil)
+			Want(t, r.other.Internals().DB.Commit(r.Ctx, 0, g.Replace(mode, g.Step+1)), nil)
 			r.recoverRows(t)
 		}
 		set(writegate.Open)
-		want(t, r.PutSetting(r.ctx, "b", "tagging", []byte("at the primary")), nil)
+		Want(t, r.PutSetting(r.Ctx, "b", "tagging", []byte("at the primary")), nil)
 		set(writegate.Closed)
-		want(t, r.PutSetting(r.ctx, "b", "tagging", []byte("at the standby")), writegate.ErrStandby)
+		Want(t, r.PutSetting(r.Ctx, "b", "tagging", []byte("at the standby")), writegate.ErrStandby)
 	})
 }

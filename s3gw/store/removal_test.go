@@ -21,7 +21,7 @@ func TestOnlyRemovalsProceedWithAFullJournal(t *testing.T) {
 		id := r.upload(t, "k", Upload{})
 		r.part(t, "k", id, 1, "part", nil)
 		want(t, r.SplitPartition(r.ctx, "b", 0), nil)
-		r.meta.onCommit(func(ctx context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
+		r.meta.OnCommit(func(ctx context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
 			if !meta.Removal(ctx) {
 				return ashlar.E("test", "", ashlar.Full, nil)
 			}

@@ -1,213 +1,136 @@
-package store
+package store_test
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/meta"
-	"ashlar/internal/race/racetest"
 	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/internal/metadata/storeerr"
+	. "ashlar/s3gw/internal/storetest"
 	"ashlar/s3gw/lifecycle"
+	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
 
-// rivalry lets each rival run on another gateway before each call of each operation in turn. The two
-// results and the rows must be those of one of the two orders in which they run alone.
-type rivalry struct {
-	partitions         int
-	given              step
-	operations, rivals map[string]step
-	// mayYield lets an operation also end as Busy, without any effect.
-	mayYield bool
-	// afterwards, if set, brings out differences that the description of the rows would not show.
-	afterwards step
-}
-
-func resultOf(err error) string {
-	if err == nil {
-		return "success"
-	}
-	return ashlar.KindOf(err).String()
-}
-
-func (c rivalry) sweep(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newScene(t, max(c.partitions, 1), c.given)
-		for name, operation := range c.operations {
-			for rivalName, rival := range c.rivals {
-				if failure := c.meet(s, operation, rival); failure != "" {
-					t.Errorf("%q with the rival %q %s", name, rivalName, failure)
-				}
-			}
-		}
-	})
-}
-
-func (c rivalry) meet(s *scene, operation, rival step) (failure string) {
-	outcome := func(f *scene, own, rivals error) string {
-		if own != nil {
-			f.response = ""
-		}
-		if c.afterwards != nil {
-			f.do(c.afterwards)
-		}
-		return fmt.Sprintf("%s %s; the rival: %s\n%s", resultOf(own), f.response, resultOf(rivals), f.settled())
-	}
-	f := s.fork()
-	other := f.other()
-	serial := []string{outcome(f, operation(f), rival(other))}
-	f = s.fork()
-	rivals := rival(f.other())
-	serial = append(serial, outcome(f, operation(f), rivals))
-	if c.mayYield {
-		f = s.fork()
-		serial = append(serial, outcome(f, ashlar.E("test", "", ashlar.Busy, nil), rival(f.other())))
-	}
-	for n := int64(2); ; n += racetest.Scaled[int64](1, 5) {
-		var count atomic.Int64
-		var hit call
-		f = s.fork()
-		other = f.other()
-		f.calls.before = func(at call) error {
-			if count.Add(1) == n {
-				hit, rivals = at, rival(other)
-			}
-			return nil
-		}
-		own := operation(f)
-		f.background.Wait()
-		other.background.Wait()
-		if f.calls.before = nil; count.Load() < n {
-			return ""
-		}
-		if got := outcome(f, own, rivals); !slices.Contains(serial, got) {
-			return fmt.Sprintf("before call %d, %v: %v\n%s\nwant:\n%s\nor:\n%s", n, hit, own, got, serial[0], serial[1])
-		}
-	}
-}
-
 func TestRivalsOfObjectRequests(t *testing.T) {
-	rivalry{
-		given: then(putObject("null"), enableVersions, putManifest("older"), putManifest("current"), suspendVersions),
-		operations: map[string]step{
-			"put": putObject("new"), "head": headVersion(""), "head older": headVersion("older"),
-			"delete current": deleteVersion("current"), "delete older": deleteVersion("older"), "tag older": tagVersion("older"),
+	Rivalry{
+		Given: Then(PutObject("null"), EnableVersions, PutManifest("older"), PutManifest("current"), SuspendVersions),
+		Operations: map[string]Step{
+			"put": PutObject("new"), "head": HeadVersion(""), "head older": HeadVersion("older"),
+			"delete current": DeleteVersion("current"), "delete older": DeleteVersion("older"), "tag older": TagVersion("older"),
 		},
-		rivals: map[string]step{
-			"put": putObject("rival"), "enable": enableVersions, "move": moveAway,
-			"delete current": deleteVersion("current"), "delete older": deleteVersion("older"), "delete null": deleteVersion("null"),
+		Rivals: map[string]Step{
+			"put": PutObject("rival"), "enable": EnableVersions, "move": MoveAway,
+			"delete current": DeleteVersion("current"), "delete older": DeleteVersion("older"), "delete null": DeleteVersion("null"),
 		},
-	}.sweep(t)
+	}.Sweep(t)
 }
 
 // These change an older version alone, so the current one cannot tell of them.
 func TestRivalsOfOlderVersions(t *testing.T) {
-	requests := map[string]step{"delete": deleteVersion("older"), "tag": tagVersion("older"), "hold": holdVersion("older")}
-	rivalry{given: then(enableVersions, putObject("older"), putObject("current"), lockBucket), operations: requests, rivals: requests}.sweep(t)
+	requests := map[string]Step{"delete": DeleteVersion("older"), "tag": TagVersion("older"), "hold": HoldVersion("older")}
+	Rivalry{Given: Then(EnableVersions, PutObject("older"), PutObject("current"), LockBucket), Operations: requests, Rivals: requests}.Sweep(t)
 }
 
 func TestRivalsOfUploads(t *testing.T) {
-	rivalry{
-		given:      uploadParts,
-		operations: map[string]step{"begin": beginUpload, "part": uploadPart(2, "new"), "complete": completeUpload, "abort": abortUpload},
-		rivals: map[string]step{
-			"part": uploadPart(2, "rival"), "complete": completeUpload, "abort": abortUpload, "move": moveAway,
-			"rule": setRule(lifecycle.Rule{AbortDays: 1}), "quota": setQuota(Quota{Bytes: 12}),
+	Rivalry{
+		Given:      UploadParts,
+		Operations: map[string]Step{"begin": BeginUpload, "part": UploadPart(2, "new"), "complete": CompleteUpload, "abort": AbortUpload},
+		Rivals: map[string]Step{
+			"part": UploadPart(2, "rival"), "complete": CompleteUpload, "abort": AbortUpload, "move": MoveAway,
+			"rule": SetRule(lifecycle.Rule{AbortDays: 1}), "quota": SetQuota(store.Quota{Bytes: 12}),
 		},
-	}.sweep(t)
+	}.Sweep(t)
 }
 
 func TestRivalsOfBucketChanges(t *testing.T) {
-	rivalry{
-		partitions: 2, given: enableVersions,
-		operations: map[string]step{
-			"put": putObject("new"), "suspend": suspendVersions, "quota": setQuota(Quota{Objects: 9}), "delete": deleteBucket,
+	Rivalry{
+		Partitions: 2, Given: EnableVersions,
+		Operations: map[string]Step{
+			"put": PutObject("new"), "suspend": SuspendVersions, "quota": SetQuota(store.Quota{Objects: 9}), "delete": DeleteBucket,
 		},
-		rivals: map[string]step{"put": putObject("rival"), "setting": setTagging, "move": moveAway, "delete": deleteBucket},
-	}.sweep(t)
+		Rivals: map[string]Step{"put": PutObject("rival"), "setting": SetTagging, "move": MoveAway, "delete": DeleteBucket},
+	}.Sweep(t)
 }
 
 func TestRivalsOfAStalledDeletion(t *testing.T) {
-	rivalry{
-		partitions: 2, given: then(putBeside, stallDeletion),
-		operations: map[string]step{"put": putObject("new"), "setting": setTagging, "delete": deleteBucket, "repair": repairBuckets},
-		rivals:     map[string]step{"put": putObject("rival"), "delete": deleteBucket},
-	}.sweep(t)
+	Rivalry{
+		Partitions: 2, Given: Then(PutBeside, StallDeletion),
+		Operations: map[string]Step{"put": PutObject("new"), "setting": SetTagging, "delete": DeleteBucket, "repair": RepairBuckets},
+		Rivals:     map[string]Step{"put": PutObject("rival"), "delete": DeleteBucket},
+	}.Sweep(t)
 }
 
 func TestRivalsOfLifecycleRules(t *testing.T) {
-	for name, c := range map[string]rivalry{
+	for name, c := range map[string]Rivalry{
 		"versions": {
-			given:  then(setRule(lifecycle.Rule{NoncurrentDays: 1}), expireDue, enableVersions, putManifest("older"), putObject("current"), waitDays(2)),
-			rivals: map[string]step{"expire": expireDue, "delete older": deleteVersion("older"), "delete current": deleteVersion("current")},
+			Given:  Then(SetRule(lifecycle.Rule{NoncurrentDays: 1}), ExpireDue, EnableVersions, PutManifest("older"), PutObject("current"), WaitDays(2)),
+			Rivals: map[string]Step{"expire": ExpireDue, "delete older": DeleteVersion("older"), "delete current": DeleteVersion("current")},
 		},
 		"an upload that is due": {
-			given:  then(setRule(lifecycle.Rule{AbortDays: 1}), expireDue, uploadParts, waitDays(2)),
-			rivals: map[string]step{"expire": expireDue, "complete": completeUpload, "abort": abortUpload},
+			Given:  Then(SetRule(lifecycle.Rule{AbortDays: 1}), ExpireDue, UploadParts, WaitDays(2)),
+			Rivals: map[string]Step{"expire": ExpireDue, "complete": CompleteUpload, "abort": AbortUpload},
 		},
 		"a new rule": {
-			given:  then(uploadParts, setRule(lifecycle.Rule{AbortDays: 1})),
-			rivals: map[string]step{"expire": expireDue, "abort": abortUpload},
+			Given:  Then(UploadParts, SetRule(lifecycle.Rule{AbortDays: 1})),
+			Rivals: map[string]Step{"expire": ExpireDue, "abort": AbortUpload},
 		},
 	} {
-		c.operations = map[string]step{"expire": expireDue}
-		t.Run(name, c.sweep)
+		c.Operations = map[string]Step{"expire": ExpireDue}
+		t.Run(name, c.Sweep)
 	}
 }
 
 func TestRivalsOfAMove(t *testing.T) {
-	rivalry{
-		given:      then(putObject("old"), uploadParts),
-		operations: map[string]step{"move": moveAway},
-		rivals:     map[string]step{"complete": completeUpload, "quota": setQuota(Quota{Objects: 9}), "enable": enableVersions},
-	}.sweep(t)
+	Rivalry{
+		Given:      Then(PutObject("old"), UploadParts),
+		Operations: map[string]Step{"move": MoveAway},
+		Rivals:     map[string]Step{"complete": CompleteUpload, "quota": SetQuota(store.Quota{Objects: 9}), "enable": EnableVersions},
+	}.Sweep(t)
 }
 
 // A write that is referred to before and after the rival must never look like an orphan.
 func TestRivalsOfReferences(t *testing.T) {
-	rivalry{
-		given:      then(enableVersions, putManifest("older"), putObject("current"), beginUpload, uploadPart(1, "part")),
-		operations: map[string]step{"part": askRefers("part"), "current": askRefers("current"), "walk": walkExtents},
-		rivals:     map[string]step{"complete": completeUpload, "move": moveAway, "delete older": deleteVersion("older")},
-		mayYield:   true,
-	}.sweep(t)
+	Rivalry{
+		Given:      Then(EnableVersions, PutManifest("older"), PutObject("current"), BeginUpload, UploadPart(1, "part")),
+		Operations: map[string]Step{"part": AskRefers("part"), "current": AskRefers("current"), "walk": WalkExtents},
+		Rivals:     map[string]Step{"complete": CompleteUpload, "move": MoveAway, "delete older": DeleteVersion("older")},
+		MayYield:   true,
+	}.Sweep(t)
 }
 
 // Others write each row that a commit depends on, just before it. The request pauses between its
 // attempts, ends at its deadline, and changes nothing.
 func TestEndlessContentionEndsARequest(t *testing.T) {
-	redistribute := func(s *scene) error { return s.quotas.Redistribute(s.ctx, s.bucket()) }
+	redistribute := func(s *Scene) error { return s.Internals().Quotas.Redistribute(s.Ctx, s.Bucket()) }
 	for name, c := range map[string]struct {
-		given, run step
+		given, run Step
 		kind       ashlar.Kind
 	}{
-		"put":           {putObject("old"), putObject("new"), ashlar.Busy},
-		"part":          {uploadParts, uploadPart(1, "new"), ashlar.Busy},
-		"complete":      {uploadParts, completeUpload, ashlar.Busy},
-		"begin":         {setRule(lifecycle.Rule{AbortDays: 1}), beginUpload, ashlar.Unavailable},
-		"setting":       {then(), setTagging, ashlar.Busy},
-		"quota":         {setQuota(Quota{Objects: 9}), redistribute, ashlar.Busy},
-		"delete bucket": {then(), deleteBucket, ashlar.Unavailable},
-		"settle":        {stallDeletion, setTagging, ashlar.Unavailable},
-		"repair":        {then(enableVersions, loseRows(row.KindMark)), repairBuckets, ashlar.Unavailable},
-		"move":          {moveTo(1), finishMove, ashlar.Stale},
+		"put":           {PutObject("old"), PutObject("new"), ashlar.Busy},
+		"part":          {UploadParts, UploadPart(1, "new"), ashlar.Busy},
+		"complete":      {UploadParts, CompleteUpload, ashlar.Busy},
+		"begin":         {SetRule(lifecycle.Rule{AbortDays: 1}), BeginUpload, ashlar.Unavailable},
+		"setting":       {Then(), SetTagging, ashlar.Busy},
+		"quota":         {SetQuota(store.Quota{Objects: 9}), redistribute, ashlar.Busy},
+		"delete bucket": {Then(), DeleteBucket, ashlar.Unavailable},
+		"settle":        {StallDeletion, SetTagging, ashlar.Unavailable},
+		"repair":        {Then(EnableVersions, LoseRows(row.KindMark)), RepairBuckets, ashlar.Unavailable},
+		"move":          {MoveTo(1), FinishMove, ashlar.Stale},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newScene(t, 1, c.given)
-				before := s.fork().settled()
-				s.contend()
-				ctx, cancel := context.WithTimeout(s.ctx, time.Second)
+				s := NewScene(t, 1, c.given)
+				before := s.Fork().Settled()
+				s.Contend()
+				ctx, cancel := context.WithTimeout(s.Ctx, time.Second)
 				defer cancel()
-				s.ctx = ctx
+				s.Ctx = ctx
 				err, kind := c.run(s), c.kind
 				// The pauses are random, so the deadline may fall between two reads of the lifecycle rules.
 				if name == "begin" && errors.Is(err, storeerr.ErrContended) {
@@ -216,9 +139,9 @@ func TestEndlessContentionEndsARequest(t *testing.T) {
 				if !ashlar.Is(err, kind) || ctx.Err() == nil {
 					t.Errorf("the result is %v, and the context has ended with %v", err, ctx.Err())
 				}
-				s.background.Wait()
-				s.ctx, s.calls.before = t.Context(), nil
-				if after := s.settled(); after != before {
+				s.Internals().Background.Wait()
+				s.Ctx, s.Calls.Before = t.Context(), nil
+				if after := s.Settled(); after != before {
 					t.Errorf("the rows are:\n%s\nwant:\n%s", after, before)
 				}
 			})
@@ -226,31 +149,12 @@ func TestEndlessContentionEndsARequest(t *testing.T) {
 	}
 }
 
-// contend writes each row again on whose version a commit depends, and counts the commits.
-func (s *scene) contend() (commits *int) {
-	commits = new(int)
-	s.calls.before = func(c call) error {
-		if c.txn == nil {
-			return nil
-		}
-		*commits++
-		again := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID())}
-		for _, cond := range c.txn.Conds {
-			if r, err := s.meta.Get(s.t.Context(), c.on, cond.Key); err == nil && cond.Kind == meta.CondVersion {
-				again.Puts = append(again.Puts, meta.Put{Key: r.Key, Value: r.Value})
-			}
-		}
-		return s.meta.Commit(s.t.Context(), c.on, again)
-	}
-	return commits
-}
-
 // An abort does not pause, so the number of its attempts ends it.
 func TestEndlessContentionEndsAnAbort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newScene(t, 1, beginUpload)
-		commits := s.contend()
-		if want(t, abortUpload(s), ErrConflict); *commits != metadb.AttemptsMax {
+		s := NewScene(t, 1, BeginUpload)
+		commits := s.Contend()
+		if Want(t, AbortUpload(s), store.ErrConflict); *commits != metadb.AttemptsMax {
 			t.Errorf("%d attempts", *commits)
 		}
 	})
@@ -258,27 +162,27 @@ func TestEndlessContentionEndsAnAbort(t *testing.T) {
 
 // An attempt that is repeated must keep nothing of the one before.
 func TestRivalsOfAWriteOverTheNullVersion(t *testing.T) {
-	rivalry{
-		given:      then(putObject("null"), enableVersions, uploadParts),
-		operations: map[string]step{"put": putObject("new"), "complete": completeUpload},
-		rivals:     map[string]step{"delete null": deleteVersion("null"), "suspend": suspendVersions},
-	}.sweep(t)
+	Rivalry{
+		Given:      Then(PutObject("null"), EnableVersions, UploadParts),
+		Operations: map[string]Step{"put": PutObject("new"), "complete": CompleteUpload},
+		Rivals:     map[string]Step{"delete null": DeleteVersion("null"), "suspend": SuspendVersions},
+	}.Sweep(t)
 }
 
 func TestRivalsOfListingsOfUploads(t *testing.T) {
-	listUploads := func(s *scene) error {
-		ups, prefixes, truncated, err := s.ListUploads(s.ctx, "b", "", "/", "", "", 9)
-		s.response = fmt.Sprint(len(ups), prefixes, truncated)
+	listUploads := func(s *Scene) error {
+		ups, prefixes, truncated, err := s.ListUploads(s.Ctx, "b", "", "/", "", "", 9)
+		s.Response = fmt.Sprint(len(ups), prefixes, truncated)
 		return err
 	}
-	listParts := func(s *scene) error {
-		_, parts, truncated, err := s.ListParts(s.ctx, "b", "k", s.uploadID, 0, 9)
-		s.response = fmt.Sprint(len(parts), truncated)
+	listParts := func(s *Scene) error {
+		_, parts, truncated, err := s.ListParts(s.Ctx, "b", "k", s.UploadID, 0, 9)
+		s.Response = fmt.Sprint(len(parts), truncated)
 		return err
 	}
-	rivalry{
-		given:      then(createUploadWith(Upload{Key: "a"}), createUploadWith(Upload{Key: "d/1"}), uploadParts),
-		operations: map[string]step{"uploads": listUploads, "parts": listParts},
-		rivals:     map[string]step{"move": moveAway},
-	}.sweep(t)
+	Rivalry{
+		Given:      Then(createUploadWith(store.Upload{Key: "a"}), createUploadWith(store.Upload{Key: "d/1"}), UploadParts),
+		Operations: map[string]Step{"uploads": listUploads, "parts": listParts},
+		Rivals:     map[string]Step{"move": MoveAway},
+	}.Sweep(t)
 }

@@ -35,7 +35,7 @@ func TestSharedCommits(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *rig){
 		"one transaction for each shard": func(t *testing.T, r *rig) {
 			var commits atomic.Int64
-			r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
+			r.meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
 				commits.Add(1)
 				return next()
 			})
@@ -61,13 +61,13 @@ func TestSharedCommits(t *testing.T) {
 			}
 		},
 		"an unknown outcome keeps all stripes": func(t *testing.T, r *rig) {
-			r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
+			r.meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
 				_ = next()
 				return errLost
 			})
 			stored := r.putTogether(t, 20, 20, Conditions{}, errLost)
-			if synctest.Wait(); stored != 0 || len(r.stripes.writes()) != 20 {
-				t.Errorf("%d successes, %d extents", stored, len(r.stripes.writes()))
+			if synctest.Wait(); stored != 0 || len(r.stripes.Writes()) != 20 {
+				t.Errorf("%d successes, %d extents", stored, len(r.stripes.Writes()))
 			}
 			r.ctx = t.Context()
 		},

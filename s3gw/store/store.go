@@ -2,8 +2,8 @@
 // uploads and listings are, expressed as rows and mini-transactions over
 // meta.Store and as extents over wire.Stripes.
 //
-// It and the packages below s3gw/internal that it is built from (ARCHITECTURE.md lists
-// them) are the only place that knows how an object is written down. It does not
+// It and the packages below s3gw/internal that it is built from (New wires
+// them up) are the only place that knows how an object is written down. It does not
 // know HTTP, XML or signatures: the gateway above it hands in parsed, verified
 // requests and maps the errors below to answers.
 package store

@@ -313,7 +313,7 @@ func TestLeftPartsAreFound(t *testing.T) {
 			r.part(t, "k", id, 1, "one", nil)
 			r.part(t, "k", id, 2, "left", nil)
 			ended := false
-			r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
+			r.meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
 				if ended {
 					return ashlar.E("test: crash", "", ashlar.Denied, nil)
 				}
@@ -326,7 +326,7 @@ func TestLeftPartsAreFound(t *testing.T) {
 			} else {
 				want(t, r.AbortUpload(r.ctx, "b", "k", id), nil)
 			}
-			r.meta.onCommit(nil)
+			r.meta.OnCommit(nil)
 		}
 		if c := r.census(t); c[row.KindPart] != 3 || c[row.KindDone] != 2 {
 			t.Fatalf("rows %v", c)
@@ -342,7 +342,7 @@ func TestLeftPartsAreFound(t *testing.T) {
 			if c := r.census(t); c[row.KindDone] != 2 {
 				t.Fatalf("forgotten too early: %v", c)
 			}
-			r.clock.advance(doneKeep)
+			r.clock.Advance(doneKeep)
 			want(t, r.forget(r.ctx, b.PartitionOf("k")), nil)
 		}
 		if c := r.census(t); c[row.KindPart] != 0 || c[row.KindDone] != 0 {
@@ -356,7 +356,7 @@ func TestLeftPartsAreFound(t *testing.T) {
 func TestMemoriesAreForgotten(t *testing.T) {
 	r := newRig(t)
 	for range 300 {
-		r.clock.advance(time.Hour)
+		r.clock.Advance(time.Hour)
 		id := r.upload(t, "k", Upload{})
 		want(t, r.AbortUpload(r.ctx, "b", "k", id), nil)
 	}
@@ -430,7 +430,7 @@ func TestTenThousandParts(t *testing.T) {
 	r := newRig(t)
 	key := strings.Repeat("k", row.KeyBytesMax)
 	var items, size int
-	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
+	r.meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
 		if err := next(); err != nil {
 			return err
 		}
@@ -516,7 +516,7 @@ func (r *rig) forgeParts(t *testing.T, key, id string) {
 
 func TestListParts(t *testing.T) {
 	r := newRig(t)
-	r.meta.rnd = seeded(t)
+	r.meta.Rand = seeded(t)
 	id := r.upload(t, "k", Upload{Attributes: Attributes{ContentType: "x/y"}, ChecksumAlgorithm: CRC32})
 	numbers := []int{1, 2, 3, 5, 8, 13, 255, 256, 257, 10000}
 	for _, n := range numbers {
@@ -554,11 +554,11 @@ func TestListParts(t *testing.T) {
 
 func TestListUploads(t *testing.T) {
 	r := newRig(t)
-	r.meta.rnd = seeded(t)
+	r.meta.Rand = seeded(t)
 	type ku struct{ key, id string }
 	var all []ku
 	for i, k := range []string{"a", "a/1", "a/2", "a/3/x", "b", "b/", "c", "a", "a", "a/1", "f/2f/3"} {
-		r.clock.advance(time.Second)
+		r.clock.Advance(time.Second)
 		all = append(all, ku{k, r.upload(t, k, Upload{})})
 		if i%3 == 0 {
 			r.put(t, "b", k, "objects do not disturb")
@@ -616,7 +616,7 @@ func TestRepeatedAbortFreesTheParts(t *testing.T) {
 	id := r.upload(t, "k", Upload{})
 	r.part(t, "k", id, 1, "content", nil)
 	commits := 0
-	r.meta.onCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
+	r.meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
 		if commits++; commits == 2 { // the sweep, which a gateway that crashed would not send either
 			return ashlar.E("test", "", ashlar.Denied, nil)
 		}

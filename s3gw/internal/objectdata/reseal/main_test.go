@@ -1,0 +1,9 @@
+package reseal_test
+
+import (
+	"testing"
+
+	"ashlar/s3gw/internal/storetest"
+)
+
+func TestMain(m *testing.M) { storetest.Main(m) }

@@ -1,0 +1,9 @@
+package stripeio_test
+
+import (
+	"testing"
+
+	"ashlar/s3gw/internal/storetest"
+)
+
+func TestMain(m *testing.M) { storetest.Main(m) }

@@ -1,5 +1,0 @@
-package store
-
-import "ashlar/internal/seedtest"
-
-func init() { seedtest.FixRapid() }
