@@ -1,0 +1,25 @@
+// Package internal groups the small packages that several top-level folders share.
+//
+// Mechanisms:
+//
+//   - parallel calls a function for many items, a bounded number at a time.
+//   - histogram keeps the percentiles of durations.
+//   - subprocess runs a server as a child process, and freeport chooses its ports.
+//   - lateaddr waits for addresses that the machine does not have yet.
+//   - webproxy decides which HTTP requests go through a proxy.
+//   - pebblecompact schedules the compactions of Pebble stores.
+//
+// Agreements between services and commands:
+//
+//   - diskstate names the states of a disk.
+//   - diskloan lets a command borrow a disk from its daemon.
+//   - moments recognizes a state directory over which a backup was unpacked.
+//
+// Support for tests:
+//
+//   - integrationtest keeps a slow test out of the plain run.
+//   - seedtest gives a randomized test its seed.
+//   - clocktest provides virtual time, and memorytest directories in memory.
+//   - ctxleak finds contexts that are never cancelled.
+//   - race says whether the race detector is built in.
+package internal
