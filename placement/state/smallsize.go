@@ -6,7 +6,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// The default size limits of small objects. docs/reference/storage.md gives the reasons.
+// The default size limits of small objects. docs/reference/storage-classes.md gives the reasons.
 const (
 	smallMaxSSD = 128 * ashlar.KiB
 	smallMaxHDD = ashlar.MiB
