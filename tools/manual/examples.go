@@ -6,30 +6,35 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"ashlar/tools/internal/config/configkeys"
 )
 
-// examples makes a commented file for each service of docs/reference/configuration.md: the keys of the
-// page's example with their values, and all others as comments with their defaults.
-func examples(text string, files map[string][]byte) {
-	sections := regexp.MustCompile(`(?m)^## `).Split(links.ReplaceAllString(text, "$1"), -1)
-	for _, section := range sections {
-		service, rest, ok := strings.Cut(section, ".toml\n")
-		if !ok || strings.Contains(service, "\n") {
-			continue
+var fencedTOML = regexp.MustCompile("(?s)```toml\n(.*?)```")
+
+// examples makes a commented file for each service: the keys of its description's example with their
+// values, and all others as comments with their defaults.
+func examples(files map[string][]byte) error {
+	for _, service := range []string{"placement", "daemon", "gateway"} {
+		tables, err := configkeys.Of(service)
+		if err != nil {
+			return err
 		}
 		e := example{set: map[string]string{}}
-		fence := regexp.MustCompile("(?s)```toml\n(.*?)```")
-		e.read(fence.FindStringSubmatch(rest)[1])
+		e.read(fencedTOML.FindStringSubmatch(tables[0].About)[1])
 		fmt.Fprintf(&e.out, "# Example for /etc/ashlar/%s.toml. ashlar-config(5) has more, and\n"+
 			"# \"ashlar config check\" validates your changes. Lines that begin with #KEY are defaults.\n", service)
-		e.write(strings.Replace(rest, fence.FindString(rest), "", 1))
+		for _, table := range tables {
+			e.write(table)
+		}
 		files["examples/"+service+".toml"] = []byte(e.out.String())
 	}
+	return nil
 }
 
 // example is a file that is being written.
 type example struct {
-	set   map[string]string // lines of the page's example, by table.key
+	set   map[string]string // lines of the description's example, by table.key
 	names []string          // the tables that the example has
 	out   strings.Builder
 }
@@ -50,48 +55,44 @@ func (e *example) read(text string) {
 	}
 }
 
-var tableTitle = regexp.MustCompile("(?s)^`(\\[+)([a-z-]+)\\]+`(.*)")
-
-// write goes through the tables of the page. Tables of the file come after all other keys.
-func (e *example) write(text string) {
-	table, mark := "", ""
+// write adds a table. Tables within it come after all its other keys.
+func (e *example) write(table configkeys.Table) {
+	if table.Name != "" {
+		e.header(table)
+	}
 	var below strings.Builder
-	for paragraph := range strings.SplitSeq(text, "\n\n") {
-		if m := tableTitle.FindStringSubmatch(paragraph); m != nil {
-			e.out.WriteString(below.String())
-			below.Reset()
-			table, mark = m[2], "#"
-			if slices.Contains(e.names, table) {
-				mark = ""
-			}
-			title := strings.Repeat("[", len(m[1])) + table + strings.Repeat("]", len(m[1]))
-			fmt.Fprintf(&e.out, "\n%s%s%s\n", wrap(title+strings.TrimSuffix(plain(m[3]), ":")), mark, title)
-			continue
-		}
-		for line := range strings.SplitSeq(paragraph, "\n") {
-			if strings.Contains(line, " = {") {
-				e.out.WriteString("#" + line + "\n")
-			}
-			// A row has the keys, their defaults, their types and their meaning.
-			cells := strings.Split(line, "|")
-			if len(cells) >= 6 && strings.HasPrefix(cells[1], " `") && !strings.Contains(cells[4], "test clusters only") {
-				e.row(table, cells, &below)
-			}
+	for _, row := range table.Keys {
+		switch {
+		case strings.Contains(row.Meaning, "test clusters only"):
+		case table.Name == "" && slices.Contains(e.names, row.Name):
+			e.group(row.Name, row.Meaning, &below)
+		default:
+			e.row(table.Name, row)
 		}
 	}
 	e.out.WriteString(below.String())
 }
 
-// row writes the keys of one row, with what they mean.
-func (e *example) row(table string, cells []string, below *strings.Builder) {
-	keys, values := strings.Split(cells[1], ","), strings.Split(cells[2], ",")
-	if name := strings.Trim(cells[1], " `"); strings.HasPrefix(name, "[") {
-		e.group(name, cells[4], below)
-		return
+// header begins a table. It is a comment unless the description's example has the table.
+func (e *example) header(table configkeys.Table) {
+	about, rest, _ := strings.Cut(plain(table.About), "\n\n")
+	title, _, _ := strings.Cut(about, " ")
+	if !slices.Contains(e.names, table.Name) {
+		title = "#" + title
 	}
-	fmt.Fprintf(&e.out, "\n%s", wrap(plain(cells[4])))
+	fmt.Fprintf(&e.out, "\n%s%s\n", wrap(strings.TrimSuffix(about, ":")), title)
+	for line := range strings.SplitSeq(rest, "\n") {
+		if strings.Contains(line, " = {") {
+			e.out.WriteString("#" + line + "\n")
+		}
+	}
+}
+
+// row writes the keys of one row, with what they mean.
+func (e *example) row(table string, row configkeys.Row) {
+	keys, values := strings.Split(row.Name, ", "), strings.Split(row.Default, ", ")
+	fmt.Fprintf(&e.out, "\n%s", wrap(plain(row.Meaning)))
 	for i, key := range keys {
-		key = strings.Trim(key, " `")
 		if line := e.set[table+"."+key]; line != "" {
 			e.out.WriteString(line + "\n")
 			continue
@@ -105,14 +106,8 @@ func (e *example) row(table string, cells []string, below *strings.Builder) {
 }
 
 // group writes a table whose keys are names, such as those of members.
-func (e *example) group(title, meaning string, below *strings.Builder) {
-	fmt.Fprintf(below, "\n%s", wrap(plain(meaning)))
-	name := strings.Trim(title, "[]")
-	if !slices.Contains(e.names, name) {
-		fmt.Fprintf(below, "#%s\n", title)
-		return
-	}
-	fmt.Fprintln(below, title)
+func (e *example) group(name, meaning string, below *strings.Builder) {
+	fmt.Fprintf(below, "\n%s[%s]\n", wrap(plain(meaning)), name)
 	for _, key := range slices.Sorted(maps.Keys(e.set)) {
 		if strings.HasPrefix(key, name+".") {
 			fmt.Fprintln(below, e.set[key])
@@ -121,6 +116,7 @@ func (e *example) group(title, meaning string, below *strings.Builder) {
 }
 
 func plain(text string) string {
+	text = links.ReplaceAllString(text, "$1")
 	return strings.NewReplacer("`", "", "**", "").Replace(strings.TrimRight(text, "\n"))
 }
 

@@ -5,7 +5,7 @@
 //	                            has the services, as their units say
 //	man/ashlar-config.5         docs/reference/configuration.md; ashlar-SERVICE.toml.5 lead to it
 //	man/ashlar-health.7         docs/reference/health-codes.md
-//	examples/SERVICE.toml       commented configurations, from docs/reference/configuration.md
+//	examples/SERVICE.toml       commented configurations, from package configkeys
 //	completions/{bash,zsh,fish}/…   the files under the names that the shells look for
 //
 // The same sources give the same bytes: pages have the date of SOURCE_DATE_EPOCH, or none
@@ -49,13 +49,13 @@ func Write(root *cobra.Command, docs, dir string) error {
 	if err := commands(root, date, files); err != nil {
 		return err
 	}
+	if err := examples(files); err != nil {
+		return err
+	}
 	for _, p := range pages {
 		text, err := os.ReadFile(filepath.Join(docs, p.source))
 		if err != nil {
 			return fmt.Errorf("%w: run this where the sources are, or name their docs folder", err)
-		}
-		if p.source == "reference/configuration.md" {
-			examples(string(text), files)
 		}
 		files["man/"+p.name+"."+p.section] = page(string(text), p.name, p.section, p.about, date)
 	}

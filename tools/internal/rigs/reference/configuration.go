@@ -1,7 +1,6 @@
 package reference
 
 import (
-	"bytes"
 	"encoding"
 	"errors"
 	"fmt"
@@ -10,25 +9,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pelletier/go-toml/v2"
-
 	"ashlar/daemon"
 	"ashlar/placement"
 	"ashlar/s3gw"
+	"ashlar/tools/internal/config/configkeys"
 )
 
-// keysFile is keys/SERVICE.toml. It describes each key of the service's Config type exactly once.
-type keysFile struct {
-	Table []struct {
-		Name  string // of the TOML table; empty for the top-level keys
-		About string // Markdown that precedes the keys
-		Keys  []keyRow
-	}
-}
-
-// keyRow describes a key, or several with ", " between their names and between their defaults.
-// A test of package settings compares the defaults with those of the services.
-type keyRow struct{ Name, Default, Meaning string }
+const keysFolder = "tools/internal/config/configkeys"
 
 // configuration returns a section for the file of each service.
 func configuration() (string, error) {
@@ -41,28 +28,23 @@ func configuration() (string, error) {
 		{"daemon", reflect.TypeFor[daemon.Config]()},
 		{"gateway", reflect.TypeFor[s3gw.Config]()},
 	} {
-		file := "keys/" + s.name + ".toml"
-		text, err := sources.ReadFile(file)
+		tables, err := configkeys.Of(s.name)
 		if err != nil {
 			return "", err
 		}
 		fmt.Fprintf(&out, "## %s.toml\n\n", s.name)
-		if err := writeKeys(&out, text, s.config); err != nil {
-			return "", fmt.Errorf("tools/internal/rigs/reference/%s: %w", file, err)
+		if err := writeKeys(&out, tables, s.config); err != nil {
+			return "", fmt.Errorf("%s/%s.toml: %w", keysFolder, s.name, err)
 		}
 	}
 	return out.String(), nil
 }
 
 // writeKeys writes the tables of one service. It fails if the descriptions and the type have different keys.
-func writeKeys(out *strings.Builder, descriptions []byte, config reflect.Type) error {
-	var file keysFile
-	if err := toml.NewDecoder(bytes.NewReader(descriptions)).DisallowUnknownFields().Decode(&file); err != nil {
-		return err
-	}
+func writeKeys(out *strings.Builder, tables []configkeys.Table, config reflect.Type) error {
 	var problems []error
 	undescribed := keysOf(config)
-	for _, table := range file.Table {
+	for _, table := range tables {
 		prefix := ""
 		if table.Name != "" {
 			prefix = table.Name + "."

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"ashlar/tools/internal/config/configkeys"
 )
 
 func TestDescriptionsMustMatchTheKeys(t *testing.T) {
@@ -15,21 +17,19 @@ func TestDescriptionsMustMatchTheKeys(t *testing.T) {
 			CacheBytes int64 `toml:"cache-bytes,omitempty"`
 		} `toml:"vault"`
 	}
-	const (
-		top   = "[[table]]\nkeys = [{name = 'name'}]\n"
-		vault = "[[table]]\nname = 'vault'\nkeys = [{name = 'cache-bytes', default = '8', meaning = 'the cache'}]\n"
-	)
-	for descriptions, want := range map[string]string{
-		top + vault:       "| `cache-bytes` | 8 | size | the cache |",
-		top:               "vault.cache-bytes needs a description",
-		top + top + vault: "name is not a key, or is described twice",
+	top := configkeys.Table{Keys: []configkeys.Row{{Name: "name"}}}
+	vault := configkeys.Table{Name: "vault", Keys: []configkeys.Row{{Name: "cache-bytes", Default: "8", Meaning: "the cache"}}}
+	for want, tables := range map[string][]configkeys.Table{
+		"| `cache-bytes` | 8 | size | the cache |": {top, vault},
+		"vault.cache-bytes needs a description":    {top},
+		"name is not a key, or is described twice": {top, top, vault},
 	} {
 		var out strings.Builder
-		if err := writeKeys(&out, []byte(descriptions), reflect.TypeFor[config]()); err != nil {
+		if err := writeKeys(&out, tables, reflect.TypeFor[config]()); err != nil {
 			out.WriteString(err.Error())
 		}
 		if !strings.Contains(out.String(), want) {
-			t.Errorf("%sgives\n%s\nwant %q", descriptions, &out, want)
+			t.Errorf("%v gives\n%s\nwant %q", tables, &out, want)
 		}
 	}
 }

@@ -1,7 +1,7 @@
 // Package reference generates the pages of docs/reference that describe the source:
 //
 //	commands.md        from the help of the commands
-//	configuration.md   from the services' Config types, with the descriptions in keys/SERVICE.toml
+//	configuration.md   from the services' Config types, with the descriptions in package configkeys
 //	health-codes.md    from systemd/ashlar.catalog
 //	alerts.md          from systemd/alerts/ashlar.yml
 //
@@ -21,7 +21,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-//go:embed keys text
+//go:embed text
 var sources embed.FS
 
 // Marker begins every generated page.
@@ -41,7 +41,7 @@ func Pages(root *cobra.Command, repository string) (map[string]string, error) {
 	pages := map[string]string{}
 	for _, p := range []struct{ name, source, body string }{
 		{"commands.md", "the help of the commands", commands(root)},
-		{"configuration.md", "tools/internal/rigs/reference/keys", keys},
+		{"configuration.md", keysFolder, keys},
 		{"health-codes.md", catalogFile, codes},
 		{"alerts.md", alertsFile, rules},
 	} {
