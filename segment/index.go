@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/pebblecompact"
 	"ashlar/segment/format"
 )
 
@@ -154,9 +155,8 @@ func openIndex(dir string, fs vfs.FS, cacheBytes int64, log *slog.Logger) (*inde
 			MemTableSize: memTableBytes, MemTableStopWritesThreshold: memTables,
 			L0CompactionThreshold: compactAt,
 		}
-		// With one compaction at a time, the default's ten polls a second find nothing.
-		opt.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
 		opt.EventListener = &pebble.EventListener{DataCorruption: x.corruption} // the default ends the process
+		pebblecompact.Schedule(opt)
 		for i := range opt.Levels {
 			opt.Levels[i].FilterPolicy = filter
 			opt.Levels[i].Compression = uncompressed // ids and places are as good as random

@@ -58,6 +58,7 @@ import (
 	"ashlar/daemon/locate"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
+	"ashlar/internal/pebblecompact"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
@@ -224,8 +225,7 @@ func (q *Queue) openStore() error {
 			q.cfg.Log.Error("repair: the queue is damaged; the next start resets it", "file", info.Path, "error", info.Details)
 		}},
 	}
-	// With one compaction at a time, the default's ten polls a second find nothing.
-	opts.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
+	pebblecompact.Schedule(opts)
 	if q.cfg.Pebble != nil {
 		q.cfg.Pebble(opts)
 	}

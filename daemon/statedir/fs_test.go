@@ -16,6 +16,7 @@ import (
 
 	"ashlar"
 	"ashlar/internal/memorytest"
+	"ashlar/internal/pebblecompact"
 )
 
 const fullFor = 2 * time.Minute
@@ -100,7 +101,8 @@ func useStore(t *testing.T, fs vfs.FS, log pebble.Logger) {
 	model, random := map[string][]byte{}, rand.NewChaCha8([32]byte{})
 	for range 3 {
 		opts := &pebble.Options{FS: fs, Logger: log, DisableAutomaticCompactions: true, DisableTableStats: true}
-		opts.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
+		opts.EventListener = &pebble.EventListener{}
+		pebblecompact.Schedule(opts)
 		db, err := pebble.Open("store", opts)
 		must(t, err)
 		for db.Compact(t.Context(), []byte("0"), []byte("9"), false) != nil {

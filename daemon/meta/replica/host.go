@@ -18,6 +18,7 @@ import (
 	"ashlar/daemon/internal/prealloc"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/internal/pebblecompact"
 	"ashlar/placement/topology"
 )
 
@@ -222,7 +223,7 @@ func (h *Host) openPebble() error {
 	if h.cfg.Pebble != nil {
 		h.cfg.Pebble(opts)
 	}
-	pauseAfterDamage(opts)
+	pebblecompact.Schedule(opts)
 	db, err := pebble.Open(h.cfg.Dir, opts)
 	if err != nil {
 		h.cache.Unref()
