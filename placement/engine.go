@@ -23,7 +23,6 @@ import (
 
 	"ashlar"
 	"ashlar/internal/webproxy"
-	"ashlar/placement/internal/etcdprivate"
 	"ashlar/placement/internal/marks"
 	"ashlar/placement/wire"
 )
@@ -83,7 +82,6 @@ func startEngine(ctx context.Context, cfg *Config, joined []*wire.QuorumMember, 
 	e.SnapshotCount, e.SnapshotCatchUpEntries = snapshotEvery, catchUpEntries
 	e.MaxRequestBytes, e.QuotaBackendBytes = wire.MessageBytesMax, cfg.storeBytesMax()
 	e.AutoCompactionMode, e.AutoCompactionRetention = embed.CompactorModeRevision, revisionsKept
-	e.BackendBatchInterval, e.DowngradeCheckTime = etcdprivate.PollEvery, etcdprivate.PollEvery // see driveEngine
 	e.MaxWalFiles, e.MaxSnapFiles = 2, 2
 	end := &engineEnd{log: log, cfg: cfg}
 	e.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.New(&zapToSlog{ctx: ctx, log: log, removed: removed}, zap.WithFatalHook(end), zap.WithPanicHook(end)))
@@ -126,7 +124,6 @@ func (m *Member) begin(joined []*wire.QuorumMember) (err error) {
 	if err != nil {
 		return err
 	}
-	m.etcd.Server.GoAttach(m.driveEngine)
 	if err := clearDefect(&m.cfg); err != nil {
 		return err
 	}

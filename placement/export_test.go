@@ -3,8 +3,6 @@ package placement
 import (
 	"context"
 	"encoding/json"
-	"reflect"
-	"sync"
 	"time"
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
@@ -49,15 +47,6 @@ func (m *Member) PeerURLs() (all []string) {
 		all = append(all, member.PeerURLs...)
 	}
 	return all
-}
-
-// LastTick is when the engine's Raft node ticked last.
-func (m *Member) LastTick() time.Time {
-	node := reflect.ValueOf(m.etcd.Server).Elem().FieldByName("r")
-	mu := (*sync.RWMutex)(node.FieldByName("tickMu").UnsafePointer())
-	mu.RLock()
-	defer mu.RUnlock()
-	return *(*time.Time)(node.FieldByName("latestTickTs").Addr().UnsafePointer())
 }
 
 // KnowNoMarks makes the member behave as one of version 4 does.

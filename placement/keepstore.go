@@ -38,6 +38,12 @@ func (m *Member) keepStore(before *marks.Mark) {
 	}
 }
 
+// leadsAlone reports whether this member leads a quorum that has no other, not even one that is joining.
+func (m *Member) leadsAlone() bool {
+	srv := m.etcd.Server
+	return srv.Leader() == srv.MemberID() && len(srv.Cluster().Members()) == 1
+}
+
 func (m *Member) storeFile() string { return datadir.ToBackendFileName(engineDir(&m.cfg)) }
 
 func (m *Member) storeLink() string { return filepath.Join(memberDir(&m.cfg), "db-without-leader") }

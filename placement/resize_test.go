@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"testing"
-	"time"
 
 	"ashlar"
 	"ashlar/internal/integrationtest"
@@ -31,8 +30,6 @@ func TestQuorumGrowsAndShrinks(t *testing.T) {
 	await(t, q.members[0].Ready(), "p1 is ready")
 	c := q.client(q.addrs()[0])
 	q.wantRejected(1, "ashlar member add")
-	eventually(t, "the only member stops its ticks", func() bool { return time.Since(q.members[0].LastTick()) > 500*time.Millisecond })
-	stopped := q.members[0].LastTick()
 	for i, cfg := range q.configs[1:] {
 		for range 2 {
 			if err := c.AddMember(ctx, cfg.Name, cfg.Peers[cfg.Name], cfg.RPC[cfg.Name]); err != nil {
@@ -59,7 +56,6 @@ func TestQuorumGrowsAndShrinks(t *testing.T) {
 	q.start(2)
 	q.start(1)
 	allVote(t, c, 3)
-	eventually(t, "p1 ticks again", func() bool { return q.members[0].LastTick().After(stopped) })
 
 	// The client was given p1 only, and p2 has no p3 in its file.
 	q.kill(0)
