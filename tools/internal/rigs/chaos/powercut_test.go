@@ -188,6 +188,11 @@ func TestFault15AllDisksLie(t *testing.T) {
 	client := clustertest.S3Client(t, p.S3(), p.cfg)
 	kept := clustertest.Samples(15, "before")
 	clustertest.PutAll(t, client, kept)
+	// Most records must survive: a disk that has lost the majority counts as overwritten, and gets no writes.
+	for range 2 {
+		p.load(func() {})
+	}
+	kept, p.acked = append(kept, p.acked...), nil
 	for i := range allDisks {
 		p.rig.Disk(i).Inject(faultdisk.Rule{Fault: faultdisk.Lie})
 	}
