@@ -34,5 +34,5 @@ func (s *Store) AfterUpload(ctx context.Context, b *catalog.Bucket, key string, 
 func (s *Store) ForgetUploads(ctx context.Context, p metadb.Partition) error { return s.forget(ctx, p) }
 
 func (s *Store) CurrentRow(ctx context.Context, p metadb.Partition, key string) (*row.Object, error) {
-	return s.currentRow(ctx, p, key)
+	return currentRow(ctx, s.db, p, key)
 }

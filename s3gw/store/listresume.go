@@ -23,8 +23,8 @@ type versionPosition struct {
 }
 
 // currentRow reads the current version of a key without its extents, nil if there is none.
-func (s *Store) currentRow(ctx context.Context, sl metadb.Partition, key string) (*row.Object, error) {
-	r, err := s.db.GetIn(ctx, sl, sl.Object(key))
+func currentRow(ctx context.Context, db *metadb.DB, sl metadb.Partition, key string) (*row.Object, error) {
+	r, err := db.GetIn(ctx, sl, sl.Object(key))
 	if err != nil || r == nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (st *stream) scanVersions(ctx context.Context) (meta.ScanPage, error) {
 		return from(st.start)
 	}
 	for n := range metadb.AttemptsMax {
-		newest, err := s.currentRow(ctx, sl, p.key)
+		newest, err := currentRow(ctx, s.db, sl, p.key)
 		if err != nil {
 			return meta.ScanPage{}, err
 		}
@@ -83,7 +83,7 @@ func (st *stream) scanVersions(ctx context.Context) (meta.ScanPage, error) {
 		if err != nil {
 			return page, err
 		}
-		if ok, err := s.stillExists(ctx, sl, p.key, newest.Version); ok || err != nil {
+		if ok, err := stillExists(ctx, s.db, sl, p.key, newest.Version); ok || err != nil {
 			return page, err
 		}
 		if metadb.Backoff.Sleep(ctx, n) != nil {
@@ -94,12 +94,12 @@ func (st *stream) scanVersions(ctx context.Context) (meta.ScanPage, error) {
 }
 
 // stillExists looks for a version that was current. It can miss one that moves meanwhile.
-func (s *Store) stillExists(ctx context.Context, sl metadb.Partition, key string, id []byte) (bool, error) {
-	cur, err := s.currentRow(ctx, sl, key)
+func stillExists(ctx context.Context, db *metadb.DB, sl metadb.Partition, key string, id []byte) (bool, error) {
+	cur, err := currentRow(ctx, db, sl, key)
 	if err != nil || bytes.Equal(cur.GetVersion(), id) {
 		return err == nil, err
 	}
-	old, err := s.db.GetIn(ctx, sl, sl.OldObject(key, row.VersionID(id)))
+	old, err := db.GetIn(ctx, sl, sl.OldObject(key, row.VersionID(id)))
 	return old != nil, err
 }
 

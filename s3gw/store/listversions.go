@@ -102,7 +102,7 @@ func (s *Store) startVersions(ctx context.Context, b *catalog.Bucket, w *walk, r
 	sl := b.PartitionOf(key)
 	id, ok := row.ParseVersionID(req.VersionAfter)
 	if req.VersionAfter == NullVersion {
-		cur, err := s.currentRow(ctx, sl, key)
+		cur, err := currentRow(ctx, s.db, sl, key)
 		switch {
 		case err != nil:
 			return err
