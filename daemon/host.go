@@ -225,7 +225,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	h.wg.Go(func() { h.place.Run(run) })
 	h.wg.Go(func() { identity.Keep(run, h.place.Renew) })
 	if h.registry == nil {
-		h.registry, h.own = client.NewHosts(h.place.Map).Secure(identity).Through(run, h.machine.Hosts), true
+		h.registry, h.own = client.NewHosts(h.place.Map).Secure(identity).InZone(h.cfg.Zone).Through(run, h.machine.Hosts), true
 	}
 	h.rows = client.NewMeta(h.place.Map, h.registry.Shards).Over(h.registry)
 	h.place.ReportUnreachable(h.registry.Unreachable)

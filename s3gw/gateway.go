@@ -78,6 +78,8 @@ type Config struct {
 	// LocalHost is the name of the only host whose Unix socket is used. Empty: that of any daemon
 	// on this server.
 	LocalHost string `toml:"local-host,omitempty"`
+	// Zone is the zone whose hosts are asked first. Empty: that of the daemon on this server, if there is one.
+	Zone string `toml:"zone,omitempty"`
 	// Region is the one that clients must sign for. Empty accepts any, and answers us-east-1.
 	Region string `toml:"region"`
 	// AnyRegion takes what is signed for any region, and buckets that are to be in one: for
@@ -378,7 +380,7 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	})
 	go place.Run(serving)         // ends with serving
 	go files.Run(serving, reload) // the same
-	registry := hosts.NewHosts(place.Map).Secure(identity).Local(cfg.LocalHost, log)
+	registry := hosts.NewHosts(place.Map).Secure(identity).Local(cfg.LocalHost, log).InZone(cfg.Zone)
 	defer registry.Close()
 	prometheus.MustRegister(gatewaymetrics.LocalHosts(registry.LocalHosts))
 	place.ReportUnreachable(registry.Unreachable)

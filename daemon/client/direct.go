@@ -18,7 +18,7 @@ type Reader interface {
 }
 
 // ReadWith makes reads try direct first, while the map of hosts has feature level 3 or later. What
-// it does not deliver is read through a coordinator. A nil reader changes nothing.
+// it does not deliver is read through a coordinator. With a nil reader, everything is.
 func (s *Stripes) ReadWith(direct Reader, hosts *Hosts) *Stripes {
 	s.direct, s.hosts = direct, hosts
 	return s

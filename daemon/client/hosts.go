@@ -15,6 +15,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -43,6 +44,9 @@ type Hosts struct {
 
 	localOnly string
 	localLog  *slog.Logger // nil: no Unix sockets
+
+	zone      string        // empty: that of neighbour or localOnly
+	neighbour atomic.Uint32 // the first host that was reached through its Unix socket
 
 	mu     sync.Mutex
 	direct map[ashlar.HostID]Host

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -34,7 +35,7 @@ type Stripes struct {
 	kept *buffer.Share // for bodies that may have to be sent again
 
 	direct Reader // nil: all reads go through coordinators
-	hosts  *Hosts // that direct asks
+	hosts  *Hosts // that direct asks; may be nil
 	writer Writer // nil: all writes go through coordinators
 }
 
@@ -42,7 +43,7 @@ var _ wire.Stripes = (*Stripes)(nil)
 
 // NewStripes returns a router. Maps returns the newest map seen, nil if there
 // is none. Dial returns a host as a coordinator (Hosts.Stripes) and must not
-// block. Zone may be empty.
+// block. If zone is empty, that of the hosts given to ReadWith is used.
 func NewStripes(maps func() *topology.Map, dial func(ashlar.HostID) (wire.Stripes, error), zone string) *Stripes {
 	pool := buffer.NewPool()
 	s := &Stripes{maps: maps, dial: dial, zone: zone, lags: func(ashlar.HostID) bool { return false }, kept: pool.Share(keptBudgetBytes)}
@@ -63,6 +64,7 @@ func (s *Stripes) homes(op string, bucket ashlar.BucketID, key string, e ashlar.
 		return nil, nil, ashlar.E(op, "", ashlar.Unavailable, errors.New("the cluster is not formed yet"))
 	}
 	id, g := m.Group(e.Stripe(bucket, key, 0).ID)
+	zone := cmp.Or(s.zone, s.hosts.Zone())
 	var near, far []ashlar.HostID
 	for _, n := range g.Disks {
 		if int(n) >= len(m.Disks) {
@@ -72,7 +74,7 @@ func (s *Stripes) homes(op string, bucket ashlar.BucketID, key string, e ashlar.
 		if h == nil || h.State != topology.HostUp || slices.Contains(near, h.ID) || slices.Contains(far, h.ID) {
 			continue
 		}
-		if h.Zone == s.zone {
+		if h.Zone == zone {
 			near = append(near, h.ID)
 		} else {
 			far = append(far, h.ID)
