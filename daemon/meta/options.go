@@ -19,17 +19,21 @@ type Options struct {
 	Journaled bool
 	// Generation, if set, makes calls fail as Unavailable on a host that knows of a later
 	// topology.Map.Generation. Versions, indexes and request ids mean nothing across generations.
+	// So GetAt and ScanAt also show no state from an earlier one.
 	Generation *uint64
 	// Import names the restore or recovery whose rows the calls bring. It is zero for ordinary calls.
 	Import ashlar.ID
 	// Unjournaled lets reads show committed rows that the journal lacks. It is for callers that neither
 	// show the rows to a client nor free what the rows do not name.
 	Unjournaled bool
+	// AnyReplica lets a follower respond to a Get or Scan, which stays linearizable. The follower may
+	// still refer to the leader, as version 5 always does.
+	AnyReplica bool
 }
 
 // IsZero reports whether o asks for nothing.
 func (o Options) IsZero() bool {
-	return o.Guard.Key == nil && !o.Removal && !o.Journaled && o.Generation == nil && o.Import.IsZero() && !o.Unjournaled
+	return o.Guard.Key == nil && !o.Removal && !o.Journaled && o.Generation == nil && o.Import.IsZero() && !o.Unjournaled && !o.AnyReplica
 }
 
 // With returns o with everything that more asks for. Where both have a guard, a generation or an import,
@@ -45,6 +49,7 @@ func (o Options) With(more Options) Options {
 		o.Import = more.Import
 	}
 	o.Unjournaled = o.Unjournaled || more.Unjournaled
+	o.AnyReplica = o.AnyReplica || more.AnyReplica
 	o.Removal = o.Removal || more.Removal
 	o.Journaled = o.Journaled || more.Journaled
 	return o

@@ -19,7 +19,8 @@ import (
 // may fail in one more way: a *NotLeader (kind Stale) says that nothing was
 // done here (for Commit: nothing that a retry under the same id could repeat)
 // and who may know better. A host that holds no replica of the shard answers
-// *NoReplica, also of kind Stale.
+// *NoReplica, also of kind Stale. With meta.Options.AnyReplica, a follower may
+// respond to Get and Scan itself.
 //
 // No call carries a map epoch: a replica is named by an id that is never
 // reused, and raft itself fences whoever is out of date.

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -206,6 +207,24 @@ func trouble(ctx context.Context, c *cluster, rng *rand.Rand) (faults int) {
 	return faults
 }
 
+// readsEverywhere sends every other read to the hosts in turn, whether they lead or not.
+type readsEverywhere struct {
+	meta.Store
+	c     *cluster
+	reads atomic.Uint32
+}
+
+func (s *readsEverywhere) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	n := s.reads.Add(1)
+	if host, err := s.c.dialFrom(0)(ashlar.HostID(n/2%3 + 1)); n%2 == 0 && err == nil {
+		row, err := meta.Bind(host, meta.Options{AnyReplica: true}).Get(ctx, shard, key)
+		if err == nil || ashlar.Is(err, ashlar.NotFound) {
+			return row, err
+		}
+	}
+	return s.Store.Get(ctx, shard, key)
+}
+
 func TestLinearizableUnderKillsAndCuts(t *testing.T) {
 	integrationtest.Slow(t, "keeps a cluster under load for seconds")
 	seed := seedtest.Seed(t)
@@ -214,7 +233,7 @@ func TestLinearizableUnderKillsAndCuts(t *testing.T) {
 	c.cutLinks = true
 	c.startAll()
 	c.leaderOf(0)
-	r := &recorder{store: c.store(), keys: 7, shards: shards, start: time.Now()}
+	r := &recorder{store: &readsEverywhere{Store: c.store(), c: c}, keys: 7, shards: shards, start: time.Now()}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var wg sync.WaitGroup

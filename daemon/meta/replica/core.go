@@ -229,6 +229,9 @@ func (c *core) step(r *replica, m *raftpb.Message) {
 	if r.core.node == nil || c.barred(r, m) {
 		return
 	}
+	if m.GetType() == raftpb.MsgReadIndex && c.tellCommit(r, m) {
+		return
+	}
 	c.mark(r)
 	r.core.noteHeartbeat(m)
 	if t := m.GetType(); t == raftpb.MsgAppResp || t == raftpb.MsgHeartbeatResp {

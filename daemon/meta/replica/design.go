@@ -16,5 +16,8 @@ package replica
 //   - Any host passes a call on to a leader that the caller cannot reach. The caller probes the link in the
 //     background, so only the first requests wait.
 //   - The applier caches guards and counters, because every transaction of a bucket uses the same ones.
+//   - A linearizable read at a follower needs no lease. Among three voters, the follower and the leader are a quorum,
+//     so one exchange between them is enough (followerread.go).
 //   - A follower read measures its age from before it asks the leader for the commit index. Once that index is
-//     applied, its state is no older than the request, on its own clock. Writes always read from the leader.
+//     applied, its state is no older than the request, on its own clock. A write may start from such
+//     a state if that is of its generation, because its conditions are evaluated in the log.

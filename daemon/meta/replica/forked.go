@@ -148,7 +148,12 @@ func (s *logStore) contains(m journal.Mark) bool {
 
 // mayOverwrite reports whether a leader may send entries or a snapshot to a peer.
 func (c *core) mayOverwrite(r *replica, m *raftpb.Message) bool {
-	return c.h.cfg.Journal == nil || r.core.compared[ashlar.ReplicaID(m.GetTo())] == comparison{term: m.GetTerm()}
+	return c.sharesHistory(r, m.GetTo(), m.GetTerm())
+}
+
+// sharesHistory reports whether the leader of a term has found a peer's mark in its own log.
+func (c *core) sharesHistory(r *replica, peer, term uint64) bool {
+	return c.h.cfg.Journal == nil || r.core.compared[ashlar.ReplicaID(peer)] == comparison{term: term}
 }
 
 // metRival stops the shard, or has the rival replaced if an operator has abandoned its history.

@@ -25,10 +25,11 @@ func (r *replica) commitKnown() bool {
 
 // barred reports whether a message must be dropped. A replica that is outdated must not stand for election. Nor
 // must one that has just started, until it has a map that knows of its previous run or returnTicks have passed.
-// And a leader that is not confirmed must not tell a follower that it may read.
+// And a leader that is not confirmed must not tell a follower that it may read. Nor may any leader tell one that it
+// has not compared with its log: in another history, the same index stands for other rows.
 func (c *core) barred(r *replica, m *raftpb.Message) bool {
 	if m.GetType() == raftpb.MsgReadIndex {
-		return c.h.unconfirmed(r) || !r.commitKnown()
+		return c.h.unconfirmed(r) || !r.commitKnown() || !c.sharesHistory(r, m.GetFrom(), r.core.term)
 	}
 	if t := m.GetType(); t != raftpb.MsgPreVoteResp && t != raftpb.MsgTimeoutNow {
 		return false

@@ -12,7 +12,7 @@ package replica
 // A follower's clock only moves when the leader has been silent for longer than ever since the last
 // heartbeat. So elections begin, and a leader that is cut off steps down, no later than with heartbeats.
 // Since each beat says all again, a restart, a lost message or a stopped replica needs no other handling.
-// Reads do not depend on any of this: each is confirmed by a round to the quorum.
+// Reads do not depend on any of this: each is confirmed by a quorum.
 
 import (
 	"slices"

@@ -11,6 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/daemon/wire"
 )
 
 const (
@@ -24,6 +25,9 @@ const (
 // before it began.
 func (h *Host) readable(ctx context.Context, opts meta.Options, op string, shard ashlar.ShardID) (*replica, error) {
 	r, err := h.leader(ctx, opts, op, shard)
+	if _, follows := errors.AsType[*wire.NotLeader](err); follows && opts.AnyReplica {
+		return h.readableFollower(ctx, opts, op, shard)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -46,6 +46,10 @@ type replica struct {
 	// newestAt is when the state held all that was committed, as Host.uptime; zero
 	// if that is not known.
 	newestAt atomic.Int64
+	// newestIn is the generation of the host's map at that time.
+	newestIn atomic.Uint64
+	// catchingUp: it takes long to apply a commit index that the leader has told it.
+	catchingUp atomic.Bool
 
 	waiters struct {
 		sync.Mutex

@@ -246,6 +246,7 @@ type Demands struct {
 	Journaled     bool                   `protobuf:"varint,3,opt,name=journaled,proto3" json:"journaled,omitempty"`
 	Removal       bool                   `protobuf:"varint,8,opt,name=removal,proto3" json:"removal,omitempty"`
 	Generation    *uint64                `protobuf:"varint,4,opt,name=generation,proto3,oneof" json:"generation,omitempty"`
+	AnyReplica    bool                   `protobuf:"varint,9,opt,name=any_replica,json=anyReplica,proto3" json:"any_replica,omitempty"` // meta.Options.AnyReplica
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -313,6 +314,13 @@ func (x *Demands) GetGeneration() uint64 {
 		return *x.Generation
 	}
 	return 0
+}
+
+func (x *Demands) GetAnyReplica() bool {
+	if x != nil {
+		return x.AnyReplica
+	}
+	return false
 }
 
 // At is meta.At; absent, the leader is asked.
@@ -1857,7 +1865,7 @@ const file_shards_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12(\n" +
 	"\x02at\x18\x03 \x01(\v2\x18.ashlar.daemon.shards.AtR\x02at\x127\n" +
-	"\ademands\x18\x04 \x01(\v2\x1d.ashlar.daemon.shards.DemandsR\ademands\"\xae\x01\n" +
+	"\ademands\x18\x04 \x01(\v2\x1d.ashlar.daemon.shards.DemandsR\ademands\"\xcf\x01\n" +
 	"\aDemands\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\fR\x05guard\x12!\n" +
 	"\fguard_exists\x18\x02 \x01(\bR\vguardExists\x12\x1c\n" +
@@ -1865,7 +1873,9 @@ const file_shards_proto_rawDesc = "" +
 	"\aremoval\x18\b \x01(\bR\aremoval\x12#\n" +
 	"\n" +
 	"generation\x18\x04 \x01(\x04H\x00R\n" +
-	"generation\x88\x01\x01B\r\n" +
+	"generation\x88\x01\x01\x12\x1f\n" +
+	"\vany_replica\x18\t \x01(\bR\n" +
+	"anyReplicaB\r\n" +
 	"\v_generation\"U\n" +
 	"\x02At\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1c\n" +
