@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
 )
 
 // followAttemptMax bounds one attempt at one replica: the next one may know more.
@@ -17,8 +19,7 @@ const followAttemptMax = time.Second
 
 var _ meta.Followers = (*Meta)(nil)
 
-// GetAt implements meta.Calls: it asks the replicas of the shard, each once,
-// in an order that spreads the load, those on hosts that are up first.
+// GetAt implements meta.Calls: it asks the replicas of the shard, each once, the nearest first.
 func (m calls) GetAt(ctx context.Context, opts meta.Options, shard ashlar.ShardID, key []byte, at meta.At) (row meta.Row, seen meta.Seen, err error) {
 	const op = "meta: get"
 	if err := meta.CheckKey(op, key); err != nil {
@@ -50,25 +51,36 @@ func (m *Meta) any(ctx context.Context, op string, step wire.Step, seen *meta.Se
 	if err := checkMapped(op, tm, shard); err != nil {
 		return err
 	}
-	replicas := tm.Shards[shard].Replicas
 	var last error
-	for _, up := range []bool{true, false} {
-		for _, i := range rand.Perm(len(replicas)) {
-			host := replicas[i].Host
-			if (isUp(tm, host) && !m.unreachable(host)) != up {
-				continue
-			}
-			if err := ctx.Err(); err != nil {
-				return ashlar.E(op, fmt.Sprintf("shard=%d", shard), ashlar.Unavailable, errors.Join(err, last))
-			}
-			begin := time.Now()
-			err := m.attempt(ctx, step, host, host, followAttemptMax, call)
-			if _, again := retryable(err); !again {
-				seen.Age += time.Since(begin)
-				return err
-			}
-			last = err
+	for _, host := range m.nearestFirst(tm, shard) {
+		if err := ctx.Err(); err != nil {
+			return ashlar.E(op, fmt.Sprintf("shard=%d", shard), ashlar.Unavailable, errors.Join(err, last))
 		}
+		begin := time.Now()
+		err := m.askReplica(ctx, step, host, call)
+		if _, again := retryable(err); !again {
+			seen.Age += time.Since(begin)
+			return err
+		}
+		last = err
 	}
 	return ashlar.E(op, fmt.Sprintf("shard=%d", shard), ashlar.Unavailable, last)
+}
+
+// nearestFirst lists the hosts of a shard's replicas: the responsive ones in this zone, those in other zones, and
+// the rest. Each group is in random order, which spreads the load.
+func (m *Meta) nearestFirst(tm *topology.Map, shard ashlar.ShardID) []ashlar.HostID {
+	replicas, zone := tm.Shards[shard].Replicas, m.hosts.Zone()
+	var near, far, rest []ashlar.HostID
+	for _, i := range rand.Perm(len(replicas)) {
+		switch host := replicas[i].Host; {
+		case !m.isResponsive(tm, replicaAt{shard, host}):
+			rest = append(rest, host)
+		case isInZone(tm, host, zone):
+			near = append(near, host)
+		default:
+			far = append(far, host)
+		}
+	}
+	return slices.Concat(near, far, rest)
 }

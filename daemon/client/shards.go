@@ -41,6 +41,7 @@ type Meta struct {
 	mu struct {
 		sync.Mutex
 		leaders map[ashlar.ShardID]ashlar.HostID
+		avoided map[replicaAt]time.Time // until when; see nearby.go
 	}
 }
 
@@ -59,11 +60,12 @@ func (m *Meta) Calls() (meta.Store, meta.Calls) { return m, calls{m} }
 func NewMeta(maps func() *topology.Map, dial func(ashlar.HostID) (wire.Shards, error)) *Meta {
 	m := &Meta{maps: maps, dial: dial}
 	m.mu.leaders = map[ashlar.ShardID]ashlar.HostID{}
+	m.mu.avoided = map[replicaAt]time.Time{}
 	return m
 }
 
 // Over makes it tell hosts of calls that fail, and go around the links that hosts finds down
-// without trying them first. Call it before any other.
+// without trying them first. Reads then prefer the zone of hosts. Call it before any other.
 func (m *Meta) Over(hosts *Hosts) *Meta {
 	m.hosts = hosts
 	return m
@@ -93,7 +95,7 @@ func (m calls) Get(ctx context.Context, opts meta.Options, shard ashlar.ShardID,
 	if err := meta.CheckKey(op, key); err != nil {
 		return row, err
 	}
-	err = m.do(ctx, op, wire.Step{Kind: wire.StepGet, Shard: shard}, func(ctx context.Context, s meta.Calls) (err error) {
+	err = m.read(ctx, op, opts, wire.Step{Kind: wire.StepGet, Shard: shard}, func(ctx context.Context, s meta.Calls, opts meta.Options) (err error) {
 		row, err = s.Get(ctx, opts, shard, key)
 		return err
 	})
@@ -105,7 +107,7 @@ func (m calls) Scan(ctx context.Context, opts meta.Options, shard ashlar.ShardID
 	if err := req.Check(); err != nil {
 		return page, err
 	}
-	err = m.do(ctx, "meta: scan", wire.Step{Kind: wire.StepScan, Shard: shard}, func(ctx context.Context, s meta.Calls) (err error) {
+	err = m.read(ctx, "meta: scan", opts, wire.Step{Kind: wire.StepScan, Shard: shard}, func(ctx context.Context, s meta.Calls, opts meta.Options) (err error) {
 		page, err = s.Scan(ctx, opts, shard, req)
 		return err
 	})
