@@ -11,6 +11,9 @@
 //     the change feed, and the log of a paired cluster. No caller can leave these out.
 //  4. It commits. If a condition fails, it reads again what that stood for, and returns to step 1.
 //
+// MutateExisting and MutateNew begin with a row that may be outdated. Only a commit, whose condition verifies the
+// row, can end that round. After any other outcome they return to step 1.
+//
 // So the caller's function may run several times, and only its last run counts.
 package keytxn
 

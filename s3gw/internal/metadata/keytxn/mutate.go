@@ -80,25 +80,45 @@ func (s *Service) Mutate(ctx context.Context, b *catalog.Bucket, key string, fn 
 	})
 }
 
-// MutateNew is Mutate for an fn that does not fail where there is nothing. It
-// does not look first if the key is likely to be free.
+// MutateExisting is Mutate for an fn that is likely to find an object and change it. It saves the round trip to a
+// quorum: the first round starts from the nearest replica's row, and the commit's condition verifies that.
+func (s *Service) MutateExisting(ctx context.Context, b *catalog.Bucket, key string, fn func(*Change) error) error {
+	return s.Catalog.Located(ctx, b, func(b *catalog.Bucket) (err error) {
+		pt := b.PartitionOf(key)
+		defer s.AwaitTurn(ctx, pt)()
+		s := s.With(s.DB.Fence())
+		cur, ok := s.readRecent(ctx, pt, key)
+		if !ok || cur.Row == nil {
+			if cur, err = s.ReadCurrent(ctx, pt, key); err != nil {
+				return err
+			}
+		}
+		return s.mutateFrom(ctx, b, key, cur, fn)
+	})
+}
+
+// MutateNew is Mutate for an fn that does not fail where there is nothing. It does not look first if the key is
+// likely to be free. Otherwise it starts from the nearest replica's row, as MutateExisting does.
 func (s *Service) MutateNew(ctx context.Context, b *catalog.Bucket, key string, fn func(*Change) error) error {
 	return s.Catalog.Located(ctx, b, func(b *catalog.Bucket) error { return s.mutateGuessing(ctx, b, key, fn) })
 }
 
-func (s *Service) mutateGuessing(ctx context.Context, b *catalog.Bucket, key string, fn func(*Change) error) error {
-	defer s.AwaitTurn(ctx, b.PartitionOf(key))()
+func (s *Service) mutateGuessing(ctx context.Context, b *catalog.Bucket, key string, fn func(*Change) error) (err error) {
+	pt := b.PartitionOf(key)
+	defer s.AwaitTurn(ctx, pt)()
 	s = s.With(s.DB.Fence())
 	if !s.guess.free() {
-		cur, err := s.ReadCurrent(ctx, b.PartitionOf(key), key)
-		if err != nil {
-			return err
+		cur, ok := s.readRecent(ctx, pt, key)
+		if !ok {
+			if cur, err = s.ReadCurrent(ctx, pt, key); err != nil {
+				return err
+			}
 		}
 		s.guess.saw(cur.Row == nil)
 		return s.mutateFrom(ctx, b, key, cur, fn)
 	}
 	rounds := 0
-	err := s.mutateFrom(ctx, b, key, Version{}, func(ch *Change) error {
+	err = s.mutateFrom(ctx, b, key, Version{}, func(ch *Change) error {
 		rounds++
 		return fn(ch)
 	})
@@ -138,6 +158,8 @@ func (s *Service) mutateFrom(ctx context.Context, b *catalog.Bucket, key string,
 		}
 		at, _, rejected := metadb.ConditionAt(err)
 		switch {
+		case cur.unverified && !rejected && isDecision(err): // no condition has verified the row that it rests on
+			err = nil
 		case err == storeerr.ErrKeyChanged:
 			err = nil
 		case err == ErrUnversioned:
@@ -169,6 +191,13 @@ func (s *Service) mutateFrom(ctx context.Context, b *catalog.Bucket, key string,
 		}
 	}
 	return storeerr.ErrConflict
+}
+
+// isDecision reports whether a round has failed without a change, and for another reason than a shard that
+// does not respond.
+func isDecision(err error) bool {
+	_, unknown := errors.AsType[*metadb.UnknownError](err)
+	return err != nil && !unknown && !ashlar.Is(err, ashlar.Unavailable) && !ashlar.Is(err, ashlar.Busy)
 }
 
 // isRemoval reports whether the change stores no content, and leaves fewer versions or bytes.

@@ -20,6 +20,7 @@ import (
 type Version struct {
 	Row        *row.Object // nil if the key has no object
 	rowVersion uint64      // of the row
+	unverified bool        // it is from a replica that may lag
 	content.Content
 }
 
@@ -67,6 +68,17 @@ func (s *Service) ReadCurrent(ctx context.Context, pt metadb.Partition, key stri
 		}
 	}
 	return Version{}, storeerr.ErrContended
+}
+
+// readRecent is ReadCurrent from the nearest replica, so its result is unverified. It reports false if it has none.
+func (s *Service) readRecent(ctx context.Context, pt metadb.Partition, key string) (Version, bool) {
+	r, ok := s.DB.GetRecent(ctx, pt, pt.Object(key))
+	if !ok {
+		return Version{}, false
+	}
+	c, ok, err := s.Load(ctx, pt, r)
+	c.unverified = true
+	return c, ok && err == nil
 }
 
 // Load decodes an object row and fetches its manifest. It reports false if
