@@ -27,7 +27,8 @@
 //   - Administrators, in an eighth of the seeds: create, suspend and delete accounts, also while they create a
 //     bucket; change their buckets and groups; remove a bucket and an access key that another gateway uses;
 //     verify the audit log. The audit job and the index builds run on each gateway.
-//   - Gateways: write most large objects directly; die during a PUT, or after it with pieces unsent.
+//   - Gateways: write most large objects directly; die during a PUT, or after it with pieces unsent. Each
+//     has a zone, and reads rows from the follower there if the leader is in another one.
 //   - Readers: of the change feed, of events, and from followers with a session token.
 //   - Disks: die, go offline, hang, fill up, lose capacity to other programs and regain it, drop copies that
 //     they acknowledge, fail the journal's writes for longer than trash-grace, flip a bit before a compaction,

@@ -103,7 +103,7 @@ func (w *world) startGateways() (kill, free func()) {
 	}
 	w.gateways = []*gateway{w.startGateway(&w.gateway)}
 	for i := 1; i < w.shape.Gateways; i++ {
-		w.gateways = append(w.gateways, w.startGateway(&node{name: fmt.Sprint("gateway", i+1)}))
+		w.gateways = append(w.gateways, w.startGateway(&node{name: fmt.Sprint("gateway", i+1), zone: w.shape.gatewayZone(i)}))
 	}
 	first := w.gateways[0]
 	w.s3, w.registry, w.rows = first.Store, first.registry, first.rows
@@ -116,6 +116,10 @@ func (w *world) startGateways() (kill, free func()) {
 		}
 	}
 }
+
+// gatewayZone spreads the gateways over the zones. The first is not in that of the first host, which
+// is likely to lead a cluster's only shard.
+func (s Shape) gatewayZone(i int) string { return string(rune('a' + (i+1)%max(1, s.Zones))) }
 
 func (w *world) killGateways() {
 	w.change(func() {
@@ -151,7 +155,7 @@ func (w *world) startGateway(at *node) *gateway {
 	p := w.newClient(at)
 	place := w.follow(p, health.Service{Role: "gateway", Name: p.at.name})
 	maps := place.Map
-	registry := client.NewHosts(maps).Through(ashlar.WithPacer(p.ctx, w.gatewayPacer), w.dialer(p))
+	registry := client.NewHosts(maps).InZone(at.zone).Through(ashlar.WithPacer(p.ctx, w.gatewayPacer), w.dialer(p))
 	place.ReportUnreachable(registry.Unreachable)
 	g := &gateway{node: at, process: p, place: place, registry: registry, writer: w.newWriter(maps, registry)}
 	g.rows = client.NewMeta(maps, func(h ashlar.HostID) (wire.Shards, error) {

@@ -26,7 +26,6 @@ const restartPause = 2 * time.Second
 // host is a machine with disks and a state directory. world.mu guards it.
 type host struct {
 	node
-	zone  string
 	disks []*disk
 	state *vfs.MemFS
 	pacer *pacer
@@ -73,7 +72,7 @@ func (w *world) newHost(zone string) *host {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h := &host{
-		node: node{name: fmt.Sprintf("%s%d", zone, len(w.hosts)+1)}, zone: zone,
+		node:  node{name: fmt.Sprintf("%s%d", zone, len(w.hosts)+1), zone: zone},
 		state: vfs.NewCrashableMem(), pacer: &pacer{slowed: slowedOnHost}, ended: make(chan struct{}),
 	}
 	close(h.ended)

@@ -26,6 +26,7 @@ const (
 // node is an address in the network. world.mu guards it.
 type node struct {
 	name    string
+	zone    string   // empty for the operator and the placement quorum; it never changes
 	serving *process // nil: connections are rejected
 	dark    int      // the number of events that make it drop all packets
 	hung    int      // the number of events that keep its process from running
@@ -59,7 +60,7 @@ var (
 // exchange carries a request to a node, runs do there, and carries the response back. A message
 // that meets a cut waits for its end, as TCP would.
 func (w *world) exchange(ctx context.Context, from *process, to *node, do func(*process) error) error {
-	if from.at != to && !w.delay(ctx, w.shape.NetDelay) {
+	if from.at != to && !w.delay(ctx, w.shape.NetDelay) || !w.travel(ctx, from.at, to) {
 		return errTimeout
 	}
 	w.mu.Lock()
@@ -73,6 +74,9 @@ func (w *world) exchange(ctx context.Context, from *process, to *node, do func(*
 		return errNoConnection
 	}
 	err := do(server)
+	if !w.travel(ctx, to, from.at) {
+		return errTimeout
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -85,12 +89,28 @@ func (w *world) exchange(ctx context.Context, from *process, to *node, do func(*
 	return err
 }
 
+// distance is the time that a message takes because its nodes are in different zones.
+func (w *world) distance(from, to *node) time.Duration {
+	if from.zone == to.zone || from.zone == "" || to.zone == "" {
+		return 0
+	}
+	return w.shape.ZoneDelay
+}
+
+// travel lets the distance between two nodes pass, and reports false if ctx ends meanwhile.
+func (w *world) travel(ctx context.Context, from, to *node) bool {
+	d := w.distance(from, to)
+	return d == 0 || ashlar.Sleep(ctx, d) == nil
+}
+
 // conn is the connection from a process to a host.
 type conn struct {
 	w    *world
 	from *process
 	to   *host
 	peer wire.Peer
+	// delivered is closed when the last batch for another zone has arrived. world.mu guards it.
+	delivered chan struct{}
 }
 
 var (
@@ -231,7 +251,11 @@ func (c *conn) DeleteStripes(ctx context.Context, bucket ashlar.BucketID, key st
 }
 
 func (c *conn) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
-	return returning(ctx, c.rpc, func(h *daemon.Host) (meta.Row, error) { return h.Get(ctx, shard, key) })
+	row, err := returning(ctx, c.rpc, func(h *daemon.Host) (meta.Row, error) { return h.Get(ctx, shard, key) })
+	if err == nil && meta.OptionsOf(ctx).AnyReplica {
+		c.w.reached(pathNearbyRead)
+	}
+	return row, err
 }
 
 func (c *conn) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
@@ -291,10 +315,32 @@ func (c *conn) InstallSnapshot(ctx context.Context, chunk *wire.SnapshotChunk) e
 	return c.rpc(ctx, func(h *daemon.Host) error { return c.reach(ctx, h.InstallSnapshot(ctx, chunk), nil, snapshotSent) })
 }
 
-// Deliver needs no response, and loses what meets a cut.
+// Deliver needs no response, and loses what meets a cut. Between zones several batches are in flight,
+// and arrive in order, as on a stream.
 func (c *conn) Deliver(ctx context.Context, batch *wire.RaftBatch) error {
 	w := c.w
 	w.delay(ctx, w.shape.NetDelay)
+	if w.distance(c.from.at, &c.to.node) == 0 {
+		return c.arrive(ctx, batch)
+	}
+	w.mu.Lock()
+	earlier, done := c.delivered, make(chan struct{})
+	c.delivered = done
+	w.mu.Unlock()
+	go func() { // it ends with the world's context
+		defer close(done)
+		if w.travel(w.ctx, c.from.at, &c.to.node) {
+			if earlier != nil {
+				<-earlier
+			}
+			_ = c.arrive(w.ctx, batch) // the sender does not learn of a loss
+		}
+	}()
+	return nil
+}
+
+func (c *conn) arrive(ctx context.Context, batch *wire.RaftBatch) error {
+	w := c.w
 	w.mu.Lock()
 	server := c.to.serving
 	passes := server != nil && !c.from.dead && w.passes(c.from.at, &c.to.node, false)

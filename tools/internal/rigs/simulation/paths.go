@@ -14,6 +14,7 @@ import (
 // The names of hard paths in Counts.Requests. See also lateStep.
 const (
 	pathScanPage         = "scan that continues after a tiny page"
+	pathNearbyRead       = "linearizable read in the gateway's zone"
 	pathBackupPage       = "backup that continues after a tiny page"
 	pathBackupContinued  = "backup that continues after a kill"
 	pathCheckContinued   = "data check that a new leader continues"
@@ -58,7 +59,7 @@ const (
 )
 
 var hardPaths = []string{
-	pathScanPage, pathBackupPage, pathBackupContinued, pathCheckContinued, pathCompaction, pathCompactionDamage, pathDamageRebuilt, pathSetAside,
+	pathScanPage, pathNearbyRead, pathBackupPage, pathBackupContinued, pathCheckContinued, pathCompaction, pathCompactionDamage, pathDamageRebuilt, pathSetAside,
 	pathAutomaticSplit, pathMerge, pathMergeCancelled, pathCacheServes, pathCacheValidates, pathBucketQuota, pathAccountQuota, pathAdmitted,
 	pathExpiry, pathNoncurrent, pathNoncurrentKept, pathLoneMarker, pathExtended, pathBypassed, pathGovernance, pathCompliance, pathLegalHold,
 	lateStep(splitJob), lateStep(meterJob), lateStep(auditJob), lateStep(lifecycleJob), lateStep(rewriteJob),

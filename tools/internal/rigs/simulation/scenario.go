@@ -38,6 +38,8 @@ type Shape struct {
 	Versioned     bool
 	// DiskDelay and NetDelay are the mean latencies.
 	DiskDelay, NetDelay time.Duration
+	// ZoneDelay is added to each message between two zones. No seed sets it.
+	ZoneDelay time.Duration
 	// Real moves take hours. MoveDelay is added to each copy, rebuild and delete of a piece, and
 	// Paused holds all moves up until an event or the end of the run resumes them.
 	MoveDelay time.Duration

@@ -86,7 +86,7 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &world{
 		shape: s.Shape, diskBytes: diskBytes(s.Shape), trace: log, ctx: ctx, began: time.Now(),
-		gateway: node{name: "gateway"}, gatewayPacer: &pacer{slowed: slowedOnHost}, changed: make(chan struct{}),
+		gateway: node{name: "gateway", zone: s.Shape.gatewayZone(0)}, gatewayPacer: &pacer{slowed: slowedOnHost}, changed: make(chan struct{}),
 		rand: rand.New(rand.NewPCG(s.Seed, 1)), wiped: map[ashlar.ReplicaID]bool{}, model: newModel(),
 		freed: map[ashlar.WriteID]string{}, dangling: map[ashlar.WriteID]bool{}, holds: map[string]int{},
 		result: Result{Seed: s.Seed, Counts: newCounts()}, director: director{doubts: map[doubtKey]*doubtAge{}},
