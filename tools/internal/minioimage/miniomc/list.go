@@ -3,7 +3,9 @@ package miniomc
 // The commands that show objects.
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"net/http"
 	"path"
@@ -66,6 +68,10 @@ func list(s *session, p place) (err error) {
 		err = p.walkPrefix(p.key, scope, show)
 	} else {
 		err = p.walkOrHead(scope, func(_ place, e entry) error { return show(e) })
+	}
+	// Scripts repeat `mc ls NAME` before they set that alias. MinIO's mc ends the loop with an empty listing.
+	if errors.Is(err, fs.ErrNotExist) && aliasName.MatchString(p.name) {
+		_, err = fmt.Fprintln(s.Err, "mc: nothing is listed, because", errNoAlias(p.name))
 	}
 	if err != nil || !s.Has("summarize") {
 		return err

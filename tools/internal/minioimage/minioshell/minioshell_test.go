@@ -46,6 +46,8 @@ func TestScripts(t *testing.T) {
 		{`curl -f http://localhost:9000/minio/health/live || exit 1`, "", 0},
 		{`mc ready local`, "ready", 0},
 		{`curl --upload-file x localhost`, "does not support the option --upload-file", 2},
+		{`mc ls minio`, `nothing is listed, because there is no alias "minio"`, 0},
+		{`mc ls minio/ || mc ls minio/files`, "<ERROR>", 1},
 		{`mc admin trace local`, "ashlar trace", 1},
 		{`mkdir -p old/.minio.sys; rm -rf old/.minio.sys || chmod -R 777 old || mv old new`, "holds data of MinIO", 3},
 		{`mkdir -m 700 config; touch config/gateway.toml a; chmod -R 777 .; ls -l`, "drwx------|-rwxrwxrwx", 0},
