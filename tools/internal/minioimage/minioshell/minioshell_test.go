@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"syscall"
@@ -31,6 +33,24 @@ func TestChecksOfTheClusterNeedDisksForWrites(t *testing.T) {
 				t.Errorf("%s: %v", command, err)
 			}
 		})
+	}
+}
+
+func TestABrowsersCheckOfAnOldPageAsksForHealth(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL.Path, " ", r.UserAgent()) }))
+	defer server.Close()
+	for command, want := range map[string]string{
+		"curl -fA Mozilla/5.0 URL/minio/index.html":     "/minio/health/live Mozilla/5.0",
+		"wget -qO- -U Mozilla/5.0 URL/minio/login":      "/minio/health/live Mozilla/5.0",
+		"curl -fA Mozilla/5.0 URL/site/index.html":      "/site/index.html Mozilla/5.0",
+		"curl --user-agent backup URL/minio/index.html": "/minio/index.html backup",
+	} {
+		var out strings.Builder
+		p := Programs{HasStore: func() bool { return false }}
+		err := p.Run(t.Context(), Call{Args: strings.Fields(strings.Replace(command, "URL", server.URL, 1)), Out: &out})
+		if err != nil || out.String() != want {
+			t.Errorf("%s: %q, %v", command, &out, err)
+		}
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,7 +24,7 @@ import (
 )
 
 const curlOptions = `f|fail s|silent S|show-error k|insecure I|head i|include L|location v|verbose q 4 no-progress-meter O|remote-name o|output=
-	w|write-out= m|max-time= connect-timeout= cacert= H|header= X|request= retry= retry-delay= retry-connrefused retry-all-errors`
+	w|write-out= m|max-time= connect-timeout= cacert= H|header= A|user-agent= X|request= retry= retry-delay= retry-connrefused retry-all-errors`
 
 // The exit codes of curl and wget.
 const (
@@ -32,6 +33,9 @@ const (
 )
 
 const stallMax = 5 * time.Minute
+
+// browserPages belong to the web interface that older releases of MinIO served at the S3 port.
+var browserPages = []string{"/minio", "/minio/", "/minio/index.html", "/minio/login"}
 
 // download is a request of curl or wget.
 type download struct {
@@ -102,6 +106,10 @@ func (v *invocation) send(client *http.Client, d download) (*http.Response, erro
 		r.Header.Add(name, strings.TrimSpace(value))
 	}
 	r.Host = cmp.Or(r.Header.Get("Host"), r.Host)
+	// MinIO redirects a browser from these pages to its console, and health checks pose as one to get a success.
+	if strings.Contains(r.UserAgent(), "Mozilla") && slices.Contains(browserPages, r.URL.Path) {
+		r.URL.Path = "/minio/health/live"
+	}
 	// Health checks also ask for the root of the console.
 	if strings.HasPrefix(r.URL.Path, "/minio/health/") || len(r.URL.Path) <= 1 && d.failOnStatus {
 		if checked, err := v.ownCheck(v.ctx, r.URL.Hostname(), r.URL.Path); checked {
@@ -130,6 +138,9 @@ func (v *invocation) curlDownload() (download, error) {
 		trust: &tls.Config{InsecureSkipVerify: v.Has("k")}, failOnStatus: v.Has("f"), follow: v.Has("L"), showHeaders: v.Has("I") || v.Has("i")}
 	if v.Has("I") {
 		d.method = http.MethodHead
+	}
+	if v.Has("A") {
+		d.headers = append([]string{"User-Agent:" + v.Value("A")}, d.headers...)
 	}
 	if v.Has("O") {
 		d.output = path.Base(d.url)
@@ -188,6 +199,9 @@ func wget(v *invocation) error {
 	}
 	d := download{url: v.Operands[0], timeout: v.Value("T"), output: cmp.Or(v.Value("O"), path.Base(v.Operands[0])),
 		trust: &tls.Config{InsecureSkipVerify: v.Has("no-check-certificate")}, failOnStatus: true, follow: true}
+	if v.Has("U") {
+		d.headers = []string{"User-Agent:" + v.Value("U")}
+	}
 	if v.Has("spider") {
 		d.method, d.output = http.MethodHead, "-"
 	}
