@@ -107,6 +107,9 @@ func (c *container) placeOnMinIOPaths() error {
 	if err := c.linkHome(); err != nil {
 		return err
 	}
+	if len(mounted) == 0 && m.Paths[0] != c.home {
+		_ = minioserver.NoteStore(m.Paths[0], c.home) // only the image's rm needs it, and the root may be read-only
+	}
 	return c.chooseDrives(mounted)
 }
 

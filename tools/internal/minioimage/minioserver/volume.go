@@ -1,8 +1,11 @@
 package minioserver
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
+
+	"ashlar"
 )
 
 // IsDrive reports whether a directory holds MinIO's data. All its layouts have this folder.
@@ -44,6 +47,23 @@ func driveBelow(dir string, levels int) string {
 		}
 	}
 	return ""
+}
+
+// storeNote is the file in which NoteStore writes the store's directory.
+const storeNote = ".ashlar-store"
+
+// NoteStore records in a path of MinIO's command that its objects are in another directory.
+func NoteStore(path, store string) error {
+	if err := os.MkdirAll(path, 0o755); err != nil {
+		return err
+	}
+	return ashlar.WriteFile(filepath.Join(path, storeNote), []byte(store), 0o644)
+}
+
+// StoreOf returns the directory that NoteStore has recorded for a path, or else the path.
+func StoreOf(path string) string {
+	store, _ := os.ReadFile(filepath.Join(path, storeNote)) // mostly there is none
+	return cmp.Or(string(store), path)
 }
 
 // CopyAdvice says what to do with a drive of MinIO.

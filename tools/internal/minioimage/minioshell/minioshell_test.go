@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/minioimage/minioserver"
 )
 
 func passes(context.Context) error { return nil }
@@ -131,7 +132,17 @@ func TestARunningStoreIsNotRemoved(t *testing.T) {
 	run(`! rm -rf data/* && ! rm -rf data && ! mv data/disks . && cd data && test "$(echo *)" = "config disks state"`)
 	run(`mkdir data/disks/a && touch f data/disks/a/f && ! rm -rf data/*/* && ! mv data/disks/a/f g && ! mv f data/disks/a`)
 	run(`ls data/disks/a/f data/config/gateway.toml && mv f data && rm data/f`)
+
+	if err := minioserver.NoteStore(dir+"/export", dir+"/data"); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{"data", "export"} { // MinIO would delete objects
+		run("cd " + path + ` && mkdir photos && ! rm -rf photos/2020 && ! rm -f photos/a.png && ! rm -rf photos && ! rm -rf logs &&
+			rm -rf logs/* 2>&1 | grep -q 'mc rm -r --force local/logs/.,'`)
+		run("cd " + path + " && mkdir -p in/sub && touch in/a in/sub/b && rm in/a && rm -r in/sub && rm -f ready && rm -rf .cache")
+	}
 	state.Close()
+	run("rm -rf data/photos/2020 2>log && grep -q 'mc rm' log")
 	run("rm -r data/*")
 }
 

@@ -86,22 +86,57 @@ func rm(v *invocation) error {
 		}
 	}
 	return v.changeEach(v.Operands, func(path string) error {
-		if parent := filepath.Dir(path); isStoreFolder(parent+"/state") && !isStoreFolder(path) || filepath.Base(path) == "*" && isStoreFolder(filepath.Dir(parent)+"/state") {
-			fmt.Fprintf(v.Err, "rm: %s holds no objects. To remove a bucket, run `mc rb --force`\n", path)
-		}
-		switch info, err := os.Lstat(path); {
-		case errors.Is(err, fs.ErrNotExist) && v.Has("f"):
-			return nil
-		case err != nil:
-			return err
-		case info.IsDir() && !v.Has("r"):
-			return fmt.Errorf("%s is a directory: add -r", path)
-		}
-		if err := checkNotInUse(path); err != nil {
-			return err
-		}
-		return os.RemoveAll(path)
+		errObjects := v.checkNotObjects(path)
+		return cmp.Or(errObjects, v.remove(path))
 	})
+}
+
+func (v *invocation) remove(path string) error {
+	switch info, err := os.Lstat(path); {
+	case errors.Is(err, fs.ErrNotExist) && v.Has("f"):
+		return nil
+	case err != nil:
+		return err
+	case info.IsDir() && !v.Has("r"):
+		return fmt.Errorf("%s is a directory: add -r", path)
+	}
+	if err := checkNotInUse(path); err != nil {
+		return err
+	}
+	return os.RemoveAll(path)
+}
+
+// checkNotObjects fails if rm finds no files where MinIO keeps a bucket or objects, because those stay.
+// Without a running server it only warns, so that an entry point still reaches the server's command.
+func (v *invocation) checkNotObjects(path string) error {
+	store, name := objectAt(path)
+	isBucket := !strings.Contains(name, "/")
+	entries, err := os.ReadDir(path)
+	hasFiles := len(entries) > 0 || errors.Is(err, syscall.ENOTDIR)
+	if name == "" || isBucket && !v.Has("r") || !isBucket && hasFiles {
+		return nil
+	}
+	text := fmt.Sprintf("objects are not files here, so those of %s stay: run `mc rm -r --force local/%s`, or `mc rb --force` for a bucket", path, strings.TrimSuffix(name, "*"))
+	if !hasFiles && checkNotInUse(store) != nil {
+		return exit.Errorf(exit.Rejected, "%s", text)
+	}
+	fmt.Fprintln(v.Err, "rm:", text)
+	return nil
+}
+
+// objectAt returns the directory of a store and BUCKET or BUCKET/KEY, if a path would mean that at MinIO.
+func objectAt(path string) (store, name string) {
+	for dir := filepath.Dir(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if store = minioserver.StoreOf(dir); !isStoreFolder(store + "/state") {
+			continue
+		}
+		name = path[len(dir)+1:]
+		if bucket, _, _ := strings.Cut(name, "/"); bucket[0] == '.' || isStoreFolder(filepath.Join(dir, bucket)) {
+			break
+		}
+		return store, name
+	}
+	return "", ""
 }
 
 // checkNotInUse protects the folders of a server that runs, and so has locked its state directory.
