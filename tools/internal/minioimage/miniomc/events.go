@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"ashlar/s3gw/s3client"
 )
 
 type notifications struct {
@@ -68,13 +70,18 @@ func (s *session) readEvents(p place) (stored notifications, given queueRule, er
 	return stored, given, err
 }
 
+const targetAdvice = "Check that the server's variables declare the target, and that no other rule matches the same events. " +
+	"Ashlar sends events only to webhooks, Kafka and NATS JetStream: see events.md"
+
 func addEvent(s *session, p place) error {
 	stored, given, err := s.readEvents(p)
 	switch {
 	case err != nil:
 	case !slices.ContainsFunc(stored.Queues, given.overlaps):
 		stored.Queues = append(stored.Queues, given)
-		err = p.configure("notification", stored)
+		if err = p.configure("notification", stored); s3client.CodeOf(err) == "InvalidArgument" {
+			err = fmt.Errorf("%w. %s", err, targetAdvice)
+		}
 	case !s.Has("ignore-existing"):
 		err = errors.New("an overlapping rule already exists: add --ignore-existing")
 	}
