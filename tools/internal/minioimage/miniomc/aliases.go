@@ -50,7 +50,7 @@ func (s *session) configDir() string {
 		return s.Path(dir)
 	}
 	for _, parent := range []string{s.Getenv("HOME"), "/tmp"} {
-		if dir := parent + "/.mc"; unix.Access(dir+"/config.json", unix.R_OK) == nil || unix.Access(parent, unix.W_OK) == nil {
+		if dir := parent + "/.mc"; unix.Access(dir+"/config.json", unix.R_OK) == nil || unix.Access(dir, unix.W_OK) == nil || unix.Access(parent, unix.W_OK) == nil {
 			return dir
 		}
 	}
