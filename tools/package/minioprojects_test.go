@@ -4,6 +4,7 @@ package main
 
 import (
 	"cmp"
+	"crypto/tls"
 	"errors"
 	"net/http"
 	"os"
@@ -22,6 +23,10 @@ type project struct {
 	command, entryPoint string
 	env                 []string
 	uid, port           int
+	// volumes are mounted in the server's container besides /data.
+	volumes []string
+	// https gives the server a certificate, which the job's mc trusts.
+	https bool
 	// health is repeated in the container until it passes. Without it, the test waits for /minio/health/live.
 	health []string
 	// exec runs in the server's container, and job in a second one, which stays if the job ends with stay.
@@ -29,6 +34,8 @@ type project struct {
 	// The application creates the bucket files itself, or finds it with these properties.
 	createsBucket, versioned bool
 	anonymous, object        string
+	// user is what app-user may do in that bucket.
+	user string
 }
 
 const (
@@ -36,6 +43,10 @@ const (
 	remote     = " s http://minio:9000 " + projectKey
 	stay       = "; echo prepared; tail -f /dev/null"
 	recreate   = "/usr/bin/mc rm -r --force s/files; /usr/bin/mc mb s/files; "
+
+	remoteTLS   = " s https://minio:9000 " + projectKey
+	seed        = "mkdir -p /tmp/in/files /tmp/in/two; echo 1 >/tmp/in/files/a; echo 2 >/tmp/in/two/b\n"
+	objectsOnly = `{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": ["s3:GetObject", "s3:PutObject"], "Resource": ["arn:aws:s3:::files/*"]}]}`
 )
 
 // projects were chosen by their names, before their files were read. The first three are modules of
@@ -71,6 +82,53 @@ var projects = []project{
 		env: []string{"MINIO_API_PORT_NUMBER=9000", "MINIO_CONSOLE_PORT_NUMBER=9001", "MINIO_SCHEME=http", "MINIO_DEFAULT_BUCKETS=files"}},
 }
 
+// laterProjects were chosen in the same way. The first two are modules of Testcontainers, and the next
+// two are jobs of continuous integration.
+var laterProjects = []project{
+	{source: "testcontainers/testcontainers-python", command: "server /data --address :9000", createsBucket: true},
+	{source: "testcontainers/testcontainers-dotnet", command: "server /data", createsBucket: true,
+		health: strings.Fields("curl -f http://localhost:9000/minio/health/ready")},
+	{source: "apache/opendal", command: "server /data", health: imageConfig.Healthcheck.Test[1:], anonymous: "list get put",
+		job: "mc alias set s http://127.0.0.1:9000/ " + projectKey + " && mc mb s/files && mc anonymous set public s/files"},
+	// Only its set-up works. Its tests also list and delete objects as files of the volume.
+	{source: "Altinity/clickhouse-backup", entryPoint: "mkdir -p /data/all/files && minio server /data/all", https: true, user: "get put",
+		health: inShell("ls -lah /data/all/files/ && curl -skL https://localhost:9000/"),
+		job:    "set -ex; mc alias set" + remoteTLS + "\n" + addUser + "mc admin policy create s app <( cat <<END\n" + objectsOnly + "\nEND\n)\n" + attach},
+	{source: "overleaf/overleaf", command: "server /data", https: true, health: imageConfig.Healthcheck.Test[1:], user: "list get put",
+		job: "set -ex; cd /tmp; mc alias set" + remoteTLS + " || sleep 3 && mc alias set" + remoteTLS + "; mc mb --ignore-existing s/files\n" +
+			policy(`"s3:ListBucket"`, `"s3:PutObject", "s3:GetObject", "s3:ListBucketMultipartUploads"`)},
+	{source: "OpenC3/cosmos", command: "server --address :9000 --console-address :9001 /data", uid: 1001, createsBucket: true, user: "list get",
+		env: []string{"MINIO_BROWSER_REDIRECT_URL=http://app.test/minio"},
+		job: "set -e; cd /tmp; mc alias set" + remote + "\n" + policy(`"s3:ListBucket", "s3:HeadBucket", "s3:CreateBucket"`, `"s3:GetObject", "s3:ListBucket"`)},
+	{source: "cvat-ai/cvat", health: strings.Fields(curlLive), anonymous: "list get put", object: "sub/two/b",
+		job: seed + "MC=/usr/bin/mc; $MC config host add --quiet --api s3v4" + remote + "; $MC mb s/files s/more\n" +
+			"for b in s/files s/more; do $MC cp --recursive /tmp/in/files/ /tmp/in/two $b/sub/; done; $MC policy set public s/files"},
+	{source: "WordPress/openverse", env: []string{"NAMES=files,more"}, port: 5000, health: inShell(mcReady), object: "a",
+		entryPoint: `set -euxo pipefail; for b in ${NAMES//,/ }; do mkdir -p /data/"$b"; done; exec minio server /data --address :5000 --console-address :5001`,
+		job: seed + "set -euxo pipefail; mc config host add s http://minio:5000 " + projectKey + "; cd /tmp/in\n" +
+			`for b in */; do mc mb --ignore-existing s/"$b"; mc cp --r "$b" s/"$b"; mc ls s/"$b"; done`},
+	{source: "opengisch/QFieldCloud", command: "server /data{1...4} --console-address :9001", volumes: strings.Fields("/data1 /data2 /data3 /data4"),
+		health: []string{"curl", "-A", "Mozilla/5.0 (X11)", "-f", "http://minio:9000/minio/index.html"}, anonymous: "list get", versioned: true,
+		job: "mc config host add" + remote + "; mc mb s/files; mc policy set download s/files/note; mc version enable s/files; exit 0;"},
+	// Only its storage works. Its variables for OpenID stop the start, and its events need Redis.
+	{source: "artefactual-sdps/enduro", entryPoint: `minio server --console-address ":9001" /storage`, volumes: []string{"/storage"},
+		env: []string{"MINIO_NOTIFY_REDIS_ENABLE_PRIMARY=on", "MINIO_NOTIFY_REDIS_ADDRESS_PRIMARY=localhost:6379"},
+		job: "mc alias set" + remote + "; mc mb s/files --ignore-existing\n" +
+			"mc event add s/files arn:minio:sqs::PRIMARY:redis --event put --ignore-existing 2>&1 | grep 'only to webhooks'"},
+	{source: "vmware-tanzu/velero", command: "server /storage --config-dir=/config", volumes: []string{"/storage", "/config"},
+		job: "mc --config-dir=/tmp alias set" + remote + " && mc --config-dir=/tmp mb -p s/files"},
+	{source: "penpot/penpot", command: "minio server /mnt/data --console-address :9001", volumes: []string{"/mnt/data"}, createsBucket: true, user: "list get put",
+		job: "n=0; until mc alias set" + remote + ` -q; do n=$((n + 1)); [ "$n" -lt 30 ] || exit 1; sleep 1; done` + "\n" +
+			"mc admin user info s app-user >/dev/null 2>&1 || " + addUser + "mc admin policy attach s readwrite --user=app-user -q"},
+	{source: "neondatabase/neon", command: "server /data --address :9000 --console-address :9001", health: []string{"ashlar", "version"},
+		job: "until (/usr/bin/mc alias set" + remote + ") do sleep 1; done; /usr/bin/mc mb s/files --region=eu-north-1; exit 0;"},
+	{source: "mlflow/mlflow", health: strings.Fields(curlLive),
+		job: "mc alias set" + remote + " && if ! mc ls s | grep --quiet files; then mc mb s/files; fi"},
+	{source: "StarRocks/demo", entryPoint: "mkdir -p /data/files && minio " + usualCommand, health: strings.Fields(mcReady), user: "list get put",
+		job: "until mc ls other >/dev/null 2>&1; do sleep 0.5; done; mc alias set" + remote + "\n" +
+			"mc admin user svcacct add --access-key app-user --secret-key app-secret s admin"},
+}
+
 // entryPoints have what further public scripts do.
 var entryPoints = []project{
 	{source: "a server that starts twice", health: inShell("test -f /dev/shm/prepared && " + mcReady),
@@ -90,8 +148,20 @@ func (p project) run(t *testing.T, bundle string) {
 		s.command = inShell(p.entryPoint)
 	}
 	check(t, os.Chown(s.volume, p.uid, 0))
+	s.volumes = map[string]string{}
+	for _, path := range p.volumes {
+		s.volumes[path] = t.TempDir()
+	}
+	job := asMinIO(t, bundle, "")
+	job.command, job.volumes = inShell(p.job), map[string]string{"/tmp": t.TempDir(), "/root/.mc": t.TempDir()}
+	var trust *tls.Config
+	if p.https {
+		certs := job.volumes["/root/.mc"] + "/certs/CAs"
+		check(t, os.MkdirAll(certs, 0o755))
+		s.mounts["/root/.minio/certs"], trust = certs, &tls.Config{RootCAs: writeCertificate(t, certs), ServerName: "minio"}
+	}
 	c := s.run(t)
-	c.port = p.port
+	c.port, c.tls = p.port, trust
 	if p.health != nil {
 		c.passes(p.health...)
 	} else {
@@ -102,8 +172,8 @@ func (p project) run(t *testing.T, bundle string) {
 			t.Fatal(out, err)
 		}
 	}
-	if strings.HasSuffix(p.job, stay) {
-		job := c.job(bundle, nil, inShell(p.job)...).healthy()
+	if job.network = c.network(); strings.HasSuffix(p.job, stay) {
+		job := job.run(t).healthy()
 		devtest.Eventually(t, waitMax, func() error {
 			if !strings.Contains(job.log(), "prepared") {
 				return errors.New("the job has not finished")
@@ -111,7 +181,7 @@ func (p project) run(t *testing.T, bundle string) {
 			return nil
 		})
 	} else if p.job != "" {
-		c.job(bundle, nil, inShell(p.job)...).exits(0, "")
+		job.run(t).exits(0, "")
 	}
 	p.useBucket(t, c)
 	c.stop()
@@ -133,6 +203,9 @@ func (p project) useBucket(t *testing.T, c *container) {
 	check(t, err)
 	if anonymous := abilities(t, c.s3("", "")); anonymous != p.anonymous || versioning.Enabled() != p.versioned {
 		t.Errorf("everybody may %q, and versioning is %q", anonymous, versioning.Status)
+	}
+	if user := abilities(t, c.s3("app-user", "app-secret")); user != p.user {
+		t.Errorf("the user may %q", user)
 	}
 }
 

@@ -28,6 +28,7 @@ const (
 	alias        = `mc alias set s http://127.0.0.1:9000 "$MINIO_ROOT_USER" "$MINIO_ROOT_PASSWORD"` + "\n"
 	awaitAlias   = `until mc alias set s http://127.0.0.1:9000 "$MINIO_ROOT_USER" "$MINIO_ROOT_PASSWORD"; do sleep 1; done` + "\n"
 	addUser      = "mc admin user add s app-user app-secret\n"
+	attach       = "mc admin policy attach s app --user app-user\n"
 )
 
 // setups have the settings and the mc calls of docker-compose.minio.yml in public repositories,
@@ -74,7 +75,7 @@ var setups = []struct {
 func policy(bucket, objects string) string {
 	const statement = `{"Effect": "Allow", "Action": [%s], "Resource": ["arn:aws:s3:::%s"]}`
 	return fmt.Sprintf(`echo '{"Version": "2012-10-17", "Statement": [`+statement+", "+statement+"]}' >policy.json\n", bucket, "files", objects, "files/*") +
-		"mc admin policy create s app policy.json\n" + addUser + "mc admin policy attach s app --user app-user\n"
+		"mc admin policy create s app policy.json\n" + addUser + attach
 }
 
 // beside prepares a program of this machine in the container's network, as another service of a Compose file.
@@ -117,7 +118,7 @@ func abilities(t *testing.T, s3 *minio.Client) string {
 func TestMinIOSetups(t *testing.T) {
 	bundle := unpackImages(t).minio
 	t.Run("from an existing volume", func(t *testing.T) { fromExistingVolume(t, bundle) })
-	for group, all := range map[string][]project{"project": projects, "entry point": entryPoints} {
+	for group, all := range map[string][]project{"project": projects, "later project": laterProjects, "entry point": entryPoints} {
 		for _, p := range all {
 			t.Run(group+" "+p.source, func(t *testing.T) { p.run(t, bundle) })
 		}

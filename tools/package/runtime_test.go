@@ -245,7 +245,8 @@ func (c *container) transport() *http.Transport {
 }
 
 func (c *container) s3(access, secret string) *minio.Client {
-	client, err := minio.New(fmt.Sprint("127.0.0.1:", cmp.Or(c.port, 9000)), &minio.Options{Creds: credentials.NewStaticV4(access, secret, ""), Region: "us-east-1", Transport: c.transport()})
+	client, err := minio.New(fmt.Sprint("127.0.0.1:", cmp.Or(c.port, 9000)), &minio.Options{Creds: credentials.NewStaticV4(access, secret, ""), Region: "us-east-1",
+		Secure: c.tls != nil, Transport: c.transport()})
 	check(c.t, err)
 	return client
 }
