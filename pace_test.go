@@ -27,7 +27,8 @@ func TestAlignedPollsShareInstantsAndAreNeverLate(t *testing.T) {
 				polls := 0
 				for last := time.Now(); Sleep(ctx, PollPause(ctx, period)) == nil; last = time.Now() {
 					at := time.Since(began)
-					if polls++; time.Since(last) > period || at%(time.Second/4) != 0 || period%time.Second == 0 && at%time.Second != 0 {
+					polls++
+					if time.Since(last) > period || at%(time.Second/4) != 0 || period%time.Second == 0 && at%time.Second != 0 {
 						t.Errorf("period %v: a poll at %v, after a pause of %v", period, at, time.Since(last))
 					}
 					time.Sleep(time.Duration(random.Int64N(int64(100 * time.Millisecond)))) // the work

@@ -20,7 +20,8 @@ func TestBackoffDoublesToItsLimit(t *testing.T) {
 	seen := map[time.Duration]bool{}
 	for range 100 {
 		d := b.Pause(1)
-		if seen[d] = true; d < time.Second || d >= 3*time.Second {
+		seen[d] = true
+		if d < time.Second || d >= 3*time.Second {
 			t.Fatalf("a pause of 2 s with jitter is %v", d)
 		}
 	}

@@ -144,7 +144,8 @@ func TestRestoreDuringTheLookupKeepsTrash(t *testing.T) {
 			k.showRestore(t)
 		})
 		err := k.mayFreeTrash(t.Context(), t.Context(), k.bucket, "key")
-		if restore.Wait(); !errors.Is(err, errKept) {
+		restore.Wait()
+		if !errors.Is(err, errKept) {
 			t.Errorf("a restore during the lookup: %v", err)
 		}
 		if err := k.mayFreeTrash(t.Context(), t.Context(), k.bucket, "key"); err != nil {

@@ -112,7 +112,8 @@ func TestRepairReadsTheOwnerOfAPieceBeforeItIsDeleted(t *testing.T) {
 	defer q.Close()
 	h.repairs.Store(q)
 	q.Add(stripe.Missed{Code: x.Code})
-	if h.deleting(t.Context(), disks.Stores[0], at); len(disks.Calls(memdisks.Describe)) != 1 {
+	h.deleting(t.Context(), disks.Stores[0], at)
+	if len(disks.Calls(memdisks.Describe)) != 1 {
 		t.Errorf("calls: %v", disks.Calls())
 	}
 }

@@ -36,7 +36,8 @@ func TestAFailedDiskIsNotSetBackByItsLackOfASequence(t *testing.T) {
 		disk      placement.Disk
 		replaying bool
 	}{{placement.Disk{Sequence: 50}, false}, {placement.Disk{Failed: true}, false}, {placement.Disk{Sequence: 50}, false}, {placement.Disk{Sequence: 49}, true}} {
-		if s.replay([]placement.Disk{step.disk}, time.Time{}); s.replaying() != step.replaying {
+		s.replay([]placement.Disk{step.disk}, time.Time{})
+		if s.replaying() != step.replaying {
 			t.Errorf("after report %d, replaying is %t", i, !step.replaying)
 		}
 	}

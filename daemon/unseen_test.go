@@ -27,7 +27,8 @@ func TestMapsThatMayLackARestore(t *testing.T) {
 		}, true},
 	} {
 		m := fourHosts()
-		if c.edit(m); signs.unseen(m, 1, ashlar.BootID{1}) != c.want {
+		c.edit(m)
+		if signs.unseen(m, 1, ashlar.BootID{1}) != c.want {
 			t.Errorf("%s: want %t", name, c.want)
 		}
 	}
@@ -47,11 +48,13 @@ func TestHeartbeatsShowThatTheMapMayLackARestore(t *testing.T) {
 			{0, true, 9, false}, {time.Second, false, 9, true}, {time.Second, true, 9, false},
 			{time.Second, true, 5, true}, {time.Second, true, 5, true}, {time.Second, true, 5, true}, {mapLagMax, true, 5, false},
 		} {
-			if time.Sleep(step.after); step.responded {
+			time.Sleep(step.after)
+			if step.responded {
 				heard = time.Now()
 			}
 			sequences.replay([]placement.Disk{{Sequence: step.sequence}}, heard)
-			if signs.beat(heard, sequences.replaying()); signs.unseen(m, 1, ashlar.BootID{1}) != step.want {
+			signs.beat(heard, sequences.replaying())
+			if signs.unseen(m, 1, ashlar.BootID{1}) != step.want {
 				t.Errorf("heartbeat %d: want %t", i, step.want)
 			}
 		}

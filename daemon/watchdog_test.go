@@ -28,11 +28,13 @@ func TestClockStepIsNoStall(t *testing.T) {
 	}
 	for _, step := range []time.Duration{-3 * time.Hour, 0, 3 * time.Hour} {
 		beat := stepped(time.Now(), step)
-		if h.lastBeat.Store(&beat); !h.beating() {
+		h.lastBeat.Store(&beat)
+		if !h.beating() {
 			t.Errorf("a clock set by %v stops the watchdog's feeding", -step)
 		}
 		old := stepped(time.Now().Add(-beatStale), step)
-		if h.lastBeat.Store(&old); h.beating() {
+		h.lastBeat.Store(&old)
+		if h.beating() {
 			t.Errorf("a clock set by %v hides that the heartbeats stopped", -step)
 		}
 	}

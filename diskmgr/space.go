@@ -265,7 +265,8 @@ func (s *Space) release(bytes int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	keep := max(s.kept, s.reserved-bytes)
-	if keep -= keep % blockdev.BlockBytesMin; keep >= s.reserved || blockdev.Release(s.reserve, keep) != nil {
+	keep -= keep % blockdev.BlockBytesMin
+	if keep >= s.reserved || blockdev.Release(s.reserve, keep) != nil {
 		return false
 	}
 	s.reserved = keep

@@ -80,7 +80,8 @@ func (q alertQuorum) Exchange(ctx context.Context, share []byte) (replies [][]by
 	var wg sync.WaitGroup
 	for i, name := range others {
 		conn, err := q.peerConn(name)
-		if errs[i] = err; err == nil {
+		errs[i] = err
+		if err == nil {
 			wg.Go(func() { got[i], errs[i] = wire.NewAlertsClient(conn).ShareAlerts(ctx, &wire.AlertShare{Share: share}) })
 		}
 	}

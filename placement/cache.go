@@ -46,7 +46,8 @@ func (c *cache) put(m *topology.Map, encoded []byte) {
 	}
 	bytes := 0
 	for i := len(c.past) - 1; i >= 0; i-- {
-		if bytes += len(c.past[i].encoded); bytes > pastBytesMax || len(c.past)-i > pastMax {
+		bytes += len(c.past[i].encoded)
+		if bytes > pastBytesMax || len(c.past)-i > pastMax {
 			c.past = append([]edition(nil), c.past[i+1:]...)
 			break
 		}

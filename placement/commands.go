@@ -136,7 +136,8 @@ func (s *service) Drain(ctx context.Context, req *wire.DrainRequest) (*wire.Drai
 
 // drainEvent describes a drain command for the history.
 func drainEvent(m *topology.Map, disks []topology.DiskNum, cancel bool) (subject, text string) {
-	if text = "to be emptied"; cancel {
+	text = "to be emptied"
+	if cancel {
 		text = "not to be emptied any more"
 	}
 	var names []string

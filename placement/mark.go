@@ -87,7 +87,8 @@ func storedMap(d *marks.Directory) (stored *topology.Map, err error) {
 }
 
 func noteMap(mark *marks.Mark, held *topology.Map) {
-	if mark.Epoch = uint64(held.Epoch); len(held.Hosts) > 0 {
+	mark.Epoch = uint64(held.Epoch)
+	if len(held.Hosts) > 0 {
 		mark.Cluster = held.Cluster[:]
 	}
 }

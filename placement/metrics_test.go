@@ -87,7 +87,8 @@ func TestMetrics(t *testing.T) {
 			t.Fatal(err)
 		}
 		b, err := io.ReadAll(r.Body)
-		if r.Body.Close(); err != nil || r.StatusCode != want {
+		r.Body.Close()
+		if err != nil || r.StatusCode != want {
 			t.Errorf("%s: %s, %v", path, r.Status, err)
 		}
 		body += string(b)

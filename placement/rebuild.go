@@ -100,7 +100,8 @@ func (m *Member) rejoin() error {
 			if err == nil {
 				return m.begin(members)
 			}
-			if cause = err; ashlar.Is(err, ashlar.Denied) {
+			cause = err
+			if ashlar.Is(err, ashlar.Denied) {
 				return err
 			}
 		}

@@ -261,7 +261,8 @@ func TestLinkToAReplacedStoreOutlastsAKill(t *testing.T) {
 	q.start(0)
 	q.converges()
 	kept, err := filepath.Glob(filepath.Join(engine, "db-earlier-*"))
-	if check(t, err); len(kept) != 1 {
+	check(t, err)
+	if len(kept) != 1 {
 		t.Fatalf("the member has kept %v", kept)
 	}
 	if text, err := os.ReadFile(kept[0]); string(text) != "another history" {
@@ -295,7 +296,8 @@ func TestTornCopy(t *testing.T) {
 				q := startQuorum(t, members, newCluster())
 				q.write()
 				early := q.image(true, 0)
-				if q.put(); c.long {
+				q.put()
+				if c.long {
 					q.fill()
 				}
 				q.converges()
@@ -335,7 +337,8 @@ const memberVariable = "ASHLAR_TEST_MEMBER"
 func runMember(text string) {
 	var cfg placement.Config
 	err := json.Unmarshal([]byte(text), &cfg)
-	if cfg.Log = slog.New(slog.NewTextHandler(os.Stderr, nil)); err == nil {
+	cfg.Log = slog.New(slog.NewTextHandler(os.Stderr, nil))
+	if err == nil {
 		err = placement.Main(context.Background(), cfg)
 	}
 	cfg.Log.Error("the member has ended", "error", err)
@@ -360,7 +363,8 @@ func (q *quorum) rebuildsInAProcess(i int) {
 		q.until("the process ends or renames its directory", func() bool { return len(ended) > 0 || q.kept(i) > 0 })
 		_ = child.Process.Kill() // it may have ended
 		<-ended
-		if q.t.Log(out.String()); strings.Contains(out.String(), "goroutine ") {
+		q.t.Log(out.String())
+		if strings.Contains(out.String(), "goroutine ") {
 			q.t.Error("the member panicked")
 		}
 		if q.kept(i) > 0 {

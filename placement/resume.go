@@ -125,7 +125,8 @@ func (m *Member) resume(d *marks.Directory) error {
 		waits()
 		m.away.look(time.Now(), false) // services must not wait here for a map that others have
 		if next != "" && waited >= silentPause && time.Since(said) >= waitLogEvery {
-			if said = time.Now(); m.cfg.InContainer {
+			said = time.Now()
+			if m.cfg.InContainer {
 				next = health.ForContainer(next)
 			}
 			m.log.Error("this member does not vote, and waits to be rebuilt", "dir", memberDir(&m.cfg), "reason", m.stored.Load().Defect, "next", next)

@@ -68,7 +68,8 @@ func TestRecentStatus(t *testing.T) {
 				if _, err := v.recent(evaluate); err != nil {
 					t.Error(err)
 				}
-				if time.Sleep(2 * c.takes); computed.Load() != 1 || v.last.Load() == last {
+				time.Sleep(2 * c.takes)
+				if computed.Load() != 1 || v.last.Load() == last {
 					t.Errorf("two requests began %d computations", computed.Load())
 				}
 			})
@@ -146,7 +147,8 @@ func TestRenewingTheStatusEndsWithItsContext(t *testing.T) {
 	var v verdict
 	large, computed := &topology.Map{Disks: make([]topology.Disk, quickDisksMax+1)}, 0
 	err := v.renewFor(ctx, time.Hour, func() *topology.Map { return large }, func() (*judged, error) {
-		if computed++; computed > 1 {
+		computed++
+		if computed > 1 {
 			t.Fatal("the status is computed again")
 		}
 		return nil, nil

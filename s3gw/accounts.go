@@ -185,7 +185,8 @@ func (c *call) setLimits(t *directory.Tenant) (err error) {
 	}
 	if text, given := c.query.Get(account.ParameterRate); given {
 		rate, err := strconv.ParseFloat(text, 64)
-		if t.RequestsPerSecond = rate; err != nil || rate != 0 && !(rate >= accountRateMin && rate <= accountRateMax) {
+		t.RequestsPerSecond = rate
+		if err != nil || rate != 0 && !(rate >= accountRateMin && rate <= accountRateMax) {
 			return invalidArgument(account.ParameterRate, text, "A rate is between 0.001 and 10,000,000 requests per second, or 0 for no limit.")
 		}
 	}

@@ -63,7 +63,8 @@ func (c watchedCalls) Commit(ctx context.Context, opts meta.Options, shard ashla
 	}
 	err := c.Calls.Commit(ctx, opts, shard, txn)
 	if err == nil && (writes(row.KindBucket) || writes(row.KindIdentity)) {
-		if m.changes.Add(1); writes(row.KindAudit) {
+		m.changes.Add(1)
+		if writes(row.KindAudit) {
 			m.recorded.Add(1)
 		}
 	}
@@ -111,7 +112,8 @@ func (w *town) wantAudit(t *testing.T, who credential, query string, want ...str
 	for _, r := range w.auditRecords(t, who, query) {
 		got = append(got, strings.Join(strings.Fields(fmt.Sprintln(r.Action, r.Bucket, r.Resource, r.Result)), " "))
 	}
-	if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+	slices.Sort(got)
+	if !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 		t.Errorf("%s: got %q, want %q", query, got, want)
 	}
 }
@@ -144,7 +146,8 @@ func TestEveryRouteIsAudited(t *testing.T) {
 		} else {
 			c.body = cmp.Or(more, c.body)
 		}
-		switch c.headers["Content-Md5"] = md5Base64(c.body); {
+		c.headers["Content-Md5"] = md5Base64(c.body)
+		switch {
 		case rt.copy:
 			c.headers["X-Amz-Copy-Source"] = "logs/key"
 		case rt.on == onTags:

@@ -400,7 +400,8 @@ func TestQuotasInTheConsoleAndTheAuditLog(t *testing.T) {
 	for who, want := range map[credential]string{admin: getAuditLogAction + " by name", manager: "s3:CreateBucket"} {
 		r, response := httptest.NewRequest("GET", "/audit", nil), httptest.NewRecorder()
 		r.Header.Set("Cookie", signIn(who))
-		if pages.ServeHTTP(response, r); (response.Code == 200) != (who == manager) || !strings.Contains(response.Body.String(), want) {
+		pages.ServeHTTP(response, r)
+		if (response.Code == 200) != (who == manager) || !strings.Contains(response.Body.String(), want) {
 			t.Errorf("the audit page has status %d, and lacks %q: %s", response.Code, want, response.Body)
 		}
 	}

@@ -86,7 +86,8 @@ func TestExportsOfAnAuditBucketWaitForAnAuditor(t *testing.T) {
 	var paused []string
 	for _, e := range exports {
 		w.putExport(t, rootOfHome, "/bucket"+e.target, exporting[e.op])
-		if paused = append(paused, "bucket: "+e.name); e.run() != nil {
+		paused = append(paused, "bucket: "+e.name)
+		if e.run() != nil {
 			t.Fatalf("%s does not run in an ordinary bucket: %v", e.name, e.run())
 		}
 	}

@@ -141,12 +141,14 @@ func (c *call) requestFor(o *bulk.Object) *http.Request {
 		URL:  &url.URL{Path: strings.TrimSuffix(bucketPath, "/") + "/" + o.Key, RawQuery: o.Query},
 		Body: io.NopCloser(bytes.NewReader(o.Data)), ContentLength: int64(len(o.Data)),
 	}
-	if r.RequestURI = r.URL.RequestURI(); o.Query != "" {
+	r.RequestURI = r.URL.RequestURI()
+	if o.Query != "" {
 		r.Method = http.MethodPost
 	}
 	r.Header["Content-Length"] = []string{strconv.Itoa(len(o.Data))}
 	for _, name := range envelopeHeaders {
-		if delete(r.Header, name); c.r.Header[name] != nil {
+		delete(r.Header, name)
+		if c.r.Header[name] != nil {
 			r.Header[name] = c.r.Header[name]
 		}
 	}

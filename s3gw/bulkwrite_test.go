@@ -60,7 +60,8 @@ func TestBulkWriteServesEachObjectAsAlone(t *testing.T) {
 			written = append(written, l.Operation+" "+l.Key)
 		}
 	}
-	if slices.Sort(written); !slices.Equal(written, []string{"PutObject a/../b c", "PutObject summed"}) {
+	slices.Sort(written)
+	if !slices.Equal(written, []string{"PutObject a/../b c", "PutObject summed"}) {
 		t.Errorf("the feed has %q", written)
 	}
 }

@@ -17,7 +17,8 @@ func TestChangesOverHTTP(t *testing.T) {
 		t.Helper()
 		var got []string
 		for _, l := range decodeLines[changes.Line](t, s.call("GET", route+"&"+query, "")) {
-			if position = l.Position; l.Type == changes.SnapshotBegin {
+			position = l.Position
+			if l.Type == changes.SnapshotBegin {
 				got = append(got, l.Reason)
 			} else if l.Type != changes.Position {
 				got = append(got, strings.Join(strings.Fields(l.Type+" "+l.Operation+" "+l.Key), " "))

@@ -127,7 +127,8 @@ func (c *Config) checkFiles() error {
 	_, err = replicator.Open(c.Replication)
 	report(invalid("replication", withoutUnreadable(err)))
 	_, end, err := openTargets(c.Notify, c.Region)
-	if report(err); err == nil {
+	report(err)
+	if err == nil {
 		end()
 	}
 	return errors.Join(all...)

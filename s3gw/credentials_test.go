@@ -36,7 +36,8 @@ func TestRejectedCredentialNeedsItsSecretToBeTheActor(t *testing.T) {
 	}
 	actors := map[string]int{}
 	for _, r := range w.auditRecords(t, rootOfHome, "&failed=true") {
-		if actors[r.Actor]++; r.AccessKey+r.Resource != root.key || (r.Details["Reason"] == "the account is suspended") != (r.Account == id) {
+		actors[r.Actor]++
+		if r.AccessKey+r.Resource != root.key || (r.Details["Reason"] == "the account is suspended") != (r.Account == id) {
 			t.Errorf("%+v", r)
 		}
 	}

@@ -21,7 +21,8 @@ func (g *gateway) signedByMinIO(t *testing.T, region, disposition string, tamper
 	}
 	r.Header.Set("X-Amz-Content-Sha256", unsigned)
 	r.Header.Set("Content-Disposition", disposition)
-	if r = signer.SignV4(*r, testKey, testSecret, "", region); tamper != nil {
+	r = signer.SignV4(*r, testKey, testSecret, "", region)
+	if tamper != nil {
 		tamper(r)
 	}
 	return g.send(t, r)

@@ -111,7 +111,8 @@ func TestDenialCoversEveryRoute(t *testing.T) {
 		rt, known := &routes[i], false
 		for action, ops := range coveredBy {
 			if slices.Contains(strings.Fields(ops), rt.op) {
-				if known = true; action != "" {
+				known = true
+				if action != "" {
 					denials[action] = append(denials[action], rt)
 					if w.rejects(t, ann, rt) {
 						t.Errorf("%s is rejected without a denial", rt.op)

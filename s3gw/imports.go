@@ -174,7 +174,8 @@ func undoPolicy(bucket string, creator *iam.Identity) []byte {
 	statements := []object{deny(object{"StringNotEquals": object{"aws:userid": []string{creator.ID, creator.Account.ID}}})}
 	fixed := deny(object{"StringNotEquals": object{"aws:userid": []string{creator.Account.ID}}})
 	fixed["Action"], fixed["Resource"] = []string{"s3:PutBucketPolicy", "s3:DeleteBucketPolicy"}, s3ARN+bucket
-	if statements = append(statements, fixed); creator.Issued.IsZero() {
+	statements = append(statements, fixed)
+	if creator.Issued.IsZero() {
 		statements = append(statements, deny(object{"Null": object{"aws:TokenIssueTime": "false"}}))
 	}
 	doc, _ := json.Marshal(object{"Version": "2012-10-17", "Statement": statements}) // it has only strings

@@ -71,7 +71,8 @@ func (c *call) bucketsIn(region, prefix, after string, limit int) (list []store.
 			return nil, false, err
 		}
 		for _, b := range page {
-			if after = b.Name; hidden(b) || region != "" && c.s.regionOf(&b) != region || !c.showsBucket(&b) {
+			after = b.Name
+			if hidden(b) || region != "" && c.s.regionOf(&b) != region || !c.showsBucket(&b) {
 				continue
 			}
 			if len(list) == limit {

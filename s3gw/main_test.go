@@ -16,7 +16,8 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", racetest.Scaled("32", "4")); err != nil {
 		panic(err)
 	}
-	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" {
+	flag.Parse()
+	if flag.Lookup("test.bench").Value.String() == "" {
 		debug.SetGCPercent(400) // less CPU time
 		kdf.WeakenForTests()
 	}

@@ -55,7 +55,8 @@ func (w *town) mc(t *testing.T, who credential, method, target, body string) ans
 			t.Fatal(err, a.body)
 		}
 		text, err := key.Open([]byte(a.body))
-		if a.body = string(text); err != nil {
+		a.body = string(text)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -381,7 +382,8 @@ func TestNotificationWithARNOfMinIO(t *testing.T) {
 	} {
 		w, _ := auditedTown(t, func(o *Options) { o.Answers = cmp.Or(c.answers, AnswersMinIO) })
 		w.as(t, rootOfHome, "PUT", "/bucket", "").want(t, 200, "")
-		if w.as(t, rootOfHome, "PUT", "/bucket?notification", c.doc).has(t, c.status); c.status == 200 {
+		w.as(t, rootOfHome, "PUT", "/bucket?notification", c.doc).has(t, c.status)
+		if c.status == 200 {
 			w.as(t, rootOfHome, "GET", "/bucket?notification", "").has(t, 200, arn)
 			twice := strings.Replace(c.doc+c.doc, "</NotificationConfiguration><NotificationConfiguration>", "", 1)
 			w.as(t, rootOfHome, "PUT", "/bucket?notification", twice).has(t, 400, "overlapping prefixes")

@@ -214,7 +214,8 @@ func TestOperationsAreComplete(t *testing.T) {
 		if m.Type.NumIn() != 4 || !m.Type.IsVariadic() {
 			continue
 		}
-		if seen++; !slices.Contains(known, m.Name) {
+		seen++
+		if !slices.Contains(known, m.Name) {
 			t.Errorf("%s is not in the table: add it, and its subresource to subresources", m.Name)
 		}
 	}

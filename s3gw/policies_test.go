@@ -295,8 +295,11 @@ func TestNobodyBeginsUploadsOrCopies(t *testing.T) {
 		} {
 			if taken {
 				a.want(t, 200, "")
-			} else if a.want(t, 403, "AccessDenied"); !strings.Contains(a.body, "Anonymous users cannot") {
-				t.Error(a.body)
+			} else {
+				a.want(t, 403, "AccessDenied")
+				if !strings.Contains(a.body, "Anonymous users cannot") {
+					t.Error(a.body)
+				}
 			}
 		}
 	}

@@ -20,7 +20,8 @@ func (*sink) WriteStripes(_ context.Context, req stripes.WriteRequest, body io.R
 	buf := make([]byte, 256*ashlar.KiB)
 	for {
 		n, err := body.Read(buf)
-		if x.Bytes += uint64(n); err == io.EOF {
+		x.Bytes += uint64(n)
+		if err == io.EOF {
 			return x, nil
 		}
 		if err != nil {

@@ -122,7 +122,8 @@ func remoteOf(arn, role string, usable []string) (to replication.Remote, err err
 	}
 	to = replication.Remote{Target: parts[3], Bucket: parts[5]}
 	if to.Target == "" {
-		if to.Target = role[strings.LastIndex(role, "/")+1:]; len(usable) == 1 {
+		to.Target = role[strings.LastIndex(role, "/")+1:]
+		if len(usable) == 1 {
 			to.Target = usable[0]
 		}
 	}

@@ -170,11 +170,13 @@ func (s *replicaSite) verify(versions int64, want ...string) {
 	var got []string
 	var compared int64
 	for _, f := range decodeLines[replicator.Finding](s.t, s.call("GET", "/bucket?"+replicator.SubresourceVerify+"&deep=true", "")) {
-		if compared += f.Versions; f.Key != "" || f.Error != "" {
+		compared += f.Versions
+		if f.Key != "" || f.Error != "" {
 			got = append(got, strings.TrimSpace(f.Type+" "+f.Key+" "+f.Detail+f.Error))
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, want) || compared != versions {
+	slices.Sort(got)
+	if !slices.Equal(got, want) || compared != versions {
 		s.t.Errorf("%d versions with %q, want %d with %q", compared, got, versions, want)
 	}
 }

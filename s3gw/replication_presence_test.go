@@ -33,7 +33,8 @@ func (s *replicaSite) resync() {
 
 func someVersionID(t *testing.T, s *replicaSite) row.VersionID {
 	id, ok := row.ParseVersionID(s.must("PUT", "/bucket/id", "x"))
-	if s.forget("id"); !ok {
+	s.forget("id")
+	if !ok {
 		t.Fatal("the version has no id")
 	}
 	return id

@@ -366,7 +366,8 @@ func TestLockIsBypassedOnlyAfterTheClient(t *testing.T) {
 		}
 		ids := map[string]string{}
 		for _, key := range []string{"unlocked", "bypassed", "released", "shortened", "extended", "tagged"} {
-			if ids[key] = a.withLock().must("PUT", "/bucket/"+key, "x"); key != "unlocked" {
+			ids[key] = a.withLock().must("PUT", "/bucket/"+key, "x")
+			if key != "unlocked" {
 				retain(a, key, "2090")
 			}
 		}

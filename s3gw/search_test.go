@@ -42,10 +42,12 @@ func TestSearchOverHTTP(t *testing.T) {
 	}
 	stop()
 	work.Wait()
-	if call("POST", "=start").want(t, 204, ""); !finds() {
+	call("POST", "=start").want(t, 204, "")
+	if !finds() {
 		t.Error("a second start drops the index")
 	}
-	if call("POST", "=rebuild").want(t, 204, ""); finds() {
+	call("POST", "=rebuild").want(t, 204, "")
+	if finds() {
 		t.Error("a rebuild keeps the index")
 	}
 	call("POST", "=stop").want(t, 204, "")

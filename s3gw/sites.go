@@ -304,7 +304,8 @@ func (s *Server) unlessStandby(work store.Worker) store.Worker {
 	}
 	return func(ctx context.Context, sub *store.Subscription) (err error) {
 		s.sites.UnlessStandby(ctx, func(ctx context.Context) {
-			if err = work(ctx, sub); ctx.Err() != nil {
+			err = work(ctx, sub)
+			if ctx.Err() != nil {
 				err = nil
 			}
 		})

@@ -62,7 +62,8 @@ func TestEveryRouteAtAStandby(t *testing.T) {
 		if more := changing[rt.op]; strings.IndexAny(more, "&=") == 0 {
 			c.target += more
 		}
-		switch c.headers["Content-Md5"] = md5Base64(c.body); {
+		c.headers["Content-Md5"] = md5Base64(c.body)
+		switch {
 		case rt.op == "PostObject":
 			return w.postForm(t, user, "key")
 		case rt.op == "SetAuditSettings":

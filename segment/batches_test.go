@@ -125,7 +125,8 @@ func TestHowALongBatchIsSliced(t *testing.T) {
 		if err := d.log.Append(t.Context(), &Record{Data: make([]byte, c.bytes-2*4096-1000)}); err != nil {
 			t.Fatal(err)
 		}
-		if slices.Sort(writes); !slices.Equal(writes, c.writes) || d.log.Stats().BytesWritten != uint64(c.bytes) {
+		slices.Sort(writes)
+		if !slices.Equal(writes, c.writes) || d.log.Stats().BytesWritten != uint64(c.bytes) {
 			t.Errorf("%+v: writes of %v; %+v", c, writes, d.log.Stats())
 		}
 	}
@@ -185,7 +186,8 @@ func TestAfterAShortBatchTheWriterWaitsForCallersOnlyIfThereAreSeveral(t *testin
 			w.landed <- f
 			close(w.landed)
 			l.running.Add(1)
-			if w.settle(); time.Since(began) > 0 != c.waits {
+			w.settle()
+			if time.Since(began) > 0 != c.waits {
 				t.Errorf("%+v: it waits for %v", c, time.Since(began))
 			}
 		})
@@ -248,7 +250,8 @@ func TestTheCostOfABufferFollowsTheMedian(t *testing.T) {
 		"a short buffer": {n - 1, true, false, 16, 100, 16},
 	} {
 		r := reuse{cost: [2]float64{warm: c.cost}, tried: c.tried}
-		if r.filled(&buffer{used: c.used}, c.bytes, time.Duration(c.perByte*float64(c.bytes))); r.cost[warm] != c.want {
+		r.filled(&buffer{used: c.used}, c.bytes, time.Duration(c.perByte*float64(c.bytes)))
+		if r.cost[warm] != c.want {
 			t.Errorf("%s: the cost is %v, want %v", name, r.cost[warm], c.want)
 		}
 	}
@@ -273,7 +276,8 @@ func TestEachVersionOfAKeyGetsABatchOfItsOwn(t *testing.T) {
 			t.Errorf("%+v, %v", d.log.Stats(), err)
 		}
 		d.want(crashRecord(1, 2*flightsMax-1, 10))
-		if d.log.Close(); len(d.log.writers[0].flying) > 0 {
+		d.log.Close()
+		if len(d.log.writers[0].flying) > 0 {
 			t.Errorf("keys still count as under way: %v", d.log.writers[0].flying)
 		}
 	})
@@ -292,7 +296,8 @@ func TestCloseSealsEachSegmentWithItsOwnEndAndSum(t *testing.T) {
 		t.Errorf("want a flush for each batch and one for the last footer: %+v", s)
 	}
 	log := listen(&d.opt)
-	if d.reopen(); log.of("open")[0]["scanned"] != int64(0) {
+	d.reopen()
+	if log.of("open")[0]["scanned"] != int64(0) {
 		t.Errorf("a segment was left open: %v", log.of("open"))
 	}
 	for i := range 2 {
@@ -317,7 +322,8 @@ func TestADeleteOfAnAbsentKeyOpensNoSegment(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		d := newDisk(t)
 		d.drop(crashRecord(1, 1, 0))
-		if synctest.Wait(); d.log.freeSegments() != crashSegments {
+		synctest.Wait()
+		if d.log.freeSegments() != crashSegments {
 			t.Errorf("%+v", d.log.Usage())
 		}
 	})
@@ -336,7 +342,8 @@ func TestASealedSegmentIsNeitherWrittenNorReplayedAgain(t *testing.T) {
 	}
 	log := listen(&d.opt)
 	d.opt.hooks.fs = d.fs.CrashClone(vfs.CrashCloneCfg{})
-	if d.reopen(); log.of("open")[0]["records"] != int64(0) {
+	d.reopen()
+	if log.of("open")[0]["records"] != int64(0) {
 		t.Errorf("after a power cut: %v", log.of("open"))
 	}
 }
@@ -347,7 +354,8 @@ func TestAFlightGivesItsBufferBackOnlyOnce(t *testing.T) {
 	f.release()
 	f.release()
 	first, second := getLong(1, 1), getLong(1, 1)
-	if putBuffer(first); first == second {
+	putBuffer(first)
+	if first == second {
 		t.Fatal("a buffer is handed out twice")
 	}
 	putBuffer(second)

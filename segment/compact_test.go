@@ -119,7 +119,8 @@ func TestWhoMayUseTheReserve(t *testing.T) {
 	} {
 		w := newSketch(c.free).writers[c.writer]
 		w.class, w.pos = c.open, c.pos
-		if w.leaveReserve(); w.classFor(c.r) != c.opens || w.inReserve(c.r) != c.excluded {
+		w.leaveReserve()
+		if w.classFor(c.r) != c.opens || w.inReserve(c.r) != c.excluded {
 			t.Errorf("%s: opens a segment of class %d; excluded from the open one: %t", name, w.classFor(c.r), w.inReserve(c.r))
 		}
 	}
@@ -141,7 +142,8 @@ func compacting(t *testing.T, bytesPerSecond int64) (*disk, []*Record) {
 func (d *disk) wantFreed(when string, after time.Duration, segments uint64) {
 	d.Helper()
 	time.Sleep(after)
-	if synctest.Wait(); d.log.Stats().SegmentsFreed != segments {
+	synctest.Wait()
+	if d.log.Stats().SegmentsFreed != segments {
 		d.Errorf("%s: %+v", when, d.log.Stats())
 	}
 }
@@ -215,12 +217,14 @@ func TestACompactionThatFailsIsLoggedAndWaitsForAChange(t *testing.T) {
 		synctest.Wait()
 		d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: d.place(all[5]) + 1000, To: d.place(all[5]) + 1001})
 		d.drop(all[:4]...)
-		if time.Sleep(10 * compactEvery); len(log.of("compaction")) != 1 {
+		time.Sleep(10 * compactEvery)
+		if len(log.of("compaction")) != 1 {
 			t.Errorf("logged: %v", log.of("compaction"))
 		}
 		freed := d.log.Stats().SegmentsFreed
 		d.drop(all[5])
-		if time.Sleep(2 * compactEvery); d.log.Stats().SegmentsFreed == freed {
+		time.Sleep(2 * compactEvery)
+		if d.log.Stats().SegmentsFreed == freed {
 			t.Errorf("after the delete of the unreadable record: %+v", d.log.Stats())
 		}
 		d.want(all[4])
@@ -269,7 +273,8 @@ func TestAFreedSegmentKeepsNothingOfItsLife(t *testing.T) {
 	}
 	d.kill()
 	for _, open := range []func(){d.reopen, d.loseIndex, d.reopen} {
-		if open(); d.log.life(0) != after || !d.log.table[0].is(segFree) {
+		open()
+		if d.log.life(0) != after || !d.log.table[0].is(segFree) {
 			t.Errorf("after a restart its life is %+v, want %+v", d.log.life(0), after)
 		}
 	}
@@ -303,7 +308,8 @@ func TestDeletedKeysLeaveNoRow(t *testing.T) {
 	for _, sameSegment := range []bool{false, true} {
 		d := newDisk(t)
 		r := d.put(1, 1, 40_000)
-		if d.put(2, 1, 100); !sameSegment {
+		d.put(2, 1, 100)
+		if !sameSegment {
 			d.reopen()
 		}
 		d.drop(r)

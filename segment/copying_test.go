@@ -156,7 +156,8 @@ func TestASegmentThatIsBeingFreedGetsNoNewReaders(t *testing.T) {
 		done := make(chan error)
 		d.log.pin(x)
 		go func() { done <- d.log.Compact(t.Context()) }()
-		if synctest.Wait(); d.log.pin(x) {
+		synctest.Wait()
+		if d.log.pin(x) {
 			t.Error("a new reader is admitted")
 			d.log.unpin(x)
 		}
@@ -183,7 +184,8 @@ func TestACompactorThatMeetsAFenceLogsNothingMore(t *testing.T) {
 		d.reopen()
 		synctest.Wait()
 		d.log.fence("test", errBroken)
-		if time.Sleep(2 * compactEvery); len(log.of("compaction")) > 0 {
+		time.Sleep(2 * compactEvery)
+		if len(log.of("compaction")) > 0 {
 			t.Errorf("logged: %v", log.of("compaction"))
 		}
 	})
@@ -264,7 +266,8 @@ func TestLongBuffersAreGivenBack(t *testing.T) {
 		if _, failed := d.log.compact.read(t.Context(), []row{*d.rowOf(r)}); err != nil || failed != nil {
 			t.Fatal(err, failed)
 		}
-		if d.log.Close(); w.reuse.cost[warm] == 1 {
+		d.log.Close()
+		if w.reuse.cost[warm] == 1 {
 			t.Error("the writer has not learned what its buffer costs")
 		}
 		longBuffers.Lock()
@@ -333,7 +336,8 @@ func TestACancelledUndoKeepsTheCopiesAndTriesNoOtherSegment(t *testing.T) {
 			if op != simdev.Read {
 				return
 			}
-			if cancel(); off < segmentAt(2) {
+			cancel()
+			if off < segmentAt(2) {
 				t.Errorf("a read at %d", off)
 			}
 		}}
@@ -373,7 +377,8 @@ func TestAfterAFailureTheCompactorWaitsForItsNextTurn(t *testing.T) {
 		d.log.Close()
 		log := listen(&d.opt)
 		d.reopen()
-		if synctest.Wait(); len(log.of("compaction")) != 1 {
+		synctest.Wait()
+		if len(log.of("compaction")) != 1 {
 			t.Errorf("logged: %v", log.of("compaction"))
 		}
 	})

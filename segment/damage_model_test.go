@@ -91,7 +91,8 @@ func TestDamageCostsWhatItTouches(t *testing.T) {
 	for _, place := range slices.Sorted(maps.Keys(damagePlaces)) {
 		for _, flaw := range []flaw{wrongBytes, pending, lasting, ruined, unwritable} {
 			for _, meeter := range slices.Sorted(maps.Keys(damageMeeters)) {
-				if n++; (n+*flagSeed)%every != 0 {
+				n++
+				if (n+*flagSeed)%every != 0 {
 					continue
 				}
 				t.Run(fmt.Sprintf("%s,%s,%s", place, flaw, meeter), func(t *testing.T) {
@@ -136,7 +137,8 @@ func (m *damageModel) liveOn(f flaw) {
 	m.repair()
 	failed := m.worn.failed
 	m.takeReports()
-	if m.scrub(); m.log.sequenceOffset == 0 && (m.worn.failed > failed || len(m.reports) > 0) {
+	m.scrub()
+	if m.log.sequenceOffset == 0 && (m.worn.failed > failed || len(m.reports) > 0) {
 		m.Fatalf("after the repair, a scrub has %d failed reads and reports %+v", m.worn.failed-failed, m.reports)
 	}
 	if n := len(m.log.compact.retests); n > 2 || n > 0 && (f == wrongBytes || f == pending) {
@@ -162,7 +164,8 @@ func (m *damageModel) repair() {
 			m.store(int(key.Piece), len(m.live[key.Piece].Data))
 		}
 		written := m.log.Stats().BytesWritten
-		if m.compact(); len(m.reports) == 0 && m.log.Stats().BytesWritten == written {
+		m.compact()
+		if len(m.reports) == 0 && m.log.Stats().BytesWritten == written {
 			return
 		}
 	}

@@ -50,7 +50,8 @@ func TestATornWriteIsNoDamage(t *testing.T) {
 			d.openWith(vfs.NewMem())
 			d.scrub()
 			d.scrub()
-			if d.compact(); len(d.reports) > 0 {
+			d.compact()
+			if len(d.reports) > 0 {
 				d.Errorf("block %d: %+v", block, d.reports)
 			}
 		})
@@ -68,7 +69,8 @@ func TestALongBurstCostsFewFailedReads(t *testing.T) {
 			d.Errorf("the scrub tries %d bad blocks, and finds %v", len(d.worn.known), bad)
 		}
 		d.kill()
-		if d.openWith(vfs.NewMem()); len(d.worn.known) > 25 {
+		d.openWith(vfs.NewMem())
+		if len(d.worn.known) > 25 {
 			d.Errorf("Open tries %d bad blocks", len(d.worn.known))
 		}
 		d.want(all[4])
@@ -155,14 +157,16 @@ func TestASegmentStaysOutOfUseUntilItCanBeWritten(t *testing.T) {
 				if u := d.log.Usage(); u.Capacity != before.Capacity-u.SegmentRoom {
 					d.Errorf("block %d: %+v", block, u)
 				}
-				if d.openWith(d.fs); slices.Contains(d.log.mu.free, 0) || d.log.SetBackFrom() != 0 {
+				d.openWith(d.fs)
+				if slices.Contains(d.log.mu.free, 0) || d.log.SetBackFrom() != 0 {
 					d.Errorf("block %d: after a restart the segment is free, or the log set back", block)
 				}
 			}
 			d.compact()
 			clear(d.worn.flaws)
 			time.Sleep(retestFirst)
-			if d.compact(); d.log.Usage().Capacity != before.Capacity || !slices.Contains(d.log.mu.free, 0) {
+			d.compact()
+			if d.log.Usage().Capacity != before.Capacity || !slices.Contains(d.log.mu.free, 0) {
 				d.Errorf("block %d: the segment is still out of use", block)
 			}
 			d.want(r)
@@ -248,7 +252,8 @@ func TestEmptyingASegmentDoesNotDamageItsPieces(t *testing.T) {
 			for i := 1; i <= 2; i++ {
 				d.worn.spoil(f, d.log.offset(i)+20_000, d.log.offset(i)+20_001)
 			}
-			if d.compact(); d.log.life(0).Generation == 1 {
+			d.compact()
+			if d.log.life(0).Generation == 1 {
 				d.Errorf("%s: the segment was not emptied", f)
 			}
 			for range 2 {

@@ -171,7 +171,8 @@ func TestOpenFailsOrReadsAgainIfAnAnchorWasUnreadable(t *testing.T) {
 		}
 	}
 	hide(1)
-	if d.reopen(); d.anchorAt(format.SlotBytes).Count != 3 {
+	d.reopen()
+	if d.anchorAt(format.SlotBytes).Count != 3 {
 		t.Errorf("the third run has the anchor %+v", d.anchorAt(format.SlotBytes))
 	}
 	d.log.Close()
@@ -198,7 +199,8 @@ func TestASegmentIsReadAgainUnlessItsReaderIsGone(t *testing.T) {
 				l.dev = observed{dev.Device, func(simdev.Op, []byte, int64) { cancel() }}
 			}
 			err := l.segmentReader(ctx, 0)(make([]byte, 512), 0)
-			if synctest.Wait(); (err != nil) != c.fails || checks != c.checks || dev.Counts().Faults != max(1, c.checks) {
+			synctest.Wait()
+			if (err != nil) != c.fails || checks != c.checks || dev.Counts().Faults != max(1, c.checks) {
 				t.Errorf("%+v: %d checks for an outage, %d failed reads: %v", c, checks, dev.Counts().Faults, err)
 			}
 		})

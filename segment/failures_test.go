@@ -150,7 +150,8 @@ func TestOpenFailsIfAnyWriteOrFlushDoes(t *testing.T) {
 				if failed = dev.left.Swap(-1) < 0; failed != errors.Is(err, syscall.EIO) || failed != ashlar.Is(err, ashlar.Unavailable) {
 					t.Fatalf("a call has failed: %t; Open: %v", failed, err)
 				}
-				if d.log = l; failed {
+				d.log = l
+				if failed {
 					d.reopen()
 				}
 				s.check(d)
@@ -174,7 +175,8 @@ func TestACancelledOpenChangesNothing(t *testing.T) {
 				if cancelled = ctx.Err() != nil; cancelled != errors.Is(err, context.Canceled) || cancelled != ashlar.Is(err, ashlar.Unavailable) || dev.lateWrites.Load() > 0 {
 					t.Fatalf("cancelled: %t; Open: %v, with %d writes afterwards", cancelled, err, dev.lateWrites.Load())
 				}
-				if d.log = l; !cancelled {
+				d.log = l
+				if !cancelled {
 					dev.left.Store(1 << 30)
 					s.check(d)
 				} else if how.withIndex { // it may be half changed
@@ -208,7 +210,8 @@ func TestCompactionSurvivesTheFailureOfAnyCall(t *testing.T) {
 					t.Errorf("a call has failed: %t; Compact: %v; fenced: %v; %+v", failed, err, d.log.Err(), stats)
 				}
 				d.dev = d.dev.Reboot(50)
-				if d.reopen(); d.log.Compact(t.Context()) != nil || d.log.Usage().SegmentsFree < crashSegments-2 {
+				d.reopen()
+				if d.log.Compact(t.Context()) != nil || d.log.Usage().SegmentsFree < crashSegments-2 {
 					t.Errorf("after a restart: %+v", d.log.Usage())
 				}
 				d.loseIndex()
@@ -235,7 +238,8 @@ func TestACancelledCompactionLosesNothing(t *testing.T) {
 			t.Errorf("cancelled at read %d: %t; %v, with %d writes afterwards", n, cancelled, err, dev.lateWrites.Load())
 		}
 		dev.left.Store(1 << 30)
-		if cancel(); !ashlar.Is(d.log.Compact(ctx), ashlar.Unavailable) {
+		cancel()
+		if !ashlar.Is(d.log.Compact(ctx), ashlar.Unavailable) {
 			t.Error("compaction begins for a caller that is gone")
 		}
 		s.check(d)
@@ -300,7 +304,8 @@ func TestAnIndexThatContradictsItselfIsRebuilt(t *testing.T) {
 			if err := errors.Join(damage(d, b), b.Commit(pebble.Sync), b.Close()); err != nil {
 				t.Fatal(err)
 			}
-			if d.reopen(); d.log.SetBackFrom() != 0 {
+			d.reopen()
+			if d.log.SetBackFrom() != 0 {
 				t.Error("the device counts as set back")
 			}
 			s.check(d)

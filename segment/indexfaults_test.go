@@ -76,7 +76,8 @@ func TestRecoveryFailsIfAnySegmentCannotBeEntered(t *testing.T) {
 		dev.unreadable(6, 0)
 		r, calls := dev.recovery(t.Context()), 0
 		r.sink = func(int, format.Life, []format.Entry, *segRow) error {
-			if calls++; calls == n+1 {
+			calls++
+			if calls == n+1 {
 				return errBroken
 			}
 			return nil
@@ -171,7 +172,8 @@ func TestATombstoneIsKeptIfTheIndexCannotTellWhatItHides(t *testing.T) {
 		d.setRow(tombstone) // only the rows of the pieces need a table
 		broken.Store(true)
 		err := step(d, piece, tombstone)
-		if broken.Store(false); !errors.Is(err, errorfs.ErrInjected) || *d.rowOf(r) != *tombstone {
+		broken.Store(false)
+		if !errors.Is(err, errorfs.ErrInjected) || *d.rowOf(r) != *tombstone {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

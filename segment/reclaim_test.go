@@ -197,15 +197,18 @@ func TestAWriterStandsStillWhileTheSharedOneWritesForIt(t *testing.T) {
 		}
 		done := make(chan struct{})
 		go func() { defer close(done); w.handOver() }()
-		if synctest.Wait(); len(shared.queue) > 0 {
+		synctest.Wait()
+		if len(shared.queue) > 0 {
 			t.Error("it passes an earlier batch")
 		}
 		w.back <- earlier
-		if synctest.Wait(); isClosed(done) || len(shared.queue) != 1 || len(shared.look) != 1 {
+		synctest.Wait()
+		if isClosed(done) || len(shared.queue) != 1 || len(shared.look) != 1 {
 			t.Fatal("the writer does not wait, or the shared one does not learn of the record")
 		}
 		(<-shared.queue).answer(nil)
-		if <-done; len(w.flying) > 0 || len(w.handing) > 0 || journal.handed != nil {
+		<-done
+		if len(w.flying) > 0 || len(w.handing) > 0 || journal.handed != nil {
 			t.Errorf("left behind: %v, %v", w.flying, w.handing)
 		}
 	})

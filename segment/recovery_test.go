@@ -156,10 +156,12 @@ func TestTheAnchorCarriesTheNumbersOfEarlierRuns(t *testing.T) {
 	}
 	d.log.Close()
 	d.dev.Rot(segmentAt(0), format.SegmentBytesMin, true)
-	if d.loseIndex(); d.log.Sequence() < sequence {
+	d.loseIndex()
+	if d.log.Sequence() < sequence {
 		t.Errorf("the log is back at %d", d.log.Sequence())
 	}
-	if d.put(2, 1, 100); d.log.table[0].top.Load() <= sequence || d.log.life(0).Generation <= generation {
+	d.put(2, 1, 100)
+	if d.log.table[0].top.Load() <= sequence || d.log.life(0).Generation <= generation {
 		t.Errorf("sequence %d and generation %d are used again", d.log.table[0].top.Load(), d.log.life(0).Generation)
 	}
 }
@@ -175,7 +177,8 @@ func TestOnlyAnchorsThatWereWrittenCountAsDamaged(t *testing.T) {
 		}
 		d.dev.Rot(format.AnchorOffsets(1, crashBytes, 512)[0], int64(512*c.damaged), true)
 		log := listen(&d.opt)
-		if d.reopen(); len(log.of("copies of the anchor cannot be read")) > 0 != c.warns {
+		d.reopen()
+		if len(log.of("copies of the anchor cannot be read")) > 0 != c.warns {
 			t.Errorf("%+v: the opposite", c)
 		}
 	}
@@ -192,17 +195,20 @@ func TestOnlyALogInAFileGrowsWithIt(t *testing.T) {
 			space.free.Store(ashlar.GiB)
 			d.opt.Space, want = space, want+2
 		}
-		if d.reopen(); d.log.Usage().SegmentsTotal != want {
+		d.reopen()
+		if d.log.Usage().SegmentsTotal != want {
 			t.Errorf("in a file %t: %+v", file, d.log.Usage())
 		}
-		if d.want(r); file {
+		d.want(r)
+		if file {
 			for slot, count := range []uint64{2, 1} {
 				if a := d.anchorAt(format.AnchorOffsets(slot, bytes, 512)[1]); a.Count != count {
 					t.Errorf("slot %d at the new end: %+v", slot, a)
 				}
 			}
 			writes := d.dev.Counts().Writes
-			if d.reopen(); d.dev.Counts().Writes-writes != 2 {
+			d.reopen()
+			if d.dev.Counts().Writes-writes != 2 {
 				t.Errorf("%d writes at a start without growth, want the two anchors", d.dev.Counts().Writes-writes)
 			}
 		}
@@ -241,7 +247,8 @@ func TestOpenSaysWhatItHasFound(t *testing.T) {
 			used := d.log.Usage().Used
 			d.kill()
 			log := listen(&d.opt)
-			if c.damage(d, at); c.loseIndex {
+			c.damage(d, at)
+			if c.loseIndex {
 				d.loseIndex()
 			} else {
 				d.reopen()
@@ -331,8 +338,11 @@ func TestRecoverySealsASegmentAsItsWriterWould(t *testing.T) {
 		}
 		if strings.HasSuffix(how, "index") {
 			d.loseIndex()
-		} else if d.reopen(); strings.HasSuffix(how, "twice") {
+		} else {
 			d.reopen()
+			if strings.HasSuffix(how, "twice") {
+				d.reopen()
+			}
 		}
 		d.dev.CutKeeping(0)
 		trailer, err := d.log.trailer(t.Context(), 0)
@@ -399,7 +409,8 @@ func TestADeviceThatHasLostADeleteIsSetBack(t *testing.T) {
 	d.drop(r)
 	d.kill()
 	d.dev = snapshot
-	if d.reopen(); d.log.SetBackFrom() == 0 || d.log.Usage().Records != 1 {
+	d.reopen()
+	if d.log.SetBackFrom() == 0 || d.log.Usage().Records != 1 {
 		t.Errorf("set back from %d: %+v", d.log.SetBackFrom(), d.log.Usage())
 	}
 }
@@ -462,11 +473,13 @@ func TestSuspectsAreWhereASnapshotWouldShow(t *testing.T) {
 	want := []int{2, 3, 4, 5, 6}
 	for n := range nextFree + 1 { // the one that was freed first is taken last
 		i := freed + (n+2)%(nextFree+1)
-		if r.log.table[i].generation.Store(uint64(100 + n)); n > 0 {
+		r.log.table[i].generation.Store(uint64(100 + n))
+		if n > 0 {
 			want = append(want, i)
 		}
 	}
-	if slices.Sort(want); !slices.Equal(r.suspects(), want) {
+	slices.Sort(want)
+	if !slices.Equal(r.suspects(), want) {
 		t.Errorf("\n got %v\nwant %v", r.suspects(), want)
 	}
 	for i := freed; i < len(r.log.table); i++ {
@@ -496,7 +509,8 @@ func TestARebuildReportsItsProgressNowAndThen(t *testing.T) {
 	d := newDisk(t)
 	var last [2]int
 	d.opt.Progress = func(done, total int) { last = [2]int{done, total} }
-	if d.loseIndex(); last != [2]int{crashSegments, crashSegments} {
+	d.loseIndex()
+	if last != [2]int{crashSegments, crashSegments} {
 		t.Errorf("the last report is %v", last)
 	}
 }
@@ -517,7 +531,8 @@ func TestASegmentOfManyRecordsIsRebuiltInSeveralBatches(t *testing.T) {
 	appends.Wait()
 	d.loseIndex()
 	d.opt.Progress = func(int, int) { t.Error("the rebuilt index is not used") }
-	if d.reopen(); d.log.Usage().Records != enterMax+1 {
+	d.reopen()
+	if d.log.Usage().Records != enterMax+1 {
 		t.Errorf("%+v", d.log.Usage())
 	}
 }

@@ -113,7 +113,8 @@ func TestARemnantIsFreedInTheEnd(t *testing.T) {
 			d.compact()
 			d.wantCells(r, 0)
 			end(d, r)
-			if d.compact(); !d.log.table[0].is(segFree) {
+			d.compact()
+			if !d.log.table[0].is(segFree) {
 				d.Errorf("%s: its segment is still in use", name)
 			}
 			for n := 0; n < 2 && name != "appended"; n++ {

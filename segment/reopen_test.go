@@ -33,7 +33,8 @@ func TestASegmentThatWasOpenedButNeverWrittenIsFreeAfterAKill(t *testing.T) {
 	d.kill()
 	log := listen(&d.opt)
 	for run, scanned := range []int64{2, 0} {
-		if d.reopen(); d.log.freeSegments() != crashSegments-1 || log.of("open")[run]["scanned"] != scanned {
+		d.reopen()
+		if d.log.freeSegments() != crashSegments-1 || log.of("open")[run]["scanned"] != scanned {
 			t.Errorf("start %d: %v", run, log.of("open")[run])
 		}
 	}
@@ -45,7 +46,8 @@ func TestAPieceIsReportedAsLostEvenIfItsSegmentLooksEmpty(t *testing.T) {
 	d.kill()
 	d.dev.Rot(segmentAt(0), format.SegmentBytesMin, true)
 	d.opt.Progress = func(int, int) { t.Error("the index is rebuilt") }
-	if d.reopen(); len(d.log.Lost()) != 1 || !d.log.table[0].is(segSealed) {
+	d.reopen()
+	if len(d.log.Lost()) != 1 || !d.log.table[0].is(segSealed) {
 		t.Errorf("lost: %v", d.log.Lost())
 	}
 	d.wantKind(ashlar.Corrupt, r)
@@ -97,7 +99,8 @@ func TestEveryWayOfOpeningFindsWhatTheLogKnewWhenItClosed(t *testing.T) {
 		}},
 		{"from records", func() { d.opt.Rebuild = RebuildFromRecords; d.reopen() }},
 	} {
-		if way.reopen(); !slices.Equal(d.state(), want) {
+		way.reopen()
+		if !slices.Equal(d.state(), want) {
 			t.Errorf("%s:\n got %q\nwant %q", way.name, d.state(), want)
 		}
 	}
@@ -114,7 +117,8 @@ func TestOpenDropsTheRowsOfPiecesThatAreGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.opt.Progress = func(int, int) { t.Error("the index is rebuilt") }
-	if d.reopen(); d.rows() > 0 || d.log.gone.Load() > 0 {
+	d.reopen()
+	if d.rows() > 0 || d.log.gone.Load() > 0 {
 		t.Errorf("%d rows and %d bytes of tombstones are left", d.rows(), d.log.gone.Load())
 	}
 }
@@ -138,7 +142,8 @@ func TestAnIndexThatHasLostItsEndIsRebuilt(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.opt.Progress = func(int, int) { rebuilt = true }
-	if d.reopen(); !rebuilt {
+	d.reopen()
+	if !rebuilt {
 		t.Error("the index is trusted")
 	}
 }
@@ -151,7 +156,8 @@ func TestADamagedFooterIsWrittenAgain(t *testing.T) {
 	log := listen(&d.opt)
 	d.loseIndex()
 	d.dev.CutKeeping(0)
-	if d.loseIndex(); len(log.of("damaged footer, scanning")) != 1 || d.log.Usage().Records != 1 {
+	d.loseIndex()
+	if len(log.of("damaged footer, scanning")) != 1 || d.log.Usage().Records != 1 {
 		t.Errorf("logged: %v", log.all)
 	}
 }
@@ -160,7 +166,8 @@ func TestACleanStartFlushesBeforeAndAfterItsAnchor(t *testing.T) {
 	d := newDisk(t)
 	d.log.Close()
 	before := d.dev.Counts().Flushes
-	if d.reopen(); d.dev.Counts().Flushes-before != 2 {
+	d.reopen()
+	if d.dev.Counts().Flushes-before != 2 {
 		t.Errorf("%d flushes", d.dev.Counts().Flushes-before)
 	}
 }
@@ -180,7 +187,8 @@ func TestTheSequenceSurvivesEveryRestart(t *testing.T) {
 		if _, err := d.log.compact.needed(tombstone); err != nil || sequence != tombstone.Sequence {
 			t.Fatalf("the log is at %d, its last record at %d: %v", sequence, tombstone.Sequence, err)
 		}
-		if restart(d); d.log.Sequence() != sequence || d.log.table[0].top.Load() != sequence {
+		restart(d)
+		if d.log.Sequence() != sequence || d.log.table[0].top.Load() != sequence {
 			t.Errorf("%s: the log is at %d, want %d", name, d.log.Sequence(), sequence)
 		}
 	}
@@ -204,7 +212,8 @@ func TestNumbersThatMayBeUnreadableAreNotUsedAgain(t *testing.T) {
 	both := log.of("open")[0]["unreadable"].(int64)
 	d.dev.Clear()
 	d.failReadsAt(d.place(hidden))
-	if d.reopen(); both < 2 || log.of("open")[1]["unreadable"] != both-1 {
+	d.reopen()
+	if both < 2 || log.of("open")[1]["unreadable"] != both-1 {
 		t.Errorf("with an unreadable header and without: %v", log.of("open"))
 	}
 }
@@ -212,13 +221,15 @@ func TestNumbersThatMayBeUnreadableAreNotUsedAgain(t *testing.T) {
 func TestALogInAFileKnowsItsSpaceAndRepeatsItsDiscardsAtOnce(t *testing.T) {
 	d := newDisk(t)
 	d.drop(d.put(1, 1, 100))
-	if d.reopen(); d.log.Compact(t.Context()) != nil || !d.log.table[0].is(segFree) {
+	d.reopen()
+	if d.log.Compact(t.Context()) != nil || !d.log.table[0].is(segFree) {
 		t.Fatalf("the segment is not freed: %+v", d.log.Stats())
 	}
 	discarded := false
 	d.dev.Trace(func(_ simdev.Op, off int64, _ []byte) { discarded = discarded || off == segmentAt(0)+1024 })
 	d.opt.Space = &tightFile{}
-	if d.reopen(); !discarded || d.log.Usage().SegmentsWritable == 0 {
+	d.reopen()
+	if !discarded || d.log.Usage().SegmentsWritable == 0 {
 		t.Errorf("discarded %t: %+v", discarded, d.log.Usage())
 	}
 }

@@ -156,7 +156,8 @@ func (m *tight) change(limit int, replace bool) {
 		var calls sync.WaitGroup
 		for _, n := range some {
 			version := uint64(0)
-			if m.next++; replace && m.next%2 == 0 {
+			m.next++
+			if replace && m.next%2 == 0 {
 				version = m.next
 			}
 			calls.Go(func() { m.set(n, version) })
@@ -246,7 +247,8 @@ func TestRestartsLeaveSpaceForJournalAndDeletes(t *testing.T) {
 		m.add(ofObjects, unlimited)
 		for i := range 8 {
 			m.restart()
-			if m.next++; !m.set(2*m.next+ofJournal, m.next) {
+			m.next++
+			if !m.set(2*m.next+ofJournal, m.next) {
 				t.Fatalf("%d writers: the journal is rejected after %d restarts: %+v", writers, i+1, m.log.Usage())
 			}
 			m.compact()

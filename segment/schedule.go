@@ -20,7 +20,8 @@ type turns struct {
 func (t *turns) enter(q *sched.Queue, class ashlar.IOClass) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.callers[class]++; t.batch != nil {
+	t.callers[class]++
+	if t.batch != nil {
 		q.Promote(t.batch, class)
 	}
 }

@@ -23,7 +23,8 @@ type heldDevice struct {
 }
 
 func (d *heldDevice) ReadAt(p []byte, off int64) (int, error) {
-	if d.reads.Add(1); d.hold.CompareAndSwap(true, false) {
+	d.reads.Add(1)
+	if d.hold.CompareAndSwap(true, false) {
 		close(d.held)
 		<-d.release
 	}

@@ -25,7 +25,8 @@ func TestALastingBadBlockIsOneSetBack(t *testing.T) {
 				if d.log.SetBackFrom() != 0 || !d.hasSetAside() || log.of("open")[0]["scanned"] != int64(0) {
 					d.Fatalf("%s: set back from %d; %v", name, d.log.SetBackFrom(), log.of("open"))
 				}
-				if d.put(3, version, 100); d.log.Sequence()-sequence >= sequenceGap {
+				d.put(3, version, 100)
+				if d.log.Sequence()-sequence >= sequenceGap {
 					d.Errorf("%s: the step from %d to %d would show or hide a set-back", name, sequence, d.log.Sequence())
 				}
 				if blocks.from > 2 {

@@ -27,7 +27,8 @@ func TestStaleHeadersDoNotMakeAUsedSegmentFree(t *testing.T) {
 				t.Run(fmt.Sprintf("%+v, %s, %t", c, f, freedByRecovery), func(t *testing.T) {
 					withWornDisk(t, 8, damageSegment, func(d *wornDisk) {
 						front, deleted := d.log.offset(0), d.put(1, 1, 100)
-						if d.drop(deleted); freedByRecovery { // which leaves open headers
+						d.drop(deleted)
+						if freedByRecovery { // which leaves open headers
 							d.kill()
 							d.dev.Rot(front+2*4096, 2*4096, true)
 						}

@@ -29,7 +29,8 @@ func TestAFullLogWithAnUnwritableReserveDeletes(t *testing.T) {
 				}
 				rnd.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 				for n, r := range all[:len(all)-2] {
-					if d.drop(r); rnd.IntN(6) == 0 {
+					d.drop(r)
+					if rnd.IntN(6) == 0 {
 						index := d.fs.CrashClone(vfs.CrashCloneCfg{})
 						d.kill()
 						d.openWith(index)

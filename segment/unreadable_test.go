@@ -87,7 +87,8 @@ func TestAnOutageDuringOpenLosesNothing(t *testing.T) {
 					dev := &outage{Device: d.dev, first: first, last: first + length - 1}
 					l, err := Open(t.Context(), dev, d.opt)
 					dev.over.Store(true)
-					if hit = dev.hit.Load(); err == nil {
+					hit = dev.hit.Load()
+					if err == nil {
 						d.log = l
 						d.overwriteFree()
 						s.check(d)
@@ -186,7 +187,8 @@ func TestAFreedSegmentWithUnreadableHeadersDoesNotComeBackForGood(t *testing.T) 
 	d.reopen()
 	written := d.dev.Medium()[segmentAt(0)+1024 : segmentAt(1)-512]
 	d.drop(r)
-	if d.reopen(); d.log.Compact(t.Context()) != nil || d.log.Stats().SegmentsFreed != 2 {
+	d.reopen()
+	if d.log.Compact(t.Context()) != nil || d.log.Stats().SegmentsFreed != 2 {
 		t.Fatalf("the piece or its tombstone is left: %+v", d.log.Stats())
 	}
 	// A discard may do nothing.
@@ -195,7 +197,8 @@ func TestAFreedSegmentWithUnreadableHeadersDoesNotComeBackForGood(t *testing.T) 
 	}
 	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: segmentAt(0), To: segmentAt(0) + 1024})
 	d.loseIndex()
-	if d.reopen(); d.log.Compact(t.Context()) != nil {
+	d.reopen()
+	if d.log.Compact(t.Context()) != nil {
 		t.Fatal("compaction fails")
 	}
 	d.dev.Clear()
@@ -211,12 +214,14 @@ func TestAFreeSegmentHasItsGenerationAgainOnceItsHeadersAreReadable(t *testing.T
 	d := newDisk(t)
 	r := d.put(1, 1, 5000)
 	d.drop(r)
-	if d.reopen(); d.log.Compact(t.Context()) != nil || !d.log.table[0].is(segFree) {
+	d.reopen()
+	if d.log.Compact(t.Context()) != nil || !d.log.table[0].is(segFree) {
 		t.Fatalf("the segment is not free: %+v", d.log.Stats())
 	}
 	want := d.log.table[0].generation.Load()
 	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: segmentAt(0), To: segmentAt(1)})
-	if d.loseIndex(); !d.log.table[0].is(segLost) {
+	d.loseIndex()
+	if !d.log.table[0].is(segLost) {
 		t.Fatal("the segment is not set aside")
 	}
 	d.dev.Clear()
@@ -251,7 +256,8 @@ func TestALogCountsAsSetBackUntilOneStartAfterItsSegmentIsReadable(t *testing.T)
 	d.reopen()
 	d.want(hidden)
 	d.wantSetBack(3)
-	if d.reopen(); d.log.SetBackFrom() != 0 {
+	d.reopen()
+	if d.log.SetBackFrom() != 0 {
 		t.Error("the log still counts as set back")
 	}
 }
@@ -291,7 +297,8 @@ func TestATombstoneThatBecomesReadableLowersTheSequence(t *testing.T) {
 			d.dev.Clear()
 			restart(d)
 			d.wantKind(ashlar.NotFound, r)
-			if d.put(2, 1, 100); d.log.Sequence() >= reported {
+			d.put(2, 1, 100)
+			if d.log.Sequence() >= reported {
 				t.Errorf("the log was at %d with the piece, and is at %d without it", reported, d.log.Sequence())
 			}
 		})
@@ -324,7 +331,8 @@ func TestAFullLogDeletesAfterAMoveIntoASegmentThatWasSetAside(t *testing.T) {
 			at := d.place(copied)
 			d.kill()
 			d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: at, To: at + 1})
-			if restart(d); !d.hasSetAside() || d.log.freeSegments() > 0 {
+			restart(d)
+			if !d.hasSetAside() || d.log.freeSegments() > 0 {
 				t.Fatalf("no segment is set aside, or %d are free", d.log.freeSegments())
 			}
 			d.log.dev = observed{d.dev, func(op simdev.Op, p []byte, off int64) {
@@ -346,7 +354,8 @@ func TestUndoLeavesTheNewestSegmentIfAFreeOneWasSetAsideToo(t *testing.T) {
 	d.kill()
 	const newest = crashSegments - 2
 	d.dev.Inject(simdev.Rule{Ops: simdev.Read, Fault: simdev.EIO, From: segmentAt(newest) + 1024, To: segmentAt(crashSegments)})
-	if d.loseIndex(); !d.log.table[newest].is(segOpen) || d.log.freeSegments() > 0 {
+	d.loseIndex()
+	if !d.log.table[newest].is(segOpen) || d.log.freeSegments() > 0 {
 		t.Fatalf("the newest segment is not set aside, or %d are free", d.log.freeSegments())
 	}
 	if freed, err := d.log.compact.undo(t.Context()); freed {
@@ -367,7 +376,8 @@ func TestAFailedReadDoesNotMakeAUsedSegmentFree(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := newDisk(t)
 			d.drop(d.put(1, 1, 100))
-			if d.reopen(); d.log.Compact(t.Context()) != nil {
+			d.reopen()
+			if d.log.Compact(t.Context()) != nil {
 				t.Fatal("compaction fails")
 			}
 			free := aligned(int(c.lostBytes), 512)

@@ -33,7 +33,8 @@ func TestVerifyReadsEachByteOnce(t *testing.T) {
 		if err != nil || rep.Sealed != rep.SumMatches {
 			t.Fatalf("segment %d: %+v, %v", i, rep, err)
 		}
-		if records += rep.Records; rep.Sealed {
+		records += rep.Records
+		if rep.Sealed {
 			sealed = i
 		}
 	}
@@ -65,7 +66,8 @@ func TestVerifyReportsNoDamageOfASegmentThatIsFreed(t *testing.T) {
 	}
 	reads := 0
 	rep, err := log.VerifyPaced(t.Context(), 0, func(int) {
-		if reads++; reads == 2 {
+		reads++
+		if reads == 2 {
 			log.table[0].state.CompareAndSwap(uint32(segSealed), uint32(segFreeing))
 		}
 	})

@@ -32,7 +32,8 @@ func TestABatchWaitsForMoreOnlyWhileItIsShort(t *testing.T) {
 		w := newWriter(l.Log, 0)
 		w.aloft.Store(1)
 		w.queue <- &request{bytes: c.bytes}
-		if w.notice(c.bytes); (len(w.look) == 1) != c.enough {
+		w.notice(c.bytes)
+		if (len(w.look) == 1) != c.enough {
 			t.Errorf("%+v: the opposite", c)
 		}
 	}
@@ -54,7 +55,8 @@ func TestABatchIsBoundedInRecordsAndBytes(t *testing.T) {
 		if n := len(w.take(nil)); n != c.taken || w.queued.Load() != int64(len(w.queue))*c.bytes || l.flushing.coming.Load() != c.announced {
 			t.Errorf("%+v: %d are taken, %d bytes are left, %d are announced", c, n, w.queued.Load(), l.flushing.coming.Load())
 		}
-		if w.commit(nil); l.flushing.coming.Load() != 0 {
+		w.commit(nil)
+		if l.flushing.coming.Load() != 0 {
 			t.Errorf("%+v: flushes wait for a batch that came to nothing", c)
 		}
 	}
@@ -169,7 +171,8 @@ func TestASegmentThatWasNeverWrittenIsGivenBack(t *testing.T) {
 		t.Errorf("%+v, %v", d.log.Usage(), err)
 	}
 	log := listen(&d.opt)
-	if d.reopen(); log.of("open")[0]["scanned"] != int64(0) {
+	d.reopen()
+	if log.of("open")[0]["scanned"] != int64(0) {
 		t.Errorf("the index still has it as open: %v", log.of("open"))
 	}
 }
@@ -185,7 +188,8 @@ func TestASealIsDurableInTheIndex(t *testing.T) {
 	}
 	log := listen(&d.opt)
 	d.opt.hooks.fs = d.fs.CrashClone(vfs.CrashCloneCfg{})
-	if d.reopen(); log.of("open")[0]["scanned"] != int64(0) || log.of("open")[0]["index_known"] != true {
+	d.reopen()
+	if log.of("open")[0]["scanned"] != int64(0) || log.of("open")[0]["index_known"] != true {
 		t.Errorf("after a power cut: %v", log.of("open"))
 	}
 }
@@ -239,7 +243,8 @@ func TestAFlushLearnsHowLongTheDeviceTakes(t *testing.T) {
 				t.Errorf("after one flush of %v it counts as %v: %v", takes, l.flushing.slow(), err)
 			}
 			began := time.Now()
-			if l.flushing.letCallersBack(); time.Since(began) != waits/gatherPart {
+			l.flushing.letCallersBack()
+			if time.Since(began) != waits/gatherPart {
 				t.Errorf("after a flush of %v, callers get %v", takes, time.Since(began))
 			}
 		})

@@ -20,7 +20,8 @@ func TestIdleBuffersMakeWayForChargedMemory(t *testing.T) {
 	if p.total != page || s.Used() != page {
 		t.Errorf("the pool has %d bytes, and %d are in use", p.total, s.Used())
 	}
-	if refund(); p.total != 0 || s.Used() != 0 {
+	refund()
+	if p.total != 0 || s.Used() != 0 {
 		t.Errorf("after the refund the pool has %d bytes, and %d are in use", p.total, s.Used())
 	}
 }

@@ -35,14 +35,16 @@ func (s *failingStore) wantNoTimers(t *testing.T) {
 }
 
 func (s *failingStore) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
-	if s.contexts.Store(ctx, true); s.gets.Load() {
+	s.contexts.Store(ctx, true)
+	if s.gets.Load() {
 		return meta.Row{}, errStopped
 	}
 	return s.Store.Get(ctx, shard, key)
 }
 
 func (s *failingStore) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	if s.contexts.Store(ctx, true); s.commits.Load() {
+	s.contexts.Store(ctx, true)
+	if s.commits.Load() {
 		return errStopped
 	}
 	return s.Store.Commit(ctx, shard, txn)
@@ -275,7 +277,8 @@ type scripted struct {
 }
 
 func (h *scripted) CheckStripes(context.Context, []byte) ([]byte, error) {
-	if h.calls++; h.calls <= len(h.errs) {
+	h.calls++
+	if h.calls <= len(h.errs) {
 		return []byte("{}"), h.errs[h.calls-1]
 	}
 	return []byte(`{"More":true}`), nil
@@ -296,7 +299,8 @@ func TestAHostIsAwaitedUntilItHasFailedSeveralTimesInARow(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			o, h := newObjects(t), &scripted{errs: c.errs}
-			if o.hosts[3] = h; c.down {
+			o.hosts[3] = h
+			if c.down {
 				o.m.Hosts[2].State = topology.HostDown
 			}
 			o.publish()

@@ -227,7 +227,8 @@ func TestAPieceThatAMoveCannotBringIsRepaired(t *testing.T) {
 		g.Fills = []topology.Fill{{Position: 1, From: g.Disks[1] ^ 1, Since: 1}, {Position: 2, From: g.Disks[2] ^ 1, Since: 1}}
 		o.put(id, ashlar.Code{K: 4, M: 2}, 1, g.Fills[0].From, time.Time{})
 		o.sort()
-		if o.count(t, 1); len(o.queued) != 1 || o.queued[0].PieceID != (wire.PieceID{Stripe: id, Index: 2}) {
+		o.count(t, 1)
+		if len(o.queued) != 1 || o.queued[0].PieceID != (wire.PieceID{Stripe: id, Index: 2}) {
 			t.Errorf("queued %v, want the piece that neither disk has", o.queued)
 		}
 	})

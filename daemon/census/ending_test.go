@@ -19,7 +19,8 @@ func TestACheckLeavesNoContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, parent, id := newObjects(t), ctxleak.New(), ashlar.ID{1}
 		check := newTally(id)
-		if o.hosts[1].(member).check(parent, o.m, id, nil, check); parent.Left() > 0 || !check.count().RowsChecked {
+		o.hosts[1].(member).check(parent, o.m, id, nil, check)
+		if parent.Left() > 0 || !check.count().RowsChecked {
 			t.Errorf("%d are left after %+v", parent.Left(), check.count())
 		}
 	})
@@ -35,7 +36,8 @@ func TestOnlyAnAutomaticCheckKeepsTheWorkOfAnIncompleteRun(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if <-check.done; (check.kept > 0) != (led != nil) {
+			<-check.done
+			if (check.kept > 0) != (led != nil) {
 				t.Errorf("automatic %t: %v are kept", led != nil, check.kept)
 			}
 		})

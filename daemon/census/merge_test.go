@@ -48,7 +48,8 @@ func TestRowsAreReadAgainOnlyWhereThatMatters(t *testing.T) {
 	var last context.Context
 	s := newShare(Config{Refers: func(ctx context.Context, _ ashlar.StripeID, _ ashlar.Owner) (_ string, _ bool, err error) {
 		last = ctx
-		if lookups++; len(errs) > 0 {
+		lookups++
+		if len(errs) > 0 {
 			err, errs = errs[0], errs[1:]
 		}
 		return "b/k", refer && err == nil, err
@@ -78,7 +79,8 @@ func TestRowsAreReadAgainOnlyWhereThatMatters(t *testing.T) {
 	for n := len(s.lookups); n < lookupsMax; n++ {
 		s.lookups[ashlar.WriteID(1000+n)] = lookup{}
 	}
-	if want("an unreadable one beyond that", withRow(6, tooFewPieces), 1, true, true); len(s.lookups) != 1 {
+	want("an unreadable one beyond that", withRow(6, tooFewPieces), 1, true, true)
+	if len(s.lookups) != 1 {
 		t.Errorf("%d results are remembered", len(s.lookups))
 	}
 
@@ -95,7 +97,8 @@ func TestAnAwaitedPositionIsRepairedIfItsStripeIsReadable(t *testing.T) {
 		queued := 0
 		s, f := newShare(Config{Missing: func(stripe.Missed) bool { queued++; return true }}), withRow(1, pieces)
 		f.m, s.awaited[0] = &topology.Map{Groups: make([]topology.Group, 1)}, 1<<5
-		if s.compare(t.Context(), f); queued != want {
+		s.compare(t.Context(), f)
+		if queued != want {
 			t.Errorf("with pieces %06b, %d are queued", pieces, queued)
 		}
 	}
@@ -106,7 +109,8 @@ func TestUnfilledPositionsHaveTheCoordinatorsGroupNumbers(t *testing.T) {
 	s, f := newShare(Config{}), withRow(1, justReadable)
 	f.m = &topology.Map{Groups: make([]topology.Group, 4), Disks: make([]topology.Disk, 1), Settings: topology.Settings{GroupBits: 2}}
 	f.Stripe[0], f.m.Groups[3].Fills, s.merge.GroupBits = 0xff, []topology.Fill{{Position: 5}}, 1
-	if s.compare(t.Context(), f); !maps.Equal(s.tally.findings().Unfilled, map[ashlar.GroupID]uint64{1: 1 << 5}) {
+	s.compare(t.Context(), f)
+	if !maps.Equal(s.tally.findings().Unfilled, map[ashlar.GroupID]uint64{1: 1 << 5}) {
 		t.Errorf("%+v", s.tally.findings())
 	}
 }
@@ -134,7 +138,8 @@ func TestOnlyAnOldStripeWithoutAnyRowMayBeAnOrphan(t *testing.T) {
 		} {
 			s, f := newShare(Config{}), &found{m: &topology.Map{}}
 			f.Written = time.Now().Add(-uploadMax - 1)
-			if change(s, f); s.mayBeOrphan(f) != (name == "") {
+			change(s, f)
+			if s.mayBeOrphan(f) != (name == "") {
 				t.Errorf("%q: %t", name, name != "")
 			}
 		}
@@ -153,7 +158,8 @@ func TestASourceIsAskedTwiceAndThenDropped(t *testing.T) {
 			t.Errorf("%d failures: %t and %t after %d calls, %+v", failures, first, second, h.calls, s.tally.findings())
 		}
 		f := withRow(1, 0)
-		if f.owner, f.row.source = nil, (source{Host: 2}); s.owner(t.Context(), f) != (ashlar.Owner{}) {
+		f.owner, f.row.source = nil, source{Host: 2}
+		if s.owner(t.Context(), f) != (ashlar.Owner{}) {
 			t.Errorf("%d failures: an owner that nobody has named", failures)
 		}
 	}
@@ -216,7 +222,8 @@ func TestASweepCountsForAPeriodAndAQuarter(t *testing.T) {
 			if err := writeRow(t.Context(), o.store, []byte{KindCount}, countRow{rowVersion, wire.Count{Ended: time.Now().Add(-c.age), RowsChecked: true}}); err != nil {
 				t.Fatal(err)
 			}
-			if cfg.Period = c.period; New(cfg).SweptAnywhere(t.Context()) != c.want {
+			cfg.Period = c.period
+			if New(cfg).SweptAnywhere(t.Context()) != c.want {
 				t.Errorf("%+v", c)
 			}
 		}

@@ -120,7 +120,8 @@ func TestAPositionThatIsNotStoredIsLogged(t *testing.T) {
 	if _, err := readRow(t.Context(), rows, positionKey(), &stored, &stored.Version); err != nil || stored.Run != k.id {
 		t.Errorf("stored %+v, %v", stored, err)
 	}
-	if k.c.loadPosition(t.Context(), &topology.Map{}); !k.c.LastComplete(t.Context()).IsZero() {
+	k.c.loadPosition(t.Context(), &topology.Map{})
+	if !k.c.LastComplete(t.Context()).IsZero() {
 		t.Error("a position counts as a complete check")
 	}
 	rows.commits.Store(true)

@@ -115,7 +115,8 @@ func TestARestartRepeatsOnlyUnfinishedRanges(t *testing.T) {
 			first := hosts[0].lists[0].Load()
 			hosts[restarted].stop()
 			time.Sleep(10 * time.Second)
-			if hosts[restarted].start(t); restarted == 0 {
+			hosts[restarted].start(t)
+			if restarted == 0 {
 				leader = hosts[1]
 				o.leader.Store(2)
 			}
@@ -239,7 +240,8 @@ func TestRowScansCountAsWork(t *testing.T) {
 		busy := 0
 		for range seconds {
 			hosts[0].running.Load().Report(&health.CheckRequest{Epoch: 1})
-			if time.Sleep(time.Second); scanning.Load() > 0 {
+			time.Sleep(time.Second)
+			if scanning.Load() > 0 {
 				busy++
 			}
 		}

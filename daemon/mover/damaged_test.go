@@ -58,14 +58,16 @@ func TestMoveEndsWhenRepairDropsADamagedPiece(t *testing.T) {
 			requireFills("the queue is full", 1)
 			accepts = true
 			requireFills("the piece is queued", 1)
-			if queued = false; retargeted {
+			queued = false
+			if retargeted {
 				r.move(0, 0, 5)
 				requireFills("repair has finished for another disk", 1)
 				queued = false
 			}
 			requireFills("repair has dropped the piece", 0)
 			queued = false // the end of the move has queued it once more
-			if r.work(); v.Moves().Stalled != "" || queued {
+			r.work()
+			if v.Moves().Stalled != "" || queued {
 				t.Errorf("queued: %t; the mover says %+v", queued, v.Moves())
 			}
 		})

@@ -29,7 +29,8 @@ func TestAMoveSurvivesTheFailureOfAnyCall(t *testing.T) {
 	for _, atDestination := range []string{"nothing", "a copy", "a damaged copy"} {
 		prepare := func(s *scene) memdisks.Stripe {
 			x := stripeOf(1, 1)
-			if s.Store(x, 0); atDestination != "nothing" {
+			s.Store(x, 0)
+			if atDestination != "nothing" {
 				s.Store(x, 3)
 			}
 			if atDestination == "a damaged copy" {
@@ -61,8 +62,9 @@ func TestAMoveSurvivesTheFailureOfAnyCall(t *testing.T) {
 			play(t, fmt.Sprint(atDestination, call), func(t *testing.T, s *scene) {
 				x := prepare(s)
 				s.Fail(call)
+				s.step()
 				// If the destination does not say what it has, the piece is simply copied.
-				if s.step(); call.Repeat > 0 || call.Op != memdisks.Dial && call.Op != memdisks.Has {
+				if call.Repeat > 0 || call.Op != memdisks.Dial && call.Op != memdisks.Has {
 					s.wantStalled(x, memdisks.ErrInjected.Error())
 				}
 				finish(s, x)
@@ -92,7 +94,8 @@ func TestAMoveWaitsForWhatItNeeds(t *testing.T) {
 			s.Store(x, 0)
 			c.prepare(s, x)
 			s.step()
-			if s.wantStalled(x, c.cause); len(s.Calls(memdisks.Append)) > 0 {
+			s.wantStalled(x, c.cause)
+			if len(s.Calls(memdisks.Append)) > 0 {
 				t.Error("the piece was sent")
 			}
 		})
@@ -161,7 +164,8 @@ func TestACopyIsTakenBackOnlyIfNoRowRefersToIt(t *testing.T) {
 			s.Store(x, 0)
 			var lookups []context.Context
 			s.v.cfg.Refers = func(ctx context.Context, _ ashlar.StripeID, _ ashlar.Owner) (bool, error) {
-				if lookups = append(lookups, ctx); s.Disks[0].Has(x.Key(0)) {
+				lookups = append(lookups, ctx)
+				if s.Disks[0].Has(x.Key(0)) {
 					return true, nil
 				}
 				return c.refers, c.err
@@ -198,13 +202,15 @@ func TestOnlyOldPiecesWithoutARowAreLeftBehind(t *testing.T) {
 		want[0].Stripe = old.ID
 		for n, pause := range []time.Duration{leftoverPause - 1, 1} {
 			time.Sleep(pause)
-			if s.step(); !reflect.DeepEqual(offers, slices.Repeat([][]rollcall.Held{want}, n+1)) {
+			s.step()
+			if !reflect.DeepEqual(offers, slices.Repeat([][]rollcall.Held{want}, n+1)) {
 				t.Errorf("after %v more, the orphan search was given %+v", pause, offers)
 			}
 		}
 		s.Disks[0].Lose(old.Key(0))
 		time.Sleep(leftoverPause)
-		if s.step(); len(offers) != 2 {
+		s.step()
+		if len(offers) != 2 {
 			t.Errorf("the orphan search was given %+v", offers[2:])
 		}
 	})
@@ -224,7 +230,8 @@ func TestLeftCountsWhatHasNotArrived(t *testing.T) {
 				return nil
 			}
 			s.wantDisplaced("during a visit", -1)
-			if left = append(left, s.v.Moves().Left/pieceBytes); call.Key == failing {
+			left = append(left, s.v.Moves().Left/pieceBytes)
+			if call.Key == failing {
 				return memdisks.ErrInjected
 			}
 			return nil

@@ -35,7 +35,8 @@ func TestAListingEndsWithItsGroupOrItsContext(t *testing.T) {
 		stopped, stop := context.WithCancel(t.Context())
 		stop()
 		log.listed = 0
-		if s.v.scan(stopped, s.Map(), disk, log); log.listed > 1 {
+		s.v.scan(stopped, s.Map(), disk, log)
+		if log.listed > 1 {
 			t.Errorf("%d records are listed after the end", log.listed)
 		}
 	})

@@ -23,7 +23,8 @@ func TestPiecesMoveInDiskOrder(t *testing.T) {
 	r.before = func(p wire.Piece) { got = append(got, p.Stripe) }
 	r.movers[0].cfg.Yields = func() bool { return true } // one piece at a time
 	r.move(0, 0, 3)
-	if r.work(); !slices.Equal(got, want) {
+	r.work()
+	if !slices.Equal(got, want) {
 		t.Errorf("moved %v, stored %v", got, want)
 	}
 }

@@ -184,7 +184,8 @@ func TestOldPieceWithoutAHeaderGoesToTheOrphanSearch(t *testing.T) {
 		r.hook(0).damaged = true
 		r.stripes(time.Now().Add(-age))
 		r.move(0, 0, 4)
-		if r.visit(0); len(r.left) > 0 != wanted {
+		r.visit(0)
+		if len(r.left) > 0 != wanted {
 			t.Errorf("%d pieces of age %v", len(r.left), age)
 		}
 	}
@@ -211,11 +212,13 @@ func TestPieceThatArrivedLateIsFound(t *testing.T) {
 	if err := r.logs[other].Append(t.Context(), &segment.Record{Key: key, Code: code, StripeBytes: uint32(len(data)), Data: data}); err != nil {
 		t.Fatal(err)
 	}
-	if r.work(); !r.logs[other].Has(key) {
+	r.work()
+	if !r.logs[other].Has(key) {
 		t.Fatal("the mover has walked the disk by itself")
 	}
 	r.movers[other].Seen(r.m.Disks[other].ID, segment.Info{Key: key, Code: code})
-	if r.work(); r.logs[other].Has(key) {
+	r.work()
+	if r.logs[other].Has(key) {
 		t.Error("a copy that the mover was not told of stays")
 	}
 }

@@ -32,13 +32,15 @@ func play(t *testing.T, name string, test func(*testing.T, *scene)) {
 			s.v.Add(s.Disks[0].ID, s.Disks[0])
 			s.Stores[0].Stored = s.v.Stored
 			t.Cleanup(func() {
-				if synctest.Wait(); s.v.cfg.Memory.Used() != 0 {
+				synctest.Wait()
+				if s.v.cfg.Memory.Used() != 0 {
 					t.Errorf("%d bytes of buffers have leaked", s.v.cfg.Memory.Used())
 				}
 				pool.Close()
 			})
 			test(t, s)
-			if synctest.Wait(); len(s.Leaked()) > 0 {
+			synctest.Wait()
+			if len(s.Leaked()) > 0 {
 				t.Errorf("timers are left of %v", s.Leaked())
 			}
 		})

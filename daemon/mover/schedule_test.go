@@ -55,11 +55,13 @@ func TestNothingIsVisitedWithoutACause(t *testing.T) {
 		s.v.Seen(disk, segment.Info{Key: beyondItsCode.Key, Code: beyondItsCode.Code})
 		s.Edit(func(*topology.Map) {})
 		s.Move(1, 0, 2)
-		if sleep(time.Minute); len(s.Calls(memdisks.List)) != 1 {
+		sleep(time.Minute)
+		if len(s.Calls(memdisks.List)) != 1 {
 			t.Errorf("the disk is listed after its first scan: %v", s.Calls())
 		}
 		s.receive(stripeOf(1, 2))
-		if sleep(time.Minute); !slices.Equal(s.Holders(beyondItsCode.Key), []int{0}) {
+		sleep(time.Minute)
+		if !slices.Equal(s.Holders(beyondItsCode.Key), []int{0}) {
 			t.Errorf("a record that is no piece of its code is on %v", s.Holders(beyondItsCode.Key))
 		}
 	})
@@ -73,7 +75,8 @@ func TestFailedVisitsBackOffUntilSomethingChanges(t *testing.T) {
 		s.run()
 		wantTries := func(when string, pause time.Duration, want int) {
 			t.Helper()
-			if sleep(pause); len(s.Calls(memdisks.Append)) != want {
+			sleep(pause)
+			if len(s.Calls(memdisks.Append)) != want {
 				t.Errorf("%s: %d tries, want %d", when, len(s.Calls(memdisks.Append)), want)
 			}
 		}
@@ -109,11 +112,13 @@ func TestRunBoundsItsVisitsAndWaitsForThem(t *testing.T) {
 		go func() { s.v.Run(ctx); ended.Store(true) }()
 		sleep(time.Second)
 		stop()
-		if synctest.Wait(); ended.Load() || len(s.Calls(memdisks.Append)) != topology.MoveWorkers {
+		synctest.Wait()
+		if ended.Load() || len(s.Calls(memdisks.Append)) != topology.MoveWorkers {
 			t.Errorf("ended %t during %v", ended.Load(), s.Calls(memdisks.Append))
 		}
 		close(resume)
-		if synctest.Wait(); !ended.Load() || s.v.Moves().Stalled != "" {
+		synctest.Wait()
+		if !ended.Load() || s.v.Moves().Stalled != "" {
 			t.Errorf("ended %t; a stop counts as a failure: %+v", ended.Load(), s.v.Moves())
 		}
 	})
@@ -221,11 +226,13 @@ func TestAPieceThatArrivesReopensItsPosition(t *testing.T) {
 
 		s.Intercept(nil)
 		s.v.Seen(s.Disks[0].ID, segment.Info{Key: first.Key(0), Code: code})
-		if s.step(); len(s.Calls()) > 0 {
+		s.step()
+		if len(s.Calls()) > 0 {
 			t.Errorf("a piece on its previous disk causes %v", s.Calls())
 		}
 		s.Edit(func(m *topology.Map) { m.Groups[0].Fills = nil })
-		if s.step(); len(s.Calls(memdisks.Read)) > 0 {
+		s.step()
+		if len(s.Calls(memdisks.Read)) > 0 {
 			t.Errorf("verified copies are read again: %v", s.Calls(memdisks.Read))
 		}
 		s.want("in the end", after, 4)

@@ -41,14 +41,16 @@ func TestRunFreesAnOrphanAfterConfirm(t *testing.T) {
 			freed bool
 		}{{DefaultConfirm - 1, false}, {1, true}} {
 			time.Sleep(step.pause)
-			if synctest.Wait(); freed.Load() != step.freed {
+			synctest.Wait()
+			if freed.Load() != step.freed {
 				t.Errorf("after %v more, freed: %t", step.pause, freed.Load())
 			}
 		}
 		cfg.Referee = nil
 		s = New(cfg)
 		s.Look(t.Context(), []Stripe{{}})
-		if s.Run(t.Context()); s.Stats() != (Stats{}) {
+		s.Run(t.Context())
+		if s.Stats() != (Stats{}) {
 			t.Errorf("without a referee: %+v", s.Stats())
 		}
 	})
@@ -90,10 +92,12 @@ func TestJournalStripesAreFreedButNotCounted(t *testing.T) {
 	r.live[ashlar.JournalWrite] = false
 	id := r.seen(t, ashlar.JournalWrite, pastGrace)
 	r.want(t, "as a candidate", Stats{})
-	if r.later(t, DefaultConfirm-1); len(r.deleted) > 0 {
+	r.later(t, DefaultConfirm-1)
+	if len(r.deleted) > 0 {
 		t.Error("it is freed early")
 	}
-	if r.later(t, 1); !slices.Equal(r.deleted, []ashlar.StripeID{id}) {
+	r.later(t, 1)
+	if !slices.Equal(r.deleted, []ashlar.StripeID{id}) {
 		t.Errorf("freed %v", r.deleted)
 	}
 	r.want(t, "in the end", Stats{})
@@ -118,7 +122,8 @@ type failingReferee struct {
 }
 
 func (f *failingReferee) Refers(ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) ([]bool, error) {
-	if f.left--; f.left == -1 {
+	f.left--
+	if f.left == -1 {
 		return nil, errDown
 	}
 	return f.rig.Refers(ctx, bucket, key, extents)
@@ -188,7 +193,8 @@ func TestEachMapIsComparedOnceBeforeAnythingIsFreed(t *testing.T) {
 		return first
 	}
 	r.cfg.Compared = func(_ context.Context, m *topology.Map) error {
-		if compared++; m != first {
+		compared++
+		if m != first {
 			return errDown
 		}
 		return nil
@@ -196,7 +202,8 @@ func TestEachMapIsComparedOnceBeforeAnythingIsFreed(t *testing.T) {
 	for write := range ashlar.WriteID(3) {
 		r.seen(t, write+1, pastGrace)
 	}
-	if r.later(t, DefaultConfirm); len(r.deleted) != 2 || compared != 2 {
+	r.later(t, DefaultConfirm)
+	if len(r.deleted) != 2 || compared != 2 {
 		t.Errorf("%d stripes are freed after %d comparisons", len(r.deleted), compared)
 	}
 }
@@ -222,7 +229,8 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 	for i, want := range []int{rememberMax, 1} {
 		r.live[ashlar.WriteID(i+1)] = true
-		if r.seen(t, ashlar.WriteID(i+1), pastGrace); len(r.mu.referred) != want {
+		r.seen(t, ashlar.WriteID(i+1), pastGrace)
+		if len(r.mu.referred) != want {
 			t.Errorf("%d uploads are remembered, want %d", len(r.mu.referred), want)
 		}
 	}

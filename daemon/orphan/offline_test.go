@@ -28,7 +28,8 @@ func TestWhatAnOfflinePartMayNameIsSpared(t *testing.T) {
 			r := newRig()
 			test.host.ID, test.host.Since, test.disk.Since = 1, r.now.Add(-10*day), r.now.Add(-10*day)
 			m, offline := &topology.Map{}, &topology.Map{Hosts: []topology.Host{test.host}, Disks: []topology.Disk{test.disk}}
-			if r.cfg.Maps = func() *topology.Map { return m }; !betweenLooks {
+			r.cfg.Maps = func() *topology.Map { return m }
+			if !betweenLooks {
 				m = offline
 			}
 			r.seen(t, 1, 11*day)
@@ -47,11 +48,13 @@ func TestNothingIsFreedBeforeTheDisksAreCompared(t *testing.T) {
 	r.cfg.Maps = func() *topology.Map { return m }
 	r.cfg.Compared = func(context.Context, *topology.Map) error { return pending }
 	r.seen(t, 1, 2*DefaultGrace)
-	if r.later(t, 2*DefaultConfirm); len(r.deleted) != 0 {
+	r.later(t, 2*DefaultConfirm)
+	if len(r.deleted) != 0 {
 		t.Errorf("before the comparison: freed %v", r.deleted)
 	}
 	pending = nil
-	if r.later(t, time.Minute); len(r.deleted) != 1 {
+	r.later(t, time.Minute)
+	if len(r.deleted) != 1 {
 		t.Errorf("after the comparison: freed %v", r.deleted)
 	}
 }

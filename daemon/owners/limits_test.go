@@ -29,7 +29,8 @@ func TestAWalkLooksForABoundedNumberOfWrites(t *testing.T) {
 	for write := range ashlar.WriteID(askedMax + 1) {
 		f.Ask(write, time.Time{})
 	}
-	if f.walkOnce(t.Context(), time.Now()); w.asked != askedMax {
+	f.walkOnce(t.Context(), time.Now())
+	if w.asked != askedMax {
 		t.Errorf("%d writes in one walk", w.asked)
 	}
 	if f.walkOnce(t.Context(), time.Now()) {
@@ -52,7 +53,8 @@ func TestResultsAge(t *testing.T) {
 			f := New(new(walker).walk, slog.New(slog.DiscardHandler))
 			f.Ask(1, time.Time{})
 			f.walkOnce(t.Context(), time.Now())
-			if time.Sleep(c.age); c.otherWalk {
+			time.Sleep(c.age)
+			if c.otherWalk {
 				f.Ask(2, time.Time{})
 				f.walkOnce(t.Context(), time.Now())
 			}
@@ -75,7 +77,8 @@ func TestOnlyAWalkThatFailsByItselfIsLogged(t *testing.T) {
 			stop()
 		}
 		f.Ask(1, time.Time{})
-		if f.walkOnce(ctx, time.Now()); strings.Contains(log.String(), "no leader") == stopped {
+		f.walkOnce(ctx, time.Now())
+		if strings.Contains(log.String(), "no leader") == stopped {
 			t.Errorf("stopped %t: the log has %q", stopped, log.String())
 		}
 		stop()

@@ -20,7 +20,8 @@ func TestARepairSurvivesTheFailureOfAnyCall(t *testing.T) {
 		s.Store(s.x, 0, 1, 2, 3, 4)
 		s.try(5)
 		s.want("at once", repaired)
-		if calls = s.Calls(); len(s.Leaked()) > 0 {
+		calls = s.Calls()
+		if len(s.Leaked()) > 0 {
 			t.Errorf("timers are left of %v", s.Leaked())
 		}
 		if slices.ContainsFunc(s.Calls(memdisks.Read), func(c memdisks.Call) bool { return c.Bytes != pieceBytes }) {
@@ -35,10 +36,12 @@ func TestARepairSurvivesTheFailureOfAnyCall(t *testing.T) {
 			want := repaired
 			// Another source replaces one that cannot be read. Nothing replaces the target, or the last look at a source.
 			if s.q.Stats().Failed > 0 || call.Disk == 5 || call.Op == memdisks.Has {
-				if s.want("at first", failed); s.logged("injected") != 1 {
+				s.want("at first", failed)
+				if s.logged("injected") != 1 {
 					t.Error("the log does not name the cause")
 				}
-				if want.Failed = 1; s.Disks[5].Has(s.x.Key(5)) {
+				want.Failed = 1
+				if s.Disks[5].Has(s.x.Key(5)) {
 					want = Stats{Present: 1, Failed: 1}
 				}
 			}
@@ -96,7 +99,8 @@ func TestOnlyAPieceThatIsAbsentOrDamagedIsRebuilt(t *testing.T) {
 func TestAPieceThatCannotBeReadIsRebuiltAtTheThirdAttempt(t *testing.T) {
 	for _, previous := range []bool{false, true} {
 		play(t, fmt.Sprint("on the previous disk ", previous), func(t *testing.T, s *scene) {
-			if s.Store(s.x, 0, 1, 2, 3, 4, 5); previous {
+			s.Store(s.x, 0, 1, 2, 3, 4, 5)
+			if previous {
 				s.Move(0, 5, 6)
 			}
 			s.Intercept(func(_ context.Context, call memdisks.Call) error {
@@ -138,7 +142,8 @@ func TestShortMemoryShortensReadsAndThenRepairsOnePieceAtATime(t *testing.T) {
 			if got := s.q.Stats(); longest != c.read || got.Repaired != c.pieces || got.Failed > 0 != (c.pieces == 0) {
 				t.Errorf("%+v with reads of %d bytes, want %+v", got, longest, c)
 			}
-			if sleep(2 * pauseMin); c.pieces > 0 {
+			sleep(2 * pauseMin)
+			if c.pieces > 0 {
 				s.wantPiece(4)
 				s.wantPiece(5)
 			}
@@ -161,7 +166,8 @@ func TestEveryByteCountsAgainstTheBudget(t *testing.T) {
 			s.try(5)
 			sleep((2*c.pieces-1)*time.Second - time.Millisecond)
 			s.want("a moment before", Stats{Queued: 1})
-			if sleep(2 * time.Millisecond); s.q.Stats().Queued != 0 {
+			sleep(2 * time.Millisecond)
+			if s.q.Stats().Queued != 0 {
 				t.Errorf("a moment after: %+v", s.q.Stats())
 			}
 		})
@@ -175,7 +181,8 @@ func TestEveryByteCountsAgainstTheBudget(t *testing.T) {
 			s.Store(s.x, 0, 1, 2, 3, 4)
 			s.try(5)
 			sleep(stripeMax)
-			if s.want("at its deadline", failed); s.Disks[5].Has(s.x.Key(5)) != c.written {
+			s.want("at its deadline", failed)
+			if s.Disks[5].Has(s.x.Key(5)) != c.written {
 				t.Errorf("written: %t", !c.written)
 			}
 		})
@@ -192,7 +199,8 @@ func TestAStripeThatFailsRestsLongerEachTime(t *testing.T) {
 		var pauses []time.Duration
 		for last, seen := time.Now(), 1; len(pauses) < 4 && time.Since(last) < pauseMax; {
 			s.Edit(func(*topology.Map) {}) // new maps do not shorten them
-			if sleep(mapPoll); int(s.q.Stats().Failed) > seen {
+			sleep(mapPoll)
+			if int(s.q.Stats().Failed) > seen {
 				pauses, last, seen = append(pauses, time.Since(last).Truncate(time.Second)), time.Now(), seen+1
 			}
 		}
@@ -204,11 +212,13 @@ func TestAStripeThatFailsRestsLongerEachTime(t *testing.T) {
 		play(t, fmt.Sprint("the first retry, after a new map ", afterAMap), func(t *testing.T, s *scene) {
 			s.Store(s.x, 0, 1, 2, 3, 4)
 			s.FailAll(memdisks.Append, 5)
-			if s.open(); afterAMap {
+			s.open()
+			if afterAMap {
 				s.SetState(topology.DiskFailed, 5)
 				s.q.Add(s.missed(5))
 			}
-			if sleep(time.Hour); afterAMap {
+			sleep(time.Hour)
+			if afterAMap {
 				s.SetState(topology.DiskUp, 5)
 			} else {
 				s.q.Add(s.missed(5))
@@ -243,7 +253,8 @@ func TestCloseInterruptsAndAwaitsItsCalls(t *testing.T) {
 		s.try(4, 5)
 		s.q.Stats() // asks whether the stripe is at risk
 		sleep(time.Millisecond)
-		if s.close(); !returned.Load() {
+		s.close()
+		if !returned.Load() {
 			t.Error("Close has returned during a lookup")
 		}
 	})

@@ -95,7 +95,8 @@ func TestEachStepOfAnAttemptReleasesItsTimer(t *testing.T) {
 			s.age(uploadMax)
 			s.Store(s.x, disks...)
 			s.try(4, 5)
-			if note(t.Context()); len(steps) == 1 {
+			note(t.Context())
+			if len(steps) == 1 {
 				t.Error("nothing was tried")
 			}
 		})
@@ -120,7 +121,8 @@ func TestAnOldStripeThatLacksNothingIsNotLookedUp(t *testing.T) {
 func TestADiskThatLacksItsPieceIsNotAskedForTheOwner(t *testing.T) {
 	play(t, "", func(t *testing.T, s *scene) {
 		s.try(0)
-		if s.want("afterwards", dropped); slices.ContainsFunc(s.Calls(memdisks.Describe), func(c memdisks.Call) bool { return c.Disk == 0 }) {
+		s.want("afterwards", dropped)
+		if slices.ContainsFunc(s.Calls(memdisks.Describe), func(c memdisks.Call) bool { return c.Disk == 0 }) {
 			t.Errorf("calls: %v", s.Calls(memdisks.Describe))
 		}
 	})

@@ -24,7 +24,8 @@ func TestAYoungJournalStripeCountsAsDeletedOnceItsParityIsGone(t *testing.T) {
 			s.x.ID = ashlar.NewStripeID(ashlar.JournalBucket(), "k", 0, 0, ashlar.JournalWrite)
 			s.Store(s.x, c.disks...)
 			s.SetState(topology.DiskFailed, c.offline...)
-			if s.try(3); s.q.Stats().Queued != c.queued {
+			s.try(3)
+			if s.q.Stats().Queued != c.queued {
 				t.Errorf("%+v", s.q.Stats())
 			}
 		})

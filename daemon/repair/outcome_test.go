@@ -68,7 +68,8 @@ func TestOnlyDeletedStripesLeaveTheQueue(t *testing.T) {
 			s.Store(s.x, c.disks...)
 			s.SetState(topology.DiskFailed, c.offline...)
 			s.try(3)
-			if s.want("after one attempt", c.want); c.want.Repaired > 0 {
+			s.want("after one attempt", c.want)
+			if c.want.Repaired > 0 {
 				s.wantPiece(3)
 			} else if s.Disks[3].Has(s.x.Key(3)) {
 				t.Error("a piece was written")
@@ -90,7 +91,8 @@ func TestAnOldStripeIsLookedUpOnlyBeforeAWrite(t *testing.T) {
 			s.cfg.Refers = rows(false, nil)
 			s.age(uploadMax)
 			s.Store(s.x, c.disks...)
-			if s.open(); c.unreadable {
+			s.open()
+			if c.unreadable {
 				s.FailAll(memdisks.Read, 5)
 				s.q.Add(s.owned(4))
 			}
@@ -177,12 +179,14 @@ func TestAnUnreadableStripeIsLoggedOnceAndClearedByItsSources(t *testing.T) {
 			t.Errorf("logged %d times; %+v", s.logged("cannot be read"), got)
 		}
 		s.FailAll(memdisks.Read, 3)
-		if sleep(time.Minute); s.q.Stats().Unreadable != 1 {
+		sleep(time.Minute)
+		if s.q.Stats().Unreadable != 1 {
 			t.Errorf("after attempts that did not reach its sources: %+v", s.q.Stats())
 		}
 		s.FailAll(memdisks.Append, 3)
 		s.SetState(topology.DiskUp, 4)
-		if sleep(2 * pauseMax); s.q.Stats().Unreadable != 0 || s.q.Stats().Queued != 1 {
+		sleep(2 * pauseMax)
+		if s.q.Stats().Unreadable != 0 || s.q.Stats().Queued != 1 {
 			t.Errorf("only its target fails: %+v", s.q.Stats())
 		}
 	})
@@ -206,7 +210,8 @@ func TestARebuiltPieceIsTakenBackOnlyIfItsStripeWasDeleted(t *testing.T) {
 		"no owner":         {uploadMax, Config{Refers: rows(false, nil)}, true, failed, true},
 	} {
 		play(t, name, func(t *testing.T, s *scene) {
-			if s.cfg.MayFree = c.cfg.MayFree; c.cfg.Refers != nil {
+			s.cfg.MayFree = c.cfg.MayFree
+			if c.cfg.Refers != nil {
 				s.cfg.Refers = func(ctx context.Context, id ashlar.StripeID, o ashlar.Owner) (string, bool, error) {
 					if s.Disks[0].Has(s.x.Key(0)) {
 						return "", true, nil
@@ -214,7 +219,8 @@ func TestARebuiltPieceIsTakenBackOnlyIfItsStripeWasDeleted(t *testing.T) {
 					return c.cfg.Refers(ctx, id, o)
 				}
 			}
-			if s.age(c.age); c.ownerless {
+			s.age(c.age)
+			if c.ownerless {
 				s.x.Owner = ashlar.Owner{}
 			}
 			s.Store(s.x, 0, 1, 2, 3, 4)
@@ -225,7 +231,8 @@ func TestARebuiltPieceIsTakenBackOnlyIfItsStripeWasDeleted(t *testing.T) {
 				return nil
 			})
 			s.try(5)
-			if s.want("afterwards", c.want); s.Disks[5].Has(s.x.Key(5)) != c.stays {
+			s.want("afterwards", c.want)
+			if s.Disks[5].Has(s.x.Key(5)) != c.stays {
 				t.Errorf("the piece stays: %t", !c.stays)
 			}
 		})
@@ -244,7 +251,8 @@ func TestLookupsPauseAfterOneHasTimedOut(t *testing.T) {
 			sleep(takes + after)
 			asked.Store(false)
 			s.q.Add(s.missed(5))
-			if sleep(takes); asked.Load() != (after == lookupPause) {
+			sleep(takes)
+			if asked.Load() != (after == lookupPause) {
 				t.Errorf("asked: %t", asked.Load())
 			}
 		})

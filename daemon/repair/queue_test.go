@@ -72,7 +72,8 @@ func TestDamagedRowsAreDroppedAndTheOthersKept(t *testing.T) {
 		}
 		for range 2 {
 			s.open()
-			if s.want("after a restart", Stats{Queued: 1}); s.logged("damaged and dropped") != 6 {
+			s.want("after a restart", Stats{Queued: 1})
+			if s.logged("damaged and dropped") != 6 {
 				t.Errorf("%d rows were dropped, want 6, each once", s.logged("damaged and dropped"))
 			}
 		}
@@ -110,7 +111,8 @@ func TestAQueueThatCannotBeReadIsReset(t *testing.T) {
 		opened := 0
 		s.cfg.Pebble = func(*pebble.Options) { opened++ }
 		s.try(5)
-		if s.want("after the reset", Stats{Queued: 1}); opened != 2 {
+		s.want("after the reset", Stats{Queued: 1})
+		if opened != 2 {
 			t.Errorf("the store was opened %d times with the options", opened)
 		}
 	})

@@ -79,7 +79,8 @@ func TestFailedStripesHoldBackTheirGroupInAHalfFullQueue(t *testing.T) {
 		{2}: {missed: stripe.Missed{Code: ashlar.Code{K: 1, M: 1}}, missing: [ashlar.PiecesMax]bool{1: true}}, // its disk is offline
 	}
 	for pieces, want := range map[int]int{1: 0, QueueMax / 2: 1} {
-		if q.mu.pieces = pieces; q.Untried()[0] != want {
+		q.mu.pieces = pieces
+		if q.Untried()[0] != want {
 			t.Errorf("with %d pieces queued: %v", pieces, q.Untried())
 		}
 	}

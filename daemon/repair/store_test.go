@@ -35,7 +35,8 @@ func TestRepairsContinueIfTheQueueCannotBeWritten(t *testing.T) {
 		s.cfg.Pebble = func(o *pebble.Options) { o.ReadOnly = true }
 		s.Store(s.x, 0, 1, 2, 3, 4)
 		s.try(5)
-		if s.want("afterwards", repaired); s.logged("in memory only") != 1 || s.logged("stays on disk") != 1 {
+		s.want("afterwards", repaired)
+		if s.logged("in memory only") != 1 || s.logged("stays on disk") != 1 {
 			t.Error("the failed writes are not logged once each")
 		}
 	})
@@ -49,7 +50,8 @@ func TestAQueueThatCannotDropADamagedRowIsReset(t *testing.T) {
 		}
 		opened := 0
 		s.cfg.Pebble = func(o *pebble.Options) { opened++; o.ReadOnly = opened == 1 }
-		if s.open(); s.logged("is reset") != 1 {
+		s.open()
+		if s.logged("is reset") != 1 {
 			t.Errorf("the store was opened %d times", opened)
 		}
 	})

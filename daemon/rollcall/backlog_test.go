@@ -37,7 +37,8 @@ func TestBacklogIsCountedAndQueuedInDiskOrder(t *testing.T) {
 			t.Fatalf("%d of %d are queued: the backlog is %d, and %d positions are reported", len(queued), len(want), left, r.compared(0))
 		}
 		untried = 0
-		if r.drain(0); untried == 0 || untried > window {
+		r.drain(0)
+		if untried == 0 || untried > window {
 			t.Fatalf("%d stripes were queued at once", untried)
 		}
 	}
@@ -55,13 +56,15 @@ func TestBacklogOutlastsAFullQueueAndASilentTarget(t *testing.T) {
 	roll.cfg.Missing = func(stripe.Missed) bool { return false }
 	for _, silent := range []bool{true, false} {
 		r.away[3].Store(silent)
-		if r.drain(0); roll.Backlog() != uint64(len(ids)) || r.compared(0) != 0 {
+		r.drain(0)
+		if roll.Backlog() != uint64(len(ids)) || r.compared(0) != 0 {
 			t.Fatalf("silent %v: backlog %d, %d positions are reported", silent, roll.Backlog(), r.compared(0))
 		}
 		r.now = r.now.Add(retryPause)
 	}
 	roll.cfg.Missing = missing
-	if r.drain(0); len(r.take()) != len(ids) {
+	r.drain(0)
+	if len(r.take()) != len(ids) {
 		t.Error("pieces were dropped")
 	}
 }

@@ -24,7 +24,8 @@ func TestAComparisonThatIsStoppedClaimsNoStripes(t *testing.T) {
 			return ctx.Err()
 		})
 		s.r.cfg.Ours = func(_ context.Context, all []Held) { t.Errorf("it claims %v", all) }
-		if s.r.compareAll(ctx); len(s.Calls(memdisks.Dial, memdisks.Has)) != 1 {
+		s.r.compareAll(ctx)
+		if len(s.Calls(memdisks.Dial, memdisks.Has)) != 1 {
 			t.Errorf("calls: %v", s.Calls())
 		}
 	})

@@ -104,7 +104,8 @@ type fewRecent struct {
 func (l fewRecent) EachFrom(_ context.Context, from ashlar.StripeID, fn func(segment.Info) bool) error {
 	for n := binary.BigEndian.Uint64(from[:]); n < l.entries; n++ {
 		i := segment.Info{Code: ashlar.Code{K: 1, M: 1}}
-		if binary.BigEndian.PutUint64(i.Stripe[:], n); n%batchLen == 0 {
+		binary.BigEndian.PutUint64(i.Stripe[:], n)
+		if n%batchLen == 0 {
 			i.Written = l.written
 		}
 		if !fn(i) {

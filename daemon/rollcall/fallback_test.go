@@ -101,7 +101,8 @@ func TestAClockThatWasAheadDoesNotStopTheComparisons(t *testing.T) {
 		"ordinary skew":          {state{LastDataCheck: soon}, false},
 	} {
 		r := New(Config{FS: vfs.NewMem()})
-		if r.mu.state = c.state; r.overdue() != c.overdue {
+		r.mu.state = c.state
+		if r.overdue() != c.overdue {
 			t.Errorf("%s: overdue is %t", name, !c.overdue)
 		}
 	}

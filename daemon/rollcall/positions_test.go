@@ -28,7 +28,8 @@ func TestOnlyPositionsWithoutAMoverAreReportedAsFilled(t *testing.T) {
 				m.Disks[c.position].State, m.Disks[c.position].Doubt = c.previous.State, c.previous.Doubt
 			})
 			s.compareFills()
-			if s.wantCompared("afterwards", 1); len(s.r.Filled(noneWaits)) != c.filled {
+			s.wantCompared("afterwards", 1)
+			if len(s.r.Filled(noneWaits)) != c.filled {
 				t.Errorf("filled: %v", s.r.Filled(noneWaits))
 			}
 			s.r.cfg.Maps = func() *topology.Map { return nil }
@@ -107,7 +108,8 @@ func TestAComparisonThatIsStoppedProvesNothing(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		s.Intercept(func(context.Context, memdisks.Call) error { stop(); return nil })
 		s.r.compareFills(ctx, s.Map(), time.Now())
-		if s.wantCompared("afterwards", 0); len(s.Calls()) != 1 {
+		s.wantCompared("afterwards", 0)
+		if len(s.Calls()) != 1 {
 			t.Errorf("calls after the end: %v", s.Calls()[1:])
 		}
 	})

@@ -226,7 +226,8 @@ func (r *Roll) Stats() Stats {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := Stats{Asked: r.asked.Load(), Missing: r.missing.Load()}
-	if s.LastFull = latest(r.mu.state.LastFallback, r.mu.state.LastDataCheck); m != nil {
+	s.LastFull = latest(r.mu.state.LastFallback, r.mu.state.LastDataCheck)
+	if m != nil {
 		s.Owed = len(r.pendingLocked(m))
 	}
 	return s

@@ -30,17 +30,20 @@ func TestRunWaitsForAMapAndThenForItsCalls(t *testing.T) {
 		s.r.cfg.Maps, s.r.cfg.LastDataCheck = m.Load, func(context.Context) time.Time { <-resume; return time.Now() }
 		ctx, stop := context.WithCancel(t.Context())
 		go func() { s.r.Run(ctx); ended.Store(true) }()
-		if sleep(2 * time.Minute); len(s.Calls()) > 0 || s.r.Stats() != (Stats{}) {
+		sleep(2 * time.Minute)
+		if len(s.Calls()) > 0 || s.r.Stats() != (Stats{}) {
 			t.Errorf("without a map: %v, %+v", s.Calls(), s.r.Stats())
 		}
 		s.store(0, 1, 0, 0, 1, -1) // the check has to wait for its last piece
 		m.Store(s.Map())
-		if sleep(pollEvery); s.r.Stats().Owed != len(s.Disks) {
+		sleep(pollEvery)
+		if s.r.Stats().Owed != len(s.Disks) {
 			t.Errorf("with the first map: %+v", s.r.Stats())
 		}
 		sleep(time.Minute)
 		stop()
-		if synctest.Wait(); ended.Load() {
+		synctest.Wait()
+		if ended.Load() {
 			t.Error("Run has returned during a call")
 		}
 		close(resume)
@@ -71,7 +74,8 @@ func TestRunStoresItsStateAfterEventsAndNowAndThen(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		s.store(0, 1, 0, 0, 1, -1) // the check has to wait for its last piece
 		go s.r.Run(ctx)
-		if sleep(pollEvery); len(stored().pending) != len(s.Disks) {
+		sleep(pollEvery)
+		if len(stored().pending) != len(s.Disks) {
 			t.Errorf("after the start: %+v", stored())
 		}
 		s.store(0, 1, 0, -1, -1, 2)
@@ -81,12 +85,14 @@ func TestRunStoresItsStateAfterEventsAndNowAndThen(t *testing.T) {
 			t.Errorf("after its check: %+v", stored())
 		}
 		for _, step := range []struct{ pause, ahead time.Duration }{{saveEvery - pollEvery, 0}, {pollEvery, saveEvery}, {pollEvery, saveEvery}} {
-			if sleep(step.pause); stored().WatchedUntil.Sub(saved) != step.ahead {
+			sleep(step.pause)
+			if stored().WatchedUntil.Sub(saved) != step.ahead {
 				t.Errorf("after %v the file has advanced by %v", time.Since(saved), stored().WatchedUntil.Sub(saved))
 			}
 		}
 		stop()
-		if synctest.Wait(); !stored().WatchedUntil.Equal(time.Now()) {
+		synctest.Wait()
+		if !stored().WatchedUntil.Equal(time.Now()) {
 			t.Errorf("after the end the file is of %v", stored().WatchedUntil)
 		}
 	})

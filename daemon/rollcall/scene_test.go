@@ -62,7 +62,8 @@ func (s *scene) want(when string, want ...[3]byte) {
 	for _, m := range s.reported {
 		got = append(got, [3]byte{m.Stripe[0] >> 6, m.Stripe[1], m.Index})
 	}
-	if s.reported = nil; !slices.Equal(got, want) {
+	s.reported = nil
+	if !slices.Equal(got, want) {
 		s.t.Errorf("%s: reported %v, want %v", when, got, want)
 	}
 }

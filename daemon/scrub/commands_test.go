@@ -65,7 +65,8 @@ func TestCommandsAmongOtherEvents(t *testing.T) {
 				}
 			}
 			end = readAfter(time.Hour)
-			if restart(); readAfter(time.Hour) > end {
+			restart()
+			if readAfter(time.Hour) > end {
 				t.Errorf("seed %d: a restart has repeated the pass", seed)
 			}
 		})

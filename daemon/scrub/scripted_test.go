@@ -45,7 +45,8 @@ func (s *scripted) VerifyPaced(_ context.Context, i int, pace func(int)) (segmen
 	s.mu.Lock()
 	s.verified = append(s.verified, i)
 	s.mu.Unlock()
-	if pace(scriptedBytes); i != 1 {
+	pace(scriptedBytes)
+	if i != 1 {
 		return segment.Report{Bytes: scriptedBytes}, nil
 	}
 	return segment.Report{Bytes: scriptedBytes, Bad: s.bad}, s.fail("verify", segment.Key{})
@@ -155,7 +156,8 @@ func TestADiskThatFailsDuringASegmentIsNotBlamed(t *testing.T) {
 			return nil
 		}
 		for range 2 * triesMax {
-			if s.unwell = false; d.segment(t.Context(), 1) {
+			s.unwell = false
+			if d.segment(t.Context(), 1) {
 				t.Fatalf("%s: the segment counts as done", call)
 			}
 		}
@@ -182,7 +184,8 @@ func (l *pacedLog) VerifyPaced(ctx context.Context, _ int, pace func(int)) (segm
 func TestReadingStopsWithinASegmentWhenTheDiskFails(t *testing.T) {
 	s, d := newScripted(t, 0)
 	log := &pacedLog{scripted: s}
-	if d.disk.Log = log; d.segment(t.Context(), 0) || log.steps != 3 {
+	d.disk.Log = log
+	if d.segment(t.Context(), 0) || log.steps != 3 {
 		t.Errorf("%d steps, want 3 and an unfinished segment", log.steps)
 	}
 }
@@ -272,7 +275,8 @@ func TestACrashLosesAtMostOneSaveGapOfAPass(t *testing.T) {
 	_, d := newScripted(t, 0)
 	wantSaved := func(want int) {
 		t.Helper()
-		if d.step(t.Context()); newDisk(d.cfg, d.disk).pos.Next != want {
+		d.step(t.Context())
+		if newDisk(d.cfg, d.disk).pos.Next != want {
 			t.Fatalf("segment %d is next, and %d after a crash; want %d", d.pos.Next, newDisk(d.cfg, d.disk).pos.Next, want)
 		}
 	}
@@ -293,7 +297,8 @@ func TestEachReadWaitsForTheBudgetAndTheEndOfAPassIsSaved(t *testing.T) {
 	_, d := newScripted(t, 0)
 	d.cfg.AtOnce, d.cfg.BytesPerSecond = true, scriptedBytes
 	for i := range scriptedSegments {
-		if d.step(t.Context()); d.cfg.clock.now().Sub(noon) != time.Duration(i)*time.Second {
+		d.step(t.Context())
+		if d.cfg.clock.now().Sub(noon) != time.Duration(i)*time.Second {
 			t.Errorf("segment %d was read after %v", i, d.cfg.clock.now().Sub(noon))
 		}
 	}
@@ -314,7 +319,8 @@ func TestAStopEndsALookAndKeepsWhatWaits(t *testing.T) {
 		stop()
 		return errRot
 	}
-	if d.lookAgain(ctx); calls != 1 || len(d.pos.Waiting) != 3 {
+	d.lookAgain(ctx)
+	if calls != 1 || len(d.pos.Waiting) != 3 {
 		t.Errorf("%d calls, and %d pieces wait", calls, len(d.pos.Waiting))
 	}
 }

@@ -122,7 +122,8 @@ func (a *access) wait() { <-a.done }
 
 func (h *HardDisk) add(a *access) *access {
 	a.arrived, a.done = time.Now(), make(chan struct{})
-	if h.queue = append(h.queue, a); !h.serving {
+	h.queue = append(h.queue, a)
+	if !h.serving {
 		h.serving = true
 		go h.serve() // ends when the queue is empty
 	}

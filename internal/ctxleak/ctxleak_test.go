@@ -11,7 +11,8 @@ func TestAChildIsLeftUntilItIsCancelled(t *testing.T) {
 	_, first := context.WithCancel(p)
 	_, second := context.WithTimeout(p, time.Hour)
 	for i, cancel := range []func(){func() {}, first, first, second} {
-		if cancel(); p.Left() != []int{2, 1, 1, 0}[i] {
+		cancel()
+		if p.Left() != []int{2, 1, 1, 0}[i] {
 			t.Errorf("%d are left after step %d", p.Left(), i)
 		}
 	}

@@ -48,10 +48,12 @@ func TestCountsAndPercentiles(t *testing.T) {
 	if begin, end := h.Nth(101); end != 1<<29*us {
 		t.Errorf("a duration that was not counted is from %v to %v", begin, end)
 	}
-	if h.Halve(); h.Count() != 47+2 || h.Below(20*us) != 47 {
+	h.Halve()
+	if h.Count() != 47+2 || h.Below(20*us) != 47 {
 		t.Errorf("after halving: %+v", h)
 	}
-	if h.Add(-time.Second); h.Below(us) != 1 {
+	h.Add(-time.Second)
+	if h.Below(us) != 1 {
 		t.Error("a negative duration did not count as zero")
 	}
 }

@@ -97,7 +97,8 @@ func TestAnArchiveOverAUsedDirectory(t *testing.T) {
 			if Daemon.UncheckedCopy(dir) == stopped {
 				t.Errorf("after a run, UncheckedCopy is %v", stopped)
 			}
-			if check(t, Daemon.CopyChecked(dir)); Daemon.UncheckedCopy(dir) {
+			check(t, Daemon.CopyChecked(dir))
+			if Daemon.UncheckedCopy(dir) {
 				t.Error("the copy stays unchecked")
 			}
 		})

@@ -26,7 +26,8 @@ func (f *changing) Watch(req *wire.WatchRequest, s wire.Placement_WatchServer) e
 			return err
 		}
 		change := wire.Change(last, next)
-		if last = next; epoch == 6 && !change.GetWhole() {
+		last = next
+		if epoch == 6 && !change.GetWhole() {
 			change.Sum++
 		}
 		if err := s.Send(&wire.WatchReply{Change: change}); err != nil {

@@ -33,7 +33,8 @@ func (r *raiser) disks() {
 		switch {
 		case !live || r.st.Room != nil && r.st.Room.GroupsFull > 0: // FULL names them
 		case taken >= fullPercent || facts.Room.full():
-			switch full++; {
+			full++
+			switch {
 			case full > r.linesMax:
 			case facts.Room.full():
 				r.add(DiskFull, d.Name, makeRoom, "%s is full: it accepts no more pieces (%d %% of its bytes are in use).", d.Name, taken)
@@ -102,7 +103,8 @@ func (r *raiser) failed() {
 		if d.State == topology.DiskUp || !r.seats.needed(r.m, i) {
 			continue
 		}
-		if failed++; failed > r.linesMax {
+		failed++
+		if failed > r.linesMax {
 			continue
 		}
 		fate := ""
@@ -201,16 +203,19 @@ func (r *raiser) leaving() {
 		}
 		switch dead := d.State != topology.DiskUp; {
 		case dead && !r.seats.needed(r.m, i):
-			if replace++; replace <= r.linesMax {
+			replace++
+			if replace <= r.linesMax {
 				r.replace(i, r.whyFailed(i)+". Its data was rebuilt elsewhere")
 			}
 		case dead || !d.Drain:
 		case r.seats.emptied(r.m, r.f, i):
-			if replace++; replace <= r.linesMax {
+			replace++
+			if replace <= r.linesMax {
 				r.replace(i, r.whyEmptied(i))
 			}
 		default:
-			if draining++; draining <= r.linesMax {
+			draining++
+			if draining <= r.linesMax {
 				r.add(DiskDraining, d.Name, r.unlessBlocked("wait until it is empty"), "%s is being emptied: %s.", d.Name, r.inTheWay(i))
 				r.note()
 			}

@@ -25,7 +25,8 @@ func TestStoredBytesLeaveOutTheDisksOfOtherClasses(t *testing.T) {
 
 func TestWithoutQuorumLeavesItsOriginalAlone(t *testing.T) {
 	st := Judge(healthy(t))
-	if st.WithoutQuorum(); st.Classes[0].Reads != st.Reads {
+	st.WithoutQuorum()
+	if st.Classes[0].Reads != st.Reads {
 		t.Errorf("%+v", st.Classes)
 	}
 }

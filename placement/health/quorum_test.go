@@ -26,7 +26,8 @@ func TestQuorumCodes(t *testing.T) {
 		f.Members[1].StoreBytes, f.Members[1].StoreBytesMax = test.store, 2<<30
 		var got []string
 		for _, c := range Judge(m, f).Codes {
-			if got = append(got, c.Code); c.Next == "" || !slices.Contains(Names(), c.Code) {
+			got = append(got, c.Code)
+			if c.Next == "" || !slices.Contains(Names(), c.Code) {
 				t.Errorf("%+v", c)
 			}
 			if c.Code == QuorumNearFull && (c.Subject != f.Members[1].Name || !strings.Contains(c.Summary, "1.0 GiB of 2.0 GiB")) {

@@ -211,7 +211,8 @@ func (p *reassigner) assign(g, position int, to *node) {
 	p.table[g][position] = to.disk.Num
 	p.count(g, to, 1)
 	if to.disk.Spare > 0 && !slices.Contains(p.old[g], to.disk.Num) {
-		if to.disk.Spare--; to.disk.Spare == 0 {
+		to.disk.Spare--
+		if to.disk.Spare == 0 {
 			p.close(to)
 		}
 	}

@@ -48,7 +48,8 @@ func TestRebalanceSpreadsDoubledGroups(t *testing.T) {
 
 	small := uniform(3, 2, 2, 5).build(ashlar.Code{K: 8, M: 4}, 8, equal)
 	form(t, small)
-	if small.Double(small.Epoch); Twins(len(small.Disks), tableOf(small)) > 0 {
+	small.Double(small.Epoch)
+	if Twins(len(small.Disks), tableOf(small)) > 0 {
 		t.Error("data would move although the disks share groups with all others")
 	}
 }

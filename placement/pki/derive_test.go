@@ -41,7 +41,8 @@ func TestDerivedAuthority(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = c.id.Client(t.Context(), raw, c.name, wire.RoleStorage)
-		if raw.Close(); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		raw.Close()
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", c.name, err, c.want)
 		}
 	}

@@ -320,7 +320,8 @@ func TestStreams(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, uint64(own)+100))
 		for at := 0; at < total; {
 			n, err := conn.Read(got[at:min(total, at+1+rng.IntN(1<<rng.IntN(21)))])
-			if at += n; err != nil {
+			at += n
+			if err != nil {
 				return err
 			}
 		}

@@ -121,12 +121,14 @@ func TestANewReplicaThatIsLostIsReplacedAgain(t *testing.T) {
 	r := newPlacedRig(t, "a b c d e", hostIDs{1, 2, 3})
 	_, err := r.s.Move(r.now, 0, "h2", "h4")
 	r.must(err)
-	if r.markOut("h4"); !slices.Equal(r.placed()[0], hostIDs{1, 5, 3}) {
+	r.markOut("h4")
+	if !slices.Equal(r.placed()[0], hostIDs{1, 5, 3}) {
 		t.Errorf("the target of a move: %+v", r.shard())
 	}
 
 	r = newPlacedRig(t, "a b c d", hostIDs{1, 3})
-	if r.markOut("h2"); !slices.Equal(r.placed()[0], hostIDs{1, 3, 4}) || r.shard().Joining != r.replicaOn(4) {
+	r.markOut("h2")
+	if !slices.Equal(r.placed()[0], hostIDs{1, 3, 4}) || r.shard().Joining != r.replicaOn(4) {
 		t.Errorf("one that was being added: %+v", r.shard())
 	}
 
@@ -139,7 +141,8 @@ func TestANewReplicaThatIsLostIsReplacedAgain(t *testing.T) {
 	}
 	_, err = r.s.Move(r.now, 0, "h1", "h2")
 	r.must(err)
-	if r.markOut("h2"); !slices.Equal(r.placed()[0], hostIDs{3}) {
+	r.markOut("h2")
+	if !slices.Equal(r.placed()[0], hostIDs{3}) {
 		t.Errorf("the only one: %+v", r.shard())
 	}
 }
@@ -148,7 +151,8 @@ func TestNoVoterIsReplacedDuringAChange(t *testing.T) {
 	r := newPlacedRig(t, "a b c d e", hostIDs{1, 2, 3})
 	_, err := r.s.Move(r.now, 0, "h2", "h4")
 	r.must(err)
-	if r.markOut("h3"); !slices.Equal(r.placed()[0], hostIDs{1, 4, 3}) {
+	r.markOut("h3")
+	if !slices.Equal(r.placed()[0], hostIDs{1, 4, 3}) {
 		t.Errorf("%+v", r.shard())
 	}
 }
@@ -175,15 +179,18 @@ func TestTheShardsAreImprovedStepByStep(t *testing.T) {
 		"two leaders fewer":  {"a b c", []hostIDs{{1, 2, 3}, {1, 2, 3}}, []hostIDs{{2, 1, 3}, {1, 2, 3}}},
 	} {
 		r := newPlacedRig(t, c.places, c.shards...)
-		if r.run(improveEvery - 2500*time.Millisecond); !reflect.DeepEqual(r.placed(), c.shards) {
+		r.run(improveEvery - 2500*time.Millisecond)
+		if !reflect.DeepEqual(r.placed(), c.shards) {
 			t.Errorf("%s, too early: %v", name, r.placed())
 		}
-		if r.run(500 * time.Millisecond); !reflect.DeepEqual(r.placed(), c.want) {
+		r.run(500 * time.Millisecond)
+		if !reflect.DeepEqual(r.placed(), c.want) {
 			t.Errorf("%s: %v, want %v", name, r.placed(), c.want)
 		}
 	}
 	r := newPlacedRig(t, "a b c", slices.Repeat([]hostIDs{{1, 2, 3}}, 3)...)
-	if r.run(2*improveEvery - 2500*time.Millisecond); r.s.firsts()[1] != 2 {
+	r.run(2*improveEvery - 2500*time.Millisecond)
+	if r.s.firsts()[1] != 2 {
 		t.Errorf("more than one step in %v: %v", improveEvery, r.placed())
 	}
 }
@@ -245,13 +252,16 @@ func TestWhatHealthLearnsOfAShard(t *testing.T) {
 	report.Journal.State = health.JournalNewer
 	r.run(500 * time.Millisecond)
 	r.hosts[0].Shards = []ShardReport{{Shard: 1}} // of a shard that the map lacks
-	if r.run(reportMax); len(r.s.Facts().Held) != 1 {
+	r.run(reportMax)
+	if len(r.s.Facts().Held) != 1 {
 		t.Error("a report expires early")
 	}
-	if r.run(500 * time.Millisecond); len(r.s.Facts().Held) != 0 {
+	r.run(500 * time.Millisecond)
+	if len(r.s.Facts().Held) != 0 {
 		t.Error("an old report holds the shard back")
 	}
-	if r.run(leaderlessAfter - reportMax - 500*time.Millisecond); len(r.s.Facts().Leaderless) != 0 {
+	r.run(leaderlessAfter - reportMax - 500*time.Millisecond)
+	if len(r.s.Facts().Leaderless) != 0 {
 		t.Error("an election has too little time")
 	}
 }
@@ -259,7 +269,8 @@ func TestWhatHealthLearnsOfAShard(t *testing.T) {
 func TestAShardWithoutHostsCountsOnce(t *testing.T) {
 	r := newPlacedRig(t, "a b c", hostIDs{1, 2, 3})
 	r.markOut("h2")
-	if r.markOut("h3"); r.s.Facts().NoSeat != 1 {
+	r.markOut("h3")
+	if r.s.Facts().NoSeat != 1 {
 		t.Errorf("%d shards lack a host", r.s.Facts().NoSeat)
 	}
 }
@@ -267,7 +278,8 @@ func TestAShardWithoutHostsCountsOnce(t *testing.T) {
 func TestIDsPassAForgottenReplicaThatNoShardNeeds(t *testing.T) {
 	r := newPlacedRig(t, "a b c", hostIDs{1, 2, 3})
 	r.hosts[1].Leaderless = []ashlar.ReplicaID{7}
-	if r.run(time.Second); r.s.Map().NextReplica <= 7 {
+	r.run(time.Second)
+	if r.s.Map().NextReplica <= 7 {
 		t.Errorf("the next id is %d", r.s.Map().NextReplica)
 	}
 }
@@ -286,10 +298,12 @@ func TestCommittedIndexesAreRecordedHourly(t *testing.T) {
 	r := newPlacedRig(t, "a", hostIDs{1})
 	r.s.RecordCommitted()
 	r.hosts[0].Shards[0].Index = 40
-	if r.run(recordEvery - tick); r.shard().Committed != 0 {
+	r.run(recordEvery - tick)
+	if r.shard().Committed != 0 {
 		t.Errorf("before the hour: %+v", r.shard())
 	}
-	if r.run(tick); r.shard().Committed != 40 {
+	r.run(tick)
+	if r.shard().Committed != 40 {
 		t.Errorf("after it: %+v", r.shard())
 	}
 }

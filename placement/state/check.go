@@ -73,7 +73,8 @@ func (s *Machine) needCheck() {
 
 // needBothChecks asks for a check now, and for a second one after lateRowsMax.
 func (s *Machine) needBothChecks() {
-	if s.needCheck(); s.Map().Formed() {
+	s.needCheck()
+	if s.Map().Formed() {
 		s.check.secondAt = s.ticked.Add(lateRowsMax)
 	}
 }

@@ -91,7 +91,8 @@ func TestAFailedDiskWithoutPositionsIsCheckedToo(t *testing.T) {
 	if c.safeToPull() || c.request() == nil {
 		t.Fatal("it may have been a handoff disk")
 	}
-	if c.checked(health.Check{}); !c.safeToPull() {
+	c.checked(health.Check{})
+	if !c.safeToPull() {
 		t.Fatal("the check found nothing missing")
 	}
 }
@@ -121,7 +122,8 @@ func TestASilentHostStopsCounting(t *testing.T) {
 	if f.RepairSurvives == nil || !f.Check.Pending || c.request() == nil {
 		t.Fatal("its queue is forgotten before a check has replaced it")
 	}
-	if c.checked(health.Check{}); c.s.Facts().RepairSurvives != nil {
+	c.checked(health.Check{})
+	if c.s.Facts().RepairSurvives != nil {
 		t.Fatal("its queue still counts after a check")
 	}
 }
@@ -147,11 +149,13 @@ func TestWarningsOfASilentHostEnd(t *testing.T) {
 		}
 		return n
 	}
-	if c.pass(time.Second); warnings() != 3 {
+	c.pass(time.Second)
+	if warnings() != 3 {
 		t.Fatalf("%d warnings while its host is up", warnings())
 	}
 	c.offline[2] = true
-	if c.pass(5 * time.Second); warnings() != 0 {
+	c.pass(5 * time.Second)
+	if warnings() != 0 {
 		t.Fatalf("%d warnings while its host is down", warnings())
 	}
 }
@@ -189,7 +193,8 @@ func TestSetBackWarningEndsWithItsDisk(t *testing.T) {
 		t.Fatal("no warning about a disk that was set back")
 	}
 	c.fail(1, 1, true)
-	if c.pass(time.Second); raised() {
+	c.pass(time.Second)
+	if raised() {
 		t.Fatal("the warning outlasts the disk")
 	}
 }
@@ -219,7 +224,8 @@ func TestOneCheckEndsARebuildThatMakesProgress(t *testing.T) {
 	if r := c.request(); r != nil || c.s.Facts().Check.Awaited == 0 {
 		t.Fatalf("one position is still being rebuilt: %+v is requested, %+v", r, c.s.Facts().Check)
 	}
-	if c.pass(holdIdle); c.request() == nil {
+	c.pass(holdIdle)
+	if c.request() == nil {
 		t.Fatal("a position that makes no progress holds up the others")
 	}
 }
@@ -232,11 +238,13 @@ func TestReportFromBeforeADrainDoesNotCount(t *testing.T) {
 	if err := c.s.Drain([]topology.DiskNum{n}, true); err != nil {
 		t.Fatal(err)
 	}
-	if c.pass(3 * time.Second); c.s.Facts().Disks[n].Displaced.Known {
+	c.pass(3 * time.Second)
+	if c.s.Facts().Disks[n].Displaced.Known {
 		t.Error("the disk counts as empty, but its host does not know of the drain")
 	}
 	c.beats[1].Seen = c.m().Epoch
-	if c.pass(3 * time.Second); !c.s.Facts().Disks[n].Displaced.Known {
+	c.pass(3 * time.Second)
+	if !c.s.Facts().Disks[n].Displaced.Known {
 		t.Error("the host knows of the drain, but its report does not count")
 	}
 }
@@ -250,7 +258,8 @@ func TestDataThatHasDoubledIsCountedAgain(t *testing.T) {
 	c.s.check.counted = c.now.Add(-2 * recountMin)
 	for _, factor := range []uint64{1, 3} {
 		c.beats[1].Disks[0].Used = factor * c.s.check.used
-		if c.pass(time.Second); (c.request() != nil) != (factor == 3) || c.s.Facts().Check.Pending {
+		c.pass(time.Second)
+		if (c.request() != nil) != (factor == 3) || c.s.Facts().Check.Pending {
 			t.Errorf("with %d times the data, %+v is requested", factor, c.request())
 		}
 	}
@@ -272,7 +281,8 @@ func TestRowsThatArriveAfterTheCheckOfARestoreAreChecked(t *testing.T) {
 			c.pass(time.Second)
 			restore(c)
 			c.pass(time.Second)
-			if c.checked(health.Check{}); leaderChanges {
+			c.checked(health.Check{})
+			if leaderChanges {
 				newLeader(c)
 				c.pass(time.Second)
 				c.checked(health.Check{})
@@ -290,11 +300,13 @@ func TestRowsThatArriveAfterTheCheckOfARestoreAreChecked(t *testing.T) {
 			if st := health.Judge(c.m(), c.s.Facts()); st.Verdict == health.Healthy || !slices.Equal(st.UnreadableObjects, []string{"b/late"}) {
 				t.Errorf("%s: the loss is not named: %+v", name, st)
 			}
-			if c.pass(2 * lateRowsMax); !c.m().CheckDue {
+			c.pass(2 * lateRowsMax)
+			if !c.m().CheckDue {
 				t.Errorf("%s: replaced data is freed although an object is lost", name)
 			}
 			c.checked(health.Check{})
-			if c.pass(2 * lateRowsMax); c.request() != nil || c.m().CheckDue {
+			c.pass(2 * lateRowsMax)
+			if c.request() != nil || c.m().CheckDue {
 				t.Errorf("%s: the checks do not end", name)
 			}
 		}

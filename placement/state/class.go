@@ -503,7 +503,8 @@ func (s *Machine) tendCodes() {
 			continue
 		}
 		next := s.Map().Clone()
-		if next.SetTable(t, table); s.fitWidth(next, t) == nil { // otherwise after the next check
+		next.SetTable(t, table)
+		if s.fitWidth(next, t) == nil { // otherwise after the next check
 			*s.edit() = *next
 		}
 	}

@@ -153,7 +153,8 @@ func TestClassStaysOnItsMedium(t *testing.T) {
 	create := ClassChange{Name: "COLD", Create: true, Medium: new(topology.MediumHDD), SmallMedium: new(topology.MediumSSD)}
 	c.must(c.setClass(create))
 	epoch := c.m().Epoch
-	if c.must(c.setClass(create)); c.m().Epoch != epoch {
+	c.must(c.setClass(create))
+	if c.m().Epoch != epoch {
 		t.Error("a repeated command changes the map")
 	}
 	c.wantTable("large objects", 1, "[4+2 1+2]", 6)
@@ -261,7 +262,8 @@ func TestOperatorOverrulesTheMedium(t *testing.T) {
 	c := newMixedCrew(t)
 	for _, step := range [][2]topology.Medium{{topology.MediumHDD, topology.MediumHDD}, {topology.MediumAny, topology.MediumSSD}} {
 		c.must(c.s.SetMedium([]topology.DiskNum{0}, step[0], false))
-		if c.pass(time.Second); c.m().Disks[0].Medium != step[1] {
+		c.pass(time.Second)
+		if c.m().Disks[0].Medium != step[1] {
 			t.Errorf("set to %v: %v, want %v", step[0], c.m().Disks[0].Medium, step[1])
 		}
 	}
@@ -306,7 +308,8 @@ func TestSizeThatMovesObjectsToFewerHostsNeedsConsent(t *testing.T) {
 		c := newMixedCrew(t)
 		for h := range c.beats {
 			for d := range c.beats[h].Disks {
-				if c.beats[h].Disks[d].Drive.Medium = test.others; h == 0 {
+				c.beats[h].Disks[d].Drive.Medium = test.others
+				if h == 0 {
 					c.beats[h].Disks[d].Drive.Medium = test.few
 				}
 			}

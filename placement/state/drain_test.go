@@ -75,7 +75,8 @@ func TestVersion1HostIsRejectedWhileDataMoves(t *testing.T) {
 	if _, err := c.s.Heartbeat(c.now, old); err != nil {
 		t.Errorf("after it: %v", err)
 	}
-	if c.drain(1, 1, false); c.m().Format() != topology.FormatFirst {
+	c.drain(1, 1, false)
+	if c.m().Format() != topology.FormatFirst {
 		t.Errorf("a map at rest has format %d", c.m().Format())
 	}
 }

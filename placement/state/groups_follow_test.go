@@ -11,7 +11,8 @@ func TestGroupsFollowTheDisks(t *testing.T) {
 	c := newCrew(t)
 	want := func(when string, groups int) {
 		t.Helper()
-		if c.pass(5 * time.Second); len(c.m().Groups) != groups || 1<<c.m().Settings.GroupBits != groups {
+		c.pass(5 * time.Second)
+		if len(c.m().Groups) != groups || 1<<c.m().Settings.GroupBits != groups {
 			t.Fatalf("%s: %d groups, want %d", when, len(c.m().Groups), groups)
 		}
 	}

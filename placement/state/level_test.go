@@ -16,7 +16,8 @@ func TestFeatureLevelIsTheLowest(t *testing.T) {
 		t.Helper()
 		for range after / time.Second {
 			c.pass(time.Second)
-			if c.s.HearLevel(c.now, others, complete); c.s.Pending() != nil {
+			c.s.HearLevel(c.now, others, complete)
+			if c.s.Pending() != nil {
 				c.s.Written()
 			}
 		}

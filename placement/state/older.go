@@ -98,7 +98,8 @@ func (s *Machine) holdMark() {
 		is.Inherited = topology.Counters{}
 	case was.Formed() && is.Inherited == (topology.Counters{}):
 		before := was.Counters()
-		if before.Revised = cmp.Or(before.Revised, is.Revised); before != is.Counters() {
+		before.Revised = cmp.Or(before.Revised, is.Revised)
+		if before != is.Counters() {
 			is.Inherited = before
 		}
 	}
@@ -111,7 +112,8 @@ func sameClasses(a, b *topology.Map) bool {
 	}
 	for t := range a.TableCount() {
 		x, y := a.Table(t), b.Table(t)
-		if x.Former, y.Former = nil, nil; !reflect.DeepEqual(x, y) {
+		x.Former, y.Former = nil, nil
+		if !reflect.DeepEqual(x, y) {
 			return false
 		}
 	}
@@ -159,7 +161,8 @@ func (s *Machine) catchUp(now time.Time, saved *topology.Map) {
 func (s *Machine) takeLayout(now time.Time, saved *topology.Map) {
 	m := s.edit()
 	s.takeSavedHosts(now, saved)
-	if s.takeSavedDisks(saved); len(saved.Groups) >= len(m.Groups) && saved.TableCount() >= m.TableCount() { // a class may have objects
+	s.takeSavedDisks(saved)
+	if len(saved.Groups) >= len(m.Groups) && saved.TableCount() >= m.TableCount() { // a class may have objects
 		m.Settings, m.Tables, m.Groups = saved.Settings, saved.Tables, saved.Groups
 	}
 	s.takeSavedShards(saved)

@@ -135,11 +135,13 @@ func TestOnlyAHostWithTheCurrentMapShowsAnOlderQuorum(t *testing.T) {
 	r := newShardRig(t, 1)
 	r.settle()
 	r.report.Journal.State = health.JournalMapNewer
-	if r.run(2 * time.Second); r.s.forgotReplicas() {
+	r.run(2 * time.Second)
+	if r.s.forgotReplicas() {
 		t.Fatal("a host that lags makes the quorum outdated")
 	}
 	r.hosts[0].Seen = r.s.Current().Epoch
-	if r.run(2 * time.Second); !r.s.forgotReplicas() || !topology.KeepsAll(r.s.Current().Restore.Created) {
+	r.run(2 * time.Second)
+	if !r.s.forgotReplicas() || !topology.KeepsAll(r.s.Current().Restore.Created) {
 		t.Fatalf("outdated: %t, pieces are kept since %v", r.s.forgotReplicas(), r.s.Current().Restore.Created)
 	}
 	if err := r.s.AcceptRollback(r.now, 0, ashlar.NewID()); err != nil || r.s.Pending().Shards[0].Overridden == 0 {
@@ -152,7 +154,8 @@ func TestEpochsContinueAfterThatOfTheJournal(t *testing.T) {
 	r.settle()
 	saved := r.s.Current().Epoch + 10
 	r.report.Journal.MapEpoch = saved
-	if r.run(time.Second); r.s.Current().Epoch <= saved {
+	r.run(time.Second)
+	if r.s.Current().Epoch <= saved {
 		t.Errorf("epoch %d, but a gateway may have seen %d", r.s.Current().Epoch, saved)
 	}
 }
@@ -162,11 +165,13 @@ func TestOnlyOperatorsReviseTheMap(t *testing.T) {
 	r.settle()
 	was := r.s.Current().Mark()
 	r.hosts[1].Boot[0]++
-	if r.run(time.Second); r.s.Current().Mark() != was {
+	r.run(time.Second)
+	if r.s.Current().Mark() != was {
 		t.Errorf("a restart moves the mark from %+v to %+v", was, r.s.Current().Mark())
 	}
 	r.s.Revoke(r.now, "gateway", "stolen")
-	if r.run(time.Second); r.s.Current().Revised <= was.Revised {
+	r.run(time.Second)
+	if r.s.Current().Revised <= was.Revised {
 		t.Error("a revocation does not move the mark")
 	}
 }
@@ -207,7 +212,8 @@ func TestTheCheckOfAnUnheardDiskOutlastsALeader(t *testing.T) {
 	}
 	r.run(lateRowsMax)
 	r.hosts[0].Check = &health.Check{Leads: true, Epoch: r.s.Current().Epoch}
-	if r.run(2 * time.Second); pendingAtNextLeader() {
+	r.run(2 * time.Second)
+	if pendingAtNextLeader() {
 		t.Error("the next leader repeats a check that has ended")
 	}
 }
@@ -242,7 +248,8 @@ func TestShardWithAForgottenReplicaHealsAfterAnImport(t *testing.T) {
 	if m := r.s.Pending(); m.Shards[1].Replicas[0].ID <= forgotten || m.Shards[0].Moved <= before {
 		t.Errorf("replica %d exists, but after epoch %d the shards are %+v", forgotten, before, m.Shards)
 	}
-	if r.run(time.Second); r.replicaOn(3) == swapped {
+	r.run(time.Second)
+	if r.replicaOn(3) == swapped {
 		t.Errorf("the erased replica is not replaced: %+v", r.shard())
 	}
 }

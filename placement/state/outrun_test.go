@@ -26,7 +26,8 @@ func newRestoredRig(t *testing.T, version4 bool, change func(*topology.Map)) res
 	h.Check = &health.Check{}
 	r.settle()
 	image := r.s.Current().Clone()
-	if image.Disks[0].Drain = true; version4 {
+	image.Disks[0].Drain = true
+	if version4 {
 		image.Revised = 0
 	}
 	r.saved = r.s.Current().Clone()
@@ -54,7 +55,8 @@ func TestAQuorumLearnsThatPartitionsMovedWithoutTheMap(t *testing.T) {
 	for _, moved := range []bool{false, true} {
 		for _, remedy := range []string{"recover", "accept-rollback"} {
 			r := newRestoredRig(t, false, func(m *topology.Map) { m.PartitionsMoved, m.NextReplica = moved, m.NextReplica+3 })
-			if r.follow(2 * time.Second); !r.s.forgotMap() {
+			r.follow(2 * time.Second)
+			if !r.s.forgotMap() {
 				t.Fatalf("moved %t: the quorum is not outdated", moved)
 			}
 			derived := r.saved.Clone()
@@ -103,7 +105,8 @@ func TestAnOlderQuorumDoesNotOutrunTheSavedMap(t *testing.T) {
 				r := newRestoredRig(t, version4, apply)
 				r.follow(5 * time.Second)
 				happen(r)
-				if r.follow(2 * compareMax); !r.s.Current().LacksChangesOf(r.saved) || !r.s.Facts().Outdated {
+				r.follow(2 * compareMax)
+				if !r.s.Current().LacksChangesOf(r.saved) || !r.s.Facts().Outdated {
 					t.Errorf("the quorum lacks %s, and passes for current after %s (image of version 4: %t)", change, event, version4)
 				}
 			}
@@ -113,12 +116,14 @@ func TestAnOlderQuorumDoesNotOutrunTheSavedMap(t *testing.T) {
 
 func TestANewLeaderMovesDataOnceItsMapIsCompared(t *testing.T) {
 	r := newRestoredRig(t, false, func(*topology.Map) {})
-	if r.follow(3 * time.Second); !r.s.Current().Filling() {
+	r.follow(3 * time.Second)
+	if !r.s.Current().Filling() {
 		t.Error("a current map begins no drain")
 	}
 	r = newRestoredRig(t, false, func(*topology.Map) {})
 	r.report = nil
-	if r.run(compareMax + time.Second); !r.s.Current().Filling() {
+	r.run(compareMax + time.Second)
+	if !r.s.Current().Filling() {
 		t.Error("a silent shard 0 holds back the drain for ever")
 	}
 }
@@ -164,11 +169,13 @@ func TestChangesWhileShard0IsSilentHideNoOlderQuorum(t *testing.T) {
 				r := newRestoredRig(t, false, apply)
 				report := r.report
 				r.report = nil
-				if r.run(compareMax + time.Second); !r.s.Current().Filling() {
+				r.run(compareMax + time.Second)
+				if !r.s.Current().Filling() {
 					t.Fatalf("%s: no data moves", name)
 				}
 				happen(r)
-				if r.run(time.Second); newLeader {
+				r.run(time.Second)
+				if newLeader {
 					r.s = New(r.s.cfg, r.s.Current(), r.now)
 				}
 				r.report, r.hosts[0].Seen = report, 0 // the report is not about this map yet
@@ -180,7 +187,8 @@ func TestChangesWhileShard0IsSilentHideNoOlderQuorum(t *testing.T) {
 				if err := r.s.Adopt(r.now, r.saved); err != nil {
 					t.Fatal(err)
 				}
-				if r.follow(5 * time.Second); r.s.Facts().Outdated || !r.saved.LacksChangesOf(r.s.Current()) {
+				r.follow(5 * time.Second)
+				if r.s.Facts().Outdated || !r.saved.LacksChangesOf(r.s.Current()) {
 					t.Errorf("%s: the mark stays at %+v, and the disks have %+v", name, r.s.Current().Mark(), r.saved.Mark())
 				}
 			}

@@ -13,7 +13,8 @@ func TestPartitionsMoveOnlyAmongThisRelease(t *testing.T) {
 	want := func(olderService, allowed bool, when string) {
 		t.Helper()
 		r.run(5 * time.Second)
-		if r.s.AllowPartitionMoves(olderService); r.s.Map().PartitionsMove != allowed {
+		r.s.AllowPartitionMoves(olderService)
+		if r.s.Map().PartitionsMove != allowed {
 			t.Fatalf("%s: allowed is %v", when, !allowed)
 		}
 	}

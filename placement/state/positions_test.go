@@ -38,7 +38,8 @@ func TestHalfOfTheDisksOfAHostGetTheGraceOfADisk(t *testing.T) {
 		wait time.Duration
 		want topology.DiskState
 	}{{c.cfg.Settings.DiskOutAfter(), topology.DiskFailed}, {tick, topology.DiskOut}} {
-		if c.pass(step.wait); c.m().Disks[0].State != step.want {
+		c.pass(step.wait)
+		if c.m().Disks[0].State != step.want {
 			t.Errorf("the disk is %v, want %v", c.m().Disks[0].State, step.want)
 		}
 	}
@@ -106,7 +107,8 @@ func TestTheZoneRuleIsRestoredOnlyAfterAReturn(t *testing.T) {
 	for range 2 {
 		g := &c.s.edit().Groups[0]
 		g.Disks[1] = g.Disks[0]/3*3 + (g.Disks[0]+1)%3 // on the same host
-		if c.pass(2 * replanAfter); len(layout.Check(c.m())) == 0 {
+		c.pass(2 * replanAfter)
+		if len(layout.Check(c.m())) == 0 {
 			t.Fatal("data moves without a reason")
 		}
 		c.fail(0, 3, true)
@@ -116,7 +118,8 @@ func TestTheZoneRuleIsRestoredOnlyAfterAReturn(t *testing.T) {
 		c.fail(0, 3, false)
 		c.pass(replanAfter + time.Second)
 		c.fill(0, 1, 2, 3, 4, 5)
-		if c.pass(time.Second); len(layout.Check(c.m())) > 0 {
+		c.pass(time.Second)
+		if len(layout.Check(c.m())) > 0 {
 			t.Fatalf("after a disk has returned: %v", layout.Check(c.m()))
 		}
 	}
@@ -146,10 +149,12 @@ func TestADiskInDoubtWaitsOnlyForHostsThatAreUp(t *testing.T) {
 	c.pass(5 * time.Second)
 	check()
 	c.beats[0].Disks[0].Sequence = 8
-	if c.pass(time.Second); c.m().Disks[0].Doubt == 0 || c.s.Facts().Unchecked != 5 || !c.m().CheckDue {
+	c.pass(time.Second)
+	if c.m().Disks[0].Doubt == 0 || c.s.Facts().Unchecked != 5 || !c.m().CheckDue {
 		t.Errorf("%+v, and %d hosts check", c.m().Disks[0], c.s.Facts().Unchecked)
 	}
-	if check(); c.m().Disks[0].Doubt != 0 {
+	check()
+	if c.m().Disks[0].Doubt != 0 {
 		t.Errorf("%+v", c.m().Disks[0])
 	}
 }

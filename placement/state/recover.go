@@ -26,7 +26,8 @@ func (s *Machine) recoverable(now time.Time, shard ashlar.ShardID) (*topology.Sh
 	}
 	sh := &m.Shards[shard]
 	var f health.Facts
-	if s.shardFacts(&f); sh.Import.IsZero() && (s.led(now, int(shard)) || !health.ShardUnavailable(m, f, shard)) {
+	s.shardFacts(&f)
+	if sh.Import.IsZero() && (s.led(now, int(shard)) || !health.ShardUnavailable(m, f, shard)) {
 		return nil, notRecovered(shard, ashlar.Denied, "shard %d has a leader or a majority of its replicas, and needs no recovery", shard)
 	}
 	return sh, nil
@@ -207,7 +208,8 @@ func (s *Machine) Adopt(now time.Time, m *topology.Map) error {
 		if have.Formed() && m.Formed() && have.Restore.Run != m.Restore.Run && have.LacksChangesOf(m) {
 			s.edit().Restore = m.Restore // a backup was restored since, and its run names the hosts' metadata stores
 		}
-		if s.catchUp(now, m); s.forgotOnlyReplicas() {
+		s.catchUp(now, m)
+		if s.forgotOnlyReplicas() {
 			s.listForgotten(now, m)
 		}
 		return nil

@@ -182,7 +182,8 @@ func TestARecoveryKeepsPiecesAndChecksTheData(t *testing.T) {
 		r.report = &oldLeader
 		r.run(time.Second)
 		r.report = &ShardReport{Index: 5, Leader: r.shard().Replicas[0].ID, Bytes: 2}
-		if r.run(time.Second); r.s.Facts().ShardBytes[0] != 2 {
+		r.run(time.Second)
+		if r.s.Facts().ShardBytes[0] != 2 {
 			t.Errorf("%s: the shorter log of the new leader does not count", name)
 		}
 	}
@@ -204,11 +205,13 @@ func TestAShardContinuesFromOneReplica(t *testing.T) {
 		if !reflect.DeepEqual(m.Shards[0], want) || m.Epoch != before.Epoch+1 || m.NextReplica != before.NextReplica+replicaIDGap {
 			t.Errorf("%+v in epoch %d, and the next id is %d", m.Shards[0], m.Epoch, m.NextReplica)
 		}
-		if r.run(time.Second); r.shard().Survivor == 0 {
+		r.run(time.Second)
+		if r.shard().Survivor == 0 {
 			t.Error("the recovery ends before the replica leads")
 		}
 		r.report = &ShardReport{Leader: left.ID, Voters: []ashlar.ReplicaID{left.ID}}
-		if r.run(time.Second); r.shard().Survivor != 0 {
+		r.run(time.Second)
+		if r.shard().Survivor != 0 {
 			t.Errorf("the replica leads: %+v", r.shard())
 		}
 	}
@@ -234,7 +237,8 @@ func TestAnImportEndsOnlyForItsRecovery(t *testing.T) {
 	m := r.urgent()
 	sh, hosts := m.Shards[0], map[ashlar.HostID]bool{}
 	for i, v := range sh.Replicas {
-		if hosts[v.Host] = true; v.ID != first+replicaIDGap+ashlar.ReplicaID(i) || v.ID >= m.NextReplica {
+		hosts[v.Host] = true
+		if v.ID != first+replicaIDGap+ashlar.ReplicaID(i) || v.ID >= m.NextReplica {
 			t.Errorf("replica %+v after the id %d", v, first)
 		}
 	}
@@ -255,7 +259,8 @@ func TestAForgottenLeaderIsHeardAfterARecovery(t *testing.T) {
 	r.must(r.s.ContinueShard(r.now, 0, recoveryID, left.ID))
 	forgotten := r.urgent().NextReplica
 	r.report = &ShardReport{Leader: forgotten, Voters: []ashlar.ReplicaID{forgotten}}
-	if r.run(time.Second); !r.s.Facts().Outdated {
+	r.run(time.Second)
+	if !r.s.Facts().Outdated {
 		t.Error("a leader with an id that the map never gave out goes unnoticed")
 	}
 }
@@ -299,7 +304,8 @@ func TestAnOlderQuorumLearnsOfARestore(t *testing.T) {
 	saved.Restore.Run = ashlar.ID{4}
 	r.wantUnchanged("a map without changes", 0, r.s.Adopt(r.now, saved))
 	saved.Generation++
-	if r.must(r.s.Adopt(r.now, saved)); r.s.Map().Restore.Run != saved.Restore.Run {
+	r.must(r.s.Adopt(r.now, saved))
+	if r.s.Map().Restore.Run != saved.Restore.Run {
 		t.Errorf("%+v", r.s.Map().Restore)
 	}
 }
@@ -312,7 +318,8 @@ func TestAnOlderQuorumListsTheReplicasThatHostsHave(t *testing.T) {
 	found.Shards[0].Leaving = []topology.Replica{forgotten}
 	r.report.Voters = []ashlar.ReplicaID{r.replicaOn(1), r.replicaOn(2), forgotten.ID}
 	r.run(time.Second)
-	if r.must(r.s.Adopt(r.now, found)); !slices.Contains(r.s.Map().Shards[0].Replicas, forgotten) {
+	r.must(r.s.Adopt(r.now, found))
+	if !slices.Contains(r.s.Map().Shards[0].Replicas, forgotten) {
 		t.Errorf("%+v", r.s.Map().Shards[0])
 	}
 }
@@ -323,7 +330,8 @@ func TestAnUnfinishedRecoveryKeepsItsPieces(t *testing.T) {
 	r.urgent()
 	u := topology.Unfinished{ID: ashlar.ID{7}}
 	for _, u.Server = range []string{"s1", "s2"} {
-		if r.must(r.s.MarkUnfinished(u)); r.urgent().Restore.Unfinished != u {
+		r.must(r.s.MarkUnfinished(u))
+		if r.urgent().Restore.Unfinished != u {
 			t.Errorf("%+v", r.s.Map().Restore)
 		}
 		r.wantUnchanged("again", 0, r.s.MarkUnfinished(u))
@@ -375,7 +383,8 @@ func TestTheNameInACertificateIsKeptIfItDiffers(t *testing.T) {
 	r := newShardRig(t, 1)
 	for _, c := range []struct{ sent, kept string }{{"other", "other"}, {"", "other"}, {"h1", ""}} {
 		r.hosts[0].Certified = c.sent
-		if r.run(time.Second); r.s.Map().Hosts[0].Certified != c.kept {
+		r.run(time.Second)
+		if r.s.Map().Hosts[0].Certified != c.kept {
 			t.Errorf("after %q the map has %q", c.sent, r.s.Map().Hosts[0].Certified)
 		}
 	}
@@ -399,7 +408,8 @@ func TestAHostKeepsPiecesForAReplacedReplica(t *testing.T) {
 		r.s.edit().Restore = earlier
 		asked := r.now
 		r.hosts[0].KeepBefore = asked.Add(test.ahead)
-		if r.run(time.Second); !test.created.IsZero() {
+		r.run(time.Second)
+		if !test.created.IsZero() {
 			if got := r.s.Map().Restore; got != earlier {
 				t.Errorf("%s: before the release, the map has %+v", name, got)
 			}
@@ -410,19 +420,23 @@ func TestAHostKeepsPiecesForAReplacedReplica(t *testing.T) {
 		if !m.Restore.KeepsForReplica() || m.Restore.Adopted.Before(asked) || m.Restore.Adopted.Before(r.hosts[0].KeepBefore) {
 			t.Errorf("%s: the map has %+v", name, m.Restore)
 		}
-		if r.run(time.Second); r.s.Current().Restore != m.Restore {
+		r.run(time.Second)
+		if r.s.Current().Restore != m.Restore {
 			t.Errorf("%s: a repeated request changes the map", name)
 		}
 		r.hosts[1].KeepBefore = m.Restore.Adopted.Add(time.Minute)
-		if r.run(time.Second); !r.s.Current().Restore.Adopted.Equal(r.hosts[1].KeepBefore) {
+		r.run(time.Second)
+		if !r.s.Current().Restore.Adopted.Equal(r.hosts[1].KeepBefore) {
 			t.Errorf("%s: after a later request, the map has %+v", name, r.s.Current().Restore)
 		}
 		r.must(r.s.Release(r.s.Current().Restore.Backup))
-		if r.run(time.Second); r.s.Current().Restore.KeepsForReplica() {
+		r.run(time.Second)
+		if r.s.Current().Restore.KeepsForReplica() {
 			t.Errorf("%s: a request that was released keeps the pieces again", name)
 		}
 		r.s.keepUnreferenced(r.now, recoveryID)
-		if r.run(time.Second); r.s.Current().Restore.Backup != recoveryID {
+		r.run(time.Second)
+		if r.s.Current().Restore.Backup != recoveryID {
 			t.Errorf("%s: a later recovery has %+v", name, r.s.Current().Restore)
 		}
 	}
@@ -432,7 +446,8 @@ func TestOnlyARecoveryWithoutRowsIsTakenOver(t *testing.T) {
 	r, _ := brokenRig(t, 3)
 	withRows := topology.Unfinished{ID: ashlar.ID{3}}
 	for _, u := range []topology.Unfinished{{ID: ashlar.ID{1}, NoRows: true}, {ID: ashlar.ID{2}, NoRows: true}, withRows} {
-		if r.must(r.s.MarkUnfinished(u)); r.urgent().Restore.Unfinished != u {
+		r.must(r.s.MarkUnfinished(u))
+		if r.urgent().Restore.Unfinished != u {
 			t.Errorf("the map names %+v, want %+v", r.s.Map().Restore.Unfinished, u)
 		}
 	}

@@ -18,7 +18,8 @@ func (r *shardRig) addSilentShard() {
 func TestNoShardGetsTheIDOfAForgottenReplicaThatMayBeNeeded(t *testing.T) {
 	for _, needed := range []bool{false, true} {
 		r := newShardRig(t, 3)
-		if r.settle(); needed {
+		r.settle()
+		if needed {
 			r.addSilentShard()
 		}
 		forgotten := r.s.Map().NextReplica
@@ -26,7 +27,8 @@ func TestNoShardGetsTheIDOfAForgottenReplicaThatMayBeNeeded(t *testing.T) {
 		r.hosts[3].Leaderless = []ashlar.ReplicaID{forgotten}
 		r.run(time.Second)
 		r.hosts[2].Lost = []ashlar.ReplicaID{r.replicaOn(3)}
-		if r.run(2 * leaderlessAfter); (r.s.Map().NextReplica == forgotten) != needed {
+		r.run(2 * leaderlessAfter)
+		if (r.s.Map().NextReplica == forgotten) != needed {
 			t.Errorf("needed %t: replica %d exists, and the shards are %+v", needed, forgotten, r.s.Map().Shards)
 		}
 	}

@@ -73,7 +73,8 @@ func TestRemovedHostsAreRevokedOnceAfterAllWereHeard(t *testing.T) {
 	}, now)
 	for i, want := range []int{0, 0, 1, 0} {
 		now = now.Add(500 * time.Millisecond)
-		if s.Tick(now); len(s.Map().Revoked) != want {
+		s.Tick(now)
+		if len(s.Map().Revoked) != want {
 			t.Errorf("tick %d: revoked %v", i, revokedNames(s.Map()))
 		}
 		s.edit().Revoked = nil

@@ -47,7 +47,8 @@ func TestRolledBackQuorumKeepsRevocationsAndSkipsEpochs(t *testing.T) {
 	if err := c.m.AcceptRollback(c.now, 1, ashlar.NewID()); err != nil {
 		t.Fatal(err)
 	}
-	if c.write(); c.m.Current().Epoch < m.Epoch+epochGap {
+	c.write()
+	if c.m.Current().Epoch < m.Epoch+epochGap {
 		t.Errorf("epoch %d after an accepted rollback at %d", c.m.Current().Epoch, m.Epoch)
 	}
 }

@@ -44,7 +44,8 @@ func TestAForgottenScrubPauseIsVisibleAndEnds(t *testing.T) {
 	}
 	c.must(c.s.SetScrub(c.now, first, false, day))
 	c.beats[0].Service.Level = topology.Level5
-	if c.pass(time.Second); advisesResume(0, health.ScrubPaused) {
+	c.pass(time.Second)
+	if advisesResume(0, health.ScrubPaused) {
 		t.Error("a host of version 5 counts as paused")
 	}
 }

@@ -233,7 +233,8 @@ func TestAHostThatLosesEveryAddedReplicaRestsUntilItRestarts(t *testing.T) {
 			r.hosts[1].Boot[0]++
 			wait = time.Minute
 		}
-		if r.run(wait); len(r.shard().Replicas) != 2 {
+		r.run(wait)
+		if len(r.shard().Replicas) != 2 {
 			t.Errorf("after %v: %+v", wait, r.shard())
 		}
 	}

@@ -15,7 +15,8 @@ func TestPausesBeforeAnAdoptionAreNoSilence(t *testing.T) {
 	pause := func(n int) {
 		for range n {
 			now = now.Add(saved.Settings.DownAfter)
-			if s.Tick(now); s.Pending() != nil {
+			s.Tick(now)
+			if s.Pending() != nil {
 				s.Written()
 			}
 		}
@@ -24,10 +25,12 @@ func TestPausesBeforeAnAdoptionAreNoSilence(t *testing.T) {
 	if err := s.Adopt(now, saved); err != nil {
 		t.Fatal(err)
 	}
-	if pause(pausesMax); s.Map().Hosts[0].State != topology.HostUp {
+	pause(pausesMax)
+	if s.Map().Hosts[0].State != topology.HostUp {
 		t.Errorf("the host is %v before it could be heard", s.Map().Hosts[0].State)
 	}
-	if pause(1); s.Map().Hosts[0].State != topology.HostDown {
+	pause(1)
+	if s.Map().Hosts[0].State != topology.HostDown {
 		t.Errorf("the silent host is %v", s.Map().Hosts[0].State)
 	}
 }

@@ -152,7 +152,8 @@ func (v *visit) buckets(r *http.Request) (any, error) {
 	} else {
 		p.Rows, p.Next, err = v.listBuckets(ctx, p, v.query.Get("after"), rowsMax)
 	}
-	if p.Error = err; err != nil && p.complete {
+	p.Error = err
+	if err != nil && p.complete {
 		return nil, err
 	}
 	page := bucketsPage{accountPage: p, Quota: v.quotaOf(p.Account.ID)}
@@ -161,7 +162,8 @@ func (v *visit) buckets(r *http.Request) (any, error) {
 		return page, nil
 	}
 	p.each(func(b *bucket) { v.measure(ctx, p, b) })
-	if page.Folders = v.ownFolders(); err == nil {
+	page.Folders = v.ownFolders()
+	if err == nil {
 		page.Folders = personal(page.Folders)
 	}
 	return page, nil
@@ -234,7 +236,8 @@ func (v *visit) measure(ctx context.Context, p *accountPage[bucket], b *bucket) 
 		b.Hidden, b.Error = err == nil, err
 		return
 	}
-	if b.Bucket = *record; !p.complete {
+	b.Bucket = *record
+	if !p.complete {
 		b.ObjectLock = b.ObjectLock && v.holds("s3:GetBucketObjectLockConfiguration", b.Name)
 		if !v.holds("s3:GetBucketVersioning", b.Name) {
 			b.Versioning = ""

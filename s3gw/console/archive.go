@@ -99,7 +99,8 @@ func (v *visit) fill(z *zipFile, s selection) error {
 			return cmp.Or(m.failed, err)
 		}
 		if err != nil {
-			if omitted, first = omitted+1, cmp.Or(first, err); len(omissions) < omissionsBytesMax {
+			omitted, first = omitted+1, cmp.Or(first, err)
+			if len(omissions) < omissionsBytesMax {
 				omissions = fmt.Appendf(omissions, "%q: %v\n", e.Key, err)
 			}
 		}
@@ -181,7 +182,8 @@ type zipMember struct {
 }
 
 func (m *zipMember) WriteHeader(status int) {
-	if m.status = status; status == http.StatusOK {
+	m.status = status
+	if status == http.StatusOK {
 		modified, _ := http.ParseTime(m.header.Get("Last-Modified"))
 		m.content, m.failed = m.file.create(m.name, modified)
 	}

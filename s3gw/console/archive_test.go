@@ -18,7 +18,8 @@ func TestNoMemberIsFileAndFolder(t *testing.T) {
 			for random.IntN(2) == 0 {
 				name += "/" + parts[random.IntN(len(parts))]
 			}
-			if names = append(names, name); random.IntN(3) > 0 {
+			names = append(names, name)
+			if random.IntN(3) > 0 {
 				z.expected = append(z.expected, name)
 			}
 		}

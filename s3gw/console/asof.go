@@ -45,7 +45,8 @@ func (v *visit) listAsOf(p *folderPage) error {
 			if e.Key == decided || !e.LastModified.Before(p.AsOf) {
 				continue
 			}
-			if decided = e.Key; !e.Deleted() && !e.marks(p.Folder) {
+			decided = e.Key
+			if !e.Deleted() && !e.marks(p.Folder) {
 				p.Entries = append(p.Entries, e)
 			}
 		}

@@ -24,13 +24,15 @@ func (c *Console) audited(r *http.Request, id *iam.Identity, record audit.Record
 	if c.Audit == nil {
 		return change(r.Context(), nil)
 	}
-	if record.Actor, record.Source = "anonymous", c.Proxies.Of(r).IP(); id != nil {
+	record.Actor, record.Source = "anonymous", c.Proxies.Of(r).IP()
+	if id != nil {
 		record.Actor, record.Account = id.ARN, id.Account.ID
 	}
 	ctx, pending := c.Audit.Begin(r.Context(), record)
 	err, result := change(ctx, pending), audit.OK
 	if f, ok := errors.AsType[*failure](err); ok {
-		if result = s3.InvalidRequest.String(); f.status == http.StatusForbidden {
+		result = s3.InvalidRequest.String()
+		if f.status == http.StatusForbidden {
 			result = s3.AccessDenied.String()
 		}
 	} else if err != nil {
@@ -70,7 +72,8 @@ func (c *Console) recordKeySignIn(r *http.Request, accessKey, secret string, sta
 		record.Set(iam.Unverified, iam.SecretDiffers)
 		known.Holder = nil
 	case known.Reason != "" && err != nil:
-		if err = errors.New(known.Reason); known.Secret == "" {
+		err = errors.New(known.Reason)
+		if known.Secret == "" {
 			record.Set(iam.Unverified, iam.SecretUnknown)
 		}
 	}

@@ -40,7 +40,8 @@ func (m *auditedRows) Commit(ctx context.Context, shard ashlar.ShardID, txn *met
 	}
 	err := m.Store.Commit(ctx, shard, txn)
 	if err == nil && (kinds[row.KindBucket] || kinds[row.KindIdentity]) {
-		if m.changes.Add(1); kinds[row.KindAudit] {
+		m.changes.Add(1)
+		if kinds[row.KindAudit] {
 			m.recorded.Add(1)
 		}
 	}

@@ -28,7 +28,8 @@ func (v *visit) createBucket() error {
 // configured returns the bucket whose settings the request is about.
 func (v *visit) configured() (target, error) {
 	b, err := bucketNamed(v.query.Get("bucket"))
-	if v.section = bucketsPath; err == nil {
+	v.section = bucketsPath
+	if err == nil {
 		v.back = link("/bucket", "bucket", b.bucket)
 	}
 	return b, err
@@ -42,7 +43,8 @@ type section[T any] struct {
 }
 
 func sectionIf[T any](shown bool, read func() (T, error)) (s section[T]) {
-	if s.Shown = shown; shown {
+	s.Shown = shown
+	if shown {
 		s.Value, s.Error = read()
 	}
 	return s

@@ -129,7 +129,8 @@ func (v *visit) explain(p *checkPage) error {
 		}
 	}
 	deciding := grants
-	switch p.Allowed = e.Allowed; {
+	p.Allowed = e.Allowed
+	switch {
 	case e.Allowed && len(grants) > 0:
 		p.Reason = "A statement allows it, and none denies it."
 	case e.Allowed:

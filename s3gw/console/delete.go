@@ -140,7 +140,8 @@ func (v *visit) deleteStep(s selection, after string, until time.Time, d *deleti
 		default:
 			batch = append(batch, e)
 		}
-		if seen++; seen == deletesPerStep {
+		seen++
+		if seen == deletesPerStep {
 			last = e.Key
 			break
 		}
@@ -194,7 +195,8 @@ func (v *visit) deleteVersion() error {
 	case version == store.NullVersion: // a PUT can take this id
 		q.header = http.Header{"If-Match": {etag}}
 	}
-	if v.back = folderURL(t.bucket, t.key) + "&versions"; v.asks() {
+	v.back = folderURL(t.bucket, t.key) + "&versions"
+	if v.asks() {
 		return v.confirm(confirmation{Title: "Delete this version permanently?", Names: []string{t.key}, Button: "Delete version",
 			Text: "The version " + v.query.Get("version") + " cannot be restored afterwards. If it is the newest, the one before it becomes current."})
 	}

@@ -33,7 +33,8 @@ func (v *visit) attachmentOf(t target) *attachment {
 }
 
 func (a *attachment) WriteHeader(status int) {
-	if a.status = status; status != http.StatusOK {
+	a.status = status
+	if status != http.StatusOK {
 		return
 	}
 	saveAs(a.browser.Header(), a.name)

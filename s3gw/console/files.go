@@ -127,7 +127,8 @@ func (v *visit) listSorted(p *folderPage, sort string) error {
 		}
 	}
 	column, descending := strings.CutPrefix(sort, "-")
-	if slices.SortStableFunc(all.Entries, orders[column]); descending {
+	slices.SortStableFunc(all.Entries, orders[column])
+	if descending {
 		slices.Reverse(all.Entries)
 	}
 	if sort == "-name" {
@@ -230,7 +231,8 @@ type crumb struct{ Name, URL string }
 func (p folderPage) Trail() []crumb {
 	trail, end := []crumb{{p.Bucket, p.URL("")}}, 0
 	for name := range strings.SplitAfterSeq(p.Folder, "/") {
-		if end += len(name); name != "" {
+		end += len(name)
+		if name != "" {
 			trail = append(trail, crumb{cmp.Or(name[:len(name)-1], "(no name)"), p.URL(p.Folder[:end])})
 		}
 	}

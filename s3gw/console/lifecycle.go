@@ -234,7 +234,8 @@ func (v *visit) readRule(r *lifecycle.Rule) (err error) {
 	r.ID, r.Prefix, r.Enabled, r.LoneMarkers = v.field("id"), v.r.PostForm.Get("prefix"), v.field("enabled") != "", v.field("markers") != ""
 	for name, to := range map[string]*int{"days": &r.Days, "noncurrent": &r.NoncurrentDays, "keep": &r.NoncurrentKeep, "abort": &r.AbortDays} {
 		n, bad := strconv.ParseUint(v.field(name), 10, 31)
-		if *to = int(n); v.field(name) != "" && (bad != nil || n == 0) {
+		*to = int(n)
+		if v.field(name) != "" && (bad != nil || n == 0) {
 			err = badRequest("Days and versions are whole numbers from 1. Leave a field empty to omit its action.")
 		}
 	}

@@ -24,7 +24,8 @@ func TestPartListIsNotExpanded(t *testing.T) {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		b.post(completeTarget, list).want(400, "list of parts")
-		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > 16<<20 {
+		runtime.ReadMemStats(&after)
+		if after.TotalAlloc-before.TotalAlloc > 16<<20 {
 			t.Errorf("%.60s: %d bytes were allocated", list, after.TotalAlloc-before.TotalAlloc)
 		}
 	}
@@ -45,7 +46,8 @@ func TestOnePartListPerKey(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	second := strings.NewReader("[]")
-	if send(ctx, second); second.Len() == 0 {
+	send(ctx, second)
+	if second.Len() == 0 {
 		t.Error("a second list was read")
 	}
 	s.root.post(completeTarget, "{}").want(400)

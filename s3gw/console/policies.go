@@ -46,7 +46,8 @@ const examplePolicy = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","A
 // editPolicy serves the editor for a bucket policy, an inline policy or a managed one.
 func (v *visit) editPolicy() error {
 	var d document
-	switch v.back = policiesPath; {
+	v.back = policiesPath
+	switch {
 	case v.query.Has("bucket"):
 		b, err := v.configured()
 		if err != nil {

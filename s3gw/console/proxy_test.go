@@ -20,7 +20,8 @@ func TestBehindProxy(t *testing.T) {
 		{"192.0.2.2:1", "for=127.0.0.1;proto=https", "unencrypted from 192.0.2.2"},
 	} {
 		a := f.ask(signInPath, keyForm("ROOT", secret), func(r *http.Request) {
-			if r.RemoteAddr = c.from; c.forwarded != "" {
+			r.RemoteAddr = c.from
+			if c.forwarded != "" {
 				r.Header.Set("Forwarded", c.forwarded)
 			}
 		})

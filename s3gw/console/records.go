@@ -117,7 +117,8 @@ func (v *visit) readRecords(p *auditPage) error {
 			return p.noteControl(line)
 		}
 		last = append(last[max(len(last)+1-rowsMax, 0):], string(line))
-		if matches++; matches == upTo {
+		matches++
+		if matches == upTo {
 			return errEnough
 		}
 		return nil

@@ -14,7 +14,8 @@ func (v *visit) restore() error {
 		return err
 	}
 	version := v.query.Get("version")
-	if v.back = objectURL(t); v.asks() {
+	v.back = objectURL(t)
+	if v.asks() {
 		return v.confirmRestore(t, version)
 	}
 	if version == "" {

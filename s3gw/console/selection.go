@@ -115,10 +115,12 @@ func (v *visit) count(s selection) (t tally, err error) {
 		if err != nil {
 			return t, err
 		}
-		if t.objects++; t.objects > countedMax {
+		t.objects++
+		if t.objects > countedMax {
 			break
 		}
-		if t.bytes += e.Size; len(t.first) < namesShown {
+		t.bytes += e.Size
+		if len(t.first) < namesShown {
 			t.first = append(t.first, e.Key)
 		}
 		if e.LastModified.After(t.newest) {

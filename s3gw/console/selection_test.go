@@ -91,7 +91,8 @@ func TestArchive(t *testing.T) {
 			t.Fatal(err)
 		}
 		content, err := io.ReadAll(r)
-		if got[f.Name] = string(content); err != nil {
+		got[f.Name] = string(content)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -222,7 +222,8 @@ func (v *visit) page(name, title string, data any) error {
 // pageWith responds with a template that shows the problem, if there is one.
 func (v *visit) pageWith(problem error, name, title string, data any) error {
 	f, status := v.frame(title), http.StatusOK
-	if f.Data = data; problem != nil {
+	f.Data = data
+	if problem != nil {
 		failed := failureOf(problem)
 		f.Error, status = failed.Error(), failed.status
 	}

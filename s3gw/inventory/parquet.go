@@ -78,7 +78,8 @@ func (f *parquetFile) add(e entry) error {
 	if _, err := f.WriteRows(f.row[:]); err != nil {
 		return err
 	}
-	if f.groupBytes += len(f.texts) + 8*len(f.columns); f.groupBytes < groupBytesMax {
+	f.groupBytes += len(f.texts) + 8*len(f.columns)
+	if f.groupBytes < groupBytesMax {
 		return nil
 	}
 	f.groupBytes = 0

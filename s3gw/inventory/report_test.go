@@ -172,7 +172,8 @@ func TestNothingFollowsAFailedFile(t *testing.T) {
 	for failing := 1; failing <= 5; failing++ { // two data files, three manifests
 		puts, full := 0, errors.New("full")
 		r := fullReport(t, s3.InventoryCSV, func(File) error {
-			if puts++; puts == failing {
+			puts++
+			if puts == failing {
 				return full
 			}
 			return nil

@@ -37,13 +37,15 @@ func (l *Live) Hold(ctx context.Context, mode store.EncryptionMode, name string,
 	var wasUnused bool
 	roster, err := UpdateRoster(ctx, l.cluster.fenced(), func(r *Roster) error {
 		a := r.Find(k)
-		if wasUnused = a != nil && !a.Unused.IsZero(); a == nil {
+		wasUnused = a != nil && !a.Unused.IsZero()
+		if a == nil {
 			return nil // no scan calls it unused
 		}
 		if wasUnused && (a.Unused.After(sealed) || r.RemovedSomewhere(k)) {
 			return ashlar.E("keyring: seal", name, ashlar.Unavailable, errRetired)
 		}
-		if r.Need(k); a.HeldUntil.Before(now.Add(holdFor / 2)) {
+		r.Need(k)
+		if a.HeldUntil.Before(now.Add(holdFor / 2)) {
 			a.HeldUntil = now.Add(holdFor)
 		}
 		return nil

@@ -34,7 +34,8 @@ type faultyRows struct {
 
 func (f *faultyRows) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
 	f.contexts = append(f.contexts, ctx)
-	if f.calls++; f.calls == f.failing {
+	f.calls++
+	if f.calls == f.failing {
 		return meta.Row{}, errInjected
 	}
 	return f.Store.Get(ctx, shard, key)
@@ -45,7 +46,8 @@ func (f *faultyRows) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta
 		f.beforeCommit()
 	}
 	f.contexts = append(f.contexts, ctx)
-	if f.calls++; f.calls == f.failing {
+	f.calls++
+	if f.calls == f.failing {
 		return errInjected
 	}
 	return f.Store.Commit(ctx, shard, txn)

@@ -275,7 +275,8 @@ func (m *member) compare(ctx context.Context, r *Roster, file *Ring, cluster *to
 			r.Accept(k)
 		}
 	}
-	if r.Format = rosterFormat; isNew && !m.unproven {
+	r.Format = rosterFormat
+	if isNew && !m.unproven {
 		begin(r, file)
 	}
 	return nil
@@ -339,7 +340,8 @@ func (m *member) enter(r *Roster, file *Ring, now time.Time) {
 			*k = Key{}
 		}
 	}
-	if g.Current, g.Default = current, fallback; !isNew && (current != was.Current || fallback != was.Default) {
+	g.Current, g.Default = current, fallback
+	if !isNew && (current != was.Current || fallback != was.Default) {
 		g.Switched = now
 	}
 	for _, k := range []Key{was.Current, was.Default} {
@@ -396,7 +398,8 @@ func (m *member) accept(r *Roster, file *Ring, c census) (waiting string) {
 		case !known:
 			unopposed[k] = time.Now()
 		default:
-			if unopposed[k] = since; time.Since(since) >= confirmAfter {
+			unopposed[k] = since
+			if time.Since(since) >= confirmAfter {
 				r.Accept(k)
 			}
 		}

@@ -30,13 +30,15 @@ func TestKeyThatAClientNamesIsInUse(t *testing.T) {
 	r := &Roster{Accepted: []Accepted{{Key: second, Unused: time.Now().Add(-time.Minute)}}, Keyrings: map[string][]Key{}}
 	r.Accept(l.mu.file.Selected(store.SSEKMS, "first"))
 	m := &member{Live: l}
-	if m.enter(r, l.mu.file, time.Now()); r.Find(second).Unused.IsZero() {
+	m.enter(r, l.mu.file, time.Now())
+	if r.Find(second).Unused.IsZero() {
 		t.Fatal("nobody has named the key, but it is in use")
 	}
 	if _, _, err := l.Seal(t.Context(), store.SSEKMS, "second", sse.NewKey(), nil); err != nil {
 		t.Fatal(err)
 	}
-	if m.enter(r, l.mu.file, time.Now()); !r.Find(second).Unused.IsZero() {
+	m.enter(r, l.mu.file, time.Now())
+	if !r.Find(second).Unused.IsZero() {
 		t.Error("an object is sealed with the key, but it may be removed")
 	}
 }

@@ -32,7 +32,8 @@ func TestAnUpdateOfTheRosterKeepsThoseOfItsRivals(t *testing.T) {
 		rows, ran := metatest.NewModel(), 0
 		_, err := UpdateRoster(t.Context(), rows, func(r *Roster) (err error) {
 			r.Format = rosterFormat
-			if r.Accept(Key{Name: "own"}); ran < rivals {
+			r.Accept(Key{Name: "own"})
+			if ran < rivals {
 				ran++
 				_, err = UpdateRoster(t.Context(), rows, func(r *Roster) error {
 					r.Format = rosterFormat

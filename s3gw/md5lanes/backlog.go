@@ -100,7 +100,8 @@ func (s *stream) Sum(b []byte) []byte {
 }
 
 func (s *stream) Reset() {
-	if s.drain(); s.filling != nil {
+	s.drain()
+	if s.filling != nil {
 		chunks.Put(s.filling)
 	}
 	s.Hash.Reset()

@@ -24,7 +24,8 @@ func TestBacklogs(t *testing.T) {
 				t.Errorf("a backlog of %d chunks, %d in all", len(got.backlog), backlogs.chunks)
 			}
 			backlogs.Unlock()
-			if p = p[n:]; seed%3 == 0 && r.IntN(8) == 0 {
+			p = p[n:]
+			if seed%3 == 0 && r.IntN(8) == 0 {
 				sameSum(t, got, want, "seed %d, %d bytes before the end", seed, len(p))
 			}
 		}

@@ -29,7 +29,8 @@ func readDocument(doc []byte) (d document, ok bool) {
 	}
 	var list []map[string]any
 	decoder := json.NewDecoder(bytes.NewReader(root.Statement))
-	if decoder.UseNumber(); decoder.Decode(&list) != nil {
+	decoder.UseNumber()
+	if decoder.Decode(&list) != nil {
 		return d, false
 	}
 	// The versions before MinIO's differ only in what a variable means.
@@ -72,7 +73,8 @@ func Intersect(a, b []byte, kind Kind, bucket string) []byte {
 		Version   string `json:",omitempty"`
 		Statement []json.RawMessage
 	}
-	if root.Version = first.version; len(added) > 0 {
+	root.Version = first.version
+	if len(added) > 0 {
 		root.Version = second.version
 	}
 	for _, s := range slices.Concat(allows, first.denies, added) {

@@ -83,7 +83,8 @@ func (b *builder) minioStatement(o object) (s minioStatement, err error) {
 				err = errors.New("with the version MinIO, a bucket policy applies only to anonymous requests: the principal must be *")
 			}
 		case "Action", "NotAction":
-			if names, err = texts(m.value, m.name); s.actions != nil {
+			names, err = texts(m.value, m.name)
+			if s.actions != nil {
 				err = errors.New("a statement has Action or NotAction, not both")
 			}
 			s.notActions = m.name[0] == 'N'
@@ -92,7 +93,8 @@ func (b *builder) minioStatement(o object) (s minioStatement, err error) {
 				s.actions = append(s.actions, p)
 			}
 		case "Resource", "NotResource":
-			if names, err = texts(m.value, m.name); s.resources != nil {
+			names, err = texts(m.value, m.name)
+			if s.resources != nil {
 				err = errors.New("a statement has Resource or NotResource, not both")
 			}
 			s.notResources = m.name[0] == 'N'
@@ -190,7 +192,8 @@ func (p *minioPolicy) question(r *Request) minioQuestion {
 		q.resource = ""
 	case q.action == "": // ACLs, and the settings that MinIO lacks, go with the bucket's policy
 		q.resource, _, _ = strings.Cut(q.resource, "/")
-		if q.action = "s3:putbucketpolicy"; strings.HasPrefix(asked, "s3:get") {
+		q.action = "s3:putbucketpolicy"
+		if strings.HasPrefix(asked, "s3:get") {
 			q.action = "s3:getbucketpolicy"
 		}
 	}
@@ -220,7 +223,8 @@ func (p *minioPolicy) evaluate(r *Request) Decision {
 	q := p.question(r)
 	for i := 0; i < len(p.statements) && q.action != ""; i++ {
 		if s := &p.statements[i]; s.applies(&q) {
-			if best = Allow; s.deny {
+			best = Allow
+			if s.deny {
 				return Deny
 			}
 		}

@@ -144,7 +144,8 @@ func TestLostAndFound(t *testing.T) {
 		c.silent.Store(4)
 		time.AfterFunc(3*time.Second, func() { c.silent.Store(0) })
 		for range 60 {
-			if time.Sleep(100 * time.Millisecond); !w.Ready() {
+			time.Sleep(100 * time.Millisecond)
+			if !w.Ready() {
 				t.Fatal("given up for an election")
 			}
 		}

@@ -84,7 +84,8 @@ func TestPlanConvertsInBothDirections(t *testing.T) {
 		if want := (ConversionPlan{Versions: objects, Bytes: objects*objectBytes - saved, Growth: saved}); p.Decompress != want || p.Compress.Versions != 0 || p.CustomerEncrypted != 0 {
 			t.Fatalf("%+v, want %+v", p, want)
 		}
-		if r.finish(p); r.saved("b") != 0 || seen() != before {
+		r.finish(p)
+		if r.saved("b") != 0 || seen() != before {
 			t.Fatalf("%d bytes are saved. Clients saw\n%sand now\n%s", r.saved("b"), before, seen())
 		}
 	})
@@ -97,7 +98,8 @@ func TestAnotherSettingNeedsAnotherPlan(t *testing.T) {
 		r.setCompression(true)
 		r.must(r.Apply(t.Context(), r.plan().ID))
 		first := r.after(time.Second)
-		if r.setCompression(true); r.plan().ID != "" {
+		r.setCompression(true)
+		if r.plan().ID != "" {
 			t.Error("a second plan without a change")
 		}
 		r.setCompression(false)
@@ -120,7 +122,8 @@ func TestPlanFromBeforeASwitchIsRejected(t *testing.T) {
 		if err := r.Apply(t.Context(), compressing.ID); !ashlar.Is(err, ashlar.Stale) {
 			t.Errorf("the plan that compresses: %v", err)
 		}
-		if r.after(time.Minute); r.saved("b") == 0 {
+		r.after(time.Minute)
+		if r.saved("b") == 0 {
 			t.Error("it has decompressed the objects")
 		}
 		if id, err := r.CurrentID(t.Context()); err != nil || id != r.plan().ID {

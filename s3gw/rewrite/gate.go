@@ -132,10 +132,12 @@ func (g *gate) look(ctx context.Context, m *topology.Map) {
 	st, err := g.c.Status(ctx)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.status, g.looked = nil, time.Now(); err == nil {
+	g.status, g.looked = nil, time.Now()
+	if err == nil {
 		g.status, g.gateways, g.recent = &st, max(len(st.Gateways), 1), [2]uint64{0, g.recent[0]}
 	}
-	if g.rate = budget(m) / float64(g.gateways); m.Filling() {
+	g.rate = budget(m) / float64(g.gateways)
+	if m.Filling() {
 		g.rate /= movingShare
 	}
 }

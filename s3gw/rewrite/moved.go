@@ -54,7 +54,8 @@ func (w *worker) missed(ctx context.Context, j *job, all []progress) (bool, erro
 	})
 	found, err := w.searchArrivals(ctx, j, all)
 	stop()
-	if saving.Wait(); err != nil && ctx.Err() == nil {
+	saving.Wait()
+	if err != nil && ctx.Err() == nil {
 		t.change(func(p *progress) { p.Waiting = err.Error() })
 		t.save(ctx)
 	}

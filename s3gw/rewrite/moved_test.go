@@ -131,7 +131,8 @@ func TestJobFindsVersionsThatPassBothWalks(t *testing.T) {
 func (r *rig) editProgress(shard ashlar.ShardID, edit func(*progress)) {
 	var p progress
 	version, err := r.read(r.t.Context(), shard, progressKey, &p)
-	if edit(&p); err != nil || !p.Done || r.write(r.t.Context(), shard, progressKey, version, p) != nil {
+	edit(&p)
+	if err != nil || !p.Done || r.write(r.t.Context(), shard, progressKey, version, p) != nil {
 		r.t.Errorf("the progress %+v cannot be changed: %v", p, err)
 	}
 }
@@ -170,7 +171,8 @@ func TestTheReportShowsTheEndOfARound(t *testing.T) {
 		if report := r.after(silentAfter); !strings.Contains(report.Waiting, "list of buckets") {
 			t.Errorf("after its failure: %+v", report)
 		}
-		if slow.Store(false); r.after(3*silentAfter).State != Finished {
+		slow.Store(false)
+		if r.after(3*silentAfter).State != Finished {
 			t.Error("the job does not end")
 		}
 	})

@@ -148,7 +148,8 @@ func (c *Cluster) sample(ctx context.Context, m *topology.Map, p *Plan) error {
 				}
 			}
 			versions, bytes, from = versions+page.Versions, bytes+page.Bytes, page.Next
-			if rows -= pageRows; from == nil || rows <= 0 || time.Now().After(until) {
+			rows -= pageRows
+			if from == nil || rows <= 0 || time.Now().After(until) {
 				break
 			}
 		}

@@ -66,7 +66,8 @@ func (body) Algorithm() string                 { return "" }
 func (body) Sums() ([16]byte, *store.Checksum) { return [16]byte{}, nil }
 
 func (r *rig) must(err error) {
-	if r.t.Helper(); err != nil {
+	r.t.Helper()
+	if err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -227,7 +228,8 @@ func TestJobWaitsForFreeSpace(t *testing.T) {
 		waits := 0
 		for report := r.after(time.Minute); report.State != Finished; report = r.after(time.Minute) {
 			r.change(func() {
-				if waits++; r.used > r.usable*91/100 || waits > objects || !strings.Contains(report.Waiting, "free space") {
+				waits++
+				if r.used > r.usable*91/100 || waits > objects || !strings.Contains(report.Waiting, "free space") {
 					t.Fatalf("%d of %d bytes are used: %+v", r.used, r.usable, report)
 				}
 				r.used = stored // the trash is emptied

@@ -54,7 +54,8 @@ func runTasks(ctx context.Context, tasks []store.Task, deadline time.Time, admit
 		group.Go(func() error {
 			done, err := tasks[i].Run(ctx, admit)
 			count(done)
-			if errs[i] = err; errors.As(err, new(waitError)) {
+			errs[i] = err
+			if errors.As(err, new(waitError)) {
 				stop()
 			}
 			return nil

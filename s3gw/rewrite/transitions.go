@@ -48,10 +48,12 @@ func (w *worker) drain(ctx context.Context, t *jobs.Turn) (trouble error) {
 			break
 		}
 		out := runTasks(ctx, page.List, deadline, admit, func(store.Rewritten) {})
-		if succeeded = succeeded || uint64(out.ended) > out.failed; out.failure != nil {
+		succeeded = succeeded || uint64(out.ended) > out.failed
+		if out.failure != nil {
 			trouble = out.failure
 		}
-		if t.Cursor = page.Next; out.wait != "" {
+		t.Cursor = page.Next
+		if out.wait != "" {
 			trouble = out.wait
 			break
 		}

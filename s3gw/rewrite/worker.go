@@ -71,7 +71,8 @@ func (w *worker) runJob(ctx context.Context) {
 			if err != nil {
 				break
 			}
-			if idleSince, shards = time.Now(), 0; !j.running(m) {
+			idleSince, shards = time.Now(), 0
+			if !j.running(m) {
 				break
 			}
 			idleSince, shards = time.Time{}, len(m.Shards)
@@ -107,7 +108,8 @@ func (w *worker) visit(ctx context.Context, j *job) bool {
 		if err != nil {
 			return jobs.Skip(err)
 		}
-		if seen[slices.Index(due, int(t.Shard))] = p.round; p.Done {
+		seen[slices.Index(due, int(t.Shard))] = p.round
+		if p.Done {
 			return jobs.ErrSkipped
 		}
 		if mine, err := t.Hold(ctx); !mine {
@@ -228,10 +230,12 @@ func (w *worker) walk(ctx context.Context, j *job, shard ashlar.ShardID) (advanc
 		out := runTasks(ctx, tasks, deadline, admit, t.count)
 		failure = cmp.Or(out.failure, failure)
 		p = t.change(func(p *progress) {
-			if p.Failed, p.Waiting = p.Failed+out.failed, string(out.wait); out.failure != nil {
+			p.Failed, p.Waiting = p.Failed+out.failed, string(out.wait)
+			if out.failure != nil {
 				p.Error = out.failure.Error()
 			}
-			if p.Cursor, p.Done = page.Next, page.Next == nil; out.ended < len(tasks) {
+			p.Cursor, p.Done = page.Next, page.Next == nil
+			if out.ended < len(tasks) {
 				p.Cursor, p.Done = tasks[out.ended].At, false
 			}
 		})
@@ -275,7 +279,8 @@ func (t *tracker) change(fn func(*progress)) progress {
 
 func (t *tracker) count(done store.Rewritten) {
 	t.change(func(p *progress) {
-		if p.Versions, p.Bytes = p.Versions+done.Versions, p.Bytes+done.Bytes; done.Bytes > 0 {
+		p.Versions, p.Bytes = p.Versions+done.Versions, p.Bytes+done.Bytes
+		if done.Bytes > 0 {
 			p.Rewrote, p.Waiting = true, ""
 		}
 	})

@@ -34,7 +34,8 @@ func EncodeMetadata(value string) string {
 	}
 	plain, total := 0, 0
 	for _, r := range value {
-		if total++; ' ' <= r && r <= '~' || r == '\t' {
+		total++
+		if ' ' <= r && r <= '~' || r == '\t' {
 			plain++
 		}
 	}

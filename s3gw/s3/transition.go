@@ -41,7 +41,8 @@ func parseTransition(r *lifecycle.Rule, n *node, classes []string) error {
 		if err != nil {
 			return badValue(daysName, days, "a whole number from 0 to 2147483647")
 		}
-		if t.Days = int(n); n < 0 {
+		t.Days = int(n)
+		if n < 0 {
 			return E(InvalidArgument, "'"+daysName+"' in a transition must be nonnegative")
 		}
 	}

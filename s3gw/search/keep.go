@@ -116,7 +116,8 @@ func (w *writer) follow(ctx context.Context) (more bool, err error) {
 		if before, after := effect(c); w.built || c.Key <= w.last {
 			w.replace(before, after)
 		}
-		if w.done = c.Cursor; w.full() || i == len(changes)-1 {
+		w.done = c.Cursor
+		if w.full() || i == len(changes)-1 {
 			err = w.save(ctx)
 		}
 	}
@@ -135,7 +136,8 @@ func (w *writer) extend(ctx context.Context) error {
 			w.replace(nil, o)
 			w.objects++
 		}
-		if w.last = list[i].Key; w.full() || i == len(list)-1 {
+		w.last = list[i].Key
+		if w.full() || i == len(list)-1 {
 			err = w.save(ctx)
 		}
 	}

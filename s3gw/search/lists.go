@@ -67,11 +67,13 @@ func (s *slot) sorted(ctx context.Context, leftBytes int, spans ...span) (*list,
 			return nil, err
 		}
 		for _, m := range page {
-			if leftBytes -= matchBytes + len(m.Key); s.req.admits(m) {
+			leftBytes -= matchBytes + len(m.Key)
+			if s.req.admits(m) {
 				found[i] = append(found[i], m)
 			}
 		}
-		if spans[i].start = next; next == nil {
+		spans[i].start = next
+		if next == nil {
 			slices.SortFunc(found[i], byKey)
 			return &list{read: found[i]}, nil
 		}
@@ -101,7 +103,8 @@ func (s *slot) seek(ctx context.Context, l *list) (*Match, error) {
 		if err != nil {
 			return nil, err
 		}
-		if l.read = page; next == nil {
+		l.read = page
+		if next == nil {
 			l.head = nil
 		}
 	}
@@ -126,7 +129,8 @@ func (s *slot) intersect(ctx context.Context) (found []Match, err error) {
 			s.from = m.Key
 		}
 		if agreed {
-			if s.from += "\x00"; s.req.admits(*m) {
+			s.from += "\x00"
+			if s.req.admits(*m) {
 				found = append(found, *m)
 			}
 		}

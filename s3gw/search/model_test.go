@@ -50,7 +50,8 @@ func (m model) act() {
 		m.must(err)
 	case n < 9:
 		page, err := m.ListVersions(ctx, store.VersionsRequest{Bucket: bucket, Prefix: m.key(), Max: 2})
-		if m.must(err); len(page.Objects) == 0 {
+		m.must(err)
+		if len(page.Objects) == 0 {
 			return
 		}
 		if o := page.Objects[m.IntN(len(page.Objects))]; n == 5 || o.DeleteMarker {
@@ -114,7 +115,8 @@ func (m model) check() bool {
 		defer one.Unlock()
 		m.act()
 	})
-	if m.must(err); got.last.Type == Building && got.found == nil {
+	m.must(err)
+	if got.last.Type == Building && got.found == nil {
 		return false
 	}
 	if !slices.Equal(got.found, want) || *got.last.Summary != summary {
@@ -142,7 +144,8 @@ func TestResultsAreThoseOfListings(t *testing.T) {
 		} {
 			event()
 			for completed, asked := 0, 0; completed < 25; asked++ {
-				if m.act(); m.check() {
+				m.act()
+				if m.check() {
 					completed++
 				} else if asked > 10_000 {
 					t.Fatal("the index is not built")

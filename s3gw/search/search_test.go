@@ -87,7 +87,8 @@ func TestOvertakenSearchHasNoEnd(t *testing.T) {
 	} {
 		r, scans := indexed(t, 30), 0
 		got, err := r.search("tag=all=yes", small, func(*meta.ScanRequest) {
-			if scans++; scans == 2 {
+			scans++
+			if scans == 2 {
 				event(r)
 			}
 		})

@@ -39,7 +39,8 @@ func (s *slot) open(ctx context.Context, feed *store.Feed, number int) (err erro
 	if s.at, err = feed.Head(ctx, number); err != nil { // second, so that it is not before Done
 		return err
 	}
-	if s.state, err = decodeState(s.sub.State); s.sub.Done.Epoch != s.at.Epoch {
+	s.state, err = decodeState(s.sub.State)
+	if s.sub.Done.Epoch != s.at.Epoch {
 		s.state, s.seen = state{}, s.at
 	} else {
 		s.seen = s.sub.Done
@@ -127,7 +128,8 @@ func (s *slot) catchUp(ctx context.Context, from string) error {
 		}
 		for i := range changes {
 			c := &changes[i]
-			if s.seen = c.Cursor; c.Key >= from && s.req.wantsKey(c.Key) {
+			s.seen = c.Cursor
+			if c.Key >= from && s.req.wantsKey(c.Key) {
 				s.note(c)
 			}
 		}

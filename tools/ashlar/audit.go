@@ -181,7 +181,8 @@ ashlar audit --json --after-record NUMBER.`,
 	f.StringSliceVar(&targets, "targets", nil, "`names` of notification targets in gateway.toml, or '' for none")
 	return onAuditSettings(cmd, func([]string) (_ string, params url.Values, err error) {
 		const day = 24 * time.Hour
-		if params = (url.Values{}); bucket != "" {
+		params = url.Values{}
+		if bucket != "" {
 			params.Set("bucket", bucket)
 		}
 		if f.Changed("keep-for") {

@@ -149,7 +149,8 @@ func TestEveryCommandIsAudited(t *testing.T) {
 			if err := json.Unmarshal([]byte(text), &r); err != nil {
 				t.Fatal(log)
 			}
-			if last = r.Seq; r.Action+" "+r.Result == want && r.Actor != "" && r.Source != "" {
+			last = r.Seq
+			if r.Action+" "+r.Result == want && r.Actor != "" && r.Source != "" {
 				found++
 			}
 		}

@@ -86,7 +86,8 @@ func bucketListCommand() *cobra.Command {
 					}
 					return err
 				}
-				if rows = append(rows, page.Buckets...); page.ContinuationToken == "" {
+				rows = append(rows, page.Buckets...)
+				if page.ContinuationToken == "" {
 					break
 				}
 				query.Set("continuation-token", page.ContinuationToken)

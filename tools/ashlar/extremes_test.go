@@ -38,7 +38,8 @@ func TestExtremeValues(t *testing.T) {
 	for _, cmd := range allCommands(root()) {
 		path, used := strings.Fields(cmd.CommandPath())[1:], 0
 		set := func(flag, value string) (string, error) {
-			if used++; used > len(trees) {
+			used++
+			if used > len(trees) {
 				trees = append(trees, root())
 			}
 			return setFlag(t, trees[used-1], path, flag, value)

@@ -36,7 +36,8 @@ func TestAdviceHasAWordingForContainers(t *testing.T) {
 			tokens.Init(token.NewFileSet().AddFile(path, -1, len(source)), source, nil, 0)
 			for _, kind, literal := tokens.Scan(); kind != token.EOF; _, kind, literal = tokens.Scan() {
 				if text, _ := strconv.Unquote(literal); kind == token.STRING && systemd.MatchString(text) {
-					if found++; systemd.MatchString(health.ForContainer(text)) {
+					found++
+					if systemd.MatchString(health.ForContainer(text)) {
 						t.Errorf("%s: in a container, this becomes %q", path, health.ForContainer(text))
 					}
 				}

@@ -129,7 +129,8 @@ the rewrap seals with, the rewrap stops with exit code 3.`,
 		if req.Keyring, err = textfile.Read(path); err == nil && len(req.Keyring) == 0 {
 			err = fmt.Errorf("%s is empty", path)
 		}
-		if req.Vault = vault; err != nil {
+		req.Vault = vault
+		if err != nil {
 			return err
 		}
 		return reportKeyring(cmd, req)

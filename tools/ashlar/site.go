@@ -20,7 +20,8 @@ func siteCommand() *cobra.Command {
 func onSite(cmd *cobra.Command, withJSON bool, run func(context.Context, *sites.Command, []string) error) *cobra.Command {
 	var where endpointFlags
 	var asJSON bool
-	if where.add(cmd); withJSON {
+	where.add(cmd)
+	if withJSON {
 		cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	}
 	if cmd.Args == nil {

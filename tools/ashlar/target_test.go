@@ -33,7 +33,8 @@ func TestEveryCommandRejectsAWrongDir(t *testing.T) {
 			}
 		}
 	}
-	if visit(root()); checked < 50 {
+	visit(root())
+	if checked < 50 {
 		t.Errorf("%d commands have --dir", checked)
 	}
 }

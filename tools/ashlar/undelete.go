@@ -96,7 +96,8 @@ func (o *undeleteFlags) check(cmd *cobra.Command, bucket string) error {
 }
 
 func (o *undeleteFlags) run(cmd *cobra.Command, c *signed.Client, bucket string) (err error) {
-	if o.Bucket = bucket; !o.to.IsZero() {
+	o.Bucket = bucket
+	if !o.to.IsZero() {
 		return o.restore(cmd, c)
 	}
 	sums := map[string]int{undelete.Undeleted: 0, undelete.Reverted: 0, undelete.Skipped: 0, undelete.Failed: 0}
@@ -108,7 +109,8 @@ func (o *undeleteFlags) run(cmd *cobra.Command, c *signed.Client, bucket string)
 		defer bar.Set(0, 0, "%s done", ui.Count(keys, "key")) // the listing has no total
 		return o.printResult(cmd.OutOrStdout(), r)
 	})
-	if bar.Clear(); errors.Is(err, undelete.ErrRefused) {
+	bar.Clear()
+	if errors.Is(err, undelete.ErrRefused) {
 		return undeleteRejected(err, undelete.AtStandby(cmd.Context(), c, bucket, o.Changes.Prefix, o.Changes.Since))
 	}
 	if err == nil {

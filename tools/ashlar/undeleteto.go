@@ -84,7 +84,8 @@ func (o *undeleteFlags) restore(cmd *cobra.Command, c *signed.Client) error {
 			return o.printResult(out, r)
 		},
 	})
-	switch bar.Clear(); {
+	bar.Clear()
+	switch {
 	case errors.Is(err, undelete.ErrRefused):
 		return undeleteRejected(err, sum.Standby)
 	case err != nil && again != "":

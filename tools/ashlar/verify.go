@@ -58,7 +58,8 @@ It reads at full speed. Besides --memory, it needs 8 MiB for each disk, and two 
 		}
 		opt.Progress = func(read, all int) { bar.Set(uint64(read), uint64(all), "read %d of %d segments", read, all) }
 		v, err := inspect.Verify(cmd.Context(), devices, opt)
-		if bar.Clear(); err != nil {
+		bar.Clear()
+		if err != nil {
 			return err
 		}
 		if err := render(cmd, v); err != nil {

@@ -20,7 +20,8 @@ func (s *suite) withBucketKey(checks func(*suite)) {
 	if err == nil {
 		made, err = users.CreateKey(s.ctx, user)
 	}
-	if s.check("gets a key for its buckets", err); err != nil {
+	s.check("gets a key for its buckets", err)
+	if err != nil {
 		return
 	}
 	s.accessKey, s.secretKey = made.ID, made.Secret

@@ -66,7 +66,8 @@ func (d *directory) unmount() error {
 }
 
 func (d *directory) must(err error) {
-	if d.Helper(); err != nil {
+	d.Helper()
+	if err != nil {
 		d.Fatal(err)
 	}
 }
@@ -101,7 +102,8 @@ func TestPowerCutsInADirectory(t *testing.T) {
 				replaceDir(t, d.index, "")
 			}
 			d.must(d.open())
-			if check(d.stack, keys, &sum); len(sum.violations) > 0 {
+			check(d.stack, keys, &sum)
+			if len(sum.violations) > 0 {
 				t.Fatalf("seed %d, cut %d: %q", *flagSeed, cut, sum.violations)
 			}
 		}

@@ -13,7 +13,8 @@ type countedDevice struct {
 }
 
 func (d *countedDevice) ReadAt(p []byte, at int64) (int, error) {
-	if d.requests++; at <= d.bad && d.bad < at+int64(len(p)) {
+	d.requests++
+	if at <= d.bad && d.bad < at+int64(len(p)) {
 		return 0, errors.New("bad sector")
 	}
 	for i := range p {

@@ -100,7 +100,8 @@ func (r *Verification) count(f found) {
 	if f.has == f.code.Pieces() {
 		return
 	}
-	if r.Lacking++; len(r.Incomplete) < namedMax {
+	r.Lacking++
+	if len(r.Incomplete) < namedMax {
 		r.Incomplete = append(r.Incomplete, Incomplete{hexOf(f.stripe), f.code.String(), f.missing()})
 	}
 }

@@ -343,7 +343,8 @@ func computedRate(m *topology.Map, pieceBytes uint64, stored []health.Stored) (r
 func (d *Durable) scrubAge(s health.Status, a *Assumed) {
 	source := "as given"
 	if a.ScrubAge == 0 {
-		if source = "no disk reports a scrub: it counts as just verified"; s.Scrub != nil {
+		source = "no disk reports a scrub: it counts as just verified"
+		if s.Scrub != nil {
 			a.ScrubAge, source = time.Duration(s.Scrub.OldestSeconds)*time.Second, "measured, on the disk where it is oldest"
 		}
 	}

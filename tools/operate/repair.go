@@ -85,7 +85,8 @@ func (c *Cluster) repairs(ctx context.Context, args []string) (r *Repairs, err e
 		r.UnreadableStripes, r.UnreadableObjects = s.UnreadableStripes, s.UnreadableObjects
 	}
 	for _, g := range m.Groups {
-		if r.SeatsFilling += len(g.Fills); len(g.Fills) > 0 {
+		r.SeatsFilling += len(g.Fills)
+		if len(g.Fills) > 0 {
 			r.GroupsFilling++
 		}
 	}

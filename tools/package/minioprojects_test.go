@@ -144,7 +144,8 @@ var entryPoints = []project{
 
 func (p project) run(t *testing.T, bundle string) {
 	s := asMinIO(t, bundle, cmp.Or(p.command, usualCommand), append(rootKey("admin", "admin-secret"), p.env...)...)
-	if s.uid = p.uid; p.entryPoint != "" {
+	s.uid = p.uid
+	if p.entryPoint != "" {
 		s.command = inShell(p.entryPoint)
 	}
 	check(t, os.Chown(s.volume, p.uid, 0))

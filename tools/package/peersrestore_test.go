@@ -61,7 +61,8 @@ func (p *peers) fails(i int, command string, code int, want string) {
 func (p *peers) once(i int, command, want string) string {
 	p.t.Helper()
 	out, err := p.running[i].exec(strings.Fields("ashlar " + command)...)
-	if p.t.Logf("%s:\n%s", command, out); err != nil || !strings.Contains(out, want) || strings.Contains(out, "systemctl") {
+	p.t.Logf("%s:\n%s", command, out)
+	if err != nil || !strings.Contains(out, want) || strings.Contains(out, "systemctl") {
 		p.t.Fatalf("%s: %v; want %q", command, err, want)
 	}
 	return out
@@ -110,7 +111,8 @@ func TestPeersRestoreBackup(t *testing.T) {
 	p.probes("a backup is being restored", 0, 1, 2)
 	p.await(1, "decided", func() string {
 		out, err := p.running[1].exec("ashlar", "container", "recover")
-		if t.Log(out); err == nil {
+		t.Log(out)
+		if err == nil {
 			p.prints(1, "bucket list", "later")
 		} else if !strings.Contains(out, "has not finished") { // or an order was already on its way
 			return out

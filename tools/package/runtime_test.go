@@ -62,7 +62,8 @@ func newStore(t *testing.T, bundle string) store {
 func (s store) with(variables ...string) store {
 	for _, v := range variables {
 		name, value, _ := strings.Cut(v, "=")
-		if s.env = slices.DeleteFunc(slices.Clone(s.env), func(o string) bool { return strings.HasPrefix(o, name+"=") }); value != "" {
+		s.env = slices.DeleteFunc(slices.Clone(s.env), func(o string) bool { return strings.HasPrefix(o, name+"=") })
+		if value != "" {
 			s.env = append(s.env, v)
 		}
 	}

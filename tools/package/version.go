@@ -59,7 +59,8 @@ func versionOf(date time.Time) (string, error) {
 		}
 		return version, nil
 	}
-	if version += fmt.Sprintf(".%s.g%.8s", date.Format("20060102150405"), commit); changes != "" {
+	version += fmt.Sprintf(".%s.g%.8s", date.Format("20060102150405"), commit)
+	if changes != "" {
 		version += ".dirty"
 	}
 	return version, nil

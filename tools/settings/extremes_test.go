@@ -117,7 +117,8 @@ func TestExtremeValues(t *testing.T) {
 		numericKeys(s.config, s.name, keys)
 		for key := range keys {
 			e, ok := table[key]
-			if delete(table, key); !ok {
+			delete(table, key)
+			if !ok {
 				t.Errorf("the table lacks %s", key)
 			}
 			path := strings.Split(key, ".")[1:]

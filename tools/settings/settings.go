@@ -115,7 +115,8 @@ func (f *File) Explain(err error) error {
 		return f.at(f.line(key), fmt.Errorf("%s stands below a [table] and belongs to it: move it above the first one", key))
 	}
 	for inner, ok := cause.(*ashlar.Error); ok && inner.Err != nil; inner, ok = inner.Err.(*ashlar.Error) {
-		if cause = inner.Err; inner.Subject != "" {
+		cause = inner.Err
+		if inner.Subject != "" {
 			cause = fmt.Errorf("%s: %w", inner.Subject, inner.Err)
 		}
 	}

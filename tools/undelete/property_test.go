@@ -77,7 +77,8 @@ func (h *changer) remove(key, id string) {
 
 func (h *changer) setSuspended(suspended bool) {
 	state := store.VersioningEnabled
-	if h.suspended = suspended; suspended {
+	h.suspended = suspended
+	if suspended {
 		state = store.VersioningSuspended
 	}
 	h.must(h.store.SetVersioning(h.t.Context(), "bucket", state))
@@ -199,19 +200,22 @@ func (h *changer) restoreInterrupted(o RestoreOptions) outcome {
 			defer mu.Unlock()
 			resp, err := h.gateway.RoundTrip(r)
 			if isWrite(r) || !writesOnly {
-				if left--; left < 0 {
+				left--
+				if left < 0 {
 					kill()
 					return nil, context.Canceled
 				}
 			}
-			if lost--; isWrite(r) && lost%4 == 0 {
+			lost--
+			if isWrite(r) && lost%4 == 0 {
 				return nil, errors.New("the connection was reset")
 			}
 			return resp, err
 		}))
 		out := h.restore(ctx, o)
 		killed := ctx.Err() != nil
-		if kill(); first.Began.IsZero() {
+		kill()
+		if first.Began.IsZero() {
 			first = out.plan
 		}
 		if !killed {
@@ -269,7 +273,8 @@ func playHistory(s *site, r *rand.Rand) {
 	o = h.consent(o, proven)
 	o.DryRun = true
 	preview := s.restore(t.Context(), o)
-	if s.must(preview.err); s.listing(destination) != listed {
+	s.must(preview.err)
+	if s.listing(destination) != listed {
 		t.Fatal("a dry run has changed the bucket")
 	}
 	o.DryRun = false
@@ -310,7 +315,8 @@ func playHistory(s *site, r *rand.Rand) {
 			t.Errorf("%s was removed", version)
 		}
 	}
-	if s.must(s.restore(t.Context(), o).err); s.listing(destination) != restored {
+	s.must(s.restore(t.Context(), o).err)
+	if s.listing(destination) != restored {
 		t.Error("a second run has added versions")
 	}
 

@@ -180,7 +180,8 @@ func (r *restore) prepare(ctx context.Context) error {
 		return reject("%s is in the future, as the gateway's clock shows %s: check the time zone", r.To.Format(time.RFC3339),
 			now.Add(-time.Second).In(r.To.Location()).Format(time.RFC3339))
 	}
-	if r.summary.Until = now; !r.Until.IsZero() && r.Until.Before(now) {
+	r.summary.Until = now
+	if !r.Until.IsZero() && r.Until.Before(now) {
 		r.summary.Until = r.Until
 	}
 	return r.readSettings(ctx, now)
@@ -242,7 +243,8 @@ func (r *restore) execute(ctx context.Context, steps *sorter[*step]) error {
 		if err != nil {
 			result = Result{Type: Failed, Key: s.Result.Key, Reason: err.Error()}
 		}
-		if r.summary.Keys[result.Type]++; result.Type == Restored {
+		r.summary.Keys[result.Type]++
+		if result.Type == Restored {
 			r.summary.Bytes += s.Wanted.Size
 		}
 		if s.changes() {
@@ -307,8 +309,11 @@ func (r *restore) reconsider(ctx context.Context, s *step) (Result, error) {
 func (r *restore) checkFailure(ctx context.Context, err error) error {
 	if !signed.Transient(err) {
 		r.unavailable = 0
-	} else if r.unavailable++; r.unavailable >= unavailableMax {
-		return fmt.Errorf("%d objects in a row failed: %w", r.unavailable, err)
+	} else {
+		r.unavailable++
+		if r.unavailable >= unavailableMax {
+			return fmt.Errorf("%d objects in a row failed: %w", r.unavailable, err)
+		}
 	}
 	switch {
 	case err == nil:

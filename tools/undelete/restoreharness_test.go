@@ -159,7 +159,8 @@ func (s *site) restore(ctx context.Context, o RestoreOptions) (out outcome) {
 	out.results = map[string]Result{}
 	planned := o.Planned
 	o.Planned = func(plan Summary) error {
-		if out.plan = plan; planned != nil {
+		out.plan = plan
+		if planned != nil {
 			return planned(plan)
 		}
 		return nil

@@ -58,7 +58,8 @@ func (r *restore) plan(ctx context.Context, all *sorter[*evidence], steps *sorte
 				return nil
 			}
 			last := e
-			if e = next; last == nil {
+			e = next
+			if last == nil {
 				return nil
 			}
 			return start(last)
@@ -90,7 +91,8 @@ func (r *restore) plan(ctx context.Context, all *sorter[*evidence], steps *sorte
 		if s == nil {
 			return nil
 		}
-		if r.summary.Keys[s.Result.Type]++; s.Result.Type == Unchanged {
+		r.summary.Keys[s.Result.Type]++
+		if s.Result.Type == Unchanged {
 			return nil
 		}
 		if s.Result.Type == Restored {
@@ -178,7 +180,8 @@ func (r *restore) planCopy(ctx context.Context, s *step, tags *string) (err erro
 	}
 	retagged := tags != nil && *tags != s.Header.Get(tagging)
 	if retagged {
-		if s.Header.Del(tagging); *tags != "" {
+		s.Header.Del(tagging)
+		if *tags != "" {
 			s.Header.Set(tagging, *tags)
 		}
 	}
@@ -265,7 +268,8 @@ func (r *restore) inspect(ctx context.Context, b *bucket, v *version) (write, re
 			return nil, nil, err
 		}
 	}
-	if write = writable(read, tags); r.withACLs {
+	write = writable(read, tags)
+	if r.withACLs {
 		err = b.addGrants(ctx, v, write)
 	}
 	return write, read, err

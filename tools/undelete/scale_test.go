@@ -92,7 +92,8 @@ func restoreAtScale(t *testing.T, program string, n int) {
 		}
 		select {
 		case err := <-done:
-			if running = false; err != nil {
+			running = false
+			if err != nil {
 				t.Fatalf("%v: %s", err, &progress)
 			}
 		case <-time.After(50 * time.Millisecond):
@@ -102,7 +103,8 @@ func restoreAtScale(t *testing.T, program string, n int) {
 	t.Logf("%d objects: %v, %v of CPU time, peak memory %d MiB, %d lines of progress, the last:%s", n, time.Since(began).Round(time.Second),
 		(cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Round(time.Second), peak>>10, len(lines), lines[len(lines)-1])
 	usage, err := backend.BucketUsage(ctx, "bucket")
-	if must(err); int(usage.Objects) != n || int(usage.Others) != *scaleVersions*n {
+	must(err)
+	if int(usage.Objects) != n || int(usage.Others) != *scaleVersions*n {
 		t.Errorf("the bucket has %+v, want %d objects with %d other versions each", usage, n, *scaleVersions)
 	}
 	if peak == 0 || peak<<10 > peakBytesMax {

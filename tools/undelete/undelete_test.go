@@ -54,7 +54,8 @@ func TestHistoriesOfKeys(t *testing.T) {
 				t.Errorf("%+v is gone", v)
 			}
 		}
-		if w.run(o); w.listing() != after {
+		w.run(o)
+		if w.listing() != after {
 			t.Error("a second run changed the bucket")
 		}
 	}
@@ -109,7 +110,8 @@ func TestWritersWin(t *testing.T) {
 	}))
 	results := w.run(hourOne(true))
 	for key, writes := range keys {
-		if w.want(key, writes[2]); key != "deleted" && results[key].Type != Skipped {
+		w.want(key, writes[2])
+		if key != "deleted" && results[key].Type != Skipped {
 			t.Error(results[key])
 		}
 	}
@@ -211,7 +213,8 @@ func TestListingSurvivesItsMarker(t *testing.T) {
 		}
 		listed := 0
 		w.must(w.g1.list(t.Context(), "", func(v *version) error {
-			if listed++; listed == 3 || last == store.VersioningEnabled {
+			listed++
+			if listed == 3 || last == store.VersioningEnabled {
 				_, err := w.g2.do(t.Context(), v.call("DELETE"), nil)
 				w.must(err)
 			}

@@ -16,7 +16,8 @@ func TestListsReturnWhatWasAdded(t *testing.T) {
 		if n == 100 {
 			entry = make([]byte, 2*blockBytes)
 		}
-		if model[nth] = append(model[nth], entry); l.Add(nth, entry) != nil {
+		model[nth] = append(model[nth], entry)
+		if l.Add(nth, entry) != nil {
 			t.Fatal("an entry is rejected")
 		}
 	}
@@ -33,7 +34,8 @@ func TestListsReturnWhatWasAdded(t *testing.T) {
 				t.Fatal(err)
 			}
 			for entry, err := range Entries(block) {
-				if got = append(got, entry); err != nil {
+				got = append(got, entry)
+				if err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -135,7 +135,8 @@ func TestAClaimThatIsOvertakenWritesNothing(t *testing.T) {
 		release()
 		r.wantAt("write")
 		sleep(sec)
-		if r.wantRecovery(); r.session() <= rival+window {
+		r.wantRecovery()
+		if r.session() <= rival+window {
 			r.Errorf("session %d follows %d", r.session(), rival)
 		}
 	})
@@ -321,7 +322,8 @@ func TestEachRestoreLeavesAMarker(t *testing.T) {
 			r.wantRecovery()
 		}
 		r.plant(journal.RestoreKey(r.shard), 2, 0) // of a history that was abandoned
-		if r.restart(); r.head().Restores != 3 {
+		r.restart()
+		if r.head().Restores != 3 {
 			r.Errorf("the head knows %d markers of 3", r.head().Restores)
 		}
 		r.wantAt("write restores")
@@ -427,7 +429,8 @@ func TestAComparisonThatIsCancelledDoesNotServe(t *testing.T) {
 	withJournal(t, 1, 1, func(r *rig) {
 		r.delay("has", time.Hour)
 		r.restart()
-		if r.stopWriter(); r.term.Confirmed() || len(r.called("commit", "write")) > 0 {
+		r.stopWriter()
+		if r.term.Confirmed() || len(r.called("commit", "write")) > 0 {
 			r.Errorf("the shard serves after the calls %v", r.called("commit", "write"))
 		}
 	})

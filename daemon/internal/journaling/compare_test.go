@@ -25,7 +25,8 @@ type lateHost struct {
 }
 
 func (h *lateHost) call() error {
-	if h.calls++; h.silence[0] < h.calls && h.calls <= h.silence[1] {
+	h.calls++
+	if h.silence[0] < h.calls && h.calls <= h.silence[1] {
 		return errors.New("the disk is not open")
 	}
 	return nil
@@ -107,7 +108,8 @@ func TestSilentDiskDoesNotChangeTheComparison(t *testing.T) {
 		for n, index := range test.changes {
 			owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.Stream{Session: session}.Key(), Part: n}
 			id := old.last().extent(n).Stripe(owner.Bucket, owner.Key, 0).ID
-			if h.owners[id], h.data[id] = owner, make([]byte, journal.HeaderBytes); index != damaged {
+			h.owners[id], h.data[id] = owner, make([]byte, journal.HeaderBytes)
+			if index != damaged {
 				journal.Header{First: true, Last: true, To: index}.Seal(owner, h.data[id])
 			}
 		}

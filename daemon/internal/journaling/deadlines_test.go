@@ -52,7 +52,8 @@ func TestLooksAtTheDisksLeaveNoTimers(t *testing.T) {
 		if _, ok := c.read(parent, copied); !ok || parent.Left() > 0 {
 			r.Errorf("%d timers are left after a read; it has succeeded: %t", parent.Left(), ok)
 		}
-		if r.w.newCheck().repair(parent, m, copied.At, copied.PieceID, []uint8{1}); parent.Left() > 0 {
+		r.w.newCheck().repair(parent, m, copied.At, copied.PieceID, []uint8{1})
+		if parent.Left() > 0 {
 			r.Errorf("%d timers are left after a report to repair", parent.Left())
 		}
 	})

@@ -341,7 +341,8 @@ func (h diskHost) piece(ctx context.Context, name string, id wire.PieceID) (p wi
 	if err := h.c.enter(ctx, call{name: name, disk: h.disk}); err != nil {
 		return p, err
 	}
-	if h.c.locked(func() { p = h.c.pieces[h.disk][id] }); p.Data == nil {
+	h.c.locked(func() { p = h.c.pieces[h.disk][id] })
+	if p.Data == nil {
 		err = ashlar.E(name, "", ashlar.NotFound, nil)
 	}
 	return p, err

@@ -63,17 +63,21 @@ func TestAHostAsksUntilItsOwnRequestIsReleased(t *testing.T) {
 			if again := r.ask(errNotKept); !again.Equal(before) {
 				t.Errorf("the earlier release changes the request from %v to %v", before, again)
 			}
-			if r.grant(before); !r.ask(nil).Equal(before) {
+			r.grant(before)
+			if !r.ask(nil).Equal(before) {
 				t.Error("the host stops asking while the pieces are kept")
 			}
-			if r.m.Restore = (topology.Restore{}); !r.ask(errNotKept).Equal(before) {
+			r.m.Restore = topology.Restore{}
+			if !r.ask(errNotKept).Equal(before) {
 				t.Error("the host does not ask a quorum that has forgotten the request")
 			}
 			r.grant(before)
-			if r.release(); !r.ask(nil).IsZero() {
+			r.release()
+			if !r.ask(nil).IsZero() {
 				t.Error("the host asks after the release")
 			}
-			if r.m.Restore = (topology.Restore{}); !r.ask(nil).IsZero() {
+			r.m.Restore = topology.Restore{}
+			if !r.ask(nil).IsZero() {
 				t.Error("the host asks a quorum that has forgotten the release")
 			}
 		})

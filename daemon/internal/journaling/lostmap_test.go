@@ -21,7 +21,8 @@ func TestALostMapKeepsTheAttemptAtTheCurrentEpoch(t *testing.T) {
 	} {
 		s := &session{head: head{Map: lost}}
 		s.epoch, s.attempted = 7, c.attempted
-		if s.writeMapAgain(c.current); s.epoch != 0 || s.attempted != c.want {
+		s.writeMapAgain(c.current)
+		if s.epoch != 0 || s.attempted != c.want {
 			t.Errorf("epoch %d after the attempt %v: epoch %d and attempt %v, want 0 and %v", c.current, c.attempted, s.epoch, s.attempted, c.want)
 		}
 	}

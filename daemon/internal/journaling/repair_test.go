@@ -94,7 +94,8 @@ func TestALostStripeIsReplacedByACheckpoint(t *testing.T) {
 			r.lose(last.Stripe)
 			release := r.hold("write checkpoint")
 			r.reboot()
-			if r.wantState(health.JournalStarting); !r.head().Broken {
+			r.wantState(health.JournalStarting)
+			if !r.head().Broken {
 				r.Errorf("%s: the next leader would continue the head %+v", kind, r.head())
 			}
 			release()
@@ -113,7 +114,8 @@ func TestALostMapIsWrittenAgain(t *testing.T) {
 		r.wantState(health.JournalUnconfirmed)
 		r.heal()
 		sleep(2 * retryMax)
-		if r.wantState(health.JournalComplete); len(r.stored("map")) != 1 {
+		r.wantState(health.JournalComplete)
+		if len(r.stored("map")) != 1 {
 			r.Errorf("the disks have %d maps", len(r.stored("map")))
 		}
 		r.wantAt("write checkpoint")

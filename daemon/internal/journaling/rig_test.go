@@ -180,7 +180,8 @@ func (r *rig) head() *head {
 	r.Helper()
 	synctest.Wait()
 	h, err := readHeadRow(r.Context(), r.term.Get, r.current(), r.shard)
-	if r.must(err); h == nil {
+	r.must(err)
+	if h == nil {
 		r.Fatal("the shard has no head")
 	}
 	return h
@@ -218,7 +219,8 @@ func (r *rig) wantState(want health.JournalState) {
 
 func (r *rig) wantMode(want replica.JournalMode) {
 	r.Helper()
-	if synctest.Wait(); r.term.Mode() != want {
+	synctest.Wait()
+	if r.term.Mode() != want {
 		r.Errorf("mode %d, want %d", r.term.Mode(), want)
 	}
 }
@@ -241,7 +243,8 @@ func (r *rig) wantRecovery() {
 		newest = max(newest, stream.Session)
 	}
 	d.session(newest, math.MaxUint32)
-	if delete(d.rows, string(journal.LineageKey())); !maps.Equal(d.rows, r.rows) {
+	delete(d.rows, string(journal.LineageKey()))
+	if !maps.Equal(d.rows, r.rows) {
 		r.Fatalf("a recovery finds the rows %.20q, want %.20q", d.rows, r.rows)
 	}
 }
@@ -305,7 +308,8 @@ func (d *reader) apply(h journal.Header, rows []byte) {
 			return
 		}
 		d.rig.must(err)
-		if d.rows[string(key)] = string(value); value == nil {
+		d.rows[string(key)] = string(value)
+		if value == nil {
 			delete(d.rows, string(key))
 		}
 	}

@@ -60,7 +60,8 @@ func TestTheDisksHaveEveryAcknowledgedRow(t *testing.T) {
 				}
 				for _, p := range r.stored("") {
 					needed, err := Needed(r.Context(), r.host, r.current(), p.Owner)
-					if r.must(err); !needed {
+					r.must(err)
+					if !needed {
 						r.lose(p.Stripe)
 					}
 				}
@@ -214,7 +215,8 @@ func TestResponsesWaitBrieflyForTheFirstCheckpoint(t *testing.T) {
 			r.fail(c.fails, errFull)
 			r.start()
 			began := time.Now()
-			if r.put("a", "1"); time.Since(began) != firstWait || r.status().Error != "" {
+			r.put("a", "1")
+			if time.Since(began) != firstWait || r.status().Error != "" {
 				r.Errorf("%+v: a response after %v with the status %+v", c, time.Since(began), r.status())
 			}
 			sleep(time.Minute)
@@ -434,7 +436,8 @@ func TestRunReturnsAfterItsWrites(t *testing.T) {
 		})
 		r.change("a")
 		began := time.Now()
-		if r.stopWriter(); time.Since(began) != sec {
+		r.stopWriter()
+		if time.Since(began) != sec {
 			r.Errorf("Run has returned after %v", time.Since(began))
 		}
 	})

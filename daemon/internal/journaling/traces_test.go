@@ -197,7 +197,8 @@ func TestHowLongAComparisonListsTheDisks(t *testing.T) {
 			began := time.Now()
 			newer, err := s.comparison().run(s.Context())
 			took := min(time.Since(began), toTheEnd)
-			if sleep(time.Minute); newer || err != nil || took != c.want || s.slow.Load() != (took > surveyShort) {
+			sleep(time.Minute)
+			if newer || err != nil || took != c.want || s.slow.Load() != (took > surveyShort) {
 				s.Errorf("%s: newer is %t after %v, slow is %t: %v", name, newer, took, s.slow.Load(), err)
 			}
 		})

@@ -53,18 +53,21 @@ func TestCheckReliesOnResponses(t *testing.T) {
 			Maps: func() *topology.Map { return m },
 			Dial: func(ashlar.HostID) (wire.Pieces, error) { return disks{states: states}, nil },
 			Missing: func(miss stripe.Missed) {
-				if got.repaired++; miss.Index != 1 || miss.StripeBytes != 99 {
+				got.repaired++
+				if miss.Index != 1 || miss.StripeBytes != 99 {
 					t.Errorf("%s: %+v is queued", states, miss)
 				}
 			},
 		}}
 		c := w.newCheck()
 		c.look(t.Context(), slices.Values([]ashlar.Stripe{{Code: ashlar.Code{K: 1, M: 2}}}))
-		if got.short, got.lost, got.open = c.short, c.lost, c.open; got != want {
+		got.short, got.lost, got.open = c.short, c.lost, c.open
+		if got != want {
 			t.Errorf("%s: %+v, want %+v", states, got, want)
 		}
 		var v verification
-		if v.ended(time.Now(), c.open); (time.Until(v.latest) < time.Minute) != want.open {
+		v.ended(time.Now(), c.open)
+		if (time.Until(v.latest) < time.Minute) != want.open {
 			t.Errorf("%s: the next check is in %v", states, time.Until(v.latest))
 		}
 	}

@@ -37,7 +37,8 @@ func TestADiskThatFailsIsSilentAndLacksNothing(t *testing.T) {
 		}
 		began, replies := time.Now(), 0
 		silent := Ask(t.Context(), dial, 2, time.Second, queries, func(q Query[int], has bool) {
-			if replies++; q.For%3 != 0 || has != (q.For%2 == 1) {
+			replies++
+			if q.For%3 != 0 || has != (q.For%2 == 1) {
 				t.Errorf("query %d: %t", q.For, has)
 			}
 		})

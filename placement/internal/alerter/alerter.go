@@ -346,7 +346,8 @@ func (a *Alerter) Test(ctx context.Context) (alert.Status, error) {
 	a.deliver(ctx, all)
 	st.Destinations = make([]alert.Destination, len(all))
 	for i, d := range all {
-		if st.Destinations[i].Name = d.to.name; d.err != nil {
+		st.Destinations[i].Name = d.to.name
+		if d.err != nil {
 			st.Destinations[i].Error = d.err.Error()
 		}
 	}

@@ -80,11 +80,13 @@ func TestWebhooks(t *testing.T) {
 			}
 			checkLacks(t, posted.Text, "<", "@all", "&amp;", "&lt;")
 		}
-		if checkLacks(t, posted.Text); len(posted.Text) > 4000 || !strings.Contains(posted.Text, `ü\r\nBcc`) {
+		checkLacks(t, posted.Text)
+		if len(posted.Text) > 4000 || !strings.Contains(posted.Text, `ü\r\nBcc`) {
 			t.Errorf("%s got %s", kind, posted.Text)
 		}
 		for want, err := range map[string]error{"302": send(address+"/moved", certificateOf(server)), "--ca-file": send(address, "")} {
-			if checkLacks(t, fmt.Sprint(err)); !strings.Contains(fmt.Sprint(err), want) {
+			checkLacks(t, fmt.Sprint(err))
+			if !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("%s: want %q, got %v", kind, want, err)
 			}
 		}
@@ -114,7 +116,8 @@ func serveSMTP(conn net.Conn, config *tls.Config, security string) (received str
 			response = "220 TLS"
 		case verb == "AUTH":
 			login, _ := base64.StdEncoding.DecodeString(strings.TrimPrefix(line, "AUTH PLAIN "))
-			if response = "235 welcome"; string(login) != "\x00ann\x00"+secret {
+			response = "235 welcome"
+			if string(login) != "\x00ann\x00"+secret {
 				response = fmt.Sprintf("535 %s is %q", line, login)
 			}
 		case verb == "DATA":
@@ -192,7 +195,8 @@ func TestSettings(t *testing.T) {
 		{alert.Webhook, "chat/" + secret}, {alert.Ping, "http://%" + secret}, {alert.CA, secret}, {alert.Delay, "0s"}, {alert.Delay, "25h"},
 	} {
 		_, err := base.With(alert.Settings{bad[0]: bad[1]})
-		if checkLacks(t, fmt.Sprint(err)); err == nil {
+		checkLacks(t, fmt.Sprint(err))
+		if err == nil {
 			t.Errorf("%q is accepted", bad)
 		}
 	}

@@ -196,7 +196,8 @@ func (m *message) addProblems(n *news, listed []problem) {
 	}
 	shown := map[string]int{}
 	for _, p := range listed {
-		if shown[p.Code]++; shown[p.Code] > paragraphsMax {
+		shown[p.Code]++
+		if shown[p.Code] > paragraphsMax {
 			continue
 		}
 		m.line("")

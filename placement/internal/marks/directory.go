@@ -84,7 +84,8 @@ func (d *Directory) readLog() error {
 	if err != nil {
 		return err
 	}
-	if d.snapshot = (&walpb.Snapshot{}); len(snapshots) > 0 {
+	d.snapshot = &walpb.Snapshot{}
+	if len(snapshots) > 0 {
 		d.snapshot = snapshots[len(snapshots)-1]
 	}
 	log, err := wal.OpenForRead(zap.NewNop(), dir, d.snapshot)

@@ -24,7 +24,8 @@ type countedRows struct {
 }
 
 func (m *countedRows) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	if m.commits++; slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return p.Key[0] == row.KindAudit }) {
+	m.commits++
+	if slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return p.Key[0] == row.KindAudit }) {
 		m.recorded++
 	}
 	return m.Store.Commit(ctx, shard, txn)
@@ -51,7 +52,8 @@ func testEveryActionIsAudited(t *testing.T, inContext bool) {
 	ask := func(a *action) error {
 		form := url.Values{"Action": {a.name}}
 		for pair := range slices.Chunk(a.sample(), 2) {
-			if form.Set(pair[0], pair[1]); values[pair[0]] != "" {
+			form.Set(pair[0], pair[1])
+			if values[pair[0]] != "" {
 				form.Set(pair[0], values[pair[0]])
 			}
 		}

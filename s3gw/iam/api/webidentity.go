@@ -54,7 +54,8 @@ func (q *query) verifyToken(w *s3.Writer) error {
 	}
 	actor := strings.TrimSuffix(issuer, "/") + "/" + token.Subject
 	q.change.Amend(func(r *audit.Record) { r.Actor, r.Account = actor, a.account.ID })
-	if a.origin.Holder = actor; len(actor) > keptBytesMax {
+	a.origin.Holder = actor
+	if len(actor) > keptBytesMax {
 		a.origin.Holder = issuer
 	}
 	var who policy.Principal

@@ -51,7 +51,8 @@ func (ch *change) deleteUserKey(a *iam.Account, p *Principal, id string) error {
 	if _, err := ch.read(accessKeyRow(id), k); err != nil {
 		return err
 	}
-	if p.DeletedKeys = slices.DeleteFunc(p.DeletedKeys, isKey); !k.Imported() {
+	p.DeletedKeys = slices.DeleteFunc(p.DeletedKeys, isKey)
+	if !k.Imported() {
 		p.DeletedKeys = append(p.DeletedKeys, id)
 	}
 	if len(p.DeletedKeys) > deletedKeysMax {

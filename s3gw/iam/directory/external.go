@@ -170,7 +170,8 @@ func (ch *change) pauseUser(a *iam.Account, p *Principal, c Confirmation) {
 	if len(c.MissedGroups) > 0 && !slices.Equal(e.MissedGroups, c.MissedGroups) {
 		e.MissedGroups, e.MissedNs = c.MissedGroups, ch.d.clock().UnixNano()
 	}
-	if e.AskedNs = c.Asked.UnixNano(); e.valid(c.Asked) {
+	e.AskedNs = c.Asked.UnixNano()
+	if e.valid(c.Asked) {
 		e.ValidUntilS = pausedUntil
 		ch.recordExternal(a, p, "ashlar:UpdateSignOnUser", map[string]string{"Subject": e.Subject, "Status": "Unconfirmed", "Reason": c.Unclear})
 	}
@@ -281,7 +282,8 @@ func (d *Directory) Reconfirm(ctx context.Context, a *iam.Account, was *Principa
 
 // limitKey makes a new key of an external user expire.
 func limitKey(p *Principal, k *AccessKey) {
-	if k.ExpiresS = 0; p.External != nil {
+	k.ExpiresS = 0
+	if p.External != nil {
 		k.ExpiresS = k.CreatedNs/int64(time.Second) + p.External.KeySeconds
 		p.External.NeededUntilS = max(p.External.NeededUntilS, k.ExpiresS)
 	}

@@ -61,7 +61,8 @@ func (w *world) sweep(t *testing.T, name string, op func(*Directory) error) {
 	for failAt := 1; ; failAt++ {
 		calls := 0
 		err := op(w.intercepting(func([]byte) error {
-			if calls++; calls == failAt {
+			calls++
+			if calls == failAt {
 				return errInjected
 			}
 			return nil

@@ -94,7 +94,8 @@ func TestAFormerSecretIsKeptUntilItsTime(t *testing.T) {
 			t.Errorf("with %v left: %v", left, err)
 		}
 		r.now.Store(until.Add(-left).UnixNano())
-		if r.replace("ann", ImportedKey{Secret: "third secret"}); (len(r.formerKeys()) == 1) != kept {
+		r.replace("ann", ImportedKey{Secret: "third secret"})
+		if (len(r.formerKeys()) == 1) != kept {
 			t.Errorf("with %v left, a replacement keeps %d secrets", left, len(r.formerKeys()))
 		}
 	}

@@ -235,7 +235,8 @@ func (d *Directory) hasSecret(ctx context.Context, k *AccessKey, id, secret stri
 // CompareKey returns an access key of a user without its secret, and whether that is the given one.
 func (d *Directory) CompareKey(ctx context.Context, a *iam.Account, user, id, secret string) (k *AccessKey, matches bool, err error) {
 	p, err := d.Get(ctx, a, User, user)
-	if k = (&AccessKey{}); err == nil && isAccessKey(id) {
+	k = &AccessKey{}
+	if err == nil && isAccessKey(id) {
 		_, err = d.get(ctx, accessKeyRow(id), k)
 	}
 	switch {

@@ -210,7 +210,8 @@ func TestALoadLeavesNoTimer(t *testing.T) {
 		used = ctx
 		return sigv4.Credential{}, time.Time{}, nil
 	})
-	if must(t, err); used.Err() == nil {
+	must(t, err)
+	if used.Err() == nil {
 		t.Error("its context is alive")
 	}
 }

@@ -206,7 +206,8 @@ func (g *merging) mergePrincipal() (conflict string, err error) {
 	case g.theirs.Value == nil:
 		return g.mergeDeletedUser(ours)
 	}
-	if theirs.Keys, theirs.DeletedKeys = ours.Keys, ours.DeletedKeys; proto.Equal(ours, theirs) {
+	theirs.Keys, theirs.DeletedKeys = ours.Keys, ours.DeletedKeys
+	if proto.Equal(ours, theirs) {
 		return "", nil
 	}
 	if g.take {
@@ -232,7 +233,8 @@ func (g *merging) mergeDeletion(createdNs int64, role *Principal) (conflict stri
 	if !g.take && !g.theirs.Deleted && !g.predatesTerm(createdNs) {
 		return "" // the former primary never had it
 	}
-	if g.drop(g.theirs.Key); role != nil {
+	g.drop(g.theirs.Key)
+	if role != nil {
 		g.recount(role, nil)
 	}
 	if g.take {
@@ -248,7 +250,8 @@ func (g *merging) mergeDeletedUser(ours *Principal) (conflict string, err error)
 		return g.notTaken(), nil
 	case len(ours.Keys) == 0:
 		g.recount(ours, nil)
-		if g.drop(g.theirs.Key); !g.take {
+		g.drop(g.theirs.Key)
+		if !g.take {
 			conflict = deletedAnyway
 		}
 		return conflict, nil

@@ -235,7 +235,8 @@ func (r identityReader) readKey(ctx context.Context, o *origin, id string) error
 		if err != nil || version == previous {
 			return err
 		}
-		if previous = version; version == 0 {
+		previous = version
+		if version == 0 {
 			o.key.row = nil
 			return nil
 		}
@@ -343,7 +344,8 @@ func (o *origin) name() *iam.Identity {
 		who.ARN = o.keyHolder()
 		return who
 	}
-	switch who.Origin = o.ofSession(); c.Sort {
+	who.Origin = o.ofSession()
+	switch c.Sort {
 	case session.OfRole:
 		who.ARN = SessionARN(o.account, c.Name, c.Session)
 	case session.OfExternal:

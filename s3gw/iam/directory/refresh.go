@@ -64,7 +64,8 @@ func (d *Directory) KeepRefreshToken(ctx context.Context, a *iam.Account, c Conf
 // setRefreshToken also ends a claim.
 func (ch *change) setRefreshToken(p *Principal, token string) error {
 	e := p.External
-	if e.RefreshToken, e.RefreshClaimNs = nil, 0; token == "" {
+	e.RefreshToken, e.RefreshClaimNs = nil, 0
+	if token == "" {
 		return nil
 	}
 	secret, err := ch.d.sessionSecret(ch.ctx, false)

@@ -64,7 +64,8 @@ func TestOneReadValidatesAllKeys(t *testing.T) {
 		}
 	}
 	w.meta.away.Store(true)
-	if w.pass(keepFor); permitted(t, w.two, keys[0]) || permitted(t, w.two, keys[1]) {
+	w.pass(keepFor)
+	if permitted(t, w.two, keys[0]) || permitted(t, w.two, keys[1]) {
 		t.Error("a key works although it cannot be validated")
 	}
 }
@@ -81,7 +82,8 @@ func TestCachedKeysAreRevokedInTime(t *testing.T) {
 		if err := revoke(w, keys[0]); err != nil || permitted(t, w.one, keys[0]) {
 			t.Errorf("%s: still permitted at the same gateway: %v", name, err)
 		}
-		if w.pass(keepFor); permitted(t, w.two, keys[0]) {
+		w.pass(keepFor)
+		if permitted(t, w.two, keys[0]) {
 			t.Errorf("%s: still permitted at the other gateway", name)
 		}
 	}
@@ -97,7 +99,8 @@ func TestRevocationByAnOlderCommand(t *testing.T) {
 		for range c.uses {
 			permitted(t, w.two, keys[0])
 		}
-		if w.pass(c.after); err != nil || permitted(t, w.two, keys[0]) || permitted(t, w.two, keys[0]) {
+		w.pass(c.after)
+		if err != nil || permitted(t, w.two, keys[0]) || permitted(t, w.two, keys[0]) {
 			t.Errorf("%+v: still permitted: %v", c, err)
 		}
 	}
@@ -112,7 +115,8 @@ func TestUncountedChangesAreNoticed(t *testing.T) {
 		w, keys := cachingWorld(t, 1)
 		w.setMap(m)
 		err := w.meta.Commit(t.Context(), shard, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Deletes: [][]byte{accessKeyRow(keys[0])}})
-		if w.pass(keepFor); err != nil || permitted(t, w.two, keys[0]) {
+		w.pass(keepFor)
+		if err != nil || permitted(t, w.two, keys[0]) {
 			t.Errorf("%s: still permitted: %v", name, err)
 		}
 	}

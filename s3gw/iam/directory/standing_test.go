@@ -151,7 +151,8 @@ func TestACachedKeyEndsWithTheConfirmation(t *testing.T) {
 	key, _, _, err := w.one.CreateKey(t.Context(), w.home, "eve")
 	must(t, err)
 	for range 2 { // the second time, the change is known
-		if w.pass(keepFor); !permitted(t, w.two, key) {
+		w.pass(keepFor)
+		if !permitted(t, w.two, key) {
 			t.Fatal("the key does not work")
 		}
 	}
@@ -171,11 +172,13 @@ func TestAnIdentityThatLacksARowIsReadAgain(t *testing.T) {
 	must(t, err)
 	w.commitUncounted(t, meta.Txn{Deletes: [][]byte{key}})
 	w.two.unchanged.Delete(keys[0])
-	if w.pass(keepFor); permitted(t, w.two, keys[0]) {
+	w.pass(keepFor)
+	if permitted(t, w.two, keys[0]) {
 		t.Error("the user has the policy of a missing group")
 	}
 	w.commitUncounted(t, meta.Txn{Puts: []meta.Put{{Key: key, Value: group.Value}}})
-	if w.pass(keepFor); !permitted(t, w.two, keys[0]) {
+	w.pass(keepFor)
+	if !permitted(t, w.two, keys[0]) {
 		t.Error("the user lacks the policy of a group that is back")
 	}
 }

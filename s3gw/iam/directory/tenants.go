@@ -152,7 +152,8 @@ func (d *Directory) LimitTenant(ctx context.Context, name string, set func(*Tena
 // stop writing or to delete.
 func (d *Directory) SuspendTenant(ctx context.Context, name string, suspend bool) (*Tenant, error) {
 	return d.alterTenant(ctx, d.forRequest(ctx).asRemoval(), name, Tenant_SUSPENDED, func(_ *change, t *Tenant) error {
-		if t.State = Tenant_ACTIVE; suspend {
+		t.State = Tenant_ACTIVE
+		if suspend {
 			t.State = Tenant_SUSPENDED
 		}
 		return nil

@@ -205,7 +205,8 @@ func (w *Worker) Wake(shard ashlar.ShardID) {
 }
 
 func (w *Worker) wakeLocked(t *Turn) {
-	if t.again = t.busy; !t.busy {
+	t.again = t.busy
+	if !t.busy {
 		t.busy = true
 		w.start(t)
 	}
@@ -254,7 +255,8 @@ func (w *Worker) RoundOf(ctx context.Context, shards []int) (advanced bool, err 
 
 // take runs one turn unless the shard backs off, and returns its failure.
 func (t *Turn) take(ctx context.Context) error {
-	if t.Advanced = false; ctx.Err() != nil || time.Now().Before(t.retry) {
+	t.Advanced = false
+	if ctx.Err() != nil || time.Now().Before(t.retry) {
 		return nil
 	}
 	err := t.fenced(ctx)

@@ -114,10 +114,12 @@ func TestOnlyExclusiveTurnsEndWithoutRenewal(t *testing.T) {
 			run(t, g.Worker(endless(&working, exclusive)))
 			pass(0)
 			g.cutOff.Store(true)
-			if pass(testLease / 2); !working.Load() {
+			pass(testLease / 2)
+			if !working.Load() {
 				t.Error("one failed renewal ends the turn")
 			}
-			if pass(testLease / 2); working.Load() == exclusive {
+			pass(testLease / 2)
+			if working.Load() == exclusive {
 				t.Errorf("exclusive: %v; works after the lease has expired: %v", exclusive, working.Load())
 			}
 		})
@@ -145,7 +147,8 @@ func TestFailuresBackOffAndAreReported(t *testing.T) {
 		began := time.Now()
 		backoff := ashlar.Backoff{Min: 15 * time.Second, Max: 35 * time.Second}
 		stop := run(t, g.Worker(Job{Name: "test", Every: 10 * time.Second, Backoff: backoff, Turn: func(context.Context, *Turn) error {
-			if at = append(at, int(time.Since(began).Seconds())); repaired.Load() {
+			at = append(at, int(time.Since(began).Seconds()))
+			if repaired.Load() {
 				return nil
 			}
 			return errTest
@@ -165,7 +168,8 @@ func TestFailuresBackOffAndAreReported(t *testing.T) {
 		if got := failing(50 * time.Second); got != " " {
 			t.Errorf("after a success: %s", got)
 		}
-		if stop(); !slices.Equal(at, []int{10, 30, 60, 100, 140, 150}) || g.Failures("test") != 4 {
+		stop()
+		if !slices.Equal(at, []int{10, 30, 60, 100, 140, 150}) || g.Failures("test") != 4 {
 			t.Errorf("turns at %v, %d failures", at, g.Failures("test"))
 		}
 	})
@@ -219,7 +223,8 @@ func TestSuperviseFollowsTheList(t *testing.T) {
 		}}))
 		for _, step := range []struct{ revision, starts, running int32 }{{0, 1, 1}, {-1, 1, 1}, {1, 2, 1}, {0, 2, 1}, {2, 2, 0}} {
 			revision.Store(step.revision)
-			if pass(5 * time.Second); starts.Load() != step.starts || running.Load() != step.running || g.Failures("test") != 0 {
+			pass(5 * time.Second)
+			if starts.Load() != step.starts || running.Load() != step.running || g.Failures("test") != 0 {
 				t.Fatalf("want %+v, got %d starts, %d running, %d failures", step, starts.Load(), running.Load(), g.Failures("test"))
 			}
 		}

@@ -26,7 +26,8 @@ func (t *Turn) Hold(ctx context.Context) (bool, error) { return t.HoldWith(ctx, 
 // HoldWith is Hold with options for the transaction that takes the lease. Its renewals have none.
 func (t *Turn) HoldWith(ctx context.Context, options meta.Options) (bool, error) {
 	mine, err := t.w.r.take(ctx, options, t.Shard, t.w.job.Name, t.w.job.Lease)
-	if t.leased = mine || t.leased && err != nil; mine {
+	t.leased = mine || t.leased && err != nil
+	if mine {
 		t.held()
 	}
 	return mine, err

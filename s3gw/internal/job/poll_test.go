@@ -16,7 +16,8 @@ func TestIdleShardsArePolledInRotation(t *testing.T) {
 		const intervals, held, failing, woken = 10, 0, 1, 2
 		var turns [intervals * idleShardsMax]atomic.Int64
 		turn := func(ctx context.Context, t *Turn) (err error) {
-			switch turns[t.Shard].Add(1); t.Shard {
+			turns[t.Shard].Add(1)
+			switch t.Shard {
 			case held:
 				_, err = t.Hold(ctx)
 			case failing:

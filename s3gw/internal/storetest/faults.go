@@ -65,7 +65,8 @@ func (s *Scene) RecoverAfter(n int, run Step) bool {
 		if at.Key == nil { // stripes may be discarded in the background
 			return nil
 		}
-		if calls++; calls == n {
+		calls++
+		if calls == n {
 			s.Map.Generation++
 		}
 		if generation, bound := meta.GenerationOf(at.Ctx); at.Txn == nil || calls <= n || bound && generation < s.Map.Generation {

@@ -112,7 +112,8 @@ func FailEachCall[Finding any](s *Scene, repair func(*Scene) ([]Finding, error))
 			return ErrInjected
 		}
 		first, err := repair(f)
-		if f.Calls.Before = nil; count.Load() < n {
+		f.Calls.Before = nil
+		if count.Load() < n {
 			return unreported
 		}
 		if err == nil {
@@ -322,7 +323,8 @@ func (s *Scene) AddClosedBuckets(n int) (names []string) {
 func (s *Scene) Repairs(name string, expected bool) {
 	s.T.Helper()
 	for _, expected := range []bool{expected, false} {
-		if s.Do(RepairBuckets); (s.Response == "[b]") != expected {
+		s.Do(RepairBuckets)
+		if (s.Response == "[b]") != expected {
 			s.T.Errorf("%s: repaired %s, want %t", name, s.Response, expected)
 		}
 	}

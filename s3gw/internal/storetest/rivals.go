@@ -78,7 +78,8 @@ func (c Rivalry) meet(s *Scene, operation, rival Step) (failure string) {
 		own := operation(f)
 		f.Internals().Background.Wait()
 		other.Internals().Background.Wait()
-		if f.Calls.Before = nil; count.Load() < n {
+		f.Calls.Before = nil
+		if count.Load() < n {
 			return ""
 		}
 		if got := outcome(f, own, rivals); !slices.Contains(serial, got) {

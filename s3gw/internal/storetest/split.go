@@ -149,7 +149,8 @@ func (r *Rig) SpreadAll(t Tester, partitionBytes int64) {
 	t.Helper()
 	for range 1000 {
 		begun, err := r.Spread(r.Ctx, partitionBytes)
-		if Want(t, err, nil); begun == 0 {
+		Want(t, err, nil)
+		if begun == 0 {
 			return
 		}
 		Want(t, r.FinishSplits(), nil)
@@ -173,7 +174,8 @@ func (s *Scene) BeforeEachCall(run, meanwhile Step, check func(f *Scene, result 
 		}
 		result := run(f)
 		synctest.Wait()
-		if f.Calls.Before = nil; calls.Load() < n {
+		f.Calls.Before = nil
+		if calls.Load() < n {
 			return
 		}
 		if err := check(f, result); err != nil {

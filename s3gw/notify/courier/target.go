@@ -159,7 +159,8 @@ func (t *target) lookLocked() {
 	}
 	t.mu.files = files
 	c, err := kinds[t.cfg.Kind](&t.cfg)
-	if t.mu.unusable = err; err != nil {
+	t.mu.unusable = err
+	if err != nil {
 		return
 	}
 	t.mu.connect = c

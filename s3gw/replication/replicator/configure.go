@@ -99,7 +99,8 @@ func (r *Replicator) prepare(ctx context.Context, b *store.Access, c *replicatio
 			*to = old.Remotes[known]
 			continue
 		}
-		if to.Since = now.UTC(); !r.targets[to.Target].allows(by.Account, b.Name, to.Bucket) {
+		to.Since = now.UTC()
+		if !r.targets[to.Target].allows(by.Account, b.Name, to.Bucket) {
 			if err := r.admit(ctx, b, to, by); err != nil {
 				return nil, nil, err
 			}

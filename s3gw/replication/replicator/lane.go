@@ -69,7 +69,8 @@ func (l *lane) await(ctx context.Context) error {
 			l.slot.log.Warn("replication waits for its destination", "destination", l.String(), "error", why)
 		}
 		err := l.save(ctx, nil, func(p *progress) {
-			if p.Error = why; why == "" {
+			p.Error = why
+			if why == "" {
 				p.Endpoint, l.checked = l.target.base.String(), time.Now()
 			}
 		})
@@ -282,7 +283,8 @@ func (l *lane) runOne(ctx context.Context, j *job, overloaded *atomic.Bool) erro
 		return errOffline
 	}
 	err := l.run(ctx, j)
-	if j.Error, j.Lacking = "", err == errLacking; err == nil {
+	j.Error, j.Lacking = "", err == errLacking
+	if err == nil {
 		return nil
 	}
 	if j.Lacking {
@@ -294,7 +296,8 @@ func (l *lane) runOne(ctx context.Context, j *job, overloaded *atomic.Bool) erro
 			return err
 		}
 	}
-	if j.Error = err.Error(); !isPermanent(err) && s3client.StatusOf(err) != http.StatusInternalServerError {
+	j.Error = err.Error()
+	if !isPermanent(err) && s3client.StatusOf(err) != http.StatusInternalServerError {
 		overloaded.Store(true) // or full, on either side
 	}
 	return nil

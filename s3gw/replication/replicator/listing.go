@@ -46,7 +46,8 @@ func (l *listing) fetch(ctx context.Context) error {
 	repeats := func(o store.Object) bool { return o.Key == l.key && l.seen[o.Version] }
 	if l.overlap && (isPermanent(err) || err == nil && !slices.ContainsFunc(page.Objects, repeats)) {
 		l.rewind()
-		if l.restarts++; l.restarts <= restartsMax {
+		l.restarts++
+		if l.restarts <= restartsMax {
 			return nil
 		}
 		return errors.New("a listing of versions keeps losing its position")

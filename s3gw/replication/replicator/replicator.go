@@ -153,7 +153,8 @@ func (r *Replicator) lanes(ctx context.Context, s *slot, c *replication.Config, 
 		if p, err = r.resume(ctx, s.mu.sub, p, &l.sender, hash); err != nil {
 			return nil, err
 		}
-		if lanes = append(lanes, l); l.blocked != nil {
+		lanes = append(lanes, l)
+		if l.blocked != nil {
 			p.Error = l.blocked.Error()
 			s.log.Error("replication stands still", "error", l.blocked)
 		}
@@ -166,8 +167,9 @@ func (r *Replicator) lanes(ctx context.Context, s *slot, c *replication.Config, 
 func (r *Replicator) resume(ctx context.Context, sub *store.Subscription, p progress, to *sender, hash uint64) (progress, error) {
 	_, err := sub.Feed.Read(ctx, sub.Slot, p.Done, 1)
 	if errors.Is(err, store.ErrCursorGone) {
+		p.Config = 0
 		// A new lane begins where it was configured: a walk would not see deletions since.
-		if p.Config = 0; p.Done == (store.Cursor{}) {
+		if p.Done == (store.Cursor{}) {
 			p.Done, _, err = sub.Feed.Seek(ctx, sub.Slot, to.Since)
 		} else {
 			p.Done, err = sub.Feed.Head(ctx, sub.Slot)

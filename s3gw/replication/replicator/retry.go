@@ -100,7 +100,8 @@ func (l *lane) retry(ctx context.Context) (busy bool, err error) {
 	}
 	again := r.again
 	witness, lost := l.nextWitness(ctx, jobs)
-	if r.next = next; next == nil {
+	r.next = next
+	if next == nil {
 		*r = retries{pauses: r.pauses + 1, at: time.Now().Add(retryBackoff.Pause(r.pauses))}
 	}
 	return true, l.save(ctx, append(jobs, lost...), func(p *progress) {

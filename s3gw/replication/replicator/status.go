@@ -88,7 +88,8 @@ func savedStatus(ctx context.Context, feed *store.Feed) ([]Status, [][]witness, 
 	list, witnesses := make([]Status, len(c.Remotes)), make([][]witness, len(c.Remotes))
 	for i := range list {
 		s := &list[i]
-		if s.Destination, s.State = c.Remotes[i].String(), StateDisabled; !c.Active(i) {
+		s.Destination, s.State = c.Remotes[i].String(), StateDisabled
+		if !c.Active(i) {
 			continue
 		}
 		s.State = StateCurrent
@@ -101,7 +102,8 @@ func savedStatus(ctx context.Context, feed *store.Feed) ([]Status, [][]witness, 
 			} else if err != nil {
 				return nil, nil, err
 			}
-			if checked = checked && p.Checks; p.Witness != (witness{}) {
+			checked = checked && p.Checks
+			if p.Witness != (witness{}) {
 				witnesses[i] = append(witnesses[i], p.Witness)
 			}
 			if time.Since(p.Flow.At) < flowFor {
@@ -178,7 +180,8 @@ func (s *Status) read(ctx context.Context, feed *store.Feed, slot int, to *repli
 		return p, err
 	}
 	p = stateOf(sub)[to.String()]
-	if s.add(&p); p.Config != hash || p.Done.Epoch != head.Epoch {
+	s.add(&p)
+	if p.Config != hash || p.Done.Epoch != head.Epoch {
 		s.Scanning = true
 	} else if p.Done.Seq < head.Seq || p.Lacking.Objects > 0 || p.Unrecorded {
 		s.State = StateSending

@@ -88,7 +88,8 @@ func (v *verifier) identify(ctx context.Context) error {
 func (v *verifier) report(o *store.Object, kind, detail string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.mu.summary.Versions++; kind != "" {
+	v.mu.summary.Versions++
+	if kind != "" {
 		v.mu.summary.Differences++
 		v.found(Finding{Type: kind, Destination: v.String(), Key: o.Key, Version: o.Version, Detail: detail})
 	}

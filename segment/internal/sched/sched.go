@@ -109,7 +109,8 @@ func (q *Queue) Add(r *Request) {
 func (q *Queue) queue(r *Request, now time.Time) {
 	c := &q.class[r.Class]
 	c.waiting, r.ready = append(c.waiting, r), nil
-	if q.dispatch(now); !r.running {
+	q.dispatch(now)
+	if !r.running {
 		r.ready = make(chan struct{})
 	}
 }
@@ -175,7 +176,8 @@ func (q *Queue) complete(r *Request) time.Time {
 }
 
 func (q *Queue) leave(r *Request) {
-	if r.running = false; r.Class == ashlar.IOClient {
+	r.running = false
+	if r.Class == ashlar.IOClient {
 		q.clients--
 	} else {
 		q.background--
@@ -284,7 +286,8 @@ func (q *Queue) start(r *Request, owed bool, now time.Time) {
 	}
 	c := &q.class[r.Class]
 	c.credit, c.head = max(0, c.credit-spent), r.Off+r.granted
-	if c.swept++; r == c.waiting[0] {
+	c.swept++
+	if r == c.waiting[0] {
 		c.swept = 0
 	}
 	q.remove(r)

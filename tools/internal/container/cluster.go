@@ -125,7 +125,8 @@ func (c *container) checkPeerStorage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.addBlankDevices(found); len(c.Record.Unclaimed) > 0 {
+	c.addBlankDevices(found)
+	if len(c.Record.Unclaimed) > 0 {
 		return nil
 	}
 	return c.checkStorage(ctx)

@@ -59,7 +59,8 @@ func (o *Container) getenv(name string) string {
 
 // noteFirstFile notes the disk file of the first start, if there is one.
 func noteFirstFile(s *setup.ContainerState, bytes int64) {
-	if s.FileBytes = bytes; bytes > 0 {
+	s.FileBytes = bytes
+	if bytes > 0 {
 		s.Files = 1
 	}
 }
@@ -174,7 +175,8 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 	defer c.background.Wait()
 	defer fail(nil)
 	c.Options = setup.Options{Name: "container", Address: "127.0.0.1", Disks: c.diskPatterns(), Code: c.env.code, RootAccessKey: c.env.accessKey, RootSecret: c.env.secret}
-	if err = f(ctx, c); ctx.Err() != nil {
+	err = f(ctx, c)
+	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
 	if stopped := services.stop(); stopped != nil {
@@ -239,7 +241,8 @@ func (c *container) prepare(ctx context.Context) error {
 	out := c.Out
 	c.Out = io.Discard // the proposal names flags, and nobody is asked
 	err := c.Agree(ctx)
-	if c.Out = out; err == nil {
+	c.Out = out
+	if err == nil {
 		code, disks := c.Record.Plan.Large, len(c.Record.Unclaimed)
 		survives := strings.Replace(setup.Shape{1, disks}.Survives(code), "system disk needs `ashlar setup --", "volume needs `ashlar ", 1)
 		c.Say("Creating a store on %s with the erasure code %v. It survives %s.", ui.Count(disks, "disk"), code, survives)
@@ -304,7 +307,8 @@ func GatewayReady(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	if resp.Body.Close(); resp.Header.Get(s3gw.NotReadyHeader) == s3gw.NotReadyKeyring {
+	resp.Body.Close()
+	if resp.Header.Get(s3gw.NotReadyHeader) == s3gw.NotReadyKeyring {
 		return errKeyringRejected
 	}
 	if resp.StatusCode != http.StatusOK {
@@ -352,7 +356,8 @@ func (c *container) createBuckets(ctx context.Context) error {
 				c.Say("The bucket %s is not created, because this site is a standby and gets the primary's buckets.", name)
 				err = nil
 			}
-			if cancel(); err == nil {
+			cancel()
+			if err == nil {
 				state.Buckets, state.Creating = append(state.Buckets, name), ""
 				err = c.SaveRecord()
 			} else if ctx.Err() == nil {
@@ -410,7 +415,8 @@ func (c *container) serve(ctx context.Context) error {
 	announceBuckets()
 	first, cancel := context.WithTimeout(ctx, provisionWait)
 	provisioned := c.provision(first)
-	if cancel(); ctx.Err() != nil {
+	cancel()
+	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	started, err := os.Open(c.StateDir)

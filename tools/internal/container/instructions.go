@@ -207,7 +207,8 @@ func (c *container) obey(ctx context.Context, o instruction) error {
 		if state.Hold.Paused {
 			state.Resumed = time.Now().UTC()
 		}
-		if state.Hold = nil; c.env.cluster == nil && c.memberHasState() {
+		state.Hold = nil
+		if c.env.cluster == nil && c.memberHasState() {
 			if err := c.ForbidNewQuorum(); err != nil {
 				return err
 			}

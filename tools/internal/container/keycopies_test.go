@@ -60,7 +60,8 @@ func TestKeyringCopyIsRepeatedUntilItIsWritten(t *testing.T) {
 			if !fileHas(paths[0], a+b) || KeyringProblem() != "" || len(c.Record.Container.KeyringCopies) != 2 {
 				t.Errorf("%s: not copied after the repair: %q", fault, KeyringProblem())
 			}
-			if fail(); CopyKeyring() == nil {
+			fail()
+			if CopyKeyring() == nil {
 				t.Errorf("%s: a new key does not wait for the repaired drive", fault)
 			}
 		})

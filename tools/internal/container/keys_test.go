@@ -71,7 +71,8 @@ func TestContainerWaitsForTheClustersKeyring(t *testing.T) {
 		if text, _ := os.ReadFile(c.ConfigPath(setup.KeyringFile)); string(text) == right {
 			return
 		}
-		if rejections++; rejections == 2 {
+		rejections++
+		if rejections == 2 {
 			if why := c.unready.Load(); why == nil || !strings.Contains((*why).Error(), "ASHLAR_KEYRING_FILE") {
 				t.Error("the probe does not name the remedy")
 			}

@@ -93,7 +93,8 @@ func newModel(t *testing.T, seed uint64, hosts ...string) *model {
 		}
 	})
 	t.Cleanup(func() {
-		if w.tasks.Wait(); t.Failed() {
+		w.tasks.Wait()
+		if t.Failed() {
 			t.Logf("seed %d:\n%s", seed, &w.log)
 		}
 	})
@@ -168,7 +169,8 @@ func (w *model) join(n *modelNode, id string) {
 		w.must(os.Rename(dir, dir+".replaced-"+setup.Timestamp()))
 	}
 	w.must(errors.Join(os.MkdirAll(filepath.Dir(n.memberFile()), 0o700), os.WriteFile(n.memberFile(), []byte(id), 0o600)))
-	if n.quorum = id; w.quorums[id] == nil {
+	n.quorum = id
+	if w.quorums[id] == nil {
 		w.quorums[id] = &modelQuorum{m: &topology.Map{}}
 	}
 	if n.c != nil {
@@ -186,7 +188,8 @@ func (w *model) start(n *modelNode) {
 	n.c, n.quorum, n.runs = c, string(id), map[string]bool{}
 	c.noteStanding()
 	held := c.Record.Container.Hold
-	if w.note("%s starts with the quorum %q, held: %+v", n.peer, id, held); held == nil {
+	w.note("%s starts with the quorum %q, held: %+v", n.peer, id, held)
+	if held == nil {
 		n.runs = map[string]bool{setup.PlacementService.Name: c.Record.Member, setup.DaemonService.Name: true, setup.GatewayService.Name: true}
 		return
 	}
@@ -217,7 +220,8 @@ func (w *model) leader() (string, *modelQuorum) {
 	votes := map[string]int{}
 	for _, n := range w.nodes {
 		if q := w.quorums[n.quorum]; q != nil && n.runs[setup.PlacementService.Name] {
-			if votes[n.quorum]++; votes[n.quorum] == 2 || q.alone == n {
+			votes[n.quorum]++
+			if votes[n.quorum] == 2 || q.alone == n {
 				return n.quorum, q
 			}
 		}
@@ -273,7 +277,8 @@ func (w *model) obey(n *modelNode, c *container, o instruction) {
 	}
 	kill := w.crashes && w.rand.IntN(12) == 0
 	defer w.crash(n, w.delay(w.rand, time.Second))
-	if w.note("%s obeys %s, killed: %v", n.peer, o.Do, kill); kill {
+	w.note("%s obeys %s, killed: %v", n.peer, o.Do, kill)
+	if kill {
 		c.Out = killer{}
 		defer func() {
 			if cause := recover(); cause != nil && cause != (killer{}) {
@@ -357,7 +362,8 @@ func (c *modelCommand) step(peer string, f func() error) error {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	err := f()
-	if c.left--; c.left == 0 {
+	c.left--
+	if c.left == 0 {
 		c.kill()
 	}
 	return errors.Join(c.ctx.Err(), err)

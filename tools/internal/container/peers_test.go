@@ -80,10 +80,12 @@ func TestRebalanceWaitsForHostsAndMoves(t *testing.T) {
 	if !canRebalance(m, []string{"a.test"}) || canRebalance(m, []string{"a.test", "c.test"}) {
 		t.Error("it does not wait for exactly the expected hosts")
 	}
-	if m.Hosts[1].State = topology.HostDown; canRebalance(m, nil) {
+	m.Hosts[1].State = topology.HostDown
+	if canRebalance(m, nil) {
 		t.Error("it does not wait for an offline host")
 	}
-	if m.Hosts[1].State, m.Groups[0].Fills = topology.HostUp, []topology.Fill{{}}; canRebalance(m, nil) {
+	m.Hosts[1].State, m.Groups[0].Fills = topology.HostUp, []topology.Fill{{}}
+	if canRebalance(m, nil) {
 		t.Error("it does not wait for a move")
 	}
 }

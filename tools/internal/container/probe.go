@@ -79,7 +79,8 @@ func (c *container) waitFor(ctx context.Context, check func() error) error {
 		if err == nil || ashlar.Is(err, ashlar.Denied) {
 			return err
 		}
-		if c.unready.Store(&err); time.Now().After(next) && ctx.Err() == nil {
+		c.unready.Store(&err)
+		if time.Now().After(next) && ctx.Err() == nil {
 			c.Say("Waiting: %v.", err)
 			next = time.Now().Add(waitRepeat)
 		}

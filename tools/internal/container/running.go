@@ -159,7 +159,8 @@ func (r *Running) ask(ctx context.Context, peer string, o *instruction) (s stand
 		path = instructionPath
 	}
 	err := r.call(ctx, peer, path, o, &s)
-	if s.peer, s.err = peer, err; err == nil && s.Process == "" {
+	s.peer, s.err = peer, err
+	if err == nil && s.Process == "" {
 		s.err = errors.New("it runs an older release")
 	}
 	return s

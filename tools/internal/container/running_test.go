@@ -152,7 +152,8 @@ func TestInstructionsAtOnceAndWithCrashes(t *testing.T) {
 			c, kind, wait := w.command(1+r.IntN(400)), r.IntN(4), time.Duration(i)*w.delay(r, 15*time.Second)
 			n, pause := w.nodes[r.IntN(len(w.nodes))], w.delay(r, 30*time.Second)
 			all.Go(func() { // any of them may fail
-				switch time.Sleep(wait); {
+				time.Sleep(wait)
+				switch {
 				case i == 0 || kind == 0:
 					_ = c.restore(w.info, RestoreSteps{})
 				case kind == 1:

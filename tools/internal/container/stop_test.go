@@ -81,7 +81,8 @@ func TestDeletedContainersStopInTurn(t *testing.T) {
 				})
 				time.Sleep(c.apart)
 			}
-			if all.Wait(); together.Load() != c.together {
+			all.Wait()
+			if together.Load() != c.together {
 				t.Errorf("%+v: stopped together: %v", c, !c.together)
 			}
 		})
@@ -112,7 +113,8 @@ func TestStopClaimExpiresAndIsRenewed(t *testing.T) {
 		t.Errorf("an old claim counts (%v)", err)
 	}
 	for _, want := range []bool{true, false} {
-		if claimStop(r, want); stopClaimed(r.Machine) != want {
+		claimStop(r, want)
+		if stopClaimed(r.Machine) != want {
 			t.Errorf("claimed: %v", !want)
 		}
 	}

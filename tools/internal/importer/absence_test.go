@@ -35,7 +35,8 @@ func TestOnlyAnS3DocumentProvesThatASettingIsGone(t *testing.T) {
 			}), to, Options{Final: true})
 			must(t, err)
 			failures := strings.Count(fmt.Sprint(notices), "failed data/")
-			if to.wantAll("m1", fmt.Sprint(wrong, names)); failures != len(names) || !strings.Contains(to.read("data|object-lock"), "<Days>9") {
+			to.wantAll("m1", fmt.Sprint(wrong, names))
+			if failures != len(names) || !strings.Contains(to.read("data|object-lock"), "<Days>9") {
 				t.Errorf("%v for %s: %d failures, and %s", wrong, names, failures, to.read("data|object-lock"))
 			}
 		}
@@ -68,7 +69,8 @@ func TestStoresThatImplyThatThereIsNoSetting(t *testing.T) {
 			}
 		}, nil},
 		"SeaweedFS": {func(r *http.Response) {
-			if r.Header.Set("Server", "SeaweedFS 30GB"); asks(r, "website") {
+			r.Header.Set("Server", "SeaweedFS 30GB")
+			if asks(r, "website") {
 				respond(r, 200, "<ListBucketResult><Name>data</Name></ListBucketResult>")
 			}
 		}, nil},
@@ -98,7 +100,8 @@ func TestWhatNoCopyGetsIsNamed(t *testing.T) {
 	source := through(from, func(r *http.Response) error {
 		r.Header.Set("Server", "MinIO")
 		r.Header.Set("X-Amz-Storage-Class", "WARM-TIER")
-		if r.Header.Set("X-Minio-Meta-Owner", "ann"); asks(r, "replication") {
+		r.Header.Set("X-Minio-Meta-Owner", "ann")
+		if asks(r, "replication") {
 			respond(r, http.StatusOK, "<ReplicationConfiguration><Rule><Status>Enabled</Status></Rule></ReplicationConfiguration>")
 		}
 		return nil

@@ -26,7 +26,8 @@ func TestAListingSavesTheHEADOfAPlainCopy(t *testing.T) {
 	from.put("data/retained", "x", "X-Amz-Object-Lock-Mode", "GOVERNANCE", "X-Amz-Object-Lock-Retain-Until-Date", "2099-01-01T00:00:00Z")
 	wantRun(t, from, to, Options{})
 	heads.Store(0)
-	if wantRun(t, from, to, Options{}); heads.Load() != 3 {
+	wantRun(t, from, to, Options{})
+	if heads.Load() != 3 {
 		t.Errorf("%d HEAD requests, want one for each version with tags or a lock", heads.Load())
 	}
 	lister := real.user("lister", `{"Effect":"Allow","Action":"s3:List*","Resource":"*"}`)

@@ -45,7 +45,8 @@ func TestDifferencesAreAcknowledgedOneByOne(t *testing.T) {
 				notes += n.Reason
 			}
 		}).Run(t.Context()))
-		if slices.Sort(names); !slices.Equal(names, want) {
+		slices.Sort(names)
+		if !slices.Equal(names, want) {
 			t.Fatalf("%q failed, want %q", names, want)
 		}
 		return ids
@@ -58,7 +59,8 @@ func TestDifferencesAreAcknowledgedOneByOne(t *testing.T) {
 		t.Error("the notes are", notes)
 	}
 	failures(Options{Acknowledge: []string{ids["sse-c"], ids[ann]}})
-	if failures(Options{}); to.read("data|lifecycle") == "404" {
+	failures(Options{})
+	if to.read("data|lifecycle") == "404" {
 		t.Error("an acknowledged object holds back the rules")
 	}
 

@@ -65,7 +65,8 @@ func TestADirectoryIsLoadedAndFollowed(t *testing.T) {
 		to.wantObjects(map[string]string{"data/" + name: name})
 	}
 	h, _, err := to.try("HEAD", "data/a.png", "")
-	if must(t, err); h.Get("Content-Type") != "image/png" || h.Get("Last-Modified") != fileTime.Format(http.TimeFormat) ||
+	must(t, err)
+	if h.Get("Content-Type") != "image/png" || h.Get("Last-Modified") != fileTime.Format(http.TimeFormat) ||
 		h.Get("X-Amz-Meta-Mtime") != "1577934245.000000006" || h.Get(headerEncryption) != "AES256" {
 		t.Error(h)
 	}
@@ -170,11 +171,13 @@ func TestFoldersAreListedInKeyOrderWithAnyWindow(t *testing.T) {
 				got = append(got, v.Key)
 			}
 		}
-		if must(t, l.tree.recount(t.Context())); !slices.Equal(got, want) {
+		must(t, l.tree.recount(t.Context()))
+		if !slices.Equal(got, want) {
 			t.Errorf("window %d: %q", window, got)
 		}
 	}
-	if f.write("a/late", "", fileTime); l.tree.recount(t.Context()) == nil {
+	f.write("a/late", "", fileTime)
+	if l.tree.recount(t.Context()) == nil {
 		t.Error("the count misses a file")
 	}
 }

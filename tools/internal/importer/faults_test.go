@@ -52,7 +52,8 @@ func TestSettingsThatChangeDuringTheRunAreNotInstalled(t *testing.T) {
 	from.do("PUT", "data|lifecycle", expireAll)
 	var once sync.Once
 	wantRun(t, through(from, func(r *http.Response) error {
-		if r.Header.Set("Server", "MinIO"); r.Request.URL.Path == "/data/a" {
+		r.Header.Set("Server", "MinIO")
+		if r.Request.URL.Path == "/data/a" {
 			once.Do(func() {
 				from.do("DELETE", "data|policy", "")
 				from.do("DELETE", "data|lifecycle", "")
@@ -96,7 +97,8 @@ func TestAPolicyOpensNothingThatTheSourceLacks(t *testing.T) {
 			from.put("data/a", "secret")
 			from.put("data/b", "b")
 			wantRun(t, from, to, Options{})
-			if change(from, to); to.isPublic("data/a?versionId=null") || to.isPublic("data/a") {
+			change(from, to)
+			if to.isPublic("data/a?versionId=null") || to.isPublic("data/a") {
 				t.Error("the secret is public")
 			}
 		})
@@ -130,7 +132,8 @@ func TestALoginPageIsNoPublicAccess(t *testing.T) {
 	versionedBucket(from, "a")
 	from.publish(forAll("Allow", "s3:GetObject", ""))
 	login := responding(from, http.StatusFound, "Found", func(r *http.Response) bool { return r.Request.Header.Get("Authorization") == "" })
-	if wantPredicted(t, login, to, Options{}, "failed data/policy"); to.isPublic("data/a") {
+	wantPredicted(t, login, to, Options{}, "failed data/policy")
+	if to.isPublic("data/a") {
 		t.Error("the object is public")
 	}
 }

@@ -170,7 +170,8 @@ func TestAnImplausibleSourceStopsTheRemovals(t *testing.T) {
 	wantStops(from, Options{Final: true, AllowRemovals: 11}, "has nothing in the bucket data")
 
 	_, notices, err := run(t.Context(), through(from, func(*http.Response) error { return nil }), to, Options{Final: true, AllowRemovals: 12}) // by another URL
-	if must(t, err); len(notices) != 13 || to.read("data") != "404" || to.read("other/a") != "a" {
+	must(t, err)
+	if len(notices) != 13 || to.read("data") != "404" || to.read("other/a") != "a" {
 		t.Fatalf("the bucket is %s after %q", to.read("data"), notices)
 	}
 }
@@ -193,7 +194,8 @@ func TestVersionsOfOneSecondKeepTheirOrder(t *testing.T) {
 		ids = ids[1:]
 		from.put("data/meta", "same", "X-Amz-Meta-M", fmt.Sprint(round))
 		_, notices, err := run(t.Context(), from, to, Options{Final: true})
-		if must(t, err); slices.ContainsFunc(notices, func(n string) bool { return !strings.HasPrefix(n, Remove) }) {
+		must(t, err)
+		if slices.ContainsFunc(notices, func(n string) bool { return !strings.HasPrefix(n, Remove) }) {
 			t.Fatalf("round %d: %q", round, notices)
 		}
 		for _, bucket := range []string{"data", "docs"} {

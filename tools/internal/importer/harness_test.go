@@ -278,7 +278,8 @@ func wantEqual(t *testing.T, from, to site) {
 	for key, want := range map[string]int{"pub/x": 200, "dir/x": 403} {
 		resp, err := plainClient.Get(to.Endpoint + "/photos/" + key)
 		must(t, err)
-		if resp.Body.Close(); resp.StatusCode != want {
+		resp.Body.Close()
+		if resp.StatusCode != want {
 			t.Errorf("anonymous GET of %s: %s", key, resp.Status)
 		}
 	}

@@ -60,7 +60,8 @@ func run(ctx context.Context, from, to site, opt Options) (im *Import, notices [
 func wantRun(t *testing.T, from, to site, opt Options, want ...string) *Import {
 	t.Helper()
 	im, notices, err := run(t.Context(), from, to, opt)
-	if must(t, err); !slices.EqualFunc(notices, want, strings.HasPrefix) {
+	must(t, err)
+	if !slices.EqualFunc(notices, want, strings.HasPrefix) {
 		t.Fatalf("notices %q, want %q", notices, want)
 	}
 	return im
@@ -104,7 +105,8 @@ func TestImportResumesAndCopiesTheDifference(t *testing.T) {
 			}
 			return nil
 		}), to, Options{})
-		if cancel(); err != context.Canceled {
+		cancel()
+		if err != context.Canceled {
 			t.Fatal(err)
 		}
 	}

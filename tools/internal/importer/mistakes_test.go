@@ -139,7 +139,8 @@ func TestSettingsDoNotReachAnImportThatIsRunning(t *testing.T) {
 			if c.during(r) {
 				once.Do(func() {
 					_, notices, _, err := runStrictly(t.Context(), first, to, Options{Final: true})
-					if result <- notices; err != nil {
+					result <- notices
+					if err != nil {
 						t.Error(err)
 					}
 				})
@@ -179,7 +180,8 @@ func TestTheLastRunNamesEarlierOnes(t *testing.T) {
 	wantRun(t, from, to, Options{Final: true}, "remove data/b")
 	named := false
 	must(t, New(Options{Destination: to.Client, Parallel: 1}, func(n Notice) { named = named || strings.Contains(n.Reason, earlier) }).Undo(t.Context(), LastRun))
-	if to.wantObjects(map[string]string{"data/a": "404", "data/b": "old"}); !named {
+	to.wantObjects(map[string]string{"data/a": "404", "data/b": "old"})
+	if !named {
 		t.Error("no line says that another run can be undone")
 	}
 }
@@ -221,7 +223,8 @@ func TestAnUndoMeetsTheSettingsOfTheAdministrator(t *testing.T) {
 			files, to := someFiles(t, "a", "b"), gateway(t, "minio")
 			mustRun(t, site{}, to, files.with(Options{}))
 			set := func() { to.do("PUT", "data|"+setting, c.doc) }
-			if must(t, os.Remove(files.path("a"))); !since {
+			must(t, os.Remove(files.path("a")))
+			if !since {
 				set()
 			}
 			im, _ := mustRun(t, site{}, to, files.with(Options{Final: true}))
@@ -248,7 +251,8 @@ func TestAStoreThatIsSwappedDuringARunReplacesNothing(t *testing.T) {
 			}
 			next.ServeHTTP(w, r)
 		}), Options{})
-		if to.wantObjects(map[string]string{"data/a": "one"}); !errors.Is(err, errSwapped) {
+		to.wantObjects(map[string]string{"data/a": "one"})
+		if !errors.Is(err, errSwapped) {
 			t.Errorf("%v after %q", err, notices)
 		}
 	}

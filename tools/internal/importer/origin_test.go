@@ -67,7 +67,8 @@ func switchable(first site, asMinIO bool) (site, func(site)) {
 // storeWith returns a store whose bucket data has objects. Each contains the store's name.
 func storeWith(t *testing.T, name string, versioned bool, keys ...string) site {
 	s := gateway(t, "aws")
-	if s.do("PUT", "data", ""); versioned {
+	s.do("PUT", "data", "")
+	if versioned {
 		s.versioning("data", "Enabled")
 	}
 	for _, key := range keys {
@@ -501,7 +502,8 @@ func TestImportsAtOnceKeepTheirOwn(t *testing.T) {
 		copied[fmt.Sprint("store", i)] = count
 		all.Go(func() {
 			im, _, _, err := runStrictly(t.Context(), from, to, Options{Final: true})
-			if count.Store(im.Copied.Load()); err != nil {
+			count.Store(im.Copied.Load())
+			if err != nil {
 				t.Error(err)
 			}
 		})
@@ -527,7 +529,8 @@ func TestRunsOfOneSourceMergeTheirRecord(t *testing.T) {
 	stored := record{ID: "a", Final: true, Unblocked: true, Settings: map[string][]string{"cors": {"1"}, "website": {"1"}, "policy": {"3"}}}
 	want := record{ID: "a", Unblocked: true, Settings: map[string][]string{"cors": {"2"}, "policy": {"3"}}}
 	merged, err := mergeRecord(mustJSON(base), mustJSON(mine), stored)
-	if must(t, err); string(mustJSON(merged)) != string(mustJSON(want)) {
+	must(t, err)
+	if string(mustJSON(merged)) != string(mustJSON(want)) {
 		t.Errorf("%s", mustJSON(merged))
 	}
 }

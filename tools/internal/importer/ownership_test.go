@@ -96,7 +96,8 @@ func TestSettingsAgainstAModel(t *testing.T) {
 // asMinIO makes a gateway look like a MinIO that allows only some origins.
 func asMinIO(s site) site {
 	return through(s, func(r *http.Response) error {
-		if r.Header.Set("Server", "MinIO"); asks(r, publicBlock) {
+		r.Header.Set("Server", "MinIO")
+		if asks(r, publicBlock) {
 			respond(r, http.StatusNotImplemented, "<Error><Code>NotImplemented</Code></Error>")
 		}
 		return nil
@@ -119,7 +120,8 @@ func TestAnInterruptedChangeIsFinished(t *testing.T) {
 			_, _, err := run(t.Context(), from, failingFrom(to, stopAt), Options{})
 			must(t, err)
 			_, notices, err := run(t.Context(), from, to, Options{})
-			if must(t, err); to.read("data|cors") != from.read("data|cors") || strings.Contains(fmt.Sprint(notices), Failed) {
+			must(t, err)
+			if to.read("data|cors") != from.read("data|cors") || strings.Contains(fmt.Sprint(notices), Failed) {
 				t.Errorf("write %d of %q: %s after %q", stopAt, marker, to.read("data|cors"), notices)
 			}
 		}
@@ -133,7 +135,8 @@ func failingFrom(s site, n int) site {
 		mu.Lock()
 		defer mu.Unlock()
 		if r.Method == "PUT" || r.Method == "DELETE" {
-			if n--; n <= 0 {
+			n--
+			if n <= 0 {
 				http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
 				return
 			}
@@ -153,7 +156,8 @@ func TestASettingThatIsSetDuringTheRunStays(t *testing.T) {
 		}
 		return nil
 	}), to, Options{Final: true})
-	if must(t, err); len(notices) != len(settingWith) {
+	must(t, err)
+	if len(notices) != len(settingWith) {
 		t.Errorf("notices %q", notices)
 	}
 	to.wantAll("m2", "afterwards")
@@ -195,7 +199,8 @@ func TestThePublicAccessBlockOfTheAdministratorStays(t *testing.T) {
 				from.publish(forAll("Allow", "s3:GetObject", ""))
 				wantRun(t, from, to, Options{})
 			}
-			if from.publish(forAll("Allow", "s3:GetObject", "")); when != "during the run" {
+			from.publish(forAll("Allow", "s3:GetObject", ""))
+			if when != "during the run" {
 				set()
 			} else {
 				source = through(from, func(r *http.Response) error {
@@ -210,7 +215,8 @@ func TestThePublicAccessBlockOfTheAdministratorStays(t *testing.T) {
 				t.Errorf("%s, %s: the block is %s", answers, when, to.read("data|publicAccessBlock"))
 			}
 			to.do("DELETE", "data|publicAccessBlock", "")
-			if wantRun(t, source, to, Options{}); !to.isPublic("data/a") {
+			wantRun(t, source, to, Options{})
+			if !to.isPublic("data/a") {
 				t.Errorf("%s, %s: it is private without the block", answers, when)
 			}
 		}
@@ -228,7 +234,8 @@ func TestTheDefaultBlockSurvivesEachFailedWrite(t *testing.T) {
 		must(t, err)
 		from.do("DELETE", "data|policy", "")
 		_, _, err = run(t.Context(), from, to, Options{})
-		if must(t, err); to.read("data|publicAccessBlock") != string(s3.BlockAllPublicAccess()) {
+		must(t, err)
+		if to.read("data|publicAccessBlock") != string(s3.BlockAllPublicAccess()) {
 			t.Errorf("after write %d failed, the block is %s", n, to.read("data|publicAccessBlock"))
 		}
 	}

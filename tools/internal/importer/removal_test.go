@@ -62,7 +62,8 @@ func TestAPlannedRemovalStillNeedsItsProof(t *testing.T) {
 				}
 				return nil
 			}), to, Options{Final: true})
-			if must(t, err); to.read("data/hidden") != "old" || !strings.Contains(fmt.Sprint(notices), "failed data/hidden: the source does not list it") {
+			must(t, err)
+			if to.read("data/hidden") != "old" || !strings.Contains(fmt.Sprint(notices), "failed data/hidden: the source does not list it") {
 				t.Errorf("versioned %v, status %d: %q", versioned, status, notices)
 			}
 		}

@@ -34,7 +34,8 @@ func TestOneUndoCoversAnInterruptedRunAndItsRepetition(t *testing.T) {
 		}
 		id := []string{im.UndoID(), LastRun}[n%2]
 		_, predicted, err := runUndo(t.Context(), readOnly(to), Options{DryRun: true}, id)
-		if must(t, err); strings.Contains(fmt.Sprint(predicted), Failed) {
+		must(t, err)
+		if strings.Contains(fmt.Sprint(predicted), Failed) {
 			t.Errorf("after %d changes: %q", n, predicted)
 		}
 		wantUndo(t, to, Options{}, id, predicted...)
@@ -80,7 +81,8 @@ func TestAnUndoOfSeveralRunsOpensNoRestoredVersion(t *testing.T) {
 	from.publish(forAll("Allow", "s3:GetObject", "stays"))
 	second, _ := mustRun(t, from, to, Options{Final: true})
 	_, notices, err := runUndo(t.Context(), to, Options{}, first.UndoID()+","+second.UndoID())
-	if must(t, err); to.isPublic("data/secret") {
+	must(t, err)
+	if to.isPublic("data/secret") {
 		t.Errorf("the secret is public after %q", notices)
 	}
 	to.wantObjects(map[string]string{"data/secret": "x", "data/second": "x"})

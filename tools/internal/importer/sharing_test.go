@@ -47,7 +47,8 @@ func TestImportedSettingsSpareTheObjectsOfOthers(t *testing.T) {
 				t.Error(to.read("data|policy"), rules)
 			}
 			from.publish(forAll("Allow", "s3:GetObject", "pub/"))
-			if wantNotice(t, from, to, final); !to.isPublic("data/pub/a") || strings.Contains(to.read("data|lifecycle"), "<ID>all") {
+			wantNotice(t, from, to, final)
+			if !to.isPublic("data/pub/a") || strings.Contains(to.read("data|lifecycle"), "<ID>all") {
 				t.Error(to.read("data|policy"), to.read("data|lifecycle"))
 			}
 		})
@@ -99,7 +100,8 @@ func TestAnUndoBringsBackSettings(t *testing.T) {
 		to.wantAll(marker, "after another run")
 		to.setAll("m3")
 		_, notices, err := runUndo(t.Context(), to, Options{}, id)
-		if must(t, err); strings.Count(fmt.Sprint(notices), "it has changed since") != len(restored) {
+		must(t, err)
+		if strings.Count(fmt.Sprint(notices), "it has changed since") != len(restored) {
 			t.Errorf("notices %q", notices)
 		}
 		to.wantAll("m3", "after the administrator's change")
@@ -121,11 +123,13 @@ func TestAnUndoBringsBackAWithdrawnPolicy(t *testing.T) {
 		t.Fatal("the run has not kept the policy")
 	}
 	_, notices, err := runUndo(t.Context(), to, Options{}, id)
-	if must(t, err); to.isPublic("data/pub/secret") || !strings.Contains(fmt.Sprint(notices), "only its denials") {
+	must(t, err)
+	if to.isPublic("data/pub/secret") || !strings.Contains(fmt.Sprint(notices), "only its denials") {
 		t.Errorf("%s after %q", to.read("data|policy"), notices)
 	}
 	to.do("DELETE", "data/pub/secret", "")
-	if wantUndo(t, to, Options{}, id, "restore data/policy"); !to.isPublic("data/pub/a") {
+	wantUndo(t, to, Options{}, id, "restore data/policy")
+	if !to.isPublic("data/pub/a") {
 		t.Error(to.read("data|policy"))
 	}
 
@@ -133,7 +137,8 @@ func TestAnUndoBringsBackAWithdrawnPolicy(t *testing.T) {
 	from.put("data/new", "n")
 	id = wantNotice(t, from, to, Options{Final: true}, opensMore).UndoID()
 	_, notices, err = runUndo(t.Context(), to, Options{}, id)
-	if must(t, err); !strings.Contains(fmt.Sprint(notices), "versions were imported since") {
+	must(t, err)
+	if !strings.Contains(fmt.Sprint(notices), "versions were imported since") {
 		t.Errorf("notices %q after a run that has also copied", notices)
 	}
 }
@@ -154,7 +159,8 @@ func TestAnUndoOfTwoRunsOpensNothingImportedBetweenThem(t *testing.T) {
 
 	wantUndo(t, to, Options{}, second, "restore data/policy")
 	_, notices, err := runUndo(t.Context(), to, Options{}, first)
-	if must(t, err); to.isPublic("data/pub/secret") || !strings.Contains(fmt.Sprint(notices), "versions were imported since") {
+	must(t, err)
+	if to.isPublic("data/pub/secret") || !strings.Contains(fmt.Sprint(notices), "versions were imported since") {
 		t.Errorf("%s after %q", to.read("data|policy"), notices)
 	}
 }
@@ -186,7 +192,8 @@ func TestAnUndoOpensNothingNew(t *testing.T) {
 				c.since(to)
 			}
 			_, notices, err := runUndo(t.Context(), to, Options{}, id)
-			if must(t, err); to.isPublic("data/a") != c.open || !c.open && (to.read("data/secret") != "s" || !strings.Contains(fmt.Sprint(notices), "only its denials")) {
+			must(t, err)
+			if to.isPublic("data/a") != c.open || !c.open && (to.read("data/secret") != "s" || !strings.Contains(fmt.Sprint(notices), "only its denials")) {
 				t.Errorf("%s after %q", to.read("data|policy"), notices)
 			}
 		})
@@ -216,7 +223,8 @@ func TestTheDefaultBlockOfAnUnfinishedRunIsLifted(t *testing.T) {
 	} {
 		to := gateway(t, "aws")
 		begin(to)
-		if wantRun(t, from, to, Options{}, "changed data/cors"); !to.isPublic("data/a") {
+		wantRun(t, from, to, Options{}, "changed data/cors")
+		if !to.isPublic("data/a") {
 			t.Errorf("after a run of %s: %s", name, to.read("data|publicAccessBlock"))
 		}
 	}

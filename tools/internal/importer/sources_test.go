@@ -140,7 +140,8 @@ func TestWhatTheKeyMayNotReadIsNotAbsent(t *testing.T) {
 	for subresource, header := range map[string]string{"retention": headerMode, "legal-hold": headerHold, "tagging": "X-Amz-Tagging-Count"} {
 		reason := ": the key may not read its " + subresource
 		wantPredicted(t, through(from, func(r *http.Response) error {
-			if r.Header.Del(header); asks(r, subresource) && asks(r, "versionId") {
+			r.Header.Del(header)
+			if asks(r, subresource) && asks(r, "versionId") {
 				respond(r, http.StatusForbidden, "<Error><Code>AccessDenied</Code></Error>")
 			}
 			return nil

@@ -43,7 +43,8 @@ func (s *otherStore) command(line string, args ...any) *exec.Cmd {
 func (s *otherStore) run(line string, args ...any) (out string) {
 	devtest.Eventually(s.t, 2*time.Minute, func() error {
 		text, err := s.command(line, args...).Output()
-		if out = string(text); err != nil {
+		out = string(text)
+		if err != nil {
 			err = fmt.Errorf("%s: %w", line, err)
 		}
 		return err
@@ -161,8 +162,9 @@ func TestOtherStores(t *testing.T) {
 				return err
 			})
 			compare := func(opt Options) {
-				opt.Buckets = names                         // else Garage gets a line about the buckets of other keys
-				if opt.DryRun = true; name == "seaweedfs" { // as its note says
+				opt.Buckets = names // else Garage gets a line about the buckets of other keys
+				opt.DryRun = true
+				if name == "seaweedfs" { // as its note says
 					opt.Keys = map[string][]string{"plain": {`back\slash`}, "versions": {`back\slash`}}
 				}
 				dry, predicted, err := run(t.Context(), from, to, opt)

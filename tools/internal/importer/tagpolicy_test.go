@@ -71,7 +71,8 @@ func TestAPolicyWaitsForTheTagsOnWhichItDepends(t *testing.T) {
 		t.Errorf("the tagged object is public: %t, and the run says %s", to.isPublic("data/secret"), said)
 	}
 	to.do("DELETE", "data|publicAccessBlock", "")
-	if wantRun(t, uncounted, to, Options{}); !to.isPublic("data/open0") || to.isPublic("data/secret") {
+	wantRun(t, uncounted, to, Options{})
+	if !to.isPublic("data/open0") || to.isPublic("data/secret") {
 		t.Error("the next run has not installed the policy over the right tags")
 	}
 }

@@ -52,7 +52,8 @@ func wantUndo(t *testing.T, to site, opt Options, id string, want ...string) *Im
 		to = readOnly(to)
 	}
 	im, notices, err := runUndo(t.Context(), to, opt, id)
-	if must(t, err); !slices.EqualFunc(notices, want, strings.HasPrefix) {
+	must(t, err)
+	if !slices.EqualFunc(notices, want, strings.HasPrefix) {
 		t.Fatalf("notices %q, want %q", notices, want)
 	}
 	return im
@@ -101,7 +102,8 @@ func TestAnUndoBringsBackWholeBuckets(t *testing.T) {
 	}
 	_, predicted, err := runUndo(t.Context(), readOnly(to), Options{DryRun: true}, LastRun)
 	must(t, err)
-	if wantUndo(t, to, Options{}, im.UndoID(), predicted...); strings.Contains(fmt.Sprint(predicted), Failed) {
+	wantUndo(t, to, Options{}, im.UndoID(), predicted...)
+	if strings.Contains(fmt.Sprint(predicted), Failed) {
 		t.Error(predicted)
 	}
 	for bucket, want := range before {
@@ -188,7 +190,8 @@ func TestKeptCopiesAreClosedEncryptedAndExpire(t *testing.T) {
 	over := replicator.UndoPrefix + "over"
 	to.do("PUT", over, "")
 	to.do("PUT", over+"|x-ashlar-import", `{"format":2,"undo_format":1,"until":"2020-01-01T00:00:00Z"}`)
-	if wantRun(t, from, to, Options{}); to.read(over) != "404" || to.read(bucket) == "404" {
+	wantRun(t, from, to, Options{})
+	if to.read(over) != "404" || to.read(bucket) == "404" {
 		t.Error("the wrong undo bucket was deleted")
 	}
 }
@@ -233,7 +236,8 @@ func TestAnInterruptedRemovalOrUndoLosesNothing(t *testing.T) {
 		opt := acceptAll(t, from, to, Options{Final: true})
 		ctx, breaking := interrupted(t, to, n)
 		im, _, _, err := runStrictly(ctx, from, breaking, opt)
-		if finished = err == nil; im.UndoID() != "" {
+		finished = err == nil
+		if im.UndoID() != "" {
 			ctx, breaking = interrupted(t, to, n%7+1)
 			_, _, _ = runUndo(ctx, breaking, Options{}, im.UndoID())
 			_, _, err := runUndo(t.Context(), to, Options{}, im.UndoID())

@@ -84,7 +84,8 @@ func TestAnyRunKeepsWhatAnUnprovenSourceReplaces(t *testing.T) {
 		mustRun(t, from, to, Options{})
 		two := storeWith(t, "two", false, "a")
 		two.do("PUT", "data|tagging", fmt.Sprintf(tags, "two"))
-		if set(createdIn(c.year, two)); c.moves {
+		set(createdIn(c.year, two))
+		if c.moves {
 			from = createdIn(c.year, two)
 		}
 		im, _ := mustRun(t, from, to, acceptAll(t, from, to, Options{}))

@@ -145,7 +145,8 @@ func (s *site) apply(f *File) string {
 		before := s.meta.commits.Load()
 		r, err := run(s.t.Context(), s.Cluster)
 		must(s.t, err)
-		if printed[i] = lines(r); i != 1 && s.meta.commits.Load() != before {
+		printed[i] = lines(r)
+		if i != 1 && s.meta.commits.Load() != before {
 			s.t.Errorf("run %d has written", i)
 		}
 	}
@@ -182,7 +183,8 @@ func TestExportRestoresEverything(t *testing.T) {
 		f, err := Load(writeFile(t, dir+"/"+name, text), getenv)
 		must(t, err)
 		empty := newSite(t)
-		if empty.apply(f); empty.export(name) != text {
+		empty.apply(f)
+		if empty.export(name) != text {
 			t.Errorf("%s:\n%s\nwant:\n%s", name, empty.export(name), text)
 		}
 		if changes := empty.apply(declared); changes != "" {
@@ -271,7 +273,8 @@ func TestSeveralRunsAtOnce(t *testing.T) {
 				}
 			})
 		}
-		if runs.Wait(); shared.export("") != alone.export("") {
+		runs.Wait()
+		if shared.export("") != alone.export("") {
 			t.Fatalf("got:\n%s\nwant:\n%s", shared.export(""), alone.export(""))
 		}
 	}
@@ -298,7 +301,8 @@ func TestRejectedRunsChangeNothing(t *testing.T) {
 		"buckets: {plain: {encryption: {algorithm: AES256}}}\nusers: {app: {keys: {id: new, secret-env: NEW}}}": "line 1: bucket plain: encryption",
 	} {
 		_, err := load(t, text).Apply(t.Context(), admin)
-		if wantError(t, err, want); Transient(err) {
+		wantError(t, err, want)
+		if Transient(err) {
 			t.Errorf("%v counts as transient", err)
 		}
 	}

@@ -40,7 +40,8 @@ func (d *decoder) enter(n *yaml.Node) (*yaml.Node, error) {
 		n = n.Alias
 	}
 	d.depth++
-	switch d.budget -= 1 + len(n.Value); {
+	d.budget -= 1 + len(n.Value)
+	switch {
 	case d.budget < 0 || d.depth > depthMax:
 		return nil, errorAt(n.Line, "the nesting is too deep, or aliases expand to more than %s", ashlar.ExactSize(aliasBytesMax))
 	case n.Style&yaml.TaggedStyle != 0 && n.Tag != "!!str":
@@ -69,7 +70,8 @@ func (d *decoder) entries(name string, n *yaml.Node) (list []entry, err error) {
 	seen := map[string]int{}
 	for pair := range slices.Chunk(n.Content, 2) {
 		key, err := d.enter(pair[0])
-		switch d.leave(); {
+		d.leave()
+		switch {
 		case err != nil:
 			return nil, err
 		case key.Kind != yaml.ScalarNode:

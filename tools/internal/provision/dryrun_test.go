@@ -109,7 +109,8 @@ func TestEveryKindOfStopIsFoundFirst(t *testing.T) {
 		f, before := load(t, c.file), s.meta.commits.Load()
 		_, dry := f.Diff(t.Context(), cluster)
 		_, real := f.Apply(t.Context(), cluster)
-		if wantError(t, dry, c.want); fmt.Sprint(dry) != fmt.Sprint(real) || s.meta.commits.Load() != before {
+		wantError(t, dry, c.want)
+		if fmt.Sprint(dry) != fmt.Sprint(real) || s.meta.commits.Load() != before {
 			t.Fatalf("%.200s: the dry run says %v, and the real run %v after %d writes", c.file, dry, real, s.meta.commits.Load()-before)
 		}
 	}

@@ -107,7 +107,8 @@ func TestMistakesNameTheirLine(t *testing.T) {
 		{strings.Repeat("#", fileBytesMax+1), "at most 4MiB"},
 	} {
 		_, err := Load(writeFile(t, t.TempDir()+"/file", c[0]), getenv)
-		if wantError(t, err, c[1]); strings.Contains(fmt.Sprint(err), "hunter22") {
+		wantError(t, err, c[1])
+		if strings.Contains(fmt.Sprint(err), "hunter22") {
 			t.Errorf("%v shows a secret", err)
 		}
 	}
@@ -123,7 +124,8 @@ func TestManualHasEveryKey(t *testing.T) {
 			visit(typ.Elem())
 		case reflect.Struct:
 			for key, f := range fieldsOf(typ) {
-				if visit(f.Type); !strings.Contains(string(page), "`"+key+"`") {
+				visit(f.Type)
+				if !strings.Contains(string(page), "`"+key+"`") {
 					t.Errorf("docs/reference/provision-file.md lacks the key %s", key)
 				}
 			}

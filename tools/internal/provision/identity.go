@@ -190,7 +190,8 @@ func (p *managedPolicy) check(from sources) error {
 		return nil
 	}
 	text, err := from.resolve(&p.position, "document", string(p.Document), p.DocumentFile, "")
-	if p.Document = document(text); err == nil {
+	p.Document = document(text)
+	if err == nil {
 		err = p.Document.check(policy.Identity, "")
 	}
 	if err == nil && p.Document == "" {

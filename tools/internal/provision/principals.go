@@ -93,7 +93,8 @@ func (ids identities) principal(ctx context.Context, k kind, name string, u *use
 	if want.Groups, err = ids.references(kindGroup, u.Groups); err != nil {
 		return want, u.at("groups", err)
 	}
-	if want.Boundary = u.Boundary; value(u.Boundary) != "" {
+	want.Boundary = u.Boundary
+	if value(u.Boundary) != "" {
 		names, err := ids.references(kindPolicy, []string{*u.Boundary})
 		if err != nil {
 			return want, u.at("boundary", err)

@@ -113,7 +113,8 @@ type lockXML struct {
 func encodeLock(b *bucket) ([]byte, error) {
 	lock := lockXML{ObjectLockEnabled: "Enabled"}
 	if r := value(b.Retention); r.Mode != "" {
-		if lock.Retention = &r; (r.Days == 0) == (r.Years == 0) {
+		lock.Retention = &r
+		if (r.Days == 0) == (r.Years == 0) {
 			return nil, b.at("retention", errors.New("retention needs either days or years"))
 		}
 	}

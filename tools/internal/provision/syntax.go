@@ -127,7 +127,8 @@ func (t *tomlTree) descend(table *yaml.Node, e *unstable.Node) (parent, key *yam
 			if next == nil {
 				next = t.add(table, key, yaml.MappingNode)
 			}
-			if table = next; next.Kind == yaml.SequenceNode {
+			table = next
+			if next.Kind == yaml.SequenceNode {
 				table = next.Content[len(next.Content)-1]
 			}
 		}

@@ -46,7 +46,8 @@ type positive int
 
 func (p *positive) parse(text string) error {
 	n, err := strconv.ParseInt(text, 10, 32)
-	if *p = positive(n); err != nil || n < 1 {
+	*p = positive(n)
+	if err != nil || n < 1 {
 		return fmt.Errorf("want a whole number from 1 to 2147483647, not %.40q", text)
 	}
 	return nil

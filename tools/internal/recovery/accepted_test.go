@@ -65,7 +65,8 @@ func TestWhatWasAcceptedOfAnUnchangedShardIsNotReported(t *testing.T) {
 			c.m.Level = topology.Level5
 			want := oneOfTwoIsDamaged(c)
 			c.interruptAt("import 0")
-			if c.directory.serve(); heals {
+			c.directory.serve()
+			if heals {
 				m := c.edit()
 				m.Shards[0].Replicas[2].ID, m.Shards[0].Moved = m.NextReplica, m.Epoch
 				m.NextReplica++

@@ -208,11 +208,13 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 	if err == nil && (len(damage.Shards) > 0 || damage.Forked) {
 		split, err = adopter.RepairSplits(ctx, m.StartedShards(), damage, func(a store.Adoption) error { return r.noteAdoption(rep, a) })
 	}
-	if rep.addRepaired(split); err != nil {
+	rep.addRepaired(split)
+	if err != nil {
 		return err
 	}
 	repaired, err := store.MendBuckets(ctx, rows)
-	if rep.addRepaired(repaired); err != nil {
+	rep.addRepaired(repaired)
+	if err != nil {
 		return err
 	}
 	if err := r.keepDone(m, rep); err != nil { // adding takes long, and no further run finds these buckets
@@ -232,7 +234,8 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 	}
 	if m.Stored&topology.StoresCompression != 0 {
 		repaired, err := store.MendCompression(ctx, rows)
-		if rep.addRepaired(repaired); err != nil {
+		rep.addRepaired(repaired)
+		if err != nil {
 			return err
 		}
 	}

@@ -56,7 +56,8 @@ func (s spares) suffice(ctx context.Context, stripe ashlar.StripeID) bool {
 			continue
 		}
 		p := held.disk.Pieces[held.number]
-		if good[p.Index] = true; len(good) >= int(p.Code.K) {
+		good[p.Index] = true
+		if len(good) >= int(p.Code.K) {
 			return true
 		}
 	}

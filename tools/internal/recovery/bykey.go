@@ -55,7 +55,8 @@ func decodeChange(b []byte) (c rowChange) {
 	}
 	c.shard, c.number, c.gaps = ashlar.ShardID(next()), next(), next()
 	keyBytes := next()
-	if c.Key = b[:keyBytes:keyBytes]; len(b) > keyBytes {
+	c.Key = b[:keyBytes:keyBytes]
+	if len(b) > keyBytes {
 		c.Value = b[keyBytes:]
 	}
 	return c

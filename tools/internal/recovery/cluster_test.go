@@ -283,7 +283,8 @@ func (c *cluster) expectRows(want string) {
 			got = append(got, name)
 		}
 	}
-	if slices.Sort(got); strings.Join(got, " ") != want {
+	slices.Sort(got)
+	if strings.Join(got, " ") != want {
 		c.Errorf("the shards have %q, want %q\n%s", got, want, c.out)
 	}
 }

@@ -219,7 +219,8 @@ func (c *cluster) disturb(want outcome, losses []string, call string, skip int, 
 	if len(want.losses) == 0 && strings.Contains(c.out, "Loss:") {
 		c.Errorf("the disturbance is taken for damage:\n%s", c.out)
 	}
-	switch c.before = nil; {
+	c.before = nil
+	switch {
 	case err == nil && calls > skip && !cancels && !isDispensable.MatchString(call):
 		c.Errorf("the failure is not reported:\n%s", c.out)
 	case err == nil:

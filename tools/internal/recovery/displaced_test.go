@@ -152,7 +152,8 @@ func TestRandomHistoriesOfAKeyWithGaps(t *testing.T) {
 				for range 1 + random.IntN(6) {
 					id := 2 + random.IntN(5)
 					live, changes = toggleVersion(live, id)
-					if readable[id], deletedOlder[id] = false, !inGap && changes[0] == fmt.Sprint("-o", id); inGap {
+					readable[id], deletedOlder[id] = false, !inGap && changes[0] == fmt.Sprint("-o", id)
+					if inGap {
 						continue
 					}
 					words = append(words, changes...)

@@ -31,12 +31,14 @@ func TestAReportIncludesEarlierSteps(t *testing.T) {
 	want := &Report{Mended: []string{"a", "b"}, Findings: earlier.Findings}
 	want.Losses = []string{"both", acceptedEarlier + "old", acceptedEarlier + "older"}
 	want.Shards = []Shard{earlier.Shards[0], {Shard: 1, Until: late, Exact: true}, earlier.Shards[2], {Shard: 3, Until: early}}
-	if got.include(earlier); !reflect.DeepEqual(got, want) {
+	got.include(earlier)
+	if !reflect.DeepEqual(got, want) {
 		t.Errorf("the report is\n%+v, want\n%+v", got, want)
 	}
 
 	got = &Report{Findings: Findings{DisksFound: 3, MapWritten: late}}
-	if got.include(earlier); got.DisksFound != 3 || got.DisksMissing != nil || got.Warnings != nil || got.MapWritten != late {
+	got.include(earlier)
+	if got.DisksFound != 3 || got.DisksMissing != nil || got.Warnings != nil || got.MapWritten != late {
 		t.Errorf("a run that has read the disks reports %+v", got)
 	}
 }
@@ -46,7 +48,8 @@ func TestANewerMapKeepsTheLossesThatNoExaminationRepeats(t *testing.T) {
 		{losses: []string{"of a journal", "of a comparison"}, fork: &fork{Losses: []string{"of a comparison"}}}, {losses: []string{"of a replica"}},
 	}}
 	f.forgetShards()
-	if expectLines(t, "losses", f.Losses, "of the disks", "of a comparison"); f.Shards != nil {
+	expectLines(t, "losses", f.Losses, "of the disks", "of a comparison")
+	if f.Shards != nil {
 		t.Errorf("it keeps %+v", f.Shards)
 	}
 }
@@ -128,7 +131,8 @@ func TestWhenSavedRowsAreListedAsALoss(t *testing.T) {
 			}
 			must(c.T, r.keepDone(c.m, &Report{Findings: Findings{Shards: test.earlier, Losses: test.earlierLosses}}))
 			f := &Findings{Shards: test.now}
-			if r.noteSavedRows(c.m, f); (len(f.Losses) > 0) != test.listed {
+			r.noteSavedRows(c.m, f)
+			if (len(f.Losses) > 0) != test.listed {
 				c.Errorf("the losses are %q", f.Losses)
 			}
 			for _, sh := range r.newReport(c.m, f).Shards {
@@ -150,7 +154,8 @@ func TestOnlyRowsOfAnEarlierRunAreLate(t *testing.T) {
 		r.forksSaved = nil
 		r.warnOfLateRows(c.m, rep)
 		r.warnOfLateRows(c.m, rep)
-		if expectLines(c.T, "warnings", rep.Warnings, "shard 1 has served since"); strings.Count(out.String(), "Warning: shard 1 has served since") != 1 {
+		expectLines(c.T, "warnings", rep.Warnings, "shard 1 has served since")
+		if strings.Count(out.String(), "Warning: shard 1 has served since") != 1 {
 			c.Errorf("it prints %q", &out)
 		}
 	})

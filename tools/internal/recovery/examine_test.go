@@ -170,7 +170,8 @@ func TestWhenTheJournalOfASingleReplicaIsExact(t *testing.T) {
 func TestAViolatedInvariantIsALossAndNeverExact(t *testing.T) {
 	f := &Findings{Map: &topology.Map{Shards: make([]topology.Shard, 1)}}
 	sh, _, losses := f.describe(&journalread.Shard{Index: 7, Checkpoints: []journalread.Checkpoint{{Index: 6}}})
-	if expectLines(t, "losses", losses, "report this as a bug"); !sh.Damaged {
+	expectLines(t, "losses", losses, "report this as a bug")
+	if !sh.Damaged {
 		t.Errorf("%+v", sh)
 	}
 	for problem, sh := range map[string]Shard{
@@ -180,7 +181,8 @@ func TestAViolatedInvariantIsALossAndNeverExact(t *testing.T) {
 		"shard 0 is damaged, but no loss is reported":    {Source: fromNothing, Damaged: true},
 	} {
 		f.Shards, f.Losses = []Shard{sh}, nil
-		if f.check(); f.Shards[0].Exact {
+		f.check()
+		if f.Shards[0].Exact {
 			t.Errorf("%s, and stays exact", problem)
 		}
 		expectLines(t, "losses", f.Losses, problem)

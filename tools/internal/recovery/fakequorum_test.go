@@ -83,7 +83,8 @@ func (q fakeQuorum) Invoke(ctx context.Context, _ string, request, reply any, _ 
 			return err
 		}
 		before := c.m
-		if err = do(); c.m != before {
+		err = do()
+		if c.m != before {
 			c.orders = append(c.orders, name)
 		}
 		reply.Epoch = uint64(c.m.Epoch)
@@ -97,7 +98,8 @@ func (q fakeQuorum) shards() (all []health.Shard) {
 	for i, entry := range q.c.m.Shards {
 		id := ashlar.ShardID(i)
 		sh := q.c.shardStates[id]
-		switch sh.Shard = id; {
+		sh.Shard = id
+		switch {
 		case sh.State != "":
 		case q.c.stores[id] != nil && entry.Import.IsZero():
 			sh.State, sh.Leader = "ok", "h1"

@@ -108,7 +108,8 @@ func TestADamagedDiskLimitsThePromise(t *testing.T) {
 				later := &Report{Findings: Findings{DisksFound: 3, Shards: []Shard{{Shard: again, Source: fromJournal, Exact: true}}}}
 				later.include(&Report{Findings: first})
 				var out strings.Builder
-				if later.render(&out); strings.Contains(out.String(), offlineCondition) != (problem != "") {
+				later.render(&out)
+				if strings.Contains(out.String(), offlineCondition) != (problem != "") {
 					c.Errorf("with the problem %q, the report is\n%s", problem, &out)
 				}
 			}

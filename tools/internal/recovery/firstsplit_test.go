@@ -23,7 +23,8 @@ func TestTheJournalsShowSplitsThatTheMapLacks(t *testing.T) {
 	} {
 		for _, inCheckpoint := range []bool{false, true} {
 			withCluster(t, name, func(c *cluster) {
-				if test.write(c); inCheckpoint {
+				test.write(c)
+				if inCheckpoint {
 					c.directory.trim().checkpoint().saveMap(c.m)
 					c.objects.trim().checkpoint()
 				}
@@ -140,10 +141,12 @@ func TestBothHistoriesOfAShardAreSearched(t *testing.T) {
 		for _, hasReplica := range []bool{false, true} {
 			withCluster(t, fmt.Sprintf("in its own %t, with a replica %t", inOwn, hasReplica), func(c *cluster) {
 				forgotten, own := c.objects, c.objects.snapshot()
-				if forgotten.put("x"); !inOwn {
+				forgotten.put("x")
+				if !inOwn {
 					forgotten.changeSlot("g5")
 				}
-				if own = own.lead().put("y"); inOwn {
+				own = own.lead().put("y")
+				if inOwn {
 					own.changeSlot("g5")
 				}
 				if hasReplica {
@@ -152,7 +155,8 @@ func TestBothHistoriesOfAShardAreSearched(t *testing.T) {
 				if !c.examineDisks().Map.PartitionsMoved {
 					c.Error("a recovery of everything misses the split")
 				}
-				if c.mustRun(command{accept: true}); !c.m.PartitionsMoved {
+				c.mustRun(command{accept: true})
+				if !c.m.PartitionsMoved {
 					c.Error("a recovery of the shard misses the split")
 				}
 			})
@@ -165,7 +169,8 @@ func TestAClusterWithoutSplitsStaysOpenToOlderReleases(t *testing.T) {
 		withCluster(t, "", func(c *cluster) {
 			c.objects.put("a").serve()
 			delete(c.stores, ashlar.ShardID(shard))
-			if c.mustRun(command{}); c.m.PartitionsMoved || slices.Contains(c.calls, "begin moves") {
+			c.mustRun(command{})
+			if c.m.PartitionsMoved || slices.Contains(c.calls, "begin moves") {
 				c.Errorf("the recovery of shard %d says that partitions have moved", shard)
 			}
 		})

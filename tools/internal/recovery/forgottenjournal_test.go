@@ -92,7 +92,8 @@ func TestChangesOfAnEarlierLogAreNotAdded(t *testing.T) {
 func TestTheRowsOfAJournalAreSavedWithItsEnd(t *testing.T) {
 	withCluster(t, "", func(c *cluster) {
 		h, k := c.objects.put("a").lead().putUnjournaled("b").put("c"), &fork{}
-		if (&Findings{}).addJournal(c.Context(), k, h.journal()); k.source != h.mark() {
+		(&Findings{}).addJournal(c.Context(), k, h.journal())
+		if k.source != h.mark() {
 			c.Errorf("the source is %+v, want %+v", k.source, h.mark())
 		}
 	})

@@ -603,7 +603,8 @@ type objectNames struct {
 }
 
 func (n *objectNames) add(rowKey []byte) {
-	if n.count++; n.count <= namesMax {
+	n.count++
+	if n.count <= namesMax {
 		key, _, _ := row.UserKey(rowKey)
 		n.first = append(n.first, fmt.Sprintf("%q", key))
 	}

@@ -80,7 +80,8 @@ func TestElectionsDoNotMakeAReplicaNewer(t *testing.T) {
 		return replica{hostName: string(rune('0' + id)), last: last, ReplicaPosition: wire.ReplicaPosition{Applied: journal.Mark{Session: session}, Reach: reach}}
 	}
 	all := []replica{at(3, 7, 50, 90), at(2, 7, 60, 60), at(1, 8, 55, 55)}
-	if slices.SortFunc(all, newerFirst); all[0].hostName+all[1].hostName+all[2].hostName != "123" {
+	slices.SortFunc(all, newerFirst)
+	if all[0].hostName+all[1].hostName+all[2].hostName != "123" {
 		t.Errorf("order %+v", all)
 	}
 	f := &Findings{Map: &topology.Map{}}

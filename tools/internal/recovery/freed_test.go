@@ -64,7 +64,8 @@ func TestAVersionTakesOtherPiecesOnlyIfItsOwnAreFreed(t *testing.T) {
 	} {
 		withCluster(t, name, func(c *cluster) {
 			c.divergeInRewrite(test.sums)
-			if c.writes = test.onDisks; test.silent != "" {
+			c.writes = test.onDisks
+			if test.silent != "" {
 				c.on(test.silent, func() error { return errInjected })
 			}
 			c.mustRun(command{accept: true})
@@ -82,7 +83,8 @@ func TestAVersionTakesOtherPiecesOnlyIfItsOwnAreFreed(t *testing.T) {
 			}
 			return nil
 		}
-		if c.mustRun(command{accept: true}); c.writeAt(1, slotOf(firstBucket).Object("a")) != originalWrite {
+		c.mustRun(command{accept: true})
+		if c.writeAt(1, slotOf(firstBucket).Object("a")) != originalWrite {
 			c.Error("the version has given up its pieces")
 		}
 	})
@@ -91,7 +93,8 @@ func TestAVersionTakesOtherPiecesOnlyIfItsOwnAreFreed(t *testing.T) {
 		c.writes = copied
 		c.failAfter("has pieces", "commit")
 		c.mustFail(command{accept: true}, errInjected.Error())
-		if c.mustRun(command{accept: true}); c.writeAt(1, slotOf(firstBucket).Object("a")) != copiedWrite {
+		c.mustRun(command{accept: true})
+		if c.writeAt(1, slotOf(firstBucket).Object("a")) != copiedWrite {
 			c.Error("the version has its freed pieces")
 		}
 	})
@@ -116,7 +119,8 @@ func isVersionOfTags(key []byte) bool {
 func (c *cluster) eachVersionOfTags(fn func(ashlar.ShardID, meta.Row)) {
 	for shard := range ashlar.ShardID(len(c.m.Shards)) {
 		for r, err := range meta.Shard(c, shard).Rows(c.Context(), meta.ScanRequest{Start: []byte{row.KindObject}, End: []byte{row.KindObject + 1}}) {
-			if must(c.T, err); isVersionOfTags(r.Key) {
+			must(c.T, err)
+			if isVersionOfTags(r.Key) {
 				fn(shard, r)
 			}
 		}
@@ -145,7 +149,8 @@ func TestARewriteDuringASplitIsNotUndone(t *testing.T) {
 			var served []ashlar.WriteID
 			c.eachVersionOfTags(func(shard ashlar.ShardID, r meta.Row) {
 				_, at, err := store.NewAdopter(c).Locate(c.Context(), r)
-				if must(c.T, err); at.Shard == shard && bytes.Equal(at.Object("tags"), r.Key) {
+				must(c.T, err)
+				if at.Shard == shard && bytes.Equal(at.Object("tags"), r.Key) {
 					served = append(served, c.writeAt(shard, r.Key))
 				}
 			})

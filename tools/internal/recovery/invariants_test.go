@@ -21,7 +21,8 @@ func TestFindingsThatViolateAnInvariantNeedConsent(t *testing.T) {
 		f := &Findings{Map: &topology.Map{Shards: make([]topology.Shard, 2)}, Shards: []Shard{
 			{Source: fromJournal, Exact: true, journal: &journalread.Shard{}}, {Shard: 1, Source: "replica on a1", survivor: 3},
 		}}
-		if f.check(); len(f.Losses) > 0 {
+		f.check()
+		if len(f.Losses) > 0 {
 			t.Fatal(f.Losses)
 		}
 		fault(f)

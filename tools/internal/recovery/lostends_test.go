@@ -169,7 +169,8 @@ func TestWhichSlotsShowThatARecordIsOutdated(t *testing.T) {
 		}
 	}
 	senseless := movedBucket(1)
-	if senseless.Slots = nil; isOutdated(senseless, nil, slots{target: serving(6)}) {
+	senseless.Slots = nil
+	if isOutdated(senseless, nil, slots{target: serving(6)}) {
 		t.Error("a record that makes no sense is called outdated")
 	}
 }
@@ -213,7 +214,8 @@ func TestWhichJournalHasLostItsEnd(t *testing.T) {
 	} {
 		withCluster(t, name, func(c *cluster) {
 			c.objects.changeSlot(test.slot)
-			if c.directory.putBucket("m", movedBucket(1)); test.directory != nil {
+			c.directory.putBucket("m", movedBucket(1))
+			if test.directory != nil {
 				test.directory(c.directory)
 			}
 			f := c.examineAfterMoves()

@@ -72,7 +72,8 @@ func disksWith(t *testing.T, rows *manybuckets.Rows, stripeBytes int) (disks []D
 			return rows.Scan(ctx, shard, req)
 		})
 		for r, err := range scan.Rows(t.Context(), meta.ScanRequest{}) {
-			if must(t, err); len(data) >= stripeBytes {
+			must(t, err)
+			if len(data) >= stripeBytes {
 				offset, data = j.write(checkpoint, journal.Header{}, offset, data), data[:0]
 			}
 			data = journal.AppendRow(data, r.Key, r.Value)

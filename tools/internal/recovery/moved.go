@@ -242,7 +242,8 @@ func (v *movedVersions) rank(s *stay, r rowChange) movedRow {
 	moved := movedRow{Row: r.Row, from: s.at, guard: written.guard, sure: !written.guessed && !s.history.dismissed, remains: s.end == s.history.open}
 	if written.unserved {
 		logged, known := v.copiedUnder[bucketGuard{s.at.Slot.Bucket, written.guard}]
-		if moved.sure = moved.sure && known; known {
+		moved.sure = moved.sure && known
+		if known {
 			moved.guard = logged
 		}
 	}

@@ -60,7 +60,8 @@ func (r *recorder) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.T
 			c.changes = append(c.changes, meta.Put{Key: []byte(key), Value: after[key]})
 		}
 	}
-	if r.rows[shard] = after; len(c.changes) > 0 {
+	r.rows[shard] = after
+	if len(c.changes) > 0 {
 		r.commits = append(r.commits, c)
 	}
 	return nil
@@ -90,7 +91,8 @@ func record(t *testing.T, script string) (commits []recordedCommit) {
 		must(t, err)
 		for word := range strings.FieldsSeq(script) {
 			time.Sleep(time.Second)
-			switch r.step = word; word[0] {
+			r.step = word
+			switch word[0] {
 			case '+':
 				_, err = s.PutObject(ctx, &store.PutRequest{Bucket: "m", Key: word[1:]}, emptyBody{strings.NewReader("")})
 			case '-':
@@ -224,7 +226,8 @@ func (test gapTest) run(t *testing.T, stride int) {
 			withCluster(t, fmt.Sprint(test.name, gap), func(c *cluster) {
 				c.replayCommits(commits, func(i int) bool { return slices.Contains(gap, i) })
 				report := c.mustRun(command{accept: true})
-				if c.expectVersions(test.want, report); report.Shards[0].Exact {
+				c.expectVersions(test.want, report)
+				if report.Shards[0].Exact {
 					c.Error("the recovery is called exact")
 				}
 			})

@@ -129,7 +129,8 @@ func TestPartitionsMayHaveMovedToAForgottenShard(t *testing.T) {
 				c.m.PartitionsMove, c.m.PartitionsMoved = possible, false
 				c.directory.saveMap(c.edit())
 				disaster(c)
-				if c.mustRun(command{accept: true}); c.m.PartitionsMoved != possible {
+				c.mustRun(command{accept: true})
+				if c.m.PartitionsMoved != possible {
 					c.Errorf("partitions could move: %t, and the recovered map says that they have: %t", possible, c.m.PartitionsMoved)
 				}
 			})

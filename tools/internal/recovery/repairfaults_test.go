@@ -65,7 +65,8 @@ func (c *cluster) failOccurrence(name string, earlier int) (failed *bool) {
 		if call != name {
 			return nil
 		}
-		if earlier--; earlier >= 0 {
+		earlier--
+		if earlier >= 0 {
 			return nil
 		}
 		c.before, *failed = nil, true
@@ -94,7 +95,8 @@ func TestAddingMovedVersionsCanBeRepeated(t *testing.T) {
 				d.prepare(c)
 				failed := c.failOccurrence(call, counts[call]-1) // versions are added at once, so it may not get that far
 				report, err := c.run(command{accept: true})
-				if c.before = nil; *failed != (err != nil) || err != nil && !strings.Contains(err.Error(), errInjected.Error()) {
+				c.before = nil
+				if *failed != (err != nil) || err != nil && !strings.Contains(err.Error(), errInjected.Error()) {
 					c.Fatalf("the call has failed: %v, and the recovery ends with %v\n%s", *failed, err, c.out)
 				}
 				if err != nil {
@@ -151,7 +153,8 @@ func TestARepairIsNotGivenUpIfItsFilesAreDamaged(t *testing.T) {
 			sound, err := os.ReadFile(path)
 			must(c.T, errors.Join(err, test.damage(path)))
 			c.calls = nil
-			if c.mustFail(command{accept: true}, test.says); slices.Contains(c.calls, beforeAdding) {
+			c.mustFail(command{accept: true}, test.says)
+			if slices.Contains(c.calls, beforeAdding) {
 				c.Error("the splits are repaired without the saved rows")
 			}
 			must(c.T, errors.Join(os.RemoveAll(path), os.WriteFile(path, sound, 0o600)))
@@ -198,7 +201,8 @@ func TestASourceOfRowsEndsAtTheFirstFailure(t *testing.T) {
 		for failing := 1; failing <= 3; failing++ {
 			calls := 0
 			err := source(func(meta.Row) error {
-				if calls++; calls == failing {
+				calls++
+				if calls == failing {
 					return errInjected
 				}
 				return nil

@@ -224,7 +224,8 @@ func (r *Run) addMoved(ctx context.Context, adopter *store.Adopter, repairs []*r
 			mu.Lock()
 			defer mu.Unlock()
 			result := results[bucket]
-			if result.Bucket, result.Versions = bucket, result.Versions+1; rejected {
+			result.Bucket, result.Versions = bucket, result.Versions+1
+			if rejected {
 				result.Rejected++
 			}
 			results[bucket] = result

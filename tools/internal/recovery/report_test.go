@@ -29,7 +29,8 @@ func TestADamagedShardDoesNotPromiseItsOlderObjects(t *testing.T) {
 	for _, damaged := range []bool{false, true} {
 		f := Findings{Shards: []Shard{{Source: fromJournal, Until: time.Unix(1, 0), Damaged: damaged}}}
 		var out strings.Builder
-		if f.render(&out); strings.Contains(out.String(), "older objects") != damaged {
+		f.render(&out)
+		if strings.Contains(out.String(), "older objects") != damaged {
 			t.Errorf("damaged: %t, but the findings are\n%s", damaged, &out)
 		}
 	}

@@ -25,7 +25,8 @@ func TestEveryShardWithAJournalIsAddedToAnOlderMap(t *testing.T) {
 			maps, err := set.Maps(t.Context())
 			must(t, err)
 			m := maps[0].Map
-			if m.Shards = m.Shards[:known]; !c.restored.IsZero() {
+			m.Shards = m.Shards[:known]
+			if !c.restored.IsZero() {
 				m.Restore.Run, m.Generation = ashlar.NewID(), uint64(c.restored.UnixMicro())
 			}
 			given := m.NextReplica

@@ -335,7 +335,8 @@ func (r *Run) noteSavedRows(m *topology.Map, f *Findings) {
 			continue
 		}
 		listed := !k.Uncompared.IsZero() || k.Swapped && k.added != nil || sh == nil && r.coveredEarlier(m, earlier, id)
-		if k.inherit(saved); k.Uncompared.IsZero() {
+		k.inherit(saved)
+		if k.Uncompared.IsZero() {
 			continue
 		}
 		if !listed {

@@ -268,7 +268,8 @@ func TestSavedRowsAreALossAfterAnExactRecovery(t *testing.T) {
 			forgotten.put("b")
 			own.lead().put("c")
 			c.interruptAt("import 1")
-			if own.serve(); spoiled {
+			own.serve()
+			if spoiled {
 				must(c.T, os.Truncate(c.path(forkName), 3))
 			}
 			c.mustReject(command{}, savedLoss)
@@ -305,7 +306,8 @@ func TestUnsentEventsThatAreTrueAreKept(t *testing.T) {
 		withCluster(t, "", func(c *cluster) {
 			forgotten, own := c.diverge()
 			forgotten.put("b")
-			if own.lead(); test.puts {
+			own.lead()
+			if test.puts {
 				own.put(test.key)
 			}
 			own.putMessage(event(test.key), &row.Event{Format: row.Format, Name: test.name}).replicaOn(1)

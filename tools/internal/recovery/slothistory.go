@@ -94,7 +94,8 @@ func (h *slotHistory) note(c rowChange) {
 		// A source is retired under the guard of its redo log, and a target under that of its copy.
 		guard := lastGuard(c.Key)
 		h.open.sure, h.open.cancelled, h.fenced, h.occupied = true, guard == h.copyGuard, c.Value != nil, false
-		if h.lastSpan().unserved = h.open.cancelled; !h.open.cancelled {
+		h.lastSpan().unserved = h.open.cancelled
+		if !h.open.cancelled {
 			guard++ // the spare one: the rows of this span are final, so they are later than any unfinished copy
 		}
 		h.noteGuard(guard)
@@ -103,7 +104,8 @@ func (h *slotHistory) note(c rowChange) {
 		h.emptied = h.emptied || h.open != nil && c.Key[0] == row.KindObject
 		return
 	case h.open != nil && !h.fenced: // a client's delete writes a counter, and a purge writes nothing
-		if h.open.to = c.number; h.open.sure {
+		h.open.to = c.number
+		if h.open.sure {
 			h.purges, h.whole = append(h.purges, *h.open), nil
 			h.beginSpan(c.number)
 		}
@@ -116,7 +118,8 @@ func (h *slotHistory) note(c rowChange) {
 		h.holed = h.holed && (progress.Stage != row.Copy_ROWS || len(progress.Cursor) > 0)
 		h.noteGuard(h.copyGuard)
 	} else if guard, ok := row.GuardOf(c.Key); ok && guard != 0 {
-		if h.noteGuard(guard); !h.holed {
+		h.noteGuard(guard)
+		if !h.holed {
 			h.whole = append(h.whole, guard)
 		}
 	}

@@ -45,7 +45,8 @@ func (k *fork) slotRoles() (map[row.Slot]slotRole, error) {
 			if id == 0 || row.Decode(r.Key, r.Value, &guard) != nil {
 				break
 			}
-			if roles[slot] = slotServes; guard.Logged { // the last guard decides
+			roles[slot] = slotServes // the last guard decides
+			if guard.Logged {
 				roles[slot] = slotLogs
 			}
 		case roles[slot] > 0:

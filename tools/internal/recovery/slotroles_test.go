@@ -54,7 +54,8 @@ func (h *history) takeServedRows() {
 	gone := maps.Clone(h.rows)
 	for r, err := range meta.Shard(h.c, h.shard).Rows(h.c.Context(), meta.ScanRequest{Start: []byte{1}, End: []byte{0xff}}) {
 		must(h.c.T, err)
-		if delete(gone, string(r.Key)); !bytes.Equal(r.Value, h.rows[string(r.Key)].Value) {
+		delete(gone, string(r.Key))
+		if !bytes.Equal(r.Value, h.rows[string(r.Key)].Value) {
 			h.apply(meta.Put{Key: r.Key, Value: r.Value})
 		}
 	}
@@ -108,7 +109,8 @@ func (c *cluster) divergeInSplit(test splitFork, commits []recordedCommit) (want
 	play(forgotten, commits[:forked])
 	own := []*history{c.directory.snapshot(), c.objects.snapshot()}
 	for i, h := range forgotten {
-		if h.put("#1"); i == 0 || !test.idle {
+		h.put("#1")
+		if i == 0 || !test.idle {
 			h.put("@bob")
 		}
 		own[i].lead()
@@ -118,7 +120,8 @@ func (c *cluster) divergeInSplit(test splitFork, commits []recordedCommit) (want
 		splitting = forgotten
 	}
 	journaled := len(c.stripes)
-	if play(splitting, commits[forked:]); test.swapped && !test.inJournal {
+	play(splitting, commits[forked:])
+	if test.swapped && !test.inJournal {
 		c.stripes = c.stripes[:journaled]
 	}
 	c.m.PartitionsMoved = true
@@ -157,7 +160,8 @@ func (test splitFork) run(t *testing.T, stride int, check func(c *cluster, got, 
 		if !hasCopies(commits[:end]) {
 			continue
 		}
-		if steps++; steps%stride != 0 {
+		steps++
+		if steps%stride != 0 {
 			continue
 		}
 		withCluster(t, fmt.Sprint(test, " up to ", end), func(c *cluster) {

@@ -28,7 +28,8 @@ func TestAnUnreadableDirectoryIsNoProofThatNothingHasMoved(t *testing.T) {
 			c.Error("the quorum is told of the assumption without consent")
 		}
 		cmd.accept = true
-		if c.mustRun(cmd); !c.m.PartitionsMoved {
+		c.mustRun(cmd)
+		if !c.m.PartitionsMoved {
 			c.Error("a later run would not repair the splits")
 		}
 	})
@@ -107,7 +108,8 @@ func TestAnAssumedSplitNeedsConsentIfTheJournalReturns(t *testing.T) {
 			return errInjected
 		})
 		c.mustReject(command{}, unsearchedLoss(0))
-		if c.mustRun(command{}); c.m.PartitionsMoved {
+		c.mustRun(command{})
+		if c.m.PartitionsMoved {
 			c.Error("the next run does not rule out the split")
 		}
 	})
@@ -119,7 +121,8 @@ func TestNoRowsAreSearchedForASurvivorAlone(t *testing.T) {
 		c.objects.put("a").replicaOn(2)
 		c.loseJournal(0)
 		delete(c.stores, 0)
-		if c.mustRun(command{shards: []ashlar.ShardID{1}}); c.m.PartitionsMoved {
+		c.mustRun(command{shards: []ashlar.ShardID{1}})
+		if c.m.PartitionsMoved {
 			c.Error("the recovery assumes that partitions have moved")
 		}
 	})

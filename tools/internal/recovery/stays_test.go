@@ -63,11 +63,13 @@ func TestWhatARepairLearnsOfASlot(t *testing.T) {
 		"a copy into it is cancelled":         {"c5 o r5 -o", nil, repairSlot{Guard: 5, Purged: true}, 0},
 	} {
 		withCluster(t, name, func(c *cluster) {
-			if c.objects.put("a").changeSlot(test.words); test.split != nil {
+			c.objects.put("a").changeSlot(test.words)
+			if test.split != nil {
 				c.directory.putSplit(test.split)
 			}
 			p, rows := c.searchMoves(c.examineDisks())
-			if test.want.place = (place{1, splitSlot}); !reflect.DeepEqual(p.Slots, []repairSlot{test.want}) || !p.HasRows || len(rows) != test.saved {
+			test.want.place = place{1, splitSlot}
+			if !reflect.DeepEqual(p.Slots, []repairSlot{test.want}) || !p.HasRows || len(rows) != test.saved {
 				c.Errorf("the repair is %+v with %d versions, want %+v with %d", p, len(rows), test.want, test.saved)
 			}
 		})
@@ -192,7 +194,8 @@ func TestAVersionThatAGapHasDisplacedLeavesItsSlotAsAnOlderOne(t *testing.T) {
 		for _, r := range s.left() {
 			got = append(got, string(r.Key))
 		}
-		if slices.Sort(got); !slices.Equal(got, want) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
 			t.Errorf("with %d gaps between the versions, %q have left", gaps, got)
 		}
 	}

@@ -287,7 +287,8 @@ func TestRecordsThatOnlyTheOtherHistoryHas(t *testing.T) {
 			own := c.objects.put("@ann").snapshot()
 			test.forgotten(c.objects)
 			c.objects.replicaOn(2)
-			if own.lead().remove("@ann").replicaOn(1); !test.ownJournal {
+			own.lead().remove("@ann").replicaOn(1)
+			if !test.ownJournal {
 				own.damageLast()
 			}
 			c.mustReject(command{}, "delete only those that you had deleted: "+test.named+"\n")

@@ -44,7 +44,8 @@ func TestTheMapNamesTheWorkDirectoryUntilItsRowsAreAdded(t *testing.T) {
 		if named.Server != server || named.WorkDir != filepath.Join(here, "work?") {
 			c.Errorf("the map names %+v", named)
 		}
-		if c.interruptAt(beforeAdding); c.m.Restore.Unfinished != named {
+		c.interruptAt(beforeAdding)
+		if c.m.Restore.Unfinished != named {
 			c.Errorf("after a second run the map names %+v, want %+v", c.m.Restore.Unfinished, named)
 		}
 
@@ -325,7 +326,8 @@ func TestARunWithoutAnUnavailableShardChangesNothing(t *testing.T) {
 
 		c.mustReject(first, "nothing needs recovery")
 		c.calls = nil
-		if c.mustFail(command{dryRun: true}, ErrDryRun.Error()); slices.Contains(c.calls, beforeAdding) {
+		c.mustFail(command{dryRun: true}, ErrDryRun.Error())
+		if slices.Contains(c.calls, beforeAdding) {
 			c.Error("the dry run mends buckets")
 		}
 		c.expectReport(c.mustRun(second), want)
@@ -366,7 +368,8 @@ func TestNoSplitIsRepairedBesideAGatewayThatDoesNotWait(t *testing.T) {
 			prepare(c)
 			startOlder(c)
 			c.mustReject(command{accept: true, dryRun: true}, named)
-			if c.mustReject(command{accept: true}, named); len(c.files("recovered-history-*")) > 0 {
+			c.mustReject(command{accept: true}, named)
+			if len(c.files("recovered-history-*")) > 0 {
 				c.Errorf("it leaves %q", c.files("*"))
 			}
 			c.builds = nil
@@ -421,7 +424,8 @@ func TestNoSplitIsRepairedBesideAGatewayThatDoesNotWait(t *testing.T) {
 			prepare(c)
 			startOlder(c)
 			c.mustRun(command{accept: true})
-			if c.expectRows("a c"); !c.m.Restore.Unfinished.ID.IsZero() {
+			c.expectRows("a c")
+			if !c.m.Restore.Unfinished.ID.IsZero() {
 				c.Error("the recovery is unfinished")
 			}
 		})
@@ -464,11 +468,13 @@ func TestAFailingCheckOfTheBucketsCanBeAbandoned(t *testing.T) {
 		})
 		c.mustFail(command{}, "the buckets were not checked")
 		c.workDir += "-other"
-		if c.mustFail(command{}, "the buckets were not checked"); c.m.Restore.Unfinished.WorkDir != c.workDir {
+		c.mustFail(command{}, "the buckets were not checked")
+		if c.m.Restore.Unfinished.WorkDir != c.workDir {
 			c.Errorf("without consent, the map names %+v", c.m.Restore.Unfinished)
 		}
 		c.workDir += "2"
-		if c.mustFail(command{accept: true}, "the buckets were not checked"); !c.m.Restore.Unfinished.ID.IsZero() {
+		c.mustFail(command{accept: true}, "the buckets were not checked")
+		if !c.m.Restore.Unfinished.ID.IsZero() {
 			c.Errorf("the map names %+v", c.m.Restore.Unfinished)
 		}
 	})
@@ -495,7 +501,8 @@ func TestTheMapNamesARecoveryAtEveryCallFromItsFirstChange(t *testing.T) {
 				}
 				return nil
 			}
-			if c.mustRun(command{}); !scanned.Load() {
+			c.mustRun(command{})
+			if !scanned.Load() {
 				c.Error("the buckets were not read meanwhile")
 			}
 			c.expectRecovered(want)

@@ -67,7 +67,8 @@ func orderVersions(rows []meta.Row) []meta.Row {
 	var ordered []meta.Row
 	for i, m := range versions {
 		key := slot.Object(name)
-		if m.NullAt = nil; i > 0 {
+		m.NullAt = nil
+		if i > 0 {
 			key, m.DueNs = slot.OldObject(name, row.VersionID(m.Version)), 0
 		} else if null := slices.IndexFunc(versions, (*row.Object).GetNullVersion); null > 0 {
 			m.NullAt = versions[null].Version

@@ -150,7 +150,8 @@ func TestTheRecoveryOfAnOlderReleaseIsEndedWithItsFindings(t *testing.T) {
 
 func TestAFullWorkDirectoryIsExplained(t *testing.T) {
 	err := writeRows(filepath.Join(t.TempDir(), "rows"), 0, func(func(meta.Row) error) error { return syscall.ENOSPC })
-	if expectError(t, err, "--work-dir"); !errors.Is(err, syscall.ENOSPC) {
+	expectError(t, err, "--work-dir")
+	if !errors.Is(err, syscall.ENOSPC) {
 		t.Error(err)
 	}
 }

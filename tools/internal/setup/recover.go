@@ -146,7 +146,8 @@ func (r *Installer) takeDisksBack(ctx context.Context, cfg *daemon.Config) error
 	}
 	if i := slices.IndexFunc(m.Hosts, func(h topology.Host) bool { return h.Name == rec.Name }); i >= 0 && !rec.Recovery.ZoneGiven {
 		h := m.Hosts[i]
-		if rec.Zone = h.Zone; rec.First {
+		rec.Zone = h.Zone
+		if rec.First {
 			rec.Plan.Zone = h.Zone
 		}
 		err := r.EditConfig(DaemonService, func(text []byte) []byte {

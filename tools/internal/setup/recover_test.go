@@ -148,7 +148,8 @@ func TestRecoverOneServer(t *testing.T) {
 	for _, s.broken = range []string{"placement", "daemon"} {
 		s.rejects(t, recovering, "run `ashlar setup --recover` again")
 		s.advises(t, "ashlar setup --recover")
-		if s.kill(); s.broken == "placement" && Exists(s.TLSDir(DaemonService)) {
+		s.kill()
+		if s.broken == "placement" && Exists(s.TLSDir(DaemonService)) {
 			t.Fatal("a reboot would let the daemon join the empty quorum")
 		}
 	}
@@ -187,7 +188,8 @@ func TestRecoverOneServer(t *testing.T) {
 	check(t, os.CopyFS(s.ConfigDir, os.DirFS(s.loseSystemDisk(t))))
 	newer := s.file(t, KeyringFile) + newKeyLine(t, "later")
 	check(t, errors.Join(os.WriteFile(s.ConfigPath(KeyringFile), []byte(newer), 0o640), os.Chmod(s.ConfigPath(KeyringFile), 0o640)))
-	if s.s3(t, s.must(t, recovering), http.MethodGet, "photos/a"); s.file(t, KeyringFile) != newer {
+	s.s3(t, s.must(t, recovering), http.MethodGet, "photos/a")
+	if s.file(t, KeyringFile) != newer {
 		t.Error("an older keyring has replaced a newer one")
 	}
 }

@@ -152,7 +152,8 @@ func (s *server) run(t *testing.T, o Options) (*Result, error) {
 	if !o.Recover {
 		o.Name = s.name
 	}
-	if o.Address, o.Listen = s.address, s.address+":27900"; o.Disks == nil {
+	o.Address, o.Listen = s.address, s.address+":27900"
+	if o.Disks == nil {
 		o.Disks = []string{filepath.Join(filepath.Dir(s.files[0]), "*.disk")}
 	}
 	o.Confirm = func() error { return nil }

@@ -61,7 +61,8 @@ func readXML(doc string) (element, error) {
 		}
 		switch t := token.(type) {
 		case xml.StartElement:
-			if count++; count > elementsMax || len(open) > depthMax || len(t.Name.Local) > nameBytesMax {
+			count++
+			if count > elementsMax || len(open) > depthMax || len(t.Name.Local) > nameBytesMax {
 				return element{}, errors.New("the document is too complex")
 			}
 			open = append(open, element{start: start, open: "<" + t.Name.Local + ">", close: "</" + t.Name.Local + ">"})

@@ -80,7 +80,8 @@ func (l *Log) move(ctx context.Context, st *state) (*meta.Txn, error) {
 	for i := range rows {
 		var r audit.Record
 		_ = json.Unmarshal(rows[i].Value, &r) // a damaged record is kept as it is, for verify to find
-		if widen(&o.Batch, r.Time); r.Batch != nil {
+		widen(&o.Batch, r.Time)
+		if r.Batch != nil {
 			widen(&o.Batch, r.Batch.From)
 			widen(&o.Batch, r.Batch.To)
 		}
@@ -93,7 +94,8 @@ func (l *Log) move(ctx context.Context, st *state) (*meta.Txn, error) {
 		return nil, err
 	}
 	txn.Deletes = append(txn.Deletes, indexes...)
-	if tail.Moved = o.Last.Seq; st.settings.Value.Bucket == "" {
+	tail.Moved = o.Last.Seq
+	if st.settings.Value.Bucket == "" {
 		tail.Expired = o.Last
 		l.dropping.Do(func() {
 			l.Log.Warn("the audit log is full and drops its oldest records: to keep them, run `ashlar audit set --bucket NAME --keep-for DURATION`", "until", o.To)
@@ -105,7 +107,8 @@ func (l *Log) move(ctx context.Context, st *state) (*meta.Txn, error) {
 		return nil, err
 	}
 	o.IndexRow = l.indexObject(ctx, o.Last.Seq, lines)
-	if tail.MovedAt = l.Now(); tail.Expires.IsZero() {
+	tail.MovedAt = l.Now()
+	if tail.Expires.IsZero() {
 		tail.Expires = o.LockedUntil.Add(expiryGrace)
 	}
 	txn.Puts = append(txn.Puts, put(seqKey(sortObject, o.Last.Seq), o))
@@ -125,7 +128,8 @@ func widen(b *audit.Batch, at time.Time) {
 func (l *Log) expire(ctx context.Context, st *state) (*meta.Txn, error) {
 	tail, txn := &st.tail.Value, &meta.Txn{}
 	rows, err := l.after(ctx, sortObject, tail.Expired.Seq, 1)
-	if tail.Expires = (time.Time{}); err != nil || len(rows) == 0 {
+	tail.Expires = time.Time{}
+	if err != nil || len(rows) == 0 {
 		return txn, err
 	}
 	var o stored[object]

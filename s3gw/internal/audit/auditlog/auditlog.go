@@ -198,7 +198,8 @@ type stored[T any] struct {
 
 func (s *stored[T]) decode(r *meta.Row) error {
 	err := json.Unmarshal(r.Value, s)
-	if s.version = r.Version; err == nil && s.Format != format {
+	s.version = r.Version
+	if err == nil && s.Format != format {
 		err = fmt.Errorf("format %d is of a newer release", s.Format)
 	}
 	if err != nil {

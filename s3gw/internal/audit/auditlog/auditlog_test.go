@@ -146,7 +146,8 @@ func (k *link) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 }
 
 func (k *link) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
-	if k.w.scans.Add(1); shard != 0 && !k.w.spread.Load() {
+	k.w.scans.Add(1)
+	if shard != 0 && !k.w.spread.Load() {
 		k.w.Errorf("shard %d is read", shard)
 	}
 	if shard != 0 && k.w.othersDown.Load() {
@@ -271,7 +272,8 @@ func TestEachChangeOnceDespiteFaults(t *testing.T) {
 			w.mu.Lock()
 			w.commands = append(w.commands, fmt.Sprint("command ", i))
 			w.mu.Unlock()
-			if time.Sleep(w.upTo(600 * time.Millisecond)); i%10 == 0 {
+			time.Sleep(w.upTo(600 * time.Millisecond))
+			if i%10 == 0 {
 				g.kill()
 				all[i%3] = w.gateway()
 			}
@@ -380,7 +382,8 @@ func TestLossIsInTheLog(t *testing.T) {
 		}
 		w.commits.Store(0)
 		w.scans.Store(0)
-		if time.Sleep(100 * pollEvery); w.commits.Load() != 0 || w.scans.Load() > 101 {
+		time.Sleep(100 * pollEvery)
+		if w.commits.Load() != 0 || w.scans.Load() > 101 {
 			w.Errorf("an idle gateway made %d commits and %d scans", w.commits.Load(), w.scans.Load())
 		}
 	})
@@ -462,7 +465,8 @@ func TestOldRecordsLeave(t *testing.T) {
 		if first, recent := g.intact().First, g.read(audit.Query{Since: time.Now().Add(-time.Hour)}); first != r.First || len(recent.lines) != 2 {
 			w.Errorf("while it is locked, the log begins at %d, and has %d recent records", first, len(recent.lines))
 		}
-		if w.pacer.Idle(3 * time.Hour); g.intact().First != 2001 {
+		w.pacer.Idle(3 * time.Hour)
+		if g.intact().First != 2001 {
 			w.Errorf("after the lock, the log begins at %d", g.intact().First)
 		}
 	})
@@ -514,7 +518,8 @@ func TestTargetsGetAllRecordsInOrder(t *testing.T) {
 		g.changes(5)
 		ctx, cancel := context.WithTimeout(w.Context(), 3*time.Minute)
 		defer cancel()
-		if sender.Run(ctx); !chain.Finish() || chain.Records != 302 || requests != 1100 {
+		sender.Run(ctx)
+		if !chain.Finish() || chain.Records != 302 || requests != 1100 {
 			w.Errorf("%d records, %d requests: %v", chain.Records, requests, chain.Problems)
 		}
 	})

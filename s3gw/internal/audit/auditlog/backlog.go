@@ -79,7 +79,8 @@ func (l *Log) Finish(ctx context.Context, c *audit.Change, result string) {
 	if err == nil {
 		return
 	}
-	if l.postpone(txn); signIn { // during an outage, nothing else survives a crash
+	l.postpone(txn)
+	if signIn { // during an outage, nothing else survives a crash
 		l.Log.Warn("a sign-in is not in the audit log yet", "action", r.Action, "actor", r.Actor, "address", r.Source, "result", r.Result, "error", err)
 	}
 	if ashlar.Is(err, ashlar.Full) { // the marker can still be written
@@ -117,7 +118,8 @@ func (l *Log) postpone(txn *meta.Txn) {
 		b.addLocked(txn, l.Now())
 	}
 	b.mu.Unlock()
-	if signal(b.wake); full {
+	signal(b.wake)
+	if full {
 		l.lose("metadata not writable", 1)
 	}
 }
@@ -198,7 +200,8 @@ func (l *Log) runBacklog(ctx context.Context) {
 	warn := rate.Sometimes{Interval: time.Minute}
 	whileBusy(ctx, l.backlog.wake, func(bool) bool {
 		idle, err := l.drain(ctx, lossEvery)
-		if l.backlog.stuck.Store(err != nil); !idle {
+		l.backlog.stuck.Store(err != nil)
+		if !idle {
 			l.requests.active(l.Now())
 		}
 		if err != nil && ashlar.Sleep(ctx, time.Second) == nil {

@@ -81,7 +81,8 @@ func (k Bucket) Candidates(ctx context.Context) (names []string, err error) {
 	for after := ""; ; {
 		page, more, err := k.Store.ListBuckets(ctx, k.Owner, "", after, store.ListMax)
 		for i := range page {
-			if after = page[i].Name; page[i].ObjectLock {
+			after = page[i].Name
+			if page[i].ObjectLock {
 				names = append(names, after)
 			}
 		}

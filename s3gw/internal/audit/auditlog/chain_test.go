@@ -26,7 +26,8 @@ var errInjected = errors.New("injected")
 type fuse struct{ failAt, calls int }
 
 func (f *fuse) next() error {
-	if f.calls++; f.calls == f.failAt {
+	f.calls++
+	if f.calls == f.failAt {
 		return errInjected
 	}
 	return nil
@@ -198,7 +199,8 @@ func TestAFullQueueDoesNotHoldUpTheLog(t *testing.T) {
 		w.pend("a", "b")
 		w.chained(l)
 		time.Sleep(notifyqueue.LookEvery)
-		if w.pend("c", "d", "e"); len(w.chained(l)) != 5 {
+		w.pend("c", "d", "e")
+		if len(w.chained(l)) != 5 {
 			w.Error("the log lacks records")
 		}
 		w.expectQueue(l, 2, 3)
@@ -212,7 +214,8 @@ func TestATargetGetsARecordAtOnce(t *testing.T) {
 		synctest.Wait()
 		w.pend("a")
 		w.chained(l)
-		if synctest.Wait(); len(sent) != 1 {
+		synctest.Wait()
+		if len(sent) != 1 {
 			w.Error("the record waits for the next poll")
 		}
 	})
@@ -226,10 +229,12 @@ func TestAnExpiredMarkerIsAnInterruption(t *testing.T) {
 				w.store(put(row.AuditKey(sortMarker, make([]byte, 16)), marker{Gateway: "other", Records: 3, Expires: time.Now().Add(markerLife)}))
 			}
 			mark()
-			if time.Sleep(markerLife); len(w.chained(l)) != 0 {
+			time.Sleep(markerLife)
+			if len(w.chained(l)) != 0 {
 				w.Error("a marker is reported before it has expired")
 			}
-			if time.Sleep(time.Nanosecond); renewed {
+			time.Sleep(time.Nanosecond)
+			if renewed {
 				beforeFirstCommit(l, mark)
 			}
 			got := w.chained(l)

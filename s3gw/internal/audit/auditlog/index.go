@@ -217,7 +217,8 @@ func (r *reader) readWanted(ctx context.Context, b *block, before uint64) error 
 		}
 	}
 	for _, seq := range hits {
-		if r.at = max(r.at, seq-1); len(hits) > scatteredMax {
+		r.at = max(r.at, seq-1)
+		if len(hits) > scatteredMax {
 			seq = hits[len(hits)-1]
 		}
 		if err := r.readTo(ctx, seq); err != nil {

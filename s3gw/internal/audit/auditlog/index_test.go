@@ -110,7 +110,8 @@ func TestQueriesSkipOthersObjects(t *testing.T) {
 					w.Errorf("%d minutes, %+v: found, objects and rows are %v, want %v", minutes, q, got, want)
 				}
 			}
-			if g.intact(); len(w.rowsOf(0, sortObjectIndex)) > 3 || len(w.rowsOf(1, sortObjectIndex)) < minutes-3 {
+			g.intact()
+			if len(w.rowsOf(0, sortObjectIndex)) > 3 || len(w.rowsOf(1, sortObjectIndex)) < minutes-3 {
 				w.Errorf("the shards have %d and %d indexes", len(w.rowsOf(0, sortObjectIndex)), len(w.rowsOf(1, sortObjectIndex)))
 			}
 			w.othersDown.Store(true)
@@ -124,7 +125,8 @@ func TestQueriesSkipOthersObjects(t *testing.T) {
 			g.stop()
 			time.Sleep(28 * time.Hour)
 			w.gateway()
-			if time.Sleep(time.Minute); len(w.rowsOf(0, sortObjectIndex))+len(w.rowsOf(1, sortObjectIndex)) > 0 {
+			time.Sleep(time.Minute)
+			if len(w.rowsOf(0, sortObjectIndex))+len(w.rowsOf(1, sortObjectIndex)) > 0 {
 				w.Error("indexes outlast their objects")
 			}
 		})
@@ -266,7 +268,8 @@ func (g *gateway) compareQueries(r *rand.Rand, names []string) bool {
 			if q.Account != "" && r.IntN(4) == 0 {
 				q.Bucket = "of-other1"
 			}
-			if q.Requests = r.IntN(2) == 0; r.IntN(2) == 0 {
+			q.Requests = r.IntN(2) == 0
+			if r.IntN(2) == 0 {
 				q.After = everything.Head.Seq - uint64(r.IntN(600))
 			}
 			var want [][]byte

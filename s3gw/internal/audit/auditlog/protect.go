@@ -222,7 +222,8 @@ func (l *Log) findBuckets(ctx context.Context, searched *stored[uint64]) (last u
 		}
 		for i := range rows {
 			var o stored[object]
-			if last = seqOf(&rows[i]); o.decode(&rows[i]) == nil {
+			last = seqOf(&rows[i])
+			if o.decode(&rows[i]) == nil {
 				l.unmarked.names.Store(o.Value.Bucket, true)
 			}
 		}

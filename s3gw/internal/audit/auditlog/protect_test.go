@@ -132,7 +132,8 @@ func TestALaterStartChecksOnlyTheCurrentBucket(t *testing.T) {
 			w.Errorf("it examines %q, with %d commits in %d calls", b.examined, w.commits.Load(), b.fuse.calls)
 		}
 		b.fuse.calls = 0
-		if w.must(l.protect(w.Context(), "current")); b.fuse.calls != 1 {
+		w.must(l.protect(w.Context(), "current"))
+		if b.fuse.calls != 1 {
 			w.Errorf("a turn makes %d calls, want only that for the mark", b.fuse.calls)
 		}
 	})

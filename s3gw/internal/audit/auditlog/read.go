@@ -182,12 +182,14 @@ func (r *reader) objects(ctx context.Context, rows []meta.Row) error {
 		}
 		seq := o.Last.Seq - uint64(o.Records)
 		for line := range bytes.Lines(lines) {
-			if seq++; err == nil && seq > r.at && seq <= r.end {
+			seq++
+			if err == nil && seq > r.at && seq <= r.end {
 				r.at = seq
 				err = r.record(ctx, line)
 			}
 		}
-		if r.at = seqOf(&rows[i]); err != nil {
+		r.at = seqOf(&rows[i])
+		if err != nil {
 			return err
 		}
 	}

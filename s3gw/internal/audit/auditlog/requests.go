@@ -34,7 +34,8 @@ type marker struct {
 }
 
 func (m *marker) add(records int64, since time.Time) {
-	if m.Records += records; records > 0 && since.Before(m.Since) {
+	m.Records += records
+	if records > 0 && since.Before(m.Since) {
 		m.Since = since
 	}
 }
@@ -72,7 +73,8 @@ func (q *requests) active(now time.Time) <-chan struct{} {
 }
 
 func (q *requests) activeLocked(now time.Time) <-chan struct{} {
-	if q.last = now; q.marked == nil {
+	q.last = now
+	if q.marked == nil {
 		q.marked = make(chan struct{})
 		signal(q.wake)
 	}
@@ -120,7 +122,8 @@ func (l *Log) Request(r *audit.Record) {
 	start := len(b.lines)
 	b.lines, b.Records = append(r.Append(b.lines), '\n'), b.Records+1
 	b.terms.addRequest(r, b.lines[start:])
-	if widen(&b.Batch, r.Time); len(b.lines) >= batchBytes {
+	widen(&b.Batch, r.Time)
+	if len(b.lines) >= batchBytes {
 		b.closed = true
 		signal(q.wake)
 	}

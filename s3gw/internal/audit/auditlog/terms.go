@@ -149,7 +149,8 @@ func indexOfObject(lines []byte) []byte {
 		if r == nil {
 			return nil
 		}
-		if all.add(r, 0); r.Batch == nil {
+		all.add(r, 0)
+		if r.Batch == nil {
 			continue
 		}
 		terms, known := termsOfBatch(r.Batch)
@@ -170,7 +171,8 @@ func indexOfObject(lines []byte) []byte {
 // termsInBlock returns the sorted terms that the index of a block has for a record.
 func termsInBlock(r *audit.Record) []term {
 	all := termSet{}
-	if all.add(r, 0); r.Batch != nil {
+	all.add(r, 0)
+	if r.Batch != nil {
 		all[anyRequest] = struct{}{} // the record has the index of its batch
 	}
 	return slices.Sorted(maps.Keys(all))

@@ -91,7 +91,8 @@ func (w *Watcher) Run(ctx context.Context, reload <-chan os.Signal) {
 func (w *Watcher) readRoot(hurry bool) {
 	root, err := w.cfg.ReadRoot()
 	steady := root.SecretKey == w.changing
-	if w.changing = root.SecretKey; !steady && !hurry {
+	w.changing = root.SecretKey
+	if !steady && !hurry {
 		return
 	}
 	if err != nil {
@@ -101,7 +102,8 @@ func (w *Watcher) readRoot(hurry bool) {
 		w.problem = "root-secret-file cannot be loaded (see its log), so it keeps the previous secret"
 		return
 	}
-	if w.problem = ""; root != w.cfg.Root {
+	w.problem = ""
+	if root != w.cfg.Root {
 		w.cfg.Accounts.SetSecret(root)
 		w.cfg.Root, w.digest = root, digest(root)
 		w.cfg.Log.Info("the root secret was reloaded")

@@ -397,7 +397,8 @@ func (c *campaign) setKey(k *modelKey, status string) {
 		presign()
 	}
 	c.iam(k.account, "UpdateAccessKey", "UserName", k.user.name, "AccessKeyId", k.signer.AccessKey, "Status", status)
-	if k.active.ended = true; status == "Active" {
+	k.active.ended = true
+	if status == "Active" {
 		c.addKey(k)
 		presign()
 	}
@@ -588,7 +589,8 @@ func (c *campaign) renamePerson() bool {
 	if p == nil {
 		return false
 	}
-	if p.name = fmt.Sprint(p.name[:3], c.rng.Uint32()); p.user != nil {
+	p.name = fmt.Sprint(p.name[:3], c.rng.Uint32())
+	if p.user != nil {
 		p.user.signIns = p.user.signIns.renew()
 		c.renamed(p.user, p.name)
 	}

@@ -178,7 +178,8 @@ func TestChecksReadOnlyTheUsersThatAreDue(t *testing.T) {
 		g.turns(int(revokeWithin / turnEvery))
 		s.can("GetPut", keys...)
 	}
-	if t.Log(costs); costs[0] != costs[1] {
+	t.Log(costs)
+	if costs[0] != costs[1] {
 		t.Error("the costs depend on the number of users")
 	}
 }
@@ -240,7 +241,8 @@ func TestTheIndexFindsUsersOfVersion4ToMerge(t *testing.T) {
 		s.turns(1)
 		s.wantUsers("second Active")
 		s.can("Get", keys...)
-		if s.turns(8); len(s.jobRows()) != 2 {
+		s.turns(8)
+		if len(s.jobRows()) != 2 {
 			s.t.Errorf("the index has %d rows, want its state and one entry", len(s.jobRows()))
 		}
 	})
@@ -304,7 +306,8 @@ func TestNobodyWhoIsDueIsLeftOut(t *testing.T) {
 				for _, entry := range s.indexRows()[min(1, len(s.indexRows())):] { // the state may survive
 					txn.Deletes = append(txn.Deletes, entry.Key)
 				}
-				if s.cluster.Generation++; txn.Deletes != nil {
+				s.cluster.Generation++
+				if txn.Deletes != nil {
 					s.commit(txn)
 				}
 			case 2, 3:
@@ -323,7 +326,8 @@ func TestNobodyWhoIsDueIsLeftOut(t *testing.T) {
 				tapOne.faults, tapTwo.faults = rand.New(rand.NewPCG(seed, uint64(step))), rand.New(rand.NewPCG(uint64(step), seed))
 			}
 			s.with(func() {
-				if s.time = s.time.Add(turnEvery); signsIn {
+				s.time = s.time.Add(turnEvery)
+				if signsIn {
 					s.tree.entries[dn] = attributes{"uid": {name}, "entryUUID": {name}, "memberOf": {"cn=readers,dc=test"}}
 					delete(removed, name)
 				}

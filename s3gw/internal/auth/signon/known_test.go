@@ -23,7 +23,8 @@ func TestFirstSignInAndRenameReadOnlyTheirUsers(t *testing.T) {
 		}
 		costs = append(costs, rows)
 	}
-	if t.Log(costs); !slices.Equal(costs[0], costs[1]) {
+	t.Log(costs)
+	if !slices.Equal(costs[0], costs[1]) {
 		t.Error("the costs depend on the number of users")
 	}
 }

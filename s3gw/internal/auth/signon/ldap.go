@@ -60,7 +60,8 @@ func (s *Service) Password(ctx context.Context, login, password string, t Terms)
 	if u == nil { // an unknown name is not reported: it may be a password in the wrong field
 		return Session{}, err
 	}
-	if s.ldap.confirm(&c, u); err == nil && len(c.Policies) == 0 {
+	s.ldap.confirm(&c, u)
+	if err == nil && len(c.Policies) == 0 {
 		s.explain(c, u.groups)
 		err = s.checkLeaver(ctx, &c)
 	} else if err == nil {

@@ -259,7 +259,8 @@ func TestRejectedSignInNamesThePerson(t *testing.T) {
 	})
 	for login, want := range map[string]string{"BOB": "bob", "o'b": must(directory.ExternalName("o'b")), "unknown": ""} {
 		got, err := s.service.Password(t.Context(), login, password, signon.Terms{})
-		if s.want(fmt.Sprint(err), "incorrect"); got.User != want {
+		s.want(fmt.Sprint(err), "incorrect")
+		if got.User != want {
 			t.Errorf("%s is recorded as %q", login, got.User)
 		}
 	}

@@ -61,7 +61,8 @@ func (c *ldapClient) use(ctx context.Context, server string, fn func(searcher) e
 	}
 	context.AfterFunc(ctx, func() { socket.Close() }) // the library takes no context
 	stream, roots := socket, c.roots.Clone()
-	if roots.ServerName = u.Hostname(); u.Scheme == "ldaps" {
+	roots.ServerName = u.Hostname()
+	if u.Scheme == "ldaps" {
 		secure := tls.Client(socket, roots)
 		if err := secure.HandshakeContext(ctx); err != nil {
 			return err

@@ -36,7 +36,8 @@ func (s denialSite) place(dn, id string, hasBob bool) {
 			return
 		}
 		group := attributes{"entryUUID": {id}}
-		if s.tree.entries[dn] = group; hasBob {
+		s.tree.entries[dn] = group
+		if hasBob {
 			group["member"], s.bob["memberOf"] = []string{bobDN}, append(s.bob["memberOf"], dn)
 		}
 	})

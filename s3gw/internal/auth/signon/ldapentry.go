@@ -114,7 +114,8 @@ func (u *ldapUser) disabledBy(now time.Time) string {
 func (u *ldapUser) attributes() map[string][]string {
 	all := map[string][]string{"dn": {u.DN}}
 	for _, a := range u.Attributes {
-		if all[a.Name] = a.Values; strings.EqualFold(a.Name, "objectGUID") {
+		all[a.Name] = a.Values
+		if strings.EqualFold(a.Name, "objectGUID") {
 			all[a.Name] = []string{u.stableID()}
 		}
 	}

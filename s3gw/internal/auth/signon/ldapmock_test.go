@@ -76,7 +76,8 @@ func (p *providers) search(op *ber.Packet, send func(dn string, found *ber.Packe
 		if dn != base && !(subtree && strings.HasSuffix(dn, ","+base)) || !matches(op.Children[6], entry) {
 			continue
 		}
-		if sent++; p.tree.sizeLimit > 0 && sent > p.tree.sizeLimit {
+		sent++
+		if p.tree.sizeLimit > 0 && sent > p.tree.sizeLimit {
 			return ldap.LDAPResultSizeLimitExceeded
 		}
 		send(dn, p.tree.selected(entry, op.Children[7].Children))

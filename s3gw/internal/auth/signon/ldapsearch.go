@@ -162,7 +162,8 @@ func (s searcher) memberOf(e *ldap.Entry) ([]string, error) {
 		if at < 0 || len(e.Attributes[at].Values) == 0 || len(groups) > groupsMax {
 			return nil, fmt.Errorf("memberOf of %s is incomplete after %d values: set group-base", e.DN, len(groups))
 		}
-		if groups = append(groups, e.Attributes[at].Values...); strings.HasSuffix(e.Attributes[at].Name, "*") {
+		groups = append(groups, e.Attributes[at].Values...)
+		if strings.HasSuffix(e.Attributes[at].Name, "*") {
 			return groups, nil
 		}
 		next, err := s.read(e.DN, anyEntry, "memberOf;range="+strconv.Itoa(len(groups))+"-*")

@@ -97,7 +97,8 @@ func TestRenameKeepsLimitsAndKeys(t *testing.T) {
 					all := s.signOn(person)
 					limit(s, person)
 					for _, name := range []string{"second", person} {
-						if s.rename(person, name); noticedBy == "check" {
+						s.rename(person, name)
+						if noticedBy == "check" {
 							s.check()
 						} else {
 							s.can("Get", must(s.signInAs(person, name)).Credentials)

@@ -162,7 +162,8 @@ func TestFormsOfGroups(t *testing.T) {
 					}
 				}
 				i.checks(2)
-				if i.is(c.status, key); c.status == "Unconfirmed" {
+				i.is(c.status, key)
+				if c.status == "Unconfirmed" {
 					i.want(i.stored(), strings.Split(c.reason, `"`)[0])
 					i.with(func() { i.token = standard.token })
 					i.checks(1)
@@ -191,7 +192,8 @@ func TestProviderThatOmitsEmptyGroups(t *testing.T) {
 				i.checks(1)
 				i.is(c.status, key)
 				i.with(func() { i.token = products[name].token })
-				if i.checks(1); c.status == "Removed" {
+				i.checks(1)
+				if c.status == "Removed" {
 					i.can("rejected", key)
 				} else {
 					i.is("Active", key)
@@ -222,7 +224,8 @@ func TestEmailAddresses(t *testing.T) {
 		for _, use := range []string{"name", "groups"} {
 			t.Run(name+"/"+use, func(t *testing.T) {
 				i := newStandard(t, standard)
-				if i.cfg.OIDC.AllowUnverifiedEmail = c.allow; use == "name" {
+				i.cfg.OIDC.AllowUnverifiedEmail = c.allow
+				if use == "name" {
 					i.cfg.OIDC.UsernameClaim = "email"
 				} else {
 					i.cfg.OIDC.GroupsClaim, i.cfg.OIDC.Policies = "email", signon.Policies{address: {"AmazonS3ReadOnlyAccess"}}

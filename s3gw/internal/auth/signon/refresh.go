@@ -36,7 +36,8 @@ func (s *Service) checkOIDC(ctx context.Context, a *iam.Account, was *directory.
 	case errors.Is(err, oidc.ErrGrant):
 		c.Unclear, err = err.Error()+", so the user must sign in again", nil
 	case err == nil:
-		if c.RefreshToken = token; u.Subject == p.External.Subject {
+		c.RefreshToken = token
+		if u.Subject == p.External.Subject {
 			s.cfg.OIDC.apply(u, &c)
 			err = s.doubtRename(ctx, p, &c)
 		}

@@ -32,7 +32,8 @@ func (i *issuer) duringRefresh(redeemed bool, meanwhile func()) {
 				redeem(held)
 			}
 			close(arrived)
-			if <-proceed; !redeemed {
+			<-proceed
+			if !redeemed {
 				redeem(held)
 			}
 			w.Header().Set("Content-Type", "application/json")
@@ -55,7 +56,8 @@ func (i *issuer) failedRefresh(status int) (deliver func()) {
 	request := make(chan redeemer, 1)
 	i.with(func() {
 		i.intercept = func(w http.ResponseWriter, redeem redeemer) {
-			if request <- redeem; status == 0 {
+			request <- redeem
+			if status == 0 {
 				panic(http.ErrAbortHandler)
 			}
 			w.WriteHeader(status)
@@ -105,7 +107,8 @@ func TestUnknownResultRemovesNobody(t *testing.T) {
 				key := i.newKey()
 				i.checks(1)
 				f.happen(i)
-				if i.checks(7); rotates && f.losesToken {
+				i.checks(7)
+				if rotates && f.losesToken {
 					i.is("Unconfirmed", key)
 					i.want(i.stored(), "must sign in again")
 					must(i.signIn())

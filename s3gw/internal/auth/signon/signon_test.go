@@ -131,7 +131,8 @@ func TestChangedIssuer(t *testing.T) {
 	s.listen(t)
 	s.start(s.config())
 	before := s.asked()
-	if s.pass(revokeWithin); s.asked() != before {
+	s.pass(revokeWithin)
+	if s.asked() != before {
 		t.Error("the new issuer was asked about a user of the old one")
 	}
 	s.can("rejected", old...)
@@ -281,7 +282,8 @@ func TestSecondServer(t *testing.T) {
 	cfg.LDAP.URLs = []string{broken.ldapURL, s.ldapURL}
 	s.start(cfg)
 	s.can("GetPut", s.signOn("bob")...)
-	if s.signOn("bob"); broken.asked() != 1 {
+	s.signOn("bob")
+	if broken.asked() != 1 {
 		t.Errorf("the broken server got %d requests", broken.asked())
 	}
 }

@@ -205,7 +205,8 @@ func (s *site) browse(target string, form url.Values) string {
 	}
 	s.console.ServeHTTP(w, r)
 	for _, c := range w.Result().Cookies() {
-		if s.cookies[c.Name] = c; c.MaxAge < 0 {
+		s.cookies[c.Name] = c
+		if c.MaxAge < 0 {
 			delete(s.cookies, c.Name)
 		}
 	}

@@ -70,7 +70,8 @@ func (c *Catalog) Delete(ctx context.Context, name string, spareUploads bool) er
 // gateway may carry it on.
 func (c *Catalog) BeginDeletion(ctx context.Context, pass writegate.Pass, b *Bucket, spareUploads bool) error {
 	rec := proto.CloneOf(b.Row)
-	if rec.State = row.Bucket_DELETING; spareUploads {
+	rec.State = row.Bucket_DELETING
+	if spareUploads {
 		rec.SparesUploads = rec.Generation
 	}
 	txn, err := swapBucketRow(b, rec)

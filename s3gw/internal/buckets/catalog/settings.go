@@ -69,8 +69,10 @@ func StoredName(settings []*row.Setting, name string) string {
 
 func InitialSettings(owner string, given map[string][]byte) (list []*row.Setting) {
 	all := map[string][]byte{}
-	if maps.Copy(all, given); account.IDOf(owner) != "" {
-		if all[PolicySetting] = []byte(closedToOlder); given[PolicySetting] != nil {
+	maps.Copy(all, given)
+	if account.IDOf(owner) != "" {
+		all[PolicySetting] = []byte(closedToOlder)
+		if given[PolicySetting] != nil {
 			all[TenantPolicySetting] = given[PolicySetting]
 		}
 	}

@@ -60,7 +60,8 @@ func TestFormatsAreRecordedAndFound(t *testing.T) {
 					quorum = nil
 				}
 				Want(t, c.write(r, s), nil)
-				if found(c.want); recorded != c.want {
+				found(c.want)
+				if recorded != c.want {
 					t.Errorf("recorded %q, want %q", recorded, c.want)
 				}
 			})

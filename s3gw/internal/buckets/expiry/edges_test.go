@@ -66,7 +66,8 @@ func TestEntriesWithoutASubjectLeaveTheAgenda(t *testing.T) {
 			{Key: pt.Agenda(1, row.AgendaUpload, row.UploadSubject("k", row.VersionID{1})), Value: value},
 			{Key: pt.Agenda(1, row.AgendaUpload, "no id"), Value: value},
 		}}), nil)
-		if s.Do(ExpireDue); s.Settled() != before {
+		s.Do(ExpireDue)
+		if s.Settled() != before {
 			t.Errorf("the rows are:\n%s\nwant:\n%s", s.Settled(), before)
 		}
 	})

@@ -31,7 +31,8 @@ func TestAnExpiryDependsOnTheNewerVersions(t *testing.T) {
 			Want(t, r.SetVersioning(r.Ctx, "b", store.VersioningEnabled), nil)
 			var versions []string
 			for i := range c.old + c.recent {
-				if versions = append(versions, r.Put(t, "b", "k", "").Version); i == c.old-1 {
+				versions = append(versions, r.Put(t, "b", "k", "").Version)
+				if i == c.old-1 {
 					r.Clock.Advance(2 * Day)
 				}
 			}

@@ -169,7 +169,8 @@ func (s *Service) expireOld(ctx context.Context, ch *keytxn.Change, next *keytxn
 				reasons = nil
 				continue
 			}
-			if x.left++; x.left > keptMax+1 && len(reasons) > 0 { // that one is no successor any more
+			x.left++
+			if x.left > keptMax+1 && len(reasons) > 0 { // that one is no successor any more
 				reasons = reasons[:len(reasons)-1]
 			}
 			reasons = append(reasons, r)

@@ -99,7 +99,8 @@ func TestStepsAdaptToTheSizeOfRows(t *testing.T) {
 	} {
 		for _, logged := range []bool{false, true} {
 			r, name := newCopyRig(t), fmt.Sprintf("%d rows of %d bytes, logged %t", c.rows, c.size, logged)
-			if r.takeStep(false); logged {
+			r.takeStep(false)
+			if logged {
 				r.catchUp()
 			}
 			for n := range c.rows {
@@ -114,7 +115,8 @@ func TestStepsAdaptToTheSizeOfRows(t *testing.T) {
 			if done || taken != c.taken || r.capacity() < c.capacityMin || r.capacity() > c.capacityMax {
 				t.Errorf("%s: a step takes %d, and the next can take %d", name, taken, r.capacity())
 			}
-			if r.catchUp(); r.copied(r.to.Header(row.KindDone)) != c.rows {
+			r.catchUp()
+			if r.copied(r.to.Header(row.KindDone)) != c.rows {
 				t.Errorf("%s: %d are copied", name, r.copied(r.to.Header(row.KindDone)))
 			}
 		}
@@ -123,10 +125,12 @@ func TestStepsAdaptToTheSizeOfRows(t *testing.T) {
 
 func TestBatchIsFullAtEitherLimit(t *testing.T) {
 	b := &batch{rows: map[string][]byte{}}
-	if b.put([]byte("a"), make([]byte, BatchBytes-2)); b.full() {
+	b.put([]byte("a"), make([]byte, BatchBytes-2))
+	if b.full() {
 		t.Error("full before its last byte")
 	}
-	if b.delete([]byte("b")); !b.full() {
+	b.delete([]byte("b"))
+	if !b.full() {
 		t.Error("not full with its last byte")
 	}
 	for b = (&batch{rows: map[string][]byte{}}); !b.full(); {
@@ -145,11 +149,13 @@ func TestFeedIsCopiedInBatchesAndFromItsStart(t *testing.T) {
 	if done := r.takeStep(false); done || r.capacity() != 4 {
 		t.Errorf("after a full batch, a step can take %d", r.capacity())
 	}
-	if r.catchUp(); r.capacity() != copyRows || r.copied(r.to.Series(row.KindChange, 7)) != 1+10 {
+	r.catchUp()
+	if r.capacity() != copyRows || r.copied(r.to.Series(row.KindChange, 7)) != 1+10 {
 		t.Errorf("at the end a step can take %d, and the feed has %d rows", r.capacity(), r.copied(r.to.Series(row.KindChange, 7)))
 	}
 	r.startFeed(8, 3, 1)
-	if r.catchUp(); r.copied(r.to.Series(row.KindChange, 8)) != 1+3 {
+	r.catchUp()
+	if r.copied(r.to.Series(row.KindChange, 8)) != 1+3 {
 		t.Errorf("the next feed has %d rows", r.copied(r.to.Series(row.KindChange, 8)))
 	}
 }
@@ -160,7 +166,8 @@ func TestEachStepBehindTheFenceDeletesSomething(t *testing.T) {
 	r.catchUp()
 	r.startFeed(7, 10, BatchBytes/4)
 	for done := false; !done; {
-		if done = r.takeStep(true); len(r.last.Deletes) == 0 {
+		done = r.takeStep(true)
+		if len(r.last.Deletes) == 0 {
 			t.Fatal("a step deletes nothing")
 		}
 	}

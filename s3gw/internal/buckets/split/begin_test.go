@@ -61,7 +61,8 @@ func TestParallelSplits(t *testing.T) {
 			Want(t, s.Relocate(r.Ctx, r.BucketID(t)), nil)
 			w.check(t)
 			r.Referred(t, store.NewReferences(r.Meta))
-			if r.Tidy(t); most < 3 {
+			r.Tidy(t)
+			if most < 3 {
 				t.Errorf("at most %d ran at once", most)
 			}
 		})
@@ -175,7 +176,8 @@ func TestPaceOfADeadGatewayExpires(t *testing.T) {
 		Want(t, r.Internals().DB.CommitIn(r.Ctx, sl, &meta.Txn{Puts: []meta.Put{{Key: split.PaceKey(sl), Value: value}}}), nil)
 		for _, wanted := range []time.Duration{time.Second, 0} {
 			began := time.Now()
-			if r.Put(t, "b", "k", ""); time.Since(began) != wanted {
+			r.Put(t, "b", "k", "")
+			if time.Since(began) != wanted {
 				t.Errorf("a PUT took %v, want %v", time.Since(began), wanted)
 			}
 			time.Sleep(split.PaceLease)

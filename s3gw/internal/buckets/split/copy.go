@@ -340,7 +340,8 @@ func companions(pt metadb.Partition, r *meta.Row) (agenda, manifest []byte, err 
 		return agenda, manifest, err
 	case row.KindUpload:
 		var m row.Upload
-		if err = row.Decode(r.Key, r.Value, &m); m.DueNs != 0 {
+		err = row.Decode(r.Key, r.Value, &m)
+		if m.DueNs != 0 {
 			agenda = pt.Agenda(m.DueNs, row.AgendaUpload, key+"\x00"+string(suffix))
 		}
 	}

@@ -28,7 +28,8 @@ func TestManifestFollowsAVersionThatMovesBehindTheCursor(t *testing.T) {
 	steps := 0
 	r.Meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
 		if isCopyStep(txn, j) {
-			if steps++; steps > 1 {
+			steps++
+			if steps > 1 {
 				return ashlar.E("test", "", ashlar.Denied, nil)
 			}
 		}

@@ -23,7 +23,8 @@ func TestHelpOutlastsItsRequestRunsOnceAndLeavesNoTimer(t *testing.T) {
 				t.Errorf("round %d: %d more helpers run beside one with %v: %v", round, len(started), ctx, ctx.Err())
 			}
 			close(finish)
-			if s.background.Wait(); ctx.Err() == nil {
+			s.background.Wait()
+			if ctx.Err() == nil {
 				t.Errorf("round %d: the context outlives the help", round)
 			}
 		}

@@ -50,7 +50,8 @@ func TestLimitThatPreventsADueSplitIsReported(t *testing.T) {
 			s.Map.Shards, s.Map.Level = s.Map.Shards[:1], topology.Level4 // so that nothing moves or merges instead
 			reports := func(partitionBytes int64) string {
 				begun, err := s.Spread(s.Ctx, partitionBytes)
-				if Want(t, err, nil); begun > 0 {
+				Want(t, err, nil)
+				if begun > 0 {
 					t.Fatalf("%s: %d have begun", cause, begun)
 				}
 				return s.StalledRelocation()
@@ -62,7 +63,8 @@ func TestLimitThatPreventsADueSplitIsReported(t *testing.T) {
 				t.Errorf("%s: no split is due, and the report is %q", cause, got)
 			}
 			reports(1)
-			if time.Sleep(time.Hour); s.StalledRelocation() != "" {
+			time.Sleep(time.Hour)
+			if s.StalledRelocation() != "" {
 				t.Errorf("%s: a gateway that no longer measures still reports it", cause)
 			}
 		})
@@ -150,7 +152,8 @@ func TestCopyWaitsUntilNoGatewayReadsFromFollowers(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s, began := NewScene(t, 1), time.Now()
 			Want(t, s.SetBucketReads(s.Ctx, "b", reads), nil)
-			if s.Do(MoveAway); time.Since(began) != wait {
+			s.Do(MoveAway)
+			if time.Since(began) != wait {
 				t.Errorf("with reads %v, a move takes %v", reads, time.Since(began))
 			}
 		})

@@ -91,7 +91,8 @@ func (s *Splitter) Measure(ctx context.Context, partitionBytes int64, needed ...
 		}
 		z.Shards[shard], z.measured = one.bytes, z.measured+one.measured
 		for _, p := range slices.Concat(one.kept, one.small) {
-			if z.Partitions[p.at] = p.bytes; p.versions >= versionsFew {
+			z.Partitions[p.at] = p.bytes
+			if p.versions >= versionsFew {
 				z.versions[Place{Slot: p.at.Slot, Shard: shard}] = p.versions
 			}
 		}

@@ -79,7 +79,8 @@ func TestRollingBucketKeepsFewPartitions(t *testing.T) {
 	var largest [2]int // record, in each half of the time
 	for round := range rounds {
 		for n := round * keys; n < (round+1)*keys; n++ {
-			if rolling.Put(t, "b", name(n), ""); round >= rounds-kept {
+			rolling.Put(t, "b", name(n), "")
+			if round >= rounds-kept {
 				fresh.Put(t, "b", name(n), "")
 			}
 			if round >= kept {
@@ -210,7 +211,8 @@ func TestMergeIsInterruptedAnywhere(t *testing.T) {
 					if ctx.Value(moverKey{}) == nil {
 						return next()
 					}
-					if commits++; commits <= n/2 {
+					commits++
+					if commits <= n/2 {
 						return next()
 					} else if commits == n/2+1 && n%2 == 1 {
 						_ = next() // the response is lost
@@ -283,7 +285,8 @@ func TestLateStepOfAMergeChangesNothing(t *testing.T) {
 					return nil
 				}
 				err := FinishMove(f)
-				if f.Calls.Before = nil; calls.Load() < n {
+				f.Calls.Before = nil
+				if calls.Load() < n {
 					break
 				}
 				if err = errors.Join(err, Then(FinishMove, hasKeys(c.keys...), PutKey("m"), PutKey("zz"))(f)); err != nil {
@@ -326,7 +329,8 @@ func TestSequencerGrowsAcrossAMerge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewScene(t, 1, ThreeRanges, MoveTo(0), FinishMove, MoveTo(1), FinishMove, DropKey("k"))
 		before := s.Bucket().PartitionOf("k")
-		if s.Do(mergeOne); s.Bucket().PartitionOf("k").Moves <= before.Moves || s.Bucket().PartitionOf("k").GuardID <= before.GuardID {
+		s.Do(mergeOne)
+		if s.Bucket().PartitionOf("k").Moves <= before.Moves || s.Bucket().PartitionOf("k").GuardID <= before.GuardID {
 			t.Errorf("%+v has become %+v", before, s.Bucket().PartitionOf("k"))
 		}
 	})
@@ -396,7 +400,8 @@ func TestPositionsOutlastMerges(t *testing.T) {
 			merged = max(merged, int(merges))
 		}
 	}
-	if t.Logf("up to %d merges; %d positions have crossed one, and %d have expired", merged, crossed, gone); crossed == 0 || gone == 0 {
+	t.Logf("up to %d merges; %d positions have crossed one, and %d have expired", merged, crossed, gone)
+	if crossed == 0 || gone == 0 {
 		t.Error("a case is missing")
 	}
 }

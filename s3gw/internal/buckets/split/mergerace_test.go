@@ -60,7 +60,8 @@ func TestCommandThatAMergeOvertakesLeavesOtherRangesAlone(t *testing.T) {
 				} else if result != nil {
 					return result
 				}
-				if f.Do(FinishMove); f.Bucket().PartitionOf("z").Place != other {
+				f.Do(FinishMove)
+				if f.Bucket().PartitionOf("z").Place != other {
 					return fmt.Errorf("%s has changed another range", name)
 				}
 				return nil
@@ -146,7 +147,8 @@ func TestMergeThatAShardHoldsUpIsReportedAndEnds(t *testing.T) {
 				}
 				back.Store(true)
 				time.Sleep(10 * time.Second)
-				if s.Do(hasPartitions(2), hasKeys("a", "z"), moveNumber(0, 1)); s.StalledRelocation() != "" {
+				s.Do(hasPartitions(2), hasKeys("a", "z"), moveNumber(0, 1))
+				if s.StalledRelocation() != "" {
 					t.Errorf("after %v, the report is still %q", phase, s.StalledRelocation())
 				}
 			})

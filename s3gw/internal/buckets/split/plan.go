@@ -129,7 +129,8 @@ func (s *Splitter) BeginDue(ctx context.Context, partitionBytes int64) (begun, m
 		s.stuck.Store(&finding{stuck, time.Now()})
 	}
 	merges, err := s.beginMerges(ctx, z, names, free-begun)
-	if begun += merges; len(z.unread) > 0 {
+	begun += merges
+	if len(z.unread) > 0 {
 		err = z.unread[slices.Min(slices.Collect(maps.Keys(z.unread)))]
 	}
 	return begun, z.measured, err

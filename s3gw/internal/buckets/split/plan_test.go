@@ -19,7 +19,8 @@ func TestAnUnavailableShardDoesNotCountAsEmpty(t *testing.T) {
 	if !z.mayMove(metadb.Place{}, 50) {
 		t.Error("no partition moves to an empty shard")
 	}
-	if z.unread = map[ashlar.ShardID]error{1: errors.New("no leader")}; z.mayMove(metadb.Place{}, 50) {
+	z.unread = map[ashlar.ShardID]error{1: errors.New("no leader")}
+	if z.mayMove(metadb.Place{}, 50) {
 		t.Error("a partition moves although a size is unknown")
 	}
 }
@@ -35,7 +36,8 @@ func TestManyIdlePartitionsAreMeasuredRarely(t *testing.T) {
 			p.beginDue = func(context.Context, int64) (int, int, error) { looks.Add(1); return 0, 4_000_000, nil }
 			go p.run(t.Context(), partitionBytesUsual)
 		}
-		if time.Sleep(15 * time.Minute); looks.Load() != 2 {
+		time.Sleep(15 * time.Minute)
+		if looks.Load() != 2 {
 			t.Errorf("two gateways measured %d times in 15 minutes", looks.Load())
 		}
 	})

@@ -103,7 +103,8 @@ func (s *Splitter) retireTarget(ctx context.Context, pt metadb.Partition) error 
 	r, err := s.DB.Get(ctx, pt.Shard, cond.Key)
 	if r != nil {
 		var p row.Copy
-		if err = row.Decode(r.Key, r.Value, &p); p.Stage == row.Copy_CLOSED {
+		err = row.Decode(r.Key, r.Value, &p)
+		if p.Stage == row.Copy_CLOSED {
 			return err
 		}
 		cond.Kind, cond.Version = meta.CondVersion, r.Version

@@ -85,7 +85,8 @@ func TestPageCostByRanges(t *testing.T) {
 	var most int64
 	for first := 1; first < keys-store.ListMax; first += 701 {
 		page, n := list(store.ListRequest{After: name(first - 1)})
-		if most = max(most, n); len(page.Objects) != store.ListMax || page.Objects[0].Key != name(first) || page.Last != name(first+store.ListMax-1) {
+		most = max(most, n)
+		if len(page.Objects) != store.ListMax || page.Objects[0].Key != name(first) || page.Last != name(first+store.ListMax-1) {
 			t.Fatalf("from key %d: %d keys up to %s", first, len(page.Objects), page.Last)
 		}
 	}

@@ -153,7 +153,8 @@ func TestSplitIsInterruptedAnywhere(t *testing.T) {
 					Want(t, s.SplitPartition(r.Ctx, "b", 0), nil) // in parallel
 				}
 				for n, err := 0, error(ErrLost); err != nil; n++ {
-					if left.Store(int64(1 + n%(4*max(round-1, 1)))); round == 1 && n == int(seed)/2 {
+					left.Store(int64(1 + n%(4*max(round-1, 1))))
+					if round == 1 && n == int(seed)/2 {
 						if err := s.CancelRelocation(r.Ctx, "b"); !ashlar.Is(err, ashlar.Denied) {
 							Want(t, err, nil)
 						}
@@ -294,13 +295,15 @@ func feedContinuesAcrossSplits(t *testing.T, split func(*Rig, Tester, int)) {
 		Want(t, err, nil)
 		page, err := sub.Scan(r.Ctx, nil, nil, 0)
 		for _, rw := range page.Rows {
-			if derived = append(derived, string(rw.Key)); err != nil || r.StoredBucket(t, "b").PartitionOf(string(rw.Key)).Number != slot || string(sub.State) != "state" {
+			derived = append(derived, string(rw.Key))
+			if err != nil || r.StoredBucket(t, "b").PartitionOf(string(rw.Key)).Number != slot || string(sub.State) != "state" {
 				t.Errorf("slot %d has the row %s and the state %q: %v", slot, rw.Key, sub.State, err)
 			}
 		}
 	}
 	for what, lists := range map[string][2][]string{"snapshots": {listed, before}, "changes": {changed, after}, "derived rows": {derived, before}} {
-		if slices.Sort(lists[0]); !slices.Equal(lists[0], lists[1]) {
+		slices.Sort(lists[0])
+		if !slices.Equal(lists[0], lists[1]) {
 			t.Errorf("the %s have %v, want %v", what, lists[0], lists[1])
 		}
 	}
@@ -393,7 +396,8 @@ func TestBucketIsDeletedDuringASplit(t *testing.T) {
 		Want(t, r.Relocate(r.Ctx, b.ID), nil)
 		r.Audit(t)
 		left := r.Census(t)
-		if delete(left, row.KindGuard); len(left) != 1 || left[trash.Kind] != 1 {
+		delete(left, row.KindGuard)
+		if len(left) != 1 || left[trash.Kind] != 1 {
 			t.Errorf("after %d phases rows are left: %v", phases, left)
 		}
 	}
@@ -424,7 +428,8 @@ func TestReferencesForgetAnOldLayout(t *testing.T) {
 		before := partitions()
 		Want(t, r.SplitPartition(r.Ctx, "b", 0), nil)
 		Want(t, r.Relocate(r.Ctx, id), nil)
-		if time.Sleep(striperefs.GoneFor); partitions() != before+1 {
+		time.Sleep(striperefs.GoneFor)
+		if partitions() != before+1 {
 			t.Error("the layout is that from before the split")
 		}
 	})

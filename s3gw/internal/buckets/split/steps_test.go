@@ -70,12 +70,14 @@ func TestSwitchIsNotRepeatedForAChangeOfTheRecord(t *testing.T) {
 			if c.Txn == nil || c.Key[0] != row.KindRelocation {
 				return nil
 			}
-			if commits++; commits == 1 {
+			commits++
+			if commits == 1 {
 				return SetTagging(other)
 			}
 			return nil
 		}
-		if s.Do(ReachPhase(row.Relocation_CLEANING)); commits != 2 || s.Bucket().Setting("tagging") == nil {
+		s.Do(ReachPhase(row.Relocation_CLEANING))
+		if commits != 2 || s.Bucket().Setting("tagging") == nil {
 			t.Errorf("after %d commits, the record is %v", commits, s.Bucket().Row)
 		}
 	})
@@ -93,7 +95,8 @@ func TestStatsHaveTheLongestPause(t *testing.T) {
 				}
 				return nil
 			}
-			if s.Do(FinishMove); s.Stats().LongestPause != c.longest {
+			s.Do(FinishMove)
+			if s.Stats().LongestPause != c.longest {
 				t.Errorf("after a pause of %v, the longest is %v", c.fence, s.Stats().LongestPause)
 			}
 		}
@@ -120,7 +123,8 @@ func TestOneRequestHelpsASwitch(t *testing.T) {
 			for range 3 {
 				s.Internals().Splits.HelpSwitch(s.Ctx, metadb.Options{Removal: true}, s.Bucket().ID)
 			}
-			if s.Internals().Background.Wait(); looks.Load() != 1 || s.Bucket().Partition(0).Shard != shard {
+			s.Internals().Background.Wait()
+			if looks.Load() != 1 || s.Bucket().Partition(0).Shard != shard {
 				t.Errorf("%d requests helped, and the partition is on shard %d", looks.Load(), s.Bucket().Partition(0).Shard)
 			}
 			s.Do(Elsewhere(FinishMove))
@@ -144,7 +148,8 @@ func TestOnlySomeMovesRunAtOnce(t *testing.T) {
 			return nil
 		}
 		go func() { ended <- FinishMove(s) }()
-		if synctest.Wait(); calls.Load() != int64(limit) {
+		synctest.Wait()
+		if calls.Load() != int64(limit) {
 			t.Errorf("%d moves run, want %d", calls.Load(), limit)
 		}
 		close(released)

@@ -162,7 +162,8 @@ func (s *Splitter) Strays(ctx context.Context, b *catalog.Bucket, shard ashlar.S
 		start = row.Successor(slot.Header(row.KindObject))
 		at := metadb.Place{Slot: slot, Shard: shard}
 		state, err := s.readSlot(ctx, at)
-		switch at.GuardID = state.copyGuard; {
+		at.GuardID = state.copyGuard
+		switch {
 		case err != nil:
 			return nil, err
 		case string(state.copy.GetCursor()) == incompleteCopy:

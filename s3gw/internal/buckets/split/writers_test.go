@@ -17,7 +17,8 @@ func TestDrainLimitsOneBucketInEachShard(t *testing.T) {
 		enter := func(bucket ashlar.BucketID, shard ashlar.ShardID, wait time.Duration) (leave func()) {
 			t.Helper()
 			began := time.Now()
-			if leave = w.Enter(t.Context(), bucket, shard); time.Since(began) != wait {
+			leave = w.Enter(t.Context(), bucket, shard)
+			if time.Since(began) != wait {
 				t.Fatalf("waited %v, want %v", time.Since(began), wait)
 			}
 			return leave
@@ -41,7 +42,8 @@ func TestFenceWaitsForTheDrainButNotForEver(t *testing.T) {
 		if throttle.Observe(slow) || throttle.Pace != (Pace{Drain: true}) {
 			t.Fatalf("after a slow step: %+v", throttle.Pace)
 		}
-		if time.Sleep(drainFor); !throttle.Observe(slow) {
+		time.Sleep(drainFor)
+		if !throttle.Observe(slow) {
 			t.Error("slow disks keep the split from its switch")
 		}
 	})

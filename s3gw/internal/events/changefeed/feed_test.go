@@ -283,7 +283,8 @@ func TestWorkersMoveToAnotherGateway(t *testing.T) {
 	stop := run("a")
 	expect("a")
 	defer run("b")()
-	if time.Sleep(100 * time.Millisecond); len(started) > 0 {
+	time.Sleep(100 * time.Millisecond)
+	if len(started) > 0 {
 		t.Error("two gateways work on one slot")
 	}
 	stop()

@@ -118,7 +118,8 @@ func (s *Service) removeIdle(shard ashlar.ShardID, w *idleReader) {
 	s.idle.mu.Lock()
 	defer s.idle.mu.Unlock()
 	i := s.idle.byShard[shard]
-	if delete(i.readers, w); len(i.readers) == 0 {
+	delete(i.readers, w)
+	if len(i.readers) == 0 {
 		i.stop()
 		delete(s.idle.byShard, shard)
 	}

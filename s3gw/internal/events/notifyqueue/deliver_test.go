@@ -195,7 +195,8 @@ func TestEventsHaveTheGeneration(t *testing.T) {
 	r.Recovered()
 	var e Ear
 	_, _, err := Pour(r.Ctx, r.Store, &e)
-	if Want(t, err, nil); len(e.Heard) != 1 || e.Heard[0].Generation != 1 {
+	Want(t, err, nil)
+	if len(e.Heard) != 1 || e.Heard[0].Generation != 1 {
 		t.Errorf("%+v", e.Heard)
 	}
 }

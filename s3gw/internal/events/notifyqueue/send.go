@@ -34,7 +34,8 @@ func (q *sender) turn(ctx context.Context, t *job.Turn) error {
 		t.Cursor, st.looked = row.Queue(q.target), q.Now()
 	}
 	next, rejection, err := q.page(ctx, t, st)
-	switch t.Cursor = nil; {
+	t.Cursor = nil
+	switch {
 	case err != nil:
 		return err
 	case next != nil && q.gaveUp():
@@ -109,7 +110,8 @@ func (q *sender) takeOff(ctx context.Context, shard ashlar.ShardID, st *shardSta
 	defer cancel()
 	done = append(st.taken, done...)
 	err := q.dequeue(ctx, shard, q.target, done, lost)
-	if st.taken = nil; err != nil {
+	st.taken = nil
+	if err != nil {
 		st.taken = done
 	}
 	return err

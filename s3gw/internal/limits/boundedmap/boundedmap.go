@@ -25,7 +25,8 @@ func (m *Map[K, V]) Len() int { return len(m.entries) }
 
 // Put stores an entry, and evicts others until all sizes add up to sizeMax at most.
 func (m *Map[K, V]) Put(key K, value V, size, sizeMax int) {
-	if m.Delete(key); size > sizeMax {
+	m.Delete(key)
+	if size > sizeMax {
 		return
 	}
 	for other := range m.entries {

@@ -8,7 +8,8 @@ func TestEvictsOnlyWhatIsNeeded(t *testing.T) {
 		m.Put(i/2, true, 1, 10)
 	}
 	for _, c := range []struct{ size, want int }{{1, 10}, {4, 7}, {11, 6}} {
-		if m.Put(-1, true, c.size, 10); m.Len() != c.want || m.Get(-1) != (c.size <= 10) {
+		m.Put(-1, true, c.size, 10)
+		if m.Len() != c.want || m.Get(-1) != (c.size <= 10) {
 			t.Errorf("size %d: %d entries, want %d; stored: %v", c.size, m.Len(), c.want, m.Get(-1))
 		}
 	}

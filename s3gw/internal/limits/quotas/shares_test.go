@@ -76,7 +76,8 @@ func TestWritesWaitForADistribution(t *testing.T) {
 		}
 		Want(t, <-results, context.DeadlineExceeded)
 		Want(t, <-results, nil)
-		if Want(t, <-results, nil); commits != 2*2 {
+		Want(t, <-results, nil)
+		if commits != 2*2 {
 			t.Errorf("%d commits, want a pin and a limit for each partition", commits)
 		}
 	})
@@ -112,7 +113,8 @@ func TestMeterLearnsOfDroppedParts(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s, meter := NewScene(t, 1, UploadParts), new(shrinkages)
 			s.Internals().Quotas.Meter = meter
-			if s.Do(drop); !slices.Contains(*meter, "b") {
+			s.Do(drop)
+			if !slices.Contains(*meter, "b") {
 				t.Errorf("%s: the meter is not told", name)
 			}
 		})

@@ -47,7 +47,8 @@ func (s *Streams) Close(r Reader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, scope := range r.scopes() {
-		if s.open[scope]--; s.open[scope] == 0 {
+		s.open[scope]--
+		if s.open[scope] == 0 {
 			delete(s.open, scope)
 		}
 	}

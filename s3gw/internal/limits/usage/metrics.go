@@ -182,7 +182,8 @@ func (l *largest) trim() {
 func (m *Meter) rank(ctx context.Context, _ *job.Turn) error {
 	m.ranking.Lock()
 	wanted := m.ranking.wanted
-	if m.ranking.Unlock(); !wanted {
+	m.ranking.Unlock()
+	if !wanted {
 		return nil
 	}
 	var buckets, accounts largest
@@ -192,7 +193,8 @@ func (m *Meter) rank(ctx context.Context, _ *job.Turn) error {
 			return err
 		}
 		h, err := decodeHistory(&r)
-		if rest += rankPerBucket; err != nil {
+		rest += rankPerBucket
+		if err != nil {
 			return err
 		}
 		if of, s := parseSubject(r.Key[2:]), h.last(); s.Bytes != 0 || s.Objects != 0 {
@@ -228,7 +230,8 @@ func (m *Meter) gaugesOf(ctx context.Context, buckets, accounts *largest) (list 
 		if err != nil {
 			return nil, err
 		}
-		if gauge(infoDesc, 1, a.ID, a.Name); a.MaxBytes > 0 {
+		gauge(infoDesc, 1, a.ID, a.Name)
+		if a.MaxBytes > 0 {
 			gauge(quotaDesc, a.MaxBytes, a.ID)
 		}
 	}

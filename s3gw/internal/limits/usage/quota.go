@@ -79,7 +79,8 @@ func (m *Meter) forgetIdle() {
 		if len(h.changed) == 0 && h.reserved == 0 && now.Sub(h.used) >= idleFor {
 			delete(m.sizes.owners, owner)
 		}
-		if examined++; examined%forgetBatch == 0 { // a map may change between the steps of a loop
+		examined++
+		if examined%forgetBatch == 0 { // a map may change between the steps of a loop
 			m.sizes.Unlock()
 			runtime.Gosched()
 			m.sizes.Lock()

@@ -92,7 +92,8 @@ func TestReserveWithEachCallFailing(t *testing.T) {
 			time.Sleep(quotaInterval)
 			calls := 0
 			intercept(m, func(string) error {
-				if calls++; calls == failAt {
+				calls++
+				if calls == failAt {
 					return errInjected
 				}
 				return nil
@@ -152,15 +153,18 @@ func TestWhichChangesAreUrgent(t *testing.T) {
 				c.Fatal(err)
 			}
 			m.Changed(change.owner, "a", reserved, change.added)
-			if time.Sleep(2 * quotaInterval); (c.measured.Load() == 1) != change.urgent {
+			time.Sleep(2 * quotaInterval)
+			if (c.measured.Load() == 1) != change.urgent {
 				c.Errorf("%s: %d measurements within seconds", name, c.measured.Load())
 			}
-			if time.Sleep(5 * time.Minute); m.needsQuotaTurn() {
+			time.Sleep(5 * time.Minute)
+			if m.needsQuotaTurn() {
 				c.Errorf("%s: the account is still watched", name)
 			}
 			asked.Store(0)
 			c.measured.Store(0)
-			if time.Sleep(5 * time.Minute); asked.Load() != 0 || c.measured.Load() != 0 {
+			time.Sleep(5 * time.Minute)
+			if asked.Load() != 0 || c.measured.Load() != 0 {
 				c.Errorf("%s: the idle gateway asks for %d quotas and %d sizes", name, asked.Load(), c.measured.Load())
 			}
 		})
@@ -218,7 +222,8 @@ func TestATurnMeasuresWithinItsBudget(t *testing.T) {
 			return nil
 		})
 		for _, want := range []int64{changesMax, 1, 0} {
-			if c.flush(m); c.measured.Swap(0) != want {
+			c.flush(m)
+			if c.measured.Swap(0) != want {
 				c.Fatalf("a turn does not measure %d buckets, %d at a time", want, measuresAtOnce)
 			}
 		}

@@ -66,7 +66,8 @@ func (m *Meter) Report(ctx context.Context, month time.Time, owner string, fn fu
 		}
 		of := parseSubject([]byte(at))
 		a, err := m.Describe(ctx, of.owner)
-		if u.Month, u.AccountID, u.Account, u.Bucket = name, a.ID, a.Name, of.bucket; err == nil {
+		u.Month, u.AccountID, u.Account, u.Bucket = name, a.ID, a.Name, of.bucket
+		if err == nil {
 			err = fn(&u)
 		}
 		if err != nil {

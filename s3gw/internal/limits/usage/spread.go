@@ -122,7 +122,8 @@ func (m *Meter) shardZeroIsCrowded(ctx context.Context) bool {
 	m.traffic.counted = time.Now()
 	rows, month := 0, keyOf(kindTraffic, m.Now().UTC().Format(account.MonthLayout))
 	for page := range m.Shard(0).Pages(ctx, meta.ScanRequest{Start: month, End: row.Successor(month), KeysOnly: true}) {
-		if rows += len(page.Rows); rows >= m.traffic.crowdedAt {
+		rows += len(page.Rows)
+		if rows >= m.traffic.crowdedAt {
 			return true
 		}
 	}

@@ -86,7 +86,8 @@ func (c *sharded) gateway(old bool) *Meter {
 		if shard != 0 && !mapSaysSpread(r.Map()) {
 			c.Error("a shard is written before the map has the format")
 		}
-		if txn.ID = ashlar.RequestID(ashlar.NewID()); c.fault(shard) != nil {
+		txn.ID = ashlar.RequestID(ashlar.NewID())
+		if c.fault(shard) != nil {
 			return errDown
 		}
 		if err := c.rows.Commit(ctx, shard, txn); err != nil {
@@ -160,7 +161,8 @@ func TestCountsLeaveShardZeroWhenItIsCrowded(t *testing.T) {
 		}
 		m.traffic.crowdedAt = 300
 		use(99)
-		if use(1); c.cluster.Stored != 0 {
+		use(1)
+		if c.cluster.Stored != 0 {
 			c.Error("a small cluster cannot be downgraded")
 		}
 		c.cluster.Level = topology.Level4
@@ -182,7 +184,8 @@ func TestCostsOfSpreadCounts(t *testing.T) {
 			m, month := c.gateway(false), MonthOf(time.Now())
 			c.count(m, 0, buckets)
 			c.must(m.Flush(c.Context()))
-			if c.expect(month, "7"); c.rowsOn(0) != 1 || c.scanned != 30 {
+			c.expect(month, "7")
+			if c.rowsOn(0) != 1 || c.scanned != 30 {
 				c.Errorf("%d buckets: shard 0 has %d rows, and the report of ten buckets reads %d", buckets, c.rowsOn(0), c.scanned)
 			}
 			for shard := ashlar.ShardID(1); shard < 5; shard++ {
@@ -194,7 +197,8 @@ func TestCostsOfSpreadCounts(t *testing.T) {
 			c.must(m.expire(c.Context()))
 			c.expect(month, "")
 			time.Sleep(time.Until(month.AddDate(0, MonthsKept+1, 1)))
-			if c.must(m.expire(c.Context())); c.rowsOn(1)+c.rowsOn(2)+c.rowsOn(3)+c.rowsOn(4) != 0 {
+			c.must(m.expire(c.Context()))
+			if c.rowsOn(1)+c.rowsOn(2)+c.rowsOn(3)+c.rowsOn(4) != 0 {
 				c.Error("expired rows are left")
 			}
 		})

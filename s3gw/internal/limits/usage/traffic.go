@@ -59,7 +59,8 @@ func (m *Meter) Count(owner, bucket string, received, sent int64) {
 	key := monthly{subject{owner, bucket}, MonthOf(now).Unix()}
 	t.Lock()
 	defer t.Unlock()
-	if t.accounts.add(subject{owner: owner}, one, now); bucket != "" {
+	t.accounts.add(subject{owner: owner}, one, now)
+	if bucket != "" {
 		t.buckets.add(key.subject, one, now)
 	}
 	c := t.pending[key]
@@ -121,7 +122,8 @@ func (m *Meter) storeIn(ctx context.Context, shard ashlar.ShardID, keys []monthl
 		if err == nil && b.previous != nil { // apart, because a transaction that deletes may use the space kept for deletes
 			_ = m.Commit(step, shard, &meta.Txn{Deletes: b.previous}) // otherwise it expires with its month
 		}
-		if cancel(); err != nil && !isConflict(err) {
+		cancel()
+		if err != nil && !isConflict(err) {
 			return err
 		}
 		b.previous, b.open = [][]byte{b.open.Puts[0].Key}, nil

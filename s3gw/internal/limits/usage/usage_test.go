@@ -49,7 +49,8 @@ func (c *cluster) size(bucket string) *atomic.Int64 {
 
 func (c *cluster) commit(ctx context.Context, _ ashlar.ShardID, txn *meta.Txn) (err error) {
 	request, response := c.lose()
-	if txn.ID = ashlar.RequestID(ashlar.NewID()); !request {
+	txn.ID = ashlar.RequestID(ashlar.NewID())
+	if !request {
 		err = c.rows.Commit(ctx, 0, txn)
 	}
 	if request || response {
@@ -177,7 +178,8 @@ func TestQuotaAtSeveralGateways(t *testing.T) {
 			c.Errorf("%d bytes: want the quota, and at most six seconds of the other gateways", held)
 		}
 		c.write(c.running(), "0", -300)
-		if time.Sleep(6 * time.Second); !c.write(gateways[0], "1", 100) {
+		time.Sleep(6 * time.Second)
+		if !c.write(gateways[0], "1", 100) {
 			c.Error("a delete at another gateway has freed nothing")
 		}
 	})
@@ -191,7 +193,8 @@ func TestFirstQuotaCountsEarlierWrites(t *testing.T) {
 			time.Sleep(idle)
 			synctest.Wait()
 			c.quota.Store(10)
-			if time.Sleep(2 * quotaInterval); c.write(second, "1", 2) || !c.write(second, "1", 1) {
+			time.Sleep(2 * quotaInterval)
+			if c.write(second, "1", 2) || !c.write(second, "1", 1) {
 				c.Errorf("after %v, the other gateway does not know that 9 of 10 bytes are used", idle)
 			}
 		})
@@ -212,7 +215,8 @@ func TestSurveyFindsWhatNobodyReported(t *testing.T) {
 		failed, m, _ := c.commit(c.Context(), 0, txn), c.running(), c.running()
 		time.Sleep(time.Second)
 		for c.measured.Store(0); time.Now().Minute() < 10; {
-			if time.Sleep(time.Minute); c.measured.Swap(0) > surveyRows {
+			time.Sleep(time.Minute)
+			if c.measured.Swap(0) > surveyRows {
 				c.Error("the survey exceeds its budget")
 			}
 		}

@@ -141,7 +141,8 @@ func (c *call) inspectAccount() (info accountInfo, err error) {
 	}
 	doc, err := minioapi.ShownPolicy(texts...)
 	info = describeAccount(p, c.Query.Value("accessKey"), k)
-	if info.Policy = string(doc); k.ExpiresS == 0 {
+	info.Policy = string(doc)
+	if k.ExpiresS == 0 {
 		info.Expiration = time.Time{}
 	}
 	return info, err

@@ -320,7 +320,8 @@ func (c *call) policyMappings(wanted []string) ([]*policyMapping, error) {
 					continue
 				}
 				m := cmp.Or(byName[name], &policyMapping{Policy: name})
-				if byName[name] = m; sort == directory.User {
+				byName[name] = m
+				if sort == directory.User {
 					m.Users = append(m.Users, p.shown)
 				} else {
 					m.Groups = append(m.Groups, p.shown)

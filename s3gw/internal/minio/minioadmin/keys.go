@@ -56,7 +56,8 @@ func (t *turns) enter(name string) *queue {
 func (t *turns) leave(name string, q *queue) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if q.callers--; q.callers == 0 {
+	q.callers--
+	if q.callers == 0 {
 		delete(t.queues, name)
 	}
 }

@@ -23,7 +23,8 @@ func (s *Server) WarnOfEarlierAccounts(ctx context.Context, log *slog.Logger) {
 		if err != nil { // the metadata is not available yet
 			continue
 		}
-		if checked = secret; len(ids) > 0 {
+		checked = secret
+		if len(ids) > 0 {
 			log.Warn("the root secret was replaced, and service accounts that were created before still work", "access_keys", strings.Join(ids, " "),
 				"remedy", "remove each with `mc admin accesskey rm`, or give it a new secret with `mc admin accesskey edit`; "+
 					"after a leak, also check the audit log for new users and policies")

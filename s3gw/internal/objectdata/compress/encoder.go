@@ -175,7 +175,8 @@ func (e *Encoder) fill(p []byte) (n int) {
 		var got int
 		got, e.srcErr = e.src.Read(p[n:])
 		n += got
-		if empty++; got > 0 {
+		empty++
+		if got > 0 {
 			empty = 0
 		}
 		if empty == emptyReadsMax && e.srcErr == nil {

@@ -87,7 +87,8 @@ func TestSmallRangeOfAHugeExtentReadsAtMostOneMiB(t *testing.T) {
 				t.Fatalf("at %d: %v", edge, err)
 			}
 		}
-		if t.Logf("%d GiB: at most %d bytes of index and %d of blocks", size/ashlar.GiB, index, blocks); index+blocks > ashlar.MiB {
+		t.Logf("%d GiB: at most %d bytes of index and %d of blocks", size/ashlar.GiB, index, blocks)
+		if index+blocks > ashlar.MiB {
 			t.Error("that is more than 1 MiB")
 		}
 	}

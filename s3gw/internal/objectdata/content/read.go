@@ -46,7 +46,8 @@ func (c Content) Open(from Source, off, length uint64) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.src, r.at = src, first.begin; r.decodes {
+	r.src, r.at = src, first.begin
+	if r.decodes {
 		return decodingReader{r}, nil
 	}
 	return r, nil
@@ -210,7 +211,8 @@ func (r *reader) Read(p []byte) (int, error) {
 		if err != io.EOF {
 			return n, r.classify(err)
 		}
-		if r.cur = nil; n > 0 {
+		r.cur = nil
+		if n > 0 {
 			return n, nil
 		}
 	}
@@ -219,7 +221,8 @@ func (r *reader) Read(p []byte) (int, error) {
 func (r decodingReader) WriteTo(w io.Writer) (sum int64, err error) {
 	for err = r.advance(); err == nil; err = r.advance() {
 		n, err := io.Copy(w, r.cur)
-		if sum += n; err != nil {
+		sum += n
+		if err != nil {
 			return sum, r.classify(err)
 		}
 		r.cur = nil

@@ -70,7 +70,8 @@ func Write(ctx context.Context, stripes wire.Stripes, req wire.WriteRequest, bod
 
 // Request adds to the write of an extent what tells the length of its content, by which its code is chosen.
 func Request(req wire.WriteRequest, encrypted bool, k Compression) wire.WriteRequest {
-	if req.Expected = int64(k.Bytes); encrypted {
+	req.Expected = int64(k.Bytes)
+	if encrypted {
 		req.TagBytes, req.Expected = uint8(sse.SealedBytes(wire.TagInterval)-wire.TagInterval), sealedLength(req.Expected)
 	}
 	return req

@@ -164,7 +164,8 @@ func (r *Walker) commit(ctx context.Context, batch []meta.Row) error {
 		batch = slices.Delete(batch, at, at+1)
 		for n := 0; there != nil && n < attempts; n++ {
 			again, err := r.Change(*there)
-			if there = nil; again != nil {
+			there = nil
+			if again != nil {
 				_, there, err = r.put(ctx, []meta.Row{*again})
 			}
 			if err != nil {

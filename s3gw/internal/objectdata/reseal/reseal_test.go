@@ -110,7 +110,8 @@ func TestResealDuringASplit(t *testing.T) {
 		pass := store.ResealPass{Shards: Shards, Reseal: func(k *store.SealedKey) (bool, error) {
 			mu.Lock()
 			defer mu.Unlock()
-			if seen[k.Subject] = true; k.KeyID != "default" {
+			seen[k.Subject] = true
+			if k.KeyID != "default" {
 				return false, nil
 			}
 			k.KeyID = "other"

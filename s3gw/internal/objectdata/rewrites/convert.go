@@ -86,7 +86,8 @@ func (s *Service) Convert(ctx context.Context, b *catalog.Bucket, key, version s
 		}
 		class, _ := m.Class(w.Label)
 		n, err := s.RewriteBatch(ctx, b, key, w, class, admit)
-		if done.Bytes += n; err != nil {
+		done.Bytes += n
+		if err != nil {
 			return done, err
 		}
 	}

@@ -22,7 +22,8 @@ func TestGoodCopiesDoNotHideABadOne(t *testing.T) {
 	before := r.Head(t, "k", "").Extents
 	r.Written = func(x *faketest.Extent) { x.Data[0]++ }
 	_, err := r.Widen(t)
-	if Want(t, err, rewrites.ErrReadBack); !slices.Equal(r.Head(t, "k", "").Extents, before) {
+	Want(t, err, rewrites.ErrReadBack)
+	if !slices.Equal(r.Head(t, "k", "").Extents, before) {
 		t.Error("the row was switched")
 	}
 }
@@ -32,7 +33,8 @@ func TestRewriteMakesANewManifest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewScene(t, 1, PutManifest("x"))
 		before := s.Current().Manifest
-		if s.Do(WidenCode, RunTasks(false)); bytes.Equal(s.Current().Manifest, before) {
+		s.Do(WidenCode, RunTasks(false))
+		if bytes.Equal(s.Current().Manifest, before) {
 			t.Error("the manifest has its old id")
 		}
 	})

@@ -89,7 +89,8 @@ func (s *Service) RewriteVersion(ctx context.Context, b *catalog.Bucket, key str
 			return done, nil
 		}
 		n, err := s.RewriteBatch(ctx, b, key, &Swap{Found: found, Label: label, Positions: batch, byRule: to.class != ""}, class, admit)
-		if done.Bytes += n; err != nil {
+		done.Bytes += n
+		if err != nil {
 			return done, err
 		}
 	}
@@ -119,7 +120,8 @@ func NextBatch(class topology.Class, extents []ashlar.Extent) (positions []int) 
 func firstBatch(positions []int, length func(int) uint64) []int {
 	var size uint64
 	for n, i := range positions {
-		if size += length(i); size > rewriteBatchBytes && n > 0 {
+		size += length(i)
+		if size > rewriteBatchBytes && n > 0 {
 			return positions[:n]
 		}
 	}
@@ -204,7 +206,8 @@ func (s *Service) RewriteBatch(ctx context.Context, b *catalog.Bucket, key strin
 	planned, most := w.planned()
 	for _, x := range planned {
 		probe := ashlar.Extent{Part: x.Part, Bytes: x.Bytes, StripeBytes: class.StripeBytes, SmallMax: class.SmallMax, Large: class.Large, Small: class.Small}
-		if probe.Table = class.TableFor(probe); !s.online(b, key, probe) {
+		probe.Table = class.TableFor(probe)
+		if !s.online(b, key, probe) {
 			return 0, ashlar.E("store: rewrite", "", ashlar.Unavailable, ErrDiskOffline)
 		}
 	}
@@ -313,7 +316,8 @@ func (s *Service) switchRow(ctx context.Context, ch *keytxn.Change, w *Swap) err
 	}
 	next := now.Clone()
 	for n, i := range w.Positions {
-		if next.SetPart(i, w.copyOf(n)); !s.online(ch.Bucket, ch.Key, w.copies[n]) {
+		next.SetPart(i, w.copyOf(n))
+		if !s.online(ch.Bucket, ch.Key, w.copies[n]) {
 			return ashlar.E("store: rewrite", "", ashlar.Unavailable, ErrDiskOffline)
 		}
 	}

@@ -120,7 +120,8 @@ func (r *Rewriter) Outdated(ctx context.Context, shard ashlar.ShardID, from []by
 // taskOf returns a task that is not due if the version is stored as it should be, or has no row. The bucket and
 // lacksKey are those of conversionOf.
 func taskOf(m *topology.Map, b *catalog.Bucket, at []byte, v keytxn.Version) (t Task, lacksKey bool) {
-	if t.At = at; v.Row == nil {
+	t.At = at
+	if v.Row == nil {
 		return t, false
 	}
 	t.Class, _ = m.Class(rowconv.ClassOf(v.Row))

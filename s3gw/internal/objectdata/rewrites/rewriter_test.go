@@ -124,7 +124,8 @@ func TestRewriteKeepsTheOriginalOfABadCopy(t *testing.T) {
 		r.Written = func(x *faketest.Extent) { fault(r, x) }
 		_, err := r.Widen(t)
 		Want(t, err, cause)
-		if r.Audit(t); !slices.Equal(r.Head(t, "k", "").Extents, o.Extents) || len(r.Stripes.Live) != 1 {
+		r.Audit(t)
+		if !slices.Equal(r.Head(t, "k", "").Extents, o.Extents) || len(r.Stripes.Live) != 1 {
 			t.Errorf("%v: the row was switched, or the copy stays", cause)
 		}
 	}
@@ -146,7 +147,8 @@ func TestRewriteKeepsTheCopyOfAnUnknownCommit(t *testing.T) {
 		Want(t, err, ErrLost)
 		r.Meta.OnCommit(nil)
 		r.Audit(t)
-		if r.EmptyTrash(t); r.Read(t, "b", "k") != "content" {
+		r.EmptyTrash(t)
+		if r.Read(t, "b", "k") != "content" {
 			t.Error("other content")
 		}
 	})
@@ -296,7 +298,8 @@ func TestTransitionsMoveVersions(t *testing.T) {
 	r.Placed(t, "k", "", store.InstantArchive, 2)
 	r.Placed(t, "k", middle.Version, "", 0)
 	r.Placed(t, "small", "", "", 0)
-	if r.EmptyTrash(t); r.Read(t, "b", "k") != large {
+	r.EmptyTrash(t)
+	if r.Read(t, "b", "k") != large {
 		t.Error("other content")
 	}
 }

@@ -144,7 +144,8 @@ func TestOnlyDisturbancesMakeWritesRead(t *testing.T) {
 					m.Epoch += tt.epochs
 					count, blind = count+tt.disturbances, tt.blindThen
 				}}
-				if r.Put(t, "b", "k", "content"); reads != tt.reads {
+				r.Put(t, "b", "k", "content")
+				if reads != tt.reads {
 					t.Fatalf("the write read its stripes: %t, want %t", reads, tt.reads)
 				}
 			})

@@ -41,7 +41,8 @@ func TestARememberedNameHidesNoBucket(t *testing.T) {
 				time.Sleep(GoneFor)
 				wantName(t, r, id, after.name)
 				m.rows = 0
-				if wantName(t, r, id, after.name); m.rows > 0 {
+				wantName(t, r, id, after.name)
+				if m.rows > 0 {
 					t.Errorf("from %v to %v: a repeated lookup reads %d records", before, after, m.rows)
 				}
 				known.Row.Layout++ // as if a split had ended since

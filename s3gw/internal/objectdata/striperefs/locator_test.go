@@ -55,7 +55,8 @@ func TestLookupsWithoutAnIndexKeepAndReadFewRecords(t *testing.T) {
 		}
 		for n := range buckets {
 			m.rows = 0
-			if wantName(t, r, idOf(n), nameOf(n)); m.rows > sectionRecords {
+			wantName(t, r, idOf(n), nameOf(n))
+			if m.rows > sectionRecords {
 				t.Fatalf("a lookup among %d buckets reads %d records", buckets, m.rows)
 			}
 		}

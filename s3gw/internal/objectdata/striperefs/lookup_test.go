@@ -133,7 +133,8 @@ func TestAWalkEndsAtItsFirstError(t *testing.T) {
 			calls++
 			return ErrInjected
 		})
-		if Want(t, err, ErrInjected); calls != 1 {
+		Want(t, err, ErrInjected)
+		if calls != 1 {
 			t.Errorf("%d calls", calls)
 		}
 	})
@@ -178,7 +179,8 @@ func TestLeftPartsAreFoundBehindLongLists(t *testing.T) {
 			for n := range c.open {
 				s.Part(t, "other", s.Upload(t, "other", store.Upload{}), 1, Numbered(n), nil)
 			}
-			if s.Do(UploadParts, AbortWithoutSweep, AskRefers("part")); s.Response != "[true]" {
+			s.Do(UploadParts, AbortWithoutSweep, AskRefers("part"))
+			if s.Response != "[true]" {
 				t.Errorf("%+v: the part looks like an orphan", c)
 			}
 		})
@@ -208,7 +210,8 @@ func TestLookupsShareAReadingOfTheDirectory(t *testing.T) {
 		}
 		Want(t, <-results, context.DeadlineExceeded)
 		Want(t, <-results, nil)
-		if Want(t, <-results, nil); scans != 1 {
+		Want(t, <-results, nil)
+		if scans != 1 {
 			t.Errorf("%d readings", scans)
 		}
 	})

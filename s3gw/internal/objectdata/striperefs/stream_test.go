@@ -32,7 +32,8 @@ func (p *shortPages) Scan(ctx context.Context, shard ashlar.ShardID, req meta.Sc
 	}
 	req.Limit = 1
 	page, err := p.Store.Scan(ctx, shard, req)
-	if p.read += len(page.Rows); p.turned != nil {
+	p.read += len(page.Rows)
+	if p.turned != nil {
 		p.turned(p.read)
 	}
 	return page, err
@@ -70,7 +71,8 @@ func TestAWalkHoldsOnePageOfRecords(t *testing.T) {
 		}
 		pages, walked := &shortPages{Store: r.Meta}, 0
 		Want(t, store.NewReferences(pages).Extents(r.Ctx, []ashlar.ShardID{0, 1, 2}, func(ashlar.BucketID, string, []ashlar.Extent) error {
-			if walked++; pages.read != walked {
+			walked++
+			if pages.read != walked {
 				return fmt.Errorf("%d records are read before bucket %d is walked", pages.read, walked)
 			}
 			return nil

@@ -298,7 +298,8 @@ func (r *Finder) search(ctx context.Context, id ashlar.BucketID) (found *catalog
 	var fresh locator
 	begin := time.Now()
 	err = r.EachBucket(ctx, func(b *catalog.Bucket) error {
-		if fresh.add(b); b.ID == id {
+		fresh.add(b)
+		if b.ID == id {
 			found = b
 		}
 		return nil
@@ -306,12 +307,14 @@ func (r *Finder) search(ctx context.Context, id ashlar.BucketID) (found *catalog
 	if err != nil {
 		return nil, err
 	}
-	if fresh.seal(); found != nil {
+	fresh.seal()
+	if found != nil {
 		r.remember(found, begin)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.locator = fresh; found != nil {
+	r.locator = fresh
+	if found != nil {
 		return found, nil
 	}
 	if len(r.Gone) >= goneMax || r.Gone == nil {

@@ -74,7 +74,8 @@ func checkReplica(ch *keytxn.Change, r *Replica) error {
 // placeImported protects the versions of clients and other sources, and prepares to replace an imported null version.
 func placeImported(ctx context.Context, ch *keytxn.Change, r *Replica, m *row.Object) error {
 	cur := ch.Current.Row
-	if m.NullVersion = r.Null; cur == nil {
+	m.NullVersion = r.Null
+	if cur == nil {
 		return nil
 	}
 	if m.NullVersion && cur.NullVersion {

@@ -300,7 +300,8 @@ func TestCompare(t *testing.T) {
 		}
 		there, callsLeft, failed := ListingOf(sides[1]), random.IntN(16), false
 		failing := func() (*string, error) {
-			if callsLeft--; callsLeft < 0 {
+			callsLeft--
+			if callsLeft < 0 {
 				return nil, errCut
 			}
 			return there()

@@ -256,7 +256,8 @@ func (s *Site) reportRival(ctx context.Context, ch *keytxn.Change, how writegate
 	if theirs == nil || theirs.ID < a.id().String() {
 		theirs = replicastore.ConflictVersion(a.row, true)
 	}
-	if c.Current, c.Other = theirs, ours; ours != nil && ours.ID > theirs.ID {
+	c.Current, c.Other = theirs, ours
+	if ours != nil && ours.ID > theirs.ID {
 		c.Current, c.Other = ours, theirs
 	}
 	c.Conditional = c.Conditional || a.row.Replication.GetConditional()
@@ -288,7 +289,8 @@ func (s *Site) mergeAttributes(ctx context.Context, ch *keytxn.Change, how write
 		return err
 	}
 	take := how.Trusted && !changed
-	if next.Lock = rowconv.RowLock(joined); take {
+	next.Lock = rowconv.RowLock(joined)
+	if take {
 		if next.Attributes == nil {
 			next.Attributes = &row.Attributes{}
 		}
@@ -300,7 +302,8 @@ func (s *Site) mergeAttributes(ctx context.Context, ch *keytxn.Change, how write
 		c := replicastore.NewConflict(ch, replication.ConflictAttributes, old.Version, how.Term)
 		c.Current, c.Other = replicastore.ConflictVersion(old, false), replicastore.ConflictVersion(old, true)
 		c.Current.Tags, c.Current.ACL, c.Other.Tags, c.Other.ACL = rowconv.Tags(next.Attributes.GetTags()), next.Acl, rowconv.Tags(a.row.Attributes.GetTags()), a.row.Acl
-		if c.Detail = "the sites gave the version other tags or grants"; weaker {
+		c.Detail = "the sites gave the version other tags or grants"
+		if weaker {
 			c.Detail = "the former primary had a weaker lock, or other tags or grants; the stronger lock applies"
 		}
 		if !take {

@@ -309,7 +309,8 @@ func (m *Mirror) ListVersions(ctx context.Context, after, until []byte, limit in
 				return nil, nil, err
 			}
 		}
-		if buckets++; last == nil && (buckets+len(items) >= limit || until != nil && bytes.Compare(bucketEnd(b.Name), until) >= 0) {
+		buckets++
+		if last == nil && (buckets+len(items) >= limit || until != nil && bytes.Compare(bucketEnd(b.Name), until) >= 0) {
 			last = bucketEnd(b.Name)
 		}
 		if last != nil {
@@ -340,7 +341,8 @@ func (m *Mirror) versionsOf(ctx context.Context, b *catalog.Bucket, after []byte
 		if !doomed(found) {
 			items = append(items, writegate.Item{Subject: writegate.Subject{Object: o}, Position: place, Digest: digestOf(agreed(found), b.ID), Modified: rowconv.FromNS(found.ModifiedNs)})
 		}
-		if seen++; seen >= limit {
+		seen++
+		if seen >= limit {
 			last = place
 		}
 		return last == nil

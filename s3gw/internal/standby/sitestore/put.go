@@ -333,7 +333,8 @@ func (s *Site) insert(ctx context.Context, ch *keytxn.Change, a *arrival) error 
 	}
 	ch.Bounded, ch.Inserted = false, true
 	ch.Deletes = append(ch.Deletes, ch.Bucket.ObjectOf(ch.Key, m).TombstoneKey())
-	if ch.Tally(m, onTop, 1); onTop {
+	ch.Tally(m, onTop, 1)
+	if onTop {
 		return ch.StoreCurrent(m)
 	}
 	return ch.Write(ch.Partition.OldObject(ch.Key, row.VersionID(m.Version)), m)

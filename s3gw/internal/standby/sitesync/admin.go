@@ -178,7 +178,8 @@ func (s *Service) promote(ctx context.Context, p Promotion) (waiting string, err
 		case st.Joining || st.Ending == leaving:
 			return "", operatorError("This site is joining or leaving its pair. See `ashlar site status`.")
 		case st.Ending != "":
-			if waiting = "applying the deletions that the standby has delayed"; s.tryEndStandby(ctx, max(p.Wait, time.Second)) {
+			waiting = "applying the deletions that the standby has delayed"
+			if s.tryEndStandby(ctx, max(p.Wait, time.Second)) {
 				continue
 			}
 		case p.Force:
@@ -234,7 +235,8 @@ func (s *Service) beginAlone(ctx context.Context, mayLack bool) error {
 	_, err := s.update(ctx, func(st *state) error {
 		if st.Role == standby && st.Ending == "" {
 			st.Term, st.Ending, st.PeerRole = st.Term.next(st.Site, s.now()), forced, ""
-			if st.Forced = mayLack; mayLack {
+			st.Forced = mayLack
+			if mayLack {
 				st.MissingSince = st.readableUpTo()
 			}
 			// The other site must then offer every difference, or the rebase would remove what was lost here.
@@ -302,7 +304,8 @@ func (s *Service) yield(ctx context.Context, other standing) (waiting string, er
 		if err := st.expect(other, standby); err != nil {
 			return err
 		}
-		switch waiting = ""; {
+		waiting = ""
+		switch {
 		case other.Returning:
 			waiting = "this site is giving the primary what only it has"
 		case other.Partial || st.Scan != nil:
@@ -334,7 +337,8 @@ func (s *Service) yield(ctx context.Context, other standing) (waiting string, er
 		}
 	}
 	_, err = s.update(ctx, func(now *state) error {
-		if waiting = sending; now.Step != st.Step || now.Scan != nil || now.Token != (token{Number: other.Token.Number, ID: other.Token.ID}) {
+		waiting = sending
+		if now.Step != st.Step || now.Scan != nil || now.Token != (token{Number: other.Token.Number, ID: other.Token.ID}) {
 			return nil
 		}
 		now.Role, now.Term, now.YieldUntil = standby, now.Term.next(other.Site, s.now()), time.Time{}

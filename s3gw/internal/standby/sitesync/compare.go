@@ -129,8 +129,9 @@ func (s *sender) scan(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		logged += len(page)
 		// Objects need their buckets.
-		if logged += len(page); logged >= scanAhead || logged > 0 && bytes.Equal(next, []byte{row.KindObject}) {
+		if logged >= scanAhead || logged > 0 && bytes.Equal(next, []byte{row.KindObject}) {
 			if err := s.awaitLanes(ctx); err != nil {
 				return err
 			}

@@ -181,7 +181,8 @@ func (s *Service) delayed(ctx context.Context, st *state, filter replication.Del
 			if first == nil || e.At.Before(first.At) {
 				first = e
 			}
-			if count++; count == limit {
+			count++
+			if count == limit {
 				return errEnough
 			}
 			return nil

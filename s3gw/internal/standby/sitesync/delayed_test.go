@@ -22,7 +22,8 @@ func (s *site) keeps(bucket, key string, want ...string) {
 			got = append(got, content)
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		s.w.t.Errorf("%s has %q of %s/%s, want %q", s.name, got, bucket, key, want)
 	}
 }

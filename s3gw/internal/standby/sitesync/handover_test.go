@@ -46,7 +46,8 @@ func TestSwitchOverPausesEveryShard(t *testing.T) {
 				_, results[i] = east.any().put(t.Context(), store.PutRequest{Bucket: "bucket", Key: fmt.Sprint(i)}, "in flight")
 			})
 		}
-		if synctest.Wait(); !held[0].Load() || !held[1].Load() {
+		synctest.Wait()
+		if !held[0].Load() || !held[1].Load() {
 			t.Fatal("a shard has no write in flight")
 		}
 		west.promote(false)
@@ -135,7 +136,8 @@ func TestConflictVersionSurvivesAnOverwriteBeforeTheRebase(t *testing.T) {
 					w.must(err)
 					contents = append(contents, content)
 				}
-				if slices.Sort(contents); !slices.Equal(contents, []string{"east", "overwritten", "west"}) {
+				slices.Sort(contents)
+				if !slices.Equal(contents, []string{"east", "overwritten", "west"}) {
 					t.Errorf("versioning %q: %s has %q", versioning, s.name, contents)
 				}
 			}
@@ -170,7 +172,8 @@ func TestFeedNamesTheChangesOfTheOtherSite(t *testing.T) {
 			changes, err := feed.Read(ctx, slot, after, 100)
 			w.must(err)
 			for _, c := range changes {
-				if keys[c.Key] = true; (c.Origin.Operation == store.OperationSite) == (c.Key == "own") {
+				keys[c.Key] = true
+				if (c.Origin.Operation == store.OperationSite) == (c.Key == "own") {
 					t.Errorf("a change of %q has the operation %q", c.Key, c.Origin.Operation)
 				}
 			}

@@ -227,7 +227,10 @@ func (s *Service) finishJoin(ctx context.Context) error {
 	_, err = s.update(ctx, func(now *state) error {
 		if !now.Joining || now.Site != st.Site {
 			occupied = nil // another gateway has decided, and the primary may have sent something since
-		} else if now.Joining, now.action = false, "Join"; occupied != nil {
+			return nil
+		}
+		now.Joining, now.action = false, "Join"
+		if occupied != nil {
 			now.Role, now.action, now.OverwriteStep = none, "", 0
 			if now.MayHave == mayHaveSame { // it has not left the pair, and is asked again
 				now.Pair = ""
@@ -261,7 +264,8 @@ func (s *Service) targetOf(ctx context.Context, cluster ashlar.ClusterID) (strin
 	causes := make([]error, len(names))
 	_ = parallel.Try(atOnce, len(names), func(i int) error {
 		rep, err := s.ask(ctx, &state{Peer: names[i]}, opHello, request{})
-		if causes[i] = err; err == nil && rep.Cluster != cluster {
+		causes[i] = err
+		if err == nil && rep.Cluster != cluster {
 			causes[i] = errors.New("it is another cluster")
 		}
 		return nil

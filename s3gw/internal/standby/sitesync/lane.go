@@ -180,7 +180,8 @@ func (l *lane) finish(began time.Time, scanned bool) {
 		}
 		p.seen = false
 	}
-	if l.passed = began; scanned {
+	l.passed = began
+	if scanned {
 		l.reached = began
 	}
 }
@@ -204,7 +205,8 @@ func (l *lane) progress() (complete time.Time, reached bool, problem error) {
 			complete = p.since
 		}
 		if p.cause != nil && p.failures > 2 {
-			if failing++; first == "" || name < first {
+			failing++
+			if first == "" || name < first {
 				first = name
 			}
 		}

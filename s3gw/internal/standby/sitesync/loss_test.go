@@ -292,7 +292,8 @@ func TestBucketThatReturnsIsReferredToAtOnce(t *testing.T) {
 			}
 			for n := range keys {
 				o, err := west.any().store.HeadObject(ctx, "bucket", fmt.Sprint(n), "")
-				if w.must(err); !ask(fmt.Sprint(n), o.Extents) {
+				w.must(err)
+				if !ask(fmt.Sprint(n), o.Extents) {
 					t.Errorf("known %s: nothing refers to the content of key %d", known, n)
 				}
 			}

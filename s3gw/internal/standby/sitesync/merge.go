@@ -62,7 +62,8 @@ func (s *Service) merge(ctx context.Context, st *state, primary standing) error 
 	m.damaged = primary.Damaged || primary.OnlyDamaged
 	unfilled := primary.Partial && !primary.OnlyDamaged
 	m.how = writegate.Merge{Term: st.Term.Number, Trusted: !st.Partial && (!older || unfilled), Known: primary.Horizon}
-	if m.absences = m.how.Trusted && !older; older {
+	m.absences = m.how.Trusted && !older
+	if older {
 		m.skipBefore = primary.Horizon.Add(-clockMargin)
 	}
 	for _, step := range []func(context.Context) error{m.mergeIdentities, m.mergeBuckets, m.mergeObjects} {

@@ -53,7 +53,8 @@ func TestAgainstModel(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world, _, _ *site) {
 				h := &history{world: w, rand: rand.New(rand.NewPCG(uint64(seed), 0)), counts: counts, began: time.Now(), reported: map[string]*replication.Conflict{}}
 				defer func() {
-					if h.slow.Wait(); t.Failed() {
+					h.slow.Wait()
+					if t.Failed() {
 						t.Log("\n" + strings.Join(h.story, "\n"))
 					}
 				}()
@@ -388,7 +389,8 @@ func (h *history) operator() {
 		s.halt()
 		s.other().halt()
 		time.Sleep(2 * time.Hour)
-		if s.start(); wasUp {
+		s.start()
+		if wasUp {
 			s.other().start()
 		}
 	case n < 97:
@@ -460,11 +462,14 @@ func (h *history) damage(s *site, restore bool) {
 		h.count("destroy", s)
 		s.wipe()
 		h.snapshots[s] = nil
-	} else if h.snapshots[s](); h.rand.IntN(3) > 0 {
-		h.count("roll back", s)
 	} else {
-		h.count("restore", s)
-		s.changeMap(func(m *topology.Map) { m.Generation++ })
+		h.snapshots[s]()
+		if h.rand.IntN(3) > 0 {
+			h.count("roll back", s)
+		} else {
+			h.count("restore", s)
+			s.changeMap(func(m *topology.Map) { m.Generation++ })
+		}
 	}
 	if restore {
 		from = h.takenAt[s]

@@ -148,7 +148,8 @@ func TestAccessThatEitherSiteTookStaysAway(t *testing.T) {
 			}
 			for name, c := range cases {
 				_, err := east.createUser(name)
-				if w.must(errors.Join(err, c.give(base, name))); !east.may(name, "PutObject") {
+				w.must(errors.Join(err, c.give(base, name)))
+				if !east.may(name, "PutObject") {
 					t.Fatal(name, "has no access to lose")
 				}
 			}

@@ -149,7 +149,8 @@ func TestStandbyRejectsEveryWrite(t *testing.T) {
 				}
 			}
 		}
-		if time.Sleep(2 * pollEvery); east.any().Admit(t.Context(), Access{Write: true}) != store.ErrStandby {
+		time.Sleep(2 * pollEvery)
+		if east.any().Admit(t.Context(), Access{Write: true}) != store.ErrStandby {
 			t.Error("a write is not rejected early")
 		}
 		west.halt()
@@ -363,7 +364,8 @@ func TestLateRequestRevivesNothing(t *testing.T) {
 		w.sync()
 		_, err = west.any().Handle(t.Context(), opPut, bytes.NewReader(<-held))
 		w.must(err)
-		if w.agree(); west.any().accepts(key) {
+		w.agree()
+		if west.any().accepts(key) {
 			t.Error("the key works again")
 		}
 	})
@@ -393,7 +395,8 @@ func TestRestoredPrimaryErasesNothing(t *testing.T) {
 		w.await("both say that there is no primary", func() bool {
 			return strings.Contains(east.status().Problem, "neither site") && strings.Contains(west.status().Problem, "neither site")
 		})
-		if time.Sleep(2 * time.Second); east.any().accepts(revoked) || east.any().Report().Behind == "" {
+		time.Sleep(2 * time.Second)
+		if east.any().accepts(revoked) || east.any().Report().Behind == "" {
 			t.Error("the restored site serves users, or is healthy")
 		}
 		_, err = east.any().Promote(ctx, false)
@@ -460,7 +463,8 @@ func TestConflictsAndChoices(t *testing.T) {
 			}
 			w.must(east.any().Resolve(ctx, c.ID, c.Kind != replication.ConflictIdentity))
 		}
-		if slices.Sort(got); !slices.Equal(got, []string{"attributes tagged false", "deletion deleted false", `identity user "ann" of account root false`, "write lock true"}) {
+		slices.Sort(got)
+		if !slices.Equal(got, []string{"attributes tagged false", "deletion deleted false", `identity user "ann" of account root false`, "write lock true"}) {
 			t.Errorf("%q", got)
 		}
 		w.sync()
@@ -500,7 +504,8 @@ func TestSplitsAndNewShards(t *testing.T) {
 		}
 		time.Sleep(2 * tickEvery)
 		for i := range 20 {
-			if east.put("bucket", fmt.Sprint(i), "x"); i == 10 {
+			east.put("bucket", fmt.Sprint(i), "x")
+			if i == 10 {
 				for _, s := range w.sites {
 					g := s.any()
 					w.must(errors.Join(g.store.SplitPartition(g.ctx, "bucket", 0), g.store.MovePartition(g.ctx, "bucket", 1, 3)))
@@ -533,7 +538,8 @@ func TestRemove(t *testing.T) {
 		time.Sleep(time.Minute)
 		calls := w.calls.Load()
 		time.Sleep(time.Minute)
-		if west.has("bucket", "k", "one"); w.calls.Load() != calls || west.any().Report().Behind != "" {
+		west.has("bucket", "k", "one")
+		if w.calls.Load() != calls || west.any().Report().Behind != "" {
 			t.Error("the sites still depend on each other")
 		}
 		wantError(t, east.any().Add(ctx, "west", 0), "must be empty")

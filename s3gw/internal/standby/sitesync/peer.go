@@ -262,7 +262,8 @@ func (r *summing) Read(p []byte) (int, error) {
 	}
 	n, err := r.from.Read(p[:min(int64(len(p)), r.left)])
 	r.sum.Write(p[:n])
-	if r.left -= int64(n); err == io.EOF && r.left == 0 || err == nil {
+	r.left -= int64(n)
+	if err == io.EOF && r.left == 0 || err == nil {
 		return n, nil
 	} else if err == io.EOF {
 		err = io.ErrUnexpectedEOF
@@ -286,7 +287,8 @@ func (r *checking) Read(p []byte) (int, error) {
 	if r.left == 0 {
 		if r.end == nil {
 			rest, err := io.ReadAll(io.LimitReader(r.from, crc32.Size+1))
-			if r.end = err; err == nil && bytes.Equal(rest, r.sum.Sum(nil)) {
+			r.end = err
+			if err == nil && bytes.Equal(rest, r.sum.Sum(nil)) {
 				r.end = io.EOF
 			} else if err == nil {
 				r.end = errors.New("the content was damaged on its way")
@@ -296,7 +298,8 @@ func (r *checking) Read(p []byte) (int, error) {
 	}
 	n, err := r.from.Read(p[:min(int64(len(p)), r.left)])
 	r.sum.Write(p[:n])
-	if r.left -= int64(n); err == io.EOF {
+	r.left -= int64(n)
+	if err == io.EOF {
 		err = io.ErrUnexpectedEOF
 	}
 	return n, err
@@ -313,7 +316,8 @@ func decodeRequest(body io.Reader, withContent bool) (req *request, content io.R
 	if err == nil && !withContent {
 		_, err = io.Copy(io.Discard, body)
 	}
-	if req = new(request); err == nil {
+	req = new(request)
+	if err == nil {
 		err = json.Unmarshal(head, req)
 	}
 	switch {

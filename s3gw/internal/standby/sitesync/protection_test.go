@@ -321,7 +321,8 @@ func TestFailbackLeavesUnversionedBucketsSo(t *testing.T) {
 		for _, c := range west.conflicts() {
 			got = append(got, fmt.Sprint(c.Bucket, "/", c.Key))
 		}
-		if slices.Sort(got); !slices.Equal(got, []string{"plain/deleted", "versions/deleted"}) {
+		slices.Sort(got)
+		if !slices.Equal(got, []string{"plain/deleted", "versions/deleted"}) {
 			t.Errorf("the conflicts are %q", got)
 		}
 		east.promoteWith(false, "")

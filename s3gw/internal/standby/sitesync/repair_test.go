@@ -110,7 +110,8 @@ func TestDamagedStandbyIsPromotedByForce(t *testing.T) {
 		west.loseRow("without-row")
 		west.differences(true)
 		w.cut.Store(true)
-		if west.promote(true); !west.status().Forced || !west.status().MissingSince.IsZero() {
+		west.promote(true)
+		if !west.status().Forced || !west.status().MissingSince.IsZero() {
 			t.Errorf("it says %+v", west.status())
 		}
 		w.cut.Store(false)

@@ -156,7 +156,8 @@ func TestPrimaryThatForgetsAMergeGetsItAgain(t *testing.T) {
 					if operation != opMerged || offered.Swap(true) {
 						return nil
 					}
-					if <-restored; goesOn {
+					<-restored
+					if goesOn {
 						return nil
 					}
 					return errLink

@@ -112,7 +112,8 @@ func TestNewRoleIsNotTakenForDeleted(t *testing.T) {
 		time.Sleep(time.Second)
 		w.must(west.createRole("new"))
 		w.cut.Store(false)
-		if w.sync(); west.principal(directory.Role, "new") == nil {
+		w.sync()
+		if west.principal(directory.Role, "new") == nil {
 			t.Error("the role was deleted")
 		}
 	})

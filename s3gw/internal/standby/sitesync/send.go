@@ -100,7 +100,8 @@ func (s *sender) run(ctx context.Context) {
 			for pause := time.Duration(0); ashlar.SleepUnless(ctx, pause, l.woken) == nil; {
 				delivered, err := s.pass(ctx, l)
 				l.fail(err)
-				if pause = pollEvery; delivered && err == nil {
+				pause = pollEvery
+				if delivered && err == nil {
 					pause = busyEvery
 				}
 			}

@@ -301,7 +301,8 @@ func (st *state) noteIncarnation(i incarnation, now time.Time) {
 // forgetToken makes the site the older one.
 func (st *state) forgetToken(now time.Time) {
 	st.Token, st.Horizon, st.Merging = token{ID: newID()}, time.Time{}, ""
-	if st.step(now); st.Role == standby {
+	st.step(now)
+	if st.Role == standby {
 		st.Complete, st.Partial, st.Outdated = time.Time{}, true, true
 	}
 }

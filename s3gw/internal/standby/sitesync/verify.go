@@ -70,7 +70,8 @@ func (v *verification) run(ctx context.Context) (err error) {
 		if err := v.reportRows(ctx, page); err != nil {
 			return err
 		}
-		if v.compared, after = v.compared+int64(len(page)), next; v.deep {
+		v.compared, after = v.compared+int64(len(page)), next
+		if v.deep {
 			err = transfer.Inspect(ctx, transfer.ListingOf(page).All(), v.compareContent)
 		}
 		if err == nil && after == nil {
@@ -196,7 +197,8 @@ func (s *Service) compareAgain(ctx context.Context, st *state, after []byte, ear
 	signature := func(p pairing) string {
 		text := slices.Clone(p.item().Position)
 		for _, item := range []*writegate.Item{p.here, p.there} {
-			if text = append(text, 0); item != nil {
+			text = append(text, 0)
+			if item != nil {
 				text = append(text, item.Digest...)
 			}
 		}

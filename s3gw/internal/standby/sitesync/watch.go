@@ -30,7 +30,8 @@ func (s *Service) Run(ctx context.Context) {
 		if err != nil {
 			continue
 		}
-		if looked = new(incarnationOf(m)); st.Role == "" {
+		looked = new(incarnationOf(m))
+		if st.Role == "" {
 			continue
 		}
 		if m.Stored&topology.StoresSitePair == 0 { // the map has gone back, or the metadata are in a new cluster

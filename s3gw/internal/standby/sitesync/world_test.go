@@ -132,7 +132,8 @@ func (s *site) changeMap(fn func(*topology.Map)) {
 		was := s.m.Load()
 		m := *was
 		m.Epoch++
-		if fn(&m); s.m.CompareAndSwap(was, &m) {
+		fn(&m)
+		if s.m.CompareAndSwap(was, &m) {
 			return
 		}
 	}
@@ -398,7 +399,8 @@ func (l link) Call(ctx context.Context, operation string, head []byte, content i
 		return nil, err
 	}
 	text, err := deliver()
-	if w.bytes.Add(int64(len(text))); fails {
+	w.bytes.Add(int64(len(text)))
+	if fails {
 		return nil, errLink
 	}
 	return text, errors.Join(err, ashlar.Sleep(ctx, delay))

@@ -30,7 +30,8 @@ type site struct {
 func newSite(t *testing.T, mode Mode) *site {
 	s := &site{t: t, rows: metatest.NewModel()}
 	s.Keeper = &Keeper{Map: func() *topology.Map { return &s.cluster }, Get: func(context.Context, ashlar.ShardID, []byte) (*meta.Row, error) {
-		if s.reads++; s.reads == s.failing {
+		s.reads++
+		if s.reads == s.failing {
 			return nil, errOffline
 		}
 		return s.row(gateKey), nil
@@ -100,7 +101,8 @@ func TestOnlyTheCurrentGateDecidesAWrite(t *testing.T) {
 			for mode := range Closed + 1 {
 				for _, recovered := range []bool{false, true} {
 					s := newSite(t, remembered)
-					if s.remember(); recovered { // the new gate has the version of the old one
+					s.remember()
+					if recovered { // the new gate has the version of the old one
 						s.rows = metatest.NewModel()
 						s.cluster.Generation++
 					}

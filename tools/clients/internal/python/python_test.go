@@ -53,7 +53,8 @@ func TestDevCluster(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), clients, args...)
 			cmd.Env = append(os.Environ(), "TMPDIR="+segmenttest.MemoryDir(t))
 			out, err := cmd.CombinedOutput()
-			if t.Logf("%s", out); err != nil {
+			t.Logf("%s", out)
+			if err != nil {
 				t.Fatal(err)
 			}
 		})

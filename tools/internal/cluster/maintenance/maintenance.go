@@ -37,7 +37,8 @@ func Select(m *topology.Map, names, racks, zones []string) (hosts []string, err 
 	} {
 		var known []string
 		for _, h := range m.Hosts {
-			if known = append(known, kind.of(h)); slices.Contains(kind.names, kind.of(h)) {
+			known = append(known, kind.of(h))
+			if slices.Contains(kind.names, kind.of(h)) {
 				hosts = append(hosts, h.Name)
 			}
 		}

@@ -67,7 +67,8 @@ func domainsSurvived(code ashlar.Code, disks map[string]int) (lost int) {
 	}
 	parity := int(code.M)
 	for _, n := range slices.Backward(pieces) {
-		if parity -= n; parity < 0 {
+		parity -= n
+		if parity < 0 {
 			break
 		}
 		lost++

@@ -122,7 +122,8 @@ func follow(ctx context.Context, q *connect.Quorum, from ashlar.Epoch, bar *ui.P
 // showMoves shows the leader's estimate, because the bar's own would count only bytes.
 func showMoves(bar *ui.Progress, p health.Progress) {
 	total, left := p.BytesDone+p.BytesLeft, time.Duration(p.SecondsLeft)*time.Second
-	if p.SecondsLeft = 0; p.Stalled != "" || p.FullTarget != "" || p.BytesLeft == 0 {
+	p.SecondsLeft = 0
+	if p.Stalled != "" || p.FullTarget != "" || p.BytesLeft == 0 {
 		total = 0
 	}
 	bar.SetLeft(p.BytesDone, total, left, p.String())

@@ -57,7 +57,8 @@ func (r Drain) Run(ctx context.Context, q *connect.Quorum, out io.Writer, bar *u
 	if d.Drain, d.Epoch, err = q.Drain(ctx, disks, r.AcceptLess); err != nil {
 		return nil, err
 	}
-	if fmt.Fprint(out, picture(d.Drain)); d.Epoch == 0 {
+	fmt.Fprint(out, picture(d.Drain))
+	if d.Epoch == 0 {
 		return d, exit.With(exit.Rejected, d.rejection())
 	}
 	if d.Safe, err = awaitEmpty(ctx, q.Client, d.Epoch, disks, r.Wait, bar); err == nil && d.Safe && r.Hosts {

@@ -102,7 +102,8 @@ func (l acl) allows(a Account, owner *syscall.Stat_t, need uint16) bool {
 		case e.Tag == tagUser && id(e.ID) == a.UID:
 			return e.Perm&l.mask()&need != 0
 		case e.Tag == tagOwningGroup && slices.Contains(a.Groups, id(owner.Gid)), e.Tag == tagGroup && slices.Contains(a.Groups, id(e.ID)):
-			if inGroup = true; e.Perm&l.mask()&need != 0 {
+			inGroup = true
+			if e.Perm&l.mask()&need != 0 {
 				return true
 			}
 		case e.Tag == tagOther:

@@ -63,7 +63,8 @@ func route(path string) (all []string) {
 		next := filepath.Join(at, rest[0])
 		rest = rest[1:]
 		if target, err := os.Readlink(next); err == nil {
-			if links++; filepath.IsAbs(target) {
+			links++
+			if filepath.IsAbs(target) {
 				at = "/"
 			}
 			rest = append(strings.Split(target, "/"), rest...)

@@ -126,7 +126,8 @@ func TestALargeClusterFitsAScreen(t *testing.T) {
 	check := func(parts ...string) {
 		t.Helper()
 		text := c.print(t, c.hosts(), false)
-		if wantInOrder(t, text, parts...); strings.Count(text, "\n") > rowsMax {
+		wantInOrder(t, text, parts...)
+		if strings.Count(text, "\n") > rowsMax {
 			t.Errorf("this is too long:\n%s", text)
 		}
 	}

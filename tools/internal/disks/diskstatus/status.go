@@ -51,8 +51,11 @@ func Read(ctx context.Context, q *connect.Quorum, names []string, all bool) (*Re
 	var hosts []health.Host
 	if st.AsOf == "" {
 		hosts, err = q.Client.Hosts(ctx)
-	} else if err = q.Refresh(ctx); q.Map() != nil {
-		hosts, err = health.Hosts(q.Map(), health.Facts{}), nil
+	} else {
+		err = q.Refresh(ctx)
+		if q.Map() != nil {
+			hosts, err = health.Hosts(q.Map(), health.Facts{}), nil
+		}
 	}
 	if err != nil {
 		return nil, err

@@ -17,7 +17,8 @@ func TestIdleDevicesAreLeftAlone(t *testing.T) {
 	}{{"8", "16", true}, {"16", "16", false}, {"24", "32", true}} {
 		read(c.before)
 		err := WithActive(root, dir, func(paths []string) error {
-			if read(c.after); slices.Contains(paths, "/dev/sda") != c.active {
+			read(c.after)
+			if slices.Contains(paths, "/dev/sda") != c.active {
 				t.Errorf("%+v: %q", c, paths)
 			}
 			return nil

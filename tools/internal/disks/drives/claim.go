@@ -42,7 +42,8 @@ func (c *Claim) claim(ctx context.Context, q Cluster, path, name string) (id ash
 		return id, err
 	}
 	restart, err := OpenSandbox(ctx, file)
-	if c.restart = c.restart || restart; err != nil {
+	c.restart = c.restart || restart
+	if err != nil {
 		return id, err
 	}
 	l, err := c.writeLabel(ctx, q.Map(), file, name)

@@ -54,7 +54,8 @@ func TestLocateLightsTheSlotOfTheSerialUntilItEnds(t *testing.T) {
 	defer interrupt()
 	said, during := "", ""
 	err := Locate(ctx, onWrite(func(line string) {
-		if said += line; strings.Contains(line, "light is on") {
+		said += line
+		if strings.Contains(line, "light is on") {
 			during = lights()
 			if err := os.RemoveAll(filepath.Join(root, "sys/block/sd1")); err != nil { // it is pulled
 				t.Error(err)

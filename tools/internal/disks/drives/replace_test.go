@@ -133,7 +133,8 @@ func TestARepeatedReplacementMeansTheSameDrive(t *testing.T) {
 		{Disks: []topology.DiskNum{1}, Fills: []topology.Fill{{From: 0}}},
 		{Disks: []topology.DiskNum{1}, Fills: []topology.Fill{{From: 2}}}, // the old disk was rebuilt elsewhere
 	} {
-		if m.Groups = []topology.Group{g}; isSuccessor(m, 1) != (i > 0) {
+		m.Groups = []topology.Group{g}
+		if isSuccessor(m, 1) != (i > 0) {
 			t.Errorf("with the placement group %+v", g)
 		}
 	}

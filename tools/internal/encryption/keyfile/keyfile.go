@@ -95,7 +95,8 @@ func unusedSince(report *operate.KeyringReport, text []byte, key keyring.Key) (t
 	i := slices.IndexFunc(report.Keys, func(u *rewrap.Usage) bool { return u.Kind == key.Kind && u.Name == key.Name })
 	if i >= 0 && !report.Keys[i].UnusedSince.IsZero() {
 		ring, err := keyring.Parse(text)
-		if key.Digest = report.Keys[i].Digest; err == nil && !slices.Contains(ring.Keys(), key) {
+		key.Digest = report.Keys[i].Digest
+		if err == nil && !slices.Contains(ring.Keys(), key) {
 			err = exit.With(exit.Rejected, fmt.Errorf("%s stays, because the cluster has another key of that name: "+
 				"check --keyring, --dir, --placement, --admin and ASHLAR_ADMIN", key))
 		}

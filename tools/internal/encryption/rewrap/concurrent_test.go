@@ -119,7 +119,8 @@ func TestARewrapUsesAnUnusedKeyThatIsNotRemoved(t *testing.T) {
 		m := newMoving(t)
 		must(m.Survey(t.Context()))
 		r := must(m.rewrap(m.Meta, oldToNew))
-		if m.removeIfUnused(r); r.Rewrapped != 1 {
+		m.removeIfUnused(r)
+		if r.Rewrapped != 1 {
 			t.Errorf("%+v", r)
 		}
 		m.wantReadable(nil)

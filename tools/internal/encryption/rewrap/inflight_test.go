@@ -96,7 +96,8 @@ func TestNoWriteCommitsAnUnusedKey(t *testing.T) {
 			"PUT":    func() { must(put(kms("old"), func() {})) },
 			"upload": func() { must(s.CreateUpload(ctx, &store.Upload{Bucket: "bucket", Key: "k", Encryption: kms("old")})) },
 		} {
-			if scans.then = write; unused(must(c.Survey(ctx))) {
+			scans.then = write
+			if unused(must(c.Survey(ctx))) {
 				t.Errorf("%s behind the scan: the key is called unused", name)
 			}
 			retire()

@@ -74,10 +74,12 @@ func TestGatewayWithAnotherKeyring(t *testing.T) {
 					before := r.snapshot()[rosterRow]
 					g2 := r.start("g2", wrong)
 					time.Sleep(2 * time.Minute)
-					if g2.wantMismatch(why); !bytes.Equal(r.snapshot()[rosterRow], before) {
+					g2.wantMismatch(why)
+					if !bytes.Equal(r.snapshot()[rosterRow], before) {
 						t.Fatal("it has changed the roster")
 					}
-					if r.start("g1", old+next).wantSeals("new"); wrong != "" {
+					r.start("g1", old+next).wantSeals("new")
+					if wrong != "" {
 						g2.copy(old + next)
 						pass()
 						g2.wantSeals("new")
@@ -150,7 +152,8 @@ func TestWrongKeyringBesideASilentShard(t *testing.T) {
 			}
 
 			r.noScans.Store(false)
-			if pass(); correct {
+			pass()
+			if correct {
 				g.wantSeals("new")
 				must(g.put("named", "named"))
 				return
@@ -158,7 +161,8 @@ func TestWrongKeyringBesideASilentShard(t *testing.T) {
 			g.wantMismatch("lacks sse-s3 new")
 			g.stop()
 			g = r.start("g", old+next)
-			if pass(); !g.ready() || len(r.unreadable(g)) > 0 {
+			pass()
+			if !g.ready() || len(r.unreadable(g)) > 0 {
 				t.Errorf("the right keyring cannot open %v, and reports %+v", r.unreadable(g), g.Report())
 			}
 		})
@@ -186,7 +190,8 @@ func TestWrongKeyringThatOpensSomeObjects(t *testing.T) {
 					if roster != "older" {
 						before = snapshot{}
 					}
-					if r.restoreRoster(before); roster == "never written" {
+					r.restoreRoster(before)
+					if roster == "never written" {
 						r.cluster.Store(unrecovered)
 					}
 					r.silent.Store(true)
@@ -207,7 +212,8 @@ func TestWrongKeyringThatOpensSomeObjects(t *testing.T) {
 					g.stop()
 					g = r.start("g", right)
 					defer g.stop()
-					if pass(); !g.ready() || len(r.unreadable(g)) > 0 {
+					pass()
+					if !g.ready() || len(r.unreadable(g)) > 0 {
 						t.Errorf("the right keyring cannot open %v, and reports %+v", r.unreadable(g), g.Report())
 					}
 				})
@@ -258,12 +264,14 @@ func TestOnlyOneOfTwoNewKeyringsSeals(t *testing.T) {
 				pass()
 			}
 			a, b := r.start("a", line("sse-s3", "first")), r.start("b", line("sse-s3", "first"))
-			if pass(); besideKeyless && !keyless.ready() {
+			pass()
+			if besideKeyless && !keyless.ready() {
 				t.Fatal("a key that has sealed nothing has stopped a gateway")
 			}
 			_, errA := a.put("a", "")
 			_, errB := b.put("b", "")
-			if pass(); (errA == nil) == (errB == nil) || a.ready() != (errA == nil) || b.ready() != (errB == nil) {
+			pass()
+			if (errA == nil) == (errB == nil) || a.ready() != (errA == nil) || b.ready() != (errB == nil) {
 				t.Fatalf("exactly one must serve: %v, %v", errA, errB)
 			}
 			if besideKeyless {
@@ -313,7 +321,8 @@ func TestOlderFileBringsNoReplacedKeyBack(t *testing.T) {
 			g.stop()
 			g = r.start("g", older)
 			pass()
-			if g.wantSeals("new"); g.Selects(store.SSEKMS, "") != "is" {
+			g.wantSeals("new")
+			if g.Selects(store.SSEKMS, "") != "is" {
 				t.Errorf("the default is %s again", g.Selects(store.SSEKMS, ""))
 			}
 		}
@@ -355,12 +364,14 @@ func TestMetadataGoesBackBelowRunningGateways(t *testing.T) {
 		})
 		r.restore(early)
 		g.wantMismatch("lacks sse-s3 old")
-		if pass(); working.Load() {
+		pass()
+		if working.Load() {
 			t.Error("its background work continues")
 		}
 		g.copy(old + next)
 		pass()
-		if g.wantSeals("new"); !working.Load() {
+		g.wantSeals("new")
+		if !working.Load() {
 			t.Error("its background work does not resume")
 		}
 	})
@@ -415,15 +426,20 @@ func TestGatewayWithANewAddressReplacesItsEntry(t *testing.T) {
 			first := r.start("g", old, at(":1"))
 			pass()
 			second := r.start("g", old, at(":2"))
-			if pass(); !moved { // two gateways share the name
+			pass()
+			if !moved { // two gateways share the name
 				r.pacer.Idle(time.Hour)
 			}
 			first.stop()
 			second.copy(old + line("sse-s3", "new"))
-			if pass(); moved {
+			pass()
+			if moved {
 				second.wantSeals("new")
-			} else if second.wantSeals("old"); !strings.Contains(second.Report().Waiting, "gateway g at :1 does not have") {
-				t.Errorf("%+v", second.Report())
+			} else {
+				second.wantSeals("old")
+				if !strings.Contains(second.Report().Waiting, "gateway g at :1 does not have") {
+					t.Errorf("%+v", second.Report())
+				}
 			}
 		})
 	}
@@ -469,7 +485,8 @@ func TestGatewayWithAnotherKeyServer(t *testing.T) {
 			ours, foreign := server(), server()
 			g := start("g", ours)
 			must(g.put("a", ""))
-			if g.stop(); !recorded { // as version 4 leaves the roster
+			g.stop()
+			if !recorded { // as version 4 leaves the roster
 				must(keyring.UpdateRoster(t.Context(), r.Meta, func(r *keyring.Roster) error { r.VaultKeys = nil; return nil }))
 			}
 			r.start("none", "").wantMismatch("no [vault], but the cluster uses vault objects")

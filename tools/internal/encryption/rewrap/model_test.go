@@ -112,7 +112,8 @@ func (m *keyModel) step() {
 	case 5, 6:
 		m.t.Log("restart", i)
 		m.offline.Store(step == 5)
-		if m.restart(i, some); step == 5 && m.gateways[i].ready() {
+		m.restart(i, some)
+		if step == 5 && m.gateways[i].ready() {
 			m.t.Fatal("a gateway is ready before it has read the metadata")
 		}
 		m.offline.Store(false)
@@ -151,7 +152,8 @@ func (m *keyModel) step() {
 // rewrapAndRemove drops the old sse-s3 keys that are called unused from the operator's file.
 func (m *keyModel) rewrapAndRemove(text string) {
 	report, err := m.Rewrap(m.t.Context(), Request{Ring: must(keyring.Parse([]byte(text)))})
-	if m.t.Log("rewrap:", err); err != nil {
+	m.t.Log("rewrap:", err)
+	if err != nil {
 		return
 	}
 	rest := m.file()
@@ -188,7 +190,8 @@ func (m *keyModel) check() {
 		if !g.ready() {
 			before := g.rows.commits.Load()
 			_, err := g.put("rejected", "")
-			if pass(); !g.ready() && (!errors.Is(err, keyring.ErrMismatch) || g.rows.commits.Load() != before || g.Report().KeyringMismatch == "") {
+			pass()
+			if !g.ready() && (!errors.Is(err, keyring.ErrMismatch) || g.rows.commits.Load() != before || g.Report().KeyringMismatch == "") {
 				m.t.Fatalf("%s is not ready, but writes or does not say why: %v, %+v", g.Self.Name, err, g.Report())
 			}
 		}
@@ -198,7 +201,8 @@ func (m *keyModel) check() {
 			continue
 		}
 		names := m.unreadable(g)
-		if maps.DeleteFunc(names, func(name string, _ bool) bool { return m.abandoned[name] }); len(names) > 0 {
+		maps.DeleteFunc(names, func(name string, _ bool) bool { return m.abandoned[name] })
+		if len(names) > 0 {
 			m.t.Fatalf("%s is ready with %s, but cannot open %v", g.Self.Name, g.Report().KeyNames, names)
 		}
 	}

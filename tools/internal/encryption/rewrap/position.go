@@ -79,7 +79,8 @@ func (p *position) track(ctx context.Context, pass *store.ResealPass) {
 func (p *position) reach(ctx context.Context, shard ashlar.ShardID, at []byte) {
 	var value []byte
 	p.mu.Lock()
-	if p.row.Shards[shard] = slices.Clone(at); p.changed && time.Since(p.saved) >= saveEvery {
+	p.row.Shards[shard] = slices.Clone(at)
+	if p.changed && time.Since(p.saved) >= saveEvery {
 		value, _ = json.Marshal(p.row) // it has only bytes and numbers
 		p.saved, p.stored = time.Now(), true
 	}

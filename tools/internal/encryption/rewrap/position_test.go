@@ -27,10 +27,12 @@ type slowPages struct {
 
 func (s *slowPages) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
 	if req.Start[0] == row.KindUpload {
-		if s.calls++; s.calls%2 == 0 || s.pages == s.pagesMax {
+		s.calls++
+		if s.calls%2 == 0 || s.pages == s.pagesMax {
 			return meta.ScanPage{}, ashlar.E("test", "", ashlar.Unavailable, nil)
 		}
-		if s.pages++; len(req.Start) == 1 {
+		s.pages++
+		if len(req.Start) == 1 {
 			s.fromStart++
 		}
 		req.Limit = 5

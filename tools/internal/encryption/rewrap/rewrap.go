@@ -90,7 +90,8 @@ func (c *Cluster) Rewrap(ctx context.Context, req Request) (*Report, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w; run the command again to continue", err)
 		}
-		if total += report.Rewrapped; pass == passesMax || report.Rewrapped == 0 && (pass > 1 || report.Unsure == "" && !report.held) {
+		total += report.Rewrapped
+		if pass == passesMax || report.Rewrapped == 0 && (pass > 1 || report.Unsure == "" && !report.held) {
 			report.Rewrapped, report.Failed, report.FirstFailure = total, w.failed, w.first
 			return report, nil
 		}
@@ -269,7 +270,8 @@ func (w *wrapper) successor(k *store.SealedKey) (name string, due bool) {
 		return "", w.Vault.Seals(k.Mode)
 	}
 	current := w.Ring.Selected(store.SSES3, "").Name
-	if name = current; k.Mode == store.SSEKMS {
+	name = current
+	if k.Mode == store.SSEKMS {
 		name = "aws/s3/" + current
 	}
 	return name, current != "" && name != k.KeyID
@@ -287,7 +289,8 @@ func (w *wrapper) wrap(k *store.SealedKey) (bool, error) {
 	if err != nil {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.failed++; w.first == "" {
+		w.failed++
+		if w.first == "" {
 			w.first = fmt.Sprintf("%q, sealed with %q: %v", k.Subject, k.KeyID, err)
 		}
 		return false, nil

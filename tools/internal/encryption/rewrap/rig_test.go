@@ -128,7 +128,8 @@ func (r *rig) restore(s snapshot) {
 // restoreRoster is a rollback of shard 0 while the objects are in other shards.
 func (r *rig) restoreRoster(s snapshot) {
 	now := r.snapshot()
-	if now[rosterRow] = s[rosterRow]; s[rosterRow] == nil {
+	now[rosterRow] = s[rosterRow]
+	if s[rosterRow] == nil {
 		delete(now, rosterRow)
 	}
 	r.restore(now)

@@ -188,7 +188,8 @@ func (c *Cluster) scan(ctx context.Context, rows meta.Store, roster *keyring.Ros
 		at.remove(ctx)
 	}
 	secrets, err := directory.Reseal(ctx, rows, count)
-	if report.Rewrapped = objects.Changed + secrets.Changed; objects.Unreadable+secrets.Unreadable > 0 {
+	report.Rewrapped = objects.Changed + secrets.Changed
+	if objects.Unreadable+secrets.Unreadable > 0 {
 		report.Unsure = "some metadata rows are damaged, or of a newer version"
 	}
 	return err

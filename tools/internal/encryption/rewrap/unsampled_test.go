@@ -92,7 +92,8 @@ func TestRewrapKeepsTheObjectsOfAnUnsampledKey(t *testing.T) {
 			t.Errorf("%+v", rare)
 		}
 		g.copy(u.rare + next)
-		if pass(); len(u.unreadable(g)) > 0 {
+		pass()
+		if len(u.unreadable(g)) > 0 {
 			t.Errorf("the key was found, but the gateway cannot open %v", u.unreadable(g))
 		}
 	})
@@ -108,7 +109,8 @@ func TestGatewayReportsAnUnsampledKeyThatItLacks(t *testing.T) {
 				}
 				g := u.start("g", file)
 				defer g.stop()
-				if pass(); !u.unreadable(g)["rare"] {
+				pass()
+				if !u.unreadable(g)["rare"] {
 					t.Fatal("the gateway opens the object")
 				}
 				time.Sleep(time.Minute)
@@ -119,7 +121,8 @@ func TestGatewayReportsAnUnsampledKeyThatItLacks(t *testing.T) {
 					return
 				}
 				g.copy(u.rare + u.common)
-				if pass(); g.Report().Problem != "" || len(u.unreadable(g)) > 0 {
+				pass()
+				if g.Report().Problem != "" || len(u.unreadable(g)) > 0 {
 					t.Errorf("with the key: %+v", g.Report())
 				}
 			})
@@ -155,7 +158,8 @@ func TestUnsampledKeyIsAbandoned(t *testing.T) {
 			t.Fatal(err)
 		}
 		u.unreadable(g)
-		if pass(); g.Report().Problem != "" || !u.usage(must(u.Survey(t.Context()))).Abandoned {
+		pass()
+		if g.Report().Problem != "" || !u.usage(must(u.Survey(t.Context()))).Abandoned {
 			t.Errorf("%+v", g.Report())
 		}
 	})
@@ -183,11 +187,13 @@ func TestReportOfAnUnsampledKeyLasts(t *testing.T) {
 					t.Fatalf("after a restart, ready: %v, %+v", g.ready(), g.Report())
 				}
 				must(u.Survey(t.Context()))
-				if pass(); g.Report().Problem == "" {
+				pass()
+				if g.Report().Problem == "" {
 					t.Fatal("a scan has ended the report, although the object needs the key")
 				}
 				g.copy(u.rare + u.common)
-				if pass(); g.Report().Problem != "" {
+				pass()
+				if g.Report().Problem != "" {
 					t.Errorf("with the key: %+v", g.Report())
 				}
 			})
@@ -208,11 +214,13 @@ func TestReportOfAnUnsampledKeyEndsWithItsObject(t *testing.T) {
 				pass()
 				u.unreadable(g)
 				must(g.store.DeleteObject(t.Context(), "bucket", "z", "", "me", store.Conditions{}))
-				if time.Sleep(2 * time.Minute); g.Report().Problem == "" {
+				time.Sleep(2 * time.Minute)
+				if g.Report().Problem == "" {
 					t.Fatal("the key is not reported")
 				}
 				end(t, u)
-				if time.Sleep(2 * time.Minute); g.Report().Problem != "" {
+				time.Sleep(2 * time.Minute)
+				if g.Report().Problem != "" {
 					t.Errorf("%+v", g.Report())
 				}
 			})
@@ -232,7 +240,8 @@ func TestReportOfAnUnsampledKeySurvivesAnOlderGateway(t *testing.T) {
 			r.Sought = nil
 			return nil
 		}))
-		if pass(); g.Report().Problem == "" {
+		pass()
+		if g.Report().Problem == "" {
 			t.Error("the report has ended")
 		}
 	})
@@ -252,13 +261,15 @@ func TestOnlyAKeyThatTheFileLacksIsSought(t *testing.T) {
 			}
 		}
 		sought := func() string { return fmt.Sprint(must(keyring.ReadRoster(t.Context(), r.Meta)).Sought) }
-		if r.pacer.Idle(25 * time.Hour); sought() != "[sse-s3 absent]" {
+		r.pacer.Idle(25 * time.Hour)
+		if sought() != "[sse-s3 absent]" {
 			t.Errorf("sought are %s", sought())
 		}
 		must(r.Survey(t.Context()))
 		pass()
 		g.copy(current)
-		if pass(); sought() != "[]" || g.Report().Problem != "" || strings.Contains(g.Report().KeyNames, "old") {
+		pass()
+		if sought() != "[]" || g.Report().Problem != "" || strings.Contains(g.Report().KeyNames, "old") {
 			t.Errorf("after the removal, sought are %s: %+v", sought(), g.Report())
 		}
 	})

@@ -88,7 +88,8 @@ func (c *Changed) Render(w io.Writer) (err error) {
 		return (&List{[]account.Info{c.Info}}).Render(w)
 	}
 	t := ui.NewTable(w)
-	if t.Line(text, c.Name, c.ID); c.SecretKey != "" {
+	t.Line(text, c.Name, c.ID)
+	if c.SecretKey != "" {
 		t.Line("export AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s", c.AccessKey, c.SecretKey)
 		t.Line("The secret is shown now and never again.")
 	}
@@ -100,7 +101,8 @@ func each[T any](ctx context.Context, c *signed.Client, query url.Values, fn fun
 	err := c.Lines(ctx, "", query, func(text []byte) error {
 		var line account.Line[T]
 		err := json.Unmarshal(text, &line)
-		if complete = line.End; err != nil || line.Item == nil {
+		complete = line.End
+		if err != nil || line.Item == nil {
 			return err
 		}
 		return fn(line.Item)

@@ -64,7 +64,8 @@ func (p Printer) Print(ctx context.Context, c *signed.Client, q audit.Query) err
 		err := read(ctx, c, q, func(line []byte, control *audit.Control) error {
 			switch {
 			case control == nil:
-				if seen++; seen > printed {
+				seen++
+				if seen > printed {
 					printed = seen
 					return p.record(out, line)
 				}
@@ -89,7 +90,8 @@ func (p Printer) Print(ctx context.Context, c *signed.Client, q audit.Query) err
 		if err != nil && !warned && ctx.Err() == nil {
 			fmt.Fprintf(p.Err, "ashlar: %v; trying again\n", err)
 		}
-		if warned = err != nil; ashlar.Sleep(ctx, ashlar.PollPause(ctx, followEvery)) != nil {
+		warned = err != nil
+		if ashlar.Sleep(ctx, ashlar.PollPause(ctx, followEvery)) != nil {
 			return ctx.Err()
 		}
 	}

@@ -160,7 +160,8 @@ func (c *copyReader) checkBatches(dir fs.FS, files map[string]bool) error {
 			if err != nil {
 				return err
 			}
-			if c.Requests += int64(b.Records); fmt.Sprintf("%x", sha256.Sum256(content)) != b.SHA256 {
+			c.Requests += int64(b.Records)
+			if fmt.Sprintf("%x", sha256.Sum256(content)) != b.SHA256 {
 				c.Problemf("the file %q was changed: it does not match its hash", key)
 			}
 		case !copied[b.Bucket]:

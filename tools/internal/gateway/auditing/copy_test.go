@@ -109,7 +109,8 @@ func TestLaterRecordsExcuseNoChange(t *testing.T) {
 		known, _ := audit.LinkOfKey(keys[2])
 		line, head := known.Chain(c.later.Append(nil))
 		dir[head.Key()] = compressed(string(line) + "\n")
-		if delete(dir, first); c.file != nil {
+		delete(dir, first)
+		if c.file != nil {
 			dir[first] = c.file
 		}
 		r := &Report{}

@@ -134,7 +134,8 @@ func Create(path string, write func(*os.File, io.Writer) error) error {
 	}
 	defer fileaccess.Unlock(f)
 	sweep(prefix, discard)
-	if err = errors.Join(write(f, f), f.Sync(), checkAbsent(path)); !hasItsName(f) {
+	err = errors.Join(write(f, f), f.Sync(), checkAbsent(path))
+	if !hasItsName(f) {
 		return errors.Join(err, fmt.Errorf("%s was removed during the backup: run the command again", f.Name()))
 	}
 	if err == nil {

@@ -125,7 +125,8 @@ func (u *Upload) Mark(position func() ([]byte, error)) (saved int64, err error) 
 		}
 		u.saving.TryGo(func() error {
 			for _, p := range c.Parts {
-				if p.sending.Wait(); p.ETag == "" {
+				p.sending.Wait()
+				if p.ETag == "" {
 					return nil // Flush reports it
 				}
 			}

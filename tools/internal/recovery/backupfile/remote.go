@@ -185,7 +185,8 @@ func (d *download) connect() error {
 		defer resp.Body.Close()
 		return s3client.ErrorOf(resp)
 	}
-	if d.body = resp.Body; d.offset == 0 {
+	d.body = resp.Body
+	if d.offset == 0 {
 		d.etag, d.size = resp.Header.Get("ETag"), resp.ContentLength
 	}
 	return nil
@@ -204,7 +205,8 @@ func (d *download) Read(p []byte) (n int, err error) {
 		if ended = err == io.EOF; err == nil || ended {
 			return nil
 		}
-		if d.Close(); n > 0 {
+		d.Close()
+		if n > 0 {
 			return nil
 		}
 		return s3client.ConnError{Err: err}

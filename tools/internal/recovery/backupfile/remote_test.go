@@ -42,7 +42,8 @@ func (s *flakyStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case q.Has("uploadId") && s.parts == nil:
 		http.Error(w, "<Error><Code>NoSuchUpload</Code></Error>", http.StatusNotFound)
 	case r.Method == http.MethodPut:
-		if s.puts++; s.puts == 2 {
+		s.puts++
+		if s.puts == 2 {
 			panic(http.ErrAbortHandler)
 		}
 		s.parts[w.Header().Get("ETag")] = body

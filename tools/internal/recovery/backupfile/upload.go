@@ -114,7 +114,8 @@ type part struct {
 
 // begin takes over the upload of a killed command, or else starts a new one.
 func (u *Upload) begin(left checkpoint) error {
-	if u.object.key, u.id = left.Key, left.Upload; left.Position == nil {
+	u.object.key, u.id = left.Key, left.Upload
+	if left.Position == nil {
 		return u.Restart()
 	}
 	_, err := u.object.checkAbsent(u.ctx, firstAttempts)

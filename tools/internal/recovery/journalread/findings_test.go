@@ -333,7 +333,8 @@ func TestCheckNamesEachViolatedInvariant(t *testing.T) {
 		s.record()
 		s.record()
 		sh := s.read(s.set())
-		if fault(sh); sh.Check() == nil {
+		fault(sh)
+		if sh.Check() == nil {
 			t.Errorf("%s is not found", name)
 		}
 	}
@@ -390,7 +391,8 @@ func TestRowsFailWithTheirSource(t *testing.T) {
 			if err := sh.Rows(t.Context(), Options{}, discard); !errors.Is(err, errInjected) || reading.Load() > 0 {
 				t.Errorf("%+v: %v, with %d reads in flight", failing.owner, err, reading.Load())
 			}
-			if _, _ = set.Shard(t.Context(), modelShard); reading.Load() > 0 {
+			_, _ = set.Shard(t.Context(), modelShard)
+			if reading.Load() > 0 {
 				t.Errorf("%+v: %d reads outlast the verification", failing.owner, reading.Load())
 			}
 		}

@@ -36,7 +36,8 @@ func TestChangesAreTheReadableRecordsAfterAnIndex(t *testing.T) {
 	want = want.with(s.record().rows)
 	s.sessions, s.states = []uint64{s.session}, []rows{nil}
 	sh := s.set().Changes(t.Context(), modelShard, 1)
-	if s.expectRows(sh, true, want); sh.Records != 2 {
+	s.expectRows(sh, true, want)
+	if sh.Records != 2 {
 		t.Errorf("%d records", sh.Records)
 	}
 }

@@ -26,7 +26,8 @@ func TestTheLastChangeCounts(t *testing.T) {
 		s := &sorter{fs: vfs.Default, dir: t.TempDir() + "/sort", runBytes: limit}
 		for i := range 700 {
 			key, value := fmt.Sprintf("%03d", r.IntN(420)), [][]byte{nil, {}, fmt.Append(nil, i)}[r.IntN(3)]
-			if model[key] = value; value == nil {
+			model[key] = value
+			if value == nil {
 				delete(model, key)
 			}
 			if err := s.add([]byte(key), value); err != nil || s.bytes >= limit {
@@ -35,7 +36,8 @@ func TestTheLastChangeCounts(t *testing.T) {
 		}
 		var keys []string
 		err := s.merge(bytes.NewReader(base), func(row meta.Row) error {
-			if keys = append(keys, string(row.Key)); !bytes.Equal(row.Value, model[string(row.Key)]) {
+			keys = append(keys, string(row.Key))
+			if !bytes.Equal(row.Value, model[string(row.Key)]) {
 				return fmt.Errorf("%s is %q", row.Key, row.Value)
 			}
 			return nil

@@ -208,7 +208,8 @@ func compare(ctx context.Context, c *s3.Client, key, byteRange string, want []by
 		if !bytes.HasPrefix(want[at:], buf[:n]) {
 			return fmt.Errorf("wrong bytes between %d and %d", at, at+n)
 		}
-		if at += n; err == io.EOF && at == len(want) {
+		at += n
+		if err == io.EOF && at == len(want) {
 			return nil
 		}
 		if err != nil {

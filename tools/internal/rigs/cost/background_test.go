@@ -54,7 +54,8 @@ func TestDeletesShareFlushes(t *testing.T) {
 	h.await("the space to be freed", func(now diskCounts) bool { return before.used-now.used > float64(n*len(body))*1.5 })
 	h.awaitRest()
 	got := h.counts().minus(before).per(float64(n))
-	if t.Logf("%-32s %v", "DELETE", got); got.flushes > 2 {
+	t.Logf("%-32s %v", "DELETE", got)
+	if got.flushes > 2 {
 		t.Errorf("%.2f flushes for each object, want 2 or fewer", got.flushes)
 	}
 }
@@ -116,7 +117,8 @@ func (h *hardDisks) scrub() {
 		}
 		return disks == 15
 	})
-	if h.Logf("scrub: %.3f bytes read for each of %.0f MB stored", read/stored, stored/megabyte); read < stored*0.99 || read > stored*1.05 {
+	h.Logf("scrub: %.3f bytes read for each of %.0f MB stored", read/stored, stored/megabyte)
+	if read < stored*0.99 || read > stored*1.05 {
 		h.Error("want each byte read once, and 1.05 at most")
 	}
 }

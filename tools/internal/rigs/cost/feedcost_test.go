@@ -155,7 +155,8 @@ func (c *feedCost) snapshotAndDelta() {
 	lines, delta := map[string]int{}, c.keys/100
 	read := func() {
 		c.must(feed.Read(c.Context(), c.client, clustertest.BucketName, changes.Request{From: end.Position}, c.must, func(kind string, line []byte) error {
-			if lines[kind]++; kind == changes.End {
+			lines[kind]++
+			if kind == changes.End {
 				return json.Unmarshal(line, &end)
 			}
 			return nil

@@ -201,7 +201,8 @@ func (h *hardDisks) latencyUntil(when string, during func() time.Time) int {
 			took = append(took, d.Round(100*time.Microsecond))
 		}
 	}
-	if slices.Sort(took); len(took) > 0 {
+	slices.Sort(took)
+	if len(took) > 0 {
 		h.Logf("%d GETs of 0.5 MB %s: p50 %v, p99 %v", len(took), when, took[len(took)/2], took[len(took)*99/100])
 	}
 	return len(took)

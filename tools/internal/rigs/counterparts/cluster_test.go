@@ -145,7 +145,8 @@ func start(t *testing.T, cmd *exec.Cmd) (stop func()) {
 	check(cmd.Start())
 	stop = sync.OnceFunc(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
-		if _ = cmd.Wait(); t.Failed() {
+		_ = cmd.Wait()
+		if t.Failed() {
 			t.Logf("%s:\n%s", cmd, out.Bytes()[max(0, out.Len()-4096):])
 		}
 	})
@@ -159,7 +160,8 @@ func awaitOK(t *testing.T, client *http.Client, url string) {
 		if err != nil {
 			return err
 		}
-		if response.Body.Close(); response.StatusCode != http.StatusOK {
+		response.Body.Close()
+		if response.StatusCode != http.StatusOK {
 			return fmt.Errorf("%s: %s", url, response.Status)
 		}
 		return nil

@@ -81,7 +81,8 @@ func (o *organisation) testCommand() {
 		o.t.Log(prompts.Text())
 	}
 	err := cmd.Wait()
-	if o.t.Log(report.String()); err != nil || strings.Contains(report.String(), "warning") {
+	o.t.Log(report.String())
+	if err != nil || strings.Contains(report.String(), "warning") {
 		o.t.Fatal("the command fails or warns: ", err)
 	}
 	want(o.t, report.String(), "preferred_username", "visitors", "AdministratorAccess")
@@ -119,7 +120,8 @@ func (o *organisation) awaitUser(event, status string, key *credentials.Credenti
 		}
 		return nil
 	})
-	if o.t.Logf("%s: %s", event, line); strings.Contains(line, "Inactive") != (status == "Removed") {
+	o.t.Logf("%s: %s", event, line)
+	if strings.Contains(line, "Inactive") != (status == "Removed") {
 		o.t.Fatal("the key has the wrong status")
 	}
 }

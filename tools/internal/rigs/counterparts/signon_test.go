@@ -327,7 +327,8 @@ func (o *organisation) olderGateway(local, key *credentials.Credentials) {
 	o.await("older gateway, local key", local, writes)
 	for what, as := range map[string]*credentials.Credentials{"key": key, "session": session} {
 		got := o.access(as)
-		if o.t.Logf("older gateway, bob's %s: %s", what, got); strings.Contains(got, "OK") {
+		o.t.Logf("older gateway, bob's %s: %s", what, got)
+		if strings.Contains(got, "OK") {
 			o.t.Fail()
 		}
 	}

@@ -66,7 +66,8 @@ func run(module, out string) error {
 		} else if err != nil {
 			return err
 		}
-		if names[p.ImportPath] = p.Name; p.DepOnly || p.Name == "main" {
+		names[p.ImportPath] = p.Name
+		if p.DepOnly || p.Name == "main" {
 			continue
 		}
 		dir := filepath.Join(out, p.ImportPath)

@@ -22,7 +22,8 @@ func TestFromAshlar(t *testing.T) {
 			t.Parallel()
 			w := betweenGateways(t, seed+1)
 			w.run(40)
-			if t.Log(w.counts); w.allowed < w.requests/10 || w.denied < w.requests/10 {
+			t.Log(w.counts)
+			if w.allowed < w.requests/10 || w.denied < w.requests/10 {
 				t.Error("the requests are too much alike")
 			}
 		})

@@ -87,7 +87,8 @@ func (c command) run() output {
 			t.Fatalf("the import %s printed %q: %v", c.args, text, err)
 		}
 		if l.Type == "end" {
-			if out.ended = true; slices.ContainsFunc(out.lines, func(l line) bool { return l.Type == "note" && l.Item == "undo" }) {
+			out.ended = true
+			if slices.ContainsFunc(out.lines, func(l line) bool { return l.Type == "note" && l.Item == "undo" }) {
 				out.undo, _, _ = strings.Cut(l.Undo, ",")
 			}
 		} else {

@@ -28,7 +28,8 @@ func (w *world) compareContent() {
 	}
 	for _, name := range keysOf(w.buckets) {
 		want, has := w.from.describe(name), w.to.describe(name)
-		if w.versions += len(want); !slices.Equal(want, has) {
+		w.versions += len(want)
+		if !slices.Equal(want, has) {
 			w.faultf("%s: only the source has %q, only Ashlar %q", name, without(want, has), without(has, want))
 		}
 		for _, setting := range []string{"versioning", "object-lock", "tagging", "lifecycle"} {
@@ -37,7 +38,8 @@ func (w *world) compareContent() {
 			if want == has {
 				continue
 			}
-			if w.reported++; !slices.ContainsFunc(w.notices, func(n importer.Notice) bool {
+			w.reported++
+			if !slices.ContainsFunc(w.notices, func(n importer.Notice) bool {
 				return n.Type == importer.Changed && n.Bucket == name && n.Item == setting
 			}) {
 				w.faultf("%s: %s is %s, want %s", name, setting, has, want)
@@ -253,7 +255,8 @@ func (w *world) compareRequests(n int) {
 	for _, name := range names {
 		r := request{"OPTIONS", name + "/a.txt", "", []string{"Origin", "https://app.example", "Access-Control-Request-Method", pick(w, []string{"GET", "PUT"})}}
 		allows := func(s *site) bool { return s.send("", r).header.Get("Access-Control-Allow-Origin") != "" }
-		if w.requests++; allows(w.from) != allows(w.to) {
+		w.requests++
+		if allows(w.from) != allows(w.to) {
 			w.faultf("%s: the stores respond differently to a preflight", name)
 		}
 	}
@@ -272,7 +275,8 @@ func (w *world) compareRequests(n int) {
 func (w *world) compare(key string, p probe, referer string) {
 	var sent request
 	ask := func(s *site, key string) (string, string) {
-		if sent = p.build(s); referer != "" {
+		sent = p.build(s)
+		if referer != "" {
 			sent.headers = append(slices.Clip(sent.headers), "Referer", referer)
 		}
 		resp := s.send(strings.Replace(key, sourceRoot, s.root, 1), sent)
@@ -283,13 +287,15 @@ func (w *world) compare(key string, p probe, referer string) {
 	if want != rejected && strings.HasPrefix(p.names, "DeleteObject") {
 		w.deletes = append(w.deletes, sent)
 	}
-	switch w.requests++; {
+	w.requests++
+	switch {
 	case has == want && has == rejected:
 		w.denied++
 	case has == want && has[0] != '5':
 		w.allowed++
 	case has == rejected && w.wasReported(key, p):
-		if w.reported++; sent.method == "GET" || sent.method == "HEAD" {
+		w.reported++
+		if sent.method == "GET" || sent.method == "HEAD" {
 			return
 		}
 		if again, why := ask(w.to, sourceRoot); again != want { // and the stores are equal again

@@ -61,7 +61,8 @@ func TestOlderImportIsFinished(t *testing.T) {
 				names := func(n importer.Notice) bool {
 					return n.Type == importer.Remove && n.Bucket == i.bucket && n.Key == i.key
 				}
-				if removed++; !slices.ContainsFunc(w.notices, names) {
+				removed++
+				if !slices.ContainsFunc(w.notices, names) {
 					w.faultf("%v was removed without a line", i)
 				}
 			}

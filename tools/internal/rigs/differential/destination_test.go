@@ -77,7 +77,8 @@ func (c *consolidation) useDestination() {
 		c.to.administer("PutUserPolicy", "UserName", pick(c.world, keysOf(users)), "PolicyName", fmt.Sprint("own", c.next()),
 			"PolicyDocument", jsonOf(policyOf(rule("Deny", "s3:*", "nothing"))))
 	}
-	if c.attribute(c.to.state(), local); claimed.kind != "" {
+	c.attribute(c.to.state(), local)
+	if claimed.kind != "" {
 		c.owners[claimed] = local
 	}
 }
@@ -86,7 +87,8 @@ func (c *consolidation) useDestination() {
 func (c *consolidation) attribute(later *state, who string) {
 	for _, i := range c.now.changes(later) {
 		before, after := c.now.items[i], later.items[i]
-		if c.owners[i] = who; after == "" {
+		c.owners[i] = who
+		if after == "" {
 			delete(c.owners, i)
 		}
 		data, _, _ := strings.Cut(after, " tags=")

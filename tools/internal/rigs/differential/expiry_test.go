@@ -47,7 +47,8 @@ var fateNames = []string{"gone", "noncurrent", "current"}
 func fates(list []version) map[string]int {
 	fate := map[string]int{}
 	for n, v := range list {
-		if fate[v.ETag] = noncurrent; n == 0 || list[n-1].Key != v.Key {
+		fate[v.ETag] = noncurrent
+		if n == 0 || list[n-1].Key != v.Key {
 			fate[v.ETag] = current
 		}
 	}

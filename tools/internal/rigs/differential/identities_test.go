@@ -53,7 +53,8 @@ func rule(effect, actions, resources string, condition ...string) object {
 	for r := range strings.FieldsSeq(resources) {
 		arns = append(arns, "arn:aws:s3:::"+r)
 	}
-	if s["Resource"] = arns; condition != nil {
+	s["Resource"] = arns
+	if condition != nil {
 		s["Condition"] = object{condition[0]: object{condition[1]: condition[2:]}}
 	}
 	return s
@@ -98,7 +99,8 @@ func (m *identities) files() map[string]object {
 	}
 	for id, a := range m.accounts {
 		entry := object{"parent": a.parent, "accessKey": id, "secretKey": secretOf(id), "status": "on", "expiration": "1970-01-01T00:00:00Z"}
-		if files["svcaccts"][id] = entry; a.policy != nil {
+		files["svcaccts"][id] = entry
+		if a.policy != nil {
 			entry["sessionPolicy"] = a.policy
 		}
 	}
@@ -264,7 +266,8 @@ func (w *world) statements(buckets []string) (list []object) {
 		from, condition := allActions, []string(nil)
 		if w.oneIn(3) {
 			c := pick(w, conditions)
-			if condition = c[1:]; c[0] != "" {
+			condition = c[1:]
+			if c[0] != "" {
 				from = strings.Fields(c[0])
 			}
 		}
@@ -296,23 +299,27 @@ func (w *world) changeIdentities(mayRemove bool) {
 	switch w.IntN(7) {
 	case 0, 1:
 		name := pick(w, policyNames)
-		if m.policies[name] = w.newPolicy(); remove && len(m.policies) > 1 {
+		m.policies[name] = w.newPolicy()
+		if remove && len(m.policies) > 1 {
 			delete(m.policies, name)
 		}
 	case 2, 3:
 		name := pick(w, userNames)
-		if m.users[name] = (&holder{policies: some(w, keysOf(m.policies), 3), disabled: w.oneIn(8)}); remove && len(m.users) > 1 {
+		m.users[name] = &holder{policies: some(w, keysOf(m.policies), 3), disabled: w.oneIn(8)}
+		if remove && len(m.users) > 1 {
 			delete(m.users, name)
 		}
 	case 4:
 		name := pick(w, groupNames)
-		if m.groups[name] = (&holder{policies: some(w, keysOf(m.policies), 2), members: some(w, keysOf(m.users), 2), disabled: w.oneIn(5)}); remove {
+		m.groups[name] = &holder{policies: some(w, keysOf(m.policies), 2), members: some(w, keysOf(m.users), 2), disabled: w.oneIn(5)}
+		if remove {
 			delete(m.groups, name)
 		}
 	default:
 		id, a := fmt.Sprint("AKIASERVICE", w.IntN(4)), &account{parent: pick(w, append(keysOf(m.users), sourceRoot))}
 		a.policy = pick(w, []object{nil, w.newPolicy(), w.newPolicy(), {"Version": "", "Statement": nil}})
-		if m.accounts[id] = a; remove {
+		m.accounts[id] = a
+		if remove {
 			delete(m.accounts, id)
 		}
 	}

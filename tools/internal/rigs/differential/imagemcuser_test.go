@@ -68,7 +68,8 @@ func TestMistakesWithMCLoseNothing(t *testing.T) {
 		t.Helper()
 		for _, command := range commands {
 			result := u.run(command)
-			if out = result.out; result.code != 0 {
+			out = result.out
+			if result.code != 0 {
 				t.Fatalf("%s: %v", command, result)
 			}
 		}

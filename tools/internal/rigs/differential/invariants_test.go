@@ -225,7 +225,8 @@ func (c *consolidation) checkVersionsReported(r *run, name string) {
 		if slices.EqualFunc(want, is, func(a, b version) bool { return a.fingerprint() == b.fingerprint() && sameTags(b) }) {
 			continue
 		}
-		if c.events["a key differs"]++; !r.reports(bucket, p.key, "") {
+		c.events["a key differs"]++
+		if !r.reports(bucket, p.key, "") {
 			c.faultf("no line reports that %v has the versions %v, and %v at the source", p, is, want)
 		}
 		if len(want) > 0 && !want[0].marker() && (len(is) == 0 || is[0].ETag != want[0].ETag) && r.final && r.ok && len(r.ofType("acknowledged")) == 0 {
@@ -256,7 +257,8 @@ func (c *consolidation) checkSettingsReported(r *run, name string) {
 		if !differs {
 			continue
 		}
-		if c.events["a setting differs"]++; !r.reports(bucket, "", setting) {
+		c.events["a setting differs"]++
+		if !r.reports(bucket, "", setting) {
 			c.faultf("no line reports that %s of %s is %q; the source has %+v", setting, bucket, r.after.setting(bucket, setting), *b)
 		}
 	}
@@ -275,7 +277,8 @@ func (c *consolidation) checkUsersReported(r *run) {
 		value := r.after.items[item{kind: aKey, name: key}]
 		conflict := slices.ContainsFunc(r.lines, func(l line) bool { return l.Item == "user "+user && l.Type != "changed" })
 		if !strings.HasSuffix(value, s.salt) || s.split && conflict {
-			if c.events["a key conflicts"]++; !r.mentions(key) && !r.mentions(user) {
+			c.events["a key conflicts"]++
+			if !r.mentions(key) && !r.mentions(user) {
 				c.faultf("no line reports that the access key %s is %q", key, value)
 			}
 			continue
@@ -287,7 +290,8 @@ func (c *consolidation) checkUsersReported(r *run) {
 			switch allowed := s.reach[user] == "*" || s.reach[user] == name; {
 			case r.after.public[item{kind: aListing, bucket: bucket}]:
 			case lists && foreign:
-				if c.events["a user reaches objects of others"]++; !r.mentions(user, bucket) && !r.lied {
+				c.events["a user reaches objects of others"]++
+				if !r.mentions(user, bucket) && !r.lied {
 					c.faultf("no line reports that %s reaches %s", key, bucket)
 				}
 			case lists && !allowed:

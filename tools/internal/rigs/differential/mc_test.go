@@ -271,10 +271,12 @@ func (p *mcPair) run(sender string, args []string) bool {
 	if codes[0] != codes[1] {
 		p.t.FailNow() // the sides have parted
 	}
-	if p.commands++; codes[0] != 0 {
+	p.commands++
+	if codes[0] != 0 {
 		return false
 	}
-	if p.succeeded++; len(args) == 6 && slices.Equal(args[:3], []string{"admin", "user", "add"}) {
+	p.succeeded++
+	if len(args) == 6 && slices.Equal(args[:3], []string{"admin", "user", "add"}) {
 		p.secrets[args[4]] = args[5]
 	}
 	if len(args) == 5 && args[1] == "group" && args[2] != "info" { // disable, enable or rm
@@ -380,7 +382,8 @@ func (p *mcPair) compareKeys(after, who string, keys [2]signed.Keys, public map[
 			if atMinIO != atAshlar {
 				p.t.Fatalf("after %s: %s by %s is allowed at MinIO: %t, at Ashlar: %t", after, r, who, atMinIO, atAshlar)
 			}
-			if p.probes++; atMinIO {
+			p.probes++
+			if atMinIO {
 				p.allowed++
 			}
 			allowed[r] = atMinIO

@@ -118,7 +118,8 @@ func (c *consolidation) consolidate(steps int) {
 	}
 	last := map[*source]*run{}
 	for _, s := range c.sources {
-		if s.key = sourceRoot; len(c.faults) == 0 {
+		s.key = sourceRoot
+		if len(c.faults) == 0 {
 			last[s] = c.cutOver(s)
 		}
 	}
@@ -206,17 +207,20 @@ func (c *consolidation) upset(s *source) {
 // operate repeats a run until it has passed the guards or the operator gives up, and sometimes undoes it.
 func (c *consolidation) operate(r *run) {
 	for round := 0; ; round++ {
-		if c.execute(r); len(r.stops()) == 0 || len(c.faults) > 0 {
+		c.execute(r)
+		if len(r.stops()) == 0 || len(c.faults) > 0 {
 			break
 		}
 		// Under wrong responses, the operator cannot tell which source a stop is about.
 		if r.mistake != "" || r.lied || c.ambiguous(r.source) || round == 3 || c.oneIn(5) {
-			if c.count("a stop is declined"); c.ambiguous(r.source) && c.oneIn(2) {
+			c.count("a stop is declined")
+			if c.ambiguous(r.source) && c.oneIn(2) {
 				c.moveAway(r.source)
 			}
 			return
 		}
-		if c.accept(r); round == 0 && c.oneIn(5) {
+		c.accept(r)
+		if round == 0 && c.oneIn(5) {
 			c.count("the source changes between a stop and its acceptance")
 			c.upset(r.source)
 		}
@@ -269,13 +273,17 @@ func (c *consolidation) moveAway(s *source) {
 // cutOver runs --final, accepts each stop, and sometimes acknowledges all that failed.
 func (c *consolidation) cutOver(s *source) *run {
 	r := c.newRun(s)
-	if r.final = true; c.ambiguous(s) {
+	r.final = true
+	if c.ambiguous(s) {
 		c.moveAway(s)
 	}
 	for round := 0; len(c.faults) == 0; round++ {
-		if c.execute(r); len(r.stops()) == 0 {
+		c.execute(r)
+		if len(r.stops()) == 0 {
 			break
-		} else if c.accept(r); round == 3 {
+		}
+		c.accept(r)
+		if round == 3 {
 			c.faultf("the run is stopped although each stop was accepted")
 		}
 	}
@@ -288,7 +296,8 @@ func (c *consolidation) cutOver(s *source) *run {
 			r.acknowledge = append(r.acknowledge, l.ID)
 		}
 		r.accept = nil
-		if c.execute(r); r.ok {
+		c.execute(r)
+		if r.ok {
 			c.count("a cut-over ends with 0 after acknowledgements")
 		} else if round == 2 {
 			c.faultf("the run fails although each difference was acknowledged")
@@ -334,7 +343,8 @@ func (c *consolidation) execute(r *run) {
 		return &badGateway
 	}
 	cmd := command{from: s.via.before(s.site), to: c.front.before(c.to), args: r.args(), key: s.key, answer: r.answer, kill: killed}
-	switch s.via.point(s.url, nil); {
+	s.via.point(s.url, nil)
+	switch {
 	case r.killAt > 0:
 		c.front.point(c.to.url, interrupt)
 	case r.lieDestination:
@@ -353,7 +363,8 @@ func (c *consolidation) execute(r *run) {
 	r.before, r.after = c.now, c.to.state()
 
 	c.journal = append(c.journal, fmt.Sprintf("import of %s at %s as %s %s, answer %q:\n%v", s.name, s.via.url, s.key, cmd.args, r.answer, r.output))
-	if c.events["runs"]++; r.lied {
+	c.events["runs"]++
+	if r.lied {
 		c.count("wrong responses: " + r.lie)
 		side := "source"
 		if r.lieDestination {
@@ -388,7 +399,8 @@ func (c *consolidation) remember(r *run) {
 		return
 	}
 	for _, name := range r.buckets {
-		if delete(s.brought, name); s.buckets[name] != nil && c.imported(s, name) > 0 && !r.reports(s.rename(name), "", "") && s.mayRead(name) {
+		delete(s.brought, name)
+		if s.buckets[name] != nil && c.imported(s, name) > 0 && !r.reports(s.rename(name), "", "") && s.mayRead(name) {
 			s.brought[name] = s.buckets[name].serial
 		}
 	}

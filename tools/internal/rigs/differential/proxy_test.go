@@ -72,7 +72,8 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if resp == nil {
 		resp = new(forward())
 	}
-	if maps.Copy(w.Header(), resp.header); r.Method != "HEAD" || resp.header == nil {
+	maps.Copy(w.Header(), resp.header)
+	if r.Method != "HEAD" || resp.header == nil {
 		w.Header().Set("Content-Length", strconv.Itoa(len(resp.body)))
 	}
 	w.WriteHeader(resp.status)

@@ -90,7 +90,8 @@ func (c *consolidation) createAt(s *source, name string) {
 	hasHistory := strings.Contains(name, "logs")
 	b := &sourceBucket{serial: c.next(), settings: map[string][]string{}, locking: strings.HasSuffix(name, "web") && c.oneIn(4)}
 	s.buckets[name] = b
-	if s.do("PUT", name, "", "X-Amz-Bucket-Object-Lock-Enabled", fmt.Sprint(b.locking)); !s.minio {
+	s.do("PUT", name, "", "X-Amz-Bucket-Object-Lock-Enabled", fmt.Sprint(b.locking))
+	if !s.minio {
 		s.do("DELETE", name+"|publicAccessBlock", "")
 	}
 	if b.locking || hasHistory || c.oneIn(2) {
@@ -228,7 +229,8 @@ func (c *consolidation) changeAt(s *source) {
 // changeUser adds, changes or removes one of the users whose names collide.
 func (c *consolidation) changeUser(s *source) {
 	user := pick(c.world, []string{"ann", "bob", "cid-" + s.name})
-	if s.exported = ""; s.reach[user] != "" && c.oneIn(2) {
+	s.exported = ""
+	if s.reach[user] != "" && c.oneIn(2) {
 		delete(s.reach, user)
 	} else {
 		s.reach[user] = pick(c.world, append(c.bucketsOf(s), "*"))
@@ -269,7 +271,8 @@ func (s *source) identitiesFile() string {
 func (s *source) users() map[string]string {
 	users := map[string]string{}
 	for user := range s.reach {
-		if users[user] = user; user == "ann" {
+		users[user] = user
+		if user == "ann" {
 			users["app"] = user
 		}
 	}

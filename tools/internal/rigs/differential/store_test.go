@@ -177,7 +177,8 @@ func (s *site) send(key string, r request) response {
 	body, err := io.ReadAll(resp.Body)
 	must(s.t, err)
 	if r.method != "GET" && r.method != "HEAD" && resp.StatusCode/100 == 2 {
-		if delete(s.histories, path); c.Query.Has("delete") || r.method == "DELETE" && query == "" && c.Key == "" {
+		delete(s.histories, path)
+		if c.Query.Has("delete") || r.method == "DELETE" && query == "" && c.Key == "" {
 			clear(s.histories)
 		}
 	}

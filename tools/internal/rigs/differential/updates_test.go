@@ -84,7 +84,8 @@ func (s *site) wantLines(files map[string]object, opt identityRun, want ...strin
 			return true
 		})
 		lines, err := through.applyRun(path, opt)
-		if must(s.t, err); !slices.EqualFunc(lines, want, strings.HasPrefix) {
+		must(s.t, err)
+		if !slices.EqualFunc(lines, want, strings.HasPrefix) {
 			s.t.Errorf("dry run %v printed %q, want %q", opt.dryRun, lines, want)
 		}
 	}
@@ -98,7 +99,8 @@ func (s *site) through(pass func(action string) bool) *site {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		form, _ := url.ParseQuery(string(body))
-		if r.Body = io.NopCloser(bytes.NewReader(body)); pass(form.Get("Action")) {
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		if pass(form.Get("Action")) {
 			proxy.ServeHTTP(w, r)
 		} else {
 			w.WriteHeader(http.StatusBadGateway)

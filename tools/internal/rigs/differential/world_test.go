@@ -109,7 +109,8 @@ func retention(mode, until string) string {
 func (w *world) createBucket(name string) {
 	b := &bucket{locking: strings.HasSuffix(name, "vault")}
 	w.buckets[name] = b
-	if w.from.do("PUT", name, "", "X-Amz-Bucket-Object-Lock-Enabled", fmt.Sprint(b.locking)); b.locking {
+	w.from.do("PUT", name, "", "X-Amz-Bucket-Object-Lock-Enabled", fmt.Sprint(b.locking))
+	if b.locking {
 		b.versioning = "Enabled"
 	}
 	if !w.from.minio {
@@ -254,7 +255,8 @@ func (w *world) change() {
 
 // migrate fills the source, and imports it two or three times with changes between.
 func (w *world) migrate() {
-	if w.imported = w.from; w.from.minio {
+	w.imported = w.from
+	if w.from.minio {
 		p := w.newProxy()
 		p.point(w.from.url, nil)
 		w.imported = p.before(w.from)
@@ -280,7 +282,8 @@ func (w *world) migrate() {
 		export := w.from.export(&w.identities)
 		args := []string{"--iam", export}
 		if run == runs {
-			if args = append(args, "--final", "--allow-removals", "1000"); w.beforeFinal != nil {
+			args = append(args, "--final", "--allow-removals", "1000")
+			if w.beforeFinal != nil {
 				w.beforeFinal()
 			}
 		}

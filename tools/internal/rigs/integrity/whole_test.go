@@ -247,7 +247,8 @@ func TestNoFalseAlarm(t *testing.T) {
 		time.Sleep(time.Until(began.Add(time.Duration(n) * time.Second)))
 		for who, count := range map[string]func(*testing.T, *dev.Cluster) stripesHave{"the report": reported, "the disks": verified} {
 			s := count(t, c)
-			if t.Logf("%s: %+v", who, s); s.lacking+s.atRisk+s.lost+s.unknown+s.damaged+s.unchecked > 0 {
+			t.Logf("%s: %+v", who, s)
+			if s.lacking+s.atRisk+s.lost+s.unknown+s.damaged+s.unchecked > 0 {
 				t.Errorf("%s: something is missing while nothing is: %+v", who, s)
 			}
 		}

@@ -74,7 +74,8 @@ func (r *release) test(t *testing.T) {
 	ok := step(t, "delete", r.deletePods) && step(t, "empty", r.emptyVolume) && step(t, "upgrade", r.upgrade) &&
 		step(t, "degraded", r.restartWhileDegraded) && step(t, "grow", r.grow) && step(t, "shrink", r.shrink)
 	for i, c := range clients {
-		if stops[i](); ok {
+		stops[i]()
+		if ok {
 			c.compareAll(t)
 		}
 	}

@@ -123,11 +123,13 @@ func (c *client) work(t *testing.T) (stop func()) {
 	running.Go(func() {
 		for n := 0; ctx.Err() == nil; n++ {
 			time.Sleep(400 * time.Millisecond)
-			if c.put(t, n); len(c.stored) == 0 {
+			c.put(t, n)
+			if len(c.stored) == 0 {
 				continue
 			}
 			i := rand.N(len(c.stored))
-			if c.get(t, c.stored[i]); n%5 != 4 {
+			c.get(t, c.stored[i])
+			if n%5 != 4 {
 				continue
 			}
 			c.request(t, "DELETE "+c.key(c.stored[i]), func(ctx context.Context) error {

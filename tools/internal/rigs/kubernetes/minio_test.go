@@ -51,7 +51,8 @@ func (r *release) importMinIO(t *testing.T) {
 	blocks, err := pages.Below(page, "Import from MinIO", "sh")
 	check(t, err)
 	out, err := try("", "env", "--chdir", r.dir, "sh", "-ec", strings.Replace(strings.Join(blocks[0].Lines, "\n"), "24h", waitMax.String(), 1))
-	if t.Log(out); err != nil || !strings.Contains(out, "\n0 failed") {
+	t.Log(out)
+	if err != nil || !strings.Contains(out, "\n0 failed") {
 		logs, _ := try("", "kubectl", "logs", "--all-containers", "--prefix", "job/import-minio")
 		t.Fatal(err, logs)
 	}

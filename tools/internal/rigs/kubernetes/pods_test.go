@@ -53,7 +53,8 @@ func (c *cluster) await(t *testing.T, release string, n int, old ...pod) (pods m
 				unready--
 			}
 		}
-		if unreadyMax = max(unreadyMax, unready); unready != 0 || len(pods) != n {
+		unreadyMax = max(unreadyMax, unready)
+		if unready != 0 || len(pods) != n {
 			return fmt.Errorf("%d of %d are ready; want %d", n-unready, len(pods), n)
 		}
 		for _, p := range old {

@@ -174,7 +174,8 @@ func (r *Rows) computed(shard ashlar.ShardID, start, end []byte, limit int) (row
 			if len(end) > 0 && bytes.Compare(key, end) >= 0 {
 				break
 			}
-			if rows = append(rows, meta.Row{Key: key, Value: f.value(i), Version: 1}); f.kind == row.KindBucket {
+			rows = append(rows, meta.Row{Key: key, Value: f.value(i), Version: 1})
+			if f.kind == row.KindBucket {
 				r.Records.Add(1)
 			}
 		}
@@ -242,7 +243,8 @@ func (emptyBody) Algorithm() string                 { return "" }
 func (emptyBody) Sums() ([16]byte, *store.Checksum) { return [16]byte{}, nil }
 
 func must(t *testing.T, err error) {
-	if t.Helper(); err != nil {
+	t.Helper()
+	if err != nil {
 		t.Fatal(err)
 	}
 }

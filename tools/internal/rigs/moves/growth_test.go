@@ -148,7 +148,8 @@ func addMedia(c *cluster) {
 func splitBucket(c *cluster) {
 	c.run("partition", "split", *bucket, "--wait")
 	var now operate.Partitions
-	if must(c.t, c.ask(&now, "partition", "list", *bucket)); len(now.Partitions.Partitions) != 4 {
+	must(c.t, c.ask(&now, "partition", "list", *bucket))
+	if len(now.Partitions.Partitions) != 4 {
 		c.t.Errorf("partitions %+v", now)
 	}
 }
@@ -189,7 +190,8 @@ func verifyDisks(c *cluster, code string) {
 		for _, x := range v.Codes {
 			codes = append(codes, x.Code)
 		}
-		if slices.Sort(codes); err == nil && (v.Verdict != inspect.Whole || v.Young+v.Leftover > 0 || !slices.Equal(codes, []string{"1+2", code})) {
+		slices.Sort(codes)
+		if err == nil && (v.Verdict != inspect.Whole || v.Young+v.Leftover > 0 || !slices.Equal(codes, []string{"1+2", code})) {
 			time.Sleep(2 * time.Second) // for the trash
 			err = fmt.Errorf("%+v", v)
 		}

@@ -169,7 +169,8 @@ func (c *client) checkAll(t *testing.T) {
 	for _, v := range c.known() {
 		err = errors.Join(err, c.check(t.Context(), &v))
 	}
-	if must(t, err); len(listed) != len(c.known()) {
+	must(t, err)
+	if len(listed) != len(c.known()) {
 		t.Fatalf("%d versions are listed, %d were written", len(listed), len(c.known()))
 	}
 }

@@ -52,7 +52,8 @@ func readResults(file string) (map[string]result, error) {
 	results, number := map[string]result{}, 0
 	for line := range bytes.Lines(text) {
 		var r result
-		if number++; json.Unmarshal(line, &r) != nil || r.Key == "" {
+		number++
+		if json.Unmarshal(line, &r) != nil || r.Key == "" {
 			return nil, fmt.Errorf("%s:%d is not a result: delete the line, or name another file", file, number)
 		}
 		results[r.Key] = r

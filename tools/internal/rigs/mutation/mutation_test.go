@@ -119,7 +119,8 @@ func TestListsAndSeeds(t *testing.T) {
 	}
 	all = all[:1000]
 	one := first(1, all)
-	if slices.Reverse(all); !slices.Equal(first(1, all), one) || slices.Equal(first(2, all), one) {
+	slices.Reverse(all)
+	if !slices.Equal(first(1, all), one) || slices.Equal(first(2, all), one) {
 		t.Error("the sample does not depend on the seed alone")
 	}
 }

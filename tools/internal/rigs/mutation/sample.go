@@ -158,7 +158,8 @@ func (s *sample) tryAll(ctx context.Context, drawn []mutation, reasons map[strin
 func summarize(w io.Writer, results []result) (percent int) {
 	counts := map[outcome]int{}
 	for _, r := range results {
-		if counts[r.Outcome]++; r.Outcome == survived {
+		counts[r.Outcome]++
+		if r.Outcome == survived {
 			fmt.Fprintf(w, "\nSurvivor %s\n\t%s\n\t%s\n", r.Key, r.Change, r.Detail)
 		}
 	}

@@ -84,7 +84,8 @@ func TestAuditSurvivesKills(t *testing.T) {
 				name, err := changes[kind](ctx, int(next.Add(1)))
 				cancel()
 				lastErrors.Store(kind, err)
-				if attempts.Store(name, err == nil); err == nil {
+				attempts.Store(name, err == nil)
+				if err == nil {
 					done[kind].Add(1)
 				}
 				if err != nil || kind == 2 {

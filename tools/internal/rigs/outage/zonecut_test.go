@@ -169,7 +169,8 @@ func writeDuring(t *testing.T, g *s3.Client, old []clustertest.Object, d time.Du
 				ctx, done := clustertest.Bounded(t, clustertest.RequestBound, "GET "+want.Key)
 				b, err := clustertest.Get(ctx, g, want.Key, "")
 				done()
-				if reads++; err != nil {
+				reads++
+				if err != nil {
 					late("GET", want.Key, err)
 				} else if !bytes.Equal(b, want.Body) {
 					t.Errorf("GET %s: wrong bytes", want.Key)

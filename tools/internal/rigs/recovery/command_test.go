@@ -72,7 +72,8 @@ func start(t *testing.T, args ...string) *process { return startAs(t, "", args..
 func startAs(t *testing.T, tlsDir string, args ...string) *process {
 	p := &process{cmd: exec.Command(devtest.Program(t), args...), done: make(chan struct{}), wrote: make(chan struct{}, 1)}
 	p.cmd.Env = append(os.Environ(), "ASHLAR_TLS_DIR="+tlsDir)
-	if p.cmd.Stdout, p.cmd.Stderr = p, p; slices.Contains(args, "--json") {
+	p.cmd.Stdout, p.cmd.Stderr = p, p
+	if slices.Contains(args, "--json") {
 		p.cmd.Stdout = &p.stdout
 	}
 	must(t, p.cmd.Start())

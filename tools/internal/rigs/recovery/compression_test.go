@@ -227,7 +227,8 @@ func (w *twins) compareGet(when string, o twin, in s3.GetObjectInput, want []byt
 			w.t.Fatalf("%s: %v", what, err)
 		}
 		got, err := io.ReadAll(out.Body)
-		if out.Body.Close(); err != nil || !bytes.Equal(got, want) {
+		out.Body.Close()
+		if err != nil || !bytes.Equal(got, want) {
 			w.t.Errorf("%s: the %d bytes differ from the %d written: %v", what, len(got), len(want), err)
 		}
 		if got := out.ServerSideEncryption; slices.Contains(written, name) && got != o.encryption.header() { // replicas follow their bucket
@@ -262,7 +263,8 @@ func (w *twins) compare(when string) map[string]int64 {
 		text, err := w.cluster.Ask(w.t.Context(), operate.BucketCompression, []string{name})
 		must(w.t, err)
 		var c operate.Compression
-		if must(w.t, json.Unmarshal(text, &c)); c.On != on || c.SavedBytes > c.Bytes/4 != on {
+		must(w.t, json.Unmarshal(text, &c))
+		if c.On != on || c.SavedBytes > c.Bytes/4 != on {
 			w.t.Errorf("%s: %+v", when, c)
 		}
 		saved[name] = c.SavedBytes

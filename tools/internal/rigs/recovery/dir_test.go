@@ -197,7 +197,8 @@ func TestEachLossNeedsItsOwnConsent(t *testing.T) {
 	}
 	for i := range 24 {
 		out, err := c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: bucket, Key: new(fmt.Sprint("new-", i))})
-		if must(t, err); out.VersionId == nil {
+		must(t, err)
+		if out.VersionId == nil {
 			t.Errorf("new-%d has no version", i)
 		}
 	}

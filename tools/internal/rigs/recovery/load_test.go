@@ -178,7 +178,8 @@ func (h *history) check(t *testing.T, c *s3.Client, before time.Time) (lost []ti
 		if at.IsZero() {
 			continue
 		}
-		if lost = append(lost, at); at.Before(before) {
+		lost = append(lost, at)
+		if at.Before(before) {
 			t.Errorf("%s version %s: a change that was acknowledged %v before the limit is lost", v.key, v.id, before.Sub(at))
 		}
 	}

@@ -167,7 +167,8 @@ func TestQuorumFromOneMemberAndFromTheHosts(t *testing.T) {
 		m.stop(syscall.SIGTERM)
 	}
 	p = clustertest.StartMany(t, cfg)
-	if h.check(t, c, time.Now()); p.Map().Cluster != cluster {
+	h.check(t, c, time.Now())
+	if p.Map().Cluster != cluster {
 		t.Error("the cluster has another id")
 	}
 }

@@ -146,7 +146,8 @@ func (w *world) adopt(g *gateway, o *object) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	freed := func(x ashlar.Extent) bool { return w.dangling[x.Write] }
-	switch w.count("GET after a loss", err); {
+	w.count("GET after a loss", err)
+	switch {
 	case err != nil || slices.ContainsFunc(found.Extents, freed):
 	case !slices.ContainsFunc(o.contents, func(c []byte) bool { return bytes.Equal(c, content) }):
 		w.failLocked(Readable, "after the recovery, GET %v returns %d bytes that it never had", o, len(content))

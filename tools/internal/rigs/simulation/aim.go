@@ -102,7 +102,8 @@ func (c *conn) reach(ctx context.Context, outcome error, txn *meta.Txn, at ...Mo
 		t.skip--
 		return nil
 	default:
-		if t.at = c.to; txn != nil {
+		t.at = c.to
+		if txn != nil {
 			t.txn = txn.ID
 		}
 	}
@@ -131,7 +132,8 @@ func (w *world) disarm() { w.change(func() { w.trap = nil }) }
 func (w *world) applyAt(r *rand.Rand, e Event) {
 	m := moments[e.At]
 	w.change(func() { w.trap = &trap{moment: e.At, skip: r.IntN(m.skipMax + 1), lose: r.IntN(4) > 0} })
-	if w.hurry(eventPace); m.cause == "" {
+	w.hurry(eventPace)
+	if m.cause == "" {
 		w.requests(r, 4, 0)
 	}
 	w.passUntil(trapMax, func() bool { return w.trapped() != nil })

@@ -57,8 +57,9 @@ func (w *world) configureAudit() {
 	}
 	err := w.retry(configure)
 	if err != nil {
+		w.check()
 		// After a recovery, the disks that are left may have no space for the journal.
-		if w.check(); w.raised(health.JournalBehind) && (w.raised(health.DiskFull) || w.raised(health.Full)) {
+		if w.raised(health.JournalBehind) && (w.raised(health.DiskFull) || w.raised(health.Full)) {
 			w.reached(pathSpaceForAudit)
 			w.enlarge()
 			err = w.retry(configure)
@@ -180,7 +181,8 @@ func (a *auditReading) Line(v any) error {
 	}
 	line, err := json.Marshal(v)
 	var r audit.Record
-	if a.lines = append(a.lines, line); audit.IsRecord(line) && json.Unmarshal(line, &r) == nil && r.Result == audit.OK && r.Request != "" {
+	a.lines = append(a.lines, line)
+	if audit.IsRecord(line) && json.Unmarshal(line, &r) == nil && r.Result == audit.OK && r.Request != "" {
 		a.succeeded[r.Request]++
 	}
 	return err
@@ -199,7 +201,8 @@ func (w *world) readAudit(g *adminGateway) (*auditReading, error) {
 	err := g.log.Read(ctx, audit.Query{Verify: true}, read)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.count("audit verify", err); err != nil || !w.model.undisturbed(recoveries) {
+	w.count("audit verify", err)
+	if err != nil || !w.model.undisturbed(recoveries) {
 		return read, err
 	}
 	for i := 0; i < len(read.anchors) && !a.rewound; i++ { // a recovery uses the numbers of lost records again
@@ -211,7 +214,8 @@ func (w *world) readAudit(g *adminGateway) (*auditReading, error) {
 	if !read.Finish() && w.setbacks.damaged.IsZero() {
 		w.failLocked(Administered, "the audit log is damaged: %s", strings.Join(read.Problems, "; "))
 	}
-	if a.head = max(a.head, read.Head.Seq); read.start > 0 {
+	a.head = max(a.head, read.Head.Seq)
+	if read.start > 0 {
 		w.count("audit verify after records have left the log", nil)
 	}
 	for _, c := range a.changes {
@@ -221,7 +225,8 @@ func (w *world) readAudit(g *adminGateway) (*auditReading, error) {
 	}
 	for _, c := range acknowledged {
 		if read.succeeded[c.request] == 0 && w.mustKeep(c, read.start) {
-			if err = fmt.Errorf("%s %s was acknowledged, and is not in the audit log", c.action, c.name); c.action != commandAction {
+			err = fmt.Errorf("%s %s was acknowledged, and is not in the audit log", c.action, c.name)
+			if c.action != commandAction {
 				w.failLocked(Administered, "%v", err)
 			}
 		}

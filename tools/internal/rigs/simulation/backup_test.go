@@ -88,7 +88,8 @@ func TestBackupIsRejectedWithAnOutdatedMap(t *testing.T) {
 				}
 				restoreQuorum()
 				h.startOperator()
-				if h.wait(10 * time.Second); !leader {
+				h.wait(10 * time.Second)
+				if !leader {
 					h.depose()
 				}
 				// Without a leader and without rows on the forgotten shard, the backup has every object.

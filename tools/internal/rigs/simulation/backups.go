@@ -52,7 +52,8 @@ func (u *backupUpload) Restart() error {
 }
 
 func (u *backupUpload) Mark(position func() ([]byte, error)) (saved int64, err error) {
-	if u.frames--; u.kill != nil && u.frames < 0 {
+	u.frames--
+	if u.kill != nil && u.frames < 0 {
 		u.kill()
 		return 0, errCrashed
 	}
@@ -87,7 +88,8 @@ func (w *world) uploadBackup(u *backupUpload, killed bool) {
 	defer p.cancel()
 	hosts := client.NewHosts(w.operator.Map).Through(ashlar.WithPacer(p.ctx, w.gatewayPacer), w.dialer(p))
 	defer hosts.Close()
-	if u.kill = nil; killed {
+	u.kill = nil
+	if killed {
 		u.kill = func() { w.change(func() { p.dead = true }) }
 	}
 	w.change(func() { p.upload = u })

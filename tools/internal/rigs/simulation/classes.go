@@ -72,7 +72,8 @@ func (w *world) changeCode(c choice) string {
 // a table of their own.
 func (w *world) addClass(c choice) string {
 	change := w.someCodes(c, otherClass)
-	if change.Create = true; c.IntN(2) == 0 {
+	change.Create = true
+	if c.IntN(2) == 0 {
 		change.SmallMedium = new(topology.MediumSSD)
 	}
 	return w.setClass(c, change)

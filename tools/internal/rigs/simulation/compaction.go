@@ -25,7 +25,8 @@ const (
 // which is mostly empty and so is compacted. The event ends with the piece intact: the checker has
 // no notion of a piece that exists and cannot be read.
 func (w *world) deviceRots(c choice) string {
-	if w.check(); w.status.Verdict != health.Healthy || !w.intact() {
+	w.check()
+	if w.status.Verdict != health.Healthy || !w.intact() {
 		return ""
 	}
 	d := w.chooseDisks(c)[0]

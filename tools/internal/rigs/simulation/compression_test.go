@@ -14,7 +14,8 @@ func TestAWrongCountOfSavedBytesIsNoticedWithoutARewrite(t *testing.T) {
 	shape := smallCluster
 	shape.Compression = Compression{Switched: true, AtFirst: true}
 	expectFailure(t, shape, "and the counter says", func(w *world) {
-		if w.finishRewrites(); w.failed() {
+		w.finishRewrites()
+		if w.failed() {
 			t.Error("the right count is rejected")
 		}
 		for shard := range ashlar.ShardID(len(w.operator.Map().Shards)) {

@@ -44,7 +44,8 @@ type Totals struct {
 
 // Add counts a run.
 func (t *Totals) Add(r Result) {
-	if t.Seeds++; t.Seeds == 1 {
+	t.Seeds++
+	if t.Seeds == 1 {
 		t.counts, t.stopped = newCounts(), map[StopReason][]uint64{}
 	}
 	if r.Failure != nil {

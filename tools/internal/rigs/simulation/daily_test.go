@@ -33,7 +33,8 @@ func TestSilentFaultsAreFoundWithAndWithoutMetadata(t *testing.T) {
 						time.Sleep(2 * time.Minute)
 					}
 				}
-				if days(1); !readable {
+				days(1)
+				if !readable {
 					for _, h := range w.hosts[:2] {
 						w.crash(h, 0)
 						w.change(func() { h.state = vfs.NewCrashableMem(); w.wipe(h) })

@@ -23,7 +23,8 @@ const (
 
 // checkInterrupted makes stripes unreadable, and takes a disk offline so that a check begins. Both end with the event.
 func (w *world) checkInterrupted(c choice) string {
-	if w.check(); w.shape.RealLogs || w.status.Verdict != health.Healthy || !w.intact() {
+	w.check()
+	if w.shape.RealLogs || w.status.Verdict != health.Healthy || !w.intact() {
 		return ""
 	}
 	w.clients.Wait()
@@ -37,7 +38,8 @@ func (w *world) checkInterrupted(c choice) string {
 	var interrupted time.Time
 	for ; time.Since(began) < checkMax; time.Sleep(step / 2) {
 		var result struct{ Check health.Check }
-		if w.readCensus('c', &result); !result.Check.Began.Before(began) && result.Check.Error == "" {
+		w.readCensus('c', &result)
+		if !result.Check.Began.Before(began) && result.Check.Error == "" {
 			w.checkFindings(result.Check, w.countUnreadable(stripes), interrupted)
 			break
 		}
@@ -45,7 +47,8 @@ func (w *world) checkInterrupted(c choice) string {
 			continue
 		}
 		var position struct{ Began time.Time }
-		if w.readCensus('p', &position); !position.Began.Before(began) && w.restartCoordinator() {
+		w.readCensus('p', &position)
+		if !position.Began.Before(began) && w.restartCoordinator() {
 			interrupted = time.Now()
 			w.change(func() { w.listDelay = 0 })
 		}

@@ -126,7 +126,8 @@ func (l *diskLog) open() bool {
 		}
 		dev.slow.Store(true)
 		w.mu.Lock()
-		switch l.real = log; {
+		l.real = log
+		switch {
 		case d.opening != l: // the power was cut meanwhile
 			l.release()
 		case err != nil:
@@ -183,7 +184,8 @@ func (w *world) giveLost(h *host, p *process) {
 		for l, set := d.log, p.disks; l != nil && h.run == p && set != nil && len(l.lost) > 0; l.lost = l.lost[1:] {
 			w.mu.Unlock()
 			taken := set.Repair(l.lost[0])
-			if w.mu.Lock(); !taken {
+			w.mu.Lock()
+			if !taken {
 				return
 			}
 		}
@@ -237,7 +239,8 @@ func (l *diskLog) write(ctx context.Context, key segment.Key, r *segment.Record)
 	}
 	this := &deviceWrite{r, ashlar.IOClassOf(ctx), make(chan struct{})}
 	defer close(this.done)
-	if dev.unsure[key] = this; r != nil {
+	dev.unsure[key] = this
+	if r != nil {
 		l.d.appended[key] = r
 	}
 	w.mu.Unlock()

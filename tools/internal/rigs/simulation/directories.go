@@ -31,7 +31,8 @@ func (w *world) fileSystemFills(c choice) string {
 	free, withState := oneOf[int64](c.Rand, 0, 0, segmentBytes, 4*segmentBytes), c.IntN(2) == 0
 	return temporary(w, c.For, oneOf(c.Rand, w.chooseDisks(c), w.existingDisks()), func(d *disk, by int) {
 		w.change(func() {
-			if d.squeezed += by; by > 0 {
+			d.squeezed += by
+			if by > 0 {
 				d.left = max(d.used+free, segmentBytes)
 			}
 			if withState {

@@ -52,7 +52,8 @@ func TestDrainedJournalHoldsTheShardBesideARestoredDevice(t *testing.T) {
 				})
 				h.power(server, -1)
 				for restarts, wait := range []time.Duration{3 * time.Minute, 30 * time.Second, 30 * time.Second} {
-					if h.wait(wait); h.serves() || !h.shows(health.ShardsUnavailable) {
+					h.wait(wait)
+					if h.serves() || !h.shows(health.ShardsUnavailable) {
 						t.Errorf("after %d restarts, the shard serves its old rows: %+v", restarts, h.status.Codes)
 					}
 					if restarts == 0 { // an empty disk that joins explains nothing
@@ -101,7 +102,8 @@ func TestDrainedJournalHoldsTheShardUnderEveryLeader(t *testing.T) {
 		h.idle(3 * time.Minute)
 		for _, one := range h.hosts {
 			h.power(one, 1)
-			if h.wait(30 * time.Second); h.serves() {
+			h.wait(30 * time.Second)
+			if h.serves() {
 				t.Errorf("without %s, the shard serves its old rows", one.name)
 			}
 			h.power(one, -1)
@@ -152,7 +154,8 @@ func TestDrainedJournalReleasesCurrentRows(t *testing.T) {
 			h.change(func() { one.disks = all[i] })
 			h.power(one, -1)
 		}
-		if h.wait(time.Minute); !h.serves() {
+		h.wait(time.Minute)
+		if !h.serves() {
 			t.Error("the shard still waits for the disks")
 		}
 		if _, err := h.recoverWith(false); err != nil {

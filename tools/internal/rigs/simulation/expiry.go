@@ -165,8 +165,11 @@ func (w *world) evaluateExpiry(txn *meta.Txn, key string) (result expiryResult, 
 		}
 		if at, ever := rule.due(versions, i); !ever || at.After(time.Now()) {
 			result.wrong = fmt.Sprintf("version %d of the %d of %s expires at the age of %v under the rule %+v", i+1, len(versions), key, time.Since(v.Modified), rule)
-		} else if result.paths = append(result.paths, path); i > 0 && rule.keep > 0 {
-			result.paths = append(result.paths, pathNoncurrentKept)
+		} else {
+			result.paths = append(result.paths, path)
+			if i > 0 && rule.keep > 0 {
+				result.paths = append(result.paths, pathNoncurrentKept)
+			}
 		}
 	}
 	return result, err
@@ -198,7 +201,8 @@ func (w *world) expired(held []*object, dropped []trash.Entry, result expiryResu
 		if sure && o.marks.locked(sent) {
 			w.failLocked(SafeDelete, "%v expires in spite of its lock %+v", o, o.marks)
 		}
-		if w.model.doubt(o, nil); err == nil {
+		w.model.doubt(o, nil)
+		if err == nil {
 			w.model.settle(o, recoveries, nil)
 		}
 	}

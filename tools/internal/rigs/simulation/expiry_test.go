@@ -73,7 +73,8 @@ func TestAWrongExpiryIsNoticed(t *testing.T) {
 // expectFailure requires that a run fails with the text after do has begun, or passes if that is empty.
 func expectFailure(t *testing.T, shape Shape, want string, do func(*world)) {
 	r := run(t, Scenario{Shape: shape}, nil, func(w *world) {
-		if w.populate(); w.failed() {
+		w.populate()
+		if w.failed() {
 			t.Error("it failed too early")
 		}
 		do(w)

@@ -39,7 +39,8 @@ func (w *world) diskHangs(c choice) string {
 	}
 	return temporary(w, c.For, disks, func(d *disk, by int) {
 		w.editDisk(d, func() {
-			if d.hung = time.Now(); by > 0 {
+			d.hung = time.Now()
+			if by > 0 {
 				return
 			}
 			for _, r := range d.late {
@@ -133,7 +134,8 @@ func (w *world) hostRestarts(c choice) string {
 
 func (w *world) stateLost(c choice) string {
 	return temporary(w, c.For%time.Minute, w.chooseHosts(c), func(h *host, by int) {
-		if w.power(h, by); by > 0 {
+		w.power(h, by)
+		if by > 0 {
 			w.change(func() { h.eraseState(); w.wipe(h) })
 		}
 	})
@@ -154,7 +156,8 @@ func (w *world) sever(d time.Duration, cuts ...*cut) string {
 	}
 	return temporary(w, d, cuts, func(c *cut, by int) {
 		w.change(func() {
-			if w.cuts = slices.DeleteFunc(w.cuts, func(o *cut) bool { return o == c }); by > 0 {
+			w.cuts = slices.DeleteFunc(w.cuts, func(o *cut) bool { return o == c })
+			if by > 0 {
 				w.cuts = append(w.cuts, c)
 			}
 		})

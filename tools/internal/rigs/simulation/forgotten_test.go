@@ -69,7 +69,8 @@ func TestRecoveryContinuesFromAReplicaThatTheMapLacks(t *testing.T) {
 					h.power(one, 1)
 				}
 				h.change(func() {
-					if wiped.eraseState(); !oldReplica {
+					wiped.eraseState()
+					if !oldReplica {
 						lagging.eraseState()
 						h.wipe(lagging)
 					}
@@ -83,7 +84,8 @@ func TestRecoveryContinuesFromAReplicaThatTheMapLacks(t *testing.T) {
 				for _, one := range h.hosts {
 					h.power(one, -1)
 				}
-				if h.wait(30 * time.Second); retired { // as a recovery does that finds the journal of a further shard
+				h.wait(30 * time.Second)
+				if retired { // as a recovery does that finds the journal of a further shard
 					saved := h.operator.Map().Clone()
 					saved.NextReplica += 1 << 32
 					if _, err := h.operator.Adopt(h.ctx, saved); err != nil {
@@ -164,10 +166,12 @@ func TestRecoveryOfAQuorumThatForgotOnlyReplicas(t *testing.T) {
 						h.change(func() { second.eraseState(); h.wipe(second) })
 						h.power(second, -1)
 					}
-					if h.blockMaps(false); restart {
+					h.blockMaps(false)
+					if restart {
 						h.restartAll()
 					}
-					if h.wait(30 * time.Second); !h.shows(health.QuorumOutdated) && !h.shows(health.ShardsUnavailable) {
+					h.wait(30 * time.Second)
+					if !h.shows(health.QuorumOutdated) && !h.shows(health.ShardsUnavailable) {
 						t.Errorf("status: %+v", h.status.Codes)
 					}
 					if _, err := h.recoverWith(false); err != nil {

@@ -58,7 +58,8 @@ func TestMetadataFromBeforeARestoreDoesNotServe(t *testing.T) {
 				goBack := h.imageOf(back, false, true)
 				h.restoreFrom(stream)
 				h.write("later", 3)
-				if h.wait(health.JournalLagMax); !soon {
+				h.wait(health.JournalLagMax)
+				if !soon {
 					h.wait(time.Minute)
 				}
 				run := h.operator.Map().Restore.Run
@@ -66,7 +67,8 @@ func TestMetadataFromBeforeARestoreDoesNotServe(t *testing.T) {
 				for _, one := range back {
 					h.power(one, -1)
 				}
-				if h.startOperator(); hosts == "restart" {
+				h.startOperator()
+				if hosts == "restart" {
 					h.restartAll()
 				}
 				h.requireNeverMissing("later0", 30*time.Second)
@@ -93,7 +95,8 @@ func TestWritesAfterARestoreWaitForTheJournal(t *testing.T) {
 					})
 				}
 				settle := func() {
-					if h.wait(10 * time.Second); restart {
+					h.wait(10 * time.Second)
+					if restart {
 						h.restartAll()
 						h.wait(30 * time.Second)
 					}

@@ -54,7 +54,8 @@ func TestOnlyRemovalsPassAFullJournal(t *testing.T) {
 		}
 		j.change(func() { j.diskBytes = capacity })
 		time.Sleep(health.JournalLagMax)
-		if j.compare("with space again", j.journal()); !j.exact() {
+		j.compare("with space again", j.journal())
+		if !j.exact() {
 			t.Error("with space again it is not exact")
 		}
 	})
@@ -148,7 +149,8 @@ func TestFailingCheckpointSparesTheReserve(t *testing.T) {
 			t.Errorf("%d attempts on full disks", full)
 		}
 		j.change(func() { j.diskBytes = capacity })
-		if time.Sleep(10 * time.Minute); count() == full {
+		time.Sleep(10 * time.Minute)
+		if count() == full {
 			t.Error("no attempt with space again")
 		}
 	})

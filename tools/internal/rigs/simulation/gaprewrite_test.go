@@ -133,7 +133,8 @@ func (h *histories) playAroundGap(emptiedIn int) (first map[string]store.Object,
 			}
 			h.wait(30 * time.Second)
 		}
-		if h.wait(2 * health.JournalLagMax); period == 1 {
+		h.wait(2 * health.JournalLagMax)
+		if period == 1 {
 			gap = slices.DeleteFunc(h.pieces("changes"), func(r *segment.Record) bool {
 				return slices.ContainsFunc(known, func(k *segment.Record) bool { return k.Stripe == r.Stripe })
 			})

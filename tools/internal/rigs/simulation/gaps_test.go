@@ -90,7 +90,8 @@ func TestOlderReplicaFillsTheGapsOfTheJournal(t *testing.T) {
 				var erased []*segment.Record
 				for n := range phases {
 					if n == inImage {
-						if restore = h.imageOf(h.hosts, false, true); test.newLeader {
+						restore = h.imageOf(h.hosts, false, true)
+						if test.newLeader {
 							h.restartAll()
 							h.wait(4 * health.JournalLagMax)
 						}
@@ -129,7 +130,8 @@ func TestOlderReplicaFillsTheGapsOfTheJournal(t *testing.T) {
 					if _, err := run.Recover(ctx, nil); err == nil {
 						t.Error("the recovery was not interrupted")
 					}
-					if h.wait(8 * health.JournalLagMax); test.elsewhere {
+					h.wait(8 * health.JournalLagMax)
+					if test.elsewhere {
 						h.dir = filepath.Join(h.dir, "elsewhere")
 					}
 				}

@@ -72,7 +72,8 @@ func (h *histories) write(prefix string, n int) {
 		ctx, cancel := context.WithTimeout(h.ctx, time.Minute)
 		key := fmt.Sprint(prefix, i)
 		o, err := h.s3.PutObject(ctx, &store.PutRequest{Bucket: bucket, Key: key, Owner: account}, newBody(randomContent(h.fork(), 100)))
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			h.t.Errorf("PUT %s: %v", key, err)
 			return
 		}
@@ -275,7 +276,8 @@ func TestReplacedReplicaReturns(t *testing.T) {
 						h.change(func() { maps.Copy(journal, d.pieces) })
 					}
 					h.power(lagging, 1)
-					if h.wait(15 * time.Second); test.ahead > 0 {
+					h.wait(15 * time.Second)
+					if test.ahead > 0 {
 						h.beginSessionAt(time.Now().Add(test.ahead))
 					}
 					if test.pending {
@@ -313,7 +315,8 @@ func TestReplacedReplicaReturns(t *testing.T) {
 				}
 				h.write("later", 3)
 				h.power(newer, -1)
-				if h.wait(40 * time.Second); forked {
+				h.wait(40 * time.Second)
+				if forked {
 					h.requireRolledBack("after the return")
 					h.restartAll()
 					h.wait(40 * time.Second)
@@ -351,11 +354,13 @@ func TestReplicaThatWasCutOffComparesBeforeItLeads(t *testing.T) {
 		restore()
 		h.change(func() { h.cuts = nil })
 		h.power(restored, -1)
-		if h.wait(30 * time.Second); !h.shows(health.ShardsRolledBack) {
+		h.wait(30 * time.Second)
+		if !h.shows(health.ShardsRolledBack) {
 			t.Errorf("the old rows are served: %+v", h.status.Codes)
 		}
 		h.power(newer, -1)
-		if h.wait(30 * time.Second); h.shows(health.ShardsRolledBack) {
+		h.wait(30 * time.Second)
+		if h.shows(health.ShardsRolledBack) {
 			if _, err := h.recoverWith(false); err != nil {
 				t.Error(err)
 			}
@@ -464,7 +469,8 @@ func TestTwoJournalsWithoutAReplica(t *testing.T) {
 				h.change(func() { server.eraseState(); h.wipe(server) })
 				h.power(server, -1)
 				h.wait(30 * time.Second)
-				if _, err = h.recoverWith(false); !test.declaredLost {
+				_, err = h.recoverWith(false)
+				if !test.declaredLost {
 					if err == nil || !strings.Contains(err.Error(), "second history") {
 						t.Errorf("the other history is not named: %v", err)
 					}
@@ -497,7 +503,8 @@ func TestCheckpointOnNoDiskHoldsTheShard(t *testing.T) {
 				restore()
 				h.change(func() { server.disks = old })
 				h.power(server, -1)
-				if h.wait(30 * time.Second); h.serves() || !h.shows(health.ShardsUnavailable) {
+				h.wait(30 * time.Second)
+				if h.serves() || !h.shows(health.ShardsUnavailable) {
 					t.Errorf("the shard serves without its checkpoint: %+v", h.status.Codes)
 				}
 				if _, err := h.recoverWith(false); err == nil {
@@ -548,14 +555,16 @@ func TestAnyStoresGoBack(t *testing.T) {
 					}
 					off = h.hosts
 				}
-				if restore(); device {
+				restore()
+				if device {
 					h.change(restoreDevice)
 				}
 				for _, one := range off {
 					h.power(one, -1)
 					h.wait(time.Second)
 				}
-				if h.wait(40 * time.Second); h.shows(health.ShardsUnavailable) {
+				h.wait(40 * time.Second)
+				if h.shows(health.ShardsUnavailable) {
 					if _, err := h.recoverWith(false); err != nil {
 						t.Error(err)
 					}

@@ -171,7 +171,8 @@ func (w *world) start(h *host) {
 
 func (w *world) serve(ctx context.Context, h *host, p *process, d *daemon.Host) {
 	w.change(func() {
-		if p.daemon = d; !p.dead {
+		p.daemon = d
+		if !p.dead {
 			h.serving = p
 		}
 	})
@@ -197,7 +198,8 @@ func (w *world) serve(ctx context.Context, h *host, p *process, d *daemon.Host) 
 // restartFailed does what systemd does for a daemon that has ended itself.
 func (w *world) restartFailed(h *host, p *process, cause error) {
 	var runs bool
-	if w.change(func() { runs = h.run == p && !p.clean }); !runs {
+	w.change(func() { runs = h.run == p && !p.clean })
+	if !runs {
 		return
 	}
 	w.note("%s ends: %v", h.name, cause)
@@ -264,7 +266,8 @@ func (w *world) closeDisk(d *disk, unsyncedPercent int) {
 	if d.device != nil && (d.log != nil || d.opening != nil) {
 		w.detach(d.device, unsyncedPercent)
 	}
-	if d.opening = nil; d.log == nil {
+	d.opening = nil
+	if d.log == nil {
 		return
 	}
 	if d.log.real != nil {

@@ -34,7 +34,8 @@ func TestForgottenHostsReturnInAnotherOrder(t *testing.T) {
 					h.power(second, 1)
 					restoreQuorum()
 					h.power(second, -1)
-					if h.wait(10 * time.Second); !late {
+					h.wait(10 * time.Second)
+					if !late {
 						offline(first, -1)
 					}
 					h.wait(30 * time.Second)

@@ -258,11 +258,13 @@ func (im *importer) send(a access, request func(context.Context, string) (store.
 		w.count("import in a race that is rejected", nil)
 	case err != nil:
 		a.outcome = unknown
-		if w.count("import in a race", err); !errors.Is(err, store.ErrReplicaExists) { // which an earlier attempt has stored
+		w.count("import in a race", err)
+		if !errors.Is(err, store.ErrReplicaExists) { // which an earlier attempt has stored
 			w.checkError("import", im.o, err)
 		}
 	default:
-		if w.count("import in a race", nil); a.content != "" {
+		w.count("import in a race", nil)
+		if a.content != "" {
 			im.acknowledged([]byte(a.content), stored)
 		}
 	}

@@ -60,7 +60,8 @@ func TestInterruptedRecoveryKeepsBothHistories(t *testing.T) {
 				if _, err := run.Recover(ctx, nil); err == nil {
 					t.Error("the recovery was not interrupted")
 				}
-				if h.wait(time.Minute); restart {
+				h.wait(time.Minute)
+				if restart {
 					h.restartAll()
 					h.wait(time.Minute)
 				}
@@ -165,7 +166,8 @@ func TestRecoveryBesideAnUnavailableShardIsUnfinished(t *testing.T) {
 		if _, err := dry.Recover(h.ctx, nil); !errors.Is(err, recovery.ErrDryRun) {
 			t.Errorf("a dry run repeats the end of the recovery: %v", err)
 		}
-		if h.wait(10 * time.Second); h.shows(health.RecoveryUnfinished) {
+		h.wait(10 * time.Second)
+		if h.shows(health.RecoveryUnfinished) {
 			t.Errorf("the recovery is still unfinished: %+v", h.status.Codes)
 		}
 		h.requireAll()

@@ -226,7 +226,8 @@ func TestDamagedJournalIsReportedAndReplaced(t *testing.T) {
 		}
 		j.crash(j.hosts[0], 0)
 		j.start(j.hosts[0])
-		if time.Sleep(10 * time.Second); j.serves() {
+		time.Sleep(10 * time.Second)
+		if j.serves() {
 			t.Error("it serves without the operator's consent, although its checkpoint is on no disk")
 		}
 		if err := j.operator.AcceptRollback(j.ctx, 0); err != nil {
@@ -248,7 +249,8 @@ func TestResponsesWaitForAllCopies(t *testing.T) {
 		}
 		j.change(func() { j.disks[0].hung = time.Now() })
 		began := time.Now()
-		if j.changes(20, 1); time.Since(began) > 2*time.Second {
+		j.changes(20, 1)
+		if time.Since(began) > 2*time.Second {
 			t.Errorf("20 writes beside a disk that hangs took %v", time.Since(began))
 		}
 		j.hang(time.Time{})
@@ -290,7 +292,8 @@ func TestJournalOnOfflineDisksIsNotCalledComplete(t *testing.T) {
 				j.editDisk(d, func() { d.failed += by })
 			}
 			time.Sleep(20 * time.Second)
-			if j.check(); (j.status.Journal.Complete == 1) != (by < 0) {
+			j.check()
+			if (j.status.Journal.Complete == 1) != (by < 0) {
 				t.Errorf("disks offline %t: %v", by > 0, j.status.Journal)
 			}
 		}
@@ -329,7 +332,8 @@ func TestTrashWaitsForTheJournal(t *testing.T) {
 			}
 			j.change(func() { j.reject = nil })
 			j.pass(4 * time.Minute)
-			if j.compare("afterwards", j.journal()); stored(late) || stored(journaled) {
+			j.compare("afterwards", j.journal())
+			if stored(late) || stored(journaled) {
 				t.Errorf("%v: the trash is not freed", kind)
 			}
 		})
@@ -353,7 +357,8 @@ func TestCheckpointThatDoesNotFitSparesTheReserve(t *testing.T) {
 		})
 		j.changes(40, 30*ashlar.KiB)
 		j.pass(time.Minute)
-		if j.check(); !j.raised(health.JournalBehind) || taken > 0 {
+		j.check()
+		if !j.raised(health.JournalBehind) || taken > 0 {
 			t.Errorf("failed checkpoints stored %d pieces; %v", taken, j.status.Journal)
 		}
 		j.compare("without a new checkpoint", j.journal())
@@ -389,12 +394,14 @@ func TestJournalLagIsReported(t *testing.T) {
 		j.hang(time.Now())
 		j.changes(1, 1)
 		time.Sleep(health.JournalLagMax + 3*time.Second)
-		if j.check(); !j.raised(health.JournalBehind) || j.status.Journal.Lag <= health.JournalLagMax {
+		j.check()
+		if !j.raised(health.JournalBehind) || j.status.Journal.Lag <= health.JournalLagMax {
 			t.Errorf("while the disks hang: %+v", j.status.Journal)
 		}
 		j.hang(time.Time{})
 		time.Sleep(3 * time.Second)
-		if j.check(); j.raised(health.JournalBehind) || j.status.Journal.Complete != 1 {
+		j.check()
+		if j.raised(health.JournalBehind) || j.status.Journal.Complete != 1 {
 			t.Errorf("afterwards: %+v", j.status.Journal)
 		}
 	})

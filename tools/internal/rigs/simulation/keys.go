@@ -242,7 +242,8 @@ func (w *world) removeKeys(r *rand.Rand, names []string, recoveries int) {
 	_ = ashlar.Sleep(w.ctx, loadTime)
 	kept := slices.ContainsFunc(k.rings, func(ring *keyring.Live) bool { return ring.Report().Problem != "" })
 	w.change(func() {
-		if w.count("removal of a key", nil); kept {
+		w.count("removal of a key", nil)
+		if kept {
 			w.noteLocked("a gateway needs %v, so the lines are put back", names)
 			w.restoreKeys()
 		}

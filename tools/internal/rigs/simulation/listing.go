@@ -45,7 +45,8 @@ func (w *world) versionsOf(g *gateway, prefix string, pageLen int) (all []store.
 	defer cancel()
 	for req := (store.VersionsRequest{Bucket: bucket, Prefix: prefix, Max: pageLen}); ; {
 		page, err := g.ListVersions(ctx, req)
-		if all = append(all, page.Objects...); err != nil || !page.Truncated {
+		all = append(all, page.Objects...)
+		if err != nil || !page.Truncated {
 			return all, err
 		}
 		req.KeyAfter, req.VersionAfter = page.LastKey, page.LastVersion
@@ -65,7 +66,8 @@ func (w *world) list(g *gateway, pageLen int) error {
 	all, err := w.versions(g, pageLen)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.count("listing", err); err != nil {
+	w.count("listing", err)
+	if err != nil {
 		w.checkError("listing", &object{}, err)
 		return err
 	}

@@ -122,13 +122,15 @@ func (w *world) mergePartition(c choice) string {
 	watch := func(txn *meta.Txn) {
 		var due bool
 		w.change(func() { countdown--; due = countdown == 0 })
-		if w.countMerge(txn); due {
+		w.countMerge(txn)
+		if due {
 			w.wg.Go(func() { writeToSource(own) })
 			_ = ashlar.Sleep(w.ctx, 10*(w.shape.DiskDelay+w.shape.NetDelay))
 		}
 	}
 	w.wg.Go(func() {
-		if w.completeSplits(r, b.ID, watch); late.IntN(2) == 0 {
+		w.completeSplits(r, b.ID, watch)
+		if late.IntN(2) == 0 {
 			writeToSource(late)
 		}
 	})

@@ -83,7 +83,8 @@ func (s *subject) last() *subjectState { return s.states[len(s.states)-1] }
 // since returns the values that a site may have if it has every change from before a time.
 func (s *subject) since(complete time.Time) (values []string) {
 	for _, state := range slices.Backward(s.states) {
-		if values = append(values, state.value); state.sure && state.responded.Before(complete) {
+		values = append(values, state.value)
+		if state.sure && state.responded.Before(complete) {
 			break
 		}
 	}
@@ -307,7 +308,8 @@ func (w *world) changeSubject(at *site, name, key, version, value string, send f
 		s.busy, s.states = true, append(s.states, state)
 		defer w.change(func() { s.busy = false })
 	}
-	if p.changes, p.writing = p.changes+1, p.writing+1; key != "" {
+	p.changes, p.writing = p.changes+1, p.writing+1
+	if key != "" {
 		w.unprotect(key)
 	}
 	w.mu.Unlock()
@@ -318,7 +320,8 @@ func (w *world) changeSubject(at *site, name, key, version, value string, send f
 	defer w.mu.Unlock()
 	p.changes, p.writing = p.changes+1, p.writing-1
 	state.responded, state.sure = time.Now(), err == nil && (at == p.memory || w.model.undisturbed(recoveries) && !p.returning)
-	if w.count("mirrored change at the "+at.name, err); creates && err == nil {
+	w.count("mirrored change at the "+at.name, err)
+	if creates && err == nil {
 		s := p.subject(name, key, version)
 		s.states = append(s.states, state)
 	}
@@ -369,7 +372,8 @@ func (w *world) checkStandby() {
 		w.mu.Unlock()
 		value, found, err := w.readSubject(at, s)
 		w.mu.Lock()
-		if w.count("read at a complete standby", err); err != nil || p.unnoticed || !w.model.undisturbed(recoveries) {
+		w.count("read at a complete standby", err)
+		if err != nil || p.unnoticed || !w.model.undisturbed(recoveries) {
 			w.mu.Unlock()
 			return
 		}

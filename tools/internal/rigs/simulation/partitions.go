@@ -62,7 +62,8 @@ func (w *world) completeSplits(r *rand.Rand, id ashlar.BucketID, committed func(
 	for limit := 10 * time.Millisecond; w.ctx.Err() == nil; limit = min(limit+limit/2, time.Minute) {
 		ctx, cancel := context.WithTimeout(paced, limit)
 		err := w.watch(w.s3.Relocate(ctx, id))
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			return
 		}
 		_ = ashlar.Sleep(w.ctx, ashlar.PollPause(paced, time.Duration(r.Int64N(int64(time.Second)))))
@@ -200,7 +201,8 @@ func (w *world) aimAtRelocation(from *rand.Rand) func(*meta.Txn) {
 		if fence = fence && !fenced[string(txn.Puts[0].Key)]; fence {
 			fenced[string(txn.Puts[0].Key)] = true
 		}
-		if countdown--; fence || countdown == 0 {
+		countdown--
+		if fence || countdown == 0 {
 			for range 3 {
 				writers = append(writers, rand.New(rand.NewPCG(r.Uint64(), 0)))
 			}

@@ -32,7 +32,8 @@ func TestAnUnreachedPathIsNamed(t *testing.T) {
 func TestFaultsOnHardPathsAreNoticed(t *testing.T) {
 	retained := func(w *world, mode store.LockMode, inModel bool) *object {
 		o, r := w.model.objects[0], retention{mode, time.Now().Add(time.Hour)}
-		if o.lockable, o.marks.retentionKnown = true, true; inModel {
+		o.lockable, o.marks.retentionKnown = true, true
+		if inModel {
 			o.marks.retention = r
 		} else {
 			must(w.s3.SetRetention(w.ctx, bucket, o.key, o.version, r.mode, r.until, false))

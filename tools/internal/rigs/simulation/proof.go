@@ -76,7 +76,8 @@ func (e *evidence) prove(shard ashlar.ShardID) proof {
 		if all[j.Stream] == nil {
 			all[j.Stream] = map[uint64]*journalStripe{}
 		}
-		if newest, all[j.Stream][j.place] = max(newest, j.Session), nil; n >= int(j.Code.K) && j.header != nil {
+		newest, all[j.Stream][j.place] = max(newest, j.Session), nil
+		if n >= int(j.Code.K) && j.header != nil {
 			all[j.Stream][j.place] = j
 		}
 	}

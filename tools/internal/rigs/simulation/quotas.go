@@ -246,7 +246,8 @@ func (w *world) probe(gateways []*gateway, atOnce int) {
 		}
 		for _, o := range w.acquireKey(w.ctx, accepted[0]) {
 			err := w.delete(o)
-			if w.release(o); err != nil {
+			w.release(o)
+			if err != nil {
 				return
 			}
 		}

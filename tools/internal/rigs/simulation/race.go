@@ -144,7 +144,8 @@ func (c *contest) get(g *gateway) (seen, error) {
 	found, content, err := c.w.fetch(g, c.o)
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
-	if c.w.count("GET in a race", err); err != nil {
+	c.w.count("GET in a race", err)
+	if err != nil {
 		c.w.checkError("GET", c.o, err)
 		return seen{}, err
 	}
@@ -168,7 +169,8 @@ func (c *contest) write(g *gateway, content []byte, expects *seen) (seen, error)
 	call := c.begin(a)
 	var stored store.Object
 	var err error
-	if ctx = w.inSession(ctx); content == nil {
+	ctx = w.inSession(ctx)
+	if content == nil {
 		_, err = g.DeleteObject(ctx, bucket, c.o.key, "", account, cond)
 	} else {
 		stored, err = g.PutObject(ctx, &store.PutRequest{Bucket: bucket, Key: c.o.key, Owner: account, Conditions: cond}, newBody(content))
@@ -183,8 +185,9 @@ func (c *contest) write(g *gateway, content []byte, expects *seen) (seen, error)
 		return seen{}, err // it had no effect
 	case a.expects != nil && (errors.Is(err, store.ErrPreconditionFailed) || notFound(err)):
 		w.count("write in a race that is rejected", nil)
+		a.outcome = rejected
 		// An earlier copy onto itself may change the ETag alone.
-		if a.outcome = rejected; len(c.before.contents) == 1 || c.stored[*a.expects].ETag != "" {
+		if len(c.before.contents) == 1 || c.stored[*a.expects].ETag != "" {
 			c.record(a, call)
 		}
 		return seen{}, err
@@ -209,7 +212,8 @@ func (c *contest) acknowledged(content []byte, stored store.Object) {
 	}
 	v := m.add(c.o.key)
 	v.version, c.versions = stored.Version, append(c.versions, v)
-	if m.doubt(v, content); m.settle(v, c.recoveries, content) {
+	m.doubt(v, content)
+	if m.settle(v, c.recoveries, content) {
 		m.protect(v, stored)
 		c.w.checkAcknowledged(v)
 	}

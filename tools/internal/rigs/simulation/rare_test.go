@@ -94,10 +94,12 @@ func TestOperatorReplacesADiskWhoseBadBlocksLast(t *testing.T) {
 		for _, replaced := range []bool{false, true} {
 			w.check()
 			w.status.Codes = append(w.status.Codes, health.Code{Code: health.DiskLostData, Subject: d.name})
-			if w.operate(); d.destroyed != replaced {
+			w.operate()
+			if d.destroyed != replaced {
 				t.Errorf("the disk is replaced: %t, want %t", d.destroyed, replaced)
 			}
-			if w.pass(reportLag); !w.awaitHealthy() {
+			w.pass(reportLag)
+			if !w.awaitHealthy() {
 				t.Error("the cluster does not become healthy")
 			}
 		}

@@ -69,7 +69,8 @@ func (w *world) recover() {
 		}
 	}
 	if l := w.setbacks.unfinished; l != nil { // the directory has returned without another recovery
-		if w.startAfresh(*l, &clientPause{w: w}, false); w.over() {
+		w.startAfresh(*l, &clientPause{w: w}, false)
+		if w.over() {
 			return
 		}
 	}

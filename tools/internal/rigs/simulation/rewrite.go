@@ -257,7 +257,8 @@ func (g *rewriter) commit(ctx context.Context, shard ashlar.ShardID, txn *meta.T
 	case len(copies) == 0:
 		w.expired(held, dropped, result, sent, recoveries, err)
 	default:
-		if w.switched(dropped[0], copies, recoveries, err); err == nil {
+		w.switched(dropped[0], copies, recoveries, err)
+		if err == nil {
 			w.countConversion(dropped[0].Extents[0], copies[0])
 		}
 	}

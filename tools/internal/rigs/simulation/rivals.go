@@ -135,7 +135,8 @@ func (c *rivalry) overtake(held *meta.Txn) bool {
 	defer cancel()
 	ctx = observed(ctx, func(txn *meta.Txn) {
 		if slices.ContainsFunc(writtenKeys(txn), isHeld) {
-			if overtaken.Store(true); c.yields {
+			overtaken.Store(true)
+			if c.yields {
 				cancel()
 			}
 		}
@@ -149,7 +150,8 @@ func (c *rivalry) overtake(held *meta.Txn) bool {
 	}
 	w.note("a rival has overtaken a step of the %s", c.job)
 	w.inBackground(func() {
-		if w.alterKeysOf(held); c.meddle != nil {
+		w.alterKeysOf(held)
+		if c.meddle != nil {
 			c.meddle()
 		}
 		if !c.yields {

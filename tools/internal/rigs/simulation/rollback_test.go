@@ -66,7 +66,8 @@ func (j *journalRun) serves() bool {
 		if host, err := j.registry.Shards(h.ID); err == nil {
 			ctx, cancel := context.WithTimeout(j.ctx, time.Second)
 			_, _, err := host.ScanAt(ctx, 0, meta.ScanRequest{}, meta.At{})
-			if cancel(); err == nil {
+			cancel()
+			if err == nil {
 				return true
 			}
 		}
@@ -112,7 +113,8 @@ func TestRollbackOfAllStateIsNoticed(t *testing.T) {
 					j.restartAll()
 				}
 				time.Sleep(15 * time.Second)
-				if j.status, _ = j.operator.Status(j.ctx); !j.raised(health.ShardsRolledBack) {
+				j.status, _ = j.operator.Status(j.ctx)
+				if !j.raised(health.ShardsRolledBack) {
 					t.Errorf("status: %+v", j.status.Codes)
 				}
 				if err := j.operator.AcceptRollback(j.ctx, 0); err != nil {
@@ -133,11 +135,13 @@ func TestRollbackOfAllStateIsNoticed(t *testing.T) {
 			j.commitOnce()
 			offline(j, 1, j.disks...)
 			j.restartAll()
-			if time.Sleep(20 * time.Second); j.serves() {
+			time.Sleep(20 * time.Second)
+			if j.serves() {
 				t.Error("it serves although no disk could show a newer journal")
 			}
 			offline(j, -1, j.disks[0])
-			if time.Sleep(5 * time.Second); !j.serves() {
+			time.Sleep(5 * time.Second)
+			if !j.serves() {
 				t.Error("it does not serve without m disks")
 			}
 		})
@@ -195,7 +199,8 @@ func TestRollbackToTheStartOfAHistoryIsNoticed(t *testing.T) {
 				j.restartAll()
 				time.Sleep(10 * time.Second)
 				j.restartAll()
-				if time.Sleep(10 * time.Second); !j.serves() {
+				time.Sleep(10 * time.Second)
+				if !j.serves() {
 					t.Error("a restart passes for a rollback")
 				}
 				rollBack := j.image()
@@ -203,10 +208,12 @@ func TestRollbackToTheStartOfAHistoryIsNoticed(t *testing.T) {
 				since(j)
 				time.Sleep(10 * time.Second)
 				rollBack()
-				if time.Sleep(15 * time.Second); j.serves() {
+				time.Sleep(15 * time.Second)
+				if j.serves() {
 					t.Error("the old rows are served")
 				}
-				if j.status, _ = j.operator.Status(j.ctx); !j.raised(health.ShardsRolledBack) {
+				j.status, _ = j.operator.Status(j.ctx)
+				if !j.raised(health.ShardsRolledBack) {
 					t.Errorf("status: %+v", j.status.Codes)
 				}
 			})

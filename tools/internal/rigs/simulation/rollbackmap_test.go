@@ -51,7 +51,8 @@ func TestRecoveryContinuesTheRolledBackMap(t *testing.T) {
 				seen := j.operator.Map().Epoch
 				rollBack()
 				time.Sleep(15 * time.Second)
-				if j.status, _ = j.operator.Status(j.ctx); !j.raised(health.ShardsRolledBack) {
+				j.status, _ = j.operator.Status(j.ctx)
+				if !j.raised(health.ShardsRolledBack) {
 					t.Errorf("status: %+v", j.status.Codes)
 				}
 				ctx, cancel := context.WithTimeout(j.ctx, 2*time.Minute)

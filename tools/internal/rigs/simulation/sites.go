@@ -206,7 +206,8 @@ func (l siteLink) Call(ctx context.Context, operation string, head []byte, conte
 	reply, err := l.to.service.Handle(ctx, operation, request)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.watchLocked(string(reply)); lose {
+	w.watchLocked(string(reply))
+	if lose {
 		return nil, errTimeout
 	}
 	return reply, err

@@ -257,7 +257,8 @@ func (w *world) unplug(images []deviceImage, by int) {
 func (w *world) putBack(s *snapshot) {
 	for _, image := range s.devices {
 		d := image.disk
-		if d.revert(image.pieces, image.sequence); d.device != nil {
+		d.revert(image.pieces, image.sequence)
+		if d.device != nil {
 			d.device.medium, d.device.unsure = image.device.medium, image.device.unsure
 			maps.Copy(d.device.missing, image.device.missing)
 		}

@@ -84,7 +84,8 @@ func (w *world) withoutJournal(c choice, span time.Duration, set func(d *disk, b
 			w.pass(left)
 		}
 		w.note("the journal can be written again")
-		if setAll(-1); lose && !w.over() {
+		setAll(-1)
+		if lose && !w.over() {
 			c.Count = len(w.hosts)
 			w.loseShard(c)
 		}

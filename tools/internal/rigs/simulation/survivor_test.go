@@ -27,7 +27,8 @@ import (
 // leaveOnly erases the metadata stores of the other hosts, and starts all hosts again.
 func (h *histories) leaveOnly(survivor *host, meanwhile func()) {
 	for _, one := range h.hosts {
-		if h.power(one, 1); one != survivor {
+		h.power(one, 1)
+		if one != survivor {
 			h.change(one.eraseState)
 		}
 	}
@@ -67,7 +68,8 @@ func TestLongLogOfAFormerLeaderDoesNotOutrankTheJournal(t *testing.T) {
 				h.write("later", 3)
 				h.wait(2 * health.JournalLagMax)
 				h.leaveOnly(leader, func() {
-					if h.power(leader, -1); noCheckpoint {
+					h.power(leader, -1)
+					if noCheckpoint {
 						h.erase(h.pieces("checkpoint")...)
 					}
 				})

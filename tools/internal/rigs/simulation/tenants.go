@@ -236,7 +236,8 @@ func (w *world) send(c *change, request func(context.Context) error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c.responded, c.sure = time.Now(), err == nil && w.model.undisturbed(recoveries)
-	if w.count(c.action, err); w.trace != nil {
+	w.count(c.action, err)
+	if w.trace != nil {
 		w.trace.Debug("SIMULATION: response", "action", c.action, "name", c.name, "request", c.request, "error", err)
 	}
 	return err
@@ -311,7 +312,8 @@ func (w *world) remove(g *adminGateway, action string, e *entity, request func(c
 	w.mu.Unlock()
 	err := w.audited(g, e.unmade, func(ctx context.Context) error { return request(ctx, e.name) })
 	w.change(func() {
-		if e.removalPending = false; err == errOwnsBuckets {
+		e.removalPending = false
+		if err == errOwnsBuckets {
 			e.unmade = earlier
 		}
 	})
@@ -355,7 +357,8 @@ func (w *world) compareListing(what string, all *[]*entity, exists func(*entity)
 	names, err := list(ctx)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.count(what, err); err != nil || !w.model.undisturbed(recoveries) {
+	w.count(what, err)
+	if err != nil || !w.model.undisturbed(recoveries) {
 		return err
 	}
 	for _, e := range (*all)[known:] {

@@ -51,7 +51,8 @@ func TestAdministratorsNotice(t *testing.T) {
 			r := run(t, Scenario{Shape: shape}, nil, func(w *world) {
 				w.populate()
 				w.checkTenants() // asks for the indexes
-				if w.pass(step); w.failed() {
+				w.pass(step)
+				if w.failed() {
 					t.Error("it failed too early")
 				}
 				tc.do(w, w.admin.gateways[0], w.admin.tenants[0])

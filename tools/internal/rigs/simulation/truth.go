@@ -129,7 +129,8 @@ func (w *world) spare(m *topology.Map, replicas []topology.Replica, counts func(
 // can have: during a change the map does not tell which is in force.
 func (w *world) spareRange(m *topology.Map, sh *topology.Shard, counts func(*host) bool) (least, most int) {
 	least = w.spare(m, sh.Replicas, counts)
-	if most = least; !sh.Changing() {
+	most = least
+	if !sh.Changing() {
 		return least, most
 	}
 	all := sh.All()

@@ -200,7 +200,8 @@ func (w *world) undeleteToEnd(to time.Time) (sum undelete.Summary, results map[s
 	var began time.Time
 	w.insist(Returns, "ashlar undelete --to", func() (err error) {
 		w.hurry(eventPace)
-		if sum, results, err = w.undelete(w.gateways[0], undelete.RestoreOptions{To: to, AcceptRisks: true}, time.Minute, new(atomic.Bool)); began.IsZero() {
+		sum, results, err = w.undelete(w.gateways[0], undelete.RestoreOptions{To: to, AcceptRisks: true}, time.Minute, new(atomic.Bool))
+		if began.IsZero() {
 			began = sum.Began
 		}
 		if err == nil && sum.Keys[undelete.Failed]+sum.Keys[undelete.Skipped] > 0 {

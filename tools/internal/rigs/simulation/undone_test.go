@@ -97,7 +97,8 @@ func TestRestoreThatUndoesAWriteFreesNoLastCopy(t *testing.T) {
 				}
 				if freed {
 					j.nap(2 * trashGrace)
-					if j.pass(afterNap); j.piecesLeft(previous) > 0 {
+					j.pass(afterNap)
+					if j.piecesLeft(previous) > 0 {
 						t.Error("the trash was not freed before the restore")
 					}
 				}
@@ -117,7 +118,8 @@ func TestRestoreThatUndoesAWriteFreesNoLastCopy(t *testing.T) {
 					}
 				}
 				j.passDays()
-				if j.check(); !slices.Contains(j.status.UnreadableObjects, o.String()) || !j.status.KeepsReplaced {
+				j.check()
+				if !slices.Contains(j.status.UnreadableObjects, o.String()) || !j.status.KeepsReplaced {
 					t.Errorf("days later the status is %s, and keeps replaced data: %t", j.summary, j.status.KeepsReplaced)
 				}
 				if left := j.piecesLeft(previous); left != pieces {
@@ -190,7 +192,8 @@ func (j *journalRun) dropPieces(stripes []*liveStripe, limit int) {
 func TestRestoreWithoutAnySignFreesNoLastCopy(t *testing.T) {
 	runSetBack(t, func(j *journalRun) {
 		j.pass(2 * searchLag)
-		if j.check(); j.status.KeepsReplaced {
+		j.check()
+		if j.status.KeepsReplaced {
 			t.Error("the map shows a restore")
 		}
 		o, other := j.model.objects[0], j.model.objects[1]
@@ -228,7 +231,8 @@ func TestLastCopyIsRepaired(t *testing.T) {
 				o := j.model.objects[0]
 				previous, restore := o.stripes, j.imageDevices(j.hosts)
 				pieces := j.piecesLeft(previous)
-				if j.put(j.fork(), o); orphan {
+				j.put(j.fork(), o)
+				if orphan {
 					j.nap(2 * trashGrace)
 					j.pass(afterNap)
 				}
@@ -313,7 +317,8 @@ func TestFreeingResumesAfterOneDiskWasSetBack(t *testing.T) {
 		j.pass(2 * searchLag)
 		j.nap(2 * trashGrace)
 		j.pass(afterNap)
-		if j.check(); j.status.KeepsReplaced || j.piecesLeft(previous) > 0 {
+		j.check()
+		if j.status.KeepsReplaced || j.piecesLeft(previous) > 0 {
 			t.Errorf("%d previous pieces are left, and the status is %+v", j.piecesLeft(previous), j.status)
 		}
 	})

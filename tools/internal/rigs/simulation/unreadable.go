@@ -74,7 +74,8 @@ func (b *badBlocks) remove(from, to int64) {
 // blocksUnreadable restarts a host with bad blocks in the segment of a disk's newest piece, which is
 // mostly open. If the damage passes, the host restarts again.
 func (w *world) blocksUnreadable(c choice) string {
-	if w.check(); w.status.Verdict != health.Healthy || w.status.Reads.Disks == 0 || !w.intact() {
+	w.check()
+	if w.status.Verdict != health.Healthy || w.status.Reads.Disks == 0 || !w.intact() {
 		return ""
 	}
 	d := w.chooseDisks(c)[0]
@@ -131,7 +132,8 @@ func (w *world) restartAround(c choice, d *disk, edit func()) string {
 		w.stop(d.host)
 	}
 	w.change(func() {
-		if edit(); c.IntN(2) == 0 {
+		edit()
+		if c.IntN(2) == 0 {
 			d.device.index = vfs.NewCrashableMem()
 			how += ", and the index is lost"
 		}

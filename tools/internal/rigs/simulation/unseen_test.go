@@ -108,7 +108,8 @@ func TestNewerJournalReturnsAfterAnImport(t *testing.T) {
 				if _, _, err := h.operator.Drain(h.ctx, h.numbers(old), true); err != nil {
 					t.Error(err)
 				}
-				if h.wait(3 * time.Minute); test.restart {
+				h.wait(3 * time.Minute)
+				if test.restart {
 					h.restartAll()
 					h.wait(20 * time.Second)
 				}
@@ -149,7 +150,8 @@ func TestUnlistedReplicaReturnsAfterARecovery(t *testing.T) {
 					h.wait(time.Second)
 				}
 				h.power(lagging, 1)
-				if h.wait(15 * time.Second); lost {
+				h.wait(15 * time.Second)
+				if lost {
 					h.write("lost", 10)
 				} else {
 					restoreJournal = func() {}
@@ -159,7 +161,8 @@ func TestUnlistedReplicaReturnsAfterARecovery(t *testing.T) {
 					h.power(one, 1)
 				}
 				h.change(func() {
-					if wiped.eraseState(); !oldReplica {
+					wiped.eraseState()
+					if !oldReplica {
 						lagging.eraseState()
 						h.wipe(lagging)
 					}
@@ -177,7 +180,8 @@ func TestUnlistedReplicaReturnsAfterARecovery(t *testing.T) {
 				}
 				h.wait(time.Minute)
 				h.write("later", 3)
-				if h.power(to, -1); lost {
+				h.power(to, -1)
+				if lost {
 					h.requireJoin("replaced replica on " + to.name)
 				} else {
 					h.wait(time.Minute)
@@ -224,7 +228,8 @@ func TestUnlistedReplicaStopsAnOlderShard(t *testing.T) {
 				for _, one := range old {
 					h.power(one, -1)
 				}
-				if h.startOperator(); test.offline {
+				h.startOperator()
+				if test.offline {
 					h.wait(time.Minute)
 					h.write("later", 3)
 				}
@@ -320,7 +325,8 @@ func TestRestOfAJoinedHistoryReturns(t *testing.T) {
 				h.write("later", later)
 				offline(-1, seen)
 				h.wait(10 * time.Second)
-				if h.requireRolledBack("after the first return"); interrupted {
+				h.requireRolledBack("after the first return")
+				if interrupted {
 					h.interruptRecovery()
 					h.restartAll()
 					h.wait(30 * time.Second)
@@ -333,10 +339,12 @@ func TestRestOfAJoinedHistoryReturns(t *testing.T) {
 				}
 				delete(h.want, "lost0")
 				h.write("joined", 2)
-				if h.wait(time.Minute); !h.serves() {
+				h.wait(time.Minute)
+				if !h.serves() {
 					t.Error("what the recovery has seen stops the shard again")
 				}
-				if offline(-1, unseen); rest == "nothing" {
+				offline(-1, unseen)
+				if rest == "nothing" {
 					h.requireAll()
 				} else {
 					h.requireJoin("second history")
@@ -460,7 +468,8 @@ func TestLastReplicaKeepsAWriteThatNoJournalHas(t *testing.T) {
 						h.wait(delay)
 					}
 					h.power(newer, -1)
-					if h.wait(time.Minute); h.shows(health.ShardsUnavailable) || h.shows(health.ShardsRolledBack) {
+					h.wait(time.Minute)
+					if h.shows(health.ShardsUnavailable) || h.shows(health.ShardsRolledBack) {
 						if _, err := h.recoverWith(true); err != nil {
 							t.Error(err)
 						}

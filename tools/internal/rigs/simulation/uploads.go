@@ -156,7 +156,8 @@ func (w *world) endUpload(g *gateway, u *upload, complete bool) (err error) {
 		if errors.Is(err, store.ErrNoSuchUpload) && (doubtful || !w.model.undisturbed(recoveries)) {
 			err = nil
 		}
-		if w.count("abort of an upload", err); err != nil {
+		w.count("abort of an upload", err)
+		if err != nil {
 			w.checkError("aborting an upload of", u.parts[0], err)
 		}
 	}

@@ -139,14 +139,16 @@ func (w *world) count(what string, err error) {
 }
 
 func (w *world) countFor(o *object, method string, err error) {
-	if w.count(method, err); w.trace != nil {
+	w.count(method, err)
+	if w.trace != nil {
 		w.trace.Debug("SIMULATION: response", "method", method, "key", o.key, "version", o.version, "error", err)
 	}
 }
 
 // newKey returns a key that no request has named. The caller holds mu.
 func (w *world) newKey() string {
-	if w.model.keys++; w.model.keys%4 == 0 {
+	w.model.keys++
+	if w.model.keys%4 == 0 {
 		return fmt.Sprint(expiringPrefix, w.model.keys)
 	}
 	return fmt.Sprint("k", w.model.keys)
@@ -199,7 +201,8 @@ func (w *world) write(req write) error {
 		}
 		return err
 	}
-	if o.version = stored.Version; !w.shape.Versioned {
+	o.version = stored.Version
+	if !w.shape.Versioned {
 		o.version = ""
 	}
 	if w.model.settle(o, recoveries, req.content) {
@@ -248,7 +251,8 @@ func (w *world) copy(g *gateway, r *rand.Rand, source *object) {
 	}
 	undisturbed := w.model.undisturbed(recoveries)
 	w.mu.Unlock()
-	if req.Found = &found; err != nil || !undisturbed {
+	req.Found = &found
+	if err != nil || !undisturbed {
 		return
 	}
 	copying := write{method: "copy", content: content, send: func(ctx context.Context, key string) (store.Object, error) {

@@ -220,7 +220,8 @@ func (w *world) note(format string, args ...any) {
 
 func (w *world) noteLocked(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	if w.watchLocked(text); w.result.Failure == nil {
+	w.watchLocked(text)
+	if w.result.Failure == nil {
 		w.result.History = append(w.result.History, fmt.Sprintf("%12v  %s", time.Since(w.began).Round(time.Millisecond), text))
 	}
 	if w.trace != nil {

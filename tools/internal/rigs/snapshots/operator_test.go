@@ -97,7 +97,8 @@ func (r *run) repair() {
 		case hasProblem(st):
 			before := len(r.remedies)
 			r.follow(parseStatus(r.ashlar(r.chosen[0], "status").stdout))
-			if followed[advice.value] = time.Now(); len(r.remedies) > before {
+			followed[advice.value] = time.Now()
+			if len(r.remedies) > before {
 				probed, state.since = false, time.Now()
 			}
 		}

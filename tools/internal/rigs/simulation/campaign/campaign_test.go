@@ -159,7 +159,8 @@ func watch(seed uint64, done <-chan struct{}) {
 			panic(fmt.Sprintf("seed %d has a heap of %d MiB", seed, heap>>20))
 		}
 		now := cpuTime()
-		if idle++; now-last > time.Millisecond {
+		idle++
+		if now-last > time.Millisecond {
 			idle = 0
 		}
 		last = now
@@ -203,7 +204,8 @@ func (w *worker) play(s simulation.Scenario) (r simulation.Result) {
 	if *workers == 0 {
 		return play(w.t, s)
 	}
-	if w.runs++; w.runs%workerRuns == 0 {
+	w.runs++
+	if w.runs%workerRuns == 0 {
 		w.stop()
 	}
 	err := w.start()

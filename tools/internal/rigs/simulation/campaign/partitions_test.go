@@ -22,7 +22,8 @@ func TestAutomaticSplits(t *testing.T) {
 		}
 		automatic += r.Splits
 	}
-	if t.Logf("%d seeds, %d automatic splits", *splitSeeds, automatic); automatic == 0 {
+	t.Logf("%d seeds, %d automatic splits", *splitSeeds, automatic)
+	if automatic == 0 {
 		t.Error("no partition has split")
 	}
 }
