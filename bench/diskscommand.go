@@ -26,7 +26,8 @@ Name DIR in "ashlar bench s3 --disks-dir", or as disks in the file of "ashlar be
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, release := untilInterrupted(c.Context())
 			defer release()
-			if o.Dir = args[0]; c.Flags().Changed("gib") {
+			o.Dir = args[0]
+			if c.Flags().Changed("gib") {
 				o.Bytes = int64(gib) * ashlar.GiB
 			}
 			set, err := harddisks.Start(ctx, o)

@@ -94,7 +94,8 @@ shows Ashlar's CPU time as a multiple of the floor's.`,
 		if err := useContent(content, &o, &start); err != nil {
 			return err
 		}
-		if o.Command = typed(); start.Dir != "" {
+		o.Command = typed()
+		if start.Dir != "" {
 			return startPeers(c, start, o, page, save)
 		}
 		if o.Servers, err = peers.ReadServers(args[0]); err != nil {
@@ -196,7 +197,8 @@ func writable(path string) error {
 	if err != nil {
 		return err
 	}
-	if f.Close(); before != nil {
+	f.Close()
+	if before != nil {
 		return os.Remove(path)
 	}
 	return nil

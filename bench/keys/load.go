@@ -130,7 +130,8 @@ func (r *run) saveLoaded(end int) error {
 		if !r.hasBody(res.Filled) {
 			continue
 		}
-		if res.Bodies++; len(res.Samples) < samples {
+		res.Bodies++
+		if len(res.Samples) < samples {
 			res.Samples = append(res.Samples, res.Filled)
 		}
 	}

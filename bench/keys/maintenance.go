@@ -46,7 +46,8 @@ func (r *run) maintain(ctx context.Context, point *Checkpoint) (err error) {
 	for _, step := range steps[min(len(point.Tasks), len(steps)):] {
 		r.Progress(step.name)
 		task := Task{Name: step.name}
-		if err = step.do(ctx, &task); ctx.Err() != nil {
+		err = step.do(ctx, &task)
+		if ctx.Err() != nil {
 			return ctx.Err()
 		} else if err != nil {
 			task.Outcome, task.Failed = err.Error(), true

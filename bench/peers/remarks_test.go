@@ -16,13 +16,15 @@ func TestRestartedServersAndRemarks(t *testing.T) {
 	o.Servers[1].PIDs = []int{os.Getpid()}
 	rounds, turns, full := 0, 0, errors.New("the disk is full")
 	o.BeforeRound = func(context.Context) ([]Server, error) {
-		if rounds++; rounds == 1 {
+		rounds++
+		if rounds == 1 {
 			return o.Servers, nil
 		}
 		return []Server{restarted.describe("one"), o.Servers[1]}, nil
 	}
 	o.BeforeTurn = func(context.Context) error {
-		if turns++; turns == 5 {
+		turns++
+		if turns == 5 {
 			return full
 		}
 		return nil

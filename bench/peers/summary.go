@@ -103,12 +103,14 @@ func troubleOf(turns []Turn) string {
 	var why, sample string
 	for _, t := range turns {
 		if t.Failure != "" {
-			if failed++; failed == 1 {
+			failed++
+			if failed == 1 {
 				why = t.Failure
 			}
 		}
 		if t.Report != nil && t.Report.Errors() > 0 {
-			if errors += t.Report.Errors(); sample == "" && len(t.Report.ErrorSamples) > 0 {
+			errors += t.Report.Errors()
+			if sample == "" && len(t.Report.ErrorSamples) > 0 {
 				sample = t.Report.ErrorSamples[0]
 			}
 		}

@@ -34,10 +34,12 @@ func TestObjectsArePartsOfTheCorpus(t *testing.T) {
 	if at := bytes.Index(bytes.Repeat(data, 2), whole[:64]); at < 0 || !bytes.HasPrefix(bytes.Repeat(data, 3)[at:], whole) {
 		t.Error("the object is not a part of the repeated corpus")
 	}
-	if r.contentOf("key").from(corpusBytesMin).fill(part, 16); !bytes.HasPrefix(whole[corpusBytesMin+16:], part) {
+	r.contentOf("key").from(corpusBytesMin).fill(part, 16)
+	if !bytes.HasPrefix(whole[corpusBytesMin+16:], part) {
 		t.Error("the bytes differ from an offset")
 	}
-	if r.contentOf("other").fill(part, 0); bytes.HasPrefix(whole, part) {
+	r.contentOf("other").fill(part, 0)
+	if bytes.HasPrefix(whole, part) {
 		t.Error("two objects are equal")
 	}
 	for _, operation := range []string{Put, Get} {

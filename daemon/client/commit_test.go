@@ -47,13 +47,15 @@ func TestUnknownOutcomeStaysUnknown(t *testing.T) {
 			m, calls := metaMap(), 0
 			m.Generation = 5
 			host := scripted{commit: func(ctx context.Context) error {
-				if calls++; calls > 1 {
+				calls++
+				if calls > 1 {
 					if generation, _ := meta.GenerationOf(ctx); c.first == lost && generation != 5 {
 						t.Errorf("%s: repeated in generation %d", name, generation)
 					}
 					return c.then
 				}
-				if m = m.Clone(); c.between != nil {
+				m = m.Clone()
+				if c.between != nil {
 					c.between(m)
 				}
 				return c.first

@@ -116,7 +116,8 @@ func TestCallsGoAroundALinkThatIsDown(t *testing.T) {
 	}
 	unreachable := func(want ...ashlar.HostID) {
 		for !slices.Equal(hosts.Unreachable(), want) {
-			if _ = ashlar.Sleep(ctx, 20*time.Millisecond); ctx.Err() != nil {
+			_ = ashlar.Sleep(ctx, 20*time.Millisecond)
+			if ctx.Err() != nil {
 				t.Fatalf("unreachable: %v, want %v", hosts.Unreachable(), want)
 			}
 		}

@@ -137,7 +137,8 @@ func TestOnlyTheWantedHostsSocketIsUsed(t *testing.T) {
 		n := startNeighbour(t)
 		n.openSockets(t, c.as)
 		h := n.gateway(t, c.only)
-		if callBothPorts(t, h); n.network.Load() != viaData|viaRPC || h.LocalHosts() != 0 {
+		callBothPorts(t, h)
+		if n.network.Load() != viaData|viaRPC || h.LocalHosts() != 0 {
 			t.Errorf("%s: ports %02b through the network, %d local hosts", name, n.network.Load(), h.LocalHosts())
 		}
 	}
@@ -146,18 +147,21 @@ func TestOnlyTheWantedHostsSocketIsUsed(t *testing.T) {
 func TestGatewayReturnsToTheSocket(t *testing.T) {
 	n := startNeighbour(t)
 	h := n.gateway(t, "a1")
-	if callBothPorts(t, h); n.network.Load() != viaData|viaRPC || h.LocalHosts() != 0 {
+	callBothPorts(t, h)
+	if n.network.Load() != viaData|viaRPC || h.LocalHosts() != 0 {
 		t.Fatalf("ports %02b through the network, %d local hosts", n.network.Load(), h.LocalHosts())
 	}
 	before, _ := h.Shards(1)
 	n.openSockets(t, n.self())
 	for end, now := time.Now().Add(time.Minute), before; now == before; now, _ = h.Shards(1) {
-		if time.Sleep(10 * time.Millisecond); time.Now().After(end) {
+		time.Sleep(10 * time.Millisecond)
+		if time.Now().After(end) {
 			t.Fatal("the gateway keeps its connections through the network")
 		}
 	}
 	n.network.Store(0)
-	if callBothPorts(t, h); n.network.Load()&viaRPC != 0 || h.LocalHosts() != 1 {
+	callBothPorts(t, h)
+	if n.network.Load()&viaRPC != 0 || h.LocalHosts() != 1 {
 		t.Errorf("ports %02b through the network, %d local hosts", n.network.Load(), h.LocalHosts())
 	}
 	if _, err := before.Get(t.Context(), 0, []byte("key")); err != nil {
@@ -211,7 +215,8 @@ func TestAnotherUserIsRejected(t *testing.T) {
 	defer child.Wait()
 	defer in.Close()
 	said := make([]byte, len("ready"))
-	if io.ReadFull(out, said); string(said) != "ready" {
+	io.ReadFull(out, said)
+	if string(said) != "ready" {
 		rest, _ := io.ReadAll(out)
 		t.Fatalf("%s%s", said, rest)
 	}
@@ -220,7 +225,8 @@ func TestAnotherUserIsRejected(t *testing.T) {
 		t.Errorf("the socket of another user: %v", err)
 	}
 	h := squatted.gateway(t, "")
-	if callBothPorts(t, h); h.LocalHosts() != 0 {
+	callBothPorts(t, h)
+	if h.LocalHosts() != 0 {
 		t.Error("the gateway uses the socket of another user")
 	}
 }

@@ -25,7 +25,8 @@ func TestRowsCrossEmptyPagesAndEndAtAnError(t *testing.T) {
 		for range 2 {
 			got := ""
 			for row, err := range rows {
-				if got += string(row.Key); errors.Is(err, io.ErrUnexpectedEOF) {
+				got += string(row.Key)
+				if errors.Is(err, io.ErrUnexpectedEOF) {
 					got += "!"
 				}
 			}

@@ -31,7 +31,8 @@ func newCached(t *testing.T, cacheBytes int64) *cached {
 	share := pool.Share(cacheBytes)
 	k.c.cache = newCache(share, func() time.Time { return time.Unix(0, k.passed.Load()) })
 	t.Cleanup(func() {
-		if k.close(); share.Used() != 0 {
+		k.close()
+		if share.Used() != 0 {
 			t.Errorf("the cache leaked %d bytes", share.Used())
 		}
 		pool.Close()

@@ -80,7 +80,8 @@ func TestBodiesAreGivenUpOnlyWhileSomebodyWaitsForMemory(t *testing.T) {
 		defer lease.Close()
 		waiting.interrupt = watchedBody{interrupted: make(chan struct{})}
 		r.c.uploads.add(waiting)
-		if time.Sleep(2 * crawlAfter); r.c.uploads.remove(waiting) {
+		time.Sleep(2 * crawlAfter)
+		if r.c.uploads.remove(waiting) {
 			t.Error("a body is given up although nobody waits")
 		}
 	})
@@ -94,7 +95,8 @@ func TestAStripeWithoutItsBuffersReadsNothingAndKeepsNone(t *testing.T) {
 		s := u.ext.Stripe(ashlar.BucketID{}, "k", 0)
 		lease := u.memory.TryLease(2 * buffer.Size(grantedStripe/2)) // of three pieces
 		err := u.send(t.Context(), s, u.body, lease)
-		if lease.Close(); err == nil || body.n > 0 || u.memory.Used() != 0 {
+		lease.Close()
+		if err == nil || body.n > 0 || u.memory.Used() != 0 {
 			t.Errorf("%d reads, and %d bytes are in use: %v", body.n, u.memory.Used(), err)
 		}
 		if _, err := newPieces(ashlar.Stripe{Code: ashlar.Code{M: 1}, Bytes: 1}, lease); !ashlar.Is(err, ashlar.Invalid) {
@@ -115,7 +117,8 @@ func TestPiecesOfAFailedUploadThatStayAreLogged(t *testing.T) {
 			r.c.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
 			body := io.MultiReader(bytes.NewReader(make([]byte, grantedStripe)), onRead(func() { synctest.Wait(); trouble(r) }), failing{errCut})
 			_, err := r.write(2*grantedStripe, wire.AckAll, body)
-			if synctest.Wait(); err != errCut || strings.Contains(log.String(), "left over") != (name != "") {
+			synctest.Wait()
+			if err != errCut || strings.Contains(log.String(), "left over") != (name != "") {
 				t.Errorf("%v; logged %q", err, &log)
 			}
 		})

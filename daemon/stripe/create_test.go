@@ -49,7 +49,8 @@ func withReceiver(t *testing.T, name string, test func(*testing.T, *receiver)) {
 			})
 			defer r.c.Close(context.Background())
 			test(t, r)
-			if synctest.Wait(); len(r.Leaked()) > 0 {
+			synctest.Wait()
+			if len(r.Leaked()) > 0 {
 				t.Errorf("timers are left of %v", r.Leaked())
 			}
 		})
@@ -231,7 +232,8 @@ func TestPiecesInFlightAreReportedOnlyIfTheyDoNotArrive(t *testing.T) {
 		if m := <-r.missed; m.Index != 2 || time.Since(began) != DefaultStragglerTimeout {
 			t.Errorf("piece %d is reported after %v", m.Index, time.Since(began))
 		}
-		if synctest.Wait(); len(r.missed) > 0 || len(r.handedOff) != 1 {
+		synctest.Wait()
+		if len(r.missed) > 0 || len(r.handedOff) != 1 {
 			t.Errorf("%d more pieces are reported as missing, and %d as handed off", len(r.missed), len(r.handedOff))
 		}
 	})
@@ -239,7 +241,8 @@ func TestPiecesInFlightAreReportedOnlyIfTheyDoNotArrive(t *testing.T) {
 		r.Store(r.stripe(0), 0)
 		wantKind(t, "the report", r.report(wire.UploadStored, wire.ReportedPiece{State: wire.PieceInFlight}), noError)
 		began := time.Now()
-		if r.c.Close(t.Context()); time.Since(began) > DefaultStragglerTimeout/10 || len(r.missed) > 0 {
+		r.c.Close(t.Context())
+		if time.Since(began) > DefaultStragglerTimeout/10 || len(r.missed) > 0 {
 			t.Errorf("closed after %v, with %d reports", time.Since(began), len(r.missed))
 		}
 	})
@@ -278,7 +281,8 @@ func TestADeleteSucceedsOnlyIfEveryDiskHasConfirmed(t *testing.T) {
 			}
 			r.Intercept(nil)
 			err := drop(t.Context(), r)
-			if synctest.Wait(); err != nil || r.Disks[1].Has(r.stripe(0).Key(1)) || len(r.c.sweep) > 0 {
+			synctest.Wait()
+			if err != nil || r.Disks[1].Has(r.stripe(0).Key(1)) || len(r.c.sweep) > 0 {
 				t.Errorf("in the end: %v", err)
 			}
 		})
@@ -297,7 +301,8 @@ func TestAHostIsNotAskedAgainAfterASlowFailure(t *testing.T) {
 				return memdisks.ErrInjected
 			})
 			wantKind(t, "the abort", r.report(wire.UploadAborted), noError)
-			if r.c.Close(t.Context()); r.Disks[1].Has(r.stripe(1).Key(1)) == asked || r.Disks[0].Has(r.stripe(1).Key(0)) {
+			r.c.Close(t.Context())
+			if r.Disks[1].Has(r.stripe(1).Key(1)) == asked || r.Disks[0].Has(r.stripe(1).Key(0)) {
 				t.Errorf("calls: %v", r.Calls(memdisks.Delete))
 			}
 		})

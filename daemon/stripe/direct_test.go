@@ -188,7 +188,8 @@ func TestLongCopiesOnThisServerAreReadDirectly(t *testing.T) {
 		want("no local host", len(data), 1, 1)
 		local.Store(own.Host)
 		want("a short range", sharedCopyMin-1, 1, 1)
-		if want("a local copy", len(data), 1, 0); asked.Load() != own.Host {
+		want("a local copy", len(data), 1, 0)
+		if asked.Load() != own.Host {
 			t.Errorf("host %v was asked, not %v", asked.Load(), own.Host)
 		}
 		g.reject = func(wire.PieceRead) error { return ashlar.E("test", "", ashlar.Corrupt, nil) }

@@ -96,7 +96,8 @@ func TestALateDiskIsAvoidedForLongerEachTime(t *testing.T) {
 	want("late twice after it", avoidMin)
 
 	now = now.Add(5 * lateHalfLife)
-	if s.seen(disk, true, false); len(s.by) != 0 {
+	s.seen(disk, true, false)
+	if len(s.by) != 0 {
 		t.Error("a disk that has long been punctual is remembered")
 	}
 }
@@ -108,7 +109,8 @@ func TestADiskIsAvoidedIfItCausesOverAThirdOfTheLateReads(t *testing.T) {
 			s.late(ashlar.DiskID{byte(n + 1)})
 		}
 		for n := range int(oftenLate) {
-			if s.seen(disk, true, false); s.avoid(disk) {
+			s.seen(disk, true, false)
+			if s.avoid(disk) {
 				t.Errorf("avoided after %d late reads", n)
 			}
 			s.late(disk)

@@ -113,7 +113,8 @@ func TestAStripeNeedsAsManyLiveDisksAsPieces(t *testing.T) {
 	if canReach(c.Map(), s, 3) != nil || canReach(c.Map(), s, 4) == nil {
 		t.Error("three of four disks are up")
 	}
-	if c.SetState(topology.DiskFailed, 1, 2); canReach(c.Map(), s, 2) == nil {
+	c.SetState(topology.DiskFailed, 1, 2)
+	if canReach(c.Map(), s, 2) == nil {
 		t.Error("one disk is up")
 	}
 }

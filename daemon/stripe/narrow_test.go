@@ -26,7 +26,8 @@ func (b *slowBody) Read(p []byte) (int, error) {
 	b.waitedMax = max(b.waitedMax, time.Since(b.last))
 	n, err := b.Reader.Read(p[:min(len(p), 64*ashlar.KiB)])
 	time.Sleep(time.Duration(n) * time.Second / (8 * ashlar.KiB))
-	if b.last = time.Now(); b.interrupted.Load() {
+	b.last = time.Now()
+	if b.interrupted.Load() {
 		return 0, io.ErrUnexpectedEOF
 	}
 	return n, err

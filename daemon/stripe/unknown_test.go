@@ -205,7 +205,8 @@ func TestAnOpenGrantLeavesOnlyTheLengthOpen(t *testing.T) {
 			"stripe size": func(g *wire.Grant) { g.Extent.StripeBytes *= 2 },
 		} {
 			grant := *own.Load()
-			if change(&grant); grant.Valid() {
+			change(&grant)
+			if grant.Valid() {
 				t.Errorf("valid for another %s", name)
 			}
 		}

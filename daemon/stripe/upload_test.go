@@ -35,7 +35,8 @@ func TestTheEndOfAStripeIsPaddedWithZeros(t *testing.T) {
 	withUploads(t, "", grantedStripe, func(t *testing.T, r *receiver) {
 		for _, size := range []int{grantedStripe, grantedStripe - 50} {
 			e, err := r.write(int64(size), wire.AckAll, bytes.NewReader(bytes.Repeat([]byte{0xff}, size)))
-			if synctest.Wait(); err != nil {
+			synctest.Wait()
+			if err != nil {
 				t.Fatal(err)
 			}
 			s := memdisks.Stripe{ID: e.Stripe(ashlar.BucketID{}, "k", 0).ID}
@@ -77,7 +78,8 @@ func TestAnAbortedUploadDoesNotWaitForItsPieces(t *testing.T) {
 		if _, err := r.write(2*grantedStripe, wire.AckAll, broken); err != errCut {
 			t.Errorf("got %v", err)
 		}
-		if synctest.Wait(); len(r.Calls(memdisks.Delete)) != 3 || len(r.Calls(memdisks.Append)) != 3 {
+		synctest.Wait()
+		if len(r.Calls(memdisks.Delete)) != 3 || len(r.Calls(memdisks.Append)) != 3 {
 			t.Errorf("at once, the calls are %v", r.Calls(memdisks.Append, memdisks.Delete))
 		}
 	})
@@ -88,7 +90,8 @@ func TestNoMorePiecesAreHandedOffThanNeeded(t *testing.T) {
 		r.Edit(func(m *topology.Map) { m.Settings.Large = grantedExtent.Small })
 		r.SetState(topology.DiskFailed, 1, 2)
 		_, err := r.write(100, wire.AckQuorum, bytes.NewReader(make([]byte, 100)))
-		if synctest.Wait(); err != nil || len(r.handedOff) != 1 || len(r.missed) != 1 {
+		synctest.Wait()
+		if err != nil || len(r.handedOff) != 1 || len(r.missed) != 1 {
 			t.Errorf("two copies are needed, and the calls are %v: %v", r.Calls(memdisks.Append), err)
 		}
 	})
@@ -98,7 +101,8 @@ func TestAFailedUploadIsDeletedFromHandoffDisksToo(t *testing.T) {
 	withReceiver(t, "", func(t *testing.T, r *receiver) {
 		r.Store(r.stripe(1), 0, 4, 2)
 		wantKind(t, "the abort", r.report(wire.UploadAborted, wire.ReportedPiece{Stripe: 1, Index: 1, Disk: r.Disks[4].ID}), noError)
-		if synctest.Wait(); r.Disks[4].Has(r.stripe(1).Key(1)) || r.Disks[0].Has(r.stripe(1).Key(0)) {
+		synctest.Wait()
+		if r.Disks[4].Has(r.stripe(1).Key(1)) || r.Disks[0].Has(r.stripe(1).Key(0)) {
 			t.Errorf("calls: %v", r.Calls(memdisks.Delete))
 		}
 	})
@@ -150,7 +154,8 @@ func TestDeletesAtOnceAreBounded(t *testing.T) {
 		deleting.Go(func() {
 			wantKind(t, "the delete", r.c.DeleteStripes(t.Context(), ashlar.BucketID{}, "k", []ashlar.Extent{e}), noError)
 		})
-		if synctest.Wait(); len(r.Calls(memdisks.Dial)) != 3*deletesMax {
+		synctest.Wait()
+		if len(r.Calls(memdisks.Dial)) != 3*deletesMax {
 			t.Errorf("%d pieces are deleted at once", len(r.Calls(memdisks.Dial)))
 		}
 		deleting.Wait()
@@ -173,7 +178,8 @@ func TestARelayIsToldWhereThePieceGoes(t *testing.T) {
 				var routes []wire.Route
 				var calls []context.Context
 				g.link = func(ctx context.Context, to ashlar.HostID, p *wire.NewPiece) error {
-					if routes, calls = append(routes, p.Route), append(calls, ctx); to == 1 {
+					routes, calls = append(routes, p.Route), append(calls, ctx)
+					if to == 1 {
 						return errCut
 					}
 					return relayed

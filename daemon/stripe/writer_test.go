@@ -91,7 +91,8 @@ func withWriter(t *testing.T, disks int, memory int64, test func(*testing.T, *cl
 			return k.m.Load()
 		}, g, memory)
 		defer func() {
-			if g.Close(); g.c.cfg.Memory.Write.Used() != 0 {
+			g.Close()
+			if g.c.cfg.Memory.Write.Used() != 0 {
 				t.Error("the writer's buffers leaked")
 			}
 		}()
@@ -260,7 +261,8 @@ func TestDirectWritesOfStalledClientsAreBounded(t *testing.T) {
 		synctest.Wait()
 		held := g.c.cfg.Memory.Write.Used()
 		close(resume)
-		if all.Wait(); held != 4*stripeMemory || direct.Load() != 4 {
+		all.Wait()
+		if held != 4*stripeMemory || direct.Load() != 4 {
 			t.Errorf("%d uploads held %d bytes", direct.Load(), held)
 		}
 	})
@@ -372,7 +374,8 @@ func TestDirectWritesFailIfAnyHostKnowsTheirCodeIsRetired(t *testing.T) {
 			if p != nil {
 				return nil
 			}
-			if k.m.Store(g.stale); reports.Add(1) == 2 {
+			k.m.Store(g.stale)
+			if reports.Add(1) == 2 {
 				k.edit(func(m *topology.Map) {
 					m.Groups = slices.Clone(m.Groups)
 					m.Settings.Large, m.Groups[0].Disks = ashlar.Code{K: 4, M: 2}, m.Groups[0].Disks[:6]

@@ -14,11 +14,13 @@ func TestWaitingForADiskIsNoSlowLink(t *testing.T) {
 		}
 	}}
 	repair := ashlar.WithIOClass(t.Context(), ashlar.IORepair)
-	if p.seenCall(repair, 2*lagMin, 4096, nil); bad != 0 {
+	p.seenCall(repair, 2*lagMin, 4096, nil)
+	if bad != 0 {
 		t.Error("a repair that waited behind clients counts against the host")
 	}
 	p.seenCall(repair, 2*lagMin, 4096, errTorn)
-	if p.seenCall(t.Context(), 2*lagMin, 4096, nil); bad != 2 {
+	p.seenCall(t.Context(), 2*lagMin, 4096, nil)
+	if bad != 2 {
 		t.Errorf("of a failed repair and a late client, %d count against the host", bad)
 	}
 }

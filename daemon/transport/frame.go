@@ -110,7 +110,8 @@ func (f *frameReader) next(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	failed := length&failure != 0
-	if length &^= failure; length > frameBytesMax || length == 0 {
+	length &^= failure
+	if length > frameBytesMax || length == 0 {
 		return 0, ashlar.E(f.op, "", ashlar.Corrupt, fmt.Errorf("a frame of %d bytes", length))
 	}
 	dst, direct := f.space(p, int(length), failed)

@@ -12,7 +12,8 @@ import (
 type idleReader int
 
 func (r *idleReader) Read([]byte) (int, error) {
-	if *r--; *r < 0 {
+	*r--
+	if *r < 0 {
 		return 0, io.EOF
 	}
 	return 0, nil

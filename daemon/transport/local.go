@@ -170,7 +170,8 @@ func DialLocal(ctx context.Context, addr string, want LocalHost, handshake Clien
 	}
 	conn := newLocalConn(raw)
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
-	if err = conn.begin(want, handshake); !stop() {
+	err = conn.begin(want, handshake)
+	if !stop() {
 		err = context.Cause(ctx)
 	}
 	if err != nil {

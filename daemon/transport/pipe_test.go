@@ -102,7 +102,8 @@ func TestSilentHostLosesItsPipe(t *testing.T) {
 			return err
 		}
 		go func() { ended <- call() }()
-		if time.Sleep(time.Minute); len(ended) > 0 {
+		time.Sleep(time.Minute)
+		if len(ended) > 0 {
 			t.Fatalf("a slow call ended with %v", <-ended)
 		}
 		silent.Store(true)
@@ -114,10 +115,12 @@ func TestSilentHostLosesItsPipe(t *testing.T) {
 		if err := <-ended; err != ErrPipeLost || time.Since(began) > pipeSilenceMax+2*lookEvery {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
-		if time.Sleep(2 * pipeRetry); open() == nil {
+		time.Sleep(2 * pipeRetry)
+		if open() == nil {
 			t.Error("no new pipe opens")
 		}
-		if time.Sleep(idleMax + 2*lookEvery); d.open.Load() != nil {
+		time.Sleep(idleMax + 2*lookEvery)
+		if d.open.Load() != nil {
 			t.Error("an idle pipe stays open")
 		}
 	})

@@ -211,7 +211,8 @@ func TestUploadToAStalledHostEndsAtOnce(t *testing.T) {
 				host.Read(make([]byte, connBufBytes))
 				io.WriteString(host, "HTTP/1.1 100 Continue\r\n\r\n")
 				host.Read(make([]byte, connBufBytes))
-				if synctest.Wait(); response == "" {
+				synctest.Wait()
+				if response == "" {
 					cancel()
 				} else {
 					io.WriteString(host, response)

@@ -52,7 +52,8 @@ func TestDirectWritesTravel(t *testing.T) {
 	if err := host.ReportUpload(t.Context(), r); err != nil || !reflect.DeepEqual(<-s.got, r) {
 		t.Errorf("another report arrived, or %v", err)
 	}
-	if p.Sum++; !ashlar.Is(host.CreatePiece(t.Context(), p), ashlar.Corrupt) {
+	p.Sum++
+	if !ashlar.Is(host.CreatePiece(t.Context(), p), ashlar.Corrupt) {
 		t.Error("a piece with a wrong checksum was accepted")
 	}
 	if err := serve(t, &recorder{}).(PieceCreator).ReportUpload(t.Context(), r); !ashlar.Is(err, ashlar.Invalid) {

@@ -43,7 +43,8 @@ func TestDeletePiecesOnNewAndOldHosts(t *testing.T) {
 		host := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: l.Addr().String()})
 		var calls atomic.Int32
 		front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if calls.Add(1); release == "old" && strings.HasSuffix(r.URL.Path, callPurge) {
+			calls.Add(1)
+			if release == "old" && strings.HasSuffix(r.URL.Path, callPurge) {
 				r.URL.Path += "-unknown"
 			}
 			host.ServeHTTP(w, r)

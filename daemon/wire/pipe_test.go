@@ -50,7 +50,8 @@ func (h *pipedHost) hang(ctx context.Context) error {
 }
 
 func (h *pipedHost) GetPiece(ctx context.Context, r PieceRange, dst []byte) error {
-	if h.class.Store(int32(ashlar.IOClassOf(ctx))); r.Disk == hungDisk && !h.released.Load() {
+	h.class.Store(int32(ashlar.IOClassOf(ctx)))
+	if r.Disk == hungDisk && !h.released.Load() {
 		return h.hang(ctx)
 	}
 	return h.recorder.GetPiece(ctx, r, dst)
@@ -262,7 +263,8 @@ func TestHungCallsDelayNoOthers(t *testing.T) {
 	cancel()
 	callers.Wait()
 	for _, ctx := range served {
-		if <-ctx.Done(); ctx.Err() != context.Canceled {
+		<-ctx.Done()
+		if ctx.Err() != context.Canceled {
 			t.Fatalf("on the host a cancelled call ended with %v", ctx.Err())
 		}
 	}

@@ -28,7 +28,8 @@ func TestEveryCallHasRoles(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range regexp.MustCompile(`(?m)^\tcall[A-Z][a-z]+ +=? *"([a-z-]+)"`).FindAllStringSubmatch(string(text), -1) {
-			if calls++; len(bytesRules[m[1]]) == 0 {
+			calls++
+			if len(bytesRules[m[1]]) == 0 {
 				t.Errorf("nobody may call %s", m[1])
 			}
 		}

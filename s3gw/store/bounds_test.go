@@ -170,7 +170,8 @@ func TestOnlyLongListsOfExtentsGetAManifest(t *testing.T) {
 		r := NewRig(t)
 		b, err := r.Internals().Catalog.Lookup(r.Ctx, "b")
 		Want(t, err, nil)
-		if r.PutMany(t, b, "k", extents); r.Census(t)[row.KindManifest] != manifests {
+		r.PutMany(t, b, "k", extents)
+		if r.Census(t)[row.KindManifest] != manifests {
 			t.Errorf("%d extents have %d manifests", extents, r.Census(t)[row.KindManifest])
 		}
 	}

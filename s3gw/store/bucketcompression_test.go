@@ -63,7 +63,8 @@ func TestARecordFromBeforeCompressionIsRepaired(t *testing.T) {
 		}
 	}
 	b, err := r.Internals().Catalog.Read(r.Ctx, "b")
-	if Want(t, err, nil); b.Compresses() || !b.MayHoldCompressed() || b.Row.Format != row.FormatWithCompression {
+	Want(t, err, nil)
+	if b.Compresses() || !b.MayHoldCompressed() || b.Row.Format != row.FormatWithCompression {
 		t.Errorf("the record is %v, want compression switched off", b.Row)
 	}
 }

@@ -125,7 +125,8 @@ func (w *twins) upload(key string, e *store.Encryption) {
 		Want(w.t, err, nil)
 		var list []store.CompletePart
 		for n, p := range listed {
-			if list = append(list, store.CompletePart{Number: p.Number, ETag: p.ETag}); p.Bytes != uint64(len(parts[n])) {
+			list = append(list, store.CompletePart{Number: p.Number, ETag: p.ETag})
+			if p.Bytes != uint64(len(parts[n])) {
 				w.t.Fatalf("part %d is listed with %d bytes, want %d", p.Number, p.Bytes, len(parts[n]))
 			}
 		}
@@ -369,7 +370,8 @@ func TestFormatFollowsTheContent(t *testing.T) {
 				}
 			}
 		}
-		if r.Audit(t); !reflect.DeepEqual(got, wanted) {
+		r.Audit(t)
+		if !reflect.DeepEqual(got, wanted) {
 			t.Errorf("the formats are %v, want %v", got, wanted)
 		}
 	}
@@ -462,7 +464,8 @@ func TestConversionKeepsTheOriginalUnlessItSucceeds(t *testing.T) {
 		r.Meta.OnCommit(nil)
 		*r.Internals().Keys = keys
 		r.Audit(t)
-		if r.EmptyTrash(t); r.Read(t, "b", "k") != string(text) {
+		r.EmptyTrash(t)
+		if r.Read(t, "b", "k") != string(text) {
 			t.Errorf("%s: the content has changed", name)
 		}
 	}
@@ -498,7 +501,8 @@ func TestCompressedWriteOfABadBodyLeavesNothing(t *testing.T) {
 			}
 		}
 	}
-	if r.Audit(t); len(r.Stripes.Writes()) > 0 {
+	r.Audit(t)
+	if len(r.Stripes.Writes()) > 0 {
 		t.Error("extents are left")
 	}
 }

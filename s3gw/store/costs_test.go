@@ -51,7 +51,8 @@ func TestOneVisitDoesAllThatIsDueForAKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewScene(t, 1, EnableVersions, SetRule(lifecycle.Rule{NoncurrentDays: 1, LoneMarkers: true}), ExpireDue,
 			PutObject("old"), DeleteVersion(""), WaitDays(2), ExpireDue)
-		if s.Holds(t, ""); s.Stats().Visits != 1 {
+		s.Holds(t, "")
+		if s.Stats().Visits != 1 {
 			t.Errorf("%+v", s.Stats())
 		}
 	})

@@ -133,7 +133,8 @@ func TestOlderGatewaysDeleteNothingEarly(t *testing.T) {
 	if got := rowconv.RetainUntil(&row.Lock{UntilNs: m.UntilNs}, 0); got.Before(far) {
 		t.Errorf("their copy of the lock ends %v", got)
 	}
-	if m.UntilNs = near.UnixNano(); !rowconv.RetainUntil(m, 0).Equal(near) {
+	m.UntilNs = near.UnixNano()
+	if !rowconv.RetainUntil(m, 0).Equal(near) {
 		t.Errorf("a lock that they have changed ends %v", rowconv.RetainUntil(m, 0))
 	}
 	rules := rowconv.RowLifecycle(&lifecycle.Config{Rules: []lifecycle.Rule{

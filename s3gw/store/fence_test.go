@@ -42,7 +42,8 @@ func (l *readLog) note(shard ashlar.ShardID, rows ...meta.Row) {
 	for _, r := range rows {
 		l.readIn[shardRow{shard, string(r.Key)}] = l.generation.Load()
 	}
-	if l.readsLeft--; l.readsLeft == 0 {
+	l.readsLeft--
+	if l.readsLeft == 0 {
 		l.generation.Add(1)
 	}
 }

@@ -13,7 +13,8 @@ func TestFullIsReportedAtOnce(t *testing.T) {
 	r := newRig(t)
 	attempts := 0
 	r.meta.OnCommit(func(_ context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
-		if attempts++; attempts > 1 {
+		attempts++
+		if attempts > 1 {
 			return next()
 		}
 		return meta.VolumeFull("dir", errors.New("no space"))

@@ -69,7 +69,8 @@ func (r *recoverable) recoverRows(t *testing.T) {
 		}
 		Want(t, imported.Commit(r.Ctx, shard, txn), nil)
 	}
-	if r.generation++; !r.mapLags {
+	r.generation++
+	if !r.mapLags {
 		r.known = r.generation
 	}
 	r.Meta.Store = fencedRows{imported, r.generation}

@@ -170,7 +170,8 @@ func TestFaultsAfterAMoveAreReported(t *testing.T) {
 					if calls == 0 && bytes.Equal(c.Key, writegate.Key(writegate.SortRenamed)) { // a walk reads these before the record
 						return nil
 					}
-					switch calls++; calls {
+					calls++
+					switch calls {
 					case 2: // it has read the record
 						return Elsewhere(MoveAway)(s)
 					case n:

@@ -81,7 +81,8 @@ func (r *download) Lend(p []byte, use func([]byte)) (int, error) {
 func (r *download) next(read func() (int, error)) (int, error) {
 	for {
 		n, err := read()
-		if r.advance(int64(n)); err == nil || err == io.EOF || !r.reopen() {
+		r.advance(int64(n))
+		if err == nil || err == io.EOF || !r.reopen() {
 			return n, err
 		}
 		if n > 0 {
@@ -96,7 +97,8 @@ func (r directDownload) WriteTo(w io.Writer) (sum int64, err error) {
 	for {
 		n, err := io.Copy(w, r.cur)
 		sum += n
-		if r.advance(n); err == nil || !r.reopen() {
+		r.advance(n)
+		if err == nil || !r.reopen() {
 			return sum, err
 		}
 	}

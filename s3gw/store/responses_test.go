@@ -81,7 +81,8 @@ func TestStatsCountWhatJobsHaveDone(t *testing.T) {
 		s.Do(RunTasks(false))
 		s.Internals().Background.Wait()
 		got := s.Stats()
-		if got.Behind = got.Behind.Round(time.Second); got != (store.Stats{
+		got.Behind = got.Behind.Round(time.Second)
+		if got != (store.Stats{
 			Expired: 2, Aborted: 1, Visits: 3, Behind: Day, RewriteErrors: 1, Discarded: 1, RewrittenBytes: 4,
 		}) {
 			t.Errorf("%+v", got)

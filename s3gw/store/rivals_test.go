@@ -154,7 +154,8 @@ func TestEndlessContentionEndsAnAbort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewScene(t, 1, BeginUpload)
 		commits := s.Contend()
-		if Want(t, AbortUpload(s), store.ErrConflict); *commits != metadb.AttemptsMax {
+		Want(t, AbortUpload(s), store.ErrConflict)
+		if *commits != metadb.AttemptsMax {
 			t.Errorf("%d attempts", *commits)
 		}
 	})

@@ -39,13 +39,15 @@ func TestSharedCommits(t *testing.T) {
 				commits.Add(1)
 				return next()
 			})
-			if r.putTogether(t, 100, 100, Conditions{}, nil); commits.Load() > testShards || r.read(t, "b", "0042") != "0042" {
+			r.putTogether(t, 100, 100, Conditions{}, nil)
+			if commits.Load() > testShards || r.read(t, "b", "0042") != "0042" {
 				t.Errorf("%d commits", commits.Load())
 			}
 		},
 		"overwrites": func(t *testing.T, r *rig) {
 			r.put(t, "b", "0003", "old")
-			if r.putTogether(t, 40, 20, Conditions{}, nil); r.read(t, "b", "0003") == "old" {
+			r.putTogether(t, 40, 20, Conditions{}, nil)
+			if r.read(t, "b", "0003") == "old" {
 				t.Error("the object was not replaced")
 			}
 		},
@@ -66,7 +68,8 @@ func TestSharedCommits(t *testing.T) {
 				return errLost
 			})
 			stored := r.putTogether(t, 20, 20, Conditions{}, errLost)
-			if synctest.Wait(); stored != 0 || len(r.stripes.Writes()) != 20 {
+			synctest.Wait()
+			if stored != 0 || len(r.stripes.Writes()) != 20 {
 				t.Errorf("%d successes, %d extents", stored, len(r.stripes.Writes()))
 			}
 			r.ctx = t.Context()

@@ -52,7 +52,8 @@ func (r *replay) apply(kind string, text []byte) error {
 	if err := json.Unmarshal(text, &l); err != nil {
 		return err
 	}
-	switch r.position = cmp.Or(l.Position, r.position); kind {
+	r.position = cmp.Or(l.Position, r.position)
+	switch kind {
 	case changes.SnapshotBegin:
 		r.versions = map[versionName]*changes.Version{}
 		r.snapshots++
@@ -66,7 +67,8 @@ func (r *replay) apply(kind string, text []byte) error {
 		if !reflect.DeepEqual(r.versions[name], e.Before) {
 			r.unfitted++
 		}
-		if r.versions[name] = e.After; e.After == nil {
+		r.versions[name] = e.After
+		if e.After == nil {
 			delete(r.versions, name)
 		}
 	}

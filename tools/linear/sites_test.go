@@ -102,8 +102,11 @@ func (r *twoSites) write(ctx context.Context, rng *rand.Rand, keys int) {
 		done := err == nil && a.status < 300
 		if err != nil || a.status >= 500 {
 			r.failed.Add(1)
-		} else if r.succeeded.Add(1); !done && query == "" {
-			r.t.Errorf("%s %s: %d %s", method, name.key, a.status, a.body)
+		} else {
+			r.succeeded.Add(1)
+			if !done && query == "" {
+				r.t.Errorf("%s %s: %d %s", method, name.key, a.status, a.body)
+			}
 		}
 		r.mu.Lock()
 		switch {

@@ -187,7 +187,8 @@ func (h *handler) serveBucket(c *session, w http.ResponseWriter, r *http.Request
 		h.mu.Unlock()
 		return failure(http.StatusNotFound)
 	case r.Method == http.MethodDelete:
-		if delete(h.mu.buckets, bucket); len(h.mu.buckets)+len(h.mu.objects)+len(h.mu.uploads) == 0 {
+		delete(h.mu.buckets, bucket)
+		if len(h.mu.buckets)+len(h.mu.objects)+len(h.mu.uploads) == 0 {
 			h.store.reuse()
 		}
 	case r.Method == http.MethodGet:
@@ -217,7 +218,8 @@ func (h *handler) appendPageLocked(b []byte, bucket string, query url.Values) []
 		} else if o == nil {
 			continue
 		}
-		if count++; count > pageKeys {
+		count++
+		if count > pageKeys {
 			b = appendAll(b, "<IsTruncated>true</IsTruncated><NextContinuationToken>", html.EscapeString(key), "</NextContinuationToken>")
 			break
 		}

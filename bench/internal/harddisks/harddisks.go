@@ -152,7 +152,8 @@ func attachLoop(file string) (*os.File, error) {
 		if err = unix.IoctlLoopConfigure(int(loop.Fd()), &config); err == nil {
 			return loop, nil
 		}
-		if loop.Close(); !errors.Is(err, unix.EBUSY) || tries == 100 { // busy: another program was faster
+		loop.Close()
+		if !errors.Is(err, unix.EBUSY) || tries == 100 { // busy: another program was faster
 			return nil, err
 		}
 	}

@@ -35,7 +35,8 @@ func (s *side) await(ctx context.Context, ready func() error) error {
 			}
 		}
 		if ashlar.Sleep(ctx, 20*time.Millisecond) != nil {
-			if err = fmt.Errorf("%w: %w", ctx.Err(), err); len(s.children) == 0 {
+			err = fmt.Errorf("%w: %w", ctx.Err(), err)
+			if len(s.children) == 0 {
 				return err
 			}
 			return s.children[len(s.children)-1].Failure(err)

@@ -26,7 +26,8 @@ func TestFloorPassesTheChecksOfEveryRow(t *testing.T) {
 		o := s3.Options{Endpoints: s.Endpoints, AccessKey: s.AccessKey, SecretKey: s.SecretKey, TLS: trust, Encryption: encryption,
 			Objects: 2, Count: 2, Concurrent: 2, Verify: true}
 		for _, o.Operation = range s3.Operations() {
-			if o.Bytes = 200_001; o.Operation == s3.Multipart {
+			o.Bytes = 200_001
+			if o.Operation == s3.Multipart {
 				o.Bytes += 8 * ashlar.MiB
 			}
 			if rep, err := s3.Run(t.Context(), o); err != nil || rep.Errors() > 0 {

@@ -215,7 +215,8 @@ func (s *Servers) start(ctx context.Context) (err error) {
 			}
 		})
 	}
-	if starting.Wait(); err == nil && o.Floor && !o.Compress {
+	starting.Wait()
+	if err == nil && o.Floor && !o.Compress {
 		d := s.add("floor", o.Ashlar)
 		d.smallMax = s.sides[0].smallMax
 		err = d.start(ctx, (*side).floor)

@@ -119,7 +119,8 @@ func (o *Options) load(ctx context.Context, tree string, transfers int) (r Resul
 	defer func() { err = errors.Join(err, servers.Stop()) }()
 	server := servers.All()[0]
 	args := []string{o.Ashlar, "import", tree, "--bucket", bucket, "--endpoint", server.Endpoints[0]}
-	if r.Program = "ashlar import"; transfers > 0 {
+	r.Program = "ashlar import"
+	if transfers > 0 {
 		r.Program, args = fmt.Sprint("rclone copy --transfers ", transfers), []string{o.Rclone, "copy", "--transfers", fmt.Sprint(transfers), tree, remote}
 	}
 	if err := servers.Settle(ctx); err != nil {

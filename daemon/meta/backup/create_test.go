@@ -291,7 +291,8 @@ func TestTwoShardsPerHostAreExportedAtOnce(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c, began := newThreeHosts(t, shards), time.Now()
 			c.pageTime = time.Second
-			if c.mustCreate(); time.Since(began) != want {
+			c.mustCreate()
+			if time.Since(began) != want {
 				t.Errorf("%d shards take %v", shards, time.Since(began))
 			}
 		})
@@ -305,7 +306,8 @@ type failingUpload struct {
 }
 
 func (u *failingUpload) call() error {
-	if u.calls++; u.calls == u.failing {
+	u.calls++
+	if u.calls == u.failing {
 		return errInjected
 	}
 	return nil

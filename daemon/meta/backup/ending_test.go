@@ -57,7 +57,8 @@ func TestTheEndOfABackupWaitsForARenewal(t *testing.T) {
 		backup, began := &taking{c: Cluster{Dial: slow}, at: []ashlar.HostID{leaderHost}, followers: make([][]follower, 1)}, time.Now()
 		stop := backup.keepPinned(t.Context())
 		time.Sleep(renewEvery + time.Millisecond)
-		if stop(); time.Since(began) != renewEvery+time.Second {
+		stop()
+		if time.Since(began) != renewEvery+time.Second {
 			t.Errorf("it ends after %v", time.Since(began))
 		}
 	})

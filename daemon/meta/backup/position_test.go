@@ -59,11 +59,13 @@ func TestAKilledUploadContinues(t *testing.T) {
 		first.mu.Lock()
 		defer first.mu.Unlock()
 		_, ended, incomplete := contents(first.saved)
-		if early = early || incomplete != nil; !ended[shard] {
+		early = early || incomplete != nil
+		if !ended[shard] {
 			t.Errorf("shard %d is released before its end is saved", shard)
 		}
 	}
-	if resume(first); !early || len(first.marks) != 8 {
+	resume(first)
+	if !early || len(first.marks) != 8 {
 		t.Fatalf("%d positions; a shard was released before the end: %v", len(first.marks), early)
 	}
 	want, _, _ := contents(first.stream)

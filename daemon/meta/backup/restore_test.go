@@ -138,7 +138,8 @@ func TestRestoreReportsEveryFailureAndCanBeRepeated(t *testing.T) {
 	for failing, steps := 0, 0; failing <= steps; failing++ {
 		synctest.Test(t, func(t *testing.T) {
 			c := newEmptyCluster(t)
-			if c.failing = failing; failing > 0 {
+			c.failing = failing
+			if failing > 0 {
 				if err := c.restore(); !errors.Is(err, errRejected) || failing < steps && slices.Contains(c.steps, "restored") {
 					t.Errorf("step %d of %v fails: %v", failing, c.steps, err)
 				}
@@ -230,7 +231,8 @@ func TestImportCutsTransactionsAtFixedSizes(t *testing.T) {
 			im := c.importer()
 			err := im.rows(0, rows)
 			im.wg.Wait()
-			if slices.Sort(c.txnRows); err != nil || !slices.Equal(c.txnRows, tc.want) {
+			slices.Sort(c.txnRows)
+			if err != nil || !slices.Equal(c.txnRows, tc.want) {
 				t.Errorf("%d rows of %d bytes go in transactions of %v: %v", tc.rows, tc.rowBytes, c.txnRows, err)
 			}
 		})
@@ -253,7 +255,8 @@ func TestImportKeepsEightTransactionsOfAShardInFlight(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if im.wg.Wait(); time.Since(began) != want {
+			im.wg.Wait()
+			if time.Since(began) != want {
 				t.Errorf("%d transactions take %v", txns, time.Since(began))
 			}
 		})

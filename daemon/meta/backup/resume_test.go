@@ -97,7 +97,8 @@ func TestAKilledBackupContinues(t *testing.T) {
 	}
 	for size := int(d.size); ; size += 5 {
 		have, ended, _ := contents(complete[:size])
-		if left = [2]uint64{7, 7}; ended[0] && ended[1] {
+		left = [2]uint64{7, 7}
+		if ended[0] && ended[1] {
 			break
 		}
 		for shard := range ended {

@@ -67,10 +67,12 @@ func TestAWaitingReplicaKeepsAskingAndSaysWhy(t *testing.T) {
 		h := newStepped(t, 3, 3).on(1)
 		tc.prepare(h)
 		h.sent = nil
-		if h.tick(1); !slices.Equal(h.questioned(), tc.asks) {
+		h.tick(1)
+		if !slices.Equal(h.questioned(), tc.asks) {
 			t.Errorf("%s: it does not ask %v", tc.says, tc.asks)
 		}
-		if h.tick(healthTicks - 1); h.logs.count(tc.says) != 1 || len(h.questioned()) != (healthTicks/birthTicks-1)*len(tc.asks) {
+		h.tick(healthTicks - 1)
+		if h.logs.count(tc.says) != 1 || len(h.questioned()) != (healthTicks/birthTicks-1)*len(tc.asks) {
 			t.Errorf("it does not say once %q, or asks at another rate: %s", tc.says, h.logs.text)
 		}
 	}
@@ -83,14 +85,17 @@ func TestResponsesAboutAnotherListDoNotCount(t *testing.T) {
 	if asked := h.questioned(); !slices.Equal(asked, []ashlar.ReplicaID{2, 3, 4}) {
 		t.Errorf("it asks %v", asked)
 	}
-	if h.receive(response(3, wire.Birth{Born: true, Voters: firstThree})); h.r().born.Load() {
+	h.receive(response(3, wire.Birth{Born: true, Voters: firstThree}))
+	if h.r().born.Load() {
 		t.Fatal("it is born")
 	}
 	h.c.edit(func(*topology.Map, *topology.Shard) {})
-	if h.receive(response(2, wire.Birth{Born: true, Voters: firstThree})); !h.r().born.Load() {
+	h.receive(response(2, wire.Birth{Born: true, Voters: firstThree}))
+	if !h.r().born.Load() {
 		t.Fatal("a map with the same list makes it forget a response")
 	}
-	if h.restart(); !h.r().born.Load() || h.r().mark().Index != firstIndex {
+	h.restart()
+	if !h.r().born.Load() || h.r().mark().Index != firstIndex {
 		t.Error("a power cut undoes its start")
 	}
 }
@@ -106,13 +111,16 @@ func TestAShardThatHasExistedGetsNoFirstVoter(t *testing.T) {
 	} {
 		h := unanswered(t)
 		h.c.edit(recorded)
-		if h.receive(response(2, tc.answer)); len(h.Lost()) > 0 {
+		h.receive(response(2, tc.answer))
+		if len(h.Lost()) > 0 {
 			t.Errorf("%s: it is lost before all have responded", name)
 		}
-		if h.receive(response(3, tc.answer)); (len(h.Lost()) > 0) != tc.lost || h.r().born.Load() == tc.lost {
+		h.receive(response(3, tc.answer))
+		if (len(h.Lost()) > 0) != tc.lost || h.r().born.Load() == tc.lost {
 			t.Errorf("%s: lost %v, born %t", name, h.Lost(), h.r().born.Load())
 		}
-		if h.restart(); h.r().born.Load() == tc.lost || h.r().mark().Index != 0 {
+		h.restart()
+		if h.r().born.Load() == tc.lost || h.r().mark().Index != 0 {
 			t.Errorf("%s: after a restart, born %t with the mark %v", name, h.r().born.Load(), h.r().mark())
 		}
 	}
@@ -121,7 +129,8 @@ func TestAShardThatHasExistedGetsNoFirstVoter(t *testing.T) {
 // The silent one may have heard an earlier life of the replica.
 func TestAnAddedReplicaNeedsAllResponsesUnlessOneLeaves(t *testing.T) {
 	h := unanswered(t)
-	if h.receive(response(2, wire.Birth{Born: true, Voters: firstThree[1:]})); h.r().born.Load() {
+	h.receive(response(2, wire.Birth{Born: true, Voters: firstThree[1:]}))
+	if h.r().born.Load() {
 		t.Error("it is born")
 	}
 }
@@ -170,7 +179,8 @@ func TestMessagesThatDoNotFitAreDropped(t *testing.T) {
 	stranger, forged, misdirected := h.raftMessage(9, raftpb.MsgHeartbeat, 9), h.raftMessage(2, raftpb.MsgHeartbeat, 9), h.raftMessage(2, raftpb.MsgHeartbeat, 9)
 	forged.From, misdirected.Raft.To = 3, new(uint64(3))
 	for i, m := range []wire.RaftMessage{stranger, forged, misdirected, h.raftMessage(2, raftpb.MsgSnap, 9), {From: 2}} {
-		if h.receive(m); !h.r().leading.Load() {
+		h.receive(m)
+		if !h.r().leading.Load() {
 			t.Fatalf("message %d deposes the leader", i)
 		}
 	}
@@ -199,14 +209,17 @@ func TestAReturningReplicaWaitsOnlyAWhileForAHostThatIsUp(t *testing.T) {
 		h := c.begin()
 		h.cut, c.tm.Hosts[2].State = true, tc.state
 		h.sent = nil
-		if h.restart(); !slices.Equal(h.questioned(), []ashlar.ReplicaID{2, 3}) {
+		h.restart()
+		if !slices.Equal(h.questioned(), []ashlar.ReplicaID{2, 3}) {
 			t.Error("it does not ask the others at its start")
 		}
 		h.tick(tc.ticks)
-		if h.receive(response(2, wire.Birth{Born: true})); (h.r().core.node != nil) != tc.want {
+		h.receive(response(2, wire.Birth{Born: true}))
+		if (h.r().core.node != nil) != tc.want {
 			t.Errorf("%+v: it takes part: %t", tc, !tc.want)
 		}
-		if h.tick(birthTicks); tc.ticks > 0 && h.r().core.node == nil {
+		h.tick(birthTicks)
+		if tc.ticks > 0 && h.r().core.node == nil {
 			t.Errorf("%+v: it waits longer", tc)
 		}
 	}
@@ -235,7 +248,8 @@ func TestAReturningReplicaNeedsAMajorityOfTheListInForce(t *testing.T) {
 		if asked := h.questioned(); !slices.Equal(asked, []ashlar.ReplicaID{2, 3, 4}) {
 			t.Errorf("%s: it asks %v", name, asked)
 		}
-		if h.receive(response(4, wire.Birth{Born: true})); (h.r().core.node != nil) != tc.want {
+		h.receive(response(4, wire.Birth{Born: true}))
+		if (h.r().core.node != nil) != tc.want {
 			t.Errorf("%s: it takes part: %t", name, !tc.want)
 		}
 	}
@@ -282,14 +296,17 @@ func TestWhoMayStandForElection(t *testing.T) {
 		c.begin()
 		h := c.on(2)
 		c.edit(func(_ *topology.Map, sh *topology.Shard) { sh.Committed = tc.committed })
-		if h.r().core.ticks = tc.ticks; tc.oldMap {
+		h.r().core.ticks = tc.ticks
+		if tc.oldMap {
 			h.cfg.Boot = ashlar.BootID{1}
 		}
-		if h.campaign(); h.r().leading.Load() != tc.want {
+		h.campaign()
+		if h.r().leading.Load() != tc.want {
 			t.Errorf("%+v: elected %t", tc, !tc.want)
 		}
 		h.cut = true
-		if h.tick(1); (len(h.Outdated()) > 0) != (tc.committed > 2) {
+		h.tick(1)
+		if (len(h.Outdated()) > 0) != (tc.committed > 2) {
 			t.Errorf("%+v: outdated %v", tc, h.Outdated())
 		}
 	}

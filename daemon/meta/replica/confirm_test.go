@@ -47,7 +47,8 @@ func TestALeaderServesOnlyOnceItIsComparedWithTheJournal(t *testing.T) {
 	}
 	term.RolledBack()
 	wantHeldBack(ashlar.Stale, errRolledBack)
-	if term.Confirm(); !term.Confirmed() || h.get("k") != nil {
+	term.Confirm()
+	if !term.Confirmed() || h.get("k") != nil {
 		t.Error("it is confirmed, and does not serve")
 	}
 }
@@ -73,11 +74,13 @@ func TestOnlyAConfirmedLeaderConfirmsAFollower(t *testing.T) {
 	c := newStepped(t, 3, 3).withJournal()
 	leader, follower := c.begin(), c.on(2)
 	leader.r().confirmed.Store(false)
-	if follower.tick(1); follower.r().confirmed.Load() {
+	follower.tick(1)
+	if follower.r().confirmed.Load() {
 		t.Error("it is confirmed by a leader that is not")
 	}
 	leader.tenure.Confirm()
-	if follower.tick(followRetryTicks); !follower.r().confirmed.Load() {
+	follower.tick(followRetryTicks)
+	if !follower.r().confirmed.Load() {
 		t.Error("it is not confirmed")
 	}
 }
@@ -95,7 +98,8 @@ func TestAReplicaThatIsLongWithoutALeaderIsComparedAgain(t *testing.T) {
 		}
 		h.cut = true
 		h.campaign()
-		if h.tick(returnTicks); h.r().confirmed.Load() != tc.stays {
+		h.tick(returnTicks)
+		if h.r().confirmed.Load() != tc.stays {
 			t.Errorf("%+v: confirmed is %t", tc, !tc.stays)
 		}
 	}
@@ -124,7 +128,8 @@ func (h *steppedHost) writeLog(id ashlar.ReplicaID, entries string) (last uint64
 		if kind == 'c' {
 			e.Type = raftpb.EntryConfChangeV2.Enum()
 		}
-		if setEntry(batch, id, e); kind == 'd' {
+		setEntry(batch, id, e)
+		if kind == 'd' {
 			must(h.c.t, batch.Set(logKey(id, last), make([]byte, 8), nil))
 		}
 	}
@@ -189,7 +194,8 @@ func TestANewLeaderReadsOnceTheLogOfItsElectionIsCommitted(t *testing.T) {
 		}
 		h.restart()
 		h.cfg.Journal = func(term *Tenure) { h.tenure, h.holdLog = term, true }
-		if h.campaign(); !h.r().leading.Load() || h.r().commitKnown() != committed {
+		h.campaign()
+		if !h.r().leading.Load() || h.r().commitKnown() != committed {
 			t.Errorf("committed %t: it leads %t, and reads %t", committed, h.r().leading.Load(), h.r().commitKnown())
 		}
 	}

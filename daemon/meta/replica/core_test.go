@@ -44,7 +44,8 @@ func TestWhereTheLogIsCut(t *testing.T) {
 		for index := uint64(first + 1); index <= tc.last; index++ {
 			s.appended([]*raftpb.Entry{{Index: new(index), Term: new(index)}})
 		}
-		if s.bytes, r.core.store = tc.bytes, s; tc.snapshot > 0 {
+		s.bytes, r.core.store = tc.bytes, s
+		if tc.snapshot > 0 {
 			r.core.followers = map[uint64]*follower{2: {catchUp: &catchUp{index: tc.snapshot}}}
 		}
 		r.machine.journal.journaled.Store(tc.journaled)
@@ -170,7 +171,8 @@ func TestAWriteIsBusyWhileABackupBegins(t *testing.T) {
 	leader.r().core.frozen.until = time.Now().Add(time.Hour)
 	txn := simplePut("a", "a")
 	result := leader.r().await(txn.ID)
-	if leader.propose(txn); len(result) != 1 || !ashlar.Is(<-result, ashlar.Busy) {
+	leader.propose(txn)
+	if len(result) != 1 || !ashlar.Is(<-result, ashlar.Busy) {
 		t.Error("the write is not rejected as Busy")
 	}
 	leader.r().core.frozen = freeze{}

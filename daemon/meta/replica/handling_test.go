@@ -52,7 +52,8 @@ func TestALeaderWithAnOlderMapDoesNotUndoAChangeInItsSnapshot(t *testing.T) {
 	chunks := 0
 	c.sendChunk = func(_ *wire.SnapshotChunk, send func() error) error { chunks++; return send() }
 	behind.cut = false
-	if leader.tick(heartbeatTicks); chunks == 0 {
+	leader.tick(heartbeatTicks)
+	if chunks == 0 {
 		t.Fatal("no snapshot is sent")
 	}
 	behind.lead()

@@ -25,7 +25,8 @@ func TestAGenerationOfAnswersEndsWhenBothBoundsArePassed(t *testing.T) {
 		ends bool
 	}{{rememberMS, rememberTxns + 1, true}, {rememberMS - 1, rememberTxns + 1, false}, {rememberMS, rememberTxns, false}} {
 		m := &machine{id: 1, state: appliedState{clockMS: tc.ms, dedupeTxns: tc.txns - 1}}
-		if m.advanceClock(newApplyBatch(db), 1e12); (m.state.dedupe == 1) != tc.ends || m.state.clockMS != tc.ms {
+		m.advanceClock(newApplyBatch(db), 1e12)
+		if (m.state.dedupe == 1) != tc.ends || m.state.clockMS != tc.ms {
 			t.Errorf("%+v: %+v", tc, m.state)
 		}
 	}
@@ -43,7 +44,8 @@ func TestAnswersOfTwoGenerationsAreKept(t *testing.T) {
 				must(t, h.commit(txn))
 			}
 			row, err := h.row("", h.r(), []byte("count"))
-			if must(t, err); counterOf(row) != int64(len(txns)) || h.stored(answers) != min(len(txns), 2) {
+			must(t, err)
+			if counterOf(row) != int64(len(txns)) || h.stored(answers) != min(len(txns), 2) {
 				t.Fatalf("generation %d: %d are applied, and %d answers kept", generation, counterOf(row), h.stored(answers))
 			}
 			h.sync()
@@ -75,7 +77,8 @@ func TestTheApplierReadsNothingForANewTransactionWithKnownGuardsAndCounters(t *t
 		h.propose(txn())
 		h.readsLeft.Store(0)
 		must(t, h.applyTasks(h.applyQueue.take(nil)))
-		if h.holdApply = false; h.readsLeft.Load() != 0 {
+		h.holdApply = false
+		if h.readsLeft.Load() != 0 {
 			t.Errorf("%s: %d reads", when, -h.readsLeft.Load())
 		}
 	}
@@ -87,7 +90,8 @@ func TestAStartReadsABoundedNumberOfAnswers(t *testing.T) {
 	b := newApplyBatch(db)
 	for n := range uint64(filterLoadMax + 1) {
 		binary.BigEndian.PutUint64(b.txn.ID[:], n)
-		if must(t, b.batch.Set(m.answerKey(b, 0), nil, nil)); n+1 < filterLoadMax {
+		must(t, b.batch.Set(m.answerKey(b, 0), nil, nil))
+		if n+1 < filterLoadMax {
 			continue
 		}
 		must(t, b.commit(), m.loadSeen(db))
@@ -97,7 +101,8 @@ func TestAStartReadsABoundedNumberOfAnswers(t *testing.T) {
 		b = newApplyBatch(db)
 	}
 	m.state.dedupe++
-	if must(t, m.loadSeen(db)); m.seen[0] == nil || m.seen[1] != nil {
+	must(t, m.loadSeen(db))
+	if m.seen[0] == nil || m.seen[1] != nil {
 		t.Error("the bound does not apply to each generation by itself")
 	}
 }
@@ -111,7 +116,8 @@ func TestACounterIsWrittenOncePerBatch(t *testing.T) {
 		m.set(b, index, []byte("count"), nil)
 		m.owe(b, index, []byte("count"), make([]byte, 8))
 	}
-	if b.settle(); b.batch.Count() != 3+1 {
+	b.settle()
+	if b.batch.Count() != 3+1 {
 		t.Errorf("%d writes for three puts and a counter", b.batch.Count())
 	}
 }
@@ -127,7 +133,8 @@ func TestStoredStatesAndAnswersAreDecodedExactly(t *testing.T) {
 	}
 	for version, want := range map[byte]ashlar.Epoch{stateVersion: 9, stateVersionFirst: 0} {
 		got, err := decodeAppliedState(append([]byte{version}, b[1:len(b)-int(stateVersion-version)]...))
-		if got.conf, state.confMoved = state.conf, want; err != nil || got != state {
+		got.conf, state.confMoved = state.conf, want
+		if err != nil || got != state {
 			t.Errorf("version %d is decoded as %+v: %v", version, got, err)
 		}
 	}
@@ -151,7 +158,8 @@ func TestEveryEntryIsAppliedOnceAndInOrder(t *testing.T) {
 	unknown.Data = append(unknown.Data, 0)
 	change := &raftpb.Entry{Index: new(uint64(3)), Type: raftpb.EntryConfChangeV2.Enum()}
 	must(t, h.applyTasks([]applyTask{{r: r, entries: []*raftpb.Entry{unknown}}, {r: r, entries: []*raftpb.Entry{change}, confIndex: 3}}))
-	if h.wantRows(); r.machine.state.conf != conf || r.machine.applied.Load() != 3 || r.machine.applying.Load() != 3 {
+	h.wantRows()
+	if r.machine.state.conf != conf || r.machine.applied.Load() != 3 || r.machine.applying.Load() != 3 {
 		t.Errorf("after an unknown command and a repeated entry: %+v", r.machine.state)
 	}
 	if err := h.applyTasks([]applyTask{{r: r, entries: emptyEntries(5, 5)}}); err == nil {
@@ -177,7 +185,8 @@ func TestARepetitionInTheSameBatchGetsTheSameAnswer(t *testing.T) {
 	txn := &meta.Txn{Puts: []meta.Put{{Key: count, Value: binary.LittleEndian.AppendUint64(nil, 5)}}, Adds: []meta.Add{{Key: count, Delta: 1}}}
 	codes := applyAll(t, db, m, []*raftpb.Entry{entryOf(1, 1, txn), entryOf(2, 1, txn)})
 	c, _, err := m.get(newApplyBatch(db), count)
-	if must(t, err); !slices.Equal(codes, []byte{answerApplied, answerApplied}) || c.version != 1 || counterOf(meta.Row{Value: c.value}) != 6 {
+	must(t, err)
+	if !slices.Equal(codes, []byte{answerApplied, answerApplied}) || c.version != 1 || counterOf(meta.Row{Value: c.value}) != 6 {
 		t.Errorf("answers %v, and the counter is %+v", codes, c)
 	}
 }
@@ -245,11 +254,13 @@ func TestLostReplicasAreListedInOrder(t *testing.T) {
 	for id := range ashlar.ReplicaID(30) {
 		byID[id] = &replica{}
 		byID[id].lost.Store(id%3 == 1)
-		if byID[id].failed.Store(id%3 == 2); id%3 != 0 {
+		byID[id].failed.Store(id%3 == 2)
+		if id%3 != 0 {
 			want = append(want, id)
 		}
 	}
-	if h.byID.Store(&byID); !slices.Equal(h.Lost(), want) {
+	h.byID.Store(&byID)
+	if !slices.Equal(h.Lost(), want) {
 		t.Errorf("%v, want %v", h.Lost(), want)
 	}
 }

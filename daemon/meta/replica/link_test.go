@@ -73,7 +73,8 @@ func TestStalledBulkDelaysNeitherHeartbeatsNorAStop(t *testing.T) {
 		send := func(m wire.RaftMessage, wantSmall, wantBulk int64) {
 			t.Helper()
 			link.Send(2, &wire.RaftBatch{From: 1, Messages: []wire.RaftMessage{m}})
-			if synctest.Wait(); peer.small.Load() != wantSmall || peer.bulk.Load() != wantBulk || link.Unreachable(2) {
+			synctest.Wait()
+			if peer.small.Load() != wantSmall || peer.bulk.Load() != wantBulk || link.Unreachable(2) {
 				t.Errorf("%d small parcels and %d of bulk, want %d and %d; unreachable: %t", peer.small.Load(), peer.bulk.Load(), wantSmall, wantBulk, link.Unreachable(2))
 			}
 		}
@@ -88,7 +89,8 @@ func TestStalledBulkDelaysNeitherHeartbeatsNorAStop(t *testing.T) {
 		send(heartbeat(2), 3, 2)
 		send(appendOfBytes(4, 100), 4, 2)
 		began := time.Now()
-		if must(t, link.Close()); peer.waiting.Load() != 0 || time.Since(began) > time.Second {
+		must(t, link.Close())
+		if peer.waiting.Load() != 0 || time.Since(began) > time.Second {
 			t.Errorf("after %v, Close leaves %d deliveries", time.Since(began), peer.waiting.Load())
 		}
 		send(heartbeat(4), 4, 2)

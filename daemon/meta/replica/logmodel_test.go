@@ -178,10 +178,12 @@ func TestTheCacheKeepsUnappliedEntriesUpToALargerBound(t *testing.T) {
 		for index := range c.last {
 			s.appended([]*raftpb.Entry{{Index: new(index + 1), Data: data}})
 		}
-		if s.trimCache(); len(s.cache) != c.want || s.cacheBytes != c.want*cacheBytesMax/small || s.bytes != c.last*cacheBytesMax/small {
+		s.trimCache()
+		if len(s.cache) != c.want || s.cacheBytes != c.want*cacheBytesMax/small || s.bytes != c.last*cacheBytesMax/small {
 			t.Errorf("%+v: %d entries of %d bytes are cached, and the log has %d bytes", c, len(s.cache), s.cacheBytes, s.bytes)
 		}
-		if s.truncated(c.last-1, 1); s.bytes != cacheBytesMax/small {
+		s.truncated(c.last-1, 1)
+		if s.bytes != cacheBytesMax/small {
 			t.Errorf("%+v: one entry is left, with %d bytes", c, s.bytes)
 		}
 	}

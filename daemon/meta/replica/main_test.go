@@ -13,7 +13,8 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", racetest.Scaled("12", "3")); err != nil {
 		panic(err)
 	}
-	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" {
+	flag.Parse()
+	if flag.Lookup("test.bench").Value.String() == "" {
 		debug.SetGCPercent(racetest.Scaled(400, 100)) // less CPU time
 	}
 	m.Run()

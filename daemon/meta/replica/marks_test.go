@@ -59,7 +59,8 @@ func TestATermOfAPeerIsNotedAtOnceAndAnIndexLater(t *testing.T) {
 		}
 	}
 	h.holdLog = true
-	if h.tick(markTicks); slices.ContainsFunc(h.logQueue.take(nil), func(task logTask) bool { return task.hasty }) {
+	h.tick(markTicks)
+	if slices.ContainsFunc(h.logQueue.take(nil), func(task logTask) bool { return task.hasty }) {
 		t.Error("it writes although nothing has changed")
 	}
 }
@@ -133,7 +134,8 @@ func TestAPeerThatAdvancesWhileItIsNotedIsNotedAgain(t *testing.T) {
 	h.c.settle()
 	h.tick(markTicks)
 	h.sync()
-	if h.restart(); h.r().core.seen[2] != (wire.Position{Term: 3, Index: 9}) {
+	h.restart()
+	if h.r().core.seen[2] != (wire.Position{Term: 3, Index: 9}) {
 		t.Errorf("after a restart, it has seen the peer at %+v", h.r().core.seen[2])
 	}
 }

@@ -84,7 +84,8 @@ func TestSleepingShardGrowsAndReplacesADeadLeader(t *testing.T) {
 			tm.Shards[0].Replicas, tm.Shards[0].Moved = append(tm.Shards[0].Replicas, joins), tm.Epoch
 			c.setMap(tm)
 			voters = append(voters, uint64(joins.ID))
-			if c.awaitVoters(voters...); time.Since(began) > 4*reconfTicks*c.tick {
+			c.awaitVoters(voters...)
+			if time.Since(began) > 4*reconfTicks*c.tick {
 				t.Errorf("replica %d has joined after %v", joins.ID, time.Since(began))
 			}
 		}

@@ -136,7 +136,8 @@ func TestQuietShardsNoticeACutAsHeartbeatsDo(t *testing.T) {
 				quietCluster(t, 3, 3, level, func(t *testing.T, c *cluster) {
 					var downs, successors []time.Duration
 					for round := range 4 {
-						if time.Sleep(time.Duration(round) * c.tick * 3 / 4); (c.stoppedClocks() > 0) != (level == topology.Level5) {
+						time.Sleep(time.Duration(round) * c.tick * 3 / 4)
+						if (c.stoppedClocks() > 0) != (level == topology.Level5) {
 							t.Fatalf("%d shards are quiet", c.stoppedClocks())
 						}
 						c.setFilter(func(from, to ashlar.HostID, _ *wire.RaftMessage) bool { return !cut(from, to) })

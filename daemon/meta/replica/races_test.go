@@ -42,7 +42,8 @@ func TestAWaiterDoesNotMissTheJournal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		term := &Tenure{r: &replica{}, ctx: t.Context()}
 		result := overtake(&term.mu, func() error { return term.Await(t.Context(), 10) }, func() { term.durable.Store(10) })
-		if synctest.Wait(); len(result) == 0 {
+		synctest.Wait()
+		if len(result) == 0 {
 			t.Fatal("it waits for what the journal has")
 		}
 		must(t, <-result)
@@ -59,7 +60,8 @@ func TestWaitersSleepWhileNothingChanges(t *testing.T) {
 		<-term.Waiters()
 		term.SetDurable(9)
 		term.SetMode(JournalOn)
-		if synctest.Wait(); signalled(term.Waiters()) {
+		synctest.Wait()
+		if signalled(term.Waiters()) {
 			t.Error("the waiter is woken")
 		}
 		term.SetDurable(10)

@@ -74,7 +74,8 @@ func TestARetiredReplicaIsKeptOnlyIfItMayHoldAnotherHistory(t *testing.T) {
 			t.Errorf("%s: the erased replica is read as %v and %v", why, errRow, errRows)
 		}
 		h.powerCut()
-		if must(t, h.open()); h.keysOf(1) > 0 {
+		must(t, h.open())
+		if h.keysOf(1) > 0 {
 			t.Errorf("%s: %d keys are left", why, h.keysOf(1))
 		}
 	}
@@ -97,7 +98,8 @@ func TestARetiredReplicaServesAgainIfTheMapNamesIt(t *testing.T) {
 
 func TestAReplicaThatNeverStartedIsRetired(t *testing.T) {
 	h := unanswered(t)
-	if h.c.list(replicaOf(2)); h.r() != nil || len(h.unlisted(0)) > 0 {
+	h.c.list(replicaOf(2))
+	if h.r() != nil || len(h.unlisted(0)) > 0 {
 		t.Errorf("%v are left", h.unlisted(0))
 	}
 }
@@ -142,7 +144,8 @@ func TestARetiredReplicaWithoutAChangeIsSpare(t *testing.T) {
 		h.holdApply = change == "pending"
 		c.list(replicaOf(2))
 		h.holdApply = false
-		if c.settle(); len(h.Retired()) != 1 || h.Retired()[0].Spare != (change == "none") {
+		c.settle()
+		if len(h.Retired()) != 1 || h.Retired()[0].Spare != (change == "none") {
 			t.Errorf("change %s: %+v", change, h.Retired())
 		}
 	}
@@ -277,7 +280,8 @@ func TestPositionOfAReplica(t *testing.T) {
 func TestARetiredReplicaAsksNobody(t *testing.T) {
 	h := unanswered(t)
 	h.sent = nil
-	if h.c.list(replicaOf(2), replicaOf(3), replicaOf(4)); len(h.sent) > 0 {
+	h.c.list(replicaOf(2), replicaOf(3), replicaOf(4))
+	if len(h.sent) > 0 {
 		t.Errorf("it sends %+v", h.sent)
 	}
 }

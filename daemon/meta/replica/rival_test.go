@@ -52,7 +52,8 @@ func TestARivalStopsTheShardAndKeepsItsWrites(t *testing.T) {
 	leader.wantStopped()
 	leader.tick(2 * watchTicks)
 	recorded := leader.r().core.store.last
-	if leader.tick(2 * watchTicks); leader.r().core.store.last != recorded || leader.logs.count("meta-rolled-back") != 1 {
+	leader.tick(2 * watchTicks)
+	if leader.r().core.store.last != recorded || leader.logs.count("meta-rolled-back") != 1 {
 		t.Error("the finding is repeated")
 	}
 	rival.wantRows("common", "forgotten")
@@ -107,7 +108,8 @@ func TestOnlyAnOperatorWhoHasSeenARivalAbandonsIt(t *testing.T) {
 		must(t, leader.get("common"))
 		leader.tick(heartbeatTicks)
 		if tc.blind {
-			if leader.tenure.Overruled(); len(rival.Lost()) > 0 {
+			leader.tenure.Overruled()
+			if len(rival.Lost()) > 0 {
 				t.Errorf("%+v: the rival is abandoned", tc)
 			}
 			leader.tick(heartbeatTicks)
@@ -116,7 +118,8 @@ func TestOnlyAnOperatorWhoHasSeenARivalAbandonsIt(t *testing.T) {
 		}
 		for range 2 {
 			rival.sent = nil
-			if leader.tick(heartbeatTicks); !slices.Equal(rival.Lost(), []ashlar.ReplicaID{2}) || len(rival.sent) > 0 {
+			leader.tick(heartbeatTicks)
+			if !slices.Equal(rival.Lost(), []ashlar.ReplicaID{2}) || len(rival.sent) > 0 {
 				t.Errorf("%+v: lost %v, and the rival sends %v", tc, rival.Lost(), rival.sent)
 			}
 			rival.cut = true
@@ -130,12 +133,14 @@ func TestOnlyAPeerDismissesAReplicaWithState(t *testing.T) {
 	c := newStepped(t, 3, 2)
 	h, unborn := c.begin(), c.on(3)
 	dismissal := &wire.Birth{Reply: true, Born: true, Dismissed: true}
-	if h.receive(wire.RaftMessage{From: 9, Birth: dismissal}); len(h.Lost()) > 0 {
+	h.receive(wire.RaftMessage{From: 9, Birth: dismissal})
+	if len(h.Lost()) > 0 {
 		t.Error("a stranger dismisses it")
 	}
 	unborn.cut = true
 	c.edit(func(_ *topology.Map, sh *topology.Shard) { sh.Replicas = append(sh.Replicas, replicaOf(3)) })
-	if unborn.receive(wire.RaftMessage{From: 1, Birth: dismissal}); len(unborn.Lost()) > 0 {
+	unborn.receive(wire.RaftMessage{From: 1, Birth: dismissal})
+	if len(unborn.Lost()) > 0 {
 		t.Error("a replica without a history is dismissed")
 	}
 }
@@ -169,7 +174,8 @@ func TestALeaderSendsEntriesOnlyToAReplicaOfItsHistory(t *testing.T) {
 		if h.tenure.Forked() != tc.rival || fed != tc.fed {
 			t.Errorf("%+v: forked %t, entries sent %t", tc, h.tenure.Forked(), fed)
 		}
-		if response.Mark = (journal.Mark{}); tc.rival && len(h.receive(response)) > 0 {
+		response.Mark = journal.Mark{}
+		if tc.rival && len(h.receive(response)) > 0 {
 			t.Errorf("%+v: the rival is forgotten within the term", tc)
 		}
 	}
@@ -208,7 +214,8 @@ func TestTheLineageRecognizesARival(t *testing.T) {
 			t.Errorf("%+v: forked %t, sent %+v", tc, leader.tenure.Forked(), sent)
 		}
 	}
-	if leader.propose(deleting(string(sessionKey))); leader.r().mark().Session != 0 {
+	leader.propose(deleting(string(sessionKey)))
+	if leader.r().mark().Session != 0 {
 		t.Errorf("without a session, the mark is %v", leader.r().mark())
 	}
 }

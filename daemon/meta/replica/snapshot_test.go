@@ -86,7 +86,8 @@ func TestASnapshotReplacesTheStateDurably(t *testing.T) {
 		}
 		h.restart()
 	}
-	if leader.tick(watchTicks + heartbeatTicks); len(leader.snapshotSends) > 0 || leader.logs.count("meta-snapshot-failed") > 0 {
+	leader.tick(watchTicks + heartbeatTicks)
+	if len(leader.snapshotSends) > 0 || leader.logs.count("meta-snapshot-failed") > 0 {
 		t.Errorf("the transfer has not ended well: %s", leader.logs.text)
 	}
 }
@@ -109,7 +110,8 @@ func TestATransferIsRepeatedAfterAnyFailure(t *testing.T) {
 		var sent []uint32
 		c.sendChunk = func(chunk *wire.SnapshotChunk, send func() error) error {
 			first := !slices.Contains(sent, chunk.Seq)
-			if sent = append(sent, chunk.Seq); !first || chunk.Seq != tc.seq {
+			sent = append(sent, chunk.Seq)
+			if !first || chunk.Seq != tc.seq {
 				return send()
 			}
 			if tc.arrives {
@@ -125,7 +127,8 @@ func TestATransferIsRepeatedAfterAnyFailure(t *testing.T) {
 		if pr := leader.r().core.node.Status().Progress[3]; again && pr.Next != pr.Match+1 {
 			t.Errorf("%+v: raft counts on the snapshot: %v", tc, &pr)
 		}
-		if leader.tick(heartbeatTicks); !slices.Equal(sent, tc.want) {
+		leader.tick(heartbeatTicks)
+		if !slices.Equal(sent, tc.want) {
 			t.Errorf("%+v: chunks %v", tc, sent)
 		}
 		h.wantRows(fiveRows...)
@@ -158,7 +161,8 @@ func TestTheLeaderKeepsTheLogBehindASnapshot(t *testing.T) {
 	}
 	h.holdLog = false
 	leader.tick(heartbeatTicks)
-	if h.wantRows(append(slices.Clone(fiveRows), "f", "g", "h", "i", "j")...); leader.logs.count("sending a snapshot") != 1 {
+	h.wantRows(append(slices.Clone(fiveRows), "f", "g", "h", "i", "j")...)
+	if leader.logs.count("sending a snapshot") != 1 {
 		t.Errorf("one snapshot is not enough: %s", leader.logs.text)
 	}
 }
@@ -196,7 +200,8 @@ func TestOnlyACompleteTransferInOrderIsInstalled(t *testing.T) {
 			must(t, err)
 			err = h.InstallSnapshot(t.Context(), chunk)
 		}
-		if c.settle(); !ashlar.Is(err, tc.want) {
+		c.settle()
+		if !ashlar.Is(err, tc.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if err := h.InstallSnapshot(t.Context(), all[1]); name == "cut rows" && !ashlar.Is(err, ashlar.Stale) {
@@ -251,7 +256,8 @@ func TestAChunkEndsAtItsSize(t *testing.T) {
 		must(t, h.db.Set(first, make([]byte, size-overhead), nil), h.db.Set(second, nil, nil))
 		snap := h.db.NewSnapshot()
 		_, next, err := readChunk(snap, prefix, successor(prefix))
-		if must(t, err, snap.Close()); !bytes.Equal(next, want) {
+		must(t, err, snap.Close())
+		if !bytes.Equal(next, want) {
 			t.Errorf("after %d bytes, the next chunk begins at %x", size, next)
 		}
 	}
@@ -289,7 +295,8 @@ func TestANewTransferEndsTheOneBefore(t *testing.T) {
 	defer cancel()
 	leader.r().core.follower(3).catchUp = &catchUp{progressAt: leader.r().core.ticks, cancel: cancel}
 	leader.tick(heartbeatTicks)
-	if h.wantRows(fiveRows...); earlier.Err() == nil {
+	h.wantRows(fiveRows...)
+	if earlier.Err() == nil {
 		t.Error("both continue")
 	}
 }

@@ -276,7 +276,8 @@ func (h *steppedHost) campaign() {
 // lead makes the replica a leader that serves, and does not wait for a journal.
 func (h *steppedHost) lead() {
 	h.c.t.Helper()
-	if h.campaign(); !h.r().leading.Load() {
+	h.campaign()
+	if !h.r().leading.Load() {
 		h.c.t.Fatalf("host %d is not elected", h.id)
 	}
 	if h.cfg.Journal != nil {

@@ -146,7 +146,8 @@ func TestAFailedReadGivesNoStoreToAnotherHost(t *testing.T) {
 	other.powerCut()
 	for n := int64(1); other.readsLeft.Load() <= 0; n++ {
 		other.fs = h.fs.CrashClone(crashAll)
-		if other.readsLeft.Store(n); other.open() == nil {
+		other.readsLeft.Store(n)
+		if other.open() == nil {
 			t.Fatalf("read %d fails, and it starts", n)
 		}
 	}
@@ -201,7 +202,8 @@ func TestAFailedWriteOrReadStopsTheHostAndIsNotAcknowledged(t *testing.T) {
 		task.r = h.r()
 		h.logQueue.put(0, task)
 		h.writeLogs(h.ctx)
-		if h.wantFailed(name, pebble.ErrReadOnly); len(h.events.take(nil)) > 0 {
+		h.wantFailed(name, pebble.ErrReadOnly)
+		if len(h.events.take(nil)) > 0 {
 			t.Errorf("%s counts as written", name)
 		}
 	}
@@ -217,7 +219,8 @@ func TestAFailedWriteOrReadStopsTheHostAndIsNotAcknowledged(t *testing.T) {
 			h.readsLeft.Store(1)
 		}
 		h.applyLogs(h.ctx)
-		if h.wantFailed("a transaction", want); len(answer) > 0 {
+		h.wantFailed("a transaction", want)
+		if len(answer) > 0 {
 			t.Errorf("%v: the caller is told %v", want, <-answer)
 		}
 	}
@@ -261,7 +264,8 @@ func TestADamagedRecordFailsTheStart(t *testing.T) {
 	} {
 		h.fs = saved.CrashClone(crashAll)
 		must(t, h.open(), h.db.Set(record.Key, record.Value, pebble.Sync))
-		if h.powerCut(); h.open() == nil || h.logs.count("meta-close") > 0 {
+		h.powerCut()
+		if h.open() == nil || h.logs.count("meta-close") > 0 {
 			t.Fatalf("%s: it starts, or leaves something open: %s", name, h.logs.text)
 		}
 	}
@@ -273,7 +277,8 @@ func TestAStateThatCannotBeLoadedIsNotUsed(t *testing.T) {
 	}
 	h := unanswered(t)
 	damage(h, 1)
-	if h.receive(response(2, wire.Birth{Voters: firstThree}), response(3, wire.Birth{Voters: firstThree})); h.failed.Load() == nil || h.r().born.Load() {
+	h.receive(response(2, wire.Birth{Voters: firstThree}), response(3, wire.Birth{Voters: firstThree}))
+	if h.failed.Load() == nil || h.r().born.Load() {
 		t.Error("a first start succeeds")
 	}
 
@@ -363,7 +368,8 @@ func TestEachDamagedStoreIsKeptUnderItsOwnName(t *testing.T) {
 		h.stop()
 	}
 	names, err := d.fs.List("/")
-	if slices.Sort(names); err != nil || strings.Join(names, " ") != "db db.damaged db.damaged-2 db.damaged-3" {
+	slices.Sort(names)
+	if err != nil || strings.Join(names, " ") != "db db.damaged db.damaged-2 db.damaged-3" {
 		t.Errorf("directories %v: %v", names, err)
 	}
 	if h := d.mustOpen(t); !slices.Equal(h.Lost(), []ashlar.ReplicaID{1}) {
@@ -374,7 +380,8 @@ func TestEachDamagedStoreIsKeptUnderItsOwnName(t *testing.T) {
 func TestADamagedStoreWithoutReplicasIsPutAside(t *testing.T) {
 	h := newStepped(t, 2, 1).on(2)
 	h.restart()
-	if h.damaged(pebble.DataCorruptionInfo{Details: errors.New("checksum mismatch")}); h.failed.Load() == nil || !h.marked(damagedMark) {
+	h.damaged(pebble.DataCorruptionInfo{Details: errors.New("checksum mismatch")})
+	if h.failed.Load() == nil || !h.marked(damagedMark) {
 		t.Error("it stays in use")
 	}
 }

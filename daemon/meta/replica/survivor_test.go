@@ -50,7 +50,8 @@ func TestASurvivorKeepsItsLogAndStaysAloneAfterARestart(t *testing.T) {
 		h.restart()
 		c.nameSurvivor(1)
 		before := h.r().core.store.last
-		if h.tick(3 * changingTicks); h.r().core.store.last != before+3 { // the election, the change, and the entry that teaches it
+		h.tick(3 * changingTicks)
+		if h.r().core.store.last != before+3 { // the election, the change, and the entry that teaches it
 			t.Errorf("%s: %d entries are added", name, h.r().core.store.last-before)
 		}
 		if configs := h.Configs(); len(configs) != 1 || !slices.Equal(configs[0].Voters, []uint64{1}) || h.logs.count("meta-survivor") != 1 {
@@ -97,7 +98,8 @@ func TestASurvivorDoesNotHearTheOthers(t *testing.T) {
 	h := c.begin()
 	c.nameSurvivor(1)
 	h.tick(1)
-	if h.receive(h.raftMessage(2, raftpb.MsgHeartbeat, 9)); !h.r().leading.Load() || !slices.Equal(h.members(), []uint64{1}) {
+	h.receive(h.raftMessage(2, raftpb.MsgHeartbeat, 9))
+	if !h.r().leading.Load() || !slices.Equal(h.members(), []uint64{1}) {
 		t.Errorf("it follows a replica that was given up; members %v", h.members())
 	}
 }

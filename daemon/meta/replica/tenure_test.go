@@ -147,7 +147,8 @@ func TestWaitersAreReleased(t *testing.T) {
 			}
 			term.SetDurable(9)
 			term.SetDurable(8)
-			if synctest.Wait(); len(results) > 0 || term.Durable() != 9 {
+			synctest.Wait()
+			if len(results) > 0 || term.Durable() != 9 {
 				t.Fatalf("%d waiters are released at index %d", len(results), term.Durable())
 			}
 			tc.event(term)
@@ -188,7 +189,8 @@ func TestTheJournalIsToldOfItsTerm(t *testing.T) {
 		t.Errorf("after a write: changed at %d, listed %t", term.Changed(), term.Listed())
 	}
 	term.SetDurable(term.Changed())
-	if h.put("elease"); signalled(term.Changes()) {
+	h.put("elease")
+	if signalled(term.Changes()) {
 		t.Error("a row that the journal leaves out wakes it")
 	}
 	c.on(2).lead()
@@ -210,10 +212,12 @@ func TestAfterARestartEverythingMayBeMissingFromTheJournal(t *testing.T) {
 	h.restart()
 	h.lead()
 	h.tenure.SetMode(JournalOn)
-	if h.tenure.SetDurable(deleted - 1); h.get("k") != errWaits || !h.tenure.Behind(deleted-1) {
+	h.tenure.SetDurable(deleted - 1)
+	if h.get("k") != errWaits || !h.tenure.Behind(deleted-1) {
 		t.Error("the deletion counts as journaled")
 	}
-	if h.tenure.SetDurable(deleted); !ashlar.Is(h.get("k"), ashlar.NotFound) {
+	h.tenure.SetDurable(deleted)
+	if !ashlar.Is(h.get("k"), ashlar.NotFound) {
 		t.Error("the deletion is journaled, and not shown")
 	}
 }

@@ -47,7 +47,8 @@ func TestALargeEntryCrossesASlowLinkOnce(t *testing.T) {
 	held = nil
 	leader.propose(simplePut("c", "c"))
 	beat()
-	if follower.wantRows("a", "b", "c"); len(held) > 0 {
+	follower.wantRows("a", "b", "c")
+	if len(held) > 0 {
 		t.Errorf("%d small messages went as bulk after the large one was acknowledged", len(held))
 	}
 }

@@ -71,7 +71,8 @@ func TestEveryFailureOfTheStoreIsReportedAndRetried(t *testing.T) {
 			t.Errorf("after call %d has failed: %+v", failing, got)
 		}
 		store := &failingStore{Store: b.Store}
-		if b.Store = store; b.round(t.Context()) || len(store.calls) != 2*len(b.Led()) {
+		b.Store = store
+		if b.round(t.Context()) || len(store.calls) != 2*len(b.Led()) {
 			t.Errorf("after call %d has failed, an idle round takes %d calls", failing, len(store.calls))
 		}
 	}
@@ -91,7 +92,8 @@ func TestAnUnknownEndOfTheGraceFreesNothing(t *testing.T) {
 	b := newBench(t)
 	b.throw(t, 1, "key", time.Minute, extents(1, 1))
 	b.put(t, []byte(dueKey), append([]byte{format + 1}, before(b.now)[1:]...))
-	if b.round(t.Context()); b.disks.calls != 0 || b.Stats() != (Stats{Errors: 1}) {
+	b.round(t.Context())
+	if b.disks.calls != 0 || b.Stats() != (Stats{Errors: 1}) {
 		t.Errorf("%d deletes, %+v", b.disks.calls, b.Stats())
 	}
 }
@@ -161,7 +163,8 @@ func TestEveryCallHasADeadlineAndReleasesIt(t *testing.T) {
 		store.calls = append(store.calls, ctx)
 		return nil
 	}
-	if b.round(t.Context()); b.Stats().Rows != 1 {
+	b.round(t.Context())
+	if b.Stats().Rows != 1 {
 		t.Fatalf("%+v", b.Stats())
 	}
 	for i, ctx := range store.calls {
@@ -184,7 +187,8 @@ func TestAPartlyFreedEntryDoesNotComeBack(t *testing.T) {
 		other.round(t.Context())
 		return errors.New("the disk has failed")
 	}
-	if b.round(t.Context()); len(b.left(t, 1)) != 0 {
+	b.round(t.Context())
+	if len(b.left(t, 1)) != 0 {
 		t.Errorf("left %v", b.left(t, 1))
 	}
 }
@@ -194,7 +198,8 @@ func TestMayFreeDoesNotOverruleTheReferee(t *testing.T) {
 		b := newBench(t)
 		b.Referee, b.MayFree = r, func(context.Context, ashlar.BucketID, string) error { return nil }
 		b.throw(t, 1, "key", 2*time.Hour, extents(1, 1))
-		if b.round(t.Context()); b.disks.calls > 0 {
+		b.round(t.Context())
+		if b.disks.calls > 0 {
 			t.Errorf("it is freed in spite of %v", r)
 		}
 	}

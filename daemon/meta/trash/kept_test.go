@@ -35,7 +35,8 @@ func TestKeptEntriesAreNoFailuresAndDelayNoOthers(t *testing.T) {
 	}
 	for i := 1; i <= 2; i++ { // the clock stands still, so nothing waits for a pause
 		b.throw(t, 1, "readable", 2*time.Hour-time.Duration(i)*time.Minute, extents(1, 1))
-		if settle(); b.disks.deleted["readable"] != i {
+		settle()
+		if b.disks.deleted["readable"] != i {
 			t.Fatalf("entry %d waits behind those that are kept", i)
 		}
 	}
@@ -43,7 +44,8 @@ func TestKeptEntriesAreNoFailuresAndDelayNoOthers(t *testing.T) {
 		t.Fatalf("%d looks at %d entries, deleted %v, %+v, log %q", looks.Load(), kept, b.disks.deleted, b.Stats(), &log)
 	}
 	b.MayFree, b.now = nil, b.now.Add(keptPause)
-	if settle(); b.disks.deleted["lost"] != kept {
+	settle()
+	if b.disks.deleted["lost"] != kept {
 		t.Errorf("%d of %d entries are freed after the pause", b.disks.deleted["lost"], kept)
 	}
 }

@@ -201,7 +201,8 @@ func (c *Cache[V]) validate(ctx context.Context, m *topology.Map) {
 	c.mu.Lock()
 	running, last, began := c.validating, c.last, c.Now()
 	if running != nil || began.Before(c.next) {
-		if c.mu.Unlock(); running != nil {
+		c.mu.Unlock()
+		if running != nil {
 			<-running
 		}
 		return

@@ -137,7 +137,8 @@ func TestRequestsShareAValidation(t *testing.T) {
 
 func TestAnEntryEnds(t *testing.T) {
 	withCache(t, func(o *observed) {
-		if o.cache.Delete("b1"); o.has("b1") {
+		o.cache.Delete("b1")
+		if o.has("b1") {
 			o.Error("a deleted entry is served")
 		}
 		uses := 0
@@ -163,7 +164,8 @@ func TestEntriesExpireInTurn(t *testing.T) {
 		for _, name := range names {
 			time.Sleep(expiryInterval - 1)
 			before := o.has(name)
-			if time.Sleep(time.Nanosecond); !before || o.has(name) {
+			time.Sleep(time.Nanosecond)
+			if !before || o.has(name) {
 				o.Errorf("%s is served before its turn: %v, and at its turn: %v", name, before, o.has(name))
 			}
 		}
@@ -174,11 +176,13 @@ func TestEntriesExpireInTurn(t *testing.T) {
 func TestMissesOfASmallCacheReadNothing(t *testing.T) {
 	withEmptyCache(t, func(o *observed) {
 		o.fill(int(modelLag / expiryInterval))
-		if o.has("b1"); o.gets.Load() != 0 {
+		o.has("b1")
+		if o.gets.Load() != 0 {
 			o.Error("a miss has read the counters")
 		}
 		o.put("b2")
-		if o.has("b1"); o.gets.Load() != 1 {
+		o.has("b1")
+		if o.gets.Load() != 1 {
 			o.Errorf("%d reads once an entry outlasts Lag, want 1", o.gets.Load())
 		}
 	})
@@ -188,11 +192,13 @@ func TestNothingIsCachedBesideOlderReleases(t *testing.T) {
 	withCache(t, func(o *observed) {
 		current := o.cluster
 		for _, o.cluster = range []*topology.Map{nil, {Level: topology.Level3}} {
-			if o.put("b3"); o.has("b1") {
+			o.put("b3")
+			if o.has("b1") {
 				o.Error("an entry is served")
 			}
 		}
-		if o.cluster = current; o.has("b3") {
+		o.cluster = current
+		if o.has("b3") {
 			o.Error("an entry was stored")
 		}
 	})

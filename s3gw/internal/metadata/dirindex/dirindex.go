@@ -139,7 +139,8 @@ func (x *Index) follow(ctx context.Context, entries meta.ScanRequest, limit int,
 			return err
 		}
 		matched, err := offer(slices.DeleteFunc(rows, func(r meta.Row) bool { return r.Key == nil }), limit, match)
-		if limit -= matched; err != nil || limit == 0 {
+		limit -= matched
+		if err != nil || limit == 0 {
 			return err
 		}
 	}

@@ -32,7 +32,8 @@ func (s *Soonest) Due(d lifecycle.Due) { s.At(d.At) }
 
 // move adds when a version must be looked at for its transitions.
 func (s *Soonest) move(m lifecycle.Move, now time.Time) {
-	if s.At(m.Next); m.To != "" {
+	s.At(m.Next)
+	if m.To != "" {
 		s.At(now)
 	}
 }

@@ -58,7 +58,8 @@ func (ch *Change) SetContent(m *row.Object, c content.Content) error {
 // holds that. The caller disposes of the old extents.
 func (ch *Change) ReplaceContent(at []byte, m *row.Object, c content.Content) error {
 	current := bytes.Equal(at, ch.Partition.Object(ch.Key))
-	if ch.Tally(m, current, -1); len(m.Manifest) > 0 {
+	ch.Tally(m, current, -1)
+	if len(m.Manifest) > 0 {
 		ch.Deletes = append(ch.Deletes, ch.Partition.Manifest(m.Manifest))
 	}
 	ch.ForeignID = true // a manifest never changes: a reader pairs it with the row that it has read

@@ -115,7 +115,8 @@ func (s *Surveyor) refresh(ctx context.Context, m *topology.Map) error {
 
 // record adds the formats that the map lacks: also those that a leader of version 4 has dropped.
 func (s *Surveyor) record(ctx context.Context, m *topology.Map) error {
-	if s.formats |= m.Stored; s.formats == m.Stored {
+	s.formats |= m.Stored
+	if s.formats == m.Stored {
 		return nil
 	}
 	return s.Quorum.RecordFormats(ctx, s.formats)

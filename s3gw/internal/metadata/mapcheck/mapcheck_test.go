@@ -60,7 +60,8 @@ func TestSurveyFollowsTheMap(t *testing.T) {
 		expect := func(when string, stored topology.StoredFormats, missing health.BucketShard) {
 			t.Helper()
 			time.Sleep(2 * missingEvery)
-			if synctest.Wait(); c.current().Stored != stored || c.missing() != missing {
+			synctest.Wait()
+			if c.current().Stored != stored || c.missing() != missing {
 				t.Errorf("%s: the map has %q, and %+v is missing", when, c.current().Stored, c.missing())
 			}
 		}

@@ -64,7 +64,8 @@ func TestWhichWritesShareATransaction(t *testing.T) {
 				})
 				time.Sleep(c.apart)
 			}
-			if writes.Wait(); !slices.Equal(s.sizes, c.sizes) {
+			writes.Wait()
+			if !slices.Equal(s.sizes, c.sizes) {
 				t.Errorf("%s: the transactions write %v rows, want %v", name, s.sizes, c.sizes)
 			}
 		})

@@ -103,7 +103,8 @@ func (c *SharedCommits) join(shard ashlar.ShardID, txn *meta.Txn, deadline time.
 		c.newest[shard] = shared
 	}
 	shared.confirms = append(shared.confirms, confirms...)
-	if shared.merge(txn); deadline.Before(shared.deadline) {
+	shared.merge(txn)
+	if deadline.Before(shared.deadline) {
 		shared.deadline = deadline
 	}
 	return shared, previous, first

@@ -125,7 +125,8 @@ func (a *Adopter) Renew(ctx context.Context, outdated, latest meta.Row) error {
 // replace stores the row m, with the content of a version, in place of another row of that version.
 func replace(ch *keytxn.Change, was, m *row.Object, version keytxn.Version) error {
 	current := bytes.Equal(m.Version, ch.Current.Row.Version)
-	if ch.Tally(was, current, -1); len(was.Manifest) > 0 {
+	ch.Tally(was, current, -1)
+	if len(was.Manifest) > 0 {
 		ch.Deletes = append(ch.Deletes, ch.Partition.Manifest(was.Manifest))
 	}
 	return store(ch, m, version, current)
@@ -219,7 +220,8 @@ func store(ch *keytxn.Change, m *row.Object, version keytxn.Version, onTop bool)
 		return err
 	}
 	ch.Bounded = false // a quota has admitted it before
-	if ch.Tally(m, onTop, 1); onTop {
+	ch.Tally(m, onTop, 1)
+	if onTop {
 		return ch.StoreCurrent(m)
 	}
 	return ch.Write(ch.Partition.OldObject(ch.Key, row.VersionID(m.Version)), m)

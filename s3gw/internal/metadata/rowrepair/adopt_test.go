@@ -34,7 +34,8 @@ func TestAdoptedObjectsKeepTheirUnsentEvents(t *testing.T) {
 			r.Clock.Advance(time.Second)
 			key, history := fmt.Sprint(random.IntN(5)), []*Rig{r, other}[random.IntN(2)]
 			history.Put(t, "b", key, fmt.Sprint("content ", i))
-			if last[key] = history; history == r {
+			last[key] = history
+			if history == r {
 				own++
 			}
 		}
@@ -67,7 +68,8 @@ func TestAdoptedObjectsKeepTheirUnsentEvents(t *testing.T) {
 		}
 		for key := range last {
 			o, err := r.HeadObject(r.Ctx, "b", key, "")
-			if Want(t, err, nil); newest[key].ETag != o.ETag {
+			Want(t, err, nil)
+			if newest[key].ETag != o.ETag {
 				t.Errorf("seed %d: %s has the ETag %s, but its newest event is %+v", seed, key, o.ETag, newest[key])
 			}
 		}
@@ -90,7 +92,8 @@ func TestAdoptedVersionsJoinInTheOrderOfTheirWrites(t *testing.T) {
 			r.Clock.Advance(time.Second)
 			key, content := fmt.Sprint(random.IntN(4)), fmt.Sprint("content ", i)
 			o := []*Rig{r, other}[random.IntN(2)].Put(t, "b", key, content)
-			if latest[key] = content; versioned {
+			latest[key] = content
+			if versioned {
 				versions[[2]string{key, o.Version}] = content
 			}
 		}
@@ -103,7 +106,8 @@ func TestAdoptedVersionsJoinInTheOrderOfTheirWrites(t *testing.T) {
 			}
 			for name, content := range versions {
 				o, err := r.HeadObject(r.Ctx, "b", name[0], name[1])
-				if Want(t, err, nil); r.Content(t, &o, 0, o.Bytes) != content {
+				Want(t, err, nil)
+				if r.Content(t, &o, 0, o.Bytes) != content {
 					t.Errorf("seed %d: version %v differs", seed, name)
 				}
 			}
@@ -123,7 +127,8 @@ func TestAStandbyAdoptsVersionsAlthoughItRejectsClients(t *testing.T) {
 		}
 		s := NewScene(t, 1, DeleteBucket, SetGate(writegate.Open), createAgain, Diverge(PutKey("saved")), SetGate(writegate.Closed))
 		Want(t, PutKey("new")(s), writegate.ErrStandby)
-		if s.Do(AdoptForeign); !slices.Equal(s.ListedKeys(), []string{"saved"}) {
+		s.Do(AdoptForeign)
+		if !slices.Equal(s.ListedKeys(), []string{"saved"}) {
 			t.Errorf("the bucket has %q", s.ListedKeys())
 		}
 	})

@@ -174,14 +174,16 @@ func TestASourceServesIfItsSwitchBeginsDuringTheRepair(t *testing.T) {
 				if c.Txn == nil {
 					return nil
 				}
-				if commits++; commits != commit+1 {
+				commits++
+				if commits != commit+1 {
 					return nil
 				}
 				return s.Meta.Commit(s.Ctx, source.Shard, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Deletes: [][]byte{source.Guard(source.GuardID)}})
 			}
 			_, _, err := s.RepairAfter(store.Damage{Shards: []ashlar.ShardID{0}})
 			Want(t, err, nil)
-			if s.Do(FinishMove, PutKey("z")); !slices.Equal(s.ListedKeys(), []string{"a", "z"}) {
+			s.Do(FinishMove, PutKey("z"))
+			if !slices.Equal(s.ListedKeys(), []string{"a", "z"}) {
 				t.Errorf("with a fence before commit %d, the bucket has %q", commit, s.ListedKeys())
 			}
 		})
@@ -202,7 +204,8 @@ func TestRepairTakesAVersionFromItsLatestStray(t *testing.T) {
 		m[1] = first[1]
 		m.KeepRows(before, 0, row.KindBucket)
 		f := s.RecoveredTo(m)
-		if f.Do(repairSplits); len(f.Head(t, "a", "").Tags) == 0 {
+		f.Do(repairSplits)
+		if len(f.Head(t, "a", "").Tags) == 0 {
 			t.Error("the version is as it was before the second move")
 		}
 	})
@@ -324,7 +327,8 @@ func TestAnAdopterKeepsManifestsInAFile(t *testing.T) {
 				}
 				for _, content := range []string{"old", "new"} {
 					s.Do(HeadVersion(content))
-					if f.Do(HeadVersion(content)); f.Response != s.Response {
+					f.Do(HeadVersion(content))
+					if f.Response != s.Response {
 						t.Errorf("the %s version is %s, want %s", content, f.Response, s.Response)
 					}
 				}
@@ -355,7 +359,8 @@ func TestRepairOfASourceWithoutManifests(t *testing.T) {
 					t.Fatalf("the repair adopts %+v: %v", got, err)
 				}
 				s.Do(HeadVersion(""))
-				if f.Do(HeadVersion("")); f.Response != s.Response || !slices.Equal(f.ListedKeys(), []string{"k", "later"}) {
+				f.Do(HeadVersion(""))
+				if f.Response != s.Response || !slices.Equal(f.ListedKeys(), []string{"k", "later"}) {
 					t.Errorf("the bucket has %q, and the object is %s, want %s", f.ListedKeys(), f.Response, s.Response)
 				}
 				if _, again, err := f.RepairAfter(damagedShards); err != nil || len(again) > 0 {
@@ -408,7 +413,8 @@ func TestRepairAddsTheObjectsOfATargetWhoseCopyIsLost(t *testing.T) {
 		moved := s.Record()[0]
 		s.Do(PutKey("b"), PutKey("z"))
 		f := s.RecoveredTo(WithGap([]Moment{before, moved, s.Record()[0]}, 0, 0, 1))
-		if f.Do(repairSplits); !slices.Equal(f.ListedKeys(), []string{"b", "z"}) { // the rest is in the journal of the source
+		f.Do(repairSplits)
+		if !slices.Equal(f.ListedKeys(), []string{"b", "z"}) { // the rest is in the journal of the source
 			t.Errorf("the bucket has %q", f.ListedKeys())
 		}
 	})

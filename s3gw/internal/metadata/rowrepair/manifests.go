@@ -156,7 +156,8 @@ func (s *Service) removal(ctx context.Context, at metadb.Place, v lostVersion) (
 	if current == nil {
 		return txn, nil
 	}
-	if current.NullAt = nullAt; current.NullVersion || lost.NullVersion {
+	current.NullAt = nullAt
+	if current.NullVersion || lost.NullVersion {
 		current.NullAt = nil
 	}
 	value, err := row.Encode(current)

@@ -64,7 +64,8 @@ func TestAFailedRepairNamesEachBucketThatItHasChanged(t *testing.T) {
 			return nil
 		}
 		first, err := store.MendBuckets(s.Ctx, s.Calls)
-		if Want(t, err, ErrInjected); len(first) > len(closed)/2 || len(first) != int(commits.Load())-1 {
+		Want(t, err, ErrInjected)
+		if len(first) > len(closed)/2 || len(first) != int(commits.Load())-1 {
 			t.Errorf("%d buckets are named after %d commits, of which the tenth has failed", len(first), commits.Load())
 		}
 		second, err := store.MendBuckets(s.Ctx, s.Calls)

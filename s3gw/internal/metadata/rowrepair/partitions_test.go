@@ -103,7 +103,8 @@ func TestMendRestoresOnlyAGuardThatWasLost(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := NewScene(t, 1, PutObject("x"), UploadParts, c.damage)
-			if s.Repairs(name, c.restored); c.restored {
+			s.Repairs(name, c.restored)
+			if c.restored {
 				s.Do(FinishMove, HeadVersion(""))
 				s.Audit(t)
 			}
@@ -138,7 +139,8 @@ func TestAdoptedNullVersionReplacesAnEarlierOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewScene(t, 1, PutObject("null"), EnableVersions, Diverge(SuspendVersions, PutObject("later null")), PutObject("current"), AdoptForeign)
 		for range 2 {
-			if s.Audit(t); s.Head(t, "k", store.NullVersion).ETag != MD5Hex("later null") || len(s.Versions(t)) != 2 {
+			s.Audit(t)
+			if s.Head(t, "k", store.NullVersion).ETag != MD5Hex("later null") || len(s.Versions(t)) != 2 {
 				t.Errorf("the bucket has %v, and the null version %+v", s.Versions(t), s.Head(t, "k", store.NullVersion))
 			}
 			s.Do(AdoptForeign)

@@ -174,7 +174,8 @@ func (s *Service) repairRules(ctx context.Context, b *catalog.Bucket, pt metadb.
 	if len(has.Rules) == count {
 		return true, nil
 	}
-	if m.Lifecycle = has; len(has.Rules) == 0 {
+	m.Lifecycle = has
+	if len(has.Rules) == 0 {
 		m.Lifecycle = nil
 	}
 	txn.Conds = append(txn.Conds, meta.Cond{Key: r.Key, Kind: meta.CondVersion, Version: r.Version})

@@ -100,7 +100,8 @@ func (s *Service) reopen(ctx context.Context, b *catalog.Bucket, damage split.Da
 			number, attempts = number+1, 0
 			continue
 		}
-		if attempts++; attempts == metadb.AttemptsMax {
+		attempts++
+		if attempts == metadb.AttemptsMax {
 			return b, reopened, storeerr.ErrContended
 		}
 		merges := b.Row.Merges.GetCount()

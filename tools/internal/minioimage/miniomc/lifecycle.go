@@ -48,7 +48,8 @@ func (p place) replaceRule(id string, added *lifecycle.Rule) error {
 	if err != nil {
 		return err
 	}
-	if rules += string(text); rules == "" {
+	rules += string(text)
+	if rules == "" {
 		return p.do(p.bucketCall(http.MethodDelete, "lifecycle", ""), nil)
 	}
 	return p.configureText("lifecycle", []byte("<LifecycleConfiguration>"+rules+"</LifecycleConfiguration>"))

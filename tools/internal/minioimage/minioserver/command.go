@@ -70,7 +70,8 @@ func parseCommand(args []string) (command, error) {
 			return c, fmt.Errorf("`minio server` has no flag %q: see %s", "--"+name, Page)
 		}
 		if !hasValue {
-			if i++; i == len(args) {
+			i++
+			if i == len(args) {
 				return c, fmt.Errorf("--%s needs a value", name)
 			}
 			value = args[i]

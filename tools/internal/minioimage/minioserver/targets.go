@@ -49,7 +49,8 @@ func (t *translation) readTargets() error {
 				return fmt.Errorf("%s: give each target an ID of its own, of up to 64 letters, digits and underscores", variable)
 			}
 			one := &target{translation: t, prefix: prefix, suffix: suffix, config: courier.Config{Name: name, Kind: kind, Unencrypted: true}}
-			if one.read(); one.config.Address == "" {
+			one.read()
+			if one.config.Address == "" {
 				return fmt.Errorf("%s is on, but no variable has that target's address", variable)
 			}
 			configs = append(configs, one.config)

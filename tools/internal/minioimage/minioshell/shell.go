@@ -139,7 +139,8 @@ func prompt(ctx context.Context, c Call, runner *interp.Runner) (result error) {
 		}
 		for _, statement := range statements {
 			rewrite(statement)
-			if result = runner.Run(ctx, statement); runner.Exited() {
+			result = runner.Run(ctx, statement)
+			if runner.Exited() {
 				return result
 			}
 		}
