@@ -37,7 +37,7 @@ var (
 	ObjectCounters = []byte{row.CountObjects, row.CountOthers}
 )
 
-// Note adds what a counter says.
+// Note adds the value n of one of a partition's counters to the bytes or the objects, whichever it counts.
 func (g *Amount) Note(counter byte, n int64) {
 	if slices.Contains(byteCounters, counter) {
 		g.Bytes += n
@@ -57,14 +57,14 @@ func growthOf(txn *meta.Txn) (g Amount) {
 	return g
 }
 
-// Limits is a limit row: the limits in the order of the sums of quotaCond, and who
-// pinned or set them.
+// Limits is the limit row of a partition: the most bytes and objects that it may hold, and the id of the call of
+// Distribute that wrote the row. The stored order, bytes first, is that of the sums in Guard's condition.
 type Limits struct {
 	Amount
 	By ashlar.ID
 }
 
-// Pinned lets nothing be added.
+// Pinned is the limit that rejects every transaction that adds to a partition.
 var Pinned = Amount{math.MinInt64, math.MinInt64}
 
 func (l *Limits) Encode() []byte {
@@ -81,8 +81,8 @@ func DecodeLimits(r *meta.Row) (l Limits, err error) {
 	return l, nil
 }
 
-// limited remembers which partitions have limits. It need not be right: whoever writes
-// with a wrong assumption is rejected, or held to limits that are not there.
+// limited remembers which partitions have a limit row. It is only a hint. If it misses a partition, Guard's
+// condition fails and the write is repeated. If it has one too many, the condition finds no limit to exceed.
 type limited struct {
 	mu    sync.Mutex
 	slots map[row.Slot]bool // guarded by mu
@@ -103,8 +103,8 @@ func (c *limited) saw(pt metadb.Partition) {
 	c.slots[pt.Slot] = true
 }
 
-// Guard adds to a transaction that grows a partition the condition that its limits are
-// kept, as the last one. It returns the condition's position, or -1.
+// Guard appends to a transaction the condition that the partition stays within its limits, and returns the position
+// of that condition. If the transaction adds neither bytes nor objects, it appends nothing and returns -1.
 func (s *Service) Guard(txn *meta.Txn, pt metadb.Partition) int {
 	g := growthOf(txn)
 	if g.Bytes <= 0 && g.Objects <= 0 {
@@ -137,7 +137,7 @@ func (s *Service) MakeSpace(ctx context.Context, b *catalog.Bucket, pt metadb.Pa
 	if err != nil {
 		return err
 	}
-	// A look at the counters stops nobody, and a full bucket is rejected again and again.
+	// Unlike Distribute, reading the counters blocks no other write. So the writes to a full bucket end here.
 	held, err := s.Catalog.Usage(ctx, b)
 	if err != nil {
 		return err
@@ -203,7 +203,7 @@ func (s *Service) Distribute(ctx context.Context, b *catalog.Bucket, needy metad
 				return false, err
 			}
 		}
-		// The quota is read behind the pins: whoever changes it later distributes later.
+		// The quota is read after the limits are pinned. Whoever changes it later also distributes later.
 		fresh, err := s.Catalog.Read(ctx, b.Name)
 		if err == nil && (!fresh.Exists() || fresh.ID != b.ID) {
 			err = storeerr.ErrNoSuchBucket
@@ -222,8 +222,8 @@ func (s *Service) Distribute(ctx context.Context, b *catalog.Bucket, needy metad
 	return false, ashlar.E("store: quota", b.Name, ashlar.Busy, storeerr.ErrContended)
 }
 
-// distributePinned sets the limits of the partitions in place of one's own pins; done is false
-// if somebody else pins them.
+// distributePinned replaces the pins that were written under the id by with new limits. done is false if another
+// call of Distribute has replaced one of those pins.
 func (s *Service) distributePinned(ctx context.Context, b *catalog.Bucket, q Quota, by ashlar.ID, needy metadb.Partition, need Amount) (enough, done bool, err error) {
 	slots := b.Partitions()
 	held, versions := make([]Amount, len(slots)), make([]uint64, len(slots))
@@ -244,9 +244,9 @@ func (s *Service) distributePinned(ctx context.Context, b *catalog.Bucket, q Quo
 		case q == (Quota{}):
 			txn.Deletes = [][]byte{pt.Counter(row.CountLimit)}
 		case free.Lacks(Amount{}):
-			continue // what is pinned stays so until something was deleted
+			continue // the bucket exceeds its quota, so the limit stays pinned until something is deleted
 		default:
-			isNeedy := pt.Slot == needy.Slot && pt.Shard == needy.Shard // needy may be of a view with other numbers
+			isNeedy := pt.Slot == needy.Slot && pt.Shard == needy.Shard // needy may come from a layout that numbers the partitions differently
 			l := Limits{By: by, Amount: Amount{
 				limit(q.Bytes, held[i].Bytes, free.Bytes, need.Bytes, isNeedy, len(slots)),
 				limit(q.Objects, held[i].Objects, free.Objects, need.Objects, isNeedy, len(slots)),
@@ -264,8 +264,8 @@ func (s *Service) distributePinned(ctx context.Context, b *catalog.Bucket, q Quo
 	return enough, true, nil
 }
 
-// limit is what a partition may hold: what it does, its share of the free space, and in front
-// of that, in the needy one, what it needs.
+// limit returns how much a partition may hold: what it holds now, and an equal share of the free space. The
+// partition of the rejected write (needy) gets what that write needs before the rest is shared.
 func limit(quota uint64, held, free, need int64, needy bool, slots int) int64 {
 	if quota == 0 {
 		return math.MaxInt64
@@ -284,7 +284,7 @@ type Holding struct {
 	Held Amount
 }
 
-// ReadHolding reads it; ok is false if the partition has no limits.
+// ReadHolding reads a partition's Holding, and the version of its limit row. ok is false if it has no such row.
 func (s *Service) ReadHolding(ctx context.Context, pt metadb.Partition) (h Holding, version uint64, ok bool, err error) {
 	header := pt.Header(row.KindCounter)
 	page, err := s.DB.ScanIn(ctx, pt, meta.ScanRequest{Start: header, End: row.Successor(header)})

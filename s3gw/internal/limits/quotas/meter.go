@@ -19,7 +19,7 @@ type Meter interface {
 	Changed(owner, bucket string, reserved, added int64)
 }
 
-// CommitMetered is CommitKey for a transaction that may change the bucket's size.
+// CommitMetered is metadb.DB.CommitKey for a transaction that may change the bucket's size.
 func (s *Service) CommitMetered(ctx context.Context, b *catalog.Bucket, pt metadb.Partition, key string, txn *meta.Txn) error {
 	g := growthOf(txn)
 	if s.Meter == nil || g == (Amount{}) {
@@ -39,7 +39,7 @@ func (s *Service) CommitMetered(ctx context.Context, b *catalog.Bucket, pt metad
 	return err
 }
 
-// CommitCopied is CommitMetered for what the other site has admitted. No quota rejects it.
+// CommitCopied is CommitMetered for a write that the other site has already accepted. No quota rejects it.
 func (s *Service) CommitCopied(ctx context.Context, b *catalog.Bucket, pt metadb.Partition, key string, txn *meta.Txn) error {
 	err := s.DB.CommitKey(ctx, pt, key, txn)
 	if g := growthOf(txn); err == nil && s.Meter != nil && g != (Amount{}) {
@@ -48,7 +48,8 @@ func (s *Service) CommitCopied(ctx context.Context, b *catalog.Bucket, pt metadb
 	return err
 }
 
-// unlessReplacing returns storeerr.ErrKeyChanged if the transaction has wrongly guessed that its key is new.
+// unlessReplacing returns the rejection, unless the transaction assumes that its key is new and the key exists. Then
+// it returns storeerr.ErrKeyChanged, because an overwrite adds fewer bytes and may still fit.
 func (s *Service) unlessReplacing(ctx context.Context, pt metadb.Partition, key string, txn *meta.Txn, rejection error) error {
 	object := pt.Object(key)
 	if slices.ContainsFunc(txn.Conds, func(c meta.Cond) bool { return c.Kind == meta.CondAbsent && slices.Equal(c.Key, object) }) {

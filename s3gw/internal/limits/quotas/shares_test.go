@@ -15,7 +15,7 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-// Each fits the quota, and needs more than its partition's share of it. Both together do not fit.
+// Each write fits the quota, but needs more than its partition's share of it. Both together do not fit.
 func TestRivalsForTheRestOfAQuota(t *testing.T) {
 	Rivalry{
 		Partitions: 2, Given: SetQuota(store.Quota{Bytes: 7}),

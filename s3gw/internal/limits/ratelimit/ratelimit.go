@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// burst is how much unused time is saved up.
+	// burst is how much idle time a name can save up, to use its rates faster afterwards.
 	burst = time.Second
 	// costMax is the longest that one body may keep its sender waiting.
 	costMax = time.Hour

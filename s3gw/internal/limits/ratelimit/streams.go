@@ -13,7 +13,7 @@ const (
 // Reader is who reads a stream.
 type Reader struct{ Operation, Account, User string }
 
-// scopes returns what a stream counts for: its user, its account, and everybody.
+// scopes returns the three counts that a stream is part of: its user's, its account's, and its operation's.
 func (r Reader) scopes() [3]Reader {
 	return [...]Reader{r, {Operation: r.Operation, Account: r.Account}, {Operation: r.Operation}}
 }

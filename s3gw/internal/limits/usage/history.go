@@ -23,7 +23,7 @@ type history struct {
 	Saved int64 `json:",omitempty"`
 }
 
-// monthSize assumes that the size stays until the month ends.
+// monthSize is a bucket's last size in a month. Its ByteHours assume that this size stays until the month ends.
 type monthSize struct {
 	Start          time.Time
 	Bytes, Objects int64
@@ -59,7 +59,7 @@ func (h *history) in(month time.Time) monthSize {
 	return monthSize{Start: month}
 }
 
-// set also drops later months, which come from a clock that is ahead.
+// set records the present size. It also drops later months, which come from a clock that is ahead.
 func (h *history) set(now time.Time, bytes, objects int64) {
 	s := h.in(MonthOf(now))
 	s.ByteHours += float64(bytes-s.Bytes) * hoursLeft(now)
@@ -92,8 +92,8 @@ func (m *Meter) load(ctx context.Context, of subject) (*stored, error) {
 	return s, err
 }
 
-// measure copies a bucket's size. After a change it also writes one that seems to be the same,
-// because another gateway may be about to store an older one.
+// measure copies a bucket's size from its counters into its history. If the bucket has changed, it writes the
+// history even if the size is the same, because another gateway may be about to store an older size.
 func (m *Meter) measure(ctx context.Context, s *stored, changed bool) error {
 	now, was := m.Now(), s.last()
 	bytes, objects, saved, err := m.SizeOf(ctx, s.of.owner, s.of.bucket)

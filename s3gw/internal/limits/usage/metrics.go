@@ -18,14 +18,14 @@ const (
 	seriesMax  = 500
 	otherLabel = "(other)"
 	seriesIdle = time.Hour
-	// The sizes are read again after rankMin, or rankPerBucket for each bucket if that is longer.
-	// They are not shown once that is overdue by rankOverdue.
+	// The sizes are read again after rankMin, or after rankPerBucket for each bucket if that is longer. The metrics
+	// omit them once that read is late by rankOverdue.
 	rankMin, rankPerBucket, rankOverdue = 10 * time.Second, 10 * time.Millisecond, 15 * time.Minute
 )
 
 var other = subject{otherLabel, otherLabel}
 
-// series has the counters of the subjects that came first, until they are idle.
+// series has the counters of the buckets or accounts that were used first. An idle one loses its place.
 type series map[subject]*counted
 
 type counted struct {
@@ -156,7 +156,7 @@ type largest struct {
 	rest sized
 }
 
-// add must be given the parts of one subject in a row.
+// add counts a part of a subject's size. The parts of one subject must come in consecutive calls.
 func (l *largest) add(s sized) {
 	if n := len(l.top); n > 0 && l.top[n-1].subject == s.subject {
 		l.top[n-1].bytes += s.bytes

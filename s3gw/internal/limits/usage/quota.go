@@ -28,15 +28,15 @@ const (
 	idleFor, forgetBatch = 10 * time.Minute, 1000
 )
 
-// ownerSet has canonical ids.
+// ownerSet is a set of accounts, by canonical id.
 type ownerSet map[string]bool
 
-// holdings is what this gateway knows of an account's size. Deletes count only once they are
-// measured, so base + added + reserved is never too low by this gateway's own writes.
+// holdings is what this gateway knows of an account's size, which it estimates as base + added + reserved. The
+// estimate includes this gateway's writes at once, but its deletes only after they are measured.
 type holdings struct {
 	changed map[string]*change
-	// added is by how much this gateway has made the account grow since it started. counted is the part of
-	// that which the stored total includes.
+	// added is how many bytes this gateway has added to the account since it started. counted is the part of added
+	// that the stored total includes. reserved is for the writes in flight.
 	added, counted, reserved int64
 	// base is the stored total minus counted, as of the time in read.
 	base int64
@@ -70,7 +70,7 @@ func (m *Meter) holdingsLocked(owner string) *holdings {
 	return h
 }
 
-// forgetIdle drops the accounts of which the stored total tells everything.
+// forgetIdle drops the accounts that are idle, and have neither a reservation nor a change to store.
 func (m *Meter) forgetIdle() {
 	m.sizes.Lock()
 	defer m.sizes.Unlock()
@@ -80,7 +80,7 @@ func (m *Meter) forgetIdle() {
 			delete(m.sizes.owners, owner)
 		}
 		examined++
-		if examined%forgetBatch == 0 { // a map may change between the steps of a loop
+		if examined%forgetBatch == 0 { // Go allows the map to change while the lock is released
 			m.sizes.Unlock()
 			runtime.Gosched()
 			m.sizes.Lock()
@@ -169,7 +169,8 @@ func (m *Meter) Changed(owner, bucket string, reserved, added int64) {
 		m.sizes.changed++
 	}
 	c.number, c.last, c.added, h.added = c.number+1, m.Now(), c.added+max(added, 0), h.added+max(added, 0)
-	// A delete does not read the quota, so any tenant's may be what another gateway waits for.
+	// A delete does not read the account's quota. So every delete of a tenant is stored soon, in case another
+	// gateway needs the space for a write.
 	switch {
 	case m.sizes.urgent[owner]:
 	case h.limited || added < 0 && account.IDOf(owner) != "":

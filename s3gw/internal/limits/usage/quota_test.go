@@ -19,7 +19,7 @@ import (
 
 var errInjected = errors.New("injected")
 
-// intercept calls before ahead of each call of a dependency, which fails with its result.
+// intercept runs the function before ahead of each call of a dependency. If it returns an error, that call fails.
 func intercept(m *Meter, before func(call string) error) {
 	get, commit, sizeOf, describe := m.Get, m.Commit, m.SizeOf, m.Describe
 	m.Get = func(ctx context.Context, shard ashlar.ShardID, key []byte) (*meta.Row, error) {

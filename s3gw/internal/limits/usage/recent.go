@@ -1,7 +1,8 @@
 package usage
 
-// With many buckets, a pass of the survey takes a day. A gateway that crashes has then left wrong sizes for
-// so long. So each shard also finds the counters that have changed lately, by the versions of their rows.
+// With many buckets, a pass of the survey takes a day, and the sizes that a crashed gateway failed to store would be
+// wrong for that long. So each shard is also searched for counters that have changed lately, by the versions of
+// their rows.
 
 import (
 	"context"
@@ -20,7 +21,7 @@ import (
 
 const (
 	recentEvery = 30 * time.Minute
-	// recentFrom is how many rows a pass of the survey must have for this to be faster.
+	// recentFrom is how many rows a pass of the survey must have before that search finds a change sooner.
 	recentFrom = surveyRows * int(recentEvery/time.Minute)
 )
 
@@ -89,8 +90,8 @@ func (m *Meter) measureRecent(ctx context.Context, t *job.Turn) error {
 	return m.writeMark(ctx, t.Shard, next)
 }
 
-// measureSince measures the buckets that have a later counter on a shard. It leaves those to the survey that
-// the index lacks, or whose rows are damaged.
+// measureSince measures the buckets that have a counter on the shard with a newer version. A bucket that the index
+// lacks, or whose rows are damaged, is left to the survey.
 func (m *Meter) measureSince(ctx context.Context, shard ashlar.ShardID, version uint64) error {
 	counters := meta.ScanRequest{Start: []byte{row.KindCounter}, End: []byte{row.KindCounter + 1}, Limit: pageRows, KeysOnly: true}
 	for page, err := range m.Shard(shard).Pages(ctx, counters) {

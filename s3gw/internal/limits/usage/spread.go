@@ -23,14 +23,17 @@ import (
 )
 
 const (
-	// spreadRows in one month, those of 10,000 buckets, cause the switch. A gateway counts them every countEvery.
+	// The cluster switches to all shards when one month has spreadRows counters, as 10,000 buckets need. A gateway
+	// counts the rows every countEvery.
 	spreadRows, countEvery = 30_000, time.Hour
 	shardsAtOnce           = 16
-	// pageRowsMin keeps the pages small while a report has one of every shard.
+	// pageRowsMin is the smallest page that a report reads. Its pages are small, because it holds one for each
+	// shard.
 	pageRowsMin = 100
 )
 
-// shardOf leaves out shard 0 if there are others. It depends on the bucket, because one account can own most of them.
+// shardOf returns the shard for a bucket's counters, which is not shard 0 if there are others. It depends on the
+// bucket and not only on its owner, because one account can own most buckets.
 func shardOf(of subject, shards int) int {
 	if shards < 2 {
 		return 0
@@ -50,7 +53,7 @@ func (m *Meter) Survey(ctx context.Context) (topology.StoredFormats, error) {
 	return topology.StoresSpreadUsage, nil
 }
 
-// spreadMark says that counts were spread over so many shards, with the cluster map of an epoch.
+// spreadMark records over how many shards the counters were spread, and the epoch of the cluster map at that time.
 type spreadMark struct {
 	Shards int
 	Epoch  ashlar.Epoch
@@ -114,7 +117,8 @@ func (m *Meter) shardsToWrite(ctx context.Context) (int, error) {
 	return len(cluster.Shards), err
 }
 
-// shardZeroIsCrowded reports false unless it has just counted spreadRows.
+// shardZeroIsCrowded reports whether shard 0 has spreadRows counters for this month. It counts at most once in
+// countEvery, and reports false in between.
 func (m *Meter) shardZeroIsCrowded(ctx context.Context) bool {
 	if time.Since(m.traffic.counted) < countEvery {
 		return false
@@ -137,7 +141,7 @@ type shardReader struct {
 	rows []meta.Row
 }
 
-// fill leaves rows empty only at the end.
+// fill reads the next page if rows is empty. If rows stays empty, the shard has no more.
 func (r *shardReader) fill(ctx context.Context) error {
 	for len(r.rows) == 0 && r.req.Start != nil {
 		page, err := r.scan(ctx, r.req)

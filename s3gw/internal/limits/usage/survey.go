@@ -19,11 +19,13 @@ const (
 	surveyRest              = time.Hour
 )
 
-// position is in the bucket records, and then in the histories, whose buckets may be gone.
+// position is how far the survey has come. A pass reads the bucket records first, and then the histories, whose
+// buckets may have been deleted.
 type position struct {
 	Next  []byte
 	Ended time.Time
-	// Rows is how many this pass has read, and RowsBefore the last one. They only set the pace. Version 4 drops them.
+	// Rows is how many rows this pass has read, and RowsBefore how many the previous pass read. They only set the
+	// pace. Version 4 drops them.
 	Rows, RowsBefore int `json:",omitempty"`
 }
 

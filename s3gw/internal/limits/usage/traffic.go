@@ -36,11 +36,11 @@ type traffic struct {
 	// storing has a token while the fields below are in use.
 	storing   chan struct{}
 	batches   []batches // by shard
-	counted   time.Time // the rows of shard 0
+	counted   time.Time // when the rows of shard 0 were last counted
 	crowdedAt int       // spreadRows, except in tests
 }
 
-// batches are a gateway's last two in one shard.
+// batches are the last two transactions with counts that a gateway has sent to one shard.
 type batches struct {
 	// open may or may not have been applied. previous is the mark of the one before.
 	open     *meta.Txn
@@ -119,7 +119,7 @@ func (m *Meter) storeIn(ctx context.Context, shard ashlar.ShardID, keys []monthl
 		}
 		step, cancel := context.WithTimeout(ctx, stepTimeout)
 		err := m.Commit(step, shard, new(*b.open))
-		if err == nil && b.previous != nil { // apart, because a transaction that deletes may use the space kept for deletes
+		if err == nil && b.previous != nil { // separately: with a delete, the batch could use the space that is reserved for deletes
 			_ = m.Commit(step, shard, &meta.Txn{Deletes: b.previous}) // otherwise it expires with its month
 		}
 		cancel()
@@ -150,8 +150,8 @@ func (t *traffic) takeBatch(keys []monthly, now time.Time) *meta.Txn {
 	return txn
 }
 
-// expire deletes the requests of the three months before the oldest. A clock that is years ahead
-// thus cannot delete all of them.
+// expire deletes the request counters of the three months before the oldest month that is kept. It goes no further
+// back, so that a clock that is years ahead cannot delete all counters.
 func (m *Meter) expire(ctx context.Context) error {
 	shards, err := m.shardsToRead(ctx)
 	if err != nil {

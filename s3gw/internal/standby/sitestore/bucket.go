@@ -98,7 +98,8 @@ func (m *Mirror) Pair(ctx context.Context, name string) error {
 	}
 	err = m.s.Catalog.Located(ctx, b, func(b *catalog.Bucket) error {
 		for _, pt := range b.Partitions() {
-			// A deletion that is taken back makes ChangeRules return without a change.
+			// ChangeRules changes nothing if it meets a deletion of the bucket that is then cancelled, so it is
+			// repeated.
 			for rules, err := m.s.Catalog.ReadRules(ctx, pt); !rules.Paired; rules, err = m.s.Catalog.ReadRules(ctx, pt) {
 				if err == nil {
 					err = m.s.Catalog.ChangeRules(ctx, b, pt, func(mark *row.LifecycleMark, _ *meta.Txn) error {
@@ -145,8 +146,8 @@ func (m *Mirror) LocalBuckets(ctx context.Context) (audit, kept []string, err er
 	return audit, kept, err
 }
 
-// ListBuckets returns the buckets behind a position, which is the key of a row. It stops after
-// limit rows, at last. At the end, last is nil.
+// ListBuckets returns the buckets after a position, which is the key of a row. It reads up to limit rows, and
+// returns the position of the last one as last. At the end of the list, last is nil.
 func (m *Mirror) ListBuckets(ctx context.Context, after []byte, limit int) (items []writegate.Item, last []byte, err error) {
 	req := metadb.Under([]byte{row.KindBucket}, limit)
 	req.Start = append(slices.Clip(after), 0)
@@ -314,8 +315,8 @@ func (m *Mirror) configure(ctx context.Context, pass writegate.Pass, b *catalog.
 	return s.Quotas.Redistribute(ctx, b)
 }
 
-// RedistributeQuotas divides each bucket's quota among its partitions again. No limit holds for what a
-// standby receives, so its partitions have shares of space that is in use.
+// RedistributeQuotas divides each bucket's quota among its partitions again. A standby ignores the limits for what
+// it receives, so the old limits would offer space that is already in use.
 func (m *Mirror) RedistributeQuotas(ctx context.Context) error {
 	for r, err := range m.s.DB.On(metadb.DirectoryShard).Rows(ctx, metadb.Under([]byte{row.KindBucket}, catalog.DirectoryScan)) {
 		if err != nil {
@@ -417,8 +418,8 @@ func keptName(b *catalog.Bucket) string {
 	return strings.TrimRight(b.Name[:min(len(b.Name), nameMax-len(suffix))], ".-") + suffix
 }
 
-// rename moves a bucket's record, and gives it other settings. Whoever knows the bucket by its id
-// and its former name must ask renamed before it frees any data.
+// rename moves a bucket's record, and gives it other settings. Whoever knows the bucket by its id and its former
+// name must look for the row at catalog.RenamedKey before it frees any data.
 func (m *Mirror) rename(ctx context.Context, pass writegate.Pass, b *catalog.Bucket, name string, settings []*row.Setting) error {
 	s := m.s
 	if moving, err := s.Splits.RunningIn(ctx, b.ID); err != nil || len(moving) > 0 {

@@ -61,13 +61,13 @@ func doom(ch *keytxn.Change, m *row.Object, at time.Time) {
 
 // Doomed is a version with content that waits for Purge.
 type Doomed struct {
-	// Deletion lacks Until.
+	// Deletion describes the version. Its field Until is not set.
 	replication.Deletion
 	// Overwritten says that its bucket has no versioning, and that a later write to the key has arrived.
 	Overwritten bool
 
 	object writegate.Object
-	// second says that it cannot stay in a bucket without versioning.
+	// second says that keeping the version needs versioning, which its bucket may lack.
 	second bool
 }
 

@@ -24,7 +24,7 @@ import (
 
 // How a primary takes the versions of a former one, and how an operator overrules the result.
 
-// Witness is what a former primary knew of the versions that its own competes with.
+// Witness is what a former primary knew of the primary's versions that conflict with one of its own.
 type Witness struct {
 	// Has are those that it has, and Dropped those that it had and has deleted or replaced.
 	Has, Dropped []row.VersionID
@@ -38,7 +38,7 @@ func (w *Witness) dropped(m *row.Object) bool {
 	return slices.Contains(w.Dropped, row.VersionID(m.Version))
 }
 
-// MergeResult is what a primary still needs. Without Rivals and Lacks, the version is merged.
+// MergeResult says what a primary still needs to merge a version. If Rivals and Lacks are empty, the merge is done.
 type MergeResult struct {
 	// Rivals are the versions for which it needs a Witness.
 	Rivals []row.VersionID `json:",omitempty"`

@@ -47,7 +47,7 @@ type VersionState struct {
 	writegate.Object
 	// Row is a row.Object without what belongs to one site. It is nil if there is no such version.
 	Row []byte `json:",omitempty"`
-	// Parts are the extents, of which Part and Bytes count.
+	// Parts describe the extents of the content, without their location.
 	Parts       []StoredPart `json:",omitempty"`
 	Sums, Salts []byte       `json:",omitempty"`
 	// DataKey is that of SSE-S3 or SSE-KMS, unsealed.
@@ -103,7 +103,7 @@ func (m *Mirror) change(ctx context.Context, pass writegate.Pass, o writegate.Ob
 	return err
 }
 
-// subject finds the version that the log means. The result has no row if there is none.
+// subject finds the version that an entry of the log names. The result has no row if there is none.
 func subject(ctx context.Context, ch *keytxn.Change, id row.VersionID) (keytxn.Version, error) {
 	if cur := ch.Current.Row; id == (row.VersionID{}) {
 		if cur == nil || cur.NullVersion {
@@ -114,7 +114,7 @@ func subject(ctx context.Context, ch *keytxn.Change, id row.VersionID) (keytxn.V
 	return versionOrNone(ctx, ch, id)
 }
 
-// versionOrNone is byID with a result that has no row if there is none.
+// versionOrNone finds a version by its id. The result has no row if there is none.
 func versionOrNone(ctx context.Context, ch *keytxn.Change, id row.VersionID) (keytxn.Version, error) {
 	if id == (row.VersionID{}) {
 		return keytxn.Version{}, nil
@@ -174,7 +174,7 @@ func (m *Mirror) describe(ctx context.Context, v *VersionState, found keytxn.Ver
 	return err
 }
 
-// portable returns a copy of a row without what says where it lies.
+// portable returns a copy of a row without the fields that belong to one site, such as the location of the content.
 func portable(m *row.Object) *row.Object {
 	out := proto.CloneOf(m)
 	out.Format, out.Extents, out.Manifest, out.NullAt, out.DueNs = row.Format, nil, nil, nil, 0
@@ -279,8 +279,9 @@ func versionPlace(o writegate.Object, id []byte) []byte {
 
 func bucketEnd(name string) []byte { return append(append([]byte{row.KindObject}, name...), 1) }
 
-// ListVersions returns the versions of all buckets behind a position, and not behind until, unless
-// that is nil. It stops after about limit versions and buckets, at last. At the end, last is nil.
+// ListVersions returns the versions of all buckets after a position, and not beyond until, unless that is nil. It
+// reads about limit versions and buckets, and returns the position where it stopped as last. At the end of the list,
+// last is nil.
 func (m *Mirror) ListVersions(ctx context.Context, after, until []byte, limit int) (items []writegate.Item, last []byte, err error) {
 	name, within, _ := bytes.Cut(bytes.TrimPrefix(after, []byte{row.KindObject}), []byte{0})
 	req := metadb.Under([]byte{row.KindBucket}, limit)
@@ -320,7 +321,7 @@ func (m *Mirror) ListVersions(ctx context.Context, after, until []byte, limit in
 	return items, last, nil
 }
 
-// versionsOf lists a bucket behind a key and an inverted id. last is nil if it has reached the end.
+// versionsOf lists the versions of a bucket after a key and an inverted id. last is nil if it has reached the end.
 func (m *Mirror) versionsOf(ctx context.Context, b *catalog.Bucket, after []byte, limit int) (items []writegate.Item, last []byte, err error) {
 	var behind *writegate.Object
 	if key, inverted, ok := bytes.Cut(after, []byte{0}); ok && len(inverted) == len(row.VersionID{}) {

@@ -261,7 +261,8 @@ func (m *Mirror) receive(ctx context.Context, b *catalog.Bucket, a *arrival, p S
 	return r, err
 }
 
-// content returns the content of an arrival, and adds to the transaction that they are staged no more.
+// content returns the content of an arrival. If that was staged, it adds the removal of the staged parts to the
+// transaction.
 func (s *Site) content(ctx context.Context, ch *keytxn.Change, a *arrival) (content.Content, error) {
 	if a.stored != nil {
 		return a.contentIn(a.stored.Extents), a.stored.Fresh()

@@ -24,9 +24,9 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-// How a standby keeps the content that an arrival replaces. It waits under an id of its own, like a
-// deleted version. In a bucket without versioning, only such versions have ids. They do not mark the
-// partition as versioned, so nothing is left of them after Purge.
+// A standby keeps the content that an arriving version overwrites. That content gets a version id of its own, and
+// waits for Purge like a deleted version. In a bucket without versioning, only such versions have ids. They do not
+// mark the partition as versioned, so nothing is left of them after Purge.
 
 // Sparing returns a view whose Put destroys no content. It calls announce before it commits an overwrite in a
 // bucket without versioning, and fails if that fails.

@@ -18,10 +18,11 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-// How content waits for its version. The parts are those of one upload. The chunks of each part are the
-// parts of a further upload, whose id differs in the last two bytes. Every upload has a task.
+// Large content is staged before its version is stored. Its parts are the parts of one upload. The chunks of each
+// part are the parts of a further upload, whose id differs in the last two bytes. Together, these uploads are the
+// version's family. Each upload has a row of writegate.SortUpload, its task.
 
-// familyBytes is the length of what the ids of one version's uploads have in common.
+// familyBytes is the length of the prefix that the upload ids of one family share.
 const familyBytes = len(row.VersionID{}) - 2
 
 var errStagedTwice = errors.New("the part is staged already")
@@ -67,7 +68,7 @@ func (m *Mirror) stagingOf(ctx context.Context, v *VersionState, i int) (*stagin
 	return s, err
 }
 
-// task names an upload as its task does.
+// task returns the name of an upload in its task: the version's bucket and key, with the upload's id.
 func (s *staging) task(upload row.VersionID) writegate.Object {
 	o := s.Object
 	o.Version = upload

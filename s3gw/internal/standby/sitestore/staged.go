@@ -15,7 +15,7 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-// What tells whether staged content is still needed, and how much is yet to be sent.
+// These reads tell whether staged content is still needed, and how much is yet to be sent.
 
 // FamilyOf returns what the tasks of one version's uploads have in common.
 func FamilyOf(task writegate.Object) writegate.Object {
@@ -64,7 +64,8 @@ func (m *Mirror) HasVersionOf(ctx context.Context, family writegate.Object) (boo
 	return false, nil
 }
 
-// versionsAt returns the versions of a key whose ids have the time of o's. An upload has that of its version.
+// versionsAt returns the versions of a key whose ids contain the same time as o.Version. The id of an upload
+// contains the time of the version that it stages.
 func (m *Mirror) versionsAt(ctx context.Context, o writegate.Object) (ids []row.VersionID, err error) {
 	b, err := m.bucket(ctx, o)
 	if err != nil {

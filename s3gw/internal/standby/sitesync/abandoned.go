@@ -17,8 +17,8 @@ import (
 
 const (
 	abandonedEvery = 10 * time.Second
-	// Content is dropped if none has followed it for unexpectedFor although no site should be sending, for
-	// repairFor although this site has the version, and for stagedFor in any case.
+	// Staged content is dropped when no more of it has arrived for a time: unexpectedFor if no site should be
+	// sending, repairFor if this site already has the version, and stagedFor in any case.
 	unexpectedFor, repairFor = time.Minute, time.Hour
 )
 

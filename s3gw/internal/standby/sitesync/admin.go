@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// A primary pauses for a switch-over only if the standby is at most yieldLagMax behind, and
-	// only until yieldFor after the standby has asked last.
+	// A primary pauses for a switch-over only if the standby is at most yieldLagMax behind. It resumes yieldFor
+	// after the standby's last request.
 	yieldLagMax, yieldFor = time.Minute, 15 * time.Second
 	// yieldAskedFor is how long a standby accepts a handover from a primary that has continued to send.
 	yieldAskedFor = time.Minute
@@ -166,7 +166,7 @@ func (s *Service) Promote(ctx context.Context, force bool) (waiting string, err 
 	return s.promote(ctx, Promotion{Force: force, Wait: promoteWait})
 }
 
-// promote takes the steps that need no waiting even if p.Wait is over.
+// promote is Promote with all options. Even after p.Wait has passed, it takes the steps that need no waiting.
 func (s *Service) promote(ctx context.Context, p Promotion) (waiting string, err error) {
 	for began, checked := s.now(), false; s.now().Sub(began) < promoteWait; {
 		st, err := s.paired(ctx)

@@ -41,7 +41,7 @@ func (st *state) backlog(now time.Time) *replication.Backlog {
 type tally struct {
 	sitestore.Totals
 	estimated bool
-	// done is that of the meter at the count, and next the earliest time of another one.
+	// done is how many bytes had been sent at the time of the count. next is the earliest time for another count.
 	done int64
 	next time.Time
 }
@@ -53,7 +53,8 @@ func (t tally) left(done int64) int64 { return t.Bytes - max(done-t.done, 0) }
 type counter struct {
 	*sender
 	lane *lane // of objects
-	// logged is what the log names. unequal is how much less the standby has, which includes what a scan has yet to log.
+	// logged counts the versions that the log names. unequal is the difference between the totals of the two sites,
+	// which includes what a scan has yet to log.
 	logged, unequal tally
 	sizes           map[sizeKey]int64
 }
@@ -174,7 +175,7 @@ func (l *lane) shipmentOf(e *entry) *shipment {
 	return nil
 }
 
-// offered is what the standby has asked for, when an entry's row had a version.
+// offered is the content that the standby has asked for, and the version that the entry's row had then.
 type offered struct {
 	version  uint64
 	shipment *shipment

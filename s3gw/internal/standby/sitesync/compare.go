@@ -28,8 +28,8 @@ const (
 	scanAhead = 4096
 )
 
-// list returns items behind a position, within its section. last is where it has stopped, and nil
-// at the section's end.
+// list returns a page of the items after a position, within that position's section. last is the position where it
+// stopped, or nil at the end of the section.
 func (s *Service) list(ctx context.Context, after, until []byte) (items []writegate.Item, last []byte, err error) {
 	switch {
 	case len(after) == 0:
@@ -42,7 +42,7 @@ func (s *Service) list(ctx context.Context, after, until []byte) (items []writeg
 	return s.identities.List(ctx, after, listRows)
 }
 
-// pairing is a position at both sites. One of the items may be nil.
+// pairing has the items of both sites at one position. One of them may be nil.
 type pairing struct {
 	here, there *writegate.Item
 	result      transfer.Result
@@ -62,7 +62,7 @@ var byDigest = transfer.Comparison[writegate.Item]{
 	Agree:    func(here, there *writegate.Item) bool { return bytes.Equal(here.Digest, there.Digest) },
 }
 
-// compare lists a page at both sites. next continues behind it, and is nil at the end.
+// compare lists a page at both sites. next is the position for the next page, or nil at the end.
 func (s *Service) compare(ctx context.Context, st *state, after []byte) (page []pairing, next []byte, err error) {
 	here, next, err := s.list(ctx, after, nil)
 	if err != nil {
@@ -97,7 +97,7 @@ func (s *sender) scan(ctx context.Context) error {
 	if err != nil || st.Scan == nil {
 		return err
 	}
-	// What changes behind the scan must reach the log.
+	// A change to a subject that the scan has already passed must reach the log.
 	if err := s.setGates(ctx, st); err != nil {
 		return err
 	}

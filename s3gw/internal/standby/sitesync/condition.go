@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// conditionFor is how long a condition counts.
+	// conditionFor is how long a stored condition is valid.
 	conditionFor = time.Minute
 	// compactionWait is how long FULL is only a warning if compaction can free space.
 	compactionWait = time.Minute

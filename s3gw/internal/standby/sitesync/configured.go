@@ -12,8 +12,8 @@ import (
 // configuration, the greetings carry these records, and both sites reject those keys. A site that merely lacks a
 // key, for example after a reinstallation, revokes nothing. A site's own root key always works there.
 
-// Of the records whose key this site does not declare, up to keyChangesMax are kept, for keyChangesFor
-// or while the other site declares it.
+// A site keeps up to keyChangesMax records of keys that it does not declare. It keeps each for keyChangesFor, and
+// beyond that while the other site declares the key.
 const keyChangesFor, keyChangesMax = 365 * 24 * time.Hour, 1000
 
 var errKeyRevoked = s3.E(s3.InvalidAccessKeyID, "This access key was removed from gateway.toml at one of the two sites, or was given another secret there.")

@@ -20,8 +20,8 @@ import (
 // previewMax bounds the versions that are counted for the operator.
 const previewMax = 1000
 
-// keepFor is how long a command's choice to keep rules out the other one. A command that is still
-// running repeats it sooner.
+// keepFor is how long a command's choice to keep the deleted versions blocks another command's choice to destroy
+// them. A command that is still running repeats its choice sooner.
 const keepFor = promoteWait + greetTimeout
 
 var forever = time.Unix(0, 1<<63-1)
@@ -199,9 +199,9 @@ func (st *state) chosenToKeep(e *entry) bool {
 	return st.Ending == leaving || st.choice() == replication.DeletionsKeep && orAll(st.Keep).Matches(e.Object.Bucket, e.At)
 }
 
-// destroys reports whether a deletion is applied when a standby's role ends. One from after the time
-// up to which the standby is complete may depend on a write that it lacks. But a full standby could
-// accept no write if it kept all of those.
+// destroys reports whether a deletion is applied when a standby's role ends. A deletion that is newer than the time
+// up to which the standby is complete may depend on a write that the standby lacks, so it is normally not applied. A
+// full standby is the exception: it could accept no write if it kept all those versions.
 func (st *state) destroys(e *entry, d *sitestore.Doomed, now time.Time) bool {
 	switch {
 	case e.Queued().Before(st.dueBefore(now)):
@@ -240,8 +240,8 @@ func (s *Service) settleDeletion(ctx context.Context, st *state, e *entry, resca
 	return s.objects.Purge(ctx, st.Step, e.Entry, false)
 }
 
-// mergeIn returns how a primary merges into a bucket. What the operator has kept at the promotion,
-// the former primary's unsent overwrites and lifecycle rules must not destroy either.
+// mergeIn returns how a primary merges into a bucket. If the operator kept deleted versions at the promotion, the
+// former primary's unsent overwrites and lifecycle rules must not destroy them either.
 func (st *state) mergeIn(bucket string, how writegate.Merge) writegate.Merge {
 	how.Keeps = st.Kept != nil && (len(st.Kept.Buckets) == 0 || slices.Contains(st.Kept.Buckets, bucket))
 	return how

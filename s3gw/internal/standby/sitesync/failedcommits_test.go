@@ -12,7 +12,8 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// failingCommit rejects the commit that counts left down to zero. Those of the pair's own state do not count.
+// failingCommit decrements left at each commit, and rejects the one that brings it to zero. Commits of the pair's
+// own state do not count.
 type failingCommit struct {
 	meta.Store
 	left atomic.Int64

@@ -48,8 +48,8 @@ func (b *inlineBatch) overlaps(e *entry) bool {
 	})
 }
 
-// awaitInline waits for the requests that could arrive behind a newer state of the batch. If the batch
-// needs a new session it waits for all, because the standby would then reject them.
+// awaitInline waits for the requests in flight that could arrive after a newer state in the batch. If the batch
+// needs a new session, it waits for all requests, because the standby would then reject them.
 func (s *sender) awaitInline(l *lane, batch []*entry) {
 	for _, b := range l.inline {
 		if slices.ContainsFunc(batch, b.overlaps) {
@@ -105,7 +105,7 @@ func (s *sender) startInline(ctx context.Context, st *state, l *lane, b *inlineB
 	})
 }
 
-// putInline sends a version with its content, unless open ends before it is its turn.
+// putInline sends a version with its content, unless the context open ends while it waits for the link.
 func (s *sender) putInline(ctx, open context.Context, session uint64, sh *shipment) error {
 	s.turns <- struct{}{}
 	defer func() { <-s.turns }()

@@ -26,7 +26,7 @@ const (
 	mayHaveAny  = "any"
 )
 
-// expectedFor is how long a gateway remembers that a site has taken its cluster for the other one.
+// expectedFor is how long a gateway remembers that a site has called this cluster as its other site.
 const expectedFor = time.Minute
 
 const notJoinedProblem = "a pair of sites expects this cluster in place of one of its own, but it lacks the pair's data: " +
@@ -35,7 +35,7 @@ const notJoinedProblem = "a pair of sites expects this cluster in place of one o
 // vacant reports whether a cluster has never been in a pair. One that has left keeps its id.
 func (s standing) vacant() bool { return s.Pair == "" }
 
-// established is false for the caller of a first `site add`.
+// established reports whether a site knows the other site's cluster. It does not during its first `site add`.
 func (s standing) established() bool { return s.PeerCluster != ashlar.ClusterID{} }
 
 // notJoined reports whether this cluster has replaced a site, and has not become the standby.

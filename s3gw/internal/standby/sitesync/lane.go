@@ -20,7 +20,8 @@ type lane struct {
 	inline []*inlineBatch
 
 	mu sync.Mutex
-	// passed is the start of the last pass that saw every entry, and reached that of the last one after the scan.
+	// passed is the start of the last pass that saw every entry. reached is the start of the last such pass after
+	// the scan had ended.
 	passed, reached time.Time
 	// pending has the entries that such a pass has left behind, by shard and key.
 	pending map[string]*pending

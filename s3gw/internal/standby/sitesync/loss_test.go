@@ -96,7 +96,7 @@ func TestNoWriteGoesIntoAKeptCopy(t *testing.T) {
 	})
 }
 
-// What a gateway or host does not find referred to is freed.
+// A gateway or host frees the content to which it finds no reference.
 func TestKeptCopyIsReferredToAfterASplit(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, east, west *site) {
 		ctx, g := t.Context(), west.any()

@@ -35,7 +35,8 @@ type merger struct {
 	// all says that the log may not name all that the primary lacks. absences says that what only
 	// the primary has may have been deleted here.
 	all, absences bool
-	// skipBefore: the primary has heard of what is older, and has the later state of it.
+	// skipBefore is the time before which changes are not offered: the primary has heard of them, and has a later
+	// state.
 	skipBefore time.Time
 	// damaged says that the primary has lost something, so a version that it lacks may not be deleted.
 	damaged bool
@@ -142,8 +143,8 @@ func (m *merger) subjects(ctx context.Context, l writegate.Lane, fn func(page []
 	return nil
 }
 
-// offers reports whether the primary must hear of a bucket or version on which the sites differ. If
-// only the primary has it, that is so if this site must have had it.
+// offers reports whether the primary must hear of a bucket or version on which the sites differ. One that only the
+// primary has is offered, as an absence, if it is so old that this site must once have had it.
 func (m *merger) offers(l writegate.Lane, p pairing) bool {
 	if p.here == nil {
 		return m.absences && p.there.Modified.Before(m.st.Horizon)

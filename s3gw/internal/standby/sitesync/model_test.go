@@ -330,7 +330,7 @@ func (h *history) client(s *site) {
 	}
 }
 
-// operator does one thing to the sites, or has it happen.
+// operator takes one random action on the sites, or causes one fault.
 func (h *history) operator() {
 	s := pick(h, h.sites[:]...)
 	switch n := h.rand.IntN(100); {
@@ -535,7 +535,7 @@ func (h *history) checkComplete(s *site, before time.Time) {
 	}
 }
 
-// firm returns when the first of some acts that cannot be lost was acknowledged. ok is false without one.
+// firm returns the earliest acknowledgement among the acts that cannot be lost. ok is false if there is none.
 func firm(acts []*act) (at time.Time, ok bool) {
 	if i := slices.IndexFunc(acts, func(a *act) bool { return !a.lost }); i >= 0 {
 		return acts[i].at, true

@@ -13,7 +13,7 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-// What the model draws against a standby, and the protection that it demands of it.
+// This part of the model attacks a standby, and checks that it protects deleted content.
 
 // holding is what a standby had when it was last observed.
 type holding struct {
@@ -79,7 +79,7 @@ func (h *history) checkMarkers(s *site) {
 	}
 }
 
-// strain draws one of the things that a pair must endure beside the loss of links and sites.
+// strain causes a random fault other than the loss of a link or a site.
 func (h *history) strain() {
 	s, first, second := pick(h, h.sites[:]...), h.inRole(primary), h.inRole(standby)
 	switch n := h.rand.IntN(100); {

@@ -30,7 +30,7 @@ const (
 		"its root key can delete the copies of deleted buckets, and `ashlar gc empty` then frees the space at once"
 )
 
-// protection is the part of the state about that.
+// protection is the part of the state that concerns delayed deletions.
 type protection struct {
 	// AskedDelay is the primary's delay, at a standby that has a longer one.
 	AskedDelay *time.Duration `json:",omitempty"`
@@ -41,11 +41,12 @@ type protection struct {
 	YieldAsked time.Time `json:",omitzero"`
 	// FullAt is when a standby last rejected something for lack of space.
 	FullAt time.Time `json:",omitzero"`
-	// Keep is what the operator has chosen to keep at the next promotion, and Kept at a primary's own.
+	// Keep is what the operator has chosen to keep at the next promotion. Kept is what a primary kept when it was
+	// promoted.
 	Keep, Kept *replication.DeletionFilter `json:",omitempty"`
 	// Abandons is the operator's consent that a returning site does not offer what it cannot read.
 	Abandons bool `json:",omitempty"`
-	// TidyProblem is the failure of a task of tidy that lasts.
+	// TidyProblem describes a task of tidy that keeps failing.
 	TidyProblem string `json:",omitempty"`
 	// PeerProtection is what a primary has heard last. A standby of version 5 reports none.
 	PeerProtection *protectionReport `json:",omitempty"`
@@ -74,7 +75,8 @@ func (st *state) protectionProblem(now time.Time) string {
 	return st.TidyProblem
 }
 
-// standbyProblem names a loss before anything else. But its repair may need space, or the end of a merge.
+// standbyProblem returns the standby's problems for the status. A loss of data comes first. Another problem follows
+// it, because the repair may need space, or the end of a merge.
 func (st *state) standbyProblem(now time.Time) string {
 	loss, other := st.loss(), cmp.Or(st.protectionProblem(now), st.SendProblem)
 	if loss != "" && other != "" {

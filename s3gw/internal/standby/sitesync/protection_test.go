@@ -48,7 +48,7 @@ func (s *site) recorded(action string) (count int) {
 	return count
 }
 
-// deletesUnversioned demands that plain deletions of the keys let a bucket be deleted.
+// deletesUnversioned deletes the keys without version ids, and demands that the bucket can then be deleted.
 func (s *site) deletesUnversioned(bucket string, keys ...string) {
 	s.w.t.Helper()
 	for _, key := range keys {

@@ -48,7 +48,7 @@ type profile struct {
 	KeyChanges keyChanges `json:",omitempty"`
 	// HoldsRootSecret says that the site has the other's root secret in a file.
 	HoldsRootSecret bool `json:",omitempty"`
-	// Partial is that of the standing.
+	// Partial is a copy of standing.Partial.
 	Partial bool `json:",omitempty"`
 	// Problem says why the site's own greetings fail.
 	Problem string `json:",omitempty"`
@@ -201,7 +201,7 @@ func (st *state) gaps() []string {
 	return st.PeerLacks
 }
 
-// notReady adds what only the other site could know.
+// notReady returns the gaps, and the problem that the other site reports if this site's own calls succeed.
 func (st *state) notReady() []string {
 	if st.PeerProblem == "" || st.ContactProblem != "" {
 		return st.gaps()

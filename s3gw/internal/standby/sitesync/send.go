@@ -65,7 +65,7 @@ type entry struct {
 	shard ashlar.ShardID
 	// version is the state that was sent, in the lane of objects.
 	version *sitestore.VersionState
-	// err keeps it in the log, and so does lacks.
+	// err or lacks, if set, keeps the entry in the log.
 	err      error
 	lacks    []int
 	shipment *shipment // of what it lacks
@@ -120,7 +120,8 @@ func (s *sender) run(ctx context.Context) {
 	s.running.Wait()
 }
 
-// own returns the state, unless the sender is outdated.
+// own applies change, if it is not nil, and returns the state. It fails if the site has changed its role or term, or
+// has begun another rebase, since the sender started.
 func (s *sender) own(ctx context.Context, change func(*state) error) (*state, error) {
 	return s.update(ctx, func(st *state) error {
 		if st.Role != primary || st.Term != s.term || st.Rebase != s.rebase {

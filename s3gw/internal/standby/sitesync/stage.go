@@ -41,9 +41,9 @@ const (
 type route struct {
 	*transfer.Link
 	meter transfer.Meter
-	// resumes is that of the last reply.
+	// resumes is the field Resumes of the last reply.
 	resumes atomic.Bool
-	// failedCalls counts those without a reply.
+	// failedCalls counts the calls that got no reply.
 	failedCalls atomic.Int64
 	// full has a *shortage for each storage class whose last content was rejected for lack of space.
 	full sync.Map

@@ -168,7 +168,7 @@ func incarnationOf(m *topology.Map) incarnation {
 	return incarnation{m.Cluster, m.Restore.Run, m.Generation, m.Epoch, !m.Restore.Unfinished.ID.IsZero()}
 }
 
-// follows is false for the map of a gateway that is behind.
+// follows reports whether i is a later incarnation than was. It is false for the map of a gateway that is behind.
 func (i incarnation) follows(was incarnation) bool {
 	return i.Cluster != was.Cluster || i.Generation > was.Generation || i.Restore != was.Restore && i.Epoch >= was.Epoch
 }
@@ -223,7 +223,7 @@ type state struct {
 
 	// Joining says that a new standby has yet to be found empty with its gates closed.
 	Joining bool `json:",omitempty"`
-	// MayHave is what does not count for that.
+	// MayHave says what a joining cluster may contain and still count as empty.
 	MayHave string `json:",omitempty"`
 	// Outdated says that a standby's identities and settings may be far behind, so it serves no user.
 	Outdated bool `json:",omitempty"`
@@ -235,14 +235,14 @@ type state struct {
 	PromotedWith string `json:",omitempty"`
 	// YieldUntil is when a primary that has paused for a switch-over gives that up.
 	YieldUntil time.Time `json:",omitzero"`
-	// Rebase is the number of the token with which the standby was last rebased, or a higher one for
-	// a scan without that. Scan is the position of the primary's scan, and nil after it.
+	// Rebase is the number of the token with which the standby was last rebased. A scan that needs no rebase raises
+	// it too. Scan is the position of the primary's scan, or nil when that has ended.
 	Rebase int64
 	Scan   []byte
 	// Backlog is what the primary has yet to send.
 	Backlog backlogReport `json:",omitzero"`
 
-	// The rest is for people.
+	// The remaining exported fields are shown to operators.
 	Forced                       bool      `json:",omitempty"`
 	MissingSince, Contact        time.Time `json:",omitzero"`
 	PeerRole                     string

@@ -136,7 +136,7 @@ func (s *Service) inPages(ctx context.Context, st *state, start, end []byte, fn 
 	return failure
 }
 
-// sweep removes the rows of a sort from before a time.
+// sweep removes the entries of the log, or the tombstones, that are older than before. sort says which.
 func (s *Service) sweep(ctx context.Context, st *state, sort byte, pass writegate.Pass, before time.Time) error {
 	return s.inPages(ctx, st, writegate.Key(sort), writegate.Key(sort+1), func(page []*entry) error {
 		var old []*entry

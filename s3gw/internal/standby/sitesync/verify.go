@@ -150,7 +150,7 @@ func (v *verification) markDamaged(ctx context.Context) error {
 	return v.tellDamaged(ctx, true)
 }
 
-// conclude ends the mark if the standby was found intact.
+// conclude clears the standby's mark as damaged, if a deep verification has found it intact.
 func (v *verification) conclude(ctx context.Context) error {
 	if !v.deep || v.unrepaired {
 		return nil
@@ -190,8 +190,8 @@ func (s *Service) awaitComplete(ctx context.Context) bool {
 	return false
 }
 
-// compareAgain is compare without the differences that an earlier page did not have in the same way: those
-// are changes in flight.
+// compareAgain compares a page a second time, and keeps only the differences that are the same as in earlier. The
+// others are changes in flight.
 func (s *Service) compareAgain(ctx context.Context, st *state, after []byte, earlier []pairing) ([]pairing, []byte, error) {
 	page, next, err := s.compare(ctx, st, after)
 	signature := func(p pairing) string {
@@ -208,7 +208,7 @@ func (s *Service) compareAgain(ctx context.Context, st *state, after []byte, ear
 	for _, p := range earlier {
 		seen[signature(p)] = true
 	}
-	if next == nil || bytes.Compare(end, next) < 0 { // what lies behind the earlier page gets two looks of its own
+	if next == nil || bytes.Compare(end, next) < 0 { // positions after the earlier page are compared twice as part of the next one
 		next = end
 	}
 	return slices.DeleteFunc(page, func(p pairing) bool {

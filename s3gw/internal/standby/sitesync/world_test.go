@@ -207,7 +207,8 @@ func (s *site) any() *gateway {
 	return nil
 }
 
-// snapshot returns what puts a site that is down back to now. Nothing in the site shows that.
+// snapshot returns a function that takes the site, while it is down, back to its present state. Nothing in the site
+// shows that it has gone back.
 func (s *site) snapshot() (restore func()) {
 	s.rows.mu.Lock()
 	defer s.rows.mu.Unlock()
@@ -550,7 +551,7 @@ func (s *site) buckets() (names []string) {
 	return names
 }
 
-// accessKey is a user's.
+// accessKey is the access key of a user.
 type accessKey struct{ user, id, secret string }
 
 func (s *site) createUser(name string) (k accessKey, err error) {

@@ -11,10 +11,11 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-// Kind is the first byte of all keys of a pair of sites.
+// Kind is the first byte of the keys of all rows that a pair of sites needs.
 const Kind = 'S'
 
-// The second byte of those keys.
+// The second byte of such a key is its sort, which says what the row is. The package comment has the formats. The
+// rows of SortRemoval and SortUpload are called tasks: each sort is a queue of work, ordered by time.
 const (
 	SortLog       = 'q'
 	SortTombstone = 't'
@@ -36,7 +37,7 @@ const (
 	Objects    Lane = 'o'
 )
 
-// Key returns a key of a sort, or the prefix of several.
+// Key returns Kind, sort and rest as one key. With a partial rest, that is a prefix for a scan.
 func Key(sort byte, rest ...byte) []byte { return append([]byte{Kind, sort}, rest...) }
 
 // Object names a version of an object.
@@ -44,7 +45,7 @@ type Object struct {
 	Bucket   string
 	BucketID ashlar.BucketID
 	Key      string
-	// Version is zero where it stands for whichever version is the null version.
+	// Version is zero for the key's null version, whatever id that has.
 	Version row.VersionID
 }
 
@@ -54,7 +55,7 @@ func (o Object) appendTo(key []byte) []byte {
 	return slices.Concat(key, o.BucketID[:], []byte(o.Key), []byte{0}, o.Version[:])
 }
 
-// Subject is what has one state at each site: a row of shard 0, or a version.
+// Subject is one thing that the sites keep equal: a row of shard 0 (a bucket or an identity), or an object version.
 type Subject struct {
 	Row    []byte `json:",omitempty"`
 	Object Object `json:",omitzero"`
@@ -71,7 +72,8 @@ func (s Subject) Lane() Lane {
 	return Identities
 }
 
-// LogKey is the key of the subject's entry in the log. However often it changes, it has one in a shard.
+// LogKey returns the key of the subject's entry in the log. A later change overwrites the entry, so a shard has at
+// most one for each subject.
 func (s Subject) LogKey() []byte {
 	key := Key(SortLog, byte(s.Lane()))
 	if s.Lane() == Objects {
@@ -93,18 +95,19 @@ func (o Object) Tombstone(at time.Time) meta.Put {
 	return meta.Put{Key: o.TombstoneKey(), Value: stamp(at)}
 }
 
-// Task returns a row of SortRemoval or SortUpload. They are in the order of their times.
+// Task returns the row that queues work on o at a time. sort is SortRemoval or SortUpload.
 func (o Object) Task(sort byte, at time.Time) meta.Put {
 	return meta.Put{Key: o.appendTo(Until(sort, at)), Value: append(stamp(at), o.Bucket...)}
 }
 
-// Removal returns the task for a version that the primary has deleted. Its place in the order is
-// when the standby learned of that.
+// Removal returns the task for a version that the primary has deleted. The queue is ordered by arrived, the time at
+// which the standby learned of the deletion.
 func (o Object) Removal(deleted, arrived time.Time) meta.Put {
 	return meta.Put{Key: o.Task(SortRemoval, arrived).Key, Value: o.Task(SortRemoval, deleted).Value}
 }
 
-// Until returns the least key behind the tasks of a sort from before a time.
+// Until returns the end key for a scan of one queue of tasks. The scan then covers the tasks that were queued before
+// at.
 func Until(sort byte, at time.Time) []byte { return Key(sort, stamp(at)...) }
 
 func stamp(at time.Time) []byte {
@@ -122,7 +125,7 @@ type Entry struct {
 	Stored meta.Row
 }
 
-// Queued returns a task's place in the order of its sort.
+// Queued returns the time by which a task is ordered in its queue.
 func (e Entry) Queued() time.Time {
 	return time.Unix(0, int64(binary.BigEndian.Uint64(e.Stored.Key[2:]))).UTC()
 }
@@ -166,13 +169,13 @@ type Item struct {
 
 // Merge says how a primary treats what a former one has of a row or version.
 type Merge struct {
-	// Term tells the conflicts of one separation from those of another.
+	// Term distinguishes the conflicts after one promotion from those after another.
 	Term int64
 	// Trusted says that the former primary has not gone back in time. Its state then counts where
 	// the primary has changed nothing since they last agreed.
 	Trusted bool
-	// Known is the time up to which the primary has heard of every bucket and version. One from
-	// before that it lacks was deleted.
+	// Known is the time up to which the primary has heard of every bucket and version. If it lacks an older one,
+	// that one was deleted.
 	Known time.Time
 	// Keeps says that the operator has chosen to keep what the former primary destroyed in the bucket.
 	// Only the primary sets it.

@@ -71,7 +71,7 @@ type Gate struct {
 	version uint64
 }
 
-// knownGate is a gate with the generation from before its read.
+// knownGate is a gate, with the generation that the cluster map had before the gate was read.
 type knownGate struct {
 	Gate
 	generation uint64
@@ -121,8 +121,8 @@ type Write struct {
 	Pass
 	// Paired says that the shard must have a gate. A new shard gets one within seconds.
 	Paired bool
-	// Log is written with the transaction if the other site must learn of it. Tombstones is
-	// written at either site.
+	// Log is written with the transaction if the other site must learn of it. Tombstones is written at both the
+	// primary and the standby.
 	Log, Tombstones []meta.Put
 }
 
