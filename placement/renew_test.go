@@ -20,7 +20,7 @@ import (
 
 const day = 24 * time.Hour
 
-// oldAuthority is a CA that was created three years ago.
+// oldCA returns a function that issues certificates from a CA that was created three years ago.
 func oldCA(t *testing.T) (issue func(role wire.Role, name string, age time.Duration) string) {
 	t.Helper()
 	ca, err := pki.NewAuthority("test", time.Now().Add(-3*365*day))

@@ -288,7 +288,7 @@ func TestMembersMeetTheirFate(t *testing.T) {
 	}
 }
 
-// meetRefusal sends a good request that has the member besides.
+// checkRejection adds the member to a valid request, and sends that.
 func (g *gateway) checkRejection(t *testing.T, op string, l *leaf, f fate, path string) {
 	in := g.samplesOf(t, op)[0]
 	for _, other := range leavesOf(reflect.TypeOf(in).Elem(), "") { // the SDK wants some of its neighbours

@@ -163,7 +163,7 @@ func SweepAdopter[Result any](s *Scene, use func(*store.Adopter) (Result, error)
 	return result
 }
 
-// SweepChange is sweepAdopter for a use without a result. It first gives the Adopter some manifests.
+// SweepChange is SweepAdopter for a use without a result. It first gives the Adopter some manifests.
 func (s *Scene) SweepChange(manifests []meta.Row, change func(*store.Adopter) error) {
 	s.T.Helper()
 	SweepAdopter(s, func(a *store.Adopter) (any, error) {

@@ -188,7 +188,7 @@ func (c Call) String() string { return fmt.Sprintf("%s %q", c.Verb, c.Key) }
 type interposed struct {
 	meta.Store
 	wire.Stripes
-	// Before may fail a call, and onRow may change a row that was read.
+	// Before may fail a call, and OnRow may change a row that was read.
 	Before func(Call) error
 	OnRow  func(*meta.Row)
 	// streams counts those that are open.

@@ -44,7 +44,7 @@ type quorum interface {
 type Running struct {
 	setup.Installer
 	command func(ctx context.Context, args ...string) error
-	// call is callPeer with the operator's certificate, and onQuorum is withQuorum.
+	// call is callPeer with the operator's certificate, and onQuorum calls a function with a client of the quorum.
 	call     func(ctx context.Context, peer, path string, o *instruction, result *standing) error
 	onQuorum func(func(quorum) error) error
 	// members and peers are the DNS names of the environment.

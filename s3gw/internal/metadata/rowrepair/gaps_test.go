@@ -23,7 +23,7 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-// damagedShards are those in which eachGap makes gaps.
+// damagedShards are those in which Scene.EachGap makes gaps.
 var damagedShards = store.Damage{Shards: []ashlar.ShardID{0, 1}}
 
 // repairSplits requires that each key is listed once, and that a repetition finds nothing to do.

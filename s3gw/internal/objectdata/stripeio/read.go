@@ -11,7 +11,7 @@ import (
 	"ashlar/s3gw/sse"
 )
 
-// readAttempts bounds how often a read is sent again with a newer map.
+// ReadAttempts bounds how often a read is sent again with a newer map.
 const (
 	ReadAttempts = 4
 	readPause    = 20 * time.Millisecond

@@ -39,7 +39,7 @@ const (
 	firstSegmentAt           = 65536 // in a log
 	// healthLag is how long after the last fault the status may be behind the truth.
 	healthLag = 2 * time.Minute
-	// verdictRates: what the manual's lag is made of, shortened.
+	// These are the parts of the lag that the manual states, shortened.
 	healthScrub, healthMissing = 20 * time.Second, 20 * time.Second
 )
 
