@@ -1,7 +1,10 @@
 package store
 
-// A caller outside this module may put options, an audit.Change or an Origin into a context. Each released
-// method that writes begins with forContext, and nothing below it looks for them. Ashlar itself uses With.
+// A caller outside this module may put options, an audit.Change or an Origin into a context. The methods of
+// Store that write for a request begin with forContext, which turns those into a view. Ashlar itself uses With.
+//
+// Background work and repairs belong to no request, so they ignore a Change or an Origin in the context.
+// Examples are Store.Expire, Task.Run, and the methods of Feed, Subscription and Adopter.
 
 import (
 	"context"
