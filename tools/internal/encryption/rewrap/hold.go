@@ -35,10 +35,6 @@ func (c *Cluster) newHold(keys []keyring.Key) *hold {
 	return &hold{Store: c.Meta, keys: keys, say: c.Say, turn: make(chan struct{}, 1)}
 }
 
-func (h *hold) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	return h.calls().Commit(ctx, meta.Options{}, shard, txn)
-}
-
 // Calls implements meta.Direct.
 func (h *hold) Calls() (meta.Store, meta.Calls) { return h, h.calls() }
 
