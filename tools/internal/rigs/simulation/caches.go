@@ -42,7 +42,10 @@ func (w *world) revocation(c choice) string {
 // grantBucket returns nil if it fails, as grantKey does.
 func (w *world) grantBucket(_ *rand.Rand, g *adminGateway, t *tenant) *grant {
 	b := w.newEntity("s3:CreateBucket", &t.buckets)
-	if w.audited(g, b.made, func(ctx context.Context) error { return g.CreateBucket(ctx, t.account.Canonical, b.name, "") }) != nil {
+	err := w.audited(g, b.made, func(ctx context.Context, v auditedViews) error {
+		return v.buckets.CreateBucket(ctx, t.account.Canonical, b.name, "")
+	})
+	if err != nil {
 		return nil
 	}
 	use := func(ctx context.Context, at *adminGateway) error {
@@ -50,7 +53,7 @@ func (w *world) grantBucket(_ *rand.Rand, g *adminGateway, t *tenant) *grant {
 		return err
 	}
 	return &grant{"the bucket " + b.name, use, func() *change {
-		w.remove(g, "s3:DeleteBucket", b, g.DeleteBucket)
+		w.remove(g, "s3:DeleteBucket", b, removeBucket)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		return b.unmade
@@ -60,15 +63,15 @@ func (w *world) grantBucket(_ *rand.Rand, g *adminGateway, t *tenant) *grant {
 func (w *world) grantKey(r *rand.Rand, g *adminGateway, t *tenant) *grant {
 	const user = "holder"
 	var id string
-	err := w.audited(g, &change{action: "iam:CreateUser", name: user}, func(ctx context.Context) error {
-		_, err := g.users.Create(ctx, t.account, directory.User, &directory.Principal{Name: user, Path: "/"})
+	err := w.audited(g, &change{action: "iam:CreateUser", name: user}, func(ctx context.Context, v auditedViews) error {
+		_, err := v.users.Create(ctx, t.account, directory.User, &directory.Principal{Name: user, Path: "/"})
 		return err
 	})
 	if err != nil {
 		return nil
 	}
-	err = w.audited(g, &change{action: "iam:CreateAccessKey", name: user}, func(ctx context.Context) (err error) {
-		id, _, _, err = g.users.CreateKey(ctx, t.account, user)
+	err = w.audited(g, &change{action: "iam:CreateAccessKey", name: user}, func(ctx context.Context, v auditedViews) (err error) {
+		id, _, _, err = v.users.CreateKey(ctx, t.account, user)
 		return err
 	})
 	if err != nil {
@@ -80,11 +83,11 @@ func (w *world) grantKey(r *rand.Rand, g *adminGateway, t *tenant) *grant {
 	}
 	return &grant{"an access key of " + t.name, use, func() *change {
 		c := &change{action: "revocation of an access key", name: user}
-		_ = w.audited(g, c, func(ctx context.Context) error { // c has the outcome
+		_ = w.audited(g, c, func(ctx context.Context, v auditedViews) error { // c has the outcome
 			if r.IntN(3) == 0 {
-				return g.users.SetKey(ctx, t.account, user, id, false)
+				return v.users.SetKey(ctx, t.account, user, id, false)
 			}
-			return g.users.DeleteKey(ctx, t.account, user, id)
+			return v.users.DeleteKey(ctx, t.account, user, id)
 		})
 		return c
 	}}

@@ -172,15 +172,15 @@ func (w *world) adminStep(r *rand.Rand, g *adminGateway) {
 		w.addMember(g, t)
 		w.addMember(g, t)
 	case 2:
-		w.removeOne(r, g, "iam:RemoveUserFromGroup", &t.members, func(ctx context.Context, name string) error {
-			return g.users.Leave(ctx, t.account, name, groupName)
+		w.removeOne(r, g, "iam:RemoveUserFromGroup", &t.members, func(ctx context.Context, v auditedViews, name string) error {
+			return v.users.Leave(ctx, t.account, name, groupName)
 		})
 	case 3:
-		w.removeOne(r, g, "s3:DeleteBucket", &t.buckets, g.DeleteBucket)
+		w.removeOne(r, g, "s3:DeleteBucket", &t.buckets, removeBucket)
 		w.deleteTenant(g, t)
 	case 4:
-		_ = w.audited(g, &change{action: "ashlar:SuspendAccount", name: t.name}, func(ctx context.Context) error {
-			_, err := g.users.SuspendTenant(ctx, t.name, r.IntN(2) == 0)
+		_ = w.audited(g, &change{action: "ashlar:SuspendAccount", name: t.name}, func(ctx context.Context, v auditedViews) error {
+			_, err := v.users.SuspendTenant(ctx, t.name, r.IntN(2) == 0)
 			return err
 		})
 	case 5, 6:
@@ -243,12 +243,22 @@ func (w *world) send(c *change, request func(context.Context) error) error {
 	return err
 }
 
+// auditedViews commit the record of one request with its change, as those of a gateway's handler do.
+type auditedViews struct {
+	buckets *store.Store
+	users   *directory.Directory
+}
+
 // audited is send for a request with a record.
-func (w *world) audited(g *adminGateway, c *change, request func(context.Context) error) error {
+func (w *world) audited(g *adminGateway, c *change, request func(context.Context, auditedViews) error) error {
 	return w.send(c, func(ctx context.Context) error {
-		ctx, recorded := g.log.Begin(ctx, audit.Record{Actor: operatorName, Account: iam.RootID, Action: c.action, Resource: c.name})
-		audit.Amend(ctx, func(r *audit.Record) { w.change(func() { c.request = r.Request }) })
-		err, result := request(ctx), audit.OK
+		id := ashlar.NewID().String()
+		w.change(func() { c.request = id })
+		recorded := audit.NewChange(audit.Record{
+			Request: id, Via: g.log.Gateway, Actor: operatorName, Account: iam.RootID, Action: c.action, Resource: c.name,
+		})
+		views := auditedViews{g.With(store.CallOptions{Audit: recorded}), g.users.Audited(recorded)}
+		err, result := request(ctx, views), audit.OK
 		if err != nil {
 			result = "Failed"
 		}
@@ -261,7 +271,11 @@ func (w *world) audited(g *adminGateway, c *change, request func(context.Context
 func (w *world) createTenant(g *adminGateway) *tenant {
 	t := &tenant{entity: *w.newEntity("ashlar:CreateAccount", nil)}
 	stored := &directory.Tenant{Name: t.name}
-	if w.audited(g, t.made, func(ctx context.Context) error { _, err := g.users.CreateTenant(ctx, stored); return err }) != nil {
+	err := w.audited(g, t.made, func(ctx context.Context, v auditedViews) error {
+		_, err := v.users.CreateTenant(ctx, stored)
+		return err
+	})
+	if err != nil {
 		return nil
 	}
 	t.account = stored.Account()
@@ -271,7 +285,10 @@ func (w *world) createTenant(g *adminGateway) *tenant {
 
 func (w *world) createBucket(r *rand.Rand, g *adminGateway, t *tenant) {
 	b, owner := w.newEntity("s3:CreateBucket", &t.buckets), t.account.Canonical
-	if w.audited(g, b.made, func(ctx context.Context) error { return g.CreateBucket(ctx, owner, b.name, "") }) != nil || r.IntN(2) == 0 {
+	err := w.audited(g, b.made, func(ctx context.Context, v auditedViews) error {
+		return v.buckets.CreateBucket(ctx, owner, b.name, "")
+	})
+	if err != nil || r.IntN(2) == 0 {
 		return
 	}
 	w.change(func() { b.object = &change{action: "PUT of a tenant", name: b.name} })
@@ -284,8 +301,8 @@ func (w *world) createBucket(r *rand.Rand, g *adminGateway, t *tenant) {
 // addMember creates the group with its first user. Users who never join make a search use the index.
 func (w *world) addMember(g *adminGateway, t *tenant) {
 	create := func(sort directory.Sort, name string) error {
-		return w.audited(g, &change{action: "creating a " + sort.String(), name: name}, func(ctx context.Context) error {
-			_, err := g.users.Create(ctx, t.account, sort, &directory.Principal{Name: name, Path: "/"})
+		return w.audited(g, &change{action: "creating a " + sort.String(), name: name}, func(ctx context.Context, v auditedViews) error {
+			_, err := v.users.Create(ctx, t.account, sort, &directory.Principal{Name: name, Path: "/"})
 			return err
 		})
 	}
@@ -296,12 +313,21 @@ func (w *world) addMember(g *adminGateway, t *tenant) {
 		return
 	}
 	if m := w.newEntity("iam:AddUserToGroup", &t.members); create(directory.User, m.name) == nil {
-		_ = w.audited(g, m.made, func(ctx context.Context) error { return g.users.Join(ctx, t.account, m.name, groupName) })
+		_ = w.audited(g, m.made, func(ctx context.Context, v auditedViews) error {
+			return v.users.Join(ctx, t.account, m.name, groupName)
+		})
 	}
 }
 
+// removeFunc is the request that removes the entity with a name.
+type removeFunc func(ctx context.Context, v auditedViews, name string) error
+
+func removeBucket(ctx context.Context, v auditedViews, name string) error {
+	return v.buckets.DeleteBucket(ctx, name)
+}
+
 // remove sends the removal of something that was created, unless one is in flight or has succeeded.
-func (w *world) remove(g *adminGateway, action string, e *entity, request func(context.Context, string) error) {
+func (w *world) remove(g *adminGateway, action string, e *entity, request removeFunc) {
 	w.mu.Lock()
 	earlier := e.unmade
 	if !e.made.certain() || e.removalPending || e.gone() {
@@ -310,7 +336,7 @@ func (w *world) remove(g *adminGateway, action string, e *entity, request func(c
 	}
 	e.unmade, e.removalPending = &change{action: action, name: e.name}, true
 	w.mu.Unlock()
-	err := w.audited(g, e.unmade, func(ctx context.Context) error { return request(ctx, e.name) })
+	err := w.audited(g, e.unmade, func(ctx context.Context, v auditedViews) error { return request(ctx, v, e.name) })
 	w.change(func() {
 		e.removalPending = false
 		if err == errOwnsBuckets {
@@ -319,7 +345,7 @@ func (w *world) remove(g *adminGateway, action string, e *entity, request func(c
 	})
 }
 
-func (w *world) removeOne(r *rand.Rand, g *adminGateway, action string, among *[]*entity, request func(context.Context, string) error) {
+func (w *world) removeOne(r *rand.Rand, g *adminGateway, action string, among *[]*entity, request removeFunc) {
 	w.mu.Lock()
 	all := slices.Clone(*among)
 	w.mu.Unlock()
@@ -329,8 +355,8 @@ func (w *world) removeOne(r *rand.Rand, g *adminGateway, action string, among *[
 }
 
 func (w *world) deleteTenant(g *adminGateway, t *tenant) {
-	w.remove(g, "ashlar:DeleteAccount", &t.entity, func(ctx context.Context, name string) error {
-		_, err := g.users.DeleteTenant(ctx, name, func(ctx context.Context, owner string) error {
+	w.remove(g, "ashlar:DeleteAccount", &t.entity, func(ctx context.Context, v auditedViews, name string) error {
+		_, err := v.users.DeleteTenant(ctx, name, func(ctx context.Context, owner string) error {
 			owned, _, err := g.ListBuckets(ctx, owner, "", "", 1)
 			if len(owned) > 0 {
 				return errOwnsBuckets
