@@ -119,7 +119,8 @@ func TestTheLeaderRespondsForAFollowerThatDoesNot(t *testing.T) {
 				c.wantAsked(t, name, want...)
 			}
 			get(2, 1)
-			if delete(c.fails, 2); test.avoided {
+			delete(c.fails, 2)
+			if test.avoided {
 				get(1)
 				time.Sleep(avoidFor)
 			}

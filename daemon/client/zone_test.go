@@ -20,7 +20,8 @@ func TestZoneOfAGateway(t *testing.T) {
 		n.openSockets(t, n.self())
 		h := n.gateway(t, c.localHost).InZone(c.configured)
 		before := h.Zone()
-		if callBothPorts(t, h); before != c.before || h.Zone() != c.after {
+		callBothPorts(t, h)
+		if before != c.before || h.Zone() != c.after {
 			t.Errorf("%s: %q before the first call, %q after it", name, before, h.Zone())
 		}
 	}

@@ -53,7 +53,8 @@ func TestADeleteReadsOnlyTheNearestReplica(t *testing.T) {
 		r := newRig(t)
 		r.put(t, "b", "k", "x")
 		s, replica := r.lagBehind(t, "b", maps)
-		if want(t, s.unput(r.ctx, "b", "k", Conditions{}), nil); replica.leaderReads != leaderReads {
+		want(t, s.unput(r.ctx, "b", "k", Conditions{}), nil)
+		if replica.leaderReads != leaderReads {
 			t.Errorf("at level %d, %d reads went to the leader", maps().Level, replica.leaderReads)
 		}
 		r.audit(t)
@@ -79,7 +80,8 @@ func TestAnOutdatedRowDecidesNoDelete(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			set := func(content string) {
-				if want(t, r.unput(r.ctx, "b", "k", Conditions{}), nil); content != "" {
+				want(t, r.unput(r.ctx, "b", "k", Conditions{}), nil)
+				if content != "" {
 					r.put(t, "b", "k", content)
 				}
 			}
@@ -89,7 +91,8 @@ func TestAnOutdatedRowDecidesNoDelete(t *testing.T) {
 			}
 			set(c.before)
 			s, replica := r.lagBehind(t, "b", testMap)
-			if set(c.after); c.fails {
+			set(c.after)
+			if c.fails {
 				replica.err = errLost
 			}
 			want(t, s.unput(r.ctx, "b", "k", cond), c.want)
@@ -124,7 +127,8 @@ func TestAnOutdatedRowDecidesNoPut(t *testing.T) {
 	}
 	current := r.put(t, "b", "k", "current")
 	_, err := s.PutObject(r.ctx, &PutRequest{Bucket: "b", Key: "k", Owner: "me", Conditions: Conditions{IfMatch: []string{current.ETag}}}, body([]byte("last")))
-	if want(t, err, nil); r.read(t, "b", "k") != "last" {
+	want(t, err, nil)
+	if r.read(t, "b", "k") != "last" {
 		t.Error("the conditional PUT is lost")
 	}
 	r.audit(t)

@@ -173,7 +173,8 @@ func (p project) run(t *testing.T, bundle string) {
 			t.Fatal(out, err)
 		}
 	}
-	if job.network = c.network(); strings.HasSuffix(p.job, stay) {
+	job.network = c.network()
+	if strings.HasSuffix(p.job, stay) {
 		job := job.run(t).healthy()
 		devtest.Eventually(t, waitMax, func() error {
 			if !strings.Contains(job.log(), "prepared") {

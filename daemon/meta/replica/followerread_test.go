@@ -67,7 +67,8 @@ func TestAFollowerThatLagsShowsNothingOld(t *testing.T) {
 	follower.holdApply = true
 	leader.put("k")
 	waiting := follower.follow()
-	if follower.tick(followRetryTicks + 1); len(waiting) != 0 {
+	follower.tick(followRetryTicks + 1)
+	if len(waiting) != 0 {
 		t.Fatal("it reads before it has applied an acknowledged write")
 	}
 	if err := follower.getHere(meta.Options{}, "k"); !isNotLeader(err) {
@@ -93,7 +94,8 @@ func TestAFollowerIgnoresTheCommitIndexOfADeposedLeader(t *testing.T) {
 	request.Raft.To = new(uint64(old.r().id))
 	old.receive(request)
 	responses := old.sentOfKind(raftpb.MsgReadIndexResp)
-	if follower.receive(responses...); len(responses) != 1 || len(waiting) != 0 {
+	follower.receive(responses...)
+	if len(responses) != 1 || len(waiting) != 0 {
 		t.Errorf("%d responses of the old leader let %d reads go", len(responses), len(waiting))
 	}
 }

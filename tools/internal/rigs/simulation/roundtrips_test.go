@@ -77,7 +77,8 @@ func TestRoundTripsBetweenZones(t *testing.T) {
 				}
 			}
 			trips := float64(time.Since(began)) / float64(roundTrip) / float64(keys*len(w.gateways))
-			if t.Logf("%-20s %.2f round trips", row.name, trips); trips > row.limit {
+			t.Logf("%-20s %.2f round trips", row.name, trips)
+			if trips > row.limit {
 				t.Errorf("%s takes more than %.1f", row.name, row.limit)
 			}
 		}
