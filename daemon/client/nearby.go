@@ -46,22 +46,26 @@ func (m *Meta) nearbyFollower(opts meta.Options, shard ashlar.ShardID) ashlar.Ho
 	if !tm.Supports(topology.Level6) || int(shard) >= len(tm.Shards) || len(tm.Shards[shard].Replicas) < topology.ShardReplicas {
 		return 0
 	}
-	replicas := tm.Shards[shard].Replicas
-	m.mu.Lock()
-	leader, known := m.mu.leaders[shard]
-	m.mu.Unlock()
-	if !known {
-		leader = replicas[0].Host
-	}
-	if isInZone(tm, leader, zone) {
+	if isInZone(tm, m.likelyLeader(tm, shard), zone) {
 		return 0
 	}
-	for _, r := range replicas {
-		if isInZone(tm, r.Host, zone) && m.isResponsive(tm, replicaAt{shard, r.Host}) {
+	for _, r := range tm.Shards[shard].Replicas {
+		if isInZone(tm, r.Host, zone) && m.isReachable(tm, r.Host) && !m.isAvoided(replicaAt{shard, r.Host}) {
 			return r.Host
 		}
 	}
 	return 0
+}
+
+// likelyLeader returns the host that led the shard last, or else the one that the map prefers.
+func (m *Meta) likelyLeader(tm *topology.Map, shard ashlar.ShardID) ashlar.HostID {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	leader, known := m.mu.leaders[shard]
+	if replicas := tm.Shards[shard].Replicas; !known && len(replicas) > 0 {
+		return replicas[0].Host
+	}
+	return leader
 }
 
 func isInZone(tm *topology.Map, host ashlar.HostID, zone string) bool {
@@ -69,19 +73,19 @@ func isInZone(tm *topology.Map, host ashlar.HostID, zone string) bool {
 	return zone != "" && h != nil && h.Zone == zone
 }
 
-// isResponsive reports whether nothing suggests that a read at the replica would fail.
-func (m *Meta) isResponsive(tm *topology.Map, r replicaAt) bool {
-	if !isUp(tm, r.host) || m.unreachable(r.host) {
-		return false
-	}
+func (m *Meta) isReachable(tm *topology.Map, host ashlar.HostID) bool {
+	return isUp(tm, host) && !m.unreachable(host)
+}
+
+// isAvoided reports whether the replica has recently failed a read.
+func (m *Meta) isAvoided(r replicaAt) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	until, failed := m.mu.avoided[r]
-	if failed && time.Now().Before(until) {
-		return false
+	if time.Now().Before(m.mu.avoided[r]) {
+		return true
 	}
 	delete(m.mu.avoided, r)
-	return true
+	return false
 }
 
 // askReplica makes one attempt at a replica that need not lead. If that fails, other than by a referral to

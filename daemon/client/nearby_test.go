@@ -129,16 +129,16 @@ func TestTheLeaderRespondsForAFollowerThatDoesNot(t *testing.T) {
 	}
 }
 
-func TestAReadAtAnyAgeAsksTheNearestReplicaThatResponds(t *testing.T) {
+func TestARecentReadAsksTheNearestReplicaThatResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, m := newZonedHosts("z3")
 		for range 20 {
-			_, _, _ = m.GetAt(t.Context(), 0, []byte("k"), meta.At{})
+			_, _, _ = m.GetAt(t.Context(), 0, []byte("k"), meta.At{MaxAge: time.Second})
 			c.wantAsked(t, "all respond", 3)
 		}
 		c.fails[3] = func(context.Context) error { return ashlar.E("meta", "", ashlar.Unavailable, nil) }
 		for range 20 {
-			if _, _, err := m.GetAt(t.Context(), 0, []byte("k"), meta.At{}); err != nil {
+			if _, _, err := m.GetAt(t.Context(), 0, []byte("k"), meta.At{MaxAge: time.Second}); err != nil {
 				t.Error(err)
 			}
 		}
@@ -146,6 +146,35 @@ func TestAReadAtAnyAgeAsksTheNearestReplicaThatResponds(t *testing.T) {
 			t.Errorf("asked %v, want the failing replica only at first", c.asked)
 		}
 	})
+}
+
+// On the minority side of a partition, the nearest replica has no recent state, and the others do not respond.
+func TestAReadAtAnyAgeAsksTheNearestReplicaAfterItHasFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, m := newZonedHosts("z3")
+		for id := range ashlar.HostID(3) {
+			c.fails[id+1] = func(context.Context) error { return ashlar.E("meta", "", ashlar.Unavailable, nil) }
+		}
+		if _, _, err := m.GetAt(t.Context(), 0, []byte("k"), meta.At{MaxAge: time.Second}); err == nil {
+			t.Fatal("a recent state is shown")
+		}
+		delete(c.fails, 3)
+		c.asked = nil
+		for range 20 {
+			_, _, _ = m.GetAt(t.Context(), 0, []byte("k"), meta.At{})
+			c.wantAsked(t, "at any age", 3)
+		}
+	})
+}
+
+func TestAFencedReadPrefersTheLeaderAtTheSameDistance(t *testing.T) {
+	for zone, want := range map[string]ashlar.HostID{"": 1, "z1": 1, "z2": 2, "z4": 1} {
+		c, m := newZonedHosts(zone)
+		for range 20 {
+			_, _, _ = meta.BindFollowers(m, meta.Options{Generation: new(uint64)}).GetAt(t.Context(), 0, []byte("k"), meta.At{})
+			c.wantAsked(t, "in the zone "+zone, want)
+		}
+	}
 }
 
 func TestAnyReplicaTravels(t *testing.T) {

@@ -183,10 +183,10 @@ func TestASlowAnswerOfTheLeaderCounts(t *testing.T) {
 	stays, gone, later := make(chan error, 1), make(chan error, 1), make(chan error, 1)
 	onCore(h, func(k *core) {
 		f := &r.core.follow
-		*f = follow{next: []followWaiter{{gone, left}, {stays, nil}}}
+		*f = follow{next: []followWaiter{{ch: gone, gone: left}, {ch: stays}}}
 		k.startFollow(r)
 		asked, began := f.round.seq, f.round.began
-		f.next = append(f.next, followWaiter{later, nil})
+		f.next = append(f.next, followWaiter{ch: later})
 		r.core.ticks += followRetryTicks
 		k.startFollow(r)
 		if f.round.seq != asked || f.round.began != began || len(f.round.waiting) != 1 || len(f.next) != 1 {
@@ -217,7 +217,7 @@ func TestAFailedReplicaLetsItsFollowersGo(t *testing.T) {
 	} {
 		waiting := make(chan error, 1)
 		onCore(c.host(1), func(k *core) {
-			r.core.follow = follow{next: []followWaiter{{waiting, nil}}}
+			r.core.follow = follow{next: []followWaiter{{ch: waiting}}}
 			end(k)
 			if len(waiting) != 1 {
 				t.Errorf("a replica that %s leaves its followers waiting", what)

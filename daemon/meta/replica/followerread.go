@@ -20,6 +20,13 @@ import (
 	"ashlar/daemon/meta"
 )
 
+const (
+	// A follower applies only what its own disk has flushed. It counts as catching up for slowTicks after it has
+	// needed more than applyTicks for a commit index, so that one slow disk does not delay all reads in its zone.
+	applyTicks = 1
+	slowTicks  = 50
+)
+
 // readableFollower is readable for a replica that does not lead. It refers to the leader if it would take long,
 // or if the response must wait for the journal, whose progress only the leader knows.
 func (h *Host) readableFollower(ctx context.Context, opts meta.Options, op string, shard ashlar.ShardID) (*replica, error) {
@@ -30,13 +37,37 @@ func (h *Host) readableFollower(ctx context.Context, opts meta.Options, op strin
 	if r.catchingUp.Load() || h.synchronous(opts, r) {
 		return nil, r.notLeader()
 	}
-	if err := h.awaitFollow(ctx, op, r); err != nil {
+	if err := h.awaitFollow(ctx, op, r, true); err != nil {
 		return nil, err
 	}
 	if h.synchronous(opts, r) { // the entries that it has just applied may have removed a voter
 		return nil, r.notLeader()
 	}
 	return r, nil
+}
+
+// referIfSlow decides whether the replica is catching up, and then sends its hurried callers to the leader.
+func (r *replica) referIfSlow() {
+	f := &r.core.follow
+	if len(f.confirmed) > 0 && r.core.ticks-f.confirmed[0].ticks > applyTicks {
+		f.slowUntil = r.core.ticks + slowTicks
+	}
+	slow := r.core.ticks < f.slowUntil
+	r.catchingUp.Store(slow)
+	if !slow {
+		return
+	}
+	for i := range f.confirmed {
+		var patient []followWaiter
+		for _, w := range f.confirmed[i].waiting {
+			if w.hurried {
+				w.ch <- r.notLeader()
+			} else {
+				patient = append(patient, w)
+			}
+		}
+		f.confirmed[i].waiting = patient
+	}
 }
 
 // tellCommit responds to a follower's request for the commit index if the two are a quorum, and reports whether

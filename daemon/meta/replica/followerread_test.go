@@ -66,17 +66,34 @@ func TestAFollowerThatLagsShowsNothingOld(t *testing.T) {
 	must(t, <-follower.follow())
 	follower.holdApply = true
 	leader.put("k")
+	hurried := make(chan error, 1)
+	follower.events.put(0, event{kind: eventFollow, r: follower.r(), follow: followWaiter{ch: hurried, hurried: true}})
 	waiting := follower.follow()
-	follower.tick(followRetryTicks + 1)
+	follower.tick(applyTicks)
+	if len(hurried) != 0 {
+		t.Fatalf("a short delay ends a read: %v", <-hurried)
+	}
+	follower.tick(1)
 	if len(waiting) != 0 {
 		t.Fatal("it reads before it has applied an acknowledged write")
+	}
+	if len(hurried) == 0 || !isNotLeader(<-hurried) {
+		t.Error("a read that waits is not referred to the leader")
 	}
 	if err := follower.getHere(meta.Options{}, "k"); !isNotLeader(err) {
 		t.Errorf("a later read is not referred to the leader: %v", err)
 	}
 	follower.holdApply = false
 	c.settle()
-	must(t, <-waiting, follower.getHere(meta.Options{}, "k"))
+	must(t, <-waiting)
+	if err := follower.getHere(meta.Options{}, "k"); !isNotLeader(err) {
+		t.Errorf("it serves reads right after it was slow: %v", err)
+	}
+	for range slowTicks {
+		leader.tick(1)
+		follower.tick(1)
+	}
+	must(t, follower.getHere(meta.Options{}, "k"))
 }
 
 // The follower has voted for a new leader, which has acknowledged a write. The old leader knows nothing of that.

@@ -48,7 +48,7 @@ type replica struct {
 	newestAt atomic.Int64
 	// newestIn is the generation of the host's map at that time.
 	newestIn atomic.Uint64
-	// catchingUp: it takes long to apply a commit index that the leader has told it.
+	// catchingUp: it has recently taken long to apply a commit index that the leader had told it.
 	catchingUp atomic.Bool
 
 	waiters struct {
