@@ -138,7 +138,7 @@ func TestARunningStoreIsNotRemoved(t *testing.T) {
 	}
 	for _, path := range []string{"data", "export"} { // MinIO would delete objects
 		run("cd " + path + ` && mkdir photos && ! rm -rf photos/2020 && ! rm -f photos/a.png && ! rm -rf photos && ! rm -rf logs &&
-			rm -rf logs/* 2>&1 | grep -q 'mc rm -r --force local/logs/.,'`)
+			rm -rf logs/* 2>&1 | grep -q 'mc rm -r --force ALIAS/BUCKET/FOLDER/'`)
 		run("cd " + path + " && mkdir -p in/sub && touch in/a in/sub/b && rm in/a && rm -r in/sub && rm -f ready && rm -rf .cache")
 	}
 	state.Close()

@@ -116,7 +116,9 @@ func (v *invocation) checkNotObjects(path string) error {
 	if name == "" || isBucket && !v.Has("r") || !isBucket && hasFiles {
 		return nil
 	}
-	text := fmt.Sprintf("objects are not files here, so those of %s stay: run `mc rm -r --force local/%s`, or `mc rb --force` for a bucket", path, strings.TrimSuffix(name, "*"))
+	// Without the final slash, `mc rm -r` would delete every key that begins with the name.
+	text := fmt.Sprintf("objects are not files here, so those of %s stay. Use `mc rm ALIAS/BUCKET/KEY`, "+
+		"`mc rm -r --force ALIAS/BUCKET/FOLDER/` or `mc rb --force ALIAS/BUCKET`", path)
 	if !hasFiles && checkNotInUse(store) != nil {
 		return exit.Errorf(exit.Rejected, "%s", text)
 	}
