@@ -33,13 +33,13 @@ func (h *Host) ReportUpload(ctx context.Context, r *wire.UploadReport) error {
 
 // NewWriter is NewReader for large uploads.
 func NewWriter(maps func() *topology.Map, hosts *client.Hosts) client.Writer {
-	return stripe.NewWriter(maps, hosts, hostmem.Gateway(os.DirFS("/")))
+	return stripe.NewWriter(maps, hosts, hostmem.Gateway(os.DirFS("/"))).InZone(hosts.Zone)
 }
 
 // NewReader returns the reader with which a gateway bypasses coordinators. The gateway is given
 // it from outside, because it knows neither disks nor erasure coding.
 func NewReader(maps func() *topology.Map, hosts *client.Hosts) client.Reader {
-	return stripe.NewReader(maps, hosts.ReadPiece, hostmem.Gateway(os.DirFS("/"))).SharingMemory(hosts.IsLocal)
+	return stripe.NewReader(maps, hosts.ReadPiece, hostmem.Gateway(os.DirFS("/"))).SharingMemory(hosts.IsLocal).InZone(hosts.Zone)
 }
 
 // GatewayGarbageBytes returns how much more heap garbage than usual a gateway may have on this server.

@@ -63,10 +63,11 @@ func (s *Stripes) homes(op string, bucket ashlar.BucketID, key string, e ashlar.
 	if !m.Formed() {
 		return nil, nil, ashlar.E(op, "", ashlar.Unavailable, errors.New("the cluster is not formed yet"))
 	}
-	id, g := m.Group(e.Stripe(bucket, key, 0).ID)
+	first := e.Stripe(bucket, key, 0)
+	id, g := m.Group(first.ID)
 	zone := cmp.Or(s.zone, s.hosts.Zone())
 	var near, far []ashlar.HostID
-	for _, n := range g.Disks {
+	for position, n := range g.Disks {
 		if int(n) >= len(m.Disks) {
 			continue
 		}
@@ -74,13 +75,16 @@ func (s *Stripes) homes(op string, bucket ashlar.BucketID, key string, e ashlar.
 		if h == nil || h.State != topology.HostUp || slices.Contains(near, h.ID) || slices.Contains(far, h.ID) {
 			continue
 		}
-		if h.Zone == zone {
+		// A host without one of the stored copies would only add a hop on the way to another zone.
+		lacksCopy := first.Code.K == 1 && position >= first.Code.Pieces()
+		if h.Zone == zone && !lacksCopy {
 			near = append(near, h.ID)
 		} else {
 			far = append(far, h.ID)
 		}
 	}
-	all := append(near, far...)
+	nearMax := min(len(near), attemptsMax-1) // the last attempt is left for another zone
+	all := slices.Concat(near[:nearMax], far, near[nearMax:])
 	slices.SortStableFunc(all, func(a, b ashlar.HostID) int { return late(s.lags(a)) - late(s.lags(b)) })
 	for i := 0; len(near)+len(far) == 0 && i < len(m.Hosts); i++ { // the pieces may be on handoff disks
 		if h := &m.Hosts[(int(id)+i)%len(m.Hosts)]; h.State == topology.HostUp {

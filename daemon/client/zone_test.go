@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"ashlar"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -33,5 +34,29 @@ func TestCoordinatorIsInTheZoneOfTheRegistry(t *testing.T) {
 	s.ReadWith(nil, NewHosts(func() *topology.Map { return m }).InZone("z2"))
 	if _, err := s.ReadStripes(t.Context(), wire.ReadRequest{}); err != nil || !slices.Equal(called(hosts), []int{3}) {
 		t.Errorf("asked %v: %v", called(hosts), err)
+	}
+}
+
+func TestOrderOfCoordinators(t *testing.T) {
+	copies := ashlar.Extent{Bytes: 1, StripeBytes: 2, SmallMax: 1, Small: ashlar.Code{K: 1, M: 2}}
+	coded := ashlar.Extent{Bytes: 2, StripeBytes: 2, SmallMax: 1, Large: ashlar.Code{K: 4, M: 2}}
+	for name, c := range map[string]struct {
+		zones  string // of the hosts; the caller is in a
+		extent ashlar.Extent
+		want   []ashlar.HostID
+	}{
+		"one zone":                    {"aaaaaa", coded, []ashlar.HostID{1, 2, 3}},
+		"one attempt in another zone": {"bababa", coded, []ashlar.HostID{2, 4, 1}},
+		"a copy in the zone":          {"bcabca", copies, []ashlar.HostID{3, 1, 2}},
+		"no copy in the zone":         {"bcdabc", copies, []ashlar.HostID{1, 2, 3}},
+	} {
+		m := sixHosts()
+		for i := range m.Hosts {
+			m.Hosts[i].Zone = c.zones[i : i+1]
+		}
+		s, _ := router(m, "a")
+		if _, got, err := s.homes("test", ashlar.BucketID{}, "k", c.extent); err != nil || !slices.Equal(got, c.want) {
+			t.Errorf("%s: %v, %v", name, got, err)
+		}
 	}
 }

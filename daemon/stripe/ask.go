@@ -72,21 +72,18 @@ func (f *fetch) slow(at locate.Places) bool {
 	return true
 }
 
-// nearest returns the copy to ask first: this host's own, else the first on a
-// disk that is up and not known to be slow.
+// nearest returns the copy to ask first: the one on this server, else the first in this zone, else the first.
+// It skips disks that are offline or known to be slow.
 func (f *fetch) nearest() int {
-	first := -1
-	for i := range f.u.stripe.Code.Pieces() {
-		at := f.places(i)
-		switch {
-		case len(at.Live) == 0 || f.slow(at):
-		case at.Live[0].Host == f.c.cfg.Local, f.c.local != nil && f.c.local(at.Live[0].Host):
-			return i
-		case first < 0:
-			first = i
+	best, least := 0, otherZone+1
+	for i := 0; i < f.u.stripe.Code.Pieces() && least > sameServer; i++ {
+		if at := f.places(i); len(at.Live) > 0 && !f.slow(at) {
+			if d := f.c.distanceTo(f.m, at.Live[0].Host); d < least {
+				best, least = i, d
+			}
 		}
 	}
-	return max(0, first)
+	return best
 }
 
 // reading is a read of one piece that is in progress. It may try several disks.

@@ -29,6 +29,15 @@ package stripe
 //   - Handoff disks are online disks without a piece of the stripe, on the hosts and in the zones with the
 //     fewest. A drained disk that is safe to pull is never one.
 //
+// # Zones
+//
+//   - Coordinators, copies and the host that gets a gateway's reports are chosen in the caller's zone (distance.go).
+//     So a copy is read without a round trip between zones, and any stripe is written or read with one.
+//   - An erasure-coded read takes the data pieces wherever they are. A code that survives one of three zones at 1.5
+//     times the size has fewer than k pieces in each, so nearby parity would cost decoding and save no round trip.
+//   - The newest idle connection is reused, because it has the largest congestion window. Socket buffers are left
+//     to the kernel: a size that is set ends their automatic growth, and is capped by a sysctl.
+//
 // # Transport
 //
 //   - Data travels as HTTP POST with an end-to-end CRC-32C. Short calls, and pieces of up to 17 KiB, share a

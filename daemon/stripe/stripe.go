@@ -170,6 +170,8 @@ type Coordinator struct {
 	direct readPieceFunc
 	// local, if set, reports whether a host is on the server of a Reader.
 	local func(ashlar.HostID) bool
+	// gatewayZone, if set, returns the zone of a Reader or Writer.
+	gatewayZone func() string
 
 	streams streams
 	uploads uploads

@@ -166,6 +166,20 @@ func (d *directUpload) helpers() []ashlar.HostID {
 	return append(prompt, lagging...)
 }
 
+// reporters returns the helpers in the order in which they get a report. The upload waits for its reports, so the
+// first is in this zone if possible. The others keep their order, in case that entire zone fails.
+func (d *directUpload) reporters() []ashlar.HostID {
+	hosts, m := d.helpers(), d.w.c.cfg.Maps()
+	near := slices.IndexFunc(hosts, func(h ashlar.HostID) bool {
+		return d.w.c.distanceTo(m, h) < otherZone && !d.w.hosts.Lags(h)
+	})
+	if near > 0 {
+		first := hosts[near]
+		hosts = slices.Insert(slices.Delete(hosts, near, near+1), 0, first)
+	}
+	return hosts
+}
+
 func (d *directUpload) number(offset uint64) uint32 {
 	return uint32(offset / uint64(d.grant.Extent.StripeBytes))
 }
@@ -221,7 +235,7 @@ func (d *directUpload) send(ctx context.Context, to ashlar.HostID, p *wire.NewPi
 func (d *directUpload) report(ctx context.Context, r wire.UploadReport, hostsMax int) error {
 	r.Grant = *d.grant
 	err := errors.New("no host is up")
-	hosts := d.helpers()
+	hosts := d.reporters()
 	for i := 0; i < min(len(hosts), hostsMax) && err != nil && !ashlar.Is(err, ashlar.Stale) && ctx.Err() == nil; i++ {
 		var host wire.PieceCreator
 		if host, err = d.w.hosts.Creator(hosts[i]); err == nil {

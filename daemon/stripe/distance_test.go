@@ -1,0 +1,82 @@
+package stripe
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
+)
+
+// The hosts of a test cluster are in the zones z0, z1 and z2 in turn, and the first three have the copies.
+func TestTheNearestCopyIsRead(t *testing.T) {
+	for name, c := range map[string]struct {
+		local       ashlar.HostID
+		gatewayZone string
+		offline     bool // the copy in z2 is
+		want        int
+	}{
+		"own copy":            {local: 2, want: 1},
+		"a host's zone":       {local: 6, want: 2},
+		"a gateway's zone":    {gatewayZone: "z2", want: 2},
+		"none in the zone":    {local: 6, offline: true, want: 0},
+		"the zone is unknown": {want: 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			k := newCluster(t, 12, func(_ *topology.Settings, cfg *Config) { cfg.Local = c.local })
+			if c.local == 0 {
+				(&Reader{c: k.c}).InZone(func() string { return c.gatewayZone })
+			}
+			data := randomBytes(1000, 1)
+			ext := k.write(t, "k", data)
+			synctest.Wait()
+			if c.offline {
+				k.edit(func(m *topology.Map) { m.Hosts[2].State = topology.HostDown })
+			}
+			k.mustRead(t, "k", data, 0, len(data), ext)
+			for i, d := range k.disks {
+				if n := d.reads.Load(); n > 0 != (i == c.want) {
+					t.Errorf("%s: %d reads of disk %d", name, n, i)
+				}
+			}
+		})
+	}
+}
+
+func inZone1(id ashlar.HostID) bool { return id%3 == 2 }
+
+func TestADirectWriteTakesOneRoundTripBetweenZones(t *testing.T) {
+	const roundTrip = 100 * time.Millisecond
+	withWriter(t, 12, 8*ashlar.MiB, func(t *testing.T, _ *cluster, g *writingGateway) {
+		g.InZone(func() string { return "z1" })
+		g.link = func(ctx context.Context, to ashlar.HostID, _ *wire.NewPiece) error {
+			if inZone1(to) {
+				return nil
+			}
+			return ashlar.Sleep(ctx, roundTrip)
+		}
+		for range 12 { // each upload has its own order of hosts
+			began := time.Now()
+			if g.put(t, wire.AckQuorum, make([]byte, testStripe)); time.Since(began) != roundTrip {
+				t.Fatalf("it took %v", time.Since(began))
+			}
+		}
+	})
+}
+
+func TestReportsLeaveAZoneThatFails(t *testing.T) {
+	withWriter(t, 12, 8*ashlar.MiB, func(t *testing.T, _ *cluster, g *writingGateway) {
+		g.InZone(func() string { return "z1" })
+		for write := range ashlar.WriteID(24) {
+			d := &directUpload{w: g.Writer, grant: &wire.Grant{Extent: ashlar.Extent{Write: write}}}
+			hosts := d.reporters()[:reportHostsMax]
+			if !inZone1(hosts[0]) || len(slices.DeleteFunc(slices.Clone(hosts), inZone1)) == 0 {
+				t.Errorf("reports go to %v", hosts)
+			}
+		}
+	})
+}
