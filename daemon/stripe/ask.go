@@ -91,8 +91,9 @@ type reading struct{ now atomic.Pointer[asking] }
 
 // asking is the disk that a reading waits for now, and the step that traces the call.
 type asking struct {
-	disk ashlar.DiskID
-	tell *wire.Call
+	disk     ashlar.DiskID
+	distance distance
+	tell     *wire.Call
 }
 
 // late notes that others overtook the read.
@@ -119,7 +120,7 @@ func (f *fetch) start(piece int, at locate.Places, r ec.Range, buf *buffer.Buf, 
 			}
 			begin := time.Now()
 			err := f.readAt(ctx, under, place, piece, r, buf)
-			a.took = time.Since(begin)
+			a.took, a.from = time.Since(begin), under.now.Load().distance
 			switch {
 			case ashlar.Is(err, ashlar.Corrupt):
 				a.hurt, a.unread = true, true
@@ -137,7 +138,7 @@ func (f *fetch) start(piece int, at locate.Places, r ec.Range, buf *buffer.Buf, 
 // readAt reads columns r of a piece from one disk.
 func (f *fetch) readAt(ctx context.Context, under *reading, at topology.Seat, piece int, r ec.Range, buf *buffer.Buf) error {
 	tell := f.rec.Begin(wire.Step{Kind: wire.StepRead, Host: at.Host, Disk: at.Disk})
-	under.now.Store(&asking{at.Disk, tell})
+	under.now.Store(&asking{at.Disk, f.c.distanceTo(f.m, at.Host), tell})
 	err := f.getPiece(ctx, at, piece, r.Lo, buf)
 	if err != nil && f.ctx.Err() != nil { // nobody wants it any more
 		tell.Forget()

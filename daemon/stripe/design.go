@@ -35,6 +35,8 @@ package stripe
 //     So a copy is read without a round trip between zones, and any stripe is written or read with one.
 //   - An erasure-coded read takes the data pieces wherever they are. A code that survives one of three zones at 1.5
 //     times the size has fewer than k pieces in each, so nearby parity would cost decoding and save no round trip.
+//   - A read from another zone is not hedged within the round trips that a new connection needs. Otherwise each
+//     hedge would close a connection, and so cause the next one.
 //   - The newest idle connection is reused, because it has the largest congestion window. Socket buffers are left
 //     to the kernel: a size that is set ends their automatic growth, and is capped by a sysctl.
 //

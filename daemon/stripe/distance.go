@@ -1,7 +1,11 @@
 package stripe
 
 import (
+	"sync"
+	"time"
+
 	"ashlar"
+	"ashlar/internal/histogram"
 	"ashlar/placement/topology"
 )
 
@@ -47,4 +51,53 @@ func (c *Coordinator) zone(m *topology.Map) string {
 		return h.Zone
 	}
 	return ""
+}
+
+// coldRoundTrips is what a read may need on a new connection: two handshakes, and TCP's slow start for a long piece.
+const coldRoundTrips = 12
+
+// roundTrip estimates that between zones from finished reads: it is the time by which the quickest reads from other
+// zones exceed the quickest in this one. Busy disks hardly change that.
+type roundTrip struct {
+	mu        sync.Mutex
+	near, far histogram.Histogram[histogram.Coarse]
+}
+
+// seen records a read that succeeded.
+func (r *roundTrip) seen(from distance, took time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := &r.near
+	if from == otherZone {
+		h = &r.far
+	}
+	h.Add(max(took, time.Microsecond))
+	if h.Count() >= decayAt {
+		h.Halve()
+	}
+}
+
+// estimate is zero until reads of both kinds were seen.
+func (r *roundTrip) estimate() time.Duration {
+	const quickest = 5 // percent
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.near.Count() == 0 || r.far.Count() == 0 {
+		return 0
+	}
+	return max(0, r.far.Percentile(quickest)-r.near.Percentile(quickest))
+}
+
+// distanceExplains reports whether a fetch may be late only because of a new connection to another zone. A hedge would
+// not help then. Its loser is cancelled, which closes a connection, so the next fetch would be late for the same reason.
+func (f *fetch) distanceExplains(waited time.Duration) bool {
+	for i := range f.need {
+		if f.own[i] != flying {
+			continue
+		}
+		if now := f.reads[i].now.Load(); now != nil && now.distance == otherZone {
+			return waited < coldRoundTrips*f.c.roundTrip.estimate()
+		}
+	}
+	return false
 }

@@ -80,3 +80,38 @@ func TestReportsLeaveAZoneThatFails(t *testing.T) {
 		}
 	})
 }
+
+func TestAReadIsNotHedgedWhileItsDistanceExplainsItsTime(t *testing.T) {
+	const trip = 20 * time.Millisecond
+	for name, c := range map[string]struct {
+		between time.Duration // the zones
+		disk    int
+		late    time.Duration
+		hedged  bool
+	}{
+		"a new connection to another zone": {trip, 1, 8 * trip, false},
+		"a slow disk in another zone":      {trip, 1, 50 * trip, true},
+		"a slow disk in this zone":         {trip, 3, 8 * trip, true},
+		"zones without distance":           {0, 1, 8 * trip, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			k := newCluster(t, 12)
+			data := randomBytes(512*ashlar.KiB, 1)
+			ext := k.write(t, "k", data)
+			synctest.Wait()
+			for i, d := range k.disks {
+				if i%3 != 0 {
+					d.set(fault{delay: c.between})
+				}
+			}
+			for range hedgeSamples {
+				k.mustRead(t, "k", data, 0, len(data), ext)
+			}
+			k.disks[c.disk].set(fault{delay: c.late})
+			k.mustRead(t, "k", data, 0, len(data), ext)
+			if hedged := k.disks[8].reads.Load() > 0; hedged != c.hedged { // it has the first parity
+				t.Errorf("%s: hedged is %t", name, hedged)
+			}
+		})
+	}
+}

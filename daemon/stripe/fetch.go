@@ -32,6 +32,7 @@ type answer struct {
 	err   error
 	hurt  bool // a live disk has lost or changed it
 	took  time.Duration
+	from  distance
 	// These are added to those of the fetch.
 	unread bool
 	silent []ashlar.DiskID
@@ -210,6 +211,9 @@ const stragglerFactor = 4
 // straggles reports whether a hedge would help a late fetch whose last answer came after
 // answered. When long reads are all about as late, the disks are busy, and more reads make it worse.
 func (f *fetch) straggles(waited, answered time.Duration) bool {
+	if f.distanceExplains(waited) {
+		return false
+	}
 	if f.u.stripe.Code.K == 1 || f.cols.Len() <= smallRead {
 		return true
 	}
@@ -231,6 +235,7 @@ func (f *fetch) take(a answer) {
 		f.stale = f.stale || ashlar.Is(a.err, ashlar.Stale)
 	} else {
 		f.c.late.seen(len(a.buf.B), a.took)
+		f.c.roundTrip.seen(a.from, a.took)
 	}
 	f.hurt[i] = f.hurt[i] || a.hurt
 	f.unread = f.unread || a.unread

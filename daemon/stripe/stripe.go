@@ -173,6 +173,8 @@ type Coordinator struct {
 	// gatewayZone, if set, returns the zone of a Reader or Writer.
 	gatewayZone func() string
 
+	roundTrip roundTrip
+
 	streams streams
 	uploads uploads
 	batches batches
