@@ -4,6 +4,7 @@ import (
 	"ashlar/daemon/client"
 	placeclient "ashlar/placement/client"
 	"ashlar/tools/dev/internal/devspec"
+	"ashlar/tools/network"
 )
 
 // Layout returns the hosts and their disks.
@@ -20,6 +21,9 @@ func (c *base) Placement() *placeclient.Client { return c.place }
 
 // Registry returns the connections to the hosts.
 func (c *Cluster) Registry() *client.Hosts { return c.registry }
+
+// Network returns the network of the processes, or nil without Options.Isolate.
+func (p *Processes) Network() *network.Network { return p.net }
 
 // StopProcess kills a process and, unlike Kill, keeps it down until StartProcess.
 func (p *Processes) StopProcess(name string) error { return p.super.kill(name) }

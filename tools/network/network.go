@@ -260,6 +260,13 @@ func (n *Network) Cut(from, to string) error { return n.set(from, to, true) }
 // Mend takes a Cut back.
 func (n *Network) Mend(from, to string) error { return n.set(from, to, false) }
 
+// IsCut reports whether the direction from one node to another is cut.
+func (n *Network) IsCut(from, to string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.cuts[[2]string{from, to}]
+}
+
 func (n *Network) set(from, to string, cut bool) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()

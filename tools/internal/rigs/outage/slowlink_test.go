@@ -12,7 +12,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -76,7 +75,7 @@ func TestSlowLink(t *testing.T) {
 	t.Run("clients", func(t *testing.T) {
 		p := newLinkedPair(t) // with the least memory for uploads: five stripes
 		for _, c := range []struct{ rate, size int }{{2, 300_000}, {10, 3_200_000}} {
-			p.line.rate.Store(int64(c.rate) * mbit)
+			p.line.Rate.Store(int64(c.rate) * mbit)
 			t.Run(fmt.Sprint(c.rate, "Mbit"), func(t *testing.T) { p.uploadAndImport(t, c.size) })
 		}
 		t.Run("cuts", p.importBetweenCuts)
@@ -108,7 +107,7 @@ func newLinkedPair(t *testing.T, flags ...string) *linkedPair {
 	n, err := network.New("east", "west")
 	noError(t, err)
 	t.Cleanup(n.Close)
-	p, files, keys := &linkedPair{line: newLine(t, n)}, lineCertificate(t), dev.Config{AccessKey: "tester", SecretKey: rand.Text()}
+	p, files, keys := &linkedPair{line: newLine(t, n)}, lineCertificate(t, n), dev.Config{AccessKey: "tester", SecretKey: rand.Text()}
 	start := func(name, other, release string) *linkedServer {
 		dir, address := memorytest.Dir(t), n.IP(name)+":9000"
 		s := &linkedServer{name: name, program: devtest.Program(t), network: n, s3: clustertest.S3Client(t, "http://"+address, keys)}
@@ -122,7 +121,7 @@ func newLinkedPair(t *testing.T, flags ...string) *linkedPair {
 		noError(t, os.Mkdir(filepath.Join(dir, "log"), 0o700))
 		writePEM(t, dir, files)
 		args := fmt.Sprintf("dev --zones 1 --hosts 1 --disks 3 --members 1 --code 2+1 --disk-size 16GiB --log-level warn "+
-			"--s3 0.0.0.0:9000 --tls 0.0.0.0:9443 --replicate-to https://%s:9443 --dir", lineAddresses[other])
+			"--s3 0.0.0.0:9000 --tls 0.0.0.0:9443 --replicate-to https://%s:9443 --dir", n.IP(other))
 		cmd := exec.Command(s.program, slices.Concat(strings.Fields(args), []string{filepath.Join(dir, "cluster")}, flags)...)
 		cmd.Env = s.env
 		enter := func(fork func()) error { return n.Enter(name, fork) }
@@ -139,7 +138,7 @@ func newLinkedPair(t *testing.T, flags ...string) *linkedPair {
 		return s
 	}
 	p.east, p.west = start("east", "west", *linkEast), start("west", "east", *linkWest)
-	p.east.insist(t, fmt.Sprintf("bucket list --endpoint https://%s:9443", lineAddresses["west"]))
+	p.east.insist(t, fmt.Sprintf("bucket list --endpoint https://%s:9443", p.west.ip()))
 	p.east.insist(t, "bucket create --versioning "+linkBucket)
 	return p
 }
@@ -151,16 +150,18 @@ func writePEM(t *testing.T, dir string, files map[string]*pem.Block) {
 }
 
 // lineCertificate returns the files of a certificate for both ends, by name.
-func lineCertificate(t *testing.T) map[string]*pem.Block {
+func lineCertificate(t *testing.T, n *network.Network) map[string]*pem.Block {
 	public, key, err := ed25519.GenerateKey(nil)
 	noError(t, err)
-	template := &x509.Certificate{NotAfter: time.Now().AddDate(1, 0, 0), IPAddresses: slices.Collect(maps.Values(lineAddresses))}
+	template := &x509.Certificate{NotAfter: time.Now().AddDate(1, 0, 0), IPAddresses: []net.IP{net.ParseIP(n.IP("east")), net.ParseIP(n.IP("west"))}}
 	certificate, err := x509.CreateCertificate(rand.Reader, template, template, public, key)
 	noError(t, err)
 	encoded, err := x509.MarshalPKCS8PrivateKey(key)
 	noError(t, err)
 	return map[string]*pem.Block{"tls.crt": {Type: "CERTIFICATE", Bytes: certificate}, "tls.key": {Type: "PRIVATE KEY", Bytes: encoded}}
 }
+
+func (s *linkedServer) ip() string { return s.network.IP(s.name) }
 
 func (s *linkedServer) run(t *testing.T, args string) (string, error) {
 	cmd := exec.CommandContext(t.Context(), s.program, strings.Fields(args)...)
@@ -231,7 +232,7 @@ func (p *linkedPair) atRate(t *testing.T, status string, rate int) {
 		fastLine.Lock()
 		defer fastLine.Unlock()
 	}
-	p.line.rate.Store(int64(rate) * mbit)
+	p.line.Rate.Store(int64(rate) * mbit)
 	current := *linkEast == "" // an earlier sender need only deliver
 	size := rate * mbit * int(*linkDuration/time.Second)
 	measure := func(t *testing.T, objects []clustertest.Object) {
@@ -295,7 +296,7 @@ func (p *linkedPair) send(t *testing.T, objects []clustertest.Object, meanwhile 
 	for _, o := range objects {
 		size += int64(len(o.Body))
 	}
-	forth, back := p.line.forth.Load(), p.line.back.Load()
+	forth, back := p.line.Forth.Load(), p.line.Back.Load()
 	var background sync.WaitGroup
 	defer background.Wait()
 	background.Go(func() {
@@ -305,7 +306,7 @@ func (p *linkedPair) send(t *testing.T, objects []clustertest.Object, meanwhile 
 	})
 	began, interrupt := time.Now(), sync.OnceFunc(func() { background.Go(meanwhile) })
 	for ; ; time.Sleep(200 * time.Millisecond) {
-		if p.line.forth.Load()-forth > size*2/3 {
+		if p.line.Forth.Load()-forth > size*2/3 {
 			interrupt()
 		} else if time.Since(began) < *linkDuration { // a listing would only cost CPU time
 			continue
@@ -315,12 +316,12 @@ func (p *linkedPair) send(t *testing.T, objects []clustertest.Object, meanwhile 
 			break
 		}
 		if time.Since(began) > 3*time.Minute+2**linkDuration {
-			t.Fatalf("the objects have not arrived after %d bytes: %v", p.line.forth.Load()-forth, err)
+			t.Fatalf("the objects have not arrived after %d bytes: %v", p.line.Forth.Load()-forth, err)
 		}
 	}
 	took := time.Since(began)
-	forth, back = p.line.forth.Load()-forth, p.line.back.Load()-back
-	traffic, used = float64(forth+back)/float64(size), float64(forth)/float64(p.line.rate.Load())/took.Seconds()
+	forth, back = p.line.Forth.Load()-forth, p.line.Back.Load()-back
+	traffic, used = float64(forth+back)/float64(size), float64(forth)/float64(p.line.Rate.Load())/took.Seconds()
 	t.Logf("%s in %.1f s: the traffic is %.2f times that, and uses %.0f %% of the line", ashlar.FormatSize(size), took.Seconds(), traffic, 100*used)
 	p.west.has(t, objects)
 	return traffic, used
@@ -345,7 +346,7 @@ func (s *linkedServer) has(t *testing.T, objects []clustertest.Object) {
 // importBetweenCuts imports objects that take longer than any connection lasts: once with the source behind
 // the line, and once with the destination.
 func (p *linkedPair) importBetweenCuts(t *testing.T) {
-	p.line.rate.Store(10 * mbit)
+	p.line.Rate.Store(10 * mbit)
 	var cutter sync.WaitGroup
 	t.Cleanup(cutter.Wait)
 	cutter.Go(func() {
@@ -360,10 +361,10 @@ func (p *linkedPair) importBetweenCuts(t *testing.T) {
 		for _, o := range objects {
 			noError(t, p.east.put(t.Context(), o))
 		}
-		began, before := time.Now(), p.line.forth.Load()
-		_, err := at.run(t, fmt.Sprintf("import https://%s:9443 --endpoint https://%s:9443", lineAddresses["east"], lineAddresses["west"]))
+		began, before := time.Now(), p.line.Forth.Load()
+		_, err := at.run(t, fmt.Sprintf("import https://%s:9443 --endpoint https://%s:9443", p.east.ip(), p.west.ip()))
 		noError(t, err)
-		t.Logf("import in the %s: %s of traffic for 16 MiB, in %.1f s", at.name, ashlar.FormatSize(p.line.forth.Load()-before), time.Since(began).Seconds())
+		t.Logf("import in the %s: %s of traffic for 16 MiB, in %.1f s", at.name, ashlar.FormatSize(p.line.Forth.Load()-before), time.Since(began).Seconds())
 		p.west.has(t, objects)
 	}
 }
@@ -372,15 +373,15 @@ func (p *linkedPair) importBetweenCuts(t *testing.T) {
 // The west then imports the objects.
 func (p *linkedPair) uploadAndImport(t *testing.T, size int) {
 	overLine := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (conn net.Conn, err error) {
-		entered := p.west.network.Enter("west", func() { conn, err = new(net.Dialer).DialContext(ctx, "tcp", lineAddresses["east"].String()+":9000") })
+		entered := p.west.network.Enter("west", func() { conn, err = new(net.Dialer).DialContext(ctx, "tcp", p.east.ip()+":9000") })
 		return conn, errors.Join(entered, err)
 	}}
 	defer overLine.CloseIdleConnections()
 	objects := make([]clustertest.Object, 24)
 	measure := func(what string, run func() error) {
-		began, before := time.Now(), p.line.forth.Load()+p.line.back.Load()
+		began, before := time.Now(), p.line.Forth.Load()+p.line.Back.Load()
 		noError(t, run())
-		traffic := float64(p.line.forth.Load()+p.line.back.Load()-before) / float64(len(objects)*size)
+		traffic := float64(p.line.Forth.Load()+p.line.Back.Load()-before) / float64(len(objects)*size)
 		t.Logf("%s of %d objects of %s in %.1f s: the traffic is %.2f times that", what, len(objects), ashlar.FormatSize(size), time.Since(began).Seconds(), traffic)
 		if traffic > 1.2 {
 			t.Error("want at most 1.2")
@@ -393,7 +394,7 @@ func (p *linkedPair) uploadAndImport(t *testing.T, size int) {
 		})
 	})
 	measure("import", func() error {
-		_, err := p.west.run(t, fmt.Sprintf("import https://%s:9443", lineAddresses["east"]))
+		_, err := p.west.run(t, fmt.Sprintf("import https://%s:9443", p.east.ip()))
 		return err
 	})
 	p.west.has(t, objects)
