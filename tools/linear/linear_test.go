@@ -18,6 +18,7 @@ import (
 	"ashlar/internal/seedtest"
 	"ashlar/tools/dev"
 	"ashlar/tools/dev/devtest"
+	"ashlar/tools/internal/cluster/netline"
 )
 
 var (
@@ -25,6 +26,7 @@ var (
 	duration   = flag.Duration("linear.duration", 0, "how long TestLinear breaks things at least, unless operations are given")
 	seedFlag   = flag.Uint64("linear.seed", 0, "seed of TestLinear; 0 means RAPID_SEED, or 1")
 	clients    = flag.Int("linear.clients", racetest.Scaled(32, 8), "clients of TestLinear")
+	roundTrip  = flag.Duration("linear.round-trip", 0, "round-trip time between the zones of TestLinear")
 	keepDir    = flag.String("linear.dir", "", "directory that TestLinear leaves its cluster in")
 	memoryDir  = flag.String("linear.memory", "", "directory on a tmpfs for the cluster, for example /dev/shm")
 )
@@ -77,6 +79,23 @@ func start(t *testing.T, isolate bool, changes ...func(*dev.Config)) *dev.Proces
 	return p
 }
 
+// startApart is start with a delay between the zones, unless that is zero. A third gateway is then in another zone
+// than the first two.
+func startApart(t *testing.T, roundTrip time.Duration) *dev.Processes {
+	t.Helper()
+	if roundTrip == 0 {
+		return start(t, true)
+	}
+	p := start(t, true, func(cfg *dev.Config) { cfg.Gateways = 3 })
+	lines, err := netline.JoinZones(p, func(_, _ string) netline.Options { return netline.Options{} })
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(lines.Close)
+	lines.SetRoundTrip(roundTrip)
+	return p
+}
+
 func clusterDir(t *testing.T) string {
 	switch {
 	case *keepDir != "":
@@ -117,10 +136,10 @@ func chooseSeed(t *testing.T) uint64 {
 func TestLinear(t *testing.T) {
 	t.Parallel()
 	seed := chooseSeed(t)
-	replay := fmt.Sprintf("go test -tags integration ./tools/linear -run '^TestLinear$' -v -timeout 30m -linear.operations=%d -linear.duration=%v -linear.clients=%d -linear.seed=%d",
-		*operations, *duration, *clients, seed)
+	replay := fmt.Sprintf("go test -tags integration ./tools/linear -run '^TestLinear$' -v -timeout 30m -linear.operations=%d -linear.duration=%v -linear.clients=%d -linear.round-trip=%v -linear.seed=%d",
+		*operations, *duration, *clients, *roundTrip, seed)
 	t.Logf("seed %d: %s", seed, replay)
-	p := start(t, true)
+	p := startApart(t, *roundTrip)
 	load := &Load{
 		Seed: seed, Clients: *clients, Live: 24, Gateways: gateways(t, p, *clients), LargeMax: 3 << 20, LargeEvery: 100,
 	}
