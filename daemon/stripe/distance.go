@@ -53,11 +53,16 @@ func (c *Coordinator) zone(m *topology.Map) string {
 	return ""
 }
 
-// coldRoundTrips is what a read may need on a new connection: two handshakes, and TCP's slow start for a long piece.
-const coldRoundTrips = 12
+const (
+	// coldRoundTrips is what a read may need on a new connection: two handshakes, and TCP's slow start for a long piece.
+	coldRoundTrips = 12
+	// coldReadMax limits what a wrong estimate costs a read whose disk hangs.
+	coldReadMax = 2 * time.Second
+)
 
 // roundTrip estimates that between zones from finished reads: it is the time by which the quickest reads from other
-// zones exceed the quickest in this one. Busy disks hardly change that.
+// zones exceed the quickest in this one. Busy disks hardly change that. The size of a read does, so each size class has
+// its own estimate.
 type roundTrip struct {
 	mu        sync.Mutex
 	near, far histogram.Histogram[histogram.Coarse]
@@ -96,7 +101,7 @@ func (f *fetch) distanceExplains(waited time.Duration) bool {
 			continue
 		}
 		if now := f.reads[i].now.Load(); now != nil && now.distance == otherZone {
-			return waited < coldRoundTrips*f.c.roundTrip.estimate()
+			return waited < min(coldRoundTrips*f.c.roundTrips[sizeClass(f.cols.Len())].estimate(), coldReadMax)
 		}
 	}
 	return false

@@ -61,7 +61,8 @@ func TestADirectWriteTakesOneRoundTripBetweenZones(t *testing.T) {
 		}
 		for range 12 { // each upload has its own order of hosts
 			began := time.Now()
-			if g.put(t, wire.AckQuorum, make([]byte, testStripe)); time.Since(began) != roundTrip {
+			g.put(t, wire.AckQuorum, make([]byte, testStripe))
+			if time.Since(began) != roundTrip {
 				t.Fatalf("it took %v", time.Since(began))
 			}
 		}
@@ -114,4 +115,29 @@ func TestAReadIsNotHedgedWhileItsDistanceExplainsItsTime(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The quick reads of small copies are all in this zone, and most pieces of a stripe in others.
+func TestTheSizeOfReadsIsNoDistance(t *testing.T) {
+	const transfer = 20 * time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, 12)
+		small, large := randomBytes(100, 1), randomBytes(2*ashlar.MiB, 2)
+		smallExt, largeExt := k.write(t, "small", small), k.write(t, "large", large)
+		synctest.Wait()
+		for range hedgeSamples {
+			k.mustRead(t, "small", small, 0, len(small), smallExt)
+		}
+		for _, d := range k.disks {
+			d.set(fault{delay: transfer})
+		}
+		for range hedgeSamples {
+			k.mustRead(t, "large", large, 0, len(large), largeExt)
+		}
+		k.disks[1].set(fault{delay: 8 * transfer})
+		k.mustRead(t, "large", large, 0, len(large), largeExt)
+		if k.disks[8].reads.Load() == 0 { // it has the first parity
+			t.Error("a slow disk is not hedged")
+		}
+	})
 }

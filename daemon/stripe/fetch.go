@@ -235,7 +235,7 @@ func (f *fetch) take(a answer) {
 		f.stale = f.stale || ashlar.Is(a.err, ashlar.Stale)
 	} else {
 		f.c.late.seen(len(a.buf.B), a.took)
-		f.c.roundTrip.seen(a.from, a.took)
+		f.c.roundTrips[sizeClass(len(a.buf.B))].seen(a.from, a.took)
 	}
 	f.hurt[i] = f.hurt[i] || a.hurt
 	f.unread = f.unread || a.unread

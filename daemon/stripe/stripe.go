@@ -173,7 +173,7 @@ type Coordinator struct {
 	// gatewayZone, if set, returns the zone of a Reader or Writer.
 	gatewayZone func() string
 
-	roundTrip roundTrip
+	roundTrips [sizeClasses]roundTrip
 
 	streams streams
 	uploads uploads
