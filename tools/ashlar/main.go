@@ -47,7 +47,7 @@ func root() *cobra.Command {
 	}
 	cmd.AddCommand(certCommand(), planCommand(), applyCommand(), movesCommand(), hostCommand(), rackCommand(), eventsCommand(), roomCommand())
 	cmd.AddCommand(daemonCommand(), placementCommand(), gatewayCommand(), devCommand(), statusCommand(),
-		diskCommand(), bucketCommand(), userCommand(), keyCommand(), policyCommand(), shardCommand(), partitionCommand(), backupCommand(), restoreCommand(), recoverCommand(), gcCommand(), repairCommand(), durabilityCommand(), notifyCommand(), traceCommand(), inspectCommand(), withSizes(withStatusBench(bench.Command())), simCommand(), configCommand(), generateCommand(), versionCommand())
+		diskCommand(), bucketCommand(), userCommand(), keyCommand(), policyCommand(), shardCommand(), partitionCommand(), backupCommand(), restoreCommand(), recoverCommand(), gcCommand(), repairCommand(), durabilityCommand(), notifyCommand(), traceCommand(), inspectCommand(), withSizes(withZonesBench(withStatusBench(bench.Command()))), simCommand(), configCommand(), generateCommand(), versionCommand())
 	cmd.AddCommand(changesCommand(), replicationCommand(), siteCommand(), findCommand(), undeleteCommand(), importCommand(), provisionCommand())
 	cmd.AddCommand(keyringCommand(), auditCommand(), alertCommand())
 	cmd.AddCommand(setupCommand(), containerCommand(), memberCommand())
