@@ -110,7 +110,9 @@ func (r *ClassRig) Work(t *testing.T, scan func(*store.Rewriter, context.Context
 		Want(t, err, nil)
 		for _, task := range page.List {
 			done, err := task.Run(r.Ctx, AdmitAll)
-			sum, failures = store.Rewritten{sum.Versions + done.Versions, sum.Bytes + done.Bytes}, errors.Join(failures, err)
+			sum.Versions += done.Versions
+			sum.Bytes += done.Bytes
+			failures = errors.Join(failures, err)
 		}
 	}
 	r.Internals().Background.Wait()

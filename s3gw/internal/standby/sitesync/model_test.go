@@ -180,11 +180,12 @@ func (h *history) run() {
 // contents returns the versions of a key at a site: their ids by content.
 func (h *history) contents(s *site, bucket, key string) map[string]string {
 	all := map[string]string{}
-	for _, o := range s.versions(bucket, key) {
+	g := s.any() // another gateway of a standby may still know a renamed bucket by this name
+	for _, o := range s.versionsAt(g, bucket, key) {
 		if o.DeleteMarker || key != "" && o.Key != key {
 			continue
 		}
-		content, err := s.getIn(context.WithValue(h.t.Context(), freedKey{}, s), bucket, o.Key, o.Version)
+		content, err := g.content(context.WithValue(h.t.Context(), freedKey{}, s), bucket, o.Key, o.Version)
 		if err != nil {
 			h.t.Fatalf("%s cannot read %s/%s, version %s: %v", s.name, bucket, o.Key, o.Version, err)
 		}

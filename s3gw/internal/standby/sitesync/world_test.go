@@ -504,11 +504,10 @@ func (s *site) put(bucket, key, content string) store.Object {
 
 // get returns the content of a version, as a client with the customer's key reads it.
 func (s *site) get(bucket, key, version string) (string, error) {
-	return s.getIn(s.w.t.Context(), bucket, key, version)
+	return s.any().content(s.w.t.Context(), bucket, key, version)
 }
 
-func (s *site) getIn(ctx context.Context, bucket, key, version string) (string, error) {
-	g := s.any()
+func (g *gateway) content(ctx context.Context, bucket, key, version string) (string, error) {
 	o, err := g.store.HeadObject(g.ctx, bucket, key, version)
 	if err == nil && o.EncryptedBy(store.SSEC) {
 		err = g.store.Unlock(g.ctx, &o, customerKey)
@@ -533,7 +532,10 @@ func (s *site) has(bucket, key, want string) {
 }
 
 func (s *site) versions(bucket, prefix string) []store.Object {
-	g := s.any()
+	return s.versionsAt(s.any(), bucket, prefix)
+}
+
+func (s *site) versionsAt(g *gateway, bucket, prefix string) []store.Object {
 	if _, err := g.store.HeadBucket(g.ctx, bucket); err != nil { // no cached record either
 		return nil
 	}
