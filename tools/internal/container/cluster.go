@@ -75,7 +75,7 @@ func (c *container) preparePeer(ctx context.Context) (err error) {
 	rec.Address, rec.Name, rec.Zone = e.peers[e.index], hostName(e.peers[e.index]), cmp.Or(c.env.zone, rec.Zone)
 	rec.Member, rec.Members, rec.Plan.Servers = e.index < clusterMembers, e.members(), len(e.peers)
 	if rec.Plan.ID == (ashlar.ClusterID{}) {
-		s := setup.Shape{len(e.peers), len(rec.Unclaimed)}
+		s := setup.Shape{Servers: len(e.peers), Disks: len(rec.Unclaimed)}
 		code := cmp.Or(e.code, s.Propose())
 		if code.Pieces() > s.Servers*s.Disks || !s.SurvivesServer(code) || (s.Servers-1)*s.Disks < code.Quorum() {
 			return invalid("ASHLAR_CODE: with %v, %d containers of %s each could not serve while one restarts. The default is %v", code, s.Servers, ui.Count(s.Disks, "disk"), s.Propose())
@@ -90,7 +90,7 @@ func (c *container) newPeerRecord(ctx context.Context) error {
 	if c.CheckUnused() != nil {
 		return denied("%s is missing, but the volume is not empty: restore that file, or %s", c.ConfigPath(setup.RecordFile), seeLostVolumes)
 	}
-	copies := setup.Shape{clusterMembers, 1}.Small()
+	copies := setup.Shape{Servers: clusterMembers, Disks: 1}.Small()
 	c.Record = &setup.Record{
 		Plan: setup.Plan{Cluster: "main", Large: copies, Small: copies}, Zone: "main", Patterns: c.Options.Disks, Listen: setup.DefaultListen,
 		RootAccessKey: c.env.accessKey, Container: &setup.ContainerState{Cluster: true},

@@ -244,7 +244,7 @@ func (c *container) prepare(ctx context.Context) error {
 	c.Out = out
 	if err == nil {
 		code, disks := c.Record.Plan.Large, len(c.Record.Unclaimed)
-		survives := strings.Replace(setup.Shape{1, disks}.Survives(code), "system disk needs `ashlar setup --", "volume needs `ashlar ", 1)
+		survives := strings.Replace(setup.Shape{Servers: 1, Disks: disks}.Survives(code), "system disk needs `ashlar setup --", "volume needs `ashlar ", 1)
 		c.Say("Creating a store on %s with the erasure code %v. It survives %s.", ui.Count(disks, "disk"), code, survives)
 	}
 	return err

@@ -40,7 +40,7 @@ func (o *Container) Restore(ctx context.Context, path string, steps RestoreSteps
 					return err
 				}
 			}
-			rec.Container.Restoring, rec.Done = &setup.RestoreState{info.ID, "etcd.before-" + setup.Timestamp()}, false
+			rec.Container.Restoring, rec.Done = &setup.RestoreState{Backup: info.ID, Kept: "etcd.before-" + setup.Timestamp()}, false
 			rec.Container.Recovering = true // which an older release knows too
 		}
 		if err := setup.InTurn(ctx, c.emptyQuorum, c.StartMember); err != nil {

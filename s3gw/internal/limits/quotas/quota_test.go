@@ -63,7 +63,7 @@ func TestQuota(t *testing.T) {
 	}
 	Want(t, put("before", 600), nil)
 	Want(t, r.SetQuota(r.Ctx, "b", store.Quota{Bytes: 1000, Objects: 3}), nil)
-	if b, err := r.HeadBucket(r.Ctx, "b"); err != nil || b.Quota != (store.Quota{1000, 3}) {
+	if b, err := r.HeadBucket(r.Ctx, "b"); err != nil || b.Quota != (store.Quota{Bytes: 1000, Objects: 3}) {
 		t.Errorf("%+v, %v", b.Quota, err)
 	}
 	Want(t, put("large", 401), store.ErrQuota)

@@ -34,7 +34,7 @@ func TestReplicasConverge(t *testing.T) {
 			kind := rapid.SampledFrom([]string{"marker", "deleted", "kept", "kept"}).Draw(t, "kind")
 			for range rapid.IntRange(1, 3).Draw(t, "states") {
 				rep, stamp := *version, rapid.Int64Range(0, 2)
-				rep.Stamps = store.Stamps{stamp.Draw(t, "tags"), stamp.Draw(t, "retention"), stamp.Draw(t, "hold")}
+				rep.Stamps = store.Stamps{Tags: stamp.Draw(t, "tags"), Retention: stamp.Draw(t, "retention"), Hold: stamp.Draw(t, "hold")}
 				rep.Tags = map[string]string{"k": rapid.StringMatching("[ab]").Draw(t, "tag")}
 				if kind == "kept" {
 					rep.Lock.Hold = rapid.SampledFrom([]string{"", store.HoldOn, store.HoldOff}).Draw(t, "held")
