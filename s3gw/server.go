@@ -118,7 +118,7 @@ type Limits struct {
 	Connections int
 	// HeaderBytes bounds the header block of a request. 8 KiB.
 	HeaderBytes int
-	// HeaderTimeout bounds the arrival of the header block. 1 min: on a congested line, TCP
+	// HeaderTimeout bounds the arrival of the header block. 2 min: on a congested line, TCP
 	// can need that long to repeat a packet.
 	HeaderTimeout time.Duration
 	// IdleTimeout closes connections that nobody uses. 2 min.
@@ -142,7 +142,7 @@ func (l *Limits) setDefaults() {
 	setDefault(&l.Requests, 4096)
 	setDefault(&l.Connections, 16384)
 	setDefault(&l.HeaderBytes, 8*ashlar.KiB)
-	setDefault(&l.HeaderTimeout, time.Minute)
+	setDefault(&l.HeaderTimeout, 2*time.Minute)
 	setDefault(&l.IdleTimeout, 2*time.Minute)
 	setDefault(&l.BodyStall, 2*time.Minute)
 	setDefault(&l.BodyBytesPerSecondMin, ashlar.KiB)
