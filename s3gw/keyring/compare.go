@@ -19,9 +19,15 @@ import (
 // and the sample have missed.
 const addKeys = "add the cluster's keys to keyring-file in their order, and keep a copy of any line that you replace"
 
-// Remedy tells an operator what to do about ErrMismatch.
-const Remedy = addKeys + "; `ashlar keyring status` shows what needs each key; " +
-	"if a key is lost permanently, run `ashlar keyring forget --accept-lost-key NAME`"
+const (
+	remedyStart = addKeys + "; `ashlar keyring status` shows what needs each key; " +
+		"if a key is lost permanently, run `ashlar keyring forget "
+	remedy = remedyStart + "--accept-lost-key NAME`"
+
+	// Remedy tells an operator what to do about ErrMismatch. Its value is released, so it has the flag's former
+	// name, which still works.
+	Remedy = remedyStart + "--abandon-key NAME`"
+)
 
 // ErrMismatch is in the errors of a gateway that lacks a key that the cluster uses.
 var ErrMismatch = errors.New("the encryption keys of this gateway are not the cluster's")
@@ -35,7 +41,7 @@ var errUnproven = errors.New("some metadata shards do not respond, and may need 
 // mismatchError says why a gateway's keys are not the cluster's.
 type mismatchError struct{ why string }
 
-func (e *mismatchError) Error() string { return fmt.Sprintf("%v: %s; %s", ErrMismatch, e.why, Remedy) }
+func (e *mismatchError) Error() string { return fmt.Sprintf("%v: %s; %s", ErrMismatch, e.why, remedy) }
 func (e *mismatchError) Unwrap() error { return ErrMismatch }
 
 // Check returns nil if the gateway has every key that the cluster uses. Otherwise the error is

@@ -224,7 +224,7 @@ func (m *member) logChange(before, now *view) {
 	case now.mismatch != nil:
 		if before.mismatch == nil || *before.mismatch != *now.mismatch || time.Since(m.reminded) >= remindEvery {
 			m.reminded = time.Now()
-			m.Log.Error("the gateway is not ready and rejects writes: "+now.mismatch.why, "code", health.KeyringMismatch, "file", m.path, "remedy", Remedy)
+			m.Log.Error("the gateway is not ready and rejects writes: "+now.mismatch.why, "code", health.KeyringMismatch, "file", m.path, "remedy", remedy)
 		}
 	case before.mismatch != nil:
 		m.Log.Info("the gateway has the cluster's encryption keys now")
