@@ -19,14 +19,11 @@ import (
 // and the sample have missed.
 const addKeys = "add the cluster's keys to keyring-file in their order, and keep a copy of any line that you replace"
 
+// remedy tells an operator what to do about ErrMismatch.
 const (
 	remedyStart = addKeys + "; `ashlar keyring status` shows what needs each key; " +
 		"if a key is lost permanently, run `ashlar keyring forget "
 	remedy = remedyStart + "--accept-lost-key NAME`"
-
-	// Remedy tells an operator what to do about ErrMismatch. Its value is released, so it has the flag's former
-	// name, which still works.
-	Remedy = remedyStart + "--abandon-key NAME`"
 )
 
 // ErrMismatch is in the errors of a gateway that lacks a key that the cluster uses.

@@ -85,7 +85,9 @@ func TestAdviceNamesCurrentConsentFlags(t *testing.T) {
 	otherProgram := regexp.MustCompile("`(mc|aws|kubectl|rm) [^`]*`")
 	manual := pages(t)
 	delete(manual, filepath.Join(repository, "CHANGELOG.md")) // it lists the former names
-	for _, texts := range []map[string]string{manual, messages(t)} {
+	printed := messages(t)
+	delete(printed, filepath.Join(repository, "s3gw/keyring/released.go")) // a released constant, which is never printed
+	for _, texts := range []map[string]string{manual, printed} {
 		for path, text := range texts {
 			for _, m := range flag.FindAllStringSubmatch(otherProgram.ReplaceAllString(text, ""), -1) {
 				name := m[1]
