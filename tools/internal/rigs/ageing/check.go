@@ -39,7 +39,14 @@ func (r *run) eventually(lag time.Duration, try func() error) {
 	}
 }
 
-func (r *run) requestLag() time.Duration { return max(serveLag, time.Until(r.openedBy)) }
+func (r *run) requestLag() time.Duration {
+	lag := max(serveLag, time.Until(r.openedBy))
+	// A drive that has returned is opened as at a restart, and may meet the bad sectors of the next step then.
+	if slices.ContainsFunc(r.returned, func(d *Drive) bool { return len(d.bursts) > 0 }) {
+		lag = max(lag, time.Until(r.returnedAt.Add(openLag)))
+	}
+	return lag
+}
 
 func (r *run) check() {
 	r.checkReads()

@@ -88,7 +88,9 @@ type run struct {
 
 	drives     []*Drive // those in the servers
 	drivesMade int
-	recovering []*Drive  // their fault ends with the step
+	recovering []*Drive // their fault ends with the step
+	returned   []*Drive // those that were recovering in the last step
+	returnedAt time.Time
 	started    time.Time // when a server last restarted, or got the drives that it needs to start
 	openedBy   time.Time // when slow and damaged drives must be open after a restart
 	later      func()    // more damage, for when the status has named the step's fault
@@ -249,6 +251,7 @@ func (r *run) endFaults() {
 	if r.uncompared {
 		r.started = time.Now()
 	}
+	r.returned, r.returnedAt = r.recovering, time.Now()
 	r.recovering, r.uncompared = nil, false
 }
 
