@@ -89,7 +89,7 @@ type run struct {
 	drives     []*Drive // those in the servers
 	drivesMade int
 	recovering []*Drive // their fault ends with the step
-	returned   []*Drive // those that were recovering in the last step
+	returned   []*Drive // those that returned last, at returnedAt
 	returnedAt time.Time
 	started    time.Time // when a server last restarted, or got the drives that it needs to start
 	openedBy   time.Time // when slow and damaged drives must be open after a restart
