@@ -119,7 +119,8 @@ func (w *Writer) Bool(name string, v bool) {
 // zero: headers tell the same instant in whole seconds, and clients compare the two.
 func (w *Writer) Time(name string, t time.Time) {
 	w.Open(name)
-	w.B = t.UTC().Truncate(time.Second).AppendFormat(w.B, timestampLayout)
+	w.B = t.UTC().AppendFormat(w.B, time.RFC3339) // several times faster than any other layout
+	w.B = append(w.B[:len(w.B)-len("Z")], ".000Z"...)
 	w.Close(name)
 }
 

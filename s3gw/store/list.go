@@ -54,6 +54,9 @@ func (s *Store) listObjects(ctx context.Context, b *catalog.Bucket, req ListRequ
 			page.Prefixes = append(page.Prefixes, e.name)
 			return true
 		}
+		if page.Objects == nil { // an Object is large: growing the list would copy several times its size
+			page.Objects = make([]Object, 0, w.atHand)
+		}
 		page.Objects = append(page.Objects, object(b.ID, e.name, e.object, content.Content{}))
 		return true
 	})

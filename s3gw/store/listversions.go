@@ -42,6 +42,7 @@ func (s *Store) listVersions(ctx context.Context, b *catalog.Bucket, req Version
 		return err
 	}
 	var bad error
+	var decoder rowconv.ListDecoder
 	err := s.list(ctx, b, w, func(e entry) bool {
 		if len(page.Objects)+len(page.Prefixes) == limit {
 			page.Truncated = true
@@ -53,11 +54,14 @@ func (s *Store) listVersions(ctx context.Context, b *catalog.Bucket, req Version
 			return true
 		}
 		var m *row.Object
-		if m, bad = rowconv.DecodeObject(e.row); bad != nil {
+		if m, bad = decoder.Decode(e.row); bad != nil {
 			return false
 		}
 		o := listed(b, e.name, m, e.suffix[0] == 0)
 		page.LastVersion = versionMarker(m, o.Latest)
+		if page.Objects == nil {
+			page.Objects = make([]Object, 0, w.atHand)
+		}
 		page.Objects = append(page.Objects, o)
 		return true
 	})

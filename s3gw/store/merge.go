@@ -26,7 +26,7 @@ type entry struct {
 	prefix bool        // it is a common prefix
 	suffix string      // what follows the key's terminator in the row key
 	row    *meta.Row   // nil for a common prefix
-	object *row.Object // decoded, if the walk is one of current objects
+	object *row.Object // without extents, if the walk is one of current objects; valid until the next entry
 }
 
 // less is the order of a listing: by name, then by the row's suffix.
@@ -51,6 +51,8 @@ type walk struct {
 	behind *versionPosition
 	limit  int // of the listing
 	listed int // entries so far
+	// atHand is the number of rows that are read, up to the limit, when the first entry is listed.
+	atHand int
 }
 
 // delimited returns the common prefix that key belongs to, if any.
@@ -91,6 +93,7 @@ type stream struct {
 	start, end []byte // of the next page; start is nil at the end
 	to         string // the end of the partition's range of keys, if it has one
 	rows       []meta.Row
+	decoder    rowconv.ListDecoder
 	head       entry
 	ready      bool // head has not been listed yet
 	limit      int  // of the next page
@@ -166,7 +169,7 @@ func (st *stream) entry(r *meta.Row) (entry, error) {
 	}
 	if st.w.current {
 		var err error
-		e.object, err = rowconv.DecodeObject(r)
+		e.object, err = st.decoder.Decode(r)
 		return e, err
 	}
 	return e, nil
@@ -249,6 +252,9 @@ func (s *Store) list(ctx context.Context, b *catalog.Bucket, w *walk, emit func(
 		if least == nil {
 			return err
 		}
+		if w.listed == 0 {
+			w.atHand = min(m.rowsAtHand(), w.limit)
+		}
 		// A common prefix usually turns up in every slot.
 		if e := least.head; !e.prefix || !last.prefix || e.name != last.name {
 			if !emit(e) {
@@ -270,6 +276,16 @@ func (s *Store) list(ctx context.Context, b *catalog.Bucket, w *walk, emit func(
 // merge is the streams of a listing. One waits, in the order of the ranges, until the listing
 // reaches its keys: a page neither reads the others nor fails for them.
 type merge struct{ open, waiting []*stream }
+
+// rowsAtHand counts the rows that are read and not listed.
+func (m *merge) rowsAtHand() (n int) {
+	for _, st := range m.open {
+		if st.ready {
+			n += 1 + len(st.rows)
+		}
+	}
+	return n
+}
 
 // admit opens the streams that may precede least, but none behind the range of an open one: that
 // has to be read first.

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -19,6 +20,8 @@ const (
 	scanBytesMax = 4 * ashlar.MiB
 	// scanCheckRows is how often a scan looks at its deadline.
 	scanCheckRows = 256
+	// scanBlockBytes bounds the memory that a caller retains with one row of a page.
+	scanBlockBytes = 8 * ashlar.KiB
 )
 
 // readable waits until a read here sees everything that was acknowledged
@@ -178,6 +181,17 @@ type scan struct {
 	page   meta.ScanPage
 	shared []byte // scratch: the collapsed prefix of the current row
 	seek   []byte // scratch
+	block  []byte // the newest keys and values of the page
+}
+
+// keep copies bytes for the page. They share blocks of growing size, which saves two allocations for each row.
+func (s *scan) keep(b []byte) []byte {
+	if cap(s.block)-len(s.block) <= len(b) {
+		s.block = make([]byte, 0, len(b)+min(2*cap(s.block), scanBlockBytes))
+	}
+	at := len(s.block)
+	s.block = append(s.block, b...)
+	return slices.Clip(s.block[at:])
 }
 
 func (s *scan) run(ctx context.Context) error {
@@ -199,9 +213,9 @@ func (s *scan) run(ctx context.Context) error {
 		if len(raw) < 8 {
 			return ashlar.E("meta: decode", "row", ashlar.Corrupt, nil)
 		}
-		row := meta.Row{Key: bytes.Clone(key), Version: binary.LittleEndian.Uint64(raw)}
+		row := meta.Row{Key: s.keep(key), Version: binary.LittleEndian.Uint64(raw)}
 		if !s.req.KeysOnly {
-			row.Value = append([]byte{}, raw[8:]...)
+			row.Value = s.keep(raw[8:])
 		}
 		bytesSum += len(row.Key) + len(row.Value)
 		s.page.Rows = append(s.page.Rows, row)

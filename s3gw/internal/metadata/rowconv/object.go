@@ -38,12 +38,16 @@ func DecodeObject(r *meta.Row) (*row.Object, error) {
 	if err := row.Decode(r.Key, r.Value, m); err != nil {
 		return nil, err
 	}
-	const idBytes = len(row.VersionID{})
-	if len(m.Version) != idBytes || len(m.NullAt) != 0 && len(m.NullAt) != idBytes {
+	if !hasValidIDs(m) {
 		return nil, ashlar.E("store: object row", fmt.Sprintf("key=%q", r.Key), ashlar.Corrupt,
 			fmt.Errorf("ids of %d and %d bytes", len(m.Version), len(m.NullAt)))
 	}
 	return m, nil
+}
+
+func hasValidIDs(m *row.Object) bool {
+	const idBytes = len(row.VersionID{})
+	return len(m.Version) == idBytes && (len(m.NullAt) == 0 || len(m.NullAt) == idBytes)
 }
 
 // VersionOf prints the version of a row as clients name it.
@@ -79,11 +83,11 @@ func VersioningEnabled(state row.Bucket_Versioning) bool {
 
 // ETag prints the ETag of an object row without quotes.
 func ETag(md5 []byte, parts uint32) string {
-	s := hex.EncodeToString(md5)
+	text := hex.AppendEncode(make([]byte, 0, 48), md5)
 	if parts > 0 {
-		s += "-" + strconv.FormatUint(uint64(parts), 10)
+		text = strconv.AppendUint(append(text, '-'), uint64(parts), 10)
 	}
-	return s
+	return string(text)
 }
 
 // MasksETag reports whether the ETag of content with this encryption differs from its MD5.
