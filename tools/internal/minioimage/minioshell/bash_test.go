@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -13,7 +14,8 @@ import (
 	"ashlar/tools/internal/cli/exit"
 )
 
-// likeBash has a script in each line. $PORT serves HTTP, and nothing can listen at port 0.
+// likeBash has a script in each line, which also runs through eval and as a sourced file.
+// $PORT serves HTTP, and nothing can listen at port 0.
 const likeBash = `set -Eeuo pipefail; set -m +o errtrace -- -v; echo "$1"; false | true; echo no
 set -e; for i in 1 2; do if :; then [ $i = 1 ] && echo $i; fi; done; echo on; if :; then : && false; fi; echo no
 for i in 1 2; do (exit 3) && break; done; echo $?; set -e; f() { if :; then false && :; fi; }; f || echo failed
@@ -50,7 +52,15 @@ echo 'a,b  c' | tr , '\n' | tr -s ' ' | tr '[:lower:]' A-Z; echo 'a-1 ' | tr -dc
 seq 2 2 8 | tail -n +2 | sort -r | tee f | wc -l; tail -1 f; head -c 1 f; echo ab | base64 | base64 -d; cat /dev/stdin <<<in
 mkdir -p a/b; touch a/b/c; cp -r a d; cp -r a/. d; mv d/b/c d/e; rm -rf a "" none; ls; ls d; rm -rf . || rm d || cp d/e d/e
 touch f; chmod 640 f; chmod u+x,g=w f; ls -l f | cut -c1-10; chown $(id -u):$(id -g) f; test -d $(mktemp -d tXXXX)
-basename /a/b.json .json; dirname /a/b/; date -u +%Z%%`
+basename /a/b.json .json; dirname /a/b/; date -u +%Z%%
+eval "sleep 99 &"; kill $!; echo $?; wait 1; echo $?; : & [ "$!x" = "${!}x" ] && echo same; wait
+for b in keep x; do eval '[ $b = keep ] && continue; echo $b'; echo end; done; false; eval 'echo $?'; eval; eval '#'; eval if || echo bad
+echo 'echo $# $1; return 3; echo no' >f; set -- a; . ./f b c; echo $? $1; source f; . ./none || . / || echo failed
+mkdir d; echo 'echo path' >d/f; echo 'echo here' >f; PATH=d; . f; . ./f; . <(echo 'echo fifo'); . /dev/stdin <<<'echo input'
+s='for b in k x; do if :; then [ $b = k ] && continue; echo $b; fi; done'; echo "$s" >f; command . ./f; builtin eval "$s"; trap "$s" ERR EXIT; false; :
+trap 'echo $? '\''$!'\''; sleep 99 & kill $!; echo $?' EXIT; exit 3
+printf '{ cat <<A & wait; }\nfor i in 1; do :; done\nA\nif :; then cat <<-B && cat <<"C"\n\t$0\n\tB\n $x\nC\nfi\necho $LINENO' >f; . ./f
+! false & wait; false || echo a >f & wait; cat f; ! exec 3</none; echo $?; x=$(echo b & wait); echo $x; ( (echo c) | (cat) ) && echo d`
 
 func TestScriptsRunAsInBash(t *testing.T) {
 	integrationtest.Needs(t, "bash and curl")
@@ -63,13 +73,20 @@ func TestScriptsRunAsInBash(t *testing.T) {
 	defer server.Close()
 	port := "PORT=" + server.URL[strings.LastIndex(server.URL, ":")+1:]
 	for script := range strings.Lines(likeBash) {
-		bash := exec.Command("bash", "-c", script)
-		bash.Dir, bash.Env = t.TempDir(), []string{port, "PATH=" + os.Getenv("PATH")}
-		want, _ := bash.Output() // ProcessState has the exit code
-		var out strings.Builder
-		err := new(Programs).Run(t.Context(), Call{Args: []string{"bash", "-c", script}, Environ: []string{port, "PATH=/none"}, Dir: t.TempDir(), Out: &out})
-		if code := bash.ProcessState.ExitCode(); out.String() != string(want) || exit.Code(err) != code {
-			t.Errorf("%sprints %q with exit code %d; want %q and %d", script, &out, exit.Code(err), want, code)
+		file := filepath.Join(t.TempDir(), "script")
+		if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for _, command := range []string{script, `eval "$SCRIPT"`, `. "$FILE"`} {
+			environ := []string{port, "SCRIPT=" + script, "FILE=" + file}
+			bash := exec.Command("bash", "-c", command)
+			bash.Dir, bash.Env = t.TempDir(), append(environ, "PATH="+os.Getenv("PATH"))
+			want, _ := bash.Output() // ProcessState has the exit code
+			var out strings.Builder
+			err := new(Programs).Run(t.Context(), Call{Args: []string{"bash", "-c", command}, Environ: append(environ, "PATH=/none"), Dir: t.TempDir(), Out: &out})
+			if code := bash.ProcessState.ExitCode(); out.String() != string(want) || exit.Code(err) != code {
+				t.Errorf("%sas %.15q prints %q with exit code %d; want %q and %d", script, command, &out, exit.Code(err), want, code)
+			}
 		}
 	}
 }

@@ -18,9 +18,24 @@ import (
 	"ashlar/tools/internal/minioimage/unixtools"
 )
 
-// redirectBuiltin renames those commands, so that the interpreter passes them to script.exec.
-func redirectBuiltin(_ context.Context, args []string) ([]string, error) {
+// redirectBuiltin renames those commands, so that the interpreter passes them to script.exec,
+// or corrects their arguments.
+func redirectBuiltin(ctx context.Context, args []string) ([]string, error) {
 	switch args[0] {
+	case "builtin", "command": // the interpreter does not pass their operands through here
+		if len(args) > 1 && interp.IsBuiltin(args[1]) {
+			inner, err := redirectBuiltin(ctx, args[1:])
+			if err != nil || strings.HasPrefix(inner[0], private) {
+				return inner, err
+			}
+			return append([]string{args[0]}, inner...), nil
+		}
+	case "eval":
+		return []string{"eval", rewriteText(strings.Join(args[1:], " "))}, nil
+	case ".", "source":
+		if len(args) > 1 {
+			return append([]string{args[0], sourced + args[1]}, args[2:]...), nil
+		}
 	case "exec", "fg", "jobs", "kill", "trap", "ulimit", "umask", "wait":
 		return append([]string{private + args[0]}, args[1:]...), nil
 	case "disown": // jobs get no SIGHUP anyway
@@ -132,14 +147,13 @@ func trap(ctx context.Context, args []string) error {
 	if len(args) > 1 {
 		action, args = strings.TrimPrefix(args[0], "-"), args[1:]
 	}
-	action = strings.NewReplacer("$!", "${"+lastJob+"}", "${!}", "${"+lastJob+"}").Replace(action)
 	for _, name := range args {
 		if name = strings.ToUpper(name); name == "0" {
 			name = "EXIT"
 		}
 		signal, err := parseSignal(name)
 		if name == "EXIT" || name == "ERR" {
-			err = interp.HandlerCtx(ctx).Builtin(ctx, []string{"trap", "--", action, name})
+			err = interp.HandlerCtx(ctx).Builtin(ctx, []string{"trap", "--", rewriteText(action), name})
 		} else if err == nil {
 			err = setVariable(ctx, private+strings.TrimPrefix(unix.SignalName(signal), "SIG"), action)
 		}

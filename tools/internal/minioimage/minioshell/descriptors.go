@@ -24,8 +24,17 @@ const (
 
 var standardStreams = map[string]string{"/dev/stdin": descriptorDir + "0", "/dev/stdout": descriptorDir + "1", "/dev/stderr": descriptorDir + "2"}
 
-// open opens the file of a redirection.
+// stream is an open file that has no descriptor.
+type stream struct {
+	io.ReadCloser
+	io.Writer
+}
+
+// open opens the file of a redirection, or one that is sourced.
 func (s *script) open(ctx context.Context, path string, flags int, mode os.FileMode) (f io.ReadWriteCloser, err error) {
+	if name, ok := strings.CutPrefix(path, sourced); ok {
+		return s.openSourced(ctx, name)
+	}
 	if address, ok := strings.CutPrefix(path, "/dev/tcp/"); ok {
 		f, err = connect(ctx, address)
 	} else if number, ok := strings.CutPrefix(cmp.Or(standardStreams[path], path), descriptorDir); ok {
@@ -56,14 +65,11 @@ func (s *script) descriptor(in interp.HandlerContext, number string) (io.ReadWri
 	if f := s.mu.files[number]; f != nil {
 		return duplicate(f)
 	}
-	switch stream := map[string]any{"0": in.Stdin, "1": in.Stdout, "2": in.Stderr}[number].(type) {
+	switch standard := map[string]any{"0": in.Stdin, "1": in.Stdout, "2": in.Stderr}[number].(type) {
 	case *os.File:
-		return duplicate(stream)
+		return duplicate(standard)
 	case io.Writer: // of a command substitution
-		return struct {
-			io.ReadCloser
-			io.Writer
-		}{io.NopCloser(strings.NewReader("")), stream}, nil
+		return stream{io.NopCloser(strings.NewReader("")), standard}, nil
 	}
 	return nil, syscall.EBADF
 }

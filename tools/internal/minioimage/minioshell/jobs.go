@@ -102,8 +102,8 @@ func (s *script) wait(ctx context.Context, args []string) error {
 	var jobs []*job
 	for _, name := range args {
 		j := s.findJob(name)
-		if j == nil { // a sourced file is not rewritten, so the interpreter has its jobs
-			return interp.HandlerCtx(ctx).Builtin(ctx, append([]string{"wait"}, args...))
+		if j == nil {
+			return status(ctx, exit.Errorf(notFound, "wait: %s is not a job of this script", name))
 		}
 		jobs = append(jobs, j)
 	}

@@ -151,6 +151,7 @@ func TestStopping(t *testing.T) {
 		`minio server & sleep 1; kill $!; echo killed; exec minio server`:                     "start stop killed start stop 0",
 		`trap 'echo trap; kill -TERM $!; wait $!; exit 7' TERM; minio server & wait; echo no`: "start trap stop 7",
 		`trap 'echo left' EXIT; (trap 'echo no' TERM); minio server`:                          "start stop left 0",
+		`trap 'eval "kill \$!"; echo trap' TERM; eval 'minio server &'; wait`:                 "start stop trap 0",
 		`set -m; minio server & sleep 1; fg %1`:                                               "start stop 0",
 		`minio server & (sleep 1; exit 3) & wait -n`:                                          "start stop 3",
 		`(sleep 1; echo prepared) & exec minio server`:                                        "start prepared stop 0",

@@ -28,6 +28,7 @@ func parse(text, name string) (*syntax.File, error) {
 }
 
 func rewrite(top syntax.Node) {
+	rewriteVariables(top)
 	var statements []*syntax.Stmt
 	var lists [][]*syntax.Stmt
 	syntax.Walk(top, func(node syntax.Node) bool {
@@ -50,10 +51,6 @@ func rewrite(top syntax.Node) {
 			lists = append(lists, node.Do)
 		case *syntax.WhileClause:
 			lists = append(lists, node.Do)
-		case *syntax.ParamExp:
-			if node.Param != nil && node.Param.Value == "!" {
-				node.Param.Value = lastJob
-			}
 		}
 		return true
 	})
@@ -66,7 +63,7 @@ func rewrite(top syntax.Node) {
 		if statement.Background {
 			body := *statement
 			body.Background = false
-			job := block(&syntax.Stmt{Cmd: &syntax.FuncDecl{Name: &syntax.Lit{Value: jobBody}, Body: &body}}, privateCall("job"))
+			job := block(&syntax.Stmt{Cmd: &syntax.FuncDecl{Name: &syntax.Lit{Value: jobBody}, Body: block(&body)}}, privateCall("job"))
 			job.Background = true
 			*statement = *block(privateCall("fork"), job)
 		}
