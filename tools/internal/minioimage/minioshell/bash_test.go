@@ -60,7 +60,8 @@ mkdir d; echo 'echo path' >d/f; echo 'echo here' >f; PATH=d; . f; . ./f; . <(ech
 s='for b in k x; do if :; then [ $b = k ] && continue; echo $b; fi; done'; echo "$s" >f; command . ./f; builtin eval "$s"; trap "$s" ERR EXIT; false; :
 trap 'echo $? '\''$!'\''; sleep 99 & kill $!; echo $?' EXIT; exit 3
 printf '{ cat <<A & wait; }\nfor i in 1; do :; done\nA\nif :; then cat <<-B && cat <<"C"\n\t$0\n\tB\n $x\nC\nfi\necho $LINENO' >f; . ./f
-! false & wait; false || echo a >f & wait; cat f; ! exec 3</none; echo $?; x=$(echo b & wait); echo $x; ( (echo c) | (cat) ) && echo d`
+! false & wait; false || echo a >f & wait; cat f; ! exec 3</none; echo $?; x=$(echo b & wait); echo $x; ( (echo c) | (cat) ) && echo d
+set -u; SECONDS=500; echo $((SECONDS / 100)) $((${SECONDS:-0} / 100)); ((SECONDS += 200)); [[ "$SECONDS" == 7?? ]] && echo on; if false; then echo ${PIPESTATUS[0]}; fi`
 
 func TestScriptsRunAsInBash(t *testing.T) {
 	integrationtest.Needs(t, "bash and curl")

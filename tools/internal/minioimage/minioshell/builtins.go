@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 	"mvdan.cc/sh/v3/interp"
@@ -82,6 +83,9 @@ func (s *script) builtin(ctx context.Context, name string, args []string) error 
 		return s.fork(ctx)
 	case "job":
 		return s.runJob(ctx)
+	case "clock":
+		_, err := fmt.Fprintln(in.Stdout, int(time.Since(s.started).Seconds()))
+		return err
 	case "excuse":
 		if in.LastExitStatus == 0 || strings.Contains(strings.Join(args, ""), "e") {
 			return nil

@@ -74,6 +74,9 @@ func TestScripts(t *testing.T) {
 		{`mkdir -m 700 config; touch config/gateway.toml a; chmod -R 777 .; ls -l`, "drwx------|-rwxrwxrwx", 0},
 		{`useradd x && minio server /data`, "useradd: this image has no such program", 127},
 		{`minio server bad`, "ashlar: rejected", 3},
+		{`set +e; false | true; [ "${PIPESTATUS[0]}" = 0 ]; exit 0`, "does not support PIPESTATUS", 1},
+		{`eval 'if ((PIPESTATUS[0])); then :; fi'; exit 0`, "does not support PIPESTATUS", 1},
+		{`echo ${#SECONDS}`, "no operators for SECONDS", 1},
 		{`if`, "", 2},
 	} {
 		var out strings.Builder
@@ -90,6 +93,31 @@ func TestScripts(t *testing.T) {
 			if exit.Code(err) != c.code || !strings.Contains(out.String(), want) {
 				t.Errorf("%s: %v, and no %s in %s", c.script, err, want, &out)
 			}
+		}
+	}
+}
+
+func TestSecondsCount(t *testing.T) {
+	for script, want := range map[string]string{
+		`end=$((SECONDS + 30)); while [ $SECONDS -lt $end ]; do sleep 7; done; echo "${SECONDS}s"`:             "35s",
+		`sleep 9; SECONDS=0; until ((SECONDS >= 3)); do (sleep 2); done; echo $SECONDS`:                        "4",
+		`sleep 9; ((SECONDS = 5)); x=$(sleep 1); let SECONDS++ x=SECONDS; echo $x`:                             "7",
+		`sleep 9; let SECONDS=5; sleep 1; SECONDS=$((SECONDS * 2)); sleep 1; echo $SECONDS`:                    "13",
+		`f() { local SECONDS=0; sleep 2; echo $SECONDS; }; sleep 9; f`:                                         "2",
+		`sleep 9; (SECONDS=0); for ((i = 0; SECONDS < 12; i++)); do sleep 1; done; echo $i`:                    "3",
+		`while [[ $SECONDS -lt 5 ]]; do sleep 1; done & wait; sleep 1; bash -c 'echo $SECONDS $1' sh $SECONDS`: "0 6",
+		`set -u; sleep 2; false; echo ${SECONDS:-0} $?`:                                                        "2 1",
+	} {
+		for _, command := range []string{script, `eval "$1"`} {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				var out strings.Builder
+				err := new(Programs).Run(ctx, Call{Args: []string{"bash", "-c", command, "bash", script}, Environ: []string{"PATH=/none"}, Dir: "/", Out: &out})
+				if err != nil || out.String() != want+"\n" {
+					t.Errorf("%s as %.9q: %q, %v; want %q", script, command, &out, err, want)
+				}
+			})
 		}
 	}
 }

@@ -41,6 +41,7 @@ const private = "__ashlar_"
 // script is one run of the shell.
 type script struct {
 	programs *Programs
+	started  time.Time
 	// life outlasts the container's stop signal, so that a trap still finds its jobs.
 	life context.Context
 	// running counts the commands. A server in the background must stop in order before the process ends.
@@ -67,7 +68,7 @@ func (p *Programs) shell(ctx context.Context, c Call) error {
 	}
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	foreground, interrupt := context.WithCancel(ctx)
-	s := &script{programs: p, life: life}
+	s := &script{programs: p, life: life, started: time.Now()}
 	s.mu.files = map[string]*os.File{}
 	defer s.close()
 	defer end()
