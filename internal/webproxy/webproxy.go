@@ -7,6 +7,7 @@
 package webproxy
 
 import (
+	"cmp"
 	"net/http"
 	"net/url"
 	"os"
@@ -16,14 +17,35 @@ import (
 )
 
 var (
-	variables  = httpproxy.FromEnvironment()
+	variables  = read(os.Getenv)
 	configured = variables.ProxyFunc()
 	exempt     sync.Map // the keys are SCHEME://HOST:PORT
 )
 
+// read is httpproxy.FromEnvironment for any environment.
+func read(getenv func(string) string) *httpproxy.Config {
+	return &httpproxy.Config{
+		HTTPProxy:  cmp.Or(getenv("http_proxy"), getenv("HTTP_PROXY")),
+		HTTPSProxy: cmp.Or(getenv("https_proxy"), getenv("HTTPS_PROXY")),
+		NoProxy:    cmp.Or(getenv("no_proxy"), getenv("NO_PROXY")),
+		CGI:        getenv("REQUEST_METHOD") != "",
+	}
+}
+
 // For returns the proxy for a request, or nil. It is the Proxy of an http.Transport.
-func For(r *http.Request) (*url.URL, error) {
-	proxy, err := configured(r.URL)
+func For(r *http.Request) (*url.URL, error) { return choose(configured, r) }
+
+// In is like For, but follows another environment than the one that the process started with.
+func In(getenv func(string) string) func(*http.Request) (*url.URL, error) {
+	proxyOf := read(getenv).ProxyFunc()
+	return func(r *http.Request) (*url.URL, error) { return choose(proxyOf, r) }
+}
+
+// Differs reports whether an environment has other proxy settings than For follows.
+func Differs(getenv func(string) string) bool { return *read(getenv) != *variables }
+
+func choose(proxyOf func(*url.URL) (*url.URL, error), r *http.Request) (*url.URL, error) {
+	proxy, err := proxyOf(r.URL)
 	if proxy == nil {
 		return nil, err
 	}

@@ -22,6 +22,7 @@ import (
 	"syscall"
 	"time"
 
+	"ashlar/internal/webproxy"
 	"ashlar/s3gw/minioapi"
 	"ashlar/s3gw/s3client"
 )
@@ -55,7 +56,9 @@ func (s *session) newHTTP() (*http.Client, error) {
 		}
 		trust.RootCAs.AppendCertsFromPEM(certificates)
 	}
-	return s3client.NewHTTP(trust, 2, stallMax), nil
+	client := s3client.NewHTTP(trust, 2, stallMax)
+	client.Transport.(*http.Transport).Proxy = webproxy.In(s.Getenv)
+	return client, nil
 }
 
 func (s *session) serverOf(name string, a alias) *server {

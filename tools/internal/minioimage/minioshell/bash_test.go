@@ -61,6 +61,7 @@ s='for b in k x; do if :; then [ $b = k ] && continue; echo $b; fi; done'; echo 
 trap 'echo $? '\''$!'\''; sleep 99 & kill $!; echo $?' EXIT; exit 3
 printf '{ cat <<A & wait; }\nfor i in 1; do :; done\nA\nif :; then cat <<-B && cat <<"C"\n\t$0\n\tB\n $x\nC\nfi\necho $LINENO' >f; . ./f
 ! false & wait; false || echo a >f & wait; cat f; ! exec 3</none; echo $?; x=$(echo b & wait); echo $x; ( (echo c) | (cat) ) && echo d
+export http_proxy=127.0.0.1:$PORT; c() { curl -s "$@" 0.0.0.0:$PORT/ok; }; c; no_proxy=0.0.0.0 c; c --noproxy '*'; c --noproxy a,0.0.0.0; NO_PROXY='*' c --noproxy ''; unset http_proxy; c
 set -u; SECONDS=500; echo $((SECONDS / 100)) $((${SECONDS:-0} / 100)); ((SECONDS += 200)); [[ "$SECONDS" == 7?? ]] && echo on; if false; then echo ${PIPESTATUS[0]}; fi`
 
 func TestScriptsRunAsInBash(t *testing.T) {
@@ -69,7 +70,7 @@ func TestScriptsRunAsInBash(t *testing.T) {
 		if r.URL.Path != "/ok" {
 			w.WriteHeader(http.StatusForbidden)
 		}
-		fmt.Fprintln(w, "body")
+		fmt.Fprintln(w, "body", r.URL.Scheme) // only a proxy gets a scheme
 	}))
 	defer server.Close()
 	port := "PORT=" + server.URL[strings.LastIndex(server.URL, ":")+1:]

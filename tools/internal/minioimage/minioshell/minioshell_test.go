@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -53,6 +54,31 @@ func TestABrowsersCheckOfAnOldPageAsksForHealth(t *testing.T) {
 			t.Errorf("%s: %q, %v", command, &out, err)
 		}
 	}
+}
+
+func TestClientsFollowTheScriptsProxyVariables(t *testing.T) {
+	const proxied, direct = "through the proxy", "directly"
+	var route atomic.Value
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		route.Store(map[bool]string{true: proxied, false: direct}[r.URL.IsAbs()])
+	}))
+	defer server.Close()
+	url := strings.Replace(server.URL, "127.0.0.1", "0.0.0.0", 1) // the same server, but not exempt as a loopback address
+	environ := []string{"PATH=/none", "MC_CONFIG_DIR=mc", "MC_HOST_s=" + strings.Replace(url, "//", "//user:secret@", 1), "URL=" + url, "http_proxy=" + server.URL}
+	check := func(script, want string) {
+		route.Store("nowhere")
+		if err := new(Programs).Run(t.Context(), Call{Args: []string{"sh", "-c", script}, Environ: environ, Dir: t.TempDir()}); err != nil || route.Load() != want {
+			t.Errorf("%s: exit code %d, sent %s", script, exit.Code(err), route.Load())
+		}
+	}
+	for _, client := range []string{"curl $URL/a", "wget -O- $URL/a", "mc mb s/files"} {
+		check(client, proxied)
+		check("unset http_proxy; "+client, direct)
+		check("no_proxy=0.0.0.0 "+client, direct)
+		check("export HTTP_PROXY=$http_proxy; unset http_proxy; "+client, proxied)
+	}
+	check("curl --noproxy '*' $URL/a", direct)
+	check("wget --no-proxy -O- $URL/a", direct)
 }
 
 func TestScripts(t *testing.T) {

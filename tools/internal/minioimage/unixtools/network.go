@@ -19,12 +19,13 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/webproxy"
 	"ashlar/s3gw/s3client"
 	"ashlar/tools/internal/cli/exit"
 )
 
 const curlOptions = `f|fail s|silent S|show-error k|insecure I|head i|include L|location v|verbose q 4 no-progress-meter O|remote-name o|output=
-	w|write-out= m|max-time= connect-timeout= cacert= H|header= A|user-agent= X|request= retry= retry-delay= retry-connrefused retry-all-errors`
+	w|write-out= m|max-time= connect-timeout= cacert= H|header= A|user-agent= X|request= retry= retry-delay= retry-connrefused retry-all-errors noproxy=`
 
 // The exit codes of curl and wget.
 const (
@@ -52,6 +53,7 @@ type download struct {
 func (v *invocation) fetch(d download) (status int, err error) {
 	client := s3client.NewHTTP(d.trust, 0, stallMax)
 	defer client.CloseIdleConnections()
+	client.Transport.(*http.Transport).Proxy = webproxy.In(v.proxyVariable)
 	if client.Timeout, err = Seconds(cmp.Or(d.timeout, "0")); err != nil {
 		return 0, err
 	}
@@ -80,6 +82,18 @@ func (v *invocation) fetch(d download) (status int, err error) {
 		headers.WriteString("\r\n")
 	}
 	return resp.StatusCode, v.save(d.output, io.MultiReader(strings.NewReader(headers.String()), resp.Body))
+}
+
+// proxyVariable lets curl's --noproxy and wget's --no-proxy replace the variable no_proxy.
+func (v *invocation) proxyVariable(name string) string {
+	switch {
+	case !strings.EqualFold(name, "no_proxy"):
+	case v.Has("noproxy"):
+		return v.Value("noproxy")
+	case v.Has("no-proxy"):
+		return "*"
+	}
+	return v.Getenv(name)
 }
 
 // limitConnecting gives the connection and the TLS handshake that much time each.

@@ -143,7 +143,7 @@ var programs = map[string]struct {
 	"touch":    {"", 1, touch},
 	"tr":       {"d c s", 1, tr},
 	"wc":       {"l c w", 0, wc},
-	"wget":     {"q|quiet nv|no-verbose spider no-check-certificate O|output-document= T|timeout= t|tries= U|user-agent=", 1, wget},
+	"wget":     {"q|quiet nv|no-verbose spider no-check-certificate no-proxy O|output-document= T|timeout= t|tries= U|user-agent=", 1, wget},
 }
 
 // Names returns the names of the programs, sorted.
