@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ashlar/internal/webproxy"
 	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/container"
@@ -47,10 +48,14 @@ func isClientContainer() bool {
 	return inImageForMinIO() && !container.HasStore() && miniomc.HasRemoteAlias(minioshell.Call{Environ: os.Environ(), Dir: "/"})
 }
 
-// serveInChild runs a server that a script starts again, because the services can start only once in a process.
-func serveInChild(ctx context.Context, args, environ []string) error {
-	server := exec.CommandContext(ctx, "/proc/self/exe", args...)
-	server.Args[0], server.Env, server.Stdout, server.Stderr = "minio", environ, os.Stdout, os.Stderr
+// serveInChild runs a server that this process cannot run. The services start only once in a
+// process, and take its directory and the proxy variables that it started with.
+func serveInChild(ctx context.Context, call minioshell.Call) error {
+	server := exec.CommandContext(ctx, "/proc/self/exe", call.Args[1:]...)
+	server.Args[0], server.Dir, server.Stdout, server.Stderr = "minio", call.Dir, os.Stdout, os.Stderr
+	server.Env = append([]string{}, call.Environ...) // nil would inherit the variables
+	// In this process group, it would get Ctrl-C and then SIGTERM, and a second signal ends it at once.
+	server.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	server.Cancel = func() error { return server.Process.Signal(syscall.SIGTERM) }
 	switch err := server.Run(); {
 	case server.ProcessState == nil || !server.ProcessState.Exited():
@@ -62,17 +67,21 @@ func serveInChild(ctx context.Context, args, environ []string) error {
 }
 
 func runAsMinIO(ctx context.Context, args []string) error {
+	dir, err := os.Getwd()
+	if err != nil {
+		return err
+	}
 	var served atomic.Bool
 	programs := minioshell.Programs{
 		Version:  versionLine(),
 		HasStore: container.HasStore,
-		Serve: func(ctx context.Context, args, environ []string) error {
-			if served.Swap(true) {
-				return serveInChild(ctx, args, environ)
+		Serve: func(ctx context.Context, call minioshell.Call) error {
+			if call.Dir != dir || webproxy.Differs(call.Getenv) || served.Swap(true) {
+				return serveInChild(ctx, call)
 			}
 			limitHeap()
 			c := thisContainer(&cobra.Command{})
-			c.MinIOArgs, c.Environ = args, environ
+			c.MinIOArgs, c.Environ = call.Args[1:], call.Environ
 			return exit.ByKind(c.Serve(ctx))
 		},
 		Health: func(ctx context.Context) error {
@@ -90,10 +99,6 @@ func runAsMinIO(ctx context.Context, args []string) error {
 			}
 			return exit.With(exit.Failed, err)
 		},
-	}
-	dir, err := os.Getwd()
-	if err != nil {
-		return err
 	}
 	return programs.Run(ctx, minioshell.Call{Args: args, Environ: os.Environ(), Dir: dir, In: os.Stdin, Out: os.Stdout, Err: os.Stderr})
 }

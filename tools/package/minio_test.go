@@ -176,6 +176,33 @@ func onMinIOsDrives(t *testing.T, bundle string) {
 	c.passes("bash", "-c", "[[ $(ashlar status) == *SECRET_FILE_PROBLEM*keyring.copy* ]]")
 }
 
+// startedByAScript has a server that needs the script's directory and proxy variables.
+func startedByAScript(t *testing.T, bundle string) {
+	const proxyNote = "reached through HTTP_PROXY"
+	s := asMinIO(t, bundle, "")
+	s.volumes = map[string]string{"/mnt/data": t.TempDir(), "/mnt/certs": t.TempDir()}
+	writeCertificate(t, s.volumes["/mnt/certs"])
+	s.command = inShell("cd /mnt && minio server data --certs-dir certs")
+	c := s.run(t).healthy()
+	c.stop()
+	contains(t, c.log(), "API: https://")
+	if _, err := os.Stat(s.volumes["/mnt/data"] + "/config/gateway.toml"); err != nil {
+		t.Errorf("the store is not in the script's directory: %v", err)
+	}
+
+	s.command = inShell("export HTTPS_PROXY=http://127.0.0.1:1; exec minio server /mnt/data")
+	c = s.run(t).healthy()
+	c.stop()
+	contains(t, c.log(), proxyNote)
+
+	s.command = inShell("unset HTTPS_PROXY; exec minio server /mnt/data")
+	c = s.with("HTTPS_PROXY=http://127.0.0.1:1").run(t).healthy()
+	c.stop()
+	if strings.Contains(c.log(), proxyNote) {
+		t.Error("the server follows a variable that the script has unset")
+	}
+}
+
 func writeCertificate(t *testing.T, dir string) *x509.CertPool {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	check(t, err)

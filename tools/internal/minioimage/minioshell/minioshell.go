@@ -24,8 +24,8 @@ var Names = append([]string{"minio", "docker-entrypoint.sh", "mc", "sh", "bash",
 
 // Programs are the actions that the built-in programs call.
 type Programs struct {
-	// Serve runs the container with MinIO's arguments and environment.
-	Serve func(ctx context.Context, args, environ []string) error
+	// Serve runs the container with the arguments, variables and directory of a call of MinIO.
+	Serve func(context.Context, Call) error
 	// HasStore reports whether the container's volume has a store, or the beginning of one.
 	HasStore func() bool
 	// Health is the container's health check.
@@ -79,7 +79,7 @@ func (p *Programs) minio(ctx context.Context, c Call) error {
 		return err
 	}
 	p.served.Store(true)
-	return p.Serve(ctx, args, c.Environ)
+	return p.Serve(ctx, c)
 }
 
 // ownCheck is stricter than the gateway's health paths, and needs neither its port nor its certificate.

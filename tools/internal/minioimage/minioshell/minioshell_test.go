@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -91,6 +92,7 @@ func TestScripts(t *testing.T) {
 		{`export B=other; A=1 minio server /data{1...4}`, `/data{1...4}|B=other|A=1`, 0},
 		{`mkdir -p old/.minio.sys; mkdir -p old/bucket new; echo old/* n*`, "old/* n*", 0},
 		{`curl -f http://localhost:9000/minio/health/live || exit 1`, "", 0},
+		{`mkdir mnt && cd mnt && minio server data`, "] in mnt", 0},
 		{`mc ready local`, "ready", 0},
 		{`curl --upload-file x localhost`, "does not support the option --upload-file", 2},
 		{`mc ls minio`, `nothing is listed, because there is no alias "minio"`, 0},
@@ -106,11 +108,11 @@ func TestScripts(t *testing.T) {
 		{`if`, "", 2},
 	} {
 		var out strings.Builder
-		p := Programs{HasStore: hasStore, Health: passes, Writable: passes, Serve: func(_ context.Context, args, environ []string) error {
-			if args[len(args)-1] == "bad" {
+		p := Programs{HasStore: hasStore, Health: passes, Writable: passes, Serve: func(_ context.Context, c Call) error {
+			if c.Args[len(c.Args)-1] == "bad" {
 				return exit.Errorf(exit.Rejected, "rejected")
 			}
-			_, err := fmt.Fprintf(&out, "%q %s", args, environ)
+			_, err := fmt.Fprintf(&out, "%q %s in %s", c.Args[1:], c.Environ, filepath.Base(c.Dir))
 			return err
 		}}
 		script := strings.ReplaceAll(c.script, "/usr/bin/", os.DevNull+"/") // never a program of this machine
@@ -152,7 +154,7 @@ func TestServerStopsBeforeTheShellEnds(t *testing.T) {
 	for _, script := range []string{"minio server /data", "minio server /data & wait", "minio server /data & sleep infinity", "minio server /data & sleep 1"} {
 		synctest.Test(t, func(t *testing.T) {
 			stopped := false
-			p := Programs{Serve: func(ctx context.Context, _, _ []string) error {
+			p := Programs{Serve: func(ctx context.Context, _ Call) error {
 				<-ctx.Done()
 				time.Sleep(time.Second)
 				stopped = true
@@ -219,7 +221,7 @@ func TestStopping(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer out.Close()
-			p := Programs{Serve: func(ctx context.Context, _, _ []string) error {
+			p := Programs{Serve: func(ctx context.Context, _ Call) error {
 				fmt.Fprintln(out, "start")
 				<-ctx.Done()
 				time.Sleep(time.Second)
