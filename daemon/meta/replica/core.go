@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -292,6 +293,7 @@ func (c *core) advance(r *replica) {
 		rc.staged = nil
 	}
 	c.noteRole(r)
+	r.noteAlone()
 	c.finishReads(r)
 	c.finishFollow(r)
 }
@@ -447,6 +449,13 @@ func (c *core) refuse(r *replica, props []proposal, cause error) {
 	for _, p := range props {
 		r.answer(p.id, answer)
 	}
+}
+
+// noteAlone publishes leadsAlone. A change of the members clears it before any message of theirs leaves.
+func (r *replica) noteAlone() {
+	seen := r.conf.Load()
+	only := seen != nil && seen.final() && slices.Equal(seen.conf.GetVoters(), []uint64{uint64(r.id)})
+	r.leadsAlone.Store(only && r.leading.Load() && r.machine.applied.Load() >= r.core.inherited)
 }
 
 // startReads asks the quorum, once for all waiting readers, whether we still

@@ -16,7 +16,8 @@
 //	Get, Scan ──read──▶ ReadIndex: one round to the quorum for all readers that wait
 //	then read Pebble in the caller's own goroutine
 //
-// A follower serves such a read too if the call allows it (followerread.go).
+// A follower serves such a read too if the call allows it (followerread.go). The only member of a shard
+// reads without the core.
 //
 // The core never waits for a disk or the network. Each of the three takes all
 // that is waiting at once, so that batches grow with load and a sync is shared

@@ -62,6 +62,37 @@ func TestOnlyReplicaSleepsAndServesAtOnce(t *testing.T) {
 	})
 }
 
+func TestOnlyReplicaReadsWithoutTheCore(t *testing.T) {
+	settled(t, 1, 1, func(t *testing.T, c *cluster) {
+		release := make(chan struct{})
+		defer close(release)
+		c.host(1).events.put(0, event{kind: eventCall, call: func(*core) { <-release }})
+		mustRead(t, c.store(), "key", "value")
+	})
+}
+
+func TestFormerOnlyReplicaShowsNothingOldWhenCutOff(t *testing.T) {
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1, 1, true)
+		c.tick, c.cutLinks = defaultTick, true
+		c.startAll()
+		mustCommit(t, c.store(), simplePut("key", "value"))
+		voters := []uint64{100}
+		for _, joins := range []topology.Replica{{ID: 101, Host: 2}, {ID: 102, Host: 3}} {
+			tm := c.topology().Clone()
+			tm.Epoch++
+			tm.Shards[0].Replicas, tm.Shards[0].Moved = append(tm.Shards[0].Replicas, joins), tm.Epoch
+			c.setMap(tm)
+			voters = append(voters, uint64(joins.ID))
+			c.awaitVoters(voters...)
+		}
+		c.isolate(1)
+		if row, err := c.host(1).Get(testCtx(t, time.Minute), 0, []byte("key")); err == nil {
+			t.Errorf("a leader without a quorum has read %q", row.Value)
+		}
+	})
+}
+
 // Each write restarts the long tick, which therefore never comes.
 func TestRareWritesDoNotPutOffTheWorkOfATick(t *testing.T) {
 	settled(t, 1, 1, func(t *testing.T, c *cluster) {

@@ -38,6 +38,9 @@ func (h *Host) readable(ctx context.Context, opts meta.Options, op string, shard
 }
 
 func (h *Host) awaitRead(ctx context.Context, op string, r *replica) error {
+	if r.leadsAlone.Load() { // nobody else can commit, and it responds only after it has applied
+		return nil
+	}
 	ch := make(chan error, 1)
 	if !h.events.put(eventsMax, event{kind: eventRead, r: r, read: ch}) {
 		return ashlar.E(op, r.String(), ashlar.Busy, nil)

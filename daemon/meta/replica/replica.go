@@ -33,6 +33,8 @@ type replica struct {
 	retired atomic.Bool   // the map names it no more; see retire.go
 	conf    atomic.Pointer[confSeen]
 	tenure  atomic.Pointer[Tenure] // nil unless it leads and the host has a journal
+	// leadsAlone: it is the only member, and has applied the log that it was elected with; see awaitRead.
+	leadsAlone atomic.Bool
 	// outdated: its log is shorter than what the map knows as committed.
 	outdated atomic.Bool
 	// confirmed: it is known not to be older than the journal, rolledBack: to be older; see confirm.go.

@@ -147,6 +147,7 @@ func (c *core) beginTenure(r *replica, term, inherited uint64) {
 
 // stopLeading ends the leadership of a replica, if it has one.
 func (r *replica) stopLeading() {
+	r.leadsAlone.Store(false)
 	r.leading.Store(false)
 	if t := r.tenure.Swap(nil); t != nil {
 		t.end()
