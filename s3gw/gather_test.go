@@ -2,6 +2,7 @@ package s3gw
 
 import (
 	"crypto/tls"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -33,6 +34,31 @@ func (l *writeCounter) Accept() (net.Conn, error) {
 func (c countedConn) Write(p []byte) (int, error) {
 	c.by.writes.Add(1)
 	return c.Conn.Write(p)
+}
+
+func TestAShortBodyLeavesWithItsHead(t *testing.T) {
+	g := start(t).withBucket(t, "bucket")
+	sizes := []int{0, 100, 3<<10 - 1, 3 << 10, 4 << 10, 16 << 10}
+	for _, size := range sizes {
+		g.do(t, testCall{method: "PUT", target: fmt.Sprint("/bucket/", size), body: strings.Repeat("x", size)}).want(t, 200, "")
+	}
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	counter := &writeCounter{Listener: ln}
+	g.server = New(Options{Backend: g.memory, Credentials: keyring{testKey: testSecret}, Region: testRegion, Operator: testAccount})
+	g.addr, g.url = ln.Addr().String(), "http://"+ln.Addr().String()
+	done := make(chan error, 1)
+	go func(s *Server) { done <- s.Serve(t.Context(), Door{Listener: counter}) }(g.server)
+	t.Cleanup(func() { <-done })
+	for _, size := range sizes {
+		counter.writes.Store(0)
+		got := g.do(t, testCall{method: "GET", target: fmt.Sprint("/bucket/", size)}).want(t, 200, "")
+		if n := counter.writes.Load(); n != 1 || got.body != strings.Repeat("x", size) {
+			t.Errorf("%d bytes: %d writes, and %d bytes have arrived", size, n, len(got.body))
+		}
+	}
 }
 
 func TestTLSRecordsLeaveTogether(t *testing.T) {

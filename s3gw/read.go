@@ -368,6 +368,7 @@ func (a *answerBody) Write(p []byte) (int, error) {
 	if uint64(len(p)) > a.left {
 		return 0, &s3.Error{Code: s3.InternalError, Err: errors.New("the backend yields more bytes than it was asked for")}
 	}
+	whole := !c.wrote && uint64(len(p)) == a.left && len(p) <= writeStepBytes
 	if !c.wrote {
 		c.writeHead(a.status)
 	}
@@ -375,7 +376,7 @@ func (a *answerBody) Write(p []byte) (int, error) {
 	for sent < len(p) {
 		begin := time.Now()
 		c.extendWrite(begin)
-		n, err := c.s.gathers.Write(c.r.Context(), c.w, p[sent:min(len(p), sent+writeStepBytes)])
+		n, err := c.s.gathers.Write(c.r.Context(), c.w, p[sent:min(len(p), sent+writeStepBytes)], whole)
 		if c.rec != nil {
 			c.sending += time.Since(begin)
 		}

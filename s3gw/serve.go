@@ -15,6 +15,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/quickconn"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/https/tlsgather"
 	"ashlar/s3gw/internal/reports/accesslog"
@@ -125,9 +126,10 @@ func (s *Server) Serve(ctx context.Context, listeners ...Door) error {
 	}
 	done := make(chan error, len(listeners))
 	for _, d := range listeners {
-		ln := s.proxies.Listen(netutil.LimitListener(d, s.limits.Connections), s.limits.HeaderTimeout)
+		ln := s.proxies.Listen(netutil.LimitListener(quickconn.Listener{Listener: d}, s.limits.Connections), s.limits.HeaderTimeout)
+		ln = tlsgather.Listener{Listener: ln}
 		if d.TLS != nil {
-			ln = tls.NewListener(tlsgather.Listener{Listener: ln}, d.TLS)
+			ln = tls.NewListener(ln, d.TLS)
 		}
 		go func() { done <- srv.Serve(ln) }() // ends by Shutdown or Close below
 	}

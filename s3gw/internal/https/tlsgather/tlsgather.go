@@ -2,15 +2,15 @@
 //
 // TLS makes a system call for each record of 16 KiB, which costs more than encrypting it. So Listener
 // puts a connection with a buffer below TLS, ConnContext makes that connection known to its requests,
-// and a Budget uses it for long bodies. Requests without TLS, and those beyond the budget, are served
-// as if this package did not exist.
+// and a Budget uses it for long bodies. Without TLS, it only joins a short body with its head. Requests
+// beyond the budget are served as if this package did not exist.
 package tlsgather
 
 import (
 	"context"
 	"crypto/tls"
-	"io"
 	"net"
+	"net/http"
 	"sync/atomic"
 
 	"ashlar/daemon/transport"
@@ -24,9 +24,12 @@ const (
 	BuffersMax = 128
 	// readAheadMin is the length of a request body from which reading ahead pays.
 	readAheadMin = 256 << 10
+	// A body below wholeMin fits into the buffer of net/http with its head. One above wholeMax costs more
+	// to copy than to send by itself.
+	wholeMin, wholeMax = 3 << 10, 64 << 10
 )
 
-// Listener accepts the connections below TLS.
+// Listener accepts the connections below TLS, or below HTTP if there is no TLS.
 type Listener struct{ net.Listener }
 
 // Accept implements net.Listener.
@@ -40,12 +43,21 @@ func (l Listener) Accept() (net.Conn, error) {
 
 type gatherKey struct{}
 
+// connection is what ConnContext stores under gatherKey.
+type connection struct {
+	*transport.GatherConn
+	secure bool
+}
+
 // ConnContext is the ConnContext of an http.Server. It includes peer.WithConn.
 func ConnContext(ctx context.Context, conn net.Conn) context.Context {
-	if outer, ok := conn.(*tls.Conn); ok {
-		if below, ok := outer.NetConn().(*transport.GatherConn); ok {
-			ctx, conn = context.WithValue(ctx, gatherKey{}, below), below
-		}
+	outer, secure := conn.(*tls.Conn)
+	inner := conn
+	if secure {
+		inner = outer.NetConn()
+	}
+	if below, ok := inner.(*transport.GatherConn); ok {
+		ctx, conn = context.WithValue(ctx, gatherKey{}, &connection{below, secure}), below
 	}
 	return peer.WithConn(ctx, conn)
 }
@@ -62,8 +74,8 @@ func (b *Budget) ReadAhead(request context.Context, length int64) {
 	if length < readAheadMin {
 		return
 	}
-	below, ok := request.Value(gatherKey{}).(*transport.GatherConn)
-	if !ok {
+	below, ok := request.Value(gatherKey{}).(*connection)
+	if !ok || !below.secure {
 		return
 	}
 	if b.InUse.Add(1) > BuffersMax/2 {
@@ -74,13 +86,13 @@ func (b *Budget) ReadAhead(request context.Context, length int64) {
 	context.AfterFunc(request, func() { end(); b.InUse.Add(-1) })
 }
 
-// Write writes a part of the response body of the request with this context.
-func (b *Budget) Write(request context.Context, response io.Writer, p []byte) (n int, err error) {
-	if len(p) <= RecordBytes {
-		return response.Write(p)
-	}
-	below, ok := request.Value(gatherKey{}).(*transport.GatherConn)
-	if !ok {
+// Write writes a part of the response body of the request with this context; whole says that it is the only
+// one. A short whole body leaves together with the head: net/http would send the first 4 KiB alone, and so
+// wake the client twice.
+func (b *Budget) Write(request context.Context, response http.ResponseWriter, p []byte, whole bool) (n int, err error) {
+	below, ok := request.Value(gatherKey{}).(*connection)
+	withHead := whole && len(p) >= wholeMin && len(p) <= wholeMax
+	if !ok || !withHead && (!below.secure || len(p) <= RecordBytes) {
 		return response.Write(p)
 	}
 	defer b.InUse.Add(-1)
@@ -89,6 +101,9 @@ func (b *Budget) Write(request context.Context, response io.Writer, p []byte) (n
 	}
 	err = below.Gather(func() (err error) {
 		n, err = response.Write(p)
+		if err == nil && withHead {
+			err = http.NewResponseController(response).Flush()
+		}
 		return err
 	})
 	return n, err
