@@ -70,7 +70,7 @@ func list(s *session, p place) (err error) {
 		err = p.walkOrHead(scope, func(_ place, e entry) error { return show(e) })
 	}
 	// Scripts repeat `mc ls NAME` before they set that alias. MinIO's mc ends the loop with an empty listing.
-	if errors.Is(err, fs.ErrNotExist) && aliasName.MatchString(p.name) {
+	if errors.Is(err, fs.ErrNotExist) && aliasName.MatchString(p.name) && !p.isFolder() {
 		_, err = fmt.Fprintln(s.Err, "mc: nothing is listed, because", errNoAlias(p.name))
 	}
 	if err != nil || !s.Has("summarize") {

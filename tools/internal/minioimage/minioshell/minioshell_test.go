@@ -2,6 +2,7 @@ package minioshell
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -43,10 +44,11 @@ func TestABrowsersCheckOfAnOldPageAsksForHealth(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL.Path, " ", r.UserAgent()) }))
 	defer server.Close()
 	for command, want := range map[string]string{
-		"curl -fA Mozilla/5.0 URL/minio/index.html":     "/minio/health/live Mozilla/5.0",
-		"wget -qO- -U Mozilla/5.0 URL/minio/login":      "/minio/health/live Mozilla/5.0",
-		"curl -fA Mozilla/5.0 URL/site/index.html":      "/site/index.html Mozilla/5.0",
-		"curl --user-agent backup URL/minio/index.html": "/minio/index.html backup",
+		"curl -fA Mozilla/5.0 URL/minio/index.html":       "/minio/health/live Mozilla/5.0",
+		"wget -qO- -U Mozilla/5.0 URL/minio/login":        "/minio/health/live Mozilla/5.0",
+		"curl -fA Mozilla/5.0 URL/site/index.html":        "/site/index.html Mozilla/5.0",
+		"curl --user-agent backup URL/minio/index.html":   "/minio/index.html backup",
+		"curl -A Mozilla -H User-Agent:backup URL/minio/": "/minio/ backup",
 	} {
 		var out strings.Builder
 		p := Programs{HasStore: func() bool { return false }}
@@ -80,6 +82,19 @@ func TestClientsFollowTheScriptsProxyVariables(t *testing.T) {
 	}
 	check("curl --noproxy '*' $URL/a", direct)
 	check("wget --no-proxy -O- $URL/a", direct)
+}
+
+func TestAFailedListingOfAFolderIsNoUnknownAlias(t *testing.T) {
+	dir := t.TempDir()
+	if err := errors.Join(os.Mkdir(dir+"/seed", 0o755), os.Symlink("missing", dir+"/seed/a")); err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	p := Programs{HasStore: func() bool { return false }}
+	err := p.Run(t.Context(), Call{Args: strings.Fields("mc -C mc ls seed"), Dir: dir, Out: &out, Err: &out})
+	if exit.Code(err) != 1 || !strings.Contains(out.String(), "seed/a") {
+		t.Errorf("%v: %s", err, &out)
+	}
 }
 
 func TestScripts(t *testing.T) {
@@ -197,6 +212,7 @@ func TestARunningStoreIsNotRemoved(t *testing.T) {
 			rm -rf logs/* 2>&1 | grep -q 'mc rm -r --force ALIAS/BUCKET/FOLDER/'`)
 		run("cd " + path + " && mkdir -p in/sub && touch in/a in/sub/b && rm in/a && rm -r in/sub && rm -f ready && rm -rf .cache")
 	}
+	run("! rm -rf export && ! rm -f export/photos/a.png")
 	state.Close()
 	run("rm -rf data/photos/2020 2>log && grep -q 'mc rm' log")
 	run("rm -r data/*")

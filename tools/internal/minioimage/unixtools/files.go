@@ -86,6 +86,12 @@ func rm(v *invocation) error {
 		}
 	}
 	return v.changeEach(v.Operands, func(path string) error {
+		// A path of MinIO's command stands for the store, even if the store is elsewhere.
+		if store := minioserver.StoreOf(path); store != path {
+			if err := checkNotInUse(store); err != nil {
+				return err
+			}
+		}
 		errObjects := v.checkNotObjects(path)
 		return cmp.Or(errObjects, v.remove(path))
 	})

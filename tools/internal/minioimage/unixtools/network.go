@@ -153,8 +153,8 @@ func (v *invocation) curlDownload() (download, error) {
 	if v.Has("I") {
 		d.method = http.MethodHead
 	}
-	if v.Has("A") {
-		d.headers = append([]string{"User-Agent:" + v.Value("A")}, d.headers...)
+	if v.Has("A") { // only the first value is sent, so -H takes precedence
+		d.headers = append(d.headers, "User-Agent:"+v.Value("A"))
 	}
 	if v.Has("O") {
 		d.output = path.Base(d.url)
