@@ -8,6 +8,7 @@
 //	webhook   any answer of the 200s. Redirects are not followed
 //	kafka     all in-sync replicas of the partition have the record
 //	nats      a stream of JetStream has the message
+//	redis     the server has executed the command
 //
 // Whatever a target does, a Send ends with its context, and nothing of it is sent
 // later. A target whose connection is lost, or whose secrets have changed in their
@@ -40,29 +41,33 @@ const (
 	KindWebhook = "webhook"
 	KindKafka   = "kafka"
 	KindNATS    = "nats"
+	KindRedis   = "redis"
 )
 
 // Config declares a target.
 type Config struct {
 	// Name is what clients call it, in its ARN: 1 to 64 of a-z, 0-9 and "-".
 	Name string `toml:"name"`
-	// Kind is webhook, kafka or nats.
+	// Kind is webhook, kafka, nats or redis.
 	Kind string `toml:"kind"`
 	// Address is the URL of a webhook; the brokers of Kafka as HOST:PORT, or the
-	// servers of NATS as URLs, with commas in between.
+	// servers of NATS as URLs, with commas in between; or HOST:PORT of Redis.
 	Address string `toml:"address"`
 	// Topic is the topic of Kafka, or the subject of NATS, which a stream must listen
-	// to.
+	// to, or the key in Redis.
 	Topic string `toml:"topic,omitempty"`
+	// Format is for Redis: access appends each event to a list, and namespace keeps the
+	// last event of each object in a hash.
+	Format string `toml:"format,omitempty"`
 	// TokenFile holds what is sent to a webhook as a bearer token, or to NATS. This file
 	// and those below are read again when they change.
 	TokenFile string `toml:"token-file,omitempty"`
-	// User and what PasswordFile holds are for Kafka and NATS. SASL is Kafka's
+	// User and what PasswordFile holds are for Kafka, NATS and Redis. SASL is Kafka's
 	// mechanism: scram-sha-512 if empty, scram-sha-256 or plain.
 	User         string `toml:"user,omitempty"`
 	PasswordFile string `toml:"password-file,omitempty"`
 	SASL         string `toml:"sasl,omitempty"`
-	// TLS has Kafka and NATS reached by TLS; a CAFile does too.
+	// TLS has Kafka, NATS and Redis reached by TLS; a CAFile does too.
 	TLS bool `toml:"tls,omitempty"`
 	// CAFile holds the certificates, in PEM, that a target's own must lead to; empty
 	// takes those of the system.
@@ -84,14 +89,14 @@ type Target interface {
 
 // kinds read the files of a target, judge its settings, and say how to connect to it.
 var kinds = map[string]func(*Config) (connect, error){
-	KindWebhook: webhookClient, KindKafka: kafkaClient, KindNATS: natsClient,
+	KindWebhook: webhookClient, KindKafka: kafkaClient, KindNATS: natsClient, KindRedis: redisClient,
 }
 
 // Open returns a target; it does not have to be there yet. Errors have kind Invalid.
 func Open(c Config) (Target, error) {
 	err := notify.CheckName(c.Name)
 	if err == nil && kinds[c.Kind] == nil {
-		err = fmt.Errorf("kind %q: want webhook, kafka or nats", c.Kind)
+		err = fmt.Errorf("kind %q: want webhook, kafka, nats or redis", c.Kind)
 	}
 	var t *target
 	if err == nil {
