@@ -28,6 +28,7 @@ import (
 	"ashlar/s3gw/internal/auth/signon"
 	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/internal/metadata/mapcheck"
+	"ashlar/s3gw/internal/minio/minioadmin"
 	"ashlar/s3gw/internal/reports/gatewaymetrics"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/notify/courier"
@@ -484,6 +485,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	}
 	if users, ok := opt.Credentials.(*directory.Directory); ok && opt.providers != nil {
 		opt.signOn = signon.New(opt.providers, users, opt.Log)
+		opt.signOn.UseMinIOPolicies(minioadmin.PolicyForSignOn)
 	}
 	opt.sites = opt.openSites(backend, storeOpt.RecordFormats)
 	opt.recordFormats = storeOpt.RecordFormats

@@ -169,7 +169,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case signInPath:
 		c.signIn(w, r)
 		return
-	case ldapPath, oidcPath, signon.CallbackPath:
+	case ldapPath, oidcPath, signon.CallbackPath, signon.MinIOCallbackPath:
 		c.signOn(w, r)
 		return
 	case "/sign-out":

@@ -32,7 +32,7 @@ func signInURL(r *http.Request) string {
 
 // requestedPage returns the page that a request of the sign-in carries, or "".
 func (c *Console) requestedPage(r *http.Request) string {
-	if r.URL.Path == signon.CallbackPath {
+	if signon.IsCallback(r.URL.Path) {
 		_, next := c.attempt(r)
 		return ownPage(next)
 	}

@@ -45,7 +45,7 @@ func (c *Console) signOn(w http.ResponseWriter, r *http.Request) {
 		c.signOnWithPassword(w, r)
 	case request == "GET "+oidcPath && label != "":
 		c.leaveForProvider(w, r)
-	case request == "GET "+signon.CallbackPath && label != "":
+	case r.Method == http.MethodGet && signon.IsCallback(r.URL.Path) && label != "":
 		c.returnFromProvider(w, r)
 	default:
 		http.Redirect(w, r, signInPath, http.StatusSeeOther)

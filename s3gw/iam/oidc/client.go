@@ -6,15 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/oauth2"
 
 	"ashlar/internal/webproxy"
-	"ashlar/s3gw/trust"
 )
 
 // ResponseMax bounds Exchange and Refresh. It is long, because giving up can lose a refresh token.
@@ -40,7 +39,9 @@ type ClientConfig struct {
 	UnverifiedEmail bool
 	// OmitsEmptyGroups says that the provider sends no groups claim for a person without groups.
 	OmitsEmptyGroups bool
-	TLS              *tls.Config
+	// Unencrypted lets an issuer with http have endpoints with http on other machines.
+	Unencrypted bool
+	TLS         *tls.Config
 }
 
 // Client signs users in by the authorization code flow with PKCE. It is safe for concurrent use.
@@ -53,6 +54,7 @@ type Client struct {
 // NewClient does not contact the provider.
 func NewClient(cfg ClientConfig, now func() time.Time) *Client {
 	c := &Client{cfg: cfg, verifier: New([]string{cfg.Issuer}, now)}
+	c.verifier.unencrypted = cfg.Unencrypted && strings.HasPrefix(cfg.Issuer, "http://")
 	c.verifier.client.Timeout = 0 // each call has a deadline
 	c.verifier.client.Transport = &http.Transport{Proxy: webproxy.For, TLSClientConfig: cfg.TLS, IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 8}
 	return c
@@ -88,7 +90,7 @@ func (c *Client) endpoints(ctx context.Context) (*discovery, error) {
 		endpoints = append(endpoints, doc.UserInfo)
 	}
 	for _, endpoint := range endpoints {
-		if u, err := url.Parse(endpoint); err != nil || !trust.Private(u) {
+		if !c.verifier.mayAsk(endpoint) {
 			return nil, fmt.Errorf("%s names the endpoint %q, which is not https", c.cfg.Issuer, endpoint)
 		}
 	}

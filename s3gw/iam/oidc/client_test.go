@@ -48,3 +48,15 @@ func TestOnlyGoogleMayOmitTheScheme(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAnUnencryptedIssuerMayHaveUnencryptedEndpoints(t *testing.T) {
+	for _, c := range []struct {
+		issuer            string
+		unencrypted, want bool
+	}{{"http://id.test", true, true}, {"http://localhost", false, false}, {"https://id.test", true, false}} {
+		client := NewClient(ClientConfig{Issuer: c.issuer, Unencrypted: c.unencrypted}, time.Now)
+		if client.verifier.mayAsk("http://id.test/token") != c.want {
+			t.Errorf("%+v", c)
+		}
+	}
+}

@@ -4,9 +4,9 @@
 // Only providers that the operator has named are ever asked, and only under the
 // addresses that they have themselves: a token says who issued it, but its bearer cannot
 // make the gateway fetch anything else. What is fetched (the discovery document and the
-// keys) comes over https, from loopback also over http, is bounded, follows no redirect,
-// and is remembered; a key that is not known makes us look for new ones twice a minute at
-// most, however many tokens name it.
+// keys) comes over https, from loopback or with ClientConfig.Unencrypted also over http, is
+// bounded, follows no redirect, and is remembered; a key that is not known makes us look
+// for new ones twice a minute at most, however many tokens name it.
 //
 // Signatures are RS256, RS384, RS512, ES256, ES384 or ES512, as on AWS, by a key of that
 // kind that the provider publishes. Everything else, "none" and HMAC above all, is refused
@@ -64,6 +64,8 @@ type Verifier struct {
 	now     func() time.Time
 	client  *http.Client
 	issuers map[string]*issuer // by URL without a slash at the end
+	// unencrypted accepts endpoints with http on other machines.
+	unencrypted bool
 }
 
 // issuer is one provider and what is known of its keys.
@@ -273,6 +275,12 @@ func (v *Verifier) discover(ctx context.Context, provider string) (*discovery, e
 	return &doc, nil
 }
 
+// mayAsk reports whether an endpoint that a provider names is secure enough.
+func (v *Verifier) mayAsk(endpoint string) bool {
+	u, err := url.Parse(endpoint)
+	return err == nil && (trust.Private(u) || v.unencrypted && u.Scheme == "http")
+}
+
 // fetch asks a provider for its keys.
 func (v *Verifier) fetch(ctx context.Context, provider string) ([]jose.JSONWebKey, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchMax)
@@ -281,8 +289,7 @@ func (v *Verifier) fetch(ctx context.Context, provider string) ([]jose.JSONWebKe
 	if err != nil {
 		return nil, err
 	}
-	u, err := url.Parse(doc.JWKSURI)
-	if err != nil || !trust.Private(u) {
+	if !v.mayAsk(doc.JWKSURI) {
 		return nil, fmt.Errorf("%s has its keys at %q, which is not https", provider, doc.JWKSURI)
 	}
 	var set struct {

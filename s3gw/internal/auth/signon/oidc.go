@@ -24,6 +24,12 @@ import (
 // CallbackPath is where the provider sends the browser back to the console.
 const CallbackPath = "/sign-in/callback"
 
+// MinIOCallbackPath serves clients that were registered for MinIO's console.
+const MinIOCallbackPath = "/oauth_callback"
+
+// IsCallback reports whether a provider may send the browser back to a path.
+func IsCallback(path string) bool { return path == CallbackPath || path == MinIOCallbackPath }
+
 const (
 	labelDefault         = "single sign-on"
 	usernameClaimDefault = "preferred_username"
@@ -47,6 +53,8 @@ type OIDCConfig struct {
 	Parameters           map[string]string `toml:"parameters,omitempty"`
 	AllowUnverifiedEmail bool              `toml:"allow-unverified-email,omitempty"`
 	OmitsEmptyGroups     bool              `toml:"omits-empty-groups,omitempty"`
+	MinIOPolicies        bool              `toml:"minio-policies,omitempty"`
+	Unencrypted          bool              `toml:"unencrypted,omitempty"`
 }
 
 // ownParameters are those that the flow depends on, or that other keys set.
@@ -56,7 +64,7 @@ var ownParameters = []string{"client_id", "code_challenge", "code_challenge_meth
 var entraForAllTenants = regexp.MustCompile(`^https://login\.microsoftonline\.com/(common|organizations|consumers)(/|$)`)
 
 func (c *OIDCConfig) check(report func(string, ...error)) {
-	report("oidc.issuer", oidc.CheckURL(c.Issuer))
+	report("oidc.issuer", oidc.CheckURL(c.asChecked(c.Issuer)))
 	if base, found := strings.CutSuffix(c.Issuer, "/.well-known/openid-configuration"); found {
 		report("oidc.issuer", fmt.Errorf("this is the discovery document: want %q", base))
 	}
@@ -71,10 +79,20 @@ func (c *OIDCConfig) check(report func(string, ...error)) {
 	if c.ClientID == "" {
 		report("oidc.client-id", errors.New("set the id under which the console is registered at the provider"))
 	}
-	if u, err := url.Parse(c.RedirectURL); err != nil || !trust.Private(u) || u.Path != CallbackPath || u.RawQuery != "" || u.Fragment != "" {
+	if u, err := url.Parse(c.asChecked(c.RedirectURL)); err != nil || !trust.Private(u) || !IsCallback(u.Path) || u.RawQuery != "" || u.Fragment != "" {
 		report("oidc.redirect-url", errors.New("want https://CONSOLE"+CallbackPath+", or http on loopback"))
 	}
-	report("oidc.policies", c.Policies.check())
+	if !c.claimNamesPolicies() {
+		report("oidc.policies", c.Policies.check())
+	}
+}
+
+// asChecked lets a URL with http pass the checks of one with https, if the operator has allowed that.
+func (c *OIDCConfig) asChecked(address string) string {
+	if rest, ok := strings.CutPrefix(address, "http://"); ok && c.Unencrypted {
+		return "https://" + rest
+	}
+	return address
 }
 
 func (c *OIDCConfig) open(now func() time.Time) (*oidc.Client, error) {
@@ -83,7 +101,7 @@ func (c *OIDCConfig) open(now func() time.Time) (*oidc.Client, error) {
 		return nil, fmt.Errorf("oidc.ca-file: %w", err)
 	}
 	return oidc.NewClient(oidc.ClientConfig{Issuer: c.Issuer, ID: c.ClientID, RedirectURL: c.RedirectURL, Scopes: c.Scopes, Prompt: c.Prompt, TLS: roots,
-		Parameters: c.Parameters, UnverifiedEmail: c.AllowUnverifiedEmail, OmitsEmptyGroups: c.OmitsEmptyGroups,
+		Parameters: c.Parameters, UnverifiedEmail: c.AllowUnverifiedEmail, OmitsEmptyGroups: c.OmitsEmptyGroups, Unencrypted: c.Unencrypted,
 		Secret:    func() (string, error) { return optionalSecret(c.ClientSecretFile) },
 		NameClaim: cmp.Or(c.UsernameClaim, usernameClaimDefault), GroupsClaim: cmp.Or(c.GroupsClaim, groupsClaimDefault)}, now), nil
 }
@@ -96,7 +114,7 @@ func (s *Service) OIDC() (label, console string) {
 	if s == nil || s.oidc == nil {
 		return "", ""
 	}
-	return cmp.Or(s.cfg.OIDC.Label, labelDefault), strings.TrimSuffix(s.cfg.OIDC.RedirectURL, CallbackPath)
+	return cmp.Or(s.cfg.OIDC.Label, labelDefault), strings.TrimSuffix(strings.TrimSuffix(s.cfg.OIDC.RedirectURL, CallbackPath), MinIOCallbackPath)
 }
 
 // attemptOf derives the values from a secret of the browser, so that strangers fill no table here.
@@ -166,8 +184,14 @@ func (c *OIDCConfig) checkResponse(attempt oidc.Attempt, query url.Values) error
 
 // apply adds the person's name, groups and policies to a confirmation.
 func (c *OIDCConfig) apply(u oidc.User, to *directory.Confirmation) {
-	to.Name, to.OtherGroups = u.Name, c.Policies.unlistedHashes(u.Groups)
-	if to.Groups, to.Policies = c.Policies.of(u.Groups); len(to.Policies) == 0 {
+	to.Name = u.Name
+	if c.claimNamesPolicies() {
+		to.Groups, to.Policies = policiesNamedBy(u.Groups), policiesNamedBy(u.Groups)
+	} else {
+		to.OtherGroups = c.Policies.unlistedHashes(u.Groups)
+		to.Groups, to.Policies = c.Policies.of(u.Groups)
+	}
+	if len(to.Policies) == 0 {
 		to.Unclear = u.GroupsProblem
 	}
 }
@@ -189,6 +213,9 @@ const noRefreshTokenRemedy = `allow refresh tokens and the scope offline_access 
 // admit begins the session of a person whom the provider has authenticated.
 func (s *Service) admit(ctx context.Context, u oidc.User, c directory.Confirmation, t Terms) (Session, error) {
 	s.cfg.OIDC.apply(u, &c)
+	if err := s.resolvePolicies(ctx, &c); err != nil {
+		return Session{User: c.Name}, err
+	}
 	s.explain(c, u.Groups)
 	if problem := claimsProblem(u, c); problem != "" {
 		return Session{User: c.Name}, s3.E(s3.AccessDenied, problem)

@@ -70,6 +70,9 @@ func (p *Providers) reportOIDC(u oidc.User) Report {
 		}
 	}
 	r := newReport(c, received, u.Groups)
+	if p.cfg.OIDC.claimNamesPolicies() {
+		r.Warnings = append(r.Warnings, "this test does not check which of these policies exist, and a sign-in ignores the others")
+	}
 	if u.NameProblem != "" {
 		r.Problem = u.NameProblem
 	} else if c.Unclear != "" {

@@ -39,7 +39,9 @@ func (s *Service) checkOIDC(ctx context.Context, a *iam.Account, was *directory.
 		c.RefreshToken = token
 		if u.Subject == p.External.Subject {
 			s.cfg.OIDC.apply(u, &c)
-			err = s.doubtRename(ctx, p, &c)
+			if err = s.resolvePolicies(ctx, &c); err == nil {
+				err = s.doubtRename(ctx, p, &c)
+			}
 		}
 	}
 	if err == nil {

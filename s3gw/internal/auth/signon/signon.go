@@ -69,6 +69,7 @@ type Service struct {
 	users                *directory.Directory
 	log                  *slog.Logger
 	oidcSlots, ldapSlots slots
+	findPolicy           FindPolicy
 	// change is the request that signs in with a password, if it is audited.
 	change *audit.Change
 }

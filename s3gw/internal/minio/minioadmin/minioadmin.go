@@ -22,6 +22,7 @@
 //	status.go    enabled and disabled            accountlists.go  what service accounts show
 //	keys.go      encrypted bodies, and the limit on their cost
 //	rootkey.go   the warning of service accounts that outlast a root secret
+//	signon.go    the policies of single sign-on
 package minioadmin
 
 import (
