@@ -27,10 +27,13 @@ import (
 	"ashlar/tools/internal/rigs/pages"
 )
 
+// containerHosts names the services that share a container's network.
+const containerHosts = "127.0.0.1 localhost minio keycloak redis.app\n"
+
 // asMinIO returns the image's variant for MinIO, on a directory of root as Docker creates it.
 func asMinIO(t *testing.T, bundle string, command string, env ...string) store {
 	hosts := t.TempDir() + "/hosts"
-	check(t, os.WriteFile(hosts, []byte("127.0.0.1 localhost minio\n"), 0o644))
+	check(t, os.WriteFile(hosts, []byte(containerHosts), 0o644))
 	return store{bundle: bundle, volume: t.TempDir(), env: env, mounts: map[string]string{"/etc/hosts": hosts},
 		command: append([]string{"/usr/bin/ashlar"}, strings.Fields(command)...)}
 }

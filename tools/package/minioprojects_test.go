@@ -36,6 +36,8 @@ type project struct {
 	anonymous, object        string
 	// user is what app-user may do in that bucket.
 	user string
+	// application uses the other services of the set-up, after the job.
+	application func(*testing.T, *container)
 }
 
 const (
@@ -110,11 +112,11 @@ var laterProjects = []project{
 	{source: "opengisch/QFieldCloud", command: "server /data{1...4} --console-address :9001", volumes: strings.Fields("/data1 /data2 /data3 /data4"),
 		health: []string{"curl", "-A", "Mozilla/5.0 (X11)", "-f", "http://minio:9000/minio/index.html"}, anonymous: "list get", versioned: true,
 		job: "mc config host add" + remote + "; mc mb s/files; mc policy set download s/files/note; mc version enable s/files; exit 0;"},
-	// Only its storage works. Its variables for OpenID stop the start, and its events need Redis.
 	{source: "artefactual-sdps/enduro", entryPoint: `minio server --console-address ":9001" /storage`, volumes: []string{"/storage"},
-		env: []string{"MINIO_NOTIFY_REDIS_ENABLE_PRIMARY=on", "MINIO_NOTIFY_REDIS_ADDRESS_PRIMARY=localhost:6379"},
-		job: "mc alias set" + remote + "; mc mb s/files --ignore-existing\n" +
-			"mc event add s/files arn:minio:sqs::PRIMARY:redis --event put --ignore-existing 2>&1 | grep 'only to webhooks'"},
+		env: enduroVariables, application: useEnduro,
+		job: "set -e; mc alias set" + remote + "; mc mb s/files --ignore-existing\n" +
+			"mc event add s/files arn:minio:sqs::PRIMARY:redis --event put --ignore-existing\n" +
+			"echo 1 >'/tmp/é a.zip'; mc cp -r '/tmp/é a.zip' 's/files/é a.zip'"},
 	{source: "vmware-tanzu/velero", command: "server /storage --config-dir=/config", volumes: []string{"/storage", "/config"},
 		job: "mc --config-dir=/tmp alias set" + remote + " && mc --config-dir=/tmp mb -p s/files"},
 	{source: "penpot/penpot", command: "minio server /mnt/data --console-address :9001", volumes: []string{"/mnt/data"}, createsBucket: true, user: "list get put",
@@ -184,6 +186,9 @@ func (p project) run(t *testing.T, bundle string) {
 		})
 	} else if p.job != "" {
 		job.run(t).exits(0, "")
+	}
+	if p.application != nil {
+		p.application(t, c)
 	}
 	p.useBucket(t, c)
 	c.stop()

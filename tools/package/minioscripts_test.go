@@ -118,6 +118,8 @@ func abilities(t *testing.T, s3 *minio.Client) string {
 func TestMinIOSetups(t *testing.T) {
 	bundle := unpackImages(t).minio
 	t.Run("from an existing volume", func(t *testing.T) { fromExistingVolume(t, bundle) })
+	t.Run("Redis as at MinIO", func(t *testing.T) { compareRedis(t, bundle) })
+	t.Run("sign-on as at MinIO", func(t *testing.T) { compareSignOn(t, bundle) })
 	for group, all := range map[string][]project{"project": projects, "later project": laterProjects, "entry point": entryPoints} {
 		for _, p := range all {
 			t.Run(group+" "+p.source, func(t *testing.T) { p.run(t, bundle) })

@@ -221,24 +221,32 @@ func (c *container) passes(args ...string) *container {
 
 func (c *container) network() string { return filepath.Join("/proc", fmt.Sprint(c.pid()), "ns/net") }
 
+// inNetwork opens a socket in a network namespace.
+func inNetwork(path string, open func() error) error {
+	result := make(chan error)
+	go func() {
+		runtime.LockOSThread() // the thread ends with this goroutine
+		ns, err := netns.GetFromPath(path)
+		if err == nil {
+			defer ns.Close()
+			err = netns.Set(ns)
+		}
+		if err == nil {
+			err = open()
+		}
+		result <- err
+	}()
+	return <-result
+}
+
 // transport connects from inside the container's network namespace.
 func (c *container) transport() *http.Transport {
 	path := c.network()
 	transport := &http.Transport{TLSClientConfig: c.tls, DialContext: func(_ context.Context, network, address string) (conn net.Conn, err error) {
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			runtime.LockOSThread() // the thread ends with this goroutine
-			var ns netns.NsHandle
-			if ns, err = netns.GetFromPath(path); err != nil {
-				return
-			}
-			defer ns.Close()
-			if err = netns.Set(ns); err == nil {
-				conn, err = net.Dial(network, address)
-			}
-		}()
-		<-done
+		err = inNetwork(path, func() (err error) {
+			conn, err = net.Dial(network, address)
+			return err
+		})
 		return conn, err
 	}}
 	c.t.Cleanup(transport.CloseIdleConnections)

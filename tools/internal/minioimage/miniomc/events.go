@@ -71,7 +71,7 @@ func (s *session) readEvents(p place) (stored notifications, given queueRule, er
 }
 
 const targetAdvice = "Check that the server's variables declare the target, and that no other rule matches the same events. " +
-	"Ashlar sends events only to webhooks, Kafka and NATS JetStream: see events.md"
+	"Ashlar sends events only to webhooks, Kafka, NATS JetStream and Redis: see events.md"
 
 func addEvent(s *session, p place) error {
 	stored, given, err := s.readEvents(p)

@@ -90,7 +90,7 @@ func (t *translation) run(args, environ []string) (err error) {
 	}
 	t.bitnami = len(t.command.paths) == 0
 	t.Gateway = map[string]any{"answers": "minio", "any-region": true, "signature-v2": true}
-	for _, step := range []func() error{t.readKMSKey, t.variables.rejectSecurity, t.readPaths, t.readRootKey, t.readListeners, t.readNames, t.readBuckets, t.readTargets} {
+	for _, step := range []func() error{t.readKMSKey, t.readListeners, t.readOpenID, t.variables.rejectSecurity, t.readPaths, t.readRootKey, t.readNames, t.readBuckets, t.readTargets} {
 		if err := step(); err != nil {
 			return err
 		}

@@ -21,7 +21,10 @@ func TestRead(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const hook = "MINIO_NOTIFY_WEBHOOK_"
+	const hook, redis, id = "MINIO_NOTIFY_WEBHOOK_", " MINIO_NOTIFY_REDIS_", " MINIO_IDENTITY_OPENID_"
+	const console, discovery = "server /data --console-address :9001", "://id.test/a/.well-known/openid-configuration"
+	const client, redirect = id + "CLIENT_ID=app", " MINIO_BROWSER_REDIRECT_URL=https://c.test/"
+	const provider = id + "CONFIG_URL=https" + discovery + client
 	// want lists parts of the settings or the error. One that begins with ! must be absent.
 	for _, c := range []struct{ args, environ, want string }{
 		{"server /data", "", "Paths:[/data] User: Password: |answers:minio|listen::9000|cors-origins:[http* *]|!console|Notes:[]"},
@@ -46,6 +49,16 @@ func TestRead(t *testing.T) {
 			"[{Name:my-hook Kind:webhook Address:http://app/|TokenFile:/secrets/notify-my-hook.secret|notify-my-hook.secret:token|Notes:[]"},
 		{"server /data", "MINIO_NOTIFY_KAFKA_ENABLE=on MINIO_NOTIFY_KAFKA_BROKERS=k:9092 MINIO_NOTIFY_KAFKA_TOPIC=t MINIO_NOTIFY_NATS_ENABLE=on MINIO_NOTIFY_REDIS_ENABLE=on",
 			"Name:- Kind:kafka Address:k:9092 Topic:t|no effect: MINIO_NOTIFY_NATS_ENABLE, MINIO_NOTIFY_REDIS_ENABLE"},
+		{"server /data", redis + "ENABLE_A=on" + redis + "ADDRESS_A=r:6379" + redis + "KEY_A=k" + redis + "USER_A=u" + redis + "PASSWORD_A=p",
+			"Name:a Kind:redis Address:r:6379 Topic:k Format:namespace|User:u PasswordFile:/secrets/notify-a.secret|Notes:[]"},
+		{"server /data", hook + "ENABLE=on " + hook + "ENDPOINT=http://app/" + redis + "ENABLE=on" + redis + "ADDRESS=r:6379" + redis + "KEY=k",
+			"Kind:webhook|!Kind:redis|an ID that no other target has"},
+		{console, provider + redirect + id + "CLIENT_SECRET=s" + id + "SCOPES=openid,minio" + id + "DISPLAY_NAME=Staff",
+			"issuer:https://id.test/a label:Staff minio-policies:true redirect-url:https://c.test/oauth_callback scopes:[openid minio]]|groups-claim:policy|" +
+				"client-secret-file:/secrets/minio-openid.secret|minio-openid.secret:s|AssumeRoleWithWebIdentity|!unencrypted HTTP|!no effect"},
+		{console, id + "CONFIG_URL_A=http" + discovery + id + "CLIENT_ID_A=app" + id + "ROLE_POLICY_A=readonly,b" + id + "REDIRECT_URI_A=http://c.test/oauth_callback",
+			"groups-claim:aud|policies:map[app:[readonly b]]|oauth_callback unencrypted:true|unencrypted HTTP|All users"},
+		{console, provider + id + "ENABLE=off", "!oidc|Notes:[]"},
 		{"server /data", "MINIO_KMS_AUTO_ENCRYPTION=off MINIO_IDENTITY_LDAP_ENABLE=off MINIO_IDENTITY_LDAP_SERVER_ADDR=h MINIO_IDENTITY_OPENID_CLIENT_ID=", "Notes:[]"},
 		{"server /data", "MINIO_KMS_SECRET_KEY=my-key:" + key, "KMSKey:{Name:my-key |Notes:[]"},
 		{"server /data", "MINIO_KMS_SECRET_KEY_FILE=DIR/kms MINIO_KMS_AUTO_ENCRYPTION=on", "KMSKey:{Name:filed |SSE-S3 by default"},
@@ -54,6 +67,13 @@ func TestRead(t *testing.T) {
 		{"server /data", "MINIO_KMS_SECRET_KEY=aws/s3/first:" + key, "error|want NAME:KEY"},
 		{"server /data", "MINIO_KMS_MASTER_KEY=k:HIDDEN MINIO_IDENTITY_OPENID_CLIENT_SECRET=HIDDEN", "error|remove MINIO_KMS_MASTER_KEY,|remove MINIO_IDENTITY_OPENID_CLIENT_SECRET,"},
 		{"server /data", "MINIO_IDENTITY_OPENID_ENABLE=off MINIO_IDENTITY_OPENID_ENABLE_A=on MINIO_IDENTITY_OPENID_CLIENT_ID_A=x", "error|CLIENT_ID_A"},
+		{console, provider, "error|set MINIO_BROWSER_REDIRECT_URL"},
+		{console, provider + redirect + "minio", "error|without a path"},
+		{"server /data", provider + redirect, "error|needs the console"},
+		{console, provider + redirect + id + "CONFIG_URL_B=https" + discovery, "error|only one provider"},
+		{console, provider + redirect + id + "VENDOR=keycloak", "error|remove MINIO_IDENTITY_OPENID_VENDOR,"},
+		{console, provider + redirect + id + "ROLE_POLICY=readonly" + id + "CLAIM_NAME=groups", "error|only one of"},
+		{console, id + "CONFIG_URL=https://u:HIDDEN@id.test/.well-known/openid-configuration" + client + redirect, "error|the issuer's URL"},
 		{"server /data", "MINIO_CONFIG_ENV_FILE=DIR/kms.env", "error|MINIO_KMS_SECRET_KEY"},
 		{"server /data", "MINIO_ENABLE=false MINIO_POLICY_PLUGIN_URL=http://opa/", "error|MINIO_POLICY_PLUGIN_URL"},
 		{"server /data", "MINIO_KMS_ENABLED=false MINIO_KMS_KES_KEY_PASSWORD=HIDDEN", "error|MINIO_KMS_KES_KEY_PASSWORD"},

@@ -33,7 +33,7 @@ func (t *target) secretFile(secret string) string {
 // readTargets leaves the variables of other kinds of targets, so that they are named in the log.
 func (t *translation) readTargets() error {
 	var configs []courier.Config
-	for _, kind := range []string{courier.KindWebhook, courier.KindKafka, courier.KindNATS} {
+	for _, kind := range []string{courier.KindWebhook, courier.KindKafka, courier.KindNATS, courier.KindRedis} {
 		prefix := "MINIO_NOTIFY_" + strings.ToUpper(kind) + "_"
 		for _, variable := range t.variables.sorted() {
 			suffix, ok := strings.CutPrefix(variable, prefix+"ENABLE")
@@ -45,7 +45,13 @@ func (t *translation) readTargets() error {
 			}
 			id := cmp.Or(strings.TrimPrefix(suffix, "_"), "_")
 			name := strings.ReplaceAll(strings.ToLower(id), "_", "-")
-			if notify.CheckName(name) != nil || slices.ContainsFunc(configs, func(c courier.Config) bool { return c.Name == name }) {
+			badID := notify.CheckName(name) != nil || slices.ContainsFunc(configs, func(c courier.Config) bool { return c.Name == name })
+			// Version 5 ignored Redis, so a container that it started must still start.
+			if kind == courier.KindRedis && (badID || t.variables[prefix+"ADDRESS"+suffix] == "" || t.variables[prefix+"KEY"+suffix] == "") {
+				t.note("Warning: %s has no effect. A Redis target needs an ADDRESS, a KEY, and an ID that no other target has.", variable)
+				continue
+			}
+			if badID {
 				return fmt.Errorf("%s: give each target an ID of its own, of up to 64 letters, digits and underscores", variable)
 			}
 			one := &target{translation: t, prefix: prefix, suffix: suffix, config: courier.Config{Name: name, Kind: kind, Unencrypted: true}}
@@ -82,6 +88,11 @@ func (t *target) read() {
 			c.PasswordFile = t.secretFile(t.take("PASSWORD"))
 		} else {
 			c.TokenFile = t.secretFile(t.take("TOKEN"))
+		}
+	case courier.KindRedis:
+		c.Address, c.Topic, c.Format = t.take("ADDRESS"), t.take("KEY"), strings.ToLower(cmp.Or(t.take("FORMAT"), "namespace"))
+		if c.PasswordFile = t.secretFile(t.take("PASSWORD")); c.PasswordFile != "" {
+			c.User = t.take("USER")
 		}
 	}
 }

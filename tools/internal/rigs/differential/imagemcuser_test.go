@@ -89,7 +89,7 @@ func TestMistakesWithMCLoseNothing(t *testing.T) {
 		"mirror --remove in m/one//": "empty part", "mv -r m/one// out": "empty part", "rb --force m/one//": "empty part",
 		"anonymous set public m/one//": "empty part", "ilm add --expire-days 1 m/one//": "empty part",
 		"ilm import m/one <typo.json": "Prefx", "anonymous set download m/one": "set-json", "admin trace m": "ashlar trace", "mb": "Usage: mc mb",
-		"event add m/one arn:minio:sqs::PRIMARY:redis": "only to webhooks",
+		"event add m/one arn:minio:sqs::PRIMARY:mysql": "only to webhooks",
 	} {
 		if result := u.run(command); result.code != 1 || !strings.Contains(result.errors, want) {
 			t.Errorf("%s: %v; want %q", command, result, want)
