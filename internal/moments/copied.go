@@ -11,18 +11,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// statx is replaced by tests.
+var statx = unix.Statx
+
 // identity returns when a file was created and modified. A snapshot keeps both, and a copy cannot. Inode
 // numbers would not do: some file systems assign them at each mount.
-func identity(path string) (id [2]int64) {
+//
+// Without birth times, as on NFS, it returns the time of the last change, which a copy cannot keep either. That is
+// second best, because a chown moves it too, and so makes a running original count as a copy.
+func identity(path string) [2]int64 {
+	var plain unix.Stat_t
+	if unix.Stat(path, &plain) != nil {
+		return [2]int64{}
+	}
 	var st unix.Statx_t
-	if unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME|unix.STATX_MTIME, &st) != nil {
-		return id
+	if statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME, &st) != nil || st.Mask&unix.STATX_BTIME == 0 || st.Btime.Sec == 0 {
+		return [2]int64{0, plain.Ctim.Nano()}
 	}
-	if st.Mask&unix.STATX_BTIME != 0 {
-		id[0] = time.Unix(st.Btime.Sec, int64(st.Btime.Nsec)).UnixNano()
-	}
-	id[1] = time.Unix(st.Mtime.Sec, int64(st.Mtime.Nsec)).UnixNano()
-	return id
+	return [2]int64{time.Unix(st.Btime.Sec, int64(st.Btime.Nsec)).UnixNano(), plain.Mtim.Nano()}
 }
 
 // Declaration is a file by which the operator declares a daemon's disks incomplete. The daemon removes it after Begin.
@@ -53,7 +59,7 @@ func (s Service) restoredSince(dir string, began time.Time) bool {
 	for path := range files {
 		var st unix.Statx_t
 		const times = unix.STATX_BTIME | unix.STATX_MTIME | unix.STATX_CTIME
-		if unix.Statx(unix.AT_FDCWD, filepath.Join(dir, path), 0, times, &st) != nil || st.Mask&times != times {
+		if statx(unix.AT_FDCWD, filepath.Join(dir, path), 0, times, &st) != nil || st.Mask&times != times {
 			continue
 		}
 		// A clock that is set back takes the time of the last change with it.

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"ashlar"
 )
 
@@ -145,5 +147,27 @@ func TestARestoreThatLeavesTheStamp(t *testing.T) {
 	unpack(t, dir, map[string]string{"meta/restored": ""})
 	if hasBirthTimes := inv.Identity[0] != 0; Daemon.CopiedInUse(dir) != hasBirthTimes {
 		t.Errorf("CopiedInUse is %v", !hasBirthTimes)
+	}
+}
+
+func TestACopyWithoutBirthTimes(t *testing.T) {
+	t.Cleanup(func() { statx = unix.Statx })
+	statx = func(dir int, path string, flags, mask int, st *unix.Statx_t) error {
+		err := unix.Statx(dir, path, flags, mask, st)
+		st.Mask &^= unix.STATX_BTIME
+		return err
+	}
+	source, target := t.TempDir(), t.TempDir()
+	use(t, source, "early", false)
+	time.Sleep(20 * time.Millisecond) // file times advance in ticks
+	archive := pack(t, source)
+	write(t, target, archive)
+	for name := range archive {
+		info, err := os.Stat(filepath.Join(source, name))
+		check(t, err)
+		check(t, os.Chtimes(filepath.Join(target, name), time.Time{}, info.ModTime()))
+	}
+	if !Daemon.CopiedInUse(target) {
+		t.Error("a copy that keeps modification times counts as the original")
 	}
 }
