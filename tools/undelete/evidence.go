@@ -55,6 +55,28 @@ type removal struct {
 func (e *evidence) sortKey() string { return e.Key }
 func (e *evidence) bytes() int      { return 1024 + 4*len(e.Key) + len(e.Tags) }
 
+// eachKey calls fn with the merged records of each key. It leaves the records as they are, for another pass.
+func eachKey(all *sorter[*evidence], fn func(*evidence) error) error {
+	var e *evidence
+	err := all.each(func(next *evidence) error {
+		if e != nil && e.Key == next.Key {
+			e.merge(next)
+			return nil
+		}
+		last := e
+		e = new(*next)
+		e.Removals = slices.Clone(e.Removals)
+		if last == nil {
+			return nil
+		}
+		return fn(last)
+	})
+	if err != nil || e == nil {
+		return err
+	}
+	return fn(e)
+}
+
 // merge adds a later record of the same key.
 func (e *evidence) merge(next *evidence) {
 	if next.Latest != nil {
@@ -105,11 +127,11 @@ func (e *evidence) contradictsHistory(to time.Time) bool {
 }
 
 // heldAt returns the version that was current, nil if there was none. complete says that the history covers the time.
-func (e *evidence) heldAt(to time.Time, complete bool) *version {
+func (e *evidence) heldAt(complete bool) *version {
 	switch {
 	case complete && e.Changed:
 		return e.Was
-	case complete && !e.contradictsHistory(to):
+	case complete:
 		return e.Latest
 	case len(e.Removals) == 0:
 		return e.Older

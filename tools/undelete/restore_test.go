@@ -1,6 +1,7 @@
 package undelete
 
 import (
+	"bytes"
 	"crypto/md5"
 	"encoding/base64"
 	"errors"
@@ -221,6 +222,30 @@ func TestGuessesNameTheirCause(t *testing.T) {
 		if plan := s.restoreTo(RestoreOptions{To: to, AcceptRisks: true}, "k", Deleted).plan; !strings.Contains(fmt.Sprint(plan.Warnings), "may have existed") {
 			t.Errorf("the plan is %+v", plan)
 		}
+	})
+}
+
+func TestOneContradictionMakesEveryDeleteAGuess(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.record("bucket")
+		to := moment()
+		time.Sleep(time.Second) // a listing has whole seconds
+		for _, key := range []string{"a", "unrecorded", "z"} {
+			s.call("PUT", "bucket/"+key, "content")
+		}
+		s.intercept.Store(new(func(r *http.Request) (*http.Response, error) {
+			resp, err := s.gateway.RoundTrip(r)
+			if err != nil {
+				return nil, err
+			}
+			defer resp.Body.Close()
+			text, err := io.ReadAll(resp.Body)
+			text = regexp.MustCompile(`.*"key":"unrecorded".*\n`).ReplaceAll(text, nil) // a line of the change feed
+			resp.Body = io.NopCloser(bytes.NewReader(text))
+			return resp, err
+		}))
+		s.wantRejected(RestoreOptions{To: to}, `hides 3 objects that may have existed at that time: the change feed lacks the last write of "unrecorded"`)
+		s.restoreTo(RestoreOptions{To: to, KeepUnproven: true}, "a", Skipped, "unrecorded", Skipped, "z", Skipped)
 	})
 }
 

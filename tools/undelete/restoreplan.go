@@ -49,26 +49,12 @@ var (
 
 // plan decides about every key, and changes nothing.
 func (r *restore) plan(ctx context.Context, all *sorter[*evidence], steps *sorter[*step]) error {
+	if err := r.findContradiction(all); err != nil {
+		return err
+	}
 	complete, done := r.summary.Unproven == "", uint64(0)
-	return inParallel(ctx, func(start func(*evidence) error) error {
-		var e *evidence
-		err := all.each(func(next *evidence) error {
-			if e != nil && e.Key == next.Key {
-				e.merge(next)
-				return nil
-			}
-			last := e
-			e = next
-			if last == nil {
-				return nil
-			}
-			return start(last)
-		})
-		if err != nil || e == nil {
-			return err
-		}
-		return start(e)
-	}, func(ctx context.Context, e *evidence) error {
+	keys := func(start func(*evidence) error) error { return eachKey(all, start) }
+	return inParallel(ctx, keys, func(ctx context.Context, e *evidence) error {
 		s, err := r.planKey(ctx, e, complete)
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -77,9 +63,6 @@ func (r *restore) plan(ctx context.Context, all *sorter[*evidence], steps *sorte
 		}
 		if err != nil {
 			s = &step{Result: Result{Type: Failed, Key: e.Key, Reason: err.Error()}}
-		}
-		if e.contradictsHistory(r.To) && r.summary.Unproven == "" {
-			r.summary.Unproven = fmt.Sprintf("the change feed lacks the last write of %q", e.Key)
 		}
 		if e.Latest != nil {
 			done++
@@ -111,9 +94,22 @@ func (r *restore) plan(ctx context.Context, all *sorter[*evidence], steps *sorte
 	})
 }
 
+// findContradiction precedes the plan, because a history that lacks one write proves nothing about any key.
+func (r *restore) findContradiction(all *sorter[*evidence]) error {
+	if r.summary.Unproven != "" {
+		return nil
+	}
+	return eachKey(all, func(e *evidence) error {
+		if r.summary.Unproven == "" && e.contradictsHistory(r.To) {
+			r.summary.Unproven = fmt.Sprintf("the change feed lacks the last write of %q", e.Key)
+		}
+		return nil
+	})
+}
+
 // planKey returns nil for a key that has no object, and had none.
 func (r *restore) planKey(ctx context.Context, e *evidence, complete bool) (*step, error) {
-	s := &step{Result: Result{Type: Unchanged, Key: e.Key}, Current: e.Current, Wanted: e.heldAt(r.To, complete)}
+	s := &step{Result: Result{Type: Unchanged, Key: e.Key}, Current: e.Current, Wanted: e.heldAt(complete)}
 	var tags *string
 	if complete && e.TagsKnown {
 		tags = &e.Tags
@@ -133,7 +129,7 @@ func (r *restore) planKey(ctx context.Context, e *evidence, complete bool) (*ste
 		}
 	case s.Current.live():
 		s.Result.Type, s.Result.Reason = Deleted, "it did not exist at that time"
-		if s.Guess = !complete || e.contradictsHistory(r.To); s.Guess {
+		if s.Guess = !complete; s.Guess {
 			s.Result.Reason = "it has no version from that time, but may have existed"
 		}
 	default:
