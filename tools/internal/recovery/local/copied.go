@@ -21,7 +21,8 @@ func onlyDevices(disks []string) bool {
 	})
 }
 
-// findCopies rejects a copy that was restored over other files, because it can do better without them.
+// findCopies rejects a copy that is mixed with other files, because it can do better without them. Only the
+// backup shows whether they were in the destination or in the backup itself.
 func (r *Recovery) findCopies(dirs []string, mixtures []moments.Mixture) error {
 	r.copies = slices.DeleteFunc(slices.Clone(dirs), func(dir string) bool { return !moments.Daemon.UncheckedCopy(dir) })
 	if len(r.copies) == 0 || r.onDevices {
@@ -33,7 +34,8 @@ func (r *Recovery) findCopies(dirs []string, mixtures []moments.Mixture) error {
 		return nil
 	}
 	return r.RejectCopy("its metadata store is mixed with other files",
-		"restore the backup to an empty volume or to empty directories, and run `"+r.Command+"` there")
+		"count the files daemon.moment-* in the backup's daemon directory. If it has one, restore the backup to an empty volume or to empty directories, and run `"+r.Command+"` there. "+
+			"If it has more, it was written over an earlier backup: copy the store or its snapshot again with `rsync -a --delete`, and restore that in the same way")
 }
 
 // markCopiesChecked lets later recoveries trust the journal again.
