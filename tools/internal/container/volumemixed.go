@@ -3,15 +3,11 @@ package container
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
-
-	"golang.org/x/sys/unix"
 
 	"ashlar/internal/moments"
+	"ashlar/tools/internal/config/fileaccess"
 	"ashlar/tools/internal/setup"
 )
 
@@ -34,11 +30,10 @@ func (c *container) checkMoments(ctx context.Context) error {
 
 // checkReadable finds the files that root has restored without their owner. They would pass for damaged ones.
 func (c *container) checkReadable() error {
-	check := func(path string, _ fs.DirEntry, _ error) error { // the services report other errors
-		if !errors.Is(unix.Access(path, unix.R_OK), fs.ErrPermission) {
-			return nil
-		}
-		return invalid("the user %d cannot read %s: run `chown -R %[1]d:%[3]d` on the volume's directory", os.Geteuid(), path, os.Getegid())
+	self := fileaccess.Self()
+	path := cmp.Or(self.Unreadable(c.StatePath(setup.DaemonService.Name)), self.Unreadable(c.StatePath(setup.PlacementService.Name)))
+	if path == "" {
+		return nil
 	}
-	return cmp.Or(filepath.WalkDir(c.StatePath(setup.DaemonService.Name), check), filepath.WalkDir(c.StatePath(setup.PlacementService.Name), check))
+	return invalid("the user %d cannot read %s: run `chown -R %[1]d:%[3]d` on the volume's directory", os.Geteuid(), path, os.Getegid())
 }
