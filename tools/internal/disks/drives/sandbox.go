@@ -85,7 +85,7 @@ func OpenSandbox(ctx context.Context, file string) (restart bool, err error) {
 	// The daemon waits for the mount, but starts without it: it may have other disks.
 	text := fmt.Sprintf("# Written by ashlar for a directory that is a disk.\n[Unit]\nAfter=remote-fs.target zfs-mount.service %s\n[Service]\nReadWritePaths=\"-%s\"\n",
 		mount, strings.ReplaceAll(dir.Path, "%", "%%"))
-	path := fmt.Sprintf("%s/directory-%.6x.conf", dropInDir, sha256.Sum256([]byte(dir.Path)))
+	path := filepath.Join(dropInDir, dropInName(dir.Path))
 	restart = Missing(path) || hiddenFromDaemon(ctx, dir.File())
 	if err := errors.Join(os.MkdirAll(dropInDir, 0o755), ashlar.WriteFile(path, []byte(text), 0o644)); err != nil {
 		return false, err
@@ -94,6 +94,34 @@ func OpenSandbox(ctx context.Context, file string) (restart bool, err error) {
 		return false, fmt.Errorf("systemctl daemon-reload: %w: %s", err, out)
 	}
 	return restart && !bindIntoDaemon(ctx, dir), nil
+}
+
+func dropInName(dir string) string {
+	return fmt.Sprintf("directory-%.6x.conf", sha256.Sum256([]byte(dir)))
+}
+
+// ClosedFiles returns the disk files among the disks of daemon.toml that need OpenSandbox, as after a restore on
+// a new machine or without owners. It changes nothing.
+func ClosedFiles(disks []string) []string {
+	account, installed := daemonAccount()
+	if !installed {
+		return nil
+	}
+	return closedFiles(disks, account, dropInDir)
+}
+
+func closedFiles(disks []string, account fileaccess.Account, dropIns string) (files []string) {
+	paths, _ := diskmgr.Places(disks) // the daemon reports a bad pattern
+	for _, path := range paths {
+		file := Resolve(path)
+		if _, err := os.Stat(file); err != nil || !diskmgr.InDirectory(file) { // the status reports a missing or failed disk
+			continue
+		}
+		if Missing(filepath.Join(dropIns, dropInName(filepath.Dir(file)))) || account.Advice(file) != "" {
+			files = append(files, file)
+		}
+	}
+	return files
 }
 
 // bindIntoDaemon mounts a directory in the sandbox of the running daemon, and reports whether that has worked.

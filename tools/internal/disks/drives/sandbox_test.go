@@ -4,9 +4,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"testing"
 
 	"ashlar/diskmgr"
+	"ashlar/tools/internal/config/fileaccess"
 )
 
 func TestAFileSystemThatTheDaemonDoesNotSee(t *testing.T) {
@@ -27,4 +30,26 @@ func TestAFileSystemThatTheDaemonDoesNotSee(t *testing.T) {
 	if !hiddenBelow(sandbox, file) {
 		t.Error("no restart is needed although the daemon sees the file of the failed disk")
 	}
+}
+
+func TestRestoredDirectoriesAreClosed(t *testing.T) {
+	dir, dropIns := t.TempDir(), t.TempDir()
+	file := Resolve(dir)
+	owner, stranger := fileaccess.Account{UID: strconv.Itoa(os.Geteuid())}, fileaccess.Account{UID: "4711"}
+	want := func(when string, account fileaccess.Account, files ...string) {
+		if got := closedFiles([]string{dir, os.DevNull}, account, dropIns); !slices.Equal(got, files) {
+			t.Errorf("%s: got %q, want %q", when, got, files)
+		}
+	}
+	create := func(path string) {
+		if err := os.WriteFile(path, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want("without a disk file", owner)
+	create(file)
+	want("without a drop-in", owner, file)
+	create(filepath.Join(dropIns, dropInName(filepath.Dir(file))))
+	want("with a drop-in", owner)
+	want("with another owner", stranger, file)
 }

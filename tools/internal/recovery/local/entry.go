@@ -63,14 +63,8 @@ func (r *Recovery) OfServer(ctx context.Context) (*recovery.Report, error) {
 	if advice := setup.AdviseRecovery(connect.ConfigDir, stateDir); advice != nil {
 		return nil, advice
 	}
-	if err := r.returnToArchive(); err != nil {
+	if err := r.prepareServer(ctx); err != nil {
 		return nil, err
-	}
-	if r.Changed {
-		return nil, &recovery.Advice{
-			Problem: returnedToBackup,
-			Next:    "systemctl restart ashlar-placement ashlar-daemon ashlar-gateway --no-block; then `" + r.Command + "` on every other restored server, and here again",
-		}
 	}
 	return r.ofCluster(ctx)
 }
