@@ -10,7 +10,7 @@ import (
 
 const backupPage = "docs/tasks/backup.md"
 
-var nextSystemctl = regexp.MustCompile(`(?m)^Next: +(systemctl [^;]+);`)
+var nextCommand = regexp.MustCompile(`(?m)^Next: +((?:systemctl|chown) [^;,]+);`) // advice with a comma is prose
 
 // setupInDirectory erases the server's store, and gives it one in /srv/ashlar with objects.
 func (c *cluster) setupInDirectory(s *server) error {
@@ -42,18 +42,30 @@ func (c *cluster) restoreArchive(ctx context.Context, s *server) error {
 	if err := until(ctx, time.Minute, func() error { return c.aws(s.s3(), "rm", "--recursive", "s3://first/") }); err != nil {
 		return err
 	}
-	out, err := s.sh(strings.Join(blocks[1], " && "))
-	if next := nextSystemctl.FindStringSubmatch(out); next != nil {
-		_, err = s.sh(next[1] + " && ashlar recover")
+	return c.restore(ctx, s, strings.Join(blocks[1], " && "))
+}
+
+// restore runs a line that ends with `ashlar recover`, does what that advises, and reads and writes the objects.
+func (c *cluster) restore(ctx context.Context, s *server, line string) error {
+	out, err := s.sh(line)
+	for range 2 { // the owners, and then the files and directories
+		if next := nextCommand.FindStringSubmatch(out); next != nil {
+			out, err = s.sh(next[1] + " && ashlar recover")
+		}
 	}
 	if err != nil {
 		return err
 	}
-	return until(ctx, time.Minute, func() error { return c.read(s.s3()) })
+	return until(ctx, time.Minute, func() error {
+		if err := c.read(s.s3()); err != nil {
+			return err
+		}
+		return c.aws(s.s3(), "cp", "--recursive", c.dir+"/objects", "s3://first/") // a read-only disk serves reads too
+	})
 }
 
 // restoreElsewhere unpacks that archive on what a new installation of the package leaves.
-func (c *cluster) restoreElsewhere(s *server) error {
+func (c *cluster) restoreElsewhere(ctx context.Context, s *server) error {
 	blocks, err := commands(backupPage, "A server")
 	if err == nil {
 		err = s.loseSystemDisk()
@@ -62,8 +74,12 @@ func (c *cluster) restoreElsewhere(s *server) error {
 		return err
 	}
 	const erase = "rm -r /srv/ashlar /etc/systemd/system/ashlar-daemon.service.d && systemctl daemon-reload && "
-	if _, err := s.sh(erase + strings.Join(blocks[2], " && ") + " --yes"); err != nil {
-		return err
-	}
-	return c.read(s.s3())
+	return c.restore(ctx, s, erase+strings.Join(blocks[1], " && "))
+}
+
+// restoreWithoutOwners leaves the files as `cp -r` does. systemd corrects a state directory only if its top has
+// another owner.
+func (c *cluster) restoreWithoutOwners(ctx context.Context, s *server) error {
+	return c.restore(ctx, s, `systemctl stop 'ashlar-*' && chown -R root:root /etc/ashlar /var/lib/ashlar/*/* /srv/ashlar &&
+systemctl start --no-block ashlar.target && ashlar recover`)
 }

@@ -44,7 +44,8 @@ func (c *cluster) setupSteps() []step {
 		{"one server: setup starts over", func(context.Context) error { return c.startOver(all[0]) }},
 		{"one server: setup with a directory", func(context.Context) error { return c.setupInDirectory(all[0]) }},
 		{"one server: an archive is unpacked over it", func(ctx context.Context) error { return c.restoreArchive(ctx, all[0]) }},
-		{"one server: the archive is unpacked on a new machine", func(context.Context) error { return c.restoreElsewhere(all[0]) }},
+		{"one server: the archive is unpacked on a new machine", func(ctx context.Context) error { return c.restoreElsewhere(ctx, all[0]) }},
+		{"one server: the files are restored without their owners", func(ctx context.Context) error { return c.restoreWithoutOwners(ctx, all[0]) }},
 		{"three servers: setup, two joins, and the first objects", func(context.Context) error {
 			_, err := all[0].sh("systemctl stop --no-block ashlar.target")
 			c.servers = all[1:]
