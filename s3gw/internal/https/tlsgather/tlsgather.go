@@ -91,7 +91,8 @@ func (b *Budget) ReadAhead(request context.Context, length int64) {
 // wake the client twice.
 func (b *Budget) Write(request context.Context, response http.ResponseWriter, p []byte, whole bool) (n int, err error) {
 	below, ok := request.Value(gatherKey{}).(*connection)
-	withHead := whole && len(p) >= wholeMin && len(p) <= wholeMax
+	flusher, flushes := response.(http.Flusher)
+	withHead := whole && flushes && len(p) >= wholeMin && len(p) <= wholeMax
 	if !ok || !withHead && (!below.secure || len(p) <= RecordBytes) {
 		return response.Write(p)
 	}
@@ -102,7 +103,7 @@ func (b *Budget) Write(request context.Context, response http.ResponseWriter, p 
 	err = below.Gather(func() (err error) {
 		n, err = response.Write(p)
 		if err == nil && withHead {
-			err = http.NewResponseController(response).Flush()
+			flusher.Flush() // into the buffer: Gather reports the errors
 		}
 		return err
 	})
