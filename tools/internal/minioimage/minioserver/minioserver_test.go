@@ -25,6 +25,7 @@ func TestRead(t *testing.T) {
 	const console, discovery = "server /data --console-address :9001", "://id.test/a/.well-known/openid-configuration"
 	const client, redirect = id + "CLIENT_ID=app", " MINIO_BROWSER_REDIRECT_URL=https://c.test/"
 	const provider = id + "CONFIG_URL=https" + discovery + client
+	const keyed, noRedis = redis + "ENABLE=on" + redis + "KEY=k", "!Kind:redis|MINIO_NOTIFY_REDIS_ENABLE has no effect"
 	// want lists parts of the settings or the error. One that begins with ! must be absent.
 	for _, c := range []struct{ args, environ, want string }{
 		{"server /data", "", "Paths:[/data] User: Password: |answers:minio|listen::9000|cors-origins:[http* *]|!console|Notes:[]"},
@@ -53,6 +54,13 @@ func TestRead(t *testing.T) {
 			"Name:a Kind:redis Address:r:6379 Topic:k Format:namespace|User:u PasswordFile:/secrets/notify-a.secret|Notes:[]"},
 		{"server /data", hook + "ENABLE=on " + hook + "ENDPOINT=http://app/" + redis + "ENABLE=on" + redis + "ADDRESS=r:6379" + redis + "KEY=k",
 			"Kind:webhook|!Kind:redis|an ID that no other target has"},
+		{"server /data", keyed + redis + "ADDRESS=redis", noRedis},
+		{"server /data", keyed + redis + "ADDRESS=redis://:HIDDEN@redis:6379", noRedis},
+		{"server /data", keyed + redis + "ADDRESS=r:6379" + redis + "FORMAT=json" + redis + "PASSWORD=HIDDEN", noRedis},
+		{"server /data", keyed + redis + "ADDRESS=r:6379" + redis + "FORMAT=Access", "Format:access|Notes:[]"},
+		{console, provider + redirect + id + "CLAIM_USERINFO=off", "error|CLAIM_USERINFO must be on"},
+		{console, provider + redirect + id + "CLAIM_USERINFO=on", "groups-claim:policy|!no effect"},
+		{console, provider + redirect + id + "CLAIM_USERINFO=off" + id + "ROLE_POLICY=readonly", "groups-claim:aud|!no effect"},
 		{console, provider + redirect + id + "CLIENT_SECRET=s" + id + "SCOPES=openid,minio" + id + "DISPLAY_NAME=Staff",
 			"issuer:https://id.test/a label:Staff minio-policies:true redirect-url:https://c.test/oauth_callback scopes:[openid minio]]|groups-claim:policy|" +
 				"client-secret-file:/secrets/minio-openid.secret|minio-openid.secret:s|AssumeRoleWithWebIdentity|!unencrypted HTTP|!no effect"},

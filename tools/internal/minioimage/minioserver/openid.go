@@ -69,7 +69,7 @@ func (p provider) read() error {
 	if err := p.readPolicies(table, client); err != nil {
 		return err
 	}
-	for _, key := range []string{"ENABLE", "COMMENT", "CLAIM_USERINFO", "REDIRECT_URI_DYNAMIC"} {
+	for _, key := range []string{"ENABLE", "COMMENT", "REDIRECT_URI_DYNAMIC"} {
 		p.take(key)
 	}
 	p.note("Warning: unlike at MinIO, the tokens of %s do not work with AssumeRoleWithWebIdentity, claims also count from its UserInfo endpoint, "+
@@ -98,7 +98,11 @@ func (p provider) readRedirect() (*url.URL, error) {
 func (p provider) readPolicies(table map[string]any, client string) error {
 	const claimDefault = "policy"
 	claim, policies := p.take("CLAIM_PREFIX")+cmp.Or(p.take("CLAIM_NAME"), claimDefault), p.take("ROLE_POLICY")
+	userInfo := p.take("CLAIM_USERINFO")
 	switch {
+	case policies == "" && userInfo != "" && !isOn(userInfo):
+		return fmt.Errorf("%s must be on or unset: if the ID token lacks the claim %q, Ashlar always reads it from the UserInfo endpoint. "+
+			"Check that this grants no unwanted policies", p.name("CLAIM_USERINFO"), claim)
 	case policies == "":
 		table["groups-claim"] = claim
 		p.note("Users of single sign-on get the policies that their claim %q names.", claim)

@@ -18,6 +18,7 @@ type target struct {
 	config         courier.Config
 }
 
+func (t *target) peek(key string) string { return t.variables[t.prefix+key+t.suffix] }
 func (t *target) take(key string) string { return t.variables.take(t.prefix + key + t.suffix) }
 
 // secretFile returns the path of a file that will hold a secret, or "" for an empty one.
@@ -46,15 +47,16 @@ func (t *translation) readTargets() error {
 			id := cmp.Or(strings.TrimPrefix(suffix, "_"), "_")
 			name := strings.ReplaceAll(strings.ToLower(id), "_", "-")
 			badID := notify.CheckName(name) != nil || slices.ContainsFunc(configs, func(c courier.Config) bool { return c.Name == name })
+			one := &target{translation: t, prefix: prefix, suffix: suffix, config: courier.Config{Name: name, Kind: kind, Unencrypted: true}}
 			// Version 5 ignored Redis, so a container that it started must still start.
-			if kind == courier.KindRedis && (badID || t.variables[prefix+"ADDRESS"+suffix] == "" || t.variables[prefix+"KEY"+suffix] == "") {
-				t.note("Warning: %s has no effect. A Redis target needs an ADDRESS, a KEY, and an ID that no other target has.", variable)
+			if kind == courier.KindRedis && (badID || !one.validRedis()) {
+				t.note("Warning: %s has no effect. A Redis target needs an ADDRESS of the form HOST:PORT, a KEY, "+
+					"the FORMAT namespace or access, and an ID that no other target has.", variable)
 				continue
 			}
 			if badID {
 				return fmt.Errorf("%s: give each target an ID of its own, of up to 64 letters, digits and underscores", variable)
 			}
-			one := &target{translation: t, prefix: prefix, suffix: suffix, config: courier.Config{Name: name, Kind: kind, Unencrypted: true}}
 			one.read()
 			if one.config.Address == "" {
 				return fmt.Errorf("%s is on, but no variable has that target's address", variable)
@@ -90,9 +92,26 @@ func (t *target) read() {
 			c.TokenFile = t.secretFile(t.take("TOKEN"))
 		}
 	case courier.KindRedis:
-		c.Address, c.Topic, c.Format = t.take("ADDRESS"), t.take("KEY"), strings.ToLower(cmp.Or(t.take("FORMAT"), "namespace"))
+		*c = t.redisConfig(t.take)
 		if c.PasswordFile = t.secretFile(t.take("PASSWORD")); c.PasswordFile != "" {
 			c.User = t.take("USER")
 		}
 	}
+}
+
+// redisConfig leaves out the credentials, whose file does not exist yet.
+func (t *target) redisConfig(value func(key string) string) courier.Config {
+	c := t.config
+	c.Address, c.Topic, c.Format = value("ADDRESS"), value("KEY"), strings.ToLower(cmp.Or(value("FORMAT"), "namespace"))
+	return c
+}
+
+// validRedis reports whether the gateway will accept the target. It does not connect.
+func (t *target) validRedis() bool {
+	opened, err := courier.Open(t.redisConfig(t.peek))
+	if err != nil {
+		return false
+	}
+	opened.Close()
+	return true
 }
