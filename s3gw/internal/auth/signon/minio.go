@@ -4,11 +4,14 @@ package signon
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/iam/oidc"
+	"ashlar/s3gw/s3"
 )
 
 // FindPolicy returns the IAM name of the policy that mc knows by a name, or "" if there is none.
@@ -29,9 +32,16 @@ func policiesNamedBy(values []string) (names []string) {
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
 }
 
+// isCommaList reports whether a claim is one string with commas, and with no other separator.
+// Package oidc reports that form as a problem, but it is MinIO's usual one.
+func isCommaList(values []string) bool {
+	hasSeparator := func(name string) bool { return strings.ContainsAny(name, ";|[ \t\n") }
+	return len(values) == 1 && strings.Contains(values[0], ",") && !slices.ContainsFunc(policiesNamedBy(values), hasSeparator)
+}
+
 // resolvePolicies replaces MinIO's names by IAM's. A claim may also have names that are no policy, which
-// are dropped. An unknown name in gateway.toml stays, so that the sign-in fails with it.
-func (s *Service) resolvePolicies(ctx context.Context, c *directory.Confirmation) error {
+// are dropped. An unknown name in gateway.toml is an error, because IAM could resolve it to another policy.
+func (s *Service) resolvePolicies(ctx context.Context, u oidc.User, c *directory.Confirmation) error {
 	if !s.cfg.OIDC.MinIOPolicies {
 		return nil
 	}
@@ -48,12 +58,16 @@ func (s *Service) resolvePolicies(ctx context.Context, c *directory.Confirmation
 		case found != "":
 			known, policies = append(known, name), append(policies, found)
 		case !s.cfg.OIDC.claimNamesPolicies():
-			policies = append(policies, name)
+			return s3.E(s3.AccessDenied, fmt.Sprintf("The policy %q does not exist. "+
+				"An administrator must create it, or configure a name that `mc admin policy ls` shows.", name))
 		}
 	}
 	c.Policies = policies
 	if s.cfg.OIDC.claimNamesPolicies() {
 		c.Groups = known
+		if len(known) == 0 && !isCommaList(u.Groups) {
+			c.Unclear = u.GroupsProblem // a dropped name may be a list in another form
+		}
 	}
 	return nil
 }

@@ -3,11 +3,13 @@ package signon_test
 import (
 	"errors"
 	"net/url"
+	"strings"
 	"testing"
 	"time"
 
 	"ashlar/s3gw/internal/auth/signon"
 	"ashlar/s3gw/internal/minio/minioadmin"
+	"ashlar/s3gw/s3"
 )
 
 // likeMinIO returns a site whose user ann has a groups claim.
@@ -40,7 +42,6 @@ func TestAClaimNamesPolicies(t *testing.T) {
 		{nil, []string{"WRITE", "ReadWrite", "AdministratorAccess", "", "a/b"}, ""},
 		{nil, nil, ""},
 		{signon.Policies{"staff": {"readonly"}}, []string{"staff", "readwrite"}, "Get"},
-		{signon.Policies{"staff": {"readwrite", "missing"}}, "staff", ""},
 	} {
 		s := likeMinIO(t, c.listed, c.claim)
 		s.want(s.iam(root, "CreatePolicy", "PolicyName", "no-writes", "PolicyDocument", deny), "<Arn>")
@@ -48,6 +49,16 @@ func TestAClaimNamesPolicies(t *testing.T) {
 			t.Errorf("%q: %v", c.claim, err)
 		} else if err == nil {
 			s.can(c.want, got.Credentials)
+		}
+	}
+}
+
+func TestAListedPolicyThatMcDoesNotKnowDeniesTheSignIn(t *testing.T) {
+	for _, name := range []string{"missing", "AdministratorAccess", "WRITE"} {
+		s := likeMinIO(t, signon.Policies{"staff": {"readonly", name}}, "staff")
+		_, err := s.finish()
+		if err == nil || s3.Classify(err).Code != s3.AccessDenied || !strings.Contains(err.Error(), name) {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
@@ -69,6 +80,29 @@ func TestAChangedClaimChangesThePolicies(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.can(step[1], all...)
+	}
+}
+
+func TestOnlyAnUnreadableClaimKeepsTheKeys(t *testing.T) {
+	for claim, want := range map[string]string{
+		"readwrite diagnostics": "GetPut", "a;b": "GetPut", "a,b c": "GetPut",
+		"staff": "rejected", "staff, other": "rejected",
+	} {
+		t.Run(claim, func(t *testing.T) {
+			s := likeMinIO(t, nil, "readwrite")
+			all := s.signOn("ann")
+			s.with(func() { s.claims["groups"] = claim })
+			if err := errors.Join(s.pass(checkEvery), s.pass(checkEvery)); err != nil {
+				t.Fatal(err)
+			}
+			s.can("rejected", all...)
+			if _, err := s.finish(); err == nil {
+				t.Fatal("the user was admitted")
+			}
+			s.with(func() { s.claims["groups"] = "readwrite" })
+			s.signOn("ann")
+			s.can(want, all...)
+		})
 	}
 }
 

@@ -213,7 +213,7 @@ const noRefreshTokenRemedy = `allow refresh tokens and the scope offline_access 
 // admit begins the session of a person whom the provider has authenticated.
 func (s *Service) admit(ctx context.Context, u oidc.User, c directory.Confirmation, t Terms) (Session, error) {
 	s.cfg.OIDC.apply(u, &c)
-	if err := s.resolvePolicies(ctx, &c); err != nil {
+	if err := s.resolvePolicies(ctx, u, &c); err != nil {
 		return Session{User: c.Name}, err
 	}
 	s.explain(c, u.Groups)

@@ -39,7 +39,7 @@ func (s *Service) checkOIDC(ctx context.Context, a *iam.Account, was *directory.
 		c.RefreshToken = token
 		if u.Subject == p.External.Subject {
 			s.cfg.OIDC.apply(u, &c)
-			if err = s.resolvePolicies(ctx, &c); err == nil {
+			if err = s.resolvePolicies(ctx, u, &c); err == nil {
 				err = s.doubtRename(ctx, p, &c)
 			}
 		}
