@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"testing"
 	"time"
 
@@ -36,6 +37,22 @@ func TestGroupsAreNotEmptyWithoutAnIDToken(t *testing.T) {
 	for _, idToken := range []map[string]any{nil, {"sub": "1"}} {
 		if u, err := c.user(t.Context(), &oauth2.Token{}, "1", idToken); err != nil || (u.GroupsProblem == "") != (idToken != nil) {
 			t.Errorf("with the ID token %v: %+v, %v", idToken, u, err)
+		}
+	}
+}
+
+func TestTheAudienceIsTheClientWithoutAnIDToken(t *testing.T) {
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write([]byte(map[string]string{"/token": `{"access_token":"a"}`, "/info": `{"sub":"1","name":"ann"}`}[r.URL.Path]))
+	}))
+	defer provider.Close()
+	c := NewClient(ClientConfig{Issuer: provider.URL, ID: "app", NameClaim: "name", GroupsClaim: "aud",
+		Secret: func() (string, error) { return "", nil }}, time.Now)
+	for _, info := range []string{provider.URL + "/info", ""} {
+		c.discovered.Store(&discovery{Token: provider.URL + "/token", UserInfo: info, until: time.Now().Add(time.Hour)})
+		if u, err := c.Refresh(t.Context(), "1", "token"); err != nil || !slices.Equal(u.Groups, []string{"app"}) || u.GroupsProblem != "" {
+			t.Errorf("with the UserInfo endpoint %q: %+v, %v", info, u, err)
 		}
 	}
 }

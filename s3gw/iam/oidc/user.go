@@ -36,6 +36,10 @@ func (c *Client) user(ctx context.Context, tokens *oauth2.Token, subject string,
 		}
 	}
 	u.Name, u.NameProblem = c.name(u.Claims)
+	if all == nil && c.cfg.GroupsClaim == "aud" { // UserInfo has no audience, but the tokens were issued to this client
+		u.Groups = []string{c.cfg.ID}
+		return u, failure
+	}
 	// Without an ID token or a name, more than the groups is missing.
 	u.Groups, u.GroupsProblem = c.groups(u.Claims, all != nil && u.NameProblem == "")
 	return u, failure
