@@ -119,6 +119,13 @@ func outrun(ctx context.Context, set *journalread.Set, id ashlar.ShardID, replic
 	return newest >= replicas[0].Applied.Session && !replicas[0].reaches(newest, set.Reach(ctx, id, newest))
 }
 
+// newerJournalIsMissing reports whether a shard's leader has stopped for a newer journal of which the disks show
+// no record. It has then found only a restore marker, or a disk that has left since.
+func newerJournalIsMissing(ctx context.Context, set *journalread.Set, state health.Shard, listed []replica) bool {
+	// The leader's voters are no further than it is. The newest replica may have returned since the election.
+	return state.JournalNewer && !outrun(ctx, set, state.Shard, listed[len(listed)/2:])
+}
+
 // newest chooses between the journal and the replicas of one history, and returns the step of the plan.
 // JournalNewer says that the replicas are known to lack something.
 func (f *Findings) newest(e examined, replicas []replica, journalNewer bool) (examined, string) {
