@@ -322,6 +322,8 @@ func TestEachRestoreLeavesAMarker(t *testing.T) {
 			r.wantRecovery()
 		}
 		r.plant(journal.RestoreKey(r.shard), 2, 0) // of a history that was abandoned
+		sleep(sec)
+		r.editHead(func(h *head) { h.Checkpoint.Written = time.Now() })
 		r.restart()
 		if r.head().Restores != 3 {
 			r.Errorf("the head knows %d markers of 3", r.head().Restores)
@@ -331,6 +333,22 @@ func TestEachRestoreLeavesAMarker(t *testing.T) {
 		r.editMap(func(m *topology.Map) { m.Restore.Run = ashlar.ID{} })
 		restore()
 		r.wantStopped()
+	})
+}
+
+func TestAnOverrideAbandonsALaterRestore(t *testing.T) {
+	withJournal(t, 1, 1, func(r *rig) {
+		r.stop()
+		sleep(sec)
+		r.plant(journal.RestoreKey(r.shard), 0, 0)
+		r.start()
+		r.wantState(health.JournalNewer)
+		r.override(false)
+		sleep(sec)
+		r.put("a", "1")
+		if r.head().Restores != 1 {
+			r.Errorf("the head knows %d markers of 1", r.head().Restores)
+		}
 	})
 }
 

@@ -178,16 +178,12 @@ func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 	for n := range uint64(window) {
 		successors = append(successors, c.changes(c.last+1+n, 0, successorStripes)...)
 	}
-	var restores uint32
-	if c.old != nil {
-		restores = c.old.Restores
-	}
-	marker := restoreMarker(c.m, c.shard, restores)
-	found := c.find(ctx, append(successors, marker))
-	c.sawMarker = len(found[marker.ID]) > 0
-	delete(found, marker.ID)
-	if len(found) > 0 {
+	if len(c.find(ctx, successors)) > 0 {
 		return true, nil
+	}
+	later, marker, err := c.laterRestore(ctx)
+	if later || err != nil {
+		return later, err
 	}
 
 	// The listing below looks for anything after known. At first only a later session counts: without a head,
@@ -195,6 +191,9 @@ func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 	known, limit := position{c.last, math.MaxUint64}, surveyLong
 	// A newer journal would have one of these stripes, so enough disks must confirm that they are absent.
 	unwritten := []ashlar.Stripe{successors[0], successors[(window-1)*successorStripes]}
+	if !c.acceptMinority { // its disks may still be opening, but most clusters have no marker to wait longer for
+		unwritten = append(unwritten, marker)
+	}
 	var end uint32
 	var reach, index uint64
 	var trimmed bool  // the session may have deleted the stripes that follow the head

@@ -84,11 +84,12 @@
 //  1. It asks every disk for the stripes whose names it can derive: the next changes of its last
 //     session, the stripe that each successor leaves, and its own checkpoint. It asks every disk
 //     because the cluster map may have gone back too.
-//  2. A history that a restore or a recovery has begun has no such name, so it also lists the disks
-//     (survey.go). It does so only for seconds, because a large cluster cannot be listed at each start.
-//     It lists them to the end if its checkpoint is gone, or if it finds a restore marker that it does
-//     not know (restores.go). The earlier metadata can serve for a while if all copies of the marker
-//     are offline, or if version 4, which writes none, made the restore.
+//  2. A history that a restore or a recovery has begun has no such name, but leaves a marker
+//     (restores.go). One that was written after the rows counts as a newer journal. The leader also lists
+//     the disks (survey.go), but only for seconds, because a large cluster cannot be listed at each start.
+//     It lists them to the end if its checkpoint is gone, or if it finds an earlier marker that it does
+//     not know. The earlier metadata can serve for a while if no copy of the marker is in reach, or if
+//     version 4, which writes none, made the restore.
 //  3. If the journal is newer, the shard stops with SHARDS_ROLLED_BACK until `ashlar recover` runs.
 //  4. If the checkpoint is on no disk, or has left most of its disks, the journal may have been drained
 //     to disks that an old configuration does not name (drained.go). The shard waits until such a disk

@@ -262,7 +262,7 @@ func (s *session) begin(ctx context.Context) error {
 	if diverges {
 		s.head.Root, s.head.Overridden = s.id, s.shard().Overridden
 	}
-	s.noteRestores(ctx, old == nil)
+	s.noteRestores(ctx, old == nil, overridden)
 	if err := s.claim(ctx, last.unchanged, lineage, diverges); err != nil {
 		return err
 	}

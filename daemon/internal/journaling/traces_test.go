@@ -52,6 +52,18 @@ func (s *scene) plantChange(part uint32, index uint64, disks ...int) ashlar.Stri
 	return s.plant(journal.Stream{Session: lastID}.Key(), part, index, disks...)
 }
 
+func (s *scene) plantMarker(n uint32, disks ...int) ashlar.Stripe {
+	return s.plant(journal.RestoreKey(0), n, 0, disks...)
+}
+
+// plantEarlierMarker stores a marker that the head does not know, and that is older than its checkpoint.
+func (s *scene) plantEarlierMarker() {
+	s.plantMarker(0)
+	sleep(sec)
+	s.old.Checkpoint.Written = time.Now()
+	sleep(sec)
+}
+
 func (s *scene) moveCheckpoint(disks ...int) {
 	first := s.old.Checkpoint.first()
 	s.lose(first.ID)
@@ -101,17 +113,25 @@ func TestTheResultOfAComparison(t *testing.T) {
 		set  func(*scene)
 		want string
 	}{
-		"nothing":                   {func(*scene) {}, same},
-		"a listing that fails":      {unlisted, same},
-		"a session of version 4":    {func(s *scene) { unlisted(s); s.plant(later(1), 2, 1) }, newer},
-		"a successor":               {func(s *scene) { unlisted(s); s.plant(later(journal.SuccessorOffset), 0, 0, 5) }, newer},
-		"a session without a name":  {func(s *scene) { s.plant(later(999), 0, 1) }, newer},
-		"a session without a head":  {func(s *scene) { s.old = nil; s.plant(later(999), 0, 1) }, newer},
-		"an index of another log":   {func(s *scene) { s.old = nil; s.plantChange(100, lastReach+1) }, same},
-		"a later record":            {func(s *scene) { unlisted(s); s.plantChange(100, lastReach+1) }, newer},
-		"many records later":        {func(s *scene) { unlisted(s); s.plantChange(131, lastReach); s.plantChange(163, lastReach+1) }, newer},
-		"a record after a gap":      {func(s *scene) { s.plantChange(500, lastReach+1) }, newer},
-		"a copy that is unreadable": {func(s *scene) { unlisted(s); s.plantChange(100, lastReach+1); s.fail("read", errFault, 0, 1) }, newer},
+		"nothing":                    {func(*scene) {}, same},
+		"a later restore":            {func(s *scene) { s.plantMarker(0, 5) }, newer},
+		"a known restore":            {func(s *scene) { s.plantMarker(0); s.old.Restores = 1 }, same},
+		"an earlier restore":         {func(s *scene) { s.plantEarlierMarker() }, same},
+		"an earlier and a later one": {func(s *scene) { s.plantEarlierMarker(); s.plantMarker(1) }, newer},
+		"a marker written again":     {func(s *scene) { s.plantEarlierMarker(); s.plantMarker(0, -1, 5) }, newer},
+		"one readable marker":        {func(s *scene) { s.plantMarker(0); s.fail("describe", errFault, 0, 1) }, newer},
+		"no readable marker":         {func(s *scene) { s.plantMarker(0); s.fail("describe", errFault) }, "false the record of a restore cannot be read: injected fault"},
+		"a damaged marker":           {func(s *scene) { s.plantMarker(0); s.fail("describe", ashlar.E("", "", ashlar.Corrupt, nil)) }, same},
+		"a listing that fails":       {unlisted, same},
+		"a session of version 4":     {func(s *scene) { unlisted(s); s.plant(later(1), 2, 1) }, newer},
+		"a successor":                {func(s *scene) { unlisted(s); s.plant(later(journal.SuccessorOffset), 0, 0, 5) }, newer},
+		"a session without a name":   {func(s *scene) { s.plant(later(999), 0, 1) }, newer},
+		"a session without a head":   {func(s *scene) { s.old = nil; s.plant(later(999), 0, 1) }, newer},
+		"an index of another log":    {func(s *scene) { s.old = nil; s.plantChange(100, lastReach+1) }, same},
+		"a later record":             {func(s *scene) { unlisted(s); s.plantChange(100, lastReach+1) }, newer},
+		"many records later":         {func(s *scene) { unlisted(s); s.plantChange(131, lastReach); s.plantChange(163, lastReach+1) }, newer},
+		"a record after a gap":       {func(s *scene) { s.plantChange(500, lastReach+1) }, newer},
+		"a copy that is unreadable":  {func(s *scene) { unlisted(s); s.plantChange(100, lastReach+1); s.fail("read", errFault, 0, 1) }, newer},
 		"a record after a claim": {func(s *scene) {
 			unlisted(s)
 			s.old.Changes[0].Session--
@@ -171,6 +191,20 @@ func TestTheResultOfAComparison(t *testing.T) {
 	}
 }
 
+func TestTheDisksOfTheNextMarkerAreAwaitedBriefly(t *testing.T) {
+	withScene(t, func(s *scene) {
+		s.moveGroup(s.plantMarker(0, 4, 5), 4, 5, 0, 1)
+		s.fail("has", errFault, 4, 5)
+		for _, waited := range []bool{false, true} {
+			c := s.comparison()
+			c.acceptMinority = waited
+			if newer, err := c.run(s.Context()); newer || (err == nil) != waited {
+				s.Errorf("waited is %t: newer is %t: %v", waited, newer, err)
+			}
+		}
+	})
+}
+
 func TestHowLongAComparisonListsTheDisks(t *testing.T) {
 	const toTheEnd = surveyLong + sec
 	for name, c := range map[string]struct {
@@ -182,7 +216,7 @@ func TestHowLongAComparisonListsTheDisks(t *testing.T) {
 		"a head of version 3":    {func(s *scene) { s.old.Consecutive = false }, surveyLong},
 		"no head":                {func(s *scene) { s.old = nil }, surveyLong},
 		"no checkpoint yet":      {func(s *scene) { s.old.Checkpoint = nil }, surveyLong},
-		"an unknown restore":     {func(s *scene) { s.plant(journal.RestoreKey(0), 0, 0) }, toTheEnd},
+		"an unknown restore":     {(*scene).plantEarlierMarker, toTheEnd},
 		"half of the checkpoint": {func(s *scene) { s.moveCheckpoint(0, 1) }, toTheEnd},
 		"on a handoff disk":      {func(s *scene) { s.moveCheckpoint(0, 1, 4) }, toTheEnd},
 		"on the previous disk":   {func(s *scene) { s.moveCheckpoint(0, 1, 4); s.editMap(fill(2, 4)) }, surveyShort},

@@ -6,12 +6,15 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"ashlar/daemon/meta/backup"
+	"ashlar/daemon/meta/journal"
 	"ashlar/placement/health"
 	"ashlar/s3gw/store"
+	"ashlar/segment"
 )
 
 func (h *histories) createBackup() []byte {
@@ -79,6 +82,80 @@ func TestMetadataFromBeforeARestoreDoesNotServe(t *testing.T) {
 				h.requireAll()
 			})
 		})
+	}
+}
+
+// Of the history that the restore has begun, the disks that the older quorum reaches have only the marker.
+func TestMarkerAloneStopsMetadataFromBeforeARestore(t *testing.T) {
+	for n := range 12 {
+		second, added, hosts := n&1 != 0, n&2 != 0, []string{"run", "restart", "go back"}[n/4]
+		t.Run(fmt.Sprintf("second=%t,added=%t,hosts=%s", second, added, hosts), func(t *testing.T) {
+			runHistories(t, threeHosts, func(h *histories) {
+				stream, old := h.createBackup(), slices.Clone(h.hosts)
+				if second {
+					h.restoreFrom(stream)
+					h.wait(30 * time.Second)
+				}
+				var back []*host
+				if hosts == "go back" {
+					back = old
+				}
+				hideJournal, goBack := h.imageOfOlderJournal(), h.imageOf(back, false, true)
+				h.restoreFrom(stream)
+				if added {
+					h.addHost(old[0].zone, 1)
+				}
+				h.write("later", 3)
+				h.wait(time.Minute)
+				showJournal := hideJournal()
+				goBack()
+				for _, one := range back {
+					h.power(one, -1)
+				}
+				h.startOperator()
+				if hosts == "restart" {
+					h.restartAll()
+				}
+				h.requireNeverMissing("later0", 30*time.Second)
+				h.requireRolledBack("with the older quorum")
+				if _, err := h.recoverWith(false); err == nil || h.serves() {
+					t.Errorf("the recovery has continued without the newer journal, and without consent: %v", err)
+				}
+				showJournal()
+				if _, err := h.recoverWith(false); err != nil {
+					t.Error(err)
+				}
+				h.requireAll()
+			})
+		})
+	}
+}
+
+// imageOfOlderJournal returns a function that takes all later pieces of the journal off the disks, except
+// for the restore markers. What that returns puts them back.
+func (h *histories) imageOfOlderJournal() (hide func() (show func())) {
+	taken := time.Now()
+	return func() func() {
+		hidden := map[*disk][]*segment.Record{}
+		h.change(func() {
+			for _, d := range h.disks {
+				for key, r := range d.pieces {
+					if key.Stripe.IsJournal() && r.Written.After(taken) && r.Owner.Key != journal.RestoreKey(0) {
+						hidden[d] = append(hidden[d], r)
+						d.drop(key)
+					}
+				}
+			}
+		})
+		return func() {
+			h.change(func() {
+				for _, d := range h.disks {
+					for _, r := range hidden[d] {
+						d.put(r)
+					}
+				}
+			})
+		}
 	}
 }
 
