@@ -126,10 +126,10 @@ func (m *Mirror) put(ctx context.Context, ch *keytxn.Change, a *arrival) error {
 	if err != nil {
 		return err
 	}
-	needsContent := !a.sameContent(found.Row)
-	if err := m.spareNull(ctx, ch, a, null, needsContent); err != nil || ch.Prepares {
+	if err := m.spareNull(ctx, ch, a, null, found); err != nil || ch.Prepares {
 		return err
 	}
+	needsContent := !a.sameContent(found.Row)
 	switch {
 	case found.Row == nil:
 		return m.s.insert(ctx, ch, a)

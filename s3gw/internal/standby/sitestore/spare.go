@@ -57,8 +57,8 @@ func (m *Mirror) KeepsOverwritten(ctx context.Context) (bool, error) {
 }
 
 // spareNull gives the key's null version its id, if an arrival would replace it and it must stay.
-// If anything changes, the caller decides again.
-func (m *Mirror) spareNull(ctx context.Context, ch *keytxn.Change, a *arrival, old keytxn.Version, needsContent bool) error {
+// found is the version with the arrival's id. If anything changes, the caller decides again.
+func (m *Mirror) spareNull(ctx context.Context, ch *keytxn.Change, a *arrival, old, found keytxn.Version) error {
 	switch {
 	case old.Row == nil, old.Row.DeleteMarker:
 		return nil
@@ -66,14 +66,16 @@ func (m *Mirror) spareNull(ctx context.Context, ch *keytxn.Change, a *arrival, o
 	case !m.sparing:
 		return nil
 	}
-	if needsContent { // the old version stays in force until the new one can be stored
+	if !a.sameContent(found.Row) { // the old version stays in force until the new one can be stored
 		txn, conds := ch.Txn, ch.RowConds
 		c, err := m.s.content(ctx, ch, a)
 		if err != nil {
 			return err
 		}
 		ch.Txn, ch.RowConds = txn, conds
-		if m.s.isCopy(ctx, a, c, old) {
+		// Otherwise the old version is evicted first, and the copy may never follow.
+		replacesAtOnce := found.Row == nil && bytes.Compare(a.row.Version, old.Row.Version) > 0
+		if replacesAtOnce && m.s.isCopy(ctx, a, c, old) {
 			return nil
 		}
 	}

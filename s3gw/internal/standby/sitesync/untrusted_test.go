@@ -1,12 +1,15 @@
 package sitesync
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/standby/sitestore"
 	"ashlar/s3gw/internal/standby/writegate"
@@ -69,6 +72,71 @@ func TestStandbyChecksWhatThePrimaryStates(t *testing.T) {
 		time.Sleep(3 * tickEvery)
 		if role := west.status().Role; role != standby {
 			t.Errorf("the standby has become %s", role)
+		}
+	})
+}
+
+// forged returns a state whose row is changed.
+func (w *world) forged(v *sitestore.VersionState, change func(*row.Object)) *sitestore.VersionState {
+	m, out := &row.Object{}, *v
+	w.must(proto.Unmarshal(v.Row, m))
+	change(m)
+	var err error
+	out.Row, err = proto.Marshal(m)
+	w.must(err)
+	return &out
+}
+
+// receive gives a standby a version in the primary's name.
+func (s *site) receive(v *sitestore.VersionState, content string) error {
+	g := s.any()
+	st, err := g.current(g.ctx)
+	s.w.must(err)
+	lacks, err := g.receiver(st, st.Step).Put(g.ctx, st.Step, v, nil)
+	if lacks != nil {
+		_, err = g.receiver(st, st.Step).Put(g.ctx, st.Step, v, strings.NewReader(content))
+	}
+	return err
+}
+
+// withProtectedObject runs a test with the state of bucket/k, which has the content "good" at both sites.
+func withProtectedObject(t *testing.T, name string, test func(t *testing.T, w *world, west *site, v *sitestore.VersionState)) {
+	t.Run(name, func(t *testing.T) {
+		inWorld(t, func(t *testing.T, w *world, east, west *site) {
+			w.must(east.createBucket("bucket", ""))
+			req := store.PutRequest{Bucket: "bucket", Key: "k"}
+			req.User = map[string]string{"wrapped-key": "secret"}
+			o, err := east.any().put(t.Context(), req, "good")
+			w.must(err)
+			w.pair(time.Hour)
+			v, err := east.any().objects.Export(t.Context(), writegate.Object{Bucket: "bucket", BucketID: o.Bucket, Key: "k"})
+			w.must(err)
+			test(t, w, west, v)
+		})
+	})
+}
+
+func TestNoVersionGoesBeforeItsCopyIsStored(t *testing.T) {
+	lowID := func(m *row.Object) { m.Version = append(make([]byte, 15), 1) }
+	withProtectedObject(t, "the id is taken", func(t *testing.T, w *world, west *site, v *sitestore.VersionState) {
+		w.must(west.receive(w.forged(v, func(m *row.Object) {
+			lowID(m)
+			m.NullVersion, m.EtagMd5 = false, make([]byte, 16)
+		}), "junk"))
+		wantError(t, west.receive(w.forged(v, lowID), "good"), "other content")
+		west.keeps("bucket", "k", "good", "junk")
+	})
+	withProtectedObject(t, "the id is lower", func(t *testing.T, w *world, west *site, v *sitestore.VersionState) {
+		commits := 0
+		west.rows.hold.Store(new(func(_ ashlar.ShardID, txn *meta.Txn) {
+			if slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return p.Key[0] == row.KindObject }) {
+				commits++
+				west.keeps("bucket", "k", "good") // the gateway may end before any commit
+			}
+		}))
+		w.must(west.receive(w.forged(v, lowID), "good"))
+		if commits == 0 {
+			t.Error("nothing was stored")
 		}
 	})
 }
