@@ -103,6 +103,20 @@ func (a *arrival) sameContent(m *row.Object) bool {
 		m.DeleteMarker == a.row.DeleteMarker && m.Encryption.GetMode() == a.row.Encryption.GetMode()
 }
 
+// sameImmutables is sameContent, and also compares what no client can change in a version. Content is useless without
+// that: user metadata may have the key of a client's own encryption, and an SDK rejects a wrong checksum.
+func (a *arrival) sameImmutables(m *row.Object) bool {
+	return a.sameContent(m) && m.ModifiedNs == a.row.ModifiedNs && proto.Equal(m.Checksum, a.row.Checksum) &&
+		proto.Equal(immutableAttributes(m), immutableAttributes(a.row))
+}
+
+func immutableAttributes(m *row.Object) *row.Attributes {
+	out := &row.Attributes{}
+	proto.Merge(out, m.Attributes)
+	out.Tags, out.StorageClass = nil, nil
+	return out
+}
+
 // Put makes a standby's version equal to the primary's, which exists. content is nil, or that of
 // the only part. If the content is needed and was not staged, nothing changes, and the result has
 // the positions of the missing parts. Errors: ErrNoSuchBucket.
@@ -129,7 +143,7 @@ func (m *Mirror) put(ctx context.Context, ch *keytxn.Change, a *arrival) error {
 	if err := m.spareNull(ctx, ch, a, null, found); err != nil || ch.Prepares {
 		return err
 	}
-	needsContent := !a.sameContent(found.Row)
+	needsContent := !a.sameImmutables(found.Row)
 	switch {
 	case found.Row == nil:
 		return m.s.insert(ctx, ch, a)

@@ -66,7 +66,7 @@ func (m *Mirror) spareNull(ctx context.Context, ch *keytxn.Change, a *arrival, o
 	case !m.sparing:
 		return nil
 	}
-	if !a.sameContent(found.Row) { // the old version stays in force until the new one can be stored
+	if !a.sameImmutables(found.Row) { // the old version stays in force until the new one can be stored
 		txn, conds := ch.Txn, ch.RowConds
 		c, err := m.s.content(ctx, ch, a)
 		if err != nil {
@@ -93,7 +93,7 @@ const comparedBytesMax = 16 << 20
 // isCopy reports whether an arrival with the content c is known to equal a version, so that replacing that loses
 // nothing. The ETag is no proof, because the primary states it.
 func (s *Site) isCopy(ctx context.Context, a *arrival, c content.Content, old keytxn.Version) bool {
-	if !a.sameContent(old.Row) || !a.sameAttributes(old.Row) || old.Row.Bytes > comparedBytesMax {
+	if !a.sameContent(old.Row) || !a.sameAttributes(old.Row) || !proto.Equal(old.Row.Checksum, a.row.Checksum) || old.Row.Bytes > comparedBytesMax {
 		return false
 	}
 	var oldKey, newKey *sse.Key
@@ -136,7 +136,7 @@ func (a *arrival) sameAttributes(m *row.Object) bool {
 	return proto.Equal(m.Attributes, a.row.Attributes) && m.Owner == a.row.Owner && bytes.Equal(m.Acl, a.row.Acl) && proto.Equal(m.Lock, a.row.Lock)
 }
 
-// substitute stores an arrival that has the id of a version with other content, and keeps that under
+// substitute stores an arrival that has the id of a version with other content or metadata, and keeps that under
 // another id. Imports and replicas choose their ids, so a client can reuse that of a deleted version.
 func (s *Site) substitute(ctx context.Context, ch *keytxn.Change, a *arrival, found keytxn.Version) error {
 	m, moved := proto.CloneOf(a.row), proto.CloneOf(found.Row)

@@ -1,6 +1,7 @@
 package sitesync
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/metadata/rowconv"
 	"ashlar/s3gw/internal/standby/sitestore"
 	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/store"
@@ -137,6 +139,57 @@ func TestNoVersionGoesBeforeItsCopyIsStored(t *testing.T) {
 		w.must(west.receive(w.forged(v, lowID), "good"))
 		if commits == 0 {
 			t.Error("nothing was stored")
+		}
+	})
+}
+
+// A client that encrypts by itself keeps the object's key in its metadata, and an SDK rejects a wrong checksum.
+func TestImmutableAttributesAreProtected(t *testing.T) {
+	intact := func(s *site) (count int) {
+		for _, listed := range s.versions("bucket", "k") {
+			o, err := s.any().store.HeadObject(s.w.t.Context(), "bucket", "k", listed.Version)
+			s.w.must(err)
+			if o.User["wrapped-key"] == "secret" && o.ContentEncoding == "" && o.Checksum == nil && o.Modified.Year() > 1970 {
+				count++
+			}
+		}
+		return count
+	}
+	for name, change := range map[string]func(*row.Object){
+		"metadata": func(m *row.Object) { m.Attributes = nil },
+		"encoding": func(m *row.Object) { m.Attributes.ContentEncoding = []byte("gzip") },
+		"checksum": func(m *row.Object) { m.Checksum = &row.Checksum{Algorithm: "CRC32", Value: make([]byte, 4)} },
+		"time":     func(m *row.Object) { m.ModifiedNs = 1 },
+		"checksum of a copy": func(m *row.Object) {
+			m.Version[0]++
+			m.Checksum = &row.Checksum{Algorithm: "CRC32", Value: make([]byte, 4)}
+		},
+	} {
+		withProtectedObject(t, name, func(t *testing.T, w *world, west *site, v *sitestore.VersionState) {
+			w.must(west.receive(w.forged(v, change), "good"))
+			if n := intact(west); n != 1 || len(west.deletions()) != 1 {
+				t.Errorf("%d versions are intact, and the standby keeps %v", n, west.deletions())
+			}
+		})
+	}
+	withProtectedObject(t, "tags and class change in place", func(t *testing.T, w *world, west *site, v *sitestore.VersionState) {
+		w.must(west.receive(w.forged(v, func(m *row.Object) {
+			m.Attributes.Tags, m.Attributes.StorageClass = rowconv.RowTags(map[string]string{"a": "b"}), []byte("STANDARD_IA")
+		}), "good"))
+		if all := west.versions("bucket", "k"); len(all) != 1 || all[0].StorageClass != "STANDARD_IA" {
+			t.Errorf("the versions are %+v", all)
+		}
+	})
+	withProtectedObject(t, "a retention without a delay", func(t *testing.T, w *world, west *site, v *sitestore.VersionState) {
+		w.must(west.other().any().Add(t.Context(), "west", 0))
+		w.sync()
+		w.must(west.any().SetDelay(t.Context(), 0))
+		v = w.forged(v, func(m *row.Object) {
+			m.Lock = rowconv.RowLock(rowconv.Lock{Mode: rowconv.Compliance, Until: time.Now().Add(time.Hour)})
+		})
+		w.must(west.receive(v, "good"))
+		if err := west.receive(w.forged(v, func(m *row.Object) { m.Attributes = nil }), "good"); !errors.Is(err, store.ErrLocked) || intact(west) != 1 {
+			t.Errorf("%d versions are intact after %v", intact(west), err)
 		}
 	})
 }
