@@ -2719,12 +2719,13 @@ type Replication struct {
 	RetentionNs   int64                  `protobuf:"varint,3,opt,name=retention_ns,json=retentionNs,proto3" json:"retention_ns,omitempty"`
 	HoldNs        int64                  `protobuf:"varint,4,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
 	Deliveries    []*Delivery            `protobuf:"bytes,5,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
-	ByLifecycle   bool                   `protobuf:"varint,6,opt,name=by_lifecycle,json=byLifecycle,proto3" json:"by_lifecycle,omitempty"`     // a delete marker that a lifecycle rule made
-	BypassedNs    int64                  `protobuf:"varint,7,opt,name=bypassed_ns,json=bypassedNs,proto3" json:"bypassed_ns,omitempty"`        // retention_ns of the last change that bypassed a governance retention
-	Imported      bool                   `protobuf:"varint,8,opt,name=imported,proto3" json:"imported,omitempty"`                              // an import wrote it, and a later one may cover or replace it
-	ImportSource  uint64                 `protobuf:"fixed64,9,opt,name=import_source,json=importSource,proto3" json:"import_source,omitempty"` // the source that it was imported from; 0: not known
-	Conditional   bool                   `protobuf:"varint,10,opt,name=conditional,proto3" json:"conditional,omitempty"`                       // it was written with If-Match or If-None-Match
-	DoomedNs      int64                  `protobuf:"varint,11,opt,name=doomed_ns,json=doomedNs,proto3" json:"doomed_ns,omitempty"`             // at a standby: when the primary deleted it; 0: it has not
+	ByLifecycle   bool                   `protobuf:"varint,6,opt,name=by_lifecycle,json=byLifecycle,proto3" json:"by_lifecycle,omitempty"`          // a delete marker that a lifecycle rule made
+	BypassedNs    int64                  `protobuf:"varint,7,opt,name=bypassed_ns,json=bypassedNs,proto3" json:"bypassed_ns,omitempty"`             // retention_ns of the last change that bypassed a governance retention
+	Imported      bool                   `protobuf:"varint,8,opt,name=imported,proto3" json:"imported,omitempty"`                                   // an import wrote it, and a later one may cover or replace it
+	ImportSource  uint64                 `protobuf:"fixed64,9,opt,name=import_source,json=importSource,proto3" json:"import_source,omitempty"`      // the source that it was imported from; 0: not known
+	Conditional   bool                   `protobuf:"varint,10,opt,name=conditional,proto3" json:"conditional,omitempty"`                            // it was written with If-Match or If-None-Match
+	DoomedNs      int64                  `protobuf:"varint,11,opt,name=doomed_ns,json=doomedNs,proto3" json:"doomed_ns,omitempty"`                  // at a standby: when the primary deleted it; 0: it has not
+	DoomArrivedNs int64                  `protobuf:"varint,12,opt,name=doom_arrived_ns,json=doomArrivedNs,proto3" json:"doom_arrived_ns,omitempty"` // with doomed_ns: when the standby learned of that; version 5 keeps and ignores it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2832,6 +2833,13 @@ func (x *Replication) GetConditional() bool {
 func (x *Replication) GetDoomedNs() int64 {
 	if x != nil {
 		return x.DoomedNs
+	}
+	return 0
+}
+
+func (x *Replication) GetDoomArrivedNs() int64 {
+	if x != nil {
+		return x.DoomArrivedNs
 	}
 	return 0
 }
@@ -4830,7 +4838,7 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\vreplication\x18\x13 \x01(\v2\x17.ashlar.row.ReplicationR\vreplication\x12$\n" +
 	"\vsaved_bytes\x18\x14 \x01(\x12H\x00R\n" +
 	"savedBytes\x88\x01\x01B\x0e\n" +
-	"\f_saved_bytes\"\xf6\x02\n" +
+	"\f_saved_bytes\"\x9e\x03\n" +
 	"\vReplication\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\bR\areplica\x12\x17\n" +
 	"\atags_ns\x18\x02 \x01(\x03R\x06tagsNs\x12!\n" +
@@ -4846,7 +4854,8 @@ const file_s3gw_store_row_row_proto_rawDesc = "" +
 	"\rimport_source\x18\t \x01(\x06R\fimportSource\x12 \n" +
 	"\vconditional\x18\n" +
 	" \x01(\bR\vconditional\x12\x1b\n" +
-	"\tdoomed_ns\x18\v \x01(\x03R\bdoomedNs\"\xfa\x01\n" +
+	"\tdoomed_ns\x18\v \x01(\x03R\bdoomedNs\x12&\n" +
+	"\x0fdoom_arrived_ns\x18\f \x01(\x03R\rdoomArrivedNs\"\xfa\x01\n" +
 	"\bDelivery\x12\x16\n" +
 	"\x06remote\x18\x01 \x01(\x06R\x06remote\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x17\n" +

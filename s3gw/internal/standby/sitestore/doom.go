@@ -25,8 +25,11 @@ import (
 )
 
 // Doom notes at a standby that the primary deleted a version at a time. The version stays until
-// Purge. A delete marker has no content, and goes at once. Errors: ErrNoSuchBucket.
+// Purge. A delete marker has no content, and goes at once. Errors: ErrNoSuchBucket, Invalid.
 func (m *Mirror) Doom(ctx context.Context, session uint64, o writegate.Object, at time.Time) error {
+	if ns := at.UnixNano(); ns <= 0 || !rowconv.FromNS(ns).Equal(at) {
+		return storeerr.Invalid("%v as the time of a deletion", at)
+	}
 	m = m.with(metadb.Options{Removal: true}) // nothing else frees a full standby
 	return m.change(ctx, writegate.Pass{Writer: writegate.Primary, Session: session}, o, func(ch *keytxn.Change) error {
 		found, err := subject(ctx, ch, o.Version)
@@ -54,9 +57,16 @@ func doom(ch *keytxn.Change, m *row.Object, at time.Time) {
 	if m.Replication == nil {
 		m.Replication = &row.Replication{}
 	}
-	m.Replication.DoomedNs = at.UnixNano()
+	m.Replication.DoomedNs, m.Replication.DoomArrivedNs = at.UnixNano(), ch.At.UnixNano()
 	named := ch.Bucket.ObjectOf(ch.Key, m)
 	ch.Puts = append(ch.Puts, named.Removal(at, ch.At), named.Tombstone(ch.At))
+}
+
+// awaits reports whether a task belongs to the latest deletion of a row, which may be nil. A task stays in its queue
+// when the version returns, and the primary can state the same time again. So only the arrival tells them apart.
+// Version 5 stores none, or leaves that of an earlier deletion.
+func awaits(m *row.Object, task writegate.Entry) bool {
+	return doomed(m) && m.Replication.DoomedNs == task.At.UnixNano() && m.Replication.DoomArrivedNs <= task.Queued().UnixNano()
 }
 
 // Doomed is a version with content that waits for Purge.
@@ -79,7 +89,7 @@ func (m *Mirror) Doomed(ctx context.Context, task writegate.Entry) (d *Doomed, e
 			return err
 		}
 		v := found.Row
-		if v.GetReplication().GetDoomedNs() != task.At.UnixNano() || v.DeleteMarker {
+		if !awaits(v, task) || v.DeleteMarker {
 			return storeerr.ErrIdle
 		}
 		d = &Doomed{object: task.Object, second: !v.NullVersion && !canBeOnly(ch, v)}
@@ -204,7 +214,7 @@ func (m *Mirror) Purge(ctx context.Context, session uint64, task writegate.Entry
 		if err != nil {
 			return err
 		}
-		if found.Row.GetReplication().GetDoomedNs() != task.At.UnixNano() {
+		if !awaits(found.Row, task) {
 			return storeerr.ErrIdle
 		}
 		if remove && !b.Local() || found.Row.DeleteMarker { // version 5 delays markers too
@@ -213,7 +223,7 @@ func (m *Mirror) Purge(ctx context.Context, session uint64, task writegate.Entry
 			return err
 		}
 		next := proto.CloneOf(found.Row)
-		next.Replication.DoomedNs = 0
+		next.Replication.DoomedNs, next.Replication.DoomArrivedNs = 0, 0
 		if ch.Versioning == row.Bucket_NEVER && canBeOnly(ch, found.Row) {
 			next.NullVersion = true
 		}

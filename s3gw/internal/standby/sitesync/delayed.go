@@ -167,7 +167,7 @@ func (s *Service) delayed(ctx context.Context, st *state, filter replication.Del
 	gone := map[ashlar.BucketID]bool{} // the copy of a deleted bucket loses nothing
 	for shard := 0; shard < st.Shards && err == nil; shard++ {
 		err = s.entries(ctx, ashlar.ShardID(shard), writegate.Until(writegate.SortRemoval, st.dueBefore(s.now())), writegate.Key(writegate.SortRemoval+1), func(e *entry) error {
-			if gone[e.Object.BucketID] || !filter.Matches(e.Object.Bucket, e.At) {
+			if gone[e.Object.BucketID] || !mayMatch(filter, e.Entry) {
 				return nil
 			}
 			doomed, err := s.objects.Doomed(ctx, e.Entry)
@@ -196,7 +196,7 @@ func (s *Service) delayed(ctx context.Context, st *state, filter replication.Del
 
 // chosenToKeep reports whether the operator has not consented to a deletion when a standby's role ends.
 func (st *state) chosenToKeep(e *entry) bool {
-	return st.Ending == leaving || st.choice() == replication.DeletionsKeep && orAll(st.Keep).Matches(e.Object.Bucket, e.At)
+	return st.Ending == leaving || st.choice() == replication.DeletionsKeep && mayMatch(orAll(st.Keep), e.Entry)
 }
 
 // destroys reports whether a deletion is applied when a standby's role ends. A deletion that is newer than the time

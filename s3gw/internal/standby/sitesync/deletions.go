@@ -21,6 +21,17 @@ import (
 
 const unreadableAdvice = "`ashlar site deletions --apply --unreadable --accept-data-loss`"
 
+// mayMatch reports whether a filter selects a task by the time that the primary states, or by its arrival. The stated
+// time may be false, so this is the test for keeping a version.
+func mayMatch(f replication.DeletionFilter, task writegate.Entry) bool {
+	return f.Matches(task.Object.Bucket, task.At) || f.Matches(task.Object.Bucket, task.Queued())
+}
+
+// surelyMatches reports whether a filter selects a task by both times. This is the test for destroying a version.
+func surelyMatches(f replication.DeletionFilter, task writegate.Entry) bool {
+	return f.Matches(task.Object.Bucket, task.At) && f.Matches(task.Object.Bucket, task.Queued())
+}
+
 // doomed returns the version that a task would destroy, or nil. The copy of a deleted bucket loses nothing.
 func (s *Service) doomed(ctx context.Context, e *entry) (*sitestore.Doomed, error) {
 	d, err := s.objects.Doomed(ctx, e.Entry)
@@ -44,7 +55,7 @@ func (s *Service) deletionPage(ctx context.Context, st *state, req *request, rep
 	found := make([]*replication.Deletion, len(page.Rows))
 	err = parallel.Try(atOnce, len(found), func(i int) error {
 		task, err := writegate.Parse(page.Rows[i])
-		if err != nil || !req.Filter.Matches(task.Object.Bucket, task.At) {
+		if err != nil || !mayMatch(req.Filter, task) {
 			return err
 		}
 		d, err := s.doomed(ctx, &entry{Entry: task})
@@ -183,7 +194,7 @@ func (s *Service) ApplyDeletions(ctx context.Context, filter replication.Deletio
 	}
 	var count atomic.Int64
 	apply := func(e *entry) error {
-		if !filter.Matches(e.Object.Bucket, e.At) {
+		if !surelyMatches(filter, e.Entry) {
 			return errLater
 		}
 		d, err := s.doomed(ctx, e)

@@ -260,7 +260,7 @@ func TestPromotionKeepsByBucketAndTime(t *testing.T) {
 			}
 			w.pair(time.Hour)
 			east.remove("photos", "early", "")
-			time.Sleep(time.Millisecond)
+			w.sync()
 			attack := time.Now()
 			for _, bucket := range buckets {
 				east.remove(bucket, "late", "")

@@ -15,6 +15,7 @@ import (
 	"ashlar/s3gw/internal/metadata/rowconv"
 	"ashlar/s3gw/internal/standby/sitestore"
 	"ashlar/s3gw/internal/standby/writegate"
+	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
@@ -191,5 +192,87 @@ func TestImmutableAttributesAreProtected(t *testing.T) {
 		if err := west.receive(w.forged(v, func(m *row.Object) { m.Attributes = nil }), "good"); !errors.Is(err, store.ErrLocked) || intact(west) != 1 {
 			t.Errorf("%d versions are intact after %v", intact(west), err)
 		}
+	})
+}
+
+// doom tells a standby in the primary's name that a version was deleted at a time.
+func (s *site) doom(v *sitestore.VersionState, at time.Time) error {
+	g := s.any()
+	st, err := g.current(g.ctx)
+	s.w.must(err)
+	return g.objects.Doom(g.ctx, st.Step, v.Object, at)
+}
+
+func TestStatedTimeOfADeletionShortensNothing(t *testing.T) {
+	withProtectedObject(t, "repeated", func(t *testing.T, w *world, west *site, v *sitestore.VersionState) {
+		const delay = time.Minute
+		w.must(west.other().any().Add(t.Context(), "west", delay))
+		w.sync()
+		w.must(west.any().SetDelay(t.Context(), delay))
+		stated := time.Now()
+		w.must(west.doom(v, stated))
+		w.must(west.receive(v, "good"))
+		time.Sleep(delay - time.Second)
+		w.must(west.doom(v, stated))
+		if kept := west.deletions(); len(kept) != 1 {
+			t.Errorf("the standby lists %v", kept)
+		}
+		time.Sleep(delay - time.Second)
+		west.keeps("bucket", "k", "good")
+		time.Sleep(delay / 2)
+		west.keeps("bucket", "k")
+	})
+	withProtectedObject(t, "out of range", func(t *testing.T, w *world, west *site, v *sitestore.VersionState) {
+		for _, at := range []time.Time{time.Unix(0, 0), time.Unix(-1, 0), {}, forever.Add(time.Second), forever.Add(1<<63 - 1).Add(2)} {
+			wantError(t, west.doom(v, at), "time of a deletion")
+		}
+	})
+	withProtectedObject(t, "stored tasks without a time", func(t *testing.T, w *world, west *site, v *sitestore.VersionState) {
+		live, missing := v.Object, v.Object
+		w.forged(v, func(m *row.Object) { live.Version = row.VersionID(m.Version) })
+		missing.Version[0] = 1
+		tasks := []meta.Put{live.Removal(time.Unix(0, 0), time.Now()), missing.Removal(time.Unix(0, 0), time.Now())}
+		w.must(west.any().rows.Commit(t.Context(), 0, &meta.Txn{Puts: tasks}))
+		west.promote(false)
+		west.keeps("bucket", "k", "good")
+	})
+	for name, shift := range map[string]time.Duration{"backdated": -24 * time.Hour, "postdated": 24 * time.Hour} {
+		withProtectedObject(t, name, func(t *testing.T, w *world, west *site, v *sitestore.VersionState) {
+			east, attack := west.other(), time.Now()
+			east.put("bucket", "other", "good")
+			w.sync()
+			east.remove("bucket", "other", "")
+			w.sync()
+			w.must(west.doom(v, attack.Add(shift)))
+			if n, err := west.any().ApplyDeletions(t.Context(), replication.DeletionFilter{Before: attack}, false); n != 0 || err != nil {
+				t.Errorf("%d versions from before the attack were destroyed, %v", n, err)
+			}
+			only := replication.DeletionFilter{Since: attack, Before: attack.Add(time.Hour)}
+			_, err := west.any().RunPromotion(t.Context(), Promotion{Deletions: replication.DeletionsKeep, Only: only})
+			w.must(err)
+			west.keeps("bucket", "k", "good")
+		})
+	}
+}
+
+// Version 5 stores no time of arrival, and queues a task by the time that the primary states.
+func TestDeletionsOfVersion5AreApplied(t *testing.T) {
+	withProtectedObject(t, "apply", func(t *testing.T, w *world, west *site, v *sitestore.VersionState) {
+		stated, g := time.Now().Add(-time.Second), west.any()
+		for _, c := range slices.Clone(west.rows.log) {
+			for _, put := range c.txn.Puts {
+				if put.Key[0] == row.KindObject {
+					m := &row.Object{}
+					w.must(row.Decode(put.Key, put.Value, m))
+					m.Replication, v.Version = &row.Replication{DoomedNs: stated.UnixNano()}, row.VersionID(m.Version)
+					value, err := row.Encode(m)
+					w.must(err)
+					w.must(g.rows.Commit(g.ctx, c.shard, &meta.Txn{Puts: []meta.Put{{Key: put.Key, Value: value}, v.Task(writegate.SortRemoval, stated)}}))
+				}
+			}
+		}
+		west.keeps("bucket", "k", "good")
+		west.applyDeletions()
+		west.keeps("bucket", "k")
 	})
 }
