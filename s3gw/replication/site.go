@@ -112,6 +112,8 @@ const (
 	ConflictWrite = "write"
 	// ConflictDeletion: one site deleted a version permanently. It was kept.
 	ConflictDeletion = "deletion"
+	// ConflictLost: a former primary could not read a version that it had yet to send. Other describes it.
+	ConflictLost = "lost"
 	// ConflictAttributes: the sites gave a version other tags, grants or locks.
 	ConflictAttributes = "attributes"
 	// ConflictBucket and ConflictIdentity: a change of one site was not applied, or not fully.

@@ -137,6 +137,24 @@ func (m *Mirror) Unreadable(ctx context.Context, o writegate.Object) (bool, erro
 	return false, err
 }
 
+// ReportLost records at a former primary that it does not give the primary a version which it cannot read.
+// Errors: ErrNoSuchBucket.
+func (m *Mirror) ReportLost(ctx context.Context, session uint64, o writegate.Object) error {
+	m = m.with(metadb.Options{Removal: true}) // a full site must still return
+	return m.change(ctx, writegate.Pass{Writer: writegate.Primary, Session: session}, o, func(ch *keytxn.Change) error {
+		found, err := subject(ctx, ch, o.Version)
+		if err != nil {
+			return err
+		}
+		if found.Row == nil {
+			return storeerr.ErrIdle
+		}
+		c := replicastore.NewConflict(ch, replication.ConflictLost, found.Row.Version)
+		c.Other, c.Detail = replicastore.ConflictVersion(found.Row, false), "the former primary could not read this version, so the primary has not received it"
+		return replicastore.Report(&ch.Txn, c)
+	})
+}
+
 // PrepareToKeep changes the bucket of a version that Purge will not remove. One without versioning
 // becomes Suspended, if the key has another version. With stopRules, the lifecycle rules that could
 // expire the version are disabled, and a conflict says so: they may be what has deleted it.

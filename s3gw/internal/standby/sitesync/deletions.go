@@ -142,7 +142,9 @@ func (s *Service) applyLost(ctx context.Context, st *state) error {
 		if !slices.Contains(lost, name) {
 			return errLater
 		}
-		if err := s.checkUnreadable(ctx, e.Object); err != nil {
+		if err := s.checkLost(ctx, e.Object); err == errDiskOffline {
+			return errLater
+		} else if err != nil {
 			return err
 		}
 		if still, _ := s.lostKeys(ctx); !slices.Contains(still, name) { // a disk may have left during the read
@@ -167,27 +169,38 @@ func (s *Service) lostKeys(ctx context.Context) ([]string, error) {
 	return status.UnreadableObjects, nil
 }
 
-// checkUnreadable returns nil if a version's content cannot be read, and errLater if it can.
-func (s *Service) checkUnreadable(ctx context.Context, o writegate.Object) error {
+var errDiskOffline = errors.New(diskOfflineProblem)
+
+// checkLost returns nil if a version's content cannot be read, and errLater if it can. It returns errDiskOffline
+// if a failed read is no proof of a loss.
+func (s *Service) checkLost(ctx context.Context, o writegate.Object) error {
+	before := s.rows.Map()
 	unreadable, err := s.objects.Unreadable(ctx, o)
-	if err == nil && !unreadable || errors.Is(err, store.ErrNoSuchBucket) {
+	switch {
+	case err == nil && !unreadable, errors.Is(err, store.ErrNoSuchBucket):
 		return errLater
+	case err == nil && (anyDiskMayReturn(before) || anyDiskMayReturn(s.rows.Map())):
+		return errDiskOffline
 	}
 	return err
 }
 
 // ApplyDeletions destroys versions that this standby keeps, and counts them. Those that arrive meanwhile
 // stay. With unreadable, it destroys only those that it cannot read, and a returning site stops offering
-// the primary such versions of its own.
+// the primary such versions of its own. That needs all disks online.
 func (s *Service) ApplyDeletions(ctx context.Context, filter replication.DeletionFilter, unreadable bool) (int64, error) {
 	began := s.now()
 	st, err := s.update(ctx, func(st *state) error {
 		st.action, st.detail = "ApplyDeletions", filter.String()
-		if unreadable {
-			st.detail = "unreadable versions " + st.detail
-			st.Abandons = st.Abandons || st.Returning && filter.All()
+		if err := st.checkStandby(); err != nil || !unreadable {
+			return err
 		}
-		return st.checkStandby()
+		if anyDiskMayReturn(s.rows.Map()) {
+			return operatorError("Nothing was changed, because %v; then repeat the command.", errDiskOffline)
+		}
+		st.detail = "unreadable versions " + st.detail
+		st.Abandons = st.Abandons || st.Returning && filter.All()
+		return nil
 	})
 	if err != nil {
 		return 0, err
@@ -199,7 +212,7 @@ func (s *Service) ApplyDeletions(ctx context.Context, filter replication.Deletio
 		}
 		d, err := s.doomed(ctx, e)
 		if err == nil && unreadable {
-			err = s.checkUnreadable(ctx, e.Object)
+			err = s.checkLost(ctx, e.Object)
 		}
 		if err == nil {
 			err = s.purge(ctx, st, e)
@@ -213,6 +226,9 @@ func (s *Service) ApplyDeletions(ctx context.Context, filter replication.Deletio
 		err := s.tasks(ctx, st, writegate.SortRemoval, began, apply)
 		if err == nil {
 			err = s.allowDowngrade(ctx, st)
+		}
+		if errors.Is(err, errDiskOffline) {
+			return count.Load(), operatorError("The command has stopped after %d versions were destroyed, because %v; then repeat it.", count.Load(), errDiskOffline)
 		}
 		if !errors.Is(err, writegate.ErrSession) {
 			return count.Load(), err
@@ -230,15 +246,22 @@ func (s *Service) ApplyDeletions(ctx context.Context, filter replication.Deletio
 	}
 }
 
-// abandon returns nil if a returning site may skip a version that it has failed to offer.
+// abandon returns nil if a returning site may skip a version that it has failed to offer, and records a conflict.
 func (m *merger) abandon(ctx context.Context, e *entry) error {
-	if !errors.As(e.err, new(sourceError)) || m.checkUnreadable(ctx, e.Object) != nil {
+	if !errors.As(e.err, new(sourceError)) {
 		return e.err
 	}
-	if !m.st.Abandons {
+	switch err := m.checkLost(ctx, e.Object); {
+	case err == errDiskOffline:
+		return err
+	case err != nil:
+		return e.err
+	case !m.st.Abandons:
 		return fmt.Errorf("if its content is lost, run %s at the former primary: %w", unreadableAdvice, e.err)
 	}
-	m.log.Warn("a version that cannot be read is not given to the primary", "version", m.describe(e.Subject))
+	if err := m.objects.ReportLost(ctx, m.st.Step, e.Object); err != nil {
+		return err
+	}
 	if e.Object.Version != (store.VersionID{}) {
 		return nil
 	}

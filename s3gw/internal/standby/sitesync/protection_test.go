@@ -242,8 +242,12 @@ func TestFormerPrimaryAbandonsWhatItCannotRead(t *testing.T) {
 		w.sync()
 		west.has("bucket", "intact", "unsent")
 		west.has("bucket", "lost", "overwritten")
-		if all := west.conflicts(); len(all) != 1 || all[0].Key != "lost" {
-			t.Errorf("the conflicts are %+v", all)
+		var got []string
+		for _, c := range west.conflicts() {
+			got = append(got, c.Kind+" of "+c.Key)
+		}
+		if !slices.Equal(got, []string{"deletion of lost", "lost of lost"}) {
+			t.Errorf("the conflicts are %q", got)
 		}
 	})
 }
@@ -342,5 +346,65 @@ func TestFailedDeletionsAreCountedAndNamed(t *testing.T) {
 		}
 		west.rows.unreadable.Store(nil)
 		w.await("the problem has ended", func() bool { return east.status().Problem == "" })
+	})
+}
+
+func (s *site) setDiskOffline(offline bool) {
+	s.changeMap(func(m *topology.Map) {
+		m.Hosts, m.Disks = when(offline, topology.Host{ID: 1, State: topology.HostDown}), when(offline, topology.Disk{Host: 1})
+	})
+}
+
+func TestOfflineDiskIsNoLoss(t *testing.T) {
+	withDelayedDeletion(t, "a standby", func(t *testing.T, west *site) {
+		apply := func() (int64, error) {
+			return west.any().ApplyDeletions(t.Context(), replication.DeletionFilter{}, true)
+		}
+		west.lose("bucket", "k", "")
+		west.setDiskOffline(true)
+		_, err := apply()
+		wantError(t, err, "is offline")
+
+		west.setDiskOffline(false)
+		west.rows.unreadable.Store(new(func(_ string, _ ashlar.ShardID, key []byte) bool {
+			if key[0] == row.KindObject { // the command has begun
+				west.setDiskOffline(true)
+			}
+			return false
+		}))
+		_, err = apply()
+		wantError(t, err, "is offline")
+
+		west.rows.unreadable.Store(nil)
+		west.setDiskOffline(false)
+		if n, err := apply(); n != 1 || err != nil {
+			t.Errorf("with all disks, %d versions were destroyed, %v", n, err)
+		}
+	})
+	t.Run("a former primary", func(t *testing.T) {
+		inWorld(t, func(t *testing.T, w *world, east, west *site) {
+			w.must(east.createBucket("bucket", store.VersioningEnabled))
+			w.pair(time.Hour)
+			w.cut.Store(true)
+			lost := east.put("bucket", "k", "unsent")
+			east.lose("bucket", "k", "")
+			west.promote(true)
+			w.cut.Store(false)
+			w.await("the status names the command", func() bool { return strings.Contains(east.status().Problem, unreadableAdvice) })
+			w.cut.Store(true)
+			_, err := east.any().ApplyDeletions(t.Context(), replication.DeletionFilter{}, true)
+			w.must(err)
+			east.setDiskOffline(true)
+			w.cut.Store(false)
+			w.await("the status names the disk", func() bool { return strings.Contains(east.status().Problem, "is offline") })
+			east.setDiskOffline(false)
+			w.sync()
+			all := west.conflicts()
+			if len(all) != 1 || all[0].Kind != replication.ConflictLost || all[0].Key != "k" || all[0].Other.ID != lost.Version {
+				t.Fatalf("the conflicts are %+v", all)
+			}
+			wantError(t, west.any().Resolve(t.Context(), all[0].ID, true), "nothing to choose")
+			w.must(west.any().Resolve(t.Context(), all[0].ID, false))
+		})
 	})
 }

@@ -356,8 +356,7 @@ func (s *Service) replaceContent(ctx context.Context, st *state, v *sitestore.Ve
 	}
 	// Only the primary vouches for the new content, so it must not replace what a disk's return makes readable.
 	if st.Role == standby && st.KeepDeleted > 0 && anyDiskMayReturn(s.rows.Map()) {
-		return nil, errors.New("a host or disk of the standby is offline, and may have the content: bring back what `ashlar status` names there; " +
-			"only if it is destroyed, run `ashlar disk replace DISK` or `ashlar host declare-lost HOST --accept-data-loss`; then repeat the command")
+		return nil, errors.New(diskOfflineProblem + "; then repeat the command")
 	}
 	pass := writegate.Pass{Writer: writegate.Returning}
 	if st.Role == standby {
@@ -365,6 +364,9 @@ func (s *Service) replaceContent(ctx context.Context, st *state, v *sitestore.Ve
 	}
 	return s.objects.ReplaceContent(ctx, pass, v, damaged)
 }
+
+const diskOfflineProblem = "a host or disk of the standby is offline, and may have the content: bring back what `ashlar status` names there; " +
+	"only if it is destroyed, run `ashlar disk replace DISK` or `ashlar host declare-lost HOST --accept-data-loss`"
 
 // anyDiskMayReturn reports whether a disk serves no reads, and no operator has replaced it or declared its host lost.
 // It is not enough that it was marked out, which happens by itself.
