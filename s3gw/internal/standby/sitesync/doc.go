@@ -87,4 +87,5 @@
 //	ready.go    whether a promotion would work                 condition.go
 //	protection.go  the delay, and a full standby               deletions.go  listing and applying them
 //	downgrade.go   what rules out version 5                    configured.go  revoked keys of gateway.toml
+//	exposure.go    what defeats the delay
 package sitesync

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/s3gw/iam"
 	"ashlar/s3gw/internal/replication/transfer"
 	"ashlar/s3gw/internal/standby/sitestore"
 	"ashlar/s3gw/internal/standby/writegate"
@@ -55,6 +56,14 @@ func PeersOf(targets replicator.Targets) map[string]Peer {
 }
 
 type httpPeer struct{ target *replicator.Target }
+
+func (p httpPeer) signingKey() (iam.KeyConfig, error) {
+	client, err := p.target.Client()
+	if err != nil {
+		return iam.KeyConfig{}, err
+	}
+	return iam.KeyConfig{AccessKey: client.AccessKey, SecretKey: client.SecretKey}, nil
+}
 
 func (p httpPeer) Call(ctx context.Context, operation string, head []byte, content io.Reader, contentBytes int64) ([]byte, error) {
 	client, err := p.target.Client()

@@ -21,9 +21,6 @@ const (
 	// A standby counts as full for fullFor after it has rejected content. The primary tries again sooner.
 	fullFor = 2 * time.Minute
 
-	rootSecretWarning = "the primary's secret-file has the standby's root secret, with which an intruder could destroy the deleted versions there: " +
-		"replace it with the result of `ashlar site secret` at the standby"
-
 	fullProblem = "the standby is full: " + fullAdvice
 	fullAdvice  = "add capacity there, or delete data at the primary. At the standby, " +
 		"`ashlar site deletions --apply --accept-data-loss` destroys the deleted versions that it still keeps, " +
@@ -148,16 +145,6 @@ func (s *Service) SetDelay(ctx context.Context, delay time.Duration) error {
 		return nil
 	})
 	return err
-}
-
-// holdsRootSecret reports whether this site calls the other with its root secret.
-func (s *Service) holdsRootSecret(st *state) bool {
-	peer, ok := s.cfg.Peers[st.Peer].(httpPeer)
-	if !ok {
-		return false
-	}
-	client, err := peer.target.Client()
-	return err == nil && !strings.HasPrefix(client.SecretKey, replication.SiteSecretPrefix)
 }
 
 // checkStandby rejects a command that only the operator of a standby may give.

@@ -46,8 +46,11 @@ type profile struct {
 	Condition  condition
 	Roots      roots
 	KeyChanges keyChanges `json:",omitempty"`
-	// HoldsRootSecret says that the site has the other's root secret in a file.
-	HoldsRootSecret bool `json:",omitempty"`
+	// HoldsRootSecret says that the site has the other's root secret in a file, and SharesRootSecret that both have
+	// the same.
+	HoldsRootSecret, SharesRootSecret bool `json:",omitempty"`
+	// OperatorKeys are the configured access keys of the root account.
+	OperatorKeys []string `json:",omitempty"`
 	// Partial is a copy of standing.Partial.
 	Partial bool `json:",omitempty"`
 	// Problem says why the site's own greetings fail.
@@ -61,8 +64,7 @@ type readiness struct {
 	Lacks, PeerLacks []string `json:",omitempty"`
 	PeerWarnings     []string `json:",omitempty"`
 	PeerProblem      string   `json:",omitempty"`
-	// Exposed says that the primary has the standby's root secret.
-	Exposed bool `json:",omitempty"`
+	exposure
 	// Unchecked says that the other site has sent no profile.
 	Unchecked bool `json:",omitempty"`
 	// Apart is since when the greetings of either site have failed. PrimarySeen is when the other one
@@ -72,12 +74,13 @@ type readiness struct {
 	KeyChanges         keyChanges `json:",omitempty"`
 }
 
-// profile needs no call, so it delays no greeting.
+// profile needs no call, so a greeting waits for no other service.
 func (s *Service) profile(st *state) *profile {
 	p := &profile{Accounts: s.identities.Accounts(), Keys: s.identities.ConfiguredKeys(), RootKey: s.cfg.Directory.RootKey(),
 		Condition: st.Condition.at(s.now()), Roots: st.Roots, KeyChanges: st.KeyChanges, Partial: st.Partial, Problem: st.ContactProblem}
 	delete(p.Keys, p.RootKey)
-	p.HoldsRootSecret = s.holdsRootSecret(st)
+	p.HoldsRootSecret, p.SharesRootSecret = s.checkPeerSecret(st)
+	p.OperatorKeys = s.operatorKeys()
 	if s.cfg.Offers != nil {
 		p.Offers = s.cfg.Offers()
 	}
@@ -114,7 +117,12 @@ func (s *Service) greet(ctx context.Context, req *request, rep *reply) error {
 // compareProfiles stores what each site lacks. other is nil for version 5.
 func (st *state) compareProfiles(own, other *profile, now time.Time) {
 	st.Unchecked = other == nil
-	st.Exposed = other != nil && (st.Role == primary && own.HoldsRootSecret || st.Role == standby && other.HoldsRootSecret)
+	if st.Role == standby {
+		st.exposure = exposureOf(cmp.Or(other, &profile{}), own)
+	} else {
+		st.exposure = exposureOf(own, cmp.Or(other, &profile{}))
+		st.Exposed = st.Exposed && !st.Unchecked // version 5 accepts only its root secret
+	}
 	if st.Unchecked {
 		st.Lacks, st.PeerLacks, st.PeerWarnings = own.Condition.faults(condition{}), nil, nil
 		return
@@ -215,8 +223,8 @@ func (st *state) warnings() []string {
 	if st.Role == standby {
 		warnings = st.Condition.Warnings
 	}
-	if st.Exposed && st.delay() > 0 {
-		warnings = append(slices.Clip(warnings), rootSecretWarning)
+	if st.delay() > 0 {
+		warnings = append(slices.Clip(warnings), st.exposure.warnings()...)
 	}
 	if ids := st.revokedKeys(); len(ids) > 0 {
 		warnings = append(slices.Clip(warnings), "this site declares "+enumerate("the revoked access key %q", ids)+

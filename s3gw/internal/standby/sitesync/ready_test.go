@@ -14,6 +14,8 @@ import (
 	"ashlar/internal/seedtest"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/replication"
 )
 
 // setup is what an operator has given a site beside its metadata.
@@ -26,6 +28,8 @@ type setup struct {
 	rejectsPeer bool
 	// reportsFull gives a site with a limited capacity the health code FULL.
 	reportsFull bool
+	// peerKey is the access key and secret-file of the target that leads to the other site.
+	peerKey *iam.KeyConfig
 }
 
 type guardedSetup struct {
@@ -182,4 +186,64 @@ func TestStandbyReportsThatThereIsNoPrimary(t *testing.T) {
 			w.await(fmt.Sprint("the report ends after the primary was ", name), func() bool { return west.any().Report().NoPrimary == "" })
 		})
 	}
+}
+
+// awaitWarning waits until both sites have only a warning with a text, or none. Neither may report a problem.
+func (w *world) awaitWarning(text string) {
+	w.t.Helper()
+	for _, s := range w.sites {
+		w.await(fmt.Sprintf("%s warns of %q", s.name, text), func() bool {
+			return slices.EqualFunc(s.status().Warnings, when(text != "", text), strings.Contains)
+		})
+		if status, report := s.status(), s.any().Report(); status.Problem != "" || report.NotReady != "" {
+			w.t.Errorf("%s says %+v and %+v", s.name, status, report)
+		}
+	}
+}
+
+func (l link) signingKey() (iam.KeyConfig, error) {
+	if key := l.to.other().setup.get().peerKey; key != nil {
+		return *key, nil
+	}
+	return iam.KeyConfig{}, errLink
+}
+
+func TestSharedRootSecretIsAWarning(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		w.pair(time.Hour)
+		for _, s := range w.sites { // either site notices it alone
+			own, err := replication.SiteSecret("other-id", "secret of "+s.name)
+			w.must(err)
+			s.setup.change(func(u *setup) { u.peerKey = &iam.KeyConfig{AccessKey: "other-id", SecretKey: own} })
+			w.awaitWarning("the same root secret")
+			s.setup.change(func(u *setup) {
+				u.peerKey = &iam.KeyConfig{AccessKey: "other-id", SecretKey: replication.SiteSecretPrefix + "another"}
+			})
+			w.awaitWarning("")
+		}
+		east.setup.change(func(u *setup) { u.peerKey = &iam.KeyConfig{AccessKey: "root", SecretKey: "secret of west"} })
+		w.awaitWarning(rootSecretWarning)
+	})
+}
+
+func TestSharedKeyOfTheRootAccountIsAWarning(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		declare := func(further ...iam.KeyConfig) {
+			for _, s := range w.sites {
+				s.halt()
+				s.accounts = []iam.AccountConfig{
+					{ID: "operator", Keys: append(further, iam.KeyConfig{AccessKey: s.rootKey, SecretKey: "secret of " + s.name})},
+					{ID: "team", Keys: []iam.KeyConfig{{AccessKey: "app", SecretKey: "shared"}}},
+				}
+				s.start()
+			}
+		}
+		declare(iam.KeyConfig{AccessKey: "admin", SecretKey: "shared"})
+		w.pair(0)
+		w.awaitWarning("")
+		w.pair(time.Hour)
+		w.awaitWarning(`the access key "admin"`)
+		declare()
+		w.awaitWarning("")
+	})
 }

@@ -62,6 +62,8 @@ type shared struct {
 	gates  writegate.Keeper
 	routes sync.Map // the name of a target to its *route
 
+	siteSecrets sync.Map // an iam.KeyConfig to a function that derives its site secret once
+
 	// expected is when a site last took this cluster, which is in no pair, for its other site.
 	expected atomic.Pointer[time.Time]
 	// decoded is the last state that this gateway has parsed or stored.
