@@ -17,6 +17,8 @@ const (
 		"replace it with the result of `ashlar site secret` at the standby"
 	sameRootWarning = "both sites have the same root secret, with which an intruder at the primary could destroy the deleted versions at the standby: " +
 		"change it at one site, and give the other the new result of `ashlar site secret`"
+	overwritesWarning = "the standby is below feature level 6, so it keeps no overwritten content, and the primary can destroy any version there at once: " +
+		"complete its upgrade, and start what `ashlar status` there shows as offline"
 )
 
 // exposure is the part of the state that says why the delay may not protect.
@@ -25,11 +27,13 @@ type exposure struct {
 	Exposed, SameRoot bool `json:",omitempty"`
 	// SharedKeys are the access keys of the standby's root account that the primary declares too.
 	SharedKeys []string `json:",omitempty"`
+	// LosesOverwritten says that the standby destroys overwritten content at once.
+	LosesOverwritten bool `json:",omitempty"`
 }
 
 // exposureOf compares the profiles of two sites.
 func exposureOf(primary, standby *profile) exposure {
-	e := exposure{Exposed: primary.HoldsRootSecret, SameRoot: primary.SharesRootSecret || standby.SharesRootSecret}
+	e := exposure{Exposed: primary.HoldsRootSecret, SameRoot: primary.SharesRootSecret || standby.SharesRootSecret, LosesOverwritten: !standby.KeepsOverwritten}
 	for _, id := range standby.OperatorKeys {
 		// Two root keys often have one id, and different secrets.
 		if primary.Keys[id] != "" || id == primary.RootKey && id != standby.RootKey {
@@ -40,6 +44,9 @@ func exposureOf(primary, standby *profile) exposure {
 }
 
 func (e exposure) warnings() (all []string) {
+	if e.LosesOverwritten {
+		all = append(all, overwritesWarning)
+	}
 	if e.SameRoot {
 		all = append(all, sameRootWarning)
 	}

@@ -158,10 +158,12 @@ func (st *state) checkStandby() error {
 	return nil
 }
 
-// receiver returns what stores the primary's versions. Older gateways do not expect a second version
-// of a key in a bucket without versioning.
+// canKeepOverwritten reports whether all gateways expect a second version of a key in a bucket without versioning.
+func (s *Service) canKeepOverwritten() bool { return s.rows.Map().Supports(topology.Level6) }
+
+// receiver returns what stores the primary's versions.
 func (s *Service) receiver(st *state, session uint64) *sitestore.Mirror {
-	if st.KeepDeleted > 0 && s.rows.Map().Supports(topology.Level6) {
+	if st.KeepDeleted > 0 && s.canKeepOverwritten() {
 		return s.objects.Sparing(func(ctx context.Context) error { return s.noteOverwrite(ctx, st, session) })
 	}
 	return s.objects

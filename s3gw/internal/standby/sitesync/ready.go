@@ -51,6 +51,8 @@ type profile struct {
 	HoldsRootSecret, SharesRootSecret bool `json:",omitempty"`
 	// OperatorKeys are the configured access keys of the root account.
 	OperatorKeys []string `json:",omitempty"`
+	// KeepsOverwritten says that the site's feature level lets it keep overwritten content as a standby.
+	KeepsOverwritten bool `json:",omitempty"`
 	// Partial is a copy of standing.Partial.
 	Partial bool `json:",omitempty"`
 	// Problem says why the site's own greetings fail.
@@ -80,7 +82,7 @@ func (s *Service) profile(st *state) *profile {
 		Condition: st.Condition.at(s.now()), Roots: st.Roots, KeyChanges: st.KeyChanges, Partial: st.Partial, Problem: st.ContactProblem}
 	delete(p.Keys, p.RootKey)
 	p.HoldsRootSecret, p.SharesRootSecret = s.checkPeerSecret(st)
-	p.OperatorKeys = s.operatorKeys()
+	p.OperatorKeys, p.KeepsOverwritten = s.operatorKeys(), s.canKeepOverwritten()
 	if s.cfg.Offers != nil {
 		p.Offers = s.cfg.Offers()
 	}
