@@ -129,7 +129,8 @@ type Limits struct {
 	// BodyBytesPerSecondMin is the slowest body that is waited for, measured
 	// only while the gateway waits. 1 KiB.
 	BodyBytesPerSecondMin int
-	// WriteStall is how long a client may take no bytes of an answer. 60 s.
+	// WriteStall is how long a client may take no bytes of an answer. 2 min, as for BodyStall.
+	// net/http gives a TLS handshake the shorter of this and HeaderTimeout.
 	WriteStall time.Duration
 	// ShutdownDelay is how long Serve goes on at its end while it says that it is not
 	// ready, so that balancers hear of it. None.
@@ -146,7 +147,7 @@ func (l *Limits) setDefaults() {
 	setDefault(&l.IdleTimeout, 2*time.Minute)
 	setDefault(&l.BodyStall, 2*time.Minute)
 	setDefault(&l.BodyBytesPerSecondMin, ashlar.KiB)
-	setDefault(&l.WriteStall, time.Minute)
+	setDefault(&l.WriteStall, 2*time.Minute)
 	setDefault(&l.ShutdownGrace, 10*time.Second)
 }
 
