@@ -40,6 +40,8 @@ type arrival struct {
 	row *row.Object
 	// stored is the content, if it came with the version.
 	stored *stripeio.Written
+	// compared is the content that was found to be a copy of the version that it replaces.
+	compared []ashlar.Extent
 	// lacks is the result: the positions of the parts that must be sent.
 	lacks []int
 }
@@ -228,7 +230,7 @@ func (m *Mirror) arrive(ctx context.Context, pass writegate.Pass, v *VersionStat
 		m := m.with(options)
 		for again := true; again; {
 			err := m.change(ctx, pass, v.Object, func(ch *keytxn.Change) error {
-				a.lacks = nil
+				a.lacks, a.compared = nil, nil
 				err := fn(ch, a)
 				used, again = err == nil && ch.Inserted, err == nil && ch.Prepares
 				return err
@@ -319,6 +321,9 @@ func (s *Site) insert(ctx context.Context, ch *keytxn.Change, a *arrival) error 
 	c, err := s.content(ctx, ch, a)
 	if err != nil {
 		return err
+	}
+	if a.compared != nil && !slices.Equal(c.Extents, a.compared) { // a part was staged again meanwhile
+		return storeerr.ErrKeyChanged
 	}
 	onTop := bytes.Compare(m.Version, cur.GetVersion()) > 0
 	if !onTop && m.NullVersion && (cur.NullVersion || len(cur.NullAt) > 0) {

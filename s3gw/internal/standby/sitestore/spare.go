@@ -76,6 +76,7 @@ func (m *Mirror) spareNull(ctx context.Context, ch *keytxn.Change, a *arrival, o
 		// Otherwise the old version is evicted first, and the copy may never follow.
 		replacesAtOnce := found.Row == nil && bytes.Compare(a.row.Version, old.Row.Version) > 0
 		if replacesAtOnce && m.s.isCopy(ctx, a, c, old) {
+			a.compared = c.Extents
 			return nil
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -274,5 +275,30 @@ func TestDeletionsOfVersion5AreApplied(t *testing.T) {
 		west.keeps("bucket", "k", "good")
 		west.applyDeletions()
 		west.keeps("bucket", "k")
+	})
+}
+
+func TestComparedContentIsWhatIsStored(t *testing.T) {
+	withProtectedObject(t, "staged again", func(t *testing.T, w *world, west *site, v *sitestore.VersionState) {
+		ctx, first, second := t.Context(), (*west.gateways.Load())[0], (*west.gateways.Load())[1]
+		v = w.forged(v, func(m *row.Object) { m.Version[0]++ })
+		staged, err := v.Excerpt(0)
+		w.must(err)
+		upload := v.Object
+		upload.Version = *staged.Upload
+		w.must(second.objects.Stage(ctx, v, 0, strings.NewReader("good")))
+		var reads atomic.Int64
+		west.rows.unreadable.Store(new(func(call string, _ ashlar.ShardID, key []byte) bool {
+			if call == "Get" && key[0] == row.KindUpload && reads.Add(1) == 2 { // after the comparison
+				w.must(second.objects.Unstage(ctx, upload))
+				w.must(second.objects.Stage(ctx, v, 0, strings.NewReader("junk")))
+			}
+			return false
+		}))
+		st, err := first.current(ctx)
+		w.must(err)
+		_, err = first.receiver(st, st.Step).Put(ctx, st.Step, v, nil)
+		w.must(err)
+		west.keeps("bucket", "k", "good", "junk")
 	})
 }
