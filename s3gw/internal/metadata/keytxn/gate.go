@@ -63,7 +63,7 @@ func (s *Service) LogAbsence(ctx context.Context, b *catalog.Bucket, key, versio
 func (ch *Change) gateWrite() (*writegate.Write, error) {
 	w := &writegate.Write{Pass: ch.Pass, Paired: true}
 	// The primary may still have a version that a standby evicts. A tombstone would keep it from returning.
-	evicts := ch.Prepares && ch.Pass.Writer == writegate.Primary
+	evicts := (ch.Prepares || ch.Evicts) && ch.Pass.Writer == writegate.Primary
 	edits, err := ch.edits()
 	for _, e := range edits {
 		if e.Same {

@@ -49,6 +49,7 @@ type Change struct {
 	HoldLifted   bool           // the primary site has lifted the legal hold
 	Inserted     bool           // it stores a version of the other site
 	Prepares     bool           // it only makes way for one
+	Evicts       bool           // it replaces a version by an older one, which the primary has sent
 }
 
 // The positions of the first conditions of every change.

@@ -40,8 +40,8 @@ type arrival struct {
 	row *row.Object
 	// stored is the content, if it came with the version.
 	stored *stripeio.Written
-	// compared is the content that was found to be a copy of the version that it replaces.
-	compared []ashlar.Extent
+	// copied is the content, if it was found to equal that of the null version which it replaces.
+	copied *content.Content
 	// lacks is the result: the positions of the parts that must be sent.
 	lacks []int
 }
@@ -230,7 +230,7 @@ func (m *Mirror) arrive(ctx context.Context, pass writegate.Pass, v *VersionStat
 		m := m.with(options)
 		for again := true; again; {
 			err := m.change(ctx, pass, v.Object, func(ch *keytxn.Change) error {
-				a.lacks, a.compared = nil, nil
+				a.lacks, a.copied = nil, nil
 				err := fn(ch, a)
 				used, again = err == nil && ch.Inserted, err == nil && ch.Prepares
 				return err
@@ -322,10 +322,13 @@ func (s *Site) insert(ctx context.Context, ch *keytxn.Change, a *arrival) error 
 	if err != nil {
 		return err
 	}
-	if a.compared != nil && !slices.Equal(c.Extents, a.compared) { // a part was staged again meanwhile
+	if a.copied != nil && !slices.Equal(c.Extents, a.copied.Extents) { // a part was staged again meanwhile
 		return storeerr.ErrKeyChanged
 	}
 	onTop := bytes.Compare(m.Version, cur.GetVersion()) > 0
+	if !onTop && a.copied != nil && cur.NullVersion { // canReplace has found no version between them
+		onTop, ch.Evicts, ch.Bypass = true, true, true
+	}
 	if !onTop && m.NullVersion && (cur.NullVersion || len(cur.NullAt) > 0) {
 		old, err := subject(ctx, ch, row.VersionID{})
 		if err != nil {

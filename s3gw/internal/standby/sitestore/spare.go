@@ -73,10 +73,12 @@ func (m *Mirror) spareNull(ctx context.Context, ch *keytxn.Change, a *arrival, o
 			return err
 		}
 		ch.Txn, ch.RowConds = txn, conds
-		// Otherwise the old version is evicted first, and the copy may never follow.
-		replacesAtOnce := found.Row == nil && bytes.Compare(a.row.Version, old.Row.Version) > 0
-		if replacesAtOnce && m.s.isCopy(ctx, a, c, old) {
-			a.compared = c.Extents
+		atOnce, err := m.s.canReplace(ctx, ch, a, old, found)
+		if err != nil {
+			return err
+		}
+		if atOnce && m.s.isCopy(ctx, a, c, old) {
+			a.copied = &c
 			return nil
 		}
 	}
@@ -86,6 +88,22 @@ func (m *Mirror) spareNull(ctx context.Context, ch *keytxn.Change, a *arrival, o
 	}
 	next.NullVersion, ch.Prepares = false, true
 	return replace(ch, old, next)
+}
+
+// canReplace reports whether insert can put an arrival in the place of the null version old in one transaction.
+// Otherwise old would be evicted first, and the arrival might never follow.
+func (s *Site) canReplace(ctx context.Context, ch *keytxn.Change, a *arrival, old, found keytxn.Version) (bool, error) {
+	switch {
+	case found.Row != nil:
+		return false, nil
+	case bytes.Compare(a.row.Version, old.Row.Version) > 0:
+		return true, nil
+	case old.Row != ch.Current.Row:
+		return false, nil
+	}
+	between := meta.ScanRequest{Start: ch.Partition.OldObjects(ch.Key), End: ch.Partition.OldObject(ch.Key, a.id()), Limit: 1}
+	page, err := s.DB.ScanIn(ctx, ch.Partition, between)
+	return len(page.Rows) == 0, err
 }
 
 // comparedBytesMax bounds the content that is read while an arrival waits.

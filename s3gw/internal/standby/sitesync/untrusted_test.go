@@ -142,6 +142,20 @@ func TestNoVersionGoesBeforeItsCopyIsStored(t *testing.T) {
 		if commits == 0 {
 			t.Error("nothing was stored")
 		}
+		west.keeps("bucket", "k", "good")
+		o := v.Object
+		w.forged(v, func(m *row.Object) { o.Version = row.VersionID(m.Version) })
+		if has, dropped, err := west.any().objects.Knows(t.Context(), o); has || dropped || err != nil {
+			t.Errorf("the newer version could not return in a merge: %t, %t, %v", has, dropped, err)
+		}
+	})
+	withProtectedObject(t, "a version lies between", func(t *testing.T, w *world, west *site, v *sitestore.VersionState) {
+		w.must(west.receive(w.forged(v, func(m *row.Object) {
+			lowID(m)
+			m.Version[0], m.NullVersion, m.EtagMd5 = 1, false, make([]byte, 16)
+		}), "junk"))
+		w.must(west.receive(w.forged(v, lowID), "good"))
+		west.keeps("bucket", "k", "good", "good", "junk")
 	})
 }
 
