@@ -54,6 +54,7 @@ func TestStandby(t *testing.T) {
 	var endpoints [2]atomic.Pointer[url.URL]
 	var readers [2]*reader
 	var clients [2]*signed.Client
+	var secretFiles [2]string
 	base := clustertest.Smallest(t)
 	base.Answers = "minio" // for the admin API
 	for i := range 2 {
@@ -67,14 +68,17 @@ func TestStandby(t *testing.T) {
 		t.Cleanup(link.Close)
 		cfg := base
 		cfg.Dir, cfg.ReplicateTo = filepath.Join(t.TempDir(), "cluster"), link.URL
+		cfg.SecretKey += fmt.Sprint(i)
 		endpoint := clustertest.StartOne(t, cfg).S3()
 		parsed, _ := url.Parse(endpoint)
 		endpoints[i].Store(parsed)
 		readers[i] = readerAt(t, cfg, endpoint)
-		readers[i].run("ashlar site secret >" + filepath.Join(cfg.Dir, "etc", "replication.secret")) // both have the same root key
+		secretFiles[i] = filepath.Join(cfg.Dir, "etc", "replication.secret")
 		clients[i] = &signed.Client{Endpoint: endpoint, Keys: signed.Keys{AccessKey: cfg.AccessKey, SecretKey: cfg.SecretKey, Region: "us-east-1"}}
 	}
 	east, west := readers[0], readers[1]
+	east.run("ashlar site secret >" + secretFiles[1])
+	west.run("ashlar site secret >" + secretFiles[0])
 	want := func(c *signed.Client, call signed.Call, code string) {
 		t.Helper()
 		resp, err := c.Send(t.Context(), call)
