@@ -15,7 +15,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/internal/quickconn"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/https/tlsgather"
 	"ashlar/s3gw/internal/reports/accesslog"
@@ -126,7 +125,7 @@ func (s *Server) Serve(ctx context.Context, listeners ...Door) error {
 	}
 	done := make(chan error, len(listeners))
 	for _, d := range listeners {
-		ln := s.proxies.Listen(netutil.LimitListener(quickconn.Listener{Listener: d}, s.limits.Connections), s.limits.HeaderTimeout)
+		ln := s.proxies.Listen(netutil.LimitListener(d, s.limits.Connections), s.limits.HeaderTimeout)
 		ln = tlsgather.Listener{Listener: ln}
 		if d.TLS != nil {
 			ln = tls.NewListener(ln, d.TLS)

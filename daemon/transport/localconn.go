@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"ashlar"
-	"ashlar/internal/quickconn"
 )
 
 const (
@@ -36,7 +35,7 @@ type LocalConn struct {
 func newLocalConn(raw net.Conn) *LocalConn {
 	conn := raw.(*net.UnixConn)
 	_ = conn.SetWriteBuffer(localSendBytes) // the default works too
-	return &LocalConn{Conn: quickconn.Wrap(raw), socket: conn, out: pairConn{conn}}
+	return &LocalConn{Conn: raw, socket: conn, out: pairConn{conn}}
 }
 
 // State returns the result of the handshake. It is nil on a gateway without certificates.
@@ -52,7 +51,7 @@ func (c *LocalConn) Write(p []byte) (int, error) {
 		return len(p), nil
 	}
 	if c.pending == 0 {
-		return c.Conn.Write(p)
+		return c.out.Write(p)
 	}
 	head := c.gathered[:c.pending]
 	c.pending = 0
