@@ -71,6 +71,9 @@ func (d *Disk) Unused() bool { return d.unused }
 // Space returns the file system of a disk in a directory, and nil for any other.
 func (d *Disk) Space() *Space { return d.device.space }
 
+// Sparse reports whether the disk is a file that takes its space as it is written.
+func (d *Disk) Sparse() bool { return d.device.Sparse() }
+
 // Path is where the disk was found.
 func (d *Disk) Path() string { return d.path }
 

@@ -25,7 +25,9 @@ func (w *writer) store(f *flight) error {
 	if err == nil && !complete {
 		err = w.write(f.bytes, f.at)
 	}
-	if isBadBlock(err) && !l.fenced.Load() {
+	if err == nil {
+		w.prefill(f)
+	} else if isBadBlock(err) && !l.fenced.Load() {
 		err = w.abandonSegment(f, err)
 	}
 	w.busy.Store(0)

@@ -34,7 +34,8 @@ type writer struct {
 	// filling is the open segment plus one, or 0, for the compactor.
 	filling atomic.Int32
 	// abandoned is the generation of the last segment that drive has ended early: see abandon.go.
-	abandoned atomic.Uint64
+	abandoned  atomic.Uint64
+	prefilling prefilling
 
 	out, landed, back chan *flight // with room for all flights; closed by run, drive, nobody
 	aloft             atomic.Int32 // flights that have not been answered
