@@ -129,8 +129,9 @@ type Limits struct {
 	// BodyBytesPerSecondMin is the slowest body that is waited for, measured
 	// only while the gateway waits. 1 KiB.
 	BodyBytesPerSecondMin int
-	// WriteStall is how long a client may take no bytes of an answer. 2 min, as for BodyStall.
-	// net/http gives a TLS handshake the shorter of this and HeaderTimeout.
+	// WriteStall is how long a client may take no bytes of an answer. 2 min, as for BodyStall. In
+	// the middle of an answer, half of it may have passed already. net/http gives a TLS handshake the
+	// shorter of this and HeaderTimeout.
 	WriteStall time.Duration
 	// ShutdownDelay is how long Serve goes on at its end while it says that it is not
 	// ready, so that balancers hear of it. None.

@@ -80,6 +80,9 @@ func (b *bucket) eachAtStandby(ctx context.Context, prefix string, since time.Ti
 		if err := json.Unmarshal(text, &line); err != nil || line.Deletion == nil || !strings.HasPrefix(line.Deletion.Key, prefix) {
 			return err
 		}
+		if line.Deletion.Deleted.Before(since) { // the standby also lists earlier deletions that have arrived since
+			return nil
+		}
 		return each(line.Deletion)
 	})
 	if ctx.Err() != nil {

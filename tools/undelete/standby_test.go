@@ -48,13 +48,15 @@ func TestWhatTheStandbyKeepsIsNamed(t *testing.T) {
 			}
 			destroy := func(o store.Object, keptAs string) {
 				s.call("DELETE", "bucket/"+o.Key+"?versionId="+o.Version, "")
-				lines = append(lines, replication.SiteLine{Deletion: &replication.Deletion{Key: o.Key, Version: keptAs, Modified: o.Modified, ETag: o.ETag, Until: time.Now().Add(time.Hour)}})
+				lines = append(lines, replication.SiteLine{Deletion: &replication.Deletion{Key: o.Key, Version: keptAs, Modified: o.Modified, ETag: o.ETag, Deleted: time.Now(), Until: time.Now().Add(time.Hour)}})
 			}
 			s.must(s.store.SetVersioning(s.t.Context(), "bucket", store.VersioningSuspended))
 			null := write("null")
 			s.must(s.store.SetVersioning(s.t.Context(), "bucket", store.VersioningEnabled))
 			versions := []store.Object{write("k"), write("k"), write("k"), write("intact")}
 			another := write("intact")
+			early := write("k")
+			destroy(early, early.Version) // the standby lists it, because the deletion arrives late
 			o := RestoreOptions{To: moment()}
 			for _, v := range append(versions, write("k")) {
 				destroy(v, v.Version)

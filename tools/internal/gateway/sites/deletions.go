@@ -80,7 +80,11 @@ func (c *Command) ApplyDeletions(ctx context.Context, filter replication.Deletio
 	if err != nil {
 		return err
 	}
-	return c.say("Destroyed %s. `ashlar gc empty` frees the space at once.", ui.Count(int(status.Affected), "version"))
+	var late string
+	if !filter.Since.IsZero() || !filter.Before.IsZero() {
+		late = " A listed version stays if its deletion arrived here outside that time."
+	}
+	return c.say("Destroyed %s. `ashlar gc empty` frees the space at once.%s", ui.Count(int(status.Affected), "version"), late)
 }
 
 // SetDelay sets how long this standby keeps deleted versions.
