@@ -141,9 +141,10 @@ func (r *Report) hasLoss(loss string) bool {
 
 // forgetShards leaves the findings that are true although the shards are examined again, with a newer map.
 // That map can drop the replicas of a comparison, so the losses of one stay.
+// So does a missing journal, which only the first examination looks for.
 func (f *Findings) forgetShards() {
 	for _, sh := range f.Shards {
-		lost := sh.losses
+		lost := without(sh.losses, []string{missingJournalLoss(sh.Shard)})
 		if sh.fork != nil {
 			lost = without(lost, sh.fork.Losses)
 		}

@@ -44,11 +44,12 @@ func TestAReportIncludesEarlierSteps(t *testing.T) {
 }
 
 func TestANewerMapKeepsTheLossesThatNoExaminationRepeats(t *testing.T) {
-	f := &Findings{Losses: []string{"of the disks", "of a journal", "of a comparison", "of a replica"}, Shards: []Shard{
+	f := &Findings{Losses: []string{"of the disks", "of a journal", "of a comparison", "of a replica", missingJournalLoss(2)}, Shards: []Shard{
 		{losses: []string{"of a journal", "of a comparison"}, fork: &fork{Losses: []string{"of a comparison"}}}, {losses: []string{"of a replica"}},
+		{Shard: 2, losses: []string{missingJournalLoss(2)}},
 	}}
 	f.forgetShards()
-	expectLines(t, "losses", f.Losses, "of the disks", "of a comparison")
+	expectLines(t, "losses", f.Losses, "of the disks", "of a comparison", "not on these disks. Bring back any offline disks first.")
 	if f.Shards != nil {
 		t.Errorf("it keeps %+v", f.Shards)
 	}

@@ -260,8 +260,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 		if k == nil && slices.ContainsFunc(replicas, func(v replica) bool { return v.Forked }) {
 			losses = append(losses, fmt.Sprintf("shard %d has served from old rows, and the disk or replica with its other history cannot be read now", id))
 		} else if k == nil && !r.caughtUp && len(losses) == 0 && newerJournalIsMissing(ctx, set, state, f.listed(id, replicas)) {
-			losses = append(losses, fmt.Sprintf("shard %d has a newer journal, which is not on these disks. "+
-				"If it is on hosts that cannot join, recover everything from the data disks: see docs/tasks/recovery.md", id))
+			losses = append(losses, missingJournalLoss(id))
 		}
 		if state.Comparing != "" && m.Shards[id].Import.IsZero() { // the replicas of an unfinished import cannot compare
 			losses = append(losses, fmt.Sprintf("shard %d may be older than its journal (%s)", id, state.Comparing))

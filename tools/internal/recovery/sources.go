@@ -126,6 +126,11 @@ func newerJournalIsMissing(ctx context.Context, set *journalread.Set, state heal
 	return state.JournalNewer && !outrun(ctx, set, state.Shard, listed[len(listed)/2:])
 }
 
+func missingJournalLoss(id ashlar.ShardID) string {
+	return fmt.Sprintf("shard %d has a newer journal, which is not on these disks. Bring back any offline disks first. "+
+		"If the journal is on hosts that cannot join, recover everything from the data disks: see docs/tasks/recovery.md", id)
+}
+
 // newest chooses between the journal and the replicas of one history, and returns the step of the plan.
 // JournalNewer says that the replicas are known to lack something.
 func (f *Findings) newest(e examined, replicas []replica, journalNewer bool) (examined, string) {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -129,6 +130,26 @@ func TestMarkerAloneStopsMetadataFromBeforeARestore(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The recovery examines the shard again after it has given the quorum the map from the disks.
+func TestReportNamesTheMissingJournal(t *testing.T) {
+	runHistories(t, threeHosts, func(h *histories) {
+		stream := h.createBackup()
+		hideJournal, goBack := h.imageOfOlderJournal(), h.imageOf(nil, false, true)
+		h.restoreFrom(stream)
+		h.write("later", 3)
+		h.wait(time.Minute)
+		hideJournal()
+		goBack()
+		h.startOperator()
+		h.requireNeverMissing("later0", 30*time.Second)
+		h.requireRolledBack("with the older quorum")
+		report, err := h.recoverWith(true)
+		if err != nil || !strings.Contains(strings.Join(report.Losses, "\n"), "has a newer journal, which is not on these disks") {
+			t.Errorf("the report lacks the accepted loss: %+v, %v", report, err)
+		}
+	})
 }
 
 // imageOfOlderJournal returns a function that takes all later pieces of the journal off the disks, except
