@@ -20,6 +20,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -54,6 +55,9 @@ type inventory struct {
 	// Files has the length of each.
 	Files map[string]int64 `json:"files,omitempty"`
 }
+
+// Folders returns the patterns of the service's own folders in its state directory.
+func (s Service) Folders() []string { return slices.Clone(s.folders) }
 
 func (s Service) stampPrefix() string { return s.name + ".moment-" }
 

@@ -3,9 +3,13 @@ package setup
 import (
 	"cmp"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"ashlar/daemon"
+	"ashlar/internal/moments"
 	"ashlar/placement"
+	"ashlar/placement/wire"
 	"ashlar/s3gw"
 	"ashlar/tools/internal/config/fileaccess"
 	"ashlar/tools/settings"
@@ -34,22 +38,49 @@ func (m *Machine) ownerCommands(lookup func(user string) (fileaccess.Account, er
 		if _, err := settings.Read(m.ConfigPath(s.Name+".toml"), configs[s]); err != nil {
 			continue // the service does not run here, or reports that itself
 		}
-		dir, secrets := m.StatePath(s.Name), []string(nil)
+		dir, tlsDir, files := m.StatePath(s.Name), "", []string{m.ConfigPath(s.Name + ".toml")}
+		var folders []string // other entries, such as lost+found or a copy, may be root's alone
 		switch s {
 		case PlacementService:
-			dir = cmp.Or(member.Dir, dir)
+			dir, tlsDir, folders = cmp.Or(member.Dir, dir), member.TLSDir, moments.Placement.Folders()
 		case DaemonService:
-			dir = cmp.Or(host.Dir, dir)
+			dir, tlsDir, folders = cmp.Or(host.Dir, dir), host.TLSDir, moments.Daemon.Folders()
 		case GatewayService:
-			secrets = []string{gateway.KeyringFile, gateway.RootSecretFile}
+			tlsDir = gateway.TLSDir
+			files = append(files, gateway.TLSCertFile, gateway.TLSKeyFile, gateway.KeyringFile, gateway.RootSecretFile)
 		}
-		if account.Unreadable(dir) != "" {
+		stateLost := !account.CanUse(dir, folders...)
+		if stateLost {
 			commands = append(commands, account.Chown(dir))
 		}
-		for _, file := range secrets {
+		inState := isInside(tlsDir, dir)
+		if !(stateLost && inState) && !account.CanUse(tlsDir, wire.CertificateFile, wire.KeyFile, wire.AuthorityFile) {
+			commands = append(commands, account.Chown(tlsDir)) // the service renews its certificate there
+		}
+		if !inState {
+			files = append(files, filepath.Dir(tlsDir))
+		}
+		for _, file := range files {
 			if filepath.IsAbs(file) && Exists(file) { // a credential of systemd is no path
-				commands = append(commands, account.Commands(file)...)
+				commands = appendNew(commands, account.Commands(file))
 			}
+		}
+	}
+	return commands
+}
+
+// isInside reports whether `chown -R` of a directory, which follows no link, reaches a path.
+func isInside(path, dir string) bool {
+	path, errPath := filepath.EvalSymlinks(path)
+	dir, errDir := filepath.EvalSymlinks(dir)
+	return errPath == nil && errDir == nil && strings.HasPrefix(path+"/", dir+"/")
+}
+
+// appendNew leaves out repeated commands, as for the common parents of files.
+func appendNew(commands, more []string) []string {
+	for _, command := range more {
+		if !slices.Contains(commands, command) {
+			commands = append(commands, command)
 		}
 	}
 	return commands

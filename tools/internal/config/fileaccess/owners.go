@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"golang.org/x/sys/unix"
@@ -26,6 +27,19 @@ func (a Account) Unreadable(dir string) (found string) {
 		return fs.SkipAll
 	})
 	return found
+}
+
+// CanUse reports whether the account can use a directory and the trees in it whose names match a pattern.
+func (a Account) CanUse(dir string, patterns ...string) bool {
+	entries, _ := os.ReadDir(dir) // the services report other errors
+	return a.mayRead(dir) && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		matches := slices.ContainsFunc(patterns, func(pattern string) bool {
+			ok, _ := filepath.Match(pattern, e.Name()) // a bad pattern matches nothing
+			return ok
+		})
+		path := filepath.Join(dir, e.Name())
+		return matches && (!a.mayRead(path) || a.Unreadable(path) != "")
+	})
 }
 
 // mayRead asks the kernel where it can, because a network file system may not decide by the mode.
