@@ -10,6 +10,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -102,22 +104,40 @@ func dropInName(dir string) string {
 
 // ClosedFiles returns the disk files among the disks of daemon.toml that need OpenSandbox, as after a restore on
 // a new machine or without owners. It changes nothing.
-func ClosedFiles(disks []string) []string {
+func ClosedFiles(ctx context.Context, disks []string) []string {
 	account, installed := daemonAccount()
 	if !installed {
 		return nil
 	}
-	return closedFiles(disks, account, dropInDir)
+	out, err := exec.CommandContext(ctx, "systemctl", "show", "--property=ReadWritePaths", "--value", "ashlar-daemon").Output()
+	if err != nil { // nothing shows that the sandbox is closed
+		out = []byte("/")
+	}
+	return closedFiles(disks, account, dropInDir, string(out))
 }
 
-func closedFiles(disks []string, account fileaccess.Account, dropIns string) (files []string) {
+// listedPath is a word of `systemctl show`, which quotes those with spaces.
+var listedPath = regexp.MustCompile(`"[^"]*"|\S+`)
+
+// covers reports whether a value of ReadWritePaths names a file or one of its parents.
+func covers(readWritePaths, file string) bool {
+	file, err := filepath.EvalSymlinks(file)
+	return err == nil && slices.ContainsFunc(listedPath.FindAllString(readWritePaths, -1), func(word string) bool {
+		path, err := filepath.EvalSymlinks(strings.TrimLeft(strings.Trim(word, `"`), "-+"))
+		return err == nil && strings.HasPrefix(file+"/", strings.TrimSuffix(path, "/")+"/")
+	})
+}
+
+func closedFiles(disks []string, account fileaccess.Account, dropIns, readWritePaths string) (files []string) {
 	paths, _ := diskmgr.Places(disks) // the daemon reports a bad pattern
 	for _, path := range paths {
 		file := Resolve(path)
 		if _, err := os.Stat(file); err != nil || !diskmgr.InDirectory(file) { // the status reports a missing or failed disk
 			continue
 		}
-		if Missing(filepath.Join(dropIns, dropInName(filepath.Dir(file)))) || account.Advice(file) != "" {
+		// The operator may have opened the directory with an override.
+		open := !Missing(filepath.Join(dropIns, dropInName(filepath.Dir(file)))) || covers(readWritePaths, file)
+		if !open || account.Advice(file) != "" {
 			files = append(files, file)
 		}
 	}

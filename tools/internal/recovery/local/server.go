@@ -31,11 +31,20 @@ func (r *Recovery) prepareServer(ctx context.Context) error {
 	if err := r.returnToArchive(); err != nil {
 		return err
 	}
-	if err := r.openDirectories(ctx, drives.ClosedFiles(host.Disks), drives.OpenSandbox); err != nil || !r.Changed {
+	return r.openAndAdvise(ctx, drives.ClosedFiles(ctx, host.Disks), drives.OpenSandbox)
+}
+
+// openAndAdvise opens the directories of disk files, and asks for a restart if this or an earlier step has changed something.
+func (r *Recovery) openAndAdvise(ctx context.Context, files []string, open func(context.Context, string) (bool, error)) error {
+	problem := "the daemon has access to its directories now, and has to restart to use them"
+	if r.Changed {
+		problem = returnedToBackup
+	}
+	if err := r.openDirectories(ctx, files, open); err != nil || !r.Changed {
 		return err
 	}
 	return &recovery.Advice{
-		Problem: returnedToBackup,
+		Problem: problem,
 		Next:    restartServices + "; then `" + r.Command + "` on every other restored server, and here again",
 	}
 }

@@ -31,3 +31,16 @@ func TestOpenDirectories(t *testing.T) {
 		}
 	}
 }
+
+func TestTheAdviceNamesWhatHasChanged(t *testing.T) {
+	open := func(context.Context, string) (restart bool, err error) { return false, nil }
+	for _, returned := range []bool{false, true} {
+		r := &Recovery{Run: recovery.Run{Out: io.Discard}}
+		r.Changed = returned
+		err := r.openAndAdvise(t.Context(), []string{"/srv/a/ashlar.disk"}, open)
+		var advice *recovery.Advice
+		if !errors.As(err, &advice) || (advice.Problem == returnedToBackup) != returned {
+			t.Errorf("files returned to the backup %v: %v", returned, err)
+		}
+	}
+}
