@@ -276,7 +276,7 @@ func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segm
 	opt := segment.Options{
 		Disk: label.Disk, IndexDir: d.indexDir(label.Disk), Grow: true, // to the size in the label
 		SegmentBytes: label.Geometry.SegmentBytes, Writers: d.writers(rotating), Rotating: rotating, Log: d.log.With("name", cmp.Or(label.Name, s.name)),
-		Sparse: disk.Sparse(), Unused: disk.Unused(), Progress: func(done, total int) { d.rebuilding(s, done, total) },
+		Prefill: disk.GainsFromPrefill(), Unused: disk.Unused(), Progress: func(done, total int) { d.rebuilding(s, done, total) },
 	}
 	state, _, _ := disk.Health()
 	opt.ReadOnly, opt.Damaged = state >= diskhealth.Fenced, s.noteDamage

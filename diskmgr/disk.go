@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"ashlar"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/health"
@@ -71,8 +73,15 @@ func (d *Disk) Unused() bool { return d.unused }
 // Space returns the file system of a disk in a directory, and nil for any other.
 func (d *Disk) Space() *Space { return d.device.space }
 
-// Sparse reports whether the disk is a file that takes its space as it is written.
-func (d *Disk) Sparse() bool { return d.device.Sparse() }
+// GainsFromPrefill reports whether the disk is a sparse file whose blocks are cheaper to overwrite than to
+// write for the first time. That is not so on Btrfs and ZFS, which give every write new blocks.
+func (d *Disk) GainsFromPrefill() bool {
+	var about unix.Statfs_t
+	if !d.device.Sparse() || unix.Statfs(d.path, &about) != nil {
+		return false
+	}
+	return about.Type == unix.EXT4_SUPER_MAGIC || about.Type == unix.XFS_SUPER_MAGIC
+}
 
 // Path is where the disk was found.
 func (d *Disk) Path() string { return d.path }

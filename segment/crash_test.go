@@ -73,7 +73,7 @@ func (w *workload) bytes() int64 { return 2*format.EndBytes + int64(w.segments)*
 func (w *workload) options(fs vfs.FS, p plant) Options {
 	opt := crashOptions(fs, p)
 	opt.SegmentBytes, opt.BatchBytes = w.segmentBytes, w.batch
-	opt.Sparse = true // the zeros ahead of short batches are torn too
+	opt.Prefill = true // the zeros ahead of short batches are torn too
 	return opt
 }
 

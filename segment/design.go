@@ -7,6 +7,7 @@ package segment
 //
 //   - A batch header asserts that everything before it was flushed, so recovery treats damage there as
 //     lost, not torn. No part of a batch is therefore written before the preceding flush has ended.
+//   - That also lets a writer put zeros ahead of its last batch, to speed up a sparse file (prefill.go).
 //   - Block devices require O_DIRECT. A file on a file system without it uses the page cache, with the
 //     same alignment and fdatasync.
 //   - The thread that lays out a long batch also submits it, with io_submit, because waking another

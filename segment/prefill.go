@@ -22,20 +22,24 @@ type prefilling struct {
 func (w *writer) prefill(f *flight) {
 	l, run := w.log, &w.prefilling
 	step, batch := min(prefillBytesMax, l.segBytes/4), int64(len(f.bytes))
-	if !l.opt.Sparse || batch == 0 || batch > step/4 { // a long batch gains too little for being written twice
+	if !l.opt.Prefill || batch == 0 || batch > step/4 { // a long batch gains too little for being written twice
 		return
 	}
 	if f.at != run.end {
 		*run = prefilling{start: f.at}
 	}
 	run.end = f.at + batch
-	due := run.end >= max(run.filled, run.start+step/2) // an idle store stays small
+	due := run.end >= max(run.filled, run.start+step/2) // a few records are not worth the space
 	fits := run.end+step < l.offset(f.segment+1)        // the last block has the trailer of the segment's former life
-	spaceIsShort := l.opt.Space != nil && l.space.pieces.Load() < prefillSpaceMin
-	if !due || !fits || spaceIsShort {
+	if !due || !fits || l.fenced.Load() {
 		return
 	}
 	run.filled = run.end + step
+	w.busy.Store(l.pulse.beats.Load())
+	l.measureSpace(false) // deletes do not, and the zeros must not use up their reserve
+	if l.opt.Space != nil && l.space.pieces.Load() < prefillSpaceMin {
+		return
+	}
 	zeros := getBuffer(int(step))
 	defer putBuffer(zeros)
 	clear(zeros.bytes[:step])

@@ -182,8 +182,8 @@ type Options struct {
 	// Zero means 32 MiB.
 	IndexCacheBytes int64
 
-	// Sparse says that the device is a file with holes. Zeros are then written ahead of short batches.
-	Sparse bool
+	// Prefill writes zeros ahead of short batches, for a file whose holes are slow to write.
+	Prefill bool
 	// Space is set if the device is a sparse file. The log then also grows with the device.
 	Space Space
 	// Grow makes the log grow with any device.

@@ -116,7 +116,7 @@ func (l *diskLog) open() bool {
 		opt := segment.Options{
 			Disk: d.id, IndexDir: indexDir, IndexFS: d.device.index, IndexCacheBytes: ashlar.MiB, SegmentBytes: format.SegmentBytesMin,
 			IOTimeout: logTimeout, CompactBytesPerSecond: 1 << 60, Unused: d.closed.IsZero(), Pacer: d.host.pacer, Log: w.log.With("name", d.name),
-			Rotating: w.shape.HardDisks, Sparse: d.id[0]%2 == 0,
+			Rotating: w.shape.HardDisks, Prefill: d.id[0]%2 == 0,
 		}
 		w.mu.Unlock()
 		log, listed, err := openLog(dev, opt)
