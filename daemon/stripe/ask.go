@@ -28,6 +28,9 @@ func (f *fetch) askOwn() error {
 			f.own[i] = good
 			continue
 		}
+		if f.own[i] == avoided { // by askNearParity
+			continue
+		}
 		piece := i
 		if f.u.stripe.Code.K == 1 {
 			piece = f.nearest()
@@ -91,9 +94,8 @@ type reading struct{ now atomic.Pointer[asking] }
 
 // asking is the disk that a reading waits for now, and the step that traces the call.
 type asking struct {
-	disk     ashlar.DiskID
-	distance distance
-	tell     *wire.Call
+	disk ashlar.DiskID
+	tell *wire.Call
 }
 
 // late notes that others overtook the read.
@@ -109,8 +111,10 @@ func (r *reading) late(slow *slowness) {
 func (f *fetch) start(piece int, at locate.Places, r ec.Range, buf *buffer.Buf, extra, slowToo bool) *reading {
 	f.flights++
 	buf.Retain() // the read's reference, which passes to the receiver of the result
-	ctx, cancel := context.WithTimeout(f.ctx, f.c.cfg.ReadTimeout)
-	a, answers, under := answer{piece: piece, extra: extra, buf: buf}, f.answers, &reading{}
+	far := f.isFar(at)
+	f.askedNear = f.askedNear || !far
+	ctx, cancel := context.WithTimeout(f.readContext(far), f.c.cfg.ReadTimeout)
+	a, answers, under := answer{piece: piece, extra: extra, buf: buf, far: far}, f.answers, &reading{}
 	f.c.calls.Go(func() { // ends with its calls, which have a deadline together
 		defer cancel()
 		a.err = at.Ask(ctx, func(place topology.Seat) error {
@@ -120,7 +124,7 @@ func (f *fetch) start(piece int, at locate.Places, r ec.Range, buf *buffer.Buf, 
 			}
 			begin := time.Now()
 			err := f.readAt(ctx, under, place, piece, r, buf)
-			a.took, a.from = time.Since(begin), under.now.Load().distance
+			a.took = time.Since(begin)
 			switch {
 			case ashlar.Is(err, ashlar.Corrupt):
 				a.hurt, a.unread = true, true
@@ -138,13 +142,14 @@ func (f *fetch) start(piece int, at locate.Places, r ec.Range, buf *buffer.Buf, 
 // readAt reads columns r of a piece from one disk.
 func (f *fetch) readAt(ctx context.Context, under *reading, at topology.Seat, piece int, r ec.Range, buf *buffer.Buf) error {
 	tell := f.rec.Begin(wire.Step{Kind: wire.StepRead, Host: at.Host, Disk: at.Disk})
-	under.now.Store(&asking{at.Disk, f.c.distanceTo(f.m, at.Host), tell})
+	under.now.Store(&asking{at.Disk, tell})
 	err := f.getPiece(ctx, at, piece, r.Lo, buf)
-	if err != nil && f.ctx.Err() != nil { // nobody wants it any more
+	unwanted := f.ctx.Err() != nil
+	if err != nil && unwanted {
 		tell.Forget()
 	}
 	tell.End(err)
-	f.c.slow.seen(at.Disk, err == nil, ctx.Err() == context.DeadlineExceeded)
+	f.c.slow.seen(at.Disk, err == nil && !unwanted, ctx.Err() == context.DeadlineExceeded)
 	return err
 }
 
@@ -163,11 +168,16 @@ func (f *fetch) askExtra(i int, slowToo bool) (bool, error) {
 	if !slowToo && f.slow(at) {
 		return false, nil
 	}
+	_, err := f.startExtra(i, at, slowToo)
+	return err == nil, err
+}
+
+// startExtra reads all columns of a piece into memory of the rebuild share.
+func (f *fetch) startExtra(i int, at locate.Places, slowToo bool) (*reading, error) {
 	buf, err := f.extra.Get(f.cols.Len())
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	f.all[i], f.cells[i] = flying, buf
-	f.start(i, at, f.cols, buf, true, slowToo)
-	return true, nil
+	return f.start(i, at, f.cols, buf, true, slowToo), nil
 }

@@ -33,10 +33,9 @@ package stripe
 //
 //   - Coordinators, copies and the host that gets a gateway's reports are chosen in the caller's zone (distance.go).
 //     So a copy is read without a round trip between zones, and any stripe is written or read with one.
-//   - An erasure-coded read takes the data pieces wherever they are. A code that survives one of three zones at 1.5
-//     times the size has fewer than k pieces in each, so nearby parity would cost decoding and save no round trip.
-//   - A read from another zone is not hedged within the round trips that a new connection needs. Otherwise each
-//     hedge would close a connection, and so cause the next one.
+//   - An erasure-coded read takes the data pieces wherever they are, unless the zones are far apart. Nearby parity
+//     costs decoding, and a code that survives one of three zones at 1.5 times the size has fewer than k pieces in each.
+//   - A read from another zone that a hedge has overtaken may finish, so that its connection stays open.
 //   - The newest idle connection is reused, because it has the largest congestion window. Socket buffers are left
 //     to the kernel: a size that is set ends their automatic growth, and is capped by a sysctl.
 //

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/buffer"
@@ -57,6 +58,7 @@ func (k *cluster) direct(t *testing.T, memory, cache int64) *directGateway {
 	r := NewReader(k.m.Load, hosts.ReadPiece, memory)
 	g.reader = r
 	t.Cleanup(func() {
+		time.Sleep(lingerMax)
 		synctest.Wait()
 		if m := r.c.cfg.Memory; m.Read.Used()+m.Rebuild.Used() != 0 {
 			t.Error("the reader's buffers leaked")

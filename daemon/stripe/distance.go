@@ -1,11 +1,11 @@
 package stripe
 
 import (
-	"sync"
+	"context"
 	"time"
 
 	"ashlar"
-	"ashlar/internal/histogram"
+	"ashlar/daemon/locate"
 	"ashlar/placement/topology"
 )
 
@@ -54,55 +54,39 @@ func (c *Coordinator) zone(m *topology.Map) string {
 }
 
 const (
-	// coldRoundTrips is what a read may need on a new connection: two handshakes, and TCP's slow start for a long piece.
-	coldRoundTrips = 12
-	// coldReadMax limits what a wrong estimate costs a read whose disk hangs.
-	coldReadMax = 2 * time.Second
+	// lingerFactor is how many times as long as its fetch an overtaken read from another zone may take. A fetch needs
+	// one round trip, and a new connection about so many: two handshakes, and TCP's slow start for a long piece.
+	lingerFactor = 12
+	// lingerMax is below the two seconds after which a call counts against its host, and not only its disk.
+	lingerMax = 1500 * time.Millisecond
 )
 
-// roundTrip estimates that between zones from finished reads: it is the time by which the quickest reads from other
-// zones exceed the quickest in this one. Busy disks hardly change that. The size of a read does, so each size class has
-// its own estimate.
-type roundTrip struct {
-	mu        sync.Mutex
-	near, far histogram.Histogram[histogram.Coarse]
+// isFar reports whether a piece, which has a live disk, is in another zone.
+func (f *fetch) isFar(at locate.Places) bool {
+	return f.c.distanceTo(f.m, at.Live[0].Host) == otherZone
 }
 
-// seen records a read that succeeded.
-func (r *roundTrip) seen(from distance, took time.Duration) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	h := &r.near
-	if from == otherZone {
-		h = &r.far
+// readContext returns the context for a read of a piece. That of other zones outlasts the fetch, until endFarReads.
+func (f *fetch) readContext(far bool) context.Context {
+	if !far {
+		return f.ctx
 	}
-	h.Add(max(took, time.Microsecond))
-	if h.Count() >= decayAt {
-		h.Halve()
+	if f.far == nil {
+		f.far, f.cancelFar = context.WithCancel(context.WithoutCancel(f.ctx))
 	}
+	return f.far
 }
 
-// estimate is zero until reads of both kinds were seen.
-func (r *roundTrip) estimate() time.Duration {
-	const quickest = 5 // percent
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.near.Count() == 0 || r.far.Count() == 0 {
-		return 0
+// endFarReads cancels the reads from other zones. If a hedge has overtaken them, they get time to finish first.
+// Cancelling a read closes its connection, so the next fetch would be late on a new one, and be hedged again.
+func (f *fetch) endFarReads(overtaken bool) {
+	switch took := time.Since(f.began); {
+	case f.far == nil:
+	case overtaken:
+		linger, cancel := context.WithTimeout(f.c.ctx, min(lingerFactor*took, lingerMax)-took)
+		cancelFar := f.cancelFar
+		context.AfterFunc(linger, func() { cancel(); cancelFar() })
+	default:
+		f.cancelFar()
 	}
-	return max(0, r.far.Percentile(quickest)-r.near.Percentile(quickest))
-}
-
-// distanceExplains reports whether a fetch may be late only because of a new connection to another zone. A hedge would
-// not help then. Its loser is cancelled, which closes a connection, so the next fetch would be late for the same reason.
-func (f *fetch) distanceExplains(waited time.Duration) bool {
-	for i := range f.need {
-		if f.own[i] != flying {
-			continue
-		}
-		if now := f.reads[i].now.Load(); now != nil && now.distance == otherZone {
-			return waited < min(coldRoundTrips*f.c.roundTrips[sizeClass(f.cols.Len())].estimate(), coldReadMax)
-		}
-	}
-	return false
 }

@@ -82,62 +82,102 @@ func TestReportsLeaveAZoneThatFails(t *testing.T) {
 	})
 }
 
-func TestAReadIsNotHedgedWhileItsDistanceExplainsItsTime(t *testing.T) {
-	const trip = 20 * time.Millisecond
-	for name, c := range map[string]struct {
-		between time.Duration // the zones
-		disk    int
-		late    time.Duration
-		hedged  bool
-	}{
-		"a new connection to another zone": {trip, 1, 8 * trip, false},
-		"a slow disk in another zone":      {trip, 1, 50 * trip, true},
-		"a slow disk in this zone":         {trip, 3, 8 * trip, true},
-		"zones without distance":           {0, 1, 8 * trip, true},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			k := newCluster(t, 12)
-			data := randomBytes(512*ashlar.KiB, 1)
-			ext := k.write(t, "k", data)
+// withDistance gives test a cluster whose other zones are a round trip away, and a function that reads an object of
+// 8+4. That returns the disks that it has asked. The disks 0, 3, 6 and 9 are in the reader's zone.
+func withDistance(t *testing.T, roundTrip time.Duration, length int, test func(k *cluster, read func() (asked []int))) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, 12)
+		data := randomBytes(length, 1)
+		ext := k.write(t, "k", data)
+		synctest.Wait()
+		for i, d := range k.disks {
+			if i%3 != 0 {
+				d.set(fault{delay: roundTrip})
+			}
+		}
+		read := func() (asked []int) {
+			k.mustRead(t, "k", data, 0, len(data), ext)
 			synctest.Wait()
 			for i, d := range k.disks {
-				if i%3 != 0 {
-					d.set(fault{delay: c.between})
+				if d.reads.Swap(0) > 0 {
+					asked = append(asked, i)
 				}
 			}
-			for range hedgeSamples {
-				k.mustRead(t, "k", data, 0, len(data), ext)
-			}
+			return asked
+		}
+		for range hedgeSamples {
+			read()
+		}
+		test(k, read)
+	})
+}
+
+func TestAnOvertakenReadFromAnotherZoneMayFinish(t *testing.T) {
+	const trip = 5 * time.Millisecond
+	for name, c := range map[string]struct {
+		disk    int
+		late    time.Duration
+		lingers time.Duration // at least
+	}{
+		"a new connection to another zone": {1, 8 * trip, 2 * trip},
+		"a hung disk in another zone":      {1, time.Hour, 20 * trip},
+		"a hung disk in this zone":         {3, time.Hour, 0},
+	} {
+		withDistance(t, trip, 512*ashlar.KiB, func(k *cluster, read func() []int) {
 			k.disks[c.disk].set(fault{delay: c.late})
-			k.mustRead(t, "k", data, 0, len(data), ext)
-			if hedged := k.disks[8].reads.Load() > 0; hedged != c.hedged { // it has the first parity
-				t.Errorf("%s: hedged is %t", name, hedged)
+			if asked := read(); len(asked) <= 8 {
+				t.Errorf("%s: no hedge: %v", name, asked)
+			}
+			time.Sleep(c.lingers)
+			if lingers := k.mem.Rebuild.Used() > 0; lingers != (c.lingers > 0) {
+				t.Errorf("%s: the read continues: %t", name, lingers)
+			}
+			time.Sleep(lingerMax)
+			if k.mem.Rebuild.Used() > 0 {
+				t.Errorf("%s: the read does not end", name)
 			}
 		})
 	}
 }
 
-// The quick reads of small copies are all in this zone, and most pieces of a stripe in others.
-func TestTheSizeOfReadsIsNoDistance(t *testing.T) {
-	const transfer = 20 * time.Millisecond
-	synctest.Test(t, func(t *testing.T) {
-		k := newCluster(t, 12)
-		small, large := randomBytes(100, 1), randomBytes(2*ashlar.MiB, 2)
-		smallExt, largeExt := k.write(t, "small", small), k.write(t, "large", large)
-		synctest.Wait()
-		for range hedgeSamples {
-			k.mustRead(t, "small", small, 0, len(small), smallExt)
+func TestNearbyParityIsReadWhileZonesAreFarApart(t *testing.T) {
+	data, nearest := []int{0, 1, 2, 3, 4, 5, 6, 7}, []int{0, 1, 2, 3, 4, 5, 6, 9}
+	for _, length := range []int{512 * ashlar.KiB, ashlar.MiB - 5000, ashlar.MiB + 1} {
+		withDistance(t, farDelay/2, length, func(_ *cluster, read func() []int) {
+			if asked := read(); !slices.Equal(asked, data) {
+				t.Errorf("%d bytes between close zones: asked %v", length, asked)
+			}
+		})
+		withDistance(t, 2*farDelay, length, func(k *cluster, read func() []int) {
+			if asked := read(); !slices.Equal(asked, nearest) {
+				t.Errorf("%d bytes between distant zones: asked %v", length, asked)
+			}
+			for _, d := range k.disks {
+				d.set(fault{})
+			}
+			read()
+			if asked := read(); !slices.Equal(asked, data) {
+				t.Errorf("%d bytes after the distance has gone: asked %v", length, asked)
+			}
+		})
+	}
+}
+
+func TestAReadWithNearbyParitySurvivesFaults(t *testing.T) {
+	for _, broken := range []fault{{dead: true}, {corrupt: true}, {hang: true}} {
+		for _, disks := range [][]int{{9}, {3}, {1}, {0, 1, 6, 9}} {
+			withDistance(t, 2*farDelay, ashlar.MiB-5000, func(k *cluster, read func() []int) {
+				for _, i := range disks {
+					k.disks[i].set(broken)
+				}
+				began := time.Now()
+				for range 2 * hedgeSaved {
+					read()
+				}
+				if took := time.Since(began); len(disks) == 1 && took >= k.c.cfg.ReadTimeout {
+					t.Errorf("with %+v at %v, the reads took %v", broken, disks, took)
+				}
+			})
 		}
-		for _, d := range k.disks {
-			d.set(fault{delay: transfer})
-		}
-		for range hedgeSamples {
-			k.mustRead(t, "large", large, 0, len(large), largeExt)
-		}
-		k.disks[1].set(fault{delay: 8 * transfer})
-		k.mustRead(t, "large", large, 0, len(large), largeExt)
-		if k.disks[8].reads.Load() == 0 { // it has the first parity
-			t.Error("a slow disk is not hedged")
-		}
-	})
+	}
 }

@@ -21,7 +21,7 @@ const (
 	flying               // being read
 	good                 // read and verified
 	failed               // cannot be had
-	avoided              // on a disk that is late too often; the last resort
+	avoided              // on a disk that is late too often, or replaced by nearby parity; the last resort
 )
 
 // answer is the outcome of one read.
@@ -32,7 +32,7 @@ type answer struct {
 	err   error
 	hurt  bool // a live disk has lost or changed it
 	took  time.Duration
-	from  distance
+	far   bool // it is from another zone
 	// These are added to those of the fetch.
 	unread bool
 	silent []ashlar.DiskID
@@ -53,6 +53,14 @@ type fetch struct {
 	extra  *buffer.Lease // of the rebuild share; nil until it is needed
 	ctx    context.Context
 	rec    *wire.Recorder // nil if nobody watches
+	began  time.Time
+
+	far       context.Context // of the reads from other zones; nil until there is one
+	cancelFar context.CancelFunc
+	// These belong to nearparity.go.
+	askedNear, heardFar bool
+	heardNear           time.Time
+	planned             []plannedRead
 
 	need  []ec.Range // by data piece; Hi = 0: not needed
 	parts []part     // results, by data piece
@@ -111,7 +119,7 @@ func (c *Coordinator) fetchOnce(ctx context.Context, m *topology.Map, lease *buf
 	ctx, cancel := context.WithCancel(ctx)
 	f := &fetch{
 		c: c, m: m, u: u, lease: lease, ctx: ctx, rec: wire.RecorderOf(ctx),
-		layout: ec.LayoutOf(u.stripe),
+		layout: ec.LayoutOf(u.stripe), began: time.Now(),
 	}
 	f.cols = f.layout.Columns(u.off, u.n)
 	f.need = f.layout.Ranges(nil, u.off, u.n)
@@ -119,6 +127,7 @@ func (c *Coordinator) fetchOnce(ctx context.Context, m *topology.Map, lease *buf
 	// Each piece is asked at most twice: for its own range and for all columns.
 	f.answers = make(chan answer, 2*u.stripe.Code.Pieces())
 	err := f.run()
+	f.endFarReads(err == nil && f.flights > 0)
 	f.end(cancel, err != nil && (f.stale || f.few))
 	w := &window{layout: f.layout, off: u.off, n: u.n, parts: f.parts}
 	if err != nil {
@@ -171,6 +180,9 @@ func (f *fetch) end(cancel context.CancelFunc, wait bool) {
 }
 
 func (f *fetch) run() error {
+	if err := f.askNearParity(); err != nil {
+		return err
+	}
 	if err := f.askOwn(); err != nil {
 		return err
 	}
@@ -211,9 +223,6 @@ const stragglerFactor = 4
 // straggles reports whether a hedge would help a late fetch whose last answer came after
 // answered. When long reads are all about as late, the disks are busy, and more reads make it worse.
 func (f *fetch) straggles(waited, answered time.Duration) bool {
-	if f.distanceExplains(waited) {
-		return false
-	}
 	if f.u.stripe.Code.K == 1 || f.cols.Len() <= smallRead {
 		return true
 	}
@@ -235,7 +244,7 @@ func (f *fetch) take(a answer) {
 		f.stale = f.stale || ashlar.Is(a.err, ashlar.Stale)
 	} else {
 		f.c.late.seen(len(a.buf.B), a.took)
-		f.c.roundTrips[sizeClass(len(a.buf.B))].seen(a.from, a.took)
+		f.noteDistance(a)
 	}
 	f.hurt[i] = f.hurt[i] || a.hurt
 	f.unread = f.unread || a.unread
@@ -379,6 +388,7 @@ func (f *fetch) rebuild() (bool, error) {
 	if here, _ := f.sources(); f.extra == nil || here < int(f.u.stripe.Code.K) {
 		return false, nil
 	}
+	f.notePlannedLate()
 	n := f.u.stripe.Code.Pieces()
 	have, want := make([][]byte, n), make([][]byte, n)
 	for i := range n {

@@ -26,15 +26,13 @@ const (
 	smallRead = 128 * ashlar.KiB
 	// longRead separates the pieces of full stripes from small objects.
 	longRead = ashlar.MiB
-	// sizeClasses lie below, between and above those two.
-	sizeClasses = 3
 )
 
 // lateness learns from finished reads how late is late: the 95th percentile of
 // the duration, by size class, in classes of a quarter of a power of two.
 type lateness struct {
 	mu     sync.Mutex
-	class  [sizeClasses]histogram.Histogram[histogram.Coarse]
+	class  [3]histogram.Histogram[histogram.Coarse]
 	tokens int // in hedgeShare-ths of a hedge
 }
 

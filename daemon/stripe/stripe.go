@@ -172,8 +172,8 @@ type Coordinator struct {
 	local func(ashlar.HostID) bool
 	// gatewayZone, if set, returns the zone of a Reader or Writer.
 	gatewayZone func() string
-
-	roundTrips [sizeClasses]roundTrip
+	// farInRow counts the fetches in a row that found the other zones far away (nearparity.go).
+	farInRow atomic.Int64
 
 	streams streams
 	uploads uploads
