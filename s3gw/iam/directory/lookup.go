@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/session"
+	"ashlar/s3gw/internal/metadata/dircache"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/sigv4"
 )
@@ -96,6 +98,9 @@ type entry struct {
 	until time.Time // guarded by done
 	cred  sigv4.Credential
 	err   error
+
+	renewAt time.Time // guarded by done
+	renewed atomic.Bool
 }
 
 // clear forgets everything, also what is being read now.
@@ -130,15 +135,32 @@ func (c *cache) get(ctx context.Context, clock func() time.Time, name string, lo
 		case e.err != nil && !definite(e.err):
 			return sigv4.Credential{}, e.err
 		case now.Before(e.until):
+			if e.err == nil && !now.Before(e.renewAt) && e.renewed.CompareAndSwap(false, true) {
+				go c.renew(clock, name, e, load) // ends within readTimeout
+			}
 			return e.cred, e.err
 		}
 		c.remove(name, e)
 	}
 }
 
+// renew replaces an entry before it expires, unless it is forgotten meanwhile.
+func (c *cache) renew(clock func() time.Time, name string, old *entry, load func(context.Context) (sigv4.Credential, time.Time, error)) {
+	e := &entry{done: make(chan struct{})}
+	if _, err := c.load(context.Background(), clock, name, e, load); err != nil && !definite(err) {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.entries[name] == old {
+		c.mu.entries[name] = e
+	}
+}
+
 func (c *cache) load(ctx context.Context, clock func() time.Time, name string, e *entry, load func(context.Context) (sigv4.Credential, time.Time, error)) (sigv4.Credential, error) {
 	defer close(e.done)
-	e.until = clock().Add(keepFor) // from before the reads: what they found is no older
+	began := clock()
+	e.until = began.Add(keepFor) // from before the reads: what they found is no older
 	// Others wait for this answer: it does not end with the one who asked first.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout)
 	defer cancel()
@@ -147,6 +169,7 @@ func (c *cache) load(ctx context.Context, clock func() time.Time, name string, e
 		var expires time.Time // of a session that is alive
 		e.cred, expires, e.err = load(ctx)
 		<-c.loads
+		e.renewAt = dircache.RenewAt(began, clock(), keepFor)
 		if !expires.IsZero() && expires.Before(e.until) {
 			e.until = expires
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,7 +39,7 @@ func TestRequestsShareALoad(t *testing.T) {
 			var requests sync.WaitGroup
 			for i, ctx := range []context.Context{gone, t.Context()} { // the one that loads has lost its client
 				requests.Go(func() {
-					if loaded, err := loadAfter(ctx, c, "key", time.Second, result); loaded != (i == 0) || !errors.Is(err, result) {
+					if loaded, err := loadAfter(ctx, c, "key", time.Millisecond, result); loaded != (i == 0) || !errors.Is(err, result) {
 						t.Errorf("request %d loads: %v, and gets %v, want %v", i, loaded, err, result)
 					}
 				})
@@ -50,6 +51,42 @@ func TestRequestsShareALoad(t *testing.T) {
 			requests.Wait()
 			if loaded, _ := loadAfter(t.Context(), c, "key", 0, nil); loaded != (result == errInjected) {
 				t.Errorf("after %v, the next request loads: %v", result, loaded)
+			}
+		})
+	}
+}
+
+func TestAKeyInUseIsRenewedBeforeItExpires(t *testing.T) {
+	const roundTrip = 100 * time.Millisecond
+	for name, change := range map[string]func(*cache){"elsewhere": func(*cache) { time.Sleep(keepFor) }, "here": (*cache).clear} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCache()
+			var loads atomic.Int64
+			var deleted atomic.Bool
+			lookup := func() (waited time.Duration, err error) {
+				began := time.Now()
+				_, err = c.get(t.Context(), time.Now, "key", func(context.Context) (_ sigv4.Credential, _ time.Time, err error) {
+					loads.Add(1)
+					if deleted.Load() {
+						err = sigv4.ErrUnknownKey
+					}
+					time.Sleep(roundTrip)
+					return
+				})
+				synctest.Wait()
+				return time.Since(began), err
+			}
+			for i := 0; loads.Load() < 5; i++ { // the last one is still in progress
+				if waited, err := lookup(); err != nil || (waited > 0) != (i == 0) {
+					t.Fatalf("request %d waits %v: %v", i, waited, err)
+				}
+				time.Sleep(roundTrip / 2)
+			}
+			deleted.Store(true)
+			change(c)
+			time.Sleep(roundTrip)
+			if _, err := lookup(); err == nil {
+				t.Errorf("a key that was deleted %s works", name)
 			}
 		})
 	}

@@ -18,17 +18,23 @@ type BucketCache struct {
 }
 
 type cached struct {
-	b     *Bucket
-	until time.Time
+	b              *Bucket
+	renewAt, until time.Time
 }
 
-func (c *BucketCache) get(name string, now time.Time) *Bucket {
+// get returns a record or nil. It tells one caller to renew a record that expires soon.
+func (c *BucketCache) get(name string, now time.Time) (_ *Bucket, renew bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e, ok := c.entries[name]; ok && now.Before(e.until) {
-		return e.b
+	e, ok := c.entries[name]
+	if !ok || !now.Before(e.until) {
+		return nil, false
 	}
-	return nil
+	if renew = !now.Before(e.renewAt); renew {
+		e.renewAt = e.until
+		c.entries[e.b.Name] = e // name may be part of a request
+	}
+	return e.b, renew
 }
 
 // since is to be asked before a record is read, for put.
@@ -40,7 +46,7 @@ func (c *BucketCache) since() uint64 {
 
 // put remembers a record that was read after since, unless one was dropped
 // meanwhile: it may be the one that was read.
-func (c *BucketCache) put(name string, b *Bucket, now time.Time, since uint64, from dircache.Sources) {
+func (c *BucketCache) put(name string, b *Bucket, asked, now time.Time, since uint64, from dircache.Sources) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.drops != since {
@@ -49,7 +55,7 @@ func (c *BucketCache) put(name string, b *Bucket, now time.Time, since uint64, f
 	if c.entries == nil || len(c.entries) >= CacheMax {
 		c.entries = map[string]cached{}
 	}
-	c.entries[name] = cached{b: b, until: now.Add(CacheFor)}
+	c.entries[name] = cached{b: b, renewAt: dircache.RenewAt(asked, now, CacheFor), until: asked.Add(CacheFor)}
 	from.Add(row.BucketKey(name), b.rowBytes)
 	c.Unchanged.Put(name, b, from)
 }

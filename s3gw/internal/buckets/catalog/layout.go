@@ -33,7 +33,7 @@ func (c *Catalog) Located(ctx context.Context, b *Bucket, fn func(*Bucket) error
 
 // NextLayout returns the bucket of that name once it has another layout than b.
 func (c *Catalog) NextLayout(ctx context.Context, b *Bucket) (*Bucket, error) {
-	if cached := c.Cache.get(b.Name, c.DB.Clock()); cached != nil && cached.ID == b.ID && cached.Row.Layout > b.Row.Layout {
+	if cached := c.recent(b.Name); cached != nil && cached.ID == b.ID && cached.Row.Layout > b.Row.Layout {
 		return cached, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, metadb.ReadTimeout)

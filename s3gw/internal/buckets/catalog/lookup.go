@@ -39,11 +39,29 @@ func (c *Catalog) Lookup(ctx context.Context, name string) (b *Bucket, err error
 
 // lookupCached returns nil if the record must be read. It needs no deadline.
 func (c *Catalog) lookupCached(ctx context.Context, name string) *Bucket {
-	b := c.Cache.get(name, c.DB.Clock())
+	b := c.recent(name)
 	if b == nil {
 		b, _ = c.Cache.Unchanged.Get(ctx, name)
 	}
 	return b
+}
+
+// recent returns a record that was read within CacheFor, or nil.
+func (c *Catalog) recent(name string) *Bucket {
+	b, renew := c.Cache.get(name, c.DB.Clock())
+	if renew {
+		go c.renew(b.Name) // ends within CacheFor
+	}
+	return b
+}
+
+// renew reads a record before it expires, unless Cache.Unchanged takes over then.
+func (c *Catalog) renew(name string) {
+	ctx, cancel := context.WithTimeout(context.Background(), CacheFor)
+	defer cancel()
+	if _, ok := c.Cache.Unchanged.Get(ctx, name); !ok {
+		_, _ = c.LookupFresh(ctx, name) // after a failure, a request reads it
+	}
 }
 
 // LookupFresh reads the bucket's record, and caches it. Errors: ErrNoSuchBucket.
@@ -59,7 +77,7 @@ func (c *Catalog) LookupFresh(ctx context.Context, name string) (*Bucket, error)
 		c.Forget(name)
 		return nil, storeerr.ErrNoSuchBucket
 	}
-	c.Cache.put(name, b, asked, since, from)
+	c.Cache.put(name, b, asked, c.DB.Clock(), since, from)
 	return b, nil
 }
 

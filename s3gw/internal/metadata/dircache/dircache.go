@@ -33,7 +33,7 @@ const (
 	ageMax         = 10 * time.Minute
 	// An entry is estimated at entryBytes, plus decodedFactor times the bytes of its rows.
 	bytesMax, entryBytes, decodedFactor = 256 << 20, 768, 4
-	// validateTimeout is short, because the caller can still read the rows themselves.
+	// validateTimeout is how long requests wait for a validation. It is short, because they can still read the rows.
 	validateTimeout = 250 * time.Millisecond
 )
 
@@ -59,11 +59,12 @@ type Cache[V any] struct {
 	// lastTurn is the end of the queue in which entries expire.
 	lastTurn time.Time
 
-	failed     bool          // the last validation
-	last       *versions     // of the last one that succeeded
-	under      *topology.Map // the cluster map at that time
-	next       time.Time     // when the next validation is due
-	validating chan struct{} // closed by the request that validates
+	failed     bool            // the last validation
+	last       *versions       // of the last one that succeeded
+	under      *topology.Map   // the cluster map at that time
+	next       time.Time       // when the next validation is due
+	renewAt    time.Time       // from when a request starts it without waiting
+	validating <-chan struct{} // set while one runs; closed when requests stop waiting for it
 }
 
 type entry[V any] struct {
@@ -169,8 +170,12 @@ func (c *Cache[V]) Get(ctx context.Context, name string) (value V, ok bool) {
 		return value, false
 	}
 	e, due := c.find(name)
-	if due {
-		c.validate(ctx, m)
+	if due && e != nil {
+		c.startValidation(context.Background(), m)
+	} else if due {
+		if done := c.startValidation(context.WithoutCancel(ctx), m); done != nil { // others wait too
+			<-done
+		}
 		e, _ = c.find(name)
 	}
 	if e == nil || e.uses.Add(1) > usesMax {
@@ -179,7 +184,7 @@ func (c *Cache[V]) Get(ctx context.Context, name string) (value V, ok bool) {
 	return e.value, true
 }
 
-// find returns a valid entry, or whether a validation is due.
+// find returns a valid entry or nil, and whether a validation is due.
 func (c *Cache[V]) find(name string) (valid *entry[V], due bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -192,36 +197,42 @@ func (c *Cache[V]) find(name string) (valid *entry[V], due bool) {
 	case c.failed || e.tick < c.cleared || slices.ContainsFunc(e.counters, func(n uint16) bool { return e.tick < c.changed[n] }):
 		return nil, false
 	default:
-		return e, false
+		return e, c.validating == nil && !now.Before(c.renewAt)
 	}
 }
 
-// validate reads the counters, once for all requests that ask at the same time.
-func (c *Cache[V]) validate(ctx context.Context, m *topology.Map) {
+// startValidation starts one for all requests that ask at the same time. It returns the channel to wait for, or nil
+// if a validation has just ended.
+func (c *Cache[V]) startValidation(ctx context.Context, m *topology.Map) <-chan struct{} {
 	c.mu.Lock()
-	running, last, began := c.validating, c.last, c.Now()
-	if running != nil || began.Before(c.next) {
-		c.mu.Unlock()
-		if running != nil {
-			<-running
-		}
-		return
+	defer c.mu.Unlock()
+	last, began := c.last, c.Now()
+	if c.validating != nil || began.Before(c.renewAt) {
+		return c.validating
 	}
 	// In a map that was skipped, the feature level may have been lower.
 	if was := c.under; was != nil && (m.Epoch-was.Epoch > 1 || m.Generation != was.Generation || m.Restore.Run != was.Restore.Run) {
 		last = nil
 	}
-	c.validating = make(chan struct{})
-	c.mu.Unlock()
+	waiting, release := context.WithTimeout(context.Background(), validateTimeout)
+	c.validating = waiting.Done()
+	go func() { // ends within Lag
+		defer release()
+		c.validate(ctx, m, last, began)
+	}()
+	return c.validating
+}
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), validateTimeout) // others wait too
+// validate reads the counters. It may outlast the requests' patience: after a change it needs two round trips.
+func (c *Cache[V]) validate(ctx context.Context, m *topology.Map, last *versions, began time.Time) {
+	ctx, cancel := context.WithTimeout(ctx, c.Lag)
 	defer cancel()
 	now, err := c.read(ctx, last)
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	close(c.validating)
 	c.validating, c.failed, c.next = nil, err != nil, began.Add(c.Lag)
+	c.renewAt = RenewAt(began, c.Now(), c.Lag)
 	switch {
 	case err != nil:
 		return
@@ -236,4 +247,12 @@ func (c *Cache[V]) validate(ctx context.Context, m *topology.Map) {
 		}
 	}
 	c.last, c.under = now, m
+}
+
+// RenewAt returns from when a request should renew, in the background, what is valid for life after its read began.
+// The margin grows with the time of that read. So no request of a steady client waits for a distant shard, and a
+// nearby shard gets hardly any more reads.
+func RenewAt(began, ended time.Time, life time.Duration) time.Time {
+	const reads = 8 // the margin, in which the next request must arrive: a large PUT takes about half as long
+	return began.Add(life - min(reads*max(ended.Sub(began), 0), life*2/3))
 }

@@ -131,6 +131,29 @@ func TestRequestsShareAValidation(t *testing.T) {
 			if waited := time.Since(began); o.gets.Load() != 1 || waited != min(delay, validateTimeout) {
 				o.Errorf("with a read of %v: %d reads in %v", delay, o.gets.Load(), waited)
 			}
+			time.Sleep(modelLag) // until the read has ended
+		})
+	}
+}
+
+func TestOnlyTheFirstRequestWaitsForADistantShard(t *testing.T) {
+	for _, roundTrip := range []time.Duration{validateTimeout / 2, validateTimeout * 5 / 4} {
+		withCache(t, func(o *observed) {
+			o.delay = roundTrip
+			time.Sleep(modelLag)
+			o.has("b1")
+			for range 40 {
+				time.Sleep(validateTimeout / 2)
+				if began := time.Now(); !o.has("b1") || time.Since(began) > 0 {
+					o.Fatalf("at %v, a request misses, or waits %v", roundTrip, time.Since(began))
+				}
+			}
+			o.commitElsewhere(&meta.Txn{Deletes: [][]byte{[]byte("b1")}})
+			time.Sleep(modelLag)
+			if o.has("b1") {
+				o.Errorf("at %v, a change goes unnoticed", roundTrip)
+			}
+			time.Sleep(modelLag) // until the read has ended
 		})
 	}
 }

@@ -1,0 +1,59 @@
+package catalog_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/metatest"
+	"ashlar/s3gw/internal/buckets/catalog"
+	. "ashlar/s3gw/internal/storetest"
+	"ashlar/s3gw/store"
+)
+
+// distantStore delays the response to each read, and counts them.
+type distantStore struct {
+	meta.Store
+	roundTrip time.Duration
+	reads     atomic.Int64
+}
+
+func (d *distantStore) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	d.reads.Add(1)
+	defer time.Sleep(d.roundTrip)
+	return d.Store.Get(ctx, shard, key)
+}
+
+func TestARecordInUseIsRenewedBeforeItExpires(t *testing.T) {
+	const periods, requests = 10, 5 // in each period
+	for roundTrip, readsMax := range map[time.Duration]int64{0: periods + 1, 100 * time.Millisecond: 2 * periods} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, m := t.Context(), &distantStore{Store: metatest.NewModel(), roundTrip: roundTrip}
+			s, other := store.New(m, nil, ClusterMap, store.Options{}), store.New(m.Store, nil, ClusterMap, store.Options{})
+			if err := other.CreateBucket(ctx, "me", "b", ""); err != nil {
+				t.Fatal(err)
+			}
+			for i := range periods * requests {
+				began := time.Now()
+				if _, err := s.Access(ctx, "b"); err != nil || i > 0 && time.Since(began) > 0 {
+					t.Errorf("request %d waits %v: %v", i, time.Since(began), err)
+				}
+				time.Sleep(catalog.CacheFor / requests)
+			}
+			if m.reads.Load() > readsMax {
+				t.Errorf("%d reads at %v", m.reads.Load(), roundTrip)
+			}
+			if err := other.PutSetting(ctx, "b", "policy", []byte("new")); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(catalog.CacheFor)
+			if a, err := s.Access(ctx, "b"); err != nil || string(a.Setting("policy")) != "new" {
+				t.Error("the old policy is in use:", err)
+			}
+		})
+	}
+}
