@@ -110,7 +110,8 @@ func Build(disks []Disk, groups, width, prefix int) ([][]topology.DiskNum, error
 
 // Replicas spreads n replicas of each shard over hosts: three zones first, and
 // as many shards and first replicas on one host as on another. With fewer than
-// n hosts every shard gets one replica.
+// n hosts every shard gets one replica. The first replicas of consecutive shards
+// alternate zones, so the partitions of a bucket have leaders in all of them.
 func Replicas(hosts []topology.Host, shards, n int) ([][]ashlar.HostID, error) {
 	leaves := make([]Disk, 0, len(hosts))
 	for i, h := range hosts {
@@ -126,12 +127,33 @@ func Replicas(hosts []topology.Host, shards, n int) ([][]ashlar.HostID, error) {
 		return nil, err
 	}
 	out := make([][]ashlar.HostID, shards)
-	for s, row := range table {
+	for s, row := range alternateLeaders(table, hosts) {
 		for _, i := range row {
 			out[s] = append(out[s], hosts[i].ID)
 		}
 	}
 	return out, nil
+}
+
+// alternateLeaders orders rows of indexes into hosts, so that the zones of their first ones take turns.
+func alternateLeaders(table [][]topology.DiskNum, hosts []topology.Host) (ordered [][]topology.DiskNum) {
+	var zones []string
+	byZone := map[string][][]topology.DiskNum{}
+	for _, row := range table {
+		zone := hosts[row[0]].Zone
+		if byZone[zone] == nil {
+			zones = append(zones, zone)
+		}
+		byZone[zone] = append(byZone[zone], row)
+	}
+	for turn := 0; len(ordered) < len(table); turn++ {
+		for _, zone := range zones {
+			if turn < len(byZone[zone]) {
+				ordered = append(ordered, byZone[zone][turn])
+			}
+		}
+	}
+	return ordered
 }
 
 // census says how many disks each zone has.

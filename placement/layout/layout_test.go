@@ -319,6 +319,11 @@ func TestReplicas(t *testing.T) {
 			t.Errorf("host %d has %d replicas, %d of them first; want 8 and 2 or 3", h.ID, per[h.ID], first[h.ID])
 		}
 	}
+	for s := 3; s < 15; s++ {
+		if zone, earlier := m.Host(rows[s][0]).Zone, m.Host(rows[s-3][0]).Zone; zone != earlier {
+			t.Errorf("shard %d is led from %s, and shard %d from %s", s, zone, s-3, earlier)
+		}
+	}
 	if rows, err = Replicas(m.Hosts[:2], 4, 3); err != nil || len(rows[0]) != 1 {
 		t.Errorf("two hosts: %v, %v; want one replica each", rows, err)
 	}
