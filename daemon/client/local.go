@@ -74,7 +74,7 @@ func (h *Hosts) newRoute(m *topology.Map, to *topology.Host) *route {
 func (r *route) dial(ctx context.Context, addr string) (net.Conn, error) {
 	local, cause := r.hosts.identity.DialLocal(ctx, addr, r.want)
 	if cause == nil {
-		r.hosts.neighbour.CompareAndSwap(0, uint32(r.to.ID))
+		r.hosts.noteNeighbour(r.to.ID)
 		if !r.local.Swap(true) {
 			r.log.Info("the daemon on this server is reached through its Unix socket")
 		}

@@ -29,3 +29,11 @@ func (h *Hosts) Zone() string {
 	}
 	return ""
 }
+
+// noteNeighbour is told of a host on this server. It replaces one that was removed from the cluster.
+func (h *Hosts) noteNeighbour(id ashlar.HostID) {
+	old := h.neighbour.Load()
+	if m := h.maps(); m == nil || m.Host(ashlar.HostID(old)) == nil {
+		h.neighbour.CompareAndSwap(old, uint32(id))
+	}
+}

@@ -28,6 +28,19 @@ func TestZoneOfAGateway(t *testing.T) {
 	}
 }
 
+func TestZoneFollowsAReplacedDaemon(t *testing.T) {
+	m := &topology.Map{Hosts: []topology.Host{{ID: 1, Zone: "a"}, {ID: 2, Zone: "b"}}}
+	h := NewHosts(func() *topology.Map { return m })
+	h.noteNeighbour(1)
+	h.noteNeighbour(2)
+	first := h.Zone()
+	m = &topology.Map{Hosts: m.Hosts[1:]}
+	h.noteNeighbour(2)
+	if first != "a" || h.Zone() != "b" {
+		t.Errorf("%q with the first daemon, %q without it", first, h.Zone())
+	}
+}
+
 func TestCoordinatorIsInTheZoneOfTheRegistry(t *testing.T) {
 	m := sixHosts()
 	s, hosts := router(m, "")
