@@ -23,8 +23,12 @@ import (
 	"ashlar/tools/internal/cluster/netline"
 )
 
-// settleTime lets heartbeats and leaders meet the delay before the first request does.
-const settleTime = 3 * time.Second
+const (
+	// settleTime lets heartbeats and leaders meet the delay before the first request does.
+	settleTime = 3 * time.Second
+	// roundTripMin keeps the counts true: a line may deliver a packet 2 ms late.
+	roundTripMin = 10 * time.Millisecond
+)
 
 // Options are the distance and the length of the measurement.
 type Options struct {
@@ -43,8 +47,8 @@ type Options struct {
 
 func (o *Options) check() error {
 	switch {
-	case o.RoundTrip < time.Millisecond:
-		return fmt.Errorf("--round-trip %v: want at least 1ms", o.RoundTrip)
+	case o.RoundTrip < roundTripMin:
+		return fmt.Errorf("--round-trip %v: want at least %v", o.RoundTrip, roundTripMin)
 	case !(o.LossPercent >= 0 && o.LossPercent <= 100):
 		return fmt.Errorf("--loss-percent %v: want 0 to 100", o.LossPercent)
 	case o.Requests < 1:
