@@ -410,8 +410,8 @@ func (c *core) noteRole(r *replica) {
 func (c *core) failCalls(r *replica) {
 	rc := &r.core
 	err := r.notLeader()
-	rounds := append(rc.readsWait, rc.reading, readRound{readers: rc.newReads})
-	rc.readsWait, rc.reading, rc.newReads, rc.props = nil, readRound{}, nil, nil
+	rounds := slices.Concat(rc.readsWait, rc.reading, []readRound{{readers: rc.newReads}})
+	rc.readsWait, rc.reading, rc.newReads, rc.props = nil, nil, nil, nil
 	for _, round := range rounds {
 		for _, ch := range round.readers {
 			ch <- err
@@ -459,10 +459,14 @@ func (r *replica) noteAlone() {
 }
 
 // startReads asks the quorum, once for all waiting readers, whether we still
-// lead. One round is on its way at a time; later readers share the next.
+// lead. Later readers share the next round; overlap.go says when that begins.
 func (c *core) startReads(r *replica) {
 	rc := &r.core
-	if len(rc.newReads) == 0 || len(rc.reading.readers) > 0 {
+	if len(rc.newReads) == 0 {
+		return
+	}
+	now := c.h.uptime()
+	if n := len(rc.reading); n > 0 && !rc.rounds.mayOverlap(n, rc.reading[n-1].began, now) {
 		return
 	}
 	if !r.leading.Load() {
@@ -473,18 +477,20 @@ func (c *core) startReads(r *replica) {
 		return
 	}
 	c.seq++
-	rc.reading = readRound{seq: c.seq, readers: rc.newReads}
+	rc.reading = append(rc.reading, readRound{seq: c.seq, began: now, readers: rc.newReads})
 	rc.newReads = nil
 	rc.node.ReadIndex(binary.LittleEndian.AppendUint64(nil, c.seq))
 }
 
-// restartReads repeats the round that is on its way after a change of the voters. Raft completes a
+// restartReads repeats the rounds in progress after a change of the voters. Raft completes a
 // round only on a response, and none comes if the leader has become the only member.
 func (c *core) restartReads(r *replica) {
-	if rc := &r.core; len(rc.reading.readers) > 0 {
-		rc.newReads, rc.reading = append(rc.reading.readers, rc.newReads...), readRound{}
+	rc := &r.core
+	for _, round := range rc.reading {
+		rc.newReads = append(rc.newReads, round.readers...)
 		c.mark(r)
 	}
+	rc.reading = nil
 }
 
 // confirmReads is told that we led when the round began, and from which
@@ -495,13 +501,18 @@ func (c *core) confirmReads(r *replica, rs raft.ReadState) {
 		c.confirmFollow(r, rs)
 		return
 	}
-	if len(rs.RequestCtx) != 8 || binary.LittleEndian.Uint64(rs.RequestCtx) != rc.reading.seq {
+	at := slices.IndexFunc(rc.reading, func(round readRound) bool {
+		return len(rs.RequestCtx) == 8 && binary.LittleEndian.Uint64(rs.RequestCtx) == round.seq
+	})
+	if at < 0 {
 		return
 	}
-	round := rc.reading
-	round.index = rs.Index
-	rc.reading = readRound{}
-	rc.readsWait = append(rc.readsWait, round)
+	rc.rounds.note(rc.reading[at].began, c.h.uptime())
+	for _, round := range rc.reading[:at+1] {
+		round.index = rs.Index
+		rc.readsWait = append(rc.readsWait, round)
+	}
+	rc.reading = slices.Delete(rc.reading, 0, at+1)
 	if len(rc.newReads) > 0 {
 		c.mark(r)
 	}

@@ -107,7 +107,7 @@ func (c *core) tickLeader(r *replica, at wire.Position, beat, stays bool) {
 func (c *core) resting(r *replica, at wire.Position) (followers []ashlar.ReplicaID, rests, active bool) {
 	rc := &r.core
 	// Only a heartbeat repeats a round of reads that was lost.
-	if !c.tm.Supports(topology.Level5) || len(rc.reading.readers) > 0 || !r.conf.Load().final() || rc.learn.handed != at.Index {
+	if !c.tm.Supports(topology.Level5) || len(rc.reading) > 0 || !r.conf.Load().final() || rc.learn.handed != at.Index {
 		return nil, false, false
 	}
 	rests, active = true, true

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.etcd.io/raft/v3"
 
@@ -102,9 +103,10 @@ type replicaCore struct {
 
 	props     []proposal
 	newReads  []chan error
-	reading   readRound   // on its way through the quorum
+	reading   []readRound // on their way through the quorum, oldest first
 	readsWait []readRound // confirmed, waiting for the applied index
 	follow    follow
+	rounds    roundTimes
 	learn     learning
 
 	quietLeader   quietLeader
@@ -138,6 +140,7 @@ type proposal struct {
 // readRound is a set of readers that share one confirmation of leadership.
 type readRound struct {
 	seq, index uint64
+	began      time.Duration // since the host was opened
 	readers    []chan error
 }
 
