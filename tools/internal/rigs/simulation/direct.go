@@ -48,7 +48,7 @@ func (w *world) newWriter(maps func() *topology.Map, hosts *client.Hosts) *write
 func (g *writer) restart() {
 	l := &life{Hosts: g.hosts, w: g.w}
 	l.ctx, l.kill = context.WithCancel(g.w.ctx)
-	l.writer = stripe.NewWriter(g.maps, l, writerBytes)
+	l.writer = stripe.NewWriter(g.maps, l, writerBytes).InZone(g.hosts.Zone)
 	g.w.change(func() { g.lives = append(g.lives, l) })
 }
 

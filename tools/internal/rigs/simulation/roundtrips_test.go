@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,21 +16,23 @@ import (
 
 // Three hosts and three gateways are in three zones, and nothing but the distance between those takes time.
 // Each gateway sends each request in turn, so two thirds of the commits go to a leader in another zone.
-// The figures are means, and include the reads that refresh the gateways' caches.
+// The figures are means. Each gateway's first request may have to read the bucket's record.
 func TestRoundTripsBetweenZones(t *testing.T) {
 	const roundTrip, keys = 100 * time.Millisecond, 12
 	shape := Shape{
 		Hosts: 3, Zones: 3, Disks: 4, Large: ashlar.Code{K: 4, M: 2}, Small: ashlar.Code{K: 1, M: 2}, Groups: 4, Shards: 3,
-		StripeBytes: 64 * ashlar.KiB, SmallMax: 16 * ashlar.KiB, Objects: 3, Fill: 2, ZoneDelay: roundTrip / 2, Clients: Clients{Gateways: 3},
+		StripeBytes: 64 * ashlar.KiB, SmallMax: 16 * ashlar.KiB, Objects: 6, Fill: 1, ZoneDelay: roundTrip / 2, Clients: Clients{Gateways: 3},
 	}
 	result := run(t, Scenario{Shape: shape}, nil, func(w *world) {
 		w.populate()
 		time.Sleep(10 * time.Second) // until the preferred replicas lead
-		content := randomContent(w.fork(), 4*ashlar.KiB)
-		put := func(g *gateway, key string) error {
-			_, err := g.PutObject(w.ctx, &store.PutRequest{Bucket: bucket, Key: key, Owner: account}, newBody(content))
-			return err
+		putOf := func(content []byte) func(*gateway, string) error {
+			return func(g *gateway, key string) error {
+				_, err := g.PutObject(w.ctx, &store.PutRequest{Bucket: bucket, Key: key, Owner: account}, newBody(content))
+				return err
+			}
 		}
+		put, putCoded := putOf(randomContent(w.fork(), 4*ashlar.KiB)), putOf(randomContent(w.fork(), 48*ashlar.KiB))
 		head := func(g *gateway, key string) error {
 			_, err := g.HeadObject(w.ctx, bucket, key, "")
 			return err
@@ -66,6 +69,8 @@ func TestRoundTripsBetweenZones(t *testing.T) {
 			{"LIST", list, 1.2},
 			{"first overwrites", put, 3.6}, // until a gateway expects them, each costs a rejected commit
 			{"overwrite", put, 2.9},
+			{"erasure-coded PUT", putCoded, 2.9},
+			{"erasure-coded GET", get, 2.2},
 			{"DELETE", remove, 1.9},
 		} {
 			began := time.Now()
@@ -81,6 +86,20 @@ func TestRoundTripsBetweenZones(t *testing.T) {
 			if trips > row.limit {
 				t.Errorf("%s takes more than %.1f", row.name, row.limit)
 			}
+		}
+		for _, g := range w.gateways { // a read does not wait for the round trip of an earlier one
+			_ = head(g, "absent") // renews the bucket's record
+			var reads sync.WaitGroup
+			for range 8 {
+				time.Sleep(roundTrip / 8)
+				reads.Go(func() {
+					began := time.Now()
+					if err := list(g, ""); err != nil || time.Since(began) > roundTrip*6/5 {
+						t.Errorf("a LIST beside others takes %v: %v", time.Since(began), err)
+					}
+				})
+			}
+			reads.Wait()
 		}
 	})
 	if result.Failure != nil {
