@@ -181,3 +181,28 @@ func TestAReadWithNearbyParitySurvivesFaults(t *testing.T) {
 		}
 	}
 }
+
+func TestLongReadsWithNearbyParityHedgeOnlyStragglers(t *testing.T) {
+	const trip = 2 * farDelay
+	for name, c := range map[string]struct {
+		disks  []int
+		late   time.Duration
+		hedged bool
+	}{
+		"the other zones are equally late": {[]int{1, 2, 4, 5}, 20 * trip, false},
+		"five are late, with the parity":   {[]int{0, 2, 4, 5, 9}, 20 * trip, false},
+		"one in another zone is late":      {[]int{1}, 20 * trip, true},
+		"the parity is late":               {[]int{9}, 20 * trip, true},
+		"all in the other zones hang":      {[]int{1, 2, 4, 5}, 2 * lingerMax, true},
+	} {
+		withDistance(t, trip, 2*ashlar.MiB, func(k *cluster, read func() []int) {
+			for _, i := range c.disks {
+				k.disks[i].set(fault{delay: c.late})
+			}
+			if asked := read(); len(asked) > 8 != c.hedged {
+				t.Errorf("%s: asked %v", name, asked)
+			}
+			time.Sleep(lingerMax) // until overtaken reads have ended
+		})
+	}
+}

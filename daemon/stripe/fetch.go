@@ -232,6 +232,14 @@ func (f *fetch) straggles(waited, answered time.Duration) bool {
 			out++
 		}
 	}
+	for _, read := range f.planned {
+		if f.all[read.piece] == flying {
+			out++
+		}
+	}
+	if out > 1 && f.awaitsFarZones(waited) {
+		return false
+	}
 	return out <= int(f.u.stripe.Code.M) && waited > stragglerFactor*answered
 }
 

@@ -86,6 +86,12 @@ func (f *fetch) nearParity() (parity, replaced []int) {
 	return parity[:len(replaced)], replaced
 }
 
+// awaitsFarZones reports whether a fetch with nearby parity has no piece from another zone yet. Those are then equally
+// late, and a hedge would only ask for more of them. After lingerMax their disks may all hang, so it is worth trying.
+func (f *fetch) awaitsFarZones(waited time.Duration) bool {
+	return len(f.planned) > 0 && f.far != nil && !f.heardFar && waited < lingerMax
+}
+
 // notePlannedLate counts the planned reads that a hedge has overtaken against their disks.
 func (f *fetch) notePlannedLate() {
 	for _, read := range f.planned {
