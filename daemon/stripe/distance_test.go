@@ -3,6 +3,7 @@ package stripe
 import (
 	"context"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -205,4 +206,17 @@ func TestLongReadsWithNearbyParityHedgeOnlyStragglers(t *testing.T) {
 			time.Sleep(lingerMax) // until overtaken reads have ended
 		})
 	}
+}
+
+// The result of a search may expire between two lookups of a piece. A host that goes offline stands in for that.
+func TestNearbyParityIsReadWhereItWasFound(t *testing.T) {
+	withDistance(t, 2*farDelay, ashlar.MiB, func(k *cluster, read func() []int) {
+		m := k.m.Load()
+		offline := sync.OnceFunc(func() { m.Hosts[9].State = topology.HostDown })
+		k.c.slow.by[m.Disks[0].ID] = &slow{} // so the clock is read for piece 0, which nearParity checks last
+		k.c.slow.now = func() time.Time { offline(); return time.Now() }
+		if asked := read(); !slices.Contains(asked, 9) {
+			t.Errorf("asked %v", asked)
+		}
+	})
 }

@@ -4,7 +4,12 @@ package stripe
 // Fewer bytes cross zones. And each other zone sends the same number of pieces for every stripe, so a read needs no
 // connection that has been idle, and whose congestion window has shrunk.
 
-import "time"
+import (
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/locate"
+)
 
 const (
 	// Zones are far apart once farFetches in a row got their first piece from another zone at least farDelay after
@@ -41,7 +46,8 @@ func (f *fetch) askNearParity() error {
 	if k == 1 || f.c.farInRow.Load() < farFetches || f.u.n <= (k-1)*f.cols.Len() {
 		return nil
 	}
-	parity, replaced := f.nearParity()
+	var places [ashlar.PiecesMax]locate.Places
+	parity, replaced := f.nearParity(&places)
 	weight := rebuildWeight(f.u)
 	if len(parity) == 0 || memory.Used()+weight > memory.Budget()/2 {
 		return nil
@@ -59,7 +65,7 @@ func (f *fetch) askNearParity() error {
 		}
 	}
 	for _, i := range pieces {
-		read, err := f.startExtra(i, f.places(i), false)
+		read, err := f.startExtra(i, places[i], false)
 		if err != nil {
 			return err
 		}
@@ -70,12 +76,14 @@ func (f *fetch) askNearParity() error {
 
 // nearParity returns parity pieces in this zone, and as many data pieces in others. Those are the last ones:
 // positions alternate zones, so the rest is spread evenly. It returns none if a disk is offline or slow.
-func (f *fetch) nearParity() (parity, replaced []int) {
+// It stores the places that it has checked, because another lookup may find no live disk.
+func (f *fetch) nearParity(places *[ashlar.PiecesMax]locate.Places) (parity, replaced []int) {
 	for i := f.u.stripe.Code.Pieces() - 1; i >= 0; i-- {
 		at := f.places(i)
 		if len(at.Live) == 0 || f.slow(at) {
 			return nil, nil
 		}
+		places[i] = at
 		switch isData, far := i < int(f.u.stripe.Code.K), f.isFar(at); {
 		case !isData && !far:
 			parity = append(parity, i)
