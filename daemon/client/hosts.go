@@ -47,6 +47,7 @@ type Hosts struct {
 
 	zone      string        // empty: that of neighbour or localOnly
 	neighbour atomic.Uint32 // the first host that was reached through its Unix socket
+	successor atomic.Uint32 // the newest other one; it counts once neighbour was removed from the cluster
 
 	mu     sync.Mutex
 	direct map[ashlar.HostID]Host

@@ -22,6 +22,9 @@ func (h *Hosts) Zone() string {
 	if known := m.Host(ashlar.HostID(h.neighbour.Load())); known != nil {
 		return known.Zone
 	}
+	if known := m.Host(ashlar.HostID(h.successor.Load())); known != nil {
+		return known.Zone
+	}
 	for i := 0; h.localOnly != "" && i < len(m.Hosts); i++ {
 		if m.Hosts[i].Name == h.localOnly {
 			return m.Hosts[i].Zone
@@ -35,5 +38,7 @@ func (h *Hosts) noteNeighbour(id ashlar.HostID) {
 	old := h.neighbour.Load()
 	if m := h.maps(); m == nil || m.Host(ashlar.HostID(old)) == nil {
 		h.neighbour.CompareAndSwap(old, uint32(id))
+	} else if old != uint32(id) {
+		h.successor.Store(uint32(id)) // it may not be dialled again after the removal
 	}
 }

@@ -35,7 +35,6 @@ func TestZoneFollowsAReplacedDaemon(t *testing.T) {
 	h.noteNeighbour(2)
 	first := h.Zone()
 	m = &topology.Map{Hosts: m.Hosts[1:]}
-	h.noteNeighbour(2)
 	if first != "a" || h.Zone() != "b" {
 		t.Errorf("%q with the first daemon, %q without it", first, h.Zone())
 	}
