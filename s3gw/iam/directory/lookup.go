@@ -135,8 +135,8 @@ func (c *cache) get(ctx context.Context, clock func() time.Time, name string, lo
 		case e.err != nil && !definite(e.err):
 			return sigv4.Credential{}, e.err
 		case now.Before(e.until):
-			if e.err == nil && !now.Before(e.renewAt) && e.renewed.CompareAndSwap(false, true) {
-				go c.renew(clock, name, e, load) // ends within readTimeout
+			if e.err == nil && !now.Before(e.renewAt) {
+				c.startRenewal(clock, name, e, load)
 			}
 			return e.cred, e.err
 		}
@@ -144,10 +144,26 @@ func (c *cache) get(ctx context.Context, clock func() time.Time, name string, lo
 	}
 }
 
+// startRenewal renews an entry once. It leaves half of the loads to requests that wait, and never queues.
+func (c *cache) startRenewal(clock func() time.Time, name string, e *entry, load func(context.Context) (sigv4.Credential, time.Time, error)) {
+	if len(c.loads) >= loadsMax/2 || !e.renewed.CompareAndSwap(false, true) {
+		return
+	}
+	select {
+	case c.loads <- struct{}{}:
+		go c.renew(clock, name, e, load) // ends within readTimeout
+	default:
+	}
+}
+
 // renew replaces an entry before it expires, unless it is forgotten meanwhile.
 func (c *cache) renew(clock func() time.Time, name string, old *entry, load func(context.Context) (sigv4.Credential, time.Time, error)) {
+	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	defer cancel()
 	e := &entry{done: make(chan struct{})}
-	if _, err := c.load(context.Background(), clock, name, e, load); err != nil && !definite(err) {
+	c.fill(ctx, clock, e, load)
+	close(e.done)
+	if e.err != nil && !definite(e.err) {
 		return
 	}
 	c.mu.Lock()
@@ -159,20 +175,12 @@ func (c *cache) renew(clock func() time.Time, name string, old *entry, load func
 
 func (c *cache) load(ctx context.Context, clock func() time.Time, name string, e *entry, load func(context.Context) (sigv4.Credential, time.Time, error)) (sigv4.Credential, error) {
 	defer close(e.done)
-	began := clock()
-	e.until = began.Add(keepFor) // from before the reads: what they found is no older
 	// Others wait for this answer: it does not end with the one who asked first.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout)
 	defer cancel()
 	select {
 	case c.loads <- struct{}{}:
-		var expires time.Time // of a session that is alive
-		e.cred, expires, e.err = load(ctx)
-		<-c.loads
-		e.renewAt = dircache.RenewAt(began, clock(), keepFor)
-		if !expires.IsZero() && expires.Before(e.until) {
-			e.until = expires
-		}
+		c.fill(ctx, clock, e, load)
 	case <-ctx.Done():
 		e.err = ashlar.E("directory: lookup", "", ashlar.Busy, errors.New("too many keys are being looked for"))
 	}
@@ -180,6 +188,19 @@ func (c *cache) load(ctx context.Context, clock func() time.Time, name string, e
 		c.remove(name, e)
 	}
 	return e.cred, e.err
+}
+
+// fill reads an entry, and frees the slot of c.loads that the caller has taken.
+func (c *cache) fill(ctx context.Context, clock func() time.Time, e *entry, load func(context.Context) (sigv4.Credential, time.Time, error)) {
+	began := clock()
+	e.until = began.Add(keepFor) // from before the reads: what they found is no older
+	var expires time.Time        // of a session that is alive
+	e.cred, expires, e.err = load(ctx)
+	<-c.loads
+	e.renewAt = dircache.RenewAt(began, clock(), keepFor)
+	if !expires.IsZero() && expires.Before(e.until) {
+		e.until = expires
+	}
 }
 
 // definite reports whether an error is an answer.

@@ -92,6 +92,53 @@ func TestAKeyInUseIsRenewedBeforeItExpires(t *testing.T) {
 	}
 }
 
+func TestRenewalsLeaveHalfOfTheLoads(t *testing.T) {
+	const roundTrip = 100 * time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		c := newCache()
+		var loads atomic.Int64
+		lookUpAll := func() {
+			var requests sync.WaitGroup
+			for i := range loadsMax {
+				requests.Go(func() {
+					_, _ = c.get(t.Context(), time.Now, fmt.Sprint(i), func(context.Context) (_ sigv4.Credential, _ time.Time, _ error) {
+						loads.Add(1)
+						time.Sleep(roundTrip)
+						return
+					})
+				})
+				synctest.Wait()
+			}
+			requests.Wait()
+		}
+		lookUpAll()
+		time.Sleep(keepFor * 2 / 3)
+		for round := range 2 { // the second renews what the first has skipped
+			loads.Store(0)
+			lookUpAll()
+			if loads.Load() != loadsMax/2 {
+				t.Errorf("round %d: %d renewals", round, loads.Load())
+			}
+			time.Sleep(2 * roundTrip)
+		}
+	})
+}
+
+func TestWaitingForALoadDoesNotHastenTheRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCache()
+		for i := range loadsMax {
+			go func() { _, _ = loadAfter(t.Context(), c, fmt.Sprint(i), keepFor/8, nil) }() // they only occupy it
+		}
+		synctest.Wait()
+		_, err := loadAfter(t.Context(), c, "key", 0, nil)
+		must(t, err)
+		if e := c.mu.entries["key"]; !e.renewAt.Equal(e.until) {
+			t.Errorf("a read that took no time is renewed %v early", e.until.Sub(e.renewAt))
+		}
+	})
+}
+
 func TestLoadsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCache()
