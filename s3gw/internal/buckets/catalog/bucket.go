@@ -25,6 +25,8 @@ const (
 	// obsolete fails with ErrConflict, after its body; hence so short. It also
 	// leaves a stream the time to end within two seconds of a new policy.
 	CacheFor = 1750 * time.Millisecond
+	// RenewalsMax bounds the cached records that are read in the background at a time.
+	RenewalsMax = 16
 	// CacheMax bounds the number of cached records.
 	CacheMax        = 4096
 	bucketNameMax   = 255

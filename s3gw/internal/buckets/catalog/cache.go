@@ -10,9 +10,10 @@ import (
 
 // BucketCache remembers records of buckets by name.
 type BucketCache struct {
-	mu      sync.Mutex
-	entries map[string]cached // guarded by mu
-	drops   uint64            // guarded by mu
+	mu       sync.Mutex
+	entries  map[string]cached // guarded by mu
+	drops    uint64            // guarded by mu
+	renewals int               // in progress; guarded by mu
 	// Unchanged has the records beyond CacheFor.
 	Unchanged dircache.Cache[*Bucket]
 }
@@ -22,7 +23,8 @@ type cached struct {
 	renewAt, until time.Time
 }
 
-// get returns a record or nil. It tells one caller to renew a record that expires soon.
+// get returns a record or nil. It tells one caller to renew a record that expires soon, unless
+// RenewalsMax are in progress. That caller must call endRenewal.
 func (c *BucketCache) get(name string, now time.Time) (_ *Bucket, renew bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -30,11 +32,19 @@ func (c *BucketCache) get(name string, now time.Time) (_ *Bucket, renew bool) {
 	if !ok || !now.Before(e.until) {
 		return nil, false
 	}
-	if renew = !now.Before(e.renewAt); renew {
+	renew = !now.Before(e.renewAt) && c.renewals < RenewalsMax
+	if renew {
+		c.renewals++
 		e.renewAt = e.until
 		c.entries[e.b.Name] = e // name may be part of a request
 	}
 	return e.b, renew
+}
+
+func (c *BucketCache) endRenewal() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.renewals--
 }
 
 // since is to be asked before a record is read, for put.

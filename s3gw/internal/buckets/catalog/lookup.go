@@ -57,6 +57,7 @@ func (c *Catalog) recent(name string) *Bucket {
 
 // renew reads a record before it expires, unless Cache.Unchanged takes over then.
 func (c *Catalog) renew(name string) {
+	defer c.Cache.endRenewal()
 	ctx, cancel := context.WithTimeout(context.Background(), CacheFor)
 	defer cancel()
 	if _, ok := c.Cache.Unchanged.Get(ctx, name); !ok {

@@ -2,6 +2,8 @@ package catalog_test
 
 import (
 	"context"
+	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -56,4 +58,38 @@ func TestARecordInUseIsRenewedBeforeItExpires(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRenewalsAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, m := t.Context(), &distantStore{Store: metatest.NewModel(), roundTrip: 100 * time.Millisecond}
+		s, other := store.New(m, nil, ClusterMap, store.Options{}), store.New(m.Store, nil, ClusterMap, store.Options{})
+		const buckets = 2 * catalog.RenewalsMax
+		for i := range buckets {
+			if err := other.CreateBucket(ctx, "me", fmt.Sprint("b", i), ""); err != nil {
+				t.Fatal(err)
+			}
+		}
+		accessAll := func() {
+			var requests sync.WaitGroup
+			for i := range buckets {
+				requests.Go(func() {
+					if _, err := s.Access(ctx, fmt.Sprint("b", i)); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			requests.Wait()
+		}
+		accessAll()
+		time.Sleep(catalog.CacheFor * 2 / 3)
+		for round := range 2 { // the second renews what the first has skipped
+			m.reads.Store(0)
+			accessAll()
+			time.Sleep(2 * m.roundTrip)
+			if m.reads.Load() != catalog.RenewalsMax {
+				t.Errorf("round %d: %d renewals", round, m.reads.Load())
+			}
+		}
+	})
 }
