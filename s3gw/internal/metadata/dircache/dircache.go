@@ -250,8 +250,8 @@ func (c *Cache[V]) validate(ctx context.Context, m *topology.Map, last *versions
 }
 
 // RenewAt returns from when a request should renew, in the background, what is valid for life after its read began.
-// The margin grows with the time of that read. So no request of a steady client waits for a distant shard, and a
-// nearby shard gets hardly any more reads.
+// The margin grows with the time of that read. So a steady client rarely waits for a distant shard, and a nearby shard
+// gets hardly any more reads. A request still waits when an entry of a Cache expires, or a renewal was skipped.
 func RenewAt(began, ended time.Time, life time.Duration) time.Time {
 	const reads = 8 // the margin, in which the next request must arrive: a large PUT takes about half as long
 	return began.Add(life - min(reads*max(ended.Sub(began), 0), life*2/3))
