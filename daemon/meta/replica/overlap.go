@@ -30,6 +30,8 @@ func (t *roundTimes) note(began, now time.Duration) {
 }
 
 // mayOverlap reports whether a round may begin beside those in progress, of which the newest began at last.
+// No timer is set for a reader that the spread holds back: it waits for the replica's next event or tick, such as
+// another read or the response to a round.
 func (t *roundTimes) mayOverlap(inProgress int, last, now time.Duration) bool {
 	distant := t.took >= quickRound && now-t.quickAt >= distantAfter
 	return distant && inProgress < roundsMax && (inProgress < burstRounds || now-last >= t.took/spreadRounds)
