@@ -35,6 +35,7 @@ type Options struct {
 	// Pass, if set, sees every packet and may change it. If it returns false, the packet is lost.
 	Pass func(packet []byte) bool
 	// CongestionControl is the algorithm of TCP on the line, such as "cubic". Empty means this machine's default.
+	// Connections that are already open keep theirs.
 	CongestionControl string
 }
 
