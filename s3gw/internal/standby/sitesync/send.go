@@ -369,6 +369,7 @@ func (s *sender) deliver(ctx context.Context, st *state, l *lane, batch []*entry
 			return 0, err
 		}
 	}
+	postponeDuplicates(batch)
 	for _, e := range batch {
 		if e.lacks != nil {
 			e.shipment = s.newShipment(st, e.version, e.lacks)
@@ -376,6 +377,20 @@ func (s *sender) deliver(ctx context.Context, st *state, l *lane, batch []*entry
 		}
 	}
 	return session, nil
+}
+
+// postponeDuplicates asks again for a version that one entry has stored and another lacks. The standby applies
+// both at once, so the second may find neither the version nor its staged content.
+func postponeDuplicates(batch []*entry) {
+	stored := map[writegate.Object]bool{}
+	for _, e := range arrivedOf(batch) {
+		stored[e.Object] = true
+	}
+	for _, e := range batch {
+		if e.lacks != nil && stored[e.Object] {
+			e.err, e.lacks = errPostponed, nil
+		}
+	}
 }
 
 // affectsOne reports whether the error of a call says nothing against other calls.
