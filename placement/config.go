@@ -135,8 +135,8 @@ func (c NewCluster) withDefaults() NewCluster {
 	c.StripeSize = cmp.Or(c.StripeSize, 16*ashlar.MiB)
 	c.Groups = cmp.Or(c.Groups, 4096)
 	c.Shards = cmp.Or(c.Shards, 16)
-	if c.ExpectHosts == 1 { // more partitions would not spread the load, but each would write a journal of its own
-		c.BucketShards = cmp.Or(c.BucketShards, 1)
+	if c.BucketShards == 0 && c.ExpectHosts == 1 {
+		c.BucketShards = 1 // more partitions would not spread the load, but each would write a journal of its own
 	}
 	c.BucketShards = cmp.Or(c.BucketShards, min(4, c.Shards))
 	c.ExpectHosts = cmp.Or(c.ExpectHosts, 3)
