@@ -557,6 +557,10 @@ func (h *history) observe() {
 		for _, c := range h.keys {
 			at, revoked := firm(c.revocations)
 			accepts := func(g *gateway) bool { return g.accepts(c.accessKey) }
+			remembers := func(g *gateway) bool {
+				_, err := g.users.Lookup(g.ctx, c.id, "")
+				return err == nil
+			}
 			works := slices.ContainsFunc(*s.gateways.Load(), accepts)
 			cached := time.Since(status.CompleteUpTo) < 2*time.Second || time.Since(at) < 2*time.Second
 			// A merge gives the primary an old time of completeness, and the revocation just before.
@@ -568,6 +572,8 @@ func (h *history) observe() {
 			case !revoked:
 			case works && (c.rejectedAt[s] || at.Before(status.CompleteUpTo) && !cached):
 				h.t.Errorf("%s accepts the revoked key of %s", s.name, c.user)
+			case time.Since(at) < directory.CacheFor && slices.ContainsFunc(*s.gateways.Load(), remembers):
+				// A site that is changing its role rejects all users, which says nothing about its caches.
 			case !works && slices.ContainsFunc(c.revocations, func(a *act) bool { return a.site == s && a.at.After(h.damaged) }):
 				c.rejectedAt[s] = true
 			}
