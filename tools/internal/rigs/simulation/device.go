@@ -6,6 +6,7 @@ package simulation
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/diskstate"
 	"ashlar/segment"
 	"ashlar/segment/format"
 	"ashlar/segment/simdev"
@@ -89,7 +91,7 @@ type slowDevice struct {
 
 func (s *slowDevice) ReadAt(p []byte, off int64) (int, error) {
 	if s.bad != nil && s.bad.anyIn(off, off+int64(len(p))) {
-		return 0, syscall.EIO
+		return 0, fmt.Errorf("%w: %w", diskstate.ErrBadBlock, syscall.EIO) // as package diskmgr reports it
 	}
 	return s.Device.ReadAt(p, off)
 }
