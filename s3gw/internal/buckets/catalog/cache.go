@@ -19,8 +19,8 @@ type BucketCache struct {
 }
 
 type cached struct {
-	b              *Bucket
-	renewAt, until time.Time
+	b                      *Bucket
+	stored, renewAt, until time.Time
 }
 
 // get returns a record or nil. It tells one caller to renew a record that expires soon, unless
@@ -62,10 +62,15 @@ func (c *BucketCache) put(name string, b *Bucket, asked, now time.Time, since ui
 	if c.drops != since {
 		return
 	}
+	// A read that another has overtaken must not bring an old policy back. Only reads that overlap are compared,
+	// because a recovery may lower the version.
+	if e, ok := c.entries[name]; ok && e.stored.After(asked) && e.b.Version > b.Version {
+		return
+	}
 	if c.entries == nil || len(c.entries) >= CacheMax {
 		c.entries = map[string]cached{}
 	}
-	c.entries[name] = cached{b: b, renewAt: dircache.RenewAt(asked, now, CacheFor), until: asked.Add(CacheFor)}
+	c.entries[name] = cached{b: b, stored: now, renewAt: dircache.RenewAt(asked, now, CacheFor), until: asked.Add(CacheFor)}
 	from.Add(row.BucketKey(name), b.rowBytes)
 	c.Unchanged.Put(name, b, from)
 }

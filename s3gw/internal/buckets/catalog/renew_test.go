@@ -93,3 +93,45 @@ func TestRenewalsAreBounded(t *testing.T) {
 		}
 	})
 }
+
+// lateStore delays the response to the next read.
+type lateStore struct {
+	meta.Store
+	next atomic.Int64 // a time.Duration
+}
+
+func (l *lateStore) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	defer time.Sleep(time.Duration(l.next.Swap(0)))
+	return l.Store.Get(ctx, shard, key)
+}
+
+func TestALateRenewalDoesNotRestoreAnOldPolicy(t *testing.T) {
+	const delay = 200 * time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		ctx, m := t.Context(), &lateStore{Store: metatest.NewModel()}
+		s, other := store.New(m, nil, ClusterMap, store.Options{}), store.New(m.Store, nil, ClusterMap, store.Options{})
+		if err := other.CreateBucket(ctx, "me", "b", ""); err != nil {
+			t.Fatal(err)
+		}
+		expectPolicy := func(when, want string) {
+			if a, err := s.Access(ctx, "b"); err != nil || string(a.Setting("policy")) != want {
+				t.Errorf("%s: the policy is not %q: %v", when, want, err)
+			}
+		}
+		m.next.Store(int64(delay))
+		expectPolicy("at first", "")
+		time.Sleep(catalog.CacheFor / 2)
+		m.next.Store(int64(delay))
+		expectPolicy("when the renewal begins", "")
+		time.Sleep(delay / 2)
+		if err := other.PutSetting(ctx, "b", "policy", []byte("new")); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Setting(ctx, "b", "policy"); err != nil {
+			t.Fatal(err)
+		}
+		expectPolicy("during the renewal", "new")
+		time.Sleep(delay)
+		expectPolicy("after the renewal", "new")
+	})
+}
