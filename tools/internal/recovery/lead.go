@@ -44,6 +44,15 @@ func raised(st health.Status, codes ...string) *health.Code {
 	return nil
 }
 
+// outages returns the critical health codes of a status that have no rule of their own in conclude.
+// Requests fail under them although the data check may be clean.
+func outages(st health.Status) []health.Code {
+	ownRule := append([]string{health.SiteNoPrimary, health.SiteNotJoined}, blocking...)
+	return slices.DeleteFunc(slices.Clone(st.Codes), func(c health.Code) bool {
+		return c.Severity() != health.Critical || slices.Contains(ownRule, c.Code)
+	})
+}
+
 // Lead recovers whatever the cluster needs: the metadata, and then the objects. Explain makes a report of its error.
 func (r *Run) Lead(ctx context.Context) (*Report, error) {
 	defer r.out().Clear()
@@ -73,15 +82,15 @@ func (r *Run) Lead(ctx context.Context) (*Report, error) {
 			return nil, fmt.Errorf("the unreadable objects were not recovered: %w\nRun the command again to continue", err)
 		}
 	}
-	st, err = r.awaitStatus(ctx, func(st health.Status) bool { return st.UnreadableStripes == 0 || rep.hasUnreadable() })
+	st, err = r.awaitStatus(ctx, func(st health.Status) bool {
+		return st.UnreadableStripes == 0 && len(outages(st)) == 0 || rep.hasUnreadable()
+	})
 	if err != nil {
 		return nil, err
 	}
 	rep.Changed = rep.Changed || r.Changed
 	rep.Outcome, rep.Next = r.conclude(rep, st, r.keyringProblem(ctx, st))
-	if down := hostsThatMayReturn(r.Place.Map()); rep.Next == "" && len(down) > 0 {
-		rep.Next = adviseOnHosts(down) + "; if one is destroyed, follow `ashlar status`"
-	}
+	rep.Next = cmp.Or(rep.Next, r.adviseOnOffline())
 	r.summarize(rep)
 	return rep, nil
 }

@@ -135,6 +135,8 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 	}
 	blocked := raised(st, obstacles...)
 	noPrimary := raised(st, health.SiteNoPrimary)
+	// A script continues after exit code 0, for example by promoting the site or replacing disks.
+	recovered := rep.Changed || r.repeated && !r.DryRun
 	if st.Standby {
 		next = promote
 	}
@@ -158,10 +160,18 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 		return NeedsOperator, "wait a minute for the repair" + again
 	case noPrimary != nil:
 		r.Problem(noPrimary.Code + ": " + noPrimary.Summary)
-		if rep.Changed || r.repeated && !r.DryRun { // a script promotes the site after exit code 0
+		if recovered {
 			return Recovered, promote
 		}
 		return NeedsOperator, promote
+	case len(outages(st)) > 0:
+		outage := outages(st)[0]
+		r.Problem(outage.Code + ": " + outage.Summary)
+		rep.RequestsFail = true
+		if recovered {
+			return Recovered, cmp.Or(next, r.adviseOnOutage(st, outage))
+		}
+		return NeedsOperator, r.adviseOnOutage(st, outage)
 	case rep.Changed, keyringProblem != "":
 		return Recovered, next
 	}
@@ -180,6 +190,30 @@ func (r *Run) adviseOnUnreadable(rep *Report, st health.Status) string {
 	}
 	return "bring back newer disks, or write these objects again from another copy, or delete their versions; " +
 		"--backup FILE looks for earlier content in a metadata backup" + adviseOnSites(rep)
+}
+
+// adviseOnOutage names the remedy of the cause, if the outage only follows from offline hosts or failed disks.
+func (r *Run) adviseOnOutage(st health.Status, outage health.Code) string {
+	if outage.Code != health.WritesRefused && outage.Code != health.GroupsUnreadable {
+		return outage.Next
+	}
+	next := "follow `ashlar status` until it no longer shows " + outage.Code
+	if disk := raised(st, health.DeviceRefused, health.DiskFailed); disk != nil && disk.Next != "" {
+		next = disk.Next + "; then " + next
+	}
+	if st.Hosts.Up < st.Hosts.Total {
+		return cmp.Or(r.adviseOnOffline(), next)
+	}
+	return next
+}
+
+// adviseOnOffline returns "" unless a host may return.
+func (r *Run) adviseOnOffline() string {
+	down := hostsThatMayReturn(r.Place.Map())
+	if len(down) == 0 {
+		return ""
+	}
+	return adviseOnHosts(down) + "; if one is destroyed, follow `ashlar status`"
 }
 
 func adviseOnHosts(offline []string) string {
@@ -210,6 +244,10 @@ func (r *Report) renderOutcome(out io.Writer) {
 	switch {
 	case r.Check.Ended.IsZero(): // an error has said everything
 		return
+	case r.RequestsFail && r.Outcome == Recovered:
+		fmt.Fprintln(out, "\nRECOVERED, but the problems above remain")
+	case r.RequestsFail:
+		fmt.Fprintln(out, "\nThe disks have enough pieces of every object, but requests can fail until the problems above are solved.")
 	case r.Outcome == Intact:
 		fmt.Fprintln(out, "\nNothing needs recovery: the disks have enough pieces of every object.")
 	case r.Outcome == Recovered:

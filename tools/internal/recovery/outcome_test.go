@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/wire"
@@ -36,6 +37,40 @@ func TestOnlyACleanCheckAndStatusEndARecovery(t *testing.T) {
 				t.Errorf("doubt: %s, flags %03b: %s, next %q", name, flags, rep.Outcome, rep.Next)
 			}
 		}
+	}
+}
+
+func TestNoCriticalCodeEndsInAnAllClear(t *testing.T) {
+	for _, name := range health.Names() {
+		code := health.Code{Code: name, Next: "its remedy"}
+		critical := code.Severity() == health.Critical
+		for _, changed := range []bool{false, true} {
+			var out strings.Builder
+			r := &Run{Out: &out}
+			rep := &Report{Check: wire.Count{RowsChecked: true, Ended: time.Unix(1, 0)}, Changed: changed, checkOnly: !changed}
+			rep.Outcome, rep.Next = r.conclude(rep, health.Status{Codes: []health.Code{code}}, "")
+			if err := rep.Render(&out); err != nil {
+				t.Fatal(err)
+			}
+			named := strings.Contains(out.String(), "Problem: "+name) && rep.Next != ""
+			allClear := rep.ExitCode() == 0 || strings.Contains(out.String(), "Nothing needs recovery")
+			if changed && name != health.SiteNoPrimary {
+				allClear = !strings.Contains(out.String(), "problems above remain")
+			} else if changed {
+				allClear = rep.Next != promote
+			}
+			if named != critical || allClear == critical {
+				t.Errorf("%s, changed %t: %s, next %q, after %q", name, changed, rep.Outcome, rep.Next, &out)
+			}
+		}
+	}
+}
+
+func TestRejectedWritesGetTheRemedyOfTheirDisk(t *testing.T) {
+	st := health.Status{Codes: []health.Code{{Code: health.DiskFailed, Next: "mount it"}, {Code: health.WritesRefused, Next: "see above"}}}
+	outcome, next := (&Run{Out: io.Discard}).conclude(&Report{Check: wire.Count{RowsChecked: true}}, st, "")
+	if outcome != NeedsOperator || !strings.HasPrefix(next, "mount it") {
+		t.Errorf("%s, next %q", outcome, next)
 	}
 }
 

@@ -46,6 +46,8 @@ type Report struct {
 
 	// checkOnly says that there is no recovery of metadata to report.
 	checkOnly bool
+	// RequestsFail says that a critical health code remains after a clean data check.
+	RequestsFail bool `json:"-"`
 }
 
 const (
@@ -233,7 +235,7 @@ func (r *Report) renderMetadata(b *strings.Builder) {
 	switch {
 	case c.Lost+c.Unknown > 0, r.Outcome == ObjectsUnreadable, r.Outcome == NeedsConsent:
 		b.WriteString("\nRECOVERED, with unreadable objects\n")
-	case r.Outcome == NeedsOperator:
+	case r.Outcome == NeedsOperator, r.RequestsFail:
 		b.WriteString("\nRECOVERED, but the problems above remain\n")
 	case len(r.Losses) > 0:
 		b.WriteString("\nRECOVERED, with accepted losses\n")

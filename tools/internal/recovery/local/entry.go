@@ -189,13 +189,21 @@ func (r *Recovery) OfContainer(ctx context.Context, c *container.Container) (rep
 	if err := c.Recover(ctx, steps); err != nil {
 		return nil, err
 	}
-	switch report.Outcome {
-	case recovery.Intact, recovery.Recovered:
-		report.Next = "start the container as usual"
-	case recovery.ObjectsUnreadable:
-		report.Next = "start the container as usual; " + report.Next
-	}
+	report.Next = nextWhenStopped(report)
 	return report, nil
+}
+
+// nextWhenStopped puts the start of a container before the steps that need a running store.
+func nextWhenStopped(report *recovery.Report) string {
+	const start = "start the container as usual"
+	ended := report.Outcome == recovery.Intact || report.Outcome == recovery.Recovered
+	switch {
+	case ended && report.Next == nextDefault:
+		return start
+	case ended, report.RequestsFail, report.Outcome == recovery.ObjectsUnreadable:
+		return start + "; " + report.Next
+	}
+	return report.Next
 }
 
 // inRunning gives the running containers a placement quorum, and then recovers their cluster.

@@ -29,6 +29,9 @@ import (
 // WorkDirDefault holds the temporary copy of the metadata on a server.
 const WorkDirDefault = "/var/lib/ashlar/recover"
 
+// nextDefault follows a recovery that leaves nothing to do.
+const nextDefault = "ashlar status"
+
 // Recovery is a recovery.Run that completes its inputs from this server or from a dev cluster.
 type Recovery struct {
 	recovery.Run
@@ -60,7 +63,7 @@ func (r *Recovery) advise(text string) error {
 
 // Shards recovers some shards, or without any whatever the cluster needs.
 func (r *Recovery) Shards(ctx context.Context, shards []ashlar.ShardID) (*recovery.Report, error) {
-	do, next := r.inCluster, "ashlar status"
+	do, next := r.inCluster, nextDefault
 	if dir := r.Target.Dir; r.Target.IsDev() {
 		r.WorkDir = cmp.Or(r.WorkDir, filepath.Join(dir, "recover"))
 		if !r.devRuns(ctx) {
