@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 
-	"ashlar/s3gw"
 	"ashlar/tools/internal/config/fileaccess"
 )
 
@@ -21,29 +20,7 @@ func unreadable(path, service string, cfg any) (remarks []string) {
 	if err != nil {
 		return nil
 	}
-	files := []string{path}
-	if c, ok := cfg.(*s3gw.Config); ok {
-		files = append(files, c.KeyringFile, c.TLSCertFile, c.TLSKeyFile)
-		for _, s := range secretsOf(c) {
-			files = append(files, s.path)
-		}
-		if c.Vault != nil {
-			files = append(files, c.Vault.CAFile)
-		}
-		if c.OIDC != nil {
-			files = append(files, c.OIDC.CAFile)
-		}
-		if c.LDAP != nil {
-			files = append(files, c.LDAP.CAFile)
-		}
-		for _, t := range c.Replication {
-			files = append(files, t.CAFile)
-		}
-		for _, t := range c.Notify {
-			files = append(files, t.CAFile)
-		}
-	}
-	for _, file := range files {
+	for _, file := range append([]string{path}, fileaccess.NamedIn(cfg)...) {
 		if _, err := os.Stat(file); err != nil {
 			continue
 		}

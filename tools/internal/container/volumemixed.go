@@ -1,7 +1,6 @@
 package container
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -30,8 +29,7 @@ func (c *container) checkMoments(ctx context.Context) error {
 
 // checkReadable finds the files that root has restored without their owner. They would pass for damaged ones.
 func (c *container) checkReadable() error {
-	self := fileaccess.Self()
-	path := cmp.Or(self.Unreadable(c.StatePath(setup.DaemonService.Name)), self.Unreadable(c.StatePath(setup.PlacementService.Name)))
+	path := c.UnreadableState(fileaccess.Self())
 	if path == "" {
 		return nil
 	}

@@ -97,6 +97,9 @@ func create(path string, text []byte, mode fs.FileMode) error {
 
 func (r *Installer) giveTree(dir, user string) error {
 	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		if errors.Is(err, fs.ErrPermission) && path != dir { // such as lost+found, for the user of a container
+			return nil
+		}
 		if err == nil {
 			err = r.Give(path, user, user, 0)
 		}

@@ -15,6 +15,28 @@ import (
 	"ashlar/tools/settings"
 )
 
+var tlsFiles = []string{wire.CertificateFile, wire.KeyFile, wire.AuthorityFile, wire.AuthorityKeyFile}
+
+// stateEntries returns patterns for what a service reads in its state directory. Other entries, such as
+// lost+found or a copy, may be root's alone.
+func (s Service) stateEntries() []string {
+	switch s {
+	case PlacementService:
+		return append(moments.Placement.Folders(), "placement.inventory", "alerts.json", "alerts-sent.json")
+	case DaemonService:
+		return append(moments.Daemon.Folders(), "daemon.inventory", "opened-*", "faults-*.json")
+	}
+	return nil
+}
+
+// UnreadableState returns a file of the default state directories that a service needs and an account cannot read, or "".
+func (m *Machine) UnreadableState(account fileaccess.Account) (path string) {
+	for _, s := range Services {
+		path = cmp.Or(path, account.UnreadableAmong(m.StatePath(s.Name), s.stateEntries()...), account.UnreadableAmong(m.TLSDir(s), tlsFiles...))
+	}
+	return path
+}
+
 // OwnerCommands returns those that let this server's services read their files again, after a restore that has
 // not kept the owners. There are none unless root runs it on a server with the package.
 func OwnerCommands() []string {
@@ -38,23 +60,22 @@ func (m *Machine) ownerCommands(lookup func(user string) (fileaccess.Account, er
 		if _, err := settings.Read(m.ConfigPath(s.Name+".toml"), configs[s]); err != nil {
 			continue // the service does not run here, or reports that itself
 		}
-		dir, tlsDir, files := m.StatePath(s.Name), "", []string{m.ConfigPath(s.Name + ".toml")}
-		var folders []string // other entries, such as lost+found or a copy, may be root's alone
+		dir, tlsDir := m.StatePath(s.Name), ""
+		files := append([]string{m.ConfigPath(s.Name + ".toml")}, fileaccess.NamedIn(configs[s])...)
 		switch s {
 		case PlacementService:
-			dir, tlsDir, folders = cmp.Or(member.Dir, dir), member.TLSDir, moments.Placement.Folders()
+			dir, tlsDir = cmp.Or(member.Dir, dir), member.TLSDir
 		case DaemonService:
-			dir, tlsDir, folders = cmp.Or(host.Dir, dir), host.TLSDir, moments.Daemon.Folders()
+			dir, tlsDir = cmp.Or(host.Dir, dir), host.TLSDir
 		case GatewayService:
 			tlsDir = gateway.TLSDir
-			files = append(files, gateway.TLSCertFile, gateway.TLSKeyFile, gateway.KeyringFile, gateway.RootSecretFile)
 		}
-		stateLost := !account.CanUse(dir, folders...)
+		stateLost := account.UnreadableAmong(dir, s.stateEntries()...) != ""
 		if stateLost {
 			commands = append(commands, account.Chown(dir))
 		}
 		inState := isInside(tlsDir, dir)
-		if !(stateLost && inState) && !account.CanUse(tlsDir, wire.CertificateFile, wire.KeyFile, wire.AuthorityFile) {
+		if !(stateLost && inState) && account.UnreadableAmong(tlsDir, tlsFiles...) != "" {
 			commands = append(commands, account.Chown(tlsDir)) // the service renews its certificate there
 		}
 		if !inState {

@@ -19,12 +19,7 @@ func TestARestoreWithoutOwners(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := &Machine{ConfigDir: t.TempDir(), StateDir: state}
-	write := func(path, text string, mode os.FileMode) {
-		dir := filepath.Dir(path)
-		if err := errors.Join(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o755), os.WriteFile(path, []byte(text), mode), os.Chmod(path, mode)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	write := func(path, text string, mode os.FileMode) { writeWithMode(t, path, text, mode) }
 	keyring := m.ConfigPath(KeyringFile)
 	write(keyring, "", 0o600)
 	cert, key, outside := m.ConfigPath("https.crt"), m.ConfigPath("https.key"), m.StatePath("gateway-tls")
@@ -64,5 +59,69 @@ func TestARestoreWithoutOwners(t *testing.T) {
 	}
 	if got := m.ownerCommands(func(string) (fileaccess.Account, error) { return fileaccess.Self(), nil }); got != nil {
 		t.Errorf("the owner needs %q", got)
+	}
+}
+
+func TestTheAdviceCoversEveryFileOfTheGateway(t *testing.T) {
+	for table, keys := range map[string][]string{
+		"[vault]":         {"token-file", "ca-file"},
+		"[oidc]":          {"client-secret-file", "ca-file"},
+		"[ldap]":          {"bind-password-file", "ca-file"},
+		"[[replication]]": {"secret-file", "ca-file"},
+		"[[notify]]":      {"token-file", "password-file", "ca-file"},
+	} {
+		for _, key := range keys {
+			m := &Machine{ConfigDir: t.TempDir(), StateDir: t.TempDir()}
+			writeWithMode(t, m.ConfigPath(key), "", 0o600)
+			writeWithMode(t, m.ConfigPath("gateway.toml"), fmt.Sprintf("%s\n%s = %q", table, key, m.ConfigPath(key)), 0o644)
+			got := m.ownerCommands(func(user string) (fileaccess.Account, error) { return fileaccess.Account{Name: user, UID: "4711"}, nil })
+			if !slices.ContainsFunc(got, func(command string) bool { return strings.HasSuffix(command, "/"+key) }) {
+				t.Errorf("%q leave the %s of %s unreadable", got, key, table)
+			}
+		}
+	}
+}
+
+func TestOnlyTheStateOfAServiceMustBeReadable(t *testing.T) {
+	for name, needed := range map[string]bool{
+		"daemon/lost+found/1":         false,
+		"daemon/meta.bak/db":          false,
+		"placement/etcd.before-1/db":  false,
+		"placement/tls/old.key":       false,
+		"daemon/meta/db":              true,
+		"daemon/opened-1":             true,
+		"daemon/faults-1.json":        true,
+		"placement/etcd/db":           true,
+		"placement/alerts.json":       true,
+		"gateway/tls/" + wire.KeyFile: true,
+	} {
+		m, want := &Machine{StateDir: t.TempDir()}, ""
+		for _, s := range Services {
+			writeWithMode(t, m.StatePath(s.Name+"/notes"), "", 0o600)
+		}
+		writeWithMode(t, m.StatePath(name), "", 0o600)
+		if needed {
+			want = m.StatePath(name)
+		}
+		if got := m.UnreadableState(fileaccess.Account{UID: "4711"}); got != want {
+			t.Errorf("with a closed %s: got %q, want %q", name, got, want)
+		}
+	}
+}
+
+// Root can list any directory, so only another user meets the error.
+func TestAClosedDirectoryDoesNotStopTheFirstStart(t *testing.T) {
+	dir := t.TempDir()
+	r := &Installer{Machine: &Machine{Give: func(string, string, string, os.FileMode) error { return nil }}}
+	if err := errors.Join(os.Mkdir(filepath.Join(dir, "lost+found"), 0), r.giveTree(dir, "")); err != nil {
+		t.Error(err)
+	}
+}
+
+// writeWithMode creates a file in a directory that is open to all, whatever the umask.
+func writeWithMode(t *testing.T, path, text string, mode os.FileMode) {
+	dir := filepath.Dir(path)
+	if err := errors.Join(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o755), os.WriteFile(path, []byte(text), mode), os.Chmod(path, mode)); err != nil {
+		t.Fatal(err)
 	}
 }

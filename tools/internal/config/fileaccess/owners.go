@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 
 	"golang.org/x/sys/unix"
@@ -29,17 +28,24 @@ func (a Account) Unreadable(dir string) (found string) {
 	return found
 }
 
-// CanUse reports whether the account can use a directory and the trees in it whose names match a pattern.
-func (a Account) CanUse(dir string, patterns ...string) bool {
-	entries, _ := os.ReadDir(dir) // the services report other errors
-	return a.mayRead(dir) && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
-		matches := slices.ContainsFunc(patterns, func(pattern string) bool {
-			ok, _ := filepath.Match(pattern, e.Name()) // a bad pattern matches nothing
-			return ok
-		})
-		path := filepath.Join(dir, e.Name())
-		return matches && (!a.mayRead(path) || a.Unreadable(path) != "")
-	})
+// UnreadableAmong is Unreadable for a directory and only those of its entries whose names match a pattern.
+func (a Account) UnreadableAmong(dir string, patterns ...string) string {
+	if !a.mayRead(dir) {
+		return dir
+	}
+	for _, pattern := range patterns {
+		names, _ := fs.Glob(os.DirFS(dir), pattern) // a bad pattern matches nothing
+		for _, name := range names {
+			path := filepath.Join(dir, name)
+			if !a.mayRead(path) {
+				return path
+			}
+			if found := a.Unreadable(path); found != "" {
+				return found
+			}
+		}
+	}
+	return ""
 }
 
 // mayRead asks the kernel where it can, because a network file system may not decide by the mode.
