@@ -24,7 +24,7 @@ func buildImages(t *testing.T, dir string) {
 	if program == "" {
 		program = dir + "/ashlar"
 		t.Setenv("CGO_ENABLED", "0")
-		run(t, "go", "build", "-ldflags=-s -w", "-o", program, "ashlar/tools/ashlar")
+		run(t, "go", "run", "-exec", "cp -t '"+dir+"'", "ashlar/tools/ashlar") // unlike go build, it caches the binary
 	}
 	run(t, "go", "-C", repository, "run", "./tools/package", "-formats", "image,chart", "-binary", program, "-version", "4.0.1", "-out", dir+"/images")
 

@@ -4,13 +4,13 @@ package manual
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
+	"ashlar/internal/freeport"
 	"ashlar/tools/dev"
 	"ashlar/tools/internal/rigs/clustertest"
 )
@@ -29,12 +29,11 @@ func TestStandbyDrill(t *testing.T) {
 	t.Setenv("SSL_CERT_FILE", filepath.Join(shared, "tls.crt"))
 	var addresses [2]string // each site must know the other's before that starts, and a rebuilt one keeps its own
 	for i := range addresses {
-		free, err := net.Listen("tcp", "127.0.0.1:0")
+		port, err := freeport.Take()
 		if err != nil {
 			t.Fatal(err)
 		}
-		addresses[i] = free.Addr().String()
-		free.Close()
+		addresses[i] = freeport.Address(port)
 	}
 	start := func(i int) *drillSite {
 		s := &drillSite{cfg: base}
