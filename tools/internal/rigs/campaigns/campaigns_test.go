@@ -214,6 +214,27 @@ func TestMissingProgramsAreNamedFirst(t *testing.T) {
 	}
 }
 
+func TestQueues(t *testing.T) {
+	integrationtest.Needs(t, "bash")
+	check := func(full bool, chosen ...campaign) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var out bytes.Buffer
+		p := &progress{Commit: uncommitted, Full: full, Outcomes: map[string]outcome{}}
+		err := runRemaining(ctx, &out, options{root: t.TempDir(), logs: t.TempDir()}, p, chosen, nil)
+		if p.report(&out, chosen) != nil || err != nil {
+			t.Errorf("%v after\n%s", err, &out)
+		}
+	}
+	waitsForOthers := func(name, queue string) campaign {
+		return campaign{Name: name, Queue: queue, Command: fmt.Sprintf("touch %s; until cat a b c; do sleep 0.1; done; touch %[1]s.end", name)}
+	}
+	check(false, campaign{Name: "last", Queue: queueAlone, Command: "cat {a,b,c}.end"},
+		waitsForOthers("a", queueFirst), waitsForOthers("b", queueSecond), waitsForOthers("c", queueBackground))
+	check(true, campaign{Name: "a", Queue: queueAlone, Command: "touch a"}, campaign{Name: "b", Queue: queueSecond, Command: "cat a"})
+}
+
 func TestTheTableAddsTheTimes(t *testing.T) {
 	var out bytes.Buffer
 	each := outcome{Result: passed, Took: time.Minute, CPU: 7 * time.Second}
@@ -267,7 +288,7 @@ func TestList(t *testing.T) {
 	const head = "[[campaign]]\nname = 'a'\n"
 	const entry = head + "command = 'c'\n"
 	for _, bad := range []string{
-		"", head, entry + entry, entry + "sise = '1'", entry + "size = '1'\nfull = '2'",
+		"", head, entry + entry, entry + "sise = '1'", entry + "queue = 'third'", entry + "size = '1'\nfull = '2'",
 		head + "command = 'c $SIZE'\nsize = '1'", head + "command = 'c $SEEDS'\nsize = '1'\nfull = '1m'",
 	} {
 		if _, err := parseList([]byte(bad)); err == nil {

@@ -9,7 +9,7 @@ trap 'rm -f "$output"' EXIT
 
 # By default, minimizing one new input may take a minute, in which nothing else is tried.
 fuzz() {
-  go test "./$(dirname "$1")" -run '^$' -fuzz "^$2\$" -fuzztime "$3" -fuzzminimizetime 200x </dev/null | tee "$output"
+  go test -vet=off "./$(dirname "$1")" -run '^$' -fuzz "^$2\$" -fuzztime "$3" -fuzzminimizetime 200x </dev/null | tee "$output"
 }
 
 # Go 1.26 can report the end of -fuzztime as a failure (go.dev/issue/75804).

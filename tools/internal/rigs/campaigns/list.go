@@ -14,8 +14,8 @@ import (
 
 // campaign is an entry of the list, which explains the fields.
 type campaign struct {
-	Name, Command, Size, Full string
-	Needs                     []string
+	Name, Command, Size, Full, Queue string
+	Needs                            []string
 }
 
 // scratch is the variable that names a new directory beside the campaign's log.
@@ -45,6 +45,9 @@ func parseList(text []byte) ([]campaign, error) {
 		if !c.acceptsSize(c.Size) || !c.acceptsSize(c.Full) {
 			return nil, fmt.Errorf("%s: the sizes of %s do not fit its command", listFile, c.Name)
 		}
+		if c.Queue != queueAlone && !slices.Contains(concurrentQueues, c.Queue) {
+			return nil, fmt.Errorf("%s: %s has the unknown queue %q", listFile, c.Name, c.Queue)
+		}
 		seen[c.Name] = true
 	}
 	return file.Campaign, nil
@@ -63,6 +66,7 @@ func (c campaign) resolved(full bool, seed int) campaign {
 	size := c.Size
 	if full {
 		size = c.Full
+		c.Queue = queueAlone // the manual's figures come from these runs
 	}
 	count, _ := strconv.Atoi(size) // parseList has checked it, if it is used
 	seeds := fmt.Sprintf("%d-%d", seed, seed+count-1)

@@ -32,6 +32,8 @@ type progress struct {
 	Seed     int
 	Full     bool
 	Outcomes map[string]outcome
+	// Elapsed is the time of all runs of the check. The times of its campaigns overlap.
+	Elapsed time.Duration
 }
 
 // outcome is the last run of a campaign.
@@ -117,7 +119,7 @@ func (p *progress) report(out io.Writer, chosen []campaign) error {
 		took += o.Took
 		cpu += o.CPU
 	}
-	table.Line("total\t%d of %d\t%v\t%v\t%v", counts[passed], len(chosen), took, cpu, p)
+	table.Line("total\t%d of %d\t%v\t%v\t%v elapsed; %v", counts[passed], len(chosen), took, cpu, p.Elapsed.Round(time.Second), p)
 	if err := table.Flush(); err != nil || counts[passed] == len(chosen) {
 		return err
 	}

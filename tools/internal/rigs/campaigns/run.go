@@ -83,22 +83,8 @@ func runRemaining(ctx context.Context, out io.Writer, o options, p *progress, ch
 		}
 		ready = append(ready, c.resolved(p.Full, p.Seed))
 	}
-	for i, c := range ready {
-		if ctx.Err() != nil {
-			break
-		}
-		fmt.Fprintf(out, "%d of %d: %s: %s\n", i+1, len(ready), c.Name, c.Command)
-		last := c.run(ctx, o, values)
-		if p.Commit != uncommitted && commitOf(o.root) != p.Commit {
-			return fmt.Errorf("the source changed while %s ran: return to %s, and continue", c.Name, p.Commit)
-		}
-		fmt.Fprintf(out, "  %s after %v\n", last.Result, last.Took)
-		p.record(c.Name, last)
-		if err := p.save(o.logs); err != nil {
-			return err
-		}
-	}
-	return nil
+	r := runner{options: o, values: values, ready: ready}
+	return r.runQueues(ctx, out, p)
 }
 
 // makeLogDir returns an absolute path, because tests run in their package's directory.
@@ -147,6 +133,9 @@ func (c campaign) execute(ctx context.Context, o options, values map[string]stri
 	}
 	script := buildAsShipped + goTest.ReplaceAllString(c.Command, "${0}-json -count=1 -vet=off ")
 	command := testrun.Command{Args: []string{"bash", "-c", script}, Dir: o.root, Env: env, Log: log, Grace: cleanupTimeMax}
+	if c.Queue == queueBackground {
+		command.Args = append([]string{"nice", "-n", "15"}, command.Args...)
+	}
 	switch {
 	case strings.Contains(c.Command, " -short "):
 		command.MaySkip = "ashlar"
