@@ -110,7 +110,7 @@ func exportState(cmd *cobra.Command, cluster provision.Cluster, path string) err
 		return err
 	}
 	if cluster.Ask == nil {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning: quota, class and ack are left out: run this on a host of the cluster without --endpoint, or add --placement or --dir")
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning: quota, class, ack and compression are left out: run this on a host of the cluster without --endpoint, or add --placement or --dir")
 	}
 	if path == "" || path == "-" {
 		return say(cmd, "%s", text)
