@@ -104,7 +104,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: The cluster is not monitored
-          description: The placement leader is not scraped, so all other cluster alerts are silent.
+          description: The placement leader is not scraped, so the alerts about the cluster's health are silent.
           remedy: >-
             Check that all placement members are running, have `metrics` set, and are scraped.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnotwatched
@@ -114,7 +114,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Certificates expire within two weeks
-          description: The first one expires in {{ $value | humanizeDuration }}. The other services then reject its service.
+          description: The first one expires in {{ $value | humanizeDuration }}. The other services then reject the service that has it.
           remedy: >-
             Run `ashlar cert renew` on the server that CERTIFICATE_ENDS names; it prints the cause. A lost CA key or
             AUTHORITY_ENDS needs a new CA: see docs/tasks/security.md#lost-or-leaked-keys.
@@ -171,7 +171,8 @@ groups:
           summary: '{{ $labels.subject }}: {{ $labels.code }}'
           description: No data is at risk because of it. Replace or check the drive when convenient.
           remedy: >-
-            A drive can be replaced, predicts its failure, or lost acknowledged writes. `ashlar status` shows its serial
+            A drive can be replaced, predicts its failure, or lost acknowledged writes. The alert also fires if
+            the daemon cannot use a configured drive. `ashlar status` shows its serial
             number and whether it is safe to pull. See docs/tasks/disks.md#replace-a-failed-disk.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlardiskattention
       - alert: AshlarDiskFaulty
@@ -203,8 +204,9 @@ groups:
           summary: '{{ $labels.subject }}: {{ $labels.code }}'
           description: A host has been offline or slow, or its clock wrong, for 30 minutes.
           remedy: >-
-            It may also share its machine with another host. See docs/reference/health-codes.md#hosts-and-network. If it
-            is permanently lost, run `ashlar host remove`.
+            The alert also fires if a link to a host is down, or if hosts share a machine. See
+            docs/reference/health-codes.md#hosts-and-network. If a host is permanently lost, run `ashlar host remove`
+            once its data is rebuilt.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarhostattention
       - alert: AshlarCertificateAttention
         expr: max without (instance, subject) (ashlar_health{code=~"CERTIFICATE_ENDS|AUTHORITY_ENDS",severity!=""}) > 0
@@ -257,8 +259,8 @@ groups:
           summary: The newest metadata backup is too old
           description: The daily backup fails, or no server runs it.
           remedy: >-
-            No backup has succeeded for two days. `journalctl -u ashlar-backup` on the placement members shows why. See
-            docs/tasks/backup.md.
+            No backup has succeeded for two days, or for the last backup's `--warn-after`.
+            `journalctl -u ashlar-backup` on the placement members shows why. See docs/tasks/backup.md.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarbackupold
       - alert: AshlarAlertFailed
         expr: max without (instance) (ashlar_health{code="ALERT_FAILED",severity!=""}) > 0
@@ -288,7 +290,7 @@ groups:
           summary: '{{ $labels.subject }} is overdue for a scrub'
           description: Damage on it would be found only when the data is read.
           remedy: >-
-            The disk is slow or busy, or `scrub-bytes-per-second` is too low for its size.
+            The disk is slow or busy, or `scrub-bytes-per-second` in daemon.toml is too low for its size.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarscruboverdue
       - alert: AshlarQuorumAttention
         expr: max without (instance) (ashlar_health{code=~"QUORUM_DEGRADED|QUORUM_NEARFULL",severity!=""}) > 0

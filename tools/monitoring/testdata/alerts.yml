@@ -321,7 +321,7 @@ tests:
           - exp_labels: {job: ashlar, severity: page}
             exp_annotations:
               summary: Certificates expire within two weeks
-              description: The first one expires in 13d 23h 30m 0s. The other services then reject its service.
+              description: The first one expires in 13d 23h 30m 0s. The other services then reject the service that has it.
               remedy: >-
                 Run `ashlar cert renew` on the server that CERTIFICATE_ENDS names; it prints the cause. A lost CA key or
                 AUTHORITY_ENDS needs a new CA: see docs/tasks/security.md#lost-or-leaked-keys.
@@ -450,7 +450,8 @@ tests:
               summary: 'b1/d02: DISK_REPLACE'
               description: No data is at risk because of it. Replace or check the drive when convenient.
               remedy: >-
-                A drive can be replaced, predicts its failure, or lost acknowledged writes. `ashlar status` shows its
+                A drive can be replaced, predicts its failure, or lost acknowledged writes. The alert also fires if
+                the daemon cannot use a configured drive. `ashlar status` shows its
                 serial number and whether it is safe to pull. See docs/tasks/disks.md#replace-a-failed-disk.
               runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlardiskattention
   - name: one gateway that cannot replicate raises an alert without any lag
