@@ -3,7 +3,6 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/internal/integrationtest"
+	"ashlar/internal/seedtest"
 )
 
 // A flipped bit in a file of one host's store costs the replicas there and nothing else:
@@ -25,10 +25,11 @@ func TestDamagedStoreCostsItsReplicasOnly(t *testing.T) {
 	c := newCluster(t, 3, 1, 3, false)
 	c.startAll()
 	store := c.store()
+	random := seedtest.Rand(t)
 	value := make([]byte, 64*ashlar.KiB)
 	for i := range 64 {
 		for j := range value {
-			value[j] = byte(rand.Uint32())
+			value[j] = byte(random.Uint32())
 		}
 		mustCommit(t, store, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: []byte(fmt.Sprint("big", i)), Value: value}}})
 	}

@@ -17,6 +17,8 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"ashlar/internal/seedtest"
 )
 
 const (
@@ -118,6 +120,7 @@ func (c *client) list(t *testing.T, from int) {
 
 // work sends requests until stop is called.
 func (c *client) work(t *testing.T) (stop func()) {
+	random := seedtest.Rand(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -127,7 +130,7 @@ func (c *client) work(t *testing.T) (stop func()) {
 			if len(c.stored) == 0 {
 				continue
 			}
-			i := rand.N(len(c.stored))
+			i := random.IntN(len(c.stored))
 			c.get(t, c.stored[i])
 			if n%5 != 4 {
 				continue
