@@ -16,9 +16,8 @@ const (
 	ByS3 = "s3.amazonaws.com"
 )
 
-// Notify queues, in the transaction, that something happens to a version of the key,
-// if the bucket's notifications want that told. An event that finds its queue full is
-// counted instead: who is told must not keep others from writing.
+// Notify adds an event about a version of the key to the transaction, if a notification rule of the bucket matches.
+// If the target's queue is full, it counts the event as lost instead, so that a slow target blocks no write.
 func (ch *Change) Notify(ctx context.Context, name string, m *row.Object) error {
 	rule := ch.notification.Match(name, ch.Key)
 	if rule == nil || ch.Pass.Writer == writegate.Primary { // the primary site has told of it

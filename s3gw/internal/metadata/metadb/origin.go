@@ -4,7 +4,7 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-// Origin is the request in which something happens, for those who are told of it.
+// Origin describes the request that caused a change. Events and the change feed report it.
 type Origin struct {
 	// Principal is who sent it, Source the address that it came from, Request its id
 	// and Host that of the gateway.
