@@ -25,7 +25,9 @@ var (
 	RowLock     = rowLock
 )
 
-func NewResealJob(m meta.Store, fn Resealer) *reseal.Job { return newResealing(m, fn).job }
+func NewResealJob(m meta.Store, fn Resealer) *reseal.Job {
+	return newResealing(m, CallOptions{}, fn).job
+}
 
 func (s *Store) AfterUpload(ctx context.Context, b *catalog.Bucket, key string, id VersionID) {
 	s.afterUpload(ctx, b, &openUpload{Upload: Upload{Key: key}, id: id})

@@ -67,13 +67,13 @@ const SettingAuditLog = catalog.SettingAuditLog
 // the interval, the length of a lease (three intervals, at least 10 s) if a
 // worker died, and the time that what was due before takes.
 func (s *Store) RunLifecycle(ctx context.Context, every time.Duration) {
-	s.expiry.Run(ctx, every)
+	s.expiry.With(requestedOptions(ctx)).Run(ctx, every)
 }
 
 // Expire does everything that is due now, under leases of the given length. It
 // goes on with other shards where one fails.
 func (s *Store) Expire(ctx context.Context, lease time.Duration) error {
-	return s.expiry.RunOnce(ctx, lease)
+	return s.expiry.With(requestedOptions(ctx)).RunOnce(ctx, lease)
 }
 
 // OperationLifecycle is the Origin.Operation of what a lifecycle rule does.

@@ -118,7 +118,7 @@ func (s *Store) Relocate(ctx context.Context, id ashlar.BucketID) error {
 // RunPartitions completes splits and moves until ctx ends, and begins those that Spread finds due.
 // Of all Stores one does the work. Zero partitionBytes stands for 2 GiB.
 func (s *Store) RunPartitions(ctx context.Context, partitionBytes int64) {
-	s.splits.Run(ctx, partitionBytes)
+	s.forContext(ctx).splits.Run(ctx, partitionBytes)
 }
 
 // StalledRelocation names a split or move that RunPartitions keeps failing to complete or cannot begin, and the

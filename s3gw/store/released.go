@@ -1,32 +1,29 @@
 package store
 
-// A caller outside this module may put options, an audit.Change or an Origin into a context. The methods of
-// Store that write for a request begin with forContext, which turns those into a view. Ashlar itself uses With.
-//
-// Background work and repairs belong to no request, so they ignore a Change or an Origin in the context.
-// Examples are Store.Expire, Task.Run, and the methods of Feed, Subscription and Adopter.
+// A caller outside this module may put options, an audit.Change or an Origin into a context. The released
+// functions that write buckets or objects turn those into a view, mostly with forContext. Ashlar itself uses With.
 
 import (
 	"context"
 
-	"ashlar/daemon/meta"
-	"ashlar/s3gw/audit"
 	"ashlar/s3gw/internal/metadata/metadb"
 )
 
-type originKey struct{}
-
-// WithOrigin says in which request what is done with ctx is done.
+// WithOrigin names the request that events and the change feed report for the calls under the returned context.
 func WithOrigin(ctx context.Context, o *Origin) context.Context {
-	return context.WithValue(ctx, originKey{}, (*metadb.Origin)(o))
+	return metadb.WithOrigin(ctx, (*metadb.Origin)(o))
 }
 
 // forContext returns the view of s that ctx asks for, or s itself.
 func (s *Store) forContext(ctx context.Context) *Store {
-	origin, _ := ctx.Value(originKey{}).(*metadb.Origin)
-	change, o := audit.ChangeOf(ctx), meta.OptionsOf(ctx)
-	if origin == nil && change == nil && o.IsZero() {
-		return s
+	if options, ok := metadb.OptionsOf(ctx); ok {
+		return s.With(options)
 	}
-	return s.With(CallOptions{Removal: o.Removal, Journaled: o.Journaled, Generation: o.Generation, Audit: change, Origin: origin})
+	return s
+}
+
+// requestedOptions returns what ctx asks for, for the mechanisms that Store.With does not derive.
+func requestedOptions(ctx context.Context) CallOptions {
+	options, _ := metadb.OptionsOf(ctx)
+	return options
 }

@@ -138,8 +138,14 @@ func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Opti
 	s.splits = split.New(s.quotas, &s.background, split.Config{BeginPartitionMoves: opt.BeginPartitionMoves, CopyRowsMax: max(opt.CopyRowsMax, 0)})
 	s.txns = keytxn.New(s.quotas, keytxn.Config{Queues: s.queues, Days: lifecycle.Clock{Day: opt.Day}, AwaitTurn: s.splits.AwaitTurn})
 	s.feeds = changefeed.New(s.catalog)
-	s.expiry = &expiry.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns, AbortUpload: s.abortUpload, AwaitsReplication: awaitsReplication}
-	s.rewrites = &rewrites.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns, Data: s.data, OpenDataKey: s.openDataKey}
+	s.expiry = &expiry.Service{
+		DB: s.db, Catalog: s.catalog, Txns: s.txns, AbortUpload: s.abortUpload, AwaitsReplication: awaitsReplication,
+		Counters: &expiry.Counters{},
+	}
+	s.rewrites = &rewrites.Service{
+		DB: s.db, Catalog: s.catalog, Txns: s.txns, Data: s.data, OpenDataKey: s.openDataKey,
+		Counters: &rewrites.Counters{},
+	}
 	s.replicas = &replicastore.Service{DB: s.db, Catalog: s.catalog, Txns: s.txns}
 
 	s.data.Disturbances = opt.Disturbances

@@ -74,6 +74,7 @@ func (f *Feed) Subscription(ctx context.Context, reader string, slot int) (*Subs
 // subscription must be read again. Errors: ErrSubscriptionChanged.
 func (u *Subscription) Save(ctx context.Context, done Cursor, state []byte, puts []meta.Put, deletes [][]byte) error {
 	sub := u.internal()
+	sub.Feed.Service = u.Feed.s.forContext(ctx).feeds
 	sub.Version = u.version
 	if err := sub.Save(ctx, changefeed.Cursor(done), state, puts, deletes); err != nil {
 		return err
@@ -108,7 +109,7 @@ type Worker func(ctx context.Context, sub *Subscription) error
 // RunFeeds runs the workers, by name of reader, for the subscriptions of the shards whose
 // lease this Store gets, and trims feeds, until ctx ends.
 func (s *Store) RunFeeds(ctx context.Context, workers map[string]Worker) {
-	s.feeds.Run(ctx, func(reader string) changefeed.Worker {
+	s.forContext(ctx).feeds.Run(ctx, func(reader string) changefeed.Worker {
 		worker := workers[reader]
 		if worker == nil {
 			return nil

@@ -40,9 +40,9 @@ var permittedContextKeys = map[contextKey]string{
 	{"daemon/wire", "knownSumKey"}: "returns a checksum through wire.Pieces; without it the server computes one",
 
 	// For callers outside this module; see releasedAccessors.
-	{"daemon/meta", "optionsKey"}: "meta.Options; Ashlar uses meta.Bind and meta.Calls",
-	{"s3gw/audit", "changeKey"}:   "an audit record; Ashlar uses Store.With and Directory.Audited",
-	{"s3gw/store", "originKey"}:   "who caused an event; Ashlar uses Store.With",
+	{"daemon/meta", "optionsKey"}:                  "meta.Options; Ashlar uses meta.Bind and meta.Calls",
+	{"s3gw/audit", "changeKey"}:                    "an audit record; Ashlar uses Store.With and Directory.Audited",
+	{"s3gw/internal/metadata/metadb", "originKey"}: "who caused an event; Ashlar uses Store.With",
 
 	{"s3gw/iam/oidc", "oauth2.HTTPClient"}: "the only way to give x/oauth2 an HTTP client",
 }
@@ -52,10 +52,11 @@ var permittedContextKeys = map[contextKey]string{
 var releasedAccessors = map[string]string{
 	"daemon/meta": "optionsKey OptionsOf OptionsFor WithOptions WithGuard GuardOf WithRemoval Removal " +
 		"WithJournaled Journaled WithGeneration GenerationOf",
-	"daemon/meta/replica": "optionsOf",
-	"daemon/wire":         "WithImport ImportOf WithUnjournaled Unjournaled",
-	"s3gw/audit":          "changeKey Begin Without ChangeOf Amend Note Identify Commit",
-	"s3gw/store":          "originKey WithOrigin",
+	"daemon/meta/replica":           "optionsOf",
+	"daemon/wire":                   "WithImport ImportOf WithUnjournaled Unjournaled",
+	"s3gw/audit":                    "changeKey Begin Without ChangeOf Amend Note Identify Commit",
+	"s3gw/internal/metadata/metadb": "originKey WithOrigin OptionsOf",
+	"s3gw/store":                    "WithOrigin",
 }
 
 // accessorsIn returns the releasedAccessors that a file of a package uses.

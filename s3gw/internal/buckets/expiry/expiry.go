@@ -32,12 +32,24 @@ type Service struct {
 	AbortUpload func(ctx context.Context, bucket, key, id string, rules *catalog.Rules) error
 	// AwaitsReplication reports whether a version has yet to be sent to a remote. No rule deletes it then.
 	AwaitsReplication func(b *catalog.Bucket, key string, m *row.Object) bool
+	*Counters
+}
 
+// Counters are shared by a Service and its views.
+type Counters struct {
 	// Expired counts versions and delete markers, Aborted uploads, and Visits both keys and uploads.
 	// Unreadable counts the rows that were skipped.
 	Expired, Aborted, Visits, Unreadable atomic.Int64
 	// Behind is how late the entry was that the job took last, in nanoseconds.
 	Behind atomic.Int64
+}
+
+// With returns a view of s whose calls to the metadata have these options too.
+func (s *Service) With(options metadb.Options) *Service {
+	view := *s
+	view.Txns = s.Txns.With(options)
+	view.DB, view.Catalog = view.Txns.DB, view.Txns.Catalog
+	return &view
 }
 
 // Run expires what is due, looking every so often, until ctx ends. Any

@@ -38,6 +38,7 @@ type Adoption struct {
 // What a repetition would not find again is first given to report, so that an interruption cannot hide it.
 // Buckets are repaired side by side, but the calls of report do not overlap.
 func (a *Adopter) RepairSplits(ctx context.Context, shards int, damage split.Damage, report func(Adoption) error) (names []string, err error) {
+	a = a.forContext(ctx)
 	s, report := a.s, oneAtATime(report)
 	return s.repairEach(ctx, func(ctx context.Context, b *catalog.Bucket) (bool, error) {
 		b, reopened, err := s.reopen(ctx, b, damage)

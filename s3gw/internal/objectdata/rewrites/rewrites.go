@@ -34,8 +34,20 @@ type Service struct {
 	Data    *stripeio.Service
 	// OpenDataKey opens that of SSE-S3 or SSE-KMS, for a conversion.
 	OpenDataKey func(ctx context.Context, bucket ashlar.BucketID, key string, e *row.Encryption) (*sse.Key, error)
+	*Counters
+}
 
+// Counters are shared by a Service and its views.
+type Counters struct {
 	// Transitioned counts the versions that moved to another class, RewrittenBytes what was copied for
 	// any reason, and Errors the copies that were begun and failed.
 	Transitioned, RewrittenBytes, Errors atomic.Int64
+}
+
+// With returns a view of s whose calls to the metadata have these options too.
+func (s *Service) With(options metadb.Options) *Service {
+	view := *s
+	view.Txns = s.Txns.With(options)
+	view.DB, view.Catalog = view.Txns.DB, view.Txns.Catalog
+	return &view
 }
