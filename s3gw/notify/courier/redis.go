@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -36,7 +38,8 @@ type redisTarget struct {
 }
 
 func redisClient(c *Config) (connect, error) {
-	if host, port, _ := net.SplitHostPort(c.Address); host == "" || port == "" || c.Topic == "" {
+	host, port, _ := net.SplitHostPort(c.Address) // it also splits redis://HOST
+	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 || host == "" || strings.ContainsAny(host, "/@, ") || c.Topic == "" {
 		return nil, errors.New("redis needs address (HOST:PORT) and topic, the Redis key")
 	}
 	if c.Format != formatAccess && c.Format != formatNamespace {

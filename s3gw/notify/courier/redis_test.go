@@ -35,6 +35,7 @@ func TestRedisCommands(t *testing.T) {
 
 func TestInvalidRedisSettings(t *testing.T) {
 	for want, change := range map[string]func(*Config){
+		"needs address":       func(c *Config) { c.Address = "redis://redis.test" },
 		"HOST:PORT":           func(c *Config) { c.Address = "redis://redis.test:6379" },
 		"the Redis key":       func(c *Config) { c.Topic = "" },
 		"want access":         func(c *Config) { c.Format = "" },

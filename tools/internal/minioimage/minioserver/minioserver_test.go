@@ -55,6 +55,8 @@ func TestRead(t *testing.T) {
 		{"server /data", hook + "ENABLE=on " + hook + "ENDPOINT=http://app/" + redis + "ENABLE=on" + redis + "ADDRESS=r:6379" + redis + "KEY=k",
 			"Kind:webhook|!Kind:redis|an ID that no other target has"},
 		{"server /data", keyed + redis + "ADDRESS=redis", noRedis},
+		{"server /data", keyed + redis + "ADDRESS=redis://redis", noRedis},
+		{"server /data", keyed + redis + "ADDRESS=redis:6379/0", noRedis},
 		{"server /data", keyed + redis + "ADDRESS=redis://:HIDDEN@redis:6379", noRedis},
 		{"server /data", keyed + redis + "ADDRESS=r:6379" + redis + "FORMAT=json" + redis + "PASSWORD=HIDDEN", noRedis},
 		{"server /data", keyed + redis + "ADDRESS=r:6379" + redis + "FORMAT=Access", "Format:access|Notes:[]"},
