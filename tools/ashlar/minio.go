@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"syscall"
 
@@ -48,8 +49,14 @@ func isClientContainer() bool {
 	return inImageForMinIO() && !container.HasStore() && miniomc.HasRemoteAlias(minioshell.Call{Environ: os.Environ(), Dir: "/"})
 }
 
+// changesProcessVariables reports whether a script has changed a variable that applies to an entire process.
+func changesProcessVariables(call minioshell.Call) bool {
+	names := []string{"SSL_CERT_FILE", "SSL_CERT_DIR", "TZ", "GODEBUG", "GOGC", "GOMAXPROCS", "GOMEMLIMIT"}
+	return webproxy.Differs(call.Getenv) || slices.ContainsFunc(names, func(name string) bool { return call.Getenv(name) != os.Getenv(name) })
+}
+
 // serveInChild runs a server that this process cannot run. The services start only once in a
-// process, and take its directory and the proxy variables that it started with.
+// process, and take its directory and some of the variables that it started with.
 func serveInChild(ctx context.Context, call minioshell.Call) error {
 	server := exec.CommandContext(ctx, "/proc/self/exe", call.Args[1:]...)
 	server.Args[0], server.Dir, server.Stdout, server.Stderr = "minio", call.Dir, os.Stdout, os.Stderr
@@ -76,7 +83,7 @@ func runAsMinIO(ctx context.Context, args []string) error {
 		Version:  versionLine(),
 		HasStore: container.HasStore,
 		Serve: func(ctx context.Context, call minioshell.Call) error {
-			if call.Dir != dir || webproxy.Differs(call.Getenv) || served.Swap(true) {
+			if call.Dir != dir || changesProcessVariables(call) || served.Swap(true) {
 				return serveInChild(ctx, call)
 			}
 			limitHeap()

@@ -8,7 +8,6 @@ import (
 	"context"
 	"crypto/md5"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
 	"encoding/xml"
@@ -17,7 +16,6 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -44,18 +42,12 @@ type server struct {
 }
 
 func (s *session) newHTTP() (*http.Client, error) {
-	trust := &tls.Config{InsecureSkipVerify: s.switchedOn("insecure")}
 	files, _ := filepath.Glob(filepath.Join(s.configDir(), "certs", "CAs", "[^.]*"))
-	for _, file := range files {
-		certificates, err := os.ReadFile(file)
-		if err == nil && trust.RootCAs == nil {
-			trust.RootCAs, err = x509.SystemCertPool()
-		}
-		if err != nil {
-			return nil, err
-		}
-		trust.RootCAs.AppendCertsFromPEM(certificates)
+	roots, err := s.RootCAs(files...)
+	if err != nil {
+		return nil, err
 	}
+	trust := &tls.Config{RootCAs: roots, InsecureSkipVerify: s.switchedOn("insecure")}
 	client := s3client.NewHTTP(trust, 2, stallMax)
 	client.Transport.(*http.Transport).Proxy = webproxy.In(s.Getenv)
 	return client, nil

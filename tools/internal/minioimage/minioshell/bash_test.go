@@ -35,6 +35,22 @@ sleep 99 & p=$!; kill -0 $p && kill -9 $p; wait $p || echo ended; kill -0 $p
 while :; do sleep 1; done >/dev/null 2>&1 & kill -s KILL $(jobs -p); wait; echo reached
 { echo a & wait; echo b; } >f & wait; cat f
 set -e; trap 'echo left' 0 SIGTERM int HUP; exit 4
+trap 'echo failed $?; exit 7; echo no' ERR; trap 'false; echo left $?' EXIT; for i in 1 2; do if :; then (exit 3); echo no; fi; done
+set -Eeu; h() { trap - EXIT; echo $1 $x; : $BASH_COMMAND; exit 0; echo no; }; trap 'h $?' ERR; trap 'echo no' EXIT; f() { local x=1; false; }; f; echo no
+set -e; trap 'echo once; x=1' ERR; trap 'echo $? $x' EXIT; if :; then echo | (exit 4); fi; echo no
+h() { n=$((n+1)); a+=("it's $n"); m[k$n]=v; unset u; [ $n = 3 ] || return 0; exit 5; }; declare -A m; u=1; trap h ERR; false; false; echo $? "${a[@]}" ${m[k2]} $u; false; echo no
+trap 'echo no; exit 1' ERR; for i in 1; do false && :; done; false || :; ! :; if false; then :; fi; exit 3
+trap 'echo once; trap - ERR' ERR; false; false; (trap 'exit 1' ERR; false; echo no); echo $?
+h() { [ $1 = 0 ] && return; echo $0; exit 9; echo no; }; trap 'h 0; h 1; echo no' EXIT
+trap 'echo left; exit' EXIT; (exit 6)
+set -e; trap 'false && :' EXIT; set -a; trap 'echo left; false; echo no' EXIT; sh -c :
+f() { (exit 3) || return; echo no; }; f; echo $?; false || exit; echo no
+set -u; for a in 1 2 3; do if :; then eval '[ $a = 1 ] && continue; [ $a = 3 ] && break; :'; echo $a; fi; echo end; done
+echo 'if :; then eval "$j"; echo in; fi' >f; for j in : break 'continue 2' 'break 9' :; do for b in x y; do case x in x) . ./f && echo and; echo $b;; esac; done; echo $j; done
+n=2; for a in 1 2; do while :; do { break $n; echo no; }; done; echo no; done; { eval break; echo on; }; f() { eval 'local x=1'; echo $x; }; f; echo "[$x]"
+for ((i = 0; i < 4; i++)); do [ $i = 1 ] && continue; [ $i = 2 ] && echo $i; done; echo $? $i; f() { for ((;;)); do return 0; done; }; f; for ((; 0;)); do :; done
+set -e; for ((i = 0; i < 3; i++)); do for ((j = 0; j < 3; j++)); do [ $i$j = 11 ] && break 2; done; echo $i; done; echo $i$j
+mkdir "d'"; printf '#\n\ng() { echo $BASH_SOURCE; }' >g; echo '. ./g; echo "${BASH_SOURCE[0]%/*}"; [[ $BASH_SOURCE == "$0" ]] || g' >"d'/f"; . "d'/f"; g
 trap 'echo no' EXIT; exec echo replaced
 umask $(umask) && umask; ulimit -Sc 0; ulimit -c
 </dev/tcp/127.0.0.1/$PORT && :>/dev/tcp/127.0.0.1/$PORT && (echo >/dev/tcp/127.0.0.1/0 || echo closed)

@@ -13,7 +13,6 @@ import (
 
 	"golang.org/x/sys/unix"
 	"mvdan.cc/sh/v3/interp"
-	"mvdan.cc/sh/v3/syntax"
 
 	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/minioimage/unixtools"
@@ -32,12 +31,18 @@ func redirectBuiltin(ctx context.Context, args []string) ([]string, error) {
 			return append([]string{args[0]}, inner...), nil
 		}
 	case "eval":
-		return []string{"eval", rewriteText(strings.Join(args[1:], " "))}, nil
+		return []string{"eval", rewriteText(strings.Join(args[1:], " "), "")}, nil
 	case ".", "source":
 		if len(args) > 1 {
 			return append([]string{args[0], sourced + args[1]}, args[2:]...), nil
 		}
-	case "exec", "fg", "jobs", "kill", "trap", "ulimit", "umask", "wait":
+	case "break", "continue":
+		return withAddedLoops(args, variable(ctx, loopsAround)), nil
+	case "return":
+		if len(args) == 1 { // the interpreter would return 0
+			return []string{"return", strconv.Itoa(interp.HandlerCtx(ctx).LastExitStatus)}, nil
+		}
+	case "exec", "exit", "fg", "jobs", "kill", "trap", "ulimit", "umask", "wait":
 		return append([]string{private + args[0]}, args[1:]...), nil
 	case "disown": // jobs get no SIGHUP anyway
 		return []string{":"}, nil
@@ -87,15 +92,26 @@ func (s *script) builtin(ctx context.Context, name string, args []string) error 
 		_, err := fmt.Fprintln(in.Stdout, int(time.Since(s.started).Seconds()))
 		return err
 	case "excuse":
-		if in.LastExitStatus == 0 || strings.Contains(strings.Join(args, ""), "e") {
+		if in.LastExitStatus == 0 || strings.Contains(strings.Join(args, ""), "e") || variable(ctx, errorAction) != "" {
 			return nil
 		}
 		return interp.ExitStatus(in.LastExitStatus)
+	case "status":
+		if code, _ := strconv.Atoi(args[0]); code > 0 {
+			return interp.ExitStatus(code)
+		}
+		return nil
+	case "failed":
+		return s.onFailure(ctx, args[0])
+	case "action":
+		return s.runErrorAction(ctx, args[0])
+	case "exit":
+		return exitShell(ctx, args)
 	case "open":
 		return status(ctx, s.setDescriptor(ctx, args[0], args[1], strings.Join(args[2:], " ")))
 	case "exec":
 		if len(args) > 0 { // the program replaces the shell and its traps
-			if err := trap(ctx, []string{"-", "EXIT", "TERM", "INT"}); err != nil {
+			if err := trap(ctx, []string{"-", "EXIT", "ERR", "TERM", "INT"}); err != nil {
 				return err
 			}
 		}
@@ -135,37 +151,7 @@ func variable(ctx context.Context, name string) string {
 }
 
 func setVariable(ctx context.Context, name, value string) error {
-	quoted, err := syntax.Quote(value, syntax.LangBash)
-	if err != nil {
-		return err
-	}
-	return interp.HandlerCtx(ctx).Builtin(context.WithoutCancel(ctx), []string{"eval", name + "=" + quoted})
-}
-
-// trap keeps the action for a signal in a variable, which script.afterSignal reads.
-func trap(ctx context.Context, args []string) error {
-	if len(args) > 0 && args[0] == "--" {
-		args = args[1:]
-	}
-	action := ""
-	if len(args) > 1 {
-		action, args = strings.TrimPrefix(args[0], "-"), args[1:]
-	}
-	for _, name := range args {
-		if name = strings.ToUpper(name); name == "0" {
-			name = "EXIT"
-		}
-		signal, err := parseSignal(name)
-		if name == "EXIT" || name == "ERR" {
-			err = interp.HandlerCtx(ctx).Builtin(ctx, []string{"trap", "--", rewriteText(action), name})
-		} else if err == nil {
-			err = setVariable(ctx, private+strings.TrimPrefix(unix.SignalName(signal), "SIG"), action)
-		}
-		if err != nil {
-			return fmt.Errorf("trap: %w", err)
-		}
-	}
-	return nil
+	return interp.HandlerCtx(ctx).Builtin(context.WithoutCancel(ctx), []string{"eval", name + "=" + quote(value)})
 }
 
 func umask(in interp.HandlerContext, args []string) error {

@@ -18,10 +18,14 @@ import (
 const sourced = private + "source:"
 
 // rewriteText returns a script with a syntax error unchanged, so that the interpreter reports it.
-func rewriteText(text string) string {
+// The path is that of a sourced file, or "".
+func rewriteText(text, path string) string {
 	file, err := syntax.NewParser().Parse(strings.NewReader(text), "")
 	if err != nil {
 		return text
+	}
+	if path != "" {
+		nameSource(file, path)
 	}
 	all := &syntax.Block{Stmts: file.Stmts} // unlike a file, it may be left by break and continue
 	rewrite(&syntax.Stmt{Cmd: all})
@@ -37,7 +41,8 @@ func rewriteText(text string) string {
 }
 
 func (s *script) openSourced(ctx context.Context, name string) (io.ReadWriteCloser, error) {
-	f, err := s.open(ctx, findSourced(interp.HandlerCtx(ctx), name), os.O_RDONLY, 0)
+	path := findSourced(interp.HandlerCtx(ctx), name)
+	f, err := s.open(ctx, path, os.O_RDONLY, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +51,7 @@ func (s *script) openSourced(ctx context.Context, name string) (io.ReadWriteClos
 	if err != nil {
 		return nil, err
 	}
-	return stream{io.NopCloser(strings.NewReader(rewriteText(string(text)))), io.Discard}, nil
+	return stream{io.NopCloser(strings.NewReader(rewriteText(string(text), path))), io.Discard}, nil
 }
 
 // findSourced prefers a file in PATH, which need not be executable, to one in the current directory.

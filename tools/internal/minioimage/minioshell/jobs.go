@@ -59,12 +59,7 @@ func (s *script) runJob(ctx context.Context) error {
 	j := s.findJob(variable(ctx, lastJob))
 	defer close(j.done)
 	in := interp.HandlerCtx(ctx)
-	// The type of the interpreter's error is private, so the exit code is in its text only.
-	if err := in.Builtin(j.ctx, []string{"eval", fmt.Sprintf(`%s=%s; %s "$@"`, thisJob, j.id, jobBody)}); err != nil {
-		if _, err := fmt.Sscanf(err.Error(), "builtin exit status %d", &j.code); err != nil {
-			j.code = exit.Failed
-		}
-	}
+	j.code = codeOf(in.Builtin(j.ctx, []string{"eval", fmt.Sprintf(`%s=%s; %s "$@"`, thisJob, j.id, jobBody)}))
 	if j.code != 0 && j.ctx.Err() != nil {
 		j.code = terminated
 	}

@@ -2,6 +2,7 @@ package minioshell
 
 import (
 	"context"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -82,6 +83,23 @@ func TestClientsFollowTheScriptsProxyVariables(t *testing.T) {
 	}
 	check("curl --noproxy '*' $URL/a", direct)
 	check("wget --no-proxy -O- $URL/a", direct)
+}
+
+func TestClientsTrustTheScriptsCAs(t *testing.T) {
+	server := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer server.Close()
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	environ := []string{"PATH=/none", "MC_CONFIG_DIR=mc", "MC_HOST_s=" + strings.Replace(server.URL, "//", "//user:secret@", 1), "URL=" + server.URL, "CA=" + string(ca)}
+	scripts := []string{"CURL_CA_BUNDLE=cas/a curl $URL/a"}
+	for _, client := range []string{"curl $URL/a", "wget -O- $URL/a", "mc mb s/files"} {
+		scripts = append(scripts, "SSL_CERT_FILE=cas/a "+client+" && ! "+client, "export SSL_CERT_DIR=none:cas; "+client)
+	}
+	for _, script := range scripts {
+		args := []string{"sh", "-c", `mkdir cas; echo "$CA" >cas/a; ` + script}
+		if err := new(Programs).Run(t.Context(), Call{Args: args, Environ: environ, Dir: t.TempDir()}); err != nil {
+			t.Errorf("%s: exit code %d", script, exit.Code(err))
+		}
+	}
 }
 
 func TestAFailedListingOfAFolderIsNoUnknownAlias(t *testing.T) {
@@ -224,6 +242,10 @@ func TestStopping(t *testing.T) {
 		`trap 'echo trap; kill -TERM $!; wait $!; exit 7' TERM; minio server & wait; echo no`: "start trap stop 7",
 		`trap 'echo left' EXIT; (trap 'echo no' TERM); minio server`:                          "start stop left 0",
 		`trap 'eval "kill \$!"; echo trap' TERM; eval 'minio server &'; wait`:                 "start stop trap 0",
+		`trap 'code=$?; echo left; exit $code' EXIT; minio server & wait`:                     "start left stop 0",
+		`trap 'exit 1' ERR; trap 'echo left $?; exit 5' EXIT; sleep infinity`:                 "left 143 5",
+		`trap 'kill $!; wait $!; exit 4' ERR; minio server & sleep 1; false; echo no`:         "start stop 4",
+		`trap 'echo left; wait' EXIT; minio server & sleep 1`:                                 "start left stop 0",
 		`set -m; minio server & sleep 1; fg %1`:                                               "start stop 0",
 		`minio server & (sleep 1; exit 3) & wait -n`:                                          "start stop 3",
 		`(sleep 1; echo prepared) & exec minio server`:                                        "start prepared stop 0",

@@ -34,6 +34,7 @@ func rewrite(top syntax.Node) {
 	syntax.Walk(top, func(node syntax.Node) bool {
 		switch node := node.(type) {
 		case *syntax.Stmt:
+			rewriteCountingLoop(node)
 			statements = append(statements, node)
 		case *syntax.File:
 			lists = append(lists, node.Stmts)
@@ -57,7 +58,7 @@ func rewrite(top syntax.Node) {
 	for _, statement := range slices.Backward(statements) {
 		correctFlow(statement.Cmd)
 	}
-	skipAfterJumps(statements)
+	noteLoops(top, "")
 	for _, statement := range statements {
 		rewriteDescriptors(statement)
 		if statement.Background {
@@ -98,7 +99,7 @@ func rewriteDescriptors(statement *syntax.Stmt) {
 	for _, open := range slices.Backward(opens) {
 		rest := &syntax.Stmt{Cmd: statement.Cmd, Redirs: statement.Redirs}
 		// The block lets `set -e` see a failure.
-		statement.Cmd, statement.Redirs = block(&syntax.Stmt{Cmd: &syntax.BinaryCmd{Op: syntax.AndStmt, X: open, Y: rest}}).Cmd, nil
+		statement.Cmd, statement.Redirs = block(joined(open, syntax.AndStmt, rest)).Cmd, nil
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -41,7 +42,11 @@ const private = "__ashlar_"
 // script is one run of the shell.
 type script struct {
 	programs *Programs
+	name     string
 	started  time.Time
+	// failures numbers the runs of the trap for ERR. afterAction has a run's variables under its number.
+	failures    atomic.Int64
+	afterAction sync.Map
 	// life outlasts the container's stop signal, so that a trap still finds its jobs.
 	life context.Context
 	// running counts the commands. A server in the background must stop in order before the process ends.
@@ -68,12 +73,14 @@ func (p *Programs) shell(ctx context.Context, c Call) error {
 	}
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	foreground, interrupt := context.WithCancel(ctx)
-	s := &script{programs: p, life: life, started: time.Now()}
+	s := &script{programs: p, name: name, life: life, started: time.Now()}
 	s.mu.files = map[string]*os.File{}
 	defer s.close()
 	defer end()
 	defer interrupt()
-	runner, err := interp.New(interp.Env(expand.ListEnviron(append(slices.Clip(c.Environ), "BASH_SOURCE="+name)...)), interp.Dir(c.Dir),
+	// After `set -a`, a script that runs as a process would inherit the traps of its parent.
+	environ := slices.DeleteFunc(slices.Clone(c.Environ), func(line string) bool { return strings.HasPrefix(line, private) })
+	runner, err := interp.New(interp.Env(expand.ListEnviron(append(environ, "BASH_SOURCE="+name)...)), interp.Dir(c.Dir),
 		interp.StdIO(c.In, c.Out, c.Err), interp.Params(slices.Concat(withoutIgnoredOptions(options), []string{"--"}, params)...),
 		interp.CallHandler(redirectBuiltin), interp.OpenHandler(s.open),
 		interp.ExecHandlers(func(interp.ExecHandlerFunc) interp.ExecHandlerFunc { return s.exec }))
@@ -85,31 +92,11 @@ func (p *Programs) shell(ctx context.Context, c Call) error {
 	} else {
 		err = runner.Run(foreground, file)
 	}
-	if ctx.Err() != nil {
-		err = s.afterSignal(runner, err)
-	}
+	err = s.finish(foreground, runner, err)
 	if status, ok := errors.AsType[interp.ExitStatus](err); ok {
 		return exit.Silently(int(status))
 	}
 	return err
-}
-
-// afterSignal runs the traps of a script that was told to stop, and has ended with result.
-func (s *script) afterSignal(runner *interp.Runner, result error) error {
-	traps, err := parse(fmt.Sprintf(`eval "${%sTERM:-${%[1]sINT:-}}"`, private), "trap")
-	if err != nil {
-		return err
-	}
-	err = runner.Run(s.life, traps) // also that for EXIT
-	switch _, failed := errors.AsType[interp.ExitStatus](result); {
-	case runner.Exited():
-		return err
-	case failed:
-		return result
-	case s.programs.served.Load():
-		return nil
-	}
-	return exit.Silently(terminated) // an unfinished job has not succeeded
 }
 
 func (s *script) close() {

@@ -39,6 +39,23 @@ func rewriteVariables(top syntax.Node) {
 	})
 }
 
+// nameSource gives a sourced file its own variable for BASH_SOURCE, which its functions also read later.
+func nameSource(file *syntax.File, path string) {
+	own, used := fmt.Sprintf("%ssource%x", private, path), false
+	for node := range syntax.Preorder(file) {
+		if p, ok := node.(*syntax.ParamExp); ok && p.Param != nil && p.Param.Value == "BASH_SOURCE" {
+			p.Param.Value, used = own, true
+		}
+	}
+	if !used {
+		return
+	}
+	mainScript := wordOf(&syntax.DblQuoted{Parts: valueOf("0").Parts})
+	paths := &syntax.ArrayExpr{Elems: []*syntax.ArrayElem{{Value: bare(quote(path))}, {Value: mainScript}}}
+	assign := &syntax.CallExpr{Assigns: []*syntax.Assign{{Name: &syntax.Lit{Value: own}, Array: paths}}}
+	file.Stmts = slices.Insert(file.Stmts, 0, &syntax.Stmt{Cmd: assign})
+}
+
 func noteAssignment(all []*syntax.Assign) []*syntax.Assign {
 	if slices.ContainsFunc(all, func(a *syntax.Assign) bool { return a.Name != nil && a.Name.Value == seconds && !a.Naked }) {
 		return append(all, &syntax.Assign{Name: &syntax.Lit{Value: assignedAt}, Value: clock()})

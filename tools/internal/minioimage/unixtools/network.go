@@ -51,6 +51,11 @@ type download struct {
 
 // fetch returns the status 0 if there is no response.
 func (v *invocation) fetch(d download) (status int, err error) {
+	if d.trust.RootCAs == nil {
+		if d.trust.RootCAs, err = v.RootCAs(); err != nil {
+			return 0, err
+		}
+	}
 	client := s3client.NewHTTP(d.trust, 0, stallMax)
 	defer client.CloseIdleConnections()
 	client.Transport.(*http.Transport).Proxy = webproxy.In(v.proxyVariable)
@@ -166,10 +171,14 @@ func (v *invocation) curlDownload() (download, error) {
 	if strings.Count(v.Value("w"), "%{") > strings.Count(v.Value("w"), "%{http_code}") {
 		return d, unsupported("other variables than %{http_code}")
 	}
-	if !v.Has("cacert") {
+	bundle := v.Value("cacert")
+	if bundle == "" && strings.HasPrefix(d.url, "https:") && !v.Has("k") { // otherwise the file need not exist
+		bundle = v.Getenv("CURL_CA_BUNDLE")
+	}
+	if bundle == "" {
 		return d, nil
 	}
-	certificates, err := v.ReadFile(v.ctx, v.Value("cacert"))
+	certificates, err := v.ReadFile(v.ctx, bundle)
 	d.trust.RootCAs = x509.NewCertPool()
 	d.trust.RootCAs.AppendCertsFromPEM(certificates)
 	return d, err
