@@ -68,6 +68,13 @@ echo 'a,b  c' | tr , '\n' | tr -s ' ' | tr '[:lower:]' A-Z; echo 'a-1 ' | tr -dc
 seq 2 2 8 | tail -n +2 | sort -r | tee f | wc -l; tail -1 f; head -c 1 f; echo ab | base64 | base64 -d; cat /dev/stdin <<<in
 mkdir -p a/b; touch a/b/c; cp -r a d; cp -r a/. d; mv d/b/c d/e; rm -rf a "" none; ls; ls d; rm -rf . || rm d || cp d/e d/e
 touch f; chmod 640 f; chmod u+x,g=w f; ls -l f | cut -c1-10; chown $(id -u):$(id -g) f; test -d $(mktemp -d tXXXX)
+echo " a 'b  c' d\\ e" | xargs; echo a b c | xargs -n 2 echo -n x; printf ' a b\n\nc' | xargs -I{} echo s/{}; : | xargs -r echo no; echo \' | xargs -r || echo a | xargs false
+expr 1 + 2; expr -7 / 2; expr 08 \* 2; expr 1 % 0; echo $?; expr a + 1; echo $?; expr 1 - 1
+mkdir d; cd -- d; basename $(realpath .) && readlink -f /proc/self/root; readlink . || realpath '' || cd -P -- /proc/self/root; pwd
+set -e; shopt -s inherit_errexit; f() { false; echo a; }; ! f; if f | cat | grep a && true | f; then ! :; fi; false || echo $? | cat && (f) || :; g() { exit 0; }; ! g
+printf 'if ! cat <<A | grep b\na\nA\nthen echo $?; fi\n! cat <<B >|g\nb\nB\ncat g |\n grep b &&\n echo c' >f; . ./f; : || ! :; echo $?; false || ! :
+x={\"a\":1}; echo -ne "$x\n"; v=none; echo ${!v:-e} ${v/#n/b}; let "n += 1"; f() (local x; echo "[$x]"; return 3; echo no); f; read -n1 y <<<ab; echo c | read y; echo $n $y
+exec > >(tee log) 2>&1; echo a
 basename /a/b.json .json; dirname /a/b/; date -u +%Z%%
 eval "sleep 99 &"; kill $!; echo $?; wait 1; echo $?; : & [ "$!x" = "${!}x" ] && echo same; wait
 for b in keep x; do eval '[ $b = keep ] && continue; echo $b'; echo end; done; false; eval 'echo $?'; eval; eval '#'; eval if || echo bad

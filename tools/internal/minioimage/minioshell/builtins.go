@@ -53,14 +53,30 @@ func redirectBuiltin(ctx context.Context, args []string) ([]string, error) {
 		if len(args) > 1 && args[1] == "-v" {
 			return append([]string{private + "printf"}, args[2:]...), nil
 		}
-	case "read":
-		if _, ok := delimitedOptions(args[1:]); ok {
-			return append([]string{private + "read"}, args[1:]...), nil
+	case "cd":
+		return withoutCdOptions(interp.HandlerCtx(ctx).Dir, args[1:]), nil
+	case "shopt":
+		if slices.Equal(args[1:], []string{"-s", "inherit_errexit"}) { // it always applies
+			return []string{":"}, nil
 		}
 	case "set":
 		return append([]string{"set"}, withoutIgnoredOptions(args[1:])...), nil
 	}
 	return args, nil
+}
+
+// withoutCdOptions returns a call of cd in which -P has been applied to the path.
+func withoutCdOptions(dir string, args []string) []string {
+	o, err := unixtools.Parse("L P", args)
+	if err == nil {
+		args = o.Operands
+	}
+	if o.Has("P") && len(args) == 1 {
+		if path, err := (Call{Dir: dir}).RealPath(args[0]); err == nil { // otherwise cd reports the error
+			args = []string{path}
+		}
+	}
+	return append([]string{"cd"}, args...)
 }
 
 // withoutIgnoredOptions removes -E and -m, which always apply, and -v, which only prints.
@@ -94,6 +110,11 @@ func (s *script) builtin(ctx context.Context, name string, args []string) error 
 	case "excuse":
 		if in.LastExitStatus == 0 || strings.Contains(strings.Join(args, ""), "e") || variable(ctx, errorAction) != "" {
 			return nil
+		}
+		return interp.ExitStatus(in.LastExitStatus)
+	case "tested": // `set +e` that keeps $?
+		if err := in.Builtin(ctx, []string{"set", "+e"}); err != nil || in.LastExitStatus == 0 {
+			return err
 		}
 		return interp.ExitStatus(in.LastExitStatus)
 	case "status":
@@ -130,10 +151,6 @@ func (s *script) builtin(ctx context.Context, name string, args []string) error 
 		return nil
 	case "printf":
 		return status(ctx, printToVariable(ctx, args))
-	case "read":
-		if o, ok := delimitedOptions(args); ok {
-			return status(ctx, readDelimited(ctx, o))
-		}
 	case "kill":
 		return status(ctx, s.kill(ctx, args))
 	case "trap":

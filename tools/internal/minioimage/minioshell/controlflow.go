@@ -24,15 +24,20 @@ func correctFlow(command syntax.Command) {
 		if command.Op == syntax.AndStmt || command.Op == syntax.OrStmt {
 			markTested(command.X)
 			skipAfterJump(command)
-		} else if !isSimple(command.Y) { // the end of a pipeline is a subshell too
-			command.Y = &syntax.Stmt{Cmd: &syntax.Subshell{Stmts: []*syntax.Stmt{command.Y}}}
 		}
 	}
 }
 
-func isSimple(statement *syntax.Stmt) bool {
-	_, ok := statement.Cmd.(*syntax.CallExpr)
-	return ok
+// rewriteNegation turns `! A` into `if A; then false; fi && :`. The interpreter would apply
+// `set -e` inside A, and also negate an `exit 0` there.
+func rewriteNegation(statement *syntax.Stmt) {
+	if !statement.Negated {
+		return
+	}
+	tested := &syntax.Stmt{Position: statement.Position, Cmd: statement.Cmd, Redirs: statement.Redirs}
+	opposite := &syntax.IfClause{Cond: []*syntax.Stmt{tested}, Then: []*syntax.Stmt{privateCall("status", word("1"))}}
+	statement.Negated, statement.Redirs = false, nil
+	statement.Cmd = joined(&syntax.Stmt{Cmd: opposite}, syntax.AndStmt, nothing()).Cmd
 }
 
 // markTested turns `set -e` off in the subshells of a condition.
@@ -40,14 +45,22 @@ func markTested(condition ...*syntax.Stmt) {
 	for _, statement := range condition {
 		switch command := statement.Cmd.(type) {
 		case *syntax.BinaryCmd:
+			if command.Op == syntax.Pipe || command.Op == syntax.PipeAll {
+				command.X, command.Y = asSubshell(command.X), asSubshell(command.Y)
+			}
 			markTested(command.X, command.Y)
 		case *syntax.Subshell:
-			if len(command.Stmts) != 1 || !isSimple(command.Stmts[0]) {
-				off := &syntax.Stmt{Cmd: &syntax.CallExpr{Args: []*syntax.Word{word("set"), word("+e")}}}
-				command.Stmts = append([]*syntax.Stmt{off}, command.Stmts...)
-			}
+			command.Stmts = append([]*syntax.Stmt{privateCall("tested")}, command.Stmts...)
 		}
 	}
+}
+
+// asSubshell makes the subshell of a pipeline's command explicit.
+func asSubshell(statement *syntax.Stmt) *syntax.Stmt {
+	if _, ok := statement.Cmd.(*syntax.Subshell); ok {
+		return statement
+	}
+	return &syntax.Stmt{Cmd: &syntax.Subshell{Stmts: []*syntax.Stmt{statement}}}
 }
 
 // excuseBranches keeps `set -e` and the trap for ERR from acting after a loop or a branch that ends with

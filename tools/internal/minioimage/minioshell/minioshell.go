@@ -19,7 +19,7 @@ import (
 )
 
 // Names are the programs that the image links to the binary.
-var Names = append([]string{"minio", "docker-entrypoint.sh", "mc", "sh", "bash", "env", "nohup", "timeout", "which",
+var Names = append([]string{"minio", "docker-entrypoint.sh", "mc", "sh", "bash", "env", "nohup", "timeout", "which", "xargs",
 	"echo", "false", "printf", "test", "true"}, unixtools.Names()...)
 
 // Programs are the actions that the built-in programs call.
@@ -57,6 +57,8 @@ func (p *Programs) Run(ctx context.Context, c Call) error {
 		return p.env(ctx, c)
 	case "timeout":
 		return p.timeout(ctx, c)
+	case "xargs":
+		return p.xargs(ctx, c)
 	case "nohup":
 		return p.start(ctx, c, c.Args[1:])
 	case "which":

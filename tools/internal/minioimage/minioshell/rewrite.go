@@ -34,6 +34,7 @@ func rewrite(top syntax.Node) {
 	syntax.Walk(top, func(node syntax.Node) bool {
 		switch node := node.(type) {
 		case *syntax.Stmt:
+			rewriteNegation(node)
 			rewriteCountingLoop(node)
 			statements = append(statements, node)
 		case *syntax.File:
@@ -86,6 +87,8 @@ func rewriteDescriptors(statement *syntax.Stmt) {
 		case isExec && r.N != nil && isExtraDescriptor(r.N.Value):
 			opens = append(opens, privateCall("open", word(r.N.Value), word(r.Op.String()), r.Word))
 			continue
+		case r.Op == syntax.RdrClob: // there is no noclobber to override
+			r.Op = syntax.RdrOut
 		case r.Op == syntax.DplOut && isExtraDescriptor(r.Word.Lit()):
 			r.Op, r.Word = syntax.RdrOut, word(descriptorDir+r.Word.Lit())
 		case r.Op == syntax.DplIn && isExtraDescriptor(r.Word.Lit()):

@@ -19,6 +19,7 @@ import (
 	"mvdan.cc/sh/v3/interp"
 	"mvdan.cc/sh/v3/syntax"
 
+	"ashlar"
 	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/minioimage/minioserver"
@@ -26,6 +27,9 @@ import (
 
 // stopWait is how long a job or a mounted program may take to stop. Either may run the server.
 const stopWait = 30 * time.Second
+
+// drainWait is how long a process substitution may outlast its script.
+const drainWait = 2 * time.Second
 
 // The exit codes that scripts expect.
 const (
@@ -93,10 +97,22 @@ func (p *Programs) shell(ctx context.Context, c Call) error {
 		err = runner.Run(foreground, file)
 	}
 	err = s.finish(foreground, runner, err)
+	end()
+	drain(life, runner)
 	if status, ok := errors.AsType[interp.ExitStatus](err); ok {
 		return exit.Silently(int(status))
 	}
 	return err
+}
+
+// drain gives the tee of `exec > >(tee FILE)` time to write the script's last lines.
+func drain(ctx context.Context, runner *interp.Runner) {
+	done := make(chan struct{})
+	go func() { // the caller stops whatever still runs after drainWait, which ends this too
+		runner.WaitBackground()
+		close(done)
+	}()
+	_ = ashlar.SleepUnless(context.WithoutCancel(ctx), drainWait, done) // only a cancellation fails
 }
 
 func (s *script) close() {

@@ -50,6 +50,17 @@ func (c Call) Path(name string) string {
 	return filepath.Join(c.Dir, name)
 }
 
+// RealPath resolves the symbolic links in the name of an existing file.
+func (c Call) RealPath(name string) (string, error) {
+	if name == "" {
+		return "", os.ErrNotExist
+	}
+	if !filepath.IsAbs(name) {
+		name = c.Dir + "/" + name // Path would remove a link before ".."
+	}
+	return filepath.EvalSymlinks(name)
+}
+
 // Open opens a file, or the call's input for "-" and /dev/stdin. Reads fail when ctx ends.
 func (c Call) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 	if name != "-" && name != "/dev/stdin" {
@@ -123,6 +134,7 @@ var programs = map[string]struct {
 	"cut":      {"d|delimiter= f|fields= c|b=", 0, cut},
 	"date":     {"u|utc Iseconds|Is", 0, date},
 	"dirname":  {"", 1, dirname},
+	"expr":     {"", 1, expr},
 	"grep":     {"q|quiet|silent i|ignore-case v|invert-match c|count o w x E F e=", 0, grep},
 	"head":     {"n|lines= c|bytes=", 0, head},
 	"hostname": {"", 0, hostname},
@@ -133,6 +145,8 @@ var programs = map[string]struct {
 	"mv":       {"f|force", 2, mv},
 	"nc":       {"z v w=", 2, nc},
 	"printenv": {"", 0, printenv},
+	"readlink": {"f|canonicalize|e", 1, readlink},
+	"realpath": {"e", 1, realpath},
 	"rm":       {"r|R|recursive f|force", 0, rm},
 	"sed":      {"E|r e= i n", 0, sed},
 	"seq":      {"", 1, seq},
@@ -154,6 +168,9 @@ func Run(ctx context.Context, c Call, ownCheck OwnCheck) error {
 	name, args := filepath.Base(c.Args[0]), c.Args[1:]
 	if (name == "head" || name == "tail") && len(args) > 0 && len(args[0]) > 1 && strings.TrimRight(args[0], "0123456789") == "-" {
 		args = append([]string{"-n", args[0][1:]}, args[1:]...)
+	}
+	if name == "expr" { // a negative number is no option
+		args = append([]string{"--"}, args...)
 	}
 	program := programs[name]
 	options, err := Parse(program.options, args)

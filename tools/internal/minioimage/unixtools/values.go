@@ -5,6 +5,7 @@ package unixtools
 import (
 	"cmp"
 	"math"
+	"math/big"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -110,6 +111,53 @@ func basename(v *invocation) error {
 }
 
 func dirname(v *invocation) error { return v.printLines(filepath.Dir(filepath.Clean(v.Operands[0]))) }
+
+func realpath(v *invocation) error { return v.printResolved(v.RealPath) }
+
+func readlink(v *invocation) error {
+	if v.Has("f") {
+		return realpath(v)
+	}
+	return v.printResolved(func(name string) (string, error) { return os.Readlink(v.Path(name)) })
+}
+
+func (v *invocation) printResolved(resolve func(name string) (string, error)) error {
+	for _, name := range v.Operands {
+		path, err := resolve(name)
+		if err != nil {
+			return err
+		}
+		if err := v.printLines(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var exprOperators = map[string]func(result, x, y *big.Int) *big.Int{
+	"+": (*big.Int).Add, "-": (*big.Int).Sub, "*": (*big.Int).Mul, "/": (*big.Int).Quo, "%": (*big.Int).Rem,
+}
+
+// expr fails if the result is 0, as POSIX requires.
+func expr(v *invocation) error {
+	if len(v.Operands) != 3 || exprOperators[v.Operands[1]] == nil {
+		return unsupported("other expressions than two integers with one of + - * / %")
+	}
+	operator := v.Operands[1]
+	x, okX := new(big.Int).SetString(v.Operands[0], 10)
+	y, okY := new(big.Int).SetString(v.Operands[2], 10)
+	switch {
+	case !okX || !okY:
+		return exit.Errorf(exit.Usage, "want two integers")
+	case y.Sign() == 0 && (operator == "/" || operator == "%"):
+		return exit.Errorf(exit.Usage, "division by zero")
+	}
+	result := exprOperators[operator](x, x, y)
+	if err := v.printLines(result.String()); err != nil || result.Sign() != 0 {
+		return err
+	}
+	return exit.Silently(exit.Failed)
+}
 
 func hostname(v *invocation) error {
 	name, err := os.Hostname()
