@@ -82,6 +82,7 @@ func TestRead(t *testing.T) {
 		{"server /data", provider + redirect, "error|needs the console"},
 		{console, provider + redirect + id + "CONFIG_URL_B=https" + discovery, "error|only one provider"},
 		{console, provider + redirect + id + "VENDOR=keycloak", "error|remove MINIO_IDENTITY_OPENID_VENDOR,"},
+		{console, provider + redirect + id + "ROLE_POLICY=readonly,", ":[readonly]"},
 		{console, provider + redirect + id + "ROLE_POLICY=readonly" + id + "CLAIM_NAME=groups", "error|only one of"},
 		{console, id + "CONFIG_URL=https://u:HIDDEN@id.test/.well-known/openid-configuration" + client + redirect, "error|the issuer's URL"},
 		{"server /data", "MINIO_CONFIG_ENV_FILE=DIR/kms.env", "error|MINIO_KMS_SECRET_KEY"},

@@ -113,6 +113,7 @@ func (p provider) readPolicies(table map[string]any, client string) error {
 		for i, name := range names {
 			names[i] = strings.TrimSpace(name)
 		}
+		names = slices.DeleteFunc(names, func(name string) bool { return name == "" }) // it would deny every sign-in
 		// Every ID token has the client in its audience, so that claim stands for all users.
 		table["groups-claim"], table["policies"] = "aud", map[string][]string{client: names}
 		p.note("All users of single sign-on get the policies %s.", policies)
