@@ -199,7 +199,7 @@ func (r *Run) adviseOnOutage(st health.Status, outage health.Code) string {
 	}
 	next := "follow `ashlar status` until it no longer shows " + outage.Code
 	if disk := raised(st, health.DeviceRefused, health.DiskFailed); disk != nil && disk.Next != "" {
-		next = disk.Next + "; then " + next
+		next = "if a disk is only detached or read-only, correct that; otherwise " + disk.Next + "; then " + next
 	}
 	if st.Hosts.Up < st.Hosts.Total {
 		return cmp.Or(r.adviseOnOffline(), next)

@@ -67,9 +67,9 @@ func TestNoCriticalCodeEndsInAnAllClear(t *testing.T) {
 }
 
 func TestRejectedWritesGetTheRemedyOfTheirDisk(t *testing.T) {
-	st := health.Status{Codes: []health.Code{{Code: health.DiskFailed, Next: "mount it"}, {Code: health.WritesRefused, Next: "see above"}}}
+	st := health.Status{Codes: []health.Code{{Code: health.DiskFailed, Next: "replace it"}, {Code: health.WritesRefused, Next: "see above"}}}
 	outcome, next := (&Run{Out: io.Discard}).conclude(&Report{Check: wire.Count{RowsChecked: true}}, st, "")
-	if outcome != NeedsOperator || !strings.HasPrefix(next, "mount it") {
+	if outcome != NeedsOperator || !strings.Contains(next, "read-only, correct that; otherwise replace it") {
 		t.Errorf("%s, next %q", outcome, next)
 	}
 }
