@@ -116,8 +116,8 @@ groups:
           summary: Certificates expire within two weeks
           description: The first one expires in {{ $value | humanizeDuration }}. The other services then reject the service that has it.
           remedy: >-
-            Run `ashlar cert renew` on the server that CERTIFICATE_ENDS names; it prints the cause. A lost CA key or
-            AUTHORITY_ENDS needs a new CA: see docs/tasks/security.md#lost-or-leaked-keys.
+            Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names; it prints the cause. A lost
+            CA key or AUTHORITY_ENDS needs a new CA: see docs/tasks/security.md#lost-or-leaked-keys.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarcertificateends
       - alert: AshlarS3Errors
         expr: |
@@ -205,8 +205,8 @@ groups:
           description: A host has been offline or slow, or its clock wrong, for 30 minutes.
           remedy: >-
             The alert also fires if a link to a host is down, or if hosts share a machine. See
-            docs/reference/health-codes.md#hosts-and-network. If a host is permanently lost, run `ashlar host remove`
-            once its data is rebuilt.
+            docs/reference/health-codes.md#hosts-and-network. If a host is permanently lost, run
+            `ashlar host remove HOST` once its data is rebuilt.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarhostattention
       - alert: AshlarCertificateAttention
         expr: max without (instance, subject) (ashlar_health{code=~"CERTIFICATE_ENDS|AUTHORITY_ENDS",severity!=""}) > 0
@@ -216,8 +216,8 @@ groups:
           summary: '{{ $labels.code }}: certificates are not renewed automatically'
           description: Weeks remain to fix this. After expiry, the services reject each other.
           remedy: >-
-            Run `ashlar cert renew` on the server that CERTIFICATE_ENDS names; it prints the cause. A lost CA key or
-            AUTHORITY_ENDS needs a new CA: see docs/tasks/security.md#lost-or-leaked-keys.
+            Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names; it prints the cause. A lost
+            CA key or AUTHORITY_ENDS needs a new CA: see docs/tasks/security.md#lost-or-leaked-keys.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarcertificateattention
       - alert: AshlarGatewayAttention
         expr: max without (instance) (ashlar_health{code=~"KEYRING_MISMATCH|SECRET_FILE_PROBLEM|KEYRINGS_DIFFER|ROOT_KEYS_DIFFER|HTTPS_CERTIFICATE_ENDS|SPLIT_STALLED|JOB_FAILING|PROVISION_FAILED",severity!=""}) > 0
