@@ -57,7 +57,7 @@ func TestGatewayAndBackupCodes(t *testing.T) {
 			got = append(got, c.Code+" "+string(c.Severity())+" "+c.Summary)
 		}
 		want := Healthy
-		if name == "problem" {
+		if name == "problem" || name == "root keys" {
 			want = Degraded
 		}
 		if strings.Join(got, "\n") != test.want || st.Verdict != want {
