@@ -169,7 +169,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.subject }}: {{ $labels.code }}'
-          description: No data is at risk because of it. Replace or check the drive when convenient.
+          description: A drive needs attention. If it lost data or was set back, redundancy is reduced until the rebuild ends.
           remedy: >-
             A drive can be replaced, predicts its failure, or lost acknowledged writes. The alert also fires if
             the daemon cannot use a configured drive. `ashlar status` shows its serial

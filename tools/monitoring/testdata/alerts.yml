@@ -448,7 +448,7 @@ tests:
           - exp_labels: {job: ashlar, code: DISK_REPLACE, severity: ticket, subject: b1/d02}
             exp_annotations:
               summary: 'b1/d02: DISK_REPLACE'
-              description: No data is at risk because of it. Replace or check the drive when convenient.
+              description: A drive needs attention. If it lost data or was set back, redundancy is reduced until the rebuild ends.
               remedy: >-
                 A drive can be replaced, predicts its failure, or lost acknowledged writes. The alert also fires if
                 the daemon cannot use a configured drive. `ashlar status` shows its
