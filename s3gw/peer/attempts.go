@@ -1,7 +1,10 @@
 package peer
 
 import (
+	"cmp"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -35,13 +38,26 @@ func (a *Attempts) Failed(address string, now time.Time) {
 	address = network(address)
 	l := a.of[address]
 	if l == nil {
-		if a.of == nil || len(a.of) >= attemptsMax {
+		if a.of == nil {
 			a.of = map[string]*rate.Limiter{}
+		} else if len(a.of) >= attemptsMax {
+			a.evictLocked(now)
 		}
 		l = rate.NewLimiter(rate.Limit(a.PerSecond), a.Burst)
 		a.of[address] = l
 	}
 	l.AllowN(now, 1)
+}
+
+// evictLocked forgets the quarter of the clients that have the most attempts left. If it freed only one
+// entry, two new clients could evict each other and never reach the limit.
+func (a *Attempts) evictLocked(now time.Time) {
+	clients := slices.SortedFunc(maps.Keys(a.of), func(x, y string) int {
+		return cmp.Compare(a.of[y].TokensAt(now), a.of[x].TokensAt(now))
+	})
+	for _, client := range clients[:len(clients)/4] {
+		delete(a.of, client)
+	}
 }
 
 // network is what counts as one client: an address, or a network of IPv6.
