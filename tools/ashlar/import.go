@@ -89,7 +89,7 @@ what it removed or replaced. On a terminal, a run asks before it removes anythin
 	f.IntVar(&o.Parallel, "parallel", 16, "transfers at once")
 	f.BoolVar(&o.DryRun, "dry-run", false, "print what the run would print, and change nothing")
 	f.BoolVar(&o.Final, "final", false, "the cut-over: also remove what the source no longer has, and activate lifecycle rules")
-	f.Int64Var(&o.AllowRemovals, "accept-removals", 0, "with --final, make up to this `number` of removals although the source looks implausibly empty; after a stop, only those that it showed")
+	f.Int64Var(&o.AllowRemovals, "accept-removals", 0, "with --final, make up to this `number` of removals although the source looks implausibly empty, and accept an identity export that looks like another store's because up to this many users are missing or have other secrets; after a stop, only what it showed")
 	f.StringSliceVar(&o.Acknowledge, "accept-difference", nil, "accept the difference with this `id`, in this run and in later ones; the id ends its line")
 	f.StringSliceVar(&o.Accept, "accept-source-change", nil, "continue although a line that begins with stop has this `code`")
 	f.StringSliceVar(&o.renames, "rename", nil, "give a bucket another name at the destination, as `OLD=NEW`")
