@@ -18,7 +18,9 @@ import (
 // Content in the wire format of replication. Package transfer decides what is sent when.
 
 func (r *remote) begin(o *store.Object) *transfer.Transfer {
-	return r.target.link.Begin(&r.meter, fmt.Sprintf("key %q, version %s", o.Key, o.Replication.ID))
+	t := r.target.link.Begin(&r.meter, fmt.Sprintf("key %q, version %s", o.Key, o.Replication.ID))
+	r.transfers.add(o.Key, t)
+	return t
 }
 
 // acceptsChunks reports whether the remote knows ActionAssemble.

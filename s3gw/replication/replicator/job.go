@@ -31,7 +31,9 @@ type job struct {
 	Witness bool `json:",omitempty"`
 	Lacking bool `json:",omitempty"`
 
-	found witness // the version, if the last attempt showed that the remote has it
+	found     witness // the version, if the last attempt showed that the remote has it
+	seq       uint64  // of its change, if it is from the feed
+	sentBytes int64   // what the meter has counted for the last attempt
 }
 
 // sender brings the versions of a bucket to one remote.

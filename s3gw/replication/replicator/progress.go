@@ -73,6 +73,11 @@ type progress struct {
 	Uploads []openUpload `json:",omitempty"`
 }
 
+// setWalk copies the position of the walk.
+func (p *progress) setWalk(from *progress) {
+	p.Walk, p.WalkAfter, p.Thorough = from.Walk, from.WalkAfter, from.Thorough
+}
+
 // countFailed adds a failed job, or with sign -1 subtracts it.
 func (p *progress) countFailed(j job, sign int64) {
 	if j.Lacking {

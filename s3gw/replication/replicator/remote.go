@@ -31,8 +31,9 @@ type remote struct {
 	target *Target
 	source *store.Store
 
-	meter   transfer.Meter
-	uploads openUploads
+	meter     transfer.Meter
+	transfers transfers
+	uploads   openUploads
 }
 
 func (r *remote) do(ctx context.Context, q request) (http.Header, error) {

@@ -6,6 +6,7 @@
 // row notes what was sent. So every step may be repeated, and a walk over all rows replaces changes that
 // the feed no longer has. A version that fails alone is put among the subscription's rows (remote id, key,
 // 0x00, version id: JSON of job) and tried again. A remote that fails for every version is waited for.
+// Batches of jobs overlap, and are saved in order (window.go).
 //
 // A note counts only for the generation of the remote that it was made in. A new generation
 // starts when a probe finds the remote gone or replaced (identity.go). Versions that a remote lacks

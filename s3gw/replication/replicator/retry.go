@@ -18,10 +18,13 @@ var retryBackoff = ashlar.Backoff{Min: 2 * time.Second, Max: 5 * time.Minute}
 
 // retries is a lane's pass over its failed jobs.
 type retries struct {
-	next   []byte // where it continues; nil between passes
-	at     time.Time
-	pauses int      // since a job last succeeded
-	again  progress // counts the jobs that failed again
+	next    []byte // where it continues; nil between passes
+	at      time.Time
+	pauses  int      // since a job last succeeded
+	again   progress // counts the jobs that failed again
+	running bool     // the window has a batch of them
+	// lost are the witnesses that were found lacking since its start. Its results must not erase them.
+	lost []job
 }
 
 // soon schedules an early pass for new failures, unless that would also repeat old ones.
@@ -75,6 +78,9 @@ func readFailed(ctx context.Context, sub *store.Subscription, remote uint64, sta
 // retry runs the next failed jobs again.
 func (l *lane) retry(ctx context.Context) (busy bool, err error) {
 	r := &l.retries
+	if r.running {
+		return false, nil
+	}
 	if p := l.progress(); p.retries() == 0 {
 		*r = retries{}
 		return false, nil
@@ -85,12 +91,25 @@ func (l *lane) retry(ctx context.Context) (busy bool, err error) {
 	l.slot.mu.Lock()
 	jobs, next, err := readFailed(ctx, l.slot.mu.sub, l.ID(), r.next, batchJobs)
 	l.slot.mu.Unlock()
-	if err == nil {
-		err = l.runAll(ctx, jobs)
-	}
 	if err != nil {
 		return false, err
 	}
+	// A version with a newer job waits for the next pass: its result would replace the failure of that job.
+	var due, skipped []job
+	for _, j := range jobs {
+		if l.window.holds(j.Key, j.ID) {
+			skipped = append(skipped, j)
+		} else {
+			due = append(due, j)
+		}
+	}
+	r.running, r.lost = true, nil
+	l.start(ctx, &batch{jobs: due, retried: true, advance: func(p *progress) { r.advance(p, slices.Concat(due, skipped), next) }})
+	return true, nil
+}
+
+// advance moves the pass beyond jobs, to the row next. It ends the pass if that is nil.
+func (r *retries) advance(p *progress, jobs []job, next []byte) {
 	for _, j := range jobs {
 		if j.Error == "" {
 			r.pauses = 0
@@ -98,19 +117,15 @@ func (l *lane) retry(ctx context.Context) (busy bool, err error) {
 			r.again.countFailed(j, 1)
 		}
 	}
-	again := r.again
-	witness, lost := l.nextWitness(ctx, jobs)
-	r.next = next
-	if next == nil {
-		*r = retries{pauses: r.pauses + 1, at: time.Now().Add(retryBackoff.Pause(r.pauses))}
+	r.next, r.running = next, false
+	if next != nil {
+		return
 	}
-	return true, l.save(ctx, append(jobs, lost...), func(p *progress) {
-		p.Witness = witness
-		if next == nil && again.Failed.Objects > 0 {
-			p.Failed.Since = again.Failed.Since
-		}
-		if next == nil && again.Lacking.Objects > 0 {
-			p.Lacking.Since = again.Lacking.Since
-		}
-	})
+	if r.again.Failed.Objects > 0 {
+		p.Failed.Since = r.again.Failed.Since
+	}
+	if r.again.Lacking.Objects > 0 {
+		p.Lacking.Since = r.again.Lacking.Since
+	}
+	*r = retries{pauses: r.pauses + 1, at: time.Now().Add(retryBackoff.Pause(r.pauses))}
 }

@@ -167,6 +167,9 @@ func (r *remote) endUploads(ctx context.Context, o *store.Object, result error) 
 func (l *lane) abandon(ctx context.Context) (busy bool, err error) {
 	var abandoned []openUpload
 	for _, u := range l.uploads.list() {
+		if l.window.holds(u.Key, u.Version) {
+			continue
+		}
 		o, err := l.feed.Version(ctx, u.Key, u.Version)
 		if errors.Is(err, store.ErrNoSuchVersion) || err == nil && !l.due(&o) {
 			abandoned = append(abandoned, u)
