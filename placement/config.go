@@ -96,7 +96,8 @@ type NewCluster struct {
 	Groups int `toml:"groups"`
 	// Shards is the number of metadata shards of the cluster, 16 by default.
 	Shards int `toml:"shards"`
-	// BucketShards is the number of them that a new bucket is spread over, 4 by default.
+	// BucketShards is the number of them that a new bucket is spread over: 4 by default, or 1 if
+	// ExpectHosts is 1.
 	BucketShards int `toml:"bucket-shards"`
 	// The cluster is formed when this many hosts and disks are there (3, and
 	// as many disks as the wider code has pieces).
@@ -134,6 +135,9 @@ func (c NewCluster) withDefaults() NewCluster {
 	c.StripeSize = cmp.Or(c.StripeSize, 16*ashlar.MiB)
 	c.Groups = cmp.Or(c.Groups, 4096)
 	c.Shards = cmp.Or(c.Shards, 16)
+	if c.BucketShards == 0 && c.ExpectHosts == 1 {
+		c.BucketShards = 1 // more partitions would not spread the load, but each would write a journal of its own
+	}
 	c.BucketShards = cmp.Or(c.BucketShards, min(4, c.Shards))
 	c.ExpectHosts = cmp.Or(c.ExpectHosts, 3)
 	if c.ExpectDisks >= 0 {

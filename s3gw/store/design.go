@@ -21,8 +21,8 @@ package store
 //     Before the fence, writes queue in the gateways, so that the commits of the switch do not wait behind them.
 //   - Both halves get the feed under the same numbers, with the other half's changes emptied, so that every cursor
 //     stays valid in both.
-//   - A bucket begins with four hash shares, so that ascending keys go to four shards. Growth divides only the key
-//     ranges, so a page of a listing costs the same in any bucket.
+//   - A bucket begins with four hash shares (one on a single server), so that ascending keys go to four shards.
+//     Growth divides only the key ranges, so a page of a listing costs the same in any bucket.
 //   - Only empty ranges merge. Two feeds with changes cannot become one in which the cursors of both stay valid,
 //     and a merge that adds no rows cannot make a split due.
 //

@@ -125,7 +125,7 @@ func TestCommandsThatChangeTheCluster(t *testing.T) {
 	})
 	t.Run("settings", func(t *testing.T) {
 		runSteps(t, member, []commandStep{
-			{"settings", 0, "bucket-shards 4 new buckets"},
+			{"settings", 0, "bucket-shards 1 new buckets"},
 			{"settings set colour red", exit.Usage, "there is no setting"},
 			{"settings set expect-hosts 5", exit.Rejected, "only says when to form the cluster"},
 			{"settings set small 1+3", 0, "small is 1+3 now"},
