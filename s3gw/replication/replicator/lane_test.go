@@ -20,17 +20,20 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/storetest"
 	"ashlar/s3gw/internal/storetest/faketest"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
 )
 
 // laneWorld is a bucket of one partition and a mock of a native destination, in virtual time.
 type laneWorld struct {
 	t       *testing.T
+	rows    meta.Store
 	source  *store.Store
 	targets Targets
 	// respond chooses the duration and the status of a request. It runs under mu.
@@ -45,8 +48,8 @@ func newLaneWorld(t *testing.T, respond func(action, key string) (time.Duration,
 	m := &topology.Map{
 		Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 1}, PartitionsMove: true, PartitionsMoved: true,
 	}
-	w := &laneWorld{t: t, respond: respond, copies: map[string][]string{}}
-	w.source = store.New(metatest.NewModel(), faketest.NewStripes(), func() *topology.Map { return m }, store.Options{})
+	w := &laneWorld{t: t, rows: metatest.NewModel(), respond: respond, copies: map[string][]string{}}
+	w.source = store.New(w.rows, faketest.NewStripes(), func() *topology.Map { return m }, store.Options{})
 	t.Cleanup(w.source.Close)
 	w.source.SetSubject(Reader.Name, Subject)
 	w.must(w.source.CreateBucket(t.Context(), "owner", "bucket", ""))
@@ -275,6 +278,39 @@ func TestARetryDoesNotEraseALostWitness(t *testing.T) {
 			t.Errorf("%+v: want it incomplete", s)
 		}
 	})
+}
+
+func TestALanePassesAGapInTheFeed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newLaneWorld(t, slowKey)
+		w.configure()
+		deleted := w.put("deleted")
+		stop := w.work()
+		w.await(StateCurrent)
+		stop()
+		w.wantCopies("deleted", deleted)
+		w.delete("deleted", deleted)
+		unrecorded := w.put("unrecorded")
+		w.dropNewestChange()
+		later := w.put("later")
+		w.work()
+		time.Sleep(5 * time.Minute)
+		w.wantCopies("deleted")
+		w.wantCopies("unrecorded", unrecorded)
+		w.wantCopies("later", later)
+	})
+}
+
+func (w *laneWorld) dropNewestChange() {
+	for shard := range ashlar.ShardID(2) {
+		page, err := w.rows.Scan(w.t.Context(), shard, meta.ScanRequest{Start: []byte{row.KindChange}, End: []byte{row.KindChange + 1}})
+		w.must(err)
+		if n := len(page.Rows); n > 1 { // the first row is the feed's counter
+			w.must(w.rows.Commit(w.t.Context(), shard, &meta.Txn{ID: ashlar.RequestID{1}, Deletes: [][]byte{page.Rows[n-1].Key}}))
+			return
+		}
+	}
+	w.t.Fatal("the feed has no change")
 }
 
 func TestWindowIsBounded(t *testing.T) {
