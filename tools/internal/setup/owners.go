@@ -2,6 +2,8 @@ package setup
 
 import (
 	"cmp"
+	"context"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -39,21 +41,37 @@ func (m *Machine) UnreadableState(account fileaccess.Account) (path string) {
 
 // OwnerCommands returns those that let this server's services read their files again, after a restore that has
 // not kept the owners. There are none unless root runs it on a server with the package.
-func OwnerCommands() []string {
+func OwnerCommands(ctx context.Context) []string {
 	m, err := Local()
 	if err != nil {
 		return nil
 	}
-	return m.ownerCommands(fileaccess.Lookup)
+	return m.ownerCommands(func(s Service) (fileaccess.Account, error) {
+		account, err := fileaccess.Lookup(s.user)
+		account.Groups = append(account.Groups, s.unitGroups(ctx)...)
+		return account, err
+	})
 }
 
-func (m *Machine) ownerCommands(lookup func(user string) (fileaccess.Account, error)) (commands []string) {
+// unitGroups returns the ids of the groups that systemd adds to those of the service's user.
+func (s Service) unitGroups(ctx context.Context) []string {
+	out, _ := systemctl(ctx, "show", "--property=SupplementaryGroups", "--value", "ashlar-"+s.Name) // then none is known
+	groups := strings.Fields(out)
+	for i, name := range groups {
+		if group, err := user.LookupGroup(name); err == nil { // otherwise it may be an id already
+			groups[i] = group.Gid
+		}
+	}
+	return groups
+}
+
+func (m *Machine) ownerCommands(lookup func(Service) (fileaccess.Account, error)) (commands []string) {
 	var member placement.Config
 	var host daemon.Config
 	var gateway s3gw.Config
 	configs := map[Service]any{PlacementService: &member, DaemonService: &host, GatewayService: &gateway}
 	for _, s := range Services {
-		account, err := lookup(s.user)
+		account, err := lookup(s)
 		if err != nil {
 			continue
 		}

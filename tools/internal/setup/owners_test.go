@@ -37,7 +37,7 @@ func TestARestoreWithoutOwners(t *testing.T) {
 	write(m.StatePath("member/etcd/db"), "", 0o600)
 	write(m.StatePath("daemon/daemon.inventory"), "", 0o644) // root may write this one
 
-	got := m.ownerCommands(func(user string) (fileaccess.Account, error) { return fileaccess.Account{Name: user, UID: "4711"}, nil })
+	got := m.ownerCommands(foreignAccount)
 	for command, want := range map[string]bool{
 		"chown -R ashlar-placement:ashlar-placement " + m.StatePath("member"):     true,
 		"chown -R ashlar-placement:ashlar-placement " + m.StatePath("member/tls"): false,
@@ -57,7 +57,7 @@ func TestARestoreWithoutOwners(t *testing.T) {
 	if len(slices.Compact(slices.Sorted(slices.Values(got)))) != len(got) {
 		t.Errorf("%q repeat a command", got)
 	}
-	if got := m.ownerCommands(func(string) (fileaccess.Account, error) { return fileaccess.Self(), nil }); got != nil {
+	if got := m.ownerCommands(func(Service) (fileaccess.Account, error) { return fileaccess.Self(), nil }); got != nil {
 		t.Errorf("the owner needs %q", got)
 	}
 }
@@ -74,7 +74,7 @@ func TestTheAdviceCoversEveryFileOfTheGateway(t *testing.T) {
 			m := &Machine{ConfigDir: t.TempDir(), StateDir: t.TempDir()}
 			writeWithMode(t, m.ConfigPath(key), "", 0o600)
 			writeWithMode(t, m.ConfigPath("gateway.toml"), fmt.Sprintf("%s\n%s = %q", table, key, m.ConfigPath(key)), 0o644)
-			got := m.ownerCommands(func(user string) (fileaccess.Account, error) { return fileaccess.Account{Name: user, UID: "4711"}, nil })
+			got := m.ownerCommands(foreignAccount)
 			if !slices.ContainsFunc(got, func(command string) bool { return strings.HasSuffix(command, "/"+key) }) {
 				t.Errorf("%q leave the %s of %s unreadable", got, key, table)
 			}
@@ -116,6 +116,22 @@ func TestAClosedDirectoryDoesNotStopTheFirstStart(t *testing.T) {
 	if err := errors.Join(os.Mkdir(filepath.Join(dir, "lost+found"), 0), r.giveTree(dir, "")); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestTheGroupsOfAUnitAreFound(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("PATH", dir)
+	writeWithMode(t, filepath.Join(dir, "systemctl"), "#!/bin/sh\n[ $4 = ashlar-gateway ] && echo root 4712\n", 0o755)
+	for s, want := range map[Service][]string{GatewayService: {"0", "4712"}, DaemonService: nil} {
+		if got := s.unitGroups(t.Context()); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", s.Name, got, want)
+		}
+	}
+}
+
+// foreignAccount owns none of a test's files.
+func foreignAccount(s Service) (fileaccess.Account, error) {
+	return fileaccess.Account{Name: s.user, UID: "4711"}, nil
 }
 
 // writeWithMode creates a file in a directory that is open to all, whatever the umask.

@@ -18,7 +18,7 @@ const restartServices = "systemctl restart ashlar-placement ashlar-daemon ashlar
 
 // prepareServer returns nil if the services can use this server's files without a restart.
 func (r *Recovery) prepareServer(ctx context.Context) error {
-	if commands := setup.OwnerCommands(); len(commands) > 0 {
+	if commands := setup.OwnerCommands(ctx); len(commands) > 0 {
 		return &recovery.Advice{
 			Problem: "the services cannot read their files, as after a restore that has not kept the owners",
 			Next:    strings.Join(append(commands, restartServices), " && ") + "; then `" + r.Command + "`",
