@@ -47,7 +47,7 @@ type window struct {
 	run        func(*job) error
 	workersMax int
 	workers    sync.WaitGroup
-	// changed wakes the lane when there is something to collect, or room. It is never closed.
+	// changed wakes the lane when there is something to collect, or a batch fits. It is never closed.
 	changed chan struct{}
 
 	batches  []*batch
