@@ -146,7 +146,11 @@ func (c *company) expect(name, state, result string) {
 		if err != nil {
 			return err
 		}
-		key := all.Keys[slices.IndexFunc(all.Keys, func(k identity.Key) bool { return k.ID == id })]
+		at := slices.IndexFunc(all.Keys, func(k identity.Key) bool { return k.ID == id })
+		if at < 0 { // the user may be renamed between the list of users and that of its keys
+			return fmt.Errorf("the key of %s is not listed", name)
+		}
+		key := all.Keys[at]
 		got = key.User + " " + key.Status + " " + key.SignOn.Status
 		if checked {
 			return nil
