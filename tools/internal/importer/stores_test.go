@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ashlar/internal/memorytest"
 	"ashlar/s3gw/s3client"
 	"ashlar/tools/dev/devtest"
 )
@@ -93,7 +94,7 @@ var otherStores = map[string]func(s *otherStore){
 		s.configure("[global]\nfsid = %s\nmon host = [%s]\nrun dir = %s\nlog file = %[3]s/$name.log\nadmin socket =\nmon data = %[3]s/mon\nosd data = %[3]s/osd\nrgw data = %[3]s/osd\n"+
 			"mon cluster log file = %[3]s/cluster.log\nauth cluster required = none\nauth service required = none\nauth client required = none\n"+
 			"osd objectstore = memstore\nosd pool default size = 1\nosd pool default pg num = 2\nosd crush chooseleaf type = 0\nmon data avail crit = 1\nms mon client mode = crc\n"+
-			"[osd]\npublic addr = 127.0.0.1\ncluster addr = 127.0.0.1\n[client]\nrgw frontends = beast endpoint=%s\n", id, monitor, s.dir, s.address())
+			"[osd]\npublic addr = 127.0.0.1\ncluster addr = 127.0.0.1\n[client]\nrgw frontends = beast endpoint=%s tcp_nodelay=1\n", id, monitor, s.dir, s.address())
 		s.run("mkdir mon osd")
 		s.run("monmaptool --create --addv a [%s] --fsid %s monmap", monitor, id)
 		s.run("ceph-mon --mkfs -i a --monmap monmap")
@@ -120,7 +121,7 @@ func oddKeys() (keys []string) {
 func TestOtherStores(t *testing.T) {
 	for name, start := range otherStores {
 		t.Run(name, func(t *testing.T) {
-			s := &otherStore{t: t, dir: t.TempDir(), site: newSite(t, freeAddress(t), storeKey, storeSecret)}
+			s := &otherStore{t: t, dir: memorytest.Dir(t), site: newSite(t, freeAddress(t), storeKey, storeSecret)}
 			start(s)
 			from, to, keys, names := s.site, gateway(t, "aws"), oddKeys(), []string{"plain", "versions"}
 			if name == "garage" { // it has no versioning
