@@ -336,6 +336,39 @@ func TestEachRestoreLeavesAMarker(t *testing.T) {
 	})
 }
 
+func TestASnapshotFromDuringARestoreStops(t *testing.T) {
+	for _, opening := range []time.Duration{0, minorityWait / 2} {
+		withJournal(t, 1, 1, func(r *rig) {
+			restore := r.snapshot()
+			r.editMap(func(m *topology.Map) { m.Restore.Run = ashlar.ID{1} })
+			r.start()
+			r.put("a", "1")
+			r.stop()
+			if opening > 0 {
+				r.fail("has", errFault)
+				time.AfterFunc(opening, func() { r.fail("has", nil) })
+			}
+			restore()
+			sleep(minorityWait)
+			r.wantState(health.JournalNewer)
+			r.override(false)
+			sleep(sec)
+			r.put("b", "1")
+		})
+	}
+}
+
+func TestSilentDisksOnlyDelayARestore(t *testing.T) {
+	withJournal(t, 1, 1, func(r *rig) {
+		r.stop()
+		r.editMap(func(m *topology.Map) { m.Restore.Run = ashlar.ID{1} })
+		r.fail("has", errFault)
+		r.start()
+		sleep(minorityWait + pauseMax)
+		r.put("a", "1")
+	})
+}
+
 func TestAnOverrideAbandonsALaterRestore(t *testing.T) {
 	withJournal(t, 1, 1, func(r *rig) {
 		r.stop()

@@ -63,7 +63,13 @@ var errNoCheckpoint = errors.New("its checkpoint is on no disk: the disks that h
 // compare returns nil when the shard may serve. Last is the newest session that its rows know.
 // It repeats the comparison until that has a result. If the journal is newer, it waits for an operator.
 func (s *session) compare(ctx context.Context, old *head, last uint64) error {
-	restored := old == nil && !s.w.cfg.Maps().Restore.Run.IsZero() && !s.l.Forked() // a backup is meant to be older
+	restored := false // a backup is meant to be older
+	if old == nil && !s.l.Forked() && !s.l.Confirmed() && !s.overridden(old) {
+		var err error
+		if restored, err = s.justRestored(ctx); err != nil {
+			return err
+		}
+	}
 	began, newer := time.Now(), false
 	for !s.l.Confirmed() && !restored {
 		mapChanged := s.w.cfg.MapChanged()

@@ -78,8 +78,8 @@
 //
 // All replicas can be restored from snapshots together, and then only the data disks show it. So a new leader looks
 // for a journal that is newer than its rows (compare.go). It skips that if it has followed a serving leader within
-// the last ten seconds, so that a failover needs no disk. It also skips it after the restore of a backup, and after
-// an operator's override.
+// the last ten seconds, so that a failover needs no disk. It also skips it after an operator's override, and
+// after the restore of a backup unless a marker shows that the shard has served since.
 //
 //  1. It asks every disk for the stripes whose names it can derive: the next changes of its last
 //     session, the stripe that each successor leaves, and its own checkpoint. It asks every disk

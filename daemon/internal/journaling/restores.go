@@ -9,6 +9,10 @@ package journaling
 // journal of its history can be on disks that are offline, or that the older map lacks. An earlier marker
 // proves nothing: an operator may have abandoned its history, and version 4 drops the number. It only makes
 // the comparison list the disks to the end.
+//
+// Rows that a restore has just brought are meant to be older than the journal. A snapshot from during the
+// restore looks the same, even after clients have written. So the history also writes a run marker, whose
+// name has the id of the restore. It follows the commit of a head: rows without one have gone back.
 
 import (
 	"context"
@@ -22,9 +26,40 @@ import (
 	"ashlar/placement/topology"
 )
 
+func markerOf(m *topology.Map, key string, n uint32) ashlar.Stripe {
+	return span{Code: m.Settings.JournalCopies()}.extent(n).Stripe(ashlar.JournalBucket(), key, 0)
+}
+
 // restoreMarker names marker n of a shard.
 func restoreMarker(m *topology.Map, shard ashlar.ShardID, n uint32) ashlar.Stripe {
-	return span{Code: m.Settings.JournalCopies()}.extent(n).Stripe(ashlar.JournalBucket(), journal.RestoreKey(shard), 0)
+	return markerOf(m, journal.RestoreKey(shard), n)
+}
+
+// runKey is the key of the owner of a run marker.
+func runKey(shard ashlar.ShardID, run ashlar.ID) string {
+	return fmt.Sprintf("shard-%d/run-%v", shard, run)
+}
+
+// justRestored reports whether rows without a head are those of a restore whose history has yet to begin.
+// Silent disks delay the result by at most minorityWait, because a restore often follows their loss.
+func (s *session) justRestored(ctx context.Context) (bool, error) {
+	for began := time.Now(); ; {
+		mapChanged := s.w.cfg.MapChanged()
+		c := &comparison{w: s.w, m: s.w.cfg.Maps(), responds: map[ashlar.DiskID]bool{}}
+		if c.m.Restore.Run.IsZero() {
+			return false, nil
+		}
+		marker := markerOf(c.m, runKey(s.l.Shard(), c.m.Restore.Run), 0)
+		if len(c.find(ctx, []ashlar.Stripe{marker})) > 0 {
+			return false, nil
+		}
+		if c.confirmAbsent(false, marker) == nil || time.Since(began) >= minorityWait {
+			return true, context.Cause(ctx)
+		}
+		if err := ashlar.SleepUnless(ctx, pauseMax, mapChanged); err != nil {
+			return false, err
+		}
+	}
 }
 
 // laterRestore reports whether a marker that the head does not know was written after the rows. If none was,
@@ -91,17 +126,25 @@ func (s *session) noteRestores(ctx context.Context, first, overridden bool) {
 	}
 }
 
-// writeRestoreMarker precedes the first record. All markers have the same bytes, so one may be written twice.
-func (s *session) writeRestoreMarker(ctx context.Context) error {
+// writeMarkers precedes the first record.
+func (s *session) writeMarkers(ctx context.Context) error {
 	if !s.markerDue {
 		return nil
 	}
-	n, data := s.head.Restores-1, make([]byte, journal.HeaderBytes)
-	owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.RestoreKey(s.l.Shard()), Part: n}
-	journal.Header{First: true, Last: true, Cluster: s.header.Cluster}.Seal(owner, data)
-	stripe := restoreMarker(s.w.cfg.Maps(), s.l.Shard(), n)
-	stripe.Bytes = uint32(len(data))
-	err := s.store(ctx, stripe, owner, data)
+	err := s.writeMarker(ctx, journal.RestoreKey(s.l.Shard()), s.head.Restores-1)
+	if err == nil {
+		err = s.writeMarker(ctx, runKey(s.l.Shard(), s.head.Run), 0)
+	}
 	s.markerDue = err != nil
 	return err
+}
+
+// writeMarker may be repeated, because a marker always has the same bytes.
+func (s *session) writeMarker(ctx context.Context, key string, n uint32) error {
+	data := make([]byte, journal.HeaderBytes)
+	owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: key, Part: n}
+	journal.Header{First: true, Last: true, Cluster: s.header.Cluster}.Seal(owner, data)
+	stripe := markerOf(s.w.cfg.Maps(), key, n)
+	stripe.Bytes = uint32(len(data))
+	return s.store(ctx, stripe, owner, data)
 }

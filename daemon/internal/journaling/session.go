@@ -397,7 +397,7 @@ func (s *session) writeChanges(ctx context.Context) error {
 	}
 	// The stripes by which old rows notice this session come before its first record, which lets responses
 	// be sent. Otherwise those rows could serve again without a write that was acknowledged.
-	if err := s.writeRestoreMarker(ctx); err != nil {
+	if err := s.writeMarkers(ctx); err != nil {
 		return err
 	}
 	if err := s.writeSuccessors(ctx); err != nil {

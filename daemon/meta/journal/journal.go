@@ -44,7 +44,8 @@
 //
 // Each history that a restore or a recovery begins adds a stripe without rows to shard-3/restores.
 // Their names are predictable, so metadata from before the restore can look for the next one. They are
-// numbered like changes, and never deleted. A reader ignores them.
+// numbered like changes, and never deleted. The history also writes such a stripe to shard-3/run-ID,
+// where ID is the run of the restore. Metadata from during the restore looks for that. A reader ignores both kinds.
 //
 // # Stripe
 //

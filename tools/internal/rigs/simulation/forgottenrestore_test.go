@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar"
 	"ashlar/daemon/meta/backup"
 	"ashlar/daemon/meta/journal"
 	"ashlar/placement/health"
@@ -79,6 +80,51 @@ func TestMetadataFromBeforeARestoreDoesNotServe(t *testing.T) {
 				h.requireRolledBack("with the older quorum")
 				if _, err := h.recoverWith(false); err != nil || h.operator.Map().Restore.Run != run {
 					t.Errorf("the map has the restore %v, not %v: %v", h.operator.Map().Restore.Run, run, err)
+				}
+				h.requireAll()
+			})
+		})
+	}
+}
+
+// All state directories go back to the last moments of a restore, after which clients have written.
+func TestMetadataFromDuringARestoreDoesNotServe(t *testing.T) {
+	for _, importing := range []bool{false, true} {
+		t.Run(fmt.Sprint("importing=", importing), func(t *testing.T) {
+			runHistories(t, threeHosts, func(h *histories) {
+				stream := h.createBackup()
+				h.eraseQuorum()
+				h.elect()
+				h.startOperator()
+				image := make(chan func(), 1)
+				go func() {
+					for ashlar.Sleep(h.ctx, time.Millisecond) == nil {
+						if m := h.operator.Map(); m != nil && !m.Restore.Run.IsZero() && m.Restore.Importing == importing {
+							image <- h.imageOf(h.hosts, false, true)
+							return
+						}
+					}
+				}()
+				if err := h.restore(h.ctx, stream); err != nil {
+					t.Error(err)
+				}
+				goBack := <-image
+				h.write("later", 3)
+				h.wait(time.Minute)
+				goBack()
+				for _, one := range h.hosts {
+					h.power(one, -1)
+				}
+				h.startOperator()
+				if importing { // the operator completes the restore again
+					if err := h.restore(h.ctx, stream); err != nil {
+						t.Error(err)
+					}
+				}
+				h.requireNeverMissing("later0", 30*time.Second)
+				h.requireRolledBack("with the snapshot")
+				if _, err := h.recoverWith(false); err != nil {
+					t.Error(err)
 				}
 				h.requireAll()
 			})
