@@ -337,7 +337,7 @@ func TestEachRestoreLeavesAMarker(t *testing.T) {
 }
 
 func TestASnapshotFromDuringARestoreStops(t *testing.T) {
-	for _, opening := range []time.Duration{0, minorityWait / 2} {
+	for _, opening := range []time.Duration{0, minorityWait / 2, time.Minute} {
 		withJournal(t, 1, 1, func(r *rig) {
 			restore := r.snapshot()
 			r.editMap(func(m *topology.Map) { m.Restore.Run = ashlar.ID{1} })
@@ -349,7 +349,7 @@ func TestASnapshotFromDuringARestoreStops(t *testing.T) {
 				time.AfterFunc(opening, func() { r.fail("has", nil) })
 			}
 			restore()
-			sleep(minorityWait)
+			sleep(opening + minorityWait)
 			r.wantState(health.JournalNewer)
 			r.override(false)
 			sleep(sec)
@@ -358,15 +358,25 @@ func TestASnapshotFromDuringARestoreStops(t *testing.T) {
 	}
 }
 
-func TestSilentDisksOnlyDelayARestore(t *testing.T) {
-	withJournal(t, 1, 1, func(r *rig) {
-		r.stop()
-		r.editMap(func(m *topology.Map) { m.Restore.Run = ashlar.ID{1} })
-		r.fail("has", errFault)
-		r.start()
-		sleep(minorityWait + pauseMax)
-		r.put("a", "1")
-	})
+func TestARestoreWaitsForOneDiskOrAnOperator(t *testing.T) {
+	ends := []func(*rig){func(r *rig) { r.override(false) }}
+	for n := range 6 {
+		others := slices.Delete([]int{0, 1, 2, 3, 4, 5}, n, n+1)
+		ends = append(ends, func(r *rig) { r.fail("has", errFault, others...) })
+	}
+	for _, end := range ends {
+		withJournal(t, 1, 1, func(r *rig) {
+			r.stop()
+			r.editMap(func(m *topology.Map) { m.Restore.Run = ashlar.ID{1} })
+			r.fail("has", errFault)
+			r.start()
+			sleep(time.Minute)
+			r.wantState(health.JournalComparing)
+			end(r)
+			sleep(minorityWait + pauseMax)
+			r.put("a", "1")
+		})
+	}
 }
 
 func TestAnOverrideAbandonsALaterRestore(t *testing.T) {

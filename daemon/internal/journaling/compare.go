@@ -64,7 +64,7 @@ var errNoCheckpoint = errors.New("its checkpoint is on no disk: the disks that h
 // It repeats the comparison until that has a result. If the journal is newer, it waits for an operator.
 func (s *session) compare(ctx context.Context, old *head, last uint64) error {
 	restored := false // a backup is meant to be older
-	if old == nil && !s.l.Forked() && !s.l.Confirmed() && !s.overridden(old) {
+	if old == nil && !s.l.Forked() && !s.l.Confirmed() {
 		var err error
 		if restored, err = s.justRestored(ctx); err != nil {
 			return err

@@ -17,12 +17,15 @@ package journaling
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -41,9 +44,9 @@ func runKey(shard ashlar.ShardID, run ashlar.ID) string {
 }
 
 // justRestored reports whether rows without a head are those of a restore whose history has yet to begin.
-// Silent disks delay the result by at most minorityWait, because a restore often follows their loss.
+// Once any disk responds, the marker's disks have only minorityWait, because a restore often follows their loss.
 func (s *session) justRestored(ctx context.Context) (bool, error) {
-	for began := time.Now(); ; {
+	for began := time.Now(); !s.overridden(nil); {
 		mapChanged := s.w.cfg.MapChanged()
 		c := &comparison{w: s.w, m: s.w.cfg.Maps(), responds: map[ashlar.DiskID]bool{}}
 		if c.m.Restore.Run.IsZero() {
@@ -53,13 +56,19 @@ func (s *session) justRestored(ctx context.Context) (bool, error) {
 		if len(c.find(ctx, []ashlar.Stripe{marker})) > 0 {
 			return false, nil
 		}
-		if c.confirmAbsent(false, marker) == nil || time.Since(began) >= minorityWait {
+		if !slices.Contains(slices.Collect(maps.Values(c.responds)), true) {
+			began = time.Now()
+		}
+		doubt := c.confirmAbsent(false, marker)
+		if doubt == nil || time.Since(began) >= minorityWait {
 			return true, context.Cause(ctx)
 		}
-		if err := ashlar.SleepUnless(ctx, pauseMax, mapChanged); err != nil {
+		s.setState(health.JournalComparing, doubt.Error())
+		if err := ashlar.SleepUnless(ctx, ashlar.PollPause(ctx, pauseMax), mapChanged); err != nil {
 			return false, err
 		}
 	}
+	return false, nil
 }
 
 // laterRestore reports whether a marker that the head does not know was written after the rows. If none was,
