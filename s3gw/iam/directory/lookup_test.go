@@ -20,8 +20,12 @@ import (
 
 // loadAfter asks a cache for a name whose load takes so long, and then has that result.
 func loadAfter(ctx context.Context, c *cache, name string, d time.Duration, result error) (loaded bool, err error) {
+	type requestKey struct{}
+	ctx = context.WithValue(ctx, requestKey{}, true)
 	_, err = c.get(ctx, time.Now, name, func(ctx context.Context) (sigv4.Credential, time.Time, error) {
-		loaded = true
+		if ctx.Value(requestKey{}) != nil { // a renewal runs in the background, with a context of its own
+			loaded = true
+		}
 		time.Sleep(d)
 		return sigv4.Credential{}, time.Time{}, errors.Join(result, ctx.Err())
 	})
