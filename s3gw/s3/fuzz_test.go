@@ -315,14 +315,16 @@ func FuzzCopySource(f *testing.F) {
 func FuzzPostPolicy(f *testing.F) {
 	const until = `{"expiration":"2030-01-01T00:00:00Z","conditions":`
 	for _, doc := range []string{until + `[{"bucket":"b"},["starts-with","$key","up/"],["content-length-range",1,"9"]]}`, until + `[]}`, `{}`, `[]`, until + `[["eq","$key","k"]]}x`,
-		until + `[{"key":"k","acl":"private"},["EQ","$Bucket","b"]]}`} {
+		until + `[{"key":"k","acl":"private"},["EQ","$Bucket","b"]]}`, until + `[["content-length-range",1,""]]}`} {
 		f.Add([]byte(doc), "key", "up/k", "acl", "private")
 	}
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	f.Fuzz(func(t *testing.T, doc []byte, name1, value1, name2, value2 string) {
 		p, err := ParsePostPolicy(base64.StdEncoding.EncodeToString(doc))
 		if err != nil {
-			if codeOf(err) != "InvalidPolicyDocument" {
+			// As at AWS, a size that is a word is a failed condition.
+			failedCondition := codeOf(err) == "AccessDenied" && strings.Contains(err.Error(), "Policy Condition failed")
+			if codeOf(err) != "InvalidPolicyDocument" && !failedCondition {
 				t.Fatal(err)
 			}
 			return
