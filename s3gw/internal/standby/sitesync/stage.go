@@ -80,7 +80,8 @@ func (r *route) unlessFull(v *sitestore.VersionState, send func() error) error {
 	err := send()
 	if rejected, ok := errors.AsType[*rejection](err); ok && rejected.Full {
 		r.full.Store(class, &shortage{err, time.Now()})
-	} else if err == nil && wasFull {
+	} else if wasFull && (err == nil || affectsOne(err)) {
+		// A version that fails for a reason of its own could otherwise take every attempt, and hold back all others.
 		r.full.Delete(class)
 	}
 	return err
