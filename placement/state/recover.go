@@ -71,6 +71,13 @@ func nextGeneration(now time.Time, last uint64) uint64 {
 
 // restart replaces the entry of a shard. Rows may be missing from now on.
 func (s *Machine) restart(now time.Time, shard ashlar.ShardID, run ashlar.ID, sh topology.Shard) {
+	// If the shard could not compare its journal, the quorum may have gone back unnoticed. Hosts reject
+	// a gateway until it has the new generation.
+	var f health.Facts
+	s.shardFacts(&f)
+	if f.Held[shard].State == health.JournalComparing {
+		s.skipEpochs(now, s.Map().Epoch)
+	}
 	m := s.edit()
 	m.Shards[shard], m.Generation = sh, nextGeneration(now, m.Generation)
 	s.keepUnreferenced(now, run)

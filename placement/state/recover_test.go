@@ -227,6 +227,19 @@ func TestASurvivorBesideForgottenReplicasSkipsEpochs(t *testing.T) {
 	}
 }
 
+func TestARecoveryOfAnUncomparedShardSkipsEpochs(t *testing.T) {
+	for name, recoverShard := range recoveries {
+		r := newPlacedRig(t, "a", hostIDs{1})
+		r.hosts[0].Shards[0].Journal = health.Journal{State: health.JournalComparing, Error: "no response"}
+		r.hosts[0].Check = &health.Check{Leads: true, Epoch: r.s.Current().Epoch}
+		r.run(time.Second)
+		r.must(recoverShard(r, 0, r.s.Map().Shards[0].Replicas[0]))
+		if m := r.urgent(); m.Epoch < epochGap {
+			t.Errorf("%s: a gateway with a forgotten map may ignore epoch %d", name, m.Epoch)
+		}
+	}
+}
+
 func TestAnImportEndsOnlyForItsRecovery(t *testing.T) {
 	r, _ := brokenRig(t, 3)
 	earlier := ashlar.ID{8}
