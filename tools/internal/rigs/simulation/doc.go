@@ -244,7 +244,8 @@
 //     operator runs "ashlar recover" again after the last fault.
 //   - The same, while the status is not HEALTHY: if the gateways have the keyring of a snapshot.
 //   - A missing event: for an object that is older than six days.
-//   - Sequencers of a key in either order: if the events are at most 20 seconds apart.
+//   - Sequencers of a key in either order: if the events are at most 20 seconds apart. After a recovery, also
+//     if both announce the deletion of the same version.
 //   - Any error: for a command, a request of an administrator, a change of a mirrored bucket, and a read of
 //     the feed or at a standby. Only the final checks must succeed.
 //   - A listing that has or lacks a version: if a request for it overlaps the listing or has an unknown outcome.

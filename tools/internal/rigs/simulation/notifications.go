@@ -53,7 +53,10 @@ func (w *world) receive(_ context.Context, e *notify.Event) error {
 		if b.At.Before(a.At) && a.Generation == b.Generation {
 			a, b = b, a
 		}
-		if a.Key == b.Key && b.At.Sub(a.At) > requestTimeout && a.sequencer >= b.sequencer {
+		// Two joined histories may both have deleted a version. Their events state the same fact.
+		deletedTwice := w.model.recoveries > 0 && a.Name == notify.Delete && b.Name == notify.Delete &&
+			a.Version == b.Version && a.Version != "" && a.Version != "null"
+		if a.Key == b.Key && !deletedTwice && b.At.Sub(a.At) > requestTimeout && a.sequencer >= b.sequencer {
 			w.failLocked(Consistent, "the sequencer of %s goes from %s to %s within %v", e.Key, a.sequencer, b.sequencer, b.At.Sub(a.At))
 		}
 	}
