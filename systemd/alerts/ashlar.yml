@@ -72,9 +72,10 @@ groups:
         labels: {severity: page}
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }} on {{ . }}{{ end }}: PUTs are rejected'
-          description: Clients get 503 for some or all PUTs. Reads and deletes continue.
+          description: Clients get 503 for some or all PUTs. With FULL, PUTs may instead go to handoff disks.
           remedy: >-
-            Free space, or bring hosts and disks back. See docs/reference/health-codes.md#capacity.
+            `ashlar status` shows which requests fail. Free space, or bring hosts and disks back. See
+            docs/reference/health-codes.md#capacity.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarwritesrefused
       - alert: AshlarQuorumLost
         expr: max without (instance, member) (ashlar_placement_has_leader) == 0
@@ -138,10 +139,11 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }} on {{ . }}{{ end }}: free space is low'
-          description: PUTs will be rejected when it runs out.
+          description: When it runs out, new objects survive fewer failures, or PUTs are rejected.
           remedy: >-
             The cluster, a disk or a state directory is running out of space. `ashlar status` shows how much can still
-            be written. Delete objects, or add disks and run `ashlar plan`.
+            be written. Delete objects, or add disks and run `ashlar plan` and `ashlar apply PLAN`. For a state
+            directory, enlarge its volume.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnearfull
       - alert: AshlarFullWithinTwoWeeks
         expr: predict_linear(max without (instance) (ashlar_writable_bytes)[1d:10m], 14 * 86400) < 0
@@ -151,7 +153,7 @@ groups:
           summary: At the last day's growth rate, the cluster is full within two weeks
           description: Add disks, or delete objects.
           remedy: >-
-            `ashlar capacity` shows the growth. After you add disks, run `ashlar plan`.
+            `ashlar capacity` shows the growth. After you add disks, run `ashlar plan` and `ashlar apply PLAN`.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarfullwithintwoweeks
       - alert: AshlarRepairStalled
         expr: max without (instance) (ashlar_health{code=~"MOVES_STALLED|GROUPS_NO_DISK|LAYOUT_BROKEN|REPLICAS_NO_HOST|REPLICAS_TOO_FEW",severity="warning"}) > 0
@@ -259,7 +261,7 @@ groups:
           summary: The newest metadata backup is too old
           description: The daily backup fails, or no server runs it.
           remedy: >-
-            No backup has succeeded for two days, or for the last backup's `--warn-after`.
+            No backup has succeeded for 50 hours, or for the last backup's `--warn-after`.
             `journalctl -u ashlar-backup` on the placement members shows why. See docs/tasks/backup.md.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarbackupold
       - alert: AshlarAlertFailed
@@ -300,7 +302,8 @@ groups:
           summary: '{{ $labels.code }}{{ with $labels.subject }}: {{ . }}{{ end }}'
           description: The quorum works, but a member is offline or its store needs attention.
           remedy: >-
-            Start the member, or replace it: see docs/tasks/placement.md#replace-a-member.
+            Start an offline member, or replace it: see docs/tasks/placement.md#replace-a-member. For QUORUM_NEARFULL,
+            read `journalctl -u ashlar-placement` on the member.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarquorumattention
       - alert: AshlarServiceTooOld
         expr: max without (instance) (ashlar_health{code="SERVICE_TOO_OLD",severity!=""}) > 0
@@ -308,7 +311,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.subject }} runs a release that is too old for the cluster'
-          description: A host or gateway is rejected, or a placement member cannot lead.
+          description: A host or gateway is rejected, or a placement member takes part in elections but cannot lead.
           remedy: >-
             The cluster uses a feature that rules out this downgrade. Install the newer release on that server, and
             restart the service. See docs/reference/compatibility.md#formats.
