@@ -100,8 +100,12 @@ func (m *Machine) ownerCommands(lookup func(Service) (fileaccess.Account, error)
 			files = append(files, filepath.Dir(tlsDir))
 		}
 		for _, file := range files {
-			if filepath.IsAbs(file) && Exists(file) { // a credential of systemd is no path
+			switch {
+			case !filepath.IsAbs(file) || !Exists(file): // a credential of systemd is no path
+			case isInside(file, m.ConfigDir) || isInside(file, m.StateDir):
 				commands = appendNew(commands, account.Commands(file))
+			default:
+				commands = appendNew(commands, account.CommandsForShared(file))
 			}
 		}
 	}

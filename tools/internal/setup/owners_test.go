@@ -4,11 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/wire"
 	"ashlar/tools/internal/config/fileaccess"
 )
@@ -78,6 +81,44 @@ func TestTheAdviceCoversEveryFileOfTheGateway(t *testing.T) {
 			if !slices.ContainsFunc(got, func(command string) bool { return strings.HasSuffix(command, "/"+key) }) {
 				t.Errorf("%q leave the %s of %s unreadable", got, key, table)
 			}
+		}
+	}
+}
+
+func TestAKeyThatOtherProgramsReadKeepsItsGroup(t *testing.T) {
+	integrationtest.Needs(t, "root")
+	if os.Geteuid() != 0 {
+		t.Skip("only root can give a file to another group")
+	}
+	const existing, unknown = 1, 4713
+	group, err := user.LookupGroupId(strconv.Itoa(existing))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		own   bool
+		gid   int
+		mode  os.FileMode
+		joins bool
+	}{
+		{false, existing, 0o640, true}, {true, existing, 0o640, false},
+		{false, existing, 0o600, false}, {false, unknown, 0o640, false}, {false, 0, 0o640, false},
+	} {
+		m := &Machine{ConfigDir: t.TempDir(), StateDir: t.TempDir()}
+		key := filepath.Join(t.TempDir(), "https.key")
+		if c.own {
+			key = m.ConfigPath("https.key")
+		}
+		writeWithMode(t, key, "", c.mode)
+		if err := os.Chown(key, 0, c.gid); err != nil {
+			t.Fatal(err)
+		}
+		writeWithMode(t, m.ConfigPath("gateway.toml"), fmt.Sprintf("tls-key-file = %q", key), 0o644)
+		got := strings.Join(m.ownerCommands(foreignAccount), " && ")
+		joins := strings.Contains(got, "usermod -aG "+group.Name+" ashlar-gateway")
+		replaces := strings.Contains(got, "chgrp ashlar-gateway "+key)
+		if joins != c.joins || replaces == c.joins {
+			t.Errorf("%+v: %s", c, got)
 		}
 	}
 }

@@ -86,6 +86,23 @@ type obstacle struct {
 // byACL reports whether the remedy is an ACL entry, and not the service's group.
 func (o obstacle) byACL() bool { return o.acl.extended() || o.acl.supported && o.info.IsDir() }
 
+// sharedByGroup reports whether the remedy would take the access of a group other than root's.
+func (o obstacle) sharedByGroup() bool {
+	return !o.byACL() && o.gid() != 0 && o.acl.mask()&needed(o.info) != 0
+}
+
+func (o obstacle) gid() uint32 { return o.info.Sys().(*syscall.Stat_t).Gid }
+
+// group returns the name of the file's group, or its id if this machine has no such group.
+func (o obstacle) group() (name string, exists bool) {
+	id := strconv.Itoa(int(o.gid()))
+	g, err := user.LookupGroupId(id)
+	if err != nil {
+		return id, false
+	}
+	return g.Name, true
+}
+
 // obstacles leaves out the directories on the way whose ACL it cannot evaluate.
 func (a Account) obstacles(path string) (all []obstacle) {
 	steps := route(path)
@@ -129,16 +146,12 @@ func (a Account) CheckGrantable(path string) error {
 
 func (a Account) checkHarmless(path string) error {
 	for _, o := range a.obstacles(path) {
-		gid := o.info.Sys().(*syscall.Stat_t).Gid
 		switch {
 		case o.byACL() && o.acl.withholds(needed(o.info), a.uid()):
 			return fmt.Errorf("%s cannot be read by the user %s, and a wider ACL mask on %s would give others access too: review `getfacl %s`",
 				path, a.Name, o.path, quote(o.path))
-		case !o.byACL() && gid != 0 && o.acl.mask()&needed(o.info) != 0:
-			group := strconv.Itoa(int(gid))
-			if g, err := user.LookupGroupId(group); err == nil {
-				group = g.Name
-			}
+		case o.sharedByGroup():
+			group, _ := o.group()
 			return fmt.Errorf("%s cannot be read by the user %s, because %s belongs to the group %s. If that group needs its access, run usermod -aG %[4]s %[2]s; otherwise run %[5]s",
 				path, a.Name, o.path, group, a.command(o))
 		}
@@ -168,6 +181,19 @@ func quote(path string) string {
 func (a Account) Commands(path string) (commands []string) {
 	for _, o := range a.obstacles(path) {
 		commands = append(commands, a.command(o))
+	}
+	return commands
+}
+
+// CommandsForShared is Commands for a file that other programs may read through its group. The account joins that group.
+func (a Account) CommandsForShared(path string) (commands []string) {
+	for _, o := range a.obstacles(path) {
+		command := a.command(o)
+		group, exists := o.group()
+		if exists && o.sharedByGroup() {
+			command = fmt.Sprintf("usermod -aG %s %s", quote(group), a.Name)
+		}
+		commands = append(commands, command)
 	}
 	return commands
 }
