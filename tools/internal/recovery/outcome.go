@@ -199,7 +199,9 @@ func (r *Run) adviseOnOutage(st health.Status, outage health.Code) string {
 	}
 	next := "follow `ashlar status` until it no longer shows " + outage.Code
 	if disk := raised(st, health.DeviceRefused, health.DiskFailed); disk != nil && disk.Next != "" {
-		next = "if a disk is only detached or read-only, correct that; otherwise " + disk.Next + "; then " + next
+		// The daemon's sandbox keeps the mounts of its start, and lacks a directory that was absent at the last recovery.
+		next = "if a disk is only detached or read-only, correct that, restart its daemon, and run `" + r.Command + "` on its server; " +
+			"otherwise " + disk.Next + "; then " + next
 	}
 	if st.Hosts.Up < st.Hosts.Total {
 		return cmp.Or(r.adviseOnOffline(), next)

@@ -68,8 +68,8 @@ func TestNoCriticalCodeEndsInAnAllClear(t *testing.T) {
 
 func TestRejectedWritesGetTheRemedyOfTheirDisk(t *testing.T) {
 	st := health.Status{Codes: []health.Code{{Code: health.DiskFailed, Next: "replace it"}, {Code: health.WritesRefused, Next: "see above"}}}
-	outcome, next := (&Run{Out: io.Discard}).conclude(&Report{Check: wire.Count{RowsChecked: true}}, st, "")
-	if outcome != NeedsOperator || !strings.Contains(next, "read-only, correct that; otherwise replace it") {
+	outcome, next := (&Run{Out: io.Discard, Command: "ashlar recover"}).conclude(&Report{Check: wire.Count{RowsChecked: true}}, st, "")
+	if outcome != NeedsOperator || !strings.Contains(next, "restart its daemon, and run `ashlar recover` on its server; otherwise replace it") {
 		t.Errorf("%s, next %q", outcome, next)
 	}
 }
