@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ashlar"
+	"ashlar/internal/seedtest"
 	"ashlar/s3gw/audit"
 	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/gateway/auditing"
@@ -63,6 +64,7 @@ func TestAuditCost(t *testing.T) {
 		return cpu
 	}
 	micros := func(cpu time.Duration) float64 { return cpu.Seconds() * 1e6 / float64(keys*turns) }
+	random := seedtest.Rand(t)
 	var rounds [][2]float64 // not recorded, recorded
 	for range buckets {
 		var requests [2][][]byte
@@ -76,7 +78,7 @@ func TestAuditCost(t *testing.T) {
 			var round [2]float64
 			turn(requests[0]) // the first after a pause costs more
 			for range turns {
-				for _, side := range rand.Perm(2) { // periodic work must not keep falling on one side
+				for _, side := range random.Perm(2) { // periodic work must not keep falling on one side
 					round[side] += micros(turn(requests[side]))
 				}
 			}
@@ -99,7 +101,7 @@ func TestAuditCost(t *testing.T) {
 		return
 	}
 	off, on := meansOf(rounds)
-	low, high := ratioInterval(rounds)
+	low, high := ratioInterval(random, rounds)
 	t.Logf("CPU of a GET of 4 KiB, means of %d rounds: not recorded %.2f µs, recorded %.2f µs; ratio %.3f (95 %% interval %.3f to %.3f); %d requests, %d chained records in %d objects",
 		len(rounds), off, on, on/off, low, high, report.Requests, report.Records, report.Anchors)
 	if high > 1.05 || len(rounds) < 15 { // with fewer, the interval is too narrow
@@ -156,11 +158,11 @@ func meansOf(rounds [][2]float64) (off, on float64) {
 }
 
 // ratioInterval returns the 95 % bootstrap interval of the ratio of the means.
-func ratioInterval(rounds [][2]float64) (low, high float64) {
+func ratioInterval(random *rand.Rand, rounds [][2]float64) (low, high float64) {
 	ratios, sample := make([]float64, 4000), slices.Clone(rounds)
 	for i := range ratios {
 		for j := range sample {
-			sample[j] = rounds[rand.IntN(len(rounds))]
+			sample[j] = rounds[random.IntN(len(rounds))]
 		}
 		off, on := meansOf(sample)
 		ratios[i] = on / off
