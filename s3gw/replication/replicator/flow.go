@@ -30,7 +30,7 @@ func (l *lane) flowOf(p *progress) flow {
 	return flow{reading, time.Now()}
 }
 
-// reportFlow saves the flow and the open uploads until endFlow is called.
+// reportFlow saves the flow and the open uploads until pauseFlow or endFlow is called.
 func (l *lane) reportFlow(ctx context.Context) {
 	if l.stopFlow != nil {
 		return
@@ -48,11 +48,15 @@ func (l *lane) reportFlow(ctx context.Context) {
 	}
 }
 
-func (l *lane) endFlow() {
+func (l *lane) pauseFlow() {
 	if l.stopFlow != nil {
 		l.stopFlow()
 		l.stopFlow = nil
 	}
+}
+
+func (l *lane) endFlow() {
+	l.pauseFlow()
 	l.doneSaved.Store(l.meter.Read().Done)
 }
 

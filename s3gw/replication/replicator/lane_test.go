@@ -280,6 +280,53 @@ func TestARetryDoesNotEraseALostWitness(t *testing.T) {
 	})
 }
 
+func TestAnOutageDoesNotWaitForALargeObject(t *testing.T) {
+	for _, noticedBy := range []string{"job", "probe"} {
+		synctest.Test(t, func(t *testing.T) {
+			var offlineUntil time.Time
+			transfers := 0
+			w := newLaneWorld(t, func(action, key string) (time.Duration, int) {
+				if time.Now().Before(offlineUntil) {
+					return 0, http.StatusServiceUnavailable
+				}
+				if action == ActionPut && key == "large" {
+					transfers++
+					return 10 * time.Minute, http.StatusOK
+				}
+				return slowKey(action, key)
+			})
+			w.configure()
+			stop := w.work()
+			w.await(StateCurrent)
+			large := w.put("large")
+			time.Sleep(2 * time.Second)
+			w.mu.Lock()
+			offlineUntil = time.Now().Add(2 * time.Minute)
+			w.mu.Unlock()
+			var small []string
+			if noticedBy == "job" {
+				small = append(small, w.put("small"), w.put("small"))
+			}
+			time.Sleep(100 * time.Second)
+			if s := w.status(); s.State != StateAway {
+				t.Errorf("noticed by a %s: the state is %q during the outage", noticedBy, s.State)
+			}
+			small = append(small, w.put("small"))
+			time.Sleep(time.Minute)
+			w.wantCopies("small", small...)
+			if s := w.status(); s.State != StateSending {
+				t.Errorf("the state is %q after the outage", s.State)
+			}
+			w.await(StateCurrent)
+			stop()
+			w.wantCopies("large", large)
+			if transfers != 1 {
+				t.Errorf("the large object was sent %d times", transfers)
+			}
+		})
+	}
+}
+
 func TestALanePassesAGapInTheFeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLaneWorld(t, slowKey)

@@ -60,7 +60,7 @@ type window struct {
 		waiting []string               // the keys that have jobs, but no worker
 		workers int
 		ended   []*batch
-		err     error // once it is set, no job starts
+		err     error // while it is set, no job starts
 	}
 }
 
@@ -100,6 +100,10 @@ func (w *window) add(b *batch) {
 		}
 		w.mu.queues[j.Key] = append(w.mu.queues[j.Key], queuedJob{j, b})
 	}
+	w.startWorkersLocked()
+}
+
+func (w *window) startWorkersLocked() {
 	for ; w.mu.workers < min(w.workersMax, len(w.mu.queues)); w.mu.workers++ {
 		w.workers.Go(w.work)
 	}
@@ -120,7 +124,8 @@ func (w *window) work() {
 }
 
 // runKeyLocked runs a key's jobs of one batch, and releases the lock during each. Those of the next batch
-// wait for another turn, so keys that change all the time cannot keep every worker.
+// wait for another turn, so keys that change all the time cannot keep every worker. A job that
+// fails stays first.
 func (w *window) runKeyLocked(key string) {
 	for w.mu.err == nil {
 		j := w.mu.queues[key][0]
@@ -130,7 +135,7 @@ func (w *window) runKeyLocked(key string) {
 		if err != nil {
 			w.mu.err = cmp.Or(w.mu.err, err)
 			w.wake()
-			return
+			break
 		}
 		j.batch.left--
 		if j.batch.left == 0 {
@@ -144,10 +149,10 @@ func (w *window) runKeyLocked(key string) {
 		}
 		w.mu.queues[key] = rest
 		if rest[0].batch != j.batch {
-			w.mu.waiting = append(w.mu.waiting, key)
-			return
+			break
 		}
 	}
+	w.mu.waiting = append(w.mu.waiting, key)
 }
 
 func (w *window) wake() {
@@ -187,11 +192,24 @@ func (w *window) collect() (ended []job, passed []*batch, err error) {
 	return ended, passed, nil
 }
 
+// pause starts no further job until resume is called. Those in flight continue.
+func (w *window) pause(cause error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.err = cause
+}
+
+// resume ends a pause, and runs the jobs that have failed again.
+func (w *window) resume() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.err = nil
+	w.startWorkersLocked()
+}
+
 // stop starts no further job, and lets those in flight run to their end. A plain remote would otherwise
 // get their versions twice.
 func (w *window) stop(cause error) {
-	w.mu.Lock()
-	w.mu.err = cause
-	w.mu.Unlock()
+	w.pause(cause)
 	w.workers.Wait()
 }
