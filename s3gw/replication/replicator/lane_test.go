@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -15,6 +16,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,7 +35,7 @@ import (
 // laneWorld is a bucket of one partition and a mock of a native destination, in virtual time.
 type laneWorld struct {
 	t       *testing.T
-	rows    meta.Store
+	rows    *failingRows
 	source  *store.Store
 	targets Targets
 	// respond chooses the duration and the status of a request. It runs under mu.
@@ -42,13 +44,26 @@ type laneWorld struct {
 	copies  map[string][]string // the version ids by key, in the order of arrival
 }
 
+// failingRows fails the scans that fails selects, if it is set.
+type failingRows struct {
+	meta.Store
+	fails atomic.Pointer[func(meta.ScanRequest) bool]
+}
+
+func (f *failingRows) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
+	if fails := f.fails.Load(); fails != nil && (*fails)(req) {
+		return meta.ScanPage{}, io.ErrUnexpectedEOF
+	}
+	return f.Store.Scan(ctx, shard, req)
+}
+
 const laneContent = "ten bytes."
 
 func newLaneWorld(t *testing.T, respond func(action, key string) (time.Duration, int)) *laneWorld {
 	m := &topology.Map{
 		Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 1}, PartitionsMove: true, PartitionsMoved: true,
 	}
-	w := &laneWorld{t: t, rows: metatest.NewModel(), respond: respond, copies: map[string][]string{}}
+	w := &laneWorld{t: t, rows: &failingRows{Store: metatest.NewModel()}, respond: respond, copies: map[string][]string{}}
 	w.source = store.New(w.rows, faketest.NewStripes(), func() *topology.Map { return m }, store.Options{})
 	t.Cleanup(w.source.Close)
 	w.source.SetSubject(Reader.Name, Subject)
@@ -325,6 +340,50 @@ func TestAnOutageDoesNotWaitForALargeObject(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAFailedReadDoesNotWaitForALargeObject(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newLaneWorld(t, slowKey)
+		w.configure()
+		w.work()
+		w.await(StateCurrent)
+		w.put("large")
+		time.Sleep(2 * time.Second)
+		w.rows.fails.Store(new(func(req meta.ScanRequest) bool { return req.Start[0] == row.KindChange }))
+		small := w.put("small")
+		time.Sleep(3 * time.Second)
+		w.wantCopies("small")
+		w.rows.fails.Store(nil)
+		time.Sleep(3 * time.Second)
+		w.wantCopies("small", small)
+		w.await(StateCurrent)
+	})
+}
+
+func TestNewChangesDoNotHideAWalkThatKeepsFailing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newLaneWorld(t, slowKey)
+		w.configure()
+		w.put("large")
+		sub, err := w.feed().Subscription(t.Context(), Reader.Name, 0)
+		w.must(err)
+		w.rows.fails.Store(new(func(req meta.ScanRequest) bool { return req.Start[0] == row.KindObject && req.Limit > keysAtOnce }))
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		var writer sync.WaitGroup
+		writer.Go(func() {
+			for ashlar.Sleep(ctx, 20*time.Second) == nil {
+				w.put("large")
+			}
+		})
+		err = New(w.source, w.targets, slog.New(slog.DiscardHandler)).Work(ctx, sub)
+		if !errors.Is(err, io.ErrUnexpectedEOF) || ctx.Err() != nil {
+			t.Errorf("the worker has ended with %v, want the walk's error in time", err)
+		}
+		cancel()
+		writer.Wait()
+	})
 }
 
 func TestALanePassesAGapInTheFeed(t *testing.T) {

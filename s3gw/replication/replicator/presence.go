@@ -114,6 +114,9 @@ func (l *lane) recheck(ctx context.Context) (busy bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	if err := l.save(ctx, nil, func(p *progress) { p.Walk, p.Thorough, p.Unrecorded = walk, true, false }); err != nil {
+		return false, err
+	}
 	l.ahead.Walk, l.ahead.Thorough = walk, true
-	return true, l.save(ctx, nil, func(p *progress) { p.Walk, p.Thorough, p.Unrecorded = walk, true, false })
+	return true, nil
 }
