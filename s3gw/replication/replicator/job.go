@@ -32,6 +32,7 @@ type job struct {
 	Lacking bool `json:",omitempty"`
 
 	found     witness // the version, if the last attempt showed that the remote has it
+	created   bool    // an attempt has sent the content of found
 	seq       uint64  // of its change, if it is from the feed
 	sentBytes int64   // what the meter has counted for the last attempt
 }
@@ -125,7 +126,7 @@ func (s *sender) run(ctx context.Context, j *job) error {
 	}
 	o, err := s.feed.Version(ctx, j.Key, j.ID)
 	d := o.Replication.Delivery(s.ID())
-	sent := false
+	sent, before := false, d.Sent
 	if err == nil && s.due(&o) {
 		d, err = s.deliver(ctx, &o, d, j.Error != "")
 		sent = err == nil && s.ours(&o)
@@ -133,7 +134,7 @@ func (s *sender) run(ctx context.Context, j *job) error {
 	switch {
 	case sent:
 		if s.Native || versioned(d.Version) {
-			j.found = witness{o.Key, o.Replication.ID, d.Version}
+			j.found, j.created = newWitness(&o, d), !d.Sent.Equal(before)
 		}
 	case err == nil && (j.LookUp || !s.ours(&o)) && s.expects(&o):
 		if err = s.lookUp(ctx, &o); err == nil {

@@ -386,6 +386,60 @@ func TestNewChangesDoNotHideAWalkThatKeepsFailing(t *testing.T) {
 	})
 }
 
+func TestTheLossOfAnOvertakenVersionIsNoticed(t *testing.T) {
+	for _, variant := range []string{"one batch", "two batches", "a later walk", "two partitions"} {
+		t.Run(variant, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newLaneWorld(t, slowKey)
+				w.configure()
+				others := 1
+				if variant == "two partitions" {
+					w.must(w.source.SplitPartition(t.Context(), "bucket", 0))
+					w.must(w.source.Relocate(t.Context(), w.feed().Bucket().ID))
+					others = 10 // some are in each
+				}
+				w.work()
+				w.await(StateCurrent)
+				w.put("large")
+				if variant != "one batch" {
+					time.Sleep(5 * time.Second)
+				}
+				for i := range others {
+					time.Sleep(time.Microsecond)
+					w.put(fmt.Sprint("small", i))
+				}
+				w.await(StateCurrent)
+				if variant == "a later walk" {
+					w.configure()
+					w.await(StateCurrent)
+				}
+				r := New(w.source, w.targets, slog.New(slog.DiscardHandler))
+				for _, want := range []string{StateCurrent, StateIncomplete} {
+					list, err := r.Status(t.Context(), w.feed())
+					w.must(err)
+					if list[0].State != want {
+						t.Errorf("the state is %q, want %q", list[0].State, want)
+					}
+					w.mu.Lock()
+					delete(w.copies, "large")
+					w.mu.Unlock()
+				}
+			})
+		})
+	}
+}
+
+func TestAStatusChecksTheLatestOfManyWitnesses(t *testing.T) {
+	overtaken, replica := witness{Key: "large", SentNS: 1000}, witness{Key: "replica", ID: store.VersionID{255}}
+	all := []witness{overtaken, replica}
+	for i := range byte(200) {
+		all = append(all, witness{ID: store.VersionID{1 + i}, SentNS: 1 + int64(i)})
+	}
+	if got := latestWitnesses(all); len(got) != witnessesMax || !slices.Contains(got, overtaken) || !slices.Contains(got, replica) {
+		t.Errorf("it checks %v", got)
+	}
+}
+
 func TestALanePassesAGapInTheFeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLaneWorld(t, slowKey)

@@ -1,19 +1,21 @@
 package replicator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
 
+	"ashlar/internal/parallel"
 	"ashlar/s3gw/store"
 )
 
 // A remote can lack versions although nothing waits to be sent, in two ways:
 //
 //   - Replicas are not sent, so each is looked up at the remote.
-//   - A remote that goes back to a snapshot keeps its identity. It then lacks the newest version
-//     that it had, the witness. A lane looks up its witness before it takes a newer one.
+//   - A remote that goes back to a snapshot keeps its identity. It then lacks the version that
+//     arrived last, the witness. A lane looks up its witness before it takes another one.
 //
 // Such versions are not sent without a resync, because they may have been deleted there on
 // purpose. They are kept among the failed jobs, and looked up again until the sides agree.
@@ -23,6 +25,8 @@ const (
 	lackingMax = 1000
 	// lackingGrace is how long a replica or a deletion may be in flight between other sites.
 	lackingGrace = 15 * time.Second
+	// witnessesMax bounds the witnesses that one status looks up at a remote.
+	witnessesMax = 32
 )
 
 var errLacking = errors.New("the destination lacks it, and only a resync sends it")
@@ -32,12 +36,29 @@ type witness struct {
 	Key  string
 	ID   store.VersionID
 	Copy string `json:",omitempty"`
+	// SentNS is when its content arrived, in Unix time. It is 0 if this bucket has not sent it, or version 5 saved it.
+	SentNS int64 `json:",omitempty"`
 }
 
-func (w witness) compare(other witness) int { return slices.Compare(w.ID[:], other.ID[:]) }
+func newWitness(o *store.Object, d store.Delivery) witness {
+	w := witness{Key: o.Key, ID: o.Replication.ID, Copy: d.Version}
+	if d.Sent.Unix() > 0 {
+		w.SentNS = d.Sent.UnixNano()
+	}
+	return w
+}
+
+// compare orders by arrival. The ids stand in for it unless both times are known.
+func (w witness) compare(other witness) int {
+	byID := slices.Compare(w.ID[:], other.ID[:])
+	if w.SentNS == 0 || other.SentNS == 0 {
+		return byID
+	}
+	return cmp.Or(cmp.Compare(w.SentNS, other.SentNS), byID)
+}
 
 func (s *sender) witnessOf(o *store.Object) witness {
-	return witness{o.Key, o.Replication.ID, o.Replication.Delivery(s.ID()).Version}
+	return newWitness(o, o.Replication.Delivery(s.ID()))
 }
 
 // expects reports whether the remote should have a version by its rules, once nothing is due.
@@ -67,21 +88,33 @@ func (s *sender) lost(ctx context.Context, w witness) (bool, error) {
 	return false, err
 }
 
-// firstLost checks the newest of the witnesses of all slots, and returns it if it is lost.
-// One that was deleted on both sides proves nothing, so the next one is checked.
-func (s *sender) firstLost(ctx context.Context, all []witness) (*witness, error) {
-	slices.SortFunc(all, witness.compare)
-	for _, w := range slices.Backward(all) {
-		if has, err := s.destination().has(ctx, w); has || err != nil {
-			return nil, err
-		}
-		if lost, err := s.lost(ctx, w); err != nil {
-			return nil, err
-		} else if lost {
-			return &w, nil
-		}
+// latestWitnesses returns up to witnessesMax of all, which it reorders. Half are chosen by id and half by time,
+// because not every witness has a time.
+func latestWitnesses(all []witness) []witness {
+	slices.SortFunc(all, func(a, b witness) int { return slices.Compare(b.ID[:], a.ID[:]) })
+	if len(all) <= witnessesMax {
+		return all
 	}
-	return nil, nil
+	slices.SortStableFunc(all[witnessesMax/2:], func(a, b witness) int { return cmp.Compare(b.SentNS, a.SentNS) })
+	return all[:witnessesMax]
+}
+
+// firstLost checks the witnesses of the slots, and returns the first one that is lost. Any of them may have arrived
+// last. They are checked side by side, because a status has little time.
+func (s *sender) firstLost(ctx context.Context, all []witness) (*witness, error) {
+	all = latestWitnesses(all)
+	lost := make([]bool, len(all))
+	err := parallel.Try(max(keysAtOnce, s.target.Requests), len(all), func(i int) error {
+		has, err := s.destination().has(ctx, all[i])
+		if !has && err == nil {
+			lost[i], err = s.lost(ctx, all[i])
+		}
+		return err
+	})
+	if i := slices.Index(lost, true); i >= 0 {
+		return &all[i], nil
+	}
+	return nil, err
 }
 
 // nextWitness returns the lane's witness after jobs have run, and a job for the previous one if that is lost.
@@ -90,6 +123,11 @@ func (l *lane) nextWitness(ctx context.Context, jobs []job) (witness, []job) {
 	next := previous
 	for _, j := range jobs {
 		if j.found.compare(next) > 0 {
+			next = j.found
+		}
+	}
+	for _, j := range jobs { // a version that has just arrived outranks a look-up, whatever their ids
+		if j.created && j.found.SentNS > next.SentNS {
 			next = j.found
 		}
 	}
