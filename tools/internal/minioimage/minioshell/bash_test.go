@@ -18,6 +18,18 @@ import (
 // $PORT serves HTTP, and nothing can listen at port 0.
 const likeBash = `set -Eeuo pipefail; set -m +o errtrace -- -v; echo "$1"; false | true; echo no
 set -e; for i in 1 2; do if :; then [ $i = 1 ] && echo $i; fi; done; echo on; if :; then : && false; fi; echo no
+set -e; for b in a b:public; do if [ -n "$b" ]; then echo $b; [ "${b#*:}" = public ] && echo pub; fi; done
+set -e; f() { for b; do case $b in ?) echo $b; [ $b = y ] && echo pub;; esac; done; }; f x y; f x no; f y x || echo $?; f x x; echo no
+trap 'exit 9' ERR; f() { for a in 1 2; do for b in x y; do echo $a$b; [ $a = 2 ] && :; done; done; }; f; echo on
+set -e; for a in 1 2 3; do echo $? $a; if :; then [ $a != 2 ] || continue; (exit $a) && :; fi; done
+set -e; (for a in 1 2; do { echo $a; [ $a = 2 ] && :; }; done); for a in 1 2; do if :; then echo $a; false && :; fi; done | cat; seq 2 | while read a; do if :; then echo $a; [ $a = 2 ] && :; fi; done
+set -e; f() for a in 1 2; do false || { echo $a; [ $a = 2 ] && :; }; done; f; : && for a in 1 2; do if false; then :; else { false && :; }; echo $? $a; false && :; fi; done; echo $?
+set -e; f() { case a in a) false && :;& b) echo b;; esac; }; f; for a in 1 2; do if :; then echo $a; [ $a = 2 ] && :; fi; done & wait $!; echo $?
+printf 'set -e\nif x=$(cat <<A\na\nA\n) && y=$( # b\n(echo b) ); then for i in $x $y # c\ndo cat <<B && :\n$i\nB\ndone; fi' >f; . ./f
+pick() { for h in a b; do true && return; done; }; pick; echo $h; trap 'echo $h $i' EXIT; false; for h in 'c *' d; do echo $?; for i in 1 2; do exit 3; done; done
+set -e; f() { false; echo a; }; if x=$(f); then echo $x; fi; x=$(f)b || echo no; echo $x; ! [ "$(f)" = a ] || echo c >g; x=$(<g) && echo $x
+printf '#\nA=1 2\nB="c\n' >f; grep -v '^#' f | xargs -d '\n' -n 1 echo x; printf 'a b\0\0c' | xargs -0 -I{} echo [{}]; printf a,b, | xargs -rd , echo; : | xargs -r0 echo no; printf 'a\0b' | xargs -d'\0'; echo a | xargs -d ab
+echo "a b c'd e" | xargs; echo $?; printf 'a\n"b\nc\n' | xargs -I{} echo {}; echo $?; echo \' | xargs echo no
 for i in 1 2; do (exit 3) && break; done; echo $?; set -e; f() { if :; then false && :; fi; }; f || echo failed
 set -e; i=0; until (false) || [ $i = 2 ]; do i=$((i+1)); done; if ! x=$(false | grep x); then echo $i; fi
 set -e; for b in keep x; do if :; then [ $b = keep ] && continue; echo $b; fi; echo end; done

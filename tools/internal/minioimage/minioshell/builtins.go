@@ -3,6 +3,7 @@ package minioshell
 // The built-in commands that the interpreter lacks, or has only in part.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -108,20 +109,24 @@ func (s *script) builtin(ctx context.Context, name string, args []string) error 
 		_, err := fmt.Fprintln(in.Stdout, int(time.Since(s.started).Seconds()))
 		return err
 	case "excuse":
-		if in.LastExitStatus == 0 || strings.Contains(strings.Join(args, ""), "e") || variable(ctx, errorAction) != "" {
-			return nil
+		if strings.Contains(strings.Join(args, ""), "e") || variable(ctx, errorAction) != "" {
+			return setVariable(ctx, excusedCode, strconv.Itoa(in.LastExitStatus))
 		}
-		return interp.ExitStatus(in.LastExitStatus)
+		return exitStatus(in.LastExitStatus)
+	case "recall":
+		code, err := strconv.Atoi(variable(ctx, excusedCode))
+		if err != nil { // none is hidden
+			return exitStatus(in.LastExitStatus)
+		}
+		return cmp.Or(setVariable(ctx, excusedCode, ""), exitStatus(code))
 	case "tested": // `set +e` that keeps $?
 		if err := in.Builtin(ctx, []string{"set", "+e"}); err != nil || in.LastExitStatus == 0 {
 			return err
 		}
 		return interp.ExitStatus(in.LastExitStatus)
 	case "status":
-		if code, _ := strconv.Atoi(args[0]); code > 0 {
-			return interp.ExitStatus(code)
-		}
-		return nil
+		code, _ := strconv.Atoi(args[0])
+		return exitStatus(code)
 	case "failed":
 		return s.onFailure(ctx, args[0])
 	case "action":
@@ -161,6 +166,13 @@ func (s *script) builtin(ctx context.Context, name string, args []string) error 
 		return status(ctx, umask(in, args))
 	}
 	return interp.ExitStatus(notFound)
+}
+
+func exitStatus(code int) error {
+	if code <= 0 {
+		return nil
+	}
+	return interp.ExitStatus(code)
 }
 
 func variable(ctx context.Context, name string) string {

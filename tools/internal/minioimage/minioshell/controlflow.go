@@ -40,7 +40,7 @@ func rewriteNegation(statement *syntax.Stmt) {
 	statement.Cmd = joined(&syntax.Stmt{Cmd: opposite}, syntax.AndStmt, nothing()).Cmd
 }
 
-// markTested turns `set -e` off in the subshells of a condition.
+// markTested turns `set -e` off in the subshells and command substitutions of a condition.
 func markTested(condition ...*syntax.Stmt) {
 	for _, statement := range condition {
 		switch command := statement.Cmd.(type) {
@@ -51,8 +51,18 @@ func markTested(condition ...*syntax.Stmt) {
 			markTested(command.X, command.Y)
 		case *syntax.Subshell:
 			command.Stmts = append([]*syntax.Stmt{privateCall("tested")}, command.Stmts...)
+		default:
+			syntax.Walk(statement, markSubstitution)
 		}
 	}
+}
+
+func markSubstitution(node syntax.Node) (descend bool) {
+	substitution, ok := node.(*syntax.CmdSubst)
+	if ok && len(substitution.Stmts) > 0 && substitution.Stmts[0].Cmd != nil { // $(<FILE) must stay alone
+		substitution.Stmts = append([]*syntax.Stmt{privateCall("tested")}, substitution.Stmts...)
+	}
+	return !ok
 }
 
 // asSubshell makes the subshell of a pipeline's command explicit.
@@ -63,40 +73,107 @@ func asSubshell(statement *syntax.Stmt) *syntax.Stmt {
 	return &syntax.Stmt{Cmd: &syntax.Subshell{Stmts: []*syntax.Stmt{statement}}}
 }
 
-// excuseBranches keeps `set -e` and the trap for ERR from acting after a loop or a branch that ends with
+// excusedCode is the variable with the exit code that the command excuse has hidden, until recall returns it.
+const excusedCode = private + "excused"
+
+// excuseAll keeps `set -e` and the trap for ERR from acting after a loop or a branch that ends with
 // `false && COMMAND`. Bash continues there, but the interpreter takes it for a failure of the whole.
-func excuseBranches(command syntax.Command) {
-	switch command := command.(type) {
-	case *syntax.Block:
-		if command.Lbrace.IsValid() { // the script has it, and no rewrite
-			excuseLast(command.Stmts)
+// So the code is hidden until the outermost command that ends there is over.
+func excuseAll(top syntax.Node) {
+	syntax.Walk(top, func(node syntax.Node) bool {
+		switch node := node.(type) {
+		case *syntax.File:
+			node.Stmts = excused(node.Stmts)
+		case *syntax.Block:
+			node.Stmts = excused(node.Stmts)
+		case *syntax.CaseItem:
+			node.Stmts = excused(node.Stmts)
+		case *syntax.CmdSubst:
+			node.Stmts = excused(node.Stmts)
+		case *syntax.ProcSubst:
+			node.Stmts = excused(node.Stmts)
+		case *syntax.Subshell:
+			node.Stmts = excused(node.Stmts)
+		case *syntax.IfClause:
+			node.Then = excused(node.Then)
+		case *syntax.ForClause:
+			node.Do = excused(node.Do)
+		case *syntax.WhileClause:
+			node.Do = excused(node.Do)
+		case *syntax.FuncDecl:
+			if _, isList := node.Body.Cmd.(*syntax.Block); !isList {
+				excuseAlone(node.Body)
+			}
+		case *syntax.BinaryCmd:
+			if node.Op == syntax.Pipe || node.Op == syntax.PipeAll {
+				excuseAlone(node.X)
+				excuseAlone(node.Y)
+			}
 		}
-	case *syntax.ForClause:
-		excuseLast(command.Do)
-	case *syntax.WhileClause:
-		excuseLast(command.Do)
-	case *syntax.IfClause:
-		for ; command != nil; command = command.Else {
-			excuseLast(command.Then)
+		return true
+	})
+}
+
+func excused(list []*syntax.Stmt) (result []*syntax.Stmt) {
+	for _, statement := range list {
+		result = append(result, statement)
+		if excuseBranches(statement.Cmd) {
+			result = append(result, recall())
 		}
-	case *syntax.CaseClause:
-		for _, item := range command.Items {
-			excuseLast(item.Stmts)
-		}
+	}
+	return result
+}
+
+// excuseAlone is for a statement that is in no list.
+func excuseAlone(statement *syntax.Stmt) {
+	if excuseBranches(statement.Cmd) {
+		statement.Cmd = block(&syntax.Stmt{Cmd: statement.Cmd}, recall()).Cmd
 	}
 }
 
+func recall() *syntax.Stmt { return joined(privateCall("recall"), syntax.AndStmt, nothing()) }
+
+// excuseBranches reports whether the command now may hide a code. A while loop never passes one on.
+func excuseBranches(command syntax.Command) (hides bool) {
+	switch command := command.(type) {
+	case *syntax.Block:
+		hides = command.Lbrace.IsValid() && excuseLast(command.Stmts) // the script has it, and no rewrite
+	case *syntax.BinaryCmd:
+		hides = (command.Op == syntax.AndStmt || command.Op == syntax.OrStmt) && excuseBranches(command.Y.Cmd)
+	case *syntax.ForClause:
+		hides = excuseLast(command.Do)
+		if hides { // only the last round's code may remain
+			command.Do = append([]*syntax.Stmt{recall()}, command.Do...)
+		}
+	case *syntax.IfClause:
+		for ; command != nil; command = command.Else {
+			hides = excuseLast(command.Then) || hides
+		}
+	case *syntax.CaseClause:
+		mayFollow := false // after ;& or ;;&
+		for _, item := range command.Items {
+			hides = excuseLast(item.Stmts) || hides
+			if mayFollow && len(item.Stmts) > 0 {
+				item.Stmts = append([]*syntax.Stmt{recall()}, item.Stmts...)
+			}
+			mayFollow = mayFollow || item.Op != syntax.Break
+		}
+	}
+	return hides
+}
+
 // excuseLast turns A && B into: if A; then B; else excuse $-; fi
-func excuseLast(list []*syntax.Stmt) {
+func excuseLast(list []*syntax.Stmt) (hides bool) {
 	if len(list) == 0 {
-		return
+		return false
 	}
 	last := list[len(list)-1]
+	hides = excuseBranches(last.Cmd)
 	and, ok := last.Cmd.(*syntax.BinaryCmd)
 	if !ok || and.Op != syntax.AndStmt {
-		excuseBranches(last.Cmd)
-		return
+		return hides
 	}
 	otherwise := &syntax.IfClause{Then: []*syntax.Stmt{privateCall("excuse", valueOf("-"))}}
 	last.Cmd = &syntax.IfClause{Cond: []*syntax.Stmt{and.X}, Then: []*syntax.Stmt{and.Y}, Else: otherwise}
+	return true
 }

@@ -170,6 +170,28 @@ func rewriteCountingLoop(statement *syntax.Stmt) {
 	}}
 }
 
+// rewriteLoopVariable lets the body assign the variable of `for NAME`. The interpreter assigns all
+// remaining items after return or exit:
+//
+//	for item in ITEMS; do before=$? NAME=$item; status $before && :; BODY; done
+func rewriteLoopVariable(statement *syntax.Stmt) {
+	loop, ok := statement.Cmd.(*syntax.ForClause)
+	if !ok || loop.Select {
+		return
+	}
+	words, ok := loop.Loop.(*syntax.WordIter)
+	if !ok {
+		return
+	}
+	const item, before = private + "item", private + "before"
+	assign := &syntax.CallExpr{Assigns: []*syntax.Assign{
+		{Name: &syntax.Lit{Value: before}, Value: valueOf("?")},
+		{Name: &syntax.Lit{Value: words.Name.Value}, Value: valueOf(item)},
+	}}
+	words.Name.Value = item
+	loop.Do = append([]*syntax.Stmt{{Cmd: assign}, joined(privateCall("status", valueOf(before)), syntax.AndStmt, nothing())}, loop.Do...)
+}
+
 // arithmetic returns ((x)), or a command that succeeds if x is nil.
 func arithmetic(x syntax.ArithmExpr) *syntax.Stmt {
 	if x == nil {

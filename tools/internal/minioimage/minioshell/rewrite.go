@@ -30,29 +30,12 @@ func parse(text, name string) (*syntax.File, error) {
 func rewrite(top syntax.Node) {
 	rewriteVariables(top)
 	var statements []*syntax.Stmt
-	var lists [][]*syntax.Stmt
 	syntax.Walk(top, func(node syntax.Node) bool {
-		switch node := node.(type) {
-		case *syntax.Stmt:
-			rewriteNegation(node)
-			rewriteCountingLoop(node)
-			statements = append(statements, node)
-		case *syntax.File:
-			lists = append(lists, node.Stmts)
-		case *syntax.Block:
-			lists = append(lists, node.Stmts)
-		case *syntax.CaseItem:
-			lists = append(lists, node.Stmts)
-		case *syntax.CmdSubst:
-			lists = append(lists, node.Stmts)
-		case *syntax.Subshell:
-			lists = append(lists, node.Stmts)
-		case *syntax.IfClause:
-			lists = append(lists, node.Then)
-		case *syntax.ForClause:
-			lists = append(lists, node.Do)
-		case *syntax.WhileClause:
-			lists = append(lists, node.Do)
+		if statement, ok := node.(*syntax.Stmt); ok {
+			rewriteNegation(statement)
+			rewriteCountingLoop(statement)
+			rewriteLoopVariable(statement)
+			statements = append(statements, statement)
 		}
 		return true
 	})
@@ -70,11 +53,7 @@ func rewrite(top syntax.Node) {
 			*statement = *block(privateCall("fork"), job)
 		}
 	}
-	for _, list := range lists {
-		for i := range len(list) - 1 { // the result of the last one may count
-			excuseBranches(list[i].Cmd)
-		}
-	}
+	excuseAll(top)
 }
 
 func rewriteDescriptors(statement *syntax.Stmt) {

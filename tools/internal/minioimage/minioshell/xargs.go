@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"ashlar/tools/internal/cli/exit"
@@ -14,11 +16,11 @@ import (
 // someFailed is the exit code of xargs if a command has failed.
 const someFailed = 123
 
+// wantsValue matches the options of xargs whose value is the next argument.
+var wantsValue = regexp.MustCompile(`^(-[r0]*[nId]|--delimiter)$`)
+
 func (p *Programs) xargs(ctx context.Context, c Call) (result error) {
-	commands, err := xargsCommands(ctx, c)
-	if err != nil {
-		return fmt.Errorf("xargs: %w", err)
-	}
+	commands, errInput := xargsCommands(ctx, c)
 	c.In = nil
 	for _, command := range commands {
 		switch err := p.start(ctx, c, command); {
@@ -28,17 +30,21 @@ func (p *Programs) xargs(ctx context.Context, c Call) (result error) {
 			result = exit.Silently(someFailed)
 		}
 	}
+	if errInput != nil {
+		return fmt.Errorf("xargs: %w", errInput)
+	}
 	return result
 }
 
+// xargsCommands returns an error in the input together with the commands for the items before it.
 func xargsCommands(ctx context.Context, c Call) (commands [][]string, err error) {
 	end := 1 // of the options
 	for ; end < len(c.Args) && strings.HasPrefix(c.Args[end], "-"); end++ {
-		if (c.Args[end] == "-n" || c.Args[end] == "-I") && end+1 < len(c.Args) {
+		if wantsValue.MatchString(c.Args[end]) && end+1 < len(c.Args) {
 			end++
 		}
 	}
-	o, err := unixtools.Parse("r|no-run-if-empty n= I=", c.Args[1:end])
+	o, err := unixtools.Parse("r|no-run-if-empty 0|null d|delimiter= n= I=", c.Args[1:end])
 	if err != nil {
 		return nil, err
 	}
@@ -47,9 +53,9 @@ func xargsCommands(ctx context.Context, c Call) (commands [][]string, err error)
 		command = []string{"echo"}
 	}
 	input, errRead := c.ReadFile(ctx, "-")
-	items, errSplit := splitItems(input, o.Has("I"))
+	items, errSplit := xargsItems(input, o)
 	perCommand, errNumber := o.Number("n", len(items))
-	switch err := errors.Join(errRead, errSplit, errNumber); {
+	switch err := errors.Join(errRead, errNumber); {
 	case err != nil:
 		return nil, err
 	case o.Has("I"):
@@ -60,14 +66,34 @@ func xargsCommands(ctx context.Context, c Call) (commands [][]string, err error)
 			}
 			commands = append(commands, filled)
 		}
-	case len(items) == 0 && !o.Has("r"):
+	case len(items) == 0 && !o.Has("r") && errSplit == nil:
 		commands = append(commands, command)
 	default:
 		for some := range slices.Chunk(items, max(perCommand, 1)) {
 			commands = append(commands, slices.Concat(command, some))
 		}
 	}
-	return commands, nil
+	return commands, errSplit
+}
+
+// xargsItems takes the items literally if the options name a delimiter.
+func xargsItems(input []byte, o unixtools.Options) (items []string, err error) {
+	delimiter := o.Value("d")
+	switch {
+	case o.Has("0") || delimiter == `\0`:
+		delimiter = "\x00"
+	case !o.Has("d"):
+		return splitItems(input, o.Has("I"))
+	case len(delimiter) != 1:
+		delimiter, err = strconv.Unquote(`"` + delimiter + `"`)
+		if err != nil || len(delimiter) != 1 {
+			return nil, fmt.Errorf(`the delimiter is %q: want one character, or an escape such as \n`, o.Value("d"))
+		}
+	}
+	if len(input) == 0 {
+		return nil, nil
+	}
+	return strings.Split(strings.TrimSuffix(string(input), delimiter), delimiter), nil
 }
 
 // splitItems splits at blanks and newlines, or at newlines only, and removes quotes and backslashes.
@@ -78,7 +104,7 @@ func splitItems(input []byte, byLine bool) (items []string, err error) {
 	for _, b := range append(input, '\n') {
 		switch {
 		case openQuote != 0 && b == '\n':
-			return nil, errors.New("the input has an unmatched quote")
+			return items, errors.New("the input has an unmatched quote")
 		case openQuote != 0 && b == openQuote:
 			openQuote = 0
 		case openQuote != 0 || escaped:
