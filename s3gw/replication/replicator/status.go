@@ -162,7 +162,7 @@ func (s *Status) confirm(ctx context.Context, to *sender, witnesses []witness) {
 	}
 	switch lost, err := to.firstLost(ctx, witnesses); {
 	case err != nil:
-		s.State, s.Error = StateUnknown, "the newest version could not be looked up at the destination: "+err.Error()
+		s.State, s.Error = StateUnknown, "the versions that were sent last could not be looked up at the destination: "+err.Error()
 	case lost != nil:
 		s.State, s.Lacking = StateIncomplete, 1
 		s.Failures = []Failure{{lost.Key, lost.ID.String(), errLacking.Error()}}
