@@ -44,10 +44,18 @@ type laneWorld struct {
 	copies  map[string][]string // the version ids by key, in the order of arrival
 }
 
-// failingRows fails the scans that fails selects, if it is set.
+// failingRows fails the scans that fails selects, if it is set, and all commits while readOnly is.
 type failingRows struct {
 	meta.Store
-	fails atomic.Pointer[func(meta.ScanRequest) bool]
+	fails    atomic.Pointer[func(meta.ScanRequest) bool]
+	readOnly atomic.Bool
+}
+
+func (f *failingRows) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	if f.readOnly.Load() {
+		return ashlar.E("commit", "", ashlar.Full, errors.New("read-only")) // which the store does not repeat
+	}
+	return f.Store.Commit(ctx, shard, txn)
 }
 
 func (f *failingRows) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanRequest) (meta.ScanPage, error) {
@@ -361,6 +369,29 @@ func TestAFailedReadDoesNotWaitForALargeObject(t *testing.T) {
 	})
 }
 
+func TestAFailedSaveDoesNotWaitForALargeObject(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newLaneWorld(t, func(action, key string) (time.Duration, int) {
+			if action == ActionPut && key == "large" {
+				return time.Hour, http.StatusOK
+			}
+			return time.Second, http.StatusOK
+		})
+		w.configure()
+		w.work()
+		w.await(StateCurrent)
+		w.put("large")
+		time.Sleep(5 * time.Second)
+		w.put("first")
+		w.rows.readOnly.Store(true)
+		time.Sleep(4 * time.Second)
+		w.rows.readOnly.Store(false)
+		second := w.put("second")
+		time.Sleep(3 * stopGrace)
+		w.wantCopies("second", second)
+	})
+}
+
 func TestNewChangesDoNotHideAWalkThatKeepsFailing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLaneWorld(t, slowKey)
@@ -423,6 +454,55 @@ func TestTheLossOfAnOvertakenVersionIsNoticed(t *testing.T) {
 					w.mu.Lock()
 					delete(w.copies, "large")
 					w.mu.Unlock()
+				}
+			})
+		})
+	}
+}
+
+func TestAnOldVersionMayExpireAtTheDestination(t *testing.T) {
+	for _, variant := range []string{"it arrived last", "its partition is quiet"} {
+		t.Run(variant, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newLaneWorld(t, slowKey)
+				catchUp := func() {
+					stop := w.work()
+					time.Sleep(time.Minute)
+					w.await(StateCurrent)
+					stop()
+				}
+				old := []string{"large"}
+				if variant == "its partition is quiet" {
+					w.must(w.source.SplitPartition(t.Context(), "bucket", 0))
+					w.must(w.source.Relocate(t.Context(), w.feed().Bucket().ID))
+					old = []string{"a", "b", "c", "d", "e", "f", "g", "h"} // some are in each
+				}
+				for _, key := range old {
+					w.put(key)
+				}
+				if variant == "its partition is quiet" {
+					w.configure()
+					catchUp()
+				}
+				time.Sleep(2 * witnessAge)
+				w.put("new")
+				if variant == "it arrived last" {
+					w.configure()
+				}
+				catchUp()
+				r := New(w.source, w.targets, slog.New(slog.DiscardHandler))
+				for _, c := range []struct {
+					deleted []string
+					want    string
+				}{{old, StateCurrent}, {[]string{"new"}, StateIncomplete}} {
+					for _, key := range c.deleted {
+						delete(w.copies, key)
+					}
+					list, err := r.Status(t.Context(), w.feed())
+					w.must(err)
+					if list[0].State != c.want {
+						t.Errorf("without %q the state is %q, want %q", c.deleted, list[0].State, c.want)
+					}
 				}
 			})
 		})

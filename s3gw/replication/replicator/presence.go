@@ -27,6 +27,8 @@ const (
 	lackingGrace = 15 * time.Second
 	// witnessesMax bounds the witnesses that one status looks up at a remote.
 	witnessesMax = 32
+	// witnessAge is the age from which the remote's lifecycle rules may have deleted a version.
+	witnessAge = 24 * time.Hour
 )
 
 var errLacking = errors.New("the destination lacks it, and only a resync sends it")
@@ -36,13 +38,14 @@ type witness struct {
 	Key  string
 	ID   store.VersionID
 	Copy string `json:",omitempty"`
-	// SentNS is when its content arrived, in Unix time. It is 0 if this bucket has not sent it, or version 5 saved it.
+	// SentNS is when its content arrived, in Unix time. It is 0 if this bucket has not sent it, if version 5 saved it,
+	// or if it was old on arrival: a version that the remote will soon expire must not outrank newer ones.
 	SentNS int64 `json:",omitempty"`
 }
 
 func newWitness(o *store.Object, d store.Delivery) witness {
 	w := witness{Key: o.Key, ID: o.Replication.ID, Copy: d.Version}
-	if d.Sent.Unix() > 0 {
+	if d.Sent.Unix() > 0 && d.Sent.Sub(o.Modified) < witnessAge {
 		w.SentNS = d.Sent.UnixNano()
 	}
 	return w
@@ -55,6 +58,15 @@ func (w witness) compare(other witness) int {
 		return byID
 	}
 	return cmp.Or(cmp.Compare(w.SentNS, other.SentNS), byID)
+}
+
+// supersedes reports whether a remote that has w cannot have lost the other by going back to a snapshot.
+// The margin also covers the clocks of different gateways.
+func (w witness) supersedes(other witness) bool {
+	if other.SentNS == 0 {
+		return w.compare(other) > 0
+	}
+	return time.Duration(w.SentNS-other.SentNS) > witnessAge
 }
 
 func (s *sender) witnessOf(o *store.Object) witness {
@@ -99,20 +111,28 @@ func latestWitnesses(all []witness) []witness {
 	return all[:witnessesMax]
 }
 
-// firstLost checks the witnesses of the slots, and returns the first one that is lost. Any of them may have arrived
-// last. They are checked side by side, because a status has little time.
+// firstLost checks the witnesses of the slots, and returns the first one that is lost and not superseded.
+// They are checked side by side, because a status has little time.
 func (s *sender) firstLost(ctx context.Context, all []witness) (*witness, error) {
 	all = latestWitnesses(all)
-	lost := make([]bool, len(all))
-	err := parallel.Try(max(keysAtOnce, s.target.Requests), len(all), func(i int) error {
-		has, err := s.destination().has(ctx, all[i])
-		if !has && err == nil {
+	has, lost := make([]bool, len(all)), make([]bool, len(all))
+	err := parallel.Try(max(keysAtOnce, s.target.Requests), len(all), func(i int) (err error) {
+		has[i], err = s.destination().has(ctx, all[i])
+		if !has[i] && err == nil {
 			lost[i], err = s.lost(ctx, all[i])
 		}
 		return err
 	})
-	if i := slices.Index(lost, true); i >= 0 {
-		return &all[i], nil
+	var present []witness
+	for i, w := range all {
+		if has[i] {
+			present = append(present, w)
+		}
+	}
+	for i, w := range all {
+		if lost[i] && !slices.ContainsFunc(present, func(p witness) bool { return p.supersedes(w) }) {
+			return &w, nil
+		}
 	}
 	return nil, err
 }
