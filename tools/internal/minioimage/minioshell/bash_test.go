@@ -26,6 +26,8 @@ set -e; (for a in 1 2; do { echo $a; [ $a = 2 ] && :; }; done); for a in 1 2; do
 set -e; f() for a in 1 2; do false || { echo $a; [ $a = 2 ] && :; }; done; f; : && for a in 1 2; do if false; then :; else { false && :; }; echo $? $a; false && :; fi; done; echo $?
 set -e; f() { case a in a) false && :;& b) echo b;; esac; }; f; for a in 1 2; do if :; then echo $a; [ $a = 2 ] && :; fi; done & wait $!; echo $?
 printf 'set -e\nif x=$(cat <<A\na\nA\n) && y=$( # b\n(echo b) ); then for i in $x $y # c\ndo cat <<B && :\n$i\nB\ndone; fi' >f; . ./f
+set -e; for b in a b; do echo $b; [ $b = a ] && ! test -e nope; done; if :; then [ -n "" ] && ! false; fi; echo on; if :; then : && ! :; fi; echo $?
+trap 'exit 9' ERR; seq 2 | while read a; do if :; then false && ! false; fi; echo $a; done; echo on
 pick() { for h in a b; do true && return; done; }; pick; echo $h; trap 'echo $h $i' EXIT; false; for h in 'c *' d; do echo $?; for i in 1 2; do exit 3; done; done
 set -e; f() { false; echo a; }; if x=$(f); then echo $x; fi; x=$(f)b || echo no; echo $x; ! [ "$(f)" = a ] || echo c >g; x=$(<g) && echo $x
 printf '#\nA=1 2\nB="c\n' >f; grep -v '^#' f | xargs -d '\n' -n 1 echo x; printf 'a b\0\0c' | xargs -0 -I{} echo [{}]; printf a,b, | xargs -rd , echo; : | xargs -r0 echo no; printf 'a\0b' | xargs -d'\0'; echo a | xargs -d ab

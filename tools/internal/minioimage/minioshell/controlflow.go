@@ -168,12 +168,13 @@ func excuseLast(list []*syntax.Stmt) (hides bool) {
 		return false
 	}
 	last := list[len(list)-1]
-	hides = excuseBranches(last.Cmd)
 	and, ok := last.Cmd.(*syntax.BinaryCmd)
 	if !ok || and.Op != syntax.AndStmt {
-		return hides
+		return excuseBranches(last.Cmd)
 	}
+	then := []*syntax.Stmt{and.Y}
+	excuseLast(then) // B may be a list too, as after the rewrite of a negation
 	otherwise := &syntax.IfClause{Then: []*syntax.Stmt{privateCall("excuse", valueOf("-"))}}
-	last.Cmd = &syntax.IfClause{Cond: []*syntax.Stmt{and.X}, Then: []*syntax.Stmt{and.Y}, Else: otherwise}
+	last.Cmd = &syntax.IfClause{Cond: []*syntax.Stmt{and.X}, Then: then, Else: otherwise}
 	return true
 }
