@@ -4,10 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/user"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -90,19 +88,13 @@ func TestAKeyThatOtherProgramsReadKeepsItsGroup(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give a file to another group")
 	}
-	const existing, unknown = 1, 4713
-	group, err := user.LookupGroupId(strconv.Itoa(existing))
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, c := range []struct {
 		own   bool
 		gid   int
 		mode  os.FileMode
-		joins bool
+		keeps bool
 	}{
-		{false, existing, 0o640, true}, {true, existing, 0o640, false},
-		{false, existing, 0o600, false}, {false, unknown, 0o640, false}, {false, 0, 0o640, false},
+		{false, 4713, 0o640, true}, {true, 4713, 0o640, false}, {false, 4713, 0o600, false}, {false, 0, 0o640, false},
 	} {
 		m := &Machine{ConfigDir: t.TempDir(), StateDir: t.TempDir()}
 		key := filepath.Join(t.TempDir(), "https.key")
@@ -115,9 +107,9 @@ func TestAKeyThatOtherProgramsReadKeepsItsGroup(t *testing.T) {
 		}
 		writeWithMode(t, m.ConfigPath("gateway.toml"), fmt.Sprintf("tls-key-file = %q", key), 0o644)
 		got := strings.Join(m.ownerCommands(foreignAccount), " && ")
-		joins := strings.Contains(got, "usermod -aG "+group.Name+" ashlar-gateway")
+		keeps := strings.Contains(got, "setfacl -m u:ashlar-gateway:r--,m::r-- "+key)
 		replaces := strings.Contains(got, "chgrp ashlar-gateway "+key)
-		if joins != c.joins || replaces == c.joins {
+		if keeps != c.keeps || replaces == c.keeps {
 			t.Errorf("%+v: %s", c, got)
 		}
 	}

@@ -93,16 +93,6 @@ func (o obstacle) sharedByGroup() bool {
 
 func (o obstacle) gid() uint32 { return o.info.Sys().(*syscall.Stat_t).Gid }
 
-// group returns the name of the file's group, or its id if this machine has no such group.
-func (o obstacle) group() (name string, exists bool) {
-	id := strconv.Itoa(int(o.gid()))
-	g, err := user.LookupGroupId(id)
-	if err != nil {
-		return id, false
-	}
-	return g.Name, true
-}
-
 // obstacles leaves out the directories on the way whose ACL it cannot evaluate.
 func (a Account) obstacles(path string) (all []obstacle) {
 	steps := route(path)
@@ -151,7 +141,10 @@ func (a Account) checkHarmless(path string) error {
 			return fmt.Errorf("%s cannot be read by the user %s, and a wider ACL mask on %s would give others access too: review `getfacl %s`",
 				path, a.Name, o.path, quote(o.path))
 		case o.sharedByGroup():
-			group, _ := o.group()
+			group := strconv.Itoa(int(o.gid()))
+			if g, err := user.LookupGroupId(group); err == nil {
+				group = g.Name
+			}
 			return fmt.Errorf("%s cannot be read by the user %s, because %s belongs to the group %s. If that group needs its access, run usermod -aG %[4]s %[2]s; otherwise run %[5]s",
 				path, a.Name, o.path, group, a.command(o))
 		}
@@ -160,11 +153,15 @@ func (a Account) checkHarmless(path string) error {
 }
 
 func (a Account) command(o obstacle) string {
-	need := needed(o.info)
 	if o.byACL() {
-		return fmt.Sprintf("setfacl -m u:%s:%s,m::%s %s", a.Name, letters(need), letters(o.acl.mask()|need), quote(o.path))
+		return a.aclCommand(o)
 	}
-	return fmt.Sprintf("chgrp %s %s && chmod g=%s %[2]s", a.Name, quote(o.path), strings.ReplaceAll(letters(need), "-", ""))
+	return fmt.Sprintf("chgrp %s %s && chmod g=%s %[2]s", a.Name, quote(o.path), strings.ReplaceAll(letters(needed(o.info)), "-", ""))
+}
+
+func (a Account) aclCommand(o obstacle) string {
+	need := needed(o.info)
+	return fmt.Sprintf("setfacl -m u:%s:%s,m::%s %s", a.Name, letters(need), letters(o.acl.mask()|need), quote(o.path))
 }
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./@+=:,-]+$`)
@@ -185,15 +182,15 @@ func (a Account) Commands(path string) (commands []string) {
 	return commands
 }
 
-// CommandsForShared is Commands for a file that other programs may read through its group. The account joins that group.
+// CommandsForShared is Commands for a file that other programs may read through its group. Where the file system has
+// ACLs, that group keeps its access. The account does not join it, because a restore may have confused the groups' ids.
 func (a Account) CommandsForShared(path string) (commands []string) {
 	for _, o := range a.obstacles(path) {
-		command := a.command(o)
-		group, exists := o.group()
-		if exists && o.sharedByGroup() {
-			command = fmt.Sprintf("usermod -aG %s %s", quote(group), a.Name)
+		if o.sharedByGroup() && o.acl.supported {
+			commands = append(commands, a.aclCommand(o))
+		} else {
+			commands = append(commands, a.command(o))
 		}
-		commands = append(commands, command)
 	}
 	return commands
 }
