@@ -40,11 +40,12 @@ func (m *Machine) UnreadableState(account fileaccess.Account) (path string) {
 }
 
 // OwnerCommands returns those that let this server's services read their files again, after a restore that has
-// not kept the owners. There are none unless root runs it on a server with the package.
-func OwnerCommands(ctx context.Context) []string {
+// not kept the owners. There are none unless root runs it on a server with the package. A file that other programs
+// may share gets no command, but a sentence among the choices.
+func OwnerCommands(ctx context.Context) (commands, choices []string) {
 	m, err := Local()
 	if err != nil {
-		return nil
+		return nil, nil
 	}
 	return m.ownerCommands(func(s Service) (fileaccess.Account, error) {
 		account, err := fileaccess.Lookup(s.user)
@@ -65,7 +66,7 @@ func (s Service) unitGroups(ctx context.Context) []string {
 	return groups
 }
 
-func (m *Machine) ownerCommands(lookup func(Service) (fileaccess.Account, error)) (commands []string) {
+func (m *Machine) ownerCommands(lookup func(Service) (fileaccess.Account, error)) (commands, choices []string) {
 	var member placement.Config
 	var host daemon.Config
 	var gateway s3gw.Config
@@ -100,16 +101,18 @@ func (m *Machine) ownerCommands(lookup func(Service) (fileaccess.Account, error)
 			files = append(files, filepath.Dir(tlsDir))
 		}
 		for _, file := range files {
-			switch {
-			case !filepath.IsAbs(file) || !Exists(file): // a credential of systemd is no path
-			case isInside(file, m.ConfigDir) || isInside(file, m.StateDir):
-				commands = appendNew(commands, account.Commands(file))
-			default:
-				commands = appendNew(commands, account.CommandsForShared(file))
+			if !filepath.IsAbs(file) || !Exists(file) { // a credential of systemd is no path
+				continue
 			}
+			harm := account.CheckHarmless(file)
+			if harm != nil && !isInside(file, m.ConfigDir) && !isInside(file, m.StateDir) {
+				choices = appendNew(choices, []string{harm.Error()})
+				continue
+			}
+			commands = appendNew(commands, account.Commands(file))
 		}
 	}
-	return commands
+	return commands, choices
 }
 
 // isInside reports whether `chown -R` of a directory, which follows no link, reaches a path.

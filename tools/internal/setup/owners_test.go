@@ -38,7 +38,7 @@ func TestARestoreWithoutOwners(t *testing.T) {
 	write(m.StatePath("member/etcd/db"), "", 0o600)
 	write(m.StatePath("daemon/daemon.inventory"), "", 0o644) // root may write this one
 
-	got := m.ownerCommands(foreignAccount)
+	got, _ := m.ownerCommands(foreignAccount)
 	for command, want := range map[string]bool{
 		"chown -R ashlar-placement:ashlar-placement " + m.StatePath("member"):     true,
 		"chown -R ashlar-placement:ashlar-placement " + m.StatePath("member/tls"): false,
@@ -58,7 +58,7 @@ func TestARestoreWithoutOwners(t *testing.T) {
 	if len(slices.Compact(slices.Sorted(slices.Values(got)))) != len(got) {
 		t.Errorf("%q repeat a command", got)
 	}
-	if got := m.ownerCommands(func(Service) (fileaccess.Account, error) { return fileaccess.Self(), nil }); got != nil {
+	if got, _ := m.ownerCommands(func(Service) (fileaccess.Account, error) { return fileaccess.Self(), nil }); got != nil {
 		t.Errorf("the owner needs %q", got)
 	}
 }
@@ -75,7 +75,7 @@ func TestTheAdviceCoversEveryFileOfTheGateway(t *testing.T) {
 			m := &Machine{ConfigDir: t.TempDir(), StateDir: t.TempDir()}
 			writeWithMode(t, m.ConfigPath(key), "", 0o600)
 			writeWithMode(t, m.ConfigPath("gateway.toml"), fmt.Sprintf("%s\n%s = %q", table, key, m.ConfigPath(key)), 0o644)
-			got := m.ownerCommands(foreignAccount)
+			got, _ := m.ownerCommands(foreignAccount)
 			if !slices.ContainsFunc(got, func(command string) bool { return strings.HasSuffix(command, "/"+key) }) {
 				t.Errorf("%q leave the %s of %s unreadable", got, key, table)
 			}
@@ -89,10 +89,10 @@ func TestAKeyThatOtherProgramsReadKeepsItsGroup(t *testing.T) {
 		t.Skip("only root can give a file to another group")
 	}
 	for _, c := range []struct {
-		own   bool
-		gid   int
-		mode  os.FileMode
-		keeps bool
+		own  bool
+		gid  int
+		mode os.FileMode
+		asks bool
 	}{
 		{false, 4713, 0o640, true}, {true, 4713, 0o640, false}, {false, 4713, 0o600, false}, {false, 0, 0o640, false},
 	} {
@@ -106,11 +106,11 @@ func TestAKeyThatOtherProgramsReadKeepsItsGroup(t *testing.T) {
 			t.Fatal(err)
 		}
 		writeWithMode(t, m.ConfigPath("gateway.toml"), fmt.Sprintf("tls-key-file = %q", key), 0o644)
-		got := strings.Join(m.ownerCommands(foreignAccount), " && ")
-		keeps := strings.Contains(got, "setfacl -m u:ashlar-gateway:r--,m::r-- "+key)
-		replaces := strings.Contains(got, "chgrp ashlar-gateway "+key)
-		if keeps != c.keeps || replaces == c.keeps {
-			t.Errorf("%+v: %s", c, got)
+		commands, choices := m.ownerCommands(foreignAccount)
+		asks := len(choices) == 1 && strings.Contains(choices[0], "usermod -aG 4713 ashlar-gateway; otherwise run chgrp")
+		replaces := strings.Contains(strings.Join(commands, " && "), "chgrp ashlar-gateway "+key)
+		if asks != c.asks || replaces == c.asks {
+			t.Errorf("%+v: %q, %q", c, commands, choices)
 		}
 	}
 }

@@ -86,13 +86,6 @@ type obstacle struct {
 // byACL reports whether the remedy is an ACL entry, and not the service's group.
 func (o obstacle) byACL() bool { return o.acl.extended() || o.acl.supported && o.info.IsDir() }
 
-// sharedByGroup reports whether the remedy would take the access of a group other than root's.
-func (o obstacle) sharedByGroup() bool {
-	return !o.byACL() && o.gid() != 0 && o.acl.mask()&needed(o.info) != 0
-}
-
-func (o obstacle) gid() uint32 { return o.info.Sys().(*syscall.Stat_t).Gid }
-
 // obstacles leaves out the directories on the way whose ACL it cannot evaluate.
 func (a Account) obstacles(path string) (all []obstacle) {
 	steps := route(path)
@@ -131,17 +124,19 @@ func (a Account) CheckGrantable(path string) error {
 	if dir := Hidden(path); dir != "" {
 		return fmt.Errorf("%s cannot be read by the service, whose sandbox hides %s: move it, for example to /etc/ashlar", path, dir)
 	}
-	return a.checkHarmless(path)
+	return a.CheckHarmless(path)
 }
 
-func (a Account) checkHarmless(path string) error {
+// CheckHarmless fails, and names the remedies, if the Commands for a file would change what others may do.
+func (a Account) CheckHarmless(path string) error {
 	for _, o := range a.obstacles(path) {
+		gid := o.info.Sys().(*syscall.Stat_t).Gid
 		switch {
 		case o.byACL() && o.acl.withholds(needed(o.info), a.uid()):
 			return fmt.Errorf("%s cannot be read by the user %s, and a wider ACL mask on %s would give others access too: review `getfacl %s`",
 				path, a.Name, o.path, quote(o.path))
-		case o.sharedByGroup():
-			group := strconv.Itoa(int(o.gid()))
+		case !o.byACL() && gid != 0 && o.acl.mask()&needed(o.info) != 0:
+			group := strconv.Itoa(int(gid))
 			if g, err := user.LookupGroupId(group); err == nil {
 				group = g.Name
 			}
@@ -153,15 +148,11 @@ func (a Account) checkHarmless(path string) error {
 }
 
 func (a Account) command(o obstacle) string {
-	if o.byACL() {
-		return a.aclCommand(o)
-	}
-	return fmt.Sprintf("chgrp %s %s && chmod g=%s %[2]s", a.Name, quote(o.path), strings.ReplaceAll(letters(needed(o.info)), "-", ""))
-}
-
-func (a Account) aclCommand(o obstacle) string {
 	need := needed(o.info)
-	return fmt.Sprintf("setfacl -m u:%s:%s,m::%s %s", a.Name, letters(need), letters(o.acl.mask()|need), quote(o.path))
+	if o.byACL() {
+		return fmt.Sprintf("setfacl -m u:%s:%s,m::%s %s", a.Name, letters(need), letters(o.acl.mask()|need), quote(o.path))
+	}
+	return fmt.Sprintf("chgrp %s %s && chmod g=%s %[2]s", a.Name, quote(o.path), strings.ReplaceAll(letters(need), "-", ""))
 }
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./@+=:,-]+$`)
@@ -182,19 +173,6 @@ func (a Account) Commands(path string) (commands []string) {
 	return commands
 }
 
-// CommandsForShared is Commands for a file that other programs may read through its group. Where the file system has
-// ACLs, that group keeps its access. The account does not join it, because a restore may have confused the groups' ids.
-func (a Account) CommandsForShared(path string) (commands []string) {
-	for _, o := range a.obstacles(path) {
-		if o.sharedByGroup() && o.acl.supported {
-			commands = append(commands, a.aclCommand(o))
-		} else {
-			commands = append(commands, a.command(o))
-		}
-	}
-	return commands
-}
-
 // Advice returns the Commands as one line, or "" if the account can read the file.
 func (a Account) Advice(path string) string { return strings.Join(a.Commands(path), " && ") }
 
@@ -202,7 +180,7 @@ func (a Account) Advice(path string) string { return strings.Join(a.Commands(pat
 func (a Account) Grant(path string) error {
 	gid, err := strconv.Atoi(a.GID)
 	if err == nil {
-		err = a.checkHarmless(path)
+		err = a.CheckHarmless(path)
 	}
 	if err != nil {
 		return err

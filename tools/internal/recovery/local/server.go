@@ -18,10 +18,12 @@ const restartServices = "systemctl restart ashlar-placement ashlar-daemon ashlar
 
 // prepareServer returns nil if the services can use this server's files without a restart.
 func (r *Recovery) prepareServer(ctx context.Context) error {
-	if commands := setup.OwnerCommands(ctx); len(commands) > 0 {
+	commands, choices := setup.OwnerCommands(ctx)
+	if len(commands)+len(choices) > 0 {
+		steps := append(choices, strings.Join(append(commands, restartServices), " && "), "`"+r.Command+"`")
 		return &recovery.Advice{
 			Problem: "the services cannot read their files, as after a restore that has not kept the owners",
-			Next:    strings.Join(append(commands, restartServices), " && ") + "; then `" + r.Command + "`",
+			Next:    strings.Join(steps, "; then "),
 		}
 	}
 	var host daemon.Config
