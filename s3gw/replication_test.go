@@ -87,10 +87,10 @@ func TestVerifyFindsWhatResyncSends(t *testing.T) {
 		a.replicate(replicationRule("", ""))
 		a.await(upToDate)
 		a.must("DELETE", "/bucket/kept?versionId="+a.must("HEAD", "/bucket/kept", ""), "") // the target keeps deleted versions
+		a.await(upToDate)
 		b.must("DELETE", "/bucket/lost?versionId="+b.must("HEAD", "/bucket/lost", ""), "")
 		b.must("PUT", "/bucket/tagged?tagging", taggingOf("theirs"))
 		b.must("PUT", "/bucket/covered", "theirs")
-		a.await(upToDate)
 		stay := []string{"differs covered current here, but not there", "differs tagged tags", "extra covered", "extra kept"}
 		a.verify(5, append(stay, "missing lost it was sent, and is gone")...)
 		before := b.contents.Load()
