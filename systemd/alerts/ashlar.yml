@@ -18,7 +18,7 @@ groups:
         labels: {severity: page-all}
         annotations:
           summary: Some data cannot be read now
-          description: Too few pieces of some stripes, or too few replicas of some metadata shards, are available.
+          description: Some stripes have too few available pieces, or a metadata shard has too few available replicas or no leader.
           remedy: >-
             Bring back the hosts and disks that `ashlar status` names, the most recent failure first. Do not remove,
             wipe or replace anything until the alert clears. `ashlar repair report` shows what is missing.
@@ -52,9 +52,10 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: Pieces are missing, {{ $value }} more disks may fail
-          description: They were not rebuilt within an hour.
+          description: Redundancy has been reduced for an hour.
           remedy: >-
-            `ashlar status` shows why.
+            `ashlar status` shows why. This alert can fire only if every erasure code, including that of small objects,
+            has three or more parity pieces. With three copies, AshlarLowRedundancy fires instead.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarreducedredundancy
       - alert: AshlarMetadataAtEdge
         expr: max without (instance) (ashlar_metadata_shards{state="at_edge"}) > 0
@@ -64,7 +65,7 @@ groups:
           summary: The next host failure makes objects unavailable
           description: '{{ $value }} metadata shards have only a bare majority of their replicas, and the missing ones were not replaced.'
           remedy: >-
-            `ashlar shard list` shows them. They need three online hosts with free space in their state directories.
+            `ashlar shard list` shows them. Each needs three online hosts with free space in their state directories.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarmetadataatedge
       - alert: AshlarWritesRefused
         expr: max without (instance) (ashlar_health{code=~"FULL|WRITES_REFUSED|STATE_DIR_FULL",severity!=""}) > 0
@@ -85,8 +86,8 @@ groups:
           summary: The placement quorum has no leader
           description: Whether objects can be read and written is unknown. New failures are neither noticed nor repaired.
           remedy: >-
-            Check whether clients are served. Start `ashlar-placement` on the offline members. If most are permanently
-            lost, see docs/tasks/placement.md#recover-the-quorum.
+            Check whether clients are served. Start `ashlar-placement` on the offline members. If half or more of the
+            members are permanently lost, see docs/tasks/placement.md#recover-the-quorum.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarquorumlost
       - alert: AshlarRecoveryNeeded
         expr: max without (instance) (ashlar_health{code=~"QUORUM_OUTDATED|SHARDS_MISSING|RECOVERY_UNFINISHED",severity!=""}) > 0
@@ -105,7 +106,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: The cluster is not monitored
-          description: The placement leader is not scraped, so the alerts about the cluster's health are silent.
+          description: The placement leader is not scraped, or there is none, so the alerts about the cluster's health are silent.
           remedy: >-
             Check that all placement members are running, have `metrics` set, and are scraped.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnotwatched
@@ -139,11 +140,11 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }} on {{ . }}{{ end }}: free space is low'
-          description: When it runs out, new objects survive fewer failures, or PUTs are rejected.
+          description: When free space runs out, new objects survive fewer failures, or PUTs are rejected.
           remedy: >-
-            The cluster, a disk or a state directory is running out of space. `ashlar status` shows how much can still
-            be written. Delete objects, or add disks and run `ashlar plan` and `ashlar apply PLAN`. For a state
-            directory, enlarge its volume.
+            The cluster or the volume of a state directory is at least 85 % full, or a disk is at least 95 % full or
+            accepts no more pieces. `ashlar status` shows how much can still be written. Delete objects, or add disks
+            and run `ashlar plan` and `ashlar apply PLAN`. For a state directory, enlarge its volume.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnearfull
       - alert: AshlarFullWithinTwoWeeks
         expr: predict_linear(max without (instance) (ashlar_writable_bytes)[1d:10m], 14 * 86400) < 0
@@ -161,9 +162,10 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: A rebuild or move makes no progress
-          description: '{{ $labels.code }} has been raised for 30 minutes. Redundancy is not restored until the cause is removed.'
+          description: '{{ $labels.code }} has been raised for 30 minutes. Redundancy may stay reduced until the cause is removed.'
           remedy: >-
-            `ashlar status` shows the cause: no eligible disk, a full or offline one, or an incomplete upgrade.
+            `ashlar status` shows the cause, such as no eligible disk or host, a full or offline disk, an incomplete
+            upgrade, or placement groups that violate the placement rules.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarrepairstalled
       - alert: AshlarDiskAttention
         expr: max without (instance) (ashlar_health{code=~"DISK_REPLACE|DISK_SMART|DISK_LOST_DATA|DISK_SET_BACK|DEVICE_REFUSED",severity!=""}) > 0
@@ -173,9 +175,10 @@ groups:
           summary: '{{ $labels.subject }}: {{ $labels.code }}'
           description: A drive needs attention. If it lost data or was set back, redundancy is reduced until the rebuild ends.
           remedy: >-
-            A drive can be replaced, predicts its failure, or lost acknowledged writes. The alert also fires if
-            the daemon cannot use a configured drive. `ashlar status` shows its serial
-            number and whether it is safe to pull. See docs/tasks/disks.md#replace-a-failed-disk.
+            A drive is ready to be replaced, reports a SMART problem, has lost acknowledged writes, or was set back
+            to an earlier state. The alert also fires if the daemon cannot use a configured drive. `ashlar status`
+            shows the cause. Pull a disk only when the status says that it is safe to pull. See
+            docs/tasks/disks.md#replace-a-failed-disk.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlardiskattention
       - alert: AshlarDiskFaulty
         expr: max without (instance, severity) (ashlar_health{code=~"DISK_FAILED|DISK_OVERWRITTEN|DISK_FLAPPING|DISK_SLOW|DISK_CORRUPTING|DISK_BAD_SECTORS",severity!=""}) > 0
@@ -193,7 +196,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.instance }} cannot be scraped'
-          description: The metrics of a daemon, gateway or placement member are missing, so their alerts are silent.
+          description: The metrics of a daemon, gateway or placement member are missing, so the alerts that use them are silent.
           remedy: >-
             The targets page of Prometheus shows the error. Unless the job's name contains "ashlar", this alert ends a
             day after the last successful scrape.
@@ -215,8 +218,8 @@ groups:
         for: 2h
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.code }}: certificates are not renewed automatically'
-          description: Weeks remain to fix this. After expiry, the services reject each other.
+          summary: '{{ $labels.code }}: a certificate was not renewed in time, or the CA expires within a year'
+          description: Once a service's certificate expires, the other services reject that service.
           remedy: >-
             Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names; it prints the cause. A lost
             CA key or AUTHORITY_ENDS needs a new CA: see docs/tasks/security.md#lost-or-leaked-keys.
@@ -227,7 +230,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }}: {{ . }}{{ end }}'
-          description: The keyring, root key or HTTPS certificate of a gateway needs attention, it cannot complete a split or another job, or its container has not applied the provision file.
+          description: The keyring, root key or HTTPS certificate of a gateway needs attention, a gateway cannot complete a split or another job, or a container has not applied the provision file.
           remedy: >-
             `ashlar status` names the gateway and the cause. See docs/reference/health-codes.md#keys-and-backups,
             docs/reference/health-codes.md#split_stalled, docs/reference/health-codes.md#job_failing and
@@ -249,9 +252,10 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.code }}: the pair of sites needs attention'
-          description: The standby site is behind or not ready for a promotion, or both sites have accepted changes that conflict.
+          description: The standby site is more than five minutes behind or is not ready for a promotion, or both sites have accepted changes that conflict.
           remedy: >-
-            `ashlar site status` shows up to when the standby is complete, and why. See docs/tasks/standby.md.
+            `ashlar site status` shows the cause, and the time up to which the standby has all changes. See
+            docs/tasks/standby.md.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarsiteattention
       - alert: AshlarBackupOld
         expr: max without (instance) (ashlar_health{code="BACKUP_OLD",severity!=""}) > 0
@@ -261,7 +265,7 @@ groups:
           summary: The newest metadata backup is too old
           description: The daily backup fails, or no server runs it.
           remedy: >-
-            No backup has succeeded for 50 hours, or for the last backup's `--warn-after`.
+            No backup has succeeded for as long as the last backup's `--warn-after` (50 hours by default).
             `journalctl -u ashlar-backup` on the placement members shows why. See docs/tasks/backup.md.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarbackupold
       - alert: AshlarAlertFailed
@@ -292,7 +296,8 @@ groups:
           summary: '{{ $labels.subject }} is overdue for a scrub'
           description: Damage on it would be found only when the data is read.
           remedy: >-
-            The disk is slow or busy, or `scrub-bytes-per-second` in daemon.toml is too low for its size.
+            The scrub is paused, the disk is slow or busy, or `scrub-bytes-per-second` in daemon.toml is too low for
+            the disk's size.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarscruboverdue
       - alert: AshlarQuorumAttention
         expr: max without (instance) (ashlar_health{code=~"QUORUM_DEGRADED|QUORUM_NEARFULL",severity!=""}) > 0
@@ -300,7 +305,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }}: {{ . }}{{ end }}'
-          description: The quorum works, but a member is offline or its store needs attention.
+          description: The quorum works, but a member is offline, or a member's store has reached half of its size limit.
           remedy: >-
             Start an offline member, or replace it: see docs/tasks/placement.md#replace-a-member. For QUORUM_NEARFULL,
             read `journalctl -u ashlar-placement` on the member.
@@ -324,7 +329,8 @@ groups:
           summary: '{{ $value }} builds have run side by side for a day'
           description: An upgrade is incomplete.
           remedy: >-
-            The builds work together, but new features need the upgrade completed. `ashlar status` lists the versions.
+            The builds work together, but some new features wait until all services are upgraded. `ashlar status` lists
+            the versions.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarversionsmixed
       - alert: AshlarReplicationBehind
         expr: max without (instance) (ashlar_replication_lag_seconds) > 3600
@@ -332,7 +338,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.bucket }} is over an hour behind at {{ $labels.destination }}'
-          description: Newer writes have no copy at that destination.
+          description: The oldest change that has not reached that destination is more than an hour old.
           remedy: >-
             `ashlar replication status BUCKET` shows whether the destination is offline, rejects versions, or is slow.
             See docs/tasks/replication.md#monitor.
@@ -343,7 +349,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'A gateway cannot replicate {{ $labels.bucket }} to {{ $labels.destination }}'
-          description: The destination is offline or missing, or this gateway's configuration lacks the target.
+          description: The destination is offline, missing or unusable for this gateway, or this gateway's configuration lacks the target.
           remedy: >-
             `ashlar replication status BUCKET` gives the reason. If the target is not declared, give that gateway the
             same `[[replication]]` as the others.
