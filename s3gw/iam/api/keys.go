@@ -175,6 +175,13 @@ func updateAccessKey(q *query, _ *s3.Writer, name string) error {
 	if status != "Active" && status != "Inactive" {
 		return s3.E(s3.ValidationError, "Status must be Active or Inactive.")
 	}
+	on, err := onSelf(q)
+	if err == nil {
+		err = q.demandForMark("iam:CreateAccessKey", on)
+	}
+	if err != nil {
+		return err
+	}
 	return q.directory.SetKeyWithOrigin(q.ctx, q.account, name, q.get("AccessKeyId"), status == "Active", q.get("Origin"))
 }
 

@@ -320,6 +320,11 @@ func TestMarksCannotBeForged(t *testing.T) {
 			t.Errorf("%s: %v", action, err)
 		}
 	}
+	activate := []string{"AccessKeyId", "own", "Status", "Active"}
+	must(t, own.Do(t.Context(), "UpdateAccessKey", nil, activate...))
+	if err := own.Do(t.Context(), "UpdateAccessKey", nil, append(activate, "Origin", "import.0")...); err == nil || !strings.Contains(err.Error(), "iam:CreateAccessKey") {
+		t.Errorf("UpdateAccessKey: %v", err)
+	}
 	// A copy of the source's record, on a user outside the import's path, must not pass for that source.
 	must(t, own.Do(t.Context(), "CreateUser", nil, append(mark, "UserName", "mate", "Path", "/team/")...))
 	delete(m.users, "bob")
