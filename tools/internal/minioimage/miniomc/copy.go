@@ -25,8 +25,18 @@ func (s *session) checkPair(source, target place) error {
 		return target.needAllParts()
 	case source.server == nil:
 		return target.needServer()
+	case s.verb == "mv" && s.mayBeAlias(target):
+		return fmt.Errorf("%w; for a new local directory, begin the path with ./", target.needServer())
 	}
 	return nil
+}
+
+// mayBeAlias reports whether a local target begins with a directory that does not exist. Objects that are
+// moved there by mistake are lost with the container.
+func (s *session) mayBeAlias(target place) bool {
+	first, _, nested := strings.Cut(target.name, "/")
+	isDirectory := nested || s.Has("recursive")
+	return target.server == nil && first != "" && isDirectory && !s.place(first).isFolder()
 }
 
 // mayOverlap reports whether one place may lie in the other. Two aliases can name the same server.

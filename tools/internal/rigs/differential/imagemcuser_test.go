@@ -85,6 +85,7 @@ func TestMistakesWithMCLoseNothing(t *testing.T) {
 		"rm -r m/one": "--force", "rm -r --force m/": "--dangerous", "rm -r --force m/one//": "empty part", "rm -r --force --dry-run m/one": "--dry-run",
 		"rm -r --force=false m/one": "--force", "rm -r --force --older-than= m/one": "--older-than", "rb m/one": "BucketNotEmpty", "rb --force m/one/in": "not a bucket",
 		"mv m/one/in/a env/one/in/": "same objects", "mv -r m/one/in/ m/one/in/sub": "same objects", "mv m/one/in/a m/missing/a": "NoSuchBucket",
+		"mv m/one/in/a typo/one/a": "mc alias set", "mv -r m/one typo/one": "mc alias set", "mv -r m/one typo": "mc alias set",
 		"mirror --remove missing m/one": "no such folder", "mirror --remove m/missing in": "NoSuchBucket", "mirror --remove m/one/in m/one": "delete the source",
 		"mirror --remove in m/one//": "empty part", "mv -r m/one// out": "empty part", "rb --force m/one//": "empty part",
 		"anonymous set public m/one//": "empty part", "ilm add --expire-days 1 m/one//": "empty part",
