@@ -182,7 +182,7 @@ func (m *Member) whyEnded() error {
 
 func (m *Member) errReplaced() error {
 	return ashlar.E("placement: run", m.cfg.Name, ashlar.Denied, fmt.Errorf(
-		"%s was replaced or removed: the quorum does not have the member whose state is in %s. If it was replaced, rename that directory, and it joins as a new member", m.cfg.Name, m.cfg.Dir))
+		"%s was replaced or removed: the quorum does not have the member whose state is in %s. If it was replaced, rename that directory, and it joins as a new member", m.cfg.Name, engineDir(&m.cfg)))
 }
 
 func initialCluster(cfg *Config, joined []*wire.QuorumMember) string {

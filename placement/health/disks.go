@@ -44,7 +44,7 @@ func (r *raiser) disks() {
 		}
 	}
 	for _, d := range r.f.UnusedDevices[:min(len(r.f.UnusedDevices), r.linesMax)] {
-		next := "ashlar disk list on " + d.Host + "; remove it from disks in daemon.toml, or replace or claim it"
+		next := "ashlar disk list --all on " + d.Host + "; remove it from disks in daemon.toml, or replace or claim it"
 		if d.isOlderCopy() {
 			next = useNewerCopy(d.Host)
 		}

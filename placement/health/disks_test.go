@@ -86,7 +86,7 @@ func TestWhatIsSaidOfADisk(t *testing.T) {
 			addDisk(m, f, topology.Disk{Medium: topology.MediumSSD}, DiskFacts{})
 		}, DiskUnused, "No storage class uses the medium of 1 disk.", "ashlar class create", true},
 		"refused": {func(_ *topology.Map, f *Facts) { f.UnusedDevices = []Device{{"b2", "/dev/sdx: it has a file system."}} },
-			DeviceRefused, "b2 does not use /dev/sdx: it has a file system.", "ashlar disk list on b2", false},
+			DeviceRefused, "b2 does not use /dev/sdx: it has a file system.", "ashlar disk list --all on b2", false},
 		"without a free segment": {func(m *topology.Map, f *Facts) {
 			roomy(m, f, func(n int) uint32 { return uint32(min(n, 1)) * 100 })
 		}, DiskFull, "b1/d01 is full: it accepts no more pieces (0 % of its bytes are in use).", makeRoom, false},
