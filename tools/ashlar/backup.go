@@ -69,7 +69,8 @@ is guaranteed intact. FILE "-" is standard output.
 With --keep, FILE is a directory: the backup gets a new name there and is verified, and this
 cluster's older backups beyond that number are removed. ashlar-backup.timer does this daily.
 
-A killed backup continues if you repeat the command within 90 seconds, unless FILE is "-".` + backupURLHelp,
+After a crash or SIGKILL, a backup continues if you repeat the command within 90 seconds,
+unless FILE is "-".` + backupURLHelp,
 		Args: exactArgs(1, "the file to write; it must not exist"),
 	}
 	grace := cmd.Flags().Duration("trash-grace", 0, "trash-grace of the daemons (default: the shortest that they report)")
