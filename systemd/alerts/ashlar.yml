@@ -21,7 +21,8 @@ groups:
           description: Some stripes have too few available pieces, or a metadata shard has too few available replicas or no leader.
           remedy: >-
             Bring back the hosts and disks that `ashlar status` names, the most recent failure first. Do not remove,
-            wipe or replace anything until the alert clears. `ashlar repair report` shows what is missing.
+            wipe or replace anything until the alert clears. `ashlar repair report` shows what is missing. If hosts or
+            disks are destroyed, see docs/tasks/recovery.md.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarunreadable
       - alert: AshlarNoRedundancy
         expr: min without (instance) (ashlar_survives_disks < ashlar_survives_disks_whole) == 0
@@ -118,8 +119,9 @@ groups:
           summary: Certificates expire within two weeks
           description: The first one expires in {{ $value | humanizeDuration }}. The other services then reject the service that has it.
           remedy: >-
-            Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names; it prints the cause. A lost
-            CA key or AUTHORITY_ENDS needs a new CA: see docs/tasks/security.md#lost-or-leaked-keys.
+            Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names; it prints the cause. For an
+            expired certificate, run the commands that `ashlar status` prints. You need a new CA with AUTHORITY_ENDS, or
+            if all members have lost its key: see docs/tasks/security.md#lost-or-leaked-keys.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarcertificateends
       - alert: AshlarS3Errors
         expr: |
@@ -211,7 +213,8 @@ groups:
           remedy: >-
             The alert also fires if a link to a host is down, or if hosts share a machine. See
             docs/reference/health-codes.md#hosts-and-network. If a host is permanently lost, run
-            `ashlar host remove HOST` once its data is rebuilt.
+            `ashlar host remove HOST` once its data is rebuilt. With PARTITION_SUSPECTED, that rebuild first needs
+            `ashlar host declare-lost`.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarhostattention
       - alert: AshlarCertificateAttention
         expr: max without (instance, subject) (ashlar_health{code=~"CERTIFICATE_ENDS|AUTHORITY_ENDS",severity!=""}) > 0
@@ -221,8 +224,9 @@ groups:
           summary: '{{ $labels.code }}: a certificate was not renewed in time, or the CA expires within a year'
           description: Once a service's certificate expires, the other services reject that service.
           remedy: >-
-            Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names; it prints the cause. A lost
-            CA key or AUTHORITY_ENDS needs a new CA: see docs/tasks/security.md#lost-or-leaked-keys.
+            Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names; it prints the cause. For an
+            expired certificate, run the commands that `ashlar status` prints. You need a new CA with AUTHORITY_ENDS, or
+            if all members have lost its key: see docs/tasks/security.md#lost-or-leaked-keys.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarcertificateattention
       - alert: AshlarGatewayAttention
         expr: max without (instance) (ashlar_health{code=~"KEYRING_MISMATCH|SECRET_FILE_PROBLEM|KEYRINGS_DIFFER|ROOT_KEYS_DIFFER|HTTPS_CERTIFICATE_ENDS|SPLIT_STALLED|JOB_FAILING|PROVISION_FAILED",severity!=""}) > 0
@@ -352,5 +356,5 @@ groups:
           description: The destination is offline, missing or unusable for this gateway, or this gateway's configuration lacks the target.
           remedy: >-
             `ashlar replication status BUCKET` gives the reason. If the target is not declared, give that gateway the
-            same `[[replication]]` as the others.
+            same `[[replication]]` as the others, and restart it.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarreplicationstopped

@@ -323,8 +323,9 @@ tests:
               summary: Certificates expire within two weeks
               description: The first one expires in 13d 23h 30m 0s. The other services then reject the service that has it.
               remedy: >-
-                Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names; it prints the cause. A
-                lost CA key or AUTHORITY_ENDS needs a new CA: see docs/tasks/security.md#lost-or-leaked-keys.
+                Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names; it prints the cause. For
+                an expired certificate, run the commands that `ashlar status` prints. You need a new CA with
+                AUTHORITY_ENDS, or if all members have lost its key: see docs/tasks/security.md#lost-or-leaked-keys.
               runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarcertificateends
   - name: an authority that ends pages too
     interval: 1m
