@@ -41,7 +41,7 @@ func (s *session) mayBeAlias(target place) bool {
 
 // mayOverlap reports whether one place may lie in the other. Two aliases can name the same server.
 func mayOverlap(a, b place) bool {
-	first, second := asFolder(asFolder(a.bucket)+a.key), asFolder(asFolder(b.bucket)+b.key)
+	first, second := a.folder(), b.folder()
 	return a.server != nil && b.server != nil && (strings.HasPrefix(first, second) || strings.HasPrefix(second, first))
 }
 
@@ -155,7 +155,7 @@ func mirror(s *session) error {
 		return errors.New("this image's mc mirrors into one bucket: name it, or use `ashlar import`")
 	case !source.isFolder():
 		return source.explain(errors.New("there is no such folder"))
-	case s.Has("remove") && mayOverlap(source, target) && asFolder(source.key) != asFolder(target.key):
+	case s.Has("remove") && mayOverlap(source, target) && source.folder() != target.folder():
 		return errors.New("--remove could delete the source, because one folder may lie in the other")
 	}
 	wanted, err := s.mirrored(source)

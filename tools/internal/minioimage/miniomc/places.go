@@ -51,6 +51,9 @@ func asFolder(name string) string {
 	return name + "/"
 }
 
+// folder returns the bucket and key as the name of a folder, or "" for an entire server.
+func (p place) folder() string { return asFolder(asFolder(p.bucket) + p.key) }
+
 // below takes p as a folder.
 func (p place) below(name string) place {
 	p.name = asFolder(p.name) + name

@@ -87,7 +87,7 @@ func TestMistakesWithMCLoseNothing(t *testing.T) {
 		"mv m/one/in/a env/one/in/": "same objects", "mv -r m/one/in/ m/one/in/sub": "same objects", "mv m/one/in/a m/missing/a": "NoSuchBucket",
 		"mv m/one/in/a typo/one/a": "mc alias set", "mv -r m/one typo/one": "mc alias set", "mv -r m/one typo": "mc alias set",
 		"mirror --remove missing m/one": "no such folder", "mirror --remove m/missing in": "NoSuchBucket", "mirror --remove m/one/in m/one": "delete the source",
-		"mirror --remove in m/one//": "empty part", "mv -r m/one// out": "empty part", "rb --force m/one//": "empty part",
+		"mirror --remove m m/one": "delete the source", "mirror --remove in m/one//": "empty part", "mv -r m/one// out": "empty part", "rb --force m/one//": "empty part",
 		"anonymous set public m/one//": "empty part", "ilm add --expire-days 1 m/one//": "empty part",
 		"ilm import m/one <typo.json": "Prefx", "anonymous set download m/one": "set-json", "admin trace m": "ashlar trace", "mb": "Usage: mc mb",
 		"event add m/one arn:minio:sqs::PRIMARY:mysql": "only to webhooks",
