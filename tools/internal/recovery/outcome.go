@@ -127,11 +127,14 @@ func (r *Report) hasUnreadable() bool {
 func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ Outcome, next string) {
 	again := "; then `" + r.Command + "`"
 	obstacles := append([]string{health.SiteNotJoined}, blocking...)
-	if keyringProblem != "" {
-		r.Problem(keyringProblem)
-	}
 	if r.AcceptMissingKeys {
 		obstacles = without(obstacles, []string{health.KeyringMismatch})
+		if mismatch := raised(st, health.KeyringMismatch); mismatch != nil {
+			keyringProblem = cmp.Or(keyringProblem, mismatch.Code+": "+mismatch.Summary)
+		}
+	}
+	if keyringProblem != "" {
+		r.Problem(keyringProblem)
 	}
 	blocked := raised(st, obstacles...)
 	noPrimary := raised(st, health.SiteNoPrimary)

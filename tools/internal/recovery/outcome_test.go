@@ -66,6 +66,15 @@ func TestNoCriticalCodeEndsInAnAllClear(t *testing.T) {
 	}
 }
 
+func TestAcceptedMissingKeysAreStillNamed(t *testing.T) {
+	var out strings.Builder
+	st := health.Status{Codes: []health.Code{{Code: health.KeyringMismatch}}}
+	outcome, _ := (&Run{Out: &out, AcceptMissingKeys: true}).conclude(&Report{Check: wire.Count{RowsChecked: true}}, st, "")
+	if outcome != Recovered || !strings.Contains(out.String(), "Problem: "+health.KeyringMismatch) {
+		t.Errorf("%s, after %q", outcome, &out)
+	}
+}
+
 func TestRejectedWritesGetTheRemedyOfTheirDisk(t *testing.T) {
 	st := health.Status{Codes: []health.Code{{Code: health.DiskFailed, Next: "replace it"}, {Code: health.WritesRefused, Next: "see above"}}}
 	outcome, next := (&Run{Out: io.Discard, Command: "ashlar recover"}).conclude(&Report{Check: wire.Count{RowsChecked: true}}, st, "")
