@@ -22,6 +22,9 @@ var readOnly = []string{"audit", "capacity", "changes", "durability", "events", 
 	"ok-to-stop", "placement-groups", "plan", "report", "secret", "settings", "show", "status", "trace", "verify"}
 
 func changesCluster(cmd *cobra.Command) bool {
+	if cmd.Name() == "changes" && (cmd.Flags().Changed("start") || cmd.Flags().Changed("stop")) {
+		return true
+	}
 	return !slices.Contains(readOnly, cmd.Name()) && cmd.CommandPath() != "ashlar backup create"
 }
 

@@ -103,6 +103,7 @@ func TestAChangeNamesItsCluster(t *testing.T) {
 	for line, want := range map[string]string{
 		"gc release --json --admin 127.0.0.1:1": "Using the cluster at 127.0.0.1:1\n",
 		"gc status --json --admin 127.0.0.1:1":  "",
+		"changes photos --stop":                 "Using the cluster at http://127.0.0.1:1\n",
 		"user delete ann":                       "Using the cluster at http://127.0.0.1:1\n",
 	} {
 		var out, said bytes.Buffer
