@@ -101,7 +101,7 @@ func checkMode(path string) error {
 	}
 	info, err := os.Stat(place)
 	if err == nil && info.Mode().Perm()&0o007 != 0 {
-		err = errors.New("everybody may read it; run chmod 600 on it")
+		err = errors.New("everybody may read it; run chmod o= on it")
 	}
 	return err
 }
