@@ -151,7 +151,8 @@ func (l *lane) nextWitness(ctx context.Context, jobs []job) (witness, []job) {
 			next = j.found
 		}
 	}
-	if next == previous || previous == (witness{}) {
+	same := next.Key == previous.Key && next.ID == previous.ID // perhaps it was just sent again
+	if same || previous == (witness{}) {
 		return next, nil
 	}
 	switch lost, err := l.lost(ctx, previous); {
