@@ -51,7 +51,7 @@ func TestAgainstModel(t *testing.T) {
 	for seed := *firstSeed; seed < end; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world, _, _ *site) {
-				h := &history{world: w, rand: rand.New(rand.NewPCG(uint64(seed), 0)), counts: counts, began: time.Now(), reported: map[string]*replication.Conflict{}}
+				h := &history{world: w, rand: rand.New(rand.NewPCG(uint64(seed), 0)), counts: counts, began: time.Now(), reported: map[string]*replication.Conflict{}, markerSaw: map[string]map[string]string{}}
 				defer func() {
 					h.slow.Wait()
 					if t.Failed() {
@@ -112,6 +112,8 @@ type history struct {
 	// separated says that both sites may have accepted writes at the same time.
 	separated bool
 	reported  map[string]*replication.Conflict
+	// markerSaw has what a delete marker has superseded, by its version id.
+	markerSaw map[string]map[string]string
 }
 
 func (h *history) note(format string, args ...any) {
@@ -179,10 +181,22 @@ func (h *history) run() {
 
 // contents returns the versions of a key at a site: their ids by content.
 func (h *history) contents(s *site, bucket, key string) map[string]string {
-	all := map[string]string{}
+	all, _ := h.contentsAndMarkers(s, bucket, key)
+	return all
+}
+
+// contentsAndMarkers also returns the ids of the delete markers that have one.
+func (h *history) contentsAndMarkers(s *site, bucket, key string) (all map[string]string, markers []string) {
+	all = map[string]string{}
 	g := s.any() // another gateway of a standby may still know a renamed bucket by this name
 	for _, o := range s.versionsAt(g, bucket, key) {
-		if o.DeleteMarker || key != "" && o.Key != key {
+		if key != "" && o.Key != key {
+			continue
+		}
+		if o.DeleteMarker {
+			if o.Version != "null" {
+				markers = append(markers, o.Version)
+			}
 			continue
 		}
 		content, err := g.content(context.WithValue(h.t.Context(), freedKey{}, s), bucket, o.Key, o.Version)
@@ -191,7 +205,7 @@ func (h *history) contents(s *site, bucket, key string) map[string]string {
 		}
 		all[content] = o.Version
 	}
-	return all
+	return all, markers
 }
 
 // everything returns the buckets of a site by the content of their versions.
@@ -209,15 +223,29 @@ func (h *history) everything(s *site) map[string]string {
 // changeKey runs a request on a key, and notes the versions that it has destroyed.
 func (h *history) changeKey(s *site, bucket, key string, request func() error) (saw map[string]string, err error) {
 	synctest.Wait()
-	saw = h.contents(s, bucket, key)
+	saw, markers := h.contentsAndMarkers(s, bucket, key)
 	if err := request(); err != nil {
 		return nil, err
 	}
-	left := h.contents(s, bucket, key)
+	left, markersLeft := h.contentsAndMarkers(s, bucket, key)
 	for _, w := range h.allWrites() {
 		if saw[w.content] != "" && left[w.content] == "" {
 			w.removals = append(w.removals, h.acknowledge(&act{}, s))
 			h.note("    that destroys %s", w.content)
+		}
+	}
+	// A site that is being filled may have a version or a delete marker before the ones that it has superseded.
+	for _, seen := range h.allWrites() {
+		if saw[seen.content] != "" {
+			maps.Copy(saw, seen.saw)
+		}
+	}
+	for _, id := range markers {
+		maps.Copy(saw, h.markerSaw[id])
+	}
+	for _, id := range markersLeft {
+		if !slices.Contains(markers, id) {
+			h.markerSaw[id] = saw
 		}
 	}
 	return saw, nil
@@ -249,12 +277,6 @@ func (h *history) write(s *site, bucket, key string, conditional bool) (err erro
 		return err
 	})
 	if err == nil {
-		// A site that is being filled may have a version before the ones that it has superseded.
-		for _, seen := range h.allWrites() {
-			if w.saw[seen.content] != "" {
-				maps.Copy(w.saw, seen.saw)
-			}
-		}
 		h.wrote(w, s)
 	}
 	return err
