@@ -45,6 +45,11 @@ const (
 	sampleMin = 250 * time.Millisecond
 	// weightMax bounds what a request takes of the window, because one connection may be much slower than the link.
 	weightMax = 4 * ashlar.MiB
+
+	// Each request has its own connection. A window full of small ones overflows the queue of a slow line, and TCP
+	// then pauses some for many seconds. So once smallRequestsFew run, small requests get only half the window.
+	smallBytesMax    = 128 * ashlar.KiB
+	smallRequestsFew = 8
 )
 
 // Link is one gateway's way to one target. It is safe for concurrent use.
@@ -135,10 +140,13 @@ func (l *Link) grantLocked() {
 		atLeast = 1
 	}
 	for len(l.mu.waiting) > 0 && l.mu.requests < l.requestsMax {
-		if l.mu.requests >= atLeast && float64(l.mu.weight) >= l.mu.rate*window.Seconds() {
+		p, room := l.mu.waiting[0], l.mu.rate*window.Seconds()
+		if p.weight <= smallBytesMax && l.mu.requests >= smallRequestsFew {
+			room /= 2
+		}
+		if l.mu.requests >= atLeast && float64(l.mu.weight) >= room {
 			return
 		}
-		p := l.mu.waiting[0]
 		l.mu.waiting = l.mu.waiting[1:]
 		l.mu.requests++
 		l.mu.weight += p.weight

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -210,6 +211,39 @@ func crossLine(t *testing.T, rate float64, objects, parts int, bytes int64, trou
 	traffic, used := float64(l.carried)/size, float64(l.carried)/rate/time.Since(began).Seconds()
 	if len(left) > 0 || traffic > trafficMax || used < 0.85 || used > 1.01 || l.slowest != 0 && l.slowest < 64*ashlar.KiB {
 		t.Errorf("%d objects are left; traffic %.2f, use %.2f, slowest request %.0f B/s", len(left), traffic, used, l.slowest)
+	}
+}
+
+func TestSmallObjectsUseOnlyTheRequestsThatTheyNeed(t *testing.T) {
+	const objects, bytes = 2000, 64 * ashlar.KiB
+	for _, rate := range []float64{2 * mbit, 10 * mbit, 100 * mbit} {
+		for _, response := range []time.Duration{0, time.Second, 3 * time.Second} {
+			synctest.Test(t, func(t *testing.T) {
+				l, link, meter := &line{rate: rate}, NewLink(RequestsDefault, 0), &Meter{}
+				began := time.Now()
+				var busy atomic.Int64 // the sum of the requests' times
+				err := parallel.Try(RequestsDefault, objects, func(i int) error {
+					return link.Begin(meter, fmt.Sprint(i)).Once(t.Context(), bytes, func(pace Pace) error {
+						defer func(start time.Time) { busy.Add(int64(time.Since(start))) }(time.Now())
+						defer time.Sleep(response)
+						return l.carry(bytes, pace)
+					})
+				})
+				took := time.Since(began)
+				alone := (seconds(bytes/rate) + roundTrip + response).Seconds()
+				requests := float64(RequestsDefault)
+				if response > window/2 {
+					requests = smallRequestsFew
+				}
+				possible := min(rate, requests*bytes/alone)
+				if got := objects * bytes / took.Seconds(); err != nil || got < 0.8*possible {
+					t.Errorf("%v Mbit/s, responses after %v: %.0f of %.0f B/s, %v", rate/mbit, response, got, possible, err)
+				}
+				if atOnce := busy.Load() / int64(took); rate == 2*mbit && response == 0 && atOnce > 8 {
+					t.Errorf("%d requests share a slow line", atOnce)
+				}
+			})
+		}
 	}
 }
 
