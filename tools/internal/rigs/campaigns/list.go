@@ -70,7 +70,8 @@ func (c campaign) resolved(full bool, seed int) campaign {
 	}
 	count, _ := strconv.Atoi(size) // parseList has checked it, if it is used
 	seeds := fmt.Sprintf("%d-%d", seed, seed+count-1)
-	c.Command = strings.NewReplacer("$SIZE", size, "$SEEDS", seeds, "$SEED", strconv.Itoa(seed)).Replace(c.Command)
+	c.Command = strings.ReplaceAll(c.Command, "$SIZE", size) // a size may use the seed
+	c.Command = strings.NewReplacer("$SEEDS", seeds, "$SEED", strconv.Itoa(seed)).Replace(c.Command)
 	if start := goTest.FindStringSubmatch(c.Command); start != nil {
 		tags := strings.TrimSuffix("integration,"+start[2], ",")
 		c.Command = fmt.Sprintf("RAPID_SEED=%d %s-tags %s %s", seed, start[1], tags, c.Command[len(start[0]):])
