@@ -34,6 +34,25 @@ func ParseLifecycleMinIO(doc []byte) (*lifecycle.Config, error) {
 	return ParseLifecycleFor(doc, true, nil)
 }
 
+// ParseRemoteLifecycle reads the rules of another store, whose transitions can name any storage class.
+func ParseRemoteLifecycle(doc []byte) (*lifecycle.Config, error) {
+	root, err := parseRoot(doc, "LifecycleConfiguration", "BucketLifecycleConfiguration")
+	if err != nil {
+		return nil, err
+	}
+	return ParseLifecycleFor(doc, true, namedClasses(root))
+}
+
+func namedClasses(n *node) (classes []string) {
+	if n.name == "StorageClass" {
+		return []string{string(n.text)}
+	}
+	for _, c := range n.children {
+		classes = append(classes, namedClasses(c)...)
+	}
+	return classes
+}
+
 // ParseLifecycleFor is ParseLifecycle or ParseLifecycleMinIO, and accepts transitions to the
 // given storage classes.
 func ParseLifecycleFor(doc []byte, minio bool, classes []string) (*lifecycle.Config, error) {

@@ -36,8 +36,7 @@ func replicationStatusCommand() *cobra.Command {
 		Short: "Show the backlog and the failures of each destination",
 		Long: `Show the backlog and the failures of each destination.
 
-up to date  every change was sent, and the destination still has the newest version. After a
-            restore of the destination, run verify: it also finds older versions that are missing
+up to date  every change was sent, and the destination still has the versions that arrived last
 sending     changes wait, or existing versions are being checked
 incomplete  the destination lacks versions that only resync sends: replicas, or versions that it
             had before. If they were deleted there on purpose, delete them here too

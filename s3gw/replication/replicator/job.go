@@ -137,7 +137,8 @@ func (s *sender) run(ctx context.Context, j *job) error {
 			j.found, j.created = newWitness(&o, d), !d.Sent.Equal(before)
 		}
 	case err == nil && (j.LookUp || !s.ours(&o)) && s.expects(&o):
-		if err = s.lookUp(ctx, &o); err == nil {
+		var has bool
+		if has, err = s.lookUp(ctx, &o); has {
 			j.found = s.witnessOf(&o)
 		}
 	}

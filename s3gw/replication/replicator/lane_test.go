@@ -42,6 +42,8 @@ type laneWorld struct {
 	respond func(action, key string) (time.Duration, int)
 	mu      sync.Mutex
 	copies  map[string][]string // the version ids by key, in the order of arrival
+	// lifecycle has the destination's rules. Without any, it denies the request for them.
+	lifecycle string
 }
 
 // failingRows fails the scans that fails selects, if it is set, and all commits while readOnly is.
@@ -111,6 +113,10 @@ func (w *laneWorld) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch has := slices.Contains(w.copies[key], id); {
 	case status != http.StatusOK:
 		out.WriteHeader(status)
+	case r.URL.Query().Has("lifecycle") && w.lifecycle == "":
+		out.WriteHeader(http.StatusForbidden)
+	case r.URL.Query().Has("lifecycle"):
+		fmt.Fprintf(out, "<LifecycleConfiguration><Rule><Status>Enabled</Status>%s</Rule></LifecycleConfiguration>", w.lifecycle)
 	case action == "":
 		fmt.Fprint(out, "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
 	case action == ActionPut && !has:
@@ -415,109 +421,6 @@ func TestNewChangesDoNotHideAWalkThatKeepsFailing(t *testing.T) {
 		cancel()
 		writer.Wait()
 	})
-}
-
-func TestTheLossOfAnOvertakenVersionIsNoticed(t *testing.T) {
-	for _, variant := range []string{"one batch", "two batches", "a later walk", "two partitions"} {
-		t.Run(variant, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				w := newLaneWorld(t, slowKey)
-				w.configure()
-				others := 1
-				if variant == "two partitions" {
-					w.must(w.source.SplitPartition(t.Context(), "bucket", 0))
-					w.must(w.source.Relocate(t.Context(), w.feed().Bucket().ID))
-					others = 10 // some are in each
-				}
-				w.work()
-				w.await(StateCurrent)
-				w.put("large")
-				if variant != "one batch" {
-					time.Sleep(5 * time.Second)
-				}
-				for i := range others {
-					time.Sleep(time.Microsecond)
-					w.put(fmt.Sprint("small", i))
-				}
-				w.await(StateCurrent)
-				if variant == "a later walk" {
-					w.configure()
-					w.await(StateCurrent)
-				}
-				r := New(w.source, w.targets, slog.New(slog.DiscardHandler))
-				for _, want := range []string{StateCurrent, StateIncomplete} {
-					list, err := r.Status(t.Context(), w.feed())
-					w.must(err)
-					if list[0].State != want {
-						t.Errorf("the state is %q, want %q", list[0].State, want)
-					}
-					w.mu.Lock()
-					delete(w.copies, "large")
-					w.mu.Unlock()
-				}
-			})
-		})
-	}
-}
-
-func TestAnOldVersionMayExpireAtTheDestination(t *testing.T) {
-	for _, variant := range []string{"it arrived last", "its partition is quiet"} {
-		t.Run(variant, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				w := newLaneWorld(t, slowKey)
-				catchUp := func() {
-					stop := w.work()
-					time.Sleep(time.Minute)
-					w.await(StateCurrent)
-					stop()
-				}
-				old := []string{"large"}
-				if variant == "its partition is quiet" {
-					w.must(w.source.SplitPartition(t.Context(), "bucket", 0))
-					w.must(w.source.Relocate(t.Context(), w.feed().Bucket().ID))
-					old = []string{"a", "b", "c", "d", "e", "f", "g", "h"} // some are in each
-				}
-				for _, key := range old {
-					w.put(key)
-				}
-				if variant == "its partition is quiet" {
-					w.configure()
-					catchUp()
-				}
-				time.Sleep(2 * witnessAge)
-				w.put("new")
-				if variant == "it arrived last" {
-					w.configure()
-				}
-				catchUp()
-				r := New(w.source, w.targets, slog.New(slog.DiscardHandler))
-				for _, c := range []struct {
-					deleted []string
-					want    string
-				}{{old, StateCurrent}, {[]string{"new"}, StateIncomplete}} {
-					for _, key := range c.deleted {
-						delete(w.copies, key)
-					}
-					list, err := r.Status(t.Context(), w.feed())
-					w.must(err)
-					if list[0].State != c.want {
-						t.Errorf("without %q the state is %q, want %q", c.deleted, list[0].State, c.want)
-					}
-				}
-			})
-		})
-	}
-}
-
-func TestAStatusChecksTheLatestOfManyWitnesses(t *testing.T) {
-	overtaken, replica := witness{Key: "large", SentNS: 1000}, witness{Key: "replica", ID: store.VersionID{255}}
-	all := []witness{overtaken, replica}
-	for i := range byte(200) {
-		all = append(all, witness{ID: store.VersionID{1 + i}, SentNS: 1 + int64(i)})
-	}
-	if got := latestWitnesses(all); len(got) != witnessesMax || !slices.Contains(got, overtaken) || !slices.Contains(got, replica) {
-		t.Errorf("it checks %v", got)
-	}
 }
 
 func TestALanePassesAGapInTheFeed(t *testing.T) {

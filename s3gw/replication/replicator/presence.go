@@ -19,16 +19,15 @@ import (
 //
 // Such versions are not sent without a resync, because they may have been deleted there on
 // purpose. They are kept among the failed jobs, and looked up again until the sides agree.
+// What the remote's own lifecycle rules have deleted is not lacking (expiry.go).
 
 const (
 	// lackingMax bounds the lacking versions that a lane records. A walk finds the others later.
 	lackingMax = 1000
 	// lackingGrace is how long a replica or a deletion may be in flight between other sites.
 	lackingGrace = 15 * time.Second
-	// witnessesMax bounds the witnesses that one status looks up at a remote.
+	// witnessesMax bounds the lanes whose witnesses one status looks up at a remote.
 	witnessesMax = 32
-	// witnessAge is the age from which the remote's lifecycle rules may have deleted a version.
-	witnessAge = 24 * time.Hour
 )
 
 var errLacking = errors.New("the destination lacks it, and only a resync sends it")
@@ -38,36 +37,45 @@ type witness struct {
 	Key  string
 	ID   store.VersionID
 	Copy string `json:",omitempty"`
-	// SentNS is when its content arrived, in Unix time. It is 0 if this bucket has not sent it, if version 5 saved it,
-	// or if it was old on arrival: a version that the remote will soon expire must not outrank newer ones.
+	// SentNS is when its content arrived, in Unix time. It is 0 if this bucket has not sent it, or if version 5 saved it.
 	SentNS int64 `json:",omitempty"`
+}
+
+// witnesses are those of one lane. The others stand in if Witness is deleted here, or expires at the remote.
+type witnesses struct {
+	Witness witness `json:",omitzero"` // it arrived last
+	Newest  witness `json:",omitzero"` // it was written last, so it expires last
+	Spare   witness `json:",omitzero"` // it was looked up when Witness replaced it
+}
+
+// inOrder returns those that are set, in the order in which they are looked up.
+func (all witnesses) inOrder() []witness {
+	list := slices.CompactFunc([]witness{all.Witness, all.Newest, all.Spare}, witness.sameVersion)
+	return slices.DeleteFunc(list, func(w witness) bool { return w == witness{} })
 }
 
 func newWitness(o *store.Object, d store.Delivery) witness {
 	w := witness{Key: o.Key, ID: o.Replication.ID, Copy: d.Version}
-	if d.Sent.Unix() > 0 && d.Sent.Sub(o.Modified) < witnessAge {
+	if d.Sent.Unix() > 0 {
 		w.SentNS = d.Sent.UnixNano()
 	}
 	return w
 }
 
-// compare orders by arrival. The ids stand in for it unless both times are known.
-func (w witness) compare(other witness) int {
-	byID := slices.Compare(w.ID[:], other.ID[:])
-	if w.SentNS == 0 || other.SentNS == 0 {
-		return byID
+// arrival is the earliest time at which the remote can have received the version.
+func (w witness) arrival() time.Time {
+	if w.SentNS == 0 {
+		return w.ID.Time()
 	}
-	return cmp.Or(cmp.Compare(w.SentNS, other.SentNS), byID)
+	return time.Unix(0, w.SentNS)
 }
 
-// supersedes reports whether a remote that has w cannot have lost the other by going back to a snapshot.
-// The margin also covers the clocks of different gateways.
-func (w witness) supersedes(other witness) bool {
-	if other.SentNS == 0 {
-		return w.compare(other) > 0
-	}
-	return time.Duration(w.SentNS-other.SentNS) > witnessAge
+// compare orders by arrival.
+func (w witness) compare(other witness) int {
+	return cmp.Or(w.arrival().Compare(other.arrival()), slices.Compare(w.ID[:], other.ID[:]))
 }
+
+func (w witness) sameVersion(other witness) bool { return w.Key == other.Key && w.ID == other.ID }
 
 func (s *sender) witnessOf(o *store.Object) witness {
 	return newWitness(o, o.Replication.Delivery(s.ID()))
@@ -79,89 +87,107 @@ func (s *sender) expects(o *store.Object) bool {
 	return s.rule(o) != nil && (s.Native || !s.ours(o) || versioned(s.witnessOf(o).Copy))
 }
 
-// lookUp fails with errLacking if the remote lacks a version that it should have.
-func (s *sender) lookUp(ctx context.Context, o *store.Object) error {
-	has, err := s.destination().has(ctx, s.witnessOf(o))
-	if err == nil && !has {
-		return errLacking
+// lookUp reports whether the remote has a version. It fails with errLacking if not, unless the remote has expired it.
+func (s *sender) lookUp(ctx context.Context, o *store.Object) (has bool, err error) {
+	has, err = s.destination().has(ctx, s.witnessOf(o))
+	if has || err != nil {
+		return has, err
 	}
-	return err
+	expired, err := s.expired(ctx, o)
+	if expired || err != nil {
+		return false, err
+	}
+	return false, errLacking
 }
 
-// lost reports whether the remote lacks a witness that this bucket still has, and will not send again.
-func (s *sender) lost(ctx context.Context, w witness) (bool, error) {
+// examine looks up a witness. Neither result is true if the remote need not have it any more, or will get it again.
+func (s *sender) examine(ctx context.Context, w witness) (has, lost bool, err error) {
 	o, err := s.feed.Version(ctx, w.Key, w.ID)
 	if err == nil && s.expects(&o) && !s.due(&o) {
-		err = s.lookUp(ctx, &o)
+		has, err = s.lookUp(ctx, &o)
 	}
-	if err == errLacking || errors.Is(err, store.ErrNoSuchVersion) {
-		return err == errLacking, nil
+	if err == errLacking { // a client may have deleted it on both sides meanwhile
+		_, err = s.feed.Version(ctx, w.Key, w.ID)
+		lost = err == nil
 	}
-	return false, err
+	if errors.Is(err, store.ErrNoSuchVersion) {
+		err = nil
+	}
+	return has, lost, err
 }
 
-// latestWitnesses returns up to witnessesMax of all, which it reorders. Half are chosen by id and half by time,
-// because not every witness has a time.
-func latestWitnesses(all []witness) []witness {
-	slices.SortFunc(all, func(a, b witness) int { return slices.Compare(b.ID[:], a.ID[:]) })
-	if len(all) <= witnessesMax {
-		return all
-	}
-	slices.SortStableFunc(all[witnessesMax/2:], func(a, b witness) int { return cmp.Compare(b.SentNS, a.SentNS) })
-	return all[:witnessesMax]
-}
-
-// firstLost checks the witnesses of the slots, and returns the first one that is lost and not superseded.
-// They are checked side by side, because a status has little time.
-func (s *sender) firstLost(ctx context.Context, all []witness) (*witness, error) {
-	all = latestWitnesses(all)
-	has, lost := make([]bool, len(all)), make([]bool, len(all))
-	err := parallel.Try(max(keysAtOnce, s.target.Requests), len(all), func(i int) (err error) {
-		has[i], err = s.destination().has(ctx, all[i])
-		if !has[i] && err == nil {
-			lost[i], err = s.lost(ctx, all[i])
+// decisive returns the first of a lane's witnesses that the remote has or has lost, or else the zero witness.
+func (s *sender) decisive(ctx context.Context, of witnesses) (_ witness, lost bool, err error) {
+	for _, w := range of.inOrder() {
+		has, lost, err := s.examine(ctx, w)
+		if has || lost || err != nil {
+			return w, lost, err
 		}
+	}
+	return witness{}, false, nil
+}
+
+// latestWitnesses returns up to witnessesMax of all, which it reorders.
+func latestWitnesses(all []witnesses) []witnesses {
+	slices.SortFunc(all, func(a, b witnesses) int { return b.Witness.compare(a.Witness) })
+	return all[:min(len(all), witnessesMax)]
+}
+
+// firstLost checks the witnesses of the slots, and returns the first one that is lost.
+// They are checked side by side, because a status has little time.
+func (s *sender) firstLost(ctx context.Context, all []witnesses) (*witness, error) {
+	all = latestWitnesses(all)
+	checked, lost := make([]witness, len(all)), make([]bool, len(all))
+	err := parallel.Try(max(keysAtOnce, s.target.Requests), len(all), func(i int) (err error) {
+		checked[i], lost[i], err = s.decisive(ctx, all[i])
 		return err
 	})
-	var present []witness
-	for i, w := range all {
-		if has[i] {
-			present = append(present, w)
-		}
-	}
-	for i, w := range all {
-		if lost[i] && !slices.ContainsFunc(present, func(p witness) bool { return p.supersedes(w) }) {
-			return &w, nil
-		}
+	if i := slices.Index(lost, true); i >= 0 {
+		return &checked[i], nil
 	}
 	return nil, err
 }
 
-// nextWitness returns the lane's witness after jobs have run, and a job for the previous one if that is lost.
-func (l *lane) nextWitness(ctx context.Context, jobs []job) (witness, []job) {
-	previous := l.progress().Witness
+// nextWitnesses returns the lane's witnesses after jobs have run, and a job for the previous one if that is lost.
+func (l *lane) nextWitnesses(ctx context.Context, jobs []job) (witnesses, []job) {
+	previous := l.progress().witnesses
 	next := previous
 	for _, j := range jobs {
-		if j.found.compare(next) > 0 {
-			next = j.found
+		if j.found.compare(next.Witness) > 0 {
+			next.Witness = j.found
+		}
+		if slices.Compare(j.found.ID[:], next.Newest.ID[:]) > 0 {
+			next.Newest = j.found
 		}
 	}
-	for _, j := range jobs { // a version that has just arrived outranks a look-up, whatever their ids
-		if j.created && j.found.SentNS > next.SentNS {
-			next = j.found
+	for _, j := range jobs { // a version that has just arrived outranks a replica from a site whose clock is ahead
+		if j.created && j.found.SentNS > next.Witness.SentNS {
+			next.Witness = j.found
 		}
 	}
-	same := next.Key == previous.Key && next.ID == previous.ID // perhaps it was just sent again
-	if same || previous == (witness{}) {
+	if next.Witness.sameVersion(previous.Witness) { // perhaps it was just sent again
 		return next, nil
 	}
-	switch lost, err := l.lost(ctx, previous); {
-	case err != nil: // it stays until it can be checked, and the status reports the error
+	checked, lost, err := l.decisive(ctx, previous)
+	if err != nil { // they stay until they can be checked, and the status reports the error
 		return previous, nil
-	case lost:
-		return next, []job{{Key: previous.Key, ID: previous.ID, At: time.Now(), LookUp: true, Witness: true, Lacking: true, Error: errLacking.Error()}}
 	}
-	return next, nil
+	next.Spare = checked
+	if !lost {
+		return next, nil
+	}
+	return next, []job{{Key: checked.Key, ID: checked.ID, At: time.Now(), LookUp: true, Witness: true, Lacking: true, Error: errLacking.Error()}}
+}
+
+// noteResentWitness asks for a thorough walk if a job has found a witness absent, and has sent it again. It would
+// then hide what else the remote has lost. A walk after a resync or to a new remote expects to find it absent.
+func (l *lane) noteResentWitness(ctx context.Context, jobs []job) error {
+	p := l.progress()
+	resent := func(j job) bool { return j.created && slices.ContainsFunc(p.inOrder(), j.found.sameVersion) }
+	if !p.Walk.Since.IsZero() || !slices.ContainsFunc(jobs, resent) {
+		return nil
+	}
+	return l.save(ctx, nil, func(p *progress) { p.Unrecorded = true })
 }
 
 // recheck starts a walk that looks up every version, once the recorded ones are no longer lacking.

@@ -61,8 +61,8 @@ type progress struct {
 	// Splits is that of the subscription when the amounts were counted.
 	Splits int `json:",omitempty"`
 	// Checks says that the fields below are kept. An older release drops them when it saves the progress.
-	Checks  bool    `json:",omitempty"`
-	Witness witness `json:",omitzero"`
+	Checks bool `json:",omitempty"`
+	witnesses
 	// Lacking counts the failed jobs that only a resync can complete. They are not in Failed.
 	Lacking amount `json:",omitzero"`
 	// Unrecorded says that the remote may lack more. Thorough says that the walk looks for those.

@@ -145,7 +145,7 @@ func (r *Replicator) lanes(ctx context.Context, s *slot, c *replication.Config, 
 		p, known := saved[to.String()]
 		if !c.Active(i) {
 			if known { // it keeps its place, so that no deletion is missed
-				next[to.String()] = progress{Done: p.Done, Generation: p.Generation, Endpoint: p.Endpoint, Witness: p.Witness, Thorough: p.Thorough || p.Unrecorded}
+				next[to.String()] = progress{Done: p.Done, Generation: p.Generation, Endpoint: p.Endpoint, witnesses: p.witnesses, Thorough: p.Thorough || p.Unrecorded}
 			}
 			continue
 		}
@@ -198,7 +198,7 @@ func (r *Replicator) resume(ctx context.Context, sub *store.Subscription, p prog
 	walk.add(amount{Since: p.lag().Since})
 	p = progress{
 		Config: hash, Done: p.Done, Counted: p.Done.Seq, Walk: walk, Generation: to.Generation(), Endpoint: p.Endpoint, Markers: markers,
-		Uploads: p.Uploads, Splits: sub.Splits(), Checks: true, Witness: p.Witness, Thorough: p.Thorough || p.Unrecorded,
+		Uploads: p.Uploads, Splits: sub.Splits(), Checks: true, witnesses: p.witnesses, Thorough: p.Thorough || p.Unrecorded,
 	}
 	err = p.recount(ctx, sub, to.ID())
 	return p, err

@@ -2,6 +2,7 @@ package replicator
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"crypto/sha256"
@@ -10,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"net/http"
 	"net/url"
 	"strings"
@@ -88,6 +90,8 @@ type request struct {
 	// The response is copied to sink, or else decoded into document, unless that is nil.
 	sink     io.Writer
 	document any
+	// sinkBytesMax cuts off what is copied to sink, unless it is 0.
+	sinkBytesMax int64
 }
 
 // do sends a request and returns the headers of the response.
@@ -166,7 +170,7 @@ func (q *request) call(bucket string) (s3client.Call, error) {
 func (q *request) read(resp *http.Response) error {
 	switch {
 	case resp.StatusCode/100 == 2 && q.sink != nil:
-		_, err := io.Copy(q.sink, resp.Body)
+		_, err := io.Copy(q.sink, io.LimitReader(resp.Body, cmp.Or(q.sinkBytesMax, math.MaxInt64)))
 		return err
 	case q.method == http.MethodHead && resp.StatusCode == http.StatusNotFound:
 		return errNoSuchVersion

@@ -80,12 +80,12 @@ func StatusOf(ctx context.Context, feed *store.Feed) ([]Status, error) {
 }
 
 // savedStatus is StatusOf, with the witnesses of each destination.
-func savedStatus(ctx context.Context, feed *store.Feed) ([]Status, [][]witness, error) {
+func savedStatus(ctx context.Context, feed *store.Feed) ([]Status, [][]witnesses, error) {
 	c, setting, err := configOf(feed)
 	if c == nil || err != nil {
 		return nil, nil, err
 	}
-	list, witnesses := make([]Status, len(c.Remotes)), make([][]witness, len(c.Remotes))
+	list, ofSlots := make([]Status, len(c.Remotes)), make([][]witnesses, len(c.Remotes))
 	for i := range list {
 		s := &list[i]
 		s.Destination, s.State = c.Remotes[i].String(), StateDisabled
@@ -104,7 +104,7 @@ func savedStatus(ctx context.Context, feed *store.Feed) ([]Status, [][]witness, 
 			}
 			checked = checked && p.Checks
 			if p.Witness != (witness{}) {
-				witnesses[i] = append(witnesses[i], p.Witness)
+				ofSlots[i] = append(ofSlots[i], p.witnesses)
 			}
 			if time.Since(p.Flow.At) < flowFor {
 				flow.Add(p.Flow.Reading)
@@ -124,13 +124,13 @@ func savedStatus(ctx context.Context, feed *store.Feed) ([]Status, [][]witness, 
 			s.State, s.Error = StateUnknown, "a gateway of an older release sends this bucket, and does not check the destination: upgrade all gateways"
 		}
 	}
-	return list, witnesses, nil
+	return list, ofSlots, nil
 }
 
 // Status is StatusOf, after checking that the destinations that are up to date have not been
 // replaced, and have not gone back to an older state.
 func (r *Replicator) Status(ctx context.Context, feed *store.Feed) ([]Status, error) {
-	list, witnesses, err := savedStatus(ctx, feed)
+	list, ofSlots, err := savedStatus(ctx, feed)
 	if r == nil || err != nil {
 		return list, err
 	}
@@ -140,7 +140,7 @@ func (r *Replicator) Status(ctx context.Context, feed *store.Feed) ([]Status, er
 	var wg sync.WaitGroup
 	for i := range list {
 		if s, to := &list[i], r.sender(feed, c, i); s.State == StateCurrent {
-			wg.Go(func() { s.confirm(ctx, &to, witnesses[i]) })
+			wg.Go(func() { s.confirm(ctx, &to, ofSlots[i]) })
 		}
 	}
 	wg.Wait()
@@ -148,7 +148,7 @@ func (r *Replicator) Status(ctx context.Context, feed *store.Feed) ([]Status, er
 }
 
 // confirm asks the destination itself whether it is up to date.
-func (s *Status) confirm(ctx context.Context, to *sender, witnesses []witness) {
+func (s *Status) confirm(ctx context.Context, to *sender, ofSlots []witnesses) {
 	switch offline, err := to.check(ctx, false, 0); {
 	case ctx.Err() != nil: // the target may only be busy
 		s.State, s.Error = StateUnknown, "the destination did not respond within "+statusProbeTimeout.String()
@@ -160,7 +160,7 @@ func (s *Status) confirm(ctx context.Context, to *sender, witnesses []witness) {
 		s.State, s.Scanning = StateSending, true
 		return
 	}
-	switch lost, err := to.firstLost(ctx, witnesses); {
+	switch lost, err := to.firstLost(ctx, ofSlots); {
 	case err != nil:
 		s.State, s.Error = StateUnknown, "the versions that were sent last could not be looked up at the destination: "+err.Error()
 	case lost != nil:

@@ -38,18 +38,12 @@ type rules struct {
 	shifted atomic.Bool
 }
 
-// parseRules reads the destination's rules, whose transitions can name any storage class.
+// parseRules reads the destination's rules, which may be absent.
 func parseRules(doc []byte) (*lifecycle.Config, error) {
 	if doc == nil {
 		return nil, nil
 	}
-	var classes []string
-	for _, leaf := range leaves(doc) {
-		if class, ok := strings.CutPrefix(leaf, "StorageClass="); ok {
-			classes = append(classes, class)
-		}
-	}
-	return s3.ParseLifecycleFor(doc, true, classes)
+	return s3.ParseRemoteLifecycle(doc)
 }
 
 func ruleItem(id string) string { return fmt.Sprintf("lifecycle rule %q", id) }
