@@ -119,7 +119,7 @@ func (w *laneWorld) RoundTrip(r *http.Request) (*http.Response, error) {
 		fmt.Fprintf(out, "<LifecycleConfiguration><Rule><Status>Enabled</Status>%s</Rule></LifecycleConfiguration>", w.lifecycle)
 	case action == "":
 		fmt.Fprint(out, "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
-	case action == ActionPut && !has:
+	case (action == ActionPut || action == ActionMarker) && !has:
 		w.copies[key] = append(w.copies[key], id)
 	case action == ActionDelete:
 		w.copies[key] = slices.DeleteFunc(w.copies[key], func(other string) bool { return other == id })
@@ -132,7 +132,7 @@ func (w *laneWorld) RoundTrip(r *http.Request) (*http.Response, error) {
 func (w *laneWorld) configure() {
 	w.must(w.source.Subscribe(w.t.Context(), "bucket", Reader, func(store.Access) ([]byte, error) {
 		return json.Marshal(replication.Config{
-			Rules:   []replication.Rule{{Status: replication.Enabled}},
+			Rules:   []replication.Rule{{Status: replication.Enabled, DeleteMarkerReplication: &replication.Switch{Status: replication.Enabled}}},
 			Remotes: []replication.Remote{{Target: "t", Bucket: "bucket", Native: true, Since: time.Now()}},
 		})
 	}))

@@ -93,38 +93,35 @@ func (s *sender) lookUp(ctx context.Context, o *store.Object) (has bool, err err
 	if has || err != nil {
 		return has, err
 	}
-	expired, err := s.expired(ctx, o)
-	if expired || err != nil {
-		return false, err
-	}
-	return false, errLacking
+	return false, s.explainAbsence(ctx, o)
 }
 
-// examine looks up a witness. Neither result is true if the remote need not have it any more, or will get it again.
-func (s *sender) examine(ctx context.Context, w witness) (has, lost bool, err error) {
+// examine is lookUp for a witness. It returns false and no error if the remote need not have the version any more,
+// or will get it again.
+func (s *sender) examine(ctx context.Context, w witness) (has bool, err error) {
 	o, err := s.feed.Version(ctx, w.Key, w.ID)
 	if err == nil && s.expects(&o) && !s.due(&o) {
 		has, err = s.lookUp(ctx, &o)
 	}
-	if err == errLacking { // a client may have deleted it on both sides meanwhile
-		_, err = s.feed.Version(ctx, w.Key, w.ID)
-		lost = err == nil
+	if errors.Is(err, errLacking) { // a client may have deleted it on both sides meanwhile
+		_, gone := s.feed.Version(ctx, w.Key, w.ID)
+		err = cmp.Or(gone, err)
 	}
 	if errors.Is(err, store.ErrNoSuchVersion) {
-		err = nil
+		return false, nil
 	}
-	return has, lost, err
+	return has, err
 }
 
-// decisive returns the first of a lane's witnesses that the remote has or has lost, or else the zero witness.
-func (s *sender) decisive(ctx context.Context, of witnesses) (_ witness, lost bool, err error) {
+// decisive returns the first of a lane's witnesses that the remote has, or with errLacking the first that it has lost.
+// Without either it returns the zero witness.
+func (s *sender) decisive(ctx context.Context, of witnesses) (witness, error) {
 	for _, w := range of.inOrder() {
-		has, lost, err := s.examine(ctx, w)
-		if has || lost || err != nil {
-			return w, lost, err
+		if has, err := s.examine(ctx, w); has || err != nil {
+			return w, err
 		}
 	}
-	return witness{}, false, nil
+	return witness{}, nil
 }
 
 // latestWitnesses returns up to witnessesMax of all, which it reorders.
@@ -135,15 +132,18 @@ func latestWitnesses(all []witnesses) []witnesses {
 
 // firstLost checks the witnesses of the slots, and returns the first one that is lost.
 // They are checked side by side, because a status has little time.
-func (s *sender) firstLost(ctx context.Context, all []witnesses) (*witness, error) {
+func (s *sender) firstLost(ctx context.Context, all []witnesses) (*Failure, error) {
 	all = latestWitnesses(all)
-	checked, lost := make([]witness, len(all)), make([]bool, len(all))
-	err := parallel.Try(max(keysAtOnce, s.target.Requests), len(all), func(i int) (err error) {
-		checked[i], lost[i], err = s.decisive(ctx, all[i])
+	lost := make([]*Failure, len(all))
+	err := parallel.Try(max(keysAtOnce, s.target.Requests), len(all), func(i int) error {
+		w, err := s.decisive(ctx, all[i])
+		if errors.Is(err, errLacking) {
+			lost[i] = &Failure{w.Key, w.ID.String(), err.Error()}
+		}
 		return err
 	})
-	if i := slices.Index(lost, true); i >= 0 {
-		return &checked[i], nil
+	if first := cmp.Or(lost...); first != nil {
+		return first, nil
 	}
 	return nil, err
 }
@@ -168,22 +168,26 @@ func (l *lane) nextWitnesses(ctx context.Context, jobs []job) (witnesses, []job)
 	if next.Witness.sameVersion(previous.Witness) { // perhaps it was just sent again
 		return next, nil
 	}
-	checked, lost, err := l.decisive(ctx, previous)
-	if err != nil { // they stay until they can be checked, and the status reports the error
+	checked, err := l.decisive(ctx, previous)
+	next.Spare = checked
+	switch {
+	case errors.Is(err, errLacking):
+		return next, []job{{Key: checked.Key, ID: checked.ID, At: time.Now(), LookUp: true, Witness: true, Lacking: true, Error: err.Error()}}
+	case err != nil: // they stay until they can be checked, and the status reports the error
 		return previous, nil
 	}
-	next.Spare = checked
-	if !lost {
-		return next, nil
-	}
-	return next, []job{{Key: checked.Key, ID: checked.ID, At: time.Now(), LookUp: true, Witness: true, Lacking: true, Error: errLacking.Error()}}
+	return next, nil
 }
 
 // noteResentWitness asks for a thorough walk if a job has found a witness absent, and has sent it again. It would
 // then hide what else the remote has lost. A walk after a resync or to a new remote expects to find it absent.
 func (l *lane) noteResentWitness(ctx context.Context, jobs []job) error {
 	p := l.progress()
-	resent := func(j job) bool { return j.created && slices.ContainsFunc(p.inOrder(), j.found.sameVersion) }
+	resent := func(j job) bool {
+		// A later change of the version can make it a witness before the batch that first sent it has ended.
+		earlier := func(w witness) bool { return w.sameVersion(j.found) && w.SentNS < j.found.SentNS }
+		return j.created && slices.ContainsFunc(p.inOrder(), earlier)
+	}
 	if !p.Walk.Since.IsZero() || !slices.ContainsFunc(jobs, resent) {
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"ashlar/s3gw/internal/replication/transfer"
@@ -34,6 +35,7 @@ type remote struct {
 	meter     transfer.Meter
 	transfers transfers
 	uploads   openUploads
+	rules     atomic.Pointer[remoteRules]
 }
 
 func (r *remote) do(ctx context.Context, q request) (http.Header, error) {

@@ -165,7 +165,7 @@ func (s *Status) confirm(ctx context.Context, to *sender, ofSlots []witnesses) {
 		s.State, s.Error = StateUnknown, "the versions that were sent last could not be looked up at the destination: "+err.Error()
 	case lost != nil:
 		s.State, s.Lacking = StateIncomplete, 1
-		s.Failures = []Failure{{lost.Key, lost.ID.String(), errLacking.Error()}}
+		s.Failures = []Failure{*lost}
 	}
 }
 
