@@ -121,6 +121,8 @@ func TestNothingIsCopiedWithoutTheDenials(t *testing.T) {
 	other := forAll("Deny", "s3:DeleteObject", "")
 	to.publish(other)
 	wantPredicted(t, from, to, Options{}, "failed data/: the destination's policy lacks denials")
+	busy := responding(from, 503, "SlowDown", func(r *http.Response) bool { return asks(r, "policy") })
+	wantPredicted(t, busy, to, Options{}, "failed data/: its policy cannot be read, so nothing was copied")
 	to.wantObjects(map[string]string{"data/new": "404"})
 	to.publish(other, deny)
 	wantPredicted(t, from, to, Options{}, "failed data/policy: "+errOwnSetting.Error())

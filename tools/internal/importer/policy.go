@@ -53,6 +53,11 @@ type access struct {
 	readable atomic.Pointer[string]
 }
 
+// readableLater reports whether this run cannot read the source's policy, but the next one may.
+func (a *access) readableLater() bool {
+	return s3client.Transient(a.unreadable) || a.unreadable == errChanged
+}
+
 // restrictAccess reads both policies, and installs the one under which the run copies: at most the source's
 // denials, unless the destination has the source's policy already.
 func (b *bucket) restrictAccess(ctx context.Context) (err error) {
@@ -112,7 +117,11 @@ func (b *bucket) checkOwnAccess(ctx context.Context) error {
 		return err
 	case bytes.Contains(acl, []byte("/groups/global/")):
 		return errors.New("the destination has a public ACL, so nothing was copied: make the bucket private first")
-	case a.owner.mayChange() || b.source.minio || !a.lacksDenials(): // MinIO's denials apply to anonymous requests only
+	case a.owner.mayChange() || b.source.minio: // MinIO's denials apply to anonymous requests only
+		return nil
+	case a.readableLater():
+		return fmt.Errorf("its policy cannot be read, so nothing was copied: %w", a.unreadable)
+	case !a.lacksDenials():
 		return nil
 	case a.owner == deleter:
 		return errors.New("the imported policy was deleted at the destination, so nothing was copied: set a policy with the source's denials first")
@@ -144,7 +153,7 @@ func (b *bucket) setInterimPolicy(ctx context.Context) error {
 	// denyAll would lock out an import that does not know its own user, and those who share the bucket.
 	mayLockOut := b.Target.UserID != "" && b.record.Created && len(b.others) == 0
 	// If the source's policy is not known, the run either copies behind denyAll, or stops for this bucket.
-	stop := s3client.Transient(a.unreadable) || a.unreadable == errChanged || a.unreadable != nil && !mayLockOut && !b.source.minio
+	stop := a.readableLater() || a.unreadable != nil && !mayLockOut && !b.source.minio
 	interim := a.want
 	switch {
 	case b.deleted || stop:
