@@ -116,7 +116,7 @@ groups:
         for: 10m
         labels: {severity: page}
         annotations:
-          summary: Certificates expire within two weeks
+          summary: Certificates of internal TLS expire within two weeks
           description: The first one expires in {{ $value | humanizeDuration }}. The other services then reject the service that has it.
           remedy: >-
             Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names; it prints the cause. For an
@@ -353,7 +353,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'A gateway cannot replicate {{ $labels.bucket }} to {{ $labels.destination }}'
-          description: The destination is offline, missing or unusable for this gateway, or this gateway's configuration lacks the target.
+          description: The destination is offline or missing, or this gateway's configuration lacks the target or does not allow the destination.
           remedy: >-
             `ashlar replication status BUCKET` gives the reason. If the target is not declared, give that gateway the
             same `[[replication]]` as the others, and restart it.

@@ -119,7 +119,8 @@ transitioned since then are unreadable. Their data is kept until "ashlar gc rele
 
 This also gives up the changes on disks and replicas that are offline now: they are discarded
 without a warning when they return. "ashlar recover" gives up only what it has seen.
-If the shard only waits for disks, this command ends the wait and gives up nothing.`,
+If the shard only waits for disks, this command ends the wait, and gives up only the changes
+that those disks may have. Do not use it while the status tells you to wait for the shard.`,
 		Example: "  ashlar shard accept-rollback 3",
 		Args:    exactArgs(1, "the number of a shard, for example 3"),
 	}

@@ -320,7 +320,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: ashlar, severity: page}
             exp_annotations:
-              summary: Certificates expire within two weeks
+              summary: Certificates of internal TLS expire within two weeks
               description: The first one expires in 13d 23h 30m 0s. The other services then reject the service that has it.
               remedy: >-
                 Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names; it prints the cause. For
