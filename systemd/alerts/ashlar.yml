@@ -66,7 +66,8 @@ groups:
           summary: The next host failure makes objects unavailable
           description: '{{ $value }} metadata shards have only a bare majority of their replicas, and the missing ones were not replaced.'
           remedy: >-
-            `ashlar shard list` shows them. Each needs three online hosts with free space in their state directories.
+            `ashlar shard list` shows these shards as degraded. Bring the offline hosts back, or add a host. Each shard
+            needs three online hosts with free space in their state directories.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarmetadataatedge
       - alert: AshlarWritesRefused
         expr: max without (instance) (ashlar_health{code=~"FULL|WRITES_REFUSED|STATE_DIR_FULL",severity!=""}) > 0
@@ -76,7 +77,8 @@ groups:
           summary: '{{ $labels.code }}{{ with $labels.subject }} on {{ . }}{{ end }}: PUTs are rejected'
           description: Clients get 503 for some or all PUTs. With FULL, PUTs may instead go to handoff disks.
           remedy: >-
-            `ashlar status` shows which requests fail. Free space, or bring hosts and disks back. See
+            `ashlar status` shows which requests fail. For FULL, delete objects or add capacity. For STATE_DIR_FULL,
+            enlarge the volume of the state directory. For WRITES_REFUSED, bring hosts and disks back. See
             docs/reference/health-codes.md#capacity.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarwritesrefused
       - alert: AshlarQuorumLost
@@ -109,7 +111,8 @@ groups:
           summary: The cluster is not monitored
           description: The placement leader is not scraped, or there is none, so the alerts about the cluster's health are silent.
           remedy: >-
-            Check that all placement members are running, have `metrics` set, and are scraped.
+            Check that all placement members are running, have a `metrics` address in placement.toml, and are scraped at
+            that address.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnotwatched
       - alert: AshlarCertificateEnds
         expr: min without (instance, certificate) (ashlar_certificate_end_timestamp_seconds) - time() < 14 * 86400
@@ -117,11 +120,15 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Certificates of internal TLS expire within two weeks
-          description: The first one expires in {{ $value | humanizeDuration }}. The other services then reject the service that has it.
+          description: >-
+            The first one expires in {{ $value | humanizeDuration }}. The other services then reject the service that
+            has it. If the CA's certificate expires, all others expire with it.
           remedy: >-
-            Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names; it prints the cause. For an
-            expired certificate, run the commands that `ashlar status` prints. You need a new CA with AUTHORITY_ENDS, or
-            if all members have lost its key: see docs/tasks/security.md#lost-or-leaked-keys.
+            Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names, with the role that
+            `ashlar status` shows. The command renews the certificate, or prints why it cannot. For an expired
+            certificate, run the commands that `ashlar status` prints. You need a new CA if the status shows
+            AUTHORITY_ENDS, or if all placement members have lost the CA's key: see
+            docs/tasks/security.md#lost-or-leaked-keys.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarcertificateends
       - alert: AshlarS3Errors
         expr: |
@@ -144,9 +151,9 @@ groups:
           summary: '{{ $labels.code }}{{ with $labels.subject }} on {{ . }}{{ end }}: free space is low'
           description: When free space runs out, new objects survive fewer failures, or PUTs are rejected.
           remedy: >-
-            The cluster or the volume of a state directory is at least 85 % full, or a disk is at least 95 % full or
-            accepts no more pieces. `ashlar status` shows how much can still be written. Delete objects, or add disks
-            and run `ashlar plan` and `ashlar apply PLAN`. For a state directory, enlarge its volume.
+            The cluster or the volume of a daemon's state directory is at least 85 % full, or a disk is at least 95 %
+            full or accepts no more pieces. `ashlar status` shows how much can still be written. Delete objects, or add
+            disks and run `ashlar plan` and `ashlar apply PLAN`. For a state directory, enlarge its volume.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnearfull
       - alert: AshlarFullWithinTwoWeeks
         expr: predict_linear(max without (instance) (ashlar_writable_bytes)[1d:10m], 14 * 86400) < 0
@@ -200,8 +207,8 @@ groups:
           summary: '{{ $labels.instance }} cannot be scraped'
           description: The metrics of a daemon, gateway or placement member are missing, so the alerts that use them are silent.
           remedy: >-
-            The targets page of Prometheus shows the error. Unless the job's name contains "ashlar", this alert ends a
-            day after the last successful scrape.
+            The targets page of Prometheus shows the error. Unless the name of the Prometheus job contains "ashlar",
+            this alert ends a day after the last successful scrape, even if the scrapes still fail.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarscrapefailing
       - alert: AshlarHostAttention
         expr: max without (instance) (ashlar_health{code=~"HOST_DOWN|HOST_OUT|ZONE_DOWN|LINK_DOWN|HOST_SLOW|CLOCK_SKEW|PARTITION_SUSPECTED|HOSTS_SHARE_MACHINE",severity!=""}) > 0
@@ -211,10 +218,10 @@ groups:
           summary: '{{ $labels.subject }}: {{ $labels.code }}'
           description: A host has been offline or slow, or its clock wrong, for 30 minutes.
           remedy: >-
-            The alert also fires if a link to a host is down, or if hosts share a machine. See
-            docs/reference/health-codes.md#hosts-and-network. If a host is permanently lost, run
-            `ashlar host remove HOST` once its data is rebuilt. With PARTITION_SUSPECTED, that rebuild first needs
-            `ashlar host declare-lost`.
+            The alert also fires if a network link to a host is down, or if hosts share a machine whose loss can stop
+            the cluster. See docs/reference/health-codes.md#hosts-and-network. If a host is permanently lost, run
+            `ashlar host remove HOST` once its data is rebuilt. If the status shows PARTITION_SUSPECTED, that rebuild
+            does not start until you run `ashlar host declare-lost HOST`.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarhostattention
       - alert: AshlarCertificateAttention
         expr: max without (instance, subject) (ashlar_health{code=~"CERTIFICATE_ENDS|AUTHORITY_ENDS",severity!=""}) > 0
@@ -224,9 +231,11 @@ groups:
           summary: '{{ $labels.code }}: a certificate was not renewed in time, or the CA expires within a year'
           description: Once a service's certificate expires, the other services reject that service.
           remedy: >-
-            Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names; it prints the cause. For an
-            expired certificate, run the commands that `ashlar status` prints. You need a new CA with AUTHORITY_ENDS, or
-            if all members have lost its key: see docs/tasks/security.md#lost-or-leaked-keys.
+            Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names, with the role that
+            `ashlar status` shows. The command renews the certificate, or prints why it cannot. For an expired
+            certificate, run the commands that `ashlar status` prints. You need a new CA if the status shows
+            AUTHORITY_ENDS, or if all placement members have lost the CA's key: see
+            docs/tasks/security.md#lost-or-leaked-keys.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarcertificateattention
       - alert: AshlarGatewayAttention
         expr: max without (instance) (ashlar_health{code=~"KEYRING_MISMATCH|SECRET_FILE_PROBLEM|KEYRINGS_DIFFER|ROOT_KEYS_DIFFER|HTTPS_CERTIFICATE_ENDS|SPLIT_STALLED|JOB_FAILING|PROVISION_FAILED",severity!=""}) > 0
@@ -234,9 +243,11 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }}: {{ . }}{{ end }}'
-          description: The keyring, root key or HTTPS certificate of a gateway needs attention, a gateway cannot complete a split or another job, or a container has not applied the provision file.
+          description: >-
+            The keyring, root key or HTTPS certificate of a gateway needs attention, a gateway cannot complete the split
+            or move of a bucket partition or another background job, or a container has not applied the provision file.
           remedy: >-
-            `ashlar status` names the gateway and the cause. See docs/reference/health-codes.md#keys-and-backups,
+            `ashlar status` shows the cause. See docs/reference/health-codes.md#keys-and-backups,
             docs/reference/health-codes.md#split_stalled, docs/reference/health-codes.md#job_failing and
             docs/reference/health-codes.md#provision_failed.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlargatewayattention
@@ -269,8 +280,9 @@ groups:
           summary: The newest metadata backup is too old
           description: The daily backup fails, or no server runs it.
           remedy: >-
-            No backup has succeeded for as long as the last backup's `--warn-after` (50 hours by default).
-            `journalctl -u ashlar-backup` on the placement members shows why. See docs/tasks/backup.md.
+            The last successful backup is older than the `--warn-after` with which it was made (50 hours by default), or
+            the cluster has run for 50 hours without any backup. `journalctl -u ashlar-backup` on the placement members
+            shows why. See docs/tasks/backup.md.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarbackupold
       - alert: AshlarAlertFailed
         expr: max without (instance) (ashlar_health{code="ALERT_FAILED",severity!=""}) > 0
@@ -290,7 +302,8 @@ groups:
           summary: The metadata journal on the data disks is behind
           description: A recovery from the data disks would lack the latest changes.
           remedy: >-
-            Bring failed disks and hosts back, or free space. See docs/reference/health-codes.md#journal_behind.
+            Bring failed disks and hosts back. If the data disks are full, free some space on them. See
+            docs/reference/health-codes.md#journal_behind.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarjournalbehind
       - alert: AshlarScrubOverdue
         expr: max without (instance) (ashlar_health{code="SCRUB_OVERDUE",severity!=""}) > 0
@@ -300,8 +313,9 @@ groups:
           summary: '{{ $labels.subject }} is overdue for a scrub'
           description: Damage on it would be found only when the data is read.
           remedy: >-
-            The scrub is paused, the disk is slow or busy, or `scrub-bytes-per-second` in daemon.toml is too low for
-            the disk's size.
+            The scrub is paused, the disk is slow or busy, or `scrub-bytes-per-second` in daemon.toml is too low for the
+            disk's size. End a pause with `ashlar scrub resume`. Otherwise read `journalctl -u ashlar-daemon` on the
+            disk's host, and raise that limit if it is too low.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarscruboverdue
       - alert: AshlarQuorumAttention
         expr: max without (instance) (ashlar_health{code=~"QUORUM_DEGRADED|QUORUM_NEARFULL",severity!=""}) > 0
@@ -309,10 +323,13 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }}: {{ . }}{{ end }}'
-          description: The quorum works, but a member is offline, or a member's store has reached half of its size limit.
+          description: >-
+            The placement quorum works, but a member is offline or does not vote yet, or a member's database has
+            exceeded half of its size limit.
           remedy: >-
             Start an offline member, or replace it: see docs/tasks/placement.md#replace-a-member. For QUORUM_NEARFULL,
-            read `journalctl -u ashlar-placement` on the member.
+            read `journalctl -u ashlar-placement` on the member to find out why its database was not compacted
+            automatically.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarquorumattention
       - alert: AshlarServiceTooOld
         expr: max without (instance) (ashlar_health{code="SERVICE_TOO_OLD",severity!=""}) > 0
@@ -322,8 +339,8 @@ groups:
           summary: '{{ $labels.subject }} runs a release that is too old for the cluster'
           description: A host or gateway is rejected, or a placement member takes part in elections but cannot lead.
           remedy: >-
-            The cluster uses a feature that rules out this downgrade. Install the newer release on that server, and
-            restart the service. See docs/reference/compatibility.md#formats.
+            The cluster uses a feature that this service's release does not support. Install the newer release on that
+            server, and restart the service. See docs/reference/compatibility.md#formats.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarservicetooold
       - alert: AshlarVersionsMixed
         expr: count without (instance, service, version, revision, go) (count without (instance, service, go) (ashlar_build_info)) > 1
@@ -353,8 +370,10 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'A gateway cannot replicate {{ $labels.bucket }} to {{ $labels.destination }}'
-          description: The destination is offline or missing, or this gateway's configuration lacks the target or does not allow the destination.
+          description: >-
+            The destination is offline or missing, or the configuration of the gateway in the alert's instance label
+            lacks the target or does not allow the destination.
           remedy: >-
             `ashlar replication status BUCKET` gives the reason. If the target is not declared, give that gateway the
-            same `[[replication]]` as the others, and restart it.
+            same `[[replication]]` sections in gateway.toml as the other gateways, and restart it.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarreplicationstopped

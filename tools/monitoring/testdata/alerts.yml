@@ -321,11 +321,15 @@ tests:
           - exp_labels: {job: ashlar, severity: page}
             exp_annotations:
               summary: Certificates of internal TLS expire within two weeks
-              description: The first one expires in 13d 23h 30m 0s. The other services then reject the service that has it.
+              description: >-
+                The first one expires in 13d 23h 30m 0s. The other services then reject the service that has it. If the
+                CA's certificate expires, all others expire with it.
               remedy: >-
-                Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names; it prints the cause. For
-                an expired certificate, run the commands that `ashlar status` prints. You need a new CA with
-                AUTHORITY_ENDS, or if all members have lost its key: see docs/tasks/security.md#lost-or-leaked-keys.
+                Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names, with the role that
+                `ashlar status` shows. The command renews the certificate, or prints why it cannot. For an expired
+                certificate, run the commands that `ashlar status` prints. You need a new CA if the status shows
+                AUTHORITY_ENDS, or if all placement members have lost the CA's key: see
+                docs/tasks/security.md#lost-or-leaked-keys.
               runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarcertificateends
   - name: an authority that ends pages too
     interval: 1m
