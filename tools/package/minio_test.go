@@ -156,6 +156,7 @@ func onMinIOsDrives(t *testing.T, bundle string) {
 	contains(t, c.log(), "on 2 disks", "add no redundancy: /mnt/d2.", "default password", "whoever has the volume")
 	// A new key reaches the other drive without a restart.
 	c.passes("ashlar", "keyring", "add", "second")
+	c.passes("sh", "-c", "! rm -rf /mnt && ! rm -rf /mnt/d1/* && ! rm -rf /mnt/d3/* && test -d /mnt/d1/disks && test -d /mnt/d3/disks")
 	c.passes("bash", "-c", "[[ $(</mnt/d3/keyring.copy) == *second* ]]")
 	contains(t, c.request("PUT", "https://127.0.0.1:9443/photos/empty"), "200 ", "AES256")
 	c.passes("sh", "-ec", `export MC_HOST_s=http://minioadmin:minioadmin@127.0.0.1:7290

@@ -161,6 +161,11 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 	if c.Record != nil && c.Record.Container == nil {
 		return denied("%s was written by `ashlar setup` on a server, and cannot be used in a container", c.ConfigPath(setup.RecordFile))
 	}
+	for _, path := range c.keyringCopyPaths() { // the image's rm looks for these locks
+		if unlock, err := setup.LockDir(filepath.Join(filepath.Dir(path), "disks")); err == nil { // a drive may have failed
+			defer unlock()
+		}
+	}
 	if err := c.checkForm(); err != nil {
 		return err
 	}

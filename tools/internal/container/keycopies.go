@@ -112,7 +112,7 @@ func copyKeyring(text []byte, to string) error {
 		if bytes.HasPrefix(old, text) { // it has all keys; the last one may have been removed on purpose
 			return nil
 		}
-		return errors.New("it has a later key: if the first drive was restored from a snapshot, add that key to the keyring, and otherwise rename the copy")
+		return errors.New("it has a later key: if the first drive was restored from a snapshot, add that key to the keyring, and otherwise stop the container and rename the copy")
 	case !bytes.HasPrefix(text, old):
 		// A fixed name for each text, because the next write may fail again and again.
 		if err := ashlar.WriteFile(fmt.Sprintf("%s.before-%.8x", to, sha256.Sum256(old)), old, 0o600); err != nil {
@@ -124,7 +124,10 @@ func copyKeyring(text []byte, to string) error {
 
 // keyringCopyPaths includes those of earlier starts: the store keeps using a drive that the command no longer names.
 func (c *container) keyringCopyPaths() []string {
-	paths := slices.Clone(c.Record.Container.KeyringCopies)
+	var paths []string
+	if c.Record != nil {
+		paths = slices.Clone(c.Record.Container.KeyringCopies)
+	}
 	for _, disks := range c.drives {
 		if path := filepath.Join(filepath.Dir(disks), "keyring.copy"); disks != volumeDiskDir && !slices.Contains(paths, path) {
 			paths = append(paths, path)

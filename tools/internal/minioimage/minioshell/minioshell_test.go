@@ -211,13 +211,20 @@ func TestARunningStoreIsNotRemoved(t *testing.T) {
 		}
 	}
 	run("mkdir -p data/{config,state,disks,photos} && touch data/config/gateway.toml")
-	state, err := os.Open(dir + "/data/state")
-	if err != nil {
-		t.Fatal(err)
+	run("mkdir -p mnt/second/{disks,other} && touch mnt/second/keyring.copy && chmod 600 mnt/second/keyring.copy")
+	var locks []*os.File
+	for _, volume := range []string{"/data", "/mnt/second"} {
+		disks, err := os.Open(dir + volume + "/disks")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := syscall.Flock(int(disks.Fd()), syscall.LOCK_EX); err != nil {
+			t.Fatal(err)
+		}
+		locks = append(locks, disks)
 	}
-	if err := syscall.Flock(int(state.Fd()), syscall.LOCK_EX); err != nil {
-		t.Fatal(err)
-	}
+	run(`! rm -rf mnt && ! mv mnt old && ! rm -rf mnt/second/* && test "$(cd mnt/second; echo *)" = "disks keyring.copy"`)
+	run(`touch mnt/second/log && chmod -R 777 mnt && ls -l mnt/second >modes && grep -q '^-rw------- .*keyring' modes && grep -q '^-rwxrwxrwx .*log' modes`)
 	run(`! rm -rf data/* && ! rm -rf data && ! mv data/disks . && cd data && test "$(echo *)" = "config disks state"`)
 	run(`mkdir data/disks/a && touch f data/disks/a/f && ! rm -rf data/*/* && ! mv data/disks/a/f g && ! mv f data/disks/a`)
 	run(`ls data/disks/a/f data/config/gateway.toml && mv f data && rm data/f`)
@@ -231,9 +238,11 @@ func TestARunningStoreIsNotRemoved(t *testing.T) {
 		run("cd " + path + " && mkdir -p in/sub && touch in/a in/sub/b && rm in/a && rm -r in/sub && rm -f ready && rm -rf .cache")
 	}
 	run("! rm -rf export && ! rm -f export/photos/a.png")
-	state.Close()
+	for _, lock := range locks {
+		lock.Close()
+	}
 	run("rm -rf data/photos/2020 2>log && grep -q 'mc rm' log")
-	run("rm -r data/*")
+	run("rm -r data/* mnt")
 }
 
 func TestStopping(t *testing.T) {

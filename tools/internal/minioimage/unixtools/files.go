@@ -112,61 +112,6 @@ func (v *invocation) remove(path string) error {
 	return os.RemoveAll(path)
 }
 
-// checkNotObjects fails if rm finds no files where MinIO keeps a bucket or objects, because those stay.
-// Without a running server it only warns, so that an entry point still reaches the server's command.
-func (v *invocation) checkNotObjects(path string) error {
-	store, name := objectAt(path)
-	isBucket := !strings.Contains(name, "/")
-	entries, err := os.ReadDir(path)
-	hasFiles := len(entries) > 0 || errors.Is(err, syscall.ENOTDIR)
-	if name == "" || isBucket && !v.Has("r") || !isBucket && hasFiles {
-		return nil
-	}
-	// Without the final slash, `mc rm -r` would delete every key that begins with the name.
-	text := fmt.Sprintf("objects are not files here, so those of %s stay. Use `mc rm ALIAS/BUCKET/KEY`, "+
-		"`mc rm -r --force ALIAS/BUCKET/FOLDER/` or `mc rb --force ALIAS/BUCKET`", path)
-	if !hasFiles && checkNotInUse(store) != nil {
-		return exit.Errorf(exit.Rejected, "%s", text)
-	}
-	fmt.Fprintln(v.Err, "rm:", text)
-	return nil
-}
-
-// objectAt returns the directory of a store and BUCKET or BUCKET/KEY, if a path would mean that at MinIO.
-func objectAt(path string) (store, name string) {
-	for dir := filepath.Dir(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if store = minioserver.StoreOf(dir); !isStoreFolder(store + "/state") {
-			continue
-		}
-		name = path[len(dir)+1:]
-		if bucket, _, _ := strings.Cut(name, "/"); bucket[0] == '.' || isStoreFolder(filepath.Join(dir, bucket)) {
-			break
-		}
-		return store, name
-	}
-	return "", ""
-}
-
-// checkNotInUse protects the folders of a server that runs, and so has locked its state directory.
-// At MinIO, `rm -rf /data/*` removes only the buckets.
-func checkNotInUse(path string) error {
-	for folder := path; folder != filepath.Dir(folder); folder = filepath.Dir(folder) {
-		if isStoreFolder(folder) {
-			path = filepath.Dir(folder)
-			break
-		}
-	}
-	state, err := os.Open(filepath.Join(path, "state"))
-	if err != nil {
-		return nil
-	}
-	defer state.Close()
-	if syscall.Flock(int(state.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) == syscall.EWOULDBLOCK {
-		return exit.Errorf(exit.Rejected, "the server uses the store in %s: to remove a bucket, run `mc rb --force`", path)
-	}
-	return nil
-}
-
 // eachPair passes each source of cp or mv with its target.
 func (v *invocation) eachPair(use func(source, target string) error) error {
 	last := len(v.Operands) - 1
@@ -224,7 +169,7 @@ func (v *invocation) copyPath(source, target string) error {
 func mv(v *invocation) error {
 	return v.eachPair(func(source, target string) error {
 		return v.changeEach([]string{source}, func(string) error {
-			if err := cmp.Or(checkNotInUse(source), checkNotInUse(target)); err != nil {
+			if err := cmp.Or(checkNotInUse(source), checkNotInStore(target)); err != nil {
 				return err
 			}
 			if err := ashlar.RenameFile(source, target); !errors.Is(err, syscall.EXDEV) {
@@ -256,19 +201,17 @@ func (v *invocation) changeTrees(change func(path string) error) error {
 	})
 }
 
-// chmod skips a store's own folders: `chmod -R 777 /data` would show its keys to every user.
+// chmod skips a store's own entries: `chmod -R 777 /data` would show its keys to every user.
 func chmod(v *invocation) error {
 	return v.changeTrees(func(path string) error {
-		if v.Has("R") && isStoreFolder(path) {
+		switch {
+		case !v.Has("R") || !isStoreEntry(path):
+			return changeMode(path, v.Operands[0])
+		case isDir(path):
 			return fs.SkipDir
 		}
-		return changeMode(path, v.Operands[0])
+		return nil
 	})
-}
-
-func isStoreFolder(path string) bool {
-	_, err := os.Stat(filepath.Join(filepath.Dir(path), "config", "gateway.toml"))
-	return err == nil && slices.Contains([]string{"config", "state", "disks"}, filepath.Base(path))
 }
 
 var (
