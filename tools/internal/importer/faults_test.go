@@ -118,6 +118,9 @@ func TestNothingIsCopiedWithoutTheDenials(t *testing.T) {
 		t.Error("the policy is", doc)
 	}
 
+	to.do("DELETE", "data|policy", "")
+	wantPredicted(t, unreadable, to, Options{}, "failed data/: the imported policy was deleted at the destination, so nothing was copied")
+
 	other := forAll("Deny", "s3:DeleteObject", "")
 	to.publish(other)
 	wantPredicted(t, from, to, Options{}, "failed data/: the destination's policy lacks denials")

@@ -121,10 +121,10 @@ func (b *bucket) checkOwnAccess(ctx context.Context) error {
 		return nil
 	case a.readableLater():
 		return fmt.Errorf("its policy cannot be read, so nothing was copied: %w", a.unreadable)
+	case a.owner == deleter && (a.unreadable != nil || a.lacksDenials()):
+		return errors.New("the imported policy was deleted at the destination, so nothing was copied: set a policy with the source's denials first")
 	case !a.lacksDenials():
 		return nil
-	case a.owner == deleter:
-		return errors.New("the imported policy was deleted at the destination, so nothing was copied: set a policy with the source's denials first")
 	}
 	return errors.New("the destination's policy lacks denials of the source's, so nothing was copied: delete that policy first")
 }
