@@ -71,19 +71,17 @@ func startMinIO(t *testing.T, dir string) (from, to site, command func(string, .
 		must(t, server.Start())
 		t.Cleanup(func() { _, _ = server.Process.Signal(os.Interrupt), server.Wait() })
 	}
-	for _, s := range []site{from, to} {
-		devtest.Eventually(t, 2*time.Minute, func() error { _, _, err := s.try("PUT", "ready", ""); return err })
-	}
+	// MinIO only lists: a bucket that is deleted during its start may come back.
+	devtest.Eventually(t, 2*time.Minute, func() error { _, _, err := from.try("GET", "", ""); return err })
+	devtest.Eventually(t, 2*time.Minute, func() error { _, _, err := to.try("PUT", "ready", ""); return err })
+	to.do("DELETE", "ready", "")
 	return from, to, command, execute
 }
 
 // TestPage runs the commands of the manual's pages.
 func TestPage(t *testing.T) {
 	dir := t.TempDir()
-	from, to, command, execute := startMinIO(t, dir)
-	for _, s := range []site{from, to} {
-		s.do("DELETE", "ready", "")
-	}
+	from, _, command, execute := startMinIO(t, dir)
 	from.do("PUT", "photos", "")
 	from.versioning("photos", "Enabled")
 	from.do("PUT", "photos|lifecycle", expireAll)
