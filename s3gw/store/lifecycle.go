@@ -32,12 +32,7 @@ func (s *Store) SetLifecycle(ctx context.Context, name string, c *lifecycle.Conf
 	s = s.forContext(ctx)
 	return fail("set lifecycle", name, s.catalog.Change(ctx, name, func(b *catalog.Bucket, rec *row.Bucket) error {
 		rec.Lifecycle = rowconv.RowLifecycle(c)
-		for _, sl := range b.Partitions() {
-			if err := s.catalog.MarkLifecycle(ctx, b, sl, rec); err != nil {
-				return err
-			}
-		}
-		return nil
+		return s.catalog.MarkLifecycles(ctx, b, rec)
 	}))
 }
 

@@ -196,6 +196,11 @@ func PutRules(txn *meta.Txn, pt metadb.Partition, m *row.LifecycleMark) error {
 	return nil
 }
 
+// MarkLifecycles is MarkLifecycle for all partitions.
+func (c *Catalog) MarkLifecycles(ctx context.Context, b *Bucket, rec *row.Bucket) error {
+	return b.EachPartition(func(pt metadb.Partition) error { return c.MarkLifecycle(ctx, b, pt, rec) })
+}
+
 // MarkLifecycle puts the rules of a bucket's record into a partition, and what makes the
 // worker enter what is there.
 func (c *Catalog) MarkLifecycle(ctx context.Context, b *Bucket, pt metadb.Partition, rec *row.Bucket) error {

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"context"
+	"sync/atomic"
 
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/metadata/metadb"
@@ -16,7 +17,8 @@ func (c *Catalog) MarkVersioning(ctx context.Context, b *Bucket, state row.Bucke
 	if err != nil {
 		return err
 	}
-	for _, pt := range b.Partitions() {
+	var closed atomic.Bool
+	err = b.EachPartition(func(pt metadb.Partition) error {
 		txn := &meta.Txn{
 			Conds: []meta.Cond{{Key: pt.Header(row.KindOpen), Kind: meta.CondExists}},
 			Puts:  VersioningMarks(pt, state, mark),
@@ -29,13 +31,14 @@ func (c *Catalog) MarkVersioning(ctx context.Context, b *Bucket, state row.Bucke
 		if at, _, rejected := metadb.ConditionAt(err); rejected && at > 0 {
 			return storeerr.ErrBucketState // somebody is about to set object lock
 		} else if rejected {
-			return c.Revive(ctx, b)
+			closed.Store(true)
 		}
-		if err != nil {
-			return err
-		}
+		return err
+	})
+	if closed.Load() {
+		return c.Revive(ctx, b)
 	}
-	return nil
+	return err
 }
 
 // VersioningMarks returns the marks that a state puts into a partition.

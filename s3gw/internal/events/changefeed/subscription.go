@@ -37,18 +37,14 @@ func (s *Service) ChangeReader(ctx context.Context, name string, r Reader, fn fu
 			return err
 		}
 		id, slots := NewSeriesID(), uint64(len(b.Layout.Partitions))
-		for _, pt := range b.Partitions() {
-			err := s.Catalog.ChangeRules(ctx, b, pt, func(m *row.LifecycleMark, txn *meta.Txn) error {
+		return b.EachPartition(func(pt metadb.Partition) error {
+			return s.Catalog.ChangeRules(ctx, b, pt, func(m *row.LifecycleMark, txn *meta.Txn) error {
 				if value == nil {
 					return Unsubscribe(pt, r.Name, m, txn)
 				}
 				return s.Subscribe(pt, &row.Reader{Name: r.Name, Id: id, KeepNs: int64(r.Keep), KeepChanges: (r.KeepChanges + slots - 1) / slots}, m, txn)
 			})
-			if err != nil {
-				return err
-			}
-		}
-		return nil
+		})
 	})
 	if err == nil {
 		s.WakeReaders(ctx, changed)

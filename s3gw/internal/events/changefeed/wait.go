@@ -89,12 +89,13 @@ func (u *Subscription) Await(ctx context.Context, after Cursor, limit time.Durat
 
 // WakeReaders ends Await for the readers of a bucket, on all gateways, by touching the counter of each feed.
 func (s *Service) WakeReaders(ctx context.Context, b *catalog.Bucket) {
-	for _, pt := range b.Partitions() {
+	_ = b.EachPartition(func(pt metadb.Partition) error {
 		if rules, err := s.Catalog.ReadRules(ctx, pt); err == nil && rules.Feed != nil {
 			key := pt.Series(row.KindChange, rules.Feed.Id)
 			_ = s.DB.CommitIn(ctx, pt, &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondExists}}, Adds: []meta.Add{{Key: key}}})
 		}
-	}
+		return nil // a failure must not keep the other partitions' readers waiting
+	})
 }
 
 // addIdle registers a reader, and starts the shard's poller if it is the first.

@@ -191,17 +191,18 @@ func (s *Service) Distribute(ctx context.Context, b *catalog.Bucket, needy metad
 	s = s.With(s.DB.Fence())
 	for n := range metadb.AttemptsMax {
 		me := Limits{Amount: Pinned, By: ashlar.NewID()}
-		for _, pt := range b.Partitions() {
+		err := b.EachPartition(func(pt metadb.Partition) error {
 			err := s.DB.CommitIn(ctx, pt, &meta.Txn{
 				Conds: []meta.Cond{{Key: pt.Header(row.KindOpen), Kind: meta.CondExists}},
 				Puts:  []meta.Put{{Key: pt.Counter(row.CountLimit), Value: me.Encode()}},
 			})
 			if _, _, closed := metadb.ConditionAt(err); closed {
-				err = s.Catalog.Revive(ctx, b)
+				return s.Catalog.Revive(ctx, b)
 			}
-			if err != nil {
-				return false, err
-			}
+			return err
+		})
+		if err != nil {
+			return false, err
 		}
 		// The quota is read after the limits are pinned. Whoever changes it later also distributes later.
 		fresh, err := s.Catalog.Read(ctx, b.Name)
@@ -238,13 +239,14 @@ func (s *Service) distributePinned(ctx context.Context, b *catalog.Bucket, q Quo
 	}
 	free := q.free(sum)
 	enough = !free.Lacks(need)
-	for i, pt := range slots {
+	err = b.EachPartition(func(pt metadb.Partition) error {
+		i := pt.Number
 		txn := &meta.Txn{Conds: []meta.Cond{{Key: pt.Counter(row.CountLimit), Kind: meta.CondVersion, Version: versions[i]}}}
 		switch {
 		case q == (Quota{}):
 			txn.Deletes = [][]byte{pt.Counter(row.CountLimit)}
 		case free.Lacks(Amount{}):
-			continue // the bucket exceeds its quota, so the limit stays pinned until something is deleted
+			return nil // the bucket exceeds its quota, so the limit stays pinned until something is deleted
 		default:
 			isNeedy := pt.Slot == needy.Slot && pt.Shard == needy.Shard // needy may come from a layout that numbers the partitions differently
 			l := Limits{By: by, Amount: Amount{
@@ -253,13 +255,13 @@ func (s *Service) distributePinned(ctx context.Context, b *catalog.Bucket, q Quo
 			}}
 			txn.Puts = []meta.Put{{Key: pt.Counter(row.CountLimit), Value: l.Encode()}}
 		}
-		err := s.DB.CommitIn(ctx, pt, txn)
-		if _, _, taken := metadb.ConditionAt(err); taken {
-			return false, false, nil
-		}
-		if err != nil {
-			return false, false, err
-		}
+		return s.DB.CommitIn(ctx, pt, txn)
+	})
+	if _, _, taken := metadb.ConditionAt(err); taken {
+		return false, false, nil
+	}
+	if err != nil {
+		return false, false, err
 	}
 	return enough, true, nil
 }

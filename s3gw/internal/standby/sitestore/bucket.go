@@ -300,11 +300,9 @@ func (m *Mirror) configure(ctx context.Context, pass writegate.Pass, b *catalog.
 		newRules := !proto.Equal(rec.Lifecycle, want.Lifecycle)
 		rec.Settings, rec.DefaultLock, rec.Lifecycle = want.Settings, want.DefaultLock, want.Lifecycle
 		rec.DefaultEncryption, rec.Quota, rec.Notification = want.DefaultEncryption, want.Quota, want.Notification
-		for _, pt := range now.Partitions() {
-			if newRules {
-				if err := s.Catalog.MarkLifecycle(ctx, now, pt, rec); err != nil {
-					return err
-				}
+		if newRules {
+			if err := s.Catalog.MarkLifecycles(ctx, now, rec); err != nil {
+				return err
 			}
 		}
 		return m.setReaders(ctx, now, readers)
@@ -339,13 +337,11 @@ func (m *Mirror) setReaders(ctx context.Context, b *catalog.Bucket, readers []ch
 	for _, r := range readers {
 		ids[r.Name] = changefeed.NewSeriesID()
 	}
-	for _, pt := range b.Partitions() {
-		if rules, err := m.s.Catalog.ReadRules(ctx, pt); err != nil {
+	err := b.EachPartition(func(pt metadb.Partition) error {
+		if rules, err := m.s.Catalog.ReadRules(ctx, pt); err != nil || rules.Feed == nil && readers == nil {
 			return err
-		} else if rules.Feed == nil && readers == nil {
-			continue
 		}
-		err := m.s.Catalog.ChangeRules(ctx, b, pt, func(mark *row.LifecycleMark, txn *meta.Txn) (err error) {
+		return m.s.Catalog.ChangeRules(ctx, b, pt, func(mark *row.LifecycleMark, txn *meta.Txn) (err error) {
 			for _, r := range readers {
 				err = errors.Join(err, m.s.Feeds.Subscribe(pt, &row.Reader{Name: r.Name, Id: ids[r.Name], KeepNs: int64(r.Keep), KeepChanges: (r.KeepChanges + slots - 1) / slots}, mark, txn))
 			}
@@ -356,9 +352,9 @@ func (m *Mirror) setReaders(ctx context.Context, b *catalog.Bucket, readers []ch
 			}
 			return err
 		})
-		if err != nil {
-			return err
-		}
+	})
+	if err != nil {
+		return err
 	}
 	m.s.Feeds.WakeReaders(ctx, b)
 	return nil
@@ -384,10 +380,8 @@ func (m *Mirror) retire(ctx context.Context, pass writegate.Pass, b *catalog.Buc
 		settings[row.SettingCompression] = value
 	}
 	err = m.s.Catalog.Located(ctx, b, func(b *catalog.Bucket) error {
-		for _, pt := range b.Partitions() {
-			if err := m.s.Catalog.MarkLifecycle(ctx, b, pt, &row.Bucket{}); err != nil {
-				return err
-			}
+		if err := m.s.Catalog.MarkLifecycles(ctx, b, &row.Bucket{}); err != nil {
+			return err
 		}
 		return m.setReaders(ctx, b, nil)
 	})

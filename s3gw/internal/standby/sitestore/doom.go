@@ -199,10 +199,8 @@ func (m *Mirror) disableRules(ctx context.Context, b *catalog.Bucket, rec *row.B
 			r.Enabled, ids = false, append(ids, r.Id)
 		}
 	}
-	for _, pt := range b.Partitions() {
-		if err := m.s.Catalog.MarkLifecycle(ctx, b, pt, rec); err != nil {
-			return err
-		}
+	if err := m.s.Catalog.MarkLifecycles(ctx, b, rec); err != nil {
+		return err
 	}
 	return replicastore.Report(txn, &replication.Conflict{
 		ID: replication.ConflictID(b.ID, ids), Kind: replication.ConflictBucket, Found: m.s.DB.Now(), Bucket: b.Name,
