@@ -181,7 +181,13 @@ const unlimited = 1 << 20
 func (m *tight) empty() {
 	m.change(unlimited, false)
 	m.compact()
-	if u := m.log.Usage(); u.Records != 0 || u.SegmentsFree < u.SegmentsTotal-m.opt.Writers-1 {
+	ahead := 0 // a writer that had space may have opened its next segment, which is still empty
+	for i := range m.log.table {
+		if s := &m.log.table[i]; s.is(segOpen) && s.end.Load() == 0 && ahead < m.opt.Writers {
+			ahead++
+		}
+	}
+	if u := m.log.Usage(); u.Records != 0 || u.SegmentsFree+ahead < u.SegmentsTotal-m.opt.Writers-1 {
 		m.Fatalf("everything is deleted: %+v", u)
 	}
 	if m.add(ofObjects, 3) == 0 {
