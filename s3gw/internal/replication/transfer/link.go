@@ -140,11 +140,11 @@ func (l *Link) grantLocked() {
 		atLeast = 1
 	}
 	for len(l.mu.waiting) > 0 && l.mu.requests < l.requestsMax {
-		p, room := l.mu.waiting[0], l.mu.rate*window.Seconds()
+		p, capacity := l.mu.waiting[0], l.mu.rate*window.Seconds()
 		if p.weight <= smallBytesMax && l.mu.requests >= smallRequestsFew {
-			room /= 2
+			capacity /= 2
 		}
-		if l.mu.requests >= atLeast && float64(l.mu.weight) >= room {
+		if l.mu.requests >= atLeast && float64(l.mu.weight) >= capacity {
 			return
 		}
 		l.mu.waiting = l.mu.waiting[1:]
