@@ -135,6 +135,7 @@ func (h *hardDisks) background() {
 
 // rebuild fails a disk and measures from the first write to the last. It returns the cost of a MB.
 func (h *hardDisks) rebuild(disk string, withClients bool) diskCounts {
+	h.pauseScrubs()
 	h.awaitRest()
 	before := h.counts()
 	clustertest.Apply(h, h.cluster, dev.KillDisk, disk)
@@ -155,6 +156,17 @@ func (h *hardDisks) rebuild(disk string, withClients bool) diskCounts {
 		h.Logf("each of 13 disks moved %.0f MB/s, and %.0f MB per busy second", moved/13/ended.Sub(began).Seconds(), moved/got.seconds())
 	}
 	return got.per(mb)
+}
+
+// pauseScrubs keeps the scrub that follows a rebuild out of the counts.
+func (h *hardDisks) pauseScrubs() {
+	disks := make([]topology.DiskNum, len(h.cluster.Placement().Map().Disks))
+	for n := range disks {
+		disks[n] = topology.DiskNum(n)
+	}
+	if _, err := h.cluster.Placement().SetScrub(h.Context(), disks, false, time.Hour); err != nil {
+		h.Fatal(err)
+	}
 }
 
 func (h *hardDisks) await(what string, done func(diskCounts) bool) {
