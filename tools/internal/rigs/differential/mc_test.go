@@ -132,7 +132,7 @@ type mcPair struct {
 	random *rand.Rand
 	// secrets has the last secret of each user, also of a removed one.
 	secrets                              map[string]string
-	disabled                             map[string]bool // of groups
+	disabled                             map[string]bool // such as "--user ann" and "--group staff"
 	commands, succeeded, probes, allowed int
 }
 
@@ -213,8 +213,8 @@ func (p *mcPair) command() string {
 	user, group, policy, bucket := p.pick(mcUsers, known, known, known), p.pick(mcGroups, mcGroups[:1]), p.pick(mcPolicies), "m/"+p.pick(mcBuckets)
 	file, secret, key, plain := p.pick(keysOf(mcFiles)), p.pick(mcSecrets), p.pick(mcPlain, mcScoped), p.pick(mcPlain, mcPlain[:1])
 	holder := p.pick([]string{"--user " + user, "--user ann", "--group " + group})
-	if p.disabled[group] { // MinIO cannot change its policies
-		holder = "--user " + user
+	if p.disabled[holder] { // MinIO cannot change its policies
+		holder = "--user nobody"
 	}
 	scope := p.pick([]string{"bucket.json", "read.json", "deny.json", "comma.json"})
 	changes := []string{
@@ -278,9 +278,10 @@ func (p *mcPair) run(sender string, args []string) bool {
 	p.succeeded++
 	if len(args) == 6 && slices.Equal(args[:3], []string{"admin", "user", "add"}) {
 		p.secrets[args[4]] = args[5]
+		p.disabled["--user "+args[4]] = false
 	}
-	if len(args) == 5 && args[1] == "group" && args[2] != "info" { // disable, enable or rm
-		p.disabled[strings.ReplaceAll(args[4], " ", "~")] = args[2] == "disable"
+	if len(args) == 5 && slices.Contains([]string{"disable", "enable", "rm"}, args[2]) {
+		p.disabled["--"+args[1]+" "+strings.ReplaceAll(args[4], " ", "~")] = args[2] == "disable"
 	}
 	return true
 }
