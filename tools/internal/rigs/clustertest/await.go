@@ -37,10 +37,14 @@ func AwaitHeard(t *testing.T, within time.Duration, p *dev.Processes) {
 	t.Helper()
 	devtest.Eventually(t, within, func() error {
 		stop, err := p.Placement().OkToStop(t.Context(), p.HostNames()[:1])
-		if err == nil && !stop.OK {
-			err = fmt.Errorf("%q", stop.Reasons)
+		if err != nil || stop.OK {
+			return err
 		}
-		return err
+		st, err := p.Status(t.Context())
+		if err != nil {
+			return err
+		}
+		return fmt.Errorf("%q; the status is %s, with moves %+v and codes %v", stop.Reasons, st.Verdict, st.Moves, st.Codes)
 	})
 }
 
