@@ -199,13 +199,18 @@ func (p *mcPair) runRandom() {
 	}
 	for range *mcCommands {
 		line, sender := p.command(), ""
-		if user := p.pick(keysOf(p.secrets)); p.random.IntN(5) == 0 && !strings.HasPrefix(line, "anonymous") {
+		if user := p.pick(keysOf(p.secrets)); p.random.IntN(5) == 0 && !strings.HasPrefix(line, "anonymous") && !changesStatusOf(user, line) {
 			sender = user
 		}
 		if p.run(sender, strings.Fields(line)) {
 			p.comparePermissions(line)
 		}
 	}
+}
+
+// changesStatusOf reports whether a command enables, disables or removes a user. MinIO lets no user do that to itself.
+func changesStatusOf(user, line string) bool {
+	return slices.Contains([]string{"admin user enable m " + user, "admin user disable m " + user, "admin user rm m " + user}, line)
 }
 
 func (p *mcPair) command() string {
