@@ -23,7 +23,10 @@ const (
 // readEvidence gives the journals of some shards to read, in parallel, and returns the shards whose journal is
 // missing or rejected by read. It first tries those again with a new list of the pieces, if one of them may serve.
 func (f *Findings) readEvidence(ctx context.Context, ids []ashlar.ShardID, read func(*journalread.Shard) bool) (unread []ashlar.ShardID, err error) {
-	mayServe := func(id ashlar.ShardID) bool { return f.shard(id) == nil }
+	mayServe := func(id ashlar.ShardID) bool {
+		sh := f.shard(id)
+		return sh == nil || sh.survivor != 0 // its replicas may have elected a leader since the examination began
+	}
 	for listings := 1; ; listings++ {
 		done := make([]bool, len(f.Map.Shards))
 		err := eachShard(ctx, len(ids), func(i int) error {

@@ -325,6 +325,19 @@ func TestALostEndIsNotMissedBecauseAJournalIsReplaced(t *testing.T) {
 	})
 }
 
+// A shard that was down at first can elect a leader, which replaces the journal that was listed.
+func TestTheJournalOfAShardWithASurvivorIsListedAgain(t *testing.T) {
+	withCluster(t, "the directory's", func(c *cluster) {
+		f := &Findings{
+			Map: c.m, Shards: []Shard{{Shard: 0, survivor: 1}}, set: &journalread.Set{},
+			listAgain: func(context.Context) (*journalread.Set, error) { return c.set(), nil },
+		}
+		if unread, err := f.readEvidence(c.Context(), []ashlar.ShardID{0}, isWhole); err != nil || len(unread) > 0 {
+			c.Errorf("the shards %v are unread: %v", unread, err)
+		}
+	})
+}
+
 func TestTheWaitForAnotherJournalCanBeCancelled(t *testing.T) {
 	withCluster(t, "the directory's", func(c *cluster) {
 		c.directory.loseCheckpoints()
