@@ -195,7 +195,9 @@ func (w *world) restoreBackup(c choice, stream []byte, taken time.Time) {
 	})
 	if err != nil {
 		w.fail(Disaster, "the restore fails: %v", err)
+		return
 	}
+	w.completeRestored(stream)
 }
 
 // restorable reports whether there are as many hosts and disks as the cluster was formed with. A

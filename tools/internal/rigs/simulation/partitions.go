@@ -14,6 +14,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/client"
 	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/backup"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
@@ -122,6 +123,23 @@ func (w *world) completeOthers(buckets map[ashlar.BucketID]bool) {
 		r := w.fork()
 		w.wg.Go(func() { w.completeSplits(r, id, func(*meta.Txn) {}) })
 	}
+}
+
+// completeRestored completes the splits and merges that a restored backup has brought back, as the job of a real gateway does.
+func (w *world) completeRestored(stream []byte) {
+	buckets := map[ashlar.BucketID]bool{}
+	_, err := backup.Read(bytes.NewReader(stream), backup.Visitor{Rows: func(_ ashlar.ShardID, rows []meta.Row) error {
+		for _, r := range rows {
+			if r.Key[0] == row.KindRelocation {
+				buckets[ashlar.BucketID(r.Key[1:])] = true
+			}
+		}
+		return nil
+	}})
+	if err != nil {
+		w.fail(Disaster, "the restored backup cannot be read: %v", err)
+	}
+	w.completeOthers(buckets)
 }
 
 // WithAutomaticSplits returns the scenario in which only the gateways split partitions: those of more than about two rows.

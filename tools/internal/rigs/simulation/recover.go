@@ -133,7 +133,8 @@ func (w *world) trouble() string {
 	}
 	if w.status.Verdict != health.Healthy || len(codes) > 0 {
 		st := &w.status
-		return fmt.Sprintf("status says %q (%d pieces to repair, %d hosts checking, moves %+v) %s", st.Verdict, st.RepairPieces, st.HostsChecking, st.Moves, strings.Join(codes, " "))
+		return fmt.Sprintf("status says %q (%d pieces to repair, %d hosts checking, moves %+v, data check pending %t, error %q) %s",
+			st.Verdict, st.RepairPieces, st.HostsChecking, st.Moves, st.CheckPending, st.CheckError, strings.Join(codes, " "))
 	}
 	if w.operator.Map().Settings.MovesPaused {
 		return "moves are paused"
