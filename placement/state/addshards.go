@@ -60,6 +60,13 @@ func (s *Machine) cannotAddShards() string {
 	if s.withholdsReplicaIDs() {
 		return "the quorum was restored from a copy that is older than some metadata replicas: empty it, and run `ashlar recover quorum`"
 	}
+	// If the hosts have gone back with the quorum, only the data disks show a forgotten shard.
+	if s.awaitsRecovery() {
+		return errOutdated.Error()
+	}
+	if !s.compared.done && !s.led(s.ticked, 0) {
+		return "the cluster map has not been compared with the data disks yet: wait until metadata shard 0 serves, see `ashlar status`"
+	}
 	return ""
 }
 

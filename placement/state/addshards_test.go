@@ -80,6 +80,26 @@ func TestNoShardIsAddedInDoubt(t *testing.T) {
 	}
 }
 
+// The hosts may have gone back with the quorum. An added shard would then take the number of a forgotten one.
+func TestNoShardIsAddedBeforeShardZeroHasComparedItsJournal(t *testing.T) {
+	for _, state := range []health.JournalState{health.JournalComparing, health.JournalNewer} {
+		r := newGrowingRig(t, 4)
+		r.settle()
+		serving := r.report.Journal.State
+		r.s.compared, r.report.Journal.State = comparison{}, state
+		r.run(2 * compareMax)
+		if err := r.s.AddShards(2); !ashlar.Is(err, ashlar.Denied) {
+			t.Errorf("journal %v: %v", state, err)
+		}
+		r.wantShards(1)
+		r.report.Journal.State = serving
+		r.run(2 * time.Second)
+		if err := r.s.AddShards(2); err != nil {
+			t.Errorf("after journal %v: %v", state, err)
+		}
+	}
+}
+
 func TestShardsFollowRowsAndHosts(t *testing.T) {
 	r := newGrowingRig(t, hostsSpread)
 	r.settle()

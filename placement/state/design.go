@@ -4,8 +4,8 @@ package state
 //
 // # An outdated quorum
 //
-//   - One change by an older quorum would hide what it lacks. So it rejects plans, changes of classes and the
-//     cancelling of a drain, and `ashlar recover` undoes its changes of settings.
+//   - One change by an older quorum would hide what it lacks. So it rejects plans, new shards, changes of classes
+//     and the cancelling of a drain, and `ashlar recover` undoes its changes of settings.
 //   - A new leader moves no data until shard 0 has compared the quorum's map with that in the journal, or for one
 //     minute if the shard does not respond. The map keeps its earlier counters until it is found current, so that
 //     what the leader changes meanwhile does not count in the comparison.
