@@ -288,7 +288,13 @@ func (w *world) insistOnRead(o *object) (waits bool) {
 
 // readsMayWait reports whether the status names a true reason for which a GET fails. The caller holds mu.
 func (w *world) readsMayWait() bool {
-	return w.bucketAwaitsJournal() || w.shardAwaitsDisks() || w.awaitsKeys() || w.excused(pathUnreadDisk, w.shardAwaitsRecovery())
+	return w.bucketAwaitsJournal() || w.shardAwaitsDisks() || w.awaitsKeys() || w.foundHiddenJournal() ||
+		w.excused(pathUnreadDisk, w.shardAwaitsRecovery())
+}
+
+// foundHiddenJournal reports whether a shard has stopped for the newer journal that was offline at a restore.
+func (w *world) foundHiddenJournal() bool {
+	return w.setbacks.hidden && w.raised(health.ShardsRolledBack)
 }
 
 // shardAwaitsRecovery reports whether a disk that the last recovery lacked has returned, and may have

@@ -137,7 +137,7 @@ func (w *world) followPlan(plan *recovery.Report, command func() (*recovery.Repo
 	if err == nil {
 		w.checkReport(report, false, before)
 		w.mu.Lock()
-		w.setbacks.unread = silent
+		w.setbacks.unread, w.setbacks.hidden = silent, false
 		w.mu.Unlock()
 	} else {
 		report = plan

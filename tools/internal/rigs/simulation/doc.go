@@ -240,8 +240,9 @@
 //     if only silent disks have pieces of a checkpoint's stripe, and the status says that a shard waits for disks;
 //     or if the status names a missing checkpoint whose disks have all died or gone back. In the last case the
 //     operator runs "ashlar shard accept-rollback" after the last fault, and the model forgets nothing.
-//   - The same, under SHARDS_ROLLED_BACK: if a disk that was silent during the last recovery has returned. The
-//     operator runs "ashlar recover" again after the last fault.
+//   - The same, under SHARDS_ROLLED_BACK: if a disk that was silent during the last recovery has returned, or
+//     if only offline disks had the newer journal at a restore, and no recovery has followed. The operator runs
+//     "ashlar recover" after the last fault.
 //   - The same, while the status is not HEALTHY: if the gateways have the keyring of a snapshot.
 //   - A missing event: for an object that is older than six days.
 //   - Sequencers of a key in either order: if the events are at most 20 seconds apart. After a recovery, also

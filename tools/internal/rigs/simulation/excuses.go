@@ -55,7 +55,10 @@ func (w *world) excuseFor(s *snapshot) excuse {
 		return excuse{apply: func() { w.change(func() { w.rewind(since) }) }}
 	case hidden:
 		w.note("only offline disks have the newer journal")
-		w.change(func() { w.count("restore without the disks of the newer journal", nil) })
+		w.change(func() {
+			w.setbacks.hidden = true
+			w.count("restore without the disks of the newer journal", nil)
+		})
 		return excuse{unseen: w.holdObjects(s.taken), apply: func() { w.change(func() { w.rewind(since) }) }}
 	case !s.parts.has(partMetadata):
 		return excuse{apply: func() {}}

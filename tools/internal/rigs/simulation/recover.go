@@ -55,6 +55,10 @@ func (w *world) recover() {
 			w.addHost(h.zone, w.shape.Disks)
 		}
 	}
+	if w.setbacks.hidden { // the status can be HEALTHY until the hosts have listed the disks that returned
+		w.hurry(searchLag)
+		w.pass(searchLag)
+	}
 	for tries := 0; !w.awaitHealthy(); tries++ {
 		if tries == 0 {
 			w.stayUnavailable()

@@ -14,6 +14,8 @@ import (
 type setbacks struct {
 	// first is when metadata first went back while a disk or a replica may have kept a newer state.
 	first time.Time
+	// hidden says that a restore has left the newer journal only on offline disks, and no recovery has followed.
+	hidden bool
 	// inexact are the recoveries that may have lacked the last changes of a shard.
 	inexact []inexactRecovery
 	// outrun are the shards whose replicas from before such a recovery have returned, perhaps with those changes.
