@@ -191,8 +191,11 @@ func (c *Coordinator) takeOver(op string, m *topology.Map, r *wire.UploadReport)
 			c.cfg.Missed(miss)
 		}
 	}
+	if len(inFlight) > 0 && !c.background(func() { c.await(inFlight) }) {
+		return ashlar.E(op, g.Key, ashlar.Unavailable, errClosing)
+	}
 	// The repair queue closes after the coordinator, and then drops what it is told. So this test comes last.
-	if len(inFlight) > 0 && !c.background(func() { c.await(inFlight) }) || len(r.Pieces) > len(inFlight) && c.closing() {
+	if len(r.Pieces) > len(inFlight) && c.closing() {
 		return ashlar.E(op, g.Key, ashlar.Unavailable, errClosing)
 	}
 	return nil
