@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -64,7 +65,8 @@ func (s *Machine) cannotAddShards() string {
 	if s.awaitsRecovery() {
 		return errOutdated.Error()
 	}
-	if !s.compared.done && !s.led(s.ticked, 0) {
+	inDoubt := !s.led(s.ticked, 0) || s.shards[0].Journal.State == health.JournalMapNewer
+	if !s.compared.done && inDoubt {
 		return "the cluster map has not been compared with the data disks yet: wait until metadata shard 0 serves, see `ashlar status`"
 	}
 	return ""

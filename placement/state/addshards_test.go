@@ -82,12 +82,13 @@ func TestNoShardIsAddedInDoubt(t *testing.T) {
 
 // The hosts may have gone back with the quorum. An added shard would then take the number of a forgotten one.
 func TestNoShardIsAddedBeforeShardZeroHasComparedItsJournal(t *testing.T) {
-	for _, state := range []health.JournalState{health.JournalComparing, health.JournalNewer} {
+	for _, state := range []health.JournalState{health.JournalComparing, health.JournalNewer, health.JournalMapNewer} {
 		r := newGrowingRig(t, 4)
 		r.settle()
 		serving := r.report.Journal.State
 		r.s.compared, r.report.Journal.State = comparison{}, state
 		r.run(2 * compareMax)
+		r.s.older = false // as while the reporting host lacks the newest map
 		if err := r.s.AddShards(2); !ashlar.Is(err, ashlar.Denied) {
 			t.Errorf("journal %v: %v", state, err)
 		}
