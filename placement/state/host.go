@@ -344,7 +344,7 @@ func (s *Machine) setDiskState(now time.Time, i int, to topology.DiskState) {
 			s.needCheck()
 		}
 		d := &s.edit().Disks[i]
-		s.seats.returned = s.seats.returned || d.State == topology.DiskOut
+		d.Returned = d.Returned || d.State == topology.DiskOut
 		d.State, d.Since = to, now.Round(0)
 		d.Sequence = max(d.Sequence, s.reports[d.ID].Sequence)
 	}

@@ -45,9 +45,6 @@ type seats struct {
 	unplaced int
 	why      string
 	tried    time.Time
-	// returned is set when a host or disk that was marked out is back. Groups that violate the zone
-	// rule may be repairable again.
-	returned bool
 }
 
 // Older names the members of the quorum whose release would drop the Fills from the map.
@@ -209,14 +206,49 @@ func (s *Machine) vacate(now time.Time) {
 
 // restoreZoneRule repairs the groups that had to violate the zone rule while a host or disk was out.
 // It waits until no position is being filled. It does not even out the load: that needs a plan.
+// A violation alone does not start it, because one that an operator has caused needs a plan too.
 func (s *Machine) restoreZoneRule(now time.Time) {
 	m := s.Map()
-	if !s.seats.returned || m.Filling() || now.Sub(s.seats.tried) < replanAfter {
+	returned := returnedDisks(m)
+	if len(returned) == 0 || m.Filling() || !s.allDisksReported() || now.Sub(s.seats.tried) < replanAfter {
 		return
 	}
-	s.seats.returned, s.seats.tried = false, now
+	s.seats.tried = now
 	changes, _ := eachTable(m, s.Places(), s.pinned, placesOf, layout.MendExcept) // vacate reports a table with too few disks
 	s.reassign(changes)
+	for _, n := range returned {
+		s.edit().Disks[n].Returned = false
+	}
+}
+
+// markReturned sets Returned for the disks of a host.
+func (s *Machine) markReturned(host ashlar.HostID) {
+	m := s.edit()
+	for i := range m.Disks {
+		if m.Disks[i].Host == host {
+			m.Disks[i].Returned = true
+		}
+	}
+}
+
+// returnedDisks lists the live disks that have Returned set. One that is offline again can get no
+// position, so it keeps the flag until it is back.
+func returnedDisks(m *topology.Map) (all []topology.DiskNum) {
+	for i := range m.Disks {
+		if n := topology.DiskNum(i); m.Disks[n].Returned && m.Live(n) {
+			all = append(all, n)
+		}
+	}
+	return all
+}
+
+// allDisksReported reports whether every online host has listed its disks. Until then, a full disk
+// looks empty to a new leader.
+func (s *Machine) allDisksReported() bool {
+	return !slices.ContainsFunc(s.Map().Hosts, func(h topology.Host) bool {
+		mem := s.heard[h.ID]
+		return h.State == topology.HostUp && (mem == nil || !mem.full)
+	})
 }
 
 // pinned reports whether a position must stay where it is, because it is being filled and its disk is

@@ -456,7 +456,9 @@ func (s *Machine) setHostState(i int, to topology.HostState, now time.Time) {
 	s.stirred = s.nextEpoch()
 	s.faulted = now
 	h := &s.edit().Hosts[i]
-	s.seats.returned = s.seats.returned || h.State == topology.HostOut
+	if h.State == topology.HostOut {
+		s.markReturned(h.ID)
+	}
 	if h.State == topology.HostUp {
 		s.forgetQueue(h.ID)
 	}

@@ -6698,6 +6698,7 @@ type Disk struct {
 	ClearedStamps             string `protobuf:"bytes,20,opt,name=cleared_stamps,json=clearedStamps,proto3" json:"cleared_stamps,omitempty"`
 	ScrubRequestedUnixNanos   int64  `protobuf:"varint,30,opt,name=scrub_requested_unix_nanos,json=scrubRequestedUnixNanos,proto3" json:"scrub_requested_unix_nanos,omitempty"`
 	ScrubPausedUntilUnixNanos int64  `protobuf:"varint,31,opt,name=scrub_paused_until_unix_nanos,json=scrubPausedUntilUnixNanos,proto3" json:"scrub_paused_until_unix_nanos,omitempty"`
+	Returned                  bool   `protobuf:"varint,32,opt,name=returned,proto3" json:"returned,omitempty"`
 	unknownFields             protoimpl.UnknownFields
 	sizeCache                 protoimpl.SizeCache
 }
@@ -6884,6 +6885,13 @@ func (x *Disk) GetScrubPausedUntilUnixNanos() int64 {
 		return x.ScrubPausedUntilUnixNanos
 	}
 	return 0
+}
+
+func (x *Disk) GetReturned() bool {
+	if x != nil {
+		return x.Returned
+	}
+	return false
 }
 
 type Group struct {
@@ -7979,7 +7987,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x15down_since_unix_nanos\x18\r \x01(\x03R\x12downSinceUnixNanos\x124\n" +
 	"\x16maintenance_unix_nanos\x18\v \x01(\x03R\x14maintenanceUnixNanos\x12\x12\n" +
 	"\x04lost\x18\f \x01(\bR\x04lost\x12\x14\n" +
-	"\x05level\x18\x0e \x01(\rR\x05level\"\xb1\x05\n" +
+	"\x05level\x18\x0e \x01(\rR\x05level\"\xcd\x05\n" +
 	"\x04Disk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\x12\x12\n" +
@@ -8007,7 +8015,8 @@ const file_placement_proto_rawDesc = "" +
 	"mostlyLost\x12%\n" +
 	"\x0ecleared_stamps\x18\x14 \x01(\tR\rclearedStamps\x12;\n" +
 	"\x1ascrub_requested_unix_nanos\x18\x1e \x01(\x03R\x17scrubRequestedUnixNanos\x12@\n" +
-	"\x1dscrub_paused_until_unix_nanos\x18\x1f \x01(\x03R\x19scrubPausedUntilUnixNanos\"d\n" +
+	"\x1dscrub_paused_until_unix_nanos\x18\x1f \x01(\x03R\x19scrubPausedUntilUnixNanos\x12\x1a\n" +
+	"\breturned\x18  \x01(\bR\breturned\"d\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05disks\x18\x01 \x03(\rR\x05disks\x12\x14\n" +
 	"\x05moved\x18\x02 \x01(\x04R\x05moved\x12/\n" +

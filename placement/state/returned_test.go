@@ -1,0 +1,100 @@
+package state
+
+import (
+	"testing"
+	"time"
+
+	"ashlar/placement/health"
+)
+
+// afterZoneOutage returns a cluster whose zone x is back after half of the groups were rebuilt in the
+// other zones. The rest are being filled again, so the leader has not restored the zone rule yet.
+func afterZoneOutage(t *testing.T) *crew {
+	c := newCrew(t)
+	c.offline[0], c.offline[3] = true, true
+	c.pass(5 * time.Second)
+	if err := c.s.DeclareLost(c.now, []string{"a", "d"}); err != nil {
+		t.Fatal(err)
+	}
+	c.pass(time.Second)
+	c.fill(1, 2, 4, 5)
+	for _, h := range []int{1, 2, 4, 5} {
+		filled := c.beats[h].Moves.Filled
+		c.beats[h].Moves = &health.Moves{Filled: filled[:len(filled)/2]}
+	}
+	c.pass(time.Second)
+	clear(c.offline)
+	c.pass(time.Second)
+	if c.code(health.LayoutBroken) == "" || !c.m().Filling() {
+		t.Fatal("the outage has left no violation, or no position to fill")
+	}
+	return c
+}
+
+// finishMoves lets the leader start moves, and the hosts complete them.
+func (c *crew) finishMoves() {
+	for range 3 {
+		c.fill(0, 1, 2, 3, 4, 5)
+		c.pass(replanAfter + time.Second)
+	}
+}
+
+func TestZoneRuleIsRestoredAfterOutage(t *testing.T) {
+	for name, meanwhile := range map[string]func(*crew){
+		"same leader": func(*crew) {},
+		"new leader":  func(c *crew) { c.s = New(c.cfg, c.s.Current(), c.now) },
+		"new leader, and the zone starts late": func(c *crew) {
+			c.fill(0, 1, 2, 3, 4, 5)
+			c.pass(time.Second)
+			c.s = New(c.cfg, c.s.Current(), c.now)
+			c.offline[0], c.offline[3] = true, true
+			c.pass(time.Minute)
+			clear(c.offline)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := afterZoneOutage(t)
+			meanwhile(c)
+			c.finishMoves()
+			if broken := c.code(health.LayoutBroken); broken != "" {
+				t.Error(broken)
+			}
+		})
+	}
+}
+
+// A new leader does not know how full a disk is until its host has listed all disks.
+func TestZoneRuleWaitsForDiskReports(t *testing.T) {
+	c := afterZoneOutage(t)
+	c.fill(0, 1, 2, 3, 4, 5)
+	c.pass(time.Second)
+	before, complete := c.s.Current(), c.beats[0]
+	c.s = New(c.cfg, before, c.now)
+	c.beats[0].Full, c.beats[0].Disks = false, nil
+	c.finishMoves()
+	if n := changed(before, c.m()); n != 0 {
+		t.Fatalf("%d positions moved before host a listed its disks", n)
+	}
+	c.beats[0] = complete
+	c.finishMoves()
+	if broken := c.code(health.LayoutBroken); broken != "" {
+		t.Error(broken)
+	}
+}
+
+// A violation that an operator causes needs a plan, also after an earlier outage and under a new leader.
+func TestChangedZoneNeedsPlan(t *testing.T) {
+	c := afterZoneOutage(t)
+	c.finishMoves()
+	before := c.m()
+	c.beats[0].Zone = "y"
+	c.pass(time.Second)
+	c.s = New(c.cfg, c.s.Current(), c.now)
+	c.finishMoves()
+	if n := changed(before, c.m()); n != 0 {
+		t.Errorf("%d positions moved without a plan", n)
+	}
+	if c.code(health.LayoutBroken) == "" {
+		t.Error("the status reports no violation")
+	}
+}
