@@ -67,6 +67,7 @@ func (r *Roll) compareLate(ctx context.Context, m *topology.Map, now time.Time) 
 	}
 	c := r.newComparison(scope{m: m, settled: now, rebuilds: true})
 	c.compare(ctx, batch)
+	c.confirmAll(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.late = r.mu.late[len(batch):]

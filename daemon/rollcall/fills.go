@@ -113,8 +113,8 @@ func (r *Roll) compareFills(ctx context.Context, m *topology.Map, now time.Time)
 	slices.SortStableFunc(due, func(a, b dueGroup) int {
 		return cmp.Or(cmp.Compare(b.rebuilds, a.rebuilds), a.retryAt.Compare(b.retryAt))
 	})
-	lists := drafts{}
-	defer r.publish(lists)
+	round := &fillRound{r: r, m: m, now: now, lists: drafts{}}
+	defer round.publish(ctx)
 	began, publishAfter := time.Now(), firstListAfter
 	r.pace = pace{resumed: began}
 	for _, g := range due {
@@ -122,11 +122,11 @@ func (r *Roll) compareFills(ctx context.Context, m *topology.Map, now time.Time)
 		if ctx.Err() != nil || r.cfg.Maps().Epoch != m.Epoch || g.rebuilds == 0 && time.Since(began) > retryPause {
 			return
 		}
-		if list := r.draft(lists, m, g); !list.full && !r.awaitsFullList(list.target) {
-			r.compareGroup(ctx, m, g, now, list)
+		if list := r.draft(round.lists, m, g); !list.full && !r.awaitsFullList(list.target) {
+			round.compareGroup(ctx, g, list)
 		}
 		if worked := time.Since(began) - r.pace.rested; worked > publishAfter {
-			r.publish(lists)
+			round.publish(ctx)
 			publishAfter = 2 * worked // so that the lists are few
 		}
 	}
@@ -170,9 +170,41 @@ func (r *Roll) updateFills(m *topology.Map, now time.Time) (due []dueGroup) {
 	return due
 }
 
+// fillRound is one call of compareFills.
+type fillRound struct {
+	r        *Roll
+	m        *topology.Map
+	now      time.Time
+	lists    drafts
+	suspects suspects // of all placement groups
+	// unrecorded are the comparisons that still had suspects when they ended.
+	unrecorded []groupComparison
+}
+
+// groupComparison is the comparison of one placement group.
+type groupComparison struct {
+	*comparison
+	group   dueGroup
+	list    *worklist
+	backlog *backlog
+}
+
+// publish completes the comparisons so far, and then hands their lists to the feeder, which would drop the stripes of
+// a group that is not recorded.
+func (round *fillRound) publish(ctx context.Context) {
+	for _, c := range round.unrecorded {
+		c.confirmAll(ctx)
+		c.record(ctx)
+	}
+	round.unrecorded = nil
+	round.r.publish(round.lists)
+}
+
 // compareGroup reports the pieces that some positions lack. Those of a rebuild go to a list.
-func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, now time.Time, list *worklist) {
-	c := r.newComparison(scope{m: m, settled: now.Add(-r.cfg.Settle), filling: map[int]bool{}, rebuilds: true})
+func (round *fillRound) compareGroup(ctx context.Context, g dueGroup, list *worklist) {
+	r, m := round.r, round.m
+	c := r.newComparison(scope{m: m, settled: round.now.Add(-r.cfg.Settle), filling: map[int]bool{}, rebuilds: true})
+	c.suspects = &round.suspects
 	r.mu.Lock()
 	for _, key := range g.positions {
 		c.filling[int(key.Position)] = true
@@ -203,9 +235,20 @@ func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, no
 			r.pace.yield(ctx, r.cfg.Busy)
 		}
 	}
+	ended := groupComparison{comparison: c, group: g, list: list, backlog: b}
+	if c.unconfirmed > 0 {
+		round.unrecorded = append(round.unrecorded, ended)
+	} else {
+		ended.record(ctx)
+	}
+}
+
+// record stores the result of a comparison whose suspects are confirmed.
+func (c groupComparison) record(ctx context.Context) {
 	if ctx.Err() != nil {
 		return
 	}
+	r, g, b := c.r, c.group, c.backlog
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, key := range g.positions {
@@ -220,7 +263,7 @@ func (r *Roll) compareGroup(ctx context.Context, m *topology.Map, g dueGroup, no
 		}
 	}
 	if b.unqueued > 0 {
-		list.backlogs[g.id] = b
+		c.list.backlogs[g.id] = b
 	}
 }
 

@@ -68,7 +68,7 @@ func (r *Roll) ListPieces(ctx context.Context, req wire.ListRequest) (all []wire
 // compareIndexes compares the settled local pieces that were written from a time on. After each
 // page of an index it calls pace with the number of entries that it has read.
 func (c *comparison) compareIndexes(ctx context.Context, from time.Time, pace func(entries int)) {
-	var batch []Held // of many pages: each comparison that misses a piece pauses
+	var batch []Held // of many pages: each batch costs calls to other hosts
 	for id, log := range c.r.logs() {
 		for next, more := (ashlar.StripeID{}), true; more && ctx.Err() == nil; {
 			entries := 0
@@ -99,6 +99,7 @@ func (c *comparison) compareIndexes(ctx context.Context, from time.Time, pace fu
 	for rest := range slices.Chunk(batch, batchLen) {
 		c.compare(ctx, rest)
 	}
+	c.confirmAll(ctx)
 }
 
 // cursor is a place among the local pieces of a placement group.

@@ -115,13 +115,11 @@ func TestAComparisonThatIsStoppedProvesNothing(t *testing.T) {
 	})
 }
 
-// Each group lacks a piece, so its comparison takes confirmAfter, which is retryPause.
+// Each group lacks a piece, and reading its index takes retryPause.
 func TestRebuildsComeFirstAndMovesYield(t *testing.T) {
 	prepare := func(s *scene, rebuilds ...byte) {
-		for group := range byte(4) {
-			s.store(group, 1, time.Hour, 0, 1)
-			s.Move(int(group), 2, 3)
-		}
+		s.delay(memdisks.List, retryPause)
+		s.moveIncomplete()
 		s.Edit(func(m *topology.Map) {
 			m.Disks[4].Doubt = m.Epoch
 			for _, g := range rebuilds {
@@ -147,7 +145,15 @@ func TestRebuildsComeFirstAndMovesYield(t *testing.T) {
 	})
 	play(t, "a group that has failed goes last", func(t *testing.T, s *scene) {
 		prepare(s)
-		s.Fail(memdisks.Call{Op: memdisks.List})
+		s.Intercept(func(_ context.Context, call memdisks.Call) error {
+			if call == (memdisks.Call{Op: memdisks.List}) {
+				return memdisks.ErrInjected
+			}
+			if call.Op == memdisks.List {
+				time.Sleep(retryPause)
+			}
+			return nil
+		})
 		s.compareFills()
 		s.want("in the first call", [3]byte{1, 1, 2}, [3]byte{2, 1, 2})
 		s.compareFills()
