@@ -206,17 +206,8 @@ func (n *nemesis) revive(due func(time.Time) bool) {
 	}
 }
 
-// comparisonTime allows for one pause in each of the 128 placement groups. After a move, a host pauses for two seconds
-// in each group that lacks a piece, and a campaign's kills leave incomplete stripes in most of them.
-const comparisonTime = 128 * 2 * time.Second
-
 // healBound is how long the repairs may take. Faults come faster than repairs, so the backlog grows with their duration.
-func healBound() time.Duration {
-	if *chaosDuration == 0 {
-		return clustertest.HealBound
-	}
-	return max(comparisonTime, *chaosDuration/2)
-}
+func healBound() time.Duration { return max(clustertest.HealBound, *chaosDuration/2) }
 
 // heal brings everything back.
 func (n *nemesis) heal() {
