@@ -221,6 +221,26 @@ func TestLimitedUsersAreDeniedOnEveryAdminRoute(t *testing.T) {
 	w.as(t, admin, "PUT", "/bucket/more", "12345").wantsNot(t, 200)
 }
 
+// MinIO rejects these requests from every user, so the differential test sends them only without the permission.
+func TestUserDisablesOrRemovesItselfOnlyWithPermission(t *testing.T) {
+	for _, c := range []struct {
+		method, target string
+		status         int // of user-info afterwards
+		text           string
+	}{
+		{"PUT", "set-user-status?status=disabled&accessKey=", 200, `"status":"disabled"`},
+		{"DELETE", "remove-user?accessKey=", 404, "XMinioAdminNoSuchUser"},
+	} {
+		w, _ := minioTown(t)
+		writer, admin := w.mcUser(t, "writer", "readwrite"), w.mcUser(t, "admin", "consoleAdmin")
+		w.mc(t, writer, c.method, c.target+"writer", "").has(t, 403)
+		w.mc(t, rootOfHome, "GET", "user-info?accessKey=writer", "").has(t, 200, `"status":"enabled"`)
+		w.mc(t, admin, c.method, c.target+"admin", "").has(t, 200)
+		w.mc(t, rootOfHome, "GET", "user-info?accessKey=admin", "").has(t, c.status, c.text)
+		w.mc(t, admin, "GET", "user-info?accessKey=writer", "").has(t, 403)
+	}
+}
+
 func TestAdminRequestsAreVerified(t *testing.T) {
 	w, _ := minioTown(t)
 	for i := range minioadmin.Routes {

@@ -118,6 +118,9 @@ const mcChecks = `
 	ann: admin user svcacct add m app_user
 	ann: admin user add m ann another-secret/+ü
 	ann: admin policy attach m readwrite --user ann
+	ann: admin user enable m ann
+	ann: admin user disable m ann
+	ann: admin user rm m ann
 	admin policy create m App admin.json
 	admin policy attach m App --user ann
 	ann: admin group info m staff
@@ -199,7 +202,8 @@ func (p *mcPair) runRandom() {
 	}
 	for range *mcCommands {
 		line, sender := p.command(), ""
-		if user := p.pick(keysOf(p.secrets)); p.random.IntN(5) == 0 && !strings.HasPrefix(line, "anonymous") && !changesStatusOf(user, line) {
+		user := p.pick(keysOf(p.secrets))
+		if p.random.IntN(5) == 0 && !strings.HasPrefix(line, "anonymous") && !changesStatusOf(user, line) {
 			sender = user
 		}
 		if p.run(sender, strings.Fields(line)) {
