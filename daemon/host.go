@@ -451,7 +451,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.repairs.Store(repairs)
 	h.coord = stripe.New(stripe.Config{
 		Local: h.id, Maps: h.place.Map, Dial: h.disksOf, LocalInProcess: true, Missed: repairs.Add, HandedOff: repairs.Add,
-		Memory: memory, Cache: pool.Share(cacheBytes), Log: h.log, NoHedges: h.noHedges,
+		FlushMissed: repairs.Flush, Memory: memory, Cache: pool.Share(cacheBytes), Log: h.log, NoHedges: h.noHedges,
 		WideCells: func() bool { return h.place.Map().Supports(topology.Level3) },
 	})
 	h.Stripes = h.coord

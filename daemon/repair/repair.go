@@ -27,7 +27,7 @@
 // read and written may have a budget (budget.go).
 //
 // Losing the queue loses no data and is tolerated: rows are written without
-// waiting for the disk (the last moments before a power cut are lost), and a
+// waiting for the disk (a crash can lose those since the last Flush), and a
 // row beyond QueueMax is dropped and counted. A stripe that lacks a piece
 // without a row is found by the consistency check, and by its reads. The pieces of a lost disk
 // are not all queued at once: that check adds them as the queue empties.
@@ -153,6 +153,10 @@ type Queue struct {
 	wake   chan struct{} // of capacity 1: something was queued
 	doubt  chan struct{} // of capacity 1: a stripe at risk is to be looked up in the metadata
 
+	flushNow    chan struct{} // of capacity 1: somebody waits for nextFlush
+	flusherDone chan struct{} // closed when the flusher has ended
+	nextFlush   atomic.Pointer[flush]
+
 	unlimited     atomic.Bool
 	noLookupUntil atomic.Int64 // Unix ns; see work.orphaned
 
@@ -195,8 +199,10 @@ func Open(cfg Config) (*Queue, error) {
 	cfg.FS = cmp.Or(cfg.FS, vfs.Default)
 	q := &Queue{
 		cfg: cfg, find: locate.NewFinder(cfg.Maps, cfg.Dial), done: make(chan struct{}), wake: make(chan struct{}, 1), doubt: make(chan struct{}, 1),
-		limit: rate.NewLimiter(rate.Limit(cfg.BytesPerSecond), cfg.BytesPerSecond),
+		limit:    rate.NewLimiter(rate.Limit(cfg.BytesPerSecond), cfg.BytesPerSecond),
+		flushNow: make(chan struct{}, 1), flusherDone: make(chan struct{}),
 	}
+	q.nextFlush.Store(newFlush())
 	if err := q.openStore(); err != nil {
 		// The list is expendable: whoever misses a piece is asked again.
 		cfg.Log.Error("repair: the queue cannot be read and is reset; every piece is checked within a day", "dir", cfg.Dir, "error", err)
@@ -209,7 +215,8 @@ func Open(cfg Config) (*Queue, error) {
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(cmp.Or(cfg.Values, context.Background())))
 	q.cancel = cancel
-	go q.run(ctx) // ended and awaited by Close
+	go q.run(ctx)        // ended and awaited by Close
+	go q.runFlusher(ctx) // likewise
 	return q, nil
 }
 
@@ -355,6 +362,7 @@ func (q *Queue) Stats() Stats {
 func (q *Queue) Close() error {
 	q.cancel()
 	<-q.done
+	<-q.flusherDone
 	q.find.Close()
 	q.mu.Lock()
 	defer q.mu.Unlock()

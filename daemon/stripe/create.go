@@ -156,16 +156,16 @@ func (c *Coordinator) ReportUpload(ctx context.Context, r *wire.UploadReport) er
 		}
 		return nil
 	case wire.UploadStored:
-		return c.takeOver(op, m, r)
+		return c.takeOver(ctx, op, m, r)
 	case wire.UploadAborted:
 		return c.discard(op, m, r)
 	}
 	return ashlar.E(op, r.Grant.Key, ashlar.Invalid, fmt.Errorf("unknown state %d", r.State))
 }
 
-// takeOver does for a stored upload what its coordinator would. If this host dies meanwhile, that is
-// an event for the consistency check.
-func (c *Coordinator) takeOver(op string, m *topology.Map, r *wire.UploadReport) error {
+// takeOver does for a stored upload what its coordinator would. The pieces that need repair are queued durably,
+// because the consistency check after a crash finds only those of recent stripes. Pieces in flight are recent.
+func (c *Coordinator) takeOver(ctx context.Context, op string, m *topology.Map, r *wire.UploadReport) error {
 	g := &r.Grant
 	for s := range g.Extent.Stripes(g.Bucket, g.Key, 0, g.Extent.Bytes) {
 		if m.Epoch >= r.Epoch && retired(m, s, g.Extent.Table) {
@@ -194,9 +194,11 @@ func (c *Coordinator) takeOver(op string, m *topology.Map, r *wire.UploadReport)
 	if len(inFlight) > 0 && !c.background(func() { c.await(inFlight) }) {
 		return ashlar.E(op, g.Key, ashlar.Unavailable, errClosing)
 	}
-	// The repair queue closes after the coordinator, and then drops what it is told. So this test comes last.
-	if len(r.Pieces) > len(inFlight) && c.closing() {
-		return ashlar.E(op, g.Key, ashlar.Unavailable, errClosing)
+	if len(r.Pieces) == len(inFlight) {
+		return nil
+	}
+	if err := c.cfg.FlushMissed(ctx); err != nil {
+		return ashlar.E(op, g.Key, ashlar.Unavailable, err)
 	}
 	return nil
 }

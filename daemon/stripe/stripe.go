@@ -134,6 +134,8 @@ type Config struct {
 	Missed func(Missed)
 	// HandedOff is told likewise of every piece that is stored on a handoff disk only.
 	HandedOff func(Missed)
+	// FlushMissed waits until what Missed and HandedOff were told would survive a crash. Nil does not wait.
+	FlushMissed func(context.Context) error
 	// WideCells reports whether all hosts can read extents of layout 2. Nil means that they can.
 	WideCells func() bool
 	// Memory is required.
@@ -203,6 +205,9 @@ func New(cfg Config) *Coordinator {
 	if cfg.HandedOff == nil {
 		cfg.HandedOff = func(Missed) {}
 	}
+	if cfg.FlushMissed == nil {
+		cfg.FlushMissed = func(context.Context) error { return nil }
+	}
 	if cfg.WideCells == nil {
 		cfg.WideCells = func() bool { return true }
 	}
@@ -254,13 +259,6 @@ func (c *Coordinator) background(f func()) bool {
 	c.bg.Add(1)
 	c.calls.Go(func() { defer c.bg.Done(); f() })
 	return true
-}
-
-// closing reports whether Close was called.
-func (c *Coordinator) closing() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.closed
 }
 
 // formed returns the map, or Unavailable while there is none to work with.

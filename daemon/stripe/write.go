@@ -100,6 +100,9 @@ func (u *upload) run(ctx context.Context) (_ ashlar.Extent, err error) {
 	if err != nil {
 		return ashlar.Extent{}, err
 	}
+	if u.direct == nil {
+		u.flushOldMisses(ctx)
+	}
 	if u.ext.Bytes <= uint64(u.ext.SmallMax) { // copies have no cells, so every release may read them
 		u.ext.Small = u.ext.SmallCode()
 	}
@@ -335,6 +338,35 @@ func (u *upload) finish(kept bool) {
 	})
 	if !started {
 		u.c.cfg.Log.Warn("stripe: pieces of a failed upload are left over", "write", u.ext.Write, "error", errClosing)
+	}
+}
+
+// flushOldMisses waits until the pieces that the early stripes of a long upload lack are queued durably. The
+// consistency check after a crash finds only those of recent stripes. If the queue fails, the upload stands:
+// no other host could take it over.
+func (u *upload) flushOldMisses(ctx context.Context) {
+	isOld := func(f *flight) bool { return time.Since(f.written) > u.c.cfg.PieceTimeout }
+	if len(u.flights) == 0 || !isOld(u.flights[0]) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	missed := false
+	for _, f := range u.flights {
+		if !isOld(f) {
+			break
+		}
+		select {
+		case <-f.done: // its deadline has passed, so it only has to report
+			missed = missed || f.count(atPosition) < len(f.states)
+		case <-ctx.Done():
+		}
+	}
+	if !missed {
+		return
+	}
+	if err := u.c.cfg.FlushMissed(ctx); err != nil {
+		u.c.cfg.Log.Warn("stripe: the missing pieces of an upload are queued in memory only", "write", u.ext.Write, "error", err)
 	}
 }
 
