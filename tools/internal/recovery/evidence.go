@@ -47,6 +47,27 @@ func (f *Findings) readEvidence(ctx context.Context, ids []ashlar.ShardID, read 
 	}
 }
 
+// mustExamineAgain reports whether the journal of a shard in the plan has changed since it was listed. That shard
+// has elected a leader, so its losses may be false, and it may need another source or no recovery at all.
+func (r *Run) mustExamineAgain(ctx context.Context, f *Findings, listed *journalread.Set) (bool, error) {
+	newer, err := f.listAgain(ctx)
+	if err != nil {
+		return false, err
+	}
+	i := slices.IndexFunc(f.Shards, func(sh Shard) bool { return !listed.SameStripes(newer, sh.Shard) })
+	if i < 0 {
+		return false, nil
+	}
+	r.outdatedListings++
+	if r.outdatedListings >= listingsMax {
+		f.Warnings = append(f.Warnings, fmt.Sprintf("the journal of shard %d keeps changing, so the losses may be overstated: "+
+			"check with `ashlar status` whether the shard serves", f.Shards[i].Shard))
+		return false, nil
+	}
+	r.say("The journal of shard %d has changed while it was read. Examining the shards again.", f.Shards[i].Shard)
+	return true, nil
+}
+
 // isWhole reports whether a journal shows no sign of a missing change.
 func isWhole(j *journalread.Shard) bool { return len(j.Gaps) == 0 && j.Superseded.IsZero() }
 

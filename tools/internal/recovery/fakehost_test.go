@@ -59,8 +59,13 @@ func (h fakeHost) ListPieces(ctx context.Context, _ wire.ListRequest) ([]wire.Di
 	return []wire.DiskList{list}, h.enter(ctx, "list pieces")
 }
 
+// stripe returns nil if the piece was deleted.
 func (c *cluster) stripe(id wire.PieceID) *storedStripe {
-	return c.stripes[slices.IndexFunc(c.stripes, func(s *storedStripe) bool { return s.id == id.Stripe && s.copy == id.Index })]
+	i := slices.IndexFunc(c.stripes, func(s *storedStripe) bool { return s.id == id.Stripe && s.copy == id.Index })
+	if i < 0 {
+		return nil
+	}
+	return c.stripes[i]
 }
 
 func (h fakeHost) DescribePiece(_ context.Context, r wire.PieceRange) (wire.Piece, error) {
@@ -76,6 +81,9 @@ func (h fakeHost) GetPiece(ctx context.Context, r wire.PieceRange, dst []byte) e
 	h.c.mu.Lock()
 	defer h.c.mu.Unlock()
 	s := h.c.stripe(r.PieceID)
+	if s == nil {
+		return hostError(ashlar.NotFound)
+	}
 	if err := h.enter(ctx, fmt.Sprint("read ", s.owner.Key, " ", s.owner.Part)); err != nil {
 		return err
 	}

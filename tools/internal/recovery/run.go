@@ -76,6 +76,8 @@ type Run struct {
 	// repeated says that an earlier run has recovered the metadata.
 	repeated bool
 	caughtUp bool // the quorum has been given the map from the disks
+	// outdatedListings counts the examinations during which the journal of a shard in the plan has changed.
+	outdatedListings int
 	// forksSaved are the shards with two histories, of which this run has saved one in WorkDir.
 	forksSaved map[ashlar.ShardID]bool
 	abandoned  []string        // the losses of other, unfinished recoveries

@@ -96,11 +96,20 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 		return nil, errShardsServe
 	}
 	f, plan, err := r.examineAffected(ctx, wanted, down)
-	if err == nil {
-		err = r.searchForSplits(ctx, f)
+	if err != nil {
+		return nil, err
 	}
+	listed := f.set // the searches may replace it
+	err = r.searchForSplits(ctx, f)
 	if err == nil {
 		err = cmp.Or(f.noteLostEnds(ctx), r.failed.check()) // both take a failed host for damage
+	}
+	if err != nil || len(f.Losses) > 0 {
+		again, listErr := r.mustExamineAgain(ctx, f, listed)
+		if again {
+			return r.recoverShards(ctx, wanted, last)
+		}
+		err = cmp.Or(err, listErr)
 	}
 	if err != nil {
 		return nil, err

@@ -26,6 +26,17 @@ func (s *Set) Sessions(id ashlar.ShardID) []uint64 {
 	return slices.Sorted(maps.Keys(found))
 }
 
+// SameStripes reports whether another set lists the same stripes of a shard.
+func (s *Set) SameStripes(other *Set, id ashlar.ShardID) bool {
+	ofShard := func(name journal.Stream) bool { return name.Shard == id }
+	for _, name := range slices.Concat(s.names(ofShard), other.names(ofShard)) {
+		if !maps.EqualFunc(s.streams[name], other.streams[name], func(a, b *stripe) bool { return a.id == b.id }) {
+			return false
+		}
+	}
+	return true
+}
+
 // Reach returns the highest log index that can be read at the end of a session's streams, or 0.
 func (s *Set) Reach(ctx context.Context, id ashlar.ShardID, session uint64) (index uint64) {
 	for _, name := range s.names(func(n journal.Stream) bool { return n.Shard == id && n.Session == session }) {
