@@ -163,8 +163,8 @@ func (c *Coordinator) ReportUpload(ctx context.Context, r *wire.UploadReport) er
 	return ashlar.E(op, r.Grant.Key, ashlar.Invalid, fmt.Errorf("unknown state %d", r.State))
 }
 
-// takeOver does for a stored upload what its coordinator would. The pieces that need repair are queued durably,
-// because the consistency check after a crash finds only those of recent stripes. Pieces in flight are recent.
+// takeOver does for a stored upload what its coordinator would. The missing pieces of old stripes are queued
+// durably, because the consistency check after a crash finds only those of recent stripes.
 func (c *Coordinator) takeOver(ctx context.Context, op string, m *topology.Map, r *wire.UploadReport) error {
 	g := &r.Grant
 	for s := range g.Extent.Stripes(g.Bucket, g.Key, 0, g.Extent.Bytes) {
@@ -173,6 +173,7 @@ func (c *Coordinator) takeOver(ctx context.Context, op string, m *topology.Map, 
 		}
 	}
 	var inFlight []Missed
+	mustFlush := false
 	for _, p := range r.Pieces {
 		s, owner, err := granted(op, g, p.Stripe, p.Index)
 		if err != nil {
@@ -182,6 +183,7 @@ func (c *Coordinator) takeOver(ctx context.Context, op string, m *topology.Map, 
 		if p.Written.Before(g.Began.Add(-skewMax)) || time.Until(p.Written) > skewMax {
 			miss.Written = time.Now() // repair drops an old stripe that has no row yet
 		}
+		mustFlush = mustFlush || p.State != wire.PieceInFlight && c.isOld(p.Written)
 		switch p.State {
 		case wire.PieceInFlight:
 			inFlight = append(inFlight, miss)
@@ -194,7 +196,11 @@ func (c *Coordinator) takeOver(ctx context.Context, op string, m *topology.Map, 
 	if len(inFlight) > 0 && !c.background(func() { c.await(inFlight) }) {
 		return ashlar.E(op, g.Key, ashlar.Unavailable, errClosing)
 	}
-	if len(r.Pieces) == len(inFlight) {
+	// The repair queue closes after the coordinator, and then drops what it is told. So this test follows the queueing.
+	if len(r.Pieces) > len(inFlight) && c.closing() {
+		return ashlar.E(op, g.Key, ashlar.Unavailable, errClosing)
+	}
+	if !mustFlush {
 		return nil
 	}
 	if err := c.cfg.FlushMissed(ctx); err != nil {

@@ -141,7 +141,6 @@ func TestAnUploadBeginsOnlyWithTheHostsMapClockAndMemory(t *testing.T) {
 		r.unformed.Store(false)
 		r.c.Close(t.Context())
 		wantKind(t, "pieces in flight on a host that stops", r.report(wire.UploadStored, wire.ReportedPiece{State: wire.PieceInFlight}), ashlar.Unavailable)
-		r.c.cfg.FlushMissed = func(context.Context) error { return errClosing } // as a closed repair queue does
 		for _, state := range []wire.PieceState{wire.PieceMissed, wire.PieceHandedOff} {
 			wantKind(t, "a piece to repair on a host that stops", r.report(wire.UploadStored, wire.ReportedPiece{State: state}), ashlar.Unavailable)
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
@@ -40,6 +41,16 @@ func TestAReportIsFlushedOnlyIfPiecesNeedRepair(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAReportOfRecentStripesNeedsNoStateDisk(t *testing.T) {
+	withReceiver(t, "", func(t *testing.T, r *receiver) {
+		r.c.cfg.FlushMissed = func(context.Context) error { return io.ErrShortWrite }
+		missed := wire.ReportedPiece{State: wire.PieceMissed, Written: time.Now()}
+		wantKind(t, "a recent stripe", r.report(wire.UploadStored, missed), noError)
+		missed.Written = missed.Written.Add(-time.Minute)
+		wantKind(t, "an old stripe", r.report(wire.UploadStored, missed), ashlar.Unavailable)
+	})
 }
 
 // lateEnd is an empty body that ends after a duration.

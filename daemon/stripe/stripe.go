@@ -261,6 +261,13 @@ func (c *Coordinator) background(f func()) bool {
 	return true
 }
 
+// closing reports whether Close was called.
+func (c *Coordinator) closing() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.closed
+}
+
 // formed returns the map, or Unavailable while there is none to work with.
 func (c *Coordinator) formed(op string) (*topology.Map, error) {
 	m := c.cfg.Maps()

@@ -341,19 +341,21 @@ func (u *upload) finish(kept bool) {
 	}
 }
 
+// isOld reports whether the deadline for the pieces of a stripe has passed.
+func (c *Coordinator) isOld(written time.Time) bool { return time.Since(written) > c.cfg.PieceTimeout }
+
 // flushOldMisses waits until the pieces that the early stripes of a long upload lack are queued durably. The
 // consistency check after a crash finds only those of recent stripes. If the queue fails, the upload stands:
 // no other host could take it over.
 func (u *upload) flushOldMisses(ctx context.Context) {
-	isOld := func(f *flight) bool { return time.Since(f.written) > u.c.cfg.PieceTimeout }
-	if len(u.flights) == 0 || !isOld(u.flights[0]) {
+	if len(u.flights) == 0 || !u.c.isOld(u.flights[0].written) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	missed := false
 	for _, f := range u.flights {
-		if !isOld(f) {
+		if !u.c.isOld(f.written) {
 			break
 		}
 		select {
