@@ -351,7 +351,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 				queued = st.Queued
 				r.RepairPieces, r.RepairSurvives = backlog+st.Queued, st.Survives
 				r.UnreadableStripes, r.UnreadableObjects = st.Unreadable, st.Objects
-				r.UnreadableIDs = st.UnreadableIDs
+				r.UnreadableIDs, r.RepairCheckEpoch = st.UnreadableIDs, st.CheckEpoch
 			}
 			r.Moves, r.Check = h.moves(), h.census.Report(h.place.CheckWanted())
 			r.StateDir, r.Lagging = h.state.Usage(), h.registry.Lagging()

@@ -291,7 +291,8 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 	hb := state.Heartbeat{
 		Name: req.GetName(), Host: ashlar.HostID(req.GetHost()), Zone: req.GetZone(), Rack: req.GetRack(), Certified: req.GetCertified(),
 		Addr: req.GetAddr(), RPC: req.GetRpc(), Full: req.GetFull(), RepairPieces: req.GetRepairPieces(),
-		Checked: ashlar.Epoch(req.GetCheckedEpoch()), Seen: ashlar.Epoch(req.GetEpochSeen()), Generation: req.GetGenerationSeen(), RepairSurvives: wire.ToSurvival(req.GetRepairSurvives()),
+		RepairCheckEpoch: ashlar.Epoch(req.GetRepairCheckEpoch()),
+		Checked:          ashlar.Epoch(req.GetCheckedEpoch()), Seen: ashlar.Epoch(req.GetEpochSeen()), Generation: req.GetGenerationSeen(), RepairSurvives: wire.ToSurvival(req.GetRepairSurvives()),
 		Unreadable: req.GetUnreadableStripes(), UnreadableObjects: req.GetUnreadableObjects(),
 		UnusedDevices: req.GetUnusedDevices(),
 		StateDir:      health.Volume{Size: req.GetStateSize(), Free: req.GetStateFree(), Reserve: req.GetStateReserve()},

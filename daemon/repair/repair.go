@@ -29,8 +29,8 @@
 // Losing the queue loses no data and is tolerated: rows are written without
 // waiting for the disk (a crash can lose those since the last Flush), and a
 // row beyond QueueMax is dropped and counted. A stripe that lacks a piece
-// without a row is found by the consistency check, and by its reads. The pieces of a lost disk
-// are not all queued at once: that check adds them as the queue empties.
+// without a row is found by the consistency check, the data check, or its reads.
+// The pieces of a lost disk are not all queued at once: the consistency check adds them as the queue empties.
 //
 //	row     stripe id (16) | piece (1)
 //	value   version (1) = 1 | k, m (1, 1) | stripe bytes (4) | bucket (16) |
@@ -125,6 +125,9 @@ type Stats struct {
 	// Failed counts attempts; the piece stays queued. Dropped pieces did not
 	// fit the queue.
 	Failed, Dropped uint64
+	// CheckEpoch is the least epoch with which a data check must begin to find the pieces that Add has dropped.
+	// It is zero until the queue has overflowed and has room again.
+	CheckEpoch ashlar.Epoch
 	// Bytes were written by repairs.
 	Bytes uint64
 	// Unreadable stripes have fewer good pieces than they need, now. Objects names up to
@@ -169,6 +172,8 @@ type Queue struct {
 		unreadable map[ashlar.StripeID]string
 		risk       risk
 		waiting    waiting
+		overflowed bool // Add has dropped a piece that checkEpoch does not cover yet
+		checkEpoch ashlar.Epoch
 	}
 	stats struct {
 		repaired, present, gone, failed, dropped, bytes atomic.Uint64
@@ -301,12 +306,23 @@ func (q *Queue) noteLocked(m stripe.Missed) bool {
 
 // Add queues a missing piece. It does not block on any disk, and a piece that
 // is queued already is not queued twice. It fits stripe.Config.Missed.
-func (q *Queue) Add(m stripe.Missed) { q.Take(m) }
+// If the queue is full, it drops the piece, and later asks for a data check (Stats.CheckEpoch).
+func (q *Queue) Add(m stripe.Missed) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.takeLocked(m) && q.mu.pieces >= QueueMax {
+		q.mu.overflowed = true
+	}
+}
 
-// Take is Add that tells whether the piece is on the queue now.
+// Take is Add for a caller that tries again. It tells whether the piece is on the queue now.
 func (q *Queue) Take(m stripe.Missed) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	return q.takeLocked(m)
+}
+
+func (q *Queue) takeLocked(m stripe.Missed) bool {
 	if !q.noteLocked(m) {
 		j := q.mu.stripes[m.Stripe]
 		return j != nil && int(m.Index) < len(j.missing) && j.missing[m.Index]
@@ -339,10 +355,21 @@ func (q *Queue) forget(id wire.PieceID) {
 			delete(q.mu.stripes, id.Stripe)
 		}
 		delete(q.mu.unreadable, id.Stripe)
+		q.endOverflowLocked()
 	}
 	row, _ := encode(stripe.Missed{PieceID: id})
 	if err := q.db.Delete(row, pebble.NoSync); err != nil {
 		q.cfg.Log.Warn("repair: a finished piece stays on disk", "stripe", id.Stripe, "piece", id.Index, "error", err)
+	}
+}
+
+// endOverflowLocked asks for a data check once the queue has room for the pieces that Add has dropped.
+func (q *Queue) endOverflowLocked() {
+	if !q.mu.overflowed || q.mu.pieces > QueueMax/2 {
+		return
+	}
+	if m := q.cfg.Maps(); m.Formed() {
+		q.mu.overflowed, q.mu.checkEpoch = false, m.Epoch+1
 	}
 }
 
@@ -354,7 +381,7 @@ func (q *Queue) Stats() Stats {
 	return Stats{
 		Unreadable: uint64(len(q.mu.unreadable)), Objects: q.objectsLocked(), UnreadableIDs: q.idsLocked(), Survives: q.weighLocked(),
 		Queued: uint64(q.mu.pieces), Repaired: s.repaired.Load(), Present: s.present.Load(), Gone: s.gone.Load(),
-		Failed: s.failed.Load(), Dropped: s.dropped.Load(), Bytes: s.bytes.Load(),
+		Failed: s.failed.Load(), Dropped: s.dropped.Load(), Bytes: s.bytes.Load(), CheckEpoch: q.mu.checkEpoch,
 	}
 }
 

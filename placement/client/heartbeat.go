@@ -70,6 +70,9 @@ type Disk struct {
 type Report struct {
 	Disks        []Disk
 	RepairPieces uint64
+	// RepairCheckEpoch is the least epoch with which a data check must begin to find the pieces that the full
+	// repair queue has dropped, or zero.
+	RepairCheckEpoch ashlar.Epoch
 	// RepairSurvives is what the worst stripe that waits for repair can still lose; nil if
 	// none waits. UnreadableStripes cannot be read now; UnreadableObjects names some.
 	RepairSurvives    *health.Survival
@@ -243,7 +246,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 	full = full || len(r.Disks) != len(b.sent) // a disk came or went
 	req := &wire.HeartbeatRequest{
 		Cluster: s.Cluster[:], Name: s.Name, Host: uint32(s.Host), Boot: s.Boot[:], Zone: s.Zone, Rack: s.Rack,
-		Addr: s.Addr, Rpc: s.RPC, EpochSeen: b.c.epoch(), RepairPieces: r.RepairPieces,
+		Addr: s.Addr, Rpc: s.RPC, EpochSeen: b.c.epoch(), RepairPieces: r.RepairPieces, RepairCheckEpoch: uint64(r.RepairCheckEpoch),
 		CheckedEpoch: uint64(r.Checked), RepairSurvives: wire.FromSurvival(r.RepairSurvives),
 		UnreadableStripes: r.UnreadableStripes, UnreadableObjects: r.UnreadableObjects, UnusedDevices: r.UnusedDevices,
 		StateSize: r.StateDir.Size, StateFree: r.StateDir.Free, StateReserve: r.StateDir.Reserve, ClockUnixNanos: time.Now().UnixNano(),

@@ -71,6 +71,18 @@ func (s *Machine) needCheck() {
 	}
 }
 
+// needCheckFrom asks for a check that begins with an epoch or a later one. It ignores an epoch beyond the next:
+// that is from before a restore of the quorum, which has its own checks.
+func (s *Machine) needCheckFrom(epoch ashlar.Epoch) {
+	if epoch <= s.check.after || epoch > s.nextEpoch() {
+		return
+	}
+	if epoch == s.nextEpoch() {
+		s.edit() // a new epoch tells this check from earlier ones
+	}
+	s.check.after = epoch
+}
+
 // needBothChecks asks for a check now, and for a second one after lateRowsMax.
 func (s *Machine) needBothChecks() {
 	s.needCheck()
@@ -163,6 +175,7 @@ func (s *Machine) hearCheck(mem *heard, hb Heartbeat) *health.CheckRequest {
 	if hb.Unreadable > 0 {
 		s.needCheck() // only a check counts them exactly
 	}
+	s.needCheckFrom(hb.RepairCheckEpoch)
 	if hb.Check == nil || !hb.Check.Leads {
 		return nil
 	}

@@ -115,6 +115,9 @@ type Heartbeat struct {
 	Full         bool
 	Disks        []Disk
 	RepairPieces uint64
+	// RepairCheckEpoch is the least epoch with which a data check must begin to find the pieces that the full
+	// repair queue has dropped, or zero.
+	RepairCheckEpoch ashlar.Epoch
 	// RepairSurvives is what the worst stripe on the host's repair list can still lose, nil
 	// if none waits. Unreadable stripes cannot be read now; some of their objects are named.
 	RepairSurvives    *health.Survival
