@@ -496,3 +496,34 @@ func TestAComparisonThatIsCancelledDoesNotServe(t *testing.T) {
 		}
 	})
 }
+
+// The rows of a recovery have no head, which would count the markers.
+func TestARestartBeforeTheFirstSessionOfARecoveredShard(t *testing.T) {
+	for _, served := range []bool{false, true} {
+		withRig(t, 1, 1, func(r *rig) {
+			r.editMap(func(m *topology.Map) { m.Restore.Run = ashlar.ID{1} })
+			r.delay("write restores", sec) // the marker is later than the number of its session
+			r.start()
+			sleep(time.Minute)
+			r.stopWriter()
+			r.editMap(func(m *topology.Map) { m.Restore.Adopted = time.Now() })
+			imported := journal.Handover{From: journal.Mark{Session: r.session(), Index: r.term.Changed()}, Imported: true}
+			r.term.SetMode(replica.JournalOff)
+			r.must(r.commit(meta.Txn{
+				Deletes: [][]byte{headKey},
+				Puts:    []meta.Put{journal.SessionRow(imported.ImportedSession()), journal.Lineage{imported}.Row()},
+			}))
+			restore := r.snapshot()
+			want := health.JournalComplete
+			if served { // then these rows have gone back, and only the next marker shows it
+				r.start()
+				sleep(time.Minute)
+				r.fail("list", errFault)
+				want = health.JournalNewer
+			}
+			restore()
+			sleep(time.Minute)
+			r.wantState(want)
+		})
+	}
+}

@@ -85,7 +85,7 @@ func (s *session) compare(ctx context.Context, old *head, last uint64) error {
 		default:
 			c := &comparison{
 				w: s.w, shard: s.l.Shard(), reach: s.l.Reach, notes: s.l.Tenure, slow: s.reportListing, m: s.w.cfg.Maps(), old: old, last: last,
-				acceptMinority: time.Since(began) >= minorityWait, responds: map[ashlar.DiskID]bool{},
+				acceptMinority: time.Since(began) >= minorityWait, responds: map[ashlar.DiskID]bool{}, imported: s.afterImport(last) != nil,
 			}
 			var err error
 			newer, err = c.run(ctx)
@@ -167,6 +167,8 @@ type comparison struct {
 	old   *head  // nil if the rows have none
 	last  uint64 // the newest session that the rows know
 
+	// imported: a recovery has written the rows, and no session has followed.
+	imported       bool
 	acceptMinority bool
 	// sawMarker: a disk has a restore marker that the head does not know.
 	sawMarker bool

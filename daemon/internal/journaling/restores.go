@@ -82,6 +82,10 @@ func (c *comparison) laterRestore(ctx context.Context) (later bool, absent ashla
 			since = x.Written
 		}
 	}
+	// The rows of a recovery have no head to count the markers, and replace all that was written before it.
+	if recovered := c.m.Restore.Adopted; c.imported && recovered.After(since) {
+		since = recovered
+	}
 	for ; ; n++ {
 		marker := restoreMarker(c.m, c.shard, n)
 		copies := c.find(ctx, []ashlar.Stripe{marker})[marker.ID]
