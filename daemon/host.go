@@ -342,6 +342,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 			now := time.Now()
 			h.lastBeat.Store(&now)
 			r := placement.Report{Disks: sequences.replay(h.reportDisks(), h.place.Heard()), UnusedDevices: h.disks.unused(), Checked: max(h.roll.Checked(), 1)}
+			r.Comparing = h.comparingJournal(r.Disks) // after Checked, which is behind until the map shows a disk's return
 			h.signs.beat(h.place.Heard(), sequences.replaying())
 			h.disks.confirmSetBacks(sequences.takeHeard())
 			var queued uint64

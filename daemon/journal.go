@@ -65,6 +65,19 @@ func (h *Host) journalListed(disk ashlar.DiskID) bool {
 	return h.noJournal || w != nil && w.Listed(disk)
 }
 
+// comparingJournal reports whether one of the disks may yet show that a shard serves old rows.
+func (h *Host) comparingJournal(disks []placement.Disk) bool {
+	w := h.journal.Load()
+	if w == nil {
+		return !h.noJournal
+	}
+	ids := make([]ashlar.DiskID, len(disks))
+	for i := range disks {
+		ids[i] = disks[i].ID
+	}
+	return w.Comparing(ids)
+}
+
 // hostOf returns a host by its id. Unlike disksOf, it returns this one with its optional interfaces, such as
 // wire.Counter.
 func (h *Host) hostOf(id ashlar.HostID) (wire.Pieces, error) {

@@ -105,6 +105,8 @@ type Report struct {
 	ReplicasBelow ashlar.ReplicaID
 	// KeepBefore, unless zero, asks that older pieces without a row are kept: a replaced replica may have their rows.
 	KeepBefore time.Time
+	// Comparing says that the journal on one of its disks has yet to be compared with the metadata shards.
+	Comparing bool
 }
 
 // Shard is the committed configuration of a metadata shard, as its leader knows it.
@@ -252,6 +254,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 		StateSize: r.StateDir.Size, StateFree: r.StateDir.Free, StateReserve: r.StateDir.Reserve, ClockUnixNanos: time.Now().UnixNano(),
 		Moves: wire.FromMoves(r.Moves), Service: b.c.describe(), Number: b.number,
 		UnreadableIds: r.UnreadableIDs, Check: wire.FromCheck(r.Check), ShardsHeld: uint32(r.ShardsHeld), ReplicasBelow: uint64(r.ReplicasBelow),
+		Comparing: r.Comparing,
 	}
 	if !r.KeepBefore.IsZero() {
 		req.KeepBeforeUnixNanos = r.KeepBefore.UnixNano()

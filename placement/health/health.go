@@ -8,7 +8,7 @@
 //
 //	HEALTHY               nothing is missing
 //	HEALTHY, repairing    pieces move with full redundancy, a few arrived late, or
-//	                      hosts still ask whether any are missing
+//	                      hosts still ask whether any are missing, or compare their disks with the shards
 //	NEARFULL              nothing is missing, but soon PUTs will be refused
 //	DEGRADED              something is missing or being rebuilt; further losses are survivable
 //	FULL                  PUTs are refused because disks are full; what is stored is
@@ -96,6 +96,9 @@ type Status struct {
 	UnreadableObjects []string `json:"unreadable_objects,omitempty"`
 	// HostsChecking still ask whether pieces are missing, after somebody came or went.
 	HostsChecking int `json:"hosts_checking"`
+	// HostsComparing have a disk whose journal has not been compared with the shards since it came into
+	// service. It is unknown whether the shards lack changes that the disk has.
+	HostsComparing []string `json:"hosts_comparing,omitempty"`
 	// ShardsUnconfirmed have a majority, but no leader has reported that it serves: during an
 	// election, and while a shard is compared with its journal.
 	ShardsUnconfirmed int `json:"shards_unconfirmed,omitempty"`
@@ -216,6 +219,8 @@ type Facts struct {
 	Hosts []HostFacts
 	// Unchecked hosts still ask whether pieces are missing.
 	Unchecked int
+	// Comparing becomes Status.HostsComparing.
+	Comparing []string
 	// OldestReport is when the host that has been silent longest last reported, of those that are up.
 	OldestReport time.Time
 	// Check is how the data check stands.

@@ -126,6 +126,11 @@ func TestRender(t *testing.T) {
 			f.Disks[2] = DiskFacts{UsedBytes: 768, Lost: 3}
 			return m, f
 		},
+		"disks-not-compared": func(t *testing.T) (*topology.Map, Facts) {
+			f := facts("p2")
+			f.Comparing = []string{"h1", "h4"}
+			return cluster(t, 3, 2, 4, dev), f
+		},
 		"state-dirs-and-clocks": func(t *testing.T) (*topology.Map, Facts) {
 			f := facts("p2")
 			f.Hosts = []HostFacts{

@@ -21,6 +21,7 @@ func (walked *WalkedMap) status(f Facts, linesMax int) Status {
 		Placement: Placement{Members: len(f.Members), Leader: f.Leader}, Versions: versions(f.Services),
 	}
 	st.FeatureLevel, st.KeepsReplaced = m.FeatureLevel(), f.Check.KeepsReplaced
+	st.HostsComparing = slices.Clone(f.Comparing)
 	st.Unauthenticated = unauthenticated(f.Services)
 	st.Gateways, st.LastBackup = gateways(f.Services), f.Backups.Last
 	st.Standby = f.site().Standby
@@ -78,7 +79,7 @@ func verdict(st *Status, rebuilt, atRisk, stateDirFull bool) Verdict {
 		return Degraded
 	case st.Room.near():
 		return IsNearFull
-	case st.RepairPieces > 0 || st.HostsChecking > 0 || st.CheckPending || st.CheckError != "" || st.Moves != nil:
+	case st.RepairPieces > 0 || st.HostsChecking > 0 || len(st.HostsComparing) > 0 || st.CheckPending || st.CheckError != "" || st.Moves != nil:
 		return Repairing
 	}
 	return Healthy

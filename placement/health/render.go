@@ -97,6 +97,9 @@ func (st Status) Lines() (lines []Line) {
 		line("Consistency", "%s for missing pieces after a host or disk changed state",
 			agreeing(n, "host", "checks", "check"))
 	}
+	if hosts := st.HostsComparing; len(hosts) > 0 {
+		line("Comparing", "the disks of %s with the metadata: it is unknown whether they have newer changes", list(hosts))
+	}
 	if text := st.checkLine(); text != "" {
 		line("Data check", "%s", text)
 	}

@@ -72,6 +72,7 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	mem.devices, mem.stateDir, mem.ahead = hb.UnusedDevices, hb.StateDir, hb.Ahead
 	mem.lagging, mem.moves, mem.service = hb.Lagging, hb.Moves, hb.Service
 	mem.unreachable = hb.Unreachable
+	mem.comparing = hb.Comparing
 	s.progress.hear(now, h.ID, hb.Boot, hb.Moves)
 	s.hearShards(now, h.ID, mem, hb)
 	all := s.takeDisks(now, h.ID, mem, hb)

@@ -172,3 +172,19 @@ func TestANewLeaderMovesNothingWhileShard0IsSilent(t *testing.T) {
 	c.pass(tick)
 	c.want("after the wait", 0, 0, 0, has)
 }
+
+func TestOnlyHostsThatAreUpCountAsComparing(t *testing.T) {
+	c := newCrew(t)
+	c.beats[0].Comparing, c.beats[5].Comparing = true, true
+	c.pass(time.Second)
+	c.offline[5] = true
+	c.pass(5 * time.Second)
+	if got := c.s.Facts().Comparing; len(got) != 1 || got[0] != c.beats[0].Name {
+		t.Errorf("%q are comparing", got)
+	}
+	c.beats[0].Comparing = false
+	c.pass(time.Second)
+	if got := c.s.Facts().Comparing; len(got) > 0 {
+		t.Errorf("%q are still comparing", got)
+	}
+}

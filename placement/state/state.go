@@ -149,6 +149,8 @@ type Heartbeat struct {
 	Leaderless, Outdated []ashlar.ReplicaID
 	// KeepBefore, unless zero, asks that older pieces without a row are kept.
 	KeepBefore time.Time
+	// Comparing says that the journal on one of its disks has yet to be compared with the metadata shards.
+	Comparing bool
 	// ShardsHeld is one more than the highest shard that the host has state of.
 	ShardsHeld int
 	// ReplicasBelow is one more than the highest id of a replica that it has state of. It is 0
@@ -275,6 +277,7 @@ type heard struct {
 	lagging      []ashlar.HostID
 	unreachable  []ashlar.HostID
 	checked      ashlar.Epoch
+	comparing    bool
 	// seen is the epoch in its last heartbeat. The reports of its disks are no older than reported.
 	seen, reported ashlar.Epoch
 	lost           []ashlar.ReplicaID
@@ -524,6 +527,9 @@ func (s *Machine) Facts() health.Facts {
 	for _, h := range m.Hosts {
 		if h.State == topology.HostUp && m.Formed() && s.unchecked(h.ID) {
 			f.Unchecked++
+		}
+		if mem := s.heard[h.ID]; h.State == topology.HostUp && m.Formed() && mem != nil && mem.comparing {
+			f.Comparing = append(f.Comparing, h.Name)
 		}
 	}
 	for _, h := range m.Hosts {

@@ -566,8 +566,10 @@ type HeartbeatRequest struct {
 	KeepBeforeUnixNanos int64 `protobuf:"varint,72,opt,name=keep_before_unix_nanos,json=keepBeforeUnixNanos,proto3" json:"keep_before_unix_nanos,omitempty"`
 	// The least epoch with which a data check must begin to find the pieces that the full repair queue has dropped.
 	RepairCheckEpoch uint64 `protobuf:"varint,73,opt,name=repair_check_epoch,json=repairCheckEpoch,proto3" json:"repair_check_epoch,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The journal on one of its disks has yet to be compared with the metadata shards. False from versions 1 to 5.
+	Comparing     bool `protobuf:"varint,74,opt,name=comparing,proto3" json:"comparing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HeartbeatRequest) Reset() {
@@ -864,6 +866,13 @@ func (x *HeartbeatRequest) GetRepairCheckEpoch() uint64 {
 		return x.RepairCheckEpoch
 	}
 	return 0
+}
+
+func (x *HeartbeatRequest) GetComparing() bool {
+	if x != nil {
+		return x.Comparing
+	}
+	return false
 }
 
 // Service is what a service says of itself.
@@ -7466,7 +7475,7 @@ const file_placement_proto_rawDesc = "" +
 	"\fservers_left\x18\x06 \x01(\rR\vserversLeft\x1af\n" +
 	"\x11CertificatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12;\n" +
-	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\x91\v\n" +
+	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\xaf\v\n" +
 	"\x10HeartbeatRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -7510,7 +7519,8 @@ const file_placement_proto_rawDesc = "" +
 	"shardsHeld\x12%\n" +
 	"\x0ereplicas_below\x18G \x01(\x04R\rreplicasBelow\x123\n" +
 	"\x16keep_before_unix_nanos\x18H \x01(\x03R\x13keepBeforeUnixNanos\x12,\n" +
-	"\x12repair_check_epoch\x18I \x01(\x04R\x10repairCheckEpoch\"\xc6\x03\n" +
+	"\x12repair_check_epoch\x18I \x01(\x04R\x10repairCheckEpoch\x12\x1c\n" +
+	"\tcomparing\x18J \x01(\bR\tcomparing\"\xc6\x03\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

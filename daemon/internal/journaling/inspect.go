@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,6 +22,7 @@ import (
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/meta/replica"
 	"ashlar/daemon/wire"
+	"ashlar/internal/parallel"
 	"ashlar/placement/topology"
 )
 
@@ -45,6 +47,45 @@ func onlinePeriodOf(m *topology.Map, n topology.DiskNum) (onlinePeriod, bool) {
 	return onlinePeriod{d.Since.UnixNano(), m.Host(d.Host).Since.UnixNano(), d.Doubt}, true
 }
 
+// onlinePeriods returns the current periods of a host's online disks.
+func onlinePeriods(m *topology.Map, host ashlar.HostID) map[ashlar.DiskID]onlinePeriod {
+	all := map[ashlar.DiskID]onlinePeriod{}
+	for n := range m.Disks {
+		if m.Disks[n].Host != host {
+			continue
+		}
+		if now, online := onlinePeriodOf(m, topology.DiskNum(n)); online {
+			all[m.Disks[n].ID] = now
+		}
+	}
+	return all
+}
+
+// Comparing reports whether a disk of this host has yet to be compared with the shards since it came into
+// service. Disks are all that the host has: one that the map lacks is about to come into service.
+func (w *Writer) Comparing(disks []ashlar.DiskID) bool {
+	m := w.cfg.Maps()
+	online := onlinePeriods(m, w.cfg.Self)
+	for _, disk := range disks {
+		now, isOnline := online[disk]
+		if !isOnline {
+			if d, _ := m.DiskByID(disk); d == nil {
+				return true
+			}
+			continue
+		}
+		stored, _ := w.compared.Load(disk)
+		then, compared := stored.(onlinePeriod)
+		if now.doubt == 0 { // the end of a doubt brings no forgotten journal
+			then.doubt = 0
+		}
+		if !compared || then != now {
+			return true
+		}
+	}
+	return false
+}
+
 // Listed reports whether the journal on a disk of this host has been noted since the disk came into service.
 // Until then its pieces must stay: the disks that they would move to are not listed again.
 func (w *Writer) Listed(disk ashlar.DiskID) bool {
@@ -58,13 +99,14 @@ func (w *Writer) Listed(disk ashlar.DiskID) bool {
 	return online && listed == now
 }
 
-// inspection is the state of a host's search. Only its goroutine changes it.
+// inspection is the state of a host's search. Only its goroutine changes it, except in note.
 type inspection struct {
 	cfg        *Config
 	listed     *sync.Map
 	keepBefore *atomic.Pointer[time.Time]
 	// found has the last piece of each session, for the shards that are yet to be compared.
-	found map[ashlar.ShardID]*traces
+	found  map[ashlar.ShardID]*traces
+	noting sync.Mutex // guards found while the disks are read in parallel
 	// retired has the time of the first comparison of each replica that was replaced.
 	retired map[ashlar.ReplicaID]time.Time
 }
@@ -88,6 +130,11 @@ func (w *Writer) inspect(ctx context.Context) {
 			listErr := in.list(ctx, m)
 			disksErr := in.compareAll(ctx)
 			replicasErr := in.compareRetired(ctx)
+			if in.comparedOnce() {
+				for disk, period := range w.inspected.Range {
+					w.compared.Store(disk, period)
+				}
+			}
 			err := errors.Join(listErr, disksErr, replicasErr)
 			pending := len(in.found)+len(in.retired) > 0
 			if err == nil && !pending {
@@ -116,18 +163,13 @@ func (w *Writer) inspect(ctx context.Context) {
 
 // list notes the journal on those disks of the host that have come into service.
 func (in *inspection) list(ctx context.Context, m *topology.Map) error {
-	due := map[ashlar.DiskID]onlinePeriod{}
-	for n, d := range m.Disks {
-		if d.Host != in.cfg.Self {
-			continue
-		}
-		now, online := onlinePeriodOf(m, topology.DiskNum(n))
-		if before, _ := in.listed.Load(d.ID); online && before != now {
-			due[d.ID] = now
-		}
-	}
+	due := onlinePeriods(m, in.cfg.Self)
+	maps.DeleteFunc(due, func(disk ashlar.DiskID, now onlinePeriod) bool {
+		before, _ := in.listed.Load(disk)
+		return before == now
+	})
 	ctx = ashlar.WithIOClass(ctx, ashlar.IORepair)
-	seen := map[ashlar.StripeID]bool{}
+	var seen sync.Map
 	var failure error
 	fail := func(disk ashlar.DiskID, err error) {
 		delete(due, disk) // so it is not recorded as listed below
@@ -138,11 +180,18 @@ func (in *inspection) list(ctx context.Context, m *topology.Map) error {
 		if err != nil {
 			return err
 		}
-		for disk := range due {
+		disks := slices.Collect(maps.Keys(due))
+		errs := make([]error, len(disks))
+		parallel.Each(len(disks), slices.All(disks), func(n int, disk ashlar.DiskID) {
 			if i := slices.IndexFunc(lists, func(l wire.DiskList) bool { return l.Disk == disk }); i < 0 {
-				fail(disk, errors.New("a disk is not open"))
-			} else if err := in.describe(ctx, m, lists[i], seen); err != nil {
-				fail(disk, err)
+				errs[n] = errors.New("a disk is not open")
+			} else {
+				errs[n] = in.describe(ctx, m, lists[i], &seen)
+			}
+		})
+		for n, err := range errs {
+			if err != nil {
+				fail(disks[n], err)
 			}
 		}
 		from = nextPage(lists)
@@ -168,9 +217,12 @@ func (in *inspection) list(ctx context.Context, m *topology.Map) error {
 }
 
 // describe notes the journal's pieces on one page. Seen has the stripes that need no second look.
-func (in *inspection) describe(ctx context.Context, m *topology.Map, list wire.DiskList, seen map[ashlar.StripeID]bool) error {
-	for _, p := range list.Pieces {
-		if !p.Stripe.IsJournal() || seen[p.Stripe] {
+func (in *inspection) describe(ctx context.Context, m *topology.Map, list wire.DiskList, seen *sync.Map) error {
+	pieces := slices.DeleteFunc(slices.Clone(list.Pieces), func(p wire.ListedPiece) bool { return !p.Stripe.IsJournal() })
+	// In the same order, the disks would read their copies of a stripe at the same time, instead of sharing the work.
+	rand.Shuffle(len(pieces), func(i, j int) { pieces[i], pieces[j] = pieces[j], pieces[i] })
+	for _, p := range pieces {
+		if _, ok := seen.Load(p.Stripe); ok {
 			continue
 		}
 		at := wire.PieceRange{PieceID: p.PieceID, Disk: list.Disk, Epoch: m.Epoch}
@@ -181,26 +233,46 @@ func (in *inspection) describe(ctx context.Context, m *topology.Map, list wire.D
 			return err
 		}
 		hasHeader := p.Code.K == 1 || p.Index == 0
-		seen[p.Stripe] = hasHeader
+		if hasHeader {
+			seen.Store(p.Stripe, true)
+		}
 		stream, ok := journal.ParseKey(told.Owner.Key)
 		if !ok {
 			continue
-		}
-		t := in.found[stream.Shard]
-		if t == nil {
-			t = &traces{sessions: map[uint64]listedCopy{}, indexes: map[uint64]uint64{}}
-			in.found[stream.Shard] = t
 		}
 		piece := listedCopy{position: position{session: stream.Session}}
 		if hasHeader && stream.Kind != journal.Map {
 			piece = listedCopy{positionOf(stream, told.Owner), holder{PieceID: p.PieceID, At: topology.Seat{Host: in.cfg.Self, Disk: list.Disk}}}
 		}
-		t.compared = time.Time{}
-		if t.sessions[stream.Session].before(piece.position) {
-			t.sessions[stream.Session] = piece
-		}
+		in.note(stream.Shard, piece)
 	}
 	return nil
+}
+
+// note adds a piece to the traces of its shard, which are then due for a comparison.
+func (in *inspection) note(shard ashlar.ShardID, piece listedCopy) {
+	in.noting.Lock()
+	defer in.noting.Unlock()
+	t := in.found[shard]
+	if t == nil {
+		t = &traces{sessions: map[uint64]listedCopy{}, indexes: map[uint64]uint64{}}
+		in.found[shard] = t
+	}
+	t.compared = time.Time{}
+	if t.sessions[piece.session].before(piece.position) {
+		t.sessions[piece.session] = piece
+	}
+}
+
+// comparedOnce reports whether all that was noted has had its first comparison. The status does not wait for the
+// second, which would prolong every start.
+func (in *inspection) comparedOnce() bool {
+	for _, t := range in.found {
+		if t.compared.IsZero() {
+			return false
+		}
+	}
+	return true
 }
 
 func gone(err error) bool { return ashlar.Is(err, ashlar.NotFound) || ashlar.Is(err, ashlar.Corrupt) }

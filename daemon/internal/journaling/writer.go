@@ -74,6 +74,7 @@ type Writer struct {
 	peers         peers
 	survey        *survey
 	inspected     sync.Map // the onlinePeriod in which each disk of this host was last listed (inspect.go)
+	compared      sync.Map // and the one in which it was last compared with the shards
 	keepBefore    atomic.Pointer[time.Time]
 
 	mu sync.Mutex

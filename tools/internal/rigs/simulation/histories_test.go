@@ -427,6 +427,41 @@ func TestNewerJournalReturnsLate(t *testing.T) {
 	}
 }
 
+func TestTheStatusNamesAHostThatComparesItsDisks(t *testing.T) {
+	shape := Shape{Hosts: 1, Zones: 1, Disks: 4, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
+	runHistories(t, shape, func(h *histories) {
+		offline := func(disks []*disk, by int) {
+			for _, d := range disks {
+				h.takeOffline(d, by)
+			}
+		}
+		restore := h.imageOf(h.hosts, false, true)
+		offline(h.disks[:2], 1)
+		h.wait(20 * time.Second)
+		h.write("lost", 20)
+		restore()
+		offline(h.disks[:2], -1)
+		offline(h.disks[2:], 1)
+		h.power(h.hosts[0], -1)
+		h.wait(30 * time.Second)
+		h.change(func() { h.disks[2].slowBy, h.disks[3].slowBy = time.Second, time.Second })
+		offline(h.disks[2:], -1)
+		named := false
+		for end := time.Now().Add(searchLag); time.Now().Before(end) && !h.rolledBack(); {
+			h.wait(time.Second)
+			h.check()
+			named = named || len(h.status.HostsComparing) > 0
+			if h.status.Verdict == health.Healthy {
+				t.Error("the status is HEALTHY before the shard has stopped")
+			}
+		}
+		if !named {
+			t.Error("the status has not named the host that compares its disks")
+		}
+		h.requireRolledBack("after the return")
+	})
+}
+
 // The disks hold two histories when the only state directory is lost.
 func TestTwoJournalsWithoutAReplica(t *testing.T) {
 	shape := Shape{Hosts: 1, Zones: 1, Disks: 4, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}

@@ -55,10 +55,6 @@ func (w *world) recover() {
 			w.addHost(h.zone, w.shape.Disks)
 		}
 	}
-	if w.setbacks.hidden { // the status can be HEALTHY until the hosts have listed the disks that returned
-		w.hurry(searchLag)
-		w.pass(searchLag)
-	}
 	for tries := 0; !w.awaitHealthy(); tries++ {
 		if tries == 0 {
 			w.stayUnavailable()
@@ -137,8 +133,8 @@ func (w *world) trouble() string {
 	}
 	if w.status.Verdict != health.Healthy || len(codes) > 0 {
 		st := &w.status
-		return fmt.Sprintf("status says %q (%d pieces to repair, %d hosts checking, moves %+v, data check pending %t, error %q) %s",
-			st.Verdict, st.RepairPieces, st.HostsChecking, st.Moves, st.CheckPending, st.CheckError, strings.Join(codes, " "))
+		return fmt.Sprintf("status says %q (%d pieces to repair, %d hosts checking, %v comparing, moves %+v, data check pending %t, error %q) %s",
+			st.Verdict, st.RepairPieces, st.HostsChecking, st.HostsComparing, st.Moves, st.CheckPending, st.CheckError, strings.Join(codes, " "))
 	}
 	if w.operator.Map().Settings.MovesPaused {
 		return "moves are paused"
