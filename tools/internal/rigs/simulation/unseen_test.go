@@ -457,7 +457,7 @@ func TestLastReplicaKeepsAWriteThatNoJournalHas(t *testing.T) {
 					newer, others := h.hosts[last], slices.Delete(slices.Clone(h.hosts), last, last+1)
 					restore, restoreJournal := h.imageOf(others, false, true), h.imageOfJournal()
 					h.write("lost", 1)
-					h.wait(2 * time.Second)
+					h.wait(2 * health.JournalLagMax) // the replica flushes its commit index only with the next entry, the head
 					h.power(newer, 1)
 					restore()
 					restoreJournal()
