@@ -42,7 +42,7 @@ const (
 	minorityWait = 5 * time.Second
 	// The disks are listed for surveyShort if the names have shown no trace, and for surveyLong if
 	// the head does not tell the names. If its checkpoint is not found, or a further restore marker is,
-	// they are listed to the end.
+	// they are listed to the end. A new shard lists them for surveyShort.
 	surveyShort = 2 * time.Second
 	surveyLong  = 30 * time.Second
 	surveyAll   = time.Duration(math.MaxInt64)
@@ -85,7 +85,8 @@ func (s *session) compare(ctx context.Context, old *head, last uint64) error {
 		default:
 			c := &comparison{
 				w: s.w, shard: s.l.Shard(), reach: s.l.Reach, notes: s.l.Tenure, slow: s.reportListing, m: s.w.cfg.Maps(), old: old, last: last,
-				acceptMinority: time.Since(began) >= minorityWait, responds: map[ashlar.DiskID]bool{}, imported: s.afterImport(last) != nil,
+				acceptMinority: time.Since(began) >= minorityWait, responds: map[ashlar.DiskID]bool{},
+				fresh: s.l.Fresh() && last == 0, imported: s.afterImport(last) != nil,
 			}
 			var err error
 			newer, err = c.run(ctx)
@@ -167,6 +168,8 @@ type comparison struct {
 	old   *head  // nil if the rows have none
 	last  uint64 // the newest session that the rows know
 
+	// fresh: the shard has begun empty, and has had no session.
+	fresh bool
 	// imported: a recovery has written the rows, and no session has followed.
 	imported       bool
 	acceptMinority bool
@@ -235,6 +238,9 @@ func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 		if missing == errNoCheckpoint && c.w.cfg.Copied && len(c.m.Hosts) == 1 {
 			missing = nil // the disks were copied before it was written, unless the listing finds a newer one
 		}
+	}
+	if c.fresh { // new buckets already wait for it, and its lineage will show a journal that the listing misses
+		limit = surveyShort
 	}
 	if c.sawMarker {
 		limit = surveyAll

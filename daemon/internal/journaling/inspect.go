@@ -136,7 +136,7 @@ func (w *Writer) inspect(ctx context.Context) {
 				}
 			}
 			err := errors.Join(listErr, disksErr, replicasErr)
-			pending := len(in.found)+len(in.retired) > 0
+			pending := len(in.due(m))+len(in.retired) > 0
 			if err == nil && !pending {
 				err = in.publish(ctx, m)
 			}
@@ -277,9 +277,15 @@ func (in *inspection) comparedOnce() bool {
 
 func gone(err error) bool { return ashlar.Is(err, ashlar.NotFound) || ashlar.Is(err, ashlar.Corrupt) }
 
+// due returns the shards that are yet to be compared. The traces of one that the map lacks are kept until a
+// shard gets its number.
+func (in *inspection) due(m *topology.Map) []ashlar.ShardID {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(in.found)), func(shard ashlar.ShardID) bool { return int(shard) >= len(m.Shards) })
+}
+
 // compareAll compares the shards that are due, and forgets those that are done.
 func (in *inspection) compareAll(ctx context.Context) (failure error) {
-	for _, shard := range slices.Sorted(maps.Keys(in.found)) {
+	for _, shard := range in.due(in.cfg.Maps()) {
 		t := in.found[shard]
 		if !t.compared.IsZero() && time.Since(t.compared) < inspectAgain {
 			continue
@@ -348,11 +354,7 @@ func (in *inspection) compareReplica(ctx context.Context, v replica.Retired) err
 func (in *inspection) compare(ctx context.Context, shard ashlar.ShardID, t *traces) error {
 	ctx, cancel := context.WithTimeout(ctx, compareCall)
 	defer cancel()
-	m := in.cfg.Maps()
-	if int(shard) >= len(m.Shards) {
-		return nil
-	}
-	lineage, last, err := in.lineage(ctx, m, shard)
+	lineage, last, err := in.lineage(ctx, in.cfg.Maps(), shard)
 	if err != nil {
 		return err
 	}

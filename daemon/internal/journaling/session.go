@@ -246,6 +246,8 @@ func (s *session) begin(ctx context.Context) error {
 		if lineage, err = s.handOver(last.id, abandonsAll); err != nil {
 			return err
 		}
+	} else if !abandonsAll && s.l.Fresh() && last.id == 0 {
+		lineage = journal.Lineage{origin(m, s.id)}
 	} else if !abandonsAll {
 		lineage = s.afterImport(last.id)
 	}
@@ -320,6 +322,18 @@ func (s *session) handOver(last uint64, accepted bool) (journal.Lineage, error) 
 		lineage[i].Accepted = lineage[i].Accepted || accepted
 	}
 	return lineage, err
+}
+
+// origin returns the first handover of a shard that has begun empty. It makes any earlier session another history:
+// that of a forgotten shard with the same number. Those before a restore do not count, because a backup is meant
+// to be older than the journal.
+func origin(m *topology.Map, first uint64) journal.Handover {
+	since := uint64(1) // not 0, which is the session of a follower that lags
+	if !m.Restore.Run.IsZero() {
+		restored := time.UnixMicro(int64(m.Generation))
+		since = max(since, min(uint64(restored.UnixNano()), first-1)) // the quorum's clock may be ahead
+	}
+	return journal.Handover{From: journal.Mark{Session: since}, Time: time.Unix(0, int64(since)), To: first}
 }
 
 // afterImport completes the lineage that a recovery has left for this session. Any other came with a

@@ -456,6 +456,23 @@ func TestTheHostComparesItsDisksWhileItRuns(t *testing.T) {
 	})
 }
 
+// The disks are not listed again when a shard is added.
+func TestAJournalThatTheMapLacksIsComparedWithAnAddedShard(t *testing.T) {
+	withJournal(t, 1, 3, func(r *rig) {
+		ready := r.current()
+		disowned := journal.Lineage{origin(ready, r.session()+1)}
+		r.must(r.commit(meta.Txn{Puts: []meta.Put{disowned.Row()}}))
+		r.stop()
+		r.editMap(func(m *topology.Map) { m.Shards = m.Shards[:1] })
+		r.self = 1
+		r.start()
+		sleep(time.Minute)
+		r.editMap(func(m *topology.Map) { m.Shards = ready.Shards })
+		sleep(time.Minute)
+		r.wantState(health.JournalNewer)
+	})
+}
+
 func TestAnotherHistoryIsReportedWhileAWriteHangs(t *testing.T) {
 	withJournal(t, 1, 3, func(r *rig) {
 		r.delay("write changes", time.Hour)

@@ -170,7 +170,12 @@ func (w *Writer) lead(ctx context.Context, local meta.Store, l *leader) {
 			case <-changed:
 			case <-ctx.Done():
 			}
-			l.update(func() { l.since = time.Now() })
+			l.update(func() {
+				l.since = time.Now()
+				if !l.Confirmed() {
+					l.status.State = health.JournalComparing
+				}
+			})
 			continue
 		}
 		s := &session{w: w, local: local, l: l, log: w.cfg.Log.With("shard", l.Shard()), done: make(chan func())}

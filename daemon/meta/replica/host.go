@@ -318,7 +318,9 @@ func (h *Host) Update(m *topology.Map) {
 			if r == nil {
 				r = h.newReplica(shard, peer.ID)
 				r.gone = h.gone[peer.ID]
-				r.confirmed.Store(m.Shards[s].Starting || m.Restore.Importing) // it begins a history
+				imports := m.Restore.Importing || m.Shards[s].Starting && !m.Shards[s].Import.IsZero()
+				r.confirmed.Store(imports) // an operator has chosen its rows
+				r.fresh = m.Shards[s].Starting && !imports
 				byID[peer.ID] = r
 			}
 			if r.shard != shard {

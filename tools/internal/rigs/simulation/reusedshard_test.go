@@ -1,0 +1,206 @@
+//go:build integration
+
+package simulation
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/placement/health"
+)
+
+// A new shard that gets the number of a forgotten one, whose journal is on the data disks.
+
+// addShard adds shard 1.
+func (h *histories) addShard() {
+	if _, err := h.operator.AddShards(h.ctx, 2); err != nil {
+		h.t.Error(err)
+	}
+}
+
+// fillShard adds shard 1, and commits a row there. What it returns reads that row.
+func (h *histories) fillShard() (get func() error) {
+	h.addShard()
+	h.wait(30 * time.Second)
+	row := meta.Put{Key: []byte("T1"), Value: []byte("acknowledged")}
+	if err := h.rows.Commit(h.ctx, 1, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{row}}); err != nil {
+		h.t.Error(err)
+	}
+	h.wait(2 * health.JournalLagMax)
+	return func() error {
+		_, err := h.rows.Get(h.ctx, 1, row.Key)
+		return err
+	}
+}
+
+// writeToAddedShard moves a partition to shard 1, and writes objects.
+func (h *histories) writeToAddedShard(prefix string) {
+	b, err := h.s3.HeadBucket(h.ctx, bucket)
+	if err == nil {
+		err = errors.Join(h.s3.MovePartition(h.ctx, bucket, 0, 1), h.s3.Relocate(h.ctx, b.ID))
+	}
+	if err != nil {
+		h.t.Error(err)
+	}
+	h.write(prefix, 10)
+	h.wait(2 * health.JournalLagMax)
+}
+
+func (h *histories) powerOnAll() {
+	for _, one := range h.hosts {
+		h.power(one, -1)
+	}
+	h.startOperator()
+	h.restartGateways()
+	h.wait(time.Minute)
+}
+
+// requireNeverEmpty accepts errors, but no response that the row does not exist.
+func (h *histories) requireNeverEmpty(get func() error) {
+	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); h.wait(10 * time.Millisecond) {
+		if err := get(); ashlar.Is(err, ashlar.NotFound) {
+			h.t.Errorf("the empty shard serves: %v", err)
+			return
+		}
+	}
+}
+
+func (h *histories) requireRecoveryOf(get func() error) {
+	h.requireRolledBack("beside the forgotten journal")
+	if _, err := h.recoverWith(true); err != nil {
+		h.t.Error(err)
+	}
+	h.requireAll()
+	if err := get(); err != nil {
+		h.t.Errorf("the acknowledged row: %v", err)
+	}
+}
+
+func TestShardAddedAfterAnAcceptedRollbackStops(t *testing.T) {
+	for name, test := range map[string]struct{ restored, abandon bool }{
+		"recovered": {}, "abandoned": {abandon: true}, "recovered after a restore": {restored: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runHistories(t, threeHosts, func(h *histories) {
+				if test.restored {
+					h.restoreFrom(h.createBackup())
+					h.wait(time.Minute)
+				}
+				restore := h.imageOf(h.hosts, false, true)
+				get := h.fillShard()
+				restore()
+				h.powerOnAll()
+				if err := h.operator.AcceptRollback(h.ctx, 0); err != nil {
+					t.Error(err)
+				}
+				h.wait(time.Minute)
+				h.addShard()
+				h.requireNeverEmpty(get)
+				if !test.abandon {
+					h.requireRecoveryOf(get)
+					return
+				}
+				if err := h.operator.AcceptRollback(h.ctx, 1); err != nil {
+					t.Error(err)
+				}
+				h.requireAll()
+			})
+		})
+	}
+}
+
+// The map has the shard as new, and no host has its replica yet. So the quorum has nothing to reject.
+func TestSnapshotFromBeforeAShardStartedStops(t *testing.T) {
+	runHistories(t, threeHosts, func(h *histories) {
+		restoreHosts := h.imageOf(h.hosts, false, false)
+		h.addShard()
+		restoreQuorum := h.imageOf(nil, false, true)
+		get := h.fillShard()
+		h.writeToAddedShard("forgotten")
+		restoreHosts()
+		restoreQuorum()
+		h.powerOnAll()
+		h.requireNeverEmpty(get)
+		h.requireRecoveryOf(get)
+	})
+}
+
+// Shard 0 serves from old rows, because all newer changes are on offline disks.
+func TestJournalOfAForgottenShardReturnsLate(t *testing.T) {
+	shape := Shape{Hosts: 1, Zones: 1, Disks: 4, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
+	for name, used := range map[string]bool{"the new shard is empty": false, "it has objects": true} {
+		t.Run(name, func(t *testing.T) {
+			runHistories(t, shape, func(h *histories) {
+				offline := func(disks []*disk, by int) {
+					for _, d := range disks {
+						h.takeOffline(d, by)
+					}
+				}
+				restore := h.imageOf(h.hosts, false, true)
+				offline(h.disks[:2], 1)
+				h.wait(20 * time.Second)
+				get := h.fillShard()
+				h.writeToAddedShard("forgotten")
+				restore()
+				offline(h.disks[:2], -1)
+				offline(h.disks[2:], 1)
+				h.powerOnAll()
+				h.addShard()
+				h.wait(30 * time.Second)
+				if used {
+					h.writeToAddedShard("later")
+				}
+				offline(h.disks[2:], -1)
+				h.wait(time.Minute)
+				h.requireRecoveryOf(get)
+			})
+		})
+	}
+}
+
+// Only one host has the newer map, replicas and journal. It is marked out when the shard is added.
+func TestHostWithAForgottenShardReturnsLate(t *testing.T) {
+	shape := Shape{Hosts: 3, Zones: 3, Disks: 1, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
+	runHistories(t, shape, func(h *histories) {
+		old, newer := h.hosts[:2], h.hosts[2]
+		restore := h.imageOf(old, true, true)
+		get := h.fillShard()
+		h.writeToAddedShard("forgotten")
+		h.power(newer, 1)
+		restore()
+		for _, one := range old {
+			h.power(one, -1)
+		}
+		h.startOperator()
+		h.wait(time.Minute)
+		if _, err := h.operator.AddShards(h.ctx, 2); !ashlar.Is(err, ashlar.Denied) {
+			t.Errorf("beside an offline host: %v", err)
+		}
+		h.idle(h.operator.Map().Settings.OutAfter + time.Minute)
+		h.addShard()
+		h.wait(30 * time.Second)
+		h.power(newer, -1)
+		h.restartGateways()
+		h.wait(2 * time.Minute)
+		h.requireRecoveryOf(get)
+	})
+}
+
+// A backup is meant to be older than the journals on the disks.
+func TestShardAddedAfterARestoreIgnoresTheEarlierJournal(t *testing.T) {
+	runHistories(t, threeHosts, func(h *histories) {
+		stream := h.createBackup()
+		get := h.fillShard()
+		h.restoreFrom(stream)
+		h.wait(time.Minute)
+		h.addShard()
+		h.wait(time.Minute)
+		h.requireAll()
+		if err := get(); !ashlar.Is(err, ashlar.NotFound) {
+			t.Errorf("the row from before the restore: %v", err)
+		}
+	})
+}
