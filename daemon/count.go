@@ -40,6 +40,15 @@ func (h *Host) CheckStripes(ctx context.Context, request []byte) ([]byte, error)
 	return h.census.CheckStripes(ctx, request)
 }
 
+// checks returns what the heartbeat says of the data check and the consistency check.
+func (h *Host) checks() *health.Check {
+	report := h.census.Report(h.place.CheckWanted())
+	if report != nil {
+		report.ConsistencyError = h.roll.Failure()
+	}
+	return report
+}
+
 // tempSpace keeps temporary files from filling the state directory, which would stop writes.
 func (h *Host) tempSpace() error {
 	if u := h.state.Usage(); u.Free < 2*u.Reserve {

@@ -354,7 +354,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 				r.UnreadableStripes, r.UnreadableObjects = st.Unreadable, st.Objects
 				r.UnreadableIDs, r.RepairCheckEpoch = st.UnreadableIDs, st.CheckEpoch
 			}
-			r.Moves, r.Check = h.moves(), h.census.Report(h.place.CheckWanted())
+			r.Moves, r.Check = h.moves(), h.checks()
 			r.StateDir, r.Lagging = h.state.Usage(), h.registry.Lagging()
 			if shards := h.metadata.Load(); shards != nil {
 				reportShards(&r, shards)

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -80,6 +81,7 @@ type Census struct {
 	levels *level.Hosts
 	limit  *rate.Limiter             // of the pieces that are listed for this host
 	beat   chan *health.CheckRequest // of capacity 1: a heartbeat of a leader of shard 0
+	steps  atomic.Uint64             // the work on checks, which shows the placement leader that they advance
 
 	mu struct {
 		sync.Mutex
@@ -89,6 +91,8 @@ type Census struct {
 		tables map[tableID]*table
 		report *health.Check // the stored result; nil unless this host leads shard 0 and has read it
 		swept  time.Time     // when this host last looked for orphans in its share
+		// unstored has the Error and Failed of the last check, if its result could not be stored.
+		unstored health.Check
 		// partitions are those of the checks that this host coordinates.
 		partitions map[ashlar.ID]*partitionLists
 	}
@@ -106,6 +110,7 @@ func New(cfg Config) *Census {
 	cfg.confirm, cfg.Log = cmp.Or(cfg.confirm, confirmAfter), cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	c := &Census{cfg: cfg, levels: &level.Hosts{Dial: cfg.Dial}, beat: make(chan *health.CheckRequest, 1)}
 	c.limit = rate.NewLimiter(piecesPerSecond, piecesPerSecond)
+	c.steps.Store(1) // 0 is from a release that counts none
 	c.mu.tables = map[tableID]*table{}
 	c.mu.partitions = map[ashlar.ID]*partitionLists{}
 	c.mu.runs = map[wire.CountRequest]*run{}

@@ -109,7 +109,7 @@ func (c *Census) conclude(ctx context.Context, m *topology.Map, epoch ashlar.Epo
 		r.Error = cmp.Or(r.Error, fmt.Sprintf("no response from %s", strings.Join(count.Silent[:min(len(count.Silent), namesMax)], ", ")))
 	}
 	if f.Overflow {
-		r.Error = cmp.Or(r.Error, "more pieces are missing than the repair queues hold")
+		r.Error = cmp.Or(r.Error, health.CheckOverflow)
 	}
 	// A position is confirmed if all rows were compared, its fill began before the oldest part of the check,
 	// and no live stripe lacks its piece there.

@@ -13,6 +13,7 @@ import (
 	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -52,9 +53,14 @@ func (c *Census) finish(ctx context.Context, t *tally, conclude func(context.Con
 	if err == nil && conclude != nil {
 		err = conclude(ctx, done)
 	}
+	var unstored health.Check
 	if err != nil {
 		c.cfg.Log.Warn("census: the result is not kept", "error", err)
+		unstored = health.Check{Error: "its result cannot be stored: " + err.Error(), Failed: done.Ended}
 	}
+	c.mu.Lock()
+	c.mu.unstored = unstored
+	c.mu.Unlock()
 	t.add(func(own *wire.Count) { own.Ended = done.Ended })
 }
 

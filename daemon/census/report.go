@@ -38,18 +38,22 @@ func (c *Census) Report(wanted *health.CheckRequest) *health.Check {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !leads {
-		c.mu.report = nil
-		return &health.Check{}
+		c.mu.report, c.mu.unstored = nil, health.Check{}
+		return &health.Check{Steps: c.steps.Load()}
 	}
 	select {
 	case c.beat <- wanted:
 	default:
 	}
 	if c.mu.report == nil {
-		return &health.Check{}
+		return &health.Check{Steps: c.steps.Load()}
 	}
 	r := *c.mu.report
-	r.Leads = true
+	r.Leads, r.Steps = true, c.steps.Load()
+	r.Running = c.mu.led != nil && c.mu.led.ended.IsZero()
+	if unstored := c.mu.unstored; unstored.Error != "" {
+		r.Error, r.Failed = unstored.Error, unstored.Failed
+	}
 	r.Filled = slices.DeleteFunc(slices.Clone(r.Filled), func(f health.Filled) bool {
 		return int(f.Group) >= len(m.Groups) || m.Groups[f.Group].Fill(int(f.Position)) == nil
 	})
@@ -101,6 +105,7 @@ func (c *Census) lead(ctx context.Context) {
 		// The pause is at least as long as the last check, so that checks never take more than half the time.
 		again := !ended.IsZero() && covers(last, *wanted)
 		if pause := time.Since(ended); pause < took || again && pause < max(repeatBackoff.Pause(repeats), repeatFactor*took) {
+			c.steps.Add(1) // a pause is no stall
 			continue
 		}
 		running, _ = c.begin(wire.CountRequest{ID: ashlar.NewID()}, nil, wanted)
@@ -140,6 +145,7 @@ func (c *Census) load(ctx context.Context) bool {
 	if ashlar.Is(err, ashlar.Corrupt) || ashlar.Is(err, ashlar.Invalid) {
 		row, err = checkRow{Check: health.Check{Error: err.Error()}}, nil
 	}
+	row.Check.Failed = row.FailedSince
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.report = &row.Check

@@ -232,8 +232,10 @@ func (s *share) walk(ctx context.Context, n uint64, bits uint8, first bool, fn f
 			s.orphans(ctx, all)
 			s.unnamed(m, all)
 		}
+		s.c.steps.Add(1)
 		for _, f := range all {
 			fn(f)
+			s.c.steps.Add(1) // it may have needed lookups
 		}
 		from = p.end
 		if more && holders == nil && bits >= m.Settings.GroupBits {

@@ -85,6 +85,7 @@ func (c *Census) keep(ctx context.Context, t *table, req request) {
 	var full error // the list cannot take more, for example because TempDir is full
 	began, rows := time.Now(), 0
 	add := func(bucket ashlar.BucketID, key string, extents []ashlar.Extent, trash bool) error {
+		c.steps.Add(1)
 		for i := 0; i < len(extents) && full == nil; i++ {
 			full = list.Add(bucket, key, extents[i], trash)
 		}

@@ -163,6 +163,9 @@ type Roll struct {
 		// overtaken has the young pieces that arrived after a comparison of the stripes until comparedUntil began.
 		overtaken     []Held
 		comparedUntil time.Time
+		// failures counts the comparisons in a row that have left a pending check undone, and failure says why.
+		failures int
+		failure  string
 
 		bases   map[*topology.Group]basis
 		basesOf *topology.Map // nil after a change of logs

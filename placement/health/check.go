@@ -1,6 +1,8 @@
 package health
 
 import (
+	"cmp"
+	"strings"
 	"time"
 
 	"ashlar"
@@ -10,9 +12,15 @@ import (
 // Check is what a host reports of the data check, which compares the metadata rows with the
 // indexes of the disks (daemon/census). A host of an older release reports none.
 type Check struct {
+	// Steps changes whenever the host advances a data check. It is 0 from versions 1 to 5.
+	Steps uint64 `json:"-"`
+	// ConsistencyError says why the host's consistency check (daemon/rollcall) keeps failing.
+	ConsistencyError string `json:"-"`
 	// Leads: the host runs the checks, because it leads metadata shard 0. Only then is the rest
 	// set.
 	Leads bool `json:"-"`
+	// Running: a check that the host has started has not ended.
+	Running bool `json:"-"`
 	// Epoch is that of the map with which the last complete check began; 0 if there was none.
 	Epoch ashlar.Epoch `json:"epoch"`
 	// Filled positions, in a table of GroupBits, had a piece of every stripe that a row refers to.
@@ -23,12 +31,17 @@ type Check struct {
 	Objects    []string `json:"objects,omitempty"`
 	// Error says why the last check was incomplete.
 	Error string `json:"error,omitempty"`
+	// Failed is when that check began, which tells one failure from the next. It is zero if that is not known.
+	Failed time.Time `json:"-"`
 	// Stored is what the last complete check has found. It began at Began, which is zero if that
 	// is not known.
 	Stored []Stored      `json:"stored,omitempty"`
 	Began  time.Time     `json:"began,omitzero"`
 	Took   time.Duration `json:"took_ns,omitempty"`
 }
+
+// CheckOverflow is the Error of a check that has only found more work than the repairs accept at once.
+const CheckOverflow = "more pieces are missing than the repair queues hold"
 
 // CheckRequest is how the placement leader asks for a data check.
 type CheckRequest struct {
@@ -50,6 +63,61 @@ type CheckFacts struct {
 	Counted time.Time
 	// KeepsReplaced is what the function of that name says of the map.
 	KeepsReplaced bool
+	// Failing: the check has been incomplete too often, and for too long.
+	Failing bool
+	// Idle is how long a check that is needed has not advanced. It is 0 until that is too long.
+	Idle time.Duration
+	// Coordinator is the host that last reported that it runs the checks, or empty.
+	Coordinator string
+	// Inconclusive lists the hosts whose consistency check keeps failing.
+	Inconclusive []Stalled
+}
+
+func (c CheckFacts) stalled() bool { return c.Failing || c.Idle > 0 }
+
+// obstacle says why a check that is idle or incomplete does not end, and the remedy. It has only the text of
+// the error to go by, because older releases report nothing else.
+func (c CheckFacts) obstacle() (why, remedy string) {
+	coordinator := cmp.Or(c.Coordinator, "the leader of metadata shard 0")
+	remedy = "journalctl -u ashlar-daemon on " + coordinator + ", then restart that daemon"
+	if c.Idle > 0 {
+		return "the data check has made no progress for " + span(int64(c.Idle/time.Second)), remedy
+	}
+	silent, isSilent := strings.CutPrefix(c.Error, "no response from ")
+	switch {
+	case isSilent:
+		remedy = "check the network to " + oneLine(silent) + "; if it works, restart the daemon there"
+	case strings.Contains(c.Error, "the stripes cannot be sorted"):
+		remedy = "free space on the volume of the state directory, or enlarge it"
+	case strings.Contains(c.Error, "a partition is not where the bucket says"):
+		remedy = "start a gateway, which completes the split or move that `ashlar partition list BUCKET` shows; if it shows none, `ashlar recover`"
+	case strings.HasPrefix(c.Error, "metadata shard "):
+		remedy = "restart the daemon of the shard's leader, which `ashlar shard list` shows; if the error stays, `ashlar recover`"
+	}
+	return "the data check is incomplete: " + oneLine(c.Error), remedy
+}
+
+// checkBlockers are the health codes that explain why a check does not end, and have the remedy.
+var checkBlockers = []string{ShardsLost, ShardsRolledBack, ShardsUnavailable, ShardsMissing, QuorumOutdated,
+	ServiceTooOld, StateDirFull, LinkDown, SplitStalled}
+
+// checks raises the checks that do not end. It must follow the codes of checkBlockers.
+func (r *raiser) checks() {
+	if (Status{Codes: r.out}).raises(checkBlockers...) {
+		return
+	}
+	c := r.f.Check
+	if c.stalled() {
+		why, remedy := c.obstacle()
+		if moves := r.st.Moves; moves == nil || moves.Stalled != why { // else MOVES_STALLED says the same
+			r.add(CheckStalled, "", remedy, "Missing pieces can go unnoticed, because %s.", why)
+		}
+	}
+	if len(c.Inconclusive) > 0 { // one cause shows on many hosts
+		first := c.Inconclusive[0]
+		r.add(CheckStalled, first.Host, "restart the daemon that has the disk; if the error stays, `ashlar disk replace`",
+			"The consistency check keeps failing on %s. %s says: %s.", plural(len(c.Inconclusive), "host"), first.Host, oneLine(first.Why))
+	}
 }
 
 // KeepsReplaced reports whether the hosts keep the trash and the orphans of keys with a version that may be

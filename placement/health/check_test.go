@@ -3,6 +3,7 @@ package health
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"ashlar/placement/topology"
 )
@@ -34,6 +35,28 @@ func TestTheStatusShowsTheDataCheck(t *testing.T) {
 		f.Check, f.Unreadable = c.check, c.unreadable
 		if st := Judge(m, f); st.Verdict != c.health || !strings.Contains(rendered(t, st), c.line) {
 			t.Errorf("%s:\n%s", name, rendered(t, st))
+		}
+	}
+}
+
+func TestAStalledCheckHasARemedyForItsCause(t *testing.T) {
+	const fenced = "metadata shard 2 cannot be read: store: partition b: a partition is not where the bucket says"
+	for remedy, check := range map[string]CheckFacts{
+		"start a gateway":          {Failing: true, Error: fenced},
+		"ashlar shard list":        {Failing: true, Error: "metadata shard 2 cannot be read: timeout"},
+		"the network to b2":        {Failing: true, Error: "no response from b2"},
+		"free space":               {Failing: true, Error: "the stripes cannot be sorted: no space left on device"},
+		"on b1, then restart":      {Pending: true, Idle: time.Hour, Coordinator: "b1"},
+		"daemon that has the disk": {Inconclusive: []Stalled{{"b1", "disk b2/d01 does not respond"}}},
+	} {
+		m, f := healthy(t)
+		f.Check = check
+		if st := Judge(m, f); !st.raises(CheckStalled) || !st.NeedsOperator() || !strings.Contains(st.Next(), remedy) {
+			t.Errorf("want %q:\n%s", remedy, rendered(t, st))
+		}
+		f.Outdated = true
+		if st := Judge(m, f); st.raises(CheckStalled) {
+			t.Errorf("another code explains it:\n%s", rendered(t, st))
 		}
 	}
 }

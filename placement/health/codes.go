@@ -70,6 +70,7 @@ const (
 	SplitStalled  = "SPLIT_STALLED"
 	ServiceTooOld = "SERVICE_TOO_OLD"
 	JobFailing    = "JOB_FAILING"
+	CheckStalled  = "CHECK_STALLED"
 
 	ShardsMissing     = "SHARDS_MISSING"
 	KeyringMismatch   = "KEYRING_MISMATCH"
@@ -126,6 +127,7 @@ func Names() []string {
 		DiskSmartCode,
 		GroupsNoDisk,
 		MovesStalled,
+		CheckStalled,
 		SplitStalled,
 		JobFailing,
 		ProvisionFailed,
@@ -211,6 +213,7 @@ func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared []machine, l
 	r.tables()
 	r.gateways()
 	r.partitions()
+	r.checks()
 	r.jobs()
 	r.provisioning()
 	r.sites()

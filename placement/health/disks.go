@@ -240,7 +240,10 @@ func (r *raiser) replace(i int, why string) {
 		r.addDisk(DiskReplace, i, "ashlar recover", why+notYet+"the cluster map is outdated.")
 	case r.f.Check.Pending && r.st.Verdict != Unavailable && r.st.Verdict != AtRisk:
 		next := "wait until the data check has ended"
-		if r.f.Check.Error != "" {
+		switch {
+		case r.f.Check.stalled():
+			_, next = r.f.Check.obstacle()
+		case r.f.Check.Error != "":
 			next = "ashlar repair report --now"
 		}
 		r.addDisk(DiskReplace, i, next, why+notYet+"the data check has not ended.")

@@ -179,8 +179,8 @@ func stalled(m *topology.Map, f Facts, p *Progress) (why, remedy string) {
 	case f.Check.Awaited < p.Seats:
 	case f.Unreadable > 0:
 		return "some stripes have too few pieces to be rebuilt", "bring the failed disks back, or delete the objects that `ashlar repair report` lists"
-	case long && f.Check.Error != "":
-		return "the data check is incomplete: " + f.Check.Error, "ashlar repair report --now"
+	case long && f.Check.Error != "", f.Check.stalled():
+		return f.Check.obstacle()
 	default:
 		return "", ""
 	}

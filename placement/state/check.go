@@ -60,6 +60,7 @@ type check struct {
 	// began names the last check whose codes were noted. counted is when that was, or a class changed.
 	began, counted time.Time
 	used           uint64 // bytes on all disks at that time
+	watch          checkWatch
 }
 
 func (c *check) pending() bool { return c.last == nil || c.last.Epoch < c.after }
@@ -116,6 +117,7 @@ func (s *Machine) tendCheck() {
 		c.held = time.Time{}
 	}
 	c.awaited = nil
+	s.watchCheck()
 	if !c.secondAt.IsZero() && !s.ticked.Before(c.secondAt) {
 		s.edit() // a new epoch tells the second check from earlier ones
 		c.secondAt, c.second = time.Time{}, s.nextEpoch()
@@ -176,7 +178,11 @@ func (s *Machine) hearCheck(mem *heard, hb Heartbeat) *health.CheckRequest {
 		s.needCheck() // only a check counts them exactly
 	}
 	s.needCheckFrom(hb.RepairCheckEpoch)
-	if hb.Check == nil || !hb.Check.Leads {
+	if hb.Check == nil {
+		return nil
+	}
+	s.hearProgress(mem, hb)
+	if !hb.Check.Leads {
 		return nil
 	}
 	if c.last == nil {
@@ -192,6 +198,14 @@ func (s *Machine) hearCheck(mem *heard, hb Heartbeat) *health.CheckRequest {
 	if lost := c.last.Unreadable > 0; lost || !c.pending() && c.secondAt.IsZero() && c.last.Epoch >= c.second {
 		set(s, func(m *topology.Map) *bool { return &m.CheckDue }, lost)
 	}
+	wanted := s.wantedCheck()
+	c.watch.expected = wanted != nil || hb.Check.Running
+	return wanted
+}
+
+// wantedCheck returns the check that the leader of shard 0 is to run, if any.
+func (s *Machine) wantedCheck() *health.CheckRequest {
+	c := &s.check
 	switch {
 	case c.last.Unreadable > 0 || c.last.Error != "": // disks may return, and objects be deleted
 		return &health.CheckRequest{Epoch: max(c.after, s.stirred), Filled: c.awaited[:min(len(c.awaited), awaitedMax)]}
@@ -278,6 +292,7 @@ func (s *Machine) repairFacts(f *health.Facts) {
 		f.Check.KeepsReplaced = health.KeepsReplaced(s.Map())
 		f.RepairSurvives = worst(f.RepairSurvives, c.bound)
 	}
+	s.stallFacts(&f.Check)
 	slices.Sort(f.UnreadableObjects)
 	f.UnreadableObjects = slices.Compact(f.UnreadableObjects)
 	f.Unreadable = max(f.Unreadable, uint64(len(stripes)), uint64(len(f.UnreadableObjects)))

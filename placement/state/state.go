@@ -289,6 +289,10 @@ type heard struct {
 	service        health.Service
 	// repairingSince is when its repair queue last began to fill.
 	repairingSince time.Time
+	// checkSteps and consistencyError are from its last health.Check. It has had an error since inconclusiveSince.
+	checkSteps        uint64
+	consistencyError  string
+	inconclusiveSince time.Time
 	// comparedSet indexes the comparisons of the report comparedOf.
 	comparedOf  *health.Moves
 	comparedSet map[health.Filled]bool

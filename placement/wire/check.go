@@ -20,6 +20,7 @@ func FromCheck(c *health.Check) *Check {
 		Leads: c.Leads, Epoch: uint64(c.Epoch), Filled: fromFilled(c.Filled), GroupBits: uint32(c.GroupBits),
 		Unreadable: c.Unreadable, Objects: c.Objects, Error: c.Error,
 		Stored: stored, BeganUnixNanos: nanos(c.Began), TookNanos: int64(c.Took),
+		FailedUnixNanos: nanos(c.Failed), Running: c.Running, Steps: c.Steps, ConsistencyError: c.ConsistencyError,
 	}
 }
 
@@ -38,6 +39,7 @@ func ToCheck(w *Check) *health.Check {
 		Leads: w.GetLeads(), Epoch: ashlar.Epoch(w.GetEpoch()), Filled: toFilled(w.GetFilled()), GroupBits: uint8(w.GetGroupBits()),
 		Unreadable: w.GetUnreadable(), Objects: w.GetObjects(), Error: w.GetError(),
 		Stored: stored, Began: Time(w.GetBeganUnixNanos()), Took: time.Duration(w.GetTookNanos()),
+		Failed: Time(w.GetFailedUnixNanos()), Running: w.GetRunning(), Steps: w.GetSteps(), ConsistencyError: w.GetConsistencyError(),
 	}
 }
 

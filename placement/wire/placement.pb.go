@@ -1459,8 +1459,13 @@ type Check struct {
 	Stored         []*Stored `protobuf:"bytes,8,rep,name=stored,proto3" json:"stored,omitempty"`
 	BeganUnixNanos int64     `protobuf:"varint,9,opt,name=began_unix_nanos,json=beganUnixNanos,proto3" json:"began_unix_nanos,omitempty"`
 	TookNanos      int64     `protobuf:"varint,10,opt,name=took_nanos,json=tookNanos,proto3" json:"took_nanos,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Whether the checks make progress. Versions 1 to 5 send none of these.
+	FailedUnixNanos  int64  `protobuf:"varint,11,opt,name=failed_unix_nanos,json=failedUnixNanos,proto3" json:"failed_unix_nanos,omitempty"`
+	Running          bool   `protobuf:"varint,12,opt,name=running,proto3" json:"running,omitempty"`
+	Steps            uint64 `protobuf:"varint,13,opt,name=steps,proto3" json:"steps,omitempty"`
+	ConsistencyError string `protobuf:"bytes,14,opt,name=consistency_error,json=consistencyError,proto3" json:"consistency_error,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Check) Reset() {
@@ -1561,6 +1566,34 @@ func (x *Check) GetTookNanos() int64 {
 		return x.TookNanos
 	}
 	return 0
+}
+
+func (x *Check) GetFailedUnixNanos() int64 {
+	if x != nil {
+		return x.FailedUnixNanos
+	}
+	return 0
+}
+
+func (x *Check) GetRunning() bool {
+	if x != nil {
+		return x.Running
+	}
+	return false
+}
+
+func (x *Check) GetSteps() uint64 {
+	if x != nil {
+		return x.Steps
+	}
+	return 0
+}
+
+func (x *Check) GetConsistencyError() string {
+	if x != nil {
+		return x.ConsistencyError
+	}
+	return ""
 }
 
 // Stored is a health.Stored.
@@ -7584,7 +7617,7 @@ const file_placement_proto_rawDesc = "" +
 	"\n" +
 	"DiskListed\x12\x1c\n" +
 	"\tpositions\x18\x01 \x01(\x01R\tpositions\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\xd5\x02\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\xde\x03\n" +
 	"\x05Check\x12\x14\n" +
 	"\x05leads\x18\x01 \x01(\bR\x05leads\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x123\n" +
@@ -7600,7 +7633,11 @@ const file_placement_proto_rawDesc = "" +
 	"\x10began_unix_nanos\x18\t \x01(\x03R\x0ebeganUnixNanos\x12\x1d\n" +
 	"\n" +
 	"took_nanos\x18\n" +
-	" \x01(\x03R\ttookNanos\"z\n" +
+	" \x01(\x03R\ttookNanos\x12*\n" +
+	"\x11failed_unix_nanos\x18\v \x01(\x03R\x0ffailedUnixNanos\x12\x18\n" +
+	"\arunning\x18\f \x01(\bR\arunning\x12\x14\n" +
+	"\x05steps\x18\r \x01(\x04R\x05steps\x12+\n" +
+	"\x11consistency_error\x18\x0e \x01(\tR\x10consistencyError\"z\n" +
 	"\x06Stored\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\rR\x05table\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +

@@ -166,15 +166,15 @@ groups:
             `ashlar capacity` shows the growth. After you add disks, run `ashlar plan` and `ashlar apply PLAN`.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarfullwithintwoweeks
       - alert: AshlarRepairStalled
-        expr: max without (instance) (ashlar_health{code=~"MOVES_STALLED|GROUPS_NO_DISK|LAYOUT_BROKEN|REPLICAS_NO_HOST|REPLICAS_TOO_FEW",severity="warning"}) > 0
+        expr: max without (instance) (ashlar_health{code=~"MOVES_STALLED|CHECK_STALLED|GROUPS_NO_DISK|LAYOUT_BROKEN|REPLICAS_NO_HOST|REPLICAS_TOO_FEW",severity="warning"}) > 0
         for: 30m
         labels: {severity: ticket}
         annotations:
-          summary: A rebuild or move makes no progress
+          summary: A rebuild, move or check makes no progress
           description: '{{ $labels.code }} has been raised for 30 minutes. Redundancy may stay reduced until the cause is removed.'
           remedy: >-
             `ashlar status` shows the cause, such as no eligible disk or host, a full or offline disk, an incomplete
-            upgrade, or placement groups that violate the placement rules.
+            upgrade, metadata that a check cannot read, or placement groups that violate the placement rules.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarrepairstalled
       - alert: AshlarDiskAttention
         expr: max without (instance) (ashlar_health{code=~"DISK_REPLACE|DISK_SMART|DISK_LOST_DATA|DISK_SET_BACK|DEVICE_REFUSED",severity!=""}) > 0

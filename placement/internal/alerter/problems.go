@@ -243,7 +243,7 @@ func (s *survey) keyOf(c health.Code) string {
 		return health.StateDirFull + " " + c.Subject
 	case health.NearFull, health.DiskFull, health.Full:
 		return health.Full
-	case health.ScrubOverdue, health.JobFailing, health.ProvisionFailed: // one cause shows on changing subjects
+	case health.ScrubOverdue, health.CheckStalled, health.JobFailing, health.ProvisionFailed: // one cause shows on changing subjects
 		return c.Code
 	}
 	return c.Code + " " + c.Subject

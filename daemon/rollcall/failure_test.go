@@ -1,0 +1,30 @@
+package rollcall
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"ashlar/daemon/internal/memdisks"
+)
+
+func TestOnlyRepeatedFailuresAreReported(t *testing.T) {
+	play(t, "silent disks", func(t *testing.T, s *scene) {
+		s.store(0, 1, time.Hour, 0, 1, 2)
+		s.FailAll(memdisks.Has, 1)
+		for range failuresMin {
+			if why := s.r.Failure(); why != "" {
+				t.Fatalf("too early: %s", why)
+			}
+			s.checkEvents()
+		}
+		if why := s.r.Failure(); !strings.Contains(why, "does not respond") {
+			t.Errorf("the failure is %q", why)
+		}
+		s.Intercept(nil)
+		s.checkEvents()
+		if why := s.r.Failure(); why != "" {
+			t.Errorf("after a complete comparison: %s", why)
+		}
+	})
+}

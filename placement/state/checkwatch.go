@@ -1,0 +1,99 @@
+package state
+
+// A check can take a day, so its duration says nothing. It has stalled if it fails repeatedly, or if no host advances it.
+
+import (
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
+
+const (
+	// A check is failing after checkFailuresMin failures in a row, over checkFailingAfter or longer.
+	checkFailuresMin  = 3
+	checkFailingAfter = 10 * time.Minute
+	// checkRepeatFactor bounds how many times its own duration a check needs to pause and to run again.
+	checkRepeatFactor = 6
+	// checkIdleAfter, plus the duration of the last check, covers the work that counts no steps,
+	// such as a scan of rows without stripes.
+	checkIdleAfter = time.Hour
+)
+
+// checkWatch follows the progress of the data check.
+type checkWatch struct {
+	coordinator  string
+	expected     bool      // a check is requested or running
+	advanced     time.Time // when a host last made a step, or no step was to be expected
+	failures     int       // in a row
+	failingSince time.Time
+}
+
+// hearProgress notes the steps and failures in a heartbeat. Call it before its report becomes the last one.
+func (s *Machine) hearProgress(mem *heard, hb Heartbeat) {
+	w, report := &s.check.watch, hb.Check
+	if report.Steps == 0 || report.Steps != mem.checkSteps { // a host that counts none may be working
+		w.advanced = s.ticked
+	}
+	if mem.consistencyError == "" || mem.repairPieces > 0 { // a full repair queue fails a comparison too
+		mem.inconclusiveSince = s.ticked
+	}
+	mem.checkSteps, mem.consistencyError = report.Steps, report.ConsistencyError
+	if !report.Leads {
+		return
+	}
+	w.coordinator = hb.Name
+	switch {
+	case report.Error == "" || report.Error == health.CheckOverflow:
+		w.failures = 0
+	case w.failures == 0:
+		w.failures, w.failingSince = 1, s.ticked
+	case !report.Failed.Equal(s.check.last.Failed):
+		w.failures++
+	}
+}
+
+// watchCheck starts the watch afresh while a shard is offline, so that the check gets its time after that outage.
+func (s *Machine) watchCheck() {
+	c, m := &s.check, s.Map()
+	for i := range m.Shards {
+		if m.Shards[i].Existed() && s.ticked.Sub(s.shards[ashlar.ShardID(i)].at) > leaderlessAfter {
+			c.watch.failures, c.watch.advanced = 0, s.ticked
+		}
+	}
+	needed := m.Formed() && !c.older && (c.pending() || c.watch.expected)
+	if !needed || c.watch.advanced.IsZero() {
+		c.watch.advanced = s.ticked
+	}
+}
+
+// stallFacts adds the checks that have stalled.
+func (s *Machine) stallFacts(f *health.CheckFacts) {
+	w := &s.check.watch
+	f.Coordinator = w.coordinator
+	var last health.Check
+	if s.check.last != nil {
+		last = *s.check.last
+	}
+	if idle := s.ticked.Sub(w.advanced); !w.advanced.IsZero() && idle >= checkIdleAfter+last.Took {
+		f.Idle = idle
+	}
+	failingFor := s.ticked.Sub(w.failingSince)
+	switch {
+	case w.failures == 0:
+	case last.Failed.IsZero(): // the failures cannot be counted
+		f.Failing = failingFor >= checkFailingAfter+checkRepeatFactor*last.Took
+	default:
+		f.Failing = failingFor >= checkFailingAfter && w.failures >= checkFailuresMin
+	}
+	for _, h := range s.Map().Hosts {
+		mem := s.heard[h.ID]
+		if mem == nil || h.State != topology.HostUp || mem.consistencyError == "" {
+			continue
+		}
+		if s.ticked.Sub(mem.inconclusiveSince) >= checkFailingAfter {
+			f.Inconclusive = append(f.Inconclusive, health.Stalled{Host: h.Name, Why: mem.consistencyError})
+		}
+	}
+}
