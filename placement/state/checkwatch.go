@@ -68,6 +68,11 @@ func (s *Machine) watchCheck() {
 	}
 }
 
+// watchedFor returns how long the machine has run without a pause since t. The hosts may have paused with it.
+func (s *Machine) watchedFor(t time.Time) time.Duration {
+	return min(s.ticked.Sub(t), s.ticked.Sub(s.listening))
+}
+
 // stallFacts adds the checks that have stalled.
 func (s *Machine) stallFacts(f *health.CheckFacts) {
 	w := &s.check.watch
@@ -76,10 +81,10 @@ func (s *Machine) stallFacts(f *health.CheckFacts) {
 	if s.check.last != nil {
 		last = *s.check.last
 	}
-	if idle := s.ticked.Sub(w.advanced); !w.advanced.IsZero() && idle >= checkIdleAfter+last.Took {
+	if idle := s.watchedFor(w.advanced); !w.advanced.IsZero() && idle >= checkIdleAfter+last.Took {
 		f.Idle = idle
 	}
-	failingFor := s.ticked.Sub(w.failingSince)
+	failingFor := s.watchedFor(w.failingSince)
 	switch {
 	case w.failures == 0:
 	case last.Failed.IsZero(): // the failures cannot be counted
@@ -92,7 +97,7 @@ func (s *Machine) stallFacts(f *health.CheckFacts) {
 		if mem == nil || h.State != topology.HostUp || mem.consistencyError == "" {
 			continue
 		}
-		if s.ticked.Sub(mem.inconclusiveSince) >= checkFailingAfter {
+		if s.watchedFor(mem.inconclusiveSince) >= checkFailingAfter {
 			f.Inconclusive = append(f.Inconclusive, health.Stalled{Host: h.Name, Why: mem.consistencyError})
 		}
 	}

@@ -112,3 +112,13 @@ func TestAConsistencyCheckThatKeepsFailingIsRaised(t *testing.T) {
 	c.pass(time.Second)
 	c.wantStall("it has ended", "")
 }
+
+func TestTheTimeThatTheLeaderWasSuspendedIsNoStall(t *testing.T) {
+	c := newWatchedCrew(t)
+	c.beats[0].Check.Running = true
+	c.beats[1].Check.ConsistencyError = "disk c0 does not respond"
+	c.minutes(1, c.advanceCheck)
+	c.now = c.now.Add(2 * time.Hour)
+	c.minutes(1, func() {})
+	c.wantStall("the machine has resumed", "")
+}
