@@ -85,6 +85,8 @@ func (c CheckFacts) obstacle() (why, remedy string) {
 	}
 	silent, isSilent := strings.CutPrefix(c.Error, "no response from ")
 	switch {
+	case !c.Failing: // a restart would only set the repeat back
+		remedy = "wait until the data check has been repeated"
 	case isSilent:
 		remedy = "check the network to " + oneLine(silent) + "; if it works, restart the daemon there"
 	case strings.Contains(c.Error, "the stripes cannot be sorted"):
@@ -92,7 +94,7 @@ func (c CheckFacts) obstacle() (why, remedy string) {
 	case strings.Contains(c.Error, "a partition is not where the bucket says"):
 		remedy = "start a gateway, which completes the split or move that `ashlar partition list BUCKET` shows; if it shows none, `ashlar recover`"
 	case strings.HasPrefix(c.Error, "metadata shard "):
-		remedy = "restart the daemon of the shard's leader, which `ashlar shard list` shows; if the error stays, `ashlar recover`"
+		remedy = "journalctl -u ashlar-daemon on the shard's leader, which `ashlar shard list` shows, then restart that daemon"
 	}
 	return "the data check is incomplete: " + oneLine(c.Error), remedy
 }
@@ -133,7 +135,7 @@ func (f Facts) Accounted() bool { return !f.Check.Pending && f.Unreadable == 0 }
 func (st Status) checkLine() string {
 	switch {
 	case st.CheckError != "":
-		return "incomplete, and is repeated: " + st.CheckError
+		return "incomplete, and is repeated: " + oneLine(st.CheckError)
 	case st.CheckPending:
 		return "the metadata is being compared with the disks"
 	}

@@ -60,3 +60,26 @@ func TestAStalledCheckHasARemedyForItsCause(t *testing.T) {
 		}
 	}
 }
+
+func TestARebuildWaitsForADataCheckThatAdvances(t *testing.T) {
+	m, f := healthy(t)
+	f.Moves.Idle = stalledAfter
+	for _, failure := range []string{CheckOverflow, "metadata shard 2 cannot be read: timeout"} {
+		f.Check = CheckFacts{Awaited: 1, Error: failure}
+		if why, remedy := stalled(m, f, &Progress{Seats: 1}); !strings.Contains(why, failure) || !strings.HasPrefix(remedy, "wait") {
+			t.Errorf("%s: %s", why, remedy)
+		}
+	}
+	f.Check.Failing = true
+	if why, remedy := stalled(m, f, &Progress{Seats: 1}); !strings.Contains(remedy, "ashlar shard list") {
+		t.Errorf("%s: %s", why, remedy)
+	}
+}
+
+func TestTheErrorOfADataCheckStaysOnOneLine(t *testing.T) {
+	m, f := healthy(t)
+	f.Check = CheckFacts{Failing: true, Error: "key a\n\x1b[2J"}
+	if text := rendered(t, Judge(m, f)); strings.Contains(text, "key a\n") || strings.Contains(text, "\x1b") {
+		t.Errorf("%q", text)
+	}
+}
