@@ -130,10 +130,12 @@ func (w *Writer) inspect(ctx context.Context) {
 			listErr := in.list(ctx, m)
 			disksErr := in.compareAll(ctx)
 			replicasErr := in.compareRetired(ctx)
-			if in.comparedOnce() {
+			if in.comparedOnce(m) {
 				for disk, period := range w.inspected.Range {
 					w.compared.Store(disk, period)
 				}
+			} else {
+				w.compared.Clear() // an added shard can make traces due, although no disk has returned
 			}
 			err := errors.Join(listErr, disksErr, replicasErr)
 			pending := len(in.due(m))+len(in.retired) > 0
@@ -264,15 +266,10 @@ func (in *inspection) note(shard ashlar.ShardID, piece listedCopy) {
 	}
 }
 
-// comparedOnce reports whether all that was noted has had its first comparison. The status does not wait for the
+// comparedOnce reports whether all that is due has had its first comparison. The status does not wait for the
 // second, which would prolong every start.
-func (in *inspection) comparedOnce() bool {
-	for _, t := range in.found {
-		if t.compared.IsZero() {
-			return false
-		}
-	}
-	return true
+func (in *inspection) comparedOnce(m *topology.Map) bool {
+	return !slices.ContainsFunc(in.due(m), func(shard ashlar.ShardID) bool { return in.found[shard].compared.IsZero() })
 }
 
 func gone(err error) bool { return ashlar.Is(err, ashlar.NotFound) || ashlar.Is(err, ashlar.Corrupt) }

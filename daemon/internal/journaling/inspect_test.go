@@ -97,3 +97,28 @@ func TestAHostReadsItsDisksInParallelAndFewCopies(t *testing.T) {
 		}
 	})
 }
+
+// The restore of a backup leaves such journals, of the shards that were added after the backup.
+func TestAJournalThatTheMapLacksIsReportedOnlyOnceItsShardIsAdded(t *testing.T) {
+	withJournal(t, 1, 3, func(r *rig) {
+		want := func(step string, want bool) {
+			r.Helper()
+			sleep(time.Minute)
+			if r.w.Comparing([]ashlar.DiskID{diskID(0)}) != want {
+				r.Errorf("%s: comparing is %t", step, !want)
+			}
+		}
+		shards := r.current().Shards
+		r.stop()
+		r.editMap(func(m *topology.Map) { m.Shards = shards[:1] })
+		r.self = 1
+		r.start()
+		want("the map lacks the shard", false)
+		r.fail("get claim", errFault)
+		r.editMap(func(m *topology.Map) { m.Shards = shards })
+		want("the added shard does not respond", true)
+		r.heal()
+		sleep(time.Minute)
+		want("the added shard responds", false)
+	})
+}
