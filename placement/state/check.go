@@ -45,6 +45,9 @@ type check struct {
 	last   *health.Check // the newest report of a leader of shard 0; nil before the first
 	filled map[health.Filled]bool
 	after  ashlar.Epoch // a check has to begin with this epoch or a later one
+	// overflow is like after, for the hosts' repair queues. A host repeats its epoch until it restarts, so an
+	// earlier leader's check may have met it, and outrankCheck must not ask for another.
+	overflow ashlar.Epoch
 	// secondAt is when the second check after a restore is due; zero from then on, when second is
 	// the epoch that it has to begin with.
 	secondAt time.Time
@@ -63,7 +66,10 @@ type check struct {
 	watch          checkWatch
 }
 
-func (c *check) pending() bool { return c.last == nil || c.last.Epoch < c.after }
+// from returns the least epoch with which a check has to begin.
+func (c *check) from() ashlar.Epoch { return max(c.after, c.overflow) }
+
+func (c *check) pending() bool { return c.last == nil || c.last.Epoch < c.from() }
 
 // needCheck asks for a check of the cluster as it is after the last change.
 func (s *Machine) needCheck() {
@@ -72,16 +78,16 @@ func (s *Machine) needCheck() {
 	}
 }
 
-// needCheckFrom asks for a check that begins with an epoch or a later one. It ignores an epoch beyond the next:
+// hearOverflow asks for a check that begins with an epoch or a later one. It ignores an epoch beyond the next:
 // that is from before a restore of the quorum, which has its own checks.
-func (s *Machine) needCheckFrom(epoch ashlar.Epoch) {
-	if epoch <= s.check.after || epoch > s.nextEpoch() {
+func (s *Machine) hearOverflow(epoch ashlar.Epoch) {
+	if epoch <= s.check.overflow || epoch > s.nextEpoch() {
 		return
 	}
 	if epoch == s.nextEpoch() {
 		s.edit() // a new epoch tells this check from earlier ones
 	}
-	s.check.after = epoch
+	s.check.overflow = epoch
 }
 
 // needBothChecks asks for a check now, and for a second one after lateRowsMax.
@@ -177,7 +183,7 @@ func (s *Machine) hearCheck(mem *heard, hb Heartbeat) *health.CheckRequest {
 	if hb.Unreadable > 0 {
 		s.needCheck() // only a check counts them exactly
 	}
-	s.needCheckFrom(hb.RepairCheckEpoch)
+	s.hearOverflow(hb.RepairCheckEpoch)
 	if hb.Check == nil {
 		return nil
 	}
@@ -208,9 +214,9 @@ func (s *Machine) wantedCheck() *health.CheckRequest {
 	c := &s.check
 	switch {
 	case c.last.Unreadable > 0 || c.last.Error != "": // disks may return, and objects be deleted
-		return &health.CheckRequest{Epoch: max(c.after, s.stirred), Filled: c.awaited[:min(len(c.awaited), awaitedMax)]}
+		return &health.CheckRequest{Epoch: max(c.from(), s.stirred), Filled: c.awaited[:min(len(c.awaited), awaitedMax)]}
 	case c.pending() || len(c.awaited) > 0 && !s.holdCheck():
-		return &health.CheckRequest{Epoch: c.after, Filled: c.awaited[:min(len(c.awaited), awaitedMax)]}
+		return &health.CheckRequest{Epoch: c.from(), Filled: c.awaited[:min(len(c.awaited), awaitedMax)]}
 	case c.last.Epoch < c.second:
 		return &health.CheckRequest{Epoch: c.second}
 	case s.recountDue():

@@ -34,4 +34,11 @@ func TestAnOverflowOfARepairQueueNeedsOneDataCheck(t *testing.T) {
 	wantPending("under a new leader", true)
 	check()
 	wantPending("after the check", false)
+
+	c.beats[0].Check.Leads = false
+	c.s = New(c.cfg, c.s.Current(), c.now)
+	c.pass(time.Second)
+	c.beats[0].Check.Leads = true
+	c.pass(time.Second)
+	wantPending("under a leader that hears of the overflow before the check", false)
 }
