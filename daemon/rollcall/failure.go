@@ -24,15 +24,16 @@ func (r *Roll) noteOutcomeLocked(c *comparison) {
 	r.mu.failures++
 }
 
-// failure says why a comparison has left a pending check undone, or is empty.
+// failure says why a comparison has left a pending check undone, or is empty. A full repair queue is no
+// failure: the check continues when the queue has room.
 func (c *comparison) failure() string {
 	for _, d := range c.m.Disks {
 		if _, isPending := c.disks[d.ID]; isPending && c.silent[d.ID] {
 			return "disk " + d.Name + " does not respond"
 		}
 	}
-	if c.failed {
-		return "one of its disks cannot be listed, or its repair queue rejects pieces"
+	if c.unlisted {
+		return "one of its disks cannot be listed"
 	}
 	return ""
 }

@@ -86,7 +86,7 @@ func (c *comparison) compareIndexes(ctx context.Context, from time.Time, pace fu
 				return true
 			})
 			if err != nil {
-				c.failed = true
+				c.failed, c.unlisted = true, true
 				break
 			}
 			if len(batch) >= batchLen {
@@ -134,7 +134,7 @@ func (c *comparison) compareNext(ctx context.Context, g ashlar.GroupID, at *curs
 			return true
 		})
 		if err != nil {
-			c.failed, at.ended = true, true
+			c.failed, c.unlisted, at.ended = true, true, true
 			return
 		}
 	}

@@ -36,7 +36,7 @@ func (s *Machine) hearProgress(mem *heard, hb Heartbeat) {
 	if report.Steps == 0 || report.Steps != mem.checkSteps { // a host that counts none may be working
 		w.advanced = s.ticked
 	}
-	if mem.consistencyError == "" || mem.repairPieces > 0 { // a full repair queue fails a comparison too
+	if mem.consistencyError == "" {
 		mem.inconclusiveSince = s.ticked
 	}
 	mem.checkSteps, mem.consistencyError = report.Steps, report.ConsistencyError

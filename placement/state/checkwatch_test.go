@@ -101,9 +101,6 @@ func TestAConsistencyCheckThatKeepsFailingIsRaised(t *testing.T) {
 	c := newWatchedCrew(t)
 	c.beats[1].Check.ConsistencyError = "disk c0 does not respond"
 	c.beats[1].RepairPieces = 1
-	c.minutes(11, func() {})
-	c.wantStall("the host repairs", "")
-	c.beats[1].RepairPieces = 0
 	c.minutes(9, func() {})
 	c.wantStall("a short failure", "")
 	c.minutes(2, func() {})
