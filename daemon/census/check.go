@@ -5,7 +5,6 @@ package census
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -106,7 +105,7 @@ func (c *Census) conclude(ctx context.Context, m *topology.Map, epoch ashlar.Epo
 		Stored: f.Stored, Began: count.Began, Took: count.Ended.Sub(count.Began)}
 	if len(count.Silent) > 0 { // their pieces were not seen, but may be readable for others
 		r.Unreadable, r.Objects = 0, nil
-		r.Error = cmp.Or(r.Error, fmt.Sprintf("no response from %s", strings.Join(count.Silent[:min(len(count.Silent), namesMax)], ", ")))
+		r.Error = cmp.Or(r.Error, health.CheckSilent+strings.Join(count.Silent[:min(len(count.Silent), namesMax)], ", "))
 	}
 	if f.Overflow {
 		r.Error = cmp.Or(r.Error, health.CheckOverflow)

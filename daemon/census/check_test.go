@@ -322,3 +322,19 @@ func TestACheckMustCoverEveryRange(t *testing.T) {
 		}
 	}
 }
+
+func TestAHostWithoutSpaceToSortIsNamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newObjects(t)
+		o.add("key")
+		c := o.hosts[2].(member).Census
+		c.cfg.TempDir, c.cfg.TempSpace = t.TempDir(), func() error { return errors.New("full") }
+		c.cfg.Rows = func(_ context.Context, _ []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
+			return fn(ashlar.BucketID{}, "key", slices.Repeat([]ashlar.Extent{o.rows["key"]}, 300_000))
+		}
+		r, err := c.await(t.Context(), 2, request{Sort: []ashlar.ShardID{0}}, func(r reply) bool { return r.Sorted.Done })
+		if err != nil || !strings.HasPrefix(r.Sorted.Error, "the stripes cannot be sorted on h2: ") {
+			t.Errorf("%+v, %v", r.Sorted, err)
+		}
+	})
+}

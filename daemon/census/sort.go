@@ -13,6 +13,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/internal/expected"
 	"ashlar/daemon/meta/trash"
+	"ashlar/placement/health"
 )
 
 const (
@@ -108,7 +109,7 @@ func (c *Census) keep(ctx context.Context, t *table, req request) {
 	t.mu.Lock()
 	t.state.Done = true
 	if full != nil {
-		err = fmt.Errorf("the stripes cannot be sorted: %w", full)
+		err = c.errUnsorted(full)
 	} else {
 		t.list, t.state.Stripes = list, list.Len()
 	}
@@ -121,6 +122,15 @@ func (c *Census) keep(ctx context.Context, t *table, req request) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.list = nil
+}
+
+// errUnsorted names this host, so that the status can say where space is lacking.
+func (c *Census) errUnsorted(cause error) error {
+	self := c.cfg.Maps().Host(c.cfg.Self())
+	if self == nil {
+		return fmt.Errorf("%s: %w", health.CheckUnsorted, cause)
+	}
+	return fmt.Errorf("%s on %s: %w", health.CheckUnsorted, self.Name, cause)
 }
 
 // rows calls fn for the versions and parts that a request asks to sort.

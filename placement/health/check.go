@@ -43,6 +43,18 @@ type Check struct {
 // CheckOverflow is the Error of a check that has only found more work than the repairs accept at once.
 const CheckOverflow = "more pieces are missing than the repair queues hold"
 
+// These parts of a Check's Error select the remedy. Older releases send them too, so they must not be reworded.
+const (
+	// CheckSilent precedes the names of the hosts that did not respond.
+	CheckSilent = "no response from "
+	// CheckUnsorted precedes " on HOST: " and the cause. Versions up to 5 name no host.
+	CheckUnsorted = "the stripes cannot be sorted"
+	// CheckMisplaced says that a partition rejects reads, and its bucket names no successor.
+	CheckMisplaced = "a partition is not where the bucket says"
+	// CheckShard precedes the number of a shard that cannot be read.
+	CheckShard = "metadata shard "
+)
+
 // CheckRequest is how the placement leader asks for a data check.
 type CheckRequest struct {
 	// Epoch is the oldest map with which the check may begin.
@@ -83,20 +95,27 @@ func (c CheckFacts) obstacle() (why, remedy string) {
 	if c.Idle > 0 {
 		return "the data check has made no progress for " + span(int64(c.Idle/time.Second)), remedy
 	}
-	silent, isSilent := strings.CutPrefix(c.Error, "no response from ")
+	silent, isSilent := strings.CutPrefix(c.Error, CheckSilent)
 	switch {
 	case !c.Failing: // a restart would only set the repeat back
 		remedy = "wait until the data check has been repeated"
 	case isSilent:
 		remedy = "check the network to " + oneLine(silent) + "; if it works, restart the daemon there"
-	case strings.Contains(c.Error, "the stripes cannot be sorted"):
-		remedy = "free space on the volume of the state directory, or enlarge it"
-	case strings.Contains(c.Error, "a partition is not where the bucket says"):
-		remedy = "start a gateway, which completes the split or move that `ashlar partition list BUCKET` shows; if it shows none, `ashlar recover`"
-	case strings.HasPrefix(c.Error, "metadata shard "):
+	case strings.Contains(c.Error, CheckUnsorted):
+		remedy = "free space on the volume of the state directory on " + c.sortingHost() + ", or enlarge it"
+	case strings.Contains(c.Error, CheckMisplaced):
+		remedy = "start a gateway, which completes the split or move that `ashlar partition list BUCKET` shows"
+	case strings.HasPrefix(c.Error, CheckShard):
 		remedy = "journalctl -u ashlar-daemon on the shard's leader, which `ashlar shard list` shows, then restart that daemon"
 	}
 	return "the data check is incomplete: " + oneLine(c.Error), remedy
+}
+
+// sortingHost names the host in an error with CheckUnsorted.
+func (c CheckFacts) sortingHost() string {
+	_, rest, _ := strings.Cut(c.Error, CheckUnsorted+" on ")
+	host, _, _ := strings.Cut(rest, ": ")
+	return cmp.Or(oneLine(host), "each host")
 }
 
 // checkBlockers are the health codes that explain why a check does not end, and have the remedy.

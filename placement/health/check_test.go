@@ -39,13 +39,15 @@ func TestTheStatusShowsTheDataCheck(t *testing.T) {
 	}
 }
 
+// The errors are spelled out, because hosts of version 5 send these texts whatever the constants say.
 func TestAStalledCheckHasARemedyForItsCause(t *testing.T) {
 	const fenced = "metadata shard 2 cannot be read: store: partition b: a partition is not where the bucket says"
 	for remedy, check := range map[string]CheckFacts{
 		"start a gateway":          {Failing: true, Error: fenced},
 		"ashlar shard list":        {Failing: true, Error: "metadata shard 2 cannot be read: timeout"},
 		"the network to b2":        {Failing: true, Error: "no response from b2"},
-		"free space":               {Failing: true, Error: "the stripes cannot be sorted: no space left on device"},
+		"state directory on b3":    {Failing: true, Error: "the stripes cannot be sorted on b3: write: no space left on device"},
+		"directory on each host":   {Failing: true, Error: "the stripes cannot be sorted: no space left on device"},
 		"on b1, then restart":      {Pending: true, Idle: time.Hour, Coordinator: "b1"},
 		"daemon that has the disk": {Inconclusive: []Stalled{{"b1", "disk b2/d01 does not respond"}}},
 	} {
@@ -53,6 +55,9 @@ func TestAStalledCheckHasARemedyForItsCause(t *testing.T) {
 		f.Check = check
 		if st := Judge(m, f); !st.raises(CheckStalled) || !st.NeedsOperator() || !strings.Contains(st.Next(), remedy) {
 			t.Errorf("want %q:\n%s", remedy, rendered(t, st))
+		}
+		if next := Judge(m, f).Next(); strings.Contains(next, "ashlar recover") {
+			t.Errorf("all shards serve, so there is nothing to recover: %s", next)
 		}
 		f.Outdated = true
 		if st := Judge(m, f); st.raises(CheckStalled) {

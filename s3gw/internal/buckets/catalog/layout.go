@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/placement/health"
 	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/internal/metadata/storeerr"
 )
@@ -72,7 +73,7 @@ type layoutWait struct {
 }
 
 func errMisplaced(b *Bucket) error {
-	return ashlar.E("store: partition", b.Name, ashlar.Unavailable, errors.New("a partition is not where the bucket says: see `ashlar partition list`"))
+	return ashlar.E("store: partition", b.Name, ashlar.Unavailable, errors.New(health.CheckMisplaced+": see `ashlar partition list`"))
 }
 
 // AwaitLayout calls read until it returns another layout than that of b, or another bucket.

@@ -19,6 +19,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/placement/health"
 	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/internal/metadata/rowconv"
@@ -252,7 +253,7 @@ func (r *Finder) extents(ctx context.Context, fn func(ashlar.BucketID, string, [
 			})
 		}
 		if err != nil {
-			failed[pt.Shard], failure = true, fmt.Errorf("metadata shard %d cannot be read: %w", pt.Shard, err)
+			failed[pt.Shard], failure = true, fmt.Errorf(health.CheckShard+"%d cannot be read: %w", pt.Shard, err)
 		}
 		return context.Cause(ctx)
 	})
