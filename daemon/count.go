@@ -40,11 +40,12 @@ func (h *Host) CheckStripes(ctx context.Context, request []byte) ([]byte, error)
 	return h.census.CheckStripes(ctx, request)
 }
 
-// checks returns what the heartbeat says of the data check and the consistency check.
+// checks returns what the heartbeat says of the data check, the consistency check and the journal's comparison.
 func (h *Host) checks() *health.Check {
 	report := h.census.Report(h.place.CheckWanted())
 	if report != nil {
 		report.ConsistencyError = h.roll.Failure()
+		report.JournalError = h.comparingFailure()
 	}
 	return report
 }

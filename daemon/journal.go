@@ -78,6 +78,13 @@ func (h *Host) comparingJournal(disks []placement.Disk) bool {
 	return w.Comparing(ids)
 }
 
+func (h *Host) comparingFailure() string {
+	if w := h.journal.Load(); w != nil {
+		return w.ComparingFailure()
+	}
+	return ""
+}
+
 // hostOf returns a host by its id. Unlike disksOf, it returns this one with its optional interfaces, such as
 // wire.Counter.
 func (h *Host) hostOf(id ashlar.HostID) (wire.Pieces, error) {

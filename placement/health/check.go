@@ -16,6 +16,8 @@ type Check struct {
 	Steps uint64 `json:"-"`
 	// ConsistencyError says why the host's consistency check (daemon/rollcall) keeps failing.
 	ConsistencyError string `json:"-"`
+	// JournalError says why the host's last attempt to compare the journal on its disks with the shards has failed.
+	JournalError string `json:"-"`
 	// Leads: the host runs the checks, because it leads metadata shard 0. Only then is the rest
 	// set.
 	Leads bool `json:"-"`
@@ -83,6 +85,8 @@ type CheckFacts struct {
 	Coordinator string
 	// Inconclusive lists the hosts whose consistency check keeps failing.
 	Inconclusive []Stalled
+	// Uncompared lists the hosts that keep failing to compare the journal on their disks with the shards.
+	Uncompared []Stalled
 }
 
 func (c CheckFacts) stalled() bool { return c.Failing || c.Idle > 0 }
@@ -139,6 +143,20 @@ func (r *raiser) checks() {
 		r.add(CheckStalled, first.Host, "restart the daemon that has the disk; if the error stays, `ashlar disk replace`",
 			"The consistency check keeps failing on %s. %s says: %s.", plural(len(c.Inconclusive), "host"), first.Host, oneLine(first.Why))
 	}
+	if len(c.Uncompared) > 0 {
+		first := c.Uncompared[0]
+		r.add(CheckStalled, first.Host, comparisonRemedy(first),
+			"Lost metadata changes can go unnoticed, because the disks of %s cannot be compared with the metadata. %s says: %s.",
+			plural(len(c.Uncompared), "host"), first.Host, oneLine(first.Why))
+	}
+}
+
+// comparisonRemedy returns the advice for an entry of CheckFacts.Uncompared.
+func comparisonRemedy(host Stalled) string {
+	if strings.HasPrefix(host.Why, "metadata shard ") {
+		return "journalctl -u ashlar-daemon on the shard's leader, which `ashlar shard list` shows, then restart that daemon"
+	}
+	return "restart the daemon on " + host.Host + "; if a disk still cannot be read, `ashlar disk replace`"
 }
 
 // KeepsReplaced reports whether the hosts keep the trash and the orphans of keys with a version that may be

@@ -43,6 +43,8 @@ func TestTheStatusShowsTheDataCheck(t *testing.T) {
 func TestAStalledCheckHasARemedyForItsCause(t *testing.T) {
 	const fenced = "metadata shard 2 cannot be read: store: partition b: a partition is not where the bucket says"
 	for remedy, check := range map[string]CheckFacts{
+		"the daemon on b3":         {Uncompared: []Stalled{{"b3", "disk b3/d01 cannot be read: timeout"}}},
+		"the shard's leader":       {Uncompared: []Stalled{{"b3", "metadata shard 2 cannot be compared: timeout"}}},
 		"start a gateway":          {Failing: true, Error: fenced},
 		"ashlar shard list":        {Failing: true, Error: "metadata shard 2 cannot be read: timeout"},
 		"the network to b2":        {Failing: true, Error: "no response from b2"},

@@ -77,6 +77,7 @@ func (s *Machine) watchedFor(t time.Time) time.Duration {
 func (s *Machine) stallFacts(f *health.CheckFacts) {
 	w := &s.check.watch
 	f.Coordinator = w.coordinator
+	f.Uncompared = s.uncompared()
 	var last health.Check
 	if s.check.last != nil {
 		last = *s.check.last
@@ -101,4 +102,34 @@ func (s *Machine) stallFacts(f *health.CheckFacts) {
 			f.Inconclusive = append(f.Inconclusive, health.Stalled{Host: h.Name, Why: mem.consistencyError})
 		}
 	}
+}
+
+// comparisonWatch follows a host's comparison of the journal on its disks with the shards.
+type comparisonWatch struct {
+	failure string
+	since   time.Time // of the first failure in a row
+}
+
+func (w *comparisonWatch) hear(now time.Time, hb Heartbeat) {
+	if w.failure == "" {
+		w.since = now
+	}
+	w.failure = ""
+	if hb.Check != nil {
+		w.failure = hb.Check.JournalError
+	}
+}
+
+// uncompared returns the hosts whose comparison keeps failing.
+func (s *Machine) uncompared() (hosts []health.Stalled) {
+	for _, h := range s.Map().Hosts {
+		mem := s.heard[h.ID]
+		if mem == nil || h.State != topology.HostUp || mem.comparison.failure == "" {
+			continue
+		}
+		if s.watchedFor(mem.comparison.since) >= checkFailingAfter {
+			hosts = append(hosts, health.Stalled{Host: h.Name, Why: mem.comparison.failure})
+		}
+	}
+	return hosts
 }

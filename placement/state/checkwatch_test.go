@@ -110,6 +110,19 @@ func TestAConsistencyCheckThatKeepsFailingIsRaised(t *testing.T) {
 	c.wantStall("it has ended", "")
 }
 
+func TestAComparisonWithTheJournalThatKeepsFailingIsRaised(t *testing.T) {
+	c := newWatchedCrew(t)
+	c.minutes(5, func() {})
+	c.beats[1].Check.JournalError = "disk b0 cannot be read"
+	c.minutes(9, func() {})
+	c.wantStall("a short failure", "")
+	c.minutes(2, func() {})
+	c.wantStall("a lasting failure", "b says: disk b0 cannot be read")
+	c.beats[1].Check.JournalError = ""
+	c.pass(time.Second)
+	c.wantStall("it has ended", "")
+}
+
 func TestTheTimeThatTheLeaderWasSuspendedIsNoStall(t *testing.T) {
 	c := newWatchedCrew(t)
 	c.beats[0].Check.Running = true

@@ -278,6 +278,7 @@ type heard struct {
 	unreachable  []ashlar.HostID
 	checked      ashlar.Epoch
 	comparing    bool
+	comparison   comparisonWatch
 	// seen is the epoch in its last heartbeat. The reports of its disks are no older than reported.
 	seen, reported ashlar.Epoch
 	lost           []ashlar.ReplicaID

@@ -21,6 +21,7 @@ func FromCheck(c *health.Check) *Check {
 		Unreadable: c.Unreadable, Objects: c.Objects, Error: c.Error,
 		Stored: stored, BeganUnixNanos: nanos(c.Began), TookNanos: int64(c.Took),
 		FailedUnixNanos: nanos(c.Failed), Running: c.Running, Steps: c.Steps, ConsistencyError: c.ConsistencyError,
+		JournalError: c.JournalError,
 	}
 }
 
@@ -40,6 +41,7 @@ func ToCheck(w *Check) *health.Check {
 		Unreadable: w.GetUnreadable(), Objects: w.GetObjects(), Error: w.GetError(),
 		Stored: stored, Began: Time(w.GetBeganUnixNanos()), Took: time.Duration(w.GetTookNanos()),
 		Failed: Time(w.GetFailedUnixNanos()), Running: w.GetRunning(), Steps: w.GetSteps(), ConsistencyError: w.GetConsistencyError(),
+		JournalError: w.GetJournalError(),
 	}
 }
 

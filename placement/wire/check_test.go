@@ -8,9 +8,9 @@ import (
 )
 
 func TestTheProgressOfChecksIsSent(t *testing.T) {
-	sent := health.Check{Steps: 7, ConsistencyError: "silent", Running: true, Failed: time.Unix(2e9, 0)}
+	sent := health.Check{Steps: 7, ConsistencyError: "silent", JournalError: "unread", Running: true, Failed: time.Unix(2e9, 0)}
 	got := ToCheck(FromCheck(&sent))
-	if got.Steps != sent.Steps || got.ConsistencyError != sent.ConsistencyError || !got.Running || !got.Failed.Equal(sent.Failed) {
+	if got.Steps != sent.Steps || got.JournalError != sent.JournalError || got.ConsistencyError != sent.ConsistencyError || !got.Running || !got.Failed.Equal(sent.Failed) {
 		t.Errorf("sent %+v, got %+v", sent, got)
 	}
 }

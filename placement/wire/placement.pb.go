@@ -1464,6 +1464,7 @@ type Check struct {
 	Running          bool   `protobuf:"varint,12,opt,name=running,proto3" json:"running,omitempty"`
 	Steps            uint64 `protobuf:"varint,13,opt,name=steps,proto3" json:"steps,omitempty"`
 	ConsistencyError string `protobuf:"bytes,14,opt,name=consistency_error,json=consistencyError,proto3" json:"consistency_error,omitempty"`
+	JournalError     string `protobuf:"bytes,15,opt,name=journal_error,json=journalError,proto3" json:"journal_error,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1592,6 +1593,13 @@ func (x *Check) GetSteps() uint64 {
 func (x *Check) GetConsistencyError() string {
 	if x != nil {
 		return x.ConsistencyError
+	}
+	return ""
+}
+
+func (x *Check) GetJournalError() string {
+	if x != nil {
+		return x.JournalError
 	}
 	return ""
 }
@@ -7617,7 +7625,7 @@ const file_placement_proto_rawDesc = "" +
 	"\n" +
 	"DiskListed\x12\x1c\n" +
 	"\tpositions\x18\x01 \x01(\x01R\tpositions\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\xde\x03\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\x83\x04\n" +
 	"\x05Check\x12\x14\n" +
 	"\x05leads\x18\x01 \x01(\bR\x05leads\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x123\n" +
@@ -7637,7 +7645,8 @@ const file_placement_proto_rawDesc = "" +
 	"\x11failed_unix_nanos\x18\v \x01(\x03R\x0ffailedUnixNanos\x12\x18\n" +
 	"\arunning\x18\f \x01(\bR\arunning\x12\x14\n" +
 	"\x05steps\x18\r \x01(\x04R\x05steps\x12+\n" +
-	"\x11consistency_error\x18\x0e \x01(\tR\x10consistencyError\"z\n" +
+	"\x11consistency_error\x18\x0e \x01(\tR\x10consistencyError\x12#\n" +
+	"\rjournal_error\x18\x0f \x01(\tR\fjournalError\"z\n" +
 	"\x06Stored\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\rR\x05table\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +

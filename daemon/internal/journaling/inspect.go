@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -86,6 +87,14 @@ func (w *Writer) Comparing(disks []ashlar.DiskID) bool {
 	return false
 }
 
+// ComparingFailure says why the last attempt to compare the disks of this host has failed, or returns "".
+func (w *Writer) ComparingFailure() string {
+	if err := w.compareFailure.Load(); err != nil && *err != nil {
+		return (*err).Error()
+	}
+	return ""
+}
+
 // Listed reports whether the journal on a disk of this host has been noted since the disk came into service.
 // Until then its pieces must stay: the disks that they would move to are not listed again.
 func (w *Writer) Listed(disk ashlar.DiskID) bool {
@@ -137,6 +146,7 @@ func (w *Writer) inspect(ctx context.Context) {
 			} else {
 				w.compared.Clear() // an added shard can make traces due, although no disk has returned
 			}
+			w.compareFailure.Store(new(cmp.Or(listErr, disksErr)))
 			err := errors.Join(listErr, disksErr, replicasErr)
 			pending := len(in.due(m))+len(in.retired) > 0
 			if err == nil && !pending {
@@ -175,18 +185,19 @@ func (in *inspection) list(ctx context.Context, m *topology.Map) error {
 	var failure error
 	fail := func(disk ashlar.DiskID, err error) {
 		delete(due, disk) // so it is not recorded as listed below
-		failure = err
+		d, _ := m.DiskByID(disk)
+		failure = fmt.Errorf("disk %s cannot be read: %w", d.Name, err)
 	}
 	for from := (&ashlar.StripeID{}); from != nil && len(due) > 0; {
 		lists, err := peer.Call(ctx, in.cfg.Counters, in.cfg.Self, time.Minute, wire.Counter.ListPieces, wire.ListRequest{From: *from, Max: surveyPage})
 		if err != nil {
-			return err
+			return fmt.Errorf("the disks cannot be listed: %w", err)
 		}
 		disks := slices.Collect(maps.Keys(due))
 		errs := make([]error, len(disks))
 		parallel.Each(len(disks), slices.All(disks), func(n int, disk ashlar.DiskID) {
 			if i := slices.IndexFunc(lists, func(l wire.DiskList) bool { return l.Disk == disk }); i < 0 {
-				errs[n] = errors.New("a disk is not open")
+				errs[n] = errors.New("it is not open")
 			} else {
 				errs[n] = in.describe(ctx, m, lists[i], &seen)
 			}
@@ -288,8 +299,8 @@ func (in *inspection) compareAll(ctx context.Context) (failure error) {
 			continue
 		}
 		switch err := in.compare(ctx, shard, t); {
-		case err != nil:
-			failure = err
+		case err != nil: // the status chooses its remedy by the first words
+			failure = fmt.Errorf("metadata shard %d cannot be compared: %w", shard, err)
 		case t.compared.IsZero():
 			t.compared = time.Now()
 		default:

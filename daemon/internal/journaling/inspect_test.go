@@ -2,6 +2,7 @@ package journaling
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -49,6 +50,27 @@ func TestADiskIsReportedUntilItIsCompared(t *testing.T) {
 		r.editMap(func(m *topology.Map) { m.Disks[0].Doubt = 0 })
 		want("the end of a doubt", false, diskID(0))
 	})
+}
+
+func TestAComparisonThatFailsNamesItsCause(t *testing.T) {
+	for call, cause := range map[string]string{"describe": "disk ", "get claim": "metadata shard 1 "} {
+		withJournal(t, 1, 3, func(r *rig) {
+			r.self = 1
+			r.restart()
+			sleep(time.Minute)
+			r.fail(call, errFault)
+			r.editMap(func(m *topology.Map) { m.Disks[0].Since = time.Now() })
+			sleep(time.Minute)
+			if got := r.w.ComparingFailure(); !strings.HasPrefix(got, cause) {
+				r.Errorf("%s fails: %q", call, got)
+			}
+			r.heal()
+			sleep(2 * time.Minute)
+			if got := r.w.ComparingFailure(); got != "" {
+				r.Errorf("%s works again: %q", call, got)
+			}
+		})
+	}
 }
 
 // allDisks lists the disks of a cluster as those of one host.
