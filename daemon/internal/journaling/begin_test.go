@@ -65,7 +65,7 @@ func TestANewLeaderContinuesTheJournal(t *testing.T) {
 		if h := r.head(); h.Root != before.Root || !slices.Equal(h.Changes, want) {
 			r.Errorf("head %+v, want the changes %+v", h, want)
 		}
-		if l := r.term.Lineage(); len(l) != 1 || l[0].From.Session != before.Root || l[0].From.Index != reach || l[0].To != r.session() || l[0].Accepted {
+		if l := r.term.Lineage(); len(l) != 2 || l[1].From.Session != before.Root || l[1].From.Index != reach || l[1].To != r.session() || l[1].Accepted {
 			r.Errorf("lineage %+v, want a handover from %d at %d", l, before.Root, reach)
 		}
 	})
@@ -189,7 +189,7 @@ func TestRowsThatWentBackStopTheShard(t *testing.T) {
 				}
 				r.restart() // the command has had its effect
 				r.wantStatus(complete)
-				if h, l := r.head(), r.term.Lineage(); h.Root != root || len(l) != 2 || !l[0].Accepted || l[1].Accepted {
+				if h, l := r.head(), r.term.Lineage(); h.Root != root || len(l) != 3 || !l[0].Accepted || !l[1].Accepted || l[2].Accepted {
 					r.Errorf("head %+v and lineage %+v after session %d", h, l, root)
 				}
 			})
@@ -207,12 +207,26 @@ func TestRowsThatHaveOnlyClaimedASessionAreCompared(t *testing.T) {
 		r.heal()
 		r.start()
 		r.put("a", "1")
-		if l := r.term.Lineage(); len(l) != 1 || l[0].From.Session != first {
+		if l := r.term.Lineage(); len(l) != 2 || l[1].From.Session != first {
 			r.Errorf("lineage %+v after session %d", l, first)
 		}
 		restore()
 		r.wantStopped()
 	})
+}
+
+// The rig's map never shows the shard as starting, as for a host that has restarted since it created the replica.
+func TestTheFirstSessionDisownsEarlierOnesUnlessTheShardIsRestored(t *testing.T) {
+	for shardsInBackup, want := range []bool{true, true, false} {
+		withRig(t, 1, 1, func(r *rig) {
+			r.editMap(func(m *topology.Map) { m.Restore.Shards = uint32(shardsInBackup) })
+			r.start()
+			earlier := journal.Mark{Session: r.session() - uint64(time.Hour)}
+			if _, forked := r.term.Lineage().Open().Fork(earlier); forked != want {
+				r.Errorf("%d shards in the backup: lineage %+v", shardsInBackup, r.term.Lineage())
+			}
+		})
+	}
 }
 
 func TestAnotherHistoryStopsTheShardEachTime(t *testing.T) {
@@ -462,6 +476,11 @@ func TestTheShardWaitsForDisksThatShowItsJournal(t *testing.T) {
 
 func TestASlowListingIsReported(t *testing.T) {
 	withRig(t, 1, 1, func(r *rig) {
+		r.fail("commit claim", errFault)
+		r.start()
+		r.change("a") // rows without a session: an empty shard would cut the listing short
+		r.stop()
+		r.heal()
 		r.delay("list", 7*sec)
 		r.start()
 		r.wantStatus(health.Journal{State: health.JournalComparing})

@@ -83,12 +83,15 @@ func (s *session) compare(ctx context.Context, old *head, last uint64) error {
 			newer = true
 			s.setState(health.JournalNewer, "")
 		default:
+			fresh, err := s.fresh(last)
+			if err != nil {
+				return err
+			}
 			c := &comparison{
 				w: s.w, shard: s.l.Shard(), reach: s.l.Reach, notes: s.l.Tenure, slow: s.reportListing, m: s.w.cfg.Maps(), old: old, last: last,
 				acceptMinority: time.Since(began) >= minorityWait, responds: map[ashlar.DiskID]bool{},
-				fresh: s.l.Fresh() && last == 0, imported: s.afterImport(last) != nil,
+				fresh: fresh, imported: s.afterImport(last) != nil,
 			}
-			var err error
 			newer, err = c.run(ctx)
 			// If another leader has begun a session meanwhile, its stripes would pass for a newer journal.
 			if now, failure := lastSession(ctx, s.l.Get, s.l.Shard()); failure != nil || now.id != last {
@@ -121,6 +124,20 @@ func (s *session) compare(ctx context.Context, old *head, last uint64) error {
 	}
 	s.serve()
 	return nil
+}
+
+// fresh reports whether the shard has neither a session nor rows.
+func (s *session) fresh(last uint64) (bool, error) {
+	if last != 0 {
+		return false, nil
+	}
+	view, err := s.l.View()
+	if err != nil {
+		return false, err
+	}
+	defer view.Close()
+	first, err := view.All()(nil, 0)
+	return len(first) == 0, err
 }
 
 // serve ends the comparison, and lets the shard accept requests.
@@ -168,7 +185,7 @@ type comparison struct {
 	old   *head  // nil if the rows have none
 	last  uint64 // the newest session that the rows know
 
-	// fresh: the shard has begun empty, and has had no session.
+	// fresh: the shard has neither a session nor rows.
 	fresh bool
 	// imported: a recovery has written the rows, and no session has followed.
 	imported       bool
@@ -239,7 +256,9 @@ func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 			missing = nil // the disks were copied before it was written, unless the listing finds a newer one
 		}
 	}
-	if c.fresh { // new buckets already wait for it, and its lineage will show a journal that the listing misses
+	// Requests for a new shard fail until the listing ends. A journal that a short listing misses is found later,
+	// when the hosts compare their disks with the lineage.
+	if c.fresh {
 		limit = surveyShort
 	}
 	if c.sawMarker {

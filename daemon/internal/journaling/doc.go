@@ -95,7 +95,7 @@
 //     to disks that an old configuration does not name (drained.go). The shard waits until such a disk
 //     appears, or for the operator.
 //
-// A new shard is compared too, because a quorum that went back in time gives out the numbers of forgotten shards.
+// A new shard is compared too, because a quorum that went back in time reuses the numbers of forgotten shards.
 //
 // Changes that the journal never had cannot be noticed.
 //
@@ -105,7 +105,7 @@
 // restored rows. It then has two histories: the forgotten one, and its own. They share no stripe, because session
 // numbers follow the clock and have a random part. The lineage tells them apart: a session between two
 // of its entries, or a log entry after the point at which a session was left, is of another history.
-// So is a session before the first of a shard that began empty (origin).
+// So is a session before the shard's first one (origin).
 //
 //  1. Each host lists a disk of its own whenever that comes into service, and compares the journal on
 //     it with the lineages (inspect.go). So the cost does not grow with the cluster. No piece of the

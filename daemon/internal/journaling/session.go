@@ -246,7 +246,7 @@ func (s *session) begin(ctx context.Context) error {
 		if lineage, err = s.handOver(last.id, abandonsAll); err != nil {
 			return err
 		}
-	} else if !abandonsAll && s.l.Fresh() && last.id == 0 {
+	} else if !abandonsAll && last.id == 0 && !fromBackup(m, s.l.Shard()) {
 		lineage = journal.Lineage{origin(m, s.id)}
 	} else if !abandonsAll {
 		lineage = s.afterImport(last.id)
@@ -324,9 +324,15 @@ func (s *session) handOver(last uint64, accepted bool) (journal.Lineage, error) 
 	return lineage, err
 }
 
-// origin returns the first handover of a shard that has begun empty. It makes any earlier session another history:
-// that of a forgotten shard with the same number. Those before a restore do not count, because a backup is meant
-// to be older than the journal.
+// fromBackup reports whether the restore of a backup has created the shard.
+func fromBackup(m *topology.Map, shard ashlar.ShardID) bool { return uint32(shard) < m.Restore.Shards }
+
+// origin returns the first handover of a shard that has had no session. It makes any earlier session another
+// history, such as that of a forgotten shard with the same number. An import has a session row, unless its recovery
+// saw no session at all.
+//
+// Sessions before a restore do not count, because a backup is meant to be older than the journal. The map does not
+// keep the time of the restore, so the generation stands in for it. Recoveries and accepted rollbacks advance that too.
 func origin(m *topology.Map, first uint64) journal.Handover {
 	since := uint64(1) // not 0, which is the session of a follower that lags
 	if !m.Restore.Run.IsZero() {

@@ -276,7 +276,7 @@ func TestAFencedSessionEndsWithItsTasks(t *testing.T) {
 		r.wantAt("commit claim", commitEvery+sec+callBackoff.Min)
 		r.wantRecovery()
 		// The same leader has continued, so no log entry of the session before can be of another history.
-		if l := r.term.Lineage(); len(l) != 1 || l[0].From.Session != before.Root || l[0].From.Index != math.MaxUint64 || l[0].To != r.session() {
+		if l := r.term.Lineage(); len(l) != 2 || l[1].From.Session != before.Root || l[1].From.Index != math.MaxUint64 || l[1].To != r.session() {
 			r.Errorf("lineage %+v", l)
 		}
 	})

@@ -95,10 +95,6 @@ func (t *Tenure) RolledBack() { t.r.rolledBack.Store(true) }
 // Confirmed reports whether the shard serves.
 func (t *Tenure) Confirmed() bool { return t.r.confirmed.Load() && !t.Forked() }
 
-// Fresh reports whether the shard has begun empty in this run of the host. It is compared like any other: a quorum
-// that went back in time can give it the number of a shard that has a journal.
-func (t *Tenure) Fresh() bool { return t.r.fresh }
-
 // Confirm lets the shard serve.
 func (t *Tenure) Confirm() { t.r.confirmed.Store(true) }
 

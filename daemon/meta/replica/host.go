@@ -320,7 +320,6 @@ func (h *Host) Update(m *topology.Map) {
 				r.gone = h.gone[peer.ID]
 				imports := m.Restore.Importing || m.Shards[s].Starting && !m.Shards[s].Import.IsZero()
 				r.confirmed.Store(imports) // an operator has chosen its rows
-				r.fresh = m.Shards[s].Starting && !imports
 				byID[peer.ID] = r
 			}
 			if r.shard != shard {

@@ -40,8 +40,6 @@ type replica struct {
 	outdated atomic.Bool
 	// confirmed: it is known not to be older than the journal, rolledBack: to be older; see confirm.go.
 	confirmed, rolledBack atomic.Bool
-	// fresh: it was created in this run of the host, for a shard that begins empty. It never changes.
-	fresh bool
 	// starting: the map does not say yet that the shard has existed, but will.
 	starting atomic.Bool
 	// importing is the map's Shard.Import.
