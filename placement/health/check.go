@@ -57,6 +57,9 @@ const (
 	CheckShard = "metadata shard "
 )
 
+// shardRemedy is the advice for an error that begins with CheckShard.
+const shardRemedy = "journalctl -u ashlar-daemon on the shard's leader, which `ashlar shard list` shows, then restart that daemon"
+
 // CheckRequest is how the placement leader asks for a data check.
 type CheckRequest struct {
 	// Epoch is the oldest map with which the check may begin.
@@ -101,7 +104,7 @@ func (c CheckFacts) obstacle() (why, remedy string) {
 	}
 	silent, isSilent := strings.CutPrefix(c.Error, CheckSilent)
 	switch {
-	case !c.Failing: // a restart would only set the repeat back
+	case !c.Failing: // a restart would only delay the next attempt
 		remedy = "wait until the data check has been repeated"
 	case isSilent:
 		remedy = "check the network to " + oneLine(silent) + "; if it works, restart the daemon there"
@@ -110,7 +113,7 @@ func (c CheckFacts) obstacle() (why, remedy string) {
 	case strings.Contains(c.Error, CheckMisplaced):
 		remedy = "start a gateway, which completes the split or move that `ashlar partition list BUCKET` shows"
 	case strings.HasPrefix(c.Error, CheckShard):
-		remedy = "journalctl -u ashlar-daemon on the shard's leader, which `ashlar shard list` shows, then restart that daemon"
+		remedy = shardRemedy
 	}
 	return "the data check is incomplete: " + oneLine(c.Error), remedy
 }
@@ -153,8 +156,8 @@ func (r *raiser) checks() {
 
 // comparisonRemedy returns the advice for an entry of CheckFacts.Uncompared.
 func comparisonRemedy(host Stalled) string {
-	if strings.HasPrefix(host.Why, "metadata shard ") {
-		return "journalctl -u ashlar-daemon on the shard's leader, which `ashlar shard list` shows, then restart that daemon"
+	if strings.HasPrefix(host.Why, CheckShard) {
+		return shardRemedy
 	}
 	return "restart the daemon on " + host.Host + "; if a disk still cannot be read, `ashlar disk replace`"
 }

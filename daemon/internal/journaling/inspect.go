@@ -24,6 +24,7 @@ import (
 	"ashlar/daemon/meta/replica"
 	"ashlar/daemon/wire"
 	"ashlar/internal/parallel"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -299,8 +300,8 @@ func (in *inspection) compareAll(ctx context.Context) (failure error) {
 			continue
 		}
 		switch err := in.compare(ctx, shard, t); {
-		case err != nil: // the status chooses its remedy by the first words
-			failure = fmt.Errorf("metadata shard %d cannot be compared: %w", shard, err)
+		case err != nil:
+			failure = fmt.Errorf(health.CheckShard+"%d cannot be compared: %w", shard, err)
 		case t.compared.IsZero():
 			t.compared = time.Now()
 		default:
