@@ -126,7 +126,7 @@ type Stats struct {
 	// fit the queue.
 	Failed, Dropped uint64
 	// CheckEpoch is the least epoch with which a data check must begin to find the pieces that Add has dropped.
-	// It is zero until the queue has overflowed and has room again.
+	// It is zero until the queue has overflowed and is half empty again.
 	CheckEpoch ashlar.Epoch
 	// Bytes were written by repairs.
 	Bytes uint64
@@ -363,7 +363,7 @@ func (q *Queue) forget(id wire.PieceID) {
 	}
 }
 
-// endOverflowLocked asks for a data check once the queue has room for the pieces that Add has dropped.
+// endOverflowLocked asks for a data check once the queue has capacity for the pieces that Add has dropped.
 func (q *Queue) endOverflowLocked() {
 	if !q.mu.overflowed || q.mu.pieces > QueueMax/2 {
 		return

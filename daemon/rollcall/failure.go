@@ -25,7 +25,7 @@ func (r *Roll) noteOutcomeLocked(c *comparison) {
 }
 
 // failure says why a comparison has left a pending check undone, or is empty. A full repair queue is no
-// failure: the check continues when the queue has room.
+// failure: the check continues when the queue has capacity.
 func (c *comparison) failure() string {
 	for _, d := range c.m.Disks {
 		if _, isPending := c.disks[d.ID]; isPending && c.silent[d.ID] {

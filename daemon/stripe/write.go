@@ -345,7 +345,7 @@ func (u *upload) finish(kept bool) {
 func (c *Coordinator) isOld(written time.Time) bool { return time.Since(written) > c.cfg.PieceTimeout }
 
 // flushOldMisses waits until the pieces that the early stripes of a long upload lack are queued durably. The
-// consistency check after a crash finds only those of recent stripes. If the queue fails, the upload stands:
+// consistency check after a crash finds only those of recent stripes. If the flush fails, the upload still succeeds:
 // no other host could take it over.
 func (u *upload) flushOldMisses(ctx context.Context) {
 	if len(u.flights) == 0 || !u.c.isOld(u.flights[0].written) {

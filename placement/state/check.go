@@ -45,8 +45,8 @@ type check struct {
 	last   *health.Check // the newest report of a leader of shard 0; nil before the first
 	filled map[health.Filled]bool
 	after  ashlar.Epoch // a check has to begin with this epoch or a later one
-	// overflow is like after, for the hosts' repair queues. A host repeats its epoch until it restarts, so an
-	// earlier leader's check may have met it, and outrankCheck must not ask for another.
+	// overflow is like after, but requested by a host whose repair queue was full. It is separate because the
+	// host repeats it until it restarts: an earlier leader's check may satisfy it, so outrankCheck must ignore it.
 	overflow ashlar.Epoch
 	// secondAt is when the second check after a restore is due; zero from then on, when second is
 	// the epoch that it has to begin with.

@@ -54,7 +54,7 @@ func (s *Machine) hearProgress(mem *heard, hb Heartbeat) {
 	}
 }
 
-// watchCheck starts the watch afresh while a shard is offline, so that the check gets its time after that outage.
+// watchCheck resets the timers while a shard is offline, so that the outage does not count as a stall.
 func (s *Machine) watchCheck() {
 	c, m := &s.check, s.Map()
 	for i := range m.Shards {

@@ -78,7 +78,7 @@ func (w *Writer) Comparing(disks []ashlar.DiskID) bool {
 		}
 		stored, _ := w.compared.Load(disk)
 		then, compared := stored.(onlinePeriod)
-		if now.doubt == 0 { // the end of a doubt brings no forgotten journal
+		if now.doubt == 0 { // clearing Disk.Doubt cannot reveal a forgotten journal
 			then.doubt = 0
 		}
 		if !compared || then != now {

@@ -332,7 +332,7 @@ func fromBackup(m *topology.Map, shard ashlar.ShardID) bool { return uint32(shar
 // saw no session at all.
 //
 // Sessions before a restore do not count, because a backup is meant to be older than the journal. The map does not
-// keep the time of the restore, so the generation stands in for it. Recoveries and accepted rollbacks advance that too.
+// keep the time of the restore, so the generation is used instead. Recoveries and accepted rollbacks advance that too.
 func origin(m *topology.Map, first uint64) journal.Handover {
 	since := uint64(1) // not 0, which is the session of a follower that lags
 	if !m.Restore.Run.IsZero() {

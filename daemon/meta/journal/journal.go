@@ -30,8 +30,8 @@
 // adds a Handover to the Lineage, a row of the shard: the session before, the log entry at which that
 // ended, and its own number. A disk or a replica is of another history if it has a session between those
 // two, or more of the earlier one (Handover.Skips). The shard then stops until a recovery joins the two.
-// A recovery abandons only what it has seen, its Horizon. The first Handover of a shard that began empty
-// names a session that never ran, so that the sessions of a forgotten shard with its number lie between.
+// A recovery abandons only what it has seen, its Horizon. A shard's first Handover starts at a session that
+// never ran, so it skips the sessions of a forgotten shard with the same number.
 //
 // # Witness
 //
