@@ -229,6 +229,15 @@ func TestTheFirstSessionDisownsEarlierOnesUnlessTheShardIsRestored(t *testing.T)
 	}
 }
 
+// Version 3 writes a journal, but its restore sets no generation.
+func TestANewShardIgnoresJournalsFromBeforeARestoreByVersion3(t *testing.T) {
+	m := &topology.Map{Restore: topology.Restore{Run: ashlar.NewID(), Shards: 1}}
+	first := uint64(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano())
+	if h := origin(m, first); h.Skips(journal.Mark{Session: first - uint64(time.Hour)}) {
+		t.Errorf("origin %+v stops the shard for a journal that may precede the restore", h)
+	}
+}
+
 func TestAnotherHistoryStopsTheShardEachTime(t *testing.T) {
 	withJournal(t, 1, 1, func(r *rig) {
 		for range 2 {

@@ -335,7 +335,11 @@ func fromBackup(m *topology.Map, shard ashlar.ShardID) bool { return uint32(shar
 // keep the time of the restore, so the generation is used instead. Recoveries and accepted rollbacks advance that too.
 func origin(m *topology.Map, first uint64) journal.Handover {
 	since := uint64(1) // not 0, which is the session of a follower that lags
-	if !m.Restore.Run.IsZero() {
+	switch {
+	case m.Restore.Run.IsZero():
+	case m.Generation == 0: // versions 1 to 3 set none, so any earlier session may precede their restore
+		since = first - 1
+	default:
 		restored := time.UnixMicro(int64(m.Generation))
 		since = max(since, min(uint64(restored.UnixNano()), first-1)) // the quorum's clock may be ahead
 	}
