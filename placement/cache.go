@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"slices"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
@@ -94,6 +95,13 @@ func (c *cache) since(sum uint64) (change *wire.MapChange, now edition) {
 		c.made[sum] = wire.Change(from, c.now.encoded)
 	}
 	return c.made[sum], c.now
+}
+
+// knows reports whether the map with that checksum is the newest or a kept one.
+func (c *cache) knows(sum uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return sum == c.now.sum || slices.ContainsFunc(c.past, func(e edition) bool { return e.sum == sum })
 }
 
 // all returns the newest map as a message.

@@ -196,6 +196,9 @@ func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
 				return err
 			}
 			s.machine.Older(s.membersBelow(topology.Level2))
+			for _, w := range s.watching() {
+				s.machine.HearUnknownMap(ashlar.Epoch(w.GetUnknownEpoch()))
+			}
 			s.machine.Tick(now)
 			lowest, complete := s.lowestLevel()
 			s.machine.HearLevel(time.Now(), lowest, complete)

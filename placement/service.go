@@ -94,7 +94,7 @@ func (s *service) Watch(req *wire.WatchRequest, stream wire.Placement_WatchServe
 	if err := s.m.admitWatcher(stream.Context(), req.GetService(), s.m.Map()); err != nil { // before it counts as running
 		return wire.Status(err)
 	}
-	defer s.m.watchers.add(stream.Context(), req.GetService())()
+	defer s.m.watchers.add(stream.Context(), s.m.describeWatcher(req))()
 	for {
 		m, changed := s.m.maps.get()
 		if err := s.m.admitWatcher(stream.Context(), req.GetService(), m); err != nil {

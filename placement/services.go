@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 
+	"google.golang.org/protobuf/proto"
+
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
@@ -17,6 +19,18 @@ import (
 type watchers struct {
 	sync.Mutex
 	all []*wire.Service
+}
+
+// describeWatcher adds the epoch of a gateway whose map the quorum may have forgotten. The checksum decides,
+// because two histories can have the same epoch.
+func (m *Member) describeWatcher(req *wire.WatchRequest) *wire.Service {
+	who := req.GetService()
+	if who.GetRole() != string(wire.RoleGateway) || m.maps.knows(req.GetSum()) {
+		return who
+	}
+	who = proto.CloneOf(who)
+	who.UnknownEpoch = req.GetEpoch() + 1 // a gateway asks for its own map too
+	return who
 }
 
 // add lists a watcher until gone is called.

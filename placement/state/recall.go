@@ -13,7 +13,7 @@ import (
 // being given out again. The heartbeats do not show the shards' lists of replicas, so those lists are
 // left alone in that case.
 
-// forgottenMax bounds how far the memory of a host may be ahead.
+// forgottenMax bounds how far the memory of a service may be ahead.
 const forgottenMax = 1 << 40
 
 // recall makes the epochs and generations continue after the newest that a host has seen.
@@ -21,13 +21,25 @@ func (s *Machine) recall(hb Heartbeat) {
 	if m := s.Map(); hb.Cluster == m.Cluster && hb.Generation > m.Generation {
 		s.edit().Generation, s.urgent = hb.Generation, true
 	}
-	if s.written == nil || hb.Cluster != s.written.Cluster || hb.Seen <= s.written.Epoch || hb.Seen < s.least {
-		return
+	if s.written != nil && hb.Cluster == s.written.Cluster && hb.Seen > s.written.Epoch {
+		s.continueAfter(hb.Seen)
 	}
-	if hb.Seen-s.written.Epoch < forgottenMax {
-		s.least = hb.Seen + 1
+}
+
+// HearUnknownMap makes the epochs continue after that of a gateway's map which is not this quorum's.
+// If all hosts went back with the quorum, only the gateways remember it.
+func (s *Machine) HearUnknownMap(epoch ashlar.Epoch) {
+	if s.written.Formed() && epoch >= s.written.Epoch {
+		s.continueAfter(epoch)
+	}
+}
+
+// continueAfter publishes a map with a later epoch, because a running service follows no other.
+func (s *Machine) continueAfter(seen ashlar.Epoch) {
+	if seen >= s.least && seen-s.written.Epoch < forgottenMax {
+		s.least = seen + 1
 		s.edit()
-		s.urgent = true // the host follows no older map
+		s.urgent = true
 	}
 }
 

@@ -900,6 +900,8 @@ type Service struct {
 	Machine string `protobuf:"bytes,17,opt,name=machine,proto3" json:"machine,omitempty"`
 	// It cannot continue until the volume of its state directory has free space.
 	WaitsForSpace bool `protobuf:"varint,18,opt,name=waits_for_space,json=waitsForSpace,proto3" json:"waits_for_space,omitempty"`
+	// Set by the member that a gateway watches, if it does not know the gateway's map: at least that map's epoch.
+	UnknownEpoch  uint64 `protobuf:"varint,19,opt,name=unknown_epoch,json=unknownEpoch,proto3" json:"unknown_epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1016,6 +1018,13 @@ func (x *Service) GetWaitsForSpace() bool {
 		return x.WaitsForSpace
 	}
 	return false
+}
+
+func (x *Service) GetUnknownEpoch() uint64 {
+	if x != nil {
+		return x.UnknownEpoch
+	}
+	return 0
 }
 
 // GatewayReport is a health.GatewayReport.
@@ -7561,7 +7570,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x0ereplicas_below\x18G \x01(\x04R\rreplicasBelow\x123\n" +
 	"\x16keep_before_unix_nanos\x18H \x01(\x03R\x13keepBeforeUnixNanos\x12,\n" +
 	"\x12repair_check_epoch\x18I \x01(\x04R\x10repairCheckEpoch\x12\x1c\n" +
-	"\tcomparing\x18J \x01(\bR\tcomparing\"\xc6\x03\n" +
+	"\tcomparing\x18J \x01(\bR\tcomparing\"\xeb\x03\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -7575,7 +7584,8 @@ const file_placement_proto_rawDesc = "" +
 	"map_format\x18\x0f \x01(\rR\tmapFormat\x12\x14\n" +
 	"\x05level\x18\x10 \x01(\rR\x05level\x12\x18\n" +
 	"\amachine\x18\x11 \x01(\tR\amachine\x12&\n" +
-	"\x0fwaits_for_space\x18\x12 \x01(\bR\rwaitsForSpace\"\x9b\x05\n" +
+	"\x0fwaits_for_space\x18\x12 \x01(\bR\rwaitsForSpace\x12#\n" +
+	"\runknown_epoch\x18\x13 \x01(\x04R\funknownEpoch\"\x9b\x05\n" +
 	"\rGatewayReport\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\tR\akeyring\x12\x19\n" +
 	"\broot_key\x18\x02 \x01(\tR\arootKey\x12\x1b\n" +
