@@ -88,10 +88,38 @@ func (w *Writer) Comparing(disks []ashlar.DiskID) bool {
 	return false
 }
 
-// ComparingFailure says why the last attempt to compare the disks of this host has failed, or returns "".
+// A listing can take hours, and the quorum takes a failure that is reported for long for a stall. So a failure is
+// reported for failureExpiry, unless the attempts have failed over failureLasting: then until one succeeds.
+const (
+	failureExpiry  = 3 * time.Minute
+	failureLasting = 10 * time.Minute
+)
+
+// failedAttempts describes the attempts to compare the disks that have failed in a row.
+type failedAttempts struct {
+	first, last time.Time
+	err         error // of the last
+}
+
+// noteAttempt records the result of an attempt to compare the disks.
+func (w *Writer) noteAttempt(err error) {
+	if err == nil {
+		w.compareFailure.Store(nil)
+		return
+	}
+	now := time.Now()
+	failed := &failedAttempts{first: now, last: now, err: err}
+	if before := w.compareFailure.Load(); before != nil {
+		failed.first = before.first
+	}
+	w.compareFailure.Store(failed)
+}
+
+// ComparingFailure says why the comparison of the disks of this host is failing, or returns "".
 func (w *Writer) ComparingFailure() string {
-	if err := w.compareFailure.Load(); err != nil && *err != nil {
-		return (*err).Error()
+	f := w.compareFailure.Load()
+	if f != nil && (time.Since(f.last) < failureExpiry || f.last.Sub(f.first) >= failureLasting) {
+		return f.err.Error()
 	}
 	return ""
 }
@@ -147,7 +175,7 @@ func (w *Writer) inspect(ctx context.Context) {
 			} else {
 				w.compared.Clear() // an added shard can make traces due, although no disk has returned
 			}
-			w.compareFailure.Store(new(cmp.Or(listErr, disksErr)))
+			w.noteAttempt(cmp.Or(listErr, disksErr))
 			err := errors.Join(listErr, disksErr, replicasErr)
 			pending := len(in.due(m))+len(in.retired) > 0
 			if err == nil && !pending {

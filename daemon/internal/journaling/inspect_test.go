@@ -144,3 +144,25 @@ func TestAJournalThatTheMapLacksIsReportedOnlyOnceItsShardIsAdded(t *testing.T) 
 		want("the added shard responds", false)
 	})
 }
+
+func TestOnlyALastingFailureIsReportedDuringALongListing(t *testing.T) {
+	for failing, want := range map[time.Duration]bool{time.Minute: false, 15 * time.Minute: true} {
+		withJournal(t, 1, 3, func(r *rig) {
+			r.self = 1
+			r.restart()
+			sleep(time.Minute)
+			for n := range uint32(2000) {
+				r.plant(journal.Stream{Shard: 9, Session: 1}.Key(), n, uint64(n), 0)
+			}
+			r.fail("describe", errFault)
+			r.editMap(func(m *topology.Map) { m.Disks[0].Since = time.Now() })
+			sleep(failing)
+			r.heal()
+			r.delay("describe", sec)
+			sleep(8 * time.Minute)
+			if got := r.w.ComparingFailure(); (got != "") != want {
+				r.Errorf("after failures for %v: %q", failing, got)
+			}
+		})
+	}
+}

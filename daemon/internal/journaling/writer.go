@@ -77,7 +77,7 @@ type Writer struct {
 	compared      sync.Map // and the one in which it was last compared with the shards
 	keepBefore    atomic.Pointer[time.Time]
 
-	compareFailure atomic.Pointer[error] // the result of the last attempt to compare the disks
+	compareFailure atomic.Pointer[failedAttempts] // nil after a success
 
 	mu sync.Mutex
 	// A shard can have two: a restored quorum names an old replica again, while its successor still leads.
