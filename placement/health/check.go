@@ -86,10 +86,6 @@ type CheckFacts struct {
 	Idle time.Duration
 	// Coordinator is the host that last reported that it runs the checks, or empty.
 	Coordinator string
-	// Inconclusive lists the hosts whose consistency check keeps failing.
-	Inconclusive []Stalled
-	// Uncompared lists the hosts that keep failing to compare the journal on their disks with the shards.
-	Uncompared []Stalled
 }
 
 func (c CheckFacts) stalled() bool { return c.Failing || c.Idle > 0 }
@@ -141,20 +137,20 @@ func (r *raiser) checks() {
 			r.add(CheckStalled, "", remedy, "Missing pieces can go unnoticed, because %s.", why)
 		}
 	}
-	if len(c.Inconclusive) > 0 { // one cause shows on many hosts
-		first := c.Inconclusive[0]
+	if len(r.f.Inconclusive) > 0 { // one cause shows on many hosts
+		first := r.f.Inconclusive[0]
 		r.add(CheckStalled, first.Host, "restart the daemon that has the disk; if the error stays, `ashlar disk replace`",
-			"The consistency check keeps failing on %s. %s says: %s.", plural(len(c.Inconclusive), "host"), first.Host, oneLine(first.Why))
+			"The consistency check keeps failing on %s. %s says: %s.", plural(len(r.f.Inconclusive), "host"), first.Host, oneLine(first.Why))
 	}
-	if len(c.Uncompared) > 0 {
-		first := c.Uncompared[0]
+	if len(r.f.Uncompared) > 0 {
+		first := r.f.Uncompared[0]
 		r.add(CheckStalled, first.Host, comparisonRemedy(first),
 			"Lost metadata changes can go unnoticed, because the disks of %s cannot be compared with the metadata. %s says: %s.",
-			plural(len(c.Uncompared), "host"), first.Host, oneLine(first.Why))
+			plural(len(r.f.Uncompared), "host"), first.Host, oneLine(first.Why))
 	}
 }
 
-// comparisonRemedy returns the advice for an entry of CheckFacts.Uncompared.
+// comparisonRemedy returns the advice for an entry of Facts.Uncompared.
 func comparisonRemedy(host Stalled) string {
 	if strings.HasPrefix(host.Why, CheckShard) {
 		return shardRemedy

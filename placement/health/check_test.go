@@ -42,19 +42,19 @@ func TestTheStatusShowsTheDataCheck(t *testing.T) {
 // The errors are spelled out, because hosts of version 5 send these texts whatever the constants say.
 func TestAStalledCheckHasARemedyForItsCause(t *testing.T) {
 	const fenced = "metadata shard 2 cannot be read: store: partition b: a partition is not where the bucket says"
-	for remedy, check := range map[string]CheckFacts{
+	for remedy, c := range map[string]Facts{
 		"the daemon on b3":         {Uncompared: []Stalled{{"b3", "disk b3/d01 cannot be read: timeout"}}},
 		"the shard's leader":       {Uncompared: []Stalled{{"b3", "metadata shard 2 cannot be compared: timeout"}}},
-		"start a gateway":          {Failing: true, Error: fenced},
-		"ashlar shard list":        {Failing: true, Error: "metadata shard 2 cannot be read: timeout"},
-		"the network to b2":        {Failing: true, Error: "no response from b2"},
-		"state directory on b3":    {Failing: true, Error: "the stripes cannot be sorted on b3: write: no space left on device"},
-		"directory on each host":   {Failing: true, Error: "the stripes cannot be sorted: no space left on device"},
-		"on b1, then restart":      {Pending: true, Idle: time.Hour, Coordinator: "b1"},
+		"start a gateway":          {Check: CheckFacts{Failing: true, Error: fenced}},
+		"ashlar shard list":        {Check: CheckFacts{Failing: true, Error: "metadata shard 2 cannot be read: timeout"}},
+		"the network to b2":        {Check: CheckFacts{Failing: true, Error: "no response from b2"}},
+		"state directory on b3":    {Check: CheckFacts{Failing: true, Error: "the stripes cannot be sorted on b3: write: no space left on device"}},
+		"directory on each host":   {Check: CheckFacts{Failing: true, Error: "the stripes cannot be sorted: no space left on device"}},
+		"on b1, then restart":      {Check: CheckFacts{Pending: true, Idle: time.Hour, Coordinator: "b1"}},
 		"daemon that has the disk": {Inconclusive: []Stalled{{"b1", "disk b2/d01 does not respond"}}},
 	} {
 		m, f := healthy(t)
-		f.Check = check
+		f.Check, f.Inconclusive, f.Uncompared = c.Check, c.Inconclusive, c.Uncompared
 		if st := Judge(m, f); !st.raises(CheckStalled) || !st.NeedsOperator() || !strings.Contains(st.Next(), remedy) {
 			t.Errorf("want %q:\n%s", remedy, rendered(t, st))
 		}

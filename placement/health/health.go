@@ -225,6 +225,10 @@ type Facts struct {
 	OldestReport time.Time
 	// Check is how the data check stands.
 	Check CheckFacts
+	// Inconclusive lists the hosts whose consistency check keeps failing.
+	Inconclusive []Stalled
+	// Uncompared lists the hosts that keep failing to compare the journal on their disks with the shards.
+	Uncompared []Stalled
 	// ShardBytes is what the leader of each shard last said of its size.
 	ShardBytes []uint64
 	// Stored is what the last complete data check has found.

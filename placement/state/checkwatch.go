@@ -73,11 +73,10 @@ func (s *Machine) watchedFor(t time.Time) time.Duration {
 	return min(s.ticked.Sub(t), s.ticked.Sub(s.listening))
 }
 
-// stallFacts adds the checks that have stalled.
+// stallFacts adds whether the data check has stalled.
 func (s *Machine) stallFacts(f *health.CheckFacts) {
 	w := &s.check.watch
 	f.Coordinator = w.coordinator
-	f.Uncompared = s.uncompared()
 	var last health.Check
 	if s.check.last != nil {
 		last = *s.check.last
@@ -93,15 +92,20 @@ func (s *Machine) stallFacts(f *health.CheckFacts) {
 	default:
 		f.Failing = failingFor >= checkFailingAfter && w.failures >= checkFailuresMin
 	}
+}
+
+// inconclusive returns the hosts whose consistency check keeps failing.
+func (s *Machine) inconclusive() (hosts []health.Stalled) {
 	for _, h := range s.Map().Hosts {
 		mem := s.heard[h.ID]
 		if mem == nil || h.State != topology.HostUp || mem.consistencyError == "" {
 			continue
 		}
 		if s.watchedFor(mem.inconclusiveSince) >= checkFailingAfter {
-			f.Inconclusive = append(f.Inconclusive, health.Stalled{Host: h.Name, Why: mem.consistencyError})
+			hosts = append(hosts, health.Stalled{Host: h.Name, Why: mem.consistencyError})
 		}
 	}
+	return hosts
 }
 
 // comparisonWatch follows a host's comparison of the journal on its disks with the shards.

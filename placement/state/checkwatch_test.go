@@ -33,7 +33,8 @@ func (c *crew) minutes(n int, each func()) {
 // wantStall checks the summary of CHECK_STALLED. An empty text means that the code is not raised.
 func (c *crew) wantStall(when, text string) {
 	c.t.Helper()
-	codes := health.Judge(c.m(), health.Facts{Heard: true, Check: c.s.Facts().Check}).Codes
+	f := c.s.Facts()
+	codes := health.Judge(c.m(), health.Facts{Heard: true, Check: f.Check, Inconclusive: f.Inconclusive, Uncompared: f.Uncompared}).Codes
 	i := slices.IndexFunc(codes, func(code health.Code) bool { return code.Code == health.CheckStalled })
 	if (i >= 0) != (text != "") || i >= 0 && !strings.Contains(codes[i].Summary, text) {
 		c.t.Fatalf("%s: want %q, and the codes are %+v", when, text, codes)
