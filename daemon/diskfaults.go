@@ -4,6 +4,7 @@ package daemon
 
 import (
 	"path/filepath"
+	"slices"
 	"time"
 
 	"ashlar"
@@ -69,12 +70,14 @@ func (d *disks) resumeFaults(s *slot, disk *diskmgr.Disk) {
 	if s.faults.Refilling() {
 		s.newDamage.Store(true)
 	}
-	met := disk.LabelFaultsAtOpen()
-	if met.Lost > 0 {
-		s.noteLostLabels(met.Lost)
+	lost, unreadable := disk.LabelFaultsAtOpen()
+	if lost > 0 {
+		s.noteLostLabels(lost)
 		s.newCorruption.Store(true)
 	}
-	if met.Unreadable > 0 && len(s.faults.Unreadable()) == 0 {
+	// The opening has rewritten the labels, so the monitor may never meet their bad sectors.
+	isNew := func(off int64) bool { return !slices.Contains(s.faults.Unreadable(), off) }
+	if slices.ContainsFunc(unreadable, isNew) {
 		s.faults.AddOtherError()
 	}
 }

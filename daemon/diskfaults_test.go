@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"ashlar/diskmgr/label"
 	"ashlar/internal/diskstate"
 )
@@ -56,5 +58,28 @@ func TestTheLogNamesADiskByItsLabel(t *testing.T) {
 	disk.Close()
 	if !strings.Contains(log.String(), "disk=h/d01") {
 		t.Errorf("the log says: %s", &log)
+	}
+}
+
+// Opening a disk rewrites its labels, which heals a pending sector before the monitor can meet it.
+func TestALabelThatIsUnreadableAtOpenCountsUnlessItWasKnown(t *testing.T) {
+	for name, c := range map[string]struct {
+		known []int64
+		state diskstate.State
+	}{
+		"no block":      {nil, diskstate.BadSectors},
+		"a data block":  {[]int64{testDiskBytes / 2}, diskstate.BadSectors},
+		"another label": {[]int64{label.AreaBytes / 2}, diskstate.BadSectors},
+		"that label":    {[]int64{0}, diskstate.Healthy},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWatched(t)
+			w.slots[0].disk.SetBadBlocks(c.known)
+			w.slots[0].faults.SetUnreadable(c.known)
+			w.fault.Store(&driveFault{readsBelow: 1, cause: unix.EIO})
+			w.restart()
+			w.fault.Store(nil)
+			w.look(c.state, false, false)
+		})
 	}
 }

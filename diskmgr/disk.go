@@ -26,7 +26,9 @@ type Disk struct {
 	data    *blockdev.Range
 	unused  bool
 	adopted bool // by Open: unlike a new disk, it may have bad blocks
-	atOpen  LabelFaults
+	// See LabelFaultsAtOpen.
+	lostAtOpen       int
+	unreadableAtOpen []int64
 	// attempted is the owner that Open failed to write. Some copies may have it.
 	attempted ashlar.BootID
 
@@ -158,12 +160,15 @@ func (d *Disk) RewriteLabel() error {
 type LabelFaults struct{ Lost, Unreadable int }
 
 func faultsOf(f label.Found) LabelFaults {
-	unreadable := min(f.Unreadable, label.Copies)
+	unreadable := min(len(f.Unreadable), label.Copies)
 	return LabelFaults{Lost: max(0, label.Copies-f.Sound-f.Older-unreadable), Unreadable: unreadable}
 }
 
-// LabelFaultsAtOpen returns what Open found before it wrote the label.
-func (d *Disk) LabelFaultsAtOpen() LabelFaults { return d.atOpen }
+// LabelFaultsAtOpen returns what Open found before it wrote the label: the number of copies with wrong bytes,
+// and the offsets of those whose read failed.
+func (d *Disk) LabelFaultsAtOpen() (lost int, unreadable []int64) {
+	return d.lostAtOpen, d.unreadableAtOpen
+}
 
 // CheckOwner reads the label and fences the disk if another owner has taken it,
 // which is kind Stale; the error names the host. It is also the probe that finds
@@ -182,7 +187,7 @@ func (d *Disk) CheckLabel() (LabelFaults, error) {
 	}
 	now, found, err := label.Read(countedReads{d.monitor, &d.labelReads})
 	faults := faultsOf(found)
-	if ashlar.Is(err, ashlar.Invalid) && found.Unreadable == 0 {
+	if ashlar.Is(err, ashlar.Invalid) && len(found.Unreadable) == 0 {
 		d.Fence("a later release has claimed the disk")
 		return faults, ashlar.E(op, d.path, ashlar.Stale, err)
 	}

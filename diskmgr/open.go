@@ -104,7 +104,8 @@ func adopt(device held, o OpenOptions) (*Disk, error) {
 	if err != nil {
 		return nil, err
 	}
-	disk.atOpen, disk.adopted = faultsOf(found), true
+	disk.adopted = true
+	disk.lostAtOpen, disk.unreadableAtOpen = faultsOf(found).Lost, found.Unreadable
 	if device.protected {
 		disk.Fence("the device rejects writes: it is read-only")
 		return disk, nil

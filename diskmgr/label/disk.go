@@ -17,8 +17,10 @@ type Found struct {
 	// Damaged holds what is wrong with the other places that hold a label's
 	// magic, in the order of the places.
 	Damaged []error
-	// Older counts the places with an earlier label, and Unreadable those whose read failed.
-	Older, Unreadable int
+	// Older counts the places with an earlier label.
+	Older int
+	// Unreadable holds the offsets of the places whose read failed.
+	Unreadable []int64
 }
 
 // deviceBytes is D of the format.
@@ -104,7 +106,7 @@ type scan struct {
 
 func (s *scan) look(i int, off int64) {
 	if _, err := s.dev.ReadAt(s.buf, off); err != nil {
-		s.Unreadable++
+		s.Unreadable = append(s.Unreadable, off)
 		if s.unread == nil {
 			s.unread = err
 		}
