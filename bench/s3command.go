@@ -64,7 +64,7 @@ func s3Command(operation, short string) *cobra.Command {
 	f.StringVar(&flags.caFile, "ca-file", "", "PEM `FILE` with the CA certificates of an https endpoint")
 	f.BoolVar(&flags.insecure, "insecure", false, "do not check the certificate of an https endpoint")
 	f.StringSliceVar(&o.Metrics, "metrics", nil, "`URL` of a daemon's /metrics, to report device reads, writes, seeks and flushes; repeatable. For ashlar dev: http://:SECRET_KEY@127.0.0.1:9001/metrics")
-	f.StringVar(&o.Disks, "disks-dir", "", "`DIR` of the server's modelled disks (ashlar bench disks), to report the same with a cold page cache")
+	f.StringVar(&o.Disks, "disks-dir", "", "`DIR` of the server's modelled disks (ashlar bench disks), to report device requests with a cold page cache")
 	switch operation {
 	case s3.Put, s3.Multipart:
 	case s3.List:
