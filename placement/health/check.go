@@ -16,7 +16,7 @@ type Check struct {
 	Steps uint64 `json:"-"`
 	// ConsistencyError says why the host's consistency check (daemon/rollcall) keeps failing.
 	ConsistencyError string `json:"-"`
-	// JournalError says why the host's last attempt to compare the journal on its disks with the shards has failed.
+	// JournalError says why the host's comparison of the journal on its disks with the shards is failing.
 	JournalError string `json:"-"`
 	// Leads: the host runs the checks, because it leads metadata shard 0. Only then is the rest
 	// set.
