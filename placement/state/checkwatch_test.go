@@ -98,30 +98,29 @@ func TestADataCheckThatNoHostAdvancesIsRaised(t *testing.T) {
 	c.wantStall("a host of version 5 may be working", "")
 }
 
-func TestAConsistencyCheckThatKeepsFailingIsRaised(t *testing.T) {
-	c := newWatchedCrew(t)
-	c.beats[1].Check.ConsistencyError = "disk c0 does not respond"
-	c.beats[1].RepairPieces = 1
+// wantOnlyLastingFailure reports an error in a field of host b's heartbeats, and then ends it.
+func (c *crew) wantOnlyLastingFailure(field *string, why string) {
+	c.t.Helper()
+	*field = why
 	c.minutes(9, func() {})
 	c.wantStall("a short failure", "")
 	c.minutes(2, func() {})
-	c.wantStall("a lasting failure", "b says: disk c0 does not respond")
-	c.beats[1].Check.ConsistencyError = ""
+	c.wantStall("a lasting failure", "b says: "+why)
+	*field = ""
 	c.pass(time.Second)
 	c.wantStall("it has ended", "")
+}
+
+func TestAConsistencyCheckThatKeepsFailingIsRaised(t *testing.T) {
+	c := newWatchedCrew(t)
+	c.beats[1].RepairPieces = 1
+	c.wantOnlyLastingFailure(&c.beats[1].Check.ConsistencyError, "disk c0 does not respond")
 }
 
 func TestAComparisonWithTheJournalThatKeepsFailingIsRaised(t *testing.T) {
 	c := newWatchedCrew(t)
 	c.minutes(5, func() {})
-	c.beats[1].Check.JournalError = "disk b0 cannot be read"
-	c.minutes(9, func() {})
-	c.wantStall("a short failure", "")
-	c.minutes(2, func() {})
-	c.wantStall("a lasting failure", "b says: disk b0 cannot be read")
-	c.beats[1].Check.JournalError = ""
-	c.pass(time.Second)
-	c.wantStall("it has ended", "")
+	c.wantOnlyLastingFailure(&c.beats[1].Check.JournalError, "disk b0 cannot be read")
 }
 
 func TestTheTimeThatTheLeaderWasSuspendedIsNoStall(t *testing.T) {
