@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"ashlar"
@@ -173,7 +174,6 @@ func (c *Coordinator) takeOver(ctx context.Context, op string, m *topology.Map, 
 		}
 	}
 	var inFlight []Missed
-	mustFlush := false
 	for _, p := range r.Pieces {
 		s, owner, err := granted(op, g, p.Stripe, p.Index)
 		if err != nil {
@@ -183,7 +183,6 @@ func (c *Coordinator) takeOver(ctx context.Context, op string, m *topology.Map, 
 		if p.Written.Before(g.Began.Add(-skewMax)) || time.Until(p.Written) > skewMax {
 			miss.Written = time.Now() // repair drops an old stripe that has no row yet
 		}
-		mustFlush = mustFlush || p.State != wire.PieceInFlight && c.isOld(p.Written)
 		switch p.State {
 		case wire.PieceInFlight:
 			inFlight = append(inFlight, miss)
@@ -200,13 +199,18 @@ func (c *Coordinator) takeOver(ctx context.Context, op string, m *topology.Map, 
 	if len(r.Pieces) > len(inFlight) && c.closing() {
 		return ashlar.E(op, g.Key, ashlar.Unavailable, errClosing)
 	}
-	if !mustFlush {
+	if !slices.ContainsFunc(r.Pieces, c.needsFlush) {
 		return nil
 	}
 	if err := c.cfg.FlushMissed(ctx); err != nil {
 		return ashlar.E(op, g.Key, ashlar.Unavailable, err)
 	}
 	return nil
+}
+
+// needsFlush reports whether a host must queue the piece durably before it accepts the report.
+func (c *Coordinator) needsFlush(p wire.ReportedPiece) bool {
+	return p.State != wire.PieceInFlight && c.isOld(p.Written)
 }
 
 // await reports the pieces that are not at their positions after StragglerTimeout. Most are at the

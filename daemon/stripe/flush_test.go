@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -61,6 +62,19 @@ func (d lateEnd) Read([]byte) (int, error) {
 	return 0, io.EOF
 }
 
+// writeStripe uploads one stripe that has the given age when the body ends. One of its disks may be offline.
+func (r *receiver) writeStripe(ctx context.Context, age time.Duration, offline bool) error {
+	m := r.Map().Clone()
+	m.Settings.Large, m.Settings.Small, m.Settings.StripeBytes = grantedExtent.Large, grantedExtent.Small, grantedStripe
+	if offline {
+		m.Disks[2].State = topology.DiskFailed
+	}
+	r.c.cfg.Maps = func() *topology.Map { return m }
+	body := io.MultiReader(bytes.NewReader(make([]byte, grantedStripe)), lateEnd(age))
+	_, err := r.c.WriteStripes(ctx, wire.WriteRequest{Key: "k", Bytes: grantedStripe}, body)
+	return err
+}
+
 func TestACoordinatorFlushesOnlyWhatOldStripesLack(t *testing.T) {
 	for name, c := range map[string]struct {
 		age     time.Duration
@@ -72,17 +86,51 @@ func TestACoordinatorFlushesOnlyWhatOldStripesLack(t *testing.T) {
 		"old and incomplete":    {time.Hour, true, []int{1}},
 	} {
 		withReceiver(t, name, func(t *testing.T, r *receiver) {
-			m := r.Map().Clone()
-			m.Settings.Large, m.Settings.Small, m.Settings.StripeBytes = grantedExtent.Large, grantedExtent.Small, grantedStripe
-			if c.offline {
-				m.Disks[2].State = topology.DiskFailed
-			}
-			r.c.cfg.Maps = func() *topology.Map { return m }
 			flushed := r.recordFlushes()
-			body := io.MultiReader(bytes.NewReader(make([]byte, grantedStripe)), lateEnd(c.age))
-			_, err := r.c.WriteStripes(t.Context(), wire.WriteRequest{Key: "k", Bytes: grantedStripe}, body)
+			err := r.writeStripe(t.Context(), c.age, c.offline)
 			if err != nil || !slices.Equal(*flushed, c.flushed) {
 				t.Errorf("the flushes have %v pieces, want %v: %v", *flushed, c.flushed, err)
+			}
+		})
+	}
+}
+
+// slowFlush returns a flush that takes a duration, and sets flushed if it completes.
+func slowFlush(takes time.Duration, flushed *atomic.Bool) func(context.Context) error {
+	return func(ctx context.Context) error {
+		err := ashlar.Sleep(ctx, takes)
+		if err == nil {
+			flushed.Store(true)
+		}
+		return err
+	}
+}
+
+func TestALongDirectUploadWaitsForSlowStateDisks(t *testing.T) {
+	for takes, stands := range map[time.Duration]bool{10 * time.Second: true, time.Hour: false} {
+		withWriter(t, 12, 8*ashlar.MiB, func(t *testing.T, k *cluster, g *writingGateway) {
+			k.edit(func(m *topology.Map) { m.Disks[2].State = topology.DiskFailed })
+			var flushed atomic.Bool
+			for _, host := range g.hosts {
+				host.cfg.FlushMissed = slowFlush(takes, &flushed)
+			}
+			data := randomBytes(3*testStripe, 1)
+			body := io.MultiReader(bytes.NewReader(data[:2*testStripe]), lateEnd(time.Minute), bytes.NewReader(data[2*testStripe:]))
+			_, accepted, err := g.try(wire.AckQuorum, len(data), body)
+			if !accepted || (err == nil) != stands || flushed.Load() != stands {
+				t.Errorf("flushes of %v: accepted %t, flushed %t: %v", takes, accepted, flushed.Load(), err)
+			}
+		})
+	}
+}
+
+func TestACoordinatorWaitsForASlowStateDisk(t *testing.T) {
+	for takes, want := range map[time.Duration]bool{10 * time.Second: true, time.Hour: false} {
+		withReceiver(t, takes.String(), func(t *testing.T, r *receiver) {
+			var flushed atomic.Bool
+			r.c.cfg.FlushMissed = slowFlush(takes, &flushed)
+			if err := r.writeStripe(t.Context(), time.Hour, true); err != nil || flushed.Load() != want {
+				t.Errorf("flushed %t: %v", flushed.Load(), err)
 			}
 		})
 	}

@@ -202,11 +202,11 @@ func TestAGatewayAsksLaggingHostsLastAndOfflineOnesNever(t *testing.T) {
 			asked = append(asked, to)
 			return errCut
 		}
-		if err := d.report(ctx, wire.UploadReport{}, reportHostsMax); err == nil || !slices.Equal(asked, []ashlar.HostID{4, 5, 6}) {
+		if err := d.report(ctx, wire.UploadReport{}, reportHostsMax, reportTimeout); err == nil || !slices.Equal(asked, []ashlar.HostID{4, 5, 6}) {
 			t.Errorf("a report went to %v: %v", asked, err)
 		}
 		stop()
-		if asked = nil; d.report(ctx, wire.UploadReport{}, reportHostsMax) == nil || asked != nil {
+		if asked = nil; d.report(ctx, wire.UploadReport{}, reportHostsMax, reportTimeout) == nil || asked != nil {
 			t.Errorf("the report of a caller that is gone went to %v", asked)
 		}
 	})

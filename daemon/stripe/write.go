@@ -351,7 +351,7 @@ func (u *upload) flushOldMisses(ctx context.Context) {
 	if len(u.flights) == 0 || !u.c.isOld(u.flights[0].written) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, u.c.cfg.PieceTimeout)
 	defer cancel()
 	missed := false
 	for _, f := range u.flights {

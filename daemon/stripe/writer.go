@@ -101,7 +101,7 @@ func (w *Writer) TryWrite(ctx context.Context, req wire.WriteRequest, body io.Re
 	defer w.admitted.Release(memory)
 	u.direct = &directUpload{w: w, grant: grant(req.Bucket, req.Key, u.ext)}
 	u.ext = u.direct.grant.Extent
-	if u.direct.report(ctx, wire.UploadReport{State: wire.UploadBegins, Epoch: m.Epoch}, 1) != nil {
+	if u.direct.report(ctx, wire.UploadReport{State: wire.UploadBegins, Epoch: m.Epoch}, 1, reportTimeout) != nil {
 		return ashlar.Extent{}, false, nil
 	}
 	tell := u.rec.Begin(wire.Step{Kind: wire.StepBody})
@@ -232,14 +232,14 @@ func (d *directUpload) send(ctx context.Context, to ashlar.HostID, p *wire.NewPi
 }
 
 // report tells one host after another, until one has accepted, or knows that the upload is obsolete.
-func (d *directUpload) report(ctx context.Context, r wire.UploadReport, hostsMax int) error {
+func (d *directUpload) report(ctx context.Context, r wire.UploadReport, hostsMax int, timeout time.Duration) error {
 	r.Grant = *d.grant
 	err := errors.New("no host is up")
 	hosts := d.reporters()
 	for i := 0; i < min(len(hosts), hostsMax) && err != nil && !ashlar.Is(err, ashlar.Stale) && ctx.Err() == nil; i++ {
 		var host wire.PieceCreator
 		if host, err = d.w.hosts.Creator(hosts[i]); err == nil {
-			call, cancel := context.WithTimeout(ctx, reportTimeout)
+			call, cancel := context.WithTimeout(ctx, timeout)
 			err = host.ReportUpload(call, &r)
 			cancel()
 		}
@@ -267,7 +267,12 @@ func (d *directUpload) stored(ctx context.Context, flights []*flight) error {
 			r.Pieces = append(r.Pieces, piece)
 		}
 	}
-	return d.report(ctx, r, reportHostsMax)
+	err := d.report(ctx, r, reportHostsMax, reportTimeout)
+	if err == nil || !slices.ContainsFunc(r.Pieces, d.w.c.needsFlush) {
+		return err
+	}
+	// No host has flushed its repair queue promptly. A slow state disk gets as long as a data disk.
+	return d.report(ctx, r, reportHostsMax, d.w.c.cfg.PieceTimeout)
 }
 
 // abort has a host delete what the flights, which have ended, may have stored. The orphan search
@@ -279,5 +284,5 @@ func (d *directUpload) abort(flights []*flight) {
 			r.Pieces = append(r.Pieces, wire.ReportedPiece{Stripe: uint32(n), Index: s.index, State: wire.PieceHandedOff, Disk: s.at.Disk})
 		}
 	}
-	_ = d.report(d.w.c.ctx, r, reportHostsMax)
+	_ = d.report(d.w.c.ctx, r, reportHostsMax, reportTimeout)
 }
