@@ -1,7 +1,7 @@
 package daemon
 
 // A host as a service: what it waits for before it starts, what it tells systemd, and how it ends
-// while its stores wait for space.
+// while its stores cannot write.
 
 import (
 	"cmp"
@@ -27,8 +27,8 @@ const (
 // errDiscarded ends a host that is to start again.
 var errDiscarded = errors.New("a recovery replaces the damaged metadata store")
 
-// Main runs a host until ctx ends. It waits for the host's addresses first. A store that waits for
-// space cannot be closed and is left as after a crash, so the process must end when Main returns.
+// Main runs a host until ctx ends. It waits for the host's addresses first. A store that waits for space,
+// or whose write has failed, cannot be closed and is left as after a crash. So the process must end when Main returns.
 func Main(ctx context.Context, cfg Config, opt Options) error {
 	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
 	opt.Status = notify.Status(opt.Log)
@@ -65,12 +65,15 @@ func (h *Host) serve(ctx context.Context, opt Options, started chan<- struct{}) 
 func (h *Host) supervise(ctx context.Context, opt Options) error {
 	started, ended := make(chan struct{}), make(chan error, 1)
 	starting := started // nil afterwards
+	writeFailed := h.state.HaltOnFailure()
 	go func() { ended <- h.serve(ctx, opt, started) }()
 	alive := func() bool { return h.serving.Load() == nil || h.beating() || h.waitsForSpace() }
 	var running, shown string
 	for {
 		select {
 		case err := <-ended:
+			return err
+		case err := <-writeFailed:
 			return err
 		case <-starting:
 			starting = nil
@@ -101,9 +104,9 @@ func (h *Host) supervise(ctx context.Context, opt Options) error {
 
 // mayKeepWaiting returns why a host whose stores wait for space must end, or nil.
 func (h *Host) mayKeepWaiting(started bool) error {
-	since, err := h.state.Waiting()
-	if err != nil || since.IsZero() {
-		return err
+	since := h.state.Waiting()
+	if since.IsZero() {
+		return nil
 	}
 	if started && time.Since(since) >= handOverAfter && len(h.place.Map().Hosts) >= handOverHosts {
 		return errors.New("the volume is full: the daemon ends, so that other hosts lead its metadata shards, and its next start waits for free space")

@@ -40,7 +40,4 @@ func (h *Host) guardStores(run context.Context) {
 	}
 }
 
-func (h *Host) waitsForSpace() bool {
-	since, _ := h.state.Waiting()
-	return !since.IsZero()
-}
+func (h *Host) waitsForSpace() bool { return !h.state.Waiting().IsZero() }

@@ -25,7 +25,7 @@ const (
 // or retries without a pause. Here its writes use the ballast, and then wait for space.
 //
 // Only compactions fail, because they would take the space that the logs need. The next one is
-// delayed, unless ctx has ended.
+// delayed, unless ctx has ended. For other failures, see HaltOnFailure.
 func (d *Dir) Guard(ctx context.Context, under vfs.FS) vfs.FS { return &guardedFS{under, d, ctx} }
 
 type guardedFS struct {
@@ -101,7 +101,7 @@ func (g *guardedFS) Remove(name string) error {
 	if err == nil && reclaim {
 		g.dir.reclaim(stat.Blocks * statBlockBytes)
 	}
-	return err
+	return g.dir.checkVolume(err)
 }
 
 type guardedFile struct {
@@ -115,7 +115,7 @@ func (f *guardedFile) Write(p []byte) (written int, err error) {
 		written += n
 		return err
 	})
-	return written, err
+	return written, f.dir.checkWrite(err)
 }
 
 func (f *guardedFile) WriteAt(p []byte, offset int64) (written int, err error) {
@@ -123,7 +123,7 @@ func (f *guardedFile) WriteAt(p []byte, offset int64) (written int, err error) {
 		written, err = f.File.WriteAt(p, offset)
 		return err
 	})
-	return written, err
+	return written, f.dir.checkWrite(err)
 }
 
 // Preallocate does nothing on a full volume, where one log would take the space of all stores.
@@ -134,12 +134,13 @@ func (f *guardedFile) Preallocate(offset, length int64) error {
 	return f.File.Preallocate(offset, length)
 }
 
-func (f *guardedFile) Sync() error     { return f.dir.flushed(f.File.Sync()) }
-func (f *guardedFile) SyncData() error { return f.dir.flushed(f.File.SyncData()) }
+func (f *guardedFile) Sync() error     { return f.dir.checkWrite(f.File.Sync()) }
+func (f *guardedFile) SyncData() error { return f.dir.checkWrite(f.File.SyncData()) }
+func (f *guardedFile) Close() error    { return f.dir.checkWrite(f.File.Close()) }
 
 func (f *guardedFile) SyncTo(length int64) (fullSync bool, err error) {
 	fullSync, err = f.File.SyncTo(length)
-	return fullSync, f.dir.flushed(err)
+	return fullSync, f.dir.checkWrite(err)
 }
 
 type compactionFile struct {
@@ -153,11 +154,18 @@ func (f *compactionFile) Write(p []byte) (int, error) {
 }
 
 func (f *compactionFile) SyncData() error { return f.dir.noteCompaction(f.File.SyncData()) }
+func (f *compactionFile) Close() error    { return f.dir.noteCompaction(f.File.Close()) }
+
+func (f *compactionFile) SyncTo(length int64) (fullSync bool, err error) {
+	fullSync, err = f.File.SyncTo(length)
+	return fullSync, f.dir.noteCompaction(err)
+}
 
 // noteCompaction returns the result of a compaction's write.
 func (d *Dir) noteCompaction(err error) error {
 	if isFull(err) {
 		d.compactionFailed.Store(new(time.Now()))
+		return err
 	}
-	return err
+	return d.checkVolume(err)
 }

@@ -85,7 +85,7 @@ func TestAStoreOutlastsAFullVolume(t *testing.T) {
 			if n := log.errors.Load(); n > 2*int64(fullFor/compactionPause) {
 				t.Errorf("full at write %d: %d errors were logged", at, n)
 			}
-			if since, _ := d.Waiting(); !since.IsZero() {
+			if !d.Waiting().IsZero() {
 				t.Errorf("full at write %d: a write still waits", at)
 			}
 			failedCompactions += log.errors.Load()

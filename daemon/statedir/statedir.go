@@ -4,7 +4,7 @@
 // A store on a full volume cannot write, and without writing it cannot delete either. Two measures keep deletes
 // working. New rows are rejected while some space is still free. And a ballast file holds a last part of the
 // volume, which is released if something else fills the volume anyway. When that is used up too, the stores' writes
-// wait for space; see Dir.Guard.
+// wait for space; see Dir.Guard. Any other failed write ends the daemon; see Dir.HaltOnFailure.
 package statedir
 
 import (
@@ -25,6 +25,7 @@ import (
 )
 
 const (
+	op    = "daemon: state directory"
 	every = time.Second
 	// The reserve is a tenth of the volume, at most reserveMax: space to compact what is
 	// deleted on a volume of any size.
@@ -43,6 +44,7 @@ type Dir struct {
 
 	stall            stall
 	compactionFailed atomic.Pointer[time.Time]
+	failed           atomic.Pointer[chan error] // set by HaltOnFailure
 }
 
 // Open makes the directory if it is missing and looks at its volume.
@@ -50,10 +52,16 @@ func Open(path string, log *slog.Logger) (*Dir, error) {
 	d := &Dir{path: path, log: log}
 	err := os.MkdirAll(path, 0o750)
 	if err == nil {
+		err = d.probe()
+	}
+	if err == nil {
 		err = d.look()
 	}
+	if isVolumeError(err) {
+		return nil, d.failure(err)
+	}
 	if err != nil {
-		return nil, ashlar.E("daemon: state directory", path, ashlar.Unavailable, err)
+		return nil, ashlar.E(op, path, ashlar.Unavailable, err)
 	}
 	return d, nil
 }
@@ -109,7 +117,7 @@ func (d *Dir) look() error {
 	}
 	block := uint64(v.Bsize)
 	u := health.Volume{Size: v.Blocks * block, Free: v.Bavail * block}
-	if since, _ := d.Waiting(); !since.IsZero() || v.Files > 0 && v.Ffree == 0 {
+	if !d.Waiting().IsZero() || v.Files > 0 && v.Ffree == 0 {
 		u.Free = 0 // a quota or a lack of inodes makes free blocks useless
 	}
 	u.Reserve = min(u.Size/reserveShare, reserveMax)

@@ -23,7 +23,6 @@ type stall struct {
 	sync.Mutex
 	writes        int
 	since, logged time.Time
-	failedFlush   error
 }
 
 func isFull(err error) bool {
@@ -37,7 +36,7 @@ func (d *Dir) withSpace(write func() error) error {
 		err = write()
 	}
 	if !isFull(err) {
-		return err
+		return d.checkVolume(err)
 	}
 	d.beginWait(err)
 	defer d.endWait()
@@ -46,20 +45,7 @@ func (d *Dir) withSpace(write func() error) error {
 		d.release(releaseBytesMax)                         // what was reclaimed meanwhile
 		err = write()
 	}
-	return err
-}
-
-// flushed returns the result of a flush, unless that has failed for lack of space: then it never
-// returns. The kernel may have dropped the data, so a second flush would prove nothing.
-func (d *Dir) flushed(err error) error {
-	if !isFull(err) {
-		return err
-	}
-	d.beginWait(err)
-	d.stall.Lock()
-	d.stall.failedFlush = err
-	d.stall.Unlock()
-	select {}
+	return d.checkVolume(err)
 }
 
 func (d *Dir) beginWait(cause error) {
@@ -81,13 +67,12 @@ func (d *Dir) endWait() {
 	d.stall.writes--
 }
 
-// Waiting returns since when writes have waited for space, or the zero time if none does. With an
-// error, one of them will never return, and the process must end.
-func (d *Dir) Waiting() (since time.Time, err error) {
+// Waiting returns since when writes have waited for space, or the zero time if none does.
+func (d *Dir) Waiting() time.Time {
 	d.stall.Lock()
 	defer d.stall.Unlock()
 	if d.stall.writes == 0 {
-		return time.Time{}, nil
+		return time.Time{}
 	}
-	return d.stall.since, d.stall.failedFlush
+	return d.stall.since
 }

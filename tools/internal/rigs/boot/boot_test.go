@@ -6,6 +6,7 @@ import (
 	"context"
 	"net/http"
 	"os"
+	"os/exec"
 	"strings"
 	"sync"
 	"syscall"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/integrationtest"
 )
 
 var services = []string{"gateway", "daemon", "placement"}
@@ -136,6 +138,46 @@ func TestAServerThatBootsWithoutSpaceSaysSoAndContinues(t *testing.T) {
 		s.start(services...)
 		s.awaitFull("serves no reads", true)
 		free()
+		s.awaitRecovery()
+	})
+}
+
+// awaitStop waits until the daemon has ended by itself, and returns its last message.
+func (s *server) awaitStop() string {
+	s.Helper()
+	cmd := s.running["daemon"]
+	delete(s.running, "daemon")
+	timeout := time.AfterFunc(90*time.Second, func() { _ = cmd.Process.Kill() })
+	defer timeout.Stop()
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 1 {
+		s.Fatalf("the daemon ended with %v", err)
+	}
+	lines := strings.Split(strings.TrimSpace(s.log("daemon")), "\n")
+	return lines[len(lines)-1]
+}
+
+func TestADaemonStopsWhileItsStateVolumeFails(t *testing.T) {
+	integrationtest.Needs(t, "mkfs.ext4")
+	withServer(t, func(s *server) {
+		image, dir := s.path("state.img"), s.path("var/daemon")
+		s.must(exec.Command("mkfs.ext4", "-q", image, "192M").Run())
+		s.must(os.Mkdir(dir, 0o700))
+		mount := func() { s.must(exec.Command("mount", "-o", "loop", image, dir).Run()) }
+		wantRemedy := func(message string) {
+			if !strings.Contains(message, dir) || !strings.Contains(message, "repair the file system") {
+				s.Fatalf("the daemon's last message: %s", message)
+			}
+		}
+		mount()
+		s.startWithObject()
+		s.must(syscall.Mount("", dir, "", syscall.MS_REMOUNT, "abort")) // as after an error of the drive
+		s.tryS3(http.MethodPut, "during")                               // it writes metadata
+		wantRemedy(s.awaitStop())
+		s.start("daemon")
+		wantRemedy(s.awaitStop())
+		s.must(syscall.Unmount(dir, 0))
+		mount()
+		s.start("daemon")
 		s.awaitRecovery()
 	})
 }

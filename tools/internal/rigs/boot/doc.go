@@ -1,7 +1,7 @@
 // Package boot tests that a server comes up by itself.
 //
 // Its tests run the three services as processes, in network and mount namespaces of their own,
-// which needs root. They withhold addresses, or keep the volume of the state directories full.
-// Nothing restarts a service, so one that exits fails the test. The package has no code besides
-// its tests.
+// which needs root. They withhold addresses, or make the volume of a state directory full or faulty.
+// Nothing restarts a service, so one that exits unexpectedly fails the test. The package has no code
+// besides its tests.
 package boot

@@ -185,18 +185,21 @@ func (s *server) await(what string, done func() bool) {
 	}
 }
 
-// awaitS3 repeats a request until it succeeds.
-func (s *server) awaitS3(method, key string) {
-	s.Helper()
+// tryS3 reports whether a request succeeds.
+func (s *server) tryS3(method, key string) bool {
 	c := signed.Client{Endpoint: "http://" + address + ":9000", Keys: signed.Keys{AccessKey: "ADMIN", SecretKey: secret, Region: "us-east-1"}}
 	call := signed.Call{Method: method, Bucket: "files", Key: key}
 	if method == http.MethodPut && key != "" {
 		call.Body = make([]byte, 200*ashlar.KiB)
 	}
-	s.await(method+" of files/"+key, func() bool {
-		resp, err := c.Send(s.Context(), call)
-		return err == nil && resp.Body.Close() == nil || signed.HasCode(err, "BucketAlreadyOwnedByYou")
-	})
+	resp, err := c.Send(s.Context(), call)
+	return err == nil && resp.Body.Close() == nil || signed.HasCode(err, "BucketAlreadyOwnedByYou")
+}
+
+// awaitS3 repeats a request until it succeeds.
+func (s *server) awaitS3(method, key string) {
+	s.Helper()
+	s.await(method+" of files/"+key, func() bool { return s.tryS3(method, key) })
 }
 
 // awaitFull waits until the status has STATE_DIR_FULL with some words, or until it has not.
