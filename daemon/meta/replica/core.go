@@ -78,6 +78,8 @@ type core struct {
 	ticks int
 	// quiescent: no replica needed ticks after the last one. asleep: and the ticker is slow. See quiesce.go.
 	quiescent, asleep bool
+	// flushIn counts the ticks until the applied entries are flushed, or is zero. See flush.go.
+	flushIn int
 }
 
 // run ends with ctx; whoever still waits is told by Host.wait.
@@ -209,6 +211,7 @@ func (c *core) applied(r *replica, t *applyTask) {
 	if last := t.entries[len(t.entries)-1]; last.GetIndex() > rc.store.applied {
 		rc.store.applied, rc.store.appliedTerm = last.GetIndex(), last.GetTerm()
 	}
+	c.scheduleFlush(r)
 	c.respond(r, t.responses)
 	rc.store.trimCache()
 	c.compact(r)
@@ -302,6 +305,9 @@ func (c *core) dispatch(r *replica, m *raftpb.Message) {
 	switch {
 	case m.GetTo() == raft.LocalAppendThread:
 		c.logs = append(c.logs, c.logTaskOf(r, m))
+		if len(m.GetEntries()) > 0 {
+			c.flushIn = 0 // their sync covers what has been applied
+		}
 	case m.GetTo() == raft.LocalApplyThread:
 		c.applies = append(c.applies, c.applyTaskOf(r, m))
 	case m.GetType() == raftpb.MsgApp && !c.mayOverwrite(r, m): // raft sends it again after a heartbeat

@@ -49,7 +49,8 @@
 // of Pebble's write-ahead log at most, and the log entries were synced before
 // their effects were written: whatever effects are gone are applied again, and
 // those that are there are skipped by the index. Hence kill -9 is safe at any
-// point, and the batch of effects needs no sync of its own.
+// point, and the batch of effects needs no sync of its own. It gets one only
+// when no log entry follows soon (flush.go).
 //
 // A received snapshot is collected under the next generation and becomes the
 // state by one batch that names that generation in 'a', cuts the log and drops

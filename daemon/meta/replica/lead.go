@@ -35,6 +35,7 @@ const (
 
 func (c *core) tickAll() {
 	c.ticks++
+	c.tickFlush()
 	for _, r := range c.replicas {
 		c.guard(r, func() { c.tick(r) })
 	}

@@ -28,6 +28,8 @@ type logTask struct {
 	lost, erase bool
 	// discard, if not zero, is a generation of rows that nobody will use.
 	discard uint32
+	// flush makes all earlier writes of the host durable. Such a task has no replica.
+	flush bool
 }
 
 // writeLogs is the log writer: one goroutine, one Pebble batch and one sync
@@ -58,6 +60,13 @@ func (h *Host) writeTasks(tasks []logTask) error {
 	done := make([]event, 0, len(tasks))
 	for i := range tasks {
 		t := &tasks[i]
+		if t.flush {
+			sync = true
+			if err := batch.LogData(nil, nil); err != nil { // Pebble does not sync an empty batch
+				return err
+			}
+			continue
+		}
 		if t.install != nil {
 			if err := commit(batch, sync); err != nil {
 				return err

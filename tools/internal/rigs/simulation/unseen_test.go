@@ -450,14 +450,17 @@ func TestDrainedJournalReturnsToAShardThatServes(t *testing.T) {
 // the row that stops the shard must not make their logs outrank it.
 func TestLastReplicaKeepsAWriteThatNoJournalHas(t *testing.T) {
 	shape := Shape{Hosts: 3, Zones: 3, Disks: 1, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
-	for last := range shape.Hosts {
+	// The power fails just after the replica's own flush (two ticks), some time later, or after the commit of the head.
+	idles := []time.Duration{250 * time.Millisecond, 2 * time.Second, 2 * health.JournalLagMax}
+	for n := range shape.Hosts * len(idles) {
+		last, idle := n%shape.Hosts, idles[n/shape.Hosts]
 		for _, delay := range []time.Duration{0, 100 * time.Millisecond, time.Second, 30 * time.Second} {
-			t.Run(fmt.Sprintf("host=%d,delay=%v", last, delay), func(t *testing.T) {
+			t.Run(fmt.Sprintf("host=%d,idle=%v,delay=%v", last, idle, delay), func(t *testing.T) {
 				runHistories(t, shape, func(h *histories) {
 					newer, others := h.hosts[last], slices.Delete(slices.Clone(h.hosts), last, last+1)
 					restore, restoreJournal := h.imageOf(others, false, true), h.imageOfJournal()
 					h.write("lost", 1)
-					h.wait(2 * health.JournalLagMax) // the replica flushes its commit index only with the next entry, the head
+					h.wait(idle)
 					h.power(newer, 1)
 					restore()
 					restoreJournal()
