@@ -198,14 +198,16 @@ func TestUnlistedReplicaReturnsAfterARecovery(t *testing.T) {
 // Everything goes back to before a replica moved, except for that replica. The old ones serve without it.
 func TestUnlistedReplicaStopsAnOlderShard(t *testing.T) {
 	shape := Shape{Hosts: 4, Zones: 4, Disks: 1, Large: ashlar.Code{K: 1, M: 3}, Small: ashlar.Code{K: 1, M: 3}}
+	const beforeFlush = 50 * time.Millisecond // the last write is only in the log
 	for _, test := range []struct {
 		offline bool
 		writes  int
-		// idle is the time until the power cut. After a short one, the last write is only in the log.
+		// idle is the time until the power cut.
 		idle time.Duration
 	}{
 		{false, 10, 2 * health.JournalLagMax}, {true, 10, 2 * health.JournalLagMax},
 		{false, 10, time.Second}, {true, 10, time.Second}, {false, 1, time.Second}, {true, 1, time.Second},
+		{false, 10, beforeFlush}, {true, 10, beforeFlush}, {false, 1, beforeFlush}, {true, 1, beforeFlush},
 	} {
 		t.Run(fmt.Sprintf("offline=%v,writes=%d,idle=%v", test.offline, test.writes, test.idle), func(t *testing.T) {
 			runHistories(t, shape, func(h *histories) {
