@@ -44,10 +44,18 @@ func (h *Host) CheckStripes(ctx context.Context, request []byte) ([]byte, error)
 func (h *Host) checks() *health.Check {
 	report := h.census.Report(h.place.CheckWanted())
 	if report != nil {
-		report.ConsistencyError = h.roll.Failure()
+		report.ConsistencyError = h.consistencyFailure()
 		report.JournalError = h.comparingFailure()
 	}
 	return report
+}
+
+// consistencyFailure says why this host's search for missing pieces has stalled, or returns "".
+func (h *Host) consistencyFailure() string {
+	if q := h.repairs.Load(); q != nil && q.Stalled() {
+		return health.CheckQueueStalled
+	}
+	return h.roll.Failure()
 }
 
 // tempSpace keeps temporary files from filling the state directory, which would stop writes.

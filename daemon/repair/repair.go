@@ -55,6 +55,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/internal/loop"
+	"ashlar/daemon/internal/stall"
 	"ashlar/daemon/locate"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
@@ -162,6 +163,8 @@ type Queue struct {
 
 	unlimited     atomic.Bool
 	noLookupUntil atomic.Int64 // Unix ns; see work.orphaned
+
+	full stall.Watch // expects a piece to leave once Take has rejected one
 
 	mu struct { // guards the rows on disk as well
 		sync.Mutex
@@ -319,8 +322,15 @@ func (q *Queue) Add(m stripe.Missed) {
 func (q *Queue) Take(m stripe.Missed) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.takeLocked(m)
+	taken := q.takeLocked(m)
+	if !taken && q.mu.pieces >= QueueMax {
+		q.full.Expect()
+	}
+	return taken
 }
+
+// Stalled reports whether a check has waited too long for capacity: Take has rejected a piece, and none has left since.
+func (q *Queue) Stalled() bool { return q.full.Why() != "" }
 
 func (q *Queue) takeLocked(m stripe.Missed) bool {
 	if !q.noteLocked(m) {
@@ -356,6 +366,7 @@ func (q *Queue) forget(id wire.PieceID) {
 		}
 		delete(q.mu.unreadable, id.Stripe)
 		q.endOverflowLocked()
+		q.full.Rest()
 	}
 	row, _ := encode(stripe.Missed{PieceID: id})
 	if err := q.db.Delete(row, pebble.NoSync); err != nil {

@@ -1,25 +1,30 @@
 package rollcall
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
 
+	"ashlar"
 	"ashlar/daemon/internal/memdisks"
+	"ashlar/daemon/internal/stall"
 	"ashlar/daemon/stripe"
+	"ashlar/segment"
 )
 
 func TestOnlyRepeatedFailuresAreReported(t *testing.T) {
 	play(t, "silent disks", func(t *testing.T, s *scene) {
 		s.store(0, 1, time.Hour, 0, 1, 2)
 		s.FailAll(memdisks.Has, 1)
-		for range failuresMin {
+		for range stall.FailuresMin {
 			if why := s.r.Failure(); why != "" {
 				t.Fatalf("too early: %s", why)
 			}
+			sleep(stall.Limit / 2)
 			s.checkEvents()
 		}
-		if why := s.r.Failure(); !strings.Contains(why, "does not respond") {
+		if why := s.r.Failure(); !strings.Contains(why, "no response from disk") {
 			t.Errorf("the failure is %q", why)
 		}
 		s.Intercept(nil)
@@ -38,18 +43,48 @@ func TestAFullRepairQueueIsNoFailure(t *testing.T) {
 			rejected++
 			return false
 		}
-		for range failuresMin {
+		for range stall.FailuresMin {
+			sleep(stall.Limit)
 			s.checkEvents()
 		}
-		if why := s.r.Failure(); why != "" || rejected < failuresMin {
+		if why := s.r.Failure(); why != "" || rejected < stall.FailuresMin {
 			t.Errorf("after %d rejected pieces, the failure is %q", rejected, why)
 		}
 		s.r.Remove(s.Disks[0].ID)
-		for range failuresMin {
+		for range stall.FailuresMin {
+			sleep(stall.Limit)
 			s.checkEvents()
 		}
 		if why := s.r.Failure(); !strings.Contains(why, "cannot be listed") {
 			t.Errorf("without its disk, the failure is %q", why)
 		}
 	})
+}
+
+// slowLog is an index without end, of which each page takes a while.
+type slowLog struct {
+	Log
+	page time.Duration
+}
+
+func (l slowLog) EachFrom(ctx context.Context, _ ashlar.StripeID, fn func(segment.Info) bool) error {
+	if err := ashlar.Sleep(ctx, l.page); err != nil {
+		return err
+	}
+	for fn(segment.Info{Written: time.Now()}) {
+	}
+	return nil
+}
+
+func TestACheckThatHangsIsReportedButNotALongOne(t *testing.T) {
+	for page, want := range map[time.Duration]bool{time.Minute: false, 24 * time.Hour: true} {
+		play(t, page.String(), func(t *testing.T, s *scene) {
+			s.r.Add(s.Disks[0].ID, slowLog{s.Disks[0], page})
+			go s.r.Run(t.Context())
+			sleep(3 * stall.Limit)
+			if why := s.r.Failure(); (why != "") != want || s.r.Checked() != 0 {
+				t.Errorf("the failure is %q, and epoch %d is checked", why, s.r.Checked())
+			}
+		})
+	}
 }

@@ -231,6 +231,7 @@ func (round *fillRound) compareGroup(ctx context.Context, g dueGroup, list *work
 	}
 	for at := (cursor{}); !at.ended && ctx.Err() == nil; {
 		c.compareNext(ctx, g.id, &at)
+		r.watch.Step()
 		if !endangered(m, g.id) {
 			r.pace.yield(ctx, r.cfg.Busy)
 		}

@@ -10,6 +10,7 @@ import (
 func (s *scene) checkEvents() {
 	s.r.noteEvents(s.Map(), time.Now())
 	s.r.comparePending(s.t.Context(), s.Map(), time.Now())
+	s.r.watch.Rest()
 }
 
 func TestACheckIsRepeatedIfItHasSkippedALocalDisk(t *testing.T) {

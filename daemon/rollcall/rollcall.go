@@ -38,6 +38,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/internal/loop"
+	"ashlar/daemon/internal/stall"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
@@ -146,6 +147,7 @@ type Roll struct {
 	newBacklog chan struct{} // of capacity 1
 	untried    int           // the stripes that waited when the feeder last looked
 	pace       pace          // of compareFills
+	watch      stall.Watch   // of the goroutine of Run
 
 	kept map[ashlar.StripeID]bool // belongs to comparePending
 
@@ -163,9 +165,6 @@ type Roll struct {
 		// overtaken has the young pieces that arrived after a comparison of the stripes until comparedUntil began.
 		overtaken     []Held
 		comparedUntil time.Time
-		// failures counts the comparisons in a row that have left a pending check undone, and failure says why.
-		failures int
-		failure  string
 
 		bases   map[*topology.Group]basis
 		basesOf *topology.Map // nil after a change of logs
@@ -251,6 +250,7 @@ func (r *Roll) Run(ctx context.Context) {
 		if !m.Formed() {
 			continue
 		}
+		r.watch.Step()
 		now := time.Now()
 		changed := r.noteEvents(m, now)
 		if now.After(nextPending) && r.pendingDue(m, now) {
@@ -265,6 +265,7 @@ func (r *Roll) Run(ctx context.Context) {
 			r.save()
 			saved = now
 		}
+		r.watch.Rest()
 	}
 }
 

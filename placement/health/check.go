@@ -14,9 +14,9 @@ import (
 type Check struct {
 	// Steps changes whenever the host advances a data check. It is 0 from versions 1 to 5.
 	Steps uint64 `json:"-"`
-	// ConsistencyError says why the host's consistency check (daemon/rollcall) keeps failing.
+	// ConsistencyError says why the host's consistency check (daemon/rollcall) has stalled.
 	ConsistencyError string `json:"-"`
-	// JournalError says why the host's comparison of the journal on its disks with the shards is failing.
+	// JournalError says why the host's comparison of its disks and replaced replicas with the shards has stalled.
 	JournalError string `json:"-"`
 	// Leads: the host runs the checks, because it leads metadata shard 0. Only then is the rest
 	// set.
@@ -47,7 +47,7 @@ const CheckOverflow = "more pieces are missing than the repair queues hold"
 
 // These parts of a Check's Error select the remedy. Older releases send them too, so they must not be reworded.
 const (
-	// CheckSilent precedes the names of the hosts that did not respond.
+	// CheckSilent precedes the names of the hosts, or the disk, that did not respond.
 	CheckSilent = "no response from "
 	// CheckUnsorted precedes " on HOST: " and the cause. Versions up to 5 name no host.
 	CheckUnsorted = "the stripes cannot be sorted"
@@ -55,6 +55,14 @@ const (
 	CheckMisplaced = "a partition is not where the bucket says"
 	// CheckShard precedes the number of a shard that cannot be read.
 	CheckShard = "metadata shard "
+)
+
+// These are causes in a Check's ConsistencyError or JournalError.
+const (
+	// CheckHangs says that the work neither advances nor fails.
+	CheckHangs = "it makes no progress"
+	// CheckQueueStalled says that the missing pieces which a check finds cannot be queued.
+	CheckQueueStalled = "its repair queue is full, and no repair completes"
 )
 
 // shardRemedy is the advice for an error that begins with CheckShard.
@@ -121,17 +129,19 @@ func (c CheckFacts) sortingHost() string {
 	return cmp.Or(oneLine(host), "each host")
 }
 
-// checkBlockers are the health codes that explain why a check does not end, and have the remedy.
+// checkBlockers are the health codes that can stop every check, and have the remedy.
 var checkBlockers = []string{ShardsLost, ShardsRolledBack, ShardsUnavailable, ShardsMissing, QuorumOutdated,
-	ServiceTooOld, StateDirFull, LinkDown, SplitStalled}
+	ServiceTooOld, StateDirFull}
 
-// checks raises the checks that do not end. It must follow the codes of checkBlockers.
+// checks raises the checks that do not end. It must follow SPLIT_STALLED and the codes of checkBlockers.
 func (r *raiser) checks() {
-	if (Status{Codes: r.out}).raises(checkBlockers...) {
+	raised := Status{Codes: r.out}
+	if raised.raises(checkBlockers...) {
 		return
 	}
 	c := r.f.Check
-	if c.stalled() {
+	waitsForSplit := c.Idle == 0 && strings.Contains(c.Error, CheckMisplaced) && raised.raises(SplitStalled)
+	if c.stalled() && !waitsForSplit {
 		why, remedy := c.obstacle()
 		if moves := r.st.Moves; moves == nil || moves.Stalled != why { // else MOVES_STALLED says the same
 			r.add(CheckStalled, "", remedy, "Missing pieces can go unnoticed, because %s.", why)
@@ -139,21 +149,29 @@ func (r *raiser) checks() {
 	}
 	if len(r.f.Inconclusive) > 0 { // one cause shows on many hosts
 		first := r.f.Inconclusive[0]
-		r.add(CheckStalled, first.Host, "restart the daemon that has the disk; if the error stays, `ashlar disk replace`",
-			"The consistency check keeps failing on %s. %s says: %s.", plural(len(r.f.Inconclusive), "host"), first.Host, oneLine(first.Why))
+		r.add(CheckStalled, first.Host, hostRemedy(first),
+			"The consistency check has stalled on %s. %s says: %s.", plural(len(r.f.Inconclusive), "host"), first.Host, oneLine(first.Why))
 	}
 	if len(r.f.Uncompared) > 0 {
 		first := r.f.Uncompared[0]
-		r.add(CheckStalled, first.Host, comparisonRemedy(first),
+		r.add(CheckStalled, first.Host, hostRemedy(first),
 			"Lost metadata changes can go unnoticed, because the disks of %s cannot be compared with the metadata. %s says: %s.",
 			plural(len(r.f.Uncompared), "host"), first.Host, oneLine(first.Why))
 	}
 }
 
-// comparisonRemedy returns the advice for an entry of Facts.Uncompared.
-func comparisonRemedy(host Stalled) string {
-	if strings.HasPrefix(host.Why, CheckShard) {
+// hostRemedy returns the advice for an entry of Facts.Inconclusive or Facts.Uncompared.
+func hostRemedy(host Stalled) string {
+	journal := "journalctl -u ashlar-daemon on " + host.Host
+	switch {
+	case host.Why == CheckHangs:
+		return journal + ", then restart that daemon"
+	case host.Why == CheckQueueStalled:
+		return "bring offline disks back, and free space on full ones; if there are none, " + journal
+	case strings.HasPrefix(host.Why, CheckShard):
 		return shardRemedy
+	case strings.HasPrefix(host.Why, CheckSilent):
+		return "check the network; if it works, restart the daemon that has the disk; if the error stays, `ashlar disk replace`"
 	}
 	return "restart the daemon on " + host.Host + "; if a disk still cannot be read, `ashlar disk replace`"
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar"
 	"ashlar/placement/topology"
 )
 
@@ -51,7 +52,9 @@ func TestAStalledCheckHasARemedyForItsCause(t *testing.T) {
 		"state directory on b3":    {Check: CheckFacts{Failing: true, Error: "the stripes cannot be sorted on b3: write: no space left on device"}},
 		"directory on each host":   {Check: CheckFacts{Failing: true, Error: "the stripes cannot be sorted: no space left on device"}},
 		"on b1, then restart":      {Check: CheckFacts{Pending: true, Idle: time.Hour, Coordinator: "b1"}},
-		"daemon that has the disk": {Inconclusive: []Stalled{{"b1", "disk b2/d01 does not respond"}}},
+		"daemon that has the disk": {Inconclusive: []Stalled{{"b1", "no response from disk b2/d01"}}},
+		"on b2, then restart":      {Inconclusive: []Stalled{{"b2", CheckHangs}}},
+		"bring offline disks back": {Inconclusive: []Stalled{{"b2", CheckQueueStalled}}},
 	} {
 		m, f := healthy(t)
 		f.Check, f.Inconclusive, f.Uncompared = c.Check, c.Inconclusive, c.Uncompared
@@ -64,6 +67,23 @@ func TestAStalledCheckHasARemedyForItsCause(t *testing.T) {
 		f.Outdated = true
 		if st := Judge(m, f); st.raises(CheckStalled) {
 			t.Errorf("another code explains it:\n%s", rendered(t, st))
+		}
+	}
+}
+
+func TestOnlyARelatedCodeHidesAStalledCheck(t *testing.T) {
+	for failure, want := range map[string]bool{CheckUnsorted: true, CheckMisplaced: false} {
+		m, f := healthy(t)
+		gateway := Service{Role: "gateway", Name: "g1", Gateway: GatewayReport{StalledPartition: "bucket b"}}
+		f.Services = append(f.Services, gateway)
+		f.Links = []Link{{From: gateway, To: []ashlar.HostID{m.Hosts[0].ID}}}
+		f.Check = CheckFacts{Failing: true, Error: failure}
+		if st := Judge(m, f); st.raises(CheckStalled) != want || !st.raises(LinkDown) || !st.raises(SplitStalled) {
+			t.Errorf("%s:\n%s", failure, rendered(t, st))
+		}
+		f.Uncompared = []Stalled{{"b3", CheckHangs}}
+		if st := Judge(m, f); !st.raises(CheckStalled) {
+			t.Errorf("a comparison hangs:\n%s", rendered(t, st))
 		}
 	}
 }

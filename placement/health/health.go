@@ -225,9 +225,9 @@ type Facts struct {
 	OldestReport time.Time
 	// Check is how the data check stands.
 	Check CheckFacts
-	// Inconclusive lists the hosts whose consistency check keeps failing.
+	// Inconclusive lists the hosts whose consistency check has stalled.
 	Inconclusive []Stalled
-	// Uncompared lists the hosts that keep failing to compare the journal on their disks with the shards.
+	// Uncompared lists the hosts whose comparison of their disks and replaced replicas with the shards has stalled.
 	Uncompared []Stalled
 	// ShardBytes is what the leader of each shard last said of its size.
 	ShardBytes []uint64

@@ -299,7 +299,8 @@ func (s *Machine) repairFacts(f *health.Facts) {
 		f.RepairSurvives = worst(f.RepairSurvives, c.bound)
 	}
 	s.stallFacts(&f.Check)
-	f.Inconclusive, f.Uncompared = s.inconclusive(), s.uncompared()
+	f.Inconclusive = s.stalledHosts(func(mem *heard) hostStall { return mem.consistency })
+	f.Uncompared = s.stalledHosts(func(mem *heard) hostStall { return mem.comparison })
 	slices.Sort(f.UnreadableObjects)
 	f.UnreadableObjects = slices.Compact(f.UnreadableObjects)
 	f.Unreadable = max(f.Unreadable, uint64(len(stripes)), uint64(len(f.UnreadableObjects)))

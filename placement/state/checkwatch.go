@@ -19,6 +19,8 @@ const (
 	// checkIdleAfter, plus the duration of the last check, covers the work that counts no steps,
 	// such as a scan of rows without stripes.
 	checkIdleAfter = time.Hour
+	// stallConfirmAfter lets a host repeat its attempt after a pause of the machines or the outage of a shard.
+	stallConfirmAfter = 2 * time.Minute
 )
 
 // checkWatch follows the progress of the data check.
@@ -28,6 +30,7 @@ type checkWatch struct {
 	advanced     time.Time // when a host last made a step, or no step was to be expected
 	failures     int       // in a row
 	failingSince time.Time
+	shardOffline time.Time // when a shard was last seen without a leader
 }
 
 // hearProgress notes the steps and failures in a heartbeat. Call it before its report becomes the last one.
@@ -36,10 +39,7 @@ func (s *Machine) hearProgress(mem *heard, hb Heartbeat) {
 	if report.Steps == 0 || report.Steps != mem.checkSteps { // a host that counts none may be working
 		w.advanced = s.ticked
 	}
-	if mem.consistencyError == "" {
-		mem.inconclusiveSince = s.ticked
-	}
-	mem.checkSteps, mem.consistencyError = report.Steps, report.ConsistencyError
+	mem.checkSteps = report.Steps
 	if !report.Leads {
 		return
 	}
@@ -60,6 +60,7 @@ func (s *Machine) watchCheck() {
 	for i := range m.Shards {
 		if m.Shards[i].Existed() && s.ticked.Sub(s.shards[ashlar.ShardID(i)].at) > leaderlessAfter {
 			c.watch.failures, c.watch.advanced = 0, s.ticked
+			c.watch.shardOffline = s.ticked
 		}
 	}
 	needed := m.Formed() && !c.older && (c.pending() || c.watch.expected)
@@ -94,45 +95,38 @@ func (s *Machine) stallFacts(f *health.CheckFacts) {
 	}
 }
 
-// inconclusive returns the hosts whose consistency check keeps failing.
-func (s *Machine) inconclusive() (hosts []health.Stalled) {
-	for _, h := range s.Map().Hosts {
-		mem := s.heard[h.ID]
-		if mem == nil || h.State != topology.HostUp || mem.consistencyError == "" {
-			continue
-		}
-		if s.watchedFor(mem.inconclusiveSince) >= checkFailingAfter {
-			hosts = append(hosts, health.Stalled{Host: h.Name, Why: mem.consistencyError})
-		}
-	}
-	return hosts
+// hostStall is a host's report that one of its own checks has stalled. The host decides that (daemon/internal/stall).
+type hostStall struct {
+	why   string
+	since time.Time
 }
 
-// comparisonWatch follows a host's comparison of the journal on its disks with the shards.
-type comparisonWatch struct {
-	failure string
-	since   time.Time // of the first failure in a row
-}
-
-func (w *comparisonWatch) hear(now time.Time, hb Heartbeat) {
-	if w.failure == "" {
+func (w *hostStall) hear(now time.Time, why string) {
+	if w.why == "" {
 		w.since = now
 	}
-	w.failure = ""
-	if hb.Check != nil {
-		w.failure = hb.Check.JournalError
-	}
+	w.why = why
 }
 
-// uncompared returns the hosts whose comparison keeps failing.
-func (s *Machine) uncompared() (hosts []health.Stalled) {
+func (mem *heard) hearStalls(now time.Time, hb Heartbeat) {
+	var report health.Check
+	if hb.Check != nil {
+		report = *hb.Check
+	}
+	mem.consistency.hear(now, report.ConsistencyError)
+	mem.comparison.hear(now, report.JournalError)
+}
+
+// stalledHosts returns the online hosts that keep reporting the stall of one check.
+func (s *Machine) stalledHosts(check func(*heard) hostStall) (hosts []health.Stalled) {
 	for _, h := range s.Map().Hosts {
 		mem := s.heard[h.ID]
-		if mem == nil || h.State != topology.HostUp || mem.comparison.failure == "" {
+		if mem == nil || h.State != topology.HostUp {
 			continue
 		}
-		if s.watchedFor(mem.comparison.since) >= checkFailingAfter {
-			hosts = append(hosts, health.Stalled{Host: h.Name, Why: mem.comparison.failure})
+		stall := check(mem)
+		if stall.why != "" && min(s.watchedFor(stall.since), s.watchedFor(s.check.watch.shardOffline)) >= stallConfirmAfter {
+			hosts = append(hosts, health.Stalled{Host: h.Name, Why: stall.why})
 		}
 	}
 	return hosts

@@ -102,7 +102,7 @@ func TestADataCheckThatNoHostAdvancesIsRaised(t *testing.T) {
 func (c *crew) wantOnlyLastingFailure(field *string, why string) {
 	c.t.Helper()
 	*field = why
-	c.minutes(9, func() {})
+	c.minutes(1, func() {})
 	c.wantStall("a short failure", "")
 	c.minutes(2, func() {})
 	c.wantStall("a lasting failure", "b says: "+why)
@@ -131,4 +131,16 @@ func TestTheTimeThatTheLeaderWasSuspendedIsNoStall(t *testing.T) {
 	c.now = c.now.Add(2 * time.Hour)
 	c.minutes(1, func() {})
 	c.wantStall("the machine has resumed", "")
+}
+
+func TestAHostMayRepeatItsComparisonAfterTheOutageOfAShard(t *testing.T) {
+	c := newWatchedCrew(t)
+	c.beats[1].Check.JournalError = "metadata shard 0 cannot be compared"
+	for range 15 {
+		c.pass(time.Minute)
+	}
+	c.minutes(1, func() {})
+	c.wantStall("the shard is back", "")
+	c.minutes(2, func() {})
+	c.wantStall("it still fails", "cannot be compared")
 }

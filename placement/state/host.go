@@ -73,7 +73,7 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	mem.lagging, mem.moves, mem.service = hb.Lagging, hb.Moves, hb.Service
 	mem.unreachable = hb.Unreachable
 	mem.comparing = hb.Comparing
-	mem.comparison.hear(s.ticked, hb)
+	mem.hearStalls(s.ticked, hb)
 	s.progress.hear(now, h.ID, hb.Boot, hb.Moves)
 	s.hearShards(now, h.ID, mem, hb)
 	all := s.takeDisks(now, h.ID, mem, hb)

@@ -278,7 +278,6 @@ type heard struct {
 	unreachable  []ashlar.HostID
 	checked      ashlar.Epoch
 	comparing    bool
-	comparison   comparisonWatch
 	// seen is the epoch in its last heartbeat. The reports of its disks are no older than reported.
 	seen, reported ashlar.Epoch
 	lost           []ashlar.ReplicaID
@@ -290,10 +289,9 @@ type heard struct {
 	service        health.Service
 	// repairingSince is when its repair queue last began to fill.
 	repairingSince time.Time
-	// checkSteps and consistencyError are from its last health.Check. It has had an error since inconclusiveSince.
-	checkSteps        uint64
-	consistencyError  string
-	inconclusiveSince time.Time
+	// checkSteps, consistency and comparison are from its last health.Check.
+	checkSteps              uint64
+	consistency, comparison hostStall
 	// comparedSet indexes the comparisons of the report comparedOf.
 	comparedOf  *health.Moves
 	comparedSet map[health.Filled]bool

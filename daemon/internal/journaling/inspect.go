@@ -19,6 +19,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/internal/peer"
+	"ashlar/daemon/internal/stall"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/meta/replica"
@@ -88,38 +89,10 @@ func (w *Writer) Comparing(disks []ashlar.DiskID) bool {
 	return false
 }
 
-// A listing can take hours, and the quorum takes a failure that is reported for long for a stall. So a failure is
-// reported for failureExpiry, unless the attempts have failed over failureLasting: then until one succeeds.
-const (
-	failureExpiry  = 3 * time.Minute
-	failureLasting = 10 * time.Minute
-)
-
-// failedAttempts describes the attempts to compare the disks that have failed in a row.
-type failedAttempts struct {
-	first, last time.Time
-	err         error // of the last
-}
-
-// noteAttempt records the result of an attempt to compare the disks.
-func (w *Writer) noteAttempt(err error) {
-	if err == nil {
-		w.compareFailure.Store(nil)
-		return
-	}
-	now := time.Now()
-	failed := &failedAttempts{first: now, last: now, err: err}
-	if before := w.compareFailure.Load(); before != nil {
-		failed.first = before.first
-	}
-	w.compareFailure.Store(failed)
-}
-
-// ComparingFailure says why the comparison of the disks of this host is failing, or returns "".
+// ComparingFailure says why the comparison of this host's disks and replaced replicas has stalled, or returns "".
 func (w *Writer) ComparingFailure() string {
-	f := w.compareFailure.Load()
-	if f != nil && (time.Since(f.last) < failureExpiry || f.last.Sub(f.first) >= failureLasting) {
-		return f.err.Error()
+	if watch := w.inspecting.Load(); watch != nil {
+		return watch.Why()
 	}
 	return ""
 }
@@ -147,6 +120,7 @@ type inspection struct {
 	noting sync.Mutex // guards found while the disks are read in parallel
 	// retired has the time of the first comparison of each replica that was replaced.
 	retired map[ashlar.ReplicaID]time.Time
+	watch   stall.Watch
 }
 
 // traces is what the disks of this host have of one shard's journal.
@@ -160,7 +134,9 @@ type traces struct {
 func (w *Writer) inspect(ctx context.Context) {
 	in := &inspection{cfg: &w.cfg, listed: &w.inspected, keepBefore: &w.keepBefore, found: map[ashlar.ShardID]*traces{}}
 	in.retired = map[ashlar.ReplicaID]time.Time{}
+	w.inspecting.Store(&in.watch)
 	for failures := 0; ; {
+		in.watch.Step()
 		mapChanged := w.cfg.MapChanged()
 		var again <-chan time.Time
 		if m := w.cfg.Maps(); m.Formed() {
@@ -175,9 +151,9 @@ func (w *Writer) inspect(ctx context.Context) {
 			} else {
 				w.compared.Clear() // an added shard can make traces due, although no disk has returned
 			}
-			w.noteAttempt(cmp.Or(listErr, disksErr))
 			err := errors.Join(listErr, disksErr, replicasErr)
 			pending := len(in.due(m))+len(in.retired) > 0
+			in.noteAttempt(cmp.Or(listErr, disksErr, replicasErr), pending)
 			if err == nil && !pending {
 				err = in.publish(ctx, m)
 			}
@@ -192,6 +168,7 @@ func (w *Writer) inspect(ctx context.Context) {
 				}
 			}
 		}
+		in.watch.Rest()
 		select {
 		case <-mapChanged:
 		case <-w.cfg.Replicas().Retirements():
@@ -199,6 +176,16 @@ func (w *Writer) inspect(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// noteAttempt records the result of an attempt. Pending says that a second comparison has yet to follow.
+func (in *inspection) noteAttempt(err error, pending bool) {
+	if errors.Is(err, errNotKept) { // the placement leader may postpone that on purpose
+		err = nil
+	}
+	if err != nil || !pending {
+		in.watch.Ended(err)
 	}
 }
 
@@ -218,6 +205,7 @@ func (in *inspection) list(ctx context.Context, m *topology.Map) error {
 		failure = fmt.Errorf("disk %s cannot be read: %w", d.Name, err)
 	}
 	for from := (&ashlar.StripeID{}); from != nil && len(due) > 0; {
+		in.watch.Step()
 		lists, err := peer.Call(ctx, in.cfg.Counters, in.cfg.Self, time.Minute, wire.Counter.ListPieces, wire.ListRequest{From: *from, Max: surveyPage})
 		if err != nil {
 			return fmt.Errorf("the disks cannot be listed: %w", err)
@@ -245,6 +233,7 @@ func (in *inspection) list(ctx context.Context, m *topology.Map) error {
 			if _, isDue := due[piece.At.Disk]; !isDue {
 				continue
 			}
+			in.watch.Step()
 			if index, err := in.index(ctx, m, piece); err != nil {
 				fail(piece.At.Disk, err)
 			} else {
@@ -267,6 +256,7 @@ func (in *inspection) describe(ctx context.Context, m *topology.Map, list wire.D
 		if _, ok := seen.Load(p.Stripe); ok {
 			continue
 		}
+		in.watch.Step()
 		at := wire.PieceRange{PieceID: p.PieceID, Disk: list.Disk, Epoch: m.Epoch}
 		told, err := peer.Call(ctx, in.cfg.Dial, in.cfg.Self, callMax, wire.Pieces.DescribePiece, at)
 		if gone(err) {
@@ -327,6 +317,7 @@ func (in *inspection) compareAll(ctx context.Context) (failure error) {
 		if !t.compared.IsZero() && time.Since(t.compared) < inspectAgain {
 			continue
 		}
+		in.watch.Step()
 		switch err := in.compare(ctx, shard, t); {
 		case err != nil:
 			failure = fmt.Errorf(health.CheckShard+"%d cannot be compared: %w", shard, err)
@@ -359,15 +350,18 @@ func (in *inspection) compareRetired(ctx context.Context) (failure error) {
 			in.retired[v.ID] = first
 			continue
 		}
+		in.watch.Step()
 		err := in.compareReplica(ctx, v)
-		if err == nil && again {
+		if err != nil {
+			err = fmt.Errorf(health.CheckShard+"%d cannot be compared with its replaced replica: %w", v.Shard, err)
+		} else if again {
 			err = in.cfg.Replicas().Erase(v.ID)
-		} else if err == nil {
+		} else {
 			in.retired[v.ID] = time.Now()
 		}
 		failure = cmp.Or(err, failure)
 	}
-	return cmp.Or(in.keepPieces(ctx, permanent), failure)
+	return cmp.Or(failure, in.keepPieces(ctx, permanent))
 }
 
 // compareReplica stops the shard, and fails, if the replica is of another history. It also fails while the

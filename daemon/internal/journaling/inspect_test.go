@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/stall"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
@@ -60,7 +61,7 @@ func TestAComparisonThatFailsNamesItsCause(t *testing.T) {
 			sleep(time.Minute)
 			r.fail(call, errFault)
 			r.editMap(func(m *topology.Map) { m.Disks[0].Since = time.Now() })
-			sleep(time.Minute)
+			sleep(stall.Limit + 2*time.Minute)
 			if got := r.w.ComparingFailure(); !strings.HasPrefix(got, cause) {
 				r.Errorf("%s fails: %q", call, got)
 			}
@@ -146,7 +147,7 @@ func TestAJournalThatTheMapLacksIsReportedOnlyOnceItsShardIsAdded(t *testing.T) 
 }
 
 func TestOnlyALastingFailureIsReportedDuringALongListing(t *testing.T) {
-	for failing, want := range map[time.Duration]bool{time.Minute: false, 15 * time.Minute: true} {
+	for failing, want := range map[time.Duration]bool{time.Minute: false, 8 * time.Minute: false, 15 * time.Minute: true} {
 		withJournal(t, 1, 3, func(r *rig) {
 			r.self = 1
 			r.restart()
@@ -159,10 +160,44 @@ func TestOnlyALastingFailureIsReportedDuringALongListing(t *testing.T) {
 			sleep(failing)
 			r.heal()
 			r.delay("describe", sec)
-			sleep(8 * time.Minute)
-			if got := r.w.ComparingFailure(); (got != "") != want {
-				r.Errorf("after failures for %v: %q", failing, got)
+			for minute := range 20 {
+				sleep(time.Minute)
+				if got := r.w.ComparingFailure(); (got != "") != want {
+					r.Errorf("%d minutes after failures for %v: %q", minute+1, failing, got)
+				}
 			}
 		})
 	}
+}
+
+func TestAComparisonThatHangsIsReported(t *testing.T) {
+	withJournal(t, 1, 3, func(r *rig) {
+		r.self = 1
+		r.restart()
+		sleep(time.Minute)
+		released := make(chan struct{})
+		r.inject("describe", func(context.Context, call) error { <-released; return nil })
+		r.editMap(func(m *topology.Map) { m.Disks[0].Since = time.Now() })
+		sleep(stall.Limit + time.Minute)
+		if r.w.ComparingFailure() == "" {
+			r.Error("nothing is reported")
+		}
+		close(released)
+		sleep(time.Hour)
+		if got := r.w.ComparingFailure(); got != "" {
+			r.Errorf("after the comparison: %q", got)
+		}
+	})
+}
+
+func TestAReplacedReplicaThatCannotBeComparedIsReported(t *testing.T) {
+	withJournal(t, 1, 3, func(r *rig) {
+		m := &topology.Map{Epoch: 2, NextReplica: 3, Hosts: []topology.Host{{ID: 1}, {ID: 2}}, Groups: make([]topology.Group, 1)}
+		m.Shards = []topology.Shard{{}, {Replicas: []topology.Replica{{ID: 2, Host: 2}}}}
+		r.host.Update(m)
+		sleep(stall.Limit + 3*time.Minute)
+		if got := r.w.ComparingFailure(); !strings.HasPrefix(got, "metadata shard 1 cannot be compared with its replaced replica") {
+			r.Errorf("with %d replaced replicas: %q", len(r.host.Retired()), got)
+		}
+	})
 }

@@ -13,6 +13,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/internal/loop"
+	"ashlar/daemon/internal/stall"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/replica"
 	"ashlar/daemon/stripe"
@@ -77,7 +78,7 @@ type Writer struct {
 	compared      sync.Map // and the one in which it was last compared with the shards
 	keepBefore    atomic.Pointer[time.Time]
 
-	compareFailure atomic.Pointer[failedAttempts] // nil after a success
+	inspecting atomic.Pointer[stall.Watch] // nil before Run
 
 	mu sync.Mutex
 	// A shard can have two: a restored quorum names an old replica again, while its successor still leads.
