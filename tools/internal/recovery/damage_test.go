@@ -38,6 +38,24 @@ func TestSettingAStoreAsideCanBeRepeated(t *testing.T) {
 	testInterruptions(t, damagedStore, "discard|position 1 h2")
 }
 
+// The other replicas of a shard can elect a leader while the daemon restarts.
+func TestSettingAStoreAsideCanBeAllThatIsNeeded(t *testing.T) {
+	for name, shards := range map[string][]ashlar.ShardID{"all shards": nil, "one shard": {1}} {
+		withCluster(t, name, func(c *cluster) {
+			damagedStore(c)
+			c.on("shards", func() error {
+				if !c.damagedStore[2] {
+					c.objects.serve()
+				}
+				return nil
+			})
+			c.mustRun(command{shards: shards})
+			c.expectOrders("discard on h2")
+			c.expectOutput("Shards serve again without the damaged metadata store")
+		})
+	}
+}
+
 func TestAStoreIsKeptForAShardThatWasNotExamined(t *testing.T) {
 	withCluster(t, "the shard is not wanted", func(c *cluster) {
 		sharedStore(c)

@@ -82,6 +82,9 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	case outdated: // the quorum needs recovery even if no shard is down
 	case len(down) == 0 && (!m.Restore.Unfinished.ID.IsZero() || r.hasUnfinished(m)):
 		return r.endUnfinished(ctx, m, last)
+	case len(down) == 0 && len(r.discarded) > 0:
+		r.say("Shards serve again without the damaged metadata store, so none is written from the journal.")
+		return r.report(ctx, &Findings{ID: m.Restore.Backup, Cluster: m.Name})
 	case len(down) == 0 && r.caughtUp:
 		r.say("The placement quorum has the newest cluster map, and all shards serve.")
 		return r.report(ctx, last)
