@@ -18,12 +18,12 @@ import (
 )
 
 // comparedRow returns the row by which a host says that it has compared its disks. The value is a hash of
-// when the host and each online disk came into service, so it stops matching when one of them returns.
+// when the host and each readable disk came into service, so it stops matching when one of them returns.
 func comparedRow(m *topology.Map, host *topology.Host) meta.Put {
 	sum := sha256.New()
 	fmt.Fprintln(sum, host.Since.UnixMilli())
 	for n, d := range m.Disks {
-		if d.Host == host.ID && m.Live(topology.DiskNum(n)) {
+		if d.Host == host.ID && m.Readable(topology.DiskNum(n)) {
 			fmt.Fprintln(sum, d.ID, d.Since.UnixMilli())
 		}
 	}
@@ -53,7 +53,7 @@ func (in *inspection) publish(ctx context.Context, m *topology.Map) error {
 	return in.cfg.Store.Commit(ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{row}})
 }
 
-// Compared fails unless every online host has compared all disks that the map shows online on it.
+// Compared fails unless every online host has compared all disks that the map shows readable on it.
 // It never fails while a service runs a release before version 5, which compares nothing.
 func Compared(ctx context.Context, store meta.Store, m *topology.Map) error {
 	for _, host := range m.Hosts {

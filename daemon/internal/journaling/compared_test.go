@@ -24,13 +24,14 @@ func TestAPartThatReturnsIsNotComparedYet(t *testing.T) {
 		change   func(*topology.Map)
 		compared bool
 	}{
-		"nothing":       {func(*topology.Map) {}, true},
-		"a disk":        {func(m *topology.Map) { m.Disks[0].Since = time.Now() }, false},
-		"the host":      {func(m *topology.Map) { m.Hosts[0].Since = time.Now() }, false},
-		"still offline": {func(m *topology.Map) { m.Hosts[0].State = topology.HostDown }, true},
-		"older release": {func(m *topology.Map) { m.Hosts[0].Since, m.Level = time.Now(), topology.Level4 }, true},
+		"nothing":          {func(*topology.Map) {}, true},
+		"a disk":           {func(m *topology.Map) { m.Disks[0].Since = time.Now() }, false},
+		"a read-only disk": {func(m *topology.Map) { m.Disks[1].LastResort = true }, false},
+		"the host":         {func(m *topology.Map) { m.Hosts[0].Since = time.Now() }, false},
+		"still offline":    {func(m *topology.Map) { m.Hosts[0].State = topology.HostDown }, true},
+		"older release":    {func(m *topology.Map) { m.Hosts[0].Since, m.Level = time.Now(), topology.Level4 }, true},
 	} {
-		m := &topology.Map{Level: topology.Level5, Hosts: []topology.Host{{ID: 1}}, Disks: []topology.Disk{{Host: 1}}}
+		m := &topology.Map{Level: topology.Level5, Hosts: []topology.Host{{ID: 1}}, Disks: []topology.Disk{{Host: 1}, {Host: 1, State: topology.DiskFailed}}}
 		store := oneRow{Put: comparedRow(m, &m.Hosts[0])}
 		test.change(m)
 		if err := Compared(t.Context(), store, m); (err == nil) != test.compared {

@@ -111,6 +111,7 @@
 //     it with the lineages (inspect.go). So the cost does not grow with the cluster. No piece of the
 //     journal leaves a disk before that, since the disk that it would move to is not listed again.
 //     Until the comparison, the host's heartbeat keeps the status from being plain HEALTHY.
+//     A failed disk counts too, while it serves reads. One that cannot be listed is reported, and stops no shard.
 //  2. It compares a replica that was replaced in the same way, before it erases that. One from before
 //     the first session cannot be compared. It is erased only if its own log shows that others took over.
 //  3. If it finds another history, it commits a row that stops the shard. Package

@@ -35,7 +35,8 @@ const inspectAgain = callMax
 
 var inspectBackoff = ashlar.Backoff{Min: 250 * time.Millisecond, Max: time.Minute}
 
-// onlinePeriod identifies a period in which a disk is online without a break.
+// onlinePeriod identifies a period in which a disk is online without a break. Here a disk is online if it
+// serves reads, even if it has failed or is marked out: its journal is evidence all the same.
 type onlinePeriod struct {
 	disk, host int64
 	doubt      ashlar.Epoch
@@ -43,7 +44,7 @@ type onlinePeriod struct {
 
 // onlinePeriodOf returns the current period of a disk, or false if it is offline.
 func onlinePeriodOf(m *topology.Map, n topology.DiskNum) (onlinePeriod, bool) {
-	if !m.Live(n) {
+	if !m.Readable(n) {
 		return onlinePeriod{}, false
 	}
 	d := &m.Disks[n]
@@ -115,7 +116,7 @@ type inspection struct {
 	cfg        *Config
 	listed     *sync.Map
 	keepBefore *atomic.Pointer[time.Time]
-	// found has the last piece of each session, for the shards that are yet to be compared.
+	// found has the traces of the shards that are yet to be compared.
 	found  map[ashlar.ShardID]*traces
 	noting sync.Mutex // guards found while the disks are read in parallel
 	// retired has the time of the first comparison of each replica that was replaced.
@@ -125,9 +126,16 @@ type inspection struct {
 
 // traces is what the disks of this host have of one shard's journal.
 type traces struct {
-	sessions map[uint64]listedCopy
-	indexes  map[uint64]uint64 // how far each session is in the log
+	indexes  map[uint64]uint64 // how far each session is in the log; 0 if that is not known
 	compared time.Time         // when they were first compared; zero if not since the last piece was noted
+}
+
+// lastPieces has one disk's last piece of each session, among those that begin with a header.
+type lastPieces map[shardSession]listedCopy
+
+type shardSession struct {
+	shard   ashlar.ShardID
+	session uint64
 }
 
 // inspect runs until ctx ends.
@@ -140,6 +148,7 @@ func (w *Writer) inspect(ctx context.Context) {
 		mapChanged := w.cfg.MapChanged()
 		var again <-chan time.Time
 		if m := w.cfg.Maps(); m.Formed() {
+			w.forgetOffline(m)
 			// Each step runs even if another has failed: one bad disk must not hide what the others show.
 			listErr := in.list(ctx, m)
 			disksErr := in.compareAll(ctx)
@@ -189,6 +198,18 @@ func (in *inspection) noteAttempt(err error, pending bool) {
 	}
 }
 
+// forgetOffline ends the periods of the disks that are offline. A failed disk keeps its Since when it serves
+// reads again, so the map alone does not tell its next period from the last.
+func (w *Writer) forgetOffline(m *topology.Map) {
+	online := onlinePeriods(m, w.cfg.Self)
+	for disk := range w.inspected.Range {
+		if _, isOnline := online[disk.(ashlar.DiskID)]; !isOnline {
+			w.inspected.Delete(disk)
+			w.compared.Delete(disk)
+		}
+	}
+}
+
 // list notes the journal on those disks of the host that have come into service.
 func (in *inspection) list(ctx context.Context, m *topology.Map) error {
 	due := onlinePeriods(m, in.cfg.Self)
@@ -198,6 +219,10 @@ func (in *inspection) list(ctx context.Context, m *topology.Map) error {
 	})
 	ctx = ashlar.WithIOClass(ctx, ashlar.IORepair)
 	var seen sync.Map
+	last := map[ashlar.DiskID]lastPieces{}
+	for disk := range due {
+		last[disk] = lastPieces{}
+	}
 	var failure error
 	fail := func(disk ashlar.DiskID, err error) {
 		delete(due, disk) // so it is not recorded as listed below
@@ -216,7 +241,7 @@ func (in *inspection) list(ctx context.Context, m *topology.Map) error {
 			if i := slices.IndexFunc(lists, func(l wire.DiskList) bool { return l.Disk == disk }); i < 0 {
 				errs[n] = errors.New("it is not open")
 			} else {
-				errs[n] = in.describe(ctx, m, lists[i], &seen)
+				errs[n] = in.describe(ctx, m, lists[i], &seen, last[disk])
 			}
 		})
 		for n, err := range errs {
@@ -227,18 +252,10 @@ func (in *inspection) list(ctx context.Context, m *topology.Map) error {
 		from = nextPage(lists)
 	}
 	// Read the log indexes before the disks count as listed. After that, the mover may remove the pieces.
-	for _, shard := range slices.Sorted(maps.Keys(in.found)) {
-		t := in.found[shard]
-		for session, piece := range t.sessions {
-			if _, isDue := due[piece.At.Disk]; !isDue {
-				continue
-			}
-			in.watch.Step()
-			if index, err := in.index(ctx, m, piece); err != nil {
-				fail(piece.At.Disk, err)
-			} else {
-				t.indexes[session] = max(t.indexes[session], index)
-			}
+	// What a disk has shown before it failed counts too.
+	for disk, pieces := range last {
+		if err := in.readIndexes(ctx, m, pieces); err != nil {
+			fail(disk, err)
 		}
 	}
 	for disk, now := range due {
@@ -248,7 +265,8 @@ func (in *inspection) list(ctx context.Context, m *topology.Map) error {
 }
 
 // describe notes the journal's pieces on one page. Seen has the stripes that need no second look.
-func (in *inspection) describe(ctx context.Context, m *topology.Map, list wire.DiskList, seen *sync.Map) error {
+func (in *inspection) describe(ctx context.Context, m *topology.Map, list wire.DiskList, seen *sync.Map, last lastPieces) error {
+	disk, _ := m.DiskByID(list.Disk)
 	pieces := slices.DeleteFunc(slices.Clone(list.Pieces), func(p wire.ListedPiece) bool { return !p.Stripe.IsJournal() })
 	// In the same order, the disks would read their copies of a stripe at the same time, instead of sharing the work.
 	rand.Shuffle(len(pieces), func(i, j int) { pieces[i], pieces[j] = pieces[j], pieces[i] })
@@ -265,35 +283,46 @@ func (in *inspection) describe(ctx context.Context, m *topology.Map, list wire.D
 			return err
 		}
 		hasHeader := p.Code.K == 1 || p.Index == 0
-		if hasHeader {
+		if hasHeader && !disk.LastResort { // a dying disk may never show the header
 			seen.Store(p.Stripe, true)
 		}
 		stream, ok := journal.ParseKey(told.Owner.Key)
 		if !ok {
 			continue
 		}
-		piece := listedCopy{position: position{session: stream.Session}}
-		if hasHeader && stream.Kind != journal.Map {
-			piece = listedCopy{positionOf(stream, told.Owner), holder{PieceID: p.PieceID, At: topology.Seat{Host: in.cfg.Self, Disk: list.Disk}}}
+		of, reached := shardSession{stream.Shard, stream.Session}, positionOf(stream, told.Owner)
+		in.note(of, 0)
+		if hasHeader && stream.Kind != journal.Map && last[of].before(reached) {
+			last[of] = listedCopy{reached, holder{PieceID: p.PieceID, At: topology.Seat{Host: in.cfg.Self, Disk: list.Disk}}}
 		}
-		in.note(stream.Shard, piece)
 	}
 	return nil
 }
 
-// note adds a piece to the traces of its shard, which are then due for a comparison.
-func (in *inspection) note(shard ashlar.ShardID, piece listedCopy) {
+// readIndexes notes the log indexes of a disk's last pieces.
+func (in *inspection) readIndexes(ctx context.Context, m *topology.Map, last lastPieces) error {
+	for of, piece := range last {
+		in.watch.Step()
+		index, err := in.index(ctx, m, piece)
+		if err != nil {
+			return err
+		}
+		in.note(of, index)
+	}
+	return nil
+}
+
+// note adds a session's log index to the traces of its shard, which are then due for a comparison.
+func (in *inspection) note(of shardSession, index uint64) {
 	in.noting.Lock()
 	defer in.noting.Unlock()
-	t := in.found[shard]
+	t := in.found[of.shard]
 	if t == nil {
-		t = &traces{sessions: map[uint64]listedCopy{}, indexes: map[uint64]uint64{}}
-		in.found[shard] = t
+		t = &traces{indexes: map[uint64]uint64{}}
+		in.found[of.shard] = t
 	}
 	t.compared = time.Time{}
-	if t.sessions[piece.session].before(piece.position) {
-		t.sessions[piece.session] = piece
-	}
+	t.indexes[of.session] = max(t.indexes[of.session], index)
 }
 
 // comparedOnce reports whether all that is due has had its first comparison. The status does not wait for the
@@ -390,8 +419,8 @@ func (in *inspection) compare(ctx context.Context, shard ashlar.ShardID, t *trac
 		return err
 	}
 	lineage = lineage.Open()
-	for session := range t.sessions {
-		if _, forked := lineage.Fork(journal.Mark{Session: session, Index: t.indexes[session]}); forked || session > last.id {
+	for session, index := range t.indexes {
+		if _, forked := lineage.Fork(journal.Mark{Session: session, Index: index}); forked || session > last.id {
 			return in.stop(ctx, shard, last, "a disk")
 		}
 	}
@@ -435,7 +464,7 @@ func (in *inspection) stop(ctx context.Context, shard ashlar.ShardID, last claim
 // index returns the log index in the header of a piece's stripe, or 0 if it is gone.
 func (in *inspection) index(ctx context.Context, m *topology.Map, piece listedCopy) (uint64, error) {
 	b := make([]byte, journal.HeaderBytes)
-	err := peer.Get(ctx, in.cfg.Dial, piece.At.Host, compareCall, wire.PieceRange{PieceID: piece.PieceID, Disk: piece.At.Disk, Epoch: m.Epoch}, b)
+	err := peer.Get(ctx, in.cfg.Dial, piece.At.Host, callMax, wire.PieceRange{PieceID: piece.PieceID, Disk: piece.At.Disk, Epoch: m.Epoch}, b)
 	if gone(err) {
 		return 0, nil
 	}

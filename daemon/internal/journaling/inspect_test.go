@@ -12,6 +12,7 @@ import (
 	"ashlar/daemon/internal/stall"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -51,6 +52,109 @@ func TestADiskIsReportedUntilItIsCompared(t *testing.T) {
 		r.editMap(func(m *topology.Map) { m.Disks[0].Doubt = 0 })
 		want("the end of a doubt", false, diskID(0))
 	})
+}
+
+// diskStates has what the map can say of a disk. It does not show that a disk is full.
+var diskStates = map[string]topology.Disk{
+	"up":                    {},
+	"draining":              {Drain: true},
+	"slow or failing":       {LastResort: true},
+	"read-only or hanging":  {State: topology.DiskFailed, LastResort: true},
+	"mostly lost":           {State: topology.DiskFailed, LastResort: true, MostlyLost: true},
+	"read-only and out":     {State: topology.DiskOut, LastResort: true},
+	"replaced, as a source": {State: topology.DiskOut, LastResort: true, Drain: true},
+	"failed":                {State: topology.DiskFailed},
+	"out":                   {State: topology.DiskOut},
+}
+
+// setDisk changes the state of disk 5 as the quorum does: Since follows only State.
+func (r *rig) setDisk(to topology.Disk) {
+	sleep(sec)
+	r.editMap(func(m *topology.Map) {
+		d := &m.Disks[5]
+		if d.State != to.State {
+			d.Since = time.Now()
+		}
+		d.State, d.Drain, d.LastResort, d.MostlyLost = to.State, to.Drain, to.LastResort, to.MostlyLost
+	})
+}
+
+// plantOtherHistory gives disk 5 a session that the shard does not know.
+func (r *rig) plantOtherHistory() { r.plant(r.changesOf(r.session()+999), 0, 1, 5) }
+
+func TestADiskThatReturnsIsComparedInEveryStateThatServesReads(t *testing.T) {
+	for first, before := range diskStates {
+		for second, after := range diskStates {
+			t.Run(first+", then "+second, func(t *testing.T) {
+				withJournal(t, 1, 3, func(r *rig) {
+					r.self = 6
+					r.setDisk(before)
+					r.restart()
+					sleep(time.Minute)
+					r.setDisk(topology.Disk{State: max(before.State, topology.DiskFailed)})
+					r.plantOtherHistory()
+					release := r.hold("describe")
+					r.setDisk(after)
+					readable, comparing := r.current().Readable(5), r.w.Comparing([]ashlar.DiskID{diskID(5)})
+					release()
+					sleep(time.Minute)
+					if stopped := r.term.Forked(); comparing != readable || stopped != readable {
+						t.Errorf("readable is %t, but comparing is %t, and stopped is %t", readable, comparing, stopped)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestAStartComparesADiskInEveryState(t *testing.T) {
+	for name, state := range diskStates {
+		t.Run(name, func(t *testing.T) {
+			withJournal(t, 1, 3, func(r *rig) {
+				r.setDisk(state)
+				r.plantOtherHistory()
+				r.restart()
+				sleep(time.Minute)
+				r.wantState(health.JournalNewer)
+			})
+		})
+	}
+}
+
+func TestADyingDiskIsReportedAndStopsNoShard(t *testing.T) {
+	for _, name := range []string{"list", "describe", "read"} {
+		for how, dying := range map[string]fault{
+			"fails": func(context.Context, call) error { return errFault },
+			"hangs": func(ctx context.Context, _ call) error { return ashlar.Sleep(ctx, time.Hour) },
+		} {
+			t.Run(name+" "+how, func(t *testing.T) {
+				withJournal(t, 1, 3, func(r *rig) {
+					want := func(step string, reported bool) {
+						t.Helper()
+						sleep(3 * time.Minute)
+						r.put(step, "row")
+						comparing, failure := r.w.Comparing([]ashlar.DiskID{diskID(5)}), r.w.ComparingFailure()
+						if held := r.status().State.Held(); held || comparing != reported || (failure != "") != reported {
+							t.Errorf("%s: held is %t, comparing is %t, and the failure is %q", step, held, comparing, failure)
+						}
+					}
+					r.self = 6
+					r.plant(r.changesOf(r.session()), 0, 0, 5)
+					r.setDisk(diskStates["read-only or hanging"])
+					r.inject(name, func(ctx context.Context, this call) error {
+						if this.disk != 5 {
+							return nil
+						}
+						return dying(ctx, this)
+					})
+					r.restart()
+					want("dying", true)
+					r.setDisk(diskStates["failed"])
+					want("pulled", false)
+				})
+			})
+		}
+	}
 }
 
 func TestAComparisonThatFailsNamesItsCause(t *testing.T) {
@@ -117,6 +221,26 @@ func TestAHostReadsItsDisksInParallelAndFewCopies(t *testing.T) {
 		took, reads := time.Since(began), len(c.called("describe"))
 		if err != nil || took > stripes/2*sec || reads > stripes*3/2 || in.found[0].indexes[1] != stripes-1 {
 			t.Errorf("%d reads in %v have found %v: %v", reads, took, in.found[0].indexes, err)
+		}
+	})
+}
+
+func TestADyingDiskHidesNothingOfAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.editMap(func(m *topology.Map) {
+			m.Disks[0].State, m.Disks[0].LastResort, m.Disks[1].Host = topology.DiskFailed, true, 1
+		})
+		c.plant(journal.Stream{Session: 1}.Key(), 0, 7, 0, 1)
+		c.plant(journal.Stream{Session: 1}.Key(), 1, 8, 0)
+		cfg := c.config()
+		cfg.Self = 1
+		cfg.Counters = func(ashlar.HostID) (wire.Pieces, error) { return allDisks{diskHost{c: c}}, nil }
+		cfg.Dial = cfg.Counters
+		c.fail("read", errFault, 0)
+		in := &inspection{cfg: &cfg, listed: &sync.Map{}, found: map[ashlar.ShardID]*traces{}}
+		if err := in.list(t.Context(), c.current()); err == nil || in.found[0].indexes[1] != 7 {
+			t.Errorf("found %v: %v", in.found[0].indexes, err)
 		}
 	})
 }

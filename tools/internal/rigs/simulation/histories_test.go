@@ -462,6 +462,44 @@ func TestTheStatusNamesAHostThatComparesItsDisks(t *testing.T) {
 	})
 }
 
+func TestANewerJournalReturnsOnReadOnlyDisks(t *testing.T) {
+	shape := Shape{Hosts: 1, Zones: 1, Disks: 4, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
+	runHistories(t, shape, func(h *histories) {
+		offline := func(disks []*disk, by int) {
+			for _, d := range disks {
+				h.takeOffline(d, by)
+			}
+		}
+		restore := h.imageOf(h.hosts, false, true)
+		offline(h.disks[:2], 1)
+		h.wait(20 * time.Second)
+		h.write("lost", 20)
+		restore()
+		offline(h.disks[:2], -1)
+		offline(h.disks[2:], 1)
+		h.power(h.hosts[0], -1)
+		h.wait(30 * time.Second)
+		for _, d := range h.disks[2:] {
+			h.makeReadOnly(d, 1)
+		}
+		offline(h.disks[2:], -1)
+		h.wait(10 * time.Second)
+		h.requireRolledBack("after the return")
+		if _, err := h.recoverWith(true); err != nil {
+			t.Error(err)
+		}
+		h.restartAll()
+		h.wait(time.Minute)
+		if h.shows(health.ShardsRolledBack) {
+			t.Error("the journal that the read-only disks cannot delete has stopped the shard again")
+		}
+		for _, d := range h.disks[2:] {
+			h.makeReadOnly(d, -1)
+		}
+		h.requireAll()
+	})
+}
+
 // The disks hold two histories when the only state directory is lost.
 func TestTwoJournalsWithoutAReplica(t *testing.T) {
 	shape := Shape{Hosts: 1, Zones: 1, Disks: 4, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
