@@ -70,7 +70,8 @@ func everyBatch(ctx context.Context, bucket ashlar.BucketID, key string, extents
 	var batch []ashlar.Stripe
 	for _, x := range extents {
 		for s := range x.Stripes(bucket, key, 0, x.Bytes) {
-			if batch = append(batch, s); len(batch) < stripesPerLookup {
+			batch = append(batch, s)
+			if len(batch) < stripesPerLookup {
 				continue
 			}
 			if !check(ctx, batch) {

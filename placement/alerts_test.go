@@ -23,7 +23,8 @@ func TestAlertsOfAQuorum(t *testing.T) {
 	const secret = "s3cr3t"
 	var accepts, toldOfQuorum atomic.Bool
 	chat := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if body, _ := io.ReadAll(r.Body); !accepts.Load() {
+		body, _ := io.ReadAll(r.Body)
+		if !accepts.Load() {
 			w.WriteHeader(http.StatusForbidden)
 		} else if bytes.Contains(body, []byte("NEW QUORUM_LOST")) {
 			toldOfQuorum.Store(true)

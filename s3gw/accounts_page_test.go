@@ -30,7 +30,8 @@ func TestAPageOfAccounts(t *testing.T) {
 		var tenants []string
 		var line account.Line[account.Info]
 		for text := range strings.Lines(w.as(t, rootOfHome, "GET", list+query, "").want(t, 200, "").body) {
-			if line.Item = nil; json.Unmarshal([]byte(text), &line) == nil && line.Item != nil && line.Item.State != account.Configured {
+			line.Item = nil
+			if json.Unmarshal([]byte(text), &line) == nil && line.Item != nil && line.Item.State != account.Configured {
 				tenants = append(tenants, line.Item.Name)
 			}
 		}

@@ -110,7 +110,8 @@ func setAuditSettings(c *call) (err error) {
 }
 
 func (c *call) editAuditSettings(s *audit.Settings) (err error) {
-	if list := c.query.Value("notify"); c.query.Has("notify") {
+	list := c.query.Value("notify")
+	if c.query.Has("notify") {
 		before := s.Notify
 		s.Notify = slices.Compact(slices.Sorted(strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' })))
 		for _, name := range s.Notify {

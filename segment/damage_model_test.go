@@ -258,7 +258,8 @@ func (m *damageModel) restart(index *vfs.MemFS) {
 		if now, _, _ := get(m.log.index.db, x.key()); now.same(&x) {
 			continue
 		}
-		if r := m.live[x.Piece]; m.opt.ReadOnly {
+		r := m.live[x.Piece]
+		if m.opt.ReadOnly {
 			m.adopt(x.key())
 		} else if r != nil {
 			m.store(int(x.Piece), len(r.Data))

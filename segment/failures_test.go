@@ -68,7 +68,8 @@ func newScarred(t *testing.T) *scarred {
 	d.dev, d.opt.hooks.fs = simdev.New(crashBytes, 512, 1), d.fs
 	d.reopen()
 	for key := range uint8(14) { // six fill a segment
-		if r := d.put(key, 1, 9000); key < 10 {
+		r := d.put(key, 1, 9000)
+		if key < 10 {
 			s.deleted = append(s.deleted, r)
 		} else {
 			s.live = append(s.live, r)

@@ -191,7 +191,8 @@ func TestOnlyALogInAFileGrowsWithIt(t *testing.T) {
 		r := d.put(1, 1, 100)
 		d.log.Close()
 		d.dev = simdev.FromMedium(append(d.dev.Medium(), make([]byte, bytes-crashBytes)...), 512, 1)
-		if space := (&sparseFile{}); file {
+		space := &sparseFile{}
+		if file {
 			space.free.Store(ashlar.GiB)
 			d.opt.Space, want = space, want+2
 		}

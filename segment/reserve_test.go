@@ -107,7 +107,8 @@ func (m *tight) cutDuring(calls int, work func()) {
 // set appends a version, or deletes if that is 0, and reports whether that was acknowledged.
 func (m *tight) set(n, version uint64) bool {
 	var err error
-	if r := m.record(n, version); version == 0 {
+	r := m.record(n, version)
+	if version == 0 {
 		err = m.log.Delete(m.Context(), r.Key)
 	} else {
 		err = m.log.Append(m.Context(), r)

@@ -69,7 +69,8 @@ func (w *writer) storeInTurn(f *flight) error {
 func (l *Log) readInTurns(ctx context.Context, r *sched.Request, p []byte) error {
 	for {
 		_, err := l.dev.ReadAt(p[:r.Granted()], r.Off)
-		if p = p[r.Granted():]; err != nil || len(p) == 0 {
+		p = p[r.Granted():]
+		if err != nil || len(p) == 0 {
 			l.queue.Done(r)
 			return err
 		}

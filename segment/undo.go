@@ -42,7 +42,8 @@ func (c *compactor) undo(ctx context.Context) (bool, error) {
 	var failure error
 	for _, i := range sealed {
 		if i != newest && copies.records.Load() > 0 && ctx.Err() == nil && !isClosed(l.closing) {
-			if err := c.restore(ctx, i, newest); failure == nil {
+			err := c.restore(ctx, i, newest)
+			if failure == nil {
 				failure = err // the other segments are still tried
 			}
 		}
@@ -76,7 +77,8 @@ func (c *compactor) restore(ctx context.Context, i, newest int) error {
 	flush := func() error {
 		reqs, err := c.read(ctx, group)
 		for _, r := range reqs {
-			if failed := c.reinstate(r.from, newest); err == nil {
+			failed := c.reinstate(r.from, newest)
+			if err == nil {
 				err = failed // the other records are still reinstated
 			}
 		}

@@ -142,7 +142,8 @@ func (c *Comparison) floorConclusion(j int) []string {
 	}
 	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(multiple(a), multiple(b)) })
 	text := fmt.Sprintf("%s uses %.2f times the CPU time of %s in %s", c.Servers[0].Name, multiple(rows[0]), c.Servers[j].Name, rows[0].Name())
-	if last := rows[len(rows)-1]; len(rows) > 1 {
+	if len(rows) > 1 {
+		last := rows[len(rows)-1]
 		text += fmt.Sprintf(", and up to %.2f times in %s", multiple(last), last.Name())
 	}
 	return []string{text + "."}

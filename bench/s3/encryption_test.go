@@ -49,7 +49,8 @@ func TestProbeShowsTheStoredObject(t *testing.T) {
 		s := newTestServer(t)
 		s.spoil = func(w http.ResponseWriter, r *http.Request) bool {
 			content := make([]byte, 5000)
-			if _, key, _ := strings.Cut(r.URL.Path[1:], "/"); isMD5 {
+			_, key, _ := strings.Cut(r.URL.Path[1:], "/")
+			if isMD5 {
 				contentOf(0, key).fill(content, 0)
 			}
 			w.Header().Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(content)))

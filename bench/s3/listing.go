@@ -83,7 +83,8 @@ func (r *run) checkDeleted(ctx context.Context, acknowledged int) error {
 		if err != nil {
 			return fmt.Errorf("listing after the deletes: %w", err)
 		}
-		if left, token = left+len(keys), next; token == "" {
+		left, token = left+len(keys), next
+		if token == "" {
 			break
 		}
 	}

@@ -50,7 +50,8 @@ func (d *directory) list(ctx context.Context, add func(ashlar.ShardID, []byte) e
 
 func (d *directory) listedRows(_ context.Context, entries iter.Seq2[[]byte, error], fn func(ashlar.BucketID, string, []ashlar.Extent) error) error {
 	for entry, err := range entries {
-		if key := strings.TrimSpace(string(entry)); err == nil {
+		key := strings.TrimSpace(string(entry))
+		if err == nil {
 			d.locked(func() { err = fn(ashlar.BucketID{}, key, []ashlar.Extent{d.rows[key]}) })
 		}
 		if err != nil {

@@ -192,7 +192,8 @@ func (k *coordinator) holds(name string, n uint32) bool {
 func (k *coordinator) record(n uint32, count wire.Count, found findings, tried, hopeless bool) (pause time.Duration, again bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if p := k.position; found.Error == "" && len(count.Silent) == 0 {
+	p := k.position
+	if found.Error == "" && len(count.Silent) == 0 {
 		p.Done[n/8] |= 1 << (n % 8)
 		p.Count, k.progress = sum(p.Count, count), time.Now()
 		p.Found.add(found)

@@ -49,7 +49,8 @@ func (h *restarting) ListPieces(ctx context.Context, req wire.ListRequest) ([]wi
 		return nil, ctx.Err()
 	}
 	c := h.running.Load()
-	if n := req.From.Group(2); req.Max > 1 {
+	n := req.From.Group(2)
+	if req.Max > 1 {
 		h.lists[n].Add(1)
 		_ = ashlar.Sleep(ctx, time.Duration(n)*4*time.Second)
 	}

@@ -49,7 +49,8 @@ func TestOnlyALaterCheckClearsFindings(t *testing.T) {
 			}
 			return r
 		}
-		if find := func() { end(other.began, other.ended, findings{Unreadable: 3, Error: other.failure}) }; other.races {
+		find := func() { end(other.began, other.ended, findings{Unreadable: 3, Error: other.failure}) }
+		if other.races {
 			rows.first = find
 		} else {
 			find()

@@ -262,7 +262,8 @@ func (s *share) askOld(ctx context.Context, all map[ashlar.StripeID]*found) {
 		}
 	}
 	peer.Ask(ctx, s.c.cfg.Dial, 1, callMax, queries, func(q peer.Query[*found], has bool) { // one that fails is named already
-		if f, bit := q.For, uint64(1)<<q.Index; has {
+		f, bit := q.For, uint64(1)<<q.Index
+		if has {
 			f.pieces |= bit
 			f.positioned |= bit
 			f.mapped |= bit

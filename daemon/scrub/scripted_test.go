@@ -150,7 +150,8 @@ func TestADiskThatFailsDuringASegmentIsNotBlamed(t *testing.T) {
 	for _, call := range []string{"verify", "stat", "describe", "read 1"} {
 		s, d := newScripted(t, 1)
 		s.fail = func(c string, _ segment.Key) error {
-			if s.unwell = s.unwell || c == call; s.unwell {
+			s.unwell = s.unwell || c == call
+			if s.unwell {
 				return errNoAnswer
 			}
 			return nil

@@ -92,7 +92,8 @@ func (q *cursor) wideLength(u unit) int {
 	layout, height := ec.LayoutOf(s), q.limits.height(s.Code, int(s.Bytes))
 	rest := int(min(uint64(int(s.Bytes)-u.off), q.left))
 	for u.n = min(rest, k*height); ; u.n = (u.n + 1) / 2 {
-		if end := u.off + u.n; u.n < rest {
+		end := u.off + u.n
+		if u.n < rest {
 			row := layout.Row(end)
 			if start := row.Lo * k; start > u.off {
 				u.n = start - u.off

@@ -106,7 +106,8 @@ func (r *Reader) Close() {
 
 // getPiece reads from one disk, in the way that this process is permitted to.
 func (f *fetch) getPiece(ctx context.Context, at topology.Seat, piece, off int, buf *buffer.Buf) error {
-	if u := &f.u; f.c.direct != nil {
+	if f.c.direct != nil {
+		u := &f.u
 		return f.c.direct(ctx, at.Host, wire.PieceRead{
 			Bucket: u.owner.Bucket, Key: u.owner.Key, Extent: u.extent, Stripe: uint32(u.stripe.Offset / uint64(u.extent.StripeBytes)),
 			Index: uint8(piece), Disk: at.Disk, Epoch: f.m.Epoch, Off: uint32(off), Into: buf,

@@ -206,7 +206,8 @@ func TestAGatewayAsksLaggingHostsLastAndOfflineOnesNever(t *testing.T) {
 			t.Errorf("a report went to %v: %v", asked, err)
 		}
 		stop()
-		if asked = nil; d.report(ctx, wire.UploadReport{}, reportHostsMax, reportTimeout) == nil || asked != nil {
+		asked = nil
+		if d.report(ctx, wire.UploadReport{}, reportHostsMax, reportTimeout) == nil || asked != nil {
 			t.Errorf("the report of a caller that is gone went to %v", asked)
 		}
 	})

@@ -190,7 +190,8 @@ func TestARelayIsToldWhereThePieceGoes(t *testing.T) {
 				}
 				stopped, stop := context.WithCancel(t.Context())
 				stop()
-				if routes = nil; d.create(stopped, topology.Seat{Host: 1}, &wire.Piece{}, handoff) != errCut || len(routes) != 1 {
+				routes = nil
+				if d.create(stopped, topology.Seat{Host: 1}, &wire.Piece{}, handoff) != errCut || len(routes) != 1 {
 					t.Errorf("for a caller that is gone: routes %v", routes)
 				}
 			}

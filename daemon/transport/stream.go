@@ -63,7 +63,8 @@ func (s *stream) Read(p []byte) (int, error) {
 		}
 	}
 	n := copy(p, s.unread)
-	if s.unread = s.unread[n:]; len(s.unread) == 0 {
+	s.unread = s.unread[n:]
+	if len(s.unread) == 0 {
 		s.release()
 	}
 	return n, nil

@@ -90,7 +90,8 @@ func (h *HardDisk) Write(off, bytes int64) (wait func()) {
 	h.counts.Writes++
 	h.counts.BytesWritten += uint64(bytes)
 	h.dirty, h.written = h.dirty+bytes, true
-	if a := h.add(&access{off: off, bytes: bytes, write: true}); h.dirty > hardDiskCache {
+	a := h.add(&access{off: off, bytes: bytes, write: true})
+	if h.dirty > hardDiskCache {
 		return a.wait
 	}
 	return func() {}

@@ -37,7 +37,8 @@ func checkEcho(t *testing.T, conn net.Conn) {
 	t.Helper()
 	conn.Write([]byte("b"))
 	got := make([]byte, 2)
-	if _, err := io.ReadFull(conn, got); string(got) != "ab" {
+	_, err := io.ReadFull(conn, got)
+	if string(got) != "ab" {
 		t.Fatalf("%q, %v", got, err)
 	}
 }

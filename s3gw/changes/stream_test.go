@@ -75,7 +75,8 @@ func TestStreamThatAMergeOvertakesSendsASnapshot(t *testing.T) {
 	}
 	var got []string
 	check(Stream(ctx, feed, Request{From: from.String()}, outputFunc(func(l *Line) {
-		if got = append(got, l.Type+l.Key); len(got) == 1 {
+		got = append(got, l.Type+l.Key)
+		if len(got) == 1 {
 			overtake()
 		}
 	})))

@@ -50,7 +50,8 @@ func (v *visit) listAsOf(p *folderPage) error {
 				p.Entries = append(p.Entries, e)
 			}
 		}
-		if key, version = l.NextKeyMarker, l.NextVersion; key == "" {
+		key, version = l.NextKeyMarker, l.NextVersion
+		if key == "" {
 			return nil
 		}
 		if key == decided { // its older versions need not be read

@@ -177,7 +177,8 @@ func (m *member) round(ctx context.Context, cluster *topology.Map) error {
 	var sought []Key
 	roster, err := UpdateRoster(ctx, m.fenced(), func(r *Roster) error {
 		err := m.compare(ctx, r, file, cluster)
-		if found.mismatch = nil; errors.As(err, &found.mismatch) || err != nil {
+		found.mismatch = nil
+		if errors.As(err, &found.mismatch) || err != nil {
 			compared = found.mismatch != nil
 			return err
 		}
@@ -330,7 +331,8 @@ func (m *member) enter(r *Roster, file *Ring, now time.Time) {
 	g, was := &r.Gateways[i], r.Gateways[i]
 	g.Keyring, g.Vault, r.Keyrings[m.digest] = m.digest, m.Self.Vault, file.keys
 	var current, fallback Key
-	if sealing := file.limitedTo(r); !g.Vault {
+	sealing := file.limitedTo(r)
+	if !g.Vault {
 		current, fallback = sealing.Selected(store.SSES3, ""), sealing.Selected(store.SSEKMS, "")
 	}
 	for _, k := range []*Key{&current, &fallback} {

@@ -50,7 +50,8 @@ func (r *Roster) Seek(k Key) {
 // rows once the roster is stored, so that their names do not return after a scan has removed them.
 func (l *Live) seekUnopened(roster *Roster) (sought []Key) {
 	for name, value := range l.unopened.Range {
-		if k, row := name.(Key), value.(unopenedRow); row.absent && time.Since(row.read) < unopenedFor {
+		k, row := name.(Key), value.(unopenedRow)
+		if row.absent && time.Since(row.read) < unopenedFor {
 			roster.Seek(k)
 			sought = append(sought, k)
 		}

@@ -78,7 +78,8 @@ func (s *stream) Write(p []byte) (int, error) {
 		}
 		c := s.filling
 		copied := copy(c.bytes[c.n:], p)
-		if c.n, p = c.n+copied, p[copied:]; c.n == chunkBytes {
+		c.n, p = c.n+copied, p[copied:]
+		if c.n == chunkBytes {
 			s.filling, s.queued = nil, true
 			s.enqueue(c)
 		}
@@ -118,7 +119,8 @@ func (s *stream) enqueue(c *chunk) {
 	}
 	backlogs.last = s
 	backlogs.chunks++
-	if s.backlog = append(s.backlog, c); len(s.backlog) == 1 {
+	s.backlog = append(s.backlog, c)
+	if len(s.backlog) == 1 {
 		backlogs.streams = append(backlogs.streams, s)
 		startLocked()
 	}
@@ -222,7 +224,8 @@ func hashSteps(batch []*stream) {
 func (s *stream) stepDoneLocked() {
 	chunks.Put(s.step)
 	backlogs.chunks--
-	if s.step, s.backlog = nil, slices.Delete(s.backlog, 0, 1); len(s.backlog) > 0 {
+	s.step, s.backlog = nil, slices.Delete(s.backlog, 0, 1)
+	if len(s.backlog) > 0 {
 		backlogs.streams = append(backlogs.streams, s)
 	}
 	if len(s.backlog) <= s.wanted {

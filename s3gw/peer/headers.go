@@ -59,7 +59,8 @@ func hopsOf(h http.Header) []hop {
 			hops[i].address = parseAddress(addresses[i])
 		}
 		// Some proxies add to the list of schemes, others hand on what the first one said.
-		if at := len(schemes) - len(hops) + i; len(schemes) > 0 {
+		if len(schemes) > 0 {
+			at := len(schemes) - len(hops) + i
 			hops[i].scheme = schemes[max(0, at)]
 		}
 	}

@@ -65,7 +65,8 @@ func checkSyntax(doc []byte) error {
 		return syntaxErrorAt(doc, at, sentence, cause)
 	}
 	e := syntaxErrorAt(doc, at, sentence, failed.Error())
-	if c, _ := utf8.DecodeRune(doc[at:]); at == len(doc) {
+	c, _ := utf8.DecodeRune(doc[at:])
+	if at == len(doc) {
 		e.Cause = "the document ends too early: look for a missing quote, ] or }"
 	} else if c >= utf8.RuneSelf {
 		e.Cause = fmt.Sprintf("unexpected character %#U", c)

@@ -133,7 +133,8 @@ func (w *worker) visit(ctx context.Context, j *job) bool {
 // step visits some shards, and ends the round if all are done. It reports whether the job
 // has advanced.
 func (w *worker) step(ctx context.Context, j *job) bool {
-	if advanced := w.visit(ctx, j); len(w.unfinished) > 0 {
+	advanced := w.visit(ctx, j)
+	if len(w.unfinished) > 0 {
 		return advanced
 	}
 	all, err := w.allProgress(ctx, j)

@@ -113,7 +113,8 @@ func (w *writer) follow(ctx context.Context) (more bool, err error) {
 	changes, err := w.sub.Feed.Read(ctx, w.sub.Slot, w.done, readChanges)
 	for i := 0; i < len(changes) && err == nil; i++ {
 		c := &changes[i]
-		if before, after := effect(c); w.built || c.Key <= w.last {
+		before, after := effect(c)
+		if w.built || c.Key <= w.last {
 			w.replace(before, after)
 		}
 		w.done = c.Cursor

@@ -67,8 +67,11 @@ func TestConditionalUploadConflictsWithAnyChange(t *testing.T) {
 				for step := range strings.FieldsSeq(steps) {
 					if step == "delete" {
 						want(t, r.unput(r.ctx, "b", "k", Conditions{}), nil)
-					} else if o := r.put(t, "b", "k", "always the same"); c.ifMatch {
-						cond = Conditions{IfMatch: []string{o.ETag}}
+					} else {
+						o := r.put(t, "b", "k", "always the same")
+						if c.ifMatch {
+							cond = Conditions{IfMatch: []string{o.ETag}}
+						}
 					}
 				}
 			}

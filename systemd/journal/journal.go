@@ -208,7 +208,8 @@ func (h *handler) add(group string, a slog.Attr) {
 	}
 	// Names that begin with _ or a digit are reserved for the journal.
 	name := strings.TrimLeft(notInNames.ReplaceAllString(strings.ToUpper(group+a.Key), "_"), "_0123456789")
-	if name = name[:min(len(name), nameBytesMax)]; name != "" && name != "MESSAGE" && name != "PRIORITY" {
+	name = name[:min(len(name), nameBytesMax)]
+	if name != "" && name != "MESSAGE" && name != "PRIORITY" {
 		h.field(name, text)
 	}
 }

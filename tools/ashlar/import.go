@@ -233,7 +233,8 @@ func (o *importFlags) run(cmd *cobra.Command, source string) (err error) {
 		defer screen.Unlock()
 		bar.Clear()
 		counts[n.Type]++
-		if err := o.printNotice(out, n); lost == nil {
+		err := o.printNotice(out, n)
+		if lost == nil {
 			lost = err
 		}
 	}

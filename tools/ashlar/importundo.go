@@ -129,7 +129,8 @@ func (o *importFlags) runUndo(cmd *cobra.Command, args []string) error {
 	im := importer.New(o.Options, func(n importer.Notice) {
 		counts[n.Type]++
 		n.ID = "" // an undo accepts no acknowledgements
-		if err := o.printNotice(out, n); lost == nil {
+		err := o.printNotice(out, n)
+		if lost == nil {
 			lost = err
 		}
 	})

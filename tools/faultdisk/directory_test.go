@@ -184,7 +184,8 @@ func TestFullFileSystemUnderADirectory(t *testing.T) {
 			t.Error("too little space came back")
 		}
 		for key := range n {
-			if r := record(key, 1, size); key < stored && key%2 == 0 {
+			r := record(key, 1, size)
+			if key < stored && key%2 == 0 {
 				d.wantKind(ashlar.NotFound, r)
 			} else {
 				d.want(r)

@@ -103,7 +103,8 @@ func TestWritersWin(t *testing.T) {
 		}
 	}
 	w.reject.Store(new(func(r *http.Request) int {
-		if key := strings.TrimPrefix(r.URL.Path, "/bucket/"); r.Method == "PUT" || r.Method == "DELETE" && r.URL.Query().Has("versionId") {
+		key := strings.TrimPrefix(r.URL.Path, "/bucket/")
+		if r.Method == "PUT" || r.Method == "DELETE" && r.URL.Query().Has("versionId") {
 			w.put(w.g2, key, keys[key][2])
 		}
 		return 0

@@ -132,7 +132,8 @@ func (o *Options) load(ctx context.Context, tree string, transfers int) (r Resul
 	r.ClientCPU, err = execute(ctx, server, args...)
 	r.Took = time.Since(began)
 	after, errAfter := measure.FamiliesUsage(server.PIDs)
-	if r.ClusterCPU, err = after.CPU-before.CPU, errors.Join(err, errBefore, errAfter); err == nil {
+	r.ClusterCPU, err = after.CPU-before.CPU, errors.Join(err, errBefore, errAfter)
+	if err == nil {
 		_, err = execute(ctx, server, o.Rclone, "check", tree, remote)
 	}
 	return r, err

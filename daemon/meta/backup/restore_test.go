@@ -47,7 +47,8 @@ func newEmptyCluster(t *testing.T) *emptyCluster {
 func (c *emptyCluster) step(name string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.steps = append(c.steps, name); len(c.steps) == c.failing {
+	c.steps = append(c.steps, name)
+	if len(c.steps) == c.failing {
 		return errRejected
 	}
 	return nil

@@ -118,7 +118,8 @@ func (c *core) sameHistory(r *replica, m *wire.RaftMessage) bool {
 	st := rc.node.BasicStatus()
 	term := st.GetTerm()
 	if known := rc.compared[m.From]; known.term == term {
-		if t := r.tenure.Load(); known.rival {
+		t := r.tenure.Load()
+		if known.rival {
 			c.metRival(r, m, t != nil && t.decided.Load())
 		}
 		return !known.rival

@@ -74,7 +74,8 @@ func (c *core) tickRaft(r *replica) {
 func (c *core) tickLeader(r *replica, at wire.Position, beat, stays bool) {
 	rc, q := &r.core, &r.core.quietLeader
 	followers, rests, active := c.resting(r, at)
-	if rests = rests && stays && q.at == at; rests {
+	rests = rests && stays && q.at == at
+	if rests {
 		q.rested++
 	}
 	if beat && rests && active && q.rested >= restTicks {

@@ -53,7 +53,8 @@ func (c *stepped) chunks(leader *steppedHost) (all []*wire.SnapshotChunk) {
 		if !done {
 			all = append(all, new(*chunk))
 		}
-		if done = done || chunk.Last != nil; done {
+		done = done || chunk.Last != nil
+		if done {
 			return errors.New("lost")
 		}
 		return nil

@@ -173,7 +173,8 @@ func againstModel(t *testing.T, otherChunks int64) {
 	check(t, errors.Join(open(t, m).provide(chunks, chunks+otherChunks), m.Flush()))
 	var killed bool
 	m.fault = func(flush bool) error {
-		if killed = killed || r.IntN(30) == 0; killed {
+		killed = killed || r.IntN(30) == 0
+		if killed {
 			return syscall.EIO
 		}
 		if !flush && r.IntN(30) == 0 {

@@ -165,7 +165,8 @@ func TestMail(t *testing.T) {
 		err = destinations(settings)[0].send(t.Context(), nil, sent)
 		ln.Close()
 		checkLacks(t, fmt.Sprint(err))
-		if raw := <-received; (err == nil) != (test.want == "") || !strings.Contains(fmt.Sprint(err), test.want) {
+		raw := <-received
+		if (err == nil) != (test.want == "") || !strings.Contains(fmt.Sprint(err), test.want) {
 			t.Errorf("%+v: %v", test, err)
 		} else if err == nil {
 			checkMail(t, raw, sent)

@@ -32,7 +32,8 @@ func TestEveryActionAtAStandby(t *testing.T) {
 			h.must(t, root, "CreateRole", "RoleName", "xx", "AssumeRolePolicyDocument", trust)
 			h.must(t, root, "CreatePolicy", "PolicyName", "x", "PolicyDocument", allows)
 		}
-		if closed := (writegate.Gate{}).Replace(writegate.Closed, 1); standby {
+		closed := (writegate.Gate{}).Replace(writegate.Closed, 1)
+		if standby {
 			closed.ID = ashlar.RequestID(ashlar.NewID())
 			if err := rows.Commit(t.Context(), 0, closed); err != nil {
 				t.Fatal(err)

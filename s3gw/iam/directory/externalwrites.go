@@ -47,7 +47,8 @@ func (ch *change) noteExternalWrites() {
 		}
 		known := signonindex.KnownAs(p.Name, p.External)
 		ch.removeKnown(put.Key, known)
-		if account := accountOfUser(put.Key); ch.pass.Writer == writegate.Client {
+		account := accountOfUser(put.Key)
+		if ch.pass.Writer == writegate.Client {
 			signonindex.Add(&ch.txn, account, append(known, signonindex.EntriesOf(p.Name, p.External, now)...))
 		} else { // no job retires entries at a standby, and a merge of two sites can duplicate a person
 			signonindex.Invalidate(&ch.txn, account)

@@ -87,7 +87,8 @@ func (m *Mirror) Prepare(ctx context.Context) error {
 // Accounts returns the accounts of the configuration, which no row has. The operator's is first.
 func (m *Mirror) Accounts() (accounts []string) {
 	for _, a := range m.d.Static.Accounts() {
-		if text := a.ID + " (" + a.Canonical + ")"; a == m.d.Operator() {
+		text := a.ID + " (" + a.Canonical + ")"
+		if a == m.d.Operator() {
 			accounts = slices.Insert(accounts, 0, text)
 		} else {
 			accounts = append(accounts, text)

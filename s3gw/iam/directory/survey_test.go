@@ -34,7 +34,8 @@ func TestFormatsAreRecordedAndFound(t *testing.T) {
 			return quorum
 		}
 		write := func() error { return d.change(ctx, func(ch *change) error { return ch.put(c.key, c.value) }) }
-		if err := write(); c.want != 0 {
+		err := write()
+		if c.want != 0 {
 			if found, _ := d.Survey(ctx); err == nil || found != 0 {
 				t.Errorf("%s was written without the quorum", name)
 			}

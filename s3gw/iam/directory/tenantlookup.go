@@ -142,7 +142,8 @@ func (d *Directory) TenantsByName(ctx context.Context, after, contains string, l
 		if account.IsID(contains) {
 			more, err = offer(contains)
 		}
-		if prefix := tenantNameRow(""); more && left == limit {
+		if more && left == limit {
+			prefix := tenantNameRow("")
 			// No name is so long, and a key has a limit.
 			err = d.pages(ctx, prefix, tenantNameRow(after[:min(len(after), 255)]), func(r *meta.Row) (bool, error) {
 				if !strings.Contains(string(r.Key[len(prefix):]), part) {

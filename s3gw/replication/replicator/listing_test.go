@@ -37,7 +37,8 @@ func TestListingSkipsNothingWhileVersionsAreDeleted(t *testing.T) {
 				start++
 			}
 			end := min(start+req.Max, len(all))
-			if page.Objects, page.Truncated = slices.Clone(all[start:end]), end < len(all); page.Truncated {
+			page.Objects, page.Truncated = slices.Clone(all[start:end]), end < len(all)
+			if page.Truncated {
 				page.LastKey, page.LastVersion = all[end-1].Key, all[end-1].Version
 			}
 			return page, nil

@@ -32,7 +32,8 @@ func TestSignatureFollowsTheTarget(t *testing.T) {
 				again.Header.Set(name, r.Header.Get(name))
 			}
 			date := r.Header.Get("X-Amz-Date")
-			if at, _ := time.Parse("20060102T150405Z", date); vendor == "AWS" {
+			at, _ := time.Parse("20060102T150405Z", date)
+			if vendor == "AWS" {
 				_ = v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }).SignHTTP(r.Context(),
 					aws.Credentials{AccessKeyID: "k", SecretAccessKey: "hidden"}, again, r.Header.Get("X-Amz-Content-Sha256"), "s3", "us-east-1", at)
 			} else if again = signer.SignV4(*again, "k", "hidden", "", "us-east-1"); again.Header.Get("X-Amz-Date") != date {

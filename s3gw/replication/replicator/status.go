@@ -139,7 +139,8 @@ func (r *Replicator) Status(ctx context.Context, feed *store.Feed) ([]Status, er
 	defer cancel()
 	var wg sync.WaitGroup
 	for i := range list {
-		if s, to := &list[i], r.sender(feed, c, i); s.State == StateCurrent {
+		s, to := &list[i], r.sender(feed, c, i)
+		if s.State == StateCurrent {
 			wg.Go(func() { s.confirm(ctx, &to, ofSlots[i]) })
 		}
 	}

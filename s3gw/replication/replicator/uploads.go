@@ -188,7 +188,8 @@ func (l *lane) leave(ctx context.Context) {
 	if len(uploads) == 0 {
 		return
 	}
-	if saved := l.progress().Uploads; l.continues(ctx) {
+	saved := l.progress().Uploads
+	if l.continues(ctx) {
 		uploads = slices.DeleteFunc(uploads, func(u openUpload) bool { return slices.Contains(saved, u) })
 	}
 	l.abortAll(ctx, uploads)

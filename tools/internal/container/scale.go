@@ -92,7 +92,8 @@ func (c *container) forgetRemovedHost(ctx context.Context, q *client.Client) err
 		return nil
 	}
 	err := c.waitFor(ctx, func() error { // as the daemon would
-		if err := q.Refresh(ctx); q.Map() == nil {
+		err := q.Refresh(ctx)
+		if q.Map() == nil {
 			return fmt.Errorf("no placement member responds (%v)", err)
 		}
 		return nil

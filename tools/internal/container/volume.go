@@ -164,7 +164,8 @@ func (c *container) chooseStorage(ctx context.Context) error {
 	if devices, _ := filepath.Glob(deviceDir + "/*"); len(devices) > 0 {
 		return c.checkNoCapacity()
 	}
-	if others, _ := filepath.Glob("/dev/*"); c.env.capacity == 0 && c.env.minio == nil { // a privileged container sees all devices
+	if c.env.capacity == 0 && c.env.minio == nil { // a privileged container sees all devices
+		others, _ := filepath.Glob("/dev/*")
 		if i := slices.IndexFunc(others, setup.IsBlockDevice); i >= 0 {
 			return invalid("only devices in %s are used: pass %s with --device %[2]s:%[1]s/1, or set ASHLAR_CAPACITY to store objects on the volume", deviceDir, others[i])
 		}

@@ -211,7 +211,8 @@ func (b *bucket) copyObject(ctx context.Context, p *pair, to *uploader) error {
 			h.Set(a.Header, s3.FormatChecksum(sum))
 		}
 		verifiable = b.verifiable(p, source.Header)
-		if digest, _ := hex.DecodeString(p.ETag); verifiable {
+		digest, _ := hex.DecodeString(p.ETag)
+		if verifiable {
 			h.Set("Content-Md5", base64.StdEncoding.EncodeToString(digest))
 		}
 		put = b.write(replicator.ActionPut, p, h)
@@ -368,9 +369,10 @@ func partList(parts []part, size int64) ([]byte, error) {
 // copyPart sends one part, and notes in sent which bytes the source has returned for it.
 func (b *bucket) copyPart(ctx context.Context, p *pair, to *uploader, put s3client.Call, number int, size int64, sent *part) error {
 	get := b.read(http.MethodGet, p)
-	if first := int64(number-1) * size; size == 0 {
+	if size == 0 {
 		get.Query.Set("partNumber", strconv.Itoa(number))
 	} else if size < p.Size {
+		first := int64(number-1) * size
 		get.Header.Set("Range", fmt.Sprintf("bytes=%d-%d", first, min(first+size, p.Size)-1))
 	}
 	opened := false

@@ -186,7 +186,8 @@ func TestVersionsOfOneSecondKeepTheirOrder(t *testing.T) {
 	for round := range 6 {
 		from.versioning("docs", []string{"Enabled", "Suspended"}[round%2])
 		for i := range 2 {
-			if id := from.put("docs/a", fmt.Sprint(round, i)); round%2 == 0 {
+			id := from.put("docs/a", fmt.Sprint(round, i))
+			if round%2 == 0 {
 				ids = append(ids, id)
 			}
 		}

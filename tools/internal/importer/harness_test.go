@@ -241,7 +241,8 @@ func (s site) describe(bucket string) (lines []string) {
 	for o := range s.minio().ListObjects(s.t.Context(), bucket, minio.ListObjectsOptions{Recursive: true, WithVersions: true}) {
 		must(s.t, o.Err)
 		line := fmt.Sprintln(o.Key, o.VersionID == "null", o.IsLatest, o.IsDeleteMarker, o.LastModified.Unix(), o.ETag, o.Size)
-		if target := bucket + "/" + o.Key + "|versionId=" + o.VersionID; !o.IsDeleteMarker && !strings.HasPrefix(o.Key, "many/") {
+		target := bucket + "/" + o.Key + "|versionId=" + o.VersionID
+		if !o.IsDeleteMarker && !strings.HasPrefix(o.Key, "many/") {
 			h, data, err := s.try("GET", target, "")
 			must(s.t, err)
 			line += fmt.Sprint(contentMD5([]byte(data)), leaves([]byte(s.do("GET", target+"&tagging", ""))))

@@ -15,7 +15,8 @@ func TestARemovalIsProvedOnce(t *testing.T) {
 	for versioned, want := range map[bool]string{false: "HEAD list GET", true: "list HEAD list GET"} {
 		from, to := storeWith(t, "old", versioned, "stays"), gateway(t, "aws")
 		target := "data/gone"
-		if id := from.put(target, "old"); versioned {
+		id := from.put(target, "old")
+		if versioned {
 			target += "|versionId=" + id
 		}
 		var mu sync.Mutex

@@ -73,7 +73,8 @@ func (r *Installer) moved(text string) string {
 	if old == "" {
 		return text
 	}
-	if p := r.Ports; old == "127.0.0.1" || old == "::1" {
+	p := r.Ports
+	if old == "127.0.0.1" || old == "::1" {
 		ports = strings.Join([]string{strconv.Itoa(p.Peer), strconv.Itoa(p.Placement), strconv.Itoa(p.Data), strconv.Itoa(p.Daemon)}, "|")
 	}
 	at := regexp.MustCompile(`(^|["'/])` + regexp.QuoteMeta(net.JoinHostPort(old, "")) + `(` + ports + `)\b`)

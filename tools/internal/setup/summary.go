@@ -84,7 +84,8 @@ func (r *Installer) summarize(ctx context.Context) (err error) {
 func (res *Result) Render(w io.Writer) error {
 	var b strings.Builder
 	next := "ashlar bucket create NAME"
-	if st := res.status; res.Formed {
+	st := res.status
+	if res.Formed {
 		state := "ready"
 		if st.Verdict != health.Healthy && st.Verdict != health.Repairing {
 			state, next = string(st.Verdict), "ashlar status"

@@ -39,7 +39,8 @@ func (t Transport) RoundTrip(sent *http.Request) (*http.Response, error) {
 	}
 	w := httptest.NewRecorder()
 	var body io.Reader = w.Body
-	if aborted := t.serve(w, r.WithContext(ctx)); ctx.Err() != nil {
+	aborted := t.serve(w, r.WithContext(ctx))
+	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	} else if aborted {
 		body = io.MultiReader(body, iotest.ErrReader(io.ErrUnexpectedEOF))

@@ -141,10 +141,12 @@ func TestVerifyFindsAWrongIndex(t *testing.T) {
 	replace := func(w *world, sort byte, withSum bool) {
 		old := w.rowsOf(0, sort)[0]
 		txn := &meta.Txn{Deletes: [][]byte{old.Key}, Puts: []meta.Put{{Key: old.Key, Value: empty}}}
-		if last := seqOf(&old); withSum {
+		last := seqOf(&old)
+		if withSum {
 			var o stored[object]
 			txn.Puts[0].Key = indexKey(sort, last, sumOf(last, empty))
-			if first := w.rowsOf(0, sortObject)[0]; sort == sortObjectIndex {
+			first := w.rowsOf(0, sortObject)[0]
+			if sort == sortObjectIndex {
 				w.must(o.decode(&first))
 				o.Value.IndexRow.Sum = sumOf(last, empty)
 				txn.Puts = append(txn.Puts, put(first.Key, o.Value))

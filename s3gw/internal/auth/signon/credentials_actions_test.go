@@ -574,7 +574,8 @@ func (c *campaign) removeOrReadmit() bool {
 	if p == nil {
 		return false
 	}
-	if p.removed = !p.removed; p.removed && p.user != nil {
+	p.removed = !p.removed
+	if p.removed && p.user != nil {
 		p.user.signIns = p.user.signIns.renew()
 		for _, k := range c.keysOf(p.user) {
 			k.active.ended = true

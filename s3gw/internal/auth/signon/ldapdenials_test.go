@@ -70,8 +70,11 @@ func TestDenialSurvivesItsGroupsName(t *testing.T) {
 					for range 2 {
 						if noticedBy == "check" {
 							s.check()
-						} else if response := s.sts("bob", password); c.want == "rejected" {
-							s.want(response, "has a denial", "correct ldap.policies")
+						} else {
+							response := s.sts("bob", password)
+							if c.want == "rejected" {
+								s.want(response, "has a denial", "correct ldap.policies")
+							}
 						}
 						s.can(c.want, key)
 						if err := s.groupsStatus(); (err != nil) != (c.want == "rejected") {

@@ -92,7 +92,8 @@ func (t tree) selected(entry attributes, wanted []*ber.Packet) *ber.Packet {
 		values := entry[name]
 		if name == "memberOf" && t.valuesLimit > 0 && (ranged || len(values) > t.valuesLimit) {
 			from, _ := strconv.Atoi(strings.TrimSuffix(span, "-*")) // zero without a range
-			if values = values[from:]; len(values) > t.valuesLimit {
+			values = values[from:]
+			if len(values) > t.valuesLimit {
 				name, values = fmt.Sprintf("memberOf;range=%d-%d", from, from+t.valuesLimit-1), values[:t.valuesLimit]
 			} else {
 				name = fmt.Sprintf("memberOf;range=%d-*", from)

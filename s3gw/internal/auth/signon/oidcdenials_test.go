@@ -43,8 +43,11 @@ func TestOIDCGroupThatMayBeRenamed(t *testing.T) {
 				for range 3 {
 					if noticedBy == "check" {
 						i.checks(1)
-					} else if _, err := i.signIn(); c.want == "rejected" {
-						i.want(fmt.Sprint(err), "may have been renamed", "correct oidc.policies")
+					} else {
+						_, err := i.signIn()
+						if c.want == "rejected" {
+							i.want(fmt.Sprint(err), "may have been renamed", "correct oidc.policies")
+						}
 					}
 					i.pass(directory.CacheFor)
 					i.can(c.want, key)

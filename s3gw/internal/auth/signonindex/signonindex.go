@@ -215,7 +215,8 @@ func (x Index) read(ctx context.Context, of Entry, start, end []byte, limit int)
 		}
 		if rest := r.Key[head:]; len(rest) > 8 {
 			of.AskedNs, of.Name = int64(binary.BigEndian.Uint64(rest)^signBit), string(rest[8:])
-			if found = append(found, Found{of, r.Version}); len(found) == limit {
+			found = append(found, Found{of, r.Version})
+			if len(found) == limit {
 				break
 			}
 		}

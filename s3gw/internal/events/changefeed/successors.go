@@ -63,7 +63,8 @@ func (s *Snapshot[T]) merged(ctx context.Context) (list []T, err error) {
 		first := slices.MinFunc(s.successors, func(a, b *successor[T]) int {
 			return strings.Compare(s.format.Key(&a.read[0]), s.format.Key(&b.read[0]))
 		})
-		if list, first.read = append(list, first.read[0]), first.read[1:]; len(first.read) == 0 {
+		list, first.read = append(list, first.read[0]), first.read[1:]
+		if len(first.read) == 0 {
 			return list, nil
 		}
 	}

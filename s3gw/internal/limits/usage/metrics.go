@@ -197,7 +197,8 @@ func (m *Meter) rank(ctx context.Context, _ *job.Turn) error {
 		if err != nil {
 			return err
 		}
-		if of, s := parseSubject(r.Key[2:]), h.last(); s.Bytes != 0 || s.Objects != 0 {
+		of, s := parseSubject(r.Key[2:]), h.last()
+		if s.Bytes != 0 || s.Objects != 0 {
 			buckets.add(sized{of, s.Bytes, s.Objects, h.Saved})
 			accounts.add(sized{subject{owner: of.owner}, s.Bytes, s.Objects, h.Saved})
 		}

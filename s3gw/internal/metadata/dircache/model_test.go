@@ -137,12 +137,14 @@ func (g *gateways) changeUncounted() {
 func (g *gateways) read(c *Cache[*revision], name string) {
 	got, ok := c.Get(g.Context(), name)
 	if !ok {
-		if from, r := c.Begin(), g.current[name]; r != nil {
+		from, r := c.Begin(), g.current[name]
+		if r != nil {
 			from.Add([]byte(name), 1)
 			if !r.expires.IsZero() {
 				from.Expire(r.expires)
 			}
-			if put := func() { c.Put(name, r, from) }; g.rnd.IntN(3) == 0 {
+			put := func() { c.Put(name, r, from) }
+			if g.rnd.IntN(3) == 0 {
 				g.reading = append(g.reading, put)
 			} else {
 				put()

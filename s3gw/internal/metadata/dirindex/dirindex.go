@@ -90,7 +90,8 @@ func (x *Index) Search(ctx context.Context, term string, start, end []byte, limi
 			return err
 		}
 		matched, err := offer(page.Rows, limit, match)
-		if limit, start = limit-matched, page.Next; err != nil || limit == 0 || start == nil {
+		limit, start = limit-matched, page.Next
+		if err != nil || limit == 0 || start == nil {
 			return err
 		}
 		if asked || 2*matched >= len(page.Rows) {

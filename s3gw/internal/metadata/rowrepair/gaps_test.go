@@ -455,7 +455,8 @@ func TestNoSplitAdvancesBeforeItIsRepaired(t *testing.T) {
 				f.Map.Restore.Unfinished.ID = ashlar.ID{}
 				f = f.Other()
 				f.Do(repairSplits, RepairBuckets)
-				if err := FinishMove(f); !slices.Contains(f.ListedKeys(), "z") {
+				err := FinishMove(f)
+				if !slices.Contains(f.ListedKeys(), "z") {
 					t.Fatalf("%s: the bucket has %q: %v", name, f.ListedKeys(), err)
 				}
 			})
@@ -482,7 +483,8 @@ func TestRepairAddsTheWritesToAReopenedSource(t *testing.T) {
 			_, _, err := f.RepairAfter(store.Damage{Forked: true})
 			Want(t, err, nil)
 			f.Do(RepairBuckets)
-			if err := FinishMove(f); !slices.Equal(f.ListedKeys(), []string{"a", "z"}) {
+			err = FinishMove(f)
+			if !slices.Equal(f.ListedKeys(), []string{"a", "z"}) {
 				t.Errorf("after %d commits of the move the bucket has %q: %v", i, f.ListedKeys(), err)
 			}
 		}

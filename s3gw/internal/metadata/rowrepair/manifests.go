@@ -90,7 +90,8 @@ func (a *Adopter) restoreManifests(ctx context.Context, at metadb.Place) (lost [
 		if _, _, replaced := metadb.ConditionAt(err); replaced { // by a client, between the two reads
 			return nil
 		}
-		if name, _, _ := row.UserKey(r.Key); other == nil {
+		name, _, _ := row.UserKey(r.Key)
+		if other == nil {
 			lost = append(lost, lostVersion{name, m.Version, m.Manifest})
 		}
 		return err

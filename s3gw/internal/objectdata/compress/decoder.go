@@ -72,7 +72,8 @@ func (d *Decoder) WriteTo(w io.Writer) (written int64, err error) {
 }
 
 func (d *Decoder) consume(n int) {
-	if d.out = d.out[n:]; len(d.out) == 0 {
+	d.out = d.out[n:]
+	if len(d.out) == 0 {
 		d.current.release()
 		d.current, d.out = nil, nil
 	}

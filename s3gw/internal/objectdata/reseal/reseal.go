@@ -118,7 +118,8 @@ func (r *Walker) walk(ctx context.Context, kind byte, start, end []byte) error {
 			start, overlaps = start[:row.HeaderBytes+len(key)+1], false
 			continue
 		}
-		if start, overlaps = page.Next, page.Next != nil && len(rows) > 1; overlaps {
+		start, overlaps = page.Next, page.Next != nil && len(rows) > 1
+		if overlaps {
 			start, rows = rows[len(rows)-1].Key, rows[:len(rows)-1]
 		}
 		if err := r.page(ctx, rows); err != nil {

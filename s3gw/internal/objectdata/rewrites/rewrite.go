@@ -304,7 +304,8 @@ func (s *Service) switchRow(ctx context.Context, ch *keytxn.Change, w *Swap) err
 		return err
 	}
 	m := proto.CloneOf(now.Row)
-	if ch.ByRule, ch.Unrecorded = w.byRule, w.Label == rowconv.ClassOf(m); !ch.Unrecorded { // search and inventory follow the feed
+	ch.ByRule, ch.Unrecorded = w.byRule, w.Label == rowconv.ClassOf(m)
+	if !ch.Unrecorded { // search and inventory follow the feed
 		m.Attributes = cmp.Or(m.Attributes, &row.Attributes{})
 		m.Attributes.StorageClass = []byte(w.Label)
 	}

@@ -251,7 +251,8 @@ func TestAnObjectArrivesBetweenFrequentCuts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		link, o := NewLink(RequestsDefault, 0), (&line{rate: 2 * mbit, cutEvery: 8 * time.Second}).object(1, 8*chunkBytesMin)
 		for began := time.Now(); len(o.missing) > 0; {
-			if err := o.send(t.Context(), link, &Meter{}); time.Since(began) > 3*time.Minute {
+			err := o.send(t.Context(), link, &Meter{})
+			if time.Since(began) > 3*time.Minute {
 				t.Fatalf("%d bytes have travelled: %v", o.carried, err)
 			}
 		}

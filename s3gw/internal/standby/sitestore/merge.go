@@ -232,7 +232,8 @@ func (s *Site) reportRival(ctx context.Context, ch *keytxn.Change, how writegate
 		if err := json.Unmarshal(earlier.Value, c); err != nil {
 			return ashlar.E("store: conflict", c.ID, ashlar.Corrupt, err)
 		}
-		if ours, theirs = c.Other, c.Current; !theirs.Remote {
+		ours, theirs = c.Other, c.Current
+		if !theirs.Remote {
 			ours, theirs = theirs, ours
 		}
 	}

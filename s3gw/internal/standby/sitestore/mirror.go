@@ -105,7 +105,8 @@ func (m *Mirror) change(ctx context.Context, pass writegate.Pass, o writegate.Ob
 
 // subject finds the version that an entry of the log names. The result has no row if there is none.
 func subject(ctx context.Context, ch *keytxn.Change, id row.VersionID) (keytxn.Version, error) {
-	if cur := ch.Current.Row; id == (row.VersionID{}) {
+	cur := ch.Current.Row
+	if id == (row.VersionID{}) {
 		if cur == nil || cur.NullVersion {
 			return ch.Current, nil
 		}

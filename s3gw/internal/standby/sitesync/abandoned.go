@@ -82,7 +82,8 @@ func (s *Service) families(ctx context.Context, st *state) (map[writegate.Object
 		})
 		var ended []*entry
 		for i, e := range page {
-			if name := sitestore.FamilyOf(e.Object); last[i].IsZero() {
+			name := sitestore.FamilyOf(e.Object)
+			if last[i].IsZero() {
 				ended = append(ended, e)
 			} else {
 				all[name] = family{append(all[name].tasks, e), later(all[name].last, last[i])}

@@ -173,7 +173,8 @@ func (m *merger) mergeIdentities(ctx context.Context) error {
 				m.fail(e)
 				continue
 			}
-			if state.Deleted = state.Value == nil && (state.Deleted || !scanned); state.Value != nil || state.Deleted || m.absences {
+			state.Deleted = state.Value == nil && (state.Deleted || !scanned)
+			if state.Value != nil || state.Deleted || m.absences {
 				all = append(all, identity{e, state})
 			}
 		}
@@ -239,7 +240,8 @@ func (m *merger) mergeObjects(ctx context.Context) error {
 	how := m.how
 	how.Known = m.now().Add(clockMargin)
 	for name := range m.gone {
-		if page := []*entry{{Entry: writegate.Entry{Subject: writegate.Subject{Row: row.BucketKey(name)}}}}; err == nil {
+		page := []*entry{{Entry: writegate.Entry{Subject: writegate.Subject{Row: row.BucketKey(name)}}}}
+		if err == nil {
 			err = m.offerRows(ctx, writegate.Buckets, how, page, m.export(ctx, page))
 		}
 	}

@@ -403,7 +403,8 @@ func (h *history) operator() {
 			h.count("force", s)
 		}
 		h.cut.Store(cut)
-		if key, bucket := h.name("once"), pick(h, "plain", "versions"); s.other().up() && s.other().status().Role == primary {
+		key, bucket := h.name("once"), pick(h, "plain", "versions")
+		if s.other().up() && s.other().status().Role == primary {
 			_, _ = h.write(s, bucket, key, true), h.write(s.other(), bucket, key, true)
 		}
 	case n < 94:

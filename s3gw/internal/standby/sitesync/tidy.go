@@ -123,7 +123,8 @@ func (s *Service) inPages(ctx context.Context, st *state, start, end []byte, fn 
 	for shard := range ashlar.ShardID(st.Shards) {
 		var page []*entry
 		note(s.entries(ctx, shard, start, end, func(e *entry) error {
-			if page = append(page, e); len(page) == pageRows {
+			page = append(page, e)
+			if len(page) == pageRows {
 				note(fn(page))
 				page = nil
 			}

@@ -40,7 +40,8 @@ func (s *Service) Run(ctx context.Context) {
 		if !working {
 			working = true
 			worker.Go(func() {
-				if run := s.rows.Worker(s.job()).Run; s.cfg.WithKeys == nil {
+				run := s.rows.Worker(s.job()).Run
+				if s.cfg.WithKeys == nil {
 					run(ctx)
 				} else {
 					s.cfg.WithKeys(ctx, run)

@@ -79,7 +79,8 @@ func (c *client) measure(ctx context.Context, prefix string, pause time.Duration
 				c.options.Progress(fmt.Sprintf("%s of %s failed: %v", op.name, ashlar.FormatSize(int64(op.sizeBytes)), err))
 				t.failed++
 			}
-			if took := time.Since(began); n == 0 {
+			took := time.Since(began)
+			if n == 0 {
 				t.first = took
 			} else if n >= warmups {
 				t.mean += took / time.Duration(c.options.Requests)

@@ -69,7 +69,8 @@ func (p place) below(name string) place {
 }
 
 func (p place) needServer() error {
-	if first, _, _ := strings.Cut(p.name, "/"); p.server == nil {
+	if p.server == nil {
+		first, _, _ := strings.Cut(p.name, "/")
 		return errNoAlias(first)
 	}
 	return nil

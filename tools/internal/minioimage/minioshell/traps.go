@@ -116,7 +116,8 @@ func (s *script) runAction(ctx context.Context, runner *interp.Runner, prepare, 
 	if err != nil {
 		return fmt.Errorf("trap: %w", err)
 	}
-	if err := runner.Run(ctx, file); runner.Exited() {
+	err = runner.Run(ctx, file)
+	if runner.Exited() {
 		return s.completeExit(runner, err)
 	}
 	return result

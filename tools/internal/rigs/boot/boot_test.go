@@ -83,7 +83,8 @@ func TestTheBallastKeepsReadsAndDeletesWorking(t *testing.T) {
 		free := s.fill()
 		s.awaitFull("deletes continue", true)
 		for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
-			if err := s.end("daemon", sig); sig == syscall.SIGTERM {
+			err := s.end("daemon", sig)
+			if sig == syscall.SIGTERM {
 				s.must(err)
 			}
 			s.start("daemon")

@@ -55,7 +55,8 @@ func (s *site) describe(bucket string) (lines []string) {
 	for _, v := range s.versions(bucket, "") {
 		seen[v.Key]++
 		line := fmt.Sprint(v.Key, " #", seen[v.Key], " ", v.XMLName.Local, " null=", v.VersionId == "null", " ", v.LastModified[:19], " ", v.ETag)
-		if target := bucket + "/" + v.Key + "|versionId=" + v.VersionId; !v.marker() {
+		target := bucket + "/" + v.Key + "|versionId=" + v.VersionId
+		if !v.marker() {
 			resp := s.do("GET", target, "")
 			until, _ := time.Parse(time.RFC3339, resp.header.Get("X-Amz-Object-Lock-Retain-Until-Date"))
 			line += fmt.Sprint(" ", content(resp), " ", until.Unix(), " ", allValues(s.do("GET", target+"&tagging", "")))

@@ -122,7 +122,8 @@ func (c *consolidation) expire(last map[*source]*run) {
 		}
 		wasFate, isFate := fates(was), fates(is)
 		for _, v := range was {
-			if i := v.item(bucket); isFate[v.ETag] < wasFate[v.ETag] {
+			i := v.item(bucket)
+			if isFate[v.ETag] < wasFate[v.ETag] {
 				c.count("an object expires at the destination")
 				// Rules also apply to what a client writes later.
 				if c.writers[i] != c.owners[rules] && (c.writers[i] != local || c.written[i] < c.written[rules]) {

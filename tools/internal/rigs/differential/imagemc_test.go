@@ -86,7 +86,8 @@ func (u *mcUser) runReal(command string) mcResult {
 	return u.runWith(command, func(c mcCall) int {
 		mc := exec.Command(*mcProgram, c.Args[1:]...)
 		mc.Dir, mc.Env, mc.Stdin, mc.Stdout, mc.Stderr = c.Dir, append(c.Environ, "PATH="+os.Getenv("PATH")), c.In, c.Out, c.Err
-		if err := mc.Run(); mc.ProcessState == nil {
+		err := mc.Run()
+		if mc.ProcessState == nil {
 			u.t.Fatal(err)
 		}
 		return mc.ProcessState.ExitCode()

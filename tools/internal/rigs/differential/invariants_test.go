@@ -246,7 +246,8 @@ func (c *consolidation) checkSettingsReported(r *run, name string) {
 		differs[setting] = wanted != (is != "") || !containsAll(is, b.settings[setting])
 	}
 	for p, history := range r.after.history {
-		if i := r.after.current(p); p.bucket == bucket && !history[0].marker() && has(s.history(name, p.key), history[0]) {
+		i := r.after.current(p)
+		if p.bucket == bucket && !history[0].marker() && has(s.history(name, p.key), history[0]) {
 			differs["policy"] = differs["policy"] || r.after.public[i] != c.opens(s, r.after, i)
 		}
 	}

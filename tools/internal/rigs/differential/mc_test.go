@@ -385,7 +385,8 @@ func (p *mcPair) compareKeys(after, who string, keys [2]signed.Keys, public map[
 	for _, bucket := range mcBuckets {
 		for _, r := range []string{"GET /file", "GET /public/file?response-content-disposition=attachment", "PUT /new", "PUT /ann/new", "PUT /public/new", "DELETE /new", "GET /", "GET /?prefix=ann/"} {
 			method, target, _ := strings.Cut(r, " /")
-			if r = bucket + " " + r; public[r] {
+			r = bucket + " " + r
+			if public[r] {
 				continue
 			}
 			atMinIO, atAshlar := p.probe(0, keys[0], method, bucket, target), p.probe(1, keys[1], method, bucket, target)

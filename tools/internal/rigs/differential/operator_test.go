@@ -153,7 +153,8 @@ func (c *consolidation) plan(s *source, step int) *run {
 	case step == 0:
 	case n < 2:
 		c.count("the sources swap their URLs")
-		if s.via, other.via = other.via, s.via; c.served[s.via] == other && len(other.brought) > 0 && !s.passed[s.via.url] && c.oneIn(2) {
+		s.via, other.via = other.via, s.via
+		if c.served[s.via] == other && len(other.brought) > 0 && !s.passed[s.via.url] && c.oneIn(2) {
 			r.mistake, r.export, r.naming = "a URL leads to the other source", other.identitiesFile(), other.naming
 			r.only, r.buckets = false, c.bucketsOf(s)
 		}

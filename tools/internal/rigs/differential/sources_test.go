@@ -192,7 +192,8 @@ func (c *consolidation) changeSettingAt(s *source, name string) {
 			c.setRules(s, name)
 		}
 	default:
-		if b.public = !b.public || c.oneIn(2); !b.public {
+		b.public = !b.public || c.oneIn(2)
+		if !b.public {
 			s.do("DELETE", name+"|policy", "")
 			return
 		}

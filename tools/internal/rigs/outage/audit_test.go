@@ -46,7 +46,8 @@ func TestAuditSurvivesKills(t *testing.T) {
 			return 0, err
 		}
 		defer resp.Body.Close()
-		if body, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK { // the status is the acknowledgement
+		body, _ := io.ReadAll(resp.Body)
+		if resp.StatusCode != http.StatusOK { // the status is the acknowledgement
 			err = fmt.Errorf("%s: %s", resp.Status, body)
 		}
 		return resp.StatusCode, err

@@ -76,7 +76,8 @@ func linkToShared(place *cobra.Command, flags *pflag.FlagSet) string {
 	var names []string
 	flags.VisitAll(func(f *pflag.Flag) { names = append(names, "`--"+f.Name+"`") })
 	section := "[Shared flags](#shared-flags)"
-	if path := place.CommandPath(); place.HasParent() {
+	path := place.CommandPath()
+	if place.HasParent() {
 		section = fmt.Sprintf("[Flags of %s](#%s)", path, strings.ReplaceAll(path, " ", "-"))
 	}
 	return paragraph(section + ": " + strings.Join(names, ", "))

@@ -32,7 +32,8 @@ type clientPause struct {
 }
 
 func (p *clientPause) begin() {
-	if w := p.w; p.cut == nil {
+	w := p.w
+	if p.cut == nil {
 		p.cut = &cut{from: w.gatewayNodes(), to: nodesOf(w.hosts)}
 		w.change(func() { w.cuts = append(w.cuts, p.cut) })
 	}

@@ -98,7 +98,8 @@ func (m mortal) call(ctx context.Context, do func(context.Context) error) error 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(m.ctx, cancel)()
-	if err := do(ctx); m.ctx.Err() == nil {
+	err := do(ctx)
+	if m.ctx.Err() == nil {
 		return err
 	}
 	return errNoConnection

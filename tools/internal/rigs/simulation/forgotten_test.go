@@ -161,7 +161,8 @@ func TestRecoveryOfAQuorumThatForgotOnlyReplicas(t *testing.T) {
 					h.wait(20 * time.Second)
 					restoreQuorum()
 					h.startOperator()
-					if second := h.hosts[1]; test.change == "add and wipe" { // the majority needs the forgotten replica
+					second := h.hosts[1]
+					if test.change == "add and wipe" { // the majority needs the forgotten replica
 						h.power(second, 1)
 						h.change(func() { second.eraseState(); h.wipe(second) })
 						h.power(second, -1)

@@ -216,7 +216,8 @@ func (w *world) aimAtRelocation(from *rand.Rand) func(*meta.Txn) {
 			slices.ContainsFunc(txn.Deletes, func(key []byte) bool { return key[0] == row.KindGuard })
 		var writers []*rand.Rand
 		w.mu.Lock()
-		if fence = fence && !fenced[string(txn.Puts[0].Key)]; fence {
+		fence = fence && !fenced[string(txn.Puts[0].Key)]
+		if fence {
 			fenced[string(txn.Puts[0].Key)] = true
 		}
 		countdown--

@@ -48,7 +48,8 @@ func (m *model) noteJournal(r *segment.Record) {
 		}
 		m.journal[r.Stripe] = j
 	}
-	if b, le := r.Data, binary.LittleEndian; (r.Piece == 0 || r.Code.K == 1) && len(b) >= journal.HeaderBytes {
+	b, le := r.Data, binary.LittleEndian
+	if (r.Piece == 0 || r.Code.K == 1) && len(b) >= journal.HeaderBytes {
 		j.header = &stripeHeader{
 			last: b[1]&2 != 0, parent: le.Uint64(b[22:]), parentEnd: uint64(le.Uint32(b[30:])), time: time.Unix(0, int64(le.Uint64(b[50:]))),
 		}

@@ -35,7 +35,8 @@ func (s *memoryStore) Range(_ context.Context, req *pb.RangeRequest, _ ...grpc.C
 func (s *memoryStore) read(req *pb.RangeRequest) *pb.RangeResponse {
 	resp := &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: s.revision}}
 	for _, key := range slices.Sorted(maps.Keys(s.keys)) {
-		if kv := s.keys[key]; key == string(req.Key) || key > string(req.Key) && key < string(req.RangeEnd) {
+		kv := s.keys[key]
+		if key == string(req.Key) || key > string(req.Key) && key < string(req.RangeEnd) {
 			resp.Kvs = append(resp.Kvs, &mvccpb.KeyValue{Key: kv.Key, Value: kv.Value, ModRevision: kv.ModRevision})
 		}
 	}

@@ -50,7 +50,8 @@ func parseStatus(status string) []step {
 		return nil
 	}
 	steps := parseAdvice(next[1])
-	if failed := failedDiskLine.FindString(status); len(steps) == 0 && asksForDisks.MatchString(next[1]) {
+	failed := failedDiskLine.FindString(status)
+	if len(steps) == 0 && asksForDisks.MatchString(next[1]) {
 		return parseAdvice(failed)
 	}
 	return steps

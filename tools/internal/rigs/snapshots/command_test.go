@@ -35,7 +35,8 @@ func (c *cluster) ashlar(s *server, args ...string) output {
 	cmd.Dir, cmd.Stdout, cmd.Stderr = s.dir, &stdout, &stderr
 	cmd.Env = append(os.Environ(), "ASHLAR_TLS_DIR="+c.operatorDir(), "ASHLAR_ADMIN=")
 	c.notef("%s$ ashlar %s", s.name, strings.Join(args, " "))
-	if err := cmd.Run(); cmd.ProcessState == nil {
+	err := cmd.Run()
+	if cmd.ProcessState == nil {
 		c.must(err)
 	}
 	c.cpu.Add(int64(cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()))

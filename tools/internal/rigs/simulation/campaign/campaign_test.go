@@ -335,7 +335,8 @@ func difference(first, again simulation.Result) string {
 // report describes a failure, with the smallest schedule that shows it if that is wanted.
 func report(w *worker, s simulation.Scenario, r simulation.Result, shrunk bool) string {
 	head := fmt.Sprintf("FAILED seed %d: %v\n", s.Seed, r.Failure)
-	if events := len(s.Events); shrunk && r.History != nil {
+	events := len(s.Events)
+	if shrunk && r.History != nil {
 		s = simulation.Shrink(s, func(smaller simulation.Scenario) bool {
 			again := w.play(smaller)
 			if again.Failure == nil || again.Failure.Property != r.Failure.Property {
