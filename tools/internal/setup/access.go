@@ -64,7 +64,7 @@ func (r *Installer) askForAccess(commands []string) error {
 	return r.Options.Confirm()
 }
 
-// grantAccess asks again in a run that continues an earlier one. writeFiles opens the gateway's files.
+// grantAccess asks again in a run that continues an earlier one. WriteFiles opens the gateway's files.
 func (r *Installer) grantAccess(context.Context) error {
 	if err := r.askForAccess(r.pendingAccess()); err != nil {
 		return err

@@ -143,7 +143,7 @@ func (r *Installer) chooseFirstAddress(servers int) error {
 	return nil
 }
 
-// CreateCA records the CA, the certificates and the keys that writeFiles will write.
+// CreateCA records the CA, the certificates and the keys that WriteFiles will write.
 func (r *Installer) CreateCA(keys secrets) error {
 	rec, now := r.Record, time.Now()
 	ca, err := pki.NewAuthority(rec.Plan.Cluster, now)

@@ -45,7 +45,7 @@ type recoveryState struct {
 // reboot cannot make the daemon join an empty cluster.
 func (r *Installer) heldDir() string { return r.TLSDir(DaemonService) + ".held" }
 
-// replaceSaved sets the restored files aside that writeFiles has to write again.
+// replaceSaved sets the restored files aside that WriteFiles has to write again.
 func (r *Installer) replaceSaved(ctx context.Context) error {
 	rec := r.Record
 	if rec.Recovery == nil || rec.Unwritten == nil {
