@@ -195,7 +195,8 @@ func (c *Coordinator) takeOver(ctx context.Context, op string, m *topology.Map, 
 	if len(inFlight) > 0 && !c.background(func() { c.await(inFlight) }) {
 		return ashlar.E(op, g.Key, ashlar.Unavailable, errClosing)
 	}
-	// The repair queue closes after the coordinator, and then drops what it is told. So this test follows the queueing.
+	// A closed repair queue drops new entries, and it closes after the coordinator. So the pieces were queued if the
+	// coordinator is still open afterwards.
 	if len(r.Pieces) > len(inFlight) && c.closing() {
 		return ashlar.E(op, g.Key, ashlar.Unavailable, errClosing)
 	}

@@ -42,7 +42,7 @@ func (c *Coordinator) distanceTo(m *topology.Map, id ashlar.HostID) distance {
 	return otherZone
 }
 
-// zone returns that of this process, or an empty string.
+// zone returns the zone of this process, or an empty string.
 func (c *Coordinator) zone(m *topology.Map) string {
 	if c.gatewayZone != nil {
 		return c.gatewayZone()
@@ -66,7 +66,8 @@ func (f *fetch) isFar(at locate.Places) bool {
 	return f.c.distanceTo(f.m, at.Live[0].Host) == otherZone
 }
 
-// readContext returns the context for a read of a piece. That of other zones outlasts the fetch, until endFarReads.
+// readContext returns the context for a read of a piece. A read from another zone can outlast the fetch: only
+// endFarReads cancels it.
 func (f *fetch) readContext(far bool) context.Context {
 	if !far {
 		return f.ctx

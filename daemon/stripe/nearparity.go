@@ -39,8 +39,8 @@ func (f *fetch) noteDistance(a answer) {
 	}
 }
 
-// askNearParity starts the reads of that parity, and marks the data pieces that need no read of their own. It does
-// nothing unless memory is plentiful: failures and hedges need the same.
+// askNearParity starts to read the parity pieces in this zone, and marks the data pieces that need no read of their
+// own. It does nothing unless half of the rebuild memory stays free, because failed and hedged reads need it too.
 func (f *fetch) askNearParity() error {
 	k, memory := int(f.u.stripe.Code.K), f.c.cfg.Memory.Rebuild
 	if k == 1 || f.c.farInRow.Load() < farFetches || f.u.n <= (k-1)*f.cols.Len() {
@@ -94,8 +94,9 @@ func (f *fetch) nearParity(places *[ashlar.PiecesMax]locate.Places) (parity, rep
 	return parity[:len(replaced)], replaced
 }
 
-// awaitsFarZones reports whether a fetch with nearby parity has no piece from another zone yet. Those are then equally
-// late, and a hedge would only ask for more of them. After lingerMax their disks may all hang, so it is worth trying.
+// awaitsFarZones reports whether a fetch with nearby parity has no piece from another zone yet. All distant
+// pieces are then equally late, and a hedge would only ask for more of them. After lingerMax it reports false, because
+// their disks may all hang.
 func (f *fetch) awaitsFarZones(waited time.Duration) bool {
 	return len(f.planned) > 0 && f.far != nil && !f.heardFar && waited < lingerMax
 }

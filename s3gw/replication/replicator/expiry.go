@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// expiryAgeMin is how long after its arrival a version is not taken to have expired.
+	// expiryAgeMin is how long a version must have been at the remote before expiry can explain its absence.
 	expiryAgeMin = 24 * time.Hour
-	// rulesBytesMax is more than the thousand rules that S3 allows take.
+	// rulesBytesMax is enough for the thousand rules that S3 allows.
 	rulesBytesMax = 4 << 20
-	// rulesKeptFor saves a walk one request for each absent version.
+	// rulesKeptFor is how long the rules are cached, so that a walk need not read them for each absent version.
 	rulesKeptFor = time.Minute
 )
 

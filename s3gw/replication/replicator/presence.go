@@ -124,7 +124,7 @@ func (s *sender) decisive(ctx context.Context, of witnesses) (witness, error) {
 	return witness{}, nil
 }
 
-// latestWitnesses returns up to witnessesMax of all, which it reorders.
+// latestWitnesses sorts all by arrival, latest first, and returns the first witnessesMax.
 func latestWitnesses(all []witnesses) []witnesses {
 	slices.SortFunc(all, func(a, b witnesses) int { return b.Witness.compare(a.Witness) })
 	return all[:min(len(all), witnessesMax)]

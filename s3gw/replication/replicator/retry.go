@@ -108,7 +108,7 @@ func (l *lane) retry(ctx context.Context) (busy bool, err error) {
 	return true, nil
 }
 
-// advance moves the pass beyond jobs, to the row next. It ends the pass if that is nil.
+// advance counts the results of jobs, and continues the pass at the row next. If next is nil, the pass ends.
 func (r *retries) advance(p *progress, jobs []job, next []byte) {
 	for _, j := range jobs {
 		if j.Error == "" {

@@ -63,8 +63,8 @@ func doom(ch *keytxn.Change, m *row.Object, at time.Time) {
 }
 
 // awaits reports whether a task belongs to the latest deletion of a row, which may be nil. A task stays in its queue
-// when the version returns, and the primary can state the same time again. So only the arrival tells them apart.
-// Version 5 stores none, or leaves that of an earlier deletion.
+// when the version returns, and the primary can state the same time again. So only the time of arrival tells two
+// deletions apart. Version 5 stores no such time in the row, or leaves the time of an earlier deletion there.
 func awaits(m *row.Object, task writegate.Entry) bool {
 	return doomed(m) && m.Replication.DoomedNs == task.At.UnixNano() && m.Replication.DoomArrivedNs <= task.Queued().UnixNano()
 }

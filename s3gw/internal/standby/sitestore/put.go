@@ -105,8 +105,9 @@ func (a *arrival) sameContent(m *row.Object) bool {
 		m.DeleteMarker == a.row.DeleteMarker && m.Encryption.GetMode() == a.row.Encryption.GetMode()
 }
 
-// sameImmutables is sameContent, and also compares what no client can change in a version. Content is useless without
-// that: user metadata may have the key of a client's own encryption, and an SDK rejects a wrong checksum.
+// sameImmutables is sameContent, and also compares what no client can change in a version. The content is useless
+// without those fields: user metadata may have the key of a client's own encryption, and an SDK rejects a wrong
+// checksum.
 func (a *arrival) sameImmutables(m *row.Object) bool {
 	return a.sameContent(m) && m.ModifiedNs == a.row.ModifiedNs && proto.Equal(m.Checksum, a.row.Checksum) &&
 		proto.Equal(immutableAttributes(m), immutableAttributes(a.row))
