@@ -98,7 +98,8 @@ func TestADataCheckThatNoHostAdvancesIsRaised(t *testing.T) {
 	c.wantStall("a host of version 5 may be working", "")
 }
 
-// wantOnlyLastingFailure reports an error in a field of host b's heartbeats, and then ends it.
+// wantOnlyLastingFailure sets an error field of host b's heartbeats to why. It checks that CHECK_STALLED is raised
+// only after ten minutes, and that it clears with the field.
 func (c *crew) wantOnlyLastingFailure(field *string, why string) {
 	c.t.Helper()
 	*field = why
