@@ -51,12 +51,12 @@ that lacks only changes to older versions. verify finds both.
 The command needs ashlar:GetReplicationStatus.`,
 		Example: "  ashlar replication status photos",
 	}
-	asJSON := cmd.Flags().Bool("json", false, "print JSON")
+	addJSON(cmd)
 	check := cmd.Flags().Bool("check", false, "exit with 10 if a destination is offline, lacks versions or cannot be checked, or versions have failed or stalled")
 	ignoreIncomplete := cmd.Flags().Bool("ignore-incomplete", false, "with --check, accept a destination that lacks versions which only a resync sends")
 	return onReplicated(cmd, func(c *signed.Client, bucket string) error {
 		return c.Lines(cmd.Context(), bucket, url.Values{replicator.SubresourceStatus: {""}}, func(line []byte) error {
-			err := replicationstatus.Report(cmd.OutOrStdout(), bucket, line, *asJSON, *check)
+			err := replicationstatus.Report(cmd.OutOrStdout(), bucket, line, wantsJSON(cmd), *check)
 			if *ignoreIncomplete && errors.Is(err, replicationstatus.ErrIncomplete) {
 				return nil
 			}

@@ -24,7 +24,7 @@ func signOnCommand() *cobra.Command {
 
 func signOnTestCommand() *cobra.Command {
 	var config string
-	var asJSON, refresh bool
+	var refresh bool
 	cmd := &cobra.Command{
 		Use:   "test [NAME]",
 		Short: "Show what an identity provider says about a person, and the policies that result",
@@ -55,7 +55,7 @@ Exit code 1 means that the person could not sign in, or that the provider cannot
 			if err != nil {
 				return exit.ByKind(fmt.Errorf("%s: %w", config, err))
 			}
-			if asJSON {
+			if wantsJSON(cmd) {
 				err = ui.JSON(cmd.OutOrStdout(), report)
 			} else {
 				err = printSignOn(cmd.OutOrStdout(), report)
@@ -67,7 +67,7 @@ Exit code 1 means that the person could not sign in, or that the provider cannot
 		},
 	}
 	cmd.Flags().StringVar(&config, "config", "/etc/ashlar/gateway.toml", "configuration `file` of the gateway")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	addJSON(cmd)
 	cmd.Flags().BoolVar(&refresh, "refresh", false, "also try a refresh token; at Dex, that revokes the person's previous one and so stops their keys until they sign in again")
 	return cmd
 }
