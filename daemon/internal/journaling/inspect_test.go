@@ -131,7 +131,7 @@ func TestADyingDiskIsReportedAndStopsNoShard(t *testing.T) {
 				withJournal(t, 1, 3, func(r *rig) {
 					want := func(step string, reported bool) {
 						t.Helper()
-						sleep(3 * time.Minute)
+						sleep(stall.Limit + 3*time.Minute)
 						r.put(step, "row")
 						comparing, failure := r.w.Comparing([]ashlar.DiskID{diskID(5)}), r.w.ComparingFailure()
 						if held := r.status().State.Held(); held || comparing != reported || (failure != "") != reported {
