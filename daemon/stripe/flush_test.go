@@ -125,13 +125,27 @@ func TestALongDirectUploadWaitsForSlowStateDisks(t *testing.T) {
 }
 
 func TestACoordinatorWaitsForASlowStateDisk(t *testing.T) {
-	for takes, want := range map[time.Duration]bool{10 * time.Second: true, time.Hour: false} {
+	for takes, stands := range map[time.Duration]bool{10 * time.Second: true, time.Hour: false} {
 		withReceiver(t, takes.String(), func(t *testing.T, r *receiver) {
 			var flushed atomic.Bool
 			r.c.cfg.FlushMissed = slowFlush(takes, &flushed)
-			if err := r.writeStripe(t.Context(), time.Hour, true); err != nil || flushed.Load() != want {
+			if err := r.writeStripe(t.Context(), time.Hour, true); (err == nil) != stands || flushed.Load() != stands {
 				t.Errorf("flushed %t: %v", flushed.Load(), err)
 			}
 		})
 	}
+}
+
+func TestAnUploadFailsIfItsMissingPiecesAreNotQueued(t *testing.T) {
+	withReceiver(t, "a failed flush", func(t *testing.T, r *receiver) {
+		r.c.cfg.FlushMissed = func(context.Context) error { return io.ErrShortWrite }
+		wantKind(t, "the upload", r.writeStripe(t.Context(), time.Hour, true), ashlar.Unavailable)
+	})
+	withReceiver(t, "a blocked queue", func(t *testing.T, r *receiver) {
+		unblocked := make(chan struct{})
+		defer close(unblocked)
+		r.c.cfg.Missed = func(Missed) { <-unblocked }
+		r.c.cfg.HandedOff = r.c.cfg.Missed
+		wantKind(t, "the upload", r.writeStripe(t.Context(), time.Hour, true), ashlar.Unavailable)
+	})
 }

@@ -97,11 +97,11 @@ func (u *upload) run(ctx context.Context) (_ ashlar.Extent, err error) {
 		err = ashlar.E(op, fmt.Sprintf("write=%x", uint64(u.ext.Write)), ashlar.Unavailable, context.Cause(ctx))
 	}
 	u.finish(err == nil)
+	if err == nil && u.direct == nil {
+		err = u.flushOldMisses(ctx)
+	}
 	if err != nil {
 		return ashlar.Extent{}, err
-	}
-	if u.direct == nil {
-		u.flushOldMisses(ctx)
 	}
 	if u.ext.Bytes <= uint64(u.ext.SmallMax) { // copies have no cells, so every release may read them
 		u.ext.Small = u.ext.SmallCode()
@@ -345,11 +345,11 @@ func (u *upload) finish(kept bool) {
 func (c *Coordinator) isOld(written time.Time) bool { return time.Since(written) > c.cfg.PieceTimeout }
 
 // flushOldMisses waits until the pieces that the early stripes of a long upload lack are queued durably. The
-// consistency check after a crash finds only those of recent stripes. If the flush fails, the upload still succeeds:
-// no other host could take it over.
-func (u *upload) flushOldMisses(ctx context.Context) {
+// consistency check after a crash finds only those of recent stripes. It must follow finish, which lets the
+// flights report. So if it fails, the orphan search frees the upload.
+func (u *upload) flushOldMisses(ctx context.Context) error {
 	if len(u.flights) == 0 || !u.c.isOld(u.flights[0].written) {
-		return
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, u.c.cfg.PieceTimeout)
 	defer cancel()
@@ -362,14 +362,21 @@ func (u *upload) flushOldMisses(ctx context.Context) {
 		case <-f.done: // its deadline has passed, so it only has to report
 			missed = missed || f.count(atPosition) < len(f.states)
 		case <-ctx.Done():
+			return notQueued(context.Cause(ctx))
 		}
 	}
 	if !missed {
-		return
+		return nil
 	}
 	if err := u.c.cfg.FlushMissed(ctx); err != nil {
-		u.c.cfg.Log.Warn("stripe: the missing pieces of an upload are queued in memory only", "write", u.ext.Write, "error", err)
+		return notQueued(err)
 	}
+	return nil
+}
+
+// notQueued keeps the cause as text: the timeout of a flush is not the caller's.
+func notQueued(cause error) error {
+	return ashlar.E("stripe: queue missing pieces", "", ashlar.Unavailable, errors.New(cause.Error()))
 }
 
 // stands waits for the verdict on the upload, or for the coordinator's end.
