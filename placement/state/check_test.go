@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
@@ -125,6 +126,22 @@ func TestASilentHostStopsCounting(t *testing.T) {
 	c.checked(health.Check{})
 	if c.s.Facts().RepairSurvives != nil {
 		t.Fatal("its queue still counts after a check")
+	}
+}
+
+// The host is never down, as when systemd restarts it at once.
+func TestARestartWithQueuedPiecesNeedsADataCheck(t *testing.T) {
+	for pieces, want := range map[uint64]bool{0: false, 7: true} {
+		c := newCheckingCrew(t)
+		hb := &c.beats[2]
+		hb.RepairPieces = pieces
+		c.pass(time.Second)
+		c.checked(health.Check{})
+		hb.Boot, hb.RepairPieces = ashlar.BootID(ashlar.NewID()), 0
+		c.pass(time.Second)
+		if got := c.s.Facts().Check.Pending; got != want {
+			t.Errorf("with %d queued pieces, a check is pending: %t", pieces, got)
+		}
 	}
 }
 
