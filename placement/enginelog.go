@@ -42,6 +42,8 @@ func (e *engineEnd) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field)
 	// Raft has found that the log contradicts the leader's, before a comparison of marks did.
 	if strings.Contains(words, "raft log corrupted") || strings.Contains(words, "conflict with committed entry") {
 		e.log.Error("the placement member ends", "error", e.defective("the engine rejected it: "+words))
+	} else if saysVolumeFails(words) {
+		e.log.Error("the placement member ends", "error", volumeFails(e.cfg, words))
 	} else if entry.Level == zapcore.FatalLevel || saysFull(words) {
 		e.log.Error("the placement member ends", "error", damaged(e.cfg, words))
 	} else {
@@ -95,6 +97,17 @@ const ifOnlyMember = "If it is the only member, rename the directory, start the 
 func isDamage(err error) bool {
 	var errno syscall.Errno
 	return !errors.As(err, &errno) && !errors.Is(err, bolterrors.ErrTimeout)
+}
+
+// saysVolumeFails is like saysFull, for a faulty drive or file system.
+func saysVolumeFails(message string) bool {
+	return strings.Contains(message, syscall.EIO.Error()) || strings.Contains(message, syscall.EROFS.Error())
+}
+
+// volumeFails advises no rebuild: the directory is probably intact, and the next start checks it.
+func volumeFails(cfg *Config, words string) error {
+	return ashlar.E("placement: run", cfg.Name, ashlar.Unavailable, fmt.Errorf("%s: the volume of %s has failed. "+
+		"Check the kernel log, then repair the file system or replace the drive, and start the member again", words, cfg.Dir))
 }
 
 func damaged(cfg *Config, words string) error {

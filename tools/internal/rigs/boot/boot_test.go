@@ -143,42 +143,60 @@ func TestAServerThatBootsWithoutSpaceSaysSoAndContinues(t *testing.T) {
 	})
 }
 
-// awaitStop waits until the daemon has ended by itself, and returns its last message.
-func (s *server) awaitStop() string {
+// mountImage mounts an ext4 file system as the directory of a service. The first call creates it.
+func (s *server) mountImage(name string) (dir string) {
+	image, dir := s.path(name+".img"), s.path("var/"+name)
+	if os.Mkdir(dir, 0o700) == nil {
+		s.must(exec.Command("mkfs.ext4", "-q", image, "192M").Run())
+	}
+	s.must(exec.Command("mount", "-o", "loop", image, dir).Run())
+	return dir
+}
+
+// awaitRemedy waits until a service has ended by itself, with advice for the volume of dir.
+func (s *server) awaitRemedy(name, dir string) {
 	s.Helper()
-	cmd := s.running["daemon"]
-	delete(s.running, "daemon")
+	cmd := s.running[name]
+	delete(s.running, name)
 	timeout := time.AfterFunc(90*time.Second, func() { _ = cmd.Process.Kill() })
 	defer timeout.Stop()
 	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 1 {
-		s.Fatalf("the daemon ended with %v", err)
+		s.Fatalf("the %s ended with %v", name, err)
 	}
-	lines := strings.Split(strings.TrimSpace(s.log("daemon")), "\n")
-	return lines[len(lines)-1]
+	lines := strings.Split(strings.TrimSpace(s.log(name)), "\n")
+	if last := lines[len(lines)-1]; !strings.Contains(last, dir) || !strings.Contains(last, "repair the file system") {
+		s.Fatalf("the last message of the %s: %s", name, last)
+	}
 }
 
 func TestADaemonStopsWhileItsStateVolumeFails(t *testing.T) {
 	integrationtest.Needs(t, "mkfs.ext4")
 	withServer(t, func(s *server) {
-		image, dir := s.path("state.img"), s.path("var/daemon")
-		s.must(exec.Command("mkfs.ext4", "-q", image, "192M").Run())
-		s.must(os.Mkdir(dir, 0o700))
-		mount := func() { s.must(exec.Command("mount", "-o", "loop", image, dir).Run()) }
-		wantRemedy := func(message string) {
-			if !strings.Contains(message, dir) || !strings.Contains(message, "repair the file system") {
-				s.Fatalf("the daemon's last message: %s", message)
-			}
-		}
-		mount()
+		dir := s.mountImage("daemon")
 		s.startWithObject()
 		s.must(syscall.Mount("", dir, "", syscall.MS_REMOUNT, "abort")) // as after an error of the drive
 		s.tryS3(http.MethodPut, "during")                               // it writes metadata
-		wantRemedy(s.awaitStop())
+		s.awaitRemedy("daemon", dir)
 		s.start("daemon")
-		wantRemedy(s.awaitStop())
+		s.awaitRemedy("daemon", dir)
 		s.must(syscall.Unmount(dir, 0))
-		mount()
+		s.mountImage("daemon")
 		s.start("daemon")
+		s.awaitRecovery()
+	})
+}
+
+func TestAMemberStopsWhenItsVolumeFails(t *testing.T) {
+	integrationtest.Needs(t, "mkfs.ext4")
+	withServer(t, func(s *server) {
+		dir := s.mountImage("placement")
+		s.startWithObject()
+		s.must(syscall.Mount("", dir, "", syscall.MS_REMOUNT, "abort"))
+		_ = s.end("daemon", syscall.SIGKILL) // the member writes that the host is down
+		s.awaitRemedy("placement", dir)
+		s.must(syscall.Unmount(dir, 0))
+		s.mountImage("placement")
+		s.start("placement", "daemon")
 		s.awaitRecovery()
 	})
 }
