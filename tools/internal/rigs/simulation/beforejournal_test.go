@@ -106,7 +106,7 @@ func TestTheOnlyCopyOfRowsFromBeforeTheJournalIsKept(t *testing.T) {
 				others, last := []*host{h.holderOf(replicas[0]), h.holderOf(replicas[1])}, h.holderOf(replicas[2])
 				restore := h.imageOf(others, false, true)
 				h.write("only here", 5)
-				h.wait(time.Second)
+				h.wait(beforeFlush)
 				h.power(last, 1)
 				restore()
 				h.power(others[0], -1)

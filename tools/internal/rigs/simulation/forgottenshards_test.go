@@ -28,7 +28,7 @@ func TestRecoveryAddsShardsThatOnlyHostsHave(t *testing.T) {
 				if err := h.rows.Commit(h.ctx, last, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{row}}); err != nil {
 					t.Error(err)
 				}
-				h.wait(time.Second)
+				h.wait(beforeFlush)
 				for _, one := range h.hosts[c.oldHosts:] {
 					h.power(one, 1)
 				}

@@ -25,6 +25,9 @@ import (
 
 // Metadata stores that go back in time while the evidence of that is offline.
 
+// beforeFlush is a wait after which every replica has the last write in its log, but has not flushed its effects.
+const beforeFlush = 50 * time.Millisecond
+
 // histories keeps its own list of acknowledged objects: the model allows no rollback that goes unnoticed.
 type histories struct {
 	*journalRun

@@ -198,7 +198,6 @@ func TestUnlistedReplicaReturnsAfterARecovery(t *testing.T) {
 // Everything goes back to before a replica moved, except for that replica. The old ones serve without it.
 func TestUnlistedReplicaStopsAnOlderShard(t *testing.T) {
 	shape := Shape{Hosts: 4, Zones: 4, Disks: 1, Large: ashlar.Code{K: 1, M: 3}, Small: ashlar.Code{K: 1, M: 3}}
-	const beforeFlush = 50 * time.Millisecond // the last write is only in the log
 	for _, test := range []struct {
 		offline bool
 		writes  int
