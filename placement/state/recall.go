@@ -19,7 +19,8 @@ const forgottenMax = 1 << 40
 // recall makes the epochs and generations continue after the newest that a host has seen.
 func (s *Machine) recall(hb Heartbeat) {
 	if m := s.Map(); hb.Cluster == m.Cluster && hb.Generation > m.Generation {
-		s.edit().Generation, s.urgent = hb.Generation, true
+		s.raiseGeneration(hb.Generation)
+		s.urgent = true
 	}
 	if s.written != nil && hb.Cluster == s.written.Cluster && hb.Seen > s.written.Epoch {
 		s.continueAfter(hb.Seen)

@@ -69,6 +69,22 @@ func nextGeneration(now time.Time, last uint64) uint64 {
 	return max(last+1, uint64(max(now.UnixMicro(), 0)))
 }
 
+// raiseGeneration makes the generation at least g.
+func (s *Machine) raiseGeneration(g uint64) {
+	m := s.edit()
+	m.Restore = datedRestore(m)
+	m.Generation = max(m.Generation, g)
+}
+
+// datedRestore returns a Restore whose time no longer depends on the generation of its map.
+func datedRestore(m *topology.Map) topology.Restore {
+	r := m.Restore
+	if !r.Run.IsZero() {
+		r.At, r.Dated = m.RestoredAt()
+	}
+	return r
+}
+
 // restart replaces the entry of a shard. Rows may be missing from now on.
 func (s *Machine) restart(now time.Time, shard ashlar.ShardID, run ashlar.ID, sh topology.Shard) {
 	// If the shard could not compare its journal, the quorum may have gone back unnoticed. Hosts reject
@@ -79,7 +95,8 @@ func (s *Machine) restart(now time.Time, shard ashlar.ShardID, run ashlar.ID, sh
 		s.skipEpochs(now, s.Map().Epoch)
 	}
 	m := s.edit()
-	m.Shards[shard], m.Generation = sh, nextGeneration(now, m.Generation)
+	m.Shards[shard] = sh
+	s.raiseGeneration(nextGeneration(now, m.Generation))
 	s.keepUnreferenced(now, run)
 	delete(s.shards, shard)
 	s.stirred, s.urgent = s.nextEpoch(), true
@@ -213,7 +230,7 @@ func (s *Machine) Adopt(now time.Time, m *topology.Map) error {
 	switch have := s.Map(); {
 	case have.Cluster == m.Cluster:
 		if have.Formed() && m.Formed() && have.Restore.Run != m.Restore.Run && have.LacksChangesOf(m) {
-			s.edit().Restore = m.Restore // a backup was restored since, and its run names the hosts' metadata stores
+			s.edit().Restore = datedRestore(m) // a backup was restored since, and its run names the hosts' metadata stores
 		}
 		s.catchUp(now, m)
 		if s.forgotOnlyReplicas() {

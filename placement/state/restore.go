@@ -44,7 +44,10 @@ func (s *Machine) Restore(now, created time.Time, backup, run ashlar.ID, m *topo
 	next := m.Clone()
 	next.Restore = topology.Restore{
 		Backup: backup, Run: run, Shards: uint32(len(m.Shards)), Importing: true, Created: created.Round(0), Adopted: now.Round(0),
-		Unfinished: m.Restore.Unfinished,
+		Unfinished: m.Restore.Unfinished, At: now.Round(0), Dated: true,
+	}
+	if created.Equal(topology.KeepAll) { // a recovery from the data disks abandons no journal
+		next.Restore.At, next.Restore.Dated = m.RestoredAt()
 	}
 	next.Shards, next.Generation = nil, nextGeneration(now, m.Generation)
 	next.NextReplica += replicaIDGap

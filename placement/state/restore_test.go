@@ -31,7 +31,7 @@ func TestRestore(t *testing.T) {
 		}
 	}
 	m := s.Pending()
-	want := topology.Restore{Backup: backup, Run: run, Shards: 1, Importing: true, Created: created, Adopted: now}
+	want := topology.Restore{Backup: backup, Run: run, Shards: 1, Importing: true, Created: created, Adopted: now, At: now, Dated: true}
 	if m.Cluster != saved.Cluster || m.Formed() || m.Restore != want || m.Hosts[0].State != topology.HostDown {
 		t.Errorf("%+v", m)
 	}

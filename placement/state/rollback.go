@@ -61,7 +61,8 @@ func (s *Machine) AcceptRollback(now time.Time, shard ashlar.ShardID, run ashlar
 		s.skipEpochs(now, m.Epoch)
 	}
 	m = s.edit()
-	m.Shards[shard].Committed, m.Generation = 0, nextGeneration(now, m.Generation)
+	m.Shards[shard].Committed = 0
+	s.raiseGeneration(nextGeneration(now, m.Generation))
 	m.Shards[shard].Overridden, m.Shards[shard].Blind = s.nextEpoch(), f.Held[shard].State == health.JournalComparing
 	delete(s.shards, shard)
 	s.keepUnreferenced(now, run) // they may be the only copy of objects that were rewritten since

@@ -308,6 +308,25 @@ type Restore struct {
 	Created, Adopted time.Time
 	// Unfinished is zero unless a recovery has yet to add rows, or to reconcile the shards. A leader of version 4 drops it.
 	Unfinished Unfinished
+	// At is when a backup was last restored, and zero if none was. Recoveries keep it, even those that set a new
+	// Run. It is valid only if Dated is set: releases up to version 5 drop both. Use Map.RestoredAt.
+	At    time.Time
+	Dated bool
+}
+
+// RestoredAt returns when a backup was last restored, or the zero time if none was. That restore has abandoned
+// all earlier journals on purpose.
+//
+// Without Restore.Dated, the result can be too late: it is the time of the generation, which recoveries advance too.
+// Known is false if there is no generation either, as after a restore by versions 1 to 3.
+func (m *Map) RestoredAt() (at time.Time, known bool) {
+	switch {
+	case m.Restore.Dated || m.Restore.Run.IsZero():
+		return m.Restore.At, true
+	case m.Generation == 0:
+		return time.Time{}, false
+	}
+	return time.UnixMicro(int64(m.Generation)).UTC(), true
 }
 
 // Unfinished names a recovery that has not reconciled the shards yet. Its work directory may have the only

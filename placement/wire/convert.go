@@ -215,6 +215,7 @@ func fromRestore(r topology.Restore) *Restore {
 	return &Restore{
 		Backup: bytes16(r.Backup), Run: bytes16(r.Run), Shards: r.Shards, Importing: r.Importing,
 		CreatedUnixNanos: nanos(r.Created), AdoptedUnixNanos: nanos(r.Adopted), Unfinished: FromUnfinished(r.Unfinished),
+		AtUnixNanos: nanos(r.At), Dated: r.Dated,
 	}
 }
 
@@ -236,6 +237,7 @@ func ToUnfinished(w *Unfinished) (topology.Unfinished, error) {
 func toRestore(w *Restore) (r topology.Restore, err error) {
 	r.Shards, r.Importing = w.GetShards(), w.GetImporting()
 	r.Created, r.Adopted = Time(w.GetCreatedUnixNanos()), Time(w.GetAdoptedUnixNanos())
+	r.At, r.Dated = Time(w.GetAtUnixNanos()), w.GetDated()
 	if err := into16(r.Backup[:], w.GetBackup()); err != nil {
 		return r, fmt.Errorf("restore: %w", err)
 	}

@@ -6243,8 +6243,11 @@ type Restore struct {
 	CreatedUnixNanos int64       `protobuf:"varint,5,opt,name=created_unix_nanos,json=createdUnixNanos,proto3" json:"created_unix_nanos,omitempty"`
 	AdoptedUnixNanos int64       `protobuf:"varint,6,opt,name=adopted_unix_nanos,json=adoptedUnixNanos,proto3" json:"adopted_unix_nanos,omitempty"`
 	Unfinished       *Unfinished `protobuf:"bytes,7,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// When a backup was last restored; 0 if none was. Valid only if dated is set.
+	AtUnixNanos   int64 `protobuf:"varint,8,opt,name=at_unix_nanos,json=atUnixNanos,proto3" json:"at_unix_nanos,omitempty"`
+	Dated         bool  `protobuf:"varint,9,opt,name=dated,proto3" json:"dated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Restore) Reset() {
@@ -6324,6 +6327,20 @@ func (x *Restore) GetUnfinished() *Unfinished {
 		return x.Unfinished
 	}
 	return nil
+}
+
+func (x *Restore) GetAtUnixNanos() int64 {
+	if x != nil {
+		return x.AtUnixNanos
+	}
+	return 0
+}
+
+func (x *Restore) GetDated() bool {
+	if x != nil {
+		return x.Dated
+	}
+	return false
 }
 
 // A recovery that has not reconciled the shards yet. See topology.Unfinished.
@@ -8009,7 +8026,7 @@ const file_placement_proto_rawDesc = "" +
 	"\n" +
 	"FormerCode\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x14\n" +
-	"\x05since\x18\x02 \x01(\x04R\x05since\"\x86\x02\n" +
+	"\x05since\x18\x02 \x01(\x04R\x05since\"\xc0\x02\n" +
 	"\aRestore\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\fR\x06backup\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\fR\x03run\x12\x16\n" +
@@ -8019,7 +8036,9 @@ const file_placement_proto_rawDesc = "" +
 	"\x12adopted_unix_nanos\x18\x06 \x01(\x03R\x10adoptedUnixNanos\x12?\n" +
 	"\n" +
 	"unfinished\x18\a \x01(\v2\x1f.ashlar.placement.v1.UnfinishedR\n" +
-	"unfinished\"h\n" +
+	"unfinished\x12\"\n" +
+	"\rat_unix_nanos\x18\b \x01(\x03R\vatUnixNanos\x12\x14\n" +
+	"\x05dated\x18\t \x01(\bR\x05dated\"h\n" +
 	"\n" +
 	"Unfinished\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x16\n" +

@@ -45,7 +45,7 @@ func sample() *topology.Map {
 		},
 		Revoked: []topology.Revocation{{Role: "storage", Name: "b0", Until: since}},
 		Restore: topology.Restore{Backup: ashlar.ID{3}, Run: ashlar.ID{4}, Shards: 1, Importing: true, Created: time.Unix(5, 6).UTC(), Adopted: time.Unix(7, 8).UTC(),
-			Unfinished: topology.Unfinished{ID: ashlar.ID{5}, Server: "a", WorkDir: "/b", NoRows: true}},
+			Unfinished: topology.Unfinished{ID: ashlar.ID{5}, Server: "a", WorkDir: "/b", NoRows: true}, At: time.Unix(7, 0).UTC(), Dated: true},
 	}
 }
 

@@ -238,6 +238,29 @@ func TestANewShardIgnoresJournalsFromBeforeARestoreByVersion3(t *testing.T) {
 	}
 }
 
+func TestANewShardIgnoresOnlyJournalsFromBeforeARestore(t *testing.T) {
+	hour := func(n int) time.Time { return time.Date(2027, 1, 1, n, 0, 0, 0, time.UTC) }
+	for name, c := range map[string]struct {
+		restore   topology.Restore
+		firstSeen int // the hour of the earliest journal that stops the shard
+	}{
+		"never restored":           {topology.Restore{}, 1},
+		"recovered from the disks": {topology.Restore{Run: ashlar.ID{1}, Dated: true}, 1},
+		"restored":                 {topology.Restore{Run: ashlar.ID{1}, At: hour(2), Dated: true}, 3},
+	} {
+		for _, generation := range []int{2, 4, 6} { // after no, one and two recoveries
+			m := &topology.Map{Restore: c.restore, Generation: uint64(hour(generation).UnixMicro())}
+			h := origin(m, uint64(hour(8).UnixNano()))
+			for _, began := range []int{1, 3, 5, 7} {
+				stops := h.Skips(journal.Mark{Session: uint64(hour(began).UnixNano())})
+				if stops != (began >= c.firstSeen) {
+					t.Errorf("%s, generation of hour %d: a journal of hour %d stops the shard: %t", name, generation, began, stops)
+				}
+			}
+		}
+	}
+}
+
 func TestAnotherHistoryStopsTheShardEachTime(t *testing.T) {
 	withJournal(t, 1, 1, func(r *rig) {
 		for range 2 {

@@ -331,16 +331,13 @@ func fromBackup(m *topology.Map, shard ashlar.ShardID) bool { return uint32(shar
 // history, such as that of a forgotten shard with the same number. An import has a session row, unless its recovery
 // saw no session at all.
 //
-// Sessions before a restore do not count, because a backup is meant to be older than the journal. The map does not
-// keep the time of the restore, so the generation is used instead. Recoveries and accepted rollbacks advance that too.
+// Sessions before a restore do not count, because a backup is meant to be older than the journal.
 func origin(m *topology.Map, first uint64) journal.Handover {
 	since := uint64(1) // not 0, which is the session of a follower that lags
-	switch {
-	case m.Restore.Run.IsZero():
-	case m.Generation == 0: // versions 1 to 3 set none, so any earlier session may precede their restore
+	switch restored, known := m.RestoredAt(); {
+	case !known: // any earlier session may precede the restore
 		since = first - 1
-	default:
-		restored := time.UnixMicro(int64(m.Generation))
+	case !restored.IsZero():
 		since = max(since, min(uint64(restored.UnixNano()), first-1)) // the quorum's clock may be ahead
 	}
 	return journal.Handover{From: journal.Mark{Session: since}, Time: time.Unix(0, int64(since)), To: first}

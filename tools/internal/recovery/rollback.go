@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"ashlar"
 	"ashlar/placement/health"
@@ -19,6 +18,7 @@ const replicaIDGap = 1 << 32
 
 // addShards adds to a map every shard that it lacks and whose journal is on the disks. It returns warnings.
 func addShards(ctx context.Context, set *journalread.Set, m *topology.Map) (warnings []string) {
+	restored, _ := m.RestoredAt() // if that is unknown, no shard is left out
 	for _, id := range set.Shards() {
 		if int(id) < len(m.Shards) {
 			continue
@@ -26,7 +26,7 @@ func addShards(ctx context.Context, set *journalread.Set, m *topology.Map) (warn
 		switch j, err := set.Shard(ctx, id); {
 		case err != nil:
 			warnings = append(warnings, fmt.Sprintf("shard %d is not in the cluster map, and is left out because its journal cannot be read: %v", id, err))
-		case !m.Restore.Run.IsZero() && j.Until.Before(restoredAt(m)):
+		case j.Until.Before(restored):
 			warnings = append(warnings, fmt.Sprintf("shard %d is left out: its journal ends before the restore, at %s", id, stamp(j.Until)))
 		default:
 			warnings = append(warnings, fmt.Sprintf("shard %d is newer than the cluster map, and is added to it", id))
@@ -49,9 +49,6 @@ func addShardsUpTo(m *topology.Map, last ashlar.ShardID) {
 		m.Shards = append(m.Shards, added)
 	}
 }
-
-// restoredAt returns a time that is no earlier than the last restore of a map's cluster.
-func restoredAt(m *topology.Map) time.Time { return time.UnixMicro(int64(m.Generation)) }
 
 // findNewerMap notes the journal's newest readable map if the quorum lacks changes of it. It does so too if
 // a shard was rolled back, because the quorum may have gone back with it.

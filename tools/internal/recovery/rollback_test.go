@@ -15,11 +15,16 @@ func TestEveryShardWithAJournalIsAddedToAnOlderMap(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		restored time.Time
-		want     bool
+		// recovered is the time of a later recovery. Without one, the map is as version 5 leaves it.
+		recovered time.Time
+		want      bool
 	}{
-		{"never restored", time.Time{}, true},
-		{"restored before the journals end", time.UnixMilli(500), true},
-		{"restored afterwards", time.Unix(2, 0), false},
+		{"never restored", time.Time{}, time.Time{}, true},
+		{"restored before the journals end", time.UnixMilli(500), time.Time{}, true},
+		{"restored afterwards", time.Unix(2, 0), time.Time{}, false},
+		{"never restored, and recovered afterwards", time.Time{}, time.Unix(3, 0), true},
+		{"restored before, and recovered afterwards", time.UnixMilli(500), time.Unix(3, 0), true},
+		{"restored and recovered afterwards", time.Unix(2, 0), time.Unix(3, 0), false},
 	} {
 		for known := 1; known < testShards; known++ {
 			maps, err := set.Maps(t.Context())
@@ -28,6 +33,10 @@ func TestEveryShardWithAJournalIsAddedToAnOlderMap(t *testing.T) {
 			m.Shards = m.Shards[:known]
 			if !c.restored.IsZero() {
 				m.Restore.Run, m.Generation = ashlar.NewID(), uint64(c.restored.UnixMicro())
+			}
+			if !c.recovered.IsZero() {
+				m.Restore.Run, m.Generation = ashlar.NewID(), uint64(c.recovered.UnixMicro())
+				m.Restore.At, m.Restore.Dated = c.restored, true
 			}
 			given := m.NextReplica
 			warnings := addShards(t.Context(), set, m)

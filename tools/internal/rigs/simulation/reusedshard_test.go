@@ -3,13 +3,18 @@
 package simulation
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/health"
+	"ashlar/tools/internal/recovery"
 )
 
 // A new shard that gets the number of a forgotten one, whose journal is on the data disks.
@@ -203,4 +208,74 @@ func TestShardAddedAfterARestoreIgnoresTheEarlierJournal(t *testing.T) {
 			t.Errorf("the row from before the restore: %v", err)
 		}
 	})
+}
+
+// recoverFromDisks recovers the entire cluster from the journal, without the missing disks.
+func (h *histories) recoverFromDisks(missing ...*disk) {
+	var stream bytes.Buffer
+	h.eraseQuorum()
+	found, err := recovery.Examine(h.ctx, h.journal(missing...), recovery.Options{FS: vfs.NewMem()})
+	if err == nil {
+		err = found.WriteBackup(h.ctx, &stream)
+	}
+	if err != nil {
+		h.t.Error(err)
+	}
+	h.restoreFrom(stream.Bytes())
+	h.wait(time.Minute)
+}
+
+func TestRecoveriesDoNotBringBackAShardFromBeforeARestore(t *testing.T) {
+	runHistories(t, threeHosts, func(h *histories) {
+		stream := h.createBackup()
+		get := h.fillShard()
+		h.restoreFrom(stream)
+		h.wait(time.Minute)
+		h.recoverFromDisks()
+		h.recoverFromDisks()
+		h.addShard()
+		h.wait(time.Minute)
+		h.requireAll()
+		if err := get(); !ashlar.Is(err, ashlar.NotFound) {
+			t.Errorf("the row from before the restore: %v", err)
+		}
+	})
+}
+
+// The disks with the forgotten journal are offline during the recoveries, and when the shard is added again.
+func TestJournalOfAForgottenShardReturnsAfterRecoveries(t *testing.T) {
+	shape := Shape{Hosts: 1, Zones: 1, Disks: 4, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
+	for n := range 6 {
+		restored, recoveries := n%2 != 0, n/2
+		t.Run(fmt.Sprintf("restored=%t,recoveries=%d", restored, recoveries), func(t *testing.T) {
+			runHistories(t, shape, func(h *histories) {
+				offline := func(disks []*disk, by int) {
+					for _, d := range disks {
+						h.takeOffline(d, by)
+					}
+				}
+				if restored {
+					h.restoreFrom(h.createBackup())
+					h.wait(time.Minute)
+				}
+				restore := h.imageOf(h.hosts, false, true)
+				offline(h.disks[:2], 1)
+				h.wait(20 * time.Second)
+				get := h.fillShard()
+				h.writeToAddedShard("forgotten")
+				restore()
+				offline(h.disks[:2], -1)
+				offline(h.disks[2:], 1)
+				h.powerOnAll()
+				for range recoveries {
+					h.recoverFromDisks(h.disks[2:]...)
+				}
+				h.addShard()
+				h.wait(30 * time.Second)
+				offline(h.disks[2:], -1)
+				h.wait(time.Minute)
+				h.requireRecoveryOf(get)
+			})
+		})
+	}
 }
