@@ -36,6 +36,9 @@ import (
 // replanAfter is the pause between two searches for new disks, after one that did not find enough.
 const replanAfter = 10 * time.Second
 
+// mendAgainAfter is the pause after an attempt to restore the zone rule that has left work.
+const mendAgainAfter = time.Minute
+
 // seats is the machine's state for reassigning positions. None of it is in the map.
 type seats struct {
 	failedSince map[ashlar.DiskID]time.Time
@@ -45,6 +48,8 @@ type seats struct {
 	unplaced int
 	why      string
 	tried    time.Time
+	// mendAfter is the earliest time of the next attempt to restore the zone rule.
+	mendAfter time.Time
 }
 
 // Older names the members of the quorum whose release would drop the Fills from the map.
@@ -206,19 +211,34 @@ func (s *Machine) vacate(now time.Time) {
 
 // restoreZoneRule repairs the groups that had to violate the zone rule while a host or disk was out.
 // It waits until no position is being filled. It does not even out the load: that needs a plan.
+// It tries again for as long as disks that are full, offline or too few keep it from ending.
 // A violation alone does not start it, because one that an operator has caused needs a plan too.
 func (s *Machine) restoreZoneRule(now time.Time) {
 	m := s.Map()
 	returned := returnedDisks(m)
-	if len(returned) == 0 || m.Filling() || !s.allDisksReported() || now.Sub(s.seats.tried) < replanAfter {
+	if len(returned) == 0 || m.Filling() || !s.allDisksReported() || now.Sub(s.seats.tried) < replanAfter || now.Before(s.seats.mendAfter) {
 		return
 	}
 	s.seats.tried = now
-	changes, _ := eachTable(m, s.Places(), s.pinned, placesOf, layout.MendExcept) // vacate reports a table with too few disks
+	changes, err := eachTable(m, s.Places(), s.pinned, placesOf, layout.MendExcept) // vacate reports a table with too few disks
 	s.reassign(changes)
+	if err != nil || s.mendIsHindered() {
+		s.seats.mendAfter = now.Add(mendAgainAfter)
+		return
+	}
 	for _, n := range returned {
 		s.edit().Disks[n].Returned = false
 	}
+}
+
+// mendIsHindered reports whether more of the zone rule could be restored if all disks were online and had space.
+func (s *Machine) mendIsHindered() bool {
+	open := s.Places()
+	for i := range open {
+		open[i].Closed, open[i].Spare = false, 0
+	}
+	changes, _ := eachTable(s.Map(), open, s.pinned, placesOf, layout.MendExcept) // the attempt has had the same error
+	return len(changes) > 0
 }
 
 // markReturned sets Returned for the disks of a host.

@@ -98,3 +98,31 @@ func TestChangedZoneNeedsPlan(t *testing.T) {
 		t.Error("the status reports no violation")
 	}
 }
+
+// The disks that have returned cannot take positions at the first attempt, but later.
+func TestZoneRuleIsRestoredOnceDisksHaveSpace(t *testing.T) {
+	c := afterZoneOutage(t)
+	use := func(bytes uint64) {
+		for _, h := range []int{0, 3} {
+			for d := range c.beats[h].Disks {
+				c.beats[h].Disks[d].Used = bytes
+			}
+		}
+	}
+	use(1 << 40)
+	c.finishMoves()
+	if c.code(health.LayoutBroken) == "" {
+		t.Fatal("full disks have got positions")
+	}
+	c.s = New(c.cfg, c.s.Current(), c.now)
+	c.finishMoves()
+	use(0)
+	c.pass(time.Minute)
+	c.finishMoves()
+	if broken := c.code(health.LayoutBroken); broken != "" {
+		t.Error(broken)
+	}
+	if returned := returnedDisks(c.m()); len(returned) > 0 {
+		t.Errorf("the attempts do not end for disks %v", returned)
+	}
+}

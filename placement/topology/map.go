@@ -117,7 +117,7 @@ type Disk struct {
 	NoAutoDrain bool
 	// LeftGap: it was lost while it was being filled. That lasts until no position has a Fill.Gap.
 	LeftGap bool
-	// Returned: it or its host was marked out and is back, and no leader has tried to restore the zone rule with it yet.
+	// Returned: it or its host was marked out and is back, and the leader has yet to restore the zone rule with it.
 	Returned bool
 	// Serial and Bay are the last that its host reported. They identify a drive that is missing.
 	Serial, Bay string
