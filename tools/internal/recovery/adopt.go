@@ -204,6 +204,9 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 	for i := 0; err == nil && i < len(repairs); i++ {
 		err = repairs[i].rows(func(saved meta.Row) error { return adopter.Prepare(ctx, saved) })
 	}
+	if err == nil {
+		damage, err = r.noteMisplaced(ctx, adopter, m, damage, rep)
+	}
 	var split []string
 	if err == nil && (len(damage.Shards) > 0 || damage.Forked) {
 		split, err = adopter.RepairSplits(ctx, m.StartedShards(), damage, func(a store.Adoption) error { return r.noteAdoption(rep, a) })

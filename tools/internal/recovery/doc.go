@@ -57,8 +57,8 @@
 // a gateway that starts later. A cluster map from before the first split would skip all this (firstsplit.go).
 //
 // Both procedures end in report.go. The shards may be complete up to different times, so it makes them
-// agree about each bucket, and adds the rows of a second history. It then runs a data check, which names
-// the objects that cannot be read.
+// agree about each bucket, and adds the rows of a second history. That includes the splits that a surviving
+// replica lacks (misplaced.go). It then runs a data check, which names the objects that cannot be read.
 //
 // From before a shard is replaced until the shards agree, the cluster map names the recovery as unfinished
 // (unfinished.go). So the status asks for another run if this one fails or is killed, or if a shard that it did

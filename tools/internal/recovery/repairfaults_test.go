@@ -88,7 +88,7 @@ func TestAddingMovedVersionsCanBeRepeated(t *testing.T) {
 		counts := map[string]int{}
 		for _, call := range calls {
 			counts[call]++
-			if counts[beforeAdding] < 2 || !addsVersions.MatchString(call) {
+			if counts[beforeAdding] < 3 || !addsVersions.MatchString(call) {
 				continue
 			}
 			withCluster(t, fmt.Sprint(name, ": ", call), func(c *cluster) {

@@ -32,6 +32,8 @@ type repair struct {
 	Slots   []repairSlot     `json:"slots,omitempty"`
 	// Unread are the shards that are not known to be damaged, and whose journals could not be read completely.
 	Unread []ashlar.ShardID `json:"unread,omitempty"`
+	// Disagree are the shards whose rows were found to disagree about a split while they served (misplaced.go).
+	Disagree []ashlar.ShardID `json:"disagree,omitempty"`
 	// HasRows says that a second file has the result of movedVersions.
 	HasRows bool `json:"has_rows,omitempty"`
 
@@ -123,6 +125,9 @@ func (r *Run) loadRepairs(m *topology.Map, rep *Report) (all []*repair, damage s
 		_, err = os.Stat(p.path + ".rows") // checkSavedRows has listed a missing file
 		p.HasRows = p.HasRows && len(p.Damaged) > 0 && !errors.Is(err, fs.ErrNotExist)
 		all = append(all, p)
+	}
+	for _, p := range all {
+		damage.Shards = append(damage.Shards, p.Disagree...)
 	}
 	return all, damage, nil
 }

@@ -88,6 +88,8 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	case len(down) == 0 && r.caughtUp:
 		r.say("The placement quorum has the newest cluster map, and all shards serve.")
 		return r.report(ctx, last)
+	case len(down) == 0 && len(wanted) == 0 && r.hasMisplaced(ctx):
+		return r.recoverMisplaced(ctx, m)
 	case len(down) == 0 && last != nil && !slices.ContainsFunc(wanted, func(id ashlar.ShardID) bool { return last.shard(id) == nil }):
 		r.say("The metadata has been recovered already.")
 		r.repeated = true

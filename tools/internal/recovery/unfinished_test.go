@@ -327,7 +327,7 @@ func TestARunWithoutAnUnavailableShardChangesNothing(t *testing.T) {
 		c.mustReject(first, "nothing needs recovery")
 		c.calls = nil
 		c.mustFail(command{dryRun: true}, ErrDryRun.Error())
-		if slices.Contains(c.calls, beforeAdding) {
+		if search := slices.Index(c.calls, beforeAdding); slices.Contains(c.calls[search+1:], beforeAdding) { // the first looks for misplaced partitions
 			c.Error("the dry run mends buckets")
 		}
 		c.expectReport(c.mustRun(second), want)

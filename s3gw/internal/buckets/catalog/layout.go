@@ -73,7 +73,8 @@ type layoutWait struct {
 }
 
 func errMisplaced(b *Bucket) error {
-	return ashlar.E("store: partition", b.Name, ashlar.Unavailable, errors.New(health.CheckMisplaced+": see `ashlar partition list`"))
+	return ashlar.E("store: partition", b.Name, ashlar.Unavailable, errors.New(health.CheckMisplaced+
+		": see `ashlar partition list`, and run `ashlar recover` if no split or merge is switching"))
 }
 
 // AwaitLayout calls read until it returns another layout than that of b, or another bucket.

@@ -59,6 +59,41 @@ func (op *Operation) waitsForRecovery(ctx context.Context) (bool, error) {
 	return err == nil, err
 }
 
+// Misplaced returns the shards on which a partition of a bucket rejects the guard that the record names, although no
+// switch explains that. No crash leaves this, so that shard or the directory has lost a step of a split.
+// A *meta.ConditionError says that the record has changed.
+func (s *Splitter) Misplaced(ctx context.Context, b *catalog.Bucket) (shards []ashlar.ShardID, err error) {
+	var fenced []metadb.Partition
+	for _, pt := range b.Partitions() {
+		if _, err := s.DB.GetIn(ctx, pt, pt.Header(row.KindOpen)); err == storeerr.ErrPartitionMoved {
+			fenced = append(fenced, pt)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	if len(fenced) == 0 {
+		return nil, nil
+	}
+	running, err := s.RunningIn(ctx, b.ID)
+	if err != nil {
+		return nil, err
+	}
+	for _, pt := range fenced {
+		switches := func(op *Operation) bool { return op.Phase == row.Relocation_SWITCHING && op.occupies(pt.Place) }
+		if !slices.ContainsFunc(running, switches) {
+			shards = append(shards, pt.Shard)
+		}
+	}
+	if len(shards) == 0 {
+		return nil, nil
+	}
+	// A sound split drops a guard of the record only in its switch, which ends by changing the record.
+	if err := s.DB.Commit(ctx, metadb.DirectoryShard, &meta.Txn{Conds: []meta.Cond{unchanged(b)}}); err != nil {
+		return nil, err
+	}
+	return shards, nil
+}
+
 // Reopen makes a partition serve where the record has it, unless a sound switch has fenced it. It ends a split
 // that could still miss writes: the source may repeat the numbers of its redo log, or a target may be closed
 // already. It leaves a split alone that has no rows on a damaged shard. It reports whether it changed anything.

@@ -90,7 +90,7 @@ func (s *Splitter) List(ctx context.Context, name string) (*Listing, error) {
 		case err == storeerr.ErrPartitionMoved && slices.ContainsFunc(running, func(op *Operation) bool { return op.occupies(pt.Place) }):
 			p.Error = "it is switching"
 		case err == storeerr.ErrPartitionMoved:
-			p.Error = "its shard does not have it"
+			p.Error = "its shard does not have it: run `ashlar recover`"
 		case err != nil:
 			p.Error, silent[pt.Shard] = err.Error(), err
 		}

@@ -71,6 +71,41 @@ func (a *Adopter) RepairSplits(ctx context.Context, shards int, damage split.Dam
 	})
 }
 
+// Misplaced returns the buckets that need RepairSplits because a partition does not serve where the record has it,
+// and the shards of those partitions. It ignores what a known damage explains, and changes nothing.
+func (a *Adopter) Misplaced(ctx context.Context, known split.Damage) (names []string, shards []ashlar.ShardID, err error) {
+	var mu sync.Mutex
+	s := a.forContext(ctx).s
+	names, err = s.repairEach(ctx, func(ctx context.Context, b *catalog.Bucket) (bool, error) {
+		found, err := s.misplaced(ctx, b)
+		found = slices.DeleteFunc(found, func(id ashlar.ShardID) bool { return known.Affects(id) })
+		mu.Lock()
+		defer mu.Unlock()
+		shards = append(shards, found...)
+		return len(found) > 0, err
+	})
+	slices.Sort(shards)
+	return names, slices.Compact(shards), err
+}
+
+// misplaced repeats Splitter.Misplaced while the record changes.
+func (s *Service) misplaced(ctx context.Context, b *catalog.Bucket) ([]ashlar.ShardID, error) {
+	for n := range metadb.AttemptsMax {
+		if !b.Exists() {
+			return nil, nil
+		}
+		shards, err := s.Splits.Misplaced(ctx, b)
+		if _, _, changed := metadb.ConditionAt(err); !changed {
+			return shards, err
+		}
+		_ = metadb.Backoff.Sleep(ctx, n)
+		if b, err = s.Catalog.Read(ctx, b.Name); err != nil {
+			return nil, err
+		}
+	}
+	return nil, storeerr.ErrContended
+}
+
 func oneAtATime(report func(Adoption) error) func(Adoption) error {
 	turn := make(chan struct{}, 1) // no mutex: report may wait, and virtual time stands still at a mutex
 	return func(a Adoption) error {
