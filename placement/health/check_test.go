@@ -88,6 +88,15 @@ func TestOnlyARelatedCodeHidesAStalledCheck(t *testing.T) {
 	}
 }
 
+func TestAServiceThatWaitsForSpaceHidesAStalledCheckOnlyInADegradedCluster(t *testing.T) {
+	m, f := healthy(t)
+	f.Services = append(f.Services, Service{Role: "placement", Name: "p1", WaitsForSpace: true})
+	f.Uncompared = []Stalled{{"b3", CheckHangs}}
+	if st := Judge(m, f); st.raises(CheckStalled) || st.Verdict != Degraded {
+		t.Error(rendered(t, st))
+	}
+}
+
 func TestARebuildWaitsForADataCheckThatAdvances(t *testing.T) {
 	m, f := healthy(t)
 	f.Moves.Idle = stalledAfter
