@@ -323,13 +323,18 @@ func (q *Queue) Take(m stripe.Missed) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	taken := q.takeLocked(m)
-	if !taken && q.mu.pieces >= QueueMax {
+	if taken || q.mu.pieces < QueueMax {
+		return taken
+	}
+	// A piece for an offline disk would only wait in the queue, and the status names that disk.
+	if now := q.cfg.Maps(); now.Formed() && now.Seat(m.Stripe, int(m.Index)).Live {
 		q.full.Expect()
 	}
-	return taken
+	return false
 }
 
-// Stalled reports whether a check has waited too long for capacity: Take has rejected a piece, and none has left since.
+// Stalled reports whether a check has waited too long for capacity: Take has rejected a piece for an online disk,
+// and none has left since.
 func (q *Queue) Stalled() bool { return q.full.Why() != "" }
 
 func (q *Queue) takeLocked(m stripe.Missed) bool {
