@@ -10,6 +10,7 @@ import (
 	"ashlar/daemon/internal/memdisks"
 	"ashlar/daemon/internal/stall"
 	"ashlar/daemon/stripe"
+	"ashlar/placement/topology"
 	"ashlar/segment"
 )
 
@@ -31,6 +32,26 @@ func TestOnlyRepeatedFailuresAreReported(t *testing.T) {
 		s.checkEvents()
 		if why := s.r.Failure(); why != "" {
 			t.Errorf("after a complete comparison: %s", why)
+		}
+	})
+}
+
+func TestARollingRestartIsNoFailure(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		s.store(0, 1, time.Hour, 0, 1, 2)
+		s.Intercept(func(_ context.Context, call memdisks.Call) error {
+			if call.Disk != 1 {
+				return nil
+			}
+			s.Edit(func(m *topology.Map) { m.Hosts[1].Boot[0]++ })
+			return memdisks.ErrInjected
+		})
+		for range stall.FailuresMin {
+			sleep(stall.Limit)
+			s.checkEvents()
+		}
+		if why := s.r.Failure(); why != "" || s.r.Checked() != 0 {
+			t.Errorf("the failure is %q, and epoch %d is checked", why, s.r.Checked())
 		}
 	})
 }
