@@ -14,6 +14,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -47,10 +48,14 @@ func (in *inspection) publish(ctx context.Context, m *topology.Map) error {
 	ctx, cancel := context.WithTimeout(ctx, compareCall)
 	defer cancel()
 	row := comparedRow(m, host)
-	if has, err := hasRow(ctx, in.cfg.Store, row); has || err != nil {
-		return err
+	has, err := hasRow(ctx, in.cfg.Store, row)
+	if err == nil && !has {
+		err = in.cfg.Store.Commit(ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{row}})
 	}
-	return in.cfg.Store.Commit(ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{row}})
+	if err != nil {
+		return fmt.Errorf(health.CheckShard+"0 cannot record the comparison: %w", err)
+	}
+	return nil
 }
 
 // Compared fails unless every online host has compared all disks that the map shows readable on it.

@@ -162,10 +162,10 @@ func (w *Writer) inspect(ctx context.Context) {
 			}
 			err := errors.Join(listErr, disksErr, replicasErr)
 			pending := len(in.due(m))+len(in.retired) > 0
-			in.noteAttempt(cmp.Or(listErr, disksErr, replicasErr), pending)
 			if err == nil && !pending {
 				err = in.publish(ctx, m)
 			}
+			in.noteAttempt(cmp.Or(listErr, disksErr, replicasErr, err), pending)
 			if err != nil {
 				w.cfg.Log.Debug("journal: a disk has not been compared with the shards yet", "error", err)
 				again = time.After(ashlar.PollPause(ctx, inspectBackoff.Pause(failures)))

@@ -158,7 +158,7 @@ func TestADyingDiskIsReportedAndStopsNoShard(t *testing.T) {
 }
 
 func TestAComparisonThatFailsNamesItsCause(t *testing.T) {
-	for call, cause := range map[string]string{"describe": "disk ", "get claim": "metadata shard 1 "} {
+	for call, cause := range map[string]string{"describe": "disk ", "get claim": "metadata shard 1 ", "get compared": "metadata shard 0 "} {
 		withJournal(t, 1, 3, func(r *rig) {
 			r.self = 1
 			r.restart()

@@ -327,6 +327,11 @@ func (s recordedStore) Get(ctx context.Context, shard ashlar.ShardID, key []byte
 			return meta.Row{}, err
 		}
 	}
+	if m := s.c.current(); shard == 0 { // it has no replica here
+		if row := comparedRow(m, &m.Hosts[0]); bytes.Equal(key, row.Key) {
+			return meta.Row{Value: row.Value}, s.c.enter(ctx, call{name: "get compared"})
+		}
+	}
 	return s.host.Get(ctx, shard, key)
 }
 
