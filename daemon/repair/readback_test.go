@@ -38,7 +38,8 @@ func TestOnlyAnOrdinaryRebuildReadsBackSamples(t *testing.T) {
 			sleep(gapMin)
 			written, readBack := map[byte]bool{}, 0
 			for _, call := range s.Calls() {
-				if n := call.Key.Stripe[1]; call.Op == memdisks.Append {
+				n := call.Key.Stripe[1]
+				if call.Op == memdisks.Append {
 					written[n] = true
 				} else if call.Op == memdisks.Read && call.Disk == target && written[n] {
 					readBack++

@@ -45,7 +45,8 @@ func (q *Queue) correct(told wire.Piece) {
 	j.missed.Code, j.missed.StripeBytes, j.missed.Owner, j.missed.Written = told.Code, told.StripeBytes, told.Owner, told.Written
 	j.weight.epoch = 0
 	for i, missing := range j.missing {
-		if miss := j.missed; missing {
+		if missing {
+			miss := j.missed
 			miss.Index = uint8(i)
 			q.storeLocked(miss)
 		}

@@ -120,7 +120,8 @@ func (s *Machine) ended(m *topology.Map, n topology.DiskNum, j job, now time.Tim
 		return // it is back and has them itself
 	}
 	fields := []any{"disk", m.Disks[n].Name, "groups", j.positions}
-	if took := now.Sub(j.at); !j.at.IsZero() {
+	if !j.at.IsZero() {
+		took := now.Sub(j.at)
 		bytes := s.progress.bytes - j.bytes
 		fields = append(fields, "bytes", bytes, "took", took.Round(time.Second), "bytes_per_second", uint64(float64(bytes)/max(took.Seconds(), 1)))
 	}

@@ -274,7 +274,8 @@ func (c *cluster) place(s ashlar.Stripe, owner ashlar.Owner, data []byte, disks 
 		}
 	}
 	for i, n := range disks {
-		if id := (wire.PieceID{Stripe: s.ID, Index: uint8(i)}); n >= 0 {
+		if n >= 0 {
+			id := wire.PieceID{Stripe: s.ID, Index: uint8(i)}
 			p := wire.Piece{PieceID: id, Code: s.Code, StripeBytes: uint32(len(data)), Owner: owner, Written: time.Now(), Data: bytes.Clone(data)}
 			c.locked(func() { c.pieces[n][id] = p })
 		}

@@ -53,7 +53,8 @@ func TestTheDisksHaveEveryAcknowledgedRow(t *testing.T) {
 					r.start()
 					sleep(5 * sec)
 				}
-				if key := fmt.Sprint("k", random.IntN(5)); random.IntN(4) == 0 {
+				key := fmt.Sprint("k", random.IntN(5))
+				if random.IntN(4) == 0 {
 					r.remove(key)
 				} else {
 					r.put(key, strings.Repeat(fmt.Sprint(step%10), 1<<(2*random.IntN(10))))

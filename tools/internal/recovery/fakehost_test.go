@@ -225,7 +225,8 @@ func (h fakeHost) useReplica(req wire.BackupRequest) error {
 // exportPage returns two rows at most.
 func exportPage(rows []meta.Row, start []byte) meta.ScanPage {
 	i, _ := slices.BinarySearchFunc(rows, start, func(r meta.Row, key []byte) int { return bytes.Compare(r.Key, key) })
-	if rows = rows[i:]; len(rows) > 2 {
+	rows = rows[i:]
+	if len(rows) > 2 {
 		return meta.ScanPage{Rows: rows[:2], Next: rows[2].Key}
 	}
 	return meta.ScanPage{Rows: rows}

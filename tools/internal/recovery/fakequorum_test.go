@@ -211,7 +211,8 @@ func (q fakeQuorum) continueFrom(id ashlar.ShardID, survivor ashlar.ReplicaID) e
 	if err := q.restart(id, sh); err != nil {
 		return err
 	}
-	if first := c.newSession(); v.horizon != nil {
+	first := c.newSession()
+	if v.horizon != nil {
 		c.lineages[id] = v.horizon.Continue(slices.Clone(v.Lineage), first)
 	} else if !c.olderRelease[v.Host] {
 		c.lineages[id] = append(slices.Clone(v.Lineage), journal.Handover{From: journal.Mark{Session: v.Applied.Session, Index: v.Reach}, To: first})

@@ -48,7 +48,8 @@ func (r *Run) examineForgotten(ctx context.Context, f *Findings, plan []string) 
 			return nil, nil, err
 		}
 		for _, v := range unlisted {
-			if list := &f.newerMap.Shards[sh.Shard].Leaving; v.ID >= f.Map.NextReplica {
+			if v.ID >= f.Map.NextReplica {
+				list := &f.newerMap.Shards[sh.Shard].Leaving
 				*list = append(*list, v.Replica)
 			}
 		}

@@ -242,7 +242,8 @@ func (r *Run) addMoved(ctx context.Context, adopter *store.Adopter, repairs []*r
 		err = failure
 	}
 	for _, bucket := range slices.Sorted(maps.Keys(results)) {
-		if a := results[bucket]; err == nil {
+		if err == nil {
+			a := results[bucket]
 			err = r.noteLoss(rep, fmt.Sprintf("bucket %s: %d object versions were taken from the source of a split or move whose copy may be incomplete, and %d of them "+
 				"could not be added. Deleted objects may be back, and unfinished uploads may be lost", bucket, a.Versions, a.Rejected))
 		}

@@ -221,7 +221,8 @@ func TestTheLockOfAVersionWithAManifestIsAdded(t *testing.T) {
 			c.objects.putMessage(slotOf(firstBucket).Manifest(id), &row.Manifest{Format: row.Format})
 			c.objects.put("a").editObject("a", func(m *row.Object) { m.Manifest = id })
 			diverge(c.objects, c.objects.snapshot())
-			if losses := c.mustRun(command{accept: true}).Losses; c.versions("a")[0].Lock.GetHold() != row.Lock_ON {
+			losses := c.mustRun(command{accept: true}).Losses
+			if c.versions("a")[0].Lock.GetHold() != row.Lock_ON {
 				c.Errorf("the hold is lost: %q", losses)
 			}
 		})

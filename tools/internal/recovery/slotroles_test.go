@@ -69,7 +69,8 @@ func hasCopies(commits []recordedCommit) bool {
 	names := map[string]string{} // by shard and row
 	for _, commit := range commits {
 		for _, change := range commit.changes {
-			if at := fmt.Sprint(commit.shard, change.Key); change.Value == nil {
+			at := fmt.Sprint(commit.shard, change.Key)
+			if change.Value == nil {
 				delete(names, at)
 			} else if change.Key[0] == row.KindObject {
 				names[at], _, _ = row.UserKey(change.Key)

@@ -112,7 +112,10 @@ func (s *Splitter) measureShard(ctx context.Context, shard ashlar.ShardID, parti
 		z.bytes, z.measured = z.bytes+p.bytes, z.measured+1
 		if versions >= versionsFew || p.bytes > partitionBytes || keep[p.at] {
 			z.kept = append(z.kept, p)
-		} else if z.small = append(z.small, p); len(z.small) == 2*smallKept {
+			return nil
+		}
+		z.small = append(z.small, p)
+		if len(z.small) == 2*smallKept {
 			z.trim()
 		}
 		return nil

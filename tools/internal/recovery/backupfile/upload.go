@@ -149,7 +149,8 @@ func (u *Upload) Restart() error {
 	if errAbort != nil { // the store works, so this may fail in every later backup too
 		fmt.Fprintf(u.bar, "warning: cannot abort the multipart upload %s of an earlier backup: %v. Abort it in the store.\n", u.id, errAbort)
 	}
-	if u.object, u.id = object, begun.ID; u.id == "" {
+	u.object, u.id = object, begun.ID
+	if u.id == "" {
 		return fmt.Errorf("%v: the response has no upload id: is this an S3 endpoint?", u.object)
 	}
 	u.save(checkpoint{})
@@ -173,7 +174,8 @@ func (u *Upload) Write(p []byte) (written int, err error) {
 			u.pending = make([]byte, 0, u.object.partBytes*(1+len(u.parts)/partsPerStep))
 		}
 		n := min(len(p)-written, cap(u.pending)-len(u.pending))
-		if u.pending, written = append(u.pending, p[written:written+n]...), written+n; len(u.pending) == cap(u.pending) {
+		u.pending, written = append(u.pending, p[written:written+n]...), written+n
+		if len(u.pending) == cap(u.pending) {
 			u.send()
 		}
 	}

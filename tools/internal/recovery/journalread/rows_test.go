@@ -20,7 +20,8 @@ func twoGaps(t *testing.T) *script {
 	s := newScript(t)
 	s.checkpoint()
 	for _, lost := range []bool{false, true, false, false, true, false} {
-		if r := s.record(); lost {
+		r := s.record()
+		if lost {
 			r.remove()
 		}
 	}

@@ -64,7 +64,8 @@ func (r *Recovery) advise(text string) error {
 // Shards recovers some shards, or without any whatever the cluster needs.
 func (r *Recovery) Shards(ctx context.Context, shards []ashlar.ShardID) (*recovery.Report, error) {
 	do, next := r.inCluster, nextDefault
-	if dir := r.Target.Dir; r.Target.IsDev() {
+	if r.Target.IsDev() {
+		dir := r.Target.Dir
 		r.WorkDir = cmp.Or(r.WorkDir, filepath.Join(dir, "recover"))
 		if !r.devRuns(ctx) {
 			do, next = r.inStoppedDev, "start the cluster again with ashlar dev --dir "+dir+" and its other flags"

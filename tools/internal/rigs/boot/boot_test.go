@@ -160,7 +160,8 @@ func (s *server) awaitRemedy(name, dir string) {
 	delete(s.running, name)
 	timeout := time.AfterFunc(90*time.Second, func() { _ = cmd.Process.Kill() })
 	defer timeout.Stop()
-	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 1 {
+	err := cmd.Wait()
+	if cmd.ProcessState.ExitCode() != 1 {
 		s.Fatalf("the %s ended with %v", name, err)
 	}
 	lines := strings.Split(strings.TrimSpace(s.log(name)), "\n")
