@@ -12,10 +12,10 @@ import (
 // checkHeaders reports each if and switch whose header does work that its condition does not test.
 func (c *styleChecker) checkHeaders(f *ast.File) {
 	for n := range ast.Preorder(f) {
-		if first, tested := headerOf(n); first != nil && !prepares(first, tested) {
+		if first, tested := headerOf(n); first != nil && !prepares(first, tested) && !declaresForCases(n, first) {
 			at := c.fset.Position(first.Pos())
 			c.found = append(c.found, Violation{at.Filename, at.Line,
-				"the header may only declare, or assign with = what the condition tests: move the statement before it"})
+				"the header must set, with := or =, something that the condition tests: move the statement out of it"})
 		}
 	}
 }
@@ -41,11 +41,11 @@ func headerOf(n ast.Node) (first ast.Stmt, tested []ast.Node) {
 	return nil, nil
 }
 
-// prepares reports whether a statement is a declaration, or a plain assignment to something that is tested.
+// prepares reports whether a statement declares or plainly assigns at least one thing that is tested.
 func prepares(s ast.Stmt, tested []ast.Node) bool {
 	assignment, ok := s.(*ast.AssignStmt)
-	if !ok || assignment.Tok != token.ASSIGN {
-		return ok && assignment.Tok == token.DEFINE
+	if !ok || assignment.Tok != token.DEFINE && assignment.Tok != token.ASSIGN {
+		return false
 	}
 	var targets []string
 	for _, e := range assignment.Lhs {
@@ -61,9 +61,17 @@ func prepares(s ast.Stmt, tested []ast.Node) bool {
 	return false
 }
 
+// declaresForCases reports whether a statement is a declaration in the header of a switch, whose cases share it.
+func declaresForCases(header ast.Node, s ast.Stmt) bool {
+	_, isIf := header.(*ast.IfStmt)
+	assignment, ok := s.(*ast.AssignStmt)
+	return !isIf && ok && assignment.Tok == token.DEFINE
+}
+
 func TestUnrelatedWorkInHeadersIsFound(t *testing.T) {
 	for source, want := range map[string]int{
-		"if x := f(); y {}":                   0,
+		"if v, ok := f(); ok { g(v) }":        0,
+		"switch x := f(); y { case 1: g(x) }": 0,
 		"if n, err = f(); err != nil {}":      0,
 		"if a.b[i] = f(); len(a.b[i]) > 0 {}": 0,
 		"switch x = f(); { case x > 0: }":     0,
@@ -71,6 +79,8 @@ func TestUnrelatedWorkInHeadersIsFound(t *testing.T) {
 		"switch x = f(); x.(type) {}":         0,
 		"for f(); x; i++ {}":                  0,
 		"if f(); x {}":                        1,
+		"if x := f(); y { g(x) }":             1,
+		"if x := f(); y {} else if x {}":      1,
 		"if n++; n > 0 {}":                    1,
 		"if n += 2; n > 0 {}":                 1,
 		"if a.b = f(); a.c {}":                1,
