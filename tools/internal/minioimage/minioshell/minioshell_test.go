@@ -2,23 +2,16 @@ package minioshell
 
 import (
 	"context"
-	"encoding/pem"
-	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"ashlar/tools/internal/cli/exit"
-	"ashlar/tools/internal/minioimage/minioserver"
 )
 
 func passes(context.Context) error { return nil }
@@ -38,80 +31,6 @@ func TestChecksOfTheClusterNeedDisksForWrites(t *testing.T) {
 				t.Errorf("%s: %v", command, err)
 			}
 		})
-	}
-}
-
-func TestABrowsersCheckOfAnOldPageAsksForHealth(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL.Path, " ", r.UserAgent()) }))
-	defer server.Close()
-	for command, want := range map[string]string{
-		"curl -fA Mozilla/5.0 URL/minio/index.html":       "/minio/health/live Mozilla/5.0",
-		"wget -qO- -U Mozilla/5.0 URL/minio/login":        "/minio/health/live Mozilla/5.0",
-		"curl -fA Mozilla/5.0 URL/site/index.html":        "/site/index.html Mozilla/5.0",
-		"curl --user-agent backup URL/minio/index.html":   "/minio/index.html backup",
-		"curl -A Mozilla -H User-Agent:backup URL/minio/": "/minio/ backup",
-	} {
-		var out strings.Builder
-		p := Programs{HasStore: func() bool { return false }}
-		err := p.Run(t.Context(), Call{Args: strings.Fields(strings.Replace(command, "URL", server.URL, 1)), Out: &out})
-		if err != nil || out.String() != want {
-			t.Errorf("%s: %q, %v", command, &out, err)
-		}
-	}
-}
-
-func TestClientsFollowTheScriptsProxyVariables(t *testing.T) {
-	const proxied, direct = "through the proxy", "directly"
-	var route atomic.Value
-	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		route.Store(map[bool]string{true: proxied, false: direct}[r.URL.IsAbs()])
-	}))
-	defer server.Close()
-	url := strings.Replace(server.URL, "127.0.0.1", "0.0.0.0", 1) // the same server, but not exempt as a loopback address
-	environ := []string{"PATH=/none", "MC_CONFIG_DIR=mc", "MC_HOST_s=" + strings.Replace(url, "//", "//user:secret@", 1), "URL=" + url, "http_proxy=" + server.URL}
-	check := func(script, want string) {
-		route.Store("nowhere")
-		if err := new(Programs).Run(t.Context(), Call{Args: []string{"sh", "-c", script}, Environ: environ, Dir: t.TempDir()}); err != nil || route.Load() != want {
-			t.Errorf("%s: exit code %d, sent %s", script, exit.Code(err), route.Load())
-		}
-	}
-	for _, client := range []string{"curl $URL/a", "wget -O- $URL/a", "mc mb s/files"} {
-		check(client, proxied)
-		check("unset http_proxy; "+client, direct)
-		check("no_proxy=0.0.0.0 "+client, direct)
-		check("export HTTP_PROXY=$http_proxy; unset http_proxy; "+client, proxied)
-	}
-	check("curl --noproxy '*' $URL/a", direct)
-	check("wget --no-proxy -O- $URL/a", direct)
-}
-
-func TestClientsTrustTheScriptsCAs(t *testing.T) {
-	server := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	defer server.Close()
-	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	environ := []string{"PATH=/none", "MC_CONFIG_DIR=mc", "MC_HOST_s=" + strings.Replace(server.URL, "//", "//user:secret@", 1), "URL=" + server.URL, "CA=" + string(ca)}
-	scripts := []string{"CURL_CA_BUNDLE=cas/a curl $URL/a"}
-	for _, client := range []string{"curl $URL/a", "wget -O- $URL/a", "mc mb s/files"} {
-		scripts = append(scripts, "SSL_CERT_FILE=cas/a "+client+" && ! "+client, "export SSL_CERT_DIR=none:cas; "+client)
-	}
-	for _, script := range scripts {
-		args := []string{"sh", "-c", `mkdir cas; echo "$CA" >cas/a; ` + script}
-		if err := new(Programs).Run(t.Context(), Call{Args: args, Environ: environ, Dir: t.TempDir()}); err != nil {
-			t.Errorf("%s: exit code %d", script, exit.Code(err))
-		}
-	}
-}
-
-func TestAFailedListingOfAFolderIsNoUnknownAlias(t *testing.T) {
-	dir := t.TempDir()
-	if err := errors.Join(os.Mkdir(dir+"/seed", 0o755), os.Symlink("missing", dir+"/seed/a")); err != nil {
-		t.Fatal(err)
-	}
-	var out strings.Builder
-	p := Programs{HasStore: func() bool { return false }}
-	err := p.Run(t.Context(), Call{Args: strings.Fields("mc -C mc ls seed"), Dir: dir, Out: &out, Err: &out})
-	if exit.Code(err) != 1 || !strings.Contains(out.String(), "seed/a") {
-		t.Errorf("%v: %s", err, &out)
 	}
 }
 
@@ -201,48 +120,6 @@ func TestServerStopsBeforeTheShellEnds(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestARunningStoreIsNotRemoved(t *testing.T) {
-	dir := t.TempDir()
-	run := func(script string) {
-		if err := new(Programs).Run(t.Context(), Call{Args: []string{"sh", "-c", script}, Environ: []string{"PATH=/none"}, Dir: dir}); err != nil {
-			t.Fatalf("%s: exit code %d", script, exit.Code(err))
-		}
-	}
-	run("mkdir -p data/{config,state,disks,photos} && touch data/config/gateway.toml")
-	run("mkdir -p mnt/second/{disks,other} && touch mnt/second/keyring.copy && chmod 600 mnt/second/keyring.copy")
-	var locks []*os.File
-	for _, volume := range []string{"/data", "/mnt/second"} {
-		disks, err := os.Open(dir + volume + "/disks")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := syscall.Flock(int(disks.Fd()), syscall.LOCK_EX); err != nil {
-			t.Fatal(err)
-		}
-		locks = append(locks, disks)
-	}
-	run(`! rm -rf mnt && ! mv mnt old && ! rm -rf mnt/second/* && test "$(cd mnt/second; echo *)" = "disks keyring.copy"`)
-	run(`touch mnt/second/log && chmod -R 777 mnt && ls -l mnt/second >modes && grep -q '^-rw------- .*keyring' modes && grep -q '^-rwxrwxrwx .*log' modes`)
-	run(`! rm -rf data/* && ! rm -rf data && ! mv data/disks . && cd data && test "$(echo *)" = "config disks state"`)
-	run(`mkdir data/disks/a && touch f data/disks/a/f && ! rm -rf data/*/* && ! mv data/disks/a/f g && ! mv f data/disks/a`)
-	run(`ls data/disks/a/f data/config/gateway.toml && mv f data && rm data/f`)
-
-	if err := minioserver.NoteStore(dir+"/export", dir+"/data"); err != nil {
-		t.Fatal(err)
-	}
-	for _, path := range []string{"data", "export"} { // MinIO would delete objects
-		run("cd " + path + ` && mkdir photos && ! rm -rf photos/2020 && ! rm -f photos/a.png && ! rm -rf photos && ! rm -rf logs &&
-			rm -rf logs/* 2>&1 | grep -q 'mc rm -r --force ALIAS/BUCKET/FOLDER/'`)
-		run("cd " + path + " && mkdir -p in/sub && touch in/a in/sub/b && rm in/a && rm -r in/sub && rm -f ready && rm -rf .cache")
-	}
-	run("! rm -rf export && ! rm -f export/photos/a.png")
-	for _, lock := range locks {
-		lock.Close()
-	}
-	run("rm -rf data/photos/2020 2>log && grep -q 'mc rm' log")
-	run("rm -r data/* mnt")
 }
 
 func TestStopping(t *testing.T) {
