@@ -63,6 +63,8 @@ const (
 	CheckHangs = "it makes no progress"
 	// CheckQueueStalled says that the missing pieces which a check finds cannot be queued.
 	CheckQueueStalled = "its repair queue is full, and no repair completes"
+	// CheckDiskUnreadable follows the name of a disk whose journal cannot be listed, and precedes the cause.
+	CheckDiskUnreadable = " cannot be read: "
 )
 
 // shardRemedy is the advice for an error that begins with CheckShard.
@@ -154,10 +156,21 @@ func (r *raiser) checks() {
 	}
 	if len(r.f.Uncompared) > 0 {
 		first := r.f.Uncompared[0]
-		r.add(CheckStalled, first.Host, hostRemedy(first),
+		r.add(CheckStalled, first.Host, r.comparisonRemedy(first),
 			"Lost metadata changes can go unnoticed, because the disks of %s cannot be compared with the metadata. %s says: %s.",
 			plural(len(r.f.Uncompared), "host"), first.Host, oneLine(first.Why))
 	}
+}
+
+// comparisonRemedy returns the advice for an entry of Facts.Uncompared. A failed disk is compared as long as it
+// serves reads, even after its replacement, so only pulling it helps.
+func (r *raiser) comparisonRemedy(host Stalled) string {
+	for _, d := range r.m.Disks {
+		if d.State != topology.DiskUp && d.LastResort && strings.Contains(host.Why, " "+d.Name+CheckDiskUnreadable) {
+			return "pull " + d.Name + " once the status says that it is safe to pull"
+		}
+	}
+	return hostRemedy(host)
 }
 
 // hostRemedy returns the advice for an entry of Facts.Inconclusive or Facts.Uncompared.

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -67,6 +68,22 @@ func TestAStalledCheckHasARemedyForItsCause(t *testing.T) {
 		f.Outdated = true
 		if st := Judge(m, f); st.raises(CheckStalled) {
 			t.Errorf("another code explains it:\n%s", rendered(t, st))
+		}
+	}
+}
+
+// Neither a restart nor a replacement ends that stall: a replaced disk stays a source while it serves reads.
+func TestAFailedDiskThatCannotBeComparedIsToBePulled(t *testing.T) {
+	for _, mark := range []string{"", topology.ReplacedMark} {
+		m, f := healthy(t)
+		d := &m.Disks[0]
+		d.Name += mark
+		d.State, d.LastResort = topology.DiskOut, true
+		f.Uncompared = []Stalled{{m.Host(d.Host).Name, "disk " + d.Name + " cannot be read: timeout"}}
+		st := Judge(m, f)
+		advisesPull := func(c Code) bool { return c.Code == CheckStalled && strings.HasPrefix(c.Next, "pull "+d.Name+" once") }
+		if !slices.ContainsFunc(st.Codes, advisesPull) {
+			t.Errorf("%s:\n%s", d.Name, rendered(t, st))
 		}
 	}
 }

@@ -227,7 +227,7 @@ func (in *inspection) list(ctx context.Context, m *topology.Map) error {
 	fail := func(disk ashlar.DiskID, err error) {
 		delete(due, disk) // so it is not recorded as listed below
 		d, _ := m.DiskByID(disk)
-		failure = fmt.Errorf("disk %s cannot be read: %w", d.Name, err)
+		failure = fmt.Errorf("disk %s"+health.CheckDiskUnreadable+"%w", d.Name, err)
 	}
 	for from := (&ashlar.StripeID{}); from != nil && len(due) > 0; {
 		in.watch.Step()
