@@ -157,6 +157,22 @@ func TestADyingDiskIsReportedAndStopsNoShard(t *testing.T) {
 	}
 }
 
+func TestBadSectorsDoNotDelayTheComparison(t *testing.T) {
+	for _, name := range []string{"describe", "read"} {
+		withJournal(t, 1, 3, func(r *rig) {
+			r.self = 6
+			r.plant(r.changesOf(r.session()), 0, 0, 5)
+			r.setDisk(diskStates["mostly lost"])
+			r.fail(name, ashlar.E(name, "", ashlar.Corrupt, errFault), 5)
+			r.restart()
+			sleep(time.Minute)
+			if r.w.Comparing([]ashlar.DiskID{diskID(5)}) || !r.w.Listed(diskID(5)) {
+				r.Errorf("%s meets a bad sector, and the disk is not compared", name)
+			}
+		})
+	}
+}
+
 func TestAComparisonThatFailsNamesItsCause(t *testing.T) {
 	for call, cause := range map[string]string{"describe": "disk ", "get claim": "metadata shard 1 ", "get compared": "metadata shard 0 "} {
 		withJournal(t, 1, 3, func(r *rig) {
