@@ -24,7 +24,8 @@ func (h *head) savedMap() savedMap {
 
 // newerThan reports whether m lacks changes of the saved map, and no operator has accepted that since.
 func (saved savedMap) newerThan(m *topology.Map) bool {
-	return saved.epoch != 0 && m.Lacks(saved.mark) && m.Shards[0].Overridden <= saved.epoch
+	accepted := len(m.Shards) > 0 && m.Shards[0].Overridden > saved.epoch // early in a restore, a map has no shards
+	return saved.epoch != 0 && m.Lacks(saved.mark) && !accepted
 }
 
 // describe adds to a report how the saved map compares with the host's current one.

@@ -36,6 +36,13 @@ func TestTheSavedMapIsReplacedOnlyByOneThatLacksNothing(t *testing.T) {
 	}
 }
 
+func TestTheSavedMapIsNewerThanOneWithoutShards(t *testing.T) {
+	formed := &topology.Map{Shards: make([]topology.Shard, 1), NextReplica: 5}
+	if saved := (savedMap{epoch: 20, mark: formed.Mark()}); !saved.newerThan(&topology.Map{}) {
+		t.Error("a map from early in a restore would replace the saved one")
+	}
+}
+
 func TestTheReportSaysWhetherPartitionsMovedInTheSavedMap(t *testing.T) {
 	for _, moved := range []bool{false, true} {
 		report := health.Journal{State: health.JournalComplete}
