@@ -157,6 +157,12 @@ func parseHead(row meta.Row, m *topology.Map, shard ashlar.ShardID) (*head, erro
 	return &h, nil
 }
 
+// Begun reports whether a shard has begun a history since the last restore of the map, and so may have served.
+func Begun(ctx context.Context, store meta.Store, m *topology.Map, shard ashlar.ShardID) (bool, error) {
+	h, err := readHeadRow(ctx, store.Get, m, shard)
+	return h != nil, err
+}
+
 // Needed tells the orphan search whether the journal needs a stripe. In any doubt it does. The head is
 // read linearizably.
 func Needed(ctx context.Context, store meta.Store, m *topology.Map, owner ashlar.Owner) (bool, error) {

@@ -15,6 +15,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/client"
+	"ashlar/daemon/internal/journaling"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
@@ -40,6 +41,7 @@ const (
 // safe, and skips what the shards have already. At the end it counts: every
 // shard must hold as many rows as the stream.
 // Rows get new versions: nobody knows the old ones any more.
+// A shard that has served since an earlier import of this restore is left as it is.
 func Import(ctx context.Context, c Cluster, in io.Reader) (Info, error) {
 	// For us, and nobody else, the cluster is formed.
 	maps := func() *topology.Map {
@@ -55,7 +57,7 @@ func Import(ctx context.Context, c Cluster, in io.Reader) (Info, error) {
 	if m := c.Maps(); m != nil {
 		store = wire.BindImport(store, m.Restore.Run)
 	}
-	im := &importer{store: store, room: make(chan struct{}, 2*parallelism(c.Maps()))}
+	im := &importer{store: store, restoring: c.Maps(), room: make(chan struct{}, 2*parallelism(c.Maps()))}
 	im.ctx, im.cancel = context.WithCancelCause(ctx)
 	defer im.cancel(nil)
 	counts := map[ashlar.ShardID]uint64{}
@@ -99,6 +101,8 @@ type importer struct {
 	room   chan struct{}
 	wg     sync.WaitGroup
 	shards map[ashlar.ShardID]*shardImport
+
+	restoring *topology.Map // nil for the import of a single shard
 }
 
 type shardImport struct {
@@ -118,6 +122,15 @@ func (im *importer) shard(id ashlar.ShardID) *shardImport {
 	return im.shards[id]
 }
 
+// served reports whether a shard has rows that are newer than the backup, because the placement quorum
+// has gone back to a time during the restore.
+func (im *importer) served(ctx context.Context, shard ashlar.ShardID) (bool, error) {
+	if im.restoring == nil {
+		return false, nil
+	}
+	return journaling.Begun(ctx, im.store, im.restoring, shard)
+}
+
 // commit skips a transaction whose last row the shard has. So the shards themselves hold the position
 // of a restore, and it cannot outlive them.
 func (im *importer) commit(shard ashlar.ShardID, s *shardImport, txn *meta.Txn) error {
@@ -125,6 +138,9 @@ func (im *importer) commit(shard ashlar.ShardID, s *shardImport, txn *meta.Txn) 
 		last := txn.Puts[len(txn.Puts)-1]
 		page, err := im.store.Scan(im.ctx, shard, meta.ScanRequest{Start: last.Key, Limit: 1})
 		if err != nil || len(page.Rows) == 1 && bytes.Equal(page.Rows[0].Key, last.Key) && bytes.Equal(page.Rows[0].Value, last.Value) {
+			return err
+		}
+		if served, err := im.served(im.ctx, shard); served || err != nil {
 			return err
 		}
 		s.writing.Store(true)
@@ -176,6 +192,9 @@ func (im *importer) count(ctx context.Context, shard ashlar.ShardID, want uint64
 		got += uint64(len(page.Rows))
 	}
 	if got != want {
+		if served, err := im.served(ctx, shard); served || err != nil {
+			return err
+		}
 		return ashlar.E("backup: import", fmt.Sprintf("shard=%d", shard), ashlar.Corrupt,
 			fmt.Errorf("%d rows where the backup has %d", got, want))
 	}

@@ -90,6 +90,10 @@ func (c *emptyCluster) Scan(ctx context.Context, shard ashlar.ShardID, req meta.
 	return c.store.Scan(ctx, shard, req)
 }
 
+func (c *emptyCluster) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+	return c.store.Get(ctx, shard, key)
+}
+
 func (c *emptyCluster) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
 	if err := c.call(ctx, "commit"); err != nil {
 		return err
