@@ -318,7 +318,8 @@ func (h *Host) Update(m *topology.Map) {
 			if r == nil {
 				r = h.newReplica(shard, peer.ID)
 				r.gone = h.gone[peer.ID]
-				imports := m.Restore.Importing || m.Shards[s].Starting && !m.Shards[s].Import.IsZero()
+				// The rows of a backup are not confirmed: the map may have gone back, and its restore have served before.
+				imports := m.Shards[s].Starting && !m.Shards[s].Import.IsZero()
 				r.confirmed.Store(imports) // an operator has chosen its rows
 				byID[peer.ID] = r
 			}

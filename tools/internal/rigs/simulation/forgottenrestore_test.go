@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"ashlar/daemon/meta/backup"
 	"ashlar/daemon/meta/journal"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
 	"ashlar/segment"
 )
@@ -87,48 +89,108 @@ func TestMetadataFromBeforeARestoreDoesNotServe(t *testing.T) {
 	}
 }
 
-// All state directories go back to the last moments of a restore, after which clients have written.
-func TestMetadataFromDuringARestoreDoesNotServe(t *testing.T) {
-	for _, importing := range []bool{false, true} {
-		t.Run(fmt.Sprint("importing=", importing), func(t *testing.T) {
+// watchedPlace calls reached between the steps of a restore.
+type watchedPlace struct {
+	backup.Place
+	reached func(moment string)
+}
+
+func (p watchedPlace) Wait(ctx context.Context, ok func(*topology.Map) bool) (*topology.Map, error) {
+	defer p.reached("laid")
+	return p.Place.Wait(ctx, ok)
+}
+
+func (p watchedPlace) Restored(ctx context.Context, id ashlar.ID) error {
+	p.reached("imported")
+	defer p.reached("finished")
+	return p.Place.Restored(ctx, id)
+}
+
+// restoreWatched is restoreFrom that calls reached at each moment of the restore.
+func (h *histories) restoreWatched(stream []byte, reached func(moment string)) {
+	h.eraseQuorum()
+	h.elect()
+	h.startOperator()
+	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(stream)), nil }
+	_, err := backup.Restore(h.ctx, watchedPlace{h.operator, reached}, h.operatorsHosts.Shards, open, func() error {
+		reached("adopted")
+		for i, one := range h.hosts {
+			h.start(one)
+			if i == 0 {
+				h.wait(5 * time.Second)
+				reached("joining")
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		h.t.Error(err)
+	}
+}
+
+// forEachRestoreMoment copies some state directories at a moment of a restore, lets clients write, and sets the
+// directories back. It then calls check.
+func forEachRestoreMoment(t *testing.T, hosts string, quorum bool, check func(*histories)) {
+	for _, moment := range []string{"adopted", "joining", "laid", "imported", "finished"} {
+		t.Run(fmt.Sprintf("moment=%s,hosts=%s,quorum=%t", moment, hosts, quorum), func(t *testing.T) {
 			runHistories(t, threeHosts, func(h *histories) {
-				stream := h.createBackup()
-				h.eraseQuorum()
-				h.elect()
-				h.startOperator()
-				image := make(chan func(), 1)
-				go func() {
-					for ashlar.Sleep(h.ctx, time.Millisecond) == nil {
-						if m := h.operator.Map(); m != nil && !m.Restore.Run.IsZero() && m.Restore.Importing == importing {
-							image <- h.imageOf(h.hosts, false, true)
-							return
-						}
-					}
-				}()
-				if err := h.restore(h.ctx, stream); err != nil {
-					t.Error(err)
+				var back []*host
+				if hosts == "go back" {
+					back = h.hosts
 				}
-				goBack := <-image
+				var goBack func()
+				stream := h.createBackup()
+				h.restoreWatched(stream, func(now string) {
+					if now == moment {
+						goBack = h.imageOf(back, false, quorum)
+					}
+				})
+				h.write("before", 1) // the backup has another version
 				h.write("later", 3)
 				h.wait(time.Minute)
 				goBack()
-				for _, one := range h.hosts {
+				for _, one := range back {
 					h.power(one, -1)
 				}
 				h.startOperator()
-				if importing { // the operator completes the restore again
+				if hosts == "restart" {
+					h.restartAll()
+				}
+				if h.operator.Map().Restore.Importing { // the operator completes the restore again
 					if err := h.restore(h.ctx, stream); err != nil {
 						t.Error(err)
 					}
 				}
 				h.requireNeverMissing("later0", 30*time.Second)
-				h.requireRolledBack("with the snapshot")
-				if _, err := h.recoverWith(false); err != nil {
-					t.Error(err)
-				}
+				check(h)
 				h.requireAll()
 			})
 		})
+	}
+}
+
+func TestMetadataFromDuringARestoreDoesNotServe(t *testing.T) {
+	forEachRestoreMoment(t, "go back", true, func(h *histories) {
+		h.requireRolledBack("with the snapshot")
+		if _, err := h.recoverWith(false); err != nil {
+			h.t.Error(err)
+		}
+	})
+}
+
+// The quorum is newer than the hosts, so the shards lack either replicas or rows.
+func TestHostsFromDuringARestoreDoNotServe(t *testing.T) {
+	forEachRestoreMoment(t, "go back", false, func(h *histories) {
+		if _, err := h.recoverWith(false); err != nil {
+			h.t.Error(err)
+		}
+	})
+}
+
+// Only the quorum goes back, so the rows of the hosts are newer than the backup.
+func TestARepeatedRestoreKeepsNewerRows(t *testing.T) {
+	for _, hosts := range []string{"run", "restart"} {
+		forEachRestoreMoment(t, hosts, true, func(*histories) {})
 	}
 }
 
