@@ -261,6 +261,38 @@ func TestANewShardIgnoresOnlyJournalsFromBeforeARestore(t *testing.T) {
 	}
 }
 
+// The run of the restore or recovery has left no marker for a shard that it did not import.
+func TestANewShardIsComparedAfterARestore(t *testing.T) {
+	traces := map[string]func(*rig){
+		"changes": func(r *rig) { r.plant(r.changesOf(uint64(time.Now().UnixNano())), 0, 1000) },
+		"marker":  func(r *rig) { r.plant(journal.RestoreKey(r.shard), 0, 0) },
+	}
+	for name, c := range map[string]struct {
+		restored time.Duration // relative to the trace; 0 if there was only a recovery
+		stops    bool
+	}{"recovered": {0, true}, "restored before": {-time.Minute, true}, "restored afterwards": {time.Minute, false}} {
+		for trace, plant := range traces {
+			t.Run(name+", "+trace, func(t *testing.T) {
+				withRig(t, 1, 1, func(r *rig) {
+					restore := topology.Restore{Run: ashlar.ID{1}, Shards: 1, Dated: true}
+					if c.restored != 0 {
+						restore.At = time.Now().Add(c.restored)
+					}
+					plant(r)
+					sleep(time.Hour)
+					r.editMap(func(m *topology.Map) { m.Restore = restore })
+					r.start()
+					if c.stops {
+						r.wantStopped()
+					} else {
+						r.put("a", "1")
+					}
+				})
+			})
+		}
+	}
+}
+
 func TestAnotherHistoryStopsTheShardEachTime(t *testing.T) {
 	withJournal(t, 1, 1, func(r *rig) {
 		for range 2 {
@@ -359,7 +391,7 @@ func TestEachRestoreLeavesAMarker(t *testing.T) {
 		for n := range uint32(2) {
 			r.stop()
 			r.plant(r.changesOf(uint64(time.Now().UnixNano())), 0, 1000) // a backup is meant to be older than this
-			r.editMap(func(m *topology.Map) { m.Restore.Run = ashlar.ID{byte(n + 1)} })
+			r.editMap(func(m *topology.Map) { m.Restore.Run, m.Restore.Shards = ashlar.ID{byte(n + 1)}, 2 })
 			r.start()
 			r.put("a", "1")
 			if markers := r.called("write restores"); len(markers) != 1 || markers[0].owner.Part != n || r.head().Restores != n+1 {
@@ -386,7 +418,7 @@ func TestASnapshotFromDuringARestoreStops(t *testing.T) {
 	for _, opening := range []time.Duration{0, minorityWait / 2, time.Minute} {
 		withJournal(t, 1, 1, func(r *rig) {
 			restore := r.snapshot()
-			r.editMap(func(m *topology.Map) { m.Restore.Run = ashlar.ID{1} })
+			r.editMap(func(m *topology.Map) { m.Restore.Run, m.Restore.Shards = ashlar.ID{1}, 2 })
 			r.start()
 			r.put("a", "1")
 			r.stop()
@@ -413,7 +445,7 @@ func TestARestoreWaitsForOneDiskOrAnOperator(t *testing.T) {
 	for _, end := range ends {
 		withJournal(t, 1, 1, func(r *rig) {
 			r.stop()
-			r.editMap(func(m *topology.Map) { m.Restore.Run = ashlar.ID{1} })
+			r.editMap(func(m *topology.Map) { m.Restore.Run, m.Restore.Shards = ashlar.ID{1}, 2 })
 			r.fail("has", errFault)
 			r.start()
 			sleep(time.Minute)
@@ -552,7 +584,7 @@ func TestAComparisonThatIsCancelledDoesNotServe(t *testing.T) {
 func TestARestartBeforeTheFirstSessionOfARecoveredShard(t *testing.T) {
 	for _, served := range []bool{false, true} {
 		withRig(t, 1, 1, func(r *rig) {
-			r.editMap(func(m *topology.Map) { m.Restore.Run = ashlar.ID{1} })
+			r.editMap(func(m *topology.Map) { m.Restore.Run, m.Restore.Shards = ashlar.ID{1}, 2 })
 			r.delay("write restores", sec) // the marker is later than the number of its session
 			r.start()
 			sleep(time.Minute)

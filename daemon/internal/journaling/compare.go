@@ -70,6 +70,11 @@ func (s *session) compare(ctx context.Context, old *head, last uint64) error {
 			return err
 		}
 	}
+	// A shard that the restore did not import is compared, but only with the journals since then.
+	var abandoned uint64
+	if m := s.w.cfg.Maps(); restored && !fromBackup(m, s.l.Shard()) {
+		restored, abandoned = false, abandonedByRestore(m, uint64(max(time.Now().UnixNano(), 1)))
+	}
 	began, newer := time.Now(), false
 	for !s.l.Confirmed() && !restored {
 		mapChanged := s.w.cfg.MapChanged()
@@ -90,7 +95,7 @@ func (s *session) compare(ctx context.Context, old *head, last uint64) error {
 			c := &comparison{
 				w: s.w, shard: s.l.Shard(), reach: s.l.Reach, notes: s.l.Tenure, slow: s.reportListing, m: s.w.cfg.Maps(), old: old, last: last,
 				acceptMinority: time.Since(began) >= minorityWait, responds: map[ashlar.DiskID]bool{},
-				fresh: fresh, imported: s.afterImport(last) != nil,
+				fresh: fresh, imported: s.afterImport(last) != nil, abandoned: abandoned,
 			}
 			newer, err = c.run(ctx)
 			// If another leader has begun a session meanwhile, its stripes would pass for a newer journal.
@@ -185,6 +190,8 @@ type comparison struct {
 	old   *head  // nil if the rows have none
 	last  uint64 // the newest session that the rows know
 
+	// abandoned: sessions up to this number precede the restore of a backup, and prove nothing.
+	abandoned uint64
 	// fresh: the shard has neither a session nor rows.
 	fresh bool
 	// imported: a recovery has written the rows, and no session has followed.
@@ -198,6 +205,9 @@ type comparison struct {
 
 // holder is a disk that has a piece, or is asked for it.
 type holder = peer.Query[struct{}]
+
+// lastKnown returns the highest session number that is no sign of a newer journal.
+func (c *comparison) lastKnown() uint64 { return max(c.last, c.abandoned) }
 
 // run reports whether the journal is newer than the rows. An error says why that is not known.
 func (c *comparison) run(ctx context.Context) (newer bool, err error) {
@@ -216,7 +226,7 @@ func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 
 	// The listing below looks for anything after known. At first only a later session counts: without a head,
 	// the last session may be that of a recovered journal, whose log indexes are of another log.
-	known, limit := position{c.last, math.MaxUint64}, surveyLong
+	known, limit := position{c.lastKnown(), math.MaxUint64}, surveyLong
 	// A newer journal would have one of these stripes, so enough disks must confirm that they are absent.
 	unwritten := []ashlar.Stripe{successors[0], successors[(window-1)*successorStripes]}
 	if !c.acceptMinority { // its disks may still be opening, but most clusters have no marker to wait longer for
@@ -269,7 +279,7 @@ func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 	defer time.AfterFunc(health.JournalLagMax, c.slow).Stop()
 	for {
 		newest, err := c.w.survey.after(ctx, c.shard, known, c.responds, limit)
-		if newest.session > c.last || c.old != nil && !trimmed && c.listedBeyond(ctx, end, reach) {
+		if newest.session > c.lastKnown() || c.old != nil && !trimmed && c.listedBeyond(ctx, end, reach) {
 			return true, nil
 		}
 		if trimmed && (position{c.last, uint64(end)}).before(newest) {

@@ -74,7 +74,7 @@ func (s *session) justRestored(ctx context.Context) (bool, error) {
 // laterRestore reports whether a marker that the head does not know was written after the rows. If none was,
 // absent is the first marker that no disk has shown.
 func (c *comparison) laterRestore(ctx context.Context) (later bool, absent ashlar.Stripe, err error) {
-	n, since := uint32(0), time.Unix(0, int64(c.last)) // a session's number follows the clock
+	n, since := uint32(0), time.Unix(0, int64(c.lastKnown())) // a session's number follows the clock
 	if c.old != nil {
 		n = c.old.Restores
 		// Under version 4 it does not, but a history's checkpoints are later than its marker too.

@@ -330,17 +330,22 @@ func fromBackup(m *topology.Map, shard ashlar.ShardID) bool { return uint32(shar
 // origin returns the first handover of a shard that has had no session. It makes any earlier session another
 // history, such as that of a forgotten shard with the same number. An import has a session row, unless its recovery
 // saw no session at all.
-//
-// Sessions before a restore do not count, because a backup is meant to be older than the journal.
 func origin(m *topology.Map, first uint64) journal.Handover {
-	since := uint64(1) // not 0, which is the session of a follower that lags
+	since := abandonedByRestore(m, first)
+	return journal.Handover{From: journal.Mark{Session: since}, Time: time.Unix(0, int64(since)), To: first}
+}
+
+// abandonedByRestore returns the highest session number that a new shard ignores, because a backup is meant to be
+// older than the journal. The result is below first, the number of the shard's first session.
+func abandonedByRestore(m *topology.Map, first uint64) uint64 {
 	switch restored, known := m.RestoredAt(); {
 	case !known: // any earlier session may precede the restore
-		since = first - 1
-	case !restored.IsZero():
-		since = max(since, min(uint64(restored.UnixNano()), first-1)) // the quorum's clock may be ahead
+		return first - 1
+	case restored.IsZero():
+		return 1 // not 0, which is the session of a follower that lags
+	default:
+		return max(1, min(uint64(restored.UnixNano()), first-1)) // the quorum's clock may be ahead
 	}
-	return journal.Handover{From: journal.Mark{Session: since}, Time: time.Unix(0, int64(since)), To: first}
 }
 
 // afterImport completes the lineage that a recovery has left for this session. Any other came with a

@@ -54,6 +54,12 @@ func (h *histories) writeToAddedShard(prefix string) {
 	h.wait(2 * health.JournalLagMax)
 }
 
+func (h *histories) takeAllOffline(disks []*disk, by int) {
+	for _, d := range disks {
+		h.takeOffline(d, by)
+	}
+}
+
 func (h *histories) powerOnAll() {
 	for _, one := range h.hosts {
 		h.power(one, -1)
@@ -139,26 +145,21 @@ func TestJournalOfAForgottenShardReturnsLate(t *testing.T) {
 	for name, used := range map[string]bool{"the new shard is empty": false, "it has objects": true} {
 		t.Run(name, func(t *testing.T) {
 			runHistories(t, shape, func(h *histories) {
-				offline := func(disks []*disk, by int) {
-					for _, d := range disks {
-						h.takeOffline(d, by)
-					}
-				}
 				restore := h.imageOf(h.hosts, false, true)
-				offline(h.disks[:2], 1)
+				h.takeAllOffline(h.disks[:2], 1)
 				h.wait(20 * time.Second)
 				get := h.fillShard()
 				h.writeToAddedShard("forgotten")
 				restore()
-				offline(h.disks[:2], -1)
-				offline(h.disks[2:], 1)
+				h.takeAllOffline(h.disks[:2], -1)
+				h.takeAllOffline(h.disks[2:], 1)
 				h.powerOnAll()
 				h.addShard()
 				h.wait(30 * time.Second)
 				if used {
 					h.writeToAddedShard("later")
 				}
-				offline(h.disks[2:], -1)
+				h.takeAllOffline(h.disks[2:], -1)
 				h.wait(time.Minute)
 				h.requireRecoveryOf(get)
 			})
@@ -249,33 +250,53 @@ func TestJournalOfAForgottenShardReturnsAfterRecoveries(t *testing.T) {
 		restored, recoveries := n%2 != 0, n/2
 		t.Run(fmt.Sprintf("restored=%t,recoveries=%d", restored, recoveries), func(t *testing.T) {
 			runHistories(t, shape, func(h *histories) {
-				offline := func(disks []*disk, by int) {
-					for _, d := range disks {
-						h.takeOffline(d, by)
-					}
-				}
 				if restored {
 					h.restoreFrom(h.createBackup())
 					h.wait(time.Minute)
 				}
 				restore := h.imageOf(h.hosts, false, true)
-				offline(h.disks[:2], 1)
+				h.takeAllOffline(h.disks[:2], 1)
 				h.wait(20 * time.Second)
 				get := h.fillShard()
 				h.writeToAddedShard("forgotten")
 				restore()
-				offline(h.disks[:2], -1)
-				offline(h.disks[2:], 1)
+				h.takeAllOffline(h.disks[:2], -1)
+				h.takeAllOffline(h.disks[2:], 1)
 				h.powerOnAll()
 				for range recoveries {
 					h.recoverFromDisks(h.disks[2:]...)
 				}
 				h.addShard()
 				h.wait(30 * time.Second)
-				offline(h.disks[2:], -1)
+				h.takeAllOffline(h.disks[2:], -1)
 				h.wait(time.Minute)
 				h.requireRecoveryOf(get)
 			})
 		})
 	}
+}
+
+// The disks with the forgotten journal are offline during the recovery, and return before the shard is added again.
+func TestShardAddedAfterARecoveryNeverServesEmpty(t *testing.T) {
+	shape := Shape{Hosts: 1, Zones: 1, Disks: 4, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
+	runHistories(t, shape, func(h *histories) {
+		restore := h.imageOf(h.hosts, false, true)
+		h.takeAllOffline(h.disks[:2], 1)
+		h.wait(20 * time.Second)
+		get := h.fillShard()
+		restore()
+		h.takeAllOffline(h.disks[:2], -1)
+		h.takeAllOffline(h.disks[2:], 1)
+		h.powerOnAll()
+		h.recoverFromDisks(h.disks[2:]...)
+		h.takeAllOffline(h.disks[2:], -1)
+		h.wait(time.Minute)
+		if err := h.operator.AcceptRollback(h.ctx, 0); err != nil {
+			t.Error(err)
+		}
+		h.wait(time.Minute)
+		h.addShard()
+		h.requireNeverEmpty(get)
+		h.requireRecoveryOf(get)
+	})
 }
