@@ -246,7 +246,11 @@ func (m *Member) open() (err error) {
 		return err
 	}
 	m.copied = moments.Placement.CopiedInUse(m.cfg.Dir)
-	if m.moment, err = moments.Placement.Begin(m.cfg.Dir); err != nil { // the volume may be full
+	m.moment, err = moments.Placement.Begin(m.cfg.Dir) // its write also tests the volume
+	if err != nil && saysVolumeFails(err.Error()) {
+		return volumeFails(&m.cfg, err.Error())
+	}
+	if err != nil { // the volume may be full
 		m.log.Warn("a backup that is restored over the member's directory may not be recognized", "error", err)
 	}
 	audit := newAuditor(m)

@@ -195,6 +195,8 @@ func TestAMemberStopsWhenItsVolumeFails(t *testing.T) {
 		s.must(syscall.Mount("", dir, "", syscall.MS_REMOUNT, "abort"))
 		_ = s.end("daemon", syscall.SIGKILL) // the member writes that the host is down
 		s.awaitRemedy("placement", dir)
+		s.start("placement")
+		s.awaitRemedy("placement", dir)
 		s.must(syscall.Unmount(dir, 0))
 		s.mountImage("placement")
 		s.start("placement", "daemon")
