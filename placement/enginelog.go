@@ -99,9 +99,15 @@ func isDamage(err error) bool {
 	return !errors.As(err, &errno) && !errors.Is(err, bolterrors.ErrTimeout)
 }
 
-// saysVolumeFails is like saysFull, for a faulty drive or file system.
+// saysVolumeFails is like saysFull, for a faulty drive or file system. The engine also uses the network, so only
+// errors count that no socket returns.
 func saysVolumeFails(message string) bool {
-	return strings.Contains(message, syscall.EIO.Error()) || strings.Contains(message, syscall.EROFS.Error())
+	for _, errno := range []syscall.Errno{syscall.EIO, syscall.EROFS, syscall.EUCLEAN, syscall.EREMOTEIO, syscall.ESTALE} {
+		if strings.Contains(message, errno.Error()) {
+			return true
+		}
+	}
+	return false
 }
 
 // volumeFails advises no rebuild: the directory is probably intact, and the next start checks it.
