@@ -35,6 +35,9 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	if h.State != topology.HostUp {
 		s.setHostState(i, topology.HostUp, now)
 	}
+	if h.Zone != hb.Zone || h.Rack != hb.Rack {
+		s.leaveZoneRuleToPlan()
+	}
 	set(s, func(m *topology.Map) *string { return &m.Hosts[i].Name }, hb.Name)
 	set(s, func(m *topology.Map) *string { return &m.Hosts[i].Zone }, hb.Zone)
 	set(s, func(m *topology.Map) *string { return &m.Hosts[i].Rack }, hb.Rack)

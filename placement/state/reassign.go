@@ -241,6 +241,16 @@ func (s *Machine) mendIsHindered() bool {
 	return len(changes) > 0
 }
 
+// leaveZoneRuleToPlan ends the attempts of restoreZoneRule, when a host joins or has another zone or rack.
+// They could not tell the violations of that change from those of the outage.
+func (s *Machine) leaveZoneRuleToPlan() {
+	for i, d := range s.Map().Disks {
+		if d.Returned {
+			s.edit().Disks[i].Returned = false
+		}
+	}
+}
+
 // markReturned sets Returned for the disks of a host.
 func (s *Machine) markReturned(host ashlar.HostID) {
 	m := s.edit()

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar"
 	"ashlar/placement/health"
 )
 
@@ -29,6 +30,15 @@ func afterZoneOutage(t *testing.T) *crew {
 		t.Fatal("the outage has left no violation, or no position to fill")
 	}
 	return c
+}
+
+// useInReturnedZone sets the bytes in use on each disk of zone x.
+func (c *crew) useInReturnedZone(bytes uint64) {
+	for _, h := range []int{0, 3} {
+		for d := range c.beats[h].Disks {
+			c.beats[h].Disks[d].Used = bytes
+		}
+	}
 }
 
 // finishMoves lets the leader start moves, and the hosts complete them.
@@ -99,24 +109,43 @@ func TestChangedZoneNeedsPlan(t *testing.T) {
 	}
 }
 
+func TestChangedZoneNeedsPlanWhileTheRuleIsNotRestored(t *testing.T) {
+	for name, change := range map[string]func(*crew){
+		"a host changes its zone": func(c *crew) { c.beats[1].Zone = "w" },
+		"a zone is added": func(c *crew) {
+			hb := c.beats[1]
+			hb.Name, hb.Zone, hb.Boot = "g", "w", ashlar.BootID{7}
+			hb.Disks = []Disk{{ID: ashlar.DiskID{7}, Name: "g0", Bytes: 1 << 40, Sequence: 1}}
+			c.beats = append(c.beats, hb)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := afterZoneOutage(t)
+			c.useInReturnedZone(1 << 40)
+			c.finishMoves()
+			before := c.m()
+			change(c)
+			c.useInReturnedZone(0)
+			c.pass(mendAgainAfter)
+			c.finishMoves()
+			if n := changed(before, c.m()); n != 0 {
+				t.Errorf("%d positions moved without a plan", n)
+			}
+		})
+	}
+}
+
 // The disks that have returned cannot take positions at the first attempt, but later.
 func TestZoneRuleIsRestoredOnceDisksHaveSpace(t *testing.T) {
 	c := afterZoneOutage(t)
-	use := func(bytes uint64) {
-		for _, h := range []int{0, 3} {
-			for d := range c.beats[h].Disks {
-				c.beats[h].Disks[d].Used = bytes
-			}
-		}
-	}
-	use(1 << 40)
+	c.useInReturnedZone(1 << 40)
 	c.finishMoves()
 	if c.code(health.LayoutBroken) == "" {
 		t.Fatal("full disks have got positions")
 	}
 	c.s = New(c.cfg, c.s.Current(), c.now)
 	c.finishMoves()
-	use(0)
+	c.useInReturnedZone(0)
 	c.pass(time.Minute)
 	c.finishMoves()
 	if broken := c.code(health.LayoutBroken); broken != "" {
