@@ -50,6 +50,8 @@ type seats struct {
 	tried    time.Time
 	// mendAfter is the earliest time of the next attempt to restore the zone rule.
 	mendAfter time.Time
+	// mendTried are the disks that could take positions at the attempts since a position last moved.
+	mendTried map[topology.DiskNum]bool
 }
 
 // Older names the members of the quorum whose release would drop the Fills from the map.
@@ -219,16 +221,36 @@ func (s *Machine) restoreZoneRule(now time.Time) {
 	if len(returned) == 0 || m.Filling() || !s.allDisksReported() || now.Sub(s.seats.tried) < replanAfter || now.Before(s.seats.mendAfter) {
 		return
 	}
+	places := s.Places()
+	if !s.seats.noteOpenDisks(places) {
+		s.seats.mendAfter = now.Add(mendAgainAfter)
+		return
+	}
 	s.seats.tried = now
-	changes, err := eachTable(m, s.Places(), s.pinned, placesOf, layout.MendExcept) // vacate reports a table with too few disks
+	changes, err := eachTable(m, places, s.pinned, placesOf, layout.MendExcept) // vacate reports a table with too few disks
 	s.reassign(changes)
 	if err != nil || s.mendIsHindered() {
 		s.seats.mendAfter = now.Add(mendAgainAfter)
 		return
 	}
+	s.seats.mendTried = nil
 	for _, n := range returned {
 		s.edit().Disks[n].Returned = false
 	}
+}
+
+// noteOpenDisks adds to mendTried, and reports whether an attempt could do more than the earlier ones.
+// In a large cluster, a search keeps the leader busy for many seconds even if it finds nothing.
+func (s *seats) noteOpenDisks(places []layout.Disk) (worthwhile bool) {
+	if s.mendTried == nil {
+		s.mendTried, worthwhile = map[topology.DiskNum]bool{}, true
+	}
+	for _, d := range places {
+		if !d.Closed && !s.mendTried[d.Num] {
+			s.mendTried[d.Num], worthwhile = true, true
+		}
+	}
+	return worthwhile
 }
 
 // mendIsHindered reports whether more of the zone rule could be restored if all disks were online and had space.
@@ -345,6 +367,7 @@ func (s *Machine) reassign(changes []layout.Change) {
 	if len(changes) == 0 {
 		return
 	}
+	s.seats.mendTried = nil
 	m, epoch := s.edit(), s.nextEpoch()
 	for _, c := range changes {
 		g := &m.Groups[c.Group]

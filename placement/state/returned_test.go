@@ -145,6 +145,11 @@ func TestZoneRuleIsRestoredOnceDisksHaveSpace(t *testing.T) {
 	}
 	c.s = New(c.cfg, c.s.Current(), c.now)
 	c.finishMoves()
+	searched := c.s.seats.tried
+	c.pass(3 * mendAgainAfter)
+	if c.s.seats.tried != searched {
+		t.Error("the search is repeated although nothing has changed")
+	}
 	c.useInReturnedZone(0)
 	c.pass(time.Minute)
 	c.finishMoves()
