@@ -117,7 +117,7 @@ func (c CheckFacts) obstacle() (why, remedy string) {
 	case strings.Contains(c.Error, CheckUnsorted):
 		remedy = "free space on the volume of the state directory on " + c.sortingHost() + ", or enlarge it"
 	case strings.Contains(c.Error, CheckMisplaced):
-		remedy = "start a gateway, which completes the split or move that `ashlar partition list BUCKET` shows"
+		remedy = "start a gateway, which completes the split or move that `ashlar partition list BUCKET` shows; if it shows none, run `ashlar recover`"
 	case strings.HasPrefix(c.Error, CheckShard):
 		remedy = shardRemedy
 	}

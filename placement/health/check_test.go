@@ -62,8 +62,8 @@ func TestAStalledCheckHasARemedyForItsCause(t *testing.T) {
 		if st := Judge(m, f); !st.raises(CheckStalled) || !st.NeedsOperator() || !strings.Contains(st.Next(), remedy) {
 			t.Errorf("want %q:\n%s", remedy, rendered(t, st))
 		}
-		if next := Judge(m, f).Next(); strings.Contains(next, "ashlar recover") {
-			t.Errorf("all shards serve, so there is nothing to recover: %s", next)
+		if next := Judge(m, f).Next(); strings.Contains(next, "ashlar recover") != (c.Check.Error == fenced) {
+			t.Errorf("all shards serve, so a recovery helps a fenced partition and nothing else: %s", next)
 		}
 		f.Outdated = true
 		if st := Judge(m, f); st.raises(CheckStalled) {
