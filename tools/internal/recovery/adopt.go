@@ -209,7 +209,7 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 	}
 	var split []string
 	if err == nil && (len(damage.Shards) > 0 || damage.Forked) {
-		split, err = adopter.RepairSplits(ctx, m.StartedShards(), damage, func(a store.Adoption) error { return r.noteAdoption(rep, a) })
+		split, err = r.repairSplits(ctx, adopter, m, repairs, damage, rep)
 	}
 	rep.addRepaired(split)
 	if err != nil {

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"ashlar"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
 )
@@ -59,9 +58,6 @@ func (r *Run) noteMisplaced(ctx context.Context, adopter *store.Adopter, m *topo
 		return damage, err
 	}
 	p := &repair{Disagree: append(shards, 0)} // nothing tells whether the directory is the older side
-	if err := writeJSON(r.file(repairPrefix(m)+ashlar.NewID().String()+".json"), p); err != nil {
-		return damage, err
-	}
 	damage.Shards = slices.Concat(damage.Shards, p.Disagree)
-	return damage, r.markUnfinished(ctx, m)
+	return damage, r.keepUnfinished(ctx, m, p)
 }

@@ -76,7 +76,8 @@ func (emptyBody) Sums() ([16]byte, *store.Checksum) { return [16]byte{}, nil }
 // record plays a script on the bucket "m", which begins on shard 0. "+k" writes a key and "-k" deletes it. "~k" changes
 // the row of its version as a rewrite does, here by a tag. ">1" moves the first partition to a shard, "split" splits it,
 // "split1" splits the second, and "begin" only begins a split. "versions" enables those. "#" changes shard 1 apart from
-// the bucket, and "!" gives its journal a checkpoint.
+// the bucket, and "!" gives its journal a checkpoint. "range" splits the first partition by range, "gather" moves both
+// halves to shard 1, and "merge" merges an empty one.
 func record(t *testing.T, script string) (commits []recordedCommit) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, m, r := t.Context(), newCluster(t).m, &recorder{Store: metatest.NewModel()}
@@ -107,6 +108,14 @@ func record(t *testing.T, script string) (commits []recordedCommit) {
 				err = errors.Join(s.MovePartition(ctx, "m", 0, ashlar.ShardID(word[1]-'0')), s.Relocate(ctx, b.ID))
 			case 's':
 				err = errors.Join(s.SplitPartition(ctx, "m", strings.Count(word, "1")), s.Relocate(ctx, b.ID))
+			case 'r':
+				m.Level = topology.Level5
+				err = errors.Join(s.SplitPartitionByRange(ctx, "m", 0), s.Relocate(ctx, b.ID))
+			case 'g':
+				err = errors.Join(s.MovePartition(ctx, "m", 0, 1), s.Relocate(ctx, b.ID), s.MovePartition(ctx, "m", 1, 1), s.Relocate(ctx, b.ID))
+			case 'm':
+				_, err = s.Spread(ctx, 1<<40)
+				err = errors.Join(err, s.Relocate(ctx, b.ID))
 			case '#':
 				err = r.Commit(ctx, 1, &meta.Txn{ID: ashlar.RequestID{1}, Puts: []meta.Put{{Key: []byte("U#"), Value: []byte{1}}}})
 			case 'v':

@@ -34,6 +34,8 @@ type repair struct {
 	Unread []ashlar.ShardID `json:"unread,omitempty"`
 	// Disagree are the shards whose rows were found to disagree about a split while they served (misplaced.go).
 	Disagree []ashlar.ShardID `json:"disagree,omitempty"`
+	// Failed are the buckets to which the run could not add all objects of their strays.
+	Failed []string `json:"failed,omitempty"`
 	// HasRows says that a second file has the result of movedVersions.
 	HasRows bool `json:"has_rows,omitempty"`
 
@@ -142,9 +144,52 @@ func (r *Run) removeRepairs(m *topology.Map) error {
 	return nil
 }
 
+// keepUnfinished saves a repair that has no rows, and makes the cluster map name this recovery.
+func (r *Run) keepUnfinished(ctx context.Context, m *topology.Map, p *repair) error {
+	if err := os.MkdirAll(r.WorkDir, 0o700); err != nil {
+		return err
+	}
+	if err := writeJSON(r.file(repairPrefix(m)+ashlar.NewID().String()+".json"), p); err != nil {
+		return err
+	}
+	return r.markUnfinished(ctx, m)
+}
+
+// repairSplits fails if a stray was not added completely, because no run would add it after the recovery has ended.
+// The operator can accept that loss only when a bucket fails again: the first run usually has the flag for other losses.
+func (r *Run) repairSplits(ctx context.Context, adopter *store.Adopter, m *topology.Map, earlier []*repair, damage store.Damage, rep *Report) ([]string, error) {
+	failures := map[string]string{}
+	names, err := adopter.RepairSplits(ctx, m.StartedShards(), damage, func(a store.Adoption) error {
+		if a.Failure != nil && !rep.hasLoss(incompleteLoss(a)) {
+			failures[a.Bucket] = incompleteLoss(a)
+		}
+		return r.noteAdoption(rep, a)
+	})
+	if err != nil {
+		return names, err
+	}
+	failed := slices.Sorted(maps.Keys(failures))
+	for _, bucket := range failed {
+		failedBefore := slices.ContainsFunc(earlier, func(p *repair) bool { return slices.Contains(p.Failed, bucket) })
+		if !failedBefore || !r.AcceptDataLoss {
+			failure := fmt.Errorf("%s\nThe next run tries again. If it fails too and has --accept-data-loss, it continues without those objects", failures[bucket])
+			return names, errors.Join(failure, r.keepUnfinished(ctx, m, &repair{Failed: failed}))
+		}
+	}
+	for _, bucket := range failed {
+		if err := r.noteLoss(rep, failures[bucket]); err != nil {
+			return names, err
+		}
+	}
+	return names, nil
+}
+
 func (r *Run) noteAdoption(rep *Report, a store.Adoption) error {
-	if len(a.Removed) == 0 {
+	if a.Versions > 0 {
 		return r.noteLoss(rep, adoptionLoss(a))
+	}
+	if len(a.Removed) == 0 {
+		return nil
 	}
 	return r.noteLoss(rep, fmt.Sprintf("bucket %s: %d object versions have lost their list of parts, and were removed. Older versions may be current again: %q",
 		a.Bucket, len(a.Removed), a.Removed[:min(len(a.Removed), namesMax)]))

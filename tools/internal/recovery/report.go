@@ -114,12 +114,13 @@ func (f *Findings) damagedShards() (ids []ashlar.ShardID) {
 
 // adoptionLoss describes a bucket to which the objects of forgotten targets were added.
 func adoptionLoss(a store.Adoption) string {
-	loss := fmt.Sprintf("bucket %s: %d object versions were found in the targets of an interrupted split or move, and %d of them could not be added. "+
+	return fmt.Sprintf("bucket %s: %d object versions were found in the targets of an interrupted split or move, and %d of them could not be added. "+
 		"Deleted objects may be back, and unfinished uploads may be lost", a.Bucket, a.Versions, a.Rejected)
-	if a.Failure != nil {
-		loss += fmt.Sprintf(". More objects may be missing, because a target was not added completely: %v", a.Failure)
-	}
-	return loss
+}
+
+// incompleteLoss describes the failure of an adoption.
+func incompleteLoss(a store.Adoption) string {
+	return fmt.Sprintf("bucket %s: objects may be missing, because a target of a split or move was not added completely: %v", a.Bucket, a.Failure)
 }
 
 func (r *Run) cluster() *operate.Cluster {

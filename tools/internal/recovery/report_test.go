@@ -37,7 +37,8 @@ func TestADamagedShardDoesNotPromiseItsOlderObjects(t *testing.T) {
 }
 
 func TestAnAdoptionIsReportedAsALoss(t *testing.T) {
-	loss := adoptionLoss(store.Adoption{Bucket: "b", Versions: 5, Rejected: 2, Failure: store.ErrNotAdopted})
+	a := store.Adoption{Bucket: "b", Versions: 5, Rejected: 2, Failure: store.ErrNotAdopted}
+	loss := adoptionLoss(a) + incompleteLoss(a)
 	for _, part := range []string{"bucket b: 5 object versions", "2 of them could not be added", "Deleted objects may be back", store.ErrNotAdopted.Error()} {
 		if !strings.Contains(loss, part) {
 			t.Errorf("%q lacks %q", loss, part)

@@ -180,8 +180,8 @@ func (s *Service) straysOn(ctx context.Context, b *catalog.Bucket, shard ashlar.
 	})...), err
 }
 
-// adoptStrays reports whether it has added a version. A stray that fails is not dismissed, and does not stop
-// the recovery: its next run would fail likewise.
+// adoptStrays reports whether it has added a version. A stray that fails is not dismissed, so a repetition
+// tries it again. It does not stop the others, because its error may be permanent.
 func (a *Adopter) adoptStrays(ctx context.Context, b *catalog.Bucket, strays []split.Stray, damage split.Damage, report func(Adoption) error) (added bool, err error) {
 	result := Adoption{Bucket: b.Name}
 	var adopted []adoptedStray
