@@ -293,6 +293,27 @@ func TestANewShardIsComparedAfterARestore(t *testing.T) {
 	}
 }
 
+// A shard was added after one restore, and is added again after the next.
+func TestAnAbandonedMarkerDoesNotDelayANewShard(t *testing.T) {
+	withRig(t, 1, 1, func(r *rig) {
+		r.plant(journal.RestoreKey(r.shard), 0, 0)
+		sleep(time.Hour)
+		r.editMap(func(m *topology.Map) {
+			m.Restore = topology.Restore{Run: ashlar.ID{1}, Shards: 1, At: time.Now(), Dated: true}
+		})
+		for n := range uint32(200) {
+			r.plant(journal.Stream{Shard: 0}.Key(), n, 0, 5)
+		}
+		r.listMax = 2
+		r.delay("list", 900*ms)
+		r.start()
+		sleep(2 * surveyShort)
+		if state := r.status().State; state.Held() {
+			t.Errorf("the journal has state %v", state)
+		}
+	})
+}
+
 func TestAnotherHistoryStopsTheShardEachTime(t *testing.T) {
 	withJournal(t, 1, 1, func(r *rig) {
 		for range 2 {

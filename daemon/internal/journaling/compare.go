@@ -42,7 +42,7 @@ const (
 	minorityWait = 5 * time.Second
 	// The disks are listed for surveyShort if the names have shown no trace, and for surveyLong if
 	// the head does not tell the names. If its checkpoint is not found, or a further restore marker is,
-	// they are listed to the end. A new shard lists them for surveyShort.
+	// they are listed to the end. A new shard always lists them for surveyShort.
 	surveyShort = 2 * time.Second
 	surveyLong  = 30 * time.Second
 	surveyAll   = time.Duration(math.MaxInt64)
@@ -266,13 +266,13 @@ func (c *comparison) run(ctx context.Context) (newer bool, err error) {
 			missing = nil // the disks were copied before it was written, unless the listing finds a newer one
 		}
 	}
+	if c.sawMarker {
+		limit = surveyAll
+	}
 	// Requests for a new shard fail until the listing ends. A journal that a short listing misses is found later,
 	// when the hosts compare their disks with the lineage.
 	if c.fresh {
 		limit = surveyShort
-	}
-	if c.sawMarker {
-		limit = surveyAll
 	}
 
 	// Last, list the disks. A finding that proves nothing becomes known, and the listing continues.
