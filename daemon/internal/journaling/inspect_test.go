@@ -128,7 +128,7 @@ func TestADyingDiskIsReportedAndStopsNoShard(t *testing.T) {
 			"hangs": func(ctx context.Context, _ call) error { return ashlar.Sleep(ctx, time.Hour) },
 		} {
 			t.Run(name+" "+how, func(t *testing.T) {
-				withJournal(t, 1, 3, func(r *rig) {
+				withJournal(t, 0, 3, func(r *rig) { // shard 0 records the comparison
 					want := func(step string, reported bool) {
 						t.Helper()
 						sleep(stall.Limit + 3*time.Minute)
