@@ -91,26 +91,19 @@ func (p *judge) breaches(row []topology.DiskNum) (cost int) {
 // disorder counts the positions that return to a zone while another one, which has
 // pieces left, was used less often.
 func disorder(leaves []*node) (n int) {
+	var used [ashlar.PiecesMax]int // for each position: how often its zone occurs before position i
 	for i, l := range leaves {
 		if l == nil {
 			continue
 		}
-		mine := usedBefore(leaves[:i], l.up.up.up)
-		for _, o := range leaves[i+1:] {
-			if o != nil && usedBefore(leaves[:i], o.up.up.up) < mine {
-				n++
-				break
+		zone, early := zoneOf(l), false
+		for j := i + 1; j < len(leaves); j++ {
+			if leaves[j] != nil {
+				early = early || used[j] < used[i]
+				used[j] += one(zoneOf(leaves[j]) == zone)
 			}
 		}
-	}
-	return n
-}
-
-func usedBefore(leaves []*node, zone *node) (n int) {
-	for _, l := range leaves {
-		if l != nil && l.up.up.up == zone {
-			n++
-		}
+		n += one(early)
 	}
 	return n
 }
@@ -130,18 +123,18 @@ func (p *reassigner) level() {
 
 func (p *reassigner) levelOnce(all []*node) (moved bool) {
 	slices.SortFunc(all, func(a, b *node) int {
-		return cmp.Or(cmp.Compare(p.load[a].excess(), p.load[b].excess()), cmp.Compare(a.key, b.key))
+		return cmp.Or(cmp.Compare(a.load.excess(), b.load.excess()), cmp.Compare(a.key, b.key))
 	})
 	for i, to := range all {
 		if to.disk.Closed {
 			continue
 		}
-		for hi := len(all) - 1; hi > i && p.load[to].excess() <= -0.5; hi-- {
+		for hi := len(all) - 1; hi > i && to.load.excess() <= -0.5; hi-- {
 			from := all[hi]
 			if from.up.up.up != to.up.up.up && !p.uneven(from.up.up.up, to.up.up.up) {
 				continue
 			}
-			for !to.disk.Closed && p.worthwhile(p.load[from], p.load[to]) && p.moveOne(from, to) {
+			for !to.disk.Closed && p.worthwhile(&from.load, &to.load) && p.moveOne(from, to) {
 				moved = true
 			}
 		}
@@ -159,13 +152,13 @@ func (p *reassigner) worthwhile(from, to *load) bool {
 
 // uneven reports whether a zone has too much and another one too little.
 func (p *reassigner) uneven(from, to *node) bool {
-	return p.load[from].excess() > p.load[from].slack() && -p.load[to].excess() > p.load[to].slack()
+	return from.load.excess() > from.load.slack() && -to.load.excess() > to.load.slack()
 }
 
 // moveOne moves one position between two disks, in the first group where that adds no violation. It
 // reports whether there was such a group.
 func (p *reassigner) moveOne(from, to *node) bool {
-	for _, g := range p.load[from].groups {
+	for _, g := range from.load.groups {
 		row := p.table[g]
 		if i := slices.Index(row, from.disk.Num); !p.pinned(ashlar.GroupID(g), i) && p.fits(row, i, from, to) {
 			p.assign(g, i, to)

@@ -97,7 +97,6 @@ type reassigner struct {
 	root   *node
 	old    [][]topology.DiskNum
 	table  [][]topology.DiskNum
-	load   map[*node]*load
 	pinned Pinned
 }
 
@@ -136,13 +135,12 @@ func newReassigner(disks []Disk, table [][]topology.DiskNum, pinned Pinned) (*re
 	root := grow(disks)
 	p := &reassigner{
 		judge: newJudge(root, width), root: root, old: table, table: make([][]topology.DiskNum, len(table)),
-		load: map[*node]*load{}, pinned: pinned,
+		pinned: pinned,
 	}
-	p.root.walk(func(n *node) { p.load[n] = &load{} })
 	p.setTargets(p.root, map[int]float64{width: float64(len(table))})
 	p.root.walk(func(l *node) { // in a fixed order, because floating-point sums depend on it
 		for n := l.up; n != nil && l.disk != nil && l.disk.Closed; n = n.up {
-			p.load[n].target -= p.load[l].target
+			n.load.target -= l.load.target
 		}
 	})
 	for g, row := range table {
@@ -171,7 +169,7 @@ func newZoneRule(zone *node, most, width int) *zoneRule {
 func (p *reassigner) setTargets(n *node, groups map[int]float64) {
 	counts := slices.Sorted(maps.Keys(groups)) // a fixed order, because floating-point sums depend on it
 	for _, pieces := range counts {
-		p.load[n].target += float64(pieces) * groups[pieces]
+		n.load.target += float64(pieces) * groups[pieces]
 	}
 	for i, kid := range n.kids {
 		of := map[int]float64{}
@@ -193,10 +191,10 @@ func (p *reassigner) count(g int, leaf *node, by int) {
 	if leaf == nil {
 		return
 	}
-	l := p.load[leaf]
+	l := &leaf.load
 	l.positions += by
 	for n := leaf.up; n != nil && !leaf.disk.Closed; n = n.up {
-		p.load[n].positions += by
+		n.load.positions += by
 	}
 	if by > 0 {
 		l.groups = append(l.groups, g)
@@ -223,8 +221,8 @@ func (p *reassigner) close(leaf *node) {
 	leaf.disk.Closed, leaf.open = true, 0
 	for n := leaf.up; n != nil; n = n.up {
 		n.open--
-		p.load[n].positions -= p.load[leaf].positions
-		p.load[n].target -= p.load[leaf].target
+		n.load.positions -= leaf.load.positions
+		n.load.target -= leaf.load.target
 	}
 }
 
@@ -391,7 +389,7 @@ func usedOf(leaves []*node, n *node) (used int) {
 // emptier reports whether a has a smaller share of its target than b. A hash of the group and the node
 // breaks a tie.
 func (p *reassigner) emptier(g int, a, b *node) bool {
-	x, y := float64(p.load[a].positions)/p.load[a].target, float64(p.load[b].positions)/p.load[b].target
+	x, y := float64(a.load.positions)/a.load.target, float64(b.load.positions)/b.load.target
 	return x < y || x == y && a.luck(g) > b.luck(g)
 }
 

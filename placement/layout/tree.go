@@ -29,6 +29,7 @@ type node struct {
 	open   int   // those of them that take seats
 	disk   *Disk // for a leaf
 	up     *node
+	load   load                            // only a reassigner sets it
 	shares [ashlar.PiecesMax + 1][]float64 // by number of pieces: what each kid may expect
 }
 
