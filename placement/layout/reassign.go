@@ -67,6 +67,24 @@ func MendExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Chan
 	return p.changes(), nil
 }
 
+// MendFirst is MendExcept, but stops at the first group that it changes. It is a quick way to learn
+// whether MendExcept would change anything.
+func MendFirst(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Change, error) {
+	p, err := newReassigner(disks, table, pinned)
+	if err != nil {
+		return nil, err
+	}
+	p.vacate()
+	for g, row := range p.table {
+		p.spreadGroup(g, p.likelyHelps)
+		p.spreadRestOfGroup(g)
+		if !slices.Equal(row, p.old[g]) {
+			break
+		}
+	}
+	return p.changes(), nil
+}
+
 // Rebalance returns the changes of Vacate, and those that restore the zone rule and an even load on
 // the given disks. That is needed after a disk, host, rack or zone was added, or a weight was changed.
 // It also separates the halves of doubled groups (scatter.go).
@@ -269,13 +287,21 @@ func (p *reassigner) spread() {
 // and reports whether any moved. It is the last step, because it is slower than spread and
 // levelling removes most of these violations with moves that are needed anyway.
 func (p *reassigner) spreadRest() (moved bool) {
-	for g, row := range p.table {
-		if have := p.breaches(row); have >= costRack {
-			p.spreadGroup(g, func([]topology.DiskNum, int, int) bool { return true })
-			moved = moved || p.breaches(row) < have
+	for g := range p.table {
+		if p.spreadRestOfGroup(g) {
+			moved = true
 		}
 	}
 	return moved
+}
+
+func (p *reassigner) spreadRestOfGroup(g int) (moved bool) {
+	have := p.breaches(p.table[g])
+	if have < costRack {
+		return false
+	}
+	p.spreadGroup(g, func([]topology.DiskNum, int, int) bool { return true })
+	return p.breaches(p.table[g]) < have
 }
 
 // spreadGroup makes the best move among the positions that try accepts, until none helps.

@@ -240,7 +240,7 @@ func (s *Machine) restoreZoneRule(now time.Time) {
 }
 
 // noteOpenDisks adds to mendTried, and reports whether an attempt could do more than the earlier ones.
-// In a large cluster, a search keeps the leader busy for many seconds even if it finds nothing.
+// In a large cluster, a search keeps the leader busy for seconds even if it finds nothing.
 func (s *seats) noteOpenDisks(places []layout.Disk) (worthwhile bool) {
 	if s.mendTried == nil {
 		s.mendTried, worthwhile = map[topology.DiskNum]bool{}, true
@@ -259,7 +259,7 @@ func (s *Machine) mendIsHindered() bool {
 	for i := range open {
 		open[i].Closed, open[i].Spare = false, 0
 	}
-	changes, _ := eachTable(s.Map(), open, s.pinned, placesOf, layout.MendExcept) // the attempt has had the same error
+	changes, _ := eachTable(s.Map(), open, s.pinned, placesOf, layout.MendFirst) // the attempt has had the same error
 	return len(changes) > 0
 }
 
