@@ -208,7 +208,7 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 		damage, err = r.noteMisplaced(ctx, adopter, m, damage, rep)
 	}
 	var split []string
-	if err == nil && (len(damage.Shards) > 0 || damage.Forked) {
+	if err == nil && (len(damage.Shards) > 0 || damage.Forked || len(damage.Misplaced) > 0) {
 		split, err = r.repairSplits(ctx, adopter, m, repairs, damage, rep)
 	}
 	rep.addRepaired(split)

@@ -8,6 +8,7 @@ package recovery
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -19,7 +20,7 @@ const misplacedLoss = "objects of those partitions may be missing, and deleted o
 
 // hasMisplaced is false after an error, which the data check meets and reports too.
 func (r *Run) hasMisplaced(ctx context.Context) bool {
-	buckets, _, _ := store.NewAdopter(r.cluster().Meta).Misplaced(ctx, store.Damage{})
+	buckets, _ := store.NewAdopter(r.cluster().Meta).Misplaced(ctx, store.Damage{})
 	return len(buckets) > 0
 }
 
@@ -48,16 +49,16 @@ func (r *Run) noteMisplaced(ctx context.Context, adopter *store.Adopter, m *topo
 	if !topology.KeepsAll(m.Restore.Created) && !r.AcceptDataLoss { // the next run asks, in recoverMisplaced
 		return damage, nil
 	}
-	buckets, shards, err := adopter.Misplaced(ctx, damage)
-	if err != nil || len(buckets) == 0 {
+	found, err := adopter.Misplaced(ctx, damage)
+	if err != nil || len(found) == 0 {
 		return damage, err
 	}
+	buckets := slices.Sorted(maps.Keys(found))
 	loss := fmt.Sprintf("a shard lacks a split, move or merge of partitions in %d buckets (%s): %s",
 		len(buckets), strings.Join(buckets[:min(len(buckets), namesMax)], ", "), misplacedLoss)
 	if err := r.noteLoss(rep, loss); err != nil {
 		return damage, err
 	}
-	p := &repair{Disagree: append(shards, 0)} // nothing tells whether the directory is the older side
-	damage.Shards = slices.Concat(damage.Shards, p.Disagree)
-	return damage, r.keepUnfinished(ctx, m, p)
+	maps.Copy(damage.Misplaced, found)
+	return damage, r.keepUnfinished(ctx, m, &repair{Misplaced: found})
 }

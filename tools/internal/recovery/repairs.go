@@ -32,8 +32,8 @@ type repair struct {
 	Slots   []repairSlot     `json:"slots,omitempty"`
 	// Unread are the shards that are not known to be damaged, and whose journals could not be read completely.
 	Unread []ashlar.ShardID `json:"unread,omitempty"`
-	// Disagree are the shards whose rows were found to disagree about a split while they served (misplaced.go).
-	Disagree []ashlar.ShardID `json:"disagree,omitempty"`
+	// Misplaced has the buckets about whose splits serving shards disagreed, each with those shards (misplaced.go).
+	Misplaced map[string][]ashlar.ShardID `json:"misplaced,omitempty"`
 	// Failed are the buckets to which the run could not add all objects of their strays.
 	Failed []string `json:"failed,omitempty"`
 	// HasRows says that a second file has the result of movedVersions.
@@ -116,7 +116,7 @@ func (r *Run) directoryForked(m *topology.Map) bool { return slices.Contains(r.s
 
 // loadRepairs returns the saved repairs, and the damage that all runs have found.
 func (r *Run) loadRepairs(m *topology.Map, rep *Report) (all []*repair, damage store.Damage, err error) {
-	damage = store.Damage{Shards: rep.damagedShards(), Forked: r.directoryForked(m)}
+	damage = store.Damage{Shards: rep.damagedShards(), Forked: r.directoryForked(m), Misplaced: map[string][]ashlar.ShardID{}}
 	for _, path := range r.repairFiles(m, ".json") {
 		p, err := readRepair(path)
 		if err != nil {
@@ -126,10 +126,8 @@ func (r *Run) loadRepairs(m *topology.Map, rep *Report) (all []*repair, damage s
 		p.Damaged = slices.DeleteFunc(p.Damaged, func(id ashlar.ShardID) bool { return !slices.Contains(damage.Shards, id) })
 		_, err = os.Stat(p.path + ".rows") // checkSavedRows has listed a missing file
 		p.HasRows = p.HasRows && len(p.Damaged) > 0 && !errors.Is(err, fs.ErrNotExist)
+		maps.Copy(damage.Misplaced, p.Misplaced)
 		all = append(all, p)
-	}
-	for _, p := range all {
-		damage.Shards = append(damage.Shards, p.Disagree...)
 	}
 	return all, damage, nil
 }
@@ -335,8 +333,8 @@ func (r *Run) endRepair(ctx context.Context, adopter *store.Adopter, p *repair, 
 		return nil
 	}
 	for _, s := range p.Slots {
-		// If the directory is affected, the rows may be later than the record.
-		if s.Leftovers && slices.Contains(p.Damaged, s.Shard) && !damage.Affects() {
+		// If the directory is affected, even in one bucket, the rows may be later than the record.
+		if s.Leftovers && slices.Contains(p.Damaged, s.Shard) && !damage.Affects() && len(damage.Misplaced) == 0 {
 			if err := adopter.RemoveLeftovers(ctx, s.Shard, s.Slot); err != nil {
 				return err
 			}

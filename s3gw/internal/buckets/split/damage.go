@@ -25,6 +25,17 @@ type Damage struct {
 	// Forked says that the directory has had two histories. It then counts as damaged, and an earlier recovery
 	// may have reopened a source that has left in the other one.
 	Forked bool
+	// Misplaced has the results of Splitter.Misplaced by bucket name. They count only in the result of In.
+	Misplaced map[string][]ashlar.ShardID
+}
+
+// In returns the damage that counts for a bucket. If a partition is misplaced, nothing tells whether its shard or
+// the directory is the older side, so both count as damaged.
+func (d Damage) In(bucket string) Damage {
+	if shards := d.Misplaced[bucket]; len(shards) > 0 {
+		d.Shards = slices.Concat(d.Shards, shards, []ashlar.ShardID{metadb.DirectoryShard})
+	}
+	return d
 }
 
 // Affects reports whether the directory or one of the shards is damaged.

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ashlar"
 	. "ashlar/s3gw/internal/storetest"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
@@ -14,9 +15,9 @@ import (
 func TestNoSoundSplitPassesForAMisplacedPartition(t *testing.T) {
 	t.Parallel()
 	search := func(s *Scene) error {
-		names, _, err := store.NewAdopter(s.Calls).Misplaced(s.Ctx, store.Damage{})
-		if len(names) > 0 {
-			return fmt.Errorf("the buckets %q are misplaced", names)
+		found, err := store.NewAdopter(s.Calls).Misplaced(s.Ctx, store.Damage{})
+		if len(found) > 0 {
+			return fmt.Errorf("the buckets %v are misplaced", found)
 		}
 		return err
 	}
@@ -35,6 +36,20 @@ func TestNoSoundSplitPassesForAMisplacedPartition(t *testing.T) {
 				s.BeforeEachCall(search, FinishMove, succeeds)
 				s.BeforeEachCall(FinishMove, search, succeeds)
 			})
+		})
+	}
+}
+
+func TestAMisplacedPartitionLeavesTheSplitsOfOtherBucketsAlone(t *testing.T) {
+	t.Parallel()
+	damage := store.Damage{Misplaced: map[string][]ashlar.ShardID{"other": {1}}}
+	for _, phase := range []row.Relocation_Phase{row.Relocation_COPYING, row.Relocation_SWITCHING} {
+		synctest.Test(t, func(t *testing.T) {
+			s := NewScene(t, 1, Then(PutKey("a"), MoveTo(1), ReachPhase(phase)))
+			names, adoptions, err := s.RepairAfter(damage)
+			if len(names) > 0 || len(adoptions) > 0 || err != nil {
+				t.Errorf("%v: repaired %q, adopted %+v: %v", phase, names, adoptions, err)
+			}
 		})
 	}
 }

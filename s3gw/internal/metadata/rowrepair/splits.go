@@ -41,6 +41,7 @@ func (a *Adopter) RepairSplits(ctx context.Context, shards int, damage split.Dam
 	a = a.forContext(ctx)
 	s, report := a.s, oneAtATime(report)
 	return s.repairEach(ctx, func(ctx context.Context, b *catalog.Bucket) (bool, error) {
+		damage := damage.In(b.Name)
 		b, reopened, err := s.reopen(ctx, b, damage)
 		if err != nil || !b.Exists() {
 			return reopened, err
@@ -72,20 +73,21 @@ func (a *Adopter) RepairSplits(ctx context.Context, shards int, damage split.Dam
 }
 
 // Misplaced returns the buckets that need RepairSplits because a partition does not serve where the record has it,
-// and the shards of those partitions. It ignores what a known damage explains, and changes nothing.
-func (a *Adopter) Misplaced(ctx context.Context, known split.Damage) (names []string, shards []ashlar.ShardID, err error) {
+// each with the shards of those partitions. It ignores what a known damage explains, and changes nothing.
+func (a *Adopter) Misplaced(ctx context.Context, known split.Damage) (map[string][]ashlar.ShardID, error) {
 	var mu sync.Mutex
-	s := a.forContext(ctx).s
-	names, err = s.repairEach(ctx, func(ctx context.Context, b *catalog.Bucket) (bool, error) {
+	s, all := a.forContext(ctx).s, map[string][]ashlar.ShardID{}
+	_, err := s.repairEach(ctx, func(ctx context.Context, b *catalog.Bucket) (bool, error) {
 		found, err := s.misplaced(ctx, b)
-		found = slices.DeleteFunc(found, func(id ashlar.ShardID) bool { return known.Affects(id) })
-		mu.Lock()
-		defer mu.Unlock()
-		shards = append(shards, found...)
-		return len(found) > 0, err
+		found = slices.DeleteFunc(found, func(id ashlar.ShardID) bool { return known.In(b.Name).Affects(id) })
+		if len(found) > 0 {
+			mu.Lock()
+			defer mu.Unlock()
+			all[b.Name] = found
+		}
+		return false, err
 	})
-	slices.Sort(shards)
-	return names, slices.Compact(shards), err
+	return all, err
 }
 
 // misplaced repeats Splitter.Misplaced while the record changes.
