@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -47,9 +48,11 @@ func runHistories(t *testing.T, shape Shape, do func(*histories)) {
 	})
 }
 
+// wait lets d pass, and what is due at its last instant finish: the cluster's timers have round durations too.
 func (h *histories) wait(d time.Duration) {
 	h.setPace(fullPace, time.Time{})
 	time.Sleep(d)
+	synctest.Wait()
 }
 
 // idle lets minutes pass. The pace is slow once the map has rested and nothing moves, except at the end.
