@@ -256,8 +256,10 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.code }}: the pair of sites may not serve its clients'
-          description: No site is known to accept writes, or a site that was installed again serves without the pair's data.
+          summary: '{{ $labels.code }}: the pair of sites might not be serving its clients'
+          description: >-
+            With SITE_NO_PRIMARY, the standby cannot reach the primary, or the primary rejects writes after a restore.
+            With SITE_NOT_JOINED, a new cluster has replaced one site, and serves clients without the pair's data.
           remedy: >-
             Run `ashlar site status` at both sites. See docs/tasks/standby.md.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarsitenotserving
