@@ -192,10 +192,12 @@ func (c *cluster) runUntil(ctx context.Context, cmd command) (*Report, error) {
 		return c.enter(ctx, "start hosts")
 	}}
 	r.prepared = cmd.prepared
-	ctx, cancel := context.WithTimeout(ctx, time.Hour)
+	// The command has no deadline, and one would replace the time limits of single reads.
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	overdue := time.AfterFunc(time.Hour, cancel)
 	report, err := r.Recover(ctx, cmd.shards)
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	if !overdue.Stop() {
 		c.Errorf("the recovery does not end:\n%s", &out)
 	}
 	c.expectNoScratch()

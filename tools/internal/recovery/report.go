@@ -14,6 +14,8 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/client"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -79,7 +81,10 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	r.say("The metadata is back. Checking the buckets, and comparing the rows with the disks.")
 	c := r.cluster()
 	r.warnOfLateRows(m, rep)
-	err = r.reconcile(ctx, c.Meta, rep)
+	err = awaitServing(ctx, c.Meta, f.Shards)
+	if err == nil {
+		err = r.reconcile(ctx, c.Meta, rep)
+	}
 	if err := errors.Join(err, r.keepDone(m, rep)); err != nil { // no further run finds what this one has repaired
 		return nil, fmt.Errorf("the metadata is recovered, but the buckets were not checked: %w\nRun the command again to continue", err)
 	}
@@ -121,6 +126,17 @@ func adoptionLoss(a store.Adoption) string {
 // incompleteLoss describes the failure of an adoption.
 func incompleteLoss(a store.Adoption) string {
 	return fmt.Sprintf("bucket %s: objects may be missing, because a target of a split or move was not added completely: %v", a.Bucket, a.Failure)
+}
+
+// awaitServing gives the recovered shards the time to compare themselves with the data disks. If disks are lost,
+// that takes longer than the reads of a bucket wait, but less than the client's own retries.
+func awaitServing(ctx context.Context, rows meta.Store, shards []Shard) error {
+	for _, sh := range shards {
+		if _, err := rows.Get(ctx, sh.Shard, journal.SessionRow(0).Key); err != nil && !ashlar.Is(err, ashlar.NotFound) {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *Run) cluster() *operate.Cluster {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar"
 	"ashlar/s3gw/store"
 )
 
@@ -44,4 +45,24 @@ func TestAnAdoptionIsReportedAsALoss(t *testing.T) {
 			t.Errorf("%q lacks %q", loss, part)
 		}
 	}
+}
+
+// A recovered shard compares itself with the disks before it serves, and waits for those that are lost.
+func TestTheReportWaitsForAShardThatComparesItself(t *testing.T) {
+	withCluster(t, "", func(c *cluster) {
+		want := sharedStore(c)
+		var servesAt time.Time
+		c.before = func(call string) error {
+			if call == "imported 0" {
+				servesAt = time.Now().Add(20 * time.Second)
+			}
+			isRead := strings.HasPrefix(call, "get 0") || strings.HasPrefix(call, "scan 0")
+			if isRead && time.Now().Before(servesAt) {
+				return hostError(ashlar.Busy)
+			}
+			return nil
+		}
+		c.mustRun(command{accept: true})
+		c.expectRecovered(want)
+	})
 }
