@@ -36,8 +36,8 @@ import (
 // replanAfter is the pause between two searches for new disks, after one that did not find enough.
 const replanAfter = 10 * time.Second
 
-// mendAgainAfter is the pause after an attempt to restore the zone rule that has left work.
-const mendAgainAfter = time.Minute
+// zoneRulePause is the pause after an attempt to restore the zone rule that has left work.
+const zoneRulePause = time.Minute
 
 // seats is the machine's state for reassigning positions. None of it is in the map.
 type seats struct {
@@ -48,10 +48,10 @@ type seats struct {
 	unplaced int
 	why      string
 	tried    time.Time
-	// mendAfter is the earliest time of the next attempt to restore the zone rule.
-	mendAfter time.Time
-	// mendTried are the disks that could take positions at the attempts since a position last moved.
-	mendTried map[topology.DiskNum]bool
+	// zoneRuleAfter is the earliest time of the next attempt to restore the zone rule.
+	zoneRuleAfter time.Time
+	// zoneRuleTried are the disks that could take positions at the attempts since a position last moved.
+	zoneRuleTried map[topology.DiskNum]bool
 }
 
 // Older names the members of the quorum whose release would drop the Fills from the map.
@@ -218,43 +218,44 @@ func (s *Machine) vacate(now time.Time) {
 func (s *Machine) restoreZoneRule(now time.Time) {
 	m := s.Map()
 	returned := returnedDisks(m)
-	if len(returned) == 0 || m.Filling() || !s.allDisksReported() || now.Sub(s.seats.tried) < replanAfter || now.Before(s.seats.mendAfter) {
+	if len(returned) == 0 || m.Filling() || !s.allDisksReported() ||
+		now.Sub(s.seats.tried) < replanAfter || now.Before(s.seats.zoneRuleAfter) {
 		return
 	}
 	places := s.Places()
 	if !s.seats.noteOpenDisks(places) {
-		s.seats.mendAfter = now.Add(mendAgainAfter)
+		s.seats.zoneRuleAfter = now.Add(zoneRulePause)
 		return
 	}
 	s.seats.tried = now
 	changes, err := eachTable(m, places, s.pinned, placesOf, layout.MendExcept) // vacate reports a table with too few disks
 	s.reassign(changes)
-	if err != nil || s.mendIsHindered() {
-		s.seats.mendAfter = now.Add(mendAgainAfter)
+	if err != nil || s.zoneRuleIsHindered() {
+		s.seats.zoneRuleAfter = now.Add(zoneRulePause)
 		return
 	}
-	s.seats.mendTried = nil
+	s.seats.zoneRuleTried = nil
 	for _, n := range returned {
 		s.edit().Disks[n].Returned = false
 	}
 }
 
-// noteOpenDisks adds to mendTried, and reports whether an attempt could do more than the earlier ones.
+// noteOpenDisks adds to zoneRuleTried, and reports whether an attempt could do more than the earlier ones.
 // In a large cluster, a search keeps the leader busy for seconds even if it finds nothing.
 func (s *seats) noteOpenDisks(places []layout.Disk) (worthwhile bool) {
-	if s.mendTried == nil {
-		s.mendTried, worthwhile = map[topology.DiskNum]bool{}, true
+	if s.zoneRuleTried == nil {
+		s.zoneRuleTried, worthwhile = map[topology.DiskNum]bool{}, true
 	}
 	for _, d := range places {
-		if !d.Closed && !s.mendTried[d.Num] {
-			s.mendTried[d.Num], worthwhile = true, true
+		if !d.Closed && !s.zoneRuleTried[d.Num] {
+			s.zoneRuleTried[d.Num], worthwhile = true, true
 		}
 	}
 	return worthwhile
 }
 
-// mendIsHindered reports whether more of the zone rule could be restored if all disks were online and had space.
-func (s *Machine) mendIsHindered() bool {
+// zoneRuleIsHindered reports whether more of the zone rule could be restored if all disks were online and had space.
+func (s *Machine) zoneRuleIsHindered() bool {
 	open := s.Places()
 	for i := range open {
 		open[i].Closed, open[i].Spare = false, 0
@@ -367,7 +368,7 @@ func (s *Machine) reassign(changes []layout.Change) {
 	if len(changes) == 0 {
 		return
 	}
-	s.seats.mendTried = nil
+	s.seats.zoneRuleTried = nil
 	m, epoch := s.edit(), s.nextEpoch()
 	for _, c := range changes {
 		g := &m.Groups[c.Group]

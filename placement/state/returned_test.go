@@ -126,7 +126,7 @@ func TestChangedZoneNeedsPlanWhileTheRuleIsNotRestored(t *testing.T) {
 			before := c.m()
 			change(c)
 			c.useInReturnedZone(0)
-			c.pass(mendAgainAfter)
+			c.pass(zoneRulePause)
 			c.finishMoves()
 			if n := changed(before, c.m()); n != 0 {
 				t.Errorf("%d positions moved without a plan", n)
@@ -146,7 +146,7 @@ func TestZoneRuleIsRestoredOnceDisksHaveSpace(t *testing.T) {
 	c.s = New(c.cfg, c.s.Current(), c.now)
 	c.finishMoves()
 	searched := c.s.seats.tried
-	c.pass(3 * mendAgainAfter)
+	c.pass(3 * zoneRulePause)
 	if c.s.seats.tried != searched {
 		t.Error("the search is repeated although nothing has changed")
 	}
