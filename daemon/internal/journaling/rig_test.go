@@ -327,7 +327,8 @@ func (s recordedStore) Get(ctx context.Context, shard ashlar.ShardID, key []byte
 			return meta.Row{}, err
 		}
 	}
-	if m := s.c.current(); shard == 0 { // it has no replica here
+	if shard == 0 { // it has no replica here
+		m := s.c.current()
 		if row := comparedRow(m, &m.Hosts[0]); bytes.Equal(key, row.Key) {
 			return meta.Row{Value: row.Value}, s.c.enter(ctx, call{name: "get compared"})
 		}
