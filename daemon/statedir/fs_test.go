@@ -121,6 +121,8 @@ func useStore(t *testing.T, fs vfs.FS, log pebble.Logger) {
 			model[key] = value
 			must(t, db.Set([]byte(key), value, pebble.Sync))
 		}
+		// Close writes under Pebble's mutex. A compaction that still waited for that would stop the virtual clock.
+		synctest.Wait()
 		must(t, db.Close())
 	}
 }
