@@ -20,17 +20,17 @@ import (
 
 // The metrics of each disk. One that has failed keeps its last values.
 var (
-	stateDesc     = metrics.Gauge("ashlar_disk_state", "1 for the state that the disk is in: good, suspect, fenced, hung or failed; 0 for the others.", "host", "disk", "state")
+	stateDesc     = metrics.Gauge("ashlar_disk_state", "1 for the state that the disk is in, 0 for the others: good, suspect (slow or failing), fenced (out of service, but readable), hung or failed.", "host", "disk", "state")
 	infoDesc      = metrics.Gauge("ashlar_disk_info", "Always 1; the labels identify the device.", "host", "disk", "device", "serial")
 	capacityDesc  = metrics.Gauge("ashlar_disk_capacity_bytes", "Capacity of the disk for records.", "host", "disk")
 	usedDesc      = metrics.Gauge("ashlar_disk_used_bytes", "Bytes in use on the disk.", "host", "disk")
-	writableDesc  = metrics.Gauge("ashlar_disk_writable_bytes", "Free bytes on the disk; deleted data counts after compaction.", "host", "disk")
+	writableDesc  = metrics.Gauge("ashlar_disk_writable_bytes", "Free bytes on the disk. The space of deleted data counts as free only after compaction.", "host", "disk")
 	displacedDesc = metrics.Gauge("ashlar_disk_displaced_bytes", "Bytes on the disk that belong on others and are not there yet.", "host", "disk")
 	ioDesc        = metrics.Histogram("ashlar_disk_io_seconds", "Latency of successful reads, writes and flushes.", "host", "disk", "op")
 	ioBytesDesc   = metrics.Counter("ashlar_disk_io_bytes_total", "Bytes read from and written to the disk.", "host", "disk", "op")
 	seeksDesc     = metrics.Counter("ashlar_disk_seeks_total", "Reads and writes that did not begin within 128 KiB after the end of the one before.", "host", "disk")
 	labelDesc     = metrics.Counter("ashlar_disk_label_reads_total", "Reads that were periodic checks of the label or of a record, not for data.", "host", "disk")
-	ioErrorsDesc  = metrics.Counter("ashlar_disk_io_errors_total", "Reads, writes and flushes of the disk that failed.", "host", "disk", "op")
+	ioErrorsDesc  = metrics.Counter("ashlar_disk_io_errors_total", "Reads, writes and flushes of the disk that failed since `ashlar disk clear`.", "host", "disk", "op")
 	corruptDesc   = metrics.Counter("ashlar_disk_corrupt_records_total", "Records that failed their checksum.", "host", "disk")
 	lostDesc      = metrics.Gauge("ashlar_disk_lost_records", "Records that the disk had acknowledged as flushed and did not have when it was opened.", "host", "disk")
 	scrubbedDesc  = metrics.Gauge("ashlar_disk_scrub_last_seconds", "Age of the last full scrub of the disk; missing if there was none.", "host", "disk")
@@ -43,7 +43,7 @@ var (
 
 // The metrics of the host.
 var (
-	queuedDesc     = metrics.Gauge("ashlar_repair_queue_pieces", "Pieces in the host's repair queue.", "host")
+	queuedDesc     = metrics.Gauge("ashlar_repair_queue_pieces", "Pieces in the host's repair queue, plus those of a rebuild that the host has found and not queued yet.", "host")
 	repairedDesc   = metrics.Counter("ashlar_repair_repaired_pieces_total", "Pieces that the host rebuilt.", "host")
 	repairBadDesc  = metrics.Counter("ashlar_repair_failures_total", "Failed attempts to rebuild a piece; each is retried.", "host")
 	movedDesc      = metrics.Counter("ashlar_moved_bytes_total", "Bytes of pieces that the host moved to their disks.", "host")

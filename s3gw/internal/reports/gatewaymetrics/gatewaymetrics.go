@@ -56,6 +56,6 @@ func LocalHosts(hosts func() int) prometheus.Collector {
 // Site reports the time up to which the standby site is complete.
 func Site(complete func() time.Time) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "ashlar_site_complete_timestamp_seconds", Help: "Time up to which the standby site is complete; 0 without one, and until it first is.",
+		Name: "ashlar_site_complete_timestamp_seconds", Help: "Time up to which the standby site has all changes. It is 0 without a standby, until the standby is first complete, and while it is UNAVAILABLE or has lost data.",
 	}, func() float64 { return float64(max(complete().Unix(), 0)) })
 }

@@ -19,11 +19,11 @@ func Queue(s *store.Store, name string) (list []prometheus.Collector) {
 	}
 	counter("ashlar_notify_sent_total", "Events that this gateway sent.", func(q store.QueueStats) float64 { return float64(q.Sent) })
 	counter("ashlar_notify_failed_total", "Attempts of this gateway to send an event that failed.", func(q store.QueueStats) float64 { return float64(q.Failed) })
-	gauge("ashlar_notify_pending", "Events of the cluster that wait.", func(q store.QueueStats) float64 { return float64(q.Pending) })
-	gauge("ashlar_notify_lost", "Events of the cluster that were not kept, ever. The same as ashlar_notify_lost_total.", func(q store.QueueStats) float64 { return float64(q.Lost) })
+	gauge("ashlar_notify_pending", "Events of the entire cluster that wait to be sent to the target.", func(q store.QueueStats) float64 { return float64(q.Pending) })
+	gauge("ashlar_notify_lost", "The same number as ashlar_notify_lost_total, but it can be too low until the gateway has read every shard.", func(q store.QueueStats) float64 { return float64(q.Lost) })
 	gauge("ashlar_notify_behind_seconds", "How old the event was that this gateway sent last.", func(q store.QueueStats) float64 { return q.Behind.Seconds() })
 	return append(list, lostEvents{s, name, prometheus.NewDesc("ashlar_notify_lost_total",
-		"Events of the cluster that were not kept. Every gateway tells the same number.", nil, labels)})
+		"Events of the entire cluster that were dropped without being sent to the target. Every gateway reports the same number.", nil, labels)})
 }
 
 // lostEvents is a counter that is kept in the metadata. A gateway reports nothing until it has

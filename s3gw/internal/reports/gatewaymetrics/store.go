@@ -23,7 +23,7 @@ func Store(s *store.Store) (list []prometheus.Collector) {
 	counter("ashlar_list_scans_total", "Scans of bucket partitions for listings.", func(st store.Stats) int64 { return st.ListScans })
 	counter("ashlar_partition_delayed_writes_total", "How often a write waited so that a split or move could keep up.", func(st store.Stats) int64 { return st.DelayedWrites })
 	return append(list, s.Jobs(), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "ashlar_lifecycle_behind_seconds", Help: "Delay of the lifecycle worker's latest entry.",
+		Name: "ashlar_lifecycle_behind_seconds", Help: "How long after it was due this gateway began its latest lifecycle work.",
 	}, func() float64 { return s.Stats().Behind.Seconds() }), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "ashlar_partition_longest_pause_seconds", Help: "Longest time for which a split or move by this gateway made a partition wait.",
 	}, func() float64 { return s.Stats().LongestPause.Seconds() }))
