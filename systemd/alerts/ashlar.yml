@@ -33,7 +33,8 @@ groups:
           description: All data is readable, but some has no spare piece.
           remedy: >-
             Do not restart a host or pull a disk. Bring back what is offline if that is quick. Otherwise check that the
-            rebuild is making progress.
+            rebuild is making progress. This alert cannot fire at all if any erasure code of the cluster has no parity
+            piece.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnoredundancy
       - alert: AshlarLowRedundancy
         expr: min without (instance) (ashlar_survives_disks < ashlar_survives_disks_whole) == 1
@@ -44,8 +45,9 @@ groups:
           description: Some data has had only one spare piece for 15 minutes, longer than a restart lasts.
           remedy: >-
             Check that the rebuild is making progress, and postpone maintenance. Small objects have three copies by
-            default, so every disk failure causes this state. If your rebuilds exceed 15 minutes and should not page
-            anybody, increase the alert's `for`.
+            default, so every disk failure causes this state. So does an offline host, even during a maintenance. If
+            your rebuilds exceed 15 minutes and should not page anybody, increase the alert's `for`. This alert cannot
+            fire at all if any erasure code of the cluster has fewer than two parity pieces.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarlowredundancy
       - alert: AshlarReducedRedundancy
         expr: min without (instance) (ashlar_survives_disks < ashlar_survives_disks_whole) > 1
@@ -63,7 +65,7 @@ groups:
         for: 20m
         labels: {severity: page}
         annotations:
-          summary: The next host failure makes objects unavailable
+          summary: The next host failure can make objects unavailable
           description: '{{ $value }} metadata shards have only a bare majority of their replicas, and the missing ones were not replaced.'
           remedy: >-
             `ashlar shard list` shows these shards as degraded. Bring the offline hosts back, or add a host. Each shard
@@ -112,7 +114,8 @@ groups:
           description: The placement leader is not scraped, or there is none, so the alerts about the cluster's health are silent.
           remedy: >-
             Check that all placement members are running, have a `metrics` address in placement.toml, and are scraped at
-            that address.
+            that address. If one Prometheus server scrapes several clusters, this alert fires only when it scrapes the
+            leader of none of them.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnotwatched
       - alert: AshlarCertificateEnds
         expr: min without (instance, certificate) (ashlar_certificate_end_timestamp_seconds) - time() < 14 * 86400
@@ -151,9 +154,10 @@ groups:
           summary: '{{ $labels.code }}{{ with $labels.subject }} on {{ . }}{{ end }}: free space is low'
           description: When free space runs out, new objects survive fewer failures, or PUTs are rejected.
           remedy: >-
-            The cluster or the volume of a daemon's state directory is at least 85 % full, or a disk is at least 95 %
-            full or accepts no more pieces. `ashlar status` shows how much can still be written. Delete objects, or add
-            disks and run `ashlar plan` and `ashlar apply PLAN`. For a state directory, enlarge its volume.
+            The cluster, a storage class or the volume of a daemon's state directory is at least 85 % full, or a disk is
+            at least 95 % full or accepts no more pieces. `ashlar status` shows how much can still be written. Delete
+            objects, or add disks and run `ashlar plan` and `ashlar apply PLAN`. For a state directory, enlarge its
+            volume.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnearfull
       - alert: AshlarFullWithinTwoWeeks
         expr: predict_linear(max without (instance) (ashlar_writable_bytes)[1d:10m], 14 * 86400) < 0
@@ -163,7 +167,9 @@ groups:
           summary: At the last day's growth rate, the cluster is full within two weeks
           description: Add disks, or delete objects.
           remedy: >-
-            `ashlar capacity` shows the growth. After you add disks, run `ashlar plan` and `ashlar apply PLAN`.
+            `ashlar capacity` shows the growth. After you add disks, run `ashlar plan` and `ashlar apply PLAN`. The
+            forecast covers the storage class STANDARD. It covers another class instead only while that one is nearly
+            full and fuller than STANDARD.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarfullwithintwoweeks
       - alert: AshlarRepairStalled
         expr: max without (instance) (ashlar_health{code=~"MOVES_STALLED|CHECK_STALLED|GROUPS_NO_DISK|LAYOUT_BROKEN|REPLICAS_NO_HOST|REPLICAS_TOO_FEW",severity="warning"}) > 0
@@ -218,10 +224,11 @@ groups:
           summary: '{{ $labels.subject }}: {{ $labels.code }}'
           description: A host has been offline or slow, or its clock wrong, for 30 minutes.
           remedy: >-
-            The alert also fires if a network link to a host is down, or if hosts share a machine whose loss can stop
-            the cluster. See docs/reference/health-codes.md#hosts-and-network. If a host is permanently lost, run
-            `ashlar host remove HOST` once its data is rebuilt. If the status shows PARTITION_SUSPECTED, that rebuild
-            does not start until you run `ashlar host declare-lost HOST`.
+            The alert fires even for a host in maintenance. It also fires if a network link to a host is down, or if
+            hosts share a machine whose loss can stop the cluster. See docs/reference/health-codes.md#hosts-and-network.
+            If a host is permanently lost, run `ashlar host remove HOST` once its data is rebuilt. If the status shows
+            PARTITION_SUSPECTED, that rebuild waits until enough of the other offline hosts are back, or until you run
+            `ashlar host declare-lost HOST`.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarhostattention
       - alert: AshlarCertificateAttention
         expr: max without (instance, subject) (ashlar_health{code=~"CERTIFICATE_ENDS|AUTHORITY_ENDS",severity!=""}) > 0
@@ -271,8 +278,8 @@ groups:
           summary: '{{ $labels.code }}: the pair of sites needs attention'
           description: The standby site is more than five minutes behind or is not ready for a promotion, or both sites have accepted changes that conflict.
           remedy: >-
-            `ashlar site status` shows the cause, and the time up to which the standby has all changes. See
-            docs/tasks/standby.md.
+            `ashlar site status` shows the cause, and the time up to which the standby has all changes. SITE_BEHIND also
+            appears if the standby is UNAVAILABLE, is full or has lost data. See docs/tasks/standby.md.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarsiteattention
       - alert: AshlarBackupOld
         expr: max without (instance) (ashlar_health{code="BACKUP_OLD",severity!=""}) > 0
@@ -313,7 +320,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.subject }} is overdue for a scrub'
-          description: Damage on it would be found only when the data is read.
+          description: Damage on this disk would be found only when the data is read.
           remedy: >-
             The scrub is paused, the disk is slow or busy, or `scrub-bytes-per-second` in daemon.toml is too low for the
             disk's size. End a pause with `ashlar scrub resume`. Otherwise read `journalctl -u ashlar-daemon` on the
@@ -339,7 +346,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.subject }} runs a release that is too old for the cluster'
-          description: A host or gateway is rejected, or a placement member takes part in elections but cannot lead.
+          description: A host or gateway is rejected, a gateway fails requests, or a placement member takes part in elections but cannot lead.
           remedy: >-
             The cluster uses a feature that this service's release does not support. Install the newer release on that
             server, and restart the service. See docs/reference/compatibility.md#formats.
