@@ -33,9 +33,9 @@ the pieces of an interrupted upload, are found by a scan and freed after a secon
 			Long: `Free the trash now, without waiting for trash-grace.
 
 This cannot be undone. An earlier backup can no longer restore objects that were deleted, replaced
-or rewritten since, so create a new one. Downloads of deleted or replaced objects that are in progress fail.
+or rewritten since, so create a new one. Running downloads of deleted or replaced objects fail.
 
-Data is still freed only if no row refers to it, and the metadata journal is waited for as usual.
+As always, data is freed only if no metadata refers to it, and the journal has recorded its deletion.
 While ashlar status shows a Trash line, the replaced data of keys with an unreadable version stays.
 What is deleted after the command stays for trash-grace.`,
 			Args: cobra.NoArgs,
@@ -56,8 +56,9 @@ Objects written after the backup have pieces but no metadata. They are kept, and
 ashlar gc status, until you run this command. They are then freed as garbage. This cannot be
 undone. After ashlar recover, the same holds for all pieces without metadata.
 
-The command is rejected until the data check has found every object readable: the kept pieces
-may be the only copy of an object that was rewritten or transitioned after the backup.`,
+Without --accept-data-loss, the command is rejected until the data check has found every object
+readable: the kept pieces may be the only copy of an object that was rewritten or transitioned
+after the backup.`,
 		Args: cobra.NoArgs,
 	}, operate.GarbageRelease, &operate.Restored{}, func(args []string) ([]string, error) {
 		if acceptLoss {

@@ -26,11 +26,12 @@ func hostRemoveCommand() *cobra.Command {
 		Short: "Remove a permanently lost or drained host from the cluster",
 		Long: `Remove a permanently lost or drained host from the cluster.
 
-Its storage certificate is revoked, and its name may be used again with a new one.
+Its storage certificate is revoked, unless another host uses one of the same name. The host's name
+may be used again with a new certificate.
 
 The command is rejected with exit code 3 and the reason while the host is online, while its data
 is not yet on other disks, and while it has a metadata replica. If one of its disks later
-appears in another host, it is accepted with its data.`,
+appears in another host, that disk is accepted with its data.`,
 		Example: "  ashlar host remove a1",
 		Args:    exactArgs(1, "the name of a host, for example a1"),
 	}
@@ -96,10 +97,10 @@ func maintenanceCommand(noun, arg, example string) *cobra.Command {
 		Short: "Hold off the rebuild of a " + noun + " for a stated time",
 		Long: `Hold off the rebuild of a ` + noun + ` for a stated time.
 
-Until then Ashlar marks neither the hosts nor their disks out, so their data has less redundancy
-while they are down. A host that is still down at the end is rebuilt elsewhere. The maintenance
-lasts across restarts; run the command again to extend it. It stops no service, and prints
-whether the hosts can be stopped now.`,
+For that time, at most 30d, Ashlar marks neither the hosts nor their disks out, so their data has
+less redundancy while they are down. A rebuild that has begun continues. A host that is still
+down at the end is rebuilt elsewhere. The maintenance lasts across restarts, and another --for sets
+a new end. The command stops no service, and prints whether the hosts can be stopped now.`,
 		Example: "  ashlar " + noun + " maintenance " + example + " --for 2h\n  ashlar " + noun + " maintenance " + example + " --end",
 	}
 	hold := cmd.Flags().Duration("for", 0, "how long the rebuild is held off, for example 30m, 2h or 1d")
@@ -135,16 +136,16 @@ erased, and a host that returns joins the cluster again.`
 	cmd := &cobra.Command{
 		Use:   "declare-lost [HOST...]",
 		Short: "Rebuild the data of hosts that are down, even if a partition is suspected",
-		Long: `Mark hosts that are down out now, and rebuild their data and metadata on other hosts.
+		Long: `Mark hosts out now if they are down, and rebuild their data and metadata on other hosts.
 
 Use it when hosts or a zone are destroyed and status shows PARTITION_SUSPECTED. It is rejected
-with exit code 3 if one of the hosts is up, and without --accept-data-loss also while data is
-unreadable.
+with exit code 3 if one of the hosts is up, and without --accept-data-loss also while any data
+of the cluster is unreadable.
 
 ` + risk,
 		Example: "  ashlar host declare-lost c1 c2\n  ashlar host declare-lost --zone c",
 	}
-	acceptLoss := cmd.Flags().Bool("accept-data-loss", false, "continue although some data cannot be rebuilt without them")
+	acceptLoss := cmd.Flags().Bool("accept-data-loss", false, "continue although some data cannot be rebuilt without these hosts")
 	return onHosts(cmd, "host", func(ctx context.Context, q *connect.Quorum, hosts []string) error {
 		epoch, err := q.DeclareLost(ctx, hosts, *acceptLoss)
 		if err != nil {

@@ -51,21 +51,22 @@ func importCommand() *cobra.Command {
 
 Set ASHLAR_SOURCE_ACCESS_KEY and ASHLAR_SOURCE_SECRET_KEY to the source's keys, or name them with
 --source-key-file. The import keeps versions, delete markers, times, ETags, metadata, tags, locks
-and bucket settings. It never writes to the source, and changes only what the same source
-brought: never what a client wrote to the destination, or another source. If the source, its key
-or its buckets are not those of earlier runs, it changes nothing until you accept that with the
-code that it prints.
+and bucket settings. It never writes to the source. At the destination, it changes only what came
+from the same source, and never what a client wrote or what came from another source. If the source,
+its key or its buckets are not those of earlier runs, it stops before any change, and prints a code
+for --accept-source-change.
 
 A directory needs --bucket. Its files keep their paths and modification times, and get content
 types by their extensions. Symbolic links and special files are listed, and not imported.
 
-Run it again to continue after an interruption or to copy what has changed. It lists what it
-could not import, and then exits with code 1. Such a run deletes no object.
+Run the import again to continue after an interruption or to copy what has changed. A run lists what
+it could not import, and then exits with code 1. Only a run with --final deletes objects.
 
 --final is the cut-over, once the applications no longer write to the source. It lists and then
 removes what earlier runs brought and the source no longer has, and activates the lifecycle rules.
-If it exits with code 0, each key has the same current version on both sides. --undo brings back
-what it removed or replaced. On a terminal, a run asks before it removes anything.`,
+If it exits with code 0, each key has the same current version on both sides, apart from differences
+that you have accepted. --undo brings back what a final run removed or replaced. On a terminal, a run
+asks before it removes anything.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("undo") {
 				return nil // checkUndo has the better message
@@ -89,16 +90,16 @@ what it removed or replaced. On a terminal, a run asks before it removes anythin
 	f.IntVar(&o.Parallel, "parallel", 16, "transfers at once")
 	f.BoolVar(&o.DryRun, "dry-run", false, "print what the run would print, and change nothing")
 	f.BoolVar(&o.Final, "final", false, "the cut-over: also remove what the source no longer has, and activate lifecycle rules")
-	f.Int64Var(&o.AllowRemovals, "accept-removals", 0, "with --final, make up to this `number` of removals although the source looks implausibly empty, and accept an identity export that looks like another store's because up to this many users are missing or have other secrets; after a stop, only what it showed")
+	f.Int64Var(&o.AllowRemovals, "accept-removals", 0, "with --final, allow up to this `number` of removals although the source looks implausibly empty, or of users that --iam lacks or has with other secrets; if an earlier run has stopped for that, only those that it showed")
 	f.StringSliceVar(&o.Acknowledge, "accept-difference", nil, "accept the difference with this `id`, in this run and in later ones; the id ends its line")
-	f.StringSliceVar(&o.Accept, "accept-source-change", nil, "continue although a line that begins with stop has this `code`")
+	f.StringSliceVar(&o.Accept, "accept-source-change", nil, "continue despite the change for which a stopped run has printed this `code`")
 	f.StringSliceVar(&o.renames, "rename", nil, "give a bucket another name at the destination, as `OLD=NEW`")
-	f.StringVar(&o.Prefix, "bucket-prefix", "", "begin the names of the other buckets with this `prefix` at the destination")
-	f.StringVar(&o.MovedFrom, "moved-from", "", "offer to continue the runs that read this source at another `URL` or path")
-	f.IntVar(&o.KeepDays, "keep-days", importer.DefaultKeepDays, "keep what the run removes or replaces for this `number` of days; 0 allows no undo")
-	f.StringVar(&o.undo, "undo", "", "bring back what this `run` has removed or replaced, or several separated by commas; last is your latest")
+	f.StringVar(&o.Prefix, "bucket-prefix", "", "at the destination, put this `prefix` before each bucket name that --rename does not change")
+	f.StringVar(&o.MovedFrom, "moved-from", "", "former `URL` or path of this source; the run then offers to continue the earlier runs")
+	f.IntVar(&o.KeepDays, "keep-days", importer.DefaultKeepDays, "keep what a final run removes or replaces for this `number` of days; 0 allows no undo")
+	f.StringVar(&o.undo, "undo", "", "bring back what this `run` has removed or replaced: its id, several ids separated by commas, or last for the latest")
 	addYes(cmd)
-	f.StringVar(&o.keysFile, "key-list", "", "also import the objects in this `file`, one BUCKET/KEY a line, which the source does not list")
+	f.StringVar(&o.keysFile, "key-list", "", "also import objects that the source does not list; this `file` names one BUCKET/KEY a line")
 	f.BoolVar(&o.Quick, "quick", false, "do not check imported versions for changed tags and locks")
 	f.BoolVar(&o.Verify, "verify", false, "afterwards read all data from both sides and compare it")
 	f.BoolVar(&o.IgnoreETags, "accept-etag-mismatch", false, "accept data that does not match its ETag, for sources whose ETags are not MD5 digests")

@@ -28,8 +28,9 @@ func keyCreateCommand() *cobra.Command {
 		Long: `Create an access key for a user or for one bucket. Its secret is shown once.
 
 With --bucket, the user is created if it is missing, and gains the permission to read and write
-the bucket's objects. Its default name is BUCKET-read-write, or BUCKET-read with --read-only.
---id and --secret-file give the key instead of generating it.`,
+the bucket's objects. USER defaults to BUCKET-read-write, or to BUCKET-read with --read-only. The
+permission applies to all keys of the user, and replaces that of an earlier run for this bucket.
+To choose the key's id and secret yourself, pass both --id and --secret-file.`,
 		Example: `  ashlar key create ann
   ashlar key create --bucket photos --read-only
   ashlar key create ann --id gallery --secret-file gallery.secret`,

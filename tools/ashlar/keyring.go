@@ -31,9 +31,10 @@ func keyringCommand() *cobra.Command {
 
 It reads the metadata of every object version, multipart upload and access key.
 
-A key is "waiting" for 35 seconds after a write has named it, and a later write makes it "needed"
-again. A write that names an SSE-KMS key which was called "unused" meanwhile gets 503. A key that was
-replaced and then called "unused" does not become current again, whatever the keyring file says.
+A key that nothing needs is "unused". It is "waiting" instead for up to 35 seconds after a write has
+named it, and while the report says "Remove no key yet". A later write makes it "needed" again, but
+a write in progress gets 503 if its SSE-KMS key becomes "unused". A key that was replaced and then
+reported as "unused" does not become current again, whatever the keyring file says.
 While partitions split or move, their versions can be counted more than once.`,
 	}, func(cmd *cobra.Command) error { return reportKeyring(cmd, operate.KeyringRequest{}) }))
 }
@@ -110,7 +111,8 @@ func keyringRewrapCommand() *cobra.Command {
 
 Only the sealed keys in the metadata change. Object data, version ids, ETags, times and locks
 stay, and no event is sent. Clients continue to work. If it is interrupted, run it again.
-While a gateway lacks the current key, it is rejected with exit code 3.
+While a gateway lacks the current key, the command is rejected with exit code 3.
+Objects that name an SSE-KMS key of the keyring keep that key, unless you pass --move-kms.
 
 Other keyring commands may run at the same time. If one of them removes or abandons a key that
 the rewrap seals with, the rewrap stops with exit code 3.`,
@@ -163,7 +165,7 @@ be read again if the key is found. Give no new key its name.`,
 			"Next:  `ashlar keyring status` counts those.\n", strings.Join(req.ForgetKeys, ", "))
 		return err
 	})
-	cmd.Flags().StringSliceVar(&req.ForgetGateways, "gateway", nil, "a gateway that will not return without the current keyring")
+	cmd.Flags().StringSliceVar(&req.ForgetGateways, "gateway", nil, "a gateway that will not return, or will have the current keyring when it does")
 	cmd.Flags().StringSliceVar(&req.ForgetKeys, "accept-lost-key", nil, "a key that gateways may drop although data needs it; that data becomes unreadable")
 	return cmd
 }
@@ -202,8 +204,8 @@ func keyringRemoveCommand() *cobra.Command {
 		Short: "Remove a key from this server's keyring file, if nothing needs it",
 		Long: `Remove a key from this server's keyring file, if nothing needs it.
 
-It reads the metadata as "ashlar keyring status" does. Unless that shows the key as unused, it
-is rejected with exit code 3. Backups may still need the key: keep it in your copy.`,
+It reads the metadata as "ashlar keyring status" does. Unless that shows the key as unused, the
+command is rejected with exit code 3. Backups may still need the key: keep a copy of it.`,
 		Args: exactArgs(1, "the name of a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key := keyring.Key{Kind: keyring.KindS3, Name: args[0]}

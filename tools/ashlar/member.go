@@ -98,7 +98,8 @@ func memberRemoveCommand() *cobra.Command {
 		Short: "Remove a placement member permanently",
 		Long: `Remove a placement member permanently. If it is running, it exits.
 
-The removal is rejected with exit code 3 if no majority of the remaining members is running.`,
+A majority of the present members must be running. The removal is rejected with exit code 3 if no
+majority of the remaining members is running, or if this is the last member.`,
 		Args: exactArgs(1, "the name of a member"),
 	}
 	return withMembers(cmd, func(q *connect.Quorum, members []placement.Member, args []string) error {

@@ -12,8 +12,8 @@ func notifyCommand() *cobra.Command {
 		Short: "Show queued and lost notifications by target",
 		Long: `Show queued and lost notifications by target.
 
-An event is kept until its target accepts it, for at most seven days. Events are dropped when
-they exceed that age or the queue is full, and counted permanently. Targets that no gateway
+An event is kept until its target accepts it, for at most seven days. It is dropped after that time,
+or at once if its queue is full. The count of lost events is never reset. Targets that no gateway
 declares any more are listed too.`,
 		Args: cobra.NoArgs,
 	}, operate.NotifyStatus, &operate.Notifications{}, nil))

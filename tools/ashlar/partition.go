@@ -67,10 +67,11 @@ func partitionSplitCommand() *cobra.Command {
 		Short: "Split one partition of a bucket, or each of them once",
 		Long: `Split one partition of a bucket, or each of them once.
 
-Partitions split automatically as they grow, by key range. This command splits by hash: use it to
-prepare for a large import, or to spread a busy bucket over more hosts. The halves go to the smallest
-shards. A gateway does the work while the bucket is in use. A split by hash cannot be undone, and
-makes listings slower. A key range that becomes empty merges into the next automatically.`,
+Partitions split automatically: by key range as they grow, and by hash if they are busy. Without
+--by-range, this command splits by hash: use it to prepare for a large import, or to spread a busy
+bucket over more hosts. The halves go to the smallest shards. A gateway does the work while the bucket
+is in use. A split by hash cannot be undone, and makes listings slower. A key range that becomes
+empty merges into the next automatically.`,
 		Example: "  ashlar partition split photos --wait",
 		Args:    cobra.RangeArgs(1, 2),
 	}, func(args []string, now *operate.Partitions) (changes [][]string, err error) {

@@ -23,12 +23,13 @@ func planCommand() *cobra.Command {
 		Long: `Show a plan that rebalances the data and rewrites it to its erasure code.
 
 Use this after adding disks, hosts, racks or zones, or after replacing disks with larger ones:
-they receive data only when a plan is applied. After a class got another erasure code, or a
-bucket's compression was switched on or off, the plan also rewrites the stored versions. This
-command changes nothing. A plan's name identifies its moves, erasure codes and compression
-settings, so an outdated plan is rejected.
+they get their share of the data only when a plan is applied. After a class got another erasure
+code, or a bucket's compression was switched on or off, the plan also rewrites the stored versions.
+This command changes nothing. A plan's name identifies its moves, erasure codes and compression
+settings, so "ashlar apply" rejects an outdated plan.
 
-With more than 200,000 versions, the numbers of a rewrite are estimates from a sample.`,
+The numbers of a rewrite come from a sample of about 200,000 versions, divided equally among the
+metadata shards. They are estimates if a shard has more versions than its part of the sample.`,
 		Args: cobra.NoArgs,
 	}
 	return onFormed(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, _ []string) error {
@@ -69,7 +70,8 @@ func movesCommand() *cobra.Command {
 		Long: `Show, pause or throttle data movement.
 
 Data moves when a plan is applied, when disks are drained, and when disks or hosts are marked
-out. Rewrites and lifecycle transitions count as moves. Rebuilds continue while moves are paused.
+out. Rewrites and lifecycle transitions count as moves. While moves are paused, rebuilds continue,
+but no bucket partition begins to split, move or merge automatically.
 
 By default, rebuilds, drains and rebalancing take the disk time that clients leave, and rewrites
 and transitions get 32MiB a second for each disk. A budget that you set limits all of them.`,
@@ -193,8 +195,9 @@ func placementGroupsDoubleCommand() *cobra.Command {
 Each placement group becomes two on the same disks. No data moves, and reads and writes
 continue. Smaller groups can be spread more evenly when disks are lost or added. The cluster
 map grows accordingly, and the number cannot be halved again. In a large cluster,
-"ashlar plan" then moves the halves apart, so that more disks share a rebuild. That moves about half
-of the data. One plan moves up to about 65,000 positions: repeat it until nothing is left to move.`,
+"ashlar plan" then proposes to move the halves apart, so that more disks share a rebuild. That moves
+about half of the data. One plan covers up to about 65,000 positions: apply plans until nothing is
+left to move.`,
 		Args: cobra.NoArgs,
 	}
 	return onFormed(cmd, func(ctx context.Context, q *connect.Quorum, _ []string) error {

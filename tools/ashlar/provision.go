@@ -33,13 +33,14 @@ func provisionCommand() *cobra.Command {
         buckets: {photos: read-write}
         keys: [{id: gallery, secret-env: GALLERY_SECRET}]
 
-What the file omits stays as it is. An identity is removed only if it has "remove: true", and
-a bucket is never deleted. Several hosts may apply the same file at once, but different files
-must not give one setting different values. docs/reference/provision-file.md lists all keys.
+A setting that the file omits stays as it is. One that it gives, such as lifecycle, is replaced
+entirely. An identity is removed only if it has "remove: true", and a bucket is never deleted.
+Several hosts may apply the same file at once, but different files must not give one setting
+different values. docs/reference/provision-file.md lists all keys.
 
 A mistake in the file is reported with its line (exit code 2). The gateway then checks every step,
 also in a dry run. If one would fail, nothing changes (exit code 1). A gateway of version 4 cannot
-do that, so a run through it can stop halfway.
+check the steps, so a run through it can stop halfway.
 
 A run revokes keys first, and creates keys only after the buckets and permissions. While a user's
 policies are exchanged, the old and the new ones both apply for a moment. After an outage, the

@@ -43,8 +43,8 @@ func recoverCommand() *cobra.Command {
 
 It says what has happened and what would be lost. Then it runs the next step, or names it in
 its last line. It rebuilds lost metadata from the data disks, and compares all objects with the
-disks. If a key's newest content is lost and an earlier one is kept, it offers that. Every loss
-needs --accept-data-loss. If it is interrupted, run it again.
+disks. If an object's newest content is lost, it offers earlier content that the disks have.
+Every loss needs --accept-data-loss. If the command is interrupted, run it again.
 
 Leave the services running. If a single container does not start, run this in place of its
 command. With --dir it starts the services of a stopped dev cluster.
@@ -54,9 +54,10 @@ on the other servers with disks, and name their addresses or their network with 
 The cluster map on the disks supplies the rest. Start the daemons when the command says so.
 
 Exit code 3 means that it needs your consent or another step, and 11 that objects cannot be read.
+It is also 11 if the run needs your consent after it has already changed something.
 
---work-dir needs space for about twice the metadata. A repeated run reuses what is there, so leave
-"ashlar recover serve" running. A network in --host-addresses can have up to 4,096 addresses.`,
+--work-dir needs space for about twice the metadata. A repeated run reuses what is there: leave
+"ashlar recover serve" running for it. A network in --host-addresses can have up to 4,096 addresses.`,
 		Example: "  ashlar recover\n  ashlar recover --dry-run --json\n  ashlar recover --host-addresses 10.0.0.2:7201,10.0.0.3:7201 --keyring /root/keyring",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -84,8 +85,9 @@ func recoverShardCommand() *cobra.Command {
 
 The shard continues from the replica that is left, or from its journal on the data disks if that
 is newer or no replica is left. Writes that only the lost replicas had are lost; their pieces
-are kept until "ashlar gc release". The other replicas are dropped permanently, so an offline
-host that has one needs --accept-data-loss. The other shards keep serving.`,
+are kept until "ashlar gc release". The other replicas are dropped permanently. If one is on an
+offline host, it may have newer writes, so the command needs --accept-data-loss. The other shards
+keep serving.`,
 		Example: "  ashlar recover shard 3",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var shards []ashlar.ShardID
@@ -198,7 +200,7 @@ If no member is left: leave the daemons running, start the members with empty di
 run this on a server with a daemon. The quorum takes the newest cluster map that any daemon has.
 If the daemons have stopped too, --from-disks reads the map as "ashlar recover" does.
 
-Changes to the cluster map that the source had not learned of are lost.
+Changes to the cluster map that this member, or the daemons or disks, had not received are lost.
 
 If the map lacks shards, moves or settings, the status shows QUORUM_OUTDATED, and no data moves
 until "ashlar recover" has given the quorum the newest map from the data disks.`,

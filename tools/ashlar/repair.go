@@ -32,17 +32,18 @@ func repairReportCommand() *cobra.Command {
 The hosts count all stripes once a day, and the report shows when. With --now they count again,
 and missing pieces are queued for repair.
 
-The first word of the report is one of these:
-  WHOLE       every stripe has all its pieces on responding disks
-  DEGRADED    pieces are missing, but every stripe can lose one more
-  AT RISK     a stripe cannot lose another piece
-  UNREADABLE  a stripe has too few pieces on responding disks; --json lists up to 100 objects
-  INCOMPLETE  no missing piece was seen, but some metadata could not be read`,
+The report begins with one of these:
+  WHOLE        every stripe has all its pieces on responding disks
+  DEGRADED     pieces are missing, but every stripe can lose one more
+  AT RISK      a stripe cannot lose another piece
+  UNREADABLE   a stripe has too few pieces on responding disks; --json lists up to 100 objects
+  INCOMPLETE   no missing piece was seen, but some metadata could not be read
+  NOT COUNTED  no count has finished yet`,
 		Args: cobra.NoArgs,
 	}
 	addTargetFlags(addJSON(cmd))
 	cmd.Flags().BoolVar(&now, "now", false, "count now, and wait for the result")
-	cmd.Flags().BoolVar(&check, "check", false, "exit with 10 if stripes lack pieces, and 11 if one has no spare piece, is unreadable or was never counted")
+	cmd.Flags().BoolVar(&check, "check", false, "exit with 10 for DEGRADED, and 11 for AT RISK, UNREADABLE, INCOMPLETE and NOT COUNTED")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		var args []string
 		if now {

@@ -45,8 +45,8 @@ failing     it rejects versions; each is retried at least every 5 minutes, and t
 away        it accepts nothing, and is retried every 15 seconds
 disabled    all its rules are disabled
 
-The status misses the deletion of an older version at the destination, and a restored snapshot
-that lacks only changes to older versions. verify finds both.
+The status does not notice if an older version is deleted at the destination, or if the destination
+is restored from a snapshot that lacks only changes to older versions. verify finds both.
 
 The command needs ashlar:GetReplicationStatus.`,
 		Example: "  ashlar replication status photos",
@@ -71,8 +71,8 @@ func replicationResyncCommand() *cobra.Command {
 		Short: "Resend what the destinations lack, including replicas",
 		Long: `Resend what the destinations lack, including replicas.
 
-Every version is looked up at each destination, and only missing ones are sent. Use this after
-a destination has lost data, or to fill a new site from the surviving one.
+Every version that the rules cover is looked up at its destinations, and only missing ones are sent.
+Use this after a destination has lost data, or to fill a new site from the surviving one.
 The command needs s3:PutReplicationConfiguration.`,
 		Example: "  ashlar replication resync photos",
 	}
@@ -95,8 +95,8 @@ pending  it has not been sent yet
 extra    only the destination has it
 differs  size, content, or which version is current; with --deep also metadata, tags, lock
 
-Concurrent writes may be listed too. The exit code is 10 if anything differs.
-The command needs ashlar:VerifyReplication.`,
+Only what the enabled rules cover is compared, and concurrent writes may be listed too.
+The exit code is 10 if anything differs. The command needs ashlar:VerifyReplication.`,
 		Example: `  ashlar replication verify photos
   ashlar replication verify photos --prefix raw/ --deep`,
 	}

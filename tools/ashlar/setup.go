@@ -34,16 +34,16 @@ survives. After you agree, it creates the CA, the keyring and the root key, writ
 the command for the other servers.
 
 A disk that is not blank is never claimed. Running setup again is safe: it continues after a
-failure, and prints the keys and a new token. In a later run, --address, --listen, --console and
-the flags of HTTPS change the configuration and restart the services that need it. The flags
-of alerts work in any run, apply to the entire cluster, and send a test message.
+failure, and prints the root key and, on a placement member, a new token. In a later run, --address,
+--listen, --console and the --tls flags change the configuration and restart the services that need
+it. The --alert flags work in any run, apply to the entire cluster, and send a test message.
 
 --recover brings back a server that has lost its system disk, from its data disks. A single
 server needs --keyring or a restored /etc/ashlar, and one of a running cluster needs a token.
 If all servers of a cluster have lost theirs, begin on one with --keyring and --servers.
 
---start-over says what would be lost, and prints the --accept-erasure with which it removes the
-installation and erases its disks.`,
+--start-over says what would be lost, and prints a NAME. With --accept-erasure NAME, it removes the
+installation and makes its disks blank. It does not overwrite the objects' bytes.`,
 		Example: `  ashlar setup
   ashlar setup --console
   ashlar setup --alert-mail-to ops@example.org --alert-mail-server smtp.example.org:587
@@ -105,7 +105,7 @@ installation and erases its disks.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&tokenFile, "join-file", "", "join the cluster whose token is in this `FILE`; - reads standard input")
-	f.StringVar(&o.Join, "join", "", "the same with the `TOKEN` itself, which other local users can see")
+	f.StringVar(&o.Join, "join", "", "like --join-file, but with the `TOKEN` itself, which other local users can see")
 	f.BoolVar(&o.Recover, "recover", false, "bring back a server that has lost its system disk")
 	f.StringVar(&o.Keyring, "keyring", "", "with --recover: `FILE` with a copy of the keyring (default: that in /etc/ashlar)")
 	f.BoolVar(&o.AcceptDataLoss, "accept-data-loss", false, "with --recover: continue despite the losses that the findings list")
@@ -117,7 +117,7 @@ installation and erases its disks.`,
 	f.StringVar(&o.Cluster, "cluster", "", "name of the cluster (default main)")
 	f.StringVar(&o.RootAccessKey, "root-access-key", "", "root access key (default ADMIN)")
 	f.StringVar(&o.RootSecretFile, "root-secret-file", "", "`FILE` with the secret of the root key (default: a random secret)")
-	f.StringVar(&o.Name, "name", "", "permanent name of this server (default: its host name)")
+	f.StringVar(&o.Name, "name", "", "permanent name of this server (default: its host name up to the first dot)")
 	f.StringVar(&o.Address, "address", "", "fixed IP address at which the other servers reach this one (default: detected)")
 	f.StringVar(&o.Zone, "zone", "", "failure domain of this server (default: that of the first server, or main)")
 	f.StringSliceVar(&o.Disks, "disk", nil, "`DEVICE`, directory or pattern to use; can be repeated (default: all blank disks)")

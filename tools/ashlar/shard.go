@@ -48,7 +48,7 @@ code 3. It is safe to repeat the command.`,
 	}
 	from := cmd.Flags().String("from-host", "", "host that has the replica")
 	to := cmd.Flags().String("to-host", "", "host that receives it")
-	wait := cmd.Flags().Bool("wait", false, "return when the old replica has stopped voting")
+	wait := cmd.Flags().Bool("wait", false, "return when the old replica has stopped voting, or fail after 10 minutes")
 	var shard ashlar.ShardID
 	cmd.PreRunE = func(_ *cobra.Command, args []string) (err error) {
 		if shard, err = parseShard(args[0]); err != nil || *from == "" || *to == "" {
@@ -90,7 +90,7 @@ there from shards that are large. Shards cannot be removed. It is safe to repeat
 		Args:    cobra.NoArgs,
 	}
 	total := cmd.Flags().Int("total", 0, "number of shards afterwards")
-	wait := cmd.Flags().Bool("wait", false, "return when all shards accept writes")
+	wait := cmd.Flags().Bool("wait", false, "return when all shards accept writes, or fail after 10 minutes")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if !cmd.Flags().Changed("total") {
 			return exit.Errorf(exit.Usage, "want --total with the number of shards afterwards, for example --total 32")
@@ -111,11 +111,11 @@ func shardAcceptRollbackCommand() *cobra.Command {
 		Short: "Continue a metadata shard from old copies of its replicas",
 		Long: `Continue a metadata shard from old copies of its replicas.
 
-Use it only if the status names it, the newer state directories are gone, and "ashlar recover"
-cannot read the journal on the data disks.
+Use it only if the status names the shard, the newer state directories are gone, and
+"ashlar recover" cannot read the journal on the data disks.
 Every change after the copies were made is lost permanently. Objects written since then
 disappear, objects deleted since then are listed again, and objects that were rewritten or
-transitioned since then are unreadable. Their data is kept until "ashlar gc release".
+transitioned since then are unreadable. The data written since is kept until "ashlar gc release".
 
 This also gives up the changes on disks and replicas that are offline now: they are discarded
 without a warning when they return. "ashlar recover" gives up only what it has seen.

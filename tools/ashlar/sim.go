@@ -74,7 +74,7 @@ This is an estimate for planning. For a running cluster, use "ashlar plan".`,
 	f.Var(sizeFlag{&rates.Host}, "host-rate", "bytes per second of a host's network")
 	f.Var(sizeFlag{&rates.Budget}, "budget", "bytes per second that a host spends on moves, for each of its disks; 0 is no limit")
 	f.Var(sizeFlag{&c.PieceBytes}, "piece-size", "mean size of a piece; short ones take longer for each byte")
-	f.IntVar(&share, "share", share, "how much of both rates is for repair and moves, in percent")
+	f.IntVar(&share, "share", share, "percentage of --disk-rate and --host-rate that rebuilds and moves may use")
 	return addJSON(cmd)
 }
 

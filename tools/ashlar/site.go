@@ -102,8 +102,8 @@ Each site lists its identities, buckets and versions. A change that is on its wa
 The exit code is 10 if anything differs.
 
 A standby that is found to have lost something does not count as complete until a run with --deep
-or --repair finds it intact. --repair at the primary sends that again. At the standby, it sends the
-content that the primary cannot read.`,
+or --repair finds it intact. At the primary, --repair sends again what the standby has lost. At the
+standby, --repair sends the content that the primary cannot read.`,
 		Example: `  ashlar site verify --deep
   ashlar site verify --repair`,
 	}
@@ -124,9 +124,9 @@ if this site lacks a storage class, key, setting or capacity that the primary ha
 case, run "ashlar site status --check" first.
 
 If the primary is lost, add --accept-missing-writes. The primary is then not asked, even if it runs,
-and the command says from when writes may be missing. If the former primary returns, it gives them
-to this site, and becomes the standby. A standby that has not been filled yet rejects that flag
-while the primary responds.
+and the command says from when writes may be missing. If the former primary returns, it sends those
+writes to this site, and becomes the standby. One exception: a standby that has not been filled yet
+asks the primary, and rejects --accept-missing-writes if the primary responds.
 
 If the standby still keeps versions that the primary has deleted (--keep-deleted), the command
 counts them and changes nothing, unless --deletions says what happens to them. With --bucket,
@@ -159,8 +159,9 @@ func siteConflictsCommand() *cobra.Command {
 		Long: `List the changes that two sites have accepted at the same time.
 
 Of two writes to a key, the later one is current and the other is kept as a version. --choose
-copies the other one on top; for a deletion, it deletes the version permanently. It is rejected if
-it would destroy a version that the other site never had. --dismiss leaves things as they are.
+makes the other one current. For a conflict of the kind "deletion", --choose deletes the kept version
+permanently. It is rejected if it would destroy a version that the other site never had. --dismiss
+changes no object.
 
 Conflicts of two-way bucket replication are listed at the site whose write has prevailed: ask both.`,
 		Example: `  ashlar site conflicts

@@ -31,8 +31,9 @@ ids that --list prints.
 
 --apply and --keep-deleted work only at the standby, and are recorded in its audit log. --apply
 destroys the versions now, except those under a compliance retention. With --unreadable it
-destroys only those that it cannot read, so bring all disks online first. A former primary that
-is returning then also abandons the unsent versions that it cannot read.`,
+destroys only those that it cannot read, and is rejected while an offline disk may return. At a former
+primary that is returning, --unreadable without --bucket, --since or --before also abandons the
+versions that it cannot read and has not sent to the new primary.`,
 		Example: `  ashlar site deletions --bucket photos --list
   ashlar site deletions --apply --bucket backups --before 2d --accept-data-loss
   ashlar site deletions --keep-deleted 1d --accept-data-loss`,

@@ -39,9 +39,9 @@ func traceCommand() *cobra.Command {
 		Long: `Show the gateways' requests live, and where slow ones spend their time.
 
 Each line has the start time, the gateway, the x-amz-request-id, the status, the total time and
-the time to first byte, the sizes of both bodies, the operation and the access key. Requests
-slower than --slow (default 500ms) and those that failed in the store also show the time spent
-on each metadata shard, host and disk, and waiting for the client. LATE marks a disk or host
+the time to first byte, the sizes of both bodies, the operation and the access key. A request also
+shows the time spent on each metadata shard, host and disk, and waiting for the client, if it took
+at least --slow (500ms without that flag), or got a 5xx response or none. LATE marks a disk or host
 that the request completed without, with the time waited until then.
 
 The gateways are those of --endpoint, of the dev cluster in --dir, or the one in

@@ -37,11 +37,12 @@ func undeleteCommand() *cobra.Command {
   ashlar undelete photos --to 2030-01-31T14:00Z --prefix trips/ --into photos-restored`,
 		Long: `Revert deletions and overwrites in a versioned bucket.
 
---since removes the delete markers of the period. With --overwrites it also copies the
-earlier version on top of what was written then. It destroys no data, skips objects that
-changed again afterwards, and can be repeated.
+--since removes the delete markers that were added between that time and --until. With --overwrites
+it also copies the earlier version on top of what was written in that period. It destroys no data,
+skips objects that changed again afterwards, and can be repeated.
 
---actor and --gateway need the history that "ashlar changes BUCKET --start" records.
+--actor and --gateway go with --since, and need the bucket's history of changes, which
+"ashlar changes BUCKET --start" begins to record.
 
 --to returns the objects to a point in time. It copies the versions of that time on top, and
 adds delete markers for objects that did not exist. It removes nothing, and prints the
@@ -49,8 +50,8 @@ commands that continue and undo it. Without the history it cannot see which vers
 permanently deleted, and reports the result as unproven. The exit code is then 10, as it is if
 objects were skipped. It is 1 if an object failed or cannot be restored.
 
-Only the history proves that an object did not exist. Without it, a run that would hide objects
-is rejected: add --keep-unproven to leave them, or --accept-unproven-deletes to hide them.
+Only the history proves that an object did not exist. Without it, --to is rejected if it would hide
+objects: add --keep-unproven to leave them, or --accept-unproven-deletes to hide them.
 A rejection names the flag for each risk of the plan.`,
 		PreRunE: func(cmd *cobra.Command, args []string) error { return exit.With(exit.Usage, o.check(cmd, args[0])) },
 	}

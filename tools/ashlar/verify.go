@@ -37,7 +37,7 @@ is not seen, so name the disks of every storage class; "ashlar status" reports s
 The exit code is 0 if everything is intact, 10 if pieces are missing or damaged, and 11 if a
 stripe has no spare piece or is unreadable.
 
-It reads at full speed. Besides --memory, it needs 8 MiB for each disk, and two segments.`,
+It reads at full speed. Besides --memory, it needs memory for two segments, and 8 MiB for each disk.`,
 		Example: "  ashlar inspect verify --dir ashlar-dev\n  ashlar inspect verify --part /dev/sdb /dev/sdc",
 	}
 	f := cmd.Flags()
