@@ -48,7 +48,7 @@ func Command() *cobra.Command {
 	s3.AddCommand(s3Command("put", "Store objects and measure"), s3Command("get", "Store a set of objects, read them and measure"),
 		s3Command("mix", "Measure 95 % gets and 5 % puts"), s3Command("head", "Store a set of objects and measure reads of their metadata"),
 		s3Command("list", "Store a set of objects and measure listings of all of them"),
-		s3Command("delete", "Store a set of objects and measure their deletion, one in each request"),
+		s3Command("delete", "Store a set of objects and measure their deletion, one in each request, until none is left"),
 		s3Command("copy", "Store a set of objects and measure copies within the server"),
 		s3Command("multipart", "Measure uploads as aws-cli sends them: parts of 8 MiB with CRC-32, ten at a time"))
 	root.AddCommand(s3, keysCommand(), bucketsCommand(), segmentCommand(), rebuildCommand(), compareCommand(), peersCommand(), idleCommand(), disksCommand(), importCommand(), floorCommand())
@@ -59,7 +59,7 @@ func compareCommand() *cobra.Command {
 	var anyway bool
 	c := &cobra.Command{
 		Use:   "compare BEFORE.json AFTER.json",
-		Short: "Compare two saved reports, metric by metric, with the noise that their rounds show",
+		Short: "Compare two saved reports of bench s3, metric by metric, with the noise of their rounds",
 		Args:  cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			before, err := report.Load(args[0])

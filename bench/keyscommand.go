@@ -24,11 +24,11 @@ every key that was acknowledged.
 
 With --bulk, only the last --puts keys before a checkpoint are PUTs. The cluster
 comes to rest before and after them, so their CPU time includes their
-compactions. Fewer than the default cause too few compactions to be typical.
+compactions. Fewer PUTs than the default cause too few compactions to be typical.
 
 With --recovery, each checkpoint ends with a backup and a data check. The
 cluster's state directories are then deleted and recovered from the disks, and a
-full listing must find every key. This replaces the SIGKILL. It implies
+full listing must find every key. This replaces the SIGKILL. --recovery implies
 --processes, with which scans and the pauses of splits are not reported.
 
 10,000,000 keys need about 20 GB in DIR. A run that was interrupted resumes when

@@ -28,8 +28,8 @@ func peersCommand() *cobra.Command {
 		Use:   "peers SERVERS.toml",
 		Short: "Compare running S3 servers in alternating rounds, and write a report",
 		Long: `Compare S3 servers that are already running. In each round every server runs each row once,
-back to back, so that a temporary slowdown affects all of them. The first
-server of the file is compared with each other one.
+which is called a turn. The turns of a row are back to back, so that a temporary slowdown affects
+all servers. The first server of the file is compared with each other one.
 
 SERVERS.toml has a table for each server:
 
@@ -44,10 +44,11 @@ SERVERS.toml has a table for each server:
   # ca-file = "ca.pem"                    # or insecure = true
   # bucket = "bench"                      # if these keys may not create buckets
   # metrics = ["http://127.0.0.1:7203/metrics"] # of Ashlar's daemons, to count device requests
-  # disks = "/var/tmp/minio"              # or the DIR of "ashlar bench disks"
+  # disks = "/var/tmp/minio"              # in place of metrics: the DIR of "ashlar bench disks"
 
 A row is an operation of "ashlar bench s3", the size of its objects and a number of clients.
-"--row all" adds one client, head, list, delete, copy and multipart to the default rows.
+"--row all" adds head, list, delete, copy, multipart, and put and get with a single client, to the
+default rows.
 "--row rebuild" measures get and put while a server rebuilds a disk that was destroyed and replaced
 by a blank one. That needs --start-in, and a turn fails unless the rebuild outlasts it.
 
@@ -105,11 +106,11 @@ shows Ashlar's CPU time as a multiple of the floor's.`,
 	}
 	f := c.Flags()
 	f.StringSliceVar(&rows, "row", defaultRows, "operation:size:clients, with :rebuild for get and put; or all, or rebuild; repeatable")
-	f.IntVar(&o.Rounds, "rounds", 6, "number of rounds; ratios are rated from four on, and an even number lets each server start equally often")
+	f.IntVar(&o.Rounds, "rounds", 6, "number of rounds; ratios are rated only with four or more; the order of the servers reverses in each round, so use an even number")
 	f.DurationVar(&o.Duration, "duration", 10*time.Second, "length of each turn")
 	f.IntVar(&o.Count, "count", 0, "end a turn after this many operations, regardless of time")
 	f.DurationVar(&o.Warmup, "warmup", 2*time.Second, "work before each turn, not measured")
-	f.IntVar(&o.Objects, "objects", 0, "objects that get, head and copy rows read from (default as many as make 1 GiB, at most 2000)")
+	f.IntVar(&o.Objects, "objects", 0, "objects that get, head and copy rows read from (default as many as make 1 GiB, up to 2000, but at least two for each client)")
 	f.Int64Var(&o.ReadBytesMax, "read-max", 0, "limit on the bytes that a turn stores to read from, or reads back, for example 256MiB")
 	f.Int64Var(&o.RebuildBytes, "rebuild-size", ashlar.GiB, "bytes that a turn stores before the server loses a disk")
 	f.DurationVar(&o.Timeout, "timeout", 30*time.Second, "maximum wait for the next bytes of a request")
@@ -125,7 +126,7 @@ shows Ashlar's CPU time as a multiple of the floor's.`,
 	f.BoolVar(&start.Compress, "compression", false, "with --start-in: let the servers compress; a plain Ashlar replaces the floor")
 	f.StringArrayVar(&content, "content", nil, "cut the objects from the files at `PATH` instead of random data; repeatable")
 	f.StringVar(&start.Other, "other-ashlar", "", "with --start-in: also run this `PROGRAM`, another release of Ashlar")
-	f.StringVar(&page, "page", "peers.html", "write the page to this `FILE`; empty for none")
+	f.StringVar(&page, "page", "peers.html", "write the report as an HTML page to this `FILE`; empty for none")
 	f.StringVar(&save, "save", "", "write the comparison as JSON to this `FILE`")
 	f.StringVar(&from, "load", "", "show the comparison that was saved in this `FILE` instead of measuring")
 	return c

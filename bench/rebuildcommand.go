@@ -18,9 +18,9 @@ func rebuildCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rebuild DEVICE|FILE",
 		Short: "Measure how fast a lost index is rebuilt, compared with the device's sequential read rate",
-		Long: `Fill the log on a device, then open it with its index, without it from the footers of
-its segments, and from its records alone, every byte of which is then read and
-verified. Each time the pieces must be the same; if not, the command fails.
+		Long: `Fill the log on a device, then open it in three ways: with its index, by rebuilding the
+index from the footers of the segments, and by rebuilding it from the records, which reads
+and verifies every byte. The command fails unless all three find the same pieces.
 
 DEVICE must be blank: it is claimed, so a device that holds anything is rejected and
 not written to. Its labels are wiped afterwards. FILE must not exist: it is created,

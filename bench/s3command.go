@@ -64,13 +64,13 @@ func s3Command(operation, short string) *cobra.Command {
 	f.StringVar(&flags.caFile, "ca-file", "", "PEM `FILE` with the CA certificates of an https endpoint")
 	f.BoolVar(&flags.insecure, "insecure", false, "do not check the certificate of an https endpoint")
 	f.StringSliceVar(&o.Metrics, "metrics", nil, "`URL` of a daemon's /metrics, to report device reads, writes, seeks and flushes; repeatable. For ashlar dev: http://:SECRET_KEY@127.0.0.1:9001/metrics")
-	f.StringVar(&o.Disks, "disks-dir", "", "`DIR` of the server's modelled disks (ashlar bench disks), to report device requests with a cold page cache")
+	f.StringVar(&o.Disks, "disks-dir", "", "`DIR` of the server's modelled disks (ashlar bench disks), to report device requests with a cold page cache; a round then reads each object at most once")
 	switch operation {
 	case s3.Put, s3.Multipart:
 	case s3.List:
 		f.IntVar(&o.Objects, "objects", 0, "objects that each listing must read from the bucket (default as many as make 1 GiB, at most 1000)")
 	default:
-		f.IntVar(&o.Objects, "objects", 0, "objects to read from (default as many as make 1 GiB, at most 2000)")
+		f.IntVar(&o.Objects, "objects", 0, "objects to store and use (default as many as make 1 GiB, up to 2000, but at least twice --concurrent)")
 	}
 	return c
 }

@@ -25,9 +25,9 @@ func segmentCommand() *cobra.Command {
 bare device does, so that the ratio means something on a busy machine.
 
 An append stores a record under a new key, and the log is reset, unmeasured,
-when three quarters of it are full. A replacement stores one over an older one, of
-which there is a quarter of the log, and gives its space back. Both include the index,
-whose cost grows with the records in it: a small device flatters it.
+when three quarters of it are full. A replacement stores a record under an existing
+key, in a log that is a quarter full, and frees the old record's space. Both include the
+index, whose cost grows with its records, so a small device gives results that are too good.
 
 DEVICE must be blank: it is claimed, so a device that holds anything is rejected and
 not written to. Its labels are wiped afterwards. FILE must not exist: it is created,

@@ -20,14 +20,15 @@ func accountCommand() *cobra.Command {
 		Long: `Change the limits of an account. Those that you omit stay, and 0 removes one.
 
 The quota counts all versions and incomplete uploads in the account's buckets, whoever wrote them.
-Deletes always work. With several gateways, an account can exceed it by what the others accept in
-about six seconds, and the last changes of a crashed gateway count late. Bucket quotas are exact.
+Deletes always work. With several gateways, an account can exceed its quota by what the other
+gateways accept in about six seconds, and the last changes of a crashed gateway count late.
+Bucket quotas are exact.
 
 The rate counts the requests of the account's keys, and the anonymous ones that its buckets allow.`,
 		Example: "  ashlar account set physics --max-bytes 20TB"}
 	rotate := &cobra.Command{Use: "rotate-key ACCOUNT", Short: "Replace the root key of an account",
 		Example: "  ashlar account rotate-key physics --overlap 1d"}
-	overlap := rotate.Flags().Duration("overlap", 0, "how long the earlier root keys keep working")
+	overlap := rotate.Flags().Duration("overlap", 0, "how long the earlier root keys keep working (default: they stop within two seconds)")
 	list := &cobra.Command{Use: "list", Short: "List the accounts", Args: cobra.NoArgs}
 	cmd := group("account", "Create, limit, suspend and delete accounts, and report their usage",
 		onAccount(create, addLimitFlags(create)), onAccount(set, addLimitFlags(set)),
@@ -54,8 +55,8 @@ so it inherits no permission, limit or usage.`}, nil),
 	cmd.Long = cmd.Short + `.
 
 Each account has its own root key, users and buckets. ACCOUNT is a name or an id.
-These commands need the cluster's root key, or a permitted user of its account.
-Any account can report its own usage.`
+These commands need the cluster's root key, or a user of the root account with the permission.
+Any other account can only report its own usage.`
 	return cmd
 }
 
@@ -120,13 +121,15 @@ requests          requests; received_bytes and sent_bytes count their bodies
 
 A request counts for the bucket that allowed it. Others, such as denied ones and IAM, count for
 the sender's account, in a line without a bucket. Import ids and names into a spreadsheet as text.
-A name that it would evaluate gets a leading apostrophe.
+A name that a spreadsheet would evaluate as a formula gets a leading apostrophe.
 
 A gateway stores its counts every minute and when it stops. With more than 2,000 buckets in use it
-waits longer, up to an hour. A crash loses the requests since then, and none is counted twice.
-Each minute, it measures up to 1,000 buckets that it has changed. A survey measures 200 buckets a
-minute, or as many as a pass in about a day needs, and rests for an hour after each pass. After an
-upgrade, an idle bucket counts from when the survey reaches it.`,
+waits longer, up to an hour. A crash loses the counts that were not stored yet. No request is
+counted twice.
+
+Each minute, a gateway records the sizes of up to 1,000 buckets that it has changed. A survey of
+all buckets records 200 sizes a minute, or more if a pass would take over a day, and rests for an
+hour after each pass. After an upgrade, an idle bucket counts from when the survey reaches it.`,
 		Example: "  ashlar account report --month 2026-11 --totals"}
 	cmd.Flags().StringVar(&r.Month, "month", "", "month in UTC, as `YYYY-MM` (default: the current one)")
 	cmd.Flags().BoolVar(&r.Totals, "totals", false, "one line for each account instead of each bucket")

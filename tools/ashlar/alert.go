@@ -23,17 +23,17 @@ func alertCommand() *cobra.Command {
 // addAlertFlags adds flags with the names of the settings. Those that end in -file read the value.
 func addAlertFlags(f *pflag.FlagSet, prefix string) {
 	for name, usage := range map[string]string{
-		alert.MailFrom:               "sender's `ADDRESS` of alerts (default: the mail user, or else the recipient)",
+		alert.MailFrom:               "sender's `ADDRESS` of alerts (default: the mail user if that is an address, or else the recipient)",
 		alert.MailServer:             "`HOST:PORT` of the SMTP server",
 		alert.MailTLS:                "starttls, tls or none (default: tls on port 465, none for localhost, otherwise starttls)",
 		alert.MailUser:               "`NAME` of the account at the SMTP server",
-		alert.MailPassword + "-file": "`FILE` with the password of that account",
+		alert.MailPassword + "-file": "`FILE` with the password of the mail user",
 		alert.Webhook:                "`URL` of a Slack-compatible webhook for alerts",
-		alert.Webhook + "-file":      "`FILE` with that URL, which other local users then cannot see",
+		alert.Webhook + "-file":      "`FILE` with the webhook's URL, which other local users then cannot see",
 		alert.Ntfy:                   "`URL` of an ntfy topic for alerts",
-		alert.Ntfy + "-file":         "`FILE` with that URL",
+		alert.Ntfy + "-file":         "`FILE` with the ntfy topic's URL",
 		alert.Ping:                   "`URL` to request every minute, for a monitor that notices when that stops",
-		alert.Ping + "-file":         "`FILE` with that URL",
+		alert.Ping + "-file":         "`FILE` with the URL to ping",
 		alert.CA + "-file":           "PEM `FILE` with a private CA of the SMTP server or the URLs",
 	} {
 		f.String(prefix+name, "", usage)
@@ -97,7 +97,8 @@ func alertSetCommand() *cobra.Command {
 		Long: `Say where alerts are sent.
 
 The settings apply to all servers, without a restart. Those that you leave out stay as they are,
-and an empty value removes one. Files are read once. Run "ashlar alert test" afterwards.`,
+and an empty value removes one. The content of a FILE is stored, so later edits of the file have no
+effect. Run "ashlar alert test" afterwards.`,
 		Example: `  ashlar alert set --mail-to ops@example.org --mail-server smtp.example.org:587 --mail-user ashlar@example.org --mail-password-file /root/password
   ashlar alert set --ntfy https://ntfy.example.org/storage
   ashlar alert set --webhook ""`,
@@ -164,7 +165,8 @@ func alertMuteCommand() *cobra.Command {
 		Long: `Silence one warning for a time, or until it gets worse.
 
 A muted warning causes no message, and does not count for "ashlar status --strict". The status
-still shows it. Every mute ends when its warning gets worse. A critical problem cannot be muted.`,
+still shows it. Every mute ends when its warning gets worse, even with --for. You can mute only a
+warning that is present now, and no critical problem.`,
 		Example: "  ashlar alert mute DISK_SMART b1/d02\n  ashlar alert mute NEARFULL --for 2w",
 		Args:    oneOrTwoArgs(wantsProblem),
 	}

@@ -33,12 +33,12 @@ func auditCommand() *cobra.Command {
   ashlar audit --object-requests --bucket photos --prefix 2026/ --json`,
 		Long: `Show who changed what, and who signed in.
 
-The audit log has every change to identities, policies, access keys, bucket settings and the
-cluster, and every sign-in. Each line has the time, the actor, the source address, the action,
-the result and the subject. --json adds policy documents, access keys and hashes.
+The audit log has the sign-ins, and the changes that requests and commands make to identities,
+bucket settings and the cluster map. Each line has the time, the actor, the source address, the
+action, the result and the subject. --json adds policy documents, access keys and hashes.
 
 The operator's account sees all records; its users need a policy that names ashlar:GetAuditLog.
-Any other account sees its own records.`,
+Any other account sees its own requests, and those to its buckets and roles.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := q.Check(); err != nil {
@@ -91,13 +91,13 @@ Each record has the hash of the one before. The command recomputes that chain, a
 with the names of the locked objects in the audit bucket. Keep the printed head outside the
 cluster and pass it to --head next time: that also exposes a log that was rewritten entirely.
 
-With a directory, it checks a copy of the audit bucket, including its object requests. With a
-file, or - for standard input, it checks only the chain. Neither needs a cluster, and both print
-what they could not check. The exit code is 1 if the log is damaged.
+With a directory, the command checks a copy of the audit bucket, including its object requests.
+With a file, or - for standard input, it checks only the chain. Neither needs a cluster, and both
+print what they could not check. The exit code is 1 if the log is damaged.
 
-A truncated copy is found only with a later --head. If the log has used several buckets, copy all
-of them into the directory. If a file is named by no record, copy again a minute later: one that
-remains is not part of the log.`,
+If a copy lacks its last records, that shows only if --head names one of them. If the log has used
+several buckets, copy all of them into the directory. If the command reports a file that no record
+names, copy again a minute later. If it still reports that file, the file is not part of the log.`,
 		Args: cobra.MaximumNArgs(1),
 	})
 	verify := func(report *auditing.Report, args []string) error {
@@ -168,9 +168,10 @@ nobody can delete them before --keep-for has passed. Later you can name another 
 go without one. A setting that you omit stays as it is. --keep-for is at most 36500d.
 
 Up to four notification targets get all later records, in order and at least once, as
-{"AuditRecords":[...]}. Adding one needs ashlar:GetAuditLog too. ashlar notify status shows its
-queue as audit:NAME. If that overflows, the receiver sees a gap in seq, which you can fill with
-ashlar audit --json --after-record NUMBER.`,
+{"AuditRecords":[...]}. ashlar notify status shows a target's queue as audit:NAME. If the queue
+overflows, the receiver sees a gap in seq. Fill it with ashlar audit --json --after-record NUMBER.
+
+The command needs ashlar:ManageAuditLog, and to add a target also ashlar:GetAuditLog.`,
 		Args: cobra.NoArgs,
 	}
 	f := cmd.Flags()
@@ -221,9 +222,9 @@ func auditRequestsCommand() *cobra.Command {
 		Example: "  ashlar audit requests photos on",
 		Long: `Show or set whether a bucket's object requests are recorded.
 
-That includes reads, listings and denials. It needs an audit bucket: see ashlar audit set.
-Gateways apply a change within two seconds, and store their records every ten.
-A request never fails because it cannot be recorded. The setting needs ashlar:ManageAuditLog.`,
+These are writes, deletions, reads and listings, also denied ones. Recording needs an audit bucket:
+see ashlar audit set. Gateways apply a change within two seconds, and store their records every ten.
+A request never fails because it cannot be recorded. The command needs ashlar:ManageAuditLog.`,
 		Args: oneOrTwoArgs("want a bucket, and on or off to change it"),
 	}, func(args []string) (string, url.Values, error) {
 		switch {

@@ -63,17 +63,17 @@ func backupCreateCommand() *cobra.Command {
 		Long: `Write a point-in-time backup of all metadata shards and the cluster map.
 
 Metadata writes pause for a few milliseconds. The backup does not contain object data, which
-stays on the disks. The daemons' trash-grace determines until when every object in the backup
-is guaranteed intact. FILE "-" is standard output.
+stays on the disks. An object that is deleted or overwritten after the backup is sure to stay intact
+only until the daemons' trash-grace has passed. FILE "-" is standard output.
 
 With --keep, FILE is a directory: the backup gets a new name there and is verified, and this
 cluster's older backups beyond that number are removed. ashlar-backup.timer does this daily.
 
-After a crash or SIGKILL, a backup continues if you repeat the command within 90 seconds,
-unless FILE is "-".` + backupURLHelp,
+If the command crashes or gets SIGKILL, repeat it within 90 seconds as the same user, and the
+backup continues, unless FILE is "-".` + backupURLHelp,
 		Args: exactArgs(1, "the file to write; it must not exist"),
 	}
-	grace := cmd.Flags().Duration("trash-grace", 0, "trash-grace of the daemons (default: the shortest that they report)")
+	grace := cmd.Flags().Duration("trash-grace", 0, "trash-grace of the daemons, used only for the printed time (default: the shortest that they report)")
 	keep := cmd.Flags().Int("keep", 0, "write into the directory FILE, and keep this many backups there")
 	maxAge := cmd.Flags().Duration("warn-after", health.BackupMaxAgeDefault, "raise BACKUP_OLD if no other backup follows within this time")
 	cmd.PreRunE = func(_ *cobra.Command, args []string) error {

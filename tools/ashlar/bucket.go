@@ -35,7 +35,7 @@ func bucketQuotaCommand() *cobra.Command {
 A quota is exact: once this command returns, a write that would exceed it is rejected with
 QuotaExceeded (403). All versions and the parts of uploads count, with their sizes before
 compression, and delete markers count as objects. Existing objects stay, and deletes always
-work. --max-bytes and --max-objects set both limits: one that you omit is removed.`,
+work. If you give only one of --max-bytes and --max-objects, the other limit is removed.`,
 		Args: exactArgs(1, "a bucket"),
 	}
 	arguments := func(args []string) ([]string, error) {
@@ -65,7 +65,7 @@ func bucketAckCommand() *cobra.Command {
 		Long: `Show or set how many pieces are flushed before a PUT is acknowledged.
 
 all     every piece, on its own disk or on a handoff disk
-quorum  the data pieces and half of the parity pieces (the default)
+quorum  the data pieces and half of the parity pieces, rounded up (the default)
 fast    enough pieces to survive the loss of one disk
 
 The remaining pieces follow within seconds or are rebuilt. Gateways apply a change within two
@@ -81,17 +81,17 @@ func bucketSetCommand() *cobra.Command {
 		Use:     "set BUCKET reads=none|follower|stale|follower,stale",
 		Short:   "Set a bucket's read consistency",
 		Example: "  ashlar bucket set photos reads=follower,stale",
-		Long: `Set a bucket's read consistency. By default, every read sees every write that was
-acknowledged before it.
+		Long: `Set a bucket's read consistency. With none, the default, every read sees every write
+that was acknowledged before it.
 
-follower  Any replica that is at most one second behind may serve HEAD, GET and
-          listings. A client that sends back its x-ashlar-session header sees at
+follower  Any metadata replica that is at most one second behind may serve HEAD, GET
+          and listings. A client that sends back its x-ashlar-session header sees at
           least what it has read and written before.
-stale     While no leader is reachable, as on the minority side of a partition,
-          a replica returns its last state instead of 503.
+stale     While a shard's leader is unreachable, as in a network partition, a replica
+          returns its last state, however old, instead of 503.
 
-Responses state their maximum age in x-ashlar-age-ms. Gateways apply a change within two
-seconds.`,
+A response that may be outdated states its maximum age in x-ashlar-age-ms. Gateways apply a
+change within two seconds.`,
 		Args: exactArgs(2, "a bucket and reads=…"),
 	}
 	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
@@ -132,10 +132,10 @@ func bucketCompressionCommand() *cobra.Command {
 		Long: `Show or set whether a bucket compresses its objects, and what that saves.
 
 It is off by default, because stored lengths reveal how well the content compresses, also with
-encryption. Switching it on rules out a downgrade to version 4. Gateways apply a change within
-two seconds. Existing objects stay as they are until a plan converts them: see ashlar plan.
+encryption. Switching it on permanently rules out a downgrade to version 4. Gateways apply a change
+within two seconds. Existing objects stay as they are until a plan converts them: see ashlar plan.
 
-The sizes are those of all versions, without parity and without the parts of open uploads.`,
+The printed sizes are those of all versions, without parity and without the parts of open uploads.`,
 		Args: oneOrTwoArgs("want a bucket, and on or off to change it"),
 	}
 	return asking(cmd, operate.BucketCompression, &operate.Compression{}, nil)

@@ -68,7 +68,7 @@ type bucketRow struct {
 func bucketListCommand() *cobra.Command {
 	var where endpointFlags
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the buckets", Args: cobra.NoArgs,
+		Use: "list", Short: "List the buckets of your account", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := where.signedClient()
 			if err != nil {

@@ -81,9 +81,9 @@ func certRenewCommand() *cobra.Command {
 		Short: "Renew a certificate of this server now",
 		Long: `Renew a certificate of this server now, and adopt the CAs that the placement members trust.
 
-Services do this automatically after about 45 of 90 days, and need no restart. Use this command
-when you rotate the CA. An expired certificate is renewed too, until the cluster has run for 30
-days after the expiry. A placement member signs its own.`,
+A certificate is valid for 90 days. Services renew theirs after 45 to 60 days, without a restart.
+Use this command when you rotate the CA. An expired certificate is renewed too, until the cluster
+has run on 30 days since the expiry. A placement member signs its own, without that limit.`,
 		Example: "  ashlar cert renew --role storage",
 		Args:    cobra.NoArgs,
 	}
@@ -107,8 +107,9 @@ func certRevokeCommand() *cobra.Command {
 		Short: "Revoke the certificates of a server or an operator",
 		Long: `Revoke all certificates that were issued so far for a role and a name.
 
-Placement members and daemons close their connections, reject new ones and do not renew them.
-The name can join again with a new token. ashlar host remove does this for the role storage.
+Placement members and daemons close and reject connections that use these certificates, and nobody
+renews them. The name can join again with a new token. ashlar host remove also revokes the host's
+storage certificates.
 A placement member has the CA's key: to exclude one, rotate the CA as docs/tasks/security.md says.`,
 		Example: "  ashlar cert revoke --role gateway g1",
 		Args:    exactArgs(1, "the name in the certificate, for example g1"),

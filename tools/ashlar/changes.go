@@ -27,21 +27,21 @@ func changesCommand() *cobra.Command {
 	var o changesFlags
 	cmd := &cobra.Command{
 		Use:   "changes BUCKET",
-		Short: "Print a bucket's changes in commit order, as JSON lines",
+		Short: "Print a bucket's changes as JSON lines, in order for each object key",
 		Example: `  ashlar changes photos --follow
   ashlar changes photos --from POSITION --follow
   ashlar changes photos --since 2h --actor backup --gateway g2
   ashlar changes photos --start --keep-for 30d`,
-		Long: `Print a bucket's changes in commit order, as JSON lines.
+		Long: `Print a bucket's changes as JSON lines, in order for each object key.
 
 Without --from, or with a position that has expired, a snapshot of all versions comes first.
-Store the position of the last line that you processed, and pass it to --from next time.
+Store the last position that you have processed, and pass it to --from next time.
 
 snapshot-begin  discard your state and position
 object          store this version
 snapshot-end    your state now matches this position
-change          for each of its versions, store "after"; without that, delete "before"
-position        there is no change for you up to here
+change          for each entry of "versions", store "after", or delete "before" if it has no "after"
+position        with --follow: there is no further change for you up to this position
 gap             the history lacks part of the requested period
 end             everything that was acknowledged before the request has been sent
 
@@ -51,11 +51,11 @@ With --since, --until, --actor or --gateway, the command prints the history inst
 what through which gateway. Lifecycle rules appear as the actor s3.amazonaws.com, and changes
 from another site as the operation PutReplica.
 
-Changes are recorded from the first read or --start until --stop. Upgrade all gateways first:
-a version 1 gateway rejects writes to a bucket whose changes are recorded.
+Changes are recorded from --start, or from the first read without those four flags, until --stop.
+Upgrade all gateways first: a version 1 gateway rejects writes to a bucket that records changes.
 
-Reading needs ashlar:GetBucketChanges, which covers the entire bucket except what a policy denies.
---start and --stop need ashlar:SetBucketChanges.`,
+Reading needs ashlar:GetBucketChanges, which shows all object keys. A policy's Deny can hide only
+metadata, tags and locks. Starting, also by a read, and stopping need ashlar:SetBucketChanges.`,
 		PreRunE: func(cmd *cobra.Command, _ []string) error { return exit.With(exit.Usage, o.check(cmd)) },
 	}
 	f := cmd.Flags()
@@ -66,7 +66,7 @@ Reading needs ashlar:GetBucketChanges, which covers the entire bucket except wha
 	f.Var(momentFlag{&o.req.Until}, "until", "only changes before this time")
 	f.StringVar(&o.req.Actor, "actor", "", "only changes by this user or session, by `name` or ARN; root for an account's own key")
 	f.StringVar(&o.req.Gateway, "gateway", "", "only changes through the gateway of this `name`")
-	f.BoolVar(&o.start, "start", false, "start recording, or change how much is kept")
+	f.BoolVar(&o.start, "start", false, "start recording, or change how much is kept; a limit that you omit gets its default")
 	f.BoolVar(&o.stop, "stop", false, "stop recording, and drop what is kept")
 	f.DurationVar(&o.keep, "keep-for", changes.KeepDefault, "with --start: keep changes for this `duration`")
 	f.Uint64Var(&o.keepChanges, "keep-changes", changes.KeepChangesDefault, "with --start: maximum number of changes to keep")

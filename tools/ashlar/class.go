@@ -21,13 +21,14 @@ func classCommand() *cobra.Command {
 		Short: "Create a storage class",
 		Long: `Create a storage class, with its own placement groups on the disks of its medium.
 
-Codes and sizes that are not given are those of STANDARD, except that --small-max follows the
-medium: normally 128KiB on SSDs and 1MiB on hard disks. A class cannot be deleted, and versions 1
-and 2 cannot run a cluster that has one.
+The default medium is any. Codes and sizes that are not given are those of STANDARD, except that
+--small-max follows the medium: normally 128KiB on SSDs and 1MiB on hard disks. A class cannot be
+deleted, and versions 1 and 2 cannot run a cluster in which you have created one.
 
-NAME has up to 32 capital letters, digits and underscores. Some S3 clients accept only Amazon's
-names, such as STANDARD_IA. Each class, and each separate medium for small objects, adds as many
-placement groups as STANDARD has. There can be 64 such sets, or as many as fit the cluster map.`,
+NAME has up to 32 capital letters, digits and underscores, and begins with a letter. Some S3 clients
+accept only Amazon's names, such as STANDARD_IA. Each class, and each separate medium for small
+objects, adds as many placement groups as STANDARD has. A cluster can have 64 such sets, including
+STANDARD's, or fewer if the cluster map would get too large.`,
 		Example: "  ashlar class create COLD --medium hdd --code 8+4 --small-medium ssd",
 	}), classChangeCommand(false, &cobra.Command{
 		Use:   "set NAME",
@@ -37,7 +38,7 @@ placement groups as STANDARD has. There can be 64 such sets, or as many as fit t
 New objects get the new codes and sizes. Stored objects stay readable and are repaired as before;
 "ashlar plan" shows what it takes to rewrite them, or to move them to a new medium.
 The change is rejected with exit code 3 if the disks do not allow it, and without
---accept-less-redundancy also if the new code or medium tolerates fewer failures.`,
+--accept-less-redundancy also if some objects would tolerate fewer failures.`,
 		Example: "  ashlar class set STANDARD --code 8+4",
 	}))
 }
@@ -64,7 +65,7 @@ func classChangeCommand(create bool, cmd *cobra.Command) *cobra.Command {
 	)
 	f := cmd.Flags()
 	f.Var(textFlag{&medium}, "medium", "kind of disks: ssd, hdd or any")
-	f.Var(textFlag{&smallMedium}, "small-medium", "kind of disks for small objects, if that is another one")
+	f.Var(textFlag{&smallMedium}, "small-medium", "kind of disks for small objects, if it differs from --medium")
 	f.Var(textFlag{&change.Large}, "code", "erasure code of large objects, k+m")
 	f.Var(textFlag{&change.Small}, "small-code", "erasure code of small objects; 1+2 is three copies")
 	f.Var(sizeFlag{&stripe}, "stripe-size", "most bytes of an object in one stripe")
@@ -113,7 +114,8 @@ func diskMediumCommand() *cobra.Command {
 		Long: `Show or correct whether disks count as SSDs or hard disks for storage classes.
 
 A disk has the medium that the kernel reported when it was claimed. That is often wrong behind a
-RAID controller and in a virtual machine. --set overrules it, and --set auto ends that.`,
+RAID controller and in a virtual machine. A directory counts as an SSD. --set overrules the medium,
+and --set auto returns to the detected one.`,
 		Example: "  ashlar disk medium\n  ashlar disk medium a1/d01 a1/d02 --set ssd",
 	}
 	set := cmd.Flags().String("set", "", "the `MEDIUM` of the named disks: ssd, hdd or auto")

@@ -19,14 +19,14 @@ func configCheckCommand(dir string) *cobra.Command {
 	return &cobra.Command{
 		Use:   "check [FILE...]",
 		Short: "Validate configuration files before a service reads them",
-		Long: `Validate configuration files as the services do. Each error has its line and a suggestion.
-The command also lists keys that are merely unused, and warns of unauthenticated internal traffic
-and unencrypted buckets. Those do not change the exit code. Nothing is started, and no secret is
-printed.
+		Long: `Validate configuration files as the services do. An error names its line, if it has one.
+The command also lists keys that are merely unused, and warns of risks such as unauthenticated
+internal traffic and unencrypted new buckets. Those do not change the exit code. Nothing is
+started, and no secret is printed.
 
 Without FILE, placement.toml, daemon.toml and gateway.toml in /etc/ashlar are checked if they
 exist. Exit code 2 means that a service would reject one of them, or that a value cannot work,
-such as a wildcard in domains. A service starts with such a value, and logs a warning.`,
+such as a wildcard in domains. A service still starts with such a value, and logs a warning.`,
 		RunE: func(cmd *cobra.Command, files []string) error {
 			if len(files) == 0 {
 				files = settings.Existing(dir)

@@ -30,11 +30,11 @@ func containerCommand() *cobra.Command {
 The first start creates the store on the devices in /dev/ashlar or, without any, in a file on
 the volume at /data. The environment configures it:
 
-  ASHLAR_ACCESS_KEY, ASHLAR_SECRET_KEY   the root key
+  ASHLAR_ACCESS_KEY, ASHLAR_SECRET_KEY   the root key (required)
   ASHLAR_BUCKETS                         buckets to create, separated by commas
   ASHLAR_PROVISION_FILE                  a file for "ashlar provision", applied at every start
   ASHLAR_CAPACITY                        upper limit of the objects' file (default: the volume's size)
-  ASHLAR_CODE                            erasure code at the first start (default: by the devices)
+  ASHLAR_CODE                            erasure code of a new store (default: depends on its disks)
   ASHLAR_GATEWAY_CONFIG                  further lines of gateway.toml
   ASHLAR_DAEMON_CONFIG                   further lines of daemon.toml
   ASHLAR_KEYRING_FILE                    the encryption keys (default: created at the first start)
@@ -48,11 +48,12 @@ Three or more containers form a cluster with:
   ASHLAR_PEERS                           the DNS names of all, in the same order everywhere
   ASHLAR_CLUSTER_SECRET                  the source of their certificates and default keyring
   ASHLAR_NAME                            which of them this is (default: the hostname)
-  ASHLAR_ZONE, ASHLAR_RACK               its failure domains
+  ASHLAR_ZONE, ASHLAR_RACK               its zone, and the machine on which it runs
 
-The root key, the cluster secret and the zone can come from files: append _FILE to the name.
+The root key, the cluster secret, the zone and the alert settings can come from files: append _FILE
+to the variable's name.
 
-The image also accepts the command and the variables of MinIO: see replace-minio.md.`,
+The image also accepts the command and the variables of MinIO: see docs/tasks/replace-minio.md.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			limitHeap()
@@ -130,9 +131,11 @@ func containerOkToStopCommand() *cobra.Command {
 		Long: `Check that the cluster can spare this container, as "ashlar host ok-to-stop" does.
 
 The exit code is 0 if it can or if the container is not part of a cluster, and 3 otherwise.
-With --timeout it waits, as a preStop hook needs, and then keeps the others waiting for a minute
-or until this container has stopped. The wait also ends with 0 after ten seconds
-without a placement quorum, or in which all others wait too, so that an entire cluster can stop.`,
+With --timeout, the command waits for its turn, as a preStop hook needs. After it has returned 0,
+the other containers get no turn for a minute, or until this one has stopped.
+
+So that an entire cluster can stop, the wait also ends with 0 after ten seconds in which there is
+no placement quorum, or in which all other containers are waiting or stopping too.`,
 		Args: cobra.NoArgs,
 	}
 	wait := cmd.Flags().Duration("timeout", 0, "maximum wait until the cluster can spare it")
@@ -152,9 +155,9 @@ does the same.
 
 In a cluster, start all containers as usual, and run this inside one of them. If two of the first
 three have lost their volumes, or the volumes come from another namespace, the placement quorum
-continues from the newest member that is left. Then it recovers the metadata and the objects, if
-they need that. If two containers have lost their disks too, the last writes may be lost, and
-it needs --accept-data-loss. It changes nothing in a store that works.
+continues from the newest member that is left. Then the command recovers the metadata and the
+objects, if they need that. If two containers have lost their disks too, the last writes may be
+lost, and the command needs --accept-data-loss. It changes nothing in a store that works.
 
 For a single container, run this in place of the default command, with an empty volume, the
 store's devices and a copy of its keyring. Then start the container as usual.
@@ -175,13 +178,13 @@ func containerRestoreCommand() *cobra.Command {
 		Short: "Restore a backup of the containers' metadata",
 		Long: `Restore a backup of the containers' metadata, as "ashlar restore" does on servers.
 
-Run this inside a running container; in a cluster, all must run. It asks, stops S3 in all
-containers until it is done, and backs up the present state so that you can undo the restore.
-Objects that were written after the backup are no longer listed. Without FILE, it names the
-backups on this container's volume. FILE "-" is standard input.
+Run this inside a running container; in a cluster, all must run. The command asks, and stops S3 in
+all containers until it is done. If all metadata shards serve, it first backs up the present state,
+so that you can undo the restore. Objects that were written after the backup in FILE are no longer
+listed. Without FILE, it names the backups on this container's volume. FILE "-" is standard input.
 
-A single container that does not start can run this in place of its default command.
-If it is interrupted, run it again.` + backupURLHelp,
+A single container that does not start can run this in place of its default command. It then
+neither asks nor backs up the present state. If a restore is interrupted, run it again.` + backupURLHelp,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 { // the image has no ls
 				return exit.Errorf(exit.Usage, "name a backup. This container has:\n  %s", cmp.Or(strings.Join(container.Backups(), "\n  "), "none"))

@@ -42,9 +42,9 @@ func devCommand() *cobra.Command {
 		Short: "Run a complete test cluster on this machine",
 		Long: `Run a complete cluster on this machine, for evaluation and for fault tests.
 
-The disks are sparse files in --dir, unless --devices names others. An existing directory is
-restarted with its topology and data. The root access key comes from ASHLAR_ACCESS_KEY and
-ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
+The disks are sparse files in --dir, unless --devices names others. If --dir already has a
+cluster, that starts again with its topology and data. The root key comes from ASHLAR_ACCESS_KEY
+and ASHLAR_SECRET_KEY. Without them, a cluster keeps its root key, and a new one generates it.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			log, err := (&serviceFlags{logLevel: logLevel}).logger()
@@ -86,7 +86,7 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 	f.IntVar(&cfg.Hosts, "hosts", cfg.Hosts, "hosts per zone")
 	f.IntVar(&cfg.Disks, "disks", cfg.Disks, "disks per host")
 	f.IntVar(&cfg.Members, "members", cfg.Members, "members of the placement quorum: 1, 3, 5 or 7")
-	f.IntVar(&cfg.Gateways, "gateways", 2, "gateways; only with --processes")
+	f.IntVar(&cfg.Gateways, "gateways", 2, "number of gateways; only with --processes")
 	f.Var(sizeFlag{&cfg.MetadataCache}, "metadata-cache", "metadata cache of each host, for example 1GiB")
 	f.BoolVar(&cfg.ReadCache, "read-cache", true, "cache frequently read data; with --read-cache=false every read goes to the disks")
 	f.Var(sizeFlag{&cfg.DiskBytes}, "disk-size", "size of each disk that is a file, for example 4GiB")
@@ -97,7 +97,7 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 	f.BoolVar(&cfg.SetupDefaults, "setup-defaults", false, "use the sizes, times and numbers of shards and placement groups of an installed cluster, where no flag sets them")
 	f.StringSliceVar(&cfg.Devices, "devices", nil, "devices to use instead of files, zones × hosts × disks of them")
 	f.DurationVar(&cfg.ScrubPeriod, "scrub-period", 0, "time in which every byte of a disk is verified, for example 1m (default 336h)")
-	f.DurationVar(&cfg.OutAfter, "out-after", cfg.OutAfter, "how long a host may be down before it is marked out and its data is rebuilt; a disk gets a tenth of it")
+	f.DurationVar(&cfg.OutAfter, "out-after", cfg.OutAfter, "for a new cluster: how long a host may be down before it is marked out and its data is rebuilt; a disk gets a tenth of that time")
 	f.StringSliceVar(&cfg.KMSKeys, "kms-keys", nil, "names of SSE-KMS encryption keys, created in --dir/etc/keyring when they are new")
 	f.Var(sizeFlag{&cfg.PartitionBytes}, "partition-size", "metadata size at which a bucket partition splits (default 2GiB)")
 	f.DurationVar(&cfg.LifecycleDay, "lifecycle-day", 0, "length of a day for lifecycle rules, for example 10s (default 24h)")
@@ -117,7 +117,7 @@ ASHLAR_SECRET_KEY; without them, a new cluster generates one.`,
 	f.StringSliceVar(&cfg.OIDCIssuers, "oidc-issuers", nil, "`URLs` of the OpenID Connect providers whose tokens AssumeRoleWithWebIdentity accepts")
 	f.StringSliceVar(&cfg.TrustedProxies, "trusted-proxies", cfg.TrustedProxies, "`addresses` and networks of proxies trusted to report the client's address; '' for none")
 	f.DurationVar(&cfg.ShutdownDelay, "shutdown-delay", 0, "how long a stopping gateway keeps serving while it reports that it is not ready")
-	f.DurationVar(&cfg.ShutdownGrace, "shutdown-grace", cfg.ShutdownGrace, "how long requests in flight may then run")
+	f.DurationVar(&cfg.ShutdownGrace, "shutdown-grace", cfg.ShutdownGrace, "how long requests in flight may run after --shutdown-delay")
 	f.StringVar(&cfg.ObjectOwnership, "object-ownership", "", "default object ownership of new buckets (default BucketOwnerEnforced)")
 	f.StringVar(&cfg.Admin, "admin-listen", cfg.Admin, "address of the admin endpoint")
 	f.StringVar(&cfg.Console, "console-listen", cfg.Console, "address of the console for browsers; a port 0 is chosen once and stays, '' for none")

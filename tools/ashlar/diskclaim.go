@@ -24,7 +24,7 @@ reason and left untouched, unless --accept-erasure names its serial number.
 
 A directory can take the place of a device. Its disk is a file that takes space as it fills.`,
 	}
-	allBlank := cmd.Flags().Bool("all-blank", false, "all devices of the configuration that are blank")
+	allBlank := cmd.Flags().Bool("all-blank", false, `claim all blank devices that match "disks" in the configuration, but no directories`)
 	return claiming(cmd, func(c *drives.Claim, args []string) error {
 		switch {
 		case *allBlank && len(args) == 0:
@@ -43,7 +43,7 @@ func claiming(cmd *cobra.Command, run func(*drives.Claim, []string) error) *cobr
 	var c drives.Claim
 	f := cmd.Flags()
 	configFlag(cmd)
-	f.StringVar(&c.Erase, "accept-erasure", "", "erase what the device holds, if it has this `serial` number (or name)")
+	f.StringVar(&c.Erase, "accept-erasure", "", "erase what the device holds, if it has this `serial` number, or has none and this name, such as sdb")
 	directoryFlags(f, &c.Directory)
 	f.DurationVar(&c.Measure, "measure", 20*time.Second, "duration of the disk's baseline benchmark; 0 skips it")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
@@ -94,8 +94,9 @@ a restart. If necessary, "disks" in the daemon's configuration is updated. DEVIC
 directory. It defaults to the only blank drive, or the blank one in the old disk's bay.
 
 The command asks first if the old disk is healthy, if a smaller drive costs usable capacity, or
-if it has chosen a directory or a drive outside "disks". In the first and last case, --yes needs
-the DEVICE. A drive that cannot hold its share of the data is rejected.
+if it has itself chosen a directory, or a drive outside "disks". With --yes, you must name the
+DEVICE if the old disk is healthy, or if the command would make such a choice. A drive that cannot
+hold its share of the data is rejected.
 
 Leave an old drive that still responds plugged in. It is renamed to "DISK (replaced)", and its data
 is copied. It serves reads until "ashlar status" says that it is safe to pull.`,

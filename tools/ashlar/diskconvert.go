@@ -16,7 +16,8 @@ func diskConvertCommand() *cobra.Command {
 
 Up to version 5, that file was created sparse and as long as the disk's
 capacity. This command replaces it with a packed file, which any backup program
-can copy. Version 5 cannot read that: run it with --sparse before a downgrade.
+can copy. Version 5 cannot read a packed file, so run this command with --sparse
+before a downgrade.
 
 Stop the daemon or the container first. The file system needs free space for a
 copy of the content. If the command is interrupted, the disk is unchanged.`,

@@ -79,8 +79,9 @@ func diskGrowCommand() *cobra.Command {
 		Long: `Enlarge a disk of this host whose device or file system has grown. A disk cannot shrink.
 
 The daemon closes the disk and opens it again with all its data. Requests may fail meanwhile,
-unless the cluster is HEALTHY and survives the loss of a disk. If they may, the command asks
-first for a device. A directory then grows at the daemon's next start, or at once with --yes.`,
+unless the cluster is HEALTHY and survives the loss of a disk. If requests may fail, the command
+asks before it grows a device. For a directory it does not ask: the disk then grows at the daemon's
+next start, or at once with --yes.`,
 		Example: "  ashlar disk grow b1/d02",
 		Args:    exactArgs(1, "a disk, a device or a directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -109,8 +110,8 @@ The command names the drive and asks. It rejects a disk that is not safe to pull
 label, or the files of a directory. The objects' bytes stay on the drive.
 
 With --erase, the entire drive is then overwritten with zeros and read back. To repeat an
-interrupted erasure, name the blank device. Overwriting does not reach replaced sectors or the spare
-blocks of an SSD.`,
+interrupted erasure, name the blank device, with --erase. Overwriting does not reach replaced
+sectors or the spare blocks of an SSD. --erase is rejected for a directory.`,
 		Example: "  ashlar disk release b1/d02\n  ashlar disk release /dev/sdc --erase",
 		Args:    exactArgs(1, "a disk or a device"),
 	}

@@ -20,8 +20,8 @@ func diskLocateCommand() *cobra.Command {
 		Long: `Show where a disk is, and turn on its drive bay's LED.
 
 The LED needs root on the disk's host and an enclosure with SCSI Enclosure Services. It stays
-on while the command runs. For a drive that has left the bus, it is that of the bay in which the
-daemon last opened it.`,
+on while the command runs. If the kernel has lost the drive, the command lights the bay in which
+the daemon last opened that drive.`,
 		Example: "  ashlar disk locate b1/d02",
 		Args:    cobra.ExactArgs(1),
 	}

@@ -15,8 +15,9 @@ func durabilityCommand() *cobra.Command {
 		Short: "Estimate the probability of losing an object within a year",
 		Long: `Estimate the probability of losing an object within a year, and show the inputs.
 
-The layout, the scrub age, past disk failures and recent rebuild speeds are measured. The other
-inputs are assumed and marked as such. Flags override inputs.`,
+The layout, the scrub age and the speed of recent rebuilds are measured. Past disk failures count
+only if there are enough to show a higher rate than the assumed one. The output names the source
+of each input, and calls the assumed ones "stated". Flags override inputs.`,
 		Example: "  ashlar durability --failure-rate 0.03 --repair-time 72h",
 		Args:    cobra.NoArgs,
 	}, operate.Durability, &operate.Durable{}, func([]string) ([]string, error) {

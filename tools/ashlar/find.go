@@ -34,8 +34,8 @@ func findCommand() *cobra.Command {
   ashlar find photos --meta camera --storage-class STANDARD_IA --json`,
 		Long: `Find the current objects of a bucket that meet all conditions, sorted by key.
 
-Values must match exactly; only metadata names and classes are case-insensitive. A search can have
-ten tags and metadata items. Write = within a name as \=. Programs should use --json, because keys
+Values must match exactly; only metadata names and classes are case-insensitive. You can give --tag
+and --meta ten times in total. Write = within a name as \=. Programs should use --json, because keys
 with control characters are printed quoted. The result includes every previously acknowledged
 write, and names the change feed position for which it is exact.
 
@@ -45,10 +45,13 @@ other than STANDARD. Writes do not wait for it. It is rebuilt after a restore or
 it lags by a day or 10,000,000 changes.
 Upgrade all gateways first: a version 1 gateway rejects writes to an indexed bucket.
 
-A search with a NAME=VALUE or such a class costs as much as its most selective one has matches.
-Any other scans all versions under the prefix if it has over about 100,000 matches. A search is
-interrupted if 16 MiB of unread keys change, and may be after 15 minutes. It then prints its last
-key, from which --after continues.
+The cost of a search by tag, metadata or a class other than STANDARD depends on the one of those
+conditions with the fewest matches. But if a NAME without a value matches over about 100,000 objects
+of the bucket, the search scans all versions under the prefix. Any other search also scans, unless
+its range of sizes or of times alone matches fewer objects than that.
+
+A search is interrupted if 16 MiB of keys that it has not reached change, and can be interrupted
+after 15 minutes. It then prints its last key, from which --after continues.
 
 Searching needs ashlar:SearchBucket, which reveals object keys and lets its holder test tags and
 metadata. Creating, dropping or rebuilding the index needs ashlar:SetBucketSearch.`,
@@ -64,10 +67,10 @@ metadata. Creating, dropping or rebuilding the index needs ashlar:SetBucketSearc
 	f.StringArrayVar(&o.tags, "tag", nil, "only objects with this tag, `NAME[=VALUE]`; may be repeated")
 	f.StringArrayVar(&o.metadata, "meta", nil, "only objects with this user metadata, `NAME[=VALUE]`; may be repeated")
 	f.String("storage-class", "", "only objects of this `class`")
-	f.String("after", "", "only keys behind this `key`")
+	f.String("after", "", "only keys that sort after this `key`")
 	f.Uint64("limit", 0, "print at most this many objects; 0 is all")
 	f.BoolVar(&o.asJSON, "json", false, "print JSON lines")
-	f.BoolVar(&o.noWait, "no-wait", false, "fail while the index is being built")
+	f.BoolVar(&o.noWait, "no-wait", false, "fail instead of waiting while the index is being built")
 	f.BoolVar(&o.start, "start", false, "create the index without searching")
 	f.BoolVar(&o.stop, "stop", false, "drop the index")
 	f.BoolVar(&o.rebuild, "rebuild", false, "drop and rebuild the index")

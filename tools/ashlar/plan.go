@@ -48,7 +48,7 @@ func applyCommand() *cobra.Command {
 		Long: `Start a plan that ashlar plan has shown.
 
 New data goes to the new disks immediately, and existing data follows in the background: see
-ashlar moves. A rewrite follows the rebalancing, and is done by the gateways. Reads and writes
+ashlar moves. A rewrite waits for the rebalancing, and is done by the gateways. Reads and writes
 continue. An outdated plan is rejected with exit code 4. It is safe to repeat the command.`,
 		Example: "  ashlar apply plan-3f9a12bc --wait",
 		Args:    exactArgs(1, "the ID of a plan: `ashlar plan` shows it"),
@@ -148,7 +148,7 @@ New data goes elsewhere immediately. It is safe to repeat the command.`,
 	}
 	f := cmd.Flags()
 	f.BoolVar(&drain.Wait, "wait", false, "return when it is empty; progress goes to standard error")
-	f.BoolVar(&drain.Cancel, "cancel", false, "stop the drain: it keeps the data that has not finished moving")
+	f.BoolVar(&drain.Cancel, "cancel", false, "stop the drain; data that has finished moving stays on the other disks")
 	f.BoolVar(&drain.AcceptLess, "accept-less-redundancy", false, "proceed even if the cluster tolerates fewer failures without it")
 	return onFormed(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, args []string) error {
 		drain.Name = args[0]

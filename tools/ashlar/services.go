@@ -24,7 +24,7 @@ import (
 
 func daemonCommand() *cobra.Command {
 	var cmd *cobra.Command
-	cmd = serviceCommand("daemon", "Run a host: its disks, its share of the bytes and of the metadata", func(ctx context.Context, cfg daemon.Config, log *slog.Logger) error {
+	cmd = serviceCommand("daemon", "Run the daemon of a host, which stores pieces and metadata", func(ctx context.Context, cfg daemon.Config, log *slog.Logger) error {
 		return runDaemon(ctx, cfg, drives.FollowDisks(flagValue(cmd, "config"), cfg.Disks), log)
 	})
 	return cmd

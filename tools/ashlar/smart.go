@@ -30,7 +30,8 @@ and ashlar disk list.
 
 ashlar-smart.timer runs this command, because it needs CAP_SYS_RAWIO and, for NVMe,
 CAP_SYS_ADMIN, which the daemon does not have. It is not an error if smartctl (package
-smartmontools) is missing or a disk has no SMART data.`,
+smartmontools) is missing or a disk has no SMART data. With spin-down in daemon.toml, drives
+that were idle since the last run are skipped.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			tool, err := smart.Tool()
