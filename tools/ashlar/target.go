@@ -21,8 +21,15 @@ const selectsCluster = "ashlar-selects-cluster"
 var readOnly = []string{"audit", "capacity", "changes", "durability", "events", "explain", "find", "groups", "list", "locate", "moves",
 	"ok-to-stop", "placement-groups", "plan", "report", "secret", "settings", "show", "status", "trace", "verify"}
 
+// changingFlags are the flags with which a read-only command changes a cluster.
+var changingFlags = map[string][]string{
+	"ashlar changes":     {"start", "stop"},
+	"ashlar find":        {"start", "stop", "rebuild"},
+	"ashlar site verify": {"repair"},
+}
+
 func changesCluster(cmd *cobra.Command) bool {
-	if cmd.Name() == "changes" && (cmd.Flags().Changed("start") || cmd.Flags().Changed("stop")) {
+	if slices.ContainsFunc(changingFlags[cmd.CommandPath()], cmd.Flags().Changed) {
 		return true
 	}
 	return !slices.Contains(readOnly, cmd.Name()) && cmd.CommandPath() != "ashlar backup create"
@@ -123,7 +130,7 @@ func resolveCluster(cmd *cobra.Command, args []string, installed func() (*connec
 			}
 		}
 		return nil
-	case cmd.Parent().Name() == "dev", cmd.Name() == "verify" && len(args) == 0: // only for a dev cluster
+	case cmd.Parent().Name() == "dev", cmd.CommandPath() == "ashlar inspect verify" && len(args) == 0: // only for a dev cluster
 		return nil
 	case flags.Changed("placement"), flags.Changed("config"), cmd.Name() == "add" && flags.Changed("keyring"), flagValue(cmd, "endpoint") != "":
 		return clearFlag(cmd, "dir")

@@ -71,6 +71,9 @@ func TestWhichClusterACommandUses(t *testing.T) {
 		{line: "keyring forget --gateway g1", dir: here},
 		{line: "keyring add --file keyring", installed: true},
 		{line: "dev kill-disk", installed: true, dir: here},
+		{line: "inspect verify", installed: true, dir: here},
+		{line: "audit verify", installed: true, says: "using the cluster of /etc/ashlar"},
+		{line: "site verify --repair", installed: true, says: "using the cluster of /etc/ashlar"},
 		{line: "gc release", env: "127.0.0.1:1", installed: true, dir: here, admin: "127.0.0.1:1"},
 		{line: "gc release --dir ashlar-dev", env: "127.0.0.1:1", dir: here},
 	} {
@@ -96,6 +99,22 @@ func TestWhichClusterACommandUses(t *testing.T) {
 	}
 }
 
+// Without ./ashlar-dev, a command that keeps the default of --dir would never reach the installed cluster.
+func TestEveryCommandFindsTheInstalledCluster(t *testing.T) {
+	t.Chdir(t.TempDir())
+	installed := func() (*connect.ServiceFiles, error) { return &connect.ServiceFiles{}, nil }
+	for _, cmd := range allCommands(root()) {
+		path, dir := cmd.CommandPath(), cmd.Flags().Lookup("dir")
+		if dir == nil || dir.Annotations[selectsCluster] == nil || strings.HasPrefix(path, "ashlar dev ") || path == "ashlar inspect verify" {
+			continue
+		}
+		err := resolveCluster(cmd, nil, installed)
+		if err != nil || dir.Value.String() != "" {
+			t.Errorf("%s: --dir %q, %v", path, dir.Value, err)
+		}
+	}
+}
+
 func TestAChangeNamesItsCluster(t *testing.T) {
 	t.Setenv("ASHLAR_SECRET_KEY", "secret")
 	t.Setenv("ASHLAR_ACCESS_KEY", "key")
@@ -104,6 +123,9 @@ func TestAChangeNamesItsCluster(t *testing.T) {
 		"gc release --json --admin 127.0.0.1:1": "Using the cluster at 127.0.0.1:1\n",
 		"gc status --json --admin 127.0.0.1:1":  "",
 		"changes photos --stop":                 "Using the cluster at http://127.0.0.1:1\n",
+		"find photos --rebuild":                 "Using the cluster at http://127.0.0.1:1\n",
+		"site verify --repair":                  "Using the cluster at http://127.0.0.1:1\n",
+		"site verify":                           "",
 		"user delete ann":                       "Using the cluster at http://127.0.0.1:1\n",
 	} {
 		var out, said bytes.Buffer
