@@ -70,7 +70,7 @@ func s3Command(operation, short string) *cobra.Command {
 	case s3.List:
 		f.IntVar(&o.Objects, "objects", 0, "objects that each listing must read from the bucket (default as many as make 1 GiB, at most 1000)")
 	default:
-		f.IntVar(&o.Objects, "objects", 0, "objects to store and use (default as many as make 1 GiB, up to 2000, but at least twice --concurrent)")
+		f.IntVar(&o.Objects, "objects", 0, "objects to store, and then read from or delete (default as many as make 1 GiB, up to 2000, but at least twice --concurrent)")
 	}
 	return c
 }
