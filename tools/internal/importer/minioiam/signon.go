@@ -105,8 +105,12 @@ type oidcSettings struct {
 func (r *Part) planSignOn() {
 	r.signOnGroups = map[string][]string{}
 	settings := signOnSettings{LDAP: r.ldapSettings(), OIDC: r.oidcSettings()}
+	for item, policies := range sorted(r.signOnGroups) {
+		r.reportNotes(item, policies)
+	}
 	for name, m := range sorted(r.externalUsers()) {
-		switch item := kindUser.Item(r.person(name)); {
+		item := kindUser.Item(r.person(name))
+		switch {
 		case isDN(name):
 			r.report(Failed, item, "single sign-on gives policies to groups of LDAP, not to a user: put the user into a group, and list that in [ldap.policies] with "+m.Policy)
 		case settings.OIDC != nil:
@@ -114,6 +118,7 @@ func (r *Part) planSignOn() {
 		default:
 			r.report(Failed, item, "users of OpenID Connect are not imported: set up single sign-on, and give its group the policies "+m.Policy)
 		}
+		r.reportNotes(item, r.attached(m))
 	}
 	if settings == (signOnSettings{}) {
 		return
@@ -153,6 +158,7 @@ func (r *Part) ldapSettings() *ldapSettings {
 		for dn, policies := range sorted(groups) {
 			r.report(Failed, kindGroup.Item(dn), "groups of LDAP need single sign-on, and MinIO shows no directory: set up [ldap] in gateway.toml, "+
 				"and list the group in [ldap.policies] with "+strings.Join(policies, ","))
+			r.reportNotes(kindGroup.Item(dn), policies)
 		}
 		return nil
 	}

@@ -34,7 +34,12 @@ func recordedMinIO(t *testing.T, info string) signed.Client {
 }
 
 func signOnOf(t *testing.T, providers *Providers) (settings, lines string) {
-	export := &Export{policies: map[string]json.RawMessage{"readwrite": allOfS3, "Back Office": allOfS3},
+	return signOnWith(t, providers, allOfS3)
+}
+
+// signOnWith gives every policy of the export the same document.
+func signOnWith(t *testing.T, providers *Providers, document json.RawMessage) (settings, lines string) {
+	export := &Export{policies: map[string]json.RawMessage{"readwrite": document, "Back Office": document},
 		groupPolicies:    map[string]mapping{"cn=staff,dc=example,dc=org": {"Back Office,gone"}},
 		externalPolicies: map[string]mapping{"cn=bob,dc=example,dc=org": {"readwrite"}, "c29tZS1oYXNo": {"readwrite"}}}
 	if err := json.Unmarshal([]byte(`{"svc":{"parent":"c29tZS1oYXNo","claims":{"sub":"7","name":["odd"],"email":"eve@example.org"}}}`), &export.accounts); err != nil {
@@ -82,6 +87,25 @@ func TestMappingsBecomeSignOnSettings(t *testing.T) {
 	if _, err := AskProviders(t.Context(), source); err == nil {
 		t.Error("a response that cannot be decrypted counts as no providers")
 	}
+}
+
+func TestChangedPoliciesOfPeopleAreReported(t *testing.T) {
+	const (
+		document = `{"Statement":{"Effect":"Deny","Action":"s3:GetObject","Resource":"*","Condition":{"StringEquals":{"unknown":"x"}}}}`
+		url      = "https://id.example/.well-known/openid-configuration"
+	)
+	for item, providers := range map[string]*Providers{
+		"group cn=staff,dc=example,dc=org":               {LDAP: []Provider{{Settings: map[string]string{"group_search_filter": "(member=%d)"}}}},
+		"OpenID Connect users with the policy readwrite": {OpenID: []Provider{{Settings: map[string]string{"config_url": url}}}},
+		"OpenID Connect provider " + url:                 {OpenID: []Provider{{Settings: map[string]string{"config_url": url, "role_policy": "readwrite"}}}},
+	} {
+		_, lines := signOnWith(t, providers, json.RawMessage(document))
+		wantParts(t, lines, "changed "+item+": s3:GetObject: a Deny statement now denies more")
+	}
+
+	// The report advises giving these their policies by hand.
+	_, lines := signOnWith(t, nil, json.RawMessage(document))
+	wantParts(t, lines, "changed group cn=staff,dc=example,dc=org: s3:GetObject:", "changed user cn=bob,dc=example,dc=org: s3:GetObject:")
 }
 
 func TestUsualScopesAreLeftToTheGateway(t *testing.T) {

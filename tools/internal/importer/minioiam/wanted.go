@@ -124,9 +124,14 @@ func (r *Part) planUser(source string, p *planned) {
 	if p.dormant {
 		r.report(Changed, kindUser.Item(source), "its access keys are inactive, because MinIO uses LDAP and therefore rejects its local users")
 	}
-	for _, name := range r.policiesOf(p) {
+	r.reportNotes(kindUser.Item(source), r.policiesOf(p))
+}
+
+// reportNotes prints what the translation has changed in the policies of a user or a group of people.
+func (r *Part) reportNotes(item string, policies []string) {
+	for _, name := range policies {
 		for _, note := range r.wants[kindPolicy][name].notes {
-			r.report(Changed, kindUser.Item(source), note+" (policy "+name+")")
+			r.report(Changed, item, note+" (policy "+name+")")
 		}
 	}
 }
