@@ -485,7 +485,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	}
 	if users, ok := opt.Credentials.(*directory.Directory); ok && opt.providers != nil {
 		opt.signOn = signon.New(opt.providers, users, opt.Log)
-		opt.signOn.UseMinIOPolicies(minioadmin.PolicyForSignOn)
+		opt.signOn.UseMinIOPolicies(minioadmin.PolicyForSignOn, minioadmin.StoredPolicyName)
 	}
 	opt.sites = opt.openSites(backend, storeOpt.RecordFormats)
 	opt.recordFormats = storeOpt.RecordFormats

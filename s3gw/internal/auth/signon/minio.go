@@ -17,8 +17,11 @@ import (
 // FindPolicy returns the IAM name of the policy that mc knows by a name, or "" if there is none.
 type FindPolicy func(ctx context.Context, d *directory.Directory, a *iam.Account, name string) (string, error)
 
-// UseMinIOPolicies must precede the first use of a Service whose provider has MinIOPolicies.
-func (s *Service) UseMinIOPolicies(find FindPolicy) { s.findPolicy = find }
+// UseMinIOPolicies must precede the first use of a Service whose provider has MinIOPolicies. find is for
+// a sign-in, and may create the policy. findStored only reads.
+func (s *Service) UseMinIOPolicies(find, findStored FindPolicy) {
+	s.findPolicy, s.findStoredPolicy = find, findStored
+}
 
 // claimNamesPolicies reports whether each group is the name of a policy.
 func (c *OIDCConfig) claimNamesPolicies() bool { return c.MinIOPolicies && len(c.Policies) == 0 }
@@ -70,4 +73,24 @@ func (s *Service) resolvePolicies(ctx context.Context, u oidc.User, c *directory
 		}
 	}
 	return nil
+}
+
+// storedPolicies returns oidc.policies with IAM's names. It leaves out the policies that IAM does not have.
+func (s *Service) storedPolicies(ctx context.Context, a *iam.Account) (Policies, error) {
+	if !s.cfg.OIDC.MinIOPolicies {
+		return s.cfg.OIDC.Policies, nil
+	}
+	stored := Policies{}
+	for group, names := range s.cfg.OIDC.Policies {
+		for _, name := range names {
+			found, err := s.findStoredPolicy(ctx, s.users, a, name)
+			if err != nil {
+				return nil, err
+			}
+			if found != "" {
+				stored[group] = append(stored[group], found)
+			}
+		}
+	}
+	return stored, nil
 }

@@ -2,13 +2,16 @@ package signon_test
 
 import (
 	"errors"
+	"fmt"
 	"net/url"
 	"strings"
 	"testing"
 	"time"
 
+	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/auth/signon"
 	"ashlar/s3gw/internal/minio/minioadmin"
+	"ashlar/s3gw/minioapi"
 	"ashlar/s3gw/s3"
 )
 
@@ -18,7 +21,7 @@ func likeMinIO(t *testing.T, listed signon.Policies, claim any) *site {
 	cfg := s.config()
 	cfg.OIDC.MinIOPolicies, cfg.OIDC.Policies, cfg.OIDC.RedirectURL = true, listed, "https://console.test/oauth_callback"
 	s.start(cfg)
-	s.service.UseMinIOPolicies(minioadmin.PolicyForSignOn)
+	s.service.UseMinIOPolicies(minioadmin.PolicyForSignOn, minioadmin.StoredPolicyName)
 	s.claims["groups"] = claim
 	return s
 }
@@ -125,5 +128,22 @@ func TestUnencryptedNeedsItsKey(t *testing.T) {
 		if problems != want {
 			t.Errorf("unencrypted = %t: %d problems", unencrypted, problems)
 		}
+	}
+}
+
+func TestARenamedGroupIsNoticedByMcsNameOfItsPolicy(t *testing.T) {
+	const shown = "no writes"
+	s := likeMinIO(t, signon.Policies{"staff": {"readwrite"}, "limited": {shown}, "other": {"writeonly", "missing"}}, []string{"staff", "limited"})
+	s.want(s.iam(root, "CreatePolicy", "PolicyName", minioapi.HashedName(shown, "", minioapi.OtherNameMax),
+		"Path", directory.MinIOPathOf(shown), "PolicyDocument", denyPut), "<Arn>")
+	all := s.signOn("ann")
+	s.can("Get", all...)
+
+	s.with(func() { s.claims["groups"] = []string{"staff", "renamed"} })
+	_, err := s.finish()
+	s.want(fmt.Sprint(err), "may have been renamed")
+	s.want(fmt.Sprint(s.groupsStatus()), "may have been renamed")
+	if unused := must(s.users.FindPolicy(t.Context(), s.users.Operator(), "writeonly")); unused != nil {
+		t.Error("the search for denials has created a policy")
 	}
 }

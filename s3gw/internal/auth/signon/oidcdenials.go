@@ -36,7 +36,7 @@ func (s *Service) doubtRename(ctx context.Context, p *directory.Principal, c *di
 	if err != nil || len(c.Policies) == 0 {
 		return err
 	}
-	missed, err := s.denyingGroups(ctx, a, s.cfg.OIDC.Policies)
+	missed, err := s.denyingOIDCGroups(ctx, a)
 	missed = slices.DeleteFunc(missed, func(group string) bool { return slices.Contains(c.Groups, group) || groupID.MatchString(group) })
 	if err != nil || len(missed) == 0 {
 		return err
@@ -64,6 +64,14 @@ func (s *Service) doubtRename(ctx context.Context, p *directory.Principal, c *di
 	return nil
 }
 
+func (s *Service) denyingOIDCGroups(ctx context.Context, a *iam.Account) ([]string, error) {
+	listed, err := s.storedPolicies(ctx, a)
+	if err != nil {
+		return nil, err
+	}
+	return s.denyingGroups(ctx, a, listed)
+}
+
 func renamedGroupProblem(group string) string {
 	return "the group " + group + " has a denial, and may have been renamed. An administrator must correct oidc.policies, or have a member of that group sign in"
 }
@@ -82,7 +90,7 @@ func (s *Service) reportedSince(ctx context.Context, a *iam.Account, groups []st
 
 // checkOIDCGroups fails while doubtRename pauses a user who has credentials.
 func (s *Service) checkOIDCGroups(ctx context.Context, r *job.Runner, a *iam.Account) error {
-	denying, err := s.denyingGroups(ctx, a, s.cfg.OIDC.Policies)
+	denying, err := s.denyingOIDCGroups(ctx, a)
 	if err != nil {
 		return job.Skip(err)
 	}

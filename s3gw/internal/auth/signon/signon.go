@@ -66,10 +66,10 @@ func Open(cfg Config, now func() time.Time) (p *Providers, err error) {
 // Service is safe for concurrent use. A nil Service has no provider.
 type Service struct {
 	*Providers
-	users                *directory.Directory
-	log                  *slog.Logger
-	oidcSlots, ldapSlots slots
-	findPolicy           FindPolicy
+	users                        *directory.Directory
+	log                          *slog.Logger
+	oidcSlots, ldapSlots         slots
+	findPolicy, findStoredPolicy FindPolicy
 	// change is the request that signs in with a password, if it is audited.
 	change *audit.Change
 }

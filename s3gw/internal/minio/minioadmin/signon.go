@@ -30,3 +30,10 @@ func PolicyForSignOn(ctx context.Context, d *directory.Directory, a *iam.Account
 	}
 	return "", errRaced
 }
+
+// StoredPolicyName is PolicyForSignOn without a write: it returns "" for a canned policy that has not been used yet.
+func StoredPolicyName(ctx context.Context, d *directory.Directory, a *iam.Account, shown string) (string, error) {
+	c := &call{Directory: d, ctx: ctx, account: a}
+	m, err := c.findOwnPolicy(shown)
+	return m.row.GetName(), err
+}
