@@ -14,7 +14,8 @@ var minioBucketActions = words(`s3:ListenBucketNotification s3:ForceDeleteBucket
 
 const userWithoutAccount = "arn:aws:iam:::user/"
 
-// HasMinIOForms reports whether a bucket policy has a form that versions 1 to 5 read as a denial of everything.
+// HasMinIOForms reports whether a policy has a form that versions 1 to 5 read as a denial of everything.
+// In an identity policy, that is one of MinIO's actions in a Deny or in NotAction.
 func (p *Policy) HasMinIOForms() bool { return p.minioForms }
 
 // acceptMinIOForm reports whether the document may have such a form, and notes that it has one.
@@ -24,8 +25,7 @@ func (b *builder) acceptMinIOForm() bool {
 }
 
 // isMinIOAction reports whether an action or wildcard matches one of MinIO's actions, and none of AWS's.
-func isMinIOAction(name string) bool {
-	p, _ := parsePattern(lower(name), true, nil)
+func isMinIOAction(p pattern) bool {
 	if !matchesAny(&p, minioBucketActions) || matchesAny(&p, others) {
 		return false
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -165,7 +166,7 @@ type builder struct {
 	kind   Kind
 	bucket string
 	minio  bool
-	// minioForms is set by acceptMinIOForm.
+	// minioForms becomes the result of Policy.HasMinIOForms.
 	minioForms bool
 	// variables is nil in a document without them.
 	variables func(name string) bool
@@ -287,6 +288,9 @@ func (b *builder) statement(o object) (*statement, string, error) {
 		return nil, "", errors.New("missing required field Resource, or one where it cannot stand")
 	case s.notPrincipals && b.kind == Trust:
 		return nil, "", errors.New("NotPrincipal cannot stand in a trust policy")
+	}
+	if b.kind == Identity && (s.deny || s.notActions) && slices.ContainsFunc(s.actions, isMinIOAction) {
+		b.minioForms = true
 	}
 	return s, sid, nil
 }
@@ -417,7 +421,8 @@ func (b *builder) actions(v any) (out []pattern, unknown string, err error) {
 	for i, name := range names {
 		service, action, ok := strings.Cut(lower(name), ":")
 		valid := name == "*" || name == "*:*" && b.kind == Identity || ok && action != "" && isService(service)
-		if b.kind == Bucket && isMinIOAction(name) {
+		out[i], _ = parsePattern(lower(name), true, nil)
+		if b.kind == Bucket && isMinIOAction(out[i]) {
 			valid = valid && b.acceptMinIOForm()
 		} else if service == "s3" && !knownAction(name) {
 			valid, unknown = valid && b.kind == Identity, name
@@ -431,7 +436,6 @@ func (b *builder) actions(v any) (out []pattern, unknown string, err error) {
 		if !valid {
 			return nil, "", errInvalidAction
 		}
-		out[i], _ = parsePattern(lower(name), true, nil)
 	}
 	return out, unknown, nil
 }

@@ -72,5 +72,19 @@ func (d *Directory) checkIdentityDocument(text string, bytesMax int) error {
 		}
 		bytesMax = policy.MinIOBytesMax
 	}
-	return checkDocument(text, policy.Identity, d.minio, bytesMax)
+	return d.checkPermissions(text, bytesMax)
+}
+
+// checkPermissions is checkDocument for an identity or session policy, which every gateway must be able to read.
+func (d *Directory) checkPermissions(text string, bytesMax int) error {
+	err := checkDocument(text, policy.Identity, d.minio, bytesMax)
+	if err != nil || d.maps == nil || d.maps().Supports(topology.Level6) {
+		return err
+	}
+	p, err := policy.ParseMinIO([]byte(text), policy.Identity, "")
+	if err == nil && p.HasMinIOForms() {
+		return s3.E(s3.InvalidRequest, "s3:ForceDeleteBucket and s3:ListenBucketNotification need feature level 6 in a Deny or in NotAction, "+
+			"because older gateways would deny everything. Complete the upgrade, and start what is offline: `ashlar status` names those services.")
+	}
+	return err
 }

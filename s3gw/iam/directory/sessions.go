@@ -9,7 +9,6 @@ import (
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/session"
-	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 )
 
@@ -71,7 +70,7 @@ func (d *Directory) Scope(ctx context.Context, a *iam.Account, c *session.Claims
 		if len(text) > scopeBytesMax {
 			return s3.E(s3.PackedPolicyTooLarge, "")
 		}
-		if err := checkDocument(text, policy.Identity, d.minio, scopeBytesMax); err != nil {
+		if err := d.checkPermissions(text, scopeBytesMax); err != nil {
 			return err
 		}
 		c.Scope = []string{text}
