@@ -106,19 +106,15 @@ func (t *translation) keep(s statement) {
 	t.kept = append(t.kept, s)
 }
 
-// keepMinIO adds the part of a statement of MinIO that concerns S3, and its denials of the admin API and of STS.
+// keepMinIO adds the part of a statement of MinIO that concerns S3, and its denials of the admin API.
 func (t *translation) keepMinIO(s statement) {
-	admin := actionsOf("admin:", s)
+	admin := slices.DeleteFunc(slices.Clone(s.Action), func(a string) bool { return !strings.HasPrefix(a, "admin:") })
 	switch {
 	case len(admin) == 0:
 	case s.Effect == "Allow":
 		t.note("mc admin", "its actions were left out: attach AdministratorAccess")
 	case t.kind == policy.Identity: // only a denial keeps a user from changing its secret or creating service accounts
 		t.keep(statement{Effect: s.Effect, Action: admin, Resource: list{"*"}, Condition: s.Condition})
-	}
-	sts := actionsOf("sts:", s)
-	if len(sts) > 0 && s.Effect == "Deny" && t.kind == policy.Identity { // AssumeRole without a role needs no Allow
-		t.keep(statement{Effect: s.Effect, Action: sts, Resource: list{"*"}, Condition: s.Condition})
 	}
 	hadResources := len(s.Resource) > 0
 	s.Action = slices.DeleteFunc(s.Action, func(a string) bool {
@@ -133,10 +129,6 @@ func (t *translation) keepMinIO(s statement) {
 		t.keep(s)
 		t.noteStricter(s)
 	}
-}
-
-func actionsOf(prefix string, s statement) list {
-	return slices.DeleteFunc(slices.Clone(s.Action), func(a string) bool { return !strings.HasPrefix(a, prefix) })
 }
 
 func resourcesOfS3(resources list) (out list) {

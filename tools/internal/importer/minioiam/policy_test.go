@@ -63,27 +63,15 @@ func TestDenialOfAdminActionsIsKept(t *testing.T) {
 	}
 }
 
-func TestDenialOfAssumeRoleIsKept(t *testing.T) {
-	const long = `,"Condition":{"NumericGreaterThan":{"sts:DurationSeconds":"3600"}}`
-	for _, c := range []struct {
-		statement, seconds string
-		want               policy.Decision
-		notes              int
-	}{
-		{`"Effect":"Deny","Action":"sts:AssumeRole"`, "900", policy.Deny, 0},
-		{`"Effect":"Deny","Action":"sts:*","Resource":"arn:aws:s3:::web"`, "900", policy.Deny, 0},
-		{`"Effect":"Deny","Action":"sts:AssumeRole"` + long, "900", policy.None, 0},
-		{`"Effect":"Deny","Action":"sts:AssumeRole"` + long, "7200", policy.Deny, 0},
-		{`"Effect":"Deny","Action":"sts:AssumeRole","Condition":{"StringEquals":{"unknown":"x"}}`, "900", policy.Deny, 1},
-		{`"Effect":"Allow","Action":"sts:AssumeRole"`, "900", policy.None, 0},
-	} {
-		doc, notes, err := identityPolicy([]byte(`{"Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::*"},{`+c.statement+`}]}`), false, bucketNames{})
-		p, _ := policy.Parse([]byte(doc), policy.Identity, "")
-		assume := &policy.Request{Action: "sts:AssumeRole", MinIO: policy.MinIOView{Action: policy.MinIOAssumeRole},
-			Values: func(key string) []string { return map[string][]string{"sts:durationseconds": {c.seconds}}[key] }}
-		read := &policy.Request{Action: "s3:GetObject", Resource: "arn:aws:s3:::web/x"}
-		if err != nil || len(notes) != c.notes || p.Evaluate(assume) != c.want || p.Evaluate(read) != policy.Allow {
-			t.Errorf("%s, %s seconds: %s %q %v", c.statement, c.seconds, doc, notes, err)
+// MinIO applies no policy to AssumeRole. A document that differs from an earlier release's would also make
+// the next run replace the service accounts that have it.
+func TestDenialOfSTSActionsIsLeftOut(t *testing.T) {
+	const allow = `{"Effect":"Allow","Action":"s3:*","Resource":"*"}`
+	for _, action := range []string{"sts:AssumeRoleWithWebIdentity", "sts:*"} {
+		source := `{"Statement":[` + allow + `,{"Effect":"Deny","Action":"` + action + `"}]}`
+		doc, _, err := identityPolicy([]byte(source), false, bucketNames{})
+		if err != nil || doc != string(allOfS3) {
+			t.Errorf("%s: %s %v", action, doc, err)
 		}
 	}
 }
