@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"ashlar"
+	"ashlar/internal/volumefault"
 )
 
 // engineEnd handles the fatal errors of the engine (the embedded etcd), which would panic or end the
@@ -42,9 +43,7 @@ func (e *engineEnd) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field)
 	// Raft has found that the log contradicts the leader's, before a comparison of marks did.
 	if strings.Contains(words, "raft log corrupted") || strings.Contains(words, "conflict with committed entry") {
 		e.log.Error("the placement member ends", "error", e.defective("the engine rejected it: "+words))
-	} else if saysVolumeFails(words) {
-		e.log.Error("the placement member ends", "error", volumeFails(e.cfg, words))
-	} else if entry.Level == zapcore.FatalLevel || saysFull(words) {
+	} else if entry.Level == zapcore.FatalLevel || saysFull(words) || volumefault.InMessage(words) {
 		e.log.Error("the placement member ends", "error", damaged(e.cfg, words))
 	} else {
 		panic(words)
@@ -99,17 +98,6 @@ func isDamage(err error) bool {
 	return !errors.As(err, &errno) && !errors.Is(err, bolterrors.ErrTimeout)
 }
 
-// saysVolumeFails is like saysFull, for a faulty drive or file system. The engine also uses the network, so only
-// errors count that no socket returns.
-func saysVolumeFails(message string) bool {
-	for _, errno := range []syscall.Errno{syscall.EIO, syscall.EROFS, syscall.EUCLEAN, syscall.EREMOTEIO, syscall.ESTALE} {
-		if strings.Contains(message, errno.Error()) {
-			return true
-		}
-	}
-	return false
-}
-
 // volumeFails advises no rebuild: the directory is probably intact, and the next start checks it.
 func volumeFails(cfg *Config, words string) error {
 	return ashlar.E("placement: run", cfg.Name, ashlar.Unavailable, fmt.Errorf("%s: the volume of %s has failed. "+
@@ -117,6 +105,9 @@ func volumeFails(cfg *Config, words string) error {
 }
 
 func damaged(cfg *Config, words string) error {
+	if volumefault.InMessage(words) {
+		return volumeFails(cfg, words)
+	}
 	if saysFull(words) {
 		return ashlar.E("placement: run", cfg.Name, ashlar.Full, fmt.Errorf("%s: free some space on the volume of %s", words, cfg.Dir))
 	}

@@ -61,6 +61,7 @@ import (
 
 	"ashlar"
 	"ashlar/internal/moments"
+	"ashlar/internal/volumefault"
 	"ashlar/placement/internal/alerter"
 	"ashlar/placement/internal/auditpb"
 	"ashlar/placement/internal/marks"
@@ -247,7 +248,7 @@ func (m *Member) open() (err error) {
 	}
 	m.copied = moments.Placement.CopiedInUse(m.cfg.Dir)
 	m.moment, err = moments.Placement.Begin(m.cfg.Dir) // its write also tests the volume
-	if err != nil && saysVolumeFails(err.Error()) {
+	if volumefault.Is(err) {
 		return volumeFails(&m.cfg, err.Error())
 	}
 	if err != nil { // the volume may be full

@@ -9,24 +9,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"syscall"
 
 	"ashlar"
+	"ashlar/internal/volumefault"
 )
 
 const probeName = "write-test"
-
-// volumeErrors come from a faulty drive, file system or file server, whichever file is named.
-var volumeErrors = []syscall.Errno{
-	syscall.EIO, syscall.EROFS, syscall.ENXIO, syscall.ENODEV, syscall.ENODATA, syscall.EREMOTEIO,
-	syscall.EUCLEAN, syscall.EBADMSG, syscall.ESTALE, syscall.ENOTCONN, syscall.ETIMEDOUT,
-}
-
-func isVolumeError(err error) bool {
-	errno, ok := errors.AsType[syscall.Errno](err)
-	return ok && slices.Contains(volumeErrors, errno)
-}
 
 // HaltOnFailure makes the failed writes of guarded stores block forever. The channel receives the first
 // failure and is never closed. The caller must then end the process, without closing the stores.
@@ -46,7 +35,7 @@ func (d *Dir) checkWrite(err error) error {
 
 // checkVolume is checkWrite for other calls. Their callers handle errors such as a missing file or a held lock.
 func (d *Dir) checkVolume(err error) error {
-	if isVolumeError(err) {
+	if volumefault.Is(err) {
 		d.halt(err)
 	}
 	return err
@@ -82,7 +71,7 @@ func (d *Dir) probe() error {
 	if err == nil {
 		err = os.Remove(path)
 	}
-	if !isVolumeError(err) { // a daemon starts on a full volume too
+	if !volumefault.Is(err) { // a daemon starts on a full volume too
 		return nil
 	}
 	return err

@@ -21,6 +21,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/meta"
+	"ashlar/internal/volumefault"
 	"ashlar/placement/health"
 )
 
@@ -57,7 +58,7 @@ func Open(path string, log *slog.Logger) (*Dir, error) {
 	if err == nil {
 		err = d.look()
 	}
-	if isVolumeError(err) {
+	if volumefault.Is(err) {
 		return nil, d.failure(err)
 	}
 	if err != nil {
