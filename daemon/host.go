@@ -93,6 +93,10 @@ type Options struct {
 	NoJournal bool
 	// NoHedges makes reads wait for late pieces. It is for counting disk reads, also on a busy machine.
 	NoHedges bool
+	// Fatal, if set, must end the process. A host of Start calls it, possibly concurrently, when a store in the
+	// state directory cannot write. That host can neither continue nor stop. Without Fatal the store may panic.
+	// Main returns the error instead.
+	Fatal func(error)
 }
 
 // Host is a running daemon.
@@ -157,6 +161,9 @@ func Start(ctx context.Context, cfg Config, opt Options) (*Host, error) {
 	h, err := newHost(cfg, opt)
 	if err != nil {
 		return nil, err
+	}
+	if opt.Fatal != nil {
+		h.state.HaltOnFailure(opt.Fatal)
 	}
 	if err := h.startOrKill(ctx, opt); err != nil {
 		return nil, err

@@ -65,7 +65,8 @@ func (h *Host) serve(ctx context.Context, opt Options, started chan<- struct{}) 
 func (h *Host) supervise(ctx context.Context, opt Options) error {
 	started, ended := make(chan struct{}), make(chan error, 1)
 	starting := started // nil afterwards
-	writeFailed := h.state.HaltOnFailure()
+	writeFailed := make(chan error)
+	h.state.HaltOnFailure(func(err error) { writeFailed <- err })
 	go func() { ended <- h.serve(ctx, opt, started) }()
 	alive := func() bool { return h.serving.Load() == nil || h.beating() || h.waitsForSpace() }
 	var running, shown string

@@ -64,6 +64,9 @@ type Config struct {
 	SharePorts bool `toml:"-"`
 	// AlertTransport replaces the network for the webhooks of alerts, in a simulation.
 	AlertTransport http.RoundTripper `toml:"-"`
+	// Fatal, if set, must end the process. It is called when the running engine cannot continue. Without it,
+	// the member logs the error and exits.
+	Fatal func(error) `toml:"-"`
 
 	identity *wire.Identity // of TLSDir; nil: in the clear
 	// groupsFollow is up to how many groups follow the disks, 0 if their number is configured.

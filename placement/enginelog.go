@@ -42,12 +42,20 @@ func (e *engineEnd) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field)
 	}
 	// Raft has found that the log contradicts the leader's, before a comparison of marks did.
 	if strings.Contains(words, "raft log corrupted") || strings.Contains(words, "conflict with committed entry") {
-		e.log.Error("the placement member ends", "error", e.defective("the engine rejected it: "+words))
+		e.exit(e.defective("the engine rejected it: " + words))
 	} else if entry.Level == zapcore.FatalLevel || saysFull(words) || volumefault.InMessage(words) {
-		e.log.Error("the placement member ends", "error", damaged(e.cfg, words))
+		e.exit(damaged(e.cfg, words))
 	} else {
 		panic(words)
 	}
+}
+
+// exit ends the process.
+func (e *engineEnd) exit(err error) {
+	if e.cfg.Fatal != nil {
+		e.cfg.Fatal(err)
+	}
+	e.log.Error("the placement member ends", "error", err)
 	os.Exit(1)
 }
 

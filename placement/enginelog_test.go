@@ -1,9 +1,13 @@
 package placement
 
 import (
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 
 	"ashlar"
 )
@@ -22,5 +26,18 @@ func TestAFaultyVolumeIsNoDamagedDirectory(t *testing.T) {
 	}
 	if err := start("failed to read WAL: walpb: crc mismatch"); !ashlar.Is(err, ashlar.Corrupt) {
 		t.Errorf("after a wrong checksum: %v", err)
+	}
+}
+
+func TestFatalGetsTheErrorOfARunningEngine(t *testing.T) {
+	failed := make(chan error)
+	end := &engineEnd{cfg: &Config{Name: "p1", Dir: t.TempDir(), Fatal: func(err error) {
+		failed <- err
+		runtime.Goexit()
+	}}}
+	entry := zapcore.Entry{Level: zapcore.PanicLevel, Message: "failed to commit tx"}
+	go end.OnWrite(&zapcore.CheckedEntry{Entry: entry}, []zapcore.Field{zap.Error(syscall.EBADMSG)})
+	if err := <-failed; !strings.Contains(err.Error(), "repair the file system") {
+		t.Error(err)
 	}
 }

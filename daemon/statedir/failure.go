@@ -17,13 +17,9 @@ import (
 
 const probeName = "write-test"
 
-// HaltOnFailure makes the failed writes of guarded stores block forever. The channel receives the first
-// failure and is never closed. The caller must then end the process, without closing the stores.
-func (d *Dir) HaltOnFailure() <-chan error {
-	failed := make(chan error, 1)
-	d.failed.Store(&failed)
-	return failed
-}
+// HaltOnFailure makes the failed writes of guarded stores block forever. Each of them first calls report,
+// which may block too. The caller must then end the process, without closing the stores.
+func (d *Dir) HaltOnFailure(report func(error)) { d.report.Store(&report) }
 
 // checkWrite returns the result of a write or flush of an open file, or halts.
 func (d *Dir) checkWrite(err error) error {
@@ -43,14 +39,11 @@ func (d *Dir) checkVolume(err error) error {
 
 // halt returns only if nobody would end the process.
 func (d *Dir) halt(cause error) {
-	failed := d.failed.Load()
-	if failed == nil {
+	report := d.report.Load()
+	if report == nil {
 		return
 	}
-	select {
-	case *failed <- d.failure(cause):
-	default:
-	}
+	(*report)(d.failure(cause))
 	select {}
 }
 

@@ -47,6 +47,12 @@ func writeAndCompact(t *testing.T, files vfs.FS, acknowledged *atomic.Int64) err
 	return db.Close()
 }
 
+func haltOnFailure(d *Dir) <-chan error {
+	failed := make(chan error)
+	d.HaltOnFailure(func(err error) { failed <- err })
+	return failed
+}
+
 // Each write of a store fails in turn. The halted goroutines remain, so the test cannot use virtual time.
 func TestAFailedWriteHaltsAStoreThatOpensAgain(t *testing.T) {
 	for at := int64(1); ; at++ {
@@ -59,7 +65,7 @@ func TestAFailedWriteHaltsAStoreThatOpensAgain(t *testing.T) {
 			}
 			return nil
 		}))
-		failed, ended := d.HaltOnFailure(), make(chan error, 1)
+		failed, ended := haltOnFailure(d), make(chan error, 1)
 		go func() { ended <- writeAndCompact(t, d.Guard(t.Context(), failing), &acknowledged) }()
 		select {
 		case err := <-ended:
@@ -107,7 +113,7 @@ func failingFlush(t *testing.T, d *Dir, cause error) vfs.File {
 
 func TestAFlushHaltsOnAFullVolume(t *testing.T) {
 	d := Unwatched()
-	failed := d.HaltOnFailure()
+	failed := haltOnFailure(d)
 	go failingFlush(t, d, syscall.ENOSPC).Sync()
 	wantRemedy(t, <-failed, d.path, syscall.ENOSPC, "Free some space")
 }
@@ -117,7 +123,7 @@ func TestErrorsReturnIfHaltingWouldNotHelp(t *testing.T) {
 	if err := failingFlush(t, d, syscall.EIO).Sync(); !errors.Is(err, syscall.EIO) {
 		t.Errorf("while nobody would end the process: %v", err)
 	}
-	d.HaltOnFailure()
+	haltOnFailure(d)
 	if err := d.Guard(t.Context(), vfs.Default).Remove(t.TempDir() + "/missing"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing file: %v", err)
 	}

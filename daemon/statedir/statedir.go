@@ -45,7 +45,7 @@ type Dir struct {
 
 	stall            stall
 	compactionFailed atomic.Pointer[time.Time]
-	failed           atomic.Pointer[chan error] // set by HaltOnFailure
+	report           atomic.Pointer[func(error)] // set by HaltOnFailure
 }
 
 // Open makes the directory if it is missing and looks at its volume.

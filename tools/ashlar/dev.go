@@ -58,7 +58,7 @@ and ASHLAR_SECRET_KEY. Without them, a cluster keeps its root key, and a new one
 			if cfg.SetupDefaults {
 				dropDevDefaults(&cfg, cmd.Flags().Changed)
 			}
-			opt := dev.Options{Log: log, Version: version, Progress: cmd.OutOrStdout(), Set: cmd.Flags().Changed, Program: program}
+			opt := dev.Options{Log: log, Version: version, Progress: cmd.OutOrStdout(), Set: cmd.Flags().Changed, Program: program, Fatal: fatal}
 			if asJSON {
 				opt.Progress = cmd.ErrOrStderr()
 			}

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	_ "time/tzdata" // the container image has no zone files
 
@@ -35,6 +36,14 @@ func main() {
 	}
 	stop()
 	os.Exit(exitCode(err))
+}
+
+var exiting sync.Once
+
+// fatal ends the process for a service that can neither continue nor stop, so nothing is closed. Services
+// that share a volume fail together, and only the first error is printed.
+func fatal(err error) {
+	exiting.Do(func() { os.Exit(exitCode(err)) })
 }
 
 func root() *cobra.Command {

@@ -115,6 +115,7 @@ keep serving.`,
 
 func prepareRecovery(cmd *cobra.Command, r *local.Recovery) {
 	r.Out, r.Target, r.Version, r.InContainer = cmd.OutOrStdout(), targetOf(cmd), version, container.Inside()
+	r.Fatal = fatal
 	if wantsJSON(cmd) {
 		r.Out = cmd.ErrOrStderr()
 	}

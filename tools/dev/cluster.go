@@ -64,6 +64,8 @@ type Options struct {
 	Restore string
 	// NoJournal and NoHedges are those of daemon.Options.
 	NoJournal, NoHedges bool
+	// Fatal is that of daemon.Options and placement.Config, for the services in this process.
+	Fatal func(error)
 }
 
 func (o *Options) fill() {
@@ -100,6 +102,7 @@ type Cluster struct {
 	accounts  *iam.Static
 	log       *slog.Logger
 	version   string
+	fatal     func(error)
 	members   []*placement.Member
 	registry  *client.Hosts
 	doors     []s3gw.Door // S3 in the clear, then by TLS
@@ -123,7 +126,7 @@ func Start(ctx context.Context, cfg Config, opt Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{base: base{cfg: cfg, st: st, specs: cfg.layout()}, restore: opt.Restore, log: opt.Log, version: opt.Version, noJournal: opt.NoJournal, noHedges: opt.NoHedges, hosts: map[string]*daemon.Host{}}
+	c := &Cluster{base: base{cfg: cfg, st: st, specs: cfg.layout()}, restore: opt.Restore, log: opt.Log, version: opt.Version, fatal: opt.Fatal, noJournal: opt.NoJournal, noHedges: opt.NoHedges, hosts: map[string]*daemon.Host{}}
 	run, stop := context.WithCancel(context.Background())
 	c.stop = stop
 	begin, cancel := context.WithTimeout(ctx, startTimeout)
@@ -251,7 +254,7 @@ func (c *Cluster) startPlacement(ctx, run context.Context, st *state) error {
 	errs := make([]error, len(cfgs))
 	var wg sync.WaitGroup
 	for i, cfg := range cfgs {
-		cfg.Log, cfg.Version = c.log, c.version
+		cfg.Log, cfg.Version, cfg.Fatal = c.log, c.version, c.fatal
 		wg.Go(func() { c.members[i], errs[i] = placement.Start(ctx, cfg) })
 	}
 	wg.Wait()
@@ -334,7 +337,7 @@ func (c *Cluster) startHost(ctx context.Context, spec hostSpec) (*daemon.Host, e
 
 func (c *Cluster) runHost(ctx context.Context, cfg daemon.Config) (*daemon.Host, error) {
 	return daemon.Start(ctx, cfg,
-		daemon.Options{Log: c.log, Version: c.version, NoJournal: c.noJournal, NoHedges: c.noHedges, Registry: c.registry, References: func(m meta.Store) daemon.References { return store.NewReferences(m) }})
+		daemon.Options{Log: c.log, Version: c.version, Fatal: c.fatal, NoJournal: c.noJournal, NoHedges: c.noHedges, Registry: c.registry, References: func(m meta.Store) daemon.References { return store.NewReferences(m) }})
 }
 
 // inProcess is the address of a host that opens no listener: a call to it

@@ -30,7 +30,7 @@ func OpenStopped(dir string, opt Options) (*Stopped, error) {
 	}
 	return &Stopped{&Cluster{
 		base: base{cfg: cfg, st: st, specs: cfg.layout(), stop: func() {}},
-		log:  opt.Log, version: opt.Version, hosts: map[string]*daemon.Host{},
+		log:  opt.Log, version: opt.Version, fatal: opt.Fatal, hosts: map[string]*daemon.Host{},
 	}}, nil
 }
 

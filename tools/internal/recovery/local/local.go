@@ -42,6 +42,8 @@ type Recovery struct {
 	StateDirs []string
 	// Version is that of the program, for the services of a dev cluster.
 	Version string
+	// Fatal ends the process for those services; see dev.Options.
+	Fatal func(error)
 	// InContainer words the next steps for a container.
 	InContainer bool
 
@@ -167,7 +169,7 @@ func readIfThere(service string, into any) error {
 }
 
 func (r *Recovery) inStoppedDev(ctx context.Context, shards []ashlar.ShardID) (*recovery.Report, error) {
-	c, err := dev.OpenStopped(r.Target.Dir, dev.Options{Version: r.Version})
+	c, err := dev.OpenStopped(r.Target.Dir, dev.Options{Version: r.Version, Fatal: r.Fatal})
 	if err != nil {
 		return nil, err
 	}

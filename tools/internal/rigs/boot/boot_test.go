@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -201,5 +202,44 @@ func TestAMemberStopsWhenItsVolumeFails(t *testing.T) {
 		s.mountImage("placement")
 		s.start("placement", "daemon")
 		s.awaitRecovery()
+	})
+}
+
+// Only the metadata store is on the faulty volume. So a start passes its test of the state directory, and fails later.
+func TestCommandsStopWhenAStoreInTheirProcessFails(t *testing.T) {
+	integrationtest.Needs(t, "mkfs.ext4")
+	withServer(t, func(s *server) {
+		cluster, state, image := s.path("dev"), s.path("dev/hosts/a1/state"), s.path("meta.img")
+		store := filepath.Join(state, "meta")
+		startDev := func() {
+			s.startCommand("dev", "--dir", cluster, "--s3", address+":9000",
+				"--zones=1", "--hosts=1", "--disks=3", "--members=1", "--code=2+1")
+		}
+		serveAndAbort := func() {
+			s.must(exec.Command("mount", "-o", "loop", image, store).Run())
+			startDev()
+			s.awaitS3(http.MethodGet, "before")
+			s.must(syscall.Mount("", store, "", syscall.MS_REMOUNT, "abort"))
+		}
+		s.addAddress(address)
+		startDev()
+		s.awaitS3(http.MethodPut, "")
+		s.awaitS3(http.MethodPut, "before")
+		s.must(s.end("dev", syscall.SIGTERM))
+		s.must(exec.Command("mkfs.ext4", "-q", "-d", store, image, "192M").Run())
+		defer syscall.Unmount(store, syscall.MNT_DETACH)
+
+		serveAndAbort()
+		s.tryS3(http.MethodPut, "during")
+		s.awaitRemedy("dev", state)
+		startDev()
+		s.awaitRemedy("dev", state)
+		s.startCommand("recover", "--dir", cluster)
+		s.awaitRemedy("recover", state)
+
+		s.must(syscall.Unmount(store, 0))
+		serveAndAbort()
+		s.must(s.running["dev"].Process.Signal(syscall.SIGTERM)) // closing the store writes
+		s.awaitRemedy("dev", state)
 	})
 }

@@ -1,6 +1,6 @@
 // Package boot tests that a server comes up by itself.
 //
-// Its tests run the three services as processes, in network and mount namespaces of their own,
+// Its tests run the three services, or a dev cluster, as processes in network and mount namespaces of their own,
 // which needs root. They withhold addresses, or make the volume of a state directory full or faulty.
 // Nothing restarts a service, so one that exits unexpectedly fails the test. The package has no code
 // besides its tests.

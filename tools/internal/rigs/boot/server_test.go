@@ -24,6 +24,7 @@ import (
 	"ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/s3gw"
+	"ashlar/tools/dev/devtest"
 	"ashlar/tools/settings"
 	"ashlar/tools/signed"
 )
@@ -60,7 +61,7 @@ shutdown-delay = "0s"`,
 // TestMain runs a service if the arguments name one and its file.
 func TestMain(m *testing.M) {
 	if len(os.Args) != 3 || configs[os.Args[1]] == "" {
-		os.Exit(m.Run())
+		os.Exit(devtest.Main(m))
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -127,7 +128,7 @@ func withServer(t *testing.T, f func(*server)) {
 }
 
 func (s *server) close() {
-	for name := range configs {
+	for _, name := range append([]string{"dev", "recover"}, services...) {
 		if s.running[name] != nil {
 			_ = s.end(name, syscall.SIGKILL) // it reports the signal
 		}
@@ -152,14 +153,22 @@ func (s *server) addAddress(addr string) { s.ip("address", "add", addr+"/32", "d
 
 func (s *server) start(names ...string) {
 	for _, name := range names {
-		log, err := os.OpenFile(s.path(name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-		s.must(err)
-		cmd := exec.Command(os.Args[0], name, s.path(name+".toml"))
-		cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		s.must(cmd.Start())
-		s.running[name] = cmd
-		s.must(log.Close())
+		s.launch(name, exec.Command(os.Args[0], name, s.path(name+".toml")))
 	}
+}
+
+// startCommand runs a command of the ashlar binary.
+func (s *server) startCommand(args ...string) {
+	s.launch(args[0], exec.Command(devtest.Program(s), args...))
+}
+
+func (s *server) launch(name string, cmd *exec.Cmd) {
+	log, err := os.OpenFile(s.path(name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	s.must(err)
+	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	s.must(cmd.Start())
+	s.running[name] = cmd
+	s.must(log.Close())
 }
 
 func (s *server) end(name string, sig syscall.Signal) error {
