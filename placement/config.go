@@ -66,7 +66,7 @@ type Config struct {
 	AlertTransport http.RoundTripper `toml:"-"`
 	// Fatal, if set, must end the process. It is called when the running engine cannot continue. Without it,
 	// the member logs the error and exits.
-	Fatal func(error) `toml:"-"`
+	Fatal func(error) `toml:"-" json:"-"` // encoding/json rejects a function, even a nil one
 
 	identity *wire.Identity // of TLSDir; nil: in the clear
 	// groupsFollow is up to how many groups follow the disks, 0 if their number is configured.
