@@ -40,6 +40,7 @@ func notRecovered(shard ashlar.ShardID, kind ashlar.Kind, format string, args ..
 // keepUnreferenced keeps pieces without a row until an operator releases them.
 func (s *Machine) keepUnreferenced(now time.Time, run ashlar.ID) {
 	r := &s.edit().Restore
+	*r = datedRestore(s.Map())
 	if r.Backup.IsZero() || r.ForReplica() {
 		r.Backup = run
 	}
@@ -76,7 +77,8 @@ func (s *Machine) raiseGeneration(g uint64) {
 	m.Generation = max(m.Generation, g)
 }
 
-// datedRestore returns a Restore whose time no longer depends on the generation of its map.
+// datedRestore returns the map's Restore with the results of RestoredAt recorded. After an older release those are
+// derived from Created, Adopted and the generation, so they must be recorded before any of these changes.
 func datedRestore(m *topology.Map) topology.Restore {
 	r := m.Restore
 	if !r.Run.IsZero() {

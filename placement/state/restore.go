@@ -106,6 +106,7 @@ func (s *Machine) Release(backup ashlar.ID) error {
 	}
 	if !m.Restore.Created.IsZero() {
 		r := &s.edit().Restore
+		*r = datedRestore(m)
 		r.Created, r.Adopted = time.Time{}, time.Time{}
 	}
 	return nil

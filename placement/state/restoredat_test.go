@@ -37,36 +37,40 @@ var generationRaisers = map[string]func(*shardRig){
 	},
 }
 
-func wantRestoredAt(r *shardRig, want time.Time) {
+func wantRestoredAt(r *shardRig, want time.Time, wantExact bool) {
 	r.t.Helper()
-	if got, known := r.s.Map().RestoredAt(); !known || !got.Equal(want) {
-		r.t.Errorf("restored at %v (known: %t), want %v", got, known, want)
+	if got, exact := r.s.Map().RestoredAt(); exact != wantExact || !got.Equal(want) {
+		r.t.Errorf("restored at %v (exact: %t), want %v (%t)", got, exact, want, wantExact)
 	}
 }
 
 func TestRecoveriesKeepTheTimeOfARestore(t *testing.T) {
-	for _, restored := range []string{"never", "by this release", "by version 5"} {
+	for _, restored := range []string{"never", "by this release", "by version 5", "and released by version 5"} {
 		for first := range generationRaisers {
 			for second := range generationRaisers {
 				t.Run(restored+", "+first+", "+second, func(t *testing.T) {
 					r := newShardRig(t, 1)
 					r.settle()
 					var want time.Time
+					exact := restored != "and released by version 5"
 					if restored != "never" {
 						m := restoreOnto(r, r.now.Add(-time.Hour), r.s.Map())
-						if restored == "by version 5" {
+						if restored != "by this release" {
 							m.Restore.At, m.Restore.Dated = time.Time{}, false
+						}
+						if !exact {
+							m.Restore.Created, m.Restore.Adopted = time.Time{}, time.Time{}
 						}
 						r.s, want = New(r.s.cfg, m, r.now), r.now
 					}
-					wantRestoredAt(r, want)
+					wantRestoredAt(r, want, exact)
 					for _, name := range []string{first, second} {
 						r.now = r.now.Add(time.Hour)
 						generationRaisers[name](r)
 						if got := r.s.Map().Generation; got != uint64(r.now.UnixMicro()) {
 							t.Fatalf("%s leaves the generation %d", name, got)
 						}
-						wantRestoredAt(r, want)
+						wantRestoredAt(r, want, exact)
 					}
 				})
 			}
@@ -86,6 +90,24 @@ func TestAnOlderQuorumLearnsTheTimeOfARestore(t *testing.T) {
 			saved.Restore.At, saved.Restore.Dated = time.Time{}, false
 		}
 		r.must(r.s.Adopt(r.now, saved))
-		wantRestoredAt(r, r.now)
+		wantRestoredAt(r, r.now, true)
+	}
+}
+
+// Only Created and Adopted have the time of a restore by version 5, and these changes overwrite them.
+func TestTheTimeOfARestoreOutlastsItsKeptPieces(t *testing.T) {
+	for name, change := range map[string]func(*shardRig){
+		"a release":          func(r *shardRig) { r.must(r.s.Release(r.s.Map().Restore.Backup)) },
+		"keeping all pieces": func(r *shardRig) { r.s.keepUnreferenced(r.now, recoveryID) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newShardRig(t, 1)
+			r.settle()
+			m, restored := restoreOnto(r, r.now.Add(-time.Hour), r.s.Map()), r.now
+			m.Restore.At, m.Restore.Dated = time.Time{}, false
+			r.s, r.now = New(r.s.cfg, m, r.now), r.now.Add(time.Hour)
+			change(r)
+			wantRestoredAt(r, restored, true)
+		})
 	}
 }

@@ -308,8 +308,8 @@ type Restore struct {
 	Created, Adopted time.Time
 	// Unfinished is zero unless a recovery has yet to add rows, or to reconcile the shards. A leader of version 4 drops it.
 	Unfinished Unfinished
-	// At is when a backup was last restored, and zero if none was. Recoveries keep it, even those that set a new
-	// Run. It is valid only if Dated is set: releases up to version 5 drop both. Use Map.RestoredAt.
+	// At and Dated record the results of Map.RestoredAt, which is how to read them. Recoveries keep them, even
+	// those that set a new Run. Releases up to version 5 drop both.
 	At    time.Time
 	Dated bool
 }
@@ -317,16 +317,19 @@ type Restore struct {
 // RestoredAt returns when a backup was last restored, or the zero time if none was. That restore has abandoned
 // all earlier journals on purpose.
 //
-// Without Restore.Dated, the result can be too late: it is the time of the generation, which recoveries advance too.
-// Known is false if there is no generation either, as after a restore by versions 1 to 3.
-func (m *Map) RestoredAt() (at time.Time, known bool) {
-	switch {
-	case m.Restore.Dated || m.Restore.Run.IsZero():
-		return m.Restore.At, true
-	case m.Generation == 0:
-		return time.Time{}, false
+// Exact is false if a release up to version 5 has lost that time. There may then have been no restore at all, only
+// a recovery from the data disks, so no journal is known to be abandoned. At is then the latest time at which a
+// restore can have taken place, or zero if even that is unknown.
+func (m *Map) RestoredAt() (at time.Time, exact bool) {
+	switch r := m.Restore; {
+	case r.Dated || r.Run.IsZero():
+		return r.At, true
+	case !r.Created.IsZero() && !r.Created.Equal(KeepAll): // neither a release nor a recovery has followed the restore
+		return r.Adopted, true
+	case !r.At.IsZero() || m.Generation == 0: // versions 1 to 3 set no generation
+		return r.At, false
 	}
-	return time.UnixMicro(int64(m.Generation)).UTC(), true
+	return time.UnixMicro(int64(m.Generation)).UTC(), false // restores and recoveries both advance it
 }
 
 // Unfinished names a recovery that has not reconciled the shards yet. Its work directory may have the only

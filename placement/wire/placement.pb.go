@@ -6243,7 +6243,7 @@ type Restore struct {
 	CreatedUnixNanos int64       `protobuf:"varint,5,opt,name=created_unix_nanos,json=createdUnixNanos,proto3" json:"created_unix_nanos,omitempty"`
 	AdoptedUnixNanos int64       `protobuf:"varint,6,opt,name=adopted_unix_nanos,json=adoptedUnixNanos,proto3" json:"adopted_unix_nanos,omitempty"`
 	Unfinished       *Unfinished `protobuf:"bytes,7,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
-	// When a backup was last restored; 0 if none was. Valid only if dated is set.
+	// When a backup was last restored; 0 if none was. Without dated it is an upper bound, and 0 means unknown.
 	AtUnixNanos   int64 `protobuf:"varint,8,opt,name=at_unix_nanos,json=atUnixNanos,proto3" json:"at_unix_nanos,omitempty"`
 	Dated         bool  `protobuf:"varint,9,opt,name=dated,proto3" json:"dated,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -230,11 +230,11 @@ func TestTheFirstSessionDisownsEarlierOnesUnlessTheShardIsRestored(t *testing.T)
 }
 
 // Version 3 writes a journal, but its restore sets no generation.
-func TestANewShardIgnoresJournalsFromBeforeARestoreByVersion3(t *testing.T) {
+func TestANewShardIgnoresNoJournalAfterARestoreByVersion3(t *testing.T) {
 	m := &topology.Map{Restore: topology.Restore{Run: ashlar.NewID(), Shards: 1}}
 	first := uint64(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano())
-	if h := origin(m, first); h.Skips(journal.Mark{Session: first - uint64(time.Hour)}) {
-		t.Errorf("origin %+v stops the shard for a journal that may precede the restore", h)
+	if h := origin(m, first); !h.Skips(journal.Mark{Session: first - uint64(time.Hour)}) {
+		t.Errorf("origin %+v ignores a journal that may follow the restore", h)
 	}
 }
 
@@ -244,9 +244,14 @@ func TestANewShardIgnoresOnlyJournalsFromBeforeARestore(t *testing.T) {
 		restore   topology.Restore
 		firstSeen int // the hour of the earliest journal that stops the shard
 	}{
-		"never restored":           {topology.Restore{}, 1},
-		"recovered from the disks": {topology.Restore{Run: ashlar.ID{1}, Dated: true}, 1},
-		"restored":                 {topology.Restore{Run: ashlar.ID{1}, At: hour(2), Dated: true}, 3},
+		"never restored":            {topology.Restore{}, 1},
+		"recovered from the disks":  {topology.Restore{Run: ashlar.ID{1}, Dated: true}, 1},
+		"restored":                  {topology.Restore{Run: ashlar.ID{1}, At: hour(2), Dated: true}, 3},
+		"by version 5, pieces kept": {topology.Restore{Run: ashlar.ID{1}, Created: hour(0), Adopted: hour(2)}, 3},
+		"by version 5, all kept":    {topology.Restore{Run: ashlar.ID{1}, Created: topology.KeepAllOfBackup, Adopted: hour(2)}, 3},
+		"by version 5, released":    {topology.Restore{Run: ashlar.ID{1}}, 1},
+		"by version 5, recovered":   {topology.Restore{Run: ashlar.ID{1}, Created: topology.KeepAll, Adopted: hour(4)}, 1},
+		"only an upper bound":       {topology.Restore{Run: ashlar.ID{1}, At: hour(2)}, 1},
 	} {
 		for _, generation := range []int{2, 4, 6} { // after no, one and two recoveries
 			m := &topology.Map{Restore: c.restore, Generation: uint64(hour(generation).UnixMicro())}
@@ -269,12 +274,19 @@ func TestANewShardIsComparedAfterARestore(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		restored time.Duration // relative to the trace; 0 if there was only a recovery
+		undated  bool
 		stops    bool
-	}{"recovered": {0, true}, "restored before": {-time.Minute, true}, "restored afterwards": {time.Minute, false}} {
+	}{
+		"recovered":                   {stops: true},
+		"restored before":             {restored: -time.Minute, stops: true},
+		"restored afterwards":         {restored: time.Minute},
+		"restored at an unknown time": {undated: true, stops: true},
+		"perhaps restored afterwards": {restored: time.Minute, undated: true, stops: true},
+	} {
 		for trace, plant := range traces {
 			t.Run(name+", "+trace, func(t *testing.T) {
 				withRig(t, 1, 1, func(r *rig) {
-					restore := topology.Restore{Run: ashlar.ID{1}, Shards: 1, Dated: true}
+					restore := topology.Restore{Run: ashlar.ID{1}, Shards: 1, Dated: !c.undated}
 					if c.restored != 0 {
 						restore.At = time.Now().Add(c.restored)
 					}

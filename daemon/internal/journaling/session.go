@@ -337,15 +337,15 @@ func origin(m *topology.Map, first uint64) journal.Handover {
 
 // abandonedByRestore returns the highest session number that a new shard ignores, because a backup is meant to be
 // older than the journal. The result is below first, the number of the shard's first session.
+//
+// Without the exact time of the restore, any journal may be that of a forgotten shard. So none is ignored: the shard
+// stops, and the operator decides.
 func abandonedByRestore(m *topology.Map, first uint64) uint64 {
-	switch restored, known := m.RestoredAt(); {
-	case !known: // any earlier session may precede the restore
-		return first - 1
-	case restored.IsZero():
+	restored, exact := m.RestoredAt()
+	if !exact || restored.IsZero() {
 		return 1 // not 0, which is the session of a follower that lags
-	default:
-		return max(1, min(uint64(restored.UnixNano()), first-1)) // the quorum's clock may be ahead
 	}
+	return max(1, min(uint64(restored.UnixNano()), first-1)) // the quorum's clock may be ahead
 }
 
 // afterImport completes the lineage that a recovery has left for this session. Any other came with a

@@ -62,6 +62,8 @@ type Findings struct {
 	damaged []topology.Host
 	// newerMap is the map on the disks if the quorum lacks changes of it, or may have been rolled back with a shard.
 	newerMap *topology.Map
+	// undecided are the journals of shards that the map on the disks lacks, and that a restore may have abandoned.
+	undecided []*journalread.Shard
 	// beyondTolerance: the end of a journal may be on the missing disks, and nothing would show that.
 	beyondTolerance bool
 	// lacksJournalQuorum: the same is true only if a disk was slow (fewcopies.go).
@@ -160,7 +162,9 @@ func (f *Findings) examineMap(ctx context.Context, set *journalread.Set) error {
 	for _, m := range maps {
 		if m.Err == nil && m.Map.Laid() {
 			f.Map, f.Cluster, f.MapWritten = m.Map, m.Map.Name, m.Written
-			f.Warnings = append(f.Warnings, addShards(ctx, set, f.Map)...)
+			warnings, undecided := addShards(ctx, set, f.Map)
+			f.Warnings, f.undecided = append(f.Warnings, warnings...), undecided
+			f.Losses = append(f.Losses, f.leftOutLosses()...)
 			return ctx.Err()
 		}
 		f.Warnings = append(f.Warnings, fmt.Sprintf("the cluster map of epoch %d cannot be read, so an older one is used: %v", m.Epoch, m.Err))
@@ -185,7 +189,7 @@ func (f *Findings) examineShards(ctx context.Context, set *journalread.Set, prog
 	}
 	for _, e := range all {
 		e = f.joinJournals(ctx, set, e)
-		e = withRemains(ctx, set, e).withIdentities()
+		e = withRemains(ctx, set, e).withIdentities().withUndecided(f.Map)
 		e.shard.noteHorizon(ctx, set, nil)
 		e.shard.Until = e.shard.completeUntil()
 		e.shard.losses = e.losses

@@ -16,9 +16,10 @@ import (
 // replicaIDGap is skipped before an added shard gets replicas: the ids that it had are not known.
 const replicaIDGap = 1 << 32
 
-// addShards adds to a map every shard that it lacks and whose journal is on the disks. It returns warnings.
-func addShards(ctx context.Context, set *journalread.Set, m *topology.Map) (warnings []string) {
-	restored, _ := m.RestoredAt() // if that is unknown, no shard is left out
+// addShards adds to a map every shard that it lacks and whose journal is on the disks, unless the restore of a backup
+// has or may have abandoned that journal. It returns warnings, and the journals for which that is not known.
+func addShards(ctx context.Context, set *journalread.Set, m *topology.Map) (warnings []string, undecided []*journalread.Shard) {
+	restored, _ := m.RestoredAt()
 	for _, id := range set.Shards() {
 		if int(id) < len(m.Shards) {
 			continue
@@ -26,6 +27,8 @@ func addShards(ctx context.Context, set *journalread.Set, m *topology.Map) (warn
 		switch j, err := set.Shard(ctx, id); {
 		case err != nil:
 			warnings = append(warnings, fmt.Sprintf("shard %d is not in the cluster map, and is left out because its journal cannot be read: %v", id, err))
+		case mayBeAbandoned(m, j):
+			undecided = append(undecided, j)
 		case j.Until.Before(restored):
 			warnings = append(warnings, fmt.Sprintf("shard %d is left out: its journal ends before the restore, at %s", id, stamp(j.Until)))
 		default:
@@ -33,7 +36,7 @@ func addShards(ctx context.Context, set *journalread.Set, m *topology.Map) (warn
 			addShardsUpTo(m, id)
 		}
 	}
-	return warnings
+	return warnings, undecided
 }
 
 // addShardsUpTo gives the shards that it adds new replicas, on the hosts of shard 0. The map that had them
@@ -63,7 +66,8 @@ func (f *Findings) findNewerMap(ctx context.Context, set *journalread.Set, shard
 			saved = forgotten
 		}
 	}
-	warnings := addShards(ctx, set, saved)
+	warnings, undecided := addShards(ctx, set, saved)
+	f.undecided = undecided
 	if shardRolledBack || f.Map.LacksChangesOf(saved) {
 		f.newerMap = saved
 		f.Warnings = append(f.Warnings, warnings...)

@@ -119,9 +119,12 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	if err != nil {
 		return nil, err
 	}
+	leftOut := f.leftOutLosses()
 	if len(down) == 0 && f.newerMap == nil {
+		r.list("Warning", leftOut)
 		return nil, errNoNewerMap
 	}
+	f.Losses = append(f.Losses, leftOut...)
 	r.noteSavedForks(f.Map, f)
 	r.noteAbandoned(f, f.Map, f.newerMap)
 	r.noteTakeOver(f, f.Map)
@@ -262,7 +265,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 			return nil, nil, err
 		}
 		plan = append(plan, steps...)
-		e = withRemains(ctx, set, e).withIdentities()
+		e = withRemains(ctx, set, e).withIdentities().withUndecided(m)
 		e.shard.noteHorizon(ctx, set, slices.Concat(replicas, retired))
 		e.shard.Until = e.shard.completeUntil()
 		for _, v := range slices.Concat(replicas, retired) {

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 	"ashlar/tools/internal/recovery"
 )
 
@@ -213,13 +215,29 @@ func TestShardAddedAfterARestoreIgnoresTheEarlierJournal(t *testing.T) {
 
 // recoverFromDisks recovers the entire cluster from the journal, without the missing disks.
 func (h *histories) recoverFromDisks(missing ...*disk) {
-	var stream bytes.Buffer
+	h.restoreFindings(h.examineDisks(missing...))
+}
+
+// recoverAsVersion5 is recoverFromDisks by a release whose map has a run and a generation, but no time of a restore.
+func (h *histories) recoverAsVersion5(missing ...*disk) {
+	found := h.examineDisks(missing...)
+	found.Map.Restore, found.Map.Generation = topology.Restore{Run: ashlar.NewID()}, 0 // so there is no time to carry over
+	h.restoreFindings(found)
+}
+
+// examineDisks erases the quorum, and reads the journal.
+func (h *histories) examineDisks(missing ...*disk) *recovery.Findings {
 	h.eraseQuorum()
 	found, err := recovery.Examine(h.ctx, h.journal(missing...), recovery.Options{FS: vfs.NewMem()})
-	if err == nil {
-		err = found.WriteBackup(h.ctx, &stream)
-	}
 	if err != nil {
+		h.t.Fatal(err)
+	}
+	return found
+}
+
+func (h *histories) restoreFindings(found *recovery.Findings) {
+	var stream bytes.Buffer
+	if err := found.WriteBackup(h.ctx, &stream); err != nil {
 		h.t.Error(err)
 	}
 	h.restoreFrom(stream.Bytes())
@@ -298,5 +316,97 @@ func TestShardAddedAfterARecoveryNeverServesEmpty(t *testing.T) {
 		h.addShard()
 		h.requireNeverEmpty(get)
 		h.requireRecoveryOf(get)
+	})
+}
+
+// requireConsentForJournal checks that `ashlar recover` does not use the journal of shard 1 unasked.
+func (h *histories) requireConsentForJournal() {
+	if _, err := h.recoverWith(false); err == nil || !strings.Contains(err.Error(), "may be from before the restore") {
+		h.t.Errorf("without consent: %v", err)
+	}
+}
+
+// The disks with the forgotten journal are offline while version 5 recovers the cluster.
+func TestShardForgottenUnderVersion5IsNotLost(t *testing.T) {
+	shape := Shape{Hosts: 1, Zones: 1, Disks: 4, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
+	for _, late := range []bool{false, true} {
+		t.Run(fmt.Sprintf("late=%t", late), func(t *testing.T) {
+			runHistories(t, shape, func(h *histories) {
+				restore := h.imageOf(h.hosts, false, true)
+				h.takeAllOffline(h.disks[:2], 1)
+				h.wait(20 * time.Second)
+				get := h.fillShard()
+				if late { // a shard that has served is compared by its objects
+					h.writeToAddedShard("forgotten")
+				}
+				restore()
+				h.takeAllOffline(h.disks[:2], -1)
+				h.takeAllOffline(h.disks[2:], 1)
+				h.powerOnAll()
+				h.recoverAsVersion5(h.disks[2:]...)
+				if late { // the new shard serves before the disks return
+					h.addShard()
+					h.wait(30 * time.Second)
+				}
+				h.takeAllOffline(h.disks[2:], -1)
+				h.wait(time.Minute)
+				if !late {
+					if err := h.operator.AcceptRollback(h.ctx, 0); err != nil {
+						t.Error(err)
+					}
+					h.wait(time.Minute)
+					h.addShard()
+					h.requireNeverEmpty(get)
+					h.requireConsentForJournal()
+				}
+				h.requireRecoveryOf(get)
+			})
+		})
+	}
+}
+
+// A restore has abandoned the journal, but the map of version 5 cannot show that.
+func TestOperatorDecidesOnAJournalThatMayPrecedeARestore(t *testing.T) {
+	for _, discard := range []bool{false, true} {
+		t.Run(fmt.Sprintf("discard=%t", discard), func(t *testing.T) {
+			runHistories(t, threeHosts, func(h *histories) {
+				stream := h.createBackup()
+				get := h.fillShard()
+				h.restoreFrom(stream)
+				h.wait(time.Minute)
+				h.recoverAsVersion5()
+				found := h.examineDisks()
+				if len(found.Shards) != 1 || len(found.Losses) != 1 || !strings.Contains(found.Losses[0], "ashlar shard add --total 2") {
+					t.Errorf("%d shards, and the losses %q", len(found.Shards), found.Losses)
+				}
+				h.restoreFindings(found)
+				h.addShard()
+				h.requireNeverEmpty(get)
+				h.requireConsentForJournal()
+				if !discard {
+					h.requireRecoveryOf(get)
+					return
+				}
+				if err := h.operator.AcceptRollback(h.ctx, 1); err != nil {
+					t.Error(err)
+				}
+				h.requireAll()
+				if found = h.examineDisks(); len(found.Losses) > 0 {
+					t.Errorf("after the decision, a recovery has the losses %q", found.Losses)
+				}
+				h.restoreFindings(found)
+				if err := get(); !ashlar.Is(err, ashlar.NotFound) {
+					t.Errorf("the discarded row: %v", err)
+				}
+			})
+		})
+	}
+}
+
+func TestShardWithoutAJournalStartsAfterVersion5(t *testing.T) {
+	runHistories(t, threeHosts, func(h *histories) {
+		h.recoverAsVersion5()
+		h.fillShard()
+		h.requireAll()
 	})
 }
