@@ -87,6 +87,14 @@ func datedRestore(m *topology.Map) topology.Restore {
 	return r
 }
 
+// boundRestore records the present as the latest possible time of a restore that has left no time at all, as those of
+// versions 1 to 3 do. A recovery then needs no consent for the journals that are written from now on.
+func (s *Machine) boundRestore(now time.Time) {
+	if latest, exact := s.Map().RestoredAt(); !exact && latest.IsZero() {
+		s.edit().Restore.At = now.Round(0)
+	}
+}
+
 // restart replaces the entry of a shard. Rows may be missing from now on.
 func (s *Machine) restart(now time.Time, shard ashlar.ShardID, run ashlar.ID, sh topology.Shard) {
 	// If the shard could not compare its journal, the quorum may have gone back unnoticed. Hosts reject

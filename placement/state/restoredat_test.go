@@ -111,3 +111,18 @@ func TestTheTimeOfARestoreOutlastsItsKeptPieces(t *testing.T) {
 		})
 	}
 }
+
+// Without a bound, every recovery of a shard that was added since would need consent.
+func TestARestoreByVersion3PrecedesTheUpgrade(t *testing.T) {
+	r := newShardRig(t, 1)
+	r.settle()
+	m := r.s.Map().Clone()
+	m.Restore, m.Generation = topology.Restore{Backup: ashlar.NewID(), Run: ashlar.NewID(), Shards: 1}, 0
+	r.s = New(r.s.cfg, m, r.now)
+	upgraded := r.now
+	for range 2 {
+		r.s.Tick(r.now)
+		wantRestoredAt(r, upgraded, false)
+		r.now = r.now.Add(time.Second)
+	}
+}

@@ -419,6 +419,7 @@ func (s *Machine) Tick(now time.Time) {
 	s.trust()
 	s.revokeRemoved(now)
 	s.form(now)
+	s.boundRestore(now)
 	s.tendCheck()
 	s.tendCodes()
 	s.reclaimForWrites()
