@@ -11,7 +11,7 @@ import (
 
 // unavailableShards raises the shards that serve nothing, with the remedy that fits the cause.
 func (r *raiser) unavailableShards() {
-	var lost, rolledBack, leaderless, hosts, offline, recovering, listing, comparing, damaged []string
+	var lost, rolledBack, undecided, leaderless, hosts, offline, recovering, listing, comparing, damaged []string
 	var cause string
 	survivors := false
 	for i := range r.m.Shards {
@@ -30,6 +30,9 @@ func (r *raiser) unavailableShards() {
 			}
 		case s.rolledBack():
 			rolledBack = append(rolledBack, fmt.Sprint(i))
+			if s.held.State == JournalNewer && mayHaveAbandonedJournal(r.m, i) {
+				undecided = append(undecided, fmt.Sprint(i))
+			}
 		case s.held.State == JournalComparing && s.held.Error == Listing:
 			listing = append(listing, fmt.Sprint(i))
 		case s.held.State == JournalComparing:
@@ -75,10 +78,7 @@ func (r *raiser) unavailableShards() {
 	}
 	if len(rolledBack) > 0 {
 		next = append(next, "see "+ShardsRolledBack)
-		r.add(ShardsRolledBack, "", "if daemon.toml lacks disks, add them and restart the daemon; "+
-			"bring back the newest state directories; if they are gone, `ashlar recover`, or without a journal `ashlar shard accept-rollback "+rolledBack[0]+"`",
-			"%s (%s) lost acknowledged writes: the state directories are old copies. Requests for their keys get 503, and unreferenced data is not freed.",
-			plural(len(rolledBack), "metadata shard"), list(rolledBack))
+		r.rolledBackShards(rolledBack, undecided)
 	}
 	if len(lost) > 0 {
 		next = append(next, "see "+ShardsLost)
@@ -93,6 +93,28 @@ func (r *raiser) unavailableShards() {
 	}
 	r.add(ShardsUnavailable, "", strings.Join(next, "; "),
 		"%s without a majority: their keys are neither read nor written.", plural(r.st.Worst.NoMajority, "metadata shard"))
+}
+
+// mayHaveAbandonedJournal reports whether the shard was added after a restore whose time is unknown. If the disks have
+// a journal from before that restore, the new shard stops although nothing has gone back.
+func mayHaveAbandonedJournal(m *topology.Map, shard int) bool {
+	_, exact := m.RestoredAt()
+	return !exact && shard >= int(m.Restore.Shards)
+}
+
+// rolledBackShards raises the shards that are older than their journal or the map. Undecided are those among them
+// that may only have found a journal that a restore has abandoned.
+func (r *raiser) rolledBackShards(shards, undecided []string) {
+	cause := "the state directories are old copies"
+	remedy := "if daemon.toml lacks disks, add them and restart the daemon; " +
+		"bring back the newest state directories; if they are gone, `ashlar recover`, or without a journal `ashlar shard accept-rollback " + shards[0] + "`"
+	if len(undecided) > 0 {
+		cause += ". But a shard that was just added may only have found a journal from before the restore of a backup"
+		remedy = "if shard " + undecided[0] + " was just added, `ashlar recover --dry-run` shows when its journal ends: " +
+			"if a backup was restored after that, `ashlar shard accept-rollback " + undecided[0] + "`; in any other case: " + remedy
+	}
+	r.add(ShardsRolledBack, "", remedy, "%s (%s) lost acknowledged writes: %s. Requests for their keys get 503, and unreferenced data is not freed.",
+		plural(len(shards), "metadata shard"), list(shards), cause)
 }
 
 // replicas raises the health codes of the replicas of metadata shards.

@@ -113,3 +113,27 @@ func TestReplicasAreCountedOverAllShards(t *testing.T) {
 		}
 	}
 }
+
+// The restore may have abandoned the journal, so the state directories need not be old copies.
+func TestAStoppedShardMayHaveAJournalFromBeforeARestore(t *testing.T) {
+	for name, c := range map[string]struct {
+		restore topology.Restore
+		want    bool
+	}{
+		"never restored":           {topology.Restore{}, false},
+		"the time is known":        {topology.Restore{Run: ashlar.ID{1}, Shards: 1, Dated: true}, false},
+		"the backup has the shard": {topology.Restore{Run: ashlar.ID{1}, Shards: 2}, false},
+		"the time is unknown":      {topology.Restore{Run: ashlar.ID{1}, Shards: 1}, true},
+	} {
+		m, f := withShard(t)
+		m.Shards, m.Restore = append(m.Shards[:1], m.Shards[0]), c.restore
+		f.Held = map[ashlar.ShardID]Journal{1: {State: JournalNewer}}
+		codes := Judge(m, f).Codes
+		code := codes[slices.IndexFunc(codes, func(c Code) bool { return c.Code == ShardsRolledBack })]
+		explains := strings.Contains(code.Summary, "before the restore of a backup")
+		advises := strings.Contains(code.Next, "if a backup was restored after that, `ashlar shard accept-rollback 1`")
+		if explains != c.want || advises != c.want {
+			t.Errorf("%s: %s Next: %s", name, code.Summary, code.Next)
+		}
+	}
+}

@@ -410,3 +410,19 @@ func TestShardWithoutAJournalStartsAfterVersion5(t *testing.T) {
 		h.requireAll()
 	})
 }
+
+// Version 5 has left out a shard on which a bucket has a partition.
+func TestAnUndecidedShardThatABucketNeedsComesBack(t *testing.T) {
+	runHistories(t, threeHosts, func(h *histories) {
+		get := h.fillShard()
+		h.writeToAddedShard("forgotten")
+		found := h.examineDisks()
+		found.Shards, found.Map.Shards = found.Shards[:1], found.Map.Shards[:1]
+		found.Map.Restore, found.Map.Generation = topology.Restore{Run: ashlar.NewID()}, 0
+		h.restoreFindings(found)
+		h.wait(time.Minute)
+		h.addShard()
+		h.requireNeverEmpty(get)
+		h.requireRecoveryOf(get)
+	})
+}
