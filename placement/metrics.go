@@ -56,6 +56,8 @@ var (
 	classUsableDesc   = metrics.Gauge("ashlar_class_usable_bytes", "Usable capacity of the disks of a storage class, in user bytes.", "class")
 	classWritableDesc = metrics.Gauge("ashlar_class_writable_bytes", "User bytes that can be written before a storage class is full.", "class")
 	classSurvivesDesc = metrics.Gauge("ashlar_class_survives", "How many more disks, hosts or zones can be lost with a storage class readable; -1 if something is not readable now.", "class", "domain")
+	classDisksDesc    = metrics.Gauge("ashlar_class_survives_disks", "What ashlar_survives_disks is for one storage class.", "class")
+	classIntactDesc   = metrics.Gauge("ashlar_class_survives_disks_whole", "What ashlar_class_survives_disks is when nothing is missing.", "class")
 )
 
 // Collector exports the member's metrics and, if it leads, those of the cluster.
@@ -67,7 +69,8 @@ type collector struct{ m *Member }
 func (collector) Describe(ch chan<- *prometheus.Desc) {
 	metrics.Describe(ch, leadsDesc, hasLeaderDesc, epochDesc, storeDesc, storeMaxDesc, statusDesc, healthDesc, survivesDesc, intactDesc,
 		hostsDesc, zonesDesc, groupsDesc, unreadableDesc, repairDesc, shardsDesc, hostDesc, diskDesc, conditionDesc, failingDesc, faultsDesc, movesDesc, movesRateDesc,
-		storedDesc, usableDesc, writableDesc, againDesc, scrubDesc, classStoredDesc, classUsableDesc, classWritableDesc, classSurvivesDesc)
+		storedDesc, usableDesc, writableDesc, againDesc, scrubDesc, classStoredDesc, classUsableDesc, classWritableDesc, classSurvivesDesc,
+		classDisksDesc, classIntactDesc)
 }
 
 // Collect implements prometheus.Collector.
@@ -176,11 +179,14 @@ func redundancy(ch chan<- prometheus.Metric, m *topology.Map, st *health.Status)
 	zonesDesc.Send(ch, float64(st.Reads.Zones))
 	intact := ashlar.PiecesMax
 	for t := range m.TableCount() {
-		for _, code := range m.Table(t).Codes() {
-			intact = min(intact, int(code.M))
-		}
+		intact = min(intact, leastParity(m.Table(t)))
 	}
 	intactDesc.Send(ch, float64(intact))
+	for _, c := range st.Classes {
+		large, small := m.Table(int(c.Table)), m.Table(int(c.SmallTable))
+		classDisksDesc.Send(ch, float64(c.PiecesSurviveDisks), c.Name)
+		classIntactDesc.Send(ch, float64(min(leastParity(large), leastParity(small))), c.Name)
+	}
 	for left := -1; left <= intact; left++ {
 		groupsDesc.Send(ch, float64(st.GroupsByLosses[left]), strconv.Itoa(left))
 	}
@@ -188,6 +194,15 @@ func redundancy(ch chan<- prometheus.Metric, m *topology.Map, st *health.Status)
 	shardsDesc.Send(ch, float64(st.Shards-w.NoMajority-w.ShardsEdge), "whole")
 	shardsDesc.Send(ch, float64(w.ShardsEdge), "at_edge")
 	shardsDesc.Send(ch, float64(w.NoMajority), "unavailable")
+}
+
+// leastParity returns how many pieces every stripe of a table can lose when none is missing.
+func leastParity(t topology.Table) int {
+	least := ashlar.PiecesMax
+	for _, code := range t.Codes() {
+		least = min(least, int(code.M))
+	}
+	return least
 }
 
 // serveMetrics listens on cfg.Metrics until the member has ended.

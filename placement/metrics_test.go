@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"ashlar"
 	"ashlar/internal/diskstate"
@@ -115,6 +117,48 @@ func TestMetrics(t *testing.T) {
 	if _, err := http.Get("http://" + addr + "/metrics"); err == nil {
 		t.Error("it answers after its end")
 	}
+}
+
+// withWeakClass adds a class with one parity piece, which does not use the failed disk.
+func withWeakClass() (*topology.Map, health.Facts) {
+	m, f := sixDisks()
+	weak := ashlar.Code{K: 2, M: 1}
+	m.Settings.GroupBits = 1
+	m.SetTable(1, topology.Table{Class: "WEAK", Large: weak, Small: weak, StripeBytes: 1 << 20})
+	m.Groups = append(m.Groups, topology.Group{Disks: []topology.DiskNum{0, 2, 4}}, topology.Group{Disks: []topology.DiskNum{1, 2, 5}})
+	return m, f
+}
+
+// clusterCollector exports what the leader exports about a cluster.
+type clusterCollector view
+
+func (clusterCollector) Describe(chan<- *prometheus.Desc) {}
+
+func (c clusterCollector) Collect(ch chan<- prometheus.Metric) {
+	st := health.Judge(c.m, c.facts)
+	collect(ch, c.m, c.facts, &st)
+}
+
+func wantSamples(t *testing.T, m *topology.Map, f health.Facts, samples ...string) {
+	t.Helper()
+	reg, scrape := prometheus.NewRegistry(), httptest.NewRecorder()
+	reg.MustRegister(clusterCollector{m, f})
+	promhttp.HandlerFor(reg, promhttp.HandlerOpts{}).ServeHTTP(scrape, httptest.NewRequest("GET", "/metrics", nil))
+	for _, want := range samples {
+		if !strings.Contains(scrape.Body.String(), want+"\n") {
+			t.Errorf("no sample %s", want)
+		}
+	}
+}
+
+func TestAWeakClassHidesNoLossOfAnother(t *testing.T) {
+	m, f := withWeakClass()
+	wantSamples(t, m, f, `ashlar_survives_disks 1`, `ashlar_survives_disks_whole 1`,
+		`ashlar_class_survives_disks{class="STANDARD"} 1`, `ashlar_class_survives_disks_whole{class="STANDARD"} 2`,
+		`ashlar_class_survives_disks{class="WEAK"} 1`, `ashlar_class_survives_disks_whole{class="WEAK"} 1`)
+
+	m.Disks[3].State, f.RepairSurvives = topology.DiskUp, &health.Survival{Disks: 1}
+	wantSamples(t, m, f, `ashlar_class_survives_disks{class="STANDARD"} 1`)
 }
 
 func TestMetricsNameTheirKey(t *testing.T) {

@@ -26,6 +26,8 @@ type ClassStatus struct {
 	topology.Class
 	// Reads is as in Status, for the objects of this class.
 	Reads Survival `json:"survives_reads"`
+	// PiecesSurviveDisks is as in Status, for the objects of this class. Only the leader's metrics use it.
+	PiecesSurviveDisks int `json:"-"`
 	// UsableBytes and Room are as in Status. Classes on the same disks compete for them. SmallRoom
 	// is for small objects that have their own placement groups.
 	UsableBytes uint64 `json:"usable_bytes"`
@@ -74,14 +76,16 @@ func (d DiskRoom) PieceBytes() uint64 {
 	return (d.SegmentBytes - min(d.SegmentBytes, recordHead)) / (recordSums + 1) * recordSums
 }
 
-// judgeClasses fills in Classes from what each table survives. Status.Room is the free space of
-// STANDARD so far. It is replaced by that of another table if that is full or nearly full, and fuller.
-func (st *Status) judgeClasses(m *topology.Map, f Facts, reads []Survival) {
+// judgeClasses fills in Classes from what each table survives, and what its pieces alone do. Status.Room is the
+// free space of STANDARD so far. It is replaced by that of another table if that is full or nearly full, and fuller.
+func (st *Status) judgeClasses(m *topology.Map, f Facts, reads, pieces []Survival) {
 	standard := st.Room
 	for _, class := range m.Classes() {
 		c := ClassStatus{Class: class, Reads: reads[class.Table].Worst(reads[class.SmallTable]), Counted: f.Check.Counted}
+		c.PiecesSurviveDisks = min(pieces[class.Table].Disks, pieces[class.SmallTable].Disks)
 		if f.RepairSurvives != nil { // hosts do not say of which class those stripes are
 			c.Reads = c.Reads.Worst(*f.RepairSurvives)
+			c.PiecesSurviveDisks = min(c.PiecesSurviveDisks, f.RepairSurvives.Disks)
 		}
 		for _, t := range slices.Compact([]uint8{class.Table, class.SmallTable}) {
 			usable, space := st.Capacity.UsableBytes, standard

@@ -44,10 +44,11 @@ func (walked *WalkedMap) status(f Facts, linesMax int) Status {
 			c.unhealed = c.unhealed || !f.RoutineRepairs
 		}
 		st.PiecesSurviveDisks = c.reads.Disks
+		pieces := slices.Clone(c.tables)
 		c.countStateVolumes(m, f)
 		shared = c.countMachines(m, f)
 		st.Reads, st.Writes, st.Worst, st.GroupsByLosses = c.reads, c.writes, c.worst, c.byLosses
-		st.judgeClasses(m, f, c.tables)
+		st.judgeClasses(m, f, c.tables, pieces)
 		st.Moves = t.progress(m, f)
 		st.ShardsUnconfirmed = unconfirmedShards(m, f)
 		whole := !c.unhealed && st.ShardsUnconfirmed == 0 && !slices.ContainsFunc(m.Hosts, func(h topology.Host) bool { return t.missed(m, h) })

@@ -57,6 +57,9 @@ func TestDiskOnTheStateVolumeTakesItsReplicas(t *testing.T) {
 			if st := Judge(m, f); st.Reads.Disks != c.want || st.Classes[0].Reads.Disks != c.want || st.PiecesSurviveDisks != 2 || st.Verdict != Healthy {
 				t.Errorf("want any %d disks:\n%s", c.want, rendered(t, st))
 			}
+			if got := Judge(m, f).Classes[0].PiecesSurviveDisks; got != 2 {
+				t.Errorf("the pieces of the class survive %d disks", got)
+			}
 		})
 	}
 }

@@ -43,7 +43,7 @@ func (st *Status) promiseNothing() {
 	st.Reads, st.Writes, st.PiecesSurviveDisks, st.GroupsByLosses = none, none, -1, nil
 	st.Classes = slices.Clone(st.Classes)
 	for i := range st.Classes {
-		st.Classes[i].Reads = none
+		st.Classes[i].Reads, st.Classes[i].PiecesSurviveDisks = none, -1
 	}
 }
 

@@ -24,20 +24,22 @@ groups:
             wipe or replace anything until the alert clears. `ashlar repair report` shows what is missing. If hosts or
             disks are destroyed, see docs/tasks/recovery.md.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarunreadable
+      # The next three rules compare each storage class with its own intact state, so that a weak class
+      # silences no other. Leaders of versions 1 to 5 export only the metrics after "or".
       - alert: AshlarNoRedundancy
-        expr: min without (instance) (ashlar_survives_disks < ashlar_survives_disks_whole) == 0
+        expr: min without (instance, class) ((ashlar_class_survives_disks < ashlar_class_survives_disks_whole or ashlar_survives_disks < ashlar_survives_disks_whole) == 0)
         for: 5m
         labels: {severity: page-all}
         annotations:
           summary: The next disk that fails can lose data
-          description: All data is readable, but some has no spare piece.
+          description: Some data is readable, but has no spare piece.
           remedy: >-
             Do not restart a host or pull a disk. Bring back what is offline if that is quick. Otherwise check that the
-            rebuild is making progress. This alert cannot fire at all if any erasure code of the cluster has no parity
-            piece.
+            rebuild is making progress. This alert does not cover a storage class that has an erasure code without
+            parity pieces.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnoredundancy
       - alert: AshlarLowRedundancy
-        expr: min without (instance) (ashlar_survives_disks < ashlar_survives_disks_whole) == 1
+        expr: min without (instance, class) ((ashlar_class_survives_disks < ashlar_class_survives_disks_whole or ashlar_survives_disks < ashlar_survives_disks_whole) == 1)
         for: 15m
         labels: {severity: page}
         annotations:
@@ -46,19 +48,20 @@ groups:
           remedy: >-
             Check that the rebuild is making progress, and postpone maintenance. Small objects have three copies by
             default, so every disk failure causes this state. So does an offline host, even during a maintenance. If
-            your rebuilds exceed 15 minutes and should not page anybody, increase the alert's `for`. This alert cannot
-            fire at all if any erasure code of the cluster has fewer than two parity pieces.
+            your rebuilds exceed 15 minutes and should not page anybody, increase the alert's `for`. This alert does not
+            cover a storage class that has an erasure code with fewer than two parity pieces.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarlowredundancy
       - alert: AshlarReducedRedundancy
-        expr: min without (instance) (ashlar_survives_disks < ashlar_survives_disks_whole) > 1
+        expr: min without (instance, class) ((ashlar_class_survives_disks < ashlar_class_survives_disks_whole or ashlar_survives_disks < ashlar_survives_disks_whole) > 1)
         for: 1h
         labels: {severity: ticket}
         annotations:
           summary: Pieces are missing, {{ $value }} more disks may fail
           description: Redundancy has been reduced for an hour.
           remedy: >-
-            `ashlar status` shows why. This alert can fire only if every erasure code, including that of small objects,
-            has three or more parity pieces. With three copies, AshlarLowRedundancy fires instead.
+            `ashlar status` shows why. This alert covers a storage class only if each of its erasure codes, including
+            that of small objects, has three or more parity pieces. With three copies, AshlarLowRedundancy fires
+            instead.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarreducedredundancy
       - alert: AshlarMetadataAtEdge
         expr: max without (instance) (ashlar_metadata_shards{state="at_edge"}) > 0

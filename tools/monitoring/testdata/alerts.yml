@@ -81,6 +81,83 @@ tests:
         exp_samples:
           - labels: '{alertname="AshlarNoRedundancy",severity="page-all"}'
             value: 1
+  - name: a class with one parity piece does not silence another
+    interval: 1m
+    input_series:
+      - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="HEALTHY"}'
+        values: '1x100'
+      - series: 'ashlar_survives_disks{instance="p1",job="ashlar"}'
+        values: '1x100'
+      - series: 'ashlar_survives_disks_whole{instance="p1",job="ashlar"}'
+        values: '1x100'
+      - series: 'ashlar_class_survives_disks{instance="p1",job="ashlar",class="STANDARD"}'
+        values: '2x19 1x80'
+      - series: 'ashlar_class_survives_disks_whole{instance="p1",job="ashlar",class="STANDARD"}'
+        values: '2x100'
+      - series: 'ashlar_class_survives_disks{instance="p1",job="ashlar",class="WEAK"}'
+        values: '1x100'
+      - series: 'ashlar_class_survives_disks_whole{instance="p1",job="ashlar",class="WEAK"}'
+        values: '1x100'
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 85m
+        exp_samples:
+          - labels: '{alertname="AshlarLowRedundancy",severity="page"}'
+            value: 1
+  - name: a class without parity does not silence another
+    interval: 1m
+    input_series:
+      - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="HEALTHY"}'
+        values: '1x100'
+      - series: 'ashlar_survives_disks{instance="p1",job="ashlar"}'
+        values: '0x100'
+      - series: 'ashlar_survives_disks_whole{instance="p1",job="ashlar"}'
+        values: '0x100'
+      - series: 'ashlar_class_survives_disks{instance="p1",job="ashlar",class="STANDARD"}'
+        values: '2x19 0x80'
+      - series: 'ashlar_class_survives_disks_whole{instance="p1",job="ashlar",class="STANDARD"}'
+        values: '2x100'
+      - series: 'ashlar_class_survives_disks{instance="p1",job="ashlar",class="WEAK"}'
+        values: '0x100'
+      - series: 'ashlar_class_survives_disks_whole{instance="p1",job="ashlar",class="WEAK"}'
+        values: '0x100'
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 85m
+        exp_samples:
+          - labels: '{alertname="AshlarNoRedundancy",severity="page-all"}'
+            value: 1
+  - name: each class causes its own alert
+    interval: 1m
+    input_series:
+      - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="HEALTHY"}'
+        values: '1x100'
+      - series: 'ashlar_survives_disks{instance="p1",job="ashlar"}'
+        values: '1x19 0x80'
+      - series: 'ashlar_survives_disks_whole{instance="p1",job="ashlar"}'
+        values: '1x100'
+      - series: 'ashlar_class_survives_disks{instance="p1",job="ashlar",class="STANDARD"}'
+        values: '3x19 2x80'
+      - series: 'ashlar_class_survives_disks_whole{instance="p1",job="ashlar",class="STANDARD"}'
+        values: '3x100'
+      - series: 'ashlar_class_survives_disks{instance="p1",job="ashlar",class="WEAK"}'
+        values: '1x19 0x80'
+      - series: 'ashlar_class_survives_disks_whole{instance="p1",job="ashlar",class="WEAK"}'
+        values: '1x100'
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 85m
+        exp_samples:
+          - labels: '{alertname="AshlarNoRedundancy",severity="page-all"}'
+            value: 1
+          - labels: '{alertname="AshlarReducedRedundancy",severity="ticket"}'
+            value: 1
   - name: data cannot be read
     interval: 1m
     input_series:
