@@ -177,9 +177,10 @@ func redundancy(ch chan<- prometheus.Metric, m *topology.Map, st *health.Status)
 	survivesDesc.Send(ch, float64(st.PiecesSurviveDisks))
 	hostsDesc.Send(ch, float64(st.Reads.Hosts))
 	zonesDesc.Send(ch, float64(st.Reads.Zones))
-	intact := ashlar.PiecesMax
+	intact, leftMax := ashlar.PiecesMax, 0
 	for t := range m.TableCount() {
-		intact = min(intact, leastParity(m.Table(t)))
+		parity := leastParity(m.Table(t))
+		intact, leftMax = min(intact, parity), max(leftMax, parity)
 	}
 	intactDesc.Send(ch, float64(intact))
 	for _, c := range st.Classes {
@@ -187,7 +188,7 @@ func redundancy(ch chan<- prometheus.Metric, m *topology.Map, st *health.Status)
 		classDisksDesc.Send(ch, float64(c.PiecesSurviveDisks), c.Name)
 		classIntactDesc.Send(ch, float64(min(leastParity(large), leastParity(small))), c.Name)
 	}
-	for left := -1; left <= intact; left++ {
+	for left := -1; left <= leftMax; left++ {
 		groupsDesc.Send(ch, float64(st.GroupsByLosses[left]), strconv.Itoa(left))
 	}
 	w := st.Worst

@@ -161,6 +161,11 @@ func TestAWeakClassHidesNoLossOfAnother(t *testing.T) {
 	wantSamples(t, m, f, `ashlar_class_survives_disks{class="STANDARD"} 1`)
 }
 
+func TestEveryGroupIsCountedBesideAWeakClass(t *testing.T) {
+	m, f := withWeakClass()
+	wantSamples(t, m, f, `ashlar_redundancy_groups{left="1"} 3`, `ashlar_redundancy_groups{left="2"} 1`)
+}
+
 func TestMetricsNameTheirKey(t *testing.T) {
 	cfg := alone(t)
 	cfg.Metrics = "127.0.0.1"
