@@ -11,7 +11,8 @@ import (
 )
 
 // Cluster reports the cluster's health and capacity. It asks the placement quorum at each scrape, so
-// every gateway reports the same. Without a response it reports nothing.
+// every gateway reports the same. Without a response it reports nothing, and without a leader only
+// the health codes.
 type Cluster struct {
 	Status func(context.Context) (health.Status, error)
 }
@@ -46,12 +47,18 @@ func (m Cluster) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
+	isRaised := func(name string) bool {
+		return slices.ContainsFunc(st.Codes, func(c health.Code) bool { return c.Code == name })
+	}
 	for _, name := range health.Names() {
 		raised := 0.0
-		if slices.ContainsFunc(st.Codes, func(c health.Code) bool { return c.Code == name }) {
+		if isRaised(name) {
 			raised = 1
 		}
 		gauge(healthDesc, raised, name)
+	}
+	if isRaised(health.QuorumLost) { // only the leader gets the heartbeats, which have the other values
+		return
 	}
 	gauge(storedDesc, float64(st.Capacity.StoredBytes))
 	gauge(usableDesc, float64(st.Capacity.UsableBytes))

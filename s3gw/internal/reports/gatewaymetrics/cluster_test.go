@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -52,5 +53,23 @@ func TestClusterMetrics(t *testing.T) {
 	failure = errors.New("no quorum")
 	if all, err := reg.Gather(); err != nil || len(all) != 0 {
 		t.Errorf("without a response: %v, %v", all, err)
+	}
+}
+
+func TestNoCapacityIsReportedWithoutALeader(t *testing.T) {
+	st := health.WithoutMap("test", 3)
+	st.Scrub, st.Room = &health.Scrub{}, &health.Room{}
+	reg := prometheus.NewPedanticRegistry()
+	reg.MustRegister(Cluster{func(context.Context) (health.Status, error) { return st, nil }})
+	all, err := reg.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var names []string
+	for _, f := range all {
+		names = append(names, f.GetName())
+	}
+	if !slices.Equal(names, []string{"ashlar_health"}) {
+		t.Errorf("it reports %v", names)
 	}
 }
