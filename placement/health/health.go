@@ -250,6 +250,8 @@ type Facts struct {
 	// replica for which there is no host.
 	Replicas map[ashlar.ReplicaID]ReplicaState
 	NoSeat   int
+	// ReplicasPaused names the online hosts that get no new replica for a while, because they have lost several in a row.
+	ReplicasPaused []string
 	// Leaderless shards, ascending, have had no leader for longer than an election takes.
 	Leaderless []ashlar.ShardID
 	// NewVoter lists the shards, ascending, that got a voter seconds ago. Its leader may still report it as lagging.

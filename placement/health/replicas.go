@@ -145,8 +145,12 @@ func (r *raiser) replicas() {
 			"%s not caught up, on %s. A replica does not count until it has.", agreeing(n, "metadata replica", "has", "have"), list(slices.Compact(lagging)))
 	}
 	if few > 0 {
-		r.add(ReplicasTooFew, "", "keep every host running until `ashlar shard list` shows the new replicas",
-			"%s fewer than the %d replicas that the hosts allow. Ashlar adds them automatically.", agreeing(few, "metadata shard", "has", "have"), wanted)
+		outlook, next := "Ashlar adds them automatically.", "keep every host running until `ashlar shard list` shows the new replicas"
+		if paused := r.f.ReplicasPaused; len(paused) > 0 {
+			outlook = "Ashlar has paused adding them on " + list(paused) + ", where new replicas keep losing their data."
+			next = "journalctl -u ashlar-daemon on " + paused[0] + "; if it says that the metadata store is damaged, systemctl restart ashlar-daemon there"
+		}
+		r.add(ReplicasTooFew, "", next, "%s fewer than the %d replicas that the hosts allow. %s", agreeing(few, "metadata shard", "has", "have"), wanted, outlook)
 	}
 	if n := r.f.NoSeat; n > 0 {
 		r.add(ReplicasNoHost, "", "bring a host back or add one",

@@ -581,6 +581,11 @@ func (s *Machine) hostNamed(name string) *topology.Host {
 func (s *Machine) shardFacts(f *health.Facts) {
 	f.Replicas, f.ShardBytes = map[ashlar.ReplicaID]health.ReplicaState{}, make([]uint64, len(s.Map().Shards))
 	f.Held, f.NotVoting = map[ashlar.ShardID]health.Journal{}, map[ashlar.ReplicaID]bool{}
+	for _, h := range s.Map().Hosts {
+		if h.State == topology.HostUp && !s.takesReplicas(&h) {
+			f.ReplicasPaused = append(f.ReplicasPaused, h.Name)
+		}
+	}
 	for i := range s.Map().Shards {
 		sh := &s.Map().Shards[i]
 		f.ShardBytes[i] = s.shards[ashlar.ShardID(i)].Bytes

@@ -228,6 +228,10 @@ func TestAHostThatLosesEveryAddedReplicaRestsUntilItRestarts(t *testing.T) {
 		if _, to := r.s.betterSeat(0, map[ashlar.HostID]int{1: 9}); to != 0 {
 			t.Errorf("a crowded host would give its replica to host %d", to)
 		}
+		next := health.Judge(r.s.Current(), r.s.Facts()).Next()
+		if !strings.Contains(next, "restart ashlar-daemon") || !strings.Contains(next, "on h2") {
+			t.Errorf("while the attempts are paused, the next step is %q", next)
+		}
 		wait := unfitFor
 		if restarts {
 			r.hosts[1].Boot[0]++
@@ -236,6 +240,9 @@ func TestAHostThatLosesEveryAddedReplicaRestsUntilItRestarts(t *testing.T) {
 		r.run(wait)
 		if len(r.shard().Replicas) != 2 {
 			t.Errorf("after %v: %+v", wait, r.shard())
+		}
+		if hosts := r.s.Facts().ReplicasPaused; len(hosts) > 0 {
+			t.Errorf("after %v, the attempts on %v count as paused", wait, hosts)
 		}
 	}
 }
