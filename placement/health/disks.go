@@ -78,13 +78,14 @@ func (r *raiser) unused() {
 			classless++
 		}
 	}
+	if len(namesakes) > 0 {
+		r.add(DiskUnused, "", "to replace the old disk: ashlar disk drain "+namesakes[0],
+			"A new disk holds nothing, because the old disk of the same name is still in service: %s.", list(namesakes))
+	}
 	if len(holding) > 0 {
 		r.add(DiskUnused, "", "keep these disks until their pieces have moved; then ashlar plan",
 			"%s in no placement group, but may have the only copy of some pieces: %s.", agreeing(len(holding), "disk", "is", "are"), list(holding))
 		r.note()
-	} else if len(namesakes) > 0 {
-		r.add(DiskUnused, "", "to replace the old disk: ashlar disk drain "+namesakes[0],
-			"A new disk holds nothing, because the old disk of the same name is still in service: %s.", list(namesakes))
 	} else if unused > 0 {
 		r.add(DiskUnused, "", "ashlar plan", "%s nothing: new, or replaced by other disks. A plan gives %s a share.",
 			agreeing(unused, "disk", "holds", "hold"),

@@ -119,6 +119,18 @@ func TestWhatIsSaidOfADisk(t *testing.T) {
 	}
 }
 
+func TestANoticeDoesNotHideTheWarningAboutANamesake(t *testing.T) {
+	m, f := healthy(t)
+	addDisk(m, &f, topology.Disk{}, DiskFacts{UsedBytes: 1})
+	addDisk(m, &f, topology.Disk{}, DiskFacts{})
+	m.Disks[len(m.Disks)-1].Name = m.Disks[0].Name
+	st := Judge(m, f)
+	got := raised(st, DiskUnused)
+	if len(got) != 2 || got[0].Note || !strings.Contains(got[1].Summary, "only copy") || !strings.Contains(st.Next(), "ashlar disk drain b1/d01") {
+		t.Errorf("%+v, next %q", got, st.Next())
+	}
+}
+
 func TestAnOlderCopyOfADirectoryHasItsOwnRemedy(t *testing.T) {
 	for _, c := range []struct {
 		host, copyOf string
