@@ -32,12 +32,14 @@ func (r *raiser) certificates() {
 		return cmp.Or(a.Certificate.Until.Compare(b.Certificate.Until), cmp.Compare(a.String(), b.String()))
 	})
 	each(r, CertificateEnds, late, func(s Service) {
+		// This command also renews an expired certificate, or names the commands that replace it.
+		renew := "ashlar cert renew --role " + s.Role + " on " + s.Name + ", which says why it fails"
 		if s.Certificate.Until.Before(r.f.Now) {
-			r.add(CertificateEnds, s.String(), "ashlar cert token --role "+s.Role+" on a placement member, then ashlar cert join --replace on "+s.Name,
+			r.add(CertificateEnds, s.String(), renew,
 				"The certificate of %s expired on %s: other services reject new connections with it.", s, dateOf(s.Certificate.Until))
 			return
 		}
-		r.add(CertificateEnds, s.String(), "ashlar cert renew --role "+s.Role+" on "+s.Name+", which says why it fails",
+		r.add(CertificateEnds, s.String(), renew,
 			"The certificate of %s could not be renewed and expires on %s.", s, dateOf(s.Certificate.Until))
 	})
 	if !ends.IsZero() {
