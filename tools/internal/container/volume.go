@@ -283,7 +283,8 @@ func (c *container) growVolume(found []diskmgr.Found) error {
 	}
 	d, err := createDiskFile(state.Files+1, more)
 	if err != nil {
-		return err
+		c.Say("Warning: ASHLAR_CAPACITY is ignored, and the store stays at %s: %v.", ashlar.FormatSize(state.FileBytes), err)
+		return nil
 	}
 	state.Files, state.FileBytes, c.Record.Unclaimed = state.Files+1, c.env.capacity, append(c.Record.Unclaimed, d)
 	c.Say("Added %s. To use its space, run `ashlar plan` and `ashlar apply` in the container.", d.Path)

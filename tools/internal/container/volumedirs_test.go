@@ -42,3 +42,15 @@ func TestCapacityThatCannotApplyKeepsTheStoreRunning(t *testing.T) {
 		}
 	}
 }
+
+func TestDiskFileThatCannotBeAddedKeepsTheStoreRunning(t *testing.T) {
+	var log strings.Builder
+	c, state := &container{Installer: setup.Installer{Out: &log}}, setup.ContainerState{Files: 1, FileBytes: diskBytesMin}
+	c.Record, c.env.capacity = &setup.Record{Container: &state}, diskBytesMin+ashlar.GiB
+	if err := c.growVolume(nil); err != nil || !strings.HasPrefix(log.String(), "Warning: ") || !strings.Contains(log.String(), "must grow by") {
+		t.Errorf("%v, and the log has %q", err, &log)
+	}
+	if state.Files != 1 || state.FileBytes != diskBytesMin || c.Record.Unclaimed != nil {
+		t.Errorf("the record has changed: %+v, %v", state, c.Record.Unclaimed)
+	}
+}
