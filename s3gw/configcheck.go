@@ -24,7 +24,46 @@ func (c *Config) Check() error {
 }
 
 // CheckValues is Check without the files that the configuration names.
-func (c *Config) CheckValues() error { return c.check() }
+func (c *Config) CheckValues() error {
+	_, err := iam.NewStatic(iam.KeyConfig{}, c.Accounts)
+	return errors.Join(c.check(), invalid("accounts", err), c.checkKeyValues(), c.checkTargetValues())
+}
+
+// checkKeyValues is openKeys without its files.
+func (c *Config) checkKeyValues() error {
+	bare := Config{DefaultEncryption: c.DefaultEncryption}
+	if c.Vault != nil {
+		bare.Vault = new(*c.Vault)
+		bare.Vault.CAFile = ""
+	} else if c.KeyringFile != "" {
+		return nil // only the file says which keys there are
+	}
+	_, err := bare.openKeys()
+	return err
+}
+
+// checkTargetValues judges [[notify]] and [[replication]] without their files.
+func (c *Config) checkTargetValues() error {
+	var all []error
+	declared := map[string]bool{}
+	report := func(table, name string, err error) {
+		key := table + " " + name
+		if declared[key] {
+			err = errors.New("it is declared twice")
+		}
+		declared[key] = true
+		if err != nil {
+			all = append(all, invalid(table, fmt.Errorf("target %q: %w", name, err)))
+		}
+	}
+	for _, t := range c.Notify {
+		report("notify", t.Name, t.Check())
+	}
+	for _, t := range c.Replication {
+		report("replication", t.Name, t.Check())
+	}
+	return errors.Join(all...)
+}
 
 // invalid is the error for the value of a key, or nil.
 func invalid(key string, err error) error {

@@ -87,17 +87,33 @@ type Target interface {
 	Close()
 }
 
-// kinds read the files of a target, judge its settings, and say how to connect to it.
-var kinds = map[string]func(*Config) (connect, error){
-	KindWebhook: webhookClient, KindKafka: kafkaClient, KindNATS: natsClient, KindRedis: redisClient,
+// kinds have, for each kind of target, what judges its settings, and what then reads its files and says
+// how to connect to it.
+var kinds = map[string]struct {
+	check  func(*Config) error
+	client func(*Config) (connect, error)
+}{
+	KindWebhook: {checkWebhook, webhookClient},
+	KindKafka:   {checkKafka, kafkaClient},
+	KindNATS:    {checkNATS, natsClient},
+	KindRedis:   {checkRedis, redisClient},
+}
+
+// Check rejects the settings that Open would reject whatever the target's files hold. It reads none.
+func (c *Config) Check() error {
+	if err := notify.CheckName(c.Name); err != nil {
+		return err
+	}
+	kind, known := kinds[c.Kind]
+	if !known {
+		return fmt.Errorf("kind %q: want webhook, kafka, nats or redis", c.Kind)
+	}
+	return kind.check(c)
 }
 
 // Open returns a target; it does not have to be there yet. Errors have kind Invalid.
 func Open(c Config) (Target, error) {
-	err := notify.CheckName(c.Name)
-	if err == nil && kinds[c.Kind] == nil {
-		err = fmt.Errorf("kind %q: want webhook, kafka, nats or redis", c.Kind)
-	}
+	err := c.Check()
 	var t *target
 	if err == nil {
 		t, err = newTarget(c)

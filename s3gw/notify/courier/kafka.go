@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -44,10 +45,23 @@ const (
 	kafkaLook = time.Second
 )
 
-func kafkaClient(c *Config) (connect, error) {
-	if c.Topic == "" || c.Address == "" {
-		return nil, errors.New("kafka needs address (brokers as HOST:PORT, with commas) and topic")
+func checkKafka(c *Config) error {
+	switch {
+	case c.Topic == "" || c.Address == "":
+		return errors.New("kafka needs address (brokers as HOST:PORT, with commas) and topic")
+	case c.User == "":
+		return nil
+	case c.PasswordFile == "":
+		return errors.New("user needs password-file")
+	case c.SASL == "plain" && c.readable():
+		return errReadable
+	case !slices.Contains([]string{"", "scram-sha-512", "scram-sha-256", "plain"}, c.SASL):
+		return fmt.Errorf("sasl %q: want scram-sha-512, scram-sha-256 or plain", c.SASL)
 	}
+	return nil
+}
+
+func kafkaClient(c *Config) (connect, error) {
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(strings.Split(c.Address, ",")...), kgo.DefaultProduceTopic(c.Topic), kgo.ClientID("ashlar"),
 		kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0), kgo.DisableClientMetrics(),
@@ -119,22 +133,14 @@ func (c *Config) mechanism() (sasl.Mechanism, error) {
 	if err != nil {
 		return nil, err
 	}
-	if password == "" {
-		return nil, errors.New("user needs password-file")
-	}
 	auth := scram.Auth{User: c.User, Pass: password}
 	switch c.SASL {
-	case "", "scram-sha-512":
-		return auth.AsSha512Mechanism(), nil
 	case "scram-sha-256":
 		return auth.AsSha256Mechanism(), nil
 	case "plain":
-		if c.readable() {
-			return nil, errReadable
-		}
 		return plain.Auth{User: c.User, Pass: password}.AsMechanism(), nil
 	}
-	return nil, fmt.Errorf("sasl %q: want scram-sha-512, scram-sha-256 or plain", c.SASL)
+	return auth.AsSha512Mechanism(), nil
 }
 
 func (k *kafka) send(ctx context.Context, e *notify.Event, record []byte) error {

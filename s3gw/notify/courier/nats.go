@@ -24,15 +24,27 @@ type natsTarget struct {
 	ended   atomic.Bool
 }
 
-func natsClient(c *Config) (connect, error) {
+func checkNATS(c *Config) error {
 	if c.Topic == "" || c.Address == "" {
-		return nil, errors.New("nats needs address (nats://HOST:PORT, with commas) and topic, the subject")
+		return errors.New("nats needs address (nats://HOST:PORT, with commas) and topic, the subject")
 	}
 	for server := range strings.SplitSeq(c.Address, ",") {
 		if u, err := serverURL(server); err != nil || u.Hostname() == "" {
-			return nil, fmt.Errorf("address %q: want nats://HOST:PORT", server)
+			return fmt.Errorf("address %q: want nats://HOST:PORT", server)
 		}
 	}
+	switch {
+	case (c.TokenFile != "" || c.PasswordFile != "") && c.readable():
+		return errReadable
+	case c.TokenFile != "" && c.User != "":
+		return errors.New("token-file and user exclude each other")
+	case c.User != "" && c.PasswordFile == "":
+		return errors.New("user needs password-file")
+	}
+	return nil
+}
+
+func natsClient(c *Config) (connect, error) {
 	opts, err := c.natsLogin()
 	if err != nil {
 		return nil, err
@@ -75,14 +87,8 @@ func (c *Config) natsLogin() (opts []nats.Option, err error) {
 		return nil, err
 	}
 	switch {
-	case (token != "" || password != "") && c.readable():
-		return nil, errReadable
-	case token != "" && c.User != "":
-		return nil, errors.New("token-file and user exclude each other")
 	case token != "":
 		opts = append(opts, nats.Token(token))
-	case c.User != "" && password == "":
-		return nil, errors.New("user needs password-file")
 	case c.User != "":
 		opts = append(opts, nats.UserInfo(c.User, password))
 	}

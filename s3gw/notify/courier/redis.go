@@ -37,14 +37,25 @@ type redisTarget struct {
 	failed atomic.Bool
 }
 
-func redisClient(c *Config) (connect, error) {
+func checkRedis(c *Config) error {
 	host, port, _ := net.SplitHostPort(c.Address) // it also splits redis://HOST
 	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 || host == "" || strings.ContainsAny(host, "/@, ") || c.Topic == "" {
-		return nil, errors.New("redis needs address (HOST:PORT) and topic, the Redis key")
+		return errors.New("redis needs address (HOST:PORT) and topic, the Redis key")
 	}
-	if c.Format != formatAccess && c.Format != formatNamespace {
-		return nil, fmt.Errorf("format %q: want access for a list of events, or namespace for a hash of objects", c.Format)
+	switch {
+	case c.Format != formatAccess && c.Format != formatNamespace:
+		return fmt.Errorf("format %q: want access for a list of events, or namespace for a hash of objects", c.Format)
+	case c.TokenFile != "":
+		return errors.New("redis has no tokens: use password-file")
+	case c.User != "" && c.PasswordFile == "":
+		return errors.New("user needs password-file")
+	case c.PasswordFile != "" && c.readable():
+		return errReadable
 	}
+	return nil
+}
+
+func redisClient(c *Config) (connect, error) {
 	options, err := c.redisOptions()
 	if err != nil {
 		return nil, err
@@ -60,15 +71,8 @@ func redisClient(c *Config) (connect, error) {
 
 func (c *Config) redisOptions() ([]redis.DialOption, error) {
 	password, err := secret(c.PasswordFile)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case c.TokenFile != "":
-		return nil, errors.New("redis has no tokens: use password-file")
-	case c.User != "" && password == "":
-		return nil, errors.New("user needs password-file")
-	case password != "" && c.readable():
-		return nil, errReadable
 	}
 	dialer := dial
 	if c.TLS || c.CAFile != "" {

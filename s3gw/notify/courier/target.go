@@ -65,7 +65,7 @@ func newTarget(c Config) (*target, error) {
 	t := &target{cfg: c}
 	t.mu.files, t.mu.looked = c.files(), time.Now()
 	var err error
-	if t.mu.connect, err = kinds[c.Kind](&c); err != nil {
+	if t.mu.connect, err = kinds[c.Kind].client(&c); err != nil {
 		return nil, err
 	}
 	t.ctx, t.end = context.WithCancel(context.Background())
@@ -158,7 +158,7 @@ func (t *target) lookLocked() {
 		return
 	}
 	t.mu.files = files
-	c, err := kinds[t.cfg.Kind](&t.cfg)
+	c, err := kinds[t.cfg.Kind].client(&t.cfg)
 	t.mu.unusable = err
 	if err != nil {
 		return

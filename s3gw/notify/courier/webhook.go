@@ -30,20 +30,24 @@ type webhook struct {
 	http        *http.Client
 }
 
-func webhookClient(c *Config) (connect, error) {
+func checkWebhook(c *Config) error {
 	u, err := url.Parse(c.Address)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil {
-		return nil, errors.New("address: want an http or https URL without a user")
+		return errors.New("address: want an http or https URL without a user")
 	}
+	if c.TokenFile != "" && !trust.Private(u) && !c.Unencrypted {
+		return errors.New("token-file: a token goes by https only, or by http to this machine")
+	}
+	return nil
+}
+
+func webhookClient(c *Config) (connect, error) {
 	w := &webhook{url: c.Address}
 	token, err := secret(c.TokenFile)
 	if err != nil {
 		return nil, err
 	}
 	if token != "" {
-		if !trust.Private(u) && !c.Unencrypted {
-			return nil, errors.New("token-file: a token goes by https only, or by http to this machine")
-		}
 		w.bearer = "Bearer " + token
 	}
 	roots, err := trust.TLS(c.CAFile)

@@ -91,28 +91,37 @@ func Open(list []Config) (Targets, error) {
 	return targets, errors.Join(errs...)
 }
 
-func open(c Config) (*Target, error) {
+// Check rejects the settings that Open would reject whatever the target's files hold. It reads none.
+func (c *Config) Check() error {
 	if err := notify.CheckName(c.Name); err != nil {
-		return nil, err
+		return err
 	}
 	base, err := url.Parse(c.Endpoint)
 	switch {
 	case err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" || base.User != nil || base.RequestURI() != "/":
-		return nil, errors.New("endpoint: want https://HOST or https://HOST:PORT, without keys and without a bucket")
+		return errors.New("endpoint: want https://HOST or https://HOST:PORT, without keys and without a bucket")
 	case !c.PlainHTTP && !trust.Private(base):
-		return nil, errors.New("endpoint: objects would be sent unencrypted: use https, or set plain-http = true")
+		return errors.New("endpoint: objects would be sent unencrypted: use https, or set plain-http = true")
 	case c.AccessKey == "" || c.SecretFile == "":
-		return nil, errors.New("set access-key and secret-file")
+		return errors.New("set access-key and secret-file")
 	case c.Requests < 0 || c.Requests > requestsMax:
-		return nil, fmt.Errorf("requests is %d: want 1 to %d", c.Requests, requestsMax)
+		return fmt.Errorf("requests is %d: want 1 to %d", c.Requests, requestsMax)
 	case c.BytesPerSecond != 0 && !(c.BytesPerSecond >= transfer.BytesPerSecondMin && c.BytesPerSecond <= math.MaxInt64):
-		return nil, fmt.Errorf(`bytes-per-second is %v: want at least %d, such as "1MB" for 8 Mbit/s, or 0 for no limit`, c.BytesPerSecond, transfer.BytesPerSecondMin)
+		return fmt.Errorf(`bytes-per-second is %v: want at least %d, such as "1MB" for 8 Mbit/s, or 0 for no limit`, c.BytesPerSecond, transfer.BytesPerSecondMin)
 	}
 	for _, entry := range c.Destinations {
 		if err := checkDestination(entry); err != nil {
-			return nil, err
+			return err
 		}
 	}
+	return nil
+}
+
+func open(c Config) (*Target, error) {
+	if err := c.Check(); err != nil {
+		return nil, err
+	}
+	base, _ := url.Parse(c.Endpoint) // Check has parsed it
 	if _, err := textfile.Secret(c.SecretFile); err != nil {
 		return nil, fmt.Errorf("secret-file: %w", err)
 	}
