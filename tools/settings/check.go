@@ -139,7 +139,7 @@ func (f *File) Remarks(cfg any) (remarks []string) {
 		members = slices.Sorted(maps.Values(c.RPC))
 	case *daemon.Config:
 		if c.BufferBytes > 0 && c.BufferBytes < bufferMin {
-			sayOn(f.line("buffer-bytes"), "buffer-bytes is too small for stripes of 16 MiB, whose uploads then fail: use %d or more", bufferMin)
+			sayOn(f.line("buffer-bytes"), "buffer-bytes is too small for stripes of 16 MiB: uploads can get shorter stripes, and a piece longer than a quarter of the buffers is rejected. Use %d or more", bufferMin)
 		}
 		for _, pattern := range c.Disks {
 			if paths, _ := diskmgr.Places([]string{pattern}); !slices.ContainsFunc(paths, exists) && pattern != diskmgr.Auto {

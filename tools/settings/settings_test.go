@@ -190,7 +190,7 @@ func TestWhatHasNoEffectIsSaid(t *testing.T) {
 		{"gateway.toml", gateway + "notify-queue-max = 5", "line 3: notify-queue-max has no effect without [[notify]]"},
 		{"daemon.toml", strings.Replace(host, "auto", "/nonexistent/ata-*", 1), "line 7: this machine has no device /nonexistent/ata-*"},
 		{"daemon.toml", strings.Replace(host, "auto", "/nonexistent/sdb", 1), "line 7: this machine has no device /nonexistent/sdb"},
-		{"daemon.toml", host + "buffer-bytes = 1000000", "line 8: buffer-bytes is too small"},
+		{"daemon.toml", host + "buffer-bytes = 1000000", "line 8: buffer-bytes is too small for stripes of 16 MiB: uploads can get shorter stripes"},
 		{"daemon.toml", strings.Replace(host, "p:1", "10.0.0.1", 1), "line 6: nobody is reached at \"10.0.0.1\""},
 		{"gateway.toml", gateway + "[vault]\naddress = 'http://127.0.0.1:1'\nsse-s3-key = 'k'\ntoken-file = '/nonexistent/t'", "line 6: token-file names a file that is of no use yet"},
 		{"gateway.toml", gateway + "keyring-file = '" + write(t, "keyring", "# none\n") + "'", "line 3: keyring-file names a file without any key"},
