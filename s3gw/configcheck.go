@@ -25,8 +25,25 @@ func (c *Config) Check() error {
 
 // CheckValues is Check without the files that the configuration names.
 func (c *Config) CheckValues() error {
-	_, err := iam.NewStatic(iam.KeyConfig{}, c.Accounts)
-	return errors.Join(c.check(), invalid("accounts", err), c.checkKeyValues(), c.checkTargetValues())
+	return errors.Join(c.check(), c.checkAccountValues(), c.checkKeyValues(), c.checkTargetValues())
+}
+
+// checkAccountValues judges the root key and [[accounts]], assuming that the root secret will be right.
+func (c *Config) checkAccountValues() error {
+	if c.RootSecretFile == "" { // the next start may have another environment
+		_, err := iam.NewStatic(iam.KeyConfig{}, c.Accounts)
+		return invalid("accounts", err)
+	}
+	root := iam.KeyConfig{AccessKey: c.RootAccessKey, SecretKey: "unread"}
+	for _, account := range c.Accounts {
+		for _, key := range account.Keys {
+			if key.AccessKey == root.AccessKey {
+				root = key
+			}
+		}
+	}
+	_, err := c.accounts(root)
+	return err
 }
 
 // checkKeyValues is openKeys without its files.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ashlar/s3gw"
+	"ashlar/s3gw/iam"
 )
 
 // A file that is missing or empty may yet be written, so it is no wrong value, and must not hide one.
@@ -17,6 +18,8 @@ func TestWrongValuesInTheTablesOfAGateway(t *testing.T) {
 		remote  = "[[replication]]\nname = 'r'\nendpoint = 'https://r'\naccess-key = 'k'\nsecret-file = 'FILE'\nca-file = 'FILE'\n"
 		vault   = "[vault]\naddress = 'https://v'\ntoken-file = 'FILE'\nca-file = 'FILE'\n"
 		encrypt = "default-encryption = 'AES256'\n"
+		root    = "root-access-key = 'k'\nroot-secret-file = 'FILE'\n"
+		account = "[[accounts]]\nid = '" + iam.RootID + "'\n"
 	)
 	for _, c := range []struct {
 		text  string
@@ -43,6 +46,12 @@ func TestWrongValuesInTheTablesOfAGateway(t *testing.T) {
 		{encrypt, true},
 		{"[[accounts]]\nid = 'a'", false},
 		{"[[accounts]]\nid = 'a b'", true},
+		{"", false}, // the root key may be in an EnvironmentFile= of the unit
+		{"root-access-key = 'k'", false},
+		{"root-secret-file = 'FILE'", true},
+		{root, false},
+		{root + account, true},
+		{root + account + "keys = [{access-key = 'k', secret-key = 's'}]", false},
 	} {
 		for _, file := range []string{t.TempDir() + "/missing", write(t, "empty", "")} {
 			var cfg s3gw.Config
