@@ -155,6 +155,7 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 		return err
 	}
 	defer unlock()
+	_ = os.Remove(partialDiskFile) // of a start that was interrupted; createDiskFile reports one that stays
 	if c.Record, err = c.ReadRecord(); err != nil {
 		return err
 	}

@@ -26,6 +26,7 @@ const (
 	volumeConfigDir = volumeDir + "/config"
 	volumeStateDir  = volumeDir + "/state"
 	volumeDiskDir   = volumeDir + "/disks"
+	partialDiskFile = volumeDiskDir + "/partial"
 	deviceDir       = "/dev/ashlar"
 	directoriesDir  = "/disks"
 )
@@ -201,22 +202,22 @@ func diskFile(number int) string { return fmt.Sprintf("%s/%d.disk", volumeDiskDi
 // createDiskFile is for volumes of earlier releases, and those that cannot free parts of a file.
 // It allocates all its space, so that a full volume does not fail the disk.
 func createDiskFile(number int, bytes int64) (setup.Disk, error) {
-	d, partial := setup.Disk{Path: diskFile(number), Bytes: bytes - bytes%ashlar.MiB}, volumeDiskDir+"/partial"
+	d := setup.Disk{Path: diskFile(number), Bytes: bytes - bytes%ashlar.MiB}
 	if bytes < diskBytesMin {
 		return d, invalid("ASHLAR_CAPACITY must be at least %s, and must grow by at least as much", ashlar.ExactSize(diskBytesMin))
 	}
 	if setup.Exists(d.Path) {
 		return d, denied("%s exists, but is not in %s: move it away", d.Path, setup.RecordFile)
 	}
-	_ = os.Remove(partial) // Create reports one that stays
 	if free := freeBytes(); free < d.Bytes+metadataReserve {
 		return d, invalid("the volume has %s free, and needs %s for objects and %s for metadata: free some space, or lower ASHLAR_CAPACITY",
 			ashlar.FormatSize(free), ashlar.FormatSize(d.Bytes), ashlar.FormatSize(metadataReserve))
 	}
-	if err := blockdev.Create(partial, d.Bytes, false); err != nil {
+	if err := blockdev.Create(partialDiskFile, d.Bytes, false); err != nil {
 		return d, fmt.Errorf("%w: the volume must be a local file system that supports fallocate", err)
 	}
-	return d, ashlar.RenameFile(partial, d.Path)
+	defer os.Remove(partialDiskFile) // if the rename fails, the store needs the space back
+	return d, ashlar.RenameFile(partialDiskFile, d.Path)
 }
 
 // checkStorage is for later starts. The store runs without some of its disks, but not without all.
