@@ -85,6 +85,13 @@ func MendFirst(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Chang
 	return p.changes(), nil
 }
 
+// Violates returns a function that reports whether a group with width pieces violates the zone rule, or
+// has a position that is not on one of disks. MendExcept searches only for such groups.
+func Violates(disks []Disk, width int) func(row []topology.DiskNum) bool {
+	j := newJudge(grow(disks), width)
+	return func(row []topology.DiskNum) bool { return j.breaches(row) > 0 }
+}
+
 // Rebalance returns the changes of Vacate, and those that restore the zone rule and an even load on
 // the given disks. That is needed after a disk, host, rack or zone was added, or a weight was changed.
 // It also separates the halves of doubled groups (scatter.go).
@@ -296,6 +303,9 @@ func (p *reassigner) spreadRest() (moved bool) {
 }
 
 func (p *reassigner) spreadRestOfGroup(g int) (moved bool) {
+	if p.allPinned(g) {
+		return false
+	}
 	have := p.breaches(p.table[g])
 	if have < costRack {
 		return false
@@ -306,6 +316,9 @@ func (p *reassigner) spreadRestOfGroup(g int) (moved bool) {
 
 // spreadGroup makes the best move among the positions that try accepts, until none helps.
 func (p *reassigner) spreadGroup(g int, try func(row []topology.DiskNum, position, have int) bool) {
+	if p.allPinned(g) {
+		return
+	}
 	row := p.table[g]
 	for have := p.breaches(row); have > 0; {
 		best, at, cost := (*node)(nil), 0, have
@@ -324,6 +337,16 @@ func (p *reassigner) spreadGroup(g int, try func(row []topology.DiskNum, positio
 		have = cost
 	}
 	p.reorder(g)
+}
+
+// allPinned reports whether no position of a group may move.
+func (p *reassigner) allPinned(g int) bool {
+	for i := range p.table[g] {
+		if !p.pinned(ashlar.GroupID(g), i) {
+			return false
+		}
+	}
+	return true
 }
 
 // likelyHelps reports whether a row, whose violations cost have, is no worse without a position.
@@ -382,6 +405,9 @@ func (p *reassigner) inZone(g int, zone *node, row []topology.DiskNum) *node {
 		var best *node
 		bestAtCap := false
 		for _, k := range n.kids {
+			if best != nil && !bestAtCap && !p.emptier(g, k, best) {
+				continue // it cannot win, so its pieces need not be counted
+			}
 			used := usedOf(in, k)
 			if usedOf(open, k) >= k.open {
 				continue // none of its disks can take a piece

@@ -130,8 +130,8 @@ func (s *Machine) reclaimForWrites() {
 }
 
 // reclaimForRebuild ends the automatic drains of the disks with which a rebuild restores more redundancy
-// than with the planned changes. It reports whether there are any.
-func (s *Machine) reclaimForRebuild(planned []layout.Change) bool {
+// than with the planned changes, which leave the pinned positions alone. It reports whether there are any.
+func (s *Machine) reclaimForRebuild(planned []layout.Change, pinned layout.Pinned) bool {
 	m, disks := s.Map(), s.reclaimable()
 	gone := func(n topology.DiskNum) bool { return Gone(m, n) }
 	if len(disks) == 0 || countPositions(m, gone) == 0 {
@@ -141,7 +141,7 @@ func (s *Machine) reclaimForRebuild(planned []layout.Change) bool {
 	for _, n := range disks {
 		with.Disks[n].Drain = false
 	}
-	changes, _ := vacateWhatFits(with, s.placesUpTo(with, fullLimit), s.pinned) // the positions that are left are counted below
+	changes, _ := vacateWhatFits(with, s.placesUpTo(with, fullLimit), pinned) // the positions that are left are counted below
 	with = withChanges(with, changes)
 	without := withChanges(m, planned)
 	if countPositions(with, gone) >= countPositions(without, gone) && !survivesLess(without, with) {
@@ -172,7 +172,7 @@ func (s *Machine) endAutoDrains(disks []topology.DiskNum) {
 		d := &s.edit().Disks[n]
 		d.Drain, d.AutoDrain = false, false
 		s.stopDrain(map[topology.DiskNum]bool{n: true})
-		s.seats.tried = time.Time{}
+		s.seats.tried, s.seats.vacating = time.Time{}, nil
 	}
 }
 

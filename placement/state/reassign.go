@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -52,6 +53,26 @@ type seats struct {
 	zoneRuleAfter time.Time
 	// zoneRuleTried are the disks that could take positions at the attempts since a position last moved.
 	zoneRuleTried map[topology.DiskNum]bool
+	// vacating and restoring are the passes that continue at the next tick, or nil.
+	vacating  *vacatePass
+	restoring *zoneRulePass
+	// portionWork is the constant of that name. Tests lower it.
+	portionWork int
+}
+
+// vacatePass is one attempt of vacate.
+type vacatePass struct {
+	pass
+	unplaced int   // positions of its portions that found no new disk
+	err      error // the first error of its portions
+}
+
+// zoneRulePass is one attempt of restoreZoneRule.
+type zoneRulePass struct {
+	pass
+	groups   int                // how many the map had at its start
+	returned []topology.DiskNum // the disks that had returned by then
+	hindered bool               // a portion has left work
 }
 
 // Older names the members of the quorum whose release would drop the Fills from the map.
@@ -177,7 +198,8 @@ func (s *Machine) stopDrain(disks map[topology.DiskNum]bool) {
 	}
 }
 
-// vacate finds new disks for the positions of disks that are marked out or being drained.
+// vacate finds new disks for the positions of disks that are marked out or being drained, for one
+// portion of the groups (pass.go).
 func (s *Machine) vacate(now time.Time) {
 	m := s.Map()
 	leaving := make([]bool, len(m.Disks))
@@ -186,62 +208,122 @@ func (s *Machine) vacate(now time.Time) {
 		leaving[i] = m.Disks[i].Drain || Gone(m, topology.DiskNum(i))
 		anyLeaving = anyLeaving || leaving[i]
 	}
+	p := s.seats.vacating
+	s.seats.vacating = nil
 	if !anyLeaving {
 		s.seats.unplaced = 0
 		return
 	}
-	unplaced := 0
+	toMove := make([]int, len(m.Groups))
 	for g := range m.Groups {
 		for i, n := range m.Groups[g].Disks {
-			unplaced += one(leaving[n] && !s.pinned(ashlar.GroupID(g), i))
+			toMove[g] += one(leaving[n] && !s.pinned(ashlar.GroupID(g), i))
 		}
 	}
-	if unplaced == 0 || s.seats.unplaced > 0 && now.Sub(s.seats.tried) < replanAfter {
+	if slices.Max(toMove) == 0 || p == nil && s.seats.unplaced > 0 && now.Sub(s.seats.tried) < replanAfter {
 		return
 	}
+	if p == nil || int(p.end) >= len(m.Groups) {
+		p = &vacatePass{}
+	}
 	s.seats.tried = now
-	changes, err := vacateWhatFits(m, s.Places(), s.pinned)
-	if s.reclaimForRebuild(changes) {
-		return // the next tick plans with those disks
+	last := p.advance(m, vacateSpeedup*s.seats.portionWork, func(g ashlar.GroupID) bool { return toMove[g] > 0 })
+	pinned := p.pinOthers(s.pinned)
+	changes, err := vacateWhatFits(m, p.limit(s.Places()), pinned)
+	if s.reclaimForRebuild(changes, pinned) {
+		return // the next tick starts a pass with those disks
 	}
 	s.reassign(changes)
-	s.seats.unplaced, s.seats.why = unplaced-len(changes), "no other disk is up, outside their group, and has the free space"
-	if err != nil {
-		s.seats.why = Reason(err)
+	p.spend(changes)
+	for _, n := range toMove[p.first:p.end] {
+		p.unplaced += n
+	}
+	p.unplaced, p.err = p.unplaced-len(changes), cmp.Or(p.err, err)
+	if !last {
+		s.seats.vacating = p
+		return
+	}
+	s.seats.unplaced, s.seats.why = p.unplaced, "no other disk is up, outside their group, and has the free space"
+	if p.err != nil {
+		s.seats.why = Reason(p.err)
 	}
 }
 
 // restoreZoneRule repairs the groups that had to violate the zone rule while a host or disk was out.
-// It waits until no position is being filled. It does not even out the load: that needs a plan.
+// An attempt starts when no position is being filled, and searches one portion of the groups at each
+// tick (pass.go). It does not even out the load: that needs a plan.
 // It tries again for as long as disks that are full, offline or too few keep it from ending.
 // A violation alone does not start it, because one that an operator has caused needs a plan too.
 func (s *Machine) restoreZoneRule(now time.Time) {
 	m := s.Map()
 	returned := returnedDisks(m)
-	if len(returned) == 0 || m.Filling() || !s.allDisksReported() ||
+	if len(returned) == 0 || !s.allDisksReported() ||
 		now.Sub(s.seats.tried) < replanAfter || now.Before(s.seats.zoneRuleAfter) {
 		return
 	}
-	places := s.Places()
-	if !s.seats.noteOpenDisks(places) {
-		s.seats.zoneRuleAfter = now.Add(zoneRulePause)
+	p := s.seats.restoring
+	if p == nil || p.groups != len(m.Groups) {
+		p = s.startZoneRulePass(now, returned)
+	}
+	if p == nil {
 		return
 	}
-	s.seats.tried = now
-	changes, err := eachTable(m, places, s.pinned, placesOf, layout.MendExcept) // vacate reports a table with too few disks
-	s.reassign(changes)
-	if err != nil || s.zoneRuleIsHindered() {
+	if last := s.restorePortion(p); !last {
+		s.seats.restoring = p
+		return
+	}
+	s.seats.restoring, s.seats.tried = nil, now
+	if p.hindered {
 		s.seats.zoneRuleAfter = now.Add(zoneRulePause)
 		return
 	}
 	s.seats.zoneRuleTried = nil
 	for _, n := range returned {
-		s.edit().Disks[n].Returned = false
+		if _, searched := slices.BinarySearch(p.returned, n); searched {
+			s.edit().Disks[n].Returned = false
+		}
 	}
 }
 
+// startZoneRulePass returns a new attempt, or nil if it must wait or could not help.
+func (s *Machine) startZoneRulePass(now time.Time, returned []topology.DiskNum) *zoneRulePass {
+	s.seats.abandonZoneRulePass()
+	if s.Map().Filling() {
+		return nil
+	}
+	if !s.seats.noteOpenDisks(s.Places()) {
+		s.seats.zoneRuleAfter = now.Add(zoneRulePause)
+		return nil
+	}
+	return &zoneRulePass{groups: len(s.Map().Groups), returned: returned}
+}
+
+// abandonZoneRulePass ends an attempt early, so that it does not count as tried.
+func (s *seats) abandonZoneRulePass() {
+	if s.restoring != nil {
+		s.restoring, s.zoneRuleTried = nil, nil
+	}
+}
+
+// restorePortion repairs the next portion of the groups, and reports whether it was the last one.
+func (s *Machine) restorePortion(p *zoneRulePass) (last bool) {
+	m, places := s.Map(), p.limit(s.Places())
+	for _, d := range places {
+		if d.Closed && p.end > 0 { // the rest of the pass does not try it
+			delete(s.seats.zoneRuleTried, d.Num)
+		}
+	}
+	last = p.advance(m, s.seats.portionWork, violators(m, places))
+	pinned := p.pinOthers(s.pinned)
+	changes, err := eachTable(m, places, pinned, placesOf, layout.MendExcept) // vacate reports a table with too few disks
+	s.reassign(changes)
+	p.spend(changes)
+	p.hindered = p.hindered || err != nil || s.zoneRuleIsHindered(pinned)
+	return last
+}
+
 // noteOpenDisks adds to zoneRuleTried, and reports whether an attempt could do more than the earlier ones.
-// In a large cluster, a search keeps the leader busy for seconds even if it finds nothing.
+// In a large cluster, a search takes many ticks even if it finds nothing.
 func (s *seats) noteOpenDisks(places []layout.Disk) (worthwhile bool) {
 	if s.zoneRuleTried == nil {
 		s.zoneRuleTried, worthwhile = map[topology.DiskNum]bool{}, true
@@ -255,18 +337,19 @@ func (s *seats) noteOpenDisks(places []layout.Disk) (worthwhile bool) {
 }
 
 // zoneRuleIsHindered reports whether more of the zone rule could be restored if all disks were online and had space.
-func (s *Machine) zoneRuleIsHindered() bool {
+func (s *Machine) zoneRuleIsHindered(pinned layout.Pinned) bool {
 	open := s.Places()
 	for i := range open {
 		open[i].Closed, open[i].Spare = false, 0
 	}
-	changes, _ := eachTable(s.Map(), open, s.pinned, placesOf, layout.MendFirst) // the attempt has had the same error
+	changes, _ := eachTable(s.Map(), open, pinned, placesOf, layout.MendFirst) // the attempt has had the same error
 	return len(changes) > 0
 }
 
 // leaveZoneRuleToPlan ends the attempts of restoreZoneRule, when a host joins or has another zone or rack.
 // They could not tell the violations of that change from those of the outage.
 func (s *Machine) leaveZoneRuleToPlan() {
+	s.seats.abandonZoneRulePass()
 	for i, d := range s.Map().Disks {
 		if d.Returned {
 			s.edit().Disks[i].Returned = false
@@ -363,12 +446,13 @@ func Table(m *topology.Map) [][]topology.DiskNum {
 	return rows
 }
 
-// reassign applies changes to the map, and starts a Fill for each position.
+// reassign applies changes to the map, and starts a Fill for each position. It ends a pass of
+// restoreZoneRule, which thus gives way to rebuilds and drains, and continues only after its own changes.
 func (s *Machine) reassign(changes []layout.Change) {
 	if len(changes) == 0 {
 		return
 	}
-	s.seats.zoneRuleTried = nil
+	s.seats.zoneRuleTried, s.seats.restoring = nil, nil
 	m, epoch := s.edit(), s.nextEpoch()
 	for _, c := range changes {
 		g := &m.Groups[c.Group]

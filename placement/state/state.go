@@ -303,7 +303,7 @@ func New(cfg Config, m *topology.Map, now time.Time) *Machine {
 		cfg: cfg, written: m, heard: map[ashlar.HostID]*heard{}, reports: map[ashlar.DiskID]Disk{},
 		listening: now, ticked: now, suspectedAt: map[ashlar.HostID]time.Time{},
 		shards: map[ashlar.ShardID]shardHeard{}, improved: now, recorded: now, pace: newPace(now),
-		seats: seats{failedSince: map[ashlar.DiskID]time.Time{}}, progress: newProgress(),
+		seats: seats{failedSince: map[ashlar.DiskID]time.Time{}, portionWork: portionWork}, progress: newProgress(),
 		levels: levels{lowest: topology.CurrentLevel()},
 	}
 	if m != nil {

@@ -59,6 +59,15 @@ func placesOf(m *topology.Map, t int, places []layout.Disk) (all []layout.Disk) 
 	return all
 }
 
+// violators returns a function that reports whether a group violates the zone rule, given the places.
+func violators(m *topology.Map, places []layout.Disk) func(ashlar.GroupID) bool {
+	var byTable []func([]topology.DiskNum) bool
+	for t := range m.TableCount() {
+		byTable = append(byTable, layout.Violates(placesOf(m, t, places), len(m.View(t).Groups[0].Disks)))
+	}
+	return func(g ashlar.GroupID) bool { return byTable[int(g)/m.TableLen()](m.Groups[g].Disks) }
+}
+
 func eachTable(m *topology.Map, places []layout.Disk, pinned layout.Pinned,
 	choose func(*topology.Map, int, []layout.Disk) []layout.Disk, reassign reassignFunc) (all []layout.Change, failure error) {
 	places = slices.Clone(places)
