@@ -94,7 +94,7 @@ func (s *Machine) planAutoDrain(n topology.DiskNum) (changes []layout.Change, wh
 	switch {
 	case positionsOf(after, n) > 0 || !s.acceptsWrites(after):
 		return nil, "too few healthy disks have free space for its data"
-	case survivesLess(after, m) || slices.ContainsFunc(changes, holdsAnotherPiece):
+	case survivesLess(after, m, 0, len(m.Groups)) || slices.ContainsFunc(changes, holdsAnotherPiece):
 		return nil, "the cluster would survive fewer failures"
 	}
 	return changes, ""
@@ -130,8 +130,8 @@ func (s *Machine) reclaimForWrites() {
 }
 
 // reclaimForRebuild ends the automatic drains of the disks with which a rebuild restores more redundancy
-// than with the planned changes, which leave the pinned positions alone. It reports whether there are any.
-func (s *Machine) reclaimForRebuild(planned []layout.Change, pinned layout.Pinned) bool {
+// than with the changes that are planned for the current portion of p. It reports whether there are any.
+func (s *Machine) reclaimForRebuild(planned []layout.Change, p *pass) bool {
 	m, disks := s.Map(), s.reclaimable()
 	gone := func(n topology.DiskNum) bool { return Gone(m, n) }
 	if len(disks) == 0 || countPositions(m, gone) == 0 {
@@ -141,10 +141,11 @@ func (s *Machine) reclaimForRebuild(planned []layout.Change, pinned layout.Pinne
 	for _, n := range disks {
 		with.Disks[n].Drain = false
 	}
-	changes, _ := vacateWhatFits(with, s.placesUpTo(with, fullLimit), pinned) // the positions that are left are counted below
+	changes, _ := vacateWhatFits(with, s.placesUpTo(with, fullLimit), p.pinOthers(s.pinned)) // the positions that are left are counted below
 	with = withChanges(with, changes)
 	without := withChanges(m, planned)
-	if countPositions(with, gone) >= countPositions(without, gone) && !survivesLess(without, with) {
+	// The worst group decides what a table survives, so the groups of other portions would hide a difference.
+	if countPositions(with, gone) >= countPositions(without, gone) && !survivesLess(without, with, int(p.first), int(p.end)) {
 		return false
 	}
 	disks = slices.DeleteFunc(disks, func(n topology.DiskNum) bool { return positionsOf(with, n) == 0 })
@@ -187,15 +188,17 @@ func (s *Machine) acceptsWrites(m *topology.Map) bool {
 }
 
 // survivesLess reports whether the pieces of any table survive fewer failures in a than in b, once all
-// positions are filled.
-func survivesLess(a, b *topology.Map) bool {
+// positions are filled. Only the groups from first up to, but not including, end count.
+func survivesLess(a, b *topology.Map, first, end int) bool {
+	n := a.TableLen()
 	survives := func(m *topology.Map, t int) health.Survival {
 		view := *m.View(t)
+		view.Groups = m.Groups[max(first, t*n):min(end, (t+1)*n)]
 		view.Shards = nil // a shard that lacks a replica would hide the difference
 		_, reads := health.Potential(&view, health.Facts{})
 		return reads
 	}
-	for t := range a.TableCount() {
+	for t := first / n; t*n < end; t++ {
 		if other := survives(b, t); survives(a, t).Worst(other) != other {
 			return true
 		}

@@ -228,9 +228,8 @@ func (s *Machine) vacate(now time.Time) {
 	}
 	s.seats.tried = now
 	last := p.advance(m, vacateSpeedup*s.seats.portionWork, func(g ashlar.GroupID) bool { return toMove[g] > 0 })
-	pinned := p.pinOthers(s.pinned)
-	changes, err := vacateWhatFits(m, p.limit(s.Places()), pinned)
-	if s.reclaimForRebuild(changes, pinned) {
+	changes, err := vacateWhatFits(m, p.limit(s.Places()), p.pinOthers(s.pinned))
+	if s.reclaimForRebuild(changes, &p.pass) {
 		return // the next tick starts a pass with those disks
 	}
 	s.reassign(changes)
