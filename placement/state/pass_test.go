@@ -182,3 +182,25 @@ func TestPassContinuesAfterPositionsWithoutDisk(t *testing.T) {
 		t.Error("the search is repeated without a pause")
 	}
 }
+
+func TestPassDoesNotReportAnEarlierLackOfDisks(t *testing.T) {
+	c := newCrewWithPortions(t, 1)
+	c.drain(1, 0, true) // an emptied disk stays in the map
+	c.finishMoves()
+	c.useAll(1 << 40)
+	c.drain(2, 0, true)
+	c.pass(replanAfter)
+	if c.code(health.GroupsNoDisk) == "" {
+		t.Fatal("full disks have got positions")
+	}
+	c.drain(2, 0, false)
+	c.useAll(0)
+	c.loseZone(0)
+	c.pass(crewTick)
+	if c.s.seats.vacating == nil {
+		t.Fatal("the pass has only one portion")
+	}
+	if noDisk := c.code(health.GroupsNoDisk); noDisk != "" {
+		t.Error(noDisk)
+	}
+}

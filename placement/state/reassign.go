@@ -220,7 +220,11 @@ func (s *Machine) vacate(now time.Time) {
 			toMove[g] += one(leaving[n] && !s.pinned(ashlar.GroupID(g), i))
 		}
 	}
-	if slices.Max(toMove) == 0 || p == nil && s.seats.unplaced > 0 && now.Sub(s.seats.tried) < replanAfter {
+	if slices.Max(toMove) == 0 {
+		s.seats.unplaced = 0
+		return
+	}
+	if p == nil && s.seats.unplaced > 0 && now.Sub(s.seats.tried) < replanAfter {
 		return
 	}
 	if p == nil || int(p.end) >= len(m.Groups) {
