@@ -53,10 +53,14 @@ func (s *Machine) tell(was, m *topology.Map, now time.Time) {
 	if was != nil {
 		s.tellDisks(was, m)
 	}
-	from := map[topology.DiskNum]int{}
+	leaving := leavingDisks(m)
+	left := make([]int, len(m.Disks)) // the positions that are being filled from a disk, or have yet to leave it
 	for g := range m.Groups {
+		for _, n := range m.Groups[g].Disks {
+			left[n] += one(leaving[n])
+		}
 		for _, f := range m.Groups[g].Fills {
-			from[f.From]++
+			left[f.From]++
 			if _, known := s.progress.jobs[f.From]; known || !f.Lost && !m.Disks[f.From].Drain {
 				continue
 			}
@@ -72,14 +76,14 @@ func (s *Machine) tell(was, m *topology.Map, now time.Time) {
 		j, known := s.progress.jobs[n]
 		switch {
 		case !known:
-		case from[n] == 0:
+		case left[n] == 0:
 			delete(s.progress.jobs, n)
 			s.ended(m, n, j, now)
 		case j.positions == 0 && !j.at.IsZero():
-			s.begun(m, n, j, from[n])
+			s.begun(m, n, j, left[n])
 		}
-		if known && from[n] > 0 {
-			j.positions = max(j.positions, from[n])
+		if known && left[n] > 0 {
+			j.positions = max(j.positions, left[n])
 			s.progress.jobs[n] = j
 		}
 	}

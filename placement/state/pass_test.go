@@ -204,3 +204,29 @@ func TestPassDoesNotReportAnEarlierLackOfDisks(t *testing.T) {
 		t.Error(noDisk)
 	}
 }
+
+// The positions of one portion can be filled before a later portion has moved the rest of a disk.
+func TestEventsCoverAllPortions(t *testing.T) {
+	c := newCrewWithPortions(t, 1)
+	want := map[string]int{}
+	for _, h := range []int{0, 3} {
+		for d, disk := range c.beats[h].Disks {
+			want[disk.Name], _ = c.positions(h, d)
+		}
+	}
+	c.loseZone(0)
+	events := map[string]int{}
+	for range len(c.m().Groups) {
+		c.fill(1, 2, 4, 5)
+		c.pass(crewTick)
+		for _, e := range c.s.Events() {
+			events[e.Code]++
+			if (e.Code == RepairBegun || e.Code == RepairDone) && e.Fields[3] != want[e.Fields[1].(string)] {
+				t.Errorf("%s %v, want the groups %v", e.Code, e.Fields, want)
+			}
+		}
+	}
+	if events[RepairBegun] != len(want) || events[RepairDone] != len(want) {
+		t.Errorf("%d disks have the events %v", len(want), events)
+	}
+}

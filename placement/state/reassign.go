@@ -198,19 +198,23 @@ func (s *Machine) stopDrain(disks map[topology.DiskNum]bool) {
 	}
 }
 
+// leavingDisks reports, by disk number, whether a disk is marked out or being drained.
+func leavingDisks(m *topology.Map) []bool {
+	leaving := make([]bool, len(m.Disks))
+	for i := range m.Disks {
+		leaving[i] = m.Disks[i].Drain || Gone(m, topology.DiskNum(i))
+	}
+	return leaving
+}
+
 // vacate finds new disks for the positions of disks that are marked out or being drained, for one
 // portion of the groups (pass.go).
 func (s *Machine) vacate(now time.Time) {
 	m := s.Map()
-	leaving := make([]bool, len(m.Disks))
-	anyLeaving := false
-	for i := range m.Disks {
-		leaving[i] = m.Disks[i].Drain || Gone(m, topology.DiskNum(i))
-		anyLeaving = anyLeaving || leaving[i]
-	}
+	leaving := leavingDisks(m)
 	p := s.seats.vacating
 	s.seats.vacating = nil
-	if !anyLeaving {
+	if !slices.Contains(leaving, true) {
 		s.seats.unplaced = 0
 		return
 	}
