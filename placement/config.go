@@ -67,6 +67,8 @@ type Config struct {
 	// Fatal, if set, must end the process. It is called when the running engine cannot continue. Without it,
 	// the member logs the error and exits.
 	Fatal func(error) `toml:"-" json:"-"` // encoding/json rejects a function, even a nil one
+	// PortionWork is that of state.Config, for a simulation.
+	PortionWork int `toml:"-"`
 
 	identity *wire.Identity // of TLSDir; nil: in the clear
 	// groupsFollow is up to how many groups follow the disks, 0 if their number is configured.

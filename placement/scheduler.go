@@ -148,7 +148,7 @@ func (m *Member) stateConfig() state.Config {
 	return state.Config{
 		Cluster: ashlar.ClusterID(ashlar.NewID()), Name: m.cfg.Cluster, Settings: m.cfg.New.settings(),
 		Shards: m.cfg.New.Shards, ExpectHosts: m.cfg.New.ExpectHosts, ExpectDisks: m.cfg.New.ExpectDisks,
-		GroupsMax: m.cfg.groupsFollow, DefaultSmallMax: m.cfg.defaultSmallMax,
+		GroupsMax: m.cfg.groupsFollow, DefaultSmallMax: m.cfg.defaultSmallMax, PortionWork: m.cfg.PortionWork,
 	}
 }
 

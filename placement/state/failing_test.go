@@ -284,12 +284,12 @@ func TestFaultyDisksAgainstAModel(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			shape := [][2]int{{1, 6}, {1, 7}, {1, 8}, {3, 3}}[seed%4]
 			c := newServers(t, shape[0], shape[1])
+			if inPortions {
+				c.setPortionWork(1)
+			}
 			rebuilt := map[ashlar.DiskID]bool{}
 			for step := range 12 {
 				c.disturbDisk(rng, 10+step)
-				if inPortions {
-					c.s.seats.portionWork = 1 // one group at each tick
-				}
 				c.pass(time.Second)
 				c.checkDisks(rebuilt)
 				c.pass(time.Duration(rng.IntN(25)) * time.Second)
@@ -401,9 +401,9 @@ func TestTheFirstOfTwoReplacementsIsFilled(t *testing.T) {
 }
 
 func TestARebuildReclaimsAnEmptiedDisk(t *testing.T) {
-	for _, shape := range []struct{ hosts, disks, portionWork int }{{1, 7, portionWork}, {3, 3, portionWork}, {1, 7, 1}, {3, 3, 1}} {
+	for _, shape := range []struct{ hosts, disks, portionWork int }{{1, 7, 0}, {3, 3, 0}, {1, 7, 1}, {3, 3, 1}} {
 		c := newServers(t, shape.hosts, shape.disks)
-		c.s.seats.portionWork = shape.portionWork
+		c.setPortionWork(shape.portionWork)
 		before := c.evaluate().Reads
 		c.beats[0].Disks[0].become(diskstate.Slow)
 		c.finish(time.Minute)

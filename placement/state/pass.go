@@ -1,6 +1,8 @@
 package state
 
 import (
+	"cmp"
+
 	"ashlar"
 	"ashlar/placement/layout"
 	"ashlar/placement/topology"
@@ -13,12 +15,14 @@ import (
 // reassigns its positions. Only the groups that need a search count, so most passes have a single portion.
 
 const (
-	// portionWork is the work after which a portion ends: that of 1,024 groups with 12 pieces.
-	portionWork = 1024 * 12 * 12 * 12
+	// defaultPortionWork is the work after which a portion ends: that of 1,024 groups with 12 pieces.
+	defaultPortionWork = 1024 * 12 * 12 * 12
 	// vacateSpeedup is how many times as many groups fit in a portion of vacate. Its search is quicker,
 	// because it need not choose the positions that move.
 	vacateSpeedup = 4
 )
+
+func (s *Machine) portionWork() int { return cmp.Or(s.cfg.PortionWork, defaultPortionWork) }
 
 // searchWork estimates the work of the search for one group. It grows with the cube of the pieces.
 func searchWork(g *topology.Group) int { return len(g.Disks) * len(g.Disks) * len(g.Disks) }

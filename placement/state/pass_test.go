@@ -16,8 +16,14 @@ const crewTick = 500 * time.Millisecond
 // newCrewWithPortions returns a cluster that restores the zone rule for so many groups at a tick.
 func newCrewWithPortions(t *testing.T, groups int) *crew {
 	c := newCrew(t)
-	c.s.seats.portionWork = groups * searchWork(&c.m().Groups[0])
+	c.setPortionWork(groups * searchWork(&c.m().Groups[0]))
 	return c
+}
+
+// setPortionWork configures the current leader and all later ones.
+func (c *crew) setPortionWork(work int) {
+	c.cfg.PortionWork = work
+	c.s.cfg = c.cfg
 }
 
 // loseZone declares both hosts of a zone lost.

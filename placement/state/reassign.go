@@ -56,8 +56,6 @@ type seats struct {
 	// vacating and restoring are the passes that continue at the next tick, or nil.
 	vacating  *vacatePass
 	restoring *zoneRulePass
-	// portionWork is the constant of that name. Tests lower it.
-	portionWork int
 }
 
 // vacatePass is one attempt of vacate.
@@ -235,7 +233,7 @@ func (s *Machine) vacate(now time.Time) {
 		p = &vacatePass{}
 	}
 	s.seats.tried = now
-	last := p.advance(m, vacateSpeedup*s.seats.portionWork, func(g ashlar.GroupID) bool { return toMove[g] > 0 })
+	last := p.advance(m, vacateSpeedup*s.portionWork(), func(g ashlar.GroupID) bool { return toMove[g] > 0 })
 	changes, err := vacateWhatFits(m, p.limit(s.Places()), p.pinOthers(s.pinned))
 	if s.reclaimForRebuild(changes, &p.pass) {
 		return // the next tick starts a pass with those disks
@@ -320,7 +318,7 @@ func (s *Machine) restorePortion(p *zoneRulePass) (last bool) {
 			delete(s.seats.zoneRuleTried, d.Num)
 		}
 	}
-	last = p.advance(m, s.seats.portionWork, violators(m, places))
+	last = p.advance(m, s.portionWork(), violators(m, places))
 	pinned := p.pinOthers(s.pinned)
 	changes, err := eachTable(m, places, pinned, placesOf, layout.MendExcept) // vacate reports a table with too few disks
 	s.reassign(changes)

@@ -101,6 +101,9 @@ type Config struct {
 	GroupsMax int
 	// DefaultSmallMax says that Settings.SmallMax is not configured, so a cluster of SSDs may lower it.
 	DefaultSmallMax bool
+	// PortionWork, unless it is zero, replaces the work after which a portion of the search for other
+	// disks ends (pass.go). With 1, a tick searches one group.
+	PortionWork int
 }
 
 // Heartbeat is what a host says of itself.
@@ -303,7 +306,7 @@ func New(cfg Config, m *topology.Map, now time.Time) *Machine {
 		cfg: cfg, written: m, heard: map[ashlar.HostID]*heard{}, reports: map[ashlar.DiskID]Disk{},
 		listening: now, ticked: now, suspectedAt: map[ashlar.HostID]time.Time{},
 		shards: map[ashlar.ShardID]shardHeard{}, improved: now, recorded: now, pace: newPace(now),
-		seats: seats{failedSince: map[ashlar.DiskID]time.Time{}, portionWork: portionWork}, progress: newProgress(),
+		seats: seats{failedSince: map[ashlar.DiskID]time.Time{}}, progress: newProgress(),
 		levels: levels{lowest: topology.CurrentLevel()},
 	}
 	if m != nil {

@@ -167,6 +167,7 @@ func (w *world) nap(d time.Duration) {
 // observe follows the map, and checks the cluster when that is due.
 func (w *world) observe() {
 	if m := w.operator.Map(); m.Epoch != w.epoch {
+		w.countPortions(m, w.epoch)
 		w.epoch = m.Epoch
 		w.hurry(mapPace)
 		w.logMap(m)

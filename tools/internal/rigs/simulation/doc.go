@@ -19,7 +19,8 @@
 //     to 4 metadata shards, disks 2 to 80 % full, latencies, slow or paused moves; in over a third of the
 //     seeds, the real segment log.
 //   - Limits: pages of 1 to 5 rows for scans, and of 2 to 20 for backups; caches of buckets and identities
-//     that hold one or two, or keep them as long as a busy gateway does; leases of 2 or 3 seconds.
+//     that hold one or two, or keep them as long as a busy gateway does; leases of 2 or 3 seconds; in half of the
+//     seeds, a placement leader that searches for other disks for one group at each tick.
 //   - Clients: one to three gateways; PUT, GET, DELETE, copies, conditional writes, tags, locks, listings,
 //     multipart uploads, bulk loads, and the writes, replacements, removals and undos of imports from two
 //     sources, also several for one key at once; with or without versioning and encryption, with each ack

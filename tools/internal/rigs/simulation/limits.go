@@ -1,6 +1,6 @@
 package simulation
 
-// With production limits, a simulated cluster never fills a page or a cache, and no lease ends.
+// With production limits, a simulated cluster never fills a page, a cache or a portion of groups, and no lease ends.
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/store/row"
 )
 
@@ -26,6 +27,8 @@ type Limits struct {
 	Lease time.Duration
 	// Rivals lets other processes overtake the steps of those jobs.
 	Rivals bool
+	// PortionWork is that of placement.Config. With 1, the leader searches one group at each tick.
+	PortionWork int
 }
 
 func newLimits(r *rand.Rand) Limits {
@@ -68,4 +71,25 @@ func (w *world) backupPage(page meta.ScanPage) meta.ScanPage {
 	}
 	w.reached(pathBackupPage)
 	return meta.ScanPage{Rows: page.Rows[:most], Next: bytes.Clone(page.Rows[most].Key)}
+}
+
+// countPortions counts a map, newer than the epoch seen, in which the rebuild of a disk has continued with
+// a later group. A single search would have reassigned all its groups at one epoch.
+func (w *world) countPortions(m *topology.Map, seen ashlar.Epoch) {
+	if w.shape.PortionWork == 0 {
+		return
+	}
+	began := map[topology.DiskNum]ashlar.Epoch{}
+	for _, g := range m.Groups {
+		for _, f := range g.Fills {
+			if !f.Lost || f.Gap { // a Fill with a gap was reassigned again
+				continue
+			}
+			began[f.From] = cmp.Or(began[f.From], f.Since)
+			if f.Since > max(began[f.From], seen) {
+				w.reached(pathLaterPortion)
+				return
+			}
+		}
+	}
 }

@@ -1,7 +1,7 @@
 package simulation
 
 // Hard paths are those that ordinary requests and faults rarely reach. Each is counted where its
-// effect shows: in a response, a commit, a stored row or a log line.
+// effect shows: in a response, a commit, a stored row, a map or a log line.
 
 import (
 	"fmt"
@@ -18,6 +18,7 @@ const (
 	pathBackupPage       = "backup that continues after a tiny page"
 	pathBackupContinued  = "backup that continues after a kill"
 	pathCheckContinued   = "data check that a new leader continues"
+	pathLaterPortion     = "rebuild that continues with a later portion"
 	pathCompaction       = "log that has compacted"
 	pathCompactionDamage = "compaction of a damaged record"
 	pathDamageRebuilt    = "damaged piece that the cluster rebuilds"
@@ -66,7 +67,7 @@ var hardPaths = []string{
 	"direct write", "write in a race that is rejected", "splits that slowed their writers", "switch of a rewrite",
 	"restore of a backup", "recovery of shards", "loss of all metadata",
 	pathCompressedRead, pathCompressing, pathDecompressing, pathIncompressible,
-	pathBatchPowerCut, pathBatchSecondFailure,
+	pathBatchPowerCut, pathBatchSecondFailure, pathLaterPortion,
 	pathOutrun, pathUnreadDisk,
 }
 
@@ -106,6 +107,7 @@ func addRarePaths(s *Scenario) {
 	if shape.Hosts >= 3 && !shape.RealLogs && r.IntN(4) == 0 {
 		s.insert(0, Event{Kind: "check-interrupted", After: 5 * time.Second, Count: 1, Pick: r.Uint64()})
 	}
+	shape.PortionWork = r.IntN(2) // in newLimits, this draw would change the events of the fixed seeds
 }
 
 // reached counts a hard path. The caller does not hold mu.

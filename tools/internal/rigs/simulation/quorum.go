@@ -59,7 +59,7 @@ func (w *world) elect() {
 	q.term++
 	q.ctx, q.serving, q.service = ctx, p, nil
 	cfg := placement.Config{
-		Name: quorumName, Dir: cmp.Or(q.dir, "/placement"), Cluster: "simulation", Log: w.log, AlertTransport: q.webhook,
+		Name: quorumName, Dir: cmp.Or(q.dir, "/placement"), Cluster: "simulation", Log: w.log, AlertTransport: q.webhook, PortionWork: s.PortionWork,
 		Peers: map[string]string{quorumName: "http://" + quorumAddr}, RPC: map[string]string{quorumName: quorumAddr},
 		New: placement.NewCluster{
 			Large: s.Large, Small: s.Small, SmallMax: cmp.Or(s.SmallMax, smallMax), StripeSize: cmp.Or(s.StripeBytes, uint32(s.stripeSize())), Groups: s.Groups,
