@@ -120,8 +120,8 @@ func (s *Machine) begun(m *topology.Map, n topology.DiskNum, j job, positions in
 // ended adds the event that a disk has no pieces left that others lack. Its bytes are all that were
 // moved in the cluster during that time.
 func (s *Machine) ended(m *topology.Map, n topology.DiskNum, j job, now time.Time) {
-	if m.Live(n) && !m.Disks[n].Drain && positionsOf(m, n) > 0 {
-		return // it is back and has them itself
+	if positionsOf(m, n) > 0 {
+		return // it keeps them: it is back, or its drain was stopped
 	}
 	fields := []any{"disk", m.Disks[n].Name, "groups", j.positions}
 	if !j.at.IsZero() {

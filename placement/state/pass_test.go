@@ -236,3 +236,26 @@ func TestEventsCoverAllPortions(t *testing.T) {
 		t.Errorf("%d disks have the events %v", len(want), events)
 	}
 }
+
+func TestStoppedDrainOfAnOfflineDiskIsNotLoggedAsDone(t *testing.T) {
+	c := newCrew(t)
+	c.setPortionWork(1)
+	c.drain(2, 0, true)
+	c.pass(crewTick)
+	c.useAll(1 << 40) // the later portions find no disk
+	c.finishMoves()
+	c.offline[2] = true
+	c.pass(5 * time.Second)
+	c.drain(2, 0, false)
+	c.pass(time.Second)
+	if has, _ := c.positions(2, 0); has == 0 {
+		t.Fatal("the disk is empty")
+	}
+	var codes []string
+	for _, e := range c.s.Events() {
+		codes = append(codes, e.Code)
+	}
+	if !slices.Equal(codes, []string{DrainBegun}) {
+		t.Errorf("the events are %v, want only %s", codes, DrainBegun)
+	}
+}
