@@ -267,6 +267,11 @@ func (k vaultKeys) Seal(ctx context.Context, mode store.EncryptionMode, name str
 	return k.before.SealWithVault(ctx, mode, name, data, aad)
 }
 
+// SealSecret seals for the directory.
+func (k vaultKeys) SealSecret(ctx context.Context, secret sse.Key, aad []byte) (string, []byte, error) {
+	return k.before.SealSecret(ctx, secret, aad)
+}
+
 // Open implements store.Keys.
 func (k vaultKeys) Open(ctx context.Context, mode store.EncryptionMode, name string, sealed, aad []byte) (sse.Key, error) {
 	if !transit.Sealed(sealed) {

@@ -5,9 +5,14 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"ashlar"
+	"ashlar/daemon/meta/metatest"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/transit"
@@ -75,5 +80,43 @@ func TestFromAKeyringToAVault(t *testing.T) {
 	cfg.Vault.TokenFile = ""
 	if _, err := cfg.keys(t.Context(), log); !ashlar.Is(err, ashlar.Invalid) {
 		t.Errorf("without a token: %v", err)
+	}
+}
+
+func TestWhichKeySealsSecretsBesideAVault(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir := t.TempDir()
+	t.Setenv("CREDENTIALS_DIRECTORY", dir)
+	check(os.WriteFile(filepath.Join(dir, "token"), []byte(transittest.Token), 0o600))
+	check(os.WriteFile(filepath.Join(dir, "keyring"), []byte("sse-s3 in-file "+base64Key(sse.NewKey())+"\n"), 0o600))
+	server := httptest.NewServer(transittest.New("transit", "in-vault", "kms"))
+	defer server.Close()
+	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: "ROOT", SecretKey: "the root secret"}, nil)
+	check(err)
+	m := &topology.Map{Level: topology.Level4, Hosts: []topology.Host{{Level: topology.Level4}}}
+	for _, c := range []struct{ keyring, sseS3Key, want string }{
+		{"credential:keyring", "in-vault", "in-vault"},
+		{"credential:keyring", "", "in-file"},
+		{"", "", "fallback "},
+	} {
+		cfg := Config{KeyringFile: c.keyring, Vault: &transit.Config{Address: server.URL, TokenFile: "credential:token", SSES3Key: c.sseS3Key, KMSKeys: []string{"kms"}}}
+		keys, err := cfg.openKeys()
+		check(err)
+		rows, options := metatest.NewModel(), directory.Options{Keys: keys, Maps: func() *topology.Map { return m }}
+		d := directory.New(rows, accounts, options)
+		_, err = d.Create(t.Context(), accounts.Operator(), directory.User, &directory.Principal{Name: "ann", Path: "/"})
+		check(err)
+		id, _, k, err := d.CreateKey(t.Context(), accounts.Operator(), "ann")
+		check(err)
+		if !strings.HasPrefix(k.Secret.By, c.want) {
+			t.Errorf("%+v: sealed by %q", c, k.Secret.By)
+		}
+		_, err = directory.New(rows, accounts, options).Lookup(t.Context(), id, "")
+		check(err)
 	}
 }

@@ -334,6 +334,8 @@ func (m *member) enter(r *Roster, file *Ring, now time.Time) {
 	sealing := file.limitedTo(r)
 	if !g.Vault {
 		current, fallback = sealing.Selected(store.SSES3, ""), sealing.Selected(store.SSEKMS, "")
+	} else if m.fileSealsSecrets(sealing, r) {
+		current = sealing.Selected(store.SSES3, "")
 	}
 	for _, k := range []*Key{&current, &fallback} {
 		if r.selectable(*k) {

@@ -75,7 +75,7 @@ type Gateway struct {
 	Listen string `json:"listen,omitempty"`
 	// Keyring is empty for an older release, which other gateways have entered.
 	Keyring string `json:"keyring,omitempty"`
-	// Current seals for SSE-S3, Default for SSE-KMS. Both are zero if Vault seals.
+	// Current seals for SSE-S3, Default for SSE-KMS. Both are zero if Vault seals, unless Current seals secrets.
 	Current Key  `json:"current,omitzero"`
 	Default Key  `json:"default,omitzero"`
 	Vault   bool `json:"vault,omitempty"`

@@ -137,3 +137,28 @@ func (l *Live) SealWithVault(ctx context.Context, mode store.EncryptionMode, nam
 	}
 	return used, sealed, nil
 }
+
+// SealSecret seals the secret of an access key or of sessions. It is opened as a data key of SSE-S3 is.
+func (l *Live) SealSecret(ctx context.Context, secret sse.Key, aad []byte) (string, []byte, error) {
+	v, err := l.checkedView(ctx)
+	if err != nil {
+		return "", nil, err
+	}
+	if l.Vault == nil || l.fileSealsSecrets(v.ring, v.roster) {
+		return l.Seal(ctx, store.SSES3, "", secret, aad)
+	}
+	return l.SealWithVault(ctx, store.SSES3, "", secret, aad)
+}
+
+// fileSealsSecrets reports whether the file's current key stands in for a key server without a key for SSE-S3.
+// A key that was called unused does not, because the operator may be about to remove the file.
+func (l *Live) fileSealsSecrets(ring *Ring, r *Roster) bool {
+	if store.Seals(l.Vault, store.SSES3) {
+		return false
+	}
+	if r == nil {
+		return true
+	}
+	a := r.Find(ring.Selected(store.SSES3, ""))
+	return a == nil || a.needed()
+}

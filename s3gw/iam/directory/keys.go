@@ -44,11 +44,23 @@ func (d *Directory) seal(ctx context.Context, secret sse.Key, of string) (*Seale
 	if d.keys == nil {
 		return d.sealWithoutKeyring(ctx, secret, of)
 	}
-	by, sealed, err := d.keys.Seal(ctx, store.SSES3, "", secret, boundTo(of))
+	by, sealed, err := d.sealWithKeys(ctx, secret, boundTo(of))
 	if errors.Is(err, store.ErrNoSuchEncryptionKey) { // the keyring has no key for this
 		return d.sealWithoutKeyring(ctx, secret, of)
 	}
 	return &Sealed{Value: sealed, By: by}, err
+}
+
+// secretSealer is a store.Keys that may have a key for secrets although it has none for SSE-S3.
+type secretSealer interface {
+	SealSecret(ctx context.Context, secret sse.Key, aad []byte) (string, []byte, error)
+}
+
+func (d *Directory) sealWithKeys(ctx context.Context, secret sse.Key, aad []byte) (string, []byte, error) {
+	if keys, ok := d.keys.(secretSealer); ok {
+		return keys.SealSecret(ctx, secret, aad)
+	}
+	return d.keys.Seal(ctx, store.SSES3, "", secret, aad)
 }
 
 func (d *Directory) open(ctx context.Context, s *Sealed, of string) (secret sse.Key, err error) {

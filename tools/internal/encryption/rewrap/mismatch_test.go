@@ -559,3 +559,27 @@ func TestKeyThatAPassSealsWithIsNeeded(t *testing.T) {
 		})
 	}
 }
+
+// A key that seals secrets must not be called unused, and one that is called unused must seal none.
+func TestKeyringSealsSecretsWhileTheKeyServerHasNoKeyForThem(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		file, kms := line("sse-s3", "in-file"), line("kms", "named")
+		expect := func(inServer, sealedBy string, unused bool) {
+			t.Helper()
+			server := &keyServer{Ring: must(keyring.Parse([]byte(inServer)))}
+			g := r.start("g", file, func(l *keyring.Live) { l.Vault, l.Self.Vault = server, true })
+			defer g.stop()
+			time.Sleep(time.Minute)
+			if by, _, err := g.SealSecret(t.Context(), sse.NewKey(), nil); by != sealedBy || err != nil && !errors.Is(err, store.ErrNoSuchEncryptionKey) {
+				t.Errorf("sealed by %q, want %q: %v", by, sealedBy, err)
+			}
+			if u := must(r.Survey(t.Context())).of(keyring.Key{Kind: keyring.KindS3, Name: "in-file"}); u.UnusedSince.IsZero() == unused {
+				t.Errorf("the usage is %+v", u)
+			}
+		}
+		expect(kms, "in-file", false)
+		expect(kms+line("sse-s3", "in-vault"), "in-vault", true)
+		must(0, r.Forget(t.Context(), nil, []string{"in-vault"}))
+		expect(kms, "", true)
+	})
+}
