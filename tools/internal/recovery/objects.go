@@ -57,23 +57,41 @@ func (r *Run) recoverObjects(ctx context.Context, rep *Report, suspects []string
 	if r.DryRun || len(accepted) == 0 {
 		return context.Cause(ctx)
 	}
-	if err := r.auditRevert(ctx, c.Meta, len(accepted)); err != nil {
+	if err := r.revert(ctx, c.Meta, reverter, accepted); err != nil {
+		return err
+	}
+	rep.Changed = rep.Changed || slices.ContainsFunc(accepted, isReverted)
+	return r.checkData(ctx, c, rep)
+}
+
+// revert changes the keys, between an audit record of its start and one of its outcome.
+func (r *Run) revert(ctx context.Context, rows meta.Store, reverter *store.Reverter, accepted []*store.Unreadable) error {
+	record := r.revertRecord(len(accepted))
+	if err := commitRecord(ctx, rows, record, audit.Started); err != nil {
 		return fmt.Errorf("no object was changed, because the audit log cannot be written: %w", err)
 	}
 	for _, u := range accepted {
 		if ctx.Err() != nil {
-			return context.Cause(ctx)
+			break
 		}
 		// A repeated run cannot tell which keys an interrupted one has changed.
 		r.say("Reverting bucket %s, key %q.", u.Bucket, u.Key)
 		reverter.Revert(ctx, u)
-		rep.Changed = rep.Changed || u.Reverted
 	}
-	return r.checkData(ctx, c, rep)
+	result, reverted := audit.OK, count(accepted, isReverted)
+	if reverted < len(accepted) {
+		result = "Failed"
+	}
+	record.Set("Reverted", fmt.Sprint(reverted))
+	if err := commitRecord(context.WithoutCancel(ctx), rows, record, result); err != nil {
+		r.Problem(fmt.Sprintf("The audit log lacks the outcome of reverting the objects: %v", err))
+	}
+	return context.Cause(ctx)
 }
 
-func isKept(u *store.Unreadable) bool    { return u.Kept != nil }
-func isEarlier(u *store.Unreadable) bool { return u.Kept != nil && !u.Kept.Same }
+func isReverted(u *store.Unreadable) bool { return u.Reverted }
+func isKept(u *store.Unreadable) bool     { return u.Kept != nil }
+func isEarlier(u *store.Unreadable) bool  { return u.Kept != nil && !u.Kept.Same }
 
 func count(objects []*store.Unreadable, is func(*store.Unreadable) bool) (n int) {
 	for _, u := range objects {
@@ -231,13 +249,18 @@ func readBackup(ctx context.Context, path string, see func(meta.Row)) error {
 	return err
 }
 
-func (r *Run) auditRevert(ctx context.Context, rows meta.Store, versions int) error {
-	record := audit.Record{Action: "cluster:RevertObjects", Time: time.Now(), Result: audit.Started, Request: ashlar.NewID().String(),
+func (r *Run) revertRecord(versions int) audit.Record {
+	record := audit.Record{Action: "cluster:RevertObjects", Request: ashlar.NewID().String(),
 		Actor: "unauthenticated", Details: map[string]string{"Versions": fmt.Sprint(versions)}}
 	if r.Identity != nil {
 		record.Actor = r.Identity.Self().String()
 	}
 	record.Source, _ = os.Hostname() // empty if there is none
+	return record
+}
+
+func commitRecord(ctx context.Context, rows meta.Store, record audit.Record, result string) error {
+	record.Time, record.Result = time.Now(), result
 	ctx, cancel := context.WithTimeout(ctx, auditMax)
 	defer cancel()
 	return rows.Commit(ctx, 0, record.Txn())

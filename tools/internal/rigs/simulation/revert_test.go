@@ -5,20 +5,25 @@ package simulation
 import (
 	"context"
 	"crypto/md5"
+	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/backup"
 	"ashlar/daemon/meta/trash"
+	"ashlar/s3gw/audit"
 	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
 	"ashlar/tools/internal/recovery"
 )
 
@@ -99,6 +104,30 @@ func TestAdviceEndsShardsWithoutALeader(t *testing.T) {
 		expect(&recovery.Run{}, recovery.Intact, "")
 		power(1)
 		expect(&recovery.Run{AcceptDataLoss: true}, recovery.Recovered, "start the offline hosts")
+	})
+}
+
+func TestTheAuditLogHasTheOutcomeOfEachRevert(t *testing.T) {
+	mirror := ashlar.Code{K: 1, M: 1}
+	runHistories(t, Shape{Hosts: 3, Zones: 3, Disks: 1, Large: mirror, Small: mirror}, func(h *histories) {
+		h.loseOverwrites(3, false)
+		ctx, interrupt := context.WithCancel(h.ctx)
+		defer interrupt()
+		h.lead(ctx, &recovery.Run{AcceptDataLoss: true}, interrupt)
+		h.lead(h.ctx, &recovery.Run{AcceptDataLoss: true}, func() {})
+		var got, requests []string
+		pending := meta.ScanRequest{Start: row.AuditKey(row.AuditPending, nil), End: row.AuditKey(row.AuditPending+1, nil)}
+		for stored, err := range meta.Shard(h.rows, 0).Rows(h.ctx, pending) {
+			must(err)
+			var r audit.Record
+			must(json.Unmarshal(stored.Value, &r))
+			if r.Action == "cluster:RevertObjects" {
+				got, requests = append(got, r.Result+" "+r.Details["Reverted"]), append(requests, r.Request)
+			}
+		}
+		if !slices.Equal(got, []string{"Started ", "Failed 0", "Started ", "OK 3"}) || len(slices.Compact(requests)) != 2 {
+			h.t.Errorf("the records are %q", got)
+		}
 	})
 }
 
