@@ -329,7 +329,7 @@ func TestVerifyReadsBothSites(t *testing.T) {
 		for _, data := range west.stripes.data {
 			data[0] ^= 1
 		}
-		if got := west.differences(true); !slices.Equal(got, []string{`differs bucket bucket, key "k" the content differs`}) || east.differences(false) != nil {
+		if got := west.differences(true); !slices.Equal(got, []string{`differs bucket bucket, key "k" the content differs: ` + differsAdvice}) || east.differences(false) != nil {
 			t.Errorf("%q", got)
 		}
 		w.tap.Store(new(func(operation string, _ []byte) error {

@@ -100,6 +100,47 @@ func TestLostObjectsAreFoundAndSentAgain(t *testing.T) {
 	}
 }
 
+func TestAdviceEndsContentThatDiffers(t *testing.T) {
+	for _, versioning := range []store.Versioning{"", store.VersioningEnabled} {
+		inWorld(t, func(t *testing.T, w *world, east, west *site) {
+			w.must(east.createBucket("bucket", versioning))
+			o := east.put("bucket", "k", "intact")
+			w.pair(time.Hour)
+			for _, data := range west.stripes.data {
+				data[0] ^= 1
+			}
+			if found := east.differences(true); len(found) != 1 || !strings.Contains(found[0], differsAdvice) {
+				t.Errorf("found %q", found)
+			}
+			expectDamage := func() {
+				t.Helper()
+				east.repair()
+				time.Sleep(time.Minute)
+				for _, s := range w.sites {
+					if status := s.status(); !status.CompleteUpTo.IsZero() || !strings.Contains(status.Problem, differsAdvice) {
+						t.Errorf("%s says %+v", s.name, status)
+					}
+				}
+			}
+			expectDamage()
+			west.has("bucket", "k", "hntact")
+
+			east.put("bucket", "k", "intact")
+			if versioning != "" {
+				expectDamage()
+				east.remove("bucket", "k", o.Version)
+			}
+			if types := east.repair(); types != nil {
+				t.Errorf("the repair says %q", types)
+			}
+			w.sync()
+			west.has("bucket", "k", "intact")
+			west.promoteWith(false, replication.DeletionsApply)
+			w.agree()
+		})
+	}
+}
+
 func TestDamagedStandbyIsPromotedByForce(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, east, west *site) {
 		w.must(east.createBucket("bucket", ""))

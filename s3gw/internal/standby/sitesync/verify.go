@@ -270,12 +270,12 @@ type reading struct {
 
 func (r reading) String() string {
 	switch {
+	case r.differs: // a repair skips the version, also if another part is unreadable
+		return "the content differs: " + differsAdvice
 	case r.here != nil && r.there != nil:
 		return fmt.Sprintf("neither site can read it: %v; %v", r.here, r.there)
 	case r.here != nil:
 		return fmt.Sprintf("this site cannot read it, and `ashlar site verify --repair` at the other sends it again: %v", r.here)
-	case r.differs:
-		return "the content differs"
 	}
 	return r.there.Error()
 }
