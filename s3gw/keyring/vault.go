@@ -151,7 +151,7 @@ func (l *Live) SealSecret(ctx context.Context, secret sse.Key, aad []byte) (stri
 }
 
 // fileSealsSecrets reports whether the file's current key stands in for a key server without a key for SSE-S3.
-// A key that was called unused does not, because the operator may be about to remove the file.
+// Only a key that every gateway must have does. Other gateways may have dropped the file, or be about to.
 func (l *Live) fileSealsSecrets(ring *Ring, r *Roster) bool {
 	if store.Seals(l.Vault, store.SSES3) {
 		return false
@@ -160,5 +160,5 @@ func (l *Live) fileSealsSecrets(ring *Ring, r *Roster) bool {
 		return true
 	}
 	a := r.Find(ring.Selected(store.SSES3, ""))
-	return a == nil || a.needed()
+	return a != nil && a.needed()
 }

@@ -583,3 +583,29 @@ func TestKeyringSealsSecretsWhileTheKeyServerHasNoKeyForThem(t *testing.T) {
 		expect(kms, "", true)
 	})
 }
+
+// A gateway that returns with the file which the others have dropped must not make them need it again.
+func TestKeyringBesideAKeyServerSealsNoSecretUntilAllGatewaysHaveIt(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		file := line("sse-s3", "in-file")
+		server := &keyServer{Ring: must(keyring.Parse([]byte(line("kms", "named"))))}
+		withServer := func(l *keyring.Live) { l.Vault, l.Self.Vault = server, true }
+		without := r.start("a", "", withServer)
+		pass()
+		g := r.start("b", file, withServer)
+		pass()
+		if by, _, err := g.SealSecret(t.Context(), sse.NewKey(), nil); !errors.Is(err, store.ErrNoSuchEncryptionKey) {
+			t.Errorf("sealed by %q, which a gateway lacks: %v", by, err)
+		}
+		pass()
+		if err := without.Check(t.Context()); err != nil {
+			t.Errorf("the gateway without the file: %v", err)
+		}
+		without.stop()
+		r.start("a", file, withServer)
+		pass()
+		if by, _, err := g.SealSecret(t.Context(), sse.NewKey(), nil); by != "in-file" || err != nil {
+			t.Errorf("sealed by %q although all gateways have the file: %v", by, err)
+		}
+	})
+}
