@@ -3,6 +3,7 @@ package rewrap
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http/httptest"
 	"os"
@@ -607,5 +608,34 @@ func TestKeyringBesideAKeyServerSealsNoSecretUntilAllGatewaysHaveIt(t *testing.T
 		if by, _, err := g.SealSecret(t.Context(), sse.NewKey(), nil); by != "in-file" || err != nil {
 			t.Errorf("sealed by %q although all gateways have the file: %v", by, err)
 		}
+	})
+}
+
+// With a key server that has no key for SSE-S3, a rewrap leaves secrets and the data keys of SSE-S3 as they are.
+func TestAdviceToRewrapNamesTheKeyThatAKeyServerNeeds(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		file := line("sse-s3", "old")
+		g := r.start("g", file)
+		must(g.put("a", ""))
+		file += line("sse-s3", "new")
+		expect := func(condition string, change ...func(*keyring.Live)) {
+			t.Helper()
+			g.stop()
+			g = r.start("g", file, change...)
+			time.Sleep(time.Minute)
+			var report Report // a command may get it as JSON
+			must(0, json.Unmarshal(must(json.Marshal(must(r.Survey(t.Context())))), &report))
+			report.Unencrypted = 1
+			var text strings.Builder
+			must(0, report.Render(&text))
+			for _, advice := range []string{"old is an old key: `ashlar keyring rewrap` replaces it", "`ashlar keyring rewrap` encrypts them"} {
+				if !strings.Contains(text.String(), advice+condition+".\n") {
+					t.Errorf("want %q in:\n%s", advice+condition, &text)
+				}
+			}
+		}
+		expect("")
+		server := &keyServer{Ring: must(keyring.Parse([]byte(line("kms", "named"))))}
+		expect(" if [vault] in gateway.toml has an sse-s3-key", func(l *keyring.Live) { l.Vault, l.Self.Vault = server, true })
 	})
 }

@@ -36,6 +36,8 @@ type Report struct {
 	FirstFailure string `json:"first_failure,omitempty"`
 	// Mismatches describe the gateways that lack a key of the cluster. They do not report their keys.
 	Mismatches []string `json:"mismatches,omitempty"`
+	// Vault is set if some gateway has a key server.
+	Vault bool `json:"vault,omitempty"`
 
 	held bool // only a recent write keeps some key from being unused
 }
@@ -238,6 +240,7 @@ func (r *Report) conclude(roster *keyring.Roster, began time.Time) {
 		}
 	}
 	for _, g := range roster.Gateways {
+		r.Vault = r.Vault || g.Vault
 		known = append(known, roster.Keyrings[g.Keyring]...)
 		if k := last(roster.Keyrings[g.Keyring]); k.Name != "" && !g.Vault {
 			r.of(k).Newest = true
@@ -305,6 +308,10 @@ func (r *Report) Render(out io.Writer) error {
 	w.Line("KEY\tVERSIONS\tUPLOADS\tSECRETS\tBUCKETS\tSTATE\tNOT CONFIRMED ON")
 	var notes []string
 	note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
+	condition := ""
+	if r.Vault { // a rewrap then seals with no key of the keyring
+		condition = " if [vault] in gateway.toml has an sse-s3-key"
+	}
 	for _, u := range r.Keys {
 		state := "waiting"
 		switch {
@@ -323,7 +330,7 @@ func (r *Report) Render(out io.Writer) error {
 			note("Data needs %s %s, which is not confirmed on %s: add its line there. Overwrite no keyring, because it may have the last copy.",
 				u.Kind, u.Name, strings.Join(u.MissingOn, ", "))
 		} else if state == "needed" && u.Kind == keyring.KindS3 && !u.Newest && u.hasData() {
-			note("%s %s is an old key: `ashlar keyring rewrap` replaces it.", u.Kind, u.Name)
+			note("%s %s is an old key: `ashlar keyring rewrap` replaces it%s.", u.Kind, u.Name, condition)
 		}
 		if n := len(u.Buckets); n > 0 {
 			note("%s %s is named in the default encryption or inventory of %d buckets, such as %s.", u.Kind, u.Name, n, u.Buckets[0])
@@ -335,7 +342,7 @@ func (r *Report) Render(out io.Writer) error {
 		note("Re-wrapped: %d.", r.Rewrapped)
 	}
 	if r.Unencrypted > 0 {
-		note("Secrets stored unencrypted: %d. With an sse-s3 key, `ashlar keyring rewrap` encrypts them.", r.Unencrypted)
+		note("Secrets stored unencrypted: %d. With an sse-s3 key, `ashlar keyring rewrap` encrypts them%s.", r.Unencrypted, condition)
 	}
 	if r.Unsure != "" {
 		note("Remove no key yet: %s.", r.Unsure)
