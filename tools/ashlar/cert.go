@@ -83,7 +83,7 @@ func certRenewCommand() *cobra.Command {
 
 A certificate is valid for 90 days. Services renew theirs after 45 to 60 days, without a restart.
 Use this command when you rotate the CA. An expired certificate is renewed too, until the cluster
-has run on 30 days since the expiry. A placement member signs its own, without that limit.`,
+has run on 30 calendar days since the expiry. A placement member signs its own, without that limit.`,
 		Example: "  ashlar cert renew --role storage",
 		Args:    cobra.NoArgs,
 	}

@@ -54,8 +54,9 @@ from another site as the operation PutReplica.
 Changes are recorded from --start, or from the first read without those four flags, until --stop.
 Upgrade all gateways first: a version 1 gateway rejects writes to a bucket that records changes.
 
-Reading needs ashlar:GetBucketChanges, which shows all object keys. A policy's Deny can hide only
-metadata, tags and locks. Starting, also by a read, and stopping need ashlar:SetBucketChanges.`,
+Reading needs ashlar:GetBucketChanges, which shows all object keys. A read is rejected if a policy
+denies you the listing of its prefix. A Deny of reading an object hides only that object's metadata,
+tags or locks. Starting, also by a read, and stopping need ashlar:SetBucketChanges.`,
 		PreRunE: func(cmd *cobra.Command, _ []string) error { return exit.With(exit.Usage, o.check(cmd)) },
 	}
 	f := cmd.Flags()

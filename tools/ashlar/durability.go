@@ -17,7 +17,7 @@ func durabilityCommand() *cobra.Command {
 
 The layout, the scrub age and the speed of recent rebuilds are measured. Past disk failures count
 only if there are enough to show a higher rate than the assumed one. The output names the source
-of each input, and calls the assumed ones "stated". Flags override inputs.`,
+of each input, where "stated" means assumed. Flags override inputs.`,
 		Example: "  ashlar durability --failure-rate 0.03 --repair-time 72h",
 		Args:    cobra.NoArgs,
 	}, operate.Durability, &operate.Durable{}, func([]string) ([]string, error) {

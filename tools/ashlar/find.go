@@ -45,10 +45,11 @@ other than STANDARD. Writes do not wait for it. It is rebuilt after a restore or
 it lags by a day or 10,000,000 changes.
 Upgrade all gateways first: a version 1 gateway rejects writes to an indexed bucket.
 
-The cost of a search by tag, metadata or a class other than STANDARD depends on the one of those
-conditions with the fewest matches. But if a NAME without a value matches over about 100,000 objects
-of the bucket, the search scans all versions under the prefix. Any other search also scans, unless
-its range of sizes or of times alone matches fewer objects than that.
+If a search has conditions on tags, metadata or a class other than STANDARD, the one with the fewest
+matches decides its cost. But it scans all versions under the prefix if a NAME without a value matches
+too many objects of the bucket: about 100,000, divided by the number of --tag and --meta flags.
+A search without such conditions scans too, unless its range of sizes or its range of times matches
+fewer than about 100,000 objects of the bucket.
 
 A search is interrupted if 16 MiB of keys that it has not reached change, and can be interrupted
 after 15 minutes. It then prints its last key, from which --after continues.

@@ -90,7 +90,7 @@ asks before it removes anything.`,
 	f.IntVar(&o.Parallel, "parallel", 16, "transfers at once")
 	f.BoolVar(&o.DryRun, "dry-run", false, "print what the run would print, and change nothing")
 	f.BoolVar(&o.Final, "final", false, "the cut-over: also remove what the source no longer has, and activate lifecycle rules")
-	f.Int64Var(&o.AllowRemovals, "accept-removals", 0, "with --final, allow up to this `number` of removals although the source looks implausibly empty, or of users that --iam lacks or has with other secrets; if an earlier run has stopped for that, only those that it showed")
+	f.Int64Var(&o.AllowRemovals, "accept-removals", 0, "with --final, make up to this `number` of removals although the source looks implausibly empty, and accept an --iam export in which up to this many users are missing or have other secrets; if earlier runs have stopped for these reasons, accept only what they showed")
 	f.StringSliceVar(&o.Acknowledge, "accept-difference", nil, "accept the difference with this `id`, in this run and in later ones; the id ends its line")
 	f.StringSliceVar(&o.Accept, "accept-source-change", nil, "continue despite the change for which a stopped run has printed this `code`")
 	f.StringSliceVar(&o.renames, "rename", nil, "give a bucket another name at the destination, as `OLD=NEW`")

@@ -28,8 +28,8 @@ code, or a bucket's compression was switched on or off, the plan also rewrites t
 This command changes nothing. A plan's name identifies its moves, erasure codes and compression
 settings, so "ashlar apply" rejects an outdated plan.
 
-The numbers of a rewrite come from a sample of about 200,000 versions, divided equally among the
-metadata shards. They are estimates if a shard has more versions than its part of the sample.`,
+To size a rewrite, the command reads up to about 200,000 versions, divided equally among the metadata
+shards, for about 15 seconds at most. If it has not read all versions, the numbers are estimates.`,
 		Args: cobra.NoArgs,
 	}
 	return onFormed(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, _ []string) error {

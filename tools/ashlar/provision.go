@@ -33,9 +33,9 @@ func provisionCommand() *cobra.Command {
         buckets: {photos: read-write}
         keys: [{id: gallery, secret-env: GALLERY_SECRET}]
 
-A setting that the file omits stays as it is. One that it gives, such as lifecycle, is replaced
-entirely. An identity is removed only if it has "remove: true", and a bucket is never deleted.
-Several hosts may apply the same file at once, but different files must not give one setting
+A setting that the file omits stays as it is. A bucket setting in the file, such as lifecycle, replaces
+the present one entirely. An identity is removed only if it has "remove: true", and a bucket is never
+deleted. Several hosts may apply the same file at once, but different files must not give one setting
 different values. docs/reference/provision-file.md lists all keys.
 
 A mistake in the file is reported with its line (exit code 2). The gateway then checks every step,

@@ -160,8 +160,8 @@ func siteConflictsCommand() *cobra.Command {
 
 Of two writes to a key, the later one is current and the other is kept as a version. --choose
 makes the other one current. For a conflict of the kind "deletion", --choose deletes the kept version
-permanently. It is rejected if it would destroy a version that the other site never had. --dismiss
-changes no object.
+permanently. Any choice is rejected if it would destroy a version that the other site never had.
+--dismiss changes no object.
 
 Conflicts of two-way bucket replication are listed at the site whose write has prevailed: ask both.`,
 		Example: `  ashlar site conflicts
