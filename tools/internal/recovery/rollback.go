@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"ashlar"
 	"ashlar/placement/health"
@@ -95,6 +96,22 @@ func (r *Run) quorumOutdated(ctx context.Context) (bool, error) {
 const errNoNewerMap = Refusal("the placement quorum is outdated, but these disks have no readable cluster map that is newer.\nBring back the missing disks. " +
 	"If they are lost, `ashlar shard accept-rollback 0` continues with the quorum's map. If hosts have replicas that it lacks, " +
 	"recover everything from the data disks: see docs/tasks/recovery.md")
+
+// refuseWithoutNewerMap picks the advice that helps. LeftOut describes the undecided journals of the shards that the
+// map lacks. Accepting the quorum's map ends QUORUM_OUTDATED, but brings no such shard back.
+func (r *Run) refuseWithoutNewerMap(ctx context.Context, leftOut []string) error {
+	st, err := r.Place.Status(ctx)
+	if err != nil {
+		return err
+	}
+	outdated := slices.ContainsFunc(st.Codes, func(c health.Code) bool { return c.Code == health.QuorumOutdated })
+	if outdated || len(leftOut) == 0 {
+		r.list("Warning", leftOut)
+		return errNoNewerMap
+	}
+	return Refusal("a bucket needs a shard that the cluster map lacks, and these disks have no readable cluster map that is newer.\n" +
+		"If disks are missing, bring them back first. Otherwise: " + strings.Join(leftOut, ".\n"))
+}
 
 // catchUp gives the quorum the newer map from the disks, and waits until this command sees the result.
 func (r *Run) catchUp(ctx context.Context, m *topology.Map) error {

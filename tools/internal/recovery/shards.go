@@ -121,8 +121,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	}
 	leftOut := f.leftOutLosses()
 	if len(down) == 0 && f.newerMap == nil {
-		r.list("Warning", leftOut)
-		return nil, errNoNewerMap
+		return nil, r.refuseWithoutNewerMap(ctx, leftOut)
 	}
 	f.Losses = append(f.Losses, leftOut...)
 	r.noteSavedForks(f.Map, f)

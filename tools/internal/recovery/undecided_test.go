@@ -70,6 +70,14 @@ func TestAnUndecidedJournalIsLeftOutOnlyWithConsent(t *testing.T) {
 	})
 	run("a bucket needs the shard", func(c *cluster) {
 		c.outdate(health.ShardsMissing)
+		c.mustReject(command{accept: true}, "run `ashlar shard add --total 3`")
+		if err := c.mustFail(command{}, leftOutLoss); strings.Contains(err.Error(), "accept-rollback 0") {
+			c.Errorf("the advice does not help: %v", err)
+		}
+	})
+	run("the quorum is outdated too", func(c *cluster) {
+		c.outdate(health.ShardsMissing)
+		c.codes = append(c.codes, health.Code{Code: health.QuorumOutdated})
 		c.mustReject(command{accept: true}, errNoNewerMap.Error())
 		c.expectOutput(leftOutLoss)
 	})
