@@ -1,8 +1,8 @@
 // Package volumefault recognizes the errors of a faulty drive, file system or file server.
 //
-// They say nothing about the file that they name, which may be intact. So the daemon and the placement member
-// advise repairing the volume, and not recovering their directory. A full volume is not faulty. The package does
-// not know what a service does about the fault.
+// They say nothing about the file that they name, which may be intact. So the daemon, the placement member and the
+// container advise repairing the volume, and not recovering their directory. A full volume is not faulty. The package
+// does not know what a service does about the fault.
 package volumefault
 
 import (

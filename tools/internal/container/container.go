@@ -146,7 +146,7 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 		return volumeInUse(volumeDir)
 	} // openVolume explains any other error
 	if err := c.openVolume(); err != nil {
-		return err
+		return explainFault(err)
 	}
 	unlock, err := setup.LockDir(volumeDiskDir) // `ashlar keyring` locks the configuration directory
 	if ashlar.Is(err, ashlar.Denied) {

@@ -14,6 +14,7 @@ import (
 	"ashlar"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/internal/volumefault"
 	"ashlar/placement"
 	"ashlar/tools/internal/disks/drives"
 	"ashlar/tools/internal/setup"
@@ -77,6 +78,16 @@ func (c *container) openVolume() error {
 		return err
 	}
 	return setup.SyncDir(c.home)
+}
+
+// explainFault adds the remedy to an error of openVolume that comes from a faulty volume. A rejection keeps its own
+// remedy, because an intact volume can return the same errors, for example if it cannot map files into memory.
+func explainFault(err error) error {
+	if !volumefault.Is(err) || ashlar.Is(err, ashlar.Invalid) || ashlar.Is(err, ashlar.Denied) {
+		return err
+	}
+	return ashlar.E("setup", "", ashlar.Unavailable, fmt.Errorf("a volume has failed: %w. "+
+		"Check the kernel log, then repair the file system or replace the drive, and start the container again", err))
 }
 
 // isOnVolume reports whether a path, which need not exist, is outside the container's own file system.

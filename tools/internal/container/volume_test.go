@@ -3,8 +3,10 @@ package container
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"ashlar"
@@ -41,6 +43,25 @@ func TestVolumeOfMinIO(t *testing.T) {
 		other := t.TempDir()
 		if err := os.Mkdir(other+"/.minio.sys", 0o700); err != nil || c.checkNotMinIO(other) == nil {
 			t.Errorf("%v: a store that exists accepts a further drive of MinIO: %v", at, err)
+		}
+	}
+}
+
+func TestAFaultyVolumeGetsARemedy(t *testing.T) {
+	failedSync := func(errno syscall.Errno) error { return &fs.PathError{Op: "sync", Path: volumeDir, Err: errno} }
+	for _, cause := range []error{failedSync(syscall.EROFS), failedSync(syscall.EIO)} {
+		err := explainFault(cause)
+		if !errors.Is(err, cause) || !ashlar.Is(err, ashlar.Unavailable) || !strings.Contains(err.Error(), "repair the file system or replace the drive") {
+			t.Errorf("%v: %v", cause, err)
+		}
+	}
+	for _, other := range []error{
+		nil, failedSync(syscall.ENOSPC),
+		invalid("%w. /data must be writable for links", syscall.EROFS),
+		denied("its file system cannot map files into memory (%w)", syscall.ENODEV),
+	} {
+		if err := explainFault(other); !errors.Is(other, err) {
+			t.Errorf("%v became %v", other, err)
 		}
 	}
 }
