@@ -91,10 +91,14 @@ func (m *Member) mayRenew(cert *x509.Certificate, expired bool, now time.Time) e
 	if err != nil {
 		return ashlar.E(op, "", ashlar.Unavailable, err)
 	}
+	who, err := wire.SubjectOf(cert)
+	if err != nil {
+		return ashlar.E(op, "", ashlar.Denied, err)
+	}
 	if cert.NotAfter.Before(since) {
 		return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("the certificate of %q expired on %s, and the cluster has run for more than %d days since: "+
-			"run `ashlar cert token` on a placement member, and `ashlar cert join --replace` here",
-			cert.Subject.CommonName, cert.NotAfter.UTC().Format(time.DateOnly), pki.GraceDays))
+			"run `ashlar cert token --role %s` on a placement member, and `ashlar cert join --replace` here",
+			cert.Subject.CommonName, cert.NotAfter.UTC().Format(time.DateOnly), pki.GraceDays, who.Role))
 	}
 	return nil
 }

@@ -97,6 +97,7 @@ func TestClusterStartsAfterItsCertificatesExpired(t *testing.T) {
 	}
 	_, err := renew(t, q.secureClient(renewable(t, issue(wire.RoleGateway, "scrapped", 600*day))))
 	wantDenied(t, "a certificate that expired long before the outage", err, "cert join --replace")
+	wantDenied(t, "the advice for that certificate", err, "`ashlar cert token --role gateway`")
 }
 
 func TestExpiredCertificateOnlyRenews(t *testing.T) {
