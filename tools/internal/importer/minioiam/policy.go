@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -116,6 +117,9 @@ func (t *translation) keepMinIO(s statement) {
 	case t.kind == policy.Identity: // only a denial keeps a user from changing its secret or creating service accounts
 		t.keep(statement{Effect: s.Effect, Action: admin, Resource: list{"*"}, Condition: s.Condition})
 	}
+	if t.kind == policy.Identity && s.Effect == "Deny" && slices.ContainsFunc(s.Action, namesWebIdentity) {
+		t.note(webIdentityAction, "its denial was left out, and does not restrict single sign-on")
+	}
 	hadResources := len(s.Resource) > 0
 	s.Action = slices.DeleteFunc(s.Action, func(a string) bool {
 		service, _, ok := strings.Cut(a, ":")
@@ -129,6 +133,14 @@ func (t *translation) keepMinIO(s statement) {
 		t.keep(s)
 		t.noteStricter(s)
 	}
+}
+
+// webIdentityAction is what MinIO asks a user's policies for at a sign-in with OpenID Connect.
+const webIdentityAction = "sts:AssumeRoleWithWebIdentity"
+
+func namesWebIdentity(action string) bool {
+	matches, _ := path.Match(action, webIdentityAction) // a malformed pattern names nothing
+	return matches && strings.HasPrefix(action, "sts:")
 }
 
 func resourcesOfS3(resources list) (out list) {

@@ -63,6 +63,21 @@ func TestDenialOfAdminActionsIsKept(t *testing.T) {
 	}
 }
 
+func TestDenialOfSingleSignOnIsReported(t *testing.T) {
+	for statement, want := range map[string]int{
+		`"Effect":"Deny","Action":"sts:AssumeRoleWithWebIdentity"`:                   1,
+		`"Effect":"Deny","Action":["s3:DeleteObject","sts:*"],"Resource":"*"`:        1,
+		`"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity"`:                  0,
+		`"Effect":"Deny","Action":"sts:AssumeRole"`:                                  0,
+		`"Effect":"Deny","Action":"s3:DeleteObject","Resource":"arn:aws:s3:::web/*"`: 0,
+	} {
+		_, notes, err := identityPolicy([]byte(`{"Statement":[{`+statement+`}]}`), false, bucketNames{})
+		if err != nil || len(notes) != want || want > 0 && !strings.Contains(notes[0], "does not restrict single sign-on") {
+			t.Errorf("%s: %q %v", statement, notes, err)
+		}
+	}
+}
+
 // MinIO applies no policy to AssumeRole. A document that differs from an earlier release's would also make
 // the next run replace the service accounts that have it.
 func TestDenialOfSTSActionsIsLeftOut(t *testing.T) {
