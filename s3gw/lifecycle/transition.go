@@ -61,13 +61,18 @@ func (c *Config) NoncurrentTransition(v *Version, since time.Time, newer int, no
 	})
 }
 
-// move chooses among the transitions that are due the coldest class of S3, and otherwise the one
-// that became due last. A version that already has the class of a later transition stays.
+// dueClass is the class of a transition that is due, and since when.
+type dueClass struct {
+	class string
+	since time.Time
+}
+
+// move chooses among the transitions that are due. A version that already has the class of a later transition stays.
 func (c *Config) move(v *Version, now time.Time, due func(*Transition) (time.Time, bool)) (m Move) {
 	if v.Marker {
 		return m
 	}
-	var last time.Time
+	var candidates []dueClass
 	class, ahead := cmp.Or(v.Class, standard), false
 	c.each(v, func(r *Rule) {
 		for i := range r.Transitions {
@@ -80,15 +85,28 @@ func (c *Config) move(v *Version, now time.Time, due func(*Transition) (time.Tim
 				if m.Next.IsZero() || at.Before(m.Next) {
 					m.Next = at
 				}
-			case m.To == "", warmer(m.To, t.Class), at.After(last) && !warmer(t.Class, m.To):
-				m.To, last = t.Class, at
+			default:
+				candidates = append(candidates, dueClass{t.Class, at})
 			}
 		}
 	})
+	m.To = chooseClass(candidates)
 	if ahead && m.To != class {
 		m.To = ""
 	}
 	return m
+}
+
+// chooseClass returns the class that became due last. Among the classes of S3, only the coldest counts.
+func chooseClass(candidates []dueClass) string {
+	var last dueClass
+	for _, c := range candidates {
+		colderIsDue := slices.ContainsFunc(candidates, func(other dueClass) bool { return warmer(c.class, other.class) })
+		if !colderIsDue && (last.class == "" || c.since.After(last.since)) {
+			last = c
+		}
+	}
+	return last.class
 }
 
 // warmer reports whether both are classes of S3, and a comes before b.
