@@ -131,8 +131,8 @@ groups:
             has it. If the CA's certificate expires, all others expire with it.
           remedy: >-
             Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names, with the role that
-            `ashlar status` shows. The command renews the certificate, or prints why it cannot. For an expired
-            certificate, run the commands that `ashlar status` prints. You need a new CA if the status shows
+            `ashlar status` shows. The command renews the certificate, or prints why it cannot. It also renews an
+            expired one, or prints the commands that replace it. You need a new CA if the status shows
             AUTHORITY_ENDS, or if all placement members have lost the CA's key: see
             docs/tasks/security.md#lost-or-leaked-keys.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarcertificateends
@@ -242,8 +242,8 @@ groups:
           description: Once a service's certificate expires, the other services reject that service.
           remedy: >-
             Run `ashlar cert renew --role ROLE` on the server that CERTIFICATE_ENDS names, with the role that
-            `ashlar status` shows. The command renews the certificate, or prints why it cannot. For an expired
-            certificate, run the commands that `ashlar status` prints. You need a new CA if the status shows
+            `ashlar status` shows. The command renews the certificate, or prints why it cannot. It also renews an
+            expired one, or prints the commands that replace it. You need a new CA if the status shows
             AUTHORITY_ENDS, or if all placement members have lost the CA's key: see
             docs/tasks/security.md#lost-or-leaked-keys.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarcertificateattention

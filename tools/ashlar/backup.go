@@ -63,9 +63,9 @@ func backupCreateCommand() *cobra.Command {
 		Long: `Write a point-in-time backup of all metadata shards and the cluster map.
 
 Metadata writes pause for a few milliseconds. The backup does not contain object data, which
-stays on the disks. That data is sure to stay for the daemons' trash-grace, counted from the backup.
-Later, the backup may be unable to restore objects that were deleted, replaced or rewritten since.
-FILE "-" is standard output.
+stays on the disks. That data stays for the daemons' trash-grace, counted from the backup, unless you
+run "ashlar gc empty". Later, the backup may be unable to restore objects that were deleted,
+replaced or rewritten since. FILE "-" is standard output.
 
 With --keep, FILE is a directory: the backup gets a new name there and is verified, and this
 cluster's older backups beyond that number are removed. ashlar-backup.timer does this daily.

@@ -180,8 +180,10 @@ func containerRestoreCommand() *cobra.Command {
 
 Run this inside a running container; in a cluster, all must run. The command asks, and stops S3 in
 all containers until it is done. If all metadata shards serve, it first backs up the present state,
-so that you can undo the restore. Objects that were written after the backup in FILE are no longer
-listed. Without FILE, it names the backups on this container's volume. FILE "-" is standard input.
+so that you can undo the restore. Otherwise its question warns that there will be no such backup,
+and it continues without --accept-data-loss. Objects that were written after the backup in FILE are
+no longer listed. Without FILE, it names the backups on this container's volume. FILE "-" is
+standard input.
 
 A single container that does not start can run this in place of its default command. It then
 neither asks nor backs up the present state. If a restore is interrupted, run it again.` + backupURLHelp,

@@ -51,8 +51,10 @@ too many objects of the bucket: about 100,000, divided by the number of --tag an
 A search without such conditions scans too, unless its range of sizes or its range of times matches
 fewer than about 100,000 objects of the bucket.
 
-A search is interrupted if 16 MiB of keys that it has not reached change, and can be interrupted
-after 15 minutes. It then prints its last key, from which --after continues.
+A search is interrupted if too many keys that it has not reached change. It has 16 MiB to remember
+them, divided equally among the bucket's partitions, and each key takes its length plus 80 bytes. A
+search can also be interrupted after 15 minutes. It then prints its last key. Pass that key to
+--after to search the rest of the bucket.
 
 Searching needs ashlar:SearchBucket, which reveals object keys and lets its holder test tags and
 metadata. Creating, dropping or rebuilding the index needs ashlar:SetBucketSearch.`,
