@@ -21,8 +21,9 @@ const (
 	unavailableProblem = "the standby's cluster is UNAVAILABLE: follow `ashlar status` there. If objects stay lost, " + repairAdvice +
 		". For those that the primary does not have, run " + unreadableAdvice + " at the standby, or delete them from the copy of a deleted bucket"
 	// differsAdvice is for content that both sites can read. No repair replaces that, because nothing tells which is right.
-	differsAdvice = "download the version from both sites, and keep both files. Upload the right one to the primary, " +
-		"under another key if the version is not the current one. " +
+	differsAdvice = "download the version from both sites, and keep both files. " +
+		"If the bucket's versioning is suspended, enable it first, or an upload destroys the null version. " +
+		"Upload the right file to the primary, under an unused key if the version is not the current one. " +
 		"Then delete the version there by its id unless the upload has replaced it, and " + repairAdvice
 	damagedProblem = "the standby has lost data that it had received: " + repairAdvice +
 		". If that says that the content of a version differs, " + differsAdvice
