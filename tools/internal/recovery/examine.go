@@ -64,6 +64,8 @@ type Findings struct {
 	newerMap *topology.Map
 	// undecided are the journals of shards that the map on the disks lacks, and that a restore may have abandoned.
 	undecided []*journalread.Shard
+	// leftOutWarnings say why other shards with a journal are left out. With a newerMap, they are among the Warnings instead.
+	leftOutWarnings []string
 	// beyondTolerance: the end of a journal may be on the missing disks, and nothing would show that.
 	beyondTolerance bool
 	// lacksJournalQuorum: the same is true only if a disk was slow (fewcopies.go).

@@ -122,6 +122,19 @@ func TestAnOutdatedQuorumWithoutANewerMapIsLeftAlone(t *testing.T) {
 	}
 }
 
+func TestAMissingShardWithoutAReadableJournalHasToBeAdded(t *testing.T) {
+	withCluster(t, "no journal", func(c *cluster) {
+		c.outdate(health.ShardsMissing)
+		c.mustReject(command{accept: true}, "run `ashlar shard add --total N`")
+	})
+	withCluster(t, "an unreadable journal", func(c *cluster) {
+		c.outdate(health.ShardsMissing)
+		c.newHistory(2).put("b").loseCheckpoints()
+		c.mustReject(command{accept: true}, "run `ashlar shard add --total N`")
+		c.expectOutput("shard 2 is not in the cluster map, and is left out because its journal cannot be read")
+	})
+}
+
 func TestPartitionsMayHaveMovedToAForgottenShard(t *testing.T) {
 	for name, disaster := range map[string]disaster{"journal": forgottenShard, "replica": forgottenShardInReplica} {
 		for _, possible := range []bool{false, true} {

@@ -3,6 +3,7 @@ package recovery
 // A placement quorum that is older than the cluster map on the data disks.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -72,6 +73,8 @@ func (f *Findings) findNewerMap(ctx context.Context, set *journalread.Set, shard
 	if shardRolledBack || f.Map.LacksChangesOf(saved) {
 		f.newerMap = saved
 		f.Warnings = append(f.Warnings, warnings...)
+	} else {
+		f.leftOutWarnings = warnings
 	}
 	return ctx.Err()
 }
@@ -97,20 +100,26 @@ const errNoNewerMap = Refusal("the placement quorum is outdated, but these disks
 	"If they are lost, `ashlar shard accept-rollback 0` continues with the quorum's map. If hosts have replicas that it lacks, " +
 	"recover everything from the data disks: see docs/tasks/recovery.md")
 
+// addLostShardAdvice ends SHARDS_MISSING if the disks cannot bring the shard back.
+const addLostShardAdvice = "to add the shard without its metadata, run `ashlar shard add --total N`, " +
+	"where N is one more than the shard's number in `ashlar status`. Then run `ashlar recover` again"
+
 // refuseWithoutNewerMap picks the advice that helps. LeftOut describes the undecided journals of the shards that the
 // map lacks. Accepting the quorum's map ends QUORUM_OUTDATED, but brings no such shard back.
-func (r *Run) refuseWithoutNewerMap(ctx context.Context, leftOut []string) error {
+func (r *Run) refuseWithoutNewerMap(ctx context.Context, f *Findings, leftOut []string) error {
 	st, err := r.Place.Status(ctx)
 	if err != nil {
 		return err
 	}
+	r.list("Warning", slices.Concat(f.Warnings, f.leftOutWarnings))
 	outdated := slices.ContainsFunc(st.Codes, func(c health.Code) bool { return c.Code == health.QuorumOutdated })
-	if outdated || len(leftOut) == 0 {
+	if outdated {
 		r.list("Warning", leftOut)
 		return errNoNewerMap
 	}
+	advice := cmp.Or(strings.Join(leftOut, ". "), addLostShardAdvice) // one line, because Explain takes only the last
 	return Refusal("a bucket needs a shard that the cluster map lacks, and these disks have no readable cluster map that is newer.\n" +
-		"If disks are missing, bring them back first. Otherwise: " + strings.Join(leftOut, ".\n"))
+		"If disks are missing, bring them back first. Otherwise: " + advice)
 }
 
 // catchUp gives the quorum the newer map from the disks, and waits until this command sees the result.

@@ -31,7 +31,8 @@ func (f *Findings) leftOutLosses() (losses []string) {
 		}
 		losses = append(losses, fmt.Sprintf("shard %d is not in the cluster map, and is left out because its journal, which ends at %s, "+
 			"may be from before the restore of a backup. To decide afterwards, run `ashlar shard add --total %d`, which stops that shard. "+
-			"Then `ashlar recover` brings its metadata back, and `ashlar shard accept-rollback %[1]d` discards it", j.ID, stamp(j.Until), j.ID+1))
+			"Then run `ashlar recover` to bring its metadata back. Only if you restored a backup after that time, "+
+			"run `ashlar shard accept-rollback %[1]d` instead, which discards it", j.ID, stamp(j.Until), j.ID+1))
 	}
 	return losses
 }

@@ -75,6 +75,14 @@ func TestAnUndecidedJournalIsLeftOutOnlyWithConsent(t *testing.T) {
 			c.Errorf("the advice does not help: %v", err)
 		}
 	})
+	run("the next step names every shard", func(c *cluster) {
+		c.newHistory(3).put("c")
+		c.outdate(health.ShardsMissing)
+		next := (&Run{}).Explain(c.mustFail(command{}, leftOutLoss)).Next
+		if !strings.Contains(next, "--total 3") || !strings.Contains(next, "--total 4") {
+			c.Errorf("the next step is %q", next)
+		}
+	})
 	run("the quorum is outdated too", func(c *cluster) {
 		c.outdate(health.ShardsMissing)
 		c.codes = append(c.codes, health.Code{Code: health.QuorumOutdated})
