@@ -116,7 +116,8 @@ func makeWritable(dir string) error {
 	}
 	switch {
 	case errors.Is(err, unix.EROFS):
-		return invalid("the volume at %s is read-only: mount it writable", filepath.Dir(dir))
+		return invalid("the volume at %s is read-only: mount it writable. "+
+			"If it was mounted writable, check the kernel log, and repair the file system first", filepath.Dir(dir))
 	case errors.Is(err, os.ErrPermission):
 		return invalid("the user %d cannot write to %s: run `chown -R %[1]d:%[3]d` on the volume's directory, or run the container as its owner with --user. "+
 			"The image's tag minio runs as root, as MinIO does. With SELinux, add :Z to the mount", os.Geteuid(), dir, os.Getegid())
