@@ -633,6 +633,9 @@ func TestAdviceToRewrapNamesTheKeyThatAKeyServerNeeds(t *testing.T) {
 					t.Errorf("want %q in:\n%s", advice+condition, &text)
 				}
 			}
+			if strings.Contains(text.String(), "With an sse-s3 key") == report.Vault {
+				t.Errorf("want exactly one condition in:\n%s", &text)
+			}
 		}
 		expect("")
 		server := &keyServer{Ring: must(keyring.Parse([]byte(line("kms", "named"))))}

@@ -308,9 +308,9 @@ func (r *Report) Render(out io.Writer) error {
 	w.Line("KEY\tVERSIONS\tUPLOADS\tSECRETS\tBUCKETS\tSTATE\tNOT CONFIRMED ON")
 	var notes []string
 	note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
-	condition := ""
+	withKey, condition := "With an sse-s3 key, ", ""
 	if r.Vault { // a rewrap then seals with no key of the keyring
-		condition = " if [vault] in gateway.toml has an sse-s3-key"
+		withKey, condition = "", " if [vault] in gateway.toml has an sse-s3-key"
 	}
 	for _, u := range r.Keys {
 		state := "waiting"
@@ -342,7 +342,7 @@ func (r *Report) Render(out io.Writer) error {
 		note("Re-wrapped: %d.", r.Rewrapped)
 	}
 	if r.Unencrypted > 0 {
-		note("Secrets stored unencrypted: %d. With an sse-s3 key, `ashlar keyring rewrap` encrypts them%s.", r.Unencrypted, condition)
+		note("Secrets stored unencrypted: %d. %s`ashlar keyring rewrap` encrypts them%s.", r.Unencrypted, withKey, condition)
 	}
 	if r.Unsure != "" {
 		note("Remove no key yet: %s.", r.Unsure)
