@@ -15,6 +15,9 @@ import (
 
 func accountCommand() *cobra.Command {
 	create := &cobra.Command{Use: "create NAME", Short: "Create an account, and print its root key",
+		Long: `Create an account, and print its root key.
+
+By default it has no quota and no limit on its request rate, but may use no notification target.`,
 		Example: "  ashlar account create physics --max-bytes 10TB --requests-per-second 500"}
 	set := &cobra.Command{Use: "set ACCOUNT", Short: "Change the limits of an account",
 		Long: `Change the limits of an account. Those that you omit stay, and 0 removes one.
@@ -24,7 +27,9 @@ Deletes always work. With several gateways, an account can exceed its quota by w
 gateways accept in about six seconds, and the last changes of a crashed gateway count late.
 Bucket quotas are exact.
 
-The rate counts the requests of the account's keys, and the anonymous ones that its buckets allow.`,
+The rate counts the requests of the account's keys, and the anonymous ones that its buckets allow.
+
+--notify-targets replaces the list. Existing notification rules keep using a target that you remove.`,
 		Example: "  ashlar account set physics --max-bytes 20TB"}
 	rotate := &cobra.Command{Use: "rotate-key ACCOUNT", Short: "Replace the root key of an account",
 		Example: "  ashlar account rotate-key physics --overlap 1d"}
@@ -56,7 +61,7 @@ so it inherits no permission, limit or usage.`}, nil),
 
 Each account has its own root key, users and buckets. ACCOUNT is a name or an id.
 These commands need the cluster's root key, or a user of the root account with the permission.
-Any other account can only report its own usage.`
+Any other account can only report its own usage. Accounts in gateway.toml can be changed only there.`
 	return cmd
 }
 

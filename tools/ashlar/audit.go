@@ -36,6 +36,7 @@ func auditCommand() *cobra.Command {
 The audit log has the sign-ins, and the changes that requests and commands make to identities,
 bucket settings and the cluster map. Each line has the time, the actor, the source address, the
 action, the result and the subject. --json adds policy documents, access keys and hashes.
+Without an audit bucket, only the newest 128 MiB of records are kept: see ashlar audit set.
 
 The operator's account sees all records; its users need a policy that names ashlar:GetAuditLog.
 Any other account sees its own requests, and those to its buckets and roles.`,
@@ -166,10 +167,12 @@ The bucket is created in the operator's account; one that exists must be empty a
 lock. From then on, only the log can write to it. Its objects are locked in compliance mode:
 nobody can delete them before --keep-for has passed. Later you can name another bucket, but not
 go without one. A setting that you omit stays as it is. --keep-for is at most 36500d.
+After its lock has ended, an object stays until you delete it, but ashlar audit omits its records.
 
 Up to four notification targets get all later records, in order and at least once, as
 {"AuditRecords":[...]}. ashlar notify status shows a target's queue as audit:NAME. If the queue
 overflows, the receiver sees a gap in seq. Fill it with ashlar audit --json --after-record NUMBER.
+--targets replaces the list, so also name the targets that you want to keep.
 
 The command needs ashlar:ManageAuditLog, and to add a target also ashlar:GetAuditLog.`,
 		Args: cobra.NoArgs,

@@ -35,7 +35,8 @@ func bucketQuotaCommand() *cobra.Command {
 A quota is exact: once this command returns, a write that would exceed it is rejected with
 QuotaExceeded (403). All versions and the parts of uploads count, with their sizes before
 compression, and delete markers count as objects. Existing objects stay, and deletes always
-work. If you give only one of --max-bytes and --max-objects, the other limit is removed.`,
+work. If you give only one of --max-bytes and --max-objects, the other limit is removed.
+--max-objects 0 means no limit.`,
 		Args: exactArgs(1, "a bucket"),
 	}
 	arguments := func(args []string) ([]string, error) {

@@ -19,7 +19,8 @@ func bucketCreateCommand() *cobra.Command {
 	var versioning, lock bool
 	cmd := &cobra.Command{
 		Use: "create BUCKET", Short: "Create a bucket",
-		Long:    "Create a bucket. If you already own it, that is no error.",
+		Long: `Create a bucket. If you already own it, that is no error, and --versioning still applies.
+But --object-lock fails for an existing bucket that has no object lock.`,
 		Example: "  ashlar bucket create photos --versioning",
 	}
 	cmd.Flags().BoolVar(&versioning, "versioning", false, "keep all versions of its objects")
@@ -110,7 +111,8 @@ func bucketListCommand() *cobra.Command {
 func bucketDeleteCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete BUCKET", Short: "Delete an empty bucket",
-		Long: "Delete an empty bucket. One with objects, versions or delete markers is rejected with exit code 3.",
+		Long: `Delete an empty bucket. One with objects, versions or delete markers is rejected with exit code 3.
+Incomplete multipart uploads are deleted with the bucket.`,
 	}
 	return onBucket(cmd, func(c *signed.Client, bucket string) error {
 		if err := c.Do(cmd.Context(), http.MethodDelete, bucket, nil); signed.HasCode(err, "BucketNotEmpty") {

@@ -38,7 +38,8 @@ STANDARD's, or fewer if the cluster map would get too large.`,
 New objects get the new codes and sizes. Stored objects stay readable and are repaired as before;
 "ashlar plan" shows what it takes to rewrite them, or to move them to a new medium.
 The change is rejected with exit code 3 if the disks do not allow it, and without
---accept-less-redundancy also if some objects would tolerate fewer failures.`,
+--accept-less-redundancy also if some objects would tolerate fewer failures.
+A new medium does not change --small-max.`,
 		Example: "  ashlar class set STANDARD --code 8+4",
 	}))
 }
@@ -115,7 +116,7 @@ func diskMediumCommand() *cobra.Command {
 
 A disk has the medium that the kernel reported when it was claimed. That is often wrong behind a
 RAID controller and in a virtual machine. A directory counts as an SSD. --set overrules the medium,
-and --set auto returns to the detected one.`,
+and --set auto returns to the detected one. Stored data moves only when you apply a plan.`,
 		Example: "  ashlar disk medium\n  ashlar disk medium a1/d01 a1/d02 --set ssd",
 	}
 	set := cmd.Flags().String("set", "", "the `MEDIUM` of the named disks: ssd, hdd or auto")

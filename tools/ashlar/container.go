@@ -132,7 +132,8 @@ func containerOkToStopCommand() *cobra.Command {
 
 The exit code is 0 if it can or if the container is not part of a cluster, and 3 otherwise.
 With --timeout, the command waits for its turn, as a preStop hook needs. After it has returned 0,
-the other containers get no turn for a minute, or until this one has stopped.
+the other containers get no turn for a minute, or until this one has stopped. Without
+--timeout, it reserves no turn, so two containers can both get 0.
 
 So that an entire cluster can stop, the wait also ends with 0 after ten seconds in which there is
 no placement quorum, or in which all other containers are waiting or stopping too.`,

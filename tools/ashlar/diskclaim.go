@@ -22,7 +22,9 @@ Each gets the next free name on its host (HOST/dNN) and keeps it. One that does 
 in the daemon's configuration is added there. A device that holds anything is rejected with the
 reason and left untouched, unless --accept-erasure names its serial number.
 
-A directory can take the place of a device. Its disk is a file that takes space as it fills.`,
+A directory can take the place of a device. Its disk is a file that takes space as it fills.
+
+Once the cluster is formed, new disks get their share of the data only when you apply a plan.`,
 	}
 	allBlank := cmd.Flags().Bool("all-blank", false, `claim all blank devices that match "disks" in the configuration, but no directories`)
 	return claiming(cmd, func(c *drives.Claim, args []string) error {
