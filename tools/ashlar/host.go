@@ -75,7 +75,8 @@ func okToStopCommand() *cobra.Command {
 
 The exit code is 0 if every object stays readable and PUTs are still accepted, and 3 otherwise.
 The check includes hosts and disks that are offline already, unfinished repairs and moves,
-metadata replicas, and placement members on the same servers. It changes nothing.`,
+metadata replicas, and placement members on the same servers. It does not check whether a gateway
+would be left, and it changes nothing.`,
 		Example: "  ashlar host ok-to-stop a1\n  ashlar host ok-to-stop --rack a/r1",
 	}
 	return onHosts(cmd, "host", func(ctx context.Context, q *connect.Quorum, hosts []string) error {

@@ -31,7 +31,7 @@ or such a URL may have leaked, delete the key and create another.`},
 			func(ctx context.Context, c *identity.Client, args []string) (rendered, error) {
 				return c.DeactivateKey(ctx, args[0], args[1])
 			}),
-		onIdentity(&cobra.Command{Use: "delete USER KEY", Short: "Delete an access key of a user", Args: exactArgs(2, "a user and an access key")},
+		onIdentity(&cobra.Command{Use: "delete USER KEY", Short: "Delete an access key of a user, and end its sessions", Args: exactArgs(2, "a user and an access key")},
 			func(ctx context.Context, c *identity.Client, args []string) (rendered, error) {
 				return c.DeleteKey(ctx, args[0], args[1])
 			}))

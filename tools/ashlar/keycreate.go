@@ -30,7 +30,8 @@ func keyCreateCommand() *cobra.Command {
 With --bucket, the user is created if it is missing, and gains the permission to read and write
 the bucket's objects. USER defaults to BUCKET-read-write, or to BUCKET-read with --read-only. The
 permission applies to all keys of the user, and replaces that of an earlier run for this bucket.
-To choose the key's id and secret yourself, pass both --id and --secret-file.`,
+To choose the key's id and secret yourself, pass both --id and --secret-file. Without them, the
+command fails if the user already has two keys.`,
 		Example: `  ashlar key create ann
   ashlar key create --bucket photos --read-only
   ashlar key create ann --id gallery --secret-file gallery.secret`,

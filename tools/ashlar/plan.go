@@ -74,7 +74,8 @@ out. Rewrites and lifecycle transitions count as moves. While moves are paused, 
 but no bucket partition begins to split, move or merge automatically.
 
 By default, rebuilds, drains and rebalancing take the disk time that clients leave, and rewrites
-and transitions get 32MiB a second for each disk. A budget that you set limits all of them.`,
+and transitions get 32MiB a second for each disk. A budget that you set replaces that rate, and
+limits all of them.`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(movesPauseCommand("pause", "Pause data movement; rebuilds continue", true),
@@ -145,6 +146,9 @@ data, and without --accept-less-redundancy also if the cluster would tolerate fe
 New data goes elsewhere immediately. It is safe to repeat the command.`,
 		Example: "  ashlar " + noun + " drain " + example + " --wait",
 		Args:    exactArgs(1, "the name of a "+noun+", for example "+example),
+	}
+	if drain.Hosts {
+		cmd.Long += "\n\nMetadata replicas do not move. When the disks are empty, the command says how to stop the hosts."
 	}
 	f := cmd.Flags()
 	f.BoolVar(&drain.Wait, "wait", false, "return when it is empty; progress goes to standard error")

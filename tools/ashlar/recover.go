@@ -55,6 +55,7 @@ The cluster map on the disks supplies the rest. Start the daemons when the comma
 
 Exit code 3 means that it needs your consent or another step, and 11 that objects cannot be read.
 It is also 11 if the run needs your consent after it has already changed something.
+A dry run can exit with 0 although there is something to recover.
 
 --work-dir needs space for about twice the metadata. A repeated run reuses what is there: leave
 "ashlar recover serve" running for it. A network in --host-addresses can have up to 4,096 addresses.`,

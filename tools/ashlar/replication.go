@@ -73,7 +73,8 @@ func replicationResyncCommand() *cobra.Command {
 
 Every version that the rules cover is looked up at its destinations, and only missing ones are sent.
 Use this after a destination has lost data, or to fill a new site from the surviving one.
-The command needs s3:PutReplicationConfiguration.`,
+The command only starts the resync: "ashlar replication status" shows its progress.
+It needs s3:PutReplicationConfiguration.`,
 		Example: "  ashlar replication resync photos",
 	}
 	return onReplicated(cmd, func(c *signed.Client, bucket string) error {

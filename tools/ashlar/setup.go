@@ -37,6 +37,7 @@ A disk that is not blank is never claimed. Running setup again is safe: it conti
 failure, and prints the root key and, on a placement member, a new token. In a later run, --address,
 --listen, --console and the --tls flags change the configuration and restart the services that need
 it. The --alert flags work in any run, apply to the entire cluster, and send a test message.
+A later run claims no additional disks: use "ashlar disk claim" for those.
 
 --recover brings back a server that has lost its system disk, from its data disks. A single
 server needs --keyring or a restored /etc/ashlar, and one of a running cluster needs a token.

@@ -198,7 +198,8 @@ func siteRemoveCommand() *cobra.Command {
 		Long: `Take this site out of its pair.
 
 Run it at the primary, and then at the standby, which accepts writes from then on. Both keep
-their data and users.
+their data and users. The primary does not send its backlog first. If the standby must have
+everything, stop the writes, and wait until "ashlar site status" shows it complete up to then.
 
 This cannot be undone: "ashlar site add" accepts only an empty standby.`,
 		Example: "  ashlar site remove",

@@ -15,7 +15,8 @@ func statusCommand() *cobra.Command {
 
 The status comes from the placement quorum, so it is the same on every server. The quorum is
 found through --placement, the dev cluster of --dir or --admin, the configuration of a local
-service (/etc/ashlar/daemon.toml, gateway.toml or placement.toml), or else ./ashlar-dev.`,
+service (/etc/ashlar/daemon.toml, gateway.toml or placement.toml), or else ./ashlar-dev.
+If no placement member responds, the exit code is 1, even with --check.`,
 		Args: cobra.NoArgs,
 	}
 	addTargetFlags(addJSON(cmd))

@@ -39,7 +39,8 @@ func undeleteCommand() *cobra.Command {
 
 --since removes the delete markers that were added between that time and --until. With --overwrites
 it also copies the earlier version on top of what was written in that period. It destroys no data,
-skips objects that changed again afterwards, and can be repeated.
+and can be repeated. It skips objects that changed again afterwards or have no earlier version,
+and still exits with code 0.
 
 --actor and --gateway go with --since, and need the bucket's history of changes, which
 "ashlar changes BUCKET --start" begins to record.
