@@ -95,7 +95,8 @@ groups:
           description: Whether objects can be read and written is unknown. New failures are neither noticed nor repaired.
           remedy: >-
             Check whether clients are served. Start `ashlar-placement` on the offline members. If half or more of the
-            members are permanently lost, see docs/tasks/placement.md#recover-the-quorum.
+            members are permanently lost, see docs/tasks/placement.md#recover-the-quorum. If no member is running,
+            AshlarNotWatched fires instead.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarquorumlost
       - alert: AshlarRecoveryNeeded
         expr: max without (instance) (ashlar_health{code=~"QUORUM_OUTDATED|SHARDS_MISSING|RECOVERY_UNFINISHED",severity!=""}) > 0
@@ -147,7 +148,7 @@ groups:
           description: More than 1 % of the requests have failed with InternalError or ServiceUnavailable for 10 minutes.
           remedy: >-
             `ashlar trace --errors` shows failing requests, and `journalctl -p warning -u ashlar-gateway` the gateways'
-            logs.
+            logs. The alert does not count 503 SlowDown, which an overloaded gateway or a full cluster returns.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlars3errors
       - alert: AshlarNearFull
         expr: max without (instance) (ashlar_health{code=~"NEARFULL|DISK_FULL|STATE_DIR_NEARFULL",severity!=""}) > 0
@@ -183,7 +184,8 @@ groups:
           description: '{{ $labels.code }} has been raised for 30 minutes. Redundancy may stay reduced until the cause is removed.'
           remedy: >-
             `ashlar status` shows the cause, such as no eligible disk or host, a full or offline disk, an incomplete
-            upgrade, metadata that a check cannot read, or placement groups that violate the placement rules.
+            upgrade, metadata that a check cannot read, or placement groups that violate the placement rules. Moves
+            that you have paused do not cause this alert.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarrepairstalled
       - alert: AshlarDiskAttention
         expr: max without (instance) (ashlar_health{code=~"DISK_REPLACE|DISK_SMART|DISK_LOST_DATA|DISK_SET_BACK|DEVICE_REFUSED",severity!=""}) > 0
