@@ -100,9 +100,11 @@ const errNoNewerMap = Refusal("the placement quorum is outdated, but these disks
 	"If they are lost, `ashlar shard accept-rollback 0` continues with the quorum's map. If hosts have replicas that it lacks, " +
 	"recover everything from the data disks: see docs/tasks/recovery.md")
 
-// addLostShardAdvice ends SHARDS_MISSING if the disks cannot bring the shard back.
-const addLostShardAdvice = "to add the shard without its metadata, run `ashlar shard add --total N`, " +
-	"where N is one more than the shard's number in `ashlar status`. Then run `ashlar recover` again"
+// addLostShardAdvice ends SHARDS_MISSING if the disks cannot bring the shard back. The added shard is empty, so its
+// partitions reject requests until the second run, and the status does not show that at once.
+const addLostShardAdvice = "to give up the objects on that shard, add it empty: run `ashlar shard add --total N`, " +
+	"where N is one more than the shard's number in `ashlar status`. " +
+	"Then run `ashlar recover` again at once, even if the status is HEALTHY"
 
 // refuseWithoutNewerMap picks the advice that helps. LeftOut describes the undecided journals of the shards that the
 // map lacks. Accepting the quorum's map ends QUORUM_OUTDATED, but brings no such shard back.

@@ -14,6 +14,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/journal"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/tools/internal/recovery"
@@ -425,4 +426,59 @@ func TestAnUndecidedShardThatABucketNeedsComesBack(t *testing.T) {
 		h.requireNeverEmpty(get)
 		h.requireRecoveryOf(get)
 	})
+}
+
+// A recovery has left out a shard on which a bucket has a partition, and the disks cannot bring that shard back.
+func TestABucketServesAfterTheAdviceForAShardWithoutAJournal(t *testing.T) {
+	for name, erased := range map[string]func(*journalStripe) bool{
+		"no journal":    func(j *journalStripe) bool { return j.Shard == 1 },
+		"no checkpoint": func(j *journalStripe) bool { return j.Shard == 1 && j.Kind == journal.Checkpoint },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runHistories(t, threeHosts, func(h *histories) {
+				h.fillShard()
+				h.writeToAddedShard("forgotten")
+				found := h.examineDisks()
+				found.Shards, found.Map.Shards = found.Shards[:1], found.Map.Shards[:1]
+				pieces := h.piecesOfKeys("forgotten")
+				h.eraseJournal(erased)
+				h.restoreFindings(found)
+				h.restartGateways()
+				h.reportMissingShard()
+				if _, err := h.recoverWith(true); err == nil || !strings.Contains(err.Error(), "ashlar shard add --total N") {
+					t.Errorf("the advice: %v", err)
+				}
+				h.addShard()
+				h.wait(time.Minute)
+				if _, err := h.recoverWith(false); err == nil || !strings.Contains(err.Error(), "--accept-data-loss") {
+					t.Errorf("without consent: %v", err)
+				}
+				if _, err := h.recoverWith(true); err != nil {
+					t.Error(err)
+				}
+				clear(h.want) // only the lost shard had their rows
+				h.write("later", 10)
+				h.requireAll()
+				if left := h.piecesOfKeys("forgotten"); left == 0 || left != pieces {
+					t.Errorf("%d of %d pieces of the lost objects are left", left, pieces)
+				}
+			})
+		})
+	}
+}
+
+// reportMissingShard stands in for the survey of the buckets, which simulated gateways do not run by themselves.
+func (h *histories) reportMissingShard() {
+	h.wait(time.Minute)
+	needs, err := h.s3.Survey(h.ctx)
+	if err != nil {
+		h.t.Error(err)
+	}
+	h.gateways[0].place.ReportMissingShard(func() health.BucketShard {
+		return health.BucketShard{Bucket: needs.Bucket, Shard: needs.LastShard}
+	})
+	h.wait(time.Minute)
+	if !h.shows(health.ShardsMissing) {
+		h.t.Errorf("status %s, %+v", h.status.Verdict, h.status.Codes)
+	}
 }
