@@ -17,7 +17,8 @@ func accountCommand() *cobra.Command {
 	create := &cobra.Command{Use: "create NAME", Short: "Create an account, and print its root key",
 		Long: `Create an account, and print its root key.
 
-By default it has no quota and no limit on its request rate, but may use no notification target.`,
+By default, the account has no quota and no limit on its request rate. Its buckets can use only
+the notification targets that you name with --notify-targets.`,
 		Example: "  ashlar account create physics --max-bytes 10TB --requests-per-second 500"}
 	set := &cobra.Command{Use: "set ACCOUNT", Short: "Change the limits of an account",
 		Long: `Change the limits of an account. Those that you omit stay, and 0 removes one.

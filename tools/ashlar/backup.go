@@ -65,7 +65,7 @@ func backupCreateCommand() *cobra.Command {
 Metadata writes pause for a few milliseconds. The backup does not contain object data, which
 stays on the disks. That data stays for the daemons' trash-grace, counted from the backup, unless you
 run "ashlar gc empty". Later, the backup may be unable to restore objects that were deleted,
-replaced or rewritten since. FILE must not exist yet, and "-" is standard output.
+replaced or rewritten since. FILE "-" is standard output. Without --keep, FILE must not exist yet.
 
 With --keep, FILE is a directory: the backup gets a new name there and is verified, and this
 cluster's older backups beyond that number are removed. ashlar-backup.timer does this daily.

@@ -45,7 +45,7 @@ func devCommand() *cobra.Command {
 The disks are sparse files in --dir, unless --devices names others. If --dir already has a
 cluster, that starts again with its topology and data. The root key comes from ASHLAR_ACCESS_KEY
 and ASHLAR_SECRET_KEY. Without them, a cluster keeps its root key, and a new one generates it.
-Repeat the flags for its gateways, such as --region, at every start.`,
+The gateways' settings, such as --region, are not remembered: pass them at every start.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			log, err := (&serviceFlags{logLevel: logLevel}).logger()

@@ -81,7 +81,8 @@ func diskGrowCommand() *cobra.Command {
 The daemon closes the disk and opens it again with all its data. Requests may fail meanwhile,
 unless the cluster is HEALTHY and survives the loss of a disk. If requests may fail, the command
 asks before it grows a device. For a directory it does not ask: the disk then grows at the daemon's
-next start, or at once with --yes. To use the new space, run ashlar plan and apply that plan.`,
+next start, or at once with --yes. A grown disk gets a larger share of the data only when you apply
+a plan: see "ashlar plan".`,
 		Example: "  ashlar disk grow b1/d02",
 		Args:    exactArgs(1, "a disk, a device or a directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -53,8 +53,9 @@ func memberAddCommand() *cobra.Command {
 		Long: `Add a placement member, and print its placement.toml.
 
 Save the file on the new server, give it a placement certificate, and start ashlar-placement.
-The member copies the state and then votes. The other servers learn its address, but their files
-may need a change: see docs/reference/placement-members.md.`,
+The member copies the state and then votes. The other servers learn its address. Without internal
+TLS, they forget it when they restart, so add it to "placement" in each daemon.toml and
+gateway.toml. For the other members' placement.toml, see docs/reference/placement-members.md.`,
 		Example: "  ashlar member add p4 10.0.0.4",
 		Args:    exactArgs(2, "a name and the address of its server"),
 	}

@@ -74,8 +74,8 @@ out. Rewrites and lifecycle transitions count as moves. While moves are paused, 
 but no bucket partition begins to split, move or merge automatically.
 
 By default, rebuilds, drains and rebalancing take the disk time that clients leave, and rewrites
-and transitions get 32MiB a second for each disk. A budget that you set replaces that rate, and
-limits all of them.`,
+and transitions get 32MiB a second for each disk. A budget that you set is a rate for each host.
+It replaces these defaults, and limits all these kinds of work.`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(movesPauseCommand("pause", "Pause data movement; rebuilds continue", true),
@@ -148,7 +148,8 @@ New data goes elsewhere immediately. It is safe to repeat the command.`,
 		Args:    exactArgs(1, "the name of a "+noun+", for example "+example),
 	}
 	if drain.Hosts {
-		cmd.Long += "\n\nMetadata replicas do not move. When the disks are empty, the command says how to stop the hosts."
+		cmd.Long += "\n\nThe drain does not move metadata replicas. Once the disks are empty, the command says what to do\n" +
+			"about those. To see that advice, pass --wait, or repeat the command later."
 	}
 	f := cmd.Flags()
 	f.BoolVar(&drain.Wait, "wait", false, "return when it is empty; progress goes to standard error")
