@@ -122,7 +122,31 @@ func (r *Room) alarming() int {
 	return 0
 }
 
-// inClass names the class that Status.Room is about, for a message, if there are several.
+// alarmingRooms returns the free space of each class that needs action, the most urgent first. Classes with the same
+// media share their disks, so the fullest stands for them all.
+func (st *Status) alarmingRooms() (rooms []*Room) {
+	classes := slices.Clone(st.Classes)
+	slices.SortStableFunc(classes, func(a, b ClassStatus) int { return b.fullest().alarming() - a.fullest().alarming() })
+	listed := map[[2]topology.Medium]bool{}
+	for _, c := range classes {
+		media := [2]topology.Medium{c.Medium, c.SmallMedium}
+		if c.fullest().alarming() > 0 && !listed[media] {
+			listed[media] = true
+			rooms = append(rooms, c.fullest())
+		}
+	}
+	return rooms
+}
+
+// fullest returns the free space of the table that needs action first.
+func (c ClassStatus) fullest() *Room {
+	if c.SmallRoom.alarming() > c.Room.alarming() {
+		return c.SmallRoom
+	}
+	return c.Room
+}
+
+// inClass names the class that r is about, for a message, if there are several.
 func (r *Room) inClass() string {
 	if r.Class == "" {
 		return ""

@@ -274,11 +274,15 @@ func (r *Room) of(groups int) string {
 // makeRoom is what helps.
 const makeRoom = "delete objects, old versions or unfinished uploads; their space comes back after trash-grace, 15 minutes by default, or at once with `ashlar gc empty`"
 
-// room raises that the cluster is full, or soon will be.
+// room raises the storage classes that are full, or soon will be.
 func (r *raiser) room() {
-	room := r.st.Room
+	for _, room := range r.st.alarmingRooms() {
+		r.addRoom(room)
+	}
+}
+
+func (r *raiser) addRoom(room *Room) {
 	switch {
-	case room == nil:
 	case room.tooSmall() && room.GroupsFull == 0:
 		r.add(Full, room.Class, "set a smaller stripe size with `ashlar class set "+cmp.Or(room.Class, topology.Standard)+" --stripe-size SIZE`, or use larger disks",
 			"PUTs of large objects%s get 503: a piece of a full stripe does not fit the segments of %s.",

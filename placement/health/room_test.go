@@ -201,3 +201,53 @@ func TestFullDoesNotCountAReplacedDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestEachClassOnOtherDisksIsReported(t *testing.T) {
+	for want, free := range map[string]struct{ ssd, hdd uint32 }{ // of 16 segments
+		"NEARFULL ARCHIVE":                    {8, 1},
+		"NEARFULL ARCHIVE, NEARFULL STANDARD": {2, 1},
+		"NEARFULL STANDARD, NEARFULL ARCHIVE": {1, 2},
+		"FULL ARCHIVE, NEARFULL STANDARD":     {2, 0},
+		"FULL STANDARD, FULL ARCHIVE":         {0, 0},
+	} {
+		m, f := healthy(t)
+		m.Settings.StripeBytes = testStripe
+		ssdGroups, ssdDisks := m.Groups, len(m.Disks)
+		ssd := m.Table(0)
+		ssd.Medium = topology.MediumSSD
+		m.Tables = []topology.Table{ssd}
+		for _, d := range m.Disks[:ssdDisks] {
+			d.Name, d.ID[15] = d.Name+"h", 1
+			m.Disks = append(m.Disks, d)
+		}
+		for _, name := range []string{"ARCHIVE", "COLD"} { // they share the hard disks
+			hdd := ssd
+			hdd.Class, hdd.Medium = name, topology.MediumHDD
+			m.Tables = append(m.Tables, hdd)
+			for _, g := range ssdGroups {
+				g.Disks = slices.Clone(g.Disks)
+				for i := range g.Disks {
+					g.Disks[i] += topology.DiskNum(ssdDisks)
+				}
+				m.Groups = append(m.Groups, g)
+			}
+		}
+		for i := range m.Disks {
+			medium, segments := topology.MediumSSD, free.ssd
+			if i >= ssdDisks {
+				medium, segments = topology.MediumHDD, free.hdd
+			}
+			m.Disks[i].Medium = medium
+			f.Disks[topology.DiskNum(i)] = DiskFacts{UsedBytes: uint64(16-segments) * testSegment, Room: DiskRoom{segments, testSegment}}
+		}
+		var got []string
+		for _, c := range Judge(m, f).Codes {
+			if c.Code == Full || c.Code == NearFull {
+				got = append(got, c.Code+" "+c.Subject)
+			}
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("got %q, want %s", got, want)
+		}
+	}
+}

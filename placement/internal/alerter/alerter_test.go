@@ -13,6 +13,7 @@ import (
 	"ashlar/internal/seedtest"
 	"ashlar/placement/alert"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 )
 
 const minute = time.Minute
@@ -208,6 +209,31 @@ func TestRelapseIsReported(t *testing.T) {
 			c.expect(11 * minute)
 		}
 	})
+}
+
+func TestClassesOnOtherDisksAreSeparateProblems(t *testing.T) {
+	o, ssd, hdd := newObserver(t), &health.Room{UsedPercent: 85}, &health.Room{UsedPercent: 92}
+	o.classes = []health.ClassStatus{
+		{Class: topology.Class{Name: "STANDARD", Medium: topology.MediumSSD}, Room: ssd},
+		{Class: topology.Class{Name: "ARCHIVE", Medium: topology.MediumHDD}, Room: hdd},
+		{Class: topology.Class{Name: "COLD", Medium: topology.MediumHDD}, Room: hdd},
+	}
+	standard, archive := code(health.NearFull, "STANDARD"), code(health.NearFull, "ARCHIVE")
+	o.expect(12, "NEARFULL ARCHIVE", archive)
+	o.expect(12, "", code(health.NearFull, "COLD")) // the same disks
+	m, err := newSurvey(o.viewLocked(), o.policy, o.ledger, nil).newMute(alert.Problem{Code: health.NearFull})
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.policy.Mutes = []mute{m}
+	o.expect(12, "NEARFULL STANDARD", archive, standard)
+	ssd.UsedPercent = 90
+	o.expect(12, "NEARFULL STANDARD", archive, standard)
+	o.expect(12, "Resolved: NEARFULL STANDARD", archive)
+
+	o.expect(12, "DISK_FULL h1/d", archive, code(health.DiskFull, "h1/d"))
+	o.expect(6, "FULL ARCHIVE", code(health.Full, "ARCHIVE"))
+	o.expect(12, "", code(health.Full, "ARCHIVE")) // the disk is still full
 }
 
 func TestOneMemberWithARouteIsEnough(t *testing.T) {

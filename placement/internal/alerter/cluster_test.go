@@ -33,6 +33,7 @@ type cluster struct {
 	revision    int64
 	codes       []health.Code
 	gateways    []health.Gateway
+	classes     []health.ClassStatus
 	maintenance []string
 	smart       *health.DiskSmart
 	broken      string              // the host of a destination that fails
@@ -197,6 +198,7 @@ func (m *member) View(context.Context, time.Duration) View {
 func (c *cluster) viewLocked() View {
 	v := View{Map: &topology.Map{}, Status: health.Status{Verdict: health.Degraded, Cluster: "main", Formed: true, Gateways: c.gateways,
 		Codes: slices.Clone(c.codes), Reads: health.Survival{Disks: 1}, Hosts: health.Count{Up: c.hosts, Total: c.hosts}}}
+	v.Status.Classes = c.classes
 	v.Map.Settings.OutAfter = 10 * time.Minute
 	if i := slices.Index(c.codes, code(atRisk, "")); i >= 0 { // the status has no such code
 		v.Status.Verdict, v.Status.Codes = health.AtRisk, slices.Delete(v.Status.Codes, i, i+1)

@@ -1,6 +1,7 @@
 package alerter
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/bits"
@@ -241,12 +242,44 @@ func (s *survey) keyOf(c health.Code) string {
 		return health.HostDown + " " + c.Subject
 	case health.StateDirNearFull:
 		return health.StateDirFull + " " + c.Subject
-	case health.NearFull, health.DiskFull, health.Full:
+	case health.DiskFull:
 		return health.Full
+	case health.NearFull, health.Full:
+		return s.capacityKey(c.Subject)
 	case health.ScrubOverdue, health.CheckStalled, health.JobFailing, health.ProvisionFailed: // one cause shows on changing subjects
 		return c.Code
 	}
 	return c.Code + " " + c.Subject
+}
+
+// capacityKey is the same for the classes that share their disks, because the status names whichever is the fullest.
+// Those on the disks of STANDARD have the key of DISK_FULL.
+func (s *survey) capacityKey(name string) string {
+	c, standard := s.class(name), s.class(topology.Standard)
+	if c.Medium == standard.Medium && c.SmallMedium == standard.SmallMedium {
+		return health.Full
+	}
+	return fmt.Sprintf("%s %v %v", health.Full, c.Medium, c.SmallMedium)
+}
+
+// class returns the zero value for an unknown name. The empty name means STANDARD.
+func (s *survey) class(name string) health.ClassStatus {
+	for _, c := range s.Status.Classes {
+		if c.Name == cmp.Or(name, topology.Standard) {
+			return c
+		}
+	}
+	return health.ClassStatus{}
+}
+
+// usedPercent is that of the fuller table of a class.
+func usedPercent(c health.ClassStatus) (percent int) {
+	for _, room := range []*health.Room{c.Room, c.SmallRoom} {
+		if room != nil {
+			percent = max(percent, room.UsedPercent)
+		}
+	}
+	return percent
 }
 
 func diskKey(id fmt.Stringer) string { return "disk " + id.String() }
@@ -259,15 +292,15 @@ func (s *survey) rankOf(c health.Code) int {
 		return rankCritical + 1
 	case c.Severity() == health.Critical, c.Code == atRisk, c.Code == gatewayDown && len(st.Gateways) == 0:
 		return rankCritical
-	case c.Code == health.NearFull && st.Room != nil:
-		return rankWarning + int(st.Room.UsedPercent)/5
+	case c.Code == health.NearFull:
+		return rankWarning + usedPercent(s.class(c.Subject))/5
 	}
 	return rankWarning
 }
 
 // hides reports whether an earlier problem may be absent only because nobody can report it now.
 func (s *survey) hides(p alert.Problem) bool {
-	if !s.complete() {
+	if !s.complete() || p.Code == health.DiskFull && s.warns(health.Full) { // FULL names the full disks
 		return true
 	}
 	if d, found := s.disks[p.Subject]; found {
