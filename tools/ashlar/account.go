@@ -101,7 +101,7 @@ func onAccount(cmd *cobra.Command, parameters func(url.Values)) *cobra.Command {
 func addLimitFlags(cmd *cobra.Command) func(url.Values) {
 	var bytes int64
 	f := cmd.Flags()
-	f.Var(sizeFlag{&bytes}, account.ParameterBytes, "maximum size, for example 10TB")
+	f.Var(sizeLimitFlag{sizeFlag{&bytes}}, account.ParameterBytes, "maximum size, for example 10TB")
 	rate := f.Float64(account.ParameterRate, 0, "maximum request rate at each gateway")
 	targets := f.StringSlice(account.ParameterTargets, nil, "notification targets that its buckets may use")
 	return func(q url.Values) {

@@ -59,6 +59,17 @@ func (f sizeFlag) String() string {
 	return ashlar.ExactSize(*f.v)
 }
 
+// sizeLimitFlag is a sizeFlag that also reads 0, for no limit.
+type sizeLimitFlag struct{ sizeFlag }
+
+func (f sizeLimitFlag) Set(s string) error {
+	if zeroSize.MatchString(s) {
+		*f.v = 0
+		return nil
+	}
+	return f.sizeFlag.Set(s)
+}
+
 // checkNumbers rejects what no flag means: a negative count, NaN and infinity.
 func checkNumbers(cmd *cobra.Command, _ []string) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {

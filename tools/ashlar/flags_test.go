@@ -101,6 +101,27 @@ func TestDurationsAndSizesHaveTheSameForms(t *testing.T) {
 	}
 }
 
+func TestZeroRemovesASizeLimit(t *testing.T) {
+	for _, line := range []string{"account create --max-bytes", "account set --max-bytes", "sim placement --budget"} {
+		cmd, args, err := root().Find(strings.Fields(line))
+		if err != nil {
+			t.Fatal(err)
+		}
+		f := cmd.Flag(args[0][2:])
+		for _, zero := range []string{"0", "0B", "0GiB"} {
+			if err := cmd.ParseFlags([]string{args[0], "1GiB", args[0], zero}); err != nil || f.Value.String() != f.DefValue {
+				t.Errorf("%s %s is read as %s: %v", line, zero, f.Value, err)
+			}
+		}
+		// An empty variable in a script must not remove a limit.
+		for _, bad := range []string{"", "-1", "0.1", "0,0"} {
+			if f.Value.Set(bad) == nil {
+				t.Errorf("%s %q is accepted", line, bad)
+			}
+		}
+	}
+}
+
 func TestOldFlagsSetTheNewOnes(t *testing.T) {
 	values := map[string]string{"bool": "true", "code": "5+3", "duration": "7h0m0s"}
 	for _, r := range renamedFlags {

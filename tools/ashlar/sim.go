@@ -72,7 +72,7 @@ This is an estimate for planning. For a running cluster, use "ashlar plan".`,
 	f.IntVar(&used, "used", used, "how full the disks are, in percent")
 	f.Var(sizeFlag{&rates.Disk}, "disk-rate", "bytes per second that a disk spends on moves")
 	f.Var(sizeFlag{&rates.Host}, "host-rate", "bytes per second of a host's network")
-	f.Var(sizeFlag{&rates.Budget}, "budget", "bytes per second that a host spends on moves, for each of its disks; 0 is no limit")
+	f.Var(sizeLimitFlag{sizeFlag{&rates.Budget}}, "budget", "bytes per second that a host spends on moves, for each of its disks; 0 is no limit")
 	f.Var(sizeFlag{&c.PieceBytes}, "piece-size", "mean size of a piece; short ones take longer for each byte")
 	f.IntVar(&share, "share", share, "percentage of --disk-rate and --host-rate that rebuilds and moves may use")
 	return addJSON(cmd)
