@@ -66,11 +66,16 @@ command fails if the user already has two keys.`,
 				return nil, err
 			}
 		}
-		if id == "" {
-			return c.CreateKey(ctx, user)
+		key, err := createKey(ctx, c, user, id, secret)
+		if err != nil && bucket != "" {
+			access := "read and write"
+			if readOnly {
+				access = "read"
+			}
+			return nil, fmt.Errorf("%w\nThe permission to %s the bucket %s is already set, and applies to any existing keys of %s",
+				err, access, bucketNamed(bucket), user)
 		}
-		key, err := c.ImportKey(ctx, user, identity.ImportedKey{ID: id, Secret: secret})
-		return givenKey{key}, err
+		return key, err
 	})
 	f := cmd.Flags()
 	f.StringVar(&bucket, "bucket", "", "permit reading and writing the objects of this bucket")
@@ -78,6 +83,15 @@ command fails if the user already has two keys.`,
 	f.StringVar(&id, "id", "", "id of the new access key (default: generated)")
 	f.StringVar(&secretFile, "secret-file", "", "`FILE` with the secret of the new access key; - is standard input")
 	return cmd
+}
+
+// createKey has the gateway generate the key if id is empty.
+func createKey(ctx context.Context, c *identity.Client, user, id, secret string) (rendered, error) {
+	if id == "" {
+		return c.CreateKey(ctx, user)
+	}
+	key, err := c.ImportKey(ctx, user, identity.ImportedKey{ID: id, Secret: secret})
+	return givenKey{key}, err
 }
 
 func readGivenSecret(stdin io.Reader, path string) (string, error) {
