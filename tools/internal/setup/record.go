@@ -113,21 +113,22 @@ func (r *Installer) checkSameOptions() error {
 	if Differs(o.Servers, rec.Plan.Servers) && rec.Plan.Servers == 1 {
 		return denied("this server was set up as a cluster of one. To add servers, run `ashlar setup` here for a token, once for each, and `ashlar setup --join-file -` there")
 	}
+	edit := func(file string) string { return "edit " + r.ConfigPath(file+".toml") + " and restart the service" }
 	for _, f := range []struct {
-		flag, file string
-		differs    bool
+		flag, remedy string
+		differs      bool
 	}{
-		{"cluster", "placement", Differs(o.Cluster, rec.Plan.Cluster)},
-		{"servers", "placement", Differs(o.Servers, rec.Plan.Servers)},
-		{"code", "placement", o.Code != ashlar.Code{} && o.Code != rec.Plan.Large},
-		{"name", "daemon", Differs(o.Name, rec.Name)},
-		{"zone", "daemon", Differs(o.Zone, rec.Zone)},
-		{"disk", "daemon", len(o.Disks) > 0 && !slices.Equal(o.Disks, rec.Patterns)},
-		{"root-access-key", "gateway", Differs(o.RootAccessKey, rec.RootAccessKey)},
-		{"root-secret-file", "gateway", o.RootSecretFile != "" && rec.Unwritten == nil && !sameSecret(o.RootSecretFile, r.ConfigPath(SecretFile))},
+		{"cluster", edit("placement"), Differs(o.Cluster, rec.Plan.Cluster)},
+		{"servers", edit("placement"), Differs(o.Servers, rec.Plan.Servers)},
+		{"code", fmt.Sprintf("run `ashlar settings set large %v` once the cluster has formed", o.Code), o.Code != ashlar.Code{} && o.Code != rec.Plan.Large},
+		{"name", edit("daemon"), Differs(o.Name, rec.Name)},
+		{"zone", edit("daemon"), Differs(o.Zone, rec.Zone)},
+		{"disk", "add disks with `ashlar disk claim`", len(o.Disks) > 0 && !slices.Equal(o.Disks, rec.Patterns)},
+		{"root-access-key", edit("gateway"), Differs(o.RootAccessKey, rec.RootAccessKey)},
+		{"root-secret-file", edit("gateway"), o.RootSecretFile != "" && rec.Unwritten == nil && !sameSecret(o.RootSecretFile, r.ConfigPath(SecretFile))},
 	} {
 		if f.differs {
-			return denied("this server was set up with another --%s, which setup cannot change: edit %s and restart the service, or run `ashlar setup --start-over`", f.flag, r.ConfigPath(f.file+".toml"))
+			return denied("this server was set up with another --%s, which setup cannot change: %s, or run `ashlar setup --start-over`", f.flag, f.remedy)
 		}
 	}
 	return nil

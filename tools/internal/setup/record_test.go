@@ -1,0 +1,21 @@
+package setup
+
+import (
+	"strings"
+	"testing"
+
+	"ashlar"
+)
+
+func TestAdviceForAnotherOption(t *testing.T) {
+	for says, o := range map[string]Options{
+		"`ashlar settings set large 8+4`": {Code: ashlar.Code{K: 8, M: 4}},
+		"`ashlar disk claim`":             {Disks: []string{"other.disk"}},
+		"edit gateway.toml":               {RootAccessKey: "other"},
+	} {
+		r := Installer{Machine: &Machine{}, Options: o, Record: &Record{}}
+		if err := r.checkSameOptions(); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), says) {
+			t.Errorf("want %q, got %v", says, err)
+		}
+	}
+}
