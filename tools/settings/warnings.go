@@ -39,8 +39,12 @@ func Warnings(path string) ([]string, error) {
 	_, err = Read(path, &c)
 	warnings := tlsWarnings(c.TLSDir, c.TLSMode)
 	if c.DefaultEncryption == "" && lacksSSES3Key(&c) {
-		warnings = append(warnings, "new buckets are not encrypted, because there is no SSE-S3 key: add an sse-s3 line to keyring-file or set vault.sse-s3-key; "+
-			`default-encryption = "none" turns this warning off`)
+		remedy := "add an sse-s3 line to keyring-file or set vault.sse-s3-key"
+		if c.Vault != nil {
+			remedy = "set vault.sse-s3-key (with [vault], an sse-s3 line in keyring-file does not replace it)"
+		}
+		warnings = append(warnings, "new buckets are not encrypted, and writes with SSE-S3 are rejected, also in existing buckets that use it by default, "+
+			"because there is no SSE-S3 key: "+remedy+`; default-encryption = "none" only turns this warning off`)
 	}
 	return warnings, err
 }
