@@ -103,13 +103,27 @@ func (c *Command) Add(ctx context.Context, target string, keepDeleted *time.Dura
 	return c.say("%s is the standby. `ashlar site status` shows up to when it is complete.", status.Peer)
 }
 
-// Remove takes the site out of its pair.
+// Remove takes the site out of its pair, and warns of the writes that the standby may lack.
 func (c *Command) Remove(ctx context.Context, force bool) error {
+	// A site that has left does not report the standby's state. A failure here must not keep it from leaving.
+	lacks := "it is not known whether the standby has all writes"
+	if was, err := c.status(ctx); err == nil {
+		lacks = standbyLacks(was)
+	}
 	if _, err := c.change(ctx, replication.SiteRemove, url.Values{"force": {strconv.FormatBool(force)}}); err != nil {
 		return err
 	}
+	c.warn([]string{lacks + ". Compare the data before you retire the primary"})
 	return c.say("This site has left its pair, and keeps its data and users. The other site keeps its own, and gets no revocation any more.\n" +
 		"Run the command there too, unless you have.")
+}
+
+// standbyLacks has no case for a standby that keeps up, because even that one lacks the latest writes.
+func standbyLacks(status *replication.SiteStatus) string {
+	if status.CompleteUpTo.IsZero() {
+		return "the standby is not complete, so it may lack anything"
+	}
+	return "the standby is complete up to " + stamp(status.CompleteUpTo) + ", " + ui.Duration(status.Now.Sub(status.CompleteUpTo)) + " ago, and may lack later writes"
 }
 
 // Promote makes the site the primary, and waits for that.
