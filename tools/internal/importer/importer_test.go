@@ -291,12 +291,15 @@ func TestUsers(t *testing.T) {
 		must(t, err)
 		return export
 	}
-	var failures []string
+	var failures, changes []string
 	planned := func(final bool) (*minioiam.Part, *importplan.Plan) {
-		failures = nil
+		failures, changes = nil, nil
 		part := minioiam.New(read(), client(to), minioiam.Options{})
 		plan := &importplan.Plan{Source: importplan.NewSource("http://minio.example", "", "admin"), Final: final, Report: func(kind, _, item, reason string) {
 			t.Log(item, reason)
+			if kind == Changed {
+				changes = append(changes, reason)
+			}
 			if kind == Failed {
 				failures = append(failures, item)
 			}
@@ -322,6 +325,20 @@ func TestUsers(t *testing.T) {
 	wantAccess(t, to)
 	denied("taken", "plain/a")
 	denied("ldap", "plain/a")
+
+	// A disabled user keeps an administrator's key, with a line for as long as that is active.
+	_, err = client(to).ImportKey(t.Context(), "off", identity.ImportedKey{ID: "given", Secret: "given-secret"})
+	must(t, err)
+	for _, want := range []int{1, 0} {
+		apply()
+		if lines := strings.Join(changes, "\n"); strings.Count(lines, "stays active") != want || strings.Count(lines, "key deactivate off given") != want {
+			t.Errorf("want %d lines about a key that stays active:\n%s", want, lines)
+		}
+		_, err = client(to).DeactivateKey(t.Context(), "off", "given")
+		must(t, err)
+	}
+	_, err = client(to).DeleteKey(t.Context(), "off", "given")
+	must(t, err)
 
 	// A service account from mc follows its user's status at the source.
 	_, err = client(to).ImportKey(t.Context(), "bob", identity.ImportedKey{ID: "own", Secret: "own-secret", Origin: minioapi.Origin})

@@ -115,6 +115,9 @@ func (r *Part) planUser(source string, p *planned) {
 	if p.has != nil {
 		want.Keys = append(want.Keys, r.otherKeys(p.has, want.Keys)...)
 	}
+	if p.inactive && p.has != nil && !want.Suspended {
+		r.reportWorkingKeys(source, p.has, want.Keys)
+	}
 	if r.settle(kindUser, source, p) {
 		r.state.Users = append(r.state.Users, want)
 	}
@@ -125,6 +128,16 @@ func (r *Part) planUser(source string, p *planned) {
 		r.report(Changed, kindUser.Item(source), "its access keys are inactive, because MinIO uses LDAP and therefore rejects its local users")
 	}
 	r.reportNotes(kindUser.Item(source), r.policiesOf(p))
+}
+
+// reportWorkingKeys prints the active keys of a disabled user that the import leaves to the administrator.
+func (r *Part) reportWorkingKeys(source string, u *iamsync.Entity, wanted []iamsync.Key) {
+	for _, k := range u.Keys {
+		if k.Active() && !slices.ContainsFunc(wanted, func(w iamsync.Key) bool { return w.ID == k.ID }) {
+			r.report(Changed, kindUser.Item(source), "it is disabled at the source, but its access key "+k.ID+
+				" is from here and stays active: to end its access, run `ashlar key deactivate "+u.Name+" "+k.ID+"`")
+		}
+	}
 }
 
 // reportNotes prints what the translation has changed in the policies of a user or a group of people.
