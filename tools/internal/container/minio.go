@@ -145,6 +145,7 @@ func (c *container) linkHome() error {
 // chooseDrives takes one path of each file system, because two would fail together.
 func (c *container) chooseDrives(mounted []string) error {
 	files := []string{filepath.Join(c.home, diskmgr.DiskFile)}
+	var diskless []string
 	for _, path := range mounted {
 		if path == c.home {
 			continue
@@ -160,6 +161,9 @@ func (c *container) chooseDrives(mounted []string) error {
 		if err := makeWritable(disks); err != nil {
 			return err
 		}
+		if hasStore(c.home) && !setup.Exists(diskmgr.FileOf(disks)) {
+			diskless = append(diskless, path)
+		}
 		files, c.drives = append(files, diskmgr.FileOf(disks)), append(c.drives, disks)
 	}
 	unused := slices.DeleteFunc(slices.Clone(c.env.minio.Paths), func(path string) bool {
@@ -167,6 +171,10 @@ func (c *container) chooseDrives(mounted []string) error {
 	})
 	if len(unused) > 0 && len(mounted) > 0 {
 		c.Say("Warning: Ashlar uses one path of each mounted file system, so these stay empty and add no redundancy: %s.", strings.Join(unused, ", "))
+	}
+	if len(diskless) > 0 {
+		c.Say("Warning: only the first start creates disks, so these paths hold no objects and add no redundancy: %s. "+
+			"To add a disk, mount its volume at %s/NAME, and claim it: see docs/tasks/directories.md.", strings.Join(diskless, ", "), directoriesDir)
 	}
 	if len(c.drives) > 0 {
 		c.drives = append([]string{volumeDiskDir}, c.drives...)
