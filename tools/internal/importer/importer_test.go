@@ -292,9 +292,10 @@ func TestUsers(t *testing.T) {
 		return export
 	}
 	var failures, changes []string
+	var options minioiam.Options
 	planned := func(final bool) (*minioiam.Part, *importplan.Plan) {
 		failures, changes = nil, nil
-		part := minioiam.New(read(), client(to), minioiam.Options{})
+		part := minioiam.New(read(), client(to), options)
 		plan := &importplan.Plan{Source: importplan.NewSource("http://minio.example", "", "admin"), Final: final, Report: func(kind, _, item, reason string) {
 			t.Log(item, reason)
 			if kind == Changed {
@@ -351,6 +352,16 @@ func TestUsers(t *testing.T) {
 	apply()
 	_, _, err = to.as("own", "own-secret").try("GET", "plain/a", "")
 	must(t, err)
+
+	// A source that uses LDAP rejects its local users, whose keys from here stay active too.
+	options.Providers = func(context.Context) (*minioiam.Providers, error) {
+		return &minioiam.Providers{LDAP: []minioiam.Provider{{}}}, nil
+	}
+	planned(false)
+	if lines := strings.Join(changes, "\n"); strings.Count(lines, "stays active") != 1 || !strings.Contains(lines, "key deactivate bob own") {
+		t.Errorf("want one line about a local user's key that stays active:\n%s", lines)
+	}
+	options.Providers = nil
 
 	if _, err := client(to.as("eve", "eve-secret")).ListUsers(t.Context()); err == nil || !strings.Contains(err.Error(), "AccessDenied") {
 		t.Errorf(`"Action": "*" administers users: %v`, err)

@@ -115,7 +115,7 @@ func (r *Part) planUser(source string, p *planned) {
 	if p.has != nil {
 		want.Keys = append(want.Keys, r.otherKeys(p.has, want.Keys)...)
 	}
-	if p.inactive && p.has != nil && !want.Suspended {
+	if (p.inactive || p.dormant) && p.has != nil && !want.Suspended {
 		r.reportWorkingKeys(source, p.has, want.Keys)
 	}
 	if r.settle(kindUser, source, p) {
@@ -130,12 +130,12 @@ func (r *Part) planUser(source string, p *planned) {
 	r.reportNotes(kindUser.Item(source), r.policiesOf(p))
 }
 
-// reportWorkingKeys prints the active keys of a disabled user that the import leaves to the administrator.
+// reportWorkingKeys prints the keys that the import leaves active although the source rejects their user.
 func (r *Part) reportWorkingKeys(source string, u *iamsync.Entity, wanted []iamsync.Key) {
 	for _, k := range u.Keys {
 		if k.Active() && !slices.ContainsFunc(wanted, func(w iamsync.Key) bool { return w.ID == k.ID }) {
-			r.report(Changed, kindUser.Item(source), "it is disabled at the source, but its access key "+k.ID+
-				" is from here and stays active: to end its access, run `ashlar key deactivate "+u.Name+" "+k.ID+"`")
+			r.report(Changed, kindUser.Item(source), "the source rejects this user, but its access key "+k.ID+
+				" was created here and stays active: to end its access, run `ashlar key deactivate "+u.Name+" "+k.ID+"`")
 		}
 	}
 }
