@@ -114,14 +114,17 @@ func (r *Installer) checkSameOptions() error {
 		return denied("this server was set up as a cluster of one. To add servers, run `ashlar setup` here for a token, once for each, and `ashlar setup --join-file -` there")
 	}
 	edit := func(file string) string { return "edit " + r.ConfigPath(file+".toml") + " and restart the service" }
+	const permanent = "the name is permanent, so leave out the flag"
+	servers := "until the cluster has formed, change expect-hosts and expect-disks in " + r.ConfigPath("placement.toml") + " on every member and restart it. " +
+		"Otherwise leave out the flag, so that a member prints a token for further servers"
 	for _, f := range []struct {
 		flag, remedy string
 		differs      bool
 	}{
-		{"cluster", edit("placement"), Differs(o.Cluster, rec.Plan.Cluster)},
-		{"servers", edit("placement"), Differs(o.Servers, rec.Plan.Servers)},
+		{"cluster", permanent, Differs(o.Cluster, rec.Plan.Cluster)},
+		{"servers", servers, Differs(o.Servers, rec.Plan.Servers)},
 		{"code", fmt.Sprintf("run `ashlar settings set large %v` once the cluster has formed", o.Code), o.Code != ashlar.Code{} && o.Code != rec.Plan.Large},
-		{"name", edit("daemon"), Differs(o.Name, rec.Name)},
+		{"name", permanent, Differs(o.Name, rec.Name)},
 		{"zone", edit("daemon"), Differs(o.Zone, rec.Zone)},
 		{"disk", "add disks with `ashlar disk claim`", len(o.Disks) > 0 && !slices.Equal(o.Disks, rec.Patterns)},
 		{"root-access-key", edit("gateway"), Differs(o.RootAccessKey, rec.RootAccessKey)},
