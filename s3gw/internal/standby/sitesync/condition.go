@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,6 +53,7 @@ func nextCondition(was condition, status health.Status, now time.Time) condition
 			c.Warnings = append(c.Warnings, "the standby has "+code.Code+": "+strings.TrimSuffix(code.Summary, "."))
 		}
 	}
+	c.Warnings = slices.Compact(c.Warnings) // several storage classes may be FULL
 	for _, g := range status.Gateways {
 		if !g.HTTPSExpires.IsZero() && g.HTTPSExpires.Before(now) {
 			c.Faults = append(c.Faults, fmt.Sprintf("the HTTPS certificate of the standby's gateway %s has expired: renew tls-cert-file and tls-key-file there", g.Name))
