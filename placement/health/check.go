@@ -55,6 +55,8 @@ const (
 	CheckMisplaced = "a partition is not where the bucket says"
 	// CheckShard precedes the number of a shard that cannot be read.
 	CheckShard = "metadata shard "
+	// checkNoShard precedes the number of a shard that a bucket needs and the map lacks.
+	checkNoShard = "cluster map has no shard "
 )
 
 // These are causes in a Check's ConsistencyError or JournalError.
@@ -197,6 +199,12 @@ func KeepsReplaced(m *topology.Map) bool { return m.Supports(topology.Level3) &&
 // Accounted reports whether every object is known to be readable without the disks that are
 // offline. Until then, any of those may hold the only copy of something.
 func (f Facts) Accounted() bool { return !f.Check.Pending && f.Unreadable == 0 }
+
+// checkFoundClosedPartition reports whether the last data check has met a partition that rejects requests. One on a
+// shard that the map lacked stays closed when that shard is added, although SHARDS_MISSING ends.
+func (st Status) checkFoundClosedPartition() bool {
+	return strings.Contains(st.CheckError, CheckMisplaced) || strings.Contains(st.CheckError, checkNoShard)
+}
 
 // checkLine says what the data check is doing, or nothing.
 func (st Status) checkLine() string {

@@ -93,6 +93,8 @@ func (st *Status) followCodes() {
 		st.Verdict = Unavailable
 	case st.raises(ServiceTooOld, StateDirFull, KeyringMismatch, SecretFileProblem, RootKeysDiffer, HostsShareMachine, RecoveryUnfinished, SiteNoPrimary, SiteNotJoined) && slices.Contains([]Verdict{Healthy, Repairing, IsNearFull}, st.Verdict):
 		st.Verdict = Degraded
+	case st.checkFoundClosedPartition() && slices.Contains([]Verdict{Healthy, Repairing, IsNearFull}, st.Verdict):
+		st.Verdict = Degraded
 	}
 }
 

@@ -101,10 +101,10 @@ const errNoNewerMap = Refusal("the placement quorum is outdated, but these disks
 	"recover everything from the data disks: see docs/tasks/recovery.md")
 
 // addLostShardAdvice ends SHARDS_MISSING if the disks cannot bring the shard back. The added shard is empty, so its
-// partitions reject requests until the second run, and the status does not show that at once.
+// partitions reject requests until the second run.
 const addLostShardAdvice = "to give up the objects on that shard, add it empty: run `ashlar shard add --total N`, " +
 	"where N is one more than the shard's number in `ashlar status`. " +
-	"Then run `ashlar recover` again at once, even if the status is HEALTHY"
+	"Then run `ashlar recover` again at once"
 
 // refuseWithoutNewerMap picks the advice that helps. LeftOut describes the undecided journals of the shards that the
 // map lacks. Accepting the quorum's map ends QUORUM_OUTDATED, but brings no such shard back.

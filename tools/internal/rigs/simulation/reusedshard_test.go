@@ -449,7 +449,7 @@ func TestABucketServesAfterTheAdviceForAShardWithoutAJournal(t *testing.T) {
 					t.Errorf("the advice: %v", err)
 				}
 				h.addShard()
-				h.wait(time.Minute)
+				h.requireClosedPartitionShows()
 				if _, err := h.recoverWith(false); err == nil || !strings.Contains(err.Error(), "--accept-data-loss") {
 					t.Errorf("without consent: %v", err)
 				}
@@ -464,6 +464,19 @@ func TestABucketServesAfterTheAdviceForAShardWithoutAJournal(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// requireClosedPartitionShows checks that the status is never HEALTHY, and comes to name the remedy.
+func (h *histories) requireClosedPartitionShows() {
+	for end := time.Now().Add(20 * time.Minute); !h.shows(health.CheckStalled) && time.Now().Before(end); h.wait(5 * time.Second) {
+		if h.status.Verdict == health.Healthy || h.status.Verdict == health.Repairing {
+			h.t.Errorf("the status is %q while a partition rejects requests", h.status.Verdict)
+			return
+		}
+	}
+	if !strings.Contains(h.status.CheckError, "ashlar recover") || !strings.Contains(h.status.Next(), "ashlar recover") {
+		h.t.Errorf("the error of the check is %q, and the next step %q", h.status.CheckError, h.status.Next())
 	}
 }
 
