@@ -60,6 +60,11 @@ const (
 	stuckMax = time.Minute
 )
 
+// stoppedAgainAdvice is for a shard that stops right after its recovery. A daemon remembers a journal that it has
+// listed, even if the disk is gone. Unlike an accepted rollback, a restart does not abandon that journal if it returns.
+const stoppedAgainAdvice = "If a shard keeps stopping with " + health.ShardsRolledBack + ", bring back the disks with its other journal. " +
+	"If they are lost, restart every daemon, because the daemons remember that journal, and then run the command again"
+
 // report ends every recovery. It reconciles the shards with each other, and then runs a data check.
 func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	if _, err := r.Place.Wait(ctx, (*topology.Map).Formed); err != nil {
@@ -86,7 +91,11 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 		err = r.reconcile(ctx, c.Meta, rep)
 	}
 	if err := errors.Join(err, r.keepDone(m, rep)); err != nil { // no further run finds what this one has repaired
-		return nil, fmt.Errorf("the metadata is recovered, but the buckets were not checked: %w\nRun the command again to continue", err)
+		next := "Run the command again to continue"
+		if len(f.Shards) > 0 && !errors.Is(err, context.Canceled) { // a commit that meets the stop does not say so
+			next += ". " + stoppedAgainAdvice
+		}
+		return nil, fmt.Errorf("the metadata is recovered, but the buckets were not checked: %w\n%s", err, next)
 	}
 	if err := r.checkData(ctx, c, rep); err != nil {
 		return nil, fmt.Errorf("the metadata is recovered, but the data check failed: %w\nRun the command again for the report", err)

@@ -480,6 +480,45 @@ func (h *histories) requireClosedPartitionShows() {
 	}
 }
 
+// The daemons have listed the journal of a shard that the map lacks, and then its disks die.
+func TestAdviceEndsTheStopsForAJournalOnDeadDisks(t *testing.T) {
+	shape := Shape{Hosts: 3, Zones: 3, Disks: 2, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
+	runHistories(t, shape, func(h *histories) {
+		var dying, others []*disk
+		for _, one := range h.hosts {
+			dying, others = append(dying, one.disks[0]), append(others, one.disks[1])
+		}
+		h.takeAllOffline(others, 1)
+		h.wait(20 * time.Second)
+		h.fillShard()
+		h.writeToAddedShard("forgotten")
+		found := h.examineDisks(others...)
+		found.Shards, found.Map.Shards = found.Shards[:1], found.Map.Shards[:1]
+		h.restoreFindings(found)
+		h.restartGateways()
+		for _, d := range dying {
+			h.destroyDisk(d)
+		}
+		h.takeAllOffline(others, -1)
+		h.wait(time.Minute)
+		h.addShard()
+		h.wait(time.Minute)
+		if _, err := h.recoverWith(true); err == nil || !strings.Contains(err.Error(), "restart every daemon") {
+			t.Errorf("the advice: %v", err)
+		}
+		h.restartAll()
+		h.wait(time.Minute)
+		if _, err := h.recoverWith(true); err != nil {
+			t.Error(err)
+		}
+		h.wait(2 * time.Minute)
+		if h.shows(health.ShardsRolledBack) {
+			t.Errorf("status %s, %+v", h.status.Verdict, h.status.Codes)
+		}
+		h.write("later", 10)
+	})
+}
+
 // reportMissingShard stands in for the survey of the buckets, which simulated gateways do not run by themselves.
 func (h *histories) reportMissingShard() {
 	h.wait(time.Minute)
