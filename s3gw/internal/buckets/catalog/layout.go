@@ -82,7 +82,7 @@ func (c *Catalog) AwaitLayout(ctx context.Context, b *Bucket, read func(context.
 	waiting, cancel := context.WithTimeout(ctx, metadb.ReadTimeout)
 	defer cancel()
 	for n, began := 0, time.Now(); ; n++ {
-		fresh, err := read(waiting, b.Name)
+		fresh, err := read(ctx, b.Name) // not waiting, whose end would look like a shard that does not respond
 		if err != nil || fresh == nil || fresh.ID != b.ID || fresh.Row.Layout != b.Row.Layout {
 			return fresh, err
 		}
