@@ -198,6 +198,7 @@ func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
 			s.machine.Older(s.membersBelow(topology.Level2))
 			for _, w := range s.watching() {
 				s.machine.HearUnknownMap(ashlar.Epoch(w.GetUnknownEpoch()))
+				s.machine.HearMissingShard(wire.ToService(w).Gateway.MissingShard.Shard)
 			}
 			s.machine.Tick(now)
 			lowest, complete := s.lowestLevel()

@@ -55,8 +55,6 @@ const (
 	CheckMisplaced = "a partition is not where the bucket says"
 	// CheckShard precedes the number of a shard that cannot be read.
 	CheckShard = "metadata shard "
-	// checkNoShard precedes the number of a shard that a bucket needs and the map lacks.
-	checkNoShard = "cluster map has no shard "
 )
 
 // These are causes in a Check's ConsistencyError or JournalError.
@@ -92,6 +90,8 @@ type CheckFacts struct {
 	Counted time.Time
 	// KeepsReplaced is what the function of that name says of the map.
 	KeepsReplaced bool
+	// LostShard: a shard that a bucket needed was added to the map, and no complete check has begun since its start.
+	LostShard bool
 	// Failing: the check has been incomplete too often, and for too long.
 	Failing bool
 	// Idle is how long a check that is needed has not advanced. It is 0 until that is too long.
@@ -200,10 +200,9 @@ func KeepsReplaced(m *topology.Map) bool { return m.Supports(topology.Level3) &&
 // offline. Until then, any of those may hold the only copy of something.
 func (f Facts) Accounted() bool { return !f.Check.Pending && f.Unreadable == 0 }
 
-// checkFoundClosedPartition reports whether the last data check has met a partition that rejects requests. One on a
-// shard that the map lacked stays closed when that shard is added, although SHARDS_MISSING ends.
-func (st Status) checkFoundClosedPartition() bool {
-	return strings.Contains(st.CheckError, CheckMisplaced) || strings.Contains(st.CheckError, checkNoShard)
+// partitionIsClosed reports whether a partition rejects requests, or is likely to.
+func (c CheckFacts) partitionIsClosed() bool {
+	return c.LostShard || strings.Contains(c.Error, CheckMisplaced)
 }
 
 // checkLine says what the data check is doing, or nothing.

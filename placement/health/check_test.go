@@ -31,7 +31,7 @@ func TestTheStatusShowsTheDataCheck(t *testing.T) {
 		"pending":    {CheckFacts{Pending: true}, 0, Repairing, "the metadata is being compared with the disks"},
 		"incomplete": {CheckFacts{Error: "no response"}, 0, Repairing, "incomplete, and is repeated: no response"},
 		"closed":     {CheckFacts{Error: "a partition is not where the bucket says"}, 0, Degraded, "not where the bucket says"},
-		"no shard":   {CheckFacts{Error: "the cluster map has no shard 1"}, 0, Degraded, "has no shard 1"},
+		"lost shard": {CheckFacts{LostShard: true, Pending: true}, 0, Degraded, "the metadata is being compared with the disks"},
 		"kept":       {CheckFacts{KeepsReplaced: true}, 0, Healthy, "the data checks have not ended"},
 		"unreadable": {CheckFacts{KeepsReplaced: true}, 1, Unavailable, "because it may be their last copy"},
 	} {

@@ -52,7 +52,7 @@ func (walked *WalkedMap) status(f Facts, linesMax int) Status {
 		st.Moves = t.progress(m, f)
 		st.ShardsUnconfirmed = unconfirmedShards(m, f)
 		whole := !c.unhealed && st.ShardsUnconfirmed == 0 && !slices.ContainsFunc(m.Hosts, func(h topology.Host) bool { return t.missed(m, h) })
-		st.Verdict = verdict(&st, whole, c.atRisk, slices.ContainsFunc(f.Hosts, func(h HostFacts) bool { return h.StateDir.Full() }))
+		st.Verdict = verdict(&st, whole && !f.Check.partitionIsClosed(), c.atRisk, slices.ContainsFunc(f.Hosts, func(h HostFacts) bool { return h.StateDir.Full() }))
 	}
 	if f.mapOutdated(m) {
 		st.Verdict = Unavailable
@@ -92,8 +92,6 @@ func (st *Status) followCodes() {
 	case st.noGatewayHasKeys():
 		st.Verdict = Unavailable
 	case st.raises(ServiceTooOld, StateDirFull, KeyringMismatch, SecretFileProblem, RootKeysDiffer, HostsShareMachine, RecoveryUnfinished, SiteNoPrimary, SiteNotJoined) && slices.Contains([]Verdict{Healthy, Repairing, IsNearFull}, st.Verdict):
-		st.Verdict = Degraded
-	case st.checkFoundClosedPartition() && slices.Contains([]Verdict{Healthy, Repairing, IsNearFull}, st.Verdict):
 		st.Verdict = Degraded
 	}
 }

@@ -124,6 +124,7 @@ func (s *Machine) tendCheck() {
 	}
 	c.awaited = nil
 	s.watchCheck()
+	s.checkLostShard()
 	if !c.secondAt.IsZero() && !s.ticked.Before(c.secondAt) {
 		s.edit() // a new epoch tells the second check from earlier ones
 		c.secondAt, c.second = time.Time{}, s.nextEpoch()
@@ -296,6 +297,7 @@ func (s *Machine) repairFacts(f *health.Facts) {
 	if !c.older && s.Map().Formed() {
 		f.Check.Pending, f.Check.Awaited = c.pending(), len(c.awaited)
 		f.Check.KeepsReplaced = health.KeepsReplaced(s.Map())
+		f.Check.LostShard = s.lostShardIsUnchecked()
 		f.RepairSurvives = worst(f.RepairSurvives, c.bound)
 	}
 	s.stallFacts(&f.Check)
