@@ -28,7 +28,7 @@ func (c *Config) CheckValues() error {
 	return errors.Join(c.check(), c.checkAccountValues(), c.checkKeyValues(), c.checkTargetValues())
 }
 
-// checkAccountValues judges the root key and [[accounts]], assuming that the root secret will be right.
+// checkAccountValues checks the root key and [[accounts]], assuming that the root secret will be right.
 func (c *Config) checkAccountValues() error {
 	if c.RootSecretFile == "" { // the next start may have another environment
 		_, err := iam.NewStatic(iam.KeyConfig{}, c.Accounts)
@@ -59,7 +59,7 @@ func (c *Config) checkKeyValues() error {
 	return err
 }
 
-// checkTargetValues judges [[notify]] and [[replication]] without their files.
+// checkTargetValues checks [[notify]] and [[replication]] without their files.
 func (c *Config) checkTargetValues() error {
 	var all []error
 	declared := map[string]bool{}

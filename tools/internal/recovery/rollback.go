@@ -106,9 +106,9 @@ const addLostShardAdvice = "to give up the objects on that shard, add it empty: 
 	"where N is one more than the shard's number in `ashlar status`. " +
 	"Then run `ashlar recover` again at once"
 
-// refuseWithoutNewerMap picks the advice that helps. LeftOut describes the undecided journals of the shards that the
+// rejectWithoutNewerMap picks the advice that helps. LeftOut describes the undecided journals of the shards that the
 // map lacks. Accepting the quorum's map ends QUORUM_OUTDATED, but brings no such shard back.
-func (r *Run) refuseWithoutNewerMap(ctx context.Context, f *Findings, leftOut []string) error {
+func (r *Run) rejectWithoutNewerMap(ctx context.Context, f *Findings, leftOut []string) error {
 	st, err := r.Place.Status(ctx)
 	if err != nil {
 		return err

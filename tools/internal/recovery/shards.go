@@ -121,7 +121,7 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	}
 	leftOut := f.leftOutLosses()
 	if len(down) == 0 && f.newerMap == nil {
-		return nil, r.refuseWithoutNewerMap(ctx, f, leftOut)
+		return nil, r.rejectWithoutNewerMap(ctx, f, leftOut)
 	}
 	f.Losses = append(f.Losses, leftOut...)
 	r.noteSavedForks(f.Map, f)

@@ -116,7 +116,7 @@ func (r *Installer) checkSameOptions() error {
 	edit := func(file string) string { return "edit " + r.ConfigPath(file+".toml") + " and restart the service" }
 	const permanent = "the name is permanent, so leave out the flag"
 	servers := "until the cluster has formed, change expect-hosts and expect-disks in " + r.ConfigPath("placement.toml") + " on every member and restart it. " +
-		"Otherwise leave out the flag, so that a member prints a token for further servers"
+		"In any case, leave out the flag here. A member then prints a token for further servers"
 	for _, f := range []struct {
 		flag, remedy string
 		differs      bool

@@ -125,7 +125,7 @@ func (r *Part) planUser(source string, p *planned) {
 		return
 	}
 	if p.dormant {
-		r.report(Changed, kindUser.Item(source), "its access keys are inactive, because MinIO uses LDAP and therefore rejects its local users")
+		r.report(Changed, kindUser.Item(source), "its imported access keys are inactive, because MinIO uses LDAP and therefore rejects its local users")
 	}
 	r.reportNotes(kindUser.Item(source), r.policiesOf(p))
 }

@@ -225,7 +225,7 @@ func TestLocalUsersUnderLDAP(t *testing.T) {
 	asking := func(providers *minioiam.Providers, err error) identityRun {
 		return identityRun{Options: minioiam.Options{Providers: func(context.Context) (*minioiam.Providers, error) { return providers, err }}}
 	}
-	dormant := []string{"changed user ann: its access keys are inactive", "changed user bob: its access keys are inactive"}
+	dormant := []string{"changed user ann: its imported access keys are inactive", "changed user bob: its imported access keys are inactive"}
 	s.wantLines(m.files(), asking(&minioiam.Providers{LDAP: []minioiam.Provider{{}}}, nil), append([]string{"changed LDAP"}, dormant...)...)
 	s.wantAccess("own:one own:two")
 	s.wantLines(m.files(), asking(nil, errors.New("down")), append([]string{"changed identity providers"}, dormant...)...)
