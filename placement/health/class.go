@@ -122,9 +122,9 @@ func (r *Room) alarming() int {
 	return 0
 }
 
-// alarmingRooms returns the free space of each class that needs action, the most urgent first. Classes with the same
+// alarmingCapacities returns the free space of each class that needs action, the most urgent first. Classes with the same
 // media share their disks, so the fullest stands for them all.
-func (st *Status) alarmingRooms() (rooms []*Room) {
+func (st *Status) alarmingCapacities() (alarming []*Room) {
 	classes := slices.Clone(st.Classes)
 	slices.SortStableFunc(classes, func(a, b ClassStatus) int { return b.fullest().alarming() - a.fullest().alarming() })
 	listed := map[[2]topology.Medium]bool{}
@@ -132,10 +132,10 @@ func (st *Status) alarmingRooms() (rooms []*Room) {
 		media := [2]topology.Medium{c.Medium, c.SmallMedium}
 		if c.fullest().alarming() > 0 && !listed[media] {
 			listed[media] = true
-			rooms = append(rooms, c.fullest())
+			alarming = append(alarming, c.fullest())
 		}
 	}
-	return rooms
+	return alarming
 }
 
 // fullest returns the free space of the table that needs action first.

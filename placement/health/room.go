@@ -276,7 +276,7 @@ const makeRoom = "delete objects, old versions or unfinished uploads; their spac
 
 // room raises the storage classes that are full, or soon will be.
 func (r *raiser) room() {
-	for _, room := range r.st.alarmingRooms() {
+	for _, room := range r.st.alarmingCapacities() {
 		r.addRoom(room)
 	}
 }

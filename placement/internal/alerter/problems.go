@@ -274,9 +274,9 @@ func (s *survey) class(name string) health.ClassStatus {
 
 // usedPercent is that of the fuller table of a class.
 func usedPercent(c health.ClassStatus) (percent int) {
-	for _, room := range []*health.Room{c.Room, c.SmallRoom} {
-		if room != nil {
-			percent = max(percent, room.UsedPercent)
+	for _, capacity := range []*health.Room{c.Room, c.SmallRoom} {
+		if capacity != nil {
+			percent = max(percent, capacity.UsedPercent)
 		}
 	}
 	return percent
