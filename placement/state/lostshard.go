@@ -26,7 +26,8 @@ func (s *Machine) checkLostShard() {
 	if !s.lostShardIsListed() || int(s.missing.id) >= s.Map().StartedShards() {
 		return
 	}
-	s.edit() // a new epoch tells this check from earlier ones
+	// The new epoch tells this check from earlier ones, and CheckDue makes a new leader request it too.
+	s.edit().CheckDue = true
 	s.missing = lostShard{checkFrom: s.nextEpoch()}
 	s.check.after = max(s.check.after, s.missing.checkFrom)
 }

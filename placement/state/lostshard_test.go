@@ -36,6 +36,9 @@ func TestAnAddedShardThatABucketNeededAwaitsADataCheck(t *testing.T) {
 			if pending := r.s.Facts().Check.Pending; pending != needed {
 				t.Errorf("a check is requested: %v", pending)
 			}
+			if due := r.s.Map().CheckDue; due != needed {
+				t.Errorf("a new leader would request a check: %v", due)
+			}
 			check.Error = health.CheckMisplaced
 			expect("after an incomplete check", needed)
 

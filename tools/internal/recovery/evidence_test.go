@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ashlar/daemon/meta/journal"
+	"ashlar/s3gw/store/row"
 )
 
 // replaceByLeader lets a new leader write a checkpoint, and delete the journal of the earlier sessions.
@@ -19,6 +20,7 @@ func (h *history) replaceByLeader() {
 
 func TestAShardThatBeginsToServeDuringItsExaminationIsNoLoss(t *testing.T) {
 	withCluster(t, "", func(c *cluster) {
+		c.objects.putMessage(slotOf(firstBucket).Header(row.KindOpen), &row.Marker{Format: row.Format})
 		c.objects.put("a")
 		c.on("read shard-1/", func() error {
 			c.before = nil

@@ -90,6 +90,8 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 		return r.report(ctx, last)
 	case len(down) == 0 && len(wanted) == 0 && r.hasMisplaced(ctx):
 		return r.recoverMisplaced(ctx, m)
+	case len(down) == 0 && len(wanted) == 0 && r.hasClosed(ctx):
+		return r.recoverClosed(ctx, m)
 	case len(down) == 0 && last != nil && !slices.ContainsFunc(wanted, func(id ashlar.ShardID) bool { return last.shard(id) == nil }):
 		r.say("The metadata has been recovered already.")
 		r.repeated = true

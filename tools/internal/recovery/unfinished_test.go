@@ -327,7 +327,8 @@ func TestARunWithoutAnUnavailableShardChangesNothing(t *testing.T) {
 		c.mustReject(first, "nothing needs recovery")
 		c.calls = nil
 		c.mustFail(command{dryRun: true}, ErrDryRun.Error())
-		if search := slices.Index(c.calls, beforeAdding); slices.Contains(c.calls[search+1:], beforeAdding) { // the first looks for misplaced partitions
+		scans := slices.DeleteFunc(slices.Clone(c.calls), func(call string) bool { return call != beforeAdding })
+		if len(scans) > 2 { // one looks for misplaced partitions, and one for closed ones
 			c.Error("the dry run mends buckets")
 		}
 		c.expectReport(c.mustRun(second), want)

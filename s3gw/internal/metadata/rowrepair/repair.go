@@ -26,6 +26,20 @@ func (s *Service) RepairBuckets(ctx context.Context) (names []string, err error)
 	return s.repairEach(ctx, s.repairBucket)
 }
 
+// Closed returns the names of the buckets that need RepairBuckets because a partition has lost its open marker.
+// It changes nothing.
+func (a *Adopter) Closed(ctx context.Context) (names []string, err error) {
+	s := a.forContext(ctx).s
+	return s.repairEach(ctx, func(ctx context.Context, b *catalog.Bucket) (bool, error) {
+		for _, pt := range b.Partitions() {
+			if lost, err := s.Catalog.HasLostMarker(ctx, b, pt); lost || err != nil {
+				return lost, err
+			}
+		}
+		return false, nil
+	})
+}
+
 // bucketsAtOnce are repaired at the same time. Each takes a dozen calls, one after the other.
 const bucketsAtOnce = 64
 

@@ -19,12 +19,15 @@ import (
 )
 
 // ListPartitions calls fn with an entry for every partition, and with its shard, until fn fails. Fn must not keep it.
+// Like Extents, it fails at the end if a shard has lost its markers, which the entries cannot show.
 func (r *Finder) ListPartitions(ctx context.Context, fn func(shard ashlar.ShardID, entry []byte) error) error {
 	var head []byte
-	return r.EachBucket(ctx, func(b *catalog.Bucket) error {
+	oldest := oldestPartitions{}
+	err := r.EachBucket(ctx, func(b *catalog.Bucket) error {
 		head = binary.LittleEndian.AppendUint64(append(head[:0], b.ID[:]...), b.Row.Layout)
 		head = append(binary.AppendUvarint(head, uint64(len(b.Name))), b.Name...)
-		for _, p := range b.Layout.Partitions {
+		for number, p := range b.Layout.Partitions {
+			oldest.add(b, number)
 			entry, err := proto.MarshalOptions{}.MarshalAppend(head, p)
 			if err == nil {
 				err = fn(ashlar.ShardID(p.Shard), entry)
@@ -36,6 +39,10 @@ func (r *Finder) ListPartitions(ctx context.Context, fn func(shard ashlar.ShardI
 		}
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	return r.checkMarkers(ctx, oldest)
 }
 
 // ListedExtents is Extents for some entries of ListPartitions. It reads the record of a bucket only if a partition

@@ -123,5 +123,8 @@ func decodeLayout(rw meta.Row) (*catalog.Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &catalog.Bucket{ID: ashlar.BucketID(b.Id), Name: string(rw.Key[1:]), Row: &row.Bucket{Layout: b.Layout}, Layout: layout}, nil
+	return &catalog.Bucket{
+		ID: ashlar.BucketID(b.Id), Name: string(rw.Key[1:]), Version: rw.Version,
+		Row: &row.Bucket{Layout: b.Layout, State: b.State, CreatedNs: b.CreatedNs}, Layout: layout,
+	}, nil
 }

@@ -213,16 +213,22 @@ func (r *Finder) Extents(ctx context.Context, shards []ashlar.ShardID, fn func(a
 	for _, id := range shards {
 		wanted[id] = true
 	}
-	return r.extents(ctx, fn, func(ctx context.Context, visit visitor) error {
+	oldest := oldestPartitions{}
+	err := r.extents(ctx, fn, func(ctx context.Context, visit visitor) error {
 		return r.EachBucket(ctx, func(b *catalog.Bucket) (err error) {
 			for number, p := range b.Layout.Partitions {
 				if err == nil && countsFor(wanted, p, began) {
+					oldest.add(b, number)
 					err = visit(b, number)
 				}
 			}
 			return err
 		})
 	})
+	if err != nil {
+		return err
+	}
+	return r.checkMarkers(ctx, oldest)
 }
 
 // visitor is given one partition of a bucket.

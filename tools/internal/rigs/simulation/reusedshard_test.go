@@ -17,6 +17,7 @@ import (
 	"ashlar/daemon/meta/journal"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/store"
 	"ashlar/tools/internal/recovery"
 )
 
@@ -465,6 +466,36 @@ func TestABucketServesAfterTheAdviceForAShardWithoutAJournal(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A partition that was created on the lost shard has guard 0, which holds on the empty shard too.
+func TestABucketCreatedOnALostShardServesAfterTheAdvice(t *testing.T) {
+	runHistories(t, threeHosts, func(h *histories) {
+		h.fillShard()
+		if err := h.s3.CreateBucketWith(h.ctx, account, "unmoved", "", store.BucketOptions{Slots: 2}); err != nil {
+			h.t.Error(err)
+		}
+		h.wait(2 * health.JournalLagMax)
+		found := h.examineDisks()
+		found.Shards, found.Map.Shards = found.Shards[:1], found.Map.Shards[:1]
+		h.eraseJournal(func(j *journalStripe) bool { return j.Shard == 1 })
+		h.restoreFindings(found)
+		h.restartGateways()
+		h.reportMissingShard()
+		h.addShard()
+		h.requireClosedPartitionShows()
+		if _, err := h.recoverWith(false); err != nil {
+			h.t.Error(err)
+		}
+		for i := range 10 {
+			put := &store.PutRequest{Bucket: "unmoved", Key: fmt.Sprint("later", i), Owner: account}
+			if _, err := h.s3.PutObject(h.ctx, put, newBody(randomContent(h.fork(), 100))); err != nil {
+				h.t.Errorf("PUT %s: %v", put.Key, err)
+				return
+			}
+		}
+		h.requireAll()
+	})
 }
 
 // requireClosedPartitionShows checks that the status is never HEALTHY, and comes to name the remedy.
