@@ -62,6 +62,8 @@ func (f sizeFlag) String() string {
 // sizeLimitFlag is a sizeFlag that also reads 0, for no limit.
 type sizeLimitFlag struct{ sizeFlag }
 
+func (sizeLimitFlag) Type() string { return "bytes" }
+
 func (f sizeLimitFlag) Set(s string) error {
 	if zeroSize.MatchString(s) {
 		*f.v = 0
