@@ -136,6 +136,9 @@ func (s *Service) repairPartition(ctx context.Context, b *catalog.Bucket, pt met
 			return false, err
 		}
 		txn.Puts, txn.Deletes = []meta.Put{put}, [][]byte{pt.Header(row.KindClosed)}
+		if err := s.repairPairing(ctx, b, pt, txn); err != nil {
+			return false, err
+		}
 	}
 	if b.Row.Versioning != row.Bucket_NEVER {
 		mark, err := row.Encode(&row.Mark{Format: row.Format})
@@ -162,6 +165,21 @@ func (s *Service) repairPartition(ctx context.Context, b *catalog.Bucket, pt met
 		err = s.DB.CommitIn(ctx, pt, txn)
 	}
 	return err == nil, err
+}
+
+// repairPairing lets txn mark a partition that has lost its rules as one of a paired site. Otherwise its writes
+// would bypass the site's gate, and never reach the standby.
+func (s *Service) repairPairing(ctx context.Context, b *catalog.Bucket, pt metadb.Partition, txn *meta.Txn) error {
+	gate, err := s.Catalog.Gates.Read(ctx, metadb.DirectoryShard)
+	if err != nil || !gate.Paired() || b.Local() {
+		return err
+	}
+	rules, err := s.DB.GetIn(ctx, pt, pt.Mark(row.MarkRules))
+	if err != nil || rules != nil {
+		return err
+	}
+	txn.Conds = append(txn.Conds, meta.Cond{Key: pt.Mark(row.MarkRules), Kind: meta.CondAbsent})
+	return catalog.PutRules(txn, pt, &row.LifecycleMark{Bucket: b.Name, Owner: b.Owner, Paired: true})
 }
 
 // repairRules reports whether a partition has other lifecycle rules than the record, and lets txn

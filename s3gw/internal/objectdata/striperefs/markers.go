@@ -11,12 +11,12 @@ import (
 	"ashlar/placement/health"
 	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/internal/metadata/metadb"
-	"ashlar/s3gw/store/row"
 )
 
-// oldestPartitions has, for each shard, the partition of the oldest active bucket that is there under guard 0.
+// oldestPartitions has, for each shard, the partition of the oldest bucket that is there under guard 0.
 // That guard also holds on a shard that was lost and added empty, so only a missing marker shows the loss. All
-// partitions from before the loss lack theirs, so one read for each shard is enough.
+// partitions from before the loss lack theirs, so one read for each shard is enough. A standby is an exception:
+// it copies the time of a bucket's creation, so the oldest bucket may have arrived after the loss.
 type oldestPartitions map[ashlar.ShardID]bucketPartition
 
 type bucketPartition struct {
@@ -26,7 +26,7 @@ type bucketPartition struct {
 
 func (o oldestPartitions) add(b *catalog.Bucket, number int) {
 	pt := b.Partition(number)
-	if pt.GuardID != 0 || b.Row.State != row.Bucket_ACTIVE {
+	if pt.GuardID != 0 || !b.Exists() {
 		return
 	}
 	if oldest, ok := o[pt.Shard]; !ok || b.Row.CreatedNs < oldest.bucket.Row.CreatedNs {
