@@ -28,5 +28,5 @@ func (r *Run) recoverClosed(ctx context.Context, m *topology.Map) (*Report, erro
 	if err := r.Approve(step); err != nil {
 		return nil, err
 	}
-	return r.report(ctx, &Findings{ID: m.Restore.Backup, Cluster: m.Name})
+	return r.reportRepair(ctx, m)
 }

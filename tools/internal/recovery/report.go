@@ -48,6 +48,8 @@ type Report struct {
 
 	// checkOnly says that there is no recovery of metadata to report.
 	checkOnly bool
+	// freesUnnamed says that the cluster frees the pieces that no row names, as it does without a recovery.
+	freesUnnamed bool
 	// RequestsFail says that a critical health code remains after a clean data check.
 	RequestsFail bool `json:"-"`
 }
@@ -64,6 +66,15 @@ const (
 // listed, even if the disk is gone. Unlike an accepted rollback, a restart does not abandon that journal if it returns.
 const stoppedAgainAdvice = "If a shard keeps stopping with " + health.ShardsRolledBack + ", bring back the disks with its other journal. " +
 	"If they are lost, restart every daemon, because the daemons remember that journal, and then run the command again"
+
+// reportRepair is report for a repair of partitions. That recovers no shard, so the cluster does not begin to keep pieces.
+func (r *Run) reportRepair(ctx context.Context, m *topology.Map) (*Report, error) {
+	rep, err := r.report(ctx, &Findings{ID: m.Restore.Backup, Cluster: m.Name})
+	if rep != nil {
+		rep.freesUnnamed = m.Restore.Created.IsZero()
+	}
+	return rep, err
+}
 
 // report ends every recovery. It reconciles the shards with each other, and then runs a data check.
 func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
@@ -292,10 +303,14 @@ func (r *Report) renderMetadata(b *strings.Builder) {
 	if len(c.Silent) > 0 {
 		fmt.Fprintf(b, "  These hosts did not respond, and their pieces count as missing: %s\n", strings.Join(c.Silent, ", "))
 	}
+	fate := "kept until `ashlar gc release`"
+	if r.freesUnnamed {
+		fate = "not kept"
+	}
 	if c.RowsChecked {
-		fmt.Fprintf(b, "Pieces that no row names: %d stripes, %d bytes. They are kept until `ashlar gc release`.\n", c.Unnamed, c.UnnamedBytes)
+		fmt.Fprintf(b, "Pieces that no row names: %d stripes, %d bytes. They are %s.\n", c.Unnamed, c.UnnamedBytes, fate)
 	} else {
-		fmt.Fprintf(b, "The data check is incomplete: %s\nPieces that no row names are kept until `ashlar gc release`.\n", c.RowsError)
+		fmt.Fprintf(b, "The data check is incomplete: %s\nPieces that no row names are %s.\n", c.RowsError, fate)
 	}
 	for _, owner := range r.Unnamed {
 		fmt.Fprintf(b, "  %s\n", owner)
