@@ -71,6 +71,7 @@ func (w *world) loseAllMetadata() {
 	w.clients.Wait()
 	// The last pieces land meanwhile. The tests of the journal check shards that have no lag.
 	time.Sleep(journalLagMax)
+	w.awaitSplitters()
 	w.note("all metadata is lost")
 	w.change(func() { w.count("loss of all metadata", nil) })
 	w.eraseQuorum()

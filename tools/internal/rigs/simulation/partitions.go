@@ -152,9 +152,18 @@ func (s Scenario) WithAutomaticSplits() Scenario {
 // startSplitters runs the gateways' own jobs until the run ends.
 func (w *world) startSplitters() {
 	const partitionBytes = 400
+	w.splitters = true
 	w.change(func() { w.result.Counts.Events["split-partition"]++ }) // for bucketAwaitsJournal
 	for _, g := range w.gateways {
 		w.wg.Go(func() { g.RunPartitions(ashlar.WithPacer(w.ctx, w.gatewayPacer), partitionBytes) })
+	}
+}
+
+// awaitSplitters waits for a moment at which no change of theirs has only some of its copies in the journal. A recovery
+// without those disks cannot see that change, and the shard is right to stop when they return.
+func (w *world) awaitSplitters() {
+	for end := time.Now().Add(journalLagMax); w.splitters && w.weakestStripe() != nil && time.Now().Before(end); {
+		time.Sleep(10 * time.Millisecond)
 	}
 }
 

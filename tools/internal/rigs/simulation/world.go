@@ -34,6 +34,7 @@ type world struct {
 	ctx       context.Context
 	wg        sync.WaitGroup
 	began     time.Time
+	splitters bool // the gateways split partitions by themselves
 
 	// operator sends the commands and asks for the status. No cut affects it.
 	operator       *placement.Client
