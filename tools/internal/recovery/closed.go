@@ -10,6 +10,11 @@ import (
 	"ashlar/s3gw/store"
 )
 
+// otherSiteAdvice is needed because reopening starts no comparison of the sites. One that a primary with
+// the loss ran by itself would send the lost objects as deletions.
+const otherSiteAdvice = "if this cluster is one of two sites, the other may still have the lost objects. To get them, " +
+	"make that site the primary with `ashlar site promote` if it is the standby, and run `ashlar site verify --repair` there"
+
 // hasClosed is false after an error, which the data check meets and reports too.
 func (r *Run) hasClosed(ctx context.Context) bool {
 	buckets, _ := store.NewAdopter(r.cluster().Meta).Closed(ctx)
@@ -28,5 +33,9 @@ func (r *Run) recoverClosed(ctx context.Context, m *topology.Map) (*Report, erro
 	if err := r.Approve(step); err != nil {
 		return nil, err
 	}
-	return r.reportRepair(ctx, m)
+	f := &Findings{ID: m.Restore.Backup, Cluster: m.Name}
+	if m.Stored&topology.StoresSitePair != 0 {
+		f.Warnings = []string{otherSiteAdvice}
+	}
+	return r.report(ctx, f)
 }

@@ -1,8 +1,15 @@
 package recovery
 
 import (
+	"slices"
 	"strings"
 	"testing"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
 )
 
 func TestTheReportPromisesOnlyPiecesThatAreKept(t *testing.T) {
@@ -15,5 +22,26 @@ func TestTheReportPromisesOnlyPiecesThatAreKept(t *testing.T) {
 				t.Errorf("want %q in:\n%s%v", want, &text, err)
 			}
 		}
+	}
+}
+
+func TestReopeningInAPairNamesTheOtherSite(t *testing.T) {
+	commits := record(t, "+a")
+	for name, stored := range map[string]topology.StoredFormats{"alone": 0, "paired": topology.StoresSitePair} {
+		withCluster(t, name, func(c *cluster) {
+			c.objects.putMessage(slotOf(firstBucket).Header(row.KindOpen), &row.Marker{Format: row.Format})
+			c.serveWithOldDirectory(commits, len(commits))
+			c.edit().Stored |= stored
+			c.onGateway(func(s *store.Store, _ ashlar.BucketID) error {
+				b, err := s.Internals().Catalog.Read(c.Context(), "m")
+				must(c.T, err)
+				marker := b.Partition(0).Header(row.KindOpen)
+				return c.Commit(c.Context(), 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Deletes: [][]byte{marker}})
+			})
+			report := c.mustRun(command{})
+			if !slices.Contains(report.Mended, "m") || slices.Contains(report.Warnings, otherSiteAdvice) != (stored != 0) {
+				c.Errorf("reopened %q, with the warnings %q", report.Mended, report.Warnings)
+			}
+		})
 	}
 }

@@ -47,6 +47,9 @@ func TestRepairOfMisplacedPartitionsCanBeRepeated(t *testing.T) {
 		report := c.mustRun(command{accept: true})
 		calls, losses = c.calls[:slices.Index(c.calls, "finish")], report.Losses[:1]
 		c.expectRepaired(want, report, nil)
+		if !report.freesUnnamed {
+			c.Errorf("the report promises to keep pieces")
+		}
 	})
 	counts := map[string]int{}
 	for _, call := range calls {

@@ -67,15 +67,6 @@ const (
 const stoppedAgainAdvice = "If a shard keeps stopping with " + health.ShardsRolledBack + ", bring back the disks with its other journal. " +
 	"If they are lost, restart every daemon, because the daemons remember that journal, and then run the command again"
 
-// reportRepair is report for a repair of partitions. That recovers no shard, so the cluster does not begin to keep pieces.
-func (r *Run) reportRepair(ctx context.Context, m *topology.Map) (*Report, error) {
-	rep, err := r.report(ctx, &Findings{ID: m.Restore.Backup, Cluster: m.Name})
-	if rep != nil {
-		rep.freesUnnamed = m.Restore.Created.IsZero()
-	}
-	return rep, err
-}
-
 // report ends every recovery. It reconciles the shards with each other, and then runs a data check.
 func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	if _, err := r.Place.Wait(ctx, (*topology.Map).Formed); err != nil {
@@ -86,6 +77,7 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	}
 	m := r.Place.Map()
 	rep := r.newReport(m, f)
+	rep.freesUnnamed = m.Restore.Created.IsZero()
 	shards, err := r.Place.Shards(ctx)
 	if err != nil {
 		return nil, err
@@ -303,14 +295,16 @@ func (r *Report) renderMetadata(b *strings.Builder) {
 	if len(c.Silent) > 0 {
 		fmt.Fprintf(b, "  These hosts did not respond, and their pieces count as missing: %s\n", strings.Join(c.Silent, ", "))
 	}
-	fate := "kept until `ashlar gc release`"
-	if r.freesUnnamed {
-		fate = "not kept"
+	if !c.RowsChecked {
+		fmt.Fprintf(b, "The data check is incomplete: %s\n", c.RowsError)
 	}
-	if c.RowsChecked {
-		fmt.Fprintf(b, "Pieces that no row names: %d stripes, %d bytes. They are %s.\n", c.Unnamed, c.UnnamedBytes, fate)
-	} else {
-		fmt.Fprintf(b, "The data check is incomplete: %s\nPieces that no row names are %s.\n", c.RowsError, fate)
+	switch {
+	case r.freesUnnamed: // and the check does not count them
+		b.WriteString("Pieces that no row names are not kept.\n")
+	case c.RowsChecked:
+		fmt.Fprintf(b, "Pieces that no row names: %d stripes, %d bytes. They are kept until `ashlar gc release`.\n", c.Unnamed, c.UnnamedBytes)
+	default:
+		b.WriteString("Pieces that no row names are kept until `ashlar gc release`.\n")
 	}
 	for _, owner := range r.Unnamed {
 		fmt.Fprintf(b, "  %s\n", owner)
