@@ -36,6 +36,7 @@ func (r *Run) recoverClosed(ctx context.Context, m *topology.Map) (*Report, erro
 	f := &Findings{ID: m.Restore.Backup, Cluster: m.Name}
 	if m.Stored&topology.StoresSitePair != 0 {
 		f.Warnings = []string{otherSiteAdvice}
+		r.list("Warning", f.Warnings)
 	}
 	return r.report(ctx, f)
 }

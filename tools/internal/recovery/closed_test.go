@@ -39,8 +39,8 @@ func TestReopeningInAPairNamesTheOtherSite(t *testing.T) {
 				return c.Commit(c.Context(), 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Deletes: [][]byte{marker}})
 			})
 			report := c.mustRun(command{})
-			if !slices.Contains(report.Mended, "m") || slices.Contains(report.Warnings, otherSiteAdvice) != (stored != 0) {
-				c.Errorf("reopened %q, with the warnings %q", report.Mended, report.Warnings)
+			if !slices.Contains(report.Mended, "m") || strings.Contains(c.out, otherSiteAdvice) != (stored != 0) {
+				c.Errorf("reopened %q:\n%s", report.Mended, c.out)
 			}
 		})
 	}
