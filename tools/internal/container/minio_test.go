@@ -3,6 +3,7 @@ package container
 import (
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"ashlar/diskmgr"
@@ -17,14 +18,17 @@ func TestPathAddedAfterTheFirstStartGetsAWarning(t *testing.T) {
 		t.Skip(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(other) })
+	var first, second syscall.Stat_t
+	check(t, syscall.Stat(home, &first))
+	check(t, syscall.Stat(other, &second))
+	if first.Dev == second.Dev {
+		t.Skip("the test needs two file systems")
+	}
 	warns := func() bool {
 		var out strings.Builder
 		c := &container{home: home, Installer: setup.Installer{Out: &out}}
 		c.env.minio = &minioserver.Settings{Paths: []string{home, other}}
 		check(t, c.chooseDrives(c.env.minio.Paths))
-		if len(c.drives) == 0 {
-			t.Skip("the test needs two file systems")
-		}
 		return strings.Contains(out.String(), "add no redundancy: "+other+".")
 	}
 	if warns() {
