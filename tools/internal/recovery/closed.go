@@ -33,6 +33,11 @@ func (r *Run) recoverClosed(ctx context.Context, m *topology.Map) (*Report, erro
 	if err := r.Approve(step); err != nil {
 		return nil, err
 	}
+	return r.reportReopening(ctx, m)
+}
+
+// reportReopening is report for a run that recovers no shard, and only opens partitions.
+func (r *Run) reportReopening(ctx context.Context, m *topology.Map) (*Report, error) {
 	f := &Findings{ID: m.Restore.Backup, Cluster: m.Name}
 	if m.Stored&topology.StoresSitePair != 0 {
 		f.Warnings = []string{otherSiteAdvice}

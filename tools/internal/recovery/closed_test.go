@@ -45,3 +45,13 @@ func TestReopeningInAPairNamesTheOtherSite(t *testing.T) {
 		})
 	}
 }
+
+func TestRepairOfMisplacedPartitionsInAPairNamesTheOtherSite(t *testing.T) {
+	commits := record(t, ">1 +a +b split >1again +c +d")
+	withCluster(t, "", func(c *cluster) {
+		c.serveWithOldDirectory(commits, ofSteps(t, commits, 0, "split")[0])
+		c.edit().Stored |= topology.StoresSitePair
+		c.mustRun(command{accept: true})
+		c.expectOutput(otherSiteAdvice)
+	})
+}

@@ -40,7 +40,7 @@ func (r *Run) recoverMisplaced(ctx context.Context, m *topology.Map) (*Report, e
 	if err := r.Approve(step); err != nil {
 		return nil, err
 	}
-	return r.report(ctx, &Findings{ID: m.Restore.Backup, Cluster: m.Name})
+	return r.reportReopening(ctx, m)
 }
 
 // noteMisplaced adds to a known damage the partitions that it does not explain. It saves that before they are opened,
