@@ -3,6 +3,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/json"
@@ -115,15 +116,23 @@ func TestTheAuditLogHasTheOutcomeOfEachRevert(t *testing.T) {
 		defer interrupt()
 		h.lead(ctx, &recovery.Run{AcceptDataLoss: true}, interrupt)
 		h.lead(h.ctx, &recovery.Run{AcceptDataLoss: true}, func() {})
-		var got, requests []string
+		var records []audit.Record
 		pending := meta.ScanRequest{Start: row.AuditKey(row.AuditPending, nil), End: row.AuditKey(row.AuditPending+1, nil)}
 		for stored, err := range meta.Shard(h.rows, 0).Rows(h.ctx, pending) {
 			must(err)
 			var r audit.Record
 			must(json.Unmarshal(stored.Value, &r))
 			if r.Action == "cluster:RevertObjects" {
-				got, requests = append(got, r.Result+" "+r.Details["Reverted"]), append(requests, r.Request)
+				records = append(records, r)
 			}
+		}
+		// A run can start and end at one instant of virtual time. The keys of its records then have a random order.
+		slices.SortFunc(records, func(a, b audit.Record) int {
+			return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Details["Reverted"], b.Details["Reverted"]))
+		})
+		var got, requests []string
+		for _, r := range records {
+			got, requests = append(got, r.Result+" "+r.Details["Reverted"]), append(requests, r.Request)
 		}
 		if !slices.Equal(got, []string{"Started ", "Failed 0", "Started ", "OK 3"}) || len(slices.Compact(requests)) != 2 {
 			h.t.Errorf("the records are %q", got)
