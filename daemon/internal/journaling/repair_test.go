@@ -143,6 +143,22 @@ func TestMissingPiecesAreQueuedUntilTheyAreRepaired(t *testing.T) {
 	})
 }
 
+func TestACheckDoesNotReadAsAClient(t *testing.T) {
+	withJournal(t, 1, 3, func(r *rig) {
+		var classes []ashlar.IOClass
+		r.inject("describe", func(ctx context.Context, _ call) error {
+			r.locked(func() { classes = append(classes, ashlar.IOClassOf(ctx)) })
+			return nil
+		})
+		r.lose(r.stored("checkpoint")[0].Stripe, 1)
+		r.reboot()
+		sleep(sec)
+		if want := []ashlar.IOClass{ashlar.IORepair}; !slices.Equal(classes, want) {
+			r.Errorf("the reads have the classes %v, want %v", classes, want)
+		}
+	})
+}
+
 // fill makes a position of every group one that is being filled from a disk.
 func fill(position uint8, from topology.DiskNum) func(*topology.Map) {
 	return func(m *topology.Map) {

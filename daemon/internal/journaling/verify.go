@@ -249,7 +249,8 @@ func (c *check) repair(ctx context.Context, m *topology.Map, at topology.Seat, o
 	if err != nil || c.silent[at.Disk] {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, callMax)
+	// After a client's read, a hard disk would serve the reads of a rebuild in slices.
+	ctx, cancel := context.WithTimeout(ashlar.WithIOClass(ctx, ashlar.IORepair), callMax)
 	defer cancel()
 	p, err := host.DescribePiece(ctx, wire.PieceRange{PieceID: other, Disk: at.Disk, Epoch: m.Epoch})
 	if err != nil {
