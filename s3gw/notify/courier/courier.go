@@ -87,8 +87,8 @@ type Target interface {
 	Close()
 }
 
-// kinds have, for each kind of target, what judges its settings, and what then reads its files and says
-// how to connect to it.
+// kinds has two functions for each kind of target: check validates the target's settings, and client reads
+// the files that they name and returns the function that connects to the target.
 var kinds = map[string]struct {
 	check  func(*Config) error
 	client func(*Config) (connect, error)
