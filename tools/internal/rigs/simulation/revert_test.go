@@ -3,7 +3,6 @@
 package simulation
 
 import (
-	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/json"
@@ -116,26 +115,25 @@ func TestTheAuditLogHasTheOutcomeOfEachRevert(t *testing.T) {
 		defer interrupt()
 		h.lead(ctx, &recovery.Run{AcceptDataLoss: true}, interrupt)
 		h.lead(h.ctx, &recovery.Run{AcceptDataLoss: true}, func() {})
-		var records []audit.Record
+		byRequest := map[string][]string{}
 		pending := meta.ScanRequest{Start: row.AuditKey(row.AuditPending, nil), End: row.AuditKey(row.AuditPending+1, nil)}
 		for stored, err := range meta.Shard(h.rows, 0).Rows(h.ctx, pending) {
 			must(err)
 			var r audit.Record
 			must(json.Unmarshal(stored.Value, &r))
 			if r.Action == "cluster:RevertObjects" {
-				records = append(records, r)
+				byRequest[r.Request] = append(byRequest[r.Request], strings.TrimSpace(r.Result+" "+r.Details["Reverted"]))
 			}
 		}
-		// A run can start and end at one instant of virtual time. The keys of its records then have a random order.
-		slices.SortFunc(records, func(a, b audit.Record) int {
-			return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Details["Reverted"], b.Details["Reverted"]))
-		})
-		var got, requests []string
-		for _, r := range records {
-			got, requests = append(got, r.Result+" "+r.Details["Reverted"]), append(requests, r.Request)
+		// The records of a run are sorted by their text, because they can have the same virtual time.
+		var got []string
+		for _, outcomes := range byRequest {
+			slices.Sort(outcomes)
+			got = append(got, strings.Join(outcomes, ", "))
 		}
-		if !slices.Equal(got, []string{"Started ", "Failed 0", "Started ", "OK 3"}) || len(slices.Compact(requests)) != 2 {
-			h.t.Errorf("the records are %q", got)
+		slices.Sort(got)
+		if want := []string{"Failed 0, Started", "OK 3, Started"}; !slices.Equal(got, want) {
+			h.t.Errorf("the records of each request are %q, want %q", got, want)
 		}
 	})
 }
