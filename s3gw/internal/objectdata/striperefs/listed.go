@@ -22,12 +22,12 @@ import (
 // Like Extents, it fails at the end if a shard has lost its markers, which the entries cannot show.
 func (r *Finder) ListPartitions(ctx context.Context, fn func(shard ashlar.ShardID, entry []byte) error) error {
 	var head []byte
-	oldest := oldestPartitions{}
+	markers := newMarkerBalance()
 	err := r.EachBucket(ctx, func(b *catalog.Bucket) error {
 		head = binary.LittleEndian.AppendUint64(append(head[:0], b.ID[:]...), b.Row.Layout)
 		head = append(binary.AppendUvarint(head, uint64(len(b.Name))), b.Name...)
 		for number, p := range b.Layout.Partitions {
-			oldest.add(b, number)
+			markers.addPartition(b.Partition(number))
 			entry, err := proto.MarshalOptions{}.MarshalAppend(head, p)
 			if err == nil {
 				err = fn(ashlar.ShardID(p.Shard), entry)
@@ -42,7 +42,7 @@ func (r *Finder) ListPartitions(ctx context.Context, fn func(shard ashlar.ShardI
 	if err != nil {
 		return err
 	}
-	return r.checkMarkers(ctx, oldest)
+	return r.checkMarkers(ctx, markers)
 }
 
 // ListedExtents is Extents for some entries of ListPartitions. It reads the record of a bucket only if a partition

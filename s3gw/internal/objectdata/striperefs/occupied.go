@@ -21,8 +21,12 @@ const filterWordsMax = 1 << 17
 // has others too, the more the fuller it is.
 type slotFilter [filterWordsMax]uint64
 
+func slotHash(shard ashlar.ShardID, slot row.Slot) uint64 {
+	return xxh3.HashSeed(slot.Bucket[:], uint64(shard)<<8|uint64(slot.Slot))
+}
+
 func filterBit(shard ashlar.ShardID, slot row.Slot) (word, bit uint64) {
-	hash := xxh3.HashSeed(slot.Bucket[:], uint64(shard)<<8|uint64(slot.Slot))
+	hash := slotHash(shard, slot)
 	return hash / 64 % filterWordsMax, 1 << (hash % 64)
 }
 

@@ -15,6 +15,9 @@ import (
 // directoryScans read a page of records, and the renamed buckets before and after it.
 const directoryScans = 3
 
+// scansOfAShard read its parts, versions, guards and markers.
+const scansOfAShard = 4
+
 func TestEmptyPartitionsCostAWalkNothing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("writes thousands of rows")
@@ -40,7 +43,7 @@ func emptyPartitionsCostAWalkNothing(t *testing.T) {
 	const byChance = 3 * 2 // ids are random, and each false positive of the filter costs a walk
 	scans := 0
 	r.Meta.OnScan(func(meta.ScanRequest) { scans++ })
-	if seen := r.KeysWithExtents(t); len(seen) != used*keys || scans > directoryScans+3*Shards+3*used+byChance {
+	if seen := r.KeysWithExtents(t); len(seen) != used*keys || scans > directoryScans+scansOfAShard*Shards+3*used+byChance {
 		t.Errorf("%d of %d keys in %d scans", len(seen), used*keys, scans)
 	}
 }

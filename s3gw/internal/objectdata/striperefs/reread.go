@@ -125,6 +125,6 @@ func decodeLayout(rw meta.Row) (*catalog.Bucket, error) {
 	}
 	return &catalog.Bucket{
 		ID: ashlar.BucketID(b.Id), Name: string(rw.Key[1:]), Version: rw.Version,
-		Row: &row.Bucket{Layout: b.Layout, State: b.State, CreatedNs: b.CreatedNs}, Layout: layout,
+		Row: &row.Bucket{Layout: b.Layout, State: b.State}, Layout: layout,
 	}, nil
 }

@@ -12,14 +12,12 @@ package striperefs
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/placement/health"
 	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/internal/metadata/rowconv"
@@ -213,12 +211,14 @@ func (r *Finder) Extents(ctx context.Context, shards []ashlar.ShardID, fn func(a
 	for _, id := range shards {
 		wanted[id] = true
 	}
-	oldest := oldestPartitions{}
+	markers := newMarkerBalance()
 	err := r.extents(ctx, fn, func(ctx context.Context, visit visitor) error {
 		return r.EachBucket(ctx, func(b *catalog.Bucket) (err error) {
 			for number, p := range b.Layout.Partitions {
+				if wanted[ashlar.ShardID(p.Shard)] {
+					markers.addPartition(b.Partition(number))
+				}
 				if err == nil && countsFor(wanted, p, began) {
-					oldest.add(b, number)
 					err = visit(b, number)
 				}
 			}
@@ -228,7 +228,7 @@ func (r *Finder) Extents(ctx context.Context, shards []ashlar.ShardID, fn func(a
 	if err != nil {
 		return err
 	}
-	return r.checkMarkers(ctx, oldest)
+	return r.checkMarkers(ctx, markers)
 }
 
 // visitor is given one partition of a bucket.
@@ -259,7 +259,7 @@ func (r *Finder) extents(ctx context.Context, fn func(ashlar.BucketID, string, [
 			})
 		}
 		if err != nil {
-			failed[pt.Shard], failure = true, fmt.Errorf(health.CheckShard+"%d cannot be read: %w", pt.Shard, err)
+			failed[pt.Shard], failure = true, unreadableShard(pt.Shard, err)
 		}
 		return context.Cause(ctx)
 	})
