@@ -91,6 +91,7 @@ type CheckFacts struct {
 	// KeepsReplaced is what the function of that name says of the map.
 	KeepsReplaced bool
 	// LostShard: a shard that a bucket needed was added to the map, and no complete check has begun since its start.
+	// It is also set from when a check has met a partition that rejects requests, until one has read all partitions.
 	LostShard bool
 	// Failing: the check has been incomplete too often, and for too long.
 	Failing bool

@@ -52,6 +52,8 @@ type check struct {
 	// the epoch that it has to begin with.
 	secondAt time.Time
 	second   ashlar.Epoch
+	// lostFrom is the epoch with which the check for Map.LostShard has to begin; 0 until that is requested.
+	lostFrom ashlar.Epoch
 	// bound is the lowest failure tolerance among the stripes that hosts had queued for repair when
 	// they went silent. It applies until a check has queued those pieces elsewhere.
 	bound   *health.Survival
@@ -199,6 +201,7 @@ func (s *Machine) hearCheck(mem *heard, hb Heartbeat) *health.CheckRequest {
 	for _, f := range hb.Check.Filled {
 		c.filled[f] = true
 	}
+	s.hearClosedPartition(c.last.Error)
 	if !c.pending() {
 		c.bound = nil
 	}
@@ -297,7 +300,7 @@ func (s *Machine) repairFacts(f *health.Facts) {
 	if !c.older && s.Map().Formed() {
 		f.Check.Pending, f.Check.Awaited = c.pending(), len(c.awaited)
 		f.Check.KeepsReplaced = health.KeepsReplaced(s.Map())
-		f.Check.LostShard = s.lostShardIsUnchecked()
+		f.Check.LostShard = s.lostShardIsListed() || s.Map().PartitionClosed
 		f.RepairSurvives = worst(f.RepairSurvives, c.bound)
 	}
 	s.stallFacts(&f.Check)

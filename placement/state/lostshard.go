@@ -1,38 +1,52 @@
 package state
 
-import "ashlar"
+// A bucket may need a shard that the map lacks. Adding that shard ends SHARDS_MISSING, but the shard is empty, so
+// the bucket's partition rejects requests. Only a data check notices that. The map has what is known of it
+// (LostShard and PartitionClosed), so that a new leader does not call the cluster HEALTHY either.
 
-// lostShard follows a shard that a bucket needs and the map lacks. Adding that shard ends SHARDS_MISSING, but
-// the shard is empty, so the bucket's partition rejects requests. Only a data check notices that.
-type lostShard struct {
-	id ashlar.ShardID // 0 if there is none, and from when the shard has started
-	// checkFrom is the epoch with which a complete check has to begin, once the shard has started.
-	checkFrom ashlar.Epoch
-}
+import (
+	"strings"
+
+	"ashlar"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+)
 
 // HearMissingShard is told of the shard that a gateway lacks in its map, or of 0.
 func (s *Machine) HearMissingShard(id ashlar.ShardID) {
-	if m := s.Map(); m.Formed() && int(id) >= len(m.Shards) { // the gateway's map may be behind
-		s.missing.id = max(s.missing.id, id)
+	// The gateway's map may be behind.
+	if m := s.Map(); m.Formed() && int(id) >= len(m.Shards) && id > m.LostShard {
+		s.edit().LostShard = id
+		s.check.lostFrom, s.urgent = 0, true
 	}
 }
 
+// lostShardIsListed reports whether the map has the shard again.
 func (s *Machine) lostShardIsListed() bool {
-	return s.missing.id != 0 && int(s.missing.id) < len(s.Map().Shards)
+	m := s.Map()
+	return m.Formed() && m.LostShard != 0 && int(m.LostShard) < len(m.Shards)
 }
 
-// checkLostShard asks for a data check when the shard has started.
+// checkLostShard asks for a data check when the shard has started, and forgets the shard when that is complete.
 func (s *Machine) checkLostShard() {
-	if !s.lostShardIsListed() || int(s.missing.id) >= s.Map().StartedShards() {
-		return
+	c := &s.check
+	switch {
+	case !s.lostShardIsListed() || int(s.Map().LostShard) >= s.Map().StartedShards():
+	case c.lostFrom == 0:
+		// The new epoch tells this check from earlier ones, and CheckDue makes a leader of version 5 request it too.
+		s.edit().CheckDue = true
+		c.lostFrom = s.nextEpoch()
+		c.after = max(c.after, c.lostFrom)
+	case c.last != nil && c.last.Epoch >= c.lostFrom:
+		s.edit().LostShard = 0
+		c.lostFrom = 0
 	}
-	// The new epoch tells this check from earlier ones, and CheckDue makes a new leader request it too.
-	s.edit().CheckDue = true
-	s.missing = lostShard{checkFrom: s.nextEpoch()}
-	s.check.after = max(s.check.after, s.missing.checkFrom)
 }
 
-// lostShardIsUnchecked reports whether the map has the shard again, and no complete check has begun since its start.
-func (s *Machine) lostShardIsUnchecked() bool {
-	return s.lostShardIsListed() || s.check.last != nil && s.check.last.Epoch < s.missing.checkFrom
+// hearClosedPartition takes the error of the last check. One that has failed for another reason proves nothing.
+func (s *Machine) hearClosedPartition(failure string) {
+	closed := strings.Contains(failure, health.CheckMisplaced)
+	if closed || failure == "" || failure == health.CheckOverflow {
+		set(s, func(m *topology.Map) *bool { return &m.PartitionClosed }, closed)
+	}
 }

@@ -9,15 +9,22 @@ import (
 )
 
 func TestAnAddedShardThatABucketNeededAwaitsADataCheck(t *testing.T) {
-	for name, reported := range map[string]ashlar.ShardID{"needed": 1, "not needed": 0} {
+	for name, c := range map[string]struct {
+		reported   ashlar.ShardID
+		newLeaders bool // one takes over after each step
+	}{"needed": {1, false}, "not needed": {0, false}, "needed, with new leaders": {1, true}} {
 		t.Run(name, func(t *testing.T) {
-			r := newGrowingRig(t, 3)
+			r, reported := newGrowingRig(t, 3), c.reported
 			r.settle()
 			check := r.hosts[0].Check
 			check.Leads, check.Epoch = true, r.s.Current().Epoch
 			expect := func(when string, unchecked bool) {
 				t.Helper()
 				r.run(time.Second)
+				if c.newLeaders {
+					r.s = New(r.s.cfg, r.s.Current(), r.now)
+					r.run(time.Second)
+				}
 				if got := r.s.Facts().Check.LostShard; got != unchecked {
 					t.Fatalf("%s: the shard awaits a check: %v", when, got)
 				}
@@ -39,12 +46,37 @@ func TestAnAddedShardThatABucketNeededAwaitsADataCheck(t *testing.T) {
 			if due := r.s.Map().CheckDue; due != needed {
 				t.Errorf("a new leader would request a check: %v", due)
 			}
-			check.Error = health.CheckMisplaced
+			check.Error = health.CheckSilent + "h2"
 			expect("after an incomplete check", needed)
 
 			check.Epoch, check.Error = r.s.Current().Epoch, ""
 			r.s.HearMissingShard(reported) // from a gateway whose map is behind
 			expect("after a complete check", false)
 		})
+	}
+}
+
+func TestAClosedPartitionIsKnownUntilACheckHasReadAllPartitions(t *testing.T) {
+	for _, passed := range []string{"", health.CheckOverflow} {
+		r := newGrowingRig(t, 3)
+		r.settle()
+		check := r.hosts[0].Check
+		expect := func(when string, closed bool) {
+			t.Helper()
+			r.run(time.Second)
+			if got := r.s.Facts().Check.LostShard; got != closed {
+				t.Fatalf("%s: a partition counts as closed: %v", when, got)
+			}
+		}
+		check.Leads, check.Error = true, health.CheckSilent+"h2"
+		expect("after another failure", false)
+		check.Error = health.CheckMisplaced
+		expect("after a check has met it", true)
+		r.s, check.Leads = New(r.s.cfg, r.s.Current(), r.now), false
+		expect("before a new leader hears of that check", true)
+		check.Leads, check.Error = true, health.CheckSilent+"h2"
+		expect("after the next check has failed otherwise", true)
+		check.Error = passed
+		expect("after a check has read all partitions", false)
 	}
 }

@@ -247,7 +247,6 @@ type Machine struct {
 	failing  failing
 	progress progress
 	check    check
-	missing  lostShard
 	levels   levels
 	urgent   bool // next may not wait
 	older    bool // than the map on the data disks

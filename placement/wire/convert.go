@@ -20,6 +20,7 @@ func FromMap(m *topology.Map) *Map {
 		NextHost: uint32(m.NextHost), NextReplica: uint64(m.NextReplica), Restore: fromRestore(m.Restore), Generation: m.Generation,
 		Hosts: fromHosts(m), Revoked: fromRevoked(m.Revoked), PartitionsMove: m.PartitionsMove, PartitionsMoved: m.PartitionsMoved, Tables: fromTables(m),
 		Level: uint32(m.Level), LevelSince: uint64(m.LevelSince), StoredFormats: uint32(m.Stored), Revised: uint64(m.Revised), CheckDue: m.CheckDue,
+		LostShard: uint32(m.LostShard), PartitionClosed: m.PartitionClosed,
 		Disks:  make([]*Disk, len(m.Disks)),
 		Groups: make([]*Group, len(m.Groups)),
 		Shards: make([]*Shard, len(m.Shards)),
@@ -88,6 +89,7 @@ func toMap(w *Map) (*topology.Map, error) {
 		NextHost: ashlar.HostID(w.GetNextHost()), NextReplica: ashlar.ReplicaID(w.GetNextReplica()), Generation: w.GetGeneration(),
 		PartitionsMove: w.GetPartitionsMove(), PartitionsMoved: w.GetPartitionsMoved(), Level: topology.Level(w.GetLevel()),
 		LevelSince: ashlar.Epoch(w.GetLevelSince()), Stored: topology.StoredFormats(w.GetStoredFormats()), CheckDue: w.GetCheckDue(),
+		LostShard: ashlar.ShardID(w.GetLostShard()), PartitionClosed: w.GetPartitionClosed(),
 	}
 	if c := w.GetInherited(); c != nil {
 		m.Inherited = topology.Counters{

@@ -5821,9 +5821,11 @@ type Map struct {
 	Revised       uint64 `protobuf:"varint,53,opt,name=revised,proto3" json:"revised,omitempty"`
 	CheckDue      bool   `protobuf:"varint,54,opt,name=check_due,json=checkDue,proto3" json:"check_due,omitempty"`
 	// Missing unless the map has changed before it was compared with the one on the data disks.
-	Inherited     *MapCounters `protobuf:"bytes,55,opt,name=inherited,proto3" json:"inherited,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Inherited       *MapCounters `protobuf:"bytes,55,opt,name=inherited,proto3" json:"inherited,omitempty"`
+	LostShard       uint32       `protobuf:"varint,57,opt,name=lost_shard,json=lostShard,proto3" json:"lost_shard,omitempty"`
+	PartitionClosed bool         `protobuf:"varint,58,opt,name=partition_closed,json=partitionClosed,proto3" json:"partition_closed,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Map) Reset() {
@@ -6008,6 +6010,20 @@ func (x *Map) GetInherited() *MapCounters {
 		return x.Inherited
 	}
 	return nil
+}
+
+func (x *Map) GetLostShard() uint32 {
+	if x != nil {
+		return x.LostShard
+	}
+	return 0
+}
+
+func (x *Map) GetPartitionClosed() bool {
+	if x != nil {
+		return x.PartitionClosed
+	}
+	return false
 }
 
 // MapCounters is a topology.Counters.
@@ -7981,7 +7997,7 @@ const file_placement_proto_rawDesc = "" +
 	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\x12\x1d\n" +
 	"\n" +
 	"map_format\x18\x14 \x01(\rR\tmapFormat\x128\n" +
-	"\brejected\x18\x15 \x03(\v2\x1c.ashlar.placement.v1.ServiceR\brejected\"\xfe\x06\n" +
+	"\brejected\x18\x15 \x03(\v2\x1c.ashlar.placement.v1.ServiceR\brejected\"\xc8\a\n" +
 	"\x03Map\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -8008,7 +8024,10 @@ const file_placement_proto_rawDesc = "" +
 	"\x0estored_formats\x184 \x01(\rR\rstoredFormats\x12\x18\n" +
 	"\arevised\x185 \x01(\x04R\arevised\x12\x1b\n" +
 	"\tcheck_due\x186 \x01(\bR\bcheckDue\x12>\n" +
-	"\tinherited\x187 \x01(\v2 .ashlar.placement.v1.MapCountersR\tinherited\"x\n" +
+	"\tinherited\x187 \x01(\v2 .ashlar.placement.v1.MapCountersR\tinherited\x12\x1d\n" +
+	"\n" +
+	"lost_shard\x189 \x01(\rR\tlostShard\x12)\n" +
+	"\x10partition_closed\x18: \x01(\bR\x0fpartitionClosed\"x\n" +
 	"\vMapCounters\x12\x16\n" +
 	"\x06groups\x18\x01 \x01(\rR\x06groups\x12!\n" +
 	"\fnext_replica\x18\x02 \x01(\x04R\vnextReplica\x12\x14\n" +

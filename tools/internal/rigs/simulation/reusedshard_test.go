@@ -482,7 +482,15 @@ func TestABucketCreatedOnALostShardServesAfterTheAdvice(t *testing.T) {
 		h.restoreFindings(found)
 		h.restartGateways()
 		h.reportMissingShard()
+		// The next placement leader has only the map to go by.
+		h.gateways[0].place.ReportMissingShard(func() health.BucketShard { return health.BucketShard{} })
+		h.wait(time.Minute)
+		h.depose()
+		h.elect()
+		h.wait(time.Minute)
 		h.addShard()
+		h.depose()
+		h.elect()
 		h.requireClosedPartitionShows()
 		if _, err := h.recoverWith(false); err != nil {
 			h.t.Error(err)
@@ -500,7 +508,7 @@ func TestABucketCreatedOnALostShardServesAfterTheAdvice(t *testing.T) {
 
 // requireClosedPartitionShows checks that the status is never HEALTHY, and comes to name the remedy.
 func (h *histories) requireClosedPartitionShows() {
-	for end := time.Now().Add(20 * time.Minute); !h.shows(health.CheckStalled) && time.Now().Before(end); h.wait(5 * time.Second) {
+	for end := time.Now().Add(20 * time.Minute); !h.shows(health.CheckStalled) && time.Now().Before(end); h.wait(time.Second) {
 		if h.status.Verdict == health.Healthy || h.status.Verdict == health.Repairing {
 			h.t.Errorf("the status is %q while a partition rejects requests", h.status.Verdict)
 			return
