@@ -196,10 +196,12 @@ func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
 				return err
 			}
 			s.machine.Older(s.membersBelow(topology.Level2))
+			var missing ashlar.ShardID
 			for _, w := range s.watching() {
 				s.machine.HearUnknownMap(ashlar.Epoch(w.GetUnknownEpoch()))
-				s.machine.HearMissingShard(wire.ToService(w).Gateway.MissingShard.Shard)
+				missing = max(missing, wire.ToService(w).Gateway.MissingShard.Shard)
 			}
+			s.machine.HearMissingShard(missing)
 			s.machine.Tick(now)
 			lowest, complete := s.lowestLevel()
 			s.machine.HearLevel(time.Now(), lowest, complete)

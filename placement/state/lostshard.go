@@ -12,10 +12,11 @@ import (
 	"ashlar/placement/topology"
 )
 
-// HearMissingShard is told of the shard that a gateway lacks in its map, or of 0.
+// HearMissingShard is told of the highest shard that the gateways lack in their maps, or of 0. It can be lower than
+// before, because a recovery can set the list of buckets back.
 func (s *Machine) HearMissingShard(id ashlar.ShardID) {
-	// The gateway's map may be behind.
-	if m := s.Map(); m.Formed() && int(id) >= len(m.Shards) && id > m.LostShard {
+	// A gateway's map may be behind.
+	if m := s.Map(); m.Formed() && int(id) >= len(m.Shards) && id != m.LostShard {
 		s.edit().LostShard = id
 		s.check.lostFrom, s.urgent = 0, true
 	}

@@ -80,3 +80,19 @@ func TestAClosedPartitionIsKnownUntilACheckHasReadAllPartitions(t *testing.T) {
 		expect("after a check has read all partitions", false)
 	}
 }
+
+// A recovery can set the list of buckets back, so that none needs the higher shard any more.
+func TestAShardThatIsNotNeededAnyMoreDoesNotHideALowerOne(t *testing.T) {
+	r := newGrowingRig(t, 3)
+	r.settle()
+	r.s.HearMissingShard(3)
+	r.run(time.Second)
+	r.s = New(r.s.cfg, r.s.Current(), r.now)
+	r.s.HearMissingShard(1)
+	r.run(time.Second)
+	r.must(r.s.AddShards(2))
+	r.run(time.Second)
+	if !r.s.Facts().Check.LostShard {
+		t.Error("the added shard awaits no check")
+	}
+}

@@ -274,8 +274,8 @@ type Map struct {
 	// CheckDue: a disk may have been set back and its two data checks have not ended, or the last check found
 	// unreadable stripes. It tells the next leader, and keeps replaced data. A leader of version 4 or older drops it.
 	CheckDue bool
-	// LostShard is the highest shard that a bucket has needed while the map lacked it, or 0. It stays until that shard
-	// has started, and a later data check is complete. A leader of version 5 or older drops it.
+	// LostShard is the highest shard that the buckets last needed while the map lacked it, or 0. It stays until that
+	// shard has started, and a later data check is complete. A leader of version 5 or older drops it.
 	LostShard ashlar.ShardID
 	// PartitionClosed: a data check has met a partition that rejects requests, and none has read all partitions since.
 	// A leader of version 5 or older drops it.
