@@ -51,3 +51,10 @@ func (s *Machine) hearClosedPartition(failure string) {
 		set(s, func(m *topology.Map) *bool { return &m.PartitionClosed }, closed)
 	}
 }
+
+// takeLostShard adds what the map on the data disks knows to what an outdated quorum knows.
+func (s *Machine) takeLostShard(saved *topology.Map) {
+	m := s.edit()
+	m.LostShard, s.check.lostFrom = max(m.LostShard, saved.LostShard), 0
+	m.PartitionClosed = m.PartitionClosed || saved.PartitionClosed
+}

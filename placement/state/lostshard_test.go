@@ -6,6 +6,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 )
 
 func TestAnAddedShardThatABucketNeededAwaitsADataCheck(t *testing.T) {
@@ -94,5 +95,23 @@ func TestAShardThatIsNotNeededAnyMoreDoesNotHideALowerOne(t *testing.T) {
 	r.run(time.Second)
 	if !r.s.Facts().Check.LostShard {
 		t.Error("the added shard awaits no check")
+	}
+}
+
+func TestAnOlderQuorumLearnsOfALostShardFromTheSavedMap(t *testing.T) {
+	for name, mark := range map[string]func(*topology.Map){
+		"a lost shard":       func(m *topology.Map) { m.LostShard = 1 },
+		"a closed partition": func(m *topology.Map) { m.PartitionClosed = true },
+	} {
+		r := newShardRig(t, 1)
+		r.settle()
+		saved := r.s.Current().Clone()
+		saved.Epoch++
+		laterChanges["a shard is added"](saved)
+		mark(saved)
+		r.must(r.s.Adopt(r.now, saved))
+		if m := r.s.Pending(); m.LostShard != saved.LostShard || m.PartitionClosed != saved.PartitionClosed {
+			t.Errorf("%s: the map has LostShard %d and PartitionClosed %v", name, m.LostShard, m.PartitionClosed)
+		}
 	}
 }

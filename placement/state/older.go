@@ -166,6 +166,7 @@ func (s *Machine) takeLayout(now time.Time, saved *topology.Map) {
 		m.Settings, m.Tables, m.Groups = saved.Settings, saved.Tables, saved.Groups
 	}
 	s.takeSavedShards(saved)
+	s.takeLostShard(saved)
 	for i := range m.Groups {
 		m.Groups[i].Moved = s.nextEpoch()
 	}
