@@ -203,6 +203,8 @@ func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
 			}
 			s.machine.HearMissingShard(missing)
 			s.machine.Tick(now)
+			online, mayBeHidden := s.gatewayPresence()
+			s.machine.HearGateways(now, online, mayBeHidden)
 			lowest, complete := s.lowestLevel()
 			s.machine.HearLevel(time.Now(), lowest, complete)
 			s.machine.AllowPartitionMoves(lowest < topology.Level3 || s.doubtfulMember() != "")

@@ -68,6 +68,16 @@ func (s *scheduler) watching() []*wire.Service {
 	return all
 }
 
+// gatewayPresence reports whether a gateway watches a member, and whether version 1 may hide one. Its gateways
+// look like its daemons and commands, and its members do not report their watchers.
+func (s *scheduler) gatewayPresence() (online, mayBeHidden bool) {
+	for _, w := range s.watching() {
+		online = online || w.GetRole() == string(wire.RoleGateway)
+		mayBeHidden = mayBeHidden || w.GetRole() == ""
+	}
+	return online, mayBeHidden || len(s.membersBelow(topology.Level2)) > 0
+}
+
 // links adds the links that gateways report as down to those of the hosts.
 func (s *scheduler) links(ofHosts []health.Link) []health.Link {
 	all := slices.Clone(ofHosts)

@@ -78,6 +78,7 @@ const (
 
 	RecoveryUnfinished = "RECOVERY_UNFINISHED"
 	ProvisionFailed    = "PROVISION_FAILED"
+	NoGateway          = "NO_GATEWAY"
 
 	SiteBehind    = "SITE_BEHIND"
 	SiteConflicts = "SITE_CONFLICTS"
@@ -109,6 +110,7 @@ func Names() []string {
 		QuorumLost,
 		ServiceTooOld,
 		KeyringMismatch,
+		NoGateway,
 		SiteNoPrimary,
 		SiteNotJoined,
 		PartitionSuspected,
@@ -191,6 +193,7 @@ func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared []machine, l
 	r.hosts()
 	r.maintenance()
 	r.fullVolumes()
+	r.noGateway() // after its possible causes
 	r.siteRoles()
 	r.journal()
 	r.failed()

@@ -86,6 +86,15 @@ func (st Status) noGatewayHasKeys() bool {
 	return len(st.Gateways) > 0 && !slices.ContainsFunc(st.Gateways, func(g Gateway) bool { return !g.KeyringMismatch })
 }
 
+// noGateway raises that all gateways are offline. It makes the cluster DEGRADED and not UNAVAILABLE, which would
+// hide AT RISK, and tells commands and the other site that data may be missing.
+func (r *raiser) noGateway() {
+	if r.m.GatewaysOffline && r.st.Formed && r.f.Heard && len(r.st.Gateways) == 0 {
+		r.add(NoGateway, "", "start ashlar-gateway on the servers that serve S3; if it fails or already runs, see journalctl -u ashlar-gateway",
+			"No gateway serves S3: for more than a minute, all have been stopped or unable to reach the placement quorum.")
+	}
+}
+
 // keyrings raises the gateways that do not serve because of their keyring.
 func (r *raiser) keyrings() {
 	wrong := slices.DeleteFunc(gatewaysOf(r.f.Services), func(s Service) bool { return s.Gateway.KeyringMismatch == "" })

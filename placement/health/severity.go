@@ -18,7 +18,7 @@ const (
 
 // critical codes stop reads or writes, or may hide that they stop.
 var critical = []string{StripesUnreadable, GroupsUnreadable, ShardsLost, ShardsRolledBack, ShardsUnavailable, QuorumOutdated, ShardsMissing, RecoveryUnfinished, QuorumLost, KeyringMismatch, Full, WritesRefused, StateDirFull,
-	SiteNoPrimary, SiteNotJoined}
+	NoGateway, SiteNoPrimary, SiteNotJoined}
 
 // Severity returns that of a code that is raised.
 func (c Code) Severity() Severity {

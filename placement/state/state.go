@@ -245,6 +245,7 @@ type Machine struct {
 	pace     pace
 	seats    seats
 	failing  failing
+	gateways gatewaySilence
 	progress progress
 	check    check
 	levels   levels

@@ -280,6 +280,9 @@ type Map struct {
 	// PartitionClosed: a data check has met a partition that rejects requests, and none has read all partitions since.
 	// A leader of version 5 or older drops it.
 	PartitionClosed bool
+	// HadGateway is set when the first gateway follows the map of the formed cluster. GatewaysOffline is set once
+	// none has done so for a while, and until one does. A leader of version 5 or older drops both.
+	HadGateway, GatewaysOffline bool
 	// Revoked are the certificates that no service accepts.
 	Revoked []Revocation
 	// PartitionsMove: all services understand buckets whose partitions have split or moved. An

@@ -18,6 +18,7 @@ func FromMap(m *topology.Map) *Map {
 		Cluster: bytes16(m.Cluster), Name: m.Name, Epoch: uint64(m.Epoch),
 		Settings: fromSettings(m.Settings),
 		NextHost: uint32(m.NextHost), NextReplica: uint64(m.NextReplica), Restore: fromRestore(m.Restore), Generation: m.Generation,
+		HadGateway: m.HadGateway, GatewaysOffline: m.GatewaysOffline,
 		Hosts: fromHosts(m), Revoked: fromRevoked(m.Revoked), PartitionsMove: m.PartitionsMove, PartitionsMoved: m.PartitionsMoved, Tables: fromTables(m),
 		Level: uint32(m.Level), LevelSince: uint64(m.LevelSince), StoredFormats: uint32(m.Stored), Revised: uint64(m.Revised), CheckDue: m.CheckDue,
 		LostShard: uint32(m.LostShard), PartitionClosed: m.PartitionClosed,
@@ -87,6 +88,7 @@ func toMap(w *Map) (*topology.Map, error) {
 	m := &topology.Map{
 		Name: w.GetName(), Epoch: ashlar.Epoch(w.GetEpoch()), Revised: ashlar.Epoch(w.GetRevised()), Revoked: toRevoked(w.GetRevoked()),
 		NextHost: ashlar.HostID(w.GetNextHost()), NextReplica: ashlar.ReplicaID(w.GetNextReplica()), Generation: w.GetGeneration(),
+		HadGateway: w.GetHadGateway(), GatewaysOffline: w.GetGatewaysOffline(),
 		PartitionsMove: w.GetPartitionsMove(), PartitionsMoved: w.GetPartitionsMoved(), Level: topology.Level(w.GetLevel()),
 		LevelSince: ashlar.Epoch(w.GetLevelSince()), Stored: topology.StoredFormats(w.GetStoredFormats()), CheckDue: w.GetCheckDue(),
 		LostShard: ashlar.ShardID(w.GetLostShard()), PartitionClosed: w.GetPartitionClosed(),

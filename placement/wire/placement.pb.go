@@ -5813,6 +5813,8 @@ type Map struct {
 	Tables          []*Table `protobuf:"bytes,15,rep,name=tables,proto3" json:"tables,omitempty"`
 	PartitionsMove  bool     `protobuf:"varint,40,opt,name=partitions_move,json=partitionsMove,proto3" json:"partitions_move,omitempty"`
 	PartitionsMoved bool     `protobuf:"varint,41,opt,name=partitions_moved,json=partitionsMoved,proto3" json:"partitions_moved,omitempty"`
+	HadGateway      bool     `protobuf:"varint,42,opt,name=had_gateway,json=hadGateway,proto3" json:"had_gateway,omitempty"`
+	GatewaysOffline bool     `protobuf:"varint,43,opt,name=gateways_offline,json=gatewaysOffline,proto3" json:"gateways_offline,omitempty"`
 	// The lowest feature level of all services; 0 if it is not known.
 	Level      uint32 `protobuf:"varint,50,opt,name=level,proto3" json:"level,omitempty"`
 	LevelSince uint64 `protobuf:"varint,51,opt,name=level_since,json=levelSince,proto3" json:"level_since,omitempty"`
@@ -5966,6 +5968,20 @@ func (x *Map) GetPartitionsMove() bool {
 func (x *Map) GetPartitionsMoved() bool {
 	if x != nil {
 		return x.PartitionsMoved
+	}
+	return false
+}
+
+func (x *Map) GetHadGateway() bool {
+	if x != nil {
+		return x.HadGateway
+	}
+	return false
+}
+
+func (x *Map) GetGatewaysOffline() bool {
+	if x != nil {
+		return x.GatewaysOffline
 	}
 	return false
 }
@@ -7997,7 +8013,7 @@ const file_placement_proto_rawDesc = "" +
 	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\x12\x1d\n" +
 	"\n" +
 	"map_format\x18\x14 \x01(\rR\tmapFormat\x128\n" +
-	"\brejected\x18\x15 \x03(\v2\x1c.ashlar.placement.v1.ServiceR\brejected\"\xc8\a\n" +
+	"\brejected\x18\x15 \x03(\v2\x1c.ashlar.placement.v1.ServiceR\brejected\"\x94\b\n" +
 	"\x03Map\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -8017,7 +8033,10 @@ const file_placement_proto_rawDesc = "" +
 	"\arevoked\x18\f \x03(\v2\x1f.ashlar.placement.v1.RevocationR\arevoked\x122\n" +
 	"\x06tables\x18\x0f \x03(\v2\x1a.ashlar.placement.v1.TableR\x06tables\x12'\n" +
 	"\x0fpartitions_move\x18( \x01(\bR\x0epartitionsMove\x12)\n" +
-	"\x10partitions_moved\x18) \x01(\bR\x0fpartitionsMoved\x12\x14\n" +
+	"\x10partitions_moved\x18) \x01(\bR\x0fpartitionsMoved\x12\x1f\n" +
+	"\vhad_gateway\x18* \x01(\bR\n" +
+	"hadGateway\x12)\n" +
+	"\x10gateways_offline\x18+ \x01(\bR\x0fgatewaysOffline\x12\x14\n" +
 	"\x05level\x182 \x01(\rR\x05level\x12\x1f\n" +
 	"\vlevel_since\x183 \x01(\x04R\n" +
 	"levelSince\x12%\n" +

@@ -86,6 +86,17 @@ groups:
             enlarge the volume of the state directory. For WRITES_REFUSED, bring hosts and disks back. See
             docs/reference/health-codes.md#capacity.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarwritesrefused
+      - alert: AshlarNoGateway
+        expr: max without (instance) (ashlar_health{code="NO_GATEWAY",severity!=""}) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: No gateway serves S3
+          description: All gateways are stopped, or cannot reach the placement quorum.
+          remedy: >-
+            Start `ashlar-gateway` on the servers that serve S3. If a gateway fails or already runs, read its log. See
+            docs/reference/health-codes.md#no_gateway.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnogateway
       - alert: AshlarQuorumLost
         expr: max without (instance, member) (ashlar_placement_has_leader) == 0
         for: 2m

@@ -269,6 +269,27 @@ func TestGateways(t *testing.T) {
 	})
 }
 
+func TestLastGatewayIsOneMessage(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		online := func() { c.locked(func() { c.gateways, c.codes = []health.Gateway{{Name: "h0"}}, nil }) }
+		c.raise(code(health.NoGateway, "")) // since before alerts were set
+		c.expect(6*minute, "] NO_GATEWAY\n")
+		online()
+		c.expect(3*minute, "] Resolved: NO_GATEWAY\n")
+
+		c.locked(func() { c.gateways = nil })
+		c.expect(minute)
+		c.raise(code(health.NoGateway, ""))
+		c.expect(20*minute, "] GATEWAY_DOWN h0\n", "RELATED NO_GATEWAY")
+		online()
+		c.expect(20*minute, "] Resolved: GATEWAY_DOWN h0\n")
+
+		c.locked(func() { c.gateways, c.maintenance = nil, []string{"h0"} })
+		c.raise(code(health.NoGateway, ""))
+		c.expect(20 * minute)
+	})
+}
+
 func TestWithoutQuorum(t *testing.T) {
 	play(t, 5, func(c *cluster) {
 		c.raise(failed)

@@ -57,6 +57,8 @@ func (s *survey) explained(c health.Code) bool {
 		return s.maintenance[c.Subject] || s.offline[c.Subject]
 	case gatewayDown:
 		return s.maintenance[c.Subject] || s.offline[c.Subject] && len(s.Status.Gateways) > 0
+	case health.NoGateway:
+		return len(s.expected) > 0 || s.allInMaintenance() // GATEWAY_DOWN names each expected one
 	case health.QuorumLost:
 		return s.allInMaintenance()
 	case health.GroupsUnreadable, health.StripesUnreadable, health.ShardsUnavailable, health.WritesRefused, health.JournalBehind:

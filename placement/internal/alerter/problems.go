@@ -80,20 +80,21 @@ type survey struct {
 	disks       map[string]disk // by name
 	offline     map[string]bool // hosts
 	maintenance map[string]bool
-	missing     []string        // gateways
+	expected    []string        // gateways
+	missing     []string        // those of them that are offline
 	warnings    map[string]bool // the health codes that are more than notices
 }
 
 // newSurvey takes the members that do not respond. It only reads the ledger.
 func newSurvey(v View, p policy, l ledger, silent []string) *survey {
-	s := &survey{View: v, now: time.Now(), delay: p.Settings.Delay()}
+	s := &survey{View: v, now: time.Now(), delay: p.Settings.Delay(), expected: l.Gateways}
 	s.index()
 	for _, c := range v.Status.Codes {
 		s.addCode(c, silent)
 	}
 	if s.complete() {
 		s.addHosts()
-		s.addGateways(l.Gateways)
+		s.addGateways()
 		s.addUnpolled(l.Watched)
 		if v.Status.Verdict == health.AtRisk {
 			s.add(health.Code{Code: atRisk, Summary: "So little redundancy is left that further failures can lose data.", Next: v.Status.Next()})
@@ -167,8 +168,8 @@ func (s *survey) addHosts() {
 	}
 }
 
-func (s *survey) addGateways(expected []string) {
-	for _, name := range expected {
+func (s *survey) addGateways() {
+	for _, name := range s.expected {
 		if !slices.ContainsFunc(s.Status.Gateways, func(g health.Gateway) bool { return g.Name == name }) {
 			s.missing = append(s.missing, name)
 			c := health.Code{Code: gatewayDown, Subject: name, Summary: "The gateway " + name + " is offline.", Next: s.worded("systemctl status ashlar-gateway on " + name)}

@@ -45,9 +45,10 @@ func raised(st health.Status, codes ...string) *health.Code {
 }
 
 // outages returns the critical health codes of a status that have no rule of their own in conclude.
-// Requests fail under them although the data check may be clean.
+// Requests fail under them although the data check may be clean. NO_GATEWAY is left out, because
+// gateways are often started only after a recovery.
 func outages(st health.Status) []health.Code {
-	ownRule := append([]string{health.SiteNoPrimary, health.SiteNotJoined}, blocking...)
+	ownRule := append([]string{health.SiteNoPrimary, health.SiteNotJoined, health.NoGateway}, blocking...)
 	return slices.DeleteFunc(slices.Clone(st.Codes), func(c health.Code) bool {
 		return c.Severity() != health.Critical || slices.Contains(ownRule, c.Code)
 	})

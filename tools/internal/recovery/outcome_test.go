@@ -43,7 +43,7 @@ func TestOnlyACleanCheckAndStatusEndARecovery(t *testing.T) {
 func TestNoCriticalCodeEndsInAnAllClear(t *testing.T) {
 	for _, name := range health.Names() {
 		code := health.Code{Code: name, Next: "its remedy"}
-		critical := code.Severity() == health.Critical
+		critical := code.Severity() == health.Critical && name != health.NoGateway // a recovery must succeed without gateways
 		for _, changed := range []bool{false, true} {
 			var out strings.Builder
 			r := &Run{Out: &out}

@@ -440,6 +440,19 @@ tests:
             value: 1
           - labels: '{alertname="AshlarBackupOld",severity="ticket"}'
             value: 1
+  - name: all gateways are offline
+    interval: 1m
+    input_series:
+      - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="DEGRADED"}'
+        values: '1x30'
+      - series: 'ashlar_health{instance="p1",job="ashlar",code="NO_GATEWAY",severity="critical",subject=""}'
+        values: '1x30'
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - labels: '{alertname="AshlarNoGateway",severity="page"}'
+            value: 1
   - name: no site is the primary
     interval: 1m
     input_series:

@@ -1,0 +1,36 @@
+package state
+
+import (
+	"time"
+
+	"ashlar/placement/topology"
+)
+
+// gatewaysOfflineAfter is longer than the restart of a gateway, and than its search for another placement member.
+const gatewaysOfflineAfter = time.Minute
+
+// gatewaySilence is how long this machine has listened without hearing of a gateway.
+type gatewaySilence struct {
+	length time.Duration
+	asOf   time.Time
+}
+
+// HearGateways keeps Map.HadGateway and Map.GatewaysOffline. Online says that a gateway follows the map, and
+// mayBeHidden that one could do so unrecognized, which proves neither that there is one nor that there is none.
+func (s *Machine) HearGateways(now time.Time, online, mayBeHidden bool) {
+	elapsed := min(now.Sub(s.gateways.asOf), sleepMax) // a leader that was asleep has not listened
+	s.gateways.asOf = now
+	switch m := s.Map(); {
+	case !m.Formed(): // gateways are not needed yet, as during a restore
+		s.gateways.length = 0
+	case online || mayBeHidden:
+		s.gateways.length = 0
+		set(s, func(m *topology.Map) *bool { return &m.HadGateway }, m.HadGateway || online)
+		set(s, func(m *topology.Map) *bool { return &m.GatewaysOffline }, false)
+	case m.HadGateway && !m.GatewaysOffline:
+		s.gateways.length += elapsed
+		if s.gateways.length > gatewaysOfflineAfter {
+			s.edit().GatewaysOffline = true
+		}
+	}
+}

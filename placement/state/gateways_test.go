@@ -1,0 +1,67 @@
+package state
+
+import (
+	"testing"
+	"time"
+)
+
+// passWithGateways lets time pass, and tells the leader of the gateways at every tick.
+func (c *crew) passWithGateways(d time.Duration, online, mayBeHidden bool) {
+	c.t.Helper()
+	for range d / crewTick {
+		c.s.HearGateways(c.now, online, mayBeHidden)
+		c.pass(crewTick)
+	}
+}
+
+func TestGatewaysAreMissedAfterAMinute(t *testing.T) {
+	c := newCrew(t)
+	offline := func(d time.Duration) { c.passWithGateways(d, false, false) }
+	offline(5 * time.Minute)
+	c.says("-NO_GATEWAY") // there never was one
+
+	for range 3 { // restarts do not add up
+		c.passWithGateways(time.Second, true, false)
+		offline(55 * time.Second)
+		c.says("-NO_GATEWAY")
+	}
+	c.s = New(c.cfg, c.s.Current(), c.now)
+	offline(55 * time.Second)
+	c.says("-NO_GATEWAY") // the gateways may be looking for the new leader
+	offline(10 * time.Second)
+	c.says("NO_GATEWAY")
+
+	c.s = New(c.cfg, c.s.Current(), c.now)
+	offline(time.Second)
+	c.says("NO_GATEWAY")
+	c.passWithGateways(time.Second, true, false)
+	c.says("-NO_GATEWAY")
+
+	c.now = c.now.Add(time.Hour) // the leader was suspended
+	offline(55 * time.Second)
+	c.says("-NO_GATEWAY")
+}
+
+func TestServicesOfVersion1ProveNothingAboutGateways(t *testing.T) {
+	c := newCrew(t)
+	c.passWithGateways(time.Second, false, true)
+	c.passWithGateways(2*time.Minute, false, false)
+	c.says("-NO_GATEWAY")
+	c.passWithGateways(time.Second, true, false)
+	c.passWithGateways(2*time.Minute, false, true)
+	c.says("-NO_GATEWAY")
+	c.passWithGateways(2*time.Minute, false, false)
+	c.says("NO_GATEWAY")
+}
+
+func TestGatewaysAreNotMissedDuringARestore(t *testing.T) {
+	c := newCrew(t)
+	c.passWithGateways(time.Second, true, false)
+	c.s.edit().Restore.Importing = true
+	c.passWithGateways(2*time.Minute, false, false)
+	c.s.edit().Restore.Importing = false
+	c.passWithGateways(55*time.Second, false, false)
+	c.says("-NO_GATEWAY")
+	c.passWithGateways(10*time.Second, false, false)
+	c.says("NO_GATEWAY")
+}
