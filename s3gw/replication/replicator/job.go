@@ -103,6 +103,7 @@ func (s *sender) jobsOf(c *store.Change) (jobs []job) {
 		switch {
 		case unflagged(c, e) && !s.target.LifecycleMarkers:
 		case e.Before != nil && e.After != nil && c.Origin.Operation == store.OperationLifecycle: // a transition
+		case e.After == nil && c.Origin.Operation == store.OperationSite: // a lifecycle rule may have deleted it there
 		case e.After == nil && c.Origin.Operation != store.OperationLifecycle && s.removes(e.Before):
 			r := &e.Before.Replication
 			bypass := e.Before.Lock.Governed(c.At) || s.bypassed(e.Before)

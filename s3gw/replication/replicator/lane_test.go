@@ -537,3 +537,19 @@ func runLaneModel(t *testing.T, seed uint64) {
 		}
 	}
 }
+
+// A promoted standby cannot tell which of them a lifecycle rule has made.
+func TestDeletionsOfTheOtherSiteAreNotSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newLaneWorld(t, slowKey)
+		w.configure()
+		w.work()
+		version := w.put("key")
+		w.await(StateCurrent)
+		arriving := store.WithOrigin(t.Context(), &store.Origin{Operation: store.OperationSite})
+		_, err := w.source.DeleteObject(arriving, "bucket", "key", version, "", store.Conditions{})
+		w.must(err)
+		w.await(StateCurrent)
+		w.wantCopies("key", version)
+	})
+}
