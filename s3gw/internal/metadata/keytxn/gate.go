@@ -23,7 +23,7 @@ func (ch *Change) commit(ctx context.Context) error {
 	commit := func(txn *meta.Txn) error { return limits.CommitMetered(ctx, ch.Bucket, ch.Partition, ch.Key, txn) }
 	if ch.Pass.Writer == writegate.Primary || ch.Pass.Writer == writegate.Returning {
 		commit = func(txn *meta.Txn) error { return limits.CommitCopied(ctx, ch.Bucket, ch.Partition, ch.Key, txn) }
-	} else if !ch.Rules.Paired || ch.Unrecorded {
+	} else if !ch.Rules.Paired || ch.Unrecorded && !ch.Noted {
 		return commit(&ch.Txn)
 	}
 	if ch.Bucket.Local() {
@@ -62,6 +62,9 @@ func (s *Service) LogAbsence(ctx context.Context, b *catalog.Bucket, key, versio
 // gateWrite derives the log entries and tombstones from the writes themselves, as the feed does.
 func (ch *Change) gateWrite() (*writegate.Write, error) {
 	w := &writegate.Write{Pass: ch.Pass, Paired: true}
+	if ch.Noted { // the copy exists whatever this site's role is, and would be made again without its note
+		w.Writer = writegate.Recovery
+	}
 	// The primary may still have a version that a standby evicts. A tombstone would keep it from returning.
 	evicts := (ch.Prepares || ch.Evicts) && ch.Pass.Writer == writegate.Primary
 	edits, err := ch.edits()
@@ -73,7 +76,12 @@ func (ch *Change) gateWrite() (*writegate.Write, error) {
 		if changed == nil {
 			changed = e.Before
 		}
-		w.Log = append(w.Log, writegate.Subject{Object: ch.Bucket.SubjectOf(ch.Key, changed)}.Changed(ch.At))
+		o := ch.Bucket.SubjectOf(ch.Key, changed)
+		if ch.Noted {
+			w.Log = append(w.Log, o.Noted(ch.At))
+			continue
+		}
+		w.Log = append(w.Log, writegate.Subject{Object: o}.Changed(ch.At))
 		stays := func(o objectRow) bool { return bytes.Equal(o.m.Version, e.Before.Version) }
 		if e.Before != nil && !evicts && !slices.ContainsFunc(ch.written, stays) {
 			w.Tombstones = append(w.Tombstones, ch.Bucket.ObjectOf(ch.Key, e.Before).Tombstone(ch.At))

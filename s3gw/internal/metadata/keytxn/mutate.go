@@ -40,7 +40,8 @@ type Change struct {
 	targets      []string       // the targets that it queues events for
 	expected     []*meta.Row    // what it has read beside cur, and depends on
 	written      []objectRow    // only where the partition has a feed, or is paired
-	Unrecorded   bool           // it is no change for the feed
+	Unrecorded   bool           // it is no change for the feed, nor for the log of a pair
+	Noted        bool           // it changes only the notes of bucket replication, which a standby needs too
 	Repeated     bool           // an earlier attempt was disturbed
 	Bucket       *catalog.Bucket
 	ForeignID    bool           // the version has its id from elsewhere, where another key may have it too

@@ -70,7 +70,8 @@ func (s *Service) Version(ctx context.Context, b *catalog.Bucket, key string, id
 func (s *Service) SetDelivery(ctx context.Context, b *catalog.Bucket, key string, id row.VersionID, next *row.Delivery) error {
 	return storeerr.Wrap("set delivery", storeerr.Subject(b.Name, key), s.changeByID(ctx, b, key, id, func(ch *keytxn.Change, m *row.Object) error {
 		others := slices.DeleteFunc(m.Replication.Deliveries, func(old *row.Delivery) bool { return old.Remote == next.Remote })
-		m.Replication.Deliveries, ch.Unrecorded = append(others, next), true
+		m.Replication.Deliveries = append(others, next)
+		ch.Unrecorded, ch.Noted = true, true
 		return nil
 	}))
 }
@@ -79,7 +80,8 @@ func (s *Service) SetDelivery(ctx context.Context, b *catalog.Bucket, key string
 // Errors: ErrNoSuchVersion.
 func (s *Service) SetByLifecycle(ctx context.Context, b *catalog.Bucket, key string, id row.VersionID) error {
 	return storeerr.Wrap("flag marker", storeerr.Subject(b.Name, key), s.changeByID(ctx, b, key, id, func(ch *keytxn.Change, m *row.Object) error {
-		m.Replication.ByLifecycle, ch.Unrecorded = m.DeleteMarker, true
+		m.Replication.ByLifecycle = m.DeleteMarker
+		ch.Unrecorded, ch.Noted = true, true
 		return nil
 	}))
 }

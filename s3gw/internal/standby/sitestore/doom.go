@@ -244,9 +244,7 @@ func (m *Mirror) Purge(ctx context.Context, session uint64, task writegate.Entry
 			next.NullVersion = true
 		}
 		if !b.Local() {
-			if err := reportDeletion(ch, next); err != nil {
-				return err
-			}
+			return keepDeleted(ch, found, next)
 		}
 		return replace(ch, found, next)
 	})
@@ -256,8 +254,13 @@ func (m *Mirror) Purge(ctx context.Context, session uint64, task writegate.Entry
 	return err
 }
 
-func reportDeletion(ch *keytxn.Change, m *row.Object) error {
+// keepDeleted stores m as the row of a version that the former primary has deleted, and reports the conflict. That
+// site may have deleted the version's replicas too, so bucket replication must look for them again.
+func keepDeleted(ch *keytxn.Change, found keytxn.Version, m *row.Object) error {
+	for _, d := range m.Replication.GetDeliveries() {
+		d.Digest = 0
+	}
 	c := replicastore.NewConflict(ch, replication.ConflictDeletion, m.Version)
 	c.Current, c.Detail = replicastore.ConflictVersion(m, false), "the former primary deleted or overwrote this version; it was kept"
-	return replicastore.Report(&ch.Txn, c)
+	return errors.Join(replicastore.Report(&ch.Txn, c), replace(ch, found, m))
 }

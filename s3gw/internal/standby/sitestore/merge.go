@@ -63,12 +63,12 @@ func (m *Mirror) Merge(ctx context.Context, how writegate.Merge, v *VersionState
 				ch.Puts = append(ch.Puts, v.Tombstone(ch.At))
 				return nil
 			case v.Version != row.VersionID{}:
-				return reportDeletion(ch, found.Row)
+				return keepDeleted(ch, found, proto.CloneOf(found.Row))
 			case witness == nil: // it may have deleted another null version than this one
 				result.Rivals = []row.VersionID{row.VersionID(found.Row.Version)}
 				return storeerr.ErrIdle
 			case witness.dropped(found.Row):
-				return reportDeletion(ch, found.Row)
+				return keepDeleted(ch, found, proto.CloneOf(found.Row))
 			}
 			c := replicastore.NewConflict(ch, replication.ConflictDeletion, found.Row.Version)
 			c.Current, c.Unseen = replicastore.ConflictVersion(found.Row, false), true
@@ -120,9 +120,7 @@ func (m *Mirror) Merge(ctx context.Context, how writegate.Merge, v *VersionState
 			named := proto.CloneOf(null.Row)
 			named.NullVersion, ch.Prepares = false, true
 			if deleted {
-				if err := reportDeletion(ch, named); err != nil {
-					return err
-				}
+				return keepDeleted(ch, null, named)
 			}
 			return replace(ch, null, named)
 		}

@@ -196,6 +196,15 @@ func agreed(m *row.Object) *row.Object {
 	return out
 }
 
+// notesDigest covers the notes of bucket replication, which agreed leaves out. It is nil if a version has none.
+func notesDigest(m *row.Object) []byte {
+	notes := &row.Replication{Deliveries: m.Replication.GetDeliveries(), ByLifecycle: m.Replication.GetByLifecycle()}
+	if proto.Size(notes) == 0 {
+		return nil
+	}
+	return digestOf(notes, ashlar.BucketID{})
+}
+
 func digestOf(m proto.Message, id ashlar.BucketID) []byte {
 	value, _ := proto.MarshalOptions{Deterministic: true}.Marshal(m) // it was decoded, so it can be encoded
 	sum := sha256.Sum256(append(value, id[:]...))
@@ -341,7 +350,8 @@ func (m *Mirror) versionsOf(ctx context.Context, b *catalog.Bucket, after []byte
 		o := b.SubjectOf(key, found)
 		place := versionPlace(o, found.Version)
 		if !doomed(found) {
-			items = append(items, writegate.Item{Subject: writegate.Subject{Object: o}, Position: place, Digest: digestOf(agreed(found), b.ID), Modified: rowconv.FromNS(found.ModifiedNs)})
+			items = append(items, writegate.Item{Subject: writegate.Subject{Object: o}, Position: place,
+				Digest: digestOf(agreed(found), b.ID), Notes: notesDigest(found), Modified: rowconv.FromNS(found.ModifiedNs)})
 		}
 		seen++
 		if seen >= limit {

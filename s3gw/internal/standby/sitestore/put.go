@@ -389,7 +389,10 @@ func update(ch *keytxn.Change, found keytxn.Version, want *row.Object) error {
 		m.Lock = rowconv.RowLock(rowconv.JoinLocks(wanted, rowconv.Lock{Mode: own.Mode, Until: own.Until}, ch.At))
 	}
 	if proto.Equal(agreed(m), agreed(old)) {
-		return storeerr.ErrIdle
+		if bytes.Equal(notesDigest(m), notesDigest(old)) {
+			return storeerr.ErrIdle
+		}
+		ch.Unrecorded = true // as at the primary
 	}
 	return replace(ch, found, m)
 }

@@ -313,7 +313,7 @@ func (s *Service) yield(ctx context.Context, other standing) (waiting string, er
 		case s.now().Sub(st.Complete) > yieldLagMax:
 			waiting = "this site is complete only up to " + st.Complete.Format(time.DateTime) + " UTC"
 		case st.YieldUntil.IsZero():
-			st.action = "Pause"
+			st.action, st.PausedAt = "Pause", s.now()
 			fallthrough
 		default:
 			if until := s.now().Add(yieldFor); until.Sub(st.YieldUntil) > time.Second {
@@ -330,9 +330,11 @@ func (s *Service) yield(ctx context.Context, other standing) (waiting string, er
 	}
 	paused := s.now()
 	const sending = "the primary has paused writes, and is sending the rest"
-	for shard := range ashlar.ShardID(st.Shards) {
-		page, err := s.rows.Scan(ctx, shard, meta.ScanRequest{Start: writegate.Key(writegate.SortLog), End: writegate.Key(writegate.SortLog + 1), Limit: 1, KeysOnly: true})
-		if err != nil || len(page.Rows) > 0 {
+	if waits, err := s.hasRows(ctx, st, writegate.SortLog); waits || err != nil {
+		return sending, err
+	}
+	if !st.notesHandedOver() {
+		if waits, err := s.hasRows(ctx, st, writegate.SortNote); waits || err != nil {
 			return sending, err
 		}
 	}
@@ -347,6 +349,23 @@ func (s *Service) yield(ctx context.Context, other standing) (waiting string, er
 		return nil
 	})
 	return waiting, err
+}
+
+// notesHandedOver reports whether the primary is paused, and the standby has the notes from before the pause. Bucket
+// replication goes on meanwhile, so a switch-over that waited for its later notes might never end.
+func (st *state) notesHandedOver() bool {
+	return st.mode() == writegate.Paused && st.Complete.After(st.PausedAt)
+}
+
+// hasRows reports whether any shard has a row of a sort.
+func (s *Service) hasRows(ctx context.Context, st *state, sort byte) (bool, error) {
+	for shard := range ashlar.ShardID(st.Shards) {
+		page, err := s.rows.Scan(ctx, shard, meta.ScanRequest{Start: writegate.Key(sort), End: writegate.Key(sort + 1), Limit: 1, KeysOnly: true})
+		if err != nil || len(page.Rows) > 0 {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 // Remove takes this site out of its pair. It keeps all that it has, and accepts writes. A standby

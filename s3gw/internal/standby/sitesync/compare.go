@@ -57,6 +57,11 @@ func (p pairing) item() *writegate.Item {
 
 func (p pairing) differs() bool { return p.result != transfer.Equal }
 
+// onlyNotesDiffer reports whether the sites agree on a version, except for the notes of bucket replication.
+func (p pairing) onlyNotesDiffer() bool {
+	return !p.differs() && p.here != nil && p.there != nil && !bytes.Equal(p.here.Notes, p.there.Notes)
+}
+
 var byDigest = transfer.Comparison[writegate.Item]{
 	Position: func(item *writegate.Item) string { return string(item.Position) },
 	Agree:    func(here, there *writegate.Item) bool { return bytes.Equal(here.Digest, there.Digest) },
@@ -115,7 +120,7 @@ func (s *sender) scan(ctx context.Context) error {
 		if err := s.markBuckets(ctx, own); err != nil {
 			return err
 		}
-		page = slices.DeleteFunc(page, func(p pairing) bool { return !p.differs() })
+		page = slices.DeleteFunc(page, func(p pairing) bool { return !p.differs() && !p.onlyNotesDiffer() })
 		if err := s.logAll(ctx, page); err != nil {
 			return err
 		}
@@ -155,6 +160,10 @@ func (s *Service) markBuckets(ctx context.Context, items []writegate.Item) error
 func (s *Service) logAll(ctx context.Context, page []pairing) error {
 	txn, now := &meta.Txn{}, s.now()
 	for _, p := range page {
+		if p.onlyNotesDiffer() {
+			txn.Puts = append(txn.Puts, p.here.Object.Noted(now))
+			continue
+		}
 		txn.Puts = append(txn.Puts, p.item().Changed(now))
 		if p.here != nil && p.there != nil && !bytes.Equal(p.here.LogKey(), p.there.LogKey()) {
 			txn.Puts = append(txn.Puts, p.there.Changed(now))

@@ -27,6 +27,10 @@
 // Content travels in the background, while the lane offers further batches (inline.go, stage.go). Its
 // entries are pending until it has arrived (lane.go).
 //
+// Bucket replication notes in a version what it has delivered, and a promoted standby needs those notes.
+// The lane of objects sends such a version too, after the log. Its note entry is no part of the log, so
+// a merge does not take it for a client's change, and a gateway of version 5 ignores it.
+//
 // An idle pair reads an empty log, and exchanges only greetings and the time up to which the standby
 // is complete. That is the start of the last pass over each lane, or earlier while an entry is pending.
 //

@@ -18,6 +18,7 @@ import (
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )
@@ -43,6 +44,7 @@ var (
 //   - A standby that is found to have lost content is not complete until it is repaired.
 //   - A standby keeps what a client has destroyed for its delay, unless its own operator consents.
 //   - A standby rejects version 5 while it keeps an overwritten version in a bucket without versioning.
+//   - A complete standby has the notes of bucket replication, and they cause no conflict.
 //   - An operator who follows the status makes the pair complete. Each request that then works at the
 //     primary works after a promotion.
 func TestAgainstModel(t *testing.T) {
@@ -162,6 +164,7 @@ func (h *history) run() {
 			} else if s.other().up() {
 				h.client(s.other())
 			}
+			h.deliver()
 			time.Sleep(pick(h, 0, 0, 30*time.Millisecond, 400*time.Millisecond, 1500*time.Millisecond))
 		}
 		h.strain()
@@ -350,6 +353,21 @@ func (h *history) client(s *site) {
 	}
 	if err == nil && role == standby && s.status().Role == standby {
 		h.t.Errorf("the standby %s has accepted a write", s.name)
+	}
+}
+
+// deliver notes a copy of some version, as bucket replication does at each site that takes itself for the primary.
+func (h *history) deliver() {
+	s := pick(h, h.sites[:]...)
+	if !s.up() {
+		return
+	}
+	st, err := s.any().read(h.t.Context())
+	h.must(err)
+	if all := s.versions("versions", ""); st.mode() == writegate.Open && len(all) > 0 {
+		if s.deliver("versions", pick(h, all...), h.name("copy")) == nil {
+			h.count("deliver", s)
+		}
 	}
 }
 
@@ -607,6 +625,7 @@ func (h *history) observe() {
 func (h *history) checkOutcome() {
 	h.collectConflicts()
 	h.agree()
+	h.agreeOnNotes("versions")
 	first, second := h.sites[0], h.sites[1]
 	if first.status().Role != primary {
 		first, second = second, first

@@ -271,12 +271,17 @@ func (s *Service) entries(ctx context.Context, shard ashlar.ShardID, start, end 
 	return nil
 }
 
-// logOf calls fn for the entries of a lane. It continues with the other shards where one fails.
-func (s *Service) logOf(ctx context.Context, st *state, l writegate.Lane, fn func(*entry) error) (failure error) {
-	shards, prefix := 1, writegate.Key(writegate.SortLog, byte(l))
+// logOf calls fn for the entries of a lane.
+func (s *Service) logOf(ctx context.Context, st *state, l writegate.Lane, fn func(*entry) error) error {
+	shards := 1
 	if l == writegate.Objects {
 		shards = st.Shards
 	}
+	return s.entriesUnder(ctx, shards, writegate.Key(writegate.SortLog, byte(l)), fn)
+}
+
+// entriesUnder calls fn for the rows with a prefix in the first shards. It continues with the others where one fails.
+func (s *Service) entriesUnder(ctx context.Context, shards int, prefix []byte, fn func(*entry) error) (failure error) {
 	for shard := range ashlar.ShardID(shards) {
 		var stop error
 		err := s.entries(ctx, shard, prefix, row.Successor(prefix), func(e *entry) error {
@@ -325,7 +330,7 @@ func (s *sender) pass(ctx context.Context, l *lane) (delivered bool, err error) 
 		batch = nil
 		return nil
 	}
-	err = s.logOf(ctx, st, l.Lane, func(e *entry) error {
+	add := func(e *entry) error {
 		s.stopIfReplaced(ctx, l, e)
 		if l.due(e, s.now()) {
 			batch = append(batch, e)
@@ -334,7 +339,11 @@ func (s *sender) pass(ctx context.Context, l *lane) (delivered bool, err error) 
 			return flush()
 		}
 		return nil
-	})
+	}
+	err = s.logOf(ctx, st, l.Lane, add)
+	if err == nil && l.Lane == writegate.Objects && !st.notesHandedOver() {
+		err = s.entriesUnder(ctx, st.Shards, writegate.Key(writegate.SortNote), add)
+	}
 	if len(batch) < pageRows {
 		err = errors.Join(err, flush())
 	}
@@ -412,6 +421,9 @@ func (s *Service) export(ctx context.Context, batch []*entry) []json.RawMessage 
 			if e.version, e.err = s.objects.Export(ctx, e.Object); errors.Is(e.err, store.ErrNoSuchBucket) {
 				e.err = nil // the copy of a deleted bucket keeps what it has
 				return nil
+			}
+			if e.err == nil && e.IsNote() && e.version.Row == nil {
+				return nil // the deletion has an entry of its own, with the right time
 			}
 			state = versionChange{e.version, e.At}
 		}

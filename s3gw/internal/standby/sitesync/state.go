@@ -237,6 +237,8 @@ type state struct {
 	PromotedWith string `json:",omitempty"`
 	// YieldUntil is when a primary that has paused for a switch-over gives that up.
 	YieldUntil time.Time `json:",omitzero"`
+	// PausedAt is when the last such pause began. Version 5 drops it.
+	PausedAt time.Time `json:",omitzero"`
 	// Rebase is the number of the token with which the standby was last rebased. A scan that needs no rebase raises
 	// it too. Scan is the position of the primary's scan, or nil when that has ended.
 	Rebase int64

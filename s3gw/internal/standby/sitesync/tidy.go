@@ -100,7 +100,12 @@ func (s *Service) clearLog(ctx context.Context, st *state) error {
 	if !st.following() {
 		return nil
 	}
-	return s.sweep(ctx, st, writegate.SortLog, writegate.Pass{Writer: writegate.Primary, Session: st.Step}, forever)
+	return s.sweepLog(ctx, st, writegate.Pass{Writer: writegate.Primary, Session: st.Step}, forever)
+}
+
+// sweepLog is sweep for the log and the note entries.
+func (s *Service) sweepLog(ctx context.Context, st *state, pass writegate.Pass, before time.Time) error {
+	return errors.Join(s.sweep(ctx, st, writegate.SortLog, pass, before), s.sweep(ctx, st, writegate.SortNote, pass, before))
 }
 
 func (s *Service) sweepOld(ctx context.Context, st *state) error {
@@ -110,7 +115,7 @@ func (s *Service) sweepOld(ctx context.Context, st *state) error {
 	}
 	// A new pair may begin meanwhile, and its rows are newer.
 	before := s.now().Add(-clockMargin)
-	return errors.Join(s.sweep(ctx, st, writegate.SortTombstone, anyway, before), s.sweep(ctx, st, writegate.SortLog, anyway, before))
+	return errors.Join(s.sweep(ctx, st, writegate.SortTombstone, anyway, before), s.sweepLog(ctx, st, anyway, before))
 }
 
 // inPages calls fn with the rows of a range, a page at a time, in all shards. It continues after an error.
@@ -137,7 +142,7 @@ func (s *Service) inPages(ctx context.Context, st *state, start, end []byte, fn 
 	return failure
 }
 
-// sweep removes the entries of the log, or the tombstones, that are older than before. sort says which.
+// sweep removes the rows of a sort that are older than before.
 func (s *Service) sweep(ctx context.Context, st *state, sort byte, pass writegate.Pass, before time.Time) error {
 	return s.inPages(ctx, st, writegate.Key(sort), writegate.Key(sort+1), func(page []*entry) error {
 		var old []*entry

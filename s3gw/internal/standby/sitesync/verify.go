@@ -95,6 +95,9 @@ func (v *verification) reportRows(ctx context.Context, page []pairing) error {
 	var again []pairing
 	var found []*replication.Difference
 	for _, p := range page {
+		if v.repair && v.st.Role == primary && p.onlyNotesDiffer() {
+			again = append(again, p)
+		}
 		if !p.differs() {
 			continue
 		}

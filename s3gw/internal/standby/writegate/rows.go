@@ -1,6 +1,7 @@
 package writegate
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -18,6 +19,7 @@ const Kind = 'S'
 // rows of SortRemoval and SortUpload are called tasks: each sort is a queue of work, ordered by time.
 const (
 	SortLog       = 'q'
+	SortNote      = 'n'
 	SortTombstone = 't'
 	SortRemoval   = 'r'
 	SortUpload    = 'u'
@@ -87,6 +89,12 @@ func (s Subject) Changed(at time.Time) meta.Put {
 	return meta.Put{Key: s.LogKey(), Value: append(stamp(at), s.Object.Bucket...)}
 }
 
+// Noted returns the entry which says that bucket replication has changed its notes in a version. It is kept apart from
+// the log, because a merge takes an entry there for a client's change.
+func (o Object) Noted(at time.Time) meta.Put {
+	return meta.Put{Key: o.appendTo(Key(SortNote)), Value: append(stamp(at), o.Bucket...)}
+}
+
 // TombstoneKey is the key of a version's tombstone.
 func (o Object) TombstoneKey() []byte { return o.appendTo(Key(SortTombstone)) }
 
@@ -117,13 +125,16 @@ func stamp(at time.Time) []byte {
 	return binary.BigEndian.AppendUint64(nil, uint64(at.UnixNano()))
 }
 
-// Entry is a row of the log, a tombstone or a task.
+// Entry is a row of the log, a note entry, a tombstone or a task.
 type Entry struct {
 	Subject
 	At time.Time
 	// Stored is the row.
 	Stored meta.Row
 }
+
+// IsNote reports whether the entry is a result of Noted.
+func (e Entry) IsNote() bool { return bytes.HasPrefix(e.Stored.Key, Key(SortNote)) }
 
 // Queued returns the time by which a task is ordered in its queue.
 func (e Entry) Queued() time.Time {
@@ -146,7 +157,7 @@ func Parse(r meta.Row) (Entry, error) {
 		return e, nil
 	case sort == SortLog:
 		rest = rest[1:]
-	case sort != SortTombstone:
+	case sort != SortTombstone && sort != SortNote:
 		rest = rest[min(timeBytes, len(rest)):]
 	}
 	if len(rest) < 2*idBytes+1 {
@@ -163,6 +174,9 @@ type Item struct {
 	Position []byte
 	// Digest is equal at both sites if they agree.
 	Digest []byte
+	// Notes is a digest of what bucket replication has noted in a version, or nil. It is no part of Digest, because a
+	// site of version 5 neither sends nor stores changes of the notes.
+	Notes []byte `json:",omitempty"`
 	// Modified is when a version was written.
 	Modified time.Time `json:",omitzero"`
 }

@@ -16,6 +16,7 @@
 //	'S' 'q' 'i' row    time                   shard 0: an identity's row has changed
 //	'S' 'q' 'b' row    time                   shard 0: a bucket's row has changed
 //	'S' 'q' 'o' O      time, bucket name      a version has changed; zeros mean the null version
+//	'S' 'n' O          time, bucket name      a note entry: the version's notes of bucket replication have changed
 //	'S' 't' O          time                   a tombstone: this site had the version, and dropped it
 //	'S' 'r' time O     time, bucket name      a standby is to remove the version; see Object.Removal
 //	'S' 'u' time O     time, bucket name      an upload holds content from the other site
@@ -101,7 +102,7 @@ type Writer uint8
 const (
 	// Client is a request, or a job that acts for a bucket's owner.
 	Client Writer = iota
-	// Recovery repairs this site's own rows. It is never rejected.
+	// Recovery repairs this site's own rows, or records what has already happened. It is never rejected.
 	Recovery
 	// Primary is what a standby receives.
 	Primary
