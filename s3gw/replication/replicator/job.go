@@ -122,10 +122,13 @@ func (s *sender) jobsOf(c *store.Change) (jobs []job) {
 }
 
 func (s *sender) run(ctx context.Context, j *job) error {
+	o, err := s.feed.Version(ctx, j.Key, j.ID)
 	if j.Remove {
+		if !errors.Is(err, store.ErrNoSuchVersion) { // the other site of a pair may have kept it, and given it back
+			return err
+		}
 		return s.destination().remove(ctx, j.Key, j.ID, j.Copy, j.Bypass)
 	}
-	o, err := s.feed.Version(ctx, j.Key, j.ID)
 	d := o.Replication.Delivery(s.ID())
 	sent, before := false, d.Sent
 	if err == nil && s.due(&o) {
