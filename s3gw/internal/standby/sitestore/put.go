@@ -392,9 +392,18 @@ func update(ch *keytxn.Change, found keytxn.Version, want *row.Object) error {
 		if bytes.Equal(notesDigest(m), notesDigest(old)) {
 			return storeerr.ErrIdle
 		}
-		ch.Unrecorded = true // as at the primary
+		// Bucket replication may have passed the version here. Only the feed leads it back after a promotion.
+		ch.Unrecorded = !losesDelivery(old, m)
 	}
 	return replace(ch, found, m)
+}
+
+// losesDelivery reports whether old has a delivered copy at a remote, and next has none there.
+func losesDelivery(old, next *row.Object) bool {
+	return slices.ContainsFunc(old.Replication.GetDeliveries(), func(was *row.Delivery) bool {
+		stays := func(d *row.Delivery) bool { return d.Remote == was.Remote && d.Digest != 0 }
+		return was.Digest != 0 && !slices.ContainsFunc(next.Replication.GetDeliveries(), stays)
+	})
 }
 
 // replace writes the row of a version again. It keeps its id, but may become or cease to be the

@@ -48,6 +48,18 @@ func (b *inlineBatch) overlaps(e *entry) bool {
 	})
 }
 
+// inFlight reports whether a running batch may store the version that an entry is about.
+func (l *lane) inFlight(e *entry) bool {
+	return slices.ContainsFunc(l.inline, func(b *inlineBatch) bool { return !b.ended() && b.overlaps(e) })
+}
+
+// postpone leaves an entry for the next pass. It reports false if the lane cannot remember any more.
+func (l *lane) postpone(e *entry) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.rememberLocked(e) != nil
+}
+
 // awaitInline waits for the requests in flight that could arrive after a newer state in the batch. If the batch
 // needs a new session, it waits for all requests, because the standby would then reject them.
 func (s *sender) awaitInline(l *lane, batch []*entry) {

@@ -1,6 +1,7 @@
 package sitesync
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -42,6 +43,12 @@ func (s *site) feed(bucket string) *store.Feed {
 	feed, err := s.any().store.OpenFeed(s.w.t.Context(), bucket)
 	s.w.must(err)
 	return feed
+}
+
+func (s *site) feedPosition() string {
+	position, err := s.feed("bucket").Position(s.w.t.Context())
+	s.w.must(err)
+	return fmt.Sprint(position)
 }
 
 // deliver notes that a version has a copy with an id, as bucket replication does.
@@ -112,12 +119,7 @@ func (w *world) undelivered() {
 func TestNotesReachTheStandbyWithoutContentOrFeed(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, east, west *site) {
 		w.undelivered()
-		positions := func() string {
-			ours, errOurs := east.feed("bucket").Position(t.Context())
-			theirs, errTheirs := west.feed("bucket").Position(t.Context())
-			w.must(errors.Join(errOurs, errTheirs))
-			return fmt.Sprint(ours, theirs)
-		}
+		positions := func() string { return east.feedPosition() + " " + west.feedPosition() }
 		before := positions()
 		w.tap.Store(new(func(operation string, _ []byte) error {
 			if hasContent(operation) {
@@ -133,6 +135,48 @@ func TestNotesReachTheStandbyWithoutContentOrFeed(t *testing.T) {
 		}
 		if east.hasNotes() || west.hasNotes() {
 			t.Error("a note entry is left")
+		}
+	})
+}
+
+func TestANoteOfAVersionInFlightDelaysNoOther(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		east.createReplicatedBucket()
+		w.pair(0)
+		w.tap.Store(new(func(operation string, body []byte) error {
+			if operation == opContent && bytes.Contains(body, []byte("slow content")) {
+				time.Sleep(20 * time.Second)
+			}
+			return nil
+		}))
+		east.put("bucket", "k", "slow content"+noise()[:10_000])
+		time.Sleep(3 * time.Second)
+		east.deliverAll()
+		time.Sleep(3 * time.Second)
+		east.put("bucket", "other", "quick")
+		time.Sleep(10 * time.Second)
+		west.has("bucket", "other", "quick")
+		if problem := east.status().Problem; problem != "" {
+			t.Errorf("a problem: %s", problem)
+		}
+		w.sync()
+		west.wantStatus(replication.Completed, replication.Pending)
+	})
+}
+
+// Bucket replication has passed those versions at the former primary. After a failback, only the feed leads it back.
+func TestALostNoteIsAChangeInTheFeed(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		w.undelivered()
+		w.cut.Store(true)
+		east.deliverAll()
+		west.promote(true)
+		before := east.feedPosition()
+		w.cut.Store(false)
+		w.sync()
+		east.wantStatus(replication.Pending, replication.Pending)
+		if east.feedPosition() == before {
+			t.Error("the feed has not moved")
 		}
 	})
 }
@@ -295,19 +339,33 @@ func (s *site) replicate(targets replicator.Targets) {
 	})
 }
 
-func TestAPromotionLeavesTheReplicasAlone(t *testing.T) {
-	integrationtest.Slow(t, "runs two sites in real time")
+// newArchive returns an archive, and the target that leads to it.
+func (w *world) newArchive() (*archive, replicator.Targets) {
 	to := &archive{}
 	server := httptest.NewServer(to)
-	defer server.Close()
-	w := newWorld(t)
-	east, west := w.sites[0], w.sites[1]
-	secret := filepath.Join(t.TempDir(), "secret")
+	w.t.Cleanup(server.Close)
+	secret := filepath.Join(w.t.TempDir(), "secret")
 	w.must(os.WriteFile(secret, []byte("hidden"), 0o600))
 	targets, err := replicator.Open([]replicator.Config{{Name: "archive", Endpoint: server.URL, AccessKey: "key", SecretFile: secret, DeleteVersions: true}})
 	w.must(err)
-	defer targets.Close()
+	w.t.Cleanup(targets.Close)
+	return to, targets
+}
 
+func (a *archive) want(t *testing.T, changes ...string) {
+	t.Helper()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !slices.Equal(a.changes, changes) {
+		t.Errorf("the archive got %q, want %q", a.changes, changes)
+	}
+}
+
+func TestAPromotionLeavesTheReplicasAlone(t *testing.T) {
+	integrationtest.Slow(t, "runs two sites in real time")
+	w := newWorld(t)
+	east, west := w.sites[0], w.sites[1]
+	to, targets := w.newArchive()
 	east.createReplicatedBucket()
 	w.pair(0)
 	expired := east.put("bucket", "k", "expired")
@@ -317,16 +375,32 @@ func TestAPromotionLeavesTheReplicasAlone(t *testing.T) {
 	east.replicate(targets)
 	w.sync()
 	byRule := store.WithOrigin(t.Context(), &store.Origin{Operation: store.OperationLifecycle})
-	_, err = east.any().store.DeleteObject(byRule, "bucket", "k", expired.Version, "", store.Conditions{})
+	_, err := east.any().store.DeleteObject(byRule, "bucket", "k", expired.Version, "", store.Conditions{})
 	w.must(err)
 	west.promote(false)
 	west.wantStatus(replication.Completed, replication.Completed)
 	west.put("bucket", "k", "later")
 	west.replicate(targets)
+	to.want(t, "PUT expired", "PUT old", "PUT new", "PUT later")
+}
 
-	to.mu.Lock()
-	defer to.mu.Unlock()
-	if want := []string{"PUT expired", "PUT old", "PUT new", "PUT later"}; !slices.Equal(to.changes, want) {
-		t.Errorf("the archive got %q, want %q", to.changes, want)
-	}
+// The former primary still has the deletion in its feed.
+func TestAFailbackLeavesTheReplicaOfAKeptVersion(t *testing.T) {
+	integrationtest.Slow(t, "runs two sites in real time")
+	w := newWorld(t)
+	east, west := w.sites[0], w.sites[1]
+	to, targets := w.newArchive()
+	east.createReplicatedBucket()
+	w.pair(time.Hour)
+	kept := east.put("bucket", "k", "kept")
+	east.replicate(targets)
+	w.sync()
+	east.remove("bucket", "k", kept.Version)
+	west.promoteWith(false, replication.DeletionsKeep)
+	west.replicate(targets)
+	w.sync()
+	east.promote(false)
+	east.replicate(targets)
+	east.wantStatus(replication.Completed)
+	to.want(t, "PUT kept")
 }

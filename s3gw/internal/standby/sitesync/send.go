@@ -332,7 +332,11 @@ func (s *sender) pass(ctx context.Context, l *lane) (delivered bool, err error) 
 	}
 	add := func(e *entry) error {
 		s.stopIfReplaced(ctx, l, e)
-		if l.due(e, s.now()) {
+		switch {
+		case !l.due(e, s.now()):
+		case e.IsNote() && l.inFlight(e): // most new versions get a note, and awaitInline would hold up the lane for each
+			remembered = l.postpone(e) && remembered
+		default:
 			batch = append(batch, e)
 		}
 		if len(batch) == pageRows {
