@@ -190,7 +190,7 @@ func (w *laneWorld) ageAndLose(variant string) {
 	old := []string{"large"}
 	if variant == "its partition is quiet" {
 		w.split()
-		old = []string{"a", "b", "c", "d", "e", "f", "g", "h"} // some are in each
+		old = strings.Split("abcdefghijklmnopqrstuvwxyz", "") // so many that each partition gets some
 	}
 	for _, key := range old {
 		w.put(key)
