@@ -45,8 +45,7 @@ func raised(st health.Status, codes ...string) *health.Code {
 }
 
 // outages returns the critical health codes of a status that have no rule of their own in conclude.
-// Requests fail under them although the data check may be clean. NO_GATEWAY is left out, because
-// gateways are often started only after a recovery.
+// Requests fail under them although the data check may be clean.
 func outages(st health.Status) []health.Code {
 	ownRule := append([]string{health.SiteNoPrimary, health.SiteNotJoined, health.NoGateway}, blocking...)
 	return slices.DeleteFunc(slices.Clone(st.Codes), func(c health.Code) bool {
@@ -181,6 +180,7 @@ func (r *Run) checkNetwork(st health.Status, shards []health.Shard) error {
 func (r *Run) noteCodes(st health.Status) {
 	causes := []string{health.ZoneDown, health.HostDown, health.DiskFailed, health.DiskSetBack, health.DiskLostData, health.DeviceRefused}
 	seen := map[string]bool{health.ShardsUnavailable: raised(st, health.ShardsLost, health.ShardsRolledBack) != nil}
+	seen[health.NoGateway] = true // conclude names it, if it still holds then
 	for _, c := range st.Codes {
 		if !seen[c.Code] && (c.Severity() == health.Critical || slices.Contains(causes, c.Code)) {
 			r.Problem(c.Code + ": " + c.Summary)

@@ -175,10 +175,24 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 			return Recovered, cmp.Or(next, r.adviseOnOutage(st, outage))
 		}
 		return NeedsOperator, r.adviseOnOutage(st, outage)
-	case rep.Changed, keyringProblem != "":
+	}
+	// This changes no outcome, because gateways are often started only after a recovery.
+	if noGateway := raised(st, health.NoGateway); noGateway != nil && !r.Stopped {
+		r.Problem(noGateway.Code + ": " + noGateway.Summary)
+		next = r.adviseOnGateways(st, *noGateway)
+	}
+	if rep.Changed || keyringProblem != "" {
 		return Recovered, next
 	}
 	return Intact, next
+}
+
+// adviseOnGateways names the offline hosts first, because the gateways may run on them.
+func (r *Run) adviseOnGateways(st health.Status, noGateway health.Code) string {
+	if st.Hosts.Up < st.Hosts.Total && r.adviseOnOffline() != "" {
+		return r.adviseOnOffline() + "; then " + noGateway.Next
+	}
+	return noGateway.Next
 }
 
 func (r *Run) adviseOnUnreadable(rep *Report, st health.Status) string {

@@ -43,7 +43,7 @@ func TestOnlyACleanCheckAndStatusEndARecovery(t *testing.T) {
 func TestNoCriticalCodeEndsInAnAllClear(t *testing.T) {
 	for _, name := range health.Names() {
 		code := health.Code{Code: name, Next: "its remedy"}
-		critical := code.Severity() == health.Critical && name != health.NoGateway // a recovery must succeed without gateways
+		critical := code.Severity() == health.Critical
 		for _, changed := range []bool{false, true} {
 			var out strings.Builder
 			r := &Run{Out: &out}
@@ -54,13 +54,30 @@ func TestNoCriticalCodeEndsInAnAllClear(t *testing.T) {
 			}
 			named := strings.Contains(out.String(), "Problem: "+name) && rep.Next != ""
 			allClear := rep.ExitCode() == 0 || strings.Contains(out.String(), "Nothing needs recovery")
-			if changed && name != health.SiteNoPrimary {
-				allClear = !strings.Contains(out.String(), "problems above remain")
-			} else if changed {
+			switch {
+			case name == health.NoGateway: // the run succeeds, and asks for the gateways
+				allClear = rep.Next != code.Next
+			case changed && name == health.SiteNoPrimary:
 				allClear = rep.Next != promote
+			case changed:
+				allClear = !strings.Contains(out.String(), "problems above remain")
 			}
 			if named != critical || allClear == critical {
 				t.Errorf("%s, changed %t: %s, next %q, after %q", name, changed, rep.Outcome, rep.Next, &out)
+			}
+		}
+	}
+}
+
+func TestOfflineGatewaysChangeNoOutcome(t *testing.T) {
+	st := health.Status{Codes: []health.Code{{Code: health.NoGateway, Next: "start them"}}}
+	for changed, want := range map[bool]Outcome{false: Intact, true: Recovered} {
+		for stopped, wantNext := range map[bool]string{false: "start them", true: ""} {
+			r := &Run{Out: io.Discard, Stopped: stopped}
+			r.noteCodes(st)
+			outcome, next := r.conclude(&Report{Check: wire.Count{RowsChecked: true}, Changed: changed}, st, "")
+			if outcome != want || next != wantNext || (len(r.problems) == 0) != stopped {
+				t.Errorf("changed %t, stopped %t: %s, next %q, problems %q", changed, stopped, outcome, next, r.problems)
 			}
 		}
 	}

@@ -49,6 +49,8 @@ type Run struct {
 	StartHosts func() error
 	// OwnsHosts says that they run in this process, so that Lead waits for as long as a start may take.
 	OwnsHosts bool
+	// Stopped says that the store runs only for this recovery, so that Lead does not ask for a gateway.
+	Stopped bool
 	// Copied says that the disks were copied while they were in use, so that no journal is known to be complete.
 	Copied bool
 	// AcceptIncompleteCopy recovers such a copy although its missing objects cannot be named.

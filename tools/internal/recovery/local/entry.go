@@ -179,7 +179,7 @@ func (r *Recovery) OfContainer(ctx context.Context, c *container.Container) (rep
 	}
 	steps := container.RecoverSteps{KeyringFile: r.KeyringFile, Problem: r.Problem, CheckFiles: r.returnToArchive}
 	steps.Rebuild = func(ctx context.Context, startDaemon func() error) (err error) {
-		r.startDaemon, r.OwnsHosts = startDaemon, true
+		r.startDaemon, r.OwnsHosts, r.Stopped = startDaemon, true, true
 		report, err = r.ofCluster(ctx)
 		return err
 	}

@@ -188,6 +188,6 @@ func (r *Recovery) inStoppedDev(ctx context.Context, shards []ashlar.ShardID) (*
 	if r.Place, r.Hosts, err = c.StartQuorum(ctx); err != nil {
 		return nil, err
 	}
-	r.StartHosts = func() error { return c.StartHosts(ctx) }
+	r.StartHosts, r.Stopped = func() error { return c.StartHosts(ctx) }, true
 	return r.run(ctx, shards)
 }
