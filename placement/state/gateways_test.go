@@ -65,3 +65,19 @@ func TestGatewaysAreNotMissedDuringARestore(t *testing.T) {
 	c.passWithGateways(10*time.Second, false, false)
 	c.says("NO_GATEWAY")
 }
+
+func TestAnOlderQuorumLearnsOfGatewaysFromTheSavedMap(t *testing.T) {
+	r := newShardRig(t, 1)
+	r.settle()
+	saved := r.s.Current().Clone()
+	saved.Epoch++
+	saved.HadGateway = true
+	if r.s.Current().LacksChangesOf(saved) {
+		t.Error("a gateway alone makes the quorum outdated")
+	}
+	laterChanges["a shard is added"](saved)
+	r.must(r.s.Adopt(r.now, saved))
+	if !r.s.Pending().HadGateway {
+		t.Error("the quorum will not miss the gateways")
+	}
+}

@@ -148,6 +148,7 @@ func (s *Machine) catchUp(now time.Time, saved *topology.Map) {
 	s.skipEpochs(now, saved.Epoch)
 	m := s.edit()
 	m.PartitionsMoved, m.Stored = m.PartitionsMoved || saved.PartitionsMoved, m.Stored|saved.Stored
+	m.HadGateway = m.HadGateway || saved.HadGateway
 	s.raiseGeneration(saved.Generation)
 	for _, r := range saved.Revoked {
 		s.Revoke(r.Until, r.Role, r.Name)
