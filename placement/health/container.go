@@ -11,6 +11,7 @@ var containerWords = []struct {
 	{regexp.MustCompile("`ashlar recover( quorum)?` on one that is left"), "`ashlar recover` in one that is left"},
 	{regexp.MustCompile("rename the directory, start the member and run `ashlar recover quorum`"), "run `ashlar recover` in place of the container's command"},
 	{regexp.MustCompile(", with `systemctl stop ashlar-\\w+`( on its machine)?| && systemctl start ashlar-\\w+"), ""},
+	{regexp.MustCompile(`start ashlar-gateway on the servers that serve S3; .*`), "check the containers that serve S3, and their logs"},
 	{regexp.MustCompile("Run `systemctl start ashlar-\\w+`"), "Start the container"},
 	{regexp.MustCompile(`systemctl status ashlar-\w+`), "check the container and its log"},
 	{regexp.MustCompile(`"systemctl restart ashlar-\w+"`), "restart the container"},

@@ -91,7 +91,7 @@ func (st Status) noGatewayHasKeys() bool {
 func (r *raiser) noGateway() {
 	if r.m.GatewaysOffline && r.st.Formed && r.f.Heard && len(r.st.Gateways) == 0 {
 		r.add(NoGateway, "", "start ashlar-gateway on the servers that serve S3; if it fails or already runs, see journalctl -u ashlar-gateway",
-			"No gateway serves S3: for more than a minute, all have been stopped or unable to reach the placement quorum.")
+			"No gateway is online: for more than a minute, all have been stopped or unable to reach the placement quorum.")
 	}
 }
 

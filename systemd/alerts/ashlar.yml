@@ -91,7 +91,7 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: No gateway serves S3
+          summary: No gateway is online
           description: All gateways are stopped, or cannot reach the placement quorum.
           remedy: >-
             Start `ashlar-gateway` on the servers that serve S3. If a gateway fails or already runs, read its log. See
