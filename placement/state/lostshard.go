@@ -5,6 +5,7 @@ package state
 // (LostShard and PartitionClosed), so that a new leader does not call the cluster HEALTHY either.
 
 import (
+	"cmp"
 	"strings"
 
 	"ashlar"
@@ -55,6 +56,6 @@ func (s *Machine) hearClosedPartition(failure string) {
 // takeLostShard adds what the map on the data disks knows to what an outdated quorum knows.
 func (s *Machine) takeLostShard(saved *topology.Map) {
 	m := s.edit()
-	m.LostShard, s.check.lostFrom = max(m.LostShard, saved.LostShard), 0
+	m.LostShard, s.check.lostFrom = cmp.Or(saved.LostShard, m.LostShard), 0
 	m.PartitionClosed = m.PartitionClosed || saved.PartitionClosed
 }

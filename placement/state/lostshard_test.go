@@ -109,6 +109,10 @@ func TestAnOlderQuorumLearnsOfALostShardFromTheSavedMap(t *testing.T) {
 		saved.Epoch++
 		laterChanges["a shard is added"](saved)
 		mark(saved)
+		if saved.LostShard != 0 {
+			r.s.HearMissingShard(3) // what the outdated quorum knows must not hide the lower shard
+			r.run(time.Second)
+		}
 		r.must(r.s.Adopt(r.now, saved))
 		if m := r.s.Pending(); m.LostShard != saved.LostShard || m.PartitionClosed != saved.PartitionClosed {
 			t.Errorf("%s: the map has LostShard %d and PartitionClosed %v", name, m.LostShard, m.PartitionClosed)
