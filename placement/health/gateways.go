@@ -87,7 +87,7 @@ func (st Status) noGatewayHasKeys() bool {
 }
 
 // noGateway raises that all gateways are offline. It makes the cluster DEGRADED and not UNAVAILABLE, which would
-// hide AT RISK, and tells commands and the other site that data may be missing.
+// hide AT RISK and tell commands and the other site that data may be missing.
 func (r *raiser) noGateway() {
 	if r.m.GatewaysOffline && r.st.Formed && r.f.Heard && len(r.st.Gateways) == 0 {
 		r.add(NoGateway, "", "start ashlar-gateway on the servers that serve S3; if it fails or already runs, see journalctl -u ashlar-gateway",
