@@ -73,7 +73,8 @@ func okToStopCommand() *cobra.Command {
 		Short: "Check whether hosts can be stopped now",
 		Long: `Check whether hosts can be stopped together now.
 
-The exit code is 0 if every object stays readable and PUTs are still accepted, and 3 otherwise.
+The exit code is 0 if every object stays readable, PUTs are still accepted, and the placement
+quorum keeps its majority. It is 3 if not, or if that is not known yet.
 The check includes hosts and disks that are offline already, unfinished repairs and moves,
 metadata replicas, and placement members on the same servers. It does not check whether a gateway
 would be left, and it changes nothing.`,

@@ -47,9 +47,10 @@ func applyCommand() *cobra.Command {
 		Short: "Start a plan that rebalances or rewrites data",
 		Long: `Start a plan that ashlar plan has shown.
 
-New data goes to the new disks immediately, and existing data follows in the background: see
+New data uses the new disks too, immediately, and existing data follows in the background: see
 ashlar moves. A rewrite waits for the rebalancing, and is done by the gateways. Reads and writes
-continue. An outdated plan is rejected with exit code 4. It is safe to repeat the command.`,
+continue. An outdated plan is rejected with exit code 4. Repeating the command does no harm, but
+a plan counts as outdated once one of its moves has finished.`,
 		Example: "  ashlar apply plan-3f9a12bc --wait",
 		Args:    exactArgs(1, "the ID of a plan: `ashlar plan` shows it"),
 	}
@@ -143,7 +144,7 @@ func drainCommand(noun, arg, example string, drain rebalance.Drain) *cobra.Comma
 
 Reads and writes continue. The drain is rejected with exit code 3 if the other disks cannot hold the
 data, and without --accept-less-redundancy also if the cluster would tolerate fewer failures.
-New data goes elsewhere immediately. It is safe to repeat the command.`,
+New data goes elsewhere immediately. If you repeat the command, the running drain continues.`,
 		Example: "  ashlar " + noun + " drain " + example + " --wait",
 		Args:    exactArgs(1, "the name of a "+noun+", for example "+example),
 	}

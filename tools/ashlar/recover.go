@@ -204,8 +204,9 @@ If the daemons have stopped too, --from-disks reads the map as "ashlar recover" 
 
 Changes to the cluster map that this member, or the daemons or disks, had not received are lost.
 
-If the map lacks shards, moves or settings, the status shows QUORUM_OUTDATED, and no data moves
-until "ashlar recover" has given the quorum the newest map from the data disks.`,
+If the map lacks shards, moves or settings, the status shows QUORUM_OUTDATED. The cluster then
+starts no rebalance, and no rebuild on other disks, until "ashlar recover" has given the quorum the
+newest map from the data disks.`,
 		Args: cobra.NoArgs,
 	}
 	var r local.Recovery

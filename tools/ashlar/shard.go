@@ -42,7 +42,7 @@ func shardMoveCommand() *cobra.Command {
 
 The new replica is filled first and then replaces the old one atomically. Reads and writes
 continue. A move that would make the shard less safe is rejected with the reason and exit
-code 3. It is safe to repeat the command.`,
+code 3. If you repeat the command, it succeeds and starts no second move.`,
 		Example: "  ashlar shard move 3 --from-host b1 --to-host b2 --wait",
 		Args:    exactArgs(1, "the number of a shard, for example 3"),
 	}
@@ -85,7 +85,8 @@ func shardAddCommand() *cobra.Command {
 
 The cluster adds shards automatically as hosts and objects grow; use this command to prepare for
 a large import. New buckets use the new shards as soon as these have started, and partitions move
-there from shards that are large. Shards cannot be removed. It is safe to repeat the command.`,
+there from shards that are large. Shards cannot be removed, so a total below the present number is
+rejected. With the present number, the command succeeds and changes nothing.`,
 		Example: "  ashlar shard add --total 32 --wait",
 		Args:    cobra.NoArgs,
 	}

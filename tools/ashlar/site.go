@@ -67,7 +67,8 @@ A site that was installed again rejoins automatically, unless it has objects or 
 --accept-data-loss then removes those users, and treats those objects as deleted at the primary.
 
 Run the command again to change --keep-deleted. Without that flag, the pair keeps its value.
-A shorter delay takes effect only after "ashlar site deletions --keep-deleted" at the standby.`,
+A shorter delay takes effect only after you have confirmed it at the standby, with
+"ashlar site deletions --keep-deleted DURATION --accept-data-loss".`,
 		Example: "  ashlar site add west",
 		Args:    exactArgs(1, "the name of a replication target"),
 	}

@@ -95,6 +95,6 @@ func (r *Run) continueFromReplica(ctx context.Context, sh *Shard, run ashlar.ID,
 func (f *Findings) warnOfOlderRelease() {
 	if len(f.Shards) > 0 && f.Map.Level != 0 && !f.Map.Supports(topology.Level5) {
 		f.Warnings = append(f.Warnings, "a service runs an older release, so newer changes on disks and replicas that are offline now "+
-			"may not be recognized when they return: bring those back first, or upgrade all services first")
+			"may not be recognized when they return: bring those back first, or upgrade all services first if the offline hosts are upgraded already")
 	}
 }
