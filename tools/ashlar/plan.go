@@ -50,7 +50,7 @@ func applyCommand() *cobra.Command {
 New data uses the new disks too, immediately, and existing data follows in the background: see
 ashlar moves. A rewrite waits for the rebalancing, and is done by the gateways. Reads and writes
 continue. An outdated plan is rejected with exit code 4. Repeating the command does no harm, but
-a plan counts as outdated once one of its moves has finished.`,
+a plan that rebalances is outdated once part of the rebalancing has finished.`,
 		Example: "  ashlar apply plan-3f9a12bc --wait",
 		Args:    exactArgs(1, "the ID of a plan: `ashlar plan` shows it"),
 	}
