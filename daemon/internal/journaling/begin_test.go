@@ -71,6 +71,30 @@ func TestANewLeaderContinuesTheJournal(t *testing.T) {
 	})
 }
 
+func TestARunningShardRecordsACommandToContinueAtOnce(t *testing.T) {
+	for _, blind := range []bool{false, true} {
+		withJournal(t, 0, 3, func(r *rig) {
+			before := r.session()
+			r.change("before")
+			r.override(blind)
+			sleep(time.Minute)
+			began := r.session()
+			if h, want := r.head(), r.current().Shards[0].Overridden; h.Overridden != want || h.Root != began || began == before {
+				r.Errorf("blind %t: session %d has the head %+v, want a history that begins at epoch %d", blind, began, h, want)
+			}
+			if l := r.term.Lineage(); l[len(l)-1].Accepted == blind {
+				r.Errorf("blind %t: lineage %+v", blind, l)
+			}
+			r.change("after")
+			sleep(time.Minute)
+			if r.session() != began {
+				r.Errorf("blind %t: one command has begun several sessions", blind)
+			}
+			r.wantRecovery()
+		})
+	}
+}
+
 func TestReadsAfterAnElectionWaitOnlyForUnwrittenChanges(t *testing.T) {
 	for _, unwritten := range []bool{false, true} {
 		withJournal(t, 1, 1, func(r *rig) {

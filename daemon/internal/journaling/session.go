@@ -35,8 +35,8 @@ const (
 	sessionSpread = 1 << 20
 )
 
-// errNewLayout ends a session whose erasure codes are no longer those of the cluster.
-var errNewLayout = errors.New("the erasure codes have changed")
+// errOutdated ends a session that is outdated. The next one begins at once.
+var errOutdated = errors.New("the cluster map calls for a new session")
 
 // errForked ends a session when another history has been found. The next one waits for an operator.
 var errForked = errors.New("another history of the shard has been found")
@@ -177,18 +177,24 @@ func (s *session) step(ctx context.Context, awaited bool) (alarm, error) {
 			wake.at(s.commitAt)
 		}
 	}
-	if layoutOf(s.w.cfg.Maps().Settings) == s.layout {
+	if !s.outdated() {
 		s.startTasks(ctx, &wake)
 	} else if !s.checkpoint.busy && !s.mapping.busy && !s.trimming.busy {
-		// The erasure codes have changed, and the next session uses the new ones. The head is committed first,
-		// so that it knows all that this session has written, and can delete it.
+		// The head is committed first, so that the next session knows all that this one has written, and can delete it.
 		if err := s.commit(ctx); err != nil || !s.dirty {
-			return wake, cmp.Or(err, errNewLayout)
+			return wake, cmp.Or(err, errOutdated)
 		}
 		wake.at(s.commitAt)
 	}
 	s.report()
 	return wake, nil
+}
+
+// outdated reports whether the map has a change that only a new session takes: other erasure codes, or an
+// operator's command to continue. That command reaches a running session if only the placement quorum was rolled
+// back. Until the head records it, the hosts cannot compare their disks, and the next session skips its comparison.
+func (s *session) outdated() bool {
+	return layoutOf(s.w.cfg.Maps().Settings) != s.layout || s.overridden(&s.head)
 }
 
 // begin compares the rows with the disks, claims a session number, and prepares the head. It writes no

@@ -186,7 +186,7 @@ func (w *Writer) lead(ctx context.Context, local meta.Store, l *leader) {
 		if s.next > 0 && time.Since(s.began) > time.Minute {
 			failures = 0
 		}
-		if ctx.Err() == nil && !errors.Is(err, errNewLayout) && !errors.Is(err, errForked) {
+		if ctx.Err() == nil && !errors.Is(err, errOutdated) && !errors.Is(err, errForked) {
 			s.failed(err)
 			w.awaitRetry(ctx, l, changed, failures)
 		}
