@@ -17,6 +17,9 @@ import (
 // recordedRunsMax bounds NoCopiesSince. An undo of an earlier run restores no permissions and no rules.
 const recordedRunsMax = 100
 
+// errStaysEnabled is a difference and no failure, because nobody can remove its cause.
+var errStaysEnabled = errors.New("it stays enabled, because the bucket has object lock, which cannot be turned off")
+
 // keepForUndo saves a setting that a final run, or one in doubt, is about to remove or replace by after.
 func (b *bucket) keepForUndo(ctx context.Context, name string, before, after []byte) error {
 	if !b.opt.Final && !b.isInDoubt() || b.opt.DryRun || before == nil {
@@ -101,6 +104,13 @@ func (b *bucket) restoreSetting(ctx context.Context, run, name string, before, a
 		return b.restorePolicy(ctx, run, before)
 	case "lifecycle":
 		return b.restoreRules(ctx, run, has, before)
+	case "versioning":
+		lock, err := b.setting(ctx, b.to, "object-lock")
+		if err != nil {
+			return err
+		} else if lock != nil {
+			return errStaysEnabled
+		}
 	}
 	return b.change(ctx, name, has, before)
 }

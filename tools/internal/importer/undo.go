@@ -510,6 +510,8 @@ func (u *undo) restoreSettings(ctx context.Context) error {
 		}
 		if err == nil {
 			u.tell(Restore, entry, "the run had removed or replaced this setting")
+		} else if errors.Is(err, errStaysEnabled) {
+			u.tell(Changed, entry, err.Error())
 		} else if err := u.settle(ctx, entry, err); err != nil {
 			return err
 		}

@@ -147,6 +147,31 @@ func TestAnUndoKeepsWhatWasWrittenSince(t *testing.T) {
 	to.wantObjects(map[string]string{"data/replaced": "new"})
 }
 
+func TestAnUndoSuspendsVersioningUnlessTheBucketHasObjectLock(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		locks          bool
+		notice, status string
+	}{
+		{false, "restore data/versioning", "Suspended"},
+		{true, "changed data/versioning: it stays enabled", "Enabled"},
+	} {
+		from, to := storeWith(t, "old", true, "a"), gateway(t, "aws")
+		from.versioning("data", "Suspended")
+		mustRun(t, from, to, Options{})
+		from.versioning("data", "Enabled")
+		if c.locks {
+			from.do("PUT", "data|object-lock", lockOnDoc)
+		}
+		im, _ := mustRun(t, from, to, Options{Final: true})
+		wantUndo(t, to, Options{DryRun: true}, im.UndoID(), c.notice)
+		wantUndo(t, to, Options{}, im.UndoID(), c.notice)
+		if has := to.read("data|versioning"); !strings.Contains(has, c.status) {
+			t.Errorf("versioning is %s, want %s", has, c.status)
+		}
+	}
+}
+
 func TestKeptCopiesAreClosedEncryptedAndExpire(t *testing.T) {
 	t.Parallel()
 	from, to := gateway(t, "aws", withKeys), gateway(t, "minio", withKeys)

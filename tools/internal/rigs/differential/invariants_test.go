@@ -327,6 +327,7 @@ func (c *consolidation) checkUndo(r, undo *run) {
 		case i.name == "publicAccessBlock" && r.after.items[item{kind: aBucket, bucket: i.bucket}] != "": // it follows the policy
 		case slices.ContainsFunc(meanwhile, func(m item) bool { return m.kind == i.kind && m.bucket == i.bucket && m.key == i.key }) && len(undo.ofType("failed")) > 0:
 		case i.name == "lifecycle" && b != nil && b.rules != "" && r.reports(i.bucket, "", i.name): // the run has only suspended them
+		case i.name == "versioning" && undo.before.setting(i.bucket, "object-lock") != "" && undo.reports(i.bucket, "", i.name): // object lock keeps it enabled
 		case (guarded || len(meanwhile) > 0) && undo.reports(i.bucket, i.key, i.name):
 		default:
 			c.faultf("the undo did not bring back %v: it was %q and is %q", i, want, undo.after.items[i])
