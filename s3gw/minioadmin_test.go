@@ -349,6 +349,26 @@ func TestServiceAccounts(t *testing.T) {
 	w.mc(t, rootOfHome, "DELETE", "delete-service-account?accessKey=ann", "").has(t, 404)
 }
 
+func TestOnlyEnabledUserGetsServiceAccount(t *testing.T) {
+	w, _ := minioTown(t)
+	w.mcUser(t, "ann")
+	w.mcAccount(t, rootOfHome, "Ann", "key", "").has(t, 404, "XMinioAdminNoSuchUser", "does not exist")
+
+	w.mcUser(t, "Ann")
+	w.mc(t, rootOfHome, "PUT", "set-user-status?accessKey=Ann&status=disabled", "").has(t, 200)
+	w.mcAccount(t, rootOfHome, "Ann", "key", "").has(t, 404, "XMinioAdminNoSuchUser", "is disabled")
+	w.mcAccount(t, rootOfHome, "ann", "of-ann", "").has(t, 200)
+
+	w.mc(t, rootOfHome, "PUT", "set-user-status?accessKey=Ann&status=enabled", "").has(t, 200)
+	w.mcAccount(t, rootOfHome, "Ann", "key", "").has(t, 200)
+	w.mc(t, rootOfHome, "GET", "info-service-account?accessKey=key", "").has(t, 200, `"parentUser":"Ann"`)
+
+	// An import disables a user in this way, without a denial.
+	w.api(t, rootOfHome, "UpdateAccessKey", "UserName", "ann", "AccessKeyId", "ann", "Status", "Inactive").wants(t, 200, "")
+	w.mcAccount(t, rootOfHome, "ann", "another", "").has(t, 404, "XMinioAdminNoSuchUser", "is disabled")
+	w.mc(t, rootOfHome, "GET", "list-access-keys-bulk?users=ann&listType=all", "").has(t, 200, `"of-ann"`)
+}
+
 func TestAssumeRoleWithoutRole(t *testing.T) {
 	w, _ := minioTown(t)
 	w.fill(t, rootOfHome)

@@ -129,7 +129,7 @@ func addAccount(c *call) (any, error) {
 	return map[string]any{"credentials": map[string]any{"accessKey": key.ID, "secretKey": key.Secret, "expiration": cmp.Or(key.Expires, never)}}, nil
 }
 
-// permitNewAccount also requires that the parent exists, or is the root.
+// permitNewAccount also requires that the parent is an enabled user, or the root.
 func (c *call) permitNewAccount(p *principal) (ordinary bool, err error) {
 	actions := []string{"ImportAccessKey", "CreateAccessKey"}
 	if c.isSelfService(p, actions...) {
@@ -145,6 +145,13 @@ func (c *call) permitNewAccount(p *principal) (ordinary bool, err error) {
 		return false, invalid("An IAM user has the name of the root key %q, so the root cannot have service accounts. Rename that user.", p.shown)
 	case !p.hasKeys():
 		return false, errNoSuch(directory.User, p.shown)
+	}
+	status, err := c.status(p)
+	if err != nil {
+		return false, err
+	}
+	if status == disabled { // if only the user's own access key is inactive, nothing would stop the new one
+		return false, errDisabledParent(p.shown)
 	}
 	return c.lacksUserAdministration(p)
 }

@@ -34,6 +34,11 @@ func errNoSuch(sort directory.Sort, name string) error {
 	return coded(s3.NoSuchEntity, "XMinioAdminNoSuchUser", "The user %.200q does not exist.", name)
 }
 
+// errDisabledParent has the code of a missing user, as at MinIO.
+func errDisabledParent(name string) error {
+	return coded(s3.NoSuchEntity, "XMinioAdminNoSuchUser", "The user %.200q is disabled. Enable it before you add a service account.", name)
+}
+
 func errNoPolicy(name string) error {
 	return coded(s3.NoSuchEntity, "XMinioAdminNoSuchPolicy", "The policy %.200q does not exist.", name)
 }

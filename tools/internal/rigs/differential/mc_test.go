@@ -90,7 +90,9 @@ const mcChecks = `
 	admin user add m abc 1234567
 	admin user add m ROOT 12345678
 	admin user add m key1 12345678
+	admin user svcacct add m Ann --access-key KEY2 --secret-key 12345678
 	admin user disable m app_user
+	admin user svcacct add m app_user --access-key KEY2 --secret-key 12345678
 	admin user enable m app_user
 	admin group disable m staff
 	admin group enable m staff
