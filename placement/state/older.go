@@ -221,9 +221,11 @@ func (s *Machine) takeSavedShards(saved *topology.Map) {
 		switch {
 		case i >= len(m.Shards):
 			sh.Starting, sh.Moved = false, max(sh.Moved, 1) // it may have had rows since
+			dropOverride(&sh, topology.Shard{})
 			m.Shards, taken = append(m.Shards, sh), append(taken, i)
 		case newestReplica(&sh) > newestReplica(&m.Shards[i]) || sh.Overridden > m.Shards[i].Overridden:
 			sh.Starting, sh.Moved = false, s.nextEpoch()
+			dropOverride(&sh, m.Shards[i])
 			m.Shards[i], taken = sh, append(taken, i)
 			delete(s.shards, ashlar.ShardID(i))
 		}
@@ -231,6 +233,14 @@ func (s *Machine) takeSavedShards(saved *topology.Map) {
 	s.skipReplicaIDs(saved.NextReplica)
 	for _, i := range taken {
 		s.replaceReused(i)
+	}
+}
+
+// dropOverride removes from the shard of a saved map a command to continue that the quorum's own entry lacks. The
+// replicas may have gone back to before that command. They would obey it again, and abandon all that was written since.
+func dropOverride(saved *topology.Shard, own topology.Shard) {
+	if saved.Overridden > own.Overridden {
+		saved.Overridden, saved.Blind = own.Overridden, own.Blind
 	}
 }
 

@@ -69,6 +69,27 @@ func TestAnOlderQuorumTakesEveryLaterChange(t *testing.T) {
 	}
 }
 
+func TestAQuorumTakesNoCommandToContinueFromASavedMap(t *testing.T) {
+	for _, empty := range []bool{false, true} {
+		r := newShardRig(t, 1)
+		r.settle()
+		saved := r.s.Current().Clone()
+		saved.Epoch++
+		laterChanges["a shard is added"](saved)
+		for i := range saved.Shards {
+			saved.Shards[i].Overridden, saved.Shards[i].Blind = saved.Epoch, true
+		}
+		if empty {
+			r.s = New(r.s.cfg, &topology.Map{Cluster: ashlar.ClusterID{9}}, r.now)
+		}
+		r.must(r.s.Adopt(r.now, saved))
+		shards := r.s.Pending().Shards
+		if len(shards) != 2 || slices.ContainsFunc(shards, func(sh topology.Shard) bool { return sh.Overridden != 0 || sh.Blind }) {
+			t.Errorf("an empty quorum: %t; the shards are %+v", empty, shards)
+		}
+	}
+}
+
 // What a host said under the old map must not make a disk safe to pull.
 func TestDrainFromTheSavedMapWaitsForANewReport(t *testing.T) {
 	r := newShardRig(t, 1)

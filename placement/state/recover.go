@@ -253,6 +253,9 @@ func (s *Machine) Adopt(now time.Time, m *topology.Map) error {
 		return ashlar.E("recover", "", ashlar.Invalid, fmt.Errorf("the map is not that of a formed cluster"))
 	}
 	s.next, s.least, s.urgent, s.listening = m.Clone(), m.Epoch+1, true, now
+	for i := range s.next.Shards {
+		dropOverride(&s.next.Shards[i], topology.Shard{})
+	}
 	s.stirred, s.compared, s.pauses = s.nextEpoch(), comparison{}, 0
 	s.recallDown(now)
 	s.numbers = make(map[ashlar.DiskID]int, len(m.Disks))

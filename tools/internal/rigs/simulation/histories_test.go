@@ -257,6 +257,33 @@ func TestNewerReplicaReturnsLate(t *testing.T) {
 	}
 }
 
+// The map on the data disks has the command that accepted the first rollback, and the restored rows are older than it.
+func TestARecoveryDoesNotRepeatAnAcceptedRollback(t *testing.T) {
+	runHistories(t, threeHosts, func(h *histories) {
+		restore, restoreAgain := h.imageOf(h.hosts, false, true), h.imageOf(h.hosts, false, true)
+		kept := maps.Clone(h.want)
+		h.write("abandoned", 3)
+		h.wait(2 * health.JournalLagMax)
+		restore()
+		h.want = kept
+		h.powerOnAll()
+		h.requireRolledBack("after the first restore")
+		if err := h.operator.AcceptRollback(h.ctx, 0); err != nil {
+			t.Error(err)
+		}
+		h.wait(time.Minute)
+		h.write("later", 5)
+		h.wait(2 * health.JournalLagMax)
+		restoreAgain()
+		h.powerOnAll()
+		h.requireRolledBack("after the second restore")
+		if _, err := h.recoverWith(false); err != nil {
+			t.Error(err)
+		}
+		h.requireAll()
+	})
+}
+
 // The host with the newest replica stays offline until that has been replaced. No journal has its writes.
 func TestReplacedReplicaReturns(t *testing.T) {
 	shape := Shape{Hosts: 4, Zones: 4, Disks: 1, Large: ashlar.Code{K: 1, M: 3}, Small: ashlar.Code{K: 1, M: 3}}
