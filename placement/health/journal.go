@@ -57,6 +57,8 @@ type Journal struct {
 	MapEpoch ashlar.Epoch
 	// PartitionsMoved is that of the same map. The shard remembers it even if the map is lost.
 	PartitionsMoved bool
+	// Overridden is the last topology.Shard.Overridden that the shard has obeyed. Version 5 does not report it.
+	Overridden ashlar.Epoch
 }
 
 // Journals is the state of the journals of all shards.

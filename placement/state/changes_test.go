@@ -321,3 +321,24 @@ func TestAnAcceptedRollbackIsChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestEachCommandToContinueIsObeyedOnce(t *testing.T) {
+	r := newPlacedRig(t, "a", hostIDs{1})
+	var last ashlar.Epoch
+	for range 2 {
+		r.hosts[0].Shards[0].Journal = health.Journal{State: health.JournalNewer, Overridden: last}
+		r.run(time.Second)
+		r.must(r.s.AcceptRollback(r.now, 0, recoveryID))
+		r.hosts[0].Shards[0].Journal.State = health.JournalComplete
+		r.run(time.Second)
+		if r.shard().Obeyed {
+			t.Fatalf("a report from before the command counts: %+v", r.shard())
+		}
+		last = r.shard().Overridden
+		r.hosts[0].Shards[0].Journal.Overridden = last
+		r.run(time.Second)
+		if !r.shard().Obeyed {
+			t.Fatalf("the command still applies: %+v", r.shard())
+		}
+	}
+}

@@ -239,8 +239,8 @@ func (s *Machine) takeSavedShards(saved *topology.Map) {
 // dropOverride removes from the shard of a saved map a command to continue that the quorum's own entry lacks. The
 // replicas may have gone back to before that command. They would obey it again, and abandon all that was written since.
 func dropOverride(saved *topology.Shard, own topology.Shard) {
-	if saved.Overridden > own.Overridden {
-		saved.Overridden, saved.Blind = own.Overridden, own.Blind
+	if saved.Overridden >= own.Overridden {
+		saved.Overridden, saved.Blind, saved.Obeyed = own.Overridden, own.Blind, own.Obeyed
 	}
 }
 

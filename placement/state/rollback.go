@@ -61,7 +61,7 @@ func (s *Machine) AcceptRollback(now time.Time, shard ashlar.ShardID, run ashlar
 		s.skipEpochs(now, m.Epoch)
 	}
 	m = s.edit()
-	m.Shards[shard].Committed = 0
+	m.Shards[shard].Committed, m.Shards[shard].Obeyed = 0, false
 	s.raiseGeneration(nextGeneration(now, m.Generation))
 	m.Shards[shard].Overridden, m.Shards[shard].Blind = s.nextEpoch(), f.Held[shard].State == health.JournalComparing
 	delete(s.shards, shard)
@@ -70,6 +70,14 @@ func (s *Machine) AcceptRollback(now time.Time, shard ashlar.ShardID, run ashlar
 	s.stirred = s.nextEpoch()
 	s.needCheck()
 	return nil
+}
+
+// hearObeyed records that a shard has carried out the last command to continue. Replicas that go back to before
+// that command would otherwise obey it again, and abandon all that was written since.
+func (s *Machine) hearObeyed(r ShardReport) {
+	if sh := &s.Map().Shards[r.Shard]; sh.Overridden != 0 && !sh.Obeyed && r.Journal.Overridden >= sh.Overridden {
+		s.edit().Shards[r.Shard].Obeyed, s.urgent = true, true
+	}
 }
 
 // journalNewer reports whether the shard's leader has found a newer journal on the data disks.

@@ -109,6 +109,7 @@ func (s *Machine) hearShards(now time.Time, host ashlar.HostID, mem *heard, hb H
 			if r.Started {
 				s.recordShard(int(r.Shard))
 			}
+			s.hearObeyed(r)
 			if r.Shard == 0 {
 				s.hearJournalMap(now, mem, r.Journal)
 			}

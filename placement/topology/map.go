@@ -202,6 +202,9 @@ type Shard struct {
 	Overridden ashlar.Epoch
 	// Blind: that only ended a wait for disks or replicas. The operator was shown nothing newer, and has abandoned nothing.
 	Blind bool
+	// Obeyed: the shard has continued since, so the command does not apply any more. A leader of version 5 or older
+	// drops it, and such hosts ignore it.
+	Obeyed bool
 }
 
 // ShardReplicas is the number of replicas that a shard has where there are as many hosts.

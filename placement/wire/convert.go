@@ -46,7 +46,7 @@ func FromMap(m *topology.Map) *Map {
 		w.Shards[i] = &Shard{
 			Replicas: fromReplicas(s.Replicas), Leaving: fromReplicas(s.Leaving), Moved: uint64(s.Moved),
 			Starting: s.Starting, Joining: uint64(s.Joining), Committed: s.Committed, Survivor: uint64(s.Survivor),
-			Overridden: uint64(s.Overridden), Blind: s.Blind,
+			Overridden: uint64(s.Overridden), Blind: s.Blind, Obeyed: s.Obeyed,
 		}
 		if !s.Import.IsZero() {
 			w.Shards[i].Import = s.Import[:]
@@ -182,7 +182,7 @@ func toTables(m *topology.Map, w *Map) error {
 		m.Shards[i] = topology.Shard{
 			Replicas: toReplicas(s.GetReplicas()), Leaving: toReplicas(s.GetLeaving()), Moved: ashlar.Epoch(s.GetMoved()),
 			Starting: s.GetStarting(), Joining: ashlar.ReplicaID(s.GetJoining()), Committed: s.GetCommitted(),
-			Survivor: ashlar.ReplicaID(s.GetSurvivor()), Overridden: ashlar.Epoch(s.GetOverridden()), Blind: s.GetBlind(),
+			Survivor: ashlar.ReplicaID(s.GetSurvivor()), Overridden: ashlar.Epoch(s.GetOverridden()), Blind: s.GetBlind(), Obeyed: s.GetObeyed(),
 		}
 		if err := into16(m.Shards[i].Import[:], s.GetImport()); err != nil {
 			return fmt.Errorf("shard %d: import: %w", i, err)

@@ -15,11 +15,11 @@ const journalErrorMax = 300
 func FromJournal(j health.Journal) *JournalReport {
 	line, _, _ := strings.Cut(j.Error, "\n")
 	return &JournalReport{State: uint32(j.State), LagNanos: int64(j.Lag), MapEpoch: uint64(j.MapEpoch), PartitionsMoved: j.PartitionsMoved,
-		Error: strings.ToValidUTF8(line[:min(len(line), journalErrorMax)], "")}
+		Overridden: uint64(j.Overridden), Error: strings.ToValidUTF8(line[:min(len(line), journalErrorMax)], "")}
 }
 
 // ToJournal reads a report, which an older release does not send.
 func ToJournal(w *JournalReport) health.Journal {
 	return health.Journal{State: health.JournalState(min(w.GetState(), 255)), Lag: time.Duration(w.GetLagNanos()), Error: w.GetError(),
-		MapEpoch: ashlar.Epoch(w.GetMapEpoch()), PartitionsMoved: w.GetPartitionsMoved()}
+		MapEpoch: ashlar.Epoch(w.GetMapEpoch()), PartitionsMoved: w.GetPartitionsMoved(), Overridden: ashlar.Epoch(w.GetOverridden())}
 }

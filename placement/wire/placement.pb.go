@@ -2147,6 +2147,7 @@ type JournalReport struct {
 	Error           string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	MapEpoch        uint64                 `protobuf:"varint,4,opt,name=map_epoch,json=mapEpoch,proto3" json:"map_epoch,omitempty"`
 	PartitionsMoved bool                   `protobuf:"varint,5,opt,name=partitions_moved,json=partitionsMoved,proto3" json:"partitions_moved,omitempty"`
+	Overridden      uint64                 `protobuf:"varint,6,opt,name=overridden,proto3" json:"overridden,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2214,6 +2215,13 @@ func (x *JournalReport) GetPartitionsMoved() bool {
 		return x.PartitionsMoved
 	}
 	return false
+}
+
+func (x *JournalReport) GetOverridden() uint64 {
+	if x != nil {
+		return x.Overridden
+	}
+	return 0
 }
 
 type DiskReport struct {
@@ -7172,7 +7180,9 @@ type Shard struct {
 	// The epoch at which its replicas were last told to continue despite the journal.
 	Overridden uint64 `protobuf:"varint,12,opt,name=overridden,proto3" json:"overridden,omitempty"`
 	// That only ended a wait for disks, and gave up no newer journal.
-	Blind         bool `protobuf:"varint,13,opt,name=blind,proto3" json:"blind,omitempty"`
+	Blind bool `protobuf:"varint,13,opt,name=blind,proto3" json:"blind,omitempty"`
+	// The shard has continued since.
+	Obeyed        bool `protobuf:"varint,14,opt,name=obeyed,proto3" json:"obeyed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7273,6 +7283,13 @@ func (x *Shard) GetOverridden() uint64 {
 func (x *Shard) GetBlind() bool {
 	if x != nil {
 		return x.Blind
+	}
+	return false
+}
+
+func (x *Shard) GetObeyed() bool {
+	if x != nil {
+		return x.Obeyed
 	}
 	return false
 }
@@ -7742,13 +7759,16 @@ const file_placement_proto_rawDesc = "" +
 	"\tforwarded\x18\x01 \x01(\bR\tforwarded\"N\n" +
 	"\x14RecordFormatsRequest\x12\x1c\n" +
 	"\tforwarded\x18\x01 \x01(\bR\tforwarded\x12\x18\n" +
-	"\aformats\x18\x02 \x01(\rR\aformats\"\xa0\x01\n" +
+	"\aformats\x18\x02 \x01(\rR\aformats\"\xc0\x01\n" +
 	"\rJournalReport\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\rR\x05state\x12\x1b\n" +
 	"\tlag_nanos\x18\x02 \x01(\x03R\blagNanos\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1b\n" +
 	"\tmap_epoch\x18\x04 \x01(\x04R\bmapEpoch\x12)\n" +
-	"\x10partitions_moved\x18\x05 \x01(\bR\x0fpartitionsMoved\"\x93\t\n" +
+	"\x10partitions_moved\x18\x05 \x01(\bR\x0fpartitionsMoved\x12\x1e\n" +
+	"\n" +
+	"overridden\x18\x06 \x01(\x04R\n" +
+	"overridden\"\x93\t\n" +
 	"\n" +
 	"DiskReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
@@ -8158,7 +8178,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x04from\x18\x02 \x01(\rR\x04from\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\x04R\x05since\x12\x12\n" +
 	"\x04lost\x18\x04 \x01(\bR\x04lost\x12\x10\n" +
-	"\x03gap\x18\x05 \x01(\bR\x03gap\"\xcd\x02\n" +
+	"\x03gap\x18\x05 \x01(\bR\x03gap\"\xe5\x02\n" +
 	"\x05Shard\x128\n" +
 	"\breplicas\x18\x01 \x03(\v2\x1c.ashlar.placement.v1.ReplicaR\breplicas\x126\n" +
 	"\aleaving\x18\x02 \x03(\v2\x1c.ashlar.placement.v1.ReplicaR\aleaving\x12\x14\n" +
@@ -8171,7 +8191,8 @@ const file_placement_proto_rawDesc = "" +
 	"\n" +
 	"overridden\x18\f \x01(\x04R\n" +
 	"overridden\x12\x14\n" +
-	"\x05blind\x18\r \x01(\bR\x05blind\"-\n" +
+	"\x05blind\x18\r \x01(\bR\x05blind\x12\x16\n" +
+	"\x06obeyed\x18\x0e \x01(\bR\x06obeyed\"-\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\"=\n" +

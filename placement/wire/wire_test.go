@@ -224,7 +224,7 @@ func TestMovesSurvive(t *testing.T) {
 
 // TestJournalSurvives sets every field of what a shard's leader says of its journal.
 func TestJournalSurvives(t *testing.T) {
-	want := health.Journal{State: health.JournalMapNewer, Lag: time.Second, Error: "e", MapEpoch: 7, PartitionsMoved: true}
+	want := health.Journal{State: health.JournalMapNewer, Lag: time.Second, Error: "e", MapEpoch: 7, PartitionsMoved: true, Overridden: 5}
 	b, err := proto.Marshal(FromJournal(want))
 	if err != nil {
 		t.Fatal(err)

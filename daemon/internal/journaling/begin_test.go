@@ -22,6 +22,11 @@ func (r *rig) override(blind bool) {
 	r.editMap(func(m *topology.Map) { m.Shards[r.shard].Overridden, m.Shards[r.shard].Blind = m.Epoch, blind })
 }
 
+// obeyed is the status of a complete journal that has followed the last override.
+func (r *rig) obeyed() health.Journal {
+	return health.Journal{State: health.JournalComplete, Overridden: r.current().Shards[r.shard].Overridden}
+}
+
 // editHead stops the Writer, and changes the stored head.
 func (r *rig) editHead(edit func(*head)) {
 	r.stopWriter()
@@ -212,7 +217,7 @@ func TestRowsThatWentBackStopTheShard(t *testing.T) {
 					r.Errorf("session %d is not above the history that it abandons", root)
 				}
 				r.restart() // the command has had its effect
-				r.wantStatus(complete)
+				r.wantStatus(r.obeyed())
 				if h, l := r.head(), r.term.Lineage(); h.Root != root || len(l) != 3 || !l[0].Accepted || !l[1].Accepted || l[2].Accepted {
 					r.Errorf("head %+v and lineage %+v after session %d", h, l, root)
 				}
@@ -359,7 +364,7 @@ func TestAnotherHistoryStopsTheShardEachTime(t *testing.T) {
 			r.wantStatus(health.Journal{State: health.JournalNewer})
 			r.override(false)
 			r.put("a", "1")
-			r.wantStatus(complete)
+			r.wantStatus(r.obeyed())
 			sleep(time.Minute)
 		}
 		if r.logged("level=") > 0 {
@@ -390,7 +395,7 @@ func TestAnOperatorAbandonsOnlyWhatWasShown(t *testing.T) {
 			r.editMap(c.edit)
 			r.override(r.current().Shards[1].Blind)
 			r.start()
-			r.wantStatus(complete)
+			r.wantStatus(r.obeyed())
 			_, stopsSeen := r.term.Lineage().Open().Fork(seen)
 			_, stopsFurther := r.term.Lineage().Open().Fork(journal.Mark{Session: seen.Session, Index: seen.Index + 1})
 			if left, err := r.term.Horizon(); stopsSeen != c.seen || stopsFurther != c.further || left != nil || err != nil {

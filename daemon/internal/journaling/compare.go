@@ -49,12 +49,16 @@ const (
 )
 
 // overridden reports whether an operator has told the shard to continue since the head was written.
-func (s *session) overridden(old *head) bool {
+func (s *session) overridden(old *head) bool { return mustContinue(s.shard(), old) }
+
+// mustContinue reports whether a shard has a command to continue that is newer than its head, which may be nil.
+// A command that the shard has obeyed does not count: a head without it has gone back in time.
+func mustContinue(sh *topology.Shard, old *head) bool {
 	var known ashlar.Epoch
 	if old != nil {
 		known = old.Overridden
 	}
-	return s.shard().Overridden > known
+	return sh.Overridden > known && !sh.Obeyed
 }
 
 // errNoCheckpoint holds back a shard whose journal must have continued on disks that the map does not name.

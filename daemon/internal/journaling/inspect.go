@@ -438,7 +438,7 @@ func (in *inspection) lineage(ctx context.Context, m *topology.Map, shard ashlar
 	if err != nil {
 		return nil, last, err
 	}
-	if h == nil || int(shard) >= len(m.Shards) || m.Shards[shard].Overridden > h.Overridden {
+	if h == nil || int(shard) >= len(m.Shards) || mustContinue(&m.Shards[shard], h) {
 		return nil, last, errors.New("the shard is beginning a history")
 	}
 	row, err := in.cfg.Store.Get(ctx, shard, journal.LineageKey())

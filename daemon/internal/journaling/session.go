@@ -629,7 +629,7 @@ func (s *session) failed(err error) {
 
 // report publishes the session's state, for the heartbeat and for the trash.
 func (s *session) report() {
-	st := health.Journal{State: health.JournalStarting}
+	st := health.Journal{State: health.JournalStarting, Overridden: s.head.Overridden}
 	if s.head.usable() && (s.l.Shard() != 0 || s.head.Map != nil) {
 		st.State = health.JournalUnconfirmed
 		if s.verified.confirmed && s.verified.boots == s.seenBoots {

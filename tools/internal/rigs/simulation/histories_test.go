@@ -284,6 +284,32 @@ func TestARecoveryDoesNotRepeatAnAcceptedRollback(t *testing.T) {
 	})
 }
 
+// The quorum keeps the command that accepted a rollback, and the hosts return to the history that it abandoned.
+func TestAnAcceptedRollbackDoesNotCoverALaterOne(t *testing.T) {
+	runHistories(t, threeHosts, func(h *histories) {
+		restore, kept := h.imageOf(h.hosts, false, true), maps.Clone(h.want)
+		h.write("abandoned", 60) // this log is the longer one, so the map cannot tell that it is outdated
+		h.wait(2 * health.JournalLagMax)
+		restoreAbandoned := h.imageOf(h.hosts, false, false)
+		restore()
+		h.want = kept
+		h.powerOnAll()
+		if err := h.operator.AcceptRollback(h.ctx, 0); err != nil {
+			t.Error(err)
+		}
+		h.wait(time.Minute)
+		h.write("later", 2)
+		h.wait(2 * health.JournalLagMax)
+		restoreAbandoned()
+		h.powerOnAll()
+		h.requireRolledBack("after the second restore")
+		if _, err := h.recoverWith(false); err != nil {
+			t.Error(err)
+		}
+		h.requireAll()
+	})
+}
+
 // The host with the newest replica stays offline until that has been replaced. No journal has its writes.
 func TestReplacedReplicaReturns(t *testing.T) {
 	shape := Shape{Hosts: 4, Zones: 4, Disks: 1, Large: ashlar.Code{K: 1, M: 3}, Small: ashlar.Code{K: 1, M: 3}}
