@@ -205,7 +205,7 @@ func (p *mcPair) runRandom() {
 	for range *mcCommands {
 		line, sender := p.command(), ""
 		user := p.pick(keysOf(p.secrets))
-		if p.random.IntN(5) == 0 && !strings.HasPrefix(line, "anonymous") && !changesStatusOf(user, line) {
+		if p.random.IntN(5) == 0 && !strings.HasPrefix(line, "anonymous") && !changesStatusOf(user, line) && !p.differsForItself(user, line) {
 			sender = user
 		}
 		if p.run(sender, strings.Fields(line)) {
@@ -261,20 +261,8 @@ func (p *mcPair) run(sender string, args []string) bool {
 	var codes [2]int
 	var raw, outputs [2]string
 	for i, s := range p.sites {
-		key, secret := s.root, secretOf(s.root)
-		if sender != "" {
-			key, secret = sender, p.secrets[sender]
-		}
-		config := jsonOf(map[string]any{"version": "10", "aliases": map[string]any{
-			"m": map[string]string{"url": s.url, "accessKey": key, "secretKey": secret, "api": "s3v4", "path": "auto"}}})
-		must(p.t, os.WriteFile(filepath.Join(p.dir, "config.json"), []byte(config), 0o600))
-		mc := exec.Command(*mcProgram, append([]string{"--json", "--config-dir", p.dir}, args...)...)
-		mc.Dir, mc.Env = p.dir, []string{"HOME=" + p.dir, "PATH=" + os.Getenv("PATH")}
-		out, err := mc.Output()
-		if mc.ProcessState == nil {
-			p.t.Fatal(err)
-		}
-		codes[i], raw[i], outputs[i] = mc.ProcessState.ExitCode(), string(out), readByScripts(string(out))
+		codes[i], raw[i] = p.send(s, sender, args)
+		outputs[i] = readByScripts(raw[i])
 	}
 	if codes[0] != codes[1] || outputs[0] != outputs[1] {
 		p.t.Errorf("mc %q as %q:\nMinIO:  exit code %d, %s\n%.400s\nAshlar: exit code %d, %s\n%.400s", args, sender, codes[0], outputs[0], raw[0], codes[1], outputs[1], raw[1])
@@ -295,6 +283,24 @@ func (p *mcPair) run(sender string, args []string) bool {
 		p.disabled["--"+args[1]+" "+strings.ReplaceAll(args[4], " ", "~")] = args[2] == "disable"
 	}
 	return true
+}
+
+// send runs mc against one side as a user, or else as the root.
+func (p *mcPair) send(s *site, sender string, args []string) (exitCode int, output string) {
+	key, secret := s.root, secretOf(s.root)
+	if sender != "" {
+		key, secret = sender, p.secrets[sender]
+	}
+	config := jsonOf(map[string]any{"version": "10", "aliases": map[string]any{
+		"m": map[string]string{"url": s.url, "accessKey": key, "secretKey": secret, "api": "s3v4", "path": "auto"}}})
+	must(p.t, os.WriteFile(filepath.Join(p.dir, "config.json"), []byte(config), 0o600))
+	mc := exec.Command(*mcProgram, append([]string{"--json", "--config-dir", p.dir}, args...)...)
+	mc.Dir, mc.Env = p.dir, []string{"HOME=" + p.dir, "PATH=" + os.Getenv("PATH")}
+	out, err := mc.Output()
+	if mc.ProcessState == nil {
+		p.t.Fatal(err)
+	}
+	return mc.ProcessState.ExitCode(), string(out)
 }
 
 // ignoredFields have times, generated ids, addresses, and the wording of errors.
