@@ -248,6 +248,9 @@ func (p *linkedPair) atRate(t *testing.T, status string, rate int) {
 		}
 	}
 	t.Run(fmt.Sprint(rate, "Mbit"), func(t *testing.T) {
+		// The start and the last chunk leave the line partly idle for up to 9 s, whatever the size: BBR is slow to
+		// give the whole line to the connection that remains. Only a transfer of a minute shows the sustained rate.
+		size := max(size, rate*mbit*60)
 		measure(t, append(objectsOf(t, 20, size/100), objectOf(t, "parts", size*35/100), objectOf(t, "single", size*45/100)))
 	})
 	t.Run(fmt.Sprint(rate, "Mbit-cut"), func(t *testing.T) {
