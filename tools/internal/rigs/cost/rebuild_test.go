@@ -136,8 +136,28 @@ func (h *hardDisks) wantIdle(rateMin float64) rebuilt {
 	return r
 }
 
-// wantBesideClients compares the clients' latency during a rebuild with that just before it.
+// wantBesideClients compares the clients' latency during rebuilds with that just before them. In one rebuild, a
+// single burst of ten requests decides the 99th percentile, so the percentile is taken from several.
 func (h *hardDisks) wantBesideClients(perSecond float64, get func() error) {
+	const rebuilds = 3
+	var allBefore, allDuring []time.Duration
+	for range rebuilds {
+		r, before, during := h.replaceBesideClients(perSecond, get)
+		h.Logf("beside clients: %.0f MB/s; their 99th percentile is %.1f ms instead of %.1f", r.rate(), p99Millis(during), p99Millis(before))
+		if r.rate() < 30 {
+			h.Error("want 30 MB/s or more")
+		}
+		allBefore, allDuring = append(allBefore, before...), append(allDuring, during...)
+	}
+	without, with := p99Millis(allBefore), p99Millis(allDuring)
+	h.Logf("in all %d rebuilds, the 99th percentile is %.1f ms instead of %.1f", rebuilds, with, without)
+	if with > 2*without {
+		h.Error("want at most twice the time")
+	}
+}
+
+// replaceBesideClients also returns the times of the requests before the rebuild, and during it.
+func (h *hardDisks) replaceBesideClients(perSecond float64, get func() error) (r rebuilt, before, during []time.Duration) {
 	const pause = 10 * time.Second
 	ctx, stop := context.WithCancel(h.Context())
 	var clients sync.WaitGroup
@@ -145,28 +165,27 @@ func (h *hardDisks) wantBesideClients(perSecond float64, get func() error) {
 	defer stop()
 	var took map[time.Time]time.Duration
 	var paused time.Time
-	r := h.replace(pollBusy, func() {
-		before := h.counts()
+	r = h.replace(pollBusy, func() {
+		counts := h.counts()
 		paused = time.Now()
 		clients.Go(func() { took = h.timeRequests(ctx, perSecond, get) })
 		time.Sleep(pause)
-		h.Logf("clients use %.0f %% of five disks", 100*h.counts().minus(before).seconds()/5/pause.Seconds())
+		h.Logf("clients use %.0f %% of five disks", 100*h.counts().minus(counts).seconds()/5/pause.Seconds())
 	})
 	stop()
 	clients.Wait()
-	p99 := func(from, to time.Time) float64 {
-		var some []time.Duration
-		for began, d := range took {
-			if began.After(from) && began.Before(to) {
-				some = append(some, d)
-			}
+	for began, d := range took {
+		switch {
+		case began.Before(paused.Add(pause)):
+			before = append(before, d)
+		case began.After(r.first) && began.Before(r.last):
+			during = append(during, d)
 		}
-		slices.Sort(some)
-		return some[len(some)*99/100].Seconds() * 1000
 	}
-	without, with := p99(paused, paused.Add(pause)), p99(r.first, r.last)
-	h.Logf("beside clients: %.0f MB/s; their 99th percentile is %.1f ms instead of %.1f", r.rate(), with, without)
-	if r.rate() < 30 || with > 2*without {
-		h.Error("want 30 MB/s or more, and at most twice the time")
-	}
+	return r, before, during
+}
+
+func p99Millis(times []time.Duration) float64 {
+	slices.Sort(times)
+	return times[len(times)*99/100].Seconds() * 1000
 }
