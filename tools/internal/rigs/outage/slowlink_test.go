@@ -40,7 +40,7 @@ import (
 )
 
 var (
-	linkDuration = flag.Duration("link.duration", 30*time.Second, "send so much data that each rate takes this long")
+	linkDuration = flag.Duration("link.duration", 30*time.Second, "send so much data that each case takes this long; large objects take at least a minute")
 	linkEast     = flag.String("link.east", "", "an earlier release for the sender, as a path or a commit")
 	linkWest     = flag.String("link.west", "", "the same for the receiver")
 )
@@ -248,8 +248,8 @@ func (p *linkedPair) atRate(t *testing.T, status string, rate int) {
 		}
 	}
 	t.Run(fmt.Sprint(rate, "Mbit"), func(t *testing.T) {
-		// The start and the last chunk leave the line partly idle for up to 9 s, whatever the size: BBR is slow to
-		// give the whole line to the connection that remains. Only a transfer of a minute shows the sustained rate.
+		// If the machine uses BBR, the first and the last chunks leave the line partly idle for several seconds.
+		// In a transfer shorter than a minute, that would hide the sustained rate.
 		size := max(size, rate*mbit*60)
 		measure(t, append(objectsOf(t, 20, size/100), objectOf(t, "parts", size*35/100), objectOf(t, "single", size*45/100)))
 	})
