@@ -3,6 +3,7 @@
 package differential
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,68 +11,100 @@ import (
 	"testing"
 )
 
-// The commands with which a user manages itself. USER stands for its name, and KEY for its service account.
-var (
-	// checkedOwnCommands need no Allow at MinIO, but a user must have some policy, and none that denies them.
-	checkedOwnCommands = []string{
-		"admin user add m USER 12345678",
-		"admin user info m USER",
-		"admin user svcacct add m USER",
-		"admin accesskey ls m USER",
-	}
-	// uncheckedOwnCommands are permitted at MinIO whatever the user's policies say.
-	uncheckedOwnCommands = []string{
-		"admin user svcacct ls m USER",
-		"admin user svcacct info m KEY",
-		"admin user svcacct rm m KEY",
-	}
-)
+// ownCommands are those with which a user manages itself, each with the admin action that it needs.
+// USER stands for its name. The order keeps the two sides alike for as long as possible.
+var ownCommands = []struct {
+	line, action string
+	// checked: at MinIO it needs no Allow, but the user must have some policy, and none that denies it.
+	// MinIO permits the others whatever the user's policies say.
+	checked bool
+}{
+	{"admin user svcacct ls m USER", "ListServiceAccounts", false},
+	{"admin user svcacct info m USER-key", "ListServiceAccounts", false},
+	{"admin accesskey ls m USER", "ListServiceAccounts", true},
+	{"admin user svcacct rm m USER-key", "RemoveServiceAccount", false},
+	{"admin user add m USER 12345678", "CreateUser", true},
+	{"admin user info m USER", "GetUser", true},
+	{"admin user svcacct add m USER --access-key USER-new --secret-key 12345678", "CreateServiceAccount", true},
+}
 
-// TestOwnCommands has the cases in which MinIO and a gateway differ on what a user may do to itself.
-// At Ashlar, only a denial stops any of these commands, and it stops all of them.
+// standing is the state of a user, and the commands of the root that lead to it.
+type standing struct {
+	user  string
+	steps []string
+	// denied is an admin action that a policy denies, or * for all. A disabled group denies all.
+	denied           string
+	noPolicy, barred bool
+}
+
+const joinGroup = "group add m USER-group USER"
+
+func standings() []standing {
+	const attach = "policy attach m readonly --user USER"
+	all := []standing{
+		{user: "with-policy", steps: []string{attach}},
+		{user: "via-group", steps: []string{joinGroup, "policy attach m readonly --group USER-group"}},
+		{user: "no-policy", noPolicy: true},
+		{user: "detached", steps: []string{attach, "policy detach m readonly --user USER"}, noPolicy: true},
+		{user: "in-bare-group", steps: []string{joinGroup}, noPolicy: true},
+		{user: "in-off-group", steps: []string{attach, joinGroup, "group disable m USER-group"}, denied: "*"},
+		{user: "disabled", steps: []string{attach, "user disable m USER"}, barred: true},
+		{user: "removed", steps: []string{attach, "user rm m USER"}, barred: true},
+	}
+	for i, action := range strings.Fields("* ListServiceAccounts RemoveServiceAccount CreateUser GetUser CreateServiceAccount") {
+		steps := []string{attach, "policy create m USER-denial denial.json", "policy attach m USER-denial --user USER"}
+		all = append(all, standing{user: fmt.Sprint("denied-", i), steps: steps, denied: action})
+	}
+	return all
+}
+
+func (s standing) fill(line string) []string {
+	return strings.Fields(strings.ReplaceAll(line, "USER", s.user))
+}
+
+// TestOwnCommands has the cases in which MinIO and a gateway may differ on what a user can do to itself.
+// At Ashlar, a user needs no policy, but each command obeys a denial of its action.
 func TestOwnCommands(t *testing.T) {
 	p := newMCPair(t, 0)
-	const denial = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":["admin:*"]}]}`
-	must(t, os.WriteFile(filepath.Join(p.dir, "denial.json"), []byte(denial), 0o600))
-	const (
-		attach   = "policy attach m readonly --user USER"
-		join     = "group add m USER-group USER"
-		viaGroup = "policy attach m readonly --group USER-group"
-	)
-	for _, c := range []struct {
-		user                     string
-		steps                    []string
-		checkedAtMinIO, atAshlar bool
-	}{
-		{"with-policy", []string{attach}, true, true},
-		{"via-group", []string{join, viaGroup}, true, true},
-		{"without-policy", nil, false, true},
-		{"detached", []string{attach, "policy detach m readonly --user USER"}, false, true},
-		{"in-bare-group", []string{join}, false, true},
-		{"in-off-group", []string{attach, join, "group disable m USER-group"}, false, false},
-		{"denied", []string{attach, "policy create m denial denial.json", "policy attach m denial --user USER"}, false, false},
-	} {
-		fill := func(line string) []string {
-			return strings.Fields(strings.NewReplacer("USER", c.user, "KEY", c.user+"-key").Replace(line))
-		}
-		for _, step := range slices.Concat([]string{"user add m USER 12345678"}, c.steps) {
-			if !p.run("", fill("admin "+step)) {
-				t.Fatalf("%s: %s failed", c.user, step)
+	create := func(s standing) {
+		denial := `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":["admin:` + s.denied + `"]}]}`
+		must(t, os.WriteFile(filepath.Join(p.dir, "denial.json"), []byte(denial), 0o600))
+		first := []string{"user add m USER 12345678", "user svcacct add m USER --access-key USER-key --secret-key 12345678"}
+		for _, step := range slices.Concat(first, s.steps) {
+			if !p.run("", s.fill("admin "+step)) {
+				t.Fatalf("%s: %s failed", s.user, step)
 			}
 		}
-		for _, line := range slices.Concat(checkedOwnCommands, uncheckedOwnCommands) {
-			want := [2]bool{c.checkedAtMinIO || slices.Contains(uncheckedOwnCommands, line), c.atAshlar}
-			if strings.HasPrefix(line, "admin user info") && slices.Contains(c.steps, join) {
-				want = [2]bool{} // mc also reads the user's groups, which needs a permission
+	}
+	other := standing{user: "other"}
+	create(other)
+	for _, s := range standings() {
+		create(s)
+		for _, c := range ownCommands {
+			p.expect(s.user, other.fill(c.line), false, false)
+
+			denied := s.denied == "*" || s.denied == c.action
+			atMinIO, atAshlar := !c.checked || !denied && !s.noPolicy, !denied
+			// For a member of a group, "user info" also reads the group, which needs a permission.
+			if s.barred || c.action == "GetUser" && slices.Contains(s.steps, joinGroup) {
+				atMinIO, atAshlar = false, false
 			}
-			for side, s := range p.sites {
-				if strings.HasSuffix(line, "KEY") { // it exists already, unless the last command has removed it
-					p.send(s, "", fill("admin user svcacct add m USER --access-key KEY --secret-key 12345678"))
-				}
-				if code, out := p.send(s, c.user, fill(line)); (code == 0) != want[side] {
-					t.Errorf("mc %s as %s at %s: want success %t, got %.400s", line, c.user, []string{"MinIO", "Ashlar"}[side], want[side], out)
-				}
-			}
+			p.expect(s.user, s.fill(c.line), atMinIO, atAshlar)
+		}
+	}
+}
+
+// expect checks on which sides a command succeeds. If they are to agree, their outputs must agree too.
+func (p *mcPair) expect(sender string, args []string, atMinIO, atAshlar bool) {
+	if atMinIO == atAshlar {
+		if p.run(sender, args) != atMinIO {
+			p.t.Errorf("mc %q as %s: want success %t on both sides", args, sender, atMinIO)
+		}
+		return
+	}
+	for i, want := range []bool{atMinIO, atAshlar} {
+		if code, out := p.send(p.sites[i], sender, args); (code == 0) != want {
+			p.t.Errorf("mc %q as %s at %s: want success %t, got %.400s", args, sender, []string{"MinIO", "Ashlar"}[i], want, out)
 		}
 	}
 }
