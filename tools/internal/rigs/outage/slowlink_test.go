@@ -40,7 +40,7 @@ import (
 )
 
 var (
-	linkDuration = flag.Duration("link.duration", 30*time.Second, "send so much data that each case takes this long; large objects take at least a minute")
+	linkDuration = flag.Duration("link.duration", 30*time.Second, "send so much data that small objects take this long at each rate, and large ones at least a minute")
 	linkEast     = flag.String("link.east", "", "an earlier release for the sender, as a path or a commit")
 	linkWest     = flag.String("link.west", "", "the same for the receiver")
 )
