@@ -205,13 +205,19 @@ func (p *mcPair) runRandom() {
 	for range *mcCommands {
 		line, sender := p.command(), ""
 		user := p.pick(keysOf(p.secrets))
-		if p.random.IntN(5) == 0 && !strings.HasPrefix(line, "anonymous") && !changesStatusOf(user, line) && !p.differsForItself(user, line) {
+		if p.random.IntN(5) == 0 && !strings.HasPrefix(line, "anonymous") && !p.mayDiffer(user, line) {
 			sender = user
 		}
 		if p.run(sender, strings.Fields(line)) {
 			p.comparePermissions(line)
 		}
 	}
+}
+
+// mayDiffer reports whether a command may meet a documented difference if this user sends it.
+func (p *mcPair) mayDiffer(user, line string) bool {
+	readsQuota := strings.HasPrefix(line, "quota info") // TestQuotaCommands has these cases
+	return readsQuota || changesStatusOf(user, line) || p.differsForItself(user, line)
 }
 
 // changesStatusOf reports whether a command enables, disables or removes a user. MinIO lets no user do that to itself.
@@ -283,6 +289,21 @@ func (p *mcPair) run(sender string, args []string) bool {
 		p.disabled["--"+args[1]+" "+strings.ReplaceAll(args[4], " ", "~")] = args[2] == "disable"
 	}
 	return true
+}
+
+// expect checks on which sides a command succeeds. If they are to agree, their outputs must agree too.
+func (p *mcPair) expect(sender string, args []string, atMinIO, atAshlar bool) {
+	if atMinIO == atAshlar {
+		if p.run(sender, args) != atMinIO {
+			p.t.Errorf("mc %q as %s: want success %t on both sides", args, sender, atMinIO)
+		}
+		return
+	}
+	for i, want := range []bool{atMinIO, atAshlar} {
+		if code, out := p.send(p.sites[i], sender, args); (code == 0) != want {
+			p.t.Errorf("mc %q as %s at %s: want success %t, got %.400s", args, sender, []string{"MinIO", "Ashlar"}[i], want, out)
+		}
+	}
 }
 
 // send runs mc against one side as a user, or else as the root.

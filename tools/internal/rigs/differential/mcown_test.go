@@ -12,7 +12,7 @@ import (
 )
 
 // ownCommands are those with which a user manages itself, each with the admin action that it needs.
-// USER stands for its name. The order keeps the two sides alike for as long as possible.
+// USER stands for its name. Listings come before the changes, which may succeed on one side only.
 var ownCommands = []struct {
 	line, action string
 	// checked: at MinIO it needs no Allow, but the user must have some policy, and none that denies it.
@@ -35,6 +35,7 @@ type standing struct {
 	// denied is an admin action that a policy denies, or * for all. A disabled group denies all.
 	denied           string
 	noPolicy, barred bool
+	readsGroups      bool
 }
 
 const joinGroup = "group add m USER-group USER"
@@ -44,6 +45,7 @@ func standings() []standing {
 	all := []standing{
 		{user: "with-policy", steps: []string{attach}},
 		{user: "via-group", steps: []string{joinGroup, "policy attach m readonly --group USER-group"}},
+		{user: "group-reader", steps: []string{joinGroup, "policy create m groups admin.json", "policy attach m groups --user USER"}, readsGroups: true},
 		{user: "no-policy", noPolicy: true},
 		{user: "detached", steps: []string{attach, "policy detach m readonly --user USER"}, noPolicy: true},
 		{user: "in-bare-group", steps: []string{joinGroup}, noPolicy: true},
@@ -86,25 +88,10 @@ func TestOwnCommands(t *testing.T) {
 			denied := s.denied == "*" || s.denied == c.action
 			atMinIO, atAshlar := !c.checked || !denied && !s.noPolicy, !denied
 			// For a member of a group, "user info" also reads the group, which needs a permission.
-			if s.barred || c.action == "GetUser" && slices.Contains(s.steps, joinGroup) {
+			if s.barred || c.action == "GetUser" && slices.Contains(s.steps, joinGroup) && !s.readsGroups {
 				atMinIO, atAshlar = false, false
 			}
 			p.expect(s.user, s.fill(c.line), atMinIO, atAshlar)
-		}
-	}
-}
-
-// expect checks on which sides a command succeeds. If they are to agree, their outputs must agree too.
-func (p *mcPair) expect(sender string, args []string, atMinIO, atAshlar bool) {
-	if atMinIO == atAshlar {
-		if p.run(sender, args) != atMinIO {
-			p.t.Errorf("mc %q as %s: want success %t on both sides", args, sender, atMinIO)
-		}
-		return
-	}
-	for i, want := range []bool{atMinIO, atAshlar} {
-		if code, out := p.send(p.sites[i], sender, args); (code == 0) != want {
-			p.t.Errorf("mc %q as %s at %s: want success %t, got %.400s", args, sender, []string{"MinIO", "Ashlar"}[i], want, out)
 		}
 	}
 }
@@ -118,7 +105,8 @@ func (p *mcPair) differsForItself(user, line string) bool {
 	if !slices.ContainsFunc(starts, func(start string) bool { return strings.HasPrefix(line+" ", "admin "+start+" ") }) {
 		return false
 	}
-	// The sides differ only for a user to whom MinIO denies the checked commands, such as this one.
+	// No policy in mcFiles denies an admin action. So the sides differ only if MinIO denies the user all checked
+	// commands, such as this one.
 	code, _ := p.send(p.sites[0], user, []string{"admin", "accesskey", "ls", "m", user})
 	return code != 0
 }
