@@ -101,7 +101,8 @@ func (c *call) readAdminBody(found *minioadmin.Route) ([]byte, error) {
 	return c.document()
 }
 
-// authorizeQuota has the console's rule for a change. Those of the bucket's account who may list it can read its quota too.
+// authorizeQuota has the console's rule for a change. Within the bucket's account, a read needs only s3:ListBucket
+// by AWS's rules, or the admin action by MinIO's.
 func (c *call) authorizeQuota(bucket s3.Bucket, adminAction string, changes bool) error {
 	c.bucket = bucket
 	a, err := c.access(bucket)

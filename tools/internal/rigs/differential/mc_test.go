@@ -216,8 +216,10 @@ func (p *mcPair) runRandom() {
 
 // mayDiffer reports whether a command may meet a documented difference if this user sends it.
 func (p *mcPair) mayDiffer(user, line string) bool {
-	readsQuota := strings.HasPrefix(line, "quota info") // TestQuotaCommands has these cases
-	return readsQuota || changesStatusOf(user, line) || p.differsForItself(user, line)
+	if bucket, ok := strings.CutPrefix(line, "quota info m/"); ok {
+		return p.probe(1, signed.Keys{}, "GET", bucket, "") // everybody may list it: see TestQuotaCommands
+	}
+	return changesStatusOf(user, line) || p.differsForItself(user, line)
 }
 
 // changesStatusOf reports whether a command enables, disables or removes a user. MinIO lets no user do that to itself.

@@ -16,13 +16,15 @@ func TestQuotaCommands(t *testing.T) {
 	p := newMCPair(t, 0)
 	const noListing = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":["s3:ListBucket"],"Resource":["arn:aws:s3:::one"]}]}`
 	must(t, os.WriteFile(filepath.Join(p.dir, "no-listing.json"), []byte(noListing), 0o600))
+	const noQuota = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":["admin:GetBucketQuota"]}]}`
+	must(t, os.WriteFile(filepath.Join(p.dir, "no-quota.json"), []byte(noQuota), 0o600))
 	asRoot := func(lines ...string) {
 		for _, line := range lines {
 			p.expect("", strings.Fields(line), true, true)
 		}
 	}
 	asRoot("mb m/one", "quota set m/one --size 1GiB", "admin policy create m no-listing no-listing.json",
-		"admin policy create m no-writes deny.json")
+		"admin policy create m no-writes deny.json", "admin policy create m no-quota no-quota.json")
 	for i, c := range []struct {
 		policies, anonymous                  string
 		atMinIO, readsAtAshlar, setsAtAshlar bool
@@ -32,7 +34,8 @@ func TestQuotaCommands(t *testing.T) {
 		{"writeonly", "download", false, true, false},
 		{"readwrite", "none", false, false, false},
 		{"readwrite no-listing", "none", false, false, false},
-		{"readwrite no-listing", "download", false, true, false}, // a policy from mc judges the read as an admin action
+		{"readwrite no-listing", "download", false, true, false}, // a policy from mc evaluates the read as an admin action
+		{"readwrite no-quota", "download", false, false, false},
 		{"consoleAdmin", "none", true, true, true},
 		{"consoleAdmin no-writes", "none", true, true, true},
 		{"consoleAdmin no-listing", "none", true, true, false},
