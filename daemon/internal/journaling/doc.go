@@ -64,7 +64,7 @@
 // split, without the journal, because nothing else would make space. The leader first deletes a
 // witness stripe (witness.go), which tells a recovery that acknowledged changes may be missing. A copy
 // of the witness on an offline disk stays until it can be deleted. If the shard is lost before that
-// and the disk returns, a recovery can wrongly report that no delete is missing.
+// and the disk returns, a recovery may find only such copies. So its report states that condition.
 //
 // The trash then frees the deletions that the journal has. If that makes no space within two minutes,
 // it frees the others too. A recovery would list those objects again, as unreadable.
