@@ -179,7 +179,8 @@ func stalled(m *topology.Map, f Facts, p *Progress) (why, remedy string) {
 	case f.Check.Awaited < p.Seats:
 	case f.Unreadable > 0:
 		return "some stripes have too few pieces to be rebuilt",
-			"bring the failed disks back; if they are destroyed, `ashlar recover` offers earlier content; accept that first, then delete only the versions that it still lists as unreadable"
+			"bring the failed disks back; if they are destroyed, `ashlar recover` offers earlier content, or says what prevents that; " +
+				"act on its report before you delete the versions that stay unreadable"
 	case long && f.Check.Error != "", f.Check.stalled():
 		return f.Check.obstacle()
 	default:
