@@ -9,6 +9,7 @@ import (
 	"ashlar"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/label"
+	"ashlar/internal/timedpath"
 	"ashlar/placement/health"
 	"ashlar/segment"
 )
@@ -32,7 +33,7 @@ func (d *disks) adaptToDirectory(disk *diskmgr.Disk, opt *segment.Options) {
 // disk still serves: that may be how its data was rescued.
 func (d *disks) noteSibling(s *slot, disk *diskmgr.Disk) {
 	paths, _ := diskmgr.Places(d.patterns())
-	paths = slices.DeleteFunc(paths, func(path string) bool { _, err := os.Stat(path); return err != nil })
+	paths = slices.DeleteFunc(paths, func(path string) bool { _, err := timedpath.Stat(path); return err != nil })
 	other, fileSystem := "", ""
 	if dir, err := diskmgr.StatDirectory(filepath.Dir(disk.Path())); err == nil {
 		other, fileSystem = dir.Sibling(paths), dir.Mount.Domain

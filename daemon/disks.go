@@ -29,6 +29,7 @@ import (
 	"ashlar/diskmgr/smart"
 	"ashlar/internal/diskloan"
 	"ashlar/internal/diskstate"
+	"ashlar/internal/timedpath"
 	"ashlar/placement/client"
 	placehealth "ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -164,7 +165,7 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 		wal, err = d.openLog(ctx, s, disk)
 	}
 	where, shared := diskmgr.SlotOf(s.path), sharesVolume(s.path, d.cfg.Dir)
-	file, _ := os.Stat(s.path) // without it, searches read the label
+	file, _ := timedpath.Stat(s.path) // without it, searches read the label
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
@@ -239,7 +240,7 @@ func (d *disks) openDevice(ctx context.Context, s *slot) (*diskmgr.Disk, error) 
 	if !ashlar.Is(err, ashlar.NotFound) {
 		return disk, err
 	}
-	if _, statErr := os.Stat(s.path); statErr != nil {
+	if _, statErr := timedpath.Stat(s.path); statErr != nil {
 		return nil, err
 	}
 	if s.id != (ashlar.DiskID{}) {

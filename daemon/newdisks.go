@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"ashlar/daemon/internal/loop"
 	"ashlar/diskmgr"
 	"ashlar/internal/diskstate"
+	"ashlar/internal/timedpath"
 )
 
 // How the host finds disks that appear while it runs: those that were claimed here, and those that were moved
@@ -96,7 +96,7 @@ func (d *disks) replacementWritten() bool {
 	}
 	paths, _ := diskmgr.Places(d.patterns())
 	return slices.ContainsFunc(paths, func(path string) bool {
-		file, err := os.Stat(path)
+		file, err := timedpath.Stat(path)
 		return err == nil && time.Since(file.ModTime()).Abs() < claimedLately && !d.isOpen(path)
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr"
+	"ashlar/internal/timedpath"
 )
 
 // seekEvery is how many looks of a watcher lie between two searches for a disk
@@ -45,7 +46,7 @@ func (d *disks) locate(ctx context.Context, paths []string) map[ashlar.DiskID]st
 // isOpen reports whether a path leads to an open disk. A search leaves that alone, because its read would
 // bypass the list of bad blocks, and wake a drive that rests.
 func (d *disks) isOpen(path string) bool {
-	file, err := os.Stat(path)
+	file, err := timedpath.Stat(path)
 	return err == nil && slices.ContainsFunc(d.all(), func(s *slot) bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -27,8 +27,9 @@ const (
 // errDiscarded ends a host that is to start again.
 var errDiscarded = errors.New("a recovery replaces the damaged metadata store")
 
-// Main runs a host until ctx ends. It waits for the host's addresses first. A store that waits for space,
-// or whose write has failed, cannot be closed and is left as after a crash. So the process must end when Main returns.
+// Main runs a host until ctx ends. It waits for the host's addresses first. A store that waits for space or whose
+// write has failed cannot be closed, nor can a disk that hangs. The host is then left as after a crash, so the
+// process must end when Main returns.
 func Main(ctx context.Context, cfg Config, opt Options) error {
 	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
 	opt.Status = notify.Status(opt.Log)
@@ -70,6 +71,7 @@ func (h *Host) supervise(ctx context.Context, opt Options) error {
 	go func() { ended <- h.serve(ctx, opt, started) }()
 	alive := func() bool { return h.serving.Load() == nil || h.beating() || h.waitsForSpace() }
 	var running, shown string
+	var stopping time.Time
 	for {
 		select {
 		case err := <-ended:
@@ -80,6 +82,14 @@ func (h *Host) supervise(ctx context.Context, opt Options) error {
 			starting = nil
 			running = fmt.Sprintf("host %s (%v): %d disks", h.cfg.Name, h.id, len(h.disks.all()))
 		case <-time.After(ashlar.PollPause(ctx, spaceEvery)):
+		}
+		if ctx.Err() != nil && stopping.IsZero() {
+			stopping = time.Now()
+		}
+		// By stopTimeout, the journal is written and the shards are handed over.
+		if starting == nil && !stopping.IsZero() && time.Since(stopping) > stopTimeout && h.disks.someHang() {
+			h.log.Warn("the daemon ends without closing its disks, because one does not respond")
+			return nil
 		}
 		status := running
 		if h.waitsForSpace() {

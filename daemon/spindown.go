@@ -1,10 +1,9 @@
 package daemon
 
 import (
-	"os"
-
 	"ashlar/diskmgr"
 	diskhealth "ashlar/diskmgr/health"
+	"ashlar/internal/timedpath"
 )
 
 // resting reports whether the periodic read of a disk's label is skipped, so that the disk can spin down. That
@@ -17,6 +16,6 @@ func (d *disks) resting(s *slot, disk *diskmgr.Disk) bool {
 	counters, _ := disk.IO()
 	before := s.requests
 	s.requests = counters.Ops[diskhealth.Read] + counters.Ops[diskhealth.Write] - disk.LabelReads()
-	_, err := os.Stat(disk.Path())
+	_, err := timedpath.Stat(disk.Path())
 	return s.requests == before && err == nil
 }

@@ -12,12 +12,13 @@ import (
 	"strings"
 
 	"ashlar/diskmgr/probe"
+	"ashlar/internal/timedpath"
 )
 
 // BayOf identifies the drive bay of the device at path for LightOfBay. It is empty if no enclosure reports one.
 // Root has the sysfs.
 func BayOf(root, path string) string {
-	real, err := filepath.EvalSymlinks(path)
+	real, err := timedpath.EvalSymlinks(path)
 	if err != nil {
 		return ""
 	}

@@ -182,10 +182,10 @@ func (d *Disk) CheckOwner() error {
 // CheckLabel is CheckOwner, and also returns the label's faults, with or without an error.
 func (d *Disk) CheckLabel() (LabelFaults, error) {
 	const op = "diskmgr: check owner"
-	if s := d.Space(); s != nil && s.deleted() {
+	now, found, err := label.Read(countedReads{d.monitor, &d.labelReads})
+	if d.fileDeleted() {
 		d.Fence("its file was deleted")
 	}
-	now, found, err := label.Read(countedReads{d.monitor, &d.labelReads})
 	faults := faultsOf(found)
 	if ashlar.Is(err, ashlar.Invalid) && len(found.Unreadable) == 0 {
 		d.Fence("a later release has claimed the disk")
@@ -204,6 +204,17 @@ func (d *Disk) CheckLabel() (LabelFaults, error) {
 	why := fmt.Sprintf("another owner claimed the disk: host %v, owner epoch %d", now.Host, now.OwnerEpoch)
 	d.Fence(why)
 	return faults, ashlar.E(op, d.path, ashlar.Stale, errors.New(why))
+}
+
+// fileDeleted asks the file system of a directory. The monitor sees the question as a read, or nobody would
+// notice that it hangs.
+func (d *Disk) fileDeleted() bool {
+	if d.Space() == nil {
+		return false
+	}
+	ticket := d.monitor.begin(health.Read)
+	defer d.monitor.apply(func(h *health.Machine) { h.End(ticket, 0, 0, health.Ignored, d.monitor.now()) })
+	return d.Space().deleted()
 }
 
 // LabelReads is how many of the disk's reads were those of CheckOwner.

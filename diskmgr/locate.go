@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/label"
 	"ashlar/diskmgr/probe"
+	"ashlar/internal/timedpath"
 )
 
 // Auto, in place of a path, means every block device of this machine.
@@ -29,7 +29,7 @@ func Places(patterns []string) (paths []string, named map[string]bool) {
 	seen := map[string]bool{}
 	add := func(path string, exact bool) {
 		path = FileOf(path)
-		real, err := filepath.EvalSymlinks(path)
+		real, err := timedpath.EvalSymlinks(path)
 		if err != nil {
 			real = path
 		}
@@ -53,8 +53,7 @@ func Places(patterns []string) (paths []string, named map[string]bool) {
 				add(d.Path, false)
 			}
 		case wide(p):
-			matches, _ := filepath.Glob(p) // sorted; a malformed pattern matches nothing
-			for _, m := range matches {
+			for _, m := range timedpath.Glob(p) {
 				add(m, false)
 			}
 		}

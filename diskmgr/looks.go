@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"ashlar/internal/timedpath"
 )
 
 // unfinishedLooks belongs to the process, as its threads do.
@@ -26,7 +28,7 @@ type labelLook struct {
 // begin notes a look at a device until end is called. It reports false if the device is absent, or an earlier look
 // at it is overdue.
 func (l *looks) begin(path string) (end func(), ok bool) {
-	device, err := os.Stat(path)
+	device, err := timedpath.Stat(path)
 	if err != nil {
 		return nil, false
 	}

@@ -5,11 +5,12 @@ import (
 	"path/filepath"
 
 	"ashlar/diskmgr/probe"
+	"ashlar/internal/timedpath"
 )
 
 // SlotOf returns the drive bay that a device is in, or "" if the enclosure does not report it.
 func SlotOf(path string) string {
-	real, err := filepath.EvalSymlinks(path)
+	real, err := timedpath.EvalSymlinks(path)
 	if err != nil {
 		return ""
 	}

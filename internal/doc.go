@@ -6,6 +6,7 @@
 //   - histogram keeps the percentiles of durations.
 //   - subprocess runs a server as a child process, and freeport chooses its ports.
 //   - lateaddr waits for addresses that the machine does not have yet.
+//   - timedpath looks up paths on file systems that may hang.
 //   - webproxy decides which HTTP requests go through a proxy.
 //   - pebblecompact schedules the compactions of Pebble stores.
 //

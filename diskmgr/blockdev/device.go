@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ashlar"
+	"ashlar/internal/timedpath"
 )
 
 const (
@@ -95,7 +96,7 @@ func open(path string, readOnly bool, o Options) (*Device, error) {
 
 func openOnce(path string, readOnly bool, o Options) (*Device, error) {
 	const op = "blockdev: open"
-	info, err := os.Stat(path)
+	info, err := timedpath.Stat(path)
 	if err != nil {
 		return nil, ashlar.E(op, path, openKind(err), err)
 	}

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ashlar"
+	"ashlar/internal/timedpath"
 )
 
 // openKind maps the cause of a failed open to a kind.
@@ -20,6 +21,8 @@ func openKind(err error) ashlar.Kind {
 		return ashlar.Busy
 	case errors.Is(err, unix.EINVAL):
 		return ashlar.Invalid
+	case errors.Is(err, timedpath.ErrNoResponse):
+		return ashlar.Unavailable
 	default:
 		return ashlar.Internal
 	}

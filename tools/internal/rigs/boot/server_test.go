@@ -58,8 +58,12 @@ placement = ["10.0.0.1:7102"]
 shutdown-delay = "0s"`,
 }
 
-// TestMain runs a service if the arguments name one and its file.
+// TestMain runs a service if the arguments name one and its file, or the server of a share.
 func TestMain(m *testing.M) {
+	if len(os.Args) == 3 && os.Args[1] == "share" {
+		serveShare(os.Args[2])
+		return
+	}
 	if len(os.Args) != 3 || configs[os.Args[1]] == "" {
 		os.Exit(devtest.Main(m))
 	}
@@ -214,13 +218,19 @@ func (s *server) awaitS3(method, key string) {
 // awaitFull waits until the status has STATE_DIR_FULL with some words, or until it has not.
 func (s *server) awaitFull(words string, want bool) {
 	s.Helper()
+	s.awaitCode(health.StateDirFull, words, want)
+}
+
+// awaitCode waits until the status has a health code with some words, or until it has not.
+func (s *server) awaitCode(code, words string, want bool) {
+	s.Helper()
 	quorum, err := client.New(client.Config{Members: []string{address + ":7102"}})
 	s.must(err)
 	defer quorum.Close()
-	s.await(fmt.Sprintf("%s with %q to be %v", health.StateDirFull, words, want), func() bool {
+	s.await(fmt.Sprintf("%s with %q to be %v", code, words, want), func() bool {
 		st, err := quorum.Status(s.Context())
 		return err == nil && want == slices.ContainsFunc(st.Codes, func(c health.Code) bool {
-			return c.Code == health.StateDirFull && strings.Contains(fmt.Sprint(c), words)
+			return c.Code == code && strings.Contains(fmt.Sprint(c), words)
 		})
 	})
 }
