@@ -46,7 +46,8 @@ func inImageForMinIO() bool {
 // isClientContainer reports whether the container only runs mc against another one. It has the
 // image's health check too, for which `docker compose up --wait` waits.
 func isClientContainer() bool {
-	return inImageForMinIO() && !container.HasStore() && miniomc.HasRemoteAlias(minioshell.Call{Environ: os.Environ(), Dir: "/"})
+	isServer := container.HasStore() || container.ExpectsServer()
+	return inImageForMinIO() && !isServer && miniomc.HasRemoteAlias(minioshell.Call{Environ: os.Environ(), Dir: "/"})
 }
 
 // changesProcessVariables reports whether a script has changed a variable that applies to an entire process.
@@ -78,6 +79,10 @@ func runAsMinIO(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	call := minioshell.Call{Args: args, Environ: os.Environ(), Dir: dir, In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
+	if inImageForMinIO() && !container.HasStore() && minioshell.MayServe(call) {
+		container.ExpectServer()
+	}
 	var served atomic.Bool
 	programs := minioshell.Programs{
 		Version:  versionLine(),
@@ -107,5 +112,5 @@ func runAsMinIO(ctx context.Context, args []string) error {
 			return exit.With(exit.Failed, err)
 		},
 	}
-	return programs.Run(ctx, minioshell.Call{Args: args, Environ: os.Environ(), Dir: dir, In: os.Stdin, Out: os.Stdout, Err: os.Stderr})
+	return programs.Run(ctx, call)
 }

@@ -115,7 +115,7 @@ func unpackImages(t *testing.T) bundles {
 func TestImage(t *testing.T) {
 	images := unpackImages(t)
 	for name, test := range map[string]func(*testing.T, string){"minio": inMinIOsPlace, "minio drives": onMinIOsDrives, "minio volume": onMinIOsVolume,
-		"minio script": startedByAScript} {
+		"minio script": startedByAScript, "minio after mc": clientBeforeItServes} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, images.minio)

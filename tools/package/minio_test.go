@@ -207,6 +207,18 @@ func startedByAScript(t *testing.T, bundle string) {
 	}
 }
 
+// clientBeforeItServes has an alias for another host long before its script starts the server.
+func clientBeforeItServes(t *testing.T, bundle string) {
+	s := asMinIO(t, bundle, "", "MC_HOST_other=http://key:secret@keycloak:1")
+	s.volumes = map[string]string{"/tmp": t.TempDir()}
+	s.command = inShell("touch /tmp/waits; until [ -e /tmp/go ]; do sleep 0.1; done; exec minio server /data")
+	c := s.run(t).passes("test", "-e", "/tmp/waits")
+	if out, err := c.exec(imageConfig.Healthcheck.Test[1:]...); err == nil || !strings.Contains(out, "the store has not started") {
+		t.Errorf("before the server starts, the health check returns %v: %s", err, out)
+	}
+	c.passes("touch", "/tmp/go").healthy().stop()
+}
+
 func writeCertificate(t *testing.T, dir string) *x509.CertPool {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	check(t, err)

@@ -1,0 +1,132 @@
+package minioshell
+
+// A container that only runs mc passes the health check without a store. So the check must know whether a
+// script will start a server, before the script has reached that command.
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/expand"
+	"mvdan.cc/sh/v3/interp"
+	"mvdan.cc/sh/v3/syntax"
+)
+
+// scriptBytesMax keeps the search from reading programs and data.
+const scriptBytesMax = 1 << 20
+
+// MayServe reports whether a call starts a server, or runs a script that has such a command. It also reads the
+// scripts that those name. It runs nothing, so it misses a command that a script puts together from variables.
+func MayServe(c Call) bool {
+	search := serverSearch{dir: c.Dir, env: expand.ListEnviron(c.Environ...), read: map[string]bool{}}
+	return search.inCommand(c.Args)
+}
+
+type serverSearch struct {
+	dir  string
+	env  expand.Environ
+	read map[string]bool // scripts may name one another
+}
+
+func (s serverSearch) inCommand(words []string) bool {
+	words = withoutStarters(words)
+	if len(words) == 0 {
+		return false
+	}
+	program, args := words[0], words[1:]
+	path, err := interp.LookPathDir(s.dir, s.env, program)
+	if err == nil && !isThisProgram(path) && (s.inFile(path) || s.inParameters(args)) {
+		return true
+	}
+	switch filepath.Base(program) {
+	case "minio", "docker-entrypoint.sh":
+		return slices.Contains(args, "server") || slices.Contains(args, "$")
+	case "ashlar", "$":
+		return slices.Equal(args, []string{"container"}) || len(args) > 0 && args[0] == "server"
+	case "sh", "bash":
+		return s.inShell(args)
+	case ".", "source":
+		return len(args) > 0 && s.inFile(args[0])
+	case "eval":
+		return s.inScript(strings.Join(args, " "))
+	}
+	return false
+}
+
+// inParameters is for an entry point that ends with `exec "$@"`. Without the word server, minio is often a host.
+func (s serverSearch) inParameters(params []string) bool {
+	return slices.Contains(params, "server") && s.inCommand(params)
+}
+
+func (s serverSearch) inShell(args []string) bool {
+	_, operands, source := splitOptions(args)
+	switch {
+	case len(operands) == 0 || source == fromInput:
+		return false
+	case source == fromFile:
+		return s.inFile(operands[0]) || s.inParameters(operands[1:])
+	}
+	return s.inScript(operands[0]) || len(operands) > 2 && s.inParameters(operands[2:])
+}
+
+func (s serverSearch) inFile(path string) bool {
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(s.dir, path)
+	}
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() || info.Size() > scriptBytesMax || s.read[path] {
+		return false
+	}
+	s.read[path] = true
+	text, err := os.ReadFile(path)
+	return err == nil && s.inScript(string(text))
+}
+
+func (s serverSearch) inScript(text string) (found bool) {
+	file, err := syntax.NewParser().Parse(strings.NewReader(text), "")
+	if err != nil { // the shell reports that
+		return false
+	}
+	syntax.Walk(file, func(node syntax.Node) bool {
+		if call, ok := node.(*syntax.CallExpr); ok && !found {
+			var words []string
+			for _, word := range call.Args {
+				words = append(words, unquoted(word.Parts))
+			}
+			found = s.inCommand(words)
+		}
+		return !found
+	})
+	return found
+}
+
+// unquoted returns the text of a word, with "$" in place of each part that only a run would reveal.
+func unquoted(parts []syntax.WordPart) (text string) {
+	for _, part := range parts {
+		switch part := part.(type) {
+		case *syntax.Lit:
+			text += part.Value
+		case *syntax.SglQuoted:
+			text += part.Value
+		case *syntax.DblQuoted:
+			text += unquoted(part.Parts)
+		default:
+			text += "$"
+		}
+	}
+	return text
+}
+
+// withoutStarters removes the programs that start the rest of a command, with their options, variables and durations.
+func withoutStarters(words []string) []string {
+	for i, word := range words {
+		starts := slices.Contains([]string{"exec", "env", "nohup", "timeout"}, filepath.Base(word))
+		belongsToStarter := i > 0 && (strings.Contains(word, "=") || strings.IndexAny(word, "-0123456789") == 0)
+		if !starts && !belongsToStarter {
+			return words[i:]
+		}
+	}
+	return nil
+}
