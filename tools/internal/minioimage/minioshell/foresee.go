@@ -18,25 +18,29 @@ import (
 const scriptBytesMax = 1 << 20
 
 // MayServe reports whether a call starts a server, or runs a script that has such a command. It also reads the
-// scripts that those name. It runs nothing, so it misses a command that a script puts together from variables.
+// scripts that those name. It runs nothing, so it can miss a command or a path that is put together from variables.
 func MayServe(c Call) bool {
-	search := serverSearch{dir: c.Dir, env: expand.ListEnviron(c.Environ...), read: map[string]bool{}}
+	search := serverSearch{dir: c.Dir, scriptDir: c.Dir, env: expand.ListEnviron(c.Environ...), read: map[string]bool{}}
 	return search.inCommand(c.Args)
 }
 
 type serverSearch struct {
-	dir  string
-	env  expand.Environ
-	read map[string]bool // scripts may name one another
+	dir       string
+	scriptDir string // of the file that is being searched
+	env       expand.Environ
+	read      map[string]bool // scripts may name one another
 }
 
 func (s serverSearch) inCommand(words []string) bool {
+	if passesServerCommand(words) {
+		return true
+	}
 	words = withoutStarters(words)
 	if len(words) == 0 {
 		return false
 	}
 	program, args := words[0], words[1:]
-	path, err := interp.LookPathDir(s.dir, s.env, program)
+	path, err := interp.LookPathDir(s.dir, s.env, s.besideScript(program))
 	if err == nil && !isThisProgram(path) && (s.inFile(path) || s.inParameters(args)) {
 		return true
 	}
@@ -55,9 +59,33 @@ func (s serverSearch) inCommand(words []string) bool {
 	return false
 }
 
-// inParameters is for an entry point that ends with `exec "$@"`. Without the word server, minio is often a host.
+// passesServerCommand recognizes a complete command among the arguments of a function or another program.
+func passesServerCommand(words []string) bool {
+	i := slices.Index(words, "server")
+	return i > 0 && i+1 < len(words) && filepath.Base(words[i-1]) == "minio" && strings.IndexAny(words[i+1], "/.-$") == 0
+}
+
+// inParameters is for an entry point that ends with `exec "$@"`, or runs what follows "--".
 func (s serverSearch) inParameters(params []string) bool {
-	return slices.Contains(params, "server") && s.inCommand(params)
+	params = params[slices.Index(params, "--")+1:]
+	namesHost := len(params) > 0 && params[0] == "minio" && !slices.Contains(params, "server")
+	return !namesHost && s.inCommand(params)
+}
+
+// besideScript takes the unknown beginning of a path for the script's directory, as in "$(dirname "$0")/start.sh".
+func (s serverSearch) besideScript(path string) string {
+	if first, rest, _ := strings.Cut(path, "/"); first == "$" {
+		return filepath.Join(s.scriptDir, rest)
+	}
+	return path
+}
+
+func (s serverSearch) absolute(path string) string {
+	path = s.besideScript(path)
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(s.dir, path)
 }
 
 func (s serverSearch) inShell(args []string) bool {
@@ -72,14 +100,12 @@ func (s serverSearch) inShell(args []string) bool {
 }
 
 func (s serverSearch) inFile(path string) bool {
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(s.dir, path)
-	}
+	path = s.absolute(path)
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() || info.Size() > scriptBytesMax || s.read[path] {
 		return false
 	}
-	s.read[path] = true
+	s.read[path], s.scriptDir = true, filepath.Dir(path)
 	text, err := os.ReadFile(path)
 	return err == nil && s.inScript(string(text))
 }
@@ -94,6 +120,9 @@ func (s serverSearch) inScript(text string) (found bool) {
 			var words []string
 			for _, word := range call.Args {
 				words = append(words, unquoted(word.Parts))
+			}
+			if len(words) == 2 && words[0] == "cd" {
+				s.dir = s.absolute(words[1])
 			}
 			found = s.inCommand(words)
 		}

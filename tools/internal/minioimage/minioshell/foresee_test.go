@@ -13,7 +13,13 @@ func TestACommandThatStartsAServerIsFoundBeforeItRuns(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	if err := os.Mkdir(dir+"/scripts", 0o700); err != nil {
+		t.Fatal(err)
+	}
 	write("entry.sh", `./entry.sh; exec "$@"`)
+	write("scripts/serve.sh", `exec minio server /data`)
+	write("scripts/source.sh", `. "$(dirname "$0")/serve.sh"`)
+	write("scripts/enter.sh", `cd "$(dirname "$0")" && ./serve.sh`)
 	for command, want := range map[string]bool{
 		`minio server /data`: true,
 		`exec /usr/bin/docker-entrypoint.sh minio --quiet server /data`: true,
@@ -25,15 +31,25 @@ func TestACommandThatStartsAServerIsFoundBeforeItRuns(t *testing.T) {
 		`sh entry.sh minio server /data`:                                true,
 		`./entry.sh minio server /data`:                                 true,
 		`sh -c "$CODE" name minio server /data`:                         true,
+		`sh entry.sh other:80 -- scripts/serve.sh`:                      true,
+		`sh entry.sh sh -c "minio server /data"`:                        true,
+		`set -- minio server /data; exec "$@"`:                          true,
+		`retry 3 minio server --address :9000`:                          true,
+		`timeout $T minio server $DIR`:                                  true,
+		`cd scripts; sh serve.sh`:                                       true,
+		`scripts/source.sh`:                                             true,
+		`scripts/enter.sh`:                                              true,
 
 		`mc alias set minio http://server:9000 "$KEY" "$SECRET"`: false,
 		`exec timeout 30 mc ready minio`:                         false,
 		`$MC alias set server http://minio:9000`:                 false,
 		`echo waiting for the minio server # minio server`:       false,
-		`minio --version`:                                     false,
-		`ashlar container health`:                             false,
-		`./entry.sh minio $PORT`:                              false,
-		`cat <(echo minio server); ""; exec; . absent.sh; sh`: false,
+		`echo the minio server is ready`:                         false,
+		`./entry.sh minio:9000 -- mc ls minio`:                   false,
+		`minio --version`:                                        false,
+		`ashlar container health`:                                false,
+		`./entry.sh minio $PORT`:                                 false,
+		`cat <(echo minio server); ""; exec; . absent.sh; sh`:    false,
 	} {
 		script := "mc alias set other http://other:9000 key secret\n" + command
 		write("start.sh", script)
