@@ -424,6 +424,8 @@ func (r *raiser) piecesOn(id ashlar.HostID) string {
 		return "what it may have received during a move is being rebuilt"
 	case r.f.Check.Pending:
 		return "keep its disks until the data check has ended"
+	case r.st.Verdict == Unavailable:
+		return "keep its disks, because their rebuild may have left out data that cannot be read"
 	case !r.safe() || r.seats.gaps > 0:
 		return "its pieces were rebuilt elsewhere, but keep its disks: there are stripes that lack pieces"
 	}

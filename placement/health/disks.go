@@ -193,6 +193,14 @@ func useNewerCopy(host string) string {
 		" names; then restart the daemon"
 }
 
+// afterRebuild says what has become of a failed disk's data. A rebuild also ends if some stripes cannot be read.
+func (r *raiser) afterRebuild() string {
+	if r.st.Verdict == Unavailable {
+		return "Its rebuild has ended, but may have left out data that cannot be read"
+	}
+	return "Its data was rebuilt elsewhere"
+}
+
 // leaving raises the disks that may be pulled, now or once they are empty. Disks of an offline host
 // are left to the health code of that host.
 func (r *raiser) leaving() {
@@ -206,7 +214,7 @@ func (r *raiser) leaving() {
 		case dead && !r.seats.needed(r.m, i):
 			replace++
 			if replace <= r.linesMax {
-				r.replace(i, r.whyFailed(i)+". Its data was rebuilt elsewhere")
+				r.replace(i, r.whyFailed(i)+". "+r.afterRebuild())
 			}
 		case dead || !d.Drain:
 		case r.seats.emptied(r.m, r.f, i):

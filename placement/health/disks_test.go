@@ -55,6 +55,17 @@ func TestEightDisksAreNamedAndTheRestCounted(t *testing.T) {
 	}
 }
 
+func TestAHostIsNotCalledRebuiltWhileStripesAreUnreadable(t *testing.T) {
+	for unreadable, want := range []string{"its pieces were rebuilt elsewhere", "may have left out data that cannot be read"} {
+		m, f := healthy(t)
+		m.Hosts = append(m.Hosts, topology.Host{ID: 99, Name: "gone", Zone: m.Hosts[0].Zone, State: topology.HostOut})
+		f.Unreadable = uint64(unreadable)
+		if got := raised(Judge(m, f), HostOut); len(got) != 1 || !strings.Contains(got[0].Summary, want) {
+			t.Errorf("with %d unreadable stripes: %+v", unreadable, got)
+		}
+	}
+}
+
 func TestWhatIsSaidOfADisk(t *testing.T) {
 	spare := func(d topology.Disk, facts DiskFacts) func(*topology.Map, *Facts) {
 		return func(m *topology.Map, f *Facts) { addDisk(m, f, d, facts) }
@@ -66,19 +77,21 @@ func TestWhatIsSaidOfADisk(t *testing.T) {
 		}
 	}
 	const pulled = "b1/x24 (serial ZL2, host b1, drive bay 7): EIO. Its data was rebuilt elsewhere"
+	const ended = "b1/x24 (serial ZL2, host b1, drive bay 7): EIO. Its rebuild has ended, but may have left out data that cannot be read"
 	for name, c := range map[string]struct {
 		edit                func(*topology.Map, *Facts)
 		code, summary, next string // of next, a part
 		note                bool
 	}{
-		"safe to pull":     {rebuilt(func(*Facts) {}), DiskReplace, pulled + "; safe to pull.", "ashlar disk replace b1/x24", true},
-		"a pending check":  {rebuilt(func(f *Facts) { f.Check.Pending = true }), DiskReplace, pulled + ". Do not pull it yet: the data check has not ended.", "the data check", true},
-		"an outdated map":  {rebuilt(func(f *Facts) { f.Outdated = true }), DiskReplace, pulled + ". Do not pull it yet: the cluster map is outdated.", "ashlar recover", true},
-		"stripes at risk":  {rebuilt(func(f *Facts) { f.Check.Pending, f.RepairSurvives = true, &Survival{} }), DiskReplace, pulled + ". Do not pull it yet: there are stripes that lack pieces.", "repaired", true},
-		"not checked yet":  {spare(topology.Disk{Drain: true}, DiskFacts{}), DiskDraining, "b1/x24 is being emptied: its host is still checking whether it has the only copy of any piece.", "empty", true},
-		"the only copy":    {spare(topology.Disk{Drain: true}, DiskFacts{Displaced: Displaced{Known: true, Bytes: 512}}), DiskDraining, "b1/x24 is being emptied: " + Size(512) + " of pieces exist only on it.", "empty", true},
-		"new":              {spare(topology.Disk{}, DiskFacts{}), DiskUnused, "1 disk holds nothing: new, or replaced by other disks. A plan gives it a share.", "ashlar plan", true},
-		"unknown contents": {spare(topology.Disk{}, DiskFacts{UsedBytes: 1}), DiskUnused, "1 disk is in no placement group, but may have the only copy of some pieces: b1/x24.", "keep", true},
+		"safe to pull":       {rebuilt(func(*Facts) {}), DiskReplace, pulled + "; safe to pull.", "ashlar disk replace b1/x24", true},
+		"a pending check":    {rebuilt(func(f *Facts) { f.Check.Pending = true }), DiskReplace, pulled + ". Do not pull it yet: the data check has not ended.", "the data check", true},
+		"an outdated map":    {rebuilt(func(f *Facts) { f.Outdated = true }), DiskReplace, ended + ". Do not pull it yet: the cluster map is outdated.", "ashlar recover", true},
+		"stripes at risk":    {rebuilt(func(f *Facts) { f.Check.Pending, f.RepairSurvives = true, &Survival{} }), DiskReplace, pulled + ". Do not pull it yet: there are stripes that lack pieces.", "repaired", true},
+		"unreadable stripes": {rebuilt(func(f *Facts) { f.Unreadable = 1 }), DiskReplace, ended + ". Do not pull it yet: there are stripes that lack pieces.", "", true},
+		"not checked yet":    {spare(topology.Disk{Drain: true}, DiskFacts{}), DiskDraining, "b1/x24 is being emptied: its host is still checking whether it has the only copy of any piece.", "empty", true},
+		"the only copy":      {spare(topology.Disk{Drain: true}, DiskFacts{Displaced: Displaced{Known: true, Bytes: 512}}), DiskDraining, "b1/x24 is being emptied: " + Size(512) + " of pieces exist only on it.", "empty", true},
+		"new":                {spare(topology.Disk{}, DiskFacts{}), DiskUnused, "1 disk holds nothing: new, or replaced by other disks. A plan gives it a share.", "ashlar plan", true},
+		"unknown contents":   {spare(topology.Disk{}, DiskFacts{UsedBytes: 1}), DiskUnused, "1 disk is in no placement group, but may have the only copy of some pieces: b1/x24.", "keep", true},
 		"of another medium": {func(m *topology.Map, f *Facts) {
 			table := m.Table(0)
 			table.Medium = topology.MediumHDD
