@@ -32,11 +32,10 @@ func (d *disks) adaptToDirectory(disk *diskmgr.Disk, opt *segment.Options) {
 // noteSibling lets the status warn of a directory that was moved to the file system of another. The
 // disk still serves: that may be how its data was rescued.
 func (d *disks) noteSibling(s *slot, disk *diskmgr.Disk) {
-	paths, _ := diskmgr.Places(d.patterns())
-	paths = slices.DeleteFunc(paths, func(path string) bool { _, err := timedpath.Stat(path); return err != nil })
+	paths, _ := diskmgr.PlacesInTime(d.patterns())
 	other, fileSystem := "", ""
-	if dir, err := diskmgr.StatDirectory(filepath.Dir(disk.Path())); err == nil {
-		other, fileSystem = dir.Sibling(paths), dir.Mount.Domain
+	if dir, err := statDirectoryOf(disk.Path()); err == nil {
+		other, fileSystem = dir.Sibling(respondingDirectories(paths)), dir.Mount.Domain
 	}
 	if other != "" {
 		d.log.Error("two disks are on one file system and will fail together: move or drain one", "path", disk.Path(), "other", other)
@@ -44,6 +43,22 @@ func (d *disks) noteSibling(s *slot, disk *diskmgr.Disk) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.shares, s.fileSystem = other, fileSystem
+}
+
+// statDirectoryOf looks at the directory of a disk file, unless its file system does not respond.
+func statDirectoryOf(file string) (diskmgr.Directory, error) {
+	return timedpath.Look(filepath.Dir(file), diskmgr.StatDirectory)
+}
+
+// respondingDirectories returns those of the paths at which the disk file of a directory can be reached now.
+func respondingDirectories(paths []string) []string {
+	return slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
+		if _, err := timedpath.Stat(path); err != nil || !diskmgr.InDirectory(path) {
+			return true
+		}
+		_, err := statDirectoryOf(path) // the kernel may have answered the first question from its cache
+		return err != nil
+	})
 }
 
 // shareFileSystems divides the free space of each file system among its disks, so that the status

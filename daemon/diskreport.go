@@ -4,7 +4,6 @@ package daemon
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"ashlar"
@@ -78,15 +77,6 @@ func (d *disks) tick(s *slot, usual diskhealth.Latency) {
 		s.faults.AddOutage(time.Now())
 	}
 	d.routeLocked(s)
-}
-
-// someHang reports whether the last heartbeat found a disk that does not respond.
-func (d *disks) someHang() bool {
-	return slices.ContainsFunc(d.all(), func(s *slot) bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.hung != ""
-	})
 }
 
 func (s *slot) report() (r client.Disk, known bool) {

@@ -236,6 +236,9 @@ func (d *disks) openDevice(ctx context.Context, s *slot) (*diskmgr.Disk, error) 
 	if d.machine.Device != nil {
 		opt.Wrap = func(under blockdev.IO) blockdev.IO { return d.machine.Device(path, under) }
 	}
+	if _, err := timedpath.Stat(s.path); errors.Is(err, timedpath.ErrNoResponse) {
+		return nil, ashlar.E("daemon: open disk", "", ashlar.Unavailable, timedpath.ErrNoResponse)
+	}
 	disk, err := diskmgr.Open(s.path, opt)
 	if !ashlar.Is(err, ashlar.NotFound) {
 		return disk, err
@@ -456,4 +459,12 @@ func (d *disks) close() {
 		})
 	}
 	wg.Wait()
+}
+
+// abandon begins to close the disks although their watchers may still run, and waits for none. It is for a
+// process that is about to end: the kernel can keep such a process, and its locks, until a hung disk responds.
+func (d *disks) abandon() {
+	for _, s := range d.all() {
+		go d.retire(s, "the host has stopped")
+	}
 }

@@ -22,14 +22,17 @@ const (
 	// handOverAfter is how long they may wait in a cluster of at least handOverHosts. The daemon then
 	// ends, because it would remain the leader of shards that it cannot write.
 	handOverAfter, handOverHosts = 3 * time.Second, 3
+	// A stop that lasts for abandonAfter has written the journal and handed over the shards, and waits for a disk.
+	// The others then get closeWait. Both together are less than systemd's limit.
+	abandonAfter, closeWait = stopTimeout + 2*time.Second, 5 * time.Second
 )
 
 // errDiscarded ends a host that is to start again.
 var errDiscarded = errors.New("a recovery replaces the damaged metadata store")
 
 // Main runs a host until ctx ends. It waits for the host's addresses first. A store that waits for space or whose
-// write has failed cannot be closed, nor can a disk that hangs. The host is then left as after a crash, so the
-// process must end when Main returns.
+// write has failed cannot be closed, nor can a disk that hangs. They are left as after a crash, so the process
+// must end when Main returns.
 func Main(ctx context.Context, cfg Config, opt Options) error {
 	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
 	opt.Status = notify.Status(opt.Log)
@@ -70,26 +73,21 @@ func (h *Host) supervise(ctx context.Context, opt Options) error {
 	h.state.HaltOnFailure(func(err error) { writeFailed <- err })
 	go func() { ended <- h.serve(ctx, opt, started) }()
 	alive := func() bool { return h.serving.Load() == nil || h.beating() || h.waitsForSpace() }
+	overdue := make(chan struct{})
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(abandonAfter, func() { close(overdue) }) })()
 	var running, shown string
-	var stopping time.Time
 	for {
 		select {
 		case err := <-ended:
 			return err
 		case err := <-writeFailed:
 			return err
+		case <-overdue:
+			return h.abandon(starting == nil, ended)
 		case <-starting:
 			starting = nil
 			running = fmt.Sprintf("host %s (%v): %d disks", h.cfg.Name, h.id, len(h.disks.all()))
 		case <-time.After(ashlar.PollPause(ctx, spaceEvery)):
-		}
-		if ctx.Err() != nil && stopping.IsZero() {
-			stopping = time.Now()
-		}
-		// By stopTimeout, the journal is written and the shards are handed over.
-		if starting == nil && !stopping.IsZero() && time.Since(stopping) > stopTimeout && h.disks.someHang() {
-			h.log.Warn("the daemon ends without closing its disks, because one does not respond")
-			return nil
 		}
 		status := running
 		if h.waitsForSpace() {
@@ -123,4 +121,18 @@ func (h *Host) mayKeepWaiting(started bool) error {
 		return errors.New("the volume is full: the daemon ends, so that other hosts lead its metadata shards, and its next start waits for free space")
 	}
 	return nil
+}
+
+// abandon ends a stop that is overdue.
+func (h *Host) abandon(started bool, ended <-chan error) error {
+	if started {
+		h.disks.abandon()
+	}
+	select {
+	case err := <-ended:
+		return err
+	case <-time.After(closeWait):
+		h.log.Warn("the daemon ends although its stop is not complete, probably because a disk does not respond")
+		return nil
+	}
 }

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -18,7 +17,7 @@ func sharesVolume(path, dir string) bool {
 	if !diskmgr.InDirectory(path) {
 		return false
 	}
-	disk, diskErr := diskmgr.StatDirectory(filepath.Dir(path))
+	disk, diskErr := statDirectoryOf(path)
 	state, stateErr := diskmgr.StatDirectory(dir)
 	return diskErr == nil && stateErr == nil && disk.Mount.Domain == state.Mount.Domain
 }

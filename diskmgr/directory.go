@@ -19,7 +19,6 @@ import (
 	"ashlar/diskmgr/internal/packed"
 	"ashlar/diskmgr/label"
 	"ashlar/diskmgr/probe"
-	"ashlar/internal/timedpath"
 )
 
 // The files of a directory that is a disk. The second holds no data: see Space.
@@ -43,11 +42,8 @@ var (
 )
 
 // FileOf returns the disk file of a directory, whether that file exists or not, and any other path as it is.
-// A path whose file system does not respond is no device, so it counts as a directory.
 func FileOf(path string) string {
-	info, err := timedpath.Stat(path)
-	hangs := errors.Is(err, timedpath.ErrNoResponse)
-	if err == nil && info.IsDir() || hangs && !InDirectory(path) {
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		return filepath.Join(path, DiskFile)
 	}
 	return path
@@ -66,15 +62,7 @@ type Directory struct {
 }
 
 // StatDirectory looks at a directory and changes nothing. Kind Invalid.
-func StatDirectory(path string) (Directory, error) {
-	d, err := timedpath.Look(path, statDirectory)
-	if err != nil {
-		return d, ashlar.E("diskmgr: directory", path, ashlar.Invalid, err)
-	}
-	return d, nil
-}
-
-func statDirectory(path string) (d Directory, err error) {
+func StatDirectory(path string) (d Directory, err error) {
 	var about unix.Statfs_t
 	if d.Path, err = filepath.Abs(path); err == nil {
 		d.Path, err = filepath.EvalSymlinks(d.Path)
@@ -86,7 +74,7 @@ func statDirectory(path string) (d Directory, err error) {
 		d.Mount, err = probe.MountOf(os.DirFS("/"), d.Path)
 	}
 	if err != nil {
-		return d, err
+		return d, ashlar.E("diskmgr: directory", path, ashlar.Invalid, err)
 	}
 	d.Bytes, d.FreeBytes = sizesOf(&about)
 	return d, nil

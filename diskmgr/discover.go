@@ -19,7 +19,6 @@ import (
 	"ashlar/diskmgr/label"
 	"ashlar/diskmgr/probe"
 	"ashlar/internal/parallel"
-	"ashlar/internal/timedpath"
 )
 
 // State is what a device is to us.
@@ -107,7 +106,7 @@ func Discover(ctx context.Context, o DiscoverOptions) ([]Found, error) {
 	for _, path := range o.Files {
 		path = FileOf(path)
 		d := probe.Device{Name: filepath.Base(path), Path: path}
-		if info, err := timedpath.Stat(path); err == nil {
+		if info, err := os.Stat(path); err == nil {
 			d.Bytes = info.Size()
 		}
 		devices = append(devices, d)
@@ -272,7 +271,7 @@ func ConsentName(d probe.Device) string { return cmp.Or(d.Serial, d.Name) }
 
 // factsOf returns what the machine says of the device or file at path.
 func factsOf(root fs.FS, path string) (probe.Device, error) {
-	info, err := timedpath.Stat(path)
+	info, err := os.Stat(path)
 	if err != nil {
 		return probe.Device{}, err
 	}

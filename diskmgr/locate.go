@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -25,11 +26,42 @@ const Auto = "auto"
 // returned once. A directory stands for its disk file. Named says of each whether
 // a pattern named it exactly.
 func Places(patterns []string) (paths []string, named map[string]bool) {
+	glob := func(pattern string) []string {
+		matches, _ := filepath.Glob(pattern) // sorted; a malformed pattern matches nothing
+		return matches
+	}
+	return places(patterns, lookups{glob, FileOf, filepath.EvalSymlinks})
+}
+
+// PlacesInTime is Places for a search that is repeated. It does not wait for a file system that hangs, and
+// leaves out what a glob would match there. So its result never shows that a disk is absent.
+func PlacesInTime(patterns []string) (paths []string, named map[string]bool) {
+	return places(patterns, lookups{timedpath.Glob, FileOfInTime, timedpath.EvalSymlinks})
+}
+
+// FileOfInTime is FileOf, but takes a path whose file system does not respond for a directory.
+func FileOfInTime(path string) string {
+	info, err := timedpath.Stat(path)
+	hangs := errors.Is(err, timedpath.ErrNoResponse)
+	if err == nil && info.IsDir() || hangs && !InDirectory(path) {
+		return filepath.Join(path, DiskFile)
+	}
+	return path
+}
+
+// lookups are the questions that places asks the file systems.
+type lookups struct {
+	glob         func(pattern string) []string
+	fileOf       func(path string) string
+	evalSymlinks func(path string) (string, error)
+}
+
+func places(patterns []string, ask lookups) (paths []string, named map[string]bool) {
 	named = map[string]bool{}
 	seen := map[string]bool{}
 	add := func(path string, exact bool) {
-		path = FileOf(path)
-		real, err := timedpath.EvalSymlinks(path)
+		path = ask.fileOf(path)
+		real, err := ask.evalSymlinks(path)
 		if err != nil {
 			real = path
 		}
@@ -53,7 +85,7 @@ func Places(patterns []string) (paths []string, named map[string]bool) {
 				add(d.Path, false)
 			}
 		case wide(p):
-			for _, m := range timedpath.Glob(p) {
+			for _, m := range ask.glob(p) {
 				add(m, false)
 			}
 		}

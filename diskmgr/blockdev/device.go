@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ashlar"
-	"ashlar/internal/timedpath"
 )
 
 const (
@@ -96,7 +95,7 @@ func open(path string, readOnly bool, o Options) (*Device, error) {
 
 func openOnce(path string, readOnly bool, o Options) (*Device, error) {
 	const op = "blockdev: open"
-	info, err := timedpath.Stat(path)
+	info, err := os.Stat(path)
 	if err != nil {
 		return nil, ashlar.E(op, path, openKind(err), err)
 	}

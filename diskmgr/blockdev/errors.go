@@ -7,7 +7,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ashlar"
-	"ashlar/internal/timedpath"
 )
 
 // openKind maps the cause of a failed open to a kind.
@@ -21,8 +20,6 @@ func openKind(err error) ashlar.Kind {
 		return ashlar.Busy
 	case errors.Is(err, unix.EINVAL):
 		return ashlar.Invalid
-	case errors.Is(err, timedpath.ErrNoResponse):
-		return ashlar.Unavailable
 	default:
 		return ashlar.Internal
 	}

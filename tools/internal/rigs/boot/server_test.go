@@ -60,8 +60,8 @@ shutdown-delay = "0s"`,
 
 // TestMain runs a service if the arguments name one and its file, or the server of a share.
 func TestMain(m *testing.M) {
-	if len(os.Args) == 3 && os.Args[1] == "share" {
-		serveShare(os.Args[2])
+	if len(os.Args) == 4 && os.Args[1] == "share" {
+		serveShare(os.Args[2], os.Args[3])
 		return
 	}
 	if len(os.Args) != 3 || configs[os.Args[1]] == "" {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -23,12 +24,16 @@ import (
 )
 
 // serveShare mounts dir/exported at dir/share, as the server of a network share would.
-func serveShare(dir string) {
+func serveShare(dir, cached string) {
+	timeout, err := time.ParseDuration(cached)
+	if err != nil {
+		log.Fatal(err)
+	}
 	root, err := fs.NewLoopbackRoot(dir + "/exported")
 	if err != nil {
 		log.Fatal(err)
 	}
-	server, err := fs.Mount(dir+"/share", root, &fs.Options{MountOptions: fuse.MountOptions{DirectMountStrict: true}})
+	server, err := fs.Mount(dir+"/share", root, &fs.Options{AttrTimeout: &timeout, EntryTimeout: &timeout, MountOptions: fuse.MountOptions{DirectMountStrict: true}})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -36,12 +41,13 @@ func serveShare(dir string) {
 }
 
 // withShare runs a server whose second disk is a directory on a share. SIGSTOP makes the share hang.
-func withShare(t *testing.T, f func(s *server, share *os.Process)) {
+// The kernel keeps the attributes of its files for the time in cached.
+func withShare(t *testing.T, cached time.Duration, f func(s *server, share *os.Process)) {
 	withServer(t, func(s *server) {
 		s.must(os.Mkdir(s.path("exported"), 0o700))
 		s.must(os.Mkdir(s.path("share"), 0o700))
 		s.must(diskmgr.Directory{Path: s.path("exported"), Bytes: ashlar.GiB}.Create(ashlar.GiB))
-		s.launch("share", exec.Command(os.Args[0], "share", s.dir))
+		s.launch("share", exec.Command(os.Args[0], "share", s.dir, cached.String()))
 		defer syscall.Unmount(s.path("share"), syscall.MNT_DETACH)
 		defer s.end("share", syscall.SIGKILL) // first, because the daemon cannot end while it waits for the share
 		s.await("the share", func() bool {
@@ -50,7 +56,10 @@ func withShare(t *testing.T, f func(s *server, share *os.Process)) {
 		})
 		config, err := os.ReadFile(s.path("daemon.toml"))
 		s.must(err)
-		disks := fmt.Sprintf("disks = [%q, %q, ", s.path("share"), s.path("*/later.disk"))
+		disks := fmt.Sprintf("disks = [%q, ", s.path("share"))
+		if cached == 0 { // a listing is never cached, and would reveal the hang
+			disks += fmt.Sprintf("%q, ", s.path("*/later.disk"))
+		}
 		s.must(os.WriteFile(s.path("daemon.toml"), []byte(strings.Replace(string(config), "disks = [", disks, 1)), 0o600))
 		s.startWithObject()
 		f(s, s.running["share"].Process)
@@ -76,9 +85,14 @@ func (s *server) awaitLog(name, words string) {
 }
 
 func TestAShareThatHangsIsReportedAndHoldsUpNothing(t *testing.T) {
-	withShare(t, func(s *server, share *os.Process) {
+	withShare(t, 0, func(s *server, share *os.Process) {
 		s.must(s.end("gateway", syscall.SIGTERM)) // no request is needed to notice it
 		s.must(share.Signal(syscall.SIGSTOP))
+		matched := make(chan []string, 1)
+		go func() { // a command that took a timeout for "no disks" could create a store over them
+			paths, _ := diskmgr.Places([]string{s.path("share/*.disk")})
+			matched <- paths
+		}()
 		s.awaitCode(health.DiskFailed, "it is hanging", true)
 
 		s.must(os.Mkdir(s.path("local"), 0o700))
@@ -86,22 +100,32 @@ func TestAShareThatHangsIsReportedAndHoldsUpNothing(t *testing.T) {
 		s.awaitLog("daemon", `"new disk in service" host=s1 disk=s1/d03`)
 
 		s.must(s.running["daemon"].Process.Signal(syscall.SIGTERM))
-		s.awaitLog("daemon", "the daemon ends without closing its disks")
-		s.must(share.Signal(syscall.SIGCONT)) // the kernel closes the files of the daemon only now
-		s.must(s.running["daemon"].Wait())
+		s.awaitLog("daemon", "its stop is not complete")
+		stopped := s.running["daemon"] // the kernel keeps it until the share responds
 		s.start("daemon", "gateway")
+		s.awaitCode(health.DeviceRefused, "its file system does not respond", true)
+
+		s.must(share.Signal(syscall.SIGCONT))
+		s.must(stopped.Wait())
+		if paths := <-matched; len(paths) != 1 {
+			s.Errorf("a command has found the disks %q", paths)
+		}
+		s.awaitCode(health.DeviceRefused, "", false)
 		s.awaitS3(http.MethodGet, "before")
 	})
 }
 
-func TestADaemonStartsWithoutAShareThatHangs(t *testing.T) {
-	withShare(t, func(s *server, share *os.Process) {
+// With cached attributes, the lookups succeed, and an opening would hang.
+func TestADaemonStartsWithoutACachedShareThatHangs(t *testing.T) {
+	withShare(t, time.Hour, func(s *server, share *os.Process) {
 		s.must(s.end("daemon", syscall.SIGTERM))
+		for _, name := range []string{"share/" + diskmgr.DiskFile, "share"} {
+			_, err := os.Stat(s.path(name))
+			s.must(err)
+		}
 		s.must(share.Signal(syscall.SIGSTOP))
 		s.start("daemon")
 		s.awaitCode(health.DeviceRefused, "its file system does not respond", true)
-		s.must(share.Signal(syscall.SIGCONT))
-		s.awaitCode(health.DeviceRefused, "", false)
-		s.awaitS3(http.MethodGet, "before")
+		s.must(s.end("daemon", syscall.SIGTERM))
 	})
 }
