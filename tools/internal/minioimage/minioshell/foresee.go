@@ -18,7 +18,8 @@ import (
 const scriptBytesMax = 1 << 20
 
 // MayServe reports whether a call starts a server, or runs a script that has such a command. It also reads the
-// scripts that those name. It runs nothing, so it can miss a command or a path that is put together from variables.
+// scripts that those name. It runs nothing, so it can miss a command that comes from variables, follows a cd, or is
+// passed to a function or a program.
 func MayServe(c Call) bool {
 	search := serverSearch{dir: c.Dir, scriptDir: c.Dir, env: expand.ListEnviron(c.Environ...), read: map[string]bool{}}
 	return search.inCommand(c.Args)
@@ -32,6 +33,9 @@ type serverSearch struct {
 }
 
 func (s serverSearch) inCommand(words []string) bool {
+	if len(words) > 0 && slices.Contains([]string{"echo", "printf"}, filepath.Base(words[0])) {
+		return false
+	}
 	if passesServerCommand(words) {
 		return true
 	}
@@ -101,11 +105,12 @@ func (s serverSearch) inShell(args []string) bool {
 
 func (s serverSearch) inFile(path string) bool {
 	path = s.absolute(path)
-	info, err := os.Stat(path)
-	if err != nil || !info.Mode().IsRegular() || info.Size() > scriptBytesMax || s.read[path] {
+	target, _ := filepath.EvalSymlinks(path) // Stat fails without one
+	info, err := os.Stat(target)
+	if err != nil || !info.Mode().IsRegular() || info.Size() > scriptBytesMax || s.read[target] {
 		return false
 	}
-	s.read[path], s.scriptDir = true, filepath.Dir(path)
+	s.read[target], s.scriptDir = true, filepath.Dir(path)
 	text, err := os.ReadFile(path)
 	return err == nil && s.inScript(string(text))
 }
@@ -115,6 +120,7 @@ func (s serverSearch) inScript(text string) (found bool) {
 	if err != nil { // the shell reports that
 		return false
 	}
+	entered := s // a cd may be undone, so both directories count
 	syntax.Walk(file, func(node syntax.Node) bool {
 		if call, ok := node.(*syntax.CallExpr); ok && !found {
 			var words []string
@@ -122,9 +128,9 @@ func (s serverSearch) inScript(text string) (found bool) {
 				words = append(words, unquoted(word.Parts))
 			}
 			if len(words) == 2 && words[0] == "cd" {
-				s.dir = s.absolute(words[1])
+				entered.dir = entered.absolute(words[1])
 			}
-			found = s.inCommand(words)
+			found = entered.inCommand(words) || entered.dir != s.dir && s.inCommand(words)
 		}
 		return !found
 	})

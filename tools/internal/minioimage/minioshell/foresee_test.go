@@ -1,6 +1,7 @@
 package minioshell
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -17,6 +18,10 @@ func TestACommandThatStartsAServerIsFoundBeforeItRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	write("entry.sh", `./entry.sh; exec "$@"`)
+	if err := errors.Join(os.Symlink(".", dir+"/a"), os.Symlink(".", dir+"/b")); err != nil {
+		t.Fatal(err)
+	}
+	write("links.sh", `. "$(dirname "$0")/a/links.sh"; . "$(dirname "$0")/b/links.sh"`)
 	write("scripts/serve.sh", `exec minio server /data`)
 	write("scripts/source.sh", `. "$(dirname "$0")/serve.sh"`)
 	write("scripts/enter.sh", `cd "$(dirname "$0")" && ./serve.sh`)
@@ -37,6 +42,7 @@ func TestACommandThatStartsAServerIsFoundBeforeItRuns(t *testing.T) {
 		`retry 3 minio server --address :9000`:                          true,
 		`timeout $T minio server $DIR`:                                  true,
 		`cd scripts; sh serve.sh`:                                       true,
+		`(cd /; ls); scripts/serve.sh`:                                  true,
 		`scripts/source.sh`:                                             true,
 		`scripts/enter.sh`:                                              true,
 
@@ -46,6 +52,8 @@ func TestACommandThatStartsAServerIsFoundBeforeItRuns(t *testing.T) {
 		`echo waiting for the minio server # minio server`:       false,
 		`echo the minio server is ready`:                         false,
 		`./entry.sh minio:9000 -- mc ls minio`:                   false,
+		`echo waiting for minio server ...`:                      false,
+		`./links.sh`:                                             false,
 		`minio --version`:                                        false,
 		`ashlar container health`:                                false,
 		`./entry.sh minio $PORT`:                                 false,
