@@ -164,8 +164,13 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 		d.resumeFaults(s, disk)
 		wal, err = d.openLog(ctx, s, disk)
 	}
-	where, shared := diskmgr.SlotOf(s.path), sharesVolume(s.path, d.cfg.Dir)
-	file, _ := timedpath.Stat(s.path) // without it, searches read the label
+	var where string
+	var shared bool
+	var file os.FileInfo
+	if err == nil { // otherwise each could wait for a file system that hangs
+		where, shared = diskmgr.SlotOf(s.path), sharesVolume(s.path, d.cfg.Dir)
+		file, _ = timedpath.Stat(s.path) // without it, searches read the label
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {

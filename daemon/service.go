@@ -50,8 +50,9 @@ func Main(ctx context.Context, cfg Config, opt Options) error {
 	}
 }
 
-// serve runs the host from its start to its stop, and closes started in between.
-func (h *Host) serve(ctx context.Context, opt Options, started chan<- struct{}) (err error) {
+// serve runs the host from its start to its stop, and closes started in between. It calls failed if the host
+// stops by itself.
+func (h *Host) serve(ctx context.Context, opt Options, started chan<- struct{}, failed func(error)) (err error) {
 	if err := h.startOrKill(ctx, opt); err != nil {
 		return err
 	}
@@ -59,6 +60,7 @@ func (h *Host) serve(ctx context.Context, opt Options, started chan<- struct{}) 
 	select {
 	case <-ctx.Done():
 	case err = <-h.failed:
+		failed(err)
 	}
 	h.Stop()
 	return err
@@ -71,10 +73,12 @@ func (h *Host) supervise(ctx context.Context, opt Options) error {
 	starting := started // nil afterwards
 	writeFailed := make(chan error)
 	h.state.HaltOnFailure(func(err error) { writeFailed <- err })
-	go func() { ended <- h.serve(ctx, opt, started) }()
+	stopping, failed := context.WithCancelCause(ctx)
+	defer failed(nil)
+	go func() { ended <- h.serve(ctx, opt, started, failed) }()
 	alive := func() bool { return h.serving.Load() == nil || h.beating() || h.waitsForSpace() }
 	overdue := make(chan struct{})
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(abandonAfter, func() { close(overdue) }) })()
+	defer context.AfterFunc(stopping, func() { time.AfterFunc(abandonAfter, func() { close(overdue) }) })()
 	var running, shown string
 	for {
 		select {
@@ -83,7 +87,7 @@ func (h *Host) supervise(ctx context.Context, opt Options) error {
 		case err := <-writeFailed:
 			return err
 		case <-overdue:
-			return h.abandon(starting == nil, ended)
+			return h.abandon(ctx, starting == nil, ended, context.Cause(stopping))
 		case <-starting:
 			starting = nil
 			running = fmt.Sprintf("host %s (%v): %d disks", h.cfg.Name, h.id, len(h.disks.all()))
@@ -123,8 +127,8 @@ func (h *Host) mayKeepWaiting(started bool) error {
 	return nil
 }
 
-// abandon ends a stop that is overdue.
-func (h *Host) abandon(started bool, ended <-chan error) error {
+// abandon ends a stop that is overdue. Unless ctx has ended, the host has stopped by itself for a cause.
+func (h *Host) abandon(ctx context.Context, started bool, ended <-chan error, cause error) error {
 	if started {
 		h.disks.abandon()
 	}
@@ -133,6 +137,9 @@ func (h *Host) abandon(started bool, ended <-chan error) error {
 		return err
 	case <-time.After(closeWait):
 		h.log.Warn("the daemon ends although its stop is not complete, probably because a disk does not respond")
+	}
+	if ctx.Err() != nil {
 		return nil
 	}
+	return fmt.Errorf("the stop is not complete: %w", cause) // wrapped, or Main would start a host beside this one
 }

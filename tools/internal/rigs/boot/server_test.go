@@ -77,6 +77,7 @@ func TestMain(m *testing.M) {
 			return placement.Main(ctx, cfg)
 		})
 	case "daemon":
+		go breakListenersOnSignal()
 		serve(func(cfg daemon.Config) error { return daemon.Main(ctx, cfg, daemon.Options{Log: log}) })
 	case "gateway":
 		serve(func(cfg s3gw.Config) error { return s3gw.Main(ctx, cfg, log) })

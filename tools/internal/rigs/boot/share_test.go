@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"os/signal"
 	"strings"
 	"syscall"
 	"testing"
@@ -38,6 +39,18 @@ func serveShare(dir, cached string) {
 		log.Fatal(err)
 	}
 	server.Wait()
+}
+
+// breakListenersOnSignal lets SIGUSR1 shut down the sockets on which this process listens. That ends a daemon.
+func breakListenersOnSignal() {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGUSR1)
+	<-signals
+	for fd := range 1024 {
+		if listens, _ := syscall.GetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_ACCEPTCONN); listens == 1 {
+			_ = syscall.Shutdown(fd, syscall.SHUT_RD) // the test waits for the effect
+		}
+	}
 }
 
 // withShare runs a server whose second disk is a directory on a share. SIGSTOP makes the share hang.
@@ -127,5 +140,15 @@ func TestADaemonStartsWithoutACachedShareThatHangs(t *testing.T) {
 		s.start("daemon")
 		s.awaitCode(health.DeviceRefused, "its file system does not respond", true)
 		s.must(s.end("daemon", syscall.SIGTERM))
+	})
+}
+
+func TestADaemonThatStopsByItselfDoesNotWaitForAShareThatHangs(t *testing.T) {
+	withShare(t, 0, func(s *server, share *os.Process) {
+		s.must(s.end("gateway", syscall.SIGTERM))
+		s.must(share.Signal(syscall.SIGSTOP))
+		s.awaitCode(health.DiskFailed, "it is hanging", true)
+		s.must(s.running["daemon"].Process.Signal(syscall.SIGUSR1))
+		s.awaitLog("daemon", "the stop is not complete: ")
 	})
 }
