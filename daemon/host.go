@@ -165,7 +165,7 @@ func Start(ctx context.Context, cfg Config, opt Options) (*Host, error) {
 	if opt.Fatal != nil {
 		h.state.HaltOnFailure(opt.Fatal)
 	}
-	if err := h.startOrKill(ctx, opt); err != nil {
+	if err := h.startOrKill(ctx, opt, func(error) {}); err != nil {
 		return nil, err
 	}
 	return h, nil
@@ -199,12 +199,14 @@ func newHost(cfg Config, opt Options) (*Host, error) {
 	return h, err
 }
 
-func (h *Host) startOrKill(ctx context.Context, opt Options) error {
+// startOrKill calls failed before it kills the host, because that can wait for a disk that hangs.
+func (h *Host) startOrKill(ctx context.Context, opt Options, failed func(error)) error {
 	run, stop := context.WithCancel(context.WithoutCancel(ctx))
 	h.stop = stop
 	h.guardStores(run)
 	err := h.start(ctx, run, opt)
 	if err != nil {
+		failed(err)
 		h.Kill()
 	}
 	return err

@@ -53,7 +53,7 @@ func Main(ctx context.Context, cfg Config, opt Options) error {
 // serve runs the host from its start to its stop, and closes started in between. It calls failed if the host
 // stops by itself.
 func (h *Host) serve(ctx context.Context, opt Options, started chan<- struct{}, failed func(error)) (err error) {
-	if err := h.startOrKill(ctx, opt); err != nil {
+	if err := h.startOrKill(ctx, opt, failed); err != nil {
 		return err
 	}
 	close(started)
@@ -134,7 +134,9 @@ func (h *Host) abandon(ctx context.Context, started bool, ended <-chan error, ca
 	}
 	select {
 	case err := <-ended:
-		return err
+		if err != errDiscarded { // the disks may still be closing, so no other host may start in this process
+			return err
+		}
 	case <-time.After(closeWait):
 		h.log.Warn("the daemon ends although its stop is not complete, probably because a disk does not respond")
 	}
