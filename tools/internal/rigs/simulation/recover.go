@@ -238,7 +238,8 @@ func (w *world) deleteLost() {
 	for _, name := range w.status.UnreadableObjects {
 		key := strings.TrimPrefix(name, bucket+"/")
 		w.mu.Lock()
-		_, lost := w.readable()
+		_, tooFew := w.readable()
+		lost := slices.Clone(tooFew)
 		for _, o := range w.model.objects {
 			if !o.live() && len(o.contents) > 1 {
 				lost = append(lost, o)
@@ -246,7 +247,12 @@ func (w *world) deleteLost() {
 		}
 		w.mu.Unlock()
 		for _, o := range lost {
-			if o.key == key && w.get(o) != nil && w.delete(o) == nil {
+			if o.key != key {
+				continue
+			}
+			// A GET can succeed with too few pieces, if the missing data pieces of a short stripe are only padding.
+			unreadable := w.get(o) != nil || slices.Contains(tooFew, o)
+			if unreadable && w.delete(o) == nil {
 				w.note("%v is lost, and deleted", o)
 				w.result.Counts.Lost++
 			}
