@@ -22,6 +22,9 @@ func (r *run) attend() {
 	}
 	r.eventually(repairLag, r.followStatus)
 	r.awaitResolved()
+	if slices.ContainsFunc(r.drives, func(d *Drive) bool { return d.cleared }) { // the wait ended before the status showed that
+		r.eventually(repairLag, r.followStatus)
+	}
 	r.checkMetrics()
 }
 
