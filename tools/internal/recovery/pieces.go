@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/client"
 	"ashlar/daemon/locate"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
@@ -119,27 +120,40 @@ func (l lookup) suffices(s ashlar.Stripe) bool {
 	return len(listed) >= int(s.Code.K)
 }
 
-// verify reads the pieces of a stripe until k are good: an index also lists those that are damaged.
+// verify reads the pieces of a stripe until enough are good: an index also lists those that are damaged.
 func (r *Run) verify(ctx context.Context, l lookup, s ashlar.Stripe) (readable, lost bool) {
-	good, doubted := 0, 0
 	buffer := make([]byte, ec.LayoutOf(s).PieceBytes())
-	for _, id := range piecesOf(s) {
-		isGood, isDoubted := false, l.doubted[id]
+	return judgeStripe(s, func(id wire.PieceID) (isGood, isDoubted bool) {
+		isDoubted = l.doubted[id]
 		for _, disk := range l.holders[id] {
 			err := r.readPiece(ctx, disk, id, buffer)
 			isGood = isGood || err == nil
 			isDoubted = isDoubted || !absent(err)
 		}
-		if isGood {
+		return isGood, isDoubted
+	})
+}
+
+// judgeStripe needs k good pieces. The first pieces of a short stripe suffice too, because its other data
+// pieces hold only padding, and a GET does without them.
+func judgeStripe(s ashlar.Stripe, check func(wire.PieceID) (isGood, isDoubted bool)) (readable, lost bool) {
+	good, doubted := 0, 0
+	withContent, contentMayExist := len(client.ProbeOffsets(s)), false
+	for i, id := range piecesOf(s) {
+		if isGood, isDoubted := check(id); isGood {
 			good++
 		} else if isDoubted {
 			doubted++
 		}
-		if good == int(s.Code.K) {
+		lastWithContent := i == withContent-1
+		if good == int(s.Code.K) || lastWithContent && good == withContent {
 			return true, false
 		}
+		if lastWithContent {
+			contentMayExist = good+doubted == withContent
+		}
 	}
-	return false, good+doubted < int(s.Code.K)
+	return false, good+doubted < int(s.Code.K) && !contentMayExist
 }
 
 func (r *Run) readPiece(ctx context.Context, disk topology.Seat, id wire.PieceID, into []byte) error {

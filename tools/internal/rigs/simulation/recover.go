@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/client"
 	"ashlar/daemon/meta/journal"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -238,8 +239,7 @@ func (w *world) deleteLost() {
 	for _, name := range w.status.UnreadableObjects {
 		key := strings.TrimPrefix(name, bucket+"/")
 		w.mu.Lock()
-		_, tooFew := w.readable()
-		lost := slices.Clone(tooFew)
+		_, lost := w.readable()
 		for _, o := range w.model.objects {
 			if !o.live() && len(o.contents) > 1 {
 				lost = append(lost, o)
@@ -250,16 +250,36 @@ func (w *world) deleteLost() {
 			if o.key != key {
 				continue
 			}
-			// A GET can succeed with too few pieces, if the missing data pieces of a short stripe are only padding.
-			unreadable := w.get(o) != nil || slices.Contains(tooFew, o)
-			if unreadable && w.delete(o) == nil {
+			switch err := w.get(o); {
+			case err != nil && w.delete(o) == nil:
 				w.note("%v is lost, and deleted", o)
 				w.result.Counts.Lost++
+			case err == nil && w.livesOnPadding(o) && w.delete(o) == nil:
+				w.note("%v cannot be repaired, and is downloaded and deleted", o)
 			}
 		}
 		_ = w.deleteUnacknowledged(key) // the next round tries again
 		_ = w.abortUploads(func(k string) bool { return k == key })
 	}
+}
+
+// livesOnPadding reports whether an object has stripes with fewer than k pieces, and each of them still has all
+// data pieces that hold more than padding. A GET then succeeds, but repair needs k pieces.
+func (w *world) livesOnPadding(o *object) (tooFew bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	found := w.locate((*disk).responds)
+	for _, s := range o.stripes {
+		if found[s].pieces() >= int(s.Code.K) {
+			continue
+		}
+		withContent := len(client.ProbeOffsets(s.Stripe))
+		if found[s][:withContent].pieces() < withContent {
+			return false
+		}
+		tooFew = true
+	}
+	return tooFew
 }
 
 // deleteUnacknowledged deletes the versions that a failed PUT has left.
