@@ -160,7 +160,7 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 		return NeedsOperator, cmp.Or(st.Next(), "ashlar status") + again
 	case st.UnreadableStripes > 0:
 		r.Problem("The status still counts unreadable stripes, although the objects that were examined are readable.")
-		return NeedsOperator, "wait a minute for the repair; if `ashlar status` still names an object, download it and upload it again" + again
+		return NeedsOperator, "wait a minute; if `ashlar status` still names an object, see docs/reference/recovery-limits.md" + again
 	case noPrimary != nil:
 		r.Problem(noPrimary.Code + ": " + noPrimary.Summary)
 		if recovered {
