@@ -123,7 +123,7 @@ func (l lookup) suffices(s ashlar.Stripe) bool {
 // verify reads the pieces of a stripe until enough are good: an index also lists those that are damaged.
 func (r *Run) verify(ctx context.Context, l lookup, s ashlar.Stripe) (readable, lost bool) {
 	buffer := make([]byte, ec.LayoutOf(s).PieceBytes())
-	return judgeStripe(s, func(id wire.PieceID) (isGood, isDoubted bool) {
+	return evaluateStripe(s, func(id wire.PieceID) (isGood, isDoubted bool) {
 		isDoubted = l.doubted[id]
 		for _, disk := range l.holders[id] {
 			err := r.readPiece(ctx, disk, id, buffer)
@@ -134,9 +134,9 @@ func (r *Run) verify(ctx context.Context, l lookup, s ashlar.Stripe) (readable, 
 	})
 }
 
-// judgeStripe needs k good pieces. The first pieces of a short stripe suffice too, because its other data
+// evaluateStripe needs k good pieces. The first pieces of a short stripe suffice too, because its other data
 // pieces hold only padding, and a GET does without them.
-func judgeStripe(s ashlar.Stripe, check func(wire.PieceID) (isGood, isDoubted bool)) (readable, lost bool) {
+func evaluateStripe(s ashlar.Stripe, check func(wire.PieceID) (isGood, isDoubted bool)) (readable, lost bool) {
 	good, doubted := 0, 0
 	withContent, contentMayExist := len(client.ProbeOffsets(s)), false
 	for i, id := range piecesOf(s) {

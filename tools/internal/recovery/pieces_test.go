@@ -16,7 +16,7 @@ func TestAShortStripeIsNotLostWithoutItsPadding(t *testing.T) {
 		suffice := func(pieces uint) bool { return bits.OnesCount(pieces) >= 4 || pieces&content == content }
 		for good := range uint(1) << 6 {
 			for doubted := range uint(1) << 6 {
-				readable, lost := judgeStripe(s, func(id wire.PieceID) (bool, bool) { return good>>id.Index&1 == 1, doubted>>id.Index&1 == 1 })
+				readable, lost := evaluateStripe(s, func(id wire.PieceID) (bool, bool) { return good>>id.Index&1 == 1, doubted>>id.Index&1 == 1 })
 				if readable != suffice(good) || lost == suffice(good|doubted) {
 					t.Fatalf("%d bytes, good %06b, doubted %06b: readable: %t, lost: %t", bytes, good, doubted, readable, lost)
 				}
