@@ -19,10 +19,10 @@ import (
 // Timeout is long enough for a drive that has to spin up.
 const Timeout = 15 * time.Second
 
-// ErrNoResponse is the cause in the error of a lookup that was given up.
+// ErrNoResponse is the cause in the error of a lookup that has timed out.
 var ErrNoResponse = errors.New("its file system does not respond")
 
-// overdue counts the lookups of each path that were given up, and still run.
+// overdue counts the lookups of each path that have timed out, and still run.
 var overdue = struct {
 	sync.Mutex
 	lookups map[string]int
