@@ -19,7 +19,8 @@ import (
 // Timeout is long enough for a drive that has to spin up.
 const Timeout = 15 * time.Second
 
-// ErrNoResponse is the cause in the error of a lookup that has timed out.
+// ErrNoResponse is the cause in the error of a lookup that has timed out, or that was
+// rejected because a lookup of the same path or a parent has timed out and still runs.
 var ErrNoResponse = errors.New("its file system does not respond")
 
 // overdue counts the lookups of each path that have timed out, and still run.
