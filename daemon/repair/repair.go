@@ -19,6 +19,7 @@
 // Slow, failing and read-only disks are the last sources. With fewer than k good pieces, the readable parts
 // of damaged ones are combined (salvage.go), and every disk of the cluster is asked for others.
 // If that does not help it was deleted or is lost: the metadata is asked which (judge.go).
+// A short stripe that is still in use is tried once more, with its padding as a source (padding.go).
 // What was deleted leaves the queue; what is lost stays, is counted as unreadable with
 // its object, and is tried again, for a disk may come back. (A delete that takes the
 // piece's place before it is put and its sources after the last look leaves the piece

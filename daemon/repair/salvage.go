@@ -5,6 +5,7 @@ package repair
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"ashlar"
@@ -36,7 +37,7 @@ func (w *work) salvage(coder *ec.Coder, lo, hi int) error {
 	for n, i := range w.todo {
 		want = append(want, ec.Part{Piece: i, Off: lo, Data: w.made[n][lo:hi]})
 	}
-	if err := coder.Salvage(append(intact, others...), want); err != nil {
+	if err := coder.Salvage(slices.Concat(w.paddingSources(), intact, others), want); err != nil {
 		w.beyondRepair = ashlar.Is(err, ashlar.Corrupt)
 		return ashlar.E("repair: read", w.job.missed.Stripe.String(), ashlar.Unavailable, fmt.Errorf("%w: %v", errTooFew, err))
 	}

@@ -222,10 +222,10 @@ func (w *work) isRemnant(i int, response error) bool {
 	return w.corrupt[i] && ashlar.Is(response, ashlar.NotFound)
 }
 
-// goneCount returns the number of pieces that none of their possible disks has.
+// goneCount returns the number of pieces that none of their possible disks has, and that are not known as padding.
 func (w *work) goneCount() (n int) {
-	for _, gone := range w.gone {
-		if gone {
+	for i, gone := range w.gone {
+		if gone && !slices.Contains(w.padding, i) {
 			n++
 		}
 	}

@@ -126,9 +126,13 @@ func (s Stripe) Pieces() [][]byte {
 	var seed [32]byte
 	copy(seed[:], s.ID[:])
 	random, pieces := rand.NewChaCha8(seed), make([][]byte, s.Code.Pieces())
+	layout := ec.NewLayout(s.Code, int(s.Bytes))
 	for i := range pieces {
-		pieces[i] = make([]byte, ec.NewLayout(s.Code, int(s.Bytes)).PieceBytes())
+		pieces[i] = make([]byte, layout.PieceBytes())
 		random.Read(pieces[i])
+	}
+	for padding := range layout.Spans(layout.Bytes(), layout.Capacity()-layout.Bytes()) {
+		clear(pieces[padding.Piece][padding.Off:][:padding.Bytes])
 	}
 	coder, err := ec.For(s.Code)
 	if err == nil {

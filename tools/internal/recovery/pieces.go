@@ -135,25 +135,24 @@ func (r *Run) verify(ctx context.Context, l lookup, s ashlar.Stripe) (readable, 
 }
 
 // evaluateStripe needs k good pieces. The first pieces of a short stripe suffice too, because its other data
-// pieces hold only padding, and a GET does without them.
+// pieces hold only padding, and a GET does without them. Nor is a stripe lost if repair can rebuild it with those.
 func evaluateStripe(s ashlar.Stripe, check func(wire.PieceID) (isGood, isDoubted bool)) (readable, lost bool) {
-	good, doubted := 0, 0
-	withContent, contentMayExist := len(client.ProbeOffsets(s)), false
+	good, possible := 0, 0
+	k, withContent := int(s.Code.K), len(client.ProbeOffsets(s))
 	for i, id := range piecesOf(s) {
-		if isGood, isDoubted := check(id); isGood {
+		isGood, isDoubted := check(id)
+		isPadding := i >= withContent && i < k
+		if isGood {
 			good++
-		} else if isDoubted {
-			doubted++
 		}
-		lastWithContent := i == withContent-1
-		if good == int(s.Code.K) || lastWithContent && good == withContent {
+		if isGood || isDoubted || isPadding {
+			possible++
+		}
+		if good == k || i == withContent-1 && good == withContent {
 			return true, false
 		}
-		if lastWithContent {
-			contentMayExist = good+doubted == withContent
-		}
 	}
-	return false, good+doubted < int(s.Code.K) && !contentMayExist
+	return false, possible < k
 }
 
 func (r *Run) readPiece(ctx context.Context, disk topology.Seat, id wire.PieceID, into []byte) error {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ashlar/daemon/census"
+	"ashlar/daemon/client"
 	"ashlar/placement/health"
 	"ashlar/segment"
 )
@@ -64,9 +65,13 @@ func (w *world) hideStripes() (stripes []*liveStripe, reveal func()) {
 	for _, o := range w.model.objects {
 		for _, s := range o.stripes {
 			stripes = append(stripes, s)
-			for piece := s.Code.K - 1; int(piece) < s.Code.Pieces(); piece++ {
+			hide := []uint8{uint8(len(client.ProbeOffsets(s.Stripe)) - 1)} // repair would do without a piece of padding
+			for parity := range s.Code.M {
+				hide = append(hide, s.Code.K+parity)
+			}
+			for _, piece := range hide {
 				for i, d := range w.disks {
-					if r := d.pieces[segment.Key{Stripe: s.ID, Piece: uint8(piece)}]; r != nil {
+					if r := d.pieces[segment.Key{Stripe: s.ID, Piece: piece}]; r != nil {
 						hidden[i] = append(hidden[i], r)
 						d.drop(r.Key)
 					}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/client"
 	"ashlar/daemon/meta/journal"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -247,39 +246,14 @@ func (w *world) deleteLost() {
 		}
 		w.mu.Unlock()
 		for _, o := range lost {
-			if o.key != key {
-				continue
-			}
-			switch err := w.get(o); {
-			case err != nil && w.delete(o) == nil:
+			if o.key == key && w.get(o) != nil && w.delete(o) == nil {
 				w.note("%v is lost, and deleted", o)
 				w.result.Counts.Lost++
-			case err == nil && w.livesOnPadding(o) && w.delete(o) == nil:
-				w.note("%v cannot be repaired, and is downloaded and deleted", o)
 			}
 		}
 		_ = w.deleteUnacknowledged(key) // the next round tries again
 		_ = w.abortUploads(func(k string) bool { return k == key })
 	}
-}
-
-// livesOnPadding reports whether an object has stripes with fewer than k pieces, and each of them still has all
-// data pieces that hold more than padding. A GET then succeeds, but repair needs k pieces.
-func (w *world) livesOnPadding(o *object) (tooFew bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	found := w.locate((*disk).responds)
-	for _, s := range o.stripes {
-		if found[s].pieces() >= int(s.Code.K) {
-			continue
-		}
-		withContent := len(client.ProbeOffsets(s.Stripe))
-		if found[s][:withContent].pieces() < withContent {
-			return false
-		}
-		tooFew = true
-	}
-	return tooFew
 }
 
 // deleteUnacknowledged deletes the versions that a failed PUT has left.

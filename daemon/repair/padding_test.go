@@ -1,0 +1,94 @@
+package repair
+
+import (
+	"bytes"
+	"fmt"
+	"math/bits"
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/internal/memdisks"
+	"ashlar/internal/integrationtest"
+	"ashlar/internal/race/racetest"
+)
+
+// storeShort stores an old, referenced stripe of some bytes.
+func (s *scene) storeShort(stripeBytes uint32) {
+	s.cfg.Refers = rows(true, nil)
+	s.cfg.Owner = func(ashlar.StripeID) (ashlar.Owner, bool, bool) { return s.x.Owner, true, true }
+	s.x.Bytes = stripeBytes
+	s.age(uploadMax)
+	s.Store(s.x, 0, 1, 2, 3, 4, 5)
+}
+
+func TestAShortStripeIsRepairedIfItsPaddingMakesKPieces(t *testing.T) {
+	faults := map[string]func(s *scene, i int){
+		"lost":    func(s *scene, i int) { s.Disks[i].Lose(s.x.Key(i)) },
+		"damaged": func(s *scene, i int) { s.Disks[i].DamageCell(s.x.Key(i), 0) },
+	}
+	step := racetest.Scaled(integrationtest.Scaled[uint](t, 1, 3), 7)
+	for stripeBytes, padding := range map[uint32]uint{1: 0b1110, 65: 0b1100, 561: 0b1000, 577: 0} {
+		for name, fault := range faults {
+			for affected := uint(1); affected < 1<<6; affected += step {
+				play(t, fmt.Sprintf("%d bytes, %06b %s", stripeBytes, affected, name), func(t *testing.T, s *scene) {
+					s.storeShort(stripeBytes)
+					for i := range 6 {
+						if affected>>i&1 == 1 {
+							fault(s, i)
+						}
+					}
+					s.try(bits.Len(affected) - 1) // repair has to find the others
+					sleep(time.Minute)
+					lost, got := bits.OnesCount(affected&^padding) > 2, s.q.Stats()
+					if lost != (got.Unreadable == 1) || lost != (got.Queued > 0) || len(s.Calls(memdisks.Delete)) > 0 {
+						t.Fatalf("lost is %t, but the queue has %+v after the deletes %v", lost, got, s.Calls(memdisks.Delete))
+					}
+					if !lost && len(s.Readable(s.x, 0)) < 4 {
+						t.Errorf("only the pieces %v are readable", s.Readable(s.x, 0))
+					}
+					for _, i := range s.Readable(s.x, 0) {
+						if !bytes.Equal(s.Disks[i].Record(s.x.Key(i)).Data, s.x.Pieces()[i]) {
+							t.Errorf("piece %d is wrong", i)
+						}
+					}
+				})
+			}
+		}
+	}
+}
+
+// loseAllButTheContent leaves the only piece of a stripe that has more than padding.
+func (s *scene) loseAllButTheContent() {
+	s.storeShort(1)
+	for i := 1; i < 6; i++ {
+		s.Disks[i].Lose(s.x.Key(i))
+	}
+}
+
+func TestPaddingAsASource(t *testing.T) {
+	play(t, "restores the whole stripe", func(t *testing.T, s *scene) {
+		s.loseAllButTheContent()
+		s.try(1, 2, 3, 4, 5)
+		for i := range 6 {
+			s.wantPiece(i)
+		}
+	})
+	play(t, "does not bring back a deleted stripe", func(t *testing.T, s *scene) {
+		s.loseAllButTheContent()
+		s.cfg.Refers = rows(false, nil)
+		s.try(1)
+		s.want("after the attempt", dropped)
+		if puts := s.Calls(memdisks.Append); len(puts) > 0 {
+			t.Errorf("pieces were written: %v", puts)
+		}
+	})
+	play(t, "leaves the stripe unreadable until a piece is stored", func(t *testing.T, s *scene) {
+		s.loseAllButTheContent()
+		s.FailAll(memdisks.Append, 1)
+		s.try(1)
+		if got := s.q.Stats(); got.Unreadable != 1 {
+			t.Errorf("the queue has %+v", got)
+		}
+	})
+}
