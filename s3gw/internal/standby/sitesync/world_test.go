@@ -47,6 +47,8 @@ type world struct {
 	calls, bytes atomic.Int64
 	// tap sees each request, and may fail it.
 	tap atomic.Pointer[func(operation string, body []byte) error]
+	// recording, if set, gets each request that begins meanwhile, when it has ended.
+	recording atomic.Pointer[recording]
 }
 
 type site struct {
@@ -361,7 +363,7 @@ type link struct{ to *site }
 
 var errLink = errors.New("the connection has failed")
 
-func (l link) Call(ctx context.Context, operation string, head []byte, content io.Reader, size int64) ([]byte, error) {
+func (l link) Call(ctx context.Context, operation string, head []byte, content io.Reader, size int64) (reply []byte, _ error) {
 	w, body := l.to.w, head
 	if content != nil {
 		data, err := readSized(io.MultiReader(bytes.NewReader(head), content), int64(len(head))+size)
@@ -374,6 +376,9 @@ func (l link) Call(ctx context.Context, operation string, head []byte, content i
 		if err := (*tap)(operation, body); err != nil {
 			return nil, err
 		}
+	}
+	if r, began := w.recording.Load(), time.Now(); r != nil {
+		defer func() { r.add(operation+" to "+l.to.name, exchange{began, len(body) + len(reply)}) }()
 	}
 	w.calls.Add(1)
 	w.bytes.Add(int64(len(body)))
