@@ -29,7 +29,11 @@ func TestAShortStripeIsRepairedWithItsPadding(t *testing.T) {
 				j.change(func() {
 					for _, d := range j.disks {
 						for _, piece := range lost {
-							d.drop(segment.Key{Stripe: short.ID, Piece: piece})
+							key := segment.Key{Stripe: short.ID, Piece: piece}
+							if d.pieces[key] != nil {
+								d.lost[key] = time.Now()
+								d.drop(key)
+							}
 						}
 					}
 				})
