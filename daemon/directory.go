@@ -32,7 +32,7 @@ func (d *disks) adaptToDirectory(disk *diskmgr.Disk, opt *segment.Options) {
 // noteSibling lets the status warn of a directory that was moved to the file system of another. The
 // disk still serves: that may be how its data was rescued.
 func (d *disks) noteSibling(s *slot, disk *diskmgr.Disk) {
-	paths, _ := diskmgr.PlacesInTime(d.patterns())
+	paths, _, _ := diskmgr.PlacesInTime(d.patterns())
 	other, fileSystem := "", ""
 	if dir, err := statDirectoryOf(disk.Path()); err == nil {
 		other, fileSystem = dir.Sibling(respondingDirectories(paths)), dir.Mount.Domain

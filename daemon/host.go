@@ -174,7 +174,7 @@ func Start(ctx context.Context, cfg Config, opt Options) (*Host, error) {
 // newHost checks the configuration and the state directory. It starts nothing.
 func newHost(cfg Config, opt Options) (*Host, error) {
 	if cfg.BufferBytes == 0 {
-		places, _ := diskmgr.PlacesInTime(cfg.Disks)
+		places, _, _ := diskmgr.PlacesInTime(cfg.Disks)
 		cfg.BufferBytes = hostmem.Buffers(os.DirFS("/"), len(places), BufferBytesDefault)
 	}
 	if err := cfg.Check(); err != nil {
@@ -221,7 +221,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 		return err
 	}
 	if h.machine.FS == nil {
-		places, _ := diskmgr.PlacesInTime(h.cfg.Disks)
+		places, _, _ := diskmgr.PlacesInTime(h.cfg.Disks)
 		diskmgr.FreeForStart(h.cfg.Dir, respondingDirectories(places))
 		h.beginMoment()
 		h.wg.Go(func() { h.state.Run(run) })

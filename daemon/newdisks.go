@@ -94,7 +94,7 @@ func (d *disks) replacementWritten() bool {
 	if !failed {
 		return false
 	}
-	paths, _ := diskmgr.PlacesInTime(d.patterns())
+	paths, _, _ := diskmgr.PlacesInTime(d.patterns())
 	return slices.ContainsFunc(paths, func(path string) bool {
 		file, err := timedpath.Stat(path)
 		return err == nil && time.Since(file.ModTime()).Abs() < claimedLately && !d.isOpen(path)
@@ -114,7 +114,7 @@ func (d *disks) findNew(ctx context.Context) (found []arrival) {
 	d.mu.Lock()
 	pending, count := slices.Clone(d.opening.arrivals), len(d.slots)
 	d.mu.Unlock()
-	paths, _ := diskmgr.PlacesInTime(d.patterns())
+	paths, _, _ := diskmgr.PlacesInTime(d.patterns())
 	paths = slices.DeleteFunc(paths, func(path string) bool {
 		return d.taken(path) || d.isOpen(path) || slices.ContainsFunc(pending, func(a arrival) bool { return a.path == path })
 	})
@@ -153,7 +153,7 @@ func (d *disks) admit(ctx context.Context, a arrival) bool {
 // of a path that the configuration has stopped naming.
 func (d *disks) claimed(ctx context.Context, s *slot) {
 	path := diskmgr.FileOfInTime(s.path) // a directory may have been mounted since
-	if _, named := diskmgr.PlacesInTime(d.patterns()); s.named && !named[path] {
+	if _, named, _ := diskmgr.PlacesInTime(d.patterns()); s.named && !named[path] {
 		d.drop(s)
 		return
 	}

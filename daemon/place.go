@@ -27,7 +27,7 @@ func (d *disks) patterns() []string {
 // the configuration names, and of what its globs match, or "auto" finds, the
 // disks of this cluster.
 func (d *disks) places(ctx context.Context) (paths []string, named map[string]bool) {
-	paths, named = diskmgr.PlacesInTime(d.patterns())
+	paths, named, _ = diskmgr.PlacesInTime(d.patterns())
 	located := d.locate(ctx, paths)
 	wanted := map[string]bool{}
 	for _, path := range located {
@@ -86,7 +86,7 @@ func (d *disks) seek(ctx context.Context, s *slot, n int) {
 		d.claimed(ctx, s)
 		return
 	}
-	paths, _ := diskmgr.PlacesInTime(d.patterns())
+	paths, _, _ := diskmgr.PlacesInTime(d.patterns())
 	paths = slices.DeleteFunc(paths, d.isOpen)
 	at, found := d.locate(ctx, paths)[id]
 	if !found {

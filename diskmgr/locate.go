@@ -33,20 +33,38 @@ func Places(patterns []string) (paths []string, named map[string]bool) {
 	return places(patterns, lookups{glob, FileOf, filepath.EvalSymlinks})
 }
 
-// PlacesInTime is Places for a search that is repeated. It does not wait for a file system that hangs, and
-// leaves out what a glob would match there. So its result never shows that a disk is absent.
-func PlacesInTime(patterns []string) (paths []string, named map[string]bool) {
-	return places(patterns, lookups{timedpath.Glob, FileOfInTime, timedpath.EvalSymlinks})
+// PlacesInTime is Places, but does not wait for a file system that hangs, and leaves out what a glob would match
+// there. Hung has what did not respond. Unless it is empty, the result does not show that a disk is absent.
+func PlacesInTime(patterns []string) (paths []string, named map[string]bool, hung []string) {
+	glob := func(pattern string) []string {
+		matches, skipped := timedpath.Glob(pattern)
+		hung = append(hung, skipped...)
+		return matches
+	}
+	fileOf := func(path string) string {
+		file, hangs := fileOfInTime(path)
+		if hangs {
+			hung = append(hung, path)
+		}
+		return file
+	}
+	paths, named = places(patterns, lookups{glob, fileOf, timedpath.EvalSymlinks})
+	return paths, named, hung
 }
 
 // FileOfInTime is FileOf, but takes a path whose file system does not respond for a directory.
 func FileOfInTime(path string) string {
+	file, _ := fileOfInTime(path)
+	return file
+}
+
+func fileOfInTime(path string) (file string, hangs bool) {
 	info, err := timedpath.Stat(path)
-	hangs := errors.Is(err, timedpath.ErrNoResponse)
+	hangs = errors.Is(err, timedpath.ErrNoResponse)
 	if err == nil && info.IsDir() || hangs && !InDirectory(path) {
-		return filepath.Join(path, DiskFile)
+		return filepath.Join(path, DiskFile), hangs
 	}
-	return path
+	return path, hangs
 }
 
 // lookups are the questions that places asks the file systems.

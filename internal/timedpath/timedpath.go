@@ -35,22 +35,30 @@ func Stat(path string) (fs.FileInfo, error) { return Look(path, os.Stat) }
 // EvalSymlinks is filepath.EvalSymlinks with a time limit.
 func EvalSymlinks(path string) (string, error) { return Look(path, filepath.EvalSymlinks) }
 
-// Glob is filepath.Glob without the matches in directories that do not respond. A malformed pattern matches nothing.
-func Glob(pattern string) (matches []string) {
+// Glob is filepath.Glob without the matches in directories that do not respond. Hung has those directories, or the
+// pattern for their entries. A malformed pattern matches nothing.
+func Glob(pattern string) (matches, hung []string) {
 	dirs, name := filepath.Split(pattern)
 	if !strings.ContainsAny(dirs, "*?[") {
-		matches, _ = Look(pattern, filepath.Glob)
-		return matches
+		matches, err := Look(pattern, filepath.Glob)
+		if errors.Is(err, ErrNoResponse) {
+			return nil, []string{pattern}
+		}
+		return matches, nil
 	}
-	for _, dir := range Glob(strings.TrimSuffix(dirs, "/")) {
-		entries, _ := Look(dir, os.ReadDir)
+	parents, hung := Glob(strings.TrimSuffix(dirs, "/"))
+	for _, dir := range parents {
+		entries, err := Look(dir, os.ReadDir)
+		if errors.Is(err, ErrNoResponse) {
+			hung = append(hung, dir)
+		}
 		for _, entry := range entries {
 			if matched, _ := filepath.Match(name, entry.Name()); matched {
 				matches = append(matches, filepath.Join(dir, entry.Name()))
 			}
 		}
 	}
-	return matches
+	return matches, hung
 }
 
 // Look returns the result of look, unless that takes longer than Timeout or an earlier lookup of the path still does.

@@ -51,7 +51,7 @@ func TestGlobMatchesWhatTheStandardLibraryDoes(t *testing.T) {
 	for _, pattern := range []string{"*", "a/*", "*/disk", "*/*", "*/disk/x", "?/*/x", "[ab]*/d?sk", "*/none", "[/disk", "*/[", "*/", "*//disk"} {
 		for _, pattern := range []string{pattern, root + "/" + pattern} {
 			want, _ := filepath.Glob(pattern)
-			if got := Glob(pattern); !slices.Equal(got, want) {
+			if got, hung := Glob(pattern); !slices.Equal(got, want) || hung != nil {
 				t.Errorf("%s matches %q, want %q", pattern, got, want)
 			}
 		}

@@ -45,11 +45,18 @@ respond, the state is "ours".`,
 			case !drives.Missing(config): // before setup there is none
 				fmt.Fprintf(cmd.ErrOrStderr(), "warning: the configured directories are not listed: %v\n", err)
 			}
-			found, err := diskmgr.Discover(cmd.Context(), diskmgr.DiscoverOptions{Files: drives.WithConfigured(args, cfg.Disks)})
+			if err := drives.CheckResponding(args...); err != nil {
+				return err
+			}
+			places, _, err := drives.Places(cfg.Disks)
+			if err != nil {
+				fmt.Fprintf(cmd.ErrOrStderr(), "warning: the list is not complete: %v\n", err)
+			}
+			found, err := diskmgr.Discover(cmd.Context(), diskmgr.DiscoverOptions{Files: drives.WithConfigured(args, places)})
 			if err != nil {
 				return err
 			}
-			found = append(found, diskmgr.Examine(cmd.Context(), drives.Mapped(cfg.Disks, nil), ashlar.ClusterID{})...)
+			found = append(found, diskmgr.Examine(cmd.Context(), drives.Mapped(places, nil), ashlar.ClusterID{})...)
 			rows := []diskRow{}
 			for _, f := range found {
 				rows = append(rows, newDiskRow(f, smartDir))

@@ -32,7 +32,11 @@ Once the cluster is formed, new disks get their share of the data only when you 
 	return claiming(cmd, func(c *drives.Claim, args []string) error {
 		switch {
 		case *allBlank && len(args) == 0:
-			args, _ = diskmgr.Places(c.Config.Disks)
+			places, _, err := drives.Places(c.Config.Disks)
+			if err != nil {
+				return err
+			}
+			args = places
 		case *allBlank || len(args) == 0:
 			return exit.Errorf(exit.Usage, "name devices, or give --all-blank")
 		case c.Erase != "" && len(args) != 1:

@@ -87,7 +87,7 @@ a plan: see "ashlar plan".`,
 		Args:    exactArgs(1, "a disk, a device or a directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			h, err := thisHostIfConfigured(cmd)
-			if err != nil && diskmgr.FileOf(args[0]) != args[0] && !cmd.Flags().Changed("config") { // a directory needs none
+			if err != nil && diskmgr.FileOfInTime(args[0]) != args[0] && !cmd.Flags().Changed("config") { // a directory needs none
 				h, err = unconfiguredHost(cmd), nil
 			}
 			if err != nil {

@@ -40,10 +40,12 @@ that were idle since the last run are skipped.`,
 				return err
 			}
 			cfg, _ := loadConfig[daemon.Config](daemonConfig) // without it, all drives are asked
+
+			places, _, _ := drives.Places(cfg.Disks) // a file system has no SMART data
 			if cfg.SpinDown {
 				return drives.WithActive(os.DirFS("/"), dir, func(paths []string) error {
 					if len(paths) > 0 {
-						paths = append(paths, drives.Mapped(cfg.Disks, paths)...)
+						paths = append(paths, drives.Mapped(places, paths)...)
 					}
 					return askAll(cmd.Context(), cmd.OutOrStdout(), tool, dir, diskmgr.Examine(cmd.Context(), paths, ashlar.ClusterID{}))
 				})
@@ -52,7 +54,7 @@ that were idle since the last run are skipped.`,
 			if err != nil {
 				return err
 			}
-			found = append(found, diskmgr.Examine(cmd.Context(), drives.Mapped(cfg.Disks, nil), ashlar.ClusterID{})...)
+			found = append(found, diskmgr.Examine(cmd.Context(), drives.Mapped(places, nil), ashlar.ClusterID{})...)
 			return askAll(cmd.Context(), cmd.OutOrStdout(), tool, dir, found)
 		},
 	}

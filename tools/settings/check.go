@@ -14,6 +14,7 @@ import (
 	"ashlar"
 	"ashlar/daemon"
 	"ashlar/diskmgr"
+	"ashlar/internal/timedpath"
 	"ashlar/placement"
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw"
@@ -142,7 +143,10 @@ func (f *File) Remarks(cfg any) (remarks []string) {
 			sayOn(f.line("buffer-bytes"), "buffer-bytes is too small for stripes of 16 MiB: uploads can get shorter stripes, and a piece longer than a quarter of the buffers is rejected. Use %d or more", bufferMin)
 		}
 		for _, pattern := range c.Disks {
-			if paths, _ := diskmgr.Places([]string{pattern}); !slices.ContainsFunc(paths, exists) && pattern != diskmgr.Auto {
+			paths, _, hung := diskmgr.PlacesInTime([]string{pattern})
+			if len(hung) > 0 {
+				sayOn(f.lineWith(pattern), "%s: %v, so check its server", hung[0], timedpath.ErrNoResponse)
+			} else if !slices.ContainsFunc(paths, exists) && pattern != diskmgr.Auto {
 				sayOn(f.lineWith(pattern), "this machine has no device %s", pattern)
 			}
 		}
@@ -165,7 +169,7 @@ func (f *File) Remarks(cfg any) (remarks []string) {
 }
 
 func exists(path string) bool {
-	_, err := os.Stat(path)
+	_, err := timedpath.Stat(path)
 	return !errors.Is(err, fs.ErrNotExist)
 }
 

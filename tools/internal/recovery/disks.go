@@ -12,9 +12,9 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
-	"ashlar/diskmgr"
 	"ashlar/placement/topology"
 	"ashlar/tools/inspect"
+	"ashlar/tools/internal/disks/drives"
 	"ashlar/tools/internal/recovery/journalread"
 )
 
@@ -54,7 +54,10 @@ type Piece struct {
 // Local reads the devices that paths or globs name, or "auto" finds. It reads all at once, and writes
 // nothing. The devices stay open until ctx ends.
 func Local(ctx context.Context, patterns []string, progress func(done, all int)) ([]Disk, error) {
-	paths, named := diskmgr.Places(patterns)
+	paths, named, err := drives.Places(patterns)
+	if err != nil { // the newest part of the journal may be there
+		return nil, err
+	}
 	found := make([]Disk, len(paths))
 	var mu sync.Mutex
 	done := 0

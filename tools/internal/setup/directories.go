@@ -13,9 +13,12 @@ import (
 
 // devices adds the directories, LUKS and multipath devices that the patterns name to the machine's devices.
 func (r *Installer) devices(ctx context.Context, patterns []string, cluster ashlar.ClusterID) ([]diskmgr.Found, error) {
+	paths, _, err := drives.Places(patterns)
+	if err != nil {
+		return nil, err
+	}
 	found, err := r.Devices(ctx, cluster)
-	paths, _ := diskmgr.Places(patterns)
-	mapped := drives.Mapped(patterns, nil)
+	mapped := drives.Mapped(paths, nil)
 	for _, path := range paths {
 		unlisted := diskmgr.InDirectory(drives.Resolve(path)) || slices.Contains(mapped, path)
 		path = drives.Resolve(path)

@@ -122,6 +122,9 @@ func Run(ctx context.Context, m *Machine, opt Options, out io.Writer) (*Result, 
 	if err := r.decide(ctx); err != nil {
 		return nil, err
 	}
+	if _, _, err := drives.Places(r.Record.Patterns); err != nil { // the steps look at each disk
+		return nil, err
+	}
 	r.result.Changed, r.joined = !r.Record.Done, !r.Record.Done
 	err = InTurn(ctx, r.replaceSaved, r.grantAccess, r.WriteFiles, r.moveAddress, r.StartMember, r.recoverData, r.ClaimDisks,
 		r.changeListeners, r.enableConsole, r.StartServices, r.setAlerts, r.summarize)

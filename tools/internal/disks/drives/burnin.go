@@ -18,6 +18,9 @@ import (
 
 // BurnIn writes and verifies all of a blank device, and leaves it blank.
 func (h *Host) BurnIn(ctx context.Context, path string) error {
+	if err := CheckResponding(path); err != nil {
+		return err
+	}
 	dev, f, err := h.holdBlank(ctx, path)
 	if err != nil {
 		return err

@@ -32,7 +32,10 @@ func (c *Claim) chooseDrive(ctx context.Context, m *topology.Map, old topology.D
 	if c.Erase != "" {
 		return candidate{}, errors.New("--accept-erasure goes with a DEVICE that you name")
 	}
-	places, _ := diskmgr.Places(c.Config.Disks)
+	places, _, err := Places(c.Config.Disks)
+	if err != nil {
+		return candidate{}, orNameDevice(err)
+	}
 	all := candidates(m, old, diskmgr.Examine(ctx, places, m.Cluster))
 	if len(all) == 0 && c.ConfigFile != "" {
 		others, _ := diskmgr.Places([]string{diskmgr.Auto})

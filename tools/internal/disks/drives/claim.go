@@ -116,8 +116,14 @@ func (c *Claim) All(ctx context.Context, paths []string, allBlank bool) error {
 }
 
 func (c *Claim) claimAll(ctx context.Context, q Cluster, paths []string, allBlank bool) error {
+	if err := CheckResponding(paths...); err != nil {
+		return err
+	}
+	places, _, err := Places(c.Config.Disks)
+	if err != nil { // a label there may have the next name
+		return err
+	}
 	m, claimed, rejected := q.Map(), 0, 0
-	places, _ := diskmgr.Places(c.Config.Disks)
 	last := LastNumber(c.Config.Name, m, diskmgr.Names(ctx, places, m.Cluster))
 	for _, path := range paths {
 		if allBlank && diskmgr.InDirectory(path) { // its file system may not be mounted

@@ -45,7 +45,7 @@ func FollowDisks(file string, disks []string) func() []string {
 }
 
 func (h *Host) isConfigured(path string) bool {
-	places, _ := diskmgr.Places(h.Config.Disks)
+	places, _, _ := Places(h.Config.Disks) // at worst, the path gets a second entry
 	return among(places, path)
 }
 
@@ -88,8 +88,15 @@ func (h *Host) configure(path string) error {
 // expectRemoval turns the entry that names an old drive into a pattern that matches only it. The daemon then
 // uses the drive while it is there, and does not miss it afterwards. The entry of the successor stays.
 func (h *Host) expectRemoval(ctx context.Context, old, successor string) {
+	if h.ConfigFile == "" {
+		return
+	}
+	if _, _, err := Places(h.Config.Disks); err != nil && old == "" { // mayName would have to read each entry
+		h.adviseRemoval(err)
+		return
+	}
 	entries := slices.DeleteFunc(slices.Clone(h.Config.Disks), func(entry string) bool {
-		return h.ConfigFile == "" || Resolve(entry) == Resolve(successor) || !mayName(ctx, entry, old)
+		return resolveInTime(entry) == resolveInTime(successor) || !mayName(ctx, entry, old)
 	})
 	if len(entries) == 0 {
 		return
@@ -104,10 +111,14 @@ func (h *Host) expectRemoval(ctx context.Context, old, successor string) {
 		})
 	}
 	if err != nil {
-		fmt.Fprintf(h.Out, "Remove the old drive from \"disks\" in %s yourself, once it is gone: %v\n", h.ConfigFile, err)
+		h.adviseRemoval(err)
 		return
 	}
 	fmt.Fprintf(h.Out, "changed  %s to the pattern %s in %s, so that it may be absent\n", entry, optional(entry), h.ConfigFile)
+}
+
+func (h *Host) adviseRemoval(cause error) {
+	fmt.Fprintf(h.Out, "Remove the old drive from \"disks\" in %s yourself, once it is gone: %v\n", h.ConfigFile, cause)
 }
 
 // mayName reports whether an entry names exactly the drive at a path. If that is unknown, any entry may that
@@ -119,7 +130,7 @@ func mayName(ctx context.Context, entry, path string) bool {
 	case path == "":
 		return examine(ctx, entry, ashlar.ClusterID{}).State == diskmgr.NotOurs
 	}
-	return Resolve(entry) == Resolve(path) || filepath.Join(entry, diskmgr.DiskFile) == path
+	return resolveInTime(entry) == resolveInTime(path) || filepath.Join(entry, diskmgr.DiskFile) == path
 }
 
 // optional puts the last character of a path into brackets.

@@ -46,7 +46,7 @@ func (c *Claim) prepare(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	places, _ := diskmgr.Places(c.Config.Disks)
+	places, _, _ := Places(c.Config.Disks) // this file system responds, so it is not one that hangs
 	if other := dir.Sibling(slices.DeleteFunc(places, Missing)); other != "" {
 		return "", ashlar.E("disk claim", path, ashlar.Denied, fmt.Errorf("its file system already has the disk in %s, and both would fail together: `ashlar disk grow` enlarges that one", other))
 	}

@@ -16,6 +16,9 @@ import (
 
 // Grow enlarges a disk that is named by itself or by its device. Capacity is for a disk in a directory.
 func (h *Host) Grow(ctx context.Context, arg string, capacity int64) error {
+	if err := CheckResponding(arg); err != nil {
+		return err
+	}
 	if diskmgr.FileOf(arg) != arg {
 		return h.growDirectory(ctx, arg, capacity)
 	}
@@ -89,7 +92,10 @@ func (h *Host) findLabelled(ctx context.Context, arg string) (diskmgr.Found, err
 		}
 		return f, nil
 	}
-	places, _ := diskmgr.Places(h.Config.Disks)
+	places, _, err := Places(h.Config.Disks)
+	if err != nil { // several drives may have the name
+		return diskmgr.Found{}, orNameDevice(err)
+	}
 	found := slices.DeleteFunc(diskmgr.Examine(ctx, places, ashlar.ClusterID{}), func(f diskmgr.Found) bool { return f.Label.Name != arg })
 	if len(found) != 1 {
 		return diskmgr.Found{}, exit.Errorf(exit.Usage, "this host has %d disks with the name %q: name a device that `ashlar disk list` shows", len(found), arg)

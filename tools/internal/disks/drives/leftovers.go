@@ -27,7 +27,7 @@ func Caution(f diskmgr.Found) string {
 // cautionUnlessListed is Caution for --all-blank. A path in "disks" is the operator's choice, but a pattern or "auto"
 // only says where to look.
 func (h *Host) cautionUnlessListed(f diskmgr.Found) string {
-	paths, named := diskmgr.Places(h.Config.Disks)
+	paths, named, _ := Places(h.Config.Disks) // a path that is left out gets the caution
 	if among(slices.DeleteFunc(paths, func(path string) bool { return !named[path] }), f.Device.Path) {
 		return ""
 	}

@@ -7,16 +7,14 @@ import (
 	"slices"
 	"time"
 
-	"ashlar/diskmgr"
 	"ashlar/diskmgr/probe"
 	"ashlar/placement/health"
 )
 
-// WithConfigured adds to the named paths what "disks" of the configuration stands for and the kernel
+// WithConfigured adds to the named paths those places of the configuration that the kernel
 // does not list: directories, regular files, and paths that are missing.
-func WithConfigured(named, disks []string) []string {
+func WithConfigured(named, places []string) []string {
 	paths := slices.Clone(named)
-	places, _ := diskmgr.Places(disks)
 	for _, path := range places {
 		if !isDevice(path) && !among(paths, path) {
 			paths = append(paths, path)
@@ -30,10 +28,9 @@ func isDevice(path string) bool {
 	return err == nil && info.Mode()&os.ModeDevice != 0
 }
 
-// Mapped returns the LUKS and multipath devices that patterns name, which diskmgr.Discover leaves out. It reads
+// Mapped returns the LUKS and multipath devices among some places, which diskmgr.Discover leaves out. It reads
 // none of them. Unless drives is nil, they must be on one of those.
-func Mapped(patterns, drives []string) (paths []string) {
-	places, _ := diskmgr.Places(patterns)
+func Mapped(places, drives []string) (paths []string) {
 	for _, path := range places {
 		d, _ := probe.Lookup(os.DirFS("/"), filepath.Base(Resolve(path)))
 		if d.Mapped && isDevice(path) && (drives == nil || slices.Contains(drives, d.Drive)) {

@@ -41,7 +41,7 @@ func Resolve(path string) string {
 
 // among reports whether a path is one of places, perhaps by another link.
 func among(places []string, path string) bool {
-	return slices.ContainsFunc(places, func(p string) bool { return Resolve(p) == Resolve(path) })
+	return slices.ContainsFunc(places, func(p string) bool { return resolveInTime(p) == resolveInTime(path) })
 }
 
 // LinkDir has the links to devices that survive a reboot.

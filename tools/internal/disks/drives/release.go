@@ -23,6 +23,9 @@ const AnySerial = "any"
 // Release takes a disk that is named by itself or by its device out of the cluster. Unless erase is empty, it
 // is the serial number of the drive, which is then overwritten.
 func (h *Host) Release(ctx context.Context, arg, erase string) error {
+	if err := CheckResponding(arg); err != nil {
+		return err
+	}
 	if erase != "" && !isDiskName(arg) && examine(ctx, arg, ashlar.ClusterID{}).State == diskmgr.Blank {
 		return h.eraseBlank(ctx, arg, erase)
 	}
@@ -84,7 +87,10 @@ func (h *Host) findNamed(ctx context.Context, m *topology.Map, name string) (id 
 		return id, f, exit.With(exit.Usage, err)
 	}
 	named := m.Disks[disks[0]]
-	places, _ := diskmgr.Places(h.Config.Disks)
+	places, _, err := Places(h.Config.Disks)
+	if err != nil {
+		return id, f, orNameDevice(err)
+	}
 	paths := diskmgr.Locate(ctx, places, m.Cluster)
 	for _, d := range m.Disks {
 		switch path := paths[d.ID]; {

@@ -26,6 +26,9 @@ const joinTimeout = time.Minute
 // Replace claims a drive under the name of a disk, and has it filled. Devices has the
 // drive's path, or nothing for the only blank one. It continues a replacement that was interrupted.
 func (c *Claim) Replace(ctx context.Context, name string, devices []string) error {
+	if err := CheckResponding(devices...); err != nil {
+		return err
+	}
 	q, err := c.dial(ctx)
 	if err != nil {
 		return err

@@ -30,6 +30,9 @@ func (r *Recovery) prepareServer(ctx context.Context) error {
 	if err := readIfThere("daemon", &host); err != nil {
 		return err
 	}
+	if _, _, err := drives.Places(host.Disks); err != nil { // the next steps look at each disk
+		return err
+	}
 	if err := r.returnToArchive(); err != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/s3gw"
 	"ashlar/tools/dev/devtest"
+	"ashlar/tools/internal/disks/drives"
 	"ashlar/tools/settings"
 	"ashlar/tools/signed"
 )
@@ -78,7 +79,9 @@ func TestMain(m *testing.M) {
 		})
 	case "daemon":
 		go breakListenersOnSignal()
-		serve(func(cfg daemon.Config) error { return daemon.Main(ctx, cfg, daemon.Options{Log: log}) })
+		serve(func(cfg daemon.Config) error {
+			return daemon.Main(ctx, cfg, daemon.Options{Log: log, Disks: drives.FollowDisks(os.Args[2], cfg.Disks)})
+		})
 	case "gateway":
 		serve(func(cfg s3gw.Config) error { return s3gw.Main(ctx, cfg, log) })
 	}

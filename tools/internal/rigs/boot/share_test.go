@@ -3,6 +3,8 @@
 package boot
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"log"
 	"net/http"
@@ -10,6 +12,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -18,10 +21,15 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"ashlar"
+	"ashlar/daemon"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/label"
+	"ashlar/internal/timedpath"
 	"ashlar/placement/health"
+	"ashlar/tools/dev/devtest"
+	"ashlar/tools/internal/recovery"
+	"ashlar/tools/settings"
 )
 
 // serveShare mounts dir/exported at dir/share, as the server of a network share would.
@@ -150,5 +158,65 @@ func TestADaemonThatStopsByItselfDoesNotWaitForAShareThatHangs(t *testing.T) {
 		s.awaitCode(health.DiskFailed, "it is hanging", true)
 		s.must(s.running["daemon"].Process.Signal(syscall.SIGUSR1))
 		s.awaitLog("daemon", "the stop is not complete: ")
+	})
+}
+
+// command runs the ashlar binary with the daemon's configuration. It must end by itself with the words.
+func (s *server) command(succeeds bool, words string, args ...string) {
+	ctx, cancel := context.WithTimeout(s.Context(), 80*time.Second)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, devtest.Program(s), append(args, "--config", s.path("daemon.toml"))...).CombinedOutput()
+	if ctx.Err() != nil || (err == nil) != succeeds || !strings.Contains(string(out), words) {
+		s.Errorf("%q: %v, want success = %v and %q:\n%s", args, err, succeeds, words, out)
+	}
+}
+
+func TestCommandsEndWhileAShareHangs(t *testing.T) { testCommands(t, 0) }
+
+func TestCommandsEndWhileACachedShareHangs(t *testing.T) { testCommands(t, time.Hour) }
+
+func testCommands(t *testing.T, cached time.Duration) {
+	withShare(t, cached, func(s *server, share *os.Process) {
+		devtest.Program(s)
+		s.must(s.end("gateway", syscall.SIGTERM))
+		s.must(blockdev.Create(s.path("new"), 2*ashlar.GiB, true))
+		s.must(share.Signal(syscall.SIGSTOP))
+
+		hangs := s.path("share") + ": its file system does not respond. Bring its server back"
+		var commands sync.WaitGroup
+		for _, args := range [][]string{
+			{"disk", "replace", "s1/d01"},
+			{"disk", "replace", "s1/d02", s.path("share")},
+			{"disk", "claim", "--all-blank"},
+			{"disk", "claim", s.path("new")},
+			{"disk", "grow", "s1/d01"},
+			{"disk", "grow", s.path("share")},
+			{"disk", "release", "s1/d01", "--yes"},
+			{"disk", "release", s.path("share"), "--yes", "--erase"},
+			{"disk", "list", s.path("share")},
+		} {
+			commands.Go(func() { s.command(false, hangs, args...) })
+		}
+		commands.Go(func() { s.command(true, hangs, "disk", "list") })
+		commands.Go(func() { s.command(true, s.path("disk")+" ", "disk", "list") })
+		commands.Go(func() { s.command(true, "fills", "disk", "grow", s.path("disk")) })
+		commands.Go(func() {
+			for _, pattern := range []string{"share", "share/*.disk", "sha*/*.disk"} {
+				if _, err := recovery.Local(s.Context(), []string{s.path(pattern)}, func(int, int) {}); !errors.Is(err, timedpath.ErrNoResponse) {
+					s.Errorf("a recovery from %s: %v", pattern, err)
+				}
+			}
+		})
+		commands.Go(func() {
+			var cfg daemon.Config
+			file, err := settings.Read(s.path("daemon.toml"), &cfg)
+			if err != nil || cached == 0 && !strings.Contains(fmt.Sprint(file.Remarks(&cfg)), "does not respond") {
+				s.Errorf("the remarks at a daemon's start do not name the share: %v", err)
+			}
+		})
+		commands.Wait()
+
+		s.awaitCode(health.DiskFailed, "it is hanging", true)
+		s.command(true, "changed  "+s.path("share")+" to the pattern", "disk", "replace", "s1/d01", s.path("new"), "--yes", "--measure=0")
 	})
 }
