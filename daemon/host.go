@@ -152,6 +152,8 @@ type Host struct {
 	// wg counts the goroutines that end with the host's context.
 	wg     sync.WaitGroup
 	failed chan error // what ended the host before it was told to, buffered
+	// startEnded is closed when start has returned, with or without an error. Until then, disks belongs to start.
+	startEnded chan struct{}
 }
 
 // Start brings a host up: it waits for the quorum, opens the disks, gets its
@@ -184,6 +186,7 @@ func newHost(cfg Config, opt Options) (*Host, error) {
 		opt.Log = slog.New(slog.DiscardHandler)
 	}
 	h := &Host{cfg: cfg, log: opt.Log.With("host", cfg.Name), registry: opt.Registry, noJournal: opt.NoJournal, noHedges: opt.NoHedges, failed: make(chan error, 4)}
+	h.startEnded = make(chan struct{})
 	if opt.Machine != nil {
 		h.machine = *opt.Machine
 	}
@@ -205,6 +208,7 @@ func (h *Host) startOrKill(ctx context.Context, opt Options, failed func(error))
 	h.stop = stop
 	h.guardStores(run)
 	err := h.start(ctx, run, opt)
+	close(h.startEnded)
 	if err != nil {
 		failed(err)
 		h.Kill()

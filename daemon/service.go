@@ -87,7 +87,7 @@ func (h *Host) supervise(ctx context.Context, opt Options) error {
 		case err := <-writeFailed:
 			return err
 		case <-overdue:
-			return h.abandon(ctx, starting == nil, ended, context.Cause(stopping))
+			return h.abandon(ctx, ended, context.Cause(stopping))
 		case <-starting:
 			starting = nil
 			running = fmt.Sprintf("host %s (%v): %d disks", h.cfg.Name, h.id, len(h.disks.all()))
@@ -128,10 +128,13 @@ func (h *Host) mayKeepWaiting(started bool) error {
 }
 
 // abandon ends a stop that is overdue. Unless ctx has ended, the host has stopped by itself for a cause.
-func (h *Host) abandon(ctx context.Context, started bool, ended <-chan error, cause error) error {
-	if started {
-		h.disks.abandon()
-	}
+func (h *Host) abandon(ctx context.Context, ended <-chan error, cause error) error {
+	go func() { // a start may still be running, and end during closeWait
+		<-h.startEnded
+		if h.disks != nil {
+			h.disks.abandon()
+		}
+	}()
 	select {
 	case err := <-ended:
 		if err != errDiscarded { // the disks may still be closing, so no other host may start in this process
