@@ -34,6 +34,7 @@ type request struct {
 
 	urgent     bool            // of rec, which the writer may read only once it has taken the request
 	checkpoint bool            // likewise: see beginsCheckpoint
+	bypass     bool            // likewise: see marksBypass
 	fromIndex  bool            // the copy of a tombstone that is damaged on the device
 	seal       bool            // no record: the writer seals its open segment
 	before     []*request      // are queued with this one, so that they share its batch
@@ -47,6 +48,7 @@ func newRequest(rec *Record, key Key, from *row, bytes int64) *request {
 	r := requests.Get().(*request)
 	r.rec, r.key, r.from, r.bytes, r.urgent = rec, key, from, bytes, urgent(rec)
 	r.checkpoint = beginsCheckpoint(rec)
+	r.bypass = marksBypass(rec)
 	r.state.Store(reqQueued)
 	return r
 }
@@ -124,8 +126,9 @@ func (l *Log) Delete(ctx context.Context, key Key) error {
 func (l *Log) store(ctx context.Context, op string, rec *Record, key Key, bytes int64) error {
 	w := l.writers[l.partitionOf(key)]
 	shares := l.mayShare(rec == nil, urgent(rec), bytes)
+	likeTombstone := rec == nil || marksBypass(rec)
 	try := func() error {
-		if l.opt.Space != nil && rec != nil {
+		if l.opt.Space != nil && !likeTombstone {
 			if err := l.admit(ctx, key, bytes, shares); err != nil {
 				return err
 			}
@@ -146,7 +149,7 @@ func (l *Log) store(ctx context.Context, op string, rec *Record, key Key, bytes 
 		return err
 	}
 	if shares && !errors.Is(err, errNoSpace) { // a forced move gains nothing in the file system
-		return l.whenReclaimed(ctx, bytes, rec == nil, try)
+		return l.whenReclaimed(ctx, bytes, likeTombstone, try)
 	}
 	return l.whenFreed(ctx, err, try)
 }

@@ -51,3 +51,46 @@ func TestFullLogTakesTheJournalAndStillDeletes(t *testing.T) {
 		t.Errorf("no space came back: %v", err)
 	}
 }
+
+func TestALogThatRejectsChangesTakesBypassMarkersAndStillDeletes(t *testing.T) {
+	const segmentBytes = 256 * ashlar.KiB
+	device := simdev.New(16*segmentBytes, 512, 1)
+	opt := segment.Options{Disk: ashlar.DiskID{1}, IndexDir: t.TempDir(), SegmentBytes: segmentBytes, CompactBytesPerSecond: -1}
+	var next uint64
+	var objects []segment.Key
+	for restarts := range 4 {
+		log, err := segment.Open(t.Context(), device, opt)
+		if err != nil {
+			t.Fatal(err)
+		}
+		add := func(write ashlar.WriteID, key string, bytes int) (segment.Key, error) {
+			next++
+			r := &segment.Record{Key: fullKey(next), Owner: ashlar.Owner{Key: key}, Data: make([]byte, bytes)}
+			binary.BigEndian.PutUint64(r.Stripe[8:], uint64(write))
+			return r.Key, log.Append(t.Context(), r)
+		}
+		for key, err := add(1, "", 60*ashlar.KiB); err == nil; key, err = add(1, "", 60*ashlar.KiB) {
+			objects = append(objects, key)
+		}
+		for _, bytes := range []int{8 * ashlar.KiB, 64} {
+			for rejected := 0; rejected < 16; { // each writer has its own reserve
+				if _, err := add(ashlar.JournalWrite, "shard-1/1/changes", bytes); err != nil {
+					rejected++
+				}
+			}
+		}
+		for range 32 {
+			if _, err := add(ashlar.JournalWrite, "shard-1/1/bypass", 64); err != nil {
+				t.Fatalf("after %d restarts: %v", restarts, err)
+			}
+		}
+		if restarts == 3 {
+			for _, key := range objects {
+				if err := log.Delete(t.Context(), key); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		log.Close()
+	}
+}

@@ -3,6 +3,7 @@ package segment
 import (
 	"cmp"
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -32,7 +33,7 @@ const (
 	forCompaction
 )
 
-// compactReserve segments are taken only by the shared writer, and never for a piece or the journal.
+// compactReserve segments are taken only by the shared writer, and only for copies, tombstones and bypass markers.
 const compactReserve = 2
 
 // reserve is the number of free segments that pieces may not take: one for
@@ -51,6 +52,15 @@ func urgent(rec *Record) bool {
 	return rec != nil && rec.Stripe.IsJournal() && rec.Owner.Offset == 0
 }
 
+// marksBypass reports whether rec is a bypass marker of the metadata journal. Objects are deleted without the
+// journal only after that is stored, so it may use the space of tombstones. A shard keeps few, of one block each.
+func marksBypass(rec *Record) bool {
+	return urgent(rec) && strings.HasSuffix(rec.Owner.Key, "/bypass")
+}
+
+// likeTombstone reports whether r may use the space that is reserved for deletes.
+func (r *request) likeTombstone() bool { return r.rec == nil || r.bypass }
+
 // mayShare reports whether the request goes to the shared writer when its own has no space.
 func (l *Log) mayShare(isDelete, urgent bool, bytes int64) bool {
 	return isDelete || urgent && bytes <= l.segBytes/4
@@ -62,9 +72,9 @@ func (w *writer) classFor(r *request) class {
 	switch {
 	case r.from != nil:
 		return forCompaction
-	case r.rec == nil && w == l.shared():
+	case r.likeTombstone() && w == l.shared():
 		return forSharedDeletes
-	case r.rec == nil || w == l.shared():
+	case r.likeTombstone() || w == l.shared():
 		return forDeletes
 	case l.mayShare(false, r.urgent, r.bytes) && w.class != forDeletes && l.freeSegments() <= l.reserve():
 		return forDeletes
@@ -84,13 +94,13 @@ func (w *writer) inReserve(r *request) bool {
 	l := w.log
 	firstHalf := w.pos+r.bytes <= l.segBytes/2
 	if w != l.shared() {
-		return w.class == forDeletes && r.rec != nil && !(r.urgent && firstHalf)
+		return w.class == forDeletes && !r.likeTombstone() && !(r.urgent && firstHalf)
 	}
 	if r.from != nil {
 		return false
 	}
 	free := l.freeSegments()
-	return free == 0 || free < compactReserve && r.rec != nil && !firstHalf
+	return free == 0 || free < compactReserve && !r.likeTombstone() && !firstHalf
 }
 
 // reject fails a request for which no segment could be opened, unless the shared writer may have space.

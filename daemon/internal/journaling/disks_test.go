@@ -338,6 +338,11 @@ func (h diskHost) HasPieces(ctx context.Context, _ ashlar.DiskID, ids []wire.Pie
 	return has, nil
 }
 
+func (h diskHost) DeletePiece(_ context.Context, _ ashlar.DiskID, _ ashlar.Epoch, id wire.PieceID) error {
+	h.c.locked(func() { delete(h.c.pieces[h.disk], id) })
+	return nil
+}
+
 func (h diskHost) piece(ctx context.Context, name string, id wire.PieceID) (p wire.Piece, err error) {
 	if err := h.c.enter(ctx, call{name: name, disk: h.disk}); err != nil {
 		return p, err

@@ -62,9 +62,9 @@
 // A full disk keeps half a segment per writer for changes. If that is used up on all disks, a shard
 // with fewer than three replicas rejects writes. It still accepts deletes and the cancelling of a
 // split, without the journal, because nothing else would make space. The leader first deletes a
-// witness stripe (witness.go), which tells a recovery that acknowledged changes may be missing. A copy
-// of the witness on an offline disk stays until it can be deleted. If the shard is lost before that
-// and the disk returns, a recovery may find only such copies. So its report states that condition.
+// witness stripe (witness.go) and writes a bypass marker (bypass.go). Each tells a recovery that acknowledged
+// changes may be missing. The deletion alone would not do, because an offline disk keeps its copy of the
+// witness. The marker goes to whichever disks are online, as changes do, and uses the space of tombstones.
 //
 // The trash then frees the deletions that the journal has. If that makes no space within two minutes,
 // it frees the others too. A recovery would list those objects again, as unreadable.

@@ -167,12 +167,19 @@ func Begun(ctx context.Context, store meta.Store, m *topology.Map, shard ashlar.
 // read linearizably.
 func Needed(ctx context.Context, store meta.Store, m *topology.Map, owner ashlar.Owner) (bool, error) {
 	stream, ok := journal.ParseKey(owner.Key)
+	bypassed, isBypass := journal.ParseBypassKey(owner.Key)
+	if isBypass {
+		stream, ok = bypassed, true
+	}
 	if !ok || int(stream.Shard) >= len(m.Shards) {
 		return true, nil
 	}
 	h, err := readHead(ctx, store.Get, m, stream.Shard)
 	if err != nil || h == nil || h.check() != nil {
 		return true, err
+	}
+	if isBypass { // a record of a later session replaces it
+		return h.last().Session <= stream.Session || h.last().End == 0, nil
 	}
 	// The journal of before a restore may be all that is left of what was written after the backup.
 	return h.needs(stream, owner.Part) || stream.Session < h.Root && !m.Restore.Created.IsZero(), nil

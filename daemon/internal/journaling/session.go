@@ -72,6 +72,10 @@ type session struct {
 	// has found one that the head does not know.
 	markerDue, sawMarker bool
 
+	// bypasses are the markers that no later record has replaced yet. previous is the session before this one.
+	bypasses []bypass
+	previous uint64
+
 	witness witness
 	written time.Time // when the rows of the last record were read
 	// dirty says that the head has changed since its last commit. The next one is due at commitAt.
@@ -154,16 +158,23 @@ func (s *session) step(ctx context.Context, awaited bool) (alarm, error) {
 	// If the shard has gained replicas, responses no longer wait, and the witness would claim too much.
 	if s.header.Witnessed && !s.synchronous() {
 		s.deleteWitness(ctx)
+		if !s.witnessIsGone(ctx) {
+			s.writeBypass(ctx)
+		}
 	}
 	s.header.Witnessed = s.synchronous()
 	behind := s.l.Behind(s.head.Index)
 	if behind {
 		s.lagging(time.Now())
 	}
-	if s.next == 0 || s.checkpointReady || s.layoutRecord == recordDue || behind && (awaited || wake.due(s.written.Add(writeEvery))) {
+	due := s.next == 0 || s.checkpointReady || s.layoutRecord == recordDue || len(s.bypasses) > 0
+	if due || behind && (awaited || wake.due(s.written.Add(writeEvery))) {
 		if err := s.writeChanges(ctx); err != nil {
 			return wake, err
 		}
+	}
+	if len(s.bypasses) > 0 { // only a further record replaces the marker
+		wake.at(time.Now())
 	}
 	// Changes alone recover nothing, so responses also wait for the first checkpoint and map, up to firstWait.
 	if s.head.Checkpoint != nil && (s.l.Shard() != 0 || s.head.Map != nil) || wake.due(s.began.Add(firstWait)) {
@@ -281,7 +292,9 @@ func (s *session) begin(ctx context.Context) error {
 	}
 
 	s.began, s.layout, s.header.Cluster = time.Now(), layoutOf(m.Settings), m.Cluster
-	if old == nil {
+	s.previous = last.id
+	// The first record replaces the bypass markers of earlier sessions, so responses must wait before it is read.
+	if old == nil || s.l.Mode() == replica.JournalFull {
 		s.l.SetMode(replica.JournalOn)
 	}
 	// The parent needs a stripe that shows its successor. So does each session after it, which has claimed a
@@ -456,6 +469,7 @@ func (s *session) writeChanges(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.deleteBypassesBefore(ctx, s.head.last().End)
 	s.head.Index, s.head.last().End = view.Index, s.next
 	s.head.Weight += weight
 	s.uncommitted += weight
@@ -530,9 +544,8 @@ func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.
 		if allReadOnly(s.w.cfg.Maps()) {
 			s.l.SetMode(replica.JournalReadOnly)
 		} else if ashlar.Is(err, ashlar.Full) && s.l.Mode() != replica.JournalFull {
-			// In this mode deletes are acknowledged without the journal, so the witness must be gone first. If
-			// a slow disk kept its copy, repair would restore the others from it.
-			if !s.header.Witnessed || s.deleteWitness(ctx) {
+			// In this mode deletes are acknowledged without the journal.
+			if !s.header.Witnessed || s.prepareBypass(ctx) {
 				s.l.SetMode(replica.JournalFull)
 			}
 		} else if s.witness.left {

@@ -4,6 +4,7 @@ package journaling
 
 import (
 	"context"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta/journal"
@@ -41,18 +42,28 @@ func (s *session) writeWitness(ctx context.Context) {
 	if s.head.Index < v.index {
 		return
 	}
-	owner, data := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.WitnessKey(s.l.Shard())}, make([]byte, journal.HeaderBytes)
-	journal.Header{First: true, Last: true, Cluster: s.header.Cluster}.Seal(owner, data)
-	stripe := s.witnessExtent().Stripe(owner.Bucket, owner.Key, 0)
-	stripe.Bytes = uint32(len(data))
-	ctx, cancel := context.WithTimeout(ctx, writeEvery)
-	defer cancel()
-	v.written = s.w.cfg.Stripes.WriteJournal(ctx, stripe, owner, data, s.w.changes) == nil
+	owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.WitnessKey(s.l.Shard())}
+	v.written = s.writeEmpty(ctx, owner, writeEvery) == nil
 }
 
-// deleteWitness is called before responses cease to wait. A recovery trusts the witness only if no disk
-// that it reads lacks its copy, so offline disks may keep theirs. It reports false if an online disk has
-// not responded in time.
+// emptyStripe returns the stripe of a witness or a bypass marker.
+func (s *session) emptyStripe(key string, part uint32) ashlar.Stripe {
+	return span{Code: s.layout.copies}.extent(part).Stripe(ashlar.JournalBucket(), key, 0)
+}
+
+// writeEmpty makes one attempt to write a record without rows.
+func (s *session) writeEmpty(ctx context.Context, owner ashlar.Owner, timeout time.Duration) error {
+	data := make([]byte, journal.HeaderBytes)
+	journal.Header{First: true, Last: true, Cluster: s.header.Cluster}.Seal(owner, data)
+	stripe := s.emptyStripe(owner.Key, owner.Part)
+	stripe.Bytes = uint32(len(data))
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return s.w.cfg.Stripes.WriteJournal(ctx, stripe, owner, data, s.w.changes)
+}
+
+// deleteWitness is called before responses cease to wait. Offline disks keep their copies. It reports false if an
+// online disk has not responded in time.
 func (s *session) deleteWitness(ctx context.Context) (inTime bool) {
 	s.witness = witness{}
 	ctx, cancel := context.WithTimeout(ctx, callMax)

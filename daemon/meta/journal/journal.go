@@ -41,6 +41,14 @@
 // acknowledged change if the last record has flag 4 (see Stripe below) and the witness exists. An offline disk
 // may keep its copy, so the witness counts only if no disk that the recovery reads lacks its own.
 //
+// # Bypass markers
+//
+// All copies of the witness may be offline, and repair restores deleted copies from one that is left. So before
+// it responds without the journal, the leader also writes a stripe without rows to shard-3/SESSION/bypass. A full
+// disk accepts it like a tombstone. Its Owner.Part is the first stripe of the record that the session has yet to
+// write. That record may lack acknowledged changes, and any later one has them. So the witness counts only if the
+// journal's last record is later than all markers. Below feature level 6 a leader may write none.
+//
 // # Restore markers
 //
 // Each history that a restore or a recovery begins adds a stripe without rows to shard-3/restores.
@@ -116,6 +124,20 @@ func (s Stream) Key() string {
 
 // WitnessKey returns the key of the owner of a shard's witness. It names no Stream.
 func WitnessKey(shard ashlar.ShardID) string { return fmt.Sprintf("shard-%d/witness", shard) }
+
+// BypassKey returns the key of the owner of a session's bypass markers. It names no Stream.
+func BypassKey(shard ashlar.ShardID, session uint64) string {
+	return fmt.Sprintf("shard-%d/%016x/bypass", shard, session)
+}
+
+// ParseBypassKey returns the changes of the session that BypassKey was given. It is false for any other key.
+func ParseBypassKey(key string) (Stream, bool) {
+	session, ok := strings.CutSuffix(key, "/bypass")
+	if !ok {
+		return Stream{}, false
+	}
+	return ParseKey(session + "/changes")
+}
 
 // RestoreKey returns the key of the owner of a shard's restore markers. It names no Stream.
 func RestoreKey(shard ashlar.ShardID) string { return fmt.Sprintf("shard-%d/restores", shard) }

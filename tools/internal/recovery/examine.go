@@ -291,6 +291,8 @@ func (f *Findings) doubt(j *journalread.Shard) string {
 		return "later changes, if a host of an older release led the shard"
 	case m.Shards[j.ID].Overridden != 0 && !m.Restore.Created.IsZero():
 		return "what an earlier rollback or recovery of the shard dropped"
+	case len(m.Disks) > 1 && !m.Supports(topology.Level6): // an older release writes no bypass marker
+		return "later deletes, if some disks were offline while the others were full"
 	}
 	return ""
 }

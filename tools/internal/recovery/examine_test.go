@@ -142,8 +142,12 @@ func TestWhenTheJournalOfASingleReplicaIsExact(t *testing.T) {
 		change func(c *cluster, f *Findings)
 		doubt  string
 	}{
-		"an older release": {func(_ *cluster, f *Findings) { f.Map.Level = topology.Level3 }, "a host of an older release"},
-		"this release":     {func(_ *cluster, f *Findings) { f.Map.Level = topology.Level4 }, ""},
+		"an older release":  {func(_ *cluster, f *Findings) { f.Map.Level = topology.Level3 }, "a host of an older release"},
+		"this release":      {func(_ *cluster, f *Findings) { f.Map.Level = topology.Level6 }, ""},
+		"no bypass markers": {func(_ *cluster, f *Findings) { f.Map.Level = topology.Level5 }, "offline while the others were full"},
+		"no bypass markers, and one disk": {func(_ *cluster, f *Findings) {
+			f.Map.Level, f.Map.Disks = topology.Level4, f.Map.Disks[:1]
+		}, ""},
 		"an earlier recovery": {func(_ *cluster, f *Findings) {
 			f.Map.Shards[1].Overridden, f.Map.Restore.Created = 5, topology.KeepAll
 		}, "an earlier rollback"},

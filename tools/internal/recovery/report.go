@@ -241,11 +241,6 @@ func (f *Findings) render(out io.Writer) {
 		w.Line("%d\t%s\t%s\t%s\t%s", sh.Shard, sh.Source, rows, until, missing)
 	}
 	w.Flush()
-	// An offline disk keeps its copy of the witness, and the disks need not show afterwards that the copy is outdated.
-	severalDisks := f.DisksFound+len(f.DisksMissing) > 1
-	if severalDisks && slices.ContainsFunc(f.Shards, func(sh Shard) bool { return sh.Exact }) {
-		fmt.Fprintln(out, "If some disks were offline while the others were full, the deletes of that time may be missing too.")
-	}
 	if !f.MapWritten.IsZero() {
 		fmt.Fprintf(out, "The cluster map is that of %s. Storage classes and settings that were changed later, just before the failure, are missing: see `ashlar class list`.\n", stamp(f.MapWritten))
 	}

@@ -403,3 +403,33 @@ func TestRowsFailWithTheirSource(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyALaterRecordReplacesABypassMarker(t *testing.T) {
+	s := newScript(t)
+	s.link.Witnessed = true
+	s.record()
+	last := s.record().stripes[0].owner.Part
+	for name, c := range map[string]struct {
+		shard   ashlar.ShardID
+		session uint64
+		part    uint32
+		counts  bool
+	}{
+		"of an earlier record":  {modelShard, s.session, last - 1, false},
+		"of the last record":    {modelShard, s.session, last, true},
+		"of the next record":    {modelShard, s.session, last + 1, true},
+		"of an earlier session": {modelShard, s.session - 1, last + 1, false},
+		"of a later session":    {modelShard, s.session + 1, 0, true},
+		"of another shard":      {modelShard + 1, s.session + 1, 0, false},
+	} {
+		set := s.set()
+		addWitness(set)
+		marker := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.BypassKey(c.shard, c.session), Part: c.part}
+		set.Add(Piece{Stripe: journalStripe(marker), Code: ashlar.Code{K: 1}, Owner: marker})
+		for _, set := range []*Set{set, set.Select(modelShard, func(uint64) bool { return true })} {
+			if sh := set.After(t.Context(), modelShard, s.replica(s.session, 0, nil)); (sh.Witness.Copies == nil) != c.counts {
+				t.Errorf("a marker %s leaves the witness %+v", name, sh.Witness)
+			}
+		}
+	}
+}

@@ -80,7 +80,12 @@ func (st *stripe) index(ctx context.Context) (uint64, bool) {
 
 // Select returns a Set with only those sessions of one shard for which keep is true.
 func (s *Set) Select(id ashlar.ShardID, keep func(session uint64) bool) *Set {
-	some := &Set{streams: map[journal.Stream]stream{}, witnesses: s.witnesses}
+	some := &Set{streams: map[journal.Stream]stream{}, witnesses: s.witnesses, bypasses: map[journal.Stream]uint32{}}
+	for name, part := range s.bypasses {
+		if name.Shard == id && keep(name.Session) {
+			some.bypasses[name] = part
+		}
+	}
 	for name, stripes := range s.streams {
 		if name.Shard == id && keep(name.Session) {
 			some.streams[name] = stripes

@@ -51,9 +51,7 @@ func (s *Set) After(ctx context.Context, id ashlar.ShardID, v Replica) *Shard {
 	if _, forked := sh.Lineage().Fork(v.Mark); forked || w.newer != nil || ctx.Err() != nil {
 		return nil
 	}
-	if sh.witnessed {
-		sh.Witness = s.witnesses[journal.WitnessKey(id)]
-	}
+	sh.findWitness()
 	return sh
 }
 

@@ -43,13 +43,16 @@ type Set struct {
 	streams map[journal.Stream]stream
 	// witnesses has the stripes that belong to no stream, by their owner's key.
 	witnesses map[string]Witness
-	headless  map[ashlar.StripeID][]piece
-	remnants  []Piece
+	// bypasses has the number of the last bypass marker of each stream of changes.
+	bypasses map[journal.Stream]uint32
+	headless map[ashlar.StripeID][]piece
+	remnants []Piece
 }
 
 func (s *Set) prepare() {
 	if s.streams == nil {
 		s.streams, s.witnesses = map[journal.Stream]stream{}, map[string]Witness{}
+		s.bypasses = map[journal.Stream]uint32{}
 		s.headless = map[ashlar.StripeID][]piece{}
 	}
 }
@@ -78,6 +81,10 @@ func (s *Set) Add(p Piece) {
 		return
 	}
 	s.prepare()
+	if name, ok := journal.ParseBypassKey(p.Owner.Key); ok {
+		s.bypasses[name] = max(s.bypasses[name], p.Owner.Part)
+		return
+	}
 	name, ok := journal.ParseKey(p.Owner.Key)
 	if !ok {
 		s.witnesses[p.Owner.Key] = Witness{p.Stripe, append(s.witnesses[p.Owner.Key].Copies, p.Index)}

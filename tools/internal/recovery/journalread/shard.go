@@ -40,7 +40,7 @@ type Shard struct {
 	Last time.Time
 	// Superseded is when a newer history began that has no checkpoint yet; zero if none did.
 	Superseded time.Time
-	// Witness has no copies if the writer of the last record did not keep one.
+	// Witness has no copies if the writer of the last record did not keep one, or if a bypass marker contradicts it.
 	Witness Witness
 
 	set       *Set
@@ -104,9 +104,7 @@ func (s *Set) Shard(ctx context.Context, id ashlar.ShardID) (*Shard, error) {
 	case w.newer != nil:
 		return nil, w.newer
 	case found:
-		if w.sh.witnessed {
-			w.sh.Witness = s.witnesses[journal.WitnessKey(id)]
-		}
+		w.sh.findWitness()
 		return w.sh, nil
 	}
 	cause := errors.New("none is on these disks")
@@ -114,6 +112,28 @@ func (s *Set) Shard(ctx context.Context, id ashlar.ShardID) (*Shard, error) {
 		cause = w.sh.Checkpoints[0].Err
 	}
 	return nil, ashlar.E(op, subject, ashlar.Corrupt, fmt.Errorf("no usable checkpoint: %w", cause))
+}
+
+// findWitness sets Witness, once the records are known.
+func (sh *Shard) findWitness() {
+	if sh.witnessed && !sh.bypassed() {
+		sh.Witness = sh.set.witnesses[journal.WitnessKey(sh.ID)]
+	}
+}
+
+// bypassed reports whether the shard has a bypass marker that no later record has replaced.
+func (sh *Shard) bypassed() bool {
+	var last uint32 // the first stripe of the last record; a checkpoint does not show it
+	if n := len(sh.records); n > 0 {
+		last = sh.records[n-1].stripes[0].owner.Part
+	}
+	end := sh.EndSession()
+	for name, part := range sh.set.bypasses {
+		if name.Shard == sh.ID && (name.Session > end || name.Session == end && part >= last) {
+			return true
+		}
+	}
+	return false
 }
 
 // Digest identifies the bytes that Set.Shard has read. Shards with the same digest have the same Rows with SkipGaps.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta/journal"
 	"ashlar/internal/diskstate"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
@@ -80,8 +81,12 @@ func space(r *segment.Record) int64 {
 	return int64(len(r.Data)) + recordOverhead
 }
 
-// fits follows the segment log, which keeps some space for the first stripe of a journal record.
+// fits follows the segment log, which keeps some space for the first stripe of a journal record, and always
+// accepts a bypass marker.
 func (d *disk) fits(r *segment.Record, capacity int64) bool {
+	if _, isBypass := journal.ParseBypassKey(r.Owner.Key); isBypass && r.Stripe.IsJournal() {
+		return true
+	}
 	if r.Stripe.IsJournal() && r.Owner.Offset == 0 {
 		capacity += journalReserve
 	}

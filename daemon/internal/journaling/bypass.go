@@ -1,0 +1,115 @@
+package journaling
+
+// A bypass marker tells a recovery that responses were given without the journal (see package journal).
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"ashlar"
+	"ashlar/daemon/meta/journal"
+	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
+)
+
+// bypass names a marker: a session, and the first stripe of the record that it could not write.
+type bypass struct {
+	session uint64
+	part    uint32
+}
+
+// prepareBypass reports whether deletes may be acknowledged without the journal, because a recovery would notice.
+func (s *session) prepareBypass(ctx context.Context) bool {
+	if !s.deleteWitness(ctx) {
+		return false
+	}
+	if s.writeBypass(ctx) {
+		return true
+	}
+	// A disk of an older release rejects the marker, and a recovery expects none of such a cluster.
+	return !s.w.cfg.Maps().Supports(topology.Level6) || s.witnessIsGone(ctx)
+}
+
+// writeBypass writes the marker for the next record, and reports whether it is stored.
+func (s *session) writeBypass(ctx context.Context) bool {
+	b := bypass{s.id, s.head.last().End}
+	if !slices.Contains(s.bypasses, b) { // even a write that fails can leave copies
+		s.bypasses = append(s.bypasses, b)
+	}
+	owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.BypassKey(s.l.Shard(), b.session), Part: b.part}
+	if err := s.writeEmpty(ctx, owner, callMax); err != nil {
+		s.log.Debug("journal: the bypass marker is not written", "error", err)
+		return false
+	}
+	if b.part == 0 { // otherwise each restart on full disks would add a marker
+		s.bypasses = append(s.bypasses, bypass{session: s.previous})
+	}
+	s.deleteBypassesBefore(ctx, b.part)
+	return true
+}
+
+// deleteBypassesBefore deletes the markers that the record or the marker at a stripe has replaced. Copies that
+// remain are left to the orphan search.
+func (s *session) deleteBypassesBefore(ctx context.Context, part uint32) {
+	var kept []bypass
+	for _, b := range s.bypasses {
+		if b.session == s.id && b.part >= part {
+			kept = append(kept, b)
+			continue
+		}
+		stripe := s.emptyStripe(journal.BypassKey(s.l.Shard(), b.session), b.part)
+		s.jobs.Go(func() { s.w.deleteEverywhere(ctx, stripe) })
+	}
+	s.bypasses = kept
+}
+
+// deleteEverywhere deletes a stripe from all online disks. DeleteStripes would leave it on handoff disks.
+func (w *Writer) deleteEverywhere(ctx context.Context, stripe ashlar.Stripe) {
+	m := w.cfg.Maps()
+	for n, d := range m.Disks {
+		ctx, cancel := context.WithTimeout(ctx, callMax)
+		host, pieces, err := w.piecesOn(ctx, m, topology.DiskNum(n), stripe)
+		for _, id := range pieces {
+			err = errors.Join(err, host.DeletePiece(ctx, d.ID, m.Epoch, id))
+		}
+		cancel()
+		if err != nil {
+			w.cfg.Log.Debug("journal: a disk may keep a bypass marker", "disk", d.Name, "error", err)
+		}
+	}
+}
+
+// witnessIsGone reports whether every disk confirms that it has no copy of the witness. No marker is needed then,
+// so deletes continue on a disk whose reserve is damaged.
+func (s *session) witnessIsGone(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	m, stripe := s.w.cfg.Maps(), s.emptyStripe(journal.WitnessKey(s.l.Shard()), 0)
+	for n := range m.Disks {
+		if _, pieces, err := s.w.piecesOn(ctx, m, topology.DiskNum(n), stripe); err != nil || len(pieces) > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// piecesOn returns the host of a disk, and the pieces of a stripe that the disk has.
+func (w *Writer) piecesOn(ctx context.Context, m *topology.Map, n topology.DiskNum, stripe ashlar.Stripe) (wire.Pieces, []wire.PieceID, error) {
+	if !m.Live(n) {
+		return nil, nil, errors.New("the disk is offline")
+	}
+	host, err := w.cfg.Dial(m.Disks[n].Host)
+	if err != nil {
+		return nil, nil, err
+	}
+	var all []wire.PieceID
+	for i := range stripe.Code.Pieces() {
+		all = append(all, wire.PieceID{Stripe: stripe.ID, Index: uint8(i)})
+	}
+	has, err := host.HasPieces(ctx, m.Disks[n].ID, all)
+	if err != nil {
+		return nil, nil, err
+	}
+	return host, slices.DeleteFunc(all, func(id wire.PieceID) bool { return !has[id.Index] }), nil
+}
