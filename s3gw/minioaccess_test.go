@@ -241,42 +241,6 @@ func TestGatewayWarnsOfServiceAccountsThatPredateTheRootSecret(t *testing.T) {
 	})
 }
 
-// A key records no root key if its user had no RootPolicy when it was added. Earlier releases left such keys too.
-func TestGatewayWarnsOfServiceAccountsThatOutliveTheRootKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		check := func(_ any, err error) {
-			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-		accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: "root", SecretKey: "root-secret"}, nil)
-		check(nil, err)
-		users, ctx, a := directory.New(metatest.NewModel(), accounts, directory.Options{}), t.Context(), accounts.Operator()
-		logged := func() string {
-			var log strings.Builder
-			ctx, cancel := context.WithTimeout(ctx, time.Minute)
-			defer cancel()
-			minioadmin.New(minioadmin.Config{Directory: users, Now: time.Now}).WarnOfEarlierAccounts(ctx, slog.New(slog.NewTextHandler(&log, nil)))
-			return log.String()
-		}
-		check(users.Create(ctx, a, directory.User, &directory.Principal{Name: "root", Path: directory.MinIOPath}))
-		for _, id := range []string{"unbound", "inactive", "expired"} {
-			check(users.ImportKey(ctx, a, "root", directory.ImportedKey{ID: id, Secret: mcSecret}))
-		}
-		check(nil, users.EditKey(ctx, a, "root", "inactive", func(k *directory.ImportedKey) { k.Inactive = true }))
-		check(nil, users.EditKey(ctx, a, "root", "expired", func(k *directory.ImportedKey) { k.Expires = time.Now().Add(time.Minute) }))
-		if log := logged(); log != "" {
-			t.Errorf("for an ordinary user with the root key's name: %s", log)
-		}
-		check(nil, users.PutInline(ctx, a, directory.User, "root", directory.RootPolicy, readsBucket))
-		check(users.ImportKey(ctx, a, "root", directory.ImportedKey{ID: "bound", Secret: mcSecret}))
-		if log := logged(); strings.Count(log, "\n") != 1 || !strings.Contains(log, `gets another id" access_keys=unbound remedy`) {
-			t.Errorf("for the root's user: %s", log)
-		}
-	})
-}
-
 func TestMinIOsClusterHealthFollowsTheDisks(t *testing.T) {
 	var current atomic.Pointer[topology.Map]
 	g := start(t, func(o *Options) { o.Answers, o.Maps = AnswersMinIO, current.Load })

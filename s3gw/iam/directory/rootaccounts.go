@@ -8,14 +8,19 @@ package directory
 import (
 	"context"
 	"encoding/binary"
+	"encoding/hex"
 	"errors"
+	"log/slog"
+	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/internal/auth/kdf"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
+	"ashlar/s3gw/store/row"
 )
 
 // errRootReplaced is an unknown key for all callers, and tells a client the cause.
@@ -37,25 +42,116 @@ func clusterIDOf(maps func() *topology.Map) string {
 	return id.String()
 }
 
-// rootOf returns the root key that a user's new access key belongs to, if any. An import from a
+// rootOf returns the root key that a user's access keys belong to, if any. An import from a
 // MinIO with another root key has none.
 func (d *Directory) rootOf(ctx context.Context, a *iam.Account, user *Principal) (*RootKey, error) {
 	if _, found := findInline(user, RootPolicy); !found {
 		return nil, nil
 	}
 	id := MinIOName(user.Path, user.Name)
-	cred, err := d.Lookup(ctx, id, "")
-	if err != nil && !definite(err) {
+	if cred, _ := d.Static.Lookup(ctx, id, ""); cred.Account == a.Canonical { // an unknown key has no account
+		hash, err := d.hashOfRoot(id, cred.Secret)
+		return &RootKey{Id: id, Cluster: d.clusterID(), SecretHash: hash}, err
+	}
+	k := &AccessKey{} // Lookup would reject the root key of a suspended tenant
+	if _, err := d.get(ctx, accessKeyRow(id), k); err != nil {
 		return nil, err
 	}
-	if who, _ := cred.Holder.(*iam.Identity); who == nil || who.Kind != iam.Root || cred.Account != a.Canonical {
+	if hex.EncodeToString(k.Account) != a.Canonical || !k.isRootKeyAt(d.clock()) {
 		return nil, nil
 	}
-	if d.Static.Account(a.Canonical) == nil {
-		return &RootKey{Id: id}, nil
+	return &RootKey{Id: id}, nil
+}
+
+// isRootKeyAt reports whether a stored key is a tenant's root key that has not expired.
+func (k *AccessKey) isRootKeyAt(now time.Time) bool {
+	return k.User == "" && (k.ExpiresS == 0 || now.Unix() < k.ExpiresS)
+}
+
+// bindEvery is the pause between two searches for unbound service accounts while older gateways may add some.
+const bindEvery = time.Minute
+
+// BindRootAccounts records the present root keys in those of their service accounts that record none: at once,
+// and again whenever older gateways may have added some, until ctx ends. It must not run at a standby.
+//
+// The check of a key cannot do without that record. The user's name alone does not tell a replaced root key
+// from that of an imported MinIO or of the other site, whose service accounts must work.
+func (d *Directory) BindRootAccounts(ctx context.Context, log *slog.Logger) {
+	upgraded := func() bool { return d.maps == nil || d.maps().Supports(topology.Level6) }
+	for ctx.Err() == nil {
+		began, wasUpgraded := time.Now(), upgraded()
+		d.bindWithRetries(ctx, log)
+		for upgraded() == wasUpgraded && (wasUpgraded || time.Since(began) < bindEvery) {
+			if ashlar.Sleep(ctx, ashlar.PollPause(ctx, time.Second)) != nil {
+				return
+			}
+		}
 	}
-	hash, err := d.hashOfRoot(id, cred.Secret)
-	return &RootKey{Id: id, Cluster: d.clusterID(), SecretHash: hash}, err
+}
+
+func (d *Directory) bindWithRetries(ctx context.Context, log *slog.Logger) {
+	const quietAttempts = 6 // the metadata may not be available yet
+	backoff := ashlar.Backoff{Min: time.Second, Max: bindEvery}
+	for n := 0; ; n++ {
+		err := d.bindAll(ctx, log)
+		if err == nil || backoff.Sleep(ctx, n) != nil {
+			return
+		}
+		if n == quietAttempts {
+			log.Warn("service accounts cannot be bound to their root keys yet", "error", err)
+		}
+	}
+}
+
+// bindAll skips damaged rows, whose keys work nowhere.
+func (d *Directory) bindAll(ctx context.Context, log *slog.Logger) error {
+	return d.pages(ctx, []byte{row.KindIdentity, byte(User)}, nil, func(r *meta.Row) (bool, error) {
+		user := &Principal{}
+		if decode(r, user) != nil {
+			return true, nil
+		}
+		root, err := d.rootOf(ctx, accountOfRow(r.Key), user)
+		if root == nil || err != nil {
+			return true, unlessCorrupt(err)
+		}
+		for _, id := range user.Keys {
+			bound, err := d.bind(ctx, id, user, root)
+			if unlessCorrupt(err) != nil {
+				return false, err
+			}
+			if bound {
+				log.Info("a service account is now bound to its root key, and stops if that gets another id", "access_key", id, "user", user.Name)
+			}
+		}
+		return true, nil
+	})
+}
+
+func unlessCorrupt(err error) error {
+	if ashlar.Is(err, ashlar.Corrupt) {
+		return nil
+	}
+	return err
+}
+
+// bind records root in an access key, if that still belongs to the user and records none.
+func (d *Directory) bind(ctx context.Context, id string, user *Principal, root *RootKey) (bound bool, err error) {
+	unbound := func(k *AccessKey) bool { return k.UserId == user.Id && k.Root == nil }
+	k := &AccessKey{}
+	if _, err := d.get(ctx, accessKeyRow(id), k); err != nil || !unbound(k) {
+		return false, err
+	}
+	err = d.changeWith(ctx, unaudited.asRemoval(), func(ch *change) error {
+		k := &AccessKey{}
+		_, err := ch.read(accessKeyRow(id), k)
+		bound = err == nil && unbound(k)
+		if !bound {
+			return err
+		}
+		k.Root = root
+		return ch.put(accessKeyRow(id), k)
+	})
+	return bound && err == nil, err
 }
 
 // rootOfReplacement keeps the root key of a service account. One with a new secret no longer predates the root's.
@@ -95,7 +191,7 @@ func (r identityReader) isReplaced(ctx context.Context, a *iam.Account, root *Ro
 	k := &AccessKey{}
 	version, err := r.get(ctx, accessKeyRow(root.Id), k)
 	r.expireAt(k.ExpiresS)
-	return version == 0 || k.User != "" || k.ExpiresS != 0 && r.clock().Unix() >= k.ExpiresS, err
+	return version == 0 || !k.isRootKeyAt(r.clock()), err
 }
 
 // PredatesRootSecret reports whether a service account of a configured root key got its secret

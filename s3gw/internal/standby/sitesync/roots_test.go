@@ -1,7 +1,9 @@
 package sitesync
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"testing"
 	"time"
 
@@ -69,6 +71,32 @@ func TestServiceAccountsEndWithTheirRootKeyAtBothSites(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+func TestServiceAccountsThatAreBoundLaterEndAtBothSites(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, east, west *site) {
+		east.replaceRootKey("east")
+		west.replaceRootKey("west")
+		east.createServiceAccount("service")
+		east.replaceRootKey("interim")
+		key := accessKey{"east", "unbound", "12345678"}
+		_, err := east.any().users.ImportKey(t.Context(), w.root, key.user, directory.ImportedKey{ID: key.id, Secret: key.secret})
+		w.must(err)
+		east.replaceRootKey("east")
+		w.pair(0)
+		w.sync()
+		for _, s := range w.sites {
+			g := s.any()
+			go g.WhileNotStandby(g.ctx, func(ctx context.Context) { g.users.BindRootAccounts(ctx, slog.New(slog.DiscardHandler)) })
+		}
+		time.Sleep(3 * healthEvery)
+		w.sync()
+		if !east.any().accepts(key) || !west.any().accepts(key) {
+			t.Fatal("the key is rejected although the primary has its root key")
+		}
+		east.replaceRootKey("another")
+		w.await("the key is revoked", func() bool { return !east.any().accepts(key) && !west.any().accepts(key) })
 	})
 }
 

@@ -1,0 +1,150 @@
+package directory
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ashlar/daemon/meta"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/iam/session"
+)
+
+var noLog = slog.New(slog.DiscardHandler)
+
+// unboundKey gives a user an access key that records no root key, as earlier releases do.
+func (w *world) unboundKey(t *testing.T, a *iam.Account, user string) string {
+	t.Helper()
+	id := newAccessKey()
+	_, err := w.one.ImportKey(t.Context(), a, user, ImportedKey{ID: id, Secret: "12345678"})
+	must(t, err)
+	must(t, w.one.alterKey(t.Context(), a, user, id, func(ch *change, _ *Principal, k *AccessKey) error {
+		k.Root = nil
+		return ch.put(accessKeyRow(id), k)
+	}))
+	return id
+}
+
+func TestOnlyKeysOfAPresentRootKeyAreBound(t *testing.T) {
+	for _, c := range []struct {
+		what, account, user, path, policy, rootKey string
+		stops                                      bool
+	}{
+		{"the root's user", iam.RootID, "ROOT", MinIOPath, RootPolicy, "ROOT", true},
+		{"a root key that IAM rejects as a name", iam.RootID, "a_b" + MinIOSuffix("a:b"), MinIOPathOf("a:b"), RootPolicy, "a:b", true},
+		{"a key in [[accounts]]", "222", "OTHER", MinIOPath, RootPolicy, "ROOT", true},
+		{"the root of MinIO or of the other site", iam.RootID, "minioadmin", MinIOPath, RootPolicy, "ROOT", false},
+		{"the root key of another account", "222", "ROOT", MinIOPath, RootPolicy, "ROOT", false},
+		{"a user with only the name", iam.RootID, "ROOT", MinIOPath, "own", "ROOT", false},
+		{"a user outside MinIO's path", iam.RootID, "ROOT", "/", RootPolicy, "ROOT", false},
+		{"a gateway without a root key", "222", "ann", "/", RootPolicy, "", false},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			w, ctx := newWorld(t), t.Context()
+			gateway := func(rootKey, otherKey string) *Directory {
+				accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: rootKey, SecretKey: "root-secret"},
+					[]iam.AccountConfig{{ID: "222", Keys: []iam.KeyConfig{{AccessKey: otherKey, SecretKey: "x"}}}})
+				must(t, err)
+				return New(w.meta, accounts, Options{Clock: w.one.clock})
+			}
+			w.home = w.one.AccountByID(c.account)
+			_, err := w.one.Create(ctx, w.home, User, &Principal{Name: c.user, Path: c.path})
+			must(t, err)
+			must(t, w.one.PutInline(ctx, w.home, User, c.user, c.policy, allowAll))
+			key := w.unboundKey(t, w.home, c.user)
+			temporary := w.mintFor(t, session.Claims{Sort: session.OfUser, Parent: key, ParentImported: w.now.Load()})
+
+			must(t, gateway(c.rootKey, "OTHER").bindAll(ctx, noLog))
+			added, _, _, err := gateway(c.rootKey, "OTHER").CreateKey(ctx, w.home, c.user)
+			must(t, err)
+			changed := gateway("ANOTHER", "YET-ANOTHER")
+			must(t, changed.bindAll(ctx, noLog))
+			for _, cred := range []session.Credentials{{AccessKey: key}, temporary, {AccessKey: added}} {
+				if _, err := gateway(c.rootKey, "OTHER").Lookup(ctx, cred.AccessKey, cred.Token); err != nil {
+					t.Errorf("%s with the same ids: %v", cred.AccessKey, err)
+				}
+				if _, err := changed.Lookup(ctx, cred.AccessKey, cred.Token); c.stops && !errors.Is(err, errRootReplaced) || !c.stops && err != nil {
+					t.Errorf("%s with other ids: %v", cred.AccessKey, err)
+				}
+			}
+		})
+	}
+}
+
+func TestKeysOfASuspendedTenantsRootAreBound(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	lab := w.tenant(t)
+	w.rootAccount(t, lab.Account(), lab.RootKeys[0], "service")
+	key := w.unboundKey(t, lab.Account(), lab.RootKeys[0])
+	_, err := w.one.SuspendTenant(ctx, "lab", true)
+	must(t, err)
+	must(t, w.two.bindAll(ctx, noLog))
+	_, err = w.one.SuspendTenant(ctx, "lab", false)
+	must(t, err)
+	_, err = w.one.Lookup(ctx, key, "")
+	must(t, err)
+	_, _, err = w.one.RotateRootKey(ctx, "lab", 0)
+	must(t, err)
+	if _, err := w.one.Lookup(ctx, key, ""); !errors.Is(err, errRootReplaced) {
+		t.Errorf("after the rotation: %v", err)
+	}
+}
+
+func TestBindingSkipsDamagedRowsAndKeepsRecordedRoots(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	w.rootAccount(t, w.home, "ROOT", "damaged")
+	_, err := w.one.ImportKey(ctx, w.home, "ROOT", ImportedKey{ID: "recorded", Secret: "12345678"})
+	must(t, err)
+	key := w.unboundKey(t, w.home, "ROOT")
+	must(t, w.one.commit(ctx, unaudited, &meta.Txn{Puts: []meta.Put{
+		{Key: accessKeyRow("damaged"), Value: []byte{0xff}}, {Key: keyOf(w.home, byte(User), "damaged"), Value: []byte{0xff}}}}))
+	w.one.SetSecret(iam.KeyConfig{AccessKey: "ROOT", SecretKey: "another-secret"})
+	must(t, w.one.bindAll(ctx, noLog))
+	for id, want := range map[string]bool{"recorded": true, key: false} {
+		k := &AccessKey{}
+		_, err := w.one.get(ctx, accessKeyRow(id), k)
+		must(t, err)
+		if predates, err := w.one.PredatesRootSecret(ctx, k); k.Root == nil || predates != want || err != nil {
+			t.Errorf("%s records %v, and predates the secret: %t, %v", id, k.Root, predates, err)
+		}
+	}
+}
+
+func TestBindingContinuesUntilTheUpgradeIsComplete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.rootAccount(t, w.home, "ROOT", "service")
+		wantBound := func(when, id string, wait time.Duration) {
+			t.Helper()
+			time.Sleep(wait)
+			if _, err := w.reconfigured(t, "ANOTHER").Lookup(t.Context(), id, ""); !errors.Is(err, errRootReplaced) {
+				t.Errorf("%s: %v", when, err)
+			}
+		}
+		var current atomic.Pointer[topology.Map]
+		current.Store(&topology.Map{Level: topology.Level5})
+		first := w.unboundKey(t, w.home, "ROOT")
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		w.meta.away.Store(true)
+		go New(w.meta, w.one.Static, Options{Maps: current.Load}).BindRootAccounts(ctx, noLog)
+		synctest.Wait()
+		w.meta.away.Store(false)
+		wantBound("once the metadata is available", first, 2*time.Second)
+		wantBound("beside version 5", w.unboundKey(t, w.home, "ROOT"), bindEvery+2*time.Second)
+
+		last := w.unboundKey(t, w.home, "ROOT")
+		current.Store(&topology.Map{Level: topology.Level6})
+		wantBound("at the end of the upgrade", last, 2*time.Second)
+		reads := w.meta.gets.Load()
+		time.Sleep(time.Hour)
+		if more := w.meta.gets.Load() - reads; more != 0 {
+			t.Errorf("%d reads after the upgrade", more)
+		}
+	})
+}
