@@ -56,6 +56,7 @@ to the variable's name.
 The image also accepts the command and the variables of MinIO: see docs/tasks/replace-minio.md.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			noteServer()
 			limitHeap()
 			return exit.ByKind(thisContainer(cmd).Serve(cmd.Context()))
 		},
@@ -95,6 +96,9 @@ a second line says why, and the check still passes.`,
 			ctx, cancel := context.WithTimeout(cmd.Context(), healthTimeout)
 			defer cancel()
 			status, err := containerHealth(ctx)
+			if err != nil && lacksStoreInImageForMinIO() {
+				err = fmt.Errorf("%w. If this container only runs mc, disable its health check or replace it with `mc ready ALIAS`", err)
+			}
 			if err != nil {
 				return exit.With(exit.Failed, err) // Docker reserves the other exit codes
 			}

@@ -43,11 +43,19 @@ func inImageForMinIO() bool {
 	return target == "ashlar"
 }
 
-// isClientContainer reports whether the container only runs mc against another one. It has the
-// image's health check too, for which `docker compose up --wait` waits.
+// isClientContainer reports whether the container has run mc against another one, and now only stays up. It
+// has the image's health check too, for which `docker compose up --wait` waits.
 func isClientContainer() bool {
-	isServer := container.HasStore() || container.ExpectsServer()
-	return inImageForMinIO() && !isServer && miniomc.HasRemoteAlias(minioshell.Call{Environ: os.Environ(), Dir: "/"})
+	return lacksStoreInImageForMinIO() && container.IsIdle() && miniomc.HasRemoteAlias(minioshell.Call{Environ: os.Environ(), Dir: "/"})
+}
+
+func lacksStoreInImageForMinIO() bool { return inImageForMinIO() && !container.HasStore() }
+
+// noteServer keeps a container from passing as a client if its server fails and its script stays up.
+func noteServer() {
+	if lacksStoreInImageForMinIO() {
+		container.NoteServer()
+	}
 }
 
 // changesProcessVariables reports whether a script has changed a variable that applies to an entire process.
@@ -80,14 +88,14 @@ func runAsMinIO(ctx context.Context, args []string) error {
 		return err
 	}
 	call := minioshell.Call{Args: args, Environ: os.Environ(), Dir: dir, In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
-	if inImageForMinIO() && !container.HasStore() && minioshell.MayServe(call) {
-		container.ExpectServer()
-	}
 	var served atomic.Bool
 	programs := minioshell.Programs{
-		Version:  versionLine(),
-		HasStore: container.HasStore,
+		Version:     versionLine(),
+		HasStore:    container.HasStore,
+		MarkIdle:    container.MarkIdle,
+		MarkWaiting: container.MarkWaiting,
 		Serve: func(ctx context.Context, call minioshell.Call) error {
+			noteServer()
 			if call.Dir != dir || changesProcessVariables(call) || served.Swap(true) {
 				return serveInChild(ctx, call)
 			}

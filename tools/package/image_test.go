@@ -115,7 +115,8 @@ func unpackImages(t *testing.T) bundles {
 func TestImage(t *testing.T) {
 	images := unpackImages(t)
 	for name, test := range map[string]func(*testing.T, string){"minio": inMinIOsPlace, "minio drives": onMinIOsDrives, "minio volume": onMinIOsVolume,
-		"minio script": startedByAScript, "minio after mc": clientBeforeItServes} {
+		"minio script": startedByAScript, "minio after mc": clientBeforeItServes,
+		"mc stays": clientThatStays, "mc is not certain": endlessButNoClient} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, images.minio)

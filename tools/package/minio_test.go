@@ -16,6 +16,7 @@ import (
 	"math/big"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -207,16 +208,87 @@ func startedByAScript(t *testing.T, bundle string) {
 	}
 }
 
+// withScripts has an alias for another host, and scripts in /tmp. The script gate waits for the file /tmp/go.
+func withScripts(t *testing.T, bundle, command string) store {
+	s := asMinIO(t, bundle, "", "MC_HOST_other=http://key:secret@keycloak:1")
+	s.command, s.volumes = inShell(command), map[string]string{"/tmp": t.TempDir()}
+	for name, text := range map[string]string{
+		"gate":   "#!/bin/sh\ntouch /tmp/waits; until [ -e /tmp/go ]; do sleep 0.1; done",
+		"serve":  "#!/bin/sh\nexec minio server /data",
+		"stay":   "#!/usr/bin/env bash\nexec sleep infinity",
+		"shared": "#!/bin/sh\n. /tmp/gate; if [ $1 = server ]; then minio server /data; fi; tail -f /dev/null",
+		"plain":  "sleep infinity & : >/tmp/waits; read line </tmp/fifo",
+	} {
+		check(t, os.WriteFile(s.volumes["/tmp"]+"/"+name, []byte(text+"\n"), 0o755))
+	}
+	check(t, unix.Mkfifo(s.volumes["/tmp"]+"/fifo", 0o666))
+	return s
+}
+
+// unhealthyAtTheGate waits until the script has created /tmp/waits.
+func (c *container) unhealthyAtTheGate() *container {
+	c.t.Helper()
+	c.passes("test", "-e", "/tmp/waits")
+	out, err := c.exec(imageConfig.Healthcheck.Test[1:]...)
+	if err == nil {
+		c.t.Errorf("the health check passes: %s", out)
+	}
+	contains(c.t, out, "the store has not started", "mc ready ALIAS")
+	return c
+}
+
 // clientBeforeItServes has an alias for another host long before its script starts the server.
 func clientBeforeItServes(t *testing.T, bundle string) {
-	s := asMinIO(t, bundle, "", "MC_HOST_other=http://key:secret@keycloak:1")
-	s.volumes = map[string]string{"/tmp": t.TempDir()}
-	s.command = inShell("touch /tmp/waits; until [ -e /tmp/go ]; do sleep 0.1; done; exec minio server /data")
-	c := s.run(t).passes("test", "-e", "/tmp/waits")
-	if out, err := c.exec(imageConfig.Healthcheck.Test[1:]...); err == nil || !strings.Contains(out, "the store has not started") {
-		t.Errorf("before the server starts, the health check returns %v: %s", err, out)
+	for _, command := range []string{
+		"touch /tmp/waits; until [ -e /tmp/go ]; do sleep 0.1; done; exec minio server /data",
+		`retry() { shift; "$@"; }; dir=/tmp next=./serve; cd $dir; . ./gate; retry 3 $next`,
+		"exec /tmp/shared server",
+		"{ . /tmp/gate; minio server /data; } & tail -f /dev/null",
+	} {
+		c := withScripts(t, bundle, command).run(t).unhealthyAtTheGate()
+		c.passes("touch", "/tmp/go").healthy().passes("test", "-d", "/data/config")
+		check(t, unix.Kill(c.pid(), unix.SIGTERM))
+		<-c.ended
 	}
-	c.passes("touch", "/tmp/go").healthy().stop()
+}
+
+// clientThatStays passes the health check when it has finished, at each start.
+func clientThatStays(t *testing.T, bundle string) {
+	for _, command := range []string{
+		". /tmp/gate; tail -f /dev/null", "/tmp/shared client", "/tmp/gate; exec /tmp/stay", "/tmp/gate & /tmp/stay", ": <(:); /tmp/gate & sleep infinity",
+	} {
+		s := withScripts(t, bundle, command)
+		for range 2 {
+			c := s.run(t).unhealthyAtTheGate().passes("touch", "/tmp/go").healthy()
+			c.passes("rm", "/tmp/go", "/tmp/waits")
+			check(t, unix.Kill(c.pid(), unix.SIGKILL))
+			<-c.ended
+		}
+	}
+	t.Run("init", func(t *testing.T) {
+		program, err := exec.LookPath("catatonit")
+		if err != nil {
+			t.Skip(err)
+		}
+		s := withScripts(t, bundle, "")
+		s.mounts["/dev/podman-init"], s.command = program, []string{"/dev/podman-init", "--", "/tmp/shared", "client"}
+		s.run(t).unhealthyAtTheGate().passes("touch", "/tmp/go").healthy()
+	})
+}
+
+// endlessButNoClient has endless commands beside one that may start a server, or after a server that has failed.
+func endlessButNoClient(t *testing.T, bundle string) {
+	for _, command := range []string{
+		"/tmp/stay & . /tmp/gate", ". /tmp/gate & /tmp/stay", "/tmp/stay | . /tmp/gate", "sleep infinity < <(. /tmp/gate)", "/tmp/plain",
+		"touch /tmp/waits; timeout 1h /tmp/stay",
+		"MINIO_KMS_MASTER_KEY=k:x /tmp/serve; touch /tmp/waits; sleep infinity",
+		"ashlar container; touch /tmp/waits; sleep infinity",
+	} {
+		t.Run(command, func(t *testing.T) { withScripts(t, bundle, command).run(t).unhealthyAtTheGate() })
+	}
+	c := withScripts(t, bundle, ". /tmp/gate").run(t).unhealthyAtTheGate()
+	check(t, c.runc("exec", "--detach", c.id, "sh", "-c", "touch /tmp/entered; sleep infinity").Run())
+	c.passes("test", "-e", "/tmp/entered").unhealthyAtTheGate()
 }
 
 func writeCertificate(t *testing.T, dir string) *x509.CertPool {

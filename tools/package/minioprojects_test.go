@@ -177,13 +177,7 @@ func (p project) run(t *testing.T, bundle string) {
 	}
 	job.network = c.network()
 	if strings.HasSuffix(p.job, stay) {
-		job := job.run(t).healthy()
-		devtest.Eventually(t, waitMax, func() error {
-			if !strings.Contains(job.log(), "prepared") {
-				return errors.New("the job has not finished")
-			}
-			return nil
-		})
+		contains(t, job.run(t).healthy().log(), "prepared")
 	} else if p.job != "" {
 		job.run(t).exits(0, "")
 	}

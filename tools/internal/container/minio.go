@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"ashlar/diskmgr"
 	"ashlar/tools/internal/minioimage/minioserver"
 	"ashlar/tools/internal/setup"
@@ -196,20 +194,6 @@ func HasStore() bool {
 	_, err := os.Lstat(volumeConfigDir)
 	return !errors.Is(err, fs.ErrNotExist)
 }
-
-// expectingLock can be locked in a container that has no writable directory. Each container mounts its own.
-const expectingLock = "/proc"
-
-// ExpectServer lets ExpectsServer report true until the process ends. It does not wait for another
-// process that has called it.
-func ExpectServer() {
-	if dir, err := unix.Open(expectingLock, unix.O_RDONLY|unix.O_CLOEXEC, 0); err == nil {
-		go func() { _ = unix.Flock(dir, unix.LOCK_EX) }() // a failure must not stop the script
-	}
-}
-
-// ExpectsServer reports whether a process runs that may start a server.
-func ExpectsServer() bool { return isLocked(expectingLock) }
 
 // announceAsMinIO prints what test libraries wait for. Some read only one of the two streams.
 func (c *container) announceAsMinIO() {

@@ -48,6 +48,7 @@ func (j *job) ended() bool {
 func (s *script) fork(ctx context.Context) error {
 	j := &job{parent: variable(ctx, thisJob), done: make(chan struct{})}
 	j.ctx, j.stop = context.WithCancel(s.life)
+	s.programs.concurrent.Add(1)
 	s.mu.Lock()
 	j.id = strconv.Itoa(firstJobID + len(s.mu.jobs))
 	s.mu.jobs = append(s.mu.jobs, j)
@@ -58,6 +59,7 @@ func (s *script) fork(ctx context.Context) error {
 func (s *script) runJob(ctx context.Context) error {
 	j := s.findJob(variable(ctx, lastJob))
 	defer close(j.done)
+	defer s.programs.concurrent.Add(-1)
 	in := interp.HandlerCtx(ctx)
 	j.code = codeOf(in.Builtin(j.ctx, []string{"eval", fmt.Sprintf(`%s=%s; %s "$@"`, thisJob, j.id, jobBody)}))
 	if j.code != 0 && j.ctx.Err() != nil {

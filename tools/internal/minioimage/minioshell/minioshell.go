@@ -32,8 +32,13 @@ type Programs struct {
 	Health func(context.Context) error
 	// Writable returns an error if too few disks are online for writes.
 	Writable func(context.Context) error
-	Version  string
+	// MarkIdle is called when a command that never ends is all that runs in this process, and MarkWaiting
+	// when a script in a child process is. Both may be nil.
+	MarkIdle, MarkWaiting func() (unmark func())
+	Version               string
 
+	// concurrent counts the jobs, the process substitutions and the commands in pipelines that run in this process.
+	concurrent atomic.Int64
 	// served makes a stop signal the regular end of a script.
 	served atomic.Bool
 }
@@ -66,7 +71,7 @@ func (p *Programs) Run(ctx context.Context, c Call) error {
 	case "echo", "false", "printf", "test", "true":
 		return p.start(ctx, c, append([]string{name}, c.Args[1:]...))
 	}
-	return unixtools.Run(ctx, c, p.ownCheck)
+	return unixtools.Run(ctx, c, p.ownCheck, p.idle)
 }
 
 func (p *Programs) minio(ctx context.Context, c Call) error {

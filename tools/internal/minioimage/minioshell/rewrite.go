@@ -54,6 +54,11 @@ func rewrite(top syntax.Node) {
 		}
 	}
 	excuseAll(top)
+	for node := range syntax.Preorder(top) {
+		if statement, ok := node.(*syntax.Stmt); ok {
+			markPipeline(statement)
+		}
+	}
 }
 
 func rewriteDescriptors(statement *syntax.Stmt) {

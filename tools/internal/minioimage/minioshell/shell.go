@@ -86,7 +86,7 @@ func (p *Programs) shell(ctx context.Context, c Call) error {
 	environ := slices.DeleteFunc(slices.Clone(c.Environ), func(line string) bool { return strings.HasPrefix(line, private) })
 	runner, err := interp.New(interp.Env(expand.ListEnviron(append(environ, "BASH_SOURCE="+name)...)), interp.Dir(c.Dir),
 		interp.StdIO(c.In, c.Out, c.Err), interp.Params(slices.Concat(withoutIgnoredOptions(options), []string{"--"}, params)...),
-		interp.CallHandler(redirectBuiltin), interp.OpenHandler(s.open),
+		interp.CallHandler(redirectBuiltin), interp.OpenHandler(s.open), interp.ProcSubstHandler(p.substituteProcess),
 		interp.ExecHandlers(func(interp.ExecHandlerFunc) interp.ExecHandlerFunc { return s.exec }))
 	if err != nil {
 		return exit.With(exit.Usage, err)
@@ -228,9 +228,16 @@ func (s *script) exec(ctx context.Context, args []string) error {
 		return context.Canceled
 	}
 	defer s.running.Done()
+	if variable(ctx, inPipeline) != "" {
+		s.programs.concurrent.Add(1)
+		defer s.programs.concurrent.Add(-1)
+	}
 	path, missing := interp.LookPathDir(in.Dir, in.Env, args[0])
 	switch {
 	case missing == nil && !(Has(args[0]) && isThisProgram(path)):
+		if namesInterpreter(path) {
+			defer s.programs.markWhenAlone(ctx, s.programs.MarkWaiting)()
+		}
 		err := interp.DefaultExecHandler(stopWait)(ctx, args)
 		if errors.Is(err, context.Canceled) && s.programs.HasStore() { // it may have run the server, and reports no failure
 			s.programs.served.Store(true)

@@ -132,6 +132,9 @@ func tail(v *invocation) error {
 	if len(v.Operands) > 1 {
 		return unsupported("several files")
 	}
+	if v.Has("f") && slices.Equal(v.Operands, []string{os.DevNull}) {
+		return v.idle(v.ctx)
+	}
 	return v.eachInput(v.Operands, func(in io.Reader) error {
 		text, err := io.ReadAll(in)
 		if err != nil {

@@ -115,6 +115,7 @@ type invocation struct {
 	Options
 	ctx      context.Context
 	ownCheck OwnCheck
+	idle     func(context.Context) error
 }
 
 // programs has the options of each program in the form of [Parse], and its least number of operands.
@@ -163,8 +164,9 @@ var programs = map[string]struct {
 // Names returns the names of the programs, sorted.
 func Names() []string { return slices.Sorted(maps.Keys(programs)) }
 
-// Run runs one of Names. The error has its exit code.
-func Run(ctx context.Context, c Call, ownCheck OwnCheck) error {
+// Run runs one of Names. The error has its exit code. A program that has nothing to do but wait for
+// the end of ctx calls idle for that.
+func Run(ctx context.Context, c Call, ownCheck OwnCheck, idle func(context.Context) error) error {
 	name, args := filepath.Base(c.Args[0]), c.Args[1:]
 	if (name == "head" || name == "tail") && len(args) > 0 && len(args[0]) > 1 && strings.TrimRight(args[0], "0123456789") == "-" {
 		args = append([]string{"-n", args[0][1:]}, args[1:]...)
@@ -179,7 +181,7 @@ func Run(ctx context.Context, c Call, ownCheck OwnCheck) error {
 	case len(options.Operands) < program.operandsMin:
 		err = exit.Errorf(exit.Usage, "an argument is missing")
 	default:
-		err = program.run(&invocation{c, options, ctx, ownCheck})
+		err = program.run(&invocation{c, options, ctx, ownCheck, idle})
 	}
 	if err == nil || err.Error() == "" {
 		return err

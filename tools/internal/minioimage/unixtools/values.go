@@ -18,10 +18,12 @@ import (
 	"ashlar/tools/internal/cli/ui"
 )
 
+const infinity time.Duration = math.MaxInt64
+
 // Seconds reads a duration whose unit is seconds unless it names another.
 func Seconds(text string) (time.Duration, error) {
 	if text == "infinity" || text == "inf" {
-		return math.MaxInt64, nil
+		return infinity, nil
 	}
 	if _, err := strconv.ParseFloat(text, 64); err == nil {
 		text += "s"
@@ -34,6 +36,9 @@ func sleep(v *invocation) error {
 	d, err := Seconds(strings.Join(v.Operands, " "))
 	if err != nil {
 		return err
+	}
+	if d == infinity {
+		return v.idle(v.ctx)
 	}
 	return ashlar.Sleep(v.ctx, d)
 }

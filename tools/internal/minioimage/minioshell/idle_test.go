@@ -1,0 +1,56 @@
+package minioshell
+
+import (
+	"context"
+	"io"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestIdleOnlyWhenNothingElseCanRun(t *testing.T) {
+	forms := map[string]bool{
+		`IDLE`: true, `exec IDLE`: true, `f() { IDLE; }; f; minio server`: true, `(IDLE)`: true, `sh -c 'env A=1 nohup IDLE'`: true,
+		`exec 2>&1; IDLE >/dev/null`: true, `echo a | cat; IDLE`: true, `sleep 9 & IDLE`: true, `sleep 999 & kill $!; IDLE`: true,
+		`sh -c 'sleep 999 &'; IDLE`: true, `trap 'exit 0' TERM; IDLE`: true,
+
+		`sleep 999; IDLE`: false, `while true; do sleep 7; done; IDLE`: false, `timeout 999 IDLE`: false, `timeout 999 sh -c 'IDLE'`: false,
+		`IDLE & sleep 999`: false, `sleep 999 & IDLE`: false, `(sleep 999 &); IDLE`: false, `{ sleep 999 & } & IDLE`: false,
+		`sleep 999 & sh -c 'IDLE'`: false, `sh -c 'IDLE' & sleep 999`: false,
+		`IDLE | sleep 999`: false, `sleep 999 | IDLE`: false, `sleep 999 | IDLE </dev/null >/dev/null |& sleep 999`: false,
+		`f() { sh -c 'IDLE'; }; ! f | sleep 999`: false, `if sleep 999 | { IDLE; }; then :; fi`: false,
+		`shopt -s lastpipe; sleep 999 | IDLE`: false, `x=$(IDLE) | sleep 999`: false,
+		`echo $(IDLE) | sleep 999`: false, `sleep 999 | cat <<<$(IDLE)`: false, `sleep 999 | export x=$(IDLE)`: false,
+		`exec 2>&-; sleep 999 | IDLE`: false,
+	}
+	scripts := map[string]bool{"tail -f": false, "tail /dev/null": false, "tail -n x -f /dev/null": false}
+	for form, want := range forms {
+		for _, endless := range []string{"sleep infinity", "tail -f /dev/null"} {
+			scripts[strings.ReplaceAll(form, "IDLE", endless)] = want
+		}
+	}
+	for script, want := range scripts {
+		for _, command := range []string{script, `eval "$1"`} {
+			synctest.Test(t, func(t *testing.T) {
+				var idle, seen atomic.Bool
+				p := Programs{MarkIdle: func() func() {
+					idle.Store(true)
+					seen.Store(true)
+					return func() { idle.Store(false) }
+				}}
+				ctx, cancel := context.WithCancel(t.Context())
+				defer time.AfterFunc(time.Minute, cancel).Stop()
+				call := Call{Args: []string{"bash", "-c", command, "bash", script}, Environ: []string{"PATH=/none"}, Dir: "/", Out: io.Discard, Err: io.Discard}
+				err := p.Run(ctx, call)
+				if seen.Load() != want || idle.Load() {
+					t.Errorf("%s as %.9q: %v, was idle: %v, is idle: %v", script, command, err, seen.Load(), idle.Load())
+				}
+				if ctx.Err() == nil && strings.Contains(script, "999") {
+					t.Errorf("%s as %.9q has ended: %v", script, command, err)
+				}
+			})
+		}
+	}
+}
