@@ -3,8 +3,6 @@ package repair
 // The last data pieces of a stripe of a few kilobytes hold only zeros, so they are known even if they are lost.
 
 import (
-	"slices"
-
 	"ashlar"
 	"ashlar/daemon/client"
 	"ashlar/ec"
@@ -20,23 +18,35 @@ func (w *work) paddingPieces() (pieces []int) {
 	return pieces
 }
 
-// addPadding makes those pieces sources, and reports whether another try is worthwhile. It does so only for a
-// stripe that is recorded as unreadable: one that is being deleted would otherwise come back from a single piece.
-// Some piece must have been read, because its record confirms the stripe's length.
+// addPadding makes the data pieces without content sources, and reports whether another try is worthwhile.
+// A row must refer to the stripe, because one that is being deleted would come back from a single piece.
+// A record must have confirmed its length, because a wrong length would replace content with zeros.
 func (w *work) addPadding() bool {
 	_, writable := w.job.target(w.m)
-	if len(w.padding) > 0 || !writable || !slices.Contains(w.used[:], true) || !w.isUnreadable() {
+	pieces := w.paddingPieces()
+	if len(pieces) == 0 || len(w.padding) > 0 || !writable || !w.referred || !w.confirmed {
 		return false
 	}
-	w.padding = w.paddingPieces()
-	return len(w.padding) > 0
+	if w.queueUnreported() {
+		return false
+	}
+	w.padding = pieces
+	return true
 }
 
-func (w *work) isUnreadable() bool {
-	w.q.mu.Lock()
-	defer w.q.mu.Unlock()
-	_, recorded := w.q.mu.unreadable[w.job.missed.Stripe]
-	return recorded
+// queueUnreported queues the pieces that were found gone or damaged, and reports whether the job lacked one.
+// The next attempt then makes them all. A piece of padding alone can always be made, and a stripe that had got
+// only that would count as repaired.
+func (w *work) queueUnreported() (some bool) {
+	for i := range w.job.missed.Code.Pieces() {
+		if (w.gone[i] || w.corrupt[i]) && !w.job.missing[i] {
+			miss := w.job.missed
+			miss.PieceID = w.id(i)
+			w.q.Add(miss)
+			some = true
+		}
+	}
+	return some
 }
 
 func (w *work) paddingSources() (sources []ec.Source) {

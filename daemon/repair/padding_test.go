@@ -2,8 +2,11 @@ package repair
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"fmt"
 	"math/bits"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -38,8 +41,13 @@ func TestAShortStripeIsRepairedIfItsPaddingMakesKPieces(t *testing.T) {
 							fault(s, i)
 						}
 					}
-					s.try(bits.Len(affected) - 1) // repair has to find the others
-					sleep(time.Minute)
+					s.try(bits.Len(cmp.Or(affected&padding, affected)) - 1) // repair has to find the others
+					for range 60 {
+						if got := s.q.Stats(); len(s.Readable(s.x, 0)) < 4 && got.Unreadable == 0 && len(s.Calls(memdisks.Append)) > 0 {
+							t.Fatalf("only the pieces %v are readable, but the queue has %+v", s.Readable(s.x, 0), got)
+						}
+						sleep(time.Second)
+					}
 					lost, got := bits.OnesCount(affected&^padding) > 2, s.q.Stats()
 					if lost != (got.Unreadable == 1) || lost != (got.Queued > 0) || len(s.Calls(memdisks.Delete)) > 0 {
 						t.Fatalf("lost is %t, but the queue has %+v after the deletes %v", lost, got, s.Calls(memdisks.Delete))
@@ -85,10 +93,42 @@ func TestPaddingAsASource(t *testing.T) {
 	})
 	play(t, "leaves the stripe unreadable until a piece is stored", func(t *testing.T, s *scene) {
 		s.loseAllButTheContent()
-		s.FailAll(memdisks.Append, 1)
+		s.Intercept(func(_ context.Context, call memdisks.Call) error {
+			if call.Op == memdisks.Append {
+				return memdisks.ErrInjected
+			}
+			return nil
+		})
+		s.try(1, 2, 3, 4, 5)
+		if got := s.q.Stats(); got.Unreadable != 1 || len(s.Calls(memdisks.Append)) == 0 {
+			t.Errorf("the queue has %+v after the writes %v", got, s.Calls(memdisks.Append))
+		}
+	})
+	play(t, "does not rely on an earlier lookup", func(t *testing.T, s *scene) {
+		s.loseAllButTheContent()
+		var failing atomic.Bool
+		s.cfg.Refers = func(context.Context, ashlar.StripeID, ashlar.Owner) (string, bool, error) {
+			if failing.Swap(true) {
+				return "", false, memdisks.ErrInjected
+			}
+			return "b/k", true, nil
+		}
 		s.try(1)
-		if got := s.q.Stats(); got.Unreadable != 1 {
-			t.Errorf("the queue has %+v", got)
+		sleep(time.Minute)
+		if got := s.q.Stats(); got.Unreadable != 1 || len(s.Calls(memdisks.Append)) > 0 {
+			t.Errorf("the queue has %+v after the writes %v", got, s.Calls(memdisks.Append))
+		}
+	})
+	play(t, "does not rely on a reported length", func(t *testing.T, s *scene) {
+		s.storeShort(256)
+		for i := 1; i < 6; i++ {
+			s.Disks[i].Lose(s.x.Key(i))
+		}
+		s.Disks[0].Damage(s.x.Key(0), memdisks.Describe)
+		s.x.Bytes = 1
+		s.try(1, 2, 3, 4, 5)
+		if got := s.q.Stats(); got.Unreadable != 1 || len(s.Calls(memdisks.Append)) > 0 {
+			t.Errorf("the queue has %+v after the writes %v", got, s.Calls(memdisks.Append))
 		}
 	})
 }

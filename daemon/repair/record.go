@@ -76,6 +76,7 @@ func (w *work) misreported() (wrong bool, doubt error) {
 			w.q.correct(told)
 			return true, nil
 		}
+		w.confirmed = true
 		if told.Owner != (ashlar.Owner{}) {
 			miss.Owner, miss.Written = told.Owner, told.Written
 		}

@@ -205,7 +205,7 @@ func (r *Run) adviseOnUnreadable(rep *Report, st health.Status) string {
 		return "bring back the offline hosts and disks that `ashlar status` names; if daemon.toml lacks disks, add them and restart the daemon; " +
 			"only if they are destroyed, `ashlar disk replace DISK` or `ashlar host declare-lost HOST --accept-data-loss`; then `" + r.Command + "`" + adviseOnSites(rep)
 	}
-	return "bring back newer disks, or write these objects again from another copy, or delete their versions; " +
+	return "bring back newer disks, or write these objects again from a download that still works or from another copy, or delete their versions; " +
 		"--backup FILE looks for earlier content in a metadata backup" + adviseOnSites(rep)
 }
 

@@ -28,7 +28,7 @@ import (
 // The reasons for which a version stays unreadable.
 var (
 	errNotKept    = errors.New("no content was found that can replace it")
-	errOffline    = errors.New("a disk or host that does not respond may have its pieces")
+	errOffline    = errors.New("a disk or host that does not respond may have its pieces, or a repair may still rebuild them")
 	errKeyMissing = errors.New("its earlier content needs an encryption key that the keyring lacks")
 	errPaired     = errors.New("the other site may have it, and earlier content would replace that copy")
 	errSuspended  = errors.New("a new null version would replace an older one: enable the bucket's versioning")
