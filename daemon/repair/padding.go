@@ -3,6 +3,8 @@ package repair
 // The last data pieces of a stripe of a few kilobytes hold only zeros, so they are known even if they are lost.
 
 import (
+	"slices"
+
 	"ashlar"
 	"ashlar/daemon/client"
 	"ashlar/ec"
@@ -27,11 +29,22 @@ func (w *work) addPadding() bool {
 	if len(pieces) == 0 || len(w.padding) > 0 || !writable || !w.referred || !w.confirmed {
 		return false
 	}
-	if w.queueUnreported() {
+	if !w.maySufficeWith(pieces) || w.queueUnreported() {
 		return false
 	}
 	w.padding = pieces
 	return true
+}
+
+// maySufficeWith reports whether the padding and the pieces that were read, or may be readable in part, are k.
+func (w *work) maySufficeWith(padding []int) bool {
+	sources := 0
+	for i := range w.job.missed.Code.Pieces() {
+		if w.used[i] || w.corrupt[i] || slices.Contains(padding, i) {
+			sources++
+		}
+	}
+	return sources >= int(w.job.missed.Code.K)
 }
 
 // queueUnreported queues the pieces that were found gone or damaged, and reports whether the job lacked one.

@@ -104,6 +104,18 @@ func TestPaddingAsASource(t *testing.T) {
 			t.Errorf("the queue has %+v after the writes %v", got, s.Calls(memdisks.Append))
 		}
 	})
+	play(t, "does not hide that other pieces fail", func(t *testing.T, s *scene) {
+		s.storeShort(561)
+		s.Disks[3].Lose(s.x.Key(3))
+		s.Intercept(func(_ context.Context, call memdisks.Call) error {
+			if call.Op == memdisks.Read && (call.Disk == 0 || call.Disk > 3) {
+				return memdisks.ErrInjected
+			}
+			return nil
+		})
+		s.try(3)
+		s.want("after the attempt", unreadable)
+	})
 	play(t, "does not rely on an earlier lookup", func(t *testing.T, s *scene) {
 		s.loseAllButTheContent()
 		var failing atomic.Bool
