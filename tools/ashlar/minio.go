@@ -94,6 +94,7 @@ func runAsMinIO(ctx context.Context, args []string) error {
 		HasStore:    container.HasStore,
 		MarkIdle:    container.MarkIdle,
 		MarkWaiting: container.MarkWaiting,
+		NoteServer:  noteServer,
 		Serve: func(ctx context.Context, call minioshell.Call) error {
 			noteServer()
 			if call.Dir != dir || changesProcessVariables(call) || served.Swap(true) {

@@ -216,7 +216,7 @@ func withScripts(t *testing.T, bundle, command string) store {
 		"gate":   "#!/bin/sh\ntouch /tmp/waits; until [ -e /tmp/go ]; do sleep 0.1; done",
 		"serve":  "#!/bin/sh\nexec minio server /data",
 		"stay":   "#!/usr/bin/env bash\nexec sleep infinity",
-		"shared": "#!/bin/sh\n. /tmp/gate; if [ $1 = server ]; then minio server /data; fi; tail -f /dev/null",
+		"shared": "#!/bin/sh\n. /tmp/gate; if [ $1 = server ]; then /tmp/serve; fi; tail -f /dev/null",
 		"plain":  "sleep infinity & : >/tmp/waits; read line </tmp/fifo",
 	} {
 		check(t, os.WriteFile(s.volumes["/tmp"]+"/"+name, []byte(text+"\n"), 0o755))
@@ -283,9 +283,16 @@ func endlessButNoClient(t *testing.T, bundle string) {
 		"touch /tmp/waits; timeout 1h /tmp/stay",
 		"MINIO_KMS_MASTER_KEY=k:x /tmp/serve; touch /tmp/waits; sleep infinity",
 		"ashlar container; touch /tmp/waits; sleep infinity",
+		"cd /absent && minio server /data; touch /tmp/waits; sleep infinity",
+		"/tmp/serve >/absent/log & wait; touch /tmp/waits; sleep infinity",
 	} {
 		t.Run(command, func(t *testing.T) { withScripts(t, bundle, command).run(t).unhealthyAtTheGate() })
 	}
+	t.Run("no note can be written", func(t *testing.T) {
+		s := withScripts(t, bundle, "MINIO_KMS_MASTER_KEY=k:x /tmp/serve; touch /tmp/waits; sleep infinity")
+		s.mounts["/dev/shm"] = t.TempDir()
+		s.run(t).unhealthyAtTheGate()
+	})
 	c := withScripts(t, bundle, ". /tmp/gate").run(t).unhealthyAtTheGate()
 	check(t, c.runc("exec", "--detach", c.id, "sh", "-c", "touch /tmp/entered; sleep infinity").Run())
 	c.passes("test", "-e", "/tmp/entered").unhealthyAtTheGate()

@@ -5,6 +5,7 @@ package container
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,8 +17,22 @@ import (
 
 const idleLock, waitingLock = "/proc/%d", "/proc/%d/task"
 
-// serverNote outlasts a server that fails before it creates a store. Each start of a container has a new /dev/shm.
-const serverNote = "/dev/shm/ashlar-server"
+// noteDir has the note that outlasts a server that fails before it creates a store.
+const noteDir = "/dev/shm"
+
+// serverNote returns the note's path. It has the start time of process 1, because containers can share noteDir.
+func serverNote() (string, error) {
+	const startTime = 19 // the index among the fields after the program's name; see proc_pid_stat(5)
+	line, err := os.ReadFile("/proc/1/stat")
+	if err != nil {
+		return "", err
+	}
+	fields := strings.Fields(string(line[bytes.LastIndexByte(line, ')')+1:]))
+	if len(fields) <= startTime {
+		return "", errors.New("process 1 has no start time")
+	}
+	return filepath.Join(noteDir, "ashlar-server-"+fields[startTime]), nil
+}
 
 // MarkIdle declares that this process will do nothing more until it is stopped.
 func MarkIdle() (unmark func()) { return lockOwn(idleLock) }
@@ -37,7 +52,9 @@ func lockOwn(pattern string) (unlock func()) {
 
 // NoteServer keeps IsIdle false until the container restarts.
 func NoteServer() {
-	_ = os.WriteFile(serverNote, nil, 0o644) // a failure must not stop the server
+	if note, err := serverNote(); err == nil {
+		_ = os.WriteFile(note, nil, 0o644) // a failure must not stop the server
+	}
 }
 
 // IsIdle reports whether the container's command has started no server, and will never start one. The processes
@@ -47,7 +64,11 @@ func IsIdle() bool {
 	if err != nil || !isIdle(1, children) {
 		return false
 	}
-	_, err = os.Lstat(serverNote)
+	note, err := serverNote()
+	if err != nil || unix.Access(noteDir, unix.W_OK) != nil { // a note that cannot be written is always absent
+		return false
+	}
+	_, err = os.Lstat(note)
 	return os.IsNotExist(err)
 }
 

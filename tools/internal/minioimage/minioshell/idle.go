@@ -7,6 +7,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -20,7 +21,8 @@ import (
 const inPipeline = private + "piped"
 
 // markPipeline sets inPipeline with the redirection 2>&$((inPipeline=2)). Unlike an added command, that
-// keeps $?, and `set -x` does not print it.
+// keeps $?, and `set -x` does not print it. With lastpipe the variable outlasts the pipeline, so the script
+// is never idle.
 func markPipeline(statement *syntax.Stmt) {
 	if !isPipeline(statement) {
 		return
@@ -55,6 +57,28 @@ func (p *Programs) substituteProcess(ctx context.Context, op syntax.ProcOperator
 		return cleanup()
 	}
 	return file, nil
+}
+
+// namesServer reports whether a script has the command `minio server`. A fault can make the script skip it.
+func namesServer(file *syntax.File) bool {
+	for node := range syntax.Preorder(file) {
+		call, ok := node.(*syntax.CallExpr)
+		if !ok || len(call.Args) == 0 || call.Args[0].Lit() == "echo" {
+			continue
+		}
+		for i, word := range call.Args[1:] {
+			if filepath.Base(call.Args[i].Lit()) == "minio" && word.Lit() == "server" {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (p *Programs) noteServer() {
+	if p.NoteServer != nil {
+		p.NoteServer()
+	}
 }
 
 // idle is a command that only a stop signal, kill or timeout ends.

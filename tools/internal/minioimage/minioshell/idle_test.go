@@ -54,3 +54,19 @@ func TestIdleOnlyWhenNothingElseCanRun(t *testing.T) {
 		}
 	}
 }
+
+func TestAServerIsNotedEvenIfItDoesNotStart(t *testing.T) {
+	for script, want := range map[string]bool{
+		`cd /absent && minio server /data`: true, `exec /usr/bin/minio server /data >/absent/log`: true,
+		`if false; then nohup minio server /data; fi`: true, `./serve.sh >/absent/log & wait`: true,
+		`echo waiting for the minio server; printf 'minio server'`: false, `true & wait`: false, `sleep 9 & kill $!; wait`: false,
+		`false; : minio ready`: false,
+	} {
+		var noted atomic.Bool
+		p := Programs{NoteServer: func() { noted.Store(true) }, HasStore: func() bool { return false }}
+		err := p.Run(t.Context(), Call{Args: []string{"sh", "-c", script}, Environ: []string{"PATH=/none"}, Dir: "/", Out: io.Discard, Err: io.Discard})
+		if noted.Load() != want {
+			t.Errorf("%s: %v, noted: %t", script, err, noted.Load())
+		}
+	}
+}

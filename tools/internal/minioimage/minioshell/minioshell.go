@@ -35,7 +35,9 @@ type Programs struct {
 	// MarkIdle is called when a command that never ends is all that runs in this process, and MarkWaiting
 	// when a script in a child process is. Both may be nil.
 	MarkIdle, MarkWaiting func() (unmark func())
-	Version               string
+	// NoteServer is called when a script may be meant to run a server, even if none starts. It may be nil.
+	NoteServer func()
+	Version    string
 
 	// concurrent counts the jobs, the process substitutions and the commands in pipelines that run in this process.
 	concurrent atomic.Int64

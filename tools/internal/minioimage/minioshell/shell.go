@@ -75,6 +75,9 @@ func (p *Programs) shell(ctx context.Context, c Call) error {
 	if err != nil {
 		return err
 	}
+	if namesServer(file) {
+		p.noteServer()
+	}
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	foreground, interrupt := context.WithCancel(ctx)
 	s := &script{programs: p, name: name, life: life, started: time.Now()}
