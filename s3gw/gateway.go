@@ -503,6 +503,9 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	}
 	if opt.sites != nil {
 		work.Go(func() { opt.sites.Run(ctx) })
+		work.Go(func() {
+			opt.sites.WhileNotStandby(ctx, func(ctx context.Context) { opt.sites.BindRootAccounts(ctx, gateway.log) })
+		})
 	}
 	work.Go(func() {
 		gateway.whileNotStandby(ctx, func(ctx context.Context) { backend.RunLifecycle(ctx, lifecycleEvery(opt.LifecycleDay)) })
@@ -543,9 +546,6 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	if users, ok := opt.Credentials.(*directory.Directory); ok {
 		work.Go(func() { users.IndexBuilder(backend.Jobs()).Run(ctx) })
 		work.Go(func() { users.KeepFallback(ctx, opt.Log) })
-		work.Go(func() {
-			gateway.whileNotStandby(ctx, func(ctx context.Context) { users.BindRootAccounts(ctx, gateway.log) })
-		})
 		for _, d := range opt.Console {
 			work.Go(func() { opt.serveConsole(ctx, d, users) })
 		}

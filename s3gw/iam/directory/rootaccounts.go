@@ -11,6 +11,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"log/slog"
+	"regexp"
 	"time"
 
 	"ashlar"
@@ -20,7 +21,6 @@ import (
 	"ashlar/s3gw/internal/auth/kdf"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
-	"ashlar/s3gw/store/row"
 )
 
 // errRootReplaced is an unknown key for all callers, and tells a client the cause.
@@ -68,49 +68,49 @@ func (k *AccessKey) isRootKeyAt(now time.Time) bool {
 	return k.User == "" && (k.ExpiresS == 0 || now.Unix() < k.ExpiresS)
 }
 
-// bindEvery is the pause between two searches for unbound service accounts while older gateways may add some.
-const bindEvery = time.Minute
-
-// BindRootAccounts records the present root keys in those of their service accounts that record none: at once,
-// and again whenever older gateways may have added some, until ctx ends. It must not run at a standby.
+// BindRootAccounts records the present root keys in those of their service accounts that record none. The caller
+// must know that all gateways have this gateway's root key, because the others reject what it binds.
+// It skips damaged rows, whose keys work nowhere.
 //
 // The check of a key cannot do without that record. The user's name alone does not tell a replaced root key
 // from that of an imported MinIO or of the other site, whose service accounts must work.
-func (d *Directory) BindRootAccounts(ctx context.Context, log *slog.Logger) {
-	upgraded := func() bool { return d.maps == nil || d.maps().Supports(topology.Level6) }
-	for ctx.Err() == nil {
-		began, wasUpgraded := time.Now(), upgraded()
-		d.bindWithRetries(ctx, log)
-		for upgraded() == wasUpgraded && (wasUpgraded || time.Since(began) < bindEvery) {
-			if ashlar.Sleep(ctx, ashlar.PollPause(ctx, time.Second)) != nil {
-				return
-			}
+func (d *Directory) BindRootAccounts(ctx context.Context, log *slog.Logger) error {
+	for id, cred := range d.Static.ConfiguredKeys() {
+		if err := d.bindTo(ctx, log, d.Static.Account(cred.Account), id); err != nil {
+			return err
 		}
 	}
-}
-
-func (d *Directory) bindWithRetries(ctx context.Context, log *slog.Logger) {
-	const quietAttempts = 6 // the metadata may not be available yet
-	backoff := ashlar.Backoff{Min: time.Second, Max: bindEvery}
-	for n := 0; ; n++ {
-		err := d.bindAll(ctx, log)
-		if err == nil || backoff.Sleep(ctx, n) != nil {
-			return
-		}
-		if n == quietAttempts {
-			log.Warn("service accounts cannot be bound to their root keys yet", "error", err)
-		}
-	}
-}
-
-// bindAll skips damaged rows, whose keys work nowhere.
-func (d *Directory) bindAll(ctx context.Context, log *slog.Logger) error {
-	return d.pages(ctx, []byte{row.KindIdentity, byte(User)}, nil, func(r *meta.Row) (bool, error) {
-		user := &Principal{}
-		if decode(r, user) != nil {
+	return d.pages(ctx, tenantRow(""), nil, func(r *meta.Row) (bool, error) {
+		t := &Tenant{}
+		if decode(r, t) != nil {
 			return true, nil
 		}
-		root, err := d.rootOf(ctx, accountOfRow(r.Key), user)
+		for _, id := range t.RootKeys {
+			k := &AccessKey{}
+			_, err := d.get(ctx, accessKeyRow(id), k)
+			if err == nil && k.ExpiresS == 0 { // one that expires was replaced already
+				err = d.bindTo(ctx, log, t.Account(), id)
+			}
+			if unlessCorrupt(err) != nil {
+				return false, err
+			}
+		}
+		return true, nil
+	})
+}
+
+// keptOfName matches the start that a name of MinIO shares with its user's name here, even if that has
+// replaced characters, or is shortened for a suffix.
+var keptOfName = regexp.MustCompile(`^[A-Za-z0-9_+=,.@-]{0,32}`)
+
+// bindTo binds the service accounts of one root key.
+func (d *Directory) bindTo(ctx context.Context, log *slog.Logger, a *iam.Account, rootID string) error {
+	return d.pages(ctx, keyOf(a, byte(User), keptOfName.FindString(rootID)), nil, func(r *meta.Row) (bool, error) {
+		user := &Principal{}
+		if decode(r, user) != nil || MinIOName(user.Path, user.Name) != rootID {
+			return true, nil
+		}
+		root, err := d.rootOf(ctx, a, user)
 		if root == nil || err != nil {
 			return true, unlessCorrupt(err)
 		}

@@ -1,16 +1,13 @@
 package directory
 
 import (
-	"context"
 	"errors"
 	"log/slog"
-	"sync/atomic"
+	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/session"
 )
@@ -31,12 +28,16 @@ func (w *world) unboundKey(t *testing.T, a *iam.Account, user string) string {
 }
 
 func TestOnlyKeysOfAPresentRootKeyAreBound(t *testing.T) {
+	long := strings.Repeat("r", 70)
 	for _, c := range []struct {
 		what, account, user, path, policy, rootKey string
 		stops                                      bool
 	}{
 		{"the root's user", iam.RootID, "ROOT", MinIOPath, RootPolicy, "ROOT", true},
 		{"a root key that IAM rejects as a name", iam.RootID, "a_b" + MinIOSuffix("a:b"), MinIOPathOf("a:b"), RootPolicy, "a:b", true},
+		{"a name that another import has", iam.RootID, "ROOT-12345678" + MinIOSuffix("ROOT"), MinIOPathOf("ROOT"), RootPolicy, "ROOT", true},
+		{"a shortened name", iam.RootID, long[:46] + "-12345678" + MinIOSuffix(long), MinIOPathOf(long), RootPolicy, long, true},
+		{"a name that only starts with the id", iam.RootID, "ROOT2", MinIOPath, RootPolicy, "ROOT", false},
 		{"a key in [[accounts]]", "222", "OTHER", MinIOPath, RootPolicy, "ROOT", true},
 		{"the root of MinIO or of the other site", iam.RootID, "minioadmin", MinIOPath, RootPolicy, "ROOT", false},
 		{"the root key of another account", "222", "ROOT", MinIOPath, RootPolicy, "ROOT", false},
@@ -59,11 +60,11 @@ func TestOnlyKeysOfAPresentRootKeyAreBound(t *testing.T) {
 			key := w.unboundKey(t, w.home, c.user)
 			temporary := w.mintFor(t, session.Claims{Sort: session.OfUser, Parent: key, ParentImported: w.now.Load()})
 
-			must(t, gateway(c.rootKey, "OTHER").bindAll(ctx, noLog))
+			must(t, gateway(c.rootKey, "OTHER").BindRootAccounts(ctx, noLog))
 			added, _, _, err := gateway(c.rootKey, "OTHER").CreateKey(ctx, w.home, c.user)
 			must(t, err)
 			changed := gateway("ANOTHER", "YET-ANOTHER")
-			must(t, changed.bindAll(ctx, noLog))
+			must(t, changed.BindRootAccounts(ctx, noLog))
 			for _, cred := range []session.Credentials{{AccessKey: key}, temporary, {AccessKey: added}} {
 				if _, err := gateway(c.rootKey, "OTHER").Lookup(ctx, cred.AccessKey, cred.Token); err != nil {
 					t.Errorf("%s with the same ids: %v", cred.AccessKey, err)
@@ -83,7 +84,7 @@ func TestKeysOfASuspendedTenantsRootAreBound(t *testing.T) {
 	key := w.unboundKey(t, lab.Account(), lab.RootKeys[0])
 	_, err := w.one.SuspendTenant(ctx, "lab", true)
 	must(t, err)
-	must(t, w.two.bindAll(ctx, noLog))
+	must(t, w.two.BindRootAccounts(ctx, noLog))
 	_, err = w.one.SuspendTenant(ctx, "lab", false)
 	must(t, err)
 	_, err = w.one.Lookup(ctx, key, "")
@@ -104,7 +105,7 @@ func TestBindingSkipsDamagedRowsAndKeepsRecordedRoots(t *testing.T) {
 	must(t, w.one.commit(ctx, unaudited, &meta.Txn{Puts: []meta.Put{
 		{Key: accessKeyRow("damaged"), Value: []byte{0xff}}, {Key: keyOf(w.home, byte(User), "damaged"), Value: []byte{0xff}}}}))
 	w.one.SetSecret(iam.KeyConfig{AccessKey: "ROOT", SecretKey: "another-secret"})
-	must(t, w.one.bindAll(ctx, noLog))
+	must(t, w.one.BindRootAccounts(ctx, noLog))
 	for id, want := range map[string]bool{"recorded": true, key: false} {
 		k := &AccessKey{}
 		_, err := w.one.get(ctx, accessKeyRow(id), k)
@@ -115,36 +116,19 @@ func TestBindingSkipsDamagedRowsAndKeepsRecordedRoots(t *testing.T) {
 	}
 }
 
-func TestBindingContinuesUntilTheUpgradeIsComplete(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.rootAccount(t, w.home, "ROOT", "service")
-		wantBound := func(when, id string, wait time.Duration) {
-			t.Helper()
-			time.Sleep(wait)
-			if _, err := w.reconfigured(t, "ANOTHER").Lookup(t.Context(), id, ""); !errors.Is(err, errRootReplaced) {
-				t.Errorf("%s: %v", when, err)
-			}
-		}
-		var current atomic.Pointer[topology.Map]
-		current.Store(&topology.Map{Level: topology.Level5})
-		first := w.unboundKey(t, w.home, "ROOT")
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		w.meta.away.Store(true)
-		go New(w.meta, w.one.Static, Options{Maps: current.Load}).BindRootAccounts(ctx, noLog)
-		synctest.Wait()
-		w.meta.away.Store(false)
-		wantBound("once the metadata is available", first, 2*time.Second)
-		wantBound("beside version 5", w.unboundKey(t, w.home, "ROOT"), bindEvery+2*time.Second)
-
-		last := w.unboundKey(t, w.home, "ROOT")
-		current.Store(&topology.Map{Level: topology.Level6})
-		wantBound("at the end of the upgrade", last, 2*time.Second)
-		reads := w.meta.gets.Load()
-		time.Sleep(time.Hour)
-		if more := w.meta.gets.Load() - reads; more != 0 {
-			t.Errorf("%d reads after the upgrade", more)
-		}
-	})
+func TestKeysOfARootKeyThatExpiresAreNotBound(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	lab := w.tenant(t)
+	w.rootAccount(t, lab.Account(), lab.RootKeys[0], "service")
+	key := w.unboundKey(t, lab.Account(), lab.RootKeys[0])
+	_, _, err := w.one.RotateRootKey(ctx, "lab", 24*time.Hour)
+	must(t, err)
+	must(t, w.one.BindRootAccounts(ctx, noLog))
+	later := New(w.meta, w.one.Static, Options{Clock: func() time.Time { return w.one.clock().Add(48 * time.Hour) }})
+	if _, err := later.Lookup(ctx, "service", ""); !errors.Is(err, errRootReplaced) {
+		t.Errorf("the bound key after the overlap: %v", err)
+	}
+	if _, err := later.Lookup(ctx, key, ""); err != nil {
+		t.Errorf("the unbound key after the overlap: %v", err)
+	}
 }

@@ -49,7 +49,7 @@ func (s *Service) noteHealth(ctx context.Context) error {
 		return err
 	}
 	// One gateway with a wrong root key must revoke nothing.
-	agreed := !slices.ContainsFunc(status.Codes, func(c health.Code) bool { return c.Code == health.RootKeysDiffer })
+	agreed := rootKeysAgree(status)
 	_, err = s.update(ctx, func(st *state) error {
 		if agreed {
 			s.noteRoots(st)
@@ -60,6 +60,10 @@ func (s *Service) noteHealth(ctx context.Context) error {
 		return nil
 	})
 	return err
+}
+
+func rootKeysAgree(status health.Status) bool {
+	return !slices.ContainsFunc(status.Codes, func(c health.Code) bool { return c.Code == health.RootKeysDiffer })
 }
 
 func (s *Service) readHealth(ctx context.Context) (health.Status, error) {

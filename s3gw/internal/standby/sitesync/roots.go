@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
 
+	"ashlar"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam/directory"
 )
@@ -100,4 +103,48 @@ func (s *Service) revoke(ctx context.Context, st *state, last *revocation) error
 	}
 	*last = revocation{basis, s.now()}
 	return nil
+}
+
+// bindAfter is how long mayBind must hold. The status lacks the root key of a gateway that has just started.
+const bindAfter = time.Minute
+
+// BindRootAccounts binds the service accounts that record no root key, and returns when it has or ctx ends.
+func (s *Service) BindRootAccounts(ctx context.Context, log *slog.Logger) {
+	doubted, warned := time.Now(), false
+	for ashlar.Sleep(ctx, healthEvery) == nil {
+		if !s.mayBind(ctx) {
+			doubted = time.Now()
+		}
+		if time.Since(doubted) < bindAfter {
+			continue
+		}
+		err := s.cfg.Directory.BindRootAccounts(ctx, log)
+		if err == nil {
+			log.Info("all service accounts of the present root keys are bound")
+			return
+		}
+		if !warned && ctx.Err() == nil {
+			log.Warn("service accounts cannot be bound to their root keys yet", "error", err)
+		}
+		doubted, warned = time.Now(), true
+	}
+}
+
+// mayBind reports whether this gateway's root key counts for the site, and no gateway adds unbound keys any more.
+// In a pair the stored keys must be this gateway's, or revokes would take an older service account's root key
+// for a replaced one.
+func (s *Service) mayBind(ctx context.Context) bool {
+	m := s.rows.Map()
+	if !m.Supports(topology.Level6) {
+		return false
+	}
+	st, err := s.read(ctx)
+	if err != nil {
+		return false
+	}
+	if st.paired() && (st.Role != primary || st.Roots.Cluster != m.Cluster.String() || s.rootsChanged(st)) {
+		return false
+	}
+	status, err := s.readHealth(ctx)
+	return err == nil && rootKeysAgree(status)
 }

@@ -1,7 +1,6 @@
 package sitesync
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -10,6 +9,8 @@ import (
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 )
 
@@ -74,28 +75,111 @@ func TestServiceAccountsEndWithTheirRootKeyAtBothSites(t *testing.T) {
 	})
 }
 
-func TestServiceAccountsThatAreBoundLaterEndAtBothSites(t *testing.T) {
+var rootKeysDiffer = setup{status: health.Status{Codes: []health.Code{{Code: health.RootKeysDiffer}}}}
+
+// importServiceAccount adds a key of MinIO's root, which is unbound while the site has another root key.
+func (s *site) importServiceAccount(root string) accessKey {
+	defer func(own string) { s.rootKey = own }(s.rootKey)
+	s.rootKey = root
+	return s.createServiceAccount("imported")
+}
+
+// bindWith starts the binding on a further gateway that has a root key. The result is closed when that ends.
+func (s *site) bindWith(rootKey string) <-chan struct{} {
+	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: rootKey, SecretKey: "secret of " + s.name}, s.accounts)
+	s.w.must(err)
+	g, done := s.any(), make(chan struct{})
+	config := g.cfg
+	config.Directory = directory.New(&process{s.rows, g.ctx}, accounts, directory.Options{Keys: s.keys, Maps: s.m.Load})
+	go func() {
+		defer close(done)
+		New(config).BindRootAccounts(g.ctx, slog.New(slog.DiscardHandler))
+	}()
+	return done
+}
+
+func hasEnded(task <-chan struct{}) bool {
+	select {
+	case <-task:
+		return true
+	default:
+		return false
+	}
+}
+
+func TestRollingRestartToTheImportedRootKeyRevokesNothing(t *testing.T) {
+	for _, status := range []setup{rootKeysDiffer, {}} {
+		inWorld(t, func(t *testing.T, w *world, east, west *site) {
+			key := east.importServiceAccount("minioadmin")
+			time.Sleep(time.Second)
+			w.pair(0)
+			time.Sleep(2 * healthEvery)
+			wantAccepted := func(when string) {
+				time.Sleep(revokeEvery + 2*bindAfter)
+				w.sync()
+				if !east.any().accepts(key) || !west.any().accepts(key) {
+					t.Fatal("the key is rejected", when)
+				}
+			}
+			east.setup.change(func(u *setup) { *u = status })
+			east.bindWith("minioadmin")
+			wantAccepted("during the restart")
+
+			east.replaceRootKey("minioadmin")
+			east.setup.change(func(u *setup) { *u = setup{} })
+			east.bindWith("minioadmin")
+			wantAccepted("after the restart")
+			east.replaceRootKey("another")
+			w.await("the key is revoked", func() bool { return !east.any().accepts(key) && !west.any().accepts(key) })
+		})
+	}
+}
+
+func TestBindingWaitsUntilTheRootKeyIsConfirmed(t *testing.T) {
+	for name, doubt := range map[string]func(*site){
+		"root keys differ": func(s *site) { s.setup.change(func(u *setup) { *u = rootKeysDiffer }) },
+		"no status":        func(s *site) { s.setup.change(func(u *setup) { u.statusErr = errLink }) },
+		"version 5":        func(s *site) { s.changeMap(func(m *topology.Map) { m.Level = topology.Level5 }) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world, east, _ *site) {
+				key := east.importServiceAccount("minioadmin")
+				task := east.bindWith("minioadmin")
+				time.Sleep(2*healthEvery + time.Second) // the status lags behind the start
+				doubt(east)
+				time.Sleep(3 * bindAfter)
+				if !east.any().accepts(key) || hasEnded(task) {
+					t.Fatal("the key was bound")
+				}
+				east.setup.change(func(u *setup) { *u = setup{} })
+				east.changeMap(func(m *topology.Map) { m.Level = topology.Level6 })
+				time.Sleep(2 * bindAfter)
+				if east.any().accepts(key) || !hasEnded(task) {
+					t.Error("the key was not bound, or the task has not ended")
+				}
+			})
+		})
+	}
+}
+
+func TestStandbyBindsOnlyAfterItsPromotion(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, east, west *site) {
-		east.replaceRootKey("east")
 		west.replaceRootKey("west")
-		east.createServiceAccount("service")
-		east.replaceRootKey("interim")
-		key := accessKey{"east", "unbound", "12345678"}
-		_, err := east.any().users.ImportKey(t.Context(), w.root, key.user, directory.ImportedKey{ID: key.id, Secret: key.secret})
-		w.must(err)
-		east.replaceRootKey("east")
+		key := east.importServiceAccount("west")
 		w.pair(0)
 		w.sync()
-		for _, s := range w.sites {
-			g := s.any()
-			go g.WhileNotStandby(g.ctx, func(ctx context.Context) { g.users.BindRootAccounts(ctx, slog.New(slog.DiscardHandler)) })
+		task := west.bindWith("west")
+		time.Sleep(3 * bindAfter)
+		if hasEnded(task) || west.any().mayBind(t.Context()) {
+			t.Fatal("the standby has bound the key, or tries to")
 		}
-		time.Sleep(3 * healthEvery)
+		west.promote(false)
+		time.Sleep(2 * bindAfter)
 		w.sync()
-		if !east.any().accepts(key) || !west.any().accepts(key) {
-			t.Fatal("the key is rejected although the primary has its root key")
+		if !hasEnded(task) || !east.any().accepts(key) || !west.any().accepts(key) {
+			t.Fatal("the task has not ended, or the key is rejected although the primary has its root key")
 		}
-		east.replaceRootKey("another")
+		west.replaceRootKey("another")
 		w.await("the key is revoked", func() bool { return !east.any().accepts(key) && !west.any().accepts(key) })
 	})
 }
