@@ -2,6 +2,7 @@ package segment
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"hash/maphash"
 	"strings"
@@ -134,6 +135,11 @@ func TestAFullFileSystemRejectsOnlyPieces(t *testing.T) {
 		time.Sleep(2 * spaceEvery)
 		if err := d.log.Append(t.Context(), crashRecord(2, 1, 100)); !errors.Is(err, errNoSpace) {
 			t.Errorf("an append: %v", err)
+		}
+		marker := &Record{Owner: ashlar.Owner{Key: "shard-1/1/bypass"}, Data: make([]byte, 64)}
+		binary.BigEndian.PutUint64(marker.Stripe[8:], uint64(ashlar.JournalWrite))
+		if err := d.log.Append(t.Context(), marker); err != nil {
+			t.Errorf("a bypass marker: %v", err)
 		}
 		d.drop(r)
 	})

@@ -1,6 +1,7 @@
 package faultdisk_test
 
 import (
+	"encoding/binary"
 	"errors"
 	"flag"
 	"math/rand/v2"
@@ -19,6 +20,7 @@ import (
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/blockdev/looptest"
 	"ashlar/internal/integrationtest"
+	"ashlar/segment"
 	"ashlar/tools/faultdisk"
 )
 
@@ -165,6 +167,9 @@ func TestFullFileSystemUnderADirectory(t *testing.T) {
 			t.Fatalf("pieces are accepted on a full file system: %+v", u)
 		}
 		d.takeTheRest()
+		marker := &segment.Record{Owner: ashlar.Owner{Key: "shard-1/1/bypass"}, Data: make([]byte, 64)}
+		binary.BigEndian.PutUint64(marker.Stripe[8:], uint64(ashlar.JournalWrite))
+		d.must(d.log.Append(t.Context(), marker))      // deletes without the journal follow a bypass marker
 		for key := uint64(0); key < stored; key += 2 { // no segment becomes empty
 			d.must(d.log.Delete(t.Context(), record(key, 0, 0).Key))
 		}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta/journal"
@@ -19,20 +20,25 @@ type bypass struct {
 	part    uint32
 }
 
-// prepareBypass reports whether deletes may be acknowledged without the journal, because a recovery would notice.
-func (s *session) prepareBypass(ctx context.Context) bool {
+// bypassWait is how long deletes wait for a marker. They must continue without one, because nothing else frees space.
+const bypassWait = 30 * time.Second
+
+// prepareBypass leaves evidence for a recovery, and reports whether deletes may be acknowledged without the
+// journal. The disks have been full since the given time.
+func (s *session) prepareBypass(ctx context.Context, since time.Time) bool {
 	if !s.deleteWitness(ctx) {
 		return false
 	}
-	if s.writeBypass(ctx) {
+	// Waiting does not help if a disk rejects the marker as Full: its reserve is lost, or its release is older.
+	if err := s.writeBypass(ctx); err == nil || ashlar.Is(err, ashlar.Full) {
 		return true
 	}
-	// A disk of an older release rejects the marker, and a recovery expects none of such a cluster.
-	return !s.w.cfg.Maps().Supports(topology.Level6) || s.witnessIsGone(ctx)
+	expected := s.w.cfg.Maps().Supports(topology.Level6) // by a recovery
+	return !expected || time.Since(since) >= bypassWait || s.witnessIsGone(ctx)
 }
 
-// writeBypass writes the marker for the next record, and reports whether it is stored.
-func (s *session) writeBypass(ctx context.Context) bool {
+// writeBypass writes the marker for the next record.
+func (s *session) writeBypass(ctx context.Context) error {
 	b := bypass{s.id, s.head.last().End}
 	if !slices.Contains(s.bypasses, b) { // even a write that fails can leave copies
 		s.bypasses = append(s.bypasses, b)
@@ -40,17 +46,17 @@ func (s *session) writeBypass(ctx context.Context) bool {
 	owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.BypassKey(s.l.Shard(), b.session), Part: b.part}
 	if err := s.writeEmpty(ctx, owner, callMax); err != nil {
 		s.log.Debug("journal: the bypass marker is not written", "error", err)
-		return false
+		return err
 	}
 	if b.part == 0 { // otherwise each restart on full disks would add a marker
 		s.bypasses = append(s.bypasses, bypass{session: s.previous})
 	}
 	s.deleteBypassesBefore(ctx, b.part)
-	return true
+	return nil
 }
 
 // deleteBypassesBefore deletes the markers that the record or the marker at a stripe has replaced. Copies that
-// remain are left to the orphan search.
+// remain are harmless, and the orphan search frees them once a later session has a record.
 func (s *session) deleteBypassesBefore(ctx context.Context, part uint32) {
 	var kept []bypass
 	for _, b := range s.bypasses {
@@ -80,13 +86,16 @@ func (w *Writer) deleteEverywhere(ctx context.Context, stripe ashlar.Stripe) {
 	}
 }
 
-// witnessIsGone reports whether every disk confirms that it has no copy of the witness. No marker is needed then,
-// so deletes continue on a disk whose reserve is damaged.
+// witnessIsGone reports whether every disk that is not marked out confirms that it has no copy of the witness.
+// No marker is needed then.
 func (s *session) witnessIsGone(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
 	m, stripe := s.w.cfg.Maps(), s.emptyStripe(journal.WitnessKey(s.l.Shard()), 0)
-	for n := range m.Disks {
+	for n, d := range m.Disks {
+		if h := m.Host(d.Host); d.State == topology.DiskOut || h == nil || h.State == topology.HostOut {
+			continue
+		}
 		if _, pieces, err := s.w.piecesOn(ctx, m, topology.DiskNum(n), stripe); err != nil || len(pieces) > 0 {
 			return false
 		}

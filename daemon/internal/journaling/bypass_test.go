@@ -2,6 +2,7 @@ package journaling
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -27,36 +28,51 @@ func (r *rig) wantBypasses(want ...uint32) {
 
 func TestWhenDeletesMayBypassTheJournal(t *testing.T) {
 	leaveCopy := func(r *rig) { r.plant(journal.WitnessKey(r.shard), 0, 0, 5) }
+	diskIs := func(state topology.DiskState) func(*rig) {
+		return func(r *rig) { r.editMap(func(m *topology.Map) { m.Disks[5].State = state }) }
+	}
+	failing := func(call string) func(*rig) { return func(r *rig) { r.fail(call, errFull) } }
 	for name, c := range map[string]struct {
-		level  topology.Level
-		faults []string
-		edit   func(*rig)
-		want   replica.JournalMode
+		level topology.Level
+		edit  func(*rig)
+		waits bool // if the marker fails, but not as Full
 	}{
-		"only the marker":            {topology.Level6, []string{"delete witness"}, nil, replica.JournalFull},
-		"no disk has the witness":    {topology.Level6, []string{"write bypass"}, nil, replica.JournalFull},
-		"neither":                    {topology.Level6, []string{"write bypass", "delete witness"}, nil, replica.JournalOn},
-		"a disk does not respond":    {topology.Level6, []string{"write bypass", "has"}, nil, replica.JournalOn},
-		"a copy is on another disk":  {topology.Level6, []string{"write bypass"}, leaveCopy, replica.JournalOn},
-		"a host of an older release": {topology.Level5, []string{"write bypass", "delete witness"}, nil, replica.JournalFull},
+		"no disk has the witness":    {topology.Level6, func(*rig) {}, false},
+		"the witness stays":          {topology.Level6, failing("delete witness"), true},
+		"a disk does not respond":    {topology.Level6, failing("has"), true},
+		"a copy is on another disk":  {topology.Level6, leaveCopy, true},
+		"a disk is offline":          {topology.Level6, diskIs(topology.DiskFailed), true},
+		"a disk is marked out":       {topology.Level6, diskIs(topology.DiskOut), false},
+		"a host of an older release": {topology.Level5, failing("delete witness"), false},
 	} {
-		t.Run(name, func(t *testing.T) {
-			withJournal(t, 1, 1, func(r *rig) {
-				r.editMap(func(m *topology.Map) { m.Level = c.level })
-				r.fail("write changes", errFull)
-				for _, call := range c.faults {
-					r.fail(call, errFull)
-				}
-				if c.edit != nil {
-					r.inject("write bypass", func(context.Context, call) error { c.edit(r); return errFull })
-				}
-				r.change("a")
-				r.wantMode(c.want)
-				r.inject("write bypass", nil)
-				sleep(time.Minute)
-				r.wantMode(replica.JournalFull)
-			})
-		})
+		for _, markerErr := range []error{nil, errFull, errFault} {
+			for _, heals := range []bool{false, true} {
+				t.Run(fmt.Sprint(name, ", ", markerErr, ", ", heals), func(t *testing.T) {
+					withJournal(t, 1, 1, func(r *rig) {
+						r.editMap(func(m *topology.Map) { m.Level = c.level })
+						r.fail("write changes", errFull)
+						c.edit(r)
+						r.inject("write bypass", func(context.Context, call) error {
+							if name == "a copy is on another disk" { // the witness has just been deleted
+								c.edit(r)
+							}
+							return markerErr
+						})
+						r.change("a")
+						if c.waits && markerErr == errFault {
+							sleep(bypassWait / 3)
+							r.wantMode(replica.JournalOn)
+							if heals {
+								r.inject("write bypass", nil)
+							}
+							sleep(time.Minute)
+						}
+						r.wantMode(replica.JournalFull)
+						r.remove("first")
+					})
+				})
+			}
+		}
 	}
 }
 
@@ -104,5 +120,17 @@ func TestAMarkerIsNeededUntilALaterSessionHasARecord(t *testing.T) {
 		r.heal()
 		wantNeeded(false)
 		r.wantBypasses()
+	})
+}
+
+func TestAMarkerFromBeforeARestoreIsNeeded(t *testing.T) {
+	withJournal(t, 1, 1, func(r *rig) {
+		m, owner := r.current().Clone(), ashlar.Owner{Key: journal.BypassKey(r.shard, r.head().Root-1)}
+		for _, created := range []time.Time{{}, time.Now()} {
+			m.Restore.Created = created
+			if got, err := Needed(r.Context(), r.host, m, owner); got == created.IsZero() || err != nil {
+				r.Errorf("after a restore of %v, needed is %t: %v", created, got, err)
+			}
+		}
 	})
 }

@@ -178,11 +178,14 @@ func Needed(ctx context.Context, store meta.Store, m *topology.Map, owner ashlar
 	if err != nil || h == nil || h.check() != nil {
 		return true, err
 	}
+	// The journal of before a restore may be all that is left of what was written after the backup.
+	if stream.Session < h.Root && !m.Restore.Created.IsZero() {
+		return true, nil
+	}
 	if isBypass { // a record of a later session replaces it
 		return h.last().Session <= stream.Session || h.last().End == 0, nil
 	}
-	// The journal of before a restore may be all that is left of what was written after the backup.
-	return h.needs(stream, owner.Part) || stream.Session < h.Root && !m.Restore.Created.IsZero(), nil
+	return h.needs(stream, owner.Part), nil
 }
 
 // needs reports whether the head lists a stripe, or that may have been written since the head was committed.

@@ -159,7 +159,7 @@ func (s *session) step(ctx context.Context, awaited bool) (alarm, error) {
 	if s.header.Witnessed && !s.synchronous() {
 		s.deleteWitness(ctx)
 		if !s.witnessIsGone(ctx) {
-			s.writeBypass(ctx)
+			_ = s.writeBypass(ctx) // the next record withdraws the witness too
 		}
 	}
 	s.header.Witnessed = s.synchronous()
@@ -531,6 +531,7 @@ func (s *session) changes(view *replica.View) (replica.Rows, error) {
 
 // store writes a stripe of changes, however long that takes, unless another history is found.
 func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.Owner, data []byte) error {
+	var fullSince time.Time
 	for failures := 0; ; failures++ {
 		mapChanged := s.w.cfg.MapChanged()
 		err := s.w.cfg.Stripes.WriteJournal(ctx, stripe, owner, data, s.w.changes)
@@ -544,8 +545,11 @@ func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.
 		if allReadOnly(s.w.cfg.Maps()) {
 			s.l.SetMode(replica.JournalReadOnly)
 		} else if ashlar.Is(err, ashlar.Full) && s.l.Mode() != replica.JournalFull {
+			if fullSince.IsZero() {
+				fullSince = time.Now()
+			}
 			// In this mode deletes are acknowledged without the journal.
-			if !s.header.Witnessed || s.prepareBypass(ctx) {
+			if !s.header.Witnessed || s.prepareBypass(ctx, fullSince) {
 				s.l.SetMode(replica.JournalFull)
 			}
 		} else if s.witness.left {
