@@ -87,8 +87,8 @@ type Shard struct {
 	// responses normally wait for it.
 	Exact bool   `json:"exact"`
 	Doubt string `json:"doubt,omitempty"`
-	// DisksUnread: Exact holds only if no other disks were offline at the failure. The journal is written
-	// to whichever disks are up, so the missing or damaged ones may then have the only copies of a change.
+	// DisksUnread: Exact holds only if no other disks were offline at the failure or while the disks were full.
+	// The missing or damaged disks may then have the only copies of a change or of a bypass marker.
 	DisksUnread bool `json:"disks_unread,omitempty"`
 	// Damaged: changes are or may be missing that the source once had. A split copies older rows, so
 	// objects from before Until may be missing too.
@@ -152,6 +152,7 @@ func Examine(ctx context.Context, set *journalread.Set, opt Options) (*Findings,
 	}
 	err := f.examineShards(ctx, set, func(int, int) {})
 	f.check()
+	f.doubtBypass()
 	return f, err
 }
 
@@ -291,10 +292,20 @@ func (f *Findings) doubt(j *journalread.Shard) string {
 		return "later changes, if a host of an older release led the shard"
 	case m.Shards[j.ID].Overridden != 0 && !m.Restore.Created.IsZero():
 		return "what an earlier rollback or recovery of the shard dropped"
-	case len(m.Disks) > 1 && !m.Supports(topology.Level6): // an older release writes no bypass marker
-		return "later deletes, if some disks were offline while the others were full"
 	}
 	return ""
+}
+
+// BypassDoubt is the Doubt of a shard that would be exact if all hosts wrote bypass markers.
+const BypassDoubt = "later deletes, if some disks were offline while the others were full"
+
+// doubtBypass comes last, because any other doubt says more.
+func (f *Findings) doubtBypass() {
+	for i := range f.Shards {
+		if sh := &f.Shards[i]; sh.Exact && len(f.Map.Disks) > 1 && !f.Map.Supports(topology.Level6) {
+			sh.Exact, sh.Doubt = false, BypassDoubt
+		}
+	}
 }
 
 // intact reports whether a witness exists, and no disk shows that its deletion has begun. A deletion can

@@ -148,6 +148,9 @@ func TestWhenTheJournalOfASingleReplicaIsExact(t *testing.T) {
 		"no bypass markers, and one disk": {func(_ *cluster, f *Findings) {
 			f.Map.Level, f.Map.Disks = topology.Level4, f.Map.Disks[:1]
 		}, ""},
+		"no bypass markers, and a later object": {func(c *cluster, f *Findings) {
+			f.Map.Level, f.lastWrite = topology.Level5, c.now.Add(time.Second)
+		}, "objects were written until"},
 		"an earlier recovery": {func(_ *cluster, f *Findings) {
 			f.Map.Shards[1].Overridden, f.Map.Restore.Created = 5, topology.KeepAll
 		}, "an earlier rollback"},
@@ -161,6 +164,7 @@ func TestWhenTheJournalOfASingleReplicaIsExact(t *testing.T) {
 			f, done := &Findings{Map: c.m}, make(chan int, 2)
 			test.change(c, f)
 			must(c.T, f.examineShards(c.Context(), c.set(), func(n, _ int) { done <- n }))
+			f.doubtBypass()
 			if sh := f.Shards[1]; sh.Exact != (test.doubt == "") || (sh.Doubt == "") != sh.Exact || !strings.Contains(sh.Doubt, test.doubt) {
 				c.Errorf("exact: %t, doubt: %q", sh.Exact, sh.Doubt)
 			}

@@ -28,7 +28,7 @@ func lacksJournalQuorum(m *topology.Map, disks []Disk) bool {
 	return false
 }
 
-// doubtFewCopies follows all other examinations, because any other doubt says more.
+// doubtFewCopies follows the examinations of each shard, because their doubts say more.
 func (f *Findings) doubtFewCopies() {
 	for i := range f.Shards {
 		sh := &f.Shards[i]
@@ -39,14 +39,16 @@ func (f *Findings) doubtFewCopies() {
 	}
 }
 
-// greaterDoubt returns the Doubt of a shard that two runs have examined. FewCopiesDoubt promises the most, so it
-// yields to any other reason why the shard is not exact, also to one without a text.
+// greaterDoubt returns the Doubt of a shard that two runs have examined. The doubts that promise the most yield
+// to any other reason why the shard is not exact, also to one without a text.
 func greaterDoubt(a, b Shard) string {
-	switch {
-	case a.Doubt == FewCopiesDoubt && !b.Exact:
-		return b.Doubt
-	case b.Doubt == FewCopiesDoubt && !a.Exact:
-		return a.Doubt
+	for _, least := range []string{BypassDoubt, FewCopiesDoubt} {
+		switch {
+		case a.Doubt == least && !b.Exact:
+			return b.Doubt
+		case b.Doubt == least && !a.Exact:
+			return a.Doubt
+		}
 	}
 	return cmp.Or(a.Doubt, b.Doubt)
 }

@@ -10,7 +10,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-const offlineCondition = "unless other disks were offline at the failure"
+const offlineCondition = "unless other disks were offline at the failure or while the disks were full"
 
 // Each subset of a group's disks is missing or damaged in turn. The journal's copies are on the first m+1.
 func TestWhichDisksCanHideTheLastChange(t *testing.T) {
@@ -72,9 +72,49 @@ func TestAReportIsExactOnlyIfEveryQuorumWasRead(t *testing.T) {
 	}
 }
 
+func TestTheDoubtBelowLevel6HidesNoOther(t *testing.T) {
+	for offline, want := range []string{
+		BypassDoubt + "\n", BypassDoubt + "; any later change, if other disks were offline at the failure\n", FewCopiesDoubt + "\n",
+	} {
+		withCluster(t, fmt.Sprint(offline, " disks are missing"), func(c *cluster) {
+			c.m.Shards[1].Replicas = c.m.Shards[1].Replicas[:1]
+			c.objects.keepWitness().put("a")
+			c.m.Level = topology.Level5
+			for i := range offline {
+				c.m.Host(ashlar.HostID(3 - i)).State = topology.HostDown
+			}
+			report, _ := c.run(command{dryRun: true})
+			if report == nil || report.shard(1).Exact || len(report.Losses) > 0 || !strings.Contains(c.out, want) {
+				c.Errorf("the report is\n%s", c.out)
+			}
+		})
+	}
+	for want, copied := range map[string]bool{"changes from the time of the copy": true, otherHistoryDoubt: false} {
+		withCluster(t, want, func(c *cluster) {
+			c.m.Shards[1].Replicas = c.m.Shards[1].Replicas[:1]
+			c.objects.keepWitness().put("a")
+			c.m.Level = topology.Level5
+			f, k := &Findings{Map: c.m}, &fork{others: !copied}
+			j, err := c.set().Shard(c.Context(), 1)
+			must(c.T, err)
+			sh, _, _ := f.describe(j)
+			sh.hasReplica = true
+			f.Shards = []Shard{k.attach(examined{shard: sh}).shard}
+			must(c.T, (&Run{Copied: copied}).doubtCopy(f))
+			f.doubtBypass()
+			if got := f.Shards[0].Doubt; got != want {
+				c.Errorf("the doubt is %q", got)
+			}
+		})
+	}
+}
+
 func TestARepeatedRunReportsTheGreaterDoubt(t *testing.T) {
-	exact, few := Shard{Exact: true}, Shard{Doubt: FewCopiesDoubt}
-	for _, pair := range [][2]Shard{{exact, few}, {few, few}, {few, {Doubt: otherHistoryDoubt}}, {few, {}}} {
+	exact, bypass, few := Shard{Exact: true}, Shard{Doubt: BypassDoubt}, Shard{Doubt: FewCopiesDoubt}
+	for _, pair := range [][2]Shard{
+		{exact, few}, {few, few}, {few, {Doubt: otherHistoryDoubt}}, {few, {}},
+		{exact, bypass}, {bypass, bypass}, {bypass, few}, {bypass, {Doubt: otherHistoryDoubt}}, {bypass, {}},
+	} {
 		want := pair[1].Doubt
 		for first := range 2 {
 			report := &Report{Findings: Findings{Shards: []Shard{pair[first]}}}

@@ -231,10 +231,12 @@ func (f *Findings) render(out io.Writer) {
 			missing = "any change"
 		case sh.Damaged: // the arrival of a row may be lost, and its departure kept
 			missing = "any later change, and older objects that a later split or move has copied"
+		case sh.Doubt == BypassDoubt && sh.DisksUnread:
+			missing = sh.Doubt + "; any later change, if other disks were offline at the failure"
 		case sh.Doubt != "":
 			missing = sh.Doubt
 		case sh.Exact && sh.DisksUnread:
-			missing = "nothing that was acknowledged, unless other disks were offline at the failure"
+			missing = "nothing that was acknowledged, unless other disks were offline at the failure or while the disks were full"
 		case sh.Exact:
 			missing = "nothing that was acknowledged"
 		}

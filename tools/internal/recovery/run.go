@@ -377,6 +377,7 @@ func (r *Run) consent(f *Findings, plan ...string) error {
 		return err
 	}
 	f.check()
+	f.doubtBypass()
 	f.warnOfOlderGateways()
 	r.findings, r.plan = f, plan
 	r.say("")

@@ -422,11 +422,14 @@ func TestOnlyALaterRecordReplacesABypassMarker(t *testing.T) {
 		"of a later session":    {modelShard, s.session + 1, 0, true},
 		"of another shard":      {modelShard + 1, s.session + 1, 0, false},
 	} {
-		set := s.set()
+		set, damaged := s.set(), s.set()
 		addWitness(set)
+		addWitness(damaged)
 		marker := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.BypassKey(c.shard, c.session), Part: c.part}
-		set.Add(Piece{Stripe: journalStripe(marker), Code: ashlar.Code{K: 1}, Owner: marker})
-		for _, set := range []*Set{set, set.Select(modelShard, func(uint64) bool { return true })} {
+		piece := Piece{Stripe: journalStripe(marker), Code: ashlar.Code{K: 1}, Owner: marker}
+		set.Add(piece)
+		damaged.AddRemnant(piece)
+		for _, set := range []*Set{set, damaged, set.Select(modelShard, func(uint64) bool { return true })} {
 			if sh := set.After(t.Context(), modelShard, s.replica(s.session, 0, nil)); (sh.Witness.Copies == nil) != c.counts {
 				t.Errorf("a marker %s leaves the witness %+v", name, sh.Witness)
 			}

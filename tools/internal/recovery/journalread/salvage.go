@@ -24,6 +24,7 @@ func (s *Set) AddRemnant(p Piece) {
 	if p.inJournal() {
 		s.AddHeadless(p.Stripe, p.Index, p.ReadPart)
 		s.remnants = append(s.remnants, p)
+		s.addBypass(p.Owner) // a marker needs no data
 	}
 }
 

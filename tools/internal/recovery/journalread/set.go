@@ -75,14 +75,22 @@ type piece struct {
 	readPart ReadPart
 }
 
+// addBypass records a bypass marker, and reports whether the owner is that of one.
+func (s *Set) addBypass(owner ashlar.Owner) bool {
+	name, ok := journal.ParseBypassKey(owner.Key)
+	if ok {
+		s.bypasses[name] = max(s.bypasses[name], owner.Part)
+	}
+	return ok
+}
+
 // Add adds a piece, unless it does not belong to the journal. A piece may be on several disks.
 func (s *Set) Add(p Piece) {
 	if !p.inJournal() {
 		return
 	}
 	s.prepare()
-	if name, ok := journal.ParseBypassKey(p.Owner.Key); ok {
-		s.bypasses[name] = max(s.bypasses[name], p.Owner.Part)
+	if s.addBypass(p.Owner) {
 		return
 	}
 	name, ok := journal.ParseKey(p.Owner.Key)

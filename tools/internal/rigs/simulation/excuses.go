@@ -205,7 +205,7 @@ func (w *world) journaledUntil() time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, sh := range found.Shards {
-		lags := !sh.Exact && !sh.Damaged && !sh.Until.IsZero() && !sh.Until.After(w.model.committed[sh.Shard])
+		lags := !mustLackNothing(sh) && !sh.Damaged && !sh.Until.IsZero() && !sh.Until.After(w.model.committed[sh.Shard])
 		if lags && sh.Until.Before(until) {
 			until = sh.Until
 		}

@@ -31,9 +31,10 @@ func (l loss) and(other loss) loss {
 	return loss{l.since, l.deep || other.deep, l.holes || other.holes, l.settings || other.settings}
 }
 
-// mustLackNothing demands more than a report promises: missing disks alone excuse no loss within the tolerance.
+// mustLackNothing demands more than a report promises: missing disks alone excuse no loss within the tolerance,
+// nor does the feature level.
 func mustLackNothing(sh recovery.Shard) bool {
-	return sh.Exact || sh.Doubt == recovery.FewCopiesDoubt && !sh.Damaged
+	return sh.Exact || (sh.Doubt == recovery.FewCopiesDoubt || sh.Doubt == recovery.BypassDoubt) && !sh.Damaged
 }
 
 // reportedLoss takes the evidence from before the recovery.
